@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"sluice/runtime/bubble"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,7 +28,7 @@ func receive(t *testing.T, r Receiver[int]) []int {
 
 // A sender that waits enters as soon as there is room, in the order in which it began to wait.
 func TestWaitingSendersKeepTheirOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New[int](Config{Name: "t", Capacity: 1})
 		s := m.Sender(Wait)
 		for i := range 5 {
@@ -111,7 +113,7 @@ func TestBytes(t *testing.T) {
 
 // After Close nothing enters, what waits is received, then ErrClosed for ever.
 func TestClose(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New[int](Config{Capacity: 1})
 		s := m.Sender(Wait)
 		if err := s.Send(t.Context(), 1); err != nil {
@@ -142,7 +144,7 @@ func TestClose(t *testing.T) {
 
 // A context that ends frees its place in the line; the room goes to the next one.
 func TestCancelledSender(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New[int](Config{Capacity: 1})
 		s := m.Sender(Wait)
 		_ = s.Send(t.Context(), 1)
@@ -168,7 +170,7 @@ func TestCancelledSender(t *testing.T) {
 
 // A receiver's context ends its waiting.
 func TestCancelledReceiver(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		m := New[int](Config{Capacity: 1})
@@ -212,7 +214,7 @@ func TestReserve(t *testing.T) {
 
 // The limits may change while running; the batch limit bounds one Receive.
 func TestLimitsChange(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New[int](Config{Capacity: 1})
 		done := make(chan error, 3)
 		for i := range 3 {
@@ -371,7 +373,7 @@ func TestWhatIsLeftWaits(t *testing.T) {
 
 // A sender that must wait behind reserved places wakes the receiver for what was left before it.
 func TestWaitingSenderWakesForWhatIsLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New[int](Config{Capacity: 10})
 		var slots []Slot[int]
 		for range 9 {
@@ -406,7 +408,7 @@ func TestWaitingSenderWakesForWhatIsLeft(t *testing.T) {
 // The meters tell of what has not ended yet: how old the first waiting message is, and how long the receiver has
 // been at what it took.
 func TestMetersOfWhatGoesOn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := New[int](Config{Name: "t", Capacity: 4})
 		s, r := m.Sender(Wait), m.Receiver()
 		look := func(what string, oldest, inHand time.Duration) {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"sluice/runtime/bubble"
 	"sluice/runtime/simnet"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
@@ -42,7 +42,7 @@ func inCluster(t *testing.T, n int, change func(*Config), test func(t *testing.T
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				c := newTestCluster(t, dir, n, boxes, change)
 				c.startAll()
 				defer c.stopAll()

@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -87,7 +88,7 @@ func TestTurnsPerPut(t *testing.T) {
 
 // What a put allocates from the intake to the database, without a transport, at 64 callers.
 func TestAllocationsPerPut(t *testing.T) {
-	if raced {
+	if bubble.Raced {
 		t.Skip("the race detector allocates too")
 	}
 	m := run(t, defaults(t))

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -68,6 +69,9 @@ const oracleModule = "go.etcd.io/etcd/" + "server"
 // processRoom starts programs; it imports nothing of the daemon's.
 const processRoom = "bench/process"
 
+// bubbleRoom gives tests virtual time; it imports nothing of the daemon's either.
+const bubbleRoom = "runtime/bubble"
+
 // design.md section 1: server -> runtime -> stages -> mailbox, tracing; a stage never imports another one.
 // Nothing imports etcd's server.
 func TestImportsPointOneWay(t *testing.T) {
@@ -88,8 +92,8 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			if to == processRoom && strings.HasSuffix(path, "_test.go") {
-				continue // tests run the reference, and the daemon, as programs
+			if (to == processRoom || to == bubbleRoom) && strings.HasSuffix(path, "_test.go") {
+				continue // these are for the tests of all rooms
 			}
 			if room != toRoom && toRank >= rank {
 				t.Errorf("%s imports %s: declare the small interface you send to, and let runtime connect it", path, name)
@@ -176,6 +180,20 @@ func TestFileShape(t *testing.T) {
 		}
 		if n := strings.Count(string(data), "\n"); n > 700 {
 			t.Errorf("%s has %d lines: cut it where its parts part", path, n)
+		}
+	})
+}
+
+// Bubbles that are made in any other way end the race detector now and then: see package bubble.
+func TestBubblesAreMadeInOnePlace(t *testing.T) {
+	sources(t, 0, func(path string, fset *token.FileSet, file *ast.File) {
+		if strings.HasPrefix(path, bubbleRoom) {
+			return
+		}
+		for n := range ast.Preorder(file) {
+			if s, ok := n.(*ast.SelectorExpr); ok && types.ExprString(s) == "synctest.Test" {
+				t.Errorf("%s: call bubble.Test", fset.Position(s.Pos()))
+			}
 		}
 	})
 }

@@ -11,12 +11,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/persist/snap"
 	"sluice/stages/replicate/peer"
 )
@@ -106,7 +106,7 @@ func TestInstallSurvivesDeath(t *testing.T) {
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			synctest.Test(t, func(t *testing.T) { installAndDie(t, dir, boxes) })
+			bubble.Test(t, func(t *testing.T) { installAndDie(t, dir, boxes) })
 		})
 	}
 }

@@ -9,11 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 )
@@ -162,7 +162,7 @@ func TestInitialClusterRefused(t *testing.T) {
 // Names in URLs may differ as long as they mean the same address; a name that nobody knows is asked for again,
 // until the time is over.
 func TestSameURLs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := &Config{Logger: zap.NewNop(), Resolver: dns{"a.example:1": "10.0.0.1:1", "b.example:1": "10.0.0.2:1"}}
 		for _, x := range []struct {
 			a, b []string

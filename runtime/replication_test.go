@@ -8,7 +8,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -16,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/wire"
@@ -231,7 +231,7 @@ func TestReplication(t *testing.T) {
 	for _, capacity := range []int{1, 2, 1000} {
 		for seed := range uint64(6) {
 			t.Run(fmt.Sprintf("capacity=%d/seed=%d", capacity, seed), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { runReplication(t, capacity, seed) })
+				bubble.Test(t, func(t *testing.T) { runReplication(t, capacity, seed) })
 			})
 		}
 	}
@@ -310,7 +310,7 @@ func runReplication(t *testing.T, capacity int, seed uint64) {
 func TestStalledDiskIsBounded(t *testing.T) {
 	for _, capacity := range []int{1, 1000} {
 		t.Run(fmt.Sprint(capacity), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				var stalled atomic.Bool
 				release := make(chan struct{})
 				pause := func(what string) {
@@ -369,7 +369,7 @@ func TestStalledDiskIsBounded(t *testing.T) {
 }
 
 func TestConfChangeIsAnsweredOnceRaftKnows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := startReplication(t, 1, func(string) { time.Sleep(time.Millisecond) }, nil)
 		var changes sync.WaitGroup
 		for i := range uint64(5) {
@@ -391,7 +391,7 @@ func TestConfChangeIsAnsweredOnceRaftKnows(t *testing.T) {
 }
 
 func TestReplicationHardStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := startReplication(t, 1, func(string) {}, nil)
 		s, err := replicate.New(replicate.Config{
 			Settings: replicate.Settings{ID: 1}, Boot: replicate.Boot{Peers: []raft.Peer{{ID: 1}}}, Tick: time.Second,
@@ -415,7 +415,7 @@ func (broken) Append(replicate.Append) error { return errDisk }
 
 // raft's own panic about an impossible state ends the stage with an error.
 func TestRaftPanicEndsTheStage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		p := startReplication(t, 10, func(string) {}, nil)
 		if err := p.propose.Barrier(t.Context(), nil); err != nil {
 			t.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -28,7 +29,7 @@ func inBubble(t *testing.T, test func(t *testing.T, cfg Config, disk *faultyDisk
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				disk := &faultyDisk{}
 				cfg := testConfig(t, dir, boxes)
 				cfg.Disk, cfg.SegmentBytes, cfg.SnapshotCount = disk, 4<<20, 10_000
@@ -187,7 +188,7 @@ func renewing(t *testing.T, m *Member, id, ttl int64) (end func()) {
 func TestStalledDisk(t *testing.T) {
 	const valueBytes, limit = 1000, 4 << 20
 	puts := 30_000
-	if raced {
+	if bubble.Raced {
 		puts = 6000 // tenfold slower, and no more to see
 	}
 	inBubble(t, func(t *testing.T, cfg Config, disk *faultyDisk) {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	dto "github.com/prometheus/client_model/go"
@@ -17,6 +16,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 )
 
 // kept is an exporter that keeps what it is given.
@@ -246,7 +246,7 @@ const wholeWrite = `etcdserverpb.KV/Put m1
 
 // A slow write that nobody sampled is told of whole: a record, and one tree of spans of three members.
 func TestSlowWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, nil)
 		ms.run(func() {
 			for range 1000 {
@@ -288,7 +288,7 @@ func TestSlowWrite(t *testing.T) {
 
 // A sampled write needs no question: the other members have noticed it.
 func TestSampledWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Samples = 1_000_000 })
 		ms.run(func() {
 			trip := ms.write(7, time.Millisecond)
@@ -313,7 +313,7 @@ func TestSampledWrite(t *testing.T) {
 
 // The leader's part of a sampled read hangs below the round that it was for.
 func TestSampledRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Samples = 1_000_000 })
 		ms.run(func() {
 			now := Clock()
@@ -337,7 +337,7 @@ func TestSampledRead(t *testing.T) {
 
 // The trace of a revocation tells since when it was due.
 func TestRevocation(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Samples = 1_000_000 })
 		ms.run(func() {
 			now := Clock()
@@ -356,7 +356,7 @@ func TestRevocation(t *testing.T) {
 // only when it was slow.
 func TestTraceparent(t *testing.T) {
 	const trace, span = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			flags         string
 			took          time.Duration
@@ -390,7 +390,7 @@ func TestTraceparent(t *testing.T) {
 }
 
 func TestReasons(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const second = int64(time.Second)
 		for _, c := range []struct {
 			trip Trip
@@ -420,7 +420,7 @@ func TestReasons(t *testing.T) {
 
 // What finds no room, or exceeds its budget, is counted and costs nothing more.
 func TestDrops(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Samples, c.Mailbox, c.Spans = 1_000_000, 2, 10*spansPerRequest })
 		x := ms.tracers[0]
 		sampled := 0
@@ -455,7 +455,7 @@ func TestDrops(t *testing.T) {
 
 // A member that does not answer costs a second, once, and its part; there are records without any exporter.
 func TestSilentMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		core, lines := observer.New(zap.InfoLevel)
 		ms := newMembers(t, func(c *Config) { c.Exporter, c.Logger = nil, zap.New(core) })
 		ms.silent[3] = true

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/traffic"
 	"sluice/runtime"
+	"sluice/runtime/bubble"
 	"sluice/runtime/simnet"
 )
 
@@ -149,7 +149,7 @@ func simulate(t *testing.T, seed uint64, s scene) (report traffic.Report, err er
 		s.troubles = troubles
 	}
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, dir, p)
 		defer c.close()
 		cfg := traffic.Config{

@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/replicate/peer"
 )
 
@@ -47,7 +48,7 @@ func (i image) WriteTo(w io.Writer) (int64, error) {
 
 // A member that was started again sends the snapshot that it has now, and is told how that went.
 func TestSnapshotOfRestarted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		net := New(1, 0)
 		follower, before, after := newPlace(""), newPlace(""), newPlace("the database")
 		join := func(id uint64, p *place) *Node {

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/runtime/bubble"
 	"sluice/server/config"
 )
 
@@ -23,7 +23,7 @@ func script(t *testing.T, mode string, retention, length time.Duration, fail fun
 	leading func(at time.Duration) bool) []string {
 	t.Helper()
 	var got []string
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		start := time.Now()
 		ended := make(chan struct{})

@@ -8,13 +8,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"sluice/runtime/bubble"
 )
 
 // fakeService is a registry in memory. Every watch ends at the first change, as one may.
@@ -116,7 +117,7 @@ func (f *fakeService) registry() *Registry {
 // Members that come in any order and at any time get the same founders, the oldest registrations; those that come
 // too late are refused, and so they are when they come again.
 func TestFoundersAgree(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFakeService("t/_config/size", "3")
 		const all = 5
 		type answer struct {
@@ -206,7 +207,7 @@ func TestInvalidRegistration(t *testing.T) {
 
 // A service that is away is asked again, less and less often, and no longer than the member lives.
 func TestRegistryAway(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := newFakeService("t/_config/size", "1")
 		f.failures = 7
 		begin := time.Now()

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/runtime/bubble"
 	"sluice/server/config"
 )
 
@@ -194,7 +195,7 @@ func (g *gate) Write(p []byte) (int, error) {
 // TestBlockedOutput: loggers go on, whole lines are dropped and counted, Sync gives up, and after the output
 // works again one line says what is missing.
 func TestBlockedOutput(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		g := &gate{open: make(chan struct{})}
 		l := open(t, Streams{Stderr: g}, func(*config.Config) {})
 		value := strings.Repeat("v", 1<<20)

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/courtesy"
 )
 
@@ -30,7 +31,7 @@ func (b *budget) state() (free int64, waiting, grants int) {
 
 // A client's answers are admitted in the order in which they came, also when a smaller one would fit sooner.
 func TestBudgetIsFIFO(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBudget(100, time.Minute, time.Now)
 		ctx := context.Background()
 		first, err := b.acquire(ctx, turn{}, 60, new(pool))
@@ -73,7 +74,7 @@ func TestBudgetIsFIFO(t *testing.T) {
 // A client with many large answers waiting does not keep another from its small ones: clients take turns, by the bytes
 // that they ask for, and a weight gives more of them.
 func TestBudgetTakesTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const whole = 64 << 20
 		b := newBudget(whole, time.Minute, time.Now)
 		var mu sync.Mutex
@@ -143,7 +144,7 @@ func TestBudgetTakesTurns(t *testing.T) {
 
 // Who gives up waiting does not hold up those behind it.
 func TestBudgetWaiterGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBudget(100, time.Minute, time.Now)
 		held, _ := b.acquire(context.Background(), turn{}, 50, new(pool))
 		ctx, cancel := context.WithCancel(context.Background())
@@ -325,7 +326,7 @@ func onlyCallReset(t *testing.T, c net.Conn) {
 
 // A client that has stopped reading may take its time while nobody is in its way, and a part of it when others wait.
 func TestStallIsShorterWhenOthersWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		b := newBudget(100, time.Minute, time.Now)
 		near, far := net.Pipe()
 		defer far.Close()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"sluice/runtime/bubble"
 )
 
 // standingNews is a stall of the disk, and what is closed when it or the leader changes.
@@ -38,7 +40,7 @@ func (m *standingMember) stand(leader uint64, stalled error) {
 
 // Health follows the leader with patience, the disk at once, and neither hides a defragmentation.
 func TestHealthNeedsLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m, s := &standingMember{}, newServing()
 		m.stand(1, nil)
 		ctx, cancel := context.WithCancel(t.Context())

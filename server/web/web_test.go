@@ -9,12 +9,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
 
@@ -180,7 +180,7 @@ func TestOnlyGet(t *testing.T) {
 
 // A probe without quorum is answered after the request timeout, not before and not later.
 func TestProbeTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		m := &fakeMember{leader: 1, read: func(ctx context.Context, _ bool) error {
 			<-ctx.Done()
 			return ctx.Err()

@@ -3,8 +3,9 @@ package courtesy
 import (
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"sluice/runtime/bubble"
 )
 
 // worked is how long of a second of work, in slices of a tenth of a millisecond, goes on while busy is called.
@@ -20,7 +21,7 @@ func worked(p *Pace, busy func()) time.Duration {
 }
 
 func TestWorkRestsWhileRequestsCome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var n atomic.Uint64
 		p := Watch(n.Load).Pace()
 		time.Sleep(recent) // its start counts as a request
@@ -38,7 +39,7 @@ func TestWorkRestsWhileRequestsCome(t *testing.T) {
 }
 
 func TestNobodyToGiveWayTo(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		var nobody *Requests
 		p := nobody.Pace()
 		if got := worked(&p, func() {}); got != time.Second {

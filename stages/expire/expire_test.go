@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 )
 
 // world is the stage with the rest of a member played by the test: revocations come back as changes.
@@ -141,7 +142,7 @@ func (w *world) at(id int64) time.Duration {
 func both(t *testing.T, fn func(t *testing.T, capacity int)) {
 	for name, capacity := range map[string]int{"capacity 1000": 1000, "capacity 1": 1} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { fn(t, capacity) })
+			bubble.Test(t, func(t *testing.T) { fn(t, capacity) })
 		})
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
@@ -163,7 +164,7 @@ func read(t testing.TB, disk *fault.Disk) wal.Contents {
 func TestEveryAppendIsAcknowledged(t *testing.T) {
 	for _, capacity := range []int{1, 3, 1000} {
 		t.Run(fmt.Sprint("capacity ", capacity), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				r := start(t, context.Background(), fault.New(), capacity, nil)
 				for i := uint64(1); i <= 50; i++ {
 					r.put(t, appendOf(2*i-1, 2*i, 2*i-2, int(i%3)), appendOf(1, 0, 2*i, 0))
@@ -193,7 +194,7 @@ func TestEveryAppendIsAcknowledged(t *testing.T) {
 // While the disk syncs, what comes waits, and then goes out in one write and one sync; nothing of it is
 // acknowledged before.
 func TestWaitingAppendsShareOneSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 100, nil)
 		synctest.Wait()
 		release := make(chan struct{})
@@ -227,7 +228,7 @@ func TestWaitingAppendsShareOneSync(t *testing.T) {
 
 // design.md section 3: a commit-only hard state is neither synced nor flushed, but acknowledged.
 func TestCommitOnlyStateStaysInMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 10, nil)
 		r.put(t, appendOf(1, 3, 0, 0))
 		synctest.Wait()
@@ -266,7 +267,7 @@ func TestDiskErrorEndsTheStage(t *testing.T) {
 		err  error
 	}{"full": {fault.Write, syscall.ENOSPC}, "fsync": {fault.Sync, syscall.EIO}} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				r := start(t, context.Background(), fault.New(), 10, nil)
 				r.put(t, appendOf(1, 2, 0, 1))
 				synctest.Wait()
@@ -302,7 +303,7 @@ func TestDiskErrorEndsTheStage(t *testing.T) {
 
 // Cancelling is the hard stop: what is buffered is not written.
 func TestCancel(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		r := start(t, ctx, fault.New(), 10, nil)
 		r.put(t, appendOf(1, 1, 0, 0))
@@ -321,7 +322,7 @@ func TestCancel(t *testing.T) {
 
 // A sync of more than a second is a warning with etcd's words.
 func TestSlowSync(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		r := start(t, context.Background(), fault.New(), 10, func() int64 { return int64(time.Since(begin)) })
 		delay := time.Second
@@ -353,7 +354,7 @@ func TestSlowSync(t *testing.T) {
 // A checkpoint leaves the .snap file, a valid snapshot record, no older database copies, and lets the purge
 // take the segments before it.
 func TestCheckpoint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 1, nil)
 		r.disk.Put(snapDir+"/0000000000000005.snap.db", []byte("old"))
 		r.disk.Put(snapDir+"/0000000000000fff.snap.db", []byte("new"))
@@ -404,7 +405,7 @@ func TestCheckpoint(t *testing.T) {
 // An incoming snapshot is durable, as .snap file and valid record, before its responses go; the log opens
 // behind it.
 func TestIncomingSnapshot(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 1, nil)
 		r.put(t, appendOf(1, 3, 2, 0))
 		incoming := appendOf(51, 52, 52, 1)
@@ -436,7 +437,7 @@ func TestIncomingSnapshot(t *testing.T) {
 // A write with an incoming snapshot torn anywhere leaves a log that opens: behind the snapshot when its record
 // and a commit index for it are there, else as before.
 func TestIncomingSnapshotTorn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 1, nil)
 		r.put(t, appendOf(1, 3, 2, 0))
 		incoming := appendOf(51, 60, 60, 1)
@@ -471,7 +472,7 @@ func TestIncomingSnapshotTorn(t *testing.T) {
 
 // One append larger than the buffer may grow is written in parts, and acknowledged once.
 func TestHugeAppend(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 1, nil)
 		m := appendOf(1, 20, 0, 1)
 		for _, e := range m.Entries {
@@ -500,7 +501,7 @@ func TestHugeAppend(t *testing.T) {
 
 // Prepare ends in order when the stage has.
 func TestPrepareEndsWithTheStage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, context.Background(), fault.New(), 1, nil)
 		prepared, purged := make(chan error, 1), make(chan error, 1)
 		go func() { prepared <- r.stage.Prepare(context.Background()) }()
@@ -544,7 +545,7 @@ func (discard) Reread(Rereadings)     {}
 
 // What a checkpoint keeps can be read back, from segments that were purged else; what it does not keep goes.
 func TestReread(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, t.Context(), fault.New(), 4, nil)
 		read := make(chan error, 1)
 		go func() { read <- r.stage.Reread(t.Context()) }()

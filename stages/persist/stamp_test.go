@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal/fault"
 	"sluice/tracing"
 )
@@ -13,7 +14,7 @@ import (
 // A batch's stamp says which entries it made durable, and how long the disk wrote and synced, whether what waited
 // went in one part or, being more than a part holds, in several.
 func TestStampsOfBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		begin := time.Now()
 		r := start(t, context.Background(), fault.New(), 10, func() int64 { return int64(time.Since(begin)) })
 		synctest.Wait()

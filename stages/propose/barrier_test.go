@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sluice/runtime/bubble"
 )
 
 // reader starts a read and says how it ended.
@@ -41,7 +43,7 @@ func ended(t *testing.T, what string, c <-chan error, want error) {
 }
 
 func TestBarrierWaitsForItsRoundAndForTheView(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(leading)
@@ -70,7 +72,7 @@ func TestBarrierWaitsForItsRoundAndForTheView(t *testing.T) {
 }
 
 func TestRoundsAreLimitedAndShared(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(leading)
@@ -99,7 +101,7 @@ func TestRoundsAreLimitedAndShared(t *testing.T) {
 }
 
 func TestRoundsAreAskedAgain(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		a := reader(t, s)
@@ -135,7 +137,7 @@ func TestRoundsAreAskedAgain(t *testing.T) {
 }
 
 func TestReadsFailWithTheirLeader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(leading)
@@ -157,7 +159,7 @@ func TestReadsFailWithTheirLeader(t *testing.T) {
 }
 
 func TestReadsTimeOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		a := reader(t, s)

@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/runtime/bubble"
 )
 
 // A request that was lost with the leader it was forwarded to is failed soon after the next leader's first entry is
 // applied, as one of unknown outcome; what was given to the next leader waits on.
 func TestOrphansAreFailedSoon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(Standing{Leader: 2, Term: 5, CommittedTerm: 5})
@@ -56,7 +58,7 @@ func TestOrphansAreFailedSoon(t *testing.T) {
 // A request that a follower has forwarded and whose entry came to it within a snapshot is failed as one of unknown outcome
 // soon after that is installed; later ones wait on.
 func TestCoveredAreFailedSoon(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(Standing{Leader: 2, Term: 5, CommittedTerm: 5})

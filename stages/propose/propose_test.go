@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 )
 
@@ -107,7 +108,7 @@ func complete(s *Stage) func([]*raftpb.Entry) {
 
 func TestProposeReturnsTheResultOfItsOwnID(t *testing.T) {
 	for _, n := range []int{1, 2, 1000} {
-		synctest.Test(t, func(t *testing.T) {
+		bubble.Test(t, func(t *testing.T) {
 			f := &fakeRaft{}
 			s, stop := start(t, f, func(c *Config) { c.ClientMessages, c.CellsFirst = n, 2 })
 			f.onBatch = complete(s)
@@ -132,7 +133,7 @@ func TestProposeReturnsTheResultOfItsOwnID(t *testing.T) {
 }
 
 func TestBatchesHoldWhatWaitedAndAtMostOneMebibyte(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		var largest int
@@ -193,7 +194,7 @@ func TestProposeAllocations(t *testing.T) {
 }
 
 func TestWithoutLeaderARequestWaitsAndIsNeverProposed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, capacity := range []int{1, 100} {
 			f := &fakeRaft{}
 			s, stop := start(t, f, func(c *Config) { c.ClientMessages = capacity })
@@ -231,7 +232,7 @@ func ticks(s *Stage, n int) {
 }
 
 func TestALateResultDoesNotCompleteANewerRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.CellsFirst, c.CellsMax = 1, 1 })
 		s.Standing(leading)
@@ -267,7 +268,7 @@ func TestALateResultDoesNotCompleteANewerRequest(t *testing.T) {
 }
 
 func TestRequestsWaitForACellWhenAllAreTaken(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.CellsFirst, c.CellsMax = 1, 4 })
 		s.Standing(leading)
@@ -354,7 +355,7 @@ func TestHundredThousandWait(t *testing.T) {
 
 // A context that ends frees the waiter, wherever its request is; the work goes on once it was handed over.
 func TestContextEndsAtEachPoint(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.ClientMessages = 1 })
 		type outcome struct {
@@ -403,7 +404,7 @@ func TestContextEndsAtEachPoint(t *testing.T) {
 }
 
 func TestGates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.RequestBytesMax, c.PriorityGapMax, c.WaitingMax = 100, 6000, 5 })
 		f.onBatch = complete(s)
@@ -460,7 +461,7 @@ func TestGates(t *testing.T) {
 // Beyond the bytes that may wait requests are refused, before they wait; the last eighth is for small ones, and the
 // system lane is not refused for what clients have waiting.
 func TestWaitingBytes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		const most = 80 << 10
 		s, stop := start(t, f, func(c *Config) { c.WaitingBytesMax = most })
@@ -511,7 +512,7 @@ func TestWaitingBytes(t *testing.T) {
 // While too much is appended and not applied, the client lane stays closed; the system lane has a share
 // of its own, and reads need none.
 func TestBacklogClosesTheLanes(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.UncommittedBytes = 800 })
 		f.onBatch = complete(s)
@@ -561,7 +562,7 @@ func TestBacklogClosesTheLanes(t *testing.T) {
 }
 
 func TestRefusalsAnswerAtOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(leading)
@@ -582,7 +583,7 @@ func TestRefusalsAnswerAtOnce(t *testing.T) {
 }
 
 func TestOneConfChangeIsOutstanding(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Standing(leading)
@@ -664,7 +665,7 @@ func (l fakeLinks) ConnectedFor(uint64, time.Duration) bool { return bool(l) }
 func (l fakeLinks) QuorumFor(time.Duration) bool            { return bool(l) }
 
 func TestStop(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.ClientMessages = 1 })
 		errs := make(chan error, 10)
@@ -694,7 +695,7 @@ func TestStop(t *testing.T) {
 
 // The orderly stop proposes what waits; whoever was handed over waits on for apply.
 func TestCloseDrains(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, _ := start(t, f, func(c *Config) { c.ClientMessages = 1 })
 		s.Standing(leading)
@@ -712,7 +713,7 @@ func TestCloseDrains(t *testing.T) {
 }
 
 func TestHardStopFailsEverybody(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s := New(Config{MemberID: 7, ClientMessages: 10, SystemMessages: 10, Replicate: f, Progress: f})
 		ctx, cancel := context.WithCancelCause(t.Context())
@@ -737,7 +738,7 @@ func TestHardStopFailsEverybody(t *testing.T) {
 }
 
 func TestSubmitWaitsForNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.RequestBytesMax = 50 })
 		r := &wire.Request{Other: leaseRevoke(5)}

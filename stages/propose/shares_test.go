@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 )
 
@@ -66,7 +67,7 @@ func TestFirstShareDecides(t *testing.T) {
 			t.Errorf("%+v of %q: %+v, want the rule of weight %d", c.r, c.r.Username, rule, c.weight)
 		}
 	}
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, func(c *Config) { c.Shares = []Share{{Prefix: "", RequestsPerSecond: 1}} })
 		defer stop()
@@ -86,7 +87,7 @@ func TestFirstShareDecides(t *testing.T) {
 // A rate lets a second's worth through at once, then as much as it says; a refusal says when there is room again. What
 // was refused costs nothing, and a change of the rules forgets nothing.
 func TestShareRates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		defer stop()
@@ -137,7 +138,7 @@ func TestShareRates(t *testing.T) {
 
 // Beyond waiting-max requests are refused until one that waits has ended, whatever way.
 func TestShareWaiting(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		defer stop()
@@ -168,7 +169,7 @@ func TestShareWaiting(t *testing.T) {
 
 // All that a rule of a weight matches takes turns as one client, with so much of what another gets.
 func TestShareWeights(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		defer stop()

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -19,7 +20,7 @@ func (f *finished) Finish(trip *tracing.Trip) { *f = append(*f, *trip) }
 // A request that nobody waits for has its trip finished when its result comes; one that the mailbox does not take, or
 // that never comes back, has none.
 func TestTripsOfSubmittedRequests(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f, done := &fakeRaft{}, finished{}
 		s, stop := start(t, f, func(c *Config) { c.Finisher = &done })
 		submit := func(lease int64) uint64 {

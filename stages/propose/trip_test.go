@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -17,7 +18,7 @@ const ms = int64(time.Millisecond)
 // A trip tells when its request waited for a leader, when it was taken with how many others, when its batch left and
 // when its result came, and of which entry it is.
 func TestTripOfAProposal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		f.onBatch = func(entries []*raftpb.Entry) {
@@ -57,7 +58,7 @@ func TestTripOfAProposal(t *testing.T) {
 
 // What is known of a request that has no result is told too: how far it came.
 func TestTripOfAnUnknownOutcome(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		propose := func() (trip tracing.Trip, err error) {
@@ -100,7 +101,7 @@ func TestTripOfAnUnknownOutcome(t *testing.T) {
 // A read's trip tells when it joined its round, when raft was asked and answered, and how long and how far the view
 // was behind.
 func TestTripOfARead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		s.Published(90)

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -17,7 +18,7 @@ import (
 // A client that sends little does not wait behind the queue of those who flood: what is handed over and has no result
 // yet is bounded, and clients take turns for it. The flood loses nothing by it, and no tick is needed to go on.
 func TestClientsTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		const (
 			floods  = 100
 			each    = 4
@@ -109,7 +110,7 @@ func TestTurnsOfLargeRequests(t *testing.T) {
 		"bound below a batch": {size: 50 << 10, flight: 200 << 10},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				f := &fakeRaft{}
 				s, stop := start(t, f, nil)
 				defer stop()
@@ -161,7 +162,7 @@ func TestTurnsOfLargeRequests(t *testing.T) {
 
 // Small requests of clients that have just begun do not wait for what a flood has under way, up to as much again.
 func TestSmallOnesGoAlong(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		defer stop()
@@ -212,7 +213,7 @@ func TestSmallOnesGoAlong(t *testing.T) {
 
 // Clients that come one by one, each when nobody else waits, are bounded too; one that is alone is not.
 func TestOneByOneIsNotAlone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}
 		s, stop := start(t, f, nil)
 		defer stop()

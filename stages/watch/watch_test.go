@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 )
 
 var seed = flag.Uint64("seed", 1, "of the random test; 0 chooses one")
@@ -88,7 +89,7 @@ func (w *world) change(ops ...op) {
 func both(t *testing.T, fn func(t *testing.T, capacity int)) {
 	for _, capacity := range []int{1000, 1} {
 		t.Run(fmt.Sprintf("capacity %d", capacity), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { fn(t, capacity) })
+			bubble.Test(t, func(t *testing.T) { fn(t, capacity) })
 		})
 	}
 }
@@ -252,7 +253,7 @@ func TestOrderlyStop(t *testing.T) {
 
 // A failing scan stops the stage's worker, and so the member.
 func TestFailedScanEndsTheWorker(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		box := mailbox.New[Inbound](mailbox.Config{Capacity: 4})
 		s := New(Config{In: box.Receiver(), Self: box.Sender(mailbox.Wait), Views: newModel(), Revision: 5, Workers: 1})
 		ctx, cancel := context.WithCancel(t.Context())
@@ -281,7 +282,7 @@ func TestRandomAgainstModel(t *testing.T) {
 			n = rand.Uint64()
 		}
 		t.Run(fmt.Sprintf("seed %d", n), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { randomRun(t, rand.New(rand.NewPCG(n, 0))) })
+			bubble.Test(t, func(t *testing.T) { randomRun(t, rand.New(rand.NewPCG(n, 0))) })
 		})
 		if *seed != 0 && i == 0 {
 			return

@@ -27,6 +27,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
 
@@ -324,7 +325,7 @@ func TestBytesThatAreNoText(t *testing.T) {
 // A collector that is down costs a try now and then, a log line a minute, and what fits into the queue; there is no
 // room while that is full. When it is back, spans flow again.
 func TestCollectorDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		core, lines := observer.New(zap.InfoLevel)
 		c := &client{fail: errors.New("refused")}
 		e, err := newExporter(Config{Queue: 20, Logger: zap.New(core)}, c)
@@ -367,7 +368,7 @@ func TestCollectorDown(t *testing.T) {
 
 // At the end, what waits is exported at once; a collector that does not answer delays it by two seconds at most.
 func TestEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		for _, hang := range []bool{false, true} {
 			c := &client{hang: hang}
 			e, err := newExporter(Config{}, c)

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"sluice/mailbox"
+	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
 
@@ -53,7 +54,7 @@ func get(p *Pipeline, path string, header ...string) *httptest.ResponseRecorder 
 
 // Rates and percentiles are those of the last ten seconds, the worst that of the last two.
 func TestWindows(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		box := mailbox.New[int](mailbox.Config{Name: "persist", Capacity: 1000})
 		stage := tracing.NewStage("persist", nil)
 		p := fake(nil)
@@ -132,7 +133,7 @@ func TestQuantiles(t *testing.T) {
 // A member that does not answer is shown by what it told last, then by nothing; one of another kind as such. Nobody
 // waits for longer than askMax, and who asks at the same time asks the members once.
 func TestMembersThatDoNotAnswer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		hang, asked := false, 0
 		p := fake(func(c *Config) {
 			answer := c.Ask

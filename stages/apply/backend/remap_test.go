@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"sluice/runtime/bubble"
 )
 
 // The trap of bbolt: a commit that outgrows the mapping waits for every open read transaction, and no new one
@@ -211,7 +213,7 @@ func mappedBytes(t *testing.T, path string) int64 {
 
 // The writer's tick tells apply after a batch interval, and only when there is something to seal.
 func TestTick(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		r := start(t, Config{Path: dbPath(t), BatchInterval: 100 * time.Millisecond, BatchLimit: 3})
 		time.Sleep(time.Second)
 		synctest.Wait()

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
@@ -247,7 +248,7 @@ func (s *sum) Add(v float64) { *s += sum(v) }
 // performance.md 3.2: Prepare keeps a spare and fills it and the active segment with written zeros; the next
 // cut takes the spare without making a file; names alternate; Close removes the spare.
 func TestPrepare(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		disk := fault.New()
 		c := config(disk)
 		c.SegmentBytes = 4 << 20
@@ -300,7 +301,7 @@ func TestPrepare(t *testing.T) {
 
 // There are zeros as far ahead of the tail as are wanted, and none in the next segment before this one is nearly full.
 func TestZerosAhead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		disk := fault.New()
 		c := config(disk)
 		c.SegmentBytes = 32 << 20
@@ -328,7 +329,7 @@ func TestZerosAhead(t *testing.T) {
 // A log that grows by large writes and more than 32 MB/s has no zeros ahead of it; once it is slower it has them
 // again.
 func TestNoZerosAheadOfFastLog(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := config(fault.New())
 		start := time.Now()
 		c.Clock = func() int64 { return int64(time.Since(start)) + 1 }
@@ -398,7 +399,7 @@ func TestPrepareBesideWrites(t *testing.T) {
 // A spare that cannot be made is no failure, and is not tried again before the next cut; an error under the
 // active segment is one.
 func TestPrepareErrors(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		disk := fault.New()
 		c := config(disk)
 		c.SegmentBytes = 4 << 20
