@@ -161,7 +161,7 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 	seg := &w.segs[len(w.segs)-1]
 	start := w.clock()
 	if t.Bytes > 0 {
-		if w.prep.active.claim(w.tail+int64(t.Bytes), start) {
+		if w.prep.active.claim(w.tail + int64(t.Bytes)) {
 			w.prep.signal()
 		}
 		if _, err := seg.file.WriteAt(w.enc.buf, w.tail); err != nil {

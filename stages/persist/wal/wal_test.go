@@ -312,8 +312,10 @@ func TestZerosAhead(t *testing.T) {
 		go func() { _ = w.Prepare(t.Context()) }() // until Close
 		written := 0
 		for i := range uint64(27) {
-			w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, i+1, make([]byte, 1<<20)))
-			flush(t, w, true)
+			for n := range uint64(64) {
+				w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, 64*i+n+1, make([]byte, 16<<10)))
+				flush(t, w, n == 63)
+			}
 			written += 1 << 20
 			synctestIdle(t)
 			if ahead := int(zeroed) - written; i < 20 && (ahead < 2<<20 || ahead > 8<<20) {
@@ -326,13 +328,10 @@ func TestZerosAhead(t *testing.T) {
 	})
 }
 
-// A log that grows by large writes and more than 32 MB/s has no zeros ahead of it; once it is slower it has them
-// again.
-func TestNoZerosAheadOfFastLog(t *testing.T) {
+// A log that grows by large writes has no zeros ahead of it; once they are small it has them again.
+func TestNoZerosAheadOfLargeWrites(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := config(fault.New())
-		start := time.Now()
-		c.Clock = func() int64 { return int64(time.Since(start)) + 1 }
 		c.SegmentBytes = 64 << 20
 		var zeroed sum
 		c.Zeroed = &zeroed
@@ -340,24 +339,24 @@ func TestNoZerosAheadOfFastLog(t *testing.T) {
 		defer w.Close()
 		go func() { _ = w.Prepare(t.Context()) }() // until Close
 		index := uint64(0)
-		grow := func(megabytes int, pause time.Duration) (zeros int) {
+		grow := func(megabytes, each int) (zeros int) {
 			synctest.Wait()
 			before := zeroed
-			for range megabytes {
+			for range megabytes << 20 / each {
 				index++
-				w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, index, make([]byte, 1<<20)))
+				w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, index, make([]byte, each)))
 				flush(t, w, true)
-				time.Sleep(pause)
+				time.Sleep(time.Duration(each) * 100) // 10 MB/s
 			}
 			synctest.Wait()
 			return int(zeroed - before)
 		}
-		grow(12, time.Millisecond) // the first zeros are wanted before its pace is known
-		if got := grow(16, time.Millisecond); got > 0 {
-			t.Errorf("%d bytes of zeros ahead of a log that grows by 1 GB/s", got)
+		grow(12, 64<<10) // the first zeros are wanted before the size is known
+		if got := grow(16, 64<<10); got > 0 {
+			t.Errorf("%d bytes of zeros ahead of writes of 64 KiB", got)
 		}
-		if got := grow(24, 100*time.Millisecond); got < 12<<20 {
-			t.Errorf("%d bytes of zeros for 24 MB at 10 MB/s", got)
+		if got := grow(24, 24<<10); got < 12<<20 {
+			t.Errorf("%d bytes of zeros for 24 MB in writes of 24 KiB", got)
 		}
 	})
 }

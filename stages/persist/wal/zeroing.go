@@ -5,7 +5,6 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"sluice/tracing"
 )
@@ -17,10 +16,9 @@ const (
 	zeroAheadBytes = 8 << 20
 	// zeroLeadBytes is how far ahead of the tail zeros begin, so that log and zeroing do not meet.
 	zeroLeadBytes = 1 << 20
-	// A log that takes less than zeroWithin for half of zeroAheadBytes (32 MB/s), and less than zeroWrites writes (128 KiB
-	// each), gets no more zeros for the moment: with such writes they cost the disk more than they save it.
-	zeroWithin = 125 * time.Millisecond
-	zeroWrites = 32
+	// A log that takes less than zeroWrites writes for half of zeroAheadBytes (32 KiB each) gets no more zeros for the
+	// moment: they save each sync the same, and cost the disk as much again as the write.
+	zeroWrites = 128
 	pageBytes  = 4096
 )
 
@@ -36,10 +34,9 @@ type zeroing struct {
 
 	off  atomic.Int64 // the frontier, a multiple of pageBytes; moved under mu
 	want atomic.Int64 // how far there are to be zeros; the log moves it up as it grows
-	skip atomic.Int64 // up to where there need be none, a multiple of pageBytes; the log moves it up when it grows fast
+	skip atomic.Int64 // up to where there need be none, a multiple of pageBytes; the log moves it up for large writes
 
-	wanted int64 // when the log moved want up last, by its clock; the log's own
-	writes int   // since then; the log's own
+	writes int // since the log moved want up last; the log's own
 
 	mu  sync.Mutex // held by the zeroing while it writes and syncs a chunk, by the log while it claims
 	end int64      // guarded by mu; 0 once retired
@@ -66,8 +63,8 @@ func frontier(tail int64) int64 {
 	return (tail + zeroLeadBytes) / pageBytes * pageBytes
 }
 
-// claim is called by the log before it writes up to end, at now by its clock. It says whether more zeros are wanted now.
-func (z *zeroing) claim(end, now int64) (more bool) {
+// claim is called by the log before it writes up to end. It says whether more zeros are wanted now.
+func (z *zeroing) claim(end int64) (more bool) {
 	if z == nil {
 		return false
 	}
@@ -80,13 +77,13 @@ func (z *zeroing) claim(end, now int64) (more bool) {
 	if z.ending() || end+zeroAheadBytes/2 <= z.want.Load() {
 		return false
 	}
-	fast := z.wanted != 0 && now-z.wanted < int64(zeroWithin) && z.writes < zeroWrites
-	z.wanted, z.writes = now, 0
+	large := z.writes < zeroWrites
+	z.writes = 0
 	z.want.Store(end + zeroAheadBytes)
-	if fast {
+	if large {
 		z.skip.Store((end + zeroAheadBytes) / pageBytes * pageBytes)
 	}
-	return !fast
+	return !large
 }
 
 // ending says that the zeros are wanted to the end of the segment: the next one is not far.
