@@ -357,6 +357,13 @@ func (r Receiver[T]) Receive(ctx context.Context, dst []T) ([]T, error) {
 // ErrClosed when the mailbox is closed and empty.
 func (r Receiver[T]) TryReceive(dst []T) ([]T, error) { return r.take(dst, false) }
 
+// Begin says that the receiver sets to work on what it has gathered by several calls: see Stats.InHand.
+func (r Receiver[T]) Begin() {
+	r.m.mu.Lock()
+	r.m.taken = max(r.m.now(), 1)
+	r.m.mu.Unlock()
+}
+
 // take is TryReceive. waits says that the caller will be here again as soon as it is done with what it gets.
 func (r Receiver[T]) take(dst []T, waits bool) ([]T, error) {
 	m := r.m

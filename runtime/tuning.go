@@ -22,6 +22,7 @@ const (
 	creditsMax     = 1 << 12
 	boxBytesMax    = 4 << 30
 	revokeRateMax  = 1_000_000
+	lingerMax      = 50 * time.Millisecond
 	flushPeriodMax = 10 * time.Second
 )
 
@@ -102,6 +103,9 @@ func (m *Member) batches(boxes map[string]mailbox.Metered) []settings.Setting {
 			func(n int64) { m.limit(func(l *propose.Limits) { l.BatchBytes = n }) }),
 		new(kept).setting("batch-persist-bytes", settings.Bytes, 1, persist.BatchBytesMax, persist.BatchBytesMax,
 			"Bytes after which one write of the log ends.", m.persist.SetBatchBytes),
+		new(kept).setting("batch-persist-linger", settings.Duration, 0, int64(lingerMax), int64(persist.LingerDefault),
+			"How long after a slow sync of the log the next may wait for the clients that it has answered. 0 is never.",
+			func(n int64) { m.persist.SetLinger(time.Duration(n)) }),
 	}
 	for _, x := range []struct{ name, box string }{
 		{"replicate", "replicate-intake"}, {"persist", "persist"}, {"apply", "apply"}, {"watch", "watch"},

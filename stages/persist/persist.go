@@ -56,15 +56,18 @@ type Stage struct {
 	Config
 
 	// Owned by Run.
-	core  core
-	plan  plan
-	batch []Message
-	spent spent // on the plan that is carried out
+	core   core
+	linger linger
+	plan   plan
+	batch  []Message
+	spent  spent // on the plan that is carried out
 
 	// Published: when the write that is going on began, by Now; 0 while there is none. Run alone writes it.
 	busy atomic.Int64
 	// Published: the bytes that end a merged batch. SetBatchBytes writes it, Run reads it.
 	batchBytes atomic.Int64
+	// Published: in nanoseconds. SetLinger writes it, Run reads it.
+	lingerMax atomic.Int64
 }
 
 // spent is the time that the disk has taken.
@@ -73,6 +76,10 @@ type spent struct{ write, sync time.Duration }
 // SetBatchBytes sets the bytes that end a merged batch, at most BatchBytesMax, so that the buffer and the wait for an
 // answer stay bounded when big entries queue up. A larger single message is written in parts. Any goroutine.
 func (s *Stage) SetBatchBytes(n int64) { s.batchBytes.Store(min(n, BatchBytesMax)) }
+
+// SetLinger sets for how long after a slow sync the next may wait for the clients that it has answered; 0 is never. Any
+// goroutine.
+func (s *Stage) SetLinger(d time.Duration) { s.lingerMax.Store(int64(d)) }
 
 // Stalled returns for how long the write that is going on has taken; 0 while nothing is written. Any goroutine.
 func (s *Stage) Stalled() time.Duration {
@@ -99,6 +106,7 @@ func New(c Config) *Stage {
 	}
 	s := &Stage{Config: c, core: core{state: c.WAL.State(), last: c.WAL.LastIndex()}}
 	s.SetBatchBytes(BatchBytesMax)
+	s.SetLinger(LingerDefault)
 	return s
 }
 
@@ -108,7 +116,7 @@ func New(c Config) *Stage {
 func (s *Stage) Run(ctx context.Context) error {
 	defer s.WAL.Abandon() // after Close a no-op
 	for {
-		batch, err := s.In.Receive(ctx, s.batch[:0])
+		batch, err := s.receive(ctx)
 		if errors.Is(err, mailbox.ErrClosed) {
 			if err := s.WAL.Close(); err != nil {
 				return fmt.Errorf("close log: %w", err)
@@ -133,6 +141,31 @@ func (s *Stage) Run(ctx context.Context) error {
 	}
 }
 
+// receive waits for a message and takes all that wait; after a slow sync also those that are about to come, see linger.
+func (s *Stage) receive(ctx context.Context) ([]Message, error) {
+	want, until := s.linger.expect(time.Duration(s.lingerMax.Load()))
+	if want == 0 {
+		return s.In.Receive(ctx, s.batch[:0])
+	}
+	defer s.In.Begin()
+	batch, err := s.In.TryReceive(s.batch[:0])
+	early := entriesOf(batch) // these came during the sync
+	if len(batch) == 0 {
+		batch, err = s.In.Receive(ctx, batch)
+	}
+	left := time.Duration(until - s.Now())
+	if err != nil || entriesOf(batch)-early >= want || left <= 0 {
+		return batch, err
+	}
+	limit, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+	for err == nil && entriesOf(batch)-early < want {
+		batch, err = s.In.Receive(limit, batch) // if it is closed, the next call tells so again
+	}
+	s.linger.gave(entriesOf(batch)-early, want)
+	return batch, ctx.Err()
+}
+
 // execute carries the plan out and acknowledges it.
 func (s *Stage) execute(in int64, depth int) error {
 	p := &s.plan
@@ -153,6 +186,9 @@ func (s *Stage) execute(in int64, depth int) error {
 		return err
 	}
 	out := s.Now()
+	if p.entries > 0 {
+		s.linger.synced(p.entries, s.spent.sync, out)
+	}
 	s.Meter.Record(tracing.Stamp{
 		Term: p.term, First: p.first, Last: p.last, In: in, Out: out,
 		Depth: int32(depth), Count: int32(p.entries), Bytes: int64(p.bytes), Write: s.spent.write, Sync: s.spent.sync,
