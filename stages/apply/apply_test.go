@@ -8,6 +8,7 @@ import (
 	"os"
 	"reflect"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/members"
+	"sluice/stages/courtesy"
 	"sluice/stages/wire"
 )
 
@@ -537,4 +539,37 @@ func TestNoSpaceIsAskedFor(t *testing.T) {
 	if m.out.raised != 2 || v.KV.Revision() != 4 || len(v.Alarms) != 1 {
 		t.Errorf("asked %d times, revision %d, alarms %v", m.out.raised, v.KV.Revision(), v.Alarms)
 	}
+}
+
+// TestCompactionCommitsInPortions: while requests come, deletes among large values that stay are committed as the
+// compaction goes, not all at once with the next batch; and an orderly stop does not wait for the rest.
+func TestCompactionCommitsInPortions(t *testing.T) {
+	dir, paused := t.TempDir(), make(pausing)
+	var requests atomic.Uint64
+	m := start(t, dir, func(c *Config) {
+		c.Requests = courtesy.Watch(func() uint64 { return requests.Add(1) })
+		c.Clock, c.CompactionRecordsMax, c.CompactionPause = paused, 20, time.Hour
+	})
+	m.cfg.Backend.SetBatch(time.Hour, 1<<20)
+	for i := range 12 {
+		m.do(put("small", "v"), put(fmt.Sprint("large", i), strings.Repeat("v", rewriteBytes/4)))
+	}
+	m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: 25}})
+	<-paused
+	if index, _ := m.cfg.Backend.Durable(); index != m.index {
+		t.Errorf("entry %d is durable at the first pause, the compaction is %d", index, m.index)
+	}
+	m.stop()
+}
+
+// pausing is a clock on which no wait ends, and that tells of each wait of an hour.
+type pausing chan struct{}
+
+func (pausing) Now() time.Time { return time.Now() }
+
+func (p pausing) After(d time.Duration) <-chan time.Time {
+	if d == time.Hour {
+		p <- struct{}{}
+	}
+	return nil
 }

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -34,6 +35,8 @@ type compacted struct {
 const (
 	sweepPerStep   = 2048             // keys of the index that one step of a sweep visits, for a millisecond at most
 	deletesPerStep = 128              // records that apply deletes before it looks for entries again
+	rewriteBytes   = 512 << 10        // that deletes make one commit write anew: a sync of the log may wait behind them
+	rewriteRateMin = 64 << 20         // of those, for each second that the compactor waits for commits
 	milliseconds   = time.Millisecond // the unit of the compaction histograms
 )
 
@@ -74,32 +77,10 @@ func (s *Stage) RunCompactor(ctx context.Context) error {
 
 // compact carries out one compaction, then has the index swept.
 func (s *Stage) compact(ctx context.Context, job compaction) error {
-	send := s.work.Sender(mailbox.Wait)
-	pace := s.cfg.Requests.Pace()
-	step := compacted{compaction: job}
-	for !step.done {
-		v := s.View()
-		if v.generation != job.generation { // the database was replaced by a snapshot, which knows nothing of it
-			v.Release()
-			return nil
-		}
-		begun := s.cfg.Clock.Now()
-		step.deletes, step.done = job.c.Next(v.KV, s.cfg.CompactionRecordsMax)
-		v.Release()
-		step.total += len(step.deletes)
-		s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(s.cfg.Clock.Now().Sub(begun)))
-		for _, this := range step.parts() {
-			if err := send.Send(ctx, work{compacted: this}); err != nil {
-				return err
-			}
-			pace.GiveWay()
-		}
-		if !step.done {
-			if err := s.pause(ctx, s.cfg.CompactionPause); err != nil {
-				return err
-			}
-		}
+	if done, err := s.deleteAll(ctx, job); !done {
+		return err
 	}
+	send := s.work.Sender(mailbox.Wait)
 	for {
 		swept := make(chan bool, 1)
 		if err := send.Send(ctx, work{swept: swept}); err != nil {
@@ -119,6 +100,71 @@ func (s *Stage) compact(ctx context.Context, job compaction) error {
 			return err
 		}
 	}
+}
+
+// deleteAll sends apply the deletes of a compaction. It pauses after every CompactionRecordsMax records; these may be a
+// gigabyte, so it also gives way in between, to requests on the processor and to the log on the disk. False without an
+// error: the database was replaced by a snapshot, which knows nothing of the compaction.
+func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err error) {
+	send := s.work.Sender(mailbox.Wait)
+	pace := s.cfg.Requests.Pace()
+	step, records := compacted{compaction: job}, max(s.cfg.CompactionRecordsMax, 1)
+	commitAt := int64(rewriteBytes) // of Disturbed
+	var took time.Duration          // by the scans since the last pause
+	for {
+		v := s.View()
+		if v.generation != job.generation {
+			v.Release()
+			return false, nil
+		}
+		begun := s.cfg.Clock.Now()
+		step.deletes, step.done = job.c.Next(v.KV, records-job.c.Scanned()%records)
+		v.Release()
+		took += s.cfg.Clock.Now().Sub(begun)
+		step.total += len(step.deletes)
+		for _, this := range step.parts() {
+			if err := send.Send(ctx, work{compacted: this}); err != nil {
+				return false, err
+			}
+			pace.GiveWay()
+		}
+		if step.done {
+			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
+			return true, nil
+		}
+		if job.c.Disturbed() >= commitAt && pace.Wanted() {
+			portion, err := s.commitDeletes(ctx)
+			if err != nil {
+				return false, err
+			}
+			commitAt = job.c.Disturbed() + portion
+		}
+		if job.c.Scanned()%records == 0 {
+			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
+			took = 0
+			if err := s.pause(ctx, s.cfg.CompactionPause); err != nil {
+				return false, err
+			}
+		}
+	}
+}
+
+// commitDeletes waits until the deletes that apply has are durable, and returns how many bytes the next ones may have
+// written anew. Where commits take long, for a slow disk or for what else is in them, these are more: a compaction
+// that falls behind the writes would let the database grow to its quota.
+func (s *Stage) commitDeletes(ctx context.Context) (portion int64, err error) {
+	begun := s.cfg.Clock.Now()
+	select {
+	case <-s.cfg.Backend.Demand():
+	case <-s.stopped:
+		return 0, mailbox.ErrClosed
+	case <-ctx.Done():
+		return 0, context.Cause(ctx)
+	}
+	if err := s.cfg.Backend.Flushed(ctx); err != nil {
+		return 0, fmt.Errorf("flush the deletes of a compaction: %w", err)
+	}
+	return max(rewriteBytes, int64(s.cfg.Clock.Now().Sub(begun).Seconds()*rewriteRateMin)), nil
 }
 
 // parts cuts a step into such that apply is not busy with for long. The last one ends it.

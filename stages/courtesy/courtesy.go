@@ -33,15 +33,15 @@ type Requests struct {
 // Watch makes a Requests from a counter that grows with every short request, or with every batch of them.
 func Watch(count func() uint64) *Requests { return &Requests{count: count, base: time.Now()} }
 
-// coming says whether there was a request recently, as far as those have noticed who ask.
-func (r *Requests) coming(now time.Time) bool {
+// coming says whether there was a request within so long a time, as far as those have noticed who ask.
+func (r *Requests) coming(now time.Time, within time.Duration) bool {
 	since := int64(now.Sub(r.base))
 	if n := r.count(); n != r.seen.Load() {
 		r.seen.Store(n)
 		r.at.Store(since)
 		return true
 	}
-	return since-r.at.Load() < int64(recent)
+	return since-r.at.Load() < int64(within)
 }
 
 // Pace is that of one piece of long work, on one goroutine.
@@ -62,10 +62,14 @@ func (p *Pace) GiveWay() {
 	}
 	now := time.Now()
 	switch {
-	case !p.requests.coming(now):
+	case !p.requests.coming(now, recent):
 		p.began = now
 	case now.Sub(p.began) >= stint:
 		time.Sleep(rest)
 		p.began = time.Now()
 	}
 }
+
+// Wanted says whether there were requests within the last second. It is for work on the disk, of which there is no
+// second one: even rare requests wait behind it.
+func (p *Pace) Wanted() bool { return p.requests != nil && p.requests.coming(time.Now(), time.Second) }

@@ -372,16 +372,21 @@ func (b *Backend) answerOrFailure(done <-chan error) error {
 	}
 }
 
-// demand asks apply for a seal and waits for it.
-func (b *Backend) demand(ctx context.Context) error {
+// Demand asks apply for a seal, which closes the channel. Any goroutine.
+func (b *Backend) Demand() <-chan struct{} {
 	d := make(chan struct{})
 	b.mu.Lock()
 	b.demands = append(b.demands, d)
 	b.demanded.Store(true)
 	b.mu.Unlock()
 	b.signal()
+	return d
+}
+
+// demand asks apply for a seal and waits for it.
+func (b *Backend) demand(ctx context.Context) error {
 	select {
-	case <-d:
+	case <-b.Demand():
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

@@ -391,3 +391,24 @@ func TestReclaimedIndexChangesInPlace(t *testing.T) {
 		t.Error("a page was copied that no view shows")
 	}
 }
+
+// TestCompactionOfLargeValues: a step is bounded in bytes too, and what stays beside a deleted record is counted once.
+func TestCompactionOfLargeValues(t *testing.T) {
+	s, mem := emptyStore(t)
+	const each = scanBytes / 2
+	for _, key := range "ab-c-def-" { // of "-" only the last stays: b, c and d are disturbed
+		mustPut(t, s, string(key), string(make([]byte, each)))
+	}
+	if err := s.Compact(s.Revision()); err != nil {
+		t.Fatal(err)
+	}
+	v := s.Publish(mem.snapshot())
+	c := s.NextCompaction()
+	steps := 0
+	for done := false; !done; steps++ {
+		_, done = c.Next(v, 1000)
+	}
+	if steps != 5 || c.Scanned() != 9 || c.Disturbed()/each != 3 {
+		t.Errorf("%d steps, %d records, %d disturbed; want 5, 9, 3", steps, c.Scanned(), c.Disturbed()/each)
+	}
+}

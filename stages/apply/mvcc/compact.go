@@ -100,12 +100,15 @@ func (s *Store) FinishCompaction(c *Compaction) {
 // last, calls FinishCompaction. The worker holds a view only during a call, so none pins the database.
 type Compaction struct {
 	compactionJob
-	tree *btree.BTreeG[item] // until the keep set is built
-	keep []revision          // the records that stay, in order
-	met  int                 // records of keep that the walk has passed
-	from []byte              // the record to go on with
-	hash uint32
-	done bool
+	tree      *btree.BTreeG[item] // until the keep set is built
+	keep      []revision          // the records that stay, in order
+	met       int                 // records of keep that the walk has passed
+	from      []byte              // the record to go on with
+	hash      uint32
+	scanned   int
+	disturbed int64
+	before    int // bytes of the last record if it stays and is not in disturbed, -1 if it is deleted
+	done      bool
 }
 
 // Revision returns the revision up to which c compacts.
@@ -115,8 +118,33 @@ func (c *Compaction) Revision() int64 { return c.rev }
 // was resumed after a restart.
 func (c *Compaction) Hash() uint32 { return c.hash }
 
-// Next looks at up to recordsMax more records, in order, and returns the keys of those to delete. v is any
-// view from the one published with the compaction on; it shows the deletes of earlier calls or not.
+// Scanned returns how many records Next has looked at.
+func (c *Compaction) Scanned() int { return c.scanned }
+
+// Disturbed returns the bytes of those records so far that stay beside one that is deleted. The backend writes a leaf
+// anew for a delete, with all that stays in it: so this tells what the deletes cost the disk, and their number does not.
+func (c *Compaction) Disturbed() int64 { return c.disturbed }
+
+// pass counts a record of so many bytes.
+func (c *Compaction) pass(bytes int, kept bool) {
+	c.scanned++
+	switch {
+	case !kept:
+		c.disturbed += int64(max(c.before, 0))
+		c.before = -1
+	case c.before < 0:
+		c.disturbed += int64(bytes)
+		c.before = 0
+	default:
+		c.before = bytes
+	}
+}
+
+// scanBytes is after how many bytes of records a call of Next ends: some tenths of a millisecond of hashing.
+const scanBytes = 256 << 10
+
+// Next looks at up to recordsMax more records, in order, fewer if they make scanBytes, and returns the keys of those to
+// delete. v is any view from the one published with the compaction on; it shows the deletes of earlier calls or not.
 //
 // The hash of the compaction (disk-and-peer.md 10.2) is taken on the way: over the records before they are
 // deleted, those left out that the previous compaction had already made unreachable.
@@ -134,16 +162,17 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 		c.from = revision{}.append(nil)
 	}
 	end := revision{main: c.rev + 1}.append(nil)
-	n, ended := 0, true
+	last, bytes, ended := c.scanned+recordsMax, 0, true
 	v.reader.Scan(backend.Key, c.from, end, func(key, value []byte) bool {
-		if n == recordsMax {
+		if c.scanned == last || bytes >= scanBytes {
 			c.from = append(c.from[:0], key...)
 			ended = false
 			return false
 		}
-		n++
+		bytes += len(value)
 		rev := parseRevision(key)
 		kept := c.keeps(rev)
+		c.pass(len(value), kept)
 		if !kept {
 			deletes = append(deletes, slices.Clone(key))
 		}
