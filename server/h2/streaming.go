@@ -62,12 +62,21 @@ func (ss *serverStream) SetTrailer(md metadata.MD) { _ = (*stream)(ss).SetTraile
 
 // SendMsg waits until the client has taken all but queueBytesMax of what was sent before. Its error ends the
 // call, whatever the handler returns.
+//
+// While more of the client's messages wait for the handler, the write is left to the answer to the last of them, for
+// deferMax at most: a client renews thousands of leases at once, and a write costs several times as much as a renewal.
 func (ss *serverStream) SendMsg(v any) error {
-	err := ss.SendHeld(v)
-	if err == nil {
-		ss.Flush()
+	if err := ss.SendHeld(v); err != nil {
+		return err
 	}
-	return err
+	s := (*stream)(ss)
+	s.c.mu.Lock()
+	if len(s.msgs) > 0 {
+		s.c.writeLater()
+	} else {
+		s.writeNow()
+	}
+	return nil
 }
 
 // SendHeld is SendMsg, but what it sends may stay in the connection's output until Flush is called on any of its

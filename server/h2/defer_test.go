@@ -1,0 +1,73 @@
+package h2_test
+
+import (
+	"context"
+	"net"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+
+	"sluice/runtime/bubble"
+	"sluice/server/h2"
+)
+
+// countedConn counts writes.
+type countedConn struct {
+	net.Conn
+	writes atomic.Int64
+}
+
+func (c *countedConn) Write(p []byte) (int, error) {
+	c.writes.Add(1)
+	return c.Conn.Write(p)
+}
+
+// The answers to a burst of messages share a write, and get to the client also when the handler is stuck at a later one.
+func TestAnswersToBurstShareWrite(t *testing.T) {
+	const burst = 100
+	bubble.Test(t, func(t *testing.T) {
+		come := make(chan struct{})
+		handler := func(_ any, ss grpc.ServerStream) (err error) {
+			<-come
+			for n := 0; n < burst && err == nil; n++ {
+				m := new(bytesValue)
+				if err = ss.RecvMsg(m); err == nil {
+					err = ss.SendMsg(m)
+				}
+			}
+			<-ss.Context().Done()
+			return err
+		}
+		s := h2.New(h2.Config{Codec: encoding.GetCodecV2("proto"), Buffers: mem.DefaultBufferPool(), MessageBytesMax: messages})
+		defer s.Stop()
+		s.RegisterService(&grpc.ServiceDesc{ServiceName: "test.World", HandlerType: (*any)(nil), Streams: []grpc.StreamDesc{
+			{StreamName: "Chat", ServerStreams: true, ClientStreams: true, Handler: handler},
+		}}, nil)
+		near, far := net.Pipe()
+		counted := &countedConn{Conn: far}
+		go s.Serve(h2.Conn{Conn: counted})
+		c := (&served{address: "127.0.0.1:1"}).dial(t,
+			grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return near, nil }))
+		chat := open(within(t), t, c, "Chat", true)
+		for n := range burst + 1 {
+			if err := chat.SendMsg(numbered(n)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		synctest.Wait()
+		counted.writes.Store(0)
+		close(come)
+		for n := range burst {
+			if m := new(bytesValue); chat.RecvMsg(m) != nil || number(m) != n {
+				t.Fatalf("answer %d is %v", n, m)
+			}
+		}
+		if n := counted.writes.Load(); n > 3 { // the client pings when data comes
+			t.Errorf("%d writes for %d answers", n, burst)
+		}
+	})
+}
