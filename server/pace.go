@@ -16,6 +16,9 @@ const (
 	// small, for keys and values lie in memory without pointers, and by the proportion alone a busy member would
 	// collect every few hundred requests.
 	allocateMin = 32 << 20
+	// stackWeight is how many bytes more may be allocated for a byte of a goroutine's stack, whose frames have to be
+	// unwound one by one; allocateStacksMax bounds that.
+	stackWeight, allocateStacksMax = 64, 256 << 20
 	// allocateStart is how much a start may allocate before the first collection, and heapMin the heap at which Go
 	// collects first, at its own percentage.
 	allocateStart, heapMin = 256 << 20, 4 << 20
@@ -35,8 +38,12 @@ const (
 // gcPercent is the GC percentage that lets as many bytes be allocated on top of live as a collection has to scan, and
 // allocateMin more: the work of a collection then stays in proportion to what is allocated. Go's own rule takes all
 // that is live, scanned or not, and a store of keys without pointers would grow to twice its size.
-func gcPercent(live, scan uint64) int {
-	return max(gcPercentMin, int((allocateMin+scan)*100/max(live, 1<<20)))
+//
+// Stacks count stackWeight times. With a thousand busy connections they are most of a collection's 40 ms, in which
+// every request is slow, and hardly any of its bytes.
+func gcPercent(h heap) int {
+	allocate := allocateMin + h.scan + min(stackWeight*h.stacks, allocateStacksMax)
+	return max(gcPercentMin, int(allocate*100/max(h.live, 1<<20)))
 }
 
 // heap is a look at the memory of the process.
@@ -46,15 +53,17 @@ type heap struct {
 	objects   uint64 // live and not yet collected
 	free      uint64 // kept for use, and not given back to the kernel
 	allocated uint64 // since the start
+	stacks    uint64 // of scan
 }
 
 func lookAtHeap() heap {
 	s := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
-		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/stack:bytes"},
 	}
 	metrics.Read(s)
-	return heap{s[0].Value.Uint64(), s[1].Value.Uint64(), s[2].Value.Uint64(), s[3].Value.Uint64(), s[4].Value.Uint64()}
+	at := func(i int) uint64 { return s[i].Value.Uint64() }
+	return heap{at(0), at(1), at(2), at(3), at(4), at(5)}
 }
 
 // wasteful says that h, quiet since before, holds memory that it does not need: garbage, which without new
@@ -143,7 +152,7 @@ func (p *pacing) collected() {
 		return
 	}
 	h := lookAtHeap()
-	want := gcPercent(h.live, h.scan)
+	want := gcPercent(h)
 	if diff := want - p.percent; diff > p.percent/8 || -diff > p.percent/8 {
 		p.percent = want
 		debug.SetGCPercent(want)

@@ -19,8 +19,16 @@ func TestGCPercent(t *testing.T) {
 		{128 << 20, 128 << 20, 125}, // a little above it if all is pointers
 		{1 << 40, 1 << 20, 10},
 	} {
-		if got := gcPercent(c.live, c.scan); got != c.want {
+		if got := gcPercent(heap{live: c.live, scan: c.scan}); got != c.want {
 			t.Errorf("gcPercent(%d, %d) = %d, want %d", c.live, c.scan, got, c.want)
+		}
+	}
+}
+
+func TestStacksMakeCollectionsRarer(t *testing.T) {
+	for stacks, want := range map[uint64]int{0: 40, 1 << 20: 104, 4 << 20: 296, 8 << 20: 296} {
+		if got := gcPercent(heap{live: 100 << 20, scan: 8 << 20, stacks: stacks}); got != want {
+			t.Errorf("%d bytes of stacks: %d percent, want %d", stacks, got, want)
 		}
 	}
 }
