@@ -23,6 +23,7 @@ type clientConn struct {
 	tls         *tls.ConnectionState // nil in plaintext; fixed before the connection is served
 	loads       *loads               // where load is summed up; nil in tests
 	load        meter                // what came and went on it
+	records     records              // of the write to TLS that is going on
 
 	mu     sync.Mutex // guards below: handlers, writers and whoever closes
 	number uint64     // of those with watches, from 1; 0 until it is asked for

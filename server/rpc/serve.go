@@ -307,7 +307,7 @@ func (s *Server) welcomeTLS(ctx context.Context, v *served, e *Endpoint, c *clie
 	case !e.secure.grpc || !speaksHTTP2:
 		v.toHTTPS.give(secure)
 	case v.nativeTLS != nil:
-		v.nativeTLS.Serve(h2.Conn{Conn: secure, Peer: c.peer(), Web: v.webOf(e, secure)})
+		v.nativeTLS.Serve(h2.Conn{Conn: joinedTLS{secure, &c.records}, Peer: c.peer(), Web: v.webOf(e, secure)})
 	case e.secure.http && c.offersHTTP1:
 		v.toHTTPS.give(secure)
 	default:

@@ -1,0 +1,63 @@
+package rpc
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/tls"
+	"io"
+	"net"
+	"net/http/httptest"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice/runtime/bubble"
+)
+
+// writeCounter counts the writes of one goroutine.
+type writeCounter struct {
+	net.Conn
+	writes int
+}
+
+func (c *writeCounter) Write(p []byte) (int, error) {
+	c.writes++
+	return c.Conn.Write(p)
+}
+
+// A write to TLS reaches the client whole, in one write to the socket or two, and Close ends one that is stuck at once.
+func TestRecordsAreJoined(t *testing.T) {
+	certified := httptest.NewTLSServer(nil)
+	certified.Close()
+	bubble.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		socket := &writeCounter{Conn: far}
+		below := &clientConn{Conn: socket}
+		server := joinedTLS{tls.Server(below, certified.TLS), &below.records}
+		client := tls.Client(near, &tls.Config{InsecureSkipVerify: true})
+		ended := make(chan error)
+		write := func(p []byte) {
+			_, err := server.Write(p)
+			ended <- err
+		}
+		for i, size := range []int{1, 64 << 10, 64 << 10, 1, recordBytesMax, recordBytesMax + 1, 64<<10 + 1, 64 << 10, 9} {
+			sent, got := make([]byte, size), make([]byte, size)
+			_, _ = rand.Read(sent)
+			socket.writes = 0
+			go write(sent)
+			if _, err := io.ReadFull(client, got); err != nil || <-ended != nil || !bytes.Equal(got, sent) {
+				t.Fatalf("%d bytes did not come as they were sent: %v", size, err)
+			}
+			if i > 0 && socket.writes > 2 { // the first has the handshake
+				t.Errorf("%d writes for %d bytes", socket.writes, size)
+			}
+		}
+		go write(make([]byte, 64<<10))
+		synctest.Wait()
+		began := time.Now()
+		server.Close()
+		if err := <-ended; err == nil || time.Since(began) > 0 {
+			t.Errorf("the write ended with %v, %v after Close", err, time.Since(began))
+		}
+	})
+}
