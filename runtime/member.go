@@ -251,7 +251,8 @@ func (m *Member) buildReplicate(view *apply.View) (err error) {
 		Metrics:  m.replicateMetrics(),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
-			Append: m.meters.trails.Append,
+			Heartbeat: m.meters.trails.Heartbeat,
+			Append:    m.meters.trails.Append,
 		},
 		Noticed: m.cfg.Tracer,
 	})

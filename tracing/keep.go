@@ -11,7 +11,8 @@ import (
 // A member that tells of a slow request asks the others for their part of it, all requests of a moment in one
 // question: CallKeep, below the peers' own path for calls between members of this daemon. Who is asked answers from
 // its trails, in wall-clock times, and exports its own spans. Both are JSON and carry a version: an unknown one is
-// refused, unknown fields are not looked at.
+// refused, unknown fields are not looked at. A read takes two questions: only the leader knows by which heartbeat it
+// asked the followers.
 //
 // Rule: design.md section 6.
 
@@ -41,11 +42,12 @@ var (
 
 // question asks for one request.
 type question struct {
-	Context  Context // invalid: no spans are wanted
-	Term     uint64
-	Index    uint64
-	Round    uint64
-	Revision int64
+	Context   Context // invalid: no spans are wanted
+	Term      uint64
+	Index     uint64
+	Round     uint64
+	Heartbeat uint64 // of Term
+	Revision  int64
 }
 
 // The wire forms. Times are nanoseconds of Unix time.
@@ -56,11 +58,12 @@ type (
 		List    []wireQuestion `json:"ask"`
 	}
 	wireQuestion struct {
-		Context  []byte `json:"c,omitempty"` // as Context.Append has it
-		Term     uint64 `json:"t,omitempty"`
-		Index    uint64 `json:"i,omitempty"`
-		Round    uint64 `json:"r,omitempty"`
-		Revision int64  `json:"rev,omitempty"`
+		Context   []byte `json:"c,omitempty"` // as Context.Append has it
+		Term      uint64 `json:"t,omitempty"`
+		Index     uint64 `json:"i,omitempty"`
+		Round     uint64 `json:"r,omitempty"`
+		Heartbeat uint64 `json:"h,omitempty"`
+		Revision  int64  `json:"rev,omitempty"`
 	}
 	wireAnswers struct {
 		Version int         `json:"v"`
@@ -79,12 +82,13 @@ type (
 		Felt      bool        `json:"felt,omitempty"`
 	}
 	wireStamp struct {
-		In    int64  `json:"in,omitempty"`
-		Out   int64  `json:"out"`
-		Term  uint64 `json:"t,omitempty"`
-		Write int64  `json:"w,omitempty"`
-		Sync  int64  `json:"s,omitempty"`
-		Peer  uint64 `json:"p,omitempty"`
+		In        int64  `json:"in,omitempty"`
+		Out       int64  `json:"out"`
+		Term      uint64 `json:"t,omitempty"`
+		Write     int64  `json:"w,omitempty"`
+		Sync      int64  `json:"s,omitempty"`
+		Peer      uint64 `json:"p,omitempty"`
+		Heartbeat uint64 `json:"h,omitempty"`
 	}
 )
 
@@ -108,6 +112,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 	for i := range list {
 		q := &list[i]
 		story := home.Trails.story(q.Term, q.Index, q.Round, asker)
+		story.Heartbeat = home.Trails.heartbeat(q.Term, q.Heartbeat)
 		if !story.Told() {
 			t.cfg.Metrics.dropped(dropStamps, 1)
 			continue
@@ -129,6 +134,7 @@ func (s *spanning) asked(story *Story, q *question) {
 	if r := story.Round; r.Out != 0 {
 		s.add(q.Context.Span, partQuorum, 0, r.In, r.Out, Attr{Key: "member", Text: s.t.cfg.Name})
 	}
+	s.heartbeat(q.Context.Span, story.Heartbeat)
 	if q.Index != 0 {
 		s.fellow(story, q.Term, q.Index)
 	}
@@ -136,13 +142,14 @@ func (s *spanning) asked(story *Story, q *question) {
 }
 
 // ask puts the questions of all matters to the members that they are for, at the same time, and adds what they know.
-func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter) {
+// Those beyond limit are not asked for.
+func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter, limit *pace) {
 	of := map[uint64][]*matter{}
 	for _, c := range cases {
 		if len(c.of) == 0 {
 			continue
 		}
-		if !t.asked.take(Clock(), 1) {
+		if !limit.take(Clock(), 1) {
 			t.cfg.Metrics.dropped(dropAsk, 1)
 			continue
 		}
@@ -192,7 +199,9 @@ func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter) {
 func askOne(ctx context.Context, home *Home, id uint64, list []*matter) ([]Story, error) {
 	q := wireQuestions{Version: keepVersion, From: home.ID}
 	for _, c := range list {
-		w := wireQuestion{Term: c.ask.Term, Index: c.ask.Index, Round: c.ask.Round, Revision: c.ask.Revision}
+		w := wireQuestion{
+			Term: c.ask.Term, Index: c.ask.Index, Round: c.ask.Round, Heartbeat: c.ask.Heartbeat, Revision: c.ask.Revision,
+		}
 		if c.ask.Context.Valid() {
 			w.Context = c.ask.Context.Append(nil)
 		}
@@ -218,7 +227,7 @@ func decodeQuestions(body []byte) (from uint64, list []question, err error) {
 		return 0, nil, fmt.Errorf("%w: %d requests in a question", ErrKeep, len(w.List))
 	}
 	for _, q := range w.List {
-		out := question{Term: q.Term, Index: q.Index, Round: q.Round, Revision: q.Revision}
+		out := question{Term: q.Term, Index: q.Index, Round: q.Round, Heartbeat: q.Heartbeat, Revision: q.Revision}
 		if len(q.Context) > 0 {
 			var ok bool
 			if out.Context, ok = DecodeContext(q.Context); !ok {
@@ -265,6 +274,7 @@ func (s *Story) wire(wall int64) (w wireStory) {
 		}
 		out := wireStamp{
 			In: st.In + wall, Out: st.Out + wall, Term: st.Term, Write: int64(st.Write), Sync: int64(st.Sync), Peer: st.Peer,
+			Heartbeat: st.Heartbeat,
 		}
 		if st.In == 0 {
 			out.In = 0
@@ -293,6 +303,7 @@ func (w *wireStory) story() (s Story) {
 		}
 		return Stamp{
 			In: w.In, Out: w.Out, Term: w.Term, Write: time.Duration(w.Write), Sync: time.Duration(w.Sync), Peer: w.Peer,
+			Heartbeat: w.Heartbeat,
 		}
 	}
 	all := func(list []wireStamp, most int) (out []Stamp) {

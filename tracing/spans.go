@@ -55,13 +55,14 @@ const (
 
 // The names of spans that are no parts.
 const (
-	spanRound    = "round"    // of a read: from asking for its index until that came
-	spanLeader   = "leader"   // all that the leader did for another member's request
-	spanFollower = "follower" // the same of a follower
-	spanFlush    = "flush"
-	spanWatch    = "watch"
-	spanSent     = "sent"
-	spanExpire   = "expire" // of a revocation: from when the lease ran out until the revocation left
+	spanRound     = "round"     // of a read: from asking for its index until that came
+	spanHeartbeat = "heartbeat" // of a read: a follower confirms that its leader leads
+	spanLeader    = "leader"    // all that the leader did for another member's request
+	spanFollower  = "follower"  // the same of a follower
+	spanFlush     = "flush"
+	spanWatch     = "watch"
+	spanSent      = "sent"
+	spanExpire    = "expire" // of a revocation: from when the lease ran out until the revocation left
 )
 
 // sentMax bounds the streams of one revision that get spans.
@@ -154,6 +155,16 @@ func (s *spanning) round(c *matter, barrier [8]byte) {
 	round := s.add(barrier, spanRound, 0, trip.Asked, end, Attr{Key: "raft.read_index", Number: int64(trip.ReadIndex)})
 	if own := c.own.Round; own.Out != 0 && c.leader == c.self {
 		s.add(round, partQuorum, 0, own.In, own.Out, Attr{Key: "member", Text: s.t.cfg.Name})
+	}
+	led := c.led()
+	s.heartbeat(round, s.home.Trails.heartbeat(led.Term, led.Heartbeat))
+}
+
+// heartbeat makes the span of this follower's part in a round, if it had one.
+func (s *spanning) heartbeat(round [8]byte, st Stamp) {
+	if st.Out != 0 {
+		s.add(round, spanHeartbeat, 0, st.In, st.Out, Attr{Key: "member", Text: s.t.cfg.Name},
+			Attr{Key: "raft.term", Number: int64(st.Term)}, Attr{Key: "peer", Text: s.t.name(s.home, st.Peer)})
 	}
 }
 

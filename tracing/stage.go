@@ -34,6 +34,7 @@ type Stamp struct {
 	Bytes       int64
 	Write, Sync time.Duration // of persist and the backend: how much of it was spent writing and syncing
 	Peer        uint64        // member that it came from or is about, see Trails
+	Heartbeat   uint64        // of a leader's read round: the number, in Term, of the heartbeat that asked the others about it
 }
 
 var base = time.Now()

@@ -17,6 +17,8 @@ type Story struct {
 
 	// Round is that of a linearizable read. Peer says who asked.
 	Round Stamp
+	// Heartbeat is a follower's part in it.
+	Heartbeat Stamp
 }
 
 const (
@@ -28,7 +30,8 @@ const (
 
 // Told says whether the member knows anything of the request.
 func (s *Story) Told() bool {
-	return s.Append.Out != 0 || s.Persist.Out != 0 || s.Commit.Out != 0 || s.Apply.Out != 0 || s.Round.Out != 0
+	return s.Append.Out != 0 || s.Persist.Out != 0 || s.Commit.Out != 0 || s.Apply.Out != 0 || s.Round.Out != 0 ||
+		s.Heartbeat.Out != 0
 }
 
 // Leads says whether the entry entered the log of its term on this member.
@@ -93,6 +96,20 @@ func (t *Trails) ReadRound(round, peer uint64) (found Stamp) {
 			found = st
 		}
 		return found.Out == 0
+	})
+	return found
+}
+
+// heartbeat looks up this member's answer to a heartbeat, 0 for none. Every term numbers them anew.
+func (t *Trails) heartbeat(term, number uint64) (found Stamp) {
+	if t == nil || number == 0 {
+		return found
+	}
+	t.Heartbeat.Each(number, func(st Stamp) bool {
+		if st.Term == term {
+			found = st // the oldest: a leader repeats it until a quorum has answered
+		}
+		return st.Term >= term
 	})
 	return found
 }

@@ -89,9 +89,35 @@ func (t *Tracer) tell(ctx context.Context, batch []telling) {
 			t.noticed(home, m, wall)
 		}
 	}
-	t.ask(ctx, home, cases)
+	t.ask(ctx, home, cases, t.asked)
 	for _, c := range cases {
-		t.conclude(home, c, wall)
+		if c.of = nil; t.conclude(home, c, wall) {
+			c.turnToFollowers(home)
+		}
+	}
+	t.ask(ctx, home, cases, t.askedAgain)
+}
+
+// led is a read's round as its leader has stamped it; zero if that is not known.
+func (c *matter) led() Stamp {
+	if leader := c.other(c.leader); leader != nil && c.trip.Index == 0 {
+		return leader.Round
+	}
+	return Stamp{}
+}
+
+// turnToFollowers makes the question for their part of a read.
+func (c *matter) turnToFollowers(home *Home) {
+	round := c.led()
+	if round.Heartbeat == 0 {
+		return
+	}
+	c.ask = question{Context: c.trip.Context, Term: round.Term, Heartbeat: round.Heartbeat}
+	c.ask.Context.Span = c.trip.Context.part(c.self, spanRound, 0)
+	for _, f := range home.Members() {
+		if f.ID != c.self && f.ID != c.leader {
+			c.of = append(c.of, f.ID)
+		}
 	}
 }
 
@@ -138,8 +164,8 @@ func (t *Tracer) matter(home *Home, m *telling) *matter {
 	return c
 }
 
-// conclude makes a matter's record and spans.
-func (t *Tracer) conclude(home *Home, c *matter, wall int64) {
+// conclude makes a matter's record and spans, and says whether it has exported any.
+func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
 	t.cfg.Metrics.kept[c.why].Inc()
 	pieces := way(c.trip, &c.own)
 	var blame, where string
@@ -148,7 +174,7 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) {
 		t.records.add(Clock(), t.record(c.trip, pieces, blame, where, wall))
 	}
 	if t.cfg.Exporter == nil || !t.room() {
-		return
+		return false
 	}
 	s := spanning{t: t, home: home, wall: wall, context: &c.trip.Context}
 	s.request(c, pieces, blame, where)
@@ -156,6 +182,7 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) {
 	if t.cfg.Metrics.show != nil {
 		t.cfg.Metrics.show(c.trip, pieces, wall)
 	}
+	return true
 }
 
 // judge makes the verdict on a slow request, and counts it and its time.

@@ -72,6 +72,7 @@ type Tracer struct {
 	head, tail   *pace
 
 	asked, questions *pace
+	askedAgain       *pace // of followers about reads, which adds spans only: it takes nothing from verdicts
 	records          records
 	pulse            pulse
 	spared           map[uint64]int64 // of the worker: members that have not answered, and until when they are not asked
@@ -93,9 +94,10 @@ func NewTracer(cfg Config) *Tracer {
 		cfg: cfg, hurry: make(chan struct{}),
 		in:   mailbox.New[telling](mailbox.Config{Name: "tracer", Capacity: cfg.Mailbox}),
 		head: newPace(int64(cfg.Spans), now), tail: newPace(tailPerSecond, now),
-		asked: newPace(askedPerSecond, now), questions: newPace(questionsPerSecond, now),
-		records: records{log: cfg.Logger, lines: newPace(recordLinesPerSecond, now)},
-		spared:  make(map[uint64]int64),
+		asked: newPace(askedPerSecond, now), askedAgain: newPace(askedPerSecond, now),
+		questions: newPace(questionsPerSecond, now),
+		records:   records{log: cfg.Logger, lines: newPace(recordLinesPerSecond, now)},
+		spared:    make(map[uint64]int64),
 	}
 	t.SetSlow(cfg.Slow)
 	t.SetQueued(cfg.Queued)

@@ -322,12 +322,14 @@ func TestSampledRead(t *testing.T) {
 				Confirmed: now + 10, Published: now + 11, Admitted: now + 12, Read: now + 13, Ended: now + 14, Round: 40, ReadIndex: 7,
 			}
 			ms.trails[0].Round.Record(Stamp{First: 40, Last: 40, In: now + 2, Out: now + 10})
-			ms.trails[1].Round.Record(Stamp{First: 40, Last: 40, In: now + 4, Out: now + 8, Peer: 1})
+			ms.trails[1].Round.Record(Stamp{First: 40, Last: 40, In: now + 4, Out: now + 8, Peer: 1, Term: 2, Heartbeat: 6})
+			ms.trails[0].Heartbeat.Record(Stamp{Term: 1, First: 6, Last: 6, In: now + 5, Out: now + 6}) // another leader's
+			ms.trails[2].Heartbeat.Record(Stamp{Term: 2, First: 5, Last: 6, In: now + 5, Out: now + 6})
 			ms.trails[1].Round.Record(Stamp{First: 40, Last: 40, In: now + 5, Out: now + 9, Peer: 3})
 			ms.tracers[0].Finish(&trip)
 			time.Sleep(time.Second)
 		})
-		const want = "etcdserverpb.KV/Range m1\n receive m1\n barrier m1\n  round m1\n   quorum m2\n" +
+		const want = "etcdserverpb.KV/Range m1\n receive m1\n barrier m1\n  round m1\n   quorum m2\n   heartbeat m3\n" +
 			" catchup m1\n admission m1\n read m1\n reply m1\n"
 		if got := ms.tree(); got != want {
 			t.Errorf("got\n%swant\n%s", got, want)

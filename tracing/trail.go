@@ -117,6 +117,9 @@ type Trails struct {
 	Watch  *Trail // watch: First to Last are revisions. In: events taken, Out: handed to the streams
 	Sent   *Trail // watch streams: First to Last are revisions. In: queued for the stream, Out: given to the transport
 	Expire *Trail // expire: First and Last are a lease id. In: it ran out, Out: the revocation left
+	// Heartbeat is of replicate on a follower: First to Last number the heartbeats of Term that asked for read rounds.
+	// In: the turn began, Out: the answers were handed to the leader's queue. Peer: the leader.
+	Heartbeat *Trail
 }
 
 // NewTrails returns a full set, each of at most this many bytes; 0 means TrailBytes.
@@ -124,5 +127,6 @@ func NewTrails(bytes int) *Trails {
 	t := func() *Trail { return NewTrail(bytes) }
 	return &Trails{
 		Append: t(), Persist: t(), Commit: t(), Ack: t(), Apply: t(), Flush: t(), Round: t(), Watch: t(), Sent: t(), Expire: t(),
+		Heartbeat: t(),
 	}
 }

@@ -74,7 +74,7 @@ func TestJaeger(t *testing.T) {
 	})
 	checkTree(t, spans, "")
 	spans = jaegerTrace(ctx, t, j, read, func(spans []span) bool {
-		return has(spans, leader.Name, "quorum") && has(spans, followers[0].Name, "etcdserverpb.KV/Range")
+		return wholeRead(spans, followers[0], leader, followers)
 	})
 	checkTree(t, spans, "")
 }

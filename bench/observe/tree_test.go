@@ -54,7 +54,7 @@ func TestOneTree(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, spans = r.await(t, "the read's trace", func(id string, spans []span) bool {
-		return id == read && has(spans, leader.Name, "quorum") && has(spans, asked.Name, "etcdserverpb.KV/Range")
+		return id == read && wholeRead(spans, asked, leader, followers)
 	})
 	checkTree(t, spans, parent)
 	for _, name := range []string{"barrier", "round", "read", "reply"} {
@@ -63,6 +63,14 @@ func TestOneTree(t *testing.T) {
 		}
 	}
 
+	if _, err := c.clients[leader.Name].Get(ctx, "k"); err != nil {
+		t.Fatal(err)
+	}
+	_, spans = r.await(t, "the trace of a read at the leader", func(_ string, spans []span) bool {
+		return wholeRead(spans, leader, leader, followers)
+	})
+	checkTree(t, spans, "")
+
 	if _, err := client.Put(ctx, "without", "trace"); err != nil {
 		t.Fatal(err)
 	}
@@ -70,6 +78,12 @@ func TestOneTree(t *testing.T) {
 		return id != trace && id != read && whole(spans)
 	})
 	checkTree(t, spans, "")
+}
+
+// wholeRead says whether spans have every member's part of a linearizable read.
+func wholeRead(spans []span, asked, leader *process.Daemon, followers []*process.Daemon) bool {
+	return has(spans, asked.Name, "etcdserverpb.KV/Range") && has(spans, leader.Name, "quorum") &&
+		has(spans, followers[0].Name, "heartbeat") && has(spans, followers[1].Name, "heartbeat")
 }
 
 func checkRoot(t *testing.T, spans []span) {

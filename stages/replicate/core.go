@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/stages/wire"
+	"sluice/tracing"
 )
 
 // core is the raft loop without its mailboxes: every method steps raft with one input, ready then drains
@@ -88,10 +89,11 @@ type output struct {
 	spent        uint64  // index of a snapshot that no follower needs any more, 0 for none
 	noticed      []noticed
 	acked        []acked
-	forgot       uint64 // term whose leader was forgotten because its process has died, 0 for none
-	dropped      int    // MsgApps
-	late         int64  // by how many nanoseconds a leader's heartbeat was late, 0 for not
-	first, last  uint64 // indexes appended
+	confirmed    tracing.Stamp // heartbeats of read rounds that are answered; without its times
+	forgot       uint64        // term whose leader was forgotten because its process has died, 0 for none
+	dropped      int           // MsgApps
+	late         int64         // by how many nanoseconds a leader's heartbeat was late, 0 for not
+	first, last  uint64        // indexes appended
 	entries      int
 	bytes        int64
 }

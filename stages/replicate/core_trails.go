@@ -28,8 +28,8 @@ type trails struct {
 
 // Trails take the stage's stamps, see tracing.Trails; nil ones take none.
 type Trails struct {
-	Commit, Ack, Round *tracing.Trail
-	Append             *tracing.Trail // is only looked at: the stage's Meter records it
+	Commit, Ack, Round, Heartbeat *tracing.Trail
+	Append                        *tracing.Trail // is only looked at: the stage's Meter records it
 }
 
 // hearing is what a leader knows of how a follower answers.
@@ -42,8 +42,9 @@ type hearing struct {
 
 // askedRound is a read round, of this member (from is 0) or of one that asked this member for it.
 type askedRound struct {
-	from, number uint64
-	at           int64
+	from, number    uint64
+	at              int64
+	term, heartbeat uint64 // by which this leader has asked the others; 0 before
 }
 
 // askedRoundsMax bounds the rounds that are remembered: some may never be answered.
@@ -120,7 +121,7 @@ func (t *trails) ask(from, number uint64) {
 	if len(t.asked) == askedRoundsMax {
 		t.asked = shift(t.asked, 1)
 	}
-	t.asked = append(t.asked, askedRound{from, number, t.now})
+	t.asked = append(t.asked, askedRound{from: from, number: number, at: t.now})
 }
 
 // answer notes that a round has its index. Older rounds of the same member need none any more.
@@ -132,10 +133,44 @@ func (t *trails) answer(from, number uint64) {
 			continue
 		}
 		if a.number == number {
-			t.Round.Record(tracing.Stamp{First: number, Last: number, In: a.at, Out: t.now, Peer: from, Count: 1})
+			t.Round.Record(tracing.Stamp{
+				Term: a.term, First: number, Last: number, In: a.at, Out: t.now, Peer: from, Count: 1, Heartbeat: a.heartbeat,
+			})
 		}
 	}
 	t.asked = rest
+}
+
+// beat notes a heartbeat that leaves. The last of the turn in which a round came asks about it.
+func (t *trails) beat(m *raftpb.Message) {
+	number := heartbeatOf(m)
+	for i := len(t.asked) - 1; i >= 0 && number != 0; i-- {
+		a := &t.asked[i]
+		if a.term == m.GetTerm() && a.at != t.now {
+			return
+		}
+		a.term, a.heartbeat = m.GetTerm(), number
+	}
+}
+
+// confirm adds an answer to a heartbeat to the stamp of those that leave in this turn.
+func confirm(st *tracing.Stamp, m *raftpb.Message) {
+	number := heartbeatOf(m)
+	if number == 0 {
+		return
+	}
+	if st.Term != m.GetTerm() {
+		*st = tracing.Stamp{Term: m.GetTerm(), First: number, Peer: m.GetTo()}
+	}
+	st.First, st.Last = min(st.First, number), max(st.Last, number)
+}
+
+// heartbeatOf is the number that raft gives a heartbeat which asks for read rounds, and its answer; 0 for others.
+func heartbeatOf(m *raftpb.Message) uint64 {
+	if len(m.GetContext()) != 8 {
+		return 0
+	}
+	return binary.LittleEndian.Uint64(m.GetContext())
 }
 
 // roundOf reads the number of a read round out of the context that members of this kind and etcd's give it; 0 for

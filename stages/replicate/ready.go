@@ -67,6 +67,10 @@ func (c *core) take(rd *raft.Ready) {
 			switch m.GetType() {
 			case raftpb.MsgSnap:
 				c.sent(m)
+			case raftpb.MsgHeartbeat:
+				c.trails.beat(m)
+			case raftpb.MsgHeartbeatResp:
+				confirm(&c.out.confirmed, m)
 			case raftpb.MsgReadIndexResp:
 				c.trails.answer(m.GetTo(), roundAsked(m))
 			}

@@ -416,6 +416,8 @@ func (s *Stage) finish(depth int, stamp tracing.Stamp) error {
 	stamp.Count, stamp.Bytes, stamp.Depth = int32(max(c.out.entries, depth)), c.out.bytes, int32(depth)
 	stamp.Out = s.clock()
 	s.cfg.Meter.Record(stamp)
+	c.out.confirmed.In, c.out.confirmed.Out = stamp.In, stamp.Out
+	c.trails.Heartbeat.Record(c.out.confirmed)
 	s.measure(stamp.Out)
 	c.reset()
 	return nil
