@@ -1,6 +1,9 @@
 package tracing
 
-import "strings"
+import (
+	"math/rand/v2"
+	"strings"
+)
 
 // Span is one span of a trace. Times are nanoseconds of Unix time.
 type Span struct {
@@ -11,8 +14,8 @@ type Span struct {
 	Start, End int64
 	Attrs      []Attr
 	Events     []Event
-	Link       [8]byte // another span of the same trace that this one worked for; zero for none
-	Failed     string  // why it failed, empty if it did not
+	Link       *Context // a span of another trace that this one has to do with; nil for none
+	Failed     string   // why it failed, empty if it did not
 }
 
 // Attr is one attribute of a span: Text, or Number if Text is empty.
@@ -60,6 +63,7 @@ const (
 	spanLeader    = "leader"    // all that the leader did for another member's request
 	spanFollower  = "follower"  // the same of a follower
 	spanFlush     = "flush"
+	spanEntry     = "entry" // of a flush: one of the requests in it
 	spanWatch     = "watch"
 	spanSent      = "sent"
 	spanExpire    = "expire" // of a revocation: from when the lease ran out until the revocation left
@@ -102,11 +106,7 @@ func (s *spanning) request(c *matter, pieces []piece, blame, where string) {
 		s.spans[0].Failed = codeName(trip.Code)
 	}
 	s.operation(c, root)
-	var last [8]byte
 	s.pieces(root, pieces, func(p piece, id [8]byte) {
-		if p.name == partApply {
-			last = id
-		}
 		if p.name == partBarrier {
 			s.round(c, id)
 		}
@@ -117,7 +117,8 @@ func (s *spanning) request(c *matter, pieces []piece, blame, where string) {
 		}
 	}
 	if trip.Index != 0 {
-		s.after(root, last, trip.Index)
+		flush := s.flushed(trip.Index)
+		s.spans[0].Link = flush
 		if trip.Code == 0 {
 			s.watched(root, trip.Revision)
 		}
@@ -232,18 +233,47 @@ func (s *spanning) batch(st Stamp) []Attr {
 	return list
 }
 
-// after makes the span of the flush that made an entry durable in the database, with a link to where it was applied.
-func (s *spanning) after(parent, applied [8]byte, index uint64) {
+// flushed returns the span of the flush that made the request's entry durable in the database, nil if none is known,
+// and adds one below it that links back. A flush has a trace of its own: it comes up to 100 ms after the answer, and
+// within the request's trace would pass for its duration.
+func (s *spanning) flushed(index uint64) *Context {
 	var flush Stamp
 	s.home.Trails.Flush.Each(index, func(st Stamp) bool {
 		flush = st // the oldest that covers the entry
 		return true
 	})
 	if flush.Out == 0 {
-		return
+		return nil
 	}
-	s.add(parent, spanFlush, 0, flush.In, flush.Out, s.batch(flush)...)
-	s.spans[len(s.spans)-1].Link = applied
+	of, known := s.t.flushes.trace(flush.Last)
+	span := Span{Trace: of.Trace, ID: of.Span, Name: spanFlush, Start: flush.In + s.wall, End: flush.Out + s.wall}
+	if !known {
+		span.Attrs = s.batch(flush)
+		s.spans = append(s.spans, span)
+	}
+	span.ID, span.Parent, span.Name, span.Link = newSpan(), of.Span, spanEntry, new(*s.context)
+	span.Attrs = []Attr{{Key: "raft.index", Number: int64(index)}}
+	s.spans = append(s.spans, span)
+	return of
+}
+
+// flushes are the traces of the latest flushes, the newest first. Requests are told of nearly in the order of their
+// entries; one that comes much later makes a second trace of its flush.
+type flushes [4]struct {
+	last  uint64 // index
+	trace *Context
+}
+
+// trace returns that of the flush up to an index, and whether it had one before.
+func (f *flushes) trace(last uint64) (_ *Context, known bool) {
+	for _, x := range f {
+		if x.last == last {
+			return x.trace, true
+		}
+	}
+	copy(f[1:], f[:])
+	f[0].last, f[0].trace = last, new(newTrace(rand.Uint64()))
+	return f[0].trace, false
 }
 
 // watched makes the spans of a revision's way to its watchers on this member.

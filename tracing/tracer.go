@@ -76,6 +76,7 @@ type Tracer struct {
 	records          records
 	pulse            pulse
 	spared           map[uint64]int64 // of the worker: members that have not answered, and until when they are not asked
+	flushes          flushes          // of the worker
 }
 
 // NewTracer makes a Tracer. It tells of nothing before Settle, and nothing is sent before its Run.

@@ -181,6 +181,9 @@ func (ms *members) tree() string {
 	ids, children := map[[8]byte]bool{}, map[[8]byte][]owned{}
 	for i, k := range ms.spans {
 		for _, s := range k.spans {
+			if s.Name == spanFlush || s.Name == spanEntry {
+				continue // see TestFlushIsLinked
+			}
 			if ids[s.ID] {
 				ms.t.Errorf("two spans with the id of %s", s.Name)
 			}
@@ -223,7 +226,6 @@ const wholeWrite = `etcdserverpb.KV/Put m1
  commit m1
  apply m1
  reply m1
- flush m1
  watch m1
   sent m1
  leader m2
@@ -626,5 +628,36 @@ func FuzzKeep(f *testing.F) {
 		trip := put(9, 10)
 		e := evidence{trip: &trip, own: Story{Append: from(2, 3, 4)}, others: list, self: 1, leader: 2}
 		e.verdict(way(&trip, &e.own))
+	})
+}
+
+// A flush is one trace of its own, however many requests it has; they link to it, and it links to each.
+func TestFlushIsLinked(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ms := newMembers(t, func(c *Config) { c.Samples = 1_000_000 })
+		ms.run(func() {
+			now := Clock()
+			ms.trails[0].Flush.Record(Stamp{First: 1, Last: 2, In: now + 50, Out: now + 60})
+			ms.trails[0].Flush.Record(Stamp{First: 1, Last: 3, In: now + 70, Out: now + 80})
+			for _, index := range []uint64{1, 3, 2} {
+				ms.tracers[0].Finish(&Trip{Method: "put", Context: ms.tracers[0].Start(""), Arrived: now, Ended: now + 9, Index: index})
+			}
+			time.Sleep(time.Second)
+		})
+		named := map[string][]Span{}
+		for _, s := range ms.spans[0].spans {
+			named[s.Name] = append(named[s.Name], s)
+		}
+		if len(named[spanFlush]) != 2 || len(named[spanEntry]) != 3 {
+			t.Fatalf("%d flushes with %d entries, want 2 with 3", len(named[spanFlush]), len(named[spanEntry]))
+		}
+		links := func(from, to Span) bool { return from.Link.Trace == to.Trace && from.Link.Span == to.ID }
+		for i, entry := range named[spanEntry] {
+			put, flush := named["put"][i], named[spanFlush][i%2]
+			if flush.Trace == put.Trace || entry.Trace != flush.Trace || entry.Parent != flush.ID ||
+				!links(put, flush) || !links(entry, put) {
+				t.Errorf("request %+v\nflush %+v\nentry %+v", put, flush, entry)
+			}
+		}
 	})
 }

@@ -140,7 +140,7 @@ func TestSlowAmongFast(t *testing.T) {
 	defer r.mu.Unlock()
 	for other, spans := range r.traces {
 		i := slices.IndexFunc(spans, func(s span) bool { return s.parent == "" })
-		if other == id || i < 0 {
+		if other == id || i < 0 || spans[i].name == "flush" { // which the slow put links to
 			continue
 		}
 		// A machine with other loads has requests that queue long: these are to be told of too.

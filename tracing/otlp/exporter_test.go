@@ -77,7 +77,10 @@ func some(name string) []tracing.Span {
 			Trace: [16]byte{1}, ID: [8]byte{2}, Name: name, Scope: tracing.ScopeCalls, Start: 5, End: 9, Failed: "UNAVAILABLE",
 			Attrs: []tracing.Attr{{Key: "user", Text: "root"}, {Key: "raft.index", Number: 7}, {Key: "raft.gap", Number: -3}},
 		},
-		{Trace: [16]byte{1}, ID: [8]byte{3}, Parent: [8]byte{2}, Name: "flush", Start: 6, End: 8, Link: [8]byte{4}},
+		{
+			Trace: [16]byte{1}, ID: [8]byte{3}, Parent: [8]byte{2}, Name: "flush", Start: 6, End: 8,
+			Link: &tracing.Context{Trace: [16]byte{5}, Span: [8]byte{4}},
+		},
 	}
 }
 
@@ -235,7 +238,7 @@ func reference() *tracepb.ResourceSpans {
 			in("sluice", "1.2", &tracepb.Span{
 				TraceId: id(1, 16), SpanId: id(3, 8), ParentSpanId: id(2, 8), Name: "flush", Kind: tracepb.Span_SPAN_KIND_INTERNAL,
 				StartTimeUnixNano: 6, EndTimeUnixNano: 8, Flags: 1,
-				Links: []*tracepb.Span_Link{{TraceId: id(1, 16), SpanId: id(4, 8), Flags: 1}},
+				Links: []*tracepb.Span_Link{{TraceId: id(5, 16), SpanId: id(4, 8), Flags: 1}},
 			}),
 			in("go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc", "0.68.0", &tracepb.Span{
 				TraceId: id(1, 16), SpanId: id(2, 8), Name: "etcdserverpb.KV/Put", Kind: tracepb.Span_SPAN_KIND_SERVER,

@@ -127,9 +127,9 @@ func (f *form) encode(from *tracing.Span) {
 		f.part = appendText(f.part, eventName, from.Events[i].Name)
 		b = appendBytes(b, spanEvents, f.part)
 	}
-	if from.Link != [8]byte{} {
-		f.part = appendBytes(f.part[:0], linkTrace, from.Trace[:])
-		f.part = appendBytes(f.part, linkSpan, from.Link[:])
+	if from.Link != nil {
+		f.part = appendBytes(f.part[:0], linkTrace, from.Link.Trace[:])
+		f.part = appendBytes(f.part, linkSpan, from.Link.Span[:])
 		f.part = appendFixed32(f.part, linkFlags, flags)
 		b = appendBytes(b, spanLinks, f.part)
 	}
