@@ -21,6 +21,7 @@ var (
 	floodLeases  = flag.Int("flood-leases", 200, "leases of 5 s that stay alive in it")
 	floodTune    = flag.String("flood-tune", "waiting-bytes-max=4MiB", "settings of the member in it: name=value,name=value")
 	floodBlame   = flag.Duration("flood-blame", 0, "tell which stages the small puts that took longer spent their time in")
+	floodBeside  = flag.Bool("flood-beside", false, "time small puts at an idle member too: what the flood does to the machine")
 	floodEtcd    = flag.Bool("flood-etcd", false, "flood the reference instead, to compare with")
 )
 
@@ -36,6 +37,12 @@ func TestFlood(t *testing.T) {
 	start(t, d)
 	ctx := within(t, 5*time.Minute+3**floodFor)
 	c := connect(t, d)
+	var beside *clientv3.Client
+	if *floodBeside {
+		idle := sluice(t)
+		start(t, idle)
+		beside = connect(t, idle)
+	}
 	leases := keepAlive(ctx, t, d, *floodLeases)
 	quiet := smallPuts(ctx, t, c, max(time.Second, *floodFor/10))
 	flooding, stop := context.WithTimeout(ctx, *floodFor)
@@ -46,6 +53,9 @@ func TestFlood(t *testing.T) {
 	all.Go(func() { probe(flooding, t, d) })
 	if *floodBlame > 0 {
 		all.Go(func() { tellBlame(flooding, t, d) })
+	}
+	if beside != nil {
+		all.Go(func() { t.Logf("small puts: an idle member beside %s", smallPuts(ctx, t, beside, *floodFor).done) })
 	}
 	small := smallPuts(ctx, t, c, *floodFor)
 	all.Wait()
@@ -98,7 +108,8 @@ func smallPuts(ctx context.Context, t *testing.T, c *clientv3.Client, long time.
 		case errors.Is(err, rpctypes.ErrTooManyRequests):
 			p.refused = append(p.refused, took)
 		default:
-			t.Fatalf("small put: %v", err)
+			t.Errorf("small put: %v", err)
+			return p
 		}
 		time.Sleep(5 * time.Millisecond) // between puts: a client that sends little
 	}
