@@ -11,7 +11,8 @@ const (
 	lingerPauseMax = 256
 )
 
-// linger decides whether a write waits for those whom the last one has answered.
+// linger decides whether a write waits for those whom the last one has answered. It is the exception to design.md
+// section 2, rule 3, that no timer buys a batch.
 //
 // Clients that write again as soon as they have an answer come just after the next sync has begun. They wait for its
 // end and then for their own: two groups take turns, and on a slow disk every write takes two syncs. Waiting a moment
