@@ -108,7 +108,7 @@ func (s *Stage) compact(ctx context.Context, job compaction) error {
 func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err error) {
 	send := s.work.Sender(mailbox.Wait)
 	pace := s.cfg.Requests.Pace()
-	step, records := compacted{compaction: job}, max(s.cfg.CompactionRecordsMax, 1)
+	step, records := compacted{compaction: job}, s.cfg.CompactionRecordsMax
 	commitAt := int64(rewriteBytes) // of Disturbed
 	var took time.Duration          // by the scans since the last pause
 	for {

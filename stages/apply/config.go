@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"math"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -112,6 +113,8 @@ func (c Config) withDefaults() Config {
 	}
 	if c.CompactionRecordsMax == 0 {
 		c.CompactionRecordsMax = 1000
+	} else if c.CompactionRecordsMax < 0 {
+		c.CompactionRecordsMax = math.MaxInt // no pauses
 	}
 	if c.CompactionPause == 0 {
 		c.CompactionPause = 10 * time.Millisecond
