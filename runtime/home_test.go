@@ -28,7 +28,7 @@ func (g *gathered) Export(spans []tracing.Span) {
 	g.spans = append(g.spans, spans...)
 }
 
-// names checks that all spans hang under one root, and returns their names.
+// names checks that all spans hang under one root, or a flush's, and returns their names.
 func (g *gathered) names(t *testing.T) (names []string) {
 	t.Helper()
 	g.mu.Lock()
@@ -39,7 +39,9 @@ func (g *gathered) names(t *testing.T) (names []string) {
 	}
 	for _, s := range g.spans {
 		if s.Parent == [8]byte{} {
-			roots++
+			if s.Name != "flush" {
+				roots++
+			}
 		} else if !ids[s.Parent] {
 			t.Errorf("%s hangs under nothing", s.Name)
 		}
@@ -56,7 +58,7 @@ func (g *gathered) names(t *testing.T) (names []string) {
 }
 
 // TestTraceAcrossMembers: a slow write that was sent to a follower is told of with the parts of all members, which
-// are asked over the members' own network; so is a read, with the leader's part.
+// are asked over the members' own network; so is a read.
 func TestTraceAcrossMembers(t *testing.T) {
 	all := &gathered{}
 	var tracers []*tracing.Tracer
@@ -117,7 +119,7 @@ func TestTraceAcrossMembers(t *testing.T) {
 		tracer.Finish(&read)
 		time.Sleep(2 * time.Second)
 		names = fmt.Sprint(all.names(t))
-		for _, want := range []string{"barrier", "round", "quorum"} {
+		for _, want := range []string{"barrier", "round", "quorum", "heartbeat heartbeat"} {
 			if !strings.Contains(names, want) {
 				t.Errorf("no %s among %s, leader m%d", want, names, leader+1)
 			}

@@ -90,6 +90,8 @@ func TestTuningUnderLoad(t *testing.T) {
 				n := 0
 				fmt.Sscan(s.Value, &n)
 				values = []string{fmt.Sprint(max(n/2, 1)), "1", fmt.Sprint(2 * n), s.Value}
+			case strings.HasPrefix(s.Name, "batch-") && s.Unit == settings.Duration:
+				values = []string{"0s", s.Value}
 			case strings.HasPrefix(s.Name, "batch-"):
 				values = []string{"1", s.Value}
 			default:
