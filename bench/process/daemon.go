@@ -232,8 +232,15 @@ func (d *Daemon) State() *os.ProcessState { return d.cmd.ProcessState }
 // PID returns the process id.
 func (d *Daemon) PID() int { return d.cmd.Process.Pid }
 
-// Signal sends sig to the process.
-func (d *Daemon) Signal(sig os.Signal) error { return d.cmd.Process.Signal(sig) }
+// Signal sends sig to the process. If that has ended, the error tells how, with the end of its log.
+func (d *Daemon) Signal(sig os.Signal) error {
+	err := d.cmd.Process.Signal(sig)
+	if errors.Is(err, os.ErrProcessDone) {
+		<-d.exited
+		return fmt.Errorf("signal %s: %w: %v\n%s", d.Name, err, d.cmd.ProcessState, d.Log())
+	}
+	return err
+}
 
 // Log returns the last lines that the daemon wrote.
 func (d *Daemon) Log() string { return d.log.tail() }
