@@ -117,7 +117,7 @@ func (s *spanning) request(c *matter, pieces []piece, blame, where string) {
 		}
 	}
 	if trip.Index != 0 {
-		flush := s.flushed(trip.Index)
+		flush := s.flushed(trip.Index) // it may move spans
 		s.spans[0].Link = flush
 		if trip.Code == 0 {
 			s.watched(root, trip.Revision)

@@ -88,7 +88,7 @@ type conn struct {
 	gone     int       // of ready: calls that are over
 	writing  bool      // a goroutine writes
 	deferred bool      // a timer will see to it that one does
-	batch    batch     // owned by that goroutine
+	batch    batch     // owned by the goroutine that writes
 	written  sync.Cond // the reader waits for room, and at the end
 
 	pingAt    time.Duration // since opened: when the keepalive ping was sent that has no answer; 0 without

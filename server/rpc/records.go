@@ -22,8 +22,8 @@ type records struct {
 	kept *[]byte // guarded by crypto/tls, which writes one record at a time; nil for none
 }
 
-// joinedTLS is a TLS connection over a clientConn whose large writes take one system call. One goroutine writes at a
-// time.
+// joinedTLS is a TLS connection over a clientConn whose large writes take one system call, or two where the last record
+// is tiny. One goroutine writes at a time.
 type joinedTLS struct {
 	*tls.Conn
 	records *records

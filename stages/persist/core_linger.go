@@ -11,7 +11,7 @@ const (
 	lingerPauseMax = 256
 )
 
-// linger decides whether a write waits for those whom the last one has answered. It is the exception to design.md
+// linger decides whether a write waits for those whom the last one has answered. It is an exception to design.md
 // section 2, rule 3, that no timer buys a batch.
 //
 // Clients that write again as soon as they have an answer come just after the next sync has begun. They wait for its
