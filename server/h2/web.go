@@ -65,7 +65,7 @@ func (s *stream) webRequest(method, path string, ended bool) (*http.Request, err
 	if s.c.peer.Addr != nil {
 		req.RemoteAddr = s.c.peer.Addr.String()
 	}
-	if secure, ok := s.c.nc.(*tls.Conn); ok {
+	if secure, ok := s.c.nc.(interface{ ConnectionState() tls.ConnectionState }); ok {
 		st := secure.ConnectionState()
 		req.TLS = &st
 	}
