@@ -6,12 +6,16 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"golang.org/x/net/http2"
+
 	"sluice/runtime/bubble"
+	"sluice/server/h2"
 )
 
 // writeCounter counts the writes of one goroutine.
@@ -58,6 +62,39 @@ func TestRecordsAreJoined(t *testing.T) {
 		server.Close()
 		if err := <-ended; err == nil || time.Since(began) > 0 {
 			t.Errorf("the write ended with %v, %v after Close", err, time.Since(began))
+		}
+	})
+}
+
+// Web handlers decide by a request's TLS state whom they serve: it must reach them through joinedTLS.
+func TestWebRequestKnowsItsTLS(t *testing.T) {
+	certified := httptest.NewTLSServer(nil)
+	certified.Close()
+	bubble.Test(t, func(t *testing.T) {
+		near, far := net.Pipe()
+		defer near.Close()
+		below := &clientConn{Conn: far}
+		s := h2.New(h2.Config{Buffers: new(pool)})
+		defer s.Stop()
+		go s.Serve(h2.Conn{
+			Conn: joinedTLS{tls.Server(below, certified.TLS), &below.records}, Peer: below.peer(),
+			Web: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				if r.TLS == nil || !r.TLS.HandshakeComplete {
+					w.WriteHeader(http.StatusForbidden)
+				}
+			}),
+		})
+		client, err := new(http2.Transport).NewClientConn(tls.Client(near, &tls.Config{InsecureSkipVerify: true}))
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp, err := (&http.Client{Transport: client}).Get("https://member/")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer resp.Body.Close()
+		if resp.StatusCode != http.StatusOK {
+			t.Errorf("%s: the handler has not seen the handshake", resp.Status)
 		}
 	})
 }
