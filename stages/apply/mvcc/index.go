@@ -89,72 +89,48 @@ func (st *state) parts(sp span, fn func(p part) bool) {
 		}
 		return
 	}
-	// A page lies wholly in the span once the next one is known to begin below its end: one item waits.
-	var wait item
-	more := true
-	st.tree.AscendGreaterOrEqual(item{low: first.low}, func(it item) bool {
-		if sp.to != nil && it.low >= string(sp.to) {
-			return false
+	last := st.last(sp)
+	st.tree.AscendGreaterOrEqual(first, func(it item) bool {
+		if it.page != first.page && it.page != last {
+			return fn(part{page: st.current(it), hi: -1})
 		}
-		if wait.page != nil {
-			more = fn(st.part(wait, sp, false))
-		}
-		wait = it
-		return more
+		return fn(st.part(it, sp, it.page == last)) && it.page != last
 	})
-	if more {
-		fn(st.part(wait, sp, true))
-	}
 }
 
-// part cuts item it to sp. last says that the span may end within it.
+// last returns the tree's page in which sp ends, nil if sp has no end. A walk knows it when it meets it, and compares
+// no key on its way: each would be another place in memory.
+func (st *state) last(sp span) *page {
+	if sp.to == nil {
+		return nil
+	}
+	return leaf(st.tree, sp.to).page
+}
+
+// part cuts item it to sp. last says that the span ends within it.
 func (st *state) part(it item, sp span, last bool) part {
 	p := part{page: st.current(it), hi: -1}
 	first := it.low < string(sp.from)
-	if !first && (!last || sp.to == nil) {
+	if !first && !last {
 		return p
 	}
 	p.hi = len(p.page.ents)
 	if first {
 		p.lo = p.page.place(sp.from)
 	}
-	if last && sp.to != nil {
+	if last {
 		p.hi = p.page.place(sp.to)
 	}
 	return p
 }
 
-// count returns the number of keys of sp at revision rev. It is parts with the pages in between, of which
-// there may be many thousands, added up on the spot.
+// count returns the number of keys of sp at revision rev.
 func (st *state) count(sp span, rev int64) (n int64) {
-	if sp.empty() {
-		return 0
-	}
-	if sp.single {
-		st.parts(sp, func(p part) bool {
-			n = p.count(rev)
-			return true
-		})
-		return n
-	}
-	var wait item // as in parts
-	st.tree.AscendGreaterOrEqual(item{low: leaf(st.tree, sp.from).low}, func(it item) bool {
-		if sp.to != nil && it.low >= string(sp.to) {
-			return false
-		}
-		switch {
-		case wait.page == nil: // the first
-		case !st.unpublished && wait.page.sum.highest <= rev && wait.low >= string(sp.from):
-			n += wait.page.sum.live
-		default:
-			p := st.part(wait, sp, false)
-			n += p.count(rev)
-		}
-		wait = it
+	st.parts(sp, func(p part) bool {
+		n += p.count(rev)
 		return true
 	})
-	p := st.part(wait, sp, true)
-	return n + p.count(rev)
+	return n
 }
 
 // count returns the number of the part's keys at revision rev.
