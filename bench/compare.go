@@ -26,6 +26,7 @@ type compareOptions struct {
 	pairsAlone  int // of cells that take long
 	quick       bool
 	alone       bool     // without etcd
+	floor       bool     // with the command floor in place of Sluice
 	only        []string // families; empty is all
 	match       string   // part of a cell's name
 	dir         string   // of the data
@@ -52,6 +53,8 @@ func parseCompare(args []string) (compareOptions, error) {
 	f.IntVar(&o.settings.Divide, "divide", 0, "make key spaces and crowds this much smaller; 0 is 1, or 5 if quick")
 	f.IntVar(&o.settings.Trials, "trials", 0, "losses of a leader of each kind, in W13; 0 is 20, or 3 if quick")
 	f.BoolVar(&o.alone, "alone", false, "measure Sluice only")
+	f.BoolVar(&o.floor, "floor", false,
+		"in Sluice's place measure a program that only logs, replicates and answers the puts of one client")
 	only := f.String("only", "", "families to run, such as W2,W5; empty is all")
 	f.StringVar(&o.match, "match", "", "run only cells with this in their name")
 	f.StringVar(&o.dir, "dir", "", "folder for both members' data; empty is the system's temporary one")
@@ -139,7 +142,12 @@ func runCompare(ctx context.Context, o compareOptions) error {
 			return err
 		}
 	}
-	program, err := process.Sluice()
+	dir, err := os.MkdirTemp(o.dir, "sluice-compare-")
+	if err != nil {
+		return fmt.Errorf("make a folder for data: %w", err)
+	}
+	defer os.RemoveAll(dir)
+	program, err := o.program(dir)
 	if err != nil {
 		return err
 	}
@@ -157,11 +165,6 @@ func runCompare(ctx context.Context, o compareOptions) error {
 		}
 		defer func() { _ = os.WriteFile(sessionNice, []byte("0"), 0) }() // giving up a privilege is always allowed
 	}
-	dir, err := os.MkdirTemp(o.dir, "sluice-compare-")
-	if err != nil {
-		return fmt.Errorf("make a folder for data: %w", err)
-	}
-	defer os.RemoveAll(dir)
 	stop, err := profileSelf(o.generator)
 	if err != nil {
 		return err
@@ -180,6 +183,14 @@ func runCompare(ctx context.Context, o compareOptions) error {
 		printAgainst(o.out, *before, c.results)
 	}
 	return errors.Join(c.results.drawing().Store(o.report), c.results.outcome(o.out))
+}
+
+// program builds what is compared with etcd.
+func (o *compareOptions) program(dir string) (string, error) {
+	if o.floor {
+		return process.Floor(dir)
+	}
+	return process.Sluice()
 }
 
 // profileSelf begins a CPU profile of this process, none for an empty file name. The returned function ends it.
@@ -220,7 +231,7 @@ func (c *comparison) families(ctx context.Context, dir string) error {
 		first := len(c.results.Cells)
 		for _, group := range family.Groups {
 			group.Cells = slices.DeleteFunc(group.Cells, func(cell workload.Cell) bool {
-				return c.quick && cell.Long || !strings.Contains(cell.Name, c.match)
+				return c.quick && cell.Long || c.floor && !cell.Floor || !strings.Contains(cell.Name, c.match)
 			})
 			if len(group.Cells) == 0 {
 				continue
@@ -291,6 +302,9 @@ func (c *comparison) group(ctx context.Context, dir string, family workload.Fami
 		}
 		r := CellResult{
 			Family: family.ID, Title: family.Title, Cell: cell.Name, Op: cell.Op, Gates: cell.Gates, Event: cell.Event,
+		}
+		if c.floor { // in its name, so that no table, drawing or later comparison takes it for Sluice's
+			r.Cell += "; the floor in place of Sluice"
 		}
 		warms := !cell.Alone && !cell.Event
 		err := c.cell(ctx, cell, members, &r, !warm && warms)

@@ -208,3 +208,30 @@ func TestCommandLine(t *testing.T) {
 		t.Errorf("quick: %+v, %v", o, err)
 	}
 }
+
+// The floor serves both clients, alone and as a cluster, and does not leave out the writes that it is about.
+func TestCompareFloor(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "results.json")
+	o, err := parseCompare([]string{
+		"-floor", "-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "100", "-duration", "1m", "-json", file,
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.out, o.notes = io.Discard, io.Discard
+	if err := runCompare(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	saved, err := load(file)
+	if err != nil || len(saved.Cells) != 4 {
+		t.Fatalf("%+v, %v", saved, err)
+	}
+	// Log and answer; in a cluster also a message to each follower, and log and answer of one of them.
+	writes := map[string]float64{"W1": 2, "W14": 6}
+	for _, c := range saved.Cells {
+		s := c.Sluice[0]
+		if s[workload.Ops] != 100 || s[workload.Writes] < 0.95*writes[c.Family] || !strings.Contains(c.Cell, "floor") {
+			t.Errorf("%s %s: %v", c.Family, c.Cell, s)
+		}
+	}
+}

@@ -37,6 +37,7 @@ type Cell struct {
 	Name  string
 	Op    string // what one operation is
 	Gates []Gate
+	Floor bool // puts of one client: the command floor can stand in for a member
 	Long  bool // left out of the quick form
 	Alone bool // starts from fresh members of its own accord, and takes long: fewer pairs do
 	// Event says that a run is one event, such as the loss of a leader: there are as many runs as Trials of the
@@ -89,6 +90,7 @@ const (
 	Resident  Metric = "RSS MiB"     // after the run
 	Each      Metric = "B each"      // resident bytes per idle thing
 	ClientCPU Metric = "client us/op"
+	Stolen    Metric = "stolen %" // of the processors' time: the host of a virtual machine kept it from running
 	Failures  Metric = "failed calls"
 
 	// Of writes while a cluster loses its leader.
@@ -111,7 +113,7 @@ const (
 // Metrics returns all metrics that tables show, in their order.
 func Metrics() []Metric {
 	return []Metric{Rate, P50, P99, P999, Writer, Quiet, Slowdown, Wall, CPU, Allocs, Bytes, Fsyncs, Reads, Writes,
-		Log, Disk, Zeroed, Switches, Peak, Extra, Resident, Each, ClientCPU, Failures, PutQuiet99, PutBeside99,
+		Log, Disk, Zeroed, Switches, Peak, Extra, Resident, Each, ClientCPU, Stolen, Failures, PutQuiet99, PutBeside99,
 		PutSlower99, PutSlower3, GetQuiet99, GetBeside99, GetSlower99, GetSlower3, Gap, GapQuiet, Early, Recorded}
 }
 

@@ -107,8 +107,8 @@ func clusters(s Settings) Family {
 	one, many := getTraffic(1, 1, keys, false), getTraffic(8, 64, keys, false)
 	return Family{ID: "W14", Title: "three members, costs summed", Groups: []Group{
 		{Members: clusterMembers, Fill: filled(keys, 256), Cells: []Cell{
-			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true),
-			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true),
+			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true).floor(),
+			putTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true).floor(),
 			stockPutTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu).at(true),
 			putTraffic(8, 64, keys, 256).cell(s, "put 256 B", "put", cpu).at(true),
 			one.cell(s, "linearizable get", "get").at(true),

@@ -40,8 +40,10 @@ func grant(ctx context.Context, m *Member, n int, ttl int64, keys bool) error {
 	return err
 }
 
-// renewing is one connection whose streams each have one keepalive under way.
+// renewing is one connection whose streams each have one burst of keepalives under way. A stream's Tag is how many of
+// them are not answered.
 type renewing struct {
+	burst   int
 	conn    *lean.Conn
 	g       *rand.Rand
 	leases  int
@@ -75,17 +77,21 @@ func (r *renewing) renew(s *lean.Stream) error {
 	if now.After(r.until) || r.opsMax > 0 && r.began >= r.opsMax {
 		return nil
 	}
-	r.began++
+	r.began += r.burst
 	r.waiting++
-	s.Since = now.UnixNano()
-	r.msg = appendInt(r.msg[:0], 1, leaseID(r.g.IntN(r.leases)))
-	return r.conn.Send(s, r.msg, false)
+	s.Since, s.Tag = now.UnixNano(), r.burst
+	for range r.burst {
+		r.msg = appendInt(r.msg[:0], 1, leaseID(r.g.IntN(r.leases)))
+		if err := r.conn.Send(s, r.msg, false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// Message checks that the lease lives and renews another.
+// Message checks that the lease lives, and after the last of a burst renews others.
 func (r *renewing) Message(s *lean.Stream, msg []byte) error {
 	r.latency.Record(time.Now().UnixNano() - s.Since)
-	r.waiting--
 	ttl, err := dig(msg, 3)
 	if err != nil {
 		return err
@@ -93,6 +99,10 @@ func (r *renewing) Message(s *lean.Stream, msg []byte) error {
 	if ttl <= 0 {
 		return fmt.Errorf("a lease was renewed for %d s", ttl)
 	}
+	if s.Tag--; s.Tag > 0 {
+		return nil
+	}
+	r.waiting--
 	return r.renew(s)
 }
 
@@ -101,8 +111,8 @@ func (r *renewing) Ended(_ *lean.Stream, err error) error {
 	return fmt.Errorf("a keepalive stream ended: %w", err)
 }
 
-// keepAlive renews random leases over many streams.
-func keepAlive(s Settings, leases, connections, streams int) Cell {
+// keepAlive renews random leases over many streams, burst at a time on each.
+func keepAlive(s Settings, leases, connections, streams, burst int) Cell {
 	run := func(ctx context.Context, m *Member) (Sample, error) {
 		conns, err := m.lean(ctx, connections, nil)
 		if err != nil {
@@ -117,7 +127,9 @@ func keepAlive(s Settings, leases, connections, streams int) Cell {
 			until := time.Now().Add(s.Duration)
 			for n, c := range conns {
 				wg.Go(func() {
-					r := &renewing{conn: c, g: rand.New(rand.NewPCG(uint64(n), 5)), leases: leases, until: until}
+					r := &renewing{
+						conn: c, g: rand.New(rand.NewPCG(uint64(n), 5)), leases: leases, burst: burst, until: until,
+					}
 					if s.Ops > 0 {
 						r.opsMax = share(s.Ops, len(conns), n)
 					}
@@ -135,10 +147,13 @@ func keepAlive(s Settings, leases, connections, streams int) Cell {
 			return work, failed
 		})
 	}
+	shape := fmt.Sprintf("%d streams on %d connections", streams, connections)
+	if burst > 1 {
+		shape += fmt.Sprintf(", %d at once", burst)
+	}
 	return Cell{
-		Name: fmt.Sprintf("keepalive of %s leases, %d streams on %d connections, lean client",
-			thousands(leases), streams, connections),
-		Op: "keepalive", Gates: []Gate{{Metric: CPU, Limit: 2, Goal: 8}}, Run: run,
+		Name: fmt.Sprintf("keepalive of %s leases, %s, lean client", thousands(leases), shape),
+		Op:   "keepalive", Gates: []Gate{{Metric: CPU, Limit: 2, Goal: 8}}, Run: run,
 	}
 }
 
@@ -228,9 +243,10 @@ func leases(s Settings) Family {
 	alive := func(ctx context.Context, m *Member) error { return grant(ctx, m, n, 36000, false) }
 	return Family{ID: "W10", Title: "leases", Groups: []Group{
 		{Fill: alive, Cells: []Cell{
-			keepAlive(s, n, 8, 64),
+			keepAlive(s, n, 8, 64, 1),
 			guardedTraffic(10, 100, 1000, 400).cell(s, "leases of 1000 nodes, guarded put 400 B", "transaction"),
 		}},
+		{Members: clusterMembers, Fill: alive, Cells: []Cell{keepAlive(s, n, 2, 2, 1000).at(false).long()}},
 		{Cells: []Cell{expiry(s, n)}},
 	}}
 }

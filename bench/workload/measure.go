@@ -43,9 +43,9 @@ func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, 
 	if err != nil {
 		return nil, err
 	}
-	began := time.Now()
+	began, machine := time.Now(), readMachine()
 	work, err := do()
-	elapsed := time.Since(began)
+	elapsed, stolen := time.Since(began), readMachine().stolenSince(machine)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, 
 		Reads:  float64(after.reads-before.reads) / n, Writes: float64(after.writes-before.writes) / n,
 		Disk: max(0, float64(after.disk-before.disk)-zeroed) / n, Zeroed: zeroed / n, Switches: float64(after.switches-before.switches) / n,
 		Peak: mebi(after.peak), Extra: mebi(after.peak - before.resident), Resident: mebi(after.resident),
-		ClientCPU: micros(after.client-before.client) / n,
+		ClientCPU: micros(after.client-before.client) / n, Stolen: stolen,
 	}
 	if h := work.Latency; h != nil && h.Count() > 0 {
 		s[P50], s[P99], s[P999] = quantile(h, 0.5), quantile(h, 0.99), quantile(h, 0.999)
@@ -154,6 +154,32 @@ func readProcess(pid int) (usage, error) {
 		u.switches += own + forced
 	}
 	return u, nil
+}
+
+// machine is the time of all processors so far, in ticks of 10 ms.
+type machine struct{ all, stolen int64 }
+
+// readMachine finds zeros where the kernel does not tell.
+func readMachine() machine {
+	stat, _ := os.ReadFile("/proc/stat")
+	return parseMachine(string(stat))
+}
+
+// parseMachine reads the first line of proc_stat(5), whose eighth number is steal. Those behind it are counted twice.
+func parseMachine(stat string) (m machine) {
+	line, _, _ := strings.Cut(stat, "\n")
+	if words := strings.Fields(line); len(words) > 8 {
+		for _, word := range words[1:9] {
+			m.stolen, _ = strconv.ParseInt(word, 10, 64)
+			m.all += m.stolen
+		}
+	}
+	return m
+}
+
+// stolenSince is in percent.
+func (m machine) stolenSince(before machine) float64 {
+	return 100 * float64(m.stolen-before.stolen) / float64(max(m.all-before.all, 1))
 }
 
 // ProcessCPU reads the CPU clock of a process. /proc/pid/stat has the same in ticks of 10 ms, too coarse for
