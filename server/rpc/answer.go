@@ -2,9 +2,12 @@ package rpc
 
 import (
 	"math"
+	"slices"
 
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
 
+	"sluice/stages/apply/mvcc"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
 )
@@ -55,6 +58,8 @@ type answer struct {
 	grant *grant        // share of the read budget; nil for a small answer
 	pace  courtesy.Pace // of making one with a share
 	chunk *[]byte       // open chunk; nil before the first byte
+	loan  *loan         // nil for an answer that borrows nothing
+	open  *pieces       // the open chunk, in place of chunk, while all in it is borrowed
 	hint  int           // bytes that are expected in all; only sizes the chunks
 	extra int           // bytes that the share does not cover
 	max   int           // answerBytesMax, but in tests
@@ -70,6 +75,14 @@ func newAnswer(pool mem.BufferPool, hint int) *answer {
 
 // counted makes the answer one that holds a share of the read budget. Nothing may be in it yet.
 func (a *answer) counted(g *grant, p courtesy.Pace) { a.grant, a.pool, a.pace = g, g, p }
+
+// borrows lets a counted answer leave the records of v where they are, see loan. grpc-go may ask more of a buffer
+// than a lateChunk has, and gets none.
+func (a *answer) borrows(v *mvcc.View) {
+	if a.grant != nil && a.grant.native {
+		a.loan = &loan{grant: a.grant, lender: v}
+	}
+}
 
 // tooLarge says whether the answer is more than can be sent. What goes beyond is counted, and dropped: nobody
 // will see it.
@@ -107,6 +120,50 @@ func (a *answer) Reserve(n int) []byte {
 	return (*a.chunk)[at : at+n : at+n]
 }
 
+// Borrow appends a field with record in it, which stays as it is while the view that is read is reachable.
+func (a *answer) Borrow(field protowire.Number, record []byte) {
+	size := wire.SizeBytesField(field, len(record))
+	next, head := piece{field: field, whole: int32(len(record))}, size-len(record)
+	copies := a.loan == nil || len(record) < borrowBytesMin || a.size+size > a.max
+	if copies || a.chunk != nil { // a chunk that is begun is filled up: the budget counts on that
+		wire.AppendBytesHead(a.Reserve(head)[:0], field, len(record))
+		n := len(record)
+		if !copies {
+			n = min(n, a.room())
+		}
+		a.Append(record[:n])
+		record, next, head = record[n:], piece{}, 0
+	}
+	for len(record) > 0 {
+		if a.open == nil || a.open.size+head >= chunkBytesMax {
+			a.growBorrowed()
+		}
+		n := min(len(record), chunkBytesMax-a.open.size-head)
+		next.bytes = record[:n]
+		a.open.all = append(a.open.all, next)
+		a.open.size += head + n
+		a.size += head + n
+		record, next, head = record[n:], piece{}, 0
+	}
+}
+
+// borrowedPerStint is how many chunks are borrowed in about the time in which one is copied.
+const borrowedPerStint = 8
+
+// growBorrowed closes the open chunk and opens one of pieces.
+func (a *answer) growBorrowed() {
+	expected := 0
+	if a.open != nil {
+		expected = len(a.open.all) + 1
+	}
+	a.seal()
+	if len(a.bufs)%borrowedPerStint == 0 {
+		a.pace.GiveWay()
+	}
+	a.open = piecesPool.Get().(*pieces)
+	a.open.all = slices.Grow(a.open.all, expected)
+}
+
 func (a *answer) room() int {
 	if a.chunk == nil {
 		return 0
@@ -114,9 +171,13 @@ func (a *answer) room() int {
 	return cap(*a.chunk) - len(*a.chunk)
 }
 
-// grow closes the open chunk and opens one with room for at least min(n, chunkBytesMax) bytes. An answer whose
-// size is not known beforehand gets chunks as large as it already is.
+// grow closes the open chunk and opens one for n more bytes, with room for what Reserve may ask at least. An answer
+// whose size is not known beforehand gets chunks as large as it already is. A chunk of pieces is copied, and goes on.
 func (a *answer) grow(n int) {
+	if a.open != nil && a.open.size+len(a.spare) <= chunkBytesMax {
+		a.chunk, a.open = a.open.copy(a.pool), nil
+		return
+	}
 	a.seal()
 	if a.grant != nil {
 		a.pace.GiveWay()
@@ -127,6 +188,9 @@ func (a *answer) grow(n int) {
 }
 
 func (a *answer) seal() {
+	if a.open != nil {
+		a.bufs, a.open = append(a.bufs, a.loan.chunk(a.open)), nil
+	}
 	if a.chunk == nil {
 		return
 	}
@@ -165,6 +229,10 @@ func (a *answer) done() *reply {
 	a.seal()
 	if a.grant != nil {
 		a.grant.seal(a.size - a.extra)
+	}
+	if a.loan != nil {
+		a.loan.begin(a.pace)
+		a.loan = nil
 	}
 	return &a.reply
 }

@@ -151,6 +151,7 @@ func (s *Server) boundedAnswer(
 			g.charge(now - bound)
 		}
 		a.counted(g, s.cfg.Requests.Pace())
+		a.borrows(v.KV)
 	}
 	a.header(s.header(v.KV.Revision()))
 	err := rd.read(v, a)
@@ -279,6 +280,7 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 		}
 	}
 	v := s.m.View()
+	a.borrows(v.KV)
 	last, err := v.KV.RangeChunk(st.req, st.pinned, &st.cursor, st.keysMax, s.cfg.RequestBytesMax, a)
 	v.Release()
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"math"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"sluice/tracing"
 )
 
@@ -82,6 +84,14 @@ type Sink interface {
 	// Reserve returns n contiguous bytes that stand next in the answer, for the caller to fill before
 	// its next call. n is at most 32.
 	Reserve(n int) []byte
+}
+
+// Borrower is a Sink that may put off copying records that are in memory.
+type Borrower interface {
+	Sink
+	// Borrow appends a field with record in it. record stays as it is for as long as the View is reachable, also
+	// after the View's reader has ended and after Reclaim.
+	Borrow(field protowire.Number, record []byte)
 }
 
 // Cursor is the place of a RangeStream between two chunks. The zero value is its start.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"sluice/stages/wire"
 )
 
@@ -100,7 +101,7 @@ func (st *state) passes(r *wire.RangeRequest, f *found) bool {
 
 // answerInOrder writes keys as it walks: nothing is collected.
 func (st *state) answerInOrder(r *wire.RangeRequest, sp span, rev int64, out Sink) {
-	rows := rows{st: st, out: out, keysOnly: r.KeysOnly}
+	rows := st.rows(r, out)
 	filter, sent, seen, more := hasFilter(r), int64(0), int64(0), false
 	st.visit(sp, rev, func(f found) bool {
 		if r.Limit > 0 && sent == r.Limit {
@@ -160,7 +161,7 @@ func (st *state) answerSorted(r *wire.RangeRequest, sp span, rev int64, out Sink
 	if more {
 		all = all[:r.Limit]
 	}
-	rows := rows{st: st, out: out, keysOnly: r.KeysOnly, lease: r.SortTarget == int32(pb.RangeRequest_VALUE)}
+	rows := st.rows(r, out)
 	for i := range all {
 		rows.write(&all[i].found)
 	}
@@ -200,12 +201,27 @@ func recordValue(b []byte) []byte {
 type rows struct {
 	st       *state
 	out      Sink
+	borrower Borrower // out, if it is one and gets whole records
 	keysOnly bool
 	lease    bool // keys_only leaves the lease out, too, unless values were asked for as sort target
 	scratch  []byte
 }
 
+func (st *state) rows(r *wire.RangeRequest, out Sink) rows {
+	w := rows{st: st, out: out, keysOnly: r.KeysOnly, lease: r.SortTarget == int32(pb.RangeRequest_VALUE)}
+	if !r.KeysOnly {
+		w.borrower, _ = out.(Borrower)
+	}
+	return w
+}
+
 func (w *rows) write(f *found) {
+	if w.borrower != nil && f.newest {
+		if b := w.st.cached(f.entry()); b != nil {
+			w.borrower.Borrow(fieldRangeKVs, b)
+			return
+		}
+	}
 	b := w.scratch
 	if w.keysOnly {
 		kv := w.st.fields(f)
@@ -318,7 +334,7 @@ func (v *View) RangeChunk(
 	if c.from != nil && !sp.single {
 		rest.from = c.from
 	}
-	w := rows{st: &v.state, out: out, keysOnly: r.KeysOnly}
+	w := v.rows(r, out)
 	n, size, last := 0, int64(0), true
 	v.visit(rest, at, func(f found) bool {
 		if r.Limit > 0 && c.sent == r.Limit {
