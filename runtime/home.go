@@ -8,10 +8,11 @@ import (
 
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
-	if m.cfg.Tracer == nil {
-		return nil
+	answers := map[string]func([]byte) ([]byte, error){callRenew: m.answerRenew}
+	if m.cfg.Tracer != nil {
+		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}
-	return map[string]func([]byte) ([]byte, error){tracing.CallKeep: m.cfg.Tracer.Answer}
+	return answers
 }
 
 // home shows the member to its Tracer.

@@ -2,7 +2,9 @@ package runtime
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"time"
 
 	"sluice/stages/expire"
@@ -30,6 +32,80 @@ func (m *Member) Renew(ctx context.Context, id int64) (ttl int64, err error) {
 		return err
 	})
 	return ttl, err
+}
+
+// callRenew is the question of RenewBurst to a leader that is Sluice: lease ids, eight bytes each. The answer has TTLs
+// in the same form.
+const callRenew = "renew"
+
+// RenewBurst has the leader renew leases from the front of ids in one step, and returns their TTLs in seconds. One at a
+// time, a client of a follower could renew no more than one lease per round trip to the leader.
+//
+// It ends before the first that takes more than that, and has none when the leader is etcd or does not answer: Renew
+// is for those, and tells why.
+func (m *Member) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
+	changed, leader := m.replicate.Changed(), m.Leader()
+	if leader == m.boot.local {
+		ttls, _ = m.expire.RenewBurst(ctx, ids)
+		return ttls
+	}
+	if m.net.outer == nil || !m.net.outer.Sluice(leader) {
+		return nil
+	}
+	limit, cancel := context.WithTimeout(ctx, m.cfg.Election)
+	defer cancel()
+	err := until(limit, changed, func(ctx context.Context) error {
+		answer, err := m.net.outer.Call(ctx, leader, callRenew, encodeNumbers(ids))
+		if err == nil {
+			ttls, err = decodeNumbers(answer)
+		}
+		return err
+	})
+	if err != nil || len(ttls) > len(ids) {
+		return nil
+	}
+	return ttls
+}
+
+// answerRenew is the leader's side of callRenew.
+func (m *Member) answerRenew(question []byte) ([]byte, error) {
+	ids, err := decodeNumbers(question)
+	if err != nil {
+		return nil, err
+	}
+	limit, cancel := context.WithTimeout(context.Background(), m.cfg.Election) // as long as the asker waits
+	defer cancel()
+	ttls, err := m.expire.RenewBurst(limit, ids)
+	return encodeNumbers(ttls), err
+}
+
+func encodeNumbers(numbers []int64) []byte {
+	b, _ := binary.Append(nil, binary.BigEndian, numbers) // fails for other types only
+	return b
+}
+
+func decodeNumbers(b []byte) ([]int64, error) {
+	if len(b)%8 != 0 {
+		return nil, fmt.Errorf("%d bytes are no list of numbers", len(b))
+	}
+	numbers := make([]int64, len(b)/8)
+	_, err := binary.Decode(b, binary.BigEndian, numbers)
+	return numbers, err
+}
+
+// until makes a call to the leader, and gives it up once changed is closed. A leader that is frozen or cut off neither
+// answers nor refuses, and a short lease runs out at its successor well within the request timeout.
+func until(ctx context.Context, changed <-chan struct{}, call func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		select {
+		case <-changed:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return call(ctx)
 }
 
 // TimeToLive has the leader tell the granted and the remaining seconds of a lease. Errors as Renew.
@@ -70,7 +146,7 @@ func (m *Member) onLeader(
 			err = here()
 		case leader != 0:
 			if x, ok := m.net.members().Get(leader); ok {
-				err = there(limit, x.PeerURLs)
+				err = until(limit, changed, func(ctx context.Context) error { return there(ctx, x.PeerURLs) })
 			}
 			if err != nil && !errors.Is(err, expire.ErrNotFound) {
 				err = expire.ErrNotPrimary // whatever it is: it was not the leader's answer

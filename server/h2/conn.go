@@ -82,14 +82,13 @@ type conn struct {
 	enc           encoder
 	pinged        bool // something was sent since the client's last ping
 
-	out      []byte    // frames that wait
-	bursts   bool      // the last output was a large one
-	ready    []*stream // with data and a window, in turn
-	gone     int       // of ready: calls that are over
-	writing  bool      // a goroutine writes
-	deferred bool      // a timer will see to it that one does
-	batch    batch     // owned by the goroutine that writes
-	written  sync.Cond // the reader waits for room, and at the end
+	out     []byte    // frames that wait
+	bursts  bool      // the last output was a large one
+	ready   []*stream // with data and a window, in turn
+	gone    int       // of ready: calls that are over
+	writing bool      // a goroutine writes
+	batch   batch     // owned by the goroutine that writes
+	written sync.Cond // the reader waits for room, and at the end
 
 	pingAt    time.Duration // since opened: when the keepalive ping was sent that has no answer; 0 without
 	keepAlive *time.Timer

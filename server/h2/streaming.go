@@ -62,20 +62,11 @@ func (ss *serverStream) SetTrailer(md metadata.MD) { _ = (*stream)(ss).SetTraile
 
 // SendMsg waits until the client has taken all but queueBytesMax of what was sent before. Its error ends the
 // call, whatever the handler returns.
-//
-// While more of the client's messages wait for the handler, the write is left to the answer to the last of them, for
-// deferMax at most: a client renews thousands of leases at once, and a write costs several times as much as a renewal.
 func (ss *serverStream) SendMsg(v any) error {
 	if err := ss.SendHeld(v); err != nil {
 		return err
 	}
-	s := (*stream)(ss)
-	s.c.mu.Lock()
-	if len(s.msgs) > 0 {
-		s.c.writeLater()
-	} else {
-		s.writeNow()
-	}
+	ss.Flush()
 	return nil
 }
 
@@ -204,6 +195,13 @@ func (ss *serverStream) RecvMsg(v any) error {
 		s.failed(err)
 	}
 	return err
+}
+
+// Queued is how many of the client's messages wait for RecvMsg.
+func (ss *serverStream) Queued() int {
+	ss.c.mu.Lock()
+	defer ss.c.mu.Unlock()
+	return len(ss.msgs)
 }
 
 var errInterrupted = status.Error(codes.Canceled, "the handler wants no more messages")

@@ -5,7 +5,6 @@ import (
 	"math"
 	"net"
 	"runtime"
-	"time"
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc/codes"
@@ -29,8 +28,6 @@ const (
 	flatBytes = 64 << 10
 	// turnsMax is how many times a handler's goroutine writes before another one takes over.
 	turnsMax = 4
-	// deferMax is how long an answer may wait for those that are about to follow it.
-	deferMax = time.Millisecond
 )
 
 // batch is what one write takes: small frames, then data frames, then what those end.
@@ -61,19 +58,6 @@ func (c *conn) startWriter() {
 // writeSoon is startWriter, and releases mu. It is for who may not wait: the reader and timers.
 func (c *conn) writeSoon() {
 	c.startWriter()
-	c.mu.Unlock()
-}
-
-// writeLater sees to it that the output is written within deferMax, and releases mu.
-func (c *conn) writeLater() {
-	if !c.deferred {
-		c.deferred = true
-		time.AfterFunc(deferMax, func() {
-			c.mu.Lock()
-			c.deferred = false
-			c.writeSoon()
-		})
-	}
 	c.mu.Unlock()
 }
 

@@ -2,24 +2,18 @@ package rpc
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"io"
 	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/grpc/status"
 
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
-	"sluice/tracing"
 )
 
 // leaseCost is what the quota counts for a lease.
@@ -202,134 +196,4 @@ func (s *Server) askLeader(ctx context.Context, call func() error) error {
 			return ctx.Err()
 		}
 	}
-}
-
-// serveKeepAlive answers renewals in the order in which they come. The end of the client's requests ends the
-// stream, with OK. Where the loss of the leader must end a stream that waits for its client, a goroutine of its
-// own receives.
-func (s *Server) serveKeepAlive(ss grpc.ServerStream) error {
-	if !ss.(*countedStream).followed {
-		return s.keepAlive(ss.Context(), ss)
-	}
-	ctx, cancel := context.WithCancel(ss.Context())
-	defer cancel()
-	ended := make(chan error, 1)
-	go func() { ended <- s.keepAlive(ctx, ss) }()
-	select {
-	case err := <-ended:
-		return err
-	case <-ss.Context().Done():
-		return context.Cause(ss.Context())
-	}
-}
-
-func (s *Server) keepAlive(ctx context.Context, ss grpc.ServerStream) error {
-	c := &call{kind: callKeepAlive}
-	defer c.reset()
-	for {
-		if err := ss.RecvMsg(c); err != nil {
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if status.Code(err) != codes.Canceled {
-				s.streamFailed("receive", "lease-keepalive")
-			}
-			return err
-		}
-		c.free() // the next one may be long in coming
-		r, err := s.renewTold(ctx, ss, c)
-		if err != nil {
-			return err
-		}
-		if err := ss.SendMsg(r); err != nil {
-			s.streamFailed("send", "lease-keepalive")
-			return err
-		}
-	}
-}
-
-// renewTold answers one keepalive and gives its trip to the tracer, which tells of it when it failed or was slow. A
-// client that names a trace names it for the whole stream: it would be flooded with spans, so it gets none.
-func (s *Server) renewTold(ctx context.Context, ss grpc.ServerStream, c *call) (*reply, error) {
-	if s.cfg.Tracer == nil {
-		return s.renew(ctx, c.lease)
-	}
-	c.trip = tracing.Trip{Method: ss.(*countedStream).method.name, Arrived: tracing.Clock(), Asker: c}
-	r, err := s.renew(ctx, c.lease)
-	bytes := c.bytes
-	if r != nil {
-		bytes += r.size
-	}
-	s.arrive(ctx, &c.trip, s.status(err), bytes)
-	return r, err
-}
-
-// renew answers one keepalive. The revision of its header is taken before the renewal, so that it can never
-// be above the state at the renewal. A lease that does not exist has a TTL of 0.
-//
-// Rule: contract/client-api.md section 8.3.
-func (s *Server) renew(ctx context.Context, id int64) (*reply, error) {
-	v := s.m.View()
-	header, guarded := s.header(v.KV.Revision()), v.Auth.Enabled()
-	v.Release()
-	if guarded {
-		if err := s.mayRenew(ctx, id); err != nil {
-			return nil, err
-		}
-	}
-	ttl, err := s.renewOnce(ctx, id)
-	if errors.Is(err, expire.ErrNotFound) { // perhaps it has only not been applied yet
-		if err := s.applied(ctx); err != nil {
-			return nil, err
-		}
-		if ttl, err = s.renewOnce(ctx, id); errors.Is(err, expire.ErrNotFound) {
-			ttl, err = 0, nil
-		}
-	}
-	if err != nil {
-		return nil, err
-	}
-	return renewed(header, id, ttl), nil
-}
-
-func (s *Server) renewOnce(ctx context.Context, id int64) (ttl int64, err error) {
-	ttl, err = s.m.Renew(ctx, id)
-	if errors.Is(err, expire.ErrNotPrimary) {
-		err = s.askLeader(ctx, func() (err error) {
-			ttl, err = s.m.Renew(ctx, id)
-			return err
-		})
-	}
-	return ttl, err
-}
-
-// renewal is an answer to a keepalive in one piece of memory.
-type renewal struct {
-	reply
-	piece mem.SliceBuffer
-	room  [renewalBytesMax]byte
-}
-
-// renewalBytesMax is a header of four numbers, with tag and length, and two numbers behind it.
-const renewalBytesMax = 2 + 6*(1+binary.MaxVarintLen64)
-
-// renewed encodes etcdserverpb.LeaseKeepAliveResponse.
-func renewed(header wire.Header, id, ttl int64) *reply {
-	r := new(renewal)
-	r.piece = wire.AppendIntField(wire.AppendIntField(header.AppendField(r.room[:0]), 2, id), 3, ttl)
-	r.size = len(r.piece)
-	r.bufs = append(r.arr[:0], &r.piece)
-	return &r.reply
-}
-
-// mayRenew checks the caller's right to delete every key of a lease.
-func (s *Server) mayRenew(ctx context.Context, id int64) error {
-	who, err := s.identity(ctx)
-	if err != nil {
-		return err
-	}
-	if err := s.authTable().CheckKnown(who); err != nil {
-		return err
-	}
-	return s.leaseKeys(who, id, (*auth.Table).CheckDelete, nil)
 }

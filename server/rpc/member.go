@@ -60,6 +60,8 @@ type Member interface {
 	// Renew and TimeToLive are answered by the leader. An unknown lease is expire's sentinel.
 	Renew(ctx context.Context, id int64) (ttl int64, err error)
 	TimeToLive(ctx context.Context, id int64) (granted, remaining int64, err error)
+	// RenewBurst renews as many leases from the front of ids as can be in one step, perhaps none.
+	RenewBurst(ctx context.Context, ids []int64) (ttls []int64)
 	// Leases lists the lease ids of this member, on the leader by ascending remaining time.
 	Leases(ctx context.Context) ([]int64, error)
 

@@ -297,6 +297,17 @@ func (m *testMember) Renew(_ context.Context, id int64) (int64, error) {
 	return ttl, err
 }
 
+func (m *testMember) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
+	for _, id := range ids {
+		ttl, _, err := m.TimeToLive(ctx, id)
+		if err != nil {
+			break
+		}
+		ttls = append(ttls, ttl)
+	}
+	return ttls
+}
+
 func (m *testMember) TimeToLive(_ context.Context, id int64) (granted, remaining int64, err error) {
 	if m.Leader() != testMemberID {
 		return 0, 0, expire.ErrNotPrimary

@@ -206,9 +206,12 @@ func (c *countedStream) RecvMsg(m any) error {
 	return err
 }
 
-func (c *countedStream) SendMsg(m any) error {
+func (c *countedStream) SendMsg(m any) error { return c.send(m, c.ServerStream.SendMsg) }
+
+// send sends m by a method of the transport's stream.
+func (c *countedStream) send(m any, by func(any) error) error {
 	n := messageBytes(m) // before it is sent: it may be used again after that
-	err := c.ServerStream.SendMsg(m)
+	err := by(m)
 	if err == nil {
 		c.method.meters.Sent.Add(1)
 		if c.conn != nil {

@@ -105,6 +105,8 @@ func (c *core) step(now int64, fresh bool, m Inbound) {
 		}
 	case renewMsg:
 		c.renew(now, fresh, m)
+	case burstMsg:
+		c.renewBurst(now, fresh, m)
 	case timeToLiveMsg:
 		c.timeToLive(now, m)
 	case listMsg:

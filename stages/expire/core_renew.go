@@ -22,12 +22,12 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 	switch {
 	case l == nil:
 		c.answer(m.reply, answer{err: ErrNotFound})
-	case l.phase != alive || now >= l.expiry:
+	case !l.lives(now):
 		l.waiters = keep(l.waiters, m.reply)
 	default:
 		c.out.renewed++
 		c.lengthen(l, now)
-		if l.recorded == 0 && !l.inFlight && !l.clearing {
+		if l.unrecorded() {
 			c.answer(m.reply, answer{granted: l.ttl})
 			return
 		}
@@ -39,6 +39,27 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 		}
 	}
 }
+
+// renewBurst renews leases up to the first that renew would refuse or keep. Those behind it are left alone: their
+// answers would wait for its own, and the client counts from the answer.
+func (c *core) renewBurst(now int64, fresh bool, m burstMsg) {
+	ttls := make([]int64, 0, len(m.ids))
+	for _, id := range m.ids {
+		l := c.leases[id]
+		if !c.leading || !c.trusted(now, fresh) || l == nil || !l.lives(now) || !l.unrecorded() {
+			break
+		}
+		c.out.renewed++
+		c.lengthen(l, now)
+		ttls = append(ttls, l.ttl)
+	}
+	c.answer(m.reply, answer{ttls: ttls})
+}
+
+func (l *lease) lives(now int64) bool { return l.phase == alive && now < l.expiry }
+
+// unrecorded says that no checkpoint can shorten the lease.
+func (l *lease) unrecorded() bool { return l.recorded == 0 && !l.inFlight && !l.clearing }
 
 // lengthen gives a lease its whole TTL again, as of now. What a change of leader has added to it stays: for as long as
 // the leader before does not know that it is none any more, it too renews leases, and counts from later.
@@ -79,7 +100,7 @@ func (c *core) checkpointed(now, id, seconds int64) {
 		return
 	}
 	l.clearing, l.inFlight = false, false
-	if l.phase == alive && now < l.expiry {
+	if l.lives(now) {
 		c.lengthen(l, now) // the client counts from the answer
 		c.answerAll(l.renewals, answer{granted: l.ttl})
 	} else {

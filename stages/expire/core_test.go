@@ -112,6 +112,12 @@ func (s *script) do(args []string) error {
 		change(Change{Kind: Leading, Term: uint64(num(1))})
 	case "renew":
 		s.core.step(s.now, s.fresh, renewMsg{num(1), ask()})
+	case "burst":
+		var ids []int64
+		for i := range args[1:] {
+			ids = append(ids, num(i+1))
+		}
+		s.core.step(s.now, s.fresh, burstMsg{ids, ask()})
 	case "ttl":
 		s.core.step(s.now, s.fresh, timeToLiveMsg{num(1), ask()})
 	case "list":
@@ -198,6 +204,8 @@ func (s *script) emit() {
 		switch {
 		case a.err != nil:
 			fmt.Fprintln(&s.out, a.err)
+		case a.ttls != nil:
+			fmt.Fprintln(&s.out, a.ttls)
 		case a.leases != nil:
 			slices.SortFunc(a.leases, func(a, b remaining) int { return compare(a.expiry, b.expiry) })
 			for _, l := range a.leases {

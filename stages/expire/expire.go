@@ -141,6 +141,14 @@ func (s *Stage) Renew(ctx context.Context, id int64) (ttl int64, err error) {
 	return a.granted, err
 }
 
+// RenewBurst renews leases from the front of ids, as far as Renew would succeed without waiting, and returns their TTLs
+// in seconds. Renew tells what is the matter with the next one.
+func (s *Stage) RenewBurst(ctx context.Context, ids []int64) (ttls []int64, err error) {
+	r := s.replies.Get().(*reply)
+	a, err := s.ask(ctx, burstMsg{slices.Clone(ids), r}, r)
+	return a.ttls, err
+}
+
 // TimeToLive returns a lease's granted TTL and its remaining time in seconds, rounded down: negative while
 // the lease is due. Errors as Renew.
 func (s *Stage) TimeToLive(ctx context.Context, id int64) (granted, remaining int64, err error) {

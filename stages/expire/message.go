@@ -51,6 +51,11 @@ type renewMsg struct {
 	reply *reply
 }
 
+type burstMsg struct {
+	ids   []int64
+	reply *reply
+}
+
 type timeToLiveMsg struct {
 	id    int64
 	reply *reply
@@ -70,6 +75,7 @@ type rateMsg struct{ perSecond int64 }
 func (rateMsg) inbound()       {}
 func (changesMsg) inbound()    {}
 func (renewMsg) inbound()      {}
+func (burstMsg) inbound()      {}
 func (timeToLiveMsg) inbound() {}
 func (listMsg) inbound()       {}
 func (confirmedMsg) inbound()  {}
@@ -82,7 +88,8 @@ type reply struct {
 
 // answer is what a question got, as far as it asked for it.
 type answer struct {
-	granted, remaining int64 // seconds
+	granted, remaining int64   // seconds
+	ttls               []int64 // seconds
 	leases             []remaining
 	err                error
 }
