@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -150,6 +151,21 @@ func TestBC46(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	denied(t, "renewal", err)
+	root.grant(t, 901, 300)
+	burst := append(slices.Repeat([]int64{901}, 100), 900, 901)
+	if stream, err = alice.lease.LeaseKeepAlive(ctx); err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range burst {
+		_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: id}) // Recv tells
+	}
+	for i := range slices.Index(burst, 900) {
+		if r, err := stream.Recv(); err != nil || r.ID != 901 {
+			t.Fatalf("renewal %d of a burst: %v, %v", i, r, err)
+		}
+	}
+	_, err = stream.Recv()
+	denied(t, "renewal within a burst", err)
 	_, err = alice.lease.LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: 900})
 	denied(t, "revocation", err)
 	_, err = alice.c.Put(ctx, "a/1", "v", clientv3.WithLease(900))
