@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
@@ -162,5 +163,47 @@ func refuseLostDirectory(ctx context.Context, t *testing.T, c *process.Cluster, 
 	}
 	if err := d.Start(ctx); err != nil {
 		t.Errorf("with its data: %v", err)
+	}
+}
+
+// A burst of renewals, unknown leases among them, is answered in order through every member, whichever kind leads.
+func TestRenewalsOfMixedClusters(t *testing.T) {
+	const leases, burst = 40, 1200
+	own := process.NeedSluice(t)
+	c := describe(t, []string{own, process.NeedOracle(t).Etcd, own}, false)
+	g := &group{Cluster: c, t: t, ctx: within(t, 3*time.Minute)}
+	if err := c.Start(g.ctx); err != nil {
+		t.Fatal(err)
+	}
+	ttls := map[int64]int64{}
+	granting := pb.NewLeaseClient(g.client(g.leader()).ActiveConnection())
+	for id := int64(1); id <= leases; id++ {
+		ttls[id] = 1000 + id
+		if _, err := granting.LeaseGrant(g.ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttls[id]}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, leader := range c.Members[:2] {
+		g.until("it leads", func() error {
+			_, err := g.client(g.leader()).MoveLeader(g.ctx, g.id(leader))
+			return err
+		})
+		for _, d := range c.Members {
+			client, member := g.client(d), g.id(d)
+			g.puts(client, "settled", 1)
+			stream, err := pb.NewLeaseClient(client.ActiveConnection()).LeaseKeepAlive(g.ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for n := range int64(burst) {
+				_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: n % (leases + 3)}) // Recv tells
+			}
+			for n := range int64(burst) {
+				r, err := stream.Recv()
+				if err != nil || r.ID != n%(leases+3) || r.TTL != ttls[r.ID] || r.Header.MemberId != member {
+					t.Fatalf("answer %d through %s while %s leads: %v, %v", n, d.Name, leader.Name, r, err)
+				}
+			}
+		}
 	}
 }

@@ -7,7 +7,8 @@
 // Invariants: every request passes one pipeline of checks, in the order of client-api.md 2.1. A request's
 //
 //	bytes are valid until its handler returns, and freed exactly once. A view is held only while
-//	bytes are copied out of it, never while the network is waited for.
+//	it is read, never while the network is waited for; a large answer keeps the memory of its values
+//	for loanTerm beyond that, see loan.
 //
 // When full:  proposals wait or are refused by the member; large reads wait in the read budget,
 //
