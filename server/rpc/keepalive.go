@@ -82,16 +82,21 @@ func (s *Server) keepAlive(ctx context.Context, ss grpc.ServerStream) error {
 	}
 }
 
-// answer answers ids in order: together, but for each one at which a burst ends. After a burst that gave nothing, as
-// all do while etcd leads, twice as many go alone.
+// answer answers ids in order: together, but for each one at which a burst ends. What a burst leaves has had its rights
+// checked in vain, so the next one is only twice as long as that one came. After a burst that gave nothing, as all do
+// while etcd leads, twice as many go alone.
 func (k *keepAlives) answer(ctx context.Context, ids []int64) error {
-	for alone := 1; len(ids) > 0; alone *= 2 {
-		n, err := k.burst(ctx, ids)
-		if err != nil {
+	for together, alone := len(ids), 0; len(ids) > 0; {
+		n, err := k.burst(ctx, ids[:min(together, len(ids))])
+		switch {
+		case err != nil:
 			return err
-		}
-		if n > 0 {
+		case n == together:
+			alone = 0
+		case n > 0:
 			alone = 1
+		default:
+			alone = max(1, 2*alone)
 		}
 		end := min(n+alone, len(ids))
 		for _, id := range ids[n:end] {
@@ -99,7 +104,7 @@ func (k *keepAlives) answer(ctx context.Context, ids []int64) error {
 				return err
 			}
 		}
-		ids = ids[end:]
+		ids, together = ids[end:], 2*(n+1)
 	}
 	return nil
 }

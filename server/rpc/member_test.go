@@ -62,8 +62,10 @@ type testMember struct {
 	// proposing is called before each proposal, opening before each watch stream, reading before each barrier.
 	proposing, opening atomic.Pointer[func()]
 	reading            atomic.Pointer[func() error]
-	refuse             atomic.Pointer[error]
-	from               atomic.Pointer[string] // of the last proposal
+
+	offered atomic.Int64 // leases, to RenewBurst
+	refuse  atomic.Pointer[error]
+	from    atomic.Pointer[string] // of the last proposal
 
 	order   sync.Mutex // held while an entry gets its index and is sent
 	mu      sync.Mutex
@@ -298,6 +300,7 @@ func (m *testMember) Renew(_ context.Context, id int64) (int64, error) {
 }
 
 func (m *testMember) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
+	m.offered.Add(int64(len(ids)))
 	for _, id := range ids {
 		ttl, _, err := m.TimeToLive(ctx, id)
 		if err != nil {

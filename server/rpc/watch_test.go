@@ -293,6 +293,31 @@ func TestKeepAlive(t *testing.T) {
 	}
 }
 
+// Bursts that keep ending at unknown leases do not offer the same renewals again and again.
+func TestBrokenBurstsStayLinear(t *testing.T) {
+	const renewals = 4 * burstMax
+	s := newServer(t)
+	leases, ctx := pb.NewLeaseClient(s.dial(t)), within(t)
+	if _, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: 1, TTL: 50}); err != nil {
+		t.Fatal(err)
+	}
+	ka, err := leases.LeaseKeepAlive(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for n := range int64(renewals) {
+		_ = ka.Send(&pb.LeaseKeepAliveRequest{ID: n % 2}) // Recv tells
+	}
+	for n := range int64(renewals) {
+		if r, err := ka.Recv(); err != nil || r.ID != n%2 || r.TTL != 50*r.ID {
+			t.Fatalf("answer %d: %v, %v", n, r, err)
+		}
+	}
+	if n := s.m.offered.Load(); n > 4*renewals {
+		t.Errorf("%d leases were offered for %d renewals", n, renewals)
+	}
+}
+
 // Without a leader lease calls wait for one, and give up after the request timeout (client-api.md 2.5).
 func TestLeasesWithoutLeader(t *testing.T) {
 	s := newServer(t, func(c *Config, _ *ListenConfig) {
