@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -16,6 +19,13 @@ import (
 
 // renewalsMax is how many renewals of one client may be under way, and how many of all may wait to be sent.
 const renewalsMax = 4096
+
+// silenceMin is for how long renewals may go without any answer before they are sent on a new stream, and so to the next
+// member: one that is frozen or cut off breaks no stream, and all clients would lose their leases with it. The cluster
+// may only be slow: twice as long is borne as the last answer or the last silence took, up to silenceMax.
+const silenceMin, silenceMax = 500 * time.Millisecond, 8 * time.Second
+
+var errSilent = errors.New("proxy: renewals get no answer")
 
 // pulses renew leases for all clients over one stream to the cluster, or one for each token where authentication is
 // enabled. Renewals of a lease that are wanted while one is under way share its answer: a client counts the TTL from
@@ -39,6 +49,8 @@ type pulse struct {
 	leases *mailbox.Mailbox[int64] // to renew
 
 	clients int
+	silence time.Duration       // that is borne now
+	heard   time.Time           // of the last answer, or since when one is waited for
 	waiting map[int64][]renewal // by lease
 }
 
@@ -120,7 +132,7 @@ func (p *pulses) enter(call context.Context) *pulse {
 	b := p.known[name]
 	if b == nil {
 		b = &pulse{
-			name: name, waiting: make(map[int64][]renewal),
+			name: name, silence: silenceMin, waiting: make(map[int64][]renewal),
 			leases: mailbox.New[int64](mailbox.Config{Name: "renewals", Capacity: renewalsMax}),
 		}
 		b.ctx, b.cancel = context.WithCancel(metadata.NewOutgoingContext(p.ctx, md))
@@ -148,6 +160,9 @@ func (p *pulses) renew(ctx context.Context, b *pulse, k *keeper, lease int64) er
 	}
 	p.mu.Lock()
 	k.open++
+	if len(b.waiting) == 0 {
+		b.heard = time.Now()
+	}
 	first := len(b.waiting[lease]) == 0
 	b.waiting[lease] = append(b.waiting[lease], renewal{k, place})
 	p.mu.Unlock()
@@ -183,21 +198,26 @@ func (p *pulses) run(b *pulse) {
 		if err != nil {
 			return
 		}
-		p.fail(b, p.exchange(b, leases))
+		err = p.exchange(b, leases)
+		for errors.Is(err, errSilent) {
+			err = p.exchange(b, p.unanswered(b))
+		}
+		p.fail(b, err)
 	}
 }
 
-// exchange renews leases, and what comes after them, until the stream breaks.
+// exchange renews leases, and what comes after them, until the stream breaks or is errSilent.
 func (p *pulses) exchange(b *pulse, leases []int64) error {
-	ctx, cancel := context.WithCancel(b.ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(b.ctx)
+	defer cancel(nil)
 	up, err := p.client.LeaseKeepAlive(ctx)
 	if err != nil {
 		return err
 	}
 	var sending sync.WaitGroup
 	defer sending.Wait()
-	defer cancel()
+	defer cancel(nil)
+	sending.Go(func() { cancel(p.awaitSilence(ctx, b)) })
 	sending.Go(func() {
 		in := b.leases.Receiver()
 		for {
@@ -214,11 +234,42 @@ func (p *pulses) exchange(b *pulse, leases []int64) error {
 	})
 	for {
 		r, err := up.Recv()
+		if err != nil && errors.Is(context.Cause(ctx), errSilent) {
+			return errSilent
+		}
 		if err != nil {
 			return err
 		}
 		p.answer(b, r)
 	}
+}
+
+// awaitSilence returns errSilent when renewals have waited for too long on a stream that begins now, unless ctx ends.
+func (p *pulses) awaitSilence(ctx context.Context, b *pulse) error {
+	for began := time.Now(); ; {
+		p.mu.Lock()
+		left := silenceMin
+		if len(b.waiting) > 0 {
+			left = b.silence - min(time.Since(began), time.Since(b.heard))
+		}
+		p.mu.Unlock()
+		if left <= 0 {
+			return errSilent
+		}
+		select {
+		case <-time.After(min(left, silenceMin)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// unanswered returns the leases to send again after a silence.
+func (p *pulses) unanswered(b *pulse) []int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b.silence = min(2*b.silence, silenceMax)
+	return slices.Collect(maps.Keys(b.waiting))
 }
 
 // answer gives r to all who wait for the lease.
@@ -231,6 +282,7 @@ func (p *pulses) answer(b *pulse, r *pb.LeaseKeepAliveResponse) {
 		w.by.closeIfDone()
 	}
 	delete(b.waiting, r.ID)
+	b.heard, b.silence = time.Now(), min(max(silenceMin, 2*time.Since(b.heard)), silenceMax)
 }
 
 // fail ends the calls of all who wait.

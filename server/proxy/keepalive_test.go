@@ -1,11 +1,17 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"io"
 	"testing"
+	"time"
+
+	"sluice/mailbox"
+	"sluice/runtime/bubble"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
 )
 
 func openKeepAlive(t *testing.T, address string) pb.Lease_LeaseKeepAliveClient {
@@ -94,4 +100,62 @@ func TestKeepAliveAfterLoss(t *testing.T) {
 	if answered == 0 {
 		t.Error("no renewal was answered")
 	}
+}
+
+// frozenLeases are members of which the first few answer no renewal.
+type frozenLeases struct {
+	pb.LeaseClient
+	frozen int
+}
+
+func (c *frozenLeases) LeaseKeepAlive(ctx context.Context, _ ...grpc.CallOption) (pb.Lease_LeaseKeepAliveClient, error) {
+	c.frozen--
+	return &frozenStream{ctx: ctx, frozen: c.frozen >= 0, ids: make(chan int64, 1)}, nil
+}
+
+type frozenStream struct {
+	grpc.ClientStream
+	ctx    context.Context
+	frozen bool
+	ids    chan int64
+}
+
+func (s *frozenStream) Send(r *pb.LeaseKeepAliveRequest) error {
+	if !s.frozen {
+		s.ids <- r.ID
+	}
+	return nil
+}
+
+func (s *frozenStream) Recv() (*pb.LeaseKeepAliveResponse, error) {
+	select {
+	case id := <-s.ids:
+		return &pb.LeaseKeepAliveResponse{ID: id}, nil
+	case <-s.ctx.Done():
+		return nil, s.ctx.Err()
+	}
+}
+
+// Renewals leave a member that is silent, and stay with one that is only not asked.
+func TestKeepAliveLeavesSilentMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ctx, members := t.Context(), &frozenLeases{frozen: 2}
+		p := &pulses{ctx: ctx, client: members, known: map[string]*pulse{}}
+		b, k := p.enter(ctx), &keeper{answers: mailbox.New[*pb.LeaseKeepAliveResponse](mailbox.Config{})}
+		for _, want := range []time.Duration{3 * silenceMin, 0} {
+			began := time.Now()
+			if err := p.renew(ctx, b, k, 7); err != nil {
+				t.Fatal(err)
+			}
+			if r, err := k.answers.Receiver().Receive(ctx, nil); err != nil || time.Since(began) != want {
+				t.Errorf("%v, %v after %v, want %v", r, err, time.Since(began), want)
+			}
+			time.Sleep(time.Minute)
+		}
+		p.leave(b)
+		p.running.Wait()
+		if members.frozen != -1 {
+			t.Errorf("%d streams to members that answer", -members.frozen)
+		}
+	})
 }
