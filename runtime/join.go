@@ -12,10 +12,14 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/stages/apply/members"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // fetchWait is how long one URL of another member may take to tell the cluster that is joined.
 const fetchWait = 10 * time.Second
+
+// joinPatience is how long another member may be silent before the next one is asked as well.
+const joinPatience = time.Second
 
 // Why a running cluster cannot be joined.
 var (
@@ -65,19 +69,27 @@ func (c *Config) join(ctx context.Context) (founding, error) {
 	return f, nil
 }
 
-// fetchCluster asks the others' URLs, one after the other, who is in the cluster.
+// fetchCluster asks the others' URLs, in turn, who is in the cluster.
 func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []NeighbourMember, error) {
-	for _, u := range urls {
-		asked, cancel := context.WithTimeout(ctx, fetchWait)
-		id, list, err := c.Neighbours.Cluster(asked, []string{u})
-		cancel()
-		if err == nil && len(list) > 0 {
-			slices.SortFunc(list, func(a, b NeighbourMember) int { return cmp.Compare(a.ID, b.ID) })
-			return id, list, nil
-		}
-		c.Logger.Warn("failed to get cluster response", zap.String("address", u+"/members"), zap.Error(err))
+	type told struct {
+		id   uint64
+		list []NeighbourMember
 	}
-	return 0, nil, ErrNoClusterInfo
+	t, err := ask.First(ctx, len(urls), joinPatience, func(ctx context.Context, i int) (told, error) {
+		ctx, cancel := context.WithTimeout(ctx, fetchWait)
+		defer cancel()
+		id, list, err := c.Neighbours.Cluster(ctx, urls[i:i+1])
+		if err != nil || len(list) == 0 {
+			c.Logger.Warn("failed to get cluster response", zap.String("address", urls[i]+"/members"), zap.Error(err))
+			return told{}, ErrNoClusterInfo
+		}
+		return told{id, list}, nil
+	})
+	if err != nil {
+		return 0, nil, ErrNoClusterInfo
+	}
+	slices.SortFunc(t.list, func(a, b NeighbourMember) int { return cmp.Compare(a.ID, b.ID) })
+	return t.id, t.list, nil
 }
 
 // match gives the members of the initial cluster the ids of the existing ones with the same URLs. Names stay
@@ -184,15 +196,15 @@ func (f founding) needed() bool {
 
 // downgrading asks whether the cluster is being downgraded: the first answer counts, none means no.
 func (c *Config) downgrading(ctx context.Context, others []members.Member) bool {
-	for _, m := range others {
-		asked, cancel := context.WithTimeout(ctx, c.requestTimeout())
-		enabled, err := c.Neighbours.DowngradeEnabled(asked, m.PeerURLs)
-		cancel()
-		if err == nil {
-			return enabled
+	enabled, err := ask.First(ctx, len(others), joinPatience, func(ctx context.Context, i int) (bool, error) {
+		ctx, cancel := context.WithTimeout(ctx, c.requestTimeout())
+		defer cancel()
+		enabled, err := c.Neighbours.DowngradeEnabled(ctx, others[i].PeerURLs)
+		if err != nil {
+			c.Logger.Warn("failed to get downgrade enabled status",
+				zap.String("remote-member-id", hex(others[i].ID)), zap.Error(err))
 		}
-		c.Logger.Warn("failed to get downgrade enabled status",
-			zap.String("remote-member-id", hex(m.ID)), zap.Error(err))
-	}
-	return false
+		return enabled, err
+	})
+	return err == nil && enabled
 }

@@ -49,11 +49,16 @@ func (m *Member) LearnerReady(ctx context.Context, id uint64) error {
 // AskPromote has the leader promote the learner id, with the rights of token, and returns the members after
 // it. propose.ErrNoLeader: no other member leads.
 func (m *Member) AskPromote(ctx context.Context, id uint64, token string) ([]members.Member, error) {
+	changed := m.replicate.Changed()
 	leader, ok := m.apply.Tables().Members.Get(m.Leader())
 	if !ok || leader.ID == m.boot.local {
 		return nil, propose.ErrNoLeader
 	}
-	list, err := m.cfg.Neighbours.Promote(ctx, leader.PeerURLs, id, token)
+	var list []NeighbourMember
+	err := whileLeading(ctx, changed, func(ctx context.Context) (err error) {
+		list, err = m.cfg.Neighbours.Promote(ctx, leader.PeerURLs, id, token)
+		return err
+	})
 	if err != nil {
 		for _, known := range []error{members.ErrIDNotFound, members.ErrNotLearner, members.ErrLearnerNotReady} {
 			if errors.Is(err, known) {

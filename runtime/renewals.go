@@ -54,7 +54,7 @@ func (m *Member) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
 	}
 	limit, cancel := context.WithTimeout(ctx, m.cfg.Election)
 	defer cancel()
-	err := until(limit, changed, func(ctx context.Context) error {
+	err := whileLeading(limit, changed, func(ctx context.Context) error {
 		answer, err := m.net.outer.Call(ctx, leader, callRenew, encodeNumbers(ids))
 		if err == nil {
 			ttls, err = decodeNumbers(answer)
@@ -93,9 +93,9 @@ func decodeNumbers(b []byte) ([]int64, error) {
 	return numbers, err
 }
 
-// until makes a call to the leader, and gives it up once changed is closed. A leader that is frozen or cut off neither
-// answers nor refuses, and a short lease runs out at its successor well within the request timeout.
-func until(ctx context.Context, changed <-chan struct{}, call func(context.Context) error) error {
+// whileLeading makes a call to the leader, and gives it up once changed is closed. A leader that is frozen or cut off
+// neither answers nor refuses, and a short lease runs out at its successor well within the request timeout.
+func whileLeading(ctx context.Context, changed <-chan struct{}, call func(context.Context) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -146,7 +146,7 @@ func (m *Member) onLeader(
 			err = here()
 		case leader != 0:
 			if x, ok := m.net.members().Get(leader); ok {
-				err = until(limit, changed, func(ctx context.Context) error { return there(ctx, x.PeerURLs) })
+				err = whileLeading(limit, changed, func(ctx context.Context) error { return there(ctx, x.PeerURLs) })
 			}
 			if err != nil && !errors.Is(err, expire.ErrNotFound) {
 				err = expire.ErrNotPrimary // whatever it is: it was not the leader's answer

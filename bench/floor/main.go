@@ -1,7 +1,7 @@
 // Command floor stands in for a member and does only what no durable store can leave out of a put: it reads the
 // request, sends it to the followers, writes it to a log, syncs that, waits until a quorum has done the same, and
-// answers. It decodes nothing, keeps nothing and elects nobody. One thread does it all, in system calls that block,
-// so that there is no hand-over and no scheduler on the way.
+// answers. It decodes nothing, keeps nothing and elects nobody. In each member one goroutine does it all, in system
+// calls that block, so that nothing is handed over on the way.
 //
 // What it takes is what machine, kernel and client take. A ratio to etcd that it misses is not to be had on that
 // machine by a faster store with a log of this kind: see "bench compare -floor". That holds for one client only,

@@ -552,6 +552,19 @@ func TestCalls(t *testing.T) {
 	if _, err := a.Call(ctx, 0xf, "echo", nil); !errors.Is(err, ErrUnknown) {
 		t.Errorf("%v", err)
 	}
+	left, leave := context.WithCancel(ctx)
+	leave()
+	const calls = 100
+	at := &a.known.Load().find(0xb).urlAt
+	before := at.Load()
+	for range calls {
+		if _, err := a.Call(left, 0xb, "echo", nil); !errors.Is(err, context.Canceled) {
+			t.Fatalf("%v", err)
+		}
+	}
+	if n := at.Load() - before; n >= calls { // a probe may fail meanwhile
+		t.Errorf("callers that left have moved on to the next URL %d times", n)
+	}
 	a.stop()
 	if _, err := a.Call(ctx, 0xb, "echo", nil); !errors.Is(err, mailbox.ErrClosed) {
 		t.Errorf("%v", err)

@@ -95,7 +95,9 @@ func (p *peer) call(ctx context.Context, name string, body []byte) ([]byte, erro
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	resp, err := t.requests.Do(r)
 	if err != nil {
-		p.missed(at)
+		if !errors.Is(ctx.Err(), context.Canceled) { // that the caller has left says nothing of the URL
+			p.missed(at)
+		}
 		return nil, err
 	}
 	defer resp.Body.Close()

@@ -1,6 +1,6 @@
 // Package ask is the client for what members ask each other beside raft: versions, members, leases, hashes. Each
-// question goes to the URLs of one member, in order, until one of them answers; what the answer is does not
-// matter for that, only that it came.
+// question goes to the URLs of one member, in turn from the one that answered last, until one of them answers;
+// what the answer is does not matter for that, only that it came.
 //
 // Rule: contract/disk-and-peer.md sections 11.9 and 13.
 package ask
@@ -13,10 +13,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -74,13 +76,15 @@ type Config struct {
 
 // Client asks. Any number of goroutines may use it.
 type Client struct {
-	cfg  Config
-	http *dial.Client
+	cfg   Config
+	http  *dial.Client
+	begin sync.Map // of a member with several URLs, by its first: the place of the one to ask first
 }
 
 // New makes a client. Config.Timeout limits the dial; 0 is the default of package dial.
 func New(cfg Config) *Client {
-	return &Client{cfg, dial.New(dial.Config{TLS: cfg.TLS, Timeout: cfg.Timeout, Local: cfg.Local, KeepIdle: true})}
+	dialing := dial.Config{TLS: cfg.TLS, Timeout: cfg.Timeout, Local: cfg.Local, KeepIdle: true}
+	return &Client{cfg: cfg, http: dial.New(dialing)}
 }
 
 // Close closes idle connections.
@@ -92,35 +96,60 @@ type question struct {
 	header       [2]string // name, value; "" none
 	body         []byte
 	kind         string // of the body
+	once         bool   // it changes something or costs much: it is not under way on two URLs at a time
 }
 
-// ask puts q to the URLs in order; the first answer counts, whatever its status.
+// urlPatience is how long a URL may be silent before the member's next one is asked as well.
+const urlPatience = 250 * time.Millisecond
+
+// answer is what a URL has said.
+type answer struct {
+	code   int
+	body   []byte
+	header http.Header
+}
+
+// ask puts q to the URLs in turn; the first answer counts, whatever its status.
 func (c *Client) ask(ctx context.Context, urls []string, q question) (body []byte, header http.Header, err error) {
 	if len(urls) == 0 {
 		return nil, nil, fmt.Errorf("%w: no URL", ErrNoAnswer)
 	}
-	var failed []error
-	for _, base := range urls {
-		code, body, header, err := c.askOne(ctx, base, q)
-		switch {
-		case err != nil:
-			failed = append(failed, fmt.Errorf("%s: %w", base, err))
-		case code != http.StatusOK:
-			return nil, nil, refusal(code, strings.TrimSpace(string(body)))
-		default:
-			return body, header, nil
-		}
-		if ctx.Err() != nil {
-			break
+	known, _ := c.begin.Load(urls[0])
+	begin, _ := known.(int)
+	prefer := func(i int) {
+		if len(urls) > 1 {
+			c.begin.Store(urls[0], (begin+i)%len(urls))
 		}
 	}
-	return nil, nil, fmt.Errorf("%w: %w", ErrNoAnswer, errors.Join(failed...))
+	patience := urlPatience
+	if q.once {
+		patience = math.MaxInt64
+	}
+	a, err := First(ctx, len(urls), patience, func(ctx context.Context, i int) (answer, error) {
+		base := urls[(begin+i)%len(urls)]
+		a, err := c.askOne(ctx, base, q)
+		if err != nil {
+			return a, fmt.Errorf("%s: %w", base, err)
+		}
+		prefer(i)
+		return a, nil
+	})
+	switch {
+	case err != nil:
+		if q.once { // the first may have taken all the time
+			prefer(1)
+		}
+		return nil, nil, fmt.Errorf("%w: %w", ErrNoAnswer, err)
+	case a.code != http.StatusOK:
+		return nil, nil, refusal(a.code, strings.TrimSpace(string(a.body)))
+	}
+	return a.body, a.header, nil
 }
 
-func (c *Client) askOne(ctx context.Context, base string, q question) (int, []byte, http.Header, error) {
+func (c *Client) askOne(ctx context.Context, base string, q question) (answer, error) {
 	r, err := dial.Request(ctx, q.method, base, q.path)
 	if err != nil {
-		return 0, nil, nil, err
+		return answer{}, err
 	}
 	if q.body != nil {
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(q.body)), int64(len(q.body))
@@ -132,17 +161,17 @@ func (c *Client) askOne(ctx context.Context, base string, q question) (int, []by
 	}
 	resp, err := c.http.Do(r)
 	if err != nil {
-		return 0, nil, nil, err
+		return answer{}, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax+1))
 	if err != nil {
-		return 0, nil, nil, fmt.Errorf("read the answer: %w", err)
+		return answer{}, fmt.Errorf("read the answer: %w", err)
 	}
 	if len(body) > answerBytesMax {
-		return 0, nil, nil, fmt.Errorf("answer of more than %d bytes", answerBytesMax)
+		return answer{}, fmt.Errorf("answer of more than %d bytes", answerBytesMax)
 	}
-	return resp.StatusCode, body, resp.Header, nil
+	return answer{resp.StatusCode, body, resp.Header}, nil
 }
 
 // refusal gives an answer's text its meaning.
@@ -301,7 +330,7 @@ func timeToLive(b []byte) (*pb.LeaseTimeToLiveResponse, error) {
 // Promote has a member, the leader or one that forwards to it, promote a learner. token is the caller's, "" without
 // one. ErrMemberNotFound, ErrNotLearner, ErrNotReady, ErrTimeout.
 func (c *Client) Promote(ctx context.Context, urls []string, id uint64, token string) (members []Member, err error) {
-	q := question{method: http.MethodPost, path: "/members/promote/" + strconv.FormatUint(id, 10)}
+	q := question{method: http.MethodPost, path: "/members/promote/" + strconv.FormatUint(id, 10), once: true}
 	if token != "" {
 		q.header = [2]string{"Authorization", token}
 	}
@@ -331,7 +360,7 @@ func (c *Client) HashKV(ctx context.Context, urls []string, rev int64) (Hash, er
 		return Hash{}, err
 	}
 	body, _, err := c.ask(ctx, urls, question{
-		method: http.MethodGet, path: "/members/hashkv", body: b, kind: "application/json",
+		method: http.MethodGet, path: "/members/hashkv", body: b, kind: "application/json", once: true,
 		header: [2]string{"X-Etcd-Cluster-Id", strconv.FormatUint(c.cfg.Cluster, 16)},
 	})
 	if err != nil {

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
+
+	"sluice/runtime/bubble"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/goleak"
@@ -186,5 +190,73 @@ func TestNextURL(t *testing.T) {
 	nameless := member(t, 200, nil, []byte(`[{"id":1}]`), nil)
 	if _, _, err := c.Cluster(ctx, []string{nameless}); err == nil {
 		t.Error("took members of no cluster")
+	}
+}
+
+// Who is silent delays the next by the patience, who fails by nothing, and who is slow is still heard.
+func TestFirst(t *testing.T) {
+	const refuses, silent = -1, time.Hour
+	for _, c := range []struct {
+		takes []time.Duration
+		first int // -1: none
+		after time.Duration
+	}{
+		{nil, -1, 0},
+		{[]time.Duration{9, 0}, 0, 9},
+		{[]time.Duration{silent, refuses, 3}, 2, 13},
+		{[]time.Duration{50, silent, refuses}, 0, 50},
+		{[]time.Duration{refuses, refuses}, -1, 0},
+		{[]time.Duration{silent, silent}, -1, 100},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 100)
+			defer cancel()
+			began := time.Now()
+			first, err := First(ctx, len(c.takes), 10, func(ctx context.Context, i int) (int, error) {
+				if c.takes[i] == refuses {
+					return 0, io.EOF
+				}
+				select {
+				case <-time.After(c.takes[i]):
+					return i, nil
+				case <-ctx.Done():
+					return 0, ctx.Err()
+				}
+			})
+			if err != nil {
+				first = -1
+			}
+			if first != c.first || time.Since(began) != c.after {
+				t.Errorf("%v: %d after %v, %v", c.takes, first, time.Since(began), err)
+			}
+		})
+	}
+}
+
+// A URL that accepts and says nothing holds up one question, and not those after it.
+func TestSilentURL(t *testing.T) {
+	mute, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mute.Close()
+	urls := []string{"http://" + mute.Addr().String(), member(t, 200, nil, []byte("null"), nil)}
+	c, ctx := client(t)
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if _, _, err := c.Version(ctx, urls); err != nil {
+		t.Errorf("a question that may be asked twice: %v", err)
+	}
+	if _, err := c.Promote(ctx, urls, 1, ""); err != nil {
+		t.Errorf("after an answer: %v", err)
+	}
+	c, _ = client(t)
+	short, cancel := context.WithTimeout(ctx, 2*urlPatience)
+	defer cancel()
+	if _, err := c.Promote(short, urls, 1, ""); !errors.Is(err, ErrNoAnswer) {
+		t.Errorf("a promotion was under way twice: %v", err)
+	}
+	if _, err := c.Promote(ctx, urls, 1, ""); err != nil {
+		t.Errorf("after a silence: %v", err)
 	}
 }
