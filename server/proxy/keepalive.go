@@ -20,7 +20,7 @@ import (
 // renewalsMax is how many renewals of one client may be under way, and how many of all may wait to be sent.
 const renewalsMax = 4096
 
-// silenceMin is for how long renewals may go without any answer before they are sent on a new stream, and so to the next
+// silenceMin is how long renewals may go without any answer before they are sent on a new stream, and so to the next
 // member: one that is frozen or cut off breaks no stream, and all clients would lose their leases with it. The cluster
 // may only be slow: twice as long is borne as the last answer or the last silence took, up to silenceMax.
 const silenceMin, silenceMax = 500 * time.Millisecond, 8 * time.Second

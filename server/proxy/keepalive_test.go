@@ -108,7 +108,9 @@ type frozenLeases struct {
 	frozen int
 }
 
-func (c *frozenLeases) LeaseKeepAlive(ctx context.Context, _ ...grpc.CallOption) (pb.Lease_LeaseKeepAliveClient, error) {
+func (c *frozenLeases) LeaseKeepAlive(
+	ctx context.Context, _ ...grpc.CallOption,
+) (pb.Lease_LeaseKeepAliveClient, error) {
 	c.frozen--
 	return &frozenStream{ctx: ctx, frozen: c.frozen >= 0, ids: make(chan int64, 1)}, nil
 }

@@ -150,7 +150,8 @@ func TestBorrowedValuesOutliveTheirKeys(t *testing.T) {
 	}
 	kv, other := s.kv(t), make([]byte, 100<<10)
 	for i := range 3 * keys {
-		if _, err := kv.Put(within(t), &pb.PutRequest{Key: fmt.Appendf(nil, "k%03d", i%keys), Value: other}); err != nil {
+		key := fmt.Appendf(nil, "k%03d", i%keys)
+		if _, err := kv.Put(within(t), &pb.PutRequest{Key: key, Value: other}); err != nil {
 			t.Fatal(err)
 		}
 		if i%10 == 0 {
