@@ -17,7 +17,7 @@
 //	go run ./bench compare -json new.json -against old.json -report compare.html
 //	go run ./bench compare -only FSYNC    puts with every sync of the disk 1, 5 and 10 ms longer, below both
 //	go run ./bench compare -only W13,W14  clusters of three: the loss of a leader (-trials 20), a join, costs
-//	go run ./bench compare -floor         the ratios that this machine allows at one client; see the command floor
+//	go run ./bench compare -floor         one client and a bare log: what the machine itself takes
 //	go run ./bench interference           short calls beside long work, 15 minutes; -quick in small, three
 //	go run ./bench check                  etcdctl check perf and datascale against Sluice; -etcd against etcd
 //	go run ./bench compare -etcd-env GOGC=300 -etcd-flags "--listen-client-http-urls=http://127.0.0.1:9379"
@@ -40,9 +40,9 @@
 // Latency at a fixed rate counts from when a call was due. Disk bytes are what the kernel has counted for the
 // process, without the zeros that are written ahead of the log, which have a column of their own.
 //
-// "stolen %" is the time for which the host has kept a virtual machine from running. One with a quota stops the whole
+// "stolen %" is the time for which the host has kept a virtual machine from running. One with a quota may stop the whole
 // machine for 10 ms and more, ten times a second, once processors and disk are busy. From about 1 % on, the p99 of
-// both members is that of the host: measure tails with -dir /dev/shm then, or on fewer processors (taskset).
+// both members may be that of the host: measure tails with -dir /dev/shm then, or on fewer processors (taskset).
 //
 // A cluster of three members is measured like one: its CPU, memory and counters are summed over the members,
 // and loads go to the leader or to a member that follows, as the cell's name says. In W13 a run is one event.

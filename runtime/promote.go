@@ -47,7 +47,7 @@ func (m *Member) LearnerReady(ctx context.Context, id uint64) error {
 }
 
 // AskPromote has the leader promote the learner id, with the rights of token, and returns the members after
-// it. propose.ErrNoLeader: no other member leads.
+// it. propose.ErrNoLeader: no other member leads, or it has not answered; it may have promoted the learner then.
 func (m *Member) AskPromote(ctx context.Context, id uint64, token string) ([]members.Member, error) {
 	changed := m.replicate.Changed()
 	leader, ok := m.apply.Tables().Members.Get(m.Leader())

@@ -15,7 +15,7 @@ import (
 const (
 	// borrowBytesMin is the smallest record that is borrowed: a piece is a quarter of it.
 	borrowBytesMin = 128
-	// loanTerm is how long an answer may keep the store's memory.
+	// loanTerm is after how long an answer copies what it has not sent, and so lets go of the store's memory.
 	loanTerm = time.Second
 )
 
