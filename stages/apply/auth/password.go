@@ -34,13 +34,29 @@ func (t *Table) CheckPassword(name, password string) (revision uint64, err error
 	if !ok || name == "" {
 		return 0, ErrFailed
 	}
-	if u.noPassword {
+	if u.options.GetNoPassword() {
 		return 0, ErrNoPasswordUser
 	}
 	if bcrypt.CompareHashAndPassword(u.password, []byte(password)) != nil {
 		return 0, ErrFailed
 	}
 	return t.revision, nil
+}
+
+// SetBcryptCost sets the cost of hashing a plaintext password found in an entry. See HashPassword for its range.
+func (s *Store) SetBcryptCost(cost int) { s.bcryptCost = cost }
+
+// storedHash returns the hash to store for the password fields of an entry. Entries written before etcd 3.5 carry
+// only the plaintext. As in etcd, each member hashes it with its own random salt: the stored bytes differ between
+// members but accept the same password.
+func (s *Store) storedHash(plaintext, hashed string) ([]byte, error) {
+	if plaintext != "" && hashed == "" {
+		var err error
+		if hashed, err = HashPassword(plaintext, s.bcryptCost); err != nil {
+			return nil, ErrNoPasswordUser
+		}
+	}
+	return decodeHash(hashed)
 }
 
 // decodeHash reverses HashPassword's base64.

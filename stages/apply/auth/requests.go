@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/backend"
 )
@@ -50,12 +51,12 @@ func (s *Store) Status() *pb.AuthStatusResponse {
 // Authenticate issues the token of a login whose password was checked before it was proposed, in the entry at
 // index.
 //
-// ErrNotEnabled; ErrFailed for a user that has gone meanwhile.
+// ErrNotEnabled; ErrFailed for a user that no longer exists or has no password.
 func (s *Store) Authenticate(r *pb.InternalAuthenticateRequest, index uint64) (*pb.AuthenticateResponse, error) {
 	if !s.table.enabled {
 		return nil, ErrNotEnabled
 	}
-	if _, ok := s.table.user(r.Name); !ok {
+	if u, ok := s.table.user(r.Name); !ok || u.options.GetNoPassword() {
 		return nil, ErrFailed
 	}
 	token, err := s.tokens.Issue(r.Name, s.table.revision, r.SimpleToken, index)
@@ -86,10 +87,11 @@ func (s *Store) UserAdd(r *pb.AuthUserAddRequest) (*pb.AuthUserAddResponse, erro
 	if s.table.HasUser(r.Name) {
 		return nil, ErrUserAlreadyExists
 	}
-	u := &user{name: r.Name, noPassword: r.Options.GetNoPassword()}
-	if !u.noPassword {
+	u := &user{name: r.Name, options: &authpb.UserAddOptions{}}
+	proto.Merge(u.options, r.Options) // etcd also stores unknown fields
+	if !u.options.GetNoPassword() {
 		var err error
-		if u.password, err = decodeHash(r.HashedPassword); err != nil {
+		if u.password, err = s.storedHash(r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}
@@ -126,9 +128,9 @@ func (s *Store) UserChangePassword(r *pb.AuthUserChangePasswordRequest) (*pb.Aut
 	}
 	n := *u
 	n.password = nil
-	if !u.noPassword {
+	if !u.options.GetNoPassword() {
 		var err error
-		if n.password, err = decodeHash(r.HashedPassword); err != nil {
+		if n.password, err = s.storedHash(r.Password, r.HashedPassword); err != nil {
 			return nil, err
 		}
 	}
@@ -270,7 +272,7 @@ func (s *Store) RoleGrantPermission(
 	if r.Perm == nil {
 		return nil, ErrPermissionNotGiven
 	}
-	if len(r.Perm.Key) == 0 || intervalOf(r.Perm.Key, r.Perm.RangeEnd).empty() {
+	if intervalOf(r.Perm.Key, r.Perm.RangeEnd).degenerate() {
 		return nil, ErrInvalidManagement
 	}
 	old, ok := s.table.role(r.Name)

@@ -23,9 +23,10 @@ const degree = 16 // of the trees of users and roles
 //
 // Every change replaces the Table by a copy-on-write clone, so that the Table of before stays what it was.
 type Store struct {
-	table  *Table
-	w      backend.Writer
-	tokens Tokens
+	table      *Table
+	w          backend.Writer
+	tokens     Tokens
+	bcryptCost int
 }
 
 // Load reads the auth buckets from r. Changes go to w. A store that has never been written gets its first
@@ -34,6 +35,7 @@ func Load(r backend.Reader, w backend.Writer, tokens Tokens) (*Store, error) {
 	t := &Table{
 		users: btree.NewG(degree, func(a, b *user) bool { return a.name < b.name }),
 		roles: btree.NewG(degree, func(a, b *role) bool { return a.name < b.name }),
+		cache: &treeCache{},
 	}
 	s := &Store{table: t, w: w, tokens: tokens}
 	if v := r.Get(backend.Auth, keyEnabled); len(v) == 1 && v[0] == 1 {
@@ -55,7 +57,7 @@ func Load(r backend.Reader, w backend.Writer, tokens Tokens) (*Store, error) {
 			return false
 		}
 		t.users.ReplaceOrInsert(&user{
-			name: string(u.Name), password: u.Password, roles: u.Roles, noPassword: u.Options.GetNoPassword(),
+			name: string(u.Name), password: u.Password, roles: u.Roles, options: u.Options,
 		})
 		return true
 	})
@@ -81,6 +83,7 @@ func (s *Store) Table() *Table { return s.table }
 func (s *Store) next() *Table {
 	t := *s.table
 	t.users, t.roles = s.table.users.Clone(), s.table.roles.Clone()
+	t.cache = &treeCache{}
 	return &t
 }
 
@@ -107,8 +110,7 @@ func (s *Store) setEnabled(t *Table, on bool) {
 func (s *Store) putUser(t *Table, u *user) {
 	t.users.ReplaceOrInsert(u)
 	s.w.Put(backend.AuthUsers, []byte(u.name), encode(&authpb.User{
-		Name: []byte(u.name), Password: u.password, Roles: u.roles,
-		Options: &authpb.UserAddOptions{NoPassword: u.noPassword}, // present even when empty
+		Name: []byte(u.name), Password: u.password, Roles: u.roles, Options: u.options,
 	}))
 }
 

@@ -14,10 +14,10 @@ const (
 
 // user is immutable: a change makes a new one.
 type user struct {
-	name       string
-	password   []byte // bcrypt text, empty for a user that cannot log in
-	roles      []string
-	noPassword bool
+	name     string
+	password []byte // bcrypt text, empty for a user that cannot log in
+	roles    []string
+	options  *authpb.UserAddOptions // stored as received; nil for users created before etcd 3.4
 }
 
 // role is immutable: a change makes a new one.
@@ -25,6 +25,7 @@ type role struct {
 	name        string
 	perms       []*authpb.Permission // by key, as stored
 	read, write []interval           // merged
+	degenerate  bool                 // some permission has a degenerate interval
 }
 
 // newRole derives the merged intervals of perms, which it keeps.
@@ -33,6 +34,7 @@ func newRole(name string, perms []*authpb.Permission) *role {
 	var read, write []interval
 	for _, p := range perms {
 		i := intervalOf(p.Key, p.RangeEnd)
+		r.degenerate = r.degenerate || i.degenerate()
 		if grantsRead(p) {
 			read = append(read, i)
 		}
@@ -65,6 +67,7 @@ type Table struct {
 	revision uint64
 	users    *btree.BTreeG[*user]
 	roles    *btree.BTreeG[*role]
+	cache    *treeCache
 }
 
 // Enabled says whether authentication is on.
@@ -132,7 +135,7 @@ func (t *Table) RolePermissions(name string) ([]*authpb.Permission, error) {
 
 // CheckRange says whether who may read [key, end), spelled as in a RangeRequest.
 func (t *Table) CheckRange(who Identity, key, end []byte) error {
-	return t.check(who, key, end, func(r *role) []interval { return r.read })
+	return t.check(who, key, end, readAccess)
 }
 
 // CheckPut says whether who may write key.
@@ -140,10 +143,10 @@ func (t *Table) CheckPut(who Identity, key []byte) error { return t.CheckDelete(
 
 // CheckDelete says whether who may write [key, end), spelled as in a DeleteRangeRequest.
 func (t *Table) CheckDelete(who Identity, key, end []byte) error {
-	return t.check(who, key, end, func(r *role) []interval { return r.write })
+	return t.check(who, key, end, writeAccess)
 }
 
-func (t *Table) check(who Identity, key, end []byte, of func(*role) []interval) error {
+func (t *Table) check(who Identity, key, end []byte, a access) error {
 	if !t.enabled {
 		return nil
 	}
@@ -161,19 +164,21 @@ func (t *Table) check(who Identity, key, end []byte, of func(*role) []interval) 
 		return nil
 	}
 	want := intervalOf(key, end)
-	if want.empty() {
-		// No key lies in it, and it still needs a decision, for a transaction holds other operations beside it:
-		// that of the key at its beginning. Etcd's is the same in most cases; in some it depends on the shape
-		// of a search tree (tried).
-		want = intervalOf(key, nil)
-	}
+	degenerate := want.degenerate()
 	sets := make([][]interval, 0, 8)
 	for _, name := range u.roles {
 		if r, ok := t.role(name); ok {
-			sets = append(sets, of(r))
+			sets = append(sets, r.merged(a))
+			degenerate = degenerate || r.degenerate
 		}
 	}
-	if !covered(sets, want) {
+	var permitted bool
+	if degenerate {
+		permitted = t.treePermits(u, a, key, end)
+	} else {
+		permitted = covered(sets, want)
+	}
+	if !permitted {
 		return ErrPermissionDenied
 	}
 	return nil
