@@ -41,6 +41,7 @@ type Config struct {
 	WALsMax        uint
 	SnapshotsMax   uint
 	LearnersMax    int
+	BcryptCost     int
 	UnsafeNoFsync  bool
 	Mlock          bool // keep the database's pages in memory
 

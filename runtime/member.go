@@ -223,7 +223,8 @@ func (m *Member) buildApply() (err error) {
 		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
-		UnreadViews: m.cfg.UnreadViews,
+		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost,
+		Awaited: func(id uint64) bool { return m.propose.Awaited(id) }, // propose is built before the first entry
 	})
 	return err
 }

@@ -39,7 +39,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.IsNewCluster(), ForceNewCluster: c.ForceNewCluster,
 		Heartbeat: c.Heartbeat, Election: c.Election, PreVote: c.PreVote, TickAdvance: c.ElectionTickAdvance,
 		SnapshotCount: c.SnapshotCount, CatchUpEntries: c.SnapshotCatchUpEntries,
-		WALsMax: c.WALsMax, SnapshotsMax: c.SnapshotsMax, LearnersMax: c.LearnersMax,
+		WALsMax: c.WALsMax, SnapshotsMax: c.SnapshotsMax, LearnersMax: c.LearnersMax, BcryptCost: int(c.BcryptCost),
 		UnsafeNoFsync: c.UnsafeNoFsync, Mlock: c.MemoryMlock,
 		QuotaBytes: c.QuotaBackendBytes, FreelistType: c.BackendFreelistType,
 		BatchInterval: c.BackendBatchInterval, BatchLimit: c.BackendBatchLimit,

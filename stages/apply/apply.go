@@ -139,7 +139,8 @@ func loadCore(cfg Config, r backend.Reader, w backend.Writer, index, term uint64
 	if c.alarms, err = alarms.Load(r, w); err != nil {
 		return nil, nil, err
 	}
-	c.store = store
+	c.auth.SetBcryptCost(cfg.BcryptCost)
+	c.store, c.awaited = store, cfg.Awaited
 	return c, store, nil
 }
 

@@ -45,6 +45,9 @@ type Config struct {
 	// LeaderTerm returns the term in which this member leads now, 0 while it does not. Replicate publishes
 	// it before the first entry of that term can be committed.
 	LeaderTerm func() uint64
+	// Awaited reports whether a client of this member waits for the result of a request. If not, the response of
+	// a transaction or delete is not built. Nil means always.
+	Awaited func(id uint64) bool
 	// Removed is called when an entry has removed this member from the cluster; at most once.
 	Removed func()
 	// Membership is called with the members as New finds them, and with each table that replaces them, once it
@@ -58,6 +61,7 @@ type Config struct {
 	CheckpointIndex, CheckpointEntries uint64
 
 	LearnersMax     int           // --max-learners, inclusive
+	BcryptCost      int           // --bcrypt-cost, for entries with a plaintext password; 0: 10
 	LeaseTTLMin     int64         // seconds; no lease is granted a shorter one
 	QuotaBytes      int64         // of the backend; 0 or less: none
 	WarningDuration time.Duration // an entry that took longer is logged; 0: 100 ms

@@ -28,6 +28,7 @@ type store interface {
 	Put(r *wire.PutRequest) (mvcc.Result, error)
 	DeleteRange(r *wire.DeleteRangeRequest) (mvcc.Result, error)
 	Txn(r *wire.TxnRequest) (mvcc.Result, error)
+	WithoutResponses() mvcc.Silent
 	DeleteKeys(keys []string) mvcc.Result
 	Compact(rev int64) error
 	Revision() int64
@@ -48,6 +49,7 @@ type core struct {
 	local      uint64
 	server     members.Version
 	leaderTerm func() uint64
+	awaited    func(id uint64) bool
 	size       func() int64 // of the backend as of its last commit
 	long       func()       // called before an entry that may take long
 	quota      int64        // 0 or less: none
@@ -200,10 +202,10 @@ func (c *core) request(r *wire.Request, res *wire.Result, o *outcome) Kind {
 		kv, res.Err = c.put(r.Put, who, o)
 	case r.Txn != nil:
 		kind = KindTxn
-		kv, res.Err = c.txn(r.Txn, who, o)
+		kv, res.Err = c.txn(c.writerFor(r), r.Txn, who, o)
 	case r.DeleteRange != nil:
 		kind = KindDeleteRange
-		kv, res.Err = c.deleteRange(r.DeleteRange, who)
+		kv, res.Err = c.deleteRange(c.writerFor(r), r.DeleteRange, who)
 	case r.Compaction != nil:
 		res.Physical, res.Err = c.compact(r.Compaction, o)
 		res.Revision = c.store.Revision()
@@ -236,7 +238,7 @@ func (c *core) put(r *wire.PutRequest, who auth.Identity, o *outcome) (mvcc.Resu
 	return res, c.afterQuota(over, err, o)
 }
 
-func (c *core) txn(r *wire.TxnRequest, who auth.Identity, o *outcome) (mvcc.Result, error) {
+func (c *core) txn(w rangeWriter, r *wire.TxnRequest, who auth.Identity, o *outcome) (mvcc.Result, error) {
 	if err := c.writable(hasPut(r)); err != nil {
 		return mvcc.Result{}, err
 	}
@@ -246,18 +248,18 @@ func (c *core) txn(r *wire.TxnRequest, who auth.Identity, o *outcome) (mvcc.Resu
 		}
 	}
 	over := c.overQuota(txnCost(r))
-	res, err := c.store.Txn(r)
+	res, err := w.Txn(r)
 	return res, c.afterQuota(over, err, o)
 }
 
-func (c *core) deleteRange(r *wire.DeleteRangeRequest, who auth.Identity) (mvcc.Result, error) {
+func (c *core) deleteRange(w rangeWriter, r *wire.DeleteRangeRequest, who auth.Identity) (mvcc.Result, error) {
 	if err := c.writable(false); err != nil {
 		return mvcc.Result{}, err
 	}
 	if err := c.mayDelete(r, who); err != nil {
 		return mvcc.Result{}, err
 	}
-	return c.store.DeleteRange(r)
+	return w.DeleteRange(r)
 }
 
 func (c *core) compact(r *wire.CompactionRequest, o *outcome) (<-chan struct{}, error) {
@@ -295,13 +297,13 @@ func (c *core) writable(needsRoom bool) error {
 // size, so refusing it would make the members differ. The caller hears what is true, that the change was made
 // (case BC-15; the reference reports it as failed), and the alarm, an entry, will stop the next one everywhere.
 func (c *core) afterQuota(over bool, err error, o *outcome) error {
-	if err != nil || !over {
+	if !over || err != nil && !errors.Is(err, mvcc.ErrAnswerTooLarge) {
 		return err
 	}
 	if !c.alarms.Has(alarms.Alarm{Member: c.local, Type: pb.AlarmType_NOSPACE}) {
 		o.raiseNoSpace = true
 	}
-	return nil
+	return err
 }
 
 func (c *core) overQuota(cost int64) bool { return c.quota > 0 && cost > 0 && c.size()+cost >= c.quota }

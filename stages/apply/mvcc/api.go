@@ -28,9 +28,11 @@ var ErrAnswerTooLarge = errors.New("mvcc: answer is too large")
 const (
 	// readBytesMax is what grpc sends at most.
 	readBytesMax = math.MaxInt32
-	// changeBytesMax bounds the answer of a change. It is less, for every member makes it while it applies the
-	// entry, and again when it replays its log: an answer that does not fit its memory would end it each time.
-	changeBytesMax = 256 << 20
+	// changeBytesMax bounds the response of a write. It leaves room for the header, and is 256 MiB where the
+	// address space has 32 bits.
+	changeBytesMax = min(readBytesMax-headerBytesMax, math.MaxInt/8+1)
+	// headerBytesMax bounds an encoded response header: a tag, a length and four varint fields.
+	headerBytesMax = 2 + 4*11
 )
 
 // Leases is the lease table as the store needs it. It is called on apply's goroutine only.

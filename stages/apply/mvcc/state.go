@@ -61,8 +61,7 @@ func (v *View) CompactRevision() int64 { return v.compactRev }
 // Keys returns the number of live keys.
 func (v *View) Keys() int64 { return v.live }
 
-// check resolves a requested revision: 0 and below mean the current one, as in etcd's Range, also inside a
-// transaction (where etcd compares a negative one with the compaction revision; cases/bug-cases BC-05).
+// check resolves a requested revision: 0 and below mean the current one, as in etcd's Range.
 // Future is tested before compacted.
 func (st *state) check(rev int64) error {
 	switch {

@@ -42,8 +42,11 @@ type txn struct {
 
 // Txn applies a transaction. ErrFutureRev, ErrCompacted, ErrLeaseNotFound or ErrKeyNotFound of any
 // operation on the taken path refuse all of it. ErrAnswerTooLarge comes with the result of changes that were made.
-func (s *Store) Txn(r *wire.TxnRequest) (Result, error) {
-	t := txn{st: &s.state, store: s, path: s.path[:0], out: buffer(s.scratch[:0]), max: s.changeMax}
+func (s *Store) Txn(r *wire.TxnRequest) (Result, error) { return s.txn(r, s.changeMax) }
+
+// txn is Txn with a limit on the response. With a limit of 0, nothing is read for the response.
+func (s *Store) txn(r *wire.TxnRequest, bytesMax int) (Result, error) {
+	t := txn{st: &s.state, store: s, path: s.path[:0], out: buffer(s.scratch[:0]), max: bytesMax, over: bytesMax == 0}
 	t.decide(r)
 	s.path = t.path
 	if err := cmp.Or(t.check(r), t.late); err != nil {
@@ -60,8 +63,11 @@ func (s *Store) Txn(r *wire.TxnRequest) (Result, error) {
 	if s.counts.sum()-before.sum() > 1 {
 		s.counts.txns++
 	}
-	if t.over {
+	if t.over || len(t.out) > t.max {
 		return s.end(nil), ErrAnswerTooLarge
+	}
+	if s.scratch == nil {
+		return s.end(t.out), nil // the buffer is not reused, so it need not be copied
 	}
 	return s.end(append(s.arena.take(len(t.out)), t.out...)), nil
 }
@@ -166,7 +172,7 @@ func (t *txn) check(r *wire.TxnRequest) error {
 		var err error
 		switch op := &ops[i]; {
 		case op.Range != nil:
-			err = t.st.check(op.Range.Revision)
+			err = t.checkRange(op.Range)
 		case op.Put != nil:
 			err = t.checkPut(op.Put)
 		case op.Delete != nil:
@@ -179,6 +185,16 @@ func (t *txn) check(r *wire.TxnRequest) error {
 		}
 	}
 	return nil
+}
+
+// checkRange checks the revision of a range. In a committed transaction etcd also compares a negative revision with
+// the compaction revision, which is -1 before the first compaction. Read-only transactions never enter the log, so
+// there a negative revision means the current one.
+func (t *txn) checkRange(r *wire.RangeRequest) error {
+	if t.store != nil && r.Revision < 0 && r.Revision < t.st.compactRev {
+		return ErrCompacted
+	}
+	return t.st.check(r.Revision)
 }
 
 // checkPut also refuses to keep the value or lease of a key that an earlier operation will have deleted. It
@@ -253,7 +269,7 @@ func (t *txn) runOp(op *wire.RequestOp) {
 		if t.store == nil {
 			panic("mvcc: delete in a read-only transaction")
 		}
-		n, prevs := t.store.deleteRange(spanOf(op.Delete.Key, op.Delete.RangeEnd), op.Delete.PrevKV)
+		n, prevs := t.store.deleteRange(spanOf(op.Delete.Key, op.Delete.RangeEnd), op.Delete.PrevKV && !t.over)
 		t.header()
 		if t.fits(deletedSize(n, prevs)) {
 			t.out = appendDeleted(t.out, n, prevs)
