@@ -103,7 +103,7 @@ func (c *Config) makeDirs() error {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			return fmt.Errorf("make data directory %s: %w", dir, err)
 		}
-		probe := filepath.Join(dir, ".touch")
+		probe := filepath.Join(dir, ".probe")
 		if err := os.WriteFile(probe, nil, 0o600); err != nil {
 			return fmt.Errorf("cannot write to data directory: %w", err)
 		}

@@ -184,6 +184,9 @@ func (m *Member) build() error {
 	if err := m.boot.catchUpLog(view.Members.ConfState(), m.log); err != nil {
 		return err
 	}
+	if err := m.snapshotAfterUpgrade(view.Members); err != nil {
+		return err
+	}
 	if m.cfg.ForceNewCluster && m.boot.existing {
 		if err := m.cfg.standAlone(m.boot, view.Members); err != nil {
 			return err
