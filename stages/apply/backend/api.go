@@ -39,6 +39,8 @@ type Writer interface {
 
 // Reader sees one consistent state of the backend: the file as a read transaction shows it, overlaid with
 // the changes that are not yet in it. Any number of goroutines may use it until it is released.
+//
+// On a damaged file its methods panic, and the slices they returned may fault: read under Backend.Guard or Catch.
 type Reader interface {
 	// Get returns the value of key, nil when absent. It stays valid as long as the Reader.
 	Get(b Bucket, key []byte) []byte

@@ -59,6 +59,7 @@ const (
 type Backend struct {
 	cfg          Config // fixed at Open
 	log          *zap.Logger
+	monitor      *monitor
 	in           *mailbox.Mailbox[message] // requests
 	send         mailbox.Sender[message]
 	seals        *mailbox.Mailbox[*buffer] // sealed buffers; never more than sealedMax
@@ -141,7 +142,7 @@ func (w writer) add(bucket Bucket, key, value []byte) {
 // Acquire returns a snapshot of everything written so far, with one hold. Apply alone calls it, once per
 // batch, and shares it through its view.
 func (b *Backend) Acquire() *Snapshot {
-	s := &Snapshot{}
+	s := &Snapshot{monitor: b.monitor}
 	s.holds.Store(1)
 	s.layers = s.room[:0]
 	if l := b.current.layer(); !l.empty() {

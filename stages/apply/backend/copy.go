@@ -2,11 +2,12 @@ package backend
 
 import (
 	"bytes"
-	"errors"
+	"cmp"
 	"fmt"
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/stages/courtesy"
 )
 
@@ -62,16 +63,20 @@ func (c *copier) replay(set []*buffer) error {
 }
 
 // copy copies from src until it has copied keys keys or size bytes, or all.
-func (c *copier) copy(src *bolt.Tx, keys int, size int64) error {
+func (c *copier) copy(src *txn, keys int, size int64) error {
+	// The copy gets a checksum of its own, which must not vouch for damaged values.
+	err := src.file.monitor.check(func() error { return cmp.Or(checkBuckets(src.tree), verifyChecksum(src.tree)) })
+	if err != nil {
+		return err
+	}
 	for keys > 0 && size > 0 && !c.done {
 		var p portion
 		_, err := c.dst.update(func(tx *bolt.Tx) (err error) {
 			p = portion{keys: min(keys, copyKeysMax), bytes: min(size, copyBytesMax)}
-			err = c.step(src, tx, &p)
-			return err
+			return src.file.monitor.guard(func() error { return c.step(src.tree, tx, &p) })
 		})
 		if err != nil {
-			return err
+			return cmp.Or(src.verify(), err) // either file may be the cause
 		}
 		keys -= p.copied
 		size -= p.copiedBytes
@@ -90,14 +95,17 @@ type portion struct {
 func (p *portion) full() bool { return p.copied >= p.keys || p.copiedBytes >= p.bytes }
 
 // step copies one portion from src to dst.
-func (c *copier) step(src, dst *bolt.Tx, p *portion) error {
-	names := src.Cursor()
-	name, _ := names.Seek(c.bucket)
-	for ; name != nil; name, _ = names.Next() {
+func (c *copier) step(src *boltfile.File, dst *bolt.Tx, p *portion) error {
+	names := src.Root().Seek(c.bucket)
+	for ; names.Key != nil; names.Next() {
+		name := names.Key
 		if !bytes.Equal(name, c.bucket) {
 			c.bucket, c.key = bytes.Clone(name), nil
 		}
-		from := src.Bucket(name)
+		from, err := src.Bucket(name)
+		if err != nil {
+			return err
+		}
 		to, err := dst.CreateBucketIfNotExists(name)
 		if err != nil {
 			return fmt.Errorf("create bucket %q: %w", name, err)
@@ -110,25 +118,18 @@ func (c *copier) step(src, dst *bolt.Tx, p *portion) error {
 			return nil
 		}
 	}
-	c.done = true
-	return nil
+	c.done = names.Err() == nil
+	return names.Err()
 }
 
-var errNested = errors.New("nested bucket: not etcd's schema")
-
-func (c *copier) stepBucket(from, to *bolt.Bucket, p *portion) error {
-	cursor := from.Cursor()
-	var k, v []byte
-	if c.key == nil {
-		k, v = cursor.First()
-	} else if k, v = cursor.Seek(c.key); bytes.Equal(k, c.key) {
-		k, v = cursor.Next()
+func (c *copier) stepBucket(from boltfile.Bucket, to *bolt.Bucket, p *portion) error {
+	cursor := from.Seek(c.key)
+	if c.key != nil && bytes.Equal(cursor.Key, c.key) {
+		cursor.Next()
 	}
 	var last []byte
-	for ; k != nil && !p.full(); k, v = cursor.Next() {
-		if v == nil {
-			return errNested
-		}
+	for ; cursor.Key != nil && !p.full(); cursor.Next() {
+		k, v := cursor.Key, cursor.Value
 		if err := to.Put(k, v); err != nil {
 			return err
 		}
@@ -143,7 +144,7 @@ func (c *copier) stepBucket(from, to *bolt.Bucket, p *portion) error {
 	if last != nil {
 		c.key = bytes.Clone(last) // src's memory ends with its transaction
 	}
-	return nil
+	return cursor.Err()
 }
 
 // journal is what the writer has committed since the last round.

@@ -118,7 +118,7 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 		err = c.replay(r.journal.set)
 		if err == nil {
 			keys, size := max(copyKeysMax, 2*r.journal.ops), max(copyBytesMax, 2*r.journal.bytes)
-			err = c.copy(r.base.wait().tx, keys, size)
+			err = c.copy(r.base.wait(), keys, size)
 		}
 		r.base.release()
 		if err != nil {
@@ -199,6 +199,7 @@ func (b *Backend) swap(f *file, index, term uint64) error {
 	if err := syncDir(filepath.Dir(b.cfg.Path)); err != nil {
 		return fmt.Errorf("replace %s: %w", b.cfg.Path, err)
 	}
+	f.monitor = b.monitor
 	t, err := f.begin(index, term)
 	if err != nil {
 		return fmt.Errorf("replace %s: %w", b.cfg.Path, err)

@@ -36,6 +36,12 @@
 //
 // Any goroutine reads a Snapshot that it holds.
 //
+// # Damage
+//
+// bbolt trusts its file, so this package checks first: all pages before bbolt opens a file or a snapshot is sent, and
+// the affected pages before each commit. Reads do not use bbolt's cursors but package boltfile, which checks each
+// reference that it follows. The first damage that any goroutine finds ends Run with a *DamageError.
+//
 // # Choices
 //
 // The file is not mapped with MAP_POPULATE as in etcd: that charges the whole file to the process's resident

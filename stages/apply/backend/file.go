@@ -1,13 +1,13 @@
 package backend
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
 	"math"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -28,8 +28,11 @@ const (
 // the backend has left it and its last read transaction has ended.
 type file struct {
 	db      *bolt.DB
-	path    string // where it was opened; the name may have changed since
-	mapped  int64  // owned by the writer: at least this much is mapped
+	handle  *os.File // owned by db
+	monitor *monitor // replaced only before the file has readers
+	txID    uint64   // owned by the writer: of the last commit
+	path    string   // where it was opened; the name may have changed since
+	mapped  int64    // owned by the writer: at least this much is mapped
 	log     *zap.Logger
 	failed  atomic.Bool   // set by the writer: a panic left bbolt's locks held, so do not close
 	holds   atomic.Int64  // one by its owner, one by each read transaction
@@ -60,7 +63,7 @@ func openFile(cfg *Config, path string) (*file, error) {
 
 var (
 	errReplaced = errors.New("file was replaced while waiting for its lock")
-	errEmpty    = errors.New("file is empty: restore it, or remove it if the log reaches back to its first entry")
+	errEmpty    = errors.New("file is empty (it may be removed if the log reaches back to its first entry)")
 )
 
 // createFile makes an empty database in one step: one that exists is whole, whenever the process dies, and
@@ -100,8 +103,8 @@ func tempFile(path string) (name string, err error) {
 // openLocked opens the existing file at path. like is the size of the file it will replace, 0 if none.
 //
 // The lock is taken in bbolt's OpenFile hook, in the kernel's own queue and not by polling, and everything
-// that can be checked without bbolt is checked under it, before bbolt maps the file: a mapped page that a
-// truncated file does not have would kill the process.
+// that can be checked without bbolt is checked under it, before bbolt maps the file: bbolt walks all pages
+// on a goroutine of its own, where damage would kill the process.
 func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 	var held *os.File
 	hook := func(name string, _ int, mode os.FileMode) (*os.File, error) {
@@ -129,7 +132,10 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 	if err != nil {
 		return nil, err
 	}
-	f = &file{db: db, path: path, log: cfg.Logger, drained: make(chan struct{}, 1)}
+	f = &file{
+		db: db, handle: held, monitor: newMonitor(path), path: path, log: cfg.Logger, drained: make(chan struct{}, 1),
+	}
+	f.monitor.track(f, f.mapping(size))
 	f.mapped = mappingBytes(max(size, int64(options.InitialMmapSize)))
 	f.holds.Store(1)
 	return f, nil
@@ -165,56 +171,11 @@ func lockAndCheck(h *os.File, log *zap.Logger) error {
 		if temp, _ := filepath.Match(tempPattern, filepath.Base(h.Name())); temp {
 			return nil
 		}
-		return errEmpty
-	}
-	if err := checkLength(h, mine.Size()); err != nil {
-		return err
 	}
 	// The start will read every page, and bbolt advises random access on its mapping: ask the kernel to
 	// read ahead. It may decline.
 	readAhead(h, mine.Size())
-	return nil
-}
-
-// checkLength refuses a file that is shorter than the pages its newest valid meta page speaks of. Whether
-// the meta pages are valid at all is left to bbolt.
-func checkLength(h *os.File, length int64) error {
-	pageSize := int64(os.Getpagesize())
-	var newest, pages uint64
-	for i := range int64(2) {
-		var p [80]byte
-		if _, err := h.ReadAt(p[:], i*pageSize); err != nil {
-			continue // shorter than two pages: bbolt says so
-		}
-		m, ok := parseMeta(p[16:])
-		if i == 0 && ok && int64(m.pageSize) != pageSize {
-			pageSize = int64(m.pageSize)
-		}
-		if ok && (pages == 0 || m.txid > newest) {
-			newest, pages = m.txid, m.pages
-		}
-	}
-	if need := int64(pages) * pageSize; need > length {
-		return fmt.Errorf("file is truncated: %d bytes of %d pages (%d bytes)", length, pages, need)
-	}
-	return nil
-}
-
-type boltMeta struct {
-	pageSize    uint32
-	pages, txid uint64
-}
-
-// parseMeta reads a meta page behind its page header: magic, version, page size, flags, root (16 bytes),
-// freelist, pages, txid, and an FNV-64a sum of all that, each in the machine's own byte order.
-func parseMeta(p []byte) (boltMeta, bool) {
-	ne := binary.NativeEndian
-	sum := uint64(14695981039346656037)
-	for _, c := range p[:56] {
-		sum = (sum ^ uint64(c)) * 1099511628211
-	}
-	m := boltMeta{pageSize: ne.Uint32(p[8:]), pages: ne.Uint64(p[40:]), txid: ne.Uint64(p[48:])}
-	return m, ne.Uint32(p) == 0xED0CDAED && ne.Uint32(p[4:]) == 2 && ne.Uint64(p[56:]) == sum
+	return inspect(h, verify)
 }
 
 // boltOptions returns the options of contract 4.5 for a file of size bytes.
@@ -256,16 +217,28 @@ func mappingBytes(n int64) int64 {
 
 // begin opens a read transaction. Only the writer (or Open) calls it, between flushes: it would wait for a
 // remap, and make the remap wait.
-func (f *file) begin(index, term uint64) (*txn, error) {
+func (f *file) begin(index, term uint64) (t *txn, err error) {
+	if err := f.checkNewest(checkBuckets); err != nil {
+		return nil, err
+	}
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			f.failed.Store(true)
+			t, err = nil, f.diagnose(p)
+		}
+	}()
 	tx, err := f.db.Begin(false)
 	if err != nil {
 		return nil, fmt.Errorf("begin a read transaction: %w", err)
 	}
-	t := &txn{file: f, tx: tx, index: index, term: term}
-	for i := range t.buckets {
-		if t.buckets[i] = tx.Bucket([]byte(bucketNames[i])); t.buckets[i] == nil {
-			return nil, errors.Join(fmt.Errorf("bucket %q is missing", bucketNames[i]), tx.Rollback())
+	t = &txn{file: f, tx: tx, tree: f.tree(tx), index: index, term: term}
+	for i, name := range bucketNames {
+		pages, err := t.tree.Bucket([]byte(name))
+		if err != nil {
+			return nil, errors.Join(f.monitor.report(err), tx.Rollback())
 		}
+		t.buckets[i] = fileBucket{pages, f.monitor}
 	}
 	f.holds.Add(1)
 	f.open.Add(1)
@@ -308,6 +281,7 @@ func (f *file) leave() {
 }
 
 func (f *file) close() {
+	f.monitor.untrack(f)
 	if err := f.db.Close(); err != nil {
 		f.log.Warn("close of a database file", zap.String("path", f.path), zap.Error(err))
 	}

@@ -1,11 +1,13 @@
 package backend
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"time"
 
@@ -13,6 +15,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 	"go.uber.org/zap"
 
+	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/tracing"
 )
 
@@ -52,6 +55,9 @@ func (s Seal) pairs() []pair {
 // commit writes the buffers, oldest first, to f in one transaction. keep chooses among their changes; nil
 // takes all. It calls giveWay every commitYield changes.
 func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (bolt.TxStats, error) {
+	if err := f.checkNewest(func(tree *boltfile.File) error { return checkWrites(tree, set) }); err != nil {
+		return bolt.TxStats{}, err
+	}
 	return f.update(func(tx *bolt.Tx) error {
 		var into [buckets]*bolt.Bucket
 		written := 0
@@ -63,7 +69,7 @@ func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (
 				if into[c.bucket] == nil {
 					bucket := tx.Bucket([]byte(c.bucket.String()))
 					if bucket == nil {
-						return fmt.Errorf("bucket %q is missing", c.bucket)
+						return f.monitor.report(fmt.Errorf("bucket %q is missing", c.bucket))
 					}
 					if c.bucket == Key {
 						bucket.FillPercent = keyFill
@@ -86,7 +92,11 @@ func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (
 // update runs fn in a write transaction and commits it. A panic of bbolt, its answer to a broken page, is
 // an error like any other.
 func (f *file) update(fn func(tx *bolt.Tx) error) (stats bolt.TxStats, err error) {
+	if err := cmp.Or(f.monitor.damage(), f.checkNewest(verifyChecksum)); err != nil {
+		return stats, err
+	}
 	var tx *bolt.Tx
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		p := recover()
 		if p == nil {
@@ -95,6 +105,7 @@ func (f *file) update(fn func(tx *bolt.Tx) error) (stats bolt.TxStats, err error
 		err = fmt.Errorf("bbolt: %v", p)
 		f.failed.Store(true) // bbolt's locks may be held for ever, unless the transaction can be ended
 		defer func() { _ = recover() }()
+		err = f.diagnose(p)
 		if tx != nil {
 			ended := tx.Rollback()
 			f.failed.Store(ended != nil && !errors.Is(ended, bolterrors.ErrTxClosed))
@@ -106,9 +117,13 @@ func (f *file) update(fn func(tx *bolt.Tx) error) (stats bolt.TxStats, err error
 	if err := fn(tx); err != nil {
 		return stats, errors.Join(err, tx.Rollback())
 	}
+	if err := writeChecksum(tx); err != nil {
+		return stats, errors.Join(err, tx.Rollback())
+	}
 	if err := tx.Commit(); err != nil {
 		return stats, err
 	}
+	f.txID++
 	return tx.Stats(), nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	bolt "go.etcd.io/bbolt"
+	"sluice/stages/apply/backend/internal/boltfile"
 )
 
 // Install replaces the database by the file at path, a database that came from the leader and is as of the entry at
@@ -34,7 +34,7 @@ func (b *Backend) Install(ctx context.Context, path string, index uint64) error 
 // install does Install's work. Run calls it; its error ends Run.
 func (b *Backend) install(m install) error {
 	var f *file
-	index, err := IndexOf(m.path)
+	index, err := indexOf(m.path, checkBuckets) // openWhole checks the rest
 	if err == nil && index != m.index {
 		err = fmt.Errorf("the database is as of entry %d", index)
 	}
@@ -62,45 +62,24 @@ func (b *Backend) install(m install) error {
 }
 
 // IndexOf returns the consistent index of the database at path, as whose copy a leader has sent it or which a start
-// finds. It refuses what can be seen not to be a whole database without reading all of it. It changes nothing, and
-// nobody may have the file open.
-func IndexOf(path string) (index uint64, err error) {
-	defer func() {
-		if p := recover(); p != nil { // bbolt's answer to a broken page
-			err = fmt.Errorf("bbolt: %v", p)
-		}
-		if err != nil {
-			err = fmt.Errorf("look into database %s: %w", path, err)
-		}
-	}()
-	db, err := bolt.Open(path, fileMode, &bolt.Options{ReadOnly: true, OpenFile: openLong})
-	if err != nil {
-		return 0, err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	err = db.View(func(tx *bolt.Tx) (err error) {
-		index, _, err = readMeta(tx)
-		return err
-	})
-	return index, err
-}
+// finds. It checks every page and returns a *DamageError for a damaged file. It changes nothing, and nobody may be
+// writing to the file.
+func IndexOf(path string) (index uint64, err error) { return indexOf(path, verify) }
 
-// openLong opens a file for reading that has all the pages it speaks of: bbolt would map those that it does not have.
-func openLong(path string, flag int, mode os.FileMode) (*os.File, error) {
-	h, err := os.OpenFile(path, flag, mode)
-	if err != nil {
-		return nil, err
-	}
-	info, err := h.Stat()
-	switch {
-	case err != nil:
-	case info.Size() == 0:
-		err = errEmpty
-	default:
-		err = checkLength(h, info.Size())
+func indexOf(path string, check func(*boltfile.File) error) (uint64, error) {
+	var meta metadata
+	h, err := os.Open(path)
+	if err == nil {
+		err = inspect(h, func(tree *boltfile.File) (err error) {
+			if err = check(tree); err == nil {
+				meta, err = readMeta(tree)
+			}
+			return err
+		})
+		err = errors.Join(err, meta.unsupported, h.Close())
 	}
 	if err != nil {
-		return nil, errors.Join(err, h.Close())
+		return 0, fmt.Errorf("look into database %s: %w", path, err)
 	}
-	return h, nil
+	return meta.index, nil
 }

@@ -3,6 +3,7 @@ package backend
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"hash"
 	"hash/crc32"
@@ -10,8 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	bolt "go.etcd.io/bbolt"
-
+	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/tracing"
 )
 
@@ -88,6 +88,10 @@ func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
 		return nil, err
 	}
 	t := base.wait()
+	if err := t.verify(); err != nil { // damage must not spread to a backup or to another member
+		base.release()
+		return nil, err
+	}
 	return &SnapshotStream{
 		Index: t.index, Term: t.term, Size: t.tx.Size(),
 		base: base, start: start, seconds: b.cfg.Metrics.SnapshotSeconds,
@@ -96,7 +100,13 @@ func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
 
 // WriteTo writes Size bytes: a bbolt file.
 func (s *SnapshotStream) WriteTo(w io.Writer) (int64, error) {
-	n, err := s.base.wait().tx.WriteTo(w)
+	t := s.base.wait()
+	n, err := t.tx.WriteTo(w)
+	if errors.Is(err, io.EOF) {
+		if info, statErr := t.file.handle.Stat(); statErr == nil && info.Size() < s.Size {
+			err = t.file.monitor.report(fmt.Errorf("file is truncated: %d bytes of %d", info.Size(), s.Size))
+		}
+	}
 	if err != nil {
 		return n, fmt.Errorf("snapshot of the database, %d of %d bytes: %w", n, s.Size, err)
 	}
@@ -104,7 +114,9 @@ func (s *SnapshotStream) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Reader sees what the stream holds, until it is closed.
-func (s *SnapshotStream) Reader() Reader { return &Snapshot{base: s.base} }
+func (s *SnapshotStream) Reader() Reader {
+	return &Snapshot{base: s.base, monitor: s.base.wait().file.monitor}
+}
 
 // Close releases the pinned state. Closing twice is harmless.
 func (s *SnapshotStream) Close() error {
@@ -131,22 +143,30 @@ func (b *Backend) Hash(ctx context.Context) (uint32, error) {
 	}
 	defer base.release()
 	h := crc32.New(crc32.MakeTable(crc32.Castagnoli))
-	err = hashTx(base.wait().tx, h)
+	err = b.monitor.check(func() error { return hashTx(base.wait().tree, h) })
 	return h.Sum32(), err
 }
 
 // hashTx feeds h with the name and the pairs of every bucket.
-func hashTx(tx *bolt.Tx, h hash.Hash32) error {
-	return tx.ForEach(func(name []byte, b *bolt.Bucket) error {
-		h.Write(name)
-		meta := string(name) == Meta.String()
-		return b.ForEach(func(k, v []byte) error {
+func hashTx(tree *boltfile.File, h hash.Hash32) error {
+	names := tree.Root().Seek(nil)
+	for ; names.Key != nil; names.Next() {
+		b, err := tree.Bucket(names.Key)
+		if err != nil {
+			return err
+		}
+		h.Write(names.Key)
+		meta := string(names.Key) == Meta.String()
+		err = b.Each(func(k, v []byte) {
 			if meta && (bytes.Equal(k, metaTerm) || bytes.Equal(k, metaIndex) || bytes.Equal(k, metaStorageVersion)) {
-				return nil
+				return
 			}
 			h.Write(k)
 			h.Write(v)
-			return nil
 		})
-	})
+		if err != nil {
+			return err
+		}
+	}
+	return names.Err()
 }

@@ -1,6 +1,7 @@
 package backend
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/tracing"
 )
 
@@ -28,7 +30,6 @@ var metaStorageVersion = []byte("storageVersion")
 func Open(cfg Config) (*Backend, error) {
 	cfg.fill()
 	start := time.Now()
-	// A broken page makes bbolt panic on a goroutine of its own, past any recover: the log names the file.
 	cfg.Logger.Info("opening backend db", zap.String("path", cfg.Path))
 	f, index, term, err := openWhole(&cfg, cfg.Path)
 	if err != nil {
@@ -50,7 +51,7 @@ func Open(cfg Config) (*Backend, error) {
 		return nil, fmt.Errorf("open database %s: %w", cfg.Path, err)
 	}
 	b := &Backend{
-		cfg: cfg, log: cfg.Logger,
+		cfg: cfg, log: cfg.Logger, monitor: f.monitor,
 		in:           mailbox.New[message](mailbox.Config{Name: "backend", Capacity: cfg.Capacity}),
 		seals:        mailbox.New[*buffer](mailbox.Config{Name: "backend sealed", Capacity: sealedMax}),
 		promiseAfter: promiseAfter,
@@ -125,15 +126,19 @@ func openWhole(cfg *Config, path string) (f *file, index, term uint64, err error
 		}
 	}()
 	missing := false
-	err = f.view(func(tx *bolt.Tx) (err error) {
-		if index, term, err = readMeta(tx); err != nil {
-			return err
-		}
+	var meta metadata
+	err = f.checkNewest(func(tree *boltfile.File) (err error) {
 		for _, name := range bucketNames {
-			missing = missing || tx.Bucket([]byte(name)) == nil
+			b, err := tree.Bucket([]byte(name))
+			if err != nil {
+				return err
+			}
+			missing = missing || !b.Exists()
 		}
-		return nil
+		meta, err = readMeta(tree)
+		return err
 	})
+	index, term, err = meta.index, meta.term, cmp.Or(err, meta.unsupported)
 	if err != nil || !missing { // nothing to create: a start writes nothing, so that it works on a full disk
 		return f, index, term, err
 	}
@@ -163,29 +168,39 @@ func (f *file) view(fn func(tx *bolt.Tx) error) (err error) {
 	return fn(tx)
 }
 
-// readMeta returns the consistent index and term, 0 when absent, and refuses a storage version that is
-// malformed or newer than this program.
-func readMeta(tx *bolt.Tx) (index, term uint64, err error) {
-	meta := tx.Bucket([]byte(Meta.String()))
-	if meta == nil {
-		return 0, 0, nil
-	}
-	if index, err = number(meta, metaIndex); err != nil {
-		return 0, 0, err
-	}
-	if term, err = number(meta, metaTerm); err != nil {
-		return 0, 0, err
-	}
-	if v := meta.Get(metaStorageVersion); v != nil {
-		err = checkStorageVersion(string(v))
-	}
-	return index, term, err
+// metadata is the part of bucket meta that the backend itself uses.
+type metadata struct {
+	index, term uint64 // the consistent index and its term, 0 when absent
+	unsupported error  // set if the storage version is newer than this program, which is not damage
 }
 
-func number(meta *bolt.Bucket, key []byte) (uint64, error) {
-	switch v := meta.Get(key); len(v) {
+var errUnsupported = errors.New("not supported")
+
+// readMeta reads bucket meta. An error means damage.
+func readMeta(tree *boltfile.File) (m metadata, err error) {
+	meta, err := tree.Bucket([]byte(Meta.String()))
+	if err != nil {
+		return m, err
+	}
+	if m.index, err = number(meta, metaIndex); err != nil {
+		return m, err
+	}
+	if m.term, err = number(meta, metaTerm); err != nil {
+		return m, err
+	}
+	v, err := meta.Get(metaStorageVersion)
+	if v != nil {
+		if err = checkStorageVersion(string(v)); errors.Is(err, errUnsupported) {
+			m.unsupported, err = err, nil
+		}
+	}
+	return m, err
+}
+
+func number(meta boltfile.Bucket, key []byte) (uint64, error) {
+	switch v, err := meta.Get(key); len(v) {
 	case 0:
-		return 0, nil
+		return 0, err
 	case 8:
 		return binary.BigEndian.Uint64(v), nil
 	default:
@@ -206,7 +221,7 @@ func checkStorageVersion(v string) error {
 		}
 	}
 	if n[0] > storageMajor || n[0] == storageMajor && n[1] > storageMinor {
-		return fmt.Errorf("version %q is not supported", v)
+		return fmt.Errorf("version %q is %w", v, errUnsupported)
 	}
 	return nil
 }
@@ -252,14 +267,13 @@ func copyAtOpen(cfg *Config, f *file, size int64) (*copier, error) {
 		return nil, err
 	}
 	c := &copier{dst: dst}
-	err = f.view(func(tx *bolt.Tx) error {
-		for !c.done {
-			if err := c.copy(tx, copyKeysMax, copyBytesMax); err != nil {
-				return err
-			}
+	src, err := f.begin(0, 0)
+	if err == nil {
+		for err == nil && !c.done {
+			err = c.copy(src, copyKeysMax, copyBytesMax)
 		}
-		return nil
-	})
+		src.close()
+	}
 	if err == nil {
 		err = os.Rename(dst.path, cfg.Path)
 	}
@@ -270,5 +284,6 @@ func copyAtOpen(cfg *Config, f *file, size int64) (*copier, error) {
 		dst.leave()
 		return nil, errors.Join(err, removeTemp(dst.path))
 	}
+	dst.monitor = f.monitor
 	return c, nil
 }

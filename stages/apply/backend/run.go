@@ -104,6 +104,8 @@ func (b *Backend) loop(ctx context.Context) error {
 				unmapped = time.Now()
 				b.file.unmap(b.total.Load())
 			}
+		case <-b.monitor.found:
+			return b.Damage()
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}

@@ -4,7 +4,8 @@ import (
 	"bytes"
 
 	"github.com/google/btree"
-	bolt "go.etcd.io/bbolt"
+
+	"sluice/stages/apply/backend/internal/boltfile"
 )
 
 // A Scan merges the file with the layers above it. Every source yields its keys in ascending order; where
@@ -41,22 +42,28 @@ func merge(sources []source, to []byte, fn func(key, value []byte) bool) {
 
 // fileSource walks a bucket of the file.
 type fileSource struct {
-	cursor     *bolt.Cursor
+	cursor     *boltfile.Cursor
+	monitor    *monitor
 	key, value []byte
 }
 
-func newFileSource(b *bolt.Bucket, from []byte) *fileSource {
-	s := &fileSource{cursor: b.Cursor()}
-	if from == nil {
-		s.key, s.value = s.cursor.First()
-	} else {
-		s.key, s.value = s.cursor.Seek(from)
-	}
+func newFileSource(b *fileBucket, from []byte) *fileSource {
+	s := &fileSource{cursor: b.pages.Seek(from), monitor: b.monitor}
+	s.load()
 	return s
 }
 
 func (s *fileSource) head() (key, value []byte) { return s.key, s.value }
-func (s *fileSource) next()                     { s.key, s.value = s.cursor.Next() }
+
+func (s *fileSource) next() {
+	s.cursor.Next()
+	s.load()
+}
+
+func (s *fileSource) load() {
+	s.monitor.abort(s.cursor.Err())
+	s.key, s.value = s.cursor.Key, s.cursor.Value
+}
 
 // runSource walks a run.
 type runSource struct{ run []pair }

@@ -2,10 +2,13 @@ package backend
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"sync/atomic"
 
 	bolt "go.etcd.io/bbolt"
+
+	"sluice/stages/apply/backend/internal/boltfile"
 )
 
 // Snapshot is a Reader of the state at the moment of its Acquire: a read transaction of the file, the
@@ -15,10 +18,11 @@ import (
 // While the file is about to outgrow its mapping the writer gives out snapshots without a read transaction.
 // What the buffers hold is read as ever; a key that only the file has is waited for until the flush is done.
 type Snapshot struct {
-	holds  atomic.Int64
-	base   *base
-	layers []layer // newest first
-	room   [sealedMax + 1]layer
+	holds   atomic.Int64
+	base    *base
+	monitor *monitor
+	layers  []layer // newest first
+	room    [sealedMax + 1]layer
 }
 
 // Retain adds a hold, and reports false when there was none left: the snapshot is gone.
@@ -51,7 +55,7 @@ func (s *Snapshot) Get(b Bucket, key []byte) []byte {
 			return value
 		}
 	}
-	return s.base.wait().buckets[b].Get(key)
+	return s.bucket(b).Get(key)
 }
 
 // Scan is Reader's.
@@ -69,7 +73,7 @@ func (s *Snapshot) Scan(b Bucket, from, to []byte, fn func(key, value []byte) bo
 			}
 		}
 	}
-	file := newFileSource(s.base.wait().buckets[b], from)
+	file := newFileSource(s.bucket(b), from)
 	if len(sources) > 0 {
 		merge(append(sources, file), to, fn)
 		return
@@ -80,6 +84,27 @@ func (s *Snapshot) Scan(b Bucket, from, to []byte, fn func(key, value []byte) bo
 		}
 		file.next()
 	}
+}
+
+// bucket returns the file's part of b.
+func (s *Snapshot) bucket(b Bucket) *fileBucket {
+	if s.base.holds.Load() <= 0 { // its pages may have been reused, which would look like damage
+		panic("backend: read of a released snapshot")
+	}
+	return &s.base.wait().buckets[b]
+}
+
+// fileBucket is a bucket in a read transaction.
+type fileBucket struct {
+	pages   boltfile.Bucket
+	monitor *monitor
+}
+
+// Get returns the value of key, or nil.
+func (b *fileBucket) Get(key []byte) []byte {
+	value, err := b.pages.Get(key)
+	b.monitor.abort(err)
+	return value
 }
 
 // base is the file's part of snapshots: a counted read transaction, or the promise of one.
@@ -93,7 +118,8 @@ type base struct {
 type txn struct {
 	file        *file
 	tx          *bolt.Tx
-	buckets     [buckets]*bolt.Bucket
+	tree        *boltfile.File // the pages of tx
+	buckets     [buckets]fileBucket
 	index, term uint64
 	err         error // no transaction could be opened: the member is stopping
 }
@@ -117,6 +143,9 @@ func (b *base) wait() *txn {
 		t = b.txn.Load()
 	}
 	if t.err != nil {
+		if damage, ok := errors.AsType[*DamageError](t.err); ok {
+			panic(damage)
+		}
 		// Only after the writer has failed. No answer at all is right here: the file cannot be read.
 		panic(fmt.Sprintf("backend: read of a failed database: %v", t.err))
 	}
@@ -138,7 +167,7 @@ func (b *base) release() {
 
 // close ends the transaction. The last one on a file that is no longer the backend's closes the file.
 func (t *txn) close() {
-	if t.err != nil {
+	if t.err != nil || t.file.failed.Load() { // Rollback would wait for a lock that a panic left held
 		return
 	}
 	if err := t.tx.Rollback(); err != nil {

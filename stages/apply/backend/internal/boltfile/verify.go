@@ -1,0 +1,160 @@
+package boltfile
+
+import (
+	"bytes"
+	"fmt"
+	"math"
+)
+
+// Verify checks every reachable page and the stored freelist, if there is one. bbolt can safely open a file that
+// passes. Verify reads each page at most once and needs one bit of memory per page.
+func (f *File) Verify() error {
+	v := verifier{file: f, used: make([]byte, f.pages/8+1)}
+	if err := v.bucket(f.Root()); err != nil {
+		return err
+	}
+	return v.freelist()
+}
+
+type verifier struct {
+	file *File
+	used []byte // bit set of page numbers
+}
+
+// claim marks the pages that hold size bytes, starting at page first.
+func (v *verifier) claim(first uint64, size int) error {
+	for id := first; id < first+uint64(size)/v.file.pageBytes; id++ {
+		if v.used[id/8]&(1<<(id%8)) != 0 {
+			return pageError(id, "is referenced twice")
+		}
+		v.used[id/8] |= 1 << (id % 8)
+	}
+	return nil
+}
+
+func (v *verifier) bucket(b Bucket) error {
+	root, err := b.rootNode()
+	if err != nil {
+		return err
+	}
+	return v.subtree(root, b)
+}
+
+func (v *verifier) subtree(n node, of Bucket) (err error) {
+	if n.id != 0 {
+		err = v.claim(n.id, len(n.data))
+	}
+	if err == nil {
+		err = of.checkKinds(&n)
+	}
+	if n.leaf && !of.isRoot() {
+		return err
+	}
+	for i := 0; err == nil && i < n.count; i++ {
+		if n.leaf {
+			err = v.namedBucket(n.pair(i))
+			continue
+		}
+		var child node
+		if child, err = v.file.childNode(&n, i); err == nil {
+			err = v.subtree(child, of)
+		}
+	}
+	return err
+}
+
+func (v *verifier) namedBucket(name, header []byte) error {
+	b, err := v.file.bucket(name, header)
+	if err != nil {
+		return err
+	}
+	if err := v.bucket(b); err != nil {
+		return fmt.Errorf("bucket %.64q: %w", name, err)
+	}
+	return nil
+}
+
+func (v *verifier) freelist() error {
+	f := v.file
+	if f.freelist == noFreelist {
+		return nil
+	}
+	data, err := f.extent(f.freelist)
+	if err != nil {
+		return err
+	}
+	count, ids := u16(data[10:]), data[headerBytes:]
+	if count == math.MaxUint16 { // the real count precedes the list
+		count, ids = u64(ids), ids[8:]
+	}
+	if u16(data[8:]) != freelistPage || count > uint64(len(ids))/8 {
+		return pageError(f.freelist, "is not a valid freelist")
+	}
+	err = v.claim(f.freelist, len(data))
+	for i := uint64(0); err == nil && i < count; i++ {
+		id := u64(ids[8*i:])
+		if id < metaPages || id >= f.pages {
+			return pageError(f.freelist, fmt.Sprintf("lists the invalid page %d as free", id))
+		}
+		err = v.claim(id, int(f.pageBytes))
+	}
+	return err
+}
+
+func (b Bucket) isRoot() bool { return b.Exists() && b.root == b.file.root }
+
+// checkKinds enforces etcd's schema on a node of b: the root holds only buckets, and those hold only values.
+func (b Bucket) checkKinds(n *node) error {
+	for i := 0; n.leaf && i < n.count; i++ {
+		if (n.flags(i) == bucketFlag) != b.isRoot() {
+			return pageError(n.id, fmt.Sprintf("has the wrong bucket flag on element %d", i))
+		}
+	}
+	return nil
+}
+
+// WriteCheck checks the pages that bbolt reads when it changes keys of Bucket. bbolt would otherwise copy whatever a
+// damaged page appears to hold into a well-formed page.
+type WriteCheck struct {
+	Bucket Bucket
+
+	path []node // to the previous key, so that consecutive keys share the work
+}
+
+// Key checks the pages from the root to key, and their siblings, which bbolt may merge with them.
+func (w *WriteCheck) Key(key []byte) error {
+	b := w.Bucket
+	if len(w.path) == 0 {
+		root, err := b.rootNode()
+		if err == nil {
+			err = b.checkKinds(&root)
+		}
+		if err != nil {
+			return err
+		}
+		w.path = append(w.path, root)
+	}
+	for len(w.path) > 1 && !w.path[len(w.path)-1].covers(key) {
+		w.path = w.path[:len(w.path)-1]
+	}
+	for parent := w.path[len(w.path)-1]; !parent.leaf; parent = w.path[len(w.path)-1] {
+		at := parent.search(key)
+		for i := max(at-1, 0); i < min(at+2, parent.count); i++ {
+			child, err := b.file.childNode(&parent, i)
+			if err == nil {
+				err = b.checkKinds(&child)
+			}
+			if err != nil {
+				return err
+			}
+			if i == at {
+				w.path = append(w.path, child)
+			}
+		}
+	}
+	return nil
+}
+
+func (n *node) covers(key []byte) bool {
+	return n.count > 0 && bytes.Compare(n.key(0), key) <= 0 && (n.limit == nil || bytes.Compare(key, n.limit) < 0)
+}
