@@ -284,6 +284,7 @@ func (m *Member) buildReaders(view *apply.View) {
 // orderly one.
 func (m *Member) Start(ctx context.Context) {
 	m.loops = newSupervisor(ctx)
+	m.loops.db = m.backend
 	run := m.loops.run
 	run("backend", m.backend.Run)
 	run("watch", m.watch.Run)

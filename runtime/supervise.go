@@ -37,6 +37,7 @@ type supervisor struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	loops  sync.WaitGroup
+	db     *backend.Backend // the database that the loops read, if any; set before the first run
 
 	mu    sync.Mutex // guards ended: written by every loop's end
 	ended map[string]chan struct{}
@@ -56,11 +57,21 @@ func (s *supervisor) run(name string, loop func(context.Context) error) {
 	s.loops.Go(func() {
 		defer close(ended)
 		pprof.Do(s.ctx, pprof.Labels("stage", name), func(ctx context.Context) {
-			if err := guarded(ctx, name, loop); err != nil {
+			if err := guarded(ctx, name, s.reading(loop)); err != nil {
 				s.cancel(err)
 			}
 		})
 	})
+}
+
+// reading makes loop end with an error, not a panic or a memory fault, when it reads a damaged database.
+func (s *supervisor) reading(loop func(context.Context) error) func(context.Context) error {
+	if s.db == nil {
+		return loop
+	}
+	return func(ctx context.Context) error {
+		return s.db.Guard(func() error { return loop(ctx) })
+	}
 }
 
 // guarded runs loop and turns its end into a *StageError, nil for the orderly ends: a closed mailbox, or a
@@ -132,6 +143,9 @@ func (s *supervisor) settle(patience time.Duration, but string) (stuck []string)
 
 // err is why the member failed, nil while it has not.
 func (s *supervisor) err() error {
+	if s.db != nil && s.db.Damage() != nil { // the root cause, whichever loop ended first
+		return &StageError{Stage: "backend", Err: s.db.Damage()}
+	}
 	var stage *StageError
 	if errors.As(context.Cause(s.ctx), &stage) {
 		return stage

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/grpclog"
 
 	"sluice/runtime"
@@ -22,6 +23,7 @@ import (
 	"sluice/server/logging"
 	"sluice/server/proxy"
 	"sluice/server/tune"
+	"sluice/stages/apply/backend"
 )
 
 // fdLimitMin is the number of file descriptors below which no member starts.
@@ -237,6 +239,11 @@ func failed(log *zap.Logger, err error) int {
 		message = "listener failed"
 	case errors.As(err, &stage):
 		message = "member failed"
+	}
+	if damage, ok := errors.AsType[*backend.DamageError](err); ok {
+		// A stack trace would suggest a bug, and would not fit on one line in the console format.
+		log = log.WithOptions(zap.AddStacktrace(zapcore.InvalidLevel)).With(zap.String("path", damage.Path))
+		err = damage
 	}
 	fatal(log, message, zap.Error(err))
 	return 1

@@ -11,6 +11,7 @@ import (
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
+	"sluice/stages/apply/backend"
 	"sluice/stages/apply/lease"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
@@ -32,6 +33,7 @@ var (
 	errUnknownDowngrade = status.Error(codes.Unknown, "etcdserver: unknown method")
 	errAppliedTimeout   = rpctypes.ErrGRPCTimeoutWaitAppliedIndex
 	errAnswerTooLarge   = status.Error(codes.ResourceExhausted, "grpc: trying to send message larger than max")
+	errDamaged          = status.Error(codes.DataLoss, "etcdserver: the database of this member is damaged")
 	errUnknownAlarm     = status.Error(codes.InvalidArgument, "etcdserver: unknown alarm action")
 )
 
@@ -53,6 +55,7 @@ func errorTable() []errorRow {
 
 		{apply.ErrNoSpace, rpctypes.ErrGRPCNoSpace},
 		{apply.ErrCorrupt, rpctypes.ErrGRPCCorrupt},
+		{backend.ErrDamaged, errDamaged},
 
 		{mvcc.ErrCompacted, rpctypes.ErrGRPCCompacted},
 		{mvcc.ErrFutureRev, rpctypes.ErrGRPCFutureRev},

@@ -74,7 +74,7 @@ func New(cfg Config) (*Stage, error) {
 	}
 	s.views.unreadMin = cfg.UnreadViews
 	s.SetWarningDuration(cfg.WarningDuration)
-	if err := s.load(); err != nil {
+	if err := cfg.Backend.Guard(s.load); err != nil {
 		return nil, err
 	}
 	if err := s.core.members.CheckLearners(); err != nil {
@@ -118,26 +118,29 @@ func loadCore(cfg Config, r backend.Reader, w backend.Writer, index, term uint64
 	}
 	var err error
 	if c.storage, err = loadStorage(r, w); err != nil {
-		return nil, nil, err
+		return nil, nil, backend.Report(r, err)
 	}
 	if c.members, err = members.Load(r, w, cfg.LocalID, cfg.LearnersMax); err != nil {
-		return nil, nil, err
+		return nil, nil, backend.Report(r, err)
 	}
 	if err = members.CheckServes(cfg.ServerVersion, c.members.Table().ClusterVersion()); err != nil {
 		return nil, nil, err
 	}
+	if err = checkTables(r); err != nil {
+		return nil, nil, backend.Report(r, err)
+	}
 	if c.leases, err = lease.Load(r, w, cfg.LeaseTTLMin); err != nil {
-		return nil, nil, err
+		return nil, nil, backend.Report(r, err)
 	}
 	store, err := mvcc.Load(r, w, cfg.Store, c.leases)
 	if err != nil {
 		return nil, nil, err
 	}
 	if c.auth, err = auth.Load(r, w, cfg.Tokens); err != nil {
-		return nil, nil, err
+		return nil, nil, backend.Report(r, err)
 	}
 	if c.alarms, err = alarms.Load(r, w); err != nil {
-		return nil, nil, err
+		return nil, nil, backend.Report(r, err)
 	}
 	c.auth.SetBcryptCost(cfg.BcryptCost)
 	c.store, c.awaited = store, cfg.Awaited

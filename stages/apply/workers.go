@@ -51,7 +51,15 @@ func (s *Stage) takeWork(ctx context.Context) error {
 // Snapshot returns an image of the database: everything applied before the call is in it. The backend asks apply
 // for a seal at an entry boundary; see backend.SnapshotStream for the index that came of it. Any goroutine.
 func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
-	return s.cfg.Backend.Snapshot(ctx)
+	stream, err := s.cfg.Backend.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := verifyImage(stream.Reader()); err != nil {
+		_ = stream.Close() // it cannot fail
+		return nil, err
+	}
+	return stream, nil
 }
 
 // Hash returns the checksum of the whole database, everything applied before the call included. Any goroutine.

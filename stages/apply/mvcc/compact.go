@@ -170,7 +170,8 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 			return false
 		}
 		bytes += len(value)
-		rev := parseRevision(key)
+		rev, _, err := readRecord(key, value)
+		v.abort(err)
 		kept := c.keeps(rev)
 		c.pass(len(value), kept)
 		if !kept {

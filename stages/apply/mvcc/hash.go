@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"hash/crc32"
+	"runtime/debug"
 	"slices"
 
 	"sluice/stages/apply/backend"
@@ -42,6 +43,7 @@ func hashed(rev revision, compactRev int64, kept bool) bool {
 //
 // Rule: contract/disk-and-peer.md 10.
 func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err error) {
+	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	for _, h := range v.hashes {
 		if h.rev == rev && rev != 0 {
 			return h.hash, h.prev, h.rev, nil
@@ -62,7 +64,8 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err er
 	hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 	end := revision{main: max(rev+1, 0)}.append(nil)
 	v.reader.Scan(backend.Key, nil, end, func(key, value []byte) bool {
-		r := parseRevision(key)
+		r, _, err := readRecord(key, value)
+		v.abort(err)
 		for met < len(keep) && keep[met].compare(r) < 0 {
 			met++
 		}

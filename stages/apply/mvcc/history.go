@@ -1,7 +1,7 @@
 package mvcc
 
 import (
-	"fmt"
+	"runtime/debug"
 
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
@@ -15,7 +15,8 @@ import (
 // leaves is delivered, deletions included.
 //
 // Rule: contract/client-api.md 7.3 and 7.4; cases/bug-cases BC-17.
-func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) error {
+func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) (err error) {
+	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	switch {
 	case v.ended:
 		return ErrEnded
@@ -25,14 +26,13 @@ func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) error {
 	to = min(to, v.rev)
 	first, last := revision{main: max(from, 0)}.append(nil), revision{main: max(to+1, 0)}.append(nil)
 	var ev wire.Event
+	order, more := sequenceAfter(max(from-1, v.compactRev)), true
 	v.reader.Scan(backend.Key, first, last, func(key, value []byte) bool {
+		rev, kv, err := readRecord(key, value)
+		v.abort(err)
+		v.abort(order.add(rev, value))
 		if len(value) == 0 {
 			return true // what a restore with a bumped revision leaves as its mark
-		}
-		rev := parseRevision(key)
-		var kv wire.KeyValue
-		if err := kv.Decode(value); err != nil {
-			panic(fmt.Sprintf("mvcc: record %d.%d: %v", rev.main, rev.number(), err))
 		}
 		ev = wire.Event{Type: wire.EventPut, Key: kv.Key, Rev: rev.main, KV: value}
 		if rev.deleted() {
@@ -42,7 +42,11 @@ func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) error {
 		}
 		ev.Created = ev.Type == wire.EventPut && kv.CreateRevision == kv.ModRevision
 		ev.PrevUnknown = !ev.Created
-		return fn(&ev)
+		more = fn(&ev)
+		return more
 	})
+	if more {
+		v.abort(order.reached(to))
+	}
 	return nil
 }

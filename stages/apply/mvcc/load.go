@@ -3,10 +3,10 @@ package mvcc
 import (
 	"fmt"
 	goruntime "runtime"
+	"runtime/debug"
 	"sync"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/wire"
 )
 
 // Load rebuilds the store from r, and tells l of every live key with a granted lease. r is read until the
@@ -17,15 +17,12 @@ import (
 // stay in the backend, where reads find them; Recall brings them to memory once the start is over.
 //
 // Rule: contract/disk-and-peer.md 9.3 (revisions at boot) and 14.2 (records without a value).
-func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (*Store, error) {
+func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (_ *Store, err error) {
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	s := newStore(r, w, cfg, l)
-	finished, err := metaRevision(r, metaFinished)
+	finished, scheduled, err := compactionRevisions(r)
 	if err != nil {
-		return nil, err
-	}
-	scheduled, err := metaRevision(r, metaScheduled)
-	if err != nil {
-		return nil, err
+		return nil, backend.Report(r, err)
 	}
 	s.compactRev = max(finished, scheduled)
 	c := &s.compactions
@@ -35,15 +32,20 @@ func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (*Store, err
 		c.due = append(c.due, compactionJob{prev: finished, rev: scheduled})
 	}
 	recs, err := loadRecords(r, goruntime.GOMAXPROCS(0))
+	if err == nil {
+		err = checkSequence(recs, s.compactRev)
+	}
 	if err != nil {
-		return nil, err
+		return nil, backend.Report(r, err)
 	}
 	if n := len(recs); n > 0 {
 		last := recs[n-1].recs
 		s.rev = max(s.rev, last[len(last)-1].main)
 	}
 	s.rev = max(s.rev, s.compactRev)
-	s.build(recs, goruntime.GOMAXPROCS(0))
+	if err := s.build(recs, goruntime.GOMAXPROCS(0)); err != nil {
+		return nil, backend.Report(r, err)
+	}
 	return s, nil
 }
 
@@ -86,10 +88,10 @@ func (c *loadChunk) key(r *loadRecord) []byte { return c.keys[r.keyAt : r.keyAt+
 
 // add takes the record that value encodes. One without a value has the empty key, which no request can name: a
 // restore with a bumped revision leaves one, and it stays for ever.
-func (c *loadChunk) add(rev revision, value []byte) error {
-	var kv wire.KeyValue
-	if err := kv.Decode(value); err != nil {
-		return fmt.Errorf("read record %d.%d: %w", rev.main, rev.number(), err)
+func (c *loadChunk) add(key, value []byte) error {
+	rev, kv, err := readRecord(key, value)
+	if err != nil {
+		return err
 	}
 	c.recs = append(c.recs, loadRecord{
 		revision: rev, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
@@ -100,13 +102,13 @@ func (c *loadChunk) add(rev revision, value []byte) error {
 }
 
 // build makes the index from the records, in parallel parts.
-func (s *Store) build(recs []*loadChunk, parts int) {
+func (s *Store) build(recs []*loadChunk, parts int) error {
 	splits := splitters(recs, parts)
 	parts = len(splits) + 1
 	done := make([]*builder, parts)
 	var wg sync.WaitGroup
 	for n := range parts {
-		b := &builder{parts: parts, recalls: s.slabs.bytesMax > 0}
+		b := &builder{parts: parts, recalls: s.slabs.bytesMax > 0, compactRev: s.compactRev}
 		if n > 0 {
 			b.from = splits[n-1]
 		}
@@ -118,6 +120,9 @@ func (s *Store) build(recs []*loadChunk, parts int) {
 	}
 	wg.Wait()
 	for _, b := range done {
+		if b.err != nil {
+			return b.err
+		}
 		for _, p := range b.pages {
 			s.tree.ReplaceOrInsert(item{p.low, p})
 			s.live += p.sum.live
@@ -125,6 +130,7 @@ func (s *Store) build(recs []*loadChunk, parts int) {
 		s.loaded = append(s.loaded, b.values...)
 	}
 	s.attachAll()
+	return nil
 }
 
 // attachAll gives the leases their keys. A lease that is not granted any more is no error.

@@ -8,6 +8,9 @@ type builder struct {
 	parts    int  // how many builders there are
 	recalls  bool // the values are wanted
 
+	compactRev int64
+	err        error // the first damage found
+
 	keys   keySort
 	recs   []*loadChunk
 	pages  []*page
@@ -29,6 +32,7 @@ func (b *builder) build(recs []*loadChunk) {
 		}
 		p := b.page(b.keys.key(&order[i]), n, size)
 		for _, end := range ends[:n] {
+			b.checkHistory(order[i:end])
 			b.add(p, order[i:end])
 			i = end
 		}

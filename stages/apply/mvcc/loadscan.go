@@ -3,6 +3,7 @@ package mvcc
 import (
 	"bytes"
 	"encoding/binary"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -89,6 +90,7 @@ func revisionBounds(r backend.Reader, n int) (bounds [][]byte) {
 
 // scanRecords reads the records in [from, to).
 func scanRecords(r backend.Reader, from, to []byte) (recs []*loadChunk, err error) {
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	var chunk *loadChunk
 	r.Scan(backend.Key, from, to, func(key, value []byte) bool {
 		if chunk == nil || len(chunk.recs) == scanChunk || len(chunk.keys) > scanKeyBytes {
@@ -99,10 +101,7 @@ func scanRecords(r backend.Reader, from, to []byte) (recs []*loadChunk, err erro
 			chunk = &loadChunk{recs: make([]loadRecord, 0, scanChunk), keys: make([]byte, 0, keys)}
 			recs = append(recs, chunk)
 		}
-		var rev revision
-		if rev, err = readRevision(key); err == nil {
-			err = chunk.add(rev, value)
-		}
+		err = chunk.add(key, value)
 		return err == nil
 	})
 	return recs, err

@@ -4,12 +4,14 @@ import (
 	"bytes"
 	"cmp"
 	"runtime"
+	"runtime/debug"
 	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
 
@@ -28,7 +30,8 @@ const tailBytesMax = 2 + 11
 // ErrCompacted append nothing. The request has been validated: sort order and target are known ones.
 //
 // Rule: contract/client-api.md 6.2.
-func (v *View) Range(r *wire.RangeRequest, out Sink) error {
+func (v *View) Range(r *wire.RangeRequest, out Sink) (err error) {
+	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	if err := v.check(r.Revision); err != nil {
 		return err
 	}
@@ -42,6 +45,7 @@ func (v *View) Range(r *wire.RangeRequest, out Sink) error {
 // appended and counted nothing, for any other request and for a larger answer: so that a small get looks its
 // key up once, and not a first time for its bound.
 func (v *View) RangeOne(r *wire.RangeRequest, bytesMax int64, out Sink) (done bool, err error) {
+	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	sp := spanOf(r.Key, r.RangeEnd)
 	if !sp.single || r.CountOnly || r.KeysOnly || hasFilter(r) {
 		return false, nil
@@ -322,6 +326,7 @@ func (st *state) bound(r *wire.RangeRequest) (n int64) {
 func (v *View) RangeChunk(
 	r *wire.RangeRequest, rev int64, c *Cursor, keysMax int, bytesMax int64, out Sink,
 ) (last bool, err error) {
+	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	if err := v.check(rev); err != nil {
 		return false, err
 	}

@@ -104,7 +104,7 @@ func (s *Store) Adopt(r *Recalled, recordsMax int) (done, room bool) {
 // the page of the entry; p is that of the record before, which mostly is the same.
 func (s *Store) adopt(p *page, slab, at uint32, b []byte) *page {
 	var kv wire.KeyValue
-	decodeRecord(&kv, b)
+	s.decodeRecalled(&kv, b)
 	i, known := 0, false
 	if p != nil {
 		i, known = p.find(kv.Key)
@@ -113,7 +113,7 @@ func (s *Store) adopt(p *page, slab, at uint32, b []byte) *page {
 		p = s.page(kv.Key)
 		i, known = p.find(kv.Key)
 	}
-	if !known || p.entry(i).main != kv.ModRevision || p.entry(i).deleted() || p.entry(i).slab != noSlab {
+	if !known || !p.entry(i).matches(&kv, len(b)) || p.entry(i).deleted() || p.entry(i).slab != noSlab {
 		s.slabs.drop(slab, at, uint32(len(b)))
 		return p
 	}

@@ -51,15 +51,6 @@ func (r revision) append(b []byte) []byte {
 	return b
 }
 
-// parseRevision reads a key of bucket key that Load has read before.
-func parseRevision(b []byte) revision {
-	r, err := readRevision(b)
-	if err != nil {
-		panic("mvcc: " + err.Error())
-	}
-	return r
-}
-
 // readRevision reads a key of bucket key, or a value of bucket meta that holds a revision.
 func readRevision(b []byte) (r revision, err error) {
 	if len(b) != revisionBytes && (len(b) != tombstoneBytes || b[revisionBytes] != 't') || b[8] != '_' {

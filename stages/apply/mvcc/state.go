@@ -86,7 +86,7 @@ func (st *state) at(rev int64) int64 {
 }
 
 // Get returns the encoded mvccpb.KeyValue of key at main revision rev, 0 for the current one. It finds
-// nothing at a revision that is in the future or was compacted.
+// nothing at a revision that is in the future or was compacted. It panics on damage: call it under backend.Guard.
 func (v *View) Get(key []byte, rev int64) (kv []byte, ok bool) {
 	if v.check(rev) != nil {
 		return nil, false
@@ -105,7 +105,8 @@ func (v *View) Get(key []byte, rev int64) (kv []byte, ok bool) {
 			return kv, true
 		}
 	}
-	return v.stored(r.revision()), true
+	kv, _ = v.fetch(key, r, p.entry(i))
+	return kv, true
 }
 
 // cached returns the newest record of e from its slab, nil when it is not in memory.
@@ -123,10 +124,11 @@ func (st *state) value(f *found) []byte {
 			return b
 		}
 	}
-	return st.stored(f.revision())
+	b, _ := st.fetch(f.key(), f.record, f.entry())
+	return b
 }
 
-// stored reads a record from the backend, or from what has been written since the last Publish.
+// stored reads a record from the backend, or from what has been written since the last Publish; nil if absent.
 func (st *state) stored(r revision) []byte {
 	if n := len(st.recent); n > 0 && st.recent[0].compare(r) <= 0 {
 		i, ok := slices.BinarySearchFunc(st.recent, r, func(a recent, r revision) int { return a.compare(r) })
@@ -134,12 +136,7 @@ func (st *state) stored(r revision) []byte {
 			return st.recent[i].value
 		}
 	}
-	b := st.reader.Get(backend.Key, r.append(make([]byte, 0, tombstoneBytes)))
-	if b == nil {
-		panic(fmt.Sprintf("mvcc: record %d.%d is not in the backend; revision %d, compacted %d",
-			r.main, r.number(), st.rev, st.compactRev))
-	}
-	return b
+	return st.reader.Get(backend.Key, r.append(make([]byte, 0, tombstoneBytes)))
 }
 
 // fields returns the numbers of f's record: from the entry, or by decoding an older record.
@@ -148,9 +145,7 @@ func (st *state) fields(f *found) (kv wire.KeyValue) {
 		e := f.entry()
 		return wire.KeyValue{CreateRevision: e.create, ModRevision: e.main, Version: e.version, Lease: e.lease}
 	}
-	if err := kv.Decode(st.stored(f.revision())); err != nil {
-		panic(fmt.Sprintf("mvcc: record %d.%d: %v", f.main, f.revision().number(), err))
-	}
+	_, kv = st.fetch(f.key(), f.record, f.entry())
 	return kv
 }
 

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"cmp"
 	"runtime"
+	"runtime/debug"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
 
@@ -75,6 +77,7 @@ func (s *Store) txn(r *wire.TxnRequest, bytesMax int) (Result, error) {
 // Txn executes a read-only transaction and returns the encoded TxnResponse without its header field. Errors are
 // those of Store's, of which ErrAnswerTooLarge says here, too, that there is no answer.
 func (v *View) Txn(r *wire.TxnRequest) (body []byte, err error) {
+	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	if v.ended { // a transaction may read nothing but by its compares
 		return nil, ErrEnded
 	}

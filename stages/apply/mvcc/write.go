@@ -104,7 +104,7 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 	}
 	lived := known && !old.deleted()
 	if lived {
-		prev = s.prev(&ev, &old, r.PrevKV || r.IgnoreValue)
+		prev = s.prev(&ev, r.Key, &old, r.PrevKV || r.IgnoreValue)
 		kv.CreateRevision, kv.Version = old.create, old.version+1
 		if r.IgnoreLease {
 			kv.Lease = old.lease
@@ -137,10 +137,10 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 
 // prev returns the record that the change of ev replaces, and puts a copy of it into ev if that is wanted: slabs do
 // not outlive the views, events do. A record that is not in memory is read only when the caller needs it.
-func (s *Store) prev(ev *wire.Event, old *entry, needed bool) []byte {
+func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) []byte {
 	b := s.cached(old)
 	if b == nil && needed {
-		b = s.stored(old.revision)
+		b, _ = s.fetch(key, old.record(), old)
 	}
 	// prev_kv is the state at revision - 1, not what the same transaction wrote just before.
 	if b == nil || old.main == ev.Rev || s.bulk || !s.prevWanted() {
@@ -163,7 +163,7 @@ func (s *Store) delete(key []byte, wanted bool, prevs *[][]byte) bool {
 	rev.sub |= tombstone
 	old := *p.entry(i)
 	ev := wire.Event{Type: wire.EventDelete, Rev: rev.main}
-	if b := s.prev(&ev, &old, wanted); wanted {
+	if b := s.prev(&ev, key, &old, wanted); wanted {
 		*prevs = append(*prevs, b)
 	}
 	// The record is the key alone: the front of the event's encoding.

@@ -1,0 +1,186 @@
+package mvcc
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"runtime/debug"
+
+	"sluice/stages/apply/backend"
+	"sluice/stages/wire"
+)
+
+// Verify reads every record in r and reports the first that is invalid or missing as damage.
+func Verify(r backend.Reader) (err error) {
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
+	finished, scheduled, err := compactionRevisions(r)
+	if err != nil {
+		return backend.Report(r, err)
+	}
+	order := sequenceAfter(max(finished, scheduled))
+	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
+		var rev revision
+		if rev, _, err = readRecord(key, value); err == nil {
+			err = order.add(rev, value)
+		}
+		return err == nil
+	})
+	return backend.Report(r, err)
+}
+
+func compactionRevisions(r backend.Reader) (finished, scheduled int64, err error) {
+	if finished, err = metaRevision(r, metaFinished); err == nil {
+		scheduled, err = metaRevision(r, metaScheduled)
+	}
+	return finished, scheduled, err
+}
+
+func recordError(rev revision, problem string) error {
+	return fmt.Errorf("record %d.%d (revision %d) %s", rev.main, rev.number(), rev.main, problem)
+}
+
+// readRecord decodes and checks one key and value of bucket key.
+func readRecord(key, value []byte) (rev revision, kv wire.KeyValue, err error) {
+	if rev, err = readRevision(key); err == nil {
+		err = checkRecord(&kv, rev, value)
+	}
+	return rev, kv, err
+}
+
+// checkRecord decodes value into kv and checks that it can be the record of rev. An empty value passes: a restore
+// that bumps the revision writes one.
+func checkRecord(kv *wire.KeyValue, rev revision, value []byte) error {
+	switch err := kv.Decode(value); {
+	case err != nil:
+		return recordError(rev, "cannot be decoded: "+err.Error())
+	case kv.Size() != len(value):
+		return recordError(rev, "has unknown or repeated fields")
+	case len(value) == 0:
+	case rev.deleted():
+		if len(value) != wire.SizeBytesField(1, len(kv.Key)) {
+			return recordError(rev, "is a tombstone that holds more than a key")
+		}
+	case kv.ModRevision != rev.main:
+		return recordError(rev, fmt.Sprintf("has mod revision %d", kv.ModRevision))
+	case kv.Version < 1, kv.CreateRevision < 1, kv.CreateRevision > rev.main,
+		kv.Version == 1 && kv.CreateRevision != rev.main:
+		return recordError(rev, fmt.Sprintf("has version %d and create revision %d", kv.Version, kv.CreateRevision))
+	}
+	return nil
+}
+
+// sequence checks that no record is missing above a revision that compaction has not passed. Every revision there has
+// at least one record, and the records of a revision are numbered from 0.
+type sequence struct {
+	floor int64
+	last  revision
+}
+
+func sequenceAfter(floor int64) sequence {
+	floor = max(floor, 1) // the first write has revision 2
+	return sequence{floor: floor, last: revision{main: floor}}
+}
+
+func (s *sequence) add(rev revision, value []byte) error {
+	if rev.main <= s.floor {
+		return nil
+	}
+	want := revision{main: s.last.main + 1}
+	if rev.main == s.last.main {
+		want = revision{rev.main, s.last.number() + 1}
+	}
+	if rev.compare(want) != 0 || len(value) == 0 && !rev.deleted() {
+		return recordError(want, "is missing")
+	}
+	s.last = rev
+	return nil
+}
+
+// reached checks that the sequence includes main revision rev.
+func (s *sequence) reached(rev int64) error {
+	if s.last.main < rev {
+		return recordError(revision{main: s.last.main + 1}, "is missing")
+	}
+	return nil
+}
+
+func checkSequence(chunks []*loadChunk, compactRev int64) error {
+	order := sequenceAfter(compactRev)
+	for _, chunk := range chunks {
+		for i := range chunk.recs {
+			if err := order.add(chunk.recs[i].revision, chunk.recs[i].value); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// follows reports whether r can be the next record of a key after prev, which is nil if r is the key's first.
+//
+// It demands nothing of a generation that began at or below compactRev and has no record left there: etcd's
+// compaction drops the put of a key that was deleted and put again in the compaction revision.
+func (r *loadRecord) follows(prev *loadRecord, compactRev int64) bool {
+	live := prev != nil && !prev.deleted()
+	complete := compactRev <= 1 || prev != nil && prev.main > compactRev // nothing before r was compacted
+	switch {
+	case r.main <= compactRev:
+		return true
+	case r.deleted():
+		return live || !complete
+	case live && (complete || r.create == prev.create):
+		return r.create == prev.create && r.version == prev.version+1
+	}
+	return r.version == 1 || !complete && r.create <= compactRev
+}
+
+// checkHistory checks the records of one key, oldest first, and keeps the first error.
+func (b *builder) checkHistory(recs []sortKey) {
+	var prev *loadRecord
+	for i := 0; i < len(recs) && b.err == nil; i++ {
+		r := b.record(&recs[i])
+		if !r.follows(prev, b.compactRev) {
+			b.err = recordError(r.revision, "does not continue the history of its key")
+		}
+		if r.main > b.compactRev && r.version > 1 && (prev == nil || prev.deleted()) {
+			return // etcd renumbers a generation without a beginning when it restarts
+		}
+		prev = r
+	}
+}
+
+// abort reports a non-nil err as damage and panics with it. backend.Catch turns the panic into the error of a read.
+// In apply it ends the stage, so that a local fault never becomes the result of an entry.
+func (st *state) abort(err error) {
+	if err != nil {
+		panic(backend.Report(st.reader, err))
+	}
+}
+
+// matches reports whether kv, of size encoded bytes, is the newest record of e.
+func (e *entry) matches(kv *wire.KeyValue, size int) bool {
+	return size == int(e.size) && kv.Size() == size && kv.ModRevision == e.main &&
+		kv.CreateRevision == e.create && kv.Version == e.version && kv.Lease == e.lease
+}
+
+// fetch reads record r of key from the backend and checks it against the index. newest is the key's entry.
+func (st *state) fetch(key []byte, r record, newest *entry) (value []byte, kv wire.KeyValue) {
+	rev := r.revision()
+	if value = st.stored(rev); value == nil {
+		st.abort(recordError(rev, "is missing"))
+	}
+	st.abort(checkRecord(&kv, rev, value))
+	if len(value) != int(r.size) || !bytes.Equal(kv.Key, key) ||
+		rev == newest.revision && len(value) > 0 && !newest.matches(&kv, len(value)) {
+		st.abort(recordError(rev, "has changed since it was written"))
+	}
+	return value, kv
+}
+
+// decodeRecalled decodes a record that Recall copied from the file. The copy does not know its revision, so Verify
+// looks for it.
+func (s *Store) decodeRecalled(kv *wire.KeyValue, value []byte) {
+	if err := kv.Decode(value); err != nil {
+		s.abort(cmp.Or(Verify(s.reader), fmt.Errorf("a record cannot be decoded: %w", err)))
+	}
+}
