@@ -57,7 +57,8 @@ func (m *Member) ownHash() (NeighbourHash, error) {
 }
 
 // checkInitialHash compares what this member holds before it serves with the others' hashes of the same
-// revision. Who does not answer, or cannot tell for that revision, does not stand against the start.
+// revision. Who does not answer, or cannot tell for that revision, does not stand against the start. Neither
+// does a peer that differs while a majority of the members agrees with this one.
 //
 // Rule: contract/disk-and-peer.md section 13.
 func (m *Member) checkInitialHash(ctx context.Context) error {
@@ -67,8 +68,8 @@ func (m *Member) checkInitialHash(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%s failed to fetch hash: %w", hex(m.boot.local), err)
 	}
-	different := 0
-	for _, p := range askHashes(ctx, m.cfg.Neighbours, m.others(), own.HashRevision, m.cfg.requestTimeout()) {
+	peers := askHashes(ctx, m.cfg.Neighbours, m.others(), own.HashRevision, m.cfg.requestTimeout())
+	for _, p := range peers {
 		fields := []zap.Field{
 			zap.String("local-member-id", hex(m.boot.local)), zap.Int64("local-member-revision", own.HashRevision),
 			zap.Int64("local-member-compact-revision", own.CompactRevision), zap.Uint32("local-member-hash", own.Hash),
@@ -83,14 +84,23 @@ func (m *Member) checkInitialHash(ctx context.Context) error {
 		switch {
 		case p.hash.Hash == own.Hash:
 		case p.hash.CompactRevision == own.CompactRevision:
-			different++
 			m.log.Warn("found different hash values from remote peer", fields...)
 		default:
 			m.log.Warn("found different compact revision values from remote peer", fields...)
 		}
 	}
-	if different > 0 {
+	corrupt, _ := compareHashes(m.boot.local, own, peers)
+	switch {
+	case slices.Contains(corrupt, m.boot.local):
 		return fmt.Errorf("%s %w", hex(m.boot.local), ErrInconsistent)
+	case slices.Contains(corrupt, unknownMember):
+		return fmt.Errorf("%s %w: no hash has a majority, so this member's data may be the intact copy",
+			hex(m.boot.local), ErrInconsistent)
+	case len(corrupt) > 0:
+		for _, id := range corrupt {
+			m.log.Error("a peer's hash differs from the majority", zap.String("corrupted-member-id", hex(id)))
+		}
+		return nil
 	}
 	m.log.Info("initial corruption checking passed; no corruption", zap.String("local-member-id", hex(m.boot.local)))
 	return nil
@@ -155,14 +165,21 @@ func (m *Member) checkHash(ctx context.Context) error {
 		m.log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", len(peers)))
 		return nil
 	}
-	m.log.Warn(why, zap.String("corrupted-member-id", hex(id)), zap.Int64("revision", before.HashRevision))
-	return m.raiseCorrupt(ctx, id)
+	for _, corrupt := range corruptMembers(m.boot.local, before, after, peers) {
+		m.log.Warn(why, zap.String("corrupted-member-id", hex(corrupt)), zap.String("compared-member-id", hex(id)),
+			zap.Int64("revision", before.HashRevision))
+		if err := m.raiseCorrupt(ctx, corrupt); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// differing returns the first member whose hash cannot be, 0 for none, and the rule that it breaks. before and
-// after are the leader's own; the peers were asked in between for the revision of before.
+// differing returns the first member whose response conflicts with the leader's, 0 for none, and the broken rule.
+// Either side may be the corrupt one. before and after are the leader's own hashes; the peers were asked in between
+// for the revision of before.
 func differing(leader uint64, before, after NeighbourHash, peers []peerHash) (id uint64, why string) {
-	if before.HashRevision == after.HashRevision && before.CompactRevision == after.CompactRevision && before.Hash != after.Hash {
+	if hashChanged(before, after) {
 		return leader, "found hash mismatch"
 	}
 	for _, p := range peers {
@@ -219,32 +236,7 @@ func (m *Member) checkCompactions(ctx context.Context, checked int64) (int64, er
 // minorities returns who differs from the hash that a majority has of the same compaction, ascending: 0 stands
 // for the cluster when no hash has one. answered says that all peers could be compared.
 func minorities(leader uint64, own mvcc.CompactionHash, peers []peerHash) (corrupt []uint64, answered bool) {
-	has := map[uint32][]uint64{own.Hash: {leader}}
-	compared := 0
-	for _, p := range peers {
-		if p.err != nil || p.hash.CompactRevision != own.Previous {
-			continue
-		}
-		compared++
-		has[p.hash.Hash] = append(has[p.hash.Hash], p.id)
-	}
-	answered = compared == len(peers)
-	if len(has) == 1 {
-		return nil, answered
-	}
-	majority := false
-	for _, ids := range has {
-		if len(ids) > (len(peers)+1)/2 {
-			majority = true
-			continue
-		}
-		corrupt = append(corrupt, ids...)
-	}
-	if !majority {
-		return []uint64{0}, answered
-	}
-	slices.Sort(corrupt)
-	return corrupt, answered
+	return compareHashes(leader, NeighbourHash{Hash: own.Hash, CompactRevision: own.Previous}, peers)
 }
 
 // raiseCorrupt proposes the CORRUPT alarm for a member, 0 for one that is not known, unless it is raised.

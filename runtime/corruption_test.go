@@ -13,7 +13,7 @@ import (
 	"sluice/stages/apply/mvcc"
 )
 
-// What the periodic check calls corrupt.
+// What the periodic check counts as a conflict with the leader.
 //
 // Rule: contract/disk-and-peer.md section 13.
 func TestDiffering(t *testing.T) {
@@ -73,7 +73,7 @@ func TestMinorities(t *testing.T) {
 }
 
 // A member whose keys differ from another's of the same revision is not started; one that cannot be compared
-// is. The leader raises the alarm for a member that differs, once.
+// is. The leader raises the alarm once, for member 0: one copy against one is no majority.
 func TestCorruption(t *testing.T) {
 	cfg := testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{})
 	answer := func(rev int64) (NeighbourHash, error) { return NeighbourHash{}, errSilent }
@@ -130,7 +130,7 @@ func TestCorruption(t *testing.T) {
 	}
 	view := m.View()
 	defer view.Release()
-	if len(view.Alarms) != 1 || view.Alarms[0].MemberID != 99 || view.Alarms[0].Alarm != pb.AlarmType_CORRUPT {
+	if len(view.Alarms) != 1 || view.Alarms[0].MemberID != 0 || view.Alarms[0].Alarm != pb.AlarmType_CORRUPT {
 		t.Errorf("alarms %v", view.Alarms)
 	}
 }
