@@ -48,6 +48,9 @@ func (c *Config) open(ctx context.Context, metrics backend.Metrics, meters meter
 			b.abandon()
 		}
 	}()
+	if err := c.checkLogLocation(); err != nil {
+		return nil, err
+	}
 	if err := c.makeDirs(); err != nil {
 		return nil, err
 	}
@@ -67,7 +70,7 @@ func (c *Config) open(ctx context.Context, metrics backend.Metrics, meters meter
 		err = c.reopen(ctx, b, metrics, meters)
 	}
 	if err != nil {
-		return nil, err
+		return nil, withNextStep(err)
 	}
 	return b, nil
 }
@@ -133,7 +136,7 @@ func (c *Config) openBackend(metrics backend.Metrics, meters meters) (*backend.B
 func (c *Config) walConfig(meters meters) wal.Config {
 	return wal.Config{
 		Disk: c.Disk, Dir: c.walDir(), Log: c.Logger.Named("wal"), Clock: meters.clock, UnsafeNoFsync: c.UnsafeNoFsync,
-		SegmentBytes: c.SegmentBytes, Zeroed: c.Metrics.Own.WALZeroed,
+		SegmentBytes: c.SegmentBytes, Zeroed: c.Metrics.Own.WALZeroed, TrackSyncs: true,
 	}
 }
 
@@ -142,7 +145,7 @@ func (c *Config) walConfig(meters meters) wal.Config {
 func (c *Config) create(ctx context.Context, b *boot) error {
 	if ci, _ := b.backend.ConsistentIndex(); ci > 0 {
 		return fmt.Errorf("database %s has applied entry %d, but there is no log in %s: "+
-			"put the log back beside it, or remove the database", c.dbPath(), ci, c.walDir())
+			"put the log back or name it with --wal-dir, or %s", c.dbPath(), ci, c.walDir(), replaceMember)
 	}
 	f, err := c.enter(ctx)
 	if err != nil {
@@ -189,30 +192,44 @@ func (c *Config) begin(b *boot, f founding) error {
 	return nil
 }
 
-// reopen opens the database and reads the log behind the newest snapshot record that it vouches for, both at once:
-// each of the two reads all of its files.
-func (c *Config) reopen(ctx context.Context, b *boot, metrics backend.Metrics, meters meters) error {
-	b.existing = true
-	var contents wal.Contents
-	var at wal.Snapshot
-	var failed error
+// readBoth opens the database and reads the log concurrently: each of the two reads all of its files.
+func (c *Config) readBoth(b *boot, metrics backend.Metrics, meters meters) (log *wal.Recovery, err error) {
+	var logErr error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		b.wal, contents, at, failed = wal.OpenNewest(c.walConfig(meters), b.snap.NewestName())
+		log, logErr = wal.Recover(c.walConfig(meters), b.snap.NewestName())
 	}()
-	var err error
 	b.backend, err = c.openBackend(metrics, meters)
 	<-done
 	if err != nil {
+		if logErr == nil {
+			log.Abandon()
+		}
+		return nil, err
+	}
+	if logErr != nil { // the log may have been in use by a process whose end the database has been waiting for
+		return wal.Recover(c.walConfig(meters), b.snap.NewestName())
+	}
+	return log, nil
+}
+
+// reopen opens an existing database and log. It repairs nothing until they have passed all checks, so that a refused
+// start destroys no evidence.
+func (c *Config) reopen(ctx context.Context, b *boot, metrics backend.Metrics, meters meters) error {
+	b.existing = true
+	log, err := c.readBoth(b, metrics, meters)
+	if err != nil {
 		return err
 	}
-	if errors.Is(failed, wal.ErrLocked) { // by a process whose end the database has been waiting for
-		b.wal, contents, at, failed = wal.OpenNewest(c.walConfig(meters), b.snap.NewestName())
+	if err := c.checkHistory(b, log); err != nil {
+		log.Abandon()
+		return err
 	}
-	if failed != nil {
-		return failed
+	if b.wal, err = log.Resume(); err != nil {
+		return err
 	}
+	contents, at := log.Contents, log.Snapshot
 	if err := c.recoverDatabase(b, at, metrics, meters); err != nil {
 		return err
 	}
@@ -230,7 +247,10 @@ func (c *Config) reopen(ctx context.Context, b *boot, metrics backend.Metrics, m
 		c.Logger.Info("repaired WAL", zap.String("path", r.Path), zap.String("broken-copy", r.Broken),
 			zap.Int64("cut-at", r.Offset), zap.NamedError("cause", r.Cause))
 	}
-	if b.last() == 0 && (b.hard.IsZero() || !c.NewCluster) {
+	ci, _ := b.backend.ConsistentIndex()
+	// A power loss during the founding write can keep some of its entries without the hard state that commits them.
+	tornFounding := c.NewCluster && b.hard.IsZero() && ci == 0
+	if tornFounding || b.last() == 0 && (b.hard.IsZero() || !c.NewCluster) {
 		return c.enterAgain(ctx, b)
 	}
 	return nil
@@ -250,25 +270,32 @@ func (c *Config) enterAgain(ctx context.Context, b *boot) error {
 	return c.begin(b, f)
 }
 
+// receivedIndex returns the consistent index of the database that came with the snapshot at.
+func (c *Config) receivedIndex(b *boot, at wal.Snapshot) (uint64, error) {
+	ci, _ := b.backend.ConsistentIndex()
+	path := b.snap.DBPath(at.Index)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot file "+
+			"(snap: snapshot file doesn't exist): database %s ends at entry %d, the log begins at %d, "+
+			"%s is missing; %s", c.dbPath(), ci, at.Index, path, replaceMember)
+	}
+	// It may have been installed and written to, before the new name was durable.
+	got, err := backend.IndexOf(path)
+	if err == nil && got < at.Index {
+		err = fmt.Errorf("%s ends at entry %d; %s", path, got, replaceMember)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("failed to recover v3 backend from snapshot: database %s ends at entry %d, "+
+			"the log begins at %d: %w", c.dbPath(), ci, at.Index, err)
+	}
+	return got, nil
+}
+
 // recoverDatabase puts the database of a received snapshot in place when the log is ahead of the one here.
-func (c *Config) recoverDatabase(b *boot, at wal.Snapshot, metrics backend.Metrics, meters meters) error {
+func (c *Config) recoverDatabase(b *boot, at wal.Snapshot, metrics backend.Metrics, meters meters) (err error) {
 	ci, _ := b.backend.ConsistentIndex()
 	if at.Index > ci {
 		path := b.snap.DBPath(at.Index)
-		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot file "+
-				"(snap: snapshot file doesn't exist): database %s ends at entry %d, the log begins at %d, %s is missing",
-				c.dbPath(), ci, at.Index, path)
-		}
-		// It may have been installed and written to, before the new name was durable.
-		got, err := backend.IndexOf(path)
-		if err == nil && got < at.Index {
-			err = fmt.Errorf("%s ends at entry %d", path, got)
-		}
-		if err != nil {
-			return fmt.Errorf("failed to recover v3 backend from snapshot: database %s ends at entry %d, "+
-				"the log begins at %d: %w", c.dbPath(), ci, at.Index, err)
-		}
 		c.Logger.Info("Recovering from snapshot backend", zap.String("path", path), zap.Uint64("index", at.Index))
 		if err := b.backend.Close(); err != nil {
 			return err
@@ -291,13 +318,13 @@ func (c *Config) recoverDatabase(b *boot, at wal.Snapshot, metrics backend.Metri
 // last is the index of the last entry in the log.
 func (b *boot) last() uint64 { return b.index + uint64(len(b.entries)) }
 
-// catchUpLog makes the log begin at the database's consistent index when it ends below it, as after a kill
-// of a member that applies entries while they are being written. The database holds their effects, so it is
-// to the log what a received snapshot is. Going on without this would give their indexes to new entries,
-// which apply would then skip.
+// catchUpLog makes the log begin at the database's consistent index if it lacks that entry or has an uncommitted entry
+// of another term in its place. checkHistory allows this only after etcd, which applies entries while it writes them,
+// or after a run without fsync. The database is then treated like a received snapshot. Otherwise new entries would
+// reuse its indexes, and apply would skip them.
 func (b *boot) catchUpLog(conf *raftpb.ConfState, log *zap.Logger) error {
 	ci, term := b.backend.ConsistentIndex()
-	if ci <= b.last() {
+	if ci <= b.index || ci <= b.last() && (term == 0 || term == b.entries[ci-b.index-1].GetTerm()) {
 		return nil
 	}
 	log.Warn("the database is ahead of the log; the log goes on behind it",

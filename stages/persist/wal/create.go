@@ -50,6 +50,7 @@ func build(c Config, temp string, m Metadata) (*WAL, error) {
 	w.enc.record(recordMetadata, w.metadata)
 	w.AppendSnapshot(Snapshot{})
 	if _, err = w.flush(true); err == nil {
+		w.openWatermark(temp)
 		err = w.syncDir(temp)
 	}
 	if err != nil {

@@ -21,6 +21,9 @@ type decoder struct {
 	size  int64 // of the segment being read
 	off   int64 // where the next frame begins
 	frame int64 // where the frame returned last began
+	count int   // records returned from this segment
+
+	previousEnd int64 // where the records of the previous segment ended
 
 	block   []byte // what has been read and not been dropped
 	blockAt int64  // its offset in the segment
@@ -38,6 +41,7 @@ func (d *decoder) enter(at int) error {
 	if err != nil {
 		return fmt.Errorf("read segment %s: %w", d.segs[at].path, err)
 	}
+	d.previousEnd, d.count = d.off, 0
 	d.at, d.size, d.off = at, size, 0
 	if d.kept {
 		d.block, d.kept = nil, false
@@ -63,6 +67,9 @@ func (d *decoder) next() (record, error) {
 		}
 		if d.last() {
 			return r, io.EOF
+		}
+		if err := d.checkSegmentEnd(); err != nil {
+			return r, err
 		}
 		if err := d.enter(d.at + 1); err != nil {
 			return r, err
@@ -104,8 +111,16 @@ func (d *decoder) read() (record, error) {
 		if d.last() && zeroSector(body, d.off+frameBytes) {
 			return record{}, d.torn("half-written record")
 		}
-		return record{}, err
+		if d.off == 0 && d.at > 0 && errors.Is(err, ErrCRCMismatch) {
+			return record{}, &DamageError{Path: d.segs[d.at-1].path, Offset: d.previousEnd,
+				Err: fmt.Errorf("the next segment does not continue it: %w", err)}
+		}
+		return record{}, d.damaged(err)
 	}
+	if (n+pad)%frameBytes != 0 {
+		return record{}, d.damaged(fmt.Errorf("%w: wrong padding", errRecord))
+	}
+	d.count++
 	d.frame = d.off
 	d.off += frameBytes + n + pad
 	return r, nil
@@ -133,7 +148,7 @@ func (d *decoder) torn(reason string) error {
 	if d.last() {
 		return &tornError{reason: reason, file: d.path(), at: d.off}
 	}
-	return fmt.Errorf("wal: %s in file '%s' at position: %d, and there is a later segment", reason, d.path(), d.off)
+	return d.damaged(fmt.Errorf("%s, and there is a later segment", reason))
 }
 
 // bytes returns the n bytes at off, which lie within the segment.

@@ -11,5 +11,8 @@
 // filling a reserved one; not while the log grows by large writes. The two meet in zeroing. A Reader, on a
 // goroutine of its own, gives durable entries back from the segments that are held.
 //
+// Recover reads a log without modifying it and tells a torn last write from damage to synced records.
+// docs/log-recovery.md lists the evidence that it uses.
+//
 // Rules: contract/disk-and-peer.md sections 1 and 2.
 package wal

@@ -1,9 +1,7 @@
 package wal
 
 import (
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -27,63 +25,31 @@ type Repair struct {
 //
 // Rule: contract/disk-and-peer.md 2.7 and 2.8.
 func Open(c Config, at Snapshot) (*WAL, Contents, error) {
-	c = c.filled()
-	segs, err := selectSegments(c.Disk, c.Dir, at.Index, true, c.Log)
-	if err != nil {
-		return nil, Contents{}, fmt.Errorf("open log %s: %w", c.Dir, err)
+	r, err := recoverAt(c.filled(), at)
+	if err == nil {
+		r, err = r.checked()
 	}
-	contents, d, err := readRepaired(c, segs, at)
 	if err != nil {
-		closeSegments(segs)
-		return nil, Contents{}, fmt.Errorf("open log %s: %w", c.Dir, err)
+		return nil, Contents{}, err
 	}
-	w, err := opened(c, segs, &contents, d)
-	return w, contents, err
+	w, err := r.Resume()
+	return w, r.Contents, err
 }
 
-// OpenNewest is ValidSnapshots and Open behind the last of them, the zero Snapshot if there is none, in one
-// reading of the log where hint allows it: what the name of the newest snapshot file says, or nothing. With a wrong
-// hint, and with a log that needs repair, what it has read counts for nothing, and those two follow.
+// OpenNewest is Recover followed by Resume, for a caller that has no database to check the log against.
 func OpenNewest(c Config, hint Snapshot) (*WAL, Contents, Snapshot, error) {
-	c = c.filled()
-	if w, contents, at, ok, err := openHinted(c, hint); ok {
-		return w, contents, at, err
-	}
-	snapshots, err := ValidSnapshots(c.Disk, c.Dir, c.Log)
+	r, err := Recover(c, hint)
 	if err != nil {
 		return nil, Contents{}, Snapshot{}, err
 	}
-	at := Snapshot{}
-	if n := len(snapshots); n > 0 {
-		at = snapshots[n-1]
-	}
-	w, contents, err := Open(c, at)
-	return w, contents, at, err
-}
-
-// openHinted opens the log if a whole reading from hint on finds the snapshot to begin at. ok is false, and nothing
-// was changed, if it does not: then why is for others to find out.
-func openHinted(c Config, hint Snapshot) (w *WAL, contents Contents, at Snapshot, ok bool, err error) {
-	segs, err := selectSegments(c.Disk, c.Dir, hint.Index, true, c.Log)
-	if err != nil {
-		return nil, contents, at, false, nil
-	}
-	contents, d, err := readAll(segs, hint)
-	if err == nil {
-		at, ok = contents.begin(hint)
-	}
-	if !ok {
-		closeSegments(segs)
-		return nil, contents, at, false, nil
-	}
-	w, err = opened(c, segs, &contents, d)
-	return w, contents, at, true, err
+	w, err := r.Resume()
+	return w, r.Contents, r.Snapshot, err
 }
 
 // begin moves what was read behind hint to behind the newest snapshot that the log vouches for. It reports false
 // if that one lies before the hint, or cannot be told.
 func (c *Contents) begin(hint Snapshot) (at Snapshot, ok bool) {
-	valid := vouched(c.snapshots, c.HardState)
+	valid := vouched(slices.Clone(c.snapshots), c.HardState)
 	if len(valid) == 0 {
 		return at, hint.Index == 0
 	}
@@ -92,33 +58,6 @@ func (c *Contents) begin(hint Snapshot) (at Snapshot, ok bool) {
 	}
 	c.Entries = slices.Delete(c.Entries, 0, int(min(at.Index-hint.Index, uint64(len(c.Entries)))))
 	return at, true
-}
-
-// opened makes the log ready for writing behind what d has read.
-func opened(c Config, segs []segment, contents *Contents, d *decoder) (_ *WAL, err error) {
-	w := newWAL(c, contents.metadata, segs)
-	w.enc.crc, w.tail = d.crc, d.off
-	w.state, w.last = contents.HardState, contents.last
-	if contents.Wiped, err = w.resume(); err != nil {
-		w.Abandon()
-		return nil, fmt.Errorf("open log %s: %w", c.Dir, err)
-	}
-	return w, nil
-}
-
-// readRepaired reads the log; when its end is torn it cuts that off and reads again.
-func readRepaired(c Config, segs []segment, at Snapshot) (Contents, *decoder, error) {
-	contents, d, err := readAll(segs, at)
-	if !errors.Is(err, io.ErrUnexpectedEOF) {
-		return contents, d, err
-	}
-	fix, err := repair(c, &segs[len(segs)-1], d.off, err)
-	if err != nil {
-		return contents, d, fmt.Errorf("repair: %w", err)
-	}
-	contents, d, err = readAll(segs, at)
-	contents.Repaired = fix
-	return contents, d, err
 }
 
 // repair copies the segment and truncates it to size off.
@@ -174,14 +113,14 @@ func copyFile(c Config, from File, path string, size int64) error {
 }
 
 // resume makes the tail fit to be appended to: nothing but zeros behind it, space reserved, a head if the
-// segment has none. It returns how many bytes it had to wipe.
-func (w *WAL) resume() (wiped int64, err error) {
+// segment has none. wiped is the length of the stale bytes after the tail.
+func (w *WAL) resume(wiped int64) (err error) {
 	if err := w.removeTemps(); err != nil {
-		return 0, err
+		return err
 	}
 	seg := &w.segs[len(w.segs)-1]
-	if wiped, err = w.wipe(seg); err != nil {
-		return 0, fmt.Errorf("zero the end of segment %s: %w", seg.path, err)
+	if err := w.wipe(seg, wiped); err != nil {
+		return fmt.Errorf("zero the end of segment %s: %w", seg.path, err)
 	}
 	if wiped > 0 {
 		w.log.Warn("wiped bytes behind the end of the WAL", zap.String("path", seg.path),
@@ -191,19 +130,20 @@ func (w *WAL) resume() (wiped int64, err error) {
 		// A crash between making a file and writing it, or repair of a torn head, left a segment without
 		// its head. Without one the log could not be read from here once the older ones are purged.
 		if err := w.writeHead(); err != nil {
-			return wiped, err
+			return err
 		}
 	}
 	if err := w.confirm(seg); err != nil {
-		return wiped, fmt.Errorf("make the end of segment %s durable: %w", seg.path, err)
+		return fmt.Errorf("make the end of segment %s durable: %w", seg.path, err)
 	}
+	w.openWatermark(w.dir)
 	for _, dir := range []string{w.dir, filepath.Dir(w.dir)} { // the names may be new, too
 		if err := w.syncDir(dir); err != nil {
-			return wiped, err
+			return err
 		}
 	}
 	w.prep.active, err = w.zeroingOf(seg.file, seg.path, w.tail)
-	return wiped, err
+	return err
 }
 
 // confirm makes sure that what was read of the tail is on the disk: raft is about to vouch for it. It may be in
@@ -231,25 +171,18 @@ func (w *WAL) confirm(seg *segment) error {
 // wipe zeroes what stands behind the tail. Bytes behind a zero length word are no records now, but would be
 // again once records appended in front of them reach up to them. It only writes when there are any, because
 // the usual end is zero already, and has blocks that are worth keeping.
-func (w *WAL) wipe(seg *segment) (int64, error) {
+func (w *WAL) wipe(seg *segment, staleBytes int64) error {
 	size, err := seg.file.Size()
 	if err != nil {
-		return 0, err
+		return err
 	}
-	end, err := lastNonZero(seg.file, w.tail, size)
-	if err != nil {
-		return 0, err
-	}
-	if end == w.tail && size >= w.segmentBytes {
-		return 0, nil
+	if staleBytes == 0 && size >= w.segmentBytes {
+		return nil
 	}
 	if err := seg.file.Truncate(w.tail); err != nil {
-		return 0, err
+		return err
 	}
-	if err := reserve(seg.file, seg.path, w.segmentBytes, w.log); err != nil {
-		return 0, err
-	}
-	return end - w.tail, nil // resume syncs
+	return reserve(seg.file, seg.path, w.segmentBytes, w.log) // resume syncs
 }
 
 // lastNonZero returns the offset behind the last non-zero byte of [from, size), from when there is none.
@@ -279,10 +212,13 @@ func (w *WAL) removeTemps() error {
 		return err
 	}
 	for _, name := range names {
-		if !strings.HasSuffix(name, suffixTemp) {
-			continue
+		switch {
+		case name == watermarkName && !w.trackSyncs:
+			err = w.removeWatermark()
+		case name != watermarkName && strings.HasSuffix(name, suffixTemp):
+			err = w.disk.Remove(filepath.Join(w.dir, name))
 		}
-		if err := w.disk.Remove(filepath.Join(w.dir, name)); err != nil {
+		if err != nil {
 			return err
 		}
 	}

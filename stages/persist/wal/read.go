@@ -23,10 +23,12 @@ type Contents struct {
 	Wiped     int64           // bytes behind the clean end up to the last non-zero one, which Open has zeroed
 
 	metadata  []byte     // as written
-	snapshots []Snapshot // all records, in file order
+	snapshots []Snapshot // all records that no entry has superseded, in file order
 	last      uint64     // index of the last entry or snapshot in file order: names the next segment
 	matched   bool       // a snapshot record has the wanted index
 	base      uint64     // term of the entry with the wanted index, 0 as long as it was not read
+	markEnd   position   // where the write of the last mark ends
+	marked    bool       // the last record, segment headers aside, belongs to a write with a mark
 }
 
 // Read reads the log in dir behind at without locking or changing it. A torn end is an error that wraps
@@ -79,18 +81,36 @@ func readAll(segs []segment, at Snapshot) (Contents, *decoder, error) {
 			return c, d, err
 		}
 		if err := c.add(d, r, at); err != nil {
-			return c, d, fmt.Errorf("segment %s at %d: %w", d.path(), d.frame, err)
+			return c, d, &DamageError{Path: d.path(), Offset: d.frame, Err: err}
 		}
 	}
-	if c.metadata == nil {
-		return c, d, fmt.Errorf("wal: no metadata in %s", segs[0].path)
-	}
-	c.Metadata, err = DecodeMetadata(c.metadata)
+	err = c.finish(segs)
 	return c, d, err
 }
 
+// finish decodes the metadata after the last record.
+func (c *Contents) finish(segs []segment) (err error) {
+	if c.metadata == nil {
+		return &DamageError{Path: segs[0].path, Err: fmt.Errorf("wal: no metadata in %s", segs[0].path)}
+	}
+	c.Metadata, err = DecodeMetadata(c.metadata)
+	return err
+}
+
+// headerRecords is the length of a segment's header: checksum, metadata, and a hard state or the initial snapshot.
+const headerRecords = 3
+
 // add takes one record.
 func (c *Contents) add(d *decoder, r record, at Snapshot) error {
+	if err := checkType(r, d.count); err != nil {
+		return err
+	}
+	seq := d.segs[d.at].seq
+	if mark, ok := parseMark(r, position{seq, d.frame}); ok {
+		c.markEnd = position{seq, mark.end}
+	} else if r.typ != recordCRC && d.count > headerRecords {
+		c.marked = seq == c.markEnd.seq && d.off <= c.markEnd.offset
+	}
 	switch r.typ {
 	case recordCRC: // verified by the decoder
 	case recordMetadata:
@@ -134,6 +154,7 @@ func (c *Contents) entry(d *decoder, data []byte, at Snapshot) error {
 		return fmt.Errorf("decode entry: %w", err)
 	}
 	c.last = index
+	c.snapshots = supersede(c.snapshots, index)
 	if index < at.Index {
 		c.truncate(0)
 		c.base = 0
@@ -222,7 +243,16 @@ func vouched(snaps []Snapshot, state HardState) []Snapshot {
 	return slices.DeleteFunc(snaps, func(s Snapshot) bool { return s.Index > state.Commit })
 }
 
-// snapshotRecords returns all snapshot records and the last hard state.
+// supersede drops the snapshot records that cover an entry written after them. Such a record is left by a crash before
+// its hard state was durable. The snapshot was never installed, so it must not count when the commit index passes it.
+func supersede(snaps []Snapshot, entry uint64) []Snapshot {
+	for len(snaps) > 0 && snaps[len(snaps)-1].Index >= entry {
+		snaps = snaps[:len(snaps)-1]
+	}
+	return snaps
+}
+
+// snapshotRecords returns the snapshot records that no entry has superseded, and the last hard state.
 func snapshotRecords(segs []segment) (snaps []Snapshot, state HardState, err error) {
 	d, err := newDecoder(segs)
 	if err != nil {
@@ -230,23 +260,27 @@ func snapshotRecords(segs []segment) (snaps []Snapshot, state HardState, err err
 	}
 	for {
 		r, err := d.next()
-		if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+		if err == io.EOF || isTorn(err) {
 			return snaps, state, nil
 		}
 		if err != nil {
 			return nil, state, err
 		}
-		switch r.typ {
-		case recordSnapshot:
-			s, err := decodeSnapshot(r.data)
-			if err != nil {
-				return nil, state, err
-			}
+		switch err = checkType(r, d.count); {
+		case err != nil:
+		case r.typ == recordEntry:
+			var index uint64
+			index, err = wire.EntryIndex(r.data)
+			snaps = supersede(snaps, index)
+		case r.typ == recordSnapshot:
+			var s Snapshot
+			s, err = decodeSnapshot(r.data)
 			snaps = append(snaps, s)
-		case recordState:
-			if state, err = decodeHardState(r.data); err != nil {
-				return nil, state, err
-			}
+		case r.typ == recordState:
+			state, err = decodeHardState(r.data)
+		}
+		if err != nil {
+			return nil, state, &DamageError{Path: d.path(), Offset: d.frame, Err: err}
 		}
 	}
 }

@@ -16,13 +16,17 @@ import (
 type extent struct {
 	seq, index uint64
 	path       string
+	id         *identity
 }
 
 // publish tells readers which segments are held now.
 func (w *WAL) publish() {
 	held := make([]extent, len(w.segs))
 	for i, s := range w.segs {
-		held[i] = extent{s.seq, s.index, s.path}
+		if s.id == nil {
+			w.segs[i].id = identify(s.file)
+		}
+		held[i] = extent{s.seq, s.index, s.path, w.segs[i].id}
 	}
 	w.held.Store(&held)
 }

@@ -28,7 +28,8 @@ const (
 type segment struct {
 	seq, index uint64 // of its name: the row, and the first entry index expected in it
 	path       string
-	file       File // nil while only listed
+	file       File      // nil while only listed
+	id         *identity // nil until published
 }
 
 // segmentName returns the file name: sequence number, then index.
@@ -100,15 +101,17 @@ func fromIndex(segs []segment, index uint64) ([]segment, error) {
 			return segs[i:], nil
 		}
 	}
-	return nil, fmt.Errorf("wal: file not found which matches the snapshot index '%d'", index)
+	return nil, &DamageError{Path: segs[0].path, Err: fmt.Errorf(
+		"an earlier segment is missing: wal: file not found which matches the snapshot index '%d'", index)}
 }
 
 // checkSequence refuses a log with a hole in it.
 func checkSequence(segs []segment) error {
 	for i, s := range segs {
 		if s.seq != segs[0].seq+uint64(i) {
-			return fmt.Errorf("wal: file sequence numbers (starting from %d) do not increase continuously: "+
-				"%s stands where %d is due", segs[0].seq, s.path, segs[0].seq+uint64(i))
+			return &DamageError{Path: s.path, Err: fmt.Errorf(
+				"wal: file sequence numbers (starting from %d) do not increase continuously: "+
+					"segment %016x-*.wal is missing", segs[0].seq, segs[0].seq+uint64(i))}
 		}
 	}
 	return nil

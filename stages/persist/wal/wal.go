@@ -34,6 +34,9 @@ type Config struct {
 	Clock func() int64
 	// UnsafeNoFsync skips every sync: what was acknowledged may be lost with the machine.
 	UnsafeNoFsync bool
+	// TrackSyncs records how far the log is durable, in a mark per write and in a watermark file, so that recovery can
+	// tell damage from a torn write. etcd ignores both. UnsafeNoFsync turns it off.
+	TrackSyncs bool
 	// Zeroed counts the bytes of zeros that Prepare writes ahead of the log; nil counts nothing.
 	Zeroed tracing.Counter
 	// SegmentBytes is for tests and simulations; 0 is the format's SegmentBytes.
@@ -58,7 +61,7 @@ func (c Config) filled() Config {
 	return c
 }
 
-// WAL is a log open for writing. One goroutine uses it; only Prepare and Readers run on others.
+// WAL is a log open for writing. One goroutine uses it; only Prepare, CheckFiles and Readers run on others.
 //
 // Append* encode into the buffer, Flush moves the buffer to the disk. The first error is final: what the
 // disk holds is then unknown until the log is opened again, so every later call returns the same error.
@@ -70,6 +73,7 @@ type WAL struct {
 	clock        func() int64
 	zeroed       tracing.Counter
 	noFsync      bool
+	trackSyncs   bool
 	segmentBytes int64
 	metadata     []byte
 
@@ -81,6 +85,11 @@ type WAL struct {
 	state  HardState // last appended
 	last   uint64    // index of the last entry, or of the last snapshot if higher
 	failed error
+
+	durable      position  // the end of the log at the last sync
+	durableState HardState // state at the last sync
+	markAt       int       // offset of the blank mark's data in the buffer; 0 if there is none
+	watermark    watermark
 
 	prep preparation
 
@@ -100,7 +109,8 @@ func newWAL(c Config, metadata []byte, segs []segment) *WAL {
 	w := &WAL{
 		disk: c.Disk, dir: c.Dir, log: c.Log, clock: c.Clock, zeroed: c.Zeroed, noFsync: c.UnsafeNoFsync,
 		segmentBytes: c.SegmentBytes, metadata: metadata, segs: segs, synced: true,
-		prep: preparation{wake: make(chan struct{}, 1), done: make(chan struct{})},
+		trackSyncs: c.TrackSyncs && !c.UnsafeNoFsync,
+		prep:       preparation{wake: make(chan struct{}, 1), done: make(chan struct{})},
 	}
 	w.publish()
 	return w
@@ -108,6 +118,7 @@ func newWAL(c Config, metadata []byte, segs []segment) *WAL {
 
 // AppendEntry encodes e. Its Data is read now and not kept.
 func (w *WAL) AppendEntry(e *raftpb.Entry) {
+	w.reserveMark()
 	n := wire.EntrySize(e)
 	w.enc.end(recordEntry, n, wire.AppendEntry(w.enc.begin(n), e))
 	w.last = e.GetIndex()
@@ -115,6 +126,7 @@ func (w *WAL) AppendEntry(e *raftpb.Entry) {
 
 // AppendState encodes s.
 func (w *WAL) AppendState(s HardState) {
+	w.reserveMark()
 	n := s.size()
 	w.enc.end(recordState, n, s.append(w.enc.begin(n)))
 	w.state = s
@@ -126,6 +138,7 @@ func (w *WAL) AppendSnapshot(s Snapshot) {
 	if s.Index > 0 && s.ConfState == nil {
 		panic(fmt.Sprintf("wal: snapshot record %d (term %d) without ConfState", s.Index, s.Term))
 	}
+	w.reserveMark()
 	w.enc.record(recordSnapshot, s.append(nil))
 	w.last = max(w.last, s.Index)
 }
@@ -164,8 +177,13 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 		if w.prep.active.claim(w.tail + int64(t.Bytes)) {
 			w.prep.signal()
 		}
+		w.advanceWatermark()
+		marked := w.fillMark()
 		if _, err := seg.file.WriteAt(w.enc.buf, w.tail); err != nil {
 			return t, fmt.Errorf("append to segment %s: %w", seg.path, err)
+		}
+		if marked {
+			seg.id.lastMark.Store(w.tail)
 		}
 		w.tail += int64(t.Bytes)
 		w.prep.grow(t.Bytes)
@@ -185,6 +203,7 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 	}
 	w.synced = true
 	t.Sync = time.Duration(w.clock() - written)
+	w.noteSync()
 	return t, nil
 }
 
@@ -209,6 +228,7 @@ func (w *WAL) cut() error {
 	if err != nil {
 		return fmt.Errorf("trim segment %s: %w", old.path, err)
 	}
+	w.noteSync()
 	next := segment{seq: old.seq + 1, index: w.last + 1, file: s.file}
 	next.path = filepath.Join(w.dir, segmentName(next.seq, next.index))
 	w.segs, w.tail = append(w.segs, next), 0
@@ -221,6 +241,7 @@ func (w *WAL) cut() error {
 	if err = w.syncDir(w.dir); err != nil {
 		return err
 	}
+	w.advanceWatermark() // only now is the new name durable
 	w.publish()
 	w.log.Info("created a new WAL segment", zap.String("path", next.path))
 	w.prep.signal()
@@ -258,9 +279,10 @@ func (w *WAL) Release(index uint64) {
 			keep = i
 		}
 	}
-	closeSegments(w.segs[:keep])
-	w.segs = append(w.segs[:0], w.segs[keep:]...)
-	w.publish()
+	released := w.segs[:keep]
+	w.segs = w.segs[keep:]
+	w.publish() // before Purge can remove them, or CheckFiles would report them missing
+	closeSegments(released)
 }
 
 // Segments returns how many segments are locked, the one being written included.
@@ -275,6 +297,9 @@ func (w *WAL) Close() error {
 		return nil
 	}
 	_, err := w.Flush(true)
+	if err == nil {
+		w.advanceWatermark()
+	}
 	w.Abandon()
 	return err
 }
@@ -282,6 +307,7 @@ func (w *WAL) Close() error {
 // Abandon ends the use of all files and writes nothing: what a crash would leave.
 func (w *WAL) Abandon() {
 	w.prep.stop(w.disk)
+	w.watermark.close()
 	closeSegments(w.segs)
 	if w.failed == nil {
 		w.failed = ErrClosed

@@ -112,6 +112,9 @@ func (d *Disk) Kill() *Disk {
 // survivors returns the file's content after a power failure.
 func (n *node) survivors(rng *rand.Rand) []byte {
 	data := append([]byte{}, n.stable...)
+	// Sectors survive independently, so a later one can survive without an earlier one. The rate varies: a fair coin
+	// would almost never drop all of a large write, or only one of its sectors.
+	sixteenths := [...]int{0, 1, 8, 8, 15, 16}[rng.IntN(6)]
 	sizes := true // size changes survive up to some moment
 	for _, c := range n.changes {
 		if c.size >= 0 {
@@ -126,7 +129,7 @@ func (n *node) survivors(rng *rand.Rand) []byte {
 		for from := 0; from < len(c.data); {
 			off := c.off + int64(from)
 			to := min(len(c.data), from+int(sectorBytes-off%sectorBytes))
-			if rng.IntN(2) == 0 && off+int64(to-from) <= int64(len(data)) {
+			if rng.IntN(16) < sixteenths && off+int64(to-from) <= int64(len(data)) {
 				copy(data[off:], c.data[from:to])
 			}
 			from = to

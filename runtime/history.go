@@ -1,0 +1,146 @@
+package runtime
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/stages/apply/backend"
+	"sluice/stages/apply/members"
+	"sluice/stages/persist/wal"
+)
+
+// replaceMember is the operator's next step when a member has lost durable state.
+const replaceMember = "remove this member from the cluster and add it again with an empty data directory, " +
+	"or restore a backup with etcdutl snapshot restore"
+
+// withNextStep adds the operator's next step to an error about a damaged log.
+func withNextStep(err error) error {
+	var damage *wal.DamageError
+	if errors.As(err, &damage) {
+		return fmt.Errorf("%w; %s", damage, replaceMember)
+	}
+	return err
+}
+
+// checkLogLocation refuses a log in the default location when --wal-dir names another one. A restore without
+// --wal-dir leaves such a log, and replaying the other log would undo the restore.
+func (c *Config) checkLogLocation() error {
+	standard := filepath.Join(c.memberDir(), "wal")
+	if sameDirectory(standard, c.walDir()) || !wal.Exists(c.disk(), standard) {
+		return nil
+	}
+	if wal.Exists(c.disk(), c.walDir()) {
+		return fmt.Errorf("found two logs, in %s (--wal-dir) and in %s: keep the one that belongs to database %s "+
+			"(after a restore without --wal-dir, the second) and move the other away", c.walDir(), standard, c.dbPath())
+	}
+	return fmt.Errorf("there is no log in %s (--wal-dir), but there is one in %s: move it, or start without --wal-dir",
+		c.walDir(), standard)
+}
+
+func sameDirectory(a, b string) bool {
+	if filepath.Clean(a) == filepath.Clean(b) {
+		return true
+	}
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// checkHistory verifies that the log continues the database. It modifies neither.
+func (c *Config) checkHistory(b *boot, log *wal.Recovery) error {
+	index, term := b.backend.ConsistentIndex()
+	_, err := os.Stat(filepath.Join(c.memberDir(), rulesMarker)) // etcd removes the marker when it starts
+	applied := wal.Applied{Index: index, Term: term, SnapshotIndex: b.snap.NewestName().Index, Foreign: err != nil}
+	if index < log.Snapshot.Index { // a received database is about to replace this one
+		applied.Term = 0
+		if applied.Index, err = c.receivedIndex(b, log.Snapshot); err != nil {
+			return err
+		}
+		return log.Check(applied)
+	}
+	db, err := summarize(b.backend)
+	if err != nil {
+		return err
+	}
+	if err := db.matches(log); err != nil {
+		return fmt.Errorf("database %s and the log in %s have different histories: %w; "+
+			"check --data-dir and --wal-dir, or %s", c.dbPath(), c.walDir(), err, replaceMember)
+	}
+	list, err := foldMembers(db.members, log.Contents.Entries, index)
+	if err != nil {
+		return err
+	}
+	// Learners count too, and so does the membership before the unapplied changes, which may not be committed.
+	applied.SoleVoter = len(list) == 1 && list[0].ID == log.Contents.Metadata.NodeID && len(db.members.List()) <= 1
+	return log.Check(applied)
+}
+
+// databaseSummary is the part of a database that can be compared with a log. etcd's schema has no cluster ID.
+type databaseSummary struct {
+	index, term uint64
+	members     *members.Table
+	hasKeys     bool
+}
+
+func summarize(b *backend.Backend) (db databaseSummary, err error) {
+	db.index, db.term = b.ConsistentIndex()
+	reader := b.Acquire()
+	defer reader.Release()
+	err = b.Guard(func() error {
+		set, err := members.Load(reader, nil, 0, 0)
+		if err != nil {
+			return backend.Report(reader, err)
+		}
+		db.members = set.Table()
+		reader.Scan(backend.Key, nil, nil, func(_, _ []byte) bool {
+			db.hasKeys = true
+			return false
+		})
+		return nil
+	})
+	return db, err
+}
+
+// matches returns an error if the log cannot have produced the database.
+func (db databaseSummary) matches(log *wal.Recovery) error {
+	if db.index == 0 {
+		return nil
+	}
+	if ids := initialVoters(log); len(ids) > 0 && !slices.ContainsFunc(ids, db.knows) {
+		return fmt.Errorf("the database knows none of the log's members %x", ids)
+	}
+	// Term 1 holds only the conf changes that found a cluster. A restore adds a snapshot record after them.
+	restoredLog := log.Snapshot.Term == 1
+	if db.term == 1 && db.hasKeys && log.Snapshot.Index == 0 {
+		return errors.New("the database was restored from a backup, but the log was not")
+	}
+	if restoredLog && log.Contents.HardState.Term == 1 && len(log.Contents.Entries) == 0 && db.term > 1 {
+		return fmt.Errorf("the log is unused since a restore, but the database has applied entry %d", db.index)
+	}
+	return nil
+}
+
+// knows reports whether id is or ever was a member.
+func (db databaseSummary) knows(id uint64) bool {
+	_, present := db.members.Get(id)
+	return present || db.members.Removed(id)
+}
+
+// initialVoters returns the voters of the log's snapshot, or else the member that its first entry adds.
+func initialVoters(log *wal.Recovery) []uint64 {
+	entries := log.Contents.Entries
+	if log.Snapshot.Index > 0 || len(entries) == 0 {
+		return log.Snapshot.ConfState.GetVoters()
+	}
+	change := &raftpb.ConfChange{}
+	if entries[0].GetType() != raftpb.EntryConfChange || proto.Unmarshal(entries[0].Data, change) != nil {
+		return nil
+	}
+	return []uint64{change.GetNodeId()}
+}
