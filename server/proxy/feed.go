@@ -48,6 +48,7 @@ type feed struct {
 	live     bool  // next is the present; else history may be to come, or a future that was asked for, or nothing
 	torn     bool  // half of a response was handed over
 	waits    bool  // for its only watcher
+	started  bool  // the current upstream watch has sent events or progress
 }
 
 // open says whether a watcher may join.
@@ -181,6 +182,7 @@ func (f *feed) pass(r *pb.WatchResponse) error {
 func (f *feed) take(r *pb.WatchResponse, encoded []byte) (slow *watcher, left delivery) {
 	h := f.hub
 	h.saw(r.Header)
+	f.started = true
 	if r.Canceled {
 		f.overtaken(r)
 		return nil, left
@@ -239,9 +241,7 @@ func (f *feed) overtaken(r *pb.WatchResponse) {
 		d := delivery{to: w, response: &pb.WatchResponse{
 			Header: r.Header, WatchId: w.id, Canceled: true, CompactRevision: r.CompactRevision, CancelReason: r.CancelReason,
 		}}
-		f.hub.running.Go(func() {
-			_ = w.stream.out.Sender(mailbox.Wait).Send(w.stream.ctx, d) // fails only if the client has gone
-		})
+		f.hub.running.Go(func() { w.stream.sendCancellation(d) })
 	}
 	clear(f.watchers)
 	f.hub.drop(f)

@@ -190,7 +190,7 @@ func (h *hub) begun(f *feed, header *pb.ResponseHeader) {
 func (h *hub) lost(f *feed) (torn bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f.live = false
+	f.live, f.started = false, false
 	return f.torn
 }
 

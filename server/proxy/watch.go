@@ -41,6 +41,7 @@ type watcher struct {
 	// Guarded by hub.mu.
 	start int64 // no event before this revision is for it
 	feed  *feed // nil once the cluster has cancelled it
+	ended bool  // the cluster's cancellation is queued for the client
 }
 
 // delivery is a response on its way to a client.
@@ -152,6 +153,7 @@ func (s *watchStream) request(r *pb.WatchRequest) error {
 		return s.cancel(r.CancelRequest.WatchId)
 	case *pb.WatchRequest_ProgressRequest:
 		s.askProgress()
+		s.answerIdle()
 	}
 	return nil
 }
@@ -283,10 +285,8 @@ func (s *watchStream) leave() {
 	}
 }
 
-// askProgress has the client told how far its watchers are, once all of them have been heard of. One that the cluster
-// has cancelled never will be: then there is no answer, as there is none from a member.
-//
-// Rule: contract/client-api.md section 7.7.
+// askProgress has the client told how far its watchers are, once all of them have been heard of. Watchers that the
+// cluster has cancelled do not count.
 func (s *watchStream) askProgress() {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
@@ -295,8 +295,24 @@ func (s *watchStream) askProgress() {
 	}
 	s.asked, s.reached = make(map[*watcher]struct{}), nil
 	for _, w := range s.watchers {
-		s.askFor(w)
+		if !w.ended {
+			s.askFor(w)
+		}
 	}
+	s.settle()
+}
+
+// sendCancellation queues the cluster's cancellation of a watcher, then excludes the watcher from progress requests.
+// The order matters: an earlier progress response would tell the client that the watcher had missed nothing.
+func (s *watchStream) sendCancellation(d delivery) {
+	if s.out.Sender(mailbox.Wait).Send(s.ctx, d) != nil {
+		return // the client has gone
+	}
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	d.to.ended = true
+	delete(s.asked, d.to)
+	s.settle()
 }
 
 func (s *watchStream) askFor(w *watcher) {
@@ -320,10 +336,13 @@ func (s *watchStream) answered(w *watcher, h *pb.ResponseHeader) {
 
 // settle answers the client if all that it asked for is known.
 func (s *watchStream) settle() {
-	if s.asked == nil || len(s.asked) > 0 || s.reached == nil {
+	if s.asked == nil || len(s.asked) > 0 {
 		return
 	}
 	s.asked = nil
+	if s.reached == nil { // no active watcher is left
+		return
+	}
 	// Without room there is no answer: the client has much to read first, and asks again.
 	all := delivery{response: &pb.WatchResponse{Header: s.reached, WatchId: -1}}
 	_ = s.out.Sender(mailbox.Refuse).Send(s.ctx, all)

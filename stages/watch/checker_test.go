@@ -133,7 +133,7 @@ func (c *checker) broadcast(r *pb.WatchResponse) error {
 	c.progress = r.Header.Revision
 	for id, w := range c.watchers {
 		if w.canceled {
-			return fmt.Errorf("progress with watcher %d cancelled", id)
+			continue
 		}
 		if err := c.reached(id, w, r.Header.Revision); err != nil {
 			return err
@@ -250,7 +250,7 @@ func (c *checker) event(w *watched, got *mvccpb.Event, want *record) error {
 func (c *checker) mute() (ids []int64) {
 	rev, _ := c.revision()
 	for id, w := range c.watchers {
-		if w.canceled || w.req.Start > rev {
+		if w.req.Start > rev {
 			ids = append(ids, id)
 		}
 	}
@@ -258,17 +258,18 @@ func (c *checker) mute() (ids []int64) {
 }
 
 // finish checks, when nothing more can come, that nothing is missing: neither an event nor the answer to a
-// last progress request, if all watchers of the stream have reached their start and none was cancelled.
+// last progress request, if the stream has an active watcher and all have reached their start.
 func (c *checker) finish() error {
 	rev, compact := c.revision()
 	if len(c.creates) > 0 {
 		return fmt.Errorf("%d creates without an answer", len(c.creates))
 	}
-	answered := len(c.watchers) > 0 && len(c.mute()) == 0
+	answered := false
 	for id, w := range c.watchers {
 		if w.canceled {
 			continue
 		}
+		answered = len(c.mute()) == 0
 		if missing := c.matching(w, w.next, rev); len(missing) > 0 {
 			return fmt.Errorf("watcher %d at %d: %d events missing from %s@%d, revision %d, compacted %d", id, w.next,
 				len(missing), missing[0].kv.Key, missing[0].rev, rev, compact)

@@ -306,9 +306,10 @@ func (c *core) progress(st *Stream) {
 	c.answerProgress(st)
 }
 
-// mute says whether a progress request is met with silence.
+// mute says whether a progress request is met with silence. Watchers cancelled for compaction do not count: their
+// cancellation is already queued ahead of the response.
 func (c *core) mute(st *Stream) bool {
-	return len(st.watchers) == 0 || st.counts[future] > 0 || st.counts[compacted] > 0
+	return len(st.watchers) == st.counts[compacted] || st.counts[future] > 0
 }
 
 // answerProgress answers or forgets a kept progress request, if the time has come.
