@@ -77,7 +77,8 @@ func (s *leaseServer) LeaseTimeToLive(
 	if err != nil {
 		return nil, err
 	}
-	if err := s.authTable().CheckKnown(who); err != nil {
+	table := s.authTable()
+	if err := table.CheckKnown(who); err != nil {
 		return nil, err
 	}
 	if r.Keys {
@@ -110,7 +111,8 @@ func (s *leaseServer) LeaseTimeToLive(
 		}
 	}
 	if r.Keys {
-		if err := s.unchanged(who); err != nil {
+		// Only an auth change during this call matters here, not the age of the token.
+		if err := s.unchanged(table.Known(who.User)); err != nil {
 			return nil, err
 		}
 	}
@@ -119,16 +121,18 @@ func (s *leaseServer) LeaseTimeToLive(
 }
 
 // leaseKeys calls fn, which may be nil, for the keys of a lease if the caller has a right on each of them.
+// A user with the root role is not checked, even with an outdated auth revision.
 func (s *Server) leaseKeys(
 	who auth.Identity, id int64, right func(t *auth.Table, who auth.Identity, key, end []byte) error, fn func(string),
 ) (err error) {
 	v := s.m.View()
 	defer v.Release()
-	if !v.Auth.Enabled() && fn == nil {
+	exempt := v.Auth.CheckAdmin(who) == nil
+	if exempt && fn == nil {
 		return nil
 	}
 	v.Leases.Keys(id, func(key string) bool {
-		if v.Auth.Enabled() {
+		if !exempt {
 			if err = right(v.Auth, who, []byte(key), nil); err != nil {
 				return false
 			}
@@ -156,8 +160,9 @@ func (s *leaseServer) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest)
 		return nil, err
 	}
 	out := &pb.LeaseLeasesResponse{Leases: make([]*pb.LeaseStatus, 0, len(ids))}
+	exempt := table.CheckAdmin(who) == nil
 	for _, id := range ids {
-		if table.Enabled() {
+		if !exempt {
 			if err := s.leaseKeys(who, id, (*auth.Table).CheckRange, nil); err != nil {
 				return nil, err
 			}

@@ -18,7 +18,7 @@ func (c *core) other(r *pb.InternalRaftRequest, who auth.Identity, o *outcome) (
 	case r.LeaseRevoke != nil:
 		return of(KindLeaseRevoke)(answer(c.leaseRevoke(r.LeaseRevoke, who, o)))
 	case r.LeaseCheckpoint != nil:
-		return of(KindLeaseCheckpoint)(answer(c.leaseCheckpoint(r.LeaseCheckpoint, o)))
+		return KindLeaseCheckpoint, c.leaseCheckpoint(r.LeaseCheckpoint, o), nil
 	case r.Alarm != nil:
 		return of(KindAlarm)(answer(c.alarm(r.Alarm, o)))
 	case r.ClusterVersionSet != nil:
@@ -162,17 +162,17 @@ func (c *core) leaseRevoke(r *pb.LeaseRevokeRequest, who auth.Identity, o *outco
 	return &pb.LeaseRevokeResponse{}, nil
 }
 
-// leaseCheckpoint notes remaining TTLs. They are stored once the whole cluster knows them; an unknown lease ends
-// the request, what stood before it has been done.
-func (c *core) leaseCheckpoint(r *pb.LeaseCheckpointRequest, o *outcome) (*pb.LeaseCheckpointResponse, error) {
+// leaseCheckpoint notes remaining TTLs. They are stored once the whole cluster knows them; an unknown lease is
+// skipped, because it may have been revoked after the entry was proposed.
+func (c *core) leaseCheckpoint(r *pb.LeaseCheckpointRequest, o *outcome) *pb.LeaseCheckpointResponse {
 	persist := members.AtLeast(c.members.Table().ClusterVersion(), 3, 6)
 	for _, cp := range r.Checkpoints {
 		if err := c.leases.Checkpoint(cp.ID, cp.Remaining_TTL, persist); err != nil {
-			return nil, err
+			continue
 		}
 		o.leases = append(o.leases, LeaseChange{Kind: LeaseCheckpointed, ID: cp.ID, Remaining: cp.Remaining_TTL})
 	}
-	return &pb.LeaseCheckpointResponse{}, nil
+	return &pb.LeaseCheckpointResponse{}
 }
 
 func (c *core) alarm(r *pb.AlarmRequest, o *outcome) (*pb.AlarmResponse, error) {

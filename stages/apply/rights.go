@@ -30,8 +30,9 @@ func MayPut(t *auth.Table, leases LeaseKeys, r *wire.PutRequest, who auth.Identi
 }
 
 // MayLease says whether who may write every key on the lease id; nobody is asked about a lease without keys.
+// A user with the root role always may, even with an outdated auth revision.
 func MayLease(t *auth.Table, leases LeaseKeys, id int64, who auth.Identity) error {
-	if !t.Enabled() {
+	if t.CheckAdmin(who) == nil {
 		return nil
 	}
 	var err error

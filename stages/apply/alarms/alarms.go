@@ -8,6 +8,7 @@
 package alarms
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -130,7 +131,7 @@ func (a Alarm) message() *pb.AlarmMember { return &pb.AlarmMember{MemberID: a.Me
 func compare(a, b Alarm) int {
 	switch {
 	case a.Type != b.Type:
-		return int(a.Type) - int(b.Type)
+		return cmp.Compare(a.Type, b.Type)
 	case a.Member < b.Member:
 		return -1
 	case a.Member > b.Member:

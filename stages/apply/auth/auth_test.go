@@ -206,7 +206,7 @@ func TestIntervalsAgainstModel(t *testing.T) {
 	}
 }
 
-// TestEmptyInterval: an interval in which no key can lie is decided by the key at its beginning.
+// TestEmptyInterval: an interval in which no key can lie gets the verdict of etcd's interval tree.
 func TestEmptyInterval(t *testing.T) {
 	s := enabled(t, buckets.New())
 	grant(t, s, "r", authpb.Permission_READWRITE, "b", "f")
@@ -216,7 +216,7 @@ func TestEmptyInterval(t *testing.T) {
 		key, end string
 		want     error
 	}{
-		{"e", "c", nil}, {"e", "a", nil}, {"b", "b", nil}, {"b", "a", nil}, {"g", "a", nil},
+		{"e", "c", nil}, {"e", "a", nil}, {"b", "b", nil}, {"b", "a", nil}, {"g", "a", ErrPermissionDenied},
 		{"f", "c", ErrPermissionDenied}, {"a", "a", ErrPermissionDenied}, {"g\x00", "a", ErrPermissionDenied},
 	} {
 		if err := s.Table().CheckRange(who, []byte(c.key), []byte(c.end)); !errors.Is(err, c.want) {
