@@ -179,3 +179,9 @@ func (m *Member) endDowngrade(ctx context.Context) error {
 	}
 	return ctx.Err()
 }
+
+// RunsSluice reports whether the peer id is connected and has identified itself as Sluice. A disconnected peer does
+// not count, because it may restart as etcd on the same data directory.
+func (m *Member) RunsSluice(id uint64) bool {
+	return m.net.outer != nil && !m.net.activeSince(id).IsZero() && m.net.outer.Sluice(id)
+}

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/stages/apply"
+	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -81,6 +82,9 @@ func (s *Server) serveTxn(ctx context.Context, c *call) (*reply, error) {
 	if only, serializable := readOnly(&c.txn); only {
 		return s.readTxn(ctx, c, serializable)
 	}
+	if err := s.checkSafeForEtcd(ctx, &c.txn); err != nil {
+		return nil, err
+	}
 	readPresent(&c.txn)
 	return s.write(ctx, &c.proposal)
 }
@@ -151,6 +155,8 @@ func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane
 		return res, rpctypes.ErrGRPCCanceled // a deadline keeps its plain text
 	case err != nil:
 		return res, err
+	case errors.Is(res.Err, mvcc.ErrAnswerTooLarge):
+		return res, s.appliedWithoutResponse(res.Revision)
 	}
 	return res, res.Err
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -73,4 +74,12 @@ func (s *Server) explained(client, err error) error {
 		return client // the code and the text say what matters
 	}
 	return st.Err()
+}
+
+// appliedWithoutResponse is the error of a write that took effect but whose response is too large to send.
+func (s *Server) appliedWithoutResponse(revision int64) error {
+	client := status.Errorf(codes.ResourceExhausted,
+		"%s: the change was made at revision %d, but its response is too large to send",
+		status.Convert(errAnswerTooLarge).Message(), revision)
+	return s.explained(client, mvcc.ErrAnswerTooLarge)
 }

@@ -154,7 +154,8 @@ type spanChange struct {
 // matter, also between nested siblings: the reference lets a put in an earlier sibling followed by a delete in
 // a later one pass, so that two changes of one key share a revision (bug case BC-10).
 //
-// A delete with the range end 0x00 is not seen as "everything from the key on", as in the reference.
+// A delete with the range end 0x00 is not seen as "everything from the key on", as in the reference; checkSafeForEtcd
+// handles it.
 func branchChanges(branch []wire.RequestOp) (changes, error) {
 	var all changes
 	for i := range branch {

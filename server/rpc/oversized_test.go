@@ -1,0 +1,31 @@
+package rpc
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"sluice/stages/apply/mvcc"
+	"sluice/stages/propose"
+	"sluice/stages/wire"
+)
+
+// oversizedMember reports every write as applied with a response above the limit.
+type oversizedMember struct{ *testMember }
+
+func (oversizedMember) Propose(context.Context, *wire.Request, propose.Lane) (wire.Result, error) {
+	return wire.Result{Revision: 42, Err: mvcc.ErrAnswerTooLarge}, nil
+}
+
+func TestOversizedWriteResponseNamesTheRevision(t *testing.T) {
+	s := New(Config{}, oversizedMember{newTestMember(t)})
+	defer s.Shutdown(within(t))
+	_, err := s.write(within(t), &wire.Request{Txn: &wire.TxnRequest{}})
+	got := status.Convert(s.status(err))
+	if got.Code() != codes.ResourceExhausted || !strings.Contains(got.Message(), "change was made at revision 42") {
+		t.Errorf("got %v", got)
+	}
+}
