@@ -45,8 +45,8 @@ func deleteOp(key, end string) wire.RequestOp {
 	return wire.RequestOp{Delete: &wire.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end)}}
 }
 
-// TestNegativeRevisionInTxn: a negative revision means the current one, inside a transaction and after a
-// compaction too (BC-05).
+// TestNegativeRevisionInTxn: after a compaction, a negative revision refuses a committed transaction, as in etcd. In
+// a read-only one it means the current revision.
 func TestNegativeRevisionInTxn(t *testing.T) {
 	s, mem := emptyStore(t)
 	for range 5 {
@@ -60,8 +60,11 @@ func TestNegativeRevisionInTxn(t *testing.T) {
 		r := &wire.TxnRequest{Success: []wire.RequestOp{
 			putOp("x", "new"), {Range: &wire.RangeRequest{Key: []byte("x"), Revision: rev}},
 		}}
-		if _, resp := mustTxn(t, s, r); string(resp.Responses[1].GetResponseRange().Kvs[0].Value) != "new" {
-			t.Errorf("range at %d sees %v", rev, resp)
+		if res, err := s.Txn(r); !errors.Is(err, ErrCompacted) || res.Changed {
+			t.Errorf("write with a range at %d: %+v, %v", rev, res, err)
+		}
+		if _, err := s.Publish(mem.snapshot()).Txn(&wire.TxnRequest{Success: r.Success[1:]}); err != nil {
+			t.Errorf("read at %d: %v", rev, err)
 		}
 	}
 	if err := s.Compact(0); !errors.Is(err, ErrCompacted) {

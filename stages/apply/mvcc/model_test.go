@@ -291,6 +291,9 @@ func (m *model) txn(r *wire.TxnRequest) (*pb.TxnResponse, error) {
 		switch {
 		case op.Range != nil:
 			err = m.check(op.Range.Revision)
+			if op.Range.Revision < min(0, m.compact) {
+				err = ErrCompacted
+			}
 		case op.Put != nil:
 			if err = m.checkPut(op.Put, func(string) bool { return false }); err == nil {
 				late = cmp.Or(late, m.checkPut(op.Put, func(k string) bool {

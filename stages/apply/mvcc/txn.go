@@ -31,11 +31,12 @@ const (
 // Rule: contract/client-api.md 6.5, disk-and-peer.md 9.1.
 type txn struct {
 	st    *state
-	store *Store // nil for a read-only one
-	path  []bool // the outcome of each transaction's compares, in the order in which the path meets them
-	step  int    // how far a walk along path has come
-	gone  []span // check: what earlier operations will have deleted
-	late  error  // check: found on the way, for when nothing else is wrong
+	store *Store           // nil for a read-only one
+	root  *wire.TxnRequest // of a write, to size its response
+	path  []bool           // the outcome of each transaction's compares, in the order in which the path meets them
+	step  int              // how far a walk along path has come
+	gone  []span           // check: what earlier operations will have deleted
+	late  error            // check: found on the way, for when nothing else is wrong
 	out   buffer
 	max   int  // bytes that out may hold
 	over  bool // it would hold more: the changes are made, the answer is lost
@@ -48,7 +49,10 @@ func (s *Store) Txn(r *wire.TxnRequest) (Result, error) { return s.txn(r, s.chan
 
 // txn is Txn with a limit on the response. With a limit of 0, nothing is read for the response.
 func (s *Store) txn(r *wire.TxnRequest, bytesMax int) (Result, error) {
-	t := txn{st: &s.state, store: s, path: s.path[:0], out: buffer(s.scratch[:0]), max: bytesMax, over: bytesMax == 0}
+	t := txn{
+		st: &s.state, store: s, root: r, path: s.path[:0],
+		out: buffer(s.scratch[:0]), max: bytesMax, over: bytesMax == 0,
+	}
 	t.decide(r)
 	s.path = t.path
 	if err := cmp.Or(t.check(r), t.late); err != nil {
@@ -285,10 +289,24 @@ func (t *txn) runOp(op *wire.RequestOp) {
 	t.out.wrap(start, field)
 }
 
-// fits says whether n bytes more may be added to the answer.
+// fits says whether n bytes more may be added to the answer, and makes room if the answer is large.
 func (t *txn) fits(n int) bool {
 	t.over = t.over || len(t.out)+n > t.max
+	if need := len(t.out) + n; !t.over && t.root != nil && need > max(cap(t.out), largeResponseBytes) {
+		t.grow(need)
+	}
 	return !t.over
+}
+
+// largeResponseBytes is the size above which the response of a write is sized from the index.
+const largeResponseBytes = 1 << 20
+
+// grow makes room for need bytes and for all ranges of the transaction. Growing by append would copy a large response
+// about five times while every other write waits.
+func (t *txn) grow(need int) {
+	walk := txn{st: t.st, path: t.path}
+	size := min(max(walk.bound(t.root)+tailBytesMax, 2*int64(need)), int64(t.max))
+	t.out = append(make(buffer, 0, size), t.out...)
 }
 
 // header writes an inner response's: the revision before until the first effective change, then the new one.
