@@ -146,6 +146,7 @@ type Config struct {
 	HealthNeedsLeader    bool
 	AdmissionShares      string   // as package runtime/shares reads them
 	Tune                 []string // name=value: of settings that can be changed while the member runs
+	AdminSocket          string   // path of the admin socket; empty selects a private runtime directory
 	ConfigFile           string
 	Origins              map[string]settings.Origin // of what was given, by the flag's name
 	SinglePort           bool                       // no listen-client-http-urls were given: gRPC and HTTP share the client URLs

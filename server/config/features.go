@@ -77,8 +77,9 @@ func (f FeatureGates) String() string {
 	return strings.Join(pairs, ",")
 }
 
-// parseGates reads "A=true,B=false". AllAlpha and AllBeta set every gate of their stage that is not named.
-func parseGates(text string) (FeatureGates, error) {
+// with returns f updated by "A=true,B=false". As in etcd, AllAlpha and AllBeta set only the gates of their stage that
+// have not been set yet, by name or by an earlier AllAlpha or AllBeta.
+func (f FeatureGates) with(text string) (FeatureGates, error) {
 	given := make(map[string]bool)
 	for _, pair := range strings.Split(text, ",") {
 		if pair == "" {
@@ -96,18 +97,24 @@ func parseGates(text string) (FeatureGates, error) {
 		}
 		given[name] = on
 	}
-	gates := knownGates()
+	gates := f.All()
 	for _, name := range slices.Sorted(maps.Keys(given)) {
 		if !slices.ContainsFunc(gates, func(g Gate) bool { return g.Name == name }) {
 			return FeatureGates{}, fmt.Errorf("unrecognized feature gate: %s", name)
 		}
 	}
 	for i, g := range gates {
+		group := "All" + g.Stage[:1] + strings.ToLower(g.Stage[1:])
+		_, setByName := f.given[g.Name]
+		_, setByGroup := f.given[group]
 		if on, ok := given[g.Name]; ok {
 			gates[i].Enabled = on
-		} else if on, ok := given["All"+g.Stage[:1]+strings.ToLower(g.Stage[1:])]; ok {
+		} else if on, ok := given[group]; ok && !setByName && !setByGroup {
 			gates[i].Enabled = on
 		}
 	}
-	return FeatureGates{gates: gates, given: given}, nil
+	merged := make(map[string]bool)
+	maps.Copy(merged, f.given)
+	maps.Copy(merged, given)
+	return FeatureGates{gates: gates, given: merged}, nil
 }

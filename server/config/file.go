@@ -121,6 +121,7 @@ type fileConfig struct {
 	DiskStallMax         *time.Duration `json:"disk-stall-max"`
 	SnapshotKeep         *time.Duration `json:"snapshot-keep"`
 	AdmissionShares      *string        `json:"admission-shares"`
+	AdminSocket          *string        `json:"admin-socket"`
 	Tune                 []string       `json:"tune"`
 	HealthNeedsLeader    *bool          `json:"health-needs-leader"`
 
@@ -218,7 +219,7 @@ func (c *Config) fromFile(text []byte, explicit map[string]bool) error {
 	f.sluice(c)
 	explicit["max-snapshots"] = f.SnapshotsMax != nil
 	if f.FeatureGates != nil {
-		if c.FeatureGates, err = parseGates(*f.FeatureGates); err != nil {
+		if c.FeatureGates, err = c.FeatureGates.with(*f.FeatureGates); err != nil {
 			return err
 		}
 	}
@@ -375,6 +376,7 @@ func (f *fileConfig) sluice(c *Config) {
 	set(&c.SnapshotKeep, f.SnapshotKeep)
 	set(&c.HealthNeedsLeader, f.HealthNeedsLeader)
 	set(&c.AdmissionShares, f.AdmissionShares)
+	set(&c.AdminSocket, f.AdminSocket)
 	c.Tune = f.Tune
 	f.trace(&c.Trace)
 }

@@ -185,6 +185,7 @@ func sluiceFlags(fs *flag.FlagSet, c *Config) {
 	fs.DurationVar(&c.SnapshotKeep, "snapshot-keep", c.SnapshotKeep, "")
 	fs.BoolVar(&c.HealthNeedsLeader, "health-needs-leader", false, "")
 	fs.StringVar(&c.AdmissionShares, "admission-shares", "", "")
+	fs.StringVar(&c.AdminSocket, "admin-socket", "", "")
 	fs.Var(tuneValue{&c.Tune}, "tune", "")
 	traceFlags(fs, &c.Trace)
 }

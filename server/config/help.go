@@ -252,6 +252,9 @@ func pipelineHelp() []helpFlag {
 		helpFlag{"admission-shares", "''",
 			"Turns and limits of users and of prefixes that are written, the first that matches decides:\n" +
 				"user=NAME:weight=300;prefix=KEY:requests-per-second=100,bytes-per-second=1MiB,waiting-max=50."},
+		helpFlag{"admin-socket", "''",
+			"Path of the unix socket for 'sluice tune'; by default in a private runtime directory.\n" +
+				"admin.sock in the data directory is a symbolic link to it."},
 		helpFlag{"tune", "''", "Settings to change at the start, name=value; 'sluice tune' lists them. May be repeated."},
 		helpFlag{"health-needs-leader", "'false'",
 			"gRPC health is NOT_SERVING after an election timeout without a leader, or while the disk stalls."},

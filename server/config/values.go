@@ -87,7 +87,8 @@ func (v uint32Value) Set(text string) error {
 	return nil
 }
 
-// urlsValue is a comma-separated list of URLs; the empty text leaves what was there, as in etcd.
+// urlsValue is a comma-separated set of URLs. As in etcd, a value replaces the set unless it is empty or a single URL
+// that is already in the set.
 type urlsValue struct{ urls *URLs }
 
 func (v urlsValue) String() string {
@@ -98,19 +99,19 @@ func (v urlsValue) String() string {
 }
 
 func (v urlsValue) Set(text string) error {
-	if text == "" {
+	if text == "" || slices.Contains(v.urls.Strings(), text) {
 		return nil
 	}
 	urls, err := ParseURLs(strings.Split(text, ","))
 	if err != nil {
 		return err
 	}
-	*v.urls = urls
+	*v.urls = slices.CompactFunc(urls, func(a, b url.URL) bool { return a.String() == b.String() })
 	return nil
 }
 
 // originsValue is a set of URLs or "*". Each needs a scheme and a port, and the empty text is an error,
-// whatever etcd's help says.
+// whatever etcd's help says. As in etcd, "*" or a single URL that is already in the set does not replace the set.
 type originsValue struct{ set *[]string }
 
 func (v originsValue) String() string {
@@ -121,8 +122,11 @@ func (v originsValue) String() string {
 }
 
 func (v originsValue) Set(text string) error {
+	if slices.Contains(*v.set, text) {
+		return nil
+	}
 	if text == "*" {
-		*v.set = []string{"*"}
+		*v.set = append([]string{"*"}, *v.set...)
 		return nil
 	}
 	var set []string
@@ -229,7 +233,7 @@ func (v gatesValue) String() string {
 }
 
 func (v gatesValue) Set(text string) error {
-	gates, err := parseGates(text)
+	gates, err := v.gates.with(text)
 	if err != nil {
 		return err
 	}
