@@ -346,6 +346,7 @@ func TestUnit(t *testing.T) {
 		"Type": "notify", "User": "sluice", "StateDirectory": "sluice", "NoNewPrivileges": "yes", "ProtectSystem": "strict",
 		"ProtectHome": "yes", "PrivateTmp": "yes", "PrivateDevices": "yes", "CapabilityBoundingSet": "",
 		"MemoryDenyWriteExecute": "yes", "SystemCallFilter": "@system-service", "Restart": "on-failure",
+		"RuntimeDirectory": "sluice", "RuntimeDirectoryMode": "0700",
 	} {
 		if got, ok := unit[key]; !ok || got != want {
 			t.Errorf("%s=%q, want %q", key, got, want)

@@ -69,7 +69,7 @@ type daemon struct {
 	asking    *neighbours
 	monitors  []*side
 	settings  *settings.Registry
-	admin     *side // the socket in the data directory; nil without one
+	admin     *side // the admin socket; nil without one
 
 	failures chan error // of listeners; capacity 1, the first counts
 	tasks    sync.WaitGroup
@@ -139,6 +139,10 @@ func start(ctx context.Context, cfg *config.Config, log *logging.Log) (_ *daemon
 		d.member.Abandon()
 		return nil, fmt.Errorf("--tune: %w", err)
 	}
+	if err := d.listenAdmin(ctx); err != nil {
+		d.member.Abandon()
+		return nil, err
+	}
 	d.identify()
 	message := "starting local member"
 	if d.member.Existing() {
@@ -152,7 +156,7 @@ func start(ctx context.Context, cfg *config.Config, log *logging.Log) (_ *daemon
 		panic(err) // they were checked
 	}
 	d.serveSides()
-	d.serveAdmin(ctx)
+	d.serveAdmin()
 	return d, nil
 }
 

@@ -1,15 +1,8 @@
 package main
 
 import (
-	"context"
-	"io"
-	stdlog "log"
-	"net/http"
-	"net/url"
 	"strings"
 	"time"
-
-	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
@@ -87,23 +80,4 @@ func (d *daemon) adminConfig() admin.Config {
 		Registry: d.settings, Logger: d.log, AuthEnabled: webMember{d.member}.AuthEnabled,
 		CheckToken: d.clients.CheckRootToken, CheckPassword: d.clients.CheckRootPassword,
 	}
-}
-
-// serveAdmin serves the socket in the data directory. A member without one works as well: root can still change
-// settings over the client URLs.
-func (d *daemon) serveAdmin(ctx context.Context) {
-	l, err := admin.Listen(ctx, d.cfg.DataDir)
-	if err != nil {
-		d.log.Warn("no socket for changing settings; only root can do so, over a client URL, with authentication enabled",
-			zap.Error(err))
-		return
-	}
-	d.log.Info("serving settings", zap.String("path", l.Addr().String()))
-	d.admin = &side{url: url.URL{Scheme: "unix", Path: l.Addr().String()}, listener: l, server: &http.Server{
-		Handler: admin.Local(d.adminConfig()), ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0),
-		ConnContext: admin.WithCaller,
-	}}
-	d.tasks.Go(func() {
-		_ = d.admin.server.Serve(l) // until stop; a socket that fails takes no client with it
-	})
 }

@@ -225,7 +225,7 @@ func copyTree(t *testing.T, from, to string) {
 		if e.IsDir() {
 			return os.MkdirAll(target, 0o700)
 		}
-		if e.Type()&os.ModeSocket != 0 {
+		if e.Type()&os.ModeSymlink != 0 {
 			return nil // admin.sock, which a process that was killed leaves, is no data
 		}
 		in, err := os.Open(path)

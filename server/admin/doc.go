@@ -1,6 +1,6 @@
 // Package admin is how settings are seen and changed while the member runs: GET and PUT on /admin/settings.
 //
-// Owns:       the unix socket in the data directory.
+// Owns:       the unix socket, its runtime directory, and the link to it in the data directory.
 // Receives:   requests over the socket, from whoever the file system lets in; and over the client URLs, from root
 //
 //	when authentication is enabled. Without it a client may look, and change nothing.

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"net"
@@ -10,52 +9,25 @@ import (
 	"path/filepath"
 )
 
-// SocketName is the socket's file in the data directory.
+// SocketName is the name of the link to the socket in the data directory.
 const SocketName = "admin.sock"
 
-// pathMax is the longest path of a unix socket, that of Linux without its final zero.
-const pathMax = 107
-
-var (
-	errTooLong   = fmt.Errorf("the path of a unix socket has at most %d bytes", pathMax)
-	errNotSocket = errors.New("a file of this name is no socket, and stays")
-)
-
-// Listen makes the socket in a data directory that this process has locked: a socket that is there already is what a
-// process that died has left. Only the owner can open it.
-func Listen(ctx context.Context, dataDir string) (net.Listener, error) {
+// Dial connects to the socket of a data directory. It resolves the link itself, so the directory's path may be longer
+// than a socket address. See SetDataDir for copied directories.
+func Dial(ctx context.Context, dataDir string) (net.Conn, error) {
 	path := filepath.Join(dataDir, SocketName)
-	if len(path) > pathMax {
-		return nil, fmt.Errorf("listen on %s: %w", path, errTooLong)
-	}
-	info, err := os.Lstat(path)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-	case err != nil:
-		return nil, fmt.Errorf("look for a socket: %w", err)
-	case info.Mode()&fs.ModeSocket == 0:
-		return nil, fmt.Errorf("listen on %s: %w", path, errNotSocket)
-	default:
-		if err := os.Remove(path); err != nil {
-			return nil, fmt.Errorf("remove a socket that is left over: %w", err)
+	if link, err := os.Lstat(path); err == nil && link.Mode()&fs.ModeSymlink != 0 {
+		if path, err = filepath.EvalSymlinks(path); err != nil {
+			return nil, err
+		}
+		// Any user can recreate the target of a stale link in a shared directory such as /tmp.
+		if socket, err := os.Stat(path); err != nil {
+			return nil, err
+		} else if owner(socket) != owner(link) && owner(socket) != os.Geteuid() {
+			return nil, fmt.Errorf("socket %s and the link to it belong to different users", path)
 		}
 	}
-	var l net.ListenConfig
-	socket, err := l.Listen(ctx, "unix", path)
-	if err != nil {
-		return nil, fmt.Errorf("listen on %s: %w", path, err)
-	}
-	if err := os.Chmod(path, 0o600); err != nil {
-		socket.Close()
-		return nil, fmt.Errorf("protect the socket: %w", err)
-	}
-	return socket, nil
-}
-
-// Dial connects to the socket of a data directory.
-func Dial(ctx context.Context, dataDir string) (net.Conn, error) {
-	var d net.Dialer
-	return d.DialContext(ctx, "unix", filepath.Join(dataDir, SocketName))
+	return new(net.Dialer).DialContext(ctx, "unix", path)
 }
 
 type callerKey struct{}

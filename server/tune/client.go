@@ -87,6 +87,11 @@ func (o *options) send(
 	if err != nil {
 		return nil, err
 	}
+	if o.endpoint == "" {
+		if err := admin.SetDataDir(req, o.dataDir); err != nil {
+			return nil, o.unreachable(err)
+		}
+	}
 	if name, password, _ := strings.Cut(o.user, ":"); o.user != "" {
 		req.SetBasicAuth(name, password)
 	}

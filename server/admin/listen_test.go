@@ -1,0 +1,145 @@
+package admin
+
+import (
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// shortDir returns a temporary directory whose path leaves room in a socket address.
+func shortDir(t *testing.T) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "s")
+	check(t, err)
+	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
+	return dir
+}
+
+func staleSocket(t *testing.T, path string) {
+	t.Helper()
+	check(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
+	check(t, err)
+	l.SetUnlinkOnClose(false)
+	check(t, l.Close())
+}
+
+func expectReachable(t *testing.T, dataDir string) {
+	t.Helper()
+	conn, err := Dial(t.Context(), dataDir)
+	check(t, err)
+	check(t, conn.Close())
+}
+
+func expectEntries(t *testing.T, dir string, want int) {
+	t.Helper()
+	if entries, err := os.ReadDir(dir); err != nil || len(entries) != want {
+		t.Fatalf("%s holds %v (%v), want %d entries", dir, entries, err, want)
+	}
+}
+
+func expectMode(t *testing.T, path string, want fs.FileMode) {
+	t.Helper()
+	info, err := os.Lstat(path)
+	check(t, err)
+	if info.Mode() != want {
+		t.Errorf("%s has mode %v, want %v", path, info.Mode(), want)
+	}
+}
+
+func TestSocketUsesFirstUsableRuntimeDirectory(t *testing.T) {
+	parent, long := shortDir(t), filepath.Join(t.TempDir(), strings.Repeat("x", pathMax))
+	check(t, os.Mkdir(long, 0o700))
+	l, err := listenUnder(t.Context(), long, []string{filepath.Join(parent, "missing"), long, parent})
+	check(t, err)
+	expectReachable(t, long)
+	expectEntries(t, parent, 1)
+	expectMode(t, l.Addr().String(), fs.ModeSocket|0o600)
+	expectMode(t, filepath.Dir(l.Addr().String()), fs.ModeDir|0o700)
+	check(t, l.Close())
+	expectEntries(t, parent, 0)
+	expectEntries(t, long, 0)
+}
+
+func TestSocketFallsBackToDataDirectory(t *testing.T) {
+	data := shortDir(t)
+	l, err := listenUnder(t.Context(), data, []string{filepath.Join(data, "missing")})
+	check(t, err)
+	expectReachable(t, data)
+	check(t, l.Close())
+	expectEntries(t, data, 0)
+}
+
+func TestSweepRemovesOnlySocketsOfDeadMembers(t *testing.T) {
+	parent, unrelated := shortDir(t), shortDir(t)
+	staleSocket(t, filepath.Join(parent, runtimePrefix+"dead", SocketName))
+	staleSocket(t, filepath.Join(unrelated, SocketName))
+	check(t, os.Symlink(unrelated, filepath.Join(parent, runtimePrefix+"link")))
+	dirs := []string{shortDir(t), shortDir(t), shortDir(t), shortDir(t)}
+	var starting sync.WaitGroup
+	for _, data := range dirs {
+		starting.Go(func() {
+			l, err := listenUnder(t.Context(), data, []string{parent})
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			t.Cleanup(func() { check(t, l.Close()) })
+		})
+	}
+	starting.Wait()
+	for _, data := range dirs {
+		expectReachable(t, data)
+	}
+	expectEntries(t, parent, len(dirs)+1)
+	expectEntries(t, unrelated, 1)
+}
+
+func TestExplicitPathReplacesOnlyStaleSockets(t *testing.T) {
+	t.Chdir(shortDir(t))
+	data, other := shortDir(t), shortDir(t)
+	staleSocket(t, "stale")
+	for _, path := range []string{"stale", "new/dir/socket", filepath.Join(data, SocketName)} {
+		l, err := ListenAt(t.Context(), data, path)
+		check(t, err)
+		expectMode(t, path, fs.ModeSocket|0o600)
+		if _, err := ListenAt(t.Context(), other, path); !errors.Is(err, errInUse) {
+			t.Errorf("second member on %s: %v", path, err)
+		}
+		expectReachable(t, data)
+		check(t, l.Close())
+		expectEntries(t, data, 0)
+	}
+	check(t, os.WriteFile("file", nil, 0o600))
+	for path, want := range map[string]error{"file": errNotSocket, strings.Repeat("x", pathMax): errTooLong} {
+		if _, err := ListenAt(t.Context(), data, path); !errors.Is(err, want) {
+			t.Errorf("%s: got %v, want %v", path, err, want)
+		}
+	}
+	expectMode(t, "file", 0o600)
+}
+
+func TestDialRefusesSocketOfAnotherUser(t *testing.T) {
+	data := shortDir(t)
+	l, err := listenUnder(t.Context(), data, []string{shortDir(t)})
+	check(t, err)
+	defer func() { check(t, l.Close()) }()
+	if err := os.Chown(l.Addr().String(), os.Geteuid()+1, -1); err != nil {
+		t.Skipf("changing the owner needs root: %v", err)
+	}
+	if _, err := Dial(t.Context(), data); err == nil || !strings.Contains(err.Error(), "different users") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
