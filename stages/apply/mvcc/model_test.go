@@ -282,7 +282,20 @@ func (p *plan) flat() (ops []wire.RequestOp) {
 	return ops
 }
 
-func (m *model) txn(r *wire.TxnRequest) (*pb.TxnResponse, error) {
+// txn is a transaction that does not enter the log.
+func (m *model) txn(r *wire.TxnRequest) (*pb.TxnResponse, error) { return m.txnChecked(r, m.check) }
+
+// committedTxn also compares negative revisions with the compaction revision.
+func (m *model) committedTxn(r *wire.TxnRequest) (*pb.TxnResponse, error) {
+	return m.txnChecked(r, func(rev int64) error {
+		if rev < min(0, m.compact) {
+			return ErrCompacted
+		}
+		return m.check(rev)
+	})
+}
+
+func (m *model) txnChecked(r *wire.TxnRequest, check func(rev int64) error) (*pb.TxnResponse, error) {
 	p := m.plan(r)
 	var deletes []*wire.DeleteRangeRequest
 	var late error
@@ -290,10 +303,7 @@ func (m *model) txn(r *wire.TxnRequest) (*pb.TxnResponse, error) {
 		var err error
 		switch {
 		case op.Range != nil:
-			err = m.check(op.Range.Revision)
-			if op.Range.Revision < min(0, m.compact) {
-				err = ErrCompacted
-			}
+			err = check(op.Range.Revision)
 		case op.Put != nil:
 			if err = m.checkPut(op.Put, func(string) bool { return false }); err == nil {
 				late = cmp.Or(late, m.checkPut(op.Put, func(k string) bool {

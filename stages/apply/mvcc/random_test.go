@@ -264,7 +264,7 @@ func (r *random) write() {
 	case n < 19:
 		req := r.txnRequest(2)
 		res, err := r.s.Txn(req)
-		want, wantErr := r.model.txn(req)
+		want, wantErr := r.model.committedTxn(req)
 		r.sameResult(req, res, err, wantErr, &pb.TxnResponse{}, want)
 	default:
 		id := leaseIDs[r.IntN(len(leaseIDs))]
