@@ -79,6 +79,13 @@ func buildOracle() (Tools, error) {
 // provide builds those of the programs, names with their packages, that dir does not have, from the module in a folder
 // below bench. A folder that has them all is only read: who names it may have no right to write there.
 func provide(dir, module string, programs map[string]string, flags ...string) error {
+	return provideWith(dir, programs, func(out, pkg string) error {
+		return build(filepath.Join(Root(), "bench", module), out, pkg, flags...)
+	})
+}
+
+// provideWith is like provide, and calls compile to build each missing program.
+func provideWith(dir string, programs map[string]string, compile func(out, pkg string) error) error {
 	if missing, err := lacks(dir, programs); err != nil || !missing {
 		return err
 	}
@@ -103,7 +110,7 @@ func provide(dir, module string, programs map[string]string, flags ...string) er
 		// Built aside and renamed, so that a build that is broken off leaves no half a program.
 		path := filepath.Join(dir, name)
 		aside := fmt.Sprintf("%s.%d", path, os.Getpid())
-		if err := build(filepath.Join(Root(), "bench", module), aside, pkg, flags...); err != nil {
+		if err := compile(aside, pkg); err != nil {
 			return err
 		}
 		if err := os.Rename(aside, path); err != nil {

@@ -1,0 +1,89 @@
+package operations
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/bench/process"
+)
+
+// corruptCluster returns three members, of which the last is stopped and has a changed value at revision 2.
+func corruptCluster(t *testing.T) (*process.Cluster, *process.Daemon) {
+	t.Helper()
+	program := process.NeedSluice(t)
+	c := startCluster(t, program, program, program)
+	d := c.Members[2]
+	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "original value")))
+	expectKeyState(t, c, keyState(t, d))
+	check(t, d.Stop())
+	path := filepath.Join(d.Dir, "member/snap/db")
+	db, err := os.ReadFile(path)
+	check(t, err)
+	check(t, os.WriteFile(path, bytes.ReplaceAll(db, []byte("original value"), []byte("modified value")), 0o600))
+	return c, d
+}
+
+func TestCorruptLeaderRaisesAlarmForItself(t *testing.T) {
+	for name, flags := range map[string][]string{
+		"periodic":   {"--corrupt-check-time=100ms"},
+		"compaction": {"--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=100ms"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c, corrupt := corruptCluster(t)
+			corrupt.Extra = flags
+			check(t, corrupt.Start(t.Context()))
+			client := connect(t, "", corrupt)
+			if name == "compaction" {
+				check(t, errOf(client.Compact(bounded(t), 2)))
+				for _, d := range c.Members {
+					eventually(t, func(context.Context) error {
+						if !strings.Contains(d.Log(), "finished scheduled compaction") {
+							return errors.New("the compaction has not finished")
+						}
+						return nil
+					})
+				}
+			}
+			makeLeader(t, "", c, corrupt)
+			eventually(t, func(ctx context.Context) error {
+				r, err := client.AlarmList(ctx)
+				if err != nil || len(r.Alarms) == 0 {
+					return errors.Join(errors.New("no alarm"), err)
+				}
+				for _, a := range r.Alarms {
+					if a.MemberID != r.Header.MemberId || a.Alarm != pb.AlarmType_CORRUPT {
+						t.Errorf("got %v, want CORRUPT for %d", a, r.Header.MemberId)
+					}
+				}
+				return nil
+			})
+		})
+	}
+}
+
+func TestInitialCheckRefusesOnlyCorruptMember(t *testing.T) {
+	t.Parallel()
+	gates := []string{"--feature-gates=InitialCorruptCheck=true", "--feature-gates=CompactHashCheck=true"}
+	c, corrupt := corruptCluster(t)
+	corrupt.Extra = gates
+	if err := corrupt.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "found data inconsistency") {
+		t.Fatalf("starting the corrupt member: got %v, want a refusal", err)
+	}
+	corrupt.Extra = nil
+	check(t, corrupt.Start(t.Context()))
+	intact := c.Members[0]
+	check(t, intact.Stop())
+	intact.Extra = gates
+	check(t, intact.Start(t.Context()))
+	if !strings.Contains(intact.Log(), "differs from the majority") {
+		t.Errorf("the corrupt peer is not reported:\n%s", intact.Log())
+	}
+}
