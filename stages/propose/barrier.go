@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"slices"
 	"time"
 
 	"sluice/tracing"
@@ -95,8 +96,11 @@ func (b *barrier) ask(now int64, number func() uint64) (round uint64, reads int)
 }
 
 // confirm takes raft's read index, which came at now, for all rounds up to number, and appends those that are
-// finished to out.
+// finished to out. A number that no waiting round has is ignored: it may be a response to the previous process.
 func (b *barrier) confirm(number, index uint64, now int64, out []*round) []*round {
+	if !slices.ContainsFunc(b.rounds, func(r *round) bool { return r.number == number }) {
+		return out
+	}
 	for _, r := range b.rounds {
 		if r.number == 0 || r.number > number {
 			break
