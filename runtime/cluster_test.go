@@ -566,8 +566,7 @@ func TestLastVoterStays(t *testing.T) {
 	})
 }
 
-// A leader that was removed stays until somebody else can lead: here the voter that is left has not heard that the
-// removal is committed, and needs its vote.
+// The removal of one of two voters takes effect only once the other can lead alone. Until then it needs this vote.
 func TestRemovedLeaderIsNeededForAWhile(t *testing.T) {
 	inCluster(t, 2, nil, func(t *testing.T, c *cluster) {
 		put(t, c.members[0], "before", "v")
@@ -577,11 +576,10 @@ func TestRemovedLeaderIsNeededForAWhile(t *testing.T) {
 			time.Sleep(time.Millisecond / 2) // the entry is on its way, its answer is not
 			c.net.Cut(gone.MemberID(), left.MemberID())
 		}()
-		r, err := gone.propose.ProposeConfChange(t.Context(), members.Remove(gone.MemberID()), nil)
-		if err != nil || r.Err != nil {
-			t.Fatal(err, r.Err)
+		_, err := gone.propose.ProposeConfChange(t.Context(), members.Remove(gone.MemberID()), nil)
+		if err == nil || gone.net.members().Removed(gone.MemberID()) {
+			t.Errorf("the removal took effect without the remaining voter: error %v", err)
 		}
-		time.Sleep(5 * time.Second)
 		if left.net.members().Removed(gone.MemberID()) {
 			t.Fatal("the news got through")
 		}

@@ -61,6 +61,7 @@ func (c *core) merge(p *plan, m Message) {
 // that fit behind no valid snapshot, and a log that cannot be opened.
 func (c *core) append(p *plan, m Append) {
 	p.ack.Appends++
+	p.sync = p.sync || m.Sync
 	p.ack.Responses = append(p.ack.Responses, m.Responses...)
 	if s := m.Snapshot; s != nil && s.GetMetadata().GetIndex() > 0 {
 		c.snapshot(p, s)

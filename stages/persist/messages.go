@@ -25,6 +25,7 @@ type Append struct {
 	HardState *raftpb.HardState // nil or zero when unchanged
 	Snapshot  *raftpb.Snapshot  // an incoming snapshot whose database file is already durable; nil when none
 	Responses []*raftpb.Message // released once this Append and all before it are durable
+	Sync      bool              // sync even if only the commit index has changed
 }
 
 // Checkpoint asks for a disk snapshot: Data is the v2 image, Metadata has index, term and ConfState. The

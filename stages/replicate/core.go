@@ -35,13 +35,14 @@ type core struct {
 	appends     []pendingAppend // without a credit; a second one only behind a received snapshot
 	work        []pendingWork   // without a credit
 	credits     struct{ persist, apply int }
-	inFlight    []int64 // bytes of each unacknowledged Append, oldest first
+	inFlight    []write // oldest first
 	appendBytes int64   // of entries pending or in flight to persist
 
 	// Of the last hard state given to persist, or about to be.
 	loggedTerm, loggedVote, loggedCommit uint64
 	impatient                            bool // the next flush keeps back no append
 
+	gate     confGate
 	promised promise
 	asked    bool // since the last Ready a MsgApp has come whose answer may be news to the leader
 
@@ -155,6 +156,8 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c.hurry = c.alone || len(conf.GetVoters()) == 0 // without voters: the first ones stand in the log's committed entries
 	st := c.node.BasicStatus()
 	c.commit, c.standing.Term = st.GetCommit(), st.GetTerm()
+	c.gate.append(b.Entries)
+	c.gate.synced(lg.hardState.GetCommit())
 	c.trails.committed = c.commit
 	c.loggedTerm, c.loggedVote, c.loggedCommit = lg.hardState.GetTerm(), lg.hardState.GetVote(), c.commit
 	c.standing.CommittedTerm, _ = lg.Term(c.commit)
@@ -247,6 +250,13 @@ func (c *core) stoodUp() bool {
 
 func (c *core) transfer(to uint64) { c.node.TransferLeader(to) }
 
+// transferIn starts a leadership transfer unless term is over.
+func (c *core) transferIn(term, to uint64) {
+	if c.node.BasicStatus().GetTerm() == term {
+		c.transfer(to)
+	}
+}
+
 // forget makes a follower forget its leader, so that it takes part in an election at once.
 func (c *core) forget() {
 	_ = c.node.ForgetLeader() // a leader ignores it
@@ -306,8 +316,11 @@ func (c *core) persisted(a PersistAck) {
 	if a.Appends > len(c.inFlight) {
 		panic(fmt.Sprintf("replicate: %d appends acknowledged, %d in flight", a.Appends, len(c.inFlight)))
 	}
-	for _, n := range c.inFlight[:a.Appends] {
-		c.appendBytes -= n
+	for _, w := range c.inFlight[:a.Appends] {
+		c.appendBytes -= w.bytes
+		for _, m := range c.gate.synced(w.commit) {
+			c.send(m)
+		}
 	}
 	c.inFlight = append(c.inFlight[:0], c.inFlight[a.Appends:]...)
 	c.credits.persist += a.Appends

@@ -22,6 +22,9 @@
 //	Install leaves before the response that tells raft of the snapshot. A leader answers no read before
 //	it has committed an entry of its own term, also when it is alone (see core.read).
 //
+//	A vote request is sent only after term and vote are durable. A membership change is applied, or announced
+//	as committed, only after a commit index that covers it is durable. See docs/durability.md.
+//
 //	A proposal that raft will not take while leadership moves is held, for a while, and proposed once; so
 //	is a conf change of another member while an earlier one is pending;
 //	what a leader has decided itself (ProposeAs) is proposed by it in that term or not at all.

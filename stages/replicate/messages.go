@@ -13,6 +13,7 @@ type Append struct {
 	HardState *raftpb.HardState // nil when unchanged
 	Snapshot  *raftpb.Snapshot  // nil but for one received from the leader
 	Responses []*raftpb.Message
+	Sync      bool // sync even if only the commit index has changed
 }
 
 // PersistAck acknowledges Appends messages, in order, with their responses. CheckpointIndex is not 0 when

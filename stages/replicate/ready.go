@@ -2,6 +2,7 @@ package replicate
 
 import (
 	"fmt"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -12,6 +13,7 @@ import (
 func (c *core) ready() {
 	for {
 		c.campaign()
+		c.depart()
 		c.release()
 		if !c.node.HasReady() {
 			break
@@ -52,12 +54,13 @@ func (c *core) take(rd *raft.Ready) {
 	if !raft.IsEmptySnap(rd.Snapshot) {
 		m := rd.Snapshot.GetMetadata()
 		c.log.restore(m.GetIndex(), m.GetTerm())
+		c.gate.truncate(c.commit)
 		c.cutAt, c.restored = m.GetIndex(), m.GetIndex()
 		c.configured(m.GetConfState())
 	}
 	c.append(rd.Entries)
 	c.stand(rd)
-	for _, m := range rd.Messages {
+	for _, m := range deferVoteRequests(rd.Messages) {
 		switch m.GetTo() {
 		case raft.LocalAppendThread:
 			c.addAppend(m)
@@ -81,8 +84,8 @@ func (c *core) take(rd *raft.Ready) {
 
 func (c *core) readState(rs *raft.ReadState) {
 	round := roundOf(rs.RequestCtx)
-	if round == 0 {
-		return // not one of ours
+	if round == 0 || round > c.round {
+		return // not requested by this process
 	}
 	c.trails.answer(0, round)
 	if c.frozenTil != 0 && round >= c.frozenTil {
@@ -98,6 +101,7 @@ func (c *core) append(entries []*raftpb.Entry) {
 		return
 	}
 	c.log.append(entries)
+	c.gate.append(entries)
 	for _, e := range entries {
 		if e.GetType() == raftpb.EntryConfChange {
 			c.confAfter = e.GetIndex()
@@ -145,6 +149,7 @@ func (c *core) stand(rd *raft.Ready) {
 
 // send adds m to what leaves for its peer, all of one turn together.
 func (c *core) send(m *raftpb.Message) {
+	c.gate.capCommit(m)
 	for i := range c.out.sends {
 		if c.out.sends[i].to == m.GetTo() {
 			c.out.sends[i].msgs = append(c.out.sends[i].msgs, m)
@@ -161,6 +166,7 @@ func (c *core) addAppend(m *raftpb.Message) {
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		a.HardState = &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 	}
+	a.Sync = c.gate.hides(a.HardState.GetCommit())
 	c.answer(&a)
 	patient := c.patient(&a)
 	n := len(c.appends)
@@ -171,7 +177,7 @@ func (c *core) addAppend(m *raftpb.Message) {
 		return
 	}
 	p := &c.appends[n-1]
-	p.patient = p.patient && patient
+	p.patient, p.Sync = p.patient && patient, p.Sync || a.Sync
 	if !p.owned {
 		p.Entries = append([]*raftpb.Entry(nil), p.Entries...)
 		p.Responses = append([]*raftpb.Message(nil), p.Responses...)
@@ -203,7 +209,7 @@ func (c *core) patient(a *Append) bool {
 			return false
 		}
 	}
-	return len(a.Entries) == 0 && a.Snapshot == nil
+	return len(a.Entries) == 0 && a.Snapshot == nil && !a.Sync
 }
 
 // kept returns how many of entries stay when more follows. Those that more overwrites, of a deposed
@@ -247,7 +253,7 @@ func (c *core) flush() {
 	c.impatient = false
 	for i := range n {
 		c.out.appends = append(c.out.appends, c.appends[i].Append)
-		c.inFlight = append(c.inFlight, c.appends[i].bytes)
+		c.inFlight = append(c.inFlight, c.appends[i].write())
 	}
 	c.appends = shift(c.appends, n)
 	c.credits.persist -= n
@@ -256,6 +262,9 @@ func (c *core) flush() {
 		c.checkpoint, c.checkpoints = nil, 1
 	}
 	n = max(min(len(c.work), c.credits.apply), 0)
+	if held := slices.IndexFunc(c.work[:n], c.gate.holds); held >= 0 {
+		n = held
+	}
 	c.out.work = append(c.out.work, c.work[:n]...)
 	c.work = shift(c.work, n)
 	c.credits.apply -= n

@@ -37,6 +37,8 @@ func (c *core) receive(m *raftpb.Message) {
 			return
 		}
 		c.asked = c.asked || len(m.GetEntries()) > 0 || m.GetIndex() != c.promised.index
+	case raftpb.MsgAppResp:
+		c.withholdDeparture(m)
 	case raftpb.MsgProp:
 		c.forwarded(m.GetEntries(), m.GetFrom())
 		return

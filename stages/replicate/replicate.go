@@ -17,7 +17,7 @@ import (
 // intake is one input from this member's side; exactly one field is set.
 type intake struct {
 	entries    []*raftpb.Entry
-	term       uint64 // with entries: propose them only as the leader of term; 0: whoever leads
+	term       uint64 // with entries or transferee: see ProposeAs and TransferIn
 	round      uint64
 	transferee uint64
 	offer      *raftpb.Snapshot
@@ -149,6 +149,12 @@ func (s *Stage) ReadIndex(ctx context.Context, round uint64) error {
 // Transfer asks that the voter to becomes leader. Whether it did shows in Standing.
 func (s *Stage) Transfer(ctx context.Context, to uint64) error {
 	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{transferee: to})
+}
+
+// TransferIn is Transfer for a decision made in term, which is not 0. The request is dropped if that term is over, so
+// that it cannot unseat a later leader.
+func (s *Stage) TransferIn(ctx context.Context, term, to uint64) error {
+	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{transferee: to, term: term})
 }
 
 // Observe returns a channel that is closed when Status has caught up with this call.
@@ -357,6 +363,8 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 	taken, err := s.intake.Receiver().TryReceive(s.taken[:0])
 	for i := range taken {
 		switch in := &taken[i]; {
+		case in.term != 0 && in.transferee != 0:
+			s.core.transferIn(in.term, in.transferee)
 		case in.term != 0:
 			s.core.proposeAs(in.term, in.entries)
 		case in.entries != nil:
