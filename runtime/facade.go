@@ -70,8 +70,8 @@ func (m *Member) Turn(user, from string, key []byte) (who string, weight int64) 
 func (m *Member) ProposeConfChange(
 	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
 ) (wire.Result, error) {
-	if cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == m.Leader() {
-		m.replaceLeader(ctx)
+	if st := m.replicate.Standing(); cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == st.Leader {
+		m.replaceLeader(ctx, st.Term)
 	}
 	return m.propose.ProposeConfChange(ctx, cc, trip)
 }

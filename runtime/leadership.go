@@ -29,18 +29,19 @@ var ErrUnhealthy = errors.New("etcdserver: unhealthy cluster")
 //
 // Rule: contract/client-api.md section 11.5.
 func (m *Member) MoveLeader(ctx context.Context, target uint64) error {
-	if m.leaderTerm() == 0 {
+	term := m.leaderTerm()
+	if term == 0 {
 		return ErrNotLeader
 	}
 	if x, ok := m.net.members().Get(target); !ok || x.IsLearner {
 		return ErrBadTransferee
 	}
-	return m.transfer(ctx, target)
+	return m.transfer(ctx, term, target)
 }
 
 // transfer hands leadership to target and waits until it leads. raft gives a transfer up after an election timeout:
-// it is asked again for as long as this member leads.
-func (m *Member) transfer(ctx context.Context, target uint64) error {
+// it is asked again while term lasts or this member leads. Another member that leads a later term is left alone.
+func (m *Member) transfer(ctx context.Context, term, target uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.requestTimeout())
 	defer cancel()
 	again := time.NewTicker(m.cfg.Election + m.cfg.Heartbeat)
@@ -52,7 +53,7 @@ func (m *Member) transfer(ctx context.Context, target uint64) error {
 			return nil
 		}
 		if ask && m.Leader() != 0 { // a follower passes the wish on
-			if err := m.replicate.Transfer(ctx, target); err != nil {
+			if err := m.replicate.TransferIn(ctx, max(term, m.leaderTerm()), target); err != nil {
 				return err
 			}
 		}
@@ -87,7 +88,7 @@ func (m *Member) handOver(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.requestTimeout())
 	defer cancel()
-	for try := 0; m.leaderTerm() != 0; try++ {
+	for try, term := 0, m.leaderTerm(); term != 0; try, term = try+1, m.leaderTerm() {
 		next := m.successors()
 		if len(next) == 0 {
 			m.log.Warn("leadership transfer failed", local, zap.Error(ErrUnhealthy))
@@ -97,7 +98,7 @@ func (m *Member) handOver(ctx context.Context) {
 		to := zap.String("transferee-member-id", hex(target))
 		m.log.Info("leadership transfer starting", local, leader, to)
 		began := time.Now()
-		err := m.transferOnce(ctx, target)
+		err := m.transferOnce(ctx, term, target)
 		if err == nil {
 			m.log.Info("leadership transfer finished", local, to, zap.Duration("took", time.Since(began)))
 			return
@@ -110,10 +111,10 @@ func (m *Member) handOver(ctx context.Context) {
 }
 
 // transferOnce is transfer for as long as raft tries it.
-func (m *Member) transferOnce(ctx context.Context, target uint64) error {
+func (m *Member) transferOnce(ctx context.Context, term, target uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, m.cfg.Election)
 	defer cancel()
-	return m.transfer(ctx, target)
+	return m.transfer(ctx, term, target)
 }
 
 // successors are the connected voters that could take the place of the leader, the best first: on the leader who has
@@ -143,9 +144,9 @@ func (m *Member) successors() (ids []uint64) {
 	return ids
 }
 
-// replaceLeader has another voter lead, this one if it may. It waits at most an election timeout, and whether it came
-// about shows in Leader: it is only a help.
-func (m *Member) replaceLeader(ctx context.Context) {
+// replaceLeader tries to replace the leader of term with another voter, this one if possible. It waits at most an
+// election timeout; Leader shows whether it succeeded.
+func (m *Member) replaceLeader(ctx context.Context, term uint64) {
 	target := m.boot.local
 	if m.leaderTerm() != 0 || m.net.members().IsLearner() {
 		next := m.successors()
@@ -154,7 +155,7 @@ func (m *Member) replaceLeader(ctx context.Context) {
 		}
 		target = next[0]
 	}
-	if err := m.transferOnce(ctx, target); err != nil {
+	if err := m.transferOnce(ctx, term, target); err != nil {
 		m.log.Warn("leadership transfer failed", zap.String("local-member-id", hex(m.boot.local)), zap.Error(err))
 	}
 }
@@ -173,7 +174,7 @@ func (m *Member) removed() { poke(m.expelled) }
 // more, so it hands over first.
 //
 // It stays until it knows that the others can do without it: who has not heard that the removal is committed still
-// counts this member, and of two voters the one that is left could never be elected without its vote.
+// counts this member, and may need its vote.
 func (m *Member) leaveCluster(ctx context.Context) error {
 	select {
 	case <-m.expelled:
@@ -183,8 +184,8 @@ func (m *Member) leaveCluster(ctx context.Context) error {
 		return nil
 	}
 	m.log.Warn("data-dir used by this member must be removed")
-	if m.leaderTerm() != 0 {
-		m.replaceLeader(ctx)
+	if term := m.leaderTerm(); term != 0 {
+		m.replaceLeader(ctx, term)
 	}
 	warned := false
 	for wait := removedGrace; ; wait = succeededPoll {
@@ -205,8 +206,8 @@ func (m *Member) leaveCluster(ctx context.Context) error {
 			warned = true
 			m.log.Warn("this member was removed, and votes until the others have a leader")
 		}
-		if m.leaderTerm() != 0 {
-			m.replaceLeader(ctx)
+		if term := m.leaderTerm(); term != 0 {
+			m.replaceLeader(ctx, term)
 		}
 	}
 }

@@ -39,6 +39,12 @@ func (c *Config) diskStallMax() time.Duration {
 	return c.Election
 }
 
+// observedStall returns how much of the current write's duration counts against the disk, given the result of the
+// check one interval ago. The clock keeps running while the process is paused, so one check adds at most two intervals.
+func observedStall(previous, write, interval time.Duration) time.Duration {
+	return min(write, previous+2*interval)
+}
+
 // watchDisk is the worker that has a leader hand over whose log cannot be written. Its heartbeats go on, since the
 // raft loop does not wait for the disk, so that nobody else would notice; but nothing is acknowledged any more. What was
 // proposed is in the others' logs, if not in this one, and nothing of it is answered here before it is in both.
@@ -46,6 +52,7 @@ func (m *Member) watchDisk(ctx context.Context) error {
 	look := time.NewTicker(m.cfg.Heartbeat)
 	defer look.Stop()
 	var asked time.Time
+	var took time.Duration
 	for {
 		select {
 		case <-look.C:
@@ -54,7 +61,7 @@ func (m *Member) watchDisk(ctx context.Context) error {
 		case <-m.stopping:
 			return nil
 		}
-		took := m.persist.Stalled()
+		took = observedStall(took, m.persist.Stalled(), m.cfg.Heartbeat)
 		if stalled := took > m.cfg.diskStallMax(); stalled != m.stalled.Load() {
 			m.setStalled(stalled)
 			asked = time.Time{}
@@ -65,14 +72,15 @@ func (m *Member) watchDisk(ctx context.Context) error {
 				m.log.Info("the disk of the log answers again")
 			}
 		}
-		if !m.stalled.Load() || m.leaderTerm() == 0 || time.Since(asked) < m.cfg.Election {
+		term := m.leaderTerm()
+		if !m.stalled.Load() || term == 0 || time.Since(asked) < m.cfg.Election {
 			continue
 		}
 		if next := m.successors(); len(next) > 0 {
 			asked = time.Now()
 			m.log.Warn("leadership is handed over because of the disk", zap.String("local-member-id", hex(m.boot.local)),
 				zap.String("transferee-member-id", hex(next[0])))
-			if err := m.replicate.Transfer(ctx, next[0]); err != nil {
+			if err := m.replicate.TransferIn(ctx, term, next[0]); err != nil {
 				return err
 			}
 		}
