@@ -145,6 +145,9 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.backend = m.boot.backend
 	m.images.init()
 	if err := m.build(); err != nil {
+		if m.apply != nil {
+			m.apply.Close() // its view keeps the database locked
+		}
 		m.boot.abandon()
 		return nil, err
 	}
@@ -304,6 +307,7 @@ func (m *Member) Start(ctx context.Context) {
 	run("persist-purge", m.persist.Purge)
 	run("replicate", m.replicate.Run)
 	run("propose", m.propose.Run)
+	run("file-watcher", m.watchFiles)
 	run("clock", m.tick)
 	run("alarmer", m.raiseNoSpace)
 	run("publisher", m.publish)
