@@ -45,7 +45,7 @@ func differ(t *testing.T, a, b *process.Daemon, g *generator, ops int) {
 		req := g.next()
 		var want, have answer
 		var wg sync.WaitGroup
-		wg.Go(func() { want = ref.call(ctx, req) })
+		wg.Go(func() { want = ref.call(ctx, etcdEquivalent(req)) })
 		wg.Go(func() { have = got.call(ctx, req) })
 		wg.Wait()
 		if diff := want.diff(have); diff != "" {
@@ -242,7 +242,7 @@ func (g *generator) watch() *pb.WatchCreateRequest {
 	w.Key, w.RangeEnd = g.interval()
 	switch g.IntN(4) {
 	case 0:
-		w.StartRevision = g.past(false)
+		w.StartRevision = g.past()
 	case 1:
 		w.StartRevision = max(g.compacted, 1) + int64(g.IntN(3)) - 1
 	case 2:

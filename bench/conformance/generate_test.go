@@ -3,7 +3,6 @@ package conformance
 import (
 	"fmt"
 	"math/rand/v2"
-	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -78,16 +77,12 @@ func (g *generator) lease() int64 {
 	return g.leases[g.IntN(len(g.leases))]
 }
 
-// past returns a revision to read at. Inside a transaction negative ones are left out: the reference
-// compares them with the compaction revision, Sluice reads the present (case BC-05).
-func (g *generator) past(txn bool) int64 {
+// past returns a revision to read at.
+func (g *generator) past() int64 {
 	switch g.IntN(10) {
 	case 0:
 		return g.revision + 1 + int64(g.IntN(3))
 	case 1:
-		if txn {
-			return 0
-		}
 		return -int64(g.IntN(3))
 	case 2:
 		return max(g.compacted, 0)
@@ -98,8 +93,8 @@ func (g *generator) past(txn bool) int64 {
 	}
 }
 
-func (g *generator) rangeRequest(txn bool) *pb.RangeRequest {
-	r := &pb.RangeRequest{Revision: g.past(txn), Serializable: g.chance(30)}
+func (g *generator) rangeRequest() *pb.RangeRequest {
+	r := &pb.RangeRequest{Revision: g.past(), Serializable: g.chance(30)}
 	r.Key, r.RangeEnd = g.interval()
 	if g.chance(40) {
 		r.Limit = int64(g.IntN(8)) - 1
@@ -171,25 +166,22 @@ func (g *generator) compare() *pb.Compare {
 	return c
 }
 
-// txn returns a transaction of at most depth nested levels. Nested ones write their own keys: the verdict
-// on sibling nested transactions that put and delete one key differs by intent (case BC-10).
+// txn returns a transaction of at most depth nested levels.
 func (g *generator) txn(depth int) *pb.TxnRequest {
 	r := &pb.TxnRequest{}
 	for range g.IntN(3) {
 		r.Compare = append(r.Compare, g.compare())
 	}
-	nested := false
 	ops := func() (ops []*pb.RequestOp) {
 		for range g.IntN(4) {
 			switch n := g.IntN(10); {
 			case n < 4:
 				ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: g.put()}})
 			case n < 6:
-				ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: g.rangeRequest(true)}})
+				ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: g.rangeRequest()}})
 			case n < 8:
 				ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: g.deleteRange()}})
-			case n == 8 && depth > 0 && !nested:
-				nested = true // one per level: siblings would meet case BC-10
+			case n == 8 && depth > 0:
 				ops = append(ops, &pb.RequestOp{Request: &pb.RequestOp_RequestTxn{RequestTxn: g.txn(depth - 1)}})
 			case g.chance(5):
 				ops = append(ops, &pb.RequestOp{})
@@ -198,7 +190,6 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 		return ops
 	}
 	r.Success = ops()
-	nested = false
 	r.Failure = ops()
 	return r
 }
@@ -208,7 +199,7 @@ type streamed struct{ *pb.RangeRequest }
 
 // streamRequest returns a range whose order a stream can have.
 func (g *generator) streamRequest() streamed {
-	r := g.rangeRequest(false)
+	r := g.rangeRequest()
 	if r.SortTarget != pb.RangeRequest_KEY {
 		r.SortOrder = pb.RangeRequest_ASCEND // refused; without an order the reference's answer is wrong
 	}
@@ -218,42 +209,20 @@ func (g *generator) streamRequest() streamed {
 	return streamed{r}
 }
 
-// anyOp says whether an operation of r, at any depth and in any branch, satisfies fn.
-func anyOp(r *pb.TxnRequest, fn func(*pb.RequestOp) bool) bool {
-	for _, op := range slices.Concat(r.Success, r.Failure) {
-		if fn(op) || op.GetRequestTxn() != nil && anyOp(op.GetRequestTxn(), fn) {
-			return true
-		}
-	}
-	return false
-}
-
-// closeDeletes gives open-ended deletes of a transaction with puts one key. The reference does not see that
-// such a delete and a put meet: it dies when the put then needs the key (ignore_value, ignore_lease), and
-// loses the key when a compaction ends at just that revision.
-func closeDeletes(r *pb.TxnRequest, puts bool) {
-	anyOp(r, func(op *pb.RequestOp) bool {
-		if d := op.GetRequestDeleteRange(); puts && d != nil && len(d.RangeEnd) == 1 && d.RangeEnd[0] == 0 {
-			d.RangeEnd = nil
-		}
-		return false
-	})
-}
-
 // next returns the next request of any kind.
 func (g *generator) next() proto.Message {
 	switch n := g.IntN(100); {
 	case n < 34:
 		return g.put()
 	case n < 48:
-		return g.rangeRequest(false)
+		return g.rangeRequest()
 	case n < 54:
 		return g.streamRequest()
 	case n < 62:
 		return g.deleteRange()
 	case n < 86:
 		r := g.txn(2)
-		closeDeletes(r, anyOp(r, func(op *pb.RequestOp) bool { return op.GetRequestPut() != nil }))
+		closeDeletes(r)
 		return r
 	case n < 88:
 		// Physical: until a compaction has ended, what HashKV says at its revision is a matter of time.
@@ -288,7 +257,7 @@ func (g *generator) next() proto.Message {
 			&pb.MemberListRequest{Linearizable: g.chance(50)}, &pb.AlarmRequest{Alarm: pb.AlarmType(g.IntN(4))},
 		}[g.IntN(5)]
 	default:
-		return &pb.HashKVRequest{Revision: g.past(false)}
+		return &pb.HashKVRequest{Revision: g.past()}
 	}
 }
 

@@ -81,7 +81,7 @@ func TestRandomRights(t *testing.T) {
 			case token != "":
 				ctx = as(ctx, "token", token)
 			}
-			o := s.call(ctx, method, encoded(t, m))
+			o := s.call(ctx, method, encoded(t, p.request(s, m)))
 			untidy(method, m, &o)
 			return o
 		})

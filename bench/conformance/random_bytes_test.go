@@ -22,8 +22,12 @@ func TestRandomBytes(t *testing.T) {
 			continue
 		}
 		ref, got := both(p, func(s *party) outcome {
+			data, decoded := data, messageOf(methodOf(method).Input())
+			if proto.Unmarshal(data, decoded) == nil && !proto.Equal(decoded, p.request(s, decoded)) {
+				data = encoded(t, p.request(s, decoded))
+			}
 			o := s.call(t.Context(), method, data)
-			untidy(method, m, &o)
+			untidy(method, decoded, &o)
 			if o.code == codes.Internal {
 				o.message = "" // the decoders' words
 			}

@@ -126,7 +126,7 @@ func TestRandomMessages(t *testing.T) {
 			raised = raised[1:]
 		}
 		ref, got := both(p, func(s *party) outcome {
-			o := s.call(t.Context(), method, encoded(t, m))
+			o := s.call(t.Context(), method, encoded(t, p.request(s, m)))
 			untidy(method, m, &o)
 			return o
 		})
@@ -157,38 +157,18 @@ func tame(method string, m proto.Message) {
 		}
 	case *pb.RangeRequest:
 		r.SortTarget = tamedTarget(method, r)
-	case *pb.AuthUserAddRequest:
-		r.HashedPassword = ""
 	case *pb.TxnRequest:
-		closeDeletes(r, true)
-		tameTxn(r)
+		closeDeletes(r)
 	}
 }
 
-// tamedTarget: a target without an order makes the reference's streams wrong, and is refused by Sluice's.
+// tamedTarget: a target without an order makes the reference's streams wrong: it sorts each chunk separately.
 func tamedTarget(method string, r *pb.RangeRequest) pb.RangeRequest_SortTarget {
 	known := r.SortTarget >= 0 && r.SortTarget <= pb.RangeRequest_VALUE
 	if strings.HasSuffix(method, "/RangeStream") && known && r.SortOrder == pb.RangeRequest_NONE {
 		return pb.RangeRequest_KEY
 	}
 	return r.SortTarget
-}
-
-func tameTxn(r *pb.TxnRequest) {
-	for _, ops := range [][]*pb.RequestOp{r.Success, r.Failure} {
-		nested := 0
-		for _, op := range ops {
-			if x := op.GetRequestRange(); x != nil && x.Revision < 0 {
-				x.Revision = 0 // BC-05
-			}
-			if x := op.GetRequestTxn(); x != nil {
-				tameTxn(x)
-				if nested++; nested > 1 {
-					op.Request = nil // BC-10
-				}
-			}
-		}
-	}
 }
 
 // untidy takes out of an outcome what may differ.

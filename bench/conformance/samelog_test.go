@@ -33,6 +33,7 @@ type administrator struct {
 	rnd     *rand.Rand
 	plain   *clientv3.Client            // without a login
 	logins  map[string]*clientv3.Client // by user name
+	peers   []string                    // URLs for learners
 	enabled bool                        // authentication
 }
 
@@ -42,15 +43,9 @@ func (a *administrator) role() string             { return a.pick("root", "r1", 
 func (a *administrator) key() string              { return string(rune('a' + a.rnd.IntN(15))) }
 func (a *administrator) lease() clientv3.LeaseID  { return clientv3.LeaseID(a.rnd.IntN(6) - 1) }
 
-// span returns a key and the end of an interval from it. None is inverted or empty: whether somebody without
-// the role root may name such a one depends, in the reference, on the shape that its tree of permissions
-// happens to have.
+// span returns a key and the end of an interval from it, which may be inverted or empty.
 func (a *administrator) span() (string, clientv3.OpOption) {
-	key, end := a.key(), a.key()+"~"
-	if end < key {
-		key, end = end[:1], key+"~"
-	}
-	return key, clientv3.WithRange(a.pick("", "\x00", end))
+	return a.key(), clientv3.WithRange(a.pick("", "\x00", a.key(), a.key()+"~"))
 }
 
 func (a *administrator) op(depth int) clientv3.Op {
@@ -61,7 +56,7 @@ func (a *administrator) op(depth int) clientv3.Op {
 		return clientv3.OpDelete(a.span())
 	case n == 3:
 		key, end := a.span()
-		return clientv3.OpGet(key, end, clientv3.WithRev(int64(a.rnd.IntN(3)*a.rnd.IntN(200))))
+		return clientv3.OpGet(key, end, clientv3.WithRev(int64((a.rnd.IntN(4)-1)*a.rnd.IntN(200))))
 	case n == 4 && depth < 2:
 		return clientv3.OpTxn(
 			[]clientv3.Cmp{clientv3.Compare(clientv3.Version(a.key()), ">", a.rnd.IntN(2))},
@@ -150,7 +145,7 @@ func (a *administrator) member(ctx context.Context, c *clientv3.Client) {
 			id = m.ID
 		}
 	}
-	url := []string{fmt.Sprintf("http://127.0.0.1:%d", 1+a.rnd.IntN(4))}
+	url := []string{a.pick(a.peers...)}
 	switch a.rnd.IntN(4) {
 	case 0, 1:
 		_, _ = c.MemberAddAsLearner(ctx, url)
@@ -215,6 +210,7 @@ func TestSameLogSameDatabase(t *testing.T) {
 	ctx := within(t, 4*time.Minute)
 	a := &administrator{
 		t: t, d: d, rnd: rand.New(rand.NewPCG(seed(t), 3)), plain: connect(t, d), logins: map[string]*clientv3.Client{},
+		peers: idlePeerURLs(t),
 	}
 	for range *opsFlag {
 		step, cancel := context.WithTimeout(ctx, 5*time.Second)

@@ -1,0 +1,51 @@
+package conformance
+
+import (
+	"slices"
+
+	bolt "go.etcd.io/bbolt"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/membershippb"
+	"go.etcd.io/etcd/client/pkg/v3/types"
+	"google.golang.org/protobuf/proto"
+)
+
+// crashesEtcd returns why req would crash etcd 3.7.3, or "" if it would not. These are all the inputs that the test
+// withholds from etcd. Except for the compaction, Sluice still receives them and must not propose them.
+func (r *mixedRun) crashesEtcd(via *mixedMember, req proto.Message) (reason string) {
+	if c, ok := req.(*pb.CompactionRequest); ok && r.rewritten[c.Revision] {
+		return "compaction at a revision that deleted and then put a key: etcd drops the put and exits on reading it"
+	}
+	if via != r.etcd {
+		return ""
+	}
+	switch req := req.(type) {
+	case *pb.TxnRequest:
+		putsAfterOpenDelete(req, func(_ *pb.DeleteRangeRequest, put *pb.PutRequest) {
+			if put.IgnoreValue || put.IgnoreLease {
+				reason = "put that keeps the value or lease of a key its transaction deleted: index out of range"
+			}
+		})
+	case *pb.AlarmRequest:
+		if _, known := pb.AlarmRequest_AlarmAction_name[int32(req.Action)]; !known {
+			return "unknown alarm action: the handler dereferences a nil response"
+		}
+	case *pb.AuthUserAddRequest:
+		if len(req.Name) > bolt.MaxKeySize {
+			return "user name longer than a bbolt key: the failed write is fatal"
+		}
+	case *pb.AuthRoleAddRequest:
+		if len(req.Name) > bolt.MaxKeySize {
+			return "role name longer than a bbolt key: the failed write is fatal"
+		}
+	case *pb.MemberUpdateRequest:
+		if _, err := types.NewURLs(req.PeerURLs); err != nil && slices.Contains(r.gen.idleMembers, req.ID) {
+			return "member update with invalid URLs: the transport panics"
+		}
+	case *membershippb.ClusterMemberAttrSetRequest:
+		if req.MemberAttributes == nil || !slices.Contains(r.gen.idleMembers, req.Member_ID) {
+			return "member attributes that are missing or name an unknown member: apply panics"
+		}
+	}
+	return reason
+}
