@@ -118,6 +118,33 @@ func (m meters) all() []*tracing.Stage {
 // New opens the data directory and builds the member. Nothing runs yet. Whoever does not Start it calls
 // Abandon. ctx bounds what a member that founds or joins a cluster asks of the others.
 func New(ctx context.Context, cfg Config) (*Member, error) {
+	m, err := openMember(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	if err := m.build(); err != nil {
+		if m.apply != nil {
+			m.apply.Close() // its view keeps the database locked
+		}
+		m.boot.abandon()
+		return nil, err
+	}
+	if m.cfg.InitialCorruptCheck && m.boot.existing {
+		if err := m.checkInitialHash(ctx); err != nil {
+			m.Abandon()
+			return nil, err
+		}
+	}
+	m.cfg.Metrics.SetFlow(m.mailboxes, m.meters.all())
+	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
+	m.cfg.Settings.Add(m.settings()...)
+	m.setLive()
+	m.cfg.Tracer.Settle(m.home())
+	return m, nil
+}
+
+// openMember opens the data directory and returns a member without stages.
+func openMember(ctx context.Context, cfg Config) (*Member, error) {
 	cfg.Mailboxes = cfg.Mailboxes.withDefaults()
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
@@ -144,24 +171,6 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	m.backend = m.boot.backend
 	m.images.init()
-	if err := m.build(); err != nil {
-		if m.apply != nil {
-			m.apply.Close() // its view keeps the database locked
-		}
-		m.boot.abandon()
-		return nil, err
-	}
-	if m.cfg.InitialCorruptCheck && m.boot.existing {
-		if err := m.checkInitialHash(ctx); err != nil {
-			m.Abandon()
-			return nil, err
-		}
-	}
-	m.cfg.Metrics.SetFlow(m.mailboxes, m.meters.all())
-	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
-	m.cfg.Settings.Add(m.settings()...)
-	m.setLive()
-	m.cfg.Tracer.Settle(m.home())
 	return m, nil
 }
 
@@ -170,13 +179,46 @@ func (m *Member) build() error {
 	box := m.cfg.Mailboxes
 	m.watchIn = mailbox.NewSized[watch.Inbound](mailbox.Config{Name: "watch", Capacity: box.Watch, BytesMax: 64 << 20}, watch.InboundBytes)
 	m.expireIn = mailbox.New[expire.Inbound](mailbox.Config{Name: "expire", Capacity: box.Expire})
+	m.revoking = mailbox.New[revocation](mailbox.Config{Name: "revoker", Capacity: box.Expire})
+
+	err := m.buildStorage(clientEdges{
+		apply: applyOut{m}, replicate: replicatePropose{m},
+		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry
+		awaited:    func(id uint64) bool { return m.propose.Awaited(id) },
+	})
+	if err != nil {
+		return err
+	}
+	view := m.apply.View()
+	defer view.Release()
+	m.propose = propose.New(propose.Config{
+		MemberID: m.boot.local, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
+		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.priorityGap(),
+		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
+		Shares:    m.cfg.Shares,
+		Replicate: m.replicate, Progress: progress{m}, Links: &m.net, Finisher: m.cfg.Tracer, Meter: m.meters.propose,
+		Metrics: m.proposeMetrics(), Logger: m.log.Named("propose"),
+	})
+	m.buildReaders(view)
+	return m.net.make(m)
+}
+
+// clientEdges connect apply and replicate to the stages that serve clients. The functions are optional.
+type clientEdges struct {
+	apply      apply.Out
+	replicate  replicate.Propose
+	prevWanted func() bool
+	awaited    func(id uint64) bool
+}
+
+// buildStorage reconciles the log with the database and builds apply, replicate and persist.
+func (m *Member) buildStorage(edges clientEdges) error {
+	box := m.cfg.Mailboxes
 	m.applyIn = newCredited(mailbox.New[apply.Message](mailbox.Config{Name: "apply", Capacity: box.Apply}), box.Apply)
 	m.persistIn = newCredited(mailbox.NewSized(mailbox.Config{Name: "persist", Capacity: box.Persist + 1}, persist.SizeOf),
 		box.Persist+1)
 	m.rereading = mailbox.New[persist.Reread](mailbox.Config{Name: "reader", Capacity: 1})
-	m.revoking = mailbox.New[revocation](mailbox.Config{Name: "revoker", Capacity: box.Expire})
-
-	if err := m.buildApply(); err != nil {
+	if err := m.buildApply(edges); err != nil {
 		return err
 	}
 	view := m.apply.View()
@@ -195,33 +237,24 @@ func (m *Member) build() error {
 			return err
 		}
 	}
-	if err := m.buildReplicate(view); err != nil {
+	if err := m.buildReplicate(view, edges.replicate); err != nil {
 		return err
 	}
 	m.persist = persist.New(persist.Config{
 		In: m.persistIn.Receiver(), Back: m.rereading.Receiver(), Out: persistOut{m}, WAL: m.boot.wal, Snap: m.boot.snap, Log: m.log.Named("persist"),
 		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: m.persistMetrics(),
 	})
-	m.propose = propose.New(propose.Config{
-		MemberID: m.boot.local, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
-		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.priorityGap(),
-		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
-		Shares:    m.cfg.Shares,
-		Replicate: m.replicate, Progress: progress{m}, Links: &m.net, Finisher: m.cfg.Tracer, Meter: m.meters.propose,
-		Metrics: m.proposeMetrics(), Logger: m.log.Named("propose"),
-	})
-	m.buildReaders(view)
-	return m.net.make(m)
+	return nil
 }
 
-func (m *Member) buildApply() (err error) {
+func (m *Member) buildApply(edges clientEdges) (err error) {
 	m.apply, err = apply.New(apply.Config{
-		Log: m.applyIn.Receiver(), Out: applyOut{m}, Logger: m.log.Named("apply"), Meter: m.meters.apply,
+		Log: m.applyIn.Receiver(), Out: edges.apply, Logger: m.log.Named("apply"), Meter: m.meters.apply,
 		Metrics: m.applyMetrics(), Backend: m.backend, SnapshotFile: m.boot.snap.DBPath,
 		LocalID: m.boot.local, ServerVersion: m.cfg.Version,
 		Store: mvcc.Config{
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: m.storeMetrics(),
-			PrevWanted: func() bool { return m.watch.WantsPrev() }, // there is one before the first entry
+			PrevWanted: edges.prevWanted,
 		},
 		Tokens:     m.tokens,
 		LeaderTerm: m.leaderTerm, Removed: m.removed, Membership: m.net.know, Image: m.image,
@@ -230,7 +263,7 @@ func (m *Member) buildApply() (err error) {
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost,
-		Awaited: func(id uint64) bool { return m.propose.Awaited(id) }, // propose is built before the first entry
+		Awaited: edges.awaited,
 	})
 	return err
 }
@@ -238,7 +271,7 @@ func (m *Member) buildApply() (err error) {
 // backstop is raft's own limit of uncommitted bytes, which propose's gate stays well below.
 func (m *Member) backstop() uint64 { return max(256<<20, 2*uint64(max(m.cfg.UncommittedBytes, 0))) }
 
-func (m *Member) buildReplicate(view *apply.View) (err error) {
+func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err error) {
 	box := m.cfg.Mailboxes
 	m.replicate, err = replicate.New(replicate.Config{
 		Settings: replicate.Settings{
@@ -253,7 +286,7 @@ func (m *Member) buildReplicate(view *apply.View) (err error) {
 		},
 		Tick: m.cfg.Heartbeat, Logger: m.log.Named("raft"), Meter: m.meters.replicate,
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate,
-		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: replicatePropose{m},
+		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
 		Failover: m,
 		Metrics:  m.replicateMetrics(),
 		Trails: replicate.Trails{

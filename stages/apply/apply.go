@@ -176,32 +176,20 @@ func (s *Stage) OverQuota(cost int64) bool {
 // and everything applied is durable.
 func (s *Stage) Run(ctx context.Context) error {
 	defer s.end(ctx)
-	if err := s.announce(ctx, false); err != nil {
-		return err
-	}
-	for {
-		var closed bool
-		var err error
+	err := s.Begin(ctx)
+	for err == nil {
 		select {
-		case <-s.cfg.Log.Ready():
-			closed, err = s.takeLog(ctx)
-		case <-s.work.Receiver().Ready():
-			err = s.takeWork(ctx)
-		case <-s.cfg.Backend.Wanted():
-			err = s.refresh(ctx)
+		case <-s.Signal(InputLog):
+			err = s.Step(ctx, InputLog)
+		case <-s.Signal(InputWork):
+			err = s.Step(ctx, InputWork)
+		case <-s.Signal(InputBackend):
+			err = s.Step(ctx, InputBackend)
 		case <-ctx.Done():
 			err = context.Cause(ctx)
 		}
-		if err != nil {
-			return err
-		}
-		if closed {
-			if err := s.flushAll(ctx); err != nil {
-				return err
-			}
-			return mailbox.ErrClosed
-		}
 	}
+	return err
 }
 
 // announce tells expire all leases and watch the revision: at the start, and after an Install. What was sent

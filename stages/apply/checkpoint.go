@@ -25,15 +25,23 @@ func (s *Stage) RunFlusher(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for _, f := range batch {
-			if err := s.cfg.Backend.Flushed(ctx); err != nil {
-				return fmt.Errorf("flush the backend: %w", err)
-			}
-			if err := s.work.Sender(mailbox.Wait).Send(ctx, work{flushed: &f}); err != nil {
-				return err
-			}
+		if err := s.awaitFlushes(ctx, batch); err != nil {
+			return err
 		}
 	}
+}
+
+// awaitFlushes reports each flush to apply once everything sealed before it is durable.
+func (s *Stage) awaitFlushes(ctx context.Context, batch []flush) error {
+	for _, f := range batch {
+		if err := s.cfg.Backend.Flushed(ctx); err != nil {
+			return fmt.Errorf("flush the backend: %w", err)
+		}
+		if err := s.work.Sender(mailbox.Wait).Send(ctx, work{flushed: &f}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // flushLater seals and has the flusher wait for it. There is room: see flushesMax.

@@ -126,15 +126,8 @@ func (s *Stage) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		in := s.Now()
-		for i, m := range batch {
-			s.core.merge(&s.plan, m)
-			if i == len(batch)-1 || int64(s.plan.bytes) >= s.batchBytes.Load() {
-				if err := s.execute(in, len(batch)); err != nil {
-					return err
-				}
-				in = s.Now()
-			}
+		if err := s.Step(batch); err != nil {
+			return err
 		}
 		clear(batch) // what was written need not stay in memory
 		s.batch = batch
@@ -292,10 +285,7 @@ func (s *Stage) Reread(ctx context.Context) error {
 		if batch, err = s.Back.Receive(ctx, batch[:0]); err != nil {
 			return err
 		}
-		for _, m := range batch {
-			entries, err := r.Read(m.First, m.Last, m.Terms, m.BytesMax)
-			s.Out.Reread(Rereadings{Entries: entries, Err: err})
-		}
+		s.StepReread(r, batch)
 	}
 }
 

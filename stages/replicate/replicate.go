@@ -237,7 +237,7 @@ func (s *Stage) Close() {
 // Run is the stage. It ends with mailbox.ErrClosed, the orderly end, after Close.
 func (s *Stage) Run(ctx context.Context) (err error) {
 	defer catch(&err)
-	if err := s.finish(0, s.begin()); err != nil { // what boot left to do, or the first campaign
+	if err := s.Begin(); err != nil {
 		return err
 	}
 	for {
@@ -250,15 +250,12 @@ func (s *Stage) Run(ctx context.Context) (err error) {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
-		closed, err := s.turn()
+		closed, err := s.step()
 		if err != nil {
 			return err
 		}
 		if closed {
 			return s.drain(ctx)
-		}
-		if err := s.relax(); err != nil {
-			return err
 		}
 	}
 }

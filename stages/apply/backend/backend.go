@@ -70,6 +70,8 @@ type Backend struct {
 	closing      chan *file                // unbuffered: replaced files without a hold
 	ended        chan struct{}             // closed when Run has ended or never will; err is set before
 
+	manualSeal func(context.Context) error // nil unless SetManual was called
+
 	current     *buffer // owned by apply
 	last        Seal    // owned by apply: the newest seal
 	acquired    *base   // owned by apply: of its newest snapshot, to compare only
@@ -212,6 +214,9 @@ func (b *Backend) takeSlot(ctx context.Context) error {
 			return nil
 		default:
 		}
+		if err := b.stepIfManual(ctx); err != nil {
+			return err
+		}
 		if b.stale() {
 			return ErrStale
 		}
@@ -290,6 +295,9 @@ func (b *Backend) Flushed(ctx context.Context) error {
 }
 
 func (b *Backend) flushed(ctx context.Context, stale func() bool) error {
+	if err := b.stepIfManual(ctx); err != nil {
+		return err
+	}
 	b.mu.Lock()
 	target := b.sealedCount // what is sealed later is not waited for
 	b.mu.Unlock()
@@ -353,6 +361,9 @@ func (b *Backend) ask(ctx context.Context, m message, done <-chan error) error {
 	if err := b.send.Send(ctx, m); err != nil {
 		return b.because(err)
 	}
+	if err := b.stepIfManual(ctx); err != nil {
+		return err
+	}
 	select {
 	case err := <-done:
 		return err
@@ -386,8 +397,12 @@ func (b *Backend) Demand() <-chan struct{} {
 
 // demand asks apply for a seal and waits for it.
 func (b *Backend) demand(ctx context.Context) error {
+	sealed := b.Demand()
+	if err := b.sealIfManual(ctx); err != nil {
+		return err
+	}
 	select {
-	case <-b.Demand():
+	case <-sealed:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

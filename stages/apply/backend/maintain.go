@@ -47,6 +47,9 @@ func (b *Backend) pin(ctx context.Context) (*base, error) {
 	if err := b.send.Send(ctx, pin{p}); err != nil {
 		return nil, b.because(err)
 	}
+	if err := b.stepIfManual(ctx); err != nil {
+		return nil, err
+	}
 	var why error
 	select {
 	case <-p.ready:

@@ -66,40 +66,22 @@ func (b *Backend) loop(ctx context.Context) error {
 	unmapped := time.Now()
 	b.file.unmap(b.total.Load()) // the start has read it all
 	in, seals := b.in.Receiver(), b.seals.Receiver()
-	var batch []message
 	for {
 		select {
 		case <-seals.Ready():
-			if err := b.flushSealed(ctx); err != nil {
+			if err := b.Step(ctx); err != nil {
 				return err
 			}
 		case <-in.Ready():
-			var closed error
-			batch, closed = in.TryReceive(batch[:0])
-			for _, m := range batch {
-				if err := b.flushSealed(ctx); err != nil {
-					return err
-				}
-				if err := b.handle(m); err != nil {
-					return err
-				}
-			}
-			clear(batch)
-			if closed != nil {
-				if err := b.flushSealed(ctx); err != nil {
-					return err
-				}
-				return closed
+			if err := b.Step(ctx); err != nil {
+				return err
 			}
 		case <-tick.C:
 			if now := b.batchInterval.Load(); now != interval {
 				interval = now
 				tick.Reset(time.Duration(interval))
 			}
-			if b.pending.Load() {
-				b.due.Store(true)
-				b.signal()
-			}
+			b.Tick()
 			if time.Since(unmapped) >= unmapInterval {
 				unmapped = time.Now()
 				b.file.unmap(b.total.Load())

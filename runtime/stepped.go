@@ -1,0 +1,190 @@
+package runtime
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/stages/apply"
+	"sluice/stages/persist/wal"
+	"sluice/stages/replicate"
+	"sluice/stages/wire"
+)
+
+// Stepped is a member for deterministic simulation. It boots like a Member and has the same replicate, persist and
+// apply stages and the same wiring, but no goroutines: the caller decides which task runs next. It has no propose,
+// watch or expire stage, and it does not compact or defragment. It is not safe for concurrent use.
+type Stepped struct {
+	m      *Member
+	reader *wal.Reader
+}
+
+// Observer receives the output of a Stepped member in place of the propose stage.
+type Observer interface {
+	replicate.Propose
+	// Applied is called after each batch or snapshot, with the entries of the batch.
+	Applied(entries []*raftpb.Entry)
+}
+
+// Task is a unit of work that a goroutine of a running Member would do.
+type Task int
+
+// The tasks of a Stepped member.
+const (
+	TaskReplicate Task = iota // one turn of the raft loop
+	TaskPersist               // write and sync the log
+	TaskReread                // read old entries for a follower
+	TaskApply                 // apply committed entries or install a snapshot
+	TaskApplyWork             // handle the results of apply's workers
+	TaskSeal                  // seal the backend's buffer and publish a view
+	TaskFlush                 // wait for the backend on behalf of a checkpoint
+	TaskCommit                // commit sealed buffers to the database
+	TaskSnapshot              // make a snapshot for a follower
+)
+
+// applyInput returns the input of the apply stage that t serves.
+func (t Task) applyInput() apply.Input {
+	switch t {
+	case TaskApply:
+		return apply.InputLog
+	case TaskApplyWork:
+		return apply.InputWork
+	case TaskSeal:
+		return apply.InputBackend
+	case TaskFlush:
+		return apply.InputFlushes
+	default:
+		panic(fmt.Sprintf("runtime: unknown task %d", t))
+	}
+}
+
+// NewStepped opens the data directory and builds the member. Call Begin before the first Step, and Kill at the end.
+func NewStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, error) {
+	m, err := openMember(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	m.loops = newSupervisor(ctx) // the edges use its context
+	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
+	s := &Stepped{m: m, reader: m.boot.wal.Reader()}
+	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer})
+	if err == nil {
+		err = m.net.make(m)
+	}
+	if err != nil {
+		s.Kill()
+		return nil, err
+	}
+	return s, nil
+}
+
+// Recovered returns the log that the member started from.
+func (s *Stepped) Recovered() replicate.Boot {
+	b := s.m.boot
+	return replicate.Boot{HardState: b.hard.Raft(), Index: b.index, Term: b.term, Entries: b.entries}
+}
+
+// Begin runs the stages' start-up work.
+func (s *Stepped) Begin(ctx context.Context) error {
+	if err := s.m.apply.Begin(ctx); err != nil {
+		return err
+	}
+	return s.m.replicate.Begin()
+}
+
+// Raft returns the replicate stage, which takes proposals, reads and ticks. Its mailboxes must not fill up.
+func (s *Stepped) Raft() *replicate.Stage { return s.m.replicate }
+
+// View acquires the published view. The caller releases it.
+func (s *Stepped) View() *apply.View { return s.m.apply.View() }
+
+// Runnable reports whether task has work.
+func (s *Stepped) Runnable(task Task) bool {
+	switch m := s.m; task {
+	case TaskReplicate:
+		return m.replicate.Runnable()
+	case TaskPersist:
+		return len(m.persistIn.Receiver().Ready()) > 0
+	case TaskReread:
+		return len(m.rereading.Receiver().Ready()) > 0
+	case TaskCommit:
+		return m.backend.Runnable()
+	case TaskSnapshot:
+		return len(m.images.want) > 0
+	default:
+		return len(m.apply.Signal(task.applyInput())) > 0
+	}
+}
+
+// Step runs task if it has work. An error would have stopped a running member.
+func (s *Stepped) Step(ctx context.Context, task Task) error {
+	if !s.Runnable(task) {
+		return nil
+	}
+	switch m := s.m; task {
+	case TaskReplicate:
+		return m.replicate.Step()
+	case TaskPersist:
+		batch, err := m.persistIn.Receiver().TryReceive(nil)
+		return errors.Join(err, m.persist.Step(batch))
+	case TaskReread:
+		batch, err := m.rereading.Receiver().TryReceive(nil)
+		m.persist.StepReread(s.reader, batch)
+		return err
+	case TaskCommit:
+		return m.backend.Step(ctx)
+	case TaskSnapshot:
+		<-m.images.want
+		snapshot, err := m.snapshot(ctx)
+		if err != nil {
+			return err
+		}
+		return m.replicate.Offer(ctx, snapshot)
+	default:
+		<-m.apply.Signal(task.applyInput())
+		return m.apply.Step(ctx, task.applyInput())
+	}
+}
+
+// EndBatch ends the backend's batch interval.
+func (s *Stepped) EndBatch() { s.m.backend.Tick() }
+
+// Purge removes old snapshot files and released log segments.
+func (s *Stepped) Purge() error {
+	return errors.Join(s.m.boot.snap.Purge(s.m.cfg.SnapshotsMax), s.m.boot.wal.Purge(s.m.cfg.WALsMax))
+}
+
+// Kill releases the member's files without writing buffered data, like the death of its process.
+func (s *Stepped) Kill() {
+	s.m.loops.cancel(nil)
+	s.m.images.release()
+	s.reader.Close()
+	if s.m.apply != nil {
+		s.m.apply.Close()
+	}
+	s.m.boot.abandon()
+}
+
+// observedApply keeps apply's edge to replicate and replaces its edges to the stages that a Stepped member lacks.
+type observedApply struct {
+	applyOut
+	observer Observer
+}
+
+func (observedApply) Events(context.Context, wire.EventBatch) error     { return nil }
+func (observedApply) Leases(context.Context, []apply.LeaseChange) error { return nil }
+func (observedApply) Published(uint64)                                  {}
+func (o observedApply) Complete(results []wire.Result)                  { o.observer.Complete(results) }
+
+func (o observedApply) Acknowledge(ack apply.Ack) {
+	if ack.Batches > 0 {
+		var entries []*raftpb.Entry
+		for _, response := range ack.Responses {
+			entries = append(entries, response.GetEntries()...)
+		}
+		o.observer.Applied(entries)
+	}
+	o.applyOut.Acknowledge(ack)
+}
