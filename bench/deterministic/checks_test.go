@@ -1,0 +1,208 @@
+package deterministic
+
+import (
+	"bytes"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/stages/wire"
+)
+
+// checkElection allows one leader per term. A restarted member counts as another leader.
+func (p *process) checkElection(term uint64) {
+	s := p.sim
+	s.trace(p.name, "leads term", term)
+	s.counts.elections++
+	if earlier := s.leaders[term]; earlier != nil {
+		s.fail("two leaders: %s won term %d, which %s has led", p.name, term, earlier.name)
+	}
+	s.leaders[term] = p
+}
+
+// checkApplied requires the same entry at each index on all members.
+func (p *process) checkApplied(e *raftpb.Entry) {
+	switch s, index := p.sim, e.GetIndex(); {
+	case index == s.history.last()+1:
+		s.commit(e)
+	case index > s.history.last():
+		s.fail("%s applied entry %d, but nobody has applied entry %d", p.name, index, index-1)
+	case !sameEntry(e, s.history[index].entry):
+		s.fail("divergence: %s applied a different entry %d, of term %d", p.name, index, e.GetTerm())
+	}
+}
+
+// commit adds an entry to the history when the first member applies it.
+func (s *simulation) commit(e *raftpb.Entry) {
+	index, op, before := e.GetIndex(), decode(e), s.history[s.history.last()]
+	s.history = append(s.history, before.after(e, op))
+	if e.GetTerm() == 1 {
+		return // every founder writes these entries itself
+	}
+	// A configuration takes effect when the leader applies it, so the previous one may have committed the entry.
+	if !s.onQuorum(before.membership, e) && !s.onQuorum(before.membership.previous, e) {
+		s.fail("entry %d was applied before it was durable on a quorum", index)
+	}
+	for _, m := range s.members {
+		m.checkCommittedKept()
+	}
+	if r := s.requests[op.id]; r != nil {
+		if r.refused || r.index != 0 {
+			s.fail("entry %d is a request that was refused (%t) or applied before (%d)", index, r.refused, r.index)
+		}
+		r.index = index
+	}
+	if op.change != nil {
+		s.followChange(op.change)
+	}
+}
+
+func (s *simulation) onQuorum(m *membership, e *raftpb.Entry) bool {
+	copies := 0
+	for _, id := range m.voters {
+		if s.member(id).durable.has(e.GetIndex(), e.GetTerm()) {
+			copies++
+		}
+	}
+	return copies > len(m.voters)/2
+}
+
+// checkCommittedKept requires that a committed entry, once durable on a member, stays there.
+func (m *member) checkCommittedKept() {
+	h := m.sim.history
+	if !m.durable.has(m.committed, h[m.committed].entry.GetTerm()) {
+		m.sim.fail("%s lost committed entry %d", m.name, m.committed)
+	}
+	// An entry of an earlier term may still be overwritten on a member that was not part of its quorum.
+	if last := h[h.last()].entry; m.durable.has(last.GetIndex(), last.GetTerm()) && m.durable.term >= last.GetTerm() {
+		m.committed = h.last()
+	}
+}
+
+// checkState compares the published view with the model.
+func (p *process) checkState() {
+	s, view := p.sim, p.stepped.View()
+	defer view.Release()
+	s.trace(p.name, "applied index, revision", view.Index, uint64(view.KV.Revision()))
+	if view.Index < p.applied || view.Index > s.history.last() {
+		s.fail("%s went from entry %d to %d of %d", p.name, p.applied, view.Index, s.history.last())
+		return
+	}
+	p.applied = view.Index
+	want, conf := s.history[view.Index], view.Members.ConfState()
+	same := view.KV.Revision() == want.revision && view.Term == want.entry.GetTerm() &&
+		slices.Equal(conf.GetVoters(), want.membership.voters) && slices.Equal(conf.GetLearners(), want.membership.learners)
+	for key, value := range want.values {
+		var kv wire.KeyValue
+		record, _ := view.KV.Get([]byte{byte(key)}, view.KV.Revision())
+		same = same && kv.Decode(record) == nil && bytes.Equal(kv.Value, value)
+	}
+	if !same {
+		s.fail("divergence: %s differs from the model at entry %d", p.name, view.Index)
+	}
+}
+
+// checkRecovery requires that a start finds everything that was synced, and a log that some leader has had.
+func (p *process) checkRecovery() {
+	s, boot := p.sim, p.stepped.Recovered()
+	before, now := p.durable, recoveredLog(boot)
+	s.trace(p.name, "started with term, snapshot, commit, last", now.term, now.base, now.commit, now.last())
+	lostVote := now.term == before.term && before.vote != 0 && now.vote != before.vote
+	if now.term < before.term || lostVote || now.commit < before.commit {
+		s.fail("%s synced %+v and recovered %+v", p.name, before, now)
+	}
+	p.durable = now
+	p.checkLogMatching(boot.Term, boot.Entries)
+	p.checkCommittedKept()
+	p.checkState()
+}
+
+// position identifies an entry.
+type position struct{ term, index uint64 }
+
+// sighting is an entry as first seen in any log or message.
+type sighting struct {
+	entry        *raftpb.Entry
+	previousTerm uint64
+}
+
+// checkLogMatching requires that term and index determine an entry and its predecessor.
+func (p *process) checkLogMatching(previousTerm uint64, entries []*raftpb.Entry) {
+	for _, e := range entries {
+		at := position{e.GetTerm(), e.GetIndex()}
+		if first, seen := p.sim.sightings[at]; !seen {
+			p.sim.sightings[at] = sighting{e, previousTerm}
+		} else if !sameEntry(first.entry, e) || first.previousTerm != previousTerm {
+			p.sim.fail("divergence: %s has entry %+v after term %d; another log has a different one, or after term %d",
+				p.name, at, previousTerm, first.previousTerm)
+		}
+		previousTerm = e.GetTerm()
+	}
+}
+
+// checkMessage enforces the rules of docs/durability.md for a message to a peer.
+func (p *process) checkMessage(m *raftpb.Message) {
+	if m.GetType() == raftpb.MsgApp {
+		p.checkLogMatching(m.GetLogTerm(), m.GetEntries())
+	}
+	log := &p.durable
+	if *outcomesOnly || log.term > m.GetTerm() { // the member can never act in the message's term again
+		return
+	}
+	var ok bool
+	switch m.GetType() {
+	case raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow,
+		raftpb.MsgReadIndexResp:
+		ok = log.vote == p.id && !p.hasConfChange(log.commit+1, m.GetCommit())
+	case raftpb.MsgVoteResp:
+		ok = m.GetReject() || log.vote == m.GetTo()
+	case raftpb.MsgAppResp:
+		ok = m.GetReject() || log.last() >= m.GetIndex()
+	default:
+		return
+	}
+	if !ok || log.term < m.GetTerm() {
+		p.sim.fail("%s sent %s (term %d, index %d, commit %d) with only %+v durable",
+			p.name, m.GetType(), m.GetTerm(), m.GetIndex(), m.GetCommit(), *log)
+	}
+}
+
+// hasConfChange reports whether the member's durable entries from first to last include a membership change.
+func (p *process) hasConfChange(first, last uint64) bool {
+	log := &p.durable
+	for index := max(first, log.base+1); index <= min(last, log.last()); index++ {
+		if p.sim.sightings[position{log.terms[index-log.base-1], index}].entry.GetType() == raftpb.EntryConfChange {
+			return true
+		}
+	}
+	return false
+}
+
+// checkReply requires that an acknowledged request is durable on the member that replies. The same step checks the
+// quorum, in commit.
+func (p *process) checkReply(r *request, result wire.Result) {
+	s := p.sim
+	s.trace(p.name, "replied to request, index", result.ID, result.Index)
+	s.counts.replies++
+	r.acknowledged = true
+	if !p.durable.has(result.Index, result.Term) {
+		s.fail("%s acknowledged entry %d before it was durable", p.name, result.Index)
+	}
+	if r.membership && p.durable.commit < result.Index && !*outcomesOnly {
+		s.fail("%s acknowledged membership change %d with commit %d durable", p.name, result.Index, p.durable.commit)
+	}
+}
+
+// checkRead requires that a read index covers every entry that any member had applied when the read began.
+func (p *process) checkRead(round, index uint64) {
+	p.sim.trace(p.name, "read index", index)
+	for waiting, floor := range p.reads {
+		if waiting <= round {
+			if index < floor {
+				p.sim.fail("stale read: %s got read index %d", p.name, index)
+			}
+			p.sim.counts.reads++
+			delete(p.reads, waiting)
+		}
+	}
+}

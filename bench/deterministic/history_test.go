@@ -1,0 +1,95 @@
+package deterministic
+
+import (
+	"bytes"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/stages/wire"
+)
+
+const keys = 4
+
+// history is the committed log and a model of the state after each entry. Element 0 is the empty state.
+type history []state
+
+type state struct {
+	entry      *raftpb.Entry
+	revision   int64
+	values     [keys][]byte
+	membership *membership
+}
+
+type membership struct {
+	voters, learners, removed []uint64 // ascending
+	previous                  *membership
+}
+
+func (h history) last() uint64            { return uint64(len(h) - 1) }
+func (h history) membership() *membership { return h[h.last()].membership }
+func (h history) removed(id uint64) bool  { return slices.Contains(h.membership().removed, id) }
+func (m *membership) all() []uint64       { return slices.Concat(m.voters, m.learners) }
+
+// operation is a decoded entry. It is zero for an empty one.
+type operation struct {
+	id      uint64
+	request wire.Request
+	change  *raftpb.ConfChange
+}
+
+func decode(e *raftpb.Entry) (op operation) {
+	var err error
+	if e.GetType() == raftpb.EntryConfChange {
+		op.change = &raftpb.ConfChange{}
+		err = proto.Unmarshal(e.GetData(), op.change)
+		op.id = op.change.GetId()
+	} else if len(e.GetData()) > 0 {
+		err = op.request.Decode(e.GetData())
+		op.id = op.request.ID
+	}
+	if err != nil {
+		panic(err)
+	}
+	return op
+}
+
+// after returns the state that follows s.
+func (s state) after(e *raftpb.Entry, op operation) state {
+	s.entry = e
+	switch r := op.request; {
+	case op.change != nil:
+		s.membership = s.membership.after(op.change)
+	case r.Put != nil:
+		s.values[r.Put.Key[0]] = r.Put.Value
+		s.revision++
+	case r.DeleteRange != nil && s.values[r.DeleteRange.Key[0]] != nil:
+		s.values[r.DeleteRange.Key[0]] = nil
+		s.revision++
+	}
+	return s
+}
+
+func (m *membership) after(change *raftpb.ConfChange) *membership {
+	id := change.GetNodeId()
+	with := func(ids []uint64) []uint64 { return slices.Sorted(slices.Values(append(slices.Clone(ids), id))) }
+	without := func(ids []uint64) []uint64 {
+		return slices.DeleteFunc(slices.Clone(ids), func(other uint64) bool { return other == id })
+	}
+	next := &membership{m.voters, m.learners, m.removed, m}
+	switch kind := change.GetType(); {
+	case slices.Contains(m.removed, id), slices.Equal(m.voters, []uint64{id}): // refused
+	case kind == raftpb.ConfChangeAddLearnerNode:
+		next.learners = with(m.learners)
+	case kind == raftpb.ConfChangeAddNode:
+		next.voters, next.learners = with(without(m.voters)), without(m.learners)
+	case kind == raftpb.ConfChangeRemoveNode:
+		next.voters, next.learners, next.removed = without(m.voters), without(m.learners), with(m.removed)
+	}
+	return next
+}
+
+func sameEntry(a, b *raftpb.Entry) bool {
+	return a.GetTerm() == b.GetTerm() && a.GetType() == b.GetType() && bytes.Equal(a.GetData(), b.GetData())
+}

@@ -1,0 +1,209 @@
+package deterministic
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/runtime"
+	"sluice/stages/replicate"
+	"sluice/stages/replicate/peer"
+	"sluice/stages/wire"
+)
+
+const tasks = runtime.TaskSnapshot + 1
+
+// member is a machine: its disk outlives its processes.
+type member struct {
+	sim     *simulation
+	id      uint64
+	name    string
+	founder bool
+	disk    *disk
+	durable durableLog
+	proc    *process // nil while down
+
+	committed uint64 // the log is known to hold the committed entries up to this index durably
+}
+
+// process is one run of a member, from a start to a crash. It is the runtime.Observer of that run.
+type process struct {
+	*member
+	stepped   *runtime.Stepped
+	ports     runtime.NetworkConfig
+	scheduled [tasks]bool
+	stalled   [tasks]time.Duration // until when a task cannot run
+	applied   uint64
+	reads     map[uint64]uint64 // by round: the lowest read index that is not stale
+	round     uint64
+	muted     bool // messages in flight were lost with the process
+}
+
+func (p *process) alive() bool { return p.proc == p }
+
+// start boots the member from its disk. The boot itself may crash.
+func (m *member) start() {
+	s := m.sim
+	if m.proc != nil || s.history.removed(m.id) {
+		return
+	}
+	if s.chance(s.hazards.crashInBoot) {
+		m.disk.fuse = 1 + s.rng.IntN(14)
+	}
+	p := &process{member: m, reads: map[uint64]uint64{}}
+	// Round numbers come from the wall clock, which may have been set back since the last start.
+	p.round = s.rng.Uint64N(1<<40) << 16
+	var err error
+	if p.stepped, err = runtime.NewStepped(s.ctx, s.config(p), p); err == nil {
+		m.proc = p
+	}
+	if m.disk.dead {
+		m.crash()
+		return
+	}
+	if err != nil {
+		s.fail("%s does not start: %v", m.name, err)
+		return
+	}
+	p.checkRecovery()
+	m.disk.synced = func(frames []byte) {
+		m.durable.append(frames)
+		s.trace(m.name, "synced term, commit, last", m.durable.term, m.durable.commit, m.durable.last())
+		m.checkCommittedKept()
+	}
+	p.do(func() error { return p.stepped.Begin(s.ctx) })
+	if s.chance(0.5) { // --initial-election-tick-advance
+		p.do(func() error { return p.stepped.Raft().Advance(s.ctx, electionTicks-1) })
+	}
+	drift := s.upTo(heartbeat/5) - heartbeat/10
+	p.every(heartbeat+drift, func() error { p.stepped.Raft().Tick(); return nil })
+	p.every(s.batchInterval, func() error { p.stepped.EndBatch(); return nil })
+	p.every(6*election, p.stepped.Purge)
+}
+
+func (p *process) every(period time.Duration, op func() error) {
+	var repeat func()
+	repeat = func() {
+		if p.do(op); p.alive() {
+			p.sim.after(period, repeat)
+		}
+	}
+	p.sim.after(p.sim.upTo(period), repeat)
+}
+
+// do runs op if the process is alive, then schedules the tasks that have become runnable.
+func (p *process) do(op func() error) {
+	if !p.alive() {
+		return
+	}
+	err := op()
+	if p.disk.dead {
+		p.crash()
+		return
+	}
+	if err != nil {
+		p.sim.fail("%s stopped: %v", p.name, err)
+	}
+	for task := range tasks {
+		if !p.scheduled[task] && p.stepped.Runnable(task) {
+			p.scheduled[task] = true
+			p.sim.after(p.sim.upTo(p.sim.taskDelay[task]), func() { p.step(task) })
+		}
+	}
+}
+
+func (p *process) step(task runtime.Task) {
+	if wait := p.stalled[task] - p.sim.now; wait > 0 {
+		p.sim.after(wait, func() { p.step(task) })
+		return
+	}
+	p.scheduled[task] = false
+	p.do(func() error {
+		p.sim.counts.steps++
+		p.sim.hash = mix(p.sim.hash, uint64(task))
+		return p.stepped.Step(p.sim.ctx, task)
+	})
+}
+
+// stop ends the process without another write.
+func (m *member) stop() {
+	m.disk.dead = true
+	if m.proc != nil {
+		m.proc.stepped.Kill()
+		m.proc = nil
+	}
+}
+
+// crash ends the process by a kill or a power loss, and schedules a restart.
+func (m *member) crash() {
+	s := m.sim
+	s.counts.crashes++
+	if m.proc != nil {
+		m.proc.muted = s.chance(0.5)
+	}
+	m.stop()
+	if s.chance(s.hazards.powerLoss) {
+		s.trace(m.name, "power loss")
+		m.disk = &disk{logDir: m.disk.logDir, log: m.disk.log.Crash(s.rng)}
+	} else {
+		s.trace(m.name, "killed")
+		m.disk = &disk{logDir: m.disk.logDir, log: m.disk.log.Kill()}
+		for _, other := range s.running() {
+			other.notify(peer.Input{Gone: m.id})
+		}
+	}
+	s.after(s.upTo(pick(s.rng, heartbeat/10, election, 4*election)), m.start)
+}
+
+// crashSoon crashes the process with the given probability, right after the current step or a moment later.
+func (p *process) crashSoon(probability float64) {
+	if s := p.sim; s.chance(probability) {
+		s.after(s.upTo(pick(s.rng, 0, heartbeat/10)), func() {
+			if p.alive() {
+				p.crash()
+			}
+		})
+	}
+}
+
+func (p *process) Standing(st replicate.Standing) {
+	if st.Leading && p.sim.leaders[st.Term] != p {
+		p.checkElection(st.Term)
+		p.crashSoon(p.sim.hazards.crashAfterElection)
+	}
+}
+
+func (p *process) Applied(entries []*raftpb.Entry) {
+	if len(entries) == 0 {
+		p.sim.counts.snapshots++
+	}
+	for _, e := range entries {
+		p.checkApplied(e)
+	}
+	p.checkState()
+}
+
+func (p *process) Complete(results []wire.Result) {
+	for _, result := range results {
+		if r := p.sim.requests[result.ID]; r != nil && r.via == p {
+			p.checkReply(r, result)
+			if r.membership {
+				p.crashSoon(p.sim.hazards.crashAfterChange)
+			} else {
+				p.crashSoon(p.sim.hazards.crashAfterReply)
+			}
+		}
+	}
+}
+
+func (p *process) Refuse(entries []*raftpb.Entry, _ replicate.Refusal) {
+	for _, e := range entries {
+		r := p.sim.requests[decode(e).id]
+		if r.refused = true; r.index != 0 {
+			p.sim.fail("%s refused the request that is entry %d", p.name, r.index)
+		}
+	}
+}
+
+func (p *process) ReadIndexed(round, index uint64) { p.checkRead(round, index) }
+func (p *process) Backlog(int64)                   {}

@@ -1,0 +1,210 @@
+package deterministic
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/runtime"
+	"sluice/stages/apply/members"
+	"sluice/stages/persist/wal/fault"
+)
+
+const (
+	heartbeat     = 100 * time.Millisecond
+	electionTicks = 4
+	election      = electionTicks * heartbeat
+	membersMax    = 5
+	recoveryMax   = 200 * election // a healed cluster must make progress within this time
+)
+
+// simulation is one run.
+type simulation struct {
+	scheduler
+	ctx    context.Context
+	dir    string
+	counts *counts
+
+	// Drawn from the seed.
+	base          runtime.Config
+	hazards       hazards
+	healAt        time.Duration
+	latency       time.Duration
+	taskDelay     [tasks]time.Duration
+	batchInterval time.Duration
+	valueBytesMax int
+
+	members  []*member // every machine, including those that never joined or were removed
+	founders []uint64
+	links    map[[2]uint64]*link
+
+	// The state of the checks.
+	history   history
+	leaders   map[uint64]*process
+	sightings map[position]sighting
+	requests  map[uint64]*request
+}
+
+// counts shows what the runs exercised.
+type counts struct{ steps, elections, crashes, changes, snapshots, replies, reads int }
+
+// run injects faults, heals them and waits for progress. It returns the first violation.
+func (s *simulation) run() (err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			s.fail("panic: %v\n%s", v, debug.Stack())
+		}
+		for _, m := range s.members {
+			m.stop()
+		}
+		err = s.err
+	}()
+	s.draw()
+	for _, m := range s.members {
+		m.start()
+	}
+	mix := drawDisruptions(s.rng)
+	s.repeat(pick(s.rng, election, 2*election, 4*election), func(p *process) {
+		d := pick(s.rng, mix...)
+		s.trace(p.name, d.name)
+		d.inject(p)
+	})
+	s.repeat(pick(s.rng, 2*heartbeat, election, 3*election), (*process).serveClient)
+	s.runFor(s.healAt)
+	s.heal()
+	return nil
+}
+
+func (s *simulation) draw() {
+	rng, c := s.rng, &s.base
+	s.hazards = drawHazards(rng)
+	s.healAt = pick(rng, 8*election, 12*election, 24*election)
+	s.latency = pick(rng, heartbeat/100, heartbeat/10, heartbeat/3)
+	for task := range tasks {
+		s.taskDelay[task] = pick(rng, heartbeat/100, heartbeat/10, heartbeat/2)
+	}
+	s.taskDelay[runtime.TaskReplicate] /= 4
+	s.batchInterval = pick(rng, heartbeat, election, 5*election)
+	s.valueBytesMax = pick(rng, 8, 200, 1200)
+
+	c.Heartbeat, c.Election, c.PreVote = heartbeat, election, s.chance(0.7)
+	c.Version, c.LearnersMax, c.WarningDuration = members.Version{Major: 3, Minor: 7}, 1000, time.Hour
+	c.MappingBytes, c.TrailBytes, c.WALsMax, c.SnapshotsMax = 64<<20, 1, 1, 1
+	c.SnapshotCount, c.CatchUpEntries = pick[uint64](rng, 4, 15, 1000), pick[uint64](rng, 1, 5, 1000)
+	c.SegmentBytes, c.LogBytes = pick[int64](rng, 2<<10, 16<<10), pick[int64](rng, 512, 0)
+	c.BatchLimit, c.BufferBytes = pick(rng, 2, 0, 0), pick[int64](rng, 1<<10, 0, 0)
+	c.Mailboxes = runtime.Mailboxes{Replicate: 1 << 16, Persist: pick(rng, 1, 2, 64), Apply: pick(rng, 1, 8)}
+
+	s.links, s.leaders = map[[2]uint64]*link{}, map[uint64]*process{}
+	s.sightings, s.requests = map[position]sighting{}, map[uint64]*request{}
+	s.history = history{{revision: 1, membership: &membership{}}}
+	for range pick(rng, 2, 2, 3, 3, 3, 4, membersMax) {
+		m := s.addMachine()
+		m.founder, s.founders = true, append(s.founders, m.id)
+	}
+	slices.Sort(s.founders)
+}
+
+// peerURLs only identify a member; nothing connects to them.
+func peerURLs(name string) []string { return []string{"http://127.0.0.1:" + name[1:]} }
+
+func (s *simulation) addMachine() *member {
+	m := &member{sim: s, name: fmt.Sprint("m", len(s.members)+1)}
+	m.id = members.MemberID(peerURLs(m.name), "")
+	m.disk = &disk{logDir: filepath.Join(s.dir, m.name, "member", "wal"), log: fault.New()}
+	s.members = append(s.members, m)
+	return m
+}
+
+func (s *simulation) member(id uint64) *member {
+	return s.members[slices.IndexFunc(s.members, func(m *member) bool { return m.id == id })]
+}
+
+func (s *simulation) running() (list []*process) {
+	for _, m := range s.members {
+		if m.proc != nil {
+			list = append(list, m.proc)
+		}
+	}
+	return list
+}
+
+// config returns the configuration that an operator would start p with.
+func (s *simulation) config(p *process) runtime.Config {
+	ids := s.founders
+	if !p.founder {
+		ids = s.history.membership().all()
+	}
+	peers := directory{cluster: members.ClusterID(s.founders)}
+	var initial []string
+	for _, id := range ids {
+		name := s.member(id).name
+		initial = append(initial, name+"="+peerURLs(name)[0])
+		peers.members = append(peers.members, runtime.NeighbourMember{ID: id, PeerURLs: peerURLs(name)})
+	}
+	c := s.base
+	c.Name, c.DataDir, c.Disk, c.AdvertisePeerURLs = p.name, filepath.Join(s.dir, p.name), p.disk, peerURLs(p.name)
+	c.InitialCluster, c.NewCluster, c.Neighbours = strings.Join(initial, ","), p.founder, peers
+	c.Network = func(ports runtime.NetworkConfig) (runtime.Network, error) {
+		p.ports = ports
+		return transport{p}, nil
+	}
+	return c
+}
+
+// repeat calls act at random intervals until the healing, on a random process with a bias towards leaders.
+func (s *simulation) repeat(intervalMax time.Duration, act func(*process)) {
+	s.after(s.upTo(intervalMax), func() {
+		if s.now >= s.healAt {
+			return
+		}
+		candidates := s.running()
+		for _, p := range candidates {
+			if p.stepped.Raft().Standing().Leading {
+				candidates = append(candidates, p)
+			}
+		}
+		if len(candidates) > 0 {
+			act(pick(s.rng, candidates...))
+		}
+		s.repeat(intervalMax, act)
+	})
+}
+
+// heal ends all faults and requires that every member then completes a write and a read. Removed members stay off.
+func (s *simulation) heal() {
+	s.trace("--", "healed")
+	s.hazards = hazards{}
+	for _, m := range s.members {
+		m.disk.fuse = 0
+	}
+	writes := map[*process][]*request{}
+	for s.err == nil {
+		var waiting []string
+		ids := s.history.membership().all()
+		if len(ids) == 0 {
+			ids = s.founders
+		}
+		for _, id := range ids {
+			m := s.member(id)
+			m.start()
+			if p := m.proc; p != nil &&
+				(len(p.reads) > 0 || !slices.ContainsFunc(writes[p], func(r *request) bool { return r.acknowledged })) {
+				waiting = append(waiting, m.name)
+				writes[p] = append(writes[p], p.write(1))
+				p.read()
+			}
+		}
+		if len(waiting) == 0 {
+			return
+		}
+		if s.now > s.healAt+recoveryMax {
+			s.fail("no progress on %v after healing", waiting)
+		}
+		s.runFor(election)
+	}
+}
