@@ -576,7 +576,9 @@ func TestRemovedLeaderIsNeededForAWhile(t *testing.T) {
 			time.Sleep(time.Millisecond / 2) // the entry is on its way, its answer is not
 			c.net.Cut(gone.MemberID(), left.MemberID())
 		}()
-		_, err := gone.propose.ProposeConfChange(t.Context(), members.Remove(gone.MemberID()), nil)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		_, err := gone.propose.ProposeConfChange(ctx, members.Remove(gone.MemberID()), nil)
 		if err == nil || gone.net.members().Removed(gone.MemberID()) {
 			t.Errorf("the removal took effect without the remaining voter: error %v", err)
 		}
