@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"slices"
+	"strings"
 
 	bolt "go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -11,7 +12,8 @@ import (
 )
 
 // crashesEtcd returns why req would crash etcd 3.7.3, or "" if it would not. These are all the inputs that the test
-// withholds from etcd. Except for the compaction, Sluice still receives them and must not propose them.
+// withholds from etcd. Sluice still receives the RPCs among them, except the compaction, and must not pass them on
+// unchanged.
 func (r *mixedRun) crashesEtcd(via *mixedMember, req proto.Message) (reason string) {
 	if c, ok := req.(*pb.CompactionRequest); ok && r.rewritten[c.Revision] {
 		return "compaction at a revision that deleted and then put a key: etcd drops the put and exits on reading it"
@@ -39,8 +41,10 @@ func (r *mixedRun) crashesEtcd(via *mixedMember, req proto.Message) (reason stri
 			return "role name longer than a bbolt key: the failed write is fatal"
 		}
 	case *pb.MemberUpdateRequest:
-		if _, err := types.NewURLs(req.PeerURLs); err != nil && slices.Contains(r.gen.idleMembers, req.ID) {
-			return "member update with invalid URLs: the transport panics"
+		_, err := types.NewURLs(req.PeerURLs)
+		padded := slices.ContainsFunc(req.PeerURLs, func(url string) bool { return url != strings.TrimSpace(url) })
+		if (err != nil || padded) && slices.Contains(r.gen.idleMembers, req.ID) {
+			return "member update with invalid or space-padded URLs: the transport or its prober panics"
 		}
 	case *membershippb.ClusterMemberAttrSetRequest:
 		if req.MemberAttributes == nil || !slices.Contains(r.gen.idleMembers, req.Member_ID) {

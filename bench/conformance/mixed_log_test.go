@@ -108,7 +108,8 @@ func weightedMethods() []string {
 			if !ok {
 				weight = 4
 			}
-			methods = append(methods, slices.Repeat([]string{fmt.Sprintf("%s/%s", name, all.Get(i).Name())}, weight)...)
+			method := fmt.Sprintf("%s/%s", name, all.Get(i).Name())
+			methods = append(methods, slices.Repeat([]string{method}, weight)...)
 		}
 	}
 	return methods
@@ -201,8 +202,8 @@ func (r *mixedRun) observe(via *mixedMember, method string, req proto.Message, o
 			r.gen.revision = max(r.gen.revision, m.GetHeader().GetRevision())
 		}
 	}
-	r.recent = append(r.recent,
-		fmt.Sprintf("%s: %s {%.1000s}: %v %s, revision %d", caller, method, text(req), o.code, o.message, r.gen.revision))
+	r.recent = append(r.recent, fmt.Sprintf("%s: %s {%.1000s}: %v %s, revision %d",
+		caller, method, text(req), o.code, o.message, r.gen.revision))
 	uncertain := o.code == codes.Unavailable || o.code == codes.DeadlineExceeded
 	if uncertain || o.code == codes.OK && strings.HasPrefix(method, "Auth/") {
 		status := r.authStatus()
