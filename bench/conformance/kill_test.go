@@ -163,12 +163,15 @@ func (v *victim) noLeftovers(t *testing.T) {
 	v.Kill()
 }
 
-// A machine that dies may keep any part of what was written last. Whatever sector or byte the log then ends at,
-// also below what the database has already applied, the member starts with whole transactions, takes writes,
-// and its directory is one that the reference reads alike.
+// A log without a watermark, as etcd or a run without fsync leaves it, may end below what the database has applied.
+// Wherever it ends, the member starts with whole transactions, takes writes, and etcd reads its directory alike.
+// With the watermark, the same loss of synced records is refused: see bench/damage.
 func TestTornTails(t *testing.T) {
 	v := newVictim(t, "--backend-batch-interval=5ms")
 	v.round(t, func(context.Context, *clientv3.Client) {}, v.sometime(400*time.Millisecond))
+	if err := os.Remove(filepath.Join(v.Dir, "member", "wal", ".synced.tmp")); err != nil {
+		t.Fatal(err)
+	}
 	path, end := lastSegment(t, v.Dir)
 	for i := range *roundsFlag {
 		cut := end - 1 - v.g.Int64N(min(end/2, 40<<10))

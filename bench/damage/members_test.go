@@ -1,0 +1,75 @@
+package damage
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+)
+
+// startMember starts a new single member. The fixture tracks the data that putKeys writes to it.
+func startMember(t *testing.T, program string, flags ...string) (*process.Daemon, *fixture) {
+	t.Helper()
+	d, err := process.New(program, tempDir(t), flags...)
+	must(t, err)
+	t.Cleanup(d.Kill)
+	must(t, d.Start(t.Context()))
+	return d, &fixture{dir: d.Dir, data: map[string]string{}, revision: 1}
+}
+
+func startThreeMembers(t *testing.T, flags ...string) (*process.Cluster, *fixture) {
+	t.Helper()
+	program := process.NeedSluice(t)
+	c, err := process.NewCluster([]string{program, program, program}, tempDir(t), false, flags...)
+	must(t, err)
+	t.Cleanup(c.Kill)
+	must(t, c.Start(t.Context()))
+	return c, &fixture{data: map[string]string{}, revision: 1}
+}
+
+func clientOf(t *testing.T, d *process.Daemon) *clientv3.Client {
+	t.Helper()
+	client, err := d.Connect()
+	must(t, err)
+	t.Cleanup(func() { _ = client.Close() })
+	return client
+}
+
+func numberedKey(i int) string { return fmt.Sprintf("numbered-%05d", i) }
+
+// putKeys writes n new keys from 16 concurrent callers and adds them to the fixture.
+func (f *fixture) putKeys(t *testing.T, d *process.Daemon, n int) {
+	t.Helper()
+	client, first, value := clientOf(t, d), len(f.data), strings.Repeat("v", 200)
+	var callers sync.WaitGroup
+	errs := make([]error, 16)
+	for caller := range errs {
+		callers.Go(func() {
+			for i := caller; i < n && errs[caller] == nil; i += len(errs) {
+				_, errs[caller] = client.Put(t.Context(), numberedKey(first+i), value)
+			}
+		})
+	}
+	callers.Wait()
+	must(t, errors.Join(errs...))
+	for i := range n {
+		f.data[numberedKey(first+i)] = value
+	}
+	f.revision += int64(n)
+}
+
+// flushDatabase makes the member commit its database by taking a backup, and returns the backup.
+func flushDatabase(t *testing.T, d *process.Daemon) []byte {
+	t.Helper()
+	response, err := clientOf(t, d).SnapshotWithVersion(t.Context())
+	must(t, err)
+	backup, err := io.ReadAll(response.Snapshot)
+	must(t, errors.Join(err, response.Snapshot.Close()))
+	return backup
+}
