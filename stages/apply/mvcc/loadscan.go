@@ -13,10 +13,12 @@ import (
 
 const (
 	scanShares     = 8       // intervals of revisions for each processor: compactions have left them of unequal size
-	scanChunk      = 4 << 10 // records in a piece of memory: none is copied as their number grows
+	scanChunk      = 4 << 10 // records in a piece of memory: only the first is copied as their number grows
 	scanKeyBytes   = 4 << 20 // of keys in it, about
 	splitSamples   = 128     // keys looked at for each part
 	recordsPartMin = 4096    // fewer are no part of their own
+
+	splitRevisionMin = 1024 // a database that ends below this revision is read in one interval
 )
 
 // loadRecords reads all records, in revision order, in pieces of which none is empty.
@@ -66,6 +68,9 @@ func revisionBounds(r backend.Reader, n int) (bounds [][]byte) {
 		})
 		return found
 	}
+	if !above(splitRevisionMin) {
+		return nil
+	}
 	var last uint64 // the lowest revision with nothing at or above it
 	for bit := uint64(1) << 62; bit > 0; bit >>= 1 {
 		if above(last + bit - 1) {
@@ -94,11 +99,11 @@ func scanRecords(r backend.Reader, from, to []byte) (recs []*loadChunk, err erro
 	var chunk *loadChunk
 	r.Scan(backend.Key, from, to, func(key, value []byte) bool {
 		if chunk == nil || len(chunk.recs) == scanChunk || len(chunk.keys) > scanKeyBytes {
-			keys := 0
+			records, keys := 0, 0 // the first chunk grows as needed, which keeps a small database cheap
 			if chunk != nil {
-				keys = len(chunk.keys) + len(chunk.keys)/8 // chunks resemble their predecessors
+				records, keys = scanChunk, len(chunk.keys)+len(chunk.keys)/8 // chunks resemble their predecessors
 			}
-			chunk = &loadChunk{recs: make([]loadRecord, 0, scanChunk), keys: make([]byte, 0, keys)}
+			chunk = &loadChunk{recs: make([]loadRecord, 0, records), keys: make([]byte, 0, keys)}
 			recs = append(recs, chunk)
 		}
 		err = chunk.add(key, value)
