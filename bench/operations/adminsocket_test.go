@@ -15,7 +15,8 @@ import (
 
 // tune changes a setting through a member's data directory.
 func tune(program string, d *process.Daemon) error {
-	if out, err := exec.Command(program, "tune", "--data-dir", d.Dir, "mailbox-persist=9").CombinedOutput(); err != nil {
+	out, err := exec.Command(program, "tune", "--data-dir", d.Dir, "mailbox-persist=9").CombinedOutput()
+	if err != nil {
 		return fmt.Errorf("%w: %s", err, out)
 	}
 	return nil

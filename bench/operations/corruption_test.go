@@ -31,6 +31,7 @@ func corruptCluster(t *testing.T) (*process.Cluster, *process.Daemon) {
 }
 
 func TestCorruptLeaderRaisesAlarmForItself(t *testing.T) {
+	t.Parallel()
 	for name, flags := range map[string][]string{
 		"periodic":   {"--corrupt-check-time=100ms"},
 		"compaction": {"--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=100ms"},

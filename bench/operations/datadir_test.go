@@ -13,6 +13,7 @@ import (
 )
 
 func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
+	t.Parallel()
 	release, current, etcd := process.NeedRelease(t), process.NeedSluice(t), process.NeedOracle(t).Etcd
 	for name, c := range map[string]struct {
 		flag string

@@ -139,10 +139,13 @@ func (l *load) awaitProgress() {
 	for _, m := range l.targets {
 		counters["writes to "+m.url] = &m.count
 	}
+	want := map[string]int64{}
 	for name, counter := range counters {
-		want := counter.Load() + 5
+		want[name] = counter.Load() + 10
+	}
+	for name, counter := range counters {
 		eventually(l.t, func(context.Context) error {
-			if got := counter.Load(); got < want {
+			if got := counter.Load(); got < want[name] {
 				return fmt.Errorf("%s stopped at %d", name, got)
 			}
 			return nil

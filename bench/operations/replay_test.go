@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
-	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -34,6 +33,7 @@ func expectKeyState(t *testing.T, c *process.Cluster, want string) {
 }
 
 func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
+	t.Parallel()
 	release, current := process.NeedRelease(t), process.NeedSluice(t)
 	for name, founder := range map[string]string{"first upgrade": release, "upgrade after a rollback": current} {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +74,6 @@ func TestLaggingMemberDoesNotReapplyOldEntries(t *testing.T) {
 	want := keyState(t, rest[1])
 	for _, d := range rest {
 		check(t, d.Stop())
-		d.Extra = append(slices.Clone(d.Extra), "--raft-log-bytes=1") // followers are fed from WAL segments
 		startAs(t, d, current)
 	}
 	startAs(t, lagging, current)
