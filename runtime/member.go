@@ -229,6 +229,9 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	if err := m.boot.catchUpLog(view.Members.ConfState(), m.log); err != nil {
 		return err
 	}
+	if err := m.boot.restoreCommit(); err != nil {
+		return err
+	}
 	if err := m.snapshotAfterUpgrade(view.Members); err != nil {
 		return err
 	}
