@@ -66,8 +66,13 @@ func (w *world) wait(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// number is the request's bytes as a number.
-func number(m *bytesValue) int { return int(binary.BigEndian.Uint32(m.Value)) }
+// number is the request's bytes as a number. It is 0 for any other length, which the fuzzer sends.
+func number(m *bytesValue) int {
+	if len(m.Value) != 4 {
+		return 0
+	}
+	return int(binary.BigEndian.Uint32(m.Value))
+}
 
 func numbered(n int) *bytesValue {
 	return &bytesValue{Value: binary.BigEndian.AppendUint32(nil, uint32(n))}
