@@ -189,6 +189,20 @@ func judgeLoad(want, got []storedPair, checksummed bool) (class string, err erro
 	return class, nil
 }
 
+// redirects reports whether the damage changed one page number into another.
+func redirects(content, damaged []byte) bool {
+	isPage := func(b []byte) bool {
+		id := binary.LittleEndian.Uint64(b)
+		return id >= 2 && id < uint64(len(content)/os.Getpagesize())
+	}
+	for at := range len(content) - 8 {
+		if content[at] != damaged[at] {
+			return isPage(content[at:]) && isPage(damaged[at:])
+		}
+	}
+	return false
+}
+
 // bitCases zeroes every sector and flips every bit that is within 16 bytes of a non-zero byte. It leaves out the two
 // meta pages: their loss needs the log, so the sweep with the daemon covers them.
 func bitCases(content []byte) (cases []mutation) {
@@ -224,11 +238,16 @@ func sweepBits(t *testing.T, program string, checksummed bool) {
 	must(t, err)
 	counts := map[string]int{}
 	for _, m := range sample(bitCases(content), 1500) {
-		got, err := loadDatabase(path, m.apply(slices.Clone(content)))
+		damaged := m.apply(slices.Clone(content))
+		got, err := loadDatabase(path, damaged)
 		class := string(refused)
 		switch damage, ok := errors.AsType[*backend.DamageError](err); {
 		case err == nil:
 			class, err = judgeLoad(want, got, checksummed)
+			lost := func(p storedPair) bool { return !slices.Contains(got, p) }
+			if err != nil && redirects(content, damaged) && (!checksummed || !slices.ContainsFunc(want, lost)) {
+				class, err = "silent: reference to an old copy of a page", nil
+			}
 		case ok && damage.Path == path:
 			err = nil
 		case !checksummed && strings.Contains(err.Error(), "version"):

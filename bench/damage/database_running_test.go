@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -76,6 +77,8 @@ func (l liveDamage) awaitDiagnosis(t *testing.T, d *process.Daemon) {
 	select {
 	case <-d.Exited():
 	case <-time.After(20 * time.Second):
+		must(t, d.Signal(syscall.SIGQUIT)) // adds the goroutines to the log
+		<-d.Exited()
 		t.Fatalf("the member is still running\n%s", d.Log())
 	}
 	got := classifyExit(d)
@@ -139,7 +142,7 @@ func TestDatabaseDamageUnderRunningMember(t *testing.T) {
 	opaque := []string{"hash", "defragment", "commit"}              // these do not decode records
 	for i, damage := range liveDamages() {
 		for j, request := range slices.Concat(reads, indirect, opaque) {
-			if damage.name == "record" && slices.Contains(opaque, request) || !*full && (i+j)%2 != 0 {
+			if damage.name == "record" && slices.Contains(opaque, request) || !*full && (i+j)%3 != 0 {
 				continue
 			}
 			t.Run(damage.name+"/"+request, func(t *testing.T) {

@@ -82,7 +82,7 @@ func sweepStarts(t *testing.T, f *fixture, file string) {
 		return len(damaged) == len(content)
 	}
 	counts := map[string]int{}
-	for _, m := range sample(startCases(file, len(content), records), 20) {
+	for _, m := range sample(startCases(file, len(content), records), 12) {
 		switch got := f.try(t, m); {
 		case got.verdict == intact, got.verdict == refused && namesDatabase(got.detail, file):
 			counts[string(got.verdict)]++

@@ -111,6 +111,15 @@ func TestCommitRefusesToDropThePreviousCommit(t *testing.T) {
 	wantDamage(t, r.Flush(t.Context()), r.cfg.Path, "meta page")
 }
 
+// Even bbolt's Info touches the first page of the mapping.
+func TestWriterEndsWhenTheFileIsEmptied(t *testing.T) {
+	r, _ := branched(t)
+	noError(t, os.Truncate(r.cfg.Path, 0))
+	r.seal(2)
+	wantDamage(t, <-r.run, r.cfg.Path, "")
+	wantDamage(t, r.Close(), r.cfg.Path, "")
+}
+
 func TestChangedConsistentIndexFailsTheChecksum(t *testing.T) {
 	r, _ := branched(t)
 	defragNow(t, r)

@@ -53,9 +53,12 @@ func (b *Backend) Run(ctx context.Context) error {
 	var workers sync.WaitGroup
 	workers.Go(func() { b.defragmenter(ctx) })
 	workers.Go(b.fileCloser)
-	err := b.loop(ctx)
-	b.stop(err)
-	workers.Wait()
+	err := errors.New("the database writer panicked")
+	defer func() { // also after a panic, or Close would wait for ever
+		b.stop(err)
+		workers.Wait()
+	}()
+	err = b.Guard(func() error { return b.loop(ctx) })
 	return err
 }
 
