@@ -143,15 +143,14 @@ func TestTuneAsRoot(t *testing.T) {
 	}
 }
 
-// A data directory whose path is too long for a socket costs the socket, not the member.
+// A data directory whose path is too long for a socket address can still be tuned.
 func TestLongDataDir(t *testing.T) {
 	deep := strings.Repeat("d", 100) + "/" + strings.Repeat("e", 100)
 	p := launch(t, t.TempDir(), nil, "http", "--data-dir="+deep)
-	line := p.await("no socket for changing settings; only root can do so, over a client URL, with authentication enabled")
-	if !strings.Contains(line["error"].(string), "at most 107 bytes") {
-		t.Errorf("logged %v", line)
-	}
 	p.await("successfully notified init daemon")
+	if code, _, stderr := p.tune("--data-dir="+deep, "mailbox-persist=9"); code != 0 {
+		t.Errorf("exit code %d, %q", code, stderr)
+	}
 }
 
 // Settings at the start that make no sense end the process before the member runs.
