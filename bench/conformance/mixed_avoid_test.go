@@ -12,11 +12,16 @@ import (
 )
 
 // crashesEtcd returns why req would crash etcd 3.7.3, or "" if it would not. These are all the inputs that the test
-// withholds from etcd. Sluice still receives the RPCs among them, except the compaction, and must not pass them on
+// withholds from etcd. Sluice still receives the RPCs among them, except the first two, and must not pass them on
 // unchanged.
 func (r *mixedRun) crashesEtcd(via *mixedMember, req proto.Message) (reason string) {
 	if c, ok := req.(*pb.CompactionRequest); ok && r.rewritten[c.Revision] {
 		return "compaction at a revision that deleted and then put a key: etcd drops the put and exits on reading it"
+	}
+	// While a member does not report its version, a downgrade is recorded but does not start.
+	d, _ := req.(*pb.DowngradeRequest)
+	if d.GetAction() == pb.DowngradeRequest_ENABLE && len(r.gen.idleMembers) == 0 {
+		return "downgrade that starts: etcd's WAL scan panics on unknown enum values and races with writes"
 	}
 	if via != r.etcd {
 		return ""

@@ -32,8 +32,6 @@ type mixedCluster struct {
 	etcd, sluice *mixedMember
 	clusterID    uint64
 	scratch      string
-	// downgraded is set once a downgrade was enabled. Each member then changes its storage version in its own time.
-	downgraded bool
 }
 
 type mixedMember struct {
@@ -51,7 +49,7 @@ func startMixed(t *testing.T) *mixedCluster {
 	c.must(os.WriteFile(key, []byte(mixedJWTKey), 0o600))
 	cluster := describe(t, []string{process.NeedOracle(t).Etcd, process.NeedSluice(t)}, false,
 		"--unsafe-no-fsync", "--bcrypt-cost=4", "--auth-token=jwt,sign-method=HS256,priv-key="+key,
-		"--strict-reconfig-check=false", "--max-learners=2", "--heartbeat-interval=20", "--log-level=error",
+		"--strict-reconfig-check=false", "--max-learners=2", "--log-level=error",
 		"--compaction-sleep-interval=1ms")
 	c.must(cluster.Start(t.Context()))
 	c.etcd, c.sluice = c.attach("etcd", cluster.Members[0]), c.attach("Sluice", cluster.Members[1])
@@ -200,9 +198,6 @@ func (c *mixedCluster) database(m *mixedMember) databaseContent {
 		})
 	})
 	c.must(errors.Join(err, db.Close()))
-	if c.downgraded {
-		delete(content, bucketKey{"meta", "storageVersion"})
-	}
 	return content
 }
 

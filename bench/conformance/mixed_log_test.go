@@ -1,6 +1,7 @@
 package conformance
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -19,7 +21,10 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
-var mixedRequestsFlag = flag.Int("mixed-requests", mixedClusterRequests, "random requests sent to mixed clusters")
+var (
+	mixedRequestsFlag = flag.Int("mixed-requests", mixedClusterRequests, "random requests sent to mixed clusters")
+	mixedBatchFlag    = flag.Int("mixed-batch", 1, "requests sent to a mixed cluster at once; more is faster")
+)
 
 // Intervals of the mixed cluster test, in random requests.
 const (
@@ -59,6 +64,22 @@ type mixedRun struct {
 	rewritten    map[int64]bool // revisions that may have deleted and then put one key
 	counts       map[string]int // of outcomes
 	recent       []string       // requests since the last comparison
+	queued       []*mixedCall
+}
+
+// mixedCall is one RPC. Any outcome is acceptable as long as both members keep running.
+type mixedCall struct {
+	via          *mixedMember
+	user         string // "" for no token
+	authRevision uint64
+	method       string
+	req          proto.Message
+	outcome
+}
+
+// uncertain reports whether the call failed in a way that leaves its effect unknown.
+func (c *mixedCall) uncertain() bool {
+	return c.code == codes.Unavailable || c.code == codes.DeadlineExceeded
 }
 
 func (r *mixedRun) run(requests int) {
@@ -77,6 +98,7 @@ func (r *mixedRun) run(requests int) {
 				sent++
 			}
 		}
+		r.flush()
 		if sent == mixedClusterRequests/2 { // state rebuilt from disk must behave the same
 			r.sluice.Kill()
 			r.must(r.sluice.Spawn())
@@ -120,6 +142,11 @@ func (r *mixedRun) step(method string) bool {
 	if method == internalEntry {
 		return r.forwardEntry()
 	}
+	// A compaction must know the rewritten revisions, and a leader change would drop concurrent proposals.
+	alone := method == "KV/Compact" || method == "Maintenance/MoveLeader"
+	if alone {
+		r.flush()
+	}
 	via := oneOf(r.gen, r.members()...)
 	req := r.gen.request(methodOf("/etcdserverpb." + method).Input())
 	if r.avoids(via, req) {
@@ -129,11 +156,9 @@ func (r *mixedRun) step(method string) bool {
 		add.IsLearner = true
 	}
 	user, revision := r.caller(method)
-	o := r.send(via, user, revision, method, req)
-	if o.code == codes.OK {
-		r.counts["OK: "+method]++
-	} else {
-		r.counts[fmt.Sprintf("%v: %.60s", o.code, o.message)]++
+	r.enqueue(&mixedCall{via: via, user: user, authRevision: revision, method: method, req: req})
+	if alone || strings.HasPrefix(method, "Cluster/") || method == "Maintenance/Downgrade" {
+		r.flush() // one change of the cluster at a time
 	}
 	return true
 }
@@ -178,46 +203,80 @@ func (r *mixedRun) forwardEntry() bool {
 	return true
 }
 
-// send makes one call. Any outcome is acceptable as long as both members keep running.
-func (r *mixedRun) send(via *mixedMember, user string, revision uint64, method string, req proto.Message) outcome {
-	ctx, timeout := r.t.Context(), 5*time.Second
-	if user != "" {
-		ctx = r.asUser(user, revision)
+func (r *mixedRun) enqueue(c *mixedCall) {
+	if r.queued = append(r.queued, c); len(r.queued) >= *mixedBatchFlag {
+		r.flush()
 	}
-	if method == "Lease/LeaseKeepAlive" { // it blocks while an alarm prevents the revocation of an expired lease
-		timeout = 200 * time.Millisecond
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	o := via.call(ctx, "/etcdserverpb."+method, encoded(r.t, req))
-	r.observe(via, method, req, o, fmt.Sprintf("%s as %q at %d of %d", via.kind, user, revision, r.authRevision))
-	return o
 }
 
-// observe updates what the generator knows about the cluster after a call.
-func (r *mixedRun) observe(via *mixedMember, method string, req proto.Message, o outcome, caller string) {
-	before := r.gen.revision
-	for _, m := range o.messages {
-		if m, ok := m.(interface{ GetHeader() *pb.ResponseHeader }); ok {
-			r.gen.revision = max(r.gen.revision, m.GetHeader().GetRevision())
+// flush makes the queued calls concurrently and waits for them.
+func (r *mixedRun) flush() {
+	calls, before := r.queued, r.gen.revision
+	r.queued = nil
+	var wg sync.WaitGroup
+	for _, c := range calls {
+		ctx, timeout, data := r.t.Context(), 5*time.Second, encoded(r.t, c.req)
+		if c.user != "" {
+			ctx = r.asUser(c.user, c.authRevision)
 		}
+		if c.method == "Lease/LeaseKeepAlive" { // it blocks while an alarm prevents the revocation of an expired lease
+			timeout = 200 * time.Millisecond
+		}
+		wg.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			c.outcome = c.via.call(ctx, "/etcdserverpb."+c.method, data)
+		})
 	}
-	r.recent = append(r.recent, fmt.Sprintf("%s: %s {%.1000s}: %v %s, revision %d",
-		caller, method, text(req), o.code, o.message, r.gen.revision))
-	uncertain := o.code == codes.Unavailable || o.code == codes.DeadlineExceeded
-	if uncertain || o.code == codes.OK && strings.HasPrefix(method, "Auth/") {
+	wg.Wait()
+	refresh := false
+	for _, c := range calls {
+		r.record(c)
+		refresh = refresh || c.uncertain() || c.code == codes.OK && strings.HasPrefix(c.method, "Auth/")
+	}
+	if refresh {
 		status := r.authStatus()
 		r.authRevision, r.gen.revision = status.AuthRevision, status.Header.Revision
 	}
-	switch req := req.(type) {
+	for _, c := range calls {
+		r.observe(c, before)
+	}
+}
+
+// record counts a finished call, and notes it and its revision.
+func (r *mixedRun) record(c *mixedCall) {
+	var revision int64
+	for _, m := range c.messages {
+		if m, ok := m.(interface{ GetHeader() *pb.ResponseHeader }); ok {
+			revision = m.GetHeader().GetRevision()
+		}
+	}
+	r.gen.revision = max(r.gen.revision, revision)
+	r.counts[fmt.Sprintf("%v: %.60s", c.code, cmp.Or(c.message, c.method))]++
+	r.recent = append(r.recent, fmt.Sprintf("%s as %q at %d of %d: %s {%.1000s}: %v %s, revision %d",
+		c.via.kind, c.user, c.authRevision, r.authRevision, c.method, text(c.req), c.code, c.message, revision))
+}
+
+// observe updates what the generator knows about the cluster. before is the revision known when c began.
+func (r *mixedRun) observe(c *mixedCall, before int64) {
+	if c.code != codes.OK && !c.uncertain() && !strings.HasPrefix(c.method, "Cluster/") {
+		return
+	}
+	switch req := c.req.(type) {
 	case *pb.TxnRequest:
 		putsAfterOpenDelete(req, func(*pb.DeleteRangeRequest, *pb.PutRequest) {
-			for revision := before + 1; via == r.etcd && revision <= r.gen.revision; revision++ {
+			for revision := before + 1; c.via == r.etcd && revision <= r.gen.revision; revision++ {
 				r.rewritten[revision] = true
 			}
 		})
 	case *pb.DowngradeRequest:
-		r.downgraded = r.downgraded || req.Action == pb.DowngradeRequest_ENABLE && (o.code == codes.OK || uncertain)
+		// Cancel it before the last idle member is removed: see crashesEtcd.
+		r.requireSameDatabases()
+		r.retry(func(ctx context.Context) error {
+			cancel := &pb.DowngradeRequest{Action: pb.DowngradeRequest_CANCEL}
+			_, err := pb.NewMaintenanceClient(r.sluice.conn).Downgrade(ctx, cancel)
+			return err
+		})
 	case *pb.MemberAddRequest, *pb.MemberRemoveRequest, *pb.MemberUpdateRequest, *pb.MoveLeaderRequest:
 		r.observeMembers()
 	}
@@ -236,18 +295,30 @@ func (r *mixedRun) observeMembers() {
 	}
 }
 
-func (r *mixedRun) administer(method string, req proto.Message) outcome {
-	return r.send(oneOf(r.gen, r.members()...), "root", 1, method, req)
+// administer queues a call as root.
+func (r *mixedRun) administer(method string, req proto.Message) *mixedCall {
+	c := &mixedCall{via: oneOf(r.gen, r.members()...), user: "root", authRevision: 1, method: method, req: req}
+	r.enqueue(c)
+	return c
 }
 
 // restock enables authentication and gives the users fresh permissions. Without it, random changes would soon leave
 // every user with all permissions or none.
 func (r *mixedRun) restock() {
-	g := r.gen
-	for _, n := range []string{"1", "2", "3"} {
-		user, role := "u"+n, "r"+n
+	g, users, roles := r.gen, []string{"u1", "u2", "u3"}, []string{"r1", "r2", "r3"}
+	r.administer("Auth/UserAdd", &pb.AuthUserAddRequest{Name: "root", Password: "pass"})
+	for i, role := range roles {
 		r.administer("Auth/RoleDelete", &pb.AuthRoleDeleteRequest{Role: role})
+		r.administer("Auth/UserAdd", &pb.AuthUserAddRequest{Name: users[i], Password: "pass"})
+	}
+	r.flush()
+	r.administer("Auth/UserGrantRole", &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
+	for i, role := range roles {
 		r.administer("Auth/RoleAdd", &pb.AuthRoleAddRequest{Name: role})
+		r.administer("Auth/UserRevokeRole", &pb.AuthUserRevokeRoleRequest{Name: users[i], Role: "root"})
+	}
+	r.flush()
+	for i, role := range roles {
 		for range 2 + g.IntN(4) {
 			key := g.key()
 			r.administer("Auth/RoleGrantPermission", &pb.AuthRoleGrantPermissionRequest{
@@ -257,22 +328,22 @@ func (r *mixedRun) restock() {
 				},
 			})
 		}
-		r.administer("Auth/UserAdd", &pb.AuthUserAddRequest{Name: user, Password: "pass"})
-		r.administer("Auth/UserRevokeRole", &pb.AuthUserRevokeRoleRequest{Name: user, Role: "root"})
-		for _, holder := range []string{user, g.user()} {
+		for _, holder := range []string{users[i], g.user()} {
 			r.administer("Auth/UserGrantRole", &pb.AuthUserGrantRoleRequest{User: holder, Role: role})
 		}
 	}
-	r.administer("Auth/UserAdd", &pb.AuthUserAddRequest{Name: "root", Password: "pass"})
-	r.administer("Auth/UserGrantRole", &pb.AuthUserGrantRoleRequest{User: "root", Role: "root"})
+	r.flush()
 	r.administer("Auth/AuthEnable", &pb.AuthEnableRequest{})
 }
 
 func (r *mixedRun) clearAlarms() {
-	for _, m := range r.administer("Maintenance/Alarm", &pb.AlarmRequest{}).messages {
+	list := r.administer("Maintenance/Alarm", &pb.AlarmRequest{})
+	r.flush()
+	for _, m := range list.messages {
 		for _, a := range m.(*pb.AlarmResponse).Alarms {
 			r.administer("Maintenance/Alarm",
 				&pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.MemberID, Alarm: a.Alarm})
 		}
 	}
+	r.flush()
 }
