@@ -136,9 +136,14 @@ func (w *WAL) resume(wiped int64) (err error) {
 	if err := w.confirm(seg); err != nil {
 		return fmt.Errorf("make the end of segment %s durable: %w", seg.path, err)
 	}
-	w.openWatermark(w.dir)
 	for _, dir := range []string{w.dir, filepath.Dir(w.dir)} { // the names may be new, too
 		if err := w.syncDir(dir); err != nil {
+			return err
+		}
+	}
+	w.openWatermark(w.dir) // not before the last segment's name is durable
+	if w.trackSyncs {
+		if err := w.syncDir(w.dir); err != nil {
 			return err
 		}
 	}

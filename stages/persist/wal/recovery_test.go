@@ -161,7 +161,7 @@ func TestLostVoteIsRefused(t *testing.T) {
 // Each life is written with or without tracking, as in upgrades and rollbacks, and ends at a random disk operation.
 func TestPowerLossIsNeverTakenForDamage(t *testing.T) {
 	errPower := errors.New("power loss")
-	for seed := range uint64(*crashRounds) {
+	for seed := range uint64(4 * *crashRounds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		disk := fault.New()
 		create(t, tracked(disk)).Abandon()
