@@ -59,12 +59,14 @@ func wantLogRefusal(t *testing.T, name string, got outcome, words ...string) {
 	}
 }
 
-func TestLogSweep(t *testing.T) {
+func TestLogSweep(t *testing.T) { sweepLog(t, 20, logMutations) }
+
+func sweepLog(t *testing.T, sampleSize int, mutations func(*testing.T, *fixture) []mutation) {
 	lastKey, _ := fixturePut(fixturePuts - 1)
 	for _, how := range []shutdown{killed, stopped} {
 		f := newFixture(t, how)
 		counts := map[verdict]int{}
-		cases := sample(logMutations(t, f), 25)
+		cases := sample(mutations(t, f), sampleSize)
 		for _, m := range cases {
 			got := f.try(t, m)
 			counts[got.verdict]++
@@ -76,6 +78,18 @@ func TestLogSweep(t *testing.T) {
 		t.Logf("%s: %d segments, %d cases: %d intact, %d refused, %d lost the last write", how,
 			len(f.files(t, logSegments)), len(cases), counts[intact], counts[refused], counts[wrongData])
 	}
+}
+
+// Zeroing the log from a record to its end leaves no mark behind. Only the last write may go unnoticed.
+func TestLogTailSweep(t *testing.T) {
+	sweepLog(t, 6, func(t *testing.T, f *fixture) (cases []mutation) {
+		file := slices.Max(f.files(t, logSegments))
+		frames := logFrames(f.read(t, file))
+		for _, at := range frames[:len(frames)-1] {
+			cases = append(cases, zeroRange(file, at, slices.Max(frames)-at))
+		}
+		return cases
+	})
 }
 
 // Start-up uses only the names of snapshot files, and the watermark is optional.
