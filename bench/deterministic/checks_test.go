@@ -17,7 +17,7 @@ func (p *process) checkElection(term uint64) {
 	if earlier := s.leaders[term]; earlier != nil {
 		s.fail("two leaders: %s won term %d, which %s has led", p.name, term, earlier.name)
 	}
-	s.leaders[term] = p
+	s.leaders[term], s.newestTerm = p, max(s.newestTerm, term)
 }
 
 // checkApplied requires the same entry at each index on all members.
@@ -36,6 +36,7 @@ func (p *process) checkApplied(e *raftpb.Entry) {
 func (s *simulation) commit(e *raftpb.Entry) {
 	index, op, before := e.GetIndex(), decode(e), s.history[s.history.last()]
 	s.history = append(s.history, before.after(e, op))
+	s.history[index].committedBy = max(s.newestTerm, 1)
 	if e.GetTerm() == 1 {
 		return // every founder writes these entries itself
 	}
@@ -73,9 +74,12 @@ func (m *member) checkCommittedKept() {
 	if !m.durable.has(m.committed, h[m.committed].entry.GetTerm()) {
 		m.sim.fail("%s lost committed entry %d", m.name, m.committed)
 	}
-	// An entry of an earlier term may still be overwritten on a member that was not part of its quorum.
-	if last := h[h.last()].entry; m.durable.has(last.GetIndex(), last.GetTerm()) && m.durable.term >= last.GetTerm() {
-		m.committed = h.last()
+	for index := m.committed + 1; index <= h.last(); index++ {
+		// Until the member reaches the term of the commit, a deposed leader may still overwrite its copy.
+		if !m.durable.has(index, h[index].entry.GetTerm()) || m.durable.term < h[index].committedBy {
+			break
+		}
+		m.committed = index
 	}
 }
 
@@ -115,6 +119,10 @@ func (p *process) checkRecovery() {
 	p.checkLogMatching(boot.Term, boot.Entries)
 	p.checkCommittedKept()
 	p.checkState()
+	// Quorums of configurations that are two changes apart need not overlap.
+	if n := p.confChanges(max(now.commit, uint64(len(s.founders)))+1, now.last()); n > 1 && !*outcomesOnly {
+		s.fail("%s started with %d uncommitted membership changes", p.name, n)
+	}
 }
 
 // position identifies an entry.
@@ -153,7 +161,7 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	switch m.GetType() {
 	case raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow,
 		raftpb.MsgReadIndexResp:
-		ok = log.vote == p.id && !p.hasConfChange(log.commit+1, m.GetCommit())
+		ok = log.vote == p.id && p.confChanges(log.commit+1, m.GetCommit()) == 0
 	case raftpb.MsgVoteResp:
 		ok = m.GetReject() || log.vote == m.GetTo()
 	case raftpb.MsgAppResp:
@@ -167,15 +175,15 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	}
 }
 
-// hasConfChange reports whether the member's durable entries from first to last include a membership change.
-func (p *process) hasConfChange(first, last uint64) bool {
+// confChanges counts the membership changes among the member's durable entries from first to last.
+func (p *process) confChanges(first, last uint64) (count int) {
 	log := &p.durable
 	for index := max(first, log.base+1); index <= min(last, log.last()); index++ {
 		if p.sim.sightings[position{log.terms[index-log.base-1], index}].entry.GetType() == raftpb.EntryConfChange {
-			return true
+			count++
 		}
 	}
-	return false
+	return count
 }
 
 // checkReply requires that an acknowledged request is durable on the member that replies. The same step checks the
@@ -196,6 +204,9 @@ func (p *process) checkReply(r *request, result wire.Result) {
 // checkRead requires that a read index covers every entry that any member had applied when the read began.
 func (p *process) checkRead(round, index uint64) {
 	p.sim.trace(p.name, "read index", index)
+	if round > p.round && !*outcomesOnly {
+		p.sim.fail("stale read: %s accepted a read index that it never requested", p.name)
+	}
 	for waiting, floor := range p.reads {
 		if waiting <= round {
 			if index < floor {

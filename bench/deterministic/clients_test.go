@@ -77,6 +77,16 @@ func (p *process) changeMembership() {
 	default:
 		change = members.Remove(pick(s.rng, current.all()...))
 	}
+	p.proposeChange(change)
+}
+
+func (p *process) removeMember() {
+	if ids := p.sim.history.membership().all(); len(ids) > 0 {
+		p.proposeChange(members.Remove(pick(p.sim.rng, ids...)))
+	}
+}
+
+func (p *process) proposeChange(change *raftpb.ConfChange) {
 	id, r := p.newRequest()
 	change.Id, r.membership = &id, true
 	p.do(func() error {
@@ -84,7 +94,7 @@ func (p *process) changeMembership() {
 		if err != nil {
 			return err
 		}
-		return p.stepped.Raft().Propose(s.ctx, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Data: data}})
+		return p.stepped.Raft().Propose(p.sim.ctx, []*raftpb.Entry{{Type: raftpb.EntryConfChange.Enum(), Data: data}})
 	})
 }
 

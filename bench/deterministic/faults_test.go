@@ -11,9 +11,10 @@ import (
 type hazards struct {
 	loss, delay, duplicate float64 // of a message
 	powerLoss              float64 // of a crash; otherwise it is a kill
+	stallInElection        float64 // of the log disk, when a member is without a leader
 
 	crashAfterElection, crashAfterVote, crashAfterReply, crashAfterChange float64
-	crashInBoot, crashInInstall                                           float64
+	crashInBoot, crashInInstall, crashInCatchUp, crashInRead              float64
 }
 
 // drawHazards leaves many hazards out of each run: with all of them at once, a cluster never gets far.
@@ -21,8 +22,10 @@ func drawHazards(rng *rand.Rand) hazards {
 	maybe := func(p float64) float64 { return pick(rng, 0, 0, p/4, p) }
 	return hazards{
 		loss: maybe(0.15), delay: maybe(0.1), duplicate: maybe(0.1), powerLoss: pick(rng, 0.2, 0.8, 1),
+		stallInElection:    maybe(0.3),
 		crashAfterElection: maybe(0.7), crashAfterVote: maybe(0.3), crashAfterReply: maybe(0.05),
-		crashAfterChange: maybe(1), crashInBoot: maybe(0.3), crashInInstall: maybe(0.7),
+		crashAfterChange: maybe(1), crashInBoot: maybe(0.3),
+		crashInInstall: maybe(0.7), crashInCatchUp: maybe(0.3), crashInRead: maybe(0.5),
 	}
 }
 
@@ -46,7 +49,9 @@ var disruptions = []disruption{
 	{"transfers leadership", (*process).transfer},
 	{"replaces a dead leader", (*process).campaign},
 	{"changes membership", (*process).changeMembership},
+	{"removes a member", (*process).removeMember},
 	{"changes membership repeatedly", (*process).reconfigure},
+	{"misses membership changes", func(p *process) { p.isolate(); pick(p.sim.rng, p.sim.running()...).reconfigure() }},
 }
 
 // drawDisruptions returns a random subset, in which repeats give weight.

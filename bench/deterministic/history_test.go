@@ -16,10 +16,11 @@ const keys = 4
 type history []state
 
 type state struct {
-	entry      *raftpb.Entry
-	revision   int64
-	values     [keys][]byte
-	membership *membership
+	entry       *raftpb.Entry
+	committedBy uint64 // the entry was committed in this term or an earlier one
+	revision    int64
+	values      [keys][]byte
+	membership  *membership
 }
 
 type membership struct {

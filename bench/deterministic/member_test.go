@@ -75,6 +75,7 @@ func (m *member) start() {
 	if s.chance(0.5) { // --initial-election-tick-advance
 		p.do(func() error { return p.stepped.Raft().Advance(s.ctx, electionTicks-1) })
 	}
+	p.read() // a late response to the previous process must not satisfy it
 	drift := s.upTo(heartbeat/5) - heartbeat/10
 	p.every(heartbeat+drift, func() error { p.stepped.Raft().Tick(); return nil })
 	p.every(s.batchInterval, func() error { p.stepped.EndBatch(); return nil })
@@ -167,6 +168,9 @@ func (p *process) crashSoon(probability float64) {
 }
 
 func (p *process) Standing(st replicate.Standing) {
+	if st.Leader == 0 && p.sim.chance(p.sim.hazards.stallInElection) {
+		p.stall(runtime.TaskPersist)
+	}
 	if st.Leading && p.sim.leaders[st.Term] != p {
 		p.checkElection(st.Term)
 		p.crashSoon(p.sim.hazards.crashAfterElection)
@@ -179,6 +183,9 @@ func (p *process) Applied(entries []*raftpb.Entry) {
 	}
 	for _, e := range entries {
 		p.checkApplied(e)
+		if e.GetType() == raftpb.EntryConfChange && e.GetTerm() > 1 && e.GetIndex() > p.applied {
+			p.crashSoon(p.sim.hazards.crashAfterChange / 2)
+		}
 	}
 	p.checkState()
 }

@@ -61,6 +61,8 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 		}
 		if m.GetType() == raftpb.MsgVoteResp {
 			t.crashSoon(s.hazards.crashAfterVote)
+		} else if m.GetType() == raftpb.MsgReadIndex {
+			t.crashSoon(s.hazards.crashInRead)
 		}
 	}
 	return refused
@@ -128,6 +130,9 @@ func (p *process) receive(encoded []byte) error {
 	m, err := wire.DecodeMessage(encoded)
 	if err != nil {
 		return err
+	}
+	if len(m.GetEntries()) > 2 && p.sim.chance(p.sim.hazards.crashInCatchUp) {
+		p.disk.fuse = 1 + p.sim.rng.IntN(4)
 	}
 	return p.ports.Inbox.Receive(p.sim.ctx, peer.Input{Messages: []*raftpb.Message{m}})
 }

@@ -1,0 +1,85 @@
+package deterministic
+
+import (
+	"bytes"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+)
+
+var mutants = flag.Bool("mutants", false, "check that the search finds removed safeguards; builds a binary for each")
+
+// mutant is a source change that removes one safeguard.
+type mutant struct {
+	name           string
+	file, old, new string
+	outcomesOnly   bool   // the search must reach the harm itself
+	want           string // pattern of the violation
+}
+
+func TestSearchFindsRemovedSafeguards(t *testing.T) {
+	if !*mutants {
+		t.Skip("needs -mutants")
+	}
+	for _, m := range []mutant{{
+		name: "vote requests do not wait for the disk",
+		file: "stages/replicate/ready.go", old: "deferVoteRequests(rd.Messages)", new: "rd.Messages",
+		outcomesOnly: true, want: "two leaders|divergence",
+	}, {
+		name: "membership changes do not wait for the disk",
+		file: "stages/replicate/core_durability.go", old: "return len(g.pending) > 0 &&", new: "return false &&",
+		outcomesOnly: true, want: "no progress",
+	}, {
+		name: "a departing leader commits its own removal",
+		file: "stages/replicate/core_departure.go", old: "len(voters) != 2", new: "true",
+		outcomesOnly: true, want: "no progress",
+	}, {
+		name: "any read index is accepted",
+		file: "stages/replicate/ready.go", old: " || round > c.round", new: "",
+		want: "stale read",
+	}, {
+		name: "entries are not synced",
+		file: "stages/persist/core.go", old: "step{entries: entries})\n\tp.sync = true", new: "step{entries: entries})",
+		outcomesOnly: true, want: "before it was durable",
+	}} {
+		t.Run(m.name, func(t *testing.T) {
+			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",
+				"-run=TestClusterStaysSafeAndRecovers", fmt.Sprint("-seed=", *firstSeed), fmt.Sprint("-seeds=", *seeds),
+				fmt.Sprint("-outcomes-only=", m.outcomesOnly)).CombinedOutput()
+			found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
+			if found == nil {
+				t.Fatalf("want a violation that matches %q, got:\n%s", m.want, out)
+			}
+			t.Logf("%s", found)
+		})
+	}
+}
+
+// overlay writes the changed source file and returns the argument for the go command's -overlay flag.
+func (m mutant) overlay(t *testing.T) string {
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	original, err := filepath.Abs(filepath.Join("..", "..", m.file))
+	check(err)
+	source, err := os.ReadFile(original)
+	check(err)
+	if n := bytes.Count(source, []byte(m.old)); n != 1 {
+		t.Fatalf("%s contains %q %d times, want once: update the mutant", m.file, m.old, n)
+	}
+	dir := t.TempDir()
+	changed, overlay := filepath.Join(dir, "mutant.go"), filepath.Join(dir, "overlay.json")
+	check(os.WriteFile(changed, bytes.Replace(source, []byte(m.old), []byte(m.new), 1), 0o600))
+	text, err := json.Marshal(map[string]map[string]string{"Replace": {original: changed}})
+	check(err)
+	check(os.WriteFile(overlay, text, 0o600))
+	return overlay
+}
