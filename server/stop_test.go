@@ -23,7 +23,8 @@ import (
 )
 
 // breakOnSignal names what a daemon of these tests loses at SIGUSR1: "file=device" puts the device in the place
-// of every descriptor of the file, so that the kernel fails what is done with it.
+// of every descriptor of the file, so that the kernel fails what is done with it. A regular file in
+// place of the device is opened read-only.
 const breakOnSignal = "SLUICE_TEST_BREAK"
 
 // awaitBreak waits for the signal. It runs in the daemon.
@@ -32,7 +33,11 @@ func awaitBreak(rule string) {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGUSR1)
 	<-signals
-	with, err := os.OpenFile(device, os.O_RDWR, 0)
+	mode := os.O_RDONLY
+	if strings.HasPrefix(device, "/dev/") {
+		mode = os.O_RDWR
+	}
+	with, err := os.OpenFile(device, mode, 0)
 	if err != nil {
 		panic(err)
 	}
@@ -273,9 +278,12 @@ func TestBrokenDiskEndsTheProcess(t *testing.T) {
 		text *regexp.Regexp
 	}{
 		// The log's writer and the worker that zeroes ahead of it have a handle each: either may be first.
+		// The file check can also notice the lost write before the sync fails.
 		"sync of the log": {"*.wal=/dev/null",
-			regexp.MustCompile(`^fatal: member failed: stage (persist: write log: sync segment |persist-prepare: sync segment )`)},
-		"commit of the backend": {"db=/dev/full", regexp.MustCompile(`^fatal: member failed: stage backend: commit to `)},
+			regexp.MustCompile(`^fatal: member failed: stage (persist: write log: sync segment |persist-prepare: sync segment |` +
+				`\S+ log segment .* while in use)`)},
+		"commit of the backend": {"db=data/member/snap/db",
+			regexp.MustCompile(`^fatal: member failed: stage backend: commit to `)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

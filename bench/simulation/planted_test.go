@@ -11,6 +11,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"sluice/bench/traffic"
+	"sluice/stages/wire"
 )
 
 // named are some of the troubles.
@@ -75,8 +76,16 @@ func changeValue(c *cluster, _ *rand.Rand) {
 		return
 	}
 	err = db.Update(func(tx *bolt.Tx) error {
-		key, value := tx.Bucket([]byte("key")).Cursor().Last()
-		return tx.Bucket([]byte("key")).Put(bytes.Clone(key), append(bytes.Clone(value[:len(value)-1]), 'X'))
+		// The record must stay well-formed, or the member refuses to start and no hash is compared.
+		cursor := tx.Bucket([]byte("key")).Cursor()
+		for key, record := cursor.Last(); key != nil; key, record = cursor.Prev() {
+			var kv wire.KeyValue
+			if kv.Decode(record) == nil && len(kv.Value) > 0 {
+				kv.Value = append(bytes.Clone(kv.Value), 'X')
+				return cursor.Bucket().Put(bytes.Clone(key), kv.Append(nil))
+			}
+		}
+		return nil
 	})
 	if err != nil {
 		c.fail("change the database: %w", err)
