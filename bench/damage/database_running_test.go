@@ -103,7 +103,8 @@ func targetReaders(ctx context.Context, c *clientv3.Client) map[string]func() er
 		"read txn": func() error { return errorOf(c.Txn(ctx).If(equal).Commit()) },
 		"hashkv":   func() error { return errorOf(c.HashKV(ctx, c.Endpoints()[0], 0)) },
 		"stream": func() error {
-			stream, err := pb.NewKVClient(c.ActiveConnection()).RangeStream(ctx, &pb.RangeRequest{Key: []byte(targetKey)})
+			kv := pb.NewKVClient(c.ActiveConnection())
+			stream, err := kv.RangeStream(ctx, &pb.RangeRequest{Key: []byte(targetKey)})
 			if err != nil {
 				return err
 			}

@@ -54,7 +54,8 @@ func runWithKillSwitch(control, dir string, argv []string) error {
 		deliver := 0
 		switch signal := status.StopSignal(); signal {
 		case unix.SIGTRAP, unix.SIGSTOP: // the exec, or a new thread
-			_ = unix.PtraceSetOptions(thread, unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL)
+			_ = unix.PtraceSetOptions(thread,
+				unix.PTRACE_O_TRACESYSGOOD|unix.PTRACE_O_TRACECLONE|unix.PTRACE_O_EXITKILL)
 		case syscallStop:
 			if call := fileChange(thread, dir); call != "" && killDue(control, &calls) {
 				_ = unix.Kill(pid, unix.SIGKILL)

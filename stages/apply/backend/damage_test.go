@@ -24,7 +24,8 @@ func noError(t testing.TB, err error) {
 
 func wantDamage(t *testing.T, err error, path, text string) {
 	t.Helper()
-	if damage, ok := errors.AsType[*DamageError](err); !ok || damage.Path != path || !strings.Contains(err.Error(), text) {
+	damage, ok := errors.AsType[*DamageError](err)
+	if !ok || damage.Path != path || !strings.Contains(err.Error(), text) {
 		t.Fatalf("got %v, want damage to %s with %q", err, path, text)
 	}
 }
@@ -78,7 +79,7 @@ func TestStructuralDamageStopsEveryAccess(t *testing.T) {
 	}
 	// Each returns an offset in the branch page and the bytes to write there.
 	damages := map[string]func(root int) (int, []byte){
-		"cycle":          func(root int) (int, []byte) { return 24, binary.NativeEndian.AppendUint64(nil, uint64(root)) },
+		"cycle":          func(id int) (int, []byte) { return 24, binary.NativeEndian.AppendUint64(nil, uint64(id)) },
 		"child too far":  func(int) (int, []byte) { return 24, binary.NativeEndian.AppendUint64(nil, 1<<40) },
 		"fewer elements": func(int) (int, []byte) { return 10, binary.NativeEndian.AppendUint16(nil, 1) },
 		"huge overflow":  func(int) (int, []byte) { return 12, binary.NativeEndian.AppendUint32(nil, 1<<31) },

@@ -69,7 +69,7 @@ func fileWithRecord(t *testing.T, path string) *backend.Backend {
 func TestRecallReportsDamageAndLaterReadsFail(t *testing.T) {
 	for want, damage := range map[string]func([]byte) []byte{
 		"truncated":  func([]byte) []byte { return nil },
-		"revision 2": func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\x08precious"), []byte("\x48precious")) },
+		"revision 2": func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("\x08prec"), []byte("\x48prec")) },
 	} {
 		path := filepath.Join(t.TempDir(), "db")
 		b := fileWithRecord(t, path)
