@@ -120,6 +120,7 @@ type pendingAppend struct {
 	Append
 	owned   bool // the slices are ours to append to
 	patient bool // see core.patient
+	votes   bool // has a new term or vote
 	bytes   int64
 }
 
@@ -275,7 +276,9 @@ func (c *core) tick(now, every int64) {
 	c.lastTick = now
 	c.forgetAfter = max(c.forgetAfter-1, 0)
 	c.impatient = true
-	c.node.Tick()
+	if !c.storingVote() {
+		c.node.Tick()
+	}
 	c.watchTransfers()
 	c.closeWindow()
 	c.wantedFor = max(c.wantedFor-1, 0)

@@ -28,6 +28,13 @@ func deferVoteRequests(msgs []*raftpb.Message) []*raftpb.Message {
 	return slices.DeleteFunc(msgs, isVote)
 }
 
+// storingVote reports whether this member's part in an election waits for its disk. The election timer pauses
+// meanwhile. Otherwise the candidate's sync and the voter's would both have to fit in one timeout.
+func (c *core) storingVote() bool {
+	return c.standing.Leader == 0 && (slices.ContainsFunc(c.inFlight, func(w write) bool { return w.votes }) ||
+		slices.ContainsFunc(c.appends, func(p pendingAppend) bool { return p.votes }))
+}
+
 // confGate hides a committed membership change from apply and from peers until a commit index that covers it is synced.
 //
 // A member can normally relearn a lost commit index. That takes a quorum of the configuration it restarts with, and
@@ -97,11 +104,13 @@ func (g *confGate) synced(commit uint64) (resend []*raftpb.Message) {
 type write struct {
 	bytes  int64
 	commit uint64 // durable once acknowledged; 0 unless the Append asked for a sync
+	votes  bool   // has a new term or vote
 }
 
 func (p *pendingAppend) write() write {
+	w := write{bytes: p.bytes, votes: p.votes}
 	if p.Sync {
-		return write{p.bytes, p.HardState.GetCommit()}
+		w.commit = p.HardState.GetCommit()
 	}
-	return write{bytes: p.bytes}
+	return w
 }

@@ -109,3 +109,19 @@ func TestTransferFromAnEarlierTermIsDropped(t *testing.T) {
 		t.Errorf("successor: %+v, want it to lead term %d", st, term+1)
 	}
 }
+
+// If the timer ran during the write, two syncs would have to fit in one timeout, and slow disks would elect nobody.
+func TestElectionTimerWaitsForTheVoteToBeDurable(t *testing.T) {
+	c := newCluster(t, 3, func(s *Settings) { s.PreVote = false })
+	for _, m := range c.members {
+		m.stalled = true
+	}
+	c.tick(100)
+	for id, m := range c.members {
+		if term := m.c.standing.Term; term != 2 {
+			t.Errorf("member %d reached term %d while it was writing term 2", id, term)
+		}
+		m.stalled = false
+	}
+	c.elect()
+}

@@ -168,16 +168,17 @@ func (c *core) addAppend(m *raftpb.Message) {
 	}
 	a.Sync = c.gate.hides(a.HardState.GetCommit())
 	c.answer(&a)
+	votes := a.HardState != nil && (m.GetTerm() != c.loggedTerm || m.GetVote() != c.loggedVote)
 	patient := c.patient(&a)
 	n := len(c.appends)
 	if n == 0 || a.Snapshot != nil {
-		p := pendingAppend{Append: a, bytes: entriesBytes(a.Entries), patient: patient}
+		p := pendingAppend{Append: a, bytes: entriesBytes(a.Entries), patient: patient, votes: votes}
 		c.appends = append(c.appends, p)
 		c.appendBytes += p.bytes
 		return
 	}
 	p := &c.appends[n-1]
-	p.patient, p.Sync = p.patient && patient, p.Sync || a.Sync
+	p.patient, p.votes, p.Sync = p.patient && patient, p.votes || votes, p.Sync || a.Sync
 	if !p.owned {
 		p.Entries = append([]*raftpb.Entry(nil), p.Entries...)
 		p.Responses = append([]*raftpb.Message(nil), p.Responses...)
