@@ -3,6 +3,7 @@ package apply
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -22,13 +23,16 @@ import (
 
 // verifyImage decodes every bucket of a snapshot before it is sent, so that damage stops this member and not the
 // receiver or a later restore.
-func verifyImage(r backend.Reader) (err error) {
+func verifyImage(ctx context.Context, r backend.Reader) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	_, membersErr := members.Load(r, discardWrites{}, 0, 0)
 	_, leaseErr := lease.Load(r, discardWrites{}, 0)
 	_, authErr := auth.Load(r, discardWrites{}, nil)
 	_, alarmErr := alarms.Load(r, discardWrites{})
-	return backend.Report(r, cmp.Or(membersErr, leaseErr, authErr, alarmErr, checkTables(r), mvcc.Verify(r)))
+	if err := cmp.Or(membersErr, leaseErr, authErr, alarmErr, checkTables(r)); err != nil {
+		return backend.Report(r, err)
+	}
+	return mvcc.Verify(ctx, r)
 }
 
 type discardWrites struct{}

@@ -3,29 +3,41 @@ package mvcc
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
+	"hash/maphash"
 	"runtime/debug"
 
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
 
-// Verify reads every record in r and reports the first that is invalid or missing as damage.
-func Verify(r backend.Reader) (err error) {
+// Verify reads every record in r and reports the first that is invalid or missing as damage. It makes the same
+// checks as Load, and stops early if ctx ends.
+func Verify(ctx context.Context, r backend.Reader) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	finished, scheduled, err := compactionRevisions(r)
 	if err != nil {
 		return backend.Report(r, err)
 	}
-	order := sequenceAfter(max(finished, scheduled))
+	compactRev := max(finished, scheduled)
+	order := sequenceAfter(compactRev)
+	lineages, seed := map[[2]uint64]lineage{}, [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
 	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
 		var rev revision
-		if rev, _, err = readRecord(key, value); err == nil {
+		var kv wire.KeyValue
+		if rev, kv, err = readRecord(key, value); err == nil {
 			err = order.add(rev, value)
 		}
-		return err == nil
+		if err == nil && rev.main > compactRev {
+			id := [2]uint64{maphash.Bytes(seed[0], kv.Key), maphash.Bytes(seed[1], kv.Key)} // keys can be long
+			l := lineages[id]
+			err = l.add(rev, kv.CreateRevision, kv.Version, compactRev)
+			lineages[id] = l
+		}
+		return err == nil && ctx.Err() == nil
 	})
-	return backend.Report(r, err)
+	return cmp.Or(backend.Report(r, err), ctx.Err())
 }
 
 func compactionRevisions(r backend.Reader) (finished, scheduled int64, err error) {
@@ -116,39 +128,6 @@ func checkSequence(chunks []*loadChunk, compactRev int64) error {
 	return nil
 }
 
-// follows reports whether r can be the next record of a key after prev, which is nil if r is the key's first.
-//
-// It demands nothing of a generation that began at or below compactRev and has no record left there: etcd's
-// compaction drops the put of a key that was deleted and put again in the compaction revision.
-func (r *loadRecord) follows(prev *loadRecord, compactRev int64) bool {
-	live := prev != nil && !prev.deleted()
-	complete := compactRev <= 1 || prev != nil && prev.main > compactRev // nothing before r was compacted
-	switch {
-	case r.main <= compactRev:
-		return true
-	case r.deleted():
-		return live || !complete
-	case live && (complete || r.create == prev.create):
-		return r.create == prev.create && r.version == prev.version+1
-	}
-	return r.version == 1 || !complete && r.create <= compactRev
-}
-
-// checkHistory checks the records of one key, oldest first, and keeps the first error.
-func (b *builder) checkHistory(recs []sortKey) {
-	var prev *loadRecord
-	for i := 0; i < len(recs) && b.err == nil; i++ {
-		r := b.record(&recs[i])
-		if !r.follows(prev, b.compactRev) {
-			b.err = recordError(r.revision, "does not continue the history of its key")
-		}
-		if r.main > b.compactRev && r.version > 1 && (prev == nil || prev.deleted()) {
-			return // etcd renumbers a generation without a beginning when it restarts
-		}
-		prev = r
-	}
-}
-
 // abort reports a non-nil err as damage and panics with it. backend.Catch turns the panic into the error of a read.
 // In apply it ends the stage, so that a local fault never becomes the result of an entry.
 func (st *state) abort(err error) {
@@ -181,6 +160,6 @@ func (st *state) fetch(key []byte, r record, newest *entry) (value []byte, kv wi
 // looks for it.
 func (s *Store) decodeRecalled(kv *wire.KeyValue, value []byte) {
 	if err := kv.Decode(value); err != nil {
-		s.abort(cmp.Or(Verify(s.reader), fmt.Errorf("a record cannot be decoded: %w", err)))
+		s.abort(cmp.Or(Verify(context.Background(), s.reader), fmt.Errorf("a record cannot be decoded: %w", err)))
 	}
 }

@@ -31,9 +31,10 @@ func TestLoadChecksHistory(t *testing.T) {
 		"revision missing":       {2, []stored{first, put(4, 0, "b", 4, 1)}, "3.0 (revision 3) is missing"},
 		"sub revision missing":   {0, []stored{first, put(2, 2, "b", 2, 1)}, "2.1 (revision 2) is missing"},
 		"wrong mod revision":     {5, []stored{{revision{main: 3}, first.kv}}, "has mod revision 2"},
-		"version skipped":        {2, []stored{first, put(3, 0, "a", 2, 3)}, "does not continue"},
+		"version skipped":        {2, []stored{put(3, 0, "a", 3, 1), put(4, 0, "a", 3, 3)}, "does not continue"},
 		"key renamed":            {0, []stored{first, put(3, 0, "b", 2, 2)}, "does not continue"},
 		"created twice":          {0, []stored{first, put(3, 0, "a", 3, 1)}, "does not continue"},
+		"renumbered by etcd":     {4, []stored{put(4, 0, "a", 3, 2), put(5, 0, "a", 3, 3), put(6, 0, "a", 4, 3)}, ""},
 		"compacted gap":          {3, []stored{first, put(4, 0, "b", 4, 1)}, ""},
 		"bumped revision":        {9, []stored{first, {revision: revision{main: 9}}, put(10, 0, "a", 2, 2)}, ""},
 		"put compacted by etcd":  {5, []stored{put(6, 0, "a", 5, 2), put(7, 0, "a", 6, 2)}, ""},
@@ -43,9 +44,12 @@ func TestLoadChecksHistory(t *testing.T) {
 		for _, r := range c.records {
 			mem.Put(backend.Key, r.append(nil), r.kv.Append([]byte{}))
 		}
-		_, err := Load(mem, mem, Config{}, newLeases())
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: got %v, want %q", name, err, c.want)
+		_, loadErr := Load(mem, mem, Config{}, newLeases())
+		// A backup that passes Verify must load.
+		for _, err := range []error{loadErr, Verify(t.Context(), mem)} {
+			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+				t.Errorf("%s: got %v, want %q", name, err, c.want)
+			}
 		}
 	}
 }
