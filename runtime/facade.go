@@ -72,6 +72,10 @@ func (m *Member) ProposeConfChange(
 ) (wire.Result, error) {
 	if st := m.replicate.Standing(); cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == st.Leader {
 		m.replaceLeader(ctx, st.Term)
+		// An etcd leader silently drops a change that arrives before it has applied the previous term's entries.
+		settle, cancel := context.WithTimeout(ctx, m.cfg.Election)
+		_ = m.propose.Barrier(settle, nil) // best effort, like the transfer
+		cancel()
 	}
 	return m.propose.ProposeConfChange(ctx, cc, trip)
 }
