@@ -26,9 +26,14 @@ import (
 //
 // Rule: contract/disk-and-peer.md section 14.1.
 func (c *Config) standAlone(b *boot, t *members.Table) error {
+	last := b.last()
 	list, err := b.settle(t)
 	if err != nil {
 		return err
+	}
+	if b.last() < last {
+		c.Logger.Warn("discarding log entries that are not known to be committed; they may include acknowledged writes",
+			zap.Uint64("first-index", b.last()+1), zap.Uint64("last-index", last))
 	}
 	var changes []*raftpb.ConfChange
 	switch i := slices.IndexFunc(list, func(m members.Member) bool { return m.ID == b.local }); {

@@ -37,7 +37,8 @@ func (c *Config) checkLogLocation() error {
 	}
 	if wal.Exists(c.disk(), c.walDir()) {
 		return fmt.Errorf("found two logs, in %s (--wal-dir) and in %s: keep the one that belongs to database %s "+
-			"(after a restore without --wal-dir, the second) and move the other away", c.walDir(), standard, c.dbPath())
+			"(after a restore without --wal-dir, the second) and move the other directory away as a whole",
+			c.walDir(), standard, c.dbPath())
 	}
 	return fmt.Errorf("there is no log in %s (--wal-dir), but there is one in %s: move it, or start without --wal-dir",
 		c.walDir(), standard)

@@ -81,6 +81,11 @@ func (r *Recovery) checked() (*Recovery, error) {
 	return r, nil
 }
 
+// staleWatermarkHint completes an error whose only evidence is the watermark. A shell glob misses the hidden file, so
+// it can outlive its log.
+const staleWatermarkHint = " according to " + watermarkName +
+	" (delete that file only if you replaced the segments with those of a restore)"
+
 // checkTail looks in the log's directory for evidence of a sync beyond the last readable record.
 func (r *Recovery) checkTail() (err error) {
 	d := r.dec
@@ -99,7 +104,10 @@ func (r *Recovery) checkTail() (err error) {
 	}
 	switch {
 	case durable.seq > last.seq:
-		return d.damaged(fmt.Errorf("the log ends here, but segment %016x-*.wal was synced and is missing", durable.seq))
+		return d.damaged(fmt.Errorf("the log ends here, but segment %016x-*.wal was synced and is missing%s",
+			durable.seq, staleWatermarkHint))
+	case synced > d.off && r.remains.synced <= d.off:
+		return d.damaged(fmt.Errorf("the segment was synced up to offset %d%s", synced, staleWatermarkHint))
 	case synced > d.off:
 		return d.damaged(fmt.Errorf("the segment was synced up to offset %d", synced))
 	case d.off == 0 && r.dirtyEnd > sectorBytes && !r.cfg.UnsafeNoFsync: // a header is synced before any append
