@@ -40,9 +40,8 @@ func (s *simulation) commit(e *raftpb.Entry) {
 	if e.GetTerm() == 1 {
 		return // every founder writes these entries itself
 	}
-	// A configuration takes effect when the leader applies it, so the previous one may have committed the entry.
-	if !s.onQuorum(before.membership, e) && !s.onQuorum(before.membership.previous, e) {
-		s.fail("entry %d was applied before it was durable on a quorum", index)
+	if index > s.onQuorumUpTo {
+		s.fail("entry %d was applied before a leader committed it", index)
 	}
 	for _, m := range s.members {
 		m.checkCommittedKept()
@@ -58,10 +57,26 @@ func (s *simulation) commit(e *raftpb.Entry) {
 	}
 }
 
-func (s *simulation) onQuorum(m *membership, e *raftpb.Entry) bool {
+// checkLeaderCommit requires that an entry is durable on a quorum when a leader commits it. A step of raft may apply a
+// membership change, so the membership before or after the step counts.
+func (p *process) checkLeaderCommit(previous uint64) {
+	s, raft := p.sim, p.stepped.Raft()
+	before := p.configured
+	p.configured = max(p.applied, p.durable.base)
+	at := position{raft.Standing().CommittedTerm, raft.Committed()}
+	if at.index <= max(previous, s.onQuorumUpTo) {
+		return
+	}
+	if !s.onQuorum(s.history[before].membership, at) && !s.onQuorum(s.history[p.configured].membership, at) {
+		s.fail("%s committed entry %d before it was durable on a quorum", p.name, at.index)
+	}
+	s.onQuorumUpTo = at.index
+}
+
+func (s *simulation) onQuorum(m *membership, at position) bool {
 	copies := 0
 	for _, id := range m.voters {
-		if s.member(id).durable.has(e.GetIndex(), e.GetTerm()) {
+		if s.member(id).durable.has(at.index, at.term) {
 			copies++
 		}
 	}
@@ -106,7 +121,7 @@ func (p *process) checkState() {
 	}
 }
 
-// checkRecovery requires that a start finds everything that was synced, and a log that some leader has had.
+// checkRecovery requires that a start finds the synced hard state and committed entries, in a log that some leader had.
 func (p *process) checkRecovery() {
 	s, boot := p.sim, p.stepped.Recovered()
 	before, now := p.durable, recoveredLog(boot)
@@ -159,13 +174,17 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	}
 	var ok bool
 	switch m.GetType() {
-	case raftpb.MsgVote, raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow,
-		raftpb.MsgReadIndexResp:
+	case raftpb.MsgVote: // the winner of the term may have overwritten the log by now
+		ok = log.vote == p.id && (log.has(m.GetIndex(), m.GetLogTerm()) || p.sim.leaders[m.GetTerm()] != nil)
+	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap, raftpb.MsgTimeoutNow, raftpb.MsgReadIndexResp:
 		ok = log.vote == p.id && p.confChanges(log.commit+1, m.GetCommit()) == 0
 	case raftpb.MsgVoteResp:
 		ok = m.GetReject() || log.vote == m.GetTo()
 	case raftpb.MsgAppResp:
 		ok = m.GetReject() || log.last() >= m.GetIndex()
+		if _, own := p.sim.sightings[position{m.GetTerm(), m.GetIndex()}]; own && !m.GetReject() {
+			ok = log.has(m.GetIndex(), m.GetTerm())
+		}
 	default:
 		return
 	}
@@ -175,19 +194,23 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	}
 }
 
-// confChanges counts the membership changes among the member's durable entries from first to last.
+// confChanges counts the membership changes among the member's entries from first to last.
 func (p *process) confChanges(first, last uint64) (count int) {
 	log := &p.durable
-	for index := max(first, log.base+1); index <= min(last, log.last()); index++ {
-		if p.sim.sightings[position{log.terms[index-log.base-1], index}].entry.GetType() == raftpb.EntryConfChange {
+	for index := max(first, log.base+1); index <= last; index++ {
+		at := position{log.term, index} // the entries that a leader has not synced are its own
+		if index <= log.last() {
+			at.term = log.terms[index-log.base-1]
+		}
+		if p.sim.sightings[at].entry.GetType() == raftpb.EntryConfChange {
 			count++
 		}
 	}
 	return count
 }
 
-// checkReply requires that an acknowledged request is durable on the member that replies. The same step checks the
-// quorum, in commit.
+// checkReply requires that an acknowledged request is durable on the member that replies. The quorum was checked
+// when the entry was committed.
 func (p *process) checkReply(r *request, result wire.Result) {
 	s := p.sim
 	s.trace(p.name, "replied to request, index", result.ID, result.Index)

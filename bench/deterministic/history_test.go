@@ -25,7 +25,6 @@ type state struct {
 
 type membership struct {
 	voters, learners, removed []uint64 // ascending
-	previous                  *membership
 }
 
 func (h history) last() uint64            { return uint64(len(h) - 1) }
@@ -78,7 +77,7 @@ func (m *membership) after(change *raftpb.ConfChange) *membership {
 	without := func(ids []uint64) []uint64 {
 		return slices.DeleteFunc(slices.Clone(ids), func(other uint64) bool { return other == id })
 	}
-	next := &membership{m.voters, m.learners, m.removed, m}
+	next := &membership{m.voters, m.learners, m.removed}
 	switch kind := change.GetType(); {
 	case slices.Contains(m.removed, id), slices.Equal(m.voters, []uint64{id}): // refused
 	case kind == raftpb.ConfChangeAddLearnerNode:

@@ -29,14 +29,15 @@ type member struct {
 // process is one run of a member, from a start to a crash. It is the runtime.Observer of that run.
 type process struct {
 	*member
-	stepped   *runtime.Stepped
-	ports     runtime.NetworkConfig
-	scheduled [tasks]bool
-	stalled   [tasks]time.Duration // until when a task cannot run
-	applied   uint64
-	reads     map[uint64]uint64 // by round: the lowest read index that is not stale
-	round     uint64
-	muted     bool // messages in flight were lost with the process
+	stepped    *runtime.Stepped
+	ports      runtime.NetworkConfig
+	scheduled  [tasks]bool
+	stalled    [tasks]time.Duration // until when a task cannot run
+	applied    uint64
+	configured uint64            // the index of the membership that raft had after its last step
+	reads      map[uint64]uint64 // by round: the lowest read index that is not stale
+	round      uint64
+	muted      bool // messages in flight were lost with the process
 }
 
 func (p *process) alive() bool { return p.proc == p }
@@ -122,6 +123,9 @@ func (p *process) step(task runtime.Task) {
 	p.do(func() error {
 		p.sim.counts.steps++
 		p.sim.hash = mix(p.sim.hash, uint64(task))
+		if task == runtime.TaskReplicate {
+			defer p.checkLeaderCommit(p.stepped.Raft().Committed())
+		}
 		return p.stepped.Step(p.sim.ctx, task)
 	})
 }

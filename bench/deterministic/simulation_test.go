@@ -43,11 +43,12 @@ type simulation struct {
 	links    map[[2]uint64]*link
 
 	// The state of the checks.
-	history    history
-	leaders    map[uint64]*process
-	newestTerm uint64 // that had a leader
-	sightings  map[position]sighting
-	requests   map[uint64]*request
+	history      history
+	leaders      map[uint64]*process
+	newestTerm   uint64 // that had a leader
+	onQuorumUpTo uint64 // the highest index that a leader has committed
+	sightings    map[position]sighting
+	requests     map[uint64]*request
 }
 
 // counts shows what the runs exercised.
