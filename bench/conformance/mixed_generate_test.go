@@ -143,7 +143,7 @@ func (g *requestGenerator) typicalInteger(field string) int64 {
 	case strings.HasSuffix(field, "TTL"):
 		return 600 + g.Int64N(100)
 	case strings.HasSuffix(field, "revision"):
-		return oneOf(g, 0, 0, 0, 0, g.revision, g.revision+1-g.Int64N(10), 1-g.Int64N(4))
+		return oneOf(g, 0, 0, 0, g.revision, g.revision+1-g.Int64N(10), 1-g.Int64N(4), -2)
 	}
 	return g.Int64N(4)
 }
