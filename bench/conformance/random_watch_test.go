@@ -171,7 +171,7 @@ func TestRandomWatchStream(t *testing.T) {
 			if r, ok := req.(*pb.CompactionRequest); ok {
 				r.Revision = w.passed(r.Revision)
 			}
-			want, have := refSide.call(ctx, req), gotSide.call(ctx, req)
+			want, have := refSide.call(ctx, etcdEquivalent(req)), gotSide.call(ctx, req)
 			if diff := want.diff(have); diff != "" {
 				t.Fatalf("operation %d: %T %s\n%s", i, req, short(req), diff)
 			}
@@ -252,7 +252,9 @@ func (g *generator) change() proto.Message {
 	case n < 12:
 		return g.deleteRange()
 	case n < 18:
-		return g.txn(1)
+		r := g.txn(1)
+		closeDeletes(r)
+		return r
 	case n < 19:
 		return &pb.CompactionRequest{Revision: max(1, g.revision-int64(g.IntN(20))), Physical: g.chance(50)}
 	default:
