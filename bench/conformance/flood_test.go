@@ -30,7 +30,7 @@ var (
 // busy with other things. That the small one does not wait behind the flood's queue is shown in virtual time, by the
 // propose stage's own tests.
 //
-// The flood comes from a process of the lowest priority: floods come from other machines, and here it would otherwise
+// The flood comes from a process of low priority: floods come from other machines, and here it would otherwise
 // take the processor from the member and from the small client, and the figures would tell of the scheduler.
 func TestFlood(t *testing.T) {
 	d := floodTarget(t)

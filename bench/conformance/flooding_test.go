@@ -40,7 +40,7 @@ type flooded struct {
 	Failed        string // a put that failed otherwise
 }
 
-// beginFlood starts a flood in a process of its own, which has the lowest priority and ends with the test at the
+// beginFlood starts a flood in a process of its own, which has a low priority and ends with the test at the
 // latest. The returned function waits for its end.
 func beginFlood(ctx context.Context, t *testing.T, f flood) (wait func() flooded) {
 	t.Helper()
@@ -52,7 +52,11 @@ func beginFlood(ctx context.Context, t *testing.T, f flood) (wait func() flooded
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.CommandContext(ctx, "nice", "-n", "19", self)
+	niceness := "19"
+	if f.For < 10*time.Second { // beside busy tests, the lowest priority would not even let all clients connect
+		niceness = "5"
+	}
+	cmd := exec.CommandContext(ctx, "nice", "-n", niceness, self)
 	cmd.Env = append(os.Environ(), floodOrder+"="+string(order))
 	stdin, err := cmd.StdinPipe() // it ends when this does, even if the test is killed
 	if err != nil {
