@@ -286,7 +286,9 @@ func TestRemovedLeaderAnswersNoReads(t *testing.T) {
 	c := newCluster(t, 2, nil)
 	l := c.elect()
 	other := c.members[3-l.c.set.ID]
-	l.change(c, confChange(50, raftpb.ConfChangeRemoveNode, l.c.set.ID))
+	for _, m := range c.members { // applied directly: a proposal would make the leader step down first
+		m.c.configured(m.c.node.ApplyConfChange(confChange(50, raftpb.ConfChangeRemoveNode, l.c.set.ID)))
+	}
 	c.run()
 	c.isolate(l.c.set.ID)
 	other.c.forget()
