@@ -182,8 +182,9 @@ const leaderPolls = 10
 func (s *Server) askLeader(ctx context.Context, call func() error) error {
 	var limit <-chan time.Time
 	for {
+		leader := s.m.Leader() // a leader elected during the call has not been asked yet
 		err := call()
-		if !errors.Is(err, expire.ErrNotPrimary) || s.m.Leader() != 0 {
+		if !errors.Is(err, expire.ErrNotPrimary) || leader != 0 && s.m.Leader() == leader {
 			return err
 		}
 		if limit == nil {
