@@ -15,7 +15,7 @@ import (
 type identity struct {
 	info     fs.FileInfo
 	lastMark atomic.Int64 // offset of the newest mark, 0 if none; the log's writer stores it, CheckFiles loads it
-	seenMark int64        // lastMark at the previous CheckFiles
+	seenMark atomic.Int64 // lastMark at the previous CheckFiles
 }
 
 // identify returns the identity of f. Its info is nil on a simulated disk.
@@ -28,7 +28,7 @@ func identify(f File) *identity {
 }
 
 // CheckFiles returns an error if a segment in use was removed, replaced, truncated or overwritten with an older copy.
-// Writes to such a segment succeed, but the next start does not find them. One goroutine may call it, concurrently
+// Writes to such a segment succeed, but the next start does not find them. Any goroutine may call it, concurrently
 // with the writer.
 func (w *WAL) CheckFiles() error {
 	for _, x := range *w.held.Load() {
@@ -53,9 +53,9 @@ func (x extent) check() error {
 		return fmt.Errorf("log segment %s was replaced while in use", x.path)
 	}
 	// The newest mark may have been written after the overwrite, so the previous one is checked too.
-	previous := x.id.seenMark
-	x.id.seenMark = x.id.lastMark.Load()
-	for _, offset := range []int64{previous, x.id.seenMark} {
+	newest := x.id.lastMark.Load()
+	previous := x.id.seenMark.Swap(newest)
+	for _, offset := range []int64{previous, newest} {
 		if offset != 0 && x.lostMark(offset) {
 			return fmt.Errorf("log segment %s was truncated or overwritten at offset %d while in use", x.path, offset)
 		}
