@@ -92,7 +92,7 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			if (to == processRoom || to == bubbleRoom) && strings.HasSuffix(path, "_test.go") {
+			if (to == processRoom || to == bubbleRoom || to == "runtime/longtest") && strings.HasSuffix(path, "_test.go") {
 				continue // these are for the tests of all rooms
 			}
 			if room != toRoom && toRank >= rank {

@@ -1,0 +1,45 @@
+// Package longtest selects between the default and the long form of Sluice's tests.
+// Setting SLUICE_LONG_TESTS=1 selects the long form.
+//
+// It is not internal only because tests in every top-level directory import it.
+package longtest
+
+import (
+	"os"
+	"strconv"
+	"testing"
+)
+
+const variable = "SLUICE_LONG_TESTS"
+
+// Enabled reports whether the long form is selected. It panics if the variable is not a boolean.
+//
+// Call it from a test, not during package initialization: go test's result cache only tracks the variables that are
+// read while tests run.
+func Enabled() bool {
+	value := os.Getenv(variable)
+	if value == "" {
+		return false
+	}
+	enabled, err := strconv.ParseBool(value)
+	if err != nil {
+		panic(variable + " must be 1 or 0, not " + strconv.Quote(value))
+	}
+	return enabled
+}
+
+// Only skips the test unless the long form is selected.
+func Only(t testing.TB) {
+	t.Helper()
+	if !Enabled() {
+		t.Skip("long test: set " + variable + "=1 to run it")
+	}
+}
+
+// Pick returns long if the long form is selected, and short otherwise.
+func Pick[T any](short, long T) T {
+	if Enabled() {
+		return long
+	}
+	return short
+}
