@@ -117,14 +117,30 @@ func (m *Member) raiseNoSpace(ctx context.Context) error {
 		case <-m.stopping:
 			return nil
 		}
-		req := &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
-			Action: pb.AlarmRequest_ACTIVATE, MemberID: m.boot.local, Alarm: pb.AlarmType_NOSPACE,
-		}}
-		m.log.Warn("message exceeded backend quota; raising alarm", zap.Int64("quota-size-bytes", m.cfg.QuotaBytes))
-		if _, err := m.propose.Propose(ctx, m.asRoot(req), propose.System); err != nil && ctx.Err() == nil {
+		if err := m.RaiseNoSpace(ctx); err != nil && ctx.Err() == nil {
 			m.log.Warn("failed to raise alarm", zap.Error(err)) // apply asks again with the next write
 		}
 	}
+}
+
+// RaiseNoSpace activates this member's NOSPACE alarm and waits until it is applied. It does nothing if the alarm is
+// already active.
+func (m *Member) RaiseNoSpace(ctx context.Context) error {
+	for _, a := range m.Tables().Alarms {
+		if a.MemberID == m.boot.local && a.Alarm == pb.AlarmType_NOSPACE {
+			return nil
+		}
+	}
+	total, _, quota := m.DBSize()
+	m.log.Warn("message exceeded backend quota; raising alarm",
+		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total))
+	result, err := m.propose.Propose(ctx, m.asRoot(&pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
+		Action: pb.AlarmRequest_ACTIVATE, MemberID: m.boot.local, Alarm: pb.AlarmType_NOSPACE,
+	}}), propose.System)
+	if err != nil {
+		return err
+	}
+	return result.Err
 }
 
 // publish makes this member's name and client URLs known through the log, at every start; then the member
