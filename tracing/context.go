@@ -1,6 +1,12 @@
 package tracing
 
-import "encoding/hex"
+import (
+	"context"
+	"encoding/hex"
+
+	"go.opentelemetry.io/otel/propagation"
+	"go.opentelemetry.io/otel/trace"
+)
 
 // Context says which trace something belongs to, and which span it hangs under: W3C trace context, level 1.
 type Context struct {
@@ -41,32 +47,9 @@ func DecodeContext(b []byte) (c Context, ok bool) {
 	return c, c.Valid()
 }
 
-// ParseTraceparent reads the W3C header: "00-<32 hex digits>-<16 hex digits>-<2 hex digits>", lower case. Later
-// versions may go on behind that, version ff is invalid.
-//
-// Rule: W3C Trace Context, section 3.2.
+// ParseTraceparent parses a W3C traceparent header. It reports false if the header is invalid.
 func ParseTraceparent(s string) (c Context, ok bool) {
-	const size = 2 + 1 + 32 + 1 + 16 + 1 + 2
-	if len(s) < size || s[2] != '-' || s[35] != '-' || s[52] != '-' {
-		return Context{}, false
-	}
-	if s[:2] == "ff" || s[:2] == "00" && len(s) != size || len(s) > size && s[size] != '-' {
-		return Context{}, false
-	}
-	for i := range size {
-		if s[i] >= 'A' && s[i] <= 'F' {
-			return Context{}, false
-		}
-	}
-	var version, flags [1]byte
-	for _, part := range []struct {
-		to   []byte
-		from string
-	}{{version[:], s[:2]}, {c.Trace[:], s[3:35]}, {c.Span[:], s[36:52]}, {flags[:], s[53:55]}} {
-		if _, err := hex.Decode(part.to, []byte(part.from)); err != nil {
-			return Context{}, false
-		}
-	}
-	c.Sampled = flags[0]&1 != 0
-	return c, c.Valid()
+	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": s})
+	parent := trace.SpanContextFromContext(ctx)
+	return Context{Trace: parent.TraceID(), Span: parent.SpanID(), Sampled: parent.IsSampled()}, parent.IsValid()
 }

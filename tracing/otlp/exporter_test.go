@@ -240,7 +240,7 @@ func reference() *tracepb.ResourceSpans {
 				StartTimeUnixNano: 6, EndTimeUnixNano: 8, Flags: 1,
 				Links: []*tracepb.Span_Link{{TraceId: id(5, 16), SpanId: id(4, 8), Flags: 1}},
 			}),
-			in("go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc", "0.68.0", &tracepb.Span{
+			in("sluice/server/rpc", "1.2", &tracepb.Span{
 				TraceId: id(1, 16), SpanId: id(2, 8), Name: "etcdserverpb.KV/Put", Kind: tracepb.Span_SPAN_KIND_SERVER,
 				StartTimeUnixNano: 5, EndTimeUnixNano: 9, Flags: 1,
 				Attributes: []*commonpb.KeyValue{pair("user", "root"), pair("raft.index", 7), pair("raft.gap", -3)},

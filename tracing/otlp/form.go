@@ -63,7 +63,7 @@ func newForm(cfg Config) (form, error) {
 	f.resource = appendBytes(nil, resourceSpansResource, list)
 	for i, s := range []struct{ name, version string }{
 		tracing.ScopeStages: {"sluice", cfg.Version},
-		tracing.ScopeCalls:  {"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc", "0.68.0"},
+		tracing.ScopeCalls:  {"sluice/server/rpc", cfg.Version},
 		tracing.ScopeEtcd:   {"go.etcd.io/etcd", ""},
 	} {
 		scope := appendText(nil, scopeName, s.name)
