@@ -1,14 +1,9 @@
-// Package tracing is how a request is seen on its way: the stamps that stages take, the histograms made
-// from them, and every metric that the daemon exports.
+// Package tracing explains where a request spent its time.
 //
-// A stage records one stamp per batch, keyed by the log indexes it worked on, never one per request: a few
-// clock reads per batch and no allocation. From stamps come the sluice_stage_* histograms and, for a
-// request that turns out slow, its breakdown. Stages are handed the small interfaces below by runtime;
-// no stage knows Prometheus.
+// A stage records one Stamp per batch, keyed by the log indexes it processed. That costs a few clock reads per batch
+// and no allocation. Package metrics derives the sluice_stage_* histograms from the stamps.
 //
-// The Tracer tells of requests after the fact: it cuts the way of one (a Trip, and what the Trails of this member and
-// of the others say: a Story) into parts that follow on each other, says which stage is to blame, and makes a Record
-// and spans of that. Package otlp exports these.
-//
-// Rule: design.md section 6; contract/operations.md section 4.
+// The Tracer works after the response has been sent. It joins a request's own timestamps (a Trip) with each member's
+// stamps (a Story), splits the latency into consecutive parts and names the main cause. The result is a Record and a
+// set of spans, which package otlp exports.
 package tracing

@@ -91,7 +91,7 @@ func TestTracedRequestIsShown(t *testing.T) {
 	m.RPC("unary", "etcdserverpb.KV", "Range").Took.Add(9 * time.Millisecond)
 	persist.Record(Stamp{Out: int64(7 * time.Millisecond), Sync: 6 * time.Millisecond})
 	trip := &Trip{Method: "/etcdserverpb.KV/Put", Arrived: 0, Ended: int64(9 * time.Millisecond), Context: newTrace(1)}
-	m.show(trip, []piece{
+	addExemplars(m.Trace, trip, []piece{
 		{name: "fsync", from: 0, to: int64(6 * time.Millisecond)},
 		{name: "quorum", from: 0, to: int64(2 * time.Millisecond)}, // measured on another member
 	}, 0)
@@ -111,4 +111,17 @@ func TestTracedRequestIsShown(t *testing.T) {
 	if len(shown) != 2 || shown["sluice_request_seconds"] != 1 || shown["sluice_stage_fsync_seconds"] != 1 {
 		t.Errorf("exemplars: %v", shown)
 	}
+}
+
+func gather(t *testing.T, m *Metrics) map[string]*dto.MetricFamily {
+	t.Helper()
+	list, err := m.Registry().Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	families := make(map[string]*dto.MetricFamily)
+	for _, f := range list {
+		families[f.GetName()] = f
+	}
+	return families
 }

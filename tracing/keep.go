@@ -104,7 +104,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		return nil, err
 	}
 	if !t.questions.take(Clock(), int64(len(list))) {
-		t.cfg.Metrics.dropped(dropAsk, len(list))
+		t.counters.dropped(dropAsk, len(list))
 		return nil, ErrBusy
 	}
 	wall := time.Now().UnixNano() - Clock()
@@ -114,13 +114,13 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		story := home.Trails.story(q.Term, q.Index, q.Round, asker)
 		story.Heartbeat = home.Trails.heartbeat(q.Term, q.Heartbeat)
 		if !story.Told() {
-			t.cfg.Metrics.dropped(dropStamps, 1)
+			t.counters.dropped(dropStamps, 1)
 			continue
 		}
 		story.Pauses, story.Felt = t.pulse.since(story.Append.In - int64(pausesBefore))
 		answers.List[i] = story.wire(wall)
 		if q.Context.Valid() && t.cfg.Exporter != nil && t.room() {
-			t.cfg.Metrics.kept[keepAsked].Inc()
+			t.counters.kept[keepAsked].Inc()
 			s := spanning{t: t, home: home, wall: wall, context: &q.Context}
 			s.asked(&story, q)
 			t.cfg.Exporter.Export(s.spans)
@@ -150,7 +150,7 @@ func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter, limit *pa
 			continue
 		}
 		if !limit.take(Clock(), 1) {
-			t.cfg.Metrics.dropped(dropAsk, 1)
+			t.counters.dropped(dropAsk, 1)
 			continue
 		}
 		for _, id := range c.of {
@@ -181,7 +181,7 @@ func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter, limit *pa
 	}
 	for range waiting {
 		o := <-outcomes
-		t.cfg.Metrics.asked(len(o.list), o.err == nil)
+		t.counters.asked(len(o.list), o.err == nil)
 		if o.err != nil {
 			t.spared[o.id] = Clock() + int64(askSpare)
 			continue

@@ -58,7 +58,7 @@ func (t *Tracer) Feel(ctx context.Context) {
 	defer ticker.Stop()
 	for {
 		if paused := t.pulse.beat(Clock()); paused > 0 {
-			t.cfg.Metrics.paused.Add(paused)
+			t.cfg.Metrics.Paused.Add(paused)
 		}
 		select {
 		case <-ticker.C:

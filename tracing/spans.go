@@ -298,10 +298,10 @@ func (s *spanning) watched(parent [8]byte, revision int64) {
 func (t *Tracer) noticed(home *Home, m *telling, wall int64) {
 	story := home.Trails.Proposal(m.trip.Term, m.trip.Index)
 	if !story.Told() {
-		t.cfg.Metrics.dropped(dropStamps, 1)
+		t.counters.dropped(dropStamps, 1)
 		return
 	}
-	t.cfg.Metrics.kept[keepNoticed].Inc()
+	t.counters.kept[keepNoticed].Inc()
 	s := spanning{t: t, home: home, wall: wall, context: &m.trip.Context}
 	s.fellow(&story, m.trip.Term, m.trip.Index)
 	t.cfg.Exporter.Export(s.spans)

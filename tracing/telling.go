@@ -67,14 +67,14 @@ func (t *Tracer) await(ctx context.Context, due int64) error {
 func (t *Tracer) tell(ctx context.Context, batch []telling) {
 	defer func() {
 		if v := recover(); v != nil {
-			t.cfg.Metrics.dropped(dropFault, len(batch))
+			t.counters.dropped(dropFault, len(batch))
 			t.cfg.Logger.Error("telling of a request failed", zap.String("error", fmt.Sprint(v)),
 				zap.ByteString("stack", debug.Stack()))
 		}
 	}()
 	home := t.home.Load()
 	if home == nil {
-		t.cfg.Metrics.dropped(dropStamps, len(batch))
+		t.counters.dropped(dropStamps, len(batch))
 		return
 	}
 	wall := time.Now().UnixNano() - Clock() // what to add to a time of Clock: steps of the wall clock move all alike
@@ -166,7 +166,7 @@ func (t *Tracer) matter(home *Home, m *telling) *matter {
 
 // conclude makes a matter's record and spans, and says whether it has exported any.
 func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
-	t.cfg.Metrics.kept[c.why].Inc()
+	t.counters.kept[c.why].Inc()
 	pieces := way(c.trip, &c.own)
 	var blame, where string
 	if c.why == keepSlow {
@@ -179,9 +179,7 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
 	s := spanning{t: t, home: home, wall: wall, context: &c.trip.Context}
 	s.request(c, pieces, blame, where)
 	t.cfg.Exporter.Export(s.spans)
-	if t.cfg.Metrics.show != nil {
-		t.cfg.Metrics.show(c.trip, pieces, wall)
-	}
+	addExemplars(t.cfg.Metrics, c.trip, pieces, wall)
 	return true
 }
 
@@ -192,10 +190,10 @@ func (t *Tracer) judge(home *Home, c *matter, pieces []piece) (blame, where stri
 	}
 	guilty, costs := c.verdict(pieces)
 	for of, cost := range costs {
-		t.cfg.Metrics.slowFor.WithLabelValues(of.word, t.name(home, of.where)).Add(cost.Seconds())
+		t.cfg.Metrics.SlowSeconds.WithLabelValues(of.word, t.name(home, of.where)).Add(cost.Seconds())
 	}
 	where = t.name(home, guilty.where)
-	t.cfg.Metrics.slow.WithLabelValues(guilty.word, where).Inc()
+	t.cfg.Metrics.Slow.WithLabelValues(guilty.word, where).Inc()
 	return guilty.word, where
 }
 
@@ -204,7 +202,7 @@ func (t *Tracer) room() bool {
 	if t.cfg.Exporter.Room() {
 		return true
 	}
-	t.cfg.Metrics.dropped(dropQueue, 1)
+	t.counters.dropped(dropQueue, 1)
 	return false
 }
 

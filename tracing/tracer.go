@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 
@@ -66,6 +65,8 @@ type Tracer struct {
 	closed atomic.Bool
 	home   atomic.Pointer[Home] // set by Settle, read by the worker and by Answer
 
+	counters counters
+
 	// Settings that change while it runs.
 	slow, queued atomic.Int64  // nanoseconds
 	bound        atomic.Uint64 // of the upper 63 bits of a trace id: below it a request is sampled
@@ -85,14 +86,14 @@ func NewTracer(cfg Config) *Tracer {
 		cfg.Logger = zap.NewNop()
 	}
 	if cfg.Metrics == nil {
-		cfg.Metrics = newTraceMetrics(builder{prometheus.NewRegistry()})
+		cfg.Metrics = NewMetrics(false).Trace
 	}
 	if cfg.Mailbox <= 0 {
 		cfg.Mailbox = tellingsMax
 	}
 	now := Clock()
 	t := &Tracer{
-		cfg: cfg, hurry: make(chan struct{}),
+		cfg: cfg, counters: newCounters(cfg.Metrics), hurry: make(chan struct{}),
 		in:   mailbox.New[telling](mailbox.Config{Name: "tracer", Capacity: cfg.Mailbox}),
 		head: newPace(int64(cfg.Spans), now), tail: newPace(tailPerSecond, now),
 		asked: newPace(askedPerSecond, now), askedAgain: newPace(askedPerSecond, now),
@@ -199,7 +200,7 @@ func (t *Tracer) sample() bool {
 		return false
 	}
 	if !t.head.take(Clock(), spansPerRequest) {
-		t.cfg.Metrics.dropped(dropBudget, 1)
+		t.counters.dropped(dropBudget, 1)
 		return false
 	}
 	return true
@@ -216,7 +217,7 @@ func (t *Tracer) Finish(trip *Trip) {
 		return
 	}
 	if why != keepSampled && !t.tail.take(Clock(), 1) {
-		t.cfg.Metrics.dropped(dropRate, 1)
+		t.counters.dropped(dropRate, 1)
 		if !trip.Context.Sampled {
 			return
 		}
@@ -272,7 +273,7 @@ func (t *Tracer) Noticed(c Context, term, index uint64) {
 
 func (t *Tracer) send(m telling) {
 	if err := t.in.Sender(mailbox.Refuse).Send(context.Background(), m); errors.Is(err, mailbox.ErrFull) {
-		t.cfg.Metrics.dropped(dropMailbox, 1)
+		t.counters.dropped(dropMailbox, 1)
 	}
 }
 

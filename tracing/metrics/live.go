@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"strings"
@@ -21,10 +21,10 @@ type Live struct {
 	ClusterVersion       func() string // such as "3.7.0"; empty while undecided
 }
 
-// SetLive hands over where to read the values from. It may be called again.
+// SetLive registers the value sources. It may be called again.
 func (m *Metrics) SetLive(l Live) { m.live.Store(&l) }
 
-// SetLogDropped hands over the count of log lines that a blocked output did not take. Once, before a scrape.
+// SetLogDropped registers the count of log lines dropped by a blocked output. Call it once, before any scrape.
 func (m *Metrics) SetLogDropped(read func() uint64) {
 	m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Name: "sluice_log_dropped_total", Help: "Log lines dropped because an output was blocked.",

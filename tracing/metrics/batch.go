@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"math"
@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// BatchHistogram is a histogram for what is measured in batches: n equal observations cost as much as one.
+// BatchHistogram is a histogram for batched measurements: n equal observations cost as much as one.
 type BatchHistogram struct {
 	// Fixed.
 	desc   *prometheus.Desc

@@ -1,13 +1,12 @@
-package tracing
+package metrics
 
 import (
 	"sync"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// requests is the family of how long unary calls took, in finer buckets than etcd's and without its switch.
+// requests measures the latency of unary calls. Unlike etcd's histogram it is always on, and its buckets are finer.
 type requests struct {
 	desc *prometheus.Desc
 
@@ -23,7 +22,7 @@ type method struct {
 func newRequests() *requests {
 	return &requests{
 		desc: prometheus.NewDesc("sluice_request_seconds",
-			"Time that unary requests took, from their arrival to their answer.", []string{"grpc_service", "grpc_method"}, nil),
+			"Latency of unary requests, from arrival to response.", []string{"grpc_service", "grpc_method"}, nil),
 		methods: make(map[string]*method),
 	}
 }
@@ -71,7 +70,7 @@ type RequestReading struct {
 	Took   DurationsReading
 }
 
-// Requests returns what is known of the methods that were called, in no order.
+// Requests returns a reading for each method that has been called, in no particular order.
 func (m *Metrics) Requests() (list []RequestReading) {
 	r := m.requests
 	r.mu.Lock()
@@ -82,32 +81,4 @@ func (m *Metrics) Requests() (list []RequestReading) {
 		}
 	}
 	return list
-}
-
-// show has the buckets that a traced request lies in lead to its trace.
-func (m *Metrics) show(trip *Trip, pieces []piece, wall int64) {
-	if !trip.Context.Valid() {
-		return
-	}
-	trace, at := trip.Context.TraceID(), time.Unix(0, trip.Ended+wall)
-	if took := m.requests.find(trip.Method); took != nil {
-		took.Show(time.Duration(trip.Ended-trip.Arrived), trace, at)
-	}
-	for i := range pieces {
-		p := &pieces[i]
-		if d := m.durationsOf(p.name); d != nil {
-			d.Show(time.Duration(p.to-p.from), trace, at)
-		}
-	}
-}
-
-// durationsOf is the histogram that a part of a request is counted in, nil for those that are in none.
-func (m *Metrics) durationsOf(part string) *Durations {
-	if part == partQuorum {
-		return m.Own.RaftQuorum
-	}
-	if p := m.flow.parts.Load(); p != nil {
-		return p.parts[part]
-	}
-	return nil
 }

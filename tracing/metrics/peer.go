@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
@@ -24,11 +24,11 @@ type PeerMetrics struct {
 	SnapshotReceiveFail  *prometheus.CounterVec   // etcd_network_snapshot_receive_failures{From}
 	SnapshotReceiving    *prometheus.GaugeVec     // etcd_network_snapshot_receive_inflights_total{From}
 	SnapshotReceiveTime  *prometheus.HistogramVec // etcd_network_snapshot_receive_total_duration_seconds{From}
-	SnapshotResumed      *prometheus.CounterVec   // sluice_snapshot_send_resumed_total{To}: transfers taken up again
+	SnapshotResumed      *prometheus.CounterVec   // sluice_snapshot_send_resumed_total{To}: resumed transfers
 	SnapshotResumedBytes *prometheus.CounterVec   // sluice_snapshot_send_resumed_bytes_total{To}: not sent a second time
 }
 
-// NewPeerMetrics makes the families without a registry: for members that nobody scrapes.
+// NewPeerMetrics makes the families without a registry: for members that are not scraped.
 func NewPeerMetrics() *PeerMetrics { return newPeers(builder{prometheus.NewRegistry()}) }
 
 func newPeers(b builder) *PeerMetrics {
@@ -50,7 +50,7 @@ func newPeers(b builder) *PeerMetrics {
 		RoundTrip: b.histogramVec("etcd_network_peer_round_trip_time_seconds",
 			"Round-Trip-Time histogram between peers", 0.0001, 2, 16, "To"),
 		Acked: b.histogramVec("sluice_peer_ack_seconds",
-			"On the leader: time from the append of entries until a member said that it has stored them.",
+			"On the leader: time from the append of entries until a peer acknowledged them.",
 			0.0001, 2, 16, "To"),
 		SnapshotSent: b.counterVec("etcd_network_snapshot_send_success",
 			"Total number of successful snapshot sends", "To"),
@@ -69,7 +69,7 @@ func newPeers(b builder) *PeerMetrics {
 		SnapshotReceiveTime: b.histogramVec("etcd_network_snapshot_receive_total_duration_seconds",
 			"Total latency distributions of v3 snapshot receives", 0.1, 2, 10, "From"),
 		SnapshotResumed: b.counterVec("sluice_snapshot_send_resumed_total",
-			"Snapshot transfers taken up again where their connection broke.", "To"),
+			"Snapshot transfers resumed after a connection failure.", "To"),
 		SnapshotResumedBytes: b.counterVec("sluice_snapshot_send_resumed_bytes_total",
 			"Bytes of resumed snapshot transfers that had arrived before and were not sent again.", "To"),
 	}

@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"math/bits"
@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Buckets is the number of duration buckets of a Durations: bucket i counts what took less than 1us<<i.
+// Buckets is the number of duration buckets of a Durations: bucket i counts durations below 1us<<i.
 const Buckets = 31
 
 // Durations is a histogram of durations, from a microsecond to twenty minutes by powers of two. Any number of
@@ -16,7 +16,7 @@ const Buckets = 31
 type Durations struct {
 	sum    atomic.Int64 // nanoseconds
 	counts [Buckets]atomic.Uint64
-	// shown is the newest request that is known to lie in each bucket and has a trace.
+	// shown holds the newest exemplar of each bucket.
 	shown [Buckets]atomic.Pointer[exemplar]
 }
 
@@ -33,24 +33,22 @@ type DurationsReading struct {
 	Counts [Buckets]uint64
 }
 
-// bucketOf is the bucket that counts what took so long.
+// bucketOf returns the bucket for a duration.
 func bucketOf(took time.Duration) int {
 	return min(bits.Len64(uint64(max(took, 0))/1000), Buckets-1)
 }
 
-// Add counts one.
+// Add records a duration.
 func (d *Durations) Add(took time.Duration) {
 	d.sum.Add(int64(took))
 	d.counts[bucketOf(took)].Add(1)
 }
 
-// Observe is Add for those who count in seconds.
+// Observe records a duration given in seconds.
 func (d *Durations) Observe(seconds float64) { d.Add(time.Duration(seconds * float64(time.Second))) }
 
-// Show names a trace, as 32 hex digits, for the bucket of what took so long at a time: whoever looks at the
-// bucket finds a request there. It is for requests that are traced, not for all.
-//
-// A bucket that has counted nothing shows nothing: the request was measured elsewhere.
+// Show sets a trace ID (32 hex digits) as the exemplar of the bucket for took. An empty bucket gets no exemplar,
+// because the request was measured elsewhere.
 func (d *Durations) Show(took time.Duration, trace string, at time.Time) {
 	if i := bucketOf(took); d.counts[i].Load() > 0 {
 		d.shown[i].Store(&exemplar{took, trace, at})
@@ -93,7 +91,7 @@ func (d *Durations) collect(desc *prometheus.Desc, labels ...string) prometheus.
 	}
 	with, err := prometheus.NewMetricWithExemplars(m, shown...)
 	if err != nil {
-		return m // a label that is no trace id: the histogram counts more than its exemplars
+		return m // an invalid exemplar must not hide the histogram
 	}
 	return with
 }

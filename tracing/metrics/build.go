@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
@@ -70,7 +70,7 @@ func (b builder) unused() {
 func Value(m prometheus.Metric) float64 {
 	var out dto.Metric
 	if err := m.Write(&out); err != nil {
-		return 0 // a family of this package always can
+		return 0 // never happens for the families in this package
 	}
 	return out.GetCounter().GetValue() + out.GetGauge().GetValue()
 }

@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
@@ -38,7 +38,7 @@ func newRPCVectors(b builder, extensive bool) rpcVectors {
 // rate shows the first failure.
 type RPC struct {
 	Started, Received, Sent Counter
-	Handling                Observer   // Nop unless --metrics=extensive
+	Handling                Observer   // discards unless --metrics=extensive
 	Took                    *Durations // of unary calls; nil for streams
 	handled                 [codes.Unauthenticated + 1]Counter
 }
@@ -50,7 +50,7 @@ func (m *Metrics) RPC(kind, service, method string) *RPC {
 		Started:  m.rpc.started.WithLabelValues(kind, service, method),
 		Received: m.rpc.received.WithLabelValues(kind, service, method),
 		Sent:     m.rpc.sent.WithLabelValues(kind, service, method),
-		Handling: Nop,
+		Handling: prometheus.ObserverFunc(func(float64) {}),
 	}
 	if m.rpc.handling != nil {
 		r.Handling = m.rpc.handling.WithLabelValues(kind, service, method)

@@ -1,8 +1,8 @@
-package tracing
+package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Own are the levels inside the stages that etcd has no name for.
+// Own holds the stage metrics that etcd does not have.
 type Own struct {
 	RaftLogEntries   prometheus.Gauge   // sluice_raft_log_entries
 	RaftLogBytes     prometheus.Gauge   // sluice_raft_log_bytes
@@ -33,7 +33,7 @@ func newOwn(b builder) *Own {
 		RaftRereadBytes:  b.counter("sluice_raft_log_reread_bytes_total", "Bytes of the raft log read back from segments."),
 		RaftBacklogBytes: b.gauge("sluice_raft_backlog_bytes", "Bytes appended to the log and not yet applied."),
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
-			"Appends of a leader refused because too much waits for the disk."),
+			"Appends from the leader dropped because the disk backlog was full."),
 		RaftQuorum: b.durations("sluice_raft_quorum_seconds",
 			"On the leader: time that batches of entries waited for other members after they were durable here."),
 		RaftCommit: b.durations("sluice_raft_commit_seconds",
@@ -43,11 +43,11 @@ func newOwn(b builder) *Own {
 			"ones for their revision, scanning ones for history, blocked ones for their client, compacted ones to be cancelled.",
 			"class"),
 		WatchLag: b.gaugeVec("sluice_watch_lag_revisions",
-			"Revisions that the farthest behind of the watchers of a class lags.", "class"),
+			"Largest watcher lag in each class, in revisions.", "class"),
 		WatchWindowBytes: b.gauge("sluice_watch_window_bytes", "Bytes of recent events kept encoded."),
 		WatchScans:       b.counter("sluice_watch_scans_total", "Catch-up scans of history."),
 		Refused:          b.counterVec("sluice_admission_refused_total", "Requests refused, by the gate.", "gate"),
-		LeasesDue:        b.gauge("sluice_lease_due", "Leases that have run out and are not revoked yet."),
+		LeasesDue:        b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
 		WALZeroed: b.counter("sluice_wal_zeroed_bytes_total",
 			"Bytes of zeros written ahead of the log, so that its own syncs cost less."),
 	}

@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"sync"
@@ -6,28 +6,28 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Turns is what waits where clients take turns.
+// Turns is the backlog of a fair queue.
 type Turns struct {
 	Waiting int64 // requests
-	Bytes   int64 // of them, or of the answers that they ask for
-	Clients int64 // that have some waiting
+	Bytes   int64 // size of the requests, or of their expected responses
+	Clients int64 // clients with queued requests
 }
 
-// NamedTurns is a reading of a place where clients take turns.
+// NamedTurns is a reading of one fair queue.
 type NamedTurns struct {
 	Name string
 	Turns
 }
 
-// turnsFlow collects what waits in turn, read at the scrape.
+// turnsFlow collects the backlogs of the fair queues at each scrape.
 type turnsFlow struct {
 	mu    sync.Mutex // guards below: AddTurns, scrapes and the page
 	names []string
 	reads []func() Turns
 }
 
-// AddTurns hands over a place where clients take turns, to show as sluice_turns_*. read may be called by anybody. A name
-// that is there already is replaced.
+// AddTurns registers a fair queue under sluice_turns_*, replacing any of the same name. read must be safe for
+// concurrent use.
 func (m *Metrics) AddTurns(name string, read func() Turns) {
 	f := &m.turns
 	f.mu.Lock()
@@ -41,7 +41,7 @@ func (m *Metrics) AddTurns(name string, read func() Turns) {
 	f.names, f.reads = append(f.names, name), append(f.reads, read)
 }
 
-// Turns reads all places that AddTurns has handed over.
+// Turns reads all queues registered by AddTurns.
 func (m *Metrics) Turns() []NamedTurns { return m.turns.read() }
 
 func (f *turnsFlow) read() []NamedTurns {
@@ -56,11 +56,11 @@ func (f *turnsFlow) read() []NamedTurns {
 
 var (
 	turnsWaiting = prometheus.NewDesc("sluice_turns_waiting",
-		"Requests that wait for their client's turn.", []string{"turns"}, nil)
+		"Requests waiting in a fair queue.", []string{"turns"}, nil)
 	turnsBytes = prometheus.NewDesc("sluice_turns_bytes",
-		"Bytes of them; for read-budget of the answers that they ask for.", []string{"turns"}, nil)
+		"Bytes of queued requests; for read-budget, of their expected responses.", []string{"turns"}, nil)
 	turnsClients = prometheus.NewDesc("sluice_turns_clients",
-		"Clients that have requests waiting for their turn.", []string{"turns"}, nil)
+		"Clients with requests waiting in a fair queue.", []string{"turns"}, nil)
 )
 
 // Describe implements prometheus.Collector.

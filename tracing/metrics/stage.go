@@ -1,9 +1,11 @@
-package tracing
+package metrics
 
 import (
 	"math/bits"
 	"sync/atomic"
 	"time"
+
+	"sluice/tracing/internal/stamp"
 )
 
 // Observer takes one measurement: seconds, bytes or a count, as the metric's name says.
@@ -14,33 +16,6 @@ type Counter interface{ Add(float64) }
 
 // Gauge is a level.
 type Gauge interface{ Set(float64) }
-
-// Nop is an Observer, Counter and Gauge that discards, for tests and parts without a registry.
-var Nop nop
-
-type nop struct{}
-
-func (nop) Observe(float64) {}
-func (nop) Add(float64)     {}
-func (nop) Set(float64)     {}
-
-// Stamp is one batch's passage through a stage. Times are nanoseconds of Clock.
-type Stamp struct {
-	Term        uint64 // of the last entry, 0 for batches without entries
-	First, Last uint64 // log indexes worked on, inclusive; 0 for batches without entries
-	In, Out     int64  // taken from the mailbox; handed on
-	Depth       int32  // messages found waiting, the batch included
-	Count       int32  // requests or entries in the batch
-	Bytes       int64
-	Write, Sync time.Duration // of persist and the backend: how much of it was spent writing and syncing
-	Peer        uint64        // member that it came from or is about, see Trails
-	Heartbeat   uint64        // of a leader's read round: the number, in Term, of the heartbeat that asked the others about it
-}
-
-var base = time.Now()
-
-// Clock returns monotonic nanoseconds since the process started: the time of every Stamp.
-func Clock() int64 { return int64(time.Since(base)) }
 
 // Stage meters one stage: histograms of service time and batch size, and the trail of its stamps. One
 // goroutine records; any number read.
@@ -54,18 +29,18 @@ type Stage struct {
 	sync    Durations              // of the batches that were synced
 	sizes   [Buckets]atomic.Uint64 // bucket i counts batches of fewer than 1<<i items
 
-	trail *Trail
+	trail *stamp.Trail
 }
 
 // NewStage returns the meter of the stage called name ("propose", "persist" ...).
 // Its stamps go to trail, which may be nil.
-func NewStage(name string, trail *Trail) *Stage { return &Stage{name: name, trail: trail} }
+func NewStage(name string, trail *stamp.Trail) *Stage { return &Stage{name: name, trail: trail} }
 
 // Name returns the stage's name.
 func (s *Stage) Name() string { return s.name }
 
 // Record adds one batch. A nil Stage discards it.
-func (s *Stage) Record(st Stamp) {
+func (s *Stage) Record(st stamp.Stamp) {
 	if s == nil {
 		return
 	}
@@ -83,7 +58,7 @@ func (s *Stage) Record(st Stamp) {
 	s.trail.Record(st)
 }
 
-// Batches is how many there have been.
+// Batches returns the number of recorded batches.
 func (s *Stage) Batches() uint64 { return s.batches.Load() }
 
 // Reading is a copy of a Stage's histograms. Counters only grow.

@@ -1,4 +1,4 @@
-package tracing
+package metrics
 
 import (
 	"sync/atomic"
@@ -17,19 +17,19 @@ type flow struct {
 type flowParts struct {
 	mailboxes func() []mailbox.Metered
 	stages    []*Stage
-	parts     map[string]*Durations // of stages, by the part of a request that they measure
+	parts     map[string]*Durations // stage histograms by span name
 }
 
-// SetFlow hands over the mailboxes and stages to show as sluice_mailbox_* and sluice_stage_*. mailboxes is asked at
-// each scrape, by any goroutine, since those towards other members come and go. Names must be unique among each.
+// SetFlow registers the sources of sluice_mailbox_* and sluice_stage_*. Names must be unique within each list.
+// mailboxes is called at every scrape, from any goroutine, because peer mailboxes come and go.
 func (m *Metrics) SetFlow(mailboxes func() []mailbox.Metered, stages []*Stage) {
 	p := &flowParts{mailboxes, stages, make(map[string]*Durations)}
 	for _, s := range stages {
 		switch s.name {
 		case "apply":
-			p.parts[partApply] = &s.service
+			p.parts["apply"] = &s.service
 		case "persist":
-			p.parts[partFsync], p.parts[partWrite] = &s.sync, &s.write
+			p.parts["fsync"], p.parts["write"] = &s.sync, &s.write
 		}
 	}
 	m.flow.parts.Store(p)
@@ -48,11 +48,11 @@ func mailboxFamilies() []flowFamily {
 	count := func(v uint64) float64 { return float64(v) }
 	const level, counter = prometheus.GaugeValue, prometheus.CounterValue
 	return []flowFamily{
-		family("depth", "Messages that wait now.", level,
+		family("depth", "Messages queued.", level,
 			func(s mailbox.Stats) float64 { return float64(s.Depth) }),
-		family("bytes", "Bytes that wait now.", level,
+		family("bytes", "Bytes queued.", level,
 			func(s mailbox.Stats) float64 { return float64(s.Bytes) }),
-		family("capacity", "Messages that may wait.", level,
+		family("capacity", "Maximum number of queued messages.", level,
 			func(s mailbox.Stats) float64 { return float64(s.Capacity) }),
 		family("high_water", "Largest depth seen since the meter was last reset.", level,
 			func(s mailbox.Stats) float64 { return float64(s.HighWater) }),
@@ -148,7 +148,7 @@ func sizes(r Reading) prometheus.Metric {
 	return prometheus.MustNewConstHistogram(stageBatch, total, float64(r.Items), cumulative, r.Name)
 }
 
-// Flow returns the mailboxes and stages that SetFlow has handed over; none before.
+// Flow returns the mailboxes and stages registered by SetFlow.
 func (m *Metrics) Flow() ([]mailbox.Metered, []*Stage) {
 	p := m.flow.parts.Load()
 	if p == nil {

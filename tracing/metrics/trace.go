@@ -1,0 +1,63 @@
+package metrics
+
+import "github.com/prometheus/client_golang/prometheus"
+
+// TraceMetrics counts traced requests and exported spans.
+type TraceMetrics struct {
+	Kept        *prometheus.CounterVec // sluice_trace_kept_total{reason}
+	Dropped     *prometheus.CounterVec // sluice_trace_dropped_total{reason}
+	Asked       *prometheus.CounterVec // sluice_trace_asked_total{outcome}
+	Slow        *prometheus.CounterVec // sluice_slow_requests_total{blame,where}
+	SlowSeconds *prometheus.CounterVec // sluice_slow_request_seconds_total{blame,where}
+	Paused      *Durations             // sluice_paused_seconds
+
+	SpansExported  prometheus.Counter // sluice_trace_spans_exported_total
+	SpansDropped   prometheus.Counter // sluice_trace_spans_dropped_total
+	ExportFailures prometheus.Counter // sluice_trace_export_failures_total
+	QueueSpans     prometheus.Gauge   // sluice_trace_queue_spans
+
+	member *Metrics // holds the histograms that receive exemplars
+}
+
+func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
+	preset := func(v *prometheus.CounterVec, values ...string) *prometheus.CounterVec {
+		for _, value := range values {
+			v.WithLabelValues(value)
+		}
+		return v
+	}
+	return &TraceMetrics{
+		member: member,
+		Kept: preset(b.counterVec("sluice_trace_kept_total", "Requests traced, by reason.", "reason"),
+			"sampled", "slow", "failed", "queued", "noticed", "asked"),
+		Dropped: preset(b.counterVec("sluice_trace_dropped_total", "Traces dropped in whole or part.", "reason"),
+			"budget", "rate", "mailbox", "stamps", "span_queue", "ask", "fault"),
+		Asked: preset(b.counterVec("sluice_trace_asked_total", "Queries for a peer's part of a trace.", "outcome"),
+			"failed", "answered"),
+		Slow: b.counterVec("sluice_slow_requests_total",
+			"Requests slower than --trace-slow, by cause and responsible member.", "blame", "where"),
+		SlowSeconds: b.counterVec("sluice_slow_request_seconds_total",
+			"Time spent in requests slower than --trace-slow, by cause and responsible member.", "blame", "where"),
+		Paused:         b.durations("sluice_paused_seconds", "Periods in which the process was stopped or got no CPU."),
+		SpansExported:  b.counter("sluice_trace_spans_exported_total", "Spans accepted by the collector."),
+		SpansDropped:   b.counter("sluice_trace_spans_dropped_total", "Spans created but not exported."),
+		ExportFailures: b.counter("sluice_trace_export_failures_total", "Failed span exports."),
+		QueueSpans:     b.gauge("sluice_trace_queue_spans", "Spans queued for export."),
+	}
+}
+
+// MethodHistogram returns the latency histogram for a full gRPC method name, or nil if it has none.
+func (m *TraceMetrics) MethodHistogram(method string) *Durations {
+	return m.member.requests.find(method)
+}
+
+// SpanHistogram returns the histogram that measures the same interval as the named span, or nil if there is none.
+func (m *TraceMetrics) SpanHistogram(span string) *Durations {
+	if span == "quorum" {
+		return m.member.Own.RaftQuorum
+	}
+	if p := m.member.flow.parts.Load(); p != nil {
+		return p.parts[span]
+	}
+	return nil
+}
