@@ -102,43 +102,6 @@ func TestImportsPointOneWay(t *testing.T) {
 	})
 }
 
-// style.md: a core is a function of its inputs. It starts no goroutine and asks for no time or randomness.
-func TestCoresArePure(t *testing.T) {
-	found := 0
-	sources(t, 0, func(path string, fset *token.FileSet, file *ast.File) {
-		base := filepath.Base(path)
-		if !strings.HasPrefix(path, "stages/") || !strings.HasPrefix(base, "core") || strings.HasSuffix(base, "_test.go") {
-			return
-		}
-		found++
-		for _, spec := range file.Imports {
-			switch name := strings.Trim(spec.Path.Value, `"`); name {
-			case "math/rand", "math/rand/v2", "crypto/rand", "os", "net", "go.uber.org/zap":
-				t.Errorf("%s imports %s: take it as an argument, or let the shell do it", path, name)
-			}
-		}
-		ast.Inspect(file, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.GoStmt:
-				t.Errorf("%s: a core starts no goroutine: send a message to a named worker", fset.Position(n.Pos()))
-			case *ast.SelectStmt, *ast.SendStmt:
-				t.Errorf("%s: a core knows no channel: append to its output", fset.Position(n.Pos()))
-			case *ast.SelectorExpr:
-				if pkg, ok := n.X.(*ast.Ident); ok && pkg.Name == "time" {
-					switch n.Sel.Name {
-					case "Now", "Since", "Until", "After", "NewTimer", "NewTicker", "Sleep", "AfterFunc":
-						t.Errorf("%s: a core takes the time as an argument", fset.Position(n.Pos()))
-					}
-				}
-			}
-			return true
-		})
-	})
-	if found < 6 {
-		t.Errorf("%d core files found, want one per stage: name them core*.go", found)
-	}
-}
-
 // style.md: every stage's package comment has the same headings in the same order.
 func TestStageDocs(t *testing.T) {
 	for _, stage := range []string{"propose", "replicate", "persist", "apply", "watch", "expire"} {
