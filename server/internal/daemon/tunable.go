@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"strings"
@@ -15,7 +15,7 @@ const (
 )
 
 // tuned are the settings that --tune gives.
-func (d *daemon) tuned() []settings.Change {
+func (d *Daemon) tuned() []settings.Change {
 	var list []settings.Change
 	for _, pair := range d.cfg.Tune {
 		name, value, _ := strings.Cut(pair, "=")
@@ -25,7 +25,7 @@ func (d *daemon) tuned() []settings.Change {
 }
 
 // tunable are the settings of what surrounds the member.
-func (d *daemon) tunable() []settings.Setting {
+func (d *Daemon) tunable() []settings.Setting {
 	s, m, t := d.clients, d.member, d.transport
 	return append(d.traceSettings(), []settings.Setting{
 		settings.Number("read-budget-bytes", settings.Bytes, 1, readBudgetMax,
@@ -53,7 +53,7 @@ func (d *daemon) tunable() []settings.Setting {
 }
 
 // traceSettings say what is told of.
-func (d *daemon) traceSettings() []settings.Setting {
+func (d *Daemon) traceSettings() []settings.Setting {
 	t := d.tracer
 	return []settings.Setting{
 		settings.Number("trace-slow", settings.Duration, 0, int64(time.Hour),
@@ -75,9 +75,9 @@ func (d *daemon) traceSettings() []settings.Setting {
 	}
 }
 
-func (d *daemon) adminConfig() admin.Config {
+func (d *Daemon) adminConfig() admin.Config {
 	return admin.Config{
-		Registry: d.settings, Logger: d.log, AuthEnabled: webMember{d.member}.AuthEnabled,
+		Registry: d.settings, Logger: d.log, AuthEnabled: memberAdapter{d.member}.AuthEnabled,
 		CheckToken: d.clients.CheckRootToken, CheckPassword: d.clients.CheckRootPassword,
 	}
 }

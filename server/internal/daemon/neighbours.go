@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -25,7 +25,7 @@ var _ runtime.Neighbours = (*neighbours)(nil)
 // errNoCluster: a hash is asked for within a cluster.
 var errNoCluster = errors.New("the cluster is not known yet")
 
-func (d *daemon) askConfig(cluster uint64) ask.Config {
+func (d *Daemon) askConfig(cluster uint64) ask.Config {
 	return ask.Config{Cluster: cluster, TLS: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election}
 }
 

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"net"
@@ -13,7 +13,7 @@ import (
 )
 
 // network makes the connections to the other members.
-func (d *daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
+func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	c := d.cfg
 	t, err := peer.New(peer.Config{
 		Local: cfg.MemberID, Cluster: cfg.ClusterID, URLs: c.AdvertisePeerURLs.Strings(),
@@ -44,7 +44,7 @@ func snapshotKeep(c *config.Config) time.Duration {
 
 // localAddr is the source address of connections to other members, nil for the system's choice: with the gate,
 // that of the first advertised peer URL.
-func (d *daemon) localAddr() net.Addr {
+func (d *Daemon) localAddr() net.Addr {
 	if host := localAddress(d.cfg); host != "" {
 		return &net.TCPAddr{IP: net.ParseIP(host)}
 	}
@@ -67,11 +67,11 @@ func localAddress(c *config.Config) string {
 }
 
 // peerHandler serves the peer URLs: what other members ask, and their raft connections.
-func (d *daemon) peerHandler() http.Handler {
+func (d *Daemon) peerHandler() http.Handler {
 	raft := d.transport.Handler()
 	mux := http.NewServeMux()
 	mux.Handle("/", d.web.Peer(web.PeerConfig{
-		ClusterID: d.member.ClusterID(), Side: peerSide{webMember{d.member}, d.clients, d.cfg.RequestTimeout()}, Raft: raft,
+		ClusterID: d.member.ClusterID(), Side: peerSide{memberAdapter{d.member}, d.clients, d.cfg.RequestTimeout()}, Raft: raft,
 	}))
 	mux.Handle("/sluice/", raft)
 	return mux

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"crypto/ecdsa"
@@ -49,7 +49,7 @@ func autoCertificates(c *config.Config, log *zap.Logger) error {
 			hosts = append(hosts, u.Host)
 		}
 		dir := filepath.Join(c.DataDir, "fixtures", side.name)
-		cert, key, err := selfCertificate(dir, hosts, time.Now(), time.Duration(c.SelfSignedCertValid)*year, log)
+		cert, key, err := SelfSignedCertificate(dir, hosts, time.Now(), time.Duration(c.SelfSignedCertValid)*year, log)
 		if err != nil {
 			return fmt.Errorf("make a certificate for the %s URLs: %w", side.name, err)
 		}
@@ -58,8 +58,8 @@ func autoCertificates(c *config.Config, log *zap.Logger) error {
 	return nil
 }
 
-// selfCertificate returns the files of a certificate in dir, made now if it has none.
-func selfCertificate(
+// SelfSignedCertificate returns the files of a certificate in dir, made now if it has none.
+func SelfSignedCertificate(
 	dir string, hosts []string, now time.Time, valid time.Duration, log *zap.Logger,
 ) (certFile, keyFile string, err error) {
 	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")

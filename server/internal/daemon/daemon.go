@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -42,14 +42,12 @@ const (
 	sideStop = time.Second
 	// headerMax is how long a client of a side listener may take to send its headers.
 	headerMax = 10 * time.Second
-	// failedGrace is what clients of a member that has failed have for the answers that tell them.
-	failedGrace = time.Second
 	// stopExtra is added to the request timeout for what a stop does beside waiting for requests.
 	stopExtra = 10 * time.Second
 )
 
-// daemon is a running member with all that listens for it.
-type daemon struct {
+// Daemon is a running member with all that listens for it.
+type Daemon struct {
 	// Fixed at start.
 	cfg       *config.Config
 	log       *zap.Logger
@@ -94,8 +92,8 @@ func (s *side) stop() {
 
 // start binds everything, opens the data directory and starts the member. Clients are served by serve, once
 // the member is ready: until then their connections wait. When it fails, it leaves nothing behind.
-func start(ctx context.Context, cfg *config.Config, log *logging.Log) (_ *daemon, err error) {
-	d := &daemon{
+func Start(ctx context.Context, cfg *config.Config, log *logging.Log) (_ *Daemon, err error) {
+	d := &Daemon{
 		cfg: cfg, log: log.Logger, metrics: tracing.NewMetrics(cfg.Metrics == "extensive"), failures: make(chan error, 1),
 		cancel: func() {},
 	}
@@ -161,7 +159,7 @@ func start(ctx context.Context, cfg *config.Config, log *logging.Log) (_ *daemon
 }
 
 // tokens are what --auth-token asks for; nil are simple ones.
-func (d *daemon) tokens() (auth.Tokens, error) {
+func (d *Daemon) tokens() (auth.Tokens, error) {
 	switch d.cfg.TokenKind {
 	case "":
 		return auth.NoTokens{}, nil
@@ -180,7 +178,7 @@ func (d *daemon) tokens() (auth.Tokens, error) {
 }
 
 // memberConfig are the settings of the member and its ways to the others.
-func (d *daemon) memberConfig() runtime.Config {
+func (d *Daemon) memberConfig() runtime.Config {
 	cfg := memberConfig(d.cfg, d.log, d.metrics)
 	d.asking = &neighbours{client: ask.New(d.askConfig(0))}
 	cfg.Network, cfg.Neighbours, cfg.Tracer = d.network, d.asking, d.tracer
@@ -191,7 +189,7 @@ func (d *daemon) memberConfig() runtime.Config {
 }
 
 // listen binds the peer, client and metrics URLs, in etcd's order.
-func (d *daemon) listen(ctx context.Context) error {
+func (d *Daemon) listen(ctx context.Context) error {
 	c := d.cfg
 	self := c.PeerAutoTLS && c.PeerTLS.Empty()
 	if err := autoCertificates(c, d.log); err != nil {
@@ -250,7 +248,7 @@ func (d *daemon) listen(ctx context.Context) error {
 }
 
 // warnPlaintext tells of certificates that protect nothing because the URL's scheme does not ask for them.
-func (d *daemon) warnPlaintext() {
+func (d *Daemon) warnPlaintext() {
 	for _, u := range d.cfg.ListenClientURLs {
 		if config.Secure(u) {
 			continue
@@ -282,8 +280,8 @@ func bindSides(ctx context.Context, sockets rpc.ListenConfig, urls config.URLs) 
 }
 
 // connect makes what serves clients: the gRPC services, the gateway that calls them, the HTTP handlers.
-func (d *daemon) connect(ctx context.Context) (err error) {
-	c, m := d.cfg, webMember{d.member}
+func (d *Daemon) connect(ctx context.Context) (err error) {
+	c, m := d.cfg, memberAdapter{d.member}
 	services := rpcConfig(c, d.log, d.metrics, d.tracer)
 	services.Requests = d.member.Requests()
 	d.clients = rpc.New(services, d.member)
@@ -292,7 +290,7 @@ func (d *daemon) connect(ctx context.Context) (err error) {
 	pages := web.Config{
 		Admin:  admin.Remote(d.adminConfig()),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
-		Pprof: pprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipeline.Handler(),
+		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipeline.Handler(),
 		LearnerServesReads: c.LearnerServesReads,
 	}
 	if pages.Pprof {
@@ -316,7 +314,7 @@ func (d *daemon) connect(ctx context.Context) (err error) {
 }
 
 // identify sets the metrics that never change.
-func (d *daemon) identify() {
+func (d *Daemon) identify() {
 	x, id := d.metrics, hex(d.member.MemberID())
 	x.ServerVersion.WithLabelValues(config.Version).Set(1)
 	x.GoVersion.WithLabelValues(goVersion()).Set(1)
@@ -333,7 +331,7 @@ func (d *daemon) identify() {
 }
 
 // serveSides serves the metrics and peer URLs: they answer before the member has a leader.
-func (d *daemon) serveSides() {
+func (d *Daemon) serveSides() {
 	d.log.Info("now serving peer/client/metrics",
 		zap.String("local-member-id", hex(d.member.MemberID())),
 		zap.Strings("initial-advertise-peer-urls", d.cfg.AdvertisePeerURLs.Strings()),
@@ -353,7 +351,7 @@ func (d *daemon) serveSides() {
 	}
 }
 
-func (d *daemon) serveSide(s *side, handler http.Handler) {
+func (d *Daemon) serveSide(s *side, handler http.Handler) {
 	s.server = &http.Server{Handler: handler, ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0)}
 	rpc.ServeHTTP2(s.server)
 	d.tasks.Go(func() {
@@ -363,7 +361,7 @@ func (d *daemon) serveSide(s *side, handler http.Handler) {
 	})
 }
 
-func (d *daemon) report(err error) {
+func (d *Daemon) report(err error) {
 	select {
 	case d.failures <- err:
 	default: // one is enough to end the process
@@ -371,7 +369,7 @@ func (d *daemon) report(err error) {
 }
 
 // serve serves clients, and starts what else a ready member does.
-func (d *daemon) serve(ctx context.Context) {
+func (d *Daemon) Serve(ctx context.Context) {
 	ctx, d.cancel = context.WithCancel(ctx)
 	d.tasks.Go(func() {
 		if err := d.clients.Serve(ctx, d.endpoints, d.handler); err != nil {
@@ -381,7 +379,7 @@ func (d *daemon) serve(ctx context.Context) {
 	d.tasks.Go(func() { watchDescriptors(ctx, d.metrics, d.log) })
 	d.tasks.Go(func() { d.pipeline.Run(ctx) })
 	if d.cfg.AutoCompactionRetention > 0 {
-		m := webMember{d.member}
+		m := memberAdapter{d.member}
 		d.tasks.Go(func() {
 			compactor.Run(ctx, compactor.Config{
 				Mode: d.cfg.AutoCompactionMode, Retention: d.cfg.AutoCompactionRetention,
@@ -396,7 +394,7 @@ func (d *daemon) serve(ctx context.Context) {
 // which have at most grace to end their calls, then the metrics URLs, the member, the peer URLs.
 //
 // Rule: contract/operations.md section 7.
-func (d *daemon) stop(grace time.Duration) error {
+func (d *Daemon) Stop(grace time.Duration) error {
 	names := []zap.Field{
 		zap.String("name", d.cfg.Name), zap.String("data-dir", d.cfg.DataDir),
 		zap.Strings("advertise-peer-urls", d.cfg.AdvertisePeerURLs.Strings()),
@@ -435,7 +433,7 @@ func (d *daemon) stop(grace time.Duration) error {
 }
 
 // release gives up what a failed start has bound.
-func (d *daemon) release() {
+func (d *Daemon) release() {
 	for _, s := range append(d.peers, d.monitors...) {
 		s.listener.Close()
 	}
@@ -452,3 +450,9 @@ func (d *daemon) release() {
 		d.clients.Shutdown(context.Background())
 	}
 }
+
+func PprofEnabled(cfg *config.Config) bool { return cfg.EnablePprof || cfg.LogLevel == "debug" }
+
+func (d *Daemon) Member() *runtime.Member { return d.member }
+
+func (d *Daemon) Failures() <-chan error { return d.failures }

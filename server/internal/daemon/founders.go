@@ -1,8 +1,6 @@
-package main
+package daemon
 
 import (
-	"errors"
-
 	"go.uber.org/zap"
 
 	"sluice/runtime"
@@ -25,20 +23,6 @@ func findOthers(m *runtime.Config, c *config.Config, dns discovery.DNS, log *zap
 			Connect: discovery.Client(c.Discovery, log),
 		}
 	}
-}
-
-// unregistered says whether err is that the discovery service did not take this member, and logs it.
-//
-// Rule: contract/operations.md section 1.5, bootstrap-time checks.
-func unregistered(c *config.Config, log *zap.Logger, err error) bool {
-	var refused *discovery.Error
-	if !errors.As(err, &refused) {
-		return false
-	}
-	log.Warn("failed to bootstrap; discovery token was already used", zap.String("discovery-token", c.Discovery.Token),
-		zap.Strings("discovery-endpoints", c.Discovery.Endpoints), zap.Error(err))
-	log.Warn("do not reuse discovery token; generate a new one to bootstrap a cluster")
-	return true
 }
 
 // peerServerName is the name that certificates of other members have to have, empty for their host: members that

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -17,7 +17,7 @@ import (
 
 // listenAdmin binds the admin socket. The data directory must be locked. Only an unusable --admin-socket is an error:
 // otherwise the member runs without a socket, and root can still change settings over the client URLs.
-func (d *daemon) listenAdmin(ctx context.Context) (err error) {
+func (d *Daemon) listenAdmin(ctx context.Context) (err error) {
 	var l net.Listener
 	if d.cfg.AdminSocket != "" {
 		if l, err = admin.ListenAt(ctx, d.cfg.DataDir, d.cfg.AdminSocket); err != nil {
@@ -41,7 +41,7 @@ func (d *daemon) listenAdmin(ctx context.Context) (err error) {
 }
 
 // serveAdmin serves the admin socket, if there is one, until the daemon stops.
-func (d *daemon) serveAdmin() {
+func (d *Daemon) serveAdmin() {
 	if d.admin == nil {
 		return
 	}

@@ -1,4 +1,4 @@
-package main
+package cli
 
 import (
 	"bufio"
@@ -45,7 +45,7 @@ func TestMain(m *testing.M) {
 		if os.Getenv(deafToSIGINT) != "" {
 			signal.Ignore(syscall.SIGINT)
 		}
-		main()
+		Main()
 	}
 	os.Exit(m.Run())
 }
@@ -492,7 +492,7 @@ func TestScrapeAsEtcd(t *testing.T) {
 	p.await("successfully notified init daemon")
 	p.get(http.DefaultClient, "POST", "/v3/kv/put", `{"key":"YQ==","value":"Yg=="}`)
 	_, text := p.get(http.DefaultClient, "GET", "/metrics", "")
-	golden, err := os.ReadFile("../tracing/testdata/etcd-3.7.3-families.txt")
+	golden, err := os.ReadFile("../../../tracing/testdata/etcd-3.7.3-families.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

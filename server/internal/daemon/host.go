@@ -1,15 +1,13 @@
-package main
+package daemon
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	goruntime "runtime"
-	"strings"
 	"syscall"
 	"time"
 
@@ -56,33 +54,6 @@ func inspect(c *config.Config, log *zap.Logger) (initialized bool, err error) {
 	}
 	segments, err := filepath.Glob(filepath.Join(walDir, "*.wal"))
 	return len(segments) > 0, err
-}
-
-// notifyReady tells systemd that the member serves. It does so once, and says so even without systemd, for
-// scripts wait for the line.
-func notifyReady(log *zap.Logger, socket string) {
-	log.Info("notifying init daemon")
-	if err := notify(socket, "READY=1"); err != nil {
-		log.Error("failed to notify systemd for readiness", zap.Error(err))
-		return
-	}
-	log.Info("successfully notified init daemon")
-}
-
-func notify(socket, state string) error {
-	if socket == "" {
-		return nil
-	}
-	if after, ok := strings.CutPrefix(socket, "@"); ok {
-		socket = "\x00" + after // the abstract name space
-	}
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err != nil {
-		return err
-	}
-	defer conn.Close()
-	_, err = conn.Write([]byte(state))
-	return err
 }
 
 // watchDescriptors counts the open file descriptors now and every ten minutes.

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"crypto/tls"
@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime"
 	"sluice/runtime/shares"
@@ -17,12 +16,6 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/tracing"
 )
-
-// fatalReturns lets a fatal line be logged without ending the process: run ends it, after the log is flushed.
-type fatalReturns struct{}
-
-// OnWrite implements zapcore.CheckWriteHook.
-func (fatalReturns) OnWrite(*zapcore.CheckedEntry, []zapcore.Field) {}
 
 func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) runtime.Config {
 	version, err := members.ParseVersion(config.Version)
@@ -106,7 +99,7 @@ func tlsConfig(c *config.Config, t config.TLS) (*tls.Config, error) {
 	}
 	secure, err := rpc.ServerTLS(o)
 	if err != nil {
-		return nil, &listenerError{err}
+		return nil, &ListenerError{err}
 	}
 	return secure, nil
 }
@@ -146,11 +139,11 @@ func peerClientTLS(c *config.Config, self bool) (*tls.Config, error) {
 	return rpc.ClientTLS(o, self && t.TrustedCAFile == "")
 }
 
-// listenerError is found only when serving starts, and is logged as "listener failed".
-type listenerError struct{ err error }
+// ListenerError is found only when serving starts, and is logged as "listener failed".
+type ListenerError struct{ err error }
 
-func (e *listenerError) Error() string { return e.err.Error() }
-func (e *listenerError) Unwrap() error { return e.err }
+func (e *ListenerError) Error() string { return e.err.Error() }
+func (e *ListenerError) Unwrap() error { return e.err }
 
 // logStart writes every effective setting in one line, under etcd's keys.
 //

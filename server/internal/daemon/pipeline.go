@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"cmp"
@@ -19,7 +19,7 @@ import (
 const pipelineCall = "pipeline"
 
 // newPipeline makes the page of this member, and tells its figures to the others.
-func (d *daemon) newPipeline() *pipeline.Pipeline {
+func (d *Daemon) newPipeline() *pipeline.Pipeline {
 	p := pipeline.New(pipeline.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState,
@@ -38,7 +38,7 @@ func (d *daemon) newPipeline() *pipeline.Pipeline {
 }
 
 // knownMembers are the members as this one knows them, by name.
-func (d *daemon) knownMembers() []pipeline.Known {
+func (d *Daemon) knownMembers() []pipeline.Known {
 	var known []pipeline.Known
 	for _, m := range d.member.Tables().Members.List() {
 		known = append(known, pipeline.Known{ID: m.ID, Name: m.Name, Learner: m.IsLearner})
@@ -50,8 +50,8 @@ func (d *daemon) knownMembers() []pipeline.Known {
 }
 
 // pipelineState is what this member tells of itself beside its meters.
-func (d *daemon) pipelineState(clients, slow int) pipeline.State {
-	m := webMember{d.member}
+func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
+	m := memberAdapter{d.member}
 	st := pipeline.State{Raft: raftFigures(d.member.RaftStatus()), Alarms: m.Alarms()}
 	st.Slow = d.tracer.Slow()
 	st.Slow = st.Slow[:min(len(st.Slow), slow)]

@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -20,7 +20,7 @@ import (
 
 // trace makes what tells of requests, and, if they are to be exported, what does that. It tells of nothing before
 // runTracer.
-func (d *daemon) trace() (err error) {
+func (d *Daemon) trace() (err error) {
 	c := d.cfg
 	settings := tracing.Config{
 		Name: c.Name, Slow: c.Trace.Slow, Queued: c.Trace.Queued, Samples: c.TracingSamplesPerMillion,
@@ -44,7 +44,7 @@ func (d *daemon) trace() (err error) {
 	return nil
 }
 
-func (d *daemon) newExporter() (*otlp.Exporter, error) {
+func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 	c := d.cfg
 	var secure *tls.Config
 	if t := &c.Trace; t.TLS {
@@ -66,7 +66,7 @@ func (d *daemon) newExporter() (*otlp.Exporter, error) {
 }
 
 // runTracer runs both until the tracer is closed.
-func (d *daemon) runTracer(ctx context.Context) {
+func (d *Daemon) runTracer(ctx context.Context) {
 	d.tasks.Go(func() {
 		_ = d.tracer.Run(ctx) // it ends when it is told to
 		d.exporter.Close()

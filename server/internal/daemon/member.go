@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -15,11 +15,11 @@ import (
 	"sluice/stages/wire"
 )
 
-// webMember shows a member to the HTTP endpoints.
-type webMember struct{ *runtime.Member }
+// memberAdapter shows a member to the HTTP endpoints.
+type memberAdapter struct{ *runtime.Member }
 
 // Alarms are the names of the raised alarms.
-func (m webMember) Alarms() []string {
+func (m memberAdapter) Alarms() []string {
 	tables := m.Tables()
 	names := make([]string, 0, len(tables.Alarms))
 	for _, a := range tables.Alarms {
@@ -35,7 +35,7 @@ func (m webMember) Alarms() []string {
 }
 
 // Read reads the first key, as /health has always done.
-func (m webMember) Read(ctx context.Context, serializable bool) error {
+func (m memberAdapter) Read(ctx context.Context, serializable bool) error {
 	if !serializable {
 		if err := m.Barrier(ctx, nil); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
@@ -50,21 +50,21 @@ func (m webMember) Read(ctx context.Context, serializable bool) error {
 	return view.KV.Range(&wire.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Limit: 1, KeysOnly: true}, &discard{})
 }
 
-func (m webMember) ClusterVersion() string {
+func (m memberAdapter) ClusterVersion() string {
 	return m.Tables().Members.ClusterVersion()
 }
 
-func (m webMember) StorageVersion() string {
+func (m memberAdapter) StorageVersion() string {
 	return m.Tables().StorageVersion
 }
 
 // AuthEnabled says whether users are checked.
-func (m webMember) AuthEnabled() bool {
+func (m memberAdapter) AuthEnabled() bool {
 	return m.Tables().Auth.Enabled()
 }
 
 // RaftStatus is raft's state as of its last tick.
-func (m webMember) RaftStatus() web.RaftStatus {
+func (m memberAdapter) RaftStatus() web.RaftStatus {
 	st := m.Member.RaftStatus()
 	out := web.RaftStatus{
 		ID: hex(st.ID), Term: st.GetTerm(), Vote: hex(st.GetVote()), Commit: st.GetCommit(), Lead: hex(st.Lead),
@@ -80,14 +80,14 @@ func (m webMember) RaftStatus() web.RaftStatus {
 func hex(id uint64) string { return strconv.FormatUint(id, 16) }
 
 // Revision is the store's current revision.
-func (m webMember) Revision() int64 {
+func (m memberAdapter) Revision() int64 {
 	view := m.View()
 	defer view.Release()
 	return view.KV.Revision()
 }
 
 // Compact proposes a compaction, for auto-compaction. What is compacted already is done.
-func (m webMember) Compact(ctx context.Context, revision int64) error {
+func (m memberAdapter) Compact(ctx context.Context, revision int64) error {
 	result, err := m.Propose(ctx, &wire.Request{Compaction: &wire.CompactionRequest{Revision: revision}}, propose.Client)
 	if err == nil {
 		err = result.Err

@@ -2,7 +2,7 @@
 
 // With the race detector sync.Pool forgets at random, and there is nothing to count.
 
-package main
+package cli
 
 import (
 	"context"

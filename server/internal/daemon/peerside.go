@@ -1,4 +1,4 @@
-package main
+package daemon
 
 import (
 	"context"
@@ -14,7 +14,7 @@ const caughtUpMax = time.Second
 
 // peerSide answers what other members ask of this one over the peer URLs.
 type peerSide struct {
-	webMember
+	memberAdapter
 	clients *rpc.Server
 	timeout time.Duration // of a read barrier
 }
