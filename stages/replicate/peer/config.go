@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -26,6 +27,9 @@ type Config struct {
 	TLS             *tls.Config   // for https and unixs URLs of others; nil: they cannot be reached
 	LocalAddr       net.Addr      // source address of connections; nil: the system's choice
 
+	// ReadTimeout (5s) and WriteTimeout (5s) limit each read and write on a stream.
+	ReadTimeout, WriteTimeout time.Duration
+
 	Inbox     Inbox
 	Images    Images    // nil: snapshots cannot be sent
 	Databases Databases // nil: snapshots cannot be received
@@ -43,8 +47,10 @@ type Config struct {
 }
 
 const (
-	opTimeout = 5 * time.Second // of each read and write on a stream, as etcd has it
-	linkBeat  = opTimeout / 3   // between two link heartbeats on a stream
+	opTimeout = 5 * time.Second // default of ReadTimeout and WriteTimeout, as in etcd
+	// linkBeat is the interval between link heartbeats on a stream. It does not grow with ReadTimeout, because the
+	// peer that reads them may use the default.
+	linkBeat = opTimeout / 3
 	// dialEvery is the time from one attempt to connect a stream to the next, dialSoon that of the second one
 	// after a loss: the first comes at once, and may meet a process that is still dying.
 	dialEvery   = 100 * time.Millisecond
@@ -72,6 +78,7 @@ func (c Config) withDefaults() Config {
 	if c.ElectionTimeout == 0 {
 		c.ElectionTimeout = time.Second
 	}
+	c.ReadTimeout, c.WriteTimeout = cmp.Or(c.ReadTimeout, opTimeout), cmp.Or(c.WriteTimeout, opTimeout)
 	if c.SnapshotKeep == 0 {
 		c.SnapshotKeep = 5 * time.Minute
 	}

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"net"
 	"sync"
 	"time"
@@ -13,11 +14,16 @@ import (
 // left: a handler that takes longer than the limit is not cancelled.
 //
 // Rule: contract/disk-and-peer.md section 11.1.
-func Listener(l net.Listener) net.Listener { return &limitedListener{Listener: l, limit: opTimeout} }
+func Listener(l net.Listener) net.Listener { return ListenerWithTimeouts(l, 0, 0) }
+
+// ListenerWithTimeouts is Listener with the given limits for each read and write. 0 selects the default.
+func ListenerWithTimeouts(l net.Listener, read, write time.Duration) net.Listener {
+	return &limitedListener{Listener: l, readTimeout: cmp.Or(read, opTimeout), writeTimeout: cmp.Or(write, opTimeout)}
+}
 
 type limitedListener struct {
 	net.Listener
-	limit time.Duration
+	readTimeout, writeTimeout time.Duration
 }
 
 func (l *limitedListener) Accept() (net.Conn, error) {
@@ -25,13 +31,13 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &limitedConn{Conn: c, limit: l.limit}, nil
+	return &limitedConn{Conn: c, readTimeout: l.readTimeout, writeTimeout: l.writeTimeout}, nil
 }
 
 // limitedConn sets a deadline before each operation, never a later one than its user has asked for.
 type limitedConn struct {
 	net.Conn
-	limit time.Duration
+	readTimeout, writeTimeout time.Duration
 
 	mu          sync.Mutex // guards what follows, and its order with the deadlines of Conn
 	read, write time.Time  // what the user has asked for
@@ -41,7 +47,7 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 	c.mu.Lock()
 	d := c.read
 	if len(p) != 1 {
-		d = c.earlier(d)
+		d = earlier(d, c.readTimeout)
 	}
 	err := c.Conn.SetReadDeadline(d)
 	c.mu.Unlock()
@@ -53,7 +59,7 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 
 func (c *limitedConn) Write(p []byte) (int, error) {
 	c.mu.Lock()
-	err := c.Conn.SetWriteDeadline(c.earlier(c.write))
+	err := c.Conn.SetWriteDeadline(earlier(c.write, c.writeTimeout))
 	c.mu.Unlock()
 	if err != nil {
 		return 0, err
@@ -62,8 +68,8 @@ func (c *limitedConn) Write(p []byte) (int, error) {
 }
 
 // earlier is the limit from now on, or d if that is set and sooner.
-func (c *limitedConn) earlier(d time.Time) time.Time {
-	limit := time.Now().Add(c.limit)
+func earlier(d time.Time, timeout time.Duration) time.Time {
+	limit := time.Now().Add(timeout)
 	if !d.IsZero() && d.Before(limit) {
 		return d
 	}

@@ -149,7 +149,7 @@ var (
 // post sends one message by a request of its own.
 func (p *peer) post(ctx context.Context, m *raftpb.Message) error {
 	b := wire.AppendMessage(make([]byte, 0, wire.MessageSize(m)), m)
-	ctx, cancel := context.WithTimeout(ctx, opTimeout+time.Second+p.t.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, max(p.t.cfg.ReadTimeout, p.t.cfg.WriteTimeout)+time.Second+p.t.cfg.ElectionTimeout)
 	defer cancel()
 	r, at, err := p.request(ctx, http.MethodPost, "/raft")
 	if err != nil {

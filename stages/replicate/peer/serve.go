@@ -272,7 +272,7 @@ func (t *Transport) open(w http.ResponseWriter, r *http.Request, k kind) (*strea
 	head.WriteString("HTTP/1.1 200 OK\r\n")
 	_ = w.Header().Write(&head) // to memory
 	head.WriteString("Transfer-Encoding: chunked\r\n\r\n")
-	s := newStream(k, bare(conn))
+	s := newStream(k, bare(conn), t.cfg.WriteTimeout)
 	if err := s.writeFlat([]byte(head.String())); err != nil {
 		s.close() // its reader will find the same
 	}

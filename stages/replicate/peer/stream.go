@@ -35,8 +35,9 @@ const flatWrite = 64 << 10
 // ends. The lane of its kind writes to it; the log lane borrows the message stream while it has none of its own.
 type stream struct {
 	kind    kind
-	conn    net.Conn // fixed
-	vectors bool     // fixed: conn writes several slices in one system call
+	conn    net.Conn      // fixed
+	vectors bool          // fixed: conn writes several slices in one system call
+	timeout time.Duration // fixed: of each write
 
 	mu     sync.Mutex // guards what follows, for the two lanes and close
 	at     position
@@ -45,8 +46,8 @@ type stream struct {
 	closed bool
 }
 
-func newStream(k kind, conn net.Conn) *stream {
-	s := &stream{kind: k, conn: conn}
+func newStream(k kind, conn net.Conn, timeout time.Duration) *stream {
+	s := &stream{kind: k, conn: conn, timeout: timeout}
 	switch conn.(type) {
 	case *net.TCPConn, *net.UnixConn:
 		s.vectors = true
@@ -134,10 +135,10 @@ func (s *stream) flush() (int, error) {
 	return size, err
 }
 
-// writeVectors writes all of rest. A slow connection has opTimeout for each part that it takes.
+// writeVectors writes all of rest. A slow connection has s.timeout for each part that it takes.
 func (s *stream) writeVectors(rest *net.Buffers) error {
 	for {
-		if err := s.conn.SetWriteDeadline(time.Now().Add(opTimeout)); err != nil {
+		if err := s.conn.SetWriteDeadline(time.Now().Add(s.timeout)); err != nil {
 			return err
 		}
 		n, err := rest.WriteTo(s.conn)
@@ -153,7 +154,7 @@ func (s *stream) writeFlat(b []byte) error {
 		if !s.vectors {
 			part = b[:min(len(b), flatWrite)]
 		}
-		if err := s.conn.SetWriteDeadline(time.Now().Add(opTimeout)); err != nil {
+		if err := s.conn.SetWriteDeadline(time.Now().Add(s.timeout)); err != nil {
 			return err
 		}
 		n, err := s.conn.Write(part)

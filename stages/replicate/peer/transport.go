@@ -94,7 +94,7 @@ func New(cfg Config) (*Transport, error) {
 		transfers: make(map[uint64]*transfer), waiting: make(map[*context.CancelCauseFunc]struct{}),
 	}
 	d := dial.Config{TLS: cfg.TLS, Local: cfg.LocalAddr, Timeout: time.Second + cfg.ElectionTimeout}
-	d.ReadTimeout, d.WriteTimeout, d.BufferBytes = opTimeout, opTimeout, bufferBytes
+	d.ReadTimeout, d.WriteTimeout, d.BufferBytes = cfg.ReadTimeout, cfg.WriteTimeout, bufferBytes
 	t.streams = dial.New(d)
 	d.ReadTimeout, d.WriteTimeout, d.KeepIdle = 0, 0, true
 	t.requests = dial.New(d)

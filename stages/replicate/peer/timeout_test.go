@@ -1,0 +1,54 @@
+package peer
+
+import (
+	"errors"
+	"net"
+	"net/http/httptest"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice/runtime/longtest"
+)
+
+// stalledListener accepts connections whose other end never reads or writes.
+type stalledListener struct{ net.Listener }
+
+func (stalledListener) Accept() (net.Conn, error) {
+	conn, _ := net.Pipe()
+	return conn, nil
+}
+
+func TestAcceptedConnectionsUseConfiguredTimeouts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn, err := ListenerWithTimeouts(stalledListener{}, time.Minute, time.Hour).Accept()
+		if err != nil {
+			t.Fatal(err)
+		}
+		buf := make([]byte, 8)
+		for want, operation := range map[time.Duration]func() error{
+			time.Minute:   func() error { _, err := conn.Read(buf); return err },
+			time.Hour:     func() error { _, err := conn.Write(buf); return err },
+			2 * time.Hour: func() error { return newStream(app, bare(conn), 2*time.Hour).writeFlat(buf) },
+		} {
+			start := time.Now()
+			if err := operation(); !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(start) != want {
+				t.Errorf("got %v after %v, want a timeout after %v", err, time.Since(start), want)
+			}
+		}
+	})
+}
+
+func TestLongerReadTimeoutKeepsSilentStreamOpen(t *testing.T) {
+	longtest.Only(t)
+	const timeout = opTimeout + 2*time.Second
+	n := newNode(t, 0xa, func(c *Config, _ *httptest.Server) { c.ReadTimeout = timeout })
+	silent := newEtcd(t, 0xe)
+	start := time.Now()
+	know(n, silent.member())
+	poll(t, "new streams", func() bool { return silent.dials.Load() >= 4 })
+	if took := time.Since(start); took < timeout {
+		t.Errorf("streams were dropped after %v, want at least %v", took, timeout)
+	}
+}
