@@ -72,7 +72,7 @@ type Config struct {
 	CompactHashCheck    time.Duration
 
 	LeaseCheckpoint        bool // feature gates of these names
-	LeaseCheckpointPersist bool
+	LeaseCheckpointPersist bool // no effect: checkpoints are always persisted
 	PriorityRequest        bool
 
 	Settings         *settings.Registry // gets what can be changed while the member runs; nil is an own one
@@ -107,28 +107,19 @@ type Config struct {
 	BufferBytes  int64 // of changes that apply collects while the database cannot take them
 }
 
-// Mailboxes are the capacities of the stages' mailboxes in messages; 0 means the default of the table in
-// withDefaults.
+// Mailboxes are the capacities of the stages' mailboxes in messages; 0 means the default in the settings table.
 type Mailboxes struct {
 	Propose, System, Replicate, Persist, Apply, Watch, Expire, Backend int
 }
 
 func (m Mailboxes) withDefaults() Mailboxes {
-	for _, d := range []struct {
-		n    *int
-		size int
-	}{
-		{&m.Propose, 4096},  // requests that wait for a batch
-		{&m.System, 1024},   // the same in the system lane
-		{&m.Replicate, 128}, // batches of entries and read rounds
-		{&m.Persist, 64},    // appends that persist has not acknowledged: what more there is joins one
-		{&m.Apply, 8},       // committed batches that apply has not acknowledged
-		{&m.Watch, 1024},    // event batches, creates, cancels, progress requests
-		{&m.Expire, 1024},   // lease changes, renewals
-		{&m.Backend, 16},    // sealed buffers and requests
+	for name, capacity := range map[string]*int{
+		"mailbox-propose": &m.Propose, "mailbox-system": &m.System, "mailbox-replicate": &m.Replicate,
+		"mailbox-persist": &m.Persist, "mailbox-apply": &m.Apply, "mailbox-watch": &m.Watch,
+		"mailbox-expire": &m.Expire, "mailbox-backend": &m.Backend,
 	} {
-		if *d.n <= 0 {
-			*d.n = d.size
+		if *capacity <= 0 {
+			*capacity = int(settings.MustLookup(name).DefaultNumber())
 		}
 	}
 	return m

@@ -1,14 +1,20 @@
-// Package settings is the list of what can be changed while a member runs: each setting's meaning, unit, bounds and
-// present value, and where that comes from.
+// Package settings declares every setting of a member, and changes the tunable ones while the member runs.
 //
-// Owns:       who changed what last, and when. The values themselves belong to the stages: a setting is a pair of
+// # The table
 //
-//	functions, one that reads what is in force and one that hands a new value to its stage.
+// [Table] holds each setting's name, type, default, bounds and help. Flags, environment variables, the configuration
+// file, --help, sluice tune, bench sweep and docs/configuration.md derive from it. To add a setting:
 //
-// Invariants: a change of several settings is checked as a whole before the first of them is made: a refused one
+//  1. Add a [Spec] to one of the table_*.go files.
+//  2. Use it. Read a fixed setting with Number, Bool or Text of config.Config. Register a tunable one with [Bind];
+//     its owner starts at the default and is passed any start-up value before clients are served.
+//  3. Run go generate ./server/config to update the reference page.
 //
-//	changes nothing. Changes are made one after the other, and each is logged with its old value, its new one and
-//	who made it.
+// # The registry
 //
-// Restart:    holds nothing durable. What was changed is forgotten; flags are what lasts.
+//   - Owns: who last changed each setting, and when. The values belong to the stages: a [Setting] is a pair of
+//     functions that read the current value and pass a new one to its stage.
+//   - Invariants: a change of several settings is validated as a whole, and a rejected change has no effect. Changes
+//     are serialized, and each is logged with its old value, new value and author.
+//   - Restart: holds nothing durable. Changes are lost; only the start-up configuration lasts.
 package settings

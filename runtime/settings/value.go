@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Unit says what a setting's number counts, and so how it is written.
+// Unit is the type of a setting: what its value means and how it is spelled.
 type Unit string
 
 // The units.
@@ -21,7 +21,63 @@ const (
 	PerSecond  Unit = "per second"
 	PerMillion Unit = "per million"
 	Text       Unit = "text"
+
+	Count        Unit = "number"
+	Milliseconds Unit = "milliseconds" // a duration in which a bare number counts milliseconds
+	Seconds      Unit = "seconds"      // a duration in which a bare number counts seconds
+	Bool         Unit = "boolean"
+	Enum         Unit = "choice" // a text whose flag rejects anything but Spec.Choices as a usage error
 )
+
+// The types of comma-separated lists.
+const (
+	TextList   Unit = "list"
+	TextSet    Unit = "set" // sorted, without duplicates
+	URLList    Unit = "URLs"
+	OriginList Unit = "origins"
+	HeaderList Unit = "headers"
+	GateList   Unit = "gates"
+	ChangeList Unit = "settings"
+)
+
+// Numeric reports whether Parse and Format apply to values of this type.
+func (u Unit) Numeric() bool {
+	switch u {
+	case Messages, Entries, Bytes, Duration, PerSecond, PerMillion, Count, Milliseconds, Seconds:
+		return true
+	}
+	return false
+}
+
+// Scale is what a bare 1 stands for: a number of nanoseconds for Milliseconds and Seconds, otherwise 1.
+func (u Unit) Scale() int64 {
+	switch u {
+	case Milliseconds:
+		return int64(time.Millisecond)
+	case Seconds:
+		return int64(time.Second)
+	}
+	return 1
+}
+
+// parseInt reads a decimal number, or another spelling that flags accept, such as 0x400 or 10_000.
+func parseInt(s string) (int64, error) {
+	if n, err := strconv.ParseInt(s, 10, 64); err == nil {
+		return n, nil
+	}
+	return strconv.ParseInt(s, 0, 64)
+}
+
+// parseScaled reads a value of Milliseconds or Seconds.
+func (u Unit) parseScaled(s string) (int64, error) {
+	if n, err := parseInt(s); err == nil && n >= 0 && n <= math.MaxInt64/u.Scale() {
+		return n * u.Scale(), nil
+	}
+	if d, err := time.ParseDuration(s); err == nil && d >= 0 && int64(d)%u.Scale() == 0 {
+		return int64(d), nil
+	}
+	return 0, fmt.Errorf("want a whole number of %s such as 500 or 2s", u)
+}
 
 var errForm = errors.New("want a whole number")
 
@@ -34,6 +90,8 @@ var byteSuffixes = []struct {
 func (u Unit) Parse(s string) (int64, error) {
 	s = strings.TrimSpace(s)
 	switch u {
+	case Milliseconds, Seconds:
+		return u.parseScaled(s)
 	case Duration:
 		d, err := time.ParseDuration(s)
 		if err != nil {
@@ -52,13 +110,13 @@ func (u Unit) Parse(s string) (int64, error) {
 			}
 			return int64(f * x.factor), nil
 		}
-		n, err := strconv.ParseInt(s, 10, 64)
+		n, err := parseInt(s)
 		if err != nil {
 			return 0, errBytes
 		}
 		return n, nil
 	}
-	n, err := strconv.ParseInt(s, 10, 64)
+	n, err := parseInt(s)
 	if err != nil {
 		return 0, errForm
 	}
@@ -70,7 +128,7 @@ var errBytes = errors.New("want a number of bytes such as 65536, 64KiB or 1.5MiB
 // Format writes n so that Parse reads the same.
 func (u Unit) Format(n int64) string {
 	switch u {
-	case Duration:
+	case Duration, Milliseconds, Seconds:
 		return time.Duration(n).String()
 	case Bytes:
 		for i := len(byteSuffixes) - 1; i >= 0; i-- {
@@ -82,7 +140,8 @@ func (u Unit) Format(n int64) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// Setting is one thing that can be changed. Make it with Number or String.
+// Setting is one thing that can be changed. Make it with Bind or BindText, or outside the table with
+// Number or String.
 type Setting struct {
 	name, help string
 	unit       Unit

@@ -74,7 +74,7 @@ func TestTune(t *testing.T) {
 		code int
 		says string
 	}{
-		{[]string{"mailbox-persist=8", "mailbox-apply=0"}, 1, "want 1 to 4096"},
+		{[]string{"mailbox-persist=8", "mailbox-apply=0"}, 1, "want 1 to 1048576"},
 		{[]string{"mailbox-persist=8", "mailbox=1"}, 1, `there is no setting "mailbox"`},
 		{[]string{"nothing"}, 1, `there is no setting "nothing"`},
 		{[]string{"--nothing"}, 2, "--help"},
@@ -157,7 +157,7 @@ func TestLongDataDir(t *testing.T) {
 func TestTuneFlagIsChecked(t *testing.T) {
 	p := launch(t, t.TempDir(), nil, "http", "--tune=mailbox-persist=0")
 	line := p.await("failed to verify flags")
-	if !strings.Contains(line["error"].(string), "want 1 to 4096") {
+	if !strings.Contains(line["error"].(string), "want 1 to 1048576") {
 		t.Errorf("logged %v", line)
 	}
 	if status := p.status(); status.ExitStatus() != 1 {

@@ -1,0 +1,161 @@
+package settings
+
+import (
+	"fmt"
+	"iter"
+	"math"
+	"slices"
+)
+
+// Spec declares one setting. Its flag, environment variable, file key, help and reference entry derive from it.
+type Spec struct {
+	Name    string
+	Type    Unit
+	Default string // spelled as a flag value; empty is the type's zero value
+	Help    string
+
+	Min, Max string   // inclusive bounds of a number, spelled as flag values; empty is unbounded
+	Choices  []string // the valid values of a text; empty allows any
+	Startup  Leniency // invalid values that are tolerated at start-up
+
+	// ZeroIsDefault says that 0 at start-up selects Default. The Field stays 0 in config.Default.
+	ZeroIsDefault bool
+	// Tunable says that the setting can change while the member runs. Its owner registers it with Bind or BindText.
+	Tunable bool
+	// Secret keeps the value out of logs.
+	Secret bool
+
+	// Field is the path of the config.Config field that holds the value. Numbers, booleans and texts need none:
+	// Config.Number, Config.Bool and Config.Text read them by name.
+	Field string
+	// FileKeys are the dotted paths in the configuration file, if they differ from Name. The last one present wins.
+	FileKeys []string
+	// FileOnly settings have no flag or variable, and NotInFile settings have no file key. Both follow etcd.
+	FileOnly, NotInFile bool
+
+	// NoEffect is the reason why the setting is accepted but ignored.
+	NoEffect string
+	// Requires names the boolean setting or feature gate without which this setting has no effect.
+	Requires string
+}
+
+// Leniency says which values outside a setting's bounds or choices only cause a warning at start-up. It keeps
+// command lines working that etcd or an earlier release accepts. New settings are Strict.
+type Leniency int
+
+// The levels of leniency.
+const (
+	Strict Leniency = iota
+	AnyPositive
+	AnyNonNegative
+	AnyValue
+)
+
+// Group is a section of the settings table.
+type Group struct {
+	Title     string
+	Extension bool // etcd does not have these settings
+	Specs     []Spec
+}
+
+// Table returns all settings in the order of the help text. Callers must not modify them.
+func Table() []Group {
+	return []Group{
+		{Title: "Member", Specs: memberSpecs},
+		{Title: "Storage", Specs: storageSpecs},
+		{Title: "Clustering", Specs: clusterSpecs},
+		{Title: "Discovery", Specs: discoverySpecs},
+		{Title: "Security", Specs: securitySpecs},
+		{Title: "Auth", Specs: authSpecs},
+		{Title: "Profiling and Monitoring", Specs: monitoringSpecs},
+		{Title: "Logging", Specs: loggingSpecs},
+		{Title: "Distributed tracing", Specs: distributedTracingSpecs},
+		{Title: "Request tracing", Specs: requestTracingSpecs, Extension: true},
+		{Title: "Operations", Specs: operationSpecs, Extension: true},
+		{Title: "Memory and admission", Specs: admissionSpecs, Extension: true},
+		{Title: "Pipeline", Specs: pipelineSpecs, Extension: true},
+		{Title: "Unsafe feature", Specs: unsafeSpecs},
+	}
+}
+
+// All iterates over the settings of the table.
+func All() iter.Seq[Spec] {
+	return func(yield func(Spec) bool) {
+		for _, group := range Table() {
+			for _, s := range group.Specs {
+				if !yield(s) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// Lookup finds a setting by name.
+func Lookup(name string) (Spec, bool) {
+	for s := range All() {
+		if s.Name == name {
+			return s, true
+		}
+	}
+	return Spec{}, false
+}
+
+// MustLookup is Lookup for names written in code. It panics if the table has no such setting.
+func MustLookup(name string) Spec {
+	s, ok := Lookup(name)
+	if !ok {
+		panic(fmt.Sprintf("settings: %q is not in the table", name))
+	}
+	return s
+}
+
+// DefaultNumber returns the default of a numeric setting. Durations are in nanoseconds.
+func (s Spec) DefaultNumber() int64 { return s.number(s.Default, 0) }
+
+// Bounds returns the inclusive range of a numeric setting.
+func (s Spec) Bounds() (low, high int64) {
+	return s.number(s.Min, math.MinInt64), s.number(s.Max, math.MaxInt64)
+}
+
+func (s Spec) number(text string, ifEmpty int64) int64 {
+	if text == "" {
+		return ifEmpty
+	}
+	n, err := s.Type.Parse(text)
+	if err != nil {
+		panic(fmt.Sprintf("settings: %q in the table entry of %s: %v", text, s.Name, err))
+	}
+	return n
+}
+
+// Keys returns the setting's dotted paths in the configuration file.
+func (s Spec) Keys() []string {
+	if s.FileKeys == nil && !s.NotInFile {
+		return []string{s.Name}
+	}
+	return slices.Clone(s.FileKeys)
+}
+
+// Bind connects a tunable number of the table to its owner. If the member started with a value above the table's
+// maximum, that value is the maximum, so that every change can be undone.
+func Bind[N ~int | ~int64](name string, get func() N, set func(N)) Setting {
+	s := mustBeTunable(name)
+	low, high := s.Bounds()
+	return Number(name, s.Type, low, max(high, int64(get())), s.Help,
+		func() int64 { return int64(get()) }, func(n int64) { set(N(n)) })
+}
+
+// BindText connects a tunable text of the table to its owner. prepare validates a value and returns the function
+// that applies it.
+func BindText(name string, get func() string, prepare func(string) (apply func(), err error)) Setting {
+	return String(name, mustBeTunable(name).Help, get, prepare)
+}
+
+func mustBeTunable(name string) Spec {
+	s := MustLookup(name)
+	if !s.Tunable {
+		panic(fmt.Sprintf("settings: the table does not declare %s tunable", name))
+	}
+	return s
+}

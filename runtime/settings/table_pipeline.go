@@ -1,0 +1,214 @@
+package settings
+
+// countMax bounds the capacities of queues and the sizes of batches.
+const countMax = "1048576"
+
+var operationSpecs = []Spec{
+	{
+		Name: "admin-socket", Type: Text, Field: "AdminSocket",
+		Help: "Path of the Unix socket for 'sluice tune'. Empty selects a private runtime directory. admin.sock " +
+			"in the data directory is a symbolic link to it.",
+	},
+	{
+		Name: "tune", Type: ChangeList, Field: "Tune",
+		Help: "Tunable settings to apply at start-up: name=value,name=value. May be repeated. Overrides the " +
+			"flags of the same names.",
+	},
+	{
+		Name: "transport", Type: Text, Default: "native", Field: "Transport", Choices: []string{"native", "grpc-go"},
+		Help: "HTTP/2 implementation that serves gRPC.",
+	},
+	{
+		Name: "grpc-stream-workers", Type: Count, Default: "256", Field: "GRPCStreamWorkers", ZeroIsDefault: true,
+		Help: "Number of goroutines kept for reuse by gRPC calls.",
+	},
+	{
+		Name: "revoke-rate", Type: PerSecond, Default: "1000", Field: "RevokesPerSecondMax",
+		Min: "1", Max: "1000000", Startup: AnyPositive, Tunable: true,
+		Help: "Maximum number of expired leases revoked per second.",
+	},
+	{
+		Name: "learner-promote-lag", Type: Entries, Field: "LearnerPromoteLag",
+		Help: "Promote a learner automatically once it is at most this many entries behind. 0 disables it.",
+	},
+	{
+		Name: "learner-serves-reads", Type: Bool, Field: "LearnerServesReads",
+		Help: "Serve linearizable reads, watches and lease queries while this member is a learner.",
+	},
+	{
+		Name: "guard-member-add", Type: Bool, Field: "GuardMemberAdd",
+		Help: "Reject a new member if adding it as a voter would leave no live quorum, or if its peer URL is " +
+			"already in use.",
+	},
+	{
+		Name: "disk-stall-max", Type: Duration, Field: "DiskStallMax", Min: "0",
+		Help: "Transfer leadership when a WAL write takes longer than this. 0 means the election timeout.",
+	},
+	{
+		Name: "snapshot-keep", Type: Duration, Default: "5m", Field: "SnapshotKeep", Min: "0",
+		Help: "How long an interrupted snapshot transfer stays resumable. 0 disables resuming.",
+	},
+	{
+		Name: "health-needs-leader", Type: Bool, Field: "HealthNeedsLeader",
+		Help: "Report NOT_SERVING to gRPC health checks after an election timeout without a leader, or while the " +
+			"disk is stalled.",
+	},
+}
+
+var admissionSpecs = []Spec{
+	{
+		Name: "value-cache-bytes", Type: Bytes, Default: "1GiB", Field: "ValueCacheBytes", ZeroIsDefault: true,
+		Help: "Maximum size of the cache of current values. A negative value disables the cache.",
+	},
+	{
+		Name: "read-budget-bytes", Type: Bytes, Default: "256MiB", Field: "ReadBudgetBytes",
+		Min: "1", Max: "1024GiB", Startup: AnyValue, ZeroIsDefault: true, Tunable: true,
+		Help: "Maximum total size of the responses being built or sent.",
+	},
+	{
+		Name: "watch-window-bytes", Type: Bytes, Default: "32MiB", Field: "WatchWindowBytes", ZeroIsDefault: true,
+		Help: "Maximum size of the recent events kept in memory for watchers.",
+	},
+	{
+		Name: "raft-log-bytes", Type: Bytes, Default: "64MiB", Field: "RaftLogBytes", ZeroIsDefault: true,
+		Help: "Maximum size of the applied Raft entries kept in memory.",
+	},
+	// Max is half of Raft's own limit, which is fixed at start-up: 256 MiB, or twice a larger start-up value.
+	{
+		Name: "raft-uncommitted-bytes", Type: Bytes, Default: "64MiB", Field: "RaftUncommittedBytes",
+		Min: "1", Max: "128MiB", Startup: AnyValue, Tunable: true,
+		Help: "Size of appended but unapplied entries above which new requests wait.",
+	},
+	{
+		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true,
+		Help: "Size of this member's in-flight proposals above which new requests wait. A single request may " +
+			"exceed it. Raise it for large values on high-latency links.",
+	},
+	{
+		Name: "commit-apply-gap", Type: Entries, Default: "5000", Min: "1", Max: "1099511627776", Tunable: true,
+		Help: "Number of committed but unapplied entries above which requests are rejected.",
+	},
+	{
+		Name: "waiting-max", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Number of pending requests above which new ones are rejected. 0 means no limit.",
+	},
+	{
+		Name: "waiting-bytes-max", Type: Bytes, Min: "0", Max: "4GiB", Tunable: true,
+		Help: "Size of pending requests above which new ones are rejected. The last eighth is reserved for " +
+			"requests of up to 4 KiB. 0 means no limit.",
+	},
+	{
+		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true,
+		Help: "Fair-queuing weights and write limits by user or key prefix. The first matching rule applies. " +
+			"Example: " +
+			"user=NAME:weight=300;prefix=KEY:requests-per-second=100,bytes-per-second=1MiB,waiting-max=50",
+	},
+}
+
+var pipelineSpecs = []Spec{
+	{
+		Name: "mailbox-propose", Type: Messages, Default: "4096", Field: "Mailboxes.Propose",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of the queue of client requests.",
+	},
+	{
+		Name: "mailbox-propose-bytes", Type: Bytes, Default: "64MiB", Min: "1", Max: "4GiB", Tunable: true,
+		Help: "Size limit of the queue of client requests. An empty queue accepts one larger request.",
+	},
+	{
+		Name: "mailbox-system", Type: Messages, Default: "1024", Field: "Mailboxes.System",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of the queue of lease, membership, alarm and auth requests.",
+	},
+	{
+		Name: "mailbox-system-bytes", Type: Bytes, Default: "16MiB", Min: "1", Max: "4GiB", Tunable: true,
+		Help: "Size limit of the queue of lease, membership, alarm and auth requests. An empty queue accepts one " +
+			"larger request.",
+	},
+	{
+		Name: "mailbox-replicate", Type: Messages, Default: "128", Field: "Mailboxes.Replicate",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of Raft's queues of proposal batches and peer messages.",
+	},
+	{
+		Name: "mailbox-persist", Type: Messages, Default: "64", Field: "Mailboxes.Persist",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Maximum number of in-flight WAL appends. Further appends are merged into one.",
+	},
+	{
+		Name: "mailbox-apply", Type: Messages, Default: "8", Field: "Mailboxes.Apply",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Maximum number of committed batches in flight to the apply stage.",
+	},
+	{
+		Name: "mailbox-watch", Type: Messages, Default: "1024", Field: "Mailboxes.Watch",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of the queue of event batches and watch requests.",
+	},
+	{
+		Name: "mailbox-watch-bytes", Type: Bytes, Default: "64MiB", Min: "1", Max: "4GiB", Tunable: true,
+		Help: "Size limit of the queue of event batches and watch requests. An empty queue accepts one larger " +
+			"message.",
+	},
+	{
+		Name: "mailbox-expire", Type: Messages, Default: "1024", Field: "Mailboxes.Expire",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of the queues of lease changes, renewals and revocations.",
+	},
+	{
+		Name: "mailbox-backend", Type: Messages, Default: "16", Field: "Mailboxes.Backend",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of the database writer's queue.",
+	},
+	{
+		Name: "mailbox-peer-control", Type: Messages, Default: "256", Field: "Mailboxes.PeerControl",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of each peer's send queue for batches without log entries.",
+	},
+	{
+		Name: "mailbox-peer-log", Type: Messages, Default: "256", Field: "Mailboxes.PeerLog",
+		Min: "1", Max: countMax, Startup: AnyNonNegative, ZeroIsDefault: true, Tunable: true,
+		Help: "Capacity of each peer's send queue for batches of log entries.",
+	},
+	{
+		Name: "batch-propose", Type: Entries, Default: "4096", Min: "1", Max: countMax, Tunable: true,
+		Help: "Maximum number of requests in a proposal batch.",
+	},
+	{
+		Name: "batch-propose-bytes", Type: Bytes, Default: "1MiB", Min: "1", Max: "8MiB", Tunable: true,
+		Help: "Maximum size of a proposal batch. A larger request is proposed alone.",
+	},
+	{
+		Name: "batch-persist-bytes", Type: Bytes, Default: "8MiB", Min: "1", Max: "8MiB", Tunable: true,
+		Help: "Size at which a WAL write stops taking more entries.",
+	},
+	{
+		Name: "batch-persist-linger", Type: Duration, Default: "5ms", Min: "0s", Max: "50ms", Tunable: true,
+		Help: "How long the WAL may wait after a slow sync for more requests from the clients it has just " +
+			"served. 0 disables the wait.",
+	},
+	{
+		Name: "batch-replicate", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Maximum number of messages that the replicate stage receives at once. 0 means no limit.",
+	},
+	{
+		Name: "batch-persist", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Maximum number of messages that the persist stage receives at once. 0 means no limit.",
+	},
+	{
+		Name: "batch-apply", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Maximum number of messages that the apply stage receives at once. 0 means no limit.",
+	},
+	{
+		Name: "batch-watch", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Maximum number of messages that the watch stage receives at once. 0 means no limit.",
+	},
+	{
+		Name: "batch-expire", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Maximum number of messages that the expire stage receives at once. 0 means no limit.",
+	},
+	{
+		Name: "batch-backend", Type: Messages, Min: "0", Max: countMax, Tunable: true,
+		Help: "Maximum number of messages that the backend stage receives at once. 0 means no limit.",
+	},
+}
