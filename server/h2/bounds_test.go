@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
+	"sluice/runtime/longtest"
 	"sluice/server/h2"
 )
 
@@ -25,7 +26,8 @@ func until(t *testing.T, holds func() bool) {
 // A client whose windows are wide but that reads nothing does not make the server keep all that a stream of small
 // messages sends: SendMsg waits. Nothing is lost when the client reads at last.
 func TestWideWindowsUnread(t *testing.T) {
-	const messages, size = 40_000, 1000
+	const size = 1000
+	messages := longtest.Pick(20_000, 40_000) // more than the socket buffers hold
 	calls, done := make(chan h2.Call, 2), make(chan error, 2)
 	s := native(t, func(c *h2.Config) {
 		c.Stream = func(_ any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, _ grpc.StreamHandler) (err error) {
@@ -53,7 +55,7 @@ func TestWideWindowsUnread(t *testing.T) {
 		return max(one.Queued(), other.Queued()) >= 64<<10
 	})
 	const whole = 5 + 3 + size // with the prefixes of the message and of its field
-	got := map[uint32][]byte{}
+	got := map[uint32][]byte{1: make([]byte, 0, messages*whole), 3: make([]byte, 0, messages*whole)}
 	for len(got[1])+len(got[3]) < 2*messages*whole {
 		switch f := r.next().(type) {
 		case *http2.DataFrame:

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/runtime/longtest"
 	"sluice/server/h2"
 )
 
@@ -303,7 +304,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 	r := s.connect(t)
 	var out bytes.Buffer
 	fr := http2.NewFramer(&out, nil)
-	const pings = 200_000 // 3.4 MB of answers
+	pings := longtest.Pick(100_000, 200_000) // at 17 bytes each, the acks exceed the output buffer
 	for n := range pings {
 		r.must(fr.WritePing(false, [8]byte(binary.BigEndian.AppendUint64(nil, uint64(n)))))
 	}
@@ -349,6 +350,7 @@ func TestPingPolicy(t *testing.T) {
 
 // A silent client is pinged, and one that does not answer is given up.
 func TestServerPings(t *testing.T) {
+	t.Parallel() // mostly waits for timers
 	s := native(t, func(c *h2.Config) {
 		c.KeepAlive.Interval, c.KeepAlive.Timeout = 30*time.Millisecond, 300*time.Millisecond
 	})
@@ -371,6 +373,7 @@ func TestServerPings(t *testing.T) {
 // An orderly stop: a warning, the last call's number, calls in between served and after it ignored, and the end
 // when the last one has ended.
 func TestGracefulStop(t *testing.T) {
+	t.Parallel() // mostly waits for a timer
 	s := native(t)
 	r := s.connect(t)
 	r.open(1, "Chat", false)
@@ -483,7 +486,7 @@ func TestManyClients(t *testing.T) {
 		conn := s.dial(t)
 		clients.Go(func() {
 			g := rand.New(rand.NewPCG(1, uint64(n)))
-			for k := range 300 {
+			for k := range longtest.Pick(60, 300) {
 				if err := oneOf(t, conn, g); err != nil {
 					t.Errorf("client %d, call %d: %v", n, k, err)
 					return
