@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
 
 	"sluice/server/forward/subprogram"
 	"sluice/server/logging"
@@ -80,14 +81,14 @@ func (o *options) run(s subprogram.Session, ready func(*zap.Logger)) error {
 	g := newGateway(l, list, o.retry, s.Log)
 	ready(s.Log)
 	s.Log.Info("ready to proxy client requests", zap.Strings("endpoints", addresses))
-	done := make(chan error, 1)
-	go func() {
-		done <- g.run(ctx)
-		cancel()
-	}()
+	var running errgroup.Group
+	running.Go(func() error {
+		defer cancel()
+		return g.run(ctx)
+	})
 	s.Wait(ctx)
 	cancel()
-	return <-done
+	return running.Wait()
 }
 
 // addressOf returns host:port of an endpoint, which may be a URL. One that leads back to the gateway's own address is

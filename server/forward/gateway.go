@@ -17,7 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/server/rpc"
+	"sluice/server/internal/transport"
 )
 
 // dialMax is how long an endpoint may take to accept a connection.
@@ -43,7 +43,7 @@ func (g *gateway) run(ctx context.Context) error {
 	defer cancel()
 	context.AfterFunc(ctx, func() { g.listener.Close() })
 	g.running.Go(func() { g.revive(ctx) })
-	err := rpc.AcceptAll(g.listener, func(c net.Conn) { g.running.Go(func() { g.forward(ctx, c) }) })
+	err := transport.AcceptAll(g.listener, func(c net.Conn) { g.running.Go(func() { g.forward(ctx, c) }) })
 	if ctx.Err() != nil {
 		return nil
 	}

@@ -13,7 +13,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
-	"sluice/server/rpc"
+	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/transport"
 )
 
 // clients is how clients reach the proxy, as the flags say.
@@ -46,7 +47,7 @@ func (c *clients) addFlags(fs *pflag.FlagSet) {
 }
 
 // tlsOptions checks the flags that need no file.
-func (c *clients) tlsOptions() (o rpc.TLSOptions, err error) {
+func (c *clients) tlsOptions() (o tlsconfig.Options, err error) {
 	if o.MinVersion, err = config.TLSVersion(c.low); err != nil {
 		return o, fmt.Errorf("tls-min-version is invalid: %w", err)
 	}
@@ -91,14 +92,14 @@ func (c *clients) tls(host Host, log *zap.Logger) (*tls.Config, error) {
 	log.Info("gRPC proxy server TLS", zap.String("cert", c.cert), zap.String("key", c.key), zap.String("trusted-ca", c.ca),
 		zap.String("crl-file", c.revoked))
 	o.CertFile, o.KeyFile, o.TrustedCAFile, o.CRLFile = c.cert, c.key, c.ca, c.revoked
-	return rpc.ServerTLS(o)
+	return tlsconfig.Server(o)
 }
 
 // bind opens the addresses. monitor is nil if no flag asks for it.
 func (c *clients) bind(
 	ctx context.Context, secure *tls.Config, log *zap.Logger,
 ) (l *listener, monitor net.Listener, err error) {
-	rejected := rpc.LogRejected(log, "client")
+	rejected := transport.LogRejected(log, "client")
 	raw, err := new(net.ListenConfig).Listen(ctx, "tcp", c.listen)
 	if err != nil {
 		return nil, nil, err
@@ -107,7 +108,7 @@ func (c *clients) bind(
 	if c.monitor != "" {
 		urls, err := config.ParseURLs([]string{c.monitor})
 		if err == nil {
-			monitor, err = rpc.ListenConfig{TLS: secure, Rejected: rejected}.Bind(ctx, urls[0])
+			monitor, err = transport.ListenConfig{TLS: secure, Rejected: rejected}.Bind(ctx, urls[0])
 		}
 		if err != nil {
 			raw.Close()

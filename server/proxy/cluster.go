@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
-	"sluice/server/rpc"
+	"sluice/server/internal/tlsconfig"
 )
 
 // cluster is the way to the cluster, as the flags say.
@@ -54,7 +54,7 @@ func (c *cluster) tls() (*tls.Config, error) {
 			return nil, fmt.Errorf("cert has non empty Common Name (%s): %s", name, c.cert)
 		}
 	}
-	return rpc.ClientTLS(rpc.TLSOptions{CertFile: c.cert, KeyFile: c.key, TrustedCAFile: c.ca}, c.anyServer)
+	return tlsconfig.Client(tlsconfig.Options{CertFile: c.cert, KeyFile: c.key, TrustedCAFile: c.ca}, c.anyServer)
 }
 
 func checkPair(cert, key string) error {

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"sluice/server/rpc"
+	"sluice/server/internal/transport"
 )
 
 // http2Start is how a connection of HTTP/2, and no other of HTTP, begins.
@@ -20,7 +20,7 @@ const http2Start = "PRI "
 type listener struct {
 	raw        net.Listener
 	tls        *tls.Config // nil: plaintext
-	rejected   rpc.Rejected
+	rejected   transport.Rejected
 	grpc, http *side
 
 	ctx     context.Context // of the handshakes
@@ -28,7 +28,7 @@ type listener struct {
 	running sync.WaitGroup
 }
 
-func newListener(raw net.Listener, secure *tls.Config, rejected rpc.Rejected) *listener {
+func newListener(raw net.Listener, secure *tls.Config, rejected transport.Rejected) *listener {
 	l := &listener{raw: raw, tls: secure, rejected: rejected}
 	l.ctx, l.cancel = context.WithCancel(context.Background())
 	l.grpc = &side{listener: l, conns: make(chan net.Conn)}
@@ -40,7 +40,7 @@ func newListener(raw net.Listener, secure *tls.Config, rejected rpc.Rejected) *l
 func (l *listener) run() error {
 	defer l.running.Wait()
 	defer l.close()
-	return rpc.AcceptAll(l.raw, func(c net.Conn) { l.running.Go(func() { l.welcome(c) }) })
+	return transport.AcceptAll(l.raw, func(c net.Conn) { l.running.Go(func() { l.welcome(c) }) })
 }
 
 func (l *listener) close() {

@@ -30,7 +30,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/rpc"
+	"sluice/server/internal/transport"
 )
 
 const (
@@ -139,7 +139,7 @@ func (p *proxy) serve(l *listener, monitor net.Listener, web *pages, failed func
 	handler := web.handler(p.pprof)
 	site := func(l net.Listener, handler http.Handler) {
 		server := &http.Server{Handler: handler, ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0)}
-		rpc.ServeHTTP2(server)
+		transport.ServeHTTP2(server)
 		p.sites = append(p.sites, server)
 		run(func() error { return server.Serve(l) })
 	}

@@ -101,12 +101,10 @@ func (s *Server) checkPassword(ctx context.Context, name, password string) (revi
 
 // bcrypt runs fn, which takes long, when it is its turn.
 func (s *Server) bcrypt(ctx context.Context, fn func() error) error {
-	select {
-	case s.hashing <- struct{}{}:
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := s.hashing.Acquire(ctx, 1); err != nil {
+		return err
 	}
-	defer func() { <-s.hashing }()
+	defer s.hashing.Release(1)
 	return fn()
 }
 

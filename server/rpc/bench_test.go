@@ -15,7 +15,7 @@ import (
 func benchmarkHot(b *testing.B, method string, kind callKind, m proto.Message, value int) {
 	member := newTestMember(b)
 	s := New(Config{}, member)
-	defer s.plain.Stop()
+	defer s.Shutdown(b.Context())
 	kv := func(key string) {
 		c := s.calls.Get().(*call)
 		c.put.Key, c.put.Value = []byte(key), make([]byte, value)
@@ -26,7 +26,7 @@ func benchmarkHot(b *testing.B, method string, kind callKind, m proto.Message, v
 	for i := range 100 {
 		kv(fmt.Sprintf("k%03d", i))
 	}
-	serve := map[string]func(context.Context, *call) (*reply, error){"Range": s.serveRange, "Put": s.servePut}[method]
+	serve := map[string]hotHandler{"Range": s.serveRange, "Put": s.servePut}[method]
 	handle := s.hotUnary(s.method("unary", "etcdserverpb.KV", method), kind, serve)
 	ctx := metadata.NewIncomingContext(context.Background(),
 		metadata.Pairs("client-api-version", "3.7", ":authority", "x"))

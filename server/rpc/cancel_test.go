@@ -2,81 +2,95 @@ package rpc
 
 import (
 	"context"
+	"errors"
+	"io"
 	"math/rand/v2"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
-	"sluice/stages/courtesy"
+	"sluice/runtime/longtest"
+	"sluice/server/internal/response"
 )
 
 // free waits until all of b is free, collecting garbage meanwhile.
-func free(t *testing.T, b *budget) {
+func free(t *testing.T, b *response.Budget) {
 	t.Helper()
 	ctx := within(t)
 	for {
 		runtime.GC()
-		if free, _, grants := b.state(); free == b.max && grants == 0 {
+		if free, _, grants := b.Usage(); free == b.Size() && grants == 0 {
 			return
 		}
 		if ctx.Err() != nil {
-			free, _, grants := b.state()
-			t.Fatalf("%d of %d bytes are free, %d shares are held", free, b.max, grants)
+			free, _, grants := b.Usage()
+			t.Fatalf("%d of %d bytes are free, %d shares are held", free, b.Size(), grants)
 		}
 		runtime.Gosched()
 	}
 }
 
-// An answer that grpc drops without freeing it gives its share back as it is collected.
-func TestDroppedAnswerGivesItsShareBack(t *testing.T) {
-	b := newBudget(1<<20, time.Minute, time.Now)
-	func() {
-		g, err := b.acquire(t.Context(), turn{}, 300<<10, new(pool))
-		if err != nil {
-			t.Fatal(err)
-		}
-		a := newAnswer(new(pool), 300<<10)
-		a.counted(g, courtesy.Pace{})
-		a.Append(make([]byte, 200<<10))
-		a.body(make([]byte, 50<<10))
-		r := a.done()
-		r.bufs[0].Free()
-		r.take()
-	}()
-	free(t, b)
+// readAll reads the keys written by fill, by RangeStream and then by Range. It returns the first error, and fails
+// the test if a read succeeds with the wrong number of keys.
+func readAll(ctx context.Context, t *testing.T, kv pb.KVClient, want int) error {
+	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
+	streamed := 0
+	stream, err := kv.RangeStream(ctx, all)
+	for err == nil {
+		var chunk *pb.RangeStreamResponse
+		chunk, err = stream.Recv()
+		streamed += len(chunk.GetRangeResponse().GetKvs())
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	resp, err := kv.Range(ctx, all)
+	if streamed != want || err == nil && len(resp.Kvs) != want {
+		t.Errorf("RangeStream returned %d keys and Range %d, want %d", streamed, len(resp.GetKvs()), want)
+	}
+	return err
 }
 
-// A client that cancels its reads while they are answered, on a connection that lives on, leaves no share of
-// the read budget behind, nor does one that reads to the end.
+// Completed and cancelled reads both return their share of the read budget, and the connection stays usable.
 func TestCancelledReadsGiveTheirShareBack(t *testing.T) {
+	const keys = 9
 	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ReadBudgetBytes = 64 << 20 })
-	fill(t, s, 9)
+	fill(t, s, keys)
 	kv := s.kv(t)
-	all := &pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")}
-	read := func(ctx context.Context) {
-		if stream, err := kv.RangeStream(ctx, all); err == nil {
-			for err == nil {
-				_, err = stream.Recv()
-			}
-		}
-		_, _ = kv.Range(ctx, all)
+	if err := readAll(within(t), t, kv, keys); err != nil {
+		t.Fatalf("read before the cancellations: %v", err)
 	}
-	read(within(t))
 	free(t, s.budget)
 	var clients sync.WaitGroup
+	var cancelled atomic.Int64
 	for c := range 4 {
 		clients.Go(func() {
 			g := rand.New(rand.NewPCG(7, uint64(c)))
-			for range 200 {
+			for range longtest.Pick(50, 200) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(g.IntN(3000))*time.Microsecond)
-				read(ctx)
+				switch err := readAll(ctx, t, kv, keys); status.Code(err) {
+				case codes.OK:
+				case codes.DeadlineExceeded, codes.Canceled:
+					cancelled.Add(1)
+				default:
+					t.Errorf("read failed for a reason other than its deadline: %v", err)
+				}
 				cancel()
 			}
 		})
 	}
 	clients.Wait()
+	if cancelled.Load() == 0 {
+		t.Error("no read was cancelled")
+	}
+	if err := readAll(within(t), t, kv, keys); err != nil {
+		t.Fatalf("read after the cancellations: %v", err)
+	}
 	free(t, s.budget)
 }

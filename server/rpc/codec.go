@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/server/internal/response"
 	"sluice/tracing"
 )
 
@@ -36,13 +37,13 @@ func (c *codec) Unmarshal(data mem.BufferSlice, v any) error {
 // Marshal returns v's bytes. grpc frees them once they are written, or dropped with their stream.
 func (c *codec) Marshal(v any) (mem.BufferSlice, error) {
 	switch m := v.(type) {
-	case *reply:
-		if m.size > answerBytesMax { // it is not whole
-			m.free()
+	case *response.Message:
+		if m.Len() > response.BytesMax { // it is not whole
+			m.Free()
 			return nil, errAnswerTooLarge
 		}
-		c.sent.Add(float64(m.size))
-		return m.take(), nil
+		c.sent.Add(float64(m.Len()))
+		return m.Take(), nil
 	case proto.Message:
 		size := proto.Size(m)
 		c.sent.Add(float64(size))

@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/mem"
 
+	"sluice/server/internal/response"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
 )
@@ -85,7 +86,7 @@ func (c Config) withDefaults() Config {
 		c.StreamsMax = 1<<32 - 1
 	}
 	if c.ReadBudgetBytes == 0 {
-		c.ReadBudgetBytes = readBudgetDefault
+		c.ReadBudgetBytes = response.BudgetDefault
 	}
 	if c.Transport == "" {
 		c.Transport = TransportNative
@@ -99,7 +100,7 @@ func (c Config) withDefaults() Config {
 	}{
 		{&c.ElectionTimeout, time.Second},
 		{&c.RequestTimeout, 7 * time.Second},
-		{&c.ReadStall, stallDefault},
+		{&c.ReadStall, response.StallDefault},
 		{&c.WarnUnary, 300 * time.Millisecond},
 		{&c.WarnApply, 100 * time.Millisecond},
 		{&c.HandshakeTimeout, handshakeDefault},
@@ -121,7 +122,7 @@ func (c Config) withDefaults() Config {
 		c.Random = randomBytes
 	}
 	if c.Buffers == nil {
-		c.Buffers = new(pool)
+		c.Buffers = new(response.Pool)
 	}
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/server/internal/clientconn"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/wire"
@@ -36,8 +37,8 @@ func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
 		who = table.Known(name)
 	}
 	if who.User != "" {
-		if c := connOf(ctx); c != nil {
-			c.load.identified(who.User)
+		if c := clientconn.FromContext(ctx); c != nil {
+			c.Meter.SetUser(who.User)
 		}
 	}
 	return who, err
@@ -78,11 +79,11 @@ func (s *Server) commonName(ctx context.Context, md metadata.MD) (string, bool) 
 	if !s.cfg.ClientCertAuth || len(md[gatewayKey]) > 0 {
 		return "", false
 	}
-	c := connOf(ctx)
-	if c == nil || c.tls == nil {
+	c := clientconn.FromContext(ctx)
+	if c == nil || c.TLS == nil {
 		return "", false
 	}
-	for _, chain := range c.tls.VerifiedChains {
+	for _, chain := range c.TLS.VerifiedChains {
 		if len(chain) > 0 {
 			return chain[0].Subject.CommonName, true
 		}

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/response"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
 	"sluice/stages/wire"
@@ -143,7 +144,7 @@ func (k *keepAlives) burst(ctx context.Context, ids []int64) (n int, err error) 
 	return len(ttls), nil
 }
 
-func (k *keepAlives) send(r *reply, by func(any) error) error {
+func (k *keepAlives) send(r *response.Message, by func(any) error) error {
 	err := k.ss.send(r, by)
 	if err != nil {
 		k.streamFailed("send", "lease-keepalive")
@@ -153,13 +154,13 @@ func (k *keepAlives) send(r *reply, by func(any) error) error {
 
 // tell gives the trip of a renewal to the tracer, which tells of it when it failed or was slow. A client that names a
 // trace names it for the whole stream: it would be flooded with spans, so it gets none.
-func (k *keepAlives) tell(ctx context.Context, id, arrived int64, r *reply, err error) {
+func (k *keepAlives) tell(ctx context.Context, id, arrived int64, r *response.Message, err error) {
 	if k.cfg.Tracer == nil {
 		return
 	}
 	c := k.call
 	c.lease, c.trip = id, tracing.Trip{Method: k.ss.method.name, Arrived: arrived, Asker: c}
-	k.arrive(ctx, &c.trip, k.status(err), c.bytes+r.length())
+	k.arrive(ctx, &c.trip, k.status(err), c.bytes+r.Len())
 }
 
 // beforeRenewal returns the header of an answer, whose revision can so never be above the state at the renewal, and
@@ -173,7 +174,7 @@ func (s *Server) beforeRenewal() (header wire.Header, guarded bool) {
 // renew answers one keepalive. A lease that does not exist has a TTL of 0.
 //
 // Rule: contract/client-api.md section 8.3.
-func (s *Server) renew(ctx context.Context, id int64) (*reply, error) {
+func (s *Server) renew(ctx context.Context, id int64) (*response.Message, error) {
 	header, guarded := s.beforeRenewal()
 	if guarded {
 		if err := s.mayRenew(ctx, id); err != nil {
@@ -208,7 +209,7 @@ func (s *Server) renewOnce(ctx context.Context, id int64) (ttl int64, err error)
 
 // renewal is an answer to a keepalive in one piece of memory.
 type renewal struct {
-	reply
+	response.Message
 	piece mem.SliceBuffer
 	room  [renewalBytesMax]byte
 }
@@ -217,12 +218,11 @@ type renewal struct {
 const renewalBytesMax = 2 + 6*(1+binary.MaxVarintLen64)
 
 // renewed encodes etcdserverpb.LeaseKeepAliveResponse.
-func renewed(header wire.Header, id, ttl int64) *reply {
+func renewed(header wire.Header, id, ttl int64) *response.Message {
 	r := new(renewal)
 	r.piece = wire.AppendIntField(wire.AppendIntField(header.AppendField(r.room[:0]), 2, id), 3, ttl)
-	r.size = len(r.piece)
-	r.bufs = append(r.arr[:0], &r.piece)
-	return &r.reply
+	r.Set(&r.piece)
+	return &r.Message
 }
 
 // mayRenew checks the caller's right to delete every key of a lease.

@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
+	"sluice/server/internal/clientconn"
+	"sluice/server/internal/response"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
@@ -16,7 +18,7 @@ import (
 
 // hotServices describes KV and Watch, whose methods are all hot.
 func (s *Server) hotServices() []grpc.ServiceDesc {
-	unary := func(name string, kind callKind, serve func(context.Context, *call) (*reply, error)) grpc.MethodDesc {
+	unary := func(name string, kind callKind, serve hotHandler) grpc.MethodDesc {
 		m := s.method("unary", pb.KV_ServiceDesc.ServiceName, name)
 		return grpc.MethodDesc{MethodName: name, Handler: s.hotUnary(m, kind, serve)}
 	}
@@ -50,7 +52,7 @@ func (s *Server) hotServices() []grpc.ServiceDesc {
 	}
 }
 
-func (s *Server) servePut(ctx context.Context, c *call) (*reply, error) {
+func (s *Server) servePut(ctx context.Context, c *call) (*response.Message, error) {
 	c.proposal.Put = &c.put
 	if err := s.quota(ctx, apply.Cost(&c.proposal)); err != nil {
 		return nil, err
@@ -61,7 +63,7 @@ func (s *Server) servePut(ctx context.Context, c *call) (*reply, error) {
 	return s.write(ctx, &c.proposal)
 }
 
-func (s *Server) serveDelete(ctx context.Context, c *call) (*reply, error) {
+func (s *Server) serveDelete(ctx context.Context, c *call) (*response.Message, error) {
 	if err := checkDelete(&c.del); err != nil {
 		return nil, err
 	}
@@ -69,7 +71,7 @@ func (s *Server) serveDelete(ctx context.Context, c *call) (*reply, error) {
 	return s.write(ctx, &c.proposal)
 }
 
-func (s *Server) serveTxn(ctx context.Context, c *call) (*reply, error) {
+func (s *Server) serveTxn(ctx context.Context, c *call) (*response.Message, error) {
 	c.proposal.Txn = &c.txn
 	if cost := apply.Cost(&c.proposal); cost > 0 {
 		if err := s.quota(ctx, cost); err != nil {
@@ -89,7 +91,7 @@ func (s *Server) serveTxn(ctx context.Context, c *call) (*reply, error) {
 	return s.write(ctx, &c.proposal)
 }
 
-func (s *Server) serveCompact(ctx context.Context, c *call) (*reply, error) {
+func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, error) {
 	if err := s.admin(ctx); err != nil {
 		return nil, err
 	}
@@ -111,7 +113,7 @@ func (s *Server) serveCompact(ctx context.Context, c *call) (*reply, error) {
 }
 
 // write proposes a change and encodes its answer.
-func (s *Server) write(ctx context.Context, r *wire.Request) (*reply, error) {
+func (s *Server) write(ctx context.Context, r *wire.Request) (*response.Message, error) {
 	res, err := s.propose(ctx, r, propose.Client)
 	if err != nil {
 		return nil, err
@@ -120,11 +122,11 @@ func (s *Server) write(ctx context.Context, r *wire.Request) (*reply, error) {
 }
 
 // encoded is the answer to an applied hot request: a header and the body that apply encoded.
-func (s *Server) encoded(res *wire.Result) *reply {
-	a := newAnswer(s.cfg.Buffers, 0)
-	a.header(s.header(res.Revision))
-	a.body(res.Body)
-	return a.done()
+func (s *Server) encoded(res *wire.Result) *response.Message {
+	a := response.NewBuilder(s.cfg.Buffers, 0)
+	a.AppendHeader(s.header(res.Revision))
+	a.AppendBody(res.Body)
+	return a.Finish()
 }
 
 // propose fills in who asks, and waits for the result. It returns the refusal of an applied request as error.
@@ -136,8 +138,8 @@ func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane
 		return wire.Result{}, err
 	}
 	r.Username, r.AuthRevision = who.User, who.Revision
-	if c := connOf(ctx); c != nil {
-		r.From = c.remote
+	if c := clientconn.FromContext(ctx); c != nil {
+		r.From = c.Remote()
 	}
 	if r.Trip == nil && s.cfg.Tracer != nil {
 		r.Trip = tripOf(ctx)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/server/internal/response"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -64,7 +65,7 @@ func TestValuesSurvivePoisonedBuffers(t *testing.T) {
 		t.Fatalf("range over all: %d of %d keys, %v", len(got.GetKvs()), got.GetCount(), err)
 	}
 	for _, kv := range got.Kvs {
-		if bytes.IndexByte(kv.Value, poisonByte) >= 0 {
+		if bytes.IndexByte(kv.Value, response.PoisonByte) >= 0 {
 			t.Errorf("key %q has a poisoned value", kv.Key)
 		}
 	}
@@ -88,12 +89,12 @@ func TestBuffersComeBack(t *testing.T) {
 	}
 	// The client may have an answer before the write that brought it has returned to the server.
 	for ctx := within(t); ; runtime.Gosched() {
-		free, _, grants := s.budget.state()
-		if free == s.budget.max && grants == 0 {
+		free, _, grants := s.budget.Usage()
+		if free == s.budget.Size() && grants == 0 {
 			break
 		}
 		if ctx.Err() != nil {
-			t.Fatalf("read budget: %d of %d bytes free, %d grants out", free, s.budget.max, grants)
+			t.Fatalf("read budget: %d of %d bytes free, %d grants out", free, s.budget.Size(), grants)
 		}
 	}
 	// grpc's transport keeps a few of its own while the connection is open.
@@ -303,7 +304,7 @@ func TestRangeStreamOfTwo(t *testing.T) {
 	if err := stream.RecvMsg(new(pb.RangeStreamResponse)); status.Code(err) != codes.Internal {
 		t.Errorf("%v, want %v", err, codes.Internal)
 	}
-	if *transport != string(TransportNative) {
+	if *transportFlag != string(TransportNative) {
 		return // grpc-go keeps some of its own
 	}
 	// The client has the status before the handler has returned.
@@ -457,22 +458,17 @@ func TestProposedRangesReadThePresent(t *testing.T) {
 	}
 }
 
-// Beyond what grpc can send an answer is counted, not stored, and refused.
+// The codec rejects a response above the limit of gRPC.
 func TestAnswerLimit(t *testing.T) {
-	a := newAnswer(new(pool), 0)
-	a.max = 100
-	for range 10 {
-		copy(a.Reserve(10), "head......")
-		a.Append([]byte("some bytes"))
-	}
-	if r := a.done(); !a.tooLarge() || r.size != 200 || r.bufs.Len() != 100 {
-		t.Errorf("%d bytes of %d are stored", r.bufs.Len(), r.size)
-	}
-	c, over := codec{received: tracing.Nop, sent: tracing.Nop}, int64(answerBytesMax)+1
+	c, over := codec{received: tracing.Nop, sent: tracing.Nop}, int64(response.BytesMax)+1
 	if int64(int(over)) != over {
 		return // no int can be that large here
 	}
-	if _, err := c.Marshal(&reply{size: int(over)}); status.Code(err) != codes.ResourceExhausted {
+	b, block := response.NewBuilder(new(response.Pool), 0), make([]byte, 1<<20)
+	for !b.TooLarge() {
+		b.AppendShared(block)
+	}
+	if _, err := c.Marshal(b.Finish()); status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("encoded: %v", err)
 	}
 }

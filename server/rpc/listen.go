@@ -3,17 +3,18 @@ package rpc
 import (
 	"context"
 	"crypto/tls"
-	"errors"
-	"fmt"
-	"io/fs"
+	"crypto/x509"
 	"net"
+	"net/http"
 	"net/url"
-	"os"
-	"slices"
-	"syscall"
 
-	"golang.org/x/sys/unix"
+	"go.uber.org/zap"
+
+	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/transport"
 )
+
+// This file is the public API of the internal transport and tlsconfig packages.
 
 // ListenConfig names the addresses on which clients are served.
 type ListenConfig struct {
@@ -21,219 +22,89 @@ type ListenConfig struct {
 	Client []url.URL
 	// HTTP are the --listen-client-http-urls.
 	HTTP []url.URL
-	// TLS is for the schemes https and unixs, see ServerTLS.
+	// TLS is used by the https and unixs schemes.
 	TLS                     *tls.Config
-	Rejected                Rejected // is told of failed handshakes on what Bind opens; may be nil
+	Rejected                Rejected // for listeners opened by Bind; may be nil
 	ReusePort, ReuseAddress bool     // --socket-reuse-port, --socket-reuse-address
 }
 
-// traffic is what is served on one address in one form, plaintext or TLS.
-type traffic struct{ grpc, http bool }
-
-func (t traffic) any() bool { return t.grpc || t.http }
-
-// String is the text of the log field traffic.
-func (t traffic) String() string {
-	switch {
-	case t.grpc && t.http:
-		return "grpc+http"
-	case t.grpc:
-		return "grpc"
+func (cfg ListenConfig) internal() transport.ListenConfig {
+	return transport.ListenConfig{
+		Client: cfg.Client, HTTP: cfg.HTTP, TLS: cfg.TLS, Rejected: transport.Rejected(cfg.Rejected),
+		ReusePort: cfg.ReusePort, ReuseAddress: cfg.ReuseAddress,
 	}
-	return "http"
 }
 
-// Endpoint is one bound address. Connections queue in it until it is served.
-type Endpoint struct {
-	listener      net.Listener
-	tls           *tls.Config // nil in plaintext
-	plain, secure traffic
+// Bind opens a listener other than a client endpoint, such as one for metrics. It applies the socket options of
+// cfg, and TLS for the https and unixs schemes.
+func (cfg ListenConfig) Bind(ctx context.Context, u url.URL) (net.Listener, error) {
+	return cfg.internal().Bind(ctx, u)
 }
 
-// Addr is where the endpoint listens.
-func (e *Endpoint) Addr() net.Addr { return e.listener.Addr() }
+// Endpoint is a bound address. Connections wait in its backlog until it is served.
+type Endpoint struct{ bound *transport.Endpoint }
 
-// Close gives the address up. An endpoint that is served is closed by the Server.
-func (e *Endpoint) Close() error { return e.listener.Close() }
+// Addr returns the bound address.
+func (e *Endpoint) Addr() net.Addr { return e.bound.Addr() }
 
-// Listen binds all addresses. One that is named with both http and https is bound once, and the first byte
-// of a connection tells them apart.
+// Close closes the listener. A Server closes the endpoints that it serves.
+func (e *Endpoint) Close() error { return e.bound.Close() }
+
+// Listen binds all addresses. An address listed with both http and https is bound once and serves both.
 func Listen(ctx context.Context, cfg ListenConfig) (endpoints []*Endpoint, err error) {
-	defer func() {
-		if err != nil {
-			for _, e := range endpoints {
-				e.Close()
-			}
-			endpoints = nil
-		}
-	}()
-	byAddress := make(map[string]*Endpoint)
-	add := func(u url.URL, t traffic) error {
-		network, address, secure, err := addressOf(u)
-		if err != nil {
-			return err
-		}
-		if secure && cfg.TLS == nil {
-			return fmt.Errorf(
-				"TLS key/cert (--cert-file, --key-file) must be provided for client url %s with HTTPS scheme", u.String())
-		}
-		e := byAddress[network+"://"+address]
-		if e == nil {
-			l, err := cfg.bind(ctx, network, address)
-			if err != nil {
-				return err
-			}
-			e = &Endpoint{listener: l}
-			if cfg.TLS != nil {
-				e.tls = e.helloConfig(cfg.TLS)
-			}
-			byAddress[network+"://"+address] = e
-			endpoints = append(endpoints, e)
-		}
-		form := &e.plain
-		if secure {
-			form = &e.secure
-		}
-		form.grpc, form.http = form.grpc || t.grpc, form.http || t.http
-		return nil
+	bound, err := transport.Listen(ctx, cfg.internal())
+	for _, e := range bound {
+		endpoints = append(endpoints, &Endpoint{e})
 	}
-	for _, u := range cfg.Client {
-		if err := add(u, traffic{grpc: true, http: len(cfg.HTTP) == 0}); err != nil {
-			return endpoints, err
-		}
-	}
-	for _, u := range cfg.HTTP {
-		if err := add(u, traffic{http: true}); err != nil {
-			return endpoints, err
-		}
-	}
-	return endpoints, nil
+	return endpoints, err
 }
 
-// helloConfig is base, with the protocols that the client at hand may speak: one that offers only h2, as gRPC
-// clients do, is not offered http/1.1, and the connection remembers which it was.
-func (e *Endpoint) helloConfig(base *tls.Config) *tls.Config {
-	outer, onlyH2 := base.Clone(), base.Clone()
-	onlyH2.NextProtos = []string{"h2"}
-	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		c := hello.Conn.(*clientConn)
-		c.offersHTTP1 = len(hello.SupportedProtos) == 0 || slices.Contains(hello.SupportedProtos, "http/1.1")
-		if e.secure.grpc && (!e.secure.http || !c.offersHTTP1) {
-			return onlyH2, nil
-		}
-		return base, nil
-	}
-	return outer
+// AcceptAll calls handle for each accepted connection until l is closed or fails. It backs off while the process
+// is out of file descriptors.
+func AcceptAll(l net.Listener, handle func(net.Conn)) error { return transport.AcceptAll(l, handle) }
+
+// ServeHTTP2 makes s use the HTTP/2 implementation of golang.org/x/net, which avoids a crash in that of net/http.
+// s must have no TLS configuration and must not be serving yet.
+func ServeHTTP2(s *http.Server) { transport.ServeHTTP2(s) }
+
+// Rejected is called when a TLS handshake fails.
+type Rejected func(c net.Conn, st tls.ConnectionState, err error)
+
+// LogRejected logs failed handshakes in etcd's format. endpoint is "client" or "peer".
+func LogRejected(log *zap.Logger, endpoint string) Rejected {
+	return Rejected(transport.LogRejected(log, endpoint))
 }
 
-func addressOf(u url.URL) (network, address string, secure bool, err error) {
-	switch u.Scheme {
-	case "http":
-		return "tcp", u.Host, false, nil
-	case "https":
-		return "tcp", u.Host, true, nil
-	case "unix":
-		return "unix", u.Host + u.Path, false, nil
-	case "unixs":
-		return "unix", u.Host + u.Path, true, nil
-	}
-	return "", "", false, fmt.Errorf("listen on %s: unknown scheme %q", u.String(), u.Scheme)
+// TLSOptions are the TLS settings of the client URLs or of the peer URLs.
+type TLSOptions struct {
+	CertFile, KeyFile string // --cert-file, --key-file: read again for every handshake
+	TrustedCAFile     string // --trusted-ca-file: makes client certificates mandatory by itself; read once
+	ClientCertAuth    bool   // --client-cert-auth
+	CRLFile           string // --client-crl-file, DER: read again for every handshake
+	AllowedHostnames  []string
+	AllowedCNs        []string
+
+	CipherSuites           []uint16 // nil: Go's choice
+	MinVersion, MaxVersion uint16   // 0: TLS 1.2, no maximum
 }
 
-// bind opens the socket. The file of a unix socket whose process was killed is in the way, and removed.
-func (cfg *ListenConfig) bind(ctx context.Context, network, address string) (net.Listener, error) {
-	if network == "unix" {
-		if err := os.Remove(address); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("remove stale socket %s: %w", address, err)
-		}
-	}
-	lc := net.ListenConfig{Control: func(network, _ string, c syscall.RawConn) (err error) {
-		if network == "unix" || !cfg.ReusePort && !cfg.ReuseAddress {
-			return nil
-		}
-		ctrl := c.Control(func(fd uintptr) { err = cfg.socketOptions(int(fd)) })
-		return errors.Join(ctrl, err)
-	}}
-	return lc.Listen(ctx, network, address)
+// ServerTLS validates the files and returns a configuration for ListenConfig.
+func ServerTLS(o TLSOptions) (*tls.Config, error) { return tlsconfig.Server(tlsconfig.Options(o)) }
+
+// ClientTLS returns the configuration for outgoing connections. CertFile and KeyFile are the optional client
+// certificate. Without TrustedCAFile the system CAs apply. anyServer accepts any server certificate, for
+// self-signed members. HTTP/2 is never offered.
+func ClientTLS(o TLSOptions, anyServer bool) (*tls.Config, error) {
+	return tlsconfig.Client(tlsconfig.Options(o), anyServer)
 }
 
-func (cfg *ListenConfig) socketOptions(fd int) error {
-	if cfg.ReuseAddress {
-		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1); err != nil {
-			return fmt.Errorf("set SO_REUSEADDR: %w", err)
-		}
-	}
-	if cfg.ReusePort {
-		if err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1); err != nil {
-			return fmt.Errorf("set SO_REUSEPORT: %w", err)
-		}
-	}
-	return nil
+// CheckSAN rejects a certificate whose subject alternative names do not include the remote address. A certificate
+// without such names passes.
+func CheckSAN(ctx context.Context, cert *x509.Certificate, remote net.Addr) error {
+	return tlsconfig.CheckSAN(ctx, cert, remote)
 }
 
-// errListenerClosed is what Accept returns after Close. Its kind is what grpc and net/http look for.
-var errListenerClosed = fmt.Errorf("rpc: %w", net.ErrClosed)
-
-// handover is a listener for connections that another one has accepted: how a server gets those that are its.
-type handover struct {
-	addr  net.Addr
-	conns chan net.Conn
-	done  chan struct{}
-}
-
-func newHandover(addr net.Addr) *handover {
-	return &handover{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
-}
-
-// give hands c over. False: the server accepts no more, and c is closed.
-func (h *handover) give(c net.Conn) bool {
-	select {
-	case h.conns <- c:
-		return true
-	case <-h.done:
-		c.Close()
-		return false
-	}
-}
-
-// Accept waits for the next connection.
-func (h *handover) Accept() (net.Conn, error) {
-	select {
-	case c := <-h.conns:
-		return c, nil
-	case <-h.done:
-		return nil, errListenerClosed
-	}
-}
-
-// Close ends Accept. It is called once, by the server that the listener belongs to.
-func (h *handover) Close() error {
-	select {
-	case <-h.done:
-	default:
-		close(h.done)
-	}
-	return nil
-}
-
-// Addr is the address of the listener that accepted the connections.
-func (h *handover) Addr() net.Addr { return h.addr }
-
-// memoryAddr is the address of the local listener.
-type memoryAddr struct{}
-
-func (memoryAddr) Network() string { return "memory" }
-func (memoryAddr) String() string  { return "local" }
-
-// dialMemory connects to a handover from inside the process.
-func (h *handover) dial(ctx context.Context) (net.Conn, error) {
-	client, server := net.Pipe()
-	select {
-	case h.conns <- server:
-		return client, nil
-	case <-h.done:
-		return nil, errListenerClosed
-	case <-ctx.Done():
-		return nil, ctx.Err()
-	}
+// VerifySAN returns a copy of base that applies CheckSAN to client certificates.
+func VerifySAN(ctx context.Context, base *tls.Config) *tls.Config {
+	return tlsconfig.VerifySAN(ctx, base)
 }

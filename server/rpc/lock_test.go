@@ -19,6 +19,8 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/concurrency"
+	"sluice/server/internal/response"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
@@ -105,9 +107,9 @@ func (q *queueTest) keys() string {
 	q.t.Helper()
 	v := q.m.View()
 	defer v.Release()
-	a := newAnswer(q.cfg.Buffers, 0)
+	a := response.NewBuilder(q.cfg.Buffers, 0)
 	err := v.KV.Range(&wire.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}, a)
-	r, err := decoded(a.done(), err, new(pb.RangeResponse))
+	r, err := decoded(a.Finish(), err, new(pb.RangeResponse))
 	if err != nil {
 		q.t.Fatal(err)
 	}
@@ -227,7 +229,8 @@ func TestCancelledWaits(t *testing.T) {
 // turn before keeps it.
 func TestCancelledEarly(t *testing.T) {
 	q := newQueueTest(t, 1, 2)
-	locks, elections := &lockServer{Server: q.Server}, &electionServer{Server: q.Server}
+	locks := concurrency.NewLockServer(localStore{q.Server}, q.logger)
+	elections := concurrency.NewElectionServer(localStore{q.Server}, q.logger)
 	lock := func(ctx context.Context, lease int64) error {
 		_, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("m"), Lease: lease})
 		return err

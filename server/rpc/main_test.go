@@ -19,8 +19,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// transport is what serves the tests' gRPC connections.
-var transport = flag.String("transport", string(TransportNative), "native or grpc-go")
+// transportFlag is what serves the tests' gRPC connections.
+var transportFlag = flag.String("transport", string(TransportNative), "native or grpc-go")
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -33,9 +33,10 @@ const patience = 10 * time.Second
 // testServer is a served member.
 type testServer struct {
 	*Server
-	m       *testMember
-	address string // of the first endpoint
-	ended   chan error
+	m         *testMember
+	address   string // of the first endpoint
+	endpoints []*Endpoint
+	ended     chan error
 }
 
 type serverOption func(*Config, *ListenConfig)
@@ -52,7 +53,8 @@ func serveMember(t testing.TB, m *testMember, opts ...serverOption) *testServer 
 	t.Helper()
 	cfg := Config{
 		ServerVersion: "3.7.3", StrictReconfig: true, LearnersMax: 1, BcryptCost: 4,
-		Transport: Transport(*transport), Buffers: NewPoisonPool(), StreamWorkers: 4, KeepAliveMinTime: 5 * time.Second,
+		Transport: Transport(*transportFlag), Buffers: NewPoisonPool(), StreamWorkers: 4,
+		KeepAliveMinTime: 5 * time.Second,
 	}
 	listen := ListenConfig{Client: []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}}
 	for _, o := range opts {
@@ -63,6 +65,7 @@ func serveMember(t testing.TB, m *testMember, opts ...serverOption) *testServer 
 		t.Fatal(err)
 	}
 	s := &testServer{Server: New(cfg, m), m: m, address: endpoints[0].Addr().String(), ended: make(chan error, 1)}
+	s.endpoints = endpoints
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "http") })
 	go func() { s.ended <- s.Serve(context.Background(), endpoints, handler) }()
 	t.Cleanup(func() {

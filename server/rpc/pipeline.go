@@ -15,6 +15,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/server/h2"
+	"sluice/server/internal/clientconn"
+	"sluice/server/internal/response"
 	"sluice/stages/apply/members"
 )
 
@@ -89,8 +91,8 @@ func (s *Server) unary(
 		err = s.status(err)
 	}
 	received, sent := messageBytes(req), messageBytes(resp)
-	if conn := connOf(ctx); conn != nil {
-		conn.load.count(1, received, sent)
+	if conn := clientconn.FromContext(ctx); conn != nil {
+		conn.Meter.Count(1, received, sent)
 	}
 	s.finish(ctx, m, start, err, nil, nil)
 	if told != nil {
@@ -103,7 +105,7 @@ func (s *Server) unary(
 }
 
 // finish counts a finished unary call and logs a slow one. c and r are those of a hot call.
-func (s *Server) finish(ctx context.Context, m *method, start time.Time, err error, c *call, r *reply) {
+func (s *Server) finish(ctx context.Context, m *method, start time.Time, err error, c *call, r *response.Message) {
 	took := s.cfg.Now().Sub(start)
 	if err == nil {
 		m.meters.Sent.Add(1)
@@ -118,10 +120,13 @@ func (s *Server) finish(ctx context.Context, m *method, start time.Time, err err
 	}
 }
 
+// hotHandler serves one decoded unary request.
+type hotHandler func(context.Context, *call) (*response.Message, error)
+
 // hotUnary is the method handler of a hot unary RPC: what the generated handler and the interceptor do
 // together, without a message that is decoded twice, a closure per call or a boxed info.
 func (s *Server) hotUnary(
-	m *method, kind callKind, serve func(context.Context, *call) (*reply, error),
+	m *method, kind callKind, serve hotHandler,
 ) func(any, context.Context, func(any) error, grpc.UnaryServerInterceptor) (any, error) {
 	return func(_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 		c := s.calls.Get().(*call)
@@ -142,17 +147,17 @@ func (s *Server) hotUnary(
 			c.proposal.Trip = c.told
 		}
 		_, err := s.admit(ctx, m, unaryRequest, c)
-		var r *reply
+		var r *response.Message
 		if err == nil {
 			r, err = serve(ctx, c)
 			err = s.status(err)
 		}
-		if conn := connOf(ctx); conn != nil {
-			conn.load.count(1, c.bytes, r.length())
+		if conn := clientconn.FromContext(ctx); conn != nil {
+			conn.Meter.Count(1, c.bytes, r.Len())
 		}
 		s.finish(ctx, m, start, err, c, r)
 		if c.told != nil {
-			s.arrive(ctx, c.told, err, c.bytes+r.length())
+			s.arrive(ctx, c.told, err, c.bytes+r.Len())
 		}
 		if err != nil {
 			return nil, err
@@ -167,7 +172,10 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	m.meters.Started.Add(1)
 	hasLeader, err := s.admit(ss.Context(), m, streamRequest, nil)
 	if err == nil {
-		counted := &countedStream{ServerStream: ss, ctx: ss.Context(), method: m, followed: hasLeader, conn: connOf(ss.Context())}
+		counted := &countedStream{
+			ServerStream: ss, ctx: ss.Context(), method: m, followed: hasLeader,
+			conn: clientconn.FromContext(ss.Context()),
+		}
 		if hasLeader {
 			var done func()
 			counted.ctx, done = s.leaders.follow(ss.Context())
@@ -189,8 +197,8 @@ type countedStream struct {
 	grpc.ServerStream
 	ctx      context.Context
 	method   *method
-	followed bool        // the client insists on a leader: ctx may end before the stream's own
-	conn     *clientConn // nil for one that is not ours
+	followed bool             // the client insists on a leader: ctx may end before the stream's own
+	conn     *clientconn.Conn // nil for one that is not ours
 }
 
 func (c *countedStream) Context() context.Context { return c.ctx }
@@ -200,7 +208,7 @@ func (c *countedStream) RecvMsg(m any) error {
 	if err == nil {
 		c.method.meters.Received.Add(1)
 		if c.conn != nil {
-			c.conn.load.count(1, messageBytes(m), 0)
+			c.conn.Meter.Count(1, messageBytes(m), 0)
 		}
 	}
 	return err
@@ -215,7 +223,7 @@ func (c *countedStream) send(m any, by func(any) error) error {
 	if err == nil {
 		c.method.meters.Sent.Add(1)
 		if c.conn != nil {
-			c.conn.load.count(0, 0, n)
+			c.conn.Meter.Count(0, 0, n)
 		}
 	}
 	return err

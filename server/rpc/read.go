@@ -7,6 +7,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/clientconn"
+	"sluice/server/internal/response"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/mvcc"
@@ -21,10 +23,10 @@ const headerBytesMax = 64
 type reader interface {
 	check(v *apply.View, who auth.Identity) error // the caller's rights
 	// small appends the body if that is found to be small without a look for its bound, else nothing.
-	small(v *apply.View, a *answer) (done bool, err error)
-	bound(v *apply.View) int64           // bytes of the answer's body, at most
-	read(v *apply.View, a *answer) error // appends the body
-	key() []byte                         // the first that it reads, nil if that is not told
+	small(v *apply.View, a *response.Builder) (done bool, err error)
+	bound(v *apply.View) int64                     // bytes of the answer's body, at most
+	read(v *apply.View, a *response.Builder) error // appends the body
+	key() []byte                                   // the first that it reads, nil if that is not told
 }
 
 type rangeReader wire.RangeRequest
@@ -32,12 +34,12 @@ type rangeReader wire.RangeRequest
 func (r *rangeReader) check(v *apply.View, who auth.Identity) error {
 	return v.Auth.CheckRange(who, r.Key, r.RangeEnd)
 }
-func (r *rangeReader) small(v *apply.View, a *answer) (done bool, err error) {
-	return v.KV.RangeOne((*wire.RangeRequest)(r), smallAnswerBytes-headerBytesMax, a)
+func (r *rangeReader) small(v *apply.View, a *response.Builder) (done bool, err error) {
+	return v.KV.RangeOne((*wire.RangeRequest)(r), response.SmallBytesMax-headerBytesMax, a)
 }
 func (r *rangeReader) bound(v *apply.View) int64 { return v.KV.RangeBound((*wire.RangeRequest)(r)) }
 func (r *rangeReader) key() []byte               { return r.Key }
-func (r *rangeReader) read(v *apply.View, a *answer) error {
+func (r *rangeReader) read(v *apply.View, a *response.Builder) error {
 	return v.KV.Range((*wire.RangeRequest)(r), a)
 }
 
@@ -46,17 +48,18 @@ type txnReader wire.TxnRequest
 func (r *txnReader) check(v *apply.View, who auth.Identity) error {
 	return checkReadTxn(v.Auth, who, (*wire.TxnRequest)(r))
 }
-func (r *txnReader) small(*apply.View, *answer) (done bool, err error) { return false, nil }
-func (r *txnReader) bound(v *apply.View) int64                         { return v.KV.TxnBound((*wire.TxnRequest)(r)) }
-func (r *txnReader) key() []byte                                       { return nil }
-func (r *txnReader) read(v *apply.View, a *answer) error {
+func (r *txnReader) small(*apply.View, *response.Builder) (done bool, err error) { return false, nil }
+
+func (r *txnReader) bound(v *apply.View) int64 { return v.KV.TxnBound((*wire.TxnRequest)(r)) }
+func (r *txnReader) key() []byte               { return nil }
+func (r *txnReader) read(v *apply.View, a *response.Builder) error {
 	body, err := v.KV.Txn((*wire.TxnRequest)(r))
-	a.body(body)
+	a.AppendBody(body)
 	return err
 }
 
 // serveRange answers a Range from the published view, after a barrier unless it is serializable.
-func (s *Server) serveRange(ctx context.Context, c *call) (*reply, error) {
+func (s *Server) serveRange(ctx context.Context, c *call) (*response.Message, error) {
 	if err := checkRange(&c.rng); err != nil {
 		return nil, err
 	}
@@ -67,7 +70,7 @@ func (s *Server) serveRange(ctx context.Context, c *call) (*reply, error) {
 }
 
 // readTxn answers a txn that changes nothing, in the same way.
-func (s *Server) readTxn(ctx context.Context, c *call, serializable bool) (*reply, error) {
+func (s *Server) readTxn(ctx context.Context, c *call, serializable bool) (*response.Message, error) {
 	start := s.cfg.Now()
 	r, err := s.readAnswer(ctx, (*txnReader)(&c.txn), serializable, c.told)
 	s.readTxnDone(&c.txn, start, r, err)
@@ -76,7 +79,9 @@ func (s *Server) readTxn(ctx context.Context, c *call, serializable bool) (*repl
 
 // readAnswer makes the answer to one read. A large one waits in the read budget before it takes the view that
 // it reads from, so that nobody holds a view while waiting. trip may be nil.
-func (s *Server) readAnswer(ctx context.Context, rd reader, serializable bool, trip *tracing.Trip) (*reply, error) {
+func (s *Server) readAnswer(
+	ctx context.Context, rd reader, serializable bool, trip *tracing.Trip,
+) (*response.Message, error) {
 	if !serializable {
 		if err := s.m.Barrier(ctx, trip); err != nil {
 			return nil, err
@@ -93,13 +98,13 @@ func (s *Server) readAnswer(ctx context.Context, rd reader, serializable bool, t
 	if trip != nil {
 		trip.User, trip.Revision = who.User, v.KV.Revision()
 	}
-	a := newAnswer(s.cfg.Buffers, 0)
-	a.header(s.header(v.KV.Revision()))
+	a := response.NewBuilder(s.cfg.Buffers, 0)
+	a.AppendHeader(s.header(v.KV.Revision()))
 	done, err := rd.small(v, a)
 	if done || err != nil {
 		v.Release()
 	} else {
-		a.drop()
+		a.Discard()
 		if a, err = s.boundedAnswer(ctx, v, rd, who.User, trip); a == nil {
 			return nil, err
 		}
@@ -110,36 +115,37 @@ func (s *Server) readAnswer(ctx context.Context, rd reader, serializable bool, t
 	if err == nil {
 		err = s.unchanged(who)
 	}
-	if err == nil && a.tooLarge() {
+	if err == nil && a.TooLarge() {
 		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)",
-			a.size, a.max)
+			a.Len(), response.BytesMax)
 	}
 	if err != nil {
-		a.drop()
+		a.Discard()
 		return nil, err
 	}
-	return a.done(), nil
+	return a.Finish(), nil
 }
 
-// turn is that of a large answer to a user about a key.
-func (s *Server) turn(ctx context.Context, user string, key []byte) (t turn) {
+// acquire waits for n bytes of the read budget, queuing fairly by user, connection and key.
+func (s *Server) acquire(ctx context.Context, user string, key []byte, n int64) (*response.Grant, error) {
+	r := response.Requester{Caller: clientconn.CallerOf(ctx)}
 	from := ""
-	if c := connOf(ctx); c != nil {
-		from = c.remote
+	if c := r.Caller.Conn; c != nil {
+		from = c.Remote()
 	}
-	t.who, t.weight = s.m.Turn(user, from, key)
-	return t
+	r.Name, r.Weight = s.m.Turn(user, from, key)
+	return s.budget.Acquire(ctx, r, n, s.cfg.Buffers)
 }
 
 // boundedAnswer makes an answer of any size, and releases v. The answer is nil if it got no share of the budget.
 func (s *Server) boundedAnswer(
 	ctx context.Context, v *apply.View, rd reader, user string, trip *tracing.Trip,
-) (*answer, error) {
+) (*response.Builder, error) {
 	bound := rd.bound(v) + headerBytesMax
-	a := newAnswer(s.cfg.Buffers, int(bound))
-	if bound > smallAnswerBytes {
+	a := response.NewBuilder(s.cfg.Buffers, int(bound))
+	if bound > response.SmallBytesMax {
 		v.Release()
-		g, err := s.budget.acquire(ctx, s.turn(ctx, user, rd.key()), bound, s.cfg.Buffers)
+		g, err := s.acquire(ctx, user, rd.key(), bound)
 		if err != nil {
 			return nil, err
 		}
@@ -148,12 +154,12 @@ func (s *Server) boundedAnswer(
 			trip.Admitted, trip.Revision = tracing.Clock(), v.KV.Revision()
 		}
 		if now := rd.bound(v) + headerBytesMax; now > bound {
-			g.charge(now - bound)
+			g.Charge(now - bound)
 		}
-		a.counted(g, s.cfg.Requests.Pace())
-		a.borrows(v.KV)
+		a.UseGrant(g, s.cfg.Requests.Pace())
+		a.BorrowFrom(v.KV)
 	}
-	a.header(s.header(v.KV.Revision()))
+	a.AppendHeader(s.header(v.KV.Revision()))
 	err := rd.read(v, a)
 	v.Release()
 	return a, err
@@ -228,11 +234,11 @@ func (s *Server) streamRange(ss grpc.ServerStream, c *call) error {
 		return err
 	}
 	for last := false; !last; {
-		var r *reply
+		var r *response.Message
 		if r, last, err = s.streamChunk(ctx, st, bound); err != nil {
 			return err
 		}
-		size := int64(r.size)
+		size := int64(r.Len())
 		if err := ss.SendMsg(r); err != nil {
 			return err
 		}
@@ -249,9 +255,9 @@ func (s *Server) streamSorted(ss grpc.ServerStream, c *call) error {
 		return err
 	}
 	if c.told != nil {
-		c.told.Bytes = int64(r.size)
+		c.told.Bytes = int64(r.Len())
 	}
-	r.prefix(wire.AppendBytesHead(nil, 1, r.size))
+	r.Prepend(wire.AppendBytesHead(nil, 1, r.Len()))
 	return ss.SendMsg(r)
 }
 
@@ -266,37 +272,37 @@ func (st *rangeStream) adapt(size, target int64) {
 }
 
 // streamChunk makes one message. bound is what the whole answer was bounded by at its start.
-func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) (*reply, bool, error) {
+func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) (*response.Message, bool, error) {
 	share := min(bound+headerBytesMax, s.cfg.RequestBytesMax+streamValueMax)
-	a := newAnswer(s.cfg.Buffers, 0)
-	if share > smallAnswerBytes {
-		g, err := s.budget.acquire(ctx, s.turn(ctx, st.who.User, st.req.Key), share, s.cfg.Buffers)
+	a := response.NewBuilder(s.cfg.Buffers, 0)
+	if share > response.SmallBytesMax {
+		g, err := s.acquire(ctx, st.who.User, st.req.Key, share)
 		if err != nil {
 			return nil, false, err
 		}
-		a.counted(g, s.cfg.Requests.Pace())
+		a.UseGrant(g, s.cfg.Requests.Pace())
 		if st.trip != nil && st.trip.Read == 0 {
 			st.trip.Admitted = tracing.Clock()
 		}
 	}
 	v := s.m.View()
-	a.borrows(v.KV)
+	a.BorrowFrom(v.KV)
 	last, err := v.KV.RangeChunk(st.req, st.pinned, &st.cursor, st.keysMax, s.cfg.RequestBytesMax, a)
 	v.Release()
 	if err != nil {
-		a.drop()
+		a.Discard()
 		return nil, false, err
 	}
 	var head []byte
 	if last {
 		head = s.header(st.revision).AppendField(nil)
 	}
-	a.prefix(append(wire.AppendBytesHead(nil, 1, len(head)+a.size), head...))
+	a.Prepend(append(wire.AppendBytesHead(nil, 1, len(head)+a.Len()), head...))
 	if st.trip != nil {
-		st.trip.Bytes += int64(a.size)
+		st.trip.Bytes += int64(a.Len())
 		if st.trip.Read == 0 {
 			st.trip.Read = tracing.Clock()
 		}
 	}
-	return a.done(), last, nil
+	return a.Finish(), last, nil
 }

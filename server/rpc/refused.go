@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"sluice/server/internal/response"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
@@ -39,7 +40,7 @@ func (s *Server) refusal(err error) *propose.Refused {
 	case errors.Is(err, apply.ErrNoSpace):
 		return &propose.Refused{Gate: gateQuota} // it was refused where it was applied
 	case errors.Is(err, mvcc.ErrAnswerTooLarge):
-		return &propose.Refused{Gate: gateAnswer, Limit: answerBytesMax}
+		return &propose.Refused{Gate: gateAnswer, Limit: response.BytesMax}
 	}
 	return nil
 }

@@ -34,6 +34,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -182,7 +183,7 @@ func overH2(t *testing.T, c net.Conn, scheme, contentType string) (int, string) 
 // rangeOver makes a gRPC call on a connection that was made by hand.
 func rangeOver(t *testing.T, c net.Conn) error {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///x", grpc.WithTransportCredentials(handshakenClient{}),
+	conn, err := grpc.NewClient("passthrough:///x", grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return c, nil }))
 	if err != nil {
 		t.Fatal(err)
@@ -197,15 +198,6 @@ func rangeOver(t *testing.T, c net.Conn) error {
 		err = fmt.Errorf("%d keys", len(resp.Kvs))
 	}
 	return err
-}
-
-// handshakenClient lets a gRPC client use a connection as it is.
-type handshakenClient struct{ handshaken }
-
-func (handshakenClient) ClientHandshake(
-	_ context.Context, _ string, raw net.Conn,
-) (net.Conn, credentials.AuthInfo, error) {
-	return raw, authInfo{conn: &clientConn{}}, nil
 }
 
 // Who offers what decides who serves (design.md section 3, "Transport").
@@ -231,7 +223,7 @@ func TestALPN(t *testing.T) {
 		t.Errorf("only h2, gRPC: %v", err)
 	}
 	want := http.StatusOK
-	if Transport(*transport) != TransportNative {
+	if Transport(*transportFlag) != TransportNative {
 		want = http.StatusUnsupportedMediaType
 	}
 	if code, _ := overH2(t, hello(t, s, a, "h2"), "https", "application/json"); code != want {
@@ -309,7 +301,7 @@ func TestSharedAndSplitPorts(t *testing.T) {
 	if b, _ := io.ReadAll(c); bytes.HasPrefix(b, []byte("HTTP/1")) {
 		t.Errorf("gRPC port answered HTTP/1: %q", b)
 	}
-	httpConn, err := net.Dial("unix", split.serving.endpoints[1].Addr().String())
+	httpConn, err := net.Dial("unix", split.endpoints[1].Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -366,8 +358,8 @@ func TestSilentConnections(t *testing.T) {
 		says string
 	}{
 		"plaintext, nothing":           {plain, ""},
-		"plaintext, part of a preface": {plain, preface[:10]},
-		"plaintext, only the preface":  {plain, preface},
+		"plaintext, part of a preface": {plain, http2.ClientPreface[:10]},
+		"plaintext, only the preface":  {plain, http2.ClientPreface},
 		"plaintext, half a request":    {plain, "GET / HTTP/1.1\r\nHos"},
 		"TLS, nothing":                 {secure, ""},
 		"TLS, part of a hello":         {secure, "\x16\x03\x01\x02\x00\x01"},
@@ -418,7 +410,7 @@ func TestKeepAliveEnforcement(t *testing.T) {
 
 func pingsFrom(t *testing.T, c net.Conn, n int) *http2.Framer {
 	t.Helper()
-	if _, err := io.WriteString(c, preface); err != nil {
+	if _, err := io.WriteString(c, http2.ClientPreface); err != nil {
 		t.Fatal(err)
 	}
 	framer := http2.NewFramer(c, c)
@@ -657,7 +649,7 @@ func TestShutdownBeforeServe(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := New(Config{Transport: Transport(*transport)}, newTestMember(t))
+	s := New(Config{Transport: Transport(*transportFlag)}, newTestMember(t))
 	s.Shutdown(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Serve(ctx, endpoints, http.NotFoundHandler()) }()

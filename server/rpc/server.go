@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
-	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -12,13 +11,14 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
-	_ "google.golang.org/grpc/encoding/gzip" // clients may compress, as with etcd
-	"google.golang.org/grpc/experimental"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/keepalive"
 
-	"sluice/server/h2"
+	"sluice/server/internal/clientconn"
+	"sluice/server/internal/concurrency"
+	"sluice/server/internal/response"
+	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
@@ -29,38 +29,31 @@ import (
 // Server is the client edge of one member. New makes it, Serve serves endpoints, Shutdown ends it.
 type Server struct {
 	// Fixed at New.
-	cfg     Config
-	m       Member
-	logger  *zap.Logger
-	codec   *codec
-	budget  *budget
-	errors  []errorRow
-	methods map[string]*method
-	meters  *meters
-	clients clientVersions
-	loads   *loads
-	serves  *serving
-	leaders *leaderMonitor
-	hashing chan struct{} // a token per bcrypt run, so that logins cannot take all processors
+	cfg       Config
+	m         Member
+	logger    *zap.Logger
+	codec     *codec
+	budget    *response.Budget
+	errors    []errorRow
+	methods   map[string]*method
+	meters    *meters
+	clients   clientVersions
+	loads     *clientconn.Tracker
+	serves    *serving
+	leaders   *leaderMonitor
+	hashing   *semaphore.Weighted // limits concurrent bcrypt runs, so that logins cannot take all processors
+	transport *transport.Server
 
 	outlet       *watch.Outlet // watch streams with something to send
 	sendersKept  int32         // fixed
 	freeSenders  atomic.Int32  // goroutines of sendWatches that wait for a stream, or are about to
 	watchBatches sync.Pool     // of *watchBatch
-	numbered     atomic.Uint64 // connections that have a number
 	watchOnce    sync.Once     // sets watchEnd
 	watchEnd     context.Context
 
 	calls          sync.Pool // of *call
 	warnings       warnings
 	capableVersion atomic.Pointer[string] // cluster version that was last found good: any call sets it
-
-	local *handover    // connections from inside the process
-	plain *grpc.Server // the local listener, and plaintext ones unless the transport is native
-
-	mu       sync.Mutex // guards what follows
-	serving  *served    // set by Serve
-	shutDown bool       // before it was
 }
 
 // New makes the server of m. Nothing is served before Serve, but the local listener accepts.
@@ -68,10 +61,10 @@ func New(cfg Config, m Member) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{
 		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(), serves: newServing(),
-		budget:  newBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now),
-		hashing: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now),
+		hashing: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 		methods: make(map[string]*method),
-		local:   newHandover(memoryAddr{}), loads: newLoads(),
+		loads:   clientconn.NewTracker(),
 	}
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
 	s.calls.New = func() any { return new(call) }
@@ -82,76 +75,11 @@ func New(cfg Config, m Member) *Server {
 	for _, g := range gates() { // the series exist before the first refusal
 		cfg.Metrics.Own.Refused.WithLabelValues(string(g))
 	}
-	cfg.Metrics.AddTurns("read-budget", s.budget.turns)
+	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.leaders = newLeaderMonitor(m, cfg.ElectionTimeout)
-	s.plain = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+	s.transport = s.newTransport()
 	return s
-}
-
-// newGRPC makes one grpc server with all services.
-func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
-	opts := append([]grpc.ServerOption{
-		grpc.Creds(handshaken{s.loads}),
-		grpc.ForceServerCodecV2(s.codec),
-		grpc.UnaryInterceptor(s.unary),
-		grpc.StreamInterceptor(s.stream),
-		grpc.MaxRecvMsgSize(int(s.cfg.RequestBytesMax) + requestOverhead),
-		grpc.MaxSendMsgSize(math.MaxInt32),
-		grpc.MaxConcurrentStreams(s.cfg.StreamsMax),
-		grpc.SharedWriteBuffer(true),
-		grpc.ConnectionTimeout(s.cfg.HandshakeTimeout),
-		experimental.BufferPool(s.cfg.Buffers),
-	}, extra...)
-	if workers > 0 {
-		opts = append(opts, grpc.NumStreamWorkers(uint32(workers)))
-	}
-	g := grpc.NewServer(opts...)
-	s.register(g)
-	return g
-}
-
-// plainKeepAlive is the policy of the plaintext listeners.
-func (s *Server) plainKeepAlive() []grpc.ServerOption {
-	var opts []grpc.ServerOption
-	if s.cfg.KeepAliveMinTime > 0 {
-		opts = append(opts, grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
-			MinTime: s.cfg.KeepAliveMinTime,
-		}))
-	}
-	return append(opts, s.serverPings()...)
-}
-
-// laxKeepAlive lets clients ping as they like: what the reference's TLS listeners, being net/http, do.
-func (s *Server) laxKeepAlive() []grpc.ServerOption {
-	return append(s.serverPings(), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
-		MinTime: time.Nanosecond, PermitWithoutStream: true,
-	}))
-}
-
-func (s *Server) serverPings() []grpc.ServerOption {
-	if s.cfg.KeepAliveInterval <= 0 || s.cfg.KeepAliveTimeout <= 0 {
-		return nil
-	}
-	return []grpc.ServerOption{grpc.KeepaliveParams(keepalive.ServerParameters{
-		Time: s.cfg.KeepAliveInterval, Timeout: s.cfg.KeepAliveTimeout,
-	})}
-}
-
-// newNative makes one server of our own transport with all services, and up to streams open calls on a connection.
-func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
-	pings.Interval, pings.Timeout = s.cfg.KeepAliveInterval, s.cfg.KeepAliveTimeout
-	if pings.Interval <= 0 || pings.Timeout <= 0 {
-		pings.Interval, pings.Timeout = 0, 0
-	}
-	g := h2.New(h2.Config{
-		Codec: s.codec, Unary: s.unary, Stream: s.stream, Buffers: s.cfg.Buffers,
-		MessageBytesMax: int(s.cfg.RequestBytesMax) + requestOverhead,
-		StreamsMax:      streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
-		KeepAlive: pings, Settled: settledMethods(), Requests: s.cfg.Requests,
-	})
-	s.register(g)
-	return g
 }
 
 // register adds all services to g: hot methods with handlers of their own, the others as generated.
@@ -170,8 +98,8 @@ func (s *Server) register(g grpc.ServiceRegistrar) {
 		{&pb.Cluster_ServiceDesc, &clusterServer{Server: s}},
 		{&pb.Maintenance_ServiceDesc, &maintenanceServer{Server: s}},
 		{&pb.Auth_ServiceDesc, &authServer{Server: s}},
-		{&lockpb.Lock_ServiceDesc, &lockServer{Server: s}},
-		{&electionpb.Election_ServiceDesc, &electionServer{Server: s}},
+		{&lockpb.Lock_ServiceDesc, concurrency.NewLockServer(localStore{s}, s.logger)},
+		{&electionpb.Election_ServiceDesc, concurrency.NewElectionServer(localStore{s}, s.logger)},
 		{&healthpb.Health_ServiceDesc, s.serves.health},
 	} {
 		s.describe(r.desc)

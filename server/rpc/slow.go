@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/peer"
 
+	"sluice/server/internal/response"
 	"sluice/stages/wire"
 )
 
@@ -21,27 +22,27 @@ func sizeFields(total, quota int64) []zap.Field {
 }
 
 // rangeDone meters a Range and logs a slow one.
-func (s *Server) rangeDone(r *wire.RangeRequest, start time.Time, out *reply, err error) {
+func (s *Server) rangeDone(r *wire.RangeRequest, start time.Time, out *response.Message, err error) {
 	took := s.cfg.Now().Sub(start)
 	s.meters.ranges.observe(took, err)
 	s.meters.rangesOnly.observe(took, err)
 	if took > s.WarnApply() {
 		response := ""
 		if err == nil {
-			response = fmt.Sprintf("range_response_count:%d size:%d", out.countFields(2), out.size)
+			response = fmt.Sprintf("range_response_count:%d size:%d", out.CountFields(2), out.Len())
 		}
 		s.logSlowRead("read-only range ", describeRange(r), response, took, err)
 	}
 }
 
 // readTxnDone does so for a read-only txn.
-func (s *Server) readTxnDone(r *wire.TxnRequest, start time.Time, out *reply, err error) {
+func (s *Server) readTxnDone(r *wire.TxnRequest, start time.Time, out *response.Message, err error) {
 	took := s.cfg.Now().Sub(start)
 	s.meters.readTxns.observe(took, err)
 	if took > s.WarnApply() {
 		response := ""
 		if err == nil {
-			response = fmt.Sprintf("responses:<%d> size:%d", out.countFields(3), out.size)
+			response = fmt.Sprintf("responses:<%d> size:%d", out.CountFields(3), out.Len())
 		}
 		s.logSlowRead("read-only txn ", describeTxn(r), response, took, err)
 	}
@@ -66,7 +67,9 @@ func (s *Server) logSlowRead(prefix, request, response string, took time.Duratio
 // detail; values never are.
 //
 // Rule: contract/operations.md section 6.3.
-func (s *Server) logStats(ctx context.Context, m *method, start time.Time, took time.Duration, c *call, r *reply) {
+func (s *Server) logStats(
+	ctx context.Context, m *method, start time.Time, took time.Duration, c *call, r *response.Message,
+) {
 	level := zapcore.DebugLevel
 	if took > s.WarnUnary() {
 		level = zapcore.WarnLevel
@@ -90,20 +93,20 @@ type callStats struct {
 	content                                          string
 }
 
-func statsOf(c *call, r *reply) callStats {
+func statsOf(c *call, r *response.Message) callStats {
 	st := callStats{requests: -1, requestBytes: -1, responses: -1, responseBytes: -1}
 	if c == nil || c.kind == callCompact {
 		return st
 	}
 	st.requests, st.requestBytes, st.responses, st.responseBytes = 0, int64(c.bytes), 0, 0
 	if r != nil {
-		st.responseBytes = int64(r.size)
+		st.responseBytes = int64(r.Len())
 	}
 	switch c.kind {
 	case callRange:
 		st.content = describeRange(&c.rng)
 		if r != nil {
-			st.responses = r.countFields(2)
+			st.responses = r.CountFields(2)
 		}
 	case callPut:
 		st.requests, st.content = 1, describePut(&c.put)

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/server/h2"
+	"sluice/server/internal/clientconn"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -24,8 +25,8 @@ func (s *Server) depart(ctx context.Context, m *method, t *tracing.Trip) {
 // of the request and the answer.
 func (s *Server) arrive(ctx context.Context, t *tracing.Trip, err error, bytes int) {
 	t.Ended, t.Code, t.Bytes = tracing.Clock(), uint32(status.Code(err)), int64(bytes)
-	if c := connOf(ctx); c != nil {
-		t.Client = c.remote
+	if c := clientconn.FromContext(ctx); c != nil {
+		t.Client = c.Remote()
 	}
 	s.cfg.Tracer.Finish(t)
 }

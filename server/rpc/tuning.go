@@ -22,10 +22,10 @@ func (s *Server) WarnUnary() time.Duration { return time.Duration(s.warnings.una
 func (s *Server) WarnApply() time.Duration { return time.Duration(s.warnings.apply.Load()) }
 
 // ReadBudget is the bytes of answers that may be made or sent at one time.
-func (s *Server) ReadBudget() int64 { return s.budget.size() }
+func (s *Server) ReadBudget() int64 { return s.budget.Size() }
 
 // SetReadBudget changes it, to at least 1. Any goroutine.
-func (s *Server) SetReadBudget(bytes int64) { s.budget.resize(max(bytes, 1)) }
+func (s *Server) SetReadBudget(bytes int64) { s.budget.Resize(max(bytes, 1)) }
 
 // CheckRootToken returns nil if the token is root's. While authentication is off, everybody is.
 func (s *Server) CheckRootToken(ctx context.Context, token string) error {

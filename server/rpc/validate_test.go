@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/wire"
 )
 
@@ -141,7 +142,7 @@ func randomOps(rnd *rand.Rand, depth int) *pb.TxnRequest {
 func TestBoundedDecode(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	verdicts := map[error]int{}
-	for range 5000 {
+	for range longtest.Pick(500, 5000) {
 		b, err := proto.Marshal(randomOps(rnd, 3))
 		if err != nil {
 			t.Fatal(err)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/mailbox"
+	"sluice/server/internal/clientconn"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
@@ -29,7 +30,7 @@ func (s *Server) serveWatch(ss grpc.ServerStream) error {
 	w := &watchStream{s: s, ss: counted.ServerStream, conn: counted.conn, meters: counted.method.meters}
 	w.held, _ = w.ss.(heldStream)
 	w.ctx, w.cancel = context.WithCancelCause(ss.Context())
-	w.st = s.m.OpenWatch(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: s.connNumber(w.ctx)})
+	w.st = s.m.OpenWatch(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: clientconn.FromContext(w.ctx).ID()})
 	if i, ok := w.ss.(interruptible); ok {
 		defer context.AfterFunc(w.ctx, i.Interrupt)()
 		defer context.AfterFunc(s.watching(w.st), func() { w.cancel(watch.ErrStopped) })()

@@ -5,9 +5,10 @@ import (
 	"runtime"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"sluice/server/internal/clientconn"
+	"sluice/server/internal/response"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -27,8 +28,8 @@ type watchStream struct {
 	// Fixed.
 	s      *Server
 	ss     grpc.ServerStream
-	held   heldStream  // what ss offers beyond; nil if nothing
-	conn   *clientConn // nil for one that is not ours
+	held   heldStream       // what ss offers beyond; nil if nothing
+	conn   *clientconn.Conn // nil for one that is not ours
 	meters *tracing.RPC
 	st     *watch.Stream
 	ctx    context.Context
@@ -125,7 +126,7 @@ func (w *watchStream) send(b *watchBatch) error {
 	}
 	w.st.Sent(b.msgs)
 	if w.conn != nil {
-		w.conn.load.count(0, 0, size)
+		w.conn.Meter.Count(0, 0, size)
 	}
 	w.meters.Sent.Add(float64(n))
 	each := w.s.cfg.Now().Sub(start).Seconds() / float64(n)
@@ -216,8 +217,8 @@ func (b *watchBatch) encodedHeader(revision int64) []byte {
 
 // pieces puts the response with head together, behind the header that was encoded last. Small pieces of its events
 // are copied into one chunk, large ones are shared.
-func (b *watchBatch) pieces(m *watch.Message, head []byte) *reply {
-	a := newAnswer(b.s.cfg.Buffers, m.Bytes/len(m.Heads)+len(b.encoded))
+func (b *watchBatch) pieces(m *watch.Message, head []byte) *response.Message {
+	a := response.NewBuilder(b.s.cfg.Buffers, m.Bytes/len(m.Heads)+len(b.encoded))
 	a.Append(b.encoded)
 	a.Append(head)
 	for _, evs := range m.Events {
@@ -225,9 +226,7 @@ func (b *watchBatch) pieces(m *watch.Message, head []byte) *reply {
 			a.Append(evs)
 			continue
 		}
-		a.seal()
-		a.bufs = append(a.bufs, mem.SliceBuffer(evs))
-		a.size += len(evs)
+		a.AppendShared(evs)
 	}
-	return a.done()
+	return a.Finish()
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/server/internal/response"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -52,7 +53,7 @@ func (w *wireStream) RecvMsg(m any) error {
 		if err != nil {
 			return err
 		}
-		return m.(*call).receive(mem.BufferSlice{mem.SliceBuffer(b)}, new(pool))
+		return m.(*call).receive(mem.BufferSlice{mem.SliceBuffer(b)}, new(response.Pool))
 	case <-w.ctx.Done():
 		return w.ctx.Err()
 	}
@@ -66,7 +67,7 @@ func (w *wireStream) SendMsg(m any) error {
 			return w.ctx.Err()
 		}
 	}
-	bufs := m.(*reply).take()
+	bufs := m.(*response.Message).Take()
 	r := new(pb.WatchResponse)
 	if err := proto.Unmarshal(bufs.Materialize(), r); err != nil {
 		return err

@@ -1,4 +1,4 @@
-package rpc
+package response
 
 import (
 	"runtime"
@@ -6,18 +6,18 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// fieldCounter counts the fields of an encoded message that comes in pieces, without putting them together: an
-// answer may be as large as the read budget, and is counted when the member is slow already.
+// fieldCounter counts the fields of an encoded message without joining its chunks. The message may be as large as
+// the read budget, and is counted when the member is already slow.
 type fieldCounter struct {
 	num   protowire.Number
 	n     int64
 	part  part
 	value uint64 // of the varint that is being read
 	shift uint
-	skip  uint64 // bytes of its content still to come
+	skip  uint64 // remaining bytes of the current field
 }
 
-// part is what the next byte belongs to.
+// part is the parser state: the element that the next byte belongs to.
 type part uint8
 
 const (
@@ -27,7 +27,7 @@ const (
 	malformed
 )
 
-// add takes the next piece.
+// add consumes the next chunk.
 func (c *fieldCounter) add(p []byte) {
 	for len(p) > 0 && c.part != malformed {
 		if c.skip > 0 {
@@ -39,7 +39,7 @@ func (c *fieldCounter) add(p []byte) {
 		c.value |= uint64(p[0]&0x7f) << c.shift
 		c.shift += 7
 		if last := p[0] < 0x80; last {
-			c.whole(c.value)
+			c.varint(c.value)
 			c.value, c.shift = 0, 0
 		} else if c.shift > 63 {
 			c.part = malformed
@@ -48,8 +48,8 @@ func (c *fieldCounter) add(p []byte) {
 	}
 }
 
-// whole takes a varint.
-func (c *fieldCounter) whole(v uint64) {
+// varint consumes a complete varint.
+func (c *fieldCounter) varint(v uint64) {
 	switch c.part {
 	case lengthPart:
 		c.skip = v
@@ -78,10 +78,10 @@ func (c *fieldCounter) whole(v uint64) {
 	}
 }
 
-// countFields counts the fields num of the answer; for log lines only.
-func (r *reply) countFields(num protowire.Number) int64 {
+// CountFields counts the top-level fields numbered num, for logging.
+func (m *Message) CountFields(num protowire.Number) int64 {
 	c := fieldCounter{num: num}
-	for _, b := range r.bufs {
+	for _, b := range m.bufs {
 		c.add(b.ReadOnlyData())
 		runtime.Gosched()
 	}

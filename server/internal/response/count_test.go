@@ -1,4 +1,4 @@
-package rpc
+package response
 
 import (
 	"math/rand/v2"
@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// An answer is counted as it stands, in whatever pieces.
+// The count does not depend on chunk boundaries.
 func TestFieldsAreCountedInPieces(t *testing.T) {
 	g := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -20,7 +20,8 @@ func TestFieldsAreCountedInPieces(t *testing.T) {
 			}
 			switch g.IntN(4) {
 			case 0:
-				msg = protowire.AppendVarint(protowire.AppendTag(msg, num, protowire.VarintType), g.Uint64()>>g.IntN(64))
+				msg = protowire.AppendTag(msg, num, protowire.VarintType)
+				msg = protowire.AppendVarint(msg, g.Uint64()>>g.IntN(64))
 			case 1:
 				msg = protowire.AppendFixed32(protowire.AppendTag(msg, num, protowire.Fixed32Type), g.Uint32())
 			case 2:
@@ -42,11 +43,11 @@ func TestFieldsAreCountedInPieces(t *testing.T) {
 	}
 }
 
-// What is no message ends the count, and nothing else.
+// Malformed input stops the count without a panic.
 func TestBrokenFieldsEndTheCount(t *testing.T) {
 	for _, msg := range [][]byte{
 		{0x13, 0x12, 0}, // a group
-		{0x12, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, // a content that does not end
+		{0x12, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1}, // a truncated field
 		{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1},
 	} {
 		c := fieldCounter{num: 2}

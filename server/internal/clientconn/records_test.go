@@ -1,4 +1,4 @@
-package rpc
+package clientconn
 
 import (
 	"bytes"
@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc/mem"
 
 	"sluice/runtime/bubble"
 	"sluice/server/h2"
@@ -29,22 +30,23 @@ func (c *writeCounter) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// A write to TLS reaches the client whole, in one write to the socket or two, and Close ends one that is stuck at once.
+// A TLS write arrives intact in at most two socket writes, and Close interrupts a blocked write.
 func TestRecordsAreJoined(t *testing.T) {
-	certified := httptest.NewTLSServer(nil)
-	certified.Close()
+	certSource := httptest.NewTLSServer(nil)
+	certSource.Close()
 	bubble.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
 		socket := &writeCounter{Conn: far}
-		below := &clientConn{Conn: socket}
-		server := joinedTLS{tls.Server(below, certified.TLS), &below.records}
+		conn := &Conn{Conn: socket}
+		server := conn.CoalesceWrites(tls.Server(conn, certSource.TLS))
 		client := tls.Client(near, &tls.Config{InsecureSkipVerify: true})
 		ended := make(chan error)
 		write := func(p []byte) {
 			_, err := server.Write(p)
 			ended <- err
 		}
-		for i, size := range []int{1, 64 << 10, 64 << 10, 1, recordBytesMax, recordBytesMax + 1, 64<<10 + 1, 64 << 10, 9} {
+		sizes := []int{1, 64 << 10, 64 << 10, 1, recordBytesMax, recordBytesMax + 1, 64<<10 + 1, 64 << 10, 9}
+		for i, size := range sizes {
 			sent, got := make([]byte, size), make([]byte, size)
 			_, _ = rand.Read(sent)
 			socket.writes = 0
@@ -59,25 +61,25 @@ func TestRecordsAreJoined(t *testing.T) {
 		go write(make([]byte, 64<<10))
 		synctest.Wait()
 		began := time.Now()
-		server.Close()
+		_ = server.Close()
 		if err := <-ended; err == nil || time.Since(began) > 0 {
 			t.Errorf("the write ended with %v, %v after Close", err, time.Since(began))
 		}
 	})
 }
 
-// Web handlers decide by a request's TLS state whom they serve: it must reach them through joinedTLS.
+// HTTP handlers authorize requests by their TLS state, so CoalesceWrites must not hide it.
 func TestWebRequestKnowsItsTLS(t *testing.T) {
-	certified := httptest.NewTLSServer(nil)
-	certified.Close()
+	certSource := httptest.NewTLSServer(nil)
+	certSource.Close()
 	bubble.Test(t, func(t *testing.T) {
 		near, far := net.Pipe()
-		defer near.Close()
-		below := &clientConn{Conn: far}
-		s := h2.New(h2.Config{Buffers: new(pool)})
+		defer func() { _ = near.Close() }()
+		conn := &Conn{Conn: far}
+		s := h2.New(h2.Config{Buffers: mem.DefaultBufferPool()})
 		defer s.Stop()
 		go s.Serve(h2.Conn{
-			Conn: joinedTLS{tls.Server(below, certified.TLS), &below.records}, Peer: below.peer(),
+			Conn: conn.CoalesceWrites(tls.Server(conn, certSource.TLS)), Peer: conn.Peer(),
 			Web: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.TLS == nil || !r.TLS.HandshakeComplete {
 					w.WriteHeader(http.StatusForbidden)
@@ -92,7 +94,7 @@ func TestWebRequestKnowsItsTLS(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer resp.Body.Close()
+		defer func() { _ = resp.Body.Close() }()
 		if resp.StatusCode != http.StatusOK {
 			t.Errorf("%s: the handler has not seen the handshake", resp.Status)
 		}

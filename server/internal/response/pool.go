@@ -1,4 +1,4 @@
-package rpc
+package response
 
 import (
 	"math/bits"
@@ -7,20 +7,20 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// Sizes of the pooled buffers. The smallest is above 1 KiB because grpc never gives smaller ones back.
+// Sizes of pooled buffers. The smallest is above 1 KiB because gRPC never returns smaller buffers.
 const (
 	bufferBytesMin = 4 << 10
 	bufferClasses  = 5 // 4, 16, 64, 256 KiB and 1 MiB
 	bufferShift    = 2 // a class is four times the one below
 )
 
-// pool is the buffer pool of received frames and of answers. grpc's own clears every buffer that it hands
-// out; here they are dirty, since every user writes before it reads.
-type pool struct {
+// Pool recycles the buffers of received frames and responses. Unlike gRPC's pool it does not zero them, because
+// every user writes before reading. The zero value is ready to use.
+type Pool struct {
 	classes [bufferClasses]sync.Pool // of *[]byte with exactly the class's capacity
 }
 
-var _ mem.BufferPool = (*pool)(nil)
+var _ mem.BufferPool = (*Pool)(nil)
 
 // classOf returns the smallest class of at least n bytes, bufferClasses when there is none.
 func classOf(n int) int {
@@ -34,7 +34,7 @@ func classOf(n int) int {
 func classBytes(class int) int { return bufferBytesMin << (bufferShift * class) }
 
 // Get returns a buffer of length n with unspecified content.
-func (p *pool) Get(n int) *[]byte {
+func (p *Pool) Get(n int) *[]byte {
 	class := classOf(n)
 	if class == bufferClasses {
 		b := make([]byte, n)
@@ -49,8 +49,8 @@ func (p *pool) Get(n int) *[]byte {
 	return b
 }
 
-// Put takes a buffer back. One of foreign capacity is left to the garbage collector.
-func (p *pool) Put(b *[]byte) {
+// Put recycles a buffer if its capacity matches a size class.
+func (p *Pool) Put(b *[]byte) {
 	class := classOf(cap(*b))
 	if class < bufferClasses && cap(*b) == classBytes(class) {
 		p.classes[class].Put(b)

@@ -1,4 +1,5 @@
-package rpc
+// Package tlsconfig builds TLS configurations from certificate files, revocation lists and allow lists.
+package tlsconfig
 
 import (
 	"context"
@@ -9,11 +10,12 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"time"
 )
 
-// TLSOptions are the rules of the transport security of one kind of URLs, client or peer.
-type TLSOptions struct {
+// Options are the TLS settings of the client URLs or of the peer URLs.
+type Options struct {
 	CertFile, KeyFile string // --cert-file, --key-file: read again for every handshake
 	TrustedCAFile     string // --trusted-ca-file: makes client certificates mandatory by itself; read once
 	ClientCertAuth    bool   // --client-cert-auth
@@ -30,11 +32,11 @@ var (
 	errRevoked        = errors.New("certificate serial is revoked")
 )
 
-// sanLookupMax bounds the name look-ups for one connection.
-const sanLookupMax = 5 * time.Second
+// sanLookupTimeout bounds the DNS lookups for one connection.
+const sanLookupTimeout = 5 * time.Second
 
-// ServerTLS checks the files and makes the configuration that Listen takes.
-func ServerTLS(o TLSOptions) (*tls.Config, error) {
+// Server validates the files and returns the configuration of a listener.
+func Server(o Options) (*tls.Config, error) {
 	if _, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile); err != nil {
 		return nil, fmt.Errorf("load certificate %s, key %s: %w", o.CertFile, o.KeyFile, err)
 	}
@@ -50,11 +52,11 @@ func ServerTLS(o TLSOptions) (*tls.Config, error) {
 		VerifyConnection: o.verify,
 	}
 	if o.TrustedCAFile != "" {
-		authorities, err := certPool(o.TrustedCAFile)
+		cas, err := certPool(o.TrustedCAFile)
 		if err != nil {
 			return nil, err
 		}
-		cfg.ClientCAs = authorities
+		cfg.ClientCAs = cas
 	}
 	if o.TrustedCAFile != "" || o.ClientCertAuth {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
@@ -62,19 +64,16 @@ func ServerTLS(o TLSOptions) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// ClientTLS makes the configuration with which this member dials others: CertFile and KeyFile are its own, read
-// again for every handshake; without them it shows no certificate. The other's certificate must come from
-// TrustedCAFile, the system's authorities without one, name the host that is dialled, and be on the lists of
-// allowed names if there are any. anyServer takes every certificate: for those that members make themselves.
-// HTTP/2 is never offered: peers would choose it, and then not speak it.
-//
-// Rule: contract/disk-and-peer.md section 11.10.
-func ClientTLS(o TLSOptions, anyServer bool) (*tls.Config, error) {
+// Client returns the configuration for outgoing connections. CertFile and KeyFile are the optional client
+// certificate. The server's certificate must be signed by TrustedCAFile (default: the system CAs), match the dialled
+// host, and be on the allow lists, if any. skipVerify accepts any certificate, for self-signed members. HTTP/2 is
+// never offered, because peers would negotiate it and then not speak it.
+func Client(o Options, skipVerify bool) (*tls.Config, error) {
 	cfg := &tls.Config{
 		MinVersion:         max(o.MinVersion, tls.VersionTLS12),
 		MaxVersion:         o.MaxVersion,
 		CipherSuites:       o.CipherSuites,
-		InsecureSkipVerify: anyServer,
+		InsecureSkipVerify: skipVerify,
 		VerifyConnection:   o.verify,
 	}
 	if o.CertFile != "" || o.KeyFile != "" {
@@ -87,11 +86,11 @@ func ClientTLS(o TLSOptions, anyServer bool) (*tls.Config, error) {
 		}
 	}
 	if o.TrustedCAFile != "" {
-		authorities, err := certPool(o.TrustedCAFile)
+		cas, err := certPool(o.TrustedCAFile)
 		if err != nil {
 			return nil, err
 		}
-		cfg.RootCAs = authorities
+		cfg.RootCAs = cas
 	}
 	return cfg, nil
 }
@@ -108,8 +107,8 @@ func certPool(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// verify looks at the other's certificate beyond its chain, also when a session is resumed.
-func (o *TLSOptions) verify(st tls.ConnectionState) error {
+// verify checks the remote certificate against the CRL and the allow lists. It also runs for resumed sessions.
+func (o *Options) verify(st tls.ConnectionState) error {
 	if o.CRLFile != "" {
 		if err := o.checkRevoked(st.PeerCertificates); err != nil {
 			return err
@@ -134,8 +133,8 @@ func (o *TLSOptions) verify(st tls.ConnectionState) error {
 	return errClientCertAuth
 }
 
-// checkRevoked refuses certificates that the revocation list names. A list that cannot be read refuses all.
-func (o *TLSOptions) checkRevoked(certs []*x509.Certificate) error {
+// checkRevoked rejects revoked certificates. If the CRL is unreadable, it rejects every certificate.
+func (o *Options) checkRevoked(certs []*x509.Certificate) error {
 	der, err := os.ReadFile(o.CRLFile)
 	if err != nil {
 		return fmt.Errorf("read revocation list: %w", err)
@@ -154,23 +153,22 @@ func (o *TLSOptions) checkRevoked(certs []*x509.Certificate) error {
 	return nil
 }
 
-// CheckSAN refuses a certificate that names addresses or hosts none of which is where its connection comes from.
-// A certificate without names says nothing about its place. It is for listeners that are not the client URLs: on
-// those the reference accepts a certificate from anywhere, and so do we.
+// CheckSAN rejects a certificate whose subject alternative names do not include the remote address. A certificate
+// without such names passes. As in etcd, the check does not apply to client URLs.
 func CheckSAN(ctx context.Context, cert *x509.Certificate, remote net.Addr) error {
 	if len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0 {
 		return nil
 	}
 	host, _, err := net.SplitHostPort(remote.String())
 	if err != nil {
-		return nil // a unix socket: there is no place to compare
+		return nil // a Unix socket has no host to compare
 	}
 	if len(cert.IPAddresses) > 0 {
 		if err := cert.VerifyHostname(host); err == nil || len(cert.DNSNames) == 0 {
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, sanLookupMax)
+	ctx, cancel := context.WithTimeout(ctx, sanLookupTimeout)
 	defer cancel()
 	for _, name := range cert.DNSNames {
 		addrs, err := net.DefaultResolver.LookupHost(ctx, name)
@@ -181,7 +179,7 @@ func CheckSAN(ctx context.Context, cert *x509.Certificate, remote net.Addr) erro
 	names, err := net.DefaultResolver.LookupAddr(ctx, host)
 	if err == nil {
 		for _, name := range names {
-			if cert.VerifyHostname(trimDot(name)) == nil {
+			if cert.VerifyHostname(strings.TrimSuffix(name, ".")) == nil {
 				return nil
 			}
 		}
@@ -189,9 +187,23 @@ func CheckSAN(ctx context.Context, cert *x509.Certificate, remote net.Addr) erro
 	return fmt.Errorf("tls: %q does not match any of DNSNames %q", host, cert.DNSNames)
 }
 
-func trimDot(name string) string {
-	if n := len(name); n > 0 && name[n-1] == '.' {
-		return name[:n-1]
+// VerifySAN returns a copy of base that applies CheckSAN to client certificates.
+func VerifySAN(ctx context.Context, base *tls.Config) *tls.Config {
+	outer := base.Clone()
+	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		inner := base.Clone()
+		inner.VerifyConnection = func(st tls.ConnectionState) error {
+			if base.VerifyConnection != nil {
+				if err := base.VerifyConnection(st); err != nil {
+					return err
+				}
+			}
+			if len(st.PeerCertificates) == 0 {
+				return nil
+			}
+			return CheckSAN(ctx, st.PeerCertificates[0], hello.Conn.RemoteAddr())
+		}
+		return inner, nil
 	}
-	return name
+	return outer
 }

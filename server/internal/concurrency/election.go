@@ -1,4 +1,4 @@
-package rpc
+package concurrency
 
 import (
 	"bytes"
@@ -7,6 +7,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"sluice/server/rpc/electionpb"
@@ -20,25 +21,28 @@ var (
 	errMissingLeader = errors.New(`"leader" field must be provided`)
 )
 
-// electionServer has the Election service.
-//
-// Rule: contract/client-api.md section 12.
+// electionServer implements the Election service.
 type electionServer struct {
 	electionpb.UnimplementedElectionServer
-	*Server
+	*queue
 }
 
-// Campaign returns when the caller's lease leads the election of a name.
+// NewElectionServer returns the Election service on top of store.
+func NewElectionServer(store Store, logger *zap.Logger) electionpb.ElectionServer {
+	return &electionServer{queue: &queue{store: store, logger: logger}}
+}
+
+// Campaign blocks until the caller's lease leads the named election.
 func (s *electionServer) Campaign(
 	ctx context.Context, r *electionpb.CampaignRequest,
 ) (*electionpb.CampaignResponse, error) {
 	p, err := s.enqueue(ctx, r.Name, r.Lease, r.Value)
 	if err != nil {
-		return nil, s.composed(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	if err := s.lead(ctx, p, r.Value); err != nil {
-		s.leave(ctx, p)
-		return nil, s.composed(ctx, err)
+		s.dequeue(ctx, p)
+		return nil, s.status(ctx, err)
 	}
 	return &electionpb.CampaignResponse{
 		Header: p.header,
@@ -46,11 +50,10 @@ func (s *electionServer) Campaign(
 	}, nil
 }
 
-// lead gives a place its value, if it was found with another one, and waits for its turn. The reference does
-// not look whether the place is still there by then, and tells candidates that they lead whose key has been
-// deleted: here they are told that they do not.
-func (s *electionServer) lead(ctx context.Context, p *place, value []byte) error {
-	if !p.made && !bytes.Equal(p.value, value) {
+// lead updates the value of an existing entry if it differs, and waits until the entry is first. A candidate whose
+// key was deleted meanwhile gets errNotLeader. etcd omits that check and reports it as the leader.
+func (s *electionServer) lead(ctx context.Context, p *entry, value []byte) error {
+	if !p.created && !bytes.Equal(p.value, value) {
 		if _, err := s.proclaim(ctx, p.key, p.revision, p.lease, value); err != nil {
 			return err
 		}
@@ -61,27 +64,27 @@ func (s *electionServer) lead(ctx context.Context, p *place, value []byte) error
 	if err := s.await(ctx, p); err != nil {
 		return err
 	}
-	_, own, err := s.held(ctx, p)
+	_, own, err := s.lookup(ctx, p)
 	if err == nil && own == nil {
 		err = errNotLeader
 	}
 	return err
 }
 
-// Proclaim changes the value of a leader. A candidate that waits may change its own as well.
+// Proclaim updates the value of a leader or of a waiting candidate.
 func (s *electionServer) Proclaim(
 	ctx context.Context, r *electionpb.ProclaimRequest,
 ) (*electionpb.ProclaimResponse, error) {
 	if r.Leader == nil {
-		return nil, s.composed(ctx, errMissingLeader)
+		return nil, s.status(ctx, errMissingLeader)
 	}
 	lease, err := s.session(ctx, r.Leader.Lease)
 	if err != nil {
-		return nil, s.composed(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	header, err := s.proclaim(ctx, r.Leader.Key, r.Leader.Rev, lease, r.Value)
 	if err != nil {
-		return nil, s.composed(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	return &electionpb.ProclaimResponse{Header: header}, nil
 }
@@ -89,8 +92,8 @@ func (s *electionServer) Proclaim(
 func (s *electionServer) proclaim(
 	ctx context.Context, key []byte, revision, lease int64, value []byte,
 ) (*pb.ResponseHeader, error) {
-	r, err := s.ownTxn(ctx, &wire.TxnRequest{
-		Compare: unchangedSince(key, revision),
+	r, err := s.store.Txn(ctx, &wire.TxnRequest{
+		Compare: createdAt(key, revision),
 		Success: []wire.RequestOp{{Put: &wire.PutRequest{Key: key, Value: value, Lease: lease}}},
 	})
 	if err == nil && !r.Succeeded {
@@ -103,18 +106,18 @@ func (s *electionServer) proclaim(
 func (s *electionServer) Leader(
 	ctx context.Context, r *electionpb.LeaderRequest,
 ) (*electionpb.LeaderResponse, error) {
-	got, err := s.ownRange(ctx, oldest(queuePrefix(r.Name)))
+	got, err := s.store.Range(ctx, oldest(queuePrefix(r.Name)))
 	if err == nil && len(got.Kvs) == 0 {
 		err = errNoLeader
 	}
 	if err != nil {
-		return nil, s.composed(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	return &electionpb.LeaderResponse{Header: got.Header, Kv: got.Kvs[0]}, nil
 }
 
-// Observe sends the leader, each of its changes, and the leaders after it. When a read or a watch under it
-// fails the stream ends without an error, as the reference's does: clients open it again.
+// Observe streams the current leader, its updates and its successors. As in etcd, a failed read or watch ends the
+// stream without an error, and clients reopen it.
 func (s *electionServer) Observe(
 	r *electionpb.LeaderRequest, ss grpc.ServerStreamingServer[electionpb.LeaderResponse],
 ) error {
@@ -126,10 +129,10 @@ func (s *electionServer) Observe(
 			err = o.follow(ctx, header, kv)
 		}
 		switch {
-		case o.unsent != nil:
-			return o.unsent
+		case o.sendErr != nil:
+			return o.sendErr
 		case ctx.Err() != nil:
-			return s.composed(ctx, ctx.Err())
+			return s.status(ctx, ctx.Err())
 		case err != nil:
 			return nil
 		}
@@ -138,49 +141,49 @@ func (s *electionServer) Observe(
 
 // observation is one Observe stream.
 type observation struct {
-	s      *electionServer
-	prefix []byte
-	stream grpc.ServerStreamingServer[electionpb.LeaderResponse]
-	unsent error // of the message that could not be sent
+	s       *electionServer
+	prefix  []byte
+	stream  grpc.ServerStreamingServer[electionpb.LeaderResponse]
+	sendErr error // result of the last Send
 }
 
-// leader returns the leader, and waits for one to come if there is none.
+// leader returns the current leader, waiting for one if necessary.
 func (o *observation) leader(ctx context.Context) (*pb.ResponseHeader, *mvccpb.KeyValue, error) {
-	r, err := o.s.ownRange(ctx, oldest(o.prefix))
+	r, err := o.s.store.Range(ctx, oldest(o.prefix))
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(r.Kvs) > 0 {
 		return r.Header, r.Kvs[0], nil
 	}
-	w, err := o.s.ownWatch(ctx, watch.CreateRequest{
+	w, err := o.s.store.Watch(ctx, watch.CreateRequest{
 		Key: o.prefix, End: prefixEnd(o.prefix), Start: r.Header.Revision + 1, NoDelete: true,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
 	defer w.Close()
-	header, events, err := w.next(ctx)
+	header, events, err := w.Next(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	// The response may hold later events too: the header is to be that of this one, from where follow goes on.
+	// The response may contain later events. follow must resume from the revision of the first.
 	header.Revision = events[0].Kv.ModRevision
 	return header, events[0].Kv, nil
 }
 
-// follow sends a leader and its changes until it is the leader no more.
+// follow sends a leader and its updates until its key is deleted.
 func (o *observation) follow(ctx context.Context, header *pb.ResponseHeader, kv *mvccpb.KeyValue) error {
 	if err := o.send(header, kv); err != nil {
 		return err
 	}
-	w, err := o.s.ownWatch(ctx, watch.CreateRequest{Key: kv.Key, Start: header.Revision + 1})
+	w, err := o.s.store.Watch(ctx, watch.CreateRequest{Key: kv.Key, Start: header.Revision + 1})
 	if err != nil {
 		return err
 	}
 	defer w.Close()
 	for {
-		header, events, err := w.next(ctx)
+		header, events, err := w.Next(ctx)
 		if err != nil {
 			return err
 		}
@@ -196,27 +199,27 @@ func (o *observation) follow(ctx context.Context, header *pb.ResponseHeader, kv 
 }
 
 func (o *observation) send(header *pb.ResponseHeader, kv *mvccpb.KeyValue) error {
-	o.unsent = o.stream.Send(&electionpb.LeaderResponse{Header: header, Kv: kv})
-	return o.unsent
+	o.sendErr = o.stream.Send(&electionpb.LeaderResponse{Header: header, Kv: kv})
+	return o.sendErr
 }
 
-// Resign deletes a leader's key, or a candidate's. One that is gone already is no error.
+// Resign deletes the key of a leader or candidate. A missing key is not an error.
 func (s *electionServer) Resign(
 	ctx context.Context, r *electionpb.ResignRequest,
 ) (*electionpb.ResignResponse, error) {
 	if r.Leader == nil {
-		return nil, s.composed(ctx, errMissingLeader)
+		return nil, s.status(ctx, errMissingLeader)
 	}
-	// Like all calls of the service this makes a session, though it has no use for a new lease.
+	// Like the other calls, Resign creates a session, although it does not use the lease.
 	if _, err := s.session(ctx, r.Leader.Lease); err != nil {
-		return nil, s.composed(ctx, err)
+		return nil, s.status(ctx, err)
 	}
-	done, err := s.ownTxn(ctx, &wire.TxnRequest{
-		Compare: unchangedSince(r.Leader.Key, r.Leader.Rev),
+	done, err := s.store.Txn(ctx, &wire.TxnRequest{
+		Compare: createdAt(r.Leader.Key, r.Leader.Rev),
 		Success: []wire.RequestOp{{Delete: &wire.DeleteRangeRequest{Key: r.Leader.Key}}},
 	})
 	if err != nil {
-		return nil, s.composed(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	return &electionpb.ResignResponse{Header: done.Header}, nil
 }

@@ -1,0 +1,192 @@
+package concurrency
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.uber.org/zap"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"sluice/stages/propose"
+	"sluice/stages/watch"
+	"sluice/stages/wire"
+)
+
+// sessionTTL is the TTL, in seconds, of the lease granted to a caller that has none.
+const sessionTTL = 60
+
+// Enum values of etcdserverpb.Compare and RangeRequest.
+const (
+	compareEqual   = 0
+	compareCreate  = 1
+	sortByCreation = 2
+	sortAscend     = 1
+	sortDescend    = 2
+)
+
+// queue implements the operations that locks and elections share.
+type queue struct {
+	store  Store
+	logger *zap.Logger
+}
+
+// entry is a caller's key in the queue of a lock or election.
+type entry struct {
+	prefix   []byte // shared by all keys of the queue
+	key      []byte
+	revision int64 // create revision of key
+	lease    int64
+	value    []byte             // existing value of key; nil if created
+	created  bool               // false if the lease was already queued
+	first    bool               // at the head of the queue when enqueued
+	header   *pb.ResponseHeader // of the enqueuing transaction
+}
+
+// queuePrefix returns the key prefix of the named queue.
+func queuePrefix(name []byte) []byte { return append(slices.Clip(name), '/') }
+
+// prefixEnd returns the range end for a prefix that ends with a slash.
+func prefixEnd(prefix []byte) []byte {
+	end := bytes.Clone(prefix)
+	end[len(end)-1]++
+	return end
+}
+
+// oldest returns a request for the head of the queue.
+func oldest(prefix []byte) *wire.RangeRequest {
+	return &wire.RangeRequest{
+		Key: prefix, RangeEnd: prefixEnd(prefix), Limit: 1, SortTarget: sortByCreation, SortOrder: sortAscend,
+	}
+}
+
+// createdAt compares a key's create revision, which is 0 for a missing key.
+func createdAt(key []byte, revision int64) []wire.Compare {
+	return []wire.Compare{{
+		Key: key, Result: compareEqual, Target: compareCreate, Operand: wire.OperandCreate, Int: revision,
+	}}
+}
+
+// session returns lease, or grants a new one if it is 0. The new lease is not kept alive.
+func (q *queue) session(ctx context.Context, lease int64) (int64, error) {
+	if lease != 0 {
+		return lease, nil
+	}
+	return q.store.GrantLease(ctx, sessionTTL)
+}
+
+// enqueue adds the lease to the named queue, or finds its existing entry.
+func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []byte) (*entry, error) {
+	lease, err := q.session(ctx, lease)
+	if err != nil {
+		return nil, err
+	}
+	if err := q.store.Authenticate(ctx); err != nil { // may wait for a token, so it needs the cancellable context
+		return nil, err
+	}
+	p := &entry{prefix: queuePrefix(name), lease: lease}
+	p.key = strconv.AppendInt(bytes.Clone(p.prefix), lease, 16)
+	owner := oldest(p.prefix)
+	owner.KeysOnly = true
+	// Wait for the outcome even if the caller cancels, because an orphaned key would block the queue. The proposal
+	// timeout bounds the wait.
+	r, err := q.store.Txn(context.WithoutCancel(ctx), &wire.TxnRequest{
+		Compare: createdAt(p.key, 0),
+		Success: []wire.RequestOp{
+			{Put: &wire.PutRequest{Key: p.key, Value: value, Lease: lease}}, {Range: owner},
+		},
+		Failure: []wire.RequestOp{{Range: &wire.RangeRequest{Key: p.key}}, {Range: owner}},
+	})
+	if err != nil {
+		return nil, err
+	}
+	p.header, p.created, p.revision = r.Header, r.Succeeded, r.Header.GetRevision()
+	if !p.created {
+		own := r.Responses[0].GetResponseRange().Kvs[0]
+		p.revision, p.value = own.CreateRevision, own.Value
+	}
+	p.first = r.Responses[1].GetResponseRange().Kvs[0].CreateRevision == p.revision
+	if ctx.Err() != nil && (p.created || !p.first) {
+		q.dequeue(ctx, p)
+	}
+	return p, ctx.Err()
+}
+
+// await blocks until no key is older than p. By then p itself may have been deleted; see lookup.
+func (q *queue) await(ctx context.Context, p *entry) error {
+	for !p.first {
+		// Watch only the immediate predecessor, so that a deletion wakes a single waiter.
+		r, err := q.store.Range(ctx, &wire.RangeRequest{
+			Key: p.prefix, RangeEnd: prefixEnd(p.prefix), Limit: 1, KeysOnly: true, MaxCreateRevision: p.revision - 1,
+			SortTarget: sortByCreation, SortOrder: sortDescend,
+		})
+		if err != nil {
+			return err
+		}
+		if len(r.Kvs) == 0 {
+			return nil
+		}
+		// Retry if the revision is compacted before the watch starts.
+		err = q.awaitDelete(ctx, r.Kvs[0].Key, r.Header.Revision)
+		if err != nil && !errors.Is(err, ErrWatchCanceled) {
+			return err
+		}
+	}
+	return nil
+}
+
+// awaitDelete blocks until key is deleted after revision.
+func (q *queue) awaitDelete(ctx context.Context, key []byte, revision int64) error {
+	w, err := q.store.Watch(ctx, watch.CreateRequest{Key: key, Start: revision + 1, NoPut: true})
+	if err != nil {
+		return err
+	}
+	defer w.Close()
+	_, _, err = w.Next(ctx)
+	return err
+}
+
+// lookup returns the key of p, or nil if it was deleted. A recreated key is a different entry at the end of the
+// queue.
+func (q *queue) lookup(ctx context.Context, p *entry) (*pb.ResponseHeader, *mvccpb.KeyValue, error) {
+	r, err := q.store.Range(ctx, &wire.RangeRequest{Key: p.key})
+	if err != nil || len(r.Kvs) == 0 || r.Kvs[0].CreateRevision != p.revision {
+		return r.Header, nil, err
+	}
+	return r.Header, r.Kvs[0], nil
+}
+
+// dequeue removes the entry of a cancelled or failed call, whose caller will not release it. It runs as root,
+// because the caller's token may have expired during the wait. It can only delete the key that the caller was
+// permitted to put.
+func (q *queue) dequeue(ctx context.Context, p *entry) {
+	err := q.store.RootTxn(context.WithoutCancel(ctx), &wire.TxnRequest{
+		Compare: createdAt(p.key, p.revision),
+		Success: []wire.RequestOp{{Delete: &wire.DeleteRangeRequest{Key: p.key}}},
+	})
+	if err != nil && !errors.Is(err, propose.ErrStopped) {
+		q.logger.Warn("the key of a wait that was given up remains until its lease ends",
+			zap.ByteString("key", p.key), zap.Error(err))
+	}
+}
+
+// status converts err as etcd does for these services: the underlying message with code Unknown. Only context errors
+// keep their code, whether they come from the caller or from the wait for a leader.
+func (q *queue) status(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	if ended := ctx.Err(); ended != nil {
+		return status.FromContextError(ended).Err()
+	}
+	err = q.store.Status(err)
+	if status.Convert(err).Message() == context.DeadlineExceeded.Error() {
+		return err
+	}
+	return status.Error(codes.Unknown, status.Convert(err).Message())
+}

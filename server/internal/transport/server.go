@@ -1,0 +1,208 @@
+// Package transport binds listeners and shares each client port between gRPC and HTTP, in plaintext and over TLS. It
+// does not depend on the services that it carries.
+//
+// HTTP/2 connections are served by package h2, or by grpc-go if Config.Native is false. In that case net/http serves
+// TLS clients that also offer HTTP/1.1, and passes their gRPC requests to grpc-go. In-process connections always use
+// grpc-go.
+package transport
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+
+	"sluice/server/h2"
+	"sluice/server/internal/clientconn"
+	"sluice/stages/courtesy"
+)
+
+// Config describes the services and the limits of their connections. It has no defaults.
+type Config struct {
+	// Register adds the services. It is called once for each underlying gRPC server.
+	Register func(grpc.ServiceRegistrar)
+	Codec    encoding.CodecV2
+	Unary    grpc.UnaryServerInterceptor
+	Stream   grpc.StreamServerInterceptor
+
+	Native   bool               // serve HTTP/2 with package h2 instead of grpc-go
+	Settled  []string           // see h2.Config
+	Requests *courtesy.Requests // see h2.Config
+
+	MessageBytesMax  int           // largest received message
+	StreamsMax       uint32        // concurrent calls per connection
+	StreamWorkers    int           // goroutines kept for calls; negative for none
+	HandshakeTimeout time.Duration // how long a new connection may stay silent
+	KeepAliveMinTime time.Duration // shortest interval between a plaintext client's pings; 0 for gRPC's default
+	// KeepAliveInterval and KeepAliveTimeout control server pings. If either is 0, gRPC's defaults apply.
+	KeepAliveInterval, KeepAliveTimeout time.Duration
+
+	Buffers mem.BufferPool
+	Tracker *clientconn.Tracker
+	Logger  *zap.Logger
+}
+
+// Server accepts client connections and dispatches each to a gRPC or HTTP server.
+type Server struct {
+	// Fixed at New.
+	cfg   Config
+	local *connQueue   // in-process connections
+	plain *grpc.Server // serves local, and plaintext connections unless the transport is native
+
+	mu       sync.Mutex // guards the fields below; taken by Serve and Shutdown
+	backends *backends  // set by Serve
+	shutDown bool       // Shutdown was called before Serve
+}
+
+// New returns a server. Call Shutdown to release it, even if it never served.
+func New(cfg Config) *Server {
+	s := &Server{cfg: cfg, local: newConnQueue(clientconn.MemoryAddr{})}
+	s.plain = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+	return s
+}
+
+// Serve serves the endpoints, passing non-gRPC requests to handler. It returns nil after Shutdown, or the first
+// fatal error. Call it once.
+func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.Handler) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	b := s.prepare(endpoints, handler)
+	if b == nil {
+		return nil
+	}
+	var running errgroup.Group
+	run := func(serve func() error) {
+		running.Go(func() error {
+			err := serve()
+			if errors.Is(err, grpc.ErrServerStopped) || errors.Is(err, http.ErrServerClosed) ||
+				errors.Is(err, net.ErrClosed) {
+				err = nil
+			}
+			if err != nil {
+				s.stop(b) // one failure stops all servers
+			}
+			return err
+		})
+	}
+	run(func() error { return s.plain.Serve(s.local) })
+	run(func() error { return s.plain.Serve(b.toPlain) })
+	run(func() error { return b.http.Serve(b.toHTTP) })
+	if b.tls != nil {
+		run(func() error { return b.tls.Serve(b.toTLS) })
+	}
+	if b.https != nil {
+		run(func() error { return b.https.Serve(b.toHTTPS) })
+	}
+	for _, e := range endpoints {
+		run(func() error { // a goroutine per connection, because its first bytes may be slow to arrive
+			return AcceptAll(e.listener, func(c net.Conn) {
+				go s.dispatch(ctx, b, e, clientconn.New(c, s.cfg.Tracker))
+			})
+		})
+		s.announce(e)
+	}
+	return running.Wait()
+}
+
+// announce logs etcd's readiness messages, which scripts wait for.
+func (s *Server) announce(e *Endpoint) {
+	address := e.Addr().String()
+	s.cfg.Logger.Info("ready to serve client requests")
+	if e.plain.enabled() {
+		s.cfg.Logger.Info("serving client traffic insecurely; this is strongly discouraged!",
+			zap.Stringer("traffic", e.plain), zap.String("address", address))
+	}
+	if e.secure.enabled() {
+		s.cfg.Logger.Info("serving client traffic securely",
+			zap.Stringer("traffic", e.secure), zap.String("address", address))
+	}
+}
+
+// DialMemory opens an in-process connection for plaintext gRPC. It blocks until Serve accepts it.
+func (s *Server) DialMemory(ctx context.Context) (net.Conn, error) { return s.local.dial(ctx) }
+
+// closeEndpoints stops accepting connections.
+func (b *backends) closeEndpoints() {
+	b.closeOnce.Do(func() {
+		for _, e := range b.endpoints {
+			_ = e.Close()
+		}
+	})
+}
+
+// stop closes everything immediately. net/http goes first, because on its connections grpc-go waits for all calls,
+// including those blocked on a client that does not read.
+func (s *Server) stop(b *backends) {
+	b.closeEndpoints()
+	_ = b.http.Close()
+	if b.https != nil {
+		_ = b.https.Close()
+	}
+	s.plain.Stop()
+	for _, g := range []*grpc.Server{b.tls, b.web} {
+		if g != nil {
+			g.Stop()
+		}
+	}
+	for _, g := range []*h2.Server{b.native, b.nativeTLS} {
+		if g != nil {
+			g.Stop()
+		}
+	}
+}
+
+// Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It then aborts the
+// remaining calls, such as watches.
+func (s *Server) Shutdown(ctx context.Context) {
+	s.mu.Lock()
+	b := s.backends
+	s.shutDown = b == nil
+	s.mu.Unlock()
+	if b == nil {
+		s.plain.Stop()
+		return
+	}
+	b.closeEndpoints()
+	var draining sync.WaitGroup
+	drain := func(graceful, stop func()) {
+		draining.Go(func() {
+			done := make(chan struct{})
+			go func() {
+				defer close(done)
+				graceful()
+			}()
+			select {
+			case <-done:
+			case <-ctx.Done():
+				stop()
+				<-done
+			}
+		})
+	}
+	httpDrain := func(h *http.Server) {
+		drain(func() { _ = h.Shutdown(ctx) }, func() {})
+	}
+	httpDrain(b.http)
+	drain(s.plain.GracefulStop, s.plain.Stop)
+	if b.https != nil {
+		httpDrain(b.https)
+	}
+	if b.tls != nil {
+		drain(b.tls.GracefulStop, b.tls.Stop)
+	}
+	for _, g := range []*h2.Server{b.native, b.nativeTLS} {
+		if g != nil {
+			drain(g.GracefulStop, g.Stop)
+		}
+	}
+	draining.Wait()
+	s.stop(b)
+}

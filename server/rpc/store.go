@@ -1,0 +1,113 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/mailbox"
+	"sluice/server/internal/concurrency"
+	"sluice/server/internal/response"
+	"sluice/stages/propose"
+	"sluice/stages/watch"
+	"sluice/stages/wire"
+)
+
+// localStore implements concurrency.Store by calling the handlers directly. Its requests are not counted as RPCs,
+// and are traced as part of the calling RPC.
+type localStore struct{ *Server }
+
+func (s localStore) Authenticate(ctx context.Context) error {
+	_, err := s.identity(ctx)
+	return err
+}
+
+func (s localStore) Status(err error) error { return s.status(err) }
+
+func (s localStore) GrantLease(ctx context.Context, ttlSeconds int64) (int64, error) {
+	r, err := (&leaseServer{Server: s.Server}).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: ttlSeconds})
+	return r.GetID(), err
+}
+
+func (s localStore) RootTxn(ctx context.Context, r *wire.TxnRequest) error {
+	root := s.authTable().Root()
+	req := &wire.Request{Username: root.User, AuthRevision: root.Revision, Txn: r}
+	res, err := s.m.Propose(ctx, req, propose.Client)
+	if err != nil {
+		return err
+	}
+	return res.Err
+}
+
+func (s localStore) Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error) {
+	resp, err := s.serveTxn(ctx, &call{kind: callTxn, txn: *r, told: tripOf(ctx)})
+	return decoded(resp, err, new(pb.TxnResponse))
+}
+
+func (s localStore) Range(ctx context.Context, r *wire.RangeRequest) (*pb.RangeResponse, error) {
+	resp, err := s.serveRange(ctx, &call{kind: callRange, rng: *r, told: tripOf(ctx)})
+	return decoded(resp, err, new(pb.RangeResponse))
+}
+
+func (s localStore) DeleteRange(ctx context.Context, r *wire.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
+	resp, err := s.serveDelete(ctx, &call{kind: callDelete, del: *r})
+	return decoded(resp, err, new(pb.DeleteRangeResponse))
+}
+
+// decoded unmarshals a response and frees its buffers.
+func decoded[M proto.Message](r *response.Message, err error, into M) (M, error) {
+	if err != nil {
+		return into, err
+	}
+	defer r.Free()
+	return into, proto.Unmarshal(r.Bytes(), into)
+}
+
+// localWatch is an in-process watch that runs on its caller's goroutine.
+type localWatch struct {
+	*watch.Stream
+	s *Server
+}
+
+func (s localStore) Watch(ctx context.Context, r watch.CreateRequest) (concurrency.Watcher, error) {
+	if err := s.mayWatch(ctx, &r); err != nil {
+		return nil, err
+	}
+	w := &localWatch{s.m.OpenWatch(watch.StreamConfig{}), s.Server}
+	if err := w.Create(ctx, r); err != nil {
+		w.Close()
+		return nil, stoppedWatch(err)
+	}
+	return w, nil
+}
+
+// Next implements concurrency.Watcher.
+func (w *localWatch) Next(ctx context.Context) (*pb.ResponseHeader, []*mvccpb.Event, error) {
+	for {
+		m, err := w.Stream.Next(ctx)
+		if err != nil {
+			return nil, nil, stoppedWatch(err)
+		}
+		r := new(pb.WatchResponse)
+		if err := proto.Unmarshal(m.AppendTo(nil, w.s.header(m.Revision)), r); err != nil {
+			return nil, nil, err
+		}
+		if r.Canceled {
+			return nil, nil, concurrency.ErrWatchCanceled
+		}
+		if len(r.Events) > 0 {
+			return r.Header, r.Events, nil
+		}
+	}
+}
+
+// stoppedWatch maps the shutdown of the watch stage to the error that clients expect.
+func stoppedWatch(err error) error {
+	if errors.Is(err, mailbox.ErrClosed) {
+		return propose.ErrStopped
+	}
+	return err
+}
