@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/leases"
 	"sluice/stages/apply"
 	"sluice/stages/expire"
 	"sluice/stages/persist"
@@ -58,15 +59,8 @@ func (e replicateApply) Install(i replicate.Install) error {
 	return e.m.applyIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, apply.Install(i))
 }
 
-// WantSnapshot asks the worker that makes snapshots for one, if it has not been asked yet.
-func (e replicateApply) WantSnapshot() {
-	select {
-	case e.m.images.want <- struct{}{}:
-	default:
-	}
-}
-
-func (e replicateApply) SnapshotSpent(index uint64) { e.m.images.withdraw(index) }
+func (e replicateApply) WantSnapshot()              { e.m.snapshots.Request() }
+func (e replicateApply) SnapshotSpent(index uint64) { e.m.snapshots.Withdraw(index) }
 
 // replicatePropose is replicate's way back to propose.
 type replicatePropose struct{ m *Member }
@@ -93,7 +87,7 @@ func (e applyOut) Leases(ctx context.Context, changes []apply.LeaseChange) error
 			Kind: changeKinds[c.Kind], ID: c.ID, TTL: c.TTL, Remaining: c.Remaining, Leads: c.Leading, Term: c.Term,
 		}
 		if c.Kind == apply.LeaseLeading && c.Leading {
-			poke(e.m.leads)
+			e.m.versions.Elected()
 		}
 	}
 	return e.m.expire.Changes(ctx, out)
@@ -119,15 +113,7 @@ func (e applyOut) Acknowledge(a apply.Ack) {
 	e.m.replicate.Applied(ack)
 }
 
-func (e applyOut) RaiseNoSpace() { poke(e.m.noSpace) }
-
-// poke leaves a signal of capacity one, unless one is there already.
-func poke(ch chan<- struct{}) {
-	select {
-	case ch <- struct{}{}:
-	default:
-	}
-}
+func (e applyOut) RaiseNoSpace() { e.m.noSpace.Notify() }
 
 // progress tells propose how far the log has come.
 type progress struct{ m *Member }
@@ -158,18 +144,11 @@ type expireOut struct{ m *Member }
 // a successor may not, however fresh its clock.
 type standing struct{ m *Member }
 
-func (s standing) Fresh() bool { return s.m.leaderTerm() != 0 && s.m.replicate.Fresh() }
-
-// revocation is one order to the revoker: leases to revoke, or checkpoints.
-type revocation struct {
-	term        uint64
-	leases      []int64
-	checkpoints []expire.Checkpoint
-}
+func (s standing) Fresh() bool { return s.m.replicate.LeaderTerm() != 0 && s.m.replicate.Fresh() }
 
 // Revoke takes all or nothing: one message, so that the pace does not hang on the mailbox's size.
 func (e expireOut) Revoke(term uint64, ids []int64) int {
-	order := revocation{term: term, leases: slices.Clone(ids)}
+	order := leases.Revocation{Term: term, Leases: slices.Clone(ids)}
 	if e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.ctx, order) != nil {
 		return 0
 	}
@@ -177,7 +156,8 @@ func (e expireOut) Revoke(term uint64, ids []int64) int {
 }
 
 func (e expireOut) Checkpoint(term uint64, cps []expire.Checkpoint) bool {
-	return e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.ctx, revocation{term: term, checkpoints: cps}) == nil
+	order := leases.Revocation{Term: term, Checkpoints: cps}
+	return e.m.revoking.Sender(mailbox.Refuse).Send(e.m.loops.ctx, order) == nil
 }
 
 func (e expireOut) Barrier(ctx context.Context) error {

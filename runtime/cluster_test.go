@@ -103,7 +103,7 @@ func (n clusterNeighbours) Version(_ context.Context, urls []string) (server, cl
 	if err != nil {
 		return "", "", err
 	}
-	return m.cfg.Version.String(), m.net.members().ClusterVersion(), nil
+	return m.cfg.Version.String(), m.net.Members().ClusterVersion(), nil
 }
 
 func (n clusterNeighbours) Cluster(_ context.Context, urls []string) (id uint64, list []NeighbourMember, err error) {
@@ -111,7 +111,7 @@ func (n clusterNeighbours) Cluster(_ context.Context, urls []string) (id uint64,
 	if err != nil {
 		return 0, nil, err
 	}
-	for _, x := range m.net.members().List() {
+	for _, x := range m.net.Members().List() {
 		list = append(list, NeighbourMember(x))
 	}
 	return m.ClusterID(), list, nil
@@ -579,10 +579,10 @@ func TestRemovedLeaderIsNeededForAWhile(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := gone.propose.ProposeConfChange(ctx, members.Remove(gone.MemberID()), nil)
-		if err == nil || gone.net.members().Removed(gone.MemberID()) {
+		if err == nil || gone.net.Members().Removed(gone.MemberID()) {
 			t.Errorf("the removal took effect without the remaining voter: error %v", err)
 		}
-		if left.net.members().Removed(gone.MemberID()) {
+		if left.net.Members().Removed(gone.MemberID()) {
 			t.Fatal("the news got through")
 		}
 		c.net.Heal()

@@ -1,9 +1,16 @@
-// Package runtime is one member: it opens the data directory, builds the stages, connects their mailboxes,
-// starts them from the far end, watches over them, and stops them in the order of the data.
+// Package runtime wires and supervises one member. It builds the stages, connects their mailboxes, starts receivers
+// before senders, and stops them in the order of the data flow. A stage that fails or panics stops the member, because
+// its state may be half changed; the next start recovers from the disk.
 //
-// member.go is the whole wiring on one page; edges.go is the same as a table, which a test reads to prove
-// that the edges that may wait form no cycle. A stage that ends with an error or a panic stops the member,
-// because its state may be half changed and the disk holds the truth.
+// member.go builds the stages and components.go the workers around them. wiring.go lists every goroutine and its
+// outgoing edges; both Start and Edges read that table. The logic lives in internal packages:
+//
+//   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
+//   - leadership: transfers, failover and the exit of a removed member.
+//   - snapshots: snapshots for lagging followers.
+//   - monitor: cluster version, corruption, disk stalls and learner promotion.
+//   - leases: forwarding to the leader, and revocation.
+//   - system: alarms and member attributes.
 //
 // Rule: design.md sections 1 to 3; contract/disk-and-peer.md sections 5 and 7.
 package runtime

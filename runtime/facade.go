@@ -3,7 +3,6 @@ package runtime
 import (
 	"context"
 	"io"
-	"strconv"
 	"sync"
 	"time"
 
@@ -12,9 +11,7 @@ import (
 
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
-	"sluice/stages/apply/members"
 	"sluice/stages/courtesy"
-	"sluice/stages/persist/snap"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -23,8 +20,8 @@ import (
 
 // What the daemon's services ask of a member. Any goroutine may call these while the member runs.
 
-func (m *Member) ClusterID() uint64    { return m.boot.cluster }
-func (m *Member) MemberID() uint64     { return m.boot.local }
+func (m *Member) ClusterID() uint64    { return m.boot.ClusterID }
+func (m *Member) MemberID() uint64     { return m.boot.MemberID }
 func (m *Member) Leader() uint64       { return m.replicate.Standing().Leader }
 func (m *Member) Term() uint64         { return m.replicate.Standing().Term }
 func (m *Member) CommitIndex() uint64  { return m.replicate.Committed() }
@@ -32,7 +29,7 @@ func (m *Member) AppliedIndex() uint64 { return m.applied.get() }
 func (m *Member) Tokens() auth.Tokens  { return m.tokens }
 
 // Existing says whether the member was already initialised when it was opened.
-func (m *Member) Existing() bool { return m.boot.existing }
+func (m *Member) Existing() bool { return m.boot.Existing }
 
 // LeaderChanged returns a channel that is closed when leader or term change after this call.
 func (m *Member) LeaderChanged() <-chan struct{} { return m.replicate.Changed() }
@@ -71,7 +68,7 @@ func (m *Member) ProposeConfChange(
 	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
 ) (wire.Result, error) {
 	if st := m.replicate.Standing(); cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == st.Leader {
-		m.replaceLeader(ctx, st.Term)
+		m.leadership.ReplaceLeader(ctx, st.Term)
 		// An etcd leader silently drops a change that arrives before it has applied the previous term's entries.
 		settle, cancel := context.WithTimeout(ctx, m.cfg.Election)
 		_ = m.propose.Barrier(settle, nil) // best effort, like the transfer
@@ -131,32 +128,7 @@ func (m *Member) Hash(ctx context.Context) (uint32, error) { return m.apply.Hash
 func (m *Member) Defragment(ctx context.Context) error { return m.apply.Defragment(ctx) }
 
 // ActiveSince is when the connection to a member came up: for this member its start, zero for others.
-func (m *Member) ActiveSince(id uint64) time.Time { return m.net.activeSince(id) }
-
-// leaderTerm is the term in which this member leads now, 0 while it does not.
-func (m *Member) leaderTerm() uint64 {
-	if s := m.replicate.Standing(); s.Leading {
-		return s.Term
-	}
-	return 0
-}
-
-// image makes the content of a disk snapshot, which only members of release 3.6 read.
-func (m *Member) image(t *members.Table) []byte {
-	var list []snap.Member
-	for _, x := range t.List() {
-		list = append(list, snap.Member{
-			ID: x.ID, PeerURLs: x.PeerURLs, Learner: x.IsLearner, Name: x.Name, ClientURLs: x.ClientURLs,
-		})
-	}
-	data, err := snap.V2Image(list, t.RemovedIDs(), t.ClusterVersion())
-	if err != nil {
-		panic("runtime: image of the members: " + err.Error()) // plain structs of strings
-	}
-	return data
-}
-
-func hex(id uint64) string { return strconv.FormatUint(id, 16) }
+func (m *Member) ActiveSince(id uint64) time.Time { return m.net.ActiveSince(id) }
 
 // stopOnce closes a channel once.
 type stopOnce struct{ once sync.Once }

@@ -17,7 +17,7 @@ func TestFileCheckIgnoresDefragmentationSegmentCutsAndPurges(t *testing.T) {
 	go func() {
 		var err error
 		for err == nil && ctx.Err() == nil {
-			err = m.checkFiles(ctx)
+			err = m.boot.CheckFiles(ctx)
 		}
 		result <- err
 	}()
@@ -26,7 +26,7 @@ func TestFileCheckIgnoresDefragmentationSegmentCutsAndPurges(t *testing.T) {
 		if err := m.Defragment(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.boot.wal.Purge(1); err != nil {
+		if err := m.boot.WAL.Purge(1); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -35,7 +36,7 @@ func TestForceNewCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	local, others := m.MemberID(), []uint64{}
-	for _, x := range m.boot.members {
+	for _, x := range m.boot.InitialMembers {
 		if x.ID != local {
 			others = append(others, x.ID)
 		}
@@ -86,10 +87,10 @@ func TestForceKeepsTheTail(t *testing.T) {
 		t.Fatal(err)
 	}
 	view := m.View()
-	last := m.boot.last()
-	m.boot.hard.Commit -= 2
-	if err := m.cfg.standAlone(m.boot, view.Members); err != nil || m.boot.last() != last {
-		t.Errorf("%v; the log ended at %d, now at %d", err, last, m.boot.last())
+	last := m.boot.LastIndex()
+	m.boot.HardState.Commit -= 2
+	if err := m.boot.ForceNewCluster(view.Members); err != nil || m.boot.LastIndex() != last {
+		t.Errorf("%v; the log ended at %d, now at %d", err, last, m.boot.LastIndex())
 	}
 	view.Release()
 	m.Abandon()
@@ -105,16 +106,20 @@ func TestForceGivesUpTheTail(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	local, founded := m.MemberID(), m.boot.last()
+	local, founded := m.MemberID(), m.boot.LastIndex()
 	for i := range uint64(5) { // the first one adds a member, the others write
 		e := wire.NewEntry(raftpb.EntryNormal, 1, founded+1+i, nil)
 		if i == 0 {
 			added := members.Add(members.Member{ID: 99, PeerURLs: []string{"http://127.0.0.1:9"}})
-			e = wire.NewEntry(raftpb.EntryConfChange, 1, founded+1, encodeConfChange(added))
+			data, err := proto.Marshal(added)
+			if err != nil {
+				t.Fatal(err)
+			}
+			e = wire.NewEntry(raftpb.EntryConfChange, 1, founded+1, data)
 		}
-		m.boot.wal.AppendEntry(e)
+		m.boot.WAL.AppendEntry(e)
 	}
-	if _, err := m.boot.wal.Flush(true); err != nil {
+	if _, err := m.boot.WAL.Flush(true); err != nil {
 		t.Fatal(err)
 	}
 	m.Abandon()
@@ -124,7 +129,7 @@ func TestForceGivesUpTheTail(t *testing.T) {
 		if m, err = New(t.Context(), cfg); err != nil {
 			t.Fatal(err)
 		}
-		last, commit := m.boot.last(), m.boot.hard.Commit
+		last, commit := m.boot.LastIndex(), m.boot.HardState.Commit
 		m.Abandon()
 		if last != founded+2 || commit != last { // the removals of the two others
 			t.Errorf("the log ends at %d, committed to %d; %d entries were founded", last, commit, founded)
@@ -134,30 +139,5 @@ func TestForceGivesUpTheTail(t *testing.T) {
 	defer stop(t, m)
 	if list, _, removed := listed(m); !slices.Equal(list, []uint64{local}) || slices.Contains(removed, 99) {
 		t.Errorf("members %x, removed %x", list, removed)
-	}
-}
-
-// A survivor that is a learner is promoted.
-func TestForceLearner(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "data")
-	cfg := testConfig(t, dir, Mailboxes{})
-	n, _ := running()
-	cfg.InitialCluster, cfg.Neighbours, cfg.NewCluster = threeMembers, n, false
-	m, err := New(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer m.Abandon()
-	view := m.View()
-	defer view.Release()
-	m.boot.hard.Term = 5
-	m.boot.entries = founding{members: m.boot.members}.entries()
-	m.boot.hard.Commit = m.boot.last()
-	if err := m.cfg.standAlone(m.boot, view.Members); err != nil {
-		t.Fatal(err)
-	}
-	list, err := foldMembers(view.Members, m.boot.entries, 0)
-	if err != nil || len(list) != 1 || list[0].ID != 10 || list[0].IsLearner {
-		t.Errorf("members %+v, %v", list, err)
 	}
 }

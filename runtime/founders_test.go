@@ -39,8 +39,8 @@ func TestFoundersFromRegistry(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := m.boot
-		if len(b.entries) != 3 || b.existing != (start > 0) || b.local != members.MemberID([]string{url1}, "tok") {
-			t.Errorf("start %d: %d entries, member %x, existing %t", start, len(b.entries), b.local, b.existing)
+		if len(b.Entries) != 3 || b.Existing != (start > 0) || b.MemberID != members.MemberID([]string{url1}, "tok") {
+			t.Errorf("start %d: %d entries, member %x, existing %t", start, len(b.Entries), b.MemberID, b.Existing)
 		}
 		m.Abandon()
 	}
@@ -114,8 +114,8 @@ func TestLookUp(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(m.boot.entries) != 3 {
-			t.Errorf("%d entries", len(m.boot.entries))
+		if len(m.boot.Entries) != 3 {
+			t.Errorf("%d entries", len(m.boot.Entries))
 		}
 		m.Abandon()
 	}
@@ -131,7 +131,7 @@ func TestLookUp(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer m.Abandon()
-	if len(m.boot.members) != len(list) {
-		t.Errorf("joined %d members", len(m.boot.members))
+	if len(m.boot.InitialMembers) != len(list) {
+		t.Errorf("joined %d members", len(m.boot.InitialMembers))
 	}
 }

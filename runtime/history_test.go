@@ -78,9 +78,9 @@ func TestLogCatchesUpWithADatabaseThatEtcdLeftAhead(t *testing.T) {
 					t.Fatalf("after %d operations: %v", operations, err)
 				}
 				m.Abandon()
-				if b := m.boot; b.index != index || b.term != term || len(b.entries) != 0 {
+				if b := m.boot; b.Index != index || b.Term != term || len(b.Entries) != 0 {
 					t.Fatalf("after %d operations: the log begins at %d in term %d with %d entries, want %d, %d, 0",
-						operations, b.index, b.term, len(b.entries), index, term)
+						operations, b.Index, b.Term, len(b.Entries), index, term)
 				}
 			}
 		})

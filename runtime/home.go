@@ -3,12 +3,13 @@ package runtime
 import (
 	"context"
 
+	"sluice/runtime/internal/leases"
 	"sluice/tracing"
 )
 
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
-	answers := map[string]func([]byte) ([]byte, error){callRenew: m.answerRenew}
+	answers := map[string]func([]byte) ([]byte, error){leases.CallRenew: m.leases.ServeRenew}
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}
@@ -18,23 +19,20 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 // home shows the member to its Tracer.
 func (m *Member) home() tracing.Home {
 	return tracing.Home{
-		ID: m.boot.local, Trails: m.meters.trails, Leader: m.Leader, Members: m.fellows,
+		ID: m.boot.MemberID, Trails: m.meters.trails, Leader: m.Leader, Members: m.fellows,
 		Ask: func(ctx context.Context, id uint64, question []byte) ([]byte, error) {
-			if m.net.outer == nil {
-				return nil, errNobody
-			}
-			return m.net.outer.Call(ctx, id, tracing.CallKeep, question)
+			return m.net.Call(ctx, id, tracing.CallKeep, question)
 		},
 	}
 }
 
 // fellows are the members, this one among them.
 func (m *Member) fellows() []tracing.Fellow {
-	list := m.net.members().List()
+	list := m.net.Members().List()
 	fellows := make([]tracing.Fellow, 0, len(list))
 	for _, x := range list {
 		fellows = append(fellows, tracing.Fellow{
-			ID: x.ID, Name: x.Name, Sluice: m.net.outer != nil && x.ID != m.boot.local && m.net.outer.Sluice(x.ID),
+			ID: x.ID, Name: x.Name, Sluice: x.ID != m.boot.MemberID && m.net.Sluice(x.ID),
 		})
 	}
 	return fellows

@@ -11,28 +11,28 @@ func TestImageIsOfferedAgain(t *testing.T) {
 	m := run(t, testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{}))
 	defer stop(t, m)
 	offer := func() uint64 {
-		s, err := m.snapshot(t.Context())
+		s, err := m.snapshots.Create(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return s.GetMetadata().GetIndex()
 	}
 	index := offer()
-	use, ok := m.images.Image(index)
+	use, ok := m.snapshots.Image(index)
 	if !ok {
 		t.Fatal("not held")
 	}
-	m.images.withdraw(index)
+	m.snapshots.Withdraw(index)
 	if again := offer(); again != index {
 		t.Fatalf("something was applied: %d, then %d", index, again)
 	}
 	_ = use.Close()
-	if use, ok = m.images.Image(index); !ok {
+	if use, ok = m.snapshots.Image(index); !ok {
 		t.Fatal("offered, but not held")
 	}
-	m.images.withdraw(index)
+	m.snapshots.Withdraw(index)
 	_ = use.Close()
-	if _, ok := m.images.Image(index); ok {
+	if _, ok := m.snapshots.Image(index); ok {
 		t.Error("held without an offer or a user")
 	}
 }

@@ -9,11 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/bubble"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 )
@@ -80,16 +78,6 @@ func (n neighbours) HashKV(_ context.Context, urls []string, rev int64) (Neighbo
 	return x.hash(rev)
 }
 
-// dns answers from a table of host:port.
-type dns map[string]string
-
-func (d dns) Resolve(_ context.Context, hostPort string) (string, error) {
-	if a, ok := d[hostPort]; ok {
-		return a, nil
-	}
-	return "", errors.New("no such host")
-}
-
 const (
 	url1, url2, url3 = "http://127.0.0.1:2", "http://127.0.0.1:3", "http://127.0.0.1:4"
 	threeMembers     = "m1=" + url1 + ",m2=" + url2 + ",m3=" + url3
@@ -107,20 +95,20 @@ func TestFoundThree(t *testing.T) {
 	}
 	defer m.Abandon()
 	b := m.boot
-	if len(b.entries) != 3 || b.hard != (wal.HardState{Term: 1, Commit: 3}) || len(b.members) != 3 || b.existing {
-		t.Fatalf("%d entries, hard state %+v, %d members, existing %t", len(b.entries), b.hard, len(b.members), b.existing)
+	if len(b.Entries) != 3 || b.HardState != (wal.HardState{Term: 1, Commit: 3}) || len(b.InitialMembers) != 3 || b.Existing {
+		t.Fatalf("%d entries, hard state %+v, %d members, existing %t", len(b.Entries), b.HardState, len(b.InitialMembers), b.Existing)
 	}
 	var ids []uint64
-	for i, e := range b.entries {
-		x := b.members[i]
+	for i, e := range b.Entries {
+		x := b.InitialMembers[i]
 		ids = append(ids, x.ID)
 		context := fmt.Sprintf(`{"id":%d,"peerURLs":[%q],"name":%q}`, x.ID, x.PeerURLs[0], x.Name)
 		if e.GetTerm() != 1 || e.GetIndex() != uint64(i+1) || !strings.Contains(string(e.Data), context) {
 			t.Errorf("entry %d of term %d: %q", e.GetIndex(), e.GetTerm(), e.Data)
 		}
 	}
-	if !slices.IsSorted(ids) || b.cluster != members.ClusterID(ids) || b.local != members.MemberID([]string{url1}, "etcd-cluster") {
-		t.Errorf("member %x of cluster %x: %x", b.local, b.cluster, ids)
+	if !slices.IsSorted(ids) || b.ClusterID != members.ClusterID(ids) || b.MemberID != members.MemberID([]string{url1}, "etcd-cluster") {
+		t.Errorf("member %x of cluster %x: %x", b.MemberID, b.ClusterID, ids)
 	}
 }
 
@@ -157,35 +145,6 @@ func TestInitialClusterRefused(t *testing.T) {
 			}
 		})
 	}
-}
-
-// Names in URLs may differ as long as they mean the same address; a name that nobody knows is asked for again,
-// until the time is over.
-func TestSameURLs(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := &Config{Logger: zap.NewNop(), Resolver: dns{"a.example:1": "10.0.0.1:1", "b.example:1": "10.0.0.2:1"}}
-		for _, x := range []struct {
-			a, b []string
-			same bool
-		}{
-			{[]string{"http://a.example:1"}, []string{"http://10.0.0.1:1"}, true},
-			{[]string{"http://a.example:1", "http://b.example:1"}, []string{"http://10.0.0.1:1", "http://10.0.0.2:1"}, true},
-			{[]string{"http://a.example:1"}, []string{"http://10.0.0.2:1"}, false},
-			{[]string{"http://a.example:1"}, []string{"https://10.0.0.1:1"}, false},
-			{[]string{"unix:///a"}, []string{"unix:///b"}, false},
-		} {
-			if same, why := c.sameURLs(t.Context(), x.a, x.b); same != x.same || (why == nil) != x.same {
-				t.Errorf("%v and %v: %t, %v", x.a, x.b, same, why)
-			}
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), resolveWait)
-		defer cancel()
-		began := time.Now()
-		_, why := c.sameURLs(ctx, []string{"http://nobody:1"}, []string{"http://10.0.0.1:1"})
-		if !errors.Is(why, context.DeadlineExceeded) || time.Since(began) != resolveWait {
-			t.Errorf("after %s: %v", time.Since(began), why)
-		}
-	})
 }
 
 // A member that others have seen serving is not founded again: its data directory was lost.
@@ -235,10 +194,10 @@ func TestJoin(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := m.boot
-		if b.local != 10 || b.cluster != 0xabc || b.last() != 0 || !b.hard.IsZero() || len(b.members) != 3 {
-			t.Errorf("member %x of %x, log to %d, %+v, members %v", b.local, b.cluster, b.last(), b.hard, b.members)
+		if b.MemberID != 10 || b.ClusterID != 0xabc || b.LastIndex() != 0 || !b.HardState.IsZero() || len(b.InitialMembers) != 3 {
+			t.Errorf("member %x of %x, log to %d, %+v, members %v", b.MemberID, b.ClusterID, b.LastIndex(), b.HardState, b.InitialMembers)
 		}
-		if x := b.members[0]; x.ID != 10 || x.Name != "m1" || !x.IsLearner {
+		if x := b.InitialMembers[0]; x.ID != 10 || x.Name != "m1" || !x.IsLearner {
 			t.Errorf("local member %+v", x)
 		}
 		m.Abandon()
@@ -320,37 +279,4 @@ func TestJoinRefused(t *testing.T) {
 		}
 		m.Abandon()
 	})
-}
-
-// What the leader makes of the members' versions.
-//
-// Rule: contract/disk-and-peer.md section 6.2.
-func TestNextVersion(t *testing.T) {
-	v := func(minor int) members.Version { return members.Version{Major: 3, Minor: minor} }
-	down := members.Downgrade{TargetVersion: "3.6.0", Enabled: true}
-	for i, c := range []struct {
-		current   string
-		downgrade members.Downgrade
-		lowest    members.Version
-		all       bool
-		want      string
-	}{
-		{"", members.Downgrade{}, v(7), true, "3.7.0"},
-		{"", members.Downgrade{}, v(7), false, "3.0.0"},
-		{"3.0.0", members.Downgrade{}, v(7), true, "3.7.0"},
-		{"3.6.0", members.Downgrade{}, v(7), true, "3.7.0"},
-		{"3.6.0", members.Downgrade{}, v(7), false, ""},
-		{"3.6.0", members.Downgrade{}, v(6), true, ""},
-		{"3.7.0", members.Downgrade{}, v(6), true, ""},
-		{"2.7.0", members.Downgrade{}, v(7), true, ""},
-		{"3.7.0", down, v(7), true, "3.6.0"},
-		{"3.7.0", down, v(7), false, ""},
-		{"3.7.0", down, v(6), true, ""},
-		{"3.6.0", down, v(7), true, ""},
-		{"3.7.0", members.Downgrade{TargetVersion: "3.5.0", Enabled: true}, v(7), true, ""},
-	} {
-		if got := nextVersion(c.current, c.downgrade, c.lowest, c.all); got != c.want {
-			t.Errorf("case %d, %+v: %q", i, c, got)
-		}
-	}
 }

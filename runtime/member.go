@@ -8,12 +8,18 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/leadership"
+	"sluice/runtime/internal/leases"
+	"sluice/runtime/internal/monitor"
+	"sluice/runtime/internal/snapshots"
+	"sluice/runtime/internal/system"
+	"sluice/runtime/internal/worker"
 	"sluice/runtime/settings"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
@@ -29,28 +35,13 @@ import (
 )
 
 // Member is one member of a cluster: all stages, connected. New builds it, Start runs it, Stop ends it.
-//
-//	mailbox     receiver    senders and what they meet at a full one        capacity
-//	propose     propose     rpc waits                                       --mailbox-propose
-//	system      propose     revoker, rpc, workers wait                      --mailbox-system
-//	replicate   replicate   propose waits                                   --mailbox-replicate
-//	acks        replicate   persist, apply: reserved by credits             credits + 3
-//	persist     persist     replicate: reserved by credits                  credits (--mailbox-persist) + 1
-//	reader      the reader  replicate: one is out at most                   1
-//	rereadings  replicate   the reader: reserved by what was asked          1
-//	apply       apply       replicate: reserved by credits                  credits (--mailbox-apply)
-//	apply-work  apply       compactor, flusher wait                         8
-//	backend     backend     apply waits                                     --mailbox-backend
-//	watch       watch       apply, rpc, catch-up workers wait               --mailbox-watch
-//	expire      expire      apply, rpc wait                                 --mailbox-expire
-//	revoker     revoker     expire is refused and tries again               --mailbox-expire
-//	peers       replicate   the network waits                               --mailbox-replicate
-//	peer-*      the network replicate is refused                            --mailbox-peer-control, -peer-log
+// Edges describes how its stages and workers are connected.
 type Member struct {
 	// Fixed at New.
 	cfg     Config
 	log     *zap.Logger
-	boot    *boot
+	boot    *bootstrap.Storage
+	env     worker.Env
 	meters  meters
 	tokens  auth.Tokens
 	started time.Time
@@ -70,19 +61,27 @@ type Member struct {
 	applyIn   *credited[apply.Message]
 	persistIn *credited[persist.Message]
 	rereading *mailbox.Mailbox[persist.Reread]
-	revoking  *mailbox.Mailbox[revocation]
+	revoking  *mailbox.Mailbox[leases.Revocation]
 
-	net       network
-	images    images
-	stalled   atomic.Bool                   // the log's disk has not answered for too long: watchDisk writes it, probes read it
-	restall   atomic.Pointer[chan struct{}] // closed at the next change of stalled: watchDisk replaces it
-	expelled  chan struct{}                 // capacity 1: apply says that this member was removed
-	forgotten chan struct{}                 // capacity 1: replicate says that it has forgotten a leader that has died
+	// The components around the stages, fixed at New.
+	net        network
+	leadership *leadership.Controller
+	snapshots  *snapshots.Source
+	leases     *leases.Router
+	revoker    *leases.Revoker
+	alarms     system.Alarms
+	publisher  *system.Publisher
+	versions   *monitor.Versions
+	corruption *monitor.Corruption
+	disk       *monitor.Disk
+	learners   *monitor.Learners
+
+	// Signals from apply, which is built before their receivers.
+	removed worker.Signal // this member was removed from the cluster
+	noSpace worker.Signal // a write exceeded the quota
 
 	loops    *supervisor
 	applied  *appliedIndex
-	noSpace  chan struct{} // capacity 1: apply asks for the NOSPACE alarm
-	leads    chan struct{} // capacity 1: the first entry of a term that this member leads was applied
 	ready    chan struct{} // closed when the member is published in its cluster
 	stopping chan struct{} // closed when Stop begins or a stage has failed
 	patience time.Duration // cutPatience
@@ -126,11 +125,11 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 		if m.apply != nil {
 			m.apply.Close() // its view keeps the database locked
 		}
-		m.boot.abandon()
+		m.boot.Abandon()
 		return nil, err
 	}
-	if m.cfg.InitialCorruptCheck && m.boot.existing {
-		if err := m.checkInitialHash(ctx); err != nil {
+	if m.cfg.InitialCorruptCheck && m.boot.Existing {
+		if err := m.corruption.CheckInitial(ctx); err != nil {
 			m.Abandon()
 			return nil, err
 		}
@@ -160,17 +159,18 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	m := &Member{
 		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes), tokens: cfg.tokens(), started: time.Now(),
-		applied: newAppliedIndex(), noSpace: make(chan struct{}, 1),
-		leads: make(chan struct{}, 1), expelled: make(chan struct{}, 1), forgotten: make(chan struct{}, 1),
+		applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
 	}
-	m.setStalled(false)
 	var err error
-	if m.boot, err = m.cfg.open(ctx, m.backendMetrics(), m.meters); err != nil {
+	if m.boot, err = bootstrap.Open(ctx, m.bootstrapConfig()); err != nil {
 		return nil, err
 	}
-	m.backend = m.boot.backend
-	m.images.init()
+	m.backend = m.boot.Backend
+	m.env = worker.Env{
+		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
+		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
+	}
 	return m, nil
 }
 
@@ -179,7 +179,7 @@ func (m *Member) build() error {
 	box := m.cfg.Mailboxes
 	m.watchIn = mailbox.NewSized[watch.Inbound](mailbox.Config{Name: "watch", Capacity: box.Watch, BytesMax: 64 << 20}, watch.InboundBytes)
 	m.expireIn = mailbox.New[expire.Inbound](mailbox.Config{Name: "expire", Capacity: box.Expire})
-	m.revoking = mailbox.New[revocation](mailbox.Config{Name: "revoker", Capacity: box.Expire})
+	m.revoking = mailbox.New[leases.Revocation](mailbox.Config{Name: "revoker", Capacity: box.Expire})
 
 	err := m.buildStorage(clientEdges{
 		apply: applyOut{m}, replicate: replicatePropose{m},
@@ -192,7 +192,7 @@ func (m *Member) build() error {
 	view := m.apply.View()
 	defer view.Release()
 	m.propose = propose.New(propose.Config{
-		MemberID: m.boot.local, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
+		MemberID: m.boot.MemberID, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
 		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.priorityGap(),
 		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
 		Shares:    m.cfg.Shares,
@@ -200,6 +200,8 @@ func (m *Member) build() error {
 		Metrics: m.proposeMetrics(), Logger: m.log.Named("propose"),
 	})
 	m.buildReaders(view)
+	m.buildLeases()
+	m.buildMonitors()
 	return m.net.make(m)
 }
 
@@ -223,20 +225,14 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	}
 	view := m.apply.View()
 	defer view.Release()
-	if view.Members.Removed(m.boot.local) {
+	if view.Members.Removed(m.boot.MemberID) {
 		return ErrRemoved
 	}
-	if err := m.boot.catchUpLog(view.Members.ConfState(), m.log); err != nil {
+	if err := m.boot.Reconcile(view.Members); err != nil {
 		return err
 	}
-	if err := m.boot.restoreCommit(); err != nil {
-		return err
-	}
-	if err := m.snapshotAfterUpgrade(view.Members); err != nil {
-		return err
-	}
-	if m.cfg.ForceNewCluster && m.boot.existing {
-		if err := m.cfg.standAlone(m.boot, view.Members); err != nil {
+	if m.cfg.ForceNewCluster && m.boot.Existing {
+		if err := m.boot.ForceNewCluster(view.Members); err != nil {
 			return err
 		}
 	}
@@ -244,24 +240,26 @@ func (m *Member) buildStorage(edges clientEdges) error {
 		return err
 	}
 	m.persist = persist.New(persist.Config{
-		In: m.persistIn.Receiver(), Back: m.rereading.Receiver(), Out: persistOut{m}, WAL: m.boot.wal, Snap: m.boot.snap, Log: m.log.Named("persist"),
+		In: m.persistIn.Receiver(), Back: m.rereading.Receiver(), Out: persistOut{m}, WAL: m.boot.WAL, Snap: m.boot.Snap, Log: m.log.Named("persist"),
 		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: m.persistMetrics(),
 	})
+	m.buildRaftWorkers()
 	return nil
 }
 
 func (m *Member) buildApply(edges clientEdges) (err error) {
 	m.apply, err = apply.New(apply.Config{
 		Log: m.applyIn.Receiver(), Out: edges.apply, Logger: m.log.Named("apply"), Meter: m.meters.apply,
-		Metrics: m.applyMetrics(), Backend: m.backend, SnapshotFile: m.boot.snap.DBPath,
-		LocalID: m.boot.local, ServerVersion: m.cfg.Version,
+		Metrics: m.applyMetrics(), Backend: m.backend, SnapshotFile: m.boot.Snap.DBPath,
+		LocalID: m.boot.MemberID, ServerVersion: m.cfg.Version,
 		Store: mvcc.Config{
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: m.storeMetrics(),
 			PrevWanted: edges.prevWanted,
 		},
 		Tokens:     m.tokens,
-		LeaderTerm: m.leaderTerm, Removed: m.removed, Membership: m.net.know, Image: m.image,
-		CheckpointIndex: m.boot.index, CheckpointEntries: m.cfg.SnapshotCount,
+		LeaderTerm: func() uint64 { return m.replicate.LeaderTerm() }, // replicate is built after apply
+		Removed:    m.removed.Notify, Membership: m.net.know, Image: snapshots.Data,
+		CheckpointIndex: m.boot.Index, CheckpointEntries: m.cfg.SnapshotCount,
 		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
@@ -278,14 +276,14 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 	box := m.cfg.Mailboxes
 	m.replicate, err = replicate.New(replicate.Config{
 		Settings: replicate.Settings{
-			ID: m.boot.local, PreVote: m.cfg.PreVote, ElectionTicks: m.cfg.electionTicks(),
+			ID: m.boot.MemberID, PreVote: m.cfg.PreVote, ElectionTicks: m.cfg.electionTicks(),
 			CatchUpEntries: m.cfg.CatchUpEntries, LogBytesMax: m.cfg.LogBytes, PersistCredits: box.Persist, ApplyCredits: box.Apply,
 			BacklogBytes:        m.cfg.UncommittedBytes,
 			UncommittedBytesMax: m.backstop(),
 		},
 		Boot: replicate.Boot{
-			HardState: m.boot.hard.Raft(), ConfState: view.Members.ConfState(),
-			Index: m.boot.index, Term: m.boot.term, Entries: m.boot.entries,
+			HardState: m.boot.HardState.Raft(), ConfState: view.Members.ConfState(),
+			Index: m.boot.Index, Term: m.boot.Term, Entries: m.boot.Entries,
 		},
 		Tick: m.cfg.Heartbeat, Logger: m.log.Named("raft"), Meter: m.meters.replicate,
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate,
@@ -324,40 +322,12 @@ func (m *Member) buildReaders(view *apply.View) {
 func (m *Member) Start(ctx context.Context) {
 	m.loops = newSupervisor(ctx)
 	m.loops.db = m.backend
-	run := m.loops.run
-	run("backend", m.backend.Run)
-	run("watch", m.watch.Run)
-	for _, w := range m.watch.Workers() {
-		run(w.Name(), w.Run)
-	}
-	run("expire", m.expire.Run)
-	run("expire-confirmer", m.expire.Confirmer().Run)
-	run("revoker", m.revoke)
-	run("apply", m.apply.Run)
-	run("apply-compactor", m.apply.RunCompactor)
-	run("apply-flusher", m.apply.RunFlusher)
-	run("apply-recaller", m.apply.RunRecaller)
-	run("persist", m.persist.Run)
-	run("persist-prepare", m.persist.Prepare)
-	run("persist-reader", m.persist.Reread)
-	run("persist-purge", m.persist.Purge)
-	run("replicate", m.replicate.Run)
-	run("propose", m.propose.Run)
-	run("file-watcher", m.watchFiles)
-	run("clock", m.tick)
-	run("alarmer", m.raiseNoSpace)
-	run("publisher", m.publish)
-	run("versions", m.watchVersions)
-	run("corruption", m.watchCorruption)
-	run("leaver", m.leaveCluster)
-	run("promoter", m.watchLearners)
+	loops := append(stageLoops(), workerLoops()...)
 	if m.net.outer != nil {
-		run("haste", m.hastenElection)
-		run("disk-watcher", m.watchDisk)
-		run("failover", m.succeedLeader)
-		run("snapshots", m.offerSnapshots)
-		run("images", m.sweepImages)
-		run("network", m.net.outer.Run)
+		loops = append(loops, networkLoops()...)
+	}
+	for _, l := range loops {
+		l.start(m)
 	}
 	go m.failed()
 }
@@ -380,7 +350,7 @@ func (m *Member) failed() {
 func (m *Member) Stop(ctx context.Context) error {
 	m.ending.Do(func() {
 		if m.loops != nil {
-			m.handOver(ctx)
+			m.leadership.HandOver(ctx)
 		}
 		m.stop.begin(m.stopping)
 		m.outcome = m.end(ctx)
@@ -464,7 +434,7 @@ func (m *Member) Abandon() {
 	m.propose.Abandon()
 	m.net.close()
 	m.apply.Close()
-	m.boot.abandon()
+	m.boot.Abandon()
 }
 
 // Ready is closed once the member has made itself known in its cluster and serves requests.
@@ -483,7 +453,9 @@ func (m *Member) Err() error {
 
 // mailboxes are all inboxes and the queues towards the other members there are now, for meters.
 func (m *Member) mailboxes() []mailbox.Metered {
-	boxes := []mailbox.Metered{m.persistIn, m.rereading, m.applyIn, m.watchIn, m.expireIn, m.revoking, m.backend.Mailbox()}
+	boxes := []mailbox.Metered{m.persistIn, m.rereading, m.applyIn, m.watchIn, m.expireIn, m.revoking}
+	boxes = append(boxes, m.backend.Mailboxes()...)
+	boxes = append(boxes, m.apply.Mailboxes()...)
 	boxes = append(boxes, m.propose.Mailboxes()...)
 	boxes = append(boxes, m.replicate.Mailboxes()...)
 	return append(boxes, m.net.mailboxes()...)

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/runtime/internal/remote"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"
@@ -51,7 +52,7 @@ func (m *Member) replicateMetrics() replicate.Metrics {
 		PastBytes: x.Own.RaftPastBytes, RereadBytes: x.Own.RaftRereadBytes,
 		Backlog: x.Own.RaftBacklogBytes, MsgAppDropped: x.Own.AppendsDropped,
 		Quorum: x.Own.RaftQuorum, Commit: x.Own.RaftCommit,
-		Acked: func(id uint64) tracing.Observer { return x.Peers.Acked.WithLabelValues(hex(id)) },
+		Acked: func(id uint64) tracing.Observer { return x.Peers.Acked.WithLabelValues(remote.Hex(id)) },
 	}
 }
 
@@ -68,7 +69,7 @@ func (m *Member) applyMetrics() apply.Metrics {
 	return apply.Metrics{
 		Duration: applyDurations(x.ApplyDuration),
 		Alarm: func(member uint64, typ pb.AlarmType, raised bool) {
-			g := x.Alarms.WithLabelValues(hex(member), typ.String())
+			g := x.Alarms.WithLabelValues(remote.Hex(member), typ.String())
 			if raised {
 				g.Inc()
 			} else {

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
@@ -65,7 +66,7 @@ func (n *network) know(t *members.Table) {
 		return
 	}
 	known := peer.Membership{Removed: t.RemovedIDs()}
-	for _, x := range n.m.boot.known(t) {
+	for _, x := range n.m.boot.KnownMembers(t) {
 		known.Members = append(known.Members, peer.Member{ID: x.ID, URLs: x.PeerURLs})
 	}
 	n.outer.SetMembership(known)
@@ -78,7 +79,7 @@ func (n *network) make(m *Member) (err error) {
 		return nil
 	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
-		MemberID: m.boot.local, ClusterID: m.boot.cluster, Inbox: n, Images: &m.images, Databases: m.boot.snap,
+		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
 		Answers: m.answers(),
 	})
 	if err == nil {
@@ -102,8 +103,28 @@ func (n *network) mailboxes() []mailbox.Metered {
 	return n.outer.Mailboxes()
 }
 
+// Members returns the latest membership.
+func (n *network) Members() *members.Table { return n.table.Load() }
+
+// Rejected reports whether a peer has rejected this member as removed.
+func (n *network) Rejected() bool { return n.refused.Load() }
+
+// Sluice reports whether the peer id has identified itself as Sluice.
+func (n *network) Sluice(id uint64) bool { return n.outer != nil && n.outer.Sluice(id) }
+
+// RunsSluice is like Sluice, but also requires the peer to be connected.
+func (n *network) RunsSluice(id uint64) bool { return !n.ActiveSince(id).IsZero() && n.Sluice(id) }
+
+// Call sends a named request to a Sluice peer and returns its response.
+func (n *network) Call(ctx context.Context, to uint64, name string, request []byte) ([]byte, error) {
+	if n.outer == nil {
+		return nil, errNobody
+	}
+	return n.outer.Call(ctx, to, name, request)
+}
+
 // barred says whether id was a member once: nothing passes from it and to it any more.
-func (n *network) barred(id uint64) bool { return n.members().Removed(id) }
+func (n *network) barred(id uint64) bool { return n.Members().Removed(id) }
 
 // Send is replicate's edge to the other members.
 func (n *network) Send(to uint64, msgs []*raftpb.Message) (refused []*raftpb.Message) {
@@ -117,13 +138,13 @@ func (n *network) Send(to uint64, msgs []*raftpb.Message) (refused []*raftpb.Mes
 func (n *network) Receive(ctx context.Context, in peer.Input) error {
 	if in.Removed { // whatever the log says: the entry may have been lost with what was not committed
 		n.refused.Store(true)
-		n.m.removed()
+		n.m.removed.Notify()
 	}
 	to := replicate.PeerInput{
 		Messages: n.admitted(in.Messages), Unsent: in.Unsent, Unreachable: in.Unreachable,
 		Snapshot: snapshotStatus[in.Snapshot], To: in.To,
 	}
-	if in.Gone != 0 && n.succeeds(in.Gone) {
+	if in.Gone != 0 && n.m.leadership.CanFailOver(in.Gone) {
 		to.Gone = in.Gone
 	}
 	return n.m.replicate.Receive(ctx, to)
@@ -150,11 +171,11 @@ func (n *network) admitted(msgs []*raftpb.Message) []*raftpb.Message {
 	return msgs
 }
 
-// activeSince is when the connection to a member came up: for this member its start, zero for who is not
+// ActiveSince is when the connection to a member came up: for this member its start, zero for who is not
 // connected.
-func (n *network) activeSince(id uint64) time.Time {
+func (n *network) ActiveSince(id uint64) time.Time {
 	switch {
-	case id == n.m.boot.local:
+	case id == n.m.boot.MemberID:
 		return n.m.started
 	case n.outer == nil:
 		return time.Time{}
@@ -164,15 +185,15 @@ func (n *network) activeSince(id uint64) time.Time {
 
 // ConnectedFor says whether the connection to a member has held for d.
 func (n *network) ConnectedFor(id uint64, d time.Duration) bool {
-	since := n.activeSince(id)
+	since := n.ActiveSince(id)
 	return !since.IsZero() && time.Since(since) >= d
 }
 
 // QuorumFor says whether the connections to a quorum of the voters have held for d.
 func (n *network) QuorumFor(d time.Duration) bool {
-	voters, connected := n.members().Voters(), 0
+	voters, connected := n.Members().Voters(), 0
 	for _, v := range voters {
-		if v.ID == n.m.boot.local || n.ConnectedFor(v.ID, d) {
+		if v.ID == n.m.boot.MemberID || n.ConnectedFor(v.ID, d) {
 			connected++
 		}
 	}
@@ -202,20 +223,11 @@ type Neighbours interface {
 	HashKV(ctx context.Context, urls []string, rev int64) (NeighbourHash, error)
 }
 
-// NeighbourMember is a member as another member lists it.
-type NeighbourMember struct {
-	ID         uint64   `json:"id"`
-	PeerURLs   []string `json:"peerURLs"`
-	IsLearner  bool     `json:"isLearner,omitempty"`
-	Name       string   `json:"name,omitempty"`
-	ClientURLs []string `json:"clientURLs,omitempty"`
-}
+// NeighbourMember is an entry of a peer's member list, with the fields ID, PeerURLs, IsLearner, Name and ClientURLs.
+type NeighbourMember = remote.NeighbourMember
 
-// NeighbourHash is another member's HashKV. Revision is its current one.
-type NeighbourHash struct {
-	Revision, HashRevision, CompactRevision int64
-	Hash                                    uint32
-}
+// NeighbourHash is a peer's HashKV response: its current Revision, and HashRevision, CompactRevision and Hash.
+type NeighbourHash = remote.NeighbourHash
 
 // nobody is the neighbourhood of a member that was given none: it does not answer.
 type nobody struct{}

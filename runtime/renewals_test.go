@@ -21,11 +21,11 @@ func TestRenewBurst(t *testing.T) {
 				t.Errorf("through member %d: %v", i, got)
 			}
 		}
-		if _, err := leader.answerRenew(make([]byte, 9)); err == nil {
+		if _, err := leader.leases.ServeRenew(make([]byte, 9)); err == nil {
 			t.Error("a malformed question was answered")
 		}
 		follower := c.members[c.followers()[0]]
-		if answer, err := follower.answerRenew(encodeNumbers([]int64{5})); err != nil || len(answer) != 0 {
+		if answer, err := follower.leases.ServeRenew([]byte{7: 5}); err != nil || len(answer) != 0 {
 			t.Errorf("a follower answers %x, %v", answer, err)
 		}
 	})
@@ -49,7 +49,7 @@ func TestRenewalLeavesSilentLeader(t *testing.T) {
 		const ttl = 2
 		leader, follower := c.members[c.leader()], c.members[c.followers()[0]]
 		grant(t, leader, 5, ttl)
-		x, _ := leader.net.members().Get(leader.boot.local)
+		x, _ := leader.net.Members().Get(leader.boot.MemberID)
 		c.reachable.Delete(x.PeerURLs[0])
 		c.net.Isolate(x.ID)
 		defer c.net.Heal()

@@ -68,7 +68,7 @@ func NewStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, e
 	}
 	m.loops = newSupervisor(ctx) // the edges use its context
 	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
-	s := &Stepped{m: m, reader: m.boot.wal.Reader()}
+	s := &Stepped{m: m, reader: m.boot.WAL.Reader()}
 	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer})
 	if err == nil {
 		err = m.net.make(m)
@@ -83,7 +83,7 @@ func NewStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, e
 // Recovered returns the log that the member started from.
 func (s *Stepped) Recovered() replicate.Boot {
 	b := s.m.boot
-	return replicate.Boot{HardState: b.hard.Raft(), Index: b.index, Term: b.term, Entries: b.entries}
+	return replicate.Boot{HardState: b.HardState.Raft(), Index: b.Index, Term: b.Term, Entries: b.Entries}
 }
 
 // Begin runs the stages' start-up work.
@@ -112,7 +112,7 @@ func (s *Stepped) Runnable(task Task) bool {
 	case TaskCommit:
 		return m.backend.Runnable()
 	case TaskSnapshot:
-		return len(m.images.want) > 0
+		return len(m.snapshots.Requested()) > 0
 	default:
 		return len(m.apply.Signal(task.applyInput())) > 0
 	}
@@ -136,8 +136,8 @@ func (s *Stepped) Step(ctx context.Context, task Task) error {
 	case TaskCommit:
 		return m.backend.Step(ctx)
 	case TaskSnapshot:
-		<-m.images.want
-		snapshot, err := m.snapshot(ctx)
+		<-m.snapshots.Requested()
+		snapshot, err := m.snapshots.Create(ctx)
 		if err != nil {
 			return err
 		}
@@ -153,18 +153,20 @@ func (s *Stepped) EndBatch() { s.m.backend.Tick() }
 
 // Purge removes old snapshot files and released log segments.
 func (s *Stepped) Purge() error {
-	return errors.Join(s.m.boot.snap.Purge(s.m.cfg.SnapshotsMax), s.m.boot.wal.Purge(s.m.cfg.WALsMax))
+	return errors.Join(s.m.boot.Snap.Purge(s.m.cfg.SnapshotsMax), s.m.boot.WAL.Purge(s.m.cfg.WALsMax))
 }
 
 // Kill releases the member's files without writing buffered data, like the death of its process.
 func (s *Stepped) Kill() {
 	s.m.loops.cancel(nil)
-	s.m.images.release()
+	if s.m.snapshots != nil {
+		s.m.snapshots.Close()
+	}
 	s.reader.Close()
 	if s.m.apply != nil {
 		s.m.apply.Close()
 	}
-	s.m.boot.abandon()
+	s.m.boot.Abandon()
 }
 
 // observedApply keeps apply's edge to replicate and replaces its edges to the stages that a Stepped member lacks.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/leases"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -258,7 +259,7 @@ func TestStopClosesEveryMailbox(t *testing.T) {
 	stop(t, m)
 	for name, send := range map[string]func() error{
 		"watch":     func() error { return m.watch.Events(t.Context(), wire.EventBatch{}) },
-		"revoker":   func() error { return m.revoking.Sender(mailbox.Wait).Send(t.Context(), revocation{}) },
+		"revoker":   func() error { return m.revoking.Sender(mailbox.Wait).Send(t.Context(), leases.Revocation{}) },
 		"replicate": func() error { return m.replicate.ReadIndex(t.Context(), 1) },
 	} {
 		if err := send(); !errors.Is(err, mailbox.ErrClosed) {

@@ -83,6 +83,11 @@ func New(cfg Config) (*Stage, error) {
 	return s, nil
 }
 
+// Mailboxes returns the mailboxes between the stage and its workers, for metrics. Their limits must not be changed.
+func (s *Stage) Mailboxes() []mailbox.Metered {
+	return []mailbox.Metered{s.work, s.jobs, s.flushes, s.recalls}
+}
+
 // load builds the state from the backend and publishes its view.
 func (s *Stage) load() error {
 	b := s.cfg.Backend

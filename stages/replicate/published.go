@@ -62,6 +62,14 @@ func (s *Stage) Log() (first, last uint64) { return s.published.index.Load(), s.
 // Standing returns who leads in which term.
 func (s *Stage) Standing() Standing { return *s.published.standing.Load() }
 
+// LeaderTerm returns the term that this member leads, or 0 if it is not the leader.
+func (s *Stage) LeaderTerm() uint64 {
+	if standing := s.Standing(); standing.Leading {
+		return standing.Term
+	}
+	return 0
+}
+
 // Changed returns a channel that is closed when leader or term change after this call. Read Standing
 // after calling it.
 func (s *Stage) Changed() <-chan struct{} { return *s.published.changed.Load() }

@@ -356,6 +356,9 @@ func (b *Backend) ReadTransactions() int64 {
 // Mailbox returns the writer's mailbox for meters and settings.
 func (b *Backend) Mailbox() mailbox.Metered { return b.in }
 
+// Mailboxes returns Mailbox and the queue of sealed buffers, for metrics. That queue's limits must not be changed.
+func (b *Backend) Mailboxes() []mailbox.Metered { return []mailbox.Metered{b.in, b.seals} }
+
 // ask sends m to the writer and waits for its answer in done.
 func (b *Backend) ask(ctx context.Context, m message, done <-chan error) error {
 	if err := b.send.Send(ctx, m); err != nil {

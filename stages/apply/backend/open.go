@@ -53,7 +53,7 @@ func Open(cfg Config) (*Backend, error) {
 	b := &Backend{
 		cfg: cfg, log: cfg.Logger, monitor: f.monitor,
 		in:           mailbox.New[message](mailbox.Config{Name: "backend", Capacity: cfg.Capacity}),
-		seals:        mailbox.New[*buffer](mailbox.Config{Name: "backend sealed", Capacity: sealedMax}),
+		seals:        mailbox.New[*buffer](mailbox.Config{Name: "backend-sealed", Capacity: sealedMax}),
 		promiseAfter: promiseAfter,
 		slots:        make(chan struct{}, sealedMax),
 		wanted:       make(chan struct{}, 1),

@@ -1,4 +1,4 @@
-package runtime
+package bootstrap
 
 import (
 	"errors"
@@ -31,17 +31,17 @@ func withNextStep(err error) error {
 // checkLogLocation refuses a log in the default location when --wal-dir names another one. A restore without
 // --wal-dir leaves such a log, and replaying the other log would undo the restore.
 func (c *Config) checkLogLocation() error {
-	standard := filepath.Join(c.memberDir(), "wal")
-	if sameDirectory(standard, c.walDir()) || !wal.Exists(c.disk(), standard) {
+	standard := filepath.Join(c.MemberDir, "wal")
+	if sameDirectory(standard, c.WAL.Dir) || !wal.Exists(c.disk(), standard) {
 		return nil
 	}
-	if wal.Exists(c.disk(), c.walDir()) {
+	if wal.Exists(c.disk(), c.WAL.Dir) {
 		return fmt.Errorf("found two logs, in %s (--wal-dir) and in %s: keep the one that belongs to database %s "+
 			"(after a restore without --wal-dir, the second) and move the other directory away as a whole",
-			c.walDir(), standard, c.dbPath())
+			c.WAL.Dir, standard, c.Backend.Path)
 	}
 	return fmt.Errorf("there is no log in %s (--wal-dir), but there is one in %s: move it, or start without --wal-dir",
-		c.walDir(), standard)
+		c.WAL.Dir, standard)
 }
 
 func sameDirectory(a, b string) bool {
@@ -54,24 +54,24 @@ func sameDirectory(a, b string) bool {
 }
 
 // checkHistory verifies that the log continues the database. It modifies neither.
-func (c *Config) checkHistory(b *boot, log *wal.Recovery) error {
-	index, term := b.backend.ConsistentIndex()
-	_, err := os.Stat(filepath.Join(c.memberDir(), rulesMarker)) // etcd removes the marker when it starts
-	applied := wal.Applied{Index: index, Term: term, SnapshotIndex: b.snap.NewestName().Index, Foreign: err != nil}
+func (c *Config) checkHistory(s *Storage, log *wal.Recovery) error {
+	index, term := s.Backend.ConsistentIndex()
+	_, err := os.Stat(filepath.Join(c.MemberDir, rulesMarker)) // etcd removes the marker when it starts
+	applied := wal.Applied{Index: index, Term: term, SnapshotIndex: s.Snap.NewestName().Index, Foreign: err != nil}
 	if index < log.Snapshot.Index { // a received database is about to replace this one
 		applied.Term = 0
-		if applied.Index, err = c.receivedIndex(b, log.Snapshot); err != nil {
+		if applied.Index, err = c.receivedIndex(s, log.Snapshot); err != nil {
 			return err
 		}
 		return log.Check(applied)
 	}
-	db, err := summarize(b.backend)
+	db, err := summarize(s.Backend)
 	if err != nil {
 		return err
 	}
 	if err := db.matches(log); err != nil {
 		return fmt.Errorf("database %s and the log in %s have different histories: %w; "+
-			"check --data-dir and --wal-dir, or %s", c.dbPath(), c.walDir(), err, replaceMember)
+			"check --data-dir and --wal-dir, or %s", c.Backend.Path, c.WAL.Dir, err, replaceMember)
 	}
 	list, err := foldMembers(db.members, log.Contents.Entries, index)
 	if err != nil {

@@ -1,0 +1,62 @@
+package bootstrap
+
+import (
+	"context"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/remote"
+	"sluice/stages/apply/backend"
+	"sluice/stages/apply/members"
+	"sluice/stages/persist/wal"
+)
+
+// runningCluster responds like the peers of a running cluster with these members.
+type runningCluster []remote.NeighbourMember
+
+func (c runningCluster) Cluster(context.Context, []string) (uint64, []remote.NeighbourMember, error) {
+	return 0xabc, slices.Clone(c), nil
+}
+
+func (runningCluster) Version(context.Context, []string) (server, cluster string, err error) {
+	return "3.7.3", "3.7.0", nil
+}
+
+func (runningCluster) DowngradeEnabled(context.Context, []string) (bool, error) { return false, nil }
+
+// A surviving learner is promoted.
+func TestForceLearner(t *testing.T) {
+	dir := t.TempDir()
+	s, err := Open(t.Context(), Config{
+		Name: "m1", InitialCluster: "m1=unix://a,m2=unix://b,m3=unix://c", Logger: zap.NewNop(),
+		Version: members.Version{Major: 3, Minor: 7}, RequestTimeout: time.Minute,
+		DataDir: dir, MemberDir: dir, SnapDir: dir, Backend: backend.Config{Path: filepath.Join(dir, "db")},
+		WAL: wal.Config{Dir: filepath.Join(dir, "wal"), SegmentBytes: 1 << 16},
+		Peers: runningCluster{
+			{ID: 10, PeerURLs: []string{"unix://a"}, IsLearner: true},
+			{ID: 20, PeerURLs: []string{"unix://b"}},
+			{ID: 30, PeerURLs: []string{"unix://c"}},
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Abandon()
+	db, err := summarize(s.Backend)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.Entries = identity{members: s.InitialMembers}.entries()
+	s.HardState = wal.HardState{Term: 5, Commit: s.LastIndex()}
+	if err := s.ForceNewCluster(db.members); err != nil {
+		t.Fatal(err)
+	}
+	list, err := foldMembers(db.members, s.Entries, 0)
+	if err != nil || len(list) != 1 || list[0].ID != 10 || list[0].IsLearner {
+		t.Errorf("members %+v, %v", list, err)
+	}
+}

@@ -1,0 +1,268 @@
+package bootstrap
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+
+	"go.uber.org/zap"
+	"golang.org/x/sync/errgroup"
+
+	"sluice/stages/apply/backend"
+	"sluice/stages/persist/snap"
+	"sluice/stages/persist/wal"
+)
+
+// Open opens the data directory. If it has no log, Open creates or joins a cluster. ctx bounds requests to peers.
+//
+// Rule: contract/disk-and-peer.md section 5.
+func Open(ctx context.Context, c Config) (_ *Storage, err error) {
+	s := &Storage{cfg: &c}
+	defer func() {
+		if err != nil {
+			s.Abandon()
+		}
+	}()
+	if err := c.checkLogLocation(); err != nil {
+		return nil, err
+	}
+	if err := c.makeDirs(); err != nil {
+		return nil, err
+	}
+	s.Snap = snap.Open(snap.Config{
+		Disk: c.WAL.Disk, Path: c.SnapDir, Log: c.Logger.Named("snap"),
+		UnsafeNoFsync: c.WAL.UnsafeNoFsync, Clock: c.WAL.Clock,
+		Check: checkDatabase,
+	})
+	if _, err := s.Snap.CleanUp(); err != nil {
+		return nil, err
+	}
+	if !wal.Exists(c.disk(), c.WAL.Dir) {
+		if s.Backend, err = backend.Open(c.Backend); err != nil {
+			return nil, err
+		}
+		err = c.create(ctx, s)
+	} else {
+		err = c.reopen(ctx, s)
+	}
+	if err != nil {
+		return nil, withNextStep(err)
+	}
+	return s, nil
+}
+
+// checkDatabase verifies that a received database has the index of its snapshot.
+func checkDatabase(path string, index uint64) error {
+	at, err := backend.IndexOf(path)
+	if err == nil && at != index {
+		err = fmt.Errorf("the database is as of entry %d", at)
+	}
+	return err
+}
+
+func (c *Config) disk() wal.FS {
+	if c.WAL.Disk == nil {
+		return wal.Disk{}
+	}
+	return c.WAL.Disk
+}
+
+func (c *Config) makeDirs() error {
+	for _, dir := range []string{c.DataDir, c.MemberDir, c.SnapDir} {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return fmt.Errorf("make data directory %s: %w", dir, err)
+		}
+		probe := filepath.Join(dir, ".probe")
+		if err := os.WriteFile(probe, nil, 0o600); err != nil {
+			return fmt.Errorf("cannot write to data directory: %w", err)
+		}
+		if err := os.Remove(probe); err != nil {
+			return fmt.Errorf("cannot write to data directory: %w", err)
+		}
+		if info, err := os.Stat(dir); err == nil && info.Mode().Perm() != 0o700 {
+			c.Logger.Warn("check file permission", zap.String("error", fmt.Sprintf(
+				"directory %q exists, but the permission is %q. The recommended permission is %q "+
+					"to prevent possible unprivileged access to the data",
+				dir, info.Mode(), os.ModeDir|0o700)))
+		}
+	}
+	return nil
+}
+
+// create creates the log of a new member.
+func (c *Config) create(ctx context.Context, s *Storage) error {
+	if ci, _ := s.Backend.ConsistentIndex(); ci > 0 {
+		return fmt.Errorf("database %s has applied entry %d, but there is no log in %s: "+
+			"put the log back or name it with --wal-dir, or %s", c.Backend.Path, ci, c.WAL.Dir, replaceMember)
+	}
+	f, err := c.discover(ctx)
+	if err != nil {
+		return err
+	}
+	w, err := wal.Create(c.WAL, wal.Metadata{NodeID: f.local, ClusterID: f.cluster})
+	if err != nil {
+		return err
+	}
+	s.WAL, s.MemberID, s.ClusterID = w, f.local, f.cluster
+	return c.writeInitialEntries(s, f)
+}
+
+// discover determines the identity of a member without a log, in a new or an existing cluster.
+func (c *Config) discover(ctx context.Context) (identity, error) {
+	if c.LookUp != nil {
+		text, err := c.LookUp(ctx)
+		if err != nil {
+			return identity{}, fmt.Errorf("error setting up initial cluster: %w", err)
+		}
+		c.InitialCluster = text
+	}
+	if c.NewCluster {
+		return c.newCluster(ctx)
+	}
+	return c.join(ctx)
+}
+
+// writeInitialEntries commits one conf change per member of a new cluster. A joining member's log stays empty.
+func (c *Config) writeInitialEntries(s *Storage, f identity) error {
+	s.InitialMembers = f.members
+	if !c.NewCluster {
+		return nil
+	}
+	s.Entries = f.entries()
+	s.HardState = wal.HardState{Term: 1, Commit: uint64(len(s.Entries))}
+	for _, e := range s.Entries {
+		s.WAL.AppendEntry(e)
+	}
+	s.WAL.AppendState(s.HardState)
+	if _, err := s.WAL.Flush(true); err != nil {
+		return fmt.Errorf("found the cluster: %w", err)
+	}
+	return nil
+}
+
+// readBoth opens the database and reads the log concurrently, because each reads all of its files.
+func (c *Config) readBoth(s *Storage) (log *wal.Recovery, err error) {
+	var reading errgroup.Group
+	reading.Go(func() (err error) {
+		log, err = wal.Recover(c.WAL, s.Snap.NewestName())
+		return err
+	})
+	s.Backend, err = backend.Open(c.Backend)
+	logErr := reading.Wait()
+	if err != nil {
+		if logErr == nil {
+			log.Abandon()
+		}
+		return nil, err
+	}
+	if logErr != nil { // an exiting process may have held the log while backend.Open waited for its lock
+		return wal.Recover(c.WAL, s.Snap.NewestName())
+	}
+	return log, nil
+}
+
+// reopen opens an existing database and log. It repairs nothing until they have passed all checks, so that a refused
+// start destroys no evidence.
+func (c *Config) reopen(ctx context.Context, s *Storage) error {
+	s.Existing = true
+	log, err := c.readBoth(s)
+	if err != nil {
+		return err
+	}
+	if err := c.checkHistory(s, log); err != nil {
+		log.Abandon()
+		return err
+	}
+	if s.WAL, err = log.Resume(); err != nil {
+		return err
+	}
+	contents, at := log.Contents, log.Snapshot
+	if err := c.recoverDatabase(s, at); err != nil {
+		return err
+	}
+	removed, err := s.Snap.ReleaseDB(math.MaxUint64) // left by transfers that a crash interrupted
+	if err != nil {
+		return err
+	}
+	for _, name := range removed {
+		c.Logger.Info("removed a received database that was not installed", zap.String("path", name))
+	}
+	s.HardState, s.Entries = contents.HardState, contents.Entries
+	s.MemberID, s.ClusterID = contents.Metadata.NodeID, contents.Metadata.ClusterID
+	s.Index, s.Term = at.Index, at.Term
+	if r := contents.Repaired; r != nil {
+		c.Logger.Info("repaired WAL", zap.String("path", r.Path), zap.String("broken-copy", r.Broken),
+			zap.Int64("cut-at", r.Offset), zap.NamedError("cause", r.Cause))
+	}
+	ci, _ := s.Backend.ConsistentIndex()
+	// A power loss during the founding write can keep some of its entries without the hard state that commits them.
+	tornFounding := c.NewCluster && s.HardState.IsZero() && ci == 0
+	if tornFounding || s.LastIndex() == 0 && (s.HardState.IsZero() || !c.NewCluster) {
+		return c.resumeFirstStart(ctx, s)
+	}
+	return nil
+}
+
+// resumeFirstStart continues a start that created the log but ended before its first entry. Such a log does not list
+// the members, so they are discovered again.
+func (c *Config) resumeFirstStart(ctx context.Context, s *Storage) error {
+	f, err := c.discover(ctx)
+	if err != nil {
+		return err
+	}
+	if f.local != s.MemberID || f.cluster != s.ClusterID {
+		return fmt.Errorf("the log in %s was made for member %x of cluster %x, the initial cluster gives %x of %x",
+			c.WAL.Dir, s.MemberID, s.ClusterID, f.local, f.cluster)
+	}
+	return c.writeInitialEntries(s, f)
+}
+
+// receivedIndex returns the consistent index of the database that came with the snapshot at.
+func (c *Config) receivedIndex(s *Storage, at wal.Snapshot) (uint64, error) {
+	ci, _ := s.Backend.ConsistentIndex()
+	path := s.Snap.DBPath(at.Index)
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		return 0, fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot file "+
+			"(snap: snapshot file doesn't exist): database %s ends at entry %d, the log begins at %d, "+
+			"%s is missing; %s", c.Backend.Path, ci, at.Index, path, replaceMember)
+	}
+	// It may have been installed and written to, before the new name was durable.
+	got, err := backend.IndexOf(path)
+	if err == nil && got < at.Index {
+		err = fmt.Errorf("%s ends at entry %d; %s", path, got, replaceMember)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("failed to recover v3 backend from snapshot: database %s ends at entry %d, "+
+			"the log begins at %d: %w", c.Backend.Path, ci, at.Index, err)
+	}
+	return got, nil
+}
+
+// recoverDatabase installs the database of a received snapshot if the log starts after the current database ends.
+func (c *Config) recoverDatabase(s *Storage, at wal.Snapshot) (err error) {
+	ci, _ := s.Backend.ConsistentIndex()
+	if at.Index > ci {
+		path := s.Snap.DBPath(at.Index)
+		c.Logger.Info("Recovering from snapshot backend", zap.String("path", path), zap.Uint64("index", at.Index))
+		if err := s.Backend.Close(); err != nil {
+			return err
+		}
+		s.Backend = nil
+		if err := os.Rename(path, c.Backend.Path); err != nil {
+			return fmt.Errorf("put the snapshot's database in place: %w", err)
+		}
+		if s.Backend, err = backend.Open(c.Backend); err != nil {
+			return err
+		}
+		ci, _ = s.Backend.ConsistentIndex()
+	}
+	if ci < at.Index && ci != 0 {
+		return fmt.Errorf("database file (%s index %d) does not match with snapshot (index %d)",
+			c.Backend.Path, ci, at.Index)
+	}
+	return nil
+}

@@ -1,0 +1,71 @@
+// Package leadership moves raft leadership: on request, before a stop, after this member's removal, and when the
+// leader's process dies. It only asks raft for transfers and campaigns, so election safety remains raft's.
+package leadership
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"go.etcd.io/raft/v3"
+
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
+	"sluice/stages/replicate"
+)
+
+// The texts of these errors are etcd's.
+var (
+	ErrNotLeader     = errors.New("etcdserver: not leader")
+	ErrBadTransferee = errors.New("etcdserver: bad leader transferee")
+	ErrUnhealthy     = errors.New("etcdserver: unhealthy cluster")
+	ErrRemoved       = errors.New("the member has been permanently removed from the cluster")
+)
+
+// Raft is the part of the replicate stage that a Controller uses.
+type Raft interface {
+	Standing() replicate.Standing
+	LeaderTerm() uint64
+	Changed() <-chan struct{}
+	Status() raft.Status
+	TransferIn(ctx context.Context, term, to uint64) error
+	Campaign(ctx context.Context, term uint64) error
+	Advance(ctx context.Context, ticks int) error
+}
+
+// Network reports the membership and the state of the peer connections.
+type Network interface {
+	Members() *members.Table
+	// ActiveSince returns when the connection to id came up, or zero if it is down.
+	ActiveSince(id uint64) time.Time
+	// QuorumFor reports whether a quorum of voters has been connected for d.
+	QuorumFor(d time.Duration) bool
+	// RunsSluice reports whether id is connected and has identified itself as Sluice.
+	RunsSluice(id uint64) bool
+	// Rejected reports whether a peer has rejected this member as removed.
+	Rejected() bool
+}
+
+// Config connects a Controller to its member.
+type Config struct {
+	Raft        Raft
+	Network     Network
+	Removed     <-chan struct{} // signals that this member was removed from the cluster
+	TickAdvance bool            // --initial-election-tick-advance
+	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.
+	Lifetime func() context.Context
+}
+
+// Controller decides when leadership moves and to which member. It is safe for concurrent use.
+type Controller struct {
+	env        worker.Env
+	cfg        Config
+	leaderLost worker.Signal
+}
+
+// New returns a Controller for the member env.
+func New(env worker.Env, cfg Config) *Controller {
+	return &Controller{env: env, cfg: cfg, leaderLost: worker.NewSignal()}
+}
+
+func (c *Controller) leader() uint64 { return c.cfg.Raft.Standing().Leader }

@@ -1,0 +1,155 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/system"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
+	"sluice/stages/propose"
+	"sluice/stages/replicate"
+	"sluice/stages/wire"
+	"sluice/tracing"
+)
+
+// Progress reports leadership and the followers' replication progress.
+type Progress interface {
+	Leader
+	Standing() replicate.Standing
+	Changed() <-chan struct{}
+	Committed() uint64
+	Status() raft.Status
+	Observe(ctx context.Context) (<-chan struct{}, error)
+}
+
+// LearnersConfig connects a Learners monitor to its member.
+type LearnersConfig struct {
+	Raft     Progress
+	Store    system.Store
+	Proposer interface {
+		ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip) (wire.Result, error)
+	}
+	Peers interface {
+		Promote(ctx context.Context, urls []string, id uint64, token string) ([]remote.NeighbourMember, error)
+	}
+	LagMax uint64 // in entries, for automatic promotion; 0 disables it
+}
+
+// Learners decides when a learner can be promoted. It is safe for concurrent use.
+type Learners struct {
+	env worker.Env
+	cfg LearnersConfig
+}
+
+// NewLearners returns a Learners monitor for the member env.
+func NewLearners(env worker.Env, cfg LearnersConfig) *Learners {
+	return &Learners{env: env, cfg: cfg}
+}
+
+// CheckReady returns nil if this member leads and the member id has at least 90% of its log.
+//
+// Rule: contract/disk-and-peer.md section 8.3.
+func (m *Learners) CheckReady(ctx context.Context, id uint64) error {
+	observed, err := m.cfg.Raft.Observe(ctx)
+	if err != nil {
+		return propose.ErrNoLeader
+	}
+	select { // the status of the last tick may predate the learner's latest acknowledgement
+	case <-observed:
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-m.env.Stopping:
+		return propose.ErrNoLeader
+	}
+	status := m.cfg.Raft.Status()
+	progress, leading := status.Progress[m.env.ID]
+	own := max(progress.Match, m.cfg.Raft.Committed()) // others may have persisted more than this member
+	if m.cfg.Raft.LeaderTerm() == 0 || !leading {
+		return propose.ErrNoLeader
+	}
+	_, known := m.cfg.Store.Tables().Members.Get(id)
+	if !known {
+		return members.ErrIDNotFound
+	}
+	// A member that raft has not learnt of yet is not in its status, and has no log.
+	if id != m.env.ID && status.Progress[id].Match < own/10*9+own%10*9/10 {
+		return members.ErrLearnerNotReady
+	}
+	return nil
+}
+
+// Forward asks the leader to promote id, with the caller's auth token, and returns the resulting members.
+func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]members.Member, error) {
+	changed := m.cfg.Raft.Changed()
+	leader, ok := m.cfg.Store.Tables().Members.Get(m.cfg.Raft.Standing().Leader)
+	if !ok || leader.ID == m.env.ID {
+		return nil, propose.ErrNoLeader
+	}
+	var list []remote.NeighbourMember
+	err := remote.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
+		list, err = m.cfg.Peers.Promote(ctx, leader.PeerURLs, id, token)
+		return err
+	})
+	if err != nil {
+		for _, known := range []error{members.ErrIDNotFound, members.ErrNotLearner, members.ErrLearnerNotReady} {
+			if errors.Is(err, known) {
+				return nil, known
+			}
+		}
+		return nil, fmt.Errorf("%w: ask %s: %w", propose.ErrNoLeader, remote.Hex(leader.ID), err)
+	}
+	out := make([]members.Member, 0, len(list))
+	for _, x := range list {
+		out = append(out, members.Member(x))
+	}
+	return out, nil
+}
+
+// Run promotes learners that have caught up, while this member leads.
+func (m *Learners) Run(ctx context.Context) error {
+	if m.cfg.LagMax == 0 {
+		return nil
+	}
+	return worker.Every(ctx, m.env, m.env.Election, func(ctx context.Context) error {
+		m.promote(ctx)
+		return nil
+	})
+}
+
+func (m *Learners) promote(ctx context.Context) {
+	if m.cfg.Raft.LeaderTerm() == 0 {
+		return
+	}
+	list := m.cfg.Store.Tables().Members.List()
+	for _, id := range caughtUp(list, m.cfg.Raft.Status(), m.cfg.Raft.Committed(), m.cfg.LagMax) {
+		r, err := m.cfg.Proposer.ProposeConfChange(ctx, members.Promote(id), nil)
+		if err == nil {
+			err = r.Err
+		}
+		if err != nil {
+			m.env.Log.Warn("failed to promote learner", zap.String("member-id", remote.Hex(id)), zap.Error(err))
+			continue
+		}
+		m.env.Log.Info("promoted a learner that has caught up", zap.String("member-id", remote.Hex(id)))
+	}
+}
+
+// caughtUp returns the started, recently active learners that are at most lag entries behind both the commit index
+// and the leader's log as of its last tick.
+func caughtUp(list []members.Member, status raft.Status, committed, lag uint64) (ids []uint64) {
+	own := max(status.Progress[status.ID].Match, committed)
+	for _, x := range list {
+		p, ok := status.Progress[x.ID]
+		if x.IsLearner && x.Started() && ok && p.RecentActive && p.Match+lag >= own {
+			ids = append(ids, x.ID)
+		}
+	}
+	return ids
+}

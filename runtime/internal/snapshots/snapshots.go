@@ -1,0 +1,137 @@
+// Package snapshots creates the snapshots that a leader sends to lagging followers, and pins their databases while
+// they are being sent.
+package snapshots
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"sluice/mailbox"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/backend"
+	"sluice/stages/apply/members"
+	"sluice/stages/persist/snap"
+	"sluice/stages/replicate/peer"
+)
+
+const (
+	// idleTimeout is how long an unused snapshot stays pinned, and so how long an interrupted transfer stays resumable.
+	idleTimeout   = 3 * time.Minute
+	sweepInterval = time.Second
+)
+
+// Config connects a Source to its member.
+type Config struct {
+	Raft interface {
+		Offer(ctx context.Context, snapshot *raftpb.Snapshot) error
+		Withdraw(ctx context.Context, index uint64) error
+	}
+	Store interface {
+		Snapshot(ctx context.Context) (*backend.SnapshotStream, error)
+	}
+	Draining    func() bool // reports whether the database is waiting for its readers to finish
+	LearnersMax int
+}
+
+// Source provides snapshots to raft and their databases to the transport. It is safe for concurrent use.
+type Source struct {
+	env       worker.Env
+	cfg       Config
+	requested worker.Signal
+	images    images
+}
+
+// New returns a Source for the member env.
+func New(env worker.Env, cfg Config) *Source {
+	return &Source{env: env, cfg: cfg, requested: worker.NewSignal(), images: images{held: map[uint64]*image{}}}
+}
+
+// Request asks Run for a snapshot. It never blocks.
+func (s *Source) Request() { s.requested.Notify() }
+
+// Requested returns the signal that Run waits for. A simulation receives from it instead of calling Run.
+func (s *Source) Requested() <-chan struct{} { return s.requested }
+
+// Image implements peer.Images.
+func (s *Source) Image(index uint64) (peer.Image, bool) { return s.images.Image(index) }
+
+// Withdraw releases the snapshot at index once no transfer uses it.
+func (s *Source) Withdraw(index uint64) { s.images.withdraw(index) }
+
+// Close withdraws all current and future snapshots.
+func (s *Source) Close() { s.images.release() }
+
+// Run offers raft a snapshot after each Request.
+func (s *Source) Run(ctx context.Context) error { return worker.Each(ctx, s.env, s.requested, s.offer) }
+
+func (s *Source) offer(ctx context.Context) error {
+	snapshot, err := s.Create(ctx)
+	if err == nil {
+		return s.cfg.Raft.Offer(ctx, snapshot)
+	}
+	if ctx.Err() != nil || errors.Is(err, mailbox.ErrClosed) {
+		return err
+	}
+	s.env.Log.Warn("failed to make a snapshot for a follower", zap.Error(err)) // raft asks again
+	return nil
+}
+
+// Create pins the database at an entry boundary. It reads the metadata from the pinned state, so that index, members
+// and conf state are consistent.
+func (s *Source) Create(ctx context.Context) (*raftpb.Snapshot, error) {
+	stream, err := s.cfg.Store.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	set, err := members.Load(stream.Reader(), nil, s.env.ID, s.cfg.LearnersMax)
+	if err != nil {
+		_ = stream.Close()
+		return nil, fmt.Errorf("members of the snapshot at %d: %w", stream.Index, err)
+	}
+	table, index, term := set.Table(), stream.Index, stream.Term
+	s.images.add(index, stream)
+	return &raftpb.Snapshot{
+		Data:     Data(table),
+		Metadata: &raftpb.SnapshotMetadata{Index: &index, Term: &term, ConfState: table.ConfState()},
+	}, nil
+}
+
+// RunSweeper withdraws idle snapshots, and closes s when it returns. A pinned database prevents page reuse and blocks
+// the growth of the memory mapping, so an unused snapshot is withdrawn early when the database is waiting for it.
+func (s *Source) RunSweeper(ctx context.Context) error {
+	defer s.Close()
+	return worker.Every(ctx, s.env, sweepInterval, s.sweep)
+}
+
+func (s *Source) sweep(ctx context.Context) error {
+	before := time.Now().Add(-idleTimeout)
+	if s.cfg.Draining() {
+		before = time.Now()
+	}
+	index, ok := s.images.idle(before)
+	if !ok {
+		return nil
+	}
+	s.images.withdraw(index)
+	return s.cfg.Raft.Withdraw(ctx, index)
+}
+
+// Data returns the payload of a raft snapshot: the membership in v2 store format, which only etcd 3.6 reads.
+func Data(t *members.Table) []byte {
+	var list []snap.Member
+	for _, x := range t.List() {
+		list = append(list, snap.Member{
+			ID: x.ID, PeerURLs: x.PeerURLs, Learner: x.IsLearner, Name: x.Name, ClientURLs: x.ClientURLs,
+		})
+	}
+	data, err := snap.V2Image(list, t.RemovedIDs(), t.ClusterVersion())
+	if err != nil {
+		panic("runtime: image of the members: " + err.Error()) // plain structs of strings
+	}
+	return data
+}

@@ -1,0 +1,70 @@
+package system
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/worker"
+	"sluice/stages/propose"
+	"sluice/stages/wire"
+)
+
+// Member is what Alarms needs of a member.
+type Member interface {
+	Store
+	Proposer
+	MemberID() uint64
+	DBSize() (total, inUse, quota int64)
+}
+
+// Alarms raises the alarms that a member detects itself. It is safe for concurrent use.
+type Alarms struct {
+	Member Member
+	Log    *zap.Logger
+}
+
+// Run raises NOSPACE after each signal from apply, which cannot wait for a proposal.
+func (a Alarms) Run(ctx context.Context, env worker.Env, noSpace <-chan struct{}) error {
+	return worker.Each(ctx, env, noSpace, func(ctx context.Context) error {
+		if err := a.RaiseNoSpace(ctx); err != nil && ctx.Err() == nil {
+			a.Log.Warn("failed to raise alarm", zap.Error(err)) // apply signals again on the next write
+		}
+		return nil
+	})
+}
+
+// RaiseNoSpace activates this member's NOSPACE alarm, unless it is active, and waits until it is applied.
+func (a Alarms) RaiseNoSpace(ctx context.Context) error {
+	if a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) {
+		return nil
+	}
+	total, _, quota := a.Member.DBSize()
+	a.Log.Warn("message exceeded backend quota; raising alarm",
+		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total))
+	result, err := a.activate(ctx, a.Member.MemberID(), pb.AlarmType_NOSPACE)
+	return cmp.Or(err, result.Err)
+}
+
+// RaiseCorrupt proposes the CORRUPT alarm for the member id, unless it is active. 0 stands for an unknown member.
+func (a Alarms) RaiseCorrupt(ctx context.Context, id uint64) error {
+	if a.active(id, pb.AlarmType_CORRUPT) {
+		return nil
+	}
+	_, err := a.activate(ctx, id, pb.AlarmType_CORRUPT)
+	return err
+}
+
+func (a Alarms) active(id uint64, alarm pb.AlarmType) bool {
+	return slices.ContainsFunc(a.Member.Tables().Alarms, func(m *pb.AlarmMember) bool {
+		return m.MemberID == id && m.Alarm == alarm
+	})
+}
+
+func (a Alarms) activate(ctx context.Context, id uint64, alarm pb.AlarmType) (wire.Result, error) {
+	req := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: id, Alarm: alarm}
+	return a.Member.Propose(ctx, AsRoot(a.Member, &pb.InternalRaftRequest{Alarm: req}), propose.System)
+}

@@ -1,0 +1,188 @@
+package runtime
+
+import (
+	"context"
+
+	"sluice/mailbox"
+	"sluice/stages/watch"
+)
+
+type runFunc = func(context.Context) error
+
+// loop is a named goroutine of a member and its outgoing edges.
+//
+// The cluster tests observe the mailboxes and fail on a blocking send that is missing from sends.
+type loop struct {
+	name  string
+	run   func(*Member) runFunc
+	pool  func(*Member) []*watch.Worker // instead of run, for several goroutines with the same edges
+	sends []Edge                        // without From
+}
+
+func (l loop) start(m *Member) {
+	if l.pool == nil {
+		m.loops.run(l.name, l.run(m))
+		return
+	}
+	for _, w := range l.pool(m) {
+		m.loops.run(w.Name(), w.Run)
+	}
+}
+
+// blocking is an edge whose sender waits for the receiver. Blocking edges must not form a cycle.
+func blocking(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Wait} }
+
+// reserved is an edge that always has room, because the sender holds a credit or responds to a request.
+func reserved(to, what string) Edge {
+	return Edge{To: to, What: what, Full: mailbox.Refuse, Reserved: true}
+}
+
+// refusable is an edge whose sender handles a full mailbox itself.
+func refusable(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Refuse} }
+
+// latest is an edge on which a new message replaces the pending one.
+func latest(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Latest} }
+
+// stageLoops returns the stages and their workers in start order: receivers before senders.
+func stageLoops() []loop {
+	return []loop{
+		{name: "backend", run: func(m *Member) runFunc { return m.backend.Run }, sends: []Edge{
+			latest("apply", "requests to seal"),
+		}},
+		{name: "watch", run: func(m *Member) runFunc { return m.watch.Run }, sends: []Edge{
+			reserved("watch-catchup", "scans, one per worker"),
+		}},
+		{name: "watch-catchup", pool: func(m *Member) []*watch.Worker { return m.watch.Workers() }, sends: []Edge{
+			blocking("watch", "scanned history"),
+		}},
+		{name: "expire", run: func(m *Member) runFunc { return m.expire.Run }, sends: []Edge{
+			refusable("revoker", "leases to revoke"),
+			reserved("expire-confirmer", "leadership checks, one at a time"),
+		}},
+		{name: "expire-confirmer", run: func(m *Member) runFunc { return m.expire.Confirmer().Run }, sends: []Edge{
+			blocking("propose", "read barriers"),
+			blocking("expire", "confirmations"),
+		}},
+		{name: "revoker", run: func(m *Member) runFunc { return m.revoker.Run }, sends: []Edge{
+			blocking("propose", "revocations, lease checkpoints"),
+		}},
+		{name: "apply", run: func(m *Member) runFunc { return m.apply.Run }, sends: []Edge{
+			blocking("watch", "events"),
+			blocking("expire", "lease and leadership changes"),
+			blocking("backend", "sealed buffers, installs"),
+			reserved("replicate", "acknowledgements, verdicts"),
+			reserved("propose", "results, published index"),
+			reserved("apply-flusher", "flushes to wait for"),
+			refusable("apply-recaller", "values to load"),
+			latest("apply-compactor", "compactions"),
+			latest("network", "membership"),
+			latest("leaver", "this member's removal"),
+			latest("alarmer", "exceeded quota"),
+			latest("versions", "won elections"),
+		}},
+		{name: "apply-compactor", run: func(m *Member) runFunc { return m.apply.RunCompactor }, sends: []Edge{
+			blocking("apply", "deletions"),
+		}},
+		{name: "apply-flusher", run: func(m *Member) runFunc { return m.apply.RunFlusher }, sends: []Edge{
+			blocking("backend", "flushes"),
+			blocking("apply", "completed flushes"),
+		}},
+		{name: "apply-recaller", run: func(m *Member) runFunc { return m.apply.RunRecaller }, sends: []Edge{
+			blocking("apply", "loaded values"),
+		}},
+		{name: "persist", run: func(m *Member) runFunc { return m.persist.Run }, sends: []Edge{
+			reserved("replicate", "acknowledgements"),
+			latest("persist-prepare", "requests for the next segment"),
+		}},
+		{name: "persist-prepare", run: func(m *Member) runFunc { return m.persist.Prepare }},
+		{name: "persist-reader", run: func(m *Member) runFunc { return m.persist.Reread }, sends: []Edge{
+			reserved("replicate", "reread entries"),
+		}},
+		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
+		{name: "replicate", run: func(m *Member) runFunc { return m.replicate.Run }, sends: []Edge{
+			reserved("persist", "appends, checkpoints"),
+			reserved("persist-reader", "rereads, one at a time"),
+			reserved("apply", "committed batches, snapshots"),
+			reserved("propose", "rejections, read indexes, leadership"),
+			refusable("network", "raft messages"),
+			latest("snapshots", "snapshot requests"),
+			latest("failover", "loss of the leader"),
+		}},
+		{name: "propose", run: func(m *Member) runFunc { return m.propose.Run }, sends: []Edge{
+			blocking("replicate", "batches of entries, read rounds"),
+		}},
+	}
+}
+
+// workerLoops returns the workers that start after the stages.
+func workerLoops() []loop {
+	return []loop{
+		{name: "file-watcher", run: func(m *Member) runFunc { return m.watchFiles }, sends: []Edge{
+			blocking("backend", "file checks"),
+		}},
+		{name: "clock", run: func(m *Member) runFunc { return m.tick }, sends: []Edge{
+			latest("propose", "ticks"),
+			latest("replicate", "ticks"),
+			latest("expire", "ticks"),
+			latest("watch", "ticks"),
+		}},
+		{name: "alarmer", run: func(m *Member) runFunc { return m.runAlarms }, sends: []Edge{
+			blocking("propose", "NOSPACE alarms"),
+		}},
+		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
+			blocking("propose", "member attributes, cluster version"),
+		}},
+		{name: "versions", run: func(m *Member) runFunc { return m.versions.Run }, sends: []Edge{
+			blocking("propose", "cluster version, end of a downgrade"),
+		}},
+		{name: "corruption", run: func(m *Member) runFunc { return m.corruption.Run }, sends: []Edge{
+			blocking("propose", "read barriers, CORRUPT alarms"),
+		}},
+		{name: "leaver", run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
+			blocking("replicate", "leadership transfers"),
+		}},
+		{name: "promoter", run: func(m *Member) runFunc { return m.learners.Run }, sends: []Edge{
+			blocking("propose", "promotions"),
+		}},
+	}
+}
+
+// networkLoops returns the workers that only a member with a Network runs.
+func networkLoops() []loop {
+	return []loop{
+		{name: "haste", run: func(m *Member) runFunc { return m.leadership.RunTickAdvance }, sends: []Edge{
+			blocking("replicate", "election ticks"),
+		}},
+		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
+			blocking("replicate", "leadership transfers"),
+		}},
+		{name: "failover", run: func(m *Member) runFunc { return m.leadership.RunFailover }, sends: []Edge{
+			blocking("replicate", "campaigns"),
+		}},
+		{name: "snapshots", run: func(m *Member) runFunc { return m.snapshots.Run }, sends: []Edge{
+			blocking("apply", "requests to seal"),
+			blocking("backend", "requests to pin the database"),
+			blocking("replicate", "snapshots"),
+		}},
+		{name: "images", run: func(m *Member) runFunc { return m.snapshots.RunSweeper }, sends: []Edge{
+			blocking("replicate", "snapshot withdrawals"),
+		}},
+		{name: "network", run: func(m *Member) runFunc { return m.net.outer.Run }, sends: []Edge{
+			blocking("replicate", "raft messages, connection events"),
+			blocking("expire", "forwarded renewals"),
+			latest("leaver", "this member's removal"),
+		}},
+	}
+}
+
+// callers stands for the goroutines that call a Member's methods. The member does not start them.
+func callers() loop {
+	return loop{name: "rpc", sends: []Edge{
+		blocking("propose", "requests, read barriers"),
+		blocking("replicate", "leadership transfers, status requests, settings"),
+		blocking("apply", "requests to seal"),
+		blocking("watch", "create, cancel and progress requests"),
+		blocking("expire", "renewals, lease queries"),
+		blocking("backend", "hash, snapshot and defragmentation requests"),
+	}}
+}
