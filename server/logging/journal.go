@@ -2,79 +2,67 @@ package logging
 
 import (
 	"bytes"
-	"encoding/binary"
 	"encoding/json"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+
+	"github.com/coreos/go-systemd/v22/journal"
 )
 
 const journalSocket = "/run/systemd/journal/socket"
 
-// journal writes log lines to systemd's journal in its native protocol. Lines are JSON; the priority comes
-// from the line's level.
-type journal struct {
-	conn       *net.UnixConn
-	identifier string
-	datagram   []byte
+// checkJournal verifies that the journal is listening. Unlike journal.Enabled, it returns the cause, as etcd does.
+func checkJournal(socket string) error {
+	conn, err := net.Dial("unixgram", socket)
+	if err != nil {
+		return fmt.Errorf("can't find journal (%w)", err)
+	}
+	return conn.Close()
 }
 
-func dialJournal(socket string) (*journal, error) {
-	conn, err := net.DialUnix("unixgram", nil, &net.UnixAddr{Name: socket, Net: "unixgram"})
-	if err != nil {
-		return nil, fmt.Errorf("can't find journal (%w)", err)
+// journalWriter writes JSON log lines to systemd's journal.
+type journalWriter struct {
+	send   func(message string, priority journal.Priority, fields map[string]string) error
+	fields map[string]string
+}
+
+func newJournalWriter() *journalWriter {
+	return &journalWriter{
+		send:   journal.Send,
+		fields: map[string]string{"PACKAGE": "sluice", "SYSLOG_IDENTIFIER": filepath.Base(os.Args[0])},
 	}
-	return &journal{conn: conn, identifier: filepath.Base(os.Args[0])}, nil
 }
 
 // priority maps zap's levels to syslog's.
-func priority(level string) string {
+func priority(level string) journal.Priority {
 	switch level {
 	case "debug":
-		return "7"
+		return journal.PriDebug
 	case "info":
-		return "6"
+		return journal.PriInfo
 	case "warn":
-		return "4"
+		return journal.PriWarning
 	case "error":
-		return "3"
+		return journal.PriErr
 	default: // dpanic, panic, fatal
-		return "2"
+		return journal.PriCrit
 	}
 }
 
-// Write sends one datagram per line.
-func (j *journal) Write(lines []byte) (int, error) {
-	n := len(lines)
-	for len(lines) > 0 {
-		line, rest, _ := bytes.Cut(lines, []byte("\n"))
-		lines = rest
+// Write sends one journal entry per line, with the priority of the line's level.
+func (j *journalWriter) Write(lines []byte) (int, error) {
+	for line := range bytes.Lines(lines) {
 		var entry struct {
 			Level string `json:"level"`
 		}
 		if err := json.Unmarshal(line, &entry); err != nil {
 			return 0, fmt.Errorf("read the level of a line: %w", err)
 		}
-		d := appendField(j.datagram[:0], "MESSAGE", string(line))
-		d = appendField(d, "PRIORITY", priority(entry.Level))
-		d = appendField(d, "PACKAGE", "sluice")
-		j.datagram = appendField(d, "SYSLOG_IDENTIFIER", j.identifier)
-		if _, err := j.conn.Write(j.datagram); err != nil {
+		if err := j.send(string(bytes.TrimSuffix(line, []byte("\n"))), priority(entry.Level), j.fields); err != nil {
 			return 0, fmt.Errorf("send to the journal: %w", err)
 		}
 	}
-	return n, nil
+	return len(lines), nil
 }
-
-// appendField adds one field in the form that allows any value: name, newline, length, value, newline.
-func appendField(d []byte, name, value string) []byte {
-	d = append(d, name...)
-	d = append(d, '\n')
-	d = binary.LittleEndian.AppendUint64(d, uint64(len(value)))
-	d = append(d, value...)
-	return append(d, '\n')
-}
-
-// Close closes the socket.
-func (j *journal) Close() error { return j.conn.Close() }

@@ -80,12 +80,10 @@ func (l *Log) open(c *config.Config, name string, std Streams) (io.Writer, error
 	case "stdout":
 		return std.Stdout, nil
 	case config.JournalOutput:
-		j, err := dialJournal(journalSocket)
-		if err != nil {
+		if err := checkJournal(journalSocket); err != nil {
 			return nil, err
 		}
-		l.files = append(l.files, j)
-		return j, nil
+		return newJournalWriter(), nil
 	}
 	if c.LogRotation {
 		r, err := c.Rotation()

@@ -10,12 +10,14 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/coreos/go-systemd/v22/journal"
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
@@ -118,7 +120,7 @@ func TestSettingsThatFail(t *testing.T) {
 			t.Errorf("%q: %v, want %s", c.output, err, c.want)
 		}
 	}
-	if _, err := dialJournal(filepath.Join(t.TempDir(), "none")); err == nil ||
+	if err := checkJournal(filepath.Join(t.TempDir(), "none")); err == nil ||
 		!strings.HasPrefix(err.Error(), "can't find journal (dial unixgram ") {
 		t.Errorf("journal: %v", err)
 	}
@@ -155,23 +157,27 @@ func TestJournal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	j, err := dialJournal(socket)
-	if err != nil {
+	if err := checkJournal(socket); err != nil {
 		t.Fatal(err)
 	}
-	defer j.Close()
+	type entry struct {
+		message  string
+		priority journal.Priority
+	}
+	var sent []entry
+	j := newJournalWriter()
+	j.send = func(message string, priority journal.Priority, fields map[string]string) error {
+		if fields["PACKAGE"] != "sluice" || fields["SYSLOG_IDENTIFIER"] != filepath.Base(os.Args[0]) {
+			t.Errorf("fields %v", fields)
+		}
+		sent = append(sent, entry{message, priority})
+		return nil
+	}
 	if _, err := j.Write([]byte("{\"level\":\"error\",\"msg\":\"a\"}\n{\"level\":\"info\"}\n")); err != nil {
 		t.Fatal(err)
 	}
-	buf := make([]byte, 4096)
-	for _, want := range []string{
-		"MESSAGE\n\x1b\x00\x00\x00\x00\x00\x00\x00{\"level\":\"error\",\"msg\":\"a\"}\nPRIORITY\n\x01\x00\x00\x00\x00\x00\x00\x003\n",
-		"MESSAGE\n\x10\x00\x00\x00\x00\x00\x00\x00{\"level\":\"info\"}\nPRIORITY\n\x01\x00\x00\x00\x00\x00\x00\x006\n",
-	} {
-		n, err := in.Read(buf)
-		if err != nil || !strings.HasPrefix(string(buf[:n]), want) {
-			t.Errorf("datagram %q, want it to begin with %q: %v", buf[:n], want, err)
-		}
+	if want := []entry{{`{"level":"error","msg":"a"}`, 3}, {`{"level":"info"}`, 6}}; !slices.Equal(sent, want) {
+		t.Errorf("sent %v, want %v", sent, want)
 	}
 	if _, err := j.Write([]byte("plain\n")); err == nil {
 		t.Error("a line without level was taken")

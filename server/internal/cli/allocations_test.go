@@ -1,6 +1,6 @@
 //go:build !race
 
-// With the race detector sync.Pool forgets at random, and there is nothing to count.
+// Under the race detector sync.Pool drops items at random, so allocation counts are meaningless.
 
 package cli
 
@@ -19,9 +19,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// What a put and a get allocate in the daemon, with 64 stock clients on 8 connections, everything included:
-// transport, pipeline, background. With grpc-go as transport they are 50 more each. Idle watches make no
-// difference.
+// Bounds the daemon's total allocations per put and get, with 64 clients on 8 connections. The grpc-go transport adds
+// about 50 to each. Idle watches must add none.
 func TestAllocationsPerRequest(t *testing.T) {
 	p := launch(t, t.TempDir(), nil, "http")
 	p.await("successfully notified init daemon")
@@ -31,7 +30,7 @@ func TestAllocationsPerRequest(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer c.Close()
+		defer func() { _ = c.Close() }()
 		clients[i] = c
 	}
 	drive(t, clients[:], 5000, put) // fills the store, and the daemon's pools

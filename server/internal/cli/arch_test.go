@@ -19,7 +19,7 @@ func TestUnsupportedArchitecture(t *testing.T) {
 		{"386", with("arm"), []string{"A=1", "B=2"}, true, true},
 		{"arm", []string{"A=1"}, []string{"A=1"}, true, true},
 	} {
-		notices, rest := unsupported(c.arch, c.environ)
+		notices, rest := checkArchitecture(c.arch, c.environ)
 		if told := len(notices) > 0; told != c.told || told && (notices[0].Level == zap.ErrorLevel) != c.refused {
 			t.Errorf("%s with %q: %+v", c.arch, c.environ, notices)
 		}

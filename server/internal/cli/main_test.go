@@ -34,15 +34,15 @@ import (
 // asDaemon makes the test binary the daemon, so that exit codes and signals are those of a real process.
 const asDaemon = "SLUICE_TEST_DAEMON"
 
-// deafToSIGINT has the daemon begin with SIGINT ignored.
-const deafToSIGINT = "SLUICE_TEST_DEAF"
+// ignoreSIGINT starts the daemon with SIGINT ignored.
+const ignoreSIGINT = "SLUICE_TEST_DEAF"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asDaemon) != "" {
 		if rule := os.Getenv(breakOnSignal); rule != "" {
 			go awaitBreak(rule)
 		}
-		if os.Getenv(deafToSIGINT) != "" {
+		if os.Getenv(ignoreSIGINT) != "" {
 			signal.Ignore(syscall.SIGINT)
 		}
 		Main()
@@ -86,13 +86,13 @@ func freePorts(t *testing.T, n int) []int {
 		if tries == 1000 {
 			t.Fatal("no free ports on loopback")
 		}
-		// Below those that the kernel gives to outgoing connections, one of which could be faster.
+		// Stay below the ephemeral range, where an outgoing connection could take the port first.
 		port := 10000 + rand.IntN(22000)
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			continue
 		}
-		defer l.Close()
+		defer func() { _ = l.Close() }()
 		ports = append(ports, port)
 	}
 	return ports
@@ -119,7 +119,7 @@ func launch(t *testing.T, dir string, env []string, scheme string, args ...strin
 	}
 	go p.read(stderr)
 	t.Cleanup(func() {
-		p.cmd.Process.Kill()
+		_ = p.cmd.Process.Kill()
 		<-p.ended
 		if t.Failed() {
 			t.Logf("log of the daemon:\n%s", strings.Join(p.raw, "\n"))
@@ -153,7 +153,7 @@ func (p *process) read(stderr io.Reader) {
 // await returns the first log entry with this message.
 func (p *process) await(message string) map[string]any {
 	p.t.Helper()
-	timer := time.AfterFunc(30*time.Second, func() { p.cmd.Process.Kill() })
+	timer := time.AfterFunc(30*time.Second, func() { _ = p.cmd.Process.Kill() })
 	defer timer.Stop()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -196,8 +196,8 @@ func (p *process) get(client *http.Client, method, path, body string) (int, stri
 	return fetch(p.t, client, method, p.client+path, body)
 }
 
-// awaitStorageVersion returns once the member at url has raised its storage version to the cluster's: behind its first
-// requests, and the reference does it at a pass of its monitor, seconds after the start.
+// awaitStorageVersion waits until the storage version matches the cluster's. Sluice raises it after its first
+// requests, etcd some seconds after startup.
 func awaitStorageVersion(t *testing.T, url string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -229,7 +229,7 @@ func fetch(t *testing.T, client *http.Client, method, url, body string) (int, st
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer resp.Body.Close()
+	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatal(err)
@@ -237,7 +237,7 @@ func fetch(t *testing.T, client *http.Client, method, url, body string) (int, st
 	return resp.StatusCode, string(text)
 }
 
-// A whole life: ready, served, stopped by a signal that shows in the exit status, started again with its data.
+// The daemon becomes ready, serves, exits by the signal it received, and restarts with its data.
 func TestLife(t *testing.T) {
 	dir := t.TempDir()
 	socket := filepath.Join(dir, "notify")
@@ -245,7 +245,7 @@ func TestLife(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer systemd.Close()
+	defer func() { _ = systemd.Close() }()
 	metrics := fmt.Sprintf("http://127.0.0.1:%d", freePorts(t, 1)[0])
 	p := launch(t, dir, []string{"NOTIFY_SOCKET=" + socket, "ETCD_LISTEN_METRICS_URLS=" + metrics}, "http")
 	p.await("successfully notified init daemon")
@@ -290,9 +290,9 @@ func TestLife(t *testing.T) {
 	}
 }
 
-// A script's daemon in the background has SIGINT ignored by the shell, and ends by it all the same.
+// Shells start background jobs with SIGINT ignored. The daemon still stops on it.
 func TestIgnoredInterrupt(t *testing.T) {
-	p := launch(t, t.TempDir(), []string{deafToSIGINT + "=1"}, "http")
+	p := launch(t, t.TempDir(), []string{ignoreSIGINT + "=1"}, "http")
 	p.await("ready to serve client requests")
 	if st := p.stop(syscall.SIGINT); !st.Exited() || st.ExitStatus() != 130 {
 		t.Errorf("%v, want exit status 130", p.cmd.ProcessState)
@@ -330,13 +330,13 @@ func TestFirstLines(t *testing.T) {
 	p.stop(syscall.SIGTERM)
 }
 
-// Starts that end at once, with what scripts read of them.
+// Scripts depend on the exit codes and output of runs that end immediately.
 func TestExitCodes(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer taken.Close()
+	defer func() { _ = taken.Close() }()
 	ports := freePorts(t, 2)
 	free := fmt.Sprintf("http://127.0.0.1:%d", ports[0])
 	peer := []string{
@@ -417,7 +417,7 @@ func TestAutoTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if r, err := pb.NewKVClient(conn).Range(t.Context(), &pb.RangeRequest{Key: []byte("a")}); err != nil || r.Count != 1 {
 		t.Errorf("gRPC: %v %v", r, err)
 	}
@@ -454,11 +454,11 @@ func TestUnixSocket(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	if _, err := pb.NewMaintenanceClient(conn).Status(t.Context(), &pb.StatusRequest{}); err != nil {
 		t.Errorf("gRPC: %v", err)
 	}
-	conn.Close()
+	_ = conn.Close()
 	p.stop(syscall.SIGTERM)
 	if _, err := os.Stat(socket); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the socket is still there: %v", err)
@@ -479,7 +479,7 @@ func TestSeparateHTTP(t *testing.T) {
 		}
 	}
 	if resp, err := http.Get(p.client + "/health"); err == nil {
-		resp.Body.Close()
+		_ = resp.Body.Close()
 		t.Errorf("the gRPC port answers HTTP/1.1: %s", resp.Status)
 	}
 	p.await("serving client traffic insecurely; this is strongly discouraged!")
@@ -560,12 +560,25 @@ func TestCapacityOne(t *testing.T) {
 	p.stop(syscall.SIGTERM)
 }
 
-// Auto-compaction by revision is slow (five minutes), by time it can be watched.
+// Periodic compaction removes old revisions and keeps the current one. (Revision mode runs only every five minutes.)
 func TestAutoCompaction(t *testing.T) {
 	p := launch(t, t.TempDir(), nil, "http", "--auto-compaction-retention=1s")
 	p.await("successfully notified init daemon")
 	p.get(http.DefaultClient, "POST", "/v3/kv/put", `{"key":"YQ==","value":"Yg=="}`)
 	p.get(http.DefaultClient, "POST", "/v3/kv/put", `{"key":"YQ==","value":"Yw=="}`)
 	p.await("completed auto periodic compaction")
+	// The first compaction may target a revision sampled before the puts.
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		code, body := p.get(http.DefaultClient, "POST", "/v3/kv/range", `{"key":"YQ==","revision":2}`)
+		if strings.Contains(body, "required revision has been compacted") {
+			break
+		}
+		if code != 200 || time.Now().After(deadline) {
+			t.Fatalf("revision 2 was not compacted: %d %s", code, body)
+		}
+	}
+	if _, body := p.get(http.DefaultClient, "POST", "/v3/kv/range", `{"key":"YQ=="}`); !strings.Contains(body, "Yw==") {
+		t.Errorf("the current value is missing: %s", body)
+	}
 	p.stop(syscall.SIGTERM)
 }

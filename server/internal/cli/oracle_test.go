@@ -16,8 +16,8 @@ import (
 	reference "sluice/bench/process"
 )
 
-// answerOf is what a client sees of an HTTP answer, without what differs between two members.
-type answerOf struct {
+// httpResponse is an HTTP response without its member-specific parts.
+type httpResponse struct {
 	code   int
 	header string
 	body   string
@@ -28,7 +28,7 @@ var (
 	blanks   = regexp.MustCompile(`([,:])[\s\x{a0}]+`) // protojson's texts have either, by build
 )
 
-func question(t *testing.T, url, method, path, body string, headers ...string) answerOf {
+func roundTrip(t *testing.T, url, method, path, body string, headers ...string) httpResponse {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
@@ -45,7 +45,7 @@ func question(t *testing.T, url, method, path, body string, headers ...string) a
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
 	}
-	defer resp.Body.Close()
+	defer func() { _ = resp.Body.Close() }()
 	text, err := io.ReadAll(resp.Body)
 	if err != nil {
 		t.Fatalf("%s %s: %v", method, path, err)
@@ -56,7 +56,7 @@ func question(t *testing.T, url, method, path, body string, headers ...string) a
 	if err := resp.Header.Write(&header); err != nil {
 		t.Fatal(err)
 	}
-	return answerOf{resp.StatusCode, header.String(),
+	return httpResponse{resp.StatusCode, header.String(),
 		identity.ReplaceAllString(blanks.ReplaceAllString(string(text), "$1"), `"$1":X`)}
 }
 
@@ -135,14 +135,14 @@ func TestHTTPAsEtcd(t *testing.T) {
 		{"POST", "/v3/auth/user/add", `{}`, nil}, {"POST", "/v3/auth/role/add", `{}`, nil},
 		{"POST", "/v3/auth/authenticate", `{"name":"a","password":"b"}`, nil},
 	} {
-		want := question(t, url, c.method, c.path, c.body, c.headers...)
-		got := question(t, p.client, c.method, c.path, c.body, c.headers...)
+		want := roundTrip(t, url, c.method, c.path, c.body, c.headers...)
+		got := roundTrip(t, p.client, c.method, c.path, c.body, c.headers...)
 		if got != want {
 			t.Errorf("%s %s %s\n got %d %s%q\nwant %d %s%q", c.method, c.path, c.body,
 				got.code, got.header, got.body, want.code, want.header, want.body)
 		}
 	}
-	sameFamilies(t, question(t, p.client, "GET", "/metrics", "").body, question(t, url, "GET", "/metrics", "").body)
+	sameFamilies(t, roundTrip(t, p.client, "GET", "/metrics", "").body, roundTrip(t, url, "GET", "/metrics", "").body)
 	p.stop(syscall.SIGTERM)
 }
 

@@ -12,51 +12,51 @@ import (
 )
 
 const (
-	// allocateMin is how much is allocated between two garbage collections beside what one has to scan. That is
-	// small, for keys and values lie in memory without pointers, and by the proportion alone a busy member would
-	// collect every few hundred requests.
+	// allocateMin is the allocation allowed between collections in addition to the scannable heap. Keys and values
+	// are pointer-free, so that heap is small, and a purely proportional rule would collect every few hundred
+	// requests.
 	allocateMin = 32 << 20
-	// stackWeight is how many bytes more may be allocated for a byte of a goroutine's stack, whose frames have to be
-	// unwound one by one; allocateStacksMax bounds that.
+	// stackWeight is the extra allocation allowed per byte of goroutine stack, which is slow to scan because each
+	// frame is unwound. allocateStacksMax caps the total.
 	stackWeight, allocateStacksMax = 64, 256 << 20
-	// allocateStart is how much a start may allocate before the first collection, and heapMin the heap at which Go
-	// collects first, at its own percentage.
+	// allocateStart is the allocation allowed during startup before the first collection. heapMin is the heap size of
+	// Go's first collection at GOGC=100.
 	allocateStart, heapMin = 256 << 20, 4 << 20
-	// startMax is how long a start may go without one: it may wait for other members for ever.
+	// startMax bounds how long collection is deferred, because startup can wait for peers indefinitely.
 	startMax = 10 * time.Second
 	// gcPercentMin keeps a very large heap from collecting all the time.
 	gcPercentMin = 10
-	// gcPercentDefault is Go's own, for the time after pacing.
+	// gcPercentDefault is Go's default, restored when pacing ends.
 	gcPercentDefault = 100
-	// quietBytes is what a member may allocate between two looks, quietInterval apart, and count as quiet.
-	quietInterval = time.Second
-	quietBytes    = 1 << 20
-	// wasteMin is how much memory a quiet member gives back at once, at least.
+	// A process that allocates at most idleBytes in idleInterval is idle.
+	idleInterval = time.Second
+	idleBytes    = 1 << 20
+	// wasteMin is the smallest amount of memory worth returning to the kernel.
 	wasteMin = 8 << 20
 )
 
-// gcPercent is the GC percentage that lets as many bytes be allocated on top of live as a collection has to scan, and
-// allocateMin more: the work of a collection then stays in proportion to what is allocated. Go's own rule takes all
-// that is live, scanned or not, and a store of keys without pointers would grow to twice its size.
+// gcPercent returns the GC percentage that allows allocating the scannable heap size plus allocateMin, which keeps GC
+// work proportional to allocation. Go's rule counts all live memory, so a pointer-free store would grow to twice its
+// size.
 //
-// Stacks count stackWeight times. With a thousand busy connections they are most of a collection's 40 ms, in which
-// every request is slow, and hardly any of its bytes.
+// Stacks count stackWeight times. With a thousand busy connections they are few bytes, but most of a 40 ms collection
+// that slows every request.
 func gcPercent(h heap) int {
 	allocate := allocateMin + h.scan + min(stackWeight*h.stacks, allocateStacksMax)
 	return max(gcPercentMin, int(allocate*100/max(h.live, 1<<20)))
 }
 
-// heap is a look at the memory of the process.
+// heap is a sample of the process's memory statistics, in bytes.
 type heap struct {
 	live      uint64 // found by the last collection
-	scan      uint64 // what a collection has to look at
+	scan      uint64 // scannable
 	objects   uint64 // live and not yet collected
-	free      uint64 // kept for use, and not given back to the kernel
+	free      uint64 // free but not returned to the kernel
 	allocated uint64 // since the start
-	stacks    uint64 // of scan
+	stacks    uint64 // the part of scan in goroutine stacks
 }
 
-func lookAtHeap() heap {
+func readHeap() heap {
 	s := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/stack:bytes"},
@@ -66,15 +66,14 @@ func lookAtHeap() heap {
 	return heap{at(0), at(1), at(2), at(3), at(4), at(5)}
 }
 
-// wasteful says that h, quiet since before, holds memory that it does not need: garbage, which without new
-// allocations would stay for two minutes, and what is left over from a busier time.
+// wasteful reports whether the process has been idle since before and holds unneeded memory: free spans, or garbage
+// that would otherwise stay for two minutes.
 func (h heap) wasteful(before heap) bool {
-	return h.allocated-before.allocated <= quietBytes && h.objects-min(h.live, h.objects)+h.free >= wasteMin
+	return h.allocated-before.allocated <= idleBytes && h.objects-min(h.live, h.objects)+h.free >= wasteMin
 }
 
-// pacing sets the GC percentage anew after each collection. A fixed one cannot do it: what keeps a small heap
-// from collecting all the time would let a large one grow to many times its size. A memory limit instead
-// would make a heap that outgrows it collect without end.
+// pacing recomputes the GC percentage after each collection. A fixed percentage that suits a small heap lets a large
+// one grow to many times its size. A memory limit causes continuous collection once the heap outgrows it.
 type pacing struct {
 	done chan struct{} // closed by stop
 
@@ -83,10 +82,10 @@ type pacing struct {
 	stopped bool
 }
 
-// spare has a start go on without the garbage collector, for which it leaves hardly any work, up to allocateStart and
-// startMax. The returned function ends that, and so does the first collection.
-func spare(environ []string) (end func()) {
-	if collects(environ) {
+// deferGC postpones collection during startup, which creates little garbage. It ends at the first collection (after
+// allocateStart bytes), after startMax, or when end is called.
+func deferGC(environ []string) (end func()) {
+	if hasGOGC(environ) {
 		return func() {}
 	}
 	debug.SetGCPercent(allocateStart / heapMin * gcPercentDefault)
@@ -96,20 +95,19 @@ func spare(environ []string) (end func()) {
 	return end
 }
 
-// collects says whether the environment says how to collect.
-func collects(environ []string) bool {
+// hasGOGC reports whether the environment sets GOGC.
+func hasGOGC(environ []string) bool {
 	return slices.ContainsFunc(environ, func(e string) bool { return strings.HasPrefix(e, "GOGC=") })
 }
 
-// pace begins pacing, unless the environment says how to collect. GOMEMLIMIT stays in force beside it. The
-// returned function ends it.
+// pace paces the collector until stop is called, unless GOGC is set. GOMEMLIMIT still applies.
 func pace(environ []string) (stop func()) {
-	if collects(environ) {
+	if hasGOGC(environ) {
 		return func() {}
 	}
 	p := &pacing{done: make(chan struct{})}
 	p.collected()
-	go p.rest()
+	go p.releaseWhenIdle()
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -119,39 +117,38 @@ func pace(environ []string) (stop func()) {
 	}
 }
 
-// rest gives memory back whenever the process has become quiet: nobody waits for the collector then.
-func (p *pacing) rest() {
-	tick := time.NewTicker(quietInterval)
+// releaseWhenIdle returns memory to the kernel while the process is idle, when a collection delays no request.
+func (p *pacing) releaseWhenIdle() {
+	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
-	before := lookAtHeap()
+	before := readHeap()
 	for {
 		select {
 		case <-tick.C:
 		case <-p.done:
 			return
 		}
-		now := lookAtHeap()
+		now := readHeap()
 		if now.wasteful(before) {
 			debug.FreeOSMemory()
-			now = lookAtHeap()
+			now = readHeap()
 		}
 		before = now
 	}
 }
 
-// sentinel is an object that nothing refers to: its finalizer runs once per collection. It must hold a
-// pointer, since small objects without share their memory with others and may live as long as those.
+// sentinel is an unreferenced object whose finalizer runs once per collection. It must hold a pointer: tiny
+// pointer-free objects share an allocation that others can keep alive.
 type sentinel struct{ p *pacing }
 
-// collected follows a collection, or begins the pacing. Setting the percentage stops the world for a moment,
-// so that small changes are left alone.
+// collected updates the percentage. It skips small changes, because setting it briefly stops the world.
 func (p *pacing) collected() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stopped {
 		return
 	}
-	h := lookAtHeap()
+	h := readHeap()
 	want := gcPercent(h)
 	if diff := want - p.percent; diff > p.percent/8 || -diff > p.percent/8 {
 		p.percent = want

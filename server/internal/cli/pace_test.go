@@ -39,13 +39,13 @@ func TestWasteful(t *testing.T) {
 		now  heap
 		want bool
 	}{
-		{"at rest", heap{live: 50 << 20, objects: 51 << 20, free: 1 << 20}, false},
+		{"at releaseWhenIdle", heap{live: 50 << 20, objects: 51 << 20, free: 1 << 20}, false},
 		{"garbage", heap{live: 50 << 20, objects: 58 << 20}, true},
 		{"left over", heap{live: 50 << 20, objects: 50 << 20, free: 8 << 20}, true},
 		{"both, just below", heap{live: 50 << 20, objects: 54 << 20, free: 4<<20 - 1}, false},
 		{"freed by a collection in between", heap{live: 50 << 20, objects: 40 << 20, free: 8<<20 - 1}, false},
-		{"hardly quiet", heap{live: 1 << 20, objects: 58 << 20, allocated: quietBytes}, true},
-		{"busy", heap{live: 1 << 20, objects: 58 << 20, allocated: quietBytes + 1}, false},
+		{"hardly quiet", heap{live: 1 << 20, objects: 58 << 20, allocated: idleBytes}, true},
+		{"busy", heap{live: 1 << 20, objects: 58 << 20, allocated: idleBytes + 1}, false},
 	} {
 		before := heap{allocated: 7 << 30}
 		c.now.allocated += before.allocated
@@ -105,11 +105,11 @@ func TestStartIsSpared(t *testing.T) {
 		debug.SetGCPercent(p)
 		return p
 	}
-	spare([]string{"GOGC=77"})()
+	deferGC([]string{"GOGC=77"})()
 	if got := percent(); got != 77 {
 		t.Errorf("percentage is %d, the environment said 77", got)
 	}
-	end := spare(nil)
+	end := deferGC(nil)
 	if got := percent(); got*heapMin/100 != allocateStart {
 		t.Errorf("percentage of a start is %d", got)
 	}
@@ -117,7 +117,7 @@ func TestStartIsSpared(t *testing.T) {
 	if got := percent(); got != gcPercentDefault {
 		t.Errorf("percentage is %d after a start", got)
 	}
-	spare(nil)
+	deferGC(nil)
 	for percent() != gcPercentDefault {
 		goruntime.GC() // the cleanup follows on a goroutine of its own
 	}

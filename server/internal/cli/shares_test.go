@@ -16,8 +16,8 @@ import (
 	"sluice/runtime/settings"
 )
 
-// A rule of --admission-shares refuses a prefix's writes above its rate with the reference's error, says which rule and
-// when to try again, and touches nobody else; rules change while the member runs, and what is wrong with one is told.
+// An --admission-shares rule rejects writes above its rate with etcd's error, the rule and a retry delay. Other
+// prefixes are unaffected. Rules can change at run time, and invalid ones are explained.
 func TestAdmissionShares(t *testing.T) {
 	const rule = "prefix=events/:bytes-per-second=10"
 	p := launch(t, t.TempDir(), nil, "http", "--admission-shares="+rule)
@@ -29,7 +29,7 @@ func TestAdmissionShares(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	long := strings.Repeat("v", 10_000) // of which a thousand seconds are to be waited for
 	if _, err := c.Put(t.Context(), "events/1", long); err != nil {
 		t.Fatal(err)

@@ -22,9 +22,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// breakOnSignal names what a daemon of these tests loses at SIGUSR1: "file=device" puts the device in the place
-// of every descriptor of the file, so that the kernel fails what is done with it. A regular file in
-// place of the device is opened read-only.
+// breakOnSignal injects a disk fault at SIGUSR1. "file=device" replaces every descriptor of the file with the device,
+// so that I/O on it fails. A regular file given as the device is opened read-only.
 const breakOnSignal = "SLUICE_TEST_BREAK"
 
 // awaitBreak waits for the signal. It runs in the daemon.
@@ -61,16 +60,16 @@ func awaitBreak(rule string) {
 	}
 }
 
-// load is clients of a daemon: four that put growing numbers until they are refused, a watch, a lease that is
-// kept alive, and a listing that nobody reads.
+// load is a client workload: four writers of increasing numbers, a watch, a lease keep-alive and an unread range
+// stream.
 type load struct {
-	t          *testing.T
-	conn       *grpc.ClientConn
-	kv         pb.KVClient
-	writers    sync.WaitGroup
-	others     sync.WaitGroup
-	cancel     context.CancelFunc
-	sent, sure [4]int
+	t           *testing.T
+	conn        *grpc.ClientConn
+	kv          pb.KVClient
+	writers     sync.WaitGroup
+	others      sync.WaitGroup
+	cancel      context.CancelFunc
+	sent, acked [4]int
 }
 
 func startLoad(t *testing.T, p *process) *load {
@@ -152,7 +151,7 @@ func (l *load) write(ctx context.Context, w int) {
 		if err != nil {
 			return
 		}
-		l.sure[w] = l.sent[w]
+		l.acked[w] = l.sent[w]
 	}
 }
 
@@ -177,7 +176,7 @@ func (l *load) busy() {
 func (l *load) end() {
 	l.cancel()
 	l.writers.Wait()
-	l.conn.Close()
+	_ = l.conn.Close()
 	l.others.Wait()
 }
 
@@ -191,7 +190,7 @@ func (l *load) check(dir string) {
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	defer conn.Close()
+	defer func() { _ = conn.Close() }()
 	for w := range l.sent {
 		r, err := pb.NewKVClient(conn).Range(l.t.Context(), &pb.RangeRequest{Key: fmt.Append(nil, "w", w)})
 		if err != nil || len(r.Kvs) != 1 {
@@ -199,8 +198,8 @@ func (l *load) check(dir string) {
 			continue
 		}
 		have, _ := strconv.Atoi(string(r.Kvs[0].Value))
-		if have < l.sure[w] || have > l.sent[w] {
-			l.t.Errorf("writer %d: found %d, acknowledged %d, sent %d", w, have, l.sure[w], l.sent[w])
+		if have < l.acked[w] || have > l.sent[w] {
+			l.t.Errorf("writer %d: found %d, acknowledged %d, sent %d", w, have, l.acked[w], l.sent[w])
 		}
 	}
 	if bad := again.severe(); len(bad) != 0 {
@@ -208,7 +207,7 @@ func (l *load) check(dir string) {
 	}
 }
 
-// severe are the messages at error level and above, and the lines that are no entries.
+// severe returns the messages at error level or above, and any non-JSON lines.
 func (p *process) severe() (messages []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -234,8 +233,8 @@ func tinyMailboxes() (args []string) {
 	return args
 }
 
-// SIGTERM with puts under way, and streams open that never end by themselves: the process ends in time and by
-// the signal, a second signal changes nothing, what was acknowledged is there, and the next start is clean.
+// SIGTERM stops the process despite in-flight puts and open streams. A second signal has no effect, acknowledged
+// writes survive, and the next start is clean.
 func TestSignalUnderLoad(t *testing.T) {
 	for name, args := range map[string][]string{"default": nil, "size 1": tinyMailboxes()} {
 		t.Run(name, func(t *testing.T) {
@@ -267,8 +266,8 @@ func TestSignalUnderLoad(t *testing.T) {
 	}
 }
 
-// A disk that fails: the process ends soon, with exit code 1 and one line that says what failed, whatever
-// streams are open; what was acknowledged is there at the next start.
+// A disk failure promptly ends the process with exit code 1 and one log line, even with open streams. Acknowledged
+// writes survive.
 func TestBrokenDiskEndsTheProcess(t *testing.T) {
 	if goruntime.GOOS != "linux" {
 		t.Skip("a disk is broken by way of /proc/self/fd")

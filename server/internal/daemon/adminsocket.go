@@ -3,10 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
-	"io"
-	stdlog "log"
 	"net"
-	"net/http"
 	"net/url"
 	"path/filepath"
 
@@ -33,10 +30,9 @@ func (d *Daemon) listenAdmin(ctx context.Context) (err error) {
 		d.log.Warn("no usable runtime directory; the admin socket is in the data directory, "+
 			"which some tools then cannot copy; set --admin-socket", zap.String("path", path))
 	}
-	d.admin = &side{url: url.URL{Scheme: "unix", Path: path}, listener: l, server: &http.Server{
-		Handler: admin.CheckDataDir(d.cfg.DataDir, admin.Local(d.adminConfig())), ConnContext: admin.WithCaller,
-		ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0),
-	}}
+	server := newHTTPServer(admin.CheckDataDir(d.cfg.DataDir, admin.Local(d.adminConfig())))
+	server.ConnContext = admin.WithCaller
+	d.admin = &httpServer{url: url.URL{Scheme: "unix", Path: path}, listener: l, server: server}
 	return nil
 }
 

@@ -20,13 +20,11 @@ import (
 	"sluice/server/config"
 )
 
-// year is how --self-signed-cert-validity counts.
+// year is the unit of --self-signed-cert-validity.
 const year = 365 * 24 * time.Hour
 
-// autoCertificates makes the certificates of --auto-tls and --peer-auto-tls, or takes those that an earlier
-// start made, and puts them into the settings.
-//
-// Rule: contract/operations.md 1.6.
+// autoCertificates creates or reuses the certificates for --auto-tls and --peer-auto-tls, and stores their paths in
+// c.
 func autoCertificates(c *config.Config, log *zap.Logger) error {
 	for _, side := range []struct {
 		auto  bool
@@ -58,7 +56,7 @@ func autoCertificates(c *config.Config, log *zap.Logger) error {
 	return nil
 }
 
-// SelfSignedCertificate returns the files of a certificate in dir, made now if it has none.
+// SelfSignedCertificate returns the certificate and key files in dir, creating them if either is missing.
 func SelfSignedCertificate(
 	dir string, hosts []string, now time.Time, valid time.Duration, log *zap.Logger,
 ) (certFile, keyFile string, err error) {

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	goruntime "runtime"
 	"syscall"
 	"time"
 
@@ -18,14 +17,11 @@ import (
 	"sluice/tracing"
 )
 
-// descriptorsEvery is how often the open file descriptors are counted.
-const descriptorsEvery = 10 * time.Minute
+// descriptorInterval is how often the open file descriptors are counted.
+const descriptorInterval = 10 * time.Minute
 
-func goVersion() string { return goruntime.Version() }
-
-// inspect looks at the data directory before anything is opened in it, and says whether a member was there
-// before. What does not belong there is told, not touched.
-func inspect(c *config.Config, log *zap.Logger) (initialized bool, err error) {
+// inspectDataDir reports whether the data directory already has a WAL. It logs unexpected files and changes nothing.
+func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err error) {
 	kind := "empty"
 	entries, err := os.ReadDir(c.DataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -35,7 +31,7 @@ func inspect(c *config.Config, log *zap.Logger) (initialized bool, err error) {
 		switch e.Name() {
 		case "member":
 			kind = "member"
-		case admin.SocketName: // of a process that died
+		case admin.SocketName: // left by a crash
 		case "proxy":
 			return false, fmt.Errorf("data directory %s was made by a proxy of etcd 2, which is no longer supported", c.DataDir)
 		default:
@@ -58,7 +54,7 @@ func inspect(c *config.Config, log *zap.Logger) (initialized bool, err error) {
 
 // watchDescriptors counts the open file descriptors now and every ten minutes.
 func watchDescriptors(ctx context.Context, metrics *tracing.Metrics, log *zap.Logger) {
-	ticker := time.NewTicker(descriptorsEvery)
+	ticker := time.NewTicker(descriptorInterval)
 	defer ticker.Stop()
 	for {
 		used, limit, err := descriptors()

@@ -15,7 +15,7 @@ import (
 	"sluice/stages/wire"
 )
 
-// memberAdapter shows a member to the HTTP endpoints.
+// memberAdapter adapts a member to the HTTP endpoints and the auto-compactor.
 type memberAdapter struct{ *runtime.Member }
 
 // Alarms are the names of the raised alarms.
@@ -34,12 +34,12 @@ func (m memberAdapter) Alarms() []string {
 	return names
 }
 
-// Read reads the first key, as /health has always done.
+// Read reads the first key, for health checks.
 func (m memberAdapter) Read(ctx context.Context, serializable bool) error {
 	if !serializable {
 		if err := m.Barrier(ctx, nil); err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
-				return propose.ErrTimeout // the member's own limit, in the words that probes know
+				return propose.ErrTimeout // the error text that probes expect
 			}
 			return err
 		}
@@ -58,7 +58,7 @@ func (m memberAdapter) StorageVersion() string {
 	return m.Tables().StorageVersion
 }
 
-// AuthEnabled says whether users are checked.
+// AuthEnabled reports whether authentication is enabled.
 func (m memberAdapter) AuthEnabled() bool {
 	return m.Tables().Auth.Enabled()
 }
@@ -86,7 +86,7 @@ func (m memberAdapter) Revision() int64 {
 	return view.KV.Revision()
 }
 
-// Compact proposes a compaction, for auto-compaction. What is compacted already is done.
+// Compact proposes a compaction. A revision that is already compacted is not an error.
 func (m memberAdapter) Compact(ctx context.Context, revision int64) error {
 	result, err := m.Propose(ctx, &wire.Request{Compaction: &wire.CompactionRequest{Revision: revision}}, propose.Client)
 	if err == nil {
@@ -98,7 +98,7 @@ func (m memberAdapter) Compact(ctx context.Context, revision int64) error {
 	return fmt.Errorf("compact up to revision %d: %w", revision, err)
 }
 
-// discard is a sink of nothing.
+// discard is a range sink that drops its input.
 type discard struct{ scratch []byte }
 
 func (*discard) Append([]byte) {}

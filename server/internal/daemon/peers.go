@@ -1,18 +1,24 @@
 package daemon
 
 import (
+	"context"
+	"errors"
+	"io"
 	"net"
 	"net/http"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
+	"sluice/tracing"
 )
 
-// network makes the connections to the other members.
+// network creates the peer transport.
 func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	c := d.cfg
 	t, err := peer.New(peer.Config{
@@ -26,15 +32,16 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	if err != nil {
 		return nil, err
 	}
-	for name, answer := range cfg.Answers {
-		t.Handle(name, answering(answer))
+	for name, handle := range cfg.Answers {
+		t.Handle(name, peerCallHandler(handle))
 	}
 	d.transport = t
-	d.asking.hashes.Store(ask.New(d.askConfig(cfg.ClusterID)))
+	d.peerClient.hashes.Store(ask.New(d.askConfig(cfg.ClusterID)))
 	return t, nil
 }
 
-// snapshotKeep is the transport's setting, to which 0 is its default and less than 0 never.
+// snapshotKeep converts --snapshot-keep for the transport, where 0 selects the default and a negative value disables
+// it.
 func snapshotKeep(c *config.Config) time.Duration {
 	if c.SnapshotKeep == 0 {
 		return -1
@@ -42,8 +49,7 @@ func snapshotKeep(c *config.Config) time.Duration {
 	return c.SnapshotKeep
 }
 
-// localAddr is the source address of connections to other members, nil for the system's choice: with the gate,
-// that of the first advertised peer URL.
+// localAddr returns the source address for peer connections, or nil to let the system choose.
 func (d *Daemon) localAddr() net.Addr {
 	if host := localAddress(d.cfg); host != "" {
 		return &net.TCPAddr{IP: net.ParseIP(host)}
@@ -51,8 +57,8 @@ func (d *Daemon) localAddr() net.Addr {
 	return nil
 }
 
-// localAddress is the address of the first advertised peer URL that has one and is not loopback, if the gate
-// asks for it.
+// localAddress returns the first specific IP address among the advertised peer URLs, if SetMemberLocalAddr is
+// enabled.
 func localAddress(c *config.Config) string {
 	if !c.FeatureGates.Enabled(config.GateSetMemberLocalAddr) {
 		return ""
@@ -66,13 +72,55 @@ func localAddress(c *config.Config) string {
 	return ""
 }
 
-// peerHandler serves the peer URLs: what other members ask, and their raft connections.
-func (d *Daemon) peerHandler() http.Handler {
+// peerHandler routes peer requests and raft connections.
+func (d *Daemon) peerHandler() *http.ServeMux {
 	raft := d.transport.Handler()
 	mux := http.NewServeMux()
 	mux.Handle("/", d.web.Peer(web.PeerConfig{
-		ClusterID: d.member.ClusterID(), Side: peerSide{memberAdapter{d.member}, d.clients, d.cfg.RequestTimeout()}, Raft: raft,
+		ClusterID: d.member.ClusterID(),
+		Side:      peerService{memberAdapter{d.member}, d.clients, d.cfg.RequestTimeout()}, Raft: raft,
 	}))
 	mux.Handle("/sluice/", raft)
 	return mux
+}
+
+// Limits for each kind of peer call.
+const (
+	peerCallBytesMax     = 1 << 20
+	peerCallsInFlightMax = 4
+	peerCallQueueTimeout = time.Second
+)
+
+// peerCallHandler serves one kind of peer call with bounded size and concurrency.
+func peerCallHandler(handle func(request []byte) ([]byte, error)) http.Handler {
+	inflight := semaphore.NewWeighted(peerCallsInFlightMax)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodPost {
+			w.Header().Set("Allow", http.MethodPost)
+			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+			return
+		}
+		request, err := io.ReadAll(http.MaxBytesReader(w, r.Body, peerCallBytesMax))
+		if err != nil {
+			http.Error(w, "error reading body", http.StatusBadRequest)
+			return
+		}
+		ctx, cancel := context.WithTimeout(r.Context(), peerCallQueueTimeout)
+		defer cancel()
+		if inflight.Acquire(ctx, 1) != nil {
+			http.Error(w, tracing.ErrBusy.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		defer inflight.Release(1)
+		response, err := handle(request)
+		switch {
+		case errors.Is(err, tracing.ErrBusy):
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		case err != nil:
+			http.Error(w, err.Error(), http.StatusBadRequest)
+		default:
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write(response) // fails only if the peer has gone
+		}
+	})
 }

@@ -15,21 +15,21 @@ import (
 	"sluice/stages/replicate/peer"
 )
 
-// pipelineCall is the path below /sluice/ where members tell each other their figures.
+// pipelineCall is the path under /sluice/ where members exchange pipeline statistics.
 const pipelineCall = "pipeline"
 
-// newPipeline makes the page of this member, and tells its figures to the others.
+// newPipeline creates the pipeline page and serves this member's statistics to peers.
 func (d *Daemon) newPipeline() *pipeline.Pipeline {
 	p := pipeline.New(pipeline.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState,
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
 		Ask: func(ctx context.Context, id uint64) ([]byte, error) {
-			answer, err := d.transport.Call(ctx, id, pipelineCall, nil)
+			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
 			if errors.Is(err, peer.ErrNotSluice) {
 				return nil, pipeline.ErrForeign
 			}
-			return answer, err
+			return response, err
 		},
 		Allowed: func(ctx context.Context, token string) error { return d.clients.CheckAdmin(ctx, token) },
 	})
@@ -37,7 +37,7 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 	return p
 }
 
-// knownMembers are the members as this one knows them, by name.
+// knownMembers lists the cluster members, sorted by name.
 func (d *Daemon) knownMembers() []pipeline.Known {
 	var known []pipeline.Known
 	for _, m := range d.member.Tables().Members.List() {
@@ -49,10 +49,10 @@ func (d *Daemon) knownMembers() []pipeline.Known {
 	return known
 }
 
-// pipelineState is what this member tells of itself beside its meters.
+// pipelineState returns the part of the page's data that does not come from metrics.
 func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	m := memberAdapter{d.member}
-	st := pipeline.State{Raft: raftFigures(d.member.RaftStatus()), Alarms: m.Alarms()}
+	st := pipeline.State{Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms()}
 	st.Slow = d.tracer.Slow()
 	st.Slow = st.Slow[:min(len(st.Slow), slow)]
 	st.Raft.Commit, st.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
@@ -72,18 +72,18 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	return st
 }
 
-// raftStates are raft's states in words.
+// raftStates holds the display names of raft's states.
 var raftStates = map[raft.StateType]string{
 	raft.StateLeader: "leader", raft.StateFollower: "follower", raft.StateCandidate: "candidate",
 	raft.StatePreCandidate: "pre-candidate",
 }
 
-func raftFigures(st raft.Status) pipeline.Raft {
+func raftStats(st raft.Status) pipeline.Raft {
 	out := pipeline.Raft{State: raftStates[st.RaftState], Term: st.GetTerm()}
 	if st.Lead != 0 {
 		out.Leader = hex(st.Lead)
 	}
-	last := st.Progress[st.ID].Match // what the leader has itself
+	last := st.Progress[st.ID].Match // the leader's last index
 	for id, p := range st.Progress {
 		if id == st.ID {
 			continue
@@ -92,7 +92,8 @@ func raftFigures(st raft.Status) pipeline.Raft {
 		if last > p.Match {
 			lag = last - p.Match
 		}
-		out.Progress = append(out.Progress, pipeline.Progress{ID: hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
+		out.Progress = append(out.Progress,
+			pipeline.Progress{ID: hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
 	}
 	slices.SortFunc(out.Progress, func(a, b pipeline.Progress) int { return strings.Compare(a.ID, b.ID) })
 	return out

@@ -3,12 +3,8 @@ package daemon
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"strconv"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -18,29 +14,28 @@ import (
 	"sluice/tracing/otlp"
 )
 
-// trace makes what tells of requests, and, if they are to be exported, what does that. It tells of nothing before
-// runTracer.
-func (d *Daemon) trace() (err error) {
+// buildTracer creates the tracer and, if tracing is enabled, the exporter. Both are idle until runTracer.
+func (d *Daemon) buildTracer() (err error) {
 	c := d.cfg
-	settings := tracing.Config{
+	options := tracing.Config{
 		Name: c.Name, Slow: c.Trace.Slow, Queued: c.Trace.Queued, Samples: c.TracingSamplesPerMillion,
 		Spans: c.Trace.SpansPerSecond, Beat: c.Heartbeat, Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
 	}
 	if len(c.AdvertiseClientURLs) > 0 {
 		u := c.AdvertiseClientURLs[0]
-		settings.Address = u.Hostname()
-		settings.Port, _ = strconv.ParseInt(u.Port(), 10, 32) // of a socket file there is none
+		options.Address = u.Hostname()
+		options.Port, _ = strconv.ParseInt(u.Port(), 10, 32) // a unix socket has no port
 	}
 	if c.EnableTracing {
 		if d.exporter, err = d.newExporter(); err != nil {
 			return fmt.Errorf("set up distributed tracing: %w", err)
 		}
-		settings.Exporter = d.exporter
+		options.Exporter = d.exporter
 		d.log.Info("distributed tracing setup enabled", zap.String("address", c.TracingAddress),
 			zap.String("exporter", c.Trace.Exporter), zap.Bool("tls", c.Trace.TLS),
 			zap.Int("samples-per-million", c.TracingSamplesPerMillion))
 	}
-	d.tracer = tracing.NewTracer(settings)
+	d.tracer = tracing.NewTracer(options)
 	return nil
 }
 
@@ -56,7 +51,7 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 	}
 	instance := c.TracingInstanceID
 	if instance == "" {
-		instance = c.Name // else nobody could tell the members of a trace apart
+		instance = c.Name // distinguishes the members in a trace
 	}
 	return otlp.New(otlp.Config{
 		HTTP: c.Trace.Exporter == config.ExporterHTTP, Address: c.TracingAddress, TLS: secure, Headers: c.Trace.Headers,
@@ -65,60 +60,14 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 	})
 }
 
-// runTracer runs both until the tracer is closed.
+// runTracer runs the tracer and the exporter until the tracer is closed.
 func (d *Daemon) runTracer(ctx context.Context) {
 	d.tasks.Go(func() {
-		_ = d.tracer.Run(ctx) // it ends when it is told to
+		_ = d.tracer.Run(ctx) // returns only when closed
 		d.exporter.Close()
 	})
 	d.tasks.Go(func() { d.tracer.Feel(ctx) })
 	if d.exporter != nil {
 		d.tasks.Go(func() { _ = d.exporter.Run(ctx) })
 	}
-}
-
-// answerMax bounds a call of another member.
-const answerMax = 1 << 20
-
-// answersAtOnce bounds the calls of one name that are answered at the same time.
-const answersAtOnce = 4
-
-// answering serves the calls of other members with answer.
-func answering(answer func(question []byte) ([]byte, error)) http.Handler {
-	places := make(chan struct{}, answersAtOnce)
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost {
-			w.Header().Set("Allow", http.MethodPost)
-			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
-			return
-		}
-		question, err := io.ReadAll(http.MaxBytesReader(w, r.Body, answerMax))
-		if err != nil {
-			http.Error(w, "error reading body", http.StatusBadRequest)
-			return
-		}
-		timer := time.NewTimer(time.Second)
-		defer timer.Stop()
-		select {
-		case places <- struct{}{}:
-			defer func() { <-places }()
-		case <-timer.C:
-			err = tracing.ErrBusy
-		case <-r.Context().Done():
-			return
-		}
-		var text []byte
-		if err == nil {
-			text, err = answer(question)
-		}
-		switch {
-		case errors.Is(err, tracing.ErrBusy):
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		case err != nil:
-			http.Error(w, err.Error(), http.StatusBadRequest)
-		default:
-			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write(text) // an asker that has left needs no answer
-		}
-	})
 }

@@ -8,8 +8,8 @@ import (
 	"sluice/server/discovery"
 )
 
-// findOthers adds to m the way to the other founders that the settings name. dns is the resolver of this machine.
-func findOthers(m *runtime.Config, c *config.Config, dns discovery.DNS, log *zap.Logger) {
+// configureDiscovery sets up DNS or service discovery of the initial cluster, if c asks for it.
+func configureDiscovery(m *runtime.Config, c *config.Config, dns discovery.DNS, log *zap.Logger) {
 	switch {
 	case c.DiscoverySRV != "":
 		srv := &discovery.SRV{
@@ -25,8 +25,8 @@ func findOthers(m *runtime.Config, c *config.Config, dns discovery.DNS, log *zap
 	}
 }
 
-// peerServerName is the name that certificates of other members have to have, empty for their host: members that
-// are found in a domain are vouched for by the domain, unless authorities of their own are given.
+// peerServerName returns the name that peer certificates must have, or "" for the peer's host name. Peers discovered
+// through DNS must have a certificate for the domain, unless a peer CA is configured.
 func peerServerName(c *config.Config) string {
 	if c.DiscoverySRV == "" || c.PeerTLS.TrustedCAFile != "" {
 		return ""

@@ -14,34 +14,34 @@ import (
 	"sluice/stages/replicate/peer/ask"
 )
 
-// neighbours asks other members, and puts their refusals into the words of the stages.
-type neighbours struct {
+// peerClient sends requests to peers and maps their errors to the stages' sentinels.
+type peerClient struct {
 	client *ask.Client                // fixed
 	hashes atomic.Pointer[ask.Client] // written once this member knows its cluster, read by HashKV
 }
 
-var _ runtime.Neighbours = (*neighbours)(nil)
+var _ runtime.Neighbours = (*peerClient)(nil)
 
-// errNoCluster: a hash is asked for within a cluster.
+// errNoCluster is returned for hash requests made before the cluster ID is known.
 var errNoCluster = errors.New("the cluster is not known yet")
 
 func (d *Daemon) askConfig(cluster uint64) ask.Config {
 	return ask.Config{Cluster: cluster, TLS: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election}
 }
 
-// dialExtra is what a dial of another member may take beside the election timeout.
+// dialExtra is added to the election timeout to give the peer dial timeout.
 const dialExtra = time.Second
 
-func (n *neighbours) close() {
+func (n *peerClient) close() {
 	n.client.Close()
 	if c := n.hashes.Load(); c != nil {
 		c.Close()
 	}
 }
 
-// meaning adds the sentinel that a refusal stands for.
-func meaning(err error) error {
-	for _, m := range []struct{ refusal, sentinel error }{
+// withSentinel wraps a peer's error with the matching local sentinel.
+func withSentinel(err error) error {
+	for _, m := range []struct{ remote, sentinel error }{
 		{ask.ErrLeaseNotFound, expire.ErrNotFound},
 		{ask.ErrNotLeader, expire.ErrNotPrimary},
 		{ask.ErrMemberNotFound, members.ErrIDNotFound},
@@ -50,23 +50,23 @@ func meaning(err error) error {
 		{ask.ErrFutureRevision, mvcc.ErrFutureRev},
 		{ask.ErrCompacted, mvcc.ErrCompacted},
 	} {
-		if errors.Is(err, m.refusal) {
+		if errors.Is(err, m.remote) {
 			return fmt.Errorf("%w: %w", m.sentinel, err)
 		}
 	}
 	return err
 }
 
-func (n *neighbours) Version(ctx context.Context, urls []string) (server, cluster string, err error) {
+func (n *peerClient) Version(ctx context.Context, urls []string) (server, cluster string, err error) {
 	return n.client.Version(ctx, urls)
 }
 
-func (n *neighbours) Cluster(ctx context.Context, urls []string) (uint64, []runtime.NeighbourMember, error) {
+func (n *peerClient) Cluster(ctx context.Context, urls []string) (uint64, []runtime.NeighbourMember, error) {
 	id, list, err := n.client.Cluster(ctx, urls)
-	return id, neighbourMembers(list), err
+	return id, runtimeMembers(list), err
 }
 
-func neighbourMembers(list []ask.Member) []runtime.NeighbourMember {
+func runtimeMembers(list []ask.Member) []runtime.NeighbourMember {
 	out := make([]runtime.NeighbourMember, 0, len(list))
 	for _, m := range list {
 		out = append(out, runtime.NeighbourMember(m))
@@ -74,32 +74,32 @@ func neighbourMembers(list []ask.Member) []runtime.NeighbourMember {
 	return out
 }
 
-func (n *neighbours) DowngradeEnabled(ctx context.Context, urls []string) (bool, error) {
+func (n *peerClient) DowngradeEnabled(ctx context.Context, urls []string) (bool, error) {
 	return n.client.DowngradeEnabled(ctx, urls)
 }
 
-func (n *neighbours) Renew(ctx context.Context, urls []string, id int64) (int64, error) {
+func (n *peerClient) Renew(ctx context.Context, urls []string, id int64) (int64, error) {
 	ttl, err := n.client.Renew(ctx, urls, id)
-	return ttl, meaning(err)
+	return ttl, withSentinel(err)
 }
 
-func (n *neighbours) TimeToLive(ctx context.Context, urls []string, id int64) (granted, remaining int64, err error) {
+func (n *peerClient) TimeToLive(ctx context.Context, urls []string, id int64) (granted, remaining int64, err error) {
 	granted, remaining, err = n.client.TimeToLive(ctx, urls, id)
-	return granted, remaining, meaning(err)
+	return granted, remaining, withSentinel(err)
 }
 
-func (n *neighbours) Promote(
+func (n *peerClient) Promote(
 	ctx context.Context, urls []string, id uint64, token string,
 ) ([]runtime.NeighbourMember, error) {
 	list, err := n.client.Promote(ctx, urls, id, token)
-	return neighbourMembers(list), meaning(err)
+	return runtimeMembers(list), withSentinel(err)
 }
 
-func (n *neighbours) HashKV(ctx context.Context, urls []string, rev int64) (runtime.NeighbourHash, error) {
+func (n *peerClient) HashKV(ctx context.Context, urls []string, rev int64) (runtime.NeighbourHash, error) {
 	client := n.hashes.Load()
 	if client == nil {
 		return runtime.NeighbourHash{}, errNoCluster
 	}
 	h, err := client.HashKV(ctx, urls, rev)
-	return runtime.NeighbourHash(h), meaning(err)
+	return runtime.NeighbourHash(h), withSentinel(err)
 }

@@ -12,17 +12,17 @@ import (
 // caughtUpMax is how long another member's lease request waits for this member's applied index.
 const caughtUpMax = time.Second
 
-// peerSide answers what other members ask of this one over the peer URLs.
-type peerSide struct {
+// peerService implements the requests that peers send to this member.
+type peerService struct {
 	memberAdapter
 	clients *rpc.Server
 	timeout time.Duration // of a read barrier
 }
 
-var _ web.PeerSide = peerSide{}
+var _ web.PeerSide = peerService{}
 
 // PeerMembers lists the members as the peer URLs show them.
-func (p peerSide) PeerMembers() []web.PeerMember {
+func (p peerService) PeerMembers() []web.PeerMember {
 	return peerMembers(p.Tables().Members.List())
 }
 
@@ -34,8 +34,8 @@ func peerMembers(list []members.Member) []web.PeerMember {
 	return out
 }
 
-// PromoteLearner does what a client with this token asks for.
-func (p peerSide) PromoteLearner(ctx context.Context, id uint64, token string) ([]web.PeerMember, error) {
+// PromoteLearner promotes a learner with the permissions of token.
+func (p peerService) PromoteLearner(ctx context.Context, id uint64, token string) ([]web.PeerMember, error) {
 	list, err := p.clients.Promote(rpc.WithToken(ctx, token), id)
 	if err != nil {
 		return nil, err
@@ -44,24 +44,24 @@ func (p peerSide) PromoteLearner(ctx context.Context, id uint64, token string) (
 }
 
 // CaughtUp waits until what is committed now has been applied.
-func (p peerSide) CaughtUp(ctx context.Context) error {
+func (p peerService) CaughtUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, caughtUpMax)
 	defer cancel()
 	return p.Applied(ctx, p.CommitIndex())
 }
 
-// RenewLease renews a lease here or not at all.
-func (p peerSide) RenewLease(ctx context.Context, id int64) (int64, error) {
+// RenewLease renews a lease locally, without forwarding.
+func (p peerService) RenewLease(ctx context.Context, id int64) (int64, error) {
 	return p.RenewHere(ctx, id)
 }
 
-// LeaseTimeToLive is answered here or not at all.
-func (p peerSide) LeaseTimeToLive(ctx context.Context, id int64) (granted, remaining int64, err error) {
+// LeaseTimeToLive reads a lease's TTL locally, without forwarding.
+func (p peerService) LeaseTimeToLive(ctx context.Context, id int64) (granted, remaining int64, err error) {
 	return p.TimeToLiveHere(ctx, id)
 }
 
 // LeaseKeys are the keys that are attached to a lease.
-func (p peerSide) LeaseKeys(id int64) (keys [][]byte) {
+func (p peerService) LeaseKeys(id int64) (keys [][]byte) {
 	view := p.View()
 	defer view.Release()
 	view.Leases.Keys(id, func(key string) bool {
@@ -72,7 +72,7 @@ func (p peerSide) LeaseKeys(id int64) (keys [][]byte) {
 }
 
 // DowngradeEnabled says whether the cluster is being downgraded, after a read barrier.
-func (p peerSide) DowngradeEnabled(ctx context.Context) (bool, error) {
+func (p peerService) DowngradeEnabled(ctx context.Context) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	if err := p.Barrier(ctx, nil); err != nil {
@@ -82,7 +82,7 @@ func (p peerSide) DowngradeEnabled(ctx context.Context) (bool, error) {
 }
 
 // HashKV hashes the keys of this member.
-func (p peerSide) HashKV(_ context.Context, rev int64) (web.PeerHash, error) {
+func (p peerService) HashKV(_ context.Context, rev int64) (web.PeerHash, error) {
 	view := p.View()
 	defer view.Release()
 	hash, compact, at, err := view.KV.HashKV(rev)

@@ -1,0 +1,100 @@
+// Package cli is the sluice program. It dispatches subcommands and owns all process-wide state: signals, the exit
+// status, garbage collector pacing, gRPC's logger and systemd notification.
+package cli
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	goruntime "runtime"
+	"syscall"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/server/config"
+	"sluice/server/forward"
+	"sluice/server/internal/daemon"
+	"sluice/server/logging"
+	"sluice/server/proxy"
+	"sluice/server/tune"
+)
+
+// Invocation is the input and output of one run of the program.
+type Invocation struct {
+	Args    []string // as os.Args: a subcommand's name is Args[1]
+	Environ []string
+	logging.Streams
+}
+
+// Command is a subcommand.
+type Command struct {
+	Name    string
+	Summary string // one line for the usage text
+	// Run returns the exit code, or the signal that stopped the command, which Main then raises again.
+	Run func(Invocation) (code int, received os.Signal)
+}
+
+func builtinCommands() []Command {
+	return []Command{
+		{tune.Verb, "Show or change the settings of a running member.", func(in Invocation) (int, os.Signal) {
+			return tune.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
+		}},
+		{forward.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
+			return forward.Run(in.Args, in.Streams, notifyReady)
+		}},
+		{proxy.Verb, "Run a gRPC proxy in front of a cluster.", func(in Invocation) (int, os.Signal) {
+			host := proxy.Host{Ready: notifyReady, Certificate: daemon.SelfSignedCertificate}
+			return proxy.Run(in.Args, in.Streams, host)
+		}},
+	}
+}
+
+// Main runs the program with the built-in and the extra subcommands. It does not return.
+func Main(extra ...Command) {
+	std := logging.Streams{Stdout: os.Stdout, Stderr: os.Stderr}
+	exit(run(Invocation{Args: os.Args, Environ: os.Environ(), Streams: std}, extra))
+}
+
+// run runs the subcommand named by the first argument, or else a member.
+func run(in Invocation, extra []Command) (code int, received os.Signal) {
+	var notices []config.Notice
+	notices, in.Environ = checkArchitecture(goruntime.GOARCH, in.Environ)
+	if len(notices) > 0 && notices[0].Level >= zap.ErrorLevel {
+		if log, err := openLog(config.Outcome{Notices: notices}, in.Streams); err == nil {
+			_ = log.Close()
+		}
+		return 1, nil
+	}
+	commands := append(builtinCommands(), extra...)
+	for _, c := range commands {
+		if len(in.Args) > 1 && in.Args[1] == c.Name {
+			return c.Run(in)
+		}
+	}
+	return runMember(in, notices, commands)
+}
+
+func commandUsage(commands []Command) string {
+	text := "Commands (each has its own --help):\n\n"
+	for _, c := range commands {
+		text += fmt.Sprintf("  sluice %s\n    %s\n\n", c.Name, c.Summary)
+	}
+	return text
+}
+
+// exit ends the process. It raises a received signal again, so that the parent sees it in the exit status.
+func exit(code int, received os.Signal) {
+	number, signaled := received.(syscall.Signal)
+	if !signaled || os.Getpid() == 1 { // PID 1 ignores signals that it has no handler for
+		os.Exit(code)
+	}
+	signal.Reset(number)
+	if err := syscall.Kill(os.Getpid(), number); err != nil {
+		os.Exit(1)
+	}
+	// The signal is delivered at once unless it was ignored at startup, like SIGINT in a script's background job.
+	time.Sleep(100 * time.Millisecond)
+	os.Exit(128 + int(number)) // the shell's convention for termination by a signal
+}

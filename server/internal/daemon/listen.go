@@ -1,0 +1,133 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"go.uber.org/zap"
+
+	"sluice/server/config"
+	"sluice/server/rpc"
+	"sluice/stages/replicate/peer"
+)
+
+// listen binds the peer, client and metrics URLs, in etcd's order.
+func (d *Daemon) listen(ctx context.Context) error {
+	c := d.cfg
+	selfSigned := c.PeerAutoTLS && c.PeerTLS.Empty()
+	if err := autoCertificates(c, d.log); err != nil {
+		return err
+	}
+	peerTLS, err := tlsConfig(c, c.PeerTLS)
+	if err != nil {
+		return err
+	}
+	if d.dialTLS, err = peerClientTLS(c, selfSigned); err != nil {
+		return err
+	}
+	if name := peerServerName(c); name != "" {
+		d.dialTLS.ServerName = name
+	}
+	clientTLS, err := tlsConfig(c, c.ClientTLS)
+	if err != nil {
+		return err
+	}
+	if c.SocketReusePort || c.SocketReuseAddress {
+		d.log.Info("configuring socket options",
+			zap.Bool("reuse-address", c.SocketReuseAddress), zap.Bool("reuse-port", c.SocketReusePort))
+	}
+	sockets := rpc.ListenConfig{
+		Client: c.ListenClientURLs, HTTP: c.ListenClientHTTPURLs, TLS: clientTLS,
+		Rejected:  rpc.LogRejected(d.log, "client"),
+		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress,
+	}
+	if peerTLS != nil {
+		peerTLS.NextProtos = []string{"http/1.1"} // the peer protocol is HTTP/1.1 only
+	}
+	if peerTLS != nil && !c.PeerSkipClientSANVerification {
+		peerTLS = rpc.VerifySAN(ctx, peerTLS)
+	}
+	d.log.Info("configuring peer listeners", zap.Strings("listen-peer-urls", c.ListenPeerURLs.Strings()))
+	if d.peers, err = bindHTTP(ctx, rpc.ListenConfig{
+		TLS: peerTLS, Rejected: rpc.LogRejected(d.log, "peer"),
+		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress,
+	}, c.ListenPeerURLs); err != nil {
+		d.log.Error("creating peer listener failed", zap.Error(err))
+		return err
+	}
+	for _, s := range d.peers {
+		s.listener = peer.Listener(s.listener)
+	}
+	d.log.Info("configuring client listeners", zap.Strings("listen-client-urls", c.ListenClientURLs.Strings()))
+	d.warnPlaintext()
+	if d.endpoints, err = rpc.Listen(ctx, sockets); err != nil {
+		return err
+	}
+	if clientTLS != nil && !c.ClientSkipClientSANVerification {
+		sockets.TLS = rpc.VerifySAN(ctx, clientTLS) // of the metrics URLs only, as in etcd
+	}
+	d.metricsServers, err = bindHTTP(ctx, sockets, c.ListenMetricsURLs)
+	return err
+}
+
+// warnPlaintext warns about TLS settings that a plaintext client URL ignores.
+func (d *Daemon) warnPlaintext() {
+	for _, u := range d.cfg.ListenClientURLs {
+		if config.Secure(u) {
+			continue
+		}
+		if !d.cfg.ClientTLS.Empty() {
+			d.log.Warn("scheme is http or unix while key and cert files are present; ignoring key and cert files",
+				zap.String("client-url", u.String()))
+		}
+		if d.cfg.ClientTLS.ClientCertAuth {
+			d.log.Warn("scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL",
+				zap.String("client-url", u.String()))
+		}
+	}
+}
+
+func bindHTTP(ctx context.Context, sockets rpc.ListenConfig, urls config.URLs) ([]*httpServer, error) {
+	var servers []*httpServer
+	for _, u := range urls {
+		l, err := sockets.Bind(ctx, u)
+		if err != nil {
+			if config.Secure(u) && sockets.TLS == nil {
+				err = fmt.Errorf("cannot listen on TLS for %s: %w", u.Host, err)
+			}
+			return servers, err
+		}
+		servers = append(servers, &httpServer{url: u, listener: l})
+	}
+	return servers, nil
+}
+
+// BoundURLs returns the client and peer listen URLs in configuration order, with the ports that were actually bound.
+func (d *Daemon) BoundURLs() (clients, peers config.URLs) {
+	var addresses []string // URLs that differ only in TLS share an endpoint
+	for _, u := range d.cfg.ListenClientURLs {
+		address := u.Host
+		if path, ok := config.Unix(u); ok {
+			address = "unix://" + path
+		}
+		if !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
+		}
+		clients = append(clients, withBoundPort(u, d.endpoints[slices.Index(addresses, address)].Addr()))
+	}
+	for _, s := range d.peers {
+		peers = append(peers, withBoundPort(s.url, s.listener.Addr()))
+	}
+	return clients, peers
+}
+
+func withBoundPort(u url.URL, bound net.Addr) url.URL {
+	if tcp, ok := bound.(*net.TCPAddr); ok {
+		u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(tcp.Port))
+	}
+	return u
+}

@@ -1,0 +1,111 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"net"
+	goruntime "runtime"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/runtime"
+	"sluice/runtime/settings"
+	"sluice/server/admin"
+	"sluice/server/config"
+	"sluice/server/jwt"
+	"sluice/server/rpc"
+	"sluice/server/web"
+	"sluice/stages/apply/auth"
+	"sluice/stages/replicate/peer/ask"
+)
+
+// A JSON body may be this much larger than the request it encodes: it is base64 in text that may be escaped.
+const (
+	jsonBodyFactor     = 4
+	jsonBodyExtraBytes = 1 << 20
+)
+
+// tokens returns the provider selected by --auth-token, or nil for simple tokens.
+func (d *Daemon) tokens() (auth.Tokens, error) {
+	switch d.cfg.TokenKind {
+	case "":
+		return auth.NoTokens{}, nil
+	case "jwt":
+		t, err := jwt.New(d.cfg.TokenOptions, time.Now)
+		if err != nil {
+			return nil, fmt.Errorf("auth: invalid auth options: %w", err)
+		}
+		if unknown := jwt.Unknown(d.cfg.TokenOptions); len(unknown) > 0 {
+			d.log.Warn("unknown JWT options", zap.Strings("keys", unknown))
+		}
+		return t, nil
+	}
+	d.log.Warn("simple token is not cryptographically signed")
+	return nil, nil
+}
+
+// memberConfig returns the member's settings, including its peer transport and discovery.
+func (d *Daemon) memberConfig() runtime.Config {
+	cfg := memberConfig(d.cfg, d.log, d.metrics)
+	d.peerClient = &peerClient{client: ask.New(d.askConfig(0))}
+	cfg.Network, cfg.Neighbours, cfg.Tracer = d.network, d.peerClient, d.tracer
+	d.settings = settings.New(settings.Config{Logger: d.log, Origin: d.cfg.Origin})
+	cfg.Settings = d.settings
+	configureDiscovery(&cfg, d.cfg, net.DefaultResolver, d.log)
+	return cfg
+}
+
+// buildServices creates the gRPC services, the JSON gateway and the HTTP handlers.
+func (d *Daemon) buildServices(ctx context.Context) (err error) {
+	c, m := d.cfg, memberAdapter{d.member}
+	services := rpcConfig(c, d.log, d.metrics, d.tracer)
+	services.Requests = d.member.Requests()
+	d.clients = rpc.New(services, d.member)
+	d.pipeline = d.newPipeline()
+	d.settings.Add(d.tunable()...)
+	pages := web.Config{
+		Admin:  admin.Remote(d.adminConfig()),
+		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
+		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipeline.Handler(),
+		LearnerServesReads: c.LearnerServesReads,
+	}
+	if pages.Pprof {
+		d.log.Info("pprof is enabled", zap.String("path", "/debug/pprof"))
+	}
+	if c.EnableGateway {
+		if d.local, err = d.clients.DialLocal(); err != nil {
+			return fmt.Errorf("connect the gateway: %w", err)
+		}
+		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
+			Conn: d.local, Logger: d.log, BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
+			AuthEnabled: m.AuthEnabled,
+		})
+		if err != nil {
+			return err
+		}
+	}
+	d.web = web.New(pages)
+	d.handler = d.web.Client()
+	return nil
+}
+
+// setStaticMetrics sets the metrics that never change.
+func (d *Daemon) setStaticMetrics() {
+	x, id := d.metrics, hex(d.member.MemberID())
+	x.ServerVersion.WithLabelValues(config.Version).Set(1)
+	x.GoVersion.WithLabelValues(goruntime.Version()).Set(1)
+	x.ServerID.WithLabelValues(id).Set(1)
+	x.Peers.Known.WithLabelValues(id, id).Set(1)
+	x.QuotaBytes.Set(float64(d.cfg.QuotaBackendBytes))
+	for _, g := range d.cfg.FeatureGates.All() {
+		on := 0.0
+		if g.Enabled {
+			on = 1
+		}
+		x.FeatureEnabled.WithLabelValues(g.Name, g.Stage).Set(on)
+	}
+}
+
+// PprofEnabled reports whether the member serves profiles.
+func PprofEnabled(cfg *config.Config) bool { return cfg.EnablePprof || cfg.LogLevel == "debug" }
