@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
+	"sluice/runtime"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/stages/apply"
@@ -172,31 +173,8 @@ func (s *Server) quota(ctx context.Context, cost int64) error {
 	if quota <= 0 || total+cost < quota {
 		return nil
 	}
-	if err := s.raiseNoSpace(ctx, total, quota); err != nil {
+	if err := runtime.RaiseNoSpace(ctx, s.m, s.logger); err != nil {
 		return err
 	}
 	return &propose.Refused{Gate: gateQuota, Limit: quota, Value: total, Reason: apply.ErrNoSpace}
-}
-
-// raiseNoSpace activates this member's NOSPACE alarm, with root's rights, unless it is up.
-func (s *Server) raiseNoSpace(ctx context.Context, total, quota int64) error {
-	tables := s.m.Tables()
-	alarms, root := tables.Alarms, tables.Auth.Root()
-	id := s.m.MemberID()
-	for _, a := range alarms {
-		if a.MemberID == id && a.Alarm == pb.AlarmType_NOSPACE {
-			return nil
-		}
-	}
-	s.logger.Warn("message exceeded backend quota; raising alarm", sizeFields(total, quota)...)
-	res, err := s.m.Propose(ctx, &wire.Request{
-		Username: root.User, AuthRevision: root.Revision,
-		Other: &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{
-			Action: pb.AlarmRequest_ACTIVATE, MemberID: id, Alarm: pb.AlarmType_NOSPACE,
-		}},
-	}, propose.System)
-	if err != nil {
-		return err
-	}
-	return res.Err
 }

@@ -17,10 +17,6 @@ import (
 
 const debugLevel = zapcore.DebugLevel
 
-func sizeFields(total, quota int64) []zap.Field {
-	return []zap.Field{zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total)}
-}
-
 // rangeDone meters a Range and logs a slow one.
 func (s *Server) rangeDone(r *wire.RangeRequest, start time.Time, out *response.Message, err error) {
 	took := s.cfg.Now().Sub(start)
