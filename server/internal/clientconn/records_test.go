@@ -2,6 +2,7 @@ package clientconn
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"io"
@@ -12,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/net/http2"
 	"google.golang.org/grpc/mem"
 
 	"sluice/runtime/bubble"
@@ -86,11 +86,15 @@ func TestWebRequestKnowsItsTLS(t *testing.T) {
 				}
 			}),
 		})
-		client, err := new(http2.Transport).NewClientConn(tls.Client(near, &tls.Config{InsecureSkipVerify: true}))
-		if err != nil {
-			t.Fatal(err)
+		// The dialer adds TLS itself, so the client speaks HTTP/2 without negotiating it.
+		client := &http.Transport{
+			Protocols: new(http.Protocols),
+			DialContext: func(context.Context, string, string) (net.Conn, error) {
+				return tls.Client(near, &tls.Config{InsecureSkipVerify: true}), nil
+			},
 		}
-		resp, err := (&http.Client{Transport: client}).Get("https://member/")
+		client.Protocols.SetUnencryptedHTTP2(true)
+		resp, err := (&http.Client{Transport: client}).Get("http://member/")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -101,7 +101,6 @@ func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
 		grpc.MaxRecvMsgSize(s.cfg.MessageBytesMax),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(s.cfg.StreamsMax),
-		grpc.SharedWriteBuffer(true),
 		grpc.ConnectionTimeout(s.cfg.HandshakeTimeout),
 		experimental.BufferPool(s.cfg.Buffers),
 	}, extra...)
