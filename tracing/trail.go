@@ -3,20 +3,20 @@ package tracing
 import (
 	"time"
 
-	"sluice/tracing/internal/stamp"
+	stamps "sluice/tracing/internal/stamp"
 )
 
 // Stamp records one batch's passage through a stage.
-type Stamp = stamp.Stamp
+type Stamp = stamps.Stamp
 
 // Trail is a bounded ring of recent stamps.
-type Trail = stamp.Trail
+type Trail = stamps.Trail
 
 // TrailBytes is the default size of a Trail.
-const TrailBytes = stamp.TrailBytes
+const TrailBytes = stamps.TrailBytes
 
 // NewTrail returns a Trail of at most this many bytes; 0 means TrailBytes.
-func NewTrail(bytes int) *Trail { return stamp.NewTrail(bytes) }
+func NewTrail(bytes int) *Trail { return stamps.NewTrail(bytes) }
 
 var base = time.Now()
 
