@@ -101,7 +101,7 @@ var admissionSpecs = []Spec{
 		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true,
 		Help: "Fair-queuing weights and write limits by user or key prefix. The first matching rule applies. " +
 			"Example: " +
-			"user=NAME:weight=300;prefix=KEY:requests-per-second=100,bytes-per-second=1MiB,waiting-max=50",
+			"'user=NAME:weight=300;prefix=KEY:requests-per-second=100,bytes-per-second=1MiB,waiting-max=50'.",
 	},
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/crypto/bcrypt"
 
+	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 )
 
@@ -53,7 +55,7 @@ func (o *Outcome) check(c *Config, explicit map[string]bool) error {
 			}
 			return nil
 		},
-		checkModes, checkTLSVersions, checkTracing, checkOwn,
+		checkModes, checkTLSVersions, checkTracing, checkShares, o.checkTable,
 	} {
 		if err := step(c); err != nil {
 			return err
@@ -73,6 +75,7 @@ func (o *Outcome) check(c *Config, explicit map[string]bool) error {
 			"The default value is enforced, ignoring user input.")
 	}
 	c.V2Deprecation = "write-only"
+	o.warnIneffective(c)
 	return nil
 }
 
@@ -93,6 +96,9 @@ func (o *Outcome) checkLogging(c *Config) error {
 		if err := checkRotation(c); err != nil {
 			return err
 		}
+	}
+	if c.LogFormat == "" {
+		c.setDefault(settings.MustLookup("log-format"))
 	}
 	if c.LogFormat != "json" && c.LogFormat != "console" {
 		return fmt.Errorf("unknown log format: %s, supported values json, console", c.LogFormat)
@@ -135,7 +141,7 @@ func checkRotation(c *Config) error {
 			files++
 		}
 	}
-	if files != 1 || len(c.LogOutputs) != 1 {
+	if files != 1 {
 		return errors.New("--log-outputs requires a single file path when --log-rotate-config-json is defined")
 	}
 	_, err := c.Rotation()
@@ -209,21 +215,8 @@ func checkModes(c *Config) error {
 
 func checkTracing(c *Config) error {
 	t := &c.Trace
-	switch {
-	case t.Slow < 0:
-		return fmt.Errorf("--trace-slow must be >=0 (set to %v)", t.Slow)
-	case t.Queued < 0:
-		return fmt.Errorf("--trace-queued must be >=0 (set to %v)", t.Queued)
-	case t.Exporter != ExporterGRPC && t.Exporter != ExporterHTTP:
-		return fmt.Errorf("--trace-exporter must be %s or %s (set to %q)", ExporterGRPC, ExporterHTTP, t.Exporter)
-	case (t.CertFile == "") != (t.KeyFile == ""):
+	if (t.CertFile == "") != (t.KeyFile == "") {
 		return errors.New("--trace-cert-file and --trace-key-file go together")
-	case t.SpanQueue < 0:
-		return fmt.Errorf("--trace-span-queue must be >=0 (set to %d)", t.SpanQueue)
-	case t.SpansPerSecond < 0:
-		return fmt.Errorf("--trace-spans-per-second must be >=0 (set to %d)", t.SpansPerSecond)
-	case t.RingBytes < 0:
-		return fmt.Errorf("--trace-ring-bytes must be >=0 (set to %d)", t.RingBytes)
 	}
 	t.TLS = t.TLS || t.CAFile != "" || t.CertFile != ""
 	switch {
@@ -238,51 +231,15 @@ func checkTracing(c *Config) error {
 	return nil
 }
 
-// checkOwn checks the flags that only Sluice has.
-func checkOwn(c *Config) error {
-	for _, m := range []struct {
-		name     string
-		capacity int
-	}{
-		{"propose", c.Mailboxes.Propose}, {"system", c.Mailboxes.System}, {"replicate", c.Mailboxes.Replicate},
-		{"persist", c.Mailboxes.Persist}, {"apply", c.Mailboxes.Apply}, {"watch", c.Mailboxes.Watch},
-		{"expire", c.Mailboxes.Expire}, {"backend", c.Mailboxes.Backend},
-		{"peer-control", c.Mailboxes.PeerControl}, {"peer-log", c.Mailboxes.PeerLog},
-	} {
-		if m.capacity < 0 {
-			return fmt.Errorf("--mailbox-%s must be >=0 (set to %d)", m.name, m.capacity)
-		}
-	}
-	if c.Transport != TransportNative && c.Transport != TransportGRPC {
-		return fmt.Errorf("--transport must be %s or %s (set to %q)", TransportNative, TransportGRPC, c.Transport)
-	}
-	if c.RevokesPerSecondMax <= 0 {
-		return fmt.Errorf("--revoke-rate must be >0 (set to %d)", c.RevokesPerSecondMax)
-	}
+func checkShares(c *Config) error {
 	if _, err := shares.Parse(c.AdmissionShares); err != nil {
 		return fmt.Errorf("--admission-shares: %w", err)
-	}
-	if c.DiskStallMax < 0 {
-		return fmt.Errorf("--disk-stall-max must be >=0 (set to %v)", c.DiskStallMax)
-	}
-	if c.SnapshotKeep < 0 {
-		return fmt.Errorf("--snapshot-keep must be >=0 (set to %v)", c.SnapshotKeep)
 	}
 	return nil
 }
 
 // fillZeros replaces 0 by the default that it stands for.
 func (o *Outcome) fillZeros(c *Config) {
-	zero := func(d *time.Duration, def time.Duration) {
-		if *d == 0 {
-			*d = def
-		}
-	}
-	count := func(n *int, def int) {
-		if *n == 0 {
-			*n = def
-		}
-	}
 	if c.DataDir == "" {
 		c.DataDir = c.Name + ".etcd"
 	}
@@ -297,15 +254,16 @@ func (o *Outcome) fillZeros(c *Config) {
 			zap.Uint64("updated-snapshot-catchup-entries", DefaultCatchUpEntries))
 		c.SnapshotCatchUpEntries = DefaultCatchUpEntries
 	}
-	if c.QuotaBackendBytes == 0 {
-		c.QuotaBackendBytes, c.QuotaIsDefault = DefaultQuotaBytes, true
+	c.QuotaIsDefault = c.QuotaBackendBytes == 0
+	c.WarnUnaryDuration = cmp.Or(c.WarnUnaryDuration, DefaultWarnUnary)
+	for _, group := range settings.Table() {
+		for _, s := range group.Specs {
+			// The fields of Sluice's own settings keep 0, which tells a default from a value that the operator chose.
+			if s.ZeroIsDefault && !group.Extension && c.field(s).IsZero() {
+				c.setDefault(s)
+			}
+		}
 	}
-	zero(&c.BackendBatchInterval, DefaultBatchInterval)
-	count(&c.BackendBatchLimit, DefaultBatchLimit)
-	count(&c.CompactionBatchLimit, DefaultCompactionBatch)
-	zero(&c.CompactionSleepInterval, DefaultCompactionSleep)
-	zero(&c.WarnUnaryDuration, DefaultWarnUnary)
-	zero(&c.WatchProgressNotifyInterval, DefaultProgressInterval)
 	if c.WatchProgressNotifyInterval < progressIntervalMin {
 		o.note(zap.WarnLevel, "adjusting watch progress notify interval to minimum period",
 			zap.Duration("min-watch-progress-notify-interval", progressIntervalMin))

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"math"
 	"time"
 
 	"sluice/runtime/settings"
@@ -152,7 +151,7 @@ type Config struct {
 	SinglePort           bool                       // no listen-client-http-urls were given: gRPC and HTTP share the client URLs
 	QuotaIsDefault       bool                       // quota-backend-bytes was 0
 	explicitCluster      bool                       // initial-cluster was given
-	discoveryFallback    string                     // only "proxy" is looked at, to refuse it
+	scalars              map[string]*scalar         // the settings without a field; read-only after Parse
 }
 
 // Trace are Sluice's own settings of tracing.
@@ -193,76 +192,6 @@ type TLS struct {
 
 // Empty reports whether no server certificate is configured.
 func (t TLS) Empty() bool { return t.CertFile == "" && t.KeyFile == "" }
-
-// Default returns the settings of a start without arguments, before the checks have filled what 0 means.
-func Default() *Config {
-	return &Config{
-		Name:                   DefaultName,
-		SnapshotCount:          DefaultSnapshotCount,
-		SnapshotCatchUpEntries: DefaultCatchUpEntries,
-		SnapshotsMax:           5,
-		WALsMax:                5,
-		Heartbeat:              100 * time.Millisecond,
-		Election:               time.Second,
-		ElectionTickAdvance:    true,
-		PreVote:                true,
-		RaftReadTimeout:        peerTimeoutMin,
-		RaftWriteTimeout:       peerTimeoutMin,
-		ListenPeerURLs:         mustURLs(DefaultListenPeerURLs),
-		ListenClientURLs:       mustURLs(DefaultListenClientURLs),
-		AdvertisePeerURLs:      mustURLs(DefaultListenPeerURLs),
-		AdvertiseClientURLs:    mustURLs(DefaultListenClientURLs),
-		InitialCluster:         DefaultName + "=" + DefaultListenPeerURLs,
-		InitialClusterState:    "new",
-		InitialClusterToken:    "etcd-cluster",
-		Discovery: Discovery{
-			DialTimeout: 2 * time.Second, RequestTimeout: 5 * time.Second,
-			KeepAliveTime: 2 * time.Second, KeepAliveTimeout: 6 * time.Second, InsecureTransport: true,
-		},
-		BackendFreelistType:         "map",
-		AutoCompactionMode:          "periodic",
-		AutoCompactionRetentionText: "0",
-		CompactHashCheckTime:        time.Minute,
-		DowngradeCheckTime:          5 * time.Second,
-		LearnersMax:                 1,
-		StrictReconfigCheck:         true,
-		V2Deprecation:               "write-only",
-		WarnApplyDuration:           100 * time.Millisecond,
-		WarnUnaryDuration:           DefaultWarnUnary,
-		FeatureGates:                defaultGates(),
-		TxnOpsMax:                   128,
-		RequestBytesMax:             1_572_864,
-		ConcurrentStreamsMax:        math.MaxUint32,
-		KeepAliveMinTime:            5 * time.Second,
-		KeepAliveInterval:           2 * time.Hour,
-		KeepAliveTimeout:            20 * time.Second,
-		EnableGateway:               true,
-		CORS:                        []string{"*"},
-		HostWhitelist:               []string{"*"},
-		AuthToken:                   "simple",
-		AuthTokenTTL:                300 * time.Second,
-		BcryptCost:                  10,
-		SelfSignedCertValid:         1,
-		TLSMinVersion:               "TLS1.2",
-		Metrics:                     "basic",
-		TracingAddress:              "localhost:4317",
-		TracingServiceName:          "etcd",
-		Logger:                      "zap",
-		LogLevel:                    "info",
-		LogFormat:                   "json",
-		LogOutputs:                  []string{"default"},
-		LogRotationJSON:             defaultRotation,
-		RaftUncommittedBytes:        64 << 20,
-		RevokesPerSecondMax:         1000,
-		SnapshotKeep:                DefaultSnapshotKeep,
-		Trace: Trace{
-			Slow: 100 * time.Millisecond, Queued: 50 * time.Millisecond, Exporter: ExporterGRPC, SpansPerSecond: 10_000,
-		},
-		Transport: TransportNative,
-	}
-}
-
-const defaultRotation = `{"maxsize": 100, "maxage": 0, "maxbackups": 0, "localtime": false, "compress": false}`
 
 // ElectionTicks is how many heartbeat intervals make an election timeout.
 func (c *Config) ElectionTicks() int { return int(c.Election / c.Heartbeat) }

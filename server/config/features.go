@@ -30,21 +30,65 @@ type Gate struct {
 	Enabled bool
 }
 
-// knownGates maps the gates that are not mere groups to their stage and default, in order of name.
-func knownGates() []Gate {
-	return []Gate{
-		{gateAllAlpha, "ALPHA", false},
-		{gateAllBeta, "BETA", false},
-		{GateCompactHashCheck, "ALPHA", false},
-		{GateFastLeaseKeepAlive, "BETA", true},
-		{GateInitialCorruptCheck, "ALPHA", false},
-		{GateLeaseCheckpoint, "ALPHA", false},
-		{GateLeaseCheckpointPersist, "ALPHA", false},
-		{GatePriorityRequest, "ALPHA", false},
-		{GateSetMemberLocalAddr, "ALPHA", false},
-		{GateStopGRPCServiceOnDefrag, "ALPHA", false},
-		{GateTxnModeWriteWithSharedBuffer, "BETA", true},
+// gateSpec declares a feature gate with its default. It has either help or the reason why it has no effect.
+type gateSpec struct {
+	Gate
+	help, noEffect string
+}
+
+// gateSpecs is sorted by name.
+var gateSpecs = []gateSpec{
+	{
+		Gate: Gate{gateAllAlpha, "ALPHA", false},
+		help: "Sets every ALPHA gate that is not set by name.",
+	},
+	{
+		Gate: Gate{gateAllBeta, "BETA", false},
+		help: "Sets every BETA gate that is not set by name.",
+	},
+	{
+		Gate: Gate{GateCompactHashCheck, "ALPHA", false},
+		help: "The leader compares the members' hashes of compacted revisions.",
+	},
+	{
+		Gate:     Gate{GateFastLeaseKeepAlive, "BETA", true},
+		noEffect: "renewing a known lease never waits for the applied index",
+	},
+	{
+		Gate: Gate{GateInitialCorruptCheck, "ALPHA", false},
+		help: "A restarted member compares its data with its peers' before serving.",
+	},
+	{
+		Gate: Gate{GateLeaseCheckpoint, "ALPHA", false},
+		help: "The leader replicates remaining lease TTLs, so that elections do not reset them.",
+	},
+	{
+		Gate:     Gate{GateLeaseCheckpointPersist, "ALPHA", false},
+		noEffect: "checkpoints are always persisted in clusters of version 3.6 or later",
+	},
+	{
+		Gate: Gate{GatePriorityRequest, "ALPHA", false},
+		help: "Lease revocations are admitted at a larger apply backlog than other requests.",
+	},
+	{
+		Gate: Gate{GateSetMemberLocalAddr, "ALPHA", false},
+		help: "Connect to peers from the first non-loopback IP address among the advertised peer URLs.",
+	},
+	{
+		Gate: Gate{GateStopGRPCServiceOnDefrag, "ALPHA", false},
+		help: "Report NOT_SERVING to gRPC health checks during defragmentation.",
+	},
+	{
+		Gate:     Gate{GateTxnModeWriteWithSharedBuffer, "BETA", true},
+		noEffect: "it selects a read buffer of etcd's that Sluice does not have",
+	},
+}
+
+func (g gateSpec) describe() string {
+	if g.noEffect != "" {
+		return "No effect: " + g.noEffect + "."
 	}
+	return g.help
 }
 
 // FeatureGates is the state of all gates. The zero value has none set.
@@ -53,7 +97,12 @@ type FeatureGates struct {
 	given map[string]bool // as written in --feature-gates
 }
 
-func defaultGates() FeatureGates { return FeatureGates{gates: knownGates()} }
+func defaultGates() (f FeatureGates) {
+	for _, g := range gateSpecs {
+		f.gates = append(f.gates, g.Gate)
+	}
+	return f
+}
 
 // Enabled reports whether the gate called name is on; an unknown name panics.
 func (f FeatureGates) Enabled(name string) bool {

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"encoding/json"
 	"flag"
 	"strings"
 
@@ -18,19 +17,6 @@ func (c *Config) note(fs *flag.FlagSet, from settings.Origin) {
 			c.Origins[f.Name] = from
 		}
 	})
-}
-
-// originsOf says that the keys of a file come from there.
-func (c *Config) originsOf(file []byte) error {
-	var keys map[string]json.RawMessage
-	if err := json.Unmarshal(file, &keys); err != nil {
-		return err
-	}
-	c.Origins = make(map[string]settings.Origin, len(keys))
-	for name := range keys {
-		c.Origins[name] = settings.FromFile
-	}
-	return nil
 }
 
 // tuned says that settings in --tune come from where that does.

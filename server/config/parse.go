@@ -54,7 +54,7 @@ func Parse(in Input) Outcome {
 		if errors.Is(err, flag.ErrHelp) {
 			return Outcome{Stdout: flagsHelp(), Stderr: usage + "\n"}
 		}
-		return Outcome{ExitCode: 2, Stderr: err.Error() + "\n" + usage + "\n"}
+		return Outcome{ExitCode: 2, Stderr: err.Error() + "\n" + parseHint(err) + usage + "\n"}
 	}
 	if version {
 		return Outcome{Stdout: versionText()}
@@ -96,7 +96,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		}
 		*c = *Default()
 		c.ConfigFile = path
-		err = c.fromFile(text, explicit)
+		err = o.fromFile(c, text, explicit)
 		var listen *fileURLError
 		if errors.As(err, &listen) {
 			o.ExitCode, o.Stderr = 1, listen.Error()+"\n"
@@ -122,8 +122,21 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 	return o.check(c, explicit)
 }
 
-// secrets are the flags whose values are not logged.
-func secrets() []string { return []string{"discovery-password", "trace-headers"} }
+// isSecret reports whether a flag's value must stay out of the log.
+func isSecret(name string) bool {
+	s, _ := settings.Lookup(name)
+	return s.Secret
+}
+
+// parseHint describes the valid values after a flag error that, as in etcd, says only "parse error".
+func parseHint(err error) string {
+	for s := range settings.All() {
+		if strings.HasSuffix(err.Error(), " -"+s.Name+": "+errParse.Error()) {
+			return fmt.Sprintf("--%s: %v\n", s.Name, explain(s, "", errParse))
+		}
+	}
+	return ""
+}
 
 // hidden stands for a secret in the log.
 const hidden = "***"
@@ -133,7 +146,7 @@ func shown(args []string) []string {
 	args = slices.Clone(args)
 	for i, arg := range args {
 		name, _, inOne := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-		if !strings.HasPrefix(arg, "-") || !slices.Contains(secrets(), name) {
+		if !strings.HasPrefix(arg, "-") || !isSecret(name) {
 			continue
 		}
 		if inOne {
@@ -186,7 +199,7 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
 			return
 		}
 		used[name] = true
-		if slices.Contains(secrets(), f.Name) {
+		if isSecret(f.Name) {
 			value = hidden
 		}
 		o.note(zap.InfoLevel, "recognized and used environment variable",

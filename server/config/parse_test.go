@@ -44,8 +44,8 @@ func starts() []start {
 		{args: "--max-request-bytes -1", code: 2, line: `invalid value "-1" for flag -max-request-bytes: parse error`},
 		{args: "--grpc-keepalive-min-time 5", code: 2,
 			line: `invalid value "5" for flag -grpc-keepalive-min-time: parse error`},
-		{args: "--quota-backend-bytes=2GiB", code: 2,
-			line: `invalid value "2GiB" for flag -quota-backend-bytes: parse error`},
+		{args: "--quota-backend-bytes=2GB", code: 2,
+			line: `invalid value "2GB" for flag -quota-backend-bytes: parse error`},
 		{args: "--max-concurrent-streams=x", code: 2,
 			line: `invalid value "x" for flag -max-concurrent-streams: strconv.ParseUint: parsing "x": invalid syntax`},
 		{args: "--max-concurrent-streams=4294967296", code: 2, line: `invalid value "4294967296" for flag ` +
@@ -138,8 +138,8 @@ func starts() []start {
 
 		{file: "heartbeat-interval: 0", code: verify, err: "--heartbeat-interval must be >0 (set to 0ms)"},
 		{file: "initial-cluster-state: foo", code: verify, err: `unexpected clusterState "foo"`},
-		{file: "log-outputs: stderr", code: verify, err: "error unmarshaling JSON: while decoding JSON: json: cannot " +
-			"unmarshal string into Go struct field X of type []string"},
+		{own: true, file: "log-outputs: {a: b}", code: verify, err: "invalid value for log-outputs in the " +
+			"configuration file: want a list of strings or a comma-separated string"},
 		{file: "listen-client-urls: foo", code: 1,
 			line: "unexpected error setting up listen-client-urls: URL scheme must be http, https, unix, or unixs: foo"},
 		{file: "advertise-client-urls: foo", code: 1,

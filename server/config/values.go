@@ -7,46 +7,8 @@ import (
 	"net"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 )
-
-// errParse is what the standard flag package says about a number that is none; our own number types say
-// the same, as etcd's do.
-var errParse = errors.New("parse error")
-
-// unitValue is a number of units that is kept as a duration: milliseconds, seconds.
-type unitValue struct {
-	d    *time.Duration
-	unit time.Duration
-}
-
-func (v unitValue) String() string {
-	if v.d == nil {
-		return ""
-	}
-	return strconv.FormatInt(int64(*v.d/v.unit), 10)
-}
-
-func (v unitValue) Set(text string) error {
-	n, err := strconv.ParseUint(text, 0, strconv.IntSize)
-	if err != nil {
-		return numberError(err)
-	}
-	if n > uint64(1<<63-1)/uint64(v.unit) {
-		return errors.New("value out of range")
-	}
-	*v.d = time.Duration(n) * v.unit
-	return nil
-}
-
-func numberError(err error) error {
-	if errors.Is(err, strconv.ErrRange) {
-		return errors.New("value out of range")
-	}
-	return errParse
-}
 
 // tuneValue collects settings, several to a flag or one to each.
 type tuneValue struct{ list *[]string }
@@ -65,25 +27,6 @@ func (v tuneValue) Set(text string) error {
 		}
 		*v.list = append(*v.list, pair)
 	}
-	return nil
-}
-
-// uint32Value passes strconv's own error on, as etcd does for --max-concurrent-streams.
-type uint32Value struct{ n *uint32 }
-
-func (v uint32Value) String() string {
-	if v.n == nil {
-		return ""
-	}
-	return strconv.FormatUint(uint64(*v.n), 10)
-}
-
-func (v uint32Value) Set(text string) error {
-	n, err := strconv.ParseUint(text, 0, 32)
-	if err != nil {
-		return err
-	}
-	*v.n = uint32(n)
 	return nil
 }
 

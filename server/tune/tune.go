@@ -26,24 +26,24 @@ const (
 
 const usage = `Usage: sluice tune [flags] [name ...] [name=value ...]
 
-Shows the settings that can be changed while a member runs, and changes them: all that are given, or none.
-A change holds until the member ends; the flag of the same name, or --tune, makes it last.
+Shows or changes the tunable settings of a running member. If any value is invalid, nothing changes.
+A change lasts until the member stops. To keep it, set the flag, variable or file key of the same name.
 
   sluice tune                                   all settings of the member in ./default.etcd
   sluice tune --data-dir /var/lib/etcd mailbox-persist=128 batch-propose-bytes=2MiB
   sluice tune --endpoint https://host:2379 --user root:secret commit-apply-gap
 
 Flags:
-  --data-dir DIR      data directory of a member of this machine (ETCD_DATA_DIR, else default.etcd)
+  --data-dir DIR      data directory of a member on this machine (ETCD_DATA_DIR, else default.etcd)
   --endpoint URL      client URL of a member, instead of its data directory
-  --user NAME:PASS    root, where authentication is enabled (ETCDCTL_USER)
-  --token TOKEN       the same by a token that root was given
-  --cacert FILE       authority of the member's certificate
-  --cert FILE         certificate to show, and
-  --key FILE          its key
+  --user NAME:PASS    root credentials, if authentication is enabled (ETCDCTL_USER)
+  --token TOKEN       root token, instead of --user
+  --cacert FILE       CA for verifying the member's certificate
+  --cert FILE         client certificate
+  --key FILE          private key for --cert
   --insecure-skip-tls-verify
                       do not check the member's certificate
-  --timeout TIME      for the whole call (10s)
+  --timeout TIME      timeout of the whole command (10s)
   -o FORM             table or json (table)
 `
 

@@ -1,0 +1,109 @@
+package config
+
+import (
+	"fmt"
+	"math"
+	"reflect"
+	"slices"
+	"strings"
+
+	"sluice/runtime/settings"
+)
+
+// scalar holds the value of a setting that has no field in Config. The setting's type selects the field in use.
+type scalar struct {
+	number int64
+	text   string
+	on     bool
+}
+
+// Default returns the settings of a start without arguments. Fields in which 0 selects the default are left at 0.
+func Default() *Config {
+	c := &Config{FeatureGates: defaultGates(), scalars: map[string]*scalar{}}
+	for s := range settings.All() {
+		if s.Field == "" {
+			c.scalars[s.Name] = new(scalar)
+		}
+		if !s.ZeroIsDefault {
+			c.setDefault(s)
+		}
+	}
+	return c
+}
+
+func (c *Config) setDefault(s settings.Spec) {
+	if s.Default == "" {
+		return
+	}
+	if err := c.flagValue(s).Set(s.Default); err != nil {
+		panic(fmt.Sprintf("config: default %q of %s: %v", s.Default, s.Name, err))
+	}
+}
+
+// field returns the variable that holds a setting.
+func (c *Config) field(s settings.Spec) reflect.Value {
+	if s.Field != "" {
+		v := reflect.ValueOf(c).Elem()
+		for name := range strings.SplitSeq(s.Field, ".") {
+			if v = v.FieldByName(name); !v.IsValid() {
+				panic(fmt.Sprintf("config: setting %s names the unknown field %s", s.Name, s.Field))
+			}
+		}
+		return v
+	}
+	switch v := c.scalars[s.Name]; {
+	case v == nil: // c is a struct literal
+		return Default().field(s)
+	case s.Type.Numeric():
+		return reflect.ValueOf(&v.number).Elem()
+	case s.Type == settings.Bool:
+		return reflect.ValueOf(&v.on).Elem()
+	default:
+		return reflect.ValueOf(&v.text).Elem()
+	}
+}
+
+// Number returns the value of a numeric setting, or its default where 0 selects that. Durations are in nanoseconds.
+// Like Bool and Text, it does not include changes made by --tune, and it panics if the table has no such setting.
+func (c *Config) Number(name string) int64 {
+	s := settings.MustLookup(name)
+	switch field := c.field(s); {
+	case field.IsZero() && s.ZeroIsDefault:
+		return s.DefaultNumber()
+	case field.CanUint():
+		return int64(min(field.Uint(), math.MaxInt64))
+	default:
+		return field.Int()
+	}
+}
+
+// Bool returns the value of a boolean setting.
+func (c *Config) Bool(name string) bool { return c.field(settings.MustLookup(name)).Bool() }
+
+// Text returns the value of any setting as text. Callers that show it must check Spec.Secret.
+func (c *Config) Text(name string) string {
+	s := settings.MustLookup(name)
+	if s.Type.Numeric() {
+		return s.Type.Format(c.Number(name))
+	}
+	return c.flagValue(s).String()
+}
+
+// StartupChanges returns the values that reach a new member through its settings registry: those of --tune, and the
+// tunable settings that were given and have no field in Config.
+func (c *Config) StartupChanges() []settings.Change {
+	var changes []settings.Change
+	for _, pair := range c.Tune {
+		name, value, _ := strings.Cut(pair, "=")
+		changes = append(changes, settings.Change{Name: name, Value: value})
+	}
+	for s := range settings.All() {
+		overridden := slices.ContainsFunc(changes, func(x settings.Change) bool { return x.Name == s.Name })
+		if s.Tunable && s.Field == "" && c.given(s.Name) && !overridden {
+			changes = append(changes, settings.Change{Name: s.Name, Value: c.Text(s.Name)})
+		}
+	}
+	return changes
+}
+
+func (c *Config) given(name string) bool { return c.Origin(name) != settings.FromDefault }

@@ -1,0 +1,141 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.uber.org/zap"
+
+	"sluice/runtime/settings"
+)
+
+// CheckFlag reports whether the daemon has a flag of this name and whether value fits its type and bounds. It does
+// not check rules that involve several settings.
+func CheckFlag(name, value string) error {
+	c := Default()
+	f := flagSet(c, new(bool)).Lookup(name)
+	if f == nil {
+		return fmt.Errorf("unknown setting %q; sluice --help lists them", name)
+	}
+	s, inTable := settings.Lookup(name)
+	if err := f.Value.Set(value); err != nil {
+		return fmt.Errorf("%s=%s: %w", name, value, explain(s, value, err))
+	}
+	for _, change := range c.StartupChanges() {
+		if tuned, _ := settings.Lookup(change.Name); !tuned.Tunable {
+			return fmt.Errorf("%q is not a tunable setting", change.Name)
+		}
+		if err := CheckFlag(change.Name, change.Value); err != nil {
+			return err
+		}
+	}
+	if !inTable {
+		return nil
+	}
+	return new(Outcome).checkSetting(c, s)
+}
+
+// checkTable checks every setting against its table entry.
+func (o *Outcome) checkTable(c *Config) error {
+	for s := range settings.All() {
+		if err := o.checkSetting(c, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (o *Outcome) checkSetting(c *Config, s settings.Spec) error {
+	if s.Type.Numeric() {
+		return o.checkBounds(s, c.Number(s.Name))
+	}
+	text := c.Text(s.Name)
+	if s.Choices == nil || slices.Contains(s.Choices, text) {
+		return nil
+	}
+	if s.Startup != settings.AnyValue {
+		return fmt.Errorf("--%s must be %s (set to %q)", s.Name, validValues(s), text)
+	}
+	if text != "" {
+		o.noEffect(s.Name, fmt.Sprintf("%q is not %s; using %s", text, validValues(s), s.Default))
+	}
+	return nil
+}
+
+func (o *Outcome) checkBounds(s settings.Spec, n int64) error {
+	reject := func(rule string) error {
+		return fmt.Errorf("--%s must be %s (set to %s)", s.Name, rule, s.Type.Format(n))
+	}
+	switch low, high := s.Bounds(); {
+	case low <= n && n <= high:
+		return nil
+	case s.Startup == settings.Strict:
+		return reject(validValues(s))
+	case s.Startup == settings.AnyPositive && n <= 0:
+		return reject(">0")
+	case s.Startup == settings.AnyNonNegative && n < 0:
+		return reject(">=0")
+	case n != 0: // the stages read 0 as their default
+		o.note(zap.WarnLevel, "setting is outside its documented range", zap.String("setting", s.Name),
+			zap.String("value", s.Type.Format(n)), zap.String("range", validValues(s)))
+	}
+	return nil
+}
+
+// validValues describes a setting's bounds or choices. It is empty if there are none.
+func validValues(s settings.Spec) string {
+	switch {
+	case s.Min != "" && s.Max != "":
+		return s.Min + " to " + s.Max
+	case s.Min != "":
+		return ">=" + s.Min
+	case s.Max != "":
+		return "<=" + s.Max
+	}
+	return strings.Join(s.Choices, " or ")
+}
+
+// warnIneffective logs each setting that was changed from its default to no effect.
+func (o *Outcome) warnIneffective(c *Config) {
+	defaults := Default()
+	for s := range settings.All() {
+		switch {
+		case !c.given(s.Name) || c.Text(s.Name) == defaults.Text(s.Name):
+		case s.NoEffect != "":
+			o.noEffect(s.Name, s.NoEffect)
+		case s.Requires != "" && !c.enabled(s.Requires):
+			o.noEffect(s.Name, "it requires "+requirement(s))
+		}
+	}
+	for _, g := range gateSpecs {
+		if g.noEffect != "" && c.FeatureGates.Enabled(g.Name) != g.Enabled {
+			o.noEffect(g.Name, g.noEffect)
+		}
+	}
+	for _, name := range obsoleteFlags {
+		if c.given(name) {
+			o.noEffect(name, "the flag is obsolete")
+		}
+	}
+}
+
+func (o *Outcome) noEffect(name, reason string) {
+	o.note(zap.WarnLevel, "setting has no effect", zap.String("setting", name), zap.String("reason", reason))
+}
+
+// enabled reports whether a boolean setting or a feature gate is on.
+func (c *Config) enabled(name string) bool {
+	if _, ok := settings.Lookup(name); ok {
+		return c.Bool(name)
+	}
+	return c.FeatureGates.Enabled(name)
+}
+
+// requirement spells Spec.Requires as a flag.
+func requirement(s settings.Spec) string {
+	if _, ok := settings.Lookup(s.Requires); ok {
+		return "--" + s.Requires
+	}
+	return "--feature-gates=" + s.Requires + "=true"
+}
