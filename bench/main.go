@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -27,8 +28,26 @@ func main() {
 	}
 }
 
+const usage = `Usage: bench [command] [flags]
+
+Commands:
+  stages        load Sluice and show the time spent in each stage (the default)
+  sweep         vary one or two of Sluice's settings and compare the results
+  compare       run workloads against both Sluice and etcd
+  interference  measure short requests while long operations run
+  check         run etcdctl check perf and check datascale
+  local         start a cluster on this machine
+
+Run 'bench COMMAND -h' for a command's flags.
+
+`
+
 // run is the command: the first argument names what to do, unless it is a flag of stages.
 func run(ctx context.Context, args []string) error {
+	if len(args) > 0 && slices.Contains([]string{"h", "help"}, strings.TrimLeft(args[0], "-")) {
+		fmt.Fprint(os.Stderr, usage)
+		args = []string{"-h"}
+	}
 	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
 		args = append([]string{"stages"}, args...)
 	}

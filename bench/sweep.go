@@ -13,6 +13,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/stats"
+	"sluice/server/config"
 )
 
 // Axis is one setting of the daemon that a sweep varies.
@@ -42,6 +43,11 @@ func parseSweep(args []string) (sweepOptions, error) {
 		axis := Axis{strings.TrimLeft(name, "-"), strings.Split(values, ",")}
 		if !ok || axis.Flag == "" || slices.Contains(axis.Values, "") {
 			return errors.New("want flag=value,value")
+		}
+		for _, value := range axis.Values {
+			if err := config.CheckFlag(axis.Flag, value); err != nil {
+				return err
+			}
 		}
 		o.axes = append(o.axes, axis)
 		return nil

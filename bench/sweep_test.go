@@ -57,8 +57,9 @@ func TestSweep(t *testing.T) {
 	if data, err := os.ReadFile(page); err != nil || !bytes.Contains(data, []byte("mailbox-persist (down) by mailbox-apply (across)")) {
 		t.Errorf("the page: %v", err)
 	}
-	out, err := sweep("-vary", "mailbox-persist=1,none", "-ops", "100", "-clients", "4", "-rounds", "1", "-against", file)
-	if err == nil || !strings.Contains(err.Error(), "mailbox-persist=none") {
+	out, err := sweep("-vary", "heartbeat-interval=100,900", "-ops", "100", "-clients", "4",
+		"-rounds", "1", "-against", file)
+	if err == nil || !strings.Contains(err.Error(), "heartbeat-interval=900") {
 		t.Errorf("a value that the daemon refuses: %v", err)
 	}
 	if !strings.Contains(out, "Against ") || !strings.Contains(out, "throughput ops/s") {
@@ -89,10 +90,24 @@ func TestStagesOfCluster(t *testing.T) {
 	}
 }
 
+func TestSweepAcceptsTheDaemonsSpellings(t *testing.T) {
+	for _, axis := range []string{
+		"batch-propose=1,4096", "read-budget-bytes=0,256MiB", "tune=flight-bytes=1KiB,flight-bytes=512KiB",
+		"trace-slow=0,50ms", "transport=native,grpc-go",
+	} {
+		if o, err := parseSweep([]string{"-vary", axis}); err != nil || len(o.points()) != 2 {
+			t.Errorf("%s: %d points, error %v", axis, len(o.points()), err)
+		}
+	}
+}
+
 func TestSweepRefuses(t *testing.T) {
 	for _, args := range []string{
-		"-vary x", "-vary =1", "-vary a=", "-vary a=1,,2", "-vary a=1 -vary b=1 -vary c=1", "-rounds 0", "-clients 0",
+		"-vary x", "-vary =1", "-vary a=", "-vary a=1,,2", "-rounds 0", "-clients 0",
 		"-members 0", "-workload none", "-ops 3", "more",
+		"-vary batch-apply=1 -vary batch-watch=1 -vary batch-expire=1",
+		"-vary mailbox=1", "-vary mailbox-persist=1,none", "-vary batch-propose=0,1", "-vary tune=name=a",
+		"-vary tune=flight-bytes=big", "-vary transport=native,http",
 	} {
 		if _, err := parseSweep(strings.Fields(args)); err == nil {
 			t.Errorf("%q is accepted", args)
