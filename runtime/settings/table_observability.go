@@ -48,12 +48,13 @@ var loggingSpecs = []Spec{
 	{
 		Name: "warning-apply-duration", Type: Duration, Default: "100ms", Field: "WarnApplyDuration",
 		Min: "0s", Max: "1h", Startup: AnyValue, Tunable: true,
-		Help: "Log a warning when applying an entry or serving a read takes longer than this.",
+		Help: "Log a warning when applying an entry or serving a read takes longer than this. " +
+			"At start-up, 0 selects the default.",
 	},
 	{
 		Name: "warning-unary-request-duration", Type: Duration, Default: "300ms", Field: "WarnUnaryDuration",
 		Min: "0s", Max: "1h", Startup: AnyValue, Tunable: true,
-		Help: "Log a warning when a unary request takes longer than this.",
+		Help: "Log a warning when a unary request takes longer than this. At start-up, 0 selects the default.",
 	},
 }
 

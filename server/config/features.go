@@ -52,7 +52,7 @@ var gateSpecs = []gateSpec{
 	},
 	{
 		Gate:     Gate{GateFastLeaseKeepAlive, "BETA", true},
-		noEffect: "renewing a known lease never waits for the applied index",
+		noEffect: "Sluice always renews leases as if the gate were on",
 	},
 	{
 		Gate: Gate{GateInitialCorruptCheck, "ALPHA", false},

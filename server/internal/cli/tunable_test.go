@@ -2,21 +2,25 @@ package cli
 
 import (
 	"encoding/json"
+	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 )
 
-// tune runs the verb in the daemon's directory.
+// tune runs sluice tune in the daemon's directory.
 func (p *process) tune(args ...string) (code int, stdout, stderr string) {
 	p.t.Helper()
 	cmd := command(p.t, p.dir, []string{"ETCD_DATA_DIR=data"}, append([]string{"tune"}, args...)...)
@@ -28,7 +32,7 @@ func (p *process) tune(args ...string) (code int, stdout, stderr string) {
 	return cmd.ProcessState.ExitCode(), out.String(), errs.String()
 }
 
-// setting reads one through the verb.
+// setting reads one setting with sluice tune.
 func (p *process) setting(name string) settings.Value {
 	p.t.Helper()
 	code, stdout, stderr := p.tune("-o", "json", name)
@@ -39,8 +43,8 @@ func (p *process) setting(name string) settings.Value {
 	return list[0]
 }
 
-// The verb shows every setting with its origin and changes several at once, which is logged; what is wrong is told
-// and changes nothing.
+// sluice tune shows each setting with its origin, and changes and logs several at once. An invalid change is reported
+// and has no effect.
 func TestTune(t *testing.T) {
 	p := launch(t, t.TempDir(), []string{"ETCD_MAILBOX_WATCH=77"}, "http",
 		"--mailbox-propose=123", "--tune=batch-propose=99,commit-apply-gap=4000", "--metrics=extensive")
@@ -106,7 +110,7 @@ func TestTuneAsRoot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer c.Close()
+	defer func() { _ = c.Close() }()
 	ctx := t.Context()
 	for _, do := range []func() error{
 		func() error { _, err := c.UserAdd(ctx, "root", "secret"); return err },
@@ -153,7 +157,7 @@ func TestLongDataDir(t *testing.T) {
 	}
 }
 
-// Settings at the start that make no sense end the process before the member runs.
+// An invalid --tune value ends the process before the member runs.
 func TestTuneFlagIsChecked(t *testing.T) {
 	p := launch(t, t.TempDir(), nil, "http", "--tune=mailbox-persist=0")
 	line := p.await("failed to verify flags")
@@ -162,5 +166,66 @@ func TestTuneFlagIsChecked(t *testing.T) {
 	}
 	if status := p.status(); status.ExitStatus() != 1 {
 		t.Errorf("exit status %d", status.ExitStatus())
+	}
+}
+
+// Every tunable number in the table is bound to a stage, starts at the table's default, and follows its flag.
+func TestRunningMemberMatchesTheTable(t *testing.T) {
+	for _, origin := range []settings.Origin{settings.FromDefault, settings.FromFlag} {
+		var flags []string
+		want := map[string]string{}
+		for s := range settings.All() {
+			switch {
+			case !s.Tunable:
+			case !s.Type.Numeric():
+				want[s.Name] = s.Default
+			case origin == settings.FromDefault:
+				want[s.Name] = s.Type.Format(s.DefaultNumber())
+			default:
+				_, high := s.Bounds()
+				want[s.Name] = s.Type.Format(high - int64(len(want)) - 1) // distinct, to detect crossed bindings
+				flags = append(flags, "--"+s.Name+"="+want[s.Name])
+			}
+		}
+		p := launch(t, t.TempDir(), nil, "http", flags...)
+		p.await("successfully notified init daemon")
+		_, stdout, stderr := p.tune("-o", "json")
+		var got []settings.Value
+		if err := json.Unmarshal([]byte(stdout), &got); err != nil || len(got) != len(want) {
+			t.Fatalf("got %d tunable settings, want %d: %v %s", len(got), len(want), err, stderr)
+		}
+		for _, v := range got {
+			if v.Value != want[v.Name] || v.Unit.Numeric() && v.Origin != origin {
+				t.Errorf("%s is %s from %s, want %s from %s", v.Name, v.Value, v.Origin, want[v.Name], origin)
+			}
+		}
+		p.stop(syscall.SIGTERM)
+	}
+}
+
+func TestStartupValueAboveTheMaximumExtendsTheRange(t *testing.T) {
+	p := launch(t, t.TempDir(), nil, "http", "--raft-uncommitted-bytes=1GiB")
+	p.await("successfully notified init daemon")
+	if got := p.setting("raft-uncommitted-bytes"); got.Value != "1GiB" || got.Max != "1GiB" {
+		t.Errorf("got %+v", got)
+	}
+}
+
+func TestRaftReadTimeoutReachesThePeerListener(t *testing.T) {
+	longtest.Only(t)
+	const timeout = 7 * time.Second
+	p := launch(t, t.TempDir(), nil, "http", "--raft-read-timeout="+timeout.String())
+	address := p.await("serving peer traffic")["address"].(string)
+	start := time.Now()
+	conn, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	if err := conn.SetDeadline(start.Add(time.Minute)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := io.ReadAll(conn); err != nil || time.Since(start) < timeout {
+		t.Errorf("an idle connection ended after %v with error %v, want at least %v", time.Since(start), err, timeout)
 	}
 }

@@ -60,7 +60,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 		return err
 	}
 	for _, s := range d.peers {
-		s.listener = peer.Listener(s.listener)
+		s.listener = peer.ListenerWithTimeouts(s.listener, d.cfg.RaftReadTimeout, d.cfg.RaftWriteTimeout)
 	}
 	d.log.Info("configuring client listeners", zap.Strings("listen-client-urls", c.ListenClientURLs.Strings()))
 	d.warnPlaintext()

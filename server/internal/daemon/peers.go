@@ -26,7 +26,8 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 		Version: config.Version, Sluice: config.Own, ElectionTimeout: c.Election,
 		TLS: d.dialTLS, LocalAddr: d.localAddr(),
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases,
-		ControlBatches: c.Mailboxes.PeerControl, LogBatches: c.Mailboxes.PeerLog, SnapshotKeep: snapshotKeep(c),
+		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
+		ReadTimeout: c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout, SnapshotKeep: snapshotKeep(c),
 		Logger: d.log.Named("peer"), Metrics: d.metrics.Peers,
 	})
 	if err != nil {
@@ -65,7 +66,7 @@ func localAddress(c *config.Config) string {
 	}
 	for _, u := range c.AdvertisePeerURLs {
 		ip := net.ParseIP(u.Hostname())
-		if ip != nil && !ip.IsUnspecified() {
+		if ip != nil && !ip.IsUnspecified() && !ip.IsLoopback() {
 			return ip.String()
 		}
 	}

@@ -55,7 +55,8 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 	}
 	return otlp.New(otlp.Config{
 		HTTP: c.Trace.Exporter == config.ExporterHTTP, Address: c.TracingAddress, TLS: secure, Headers: c.Trace.Headers,
-		Service: c.TracingServiceName, Instance: instance, Version: config.Own, Queue: c.Trace.SpanQueue,
+		Service: c.TracingServiceName, Instance: instance, Version: config.Own,
+		Queue:  int(c.Number("trace-span-queue")),
 		Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
 	})
 }

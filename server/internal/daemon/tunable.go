@@ -1,77 +1,38 @@
 package daemon
 
 import (
-	"strings"
 	"time"
 
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 )
 
-const (
-	warningMax    = time.Hour
-	readBudgetMax = 1 << 40
-	peerRoomMax   = 1 << 16
-)
+// tuned returns the start-up values that are applied through the settings registry.
+func (d *Daemon) tuned() []settings.Change { return d.cfg.StartupChanges() }
 
-// tuned are the settings that --tune gives.
-func (d *Daemon) tuned() []settings.Change {
-	var list []settings.Change
-	for _, pair := range d.cfg.Tune {
-		name, value, _ := strings.Cut(pair, "=")
-		list = append(list, settings.Change{Name: name, Value: value})
-	}
-	return list
-}
-
-// tunable are the settings of what surrounds the member.
+// tunable binds the tunable settings that the member does not own.
 func (d *Daemon) tunable() []settings.Setting {
-	s, m, t := d.clients, d.member, d.transport
-	return append(d.traceSettings(), []settings.Setting{
-		settings.Number("read-budget-bytes", settings.Bytes, 1, readBudgetMax,
-			"Bytes of answers being built or sent at one time.", s.ReadBudget, s.SetReadBudget),
-		settings.Number("warning-apply-duration", settings.Duration, 0, int64(warningMax),
-			"Entries and reads that take longer are logged.",
-			func() int64 { return int64(m.WarningDuration()) },
-			func(n int64) {
-				m.SetWarningDuration(time.Duration(n))
-				s.SetWarnings(s.WarnUnary(), time.Duration(n))
-			}),
-		settings.Number("warning-unary-request-duration", settings.Duration, 0, int64(warningMax),
-			"Unary calls that take longer are logged.",
-			func() int64 { return int64(s.WarnUnary()) },
-			func(n int64) { s.SetWarnings(time.Duration(n), s.WarnApply()) }),
-		settings.Number("mailbox-peer-control", settings.Messages, 1, peerRoomMax,
-			"Batches without log entries that wait for each other member.",
-			func() int64 { control, _ := t.Room(); return int64(control) },
-			func(n int64) { _, log := t.Room(); t.SetRoom(int(n), log) }),
-		settings.Number("mailbox-peer-log", settings.Messages, 1, peerRoomMax,
-			"Batches of log entries that wait for each other member.",
-			func() int64 { _, log := t.Room(); return int64(log) },
-			func(n int64) { control, _ := t.Room(); t.SetRoom(control, int(n)) }),
-	}...)
-}
-
-// traceSettings say what is told of.
-func (d *Daemon) traceSettings() []settings.Setting {
-	t := d.tracer
+	s, m, peers, t := d.clients, d.member, d.transport, d.tracer
+	controlLane := func() int { n, _ := peers.Room(); return n }
+	logLane := func() int { _, n := peers.Room(); return n }
 	return []settings.Setting{
-		settings.Number("trace-slow", settings.Duration, 0, int64(time.Hour),
-			"Requests that take longer are told of whole. 0 is none.",
-			func() int64 { slow, _, _, _ := t.Settings(); return int64(slow) },
-			func(n int64) { t.SetSlow(time.Duration(n)) }),
-		settings.Number("trace-queued", settings.Duration, 0, int64(time.Hour),
-			"Requests that wait longer for propose are told of whole. 0 is none.",
-			func() int64 { _, queued, _, _ := t.Settings(); return int64(queued) },
-			func(n int64) { t.SetQueued(time.Duration(n)) }),
-		settings.Number("distributed-tracing-sampling-rate", settings.PerMillion, 0, 1_000_000,
-			"Requests that are sampled, of a million whose client has not decided it.",
-			func() int64 { _, _, samples, _ := t.Settings(); return int64(samples) },
-			func(n int64) { t.SetSamples(int(n)) }),
-		settings.Number("trace-spans-per-second", settings.PerSecond, 0, 10_000_000,
-			"Spans that sampling may make in a second. 0: nothing is sampled.",
-			func() int64 { _, _, _, spans := t.Settings(); return int64(spans) },
-			func(n int64) { t.SetSpansPerSecond(int(n)) }),
+		settings.Bind("read-budget-bytes", s.ReadBudget, s.SetReadBudget),
+		settings.Bind("warning-apply-duration", m.WarningDuration, func(limit time.Duration) {
+			m.SetWarningDuration(limit)
+			s.SetWarnings(s.WarnUnary(), limit)
+		}),
+		settings.Bind("warning-unary-request-duration", s.WarnUnary,
+			func(limit time.Duration) { s.SetWarnings(limit, s.WarnApply()) }),
+		settings.Bind("mailbox-peer-control", controlLane, func(n int) { peers.SetRoom(n, logLane()) }),
+		settings.Bind("mailbox-peer-log", logLane, func(n int) { peers.SetRoom(controlLane(), n) }),
+		settings.Bind("trace-slow",
+			func() time.Duration { slow, _, _, _ := t.Settings(); return slow }, t.SetSlow),
+		settings.Bind("trace-queued",
+			func() time.Duration { _, queued, _, _ := t.Settings(); return queued }, t.SetQueued),
+		settings.Bind("distributed-tracing-sampling-rate",
+			func() int { _, _, samples, _ := t.Settings(); return samples }, t.SetSamples),
+		settings.Bind("trace-spans-per-second",
+			func() int { _, _, _, spans := t.Settings(); return spans }, t.SetSpansPerSecond),
 	}
 }
 
