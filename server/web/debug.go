@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"net/http/pprof"
 	"os"
 	goruntime "runtime"
 	"syscall"
@@ -63,16 +62,4 @@ func (w *Web) vars(rw http.ResponseWriter, r *http.Request) {
 		separator = ",\n"
 	}
 	fmt.Fprint(rw, "\n}\n")
-}
-
-// profiles serves /debug/pprof. The sampling of mutexes is main's to switch on: it is the process's.
-func profiles(mux *http.ServeMux) {
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
-	mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	for _, name := range []string{"heap", "goroutine", "threadcreate", "block", "mutex"} {
-		mux.Handle("/debug/pprof/"+name, pprof.Handler(name))
-	}
 }
