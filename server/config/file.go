@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,6 +99,9 @@ func (o *Outcome) setFromFile(c *Config, s settings.Spec, n node) error {
 			o.note(zap.WarnLevel, "duration without a unit is read as nanoseconds; add a unit such as ms or s",
 				zap.String("setting", s.Name), zap.String("value", text))
 		}
+	}
+	if seconds, err := strconv.ParseUint(n.resolved, 10, 64); err == nil && s.Type == settings.Seconds {
+		text = strconv.FormatUint(min(seconds, math.MaxInt64/uint64(time.Second)), 10) // a huge number means forever
 	}
 	if err := c.flagValue(s).Set(text); err != nil {
 		return fmt.Errorf("%q: %w", n.text, explain(s, text, err))

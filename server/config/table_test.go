@@ -132,6 +132,7 @@ func TestAcceptedValues(t *testing.T) {
 		{file: "initial-cluster-state: ''", want: "initial-cluster-state=new"},
 		{file: "log-outputs: []", want: "log-outputs=default"},
 		{file: "snapshot-count: ''", want: "snapshot-count=10000"},
+		{file: "auth-token-ttl: 9999999999", want: "auth-token-ttl=2562047h47m16s"},
 		{file: "auth-token:", want: "auth-token=simple"},
 		{file: "auth-token: ''", want: "auth-token="},
 		{file: "initial-cluster: ''", want: "initial-cluster="},
