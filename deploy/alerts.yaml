@@ -10,7 +10,8 @@ groups:
           summary: Mailbox {{ $labels.mailbox }} of {{ $labels.instance }} is nearly full.
           description: The stage behind it takes less than it is given. Look at /pipeline for which one is slow.
       - alert: SluiceSendersWait
-        expr: rate(sluice_mailbox_blocked_sends_total[5m]) > 10
+        # A compaction waits for apply-work by design.
+        expr: rate(sluice_mailbox_blocked_sends_total{mailbox!="apply-work"}[5m]) > 10
         for: 10m
         labels: {severity: warning}
         annotations:

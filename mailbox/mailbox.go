@@ -14,6 +14,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -48,6 +49,8 @@ type Mailbox[T any] struct {
 	wake chan struct{} // fixed at New; capacity 1, a token means "look again"
 	now  func() int64  // fixed at New; monotonic nanoseconds
 	base time.Time     // fixed at New; origin of now
+
+	observer atomic.Pointer[func(context.Context)] // written by ObserveBlocking, read by senders
 
 	mu       sync.Mutex // guards all below; held for a few instructions only
 	capacity int
@@ -142,6 +145,7 @@ func (s Sender[T]) Send(ctx context.Context, msg T) error {
 // Leave is Send for what the receiver need not look at yet: it finds the message when something else wakes it,
 // at the latest when the mailbox is half full. Nudge wakes it after all.
 func (s Sender[T]) Leave(ctx context.Context, msg T) error {
+	s.observe(ctx)
 	m := s.m
 	var size int64
 	if m.size != nil {
@@ -191,6 +195,16 @@ func (s Sender[T]) Leave(ctx context.Context, msg T) error {
 	return nil
 }
 
+// ObserveBlocking arranges for fn to be called before every send or reservation with the policy Wait, whether or not
+// the mailbox is full. fn runs on the sender's goroutine, with its context. Tests use it to find possible deadlocks.
+func (m *Mailbox[T]) ObserveBlocking(fn func(context.Context)) { m.observer.Store(&fn) }
+
+func (s Sender[T]) observe(ctx context.Context) {
+	if fn := s.m.observer.Load(); fn != nil && s.full == Wait {
+		(*fn)(ctx)
+	}
+}
+
 // Nudge makes the receiver look at what was left.
 func (s Sender[T]) Nudge() { s.m.signal() }
 
@@ -232,6 +246,7 @@ type Slot[T any] struct{ m *Mailbox[T] }
 // Reserve waits for a place for one message and holds it, so that an answer that flows back always finds
 // room. Bytes are not reserved: a slot's message may exceed the byte limit. Errors as Send with Wait.
 func (s Sender[T]) Reserve(ctx context.Context) (Slot[T], error) {
+	s.observe(ctx)
 	m := s.m
 	m.mu.Lock()
 	if m.closed {

@@ -149,6 +149,7 @@ func (c *cluster) start(i int) *Member {
 		c.t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
+	enforceEdges(c.t, m)
 	m.Start(ctx)
 	c.members[i], c.cancels[i] = m, cancel
 	c.reachable.Store(c.configs[i].AdvertisePeerURLs[0], m)

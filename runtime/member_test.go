@@ -45,6 +45,7 @@ func run(t *testing.T, cfg Config) *Member {
 	if err != nil {
 		t.Fatal(err)
 	}
+	enforceEdges(t, m)
 	m.Start(context.Background())
 	select {
 	case <-m.Ready():

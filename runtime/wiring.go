@@ -11,7 +11,7 @@ type runFunc = func(context.Context) error
 
 // loop is a named goroutine of a member and its outgoing edges.
 //
-// The cluster tests observe the mailboxes and fail on a blocking send that is missing from sends.
+// The tests observe the mailboxes and fail on a blocking send that is missing from sends.
 type loop struct {
 	name  string
 	run   func(*Member) runFunc

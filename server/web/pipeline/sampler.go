@@ -96,7 +96,9 @@ func (s *sampler) read(r *reading) {
 	boxes, stages := s.metrics.Flow()
 	r.at, r.boxes, r.stages = s.now(), r.boxes[:0], r.stages[:0]
 	for _, b := range boxes {
-		r.boxes = append(r.boxes, b.Stats())
+		if stats := b.Stats(); !background(stats.Name) {
+			r.boxes = append(r.boxes, stats)
+		}
 	}
 	for _, st := range stages {
 		r.stages = append(r.stages, st.Read())
@@ -170,6 +172,12 @@ func (s *sampler) ago(now time.Time, d time.Duration) (found *reading) {
 		}
 	}
 	return found
+}
+
+// background reports whether a mailbox carries background work such as a compaction. Long waits are normal there, and
+// the page would report them as a stuck stage, so these mailboxes appear only in /metrics.
+func background(name string) bool {
+	return strings.HasPrefix(name, "apply-") || name == "backend-sealed" || strings.HasSuffix(name, "-snapshot")
 }
 
 func mailboxOf(now *mailbox.Stats, long, short *reading, rate func(float64) float64) Mailbox {

@@ -412,7 +412,7 @@ func (t *Transport) SetRoom(control, log int) {
 	}
 }
 
-// Mailboxes are the queues towards the members, two for each, by id.
+// Mailboxes are the queues towards the members, three for each, by id.
 func (t *Transport) Mailboxes() []mailbox.Metered {
 	var list []mailbox.Metered
 	known := t.known.Load()
@@ -420,6 +420,7 @@ func (t *Transport) Mailboxes() []mailbox.Metered {
 		for _, l := range known.peers[id].lanes {
 			list = append(list, l.box)
 		}
+		list = append(list, known.peers[id].snaps)
 	}
 	return list
 }
