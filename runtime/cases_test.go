@@ -31,7 +31,7 @@ func (c *cluster) left(id int64) (seconds []int64) {
 // restarts of everybody; a renewal brings the whole back.
 func TestBC37(t *testing.T) {
 	checkpoints := func(c *Config) { c.LeaseCheckpoint, c.LeaseCheckpointPersist = true, true }
-	inCluster(t, 3, checkpoints, func(t *testing.T, c *cluster) {
+	inClusterSized(t, costlySizes(), 3, checkpoints, func(t *testing.T, c *cluster) {
 		const ttl, interval, extra = 600, 300, 2
 		grant(t, c.members[0], 5, ttl)
 		time.Sleep(interval*time.Second + 10*time.Second) // one checkpoint has been applied

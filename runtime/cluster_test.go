@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/runtime/simnet"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
@@ -38,6 +39,20 @@ type cluster struct {
 // inCluster runs a test with n founding members, with mailboxes of each size. The network takes a millisecond
 // one way.
 func inCluster(t *testing.T, n int, change func(*Config), test func(t *testing.T, c *cluster)) {
+	t.Helper()
+	inClusterSized(t, sizes, n, change, test)
+}
+
+// costlySizes returns the mailbox sizes for expensive tests. The default form runs only size 1, which is the more
+// likely to deadlock.
+func costlySizes() map[string]Mailboxes {
+	return longtest.Pick(map[string]Mailboxes{"size 1": tiny}, sizes)
+}
+
+// inClusterSized is inCluster for the given mailbox sizes.
+func inClusterSized(
+	t *testing.T, sizes map[string]Mailboxes, n int, change func(*Config), test func(*testing.T, *cluster),
+) {
 	t.Helper()
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +89,8 @@ func (c *cluster) add(i int, boxes Mailboxes) {
 	cfg.Name, cfg.InitialCluster = fmt.Sprint("m", i+1), c.initial
 	cfg.AdvertisePeerURLs = []string{peerURL(i)}
 	cfg.AdvertiseClientURLs = []string{fmt.Sprintf("http://127.0.0.1:%d", 2000+i)}
-	cfg.SegmentBytes, cfg.MappingBytes, cfg.SnapshotCount, cfg.TickAdvance = 4<<20, 64<<20, 10_000, true
+	cfg.MappingBytes, cfg.SnapshotCount, cfg.TickAdvance = 64<<20, 10_000, true
+	cfg.SegmentBytes = longtest.Pick[int64](256<<10, 4<<20)
 	cfg.Network = func(n NetworkConfig) (Network, error) {
 		return c.net.Join(n.MemberID, n.Inbox, n.Images, n.Databases).Answer(n.Answers), nil
 	}
@@ -615,7 +631,7 @@ func TestJoinedBySnapshotIsReadySoon(t *testing.T) {
 		for i := range 200 {
 			put(t, c.members[0], fmt.Sprint("k", i), "v")
 		}
-		for range 8 {
+		for range longtest.Pick(2, 8) {
 			l, initial := c.members[c.leader()], c.initial
 			began := time.Now()
 			i := c.join(c.configs[0].Mailboxes, l)
@@ -636,7 +652,7 @@ func TestJoinedBySnapshotIsReadySoon(t *testing.T) {
 // watchers see no revision twice and none below what they have seen, and leases are there.
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 	small := func(c *Config) { c.CatchUpEntries, c.SnapshotCount = 20, 50 }
-	inCluster(t, 3, small, func(t *testing.T, c *cluster) {
+	inClusterSized(t, costlySizes(), 3, small, func(t *testing.T, c *cluster) {
 		grant(t, c.members[0], 77, 600)
 		f := c.followers()[0]
 		follower := c.members[f]

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/stages/persist/snap"
 	"sluice/stages/replicate/peer"
 )
@@ -103,7 +104,7 @@ func newDeath(n int) *death {
 // A member that dies at any point of the reception and installation of a snapshot starts again, with the old state or
 // with the new one, and comes to what the others have.
 func TestInstallSurvivesDeath(t *testing.T) {
-	for name, boxes := range sizes {
+	for name, boxes := range costlySizes() {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			bubble.Test(t, func(t *testing.T) { installAndDie(t, dir, boxes) })
@@ -136,7 +137,7 @@ func installAndDie(t *testing.T, dir string, boxes Mailboxes) {
 		time.Sleep(time.Second) // the leader sees that the last transfer is over, and keeps nothing for it
 		c.net.Isolate(c.members[f].MemberID())
 		leader := c.members[c.leaderBut(f)]
-		for range 100 {
+		for range longtest.Pick(60, 100) {
 			put(t, leader, fmt.Sprint("k", written%50), fmt.Sprint(written))
 			written++
 		}

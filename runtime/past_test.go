@@ -9,6 +9,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/replicate/peer"
 	"sluice/tracing"
 )
@@ -55,7 +56,7 @@ func TestJoinerGetsOneSnapshot(t *testing.T) {
 			return network(n)
 		}
 	}
-	inCluster(t, 3, change, func(t *testing.T, c *cluster) {
+	inClusterSized(t, costlySizes(), 3, change, func(t *testing.T, c *cluster) {
 		l := c.leader()
 		leader := c.members[l]
 		own := leader.cfg.Metrics.Own
@@ -76,7 +77,7 @@ func TestJoinerGetsOneSnapshot(t *testing.T) {
 			t.Errorf("segments keep %.0f bytes for the joiner", got)
 		}
 		close(base.allowed)
-		write(500) // while it is installed
+		write(longtest.Pick(100, 500)) // while it is installed
 		c.ready(i)
 		c.same()
 		if n := base.came.Load(); n != 1 {

@@ -16,6 +16,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/wire"
@@ -229,7 +230,7 @@ func (p *replication) applyEntry(e *raftpb.Entry, ack *replicate.ApplyAck) []wir
 // that the read gets; nothing deadlocks, whatever the sizes and the delays.
 func TestReplication(t *testing.T) {
 	for _, capacity := range []int{1, 2, 1000} {
-		for seed := range uint64(6) {
+		for seed := range longtest.Pick[uint64](1, 6) {
 			t.Run(fmt.Sprintf("capacity=%d/seed=%d", capacity, seed), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) { runReplication(t, capacity, seed) })
 			})

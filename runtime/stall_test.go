@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -183,11 +184,11 @@ func renewing(t *testing.T, m *Member, id, ttl int64) (end func()) {
 	return func() { cancel(); loop.Wait() }
 }
 
-// A disk that does not answer while 30,000 puts come: what waits is bounded, heartbeats and reads go on,
+// A disk that does not answer while thousands of puts come: what waits is bounded, heartbeats and reads go on,
 // leases neither run out wrongly nor live on; when it answers again everybody is served, each once.
 func TestStalledDisk(t *testing.T) {
 	const valueBytes, limit = 1000, 4 << 20
-	puts := 30_000
+	puts := longtest.Pick(6000, 30_000)
 	if bubble.Raced {
 		puts = 6000 // tenfold slower, and no more to see
 	}

@@ -12,6 +12,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/internal/leases"
+	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -119,11 +120,12 @@ func TestStops(t *testing.T) {
 	})
 }
 
-// A stop beside running writers, readers and watchers: what was acknowledged is there in the next life, twenty
+// A stop beside running writers, readers and watchers: what was acknowledged is there in the next life, several
 // times over, and nobody is left waiting.
 func TestRestarts(t *testing.T) {
 	everySize(t, func(t *testing.T, cfg Config, _ *faultyDisk) {
-		const lives, writers = 20, 4
+		const writers = 4
+		lives := longtest.Pick(4, 20)
 		var sure, sent [writers]int
 		for life := range lives {
 			m := run(t, cfg)
