@@ -32,7 +32,8 @@ func (s *Storage) ForceNewCluster(t *members.Table) error {
 		return err
 	}
 	if s.LastIndex() < last {
-		s.cfg.Logger.Warn("discarding log entries that are not known to be committed; they may include acknowledged writes",
+		s.cfg.Logger.Warn("discarding log entries that are not known to be committed; "+
+			"they may include acknowledged writes",
 			zap.Uint64("first-index", s.LastIndex()+1), zap.Uint64("last-index", last))
 	}
 	var changes []*raftpb.ConfChange

@@ -57,8 +57,9 @@ func (c *Config) join(ctx context.Context) (identity, error) {
 	}
 	for _, m := range existing {
 		if m.ID == f.local && len(m.ClientURLs) > 0 {
-			return identity{}, fmt.Errorf("member %s has already been bootstrapped: it took part in the cluster with a "+
-				"data directory that is not in %s any more; remove the member and add it anew", remote.Hex(m.ID), c.DataDir)
+			return identity{}, fmt.Errorf("member %s has already been bootstrapped: "+
+				"it took part in the cluster with a data directory that is not in %s any more; "+
+				"remove the member and add it anew", remote.Hex(m.ID), c.DataDir)
 		}
 	}
 	if err := c.checkJoinable(ctx, f); err != nil {
@@ -160,7 +161,8 @@ func (c *Config) checkJoinable(ctx context.Context, f identity) error {
 		}
 		if cluster = cluster.Release(); cluster.Less(low) || high.Less(cluster) {
 			c.Logger.Warn("cluster version of remote member is not compatible; leaving local member",
-				zap.String("remote-member-id", remote.Hex(v.ID)), zap.String("remote-member-cluster-version", v.Cluster),
+				zap.String("remote-member-id", remote.Hex(v.ID)),
+				zap.String("remote-member-cluster-version", v.Cluster),
 				zap.String("minimum-cluster-version-supported", low.String()),
 				zap.String("maximum-cluster-version-supported", high.String()))
 			return ErrIncompatible

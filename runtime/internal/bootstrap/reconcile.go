@@ -46,7 +46,7 @@ func (s *Storage) setCommit(index, term uint64) {
 	s.HardState.Commit = index
 }
 
-// catchUpLog makes the log writeInitialEntries at the database's consistent index if it lacks that entry or has an uncommitted entry
+// catchUpLog makes the log begin at the database's consistent index if it lacks that entry or has an uncommitted entry
 // of another term in its place. checkHistory allows this only after etcd, which applies entries while it writes them,
 // or after a run without fsync. The database is then treated like a received snapshot. Otherwise new entries would
 // reuse its indexes, and apply would skip them.

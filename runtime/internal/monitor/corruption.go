@@ -72,7 +72,9 @@ func (m *Corruption) ownHash() (remote.NeighbourHash, error) {
 	view := m.cfg.Store.View()
 	defer view.Release()
 	hash, compact, at, err := view.KV.HashKV(0)
-	return remote.NeighbourHash{Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash}, err
+	return remote.NeighbourHash{
+		Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash,
+	}, err
 }
 
 // CheckInitial compares hashes at this member's revision before it starts serving. A peer that is unreachable or
