@@ -179,6 +179,7 @@ func TestStagePanics(t *testing.T) {
 			ahead := &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(uint64(1 << 40))}}
 			box := m.persistIn.Mailbox // whose places all belong to replicate
 			box.SetCapacity(box.Stats().Capacity + 1)
+			box.ObserveBlocking(func(context.Context) {}) // this send is not part of the wiring
 			return box.Sender(mailbox.Wait).Send(context.Background(), persist.Checkpoint{Snapshot: ahead})
 		},
 		"replicate": func(m *Member) error { return m.replicate.Propose(context.Background(), nil) },

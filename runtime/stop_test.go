@@ -261,7 +261,7 @@ func TestStopClosesEveryMailbox(t *testing.T) {
 	stop(t, m)
 	for name, send := range map[string]func() error{
 		"watch":     func() error { return m.watch.Events(t.Context(), wire.EventBatch{}) },
-		"revoker":   func() error { return m.revoking.Sender(mailbox.Wait).Send(t.Context(), leases.Revocation{}) },
+		"revoker":   func() error { return m.revoking.Sender(mailbox.Refuse).Send(t.Context(), leases.Revocation{}) },
 		"replicate": func() error { return m.replicate.ReadIndex(t.Context(), 1) },
 	} {
 		if err := send(); !errors.Is(err, mailbox.ErrClosed) {

@@ -14,18 +14,19 @@ type runFunc = func(context.Context) error
 // The tests observe the mailboxes and fail on a blocking send that is missing from sends.
 type loop struct {
 	name  string
-	run   func(*Member) runFunc
+	run   func(*Member) runFunc         // nil for a goroutine that its stage starts
 	pool  func(*Member) []*watch.Worker // instead of run, for several goroutines with the same edges
 	sends []Edge                        // without From
 }
 
 func (l loop) start(m *Member) {
-	if l.pool == nil {
+	switch {
+	case l.run != nil:
 		m.loops.run(l.name, l.run(m))
-		return
-	}
-	for _, w := range l.pool(m) {
-		m.loops.run(w.Name(), w.Run)
+	case l.pool != nil:
+		for _, w := range l.pool(m) {
+			m.loops.run(w.Name(), w.Run)
+		}
 	}
 }
 
@@ -48,6 +49,9 @@ func stageLoops() []loop {
 	return []loop{
 		{name: "backend", run: func(m *Member) runFunc { return m.backend.Run }, sends: []Edge{
 			latest("apply", "requests to seal"),
+		}},
+		{name: "backend-defrag", sends: []Edge{
+			blocking("backend", "copy rounds, the switch to the new file"),
 		}},
 		{name: "watch", run: func(m *Member) runFunc { return m.watch.Run }, sends: []Edge{
 			reserved("watch-catchup", "scans, one per worker"),
@@ -183,6 +187,7 @@ func callers() loop {
 		blocking("apply", "requests to seal"),
 		blocking("watch", "create, cancel and progress requests"),
 		blocking("expire", "renewals, lease queries"),
-		blocking("backend", "hash, snapshot and defragmentation requests"),
+		blocking("backend", "hash and snapshot requests"),
+		blocking("backend-defrag", "defragmentation requests"),
 	}}
 }

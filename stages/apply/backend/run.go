@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/pprof"
 	"sync"
 	"time"
 
@@ -51,7 +52,7 @@ func (b *Backend) Run(ctx context.Context) error {
 		return mailbox.ErrClosed
 	}
 	var workers sync.WaitGroup
-	workers.Go(func() { b.defragmenter(ctx) })
+	workers.Go(func() { pprof.Do(ctx, pprof.Labels("stage", "backend-defrag"), b.defragmenter) })
 	workers.Go(b.fileCloser)
 	err := errors.New("the database writer panicked")
 	defer func() { // also after a panic, or Close would wait for ever
