@@ -77,7 +77,7 @@ func TestBC37(t *testing.T) {
 
 // Leases that ran out while no majority was there are revoked once it is back: all of them, soon, and everywhere.
 func TestBC39(t *testing.T) {
-	inCluster(t, 3, nil, func(t *testing.T, c *cluster) {
+	inClusterSized(t, costlySizes(), 3, nil, func(t *testing.T, c *cluster) {
 		const ttl, leases = 5, 100
 		for id := range int64(leases) {
 			grant(t, c.members[0], id+1, ttl)

@@ -627,7 +627,7 @@ func TestOneBecomesTwo(t *testing.T) {
 // snapshot already, and no entry follows that would say so.
 func TestJoinedBySnapshotIsReadySoon(t *testing.T) {
 	small := func(c *Config) { c.CatchUpEntries, c.SnapshotCount = 20, 50 }
-	inCluster(t, 3, small, func(t *testing.T, c *cluster) {
+	inClusterSized(t, costlySizes(), 3, small, func(t *testing.T, c *cluster) {
 		for i := range 200 {
 			put(t, c.members[0], fmt.Sprint("k", i), "v")
 		}
@@ -703,7 +703,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 // the outcome is unknown, and does not wait for the whole request timeout.
 func TestForwardedWriteWithinSnapshot(t *testing.T) {
 	small := func(c *Config) { c.CatchUpEntries, c.SnapshotCount = 20, 50 }
-	inCluster(t, 3, small, func(t *testing.T, c *cluster) {
+	inClusterSized(t, costlySizes(), 3, small, func(t *testing.T, c *cluster) {
 		f := c.followers()[0]
 		follower, leader := c.members[f], c.members[c.leader()]
 		for _, m := range c.members {

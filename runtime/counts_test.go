@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -18,7 +19,7 @@ import (
 // defaults is a configuration with the daemon's default number of entries between two snapshots.
 func defaults(tb testing.TB) Config {
 	cfg := testConfig(tb, tb.TempDir(), Mailboxes{})
-	cfg.SnapshotCount = 10_000
+	cfg.SnapshotCount, cfg.SegmentBytes = 10_000, 0
 	cfg.Logger = zap.NewNop()
 	return cfg
 }
@@ -94,14 +95,14 @@ func TestAllocationsPerPut(t *testing.T) {
 	m := run(t, defaults(t))
 	defer stop(t, m)
 	put := putter(t, m)
-	many(put, 64, 20_000)
+	puts := longtest.Pick(6400, 20_000)
+	many(put, 64, puts)
 	var before, after goruntime.MemStats
-	const puts = 20_000
 	goruntime.ReadMemStats(&before)
 	many(put, 64, puts)
 	goruntime.ReadMemStats(&after)
-	objects := float64(after.Mallocs-before.Mallocs)/puts - 3 // the request and its key are the caller's own
-	bytes := float64(after.TotalAlloc-before.TotalAlloc) / puts
+	objects := float64(after.Mallocs-before.Mallocs)/float64(puts) - 3 // the request and its key are the caller's own
+	bytes := float64(after.TotalAlloc-before.TotalAlloc) / float64(puts)
 	t.Logf("%.1f allocations, %.0f bytes per put", objects, bytes)
 	if objects > allocationsMax {
 		t.Errorf("%.1f allocations per put, at most %d are due", objects, allocationsMax)

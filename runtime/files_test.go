@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 	"testing"
+
+	"sluice/runtime/longtest"
 )
 
 func TestFileCheckIgnoresDefragmentationSegmentCutsAndPurges(t *testing.T) {
@@ -21,7 +23,7 @@ func TestFileCheckIgnoresDefragmentationSegmentCutsAndPurges(t *testing.T) {
 		}
 		result <- err
 	}()
-	for range 40 {
+	for range longtest.Pick(10, 40) {
 		put(t, m, "k", strings.Repeat("v", 1500))
 		if err := m.Defragment(ctx); err != nil {
 			t.Fatal(err)
