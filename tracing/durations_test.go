@@ -112,16 +112,3 @@ func TestTracedRequestIsShown(t *testing.T) {
 		t.Errorf("exemplars: %v", shown)
 	}
 }
-
-func gather(t *testing.T, m *Metrics) map[string]*dto.MetricFamily {
-	t.Helper()
-	list, err := m.Registry().Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	families := make(map[string]*dto.MetricFamily)
-	for _, f := range list {
-		families[f.GetName()] = f
-	}
-	return families
-}

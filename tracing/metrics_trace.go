@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"sluice/tracing/metrics"
 )
 
 // keep is why a request is told of.
@@ -69,10 +71,11 @@ func (c *counters) asked(n int, answered bool) {
 }
 
 // addExemplars links the histogram buckets that counted a request to its trace.
-func addExemplars(m *TraceMetrics, trip *Trip, pieces []piece, wall int64) {
+func addExemplars(to *TraceMetrics, trip *Trip, pieces []piece, wall int64) {
 	if !trip.Context.Valid() {
 		return
 	}
+	m := (*metrics.TraceMetrics)(to)
 	trace, at := trip.Context.TraceID(), time.Unix(0, trip.Ended+wall)
 	if d := m.MethodHistogram(trip.Method); d != nil {
 		d.Show(time.Duration(trip.Ended-trip.Arrived), trace, at)

@@ -59,13 +59,13 @@ func (t *Trails) Proposal(term, index uint64) (s Story) {
 	}
 	s.Append, s.Persist, s.Commit, s.Apply = find(t.Append), find(t.Persist), find(t.Commit), find(t.Apply)
 	if s.Append.Out != 0 {
-		s.Persisted = batchesBefore(t.Persist, s.Persist, s.Append.Out)
+		s.Persisted = t.Persist.before(s.Persist, s.Append.Out)
 	}
 	if ready := max(s.Persist.Out, s.Commit.Out); s.Persist.Out != 0 && s.Commit.Out != 0 {
-		s.Applied = batchesBefore(t.Apply, s.Apply, ready)
+		s.Applied = t.Apply.before(s.Apply, ready)
 	}
 	if s.Leads() {
-		t.Ack.EachSince(index, s.Append.In, func(st Stamp) bool {
+		t.Ack.each(index, s.Append.In, func(st Stamp) bool {
 			s.Acks = append(s.Acks, st)
 			return len(s.Acks) < acksMax
 		})
@@ -73,8 +73,8 @@ func (t *Trails) Proposal(term, index uint64) (s Story) {
 	return s
 }
 
-// batchesBefore returns the batches that were worked on after since and before st was taken, the nearest first.
-func batchesBefore(t *Trail, st Stamp, since int64) (list []Stamp) {
+// before returns the batches that were worked on after since and before st was taken, the nearest first.
+func (t *Trail) before(st Stamp, since int64) (list []Stamp) {
 	for len(list) < chainMax && st.First > 1 && st.In > since {
 		prev, ok := t.Find(st.First - 1)
 		if !ok || prev.First >= st.First || prev.Out <= since {

@@ -1,27 +1,106 @@
 package tracing
 
 import (
-	"time"
-
-	stamps "sluice/tracing/internal/stamp"
+	"math"
+	"sort"
+	"sync"
+	"unsafe"
 )
 
-// Stamp records one batch's passage through a stage.
-type Stamp = stamps.Stamp
+// Trail is the newest stamps of one kind, found again by what they were about: the log index, revision or number of
+// a read round that lies in their First to Last. Any goroutine may record and look, but mostly one records. A nil Trail
+// records and finds nothing.
+//
+// It is bounded in bytes, not in time: at some thousand batches a second the default of 1 MiB lasts for seconds, at
+// a hundred for minutes. Memory is taken as stamps come.
+type Trail struct {
+	mu   sync.Mutex // guards all below: written by who records, read by who looks
+	most int
+	ring []Stamp
+	next int // where the oldest stamp stands, once the ring is full
+	run  int // how many of the newest follow on each other in First and Last: these need not be looked at one by one
+}
 
-// Trail is a bounded ring of recent stamps.
-type Trail = stamps.Trail
+// TrailBytes is what a Trail holds by default.
+const TrailBytes = 1 << 20
 
-// TrailBytes is the default size of a Trail.
-const TrailBytes = stamps.TrailBytes
+// NewTrail returns a Trail of at most this many bytes, at least of one stamp; 0 means TrailBytes.
+func NewTrail(bytes int) *Trail {
+	if bytes == 0 {
+		bytes = TrailBytes
+	}
+	return &Trail{most: max(bytes/int(unsafe.Sizeof(Stamp{})), 1)}
+}
 
-// NewTrail returns a Trail of at most this many bytes; 0 means TrailBytes.
-func NewTrail(bytes int) *Trail { return stamps.NewTrail(bytes) }
+// Record adds a stamp in place of the oldest. One whose First is 0 is about nothing that could be looked for.
+func (t *Trail) Record(st Stamp) {
+	if t == nil || st.First == 0 {
+		return
+	}
+	t.mu.Lock()
+	if n := len(t.ring); n > 0 {
+		if newest := t.at(n - 1); st.First < newest.First || st.Last < newest.Last {
+			t.run = 0
+		}
+	}
+	t.run = min(t.run+1, t.most)
+	if len(t.ring) < t.most {
+		t.ring = append(t.ring, st)
+	} else {
+		t.ring[t.next] = st
+		t.next = (t.next + 1) % t.most
+	}
+	t.mu.Unlock()
+}
 
-var base = time.Now()
+// Find returns the newest stamp that key, which is not 0, lies in.
+func (t *Trail) Find(key uint64) (found Stamp, ok bool) {
+	t.Each(key, func(st Stamp) bool {
+		found, ok = st, true
+		return false
+	})
+	return found, ok
+}
 
-// Clock returns monotonic nanoseconds since the process started: the time of every Stamp.
-func Clock() int64 { return int64(time.Since(base)) }
+// at is the i-th stamp, the oldest first. mu is held.
+func (t *Trail) at(i int) *Stamp {
+	if i += t.next; i >= len(t.ring) {
+		i -= len(t.ring)
+	}
+	return &t.ring[i]
+}
+
+// Each calls fn with the stamps that key, which is not 0, lies in, the newest first, until fn returns false. fn must
+// be short: the recorder waits for it.
+func (t *Trail) Each(key uint64, fn func(Stamp) bool) { t.each(key, math.MinInt64, fn) }
+
+// each is Each of the stamps whose Out is at least since, in a trail that one goroutine records: it comes in that order.
+func (t *Trail) each(key uint64, since int64, fn func(Stamp) bool) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	n := len(t.ring)
+	ordered := n - t.run // the first of the newest that are in order
+	begin := ordered + sort.Search(t.run, func(i int) bool { return t.at(ordered+i).Last >= key })
+	end := ordered + sort.Search(t.run, func(i int) bool { return t.at(ordered+i).First > key })
+	for i := end - 1; i >= 0; i-- {
+		if i == begin-1 {
+			i = ordered - 1 // what is between ends before key
+			if i < 0 {
+				return
+			}
+		}
+		st := t.at(i)
+		if st.Out < since {
+			return
+		}
+		if st.First <= key && key <= st.Last && !fn(*st) {
+			return
+		}
+	}
+}
 
 // Trails are those of one member. A nil one is not recorded. All times are Clock's.
 type Trails struct {

@@ -37,10 +37,10 @@ func newRPCVectors(b builder, extensive bool) rpcVectors {
 // RPC meters one gRPC method. Making it presets all its series to 0, every status code included, so that a
 // rate shows the first failure.
 type RPC struct {
-	Started, Received, Sent Counter
-	Handling                Observer   // discards unless --metrics=extensive
-	Took                    *Durations // of unary calls; nil for streams
-	handled                 [codes.Unauthenticated + 1]Counter
+	Started, Received, Sent prometheus.Counter
+	Handling                prometheus.Observer // nil unless --metrics=extensive
+	Took                    *Durations          // of unary calls; nil for streams
+	handled                 [codes.Unauthenticated + 1]prometheus.Counter
 }
 
 // RPC returns the meters of a method; kind is "unary", "server_stream", "client_stream" or "bidi_stream".
@@ -50,7 +50,6 @@ func (m *Metrics) RPC(kind, service, method string) *RPC {
 		Started:  m.rpc.started.WithLabelValues(kind, service, method),
 		Received: m.rpc.received.WithLabelValues(kind, service, method),
 		Sent:     m.rpc.sent.WithLabelValues(kind, service, method),
-		Handling: prometheus.ObserverFunc(func(float64) {}),
 	}
 	if m.rpc.handling != nil {
 		r.Handling = m.rpc.handling.WithLabelValues(kind, service, method)

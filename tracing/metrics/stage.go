@@ -4,21 +4,17 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"time"
-
-	"sluice/tracing/internal/stamp"
 )
 
-// Observer takes one measurement: seconds, bytes or a count, as the metric's name says.
-type Observer interface{ Observe(float64) }
+// Batch describes one batch that a stage has processed.
+type Batch struct {
+	Count       int32 // requests or entries
+	Bytes       int64
+	Service     time.Duration
+	Write, Sync time.Duration // the parts of Service spent on disk I/O
+}
 
-// Counter only grows.
-type Counter interface{ Add(float64) }
-
-// Gauge is a level.
-type Gauge interface{ Set(float64) }
-
-// Stage meters one stage: histograms of service time and batch size, and the trail of its stamps. One
-// goroutine records; any number read.
+// Stage holds one stage's histograms of service time and batch size. One goroutine records; any number read.
 type Stage struct {
 	name    string
 	batches atomic.Uint64
@@ -28,34 +24,27 @@ type Stage struct {
 	write   Durations              // of the batches that were written
 	sync    Durations              // of the batches that were synced
 	sizes   [Buckets]atomic.Uint64 // bucket i counts batches of fewer than 1<<i items
-
-	trail *stamp.Trail
 }
 
 // NewStage returns the meter of the stage called name ("propose", "persist" ...).
-// Its stamps go to trail, which may be nil.
-func NewStage(name string, trail *stamp.Trail) *Stage { return &Stage{name: name, trail: trail} }
+func NewStage(name string) *Stage { return &Stage{name: name} }
 
 // Name returns the stage's name.
 func (s *Stage) Name() string { return s.name }
 
-// Record adds one batch. A nil Stage discards it.
-func (s *Stage) Record(st stamp.Stamp) {
-	if s == nil {
-		return
-	}
+// Record adds one batch.
+func (s *Stage) Record(b Batch) {
 	s.batches.Add(1)
-	s.items.Add(uint64(st.Count))
-	s.bytes.Add(uint64(st.Bytes))
-	s.service.Add(time.Duration(st.Out - st.In))
-	if st.Write > 0 {
-		s.write.Add(st.Write)
+	s.items.Add(uint64(b.Count))
+	s.bytes.Add(uint64(b.Bytes))
+	s.service.Add(b.Service)
+	if b.Write > 0 {
+		s.write.Add(b.Write)
 	}
-	if st.Sync > 0 {
-		s.sync.Add(st.Sync)
+	if b.Sync > 0 {
+		s.sync.Add(b.Sync)
 	}
-	s.sizes[min(bits.Len64(uint64(st.Count)), Buckets-1)].Add(1)
-	s.trail.Record(st)
+	s.sizes[min(bits.Len64(uint64(b.Count)), Buckets-1)].Add(1)
 }
 
 // Batches returns the number of recorded batches.

@@ -1,4 +1,4 @@
-package metrics
+package tracing
 
 import (
 	"bufio"
@@ -15,13 +15,12 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"sluice/mailbox"
-	"sluice/tracing/internal/stamp"
 )
 
 // touched returns all families of a fresh Metrics, each vector given one series.
 func touched(t *testing.T, extensive bool) (*Metrics, map[string]*dto.MetricFamily) {
 	t.Helper()
-	m := New(extensive)
+	m := NewMetrics(extensive)
 	touch(t, reflect.ValueOf(m).Elem())
 	touch(t, reflect.ValueOf(m.Peers).Elem())
 	m.RPC("unary", "etcdserverpb.KV", "Put")
@@ -75,11 +74,11 @@ func gather(t *testing.T, m *Metrics) map[string]*dto.MetricFamily {
 // The promhttp families come from the scrape handler, in server/web.
 func TestFamiliesAsEtcd(t *testing.T) {
 	_, families := touched(t, false)
-	file, err := os.Open("../testdata/etcd-3.7.3-families.txt")
+	file, err := os.Open("testdata/etcd-3.7.3-families.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = file.Close() }()
+	defer file.Close()
 	lines := bufio.NewScanner(file)
 	seen := 0
 	for lines.Scan() {
@@ -146,7 +145,7 @@ func TestBuckets(t *testing.T) {
 }
 
 func TestRPCPresetsEveryCode(t *testing.T) {
-	m := New(false)
+	m := NewMetrics(false)
 	put := m.RPC("unary", "etcdserverpb.KV", "Put")
 	put.Handled(codes.NotFound)
 	put.Handled(codes.Code(99))
@@ -168,7 +167,7 @@ func TestRPCPresetsEveryCode(t *testing.T) {
 }
 
 func TestLiveValues(t *testing.T) {
-	m := New(false)
+	m := NewMetrics(false)
 	value := func(name string) float64 { return gather(t, m)[name].GetMetric()[0].GetGauge().GetValue() }
 	if got := value("etcd_debugging_mvcc_compact_revision"); got != -1 {
 		t.Errorf("compact revision before the start is %g, want -1", got)
@@ -199,10 +198,10 @@ func TestFlow(t *testing.T) {
 		t.Fatal(err)
 	}
 	stage := NewStage("propose", nil)
-	stage.Record(stamp.Stamp{In: 1000, Out: 4000, Count: 3, Bytes: 10})
-	stage.Record(stamp.Stamp{In: 1000, Out: 1500, Count: 1, Bytes: 1})
+	stage.Record(Stamp{In: 1000, Out: 4000, Count: 3, Bytes: 10})
+	stage.Record(Stamp{In: 1000, Out: 1500, Count: 1, Bytes: 1})
 
-	m := New(false)
+	m := NewMetrics(false)
 	m.SetFlow(func() []mailbox.Metered { return []mailbox.Metered{box} }, []*Stage{stage})
 	m.AddTurns("client", func() Turns { return Turns{Waiting: 1} })
 	m.AddTurns("client", func() Turns { return Turns{Waiting: 5, Bytes: 600, Clients: 3} })

@@ -1,4 +1,4 @@
-package stamp
+package tracing
 
 import (
 	"math/rand/v2"
@@ -57,7 +57,7 @@ func TestTrailFindsAll(t *testing.T) {
 		for key := uint64(1); key < next+3; key++ {
 			since := r.Int64N(80)
 			var got, want []Stamp
-			trail.EachSince(key, since, func(st Stamp) bool { got = append(got, st); return true })
+			trail.each(key, since, func(st Stamp) bool { got = append(got, st); return true })
 			for _, st := range slices.Backward(all) {
 				if st.First <= key && key <= st.Last && st.Out >= since {
 					want = append(want, st)

@@ -1,0 +1,90 @@
+package tracing
+
+import (
+	"time"
+
+	"sluice/tracing/metrics"
+)
+
+// Observer takes one measurement: seconds, bytes or a count, as the metric's name says.
+type Observer interface{ Observe(float64) }
+
+// Counter only grows.
+type Counter interface{ Add(float64) }
+
+// Gauge is a level.
+type Gauge interface{ Set(float64) }
+
+// Nop is an Observer, Counter and Gauge that discards, for tests and parts without a registry.
+var Nop nop
+
+type nop struct{}
+
+func (nop) Observe(float64) {}
+func (nop) Add(float64)     {}
+func (nop) Set(float64)     {}
+
+// Stamp is one batch's passage through a stage. Times are nanoseconds of Clock.
+type Stamp struct {
+	Term        uint64 // of the last entry, 0 for batches without entries
+	First, Last uint64 // log indexes worked on, inclusive; 0 for batches without entries
+	In, Out     int64  // taken from the mailbox; handed on
+	Depth       int32  // messages found waiting, the batch included
+	Count       int32  // requests or entries in the batch
+	Bytes       int64
+	Write, Sync time.Duration // of persist and the backend: how much of it was spent writing and syncing
+	Peer        uint64        // member that it came from or is about, see Trails
+	Heartbeat   uint64        // of a leader's read round: the number, in Term, of the heartbeat that asked the others about it
+}
+
+var base = time.Now()
+
+// Clock returns monotonic nanoseconds since the process started: the time of every Stamp.
+func Clock() int64 { return int64(time.Since(base)) }
+
+// Stage meters one stage: histograms of service time and batch size, and the trail of its stamps. One
+// goroutine records; any number read.
+type Stage struct {
+	meter *metrics.Stage
+	trail *Trail
+}
+
+// NewStage returns the meter of the stage called name ("propose", "persist" ...).
+// Its stamps go to trail, which may be nil.
+func NewStage(name string, trail *Trail) *Stage {
+	return &Stage{meter: metrics.NewStage(name), trail: trail}
+}
+
+// Name returns the stage's name.
+func (s *Stage) Name() string { return s.meter.Name() }
+
+// Record adds one batch. A nil Stage discards it.
+func (s *Stage) Record(st Stamp) {
+	if s == nil {
+		return
+	}
+	s.meter.Record(metrics.Batch{
+		Count: st.Count, Bytes: st.Bytes, Service: time.Duration(st.Out - st.In), Write: st.Write, Sync: st.Sync,
+	})
+	s.trail.Record(st)
+}
+
+// Batches is how many there have been.
+func (s *Stage) Batches() uint64 { return s.meter.Batches() }
+
+// Reading is a copy of a Stage's histograms. Counters only grow.
+type Reading struct {
+	Name                  string
+	Batches, Items, Bytes uint64
+	Service, Write, Sync  DurationsReading
+	Sizes                 [Buckets]uint64
+}
+
+// Read copies the histograms.
+func (s *Stage) Read() Reading {
+	r := s.meter.Read()
+	return Reading{
+		Name: r.Name, Batches: r.Batches, Items: r.Items, Bytes: r.Bytes, Sizes: r.Sizes,
+		Service: DurationsReading(r.Service), Write: DurationsReading(r.Write), Sync: DurationsReading(r.Sync),
+	}
+}
