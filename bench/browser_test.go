@@ -8,15 +8,14 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // TestPageInBrowser runs the tests of bench/browser, a module of its own, where there is a browser.
 func TestPageInBrowser(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cluster and a browser")
-	}
+	longtest.Only(t)
 	if _, err := exec.LookPath("chromium"); err != nil {
-		t.Skip("skipped: no chromium on this machine; apt-get install chromium")
+		process.SkipMissing(t, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

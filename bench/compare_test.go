@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"sluice/bench/workload"
+	"sluice/runtime/longtest"
 
 	"go.uber.org/goleak"
 
@@ -23,6 +24,7 @@ func TestMain(m *testing.M) {
 // The quick form runs against Sluice alone: each cell makes the calls that it was asked for, and says so in
 // the tables and in the saved results.
 func TestCompareAlone(t *testing.T) {
+	longtest.Only(t)
 	const ops = 300
 	file := filepath.Join(t.TempDir(), "results.json")
 	o, err := parseCompare([]string{

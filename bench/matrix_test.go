@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice/bench/workload"
+	"sluice/runtime/longtest"
 )
 
 // The line of a kind of long work has both kinds of calls on both members, each against its own quiet value; what
@@ -49,6 +50,7 @@ func TestMatrix(t *testing.T) {
 
 // The matrix runs against Sluice alone, with work that ends by itself and work that loops.
 func TestInterferenceAlone(t *testing.T) {
+	longtest.Only(t)
 	o, err := parseCompare([]string{
 		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-duration", "200ms", "-only", workload.LongWork,
 		"-match", "of", "-dir", t.TempDir(),

@@ -16,6 +16,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
 
@@ -160,6 +161,7 @@ var (
 // Every metric that the dashboard, the alerts and etcd's own of both look at is on a member's /metrics, with the
 // labels that they choose by.
 func TestMetricsExist(t *testing.T) {
+	longtest.Only(t)
 	wanted := map[string][]string{"etcd's mixin": mixin}
 	for _, a := range alerts(t) {
 		wanted[a.Alert] = []string{a.Expr}

@@ -59,7 +59,7 @@ func open(t *testing.T, address string) *tab {
 	t.Helper()
 	path, err := browser()
 	if err != nil {
-		t.Skipf("skipped: %v; apt-get install chromium", err)
+		process.SkipMissing(t, err)
 	}
 	base, err := url.Parse(address)
 	if err != nil {

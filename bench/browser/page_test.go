@@ -83,7 +83,7 @@ func follower(t *testing.T, c *process.Cluster, not *process.Daemon) *process.Da
 // seconds. It asks nobody else for anything, and has no word on the console.
 func TestPage(t *testing.T) {
 	if _, err := browser(); err != nil {
-		t.Skipf("skipped: %v; apt-get install chromium", err)
+		process.SkipMissing(t, err)
 	}
 	c := cluster(t, nil)
 	load(t, c)
@@ -179,7 +179,7 @@ func TestSlowDisk(t *testing.T) {
 	}
 	c := cluster(t, func(c *process.Cluster) {
 		if err := c.Members[0].DelaySyncs(t.Context(), *slowDisk); err != nil {
-			t.Skipf("skipped: %v", err)
+			process.SkipMissing(t, err)
 		}
 	})
 	load(t, c)
@@ -193,7 +193,7 @@ func TestSlowDisk(t *testing.T) {
 // While authentication is on the page shows nothing before root has logged in on it.
 func TestLogin(t *testing.T) {
 	if _, err := browser(); err != nil {
-		t.Skipf("skipped: %v; apt-get install chromium", err)
+		process.SkipMissing(t, err)
 	}
 	program := process.NeedSluice(t)
 	d, err := process.New(program, t.TempDir())

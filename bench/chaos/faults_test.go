@@ -149,6 +149,7 @@ func (d *disturber) name() {
 // leases live as long as they were promised, and all members agree, whatever happens to the processes, their
 // disks and the network between them.
 func TestFaults(t *testing.T) {
+	t.Parallel()
 	s := seed(t)
 	c := cluster(t, true, programs(t, kinds()...))
 	d := &disturber{t: t, c: c, rng: rand.New(rand.NewPCG(s, 1))}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // way is a direction in which a running cluster is moved.
@@ -18,6 +19,8 @@ var ways = []way{{"etcd", "sluice"}, {"sluice", "etcd"}}
 // and a learner of the other kind takes its place and is promoted. Nothing is lost, no watch event missing or
 // repeated, all members of both kinds have equal hashes after each step, either kind leads.
 func TestMoveByReplacement(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	for _, w := range ways {
 		t.Run(fmt.Sprintf("%s to %s", w.from, w.to), func(t *testing.T) {
 			s := seed(t)
@@ -41,6 +44,8 @@ func TestMoveByReplacement(t *testing.T) {
 
 // The same, by stopping each member and starting the other kind on its data directory.
 func TestMoveOnTheSameData(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	for _, w := range ways {
 		t.Run(fmt.Sprintf("%s to %s", w.from, w.to), func(t *testing.T) {
 			s := seed(t)

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // cheap makes a login cost what the tests can afford.
@@ -59,6 +60,7 @@ func getOp(key string) *pb.RequestOp {
 
 // What a transaction touches is asked about wherever it stands, whether it will run or not.
 func TestBC44(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
 	before := root.put(t, "secret", "s")
 	deep := func(op *pb.RequestOp) []*pb.RequestOp {
@@ -94,6 +96,7 @@ func TestBC44(t *testing.T) {
 
 // Who may read one key watches that key alone, however the interval is spelled.
 func TestBC45(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "only1", "")
 	w := alice.stream(t)
 	key := []byte("only1")
@@ -131,6 +134,7 @@ func TestBC45(t *testing.T) {
 
 // A lease tells nobody of keys that they may not read, and nobody moves its end who may not delete them.
 func TestBC46(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
 	root.grant(t, 900, 300)
 	root.put(t, "secret", "s", clientv3.WithLease(900))
@@ -177,6 +181,7 @@ func TestBC46(t *testing.T) {
 
 // What is no token of this cluster's is refused, whatever it looks like, and not written to the log.
 func TestBC47(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
 	ctx := within(t, 20*time.Second)
 	login, err := alice.c.Authenticate(ctx, "alice", "a")
@@ -220,6 +225,8 @@ func TestBC47(t *testing.T) {
 // A signed token of etcd is one of Sluice, and the other way round: members of both serve its owner. Any change of users
 // and roles makes it too old for keys.
 func TestSignedTokens(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		t.Fatal(err)
@@ -259,6 +266,7 @@ func TestSignedTokens(t *testing.T) {
 // Changes that have nothing to do with a user do not touch its token, and its client does not notice them, whatever
 // is under way.
 func TestBC48(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
 	ctx := within(t, time.Minute)
 	login, err := alice.c.Authenticate(ctx, "alice", "a")
@@ -306,6 +314,7 @@ func TestBC48(t *testing.T) {
 
 // An interval that holds no key is refused as a permission, and spoils no other.
 func TestBC49(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "k", "l")
 	auth, ctx := pb.NewAuthClient(root.c.ActiveConnection()), within(t, 20*time.Second)
 	give := func(key, end string) error {
@@ -336,6 +345,8 @@ func TestBC49(t *testing.T) {
 
 // A member knows who may do what as soon as it answers, after a restart and after a snapshot, and its leases end.
 func TestBC50(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	g := form(t, 3, true, append(snapshotFlags(), cheap)...)
 	frozen := g.follower()
 	through(g.other(frozen), g.client(g.other(frozen))).enableAuth(t) // alice may read a/
@@ -403,6 +414,7 @@ func TestBC50(t *testing.T) {
 
 // What tells of the cluster is open to every user, what changes it or reads all of it to root.
 func TestBC51(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
 	revision := root.put(t, "secret", "s")
 	ctx := within(t, 20*time.Second)
@@ -450,6 +462,7 @@ func TestBC51(t *testing.T) {
 
 // Rights are looked at when a watch is made. One that is open goes on when they are taken away, as etcd's does.
 func TestBC52(t *testing.T) {
+	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
 	ctx := within(t, 20*time.Second)
 	w := alice.stream(t)

@@ -238,6 +238,7 @@ func (g *group) other(d *process.Daemon) *process.Daemon {
 // A member that is brought up by a snapshot shows its watchers what the others saw: no revision twice, none left
 // out, none after a later one. So it is for one that waits for revisions to come.
 func TestBC26(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, true, snapshotFlags()...)
 	d := g.follower()
 	c := g.client(d)
@@ -311,6 +312,7 @@ func race(f func(id int64)) {
 
 // A lease that was acknowledged is renewed through whatever member, at once.
 func TestBC34Cluster(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false)
 	granting := g.client(g.follower())
 	renewing := make([]*clientv3.Client, 0, 3)
@@ -338,6 +340,7 @@ func TestBC34Cluster(t *testing.T) {
 // Whatever happens to leaders, the rest of a lease is a time between -1 and what was granted, and two election
 // timeouts; it is never absurd, and an error is one that can be tried again.
 func TestBC36Cluster(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false)
 	const ttl, extra = 100, 2
 	if _, err := pb.NewLeaseClient(g.client(g.leader()).ActiveConnection()).LeaseGrant(g.ctx,
@@ -385,6 +388,7 @@ func TestBC36Cluster(t *testing.T) {
 
 // Once a revocation is acknowledged, every renewal says that the lease is gone, whatever was under way.
 func TestBC42Cluster(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false)
 	leases := make([]pb.LeaseClient, 0, 3)
 	for _, d := range g.Members {
@@ -430,6 +434,7 @@ func TestBC42Cluster(t *testing.T) {
 
 // A member that defragments all the time takes a snapshot, and holds what the others hold.
 func TestBC68(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, true, snapshotFlags()...)
 	d := g.follower()
 	c, others := g.client(d), g.client(g.other(d))
@@ -472,6 +477,7 @@ func TestBC68(t *testing.T) {
 // the read began, whichever member answers. The recipe's ten minutes, of freezes from half a second to five, are
 // -rounds 150.
 func TestBC69(t *testing.T) {
+	t.Parallel()
 	freezes := *roundsFlag * 3 / 2
 	least, most := 500*time.Millisecond, min(5*time.Second, time.Duration(*roundsFlag)*400*time.Millisecond)
 	g := formFor(t, 2*time.Minute+time.Duration(freezes)*2*most, 3, false)

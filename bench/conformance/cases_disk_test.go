@@ -11,12 +11,14 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 func TestBC61(t *testing.T) {
+	t.Parallel()
 	s := serve(t, "--snapshot-count=5")
 	restart := func() {
 		s.Kill()
@@ -48,6 +50,7 @@ func TestBC61(t *testing.T) {
 }
 
 func TestBC62(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.put(t, "foo", "v")
 	d, err := s.c.Delete(t.Context(), "foo")
@@ -70,6 +73,7 @@ func TestBC62(t *testing.T) {
 
 // The variation of BC-62: kill -9 at random moments of compactions over many tombstones.
 func TestBC62Tombstones(t *testing.T) {
+	t.Parallel()
 	s := serve(t, "--compaction-batch-limit=100", "--compaction-sleep-interval=5ms")
 	g := rand.New(rand.NewPCG(seed(t), 5))
 	for round := range 4 {
@@ -102,6 +106,7 @@ func TestBC62Tombstones(t *testing.T) {
 }
 
 func TestBC63(t *testing.T) {
+	t.Parallel()
 	s := serve(t, "--snapshot-count=5")
 	for i := range 20 {
 		s.put(t, fmt.Sprintf("k%d", i), "v")
@@ -197,6 +202,7 @@ func lastSegment(t *testing.T, dir string) (path string, end int64) {
 // A torn tail is repaired, and nothing that stands before it is lost; corruption elsewhere stops the start
 // with the file's name. Never is something lost in silence.
 func TestLogTails(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 50 {
 		s.put(t, fmt.Sprintf("k%02d", i), strings.Repeat("v", 2000))
@@ -245,6 +251,7 @@ func TestLogTails(t *testing.T) {
 }
 
 func TestBC65(t *testing.T) {
+	t.Parallel()
 	dir := volume(t, 220)
 	d := sluice(t)
 	d.Dir = filepath.Join(dir, "data")
@@ -261,6 +268,8 @@ func TestBC65(t *testing.T) {
 }
 
 func TestBC66(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	s := serve(t, "--quota-backend-bytes=4000000000")
 	g := rand.New(rand.NewPCG(seed(t), 6))
 	value := strings.Repeat("v", 10000)
@@ -320,6 +329,7 @@ func TestBC66(t *testing.T) {
 }
 
 func TestBC67(t *testing.T) {
+	t.Parallel()
 	d, ref := sluice(t), etcd(t)
 	start(t, d)
 	start(t, ref)

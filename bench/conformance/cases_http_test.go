@@ -48,6 +48,7 @@ func (s *server) http(t *testing.T, method, path, body string, headers ...string
 func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 
 func TestBC71(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	var wg sync.WaitGroup
 	for i := range 100 {
@@ -77,6 +78,7 @@ func TestBC71(t *testing.T) {
 }
 
 func TestBC72(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	post := func(path, body string) (int, string) { return s.http(t, http.MethodPost, path, body) }
 	code, body := post("/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q,"unknown":1}`, b64("foo"), b64("bar")))
@@ -154,6 +156,7 @@ func (s *server) lines(t *testing.T, path, body string, n int) []string {
 }
 
 func TestBC73(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "client-api-version", "\xff\xfe")
 	_, err := s.kv.Range(ctx, &pb.RangeRequest{Key: []byte("k")})
@@ -167,6 +170,7 @@ func TestBC73(t *testing.T) {
 }
 
 func TestBC74(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	expect := func(path string, code int, parts ...string) {
 		t.Helper()
@@ -215,6 +219,7 @@ func TestBC74(t *testing.T) {
 }
 
 func TestBC75(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for _, c := range []struct {
 		path, body string
@@ -242,6 +247,7 @@ func TestBC75(t *testing.T) {
 }
 
 func TestBC76(t *testing.T) {
+	t.Parallel()
 	process.NeedOracle(t)
 	s := serve(t)
 	if out, err := s.Etcdctl(t.Context(), "", "endpoint", "health"); err != nil || !strings.Contains(out, "is healthy") {
@@ -256,6 +262,7 @@ func TestBC76(t *testing.T) {
 }
 
 func TestBC77(t *testing.T) {
+	t.Parallel()
 	d := sluice(t, "--quota-backend-bytes=2000000")
 	start(t, d)
 	s := attach(t, d)
@@ -292,6 +299,7 @@ func TestBC77(t *testing.T) {
 }
 
 func TestBC80(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	awaitStorageVersion(t, s.Daemon)
 	semver := regexp.MustCompile(`^3\.(7|[89]|\d\d)\.\d+$`)

@@ -99,6 +99,7 @@ func keys(r *clientv3.GetResponse) string {
 }
 
 func TestBC01(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.put(t, "k", "v")
 	for _, r := range []*pb.RangeRequest{
@@ -115,6 +116,7 @@ func TestBC01(t *testing.T) {
 }
 
 func TestBC02(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 5 {
 		s.put(t, fmt.Sprintf("k%d", i), "v")
@@ -144,6 +146,7 @@ func TestBC02(t *testing.T) {
 }
 
 func TestBC03(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	var revs []int64
 	for i := range 5 {
@@ -164,6 +167,7 @@ func TestBC03(t *testing.T) {
 }
 
 func TestBC04(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 5 {
 		s.put(t, fmt.Sprintf("k%d", i), fmt.Sprint(9-i))
@@ -197,6 +201,7 @@ func TestBC04(t *testing.T) {
 }
 
 func TestBC05(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 5 {
 		s.put(t, fmt.Sprintf("k%d", i), "v")
@@ -234,6 +239,7 @@ func TestBC05(t *testing.T) {
 }
 
 func TestBC06(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	l, err := s.c.Grant(t.Context(), 300)
 	if err != nil {
@@ -268,6 +274,7 @@ func TestBC06(t *testing.T) {
 }
 
 func TestBC07(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	const clients, each = 20, 500
 	revs := make([][]int64, clients)
@@ -311,6 +318,7 @@ func TestBC07(t *testing.T) {
 }
 
 func TestBC09(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	rev := s.put(t, "d", "v")
 	w := s.c.Watch(within(t, 10*time.Second), "d")
@@ -341,6 +349,7 @@ func txnOp(then, otherwise []*pb.RequestOp) *pb.RequestOp {
 }
 
 func TestBC10(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	puts, deletes := txnOp([]*pb.RequestOp{putOp("n1")}, nil), txnOp([]*pb.RequestOp{delOp("n", "o")}, nil)
 	for name, ops := range map[string][]*pb.RequestOp{
@@ -361,6 +370,7 @@ func TestBC10(t *testing.T) {
 }
 
 func TestBC12(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 5 {
 		s.put(t, fmt.Sprintf("k%d", i), "v")
@@ -400,6 +410,7 @@ func manyPuts(n int, size int) (ops []*pb.RequestOp) {
 }
 
 func TestBC13(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	txn := func(ops []*pb.RequestOp) error {
 		_, err := s.kv.Txn(t.Context(), &pb.TxnRequest{Success: ops})
@@ -440,6 +451,7 @@ func TestBC13(t *testing.T) {
 }
 
 func TestBC14(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	value := func(i int) string { return strings.Repeat(string(rune('a'+i%26)), 1400000) }
 	last := map[string]string{}
@@ -468,6 +480,7 @@ func TestBC14(t *testing.T) {
 }
 
 func TestBC15(t *testing.T) {
+	t.Parallel()
 	s := serve(t, "--quota-backend-bytes=2000000")
 	ctx := context.Background()
 	version, value := int64(0), ""
@@ -504,6 +517,7 @@ func TestBC15(t *testing.T) {
 }
 
 func TestBC82(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 10 {
 		s.put(t, "k", fmt.Sprint(i))

@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
+
+	"sluice/runtime/longtest"
 )
 
 func (s *server) grant(t *testing.T, id, ttl int64) *pb.LeaseGrantResponse {
@@ -32,6 +34,7 @@ func (s *server) timeToLive(t *testing.T, id int64) *pb.LeaseTimeToLiveResponse 
 }
 
 func TestBC31(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.grant(t, -5, 300)
 	s.put(t, "nk", "v", clientv3.WithLease(-5))
@@ -50,6 +53,7 @@ func TestBC31(t *testing.T) {
 }
 
 func TestBC32(t *testing.T) {
+	t.Parallel()
 	for _, restarts := range []bool{false, true} {
 		t.Run(fmt.Sprintf("restarts %v", restarts), func(t *testing.T) {
 			s := serve(t)
@@ -97,6 +101,7 @@ func TestBC32(t *testing.T) {
 }
 
 func TestBC33(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.grant(t, 1, 300)
 	s.grant(t, 2, 2)
@@ -127,6 +132,7 @@ func TestBC33(t *testing.T) {
 }
 
 func TestBC38(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i, c := range []struct{ ask, get int64 }{{0, 2}, {-3, 2}, {1, 2}, {2, 2}, {3, 3}, {9000000000, 9000000000}} {
 		if r := s.grant(t, int64(i+1), c.ask); r.TTL != c.get {
@@ -141,6 +147,7 @@ func TestBC38(t *testing.T) {
 
 // Remaining time after a restart is sane: never above the granted TTL plus two election timeouts.
 func TestBC36(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.grant(t, 7, 100)
 	for range 3 {
@@ -155,6 +162,7 @@ func TestBC36(t *testing.T) {
 
 // A lease is not revoked before its TTL has passed since its last renewal, and goes soon after.
 func TestLeaseExpiry(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.grant(t, 7, 3)
 	s.put(t, "k", "v", clientv3.WithLease(7))
@@ -173,6 +181,7 @@ func TestLeaseExpiry(t *testing.T) {
 }
 
 func TestBC41(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	s.grant(t, 7, 3000)
 	const n = 100000
@@ -220,6 +229,7 @@ func TestBC41(t *testing.T) {
 }
 
 func TestBC42(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	stream, err := s.lease.LeaseKeepAlive(t.Context())
 	if err != nil {
@@ -249,6 +259,8 @@ func TestBC42(t *testing.T) {
 
 // Ten thousand leases that end at once go in time, and their keys with them.
 func TestMassExpiry(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	s := serve(t)
 	const n = 5000
 	var wg sync.WaitGroup
@@ -282,6 +294,7 @@ func TestMassExpiry(t *testing.T) {
 
 // LeaseLeases lists by remaining time on the leader.
 func TestLeaseOrder(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for _, ttl := range []int64{500, 100, 900, 300} {
 		s.grant(t, ttl, ttl)

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // loose lets members be changed before they have been connected for long.
@@ -61,6 +62,8 @@ func (g *group) connected(d *process.Daemon) {
 // A learner is promoted once it is in sync, not before, through whatever member, by those who may; it stays a voter.
 // The recipe's gigabyte is -rounds 100.
 func TestBC54(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	g := formFor(t, 2*time.Minute+time.Duration(*roundsFlag)*4*time.Second, 3, false, loose)
 	voter := g.follower()
 	c := g.client(voter)
@@ -121,6 +124,8 @@ func TestBC54(t *testing.T) {
 // A member can be added while a quorum of the cluster that comes of it is healthy, else it is refused. A single node
 // that would lose its quorum is asked to force it, if it guards itself.
 func TestBC55(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	four, three := form(t, 4, false), form(t, 3, false)
 	single := serve(t, "--guard-member-add")
 	c := single.c
@@ -172,6 +177,7 @@ func TestBC55(t *testing.T) {
 
 // Wrong calls are refused by name, through every member, and change nothing.
 func TestBC56(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false, loose)
 	leader := g.leader()
 	learner, err := g.client(leader).MemberAddAsLearner(g.ctx, []string{nobody(t)})
@@ -211,6 +217,7 @@ func TestBC56(t *testing.T) {
 
 // The alarm of a member goes with it, or can be taken back; then writes come back.
 func TestBC57(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false, loose)
 	small := g.follower()
 	small.Extra = append([]string{"--quota-backend-bytes=1000000"}, small.Extra...)
@@ -263,6 +270,8 @@ func TestBC57(t *testing.T) {
 // The leader is removed under load: the others go on within seconds, it ends by itself and says why, and is refused
 // when it comes again with its old data. With an empty directory it is a new member.
 func TestBC58(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	t.Run("plain", func(t *testing.T) { removeLeader(t, 0) })
 	t.Run("slow disk", func(t *testing.T) { removeLeader(t, 20*time.Millisecond) })
 }
@@ -272,7 +281,7 @@ func removeLeader(t *testing.T, delay time.Duration) {
 	leader := g.leader()
 	if delay > 0 {
 		if err := leader.DelaySyncs(g.ctx, delay); err != nil {
-			t.Skip(err)
+			process.SkipMissing(t, err)
 		}
 		leader.Kill()
 		g.start(leader)
@@ -373,6 +382,7 @@ func (g *group) load(through []*process.Daemon) (gap func() time.Duration) {
 // A survivor that is made the whole cluster is its only voter, without learners, with all data, also after further
 // starts; others can be added to it.
 func TestBC59(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false, loose, "--snapshot-count=20")
 	survivor := g.leader()
 	c := g.client(survivor)

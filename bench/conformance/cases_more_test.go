@@ -51,6 +51,7 @@ func (s *server) enableAuth(t *testing.T) (alice string) {
 }
 
 func TestBC24(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	token := s.enableAuth(t)
 	root, err := s.c.Authenticate(t.Context(), "root", "r")
@@ -107,6 +108,7 @@ func TestBC24(t *testing.T) {
 // A watcher that reads fast from far behind gets everything in order, and one that does not read at all
 // holds nobody up, while puts go on. (How long the puts take is measured in bench, W9.)
 func TestBC27(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	const revisions = 30000
 	var wg sync.WaitGroup
@@ -147,6 +149,7 @@ func TestBC27(t *testing.T) {
 
 // Large reads on one TLS connection do not keep a watch on it from its events.
 func TestBC29(t *testing.T) {
+	t.Parallel()
 	d := secure(t)
 	start(t, d)
 	s, writer := attach(t, d), attach(t, d)
@@ -188,6 +191,7 @@ func TestBC29(t *testing.T) {
 
 // A keepalive that is sent as soon as the grant has returned never says that the lease is gone.
 func TestBC34(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	other := attach(t, s.Daemon)
 	stream, err := other.lease.LeaseKeepAlive(t.Context())
@@ -208,6 +212,7 @@ func TestBC34(t *testing.T) {
 // One client appends numbers and notes each acknowledgement; after kill -9 at random moments every noted
 // number is there. TestKill is the same with many clients, compactions and leases.
 func TestBC64(t *testing.T) {
+	t.Parallel()
 	d := sluice(t)
 	t.Cleanup(d.Kill)
 	sure := -1
@@ -238,6 +243,7 @@ func TestBC64(t *testing.T) {
 
 // What clients build on top works: sessions, mutexes, elections, software transactional memory.
 func TestConcurrencyRecipes(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	ctx := within(t, time.Minute)
 	const workers, turns = 8, 10

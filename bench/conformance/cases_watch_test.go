@@ -63,6 +63,7 @@ func (w watchStream) next() *pb.WatchResponse {
 }
 
 func TestBC16(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 1000 {
 		s.put(t, "k", fmt.Sprint(i))
@@ -92,6 +93,7 @@ func TestBC16(t *testing.T) {
 }
 
 func TestBC17(t *testing.T) {
+	t.Parallel()
 	s := serve(t, "--compaction-batch-limit=10", "--compaction-sleep-interval=20ms")
 	check := func() {
 		for _, k := range []string{"a", "b", "c", "d"} {
@@ -136,6 +138,7 @@ func TestBC17(t *testing.T) {
 }
 
 func TestBC18(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	w := s.stream(t)
 	const watchers = 100
@@ -179,6 +182,7 @@ func TestBC18(t *testing.T) {
 }
 
 func TestBC21(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 500 {
 		s.put(t, fmt.Sprintf("p/%d", i%10), "v")
@@ -241,6 +245,7 @@ func TestBC21(t *testing.T) {
 }
 
 func TestBC22(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	rev := s.put(t, "pp", "v")
 	w := s.stream(t)
@@ -253,6 +258,7 @@ func TestBC22(t *testing.T) {
 }
 
 func TestBC23(t *testing.T) {
+	t.Parallel()
 	s := serve(t, "--watch-progress-notify-interval=100ms")
 	c := s.put(t, "k", "v")
 	w := s.stream(t)
@@ -277,6 +283,7 @@ func TestBC23(t *testing.T) {
 }
 
 func TestBC25(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	w := s.stream(t)
 	w.create(&pb.WatchCreateRequest{Key: []byte("a"), WatchId: 5})
@@ -320,6 +327,7 @@ func p99(d []time.Duration) time.Duration {
 }
 
 func TestBC28(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	g := rand.New(rand.NewPCG(seed(t), 4))
 	run := func(fragment bool, size int) {
@@ -373,6 +381,7 @@ func TestBC28(t *testing.T) {
 
 // A revision larger than one fragment is split between events, the flag on all parts but the last.
 func TestBC28Fragments(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	for i := range 4 {
 		s.put(t, fmt.Sprintf("f/%d", i), strings.Repeat("x", 1<<20))
@@ -396,6 +405,7 @@ func TestBC28Fragments(t *testing.T) {
 }
 
 func TestBC30(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	const streams = 2000
 	got := make(chan int, streams)
@@ -459,6 +469,7 @@ func TestBC30(t *testing.T) {
 }
 
 func TestBC81(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	w := s.stream(t)
 	w.create(&pb.WatchCreateRequest{Key: []byte("/registry/a/"), RangeEnd: []byte("/registry/a0"), ProgressNotify: true})
@@ -481,6 +492,7 @@ func TestBC81(t *testing.T) {
 
 // A watch created right after a put's answer never sees an event from before its creation (design.md 5).
 func TestWatchAfterPut(t *testing.T) {
+	t.Parallel()
 	s := serve(t)
 	w := s.stream(t)
 	for range 500 {

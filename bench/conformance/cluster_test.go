@@ -10,12 +10,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // TestMembershipOfMixedClusters founds clusters of Sluice and of both kinds, and takes them through everything
 // that membership is: a learner that joins, is refused while it lags and promoted through any member; a member
 // that is removed, ends by itself and does not start again; a lost data directory that is refused.
 func TestMembershipOfMixedClusters(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	own := process.NeedSluice(t)
 	etcd := process.NeedOracle(t).Etcd
 	for name, programs := range map[string][]string{
@@ -168,6 +171,8 @@ func refuseLostDirectory(ctx context.Context, t *testing.T, c *process.Cluster, 
 
 // A burst of renewals, unknown leases among them, is answered in order through every member, whichever kind leads.
 func TestRenewalsOfMixedClusters(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	const leases, burst = 40, 1200
 	own := process.NeedSluice(t)
 	c := describe(t, []string{own, process.NeedOracle(t).Etcd, own}, false)

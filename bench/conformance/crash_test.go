@@ -21,6 +21,7 @@ type acknowledged struct{ sure, maybe int64 }
 // kill -9 under concurrent load, many times: every acknowledged write is there after the restart, nothing
 // that was never sent is there, no revision is used twice, and the hash is that of an independent reading.
 func TestKill(t *testing.T) {
+	t.Parallel()
 	const writers = 8
 	d := sluice(t, "--snapshot-count=500")
 	t.Cleanup(d.Kill)

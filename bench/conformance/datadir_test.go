@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -108,6 +109,8 @@ func fill(t *testing.T, d *process.Daemon, seed uint64) {
 // A directory written by either kind opens in the other with the same content and hash, after an orderly
 // stop and after kill -9, and back again.
 func TestDataDirectoryMovesBothWays(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	reference := process.NeedOracle(t)
 	program := process.NeedSluice(t)
 	for _, c := range []struct{ name, first, second string }{
@@ -152,6 +155,7 @@ func run(ctx context.Context, t *testing.T, program string, args ...string) stri
 // etcdutl works on Sluice's files: snapshot status and restore, hashkv, defrag; and Sluice starts from what
 // etcdutl restored, plain and with bumped revisions.
 func TestEtcdutl(t *testing.T) {
+	t.Parallel()
 	tool := process.NeedOracle(t)
 	d := sluice(t)
 	start(t, d)

@@ -23,6 +23,7 @@ import (
 // The same operations in the same order give the same answers, errors, revisions, events and hashes as
 // the reference.
 func TestDifferential(t *testing.T) {
+	t.Parallel()
 	a, b := etcd(t), sluice(t)
 	start(t, a)
 	start(t, b)

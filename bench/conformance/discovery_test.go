@@ -16,6 +16,7 @@ import (
 // TestDiscovery founds clusters of both kinds of members through a discovery service of either kind: one of etcd,
 // and one of Sluice that checks users. Whoever comes too late is told so, and a founder starts again without it.
 func TestDiscovery(t *testing.T) {
+	t.Parallel()
 	own := process.NeedSluice(t)
 	etcd := process.NeedOracle(t).Etcd
 	for name, programs := range map[string][]string{

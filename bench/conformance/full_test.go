@@ -9,11 +9,14 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // A volume that fills, the log's or the database's: the process ends with exit code 1 and one line that names the
 // file, and with room again it starts with everything that was acknowledged.
 func TestFullVolume(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	for name, c := range map[string]struct {
 		mib   int
 		place func(dir, full string) (data, wal string)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // deviations are the cases of h2spec that Sluice fails, by section and title. In all but the first etcd does the same.
@@ -42,6 +43,7 @@ func deviations() map[string]string {
 // TestHTTP2Specification lets h2spec judge the transport, in the clear and within TLS. It waits for two seconds where an
 // answer is missing: Sluice gives a client one to take its last words before it closes the connection.
 func TestHTTP2Specification(t *testing.T) {
+	longtest.Only(t)
 	program := process.NeedH2spec(t)
 	for _, c := range []struct {
 		name   string

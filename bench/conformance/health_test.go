@@ -18,6 +18,7 @@ import (
 // TestHealthFollowsLeader: with --health-needs-leader the gRPC health service of a member turns to NOT_SERVING when
 // the majority is gone, and back once there is a leader again; without the flag it stays.
 func TestHealthFollowsLeader(t *testing.T) {
+	t.Parallel()
 	own := process.NeedSluice(t)
 	ctx := within(t, time.Minute)
 	c := describe(t, []string{own, own, own}, false)
@@ -94,6 +95,7 @@ func awaitHealth(
 // TestHealthOfStalledDisk: a leader whose disk stalls hands over, and with the flag its gRPC health turns to
 // NOT_SERVING until the disk is back. What the others acknowledge meanwhile is there afterwards on all.
 func TestHealthOfStalledDisk(t *testing.T) {
+	t.Parallel()
 	g := form(t, 3, false, "--health-needs-leader", "--disk-stall-max=300ms")
 	leader, other := g.leader(), g.follower()
 	health := watchHealth(g.ctx, t, leader)
@@ -101,7 +103,7 @@ func TestHealthOfStalledDisk(t *testing.T) {
 	c := g.client(other)
 	end, err := leader.StallSyncs(g.ctx, 3*time.Second)
 	if errors.Is(err, process.ErrCannotDelay) {
-		t.Skip(err)
+		process.SkipMissing(t, err)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -76,6 +77,8 @@ func (v *victim) finish(t *testing.T) {
 
 // kill -9 in the middle of what a member does rarely: the outcome is that of any other kill.
 func TestKillInTheMiddle(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	t.Run("of a defragmentation", func(t *testing.T) {
 		v := newVictim(t)
 		for range *roundsFlag {
@@ -167,6 +170,7 @@ func (v *victim) noLeftovers(t *testing.T) {
 // Wherever it ends, the member starts with whole transactions, takes writes, and etcd reads its directory alike.
 // With the watermark, the same loss of synced records is refused: see bench/damage.
 func TestTornTails(t *testing.T) {
+	t.Parallel()
 	v := newVictim(t, "--backend-batch-interval=5ms")
 	v.round(t, func(context.Context, *clientv3.Client) {}, v.sometime(400*time.Millisecond))
 	if err := os.Remove(filepath.Join(v.Dir, "member", "wal", ".synced.tmp")); err != nil {

@@ -36,6 +36,7 @@ type kubeRun struct {
 // bookmarks, conflicts, lists from its cache that must be up to date, custom resources, events that expire,
 // kill -9 of the store and of the server, compaction. Each step builds on those before it.
 func TestKubeAPIServer(t *testing.T) {
+	t.Parallel()
 	if !*kubeFlag {
 		t.Skip("kube-apiserver takes minutes to build and more than one to run: ask for it with -kube")
 	}

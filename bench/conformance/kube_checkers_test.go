@@ -10,6 +10,7 @@ import (
 
 // The model finds each fault that a list can have.
 func TestKubeModelFinds(t *testing.T) {
+	t.Parallel()
 	writes := []kubeWrite{
 		{key: "/r/a", value: "1", revision: 2}, {key: "/r/b", value: "1", revision: 3},
 		{key: "/r/c", value: "1", revision: 4},
@@ -46,6 +47,7 @@ func TestKubeModelFinds(t *testing.T) {
 
 // The cache finds each fault that a watch can have.
 func TestKubeCacheFinds(t *testing.T) {
+	t.Parallel()
 	kv := func(mod int64) *mvccpb.KeyValue {
 		return &mvccpb.KeyValue{Key: []byte("/r/a"), CreateRevision: 4, ModRevision: mod, Version: mod - 3}
 	}

@@ -48,6 +48,7 @@ type kubeTraffic struct {
 // the store at each progress notification, events under leases, compaction under everybody's feet, and at
 // the end kill -9 beneath the open watches.
 func TestKubeTraffic(t *testing.T) {
+	t.Parallel()
 	k := &kubeTraffic{
 		server: serve(t, "--watch-progress-notify-interval=100ms"), seed: seed(t), moved: make(chan struct{}),
 	}

@@ -583,6 +583,7 @@ func (s *lockSide) rights() {
 
 // The Lock and Election services give the reference's answers, keys, revisions and errors.
 func TestLockAndElection(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name   string
 		script func(*lockSide)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -16,16 +17,24 @@ import (
 )
 
 var (
-	opsFlag    = flag.Int("ops", 4000, "operations of the differential test")
+	opsFlag    = flag.Int("ops", longtest.Pick(600, 4000), "operations of the differential test")
 	seedFlag   = flag.Uint64("seed", 1, "seed of random tests, 0 for a new one")
-	roundsFlag = flag.Int("rounds", 4, "rounds of the kill -9 test")
+	roundsFlag = flag.Int("rounds", longtest.Pick(2, 4), "rounds of the kill -9 test")
 	tinyFlag   = flag.Bool("tiny", false, "run every daemon with mailboxes of size 1")
+
+	transportFlag = flag.String("transport", "", "run every Sluice member with this --transport")
 )
 
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if order := os.Getenv(floodOrder); order != "" {
 		os.Exit(runFlood(order))
+	}
+	if *transportFlag != "" {
+		// The variable reaches every member, however it is started. etcd only warns about it.
+		if err := os.Setenv("ETCD_TRANSPORT", *transportFlag); err != nil {
+			panic(err)
+		}
 	}
 	code := m.Run()
 	process.CleanUp()

@@ -15,9 +15,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 func TestLeaseCallsWithOutdatedTokens(t *testing.T) {
+	t.Parallel()
 	c := startMixed(t)
 	ctx, client := within(t, time.Minute), connect(t, c.etcd.Daemon)
 	const withKey, withoutKey = 1, 2
@@ -56,6 +58,7 @@ func TestLeaseCallsWithOutdatedTokens(t *testing.T) {
 }
 
 func TestPlaintextPasswordsInTheLogAreHashed(t *testing.T) {
+	t.Parallel()
 	c := startMixed(t)
 	enableAuth(within(t, time.Minute), t, connect(t, c.etcd.Daemon))
 	apply := func(entry *pb.InternalRaftRequest, password string) {
@@ -81,6 +84,7 @@ func TestPlaintextPasswordsInTheLogAreHashed(t *testing.T) {
 }
 
 func TestPutAfterOpenDeleteRequiresAllMembersToRunSluice(t *testing.T) {
+	t.Parallel()
 	own, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
 	c := describe(t, []string{own, own, own}, false, "--unsafe-no-fsync")
 	g := &group{Cluster: c, t: t, ctx: within(t, 2*time.Minute)}
@@ -116,6 +120,8 @@ func TestPutAfterOpenDeleteRequiresAllMembersToRunSluice(t *testing.T) {
 }
 
 func TestWritesReturnResponsesOfHundredsOfMegabytes(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	const keys, valueBytes, ranges = 270, 1 << 20, 90
 	d := sluice(t, "--unsafe-no-fsync", "--election-timeout=30000") // the request timeout grows with it
 	start(t, d)

@@ -19,11 +19,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"sluice/runtime/longtest"
 )
 
 var (
-	mixedRequestsFlag = flag.Int("mixed-requests", mixedClusterRequests, "random requests sent to mixed clusters")
-	mixedBatchFlag    = flag.Int("mixed-batch", 1, "requests sent to a mixed cluster at once; more is faster")
+	mixedRequestsFlag = flag.Int("mixed-requests", longtest.Pick(600, mixedClusterRequests),
+		"random requests sent to mixed clusters")
+	mixedBatchFlag = flag.Int("mixed-batch", 1, "requests sent to a mixed cluster at once; more is faster")
 )
 
 // Intervals of the mixed cluster test, in random requests.
@@ -40,6 +43,7 @@ const (
 // voter that does not run. Lease expiry and member IDs depend on the clock, so a seed repeats a run only roughly; a
 // failure prints the requests since the last comparison.
 func TestMixedClusterAppliesEntriesAlike(t *testing.T) {
+	t.Parallel()
 	first, counts := seed(t), map[string]int{}
 	for done := 0; done < *mixedRequestsFlag && !t.Failed(); done += mixedClusterRequests {
 		seed := first + uint64(done/mixedClusterRequests)

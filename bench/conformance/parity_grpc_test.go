@@ -192,6 +192,7 @@ func oddPaths(get []byte) []h2Call {
 
 // Calls that are no proper gRPC calls get the same answer from both.
 func TestParityHTTP2(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t)
 	get := encoded(t, &pb.RangeRequest{Key: []byte("k")})
 	for _, c := range slices.Concat(framings(get), oddHeaders(get), oddPaths(get)) {
@@ -222,6 +223,7 @@ func alive(t *testing.T, p *pair) {
 
 // Requests at, below and above the limits on size and number of operations.
 func TestParityLimits(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--max-request-bytes=65536", "--max-txn-ops=9", "--quota-backend-bytes=-1")
 	put := func(n int) proto.Message { return &pb.PutRequest{Key: []byte("k"), Value: make([]byte, n)} }
 	ops := func(n int, op func(i int) *pb.RequestOp) (ops []*pb.RequestOp) {
@@ -305,6 +307,7 @@ func parityOfNames(check func(name, method string, m proto.Message)) {
 
 // The health service and its stream.
 func TestParityHealth(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t)
 	for _, name := range []string{"", "etcdserverpb.KV", "x", strings.Repeat("x", 5000)} {
 		for _, method := range []string{"/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/List"} {

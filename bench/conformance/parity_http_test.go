@@ -149,6 +149,7 @@ func gatewayPaths() []string {
 
 // Every path of the gateway, with bodies and methods of every kind.
 func TestParityGateway(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	cases := []httpCase{ // after a compaction at 0 the reference answers HashKV(0) from its cache ever after
 		{"POST", "/v3/kv/put", `{"key":"aw=="}`, nil}, {"POST", "/v3/kv/compaction", `{"revision":2,"physical":true}`, nil},
@@ -193,6 +194,7 @@ func TestParityGateway(t *testing.T) {
 
 // What requests of clients look like, and headers of every kind.
 func TestParityGatewayCalls(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	const key = `"key":"aw=="`
 	cases := []httpCase{}
@@ -388,6 +390,7 @@ func awaitStorageVersion(t *testing.T, d *process.Daemon) {
 
 // The endpoints that are not the gateway's.
 func TestParityEndpoints(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--listen-metrics-urls=http://127.0.0.1:0")
 	awaitStorageVersion(t, p.ref.Daemon)
 	var cases []httpCase

@@ -119,6 +119,7 @@ func (s *party) overTLS(ctx context.Context, c tlsCall) (a tlsAnswer) {
 
 // What a client offers in its handshake, and what it then speaks, over TLS.
 func TestParityTLS(t *testing.T) {
+	t.Parallel()
 	p := &pair{&party{Daemon: etcd(t)}, &party{Daemon: sluice(t)}}
 	var wg sync.WaitGroup
 	for _, s := range []*party{p.ref, p.got} {
@@ -156,6 +157,7 @@ func TestParityTLS(t *testing.T) {
 // A client that keeps changing the size of its header table while it is answered does not end the member. Of the
 // reference it does: the HTTP/2 server of Go up to 1.26 changes the table that an answer is being written with.
 func TestHeaderTableThatChanges(t *testing.T) {
+	t.Parallel()
 	d := secure(t)
 	metrics := strings.Replace(d.Client, "127.0.0.1", "127.0.0.2", 1)
 	d.Extra = append(d.Extra, "--listen-metrics-urls="+metrics)

@@ -61,6 +61,7 @@ func (s *party) websocket(c wsCase) (lines []string) {
 // Streams of the gateway over a websocket, and upgrades that are refused. Calls that do not stream are left out:
 // the reference waits for the end of a body that a websocket does not have.
 func TestParityWebsocket(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t)
 	key := base64.StdEncoding.EncodeToString([]byte("k"))
 	compareHTTP(t, p, []httpCase{{"POST", "/v3/kv/put", fmt.Sprintf(`{"key":%q,"value":%q}`, key, key), nil}})

@@ -54,6 +54,7 @@ func (s *party) login(ctx context.Context, t *testing.T, user string) string {
 
 // Requests of every kind by users with different rights get the same answer from both.
 func TestRandomRights(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	for _, m := range authScript() {
 		ref, got := both(p, func(s *party) outcome { return s.call(t.Context(), authMethods(m), encoded(t, m)) })

@@ -10,6 +10,7 @@ import (
 
 // Bytes that are no message, or nearly one, get the same answer from both, and end neither.
 func TestRandomBytes(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	g := &filler{rand.New(rand.NewPCG(seed(t), 3))}
 	methods := randomMethods()

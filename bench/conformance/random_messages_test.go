@@ -109,6 +109,7 @@ func randomMethods() []string {
 
 // Requests of every kind, with fields at the edges of what they can hold, get the same answer from both.
 func TestRandomMessages(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	g := &filler{rand.New(rand.NewPCG(seed(t), 2))}
 	methods := randomMethods()

@@ -154,6 +154,7 @@ func createRequest(c *pb.WatchCreateRequest) *pb.WatchRequest {
 
 // Several watchers on one stream, made, cancelled and overtaken by compactions between random changes.
 func TestRandomWatchStream(t *testing.T) {
+	t.Parallel()
 	p := pairUp(t, "--max-request-bytes=20000")
 	g := newGenerator(seed(t))
 	ctx := within(t, 5*time.Minute)

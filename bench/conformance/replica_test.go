@@ -13,11 +13,14 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // TestReadOnlyReplica adds a learner that serves reads to three members, and reads, watches and logs in through it
 // alone, while members of either kind lead and the leader dies. What it may not do is refused as by etcd's learners.
 func TestReadOnlyReplica(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
 	own := process.NeedSluice(t)
 	etcd := process.NeedOracle(t).Etcd
 	for name, programs := range map[string][]string{

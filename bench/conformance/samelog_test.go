@@ -205,6 +205,7 @@ func (a *administrator) toggle(ctx context.Context) {
 //
 // Rule: design.md section 7.
 func TestSameLogSameDatabase(t *testing.T) {
+	t.Parallel()
 	d := etcd(t, "--bcrypt-cost=4", "--strict-reconfig-check=false", "--max-learners=2")
 	start(t, d)
 	ctx := within(t, 4*time.Minute)

@@ -10,10 +10,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // The checks for damage must accept whatever other writers leave, including a compaction that a crash interrupted.
 func TestHealthyDatabasesOfOtherWritersLoad(t *testing.T) {
+	longtest.Only(t)
 	t.Run("etcd", func(t *testing.T) { loadAfterCrashes(t, process.NeedOracle(t).Etcd) })
 	t.Run("release", func(t *testing.T) { loadAfterCrashes(t, process.NeedRelease(t)) })
 }

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // The record that the tests in this file damage. It is the last one, so a commit rewrites its page.
@@ -138,6 +139,7 @@ func targetReaders(ctx context.Context, c *clientv3.Client) map[string]func() er
 }
 
 func TestDatabaseDamageUnderRunningMember(t *testing.T) {
+	longtest.Only(t)
 	reads := []string{"get", "list", "read txn", "hashkv", "stream", "snapshot"}
 	indirect := []string{"write txn", "delete", "compact", "watch"} // the client only sees the member stop
 	opaque := []string{"hash", "defragment", "commit"}              // these do not decode records

@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // killRun is one cluster in which one member, the victim, is killed at one step of an operation.
@@ -37,6 +38,7 @@ type killRun struct {
 
 // TestKillAtEveryStep kills a member before each file-changing system call of an operation and restarts it.
 func TestKillAtEveryStep(t *testing.T) {
+	longtest.Only(t)
 	for _, scenario := range []struct {
 		name    string
 		members int

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 const (
@@ -196,6 +197,7 @@ func TestPowerLossDuringALargeWriteNeedsNoOperator(t *testing.T) {
 
 // The watermark that this version leaves behind stays valid while another program appends to the log.
 func TestLogWithMarksSurvivesARollback(t *testing.T) {
+	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		f := newFixture(t, killed)
 		d, err := process.New(program, filepath.Dir(f.dir))

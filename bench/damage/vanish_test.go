@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 func TestMemberStopsWhenItLosesItsFiles(t *testing.T) {
+	longtest.Only(t)
 	move := func(path string) error { return os.Rename(path, path+".moved") }
 	replace := func(path string) error {
 		content, err := os.ReadFile(path)

@@ -49,7 +49,8 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 	}} {
 		t.Run(m.name, func(t *testing.T) {
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",
-				"-run=TestClusterStaysSafeAndRecovers", fmt.Sprint("-seed=", *firstSeed), fmt.Sprint("-seeds=", *seeds),
+				"-run=TestClusterStaysSafeAndRecovers", fmt.Sprint("-seed=", *firstSeed),
+				fmt.Sprint("-seeds=", max(*seeds, 1000)),
 				fmt.Sprint("-outcomes-only=", m.outcomesOnly)).CombinedOutput()
 			found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
 			if found == nil {

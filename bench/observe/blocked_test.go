@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/stats"
+	"sluice/runtime/longtest"
 )
 
 // The long form of criterion 7.
@@ -146,6 +147,7 @@ func times(t *testing.T, client *clientv3.Client, long time.Duration) *stats.His
 // Issue 5, criterion 7: a full pipe in place of stdout and stderr, a collector that refuses or says nothing, and a
 // Prometheus that never rests cost no request anything. What is lost for want of a reader is counted.
 func TestNobodyReads(t *testing.T) {
+	longtest.Only(t)
 	for name, address := range map[string]string{"refusing collector": refusing(t), "silent collector": silent(t)} {
 		t.Run(name, func(t *testing.T) {
 			r, w := unread(t)

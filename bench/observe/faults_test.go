@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // Issue 5, criterion 1: injected faults give different, right verdicts, and at least nine tenths of the extra time
@@ -66,7 +67,7 @@ func startFaulty(t *testing.T, links bool, flags []string, prepare func(*process
 func TestSlowFsync(t *testing.T) {
 	c := startFaulty(t, false, []string{"--trace-slow=150ms"}, func(p *process.Cluster) {
 		if err := p.Members[0].DelaySyncs(t.Context(), fault); errors.Is(err, process.ErrCannotDelay) {
-			t.Skip(err)
+			process.SkipMissing(t, err)
 		} else if err != nil {
 			t.Fatal(err)
 		}
@@ -84,6 +85,7 @@ func TestSlowFsync(t *testing.T) {
 
 // A transaction that writes, and looks through many keys many times, is work for apply and nobody else.
 func TestSlowApply(t *testing.T) {
+	longtest.Only(t)
 	const txns, keys, opsMax = 20, 500, 4000
 	c := startFaulty(t, false, []string{"--trace-slow=150ms", fmt.Sprint("--max-txn-ops=", opsMax)}, nil)
 	leader, followers := c.roles()
@@ -123,6 +125,7 @@ func TestSlowApply(t *testing.T) {
 }
 
 func TestSlowNetwork(t *testing.T) {
+	longtest.Only(t)
 	c := startFaulty(t, true, []string{"--trace-slow=150ms"}, nil)
 	leader, followers := c.roles()
 	one, other := followers[0], followers[1]

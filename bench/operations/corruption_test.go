@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // corruptCluster returns three members, of which the last is stopped and has a changed value at revision 2.
@@ -31,6 +32,7 @@ func corruptCluster(t *testing.T) (*process.Cluster, *process.Daemon) {
 }
 
 func TestCorruptLeaderRaisesAlarmForItself(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	for name, flags := range map[string][]string{
 		"periodic":   {"--corrupt-check-time=100ms"},

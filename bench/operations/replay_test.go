@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // commitChangedEntry commits a transaction that the previous release executes and the current one refuses, and returns
@@ -63,6 +64,7 @@ func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
 }
 
 func TestLaggingMemberDoesNotReapplyOldEntries(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	release, current := process.NeedRelease(t), process.NeedSluice(t)
 	c := startCluster(t, release, release, release)

@@ -6,14 +6,17 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	replaceUnderLoad(t, process.NeedOracle(t).Etcd, process.NeedSluice(t))
 }
 
 func TestRollingUpgradeLosesNothing(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	replaceUnderLoad(t, process.NeedRelease(t), process.NeedSluice(t))
 }

@@ -74,7 +74,8 @@ func New(program, dir string, extra ...string) (*Daemon, error) {
 	}, nil
 }
 
-// ports hands out each port once per process.
+// ports holds a UDP socket for each TCP port that was handed out. The socket reserves the number against this process
+// and against other test processes, even while the daemon is down.
 var ports sync.Map
 
 // freePort finds a port of loopback that nobody listens on now. It lies below those that the kernel gives to
@@ -82,9 +83,11 @@ var ports sync.Map
 func freePort() (string, error) {
 	for range 1000 {
 		port := 10000 + rand.IntN(22000)
-		if _, taken := ports.LoadOrStore(port, true); taken {
+		reservation, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", port))
+		if err != nil {
 			continue
 		}
+		ports.Store(port, reservation)
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			continue

@@ -23,7 +23,7 @@ func TestDelaySyncs(t *testing.T) {
 	}
 	const delay = 20 * time.Millisecond
 	if err := d.DelaySyncs(t.Context(), delay); errors.Is(err, ErrCannotDelay) {
-		t.Skip(err)
+		SkipMissing(t, err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

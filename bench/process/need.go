@@ -1,6 +1,7 @@
 package process
 
 import (
+	"fmt"
 	"os"
 	"sync"
 	"testing"
@@ -28,14 +29,20 @@ var h2spec = sync.OnceValues(foreign{
 func need[T any](t testing.TB, name string, build func() (T, error)) (made T) {
 	t.Helper()
 	made, err := build()
-	if err == nil {
-		return made
+	if err != nil {
+		SkipMissing(t, fmt.Errorf("%s cannot be built here: %w", name, err))
 	}
-	if os.Getenv("CI") != "" {
-		t.Fatal(err)
-	}
-	t.Skipf("%s cannot be built here: %v", name, err)
 	return made
+}
+
+// SkipMissing skips a test because a tool is unavailable. If the variable CI is set it fails the test instead,
+// because CI installs every tool.
+func SkipMissing(t testing.TB, reason error) {
+	t.Helper()
+	if os.Getenv("CI") != "" {
+		t.Fatal(reason)
+	}
+	t.Skip(reason)
 }
 
 // NeedSluice returns the daemon of this tree to a test.

@@ -13,11 +13,12 @@ import (
 	"sluice/bench/traffic"
 	"sluice/runtime"
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/runtime/simnet"
 )
 
 var (
-	seedsFlag = flag.Int("seeds", 12, "clusters simulated, each from a seed of its own")
+	seedsFlag = flag.Int("seeds", longtest.Pick(1, 12), "clusters simulated, each from a seed of its own")
 	seedFlag  = flag.Uint64("seed", 1, "first seed")
 	lastsFlag = flag.Duration("lasts", 30*time.Second, "virtual time with faults, of each cluster")
 )

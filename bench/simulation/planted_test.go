@@ -11,6 +11,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 
 	"sluice/bench/traffic"
+	"sluice/runtime/longtest"
 	"sluice/stages/wire"
 )
 
@@ -29,6 +30,7 @@ func named(names ...string) (list []trouble) {
 
 // A simulation with a planted fault must fail: else nothing that it does not find means anything.
 func TestPlantedFaultsAreFound(t *testing.T) {
+	longtest.Only(t)
 	for name, s := range map[string]scene{
 		"disks that lie about syncs": {[]trouble{{"lies and a power failure", loseLies}}, nil},
 		"reads without a barrier": {

@@ -14,8 +14,7 @@ const variable = "SLUICE_LONG_TESTS"
 
 // Enabled reports whether the long form is selected. It panics if the variable is not a boolean.
 //
-// Call it from a test, not during package initialization: go test's result cache only tracks the variables that are
-// read while tests run.
+// go test's result cache misses variables read during package initialization, so pass -count=1 with the long form.
 func Enabled() bool {
 	value := os.Getenv(variable)
 	if value == "" {

@@ -14,6 +14,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 )
 
 var seed = flag.Uint64("seed", 1, "of the random test; 0 chooses one")
@@ -273,7 +274,7 @@ func TestFailedScanEndsTheWorker(t *testing.T) {
 // atomic revisions, progress, previous values, cancels; with every mailbox at one place as well.
 func TestRandomAgainstModel(t *testing.T) {
 	rounds := 40
-	if testing.Short() {
+	if !longtest.Enabled() {
 		rounds = 6
 	}
 	for i := range rounds {

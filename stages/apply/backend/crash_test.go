@@ -13,6 +13,8 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	"golang.org/x/sys/unix"
+
+	"sluice/runtime/longtest"
 )
 
 // contentFollowsIndex verifies, in a database where entry i puts revision i and the lease "last" = i and
@@ -189,7 +191,7 @@ func TestKillDuringDefragment(t *testing.T) {
 	r.commit(500)
 	r.shutInOrder()
 	rounds := 15
-	if testing.Short() {
+	if !longtest.Enabled() {
 		rounds = 3
 	}
 	last := uint64(500)

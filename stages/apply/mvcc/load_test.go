@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
@@ -23,7 +24,7 @@ func TestLoadInParts(t *testing.T) {
 		t.Fatal(err)
 	}
 	puts := 30_000
-	if testing.Short() {
+	if !longtest.Enabled() {
 		puts = 6_000
 	}
 	for range puts {

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/wire"
 )
 
@@ -449,7 +450,7 @@ func TestRandom(t *testing.T) {
 		seed = uint64(time.Now().UnixNano())
 	}
 	steps := *stepsFlag
-	if testing.Short() {
+	if !longtest.Enabled() {
 		steps /= 4
 	}
 	for _, c := range []struct {

@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
 )
@@ -127,7 +128,7 @@ func lastSnapshot(t *testing.T, dir string) wal.Snapshot {
 // A log of the real etcd, killed over several segments, opens here; appended to here it opens there; and a
 // log written wholly here, with segments and snapshot records, does as well.
 func TestLogsOfEtcd(t *testing.T) {
-	if testing.Short() {
+	if !longtest.Enabled() {
 		t.Skip("runs etcd and reads 70 MB")
 	}
 	data := filepath.Join(t.TempDir(), "etcd")

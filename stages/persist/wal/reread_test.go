@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
@@ -36,7 +37,7 @@ type rereadRun struct {
 // none of a torn end, within the bound, and after releases, purges and deaths too.
 func TestReread(t *testing.T) {
 	seeds := uint64(20)
-	if testing.Short() {
+	if !longtest.Enabled() {
 		seeds = 5
 	}
 	for seed := range seeds {
