@@ -99,14 +99,16 @@ func TestCellsUnderStress(t *testing.T) {
 		if ok.Load() == 0 || failed.Load() == 0 {
 			t.Errorf("%d answered, %d failed", ok.Load(), failed.Load())
 		}
-		if s.Pending() != 0 || s.cells.held.Load() != 0 || len(s.cells.parked) != 0 {
-			t.Errorf("%d cells taken, %d bytes held, %d parked", s.Pending(), s.cells.held.Load(), len(s.cells.parked))
+		r := &s.registry
+		if s.Pending() != 0 || s.waitingBytes.Load() != 0 || len(r.cells) != 0 || len(r.byID) != 0 || r.inflight != 0 {
+			t.Errorf("%d pending, %d bytes held, registry %+v", s.Pending(), s.waitingBytes.Load(), r)
 		}
-		for _, r := range *s.cells.rings.Load() {
-			for i := range r.cells {
-				if cl := &r.cells[i]; cl.id.Load() != 0 || cl.done || cl.handed || len(cl.wake) != 0 {
-					t.Errorf("a free cell is not clean: %x, done %v, %d tokens", cl.id.Load(), cl.done, len(cl.wake))
-				}
+		if id, n := r.ids.slots[0].Load(), r.ids.overflowed.Load(); id != 0 || n != 0 {
+			t.Errorf("ID %x and %d others are still published", id, n)
+		}
+		for range 64 {
+			if cl := s.cellPool.Get().(*cell); cl.id != 0 || cl.err != nil || cl.handed || len(cl.done) != 0 {
+				t.Errorf("a free cell is not clean: %+v, %d tokens", cl, len(cl.done))
 			}
 		}
 	}

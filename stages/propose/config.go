@@ -30,8 +30,8 @@ type Config struct {
 	WaitingMax       int64 // requests that wait for a result; 0 is no limit
 	WaitingBytesMax  int64 // bytes of them; 0 is no limit
 	Shares           []Share
-	CellsFirst       int // (4096) completion cells made at the start
-	CellsMax         int // (1 Mi) cells at most; more requests wait for one
+	CellsFirst       int // (4096) pending requests that the registry is sized for
+	CellsMax         int // (1 Mi) pending requests at most; further requests wait
 
 	ClientMessages int   // capacity of the client lane, at least 1
 	ClientBytesMax int64 // (64 MiB) bytes waiting in it

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
+	"sluice/tracing"
 )
 
 // request is one message of a lane.
@@ -20,6 +21,7 @@ type request struct {
 	from  string // who takes turns in the client lane: the user, else the address of the connection, or a Share
 	// weight is that of from's turns, in percent; 0 is that of others
 	weight int64
+	trip   *tracing.Trip // of a request from SubmitAs; may be nil
 }
 
 func (r request) bytes() int { return len(r.entry.GetData()) }

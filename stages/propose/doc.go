@@ -1,35 +1,41 @@
-// Package propose is the intake: it admits requests, hands them to raft in batches, and keeps who waits
-// for what.
+// Package propose admits requests, hands them to raft in batches, and delivers their outcomes to the callers.
 //
-// Owns:       the request registry (request id -> completion cell); the client and the system lane; whose turn it is
+//   - Owns: the request registry; the client and system lanes; fair queuing among clients; the admission gates; the
+//     read rounds; the one outstanding conf change.
+//   - Receives: requests, conf changes, withdrawals and read barriers from the RPC handlers; results and published
+//     indexes from apply; read indexes, refusals, the leader's standing and the backlog from replicate; Tick.
+//   - Emits: batches of entries, conf changes (alone) and read rounds to replicate; outcomes to the callers, who fill
+//     in their own trips; the trips of requests without a caller to the Finisher.
+//   - Invariants: a request ID is used once per process and handed to raft at most once. Outcomes are matched by ID,
+//     so a late result never completes a newer request. A withdrawn request that raft does not have yet is never
+//     proposed. A barrier returns nil only after a round that was requested after the call, and after a view of at
+//     least that round's index is published.
+//   - When full: a handler waits for room in its lane, up to the request's deadline. apply and replicate never wait:
+//     their mailbox has room for the outcome of every request in flight.
+//   - Restart: holds nothing durable. IDs start from a timestamp, so those of an earlier process are not reused.
 //
-//	among the clients; the admission gates; the read rounds; the one outstanding conf change.
+// # Goroutines
 //
-// Receives:   requests, conf changes and barriers from the RPC handlers; results and published indexes from
+// One goroutine, the loop in Run, changes the registry, which has no lock. The exported methods are the senders' ends.
+// Events travel through mailboxes and are received in batches. Inputs of which only the newest value matters are
+// stored atomically, followed by a wake-up. The read barrier is the one exception: sharedBarrier has a mutex, and its
+// comment gives the measurement that justifies it.
 //
-//	apply; read indexes, refusals, the leader's standing and the backlog from replicate; Tick.
+// The loop waits only for input. The calls to replicate, which may block, are made by a second goroutine, the
+// forwarder. Results, confirmed reads, cancellations and timeouts are therefore delivered while replicate's intake is
+// full, and no cycle of waits can pass through the loop.
 //
-// Emits:      batches of entries, conf changes (alone) and read rounds to replicate; the trips of requests
+// A waiting request needs no timer or goroutine of its own: cells are pooled, and deadlines are checked on Tick.
 //
-//	that nobody waits for to the Finisher. All other trips are their waiters', who fill them themselves.
+// # Flow control
 //
-// Invariants: a request id is used once per process and handed to raft at most once. A cell is completed by
+// The lanes are paused while no leader is known, and while more than UncommittedBytes are appended but not applied.
+// The system lane may exceed that limit by an eighth.
 //
-//	the id it waits for only, so that a late result never answers a newer request. A barrier returns nil
-//	only after a round that began after it, and after a view of at least that round's index is published.
+// Clients are served by fair queuing, which covers a few mailboxes' worth of requests; the rest wait in order of
+// arrival. While several clients are active, at most FlightBytes, or one larger request, are in flight. Small requests
+// from clients that do not use up their quantum get the same amount again.
 //
-// When full:  a full lane makes the handler wait, up to the request's deadline. The lanes are not drained
-//
-//	while no leader is known, nor while more than UncommittedBytes are appended but not applied (the system
-//	lane has an eighth on top). Clients take turns, and while there are several no more goes than makes
-//	FlightBytes that have no result yet, or one larger request, and as much again for small requests of
-//	those who do not use up their turns; a few mailboxes full wait in turn, what comes
-//	on top in the order in which it came. Refused at once: above --max-request-bytes, when apply is more than
-//	GapMax entries behind the commit index, above WaitingMax and WaitingBytesMax, and above what a Share allows.
-//
-// Restart:    holds nothing durable. Ids begin at a time stamp, so that an id of before is never reused.
-//
-// Waiting costs no map, timer, goroutine or channel per request: cells are preallocated and reused,
-// deadlines are looked at on Tick. A request whose waiter is gone before it was handed to raft is not
-// proposed any more.
+// A request is refused at once above RequestBytesMax, when apply is more than GapMax entries behind the commit index,
+// above WaitingMax or WaitingBytesMax, and above what its Share allows.
 package propose

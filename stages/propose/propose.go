@@ -3,7 +3,6 @@ package propose
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -20,39 +19,50 @@ import (
 // Stage is the intake. New makes it, Run runs it; every other method may be called by anybody.
 type Stage struct {
 	// Fixed at New.
-	cfg     Config
-	timeout time.Duration
-	ids     *idGenerator
-	lanes   [2]*mailbox.Mailbox[request]
-	events  *mailbox.Mailbox[struct{}] // "look again": a level or the time has changed
+	cfg       Config
+	timeout   time.Duration
+	ids       *idGenerator
+	lanes     [2]*mailbox.Mailbox[request]
+	callers   *mailbox.Mailbox[callerMessage]
+	results   *mailbox.Mailbox[resultMessage]
+	events    *mailbox.Mailbox[struct{}] // wakes the loop: a level has changed, or the forwarder is ready
+	forwarder *forwarder
 
-	// Owned by Run.
-	core      core
-	orphans   orphans
-	covered   covered
-	taken     []request
-	gathering gathering
-	gathered  int // requests taken and reads asked for in this turn
+	// Owned by the loop. Other goroutines use only the fields that these types mark as published.
+	core        core
+	registry    registry
+	submitted   submitted
+	orphans     orphans
+	covered     covered
+	pace        pace
+	confRetries []request // conf changes to propose again at the next tick
+	next        output    // for the forwarder, once it is ready
+	cutAt       int64     // when the batches of next were cut
+	resumeBelow int64     // results alone resume the client lane only below this many in-flight bytes; 0: not paused
+	gathering   gathering
+	arrivals    bool // requests have arrived since the last fill
+	gathered    int  // requests that the last fill found
+	taken       []request
+	callerBatch []callerMessage
+	resultBatch []resultMessage
 
-	// Shared: each guards itself.
-	cells   *cells
-	reads   reads
-	levels  levels
-	confID  atomic.Uint64           // id of the outstanding conf change; Run sets it, its outcome clears it
-	outlook atomic.Pointer[outlook] // Run writes it, waiters read it
-	limits  atomic.Pointer[Limits]  // SetLimits writes it, Run and those who ask read it
-	pace    pace
+	// Shared under its own lock.
+	reads sharedBarrier
+
+	// Published by the loop.
+	confID  atomic.Uint64           // ID of the newest proposed conf change, for apply and replicate
+	outlook atomic.Pointer[outlook] // for callers
 	inTurn  inTurn
-	closing atomic.Bool
-}
 
-// levels is what others tell Run, newest value only. Everybody writes, Run takes.
-type levels struct {
-	mu       sync.Mutex
-	standing Standing
-	backlog  int64
-	ticked   bool
-	again    []request // conf changes to propose again at the next tick
+	// Published to the loop.
+	levels  levels
+	limits  atomic.Pointer[Limits] // by SetLimits; callers read it too
+	claimed atomic.Bool            // the loop's state has an owner: Run, or Abandon if it came first
+
+	// Admission, used by callers.
+	slots        chan struct{} // a semaphore with one token per pending request
+	waitingBytes atomic.Int64  // encoded size of the pending requests
+	cellPool     sync.Pool
 }
 
 // New makes the stage.
@@ -63,8 +73,10 @@ func New(cfg Config) *Stage {
 		ids: newIDGenerator(cfg.MemberID, cfg.StartMillis),
 	}
 	s.core.clients = mailbox.NewTurns[string, request](turnQuantum)
-	s.cells = newCells(s.ids, cfg.CellsFirst, cfg.CellsMax)
-	s.cells.aloft.wake = s.wake
+	s.registry, s.submitted = newRegistry(cfg.CellsFirst), newSubmitted()
+	s.slots = make(chan struct{}, ceilPower(max(cfg.CellsFirst, cfg.CellsMax)))
+	s.cellPool.New = func() any { return &cell{done: make(chan struct{}, 1)} }
+	s.levels.standing.Store(&Standing{})
 	s.limits.Store(cfg.limits())
 	s.lanes[Client] = mailbox.NewSized(mailbox.Config{
 		Name: "propose", Capacity: cfg.ClientMessages, BytesMax: cfg.ClientBytesMax,
@@ -73,6 +85,16 @@ func New(cfg Config) *Stage {
 		Name: "propose-system", Capacity: cfg.SystemMessages, BytesMax: cfg.SystemBytesMax,
 	}, request.bytes)
 	s.events = mailbox.New[struct{}](mailbox.Config{Name: "propose-events", Capacity: 1})
+	s.callers = mailbox.New[callerMessage](mailbox.Config{Name: "propose-callers", Capacity: callerMessagesMax})
+	// One outcome per pending request, per submitted trip and for a conf change. A refusal can precede each.
+	s.results = mailbox.New[resultMessage](mailbox.Config{
+		Name: "propose-results", Capacity: 2 * (cap(s.slots) + submittedMax + 1),
+	})
+	s.forwarder = &forwarder{
+		cfg: &s.cfg, timeout: s.timeout, wake: s.wake, reads: &s.reads, ids: s.ids,
+		in: mailbox.New[output](mailbox.Config{Name: "propose-out", Capacity: 1}),
+	}
+	s.reads.due = mailbox.New[struct{}](mailbox.Config{Name: "propose-reads", Capacity: 1})
 	s.reads.core.timeout = s.timeout
 	s.outlook.Store(&outlook{election: cfg.ElectionTimeout, links: cfg.Links})
 	return s
@@ -80,7 +102,10 @@ func New(cfg Config) *Stage {
 
 // Mailboxes are the stage's inboxes, for meters and settings.
 func (s *Stage) Mailboxes() []mailbox.Metered {
-	return []mailbox.Metered{s.lanes[Client], s.lanes[System], s.events}
+	return []mailbox.Metered{
+		s.lanes[Client], s.lanes[System], s.events, s.reads.due,
+		fixedSize{s.callers}, fixedSize{s.results}, fixedSize{s.forwarder.in},
+	}
 }
 
 // inTurn is what waits in turn among the clients: Run writes it, Turns reads it.
@@ -103,7 +128,7 @@ func (s *Stage) Turns() tracing.Turns {
 func (s *Stage) NextID() uint64 { return s.ids.next() }
 
 // Pending returns how many requests wait for a result.
-func (s *Stage) Pending() int64 { return s.cells.used.Load() }
+func (s *Stage) Pending() int64 { return int64(len(s.slots)) }
 
 // Propose proposes r and waits until it was applied here, at most the request timeout. It fills r.ID, and what is
 // known of its way in r.Trip, if it has one, whatever the outcome.
@@ -126,14 +151,16 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 			defer rule.leave()
 		}
 	}
-	cl, id, err := s.cells.acquire(ctx, now, now+int64(s.timeout))
+	cl, err := s.register(ctx, now, now+int64(s.timeout))
 	if err != nil {
-		return wire.Result{}, s.failed(s.outlook.Load().ended(err, s.cfg.Clock(), now, false))
+		return wire.Result{}, err
 	}
+	defer s.releaseSlot()
+	id := cl.id
 	r.ID = id
 	data, err := s.encode(r)
 	if err != nil {
-		s.cells.release(cl)
+		s.withdraw(ctx, cl, err)
 		return wire.Result{}, err
 	}
 	if r.Trip != nil {
@@ -182,13 +209,9 @@ func (s *Stage) SubmitAs(ctx context.Context, term uint64, r *wire.Request) erro
 	}
 	if r.Trip != nil {
 		r.Trip.Queued = s.cfg.Clock()
-		s.cells.submitted.add(r.ID, r.Trip)
 	}
-	err = s.lanes[System].Sender(mailbox.Wait).Send(ctx, request{id: r.ID, term: term, entry: &raftpb.Entry{Data: data}})
-	if err != nil {
-		s.cells.submitted.drop(r.ID)
-	}
-	return stopped(err)
+	req := request{id: r.ID, term: term, entry: &raftpb.Entry{Data: data}, trip: r.Trip}
+	return stopped(s.lanes[System].Sender(mailbox.Wait).Send(ctx, req))
 }
 
 // ProposeConfChange proposes cc, fills its Id and waits until it was applied and raft knows it. It waits
@@ -198,14 +221,16 @@ func (s *Stage) ProposeConfChange(
 	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
 ) (wire.Result, error) {
 	now := s.cfg.Clock()
-	cl, id, err := s.cells.acquire(ctx, now, 0)
+	cl, err := s.register(ctx, now, 0)
 	if err != nil {
-		return wire.Result{}, s.failed(s.outlook.Load().ended(err, s.cfg.Clock(), now, false))
+		return wire.Result{}, err
 	}
+	defer s.releaseSlot()
+	id := cl.id
 	cc.Id = &id
 	data, err := proto.Marshal(cc)
 	if err != nil {
-		s.cells.release(cl)
+		s.withdraw(ctx, cl, err)
 		return wire.Result{}, fmt.Errorf("encode conf change: %w", err)
 	}
 	entry := &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data}
@@ -232,10 +257,10 @@ func (s *Stage) admit(r *wire.Request, lane Lane) error {
 	if lane != Client {
 		return nil
 	}
-	if waiting := s.cells.used.Load(); limits.WaitingMax > 0 && waiting >= limits.WaitingMax {
+	if waiting := s.Pending(); limits.WaitingMax > 0 && waiting >= limits.WaitingMax {
 		return s.overloaded(GateWaiting, limits.WaitingMax, waiting, waiting-limits.WaitingMax+1)
 	}
-	if held := s.cells.held.Load(); limits.WaitingBytesMax > 0 && held >= limits.waitingBytes(r) {
+	if held := s.waitingBytes.Load(); limits.WaitingBytesMax > 0 && held >= limits.waitingBytes(r) {
 		return s.overloaded(GateWaitingBytes, limits.WaitingBytesMax, held, 1)
 	}
 	return nil
@@ -256,168 +281,3 @@ func (s *Stage) encode(r *wire.Request) ([]byte, error) {
 }
 
 const fieldTrace = 15000 // see wire.Request
-
-// submit puts req into its lane and waits for the outcome of cl. trip may be nil.
-func (s *Stage) submit(
-	ctx context.Context, cl *cell, req request, lane Lane, trip *tracing.Trip,
-) (wire.Result, error) {
-	n := int64(req.bytes())
-	cl.mu.Lock()
-	cl.bytes = n
-	cl.mu.Unlock()
-	s.cells.held.Add(n)
-	if err := s.enqueue(ctx, cl, req, lane); err != nil {
-		s.cells.release(cl)
-		return wire.Result{}, s.failed(stopped(err))
-	}
-	result, err, started, handed := s.cells.await(ctx, cl, trip)
-	if trip != nil {
-		trip.Done = s.cfg.Clock()
-	}
-	if err != nil {
-		return wire.Result{}, s.failed(s.outlook.Load().ended(err, s.cfg.Clock(), started, handed))
-	}
-	return result, nil
-}
-
-// enqueue puts req into its lane. While the lane is full, completing the cell - at its deadline, or at
-// the stop - ends the wait too, so that no timer is needed; nil is returned then, for await to see why.
-func (s *Stage) enqueue(ctx context.Context, cl *cell, req request, lane Lane) error {
-	err := s.lanes[lane].Sender(mailbox.Refuse).Send(ctx, req)
-	if !errors.Is(err, mailbox.ErrFull) {
-		return err
-	}
-	room, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	cl.mu.Lock()
-	if cl.done {
-		cl.mu.Unlock()
-		return nil
-	}
-	cl.abort = cancel
-	cl.mu.Unlock()
-	err = s.lanes[lane].Sender(mailbox.Wait).Send(room, req)
-	cl.mu.Lock()
-	cl.abort = nil
-	done := cl.done
-	cl.mu.Unlock()
-	if done || ctx.Err() != nil {
-		return nil // await tells
-	}
-	return err
-}
-
-func stopped(err error) error {
-	if errors.Is(err, mailbox.ErrClosed) {
-		return ErrStopped
-	}
-	return err
-}
-
-func (s *Stage) failed(err error) error {
-	s.cfg.Metrics.Failed.Add(1)
-	return err
-}
-
-// Complete gives results to those who wait for them. It never waits; ids nobody waits for are ignored.
-func (s *Stage) Complete(results []wire.Result) {
-	s.finishSubmitted(results)
-	conf := s.confID.Load()
-	for i := range results {
-		id := results[i].ID
-		s.cells.complete(id, results[i], nil)
-		if id == conf && conf != 0 {
-			s.confDone(id)
-		}
-	}
-}
-
-// confDone lets the next conf change go, if id is the outstanding one.
-func (s *Stage) confDone(id uint64) {
-	if s.confID.CompareAndSwap(id, 0) {
-		s.wake()
-	}
-}
-
-// Refuse takes back entries that reached no log. It never waits.
-func (s *Stage) Refuse(entries []*raftpb.Entry, why Refusal) {
-	for _, e := range entries {
-		id := entryID(e)
-		switch {
-		case why == Pending && e.GetType() == raftpb.EntryConfChange:
-			s.cells.unhand(id)
-			s.levels.mu.Lock()
-			s.levels.again = append(s.levels.again, request{id: id, entry: e, waits: true})
-			s.levels.mu.Unlock()
-			continue // it stays the outstanding one, so that none overtakes it
-		case why == Overloaded:
-			s.cells.complete(id, wire.Result{}, s.overloaded(GateBackstop, 0, 0, 1))
-		default:
-			s.cells.complete(id, wire.Result{}, ErrNoLeader)
-		}
-		s.confDone(id)
-	}
-}
-
-// entryID reads the request id out of an entry; 0 when it has none.
-func entryID(e *raftpb.Entry) uint64 {
-	if e.GetType() == raftpb.EntryConfChange {
-		var cc raftpb.ConfChange
-		if proto.Unmarshal(e.GetData(), &cc) != nil {
-			return 0
-		}
-		return cc.GetId()
-	}
-	return wire.IDOf(e.GetData())
-}
-
-// Standing tells who leads. It never waits.
-func (s *Stage) Standing(st Standing) {
-	s.levels.mu.Lock()
-	s.levels.standing = st
-	s.levels.mu.Unlock()
-	s.wake()
-}
-
-// Backlog tells how many bytes are appended but not applied. It never waits.
-func (s *Stage) Backlog(bytes int64) {
-	s.levels.mu.Lock()
-	was := s.levels.backlog
-	s.levels.backlog = bytes
-	s.levels.mu.Unlock()
-	limits := s.limits.Load()
-	for _, l := range []Lane{Client, System} {
-		if limit := limits.backlogOf(l); was > limit && bytes <= limit {
-			s.wake()
-		}
-	}
-}
-
-// Tick says that time has passed: deadlines are looked at. It never waits.
-func (s *Stage) Tick() {
-	s.levels.mu.Lock()
-	s.levels.ticked = true
-	s.levels.mu.Unlock()
-	s.wake()
-}
-
-func (s *Stage) wake() {
-	_ = s.events.Sender(mailbox.Latest).Send(context.Background(), struct{}{}) // closed: Run has ended
-}
-
-// Close begins the orderly stop: new requests get ErrStopped; Run hands over what waits and can be handed
-// over, fails the rest, and ends. Who waits for a result keeps waiting, for apply or Abandon.
-func (s *Stage) Close() {
-	s.lanes[Client].Close()
-	s.lanes[System].Close()
-	s.closing.Store(true)
-	s.wake()
-}
-
-// Abandon fails everybody who still waits with ErrStopped: nobody will complete them any more.
-func (s *Stage) Abandon() {
-	s.lanes[Client].Close()
-	s.lanes[System].Close()
-	s.cells.stop(ErrStopped)
-	s.reads.stop()
-}

@@ -349,7 +349,7 @@ func TestHundredThousandWait(t *testing.T) {
 	}
 	s.Complete(results)
 	wg.Wait()
-	t.Logf("completed in %v, cells in the newest ring: %d", time.Since(begin), s.cells.size())
+	t.Logf("completed in %v", time.Since(begin))
 	stop()
 }
 
@@ -499,8 +499,8 @@ func TestWaitingBytes(t *testing.T) {
 		}
 		for !refused(1000, Client) {
 		}
-		if s.cells.held.Load() < most {
-			t.Errorf("a small one is refused while %d bytes wait", s.cells.held.Load())
+		if s.waitingBytes.Load() < most {
+			t.Errorf("a small one is refused while %d bytes wait", s.waitingBytes.Load())
 		}
 		if refused(10<<10, System) {
 			t.Error("the system lane is refused")
@@ -626,7 +626,6 @@ func TestOneConfChangeIsOutstanding(t *testing.T) {
 			t.Fatalf("%d conf changes in the new term", f.count())
 		}
 		ticks(s, 75) // this one is lost without a trace
-		s.cells.stop(ErrStopped)
 		stop()
 	})
 }

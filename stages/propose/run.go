@@ -1,248 +1,160 @@
 package propose
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"runtime"
-
-	"go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
+	"sync"
 
 	"sluice/mailbox"
 	"sluice/tracing"
 )
 
-// Run is the stage. It ends with mailbox.ErrClosed, the orderly end, after Close.
+// Run is the stage. It ends with mailbox.ErrClosed, the orderly end, after Close. If proposals are still in flight
+// then, a goroutine keeps delivering their results until none is left, Abandon is called or ctx ends.
 func (s *Stage) Run(ctx context.Context) error {
+	if s.claimed.Swap(true) { // by Abandon
+		return cmp.Or(context.Cause(ctx), mailbox.ErrClosed)
+	}
+	var forwarding sync.WaitGroup
+	defer forwarding.Wait()
+	running, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	forwarding.Go(func() { cancel(s.forwarder.run(running)) })
+
+	orderly := false
+	defer func() { // also after a panic, so that no caller waits forever
+		if orderly && s.expectsResults() {
+			go s.deliverRemaining(ctx)
+		} else {
+			s.failAll()
+		}
+	}()
+	if err := s.loop(running); err != nil {
+		return cmp.Or(context.Cause(running), err)
+	}
+	s.failUnproposed()
+	orderly = true
+	return mailbox.ErrClosed
+}
+
+// loop returns nil after Close, once replicate has every request that can still be proposed.
+func (s *Stage) loop(ctx context.Context) error {
 	for {
 		select {
 		case <-s.lanes[System].Receiver().Ready():
 		case <-s.lanes[Client].Receiver().Ready():
+		case <-s.callers.Receiver().Ready():
+		case <-s.results.Receiver().Ready():
 		case <-s.events.Receiver().Ready():
 		case <-ctx.Done():
-			s.Abandon()
 			return context.Cause(ctx)
 		}
-		if err := s.gather(ctx); err != nil {
-			if err != mailbox.ErrClosed { // not the orderly end: nobody will be served any more
-				s.Abandon()
-			}
+		if done, err := s.turn(ctx); done || err != nil {
 			return err
 		}
 	}
 }
 
-// gather is one turn, after those who are about to send if that is worth it.
-func (s *Stage) gather(ctx context.Context) error {
-	s.gathered = 0
-	if !s.gathering.due() {
-		return s.turn(ctx)
+// turn checks every input, whichever caused the wake-up: a lane that was paused when its request arrived must be read
+// once a leader, the backlog or the forwarder allows it. done reports that the orderly stop has nothing left to send.
+func (s *Stage) turn(ctx context.Context) (done bool, err error) {
+	for {
+		if err := s.receive(); err != nil || !s.forwarder.ready() {
+			return false, err
+		}
+		s.core.ending = s.levels.closing.Load() // before the lanes are read: if it is set, they are closed
+		more, err := s.gather()
+		if err != nil {
+			return false, err
+		}
+		s.inTurn.set(&s.core)
+		if !s.next.empty() {
+			s.forwarder.send(ctx, s.next)
+			s.next = output{}
+			more = more || s.core.ending
+		}
+		if !more {
+			return s.core.ending, nil
+		}
+	}
+}
+
+// gather is fill, after yielding to the callers that are about to send if that has been paying off.
+func (s *Stage) gather() (more bool, err error) {
+	if !s.arrivals || !s.gathering.due() {
+		return s.fill()
 	}
 	began := s.cfg.Clock()
 	runtime.Gosched()
 	took := s.cfg.Clock() - began
-	err := s.turn(ctx)
+	// The yield may have been long. Requests that arrived during it must not be stamped with an outdated leader.
+	if err := s.receive(); err != nil {
+		return false, err
+	}
+	more, err = s.fill()
 	s.gathering.gave(s.gathered, took)
-	return err
+	// receive may have consumed the wake-up from Close.
+	return more || s.levels.closing.Load() != s.core.ending, err
 }
 
-// turn looks at everything, whatever the token was for: a lane that was closed when its token came must be
-// looked at when the leader or the backlog opens it.
-func (s *Stage) turn(ctx context.Context) error {
-	closing := s.closing.Load() // before the lanes are looked at: they are closed when it is true
-	s.core.ending = closing
-	var event [1]struct{}
-	_, _ = s.events.Receiver().TryReceive(event[:0]) // a token only; it is never closed
-	if err := s.look(ctx); err != nil {
-		return err
-	}
-	for {
-		moved := false
-		for _, lane := range []Lane{System, Client} {
-			sent, err := s.advance(ctx, lane)
-			if err != nil {
-				return err
-			}
-			moved = moved || sent
-		}
-		if err := s.look(ctx); err != nil {
-			return err
-		}
-		if !moved {
-			break
-		}
-	}
-	s.inTurn.set(&s.core)
-	if closing {
-		return s.finish(ctx)
-	}
-	return nil
-}
-
-// finish ends the orderly stop: what could not be handed over fails. A sender that had been granted room
-// when its lane closed still comes in, so both lanes are received to their end first.
-func (s *Stage) finish(ctx context.Context) error {
-	for _, lane := range s.lanes {
-		for {
-			taken, err := lane.Receiver().Receive(ctx, s.taken[:0])
-			clear(taken)
-			if errors.Is(err, mailbox.ErrClosed) {
-				break
-			} else if err != nil {
-				return context.Cause(ctx)
-			}
-		}
-	}
-	s.cells.stopUnhanded(ErrStopped)
-	s.reads.stop()
-	return mailbox.ErrClosed
-}
-
-// look takes the levels, does what the time asks for, and asks for the read rounds that wait.
-func (s *Stage) look(ctx context.Context) error {
+// fill adds to the next output a conf change and one batch per lane. more reports that another call may
+// find work without any new input.
+func (s *Stage) fill() (more bool, err error) {
 	now := s.cfg.Clock()
-	s.core.limits = s.limits.Load()
-	s.levels.mu.Lock()
-	standing, ticked := s.levels.standing, s.levels.ticked
-	s.core.backlog, s.levels.ticked = s.levels.backlog, false
-	var again []request
-	if ticked {
-		again, s.levels.again = s.levels.again, nil
-	}
-	s.levels.mu.Unlock()
-
-	s.core.confID = s.confID.Load()
-	if standing != s.core.standing {
-		s.core.stand(standing, now)
-		if s.core.confID == 0 {
-			s.confID.Store(0)
-		}
-		s.cells.term = standing.Term
-		if s.orphans.stand(standing) {
-			s.orphans.index = s.cfg.Progress.Committed()
-		}
-		s.outlook.Store(&outlook{
-			standing: standing, elected: s.core.elected, election: s.cfg.ElectionTimeout, links: s.cfg.Links,
-		})
-		if err := s.askAgain(ctx, s.reads.stand(standing)); err != nil {
-			return err
+	system, systemRead := s.take(System, now)
+	client, clientRead := s.take(Client, now)
+	s.gathered = int(system.Depth + client.Depth)
+	if s.gathered > 0 {
+		// A request is registered before it enters its lane, so this finds the registration of every request taken.
+		if err := s.receiveMessages(); err != nil {
+			return false, err
 		}
 	}
-	if ticked {
-		for _, r := range again {
-			s.core.again(r)
-			s.confID.CompareAndSwap(r.id, 0)
-		}
-		if err := s.tick(ctx, now); err != nil {
-			return err
-		}
+	s.arrivals = false
+	s.cutAt = s.cfg.Clock()
+	if conf := s.core.nextConf(now, s.hand); conf != nil {
+		s.confID.Store(s.core.confID)
+		s.next.conf = proposal{entries: conf, stamp: system}
+		s.next.conf.stamp.Bytes = int64(len(conf[0].GetData()))
 	}
-	round, reads := s.reads.ask(now, s.ids.next)
-	s.gathered += reads
-	return s.askAgain(ctx, round)
+	before := s.core.waiting(System) + s.core.waiting(Client)
+	s.next.system = s.cut(System, system)
+	if s.resumeBelow == 0 || s.registry.inflight < s.resumeBelow || client.Depth > 0 || s.core.ending {
+		s.next.client = s.cut(Client, client)
+		s.resumeBelow = s.core.held
+	}
+	left := s.core.waiting(System) + s.core.waiting(Client)
+	moved := left < before || system.Depth+client.Depth > 0
+	return moved && (left > 0 || !systemRead || !clientRead || s.core.ending), nil
 }
 
-// askAgain asks raft for a read round, 0 for none.
-func (s *Stage) askAgain(ctx context.Context, round uint64) error {
-	if round == 0 {
-		return nil
+// take moves a lane's requests into the core. read is false if the lane is paused or the core has no room.
+func (s *Stage) take(lane Lane, now int64) (stamp tracing.Stamp, read bool) {
+	if !s.core.open(lane) || !s.core.roomy(lane, s.lanes[lane].Limits) {
+		return tracing.Stamp{In: now}, false
 	}
-	if err := s.cfg.Replicate.ReadIndex(ctx, round); err != nil {
-		return fmt.Errorf("ask for a read index: %w", err)
-	}
-	return nil
+	s.taken, _ = s.lanes[lane].Receiver().TryReceive(s.taken[:0]) // levels.closing reports a closed lane
+	s.core.add(lane, s.taken, now)
+	clear(s.taken)
+	return tracing.Stamp{In: now, Depth: int32(len(s.taken))}, true
 }
 
-func (s *Stage) tick(ctx context.Context, now int64) error {
-	outlook := s.outlook.Load()
-	s.pace.look(now, s.cfg.Progress.Applied())
-	s.cells.expire(now, func(started int64, handed bool) error { return outlook.timeout(now, started, handed) })
-	if term := s.orphans.due(now, s.cfg.Progress.Applied(), s.cfg.ElectionTimeout); term != 0 {
-		s.cells.orphan(term, ErrTimeoutLeaderFail)
-	}
-	if before := s.covered.due(now, s.cfg.Progress, s.cfg.ElectionTimeout); before != 0 {
-		s.cells.cover(before, ErrTimeout)
-	}
-	s.core.confExpired(now, s.timeout)
-	if s.core.confID == 0 {
-		s.confID.Store(0)
-	}
-	again, slow, failed := s.reads.tick(now)
-	if slow > 0 {
-		s.cfg.Metrics.SlowReads.Add(float64(slow))
-		s.logSlowReads(again, slow)
-	}
-	if failed > 0 {
-		s.cfg.Metrics.FailedReads.Add(float64(failed))
-	}
-	s.cfg.Metrics.Pending.Set(float64(s.cells.used.Load()))
-	return s.askAgain(ctx, again)
+// cut returns the next batch of a lane.
+func (s *Stage) cut(lane Lane, stamp tracing.Stamp) proposal {
+	s.core.aloft = s.registry.inflight
+	p := proposal{stamp: stamp}
+	p.entries, p.stamp.Bytes, p.term = s.core.next(lane, s.hand)
+	return p
 }
 
-// logSlowReads tells of slow read rounds: of the one that is asked for again, 0 for none, and those that timed out.
-//
-// Rule: contract/operations.md section 6.3.
-func (s *Stage) logSlowReads(again uint64, slow int) {
-	if again != 0 {
-		s.cfg.Logger.Warn("waiting for ReadIndex response took too long, retrying",
-			zap.Uint64("sent-request-id", again), zap.Duration("retry-timeout", roundRetry))
-		slow--
+// hand records that r is given to raft. It returns false if r's caller has stopped waiting.
+func (s *Stage) hand(r request) bool {
+	if r.waits {
+		return s.registry.hand(r, s.core.standing.Term, s.cutAt)
 	}
-	if slow > 0 {
-		s.cfg.Logger.Warn("timed out waiting for read index response (local node might have slow network)",
-			zap.Duration("timeout", s.timeout))
+	if r.trip != nil && s.cfg.Finisher != nil {
+		s.submitted.add(r, s.cutAt)
 	}
-}
-
-// advance hands over one batch of a lane, and a conf change if its turn has come. It says whether it did.
-func (s *Stage) advance(ctx context.Context, lane Lane) (moved bool, err error) {
-	stamp := tracing.Stamp{In: s.cfg.Clock()}
-	if s.core.open(lane) && s.core.roomy(lane, s.lanes[lane].Limits) {
-		// What was taken waits here only while its lane is closed, or clients take turns.
-		s.taken, _ = s.lanes[lane].Receiver().TryReceive(s.taken[:0]) // closed: turn's closing tells
-		stamp.Depth = int32(len(s.taken))
-		s.core.add(lane, s.taken, stamp.In)
-		moved = len(s.taken) > 0
-		s.gathered += len(s.taken)
-		clear(s.taken)
-	}
-	if s.core.waiting(lane) > 0 || s.core.conf.len() > 0 {
-		s.cells.handing = s.cfg.Clock()
-	}
-	if lane == System {
-		if conf := s.core.nextConf(stamp.In, s.cells.hand); conf != nil {
-			moved = true
-			s.confID.Store(s.core.confID)
-			if err := s.hand(ctx, conf, int64(len(conf[0].GetData())), 0, stamp); err != nil {
-				return false, err
-			}
-		}
-	}
-	s.core.aloft = s.cells.aloft.bytes.Load()
-	entries, bytes, term := s.core.next(lane, s.cells.hand)
-	if s.core.held != 0 && s.cells.aloft.wait(s.core.held) {
-		moved = true
-	}
-	if len(entries) == 0 {
-		return moved, nil
-	}
-	return true, s.hand(ctx, entries, bytes, term, stamp)
-}
-
-// hand gives one batch to replicate: as the leader of term, unless that is 0.
-func (s *Stage) hand(ctx context.Context, entries []*raftpb.Entry, bytes int64, term uint64, stamp tracing.Stamp) error {
-	count := len(entries) // raft owns entries after the call
-	var err error
-	if term == 0 {
-		err = s.cfg.Replicate.Propose(ctx, entries)
-	} else {
-		err = s.cfg.Replicate.ProposeAs(ctx, term, entries)
-	}
-	if err != nil {
-		return fmt.Errorf("hand %d requests to replicate: %w", count, err)
-	}
-	stamp.Count, stamp.Bytes, stamp.Out = int32(count), bytes, s.cfg.Clock()
-	s.cfg.Meter.Record(stamp)
-	return nil
+	return true
 }

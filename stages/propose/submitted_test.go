@@ -37,6 +37,7 @@ func TestTripsOfSubmittedRequests(t *testing.T) {
 		synctest.Wait()
 		time.Sleep(5 * time.Millisecond)
 		s.Complete([]wire.Result{{ID: kept, Term: 2, Index: 7, Revision: 3}, {ID: kept, Index: 8}, {ID: 99}})
+		synctest.Wait()
 		want := tracing.Trip{
 			Lease: 2, Arrived: 1, Queued: 1, Taken: 10*ms + 1, Handed: 10*ms + 1, Depth: 2, Done: 15*ms + 1, Ended: 15*ms + 1,
 			Term: 2, Index: 7, Revision: 3,
@@ -51,19 +52,21 @@ func TestTripsOfSubmittedRequests(t *testing.T) {
 			synctest.Wait()
 		}
 		s.Complete([]wire.Result{{ID: lost, Index: 9}})
-		if n := s.cells.submitted.n.Load(); len(done) != 1 || n != submittedMax || len(s.cells.submitted.order) != submittedMax {
+		synctest.Wait()
+		if n := len(s.submitted.trips); len(done) != 1 || n != submittedMax || len(s.submitted.order) != submittedMax {
 			t.Errorf("%d finished, %d kept", len(done), n)
 		}
 		stop()
+		synctest.Wait()
 		r := put("k", "v")
 		r.Trip = new(tracing.Trip)
 		if err := s.SubmitAs(t.Context(), 2, r); err != ErrStopped {
 			t.Errorf("after the end: %v", err)
 		}
-		if n := s.cells.submitted.n.Load(); n != submittedMax-1 {
+		if n := len(s.submitted.trips); n != submittedMax { // a rejected request evicts no trip
 			t.Errorf("%d kept", n)
 		}
-		if s.cells.submitted.take(r.ID) != nil {
+		if s.submitted.take(r.ID) != nil {
 			t.Error("what was not taken is kept")
 		}
 	})

@@ -1,7 +1,8 @@
 // The stages and mailboxes, members side by side.
 
 const table = { shape: "", heads: {}, cells: {} };
-const quietBoxes = new Set(["propose-events", "replicate-ticks"]); // places for one signal each
+// Mailboxes that hold one signal or one credit.
+const quietBoxes = new Set(["propose-events", "propose-reads", "propose-out", "replicate-ticks"]);
 
 // shownBoxes are the mailboxes of a stage on any member; idle ones only when asked for. The queues towards other
 // members are shown as what they are, whoever they lead to.
