@@ -20,7 +20,7 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 	return bootstrap.Config{
 		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, Version: c.Version, Logger: c.Logger,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
-		Peers: c.Neighbours, RequestTimeout: c.requestTimeout(), Resolver: c.resolver(),
+		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.resolver(),
 		LookUp: c.LookUp, Founders: c.Founders,
 		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(),
 		Backend: backend.Config{
@@ -52,7 +52,7 @@ func (m *Member) buildRaftWorkers() {
 // buildLeases connects the expire stage to the cluster.
 func (m *Member) buildLeases() {
 	m.leases = leases.NewRouter(m.env, leases.RouterConfig{
-		Local: m.expire, Peers: m.cfg.Neighbours, Network: &m.net, Raft: m.replicate,
+		Local: m.expire, Peers: peerClient{m.cfg.Neighbours}, Network: &m.net, Raft: m.replicate,
 	})
 	m.revoker = leases.NewRevoker(m.env, leases.RevokerConfig{
 		In: m.revoking.Receiver(), Store: m.apply, Proposer: m.propose, Tracer: m.cfg.Tracer, Clock: m.meters.clock,
@@ -63,11 +63,11 @@ func (m *Member) buildLeases() {
 func (m *Member) buildMonitors() {
 	m.alarms = system.Alarms{Member: m, Log: m.log}
 	m.versions = monitor.NewVersions(m.env, monitor.VersionsConfig{
-		Raft: m.replicate, Store: m.apply, Proposer: m.propose, Peers: m.cfg.Neighbours, Ready: m.ready,
+		Raft: m.replicate, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours}, Ready: m.ready,
 		Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
 	})
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
-		Raft: m.replicate, Store: m.apply, Peers: m.cfg.Neighbours,
+		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
 		Barrier: m.propose.Barrier, RaiseAlarm: m.alarms.RaiseCorrupt,
 		Interval: m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
@@ -76,7 +76,7 @@ func (m *Member) buildMonitors() {
 		StallMax: m.cfg.diskStallMax(),
 	})
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
-		Raft: m.replicate, Store: m.apply, Proposer: m.propose, Peers: m.cfg.Neighbours,
+		Raft: m.replicate, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours},
 		LagMax: m.cfg.LearnerPromoteLag,
 	})
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{

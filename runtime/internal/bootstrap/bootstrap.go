@@ -46,7 +46,7 @@ type Config struct {
 // Peers queries the members of a running cluster.
 type Peers interface {
 	remote.VersionClient
-	Cluster(ctx context.Context, urls []string) (id uint64, members []remote.NeighbourMember, err error)
+	Cluster(ctx context.Context, urls []string) (id uint64, members []remote.Member, err error)
 	DowngradeEnabled(ctx context.Context, urls []string) (bool, error)
 }
 

@@ -226,7 +226,7 @@ func (c *Config) alreadyBootstrapped(ctx context.Context, id uint64, urls []stri
 			if err != nil {
 				return
 			}
-			i := slices.IndexFunc(list, func(m remote.NeighbourMember) bool { return m.ID == id })
+			i := slices.IndexFunc(list, func(m remote.Member) bool { return m.ID == id })
 			if i >= 0 && len(list[i].ClientURLs) > 0 {
 				known.Store(true)
 			}

@@ -16,9 +16,9 @@ import (
 )
 
 // runningCluster responds like the peers of a running cluster with these members.
-type runningCluster []remote.NeighbourMember
+type runningCluster []remote.Member
 
-func (c runningCluster) Cluster(context.Context, []string) (uint64, []remote.NeighbourMember, error) {
+func (c runningCluster) Cluster(context.Context, []string) (uint64, []remote.Member, error) {
 	return 0xabc, slices.Clone(c), nil
 }
 

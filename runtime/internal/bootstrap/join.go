@@ -69,10 +69,10 @@ func (c *Config) join(ctx context.Context) (identity, error) {
 }
 
 // fetchCluster returns the cluster ID and member list from the first URL that responds.
-func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []remote.NeighbourMember, error) {
+func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []remote.Member, error) {
 	type response struct {
 		id   uint64
-		list []remote.NeighbourMember
+		list []remote.Member
 	}
 	t, err := ask.First(ctx, len(urls), hedgeDelay, func(ctx context.Context, i int) (response, error) {
 		ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
@@ -87,13 +87,13 @@ func (c *Config) fetchCluster(ctx context.Context, urls []string) (uint64, []rem
 	if err != nil {
 		return 0, nil, ErrNoClusterInfo
 	}
-	slices.SortFunc(t.list, func(a, b remote.NeighbourMember) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(t.list, func(a, b remote.Member) int { return cmp.Compare(a.ID, b.ID) })
 	return t.id, t.list, nil
 }
 
 // match assigns each initial member the ID of the existing member with the same URLs. It keeps the configured names.
 func (c *Config) match(
-	ctx context.Context, initial initialCluster, cluster uint64, existing []remote.NeighbourMember,
+	ctx context.Context, initial initialCluster, cluster uint64, existing []remote.Member,
 ) (identity, error) {
 	if len(existing) != len(initial.members) {
 		return identity{}, errors.New("member count is unequal")
@@ -133,7 +133,7 @@ func (c *Config) match(
 }
 
 // formatCluster formats a cluster as etcd's errors do.
-func formatCluster(id uint64, list []remote.NeighbourMember) string {
+func formatCluster(id uint64, list []remote.Member) string {
 	var shown []string
 	for _, m := range list {
 		shown = append(shown, fmt.Sprintf(

@@ -28,7 +28,7 @@ type CorruptionConfig struct {
 		View() *apply.View
 	}
 	Peers interface {
-		HashKV(ctx context.Context, urls []string, rev int64) (remote.NeighbourHash, error)
+		HashKV(ctx context.Context, urls []string, rev int64) (remote.Hash, error)
 	}
 	Barrier    func(context.Context, *tracing.Trip) error // linearizable read barrier
 	RaiseAlarm func(ctx context.Context, member uint64) error
@@ -51,7 +51,7 @@ func NewCorruption(env worker.Env, cfg CorruptionConfig) *Corruption {
 // peerHash is the result of a HashKV request to one peer.
 type peerHash struct {
 	id   uint64
-	hash remote.NeighbourHash
+	hash remote.Hash
 	err  error
 }
 
@@ -68,11 +68,11 @@ func (m *Corruption) others() []members.Member {
 }
 
 // ownHash returns this member's hash at its current revision.
-func (m *Corruption) ownHash() (remote.NeighbourHash, error) {
+func (m *Corruption) ownHash() (remote.Hash, error) {
 	view := m.cfg.Store.View()
 	defer view.Release()
 	hash, compact, at, err := view.KV.HashKV(0)
-	return remote.NeighbourHash{
+	return remote.Hash{
 		Revision: view.KV.Revision(), HashRevision: at, CompactRevision: compact, Hash: hash,
 	}, err
 }

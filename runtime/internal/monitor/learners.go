@@ -37,7 +37,7 @@ type LearnersConfig struct {
 		ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip) (wire.Result, error)
 	}
 	Peers interface {
-		Promote(ctx context.Context, urls []string, id uint64, token string) ([]remote.NeighbourMember, error)
+		Promote(ctx context.Context, urls []string, id uint64, token string) ([]remote.Member, error)
 	}
 	LagMax uint64 // in entries, for automatic promotion; 0 disables it
 }
@@ -92,7 +92,7 @@ func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]memb
 	if !ok || leader.ID == m.env.ID {
 		return nil, propose.ErrNoLeader
 	}
-	var list []remote.NeighbourMember
+	var list []remote.Member
 	err := remote.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
 		list, err = m.cfg.Peers.Promote(ctx, leader.PeerURLs, id, token)
 		return err

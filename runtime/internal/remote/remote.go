@@ -18,8 +18,8 @@ var MinClusterVersion = members.Version{Major: 3}
 // Hex formats a member or cluster ID as etcd does in logs and errors.
 func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// NeighbourMember is an entry of a peer's member list.
-type NeighbourMember struct {
+// Member is an entry of a peer's member list.
+type Member struct {
 	ID         uint64   `json:"id"`
 	PeerURLs   []string `json:"peerURLs"`
 	IsLearner  bool     `json:"isLearner,omitempty"`
@@ -27,8 +27,8 @@ type NeighbourMember struct {
 	ClientURLs []string `json:"clientURLs,omitempty"`
 }
 
-// NeighbourHash is a peer's HashKV response. Revision is the peer's current revision.
-type NeighbourHash struct {
+// Hash is a peer's HashKV response. Revision is the peer's current revision.
+type Hash struct {
 	Revision, HashRevision, CompactRevision int64
 	Hash                                    uint32
 }
