@@ -2,6 +2,14 @@ package tracing
 
 import "time"
 
+// Values of Record.Blame for a request that was slow because of password hashing or CPU starvation.
+const (
+	VerdictPassword  = "password"  // hashing or checking a password, or waiting for a turn to do so
+	VerdictCPU       = "cpu"       // scheduler delay: the member was runnable and had no core
+	VerdictThrottled = "throttled" // the member's cgroup had used up its CPU quota
+	VerdictGC        = "gc"        // garbage collection
+)
+
 // evidence is all that is known about one request when its verdict is made.
 type evidence struct {
 	trip   *Trip

@@ -1,0 +1,131 @@
+package tracing
+
+import (
+	"io/fs"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// cgroupRefresh is how often the process's CPU limits are looked up again. They can change while it runs.
+const cgroupRefresh = 5 * time.Second
+
+// kernelCounters reads run-queue delay and cgroup throttling from Linux's /proc and cgroup file systems.
+// Missing files read as 0.
+type kernelCounters struct {
+	root                fs.FS
+	runQueue, throttled time.Duration
+	threads             map[string]time.Duration // last value by thread ID
+	cgroups             map[string]time.Duration // last value by path of cpu.stat; only cgroups with a limit
+	refreshAt           time.Duration
+}
+
+// read returns the totals. They never decrease, even when a thread exits or the process changes cgroup.
+func (k *kernelCounters) read(now time.Duration) (runQueue, throttled time.Duration) {
+	k.readThreads()
+	for file, last := range k.cgroups {
+		if value := k.throttledTime(file); value > last {
+			k.throttled += value - last
+			k.cgroups[file] = value
+		}
+	}
+	if now >= k.refreshAt {
+		k.refreshAt = now + cgroupRefresh
+		k.cgroups = map[string]time.Duration{}
+		for _, file := range k.limitedCgroups() {
+			k.cgroups[file] = k.throttledTime(file)
+		}
+	}
+	return k.runQueue, k.throttled
+}
+
+func (k *kernelCounters) readThreads() {
+	const dir = "proc/self/task"
+	entries, err := fs.ReadDir(k.root, dir)
+	if err != nil {
+		return
+	}
+	threads := make(map[string]time.Duration, len(entries))
+	for _, entry := range entries {
+		id := entry.Name()
+		threads[id] = k.threads[id]
+		// The fields are time on a core, time on a run queue and the number of time slices.
+		if fields := strings.Fields(k.text(dir + "/" + id + "/schedstat")); len(fields) >= 2 {
+			if ns, err := strconv.ParseInt(fields[1], 10, 64); err == nil {
+				k.runQueue += max(time.Duration(ns)-threads[id], 0)
+				threads[id] = time.Duration(ns)
+			}
+		}
+	}
+	k.threads = threads
+}
+
+func (k *kernelCounters) throttledTime(file string) time.Duration {
+	for line := range strings.Lines(k.text(file)) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		n, err := strconv.ParseInt(value, 10, 64)
+		switch {
+		case err != nil:
+		case name == "throttled_usec": // cgroup v2
+			return time.Duration(n) * time.Microsecond
+		case name == "throttled_time": // cgroup v1
+			return time.Duration(n)
+		}
+	}
+	return 0
+}
+
+// limitedCgroups returns the cpu.stat files of the process's cgroup and its ancestors, for those with a CPU limit.
+func (k *kernelCounters) limitedCgroups() (files []string) {
+	mount, group := k.cpuCgroup()
+	if mount == "" {
+		return nil
+	}
+	for ; ; group = path.Dir(group) {
+		dir := path.Join(mount, group)[1:]
+		quota, _, _ := strings.Cut(k.text(dir+"/cpu.max")+k.text(dir+"/cpu.cfs_quota_us"), " ")
+		if n, err := strconv.ParseInt(strings.TrimSpace(quota), 10, 64); err == nil && n > 0 {
+			files = append(files, dir+"/cpu.stat")
+		}
+		if group == "/" {
+			return files
+		}
+	}
+}
+
+// cpuCgroup returns the mount point of the CPU controller and the absolute path of the process's cgroup within it.
+func (k *kernelCounters) cpuCgroup() (mount, group string) {
+	hasCPU := func(list string) bool { return slices.Contains(strings.Split(list, ","), "cpu") }
+	kind := ""
+	for line := range strings.Lines(k.text("proc/self/cgroup")) {
+		switch fields := strings.SplitN(strings.TrimSpace(line), ":", 3); {
+		case len(fields) < 3:
+		case hasCPU(fields[1]):
+			kind, group = "cgroup", fields[2]
+		case fields[1] == "" && kind == "":
+			kind, group = "cgroup2", fields[2]
+		}
+	}
+	for line := range strings.Lines(k.text("proc/self/mountinfo")) {
+		// See proc_pid_mountinfo(5): "ID PARENT DEVICE ROOT MOUNTPOINT ... - TYPE SOURCE OPTIONS".
+		before, after, _ := strings.Cut(line, " - ")
+		place, system := strings.Fields(before), strings.Fields(after)
+		if len(place) < 5 || len(system) < 3 || system[0] != kind || kind == "cgroup" && !hasCPU(system[2]) {
+			continue
+		}
+		if within, ok := strings.CutPrefix(group+"/", strings.TrimSuffix(place[3], "/")+"/"); ok {
+			return place[4], path.Join("/", within)
+		}
+	}
+	return "", ""
+}
+
+func (k *kernelCounters) text(file string) string {
+	data, err := fs.ReadFile(k.root, file)
+	if err != nil {
+		return ""
+	}
+	return string(data)
+}
