@@ -12,7 +12,7 @@ import (
 )
 
 var jaeger = sync.OnceValues(foreign{
-	env: "SLUICE_JAEGER", name: "jaeger", folder: "sluice-jaeger", version: "1.76.0",
+	env: "SLUICE_JAEGER", name: "jaeger", folder: "sluice-jaeger", version: "1.75.0",
 	module: "observe/jaeger", pkg: "github.com/jaegertracing/jaeger/cmd/all-in-one",
 }.build)
 
