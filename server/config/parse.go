@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"net"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -270,11 +269,5 @@ const (
 	Own     = "0.1.0"
 )
 
-// GitSHA is what stands where etcd shows the commit that it was built from: scripts read exactly four
-// lines, the first of which must stay as it is, so Sluice names itself in the second.
+// GitSHA names Sluice and its version where etcd reports its commit. BuildID adds Sluice's commit.
 const GitSHA = "sluice-" + Own
-
-func versionText() string {
-	return fmt.Sprintf("etcd Version: %s\nGit SHA: %s\nGo Version: %s\nGo OS/Arch: %s/%s\n",
-		Version, GitSHA, runtime.Version(), runtime.GOOS, runtime.GOARCH)
-}

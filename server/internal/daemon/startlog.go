@@ -19,7 +19,7 @@ func logStart(c *config.Config, log *zap.Logger, initialized bool) {
 	retention := fmt.Sprint(c.AutoCompactionRetention)
 	d := c.Discovery
 	fields := []zap.Field{
-		zap.String("etcd-version", config.Version), zap.String("git-sha", config.GitSHA),
+		zap.String("etcd-version", config.Version), zap.String("git-sha", config.BuildID()),
 		zap.String("go-version", goruntime.Version()), zap.String("go-os", goruntime.GOOS),
 		zap.String("go-arch", goruntime.GOARCH), zap.Int("max-cpu-set", goruntime.GOMAXPROCS(0)),
 		zap.Int("max-cpu-available", goruntime.NumCPU()), zap.Bool("member-initialized", initialized),
