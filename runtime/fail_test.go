@@ -137,7 +137,7 @@ func TestDiskFails(t *testing.T) {
 			"later sync":        {failOn("sync", "/wal/", 20, syscall.EIO), syscall.EIO, "sync segment"},
 			"write":             {failOn("write", "/wal/", 1, syscall.ENOSPC), syscall.ENOSPC, "append to segment"},
 			"torn write":        {failOn("write", "/wal/", 3, torn{syscall.ENOSPC}), syscall.ENOSPC, "append to segment"},
-			"name of a segment": {failOn("rename", ".tmp", 1, syscall.EIO), syscall.EIO, "name segment"},
+			"name of a segment": {failOn("rename", ".tmp", 1, syscall.EIO), syscall.EIO, "rename segment"},
 			"next segment":      {failOn("open", ".tmp", 1, syscall.ENOSPC), syscall.ENOSPC, "cut segment"},
 			"snapshot file":     {failOn("sync", ".snap", 1, syscall.EIO), syscall.EIO, "snap"},
 		} {

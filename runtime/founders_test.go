@@ -59,7 +59,7 @@ func TestFoundersRefused(t *testing.T) {
 		"full":      {registry{err: errors.New("full")}, "full"},
 		"duplicate": {registry{text: "m1=" + url1 + ",m2=" + url1}, "discovery cluster m1=" + url1 + ",m2=" + url1 + " has duplicate url"},
 		"without":   {registry{text: "m2=" + url2}, `couldn't find local name "m1" in the initial cluster configuration`},
-		"another":   {registry{text: "m1=" + url2}, `discovery cluster m1=` + url2 + ` gives member "m1" other URLs than its own`},
+		"another":   {registry{text: "m1=" + url2}, `discovery cluster m1=` + url2 + ` has the wrong URLs for member "m1"`},
 		"no URL":    {registry{text: "m1"}, `initial cluster "m1": "m1" is not name=url`},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -254,7 +254,7 @@ func TestWrongDatabaseIsRefused(t *testing.T) {
 		}
 		c.net.Heal()
 		c.same()
-		if n := wrong.calls.Load(); n < 2 || wrong.err == nil || !strings.Contains(wrong.err.Error(), "as of entry") {
+		if n := wrong.calls.Load(); n < 2 || wrong.err == nil || !strings.Contains(wrong.err.Error(), "ends at") {
 			t.Errorf("%d databases were received; the wrong one: %v", n, wrong.err)
 		}
 	})

@@ -13,7 +13,7 @@ import (
 )
 
 // ErrInvalid is wrapped by every refusal of a change: an unknown name, or a value out of bounds.
-var ErrInvalid = errors.New("the settings are unchanged")
+var ErrInvalid = errors.New("no settings were changed")
 
 // Origin says where a value comes from.
 type Origin string
@@ -108,6 +108,17 @@ func (r *Registry) List() []Value {
 		out = append(out, r.value(e))
 	}
 	return out
+}
+
+// Get returns the current value of a setting, spelled as in List.
+func (r *Registry) Get(name string) (value string, found bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	at, found := r.find(name)
+	if !found {
+		return "", false
+	}
+	return r.list[at].get(), true
 }
 
 func (r *Registry) value(e *entry) Value {
@@ -208,7 +219,7 @@ func (r *Registry) unknown(name string) string {
 		}
 	}
 	if len(near) == 0 {
-		return fmt.Sprintf("there is no setting %q", name)
+		return fmt.Sprintf("unknown setting %q", name)
 	}
-	return fmt.Sprintf("there is no setting %q; there is %s", name, strings.Join(near, ", "))
+	return fmt.Sprintf("unknown setting %q; similar settings: %s", name, strings.Join(near, ", "))
 }

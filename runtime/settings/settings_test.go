@@ -80,7 +80,7 @@ func TestChangeIsAllOrNothing(t *testing.T) {
 		changes []Change
 		says    []string
 	}{
-		{"unknown", []Change{{"wait", "2s"}, {"size", "3"}}, []string{`no setting "size"`, "size-bytes"}},
+		{"unknown", []Change{{"wait", "2s"}, {"size", "3"}}, []string{`unknown setting "size"`, "size-bytes"}},
 		{"below", []Change{{"wait", "2s"}, {"size-bytes", "0"}}, []string{"size-bytes", "1 to 1GiB"}},
 		{"above", []Change{{"wait", "2m"}}, []string{"wait", "0s to 1m0s"}},
 		{"no number", []Change{{"wait", "2s"}, {"size-bytes", "big"}}, []string{`size-bytes="big"`, "64KiB"}},

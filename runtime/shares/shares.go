@@ -57,10 +57,10 @@ func Parse(text string) (list []propose.Share, err error) {
 		var share propose.Share
 		whole := rest
 		if share, rest, err = parseRule(rest); err == nil && n > propose.ShareRoom {
-			err = fmt.Errorf("there may be %d rules at most", propose.ShareRoom)
+			err = fmt.Errorf("too many rules: the limit is %d", propose.ShareRoom)
 		}
 		if err == nil && slices.ContainsFunc(list, func(x propose.Share) bool { return x.Name() == share.Name() }) {
-			err = errors.New("an earlier rule is about the same, and decides")
+			err = errors.New("duplicate rule: an earlier rule has the same user or prefix")
 		}
 		if err != nil {
 			return nil, fmt.Errorf("rule %d, at %q: %w", n, whole, err)
@@ -88,7 +88,7 @@ func parseRule(text string) (s propose.Share, rest string, err error) {
 		s.Prefix = name
 	}
 	if s.OfUser && name == "" {
-		return s, "", errors.New("the user has no name")
+		return s, "", errors.New("user name is empty")
 	}
 	for pair := range strings.SplitSeq(given, ",") {
 		if err := setOption(&s, strings.TrimSpace(pair)); err != nil {
@@ -98,14 +98,14 @@ func parseRule(text string) (s propose.Share, rest string, err error) {
 	return s, rest, nil
 }
 
-var errNothing = errors.New("it gives nothing: want a colon and options after whom it is about")
+var errNothing = errors.New("rule has no options: want user=NAME:option=value or prefix=KEY:option=value")
 
 // cutName splits what stands after the first equals sign: whom the rule is about, what it gives, and the other rules.
 func cutName(text string) (name, given, rest string, err error) {
 	if strings.HasPrefix(text, `"`) {
 		quoted, failed := strconv.QuotedPrefix(text)
 		if failed != nil {
-			return "", "", "", errors.New("a quote is not closed")
+			return "", "", "", errors.New("unterminated quoted string")
 		}
 		name, _ = strconv.Unquote(quoted)
 		given, rest, _ = strings.Cut(text[len(quoted):], ";")
@@ -144,7 +144,7 @@ func setOption(s *propose.Share, pair string) error {
 		*o.of(s) = n
 		return nil
 	}
-	return fmt.Errorf("there is no %q; there is %s", name, strings.Join(names, ", "))
+	return fmt.Errorf("unknown option %q; valid options: %s", name, strings.Join(names, ", "))
 }
 
 // Format writes rules so that Parse reads the same.

@@ -44,20 +44,20 @@ func TestWrongRules(t *testing.T) {
 	for text, says := range map[string]string{
 		"usr=alice:weight=3":                  "rule 1, at \"usr=alice:weight=3\": want user=NAME:",
 		"alice":                               "want user=NAME:",
-		"user=:weight=3":                      "the user has no name",
-		"user=alice":                          "it gives nothing",
-		`user="alice"`:                        "it gives nothing",
-		`prefix="a`:                           "a quote is not closed",
-		"user=alice:":                         `there is no ""; there is weight, requests-per-second`,
-		"user=alice:wieght=3":                 `there is no "wieght"`,
+		"user=:weight=3":                      "user name is empty",
+		"user=alice":                          "rule has no options",
+		`user="alice"`:                        "rule has no options",
+		`prefix="a`:                           "unterminated quoted string",
+		"user=alice:":                         `unknown option ""; valid options: weight, requests-per-second`,
+		"user=alice:wieght=3":                 `unknown option "wieght"`,
 		"user=alice:weight=0":                 `weight="0": want 1 to 10000`,
 		"user=alice:weight=10001":             "want 1 to 10000",
 		"user=alice:weight=much":              "want a whole number",
 		"user=alice:bytes-per-second=1MB":     "want a number of bytes such as",
 		"user=alice:weight=1,weight=2":        "weight is given twice",
 		"user=a:weight=1;user=a:waiting-max=": "rule 2, at",
-		"prefix=a:weight=1;prefix=a:weight=2": "an earlier rule is about the same",
-		many.String():                         "there may be 64 rules at most",
+		"prefix=a:weight=1;prefix=a:weight=2": "duplicate rule",
+		many.String():                         "too many rules: the limit is 64",
 	} {
 		if got, err := Parse(text); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%q: %+v, %v, want %q", text, got, err, says)

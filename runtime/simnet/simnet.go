@@ -213,7 +213,7 @@ func (n *Node) Answer(answers map[string]func(question []byte) ([]byte, error)) 
 }
 
 // errUnanswered is a call that nobody answers.
-var errUnanswered = errors.New("simnet: nobody answers")
+var errUnanswered = errors.New("simnet: peer is unreachable")
 
 // Call puts a question to another member, on the caller's goroutine; ways that lose messages lose calls as well.
 func (n *Node) Call(ctx context.Context, to uint64, name string, question []byte) ([]byte, error) {

@@ -115,7 +115,7 @@ func TestAccess(t *testing.T) {
 func TestBadBodies(t *testing.T) {
 	for body, says := range map[string]string{
 		``: "want an object", `[]`: "want an object", `{"size": 7} {}`: "nothing behind it", `{"size": [7]}`: "size: want",
-		`{"size": 11}`: "1 to 10", `{"size": 7, "nothing": 1}`: `no setting "nothing"`,
+		`{"size": 11}`: "1 to 10", `{"size": 7, "nothing": 1}`: `unknown setting "nothing"`,
 		`{"size": "` + strings.Repeat("7", bodyMax) + `"}`: "too large",
 	} {
 		b := newBench()

@@ -216,7 +216,7 @@ func checkModes(c *Config) error {
 func checkTracing(c *Config) error {
 	t := &c.Trace
 	if (t.CertFile == "") != (t.KeyFile == "") {
-		return errors.New("--trace-cert-file and --trace-key-file go together")
+		return errors.New("--trace-cert-file and --trace-key-file must be set together")
 	}
 	t.TLS = t.TLS || t.CAFile != "" || t.CertFile != ""
 	switch {
@@ -339,7 +339,7 @@ func (c *Config) Prepare() error {
 func parseToken(text string) (kind string, options map[string]string, err error) {
 	kind, rest, found := strings.Cut(text, ",")
 	if kind != "" && kind != "simple" && kind != "jwt" || kind == "" && found {
-		return "", nil, fmt.Errorf("unknown kind of token %q", kind)
+		return "", nil, fmt.Errorf("unknown token type %q", kind)
 	}
 	options = map[string]string{}
 	for _, o := range strings.Split(rest, ",") {
@@ -348,7 +348,7 @@ func parseToken(text string) (kind string, options map[string]string, err error)
 			break
 		}
 		if _, twice := options[name]; !ok || twice || strings.Contains(value, "=") {
-			return "", nil, fmt.Errorf("want name=value, each once, not %q", o)
+			return "", nil, fmt.Errorf("malformed or repeated option %q: want name=value", o)
 		}
 		options[name] = value
 	}

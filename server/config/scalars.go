@@ -107,5 +107,5 @@ func explain(s settings.Spec, text string, err error) error {
 	if _, err := s.Type.Parse(text); err != nil {
 		return err
 	}
-	return errors.New("want a value that is not negative")
+	return errors.New("value must not be negative")
 }

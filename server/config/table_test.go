@@ -192,7 +192,7 @@ func TestRejectedValuesNameTheValidForm(t *testing.T) {
 		{file: "quota-backend-bytes: 8GB", want: "64KiB"},
 		{file: "trace-slow: 0.5", want: "100ms"},
 		{file: "heartbeat-interval: 1.5ms", want: "whole number of milliseconds"},
-		{file: "max-wals: -1", want: "not negative"},
+		{file: "max-wals: -1", want: "must not be negative"},
 		{file: "pre-vote: maybe", want: "true or false"},
 		{file: "name: [a]", want: "single value"},
 		{file: "client-transport-security: true", want: "nested keys"},

@@ -211,7 +211,7 @@ func (j *join) await(ctx context.Context, revision int64) error {
 			return nil
 		}
 	}
-	return errors.New("the watch of the discovery service has ended")
+	return errors.New("the discovery service closed the watch")
 }
 
 // assemble makes an initial cluster of what was registered.

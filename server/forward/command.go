@@ -52,7 +52,7 @@ func (o *options) run(s subprogram.Session, ready func(*zap.Logger)) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	if o.retry <= 0 {
-		return fmt.Errorf("--retry-delay %s is not above 0", o.retry)
+		return fmt.Errorf("--retry-delay must be greater than 0 (set to %s)", o.retry)
 	}
 	targets, err := o.discovery.Targets(o.caFile, s.Log)
 	if err != nil {

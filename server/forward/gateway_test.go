@@ -175,7 +175,7 @@ func TestRefusals(t *testing.T) {
 		{"--endpoints=", "no endpoints found\n"},
 		{"--endpoints=foo", "error parsing endpoint \"foo\"\n"},
 		{"--listen-addr=foo", "failed to validate listen address: foo\n"},
-		{"--retry-delay=0s", "--retry-delay 0s is not above 0\n"},
+		{"--retry-delay=0s", "--retry-delay must be greater than 0 (set to 0s)\n"},
 		{"--listen-addr=127.0.0.1:2379", "SRV or endpoint (127.0.0.1:2379->127.0.0.1:2379) should not resolve to " +
 			"the gateway listen addr (127.0.0.1:2379)\n"},
 		{"--bogus", "\nunknown flag: --bogus"},

@@ -39,7 +39,7 @@ func load(m jwt.SigningMethod, private, public []byte) (keys, error) {
 	case *jwt.SigningMethodEd25519:
 		return pair(private, public, jwt.ParseEdPrivateKeyFromPEM, jwt.ParseEdPublicKeyFromPEM)
 	}
-	return keys{}, fmt.Errorf("no keys are known for %s", m.Alg())
+	return keys{}, fmt.Errorf("unsupported key type for %s", m.Alg())
 }
 
 // pair reads a private key, from which the public one follows, or the public one alone.

@@ -58,7 +58,7 @@ func (j *journalWriter) Write(lines []byte) (int, error) {
 			Level string `json:"level"`
 		}
 		if err := json.Unmarshal(line, &entry); err != nil {
-			return 0, fmt.Errorf("read the level of a line: %w", err)
+			return 0, fmt.Errorf("parse the level of a log line: %w", err)
 		}
 		if err := j.send(string(bytes.TrimSuffix(line, []byte("\n"))), priority(entry.Level), j.fields); err != nil {
 			return 0, fmt.Errorf("send to the journal: %w", err)

@@ -14,7 +14,7 @@ const (
 	flushMax      = 2 * time.Second
 )
 
-var errFlush = errors.New("logging: output does not take lines")
+var errFlush = errors.New("logging: log output is blocked")
 
 // writer hands lines to an output that may block, without ever blocking itself. It has two buffers: lines
 // are appended to one while the other is being written.

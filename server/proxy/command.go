@@ -85,7 +85,7 @@ func (o *options) check() error {
 	case o.prefix != "" && o.advertise == "":
 		return fmt.Errorf("invalid advertise-client-url %q", o.advertise)
 	case o.requestMax <= 0:
-		return fmt.Errorf("--max-send-bytes %d is not above 0", o.requestMax)
+		return fmt.Errorf("--max-send-bytes must be greater than 0 (set to %d)", o.requestMax)
 	}
 	_, err := o.clients.tlsOptions()
 	return err

@@ -106,7 +106,7 @@ func (f *feed) follow() (heard bool, err error) {
 		r, err := up.Recv()
 		if err != nil {
 			if errors.Is(err, io.EOF) {
-				err = status.Error(codes.Unavailable, "the member has ended the watch")
+				err = status.Error(codes.Unavailable, "the member closed the watch")
 			}
 			return heard, err
 		}

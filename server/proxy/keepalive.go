@@ -25,7 +25,7 @@ const renewalsMax = 4096
 // may only be slow: twice as long is borne as the last answer or the last silence took, up to silenceMax.
 const silenceMin, silenceMax = 500 * time.Millisecond, 8 * time.Second
 
-var errSilent = errors.New("proxy: renewals get no answer")
+var errSilent = errors.New("proxy: no response to lease renewals")
 
 // pulses renew leases for all clients over one stream to the cluster, or one for each token where authentication is
 // enabled. Renewals of a lease that are wanted while one is under way share its answer: a client counts the TTL from

@@ -24,7 +24,7 @@ func (p *proxy) serveKV() error {
 	if p.leasing != "" {
 		leased, _, err := leasing.NewKV(p.client, p.leasing) // it ends with the client
 		if err != nil {
-			return fmt.Errorf("begin leasing under %s: %w", p.leasing, err)
+			return fmt.Errorf("start leasing with prefix %s: %w", p.leasing, err)
 		}
 		k.KV = leased
 	}

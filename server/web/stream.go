@@ -287,12 +287,12 @@ func (l *lines) start(code int, header map[string][]string) {
 func (l *lines) result(m proto.Message) error {
 	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
+		return fmt.Errorf("encode response: %w", err)
 	}
 	var line bytes.Buffer
 	line.WriteString(`{"result":`)
 	if err := json.Compact(&line, text); err != nil {
-		return fmt.Errorf("encode answer: %w", err)
+		return fmt.Errorf("encode response: %w", err)
 	}
 	line.WriteString("}\n")
 	if _, err := l.w.Write(line.Bytes()); err != nil {

@@ -72,7 +72,7 @@ func parseInitialCluster(text, token string) (initialCluster, error) {
 		slices.Sort(urls)
 		id := members.MemberID(urls, token)
 		if id == 0 {
-			return initialCluster{}, fmt.Errorf("initial cluster %q: the id of member %q is 0", text, name)
+			return initialCluster{}, fmt.Errorf("initial cluster %q: member %q has ID 0", text, name)
 		}
 		c.members = append(c.members, members.Member{ID: id, Name: name, PeerURLs: urls})
 	}
@@ -159,7 +159,7 @@ func (c *Config) newCluster(ctx context.Context) (identity, error) {
 	var ids []uint64
 	for i, m := range f.members {
 		if i > 0 && m.ID == ids[i-1] {
-			return identity{}, fmt.Errorf("initial cluster %s gives two members the id %s", initial, remote.Hex(m.ID))
+			return identity{}, fmt.Errorf("initial cluster %s has two members with ID %s", initial, remote.Hex(m.ID))
 		}
 		ids = append(ids, m.ID)
 	}
@@ -183,7 +183,7 @@ func (c *Config) register(ctx context.Context, local members.Member, self initia
 	if m, err := all.local(c.Name); err != nil {
 		return initialCluster{}, err
 	} else if m.ID != local.ID {
-		return initialCluster{}, fmt.Errorf("discovery cluster %s gives member %q other URLs than its own", all, c.Name)
+		return initialCluster{}, fmt.Errorf("discovery cluster %s has the wrong URLs for member %q", all, c.Name)
 	}
 	return all, nil
 }

@@ -37,7 +37,7 @@ func (c *Config) checkLogLocation() error {
 	}
 	if wal.Exists(c.disk(), c.WAL.Dir) {
 		return fmt.Errorf("found two logs, in %s (--wal-dir) and in %s: keep the one that belongs to database %s "+
-			"(after a restore without --wal-dir, the second) and move the other directory away as a whole",
+			"(after a restore without --wal-dir, the second) and move the whole other directory away",
 			c.WAL.Dir, standard, c.Backend.Path)
 	}
 	return fmt.Errorf("there is no log in %s (--wal-dir), but there is one in %s: move it, or start without --wal-dir",
@@ -114,7 +114,7 @@ func (db databaseSummary) matches(log *wal.Recovery) error {
 		return nil
 	}
 	if ids := initialVoters(log); len(ids) > 0 && !slices.ContainsFunc(ids, db.knows) {
-		return fmt.Errorf("the database knows none of the log's members %x", ids)
+		return fmt.Errorf("the database contains none of the log's members %x", ids)
 	}
 	// Term 1 holds only the conf changes that found a cluster. A restore adds a snapshot record after them.
 	restoredLog := log.Snapshot.Term == 1
@@ -122,7 +122,7 @@ func (db databaseSummary) matches(log *wal.Recovery) error {
 		return errors.New("the database was restored from a backup, but the log was not")
 	}
 	if restoredLog && log.Contents.HardState.Term == 1 && len(log.Contents.Entries) == 0 && db.term > 1 {
-		return fmt.Errorf("the log is unused since a restore, but the database has applied entry %d", db.index)
+		return fmt.Errorf("the log has not been used since a restore, but the database has applied entry %d", db.index)
 	}
 	return nil
 }

@@ -58,8 +58,8 @@ func (c *Config) join(ctx context.Context) (identity, error) {
 	for _, m := range existing {
 		if m.ID == f.local && len(m.ClientURLs) > 0 {
 			return identity{}, fmt.Errorf("member %s has already been bootstrapped: "+
-				"it took part in the cluster with a data directory that is not in %s any more; "+
-				"remove the member and add it anew", remote.Hex(m.ID), c.DataDir)
+				"it has run in this cluster before, but its data is no longer in %s; "+
+				"remove the member and add it again", remote.Hex(m.ID), c.DataDir)
 		}
 	}
 	if err := c.checkJoinable(ctx, f); err != nil {
@@ -127,7 +127,7 @@ func (c *Config) match(
 		left = slices.Delete(left, found, found+1)
 	}
 	if f.local == 0 {
-		return identity{}, fmt.Errorf("member %q has the id 0", c.Name)
+		return identity{}, fmt.Errorf("member %q has ID 0", c.Name)
 	}
 	return f, nil
 }

@@ -59,7 +59,7 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 func checkDatabase(path string, index uint64) error {
 	at, err := backend.IndexOf(path)
 	if err == nil && at != index {
-		err = fmt.Errorf("the database is as of entry %d", at)
+		err = fmt.Errorf("the database ends at entry %d", at)
 	}
 	return err
 }
@@ -74,7 +74,7 @@ func (c *Config) disk() wal.FS {
 func (c *Config) makeDirs() error {
 	for _, dir := range []string{c.DataDir, c.MemberDir, c.SnapDir} {
 		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("make data directory %s: %w", dir, err)
+			return fmt.Errorf("create data directory %s: %w", dir, err)
 		}
 		probe := filepath.Join(dir, ".probe")
 		if err := os.WriteFile(probe, nil, 0o600); err != nil {
@@ -97,7 +97,7 @@ func (c *Config) makeDirs() error {
 func (c *Config) create(ctx context.Context, s *Storage) error {
 	if ci, _ := s.Backend.ConsistentIndex(); ci > 0 {
 		return fmt.Errorf("database %s has applied entry %d, but there is no log in %s: "+
-			"put the log back or name it with --wal-dir, or %s", c.Backend.Path, ci, c.WAL.Dir, replaceMember)
+			"put the log back or set --wal-dir to its location, or %s", c.Backend.Path, ci, c.WAL.Dir, replaceMember)
 	}
 	f, err := c.discover(ctx)
 	if err != nil {
@@ -139,7 +139,7 @@ func (c *Config) writeInitialEntries(s *Storage, f identity) error {
 	}
 	s.WAL.AppendState(s.HardState)
 	if _, err := s.WAL.Flush(true); err != nil {
-		return fmt.Errorf("found the cluster: %w", err)
+		return fmt.Errorf("bootstrap the cluster: %w", err)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (c *Config) resumeFirstStart(ctx context.Context, s *Storage) error {
 		return err
 	}
 	if f.local != s.MemberID || f.cluster != s.ClusterID {
-		return fmt.Errorf("the log in %s was made for member %x of cluster %x, the initial cluster gives %x of %x",
+		return fmt.Errorf("the log in %s belongs to member %x of cluster %x, but the flags give %x of %x",
 			c.WAL.Dir, s.MemberID, s.ClusterID, f.local, f.cluster)
 	}
 	return c.writeInitialEntries(s, f)
@@ -253,7 +253,7 @@ func (c *Config) recoverDatabase(s *Storage, at wal.Snapshot) (err error) {
 		}
 		s.Backend = nil
 		if err := os.Rename(path, c.Backend.Path); err != nil {
-			return fmt.Errorf("put the snapshot's database in place: %w", err)
+			return fmt.Errorf("install the snapshot's database: %w", err)
 		}
 		if s.Backend, err = backend.Open(c.Backend); err != nil {
 			return err

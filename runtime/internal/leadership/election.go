@@ -102,7 +102,7 @@ func (c *Controller) campaign(ctx context.Context) error {
 			}
 		}
 		if err := c.cfg.Raft.Campaign(ctx, c.cfg.Raft.Standing().Term); err != nil {
-			return fmt.Errorf("campaign in place of a leader that has died: %w", err)
+			return fmt.Errorf("campaign after leader failure: %w", err)
 		}
 	}
 }

@@ -91,7 +91,7 @@ func (s *Source) Create(ctx context.Context) (*raftpb.Snapshot, error) {
 	set, err := members.Load(stream.Reader(), nil, s.env.ID, s.cfg.LearnersMax)
 	if err != nil {
 		_ = stream.Close()
-		return nil, fmt.Errorf("members of the snapshot at %d: %w", stream.Index, err)
+		return nil, fmt.Errorf("read members for the snapshot at index %d: %w", stream.Index, err)
 	}
 	table, index, term := set.Table(), stream.Index, stream.Term
 	s.images.add(index, stream)

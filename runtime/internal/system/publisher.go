@@ -72,7 +72,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 			close(p.cfg.Ready)
 			return nil
 		case err == nil:
-			return fmt.Errorf("publish the member: %w", result.Err)
+			return fmt.Errorf("publish member attributes: %w", result.Err)
 		case ctx.Err() != nil || errors.Is(err, propose.ErrStopped):
 			return mailbox.ErrClosed
 		}

@@ -43,7 +43,7 @@ func openLog(out config.Outcome, std logging.Streams) (*logging.Log, error) {
 }
 
 // errReported means that the cause has already been logged.
-var errReported = errors.New("the settings were refused")
+var errReported = errors.New("invalid configuration")
 
 // replay logs notices. A fatal notice does not exit.
 func replay(log *zap.Logger, notices []config.Notice) {

@@ -104,7 +104,7 @@ func stopEnded(d *daemon.Daemon, log *zap.Logger) int {
 		return 0
 	}
 	if err == nil {
-		err = errors.New("the member ended without a reason")
+		err = errors.New("the member stopped unexpectedly")
 	}
 	return logFailure(log, err)
 }

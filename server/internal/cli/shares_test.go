@@ -69,7 +69,7 @@ func TestAdmissionShares(t *testing.T) {
 		}
 	}
 	code, _, stderr := p.tune("admission-shares=user=:weight=3")
-	if code != 1 || !strings.Contains(stderr, `rule 1, at "user=:weight=3": the user has no name`) {
+	if code != 1 || !strings.Contains(stderr, `rule 1, at "user=:weight=3": user name is empty`) {
 		t.Errorf("a wrong rule: exit code %d, %q", code, stderr)
 	}
 	if code, _, stderr := p.tune("admission-shares=prefix=events/:weight=20"); code != 0 {

@@ -79,7 +79,7 @@ func TestTune(t *testing.T) {
 		says string
 	}{
 		{[]string{"mailbox-persist=8", "mailbox-apply=0"}, 1, "want 1 to 1048576"},
-		{[]string{"mailbox-persist=8", "mailbox=1"}, 1, `there is no setting "mailbox"`},
+		{[]string{"mailbox-persist=8", "mailbox=1"}, 1, `unknown setting "mailbox"`},
 		{[]string{"nothing"}, 1, `there is no setting "nothing"`},
 		{[]string{"--nothing"}, 2, "--help"},
 		{[]string{"=1"}, 2, "names no setting"},

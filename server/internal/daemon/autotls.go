@@ -49,7 +49,7 @@ func autoCertificates(c *config.Config, log *zap.Logger) error {
 		dir := filepath.Join(c.DataDir, "fixtures", side.name)
 		cert, key, err := SelfSignedCertificate(dir, hosts, time.Now(), time.Duration(c.SelfSignedCertValid)*year, log)
 		if err != nil {
-			return fmt.Errorf("make a certificate for the %s URLs: %w", side.name, err)
+			return fmt.Errorf("generate a certificate for the %s URLs: %w", side.name, err)
 		}
 		side.tls.CertFile, side.tls.KeyFile = cert, key
 	}

@@ -33,7 +33,7 @@ func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err er
 			kind = "member"
 		case admin.SocketName: // left by a crash
 		case "proxy":
-			return false, fmt.Errorf("data directory %s was made by a proxy of etcd 2, which is no longer supported", c.DataDir)
+			return false, fmt.Errorf("data directory %s belongs to an etcd v2 proxy, which is not supported", c.DataDir)
 		default:
 			log.Warn("found invalid file under data directory",
 				zap.String("filename", e.Name()), zap.String("data-dir", c.DataDir))
@@ -78,7 +78,7 @@ func watchDescriptors(ctx context.Context, metrics *tracing.Metrics, log *zap.Lo
 func descriptors() (used, limit uint64, err error) {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil {
-		return 0, 0, fmt.Errorf("read the limit: %w", err)
+		return 0, 0, fmt.Errorf("read the file descriptor limit: %w", err)
 	}
 	entries, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

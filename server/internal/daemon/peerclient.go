@@ -23,7 +23,7 @@ type peerClient struct {
 var _ runtime.Neighbours = (*peerClient)(nil)
 
 // errNoCluster is returned for hash requests made before the cluster ID is known.
-var errNoCluster = errors.New("the cluster is not known yet")
+var errNoCluster = errors.New("the cluster ID is not known yet")
 
 func (d *Daemon) askConfig(cluster uint64) ask.Config {
 	return ask.Config{Cluster: cluster, TLS: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election}

@@ -102,7 +102,7 @@ func certPool(file string) (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("trusted CA file %s holds no certificate", file)
+		return nil, fmt.Errorf("trusted CA file %s contains no certificate", file)
 	}
 	return pool, nil
 }

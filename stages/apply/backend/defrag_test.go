@@ -331,7 +331,7 @@ func TestInstall(t *testing.T) {
 	if err := r.Install(context.Background(), incoming+".absent", 300); err == nil {
 		t.Fatal("a file that is not there was installed")
 	}
-	if err := r.Install(context.Background(), incoming, 299); err == nil || !strings.Contains(err.Error(), "as of entry 300") {
+	if err := r.Install(context.Background(), incoming, 299); err == nil || !strings.Contains(err.Error(), "ends at entry 300") {
 		t.Fatalf("a database as of another entry: %v", err)
 	}
 	for size, want := range map[int64]string{0: "empty", 100: "truncated", 20000: "truncated"} {

@@ -63,7 +63,7 @@ func openFile(cfg *Config, path string) (*file, error) {
 
 var (
 	errReplaced = errors.New("file was replaced while waiting for its lock")
-	errEmpty    = errors.New("file is empty (it may be removed if the log reaches back to its first entry)")
+	errEmpty    = errors.New("file is empty (you can delete it if the log still starts at the first entry)")
 )
 
 // createFile makes an empty database in one step: one that exists is whole, whenever the process dies, and
@@ -312,7 +312,7 @@ func removeTemps(path string) error {
 	}
 	for _, name := range names {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("remove leftover: %w", err)
+			return fmt.Errorf("remove temporary file: %w", err)
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ func (b *Backend) install(m install) error {
 	var f *file
 	index, err := indexOf(m.path, checkBuckets) // openWhole checks the rest
 	if err == nil && index != m.index {
-		err = fmt.Errorf("the database is as of entry %d", index)
+		err = fmt.Errorf("the database ends at entry %d", index)
 	}
 	var term uint64
 	if err == nil {
@@ -51,7 +51,7 @@ func (b *Backend) install(m install) error {
 		}
 	}
 	if err != nil {
-		m.done <- fmt.Errorf("install %s as of entry %d: %w", m.path, m.index, err)
+		m.done <- fmt.Errorf("install %s at entry %d: %w", m.path, m.index, err)
 		return nil
 	}
 	b.endCopying()
@@ -79,7 +79,7 @@ func indexOf(path string, check func(*boltfile.File) error) (uint64, error) {
 		err = errors.Join(err, meta.unsupported, h.Close())
 	}
 	if err != nil {
-		return 0, fmt.Errorf("look into database %s: %w", path, err)
+		return 0, fmt.Errorf("inspect database %s: %w", path, err)
 	}
 	return meta.index, nil
 }

@@ -55,7 +55,7 @@ func Load(r backend.Reader, w backend.Writer, ttlMin int64) (*Set, error) {
 	r.Scan(backend.Lease, nil, nil, func(k, v []byte) bool {
 		var rec *record
 		if rec, err = decode(v); err == nil && (len(k) != 8 || rec.id != int64(binary.BigEndian.Uint64(k))) {
-			err = fmt.Errorf("value is that of lease %x", uint64(rec.id))
+			err = fmt.Errorf("value belongs to lease %x", uint64(rec.id))
 		}
 		if err != nil {
 			err = fmt.Errorf("read bucket lease, key %x: %w", k, err)

@@ -36,7 +36,7 @@ func Load(r backend.Reader, w backend.Writer, local uint64, learnersMax int) (*S
 			err = json.Unmarshal(v, &m)
 		}
 		if err == nil && m.ID != id {
-			err = fmt.Errorf("value is that of %x", m.ID)
+			err = fmt.Errorf("value belongs to member %x", m.ID)
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("read bucket members, key %q: %w", k, err))

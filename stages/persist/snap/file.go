@@ -248,7 +248,7 @@ func (d *Dir) Newest() (*raftpb.Snapshot, error) {
 		path := filepath.Join(d.path, name)
 		d.log.Warn("put a broken snapshot file aside", zap.String("path", path+suffixBroken), zap.Error(err))
 		if err := d.disk.Rename(path, path+suffixBroken); err != nil {
-			return nil, fmt.Errorf("put snapshot aside: %w", err)
+			return nil, fmt.Errorf("rename damaged snapshot: %w", err)
 		}
 	}
 	return nil, ErrNotFound

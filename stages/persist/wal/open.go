@@ -134,7 +134,7 @@ func (w *WAL) resume(wiped int64) (err error) {
 		}
 	}
 	if err := w.confirm(seg); err != nil {
-		return fmt.Errorf("make the end of segment %s durable: %w", seg.path, err)
+		return fmt.Errorf("sync the end of segment %s: %w", seg.path, err)
 	}
 	for _, dir := range []string{w.dir, filepath.Dir(w.dir)} { // the names may be new, too
 		if err := w.syncDir(dir); err != nil {

@@ -135,7 +135,7 @@ func (c *Contents) add(d *decoder, r record, at Snapshot) error {
 		c.snapshots = append(c.snapshots, s)
 		if s.Index == at.Index {
 			if s.Term != at.Term {
-				return fmt.Errorf("%w: index %d has term %d, wanted %d", ErrSnapshotMismatch, s.Index, s.Term, at.Term)
+				return fmt.Errorf("%w: index %d has term %d, want %d", ErrSnapshotMismatch, s.Index, s.Term, at.Term)
 			}
 			c.matched = true
 		}
@@ -171,7 +171,7 @@ func (c *Contents) entry(d *decoder, data []byte, at Snapshot) error {
 	}
 	place := index - at.Index - 1
 	if place > uint64(len(c.Entries)) {
-		return fmt.Errorf("wal: slice bounds out of range, snapshot index %d, %d entries behind it, then entry %d",
+		return fmt.Errorf("wal: slice bounds out of range, snapshot index %d, %d entries after it, then entry %d",
 			at.Index, len(c.Entries), index)
 	}
 	c.truncate(place)

@@ -66,7 +66,7 @@ func (w *WAL) Reader() *Reader {
 func (r *Reader) Read(first, last uint64, terms []wire.TermRun, bytesMax int64) (_ []*raftpb.Entry, err error) {
 	p, err := r.place(first)
 	if err != nil {
-		return nil, fmt.Errorf("read entries from %d on: %w", first, err)
+		return nil, fmt.Errorf("read entries from index %d: %w", first, err)
 	}
 	entries, err := p.read(r, last, terms, bytesMax)
 	if err != nil {
@@ -176,7 +176,7 @@ func (p *place) follow(r *Reader) error {
 			return p.enter(r.disk, x, p.dec.crc)
 		}
 	}
-	return fmt.Errorf("it is not in the log, which ends in %s at %d", p.at.path, p.dec.off)
+	return fmt.Errorf("entry is not in the log, which ends in %s at %d", p.at.path, p.dec.off)
 }
 
 // entry returns the entry in rec if it is the next one and of its term, else nil.

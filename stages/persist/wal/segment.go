@@ -160,7 +160,7 @@ func newSegment(disk FS, path string, size int64, log *zap.Logger) (_ File, err 
 	// through behind a shorter new one, hence the truncation.
 	f, err := disk.Open(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, fileMode)
 	if err != nil {
-		return nil, fmt.Errorf("make segment: %w", err)
+		return nil, fmt.Errorf("create segment: %w", err)
 	}
 	defer func() {
 		if err != nil {
@@ -169,10 +169,10 @@ func newSegment(disk FS, path string, size int64, log *zap.Logger) (_ File, err 
 		}
 	}()
 	if err = f.Lock(); err != nil {
-		return nil, fmt.Errorf("make segment: %w", err)
+		return nil, fmt.Errorf("create segment: %w", err)
 	}
 	if err = reserve(f, path, size, log); err != nil {
-		return nil, fmt.Errorf("make segment: %w", err)
+		return nil, fmt.Errorf("create segment: %w", err)
 	}
 	return f, nil
 }

@@ -236,7 +236,7 @@ func (w *WAL) cut() error {
 		return err
 	}
 	if err = w.disk.Rename(s.path, next.path); err != nil {
-		return fmt.Errorf("name segment %s: %w", next.path, err)
+		return fmt.Errorf("rename segment %s: %w", next.path, err)
 	}
 	if err = w.syncDir(w.dir); err != nil {
 		return err

@@ -212,7 +212,7 @@ func (d *decoder) message() (*raftpb.Message, int, error) {
 	}
 	n := binary.BigEndian.Uint64(d.head[:])
 	if n > frameBytesMax {
-		return nil, 0, fmt.Errorf("%w: message of %d bytes, at most %d", errFrame, n, frameBytesMax)
+		return nil, 0, fmt.Errorf("%w: message has %d bytes, limit is %d", errFrame, n, frameBytesMax)
 	}
 	b, err := readBlock(d.r, int(n))
 	if err != nil {
@@ -226,7 +226,7 @@ func (d *decoder) message() (*raftpb.Message, int, error) {
 		return nil, 8 + int(n), nil // a link heartbeat
 	}
 	if d.kind == app && m.GetType() != raftpb.MsgApp {
-		return nil, 0, fmt.Errorf("%w: %v on the stream of MsgApp", errFrame, m.GetType())
+		return nil, 0, fmt.Errorf("%w: %v on the msgapp stream", errFrame, m.GetType())
 	}
 	return m, 8 + int(n), nil
 }
@@ -239,7 +239,7 @@ func (d *decoder) entries() (*raftpb.Message, int, error) {
 		return nil, 0, err
 	}
 	if n > entriesMax {
-		return nil, 0, fmt.Errorf("%w: %d entries, at most %d", errFrame, n, entriesMax)
+		return nil, 0, fmt.Errorf("%w: %d entries, limit is %d", errFrame, n, entriesMax)
 	}
 	var es wire.Entries
 	var block []byte

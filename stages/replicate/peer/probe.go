@@ -86,7 +86,7 @@ func (p *peer) ask(ctx context.Context) (Status, error) {
 		return Status{}, fmt.Errorf("%w: %s", errRefusal, resp.Status)
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 4096)).Decode(&answer); err != nil || !answer.OK {
-		return Status{}, fmt.Errorf("%w: probe answered %v, %w", errRefusal, answer.OK, err)
+		return Status{}, fmt.Errorf("%w: probe returned %v, %w", errRefusal, answer.OK, err)
 	}
 	took := time.Since(start)
 	return Status{RoundTrip: took, ClockDrift: start.Add(took / 2).Sub(answer.Now)}, nil

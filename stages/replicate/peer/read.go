@@ -116,12 +116,12 @@ func (p *peer) accepted(resp *http.Response) error {
 		return fmt.Errorf("%w: %w", errMismatch, err)
 	}
 	if v.less(oldest) {
-		return fmt.Errorf("%w: version %s supports no streams", errMismatch, text)
+		return fmt.Errorf("%w: version %s does not support streams", errMismatch, text)
 	}
 	switch resp.StatusCode {
 	case http.StatusOK:
 		if id := resp.Header.Get("X-Etcd-Cluster-Id"); id != "" && !p.t.ours(resp.Header) {
-			return fmt.Errorf("%w: cluster %s answers, this member is of %x", errMismatch, id, p.t.cfg.Cluster)
+			return fmt.Errorf("%w: peer is in cluster %s, this member is in %x", errMismatch, id, p.t.cfg.Cluster)
 		}
 		return nil
 	case http.StatusGone:
@@ -131,7 +131,7 @@ func (p *peer) accepted(resp *http.Response) error {
 	case http.StatusPreconditionFailed:
 		why, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
 		if err != nil {
-			return fmt.Errorf("read why the stream was refused: %w", err)
+			return fmt.Errorf("read stream error response: %w", err)
 		}
 		return fmt.Errorf("%w: %s", errMismatch, strings.TrimSpace(string(why)))
 	}

@@ -198,7 +198,7 @@ func (p *peer) do(r *http.Request, at uint32) error {
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
 	if err != nil {
 		p.missed(at)
-		return fmt.Errorf("read the answer to %s: %w", r.URL.Path, err)
+		return fmt.Errorf("read response to %s: %w", r.URL.Path, err)
 	}
 	if err := p.verdict(resp, strings.TrimSpace(string(text))); err != nil {
 		p.missed(at)

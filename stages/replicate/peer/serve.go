@@ -266,7 +266,7 @@ func (t *Transport) open(w http.ResponseWriter, r *http.Request, k kind) (*strea
 	}
 	conn, _, err := http.NewResponseController(w).Hijack()
 	if err != nil {
-		return nil, fmt.Errorf("take over the connection: %w", err)
+		return nil, fmt.Errorf("hijack connection: %w", err)
 	}
 	var head strings.Builder
 	head.WriteString("HTTP/1.1 200 OK\r\n")

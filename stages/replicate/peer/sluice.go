@@ -22,7 +22,7 @@ var (
 	// ErrUnknown is returned for a member that the Transport does not know.
 	ErrUnknown = errors.New("peer: unknown member")
 	// ErrNotSluice is returned for a member that has not said that it is Sluice.
-	ErrNotSluice = errors.New("peer: member is not Sluice")
+	ErrNotSluice = errors.New("peer: member does not run Sluice")
 	// ErrCall is returned for an answer other than 200; its text holds status and body.
 	ErrCall = errors.New("peer: call refused")
 )
@@ -103,7 +103,7 @@ func (p *peer) call(ctx context.Context, name string, body []byte) ([]byte, erro
 	defer resp.Body.Close()
 	answer, err := readAll(resp.Body, callBytesMax)
 	if err != nil {
-		return nil, fmt.Errorf("read the answer to %s: %w", name, err)
+		return nil, fmt.Errorf("read response to %s: %w", name, err)
 	}
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%w: %s: %s", ErrCall, resp.Status, bytes.TrimSpace(answer[:min(len(answer), 1024)]))

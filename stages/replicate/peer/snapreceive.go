@@ -20,8 +20,8 @@ import (
 )
 
 var (
-	errReplaced  = errors.New("peer: another request goes on with the transfer")
-	errAbandoned = errors.New("peer: the transfer was given up")
+	errReplaced  = errors.New("peer: snapshot transfer was resumed by another request")
+	errAbandoned = errors.New("peer: snapshot transfer was abandoned")
 	errChecksum  = errors.New("peer: the database is damaged")
 )
 
@@ -152,7 +152,7 @@ func (t *Transport) newTransfer(r *http.Request, from uint64, p *peer, size int6
 		return nil, http.StatusInternalServerError, fmt.Errorf(
 			"failed to process raft message (snapshot at %d from %x to %x)", index, m.GetFrom(), m.GetTo())
 	case t.cfg.Databases == nil:
-		return nil, http.StatusInternalServerError, errors.New("failed to save KV snapshot (this member takes none)")
+		return nil, http.StatusInternalServerError, errors.New("failed to save KV snapshot (receiving is disabled)")
 	}
 	reader, writer := io.Pipe()
 	tr := &transfer{

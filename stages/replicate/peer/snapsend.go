@@ -41,9 +41,9 @@ const (
 )
 
 var (
-	errNoImage    = errors.New("peer: the database of the snapshot is not held any more")
-	errSuperseded = errors.New("peer: a newer snapshot waits for the member")
-	errForgotten  = errors.New("peer: the receiver does not know the transfer")
+	errNoImage    = errors.New("peer: the snapshot's database is no longer available")
+	errSuperseded = errors.New("peer: superseded by a newer snapshot")
+	errForgotten  = errors.New("peer: snapshot transfer is unknown to the receiver")
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -182,10 +182,10 @@ func (tr *outgoing) ask(ctx context.Context) (st progress, err error) {
 		return st, err
 	}
 	if err := json.Unmarshal(answer, &st); err != nil {
-		return st, fmt.Errorf("progress of the snapshot: %w", err)
+		return st, fmt.Errorf("read snapshot progress: %w", err)
 	}
 	if st.Received < 0 || st.Received > tr.size {
-		return st, fmt.Errorf("progress of the snapshot: %d of %d bytes", st.Received, tr.size)
+		return st, fmt.Errorf("invalid snapshot progress: %d of %d bytes", st.Received, tr.size)
 	}
 	return st, nil
 }
@@ -213,7 +213,7 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 		err := tr.write(writer, r, offset)
 		writer.CloseWithError(err) // nil ends the body
 		if err == nil {
-			timer := time.AfterFunc(snapshotAnswer, func() { cancel(fmt.Errorf("no answer after %v", snapshotAnswer)) })
+			timer := time.AfterFunc(snapshotAnswer, func() { cancel(fmt.Errorf("no response in %v", snapshotAnswer)) })
 			context.AfterFunc(ctx, func() { timer.Stop() })
 		}
 	}()
@@ -225,11 +225,11 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 		return err
 	}
 	defer resp.Body.Close()
-	late := time.AfterFunc(opTimeout, func() { cancel(errors.New("the answer does not end")) })
+	late := time.AfterFunc(opTimeout, func() { cancel(errors.New("timed out reading the response")) })
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
 	late.Stop()
 	if err != nil {
-		return fmt.Errorf("read the answer to a snapshot: %w", err)
+		return fmt.Errorf("read snapshot response: %w", err)
 	}
 	if resp.StatusCode == http.StatusConflict || resp.StatusCode == http.StatusNotFound && offset > 0 {
 		return errForgotten
@@ -299,7 +299,7 @@ func snapshotHead(r io.Reader) (*raftpb.Message, int, error) {
 		n = n<<8 | uint64(b)
 	}
 	if n > snapshotHeadMax {
-		return nil, 0, fmt.Errorf("%w: message of %d bytes, at most %d", errFrame, n, snapshotHeadMax)
+		return nil, 0, fmt.Errorf("%w: message has %d bytes, limit is %d", errFrame, n, snapshotHeadMax)
 	}
 	b, err := readBlock(r, int(n))
 	if err != nil {

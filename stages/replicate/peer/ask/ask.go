@@ -33,7 +33,7 @@ const answerBytesMax = 64 << 20
 
 var (
 	// ErrNoAnswer is returned when no URL answered; the error holds what each one gave.
-	ErrNoAnswer = errors.New("ask: no answer")
+	ErrNoAnswer = errors.New("ask: no response from peer")
 	// ErrLeaseNotFound: the leader knows no such lease.
 	ErrLeaseNotFound = errors.New("ask: lease not found")
 	// ErrNotLeader: the member that was asked about a lease does not lead.
@@ -48,7 +48,7 @@ var (
 	ErrFutureRevision = errors.New("ask: revision is in the future")
 	ErrCompacted      = errors.New("ask: revision is compacted")
 	// ErrTimeout: the member answered that it took too long there.
-	ErrTimeout = errors.New("ask: timed out at the other member")
+	ErrTimeout = errors.New("ask: request timed out on the peer")
 )
 
 // StatusError is an answer other than 200. It wraps one of the errors above if it means that.
@@ -166,10 +166,10 @@ func (c *Client) askOne(ctx context.Context, base string, q question) (answer, e
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, answerBytesMax+1))
 	if err != nil {
-		return answer{}, fmt.Errorf("read the answer: %w", err)
+		return answer{}, fmt.Errorf("read response: %w", err)
 	}
 	if len(body) > answerBytesMax {
-		return answer{}, fmt.Errorf("answer of more than %d bytes", answerBytesMax)
+		return answer{}, fmt.Errorf("response exceeds %d bytes", answerBytesMax)
 	}
 	return answer{resp.StatusCode, body, resp.Header}, nil
 }
@@ -202,7 +202,7 @@ func refusal(code int, text string) error {
 
 func decode(body []byte, into any) error {
 	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("ask: decode the answer: %w", err)
+		return fmt.Errorf("ask: decode response: %w", err)
 	}
 	return nil
 }
@@ -246,7 +246,7 @@ func (c *Client) Cluster(ctx context.Context, urls []string) (id uint64, members
 		return 0, nil, errors.New("ask: the list of members is empty")
 	}
 	if id, err = strconv.ParseUint(header.Get("X-Etcd-Cluster-Id"), 16, 64); err != nil {
-		return 0, nil, fmt.Errorf("ask: cluster id of the answer: %w", err)
+		return 0, nil, fmt.Errorf("ask: parse cluster ID in response: %w", err)
 	}
 	return id, members, nil
 }
@@ -259,7 +259,7 @@ func (c *Client) DowngradeEnabled(ctx context.Context, urls []string) (bool, err
 	}
 	enabled, err := strconv.ParseBool(strings.TrimSpace(string(body)))
 	if err != nil {
-		return false, fmt.Errorf("ask: decode the answer: %w", err)
+		return false, fmt.Errorf("ask: decode response: %w", err)
 	}
 	return enabled, nil
 }
@@ -278,10 +278,10 @@ func (c *Client) Renew(ctx context.Context, urls []string, id int64) (ttl int64,
 	}
 	var resp pb.LeaseKeepAliveResponse
 	if err := proto.Unmarshal(body, &resp); err != nil {
-		return 0, fmt.Errorf("ask: decode the answer: %w", err)
+		return 0, fmt.Errorf("ask: decode response: %w", err)
 	}
 	if resp.ID != id {
-		return 0, fmt.Errorf("ask: answer for lease %x, asked for %x", resp.ID, id)
+		return 0, fmt.Errorf("ask: response is for lease %x, expected %x", resp.ID, id)
 	}
 	return resp.TTL, nil
 }
@@ -302,7 +302,7 @@ func (c *Client) TimeToLive(ctx context.Context, urls []string, id int64) (grant
 		return 0, 0, err
 	}
 	if resp.ID != id {
-		return 0, 0, fmt.Errorf("ask: answer for lease %x, asked for %x", resp.ID, id)
+		return 0, 0, fmt.Errorf("ask: response is for lease %x, expected %x", resp.ID, id)
 	}
 	return resp.GrantedTTL, resp.TTL, nil
 }
@@ -313,13 +313,13 @@ func timeToLive(b []byte) (*pb.LeaseTimeToLiveResponse, error) {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeField(b)
 		if n < 0 {
-			return nil, fmt.Errorf("ask: decode the answer: %w", protowire.ParseError(n))
+			return nil, fmt.Errorf("ask: decode response: %w", protowire.ParseError(n))
 		}
 		if num == 1 && typ == protowire.BytesType {
 			_, _, tag := protowire.ConsumeTag(b)
 			inner, _ := protowire.ConsumeBytes(b[tag:])
 			if err := proto.Unmarshal(inner, resp); err != nil {
-				return nil, fmt.Errorf("ask: decode the answer: %w", err)
+				return nil, fmt.Errorf("ask: decode response: %w", err)
 			}
 		}
 		b = b[n:]

@@ -17,7 +17,7 @@ func First[T any](
 ) (none T, err error) {
 	switch n {
 	case 0:
-		return none, errors.New("nobody to ask")
+		return none, errors.New("no peer URL to query")
 	case 1:
 		return try(ctx, 0)
 	}

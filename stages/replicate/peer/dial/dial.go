@@ -46,7 +46,7 @@ const (
 )
 
 // ErrNoTLS is returned for a URL that needs TLS by a client without.
-var ErrNoTLS = errors.New("dial: URL needs TLS, and none is configured")
+var ErrNoTLS = errors.New("dial: URL requires TLS, but TLS is not configured")
 
 // Client sends requests to members.
 type Client struct {
