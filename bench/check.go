@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/bench/internal/flags"
 	"sluice/bench/process"
 )
 
@@ -27,15 +27,19 @@ type checkOptions struct {
 // checkLoads are the loads that etcdctl check knows: a few clients to a thousand.
 var checkLoads = []string{"s", "m", "l", "xl"}
 
+const checkUsage = `Usage: bench check [flags]
+
+Runs etcdctl check perf and etcdctl check datascale, each against a new member. The loads are s, m, l and xl.`
+
 func parseCheck(args []string) (checkOptions, error) {
 	o := checkOptions{out: os.Stdout}
-	f := flag.NewFlagSet("bench check", flag.ContinueOnError)
-	perf := f.String("perf", "s,m,l", "loads of etcdctl check perf, a minute each; empty is none")
-	data := f.String("datascale", "s", "loads of etcdctl check datascale; empty is none")
-	f.BoolVar(&o.etcd, "etcd", false, "check etcd in place of Sluice")
-	f.StringVar(&o.dir, "dir", "", "folder for the member's data; empty is the system's temporary one")
-	extra := daemonFlags(f)
-	if err := f.Parse(args); err != nil {
+	f := flags.New("bench check", checkUsage)
+	perf := f.String("perf", "s,m,l", "`loads` for check perf, a minute each; empty skips it")
+	data := f.String("datascale", "s", "`loads` for check datascale; empty skips it")
+	f.BoolVar(&o.etcd, "etcd", false, "check etcd instead of Sluice")
+	f.StringVar(&o.dir, "dir", "", "create the member's temporary data directory in this `directory`")
+	extra := f.Member()
+	if err := f.Read(args, o.out); err != nil {
 		return o, err
 	}
 	o.extra = extra()
@@ -47,9 +51,6 @@ func parseCheck(args []string) (checkOptions, error) {
 		if !slices.Contains(checkLoads, load) {
 			return o, fmt.Errorf("unknown load %q: %s are known", load, strings.Join(checkLoads, ", "))
 		}
-	}
-	if f.NArg() > 0 {
-		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	}
 	if len(o.perf)+len(o.data) == 0 {
 		return o, errors.New("nothing to check")
@@ -65,7 +66,7 @@ func runCheck(ctx context.Context, o checkOptions) error {
 	}
 	program := tools.Etcd
 	if !o.etcd {
-		if program, err = process.Sluice(); err != nil {
+		if program, err = sluice(); err != nil {
 			return err
 		}
 	}
@@ -102,10 +103,11 @@ func checkOnce(ctx context.Context, o checkOptions, program, etcdctl, what, load
 	if err != nil {
 		return nil, err
 	}
+	defer d.RemoveSocket()
+	defer d.Kill()
 	if err := d.Start(ctx); err != nil {
 		return nil, err
 	}
-	defer d.Kill()
 	cmd := exec.CommandContext(ctx, etcdctl, "--endpoints="+strings.TrimPrefix(d.Client, "http://"),
 		"--command-timeout=2m", "check", what, "--load="+load)
 	var text bytes.Buffer

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -13,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"sluice/bench/internal/flags"
+	"sluice/bench/internal/saved"
 	"sluice/bench/process"
 	"sluice/bench/workload"
 
@@ -45,7 +46,7 @@ type compareOptions struct {
 
 func parseCompare(args []string) (compareOptions, error) {
 	o := compareOptions{out: os.Stdout, notes: os.Stderr}
-	f := flag.NewFlagSet("bench compare", flag.ContinueOnError)
+	f := flags.New("bench compare", "Usage: bench compare [flags]")
 	f.BoolVar(&o.quick, "quick", false, "short runs, few pairs, key spaces of a fifth: under five minutes")
 	f.IntVar(&o.pairs, "pairs", 0, "pairs of runs for each cell; 0 is 7, or 2 if quick")
 	f.DurationVar(&o.settings.Duration, "duration", 0, "length of a run; 0 is 3s, or 500ms if quick")
@@ -69,8 +70,8 @@ func parseCompare(args []string) (compareOptions, error) {
 	etcdFlags := f.String("etcd-flags", "", "further flags of etcd, separated by spaces")
 	etcdEnv := f.String("etcd-env", "", "environment of etcd, such as GOGC=300, separated by spaces")
 	sluiceEnv := f.String("sluice-env", "", "environment of Sluice, separated by spaces")
-	extra := daemonFlags(f)
-	if err := f.Parse(args); err != nil {
+	extra := f.Member()
+	if err := f.Read(args, o.out); err != nil {
 		return o, err
 	}
 	o.sluiceFlags, o.sluiceEnv = extra(), strings.Fields(*sluiceEnv)
@@ -190,7 +191,7 @@ func (o *compareOptions) program(dir string) (string, error) {
 	if o.floor {
 		return process.Floor(dir)
 	}
-	return process.Sluice()
+	return sluice()
 }
 
 // profileSelf begins a CPU profile of this process, none for an empty file name. The returned function ends it.
@@ -215,7 +216,7 @@ func profileSelf(file string) (stop func() error, err error) {
 // describe is the head of the results.
 func describe(o compareOptions) Results {
 	return Results{
-		Format: resultsFormat, Began: time.Now().UTC(), Quick: o.quick, Pairs: o.pairs, Settings: o.settings,
+		Format: saved.Format, Began: time.Now().UTC(), Quick: o.quick, Pairs: o.pairs, Settings: o.settings,
 		CPUs: goruntime.NumCPU(), Go: goruntime.Version(),
 		SluiceFlags: o.sluiceFlags, SluiceEnv: o.sluiceEnv, EtcdFlags: o.etcdFlags, EtcdEnv: o.etcdEnv,
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/bench/internal/saved"
 	"sluice/bench/workload"
 	"sluice/runtime/longtest"
 
@@ -178,7 +179,7 @@ func TestSavedByAnotherVersion(t *testing.T) {
 	if err := os.WriteFile(file, []byte(`{"Format": 99}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := load(file); !errors.Is(err, errFormat) {
+	if _, err := load(file); !errors.Is(err, saved.ErrFormat) {
 		t.Errorf("read with %v", err)
 	}
 }
@@ -196,7 +197,7 @@ func TestCommandLine(t *testing.T) {
 		{"measure"}, {"compare", "-only", "W99"}, {"compare", "-pairs", "-1"}, {"compare", "-trials", "-1"}, {"compare", "extra"},
 		{"stages", "-workload", "dance"}, {"-clients", "0"},
 	} {
-		if err := run(t.Context(), args); err == nil {
+		if run(args, io.Discard, io.Discard) != 1 {
 			t.Errorf("%q was accepted", args)
 		}
 	}

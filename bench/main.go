@@ -3,106 +3,99 @@ package main
 import (
 	"context"
 	"errors"
-	"flag"
-	"fmt"
+	"io"
 	"os"
-	"os/signal"
+	"os/exec"
+	"path/filepath"
 	"slices"
-	"strings"
-	"syscall"
 
+	"sluice/bench/internal/app"
+	"sluice/bench/internal/host"
 	"sluice/bench/process"
 	"sluice/bench/workload"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	err := run(ctx, os.Args[1:])
+	code := run(os.Args[1:], os.Stdout, os.Stderr)
 	process.CleanUp()
-	switch {
-	case errors.Is(err, flag.ErrHelp):
-	case err != nil:
-		fmt.Fprintln(os.Stderr, "bench:", err)
-		os.Exit(1)
-	}
+	os.Exit(code)
 }
 
-const usage = `Usage: bench [command] [flags]
-
-Commands:
-  stages        load Sluice and show the time spent in each stage (the default)
-  sweep         vary one or two of Sluice's settings and compare the results
-  compare       run workloads against both Sluice and etcd
-  interference  measure short requests while long operations run
-  check         run etcdctl check perf and check datascale
-  local         start a cluster on this machine
-
-Run 'bench COMMAND -h' for a command's flags.
-
-`
-
-// run is the command: the first argument names what to do, unless it is a flag of stages.
-func run(ctx context.Context, args []string) error {
-	if len(args) > 0 && slices.Contains([]string{"h", "help"}, strings.TrimLeft(args[0], "-")) {
-		fmt.Fprint(os.Stderr, usage)
-		args = []string{"-h"}
+func run(args []string, stdout, stderr io.Writer) int {
+	h := host.Host{
+		Bench: "bench", Local: "bench local", Stdout: stdout, Stderr: stderr, Program: sluice, Profile: profileMember,
 	}
-	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
-		args = append([]string{"stages"}, args...)
+	return app.Run("bench", h, app.Bench(withSource), args)
+}
+
+// withSource runs the commands that build etcd. The sluice program does not contain them.
+func withSource(ctx context.Context, h host.Host, args []string) error {
+	// Without the source, the commands still work if they need to build nothing.
+	ready := func(needsEtcd bool) bool {
+		if canBuild() {
+			return true
+		}
+		if _, err := sluice(); err != nil || !needsEtcd {
+			return err == nil
+		}
+		_, err := process.Oracle()
+		return err == nil
 	}
-	switch args[0] {
-	case "stages":
-		o, err := parseStages(args[1:])
-		if err != nil {
-			return err
-		}
-		return runStages(ctx, o)
-	case "sweep":
-		o, err := parseSweep(args[1:])
-		if err != nil {
-			return err
-		}
-		return runSweep(ctx, o)
-	case "compare":
-		o, err := parseCompare(args[1:])
-		if err != nil {
-			return err
-		}
-		return runCompare(ctx, o)
-	case "interference":
-		o, err := parseCompare(append(args[1:], "-only", workload.LongWork))
-		if err != nil {
-			return err
-		}
-		return runCompare(ctx, o)
-	case "check":
+	if args[0] == "check" {
 		o, err := parseCheck(args[1:])
 		if err != nil {
 			return err
 		}
-		return runCheck(ctx, o)
-	case "local":
-		o, err := parseLocal(args[1:])
-		if err != nil {
-			return err
+		if !ready(true) {
+			return app.NeedsSource(ctx, h, args)
 		}
-		return runLocal(ctx, o, os.Stdout)
-	default:
-		return fmt.Errorf("unknown command %q: stages, sweep, compare, interference, check and local are known", args[0])
+		return runCheck(ctx, o)
 	}
+	flags := args[1:]
+	if args[0] == "interference" {
+		flags = slices.Concat(flags, []string{"-only", workload.LongWork})
+	}
+	o, err := parseCompare(flags)
+	if err != nil {
+		return err
+	}
+	if !ready(!o.alone) || o.floor && !canBuild() {
+		return app.NeedsSource(ctx, h, args)
+	}
+	return runCompare(ctx, o)
 }
 
-// daemonFlags adds the flags that the commands have in common, for Sluice's own settings. The returned function gives
-// the daemon's flags once f has been parsed.
-func daemonFlags(f *flag.FlagSet) func() []string {
-	extra := f.String("sluice-flags", "", "further flags of the daemon, separated by spaces")
-	var boxes []string
-	for _, name := range process.Mailboxes() {
-		f.Func("mailbox-"+name, "size of the "+name+" mailbox", func(n string) error {
-			boxes = append(boxes, "--mailbox-"+name+"="+n)
-			return nil
-		})
+// canBuild reports whether Go and the source that this program was built from are present.
+func canBuild() bool {
+	_, noGo := exec.LookPath("go")
+	_, noSource := os.Stat(filepath.Join(process.Root(), "server", "main.go"))
+	return noGo == nil && noSource == nil
+}
+
+// sluice returns the program to measure: SLUICE_PROGRAM, a build of the source, or else an installed one.
+func sluice() (string, error) {
+	if os.Getenv("SLUICE_PROGRAM") != "" || canBuild() {
+		return process.Sluice()
 	}
-	return func() []string { return append(boxes, strings.Fields(*extra)...) }
+	if self, err := os.Executable(); err == nil {
+		if beside, err := exec.LookPath(filepath.Join(filepath.Dir(self), "sluice")); err == nil {
+			return beside, nil
+		}
+	}
+	if installed, err := exec.LookPath("sluice"); err == nil {
+		return installed, nil
+	}
+	return "", errors.New("cannot build Sluice without its source and Go, and found no sluice program on the path\n" +
+		"Install sluice, which includes 'sluice bench' and 'sluice local', or set SLUICE_PROGRAM")
+}
+
+func profileMember(ctx context.Context, d *process.Daemon, file string) (end func() error) {
+	var p workload.Profiler
+	stop := p.Begin(ctx, d)
+	return func() error {
+		if err := stop(); err != nil {
+			return err
+		}
+		return p.WriteFile(file)
+	}
 }

@@ -9,12 +9,10 @@ import (
 	"time"
 
 	"sluice/bench/chart"
+	"sluice/bench/internal/saved"
 	"sluice/bench/stats"
 	"sluice/bench/workload"
 )
-
-// resultsFormat is the version of the saved form.
-const resultsFormat = 1
 
 // Results are everything that a comparison has measured, as it is saved.
 type Results struct {
@@ -42,19 +40,10 @@ type CellResult struct {
 	Skipped                 string `json:",omitempty"` // why there are none, where the machine cannot do it
 }
 
-// errFormat is returned for a file that another version has saved.
-var errFormat = errors.New("unknown format")
-
-func load(path string) (*Results, error) {
-	var r Results
-	if err := readResults(path, &r, func() int { return r.Format }); err != nil {
-		return nil, err
-	}
-	return &r, nil
-}
+func load(path string) (*Results, error) { return saved.Read[Results](path) }
 
 // store saves r; an empty path is nowhere.
-func (r *Results) store(path string) error { return writeResults(path, r) }
+func (r *Results) store(path string) error { return saved.Write(path, r) }
 
 // values are one metric of all runs, and whether every run has it.
 func values(runs []workload.Sample, m workload.Metric) ([]float64, bool) {

@@ -95,6 +95,9 @@ func TestImportsPointOneWay(t *testing.T) {
 			if (to == processRoom || to == bubbleRoom || to == "runtime/longtest") && strings.HasSuffix(path, "_test.go") {
 				continue // these are for the tests of all rooms
 			}
+			if to == "bench/command" && (path == "server/main.go" || path == "server/cmd/sluice/main.go") {
+				continue // the program's subcommands local and bench; no library depends on them
+			}
 			if room != toRoom && toRank >= rank {
 				t.Errorf("%s imports %s: declare the small interface you send to, and let runtime connect it", path, name)
 			}

@@ -23,7 +23,8 @@ type Report struct {
 	Tables []Table
 }
 
-var page = template.Must(template.New("page").Parse(`<!doctype html>
+// pageText is parsed on use, because the sluice program links this package.
+const pageText = `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1">
 <meta name="color-scheme" content="light dark"><title>{{.Title}}</title><style>
 body{font:15px/1.5 system-ui,sans-serif;max-width:60rem;margin:2rem auto;padding:0 1rem;color:CanvasText;background:Canvas}
@@ -33,7 +34,7 @@ th:first-child,td:first-child{text-align:left}
 </style></head><body><h1>{{.Title}}</h1>{{range .Notes}}<p>{{.}}</p>{{end}}{{.Drawing}}{{range .Tables}}
 <div class="wide"><table><thead><tr>{{range .Head}}<th>{{.}}</th>{{end}}</tr></thead><tbody>{{range .Rows}}
 <tr>{{range .}}<td>{{.}}</td>{{end}}</tr>{{end}}</tbody></table></div>{{end}}</body></html>
-`))
+`
 
 // Page writes the report as one HTML page without outside assets.
 func (r Report) Page(w io.Writer) error {
@@ -41,7 +42,7 @@ func (r Report) Page(w io.Writer) error {
 	if err := SVG(&drawing, r.Title, r.Panels...); err != nil {
 		return err
 	}
-	err := page.Execute(w, struct {
+	err := template.Must(template.New("page").Parse(pageText)).Execute(w, struct {
 		Report
 		Drawing template.HTML
 	}{r, template.HTML(drawing.String())})

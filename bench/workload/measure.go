@@ -182,16 +182,8 @@ func (m machine) stolenSince(before machine) float64 {
 	return 100 * float64(m.stolen-before.stolen) / float64(max(m.all-before.all, 1))
 }
 
-// ProcessCPU reads the CPU clock of a process. /proc/pid/stat has the same in ticks of 10 ms, too coarse for
-// short runs. The kernel's clock number of a process is its id, inverted, above three bits that say which
-// clock: 2 is user and system time.
-func ProcessCPU(pid int) (time.Duration, error) {
-	var t unix.Timespec
-	if err := unix.ClockGettime(int32(^pid<<3|2), &t); err != nil {
-		return 0, fmt.Errorf("read the server's CPU time: %w", err)
-	}
-	return time.Duration(t.Nano()), nil
-}
+// ProcessCPU reads the CPU clock of a process.
+func ProcessCPU(pid int) (time.Duration, error) { return process.CPUTime(pid) }
 
 // resetPeak makes the kernel forget the most that was resident. Where it is not allowed to, the peak is
 // that of the process's life.

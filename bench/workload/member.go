@@ -133,6 +133,7 @@ func (m *Member) Reset(ctx context.Context) error {
 func (m *Member) Close() {
 	for _, d := range m.daemons() {
 		d.Kill()
+		d.RemoveSocket()
 	}
 	os.RemoveAll(m.dir)
 }

@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	goruntime "runtime"
@@ -34,6 +35,14 @@ type Command struct {
 	Summary string // one line for the usage text
 	// Run returns the exit code, or the signal that stopped the command, which Main then raises again.
 	Run func(Invocation) (code int, received os.Signal)
+}
+
+// Tool returns a subcommand that handles signals itself. run gets the arguments after the name, and returns the exit
+// code.
+func Tool(name, summary string, run func(args []string, stdout, stderr io.Writer) int) Command {
+	return Command{name, summary, func(in Invocation) (int, os.Signal) {
+		return run(in.Args[2:], in.Stdout, in.Stderr), nil
+	}}
 }
 
 func builtinCommands() []Command {

@@ -1,13 +1,13 @@
-package main
+package measure
 
 import (
 	"cmp"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"sluice/bench/chart"
+	"sluice/bench/internal/term"
 )
 
 // measure is what a sweep shows of a point.
@@ -26,12 +26,12 @@ func sweepMeasures() []measure {
 	}
 }
 
-// waitsShown are the mailboxes that a sweep's table has, in the order of a write.
+// waitsShown are the mailboxes that a sweep's report shows, in the order of a write.
 func waitsShown() []string {
 	return []string{"propose", "replicate-intake", "persist", "apply", "watch", "backend"}
 }
 
-// table has a row for each point, with medians over its runs and the waits on the leader.
+// table is the report page's table: each point's medians, and the waits on the leader.
 func (r *SweepResults) table() (t chart.Table) {
 	for _, a := range r.Axes {
 		t.Head = append(t.Head, a.Flag)
@@ -57,11 +57,6 @@ func (r *SweepResults) table() (t chart.Table) {
 	return t
 }
 
-func (r *SweepResults) print(out io.Writer) {
-	fmt.Fprintf(out, "%s; medians of %d runs, waits on the leader\n\n", r.Load, r.rounds())
-	printTable(out, r.table())
-}
-
 func (r *SweepResults) rounds() (n int) {
 	for _, p := range r.Points {
 		n = max(n, len(p.Runs))
@@ -70,9 +65,9 @@ func (r *SweepResults) rounds() (n int) {
 }
 
 // printAgainst shows how the points that both sweeps have moved.
-func (r *SweepResults) printAgainst(out io.Writer, before SweepResults) {
-	fmt.Fprintf(out, "\nAgainst %s, %s\n\n", before.Began.Format("2006-01-02 15:04"), before.Load)
-	t := chart.Table{Head: []string{"point", "measure", "before", "now", "change"}}
+func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
+	w.Linef("\nAgainst %s, %s\n", before.Began.Format("2006-01-02 15:04"), before.Load)
+	t := term.Table{Head: []string{"point", "measure", "before", "now", "change"}, Keys: 2}
 	for _, p := range r.Points {
 		i := slices.IndexFunc(before.Points, func(o Point) bool { return before.name(o) == r.name(p) })
 		if i < 0 {
@@ -82,18 +77,20 @@ func (r *SweepResults) printAgainst(out io.Writer, before SweepResults) {
 			was, _, _ := before.Points[i].median(m.of)
 			is, _, _ := p.median(m.of)
 			t.Rows = append(t.Rows, []string{
-				r.name(p), m.name + " " + m.unit, chart.Number(was), chart.Number(is), fmt.Sprintf("%+.1f %%", 100*(is-was)/was),
+				r.name(p), m.name + " " + m.unit, chart.Number(was), chart.Number(is), change(was, is),
 			})
 		}
 	}
-	printTable(out, t)
+	w.Table(t)
 }
 
 // drawing shows one axis as lines, two as maps.
 func (r *SweepResults) drawing() chart.Report {
 	report := chart.Report{
 		Title: "Sluice: sweep of " + r.Axes[0].Flag,
-		Notes: []string{r.Load, fmt.Sprintf("%s, %d CPUs, medians of %d runs", r.Began.Format(time.RFC1123), r.CPUs, r.rounds())},
+		Notes: []string{
+			r.Load, fmt.Sprintf("%s, %d CPUs, medians of %d runs", r.Began.Format(time.RFC1123), r.CPUs, r.rounds()),
+		},
 	}
 	if len(r.Axes) == 1 {
 		report.Panels = r.lines()
@@ -113,15 +110,15 @@ func (r *SweepResults) lines() (panels []chart.Panel) {
 			mid, low, high := p.median(m.of)
 			s.Y, s.Low, s.High = append(s.Y, mid), append(s.Low, low), append(s.High, high)
 		}
-		panels = append(panels, chart.Lines{Title: m.name, Unit: m.unit, XTitle: x.Flag, X: x.Values, Series: []chart.Series{s}})
+		panels = append(panels, chart.Lines{
+			Title: m.name, Unit: m.unit, XTitle: x.Flag, X: x.Values, Series: []chart.Series{s},
+		})
 	}
 	var flows []Flow
 	for _, p := range r.Points {
 		flows = append(flows, p.typical())
 	}
-	return append(panels,
-		chart.Stacks{Title: "Mean wait in mailboxes", Unit: "us", XTitle: x.Flag, X: x.Values, Series: waits(flows)},
-		chart.Stacks{Title: "Mean service of a batch", Unit: "us", XTitle: x.Flag, X: x.Values, Series: services(flows)})
+	return append(panels, flowPanels(x.Flag, x.Values, flows)...)
 }
 
 // typical is the leader's flow in the run with the middle throughput.
@@ -136,7 +133,9 @@ func (p Point) typical() Flow {
 func (r *SweepResults) maps() (panels []chart.Panel) {
 	down, across := r.Axes[0], r.Axes[1]
 	add := func(title, unit string, of func(Run) float64) {
-		h := chart.Heat{Title: title, Unit: unit, XTitle: across.Flag, YTitle: down.Flag, X: across.Values, Y: down.Values}
+		h := chart.Heat{
+			Title: title, Unit: unit, XTitle: across.Flag, YTitle: down.Flag, X: across.Values, Y: down.Values,
+		}
 		for i := range down.Values {
 			var row []float64
 			for j := range across.Values {

@@ -1,4 +1,4 @@
-package main
+package measure
 
 import (
 	"cmp"
@@ -7,10 +7,26 @@ import (
 	"slices"
 
 	"sluice/bench/chart"
-	"sluice/bench/workload"
 )
 
-// Flow is where the time of a run went on one member, read off its own meters.
+const (
+	cpuSeconds = "process_cpu_seconds_total"
+	walFsyncs  = "etcd_disk_wal_fsync_duration_seconds"
+)
+
+// readings are the samples of one scrape, by name and labels.
+type readings map[string]float64
+
+// since returns how much each sample has grown.
+func (r readings) since(before readings) readings {
+	diff := readings{}
+	for name, v := range r {
+		diff[name] = v - before[name]
+	}
+	return diff
+}
+
+// Flow is where the time of a run went on one member, according to its metrics.
 type Flow struct {
 	Member    string
 	Leading   bool
@@ -41,9 +57,9 @@ func stageNames() []string {
 }
 
 // flowOf reads what has changed since the run began; now is the reading at its end. What did nothing is left out.
-func flowOf(member string, now, diff workload.Readings) Flow {
+func flowOf(member string, now, diff readings) Flow {
 	mean := func(family, label string) float64 {
-		return 1e6 * diff[family+"_sum"+label] / diff[family+"_count"+label]
+		return 1e6 * diff[family+"_sum"+label] / max(1, diff[family+"_count"+label])
 	}
 	f := Flow{Member: member, Leading: now["etcd_server_is_leader"] == 1}
 	for _, name := range stageNames() {
@@ -61,19 +77,18 @@ func flowOf(member string, now, diff workload.Readings) Flow {
 		if n := diff["sluice_mailbox_received_total"+label]; n > 0 {
 			f.Mailboxes = append(f.Mailboxes, MailboxFlow{
 				Name: name, Messages: n, Receives: diff["sluice_mailbox_batches_total"+label],
-				Wait:    mean("sluice_mailbox_wait_seconds", label),
-				Blocked: diff["sluice_mailbox_blocked_sends_total"+label], Rejected: diff["sluice_mailbox_rejected_total"+label],
+				Wait:     mean("sluice_mailbox_wait_seconds", label),
+				Blocked:  diff["sluice_mailbox_blocked_sends_total"+label],
+				Rejected: diff["sluice_mailbox_rejected_total"+label],
 			})
 		}
 	}
-	if diff["etcd_disk_wal_fsync_duration_seconds_count"] > 0 {
-		f.Fsync = mean("etcd_disk_wal_fsync_duration_seconds", "")
-	}
+	f.Fsync = mean(walFsyncs, "")
 	return f
 }
 
 // mailboxNames are the mailboxes that a scrape shows, sorted.
-func mailboxNames(diff workload.Readings) (names []string) {
+func mailboxNames(diff readings) (names []string) {
 	for sample := range diff {
 		var name string
 		if _, err := fmt.Sscanf(sample, "sluice_mailbox_received_total{mailbox=%q}", &name); err == nil {
@@ -104,12 +119,15 @@ func (f Flow) service(name string) float64 {
 	return 0
 }
 
-// leader is the flow of the member that led at the end of the run: the one whose queues a write passes.
+// leader returns the flow of the member that led at the end of the run, or else that of the first member.
 func (r Run) leader() Flow {
 	for _, f := range r.Members {
 		if f.Leading {
 			return f
 		}
+	}
+	if len(r.Members) > 0 {
+		return r.Members[0]
 	}
 	return Flow{}
 }

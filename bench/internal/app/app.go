@@ -1,0 +1,97 @@
+// Package app dispatches the benchmark's commands. It owns the process-wide state: signals and the environment.
+package app
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+
+	"google.golang.org/grpc/grpclog"
+
+	"sluice/bench/internal/host"
+	"sluice/bench/internal/local"
+	"sluice/bench/internal/measure"
+	"sluice/bench/internal/term"
+)
+
+// Command runs with the arguments after its name. When ctx is canceled, it cleans up and returns.
+type Command func(ctx context.Context, h host.Host, args []string) error
+
+// Bench returns the command that dispatches on its first argument. withSource runs the commands that build other
+// programs; its first argument is the command's name.
+func Bench(withSource Command) Command {
+	return func(ctx context.Context, h host.Host, args []string) error {
+		if len(args) == 0 || strings.HasPrefix(args[0], "-") {
+			return measure.Stages(ctx, h, args)
+		}
+		switch args[0] {
+		case "help", "h":
+			return measure.Stages(ctx, h, []string{"-h"})
+		case "stages":
+			return measure.Stages(ctx, h, args[1:])
+		case "sweep":
+			return measure.Sweep(ctx, h, args[1:])
+		case "local":
+			return local.Run(ctx, h, args[1:])
+		case "compare", "interference", "check":
+			return withSource(ctx, h, args)
+		}
+		return fmt.Errorf("unknown command %q: choose from stages, sweep, local, compare, interference and check", args[0])
+	}
+}
+
+// NeedsSource is the command of a program that cannot build etcd.
+func NeedsSource(_ context.Context, h host.Host, args []string) error {
+	return fmt.Errorf("%s builds etcd, so it needs Sluice's source and Go. In a checkout, run:\n  go run ./bench %s\n"+
+		"To measure an etcd cluster that is already running, use '%s --endpoints URLS'",
+		args[0], strings.Join(args, " "), h.Bench)
+}
+
+// Run runs a command and returns the exit code. name prefixes error messages. Signals after the first are ignored, so
+// that a second Ctrl-C cannot leave a running cluster with the benchmark's keys or settings.
+func Run(name string, h host.Host, command Command, args []string) int {
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
+	h.Getenv = isolateEnvironment()
+	stopping := []os.Signal{syscall.SIGINT, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // respect nohup
+		stopping = append(stopping, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), stopping...)
+	defer stop()
+	// With a handler, writing to a closed pipe is an error instead of the end of the process.
+	pipe := make(chan os.Signal, 1)
+	signal.Notify(pipe, syscall.SIGPIPE)
+	defer signal.Stop(pipe)
+
+	err := command(ctx, h, args)
+	if err == nil || errors.Is(err, flag.ErrHelp) {
+		return 0
+	}
+	text := err.Error()
+	if ctx.Err() != nil {
+		text = strings.ReplaceAll(text, context.Canceled.Error(), "interrupted")
+	}
+	term.NewWriter(h.Stderr).Linef("%s: %s", name, text)
+	return 1
+}
+
+// isolateEnvironment removes the variables that would point child processes at the user's own data directory,
+// configuration file, cluster or systemd unit. It returns a lookup in the original environment.
+func isolateEnvironment() (getenv func(string) string) {
+	original := map[string]string{}
+	for _, pair := range os.Environ() {
+		name, value, _ := strings.Cut(pair, "=")
+		original[name] = value
+		redirects := strings.HasPrefix(name, "ETCD_") || strings.HasPrefix(name, "ETCDCTL_") || name == "NOTIFY_SOCKET"
+		if redirects && name != "ETCD_UNSUPPORTED_ARCH" {
+			_ = os.Unsetenv(name) // never fails on Unix
+		}
+	}
+	return func(name string) string { return original[name] }
+}

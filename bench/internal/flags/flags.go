@@ -1,0 +1,84 @@
+// Package flags parses the command lines of the benchmark commands and prints their help.
+package flags
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"sluice/bench/internal/term"
+	"sluice/bench/process"
+)
+
+// Set is the flags of one command. Flags take one dash or two.
+type Set struct {
+	*flag.FlagSet
+	usage string
+}
+
+// New returns an empty set. name is the command as typed, and usage is the help text above the flags.
+func New(name, usage string) *Set {
+	f := flag.NewFlagSet(name, flag.ContinueOnError)
+	f.SetOutput(io.Discard)
+	return &Set{FlagSet: f, usage: usage}
+}
+
+// Read parses args, which must all be flags. For -h it writes the help to out and returns flag.ErrHelp.
+func (s *Set) Read(args []string, out io.Writer) error {
+	err := s.Parse(args)
+	if errors.Is(err, flag.ErrHelp) {
+		if writeErr := s.help(out); writeErr != nil {
+			return writeErr
+		}
+		return err
+	}
+	if err == nil && s.NArg() > 0 {
+		err = fmt.Errorf("unexpected argument %q", s.Arg(0))
+	}
+	if err != nil {
+		return fmt.Errorf("%w\nSee '%s --help'", err, s.Name())
+	}
+	return nil
+}
+
+// Given reports whether the command line has the flag.
+func (s *Set) Given(name string) (given bool) {
+	s.Visit(func(f *flag.Flag) { given = given || f.Name == name })
+	return given
+}
+
+// help lists the flags, except those without a usage text.
+func (s *Set) help(out io.Writer) error {
+	t := term.Table{Head: []string{"Flags:", ""}, Keys: 1, Text: []int{1}}
+	s.VisitAll(func(f *flag.Flag) {
+		value, text := flag.UnquoteUsage(f)
+		if !slices.Contains([]string{"", "0", "0s", "false"}, f.DefValue) {
+			text += " (default " + f.DefValue + ")"
+		}
+		if f.Usage != "" {
+			t.Rows = append(t.Rows, []string{strings.TrimRight("  --"+f.Name+" "+strings.ToUpper(value), " "), text})
+		}
+	})
+	w := term.NewWriter(out)
+	w.Linef("%s\n", s.usage)
+	w.Table(t)
+	return w.Err()
+}
+
+// Member adds the flags that are passed on to the members. After parsing, the returned function gives them in the
+// member's spelling.
+func (s *Set) Member() func() []string {
+	extra := s.String("sluice-flags", "", "space-separated `flags` for each member, such as \"--flight-bytes=1MiB\". "+
+		"The --mailbox-NAME N flags can also be given directly")
+	var boxes []string
+	for _, name := range process.Mailboxes() {
+		s.Func("mailbox-"+name, "", func(n string) error {
+			boxes = append(boxes, "--mailbox-"+name+"="+n)
+			return nil
+		})
+	}
+	return func() []string { return append(boxes, strings.Fields(*extra)...) }
+}

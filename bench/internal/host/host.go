@@ -1,0 +1,54 @@
+// Package host describes the program that runs the benchmark commands: sluice itself, or the bench program.
+package host
+
+import (
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+
+	"sluice/bench/process"
+)
+
+// Host is what a command needs from its program.
+type Host struct {
+	// Bench and Local are the two commands as the user types them, for help and errors.
+	Bench, Local   string
+	Stdout, Stderr io.Writer
+	// Program returns the path of the sluice program from which members are started.
+	Program func() (string, error)
+	// Profile starts a CPU profile of a member, which end writes to file. It is nil in the sluice program, where the
+	// profile library's initialization would slow down every member's start.
+	Profile func(ctx context.Context, d *process.Daemon, file string) (end func() error)
+	// Getenv reads the environment as it was before the ETCD_ and ETCDCTL_ variables were removed.
+	Getenv func(name string) string
+}
+
+// Typed returns the word that runs program in any directory: its name if that finds it on the path, else its path.
+func Typed(program string) string {
+	name := filepath.Base(program)
+	if found, err := exec.LookPath(name); err == nil {
+		a, errA := os.Stat(found)
+		b, errB := os.Stat(program)
+		if errA == nil && errB == nil && os.SameFile(a, b) {
+			return name
+		}
+	}
+	if absolute, err := filepath.Abs(program); err == nil && name != program {
+		return absolute
+	}
+	return program
+}
+
+// Sluice returns the word that runs the sluice program after this command has exited.
+func (h Host) Sluice() string {
+	self, _ := os.Executable()
+	if h.Bench == SluiceBench && self != "" {
+		return Typed(self)
+	}
+	return "sluice"
+}
+
+// SluiceBench is Host.Bench in the sluice program.
+const SluiceBench = "sluice bench"

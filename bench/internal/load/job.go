@@ -1,0 +1,128 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/stats"
+)
+
+// Spec is the size of a run.
+type Spec struct {
+	Clients  int // concurrent requests
+	Ops      int
+	Size     int // of a value, in bytes
+	Keys     int
+	Watchers int // in the watch workload
+}
+
+// Result is what the clients measured in a run.
+type Result struct {
+	Ops     int
+	Elapsed time.Duration
+	Latency *stats.Histogram
+}
+
+// Job is a prepared run of one workload. The caller must call Close.
+type Job struct {
+	session *Session
+	spec    Spec
+	value   string
+	operate func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error
+	// delivered, if set, waits for the run's events. The watchers then record the latencies.
+	delivered func(ctx context.Context) error
+
+	running    context.Context // ends on an interrupt, on the first error, or in Close
+	stop       context.CancelCauseFunc
+	background sync.WaitGroup
+
+	mu      sync.Mutex // guards latency, which all clients or watchers write
+	latency stats.Histogram
+}
+
+// Prepare does everything that should not be measured: it opens the connections, writes the keys to be read, and
+// starts watches and leases. Canceling ctx interrupts the job.
+func (s *Session) Prepare(ctx context.Context, w Workload, spec Spec) (*Job, error) {
+	j := &Job{session: s, spec: spec, value: string(noise(spec.Size))}
+	j.running, j.stop = context.WithCancelCause(ctx)
+	err := s.warmUp(ctx)
+	s.written = s.written || err == nil
+	if err == nil && w.fills != "" {
+		err = s.fill(ctx, w.fills, spec)
+	}
+	if err == nil {
+		err = w.prepare(j.running, j)
+	}
+	if err != nil {
+		j.Close()
+		return nil, err
+	}
+	return j, nil
+}
+
+func (s *Session) warmUp(ctx context.Context) error {
+	for _, c := range s.Conns {
+		call, cancel := context.WithTimeout(ctx, s.Timeout)
+		_, err := c.Get(call, s.Prefix)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("read from %s: %w", c.Endpoints()[0], err)
+		}
+	}
+	return nil
+}
+
+// Run performs exactly spec.Ops operations, or stops at the first error. When it returns, no request is in flight.
+func (j *Job) Run(seed uint64) (Result, error) {
+	var issued atomic.Int64
+	var clients sync.WaitGroup
+	began := time.Now()
+	for i := range j.spec.Clients {
+		clients.Go(func() {
+			c, g := j.session.Conns[i%len(j.session.Conns)], rand.New(rand.NewPCG(seed, uint64(i)))
+			for j.running.Err() == nil && issued.Add(1) <= int64(j.spec.Ops) {
+				j.step(c, g)
+			}
+		})
+	}
+	clients.Wait()
+	if j.delivered != nil {
+		if err := j.delivered(j.running); err != nil {
+			j.stop(err)
+		}
+	}
+	return Result{Ops: j.spec.Ops, Elapsed: time.Since(began), Latency: &j.latency}, context.Cause(j.running)
+}
+
+func (j *Job) step(c *clientv3.Client, g *rand.Rand) {
+	call, cancel := j.session.request(j.running)
+	defer cancel()
+	start := time.Now()
+	switch err := j.operate(call, c, g); {
+	case errors.Is(err, context.DeadlineExceeded):
+		j.stop(fmt.Errorf("%s did not respond within %v (--command-timeout)", c.Endpoints()[0], j.session.Timeout))
+	case err != nil:
+		j.stop(fmt.Errorf("request to %s: %w", c.Endpoints()[0], err))
+	case j.delivered == nil:
+		j.record(time.Since(start))
+	}
+}
+
+func (j *Job) record(latency time.Duration) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.latency.Record(latency.Nanoseconds())
+}
+
+// Close ends the job's watches and lease renewals.
+func (j *Job) Close() {
+	j.stop(nil)
+	j.background.Wait()
+}

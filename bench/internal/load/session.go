@@ -1,0 +1,148 @@
+// Package load generates closed-loop load with the standard etcd client. All its keys are under one prefix.
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	namespaces = 300
+	// A transaction that fills the key space stays below the default limits of the server.
+	fillOpsMax   = 100
+	fillBytesMax = 512 << 10
+	// deleteKeysMax bounds one delete request, so that cleaning up does not stall other clients.
+	deleteKeysMax = 1000
+	// cleanupPatience is how long cleaning up retries without progress, for example during an election.
+	cleanupPatience = 15 * time.Second
+)
+
+// Session is the load's connections to a cluster and the data that it has written there.
+type Session struct {
+	Conns   []*clientv3.Client // carry the load
+	Cluster *clientv3.Client   // for setup and cleanup; it may fail over between endpoints
+	Prefix  string             // ends with a slash
+	Timeout time.Duration      // of one request
+
+	written bool
+	leases  []clientv3.LeaseID
+	// revisions holds the last known mod revision of each key in the filled collections.
+	revisions map[string][]atomic.Int64
+}
+
+// request returns the context of one request. An interrupt does not cancel it: a write that the client abandons
+// could be applied after the cleanup.
+func (s *Session) request(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
+}
+
+func (s *Session) namespace(collection string, n int) string {
+	return fmt.Sprintf("%s%s/namespace-%03d/", s.Prefix, collection, n%namespaces)
+}
+
+func (s *Session) key(collection string, n int) string {
+	return fmt.Sprintf("%s%s/namespace-%03d/thing-%08d", s.Prefix, collection, n%namespaces, n)
+}
+
+// noise returns n bytes that do not compress.
+func noise(n int) []byte {
+	b := make([]byte, n)
+	_, _ = rand.NewChaCha8([32]byte{1}).Read(b) // never fails
+	return b
+}
+
+// fill writes all keys of a collection, once per session.
+func (s *Session) fill(ctx context.Context, collection string, spec Spec) error {
+	if s.revisions[collection] != nil {
+		return nil
+	}
+	value, revisions := string(noise(spec.Size)), make([]atomic.Int64, spec.Keys)
+	batch := min(fillOpsMax, max(1, fillBytesMax/(spec.Size+1)))
+	for first := 0; first < spec.Keys; {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		var ops []clientv3.Op
+		for n := first; n < min(first+batch, spec.Keys); n++ {
+			ops = append(ops, clientv3.OpPut(s.key(collection, n), value))
+		}
+		call, cancel := s.request(ctx)
+		resp, err := s.Cluster.Txn(call).Then(ops...).Commit()
+		cancel()
+		if batch > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)) {
+			batch /= 2
+			continue
+		}
+		if err != nil {
+			return fmt.Errorf("write the keys to be read: %w", err)
+		}
+		for range ops {
+			revisions[first].Store(resp.Header.Revision)
+			first++
+		}
+	}
+	if s.revisions == nil {
+		s.revisions = map[string][]atomic.Int64{}
+	}
+	s.revisions[collection] = revisions
+	return nil
+}
+
+// Clean deletes the session's keys and revokes its leases, even if ctx is canceled.
+func (s *Session) Clean(ctx context.Context) error {
+	if !s.written {
+		return nil
+	}
+	for progress := time.Now(); ; {
+		done, err := s.cleanStep(ctx)
+		switch {
+		case done:
+			return nil
+		case err == nil:
+			progress = time.Now()
+		case time.Since(progress) > cleanupPatience || errors.Is(err, rpctypes.ErrPermissionDenied):
+			return fmt.Errorf("remove the benchmark's keys: %w\nRemove them with: etcdctl del --prefix %s", err, s.Prefix)
+		default:
+			time.Sleep(200 * time.Millisecond)
+		}
+	}
+}
+
+// cleanStep deletes one page of keys or revokes one lease. It is done when a linearizable read finds no key and no
+// lease is left.
+func (s *Session) cleanStep(ctx context.Context) (done bool, err error) {
+	call, cancel := s.request(ctx)
+	defer cancel()
+	page, err := s.Cluster.Get(call, s.Prefix,
+		clientv3.WithPrefix(), clientv3.WithKeysOnly(), clientv3.WithLimit(deleteKeysMax))
+	switch {
+	case err != nil:
+		return false, err
+	case len(page.Kvs) > 0:
+		_, err = s.Cluster.Delete(call, s.Prefix, clientv3.WithRange(string(page.Kvs[len(page.Kvs)-1].Key)+"\x00"))
+		return false, err
+	case len(s.leases) > 0:
+		if _, err = s.Cluster.Revoke(call, s.leases[0]); err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			return false, err
+		}
+		s.leases = s.leases[1:]
+		return false, nil
+	}
+	return true, nil
+}
+
+// Close closes the connections.
+func (s *Session) Close() {
+	for _, c := range append(s.Conns, s.Cluster) {
+		if c != nil {
+			_ = c.Close() // no request is in flight
+		}
+	}
+}

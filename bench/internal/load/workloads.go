@@ -1,0 +1,82 @@
+package load
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// keyOverhead is a generous estimate of the database space of one revision, apart from its value.
+const keyOverhead = 200
+
+// Workload is one kind of load.
+type Workload struct {
+	Name, Summary string
+
+	fills      string  // the collection that must exist before the run; empty for none
+	writeShare float64 // the fraction of operations that store a value
+	prepare    func(ctx context.Context, j *Job) error
+}
+
+// Workloads returns all workloads.
+func Workloads() []Workload {
+	return []Workload{
+		{"put", "puts of random keys", "", 1, reads(0)},
+		{"get", "linearizable gets of random keys", things, 0, reads(10)},
+		{"serializable", "serializable gets of random keys", things, 0, reads(10, clientv3.WithSerializable())},
+		{"mixed", "nine gets to one put", things, 0.1, reads(9)},
+		{"kubernetes", "conditional updates, gets, lists and leased events, with a watch", pods, 0.6, prepareKubernetes},
+		{"watch", "puts that every watcher receives; latency is from put to event", "", 1, prepareWatch},
+	}
+}
+
+// ParseWorkloads reads a comma-separated list of names. "all" stands for put, get, kubernetes and watch.
+func ParseWorkloads(list string) (chosen []Workload, err error) {
+	if list == "all" {
+		list = "put,get,kubernetes,watch"
+	}
+	known := Workloads()
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.IndexFunc(known, func(w Workload) bool { return w.Name == name })
+		if i < 0 {
+			var names []string
+			for _, w := range known {
+				names = append(names, w.Name)
+			}
+			return nil, fmt.Errorf("unknown workload %q: choose from %s, or all", name, strings.Join(names, ", "))
+		}
+		chosen = append(chosen, known[i])
+	}
+	return chosen, nil
+}
+
+// Growth estimates by how many bytes a run would grow the database. Pages are assumed to be half full.
+func (s *Session) Growth(w Workload, spec Spec) float64 {
+	writes := w.writeShare * float64(spec.Ops)
+	if w.fills != "" && s.revisions[w.fills] == nil {
+		writes += float64(spec.Keys)
+	}
+	return 2 * writes * float64(spec.Size+keyOverhead)
+}
+
+const things = "things"
+
+// reads returns a workload in which the given number of operations in ten are gets, and the others puts.
+func reads(inTen int, opts ...clientv3.OpOption) func(context.Context, *Job) error {
+	return func(_ context.Context, j *Job) error {
+		j.operate = func(ctx context.Context, c *clientv3.Client, g *rand.Rand) (err error) {
+			key := j.session.key(things, g.IntN(j.spec.Keys))
+			if g.IntN(10) < inTen {
+				_, err = c.Get(ctx, key, opts...)
+			} else {
+				_, err = c.Put(ctx, key, j.value)
+			}
+			return err
+		}
+		return nil
+	}
+}

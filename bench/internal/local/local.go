@@ -1,0 +1,184 @@
+// Package local is the command that runs a cluster on this machine for trying Sluice out.
+package local
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/bench/internal/flags"
+	"sluice/bench/internal/host"
+	"sluice/bench/internal/members"
+	"sluice/bench/internal/term"
+)
+
+const (
+	membersMax = 7
+	// otlpHTTPPort is the standard port of OTLP over HTTP. Any other port is taken to be gRPC.
+	otlpHTTPPort = "4318"
+	// signalGrace is how long a member's exit may precede the Ctrl-C that caused it: the terminal signals both.
+	signalGrace = 200 * time.Millisecond
+)
+
+const usage = `Usage: %s [flags]
+
+Runs a cluster on 127.0.0.1 until you press Ctrl-C, and prints commands to try on it. The members ignore ETCD_* ` +
+	`variables. If you stop a member, the others keep running as long as they have a quorum.`
+
+type options struct {
+	members int
+	dir     string
+	port    int
+	jaeger  string // HOST:PORT
+	extra   []string
+}
+
+func parse(h host.Host, args []string) (options, error) {
+	var o options
+	f := flags.New(h.Local, fmt.Sprintf(usage, h.Local))
+	f.IntVar(&o.members, "members", 3, "`number` of members, 1 to 7")
+	f.StringVar(&o.dir, "dir", "", "keep the data in this `directory` (default: a temporary one, removed on exit)")
+	f.IntVar(&o.port, "port", 2379, "client `port` of the first member. Each further member adds 10000, and a "+
+		"member's peer port is one higher")
+	f.StringVar(&o.jaeger, "jaeger", "", "trace every request to the OTLP collector at `HOST:PORT`, such as "+
+		"127.0.0.1:4317. Port 4318 uses HTTP, others gRPC")
+	extra := f.Member()
+	if err := f.Read(args, h.Stdout); err != nil {
+		return o, err
+	}
+	o.extra = extra()
+	if o.members < 1 || o.members > membersMax {
+		return o, fmt.Errorf("--members must be between 1 and %d", membersMax)
+	}
+	if f.Given("jaeger") {
+		u, err := url.Parse("http://" + strings.TrimPrefix(o.jaeger, "http://"))
+		if err != nil || u.Hostname() == "" || u.Port() == "" || len(u.Path) > 1 {
+			return o, fmt.Errorf("invalid --jaeger address %q: expected HOST:PORT, such as 127.0.0.1:4317", o.jaeger)
+		}
+		if o.jaeger = u.Host; u.Port() == "16686" {
+			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
+		}
+	}
+	return o, members.CheckPort(o.port, o.members)
+}
+
+func (o options) memberFlags(name string) []string {
+	if o.jaeger == "" {
+		return o.extra
+	}
+	exporter := "grpc"
+	if strings.HasSuffix(o.jaeger, ":"+otlpHTTPPort) {
+		exporter = "http"
+	}
+	return slices.Concat([]string{
+		"--enable-distributed-tracing", "--distributed-tracing-address=" + o.jaeger, "--trace-exporter=" + exporter,
+		"--distributed-tracing-sampling-rate=1000000", "--distributed-tracing-service-name=" + service(name),
+	}, o.extra)
+}
+
+func service(member string) string { return "sluice-" + member }
+
+// Run keeps a cluster running until ctx ends or the cluster loses its quorum.
+func Run(ctx context.Context, h host.Host, args []string) error {
+	o, err := parse(h, args)
+	if err != nil {
+		return err
+	}
+	program, err := h.Program()
+	if err != nil {
+		return err
+	}
+	warning := o.collectorWarning(ctx)
+	c, err := members.Start(ctx, members.Config{
+		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Flags: o.memberFlags,
+	})
+	if err != nil {
+		return err
+	}
+	w := term.NewWriter(h.Stdout)
+	o.describe(w, c, warning)
+	suggest(w, c, host.Typed(program))
+	if err = w.Err(); err == nil {
+		err = supervise(ctx, c, term.NewWriter(h.Stderr))
+	}
+	return errors.Join(err, c.Stop())
+}
+
+func (o options) collectorWarning(ctx context.Context) string {
+	if o.jaeger == "" {
+		return ""
+	}
+	conn, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", o.jaeger)
+	if err != nil {
+		return fmt.Sprintf("Warning: cannot connect to %s. Traces are lost until Jaeger listens there.", o.jaeger)
+	}
+	_ = conn.Close() // nothing was sent
+	return ""
+}
+
+func (o options) describe(w *term.Writer, c *members.Cluster, warning string) {
+	w.Linef("Sluice is running with %s. Press Ctrl-C to stop it.\n", term.Count(o.members, "member"))
+	t := term.Table{Head: []string{"member", "endpoint", "pipeline page", "pid"}, Keys: 3}
+	var services []string
+	for _, d := range c.Members {
+		t.Rows = append(t.Rows, []string{d.Name, d.Client, d.Client + "/pipeline", fmt.Sprint(d.PID())})
+		services = append(services, service(d.Name))
+	}
+	w.Table(t)
+	if o.dir == "" {
+		w.Linef("\nThe data is in %s and is removed on exit.", c.Dir)
+	} else {
+		w.Linef("\nThe data is in %s and is kept.", c.Dir)
+	}
+	if o.jaeger != "" {
+		w.Linef("Every request is traced to %s. Services in Jaeger: %s.", o.jaeger, strings.Join(services, ", "))
+	}
+	if warning != "" {
+		w.Linef("%s", warning)
+	}
+}
+
+// suggest prints the next commands. sluice is the word that runs the program.
+func suggest(w *term.Writer, c *members.Cluster, sluice string) {
+	var addresses []string
+	for _, d := range c.Members {
+		addresses = append(addresses, strings.TrimPrefix(d.Client, "http://"))
+	}
+	endpoints, first := strings.Join(addresses, ","), c.Members[0].Client
+	w.Linef("\nTry these in another terminal:\n")
+	w.Command("export", "ETCDCTL_ENDPOINTS="+endpoints)
+	if _, err := exec.LookPath("etcdctl"); err == nil {
+		w.Command("etcdctl", "put", "greeting", "hello")
+	} else {
+		w.Linef(`  curl %s/v3/kv/put -d '{"key":"Z3JlZXRpbmc=","value":"aGVsbG8="}'`, first)
+	}
+	w.Command(sluice, "bench", "--endpoints", endpoints, "--ops", "5000")
+	w.Command(sluice, "tune", "--advise", "--endpoint", addresses[0])
+	w.Command(sluice, "tune", "--cluster", "--endpoint", addresses[0], "flight-bytes=1MiB")
+}
+
+// supervise reports members that exit. It returns nil when ctx ends, and an error once there is no quorum.
+func supervise(ctx context.Context, c *members.Cluster, w *term.Writer) error {
+	for running := len(c.Members); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case d := <-c.Exits:
+			select {
+			case <-ctx.Done():
+				return nil
+			case <-time.After(signalGrace):
+			}
+			if running--; running <= len(c.Members)/2 {
+				return fmt.Errorf("%w\nThe cluster has lost its quorum and is being stopped", members.ExitError(d))
+			}
+			w.Linef("Error: %v. %d of %d members are still running.", members.ExitError(d), running, len(c.Members))
+		}
+	}
+}

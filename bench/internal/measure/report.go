@@ -1,0 +1,68 @@
+package measure
+
+import (
+	"fmt"
+	"math"
+
+	"sluice/bench/chart"
+	"sluice/bench/internal/term"
+)
+
+func number1(v float64) string { return fmt.Sprintf("%.1f", v) }
+
+func number0(v float64) string { return fmt.Sprintf("%.0f", v) }
+
+// change formats the relative change from was to is.
+func change(was, is float64) string {
+	percent := 100 * (is - was) / was
+	if math.IsNaN(percent) || math.IsInf(percent, 0) {
+		return "-"
+	}
+	return fmt.Sprintf("%+.1f %%", percent)
+}
+
+// runTable has a row for each run, with the servers' costs where they are known.
+func runTable(runs []Run) term.Table {
+	t := term.Table{Head: []string{"workload", "ops/s", "p50 us", "p99 us", "p99.9 us"}, Keys: 1}
+	metered := false
+	for _, r := range runs {
+		row := []string{r.Workload, number0(r.Rate), number0(r.P50), number0(r.P99), number0(r.P999)}
+		if r.Allocs > 0 {
+			metered = true
+			row = append(row, number1(r.CPU), number0(r.Allocs), fmt.Sprintf("%.3f", r.Fsyncs), number0(r.Resident))
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	if metered {
+		t.Head = append(t.Head, "server CPU us/op", "allocs/op", "fsyncs/op", "RSS MiB")
+	}
+	return t
+}
+
+// flowTables show how long each stage of a member worked on a batch, and how long messages waited in each mailbox.
+func flowTables(f Flow) []term.Table {
+	stages := term.Table{Head: []string{"stage", "batches", "items/batch", "service us/batch", "busy s"}, Keys: 1}
+	for _, s := range f.Stages {
+		stages.Rows = append(stages.Rows, []string{
+			s.Name, number0(s.Batches), number1(s.Items / s.Batches), number1(s.Service), fmt.Sprintf("%.3f", s.Busy),
+		})
+	}
+	boxes := term.Table{Head: []string{"mailbox", "messages", "per receive", "wait us", "blocked", "rejected"}, Keys: 1}
+	for _, m := range f.Mailboxes {
+		boxes.Rows = append(boxes.Rows, []string{
+			m.Name, number0(m.Messages), number1(m.Messages / max(1, m.Receives)), number1(m.Wait), number0(m.Blocked),
+			number0(m.Rejected),
+		})
+	}
+	return []term.Table{stages, boxes}
+}
+
+func memberTitle(f Flow) string {
+	role := "follower"
+	if f.Leading {
+		role = "leader"
+	}
+	return fmt.Sprintf("%s, %s: fsync %s us", f.Member, role, number0(f.Fsync))
+}
+
+func pageTable(t term.Table) chart.Table { return chart.Table{Head: t.Head, Rows: t.Rows} }

@@ -1,0 +1,210 @@
+package measure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	goruntime "runtime"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/bench/chart"
+	"sluice/bench/internal/flags"
+	"sluice/bench/internal/host"
+	"sluice/bench/internal/saved"
+	"sluice/bench/internal/term"
+)
+
+const stagesUsage = `Usage: %[1]s [command] [flags]
+
+Loads Sluice and shows throughput, latency, the time spent in each stage, and tuning advice. By default it starts a ` +
+	`temporary member. With --endpoints it loads a running Sluice or etcd cluster, writes only under a unique ` +
+	`prefix, and removes that prefix afterwards. The TLS and authentication flags then also read etcdctl's ` +
+	`ETCDCTL_* variables.
+
+Commands (each has its own --help):
+  stages        the default, described here
+  sweep         measure several values of one or two settings
+  local         run a cluster on this machine
+  compare       compare Sluice with etcd (needs the source and Go)
+  interference  measure short requests during long operations (needs the source and Go)
+  check         run etcdctl check perf and check datascale (needs the source and Go)
+
+%[2]s
+  all           put, get, kubernetes and watch; the default with --endpoints`
+
+type stageOptions struct {
+	options
+	profile string // file for the first member's CPU profile
+}
+
+// StageResults is the saved form of the stages command's results.
+type StageResults struct {
+	Format int
+	Began  time.Time
+	Load   string
+	CPUs   int
+	Flags  []string `json:",omitempty"`
+	Run    Run      // of the first workload
+	More   []Run    `json:",omitempty"` // of the other workloads
+}
+
+func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
+
+func parseStages(h host.Host, args []string) (*stageOptions, error) {
+	o := &stageOptions{options: options{Host: h}}
+	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
+	finish := o.register(f, "all")
+	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file` (go run ./bench only)")
+	if err := f.Read(args, h.Stdout); err != nil {
+		return nil, err
+	}
+	if err := finish(); err != nil || o.profile == "" {
+		return o, err
+	}
+	if h.Profile == nil {
+		return nil, errors.New("--cpuprofile needs Sluice's source and Go: use 'go run ./bench' in a checkout")
+	}
+	o.extra = append(o.extra, "--enable-pprof")
+	return o, nil
+}
+
+// Stages runs each workload once and prints where the requests spent their time.
+func Stages(ctx context.Context, h host.Host, args []string) (err error) {
+	o, err := parseStages(h, args)
+	if err != nil {
+		return err
+	}
+	before, err := saved.Read[StageResults](o.against)
+	if err != nil {
+		return err
+	}
+	o.warnOfIgnoredEndpoints()
+	t, err := o.open(ctx, o.extra)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, t.close(ctx)) }()
+	now := &StageResults{
+		Format: saved.Format, Began: time.Now().UTC(), Load: o.describe(), CPUs: goruntime.NumCPU(), Flags: o.extra,
+	}
+	w := term.NewWriter(o.Stdout)
+	w.Linef("%s", now.Load)
+	if o.running() {
+		w.Linef("Writing under %s, which is removed afterwards.", t.session.Prefix)
+	}
+	runs, err := o.runAll(ctx, t)
+	if err != nil {
+		return err
+	}
+	now.Run, now.More = runs[0], runs[1:]
+	now.print(w, t.unmetered)
+	if before != nil {
+		now.printAgainst(w, before)
+	}
+	return errors.Join(w.Err(), now.drawing().Store(o.report), saved.Write(o.save, now))
+}
+
+func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err error) {
+	if o.profile != "" {
+		end := o.Profile(ctx, t.daemons[0], o.profile)
+		defer func() { err = errors.Join(err, end()) }()
+	}
+	progress := term.NewProgress(o.Stderr)
+	defer progress.Clear()
+	for _, w := range o.workloads {
+		progress.Showf("%s: %d operations", w.Name, o.spec.Ops)
+		run, err := t.run(ctx, w, 1)
+		if err != nil {
+			return nil, err
+		}
+		runs = append(runs, run)
+	}
+	return runs, nil
+}
+
+func (r *StageResults) print(w *term.Writer, unmetered error) {
+	w.Linef("")
+	w.Table(runTable(r.runs()))
+	switch {
+	case unmetered != nil:
+		w.Linef("\nServer costs and stages are missing, because the metrics could not be read: %v", unmetered)
+	case len(r.Run.Members) == 0:
+		w.Linef("\nThe servers are not Sluice, so there is no breakdown or tuning advice.")
+	case len(r.More) > 0:
+		w.Linef("\nStages during the %s workload. To see those of another, choose it with --workload.", r.Run.Workload)
+	}
+	for _, f := range r.Run.Members {
+		w.Linef("\n%s", memberTitle(f))
+		for _, table := range flowTables(f) {
+			w.Linef("")
+			w.Table(table)
+		}
+	}
+}
+
+// printAgainst compares each run with the earlier one of the same workload. Single runs are always compared.
+func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
+	w.Linef("\nAgainst %s, %s", before.Began.Format("2006-01-02 15:04"), before.Load)
+	earlier := before.runs()
+	earlier[0].Workload, _, _ = strings.Cut(before.Load, ",") // older files name it only there
+	for _, is := range r.runs() {
+		i := slices.IndexFunc(earlier, func(was Run) bool { return was.Workload == is.Workload })
+		if i < 0 && len(r.More)+len(before.More) > 0 {
+			w.Linef("\nThe earlier results have no %s workload.", is.Workload)
+			continue
+		}
+		w.Linef("")
+		w.Table(runsAgainst(earlier[max(i, 0)], is))
+	}
+}
+
+func runsAgainst(was, is Run) term.Table {
+	t := term.Table{Head: []string{is.Workload, "before", "now", "change"}, Keys: 1}
+	row := func(name string, a, b float64) {
+		if a > 0 {
+			t.Rows = append(t.Rows, []string{name, chart.Number(a), chart.Number(b), change(a, b)})
+		}
+	}
+	row("ops/s", was.Rate, is.Rate)
+	row("p50 us", was.P50, is.P50)
+	row("p99 us", was.P99, is.P99)
+	row("server CPU us/op", was.CPU, is.CPU)
+	row("allocs/op", was.Allocs, is.Allocs)
+	a, b := was.leader(), is.leader()
+	for _, s := range b.Stages {
+		row(s.Name+" service us/batch", a.service(s.Name), s.Service)
+	}
+	for _, m := range b.Mailboxes {
+		row(m.Name+" wait us", a.wait(m.Name), m.Wait)
+	}
+	return t
+}
+
+func (r *StageResults) drawing() chart.Report {
+	report := chart.Report{
+		Title:  "Sluice: time by stage",
+		Notes:  []string{r.Load, fmt.Sprintf("%s, %d CPUs", r.Began.Format(time.RFC1123), r.CPUs)},
+		Tables: []chart.Table{pageTable(runTable(r.runs()))},
+	}
+	flows := r.Run.Members
+	var members []string
+	for _, f := range flows {
+		members = append(members, f.Member)
+		for _, t := range flowTables(f) {
+			report.Tables = append(report.Tables, pageTable(t))
+		}
+	}
+	if len(flows) > 0 {
+		report.Panels = flowPanels("member", members, flows)
+	}
+	return report
+}
+
+func flowPanels(xTitle string, x []string, flows []Flow) []chart.Panel {
+	return []chart.Panel{
+		chart.Stacks{Title: "Mean wait in mailboxes", Unit: "us", XTitle: xTitle, X: x, Series: waits(flows)},
+		chart.Stacks{Title: "Mean service of a batch", Unit: "us", XTitle: xTitle, X: x, Series: services(flows)},
+	}
+}

@@ -1,0 +1,177 @@
+package measure
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"sluice/bench/internal/load"
+	"sluice/bench/internal/members"
+	"sluice/bench/process"
+)
+
+// exitGrace is how long after a failed request a member's exit is still reported as its cause.
+const exitGrace = 100 * time.Millisecond
+
+// Run is the result of one run. Costs are summed over the members, and are 0 if their metrics could not be read.
+type Run struct {
+	Workload       string  `json:",omitempty"`
+	Rate           float64 // operations per second
+	P50, P99, P999 float64 // microseconds
+	CPU            float64 // microseconds per operation
+	Fsyncs         float64 // of the log, per operation
+	Allocs         float64 // per operation
+	Resident       float64 // MiB
+	Members        []Flow  // where the time went; empty for etcd
+}
+
+// target is the cluster under load. The caller must call close.
+type target struct {
+	*options
+	session *load.Session
+	daemons []*process.Daemon // of a running cluster, they only have a name, a URL and TLS
+	started *members.Cluster  // nil for a running cluster
+
+	// unmetered is the reason why a running cluster's metrics could not be read.
+	unmetered error
+}
+
+// open connects to the running cluster, or starts members with the given flags.
+func (o *options) open(ctx context.Context, memberFlags []string) (*target, error) {
+	t := &target{options: o}
+	if o.running() {
+		session, listed, err := o.remote.Connect(ctx, o.conns)
+		for _, m := range listed {
+			t.daemons = append(t.daemons, &process.Daemon{Name: m.Name, Client: m.URL, TLS: o.remote.TLS})
+		}
+		t.session = session
+		return t, err
+	}
+	program, err := o.Program()
+	if err != nil {
+		return nil, err
+	}
+	t.started, err = members.Start(ctx, members.Config{
+		Program: program, Count: o.members, Flags: func(string) []string { return memberFlags },
+	})
+	if err != nil {
+		return nil, err
+	}
+	t.daemons, t.session = t.started.Members, &load.Session{Prefix: "/registry/", Timeout: o.remote.CommandTimeout}
+	if err := t.connect(); err != nil {
+		return nil, errors.Join(err, t.close(ctx))
+	}
+	return t, nil
+}
+
+func (t *target) connect() (err error) {
+	for i := range t.conns {
+		c, err := t.daemons[i%len(t.daemons)].Connect()
+		if err != nil {
+			return err
+		}
+		t.session.Conns = append(t.session.Conns, c)
+	}
+	t.session.Cluster, err = t.daemons[0].Connect()
+	return err
+}
+
+// close removes the members, or the data in a running cluster. It does so even if ctx is canceled.
+func (t *target) close(ctx context.Context) error {
+	defer t.session.Close()
+	if t.started != nil {
+		return t.started.Stop()
+	}
+	return t.session.Clean(ctx)
+}
+
+// run runs a workload once. If a member that the command started exits, the run ends with that error.
+func (t *target) run(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
+	if t.started == nil {
+		if err := t.remote.CheckQuota(ctx, t.session.Cluster, t.session.Growth(w, t.spec)); err != nil {
+			return Run{}, err
+		}
+		return t.measure(ctx, w, seed)
+	}
+	finished, watching := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(watching)
+		select {
+		case <-finished:
+			return
+		case <-ctx.Done():
+		case <-t.started.Exits:
+		}
+		t.session.Close() // fails the requests in flight, which need not complete on members that will be removed
+	}()
+	run, err := t.measure(ctx, w, seed)
+	close(finished)
+	<-watching
+	if err != nil {
+		time.Sleep(exitGrace)
+	}
+	if ctx.Err() != nil {
+		return run, ctx.Err()
+	}
+	if exit := t.started.Failure(); exit != nil {
+		return run, exit
+	}
+	return run, err
+}
+
+func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
+	job, err := t.session.Prepare(ctx, w, t.spec)
+	if err != nil {
+		return Run{}, fmt.Errorf("%s: %w", w.Name, err)
+	}
+	defer job.Close()
+	before, errBefore := t.read(ctx)
+	result, err := job.Run(seed)
+	if err != nil {
+		return Run{}, fmt.Errorf("%s: %w", w.Name, err)
+	}
+	micros := func(q float64) float64 { return float64(result.Latency.Quantile(q)) / 1000 }
+	n := float64(result.Ops)
+	r := Run{Workload: w.Name, Rate: n / result.Elapsed.Seconds(), P50: micros(0.5), P99: micros(0.99), P999: micros(0.999)}
+	after, err := t.read(ctx)
+	if errBefore != nil {
+		err = errBefore
+	}
+	if err != nil && t.started == nil && ctx.Err() == nil {
+		t.unmetered = err
+		return r, nil
+	} else if err != nil {
+		return r, err
+	}
+	for i, now := range after {
+		diff := now.since(before[i])
+		r.CPU += 1e6 * diff[cpuSeconds] / n
+		r.Fsyncs += diff[walFsyncs+"_count"] / n
+		r.Allocs += diff["go_memstats_mallocs_total"] / n
+		r.Resident += now["process_resident_memory_bytes"] / (1 << 20)
+		if f := flowOf(t.daemons[i].Name, now, diff); len(mailboxNames(now)) > 0 {
+			r.Members = append(r.Members, f)
+		}
+	}
+	return r, nil
+}
+
+// read scrapes every member's metrics.
+func (t *target) read(ctx context.Context) (all []readings, err error) {
+	ctx, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
+	defer cancel()
+	for _, d := range t.daemons {
+		r, err := d.Scrape(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("%s/metrics: %w", d.Client, errors.Unwrap(err))
+		}
+		if t.started != nil {
+			if cpu, err := process.CPUTime(d.PID()); err == nil { // more precise than the metric
+				r[cpuSeconds] = cpu.Seconds()
+			}
+		}
+		all = append(all, r)
+	}
+	return all, nil
+}

@@ -1,0 +1,121 @@
+package measure
+
+import (
+	"fmt"
+	"math"
+	"slices"
+
+	"sluice/bench/chart"
+	"sluice/bench/internal/term"
+)
+
+// verdict compares the points of a finished sweep with its baseline.
+type verdict struct {
+	results  *SweepResults
+	subject  subject
+	measured []*Point // the points without an error, in the order of contrast
+	baseline int      // index into measured; negative if the baseline failed
+	contrast contrast
+}
+
+func newVerdict(r *SweepResults, s subject) verdict {
+	v := verdict{results: r, subject: s}
+	var rates [][]float64
+	for _, p := range r.all() {
+		if p.Error != "" {
+			continue
+		}
+		var row []float64
+		for _, run := range p.Runs {
+			row = append(row, run.Rate)
+		}
+		v.measured, rates = append(v.measured, p), append(rates, row)
+	}
+	v.baseline = slices.IndexFunc(v.measured, func(p *Point) bool { return matches(changes(r.Axes, *p), s.unchanged) })
+	if len(rates) > 0 {
+		v.contrast = newContrast(rates)
+	}
+	return v
+}
+
+// mark labels the default, and the configuration that the members have without the sweep.
+func (v verdict) mark(p *Point) string {
+	switch all := changes(v.results.Axes, *p); {
+	case matches(all, defaultValue):
+		return "default"
+	case matches(all, v.subject.unchanged):
+		return "current"
+	}
+	return ""
+}
+
+// table has a row for each point: the median and range of its throughput, and its difference from the baseline.
+func (v verdict) table() (t term.Table) {
+	for _, a := range v.results.Axes {
+		t.Head = append(t.Head, a.Flag)
+	}
+	t.Head = append(t.Head, "", "ops/s", "min-max", "change", "p50 us", "p99 us", "CPU us/op", "fsyncs/op")
+	t.Keys = len(v.results.Axes) + 1
+	for _, p := range v.results.all() {
+		row := append(slices.Clone(p.Values), v.mark(p))
+		i := slices.Index(v.measured, p)
+		if i < 0 {
+			t.Rows = append(t.Rows, append(row, "failed"))
+			continue
+		}
+		mid, low, high := p.median(func(r Run) float64 { return r.Rate })
+		row = append(row, number0(mid), number0(low)+"-"+number0(high), v.difference(i))
+		for _, m := range sweepMeasures()[1:] {
+			mid, _, _ := p.median(m.of)
+			row = append(row, chart.Number(mid))
+		}
+		t.Rows = append(t.Rows, row)
+	}
+	return t
+}
+
+func (v verdict) difference(i int) string {
+	if v.baseline < 0 || i == v.baseline {
+		return ""
+	}
+	text := fmt.Sprintf("%+.0f %%", 100*(v.contrast.ratio(i, v.baseline)-1))
+	if v.contrast.faster(i, v.baseline) || v.contrast.faster(v.baseline, i) {
+		return text
+	}
+	return "(" + text + ")"
+}
+
+// print ends a sweep's output with the command to run, or with "no difference beyond noise".
+func (v verdict) print(w *term.Writer) {
+	if v.baseline < 0 {
+		w.Linef("\nThe unchanged configuration failed, so there is nothing to compare with.")
+		return
+	}
+	c, base := v.contrast, v.measured[v.baseline]
+	best, worst := slices.Index(c.means, slices.Max(c.means)), slices.Index(c.means, slices.Min(c.means))
+	baseName := "the default"
+	if v.mark(base) != "default" {
+		baseName = "the current configuration"
+	}
+	switch {
+	case len(v.measured) == 1:
+		w.Linef("\nOnly %s was measured. Give --vary more values.", baseName)
+	case math.IsInf(c.margin, 1):
+		w.Linef("\nOne round cannot tell an effect from noise. Use --rounds 3 or more.")
+	default:
+		w.Linef("\nChanges in parentheses are within the noise, from %+.0f %% to %+.0f %%. More --rounds narrow it.",
+			100*(math.Exp(-c.margin)-1), 100*(math.Exp(c.margin)-1))
+	}
+	switch {
+	case c.faster(best, v.baseline):
+		w.Linef("Result: %s gives %.0f %% more throughput than %s. To use it, run:",
+			v.results.name(*v.measured[best]), 100*(c.ratio(best, v.baseline)-1), baseName)
+		w.Command(v.subject.command(changes(v.results.Axes, *v.measured[best]))...)
+	case c.faster(v.baseline, worst):
+		w.Linef("Result: no value beats %s, and %s costs %.0f %% of the throughput. To set %s, run:", baseName,
+			v.results.name(*v.measured[worst]), 100*(1-c.ratio(worst, v.baseline)), baseName)
+		w.Command(v.subject.command(changes(v.results.Axes, *base))...)
+	default:
+		w.Linef("Result: no difference beyond noise")
+	}
+}

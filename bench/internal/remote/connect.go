@@ -1,0 +1,160 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/status"
+
+	"sluice/bench/internal/load"
+)
+
+const (
+	// defaultQuota applies to servers that do not report their quota.
+	defaultQuota = 2 << 30
+	// quotaShareMax is the share of the quota that the database may reach during a benchmark.
+	quotaShareMax = 0.8
+	// prefixRandomChars gives a prefix 60 random bits.
+	prefixRandomChars = 12
+)
+
+// Member is the member behind one of the endpoints.
+type Member struct {
+	ID        uint64
+	Name, URL string
+}
+
+// Connect opens conns connections, spread over the endpoints, and chooses a unique prefix. It writes nothing.
+func (o *Options) Connect(ctx context.Context, conns int) (*load.Session, []Member, error) {
+	for _, endpoint := range o.Endpoints {
+		if err := o.probe(ctx, endpoint); err != nil {
+			return nil, nil, fmt.Errorf("cannot reach %s: %w", endpoint, err)
+		}
+	}
+	s := &load.Session{Prefix: o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/", Timeout: o.CommandTimeout}
+	members, err := o.open(ctx, s, conns)
+	if err != nil {
+		s.Close()
+		return nil, nil, err
+	}
+	return s, members, nil
+}
+
+func (o *Options) open(ctx context.Context, s *load.Session, conns int) (members []Member, err error) {
+	if members, err = o.identify(ctx, s.Prefix); err != nil {
+		return nil, err
+	}
+	if s.Cluster, err = o.connect(o.Endpoints...); err != nil {
+		return nil, err
+	}
+	for i := range conns {
+		c, err := o.connect(o.Endpoints[i%len(o.Endpoints)])
+		if err != nil {
+			return nil, err
+		}
+		s.Conns = append(s.Conns, c)
+	}
+	call, cancel := context.WithTimeout(ctx, o.CommandTimeout)
+	defer cancel()
+	if list, err := s.Cluster.MemberList(call); err == nil { // without permission, URLs stand in for the names
+		for _, listed := range list.Members {
+			if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == listed.ID }); i >= 0 {
+				members[i].Name = listed.Name
+			}
+		}
+	}
+	return members, ctx.Err()
+}
+
+// probe returns the reason why an endpoint is unreachable. The etcd client would retry and report only a timeout.
+func (o *Options) probe(ctx context.Context, endpoint string) error {
+	scheme, address, _ := strings.Cut(endpoint, "://")
+	transport := insecure.NewCredentials()
+	if scheme == "https" {
+		transport = credentials.NewTLS(cmp.Or(o.TLS, new(tls.Config)))
+	}
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(transport))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }() // nothing is in flight
+	call, cancel := context.WithTimeout(ctx, o.dialTimeout)
+	defer cancel()
+	_, err = grpc_health_v1.NewHealthClient(conn).Check(call, &grpc_health_v1.HealthCheckRequest{})
+	switch status.Code(err) {
+	case codes.Unavailable:
+		cause := strings.Trim(strings.TrimPrefix(status.Convert(err).Message(), "connection error: desc = "), `"`)
+		if !strings.Contains(cause, "while dialing") {
+			cause += "\nCheck the URL's scheme, and --cacert, --cert and --key"
+		}
+		return errors.New(cause)
+	case codes.DeadlineExceeded:
+		return fmt.Errorf("no response within %v (--dial-timeout)", o.dialTimeout)
+	}
+	return ctx.Err()
+}
+
+// identify checks that all endpoints belong to one cluster and allow access to prefix. Keys written to a second
+// cluster would escape the cleanup.
+func (o *Options) identify(ctx context.Context, prefix string) (members []Member, err error) {
+	var cluster uint64
+	for i, endpoint := range o.Endpoints {
+		c, err := o.connect(endpoint)
+		if err != nil {
+			return nil, err
+		}
+		call, cancel := context.WithTimeout(ctx, o.CommandTimeout)
+		resp, err := c.Get(call, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		cancel()
+		_ = c.Close() // nothing is in flight
+		switch {
+		case errors.Is(err, rpctypes.ErrUserEmpty):
+			return nil, fmt.Errorf("%s requires authentication: give --user or a client certificate", endpoint)
+		case errors.Is(err, rpctypes.ErrPermissionDenied):
+			return nil, fmt.Errorf("permission denied: the user needs read and write access to the prefix %q; "+
+				"--prefix chooses another", o.Prefix)
+		case err != nil:
+			return nil, fmt.Errorf("read from %s: %w", endpoint, err)
+		case i > 0 && resp.Header.ClusterId != cluster:
+			return nil, fmt.Errorf("%s and %s belong to different clusters", o.Endpoints[0], endpoint)
+		}
+		cluster = resp.Header.ClusterId
+		if !slices.ContainsFunc(members, func(m Member) bool { return m.ID == resp.Header.MemberId }) {
+			members = append(members, Member{ID: resp.Header.MemberId, Name: endpoint, URL: endpoint})
+		}
+	}
+	return members, nil
+}
+
+// CheckQuota refuses a run whose writes could bring a member close to its quota, where the whole cluster stops
+// accepting writes. Members whose status the user may not read are skipped.
+func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth float64) error {
+	for _, endpoint := range o.Endpoints {
+		call, cancel := context.WithTimeout(ctx, o.dialTimeout)
+		s, err := c.Status(call, endpoint)
+		cancel()
+		if err != nil || s.DbSizeQuota < 0 || growth == 0 {
+			continue
+		}
+		used, quota := float64(s.DbSizeInUse), float64(cmp.Or(s.DbSizeQuota, defaultQuota))
+		if used+growth > quotaShareMax*quota {
+			return fmt.Errorf("this run could add %.0f MiB to the database of %s, which uses %.0f MiB of its "+
+				"%.0f MiB quota\nReduce --ops, --keys or --size, or compact the cluster",
+				growth/(1<<20), endpoint, used/(1<<20), quota/(1<<20))
+		}
+	}
+	return ctx.Err()
+}

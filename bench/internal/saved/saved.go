@@ -1,0 +1,53 @@
+// Package saved reads and writes the JSON files of --json and --against.
+package saved
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+)
+
+// Format is the version of the files. Adding a key does not change it.
+const Format = 1
+
+// ErrFormat is returned for a file of another format version.
+var ErrFormat = errors.New("unknown format")
+
+// Read decodes a results file. It returns nil for an empty path.
+func Read[T any](path string) (*T, error) {
+	if path == "" {
+		return nil, nil
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, fmt.Errorf("read earlier results: %w", err)
+	}
+	var head struct{ Format int }
+	results := new(T)
+	if err = json.Unmarshal(data, &head); err == nil && head.Format != Format {
+		err = fmt.Errorf("%w %d, want %d", ErrFormat, head.Format, Format)
+	}
+	if err == nil {
+		err = json.Unmarshal(data, results)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read earlier results: %s: %w", path, err)
+	}
+	return results, nil
+}
+
+// Write saves results. It does nothing for an empty path.
+func Write[T any](path string, results *T) error {
+	if path == "" {
+		return nil
+	}
+	data, err := json.MarshalIndent(results, "", " ")
+	if err == nil {
+		err = os.WriteFile(path, append(data, '\n'), 0o644)
+	}
+	if err != nil {
+		return fmt.Errorf("save results: %w", err)
+	}
+	return nil
+}
