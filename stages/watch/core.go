@@ -38,6 +38,7 @@ type watcher struct {
 	state state
 	dead  bool  // cancelled or its stream closed: lists may still hold it
 	pos   int   // in its member list, while live or future
+	slot  int   // in core.futures, while future
 	next  int64 // no event below it was or will be delivered; for a cursor the next revision that it needs
 
 	fragment, notify bool
@@ -70,8 +71,7 @@ type core struct {
 	encoder encoder
 	timers  timers
 	ready   []*watcher           // cursors that wait for a scan, FIFO; may hold dead ones
-	futures []*watcher           // may hold dead ones
-	wakeAt  int64                // no future watcher starts below it
+	futures futures              // the watchers in state future
 	slow    map[*Stream]struct{} // streams with cursors that wait for room
 
 	total      int         // watchers
@@ -93,7 +93,7 @@ type core struct {
 func newCore(cfg Config) *core {
 	c := &core{
 		rev: cfg.Revision, compact: cfg.CompactRevision, chunkBytes: int(cfg.ChunkBytes),
-		spotEvents: spotEvents, scanEvents: scanEvents, slow: make(map[*Stream]struct{}), wakeAt: maxRevision,
+		spotEvents: spotEvents, scanEvents: scanEvents, slow: make(map[*Stream]struct{}),
 		fragmentBytes: int(cfg.RequestBytesMax) + fragmentOverhead,
 	}
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes
@@ -144,9 +144,7 @@ func (c *core) events(b *wire.EventBatch) {
 	if b.Revision > c.rev {
 		c.jump(b.Revision)
 	}
-	if c.rev >= c.wakeAt {
-		c.wakeFutures()
-	}
+	c.wakeFutures()
 	if b.CompactRevision > c.compact {
 		c.compactedAt(b.CompactRevision)
 	}

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"container/heap"
 	"maps"
 	"slices"
 	"time"
@@ -137,8 +138,13 @@ func (c *core) wants(cl class, n int) {
 	}
 }
 
-// count moves the counters for n watchers of w's stream in state s.
+// count adds w to the watchers in state s (n = 1), or removes it from them (n = -1).
 func (c *core) count(w *watcher, n int, s state) {
+	if s == future && n > 0 {
+		heap.Push(&c.futures, w)
+	} else if s == future {
+		heap.Remove(&c.futures, w.slot)
+	}
 	w.state = s
 	w.st.counts[s] += n
 	c.counts[s] += n
@@ -155,39 +161,16 @@ func (c *core) move(w *watcher, s state) {
 func (c *core) enter(w *watcher, s state) {
 	c.count(w, 1, s)
 	w.group.add(w)
-	if s == future {
-		if len(c.futures) == 0 || w.next < c.wakeAt {
-			c.wakeAt = w.next
-		}
-		c.futures = append(c.futures, w)
-	}
 }
 
 // wakeFutures turns future watchers into live ones once the store has reached their start.
 func (c *core) wakeFutures() {
-	kept := c.futures[:0]
-	c.wakeAt = 0
-	for _, w := range c.futures {
-		switch {
-		case w.dead || w.state != future:
-		case w.next <= c.rev:
-			c.move(w, live)
-			c.answerProgress(w.st)
-		default:
-			kept = append(kept, w)
-			if c.wakeAt == 0 || w.next < c.wakeAt {
-				c.wakeAt = w.next
-			}
-		}
-	}
-	clear(c.futures[len(kept):])
-	c.futures = kept
-	if len(kept) == 0 {
-		c.wakeAt = maxRevision
+	for len(c.futures) > 0 && c.futures[0].next <= c.rev {
+		w := c.futures[0]
+		c.move(w, live)
+		c.answerProgress(w.st)
 	}
 }
-
-const maxRevision = 1<<63 - 1
 
 func (g *group) list(cl class) *members {
 	for i := range g.members {
@@ -245,6 +228,9 @@ func (c *core) cancel(st *Stream, id int64) {
 	}
 	c.end(w)
 	delete(st.watchers, id)
+	if len(st.behind) > 2*st.counts[late] { // a stream can stay full for any number of cancellations
+		st.behind = slices.DeleteFunc(st.behind, func(w *watcher) bool { return w.dead })
+	}
 	if w.notify {
 		st.notify--
 	}
