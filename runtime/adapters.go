@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -135,6 +136,13 @@ func (h historyView) Release()               { h.v.Release() }
 func (h historyView) History(from, to int64, fn func(ev *wire.Event) bool) error {
 	return h.v.KV.History(from, to, fn)
 }
+
+func (h historyView) HistoryOf(
+	ranges iter.Seq2[[]byte, []byte], from, to int64, stepsMax int, fn func(ev *wire.Event) bool,
+) (bool, error) {
+	return h.v.KV.HistoryOf(ranges, from, to, stepsMax, fn)
+}
+
 func (h historyView) Get(key []byte, rev int64) ([]byte, bool) { return h.v.KV.Get(key, rev) }
 
 // expireOut is where expire's decisions go: the revoker, which may wait for propose in its place.

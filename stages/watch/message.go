@@ -1,6 +1,10 @@
 package watch
 
-import "sluice/stages/wire"
+import (
+	"iter"
+
+	"sluice/stages/wire"
+)
 
 // Inbound is what the stage's mailbox carries. The methods of Stage and Stream make all of its kinds.
 type Inbound interface{ inboundBytes() int }
@@ -71,6 +75,15 @@ type HistoryView interface {
 	// Get returns the encoded mvccpb.KeyValue of key at rev; false when there was none.
 	Get(key []byte, rev int64) ([]byte, bool)
 	Release()
+}
+
+// indexedView is a HistoryView that can find the changes of a few keys without reading all others.
+type indexedView interface {
+	// HistoryOf is History for the given ranges, spelled as key and range end in a request. It returns false
+	// without calling fn if a scan is cheaper, or if that would take more than stepsMax steps.
+	HistoryOf(
+		ranges iter.Seq2[[]byte, []byte], from, to int64, stepsMax int, fn func(ev *wire.Event) bool,
+	) (bool, error)
 }
 
 // Views is where the workers read history. A view is held for one chunk.

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"sync"
 	"testing"
@@ -173,4 +174,21 @@ func (v *modelView) Get(key []byte, rev int64) ([]byte, bool) {
 		}
 	}
 	return nil, false
+}
+
+// HistoryOf declines at every third revision, so that scans of both kinds are tested.
+func (v *modelView) HistoryOf(
+	ranges iter.Seq2[[]byte, []byte], from, to int64, _ int, fn func(ev *wire.Event) bool,
+) (bool, error) {
+	if from%3 == 0 {
+		return false, nil
+	}
+	return true, v.History(from, to, func(ev *wire.Event) bool {
+		for key, end := range ranges {
+			if s, _ := spanOf(key, end); s.holds(ev.Key) {
+				return fn(ev)
+			}
+		}
+		return true
+	})
 }

@@ -71,7 +71,7 @@ func (s *scanner) history(v HistoryView) (*result, error) {
 		return nil, fmt.Errorf("view at revision %d, watch at %d", v.Revision(), j.to)
 	}
 	r := &result{job: j, upTo: j.to, compact: v.CompactRevision()}
-	err := v.History(max(j.from, r.compact), j.to, func(ev *wire.Event) bool {
+	err := s.changes(v, max(j.from, r.compact), func(ev *wire.Event) bool {
 		if ev.Rev != s.last && s.enough() {
 			r.upTo = s.last
 			return false
@@ -86,6 +86,29 @@ func (s *scanner) history(v HistoryView) (*result, error) {
 	})
 	s.finish()
 	return r, err
+}
+
+// changes calls fn for the events from revision from to the job's end. It may skip events that no cohort wants.
+func (s *scanner) changes(v HistoryView, from int64, fn func(ev *wire.Event) bool) error {
+	if indexed, ok := v.(indexedView); ok {
+		if done, err := indexed.HistoryOf(s.ranges, from, s.job.to, s.job.eventsMax, fn); done || err != nil {
+			return err
+		}
+	}
+	return v.History(from, s.job.to, fn)
+}
+
+// ranges yields the key and range end of each cohort.
+func (s *scanner) ranges(yield func(key, end []byte) bool) {
+	for _, co := range s.job.cohorts {
+		end := co.span.end
+		if co.span.kind == open {
+			end = "\x00"
+		}
+		if !yield([]byte(co.span.key), []byte(end)) {
+			return
+		}
+	}
 }
 
 // yieldEvents is how many events are looked at, a tenth of a millisecond, before others are let in.

@@ -180,6 +180,7 @@ func (r *random) history(h held) {
 	r.Helper()
 	from := r.Int64N(h.rev + 2)
 	to := from + r.Int64N(h.rev+2)
+	r.historyOf(h, from, to)
 	var want []change
 	for _, c := range r.model.log[:h.logged] {
 		if c.rev < from || c.rev > to {

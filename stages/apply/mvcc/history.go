@@ -34,14 +34,7 @@ func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) (err error)
 		if len(value) == 0 {
 			return true // what a restore with a bumped revision leaves as its mark
 		}
-		ev = wire.Event{Type: wire.EventPut, Key: kv.Key, Rev: rev.main, KV: value}
-		if rev.deleted() {
-			ev.Type = wire.EventDelete
-			gone := wire.KeyValue{Key: kv.Key, ModRevision: rev.main}
-			ev.KV = gone.Append(make([]byte, 0, gone.Size()))
-		}
-		ev.Created = ev.Type == wire.EventPut && kv.CreateRevision == kv.ModRevision
-		ev.PrevUnknown = !ev.Created
+		ev = storedEvent(rev, &kv, value)
 		more = fn(&ev)
 		return more
 	})
@@ -49,4 +42,15 @@ func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) (err error)
 		v.abort(order.reached(to))
 	}
 	return nil
+}
+
+// storedEvent returns the event for the record at rev, given decoded and encoded.
+func storedEvent(rev revision, kv *wire.KeyValue, value []byte) wire.Event {
+	if rev.deleted() {
+		gone := wire.KeyValue{Key: kv.Key, ModRevision: rev.main}
+		value = gone.Append(make([]byte, 0, gone.Size()))
+		return wire.Event{Type: wire.EventDelete, Key: kv.Key, Rev: rev.main, KV: value, PrevUnknown: true}
+	}
+	created := kv.CreateRevision == kv.ModRevision
+	return wire.Event{Type: wire.EventPut, Key: kv.Key, Rev: rev.main, KV: value, Created: created, PrevUnknown: !created}
 }
