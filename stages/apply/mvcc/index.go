@@ -161,6 +161,9 @@ func (f *found) key() []byte   { return f.page.key(f.i) }
 // visit calls fn for every key of sp at revision rev, in order, until it returns false.
 func (st *state) visit(sp span, rev int64, fn func(f found) bool) {
 	st.parts(sp, func(p part) bool {
+		if p.settled(rev) && p.page.sum.live == 0 {
+			return true // only tombstones
+		}
 		lo, hi := p.bounds()
 		for i := lo; i < hi; i++ {
 			r, own, ok := p.page.at(i, rev)
@@ -224,11 +227,14 @@ func (s *Store) insertKey(p *page, i int, key []byte, e entry) {
 	if i == len(p.ents) {
 		at = i
 	}
-	low := key
+	var low string
 	if at < len(p.ents) {
-		low = p.key(at)
+		low = string(p.key(at))
+	} else {
+		// The new page covers everything after the full one. Otherwise each key in falling order would get a page.
+		low = string(p.key(at-1)) + "\x00"
 	}
-	right := p.part(string(low), at, len(p.ents), s.epoch)
+	right := p.part(low, at, len(p.ents), s.epoch)
 	left := p
 	if at < len(p.ents) {
 		left = p.part(p.low, 0, at, s.epoch)
