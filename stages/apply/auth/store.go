@@ -35,7 +35,7 @@ func Load(r backend.Reader, w backend.Writer, tokens Tokens) (*Store, error) {
 	t := &Table{
 		users: btree.NewG(degree, func(a, b *user) bool { return a.name < b.name }),
 		roles: btree.NewG(degree, func(a, b *role) bool { return a.name < b.name }),
-		cache: &treeCache{},
+		cache: &permissionCache{},
 	}
 	s := &Store{table: t, w: w, tokens: tokens}
 	if v := r.Get(backend.Auth, keyEnabled); len(v) == 1 && v[0] == 1 {
@@ -83,7 +83,7 @@ func (s *Store) Table() *Table { return s.table }
 func (s *Store) next() *Table {
 	t := *s.table
 	t.users, t.roles = s.table.users.Clone(), s.table.roles.Clone()
-	t.cache = &treeCache{}
+	t.cache = &permissionCache{}
 	return &t
 }
 

@@ -67,7 +67,7 @@ type Table struct {
 	revision uint64
 	users    *btree.BTreeG[*user]
 	roles    *btree.BTreeG[*role]
-	cache    *treeCache
+	cache    *permissionCache
 }
 
 // Enabled says whether authentication is on.
@@ -160,25 +160,7 @@ func (t *Table) check(who Identity, key, end []byte, a access) error {
 	if !ok {
 		return ErrPermissionDenied
 	}
-	if u.isRoot() {
-		return nil
-	}
-	want := intervalOf(key, end)
-	degenerate := want.degenerate()
-	sets := make([][]interval, 0, 8)
-	for _, name := range u.roles {
-		if r, ok := t.role(name); ok {
-			sets = append(sets, r.merged(a))
-			degenerate = degenerate || r.degenerate
-		}
-	}
-	var permitted bool
-	if degenerate {
-		permitted = t.treePermits(u, a, key, end)
-	} else {
-		permitted = covered(sets, want)
-	}
-	if !permitted {
+	if !t.permits(u, a, key, end) {
 		return ErrPermissionDenied
 	}
 	return nil

@@ -1,8 +1,6 @@
 package auth
 
 import (
-	"sync"
-
 	"go.etcd.io/etcd/api/v3/authpb"
 	"go.etcd.io/etcd/pkg/v3/adt"
 )
@@ -47,19 +45,8 @@ func (t *Table) treePermits(u *user, a access, key, rangeEnd []byte) bool {
 	return tree.Contains(want)
 }
 
-// treeCache holds the interval trees built for one Table, at most two per user.
-type treeCache struct {
-	mu    sync.Mutex // guards trees, which apply and RPC handlers fill on demand; a stored tree is immutable
-	trees map[treeKey]adt.IntervalTree
-}
-
-type treeKey struct {
-	user   string
-	access access
-}
-
 func (t *Table) tree(u *user, a access) adt.IntervalTree {
-	cache, key := t.cache, treeKey{u.name, a}
+	cache, key := t.cache, cacheKey{u.name, a}
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	if tree, ok := cache.trees[key]; ok {
@@ -78,7 +65,7 @@ func (t *Table) tree(u *user, a access) adt.IntervalTree {
 		}
 	}
 	if cache.trees == nil {
-		cache.trees = map[treeKey]adt.IntervalTree{}
+		cache.trees = map[cacheKey]adt.IntervalTree{}
 	}
 	cache.trees[key] = tree
 	return tree

@@ -1,0 +1,78 @@
+package auth
+
+import (
+	"slices"
+	"sync"
+
+	"go.etcd.io/etcd/pkg/v3/adt"
+)
+
+// rolesUnmergedMax is the most roles that a check looks up one by one. The ranges of a user with more are merged once
+// per Table. Merging for every user would copy a large role for each user who holds it.
+const rolesUnmergedMax = 8
+
+// permissionCache holds what has been derived from one Table, for each user and kind of access.
+type permissionCache struct {
+	mu     sync.Mutex // guards the maps, which apply and RPC handlers fill on demand; stored values are immutable
+	trees  map[cacheKey]adt.IntervalTree
+	merged map[cacheKey]mergedRoles
+}
+
+type cacheKey struct {
+	user   string
+	access access
+}
+
+// mergedRoles is the union of a user's roles for one kind of access.
+type mergedRoles struct {
+	ranges     []interval
+	root       bool
+	degenerate bool // some permission has a degenerate interval
+}
+
+// permits reports whether u has access a to all of [key, end).
+func (t *Table) permits(u *user, a access, key, end []byte) bool {
+	sets := make([][]interval, 0, rolesUnmergedMax)
+	var root, degenerate bool
+	if len(u.roles) > rolesUnmergedMax {
+		m := t.mergedRoles(u, a)
+		sets, root, degenerate = append(sets, m.ranges), m.root, m.degenerate
+	} else if root = u.isRoot(); !root {
+		sets, degenerate = t.appendRoleRanges(sets, u, a)
+	}
+	if root {
+		return true
+	}
+	want := intervalOf(key, end)
+	if degenerate || want.degenerate() {
+		return t.treePermits(u, a, key, end)
+	}
+	return covered(sets, want)
+}
+
+// appendRoleRanges appends the ranges of each of u's roles to sets.
+func (t *Table) appendRoleRanges(sets [][]interval, u *user, a access) (_ [][]interval, degenerate bool) {
+	for _, name := range u.roles {
+		if r, ok := t.role(name); ok {
+			sets = append(sets, r.merged(a))
+			degenerate = degenerate || r.degenerate
+		}
+	}
+	return sets, degenerate
+}
+
+func (t *Table) mergedRoles(u *user, a access) mergedRoles {
+	cache, key := t.cache, cacheKey{u.name, a}
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	m, ok := cache.merged[key]
+	if !ok {
+		sets, degenerate := t.appendRoleRanges(nil, u, a)
+		m = mergedRoles{ranges: merge(slices.Concat(sets...)), root: u.isRoot(), degenerate: degenerate}
+		if cache.merged == nil {
+			cache.merged = map[cacheKey]mergedRoles{}
+		}
+		cache.merged[key] = m
+	}
+	return m
+}
