@@ -17,9 +17,9 @@ import (
 
 const (
 	// recvWindow is what a client may send of one call before the handler has taken it, and recvWindowConn what it
-	// may have on its way in all calls together.
+	// may have on its way in all calls together. The latter holds no memory: it reopens as soon as data is read.
 	recvWindow     = 256 << 10
-	recvWindowConn = 1 << 20
+	recvWindowConn = 16 << 20
 	// headerBytesMax bounds a request's headers, as SETTINGS_MAX_HEADER_LIST_SIZE counts them.
 	headerBytesMax = 1 << 20
 	// outBytesMax is how much may wait to be written before the connection is not read any further.
@@ -91,6 +91,7 @@ type conn struct {
 	written sync.Cond // the reader waits for room, and at the end
 
 	pingAt    time.Duration // since opened: when the keepalive ping was sent that has no answer; 0 without
+	ackDue    bool          // a keepalive ping has not been acknowledged
 	keepAlive *time.Timer
 	leave     *time.Timer // the end of drainPatience, then of farewell
 }
@@ -287,7 +288,7 @@ func (c *conn) keep() {
 		c.mu.Unlock()
 		return
 	}
-	c.pingAt = now
+	c.pingAt, c.ackDue = now, true
 	c.out = appendPing(c.out, 0, [8]byte{})
 	c.keepAlive.Reset(k.Timeout)
 	c.writeSoon()

@@ -16,6 +16,8 @@ const (
 	prefixBytes = 5
 	// bodyBytesFirst is the buffer that a message gets at first: its announced length is no reason to trust it.
 	bodyBytesFirst = 16 << 10
+	// grantMax keeps a window that is opened for a whole message below HTTP/2's limit.
+	grantMax = 1 << 30
 )
 
 // message is a request message, or why there is none.
@@ -23,6 +25,7 @@ type message struct {
 	buf        mem.Buffer // nil when it is empty
 	compressed byte       // the flag of its prefix
 	err        error
+	packed     []byte // instead of the above: several small messages, each with its prefix
 }
 
 func (m *message) free() {
@@ -184,6 +187,9 @@ func (s *stream) room(n int) []byte {
 
 // complete delivers the message that is whole.
 func (s *stream) complete() {
+	if s.method.unary == nil && s.queuePacked() {
+		return
+	}
 	m := message{compressed: s.prefix[0]}
 	if s.body != nil {
 		m.buf = mem.NewBuffer(s.body, s.c.srv.cfg.Buffers)
@@ -211,6 +217,7 @@ func (s *stream) deliver(m message) {
 // push puts a message into a stream's queue. c.mu is held.
 func (s *stream) push(m message) {
 	s.msgs = append(s.msgs, m)
+	s.waiting++
 	if !s.engaged {
 		s.engaged = true
 		s.c.engaged++
@@ -230,6 +237,9 @@ func (c *conn) received(s *stream, n, extra int, last bool) {
 		return
 	}
 	s.held += n
+	if s.missing = 0; s.body != nil {
+		s.missing = min(s.want-len(*s.body), grantMax)
+	}
 	s.owed += extra
 	if s.got += int64(n); s.declared >= 0 && (s.got > s.declared || last && s.got < s.declared) {
 		c.resetStream(s, http2.ErrCodeProtocol, endCancelled)
@@ -274,16 +284,23 @@ func (c *conn) begin(s *stream) {
 	}
 }
 
-// giveBack opens the client's window for a call by what the handler has taken. c.mu is held.
+// giveBack opens the client's window for a call by what the handler has taken. If the handler waits for a message that
+// does not fit the window, the rest of it is granted in advance, so that it takes one more round trip at any size.
+// c.mu is held.
 func (s *stream) giveBack() {
+	grant := 0
 	if len(s.msgs) == 0 && !(s.method.unary != nil && s.skip) {
 		s.owed += s.held
 		s.held = 0
+		grant = s.missing - s.recvLeft
 	}
-	if s.owed >= recvWindow/2 && !s.remoteDone {
-		s.c.out = appendWindowUpdate(s.c.out, s.id, uint32(s.owed))
-		s.recvLeft += s.owed
-		s.owed = 0
+	if s.owed >= recvWindow/2 {
+		grant = max(grant, s.owed)
+	}
+	if grant > 0 && !s.remoteDone {
+		s.c.out = appendWindowUpdate(s.c.out, s.id, uint32(grant))
+		s.recvLeft += grant
+		s.owed -= grant
 	}
 }
 

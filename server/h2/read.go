@@ -191,7 +191,12 @@ func (c *conn) ping(h frameHeader, p []byte) error {
 		if data == drainPing() {
 			c.lastCall()
 		}
+		due := c.ackDue
+		c.ackDue = false
 		c.mu.Unlock()
+		if due { // a client that only watches may send nothing else
+			return nil
+		}
 		return c.empty()
 	}
 	c.out = appendPing(c.out, http2.FlagPingAck, data)

@@ -44,12 +44,14 @@ type stream struct {
 	first       message   // of a unary call
 	due         bool      // it is there
 	msgs        []message // of a stream
+	waiting     int       // messages in msgs, counting each packed one
 	engaged     bool      // the handler has not come back for more since the last one
 	end         error     // why no more come
 	received    bool      // the handler has had one
 	interrupted bool      // the handler wants no more
 	recvLeft    int       // of the client's window
-	held, owed  int       // bytes that the handler is to take, and that the window gets back
+	held, owed  int       // bytes that the handler is to take, and that the window gets back (negative after an advance)
+	missing     int       // bytes of the incoming message that have not arrived
 	remoteDone  bool      // the client has sent all
 	assembling  bool      // the reader is inside a frame of the call
 	running     bool      // its handler is
@@ -167,7 +169,7 @@ func (c *conn) retire(s *stream, why endKind) {
 	for i := range s.msgs {
 		s.msgs[i].free()
 	}
-	s.msgs = nil
+	s.msgs, s.waiting = nil, 0
 	if !s.assembling {
 		s.freeBody()
 	}

@@ -201,7 +201,7 @@ func (ss *serverStream) RecvMsg(v any) error {
 func (ss *serverStream) Queued() int {
 	ss.c.mu.Lock()
 	defer ss.c.mu.Unlock()
-	return len(ss.msgs)
+	return ss.waiting
 }
 
 var errInterrupted = status.Error(codes.Canceled, "the handler wants no more messages")
@@ -257,12 +257,8 @@ func (s *stream) nextMessage() (message, error) {
 		}
 		return message{}, err
 	}
-	m := s.msgs[0]
-	s.msgs[0] = message{}
+	m := s.pop()
 	s.received = true
-	if s.msgs = s.msgs[1:]; len(s.msgs) == 0 {
-		s.msgs = nil
-	}
 	waiting := len(c.out)
 	if s.giveBack(); len(c.out) > waiting {
 		c.writeSoon()
