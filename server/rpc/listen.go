@@ -26,12 +26,14 @@ type ListenConfig struct {
 	TLS                     *tls.Config
 	Rejected                Rejected // for listeners opened by Bind; may be nil
 	ReusePort, ReuseAddress bool     // --socket-reuse-port, --socket-reuse-address
+	// Wrap, if set, is applied to each socket below TLS, for example to limit its connections.
+	Wrap func(net.Listener) net.Listener
 }
 
 func (cfg ListenConfig) internal() transport.ListenConfig {
 	return transport.ListenConfig{
 		Client: cfg.Client, HTTP: cfg.HTTP, TLS: cfg.TLS, Rejected: transport.Rejected(cfg.Rejected),
-		ReusePort: cfg.ReusePort, ReuseAddress: cfg.ReuseAddress,
+		ReusePort: cfg.ReusePort, ReuseAddress: cfg.ReuseAddress, Wrap: cfg.Wrap,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
+	"sluice/server/internal/connlimit"
 	"sluice/server/rpc"
 	"sluice/stages/replicate/peer"
 )
@@ -40,10 +41,14 @@ func (d *Daemon) listen(ctx context.Context) error {
 		d.log.Info("configuring socket options",
 			zap.Bool("reuse-address", c.SocketReuseAddress), zap.Bool("reuse-port", c.SocketReusePort))
 	}
+	limits, err := connlimit.ForProcess(d.log)
+	if err != nil {
+		return err
+	}
 	sockets := rpc.ListenConfig{
 		Client: c.ListenClientURLs, HTTP: c.ListenClientHTTPURLs, TLS: clientTLS,
 		Rejected:  rpc.LogRejected(d.log, "client"),
-		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress,
+		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Client.Wrap,
 	}
 	if peerTLS != nil {
 		peerTLS.NextProtos = []string{"http/1.1"} // the peer protocol is HTTP/1.1 only
@@ -54,7 +59,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 	d.log.Info("configuring peer listeners", zap.Strings("listen-peer-urls", c.ListenPeerURLs.Strings()))
 	if d.peers, err = bindHTTP(ctx, rpc.ListenConfig{
 		TLS: peerTLS, Rejected: rpc.LogRejected(d.log, "peer"),
-		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress,
+		ReusePort: c.SocketReusePort, ReuseAddress: c.SocketReuseAddress, Wrap: limits.Peer.Wrap,
 	}, c.ListenPeerURLs); err != nil {
 		d.log.Error("creating peer listener failed", zap.Error(err))
 		return err
@@ -70,6 +75,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 	if clientTLS != nil && !c.ClientSkipClientSANVerification {
 		sockets.TLS = rpc.VerifySAN(ctx, clientTLS) // of the metrics URLs only, as in etcd
 	}
+	sockets.Wrap = limits.Metrics.Wrap
 	d.metricsServers, err = bindHTTP(ctx, sockets, c.ListenMetricsURLs)
 	return err
 }

@@ -27,6 +27,8 @@ type ListenConfig struct {
 	TLS                     *tls.Config
 	Rejected                Rejected // for listeners opened by Bind; may be nil
 	ReusePort, ReuseAddress bool     // --socket-reuse-port, --socket-reuse-address
+	// Wrap, if set, is applied to each socket below TLS.
+	Wrap func(net.Listener) net.Listener
 }
 
 // traffic is the set of protocols served on an address, either in plaintext or over TLS.
@@ -157,7 +159,11 @@ func (cfg *ListenConfig) bind(ctx context.Context, network, address string) (net
 		ctrl := c.Control(func(fd uintptr) { err = cfg.socketOptions(int(fd)) })
 		return errors.Join(ctrl, err)
 	}}
-	return lc.Listen(ctx, network, address)
+	l, err := lc.Listen(ctx, network, address)
+	if err != nil || cfg.Wrap == nil {
+		return l, err
+	}
+	return cfg.Wrap(l), nil
 }
 
 func (cfg *ListenConfig) socketOptions(fd int) error {

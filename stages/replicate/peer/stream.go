@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -48,10 +49,7 @@ type stream struct {
 
 func newStream(k kind, conn net.Conn, timeout time.Duration) *stream {
 	s := &stream{kind: k, conn: conn, timeout: timeout}
-	switch conn.(type) {
-	case *net.TCPConn, *net.UnixConn:
-		s.vectors = true
-	}
+	_, s.vectors = conn.(syscall.Conn) // a socket, or a type that embeds one
 	s.out.flat = !s.vectors
 	return s
 }

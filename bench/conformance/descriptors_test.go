@@ -1,0 +1,75 @@
+package conformance
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+)
+
+// Connections to any port can exceed the descriptor limit. The member must still write snapshots and serve the clients
+// that it has, and accept new ones once the others leave.
+func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	d, err := process.New(process.NeedSluice(t), t.TempDir(), "--snapshot-count=10")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.Under = []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}
+	if err := d.Start(ctx); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(d.Kill)
+	put := func(n int, between func()) {
+		client, err := d.Connect()
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer func() { _ = client.Close() }()
+		for i := range n {
+			if _, err := client.Put(ctx, fmt.Sprint("k", i), "v"); err != nil {
+				t.Fatalf("put %d: %v\n%s", i, err, d.Log())
+			}
+			if i == 0 {
+				between()
+			}
+		}
+	}
+
+	var idle []net.Conn
+	put(50, func() { idle = append(idleConnections(t, d.Client, 300), idleConnections(t, d.Peer, 300)...) })
+	if !strings.Contains(d.Log(), "connection limit reached") {
+		t.Errorf("no warning in the log:\n%s", d.Log())
+	}
+	for _, c := range idle {
+		_ = c.Close()
+	}
+	put(1, func() {})
+}
+
+func idleConnections(t *testing.T, address string, n int) (conns []net.Conn) {
+	u, err := url.Parse(address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range n {
+		c, err := net.DialTimeout("tcp", u.Host, 10*time.Second)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		if _, err := io.WriteString(c, "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
+			t.Fatal(err)
+		}
+		conns = append(conns, c)
+	}
+	return conns
+}

@@ -1,0 +1,89 @@
+package connlimit
+
+import (
+	"context"
+	"net"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"golang.org/x/sync/semaphore"
+)
+
+// warningInterval is the shortest time between two warnings about one limit.
+const warningInterval = time.Minute
+
+// Limit bounds the open connections of a group of listeners. Unlike netutil.LimitListener it can be shared, and its
+// connections keep the methods that vectored writes and half-closing need.
+type Limit struct {
+	slots *semaphore.Weighted
+	log   *zap.Logger
+}
+
+// New returns a limit of n connections. kind names the listeners in the log.
+func New(kind string, n int64, log *zap.Logger) *Limit {
+	log = log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
+		return zapcore.NewSamplerWithOptions(c, warningInterval, 1, 0)
+	}))
+	return &Limit{slots: semaphore.NewWeighted(n), log: log.With(zap.String("listener", kind), zap.Int64("limit", n))}
+}
+
+// Wrap returns a listener whose Accept waits while the limit is reached. It holds one connection while it waits.
+func (l *Limit) Wrap(inner net.Listener) net.Listener {
+	closed, cancel := context.WithCancel(context.Background())
+	return &listener{Listener: inner, limit: l, closed: closed, cancel: cancel}
+}
+
+type listener struct {
+	net.Listener
+	limit  *Limit
+	closed context.Context // done after Close
+	cancel context.CancelFunc
+}
+
+// Accept takes a slot only after a connection has arrived, so that an idle listener holds none.
+func (l *listener) Accept() (net.Conn, error) {
+	c, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	slots := l.limit.slots
+	if !slots.TryAcquire(1) {
+		l.limit.log.Warn("connection limit reached; new connections wait; raise the open file limit (ulimit -n)")
+		if slots.Acquire(l.closed, 1) != nil {
+			_ = c.Close()
+			return nil, net.ErrClosed
+		}
+	}
+	release := sync.OnceFunc(func() { slots.Release(1) })
+	if tcp, ok := c.(*net.TCPConn); ok {
+		return &tcpConn{tcp, release}, nil
+	}
+	return &unixConn{c.(*net.UnixConn), release}, nil
+}
+
+func (l *listener) Close() error {
+	l.cancel()
+	return l.Listener.Close()
+}
+
+type tcpConn struct {
+	*net.TCPConn
+	release func()
+}
+
+func (c *tcpConn) Close() error {
+	defer c.release()
+	return c.TCPConn.Close()
+}
+
+type unixConn struct {
+	*net.UnixConn
+	release func()
+}
+
+func (c *unixConn) Close() error {
+	defer c.release()
+	return c.UnixConn.Close()
+}

@@ -1,0 +1,71 @@
+package connlimit
+
+import (
+	"errors"
+	"net"
+	"path/filepath"
+	"testing"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+)
+
+func TestListenersShareALimit(t *testing.T) {
+	warned := make(chan struct{}, 1)
+	log := zap.NewExample(zap.Hooks(func(zapcore.Entry) error { warned <- struct{}{}; return nil }))
+	limit := New("client", 1, log)
+	listenAndDial := func(network, address string) net.Listener {
+		l, err := net.Listen(network, address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := net.Dial(network, l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _, _ = l.Close(), c.Close() })
+		return limit.Wrap(l)
+	}
+	accept := func(l net.Listener) <-chan error {
+		result := make(chan error, 1)
+		go func() {
+			c, err := l.Accept()
+			if err == nil {
+				t.Cleanup(func() { _ = c.Close() })
+			}
+			result <- err
+		}()
+		return result
+	}
+
+	first, err := listenAndDial("tcp", "127.0.0.1:0").Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	second := accept(listenAndDial("unix", filepath.Join(t.TempDir(), "s")))
+	select {
+	case <-warned:
+	case err := <-second:
+		t.Fatalf("Accept above the limit returned %v", err)
+	}
+	_, _ = first.Close(), first.Close() // the second Close must not free another slot
+	if err := <-second; err != nil {
+		t.Fatal(err)
+	}
+
+	l := listenAndDial("tcp", "127.0.0.1:0")
+	third := accept(l)
+	_ = l.Close()
+	if err := <-third; !errors.Is(err, net.ErrClosed) {
+		t.Errorf("Accept on a closed listener returned %v", err)
+	}
+}
+
+func TestBudgetLeavesAReserve(t *testing.T) {
+	for _, descriptors := range []int64{160, 256, 1024, 65536, 1 << 20} {
+		b := divide(descriptors)
+		if left := descriptors - b.client - b.peer - b.metrics; left < 88 || min(b.client, b.peer, b.metrics) < 1 {
+			t.Errorf("%d descriptors: %+v leaves %d", descriptors, b, left)
+		}
+	}
+}
