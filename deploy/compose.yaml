@@ -2,8 +2,8 @@
 #
 #   docker compose -f deploy/compose.yaml up --build      (podman-compose works the same)
 #
-#   http://localhost:2379/pipeline    what goes on now
-#   http://localhost:16686            Jaeger: the way of single requests
+#   http://localhost:2379/pipeline    live queues and slow requests
+#   http://localhost:16686            Jaeger: services sluice-m1, sluice-m2 and sluice-m3
 #   http://localhost:3000             Grafana: dashboard "Sluice stages"
 #   http://localhost:9090/alerts      Prometheus
 name: sluice
@@ -27,8 +27,7 @@ x-environment: &environment
   ETCD_INITIAL_CLUSTER_TOKEN: sluice-compose
   ETCD_ENABLE_DISTRIBUTED_TRACING: "true"
   ETCD_DISTRIBUTED_TRACING_ADDRESS: jaeger:4317
-  ETCD_DISTRIBUTED_TRACING_SERVICE_NAME: sluice
-  ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE: "1000"
+  ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE: "1000000" # per million: every request. Lower it in production.
 
 services:
   m1:
@@ -36,6 +35,7 @@ services:
     environment:
       <<: *environment
       ETCD_NAME: m1
+      ETCD_DISTRIBUTED_TRACING_SERVICE_NAME: sluice-m1
       ETCD_ADVERTISE_CLIENT_URLS: http://m1:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://m1:2380
     ports: ["127.0.0.1:2379:2379"]
@@ -45,6 +45,7 @@ services:
     environment:
       <<: *environment
       ETCD_NAME: m2
+      ETCD_DISTRIBUTED_TRACING_SERVICE_NAME: sluice-m2
       ETCD_ADVERTISE_CLIENT_URLS: http://m2:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://m2:2380
     ports: ["127.0.0.1:12379:2379"]
@@ -54,13 +55,16 @@ services:
     environment:
       <<: *environment
       ETCD_NAME: m3
+      ETCD_DISTRIBUTED_TRACING_SERVICE_NAME: sluice-m3
       ETCD_ADVERTISE_CLIENT_URLS: http://m3:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://m3:2380
     ports: ["127.0.0.1:22379:2379"]
     volumes: ["m3:/var/lib/sluice"]
 
   jaeger:
-    image: docker.io/jaegertracing/jaeger:2.8.0
+    image: docker.io/jaegertracing/all-in-one:1.75.0
+    environment:
+      COLLECTOR_OTLP_GRPC_HOST_PORT: 0.0.0.0:4317 # reachable from the members' containers
     ports: ["127.0.0.1:16686:16686"]
 
   prometheus:

@@ -270,8 +270,7 @@ func takes(t *testing.T, of string, args, environ []string) {
 	}
 }
 
-// The settings of compose file, environment file and README are those that the daemon takes, and the files that
-// containers mount are there.
+// The daemon accepts the settings in the compose file and the environment file, and all mounted files exist.
 func TestSettings(t *testing.T) {
 	var compose struct {
 		Services map[string]struct {
@@ -297,6 +296,11 @@ func TestSettings(t *testing.T) {
 		}
 		if strings.HasPrefix(name, "m") {
 			takes(t, "compose.yaml, "+name, nil, append(environ, "ETCD_DATA_DIR=/var/lib/sluice"))
+			service := s.Environment["ETCD_DISTRIBUTED_TRACING_SERVICE_NAME"]
+			rate := s.Environment["ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE"]
+			if service != "sluice-"+name || rate != "1000000" {
+				t.Errorf("compose.yaml, %s: service %q samples %q per million, want its own name and all", name, service, rate)
+			}
 		}
 		for _, v := range s.Volumes {
 			if from, _, _ := strings.Cut(v, ":"); strings.HasPrefix(from, "./") {
@@ -318,16 +322,6 @@ func TestSettings(t *testing.T) {
 		}
 	}
 	takes(t, "sluice.env", nil, append(environ, "ETCD_DATA_DIR=/var/lib/sluice"))
-	commands := 0
-	for line := range strings.Lines(string(read(t, "README.md"))) {
-		if args, ok := strings.CutPrefix(strings.TrimSpace(line), "sluice --"); ok {
-			commands++
-			takes(t, "README.md", strings.Fields("--"+args), nil)
-		}
-	}
-	if commands != 3 {
-		t.Errorf("README.md starts %d members, want 3", commands)
-	}
 }
 
 // The unit waits for READY, keeps the data apart, and gives nothing that a member does not need.

@@ -1,4 +1,4 @@
-// Package deploy is what runs and watches a cluster: a systemd unit, a container file, a compose file with Jaeger,
-// Prometheus and Grafana, a dashboard and alerts. Its tests hold these files against the daemon: each setting is one
-// that it takes, each metric one that it has. README.md tells how to use them.
+// Package deploy holds the files that run and monitor a cluster: a systemd unit, a container file, a compose file, a
+// Kubernetes manifest, a dashboard and alerts. Its tests check them against the daemon, and run the README's commands
+// with an installed program. See docs/deployment.md.
 package deploy

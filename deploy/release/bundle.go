@@ -1,0 +1,106 @@
+package main
+
+import (
+	"debug/buildinfo"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"sluice/server/config"
+)
+
+const mainPackage = "./server/cmd/sluice"
+
+// bundle is a directory with the release files of one architecture: the program, the manual, the deployment files and
+// the licence notices. The archive and the Debian package are both made from it.
+type bundle struct {
+	root string // of the clone
+	dir  string
+	arch string
+
+	commit    string
+	committed time.Time // used as every file's modification time, so that builds are reproducible
+	modified  bool      // the clone has uncommitted changes
+}
+
+// newBundle builds the program from the clone at root and assembles its bundle below work.
+func newBundle(root, work, arch string) (*bundle, error) {
+	b := &bundle{root: root, arch: arch, dir: filepath.Join(work, "sluice-"+config.Own+"-linux-"+arch)}
+	program := filepath.Join(b.dir, "sluice")
+	build := goCommand(root, "linux", arch,
+		"build", "-trimpath", "-buildvcs=true", "-ldflags=-s -w", "-o", program, mainPackage)
+	if _, err := output(build); err != nil {
+		return nil, err
+	}
+	if err := b.readCommit(program); err != nil {
+		return nil, err
+	}
+	if err := b.copyDocuments(); err != nil {
+		return nil, err
+	}
+	notices, err := licenceNotices(root, arch)
+	if err != nil {
+		return nil, err
+	}
+	if err := writeFile(filepath.Join(b.dir, "THIRD-PARTY-NOTICES"), notices, 0o644); err != nil {
+		return nil, err
+	}
+	return b, filepath.WalkDir(b.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		if entry.IsDir() || path == program { // created with the umask applied
+			err = os.Chmod(path, 0o755)
+		}
+		return errors.Join(err, os.Chtimes(path, b.committed, b.committed))
+	})
+}
+
+// readCommit takes the commit from the program, so that the packages agree with --version.
+func (b *bundle) readCommit(program string) error {
+	info, err := buildinfo.ReadFile(program)
+	if err != nil {
+		return err
+	}
+	recorded := map[string]string{}
+	for _, s := range info.Settings {
+		recorded[s.Key] = s.Value
+	}
+	b.commit, b.modified = recorded["vcs.revision"], recorded["vcs.modified"] == "true"
+	if b.commit == "" {
+		return errors.New("go build recorded no commit: build in a regular git clone, not a linked worktree")
+	}
+	if b.modified {
+		fmt.Fprintln(os.Stderr, "warning: the clone has uncommitted changes; the version is marked dirty")
+	}
+	if b.committed, err = time.Parse(time.RFC3339, recorded["vcs.time"]); err != nil {
+		return fmt.Errorf("read the commit time: %w", err)
+	}
+	return nil
+}
+
+// copyDocuments copies the manual and the deployment files. It takes only tracked files, so that local keys or data in
+// those directories are never published.
+func (b *bundle) copyDocuments() error {
+	names, err := output(command(b.root, "git", "ls-files", "-z", "--",
+		"README.md", "docs", "deploy", ":!*.go", ":!deploy/release"))
+	if err != nil {
+		return err
+	}
+	for name := range strings.SplitSeq(strings.TrimSuffix(names, "\x00"), "\x00") {
+		data, err := os.ReadFile(filepath.Join(b.root, name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // an uncommitted deletion
+		} else if err != nil {
+			return err
+		}
+		if err := writeFile(filepath.Join(b.dir, name), data, 0o644); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+
+	"sluice/server/config"
+)
+
+// debianVersion includes the commit time, so that apt treats the package of a later commit as an upgrade.
+func (b *bundle) debianVersion() string {
+	version := fmt.Sprintf("%s+git%s.%.12s", config.Own, b.committed.UTC().Format("20060102150405"), b.commit)
+	if b.modified {
+		version += ".dirty"
+	}
+	return version
+}
+
+// debianPackage writes a .deb file beside the bundle and returns its path. It adds a debian directory to the bundle,
+// so call it after archive.
+func (b *bundle) debianPackage(maintainer string) (string, error) {
+	work := filepath.Dir(b.dir)
+	sources := filepath.Join(b.root, "deploy", "release")
+	nfpm := filepath.Join(work, "nfpm") // go build keeps it if it is up to date
+	build := goCommand(filepath.Join(sources, "nfpm"), runtime.GOOS, runtime.GOARCH,
+		"build", "-trimpath", "-o", nfpm, "github.com/goreleaser/nfpm/v2/cmd/nfpm")
+	if _, err := output(build); err != nil {
+		return "", err
+	}
+	debian := filepath.Join(b.dir, "debian")
+	if err := os.CopyFS(debian, os.DirFS(filepath.Join(sources, "debian"))); err != nil {
+		return "", err
+	}
+	unit, err := os.ReadFile(filepath.Join(b.dir, "deploy", "sluice.service"))
+	if err != nil {
+		return "", err
+	}
+	unit = bytes.ReplaceAll(unit, []byte("/usr/local/"), []byte("/usr/"))
+	if err := writeFile(filepath.Join(debian, "sluice.service"), unit, 0o644); err != nil {
+		return "", err
+	}
+
+	path := filepath.Join(work, "sluice_"+b.debianVersion()+"_"+b.arch+".deb")
+	cmd := command(b.dir, nfpm, "package", "--config=debian/nfpm.yaml", "--packager=deb", "--target="+path)
+	cmd.Env = append(cmd.Environ(), "SLUICE_ARCH="+b.arch, "SLUICE_VERSION="+b.debianVersion(),
+		"SLUICE_MAINTAINER="+maintainer, fmt.Sprint("SOURCE_DATE_EPOCH=", b.committed.Unix()))
+	_, err = output(cmd)
+	return path, err
+}

@@ -1,0 +1,31 @@
+# The Debian package. deploy/release runs nfpm in an unpacked release archive and sets the variables.
+name: sluice
+arch: ${SLUICE_ARCH}
+version: ${SLUICE_VERSION}
+version_schema: none
+maintainer: ${SLUICE_MAINTAINER}
+section: database
+priority: optional
+description: |-
+  etcd-compatible key-value store
+  Sluice is a replicated, strongly consistent key-value store that works with
+  etcd's clients, flags and data directories. The service is not started on
+  installation. Removing or purging the package keeps /var/lib/sluice.
+depends:
+  - systemd | systemd-standalone-sysusers | systemd-sysusers
+suggests:
+  - etcd-client
+contents:
+  - {src: sluice, dst: /usr/bin/sluice}
+  - {src: debian/sluice.service, dst: /lib/systemd/system/sluice.service}
+  - {src: deploy/sluice.sysusers, dst: /usr/lib/sysusers.d/sluice.conf}
+  # Only root can read the settings, because they can contain secrets.
+  - {src: deploy/sluice.env, dst: /etc/sluice/sluice.env, type: config, file_info: {mode: 0600}}
+  - {src: README.md, dst: /usr/share/doc/sluice/README.md}
+  - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/sluice/THIRD-PARTY-NOTICES}
+  - {src: docs, dst: /usr/share/doc/sluice/docs, type: tree}
+  - {src: deploy, dst: /usr/share/doc/sluice/deploy, type: tree}
+scripts:
+  postinstall: debian/postinst
+  preremove: debian/prerm
+  postremove: debian/postrm

@@ -1,0 +1,127 @@
+// Command release builds Sluice's static Linux archives and Debian packages, and a checksum file. Run it in a git
+// clone:
+//
+//	go run ./deploy/release
+//
+// It needs only Go and git. The same commit and Go version give the same files. See docs/deployment.md.
+package main
+
+import (
+	"crypto/sha256"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+type options struct {
+	out        string
+	arches     []string
+	deb        bool
+	maintainer string
+}
+
+func main() {
+	o, err := parseOptions(os.Args[1:], os.Stderr)
+	if errors.Is(err, flag.ErrHelp) {
+		return
+	} else if err != nil {
+		os.Exit(2)
+	}
+	if err := release(o); err != nil {
+		fmt.Fprintln(os.Stderr, "release:", err)
+		os.Exit(1)
+	}
+}
+
+// parseOptions also reports its error to stderr, with the usage.
+func parseOptions(args []string, stderr io.Writer) (options, error) {
+	supported := []string{"amd64", "arm64"}
+	o := options{arches: supported}
+	flags := flag.NewFlagSet("release", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	flags.StringVar(&o.out, "out", "dist", "output `directory`")
+	flags.BoolVar(&o.deb, "deb", true, "build Debian packages as well as archives")
+	flags.StringVar(&o.maintainer, "maintainer", "Sluice", "Maintainer `field` of the Debian packages")
+	flags.Func("arch", "build only this `architecture`: amd64 or arm64 (default both)", func(arch string) error {
+		if !slices.Contains(supported, arch) {
+			return errors.New("expected " + strings.Join(supported, " or "))
+		}
+		o.arches = []string{arch}
+		return nil
+	})
+	if err := flags.Parse(args); err != nil {
+		return o, err
+	}
+	if flags.NArg() > 0 {
+		err := fmt.Errorf("unexpected argument %q", flags.Arg(0))
+		_, _ = fmt.Fprintln(stderr, err)
+		flags.Usage()
+		return o, err
+	}
+	return o, nil
+}
+
+// release builds everything in a temporary directory and then copies it to o.out. A failed build therefore leaves no
+// partial release, and an output directory inside the clone does not mark the second binary as modified.
+func release(o options) error {
+	root, err := output(command(".", "git", "rev-parse", "--show-toplevel"))
+	if err != nil {
+		return fmt.Errorf("run this command in a git clone of Sluice: %w", err)
+	}
+	work, err := os.MkdirTemp("", "sluice-release-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(work) }()
+
+	var artifacts []string
+	for _, arch := range o.arches {
+		fmt.Fprintln(os.Stderr, "building linux/"+arch)
+		b, err := newBundle(root, work, arch)
+		if err != nil {
+			return err
+		}
+		archive, err := b.archive()
+		if err != nil {
+			return err
+		}
+		artifacts = append(artifacts, archive)
+		if o.deb {
+			deb, err := b.debianPackage(o.maintainer)
+			if err != nil {
+				return err
+			}
+			artifacts = append(artifacts, deb)
+		}
+	}
+	return publish(artifacts, o.out)
+}
+
+// publish copies the artifacts to out, lists them in SHA256SUMS and prints their paths.
+func publish(artifacts []string, out string) error {
+	write := func(name string, data []byte) error {
+		path := filepath.Join(out, name)
+		if err := writeFile(path, data, 0o644); err != nil {
+			return err
+		}
+		fmt.Println(path)
+		return nil
+	}
+	var sums []byte
+	for _, path := range artifacts {
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		if err := write(filepath.Base(path), data); err != nil {
+			return err
+		}
+		sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(data), filepath.Base(path))
+	}
+	return write("SHA256SUMS", sums)
+}
