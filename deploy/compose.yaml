@@ -28,6 +28,8 @@ x-environment: &environment
   ETCD_ENABLE_DISTRIBUTED_TRACING: "true"
   ETCD_DISTRIBUTED_TRACING_ADDRESS: jaeger:4317
   ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE: "1000000" # per million: every request. Lower it in production.
+  # Tells Jaeger that the containers share a clock, so that it does not warn of clock skew.
+  OTEL_RESOURCE_ATTRIBUTES: ip=127.0.0.1,host.id=compose
 
 services:
   m1:
