@@ -264,7 +264,11 @@ func (r *random) write() {
 		r.sameResult(req, res, err, nil, &pb.DeleteRangeResponse{}, r.model.deleteRange(req))
 	case n < 19:
 		req := r.txnRequest(2)
+		floor := floorOf(r.s, req)
 		res, err := r.s.Txn(req)
+		if err == nil && len(res.Body) < floor {
+			r.Fatalf("the response to %+v has %d bytes, below its floor of %d", req, len(res.Body), floor)
+		}
 		want, wantErr := r.model.committedTxn(req)
 		r.sameResult(req, res, err, wantErr, &pb.TxnResponse{}, want)
 	default:

@@ -91,8 +91,11 @@ func (v *View) Txn(r *wire.TxnRequest) (body []byte, err error) {
 		return nil, err
 	}
 	t.step = 0
-	// What is not taken counts for nothing, and what is too large is never made room for.
-	t.out = make(buffer, 0, min(t.bound(r)+tailBytesMax, int64(t.max)))
+	size := t.bound(r) + tailBytesMax
+	if size > int64(t.max) && t.floor(r) > int64(t.max) {
+		return nil, ErrAnswerTooLarge
+	}
+	t.out = make(buffer, 0, min(size, int64(t.max)))
 	t.step = 0
 	t.run(r)
 	if t.over {
@@ -302,11 +305,14 @@ func (t *txn) fits(n int) bool {
 const largeResponseBytes = 1 << 20
 
 // grow makes room for need bytes and for all ranges of the transaction. Growing by append would copy a large response
-// about five times while every other write waits.
+// about five times while every other write waits. A response that is certain to be too large gets no room.
 func (t *txn) grow(need int) {
 	walk := txn{st: t.st, path: t.path}
-	size := min(max(walk.bound(t.root)+tailBytesMax, 2*int64(need)), int64(t.max))
-	t.out = append(make(buffer, 0, size), t.out...)
+	size := walk.bound(t.root) + tailBytesMax
+	if t.over = size > int64(t.max) && t.floor(t.root) > int64(t.max); t.over {
+		return
+	}
+	t.out = append(make(buffer, 0, min(max(size, 2*int64(need)), int64(t.max))), t.out...)
 }
 
 // header writes an inner response's: the revision before until the first effective change, then the new one.
