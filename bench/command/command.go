@@ -28,7 +28,7 @@ func Local(args []string, stdout, stderr io.Writer) int {
 // Bench runs sluice bench and returns its exit code.
 func Bench(args []string, stdout, stderr io.Writer) int {
 	h := self(stdout, stderr)
-	return app.Run(h.Bench, h, app.Bench(app.NeedsSource), args)
+	return app.Run(h.Bench, h, app.Bench, args)
 }
 
 func self(stdout, stderr io.Writer) host.Host {

@@ -7,13 +7,16 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
 	"google.golang.org/grpc/grpclog"
 
+	"sluice/bench/internal/compare"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/local"
 	"sluice/bench/internal/measure"
@@ -23,34 +26,23 @@ import (
 // Command runs with the arguments after its name. When ctx is canceled, it cleans up and returns.
 type Command func(ctx context.Context, h host.Host, args []string) error
 
-// Bench returns the command that dispatches on its first argument. withSource runs the commands that build other
-// programs; its first argument is the command's name.
-func Bench(withSource Command) Command {
-	return func(ctx context.Context, h host.Host, args []string) error {
-		if len(args) == 0 || strings.HasPrefix(args[0], "-") {
-			return measure.Stages(ctx, h, args)
-		}
-		switch args[0] {
-		case "help", "h":
-			return measure.Stages(ctx, h, []string{"-h"})
-		case "stages":
-			return measure.Stages(ctx, h, args[1:])
-		case "sweep":
-			return measure.Sweep(ctx, h, args[1:])
-		case "local":
-			return local.Run(ctx, h, args[1:])
-		case "compare", "interference", "check":
-			return withSource(ctx, h, args)
-		}
-		return fmt.Errorf("unknown command %q: choose from stages, sweep, local, compare, interference and check", args[0])
+// Bench runs the command that its first argument names, by default stages.
+func Bench(ctx context.Context, h host.Host, args []string) error {
+	if len(args) == 0 || strings.HasPrefix(args[0], "-") {
+		return measure.Stages(ctx, h, args)
 	}
-}
-
-// NeedsSource is the command of a program that cannot build etcd.
-func NeedsSource(_ context.Context, h host.Host, args []string) error {
-	return fmt.Errorf("%s builds etcd, so it needs Sluice's source and Go. In a checkout, run:\n  go run ./bench %s\n"+
-		"To measure an etcd cluster that is already running, use '%s --endpoints URLS'",
-		args[0], strings.Join(args, " "), h.Bench)
+	if args[0] == "help" || args[0] == "h" {
+		return measure.Stages(ctx, h, []string{"-h"})
+	}
+	commands := map[string]Command{
+		"stages": measure.Stages, "sweep": measure.Sweep, "local": local.Run,
+		"compare": compare.Run, "interference": compare.Interference, "check": compare.Check,
+	}
+	if command, ok := commands[args[0]]; ok {
+		return command(ctx, h, args[1:])
+	}
+	return fmt.Errorf("unknown command %q: choose from %s",
+		args[0], strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
 }
 
 // Run runs a command and returns the exit code. name prefixes error messages. Signals after the first are ignored, so

@@ -2,13 +2,10 @@
 package host
 
 import (
-	"context"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-
-	"sluice/bench/process"
 )
 
 // Host is what a command needs from its program.
@@ -18,9 +15,6 @@ type Host struct {
 	Stdout, Stderr io.Writer
 	// Program returns the path of the sluice program from which members are started.
 	Program func() (string, error)
-	// Profile starts a CPU profile of a member, which end writes to file. It is nil in the sluice program, where the
-	// profile library's initialization would slow down every member's start.
-	Profile func(ctx context.Context, d *process.Daemon, file string) (end func() error)
 	// Getenv reads the environment as it was before the ETCD_ and ETCDCTL_ variables were removed.
 	Getenv func(name string) string
 }

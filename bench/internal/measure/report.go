@@ -2,7 +2,6 @@ package measure
 
 import (
 	"fmt"
-	"math"
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/term"
@@ -11,15 +10,6 @@ import (
 func number1(v float64) string { return fmt.Sprintf("%.1f", v) }
 
 func number0(v float64) string { return fmt.Sprintf("%.0f", v) }
-
-// change formats the relative change from was to is.
-func change(was, is float64) string {
-	percent := 100 * (is - was) / was
-	if math.IsNaN(percent) || math.IsInf(percent, 0) {
-		return "-"
-	}
-	return fmt.Sprintf("%+.1f %%", percent)
-}
 
 // runTable has a row for each run, with the servers' costs where they are known.
 func runTable(runs []Run) term.Table {

@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
+	"sluice/bench/workload"
 )
 
 const stagesUsage = `Usage: %[1]s [command] [flags]
@@ -27,9 +29,9 @@ Commands (each has its own --help):
   stages        the default, described here
   sweep         measure several values of one or two settings
   local         run a cluster on this machine
-  compare       compare Sluice with etcd (needs the source and Go)
-  interference  measure short requests during long operations (needs the source and Go)
-  check         run etcdctl check perf and check datascale (needs the source and Go)
+  compare       compare Sluice with etcd (builds etcd)
+  interference  measure short requests during long operations (builds etcd)
+  check         run etcdctl check perf and check datascale (builds etcd)
 
 %[2]s
   all           put, get, kubernetes and watch; the default with --endpoints`
@@ -56,15 +58,12 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	o := &stageOptions{options: options{Host: h}}
 	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
 	finish := o.register(f, "all")
-	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file` (go run ./bench only)")
+	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file`")
 	if err := f.Read(args, h.Stdout); err != nil {
 		return nil, err
 	}
 	if err := finish(); err != nil || o.profile == "" {
 		return o, err
-	}
-	if h.Profile == nil {
-		return nil, errors.New("--cpuprofile needs Sluice's source and Go: use 'go run ./bench' in a checkout")
 	}
 	o.extra = append(o.extra, "--enable-pprof")
 	return o, nil
@@ -108,8 +107,13 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 
 func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err error) {
 	if o.profile != "" {
-		end := o.Profile(ctx, t.daemons[0], o.profile)
-		defer func() { err = errors.Join(err, end()) }()
+		var p workload.Profiler
+		end := p.Begin(ctx, t.daemons[0])
+		defer func() {
+			if err = cmp.Or(err, end()); err == nil {
+				err = p.WriteFile(o.profile)
+			}
+		}()
 	}
 	progress := term.NewProgress(o.Stderr)
 	defer progress.Clear()
@@ -164,7 +168,7 @@ func runsAgainst(was, is Run) term.Table {
 	t := term.Table{Head: []string{is.Workload, "before", "now", "change"}, Keys: 1}
 	row := func(name string, a, b float64) {
 		if a > 0 {
-			t.Rows = append(t.Rows, []string{name, chart.Number(a), chart.Number(b), change(a, b)})
+			t.Rows = append(t.Rows, []string{name, chart.Number(a), chart.Number(b), term.Change(a, b)})
 		}
 	}
 	row("ops/s", was.Rate, is.Rate)

@@ -77,7 +77,7 @@ func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
 			was, _, _ := before.Points[i].median(m.of)
 			is, _, _ := p.median(m.of)
 			t.Rows = append(t.Rows, []string{
-				r.name(p), m.name + " " + m.unit, chart.Number(was), chart.Number(is), change(was, is),
+				r.name(p), m.name + " " + m.unit, chart.Number(was), chart.Number(is), term.Change(was, is),
 			})
 		}
 	}

@@ -4,6 +4,7 @@ package term
 import (
 	"fmt"
 	"io"
+	"math"
 	"strings"
 	"unicode/utf8"
 )
@@ -101,4 +102,13 @@ func Count(n int, noun string) string {
 		return "1 " + noun
 	}
 	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// Change formats the relative change from was to is.
+func Change(was, is float64) string {
+	percent := 100 * (is - was) / was
+	if math.IsNaN(percent) || math.IsInf(percent, 0) {
+		return "-"
+	}
+	return fmt.Sprintf("%+.1f %%", percent)
 }

@@ -1,9 +1,8 @@
-package main
+package compare
 
 import (
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"slices"
 	"time"
@@ -72,6 +71,14 @@ func (c CellResult) ratio(m workload.Metric) (stats.Ratio, bool) {
 	return r, !math.IsNaN(r.Median) && !math.IsInf(r.Median, 0)
 }
 
+// advantage orients a metric's ratio so that a value above 1 is better than etcd.
+func advantage(m workload.Metric, r stats.Ratio) stats.Ratio {
+	if m.More() {
+		return r
+	}
+	return stats.Ratio{Median: 1 / r.Median, Low: 1 / r.High, High: 1 / r.Low}
+}
+
 // Verdicts on a gate. A claim counts only if its interval lies on the right side as a whole.
 const (
 	met        = "PASS"
@@ -124,32 +131,19 @@ func (c CellResult) judge(g workload.Gate) (stats.Ratio, string) {
 	}
 }
 
-// outcome prints all gates in one table and counts verdicts; it reports cells that failed.
-func (r *Results) outcome(w io.Writer) error {
-	gates, goals := map[string]int{}, map[string]int{}
+// failures reports the cells that could not be measured.
+func (r *Results) failures() error {
 	var failed []error
 	for _, c := range r.Cells {
 		if c.Error != "" {
-			failed = append(failed, fmt.Errorf("%s %s: %s", c.Family, c.Cell, c.Error))
-		}
-		for _, g := range c.Gates {
-			_, verdict := c.judge(g)
-			gates[verdict]++
-			goals[c.goal(g)]++
+			failed = append(failed, fmt.Errorf("%s: %s", c.name(), c.Error))
 		}
 	}
-	if len(r.Cells) > 1 {
-		fmt.Fprintf(w, "\nAll gates\n\n")
-		printGates(w, r.Cells)
-	}
-	fmt.Fprintf(w, "\n%d cells. Gates: %s, %d not measured. Goals: %s.\n",
-		len(r.Cells), counted(gates), gates[unmeasured], counted(goals))
 	return errors.Join(failed...)
 }
 
-func counted(n map[string]int) string {
-	return fmt.Sprintf("%d %s, %d %s, %d %s", n[met], met, n[unsure], unsure, n[missed], missed)
-}
+// name identifies a cell among those of all workloads.
+func (c CellResult) name() string { return nameOf(c.Family) + ": " + c.Cell }
 
 // find returns the cell of the same name.
 func (r *Results) find(c CellResult) (CellResult, bool) {
@@ -163,26 +157,24 @@ func (r *Results) find(c CellResult) (CellResult, bool) {
 // drawing shows how we compare: what gates are about, else throughput and CPU, always so that more is better.
 func (r *Results) drawing() chart.Report {
 	report := chart.Report{
-		Title: "Sluice beside etcd",
-		Notes: []string{fmt.Sprintf("%s, %d CPUs, %s, medians of %d pairs; a bar to the right is better than etcd, a red mark is a gate",
+		Title: "Sluice compared with etcd",
+		Notes: []string{fmt.Sprintf(
+			"%s, %d CPUs, %s, medians of %d pairs; a bar to the right is better than etcd, a red mark is a gate",
 			r.Began.Format(time.RFC1123), r.CPUs, r.Go, r.Pairs)},
 	}
 	table := chart.Table{Head: []string{"cell", "metric", "sluice", "etcd", "ratio", "from", "to", "gate", ""}}
 	var family chart.Ratios
 	for _, c := range r.Cells {
-		if c.Family != family.Title {
+		if nameOf(c.Family) != family.Title {
 			report.Panels = appendRatios(report.Panels, family)
-			family = chart.Ratios{Title: c.Family, Unit: c.Title}
+			family = chart.Ratios{Title: nameOf(c.Family), Unit: c.Title}
 		}
 		for _, g := range c.drawn() {
 			ratio, ok := c.ratio(g.Metric)
 			if !ok {
 				continue
 			}
-			better, gate, verdict := ratio, "", ""
-			if !g.Metric.More() { // of ours to etcd's, and less is better
-				better = stats.Ratio{Median: 1 / ratio.Median, Low: 1 / ratio.High, High: 1 / ratio.Low}
-			}
+			better, gate, verdict := advantage(g.Metric, ratio), "", ""
 			bar := chart.Ratio{
 				Name: c.Cell + " " + string(g.Metric), Value: better.Median, Low: better.Low, High: better.High,
 			}
@@ -197,7 +189,7 @@ func (r *Results) drawing() chart.Report {
 			ours, _ := values(c.Sluice, g.Metric)
 			theirs, _ := values(c.Etcd, g.Metric)
 			table.Rows = append(table.Rows, []string{
-				c.Family + " " + c.Cell, string(g.Metric), number(stats.Median(ours)), number(stats.Median(theirs)),
+				c.name(), string(g.Metric), number(stats.Median(ours)), number(stats.Median(theirs)),
 				number(ratio.Median), number(ratio.Low), number(ratio.High), gate, verdict,
 			})
 		}

@@ -1,4 +1,4 @@
-package main
+package compare
 
 import (
 	"bytes"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/bench/internal/term"
 	"sluice/bench/workload"
 	"sluice/runtime/longtest"
 )
@@ -25,7 +26,7 @@ func TestMatrix(t *testing.T) {
 		gates = append(gates, workload.Gate{Metric: m, Limit: 1.5, Absolute: true})
 	}
 	var out bytes.Buffer
-	printMatrix(&out, []CellResult{
+	printMatrix(term.NewWriter(&out), []CellResult{
 		{
 			Cell: "LIST", Gates: gates, Sluice: []workload.Sample{run(1.4, 1.6), run(1.2, 2)},
 			Etcd: []workload.Sample{run(5, 1), run(7, 1)},
@@ -34,16 +35,19 @@ func TestMatrix(t *testing.T) {
 	})
 	var got []string
 	for line := range strings.Lines(out.String()) {
-		got = append(got, strings.Join(strings.Fields(line), " "))
+		if line != "\n" && !strings.HasPrefix(line, "call") {
+			got = append(got, strings.Join(strings.Fields(line), " "))
+		}
 	}
 	want := []string{
-		"LIST put sluice 1000 100 130 1.30 [1.20, 1.40] 1.00 3.00 500 80.0 PASS",
+		"LIST",
+		"put sluice 1000 100 130 1.30 [1.20, 1.40] 1.00 3.00 500 80.0 PASS",
 		"put etcd 1000 100 600 6.00 [5.00, 7.00] 1.00 3.00 500 80.0 (FAIL)",
 		"get sluice 1000 200 360 1.80 [1.60, 2.00] 1.00 3.00 500 80.0 FAIL",
 		"get etcd 1000 200 200 1.00 [1.00, 1.00] 1.00 3.00 500 80.0 (PASS)",
-		"defrag failed: no space",
+		"defrag", "failed: no space",
 	}
-	if len(got) < 2 || strings.Join(got[2:], "\n") != strings.Join(want, "\n") {
+	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("printed\n%s", out.String())
 	}
 }
@@ -51,7 +55,7 @@ func TestMatrix(t *testing.T) {
 // The matrix runs against Sluice alone, with work that ends by itself and work that loops.
 func TestInterferenceAlone(t *testing.T) {
 	longtest.Only(t)
-	o, err := parseCompare([]string{
+	o, err := parseCompare(testHost(io.Discard), "compare", []string{
 		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-duration", "200ms", "-only", workload.LongWork,
 		"-match", "of", "-dir", t.TempDir(),
 	})
@@ -59,7 +63,7 @@ func TestInterferenceAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	o.out, o.notes = &out, io.Discard
+	o.Stdout = &out
 	if err := runCompare(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

@@ -1,11 +1,11 @@
-package main
+package compare
 
 import (
 	"bytes"
-	"io"
 	"strings"
 	"testing"
 
+	"sluice/bench/internal/term"
 	"sluice/bench/workload"
 )
 
@@ -24,39 +24,40 @@ func TestGateRows(t *testing.T) {
 		{Family: "W2", Cell: "put 1 KB", Gates: gates[:1], Sluice: with(10, 50), Etcd: with(80, 160)},
 	}
 	var out bytes.Buffer
-	printGates(&out, cells)
+	w := term.NewWriter(&out)
+	for _, c := range cells {
+		printGates(w, c)
+	}
 	var got []string
 	for line := range strings.Lines(out.String()) {
 		got = append(got, strings.Join(strings.Fields(line), " "))
 	}
 	want := []string{
-		"W2 put ratio etcd/sluice CPU us/op 4.00 [4.00, 4.00] gate at least 3.00 PASS goal 8.00 FAIL",
-		"W2 put our own value allocs/op 50.0 [50.0, 50.0] gate at most 40.0 FAIL goal 12.0 FAIL",
-		"W2 put 1 KB ratio etcd/sluice CPU us/op 8.00 [8.00, 8.00] gate at least 3.00 PASS goal 8.00 PASS",
+		"CPU us/op, etcd/sluice 4.00 [4.00, 4.00]: gate at least 3.00 PASS, goal 8.00 FAIL",
+		"allocs/op, sluice 50.0 [50.0, 50.0]: gate at most 40.0 FAIL, goal 12.0 FAIL",
+		"CPU us/op, etcd/sluice 8.00 [8.00, 8.00]: gate at least 3.00 PASS, goal 8.00 PASS",
 	}
 	if strings.Join(got, "\n") != strings.Join(want, "\n") {
 		t.Errorf("printed\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
 	out.Reset()
-	if err := (&Results{Cells: cells}).outcome(&out); err != nil {
-		t.Fatal(err)
-	}
-	last := "2 cells. Gates: 2 PASS, 0 UNSURE, 1 FAIL, 1 not measured. Goals: 1 PASS, 0 UNSURE, 2 FAIL.\n"
+	(&Results{Cells: cells}).printGateSummary(w)
+	last := "2 cases. Gates: 2 PASS, 0 UNSURE, 1 FAIL, 1 not measured. Goals: 1 PASS, 0 UNSURE, 2 FAIL.\n"
 	if !strings.HasSuffix(out.String(), last) {
 		t.Errorf("printed %q, want %q at its end", out.String(), last)
 	}
 }
 
-// Of a cell whose runs are events, the worst run of each member is shown below the median.
+// Of a cell whose runs are events, the worst run of each member is shown next to the median.
 func TestWorstRunsShown(t *testing.T) {
 	cell := CellResult{
 		Family: "W13", Cell: "kill -9 of the leader", Op: "loss", Event: true,
 		Sluice: samples(workload.Gap, 20, 70, 30), Etcd: samples(workload.Gap, 1500, 1400, 3100),
 	}
 	var out bytes.Buffer
-	printCell(&out, cell)
+	printCell(term.NewWriter(&out), cell)
 	text := strings.Join(strings.Fields(out.String()), " ")
-	want := "write gap ms sluice 30.0 at most 70.0 etcd 1500 at most 3100 ratio"
+	want := "write gap ms 30.0 (max 70.0) 1500 (max 3100)"
 	if !strings.Contains(text, want) {
 		t.Errorf("printed %q, want %q in it", text, want)
 	}
@@ -68,11 +69,11 @@ func TestSkippedCell(t *testing.T) {
 		{Metric: workload.Rate, Limit: 1.2},
 	}}
 	var out bytes.Buffer
-	printCell(&out, cell)
+	printCell(term.NewWriter(&out), cell)
 	if !strings.Contains(out.String(), "skipped: no tracer") {
 		t.Errorf("printed %q", out.String())
 	}
-	if err := (&Results{Cells: []CellResult{cell}}).outcome(io.Discard); err != nil {
+	if err := (&Results{Cells: []CellResult{cell}}).failures(); err != nil {
 		t.Error(err)
 	}
 }

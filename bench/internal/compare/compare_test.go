@@ -1,4 +1,4 @@
-package main
+package compare
 
 import (
 	"bytes"
@@ -9,7 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/bench/internal/host"
 	"sluice/bench/internal/saved"
+	"sluice/bench/internal/term"
 	"sluice/bench/workload"
 	"sluice/runtime/longtest"
 
@@ -22,21 +24,25 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) { process.CleanUp(); os.Exit(code) }))
 }
 
+func testHost(out io.Writer) host.Host {
+	return host.Host{Bench: "bench", Stdout: out, Stderr: io.Discard, Program: process.Sluice}
+}
+
 // The quick form runs against Sluice alone: each cell makes the calls that it was asked for, and says so in
 // the tables and in the saved results.
 func TestCompareAlone(t *testing.T) {
 	longtest.Only(t)
 	const ops = 300
 	file := filepath.Join(t.TempDir(), "results.json")
-	o, err := parseCompare([]string{
-		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "300", "-duration", "1m", "-only", "w1,W4,W5,W9",
-		"-json", file, "-dir", t.TempDir(), "-mailbox-apply", "7",
+	o, err := parseCompare(testHost(io.Discard), "compare", []string{
+		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "300", "-duration", "1m", "-only", "w1,W4,get,W9",
+		"-json", file, "-dir", t.TempDir(), "-mailbox-apply", "7", "-details",
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	o.out, o.notes = &out, io.Discard
+	o.Stdout = &out
 	if err := runCompare(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}
@@ -165,10 +171,11 @@ func TestAgainst(t *testing.T) {
 		}
 	}
 	var out bytes.Buffer
-	printAgainst(&out, Results{Cells: []CellResult{cell("put", 50, 100), cell("gone", 1, 1)}},
+	printAgainst(term.NewWriter(&out), Results{Cells: []CellResult{cell("put", 50, 100), cell("gone", 1, 1)}},
 		Results{Cells: []CellResult{cell("put", 25, 110), cell("new", 1, 1)}})
 	text := strings.Join(strings.Fields(out.String()), " ")
-	want := "W2 put CPU us/op 50.0 25.0 -50.0 % 2.00 [2.00, 2.00] 4.40 [4.40, 4.40]"
+	want := "put: put metric before now change ratio before ratio now " +
+		"CPU us/op 50.0 25.0 -50.0 % 2.00 [2.00, 2.00] 4.40 [4.40, 4.40]"
 	if !strings.HasSuffix(text, want) {
 		t.Errorf("printed %q, want at its end %q", text, want)
 	}
@@ -187,26 +194,26 @@ func TestSavedByAnotherVersion(t *testing.T) {
 // Cells that fail are reported, and make the command fail.
 func TestOutcomeNamesFailures(t *testing.T) {
 	r := Results{Cells: []CellResult{{Family: "W2", Cell: "put", Error: "no space"}, {Family: "W5", Cell: "get"}}}
-	if err := r.outcome(io.Discard); err == nil || !strings.Contains(err.Error(), "W2 put: no space") {
+	if err := r.failures(); err == nil || !strings.Contains(err.Error(), "put: put: no space") {
 		t.Errorf("outcome %v", err)
 	}
 }
 
 func TestCommandLine(t *testing.T) {
 	for _, args := range [][]string{
-		{"measure"}, {"compare", "-only", "W99"}, {"compare", "-pairs", "-1"}, {"compare", "-trials", "-1"}, {"compare", "extra"},
-		{"stages", "-workload", "dance"}, {"-clients", "0"},
+		{"-only", "W99"}, {"-pairs", "-1"}, {"-trials", "-1"}, {"extra"},
 	} {
-		if run(args, io.Discard, io.Discard) != 1 {
+		if _, err := parseCompare(testHost(io.Discard), "compare", args); err == nil {
 			t.Errorf("%q was accepted", args)
 		}
 	}
-	o, err := parseCompare([]string{"-etcd-flags", "--a=1  --b=2", "-etcd-env", "GOGC=300"})
+	o, err := parseCompare(testHost(io.Discard), "compare",
+		[]string{"-etcd-flags", "--a=1  --b=2", "-etcd-env", "GOGC=300"})
 	if err != nil || len(o.etcdFlags) != 2 || o.etcdFlags[1] != "--b=2" || o.etcdEnv[0] != "GOGC=300" || o.pairs != 7 ||
 		o.settings.Trials != 20 {
 		t.Errorf("%+v, %v", o, err)
 	}
-	o, err = parseCompare([]string{"-quick"})
+	o, err = parseCompare(testHost(io.Discard), "compare", []string{"-quick"})
 	if err != nil || o.pairs != 2 || o.settings.Trials != 3 {
 		t.Errorf("quick: %+v, %v", o, err)
 	}
@@ -215,13 +222,12 @@ func TestCommandLine(t *testing.T) {
 // The floor serves both clients, alone and as a cluster, and does not leave out the writes that it is about.
 func TestCompareFloor(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "results.json")
-	o, err := parseCompare([]string{
+	o, err := parseCompare(testHost(io.Discard), "compare", []string{
 		"-floor", "-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "100", "-duration", "1m", "-json", file,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	o.out, o.notes = io.Discard, io.Discard
 	if err := runCompare(t.Context(), o); err != nil {
 		t.Fatal(err)
 	}

@@ -1,19 +1,22 @@
-package main
+package compare
 
 import (
 	"bytes"
 	"flag"
+	"io"
 	"slices"
 	"testing"
 )
 
 // Of what a check writes only its verdict is left, whatever was drawn over it.
 func TestCheckVerdict(t *testing.T) {
-	text := " 0 / 60 B\r 1 / 60 Booooooo  1.67%\r 60 / 60 Boooooo 100.00% 1 p/sPASS: Approximate system memory used : 71.09 MB.\n" +
+	text := " 0 / 60 B\r 1 / 60 Booooooo  1.67%\r 60 / 60 Boooooo 100.00% 1 p/s" +
+		"PASS: Approximate system memory used : 71.09 MB.\n" +
 		"Start data scale check for work load [10000 key-value pairs, 1024 bytes per key-value, 50 concurrent clients].\n" +
 		"PASS: Throughput is 150 writes/s\nPASS: Slowest request took 0.011s\n\nPASS\n"
 	want := []string{
-		"PASS: Approximate system memory used : 71.09 MB.", "PASS: Throughput is 150 writes/s", "PASS: Slowest request took 0.011s", "PASS",
+		"PASS: Approximate system memory used : 71.09 MB.", "PASS: Throughput is 150 writes/s",
+		"PASS: Slowest request took 0.011s", "PASS",
 	}
 	if got := checkVerdict(text); !slices.Equal(got, want) {
 		t.Errorf("%q", got)
@@ -22,11 +25,11 @@ func TestCheckVerdict(t *testing.T) {
 
 func TestCheckCommandLine(t *testing.T) {
 	for _, args := range [][]string{{"-perf", "huge"}, {"-perf", "", "-datascale", ""}, {"extra"}} {
-		if _, err := parseCheck(args); err == nil {
+		if _, err := parseCheck(testHost(io.Discard), args); err == nil {
 			t.Errorf("%q was accepted", args)
 		}
 	}
-	o, err := parseCheck([]string{"-perf", "s,l", "-datascale", ""})
+	o, err := parseCheck(testHost(io.Discard), []string{"-perf", "s,l", "-datascale", ""})
 	if err != nil || !slices.Equal(o.perf, []string{"s", "l"}) || len(o.data) != 0 {
 		t.Errorf("%+v, %v", o, err)
 	}
@@ -39,13 +42,9 @@ func TestEtcdctlCheck(t *testing.T) {
 	if *checkPerf == "" {
 		t.Skip("runs with -check-perf=s,m,l")
 	}
-	o, err := parseCheck([]string{"-perf", *checkPerf, "-datascale", "s", "-dir", t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
 	var out bytes.Buffer
-	o.out = &out
-	if err := runCheck(t.Context(), o); err != nil {
+	args := []string{"-perf", *checkPerf, "-datascale", "s", "-dir", t.TempDir()}
+	if err := Check(t.Context(), testHost(&out), args); err != nil {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 }

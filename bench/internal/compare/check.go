@@ -1,45 +1,46 @@
-package main
+package compare
 
 import (
 	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
 
 	"sluice/bench/internal/flags"
+	"sluice/bench/internal/host"
+	"sluice/bench/internal/term"
 	"sluice/bench/process"
 )
 
 // checkOptions are what the check command was asked for.
 type checkOptions struct {
+	host.Host
 	perf, data []string // loads
 	etcd       bool     // instead of Sluice
 	dir        string
 	extra      []string // flags of the daemon
-	out        io.Writer
 }
 
 // checkLoads are the loads that etcdctl check knows: a few clients to a thousand.
 var checkLoads = []string{"s", "m", "l", "xl"}
 
-const checkUsage = `Usage: bench check [flags]
+const checkUsage = `Usage: %s check [flags]
 
 Runs etcdctl check perf and etcdctl check datascale, each against a new member. The loads are s, m, l and xl.`
 
-func parseCheck(args []string) (checkOptions, error) {
-	o := checkOptions{out: os.Stdout}
-	f := flags.New("bench check", checkUsage)
+func parseCheck(h host.Host, args []string) (checkOptions, error) {
+	o := checkOptions{Host: h}
+	f := flags.New(h.Bench+" check", fmt.Sprintf(checkUsage, h.Bench))
 	perf := f.String("perf", "s,m,l", "`loads` for check perf, a minute each; empty skips it")
 	data := f.String("datascale", "s", "`loads` for check datascale; empty skips it")
 	f.BoolVar(&o.etcd, "etcd", false, "check etcd instead of Sluice")
 	f.StringVar(&o.dir, "dir", "", "create the member's temporary data directory in this `directory`")
 	extra := f.Member()
-	if err := f.Read(args, o.out); err != nil {
+	if err := f.Read(args, h.Stdout); err != nil {
 		return o, err
 	}
 	o.extra = extra()
@@ -49,37 +50,42 @@ func parseCheck(args []string) (checkOptions, error) {
 	o.perf, o.data = split(*perf), split(*data)
 	for _, load := range slices.Concat(o.perf, o.data) {
 		if !slices.Contains(checkLoads, load) {
-			return o, fmt.Errorf("unknown load %q: %s are known", load, strings.Join(checkLoads, ", "))
+			return o, fmt.Errorf("unknown load %q: choose from %s", load, strings.Join(checkLoads, ", "))
 		}
 	}
 	if len(o.perf)+len(o.data) == 0 {
-		return o, errors.New("nothing to check")
+		return o, errors.New("nothing to check: --perf and --datascale are both empty")
 	}
 	return o, nil
 }
 
-// runCheck runs the checks that come with etcd's own client against a fresh member each.
-func runCheck(ctx context.Context, o checkOptions) error {
-	tools, err := process.Oracle()
+// Check is the command that runs etcdctl's checks, each against a new member.
+func Check(ctx context.Context, h host.Host, args []string) error {
+	o, err := parseCheck(h, args)
+	if err != nil {
+		return err
+	}
+	tools, err := findEtcd(h)
 	if err != nil {
 		return err
 	}
 	program := tools.Etcd
 	if !o.etcd {
-		if program, err = sluice(); err != nil {
+		if program, err = h.Program(); err != nil {
 			return err
 		}
 	}
 	var failed []error
+	w := term.NewWriter(h.Stdout)
 	for _, c := range []struct {
 		what  string
 		loads []string
 	}{{"perf", o.perf}, {"datascale", o.data}} {
 		for _, load := range c.loads {
-			fmt.Fprintf(o.out, "etcdctl check %s --load=%s\n", c.what, load)
+			w.Linef("etcdctl check %s --load=%s", c.what, load)
 			verdict, err := checkOnce(ctx, o, program, tools.Etcdctl, c.what, load)
 			for _, line := range verdict {
-				fmt.Fprintf(o.out, "  %s\n", line)
+				w.Linef("  %s", line)
 			}
 			if err != nil {
 				failed = append(failed, fmt.Errorf("check %s, load %s: %w", c.what, load, err))
@@ -89,16 +95,16 @@ func runCheck(ctx context.Context, o checkOptions) error {
 			}
 		}
 	}
-	return errors.Join(failed...)
+	return errors.Join(append(failed, w.Err())...)
 }
 
 // checkOnce runs one check and returns what it said at its end. A check that fails says so by its exit code.
 func checkOnce(ctx context.Context, o checkOptions, program, etcdctl, what, load string) ([]string, error) {
 	dir, err := os.MkdirTemp(o.dir, "sluice-check-")
 	if err != nil {
-		return nil, fmt.Errorf("make a data directory: %w", err)
+		return nil, fmt.Errorf("create a data directory: %w", err)
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }() // the verdict matters more than a leftover directory
 	d, err := process.New(program, dir, o.extra...)
 	if err != nil {
 		return nil, err
@@ -118,7 +124,7 @@ func checkOnce(ctx context.Context, o checkOptions, program, etcdctl, what, load
 		return verdict, fmt.Errorf("etcdctl: %w", err)
 	}
 	if !slices.ContainsFunc(verdict, func(line string) bool { return strings.HasPrefix(line, "PASS") }) {
-		return verdict, errors.New("etcdctl said nothing of having passed")
+		return verdict, errors.New("etcdctl did not report PASS")
 	}
 	return verdict, nil
 }
