@@ -148,7 +148,14 @@ func buildSluice() (string, error) {
 	return path, build(Root(), path, "./server")
 }
 
+// ErrNoSource is returned when a program must be built, but Go or this module's source is missing.
+var ErrNoSource = errors.New("building needs Sluice's source and Go")
+
 func build(dir, out, pkg string, args ...string) error {
+	_, noGo := exec.LookPath("go")
+	if _, noDir := os.Stat(dir); noGo != nil || noDir != nil || !filepath.IsAbs(dir) { // relative after -trimpath
+		return fmt.Errorf("build %s: %w", pkg, ErrNoSource)
+	}
 	cmd := exec.Command("go", append(append([]string{"build", "-o", out}, args...), pkg)...)
 	cmd.Dir = dir
 	if text, err := cmd.CombinedOutput(); err != nil {
