@@ -212,6 +212,9 @@ func (r *Registry) prepare(changes []Change) ([]step, error) {
 
 // unknown names the settings that come nearest to a name that there is not.
 func (r *Registry) unknown(name string) string {
+	if s, ok := Lookup(name); ok && !s.Tunable {
+		return fmt.Sprintf("%s is not tunable; set --%s and restart the member", name, name)
+	}
 	var near []string
 	for _, e := range r.list {
 		if name != "" && (strings.Contains(e.name, name) || strings.Contains(name, e.name)) {

@@ -35,7 +35,7 @@ type Spec struct {
 
 	// NoEffect is the reason why the setting is accepted but ignored.
 	NoEffect string
-	// Requires names the boolean setting or feature gate without which this setting has no effect.
+	// Requires names the boolean setting, text setting or feature gate without which this setting has no effect.
 	Requires string
 }
 

@@ -25,7 +25,7 @@ var clusterSpecs = []Spec{
 		Help: "Token that gives clusters with the same initial members different IDs.",
 	},
 	{
-		Name: "heartbeat-interval", Type: Milliseconds, Default: "100", Field: "Heartbeat",
+		Name: "heartbeat-interval", Type: Milliseconds, Default: "100", Field: "Heartbeat", Min: "1",
 		Help: "Interval between the leader's heartbeats.",
 	},
 	{
@@ -75,76 +75,91 @@ var discoverySpecs = []Spec{
 	},
 	{
 		Name: "discovery-dial-timeout", Type: Duration, Default: "2s", Field: "Discovery.DialTimeout",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.dial-timeout"},
 		Help:     "Timeout for connecting to the discovery service.",
 	},
 	{
 		Name: "discovery-request-timeout", Type: Duration, Default: "5s", Field: "Discovery.RequestTimeout",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.request-timeout"},
 		Help:     "Timeout of a discovery request.",
 	},
 	{
 		Name: "discovery-keepalive-time", Type: Duration, Default: "2s", Field: "Discovery.KeepAliveTime",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.keepalive-time"},
 		Help:     "Interval between pings to the discovery service.",
 	},
 	{
 		Name: "discovery-keepalive-timeout", Type: Duration, Default: "6s", Field: "Discovery.KeepAliveTimeout",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.keepalive-timeout"},
 		Help:     "Timeout of a ping to the discovery service.",
 	},
 	{
 		Name: "discovery-insecure-transport", Type: Bool, Default: "true", Field: "Discovery.InsecureTransport",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.secure.insecure-transport"},
 		Help:     "Allow connecting to the discovery service without TLS.",
 	},
 	{
 		Name: "discovery-insecure-skip-tls-verify", Type: Bool, Field: "Discovery.InsecureSkipTLSVerify",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.secure.insecure-skip-tls-verify"},
 		Help:     "Do not verify the discovery service's certificate.",
 	},
 	{
 		Name: "discovery-cert", Type: Text, Field: "Discovery.CertFile",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.secure.cert"},
 		Help:     "Client certificate file for the discovery service.",
 	},
 	{
 		Name: "discovery-key", Type: Text, Field: "Discovery.KeyFile",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.secure.key"},
 		Help:     "Private key file for --discovery-cert.",
 	},
 	{
 		Name: "discovery-cacert", Type: Text, Field: "Discovery.CAFile",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.secure.cacert"},
 		Help:     "CA file for verifying the discovery service.",
 	},
 	{
 		Name: "discovery-server-name", Type: Text, Field: "Discovery.ServerName",
+		Requires: "discovery-token",
 		FileOnly: true, FileKeys: []string{"discovery-config.client.secure.server-name"},
 		Help: "Name expected in the discovery service's certificate. Empty means its host name.",
 	},
 	{
 		Name: "discovery-user", Type: Text, Field: "Discovery.User",
+		Requires: "discovery-token",
 		FileKeys: []string{"discovery-config.client.auth.username"},
 		Help:     "User name for the discovery service.",
 	},
 	{
 		Name: "discovery-password", Type: Text, Field: "Discovery.Password",
-		Secret: true, FileKeys: []string{"discovery-config.client.auth.password"},
+		Requires: "discovery-token",
+		Secret:   true, FileKeys: []string{"discovery-config.client.auth.password"},
 		Help: "Password for --discovery-user.",
 	},
 	{
 		Name: "discovery-auth-token", Type: Text, Field: "Discovery.AuthToken",
-		Secret: true, FileOnly: true, FileKeys: []string{"discovery-config.client.auth.token"},
+		Requires: "discovery-token",
+		Secret:   true, FileOnly: true, FileKeys: []string{"discovery-config.client.auth.token"},
 		Help: "Authentication token for the discovery service.",
 	},
 	{
 		Name: "discovery-max-request-bytes", Type: Bytes, Field: "Discovery.RequestBytesMax",
+		Requires: "discovery-token",
 		FileOnly: true, FileKeys: []string{"discovery-config.client.max-request-bytes"},
 		Help: "Maximum size of a discovery request. 0 uses the etcd client's limit.",
 	},
 	{
 		Name: "discovery-max-recv-bytes", Type: Bytes, Field: "Discovery.RecvBytesMax",
+		Requires: "discovery-token",
 		FileOnly: true, FileKeys: []string{"discovery-config.client.max-recv-bytes"},
 		Help: "Maximum size of a discovery response. 0 uses the etcd client's limit.",
 	},
@@ -158,6 +173,7 @@ var discoverySpecs = []Spec{
 	},
 	{
 		Name: "discovery-srv-name", Type: Text, Field: "DiscoverySRVName",
-		Help: "Suffix of the SRV service name.",
+		Requires: "discovery-srv",
+		Help:     "Suffix of the SRV service name.",
 	},
 }

@@ -169,6 +169,7 @@ func TestIneffectiveAndSuspiciousSettingsWarn(t *testing.T) {
 		{args: "--compact-hash-check-time=1s", want: "compact-hash-check-time"},
 		{args: "--client-cert-file=a --client-key-file=b", want: "client-cert-file client-key-file"},
 		{args: "--distributed-tracing-address=a:1", want: "distributed-tracing-address"},
+		{args: "--discovery-user=a --discovery-srv-name=b", want: "discovery-user discovery-srv-name"},
 		{args: "--peer-election-timeout=1", want: "peer-election-timeout"},
 		{args: "--metrics=full", want: "metrics"},
 		{args: "--mailbox-persist=1048577", want: "mailbox-persist"},
@@ -189,6 +190,10 @@ func TestRejectedValuesNameTheValidForm(t *testing.T) {
 	for _, c := range []struct{ args, file, want string }{
 		{args: "--batch-propose=0", want: "--batch-propose must be 1 to 1048576"},
 		{args: "--batch-persist-linger=51ms", want: "0s to 50ms"},
+		{args: "--tune=flight-bytes=1MB", want: "1.5MiB"},
+		{args: "--tune=mailbox-propose=0", want: "want 1 to 1048576"},
+		{args: "--tune=admission-shares=user", want: "admission-shares"},
+		{args: "--tune=quota-backend-bytes=1GiB", want: "set --quota-backend-bytes and restart"},
 		{file: "quota-backend-bytes: 8GB", want: "64KiB"},
 		{file: "trace-slow: 0.5", want: "100ms"},
 		{file: "heartbeat-interval: 1.5ms", want: "whole number of milliseconds"},

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 )
 
 // CheckFlag reports whether the daemon has a flag of this name and whether value fits its type and bounds. It does
@@ -22,18 +23,13 @@ func CheckFlag(name, value string) error {
 	if err := f.Value.Set(value); err != nil {
 		return fmt.Errorf("%s=%s: %w", name, value, explain(s, value, err))
 	}
-	for _, change := range c.StartupChanges() {
-		if tuned, _ := settings.Lookup(change.Name); !tuned.Tunable {
-			return fmt.Errorf("%q is not a tunable setting", change.Name)
-		}
-		if err := CheckFlag(change.Name, change.Value); err != nil {
-			return err
-		}
-	}
 	if !inTable {
 		return nil
 	}
-	return new(Outcome).checkSetting(c, s)
+	if err := new(Outcome).checkSetting(c, s); err != nil {
+		return err
+	}
+	return checkTune(c)
 }
 
 // checkTable checks every setting against its table entry.
@@ -42,6 +38,27 @@ func (o *Outcome) checkTable(c *Config) error {
 		if err := o.checkSetting(c, s); err != nil {
 			return err
 		}
+	}
+	return checkTune(c)
+}
+
+// checkTune applies the rules of a running member to --tune, so that a mistake is found before any file is written.
+func checkTune(c *Config) error {
+	registry := settings.New(settings.Config{})
+	for s := range settings.All() {
+		switch {
+		case s.Tunable && s.Type.Numeric():
+			registry.Add(settings.Bind(s.Name, func() int64 { return c.Number(s.Name) }, func(int64) {}))
+		case s.Tunable: // admission-shares is the only tunable text
+			registry.Add(settings.BindText(s.Name, func() string { return c.Text(s.Name) },
+				func(text string) (func(), error) {
+					_, err := shares.Parse(text)
+					return nil, err
+				}))
+		}
+	}
+	if err := registry.Check(c.StartupChanges()); err != nil {
+		return fmt.Errorf("--tune: %w", err)
 	}
 	return nil
 }
@@ -124,12 +141,16 @@ func (o *Outcome) noEffect(name, reason string) {
 	o.note(zap.WarnLevel, "setting has no effect", zap.String("setting", name), zap.String("reason", reason))
 }
 
-// enabled reports whether a boolean setting or a feature gate is on.
+// enabled reports whether a boolean setting or a feature gate is on, or a text setting is not empty.
 func (c *Config) enabled(name string) bool {
-	if _, ok := settings.Lookup(name); ok {
+	s, ok := settings.Lookup(name)
+	switch {
+	case !ok:
+		return c.FeatureGates.Enabled(name)
+	case s.Type == settings.Bool:
 		return c.Bool(name)
 	}
-	return c.FeatureGates.Enabled(name)
+	return c.Text(name) != ""
 }
 
 // requirement spells Spec.Requires as a flag.

@@ -105,10 +105,6 @@ func (d *Daemon) open(ctx context.Context) error {
 	if err := d.buildServices(ctx); err != nil {
 		return err
 	}
-	if err := d.settings.Check(d.tuned()); err != nil {
-		d.log.Error("failed to verify flags", zap.Error(err))
-		return fmt.Errorf("--tune: %w", err)
-	}
 	return d.listenAdmin(ctx)
 }
 
