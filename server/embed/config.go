@@ -134,7 +134,10 @@ func parseError(out config.Outcome) error {
 			}
 		}
 	}
-	line, _, _ := strings.Cut(out.Stderr, "\n")
+	line, rest, _ := strings.Cut(out.Stderr, "\n")
+	if hint, _, _ := strings.Cut(rest, "\n"); strings.HasPrefix(hint, "--") { // the flag's valid values
+		line += "; " + hint
+	}
 	return errors.New(strings.TrimPrefix(line, "panic: "))
 }
 

@@ -214,6 +214,7 @@ func TestInvalidConfigIsAnError(t *testing.T) {
 		"ClientURLs: URL scheme":    {DataDir: dir, ClientURLs: []string{"ftp://127.0.0.1:0"}},
 		"PeerURLs: URL address":     {DataDir: dir, PeerURLs: []string{"http://127.0.0.1"}},
 		"not defined: -nope":        flag("--nope"),
+		"1.5MiB":                    flag("--flight-bytes=1MB"),
 		"not a valid flag":          flag("word"),
 		"--heartbeat-interval":      flag("--heartbeat-interval=0"),
 		"do not start a member":     flag("--help"),
