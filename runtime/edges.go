@@ -16,14 +16,15 @@ type Edge struct {
 	Reserved bool
 }
 
-// Edges returns the edges of every stage and worker, from the table that Start runs. The main ones are:
+// Edges returns the edges of every stage and worker, as declared in the table that Start runs. The tests fail on a
+// blocking send that is not declared. The main edges are:
 //
-//	                                        peer ◀──▶ the other members
+//	                                     network ◀──▶ the other members
 //	                                        │  ▲
 //	                                        ▼  │
 //	rpc ──requests──▶ propose ──batches──▶ replicate ══credits══▶ persist
 //	                     ▲                     │  ▲ ◀──reserved acks──┘
-//	                     │ cells               │  └─────reserved acks─┐
+//	                     │                     │  └─────reserved acks─┐
 //	                     │                     ╚═══credits══▶ apply ──┤
 //	                     └────────────results──────────────────┘     ├──▶ watch ──▶ streams
 //	                                                                  ├──▶ expire
