@@ -64,19 +64,26 @@ type Mailbox[T any] struct {
 	closed   bool
 	waiters  []*waiter
 	taken    int64 // when Receive gave out the batch that its caller still works on; 0: it waits
+	left     int   // messages at the end of the queue that came by Leave since the last Send or Nudge
 	meter    Stats
+
+	atCapacity, atBytesMax, atBatchMax gateMeter
 }
 
 type item[T any] struct {
 	msg  T
 	size int64
-	at   int64
+	at   int64 // since when somebody waits for it, or unawaited
 }
+
+// unawaited marks a message that came by Leave and was not followed by a Nudge.
+const unawaited = -1
 
 type waiter struct {
 	granted chan struct{} // closed under mu when room was reserved or the mailbox closed
 	size    int64
-	ok      bool // room was reserved; read after granted
+	gate    *gateMeter // the limit that it waits at
+	ok      bool       // room was reserved; read after granted
 	closed  bool
 }
 
@@ -92,13 +99,18 @@ type Stats struct {
 	Received    uint64              // messages handed to the receiver
 	Batches     uint64              // non-empty Receives
 	Rejected    uint64              // refused or dropped messages, replaced ones for Latest
+	Replaced    uint64              // the part of Rejected that a newer message superseded (Latest)
 	Waited      uint64              // sends that had to wait for room
-	WaitTotal   time.Duration       // time that received messages spent waiting in the mailbox
+	WaitTotal   time.Duration       // time that received messages spent waiting in the mailbox; see Leave
 	WaitBuckets [WaitBuckets]uint64 // received messages by wait: bucket i counts waits below 1us<<i, the last all others
-	Oldest      time.Duration       // how long the message in front has waited; 0 when none waits
+	Oldest      time.Duration       // the longest wait of a queued message; 0 when none waits
 	// InHand is how long the receiver has been at what Receive gave it last: a stage that is stuck shows here,
 	// before any histogram has it. 0 while it waits in Receive, and for one that uses TryReceive alone.
 	InHand time.Duration
+
+	AtCapacity GateStats // senders that wait because Capacity is reached
+	AtBytesMax GateStats // senders that wait because BytesMax is reached
+	AtBatchMax GateStats // messages that a Receive left behind because of the batch limit
 }
 
 // WaitBuckets is the number of wait-time buckets of Stats: 1us, 2us ... about 17 minutes, and the rest.
@@ -135,16 +147,36 @@ func (m *Mailbox[T]) Receiver() Receiver[T] { return Receiver[T]{m} }
 // Send hands msg over. With Wait it returns when there was room, ctx.Err() when ctx ended first;
 // ErrFull with Refuse and no room; nil with Drop and Latest. ErrClosed after Close.
 func (s Sender[T]) Send(ctx context.Context, msg T) error {
-	err := s.Leave(ctx, msg)
-	if err == nil {
+	return s.send(ctx, msg, delivery{wake: true})
+}
+
+// TrySend is Send that returns ErrFull instead of applying the policy. It counts no rejection, so it suits a sender
+// that has another way to deliver the message.
+func (s Sender[T]) TrySend(msg T) error {
+	return Sender[T]{s.m, Refuse}.send(context.Background(), msg, delivery{wake: true, tentative: true})
+}
+
+// Leave is Send for what the receiver need not look at yet: it finds the message when something else wakes it,
+// at the latest when the mailbox is half full. Nudge wakes it after all.
+//
+// Nobody waits for such a message, so its time in the mailbox is not measured, unless and until Nudge is called.
+func (s Sender[T]) Leave(ctx context.Context, msg T) error { return s.send(ctx, msg, delivery{}) }
+
+// delivery distinguishes Send, TrySend and Leave.
+type delivery struct {
+	wake      bool // somebody waits for the message
+	tentative bool // a full mailbox is no rejection
+}
+
+func (s Sender[T]) send(ctx context.Context, msg T, d delivery) error {
+	err := s.enqueue(ctx, msg, d)
+	if err == nil && d.wake {
 		s.m.signal()
 	}
 	return err
 }
 
-// Leave is Send for what the receiver need not look at yet: it finds the message when something else wakes it,
-// at the latest when the mailbox is half full. Nudge wakes it after all.
-func (s Sender[T]) Leave(ctx context.Context, msg T) error {
+func (s Sender[T]) enqueue(ctx context.Context, msg T, d delivery) error {
 	s.observe(ctx)
 	m := s.m
 	var size int64
@@ -159,19 +191,27 @@ func (s Sender[T]) Leave(ctx context.Context, msg T) error {
 	if s.full == Latest && m.n > 0 {
 		last := &m.ring[(m.head+m.n-1)%len(m.ring)]
 		m.bytes += size - last.size
-		*last = item[T]{msg, size, m.now()}
+		*last = item[T]{msg, size, unawaited}
+		if d.wake {
+			last.at, m.left = m.now(), 0
+		} else {
+			m.left = max(m.left, 1)
+		}
 		m.meter.Rejected++
+		m.meter.Replaced++
 		m.mu.Unlock()
 		return nil
 	}
 	if len(m.waiters) == 0 && m.room(size) {
-		m.push(msg, size)
+		m.push(msg, size, d.wake)
 		m.mu.Unlock()
 		return nil
 	}
 	switch s.full {
 	case Refuse:
-		m.meter.Rejected++
+		if !d.tentative {
+			m.meter.Rejected++
+		}
 		m.mu.Unlock()
 		return ErrFull
 	case Drop:
@@ -179,10 +219,7 @@ func (s Sender[T]) Leave(ctx context.Context, msg T) error {
 		m.mu.Unlock()
 		return nil
 	}
-	w := &waiter{granted: make(chan struct{}), size: size}
-	m.waiters = append(m.waiters, w)
-	m.meter.Waited++
-	m.signal() // for what was left
+	w := m.addWaiter(size)
 	m.mu.Unlock()
 	if err := m.await(ctx, w); err != nil {
 		return err
@@ -190,9 +227,35 @@ func (s Sender[T]) Leave(ctx context.Context, msg T) error {
 	m.mu.Lock()
 	m.granted--
 	m.bytes -= size
-	m.push(msg, size)
+	m.push(msg, size, d.wake)
 	m.mu.Unlock()
 	return nil
+}
+
+// addWaiter queues a sender that found no room, and wakes the receiver for the messages that came by Leave.
+func (m *Mailbox[T]) addWaiter(size int64) *waiter {
+	w := &waiter{granted: make(chan struct{}), size: size, gate: &m.atBytesMax}
+	if m.n+m.granted+m.slots >= m.capacity {
+		w.gate = &m.atCapacity
+	}
+	w.gate.add(1, m.now())
+	m.waiters = append(m.waiters, w)
+	m.meter.Waited++
+	m.startWaits()
+	m.signal()
+	return w
+}
+
+// startWaits starts measuring the waits of the messages that came by Leave.
+func (m *Mailbox[T]) startWaits() {
+	if m.left == 0 {
+		return
+	}
+	now := m.now()
+	for i := m.n - m.left; i < m.n; i++ {
+		m.ring[(m.head+i)%len(m.ring)].at = now
+	}
+	m.left = 0
 }
 
 // ObserveBlocking arranges for fn to be called before every send or reservation with the policy Wait, whether or not
@@ -206,7 +269,12 @@ func (s Sender[T]) observe(ctx context.Context) {
 }
 
 // Nudge makes the receiver look at what was left.
-func (s Sender[T]) Nudge() { s.m.signal() }
+func (s Sender[T]) Nudge() {
+	s.m.mu.Lock()
+	s.m.startWaits()
+	s.m.mu.Unlock()
+	s.m.signal()
+}
 
 // await blocks until w was granted room (nil), the mailbox closed, or ctx ended.
 func (m *Mailbox[T]) await(ctx context.Context, w *waiter) error {
@@ -226,6 +294,7 @@ func (m *Mailbox[T]) await(ctx context.Context, w *waiter) error {
 			for i, x := range m.waiters {
 				if x == w {
 					m.waiters = append(m.waiters[:i], m.waiters[i+1:]...)
+					w.gate.add(-1, m.now())
 					break
 				}
 			}
@@ -263,10 +332,7 @@ func (s Sender[T]) Reserve(ctx context.Context) (Slot[T], error) {
 		m.mu.Unlock()
 		return Slot[T]{}, ErrFull
 	}
-	w := &waiter{granted: make(chan struct{})}
-	m.waiters = append(m.waiters, w)
-	m.meter.Waited++
-	m.signal()
+	w := m.addWaiter(0)
 	m.mu.Unlock()
 	if err := m.await(ctx, w); err != nil {
 		return Slot[T]{}, err
@@ -291,7 +357,7 @@ func (s Slot[T]) Put(msg T) error {
 	if m.size != nil {
 		size = int64(m.size(msg))
 	}
-	m.push(msg, size)
+	m.push(msg, size, true)
 	m.signal()
 	return nil
 }
@@ -311,7 +377,7 @@ func (m *Mailbox[T]) room(size int64) bool {
 	return m.bytesMax == 0 || m.bytes+size <= m.bytesMax || m.n+m.granted == 0
 }
 
-func (m *Mailbox[T]) push(msg T, size int64) {
+func (m *Mailbox[T]) push(msg T, size int64, awaited bool) {
 	if m.n == len(m.ring) {
 		grown := make([]item[T], max(8, 2*len(m.ring)))
 		for i := range m.n {
@@ -319,7 +385,11 @@ func (m *Mailbox[T]) push(msg T, size int64) {
 		}
 		m.ring, m.head = grown, 0
 	}
-	m.ring[(m.head+m.n)%len(m.ring)] = item[T]{msg, size, m.now()}
+	at := int64(unawaited)
+	if m.left++; awaited {
+		at, m.left = m.now(), 0
+	}
+	m.ring[(m.head+m.n)%len(m.ring)] = item[T]{msg, size, at}
 	m.n++
 	m.bytes += size
 	m.meter.Enqueued++
@@ -344,6 +414,7 @@ func (m *Mailbox[T]) grant() {
 		m.granted++
 		m.bytes += w.size
 		w.ok = true
+		w.gate.add(-1, m.now())
 		close(w.granted)
 	}
 }
@@ -402,13 +473,17 @@ func (r Receiver[T]) take(dst []T, waits bool) ([]T, error) {
 		it := &m.ring[m.head]
 		dst = append(dst, it.msg)
 		m.bytes -= it.size
-		wait := now - it.at
-		m.meter.WaitTotal += time.Duration(wait)
-		m.meter.WaitBuckets[bucket(wait)]++
+		if it.at != unawaited {
+			wait := now - it.at
+			m.meter.WaitTotal += time.Duration(wait)
+			m.meter.WaitBuckets[bucket(wait)]++
+		}
 		*it = item[T]{}
 		m.head = (m.head + 1) % len(m.ring)
 	}
 	m.n -= take
+	m.left = min(m.left, m.n)
+	m.atBatchMax.set(m.n-m.left, now)
 	m.meter.Received += uint64(take)
 	m.meter.Batches++
 	if waits {
@@ -451,6 +526,7 @@ func (m *Mailbox[T]) Close() {
 	m.closed = true
 	for _, w := range m.waiters {
 		w.closed = true
+		w.gate.add(-1, m.now())
 		close(w.granted)
 	}
 	m.waiters = nil
@@ -487,18 +563,26 @@ func (m *Mailbox[T]) Limits() (messages int, bytesMax int64) {
 	return m.capacity, m.bytesMax
 }
 
+// Backlog returns the number of queued messages plus the number of senders that wait for room.
+func (m *Mailbox[T]) Backlog() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.n + m.granted + len(m.waiters)
+}
+
 // Stats reads the meters.
 func (m *Mailbox[T]) Stats() Stats {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	s := m.meter
 	s.Name, s.Capacity, s.BytesMax, s.Depth, s.Bytes = m.name, m.capacity, m.bytesMax, m.n, m.bytes
-	if m.n == 0 && m.taken == 0 {
-		return s
-	}
 	now := m.now()
-	if m.n > 0 {
-		s.Oldest = time.Duration(now - m.ring[m.head].at)
+	s.AtCapacity, s.AtBytesMax, s.AtBatchMax = m.atCapacity.read(now), m.atBytesMax.read(now), m.atBatchMax.read(now)
+	for i := range m.n - m.left {
+		if at := m.ring[(m.head+i)%len(m.ring)].at; at != unawaited {
+			s.Oldest = time.Duration(now - at)
+			break
+		}
 	}
 	if m.taken != 0 {
 		s.InHand = time.Duration(now - m.taken)

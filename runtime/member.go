@@ -137,6 +137,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Metrics.SetFlow(m.mailboxes, m.meters.all())
 	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
 	m.cfg.Settings.Add(m.settings()...)
+	m.meterGates()
 	m.setLive()
 	m.cfg.Tracer.Settle(m.home())
 	return m, nil
@@ -264,7 +265,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost,
-		Awaited: edges.awaited,
+		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions,
 	})
 	return err
 }

@@ -72,6 +72,14 @@ func (c *core) revocations(now int64, fresh bool, ids []int64) []int64 {
 	return ids
 }
 
+// rateLimited returns the number of expired leases that wait because the revocation rate is used up.
+func (c *core) rateLimited() int {
+	if !c.leading || c.credit*c.revokeRate >= second {
+		return 0
+	}
+	return len(c.due)
+}
+
 // sent says that the first n of the last revocations have left.
 func (c *core) sent(now int64, n int) {
 	for i, l := range c.due[:n] {

@@ -69,6 +69,8 @@ const (
 // Stage is the expire stage. Changes is apply's way in, Renew, TimeToLive and Leases are the lease RPCs'.
 // Runtime runs Run and the Confirmer, and calls Tick.
 type Stage struct {
+	atRate mailbox.Gate // published by Run
+
 	// Fixed at New.
 	cfg       Config
 	confirmer *Confirmer
@@ -131,6 +133,11 @@ func (s *Stage) Tick() {
 // SetRevokeRate changes how many leases are revoked in a second, at least 1. It may wait for room.
 func (s *Stage) SetRevokeRate(ctx context.Context, perSecond int) error {
 	return s.cfg.Self.Send(ctx, rateMsg{int64(max(perSecond, 1))})
+}
+
+// MeterGates calls register for the revocation rate, at which expired leases wait.
+func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
+	register("revoke-rate", s.atRate.Stats)
 }
 
 // Renew gives a lease its whole TTL again and returns it in seconds. ErrNotFound: it does not exist, or has
@@ -265,6 +272,7 @@ func (s *Stage) publish(now int64) {
 		s.cfg.Metrics.Expired.Add(float64(out.expired))
 	}
 	s.cfg.Metrics.Due.Set(float64(s.core.overdue))
+	s.atRate.Set(s.core.rateLimited())
 	for _, l := range out.departed {
 		id := uint64(l.id)
 		s.cfg.Trail.Record(tracing.Stamp{Term: s.core.term, First: id, Last: id, In: l.expiry, Out: now, Count: 1})

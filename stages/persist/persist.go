@@ -68,6 +68,14 @@ type Stage struct {
 	batchBytes atomic.Int64
 	// Published: in nanoseconds. SetLinger writes it, Run reads it.
 	lingerMax atomic.Int64
+	// Published: entries that wait because of SetLinger and SetBatchBytes. Run writes them.
+	atLinger, atBatchBytes mailbox.Gate
+}
+
+// MeterGates calls register for each limit of this stage that can make entries wait.
+func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
+	register("batch-persist-linger", s.atLinger.Stats)
+	register("batch-persist-bytes", s.atBatchBytes.Stats)
 }
 
 // spent is the time that the disk has taken.
@@ -152,7 +160,9 @@ func (s *Stage) receive(ctx context.Context) ([]Message, error) {
 	}
 	limit, cancel := context.WithTimeout(ctx, left)
 	defer cancel()
+	defer s.atLinger.Set(0)
 	for err == nil && entriesOf(batch)-early < want {
+		s.atLinger.Set(entriesOf(batch))
 		batch, err = s.In.Receive(limit, batch) // if it is closed, the next call tells so again
 	}
 	s.linger.gave(entriesOf(batch)-early, want)

@@ -9,6 +9,7 @@ func (s *Stage) Step(batch []Message) error {
 	for i, m := range batch {
 		s.core.merge(&s.plan, m)
 		if i == len(batch)-1 || int64(s.plan.bytes) >= s.batchBytes.Load() {
+			s.atBatchBytes.Set(entriesOf(batch[i+1:]))
 			if err := s.execute(in, len(batch)); err != nil {
 				return err
 			}

@@ -35,6 +35,8 @@ func (s *Stage) acquireSlot(ctx context.Context, c *cell) error {
 		return nil
 	default:
 	}
+	s.gates.slots.Add(1)
+	defer s.gates.slots.Add(-1)
 	select {
 	case s.slots <- struct{}{}:
 		return nil
@@ -93,7 +95,7 @@ func (s *Stage) submit(ctx context.Context, c *cell, req request, lane Lane, tri
 // enqueue puts req into its lane. If the lane is full it waits for room, and returns a context error once ctx has
 // ended or the request has an outcome. The deadline therefore needs no timer.
 func (s *Stage) enqueue(ctx context.Context, req request, lane Lane) error {
-	err := s.lanes[lane].Sender(mailbox.Refuse).Send(ctx, req)
+	err := s.lanes[lane].Sender(mailbox.Refuse).TrySend(req)
 	if !errors.Is(err, mailbox.ErrFull) {
 		return err
 	}

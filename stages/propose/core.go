@@ -57,6 +57,7 @@ type core struct {
 	clientBytes int64
 	aloft       int64  // bytes handed over that have no outcome yet
 	held        int64  // the client lane waits until fewer bytes than this are; 0: it does not wait
+	stopped     hold   // the limit that ended the last batch of the client lane
 	last        string // whose request of the client lane went last
 	ending      bool   // it waits for nothing more: the stage is being closed
 
@@ -194,14 +195,15 @@ func (c *core) until(r *request) int64 {
 // request is still waited for, and that it leaves now. All requests of a batch have the same term.
 func (c *core) next(l Lane, hand func(request) bool) (entries []*raftpb.Entry, bytes int64, term uint64) {
 	c.held = 0
+	stopped := notHeld
 	for c.waiting(l) > 0 && c.open(l) {
 		front := c.front(l)
 		n := int64(front.bytes())
-		if len(entries) > 0 && (bytes+n > c.limits.BatchBytes || len(entries) >= c.limits.BatchCount || front.term != term) {
+		if stopped = c.batchLimit(len(entries), bytes+n); stopped != notHeld || len(entries) > 0 && front.term != term {
 			break
 		}
 		if l == Client && c.crowded(bytes, front) {
-			c.held = c.until(front)
+			c.held, stopped = c.until(front), heldByFlight
 			break
 		}
 		r := c.take(l)
@@ -215,7 +217,21 @@ func (c *core) next(l Lane, hand func(request) bool) (entries []*raftpb.Entry, b
 		entries = append(entries, r.entry)
 		bytes += n
 	}
+	if l == Client {
+		c.stopped = stopped
+	}
 	return entries, bytes, term
+}
+
+// batchLimit returns the limit that keeps one more request out of a batch of count requests. bytes includes it.
+func (c *core) batchLimit(count int, bytes int64) hold {
+	switch {
+	case count >= c.limits.BatchCount:
+		return heldByBatchCount
+	case count > 0 && bytes > c.limits.BatchBytes:
+		return heldByBatchBytes
+	}
+	return notHeld
 }
 
 func (c *core) leadsIn(term uint64) bool { return c.standing.Leading && c.standing.Term == term }

@@ -53,6 +53,7 @@ type Stage struct {
 	confID  atomic.Uint64           // ID of the newest proposed conf change, for apply and replicate
 	outlook atomic.Pointer[outlook] // for callers
 	inTurn  inTurn
+	gates   gateMeters
 
 	// Published to the loop.
 	levels  levels

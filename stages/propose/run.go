@@ -61,6 +61,7 @@ func (s *Stage) loop(ctx context.Context) error {
 func (s *Stage) turn(ctx context.Context) (done bool, err error) {
 	for {
 		if err := s.receive(); err != nil || !s.forwarder.ready() {
+			s.meterGates()
 			return false, err
 		}
 		s.core.ending = s.levels.closing.Load() // before the lanes are read: if it is set, they are closed
@@ -69,6 +70,7 @@ func (s *Stage) turn(ctx context.Context) (done bool, err error) {
 			return false, err
 		}
 		s.inTurn.set(&s.core)
+		s.meterGates()
 		if !s.next.empty() {
 			s.forwarder.send(ctx, s.next)
 			s.next = output{}

@@ -67,6 +67,7 @@ type Stage struct {
 	ackTimes map[uint64]tracing.Observer // by follower, as Metrics.Acked gave them
 
 	published published
+	gates     gateMeters
 	relaxed   atomic.Bool // Run sets, Applied reads: see core.relaxed
 }
 
@@ -398,7 +399,9 @@ func (s *Stage) turnTick() int {
 	ticked, _ := s.ticks.Receiver().TryReceive(s.ticked[:0])
 	if len(ticked) > 0 {
 		s.core.tick(s.clock(), int64(s.cfg.Tick))
-		s.published.status.Store(new(s.core.node.Status()))
+		status := s.core.node.Status()
+		s.published.status.Store(&status)
+		s.gates.window.Set(pausedFollowers(&status))
 	}
 	s.ticked = ticked
 	return len(ticked)
@@ -519,6 +522,7 @@ func (s *Stage) deliver(o *output) error {
 
 // meter brings the gauges and counters up to date.
 func (s *Stage) meter(o *output) {
+	s.gates.set(s.core)
 	l := s.core.log
 	if b := l.unapplied; b != s.backlog {
 		s.backlog = b

@@ -12,6 +12,28 @@ import (
 // stages pay nothing for it.
 type flow struct {
 	parts atomic.Pointer[flowParts] // written by SetFlow; read at a scrape
+
+	settings atomic.Pointer[func(string) []Setting] // written by SetMailboxSettings; read at a scrape
+}
+
+// Setting is the current value of a numeric setting.
+type Setting struct {
+	Name  string
+	Value int64
+	Text  string // as sluice tune prints it
+}
+
+// SetMailboxSettings registers the source of sluice_mailbox_setting. of must be safe for concurrent use.
+func (m *Metrics) SetMailboxSettings(of func(mailbox string) []Setting) { m.flow.settings.Store(&of) }
+
+// MailboxSettings returns the settings that size a mailbox. A mailbox of fixed size has none.
+func (m *Metrics) MailboxSettings(mailbox string) []Setting { return m.flow.settingsOf(mailbox) }
+
+func (f *flow) settingsOf(mailbox string) []Setting {
+	if of := f.settings.Load(); of != nil {
+		return (*of)(mailbox)
+	}
+	return nil
 }
 
 type flowParts struct {
@@ -62,8 +84,10 @@ func mailboxFamilies() []flowFamily {
 			func(s mailbox.Stats) float64 { return count(s.Received) }),
 		family("batches_total", "Batches handed to the receiver.", counter,
 			func(s mailbox.Stats) float64 { return count(s.Batches) }),
-		family("rejected_total", "Messages refused, dropped or replaced.", counter,
-			func(s mailbox.Stats) float64 { return count(s.Rejected) }),
+		family("rejected_total", "Messages refused or dropped because the mailbox was full.", counter,
+			func(s mailbox.Stats) float64 { return count(s.Rejected - s.Replaced) }),
+		family("replaced_total", "Ticks and wake-ups superseded by a newer one.", counter,
+			func(s mailbox.Stats) float64 { return count(s.Replaced) }),
 		family("blocked_sends_total", "Sends that had to wait for room.", counter,
 			func(s mailbox.Stats) float64 { return count(s.Waited) }),
 	}
@@ -72,7 +96,10 @@ func mailboxFamilies() []flowFamily {
 var (
 	families    = mailboxFamilies() // never changes
 	mailboxWait = prometheus.NewDesc("sluice_mailbox_wait_seconds",
-		"Time that received messages waited in the mailbox.", []string{"mailbox"}, nil)
+		"Time that received messages waited in the mailbox, unless nothing was waiting for them.",
+		[]string{"mailbox"}, nil)
+	mailboxSetting = prometheus.NewDesc("sluice_mailbox_setting",
+		"Value of each setting that sizes the mailbox.", []string{"mailbox", "setting"}, nil)
 	stageService = prometheus.NewDesc("sluice_stage_service_seconds",
 		"Time that a stage worked on a batch.", []string{"stage"}, nil)
 	stageBatch = prometheus.NewDesc("sluice_stage_batch_size",
@@ -91,6 +118,7 @@ func (f *flow) Describe(out chan<- *prometheus.Desc) {
 		out <- fam.desc
 	}
 	out <- mailboxWait
+	out <- mailboxSetting
 	out <- stageService
 	out <- stageBatch
 	out <- stageBytes
@@ -110,6 +138,9 @@ func (f *flow) Collect(out chan<- prometheus.Metric) {
 			out <- prometheus.MustNewConstMetric(fam.desc, fam.kind, fam.value(s), s.Name)
 		}
 		out <- durations(mailboxWait, s.WaitBuckets[:], s.WaitTotal.Seconds(), s.Name)
+		for _, v := range f.settingsOf(s.Name) {
+			out <- prometheus.MustNewConstMetric(mailboxSetting, prometheus.GaugeValue, float64(v.Value), s.Name, v.Name)
+		}
 	}
 	for _, st := range p.stages {
 		r := st.Read()

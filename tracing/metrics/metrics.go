@@ -15,6 +15,7 @@ type Metrics struct {
 	live     atomic.Pointer[Live] // written by SetLive; read at a scrape
 	flow     flow
 	turns    turnsFlow
+	gates    gates
 	rpc      rpcVectors
 	requests *requests
 
@@ -134,7 +135,7 @@ func New(extensive bool) *Metrics {
 	b.unused()
 	m.rpc, m.requests = newRPCVectors(b, extensive), newRequests()
 	m.registry.MustRegister(
-		&m.flow, &m.turns, m.requests,
+		&m.flow, &m.turns, &m.gates, m.requests,
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)

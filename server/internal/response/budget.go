@@ -37,6 +37,7 @@ const (
 type Budget struct {
 	stall time.Duration
 	now   func() time.Time
+	gate  mailbox.Gate
 
 	mu      sync.Mutex // guards the fields below; taken by handlers, transport writers and Run
 	max     int64
@@ -80,6 +81,8 @@ func (b *Budget) Acquire(ctx context.Context, r Requester, n int64, pool mem.Buf
 	b.waiting.Push(r.Name, cmp.Or(r.Weight, mailbox.WeightOne), n, w)
 	b.admit() // fair queuing may put it first
 	b.mu.Unlock()
+	b.gate.Add(1)
+	defer b.gate.Add(-1)
 	select {
 	case <-w.ready:
 		return b.grant(r.Caller, w.bytes, pool), nil
@@ -113,6 +116,9 @@ func (b *Budget) Queue() tracing.Turns {
 	w := b.waiting
 	return tracing.Turns{Waiting: int64(w.Len()), Bytes: w.Cost(), Clients: int64(w.Busy())}
 }
+
+// GateStats measures the waits for the budget.
+func (b *Budget) GateStats() mailbox.GateStats { return b.gate.Stats() }
 
 // Usage returns the free bytes and the numbers of waiting and admitted responses.
 func (b *Budget) Usage() (free int64, waiting, grants int) {

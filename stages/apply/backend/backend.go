@@ -65,6 +65,7 @@ type Backend struct {
 	seals        *mailbox.Mailbox[*buffer] // sealed buffers; never more than sealedMax
 	promiseAfter time.Duration             // a commit that takes longer may wait for a remap
 	slots        chan struct{}             // a token for each sealed buffer that is not in the file, or is held back
+	atSlots      mailbox.Gate              // apply, while it waits for one of the slots
 	wanted       chan struct{}             // capacity 1
 	jobs         chan *defragment          // unbuffered: one runs, the others wait
 	closing      chan *file                // unbuffered: replaced files without a hold
@@ -205,8 +206,14 @@ func (b *Backend) Seal(ctx context.Context, s Seal) error {
 	return b.because(err)
 }
 
+// MeterGates calls register for the limit on sealed buffers, at which apply waits for the database writer.
+func (b *Backend) MeterGates(register func(name string, read func() mailbox.GateStats)) {
+	register("sealed-buffers", b.atSlots.Stats)
+}
+
 // takeSlot waits for a place among the sealed buffers.
 func (b *Backend) takeSlot(ctx context.Context) error {
+	defer b.atSlots.Set(0)
 	for {
 		changed := b.change()
 		select {
@@ -220,6 +227,7 @@ func (b *Backend) takeSlot(ctx context.Context) error {
 		if b.stale() {
 			return ErrStale
 		}
+		b.atSlots.Set(1)
 		select {
 		case b.slots <- struct{}{}:
 			return nil

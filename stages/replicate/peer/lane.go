@@ -54,19 +54,21 @@ func (l *lane) send(msgs []*raftpb.Message) (ok bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	err := l.box.Sender(mailbox.Refuse).Send(context.Background(), b) // Refuse never waits
-	switch {
-	case err == nil:
-		l.last = b
-		return true
-	case !errors.Is(err, mailbox.ErrFull) || !l.joins || l.last == nil:
-		return false
-	case len(l.last.msgs)+len(msgs) > joinedMax || l.last.bytes+b.bytes > joinedBytes:
-		return false
+	box := l.box.Sender(mailbox.Refuse)
+	var err error
+	if l.joins && l.last != nil && len(l.last.msgs)+len(msgs) <= joinedMax && l.last.bytes+b.bytes <= joinedBytes {
+		if err = box.TrySend(b); errors.Is(err, mailbox.ErrFull) { // a batch that joins is not rejected
+			l.last.msgs = append(l.last.msgs, msgs...)
+			l.last.bytes += b.bytes
+			return true
+		}
+	} else {
+		err = box.Send(context.Background(), b) // Refuse never waits
 	}
-	l.last.msgs = append(l.last.msgs, msgs...)
-	l.last.bytes += b.bytes
-	return true
+	if err == nil {
+		l.last = b
+	}
+	return err == nil
 }
 
 // take appends the messages of all batches that wait to dst, in order.

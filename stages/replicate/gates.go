@@ -1,0 +1,58 @@
+package replicate
+
+import (
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+
+	"sluice/mailbox"
+)
+
+// gateMeters measure the limits that make entries wait in this stage. Run writes them.
+type gateMeters struct {
+	persist    mailbox.Gate // entries without a credit for persist
+	apply      mailbox.Gate // entries without a credit for apply
+	membership mailbox.Gate // committed entries behind a membership change whose commit index is not durable yet
+	held       mailbox.Gate // proposals that raft does not take while leadership moves
+	window     mailbox.Gate // followers with the maximum of unacknowledged appends, sampled at each tick
+}
+
+// MeterGates calls register for each limit of this stage that can make entries wait, apart from its mailboxes.
+func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
+	register("mailbox-persist", s.gates.persist.Stats)
+	register("mailbox-apply", s.gates.apply.Stats)
+	register("membership-sync", s.gates.membership.Stats)
+	register("leader-change", s.gates.held.Stats)
+	register("follower-window", s.gates.window.Stats)
+}
+
+// set records what is left waiting at the end of a turn.
+func (g *gateMeters) set(c *core) {
+	var appends, work, held int
+	for i := range c.appends {
+		appends += len(c.appends[i].Entries)
+	}
+	for i := range c.work {
+		work += len(c.work[i].batch.Entries)
+	}
+	for i := range c.held {
+		held += len(c.held[i].entries)
+	}
+	g.persist.Set(appends)
+	g.held.Set(held)
+	if c.credits.apply > 0 {
+		g.apply.Set(0)
+		g.membership.Set(work)
+	} else {
+		g.apply.Set(work)
+		g.membership.Set(0)
+	}
+}
+
+func pausedFollowers(status *raft.Status) (n int) {
+	for _, p := range status.Progress {
+		if p.State == tracker.StateReplicate && p.IsPaused() {
+			n++
+		}
+	}
+	return n
+}
