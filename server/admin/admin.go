@@ -14,15 +14,22 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
+	"sluice/server/web/pipeline"
 )
 
 // Path is where the settings are.
 const Path = "/admin/settings"
 
+// ClusterPath is where the cluster's members and their meters are. It is read-only, under the same rules as Path.
+const ClusterPath = "/admin/cluster"
+
+// InstanceHeader carries Config.Instance in responses. In a request it makes any other process refuse the request.
+const InstanceHeader = "Sluice-Instance"
+
 // bodyMax bounds a request's body.
 const bodyMax = 64 << 10
 
-// Config of the handlers. All fields are needed.
+// Config of the handlers.
 type Config struct {
 	Registry *settings.Registry
 	// AuthEnabled says whether users are checked.
@@ -31,12 +38,24 @@ type Config struct {
 	CheckToken    func(ctx context.Context, token string) error
 	CheckPassword func(ctx context.Context, name, password string) error
 	Logger        *zap.Logger
+
+	// The remaining fields are optional.
+	Instance func() string                     // identifies this process; see Instance
+	Changed  func()                            // is called after each change
+	Cluster  func(ctx context.Context) Cluster // serves ClusterPath
 }
 
 // Answer is the body of an answer: the settings, or why there are none.
 type Answer struct {
 	Settings []settings.Value `json:"settings,omitempty"`
 	Error    string           `json:"error,omitempty"`
+}
+
+// Cluster is the body of a response at ClusterPath.
+type Cluster struct {
+	Pipeline   *pipeline.Cluster   `json:"pipeline"`
+	ClientURLs map[string][]string `json:"client_urls"` // by member ID
+	Auth       bool                `json:"auth_enabled"`
 }
 
 // Local serves the socket: whoever can open it may change everything.
@@ -75,9 +94,11 @@ func Remote(cfg Config) http.Handler {
 }
 
 var (
-	errForeign    = errors.New("pages of other origins may not see or change settings")
-	errSocketOnly = errors.New("while authentication is disabled, settings are changed over the socket in the data directory only")
-	errNoToken    = errors.New("authentication is enabled: give root's token, or root's name and password, in Authorization")
+	errForeign    = errors.New("cross-origin requests are not allowed")
+	errSocketOnly = errors.New("authentication is disabled, so settings can only be changed over the socket: " +
+		"run sluice tune on the member's machine, with --data-dir or --cluster")
+	errOtherInstance = errors.New("the request was meant for another member")
+	errNoToken       = errors.New("authentication is enabled: root's token, or name and password, is required")
 )
 
 // foreign says whether a browser asks for a page that this server has not served.
@@ -105,6 +126,19 @@ func (cfg Config) root(r *http.Request) error {
 }
 
 func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
+	instance := ""
+	if cfg.Instance != nil {
+		instance = cfg.Instance()
+		w.Header().Set(InstanceHeader, instance)
+	}
+	if want := r.Header.Get(InstanceHeader); want != "" && want != instance {
+		refuse(w, http.StatusMisdirectedRequest, errOtherInstance)
+		return
+	}
+	if r.URL.Path == ClusterPath && cfg.Cluster != nil {
+		cfg.serveCluster(w, r)
+		return
+	}
 	switch r.Method {
 	case http.MethodGet:
 		answer(w, http.StatusOK, Answer{Settings: cfg.Registry.List()})
@@ -119,11 +153,24 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 			refuse(w, http.StatusBadRequest, err)
 			return
 		}
+		if cfg.Changed != nil {
+			cfg.Changed()
+		}
 		answer(w, http.StatusOK, Answer{Settings: changed})
 	default:
 		w.Header().Set("Allow", "GET, PUT")
-		refuse(w, http.StatusMethodNotAllowed, errors.New("use GET to list the settings, PUT to change some"))
+		refuse(w, http.StatusMethodNotAllowed, errors.New("use GET to list the settings or PUT to change them"))
 	}
+}
+
+func (cfg Config) serveCluster(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodGet {
+		w.Header().Set("Allow", http.MethodGet)
+		refuse(w, http.StatusMethodNotAllowed, errors.New(ClusterPath+" is read-only"))
+		return
+	}
+	setHeaders(w)
+	_ = json.NewEncoder(w).Encode(cfg.Cluster(r.Context())) // fails only if the caller has left
 }
 
 // read decodes {"name": value, ...}; a value is a string or a number.
@@ -132,10 +179,10 @@ func read(body io.Reader) ([]settings.Change, error) {
 	d.UseNumber()
 	var fields map[string]any
 	if err := d.Decode(&fields); err != nil {
-		return nil, fmt.Errorf(`want an object {"name": "value", ...}: %w`, err)
+		return nil, fmt.Errorf(`expected an object {"name": "value", ...}: %w`, err)
 	}
 	if _, err := d.Token(); err != io.EOF {
-		return nil, errors.New("want one object and nothing behind it")
+		return nil, errors.New("unexpected data after the JSON object")
 	}
 	changes := make([]settings.Change, 0, len(fields))
 	for name, value := range fields {
@@ -145,7 +192,7 @@ func read(body io.Reader) ([]settings.Change, error) {
 		case json.Number:
 			changes = append(changes, settings.Change{Name: name, Value: v.String()})
 		default:
-			return nil, fmt.Errorf("%s: want a string or a number", name)
+			return nil, fmt.Errorf("%s: expected a string or a number", name)
 		}
 	}
 	slices.SortFunc(changes, func(a, b settings.Change) int { return strings.Compare(a.Name, b.Name) })
@@ -154,10 +201,14 @@ func read(body io.Reader) ([]settings.Change, error) {
 
 func refuse(w http.ResponseWriter, code int, err error) { answer(w, code, Answer{Error: err.Error()}) }
 
-func answer(w http.ResponseWriter, code int, a Answer) {
+func setHeaders(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
+}
+
+func answer(w http.ResponseWriter, code int, a Answer) {
+	setHeaders(w)
 	w.WriteHeader(code)
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")

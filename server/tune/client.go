@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -20,112 +18,161 @@ import (
 	"sluice/server/admin"
 )
 
-// answerMax bounds an answer.
-const answerMax = 4 << 20
+// responseBytesMax bounds a response.
+const responseBytesMax = 16 << 20
 
-// call makes the changes, if there are any, and returns the settings to choose from: those that were changed, or with
-// names to show besides, all.
-func (o *options) call(ctx context.Context) ([]settings.Value, error) {
-	client, base, err := o.client()
-	if err != nil {
-		return nil, err
-	}
-	defer client.CloseIdleConnections()
-	if len(o.changes) > 0 {
-		body, err := json.Marshal(o.changes)
+// ErrUnsupported is wrapped by the errors for a member that is etcd, or a Sluice too old for the request.
+var ErrUnsupported = errors.New("not supported by this member, which may be etcd or an older Sluice")
+
+// Target says how to reach a cluster.
+type Target struct {
+	// Endpoints are client URLs. The first that supports a request serves it. One without a scheme uses https if TLS
+	// is set, and http otherwise. Without endpoints, the admin socket of DataDir is used.
+	Endpoints []string
+	DataDir   string
+
+	TLS                   *tls.Config
+	User, Password, Token string   // of root, if authentication is enabled
+	Flags                 []string // the TLS flags of sluice tune that printed commands need, such as --cacert FILE
+}
+
+// Client reads and changes the settings of a cluster's members and fetches advice. It is not safe for concurrent use.
+type Client struct {
+	target Target
+	entry  []*route // the members that Target names
+	used   *route   // the one of them that responded last
+}
+
+// NewClient checks t. It does not connect.
+func NewClient(t Target) (*Client, error) {
+	c := &Client{target: t}
+	for _, endpoint := range t.Endpoints {
+		r, err := c.urlRoute(endpoint)
 		if err != nil {
 			return nil, err
 		}
-		changed, err := o.send(ctx, client, http.MethodPut, base, body)
-		if err != nil || len(o.names) == 0 {
-			return changed, err
-		}
+		c.entry = append(c.entry, r)
 	}
-	return o.send(ctx, client, http.MethodGet, base, nil)
+	if len(c.entry) == 0 {
+		r := socketRoute(filepath.Join(t.DataDir, admin.SocketName),
+			func(ctx context.Context) (net.Conn, error) { return admin.Dial(ctx, t.DataDir) })
+		r.dataDir = &t.DataDir
+		c.entry = []*route{r}
+	}
+	c.used = c.entry[0]
+	return c, nil
 }
 
-// client is the way to the member.
-func (o *options) client() (*http.Client, string, error) {
-	if o.endpoint == "" {
-		return &http.Client{Transport: &http.Transport{
-			DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return admin.Dial(ctx, o.dataDir) },
-		}}, "http://localhost", nil
+// Close does nothing at present: connections end with their requests.
+func (c *Client) Close() {}
+
+// route is one way to one member.
+type route struct {
+	address   string // for messages
+	base      string // scheme and host
+	transport *http.Transport
+	socket    bool
+	dataDir   *string // the directory that the member must run on, if any
+	instance  string  // the process that must respond, if any
+	auth      Target  // credentials
+}
+
+func socketRoute(address string, dial func(context.Context) (net.Conn, error)) *route {
+	return &route{address: address, base: "http://localhost", socket: true, transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+	}}
+}
+
+func (c *Client) urlRoute(endpoint string) (*route, error) {
+	full := endpoint
+	switch {
+	case strings.Contains(endpoint, "://"):
+	case c.target.TLS != nil:
+		full = "https://" + endpoint
+	default:
+		full = "http://" + endpoint
 	}
-	endpoint := o.endpoint
-	if !strings.Contains(endpoint, "://") {
-		endpoint = "http://" + endpoint
-	}
-	u, err := url.Parse(endpoint)
+	u, err := url.Parse(full)
 	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, "", fmt.Errorf("--endpoint %q is no URL such as https://host:2379", o.endpoint)
+		return nil, fmt.Errorf("endpoint %q is not a URL such as https://host:2379", endpoint)
 	}
-	secure := &tls.Config{InsecureSkipVerify: o.insecure} //nolint:gosec // the caller asked for it
-	if o.caFile != "" {
-		pem, err := os.ReadFile(o.caFile)
-		if err != nil {
-			return nil, "", fmt.Errorf("read --cacert: %w", err)
-		}
-		secure.RootCAs = x509.NewCertPool()
-		if !secure.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, "", fmt.Errorf("--cacert %s holds no certificate", o.caFile)
-		}
+	secure := c.target.TLS.Clone()
+	if secure != nil {
+		secure.NextProtos = nil // the transport speaks HTTP/1.1, whatever else the configuration is used for
 	}
-	if o.certFile != "" {
-		cert, err := tls.LoadX509KeyPair(o.certFile, o.keyFile)
-		if err != nil {
-			return nil, "", fmt.Errorf("read --cert and --key: %w", err)
-		}
-		secure.Certificates = []tls.Certificate{cert}
-	}
-	return &http.Client{Transport: &http.Transport{TLSClientConfig: secure}}, u.Scheme + "://" + u.Host, nil
+	return &route{
+		address: endpoint, base: u.Scheme + "://" + u.Host, auth: c.target,
+		transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: secure},
+	}, nil
 }
 
-func (o *options) send(
-	ctx context.Context, client *http.Client, method, base string, body []byte,
-) ([]settings.Value, error) {
-	req, err := http.NewRequestWithContext(ctx, method, base+admin.Path, bytes.NewReader(body))
+// settings lists all settings if changes is nil. Otherwise it makes the changes and returns the changed settings.
+func (r *route) settings(ctx context.Context, changes map[string]string) ([]settings.Value, error) {
+	method, body := http.MethodGet, []byte(nil)
+	if changes != nil {
+		var err error
+		if body, err = json.Marshal(changes); err != nil {
+			return nil, err
+		}
+		method = http.MethodPut
+	}
+	response, err := r.send(ctx, method, admin.Path, body)
 	if err != nil {
 		return nil, err
 	}
-	if o.endpoint == "" {
-		if err := admin.SetDataDir(req, o.dataDir); err != nil {
-			return nil, o.unreachable(err)
-		}
-	}
-	if name, password, _ := strings.Cut(o.user, ":"); o.user != "" {
-		req.SetBasicAuth(name, password)
-	}
-	if o.token != "" {
-		req.Header.Set("Authorization", "Bearer "+o.token)
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, o.unreachable(err)
-	}
-	defer resp.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(resp.Body, answerMax))
-	if err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
-	}
-	var answer admin.Answer
-	if err := json.Unmarshal(text, &answer); err != nil {
-		return nil, fmt.Errorf("the member at %s has no settings to show: it answers %s", base, resp.Status)
-	}
-	if answer.Error != "" {
-		return nil, errors.New(answer.Error)
-	}
-	return answer.Settings, nil
+	return response.Settings, nil
 }
 
-// unreachable says what can be done about a member that does not answer.
-func (o *options) unreachable(err error) error {
-	var cause *url.Error
-	if errors.As(err, &cause) {
-		err = cause.Err
+// response is the body at either path.
+type response struct {
+	admin.Answer
+	admin.Cluster
+}
+
+// send makes one request. It follows no redirect, so credentials go nowhere else.
+func (r *route) send(ctx context.Context, method, path string, body []byte) (*response, error) {
+	req, err := http.NewRequestWithContext(ctx, method, r.base+path, bytes.NewReader(body))
+	if err != nil {
+		return nil, err
 	}
-	if o.endpoint != "" {
-		return fmt.Errorf("%s does not answer: %w", o.endpoint, err)
+	if r.dataDir != nil {
+		if err := admin.SetDataDir(req, *r.dataDir); err != nil {
+			return nil, r.unreachable(err)
+		}
 	}
-	return fmt.Errorf("no member runs on %s, or it has no socket (see its log); name one by --data-dir or --endpoint: %w",
-		filepath.Join(o.dataDir, admin.SocketName), err)
+	if r.instance != "" {
+		req.Header.Set(admin.InstanceHeader, r.instance)
+	}
+	if r.auth.Token != "" {
+		req.Header.Set("Authorization", "Bearer "+r.auth.Token)
+	} else if r.auth.User != "" {
+		req.SetBasicAuth(r.auth.User, r.auth.Password)
+	}
+	resp, err := r.transport.RoundTrip(req)
+	if err != nil {
+		return nil, r.unreachable(err)
+	}
+	text, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
+	if err = errors.Join(err, resp.Body.Close()); err != nil {
+		return nil, fmt.Errorf("read the response of %s: %w", r.address, err)
+	}
+	var out response
+	switch err := json.Unmarshal(text, &out); {
+	case resp.StatusCode == http.StatusNotFound:
+		return nil, fmt.Errorf("%s: %s is %w", r.address, path, ErrUnsupported)
+	case err == nil && out.Error != "":
+		return nil, errors.New(out.Error)
+	case err != nil || resp.StatusCode != http.StatusOK:
+		return nil, fmt.Errorf("%s: unexpected response to %s (%s)", r.address, path, resp.Status)
+	}
+	return &out, nil
+}
+
+// unreachable explains a failure to connect.
+func (r *route) unreachable(err error) error {
+	if r.dataDir == nil {
+		return fmt.Errorf("cannot reach %s: %w", r.address, err)
+	}
+	return fmt.Errorf("no member is listening on %s (select one with --data-dir or --endpoint): %w", r.address, err)
 }

@@ -1,5 +1,5 @@
-// Package tune is the verb "tune" of the daemon's program: it shows the settings of a running member, and changes
-// them, over the socket in its data directory or over a client URL.
+// Package tune implements sluice tune. It shows and changes the settings of running members, over their admin sockets
+// or client URLs, and prints advice on what to change. Client offers the same to programs.
 //
-// Its exit codes are 0, 1 if the member cannot be asked or refuses, and 2 for arguments that make no sense.
+// The exit code is 0 on success, 1 if any member is unreachable or refuses, and 2 for invalid arguments.
 package tune

@@ -2,14 +2,14 @@ package tune
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"sluice/runtime/settings"
@@ -26,17 +26,24 @@ const (
 
 const usage = `Usage: sluice tune [flags] [name ...] [name=value ...]
 
-Shows or changes the tunable settings of a running member. If any value is invalid, nothing changes.
-A change lasts until the member stops. To keep it, set the flag, variable or file key of the same name.
+Shows or changes the tunable settings of a running member. If any value is invalid, nothing
+changes. A change lasts until the member stops. To keep it, set the flag, variable or file key of
+the same name.
 
   sluice tune                                   all settings of the member in ./default.etcd
   sluice tune --data-dir /var/lib/etcd mailbox-persist=128 batch-propose-bytes=2MiB
   sluice tune --endpoint https://host:2379 --user root:secret commit-apply-gap
+  sluice tune --advise --endpoint 127.0.0.1:2379
+  sluice tune --cluster --endpoint 127.0.0.1:2379 flight-bytes=1MiB
 
 Flags:
+  --advise            name the cluster's bottleneck in the last minute, and the command to run
+  --cluster           show or change all members, each over its admin socket if that is on this
+                      machine, and otherwise as root over its client URL
   --data-dir DIR      data directory of a member on this machine (ETCD_DATA_DIR, else default.etcd)
   --endpoint URL      client URL of a member, instead of its data directory
-  --user NAME:PASS    root credentials, if authentication is enabled (ETCDCTL_USER)
+  --user NAME[:PASS]  root credentials, if authentication is enabled (ETCDCTL_USER); the password
+                      may also come from ETCDCTL_PASSWORD or a prompt
   --token TOKEN       root token, instead of --user
   --cacert FILE       CA for verifying the member's certificate
   --cert FILE         client certificate
@@ -51,14 +58,15 @@ Flags:
 type options struct {
 	dataDir, endpoint, user, token string
 	caFile, certFile, keyFile      string
-	insecure                       bool
+	password                       string
+	insecure, advise, cluster      bool
 	timeout                        time.Duration
 	form                           string
 	changes                        map[string]string
 	names                          []string // to show; none is all
 }
 
-var errUsage = errors.New("sluice tune --help tells more")
+var errUsage = errors.New("see sluice tune --help")
 
 // Run carries out the verb. args are those behind it.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) (code int) {
@@ -71,20 +79,100 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		fmt.Fprintf(stderr, "%v; %v\n", err, errUsage)
 		return exitUsage
 	}
-	ctx, cancel := context.WithTimeout(ctx, o.timeout)
-	defer cancel()
-	list, err := o.call(ctx)
-	if err == nil {
-		list, err = o.chosen(list)
-	}
-	if err == nil {
-		err = o.print(stdout, list)
+	text, err := o.run(ctx, stderr)
+	if _, errWrite := io.WriteString(stdout, text); err == nil {
+		err = errWrite
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
 		return exitRefused
 	}
 	return 0
+}
+
+// run returns the text to print. With --cluster there can be both a text and an error.
+func (o *options) run(ctx context.Context, prompt io.Writer) (string, error) {
+	target, err := o.target(prompt)
+	if err != nil {
+		return "", err
+	}
+	client, err := NewClient(target)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, o.timeout)
+	defer cancel()
+	switch {
+	case o.advise:
+		advice, err := client.Advise(ctx)
+		if err != nil {
+			return "", err
+		}
+		if o.form == "json" {
+			return jsonText(advice)
+		}
+		return advice.Text(), nil
+	case o.cluster:
+		return o.runCluster(ctx, client)
+	}
+	// The member itself decides whether it accepts changes over this route.
+	list, err := o.apply(ctx, &Member{route: client.entry[0], auth: true})
+	if err != nil {
+		return "", err
+	}
+	if o.form == "json" {
+		return jsonText(list)
+	}
+	return settingsText(list, len(o.names)+len(o.changes) > 0), nil
+}
+
+// runCluster works on all members at once, so that an unreachable one does not use up the others' time.
+func (o *options) runCluster(ctx context.Context, client *Client) (text string, err error) {
+	members, err := client.Members(ctx)
+	if err != nil {
+		return "", err
+	}
+	results := make([]result, len(members))
+	var failed atomic.Int64
+	var wg sync.WaitGroup
+	for i, m := range members {
+		wg.Go(func() {
+			list, err := o.apply(ctx, m)
+			results[i] = result{ID: m.ID, Name: m.Name, Settings: list}
+			if err != nil {
+				results[i].Error = err.Error()
+				failed.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	switch {
+	case o.form == "json":
+		text, err = jsonText(results)
+	case len(o.changes) > 0:
+		text = changesText(results)
+	default:
+		text = clusterText(results)
+	}
+	if n := failed.Load(); n > 0 {
+		err = fmt.Errorf("failed on %d of %d members", n, len(members))
+	}
+	return text, err
+}
+
+// apply makes the changes, if there are any, and returns the settings to show.
+func (o *options) apply(ctx context.Context, m *Member) ([]settings.Value, error) {
+	if len(o.changes) > 0 {
+		changed, err := m.Change(ctx, o.changes)
+		if err != nil || len(o.names) == 0 {
+			return changed, err
+		}
+	}
+	list, err := m.List(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return o.chosen(list)
 }
 
 func parse(args, environ []string) (*options, error) {
@@ -96,11 +184,14 @@ func parse(args, environ []string) (*options, error) {
 		}
 		return otherwise
 	}
-	o := &options{changes: map[string]string{}}
+	o := &options{changes: map[string]string{}, password: env("ETCDCTL_PASSWORD", "")}
 	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.StringVar(&o.dataDir, "data-dir", env("ETCD_DATA_DIR", "default.etcd"), "")
 	fs.StringVar(&o.endpoint, "endpoint", "", "")
+	fs.StringVar(&o.endpoint, "endpoints", "", "") // as in etcdctl and sluice bench
+	fs.BoolVar(&o.advise, "advise", false, "")
+	fs.BoolVar(&o.cluster, "cluster", false, "")
 	fs.StringVar(&o.user, "user", env("ETCDCTL_USER", ""), "")
 	fs.StringVar(&o.token, "token", "", "")
 	fs.StringVar(&o.caFile, "cacert", "", "")
@@ -123,11 +214,15 @@ func parse(args, environ []string) (*options, error) {
 	}
 	switch {
 	case o.form != "table" && o.form != "json":
-		return nil, fmt.Errorf("-o is table or json, not %q", o.form)
+		return nil, fmt.Errorf("-o must be table or json, not %q", o.form)
 	case o.timeout <= 0:
 		return nil, errors.New("--timeout must be above 0")
 	case (o.certFile == "") != (o.keyFile == ""):
-		return nil, errors.New("--cert and --key belong together")
+		return nil, errors.New("--cert and --key must be used together")
+	case o.advise && len(o.names)+len(o.changes) > 0:
+		return nil, errors.New("--advise takes no settings")
+	case strings.Contains(o.endpoint, ",") && !o.advise && !o.cluster:
+		return nil, errors.New("several endpoints need --cluster or --advise")
 	}
 	return o, nil
 }
@@ -163,37 +258,4 @@ func (o *options) chosen(list []settings.Value) ([]settings.Value, error) {
 		_, changed := o.changes[v.Name]
 		return !changed && !slices.Contains(o.names, v.Name)
 	}), nil
-}
-
-func (o *options) print(w io.Writer, list []settings.Value) error {
-	if o.form == "json" {
-		e := json.NewEncoder(w)
-		e.SetIndent("", "  ")
-		return e.Encode(list)
-	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "NAME\tVALUE\tUNIT\tRANGE\tORIGIN\tMEANING")
-	for _, v := range list {
-		bounds := ""
-		if v.Min != "" {
-			bounds = v.Min + " .. " + v.Max
-		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", v.Name, shown(v.Value), v.Unit, bounds, origin(v), v.Help)
-	}
-	return t.Flush()
-}
-
-func shown(value string) string {
-	if value == "" {
-		return "-"
-	}
-	return value
-}
-
-// origin says where a value comes from, in words.
-func origin(v settings.Value) string {
-	if v.At == nil {
-		return string(v.Origin)
-	}
-	return fmt.Sprintf("changed from %s at %s by %s", shown(v.Start), v.At.Format("2006-01-02 15:04:05"), v.By)
 }

@@ -36,6 +36,14 @@ func (d *Daemon) listenAdmin(ctx context.Context) (err error) {
 	return nil
 }
 
+// instance identifies this process to sluice tune.
+func (d *Daemon) instance() string {
+	if d.admin == nil {
+		return admin.Instance("")
+	}
+	return admin.Instance(d.admin.url.Path)
+}
+
 // serveAdmin serves the admin socket, if there is one, until the daemon stops.
 func (d *Daemon) serveAdmin() {
 	if d.admin == nil {

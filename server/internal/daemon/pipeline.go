@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/web/pipeline"
 	"sluice/stages/replicate/peer"
@@ -23,6 +25,7 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 	p := pipeline.New(pipeline.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState,
+		Settings: d.settings, Instance: d.instance, TuneFlags: d.tuneFlags,
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
 		Ask: func(ctx context.Context, id uint64) ([]byte, error) {
 			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
@@ -35,6 +38,34 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 	})
 	d.transport.Handle(pipelineCall, http.HandlerFunc(p.ServePeer))
 	return p
+}
+
+// tuneFlags returns the flags with which sluice tune reaches this cluster from this member's machine.
+func (d *Daemon) tuneFlags() []string {
+	if urls := d.cfg.AdvertiseClientURLs; len(urls) > 0 && urls[0].Scheme == "http" {
+		flags := []string{"--cluster", "--endpoint", urls[0].Host}
+		if (memberAdapter{d.member}).AuthEnabled() {
+			flags = append(flags, "--user", "root")
+		}
+		return flags
+	}
+	// The location of the client's certificates is unknown here, and the socket needs none.
+	dir, err := filepath.Abs(d.cfg.DataDir)
+	if err != nil {
+		dir = d.cfg.DataDir
+	}
+	return []string{"--cluster", "--data-dir", dir}
+}
+
+// adminCluster returns all members with their current meters.
+func (d *Daemon) adminCluster(ctx context.Context) admin.Cluster {
+	c := admin.Cluster{
+		Pipeline: d.pipeline.Fresh(ctx), ClientURLs: map[string][]string{}, Auth: memberAdapter{d.member}.AuthEnabled(),
+	}
+	for _, m := range d.member.Tables().Members.List() {
+		c.ClientURLs[hex(m.ID)] = m.ClientURLs
+	}
+	return c
 }
 
 // knownMembers lists the cluster members, sorted by name.

@@ -40,5 +40,6 @@ func (d *Daemon) adminConfig() admin.Config {
 	return admin.Config{
 		Registry: d.settings, Logger: d.log, AuthEnabled: memberAdapter{d.member}.AuthEnabled,
 		CheckToken: d.clients.CheckRootToken, CheckPassword: d.clients.CheckRootPassword,
+		Instance: d.instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
 	}
 }

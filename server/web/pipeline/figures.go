@@ -13,7 +13,8 @@ type Cluster struct {
 	Self    string    `json:"self"`   // the member that answers
 	Leader  string    `json:"leader"` // as that one knows it, empty for none
 	Term    uint64    `json:"term"`
-	Members []Member  `json:"members"` // this one first, then by name
+	Members []Member  `json:"members"`          // this one first, then by name
+	Advice  *Advice   `json:"advice,omitempty"` // from the last minute
 }
 
 // Reach says how a member's figures came.
@@ -51,6 +52,7 @@ type Figures struct {
 	Requests  []Request        `json:"requests"`
 	Mailboxes []Mailbox        `json:"mailboxes"`
 	Stages    []Stage          `json:"stages"`
+	Gates     []Gate           `json:"gates"`
 	Turns     []Turns          `json:"turns"`
 	Quorum    Spread           `json:"quorum"` // on the leader: the wait for others after its own disk
 	Commit    Spread           `json:"commit"` // on the leader: from append to commit
@@ -60,6 +62,7 @@ type Figures struct {
 	Slow      []tracing.Record `json:"slow"`    // the newest first
 	Alarms    []string         `json:"alarms,omitempty"`
 	Stalled   string           `json:"stalled,omitempty"` // why this member should not be asked now
+	Tuning    *Tuning          `json:"tuning,omitempty"`  // nil from older members
 }
 
 // Raft is how far a member is.
@@ -105,6 +108,8 @@ type Mailbox struct {
 	Wait      Spread  `json:"wait"`
 	Oldest    float64 `json:"oldest_us"`  // how long the first that waits has done so
 	InHand    float64 `json:"in_hand_us"` // how long the stage has been at what it took
+	// Setting lists the settings that size the mailbox, as in "mailbox-persist=64". It is empty for a fixed size.
+	Setting string `json:"setting,omitempty"`
 }
 
 // Turns is what waits for its client's turn: "client" in the lane of that name, "read-budget" for room to be answered.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/runtime/settings"
 	"sluice/tracing"
 )
 
@@ -27,7 +28,7 @@ const (
 )
 
 // ErrForeign is returned by Config.Ask for a member that is none of Sluice's.
-var ErrForeign = errors.New("not a member of Sluice's kind")
+var ErrForeign = errors.New("not a Sluice member")
 
 // Known is a member of the cluster as this one knows it.
 type Known struct {
@@ -46,7 +47,7 @@ type State struct {
 	Slow    []tracing.Record
 }
 
-// Config of a Pipeline; all but Allowed and Now are needed. Functions may be called by any goroutine.
+// Config of a Pipeline; Allowed, Now and the fields after it are optional. Functions may be called by any goroutine.
 type Config struct {
 	Metrics *tracing.Metrics
 	Version string
@@ -63,6 +64,11 @@ type Config struct {
 	// allows all.
 	Allowed func(ctx context.Context, token string) error
 	Now     func() time.Time // nil is time.Now
+
+	Settings *settings.Registry // without it, no setting is recommended
+	Instance func() string      // see Tuning.Instance
+	// TuneFlags returns the flags with which sluice tune reaches this member, for the advice's command.
+	TuneFlags func() []string
 }
 
 // Pipeline is the page of one member. New makes it, Run keeps its readings.
@@ -72,6 +78,7 @@ type Pipeline struct {
 	started time.Time
 	page    page
 	sampler sampler
+	history history
 
 	mu    sync.Mutex // guards below; held while the others are asked, so that who comes meanwhile gets the same
 	heard map[uint64]*answer
@@ -90,14 +97,17 @@ func New(cfg Config) *Pipeline {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Pipeline{
+	p := &Pipeline{
 		cfg: cfg, started: cfg.Now(), page: newPage(), heard: make(map[uint64]*answer),
 		sampler: sampler{metrics: cfg.Metrics, now: cfg.Now},
+		history: history{metrics: cfg.Metrics, cpu: tracing.NewCPUMeter()},
 	}
+	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
+	return p
 }
 
 // Run keeps the readings that rates are made of, until ctx ends. Without it there are none.
-func (p *Pipeline) Run(ctx context.Context) { p.sampler.run(ctx) }
+func (p *Pipeline) Run(ctx context.Context) { p.sampler.run(ctx, p.history.sample) }
 
 // Figures are those of this member now.
 func (p *Pipeline) Figures() *Figures {
@@ -108,6 +118,10 @@ func (p *Pipeline) Figures() *Figures {
 	}
 	f.Raft.Backlog = tracing.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
+	f.Tuning = p.tuning()
+	for i := range f.Gates {
+		f.Gates[i].Value = f.Tuning.Settings[f.Gates[i].Name]
+	}
 	return f
 }
 
@@ -130,14 +144,19 @@ func (p *Pipeline) ServePeer(w http.ResponseWriter, _ *http.Request) { writeJSON
 
 // Cluster are the figures of all members. It asks the others, and returns after askMax at the latest: who has not
 // answered by then is shown by what it has told last.
-func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
+func (p *Pipeline) Cluster(ctx context.Context) *Cluster { return p.cluster(ctx, freshMax) }
+
+// Fresh is like Cluster, but never reuses the responses to an earlier call.
+func (p *Pipeline) Fresh(ctx context.Context) *Cluster { return p.cluster(ctx, 0) }
+
+func (p *Pipeline) cluster(ctx context.Context, ageMax time.Duration) *Cluster {
 	leader, term := p.cfg.Standing()
 	c := &Cluster{At: p.cfg.Now(), ID: hex(p.cfg.Cluster), Self: hex(p.cfg.Self), Term: term}
 	if leader != 0 {
 		c.Leader = hex(leader)
 	}
 	known := p.cfg.Members()
-	p.ask(ctx, known)
+	p.ask(ctx, known, ageMax)
 	for _, k := range known {
 		m := Member{ID: hex(k.ID), Name: k.Name, Learner: k.Learner, Reach: Live}
 		if k.ID == p.cfg.Self {
@@ -148,6 +167,11 @@ func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
 		p.told(k.ID, &m)
 		c.Members = append(c.Members, m)
 	}
+	var flags []string
+	if p.cfg.TuneFlags != nil {
+		flags = p.cfg.TuneFlags()
+	}
+	c.Advice = new(c.Advise(nil).WithCommand(flags))
 	return c
 }
 
@@ -163,7 +187,7 @@ func (p *Pipeline) told(id uint64, m *Member) {
 	age := p.cfg.Now().Sub(a.at)
 	switch {
 	case errors.Is(a.failed, ErrForeign):
-		m.Reach, m.Why = Foreign, "no Sluice member, or not connected yet"
+		m.Reach, m.Why = Foreign, "not a Sluice member, or not connected yet"
 	case a.failed == nil:
 		m.Figures, m.Age = a.figures, age.Milliseconds()
 	case a.figures != nil && age < lateMax:
@@ -176,16 +200,16 @@ func (p *Pipeline) told(id uint64, m *Member) {
 // reason is why a member did not answer, in words that give no address away.
 func reason(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "no answer"
+		return "no response"
 	}
 	return "not reachable"
 }
 
 // ask asks all others at once, unless that was just done.
-func (p *Pipeline) ask(ctx context.Context, known []Known) {
+func (p *Pipeline) ask(ctx context.Context, known []Known, ageMax time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.cfg.Now().Sub(p.asked) < freshMax {
+	if p.cfg.Now().Sub(p.asked) < ageMax {
 		return
 	}
 	// The answer is for all who wait here, not only for the first who came.
@@ -226,11 +250,11 @@ func (p *Pipeline) askOne(ctx context.Context, id uint64) (*Figures, error) {
 		return nil, err
 	}
 	if len(body) > answerBytesMax {
-		return nil, fmt.Errorf("figures of %d bytes", len(body))
+		return nil, fmt.Errorf("statistics of member %x are too large: %d bytes", id, len(body))
 	}
 	f := &Figures{}
 	if err := json.Unmarshal(body, f); err != nil {
-		return nil, fmt.Errorf("decode the figures of member %x: %w", id, err)
+		return nil, fmt.Errorf("decode the statistics of member %x: %w", id, err)
 	}
 	return f, nil
 }

@@ -30,6 +30,7 @@ type reading struct {
 	requests       []tracing.RequestReading
 	quorum, commit tracing.DurationsReading
 	reads, applied float64
+	gates          map[string]gateReading
 }
 
 func (r *reading) box(name string) *mailbox.Stats {
@@ -69,12 +70,13 @@ type sampler struct {
 	next int
 }
 
-// run takes a reading every second until ctx ends.
-func (s *sampler) run(ctx context.Context) {
+// run takes a reading, and calls also, every second until ctx ends.
+func (s *sampler) run(ctx context.Context, also func()) {
 	tick := time.NewTicker(sampleEvery)
 	defer tick.Stop()
 	for {
 		s.sample()
+		also()
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
@@ -103,7 +105,7 @@ func (s *sampler) read(r *reading) {
 	for _, st := range stages {
 		r.stages = append(r.stages, st.Read())
 	}
-	r.requests = s.metrics.Requests()
+	r.requests, r.gates = s.metrics.Requests(), readGates(s.metrics)
 	r.quorum, r.commit = s.metrics.Own.RaftQuorum.Read(), s.metrics.Own.RaftCommit.Read()
 	r.reads, r.applied = tracing.Value(s.metrics.Ranges), tracing.Value(s.metrics.ProposalsApplied)
 }
@@ -130,13 +132,18 @@ func (s *sampler) meters(f *Figures) {
 	f.Quorum = spread(now.quorum.Counts[:], long.quorum.Counts[:], short.quorum.Counts[:])
 	f.Commit = spread(now.commit.Counts[:], long.commit.Counts[:], short.commit.Counts[:])
 	f.Requests = requestsOf(now.requests, long, short, rate)
+	f.Gates = gatesOf(now.gates, long.gates, rate)
 	f.Turns = make([]Turns, 0, 2)
 	for _, t := range s.metrics.Turns() {
 		f.Turns = append(f.Turns, Turns{Name: t.Name, Waiting: t.Waiting, Bytes: t.Bytes, Clients: t.Clients})
 	}
 	f.Mailboxes, f.Stages = make([]Mailbox, 0, len(now.boxes)), make([]Stage, 0, len(now.stages)) // lists, also without any
 	for i := range now.boxes {
-		f.Mailboxes = append(f.Mailboxes, mailboxOf(&now.boxes[i], long, short, rate))
+		box := mailboxOf(&now.boxes[i], long, short, rate)
+		for _, setting := range s.metrics.MailboxSettings(box.Name) {
+			box.Setting = strings.TrimSpace(box.Setting + " " + setting.Name + "=" + setting.Text)
+		}
+		f.Mailboxes = append(f.Mailboxes, box)
 	}
 	for i := range now.stages {
 		f.Stages = append(f.Stages, stageOf(&now.stages[i], long, short, rate, window))
@@ -185,10 +192,11 @@ func mailboxOf(now *mailbox.Stats, long, short *reading, rate func(float64) floa
 	b := Mailbox{
 		Name: now.Name, Stage: owner(now.Name), Depth: now.Depth, Capacity: now.Capacity, Bytes: now.Bytes,
 		BytesMax: now.BytesMax, HighWater: now.HighWater,
-		Rate: rate(grown(now.Enqueued, before.Enqueued)), Rejected: rate(grown(now.Rejected, before.Rejected)),
-		Blocked: rate(grown(now.Waited, before.Waited)),
-		Wait:    spread(now.WaitBuckets[:], before.WaitBuckets[:], late.WaitBuckets[:]),
-		Oldest:  micros(now.Oldest), InHand: micros(now.InHand),
+		Rate:     rate(grown(now.Enqueued, before.Enqueued)),
+		Rejected: rate(grown(now.Rejected-now.Replaced, before.Rejected-before.Replaced)),
+		Blocked:  rate(grown(now.Waited, before.Waited)),
+		Wait:     spread(now.WaitBuckets[:], before.WaitBuckets[:], late.WaitBuckets[:]),
+		Oldest:   micros(now.Oldest), InHand: micros(now.InHand),
 	}
 	if n := grown(now.Batches, before.Batches); n > 0 {
 		b.Batch = round(grown(now.Received, before.Received) / n)

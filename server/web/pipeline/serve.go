@@ -99,7 +99,7 @@ func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
 		token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
 		if err := p.cfg.Allowed(r.Context(), token); err != nil {
 			w.Header().Set("WWW-Authenticate", "Bearer")
-			http.Error(w, "the token of a user with the role root is needed: "+err.Error(), http.StatusUnauthorized)
+			http.Error(w, "a token of a user with the root role is required: "+err.Error(), http.StatusUnauthorized)
 			return
 		}
 	}
@@ -107,7 +107,7 @@ func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
 }
 
 func refuseForeign(w http.ResponseWriter) {
-	http.Error(w, "pages of another origin may not look at the pipeline", http.StatusForbidden)
+	http.Error(w, "cross-origin requests are not allowed", http.StatusForbidden)
 }
 
 // foreign says whether a page of another origin asks. Browsers say so, and scripts say nothing.
@@ -130,7 +130,7 @@ func sameOrigin(origin, host string) bool {
 func writeJSON(w http.ResponseWriter, v any) {
 	text, err := json.Marshal(v)
 	if err != nil {
-		http.Error(w, "a figure cannot be written: "+err.Error(), http.StatusInternalServerError)
+		http.Error(w, "encode the statistics: "+err.Error(), http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")

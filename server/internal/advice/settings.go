@@ -1,0 +1,240 @@
+package advice
+
+import (
+	"fmt"
+
+	"sluice/runtime/settings"
+)
+
+// unit is what waits at a gate. It decides how the gate's meters translate into a share of the request time.
+type unit int
+
+const (
+	requests unit = iota // each member holds its own clients' requests
+	entries              // each member holds the entries of all clients
+	messages             // batches of entries, left behind in a mailbox by a batch limit
+	senders              // a whole stage waits for room in the next one's mailbox
+)
+
+// limit is a gate whose setting can be raised.
+type limit struct {
+	setting string
+	unit    unit
+	mailbox string // for messages
+}
+
+// limits lists the gates from the far end of the pipeline to the near end. A closed gate backs work up into the gates
+// before it, so of two gates that hold about as much, the one listed first is the cause.
+var limits = []limit{
+	{"batch-watch", senders, ""},
+	{"mailbox-watch", senders, ""},
+	{"mailbox-watch-bytes", senders, ""},
+	{"mailbox-expire", senders, ""},
+	{"batch-expire", senders, ""},
+	{"batch-apply", messages, "apply"},
+	{"mailbox-apply", entries, ""},
+	{"batch-persist-bytes", entries, ""},
+	{"batch-persist", messages, "persist"},
+	{"mailbox-persist", entries, ""},
+	{"batch-replicate", messages, "replicate-intake"},
+	{"mailbox-replicate", senders, ""},
+	{"raft-uncommitted-bytes", requests, ""},
+	{"flight-bytes", requests, ""},
+	{"batch-propose", requests, ""},
+	{"batch-propose-bytes", requests, ""},
+	{"mailbox-propose", requests, ""},
+	{"mailbox-propose-bytes", requests, ""},
+	{"mailbox-system", requests, ""},
+	{"mailbox-system-bytes", requests, ""},
+	{"read-budget-bytes", requests, ""},
+}
+
+// share estimates the part of the request time that is spent at a gate, and names the member where most of it is.
+func (c *cluster) share(l limit) (Member, float64) {
+	m, share := c.worst(func(m Member) float64 {
+		g := m.Meters.Gates[l.setting]
+		switch l.unit {
+		case messages:
+			return ratio(ratio(g.Wait, m.Meters.Mailboxes[l.mailbox].Count), c.requests.mean())
+		case senders:
+			return ratio(g.Closed, m.Meters.Seconds)
+		}
+		return ratio(g.Wait, c.requests.Seconds)
+	})
+	if l.unit == requests {
+		share = ratio(c.total(l.setting).Wait, c.requests.Seconds)
+	}
+	return m, min(share, 1)
+}
+
+// gates recommends raising the limit that holds up requests the most, unless that would only move the queue.
+func (c *cluster) gates() (best *Advice) {
+	var bestShare float64
+	for _, l := range limits {
+		m, share := c.share(l)
+		if share < significant || share < 1.5*bestShare || c.onlyMovesQueue(l, m) {
+			continue
+		}
+		a := c.raise(l.setting, m)
+		if a == nil {
+			continue
+		}
+		g := m.Meters.Gates[l.setting]
+		if l.unit != senders {
+			a.Evidence = append(a.Evidence,
+				fmt.Sprintf("Waiting at this limit takes %s of the request time.", percent(share)))
+		}
+		a.Evidence = append(a.Evidence, fmt.Sprintf("On %s, work was waiting at it %s of the time.",
+			m.Name, percent(ratio(g.Closed, m.Meters.Seconds))))
+		if wal := m.Meters.Stages["persist"]; wal.Disk.Count > 0 && l.setting != "read-budget-bytes" {
+			a.Evidence = append(a.Evidence,
+				fmt.Sprintf("A WAL sync on %s covers %.1f entries on average.", m.Name, wal.Items/wal.Disk.Count))
+		}
+		best, bestShare = a, share
+	}
+	return best
+}
+
+// efficientSyncBytes is the size of a WAL write from which larger batches save next to nothing.
+const efficientSyncBytes = 256 << 10
+
+// onlyMovesQueue reports whether a gate is closed because a disk or CPU behind it is saturated. A limit that keeps
+// batches small saturates them too, by the fixed cost of each batch, and raising such a limit does help.
+func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
+	if r := c.resource(); r == nil || r.Bottleneck == Network {
+		return false
+	}
+	wal := m.Meters.Stages["persist"]
+	return !belowDefault(l.setting, m) ||
+		l.setting != "read-budget-bytes" && ratio(wal.Bytes, wal.Disk.Count) >= efficientSyncBytes
+}
+
+// refusedShare is the part of the requests from which refusals matter.
+const refusedShare = 0.02
+
+// refusals recommends raising a limit that rejects requests, or that drops messages to peers.
+func (c *cluster) refusals() *Advice {
+	for _, name := range []string{"waiting-max", "waiting-bytes-max", "commit-apply-gap", "mailbox-peer-log"} {
+		refused := c.total(name).Refused
+		if refused < requestsMin || refused < refusedShare*c.writes.Count {
+			continue
+		}
+		m, _ := c.worst(func(m Member) float64 { return m.Meters.Gates[name].Refused })
+		// At their defaults these two signal a member that has fallen behind, which a longer queue does not cure.
+		if (name == "commit-apply-gap" || name == "mailbox-peer-log") && !belowDefault(name, m) {
+			continue
+		}
+		if a := c.raise(name, m); a != nil {
+			what := "requests were rejected"
+			if name == "mailbox-peer-log" {
+				what = "batches of entries for peers were dropped and had to be sent again"
+			}
+			a.Evidence = []string{fmt.Sprintf("%.0f %s at this limit, most of them on %s.", refused, what, m.Name)}
+			return a
+		}
+	}
+	for _, gate := range []string{"share-requests-per-second", "share-bytes-per-second", "share-waiting-max"} {
+		if refused := c.total(gate).Refused; refused >= requestsMin && refused >= refusedShare*c.writes.Count {
+			return &Advice{
+				Bottleneck: Setting, Setting: "admission-shares",
+				Summary:  "A rule of admission-shares is the bottleneck. If that is not intended, relax the rule.",
+				Evidence: []string{fmt.Sprintf("%.0f requests were rejected at the gate %s.", refused, gate)},
+			}
+		}
+	}
+	return nil
+}
+
+// revocations recommends a higher revoke-rate when expired leases queue for more than a second.
+func (c *cluster) revocations() *Advice {
+	m, closed := c.worst(func(m Member) float64 { return m.Meters.Gates["revoke-rate"].Closed })
+	if closed < 1 {
+		return nil
+	}
+	a := c.raise("revoke-rate", m)
+	if a != nil {
+		a.Evidence = []string{fmt.Sprintf("For %s, an average of %.0f expired leases were waiting to be revoked on %s.",
+			duration(closed), m.Meters.Gates["revoke-rate"].Wait/closed, m.Name)}
+	}
+	return a
+}
+
+// backendCommits recommends larger database transactions when the writer commits small ones without pause. No request
+// waits for those commits, but they compete with the WAL for the disk and the CPU.
+func (c *cluster) backendCommits() *Advice {
+	m, busy := c.worst(func(m Member) float64 { return m.Meters.busy("backend") })
+	if busy < 0.5 {
+		return nil
+	}
+	commits := m.Meters.Stages["backend"].Batches
+	rate := ratio(commits.Count, m.Meters.Seconds)
+	for _, name := range []string{"backend-batch-limit", "backend-batch-interval"} {
+		if usual := 1e9 / float64(settings.MustLookup("backend-batch-interval").DefaultNumber()); rate < 3*usual ||
+			!belowDefault(name, m) {
+			continue
+		}
+		if a := c.raise(name, m); a != nil {
+			a.Evidence = []string{fmt.Sprintf("The database writer on %s commits %.0f times a second and is busy "+
+				"%s of the time.", m.Name, rate, percent(busy))}
+			return a
+		}
+	}
+	return nil
+}
+
+// linger recommends turning batch-persist-linger back on when writes wait for two slow syncs instead of one.
+func (c *cluster) linger() *Advice {
+	const name, syncMin = "batch-persist-linger", 3e-3 // persist does not linger after faster syncs
+	for _, m := range c.members {
+		sync := m.Meters.Stages["persist"].Disk.mean()
+		if v, known := value(name, m); !known || v != 0 || !m.Leader || sync < syncMin || c.writes.mean() < 1.7*sync {
+			continue
+		}
+		if a := c.raise(name, m); a != nil && m.Meters.diskBusy() >= saturated {
+			a.Evidence = []string{fmt.Sprintf("A write takes %s, or %.1f WAL syncs of %s on %s. Clients just miss "+
+				"a sync and wait for the next.", duration(c.writes.mean()), c.writes.mean()/sync, duration(sync), m.Name)}
+			return a
+		}
+	}
+	return nil
+}
+
+// raise recommends the default for a setting that is below it on m, and otherwise four times the value. The command
+// changes every member, so it never recommends less than another member has. It returns nil at the maximum.
+func (c *cluster) raise(name string, m Member) *Advice {
+	spec := settings.MustLookup(name)
+	current, known := value(name, m)
+	_, most := spec.Bounds()
+	if !known || current >= most {
+		return nil
+	}
+	next, why := min(4*current, most), ""
+	if belowDefault(name, m) {
+		next, why = spec.DefaultNumber(), ", the default"
+	}
+	if next == 0 {
+		why += " (no limit)"
+	}
+	for _, other := range c.members {
+		if v, _ := value(name, other); next != 0 && v > next && v <= most {
+			next, why = v, ", as on "+other.Name
+		}
+	}
+	text := spec.Type.Format(next)
+	return &Advice{
+		Bottleneck: Setting, Setting: name, Value: text,
+		Summary: fmt.Sprintf("%s=%s is the bottleneck. Set it to %s%s.", name, m.Settings[name], text, why),
+	}
+}
+
+func value(name string, m Member) (n int64, known bool) {
+	n, err := settings.MustLookup(name).Type.Parse(m.Settings[name])
+	return n, err == nil
+}
+
+// belowDefault reports whether a limit is tighter than its default. A default of 0 means no limit.
+func belowDefault(name string, m Member) bool {
+	n, known := value(name, m)
+	usual := settings.MustLookup(name).DefaultNumber()
+	return known && (n < usual || usual == 0 && n > 0)
+}

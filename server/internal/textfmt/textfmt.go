@@ -1,0 +1,38 @@
+// Package textfmt formats text for terminals.
+package textfmt
+
+import (
+	"strings"
+	"unicode/utf8"
+)
+
+// Columns is the width of wrapped text.
+const Columns = 100
+
+// Wrap breaks text into lines at spaces. The first line starts with first, the others with indent, and each ends with
+// a newline. A word that is longer than a line is not split.
+func Wrap(first, indent, text string) string {
+	var out strings.Builder
+	line := first
+	for i, word := range strings.Fields(text) {
+		switch {
+		case i == 0:
+			line += word
+		case utf8.RuneCountInString(line+" "+word) <= Columns:
+			line += " " + word
+		default:
+			out.WriteString(line + "\n")
+			line = indent + word
+		}
+	}
+	return out.String() + line + "\n"
+}
+
+// Quote returns word in a form that a POSIX shell reads as one unchanged argument.
+func Quote(word string) string {
+	const safe = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./:=,@%+"
+	if word != "" && strings.Trim(word, safe) == "" {
+		return word
+	}
+	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}

@@ -1,0 +1,142 @@
+package tune
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"sluice/runtime/settings"
+	"sluice/server/internal/textfmt"
+)
+
+// valueColumnsMax is the width of a value in a table. Longer values are printed on a line of their own.
+const valueColumnsMax = 16
+
+// result is one member's part of the output of --cluster.
+type result struct {
+	ID       string           `json:"id"`
+	Name     string           `json:"name"`
+	Settings []settings.Value `json:"settings,omitempty"`
+	Error    string           `json:"error,omitempty"`
+}
+
+func jsonText[T any](v T) (string, error) {
+	text, err := json.MarshalIndent(v, "", "  ")
+	return string(text) + "\n", err
+}
+
+// row is a line of a table, and the text that follows it.
+type row struct {
+	cells []string
+	below string
+}
+
+func table(rows []row) string {
+	widths := make([]int, len(rows[0].cells))
+	for _, r := range rows {
+		for i, cell := range r.cells {
+			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
+		}
+	}
+	var out strings.Builder
+	for _, r := range rows {
+		line := ""
+		for i, cell := range r.cells {
+			line += fmt.Sprintf("%-*s", widths[i]+2, cell)
+		}
+		out.WriteString(strings.TrimRight(line, " ") + "\n" + r.below)
+	}
+	return out.String()
+}
+
+// settingsText lists one member's settings. describe adds each setting's meaning.
+func settingsText(list []settings.Value, describe bool) string {
+	rows := []row{{cells: []string{"NAME", "VALUE", "UNIT", "RANGE", "ORIGIN"}}}
+	for _, v := range list {
+		bounds := ""
+		if v.Min != "" {
+			bounds = v.Min + " .. " + v.Max
+		}
+		r := row{cells: []string{v.Name, shown(v.Value), string(v.Unit), bounds, string(v.Origin)}}
+		if len(v.Value) > valueColumnsMax {
+			r.cells[1], r.below = "(below)", "    "+v.Value+"\n"
+		}
+		if v.At != nil {
+			r.below += textfmt.Wrap("    ", "    ",
+				fmt.Sprintf("changed from %s at %s by %s", shown(v.Start), v.At.Format("2006-01-02 15:04:05"), v.By))
+		}
+		if describe {
+			r.below += textfmt.Wrap("    ", "    ", v.Help)
+		}
+		rows = append(rows, r)
+	}
+	if describe {
+		return table(rows)
+	}
+	return table(rows) + "\nsluice tune NAME describes a setting.\n"
+}
+
+// changesText reports each member's result of a change.
+func changesText(results []result) string {
+	var out strings.Builder
+	for _, r := range results {
+		text := "failed: " + r.Error
+		if r.Error == "" {
+			text = "ok:"
+			for _, v := range r.Settings {
+				text += " " + v.Name + "=" + v.Value
+			}
+		}
+		out.WriteString(textfmt.Wrap(r.Name+": ", "    ", text))
+	}
+	return out.String()
+}
+
+// clusterText lists the settings of all members. Where members differ, each value has a line.
+func clusterText(results []result) string {
+	var names []string
+	var failed []result
+	holders := map[string]map[string][]string{} // members by setting and value
+	for _, r := range results {
+		if r.Error != "" {
+			failed = append(failed, r)
+		}
+		for _, v := range r.Settings {
+			if holders[v.Name] == nil {
+				names, holders[v.Name] = append(names, v.Name), map[string][]string{}
+			}
+			holders[v.Name][v.Value] = append(holders[v.Name][v.Value], r.Name)
+		}
+	}
+	if len(names) == 0 {
+		return changesText(failed)
+	}
+	slices.Sort(names)
+	rows := []row{{cells: []string{"NAME", "VALUE", "MEMBERS"}}}
+	for _, name := range names {
+		for _, value := range slices.Sorted(maps.Keys(holders[name])) {
+			members := holders[name][value]
+			r := row{cells: []string{name, shown(value), strings.Join(members, " ")}}
+			if len(value) > valueColumnsMax {
+				r.cells[1], r.below = "(below)", "    "+value+"\n"
+			}
+			if len(members) == len(results) {
+				r.cells[2] = "all"
+			} else if len(r.cells[2]) > textfmt.Columns/3 {
+				r.cells[2], r.below = "(below)", r.below+textfmt.Wrap("    ", "    ", r.cells[2])
+			}
+			rows = append(rows, r)
+		}
+	}
+	return table(rows) + changesText(failed)
+}
+
+func shown(value string) string {
+	if value == "" {
+		return "-"
+	}
+	return value
+}

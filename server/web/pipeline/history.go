@@ -1,0 +1,91 @@
+package pipeline
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"sluice/server/internal/advice"
+	"sluice/tracing"
+)
+
+// historyMax is the number of readings, one per sampleEvery, that the advice is based on.
+const historyMax = 60
+
+// history keeps the last minute's readings of the meters that the advice needs.
+type history struct {
+	metrics *tracing.Metrics
+	cpu     *tracing.CPUMeter
+	uptime  func() time.Duration
+
+	mu       sync.Mutex      // guards readings: Run and SettingsChanged write, requests read
+	readings []advice.Meters // oldest first
+}
+
+// sample adds a reading and drops the oldest.
+func (h *history) sample() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if len(h.readings) == historyMax {
+		h.readings = slices.Delete(h.readings, 0, 1)
+	}
+	h.readings = append(h.readings, h.read())
+}
+
+// restart forgets everything before now.
+func (h *history) restart() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.readings = []advice.Meters{h.read()}
+}
+
+// report returns the meters since the member's start, and those of the recent load.
+func (h *history) report() (totals, recent advice.Meters) {
+	h.mu.Lock()
+	totals = h.read()
+	readings := append(slices.Clone(h.readings), totals)
+	h.mu.Unlock()
+	return totals, advice.UnderLoad(readings)
+}
+
+func (h *history) read() advice.Meters {
+	m := advice.Meters{
+		Seconds: h.uptime().Seconds(), CPU: h.cpu.Read(), Quorum: timing(h.metrics.Own.RaftQuorum.Read()),
+		Mailboxes: map[string]advice.Timing{}, Stages: map[string]advice.Stage{}, Gates: map[string]advice.Gate{},
+	}
+	for _, r := range h.metrics.Requests() {
+		switch t := timing(r.Took); r.Method {
+		case "Range":
+			m.Reads = t
+		case "Put", "DeleteRange", "Txn", "LeaseGrant", "LeaseRevoke":
+			m.Writes.Count, m.Writes.Seconds = m.Writes.Count+t.Count, m.Writes.Seconds+t.Seconds
+		}
+	}
+	boxes, stages := h.metrics.Flow()
+	for _, box := range boxes {
+		if s := box.Stats(); !background(s.Name) && !strings.HasPrefix(s.Name, "peer-") {
+			m.Mailboxes[s.Name] = advice.Timing{Count: float64(s.Received), Seconds: s.WaitTotal.Seconds()}
+		}
+	}
+	for _, stage := range stages {
+		r := stage.Read()
+		disk := timing(r.Sync)
+		disk.Seconds += r.Write.Sum.Seconds()
+		m.Stages[r.Name] = advice.Stage{
+			Batches: timing(r.Service), Disk: disk, Items: float64(r.Items), Bytes: float64(r.Bytes),
+		}
+	}
+	for name, g := range readGates(h.metrics) {
+		if g.Held > 0 || g.refused > 0 {
+			m.Gates[name] = advice.Gate{
+				Held: float64(g.Held), Closed: g.Closed.Seconds(), Wait: g.Wait.Seconds(), Refused: float64(g.refused),
+			}
+		}
+	}
+	return m
+}
+
+func timing(r tracing.DurationsReading) advice.Timing {
+	return advice.Timing{Count: float64(buckets(r.Counts[:]).total()), Seconds: r.Sum.Seconds()}
+}
