@@ -1,6 +1,9 @@
 package metrics
 
 import (
+	"maps"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,6 +17,27 @@ type flow struct {
 	parts atomic.Pointer[flowParts] // written by SetFlow; read at a scrape
 
 	settings atomic.Pointer[func(string) []Setting] // written by SetMailboxSettings; read at a scrape
+
+	mu     sync.Mutex // guards others: AddMailbox writes, scrapes read
+	others map[string]mailbox.Metered
+}
+
+// AddMailbox registers a mailbox outside the request pipeline under sluice_mailbox_*, replacing any of the same name.
+// Flow does not return it.
+func (m *Metrics) AddMailbox(box mailbox.Metered) {
+	f := &m.flow
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.others == nil {
+		f.others = make(map[string]mailbox.Metered)
+	}
+	f.others[box.Stats().Name] = box
+}
+
+func (f *flow) otherMailboxes() []mailbox.Metered {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Collect(maps.Values(f.others))
 }
 
 // Setting is the current value of a numeric setting.
@@ -132,7 +156,7 @@ func (f *flow) Collect(out chan<- prometheus.Metric) {
 	if p == nil {
 		return
 	}
-	for _, box := range p.mailboxes() {
+	for _, box := range append(f.otherMailboxes(), p.mailboxes()...) {
 		s := box.Stats()
 		for _, fam := range families {
 			out <- prometheus.MustNewConstMetric(fam.desc, fam.kind, fam.value(s), s.Name)
