@@ -32,8 +32,8 @@ type options struct {
 func (o *options) addFlags(fs *pflag.FlagSet) {
 	o.discovery.AddFlags(fs)
 	fs.StringVar(&o.listen, "listen-addr", "127.0.0.1:23790", "address to listen on")
-	fs.DurationVar(&o.retry, "retry-delay", time.Minute, "how often endpoints that failed are tried again")
-	fs.StringVar(&o.caFile, "trusted-ca-file", "", "authority of the certificates of endpoints found by --discovery-srv")
+	fs.DurationVar(&o.retry, "retry-delay", time.Minute, "interval between retries of a failed endpoint")
+	fs.StringVar(&o.caFile, "trusted-ca-file", "", "CA file for verifying endpoints found by --discovery-srv")
 }
 
 // Run carries out the verb. ready tells the init system that connections are accepted.

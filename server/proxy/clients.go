@@ -34,16 +34,16 @@ type clients struct {
 func (c *clients) addFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&c.listen, "listen-addr", "127.0.0.1:23790", "address to listen on")
 	fs.StringVar(&c.monitor, "metrics-addr", "", "URL of a second address for /metrics and /health")
-	fs.StringVar(&c.cert, "cert-file", "", "certificate to show to clients")
+	fs.StringVar(&c.cert, "cert-file", "", "server certificate file")
 	fs.StringVar(&c.key, "key-file", "", "key of --cert-file")
-	fs.StringVar(&c.ca, "trusted-ca-file", "", "authority of the clients' certificates, which they must show then")
+	fs.StringVar(&c.ca, "trusted-ca-file", "", "CA file for verifying clients; makes client certificates mandatory")
 	fs.StringVar(&c.revoked, "client-crl-file", "", "list of revoked client certificates")
 	fs.BoolVar(&c.auto, "auto-tls", false, "serve clients with a generated certificate")
 	fs.UintVar(&c.years, "self-signed-cert-validity", 1, "years for which a generated certificate is valid")
 	fs.StringVar(&c.dataDir, "data-dir", "default.proxy", "directory of the generated certificate")
-	fs.StringSliceVar(&c.suites, "listen-cipher-suites", nil, "cipher suites towards clients; none: Go's choice")
-	fs.StringVar(&c.low, "tls-min-version", "TLS1.2", "lowest version of TLS towards clients: TLS1.2 or TLS1.3")
-	fs.StringVar(&c.high, "tls-max-version", "", "highest version of TLS towards clients; empty: the highest there is")
+	fs.StringSliceVar(&c.suites, "listen-cipher-suites", nil, "cipher suites for clients; empty uses Go's defaults")
+	fs.StringVar(&c.low, "tls-min-version", "TLS1.2", "minimum TLS version for clients: TLS1.2 or TLS1.3")
+	fs.StringVar(&c.high, "tls-max-version", "", "maximum TLS version for clients; empty uses Go's default")
 }
 
 // tlsOptions checks the flags that need no file.

@@ -26,14 +26,14 @@ type cluster struct {
 }
 
 func (c *cluster) addFlags(fs *pflag.FlagSet) {
-	fs.StringVar(&c.cert, "cert", "", "certificate to show to the cluster, without a Common Name")
+	fs.StringVar(&c.cert, "cert", "", "client certificate file for the cluster, without a Common Name")
 	fs.StringVar(&c.key, "key", "", "key of --cert")
-	fs.StringVar(&c.ca, "cacert", "", "authority of the cluster's certificates")
+	fs.StringVar(&c.ca, "cacert", "", "CA file for verifying the cluster")
 	fs.BoolVar(&c.anyServer, "insecure-skip-tls-verify", false, "do not check the cluster's certificates")
-	fs.IntVar(&c.answerMax, "max-recv-bytes", math.MaxInt32, "largest answer that is taken from the cluster, in bytes")
-	fs.DurationVar(&c.pingEvery, "dial-keepalive-time", 0, "how often a connection to the cluster is checked; 0: never")
-	fs.DurationVar(&c.pingMax, "dial-keepalive-timeout", 20*time.Second, "how long such a check may take")
-	fs.BoolVar(&c.pingIdle, "permit-without-stream", false, "check connections to the cluster also when no call is open")
+	fs.IntVar(&c.answerMax, "max-recv-bytes", math.MaxInt32, "maximum size of a response from the cluster, in bytes")
+	fs.DurationVar(&c.pingEvery, "dial-keepalive-time", 0, "interval between pings to the cluster; 0 disables them")
+	fs.DurationVar(&c.pingMax, "dial-keepalive-timeout", 20*time.Second, "timeout of a ping to the cluster")
+	fs.BoolVar(&c.pingIdle, "permit-without-stream", false, "ping the cluster even when no call is open")
 }
 
 // tls is nil if no flag asks for it; endpoints that begin with https have TLS all the same.

@@ -42,35 +42,35 @@ func (o *options) addFlags(fs *pflag.FlagSet) {
 	o.clients.addFlags(fs)
 	o.cluster.addFlags(fs)
 	fs.StringVar(&o.advertise, "advertise-client-url", "127.0.0.1:23790",
-		"address that the member list shows to clients; empty: it shows the members themselves")
+		"address to advertise in the member list; empty lists the cluster's members")
 	fs.StringVar(&o.prefix, "resolver-prefix", "", "prefix of the keys under which proxies register, the same for all")
-	fs.IntVar(&o.ttl, "resolver-ttl", 0, "seconds after which the registration of a dead proxy ends")
-	fs.StringVar(&o.namespace, "namespace", "", "prefix before all keys, which clients do not see")
+	fs.IntVar(&o.ttl, "resolver-ttl", 0, "TTL of a proxy's registration, in seconds")
+	fs.StringVar(&o.namespace, "namespace", "", "prefix added to all keys and hidden from clients")
 	fs.DurationVar(&o.syncEvery, "endpoints-auto-sync-interval", 0,
-		"how often the cluster is asked for its members; 0: never")
-	fs.IntVar(&o.requestMax, "max-send-bytes", 1536<<10, "largest request for the cluster, in bytes")
+		"interval between updates of the endpoints from the member list; 0 disables them")
+	fs.IntVar(&o.requestMax, "max-send-bytes", 1536<<10, "maximum size of a request to the cluster, in bytes")
 	fs.Uint32Var(&o.streamsMax, "max-concurrent-streams", math.MaxUint32,
-		"calls that a client may have open on a connection")
+		"maximum number of concurrent streams per client connection")
 	fs.DurationVar(&o.pingPause, "grpc-keepalive-min-time", 5*time.Second,
-		"pause that clients must keep between two pings")
+		"minimum interval that a client must leave between pings")
 	fs.DurationVar(&o.pingEvery, "grpc-keepalive-interval", 2*time.Hour,
-		"how often connections of clients are checked; 0: grpc's default")
+		"interval between pings to a client; 0 uses gRPC's default")
 	fs.DurationVar(&o.pingMax, "grpc-keepalive-timeout", 20*time.Second,
-		"how long such a check may take; 0: grpc's default")
+		"timeout of a ping to a client; 0 uses gRPC's default")
 	fs.StringVar(&o.leasing, "experimental-leasing-prefix", "",
-		"prefix of the keys by which proxies agree on who caches what")
+		"key prefix under which proxies coordinate their read caches")
 	fs.BoolVar(&o.ordered, "experimental-serializable-ordering", false,
-		"no serializable read is older than one before it")
+		"never return an older revision than an earlier serializable read did")
 	fs.BoolVar(&o.logCalls, "experimental-enable-grpc-logging", false, "log every call: method, client, status and time")
 	fs.BoolVar(&o.pprof, "enable-pprof", false, "serve profiles under /debug/pprof/")
-	fs.BoolVar(&o.debug, "debug", false, "log more")
+	fs.BoolVar(&o.debug, "debug", false, "log at debug level")
 }
 
 // Run carries out the verb.
 func Run(args []string, std logging.Streams, host Host) (code int, received os.Signal) {
 	var o options
 	return subprogram.Command{
-		Name: Verb, Short: "serve the etcd API from a cluster behind", Start: "start the proxy", Flags: o.addFlags,
+		Name: Verb, Short: "proxy the etcd API for a cluster", Start: "start the proxy", Flags: o.addFlags,
 		Debug: func() bool { return o.debug },
 		Run:   func(s subprogram.Session) error { return o.run(s, host) },
 	}.Execute(args, std)

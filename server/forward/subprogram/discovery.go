@@ -24,7 +24,7 @@ func (d *Discovery) AddFlags(fs *pflag.FlagSet) {
 	fs.StringVar(&d.Domain, "discovery-srv", "", "domain whose SRV records name the endpoints")
 	fs.StringVar(&d.Suffix, "discovery-srv-name", "", "suffix of the SRV records' service name")
 	fs.BoolVar(&d.Insecure, "insecure-discovery", false,
-		"take SRV records of endpoints without TLS, or whose certificate is not trusted")
+		"accept SRV records of endpoints without TLS or with an untrusted certificate")
 }
 
 // Target is an endpoint with its rank among the others.
