@@ -47,6 +47,15 @@ func DecodeContext(b []byte) (c Context, ok bool) {
 	return c, c.Valid()
 }
 
+// validTraceState returns a W3C tracestate header in normal form, or "" if it is invalid.
+func validTraceState(header string) string {
+	state, err := trace.ParseTraceState(header)
+	if err != nil {
+		return ""
+	}
+	return state.String()
+}
+
 // ParseTraceparent parses a W3C traceparent header. It reports false if the header is invalid.
 func ParseTraceparent(s string) (c Context, ok bool) {
 	ctx := propagation.TraceContext{}.Extract(context.Background(), propagation.MapCarrier{"traceparent": s})

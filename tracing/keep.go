@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -35,9 +36,9 @@ const (
 
 var (
 	// ErrKeep is a question or an answer that is none.
-	ErrKeep = errors.New("tracing: malformed")
+	ErrKeep = errors.New("tracing: malformed peer message")
 	// ErrBusy is the answer to too many questions.
-	ErrBusy = errors.New("tracing: too many questions")
+	ErrBusy = errors.New("tracing: peer query rate limit exceeded")
 )
 
 // question asks for one request.
@@ -48,6 +49,7 @@ type question struct {
 	Round     uint64
 	Heartbeat uint64 // of Term
 	Revision  int64
+	Took      int64 // nanoseconds, of a slow request; it asks for the stalls around it
 }
 
 // The wire forms. Times are nanoseconds of Unix time.
@@ -64,6 +66,7 @@ type (
 		Round     uint64 `json:"r,omitempty"`
 		Heartbeat uint64 `json:"h,omitempty"`
 		Revision  int64  `json:"rev,omitempty"`
+		Took      int64  `json:"took,omitempty"`
 	}
 	wireAnswers struct {
 		Version int         `json:"v"`
@@ -80,6 +83,7 @@ type (
 		Acks      []wireStamp `json:"acks,omitempty"`
 		Pauses    []wireStamp `json:"pauses,omitempty"`
 		Felt      bool        `json:"felt,omitempty"`
+		Stalls    []stall     `json:"stalls,omitempty"` // older members neither send nor read it
 	}
 	wireStamp struct {
 		In        int64  `json:"in,omitempty"`
@@ -118,6 +122,10 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 			continue
 		}
 		story.Pauses, story.Felt = t.pulse.since(story.Append.In - int64(pausesBefore))
+		if q.Took > 0 {
+			seen, took := cmp.Or(story.Append.In, story.Round.In), min(q.Took, int64(pausesBefore))
+			story.stalls = t.pulse.stallsDuring(seen-2*took, seen+took)
+		}
 		answers.List[i] = story.wire(wall)
 		if q.Context.Valid() && t.cfg.Exporter != nil && t.room() {
 			t.counters.kept[keepAsked].Inc()
@@ -138,7 +146,7 @@ func (s *spanning) asked(story *Story, q *question) {
 	if q.Index != 0 {
 		s.fellow(story, q.Term, q.Index)
 	}
-	s.watched(q.Context.Span, q.Revision)
+	s.watched(q.Context.Span, q.Revision, story.Apply)
 }
 
 // ask puts the questions of all matters to the members that they are for, at the same time, and adds what they know.
@@ -201,6 +209,7 @@ func askOne(ctx context.Context, home *Home, id uint64, list []*matter) ([]Story
 	for _, c := range list {
 		w := wireQuestion{
 			Term: c.ask.Term, Index: c.ask.Index, Round: c.ask.Round, Heartbeat: c.ask.Heartbeat, Revision: c.ask.Revision,
+			Took: c.ask.Took,
 		}
 		if c.ask.Context.Valid() {
 			w.Context = c.ask.Context.Append(nil)
@@ -224,14 +233,16 @@ func decodeQuestions(body []byte) (from uint64, list []question, err error) {
 		return 0, nil, err
 	}
 	if len(w.List) > tellingsAtOnce {
-		return 0, nil, fmt.Errorf("%w: %d requests in a question", ErrKeep, len(w.List))
+		return 0, nil, fmt.Errorf("%w: query lists too many requests (%d)", ErrKeep, len(w.List))
 	}
 	for _, q := range w.List {
-		out := question{Term: q.Term, Index: q.Index, Round: q.Round, Heartbeat: q.Heartbeat, Revision: q.Revision}
+		out := question{
+			Term: q.Term, Index: q.Index, Round: q.Round, Heartbeat: q.Heartbeat, Revision: q.Revision, Took: q.Took,
+		}
 		if len(q.Context) > 0 {
 			var ok bool
 			if out.Context, ok = DecodeContext(q.Context); !ok {
-				return 0, nil, fmt.Errorf("%w: no trace context", ErrKeep)
+				return 0, nil, fmt.Errorf("%w: invalid trace context", ErrKeep)
 			}
 		}
 		list = append(list, out)
@@ -245,7 +256,7 @@ func decodeAnswers(body []byte, want int) ([]Story, error) {
 		return nil, err
 	}
 	if len(w.List) != want {
-		return nil, fmt.Errorf("%w: %d answers to %d questions", ErrKeep, len(w.List), want)
+		return nil, fmt.Errorf("%w: got %d results for %d requests", ErrKeep, len(w.List), want)
 	}
 	list := make([]Story, 0, want)
 	for i := range w.List {
@@ -256,7 +267,7 @@ func decodeAnswers(body []byte, want int) ([]Story, error) {
 
 func decodeKeep(body []byte, into any, version *int) error {
 	if len(body) > keepBytesMax {
-		return fmt.Errorf("%w: %d bytes", ErrKeep, len(body))
+		return fmt.Errorf("%w: too large (%d bytes)", ErrKeep, len(body))
 	}
 	if err := json.Unmarshal(body, into); err != nil {
 		return fmt.Errorf("%w: %w", ErrKeep, err)
@@ -292,7 +303,7 @@ func (s *Story) wire(wall int64) (w wireStory) {
 	return wireStory{
 		Append: one(s.Append), Persist: one(s.Persist), Commit: one(s.Commit), Apply: one(s.Apply), Round: one(s.Round),
 		Persisted: all(s.Persisted), Applied: all(s.Applied), Acks: all(s.Acks),
-		Pauses: all(s.Pauses), Felt: s.Felt,
+		Pauses: all(s.Pauses), Felt: s.Felt, Stalls: shiftStalls(s.stalls, wall),
 	}
 }
 
@@ -315,6 +326,6 @@ func (w *wireStory) story() (s Story) {
 	return Story{
 		Append: one(w.Append), Persist: one(w.Persist), Commit: one(w.Commit), Apply: one(w.Apply), Round: one(w.Round),
 		Persisted: all(w.Persisted, chainMax), Applied: all(w.Applied, chainMax), Acks: all(w.Acks, acksMax),
-		Pauses: all(w.Pauses, pausesMax), Felt: w.Felt,
+		Pauses: all(w.Pauses, pausesMax), Felt: w.Felt, stalls: w.Stalls[:min(len(w.Stalls), storyStallsMax)],
 	}
 }

@@ -130,6 +130,14 @@ func way(trip *Trip, own *Story) []piece {
 	c := course{at: trip.Arrived, end: max(trip.Ended, trip.Arrived), pieces: make([]piece, 0, 12)}
 	switch {
 	case trip.Joined != 0 && !c.barrier(trip):
+	case trip.Hashing != 0:
+		c.to(trip.Hashing, partReceive, Stamp{})
+		c.to(max(trip.Hashed, trip.Hashing), VerdictPassword, Stamp{})
+		if trip.Queued != 0 {
+			c.proposal(trip, own)
+		} else {
+			c.rest(partReply)
+		}
 	case trip.Queued != 0:
 		c.proposal(trip, own)
 	case trip.Admitted != 0 || trip.Read != 0 || trip.Published != 0:

@@ -20,7 +20,8 @@ type Record struct {
 	// Parts follow on each other without a gap: their sum is Took, within 5 %.
 	Parts []Part `json:"parts"`
 	// Blame is one of the words of a Part, or why another member was late: "network"; "follower" or "leader", which was
-	// paused or silent. Where names the member that it is about, of a network the one at its other end.
+	// paused or silent; or CPU starvation: "cpu", "throttled" or "gc".
+	// Where names the member that it is about, of a network the one at its other end.
 	Blame string `json:"blame"`
 	Where string `json:"where,omitempty"`
 }
@@ -29,6 +30,7 @@ type Record struct {
 // persist, write, fsync, quorum, commit, apply, reply; of a read: receive, barrier, catchup, admission, read, reply.
 // consensus is all from forward to apply where stamps that would tell it apart are gone, or there is no outcome;
 // handler is a request that no stage has to do with. A name may come twice: fsync is of earlier batches too.
+// password is the time to hash or check one. Parts do not overlap, so persist excludes write and fsync.
 type Part struct {
 	Name  string        `json:"name"`
 	Start time.Duration `json:"start_ns"` // since the request arrived

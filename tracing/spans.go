@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"math/rand/v2"
+	"net/netip"
 	"strings"
 )
 
@@ -16,6 +17,7 @@ type Span struct {
 	Events     []Event
 	Link       *Context // a span of another trace that this one has to do with; nil for none
 	Failed     string   // why it failed, empty if it did not
+	State      string   // W3C tracestate, inherited from the client's span
 }
 
 // Attr is one attribute of a span: Text, or Number if Text is empty.
@@ -67,6 +69,9 @@ const (
 	spanWatch     = "watch"
 	spanSent      = "sent"
 	spanExpire    = "expire" // of a revocation: from when the lease ran out until the revocation left
+
+	spanReplicateWait = "replicate-wait" // in the replicate stage's mailbox
+	spanPersistWait   = "persist-wait"   // in the persist stage's mailbox
 )
 
 // sentMax bounds the streams of one revision that get spans.
@@ -101,16 +106,15 @@ func (s *spanning) request(c *matter, pieces []piece, blame, where string) {
 	if strings.HasPrefix(trip.Method, "/") {
 		call.Scope = ScopeCalls
 	}
+	call.State = validTraceState(trip.State)
 	s.spans = append(s.spans, call)
 	if serverFault(trip.Code) {
 		s.spans[0].Failed = codeName(trip.Code)
 	}
 	s.operation(c, root)
-	s.pieces(root, pieces, func(p piece, id [8]byte) {
-		if p.name == partBarrier {
-			s.round(c, id)
-		}
-	})
+	if barrier := s.stages(root, pieces, &c.own); barrier != [8]byte{} {
+		s.round(c, barrier)
+	}
 	if trip.Lease != 0 {
 		if ran, ok := s.home.Trails.Expire.Find(uint64(trip.Lease)); ok {
 			s.add(root, spanExpire, 0, ran.In, ran.Out, Attr{Key: "lease", Number: trip.Lease})
@@ -119,8 +123,10 @@ func (s *spanning) request(c *matter, pieces []piece, blame, where string) {
 	if trip.Index != 0 {
 		flush := s.flushed(trip.Index) // it may move spans
 		s.spans[0].Link = flush
-		if trip.Code == 0 {
-			s.watched(root, trip.Revision)
+		if revision := s.home.Trails.Revisions.Find(trip.Index); revision != 0 {
+			s.watched(root, revision, c.own.Apply)
+		} else if trip.Code == 0 && !trip.Context.Sampled {
+			s.watched(root, trip.Revision, c.own.Apply)
 		}
 	}
 }
@@ -189,7 +195,12 @@ func (s *spanning) rootAttrs(c *matter, blame, where string) []Attr {
 			list = append(list, Attr{Key: key, Number: value})
 		}
 	}
-	text("client.address", trip.Client)
+	if client, err := netip.ParseAddrPort(trip.Client); err == nil {
+		text("client.address", client.Addr().String())
+		number("client.port", int64(client.Port()))
+	} else { // a unix socket
+		text("client.address", trip.Client)
+	}
 	text("user", trip.User)
 	if c.why == keepSlow {
 		text("sluice.blame", blame)
@@ -202,13 +213,6 @@ func (s *spanning) rootAttrs(c *matter, blame, where string) []Attr {
 	number("mvcc.revision", trip.Revision)
 	number("bytes", trip.Bytes)
 	return list
-}
-
-// pieces makes a span of each piece, and shows it to see.
-func (s *spanning) pieces(parent [8]byte, pieces []piece, see func(piece, [8]byte)) {
-	for i, p := range pieces {
-		see(p, s.add(parent, p.name, i, p.from, p.to, s.batch(p.stamp)...))
-	}
 }
 
 // batch are the attributes of what was worked on in a batch.
@@ -276,24 +280,6 @@ func (f *flushes) trace(last uint64) (_ *Context, known bool) {
 	return f[0].trace, false
 }
 
-// watched makes the spans of a revision's way to its watchers on this member.
-func (s *spanning) watched(parent [8]byte, revision int64) {
-	if revision <= 0 {
-		return
-	}
-	at := Attr{Key: "mvcc.revision", Number: revision}
-	fan, ok := s.home.Trails.Watch.Find(uint64(revision))
-	if ok {
-		parent = s.add(parent, spanWatch, 0, fan.In, fan.Out, append(s.batch(fan), at)...)
-	}
-	n := 0
-	s.home.Trails.Sent.Each(uint64(revision), func(st Stamp) bool {
-		s.add(parent, spanSent, n, st.In, st.Out, append(s.batch(st), at)...)
-		n++
-		return n < sentMax
-	})
-}
-
 // noticed makes the spans of this member's part in a sampled request of another one.
 func (t *Tracer) noticed(home *Home, m *telling, wall int64) {
 	story := home.Trails.Proposal(m.trip.Term, m.trip.Index)
@@ -304,6 +290,7 @@ func (t *Tracer) noticed(home *Home, m *telling, wall int64) {
 	t.counters.kept[keepNoticed].Inc()
 	s := spanning{t: t, home: home, wall: wall, context: &m.trip.Context}
 	s.fellow(&story, m.trip.Term, m.trip.Index)
+	s.watched(s.context.Span, home.Trails.Revisions.Find(m.trip.Index), story.Apply)
 	t.cfg.Exporter.Export(s.spans)
 }
 
@@ -329,5 +316,5 @@ func (s *spanning) fellow(story *Story, term, index uint64) {
 		{Key: "member", Text: s.t.cfg.Name}, {Key: "raft.term", Number: int64(term)}, {Key: "raft.index", Number: int64(index)},
 	}
 	parent := s.add(s.context.Span, name, 0, first, c.end, attrs...)
-	s.pieces(parent, c.pieces, func(piece, [8]byte) {})
+	s.stages(parent, c.pieces, story)
 }

@@ -14,6 +14,8 @@ type Story struct {
 	// Pauses are the times about then when the member did not run; Felt says that it would have noticed.
 	Pauses []Stamp
 	Felt   bool
+	// stalls are the intervals about then in which the member was short of CPU; nil for none.
+	stalls []stall
 
 	// Round is that of a linearizable read. Peer says who asked.
 	Round Stamp

@@ -68,7 +68,7 @@ func (t *Tracer) tell(ctx context.Context, batch []telling) {
 	defer func() {
 		if v := recover(); v != nil {
 			t.counters.dropped(dropFault, len(batch))
-			t.cfg.Logger.Error("telling of a request failed", zap.String("error", fmt.Sprint(v)),
+			t.cfg.Logger.Error("failed to build a request trace", zap.String("error", fmt.Sprint(v)),
 				zap.ByteString("stack", debug.Stack()))
 		}
 	}()
@@ -142,6 +142,9 @@ func (t *Tracer) matter(home *Home, m *telling) *matter {
 		trip.Context = newTrace(rand.Uint64())
 	}
 	c.ask = question{Term: trip.Term, Index: trip.Index, Round: trip.Round}
+	if m.why == keepSlow {
+		c.ask.Took = trip.Ended - trip.Arrived
+	}
 	if trip.Round != 0 && trip.Index == 0 {
 		if c.leader != home.ID && c.leader != 0 {
 			c.of = []uint64{c.leader}
@@ -170,6 +173,7 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
 	pieces := way(c.trip, &c.own)
 	var blame, where string
 	if c.why == keepSlow {
+		c.wall, c.own.stalls = wall, t.pulse.stallsDuring(c.trip.Arrived, c.trip.Ended)
 		blame, where = t.judge(home, c, pieces)
 		t.records.add(Clock(), t.record(c.trip, pieces, blame, where, wall))
 	}

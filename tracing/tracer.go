@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"math"
 	"math/rand/v2"
@@ -39,6 +40,8 @@ type Config struct {
 	Exporter Exporter      // nil: there are records, but no spans
 	Logger   *zap.Logger   // nil discards
 	Metrics  *TraceMetrics // nil discards
+	// IgnoreParent applies Samples to every request, whatever the client's traceparent says about sampling.
+	IgnoreParent bool
 }
 
 // Exporter takes spans. Any goroutine may call it; it never waits.
@@ -176,6 +179,9 @@ func (t *Tracer) Start(traceparent string) Context {
 	if traceparent != "" {
 		if c, ok := ParseTraceparent(traceparent); ok {
 			c.From, c.Span = c.Span, newSpan()
+			if t.cfg.IgnoreParent {
+				c.Sampled = binary.BigEndian.Uint64(c.Trace[8:])>>1 < t.bound.Load()
+			}
 			c.Sampled = c.Sampled && t.sample()
 			return c
 		}

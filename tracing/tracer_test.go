@@ -219,9 +219,10 @@ const wholeWrite = `etcdserverpb.KV/Put m1
  propose m1
  forward m1
  replicate m1
+ persist-wait m1
  persist m1
- write m1
- fsync m1
+  write m1
+  fsync m1
  quorum m1
  commit m1
  apply m1
@@ -230,21 +231,27 @@ const wholeWrite = `etcdserverpb.KV/Put m1
   sent m1
  leader m2
   replicate m2
+  persist-wait m2
   persist m2
-  write m2
-  fsync m2
+   write m2
+   fsync m2
   quorum m2
   commit m2
   apply m2
-%s follower m3
+ watch m2
+  sent m2
+ follower m3
   replicate m3
+  persist-wait m3
   persist m3
-  write m3
-  fsync m3
+   write m3
+   fsync m3
   quorum m3
   commit m3
   apply m3
-%s`
+ watch m3
+  sent m3
+`
 
 // A slow write that nobody sampled is told of whole: a record, and one tree of spans of three members.
 func TestSlowWrite(t *testing.T) {
@@ -260,8 +267,7 @@ func TestSlowWrite(t *testing.T) {
 			ms.tracers[0].Finish(&trip)
 			time.Sleep(time.Second)
 		})
-		want := fmt.Sprintf(wholeWrite, " watch m2\n  sent m2\n", " watch m3\n  sent m3\n")
-		if got := ms.tree(); got != want {
+		if got, want := ms.tree(), wholeWrite; got != want {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}
 		records := ms.tracers[0].Slow()
@@ -295,13 +301,16 @@ func TestSampledWrite(t *testing.T) {
 		ms.run(func() {
 			trip := ms.write(7, time.Millisecond)
 			trip.Context = ms.tracers[0].Start("")
+			for _, trails := range ms.trails {
+				trails.Revisions.Record(7, trip.Revision)
+			}
 			for _, x := range ms.tracers[1:] {
 				x.Noticed(trip.Context, 3, 7)
 			}
 			ms.tracers[0].Finish(&trip)
 			time.Sleep(time.Second)
 		})
-		if got, want := ms.tree(), fmt.Sprintf(wholeWrite, "", ""); got != want {
+		if got, want := ms.tree(), wholeWrite; got != want {
 			t.Errorf("got\n%swant\n%s", got, want)
 		}
 		if len(ms.tracers[0].Slow()) != 0 {

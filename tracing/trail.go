@@ -120,6 +120,8 @@ type Trails struct {
 	// Heartbeat is of replicate on a follower: First to Last number the heartbeats of Term that asked for read rounds.
 	// In: the turn began, Out: the answers were handed to the leader's queue. Peer: the leader.
 	Heartbeat *Trail
+	// Revisions is recorded by apply, for sampled entries only.
+	Revisions *Revisions
 }
 
 // NewTrails returns a full set, each of at most this many bytes; 0 means TrailBytes.
@@ -127,6 +129,6 @@ func NewTrails(bytes int) *Trails {
 	t := func() *Trail { return NewTrail(bytes) }
 	return &Trails{
 		Append: t(), Persist: t(), Commit: t(), Ack: t(), Apply: t(), Flush: t(), Round: t(), Watch: t(), Sent: t(), Expire: t(),
-		Heartbeat: t(),
+		Heartbeat: t(), Revisions: (*Revisions)(t()),
 	}
 }

@@ -6,12 +6,17 @@ package tracing
 type Trip struct {
 	Method  string // "/etcdserverpb.KV/Put"; of the revocations that a member makes itself "lease.revoke"
 	Context Context
+	State   string // the client's W3C tracestate header, not yet validated
 	Client  string // remote address
 	User    string // empty without auth
 	Lease   int64  // that a "lease.revoke" ends: its Expire stamp says when that ran out; 0 for all others
 
 	Arrived int64 // the request is complete and its handler begins
 	Ended   int64 // its answer is given to the transport
+
+	// Of a request with a password.
+	Hashing int64 // it began to wait for its turn to hash
+	Hashed  int64 // the hash was computed or checked
 
 	// Of a proposal.
 	Queued int64  // it has its place and goes into propose's mailbox

@@ -18,6 +18,7 @@ type evidence struct {
 	self   uint64
 	leader uint64        // as this member knows it now, 0 for none
 	beat   time.Duration // between a leader's heartbeats, which followers answer
+	wall   int64         // what to add to a time of Clock to get wall-clock time
 	catch  Story         // of this member, about the entry at the read index; its Append.Out is 0 if there was no wait
 }
 
@@ -57,7 +58,7 @@ func (e *evidence) leading() *Story {
 func (e *evidence) verdict(pieces []piece) (most culprit, costs map[culprit]time.Duration) {
 	costs = make(map[culprit]time.Duration, len(pieces))
 	for _, p := range pieces {
-		c := e.blame(p)
+		c := e.unlessStarved(p, e.blame(p))
 		costs[c] += time.Duration(p.to - p.from)
 		if costs[c] > costs[most] || most == (culprit{}) {
 			most = c

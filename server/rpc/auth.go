@@ -11,6 +11,7 @@ import (
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tracing"
 )
 
 // authServer has the Auth RPCs. All of them go through consensus, queries included; rights are looked at when
@@ -101,6 +102,12 @@ func (s *Server) checkPassword(ctx context.Context, name, password string) (revi
 
 // bcrypt runs fn, which takes long, when it is its turn.
 func (s *Server) bcrypt(ctx context.Context, fn func() error) error {
+	if trip := tripOf(ctx); trip != nil {
+		if trip.Hashing == 0 {
+			trip.Hashing = tracing.Clock()
+		}
+		defer func() { trip.Hashed = tracing.Clock() }()
+	}
 	if err := s.hashing.Acquire(ctx, 1); err != nil {
 		return err
 	}

@@ -14,11 +14,17 @@ import (
 // traceparent is the W3C header in which a client names the trace that its call belongs to.
 const traceparent = "traceparent"
 
+// tracestate is the W3C header with vendor-specific data about that trace.
+const tracestate = "tracestate"
+
 // depart begins the trip of a call of m.
 func (s *Server) depart(ctx context.Context, m *method, t *tracing.Trip) {
 	t.Method, t.Arrived = m.name, tracing.Clock()
 	parent, _ := h2.Incoming(ctx, traceparent)
 	t.Context = s.cfg.Tracer.Start(parent)
+	if t.Context.From != [8]byte{} {
+		t.State, _ = h2.Incoming(ctx, tracestate)
+	}
 }
 
 // arrive ends the trip of a call that ends with err, and lets the tracer decide whether it is told of. bytes are those

@@ -61,7 +61,11 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 
 // entry applies e and returns the time after it. Metrics and warnings cost the hot path one look at the clock.
 func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
+	before := s.store.Revision()
 	kind, err := s.core.step(e, &s.req, &s.out)
+	if revision := s.store.Revision(); revision != before && wire.TraceOf(e.Data) != nil {
+		s.cfg.Revisions.Record(e.GetIndex(), revision)
+	}
 	end = tracing.Clock()
 	if kind == KindNone || kind == KindConfChange {
 		return end

@@ -31,6 +31,8 @@ type Config struct {
 	Logger  *zap.Logger
 	Meter   *tracing.Stage
 	Metrics Metrics
+	// Revisions receives the revision of each sampled entry that changes the store. It may be nil.
+	Revisions *tracing.Revisions
 
 	// Backend is open, and its Run runs from Run's start until after the stage has ended.
 	Backend *backend.Backend

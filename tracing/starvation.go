@@ -1,0 +1,156 @@
+package tracing
+
+import "time"
+
+const (
+	// cpuEvery is the least time between two readings of the CPU counters.
+	cpuEvery = 90 * time.Millisecond
+	// stallShareMin is the share of an interval, in percent, that must be lost for the interval to be kept.
+	stallShareMin = 10
+	// stallsMax bounds the intervals that a member keeps: about 25 seconds of continuous starvation.
+	stallsMax = 256
+	// storyStallsMax bounds the intervals in one Story.
+	storyStallsMax = 48
+)
+
+// stall is an interval in which a member was short of CPU. Members exchange stalls in this form.
+type stall struct {
+	From    int64  `json:"in"`
+	To      int64  `json:"out"`
+	Lost    int64  `json:"lost"`    // estimated nanoseconds in which the member had work and no CPU
+	Longest int64  `json:"longest"` // the longest single delay that was observed
+	Cause   string `json:"cause"`   // VerdictCPU, VerdictThrottled or VerdictGC
+}
+
+// newStall describes the interval that ended at now. longest is the longest delay of a goroutine or timer in it.
+// It reports false if the member lost too little to matter.
+func newStall(interval CPU, now int64, longest time.Duration) (stall, bool) {
+	loss := interval.lost()
+	lost := loss.total()
+	if lost <= 0 || 100*lost < stallShareMin*interval.Wall {
+		return stall{}, false
+	}
+	// A stopped process also wakes late. A delay counts only as far as the CPU counters explain it.
+	longest = min(max(longest, loss.throttled), lost)
+	return stall{
+		From: now - int64(max(interval.Wall, lost)), To: now, Lost: int64(lost), Longest: int64(longest), Cause: loss.cause(),
+	}, true
+}
+
+// shiftStalls returns a copy of the stalls with offset added to their times.
+func shiftStalls(stalls []stall, offset int64) []stall {
+	var out []stall
+	for _, s := range stalls {
+		s.From, s.To = s.From+offset, s.To+offset
+		out = append(out, s)
+	}
+	return out
+}
+
+// starvation is the time that one member lost to a shortage of CPU within a window.
+type starvation struct {
+	culprit
+	lost    int64 // an upper bound: a stall that overlaps the window counts as far as it fits
+	longest int64
+}
+
+// starved sums the member's stalls between two times of its own clock. A nil Story has none.
+func (s *Story) starved(from, to int64) (sum starvation) {
+	if s == nil || len(s.stalls) == 0 {
+		return sum
+	}
+	byCause := map[string]int64{}
+	for _, st := range s.stalls {
+		overlap := min(st.To, to) - max(st.From, from)
+		if overlap <= 0 || st.Lost <= 0 {
+			continue
+		}
+		cause := st.Cause
+		if cause != VerdictThrottled && cause != VerdictGC { // a peer's word must not become a metric label
+			cause = VerdictCPU
+		}
+		lost := min(st.Lost, overlap)
+		sum.lost, sum.longest = sum.lost+lost, max(sum.longest, min(st.Longest, overlap))
+		if byCause[cause] += lost; byCause[cause] > byCause[sum.word] {
+			sum.culprit = culprit{cause, s.Member}
+		}
+	}
+	return sum
+}
+
+// offset is what to add to a time of this member's clock to get the same moment on the clock of s. Stories of other
+// members are in their wall-clock time.
+func (e *evidence) offset(s *Story) int64 {
+	if s == &e.own || s == nil {
+		return 0
+	}
+	// Wall clocks can disagree. The other member saw the request while it was in flight here, or at most one network
+	// delay later, which bounds the error.
+	seen := s.Append.In
+	if seen == 0 {
+		seen = s.Round.In
+	}
+	if seen == 0 {
+		return e.wall
+	}
+	took := e.trip.Ended - e.trip.Arrived
+	return min(max(e.wall, seen-e.trip.Ended-took), seen-e.trip.Arrived)
+}
+
+// starvedDuring returns what a member lost during a piece.
+func (e *evidence) starvedDuring(p piece, s *Story) starvation {
+	offset := e.offset(s)
+	return s.starved(p.from+offset, p.to+offset)
+}
+
+// unlessStarved replaces the culprit of a piece with CPU starvation if that explains the piece's duration better.
+func (e *evidence) unlessStarved(p piece, c culprit) culprit {
+	took := p.to - p.from
+	switch c.word {
+	case partWrite, partFsync:
+		// The disk works without the CPU, so only a long delay in waking up can pass for a slow disk.
+		if s := e.starvedDuring(p, e.other(c.where)); 2*s.longest >= took && s.lost > 0 {
+			return s.culprit
+		}
+	case partApply, partRead, partHandler, VerdictPassword:
+		// Expensive work keeps the blame unless it ran for only a small part of the time.
+		if s := e.starvedDuring(p, e.other(c.where)); 5*s.lost >= 4*took && s.lost > 0 {
+			return s.culprit
+		}
+	case partAdmission, partConsensus:
+		// These wait for other requests or for an election, and starvation alone rarely accounts for them.
+		if s := e.starvedDuring(p, &e.own); 2*s.longest >= took && s.lost > 0 {
+			return s.culprit
+		}
+	default:
+		if worst, lost := e.starvedOnPath(p, c); 2*lost >= took && lost > 0 {
+			return worst
+		}
+	}
+	return c
+}
+
+// starvedOnPath adds up the losses of the members that a piece waited for, and returns the one that lost the most.
+func (e *evidence) starvedOnPath(p piece, c culprit) (worst culprit, lost int64) {
+	path := []*Story{e.other(c.where)}
+	switch {
+	case c.word == blameFollower || c.word == blameLeader: // that member did not run, whatever the others did
+	case c.word == partQuorum || p.name == partQuorum && c.word == blameNetwork:
+		path = []*Story{&e.own}
+		for i := range e.others {
+			if s := &e.others[i]; c.word == partQuorum || s.Member == c.where || s.Leads() {
+				path = append(path, s)
+			}
+		}
+	case c.where != e.self:
+		path = append(path, &e.own)
+	}
+	most := int64(0)
+	for _, member := range path {
+		s := e.starvedDuring(p, member)
+		if lost += s.lost; s.lost > most {
+			worst, most = s.culprit, s.lost
+		}
+	}
+	return worst, lost
+}
