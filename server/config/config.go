@@ -164,6 +164,8 @@ type Trace struct {
 	SpanQueue                 int               // spans; 0: the exporter's default
 	SpansPerSecond            int               // of sampled requests
 	RingBytes                 int               // of each kind of stamp; 0: the default
+	IgnoreParent              bool              // OTEL_TRACES_SAMPLER is not parent-based
+	Environment               map[string]string // the OTEL_* variables, if tracing is enabled; they may hold secrets
 }
 
 // The ways to a collector.

@@ -72,6 +72,7 @@ func Parse(in Input) Outcome {
 		out.ExitCode = 1
 		return out
 	}
+	out.fromOTEL(in.Environ, c)
 	out.defaultHost(in, c)
 	out.Config = c
 	return out

@@ -6,8 +6,8 @@
 // Invariants: nobody waits for the collector. What it does not take is dropped and counted, never sent twice.
 // When full:  drops and counts; Room says so before spans are made for nothing.
 //
-// The environment variables of OpenTelemetry's SDK apply where the settings leave something open: OTEL_EXPORTER_OTLP_*
-// (headers, compression, timeout ...) and OTEL_RESOURCE_ATTRIBUTES.
+// OpenTelemetry's standard environment variables apply where Config leaves something open: OTEL_EXPORTER_OTLP_* (except
+// the protocol), OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES. See docs/tracing.md.
 //
 // Rule: contract/operations.md section 5.
 package otlp

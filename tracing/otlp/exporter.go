@@ -4,15 +4,10 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
-	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"go.uber.org/zap"
-	"google.golang.org/grpc/credentials"
 
 	"sluice/mailbox"
 	"sluice/tracing"
@@ -25,8 +20,6 @@ const (
 	batchMessages = 128
 	// pause is the least time between two exports: spans wait for company, nobody waits for them.
 	pause = 100 * time.Millisecond
-	// exportMax bounds one export.
-	exportMax = 10 * time.Second
 	// backoffMin and backoffMax are the rests after a failed export, which double.
 	backoffMin, backoffMax = time.Second, 30 * time.Second
 	// stopMax bounds the export of what waits at the end.
@@ -38,13 +31,18 @@ const (
 // Config of an Exporter.
 type Config struct {
 	HTTP    bool   // over HTTP, else gRPC
-	Address string // host:port, or a URL
+	Address string // host:port, a URL or a gRPC target; if empty, from the environment or the default port of localhost
 	TLS     *tls.Config
 	Headers map[string]string // of every export
 
 	Service, Instance string // of the resource: service.name, service.instance.id; an empty one is left out
 	Version           string // of Sluice
 	Queue             int    // spans that may wait; 0: 8192
+
+	// Defaults are resource attributes that the environment and the fields above can override.
+	Defaults map[string]string
+	// Getenv looks up OTEL_* variables. Nil means os.Getenv.
+	Getenv func(name string) string
 
 	Logger  *zap.Logger           // nil discards
 	Metrics *tracing.TraceMetrics // nil: those of a registry that nobody sees
@@ -54,7 +52,8 @@ type Config struct {
 type Exporter struct {
 	log     *zap.Logger // fixed
 	metrics *tracing.TraceMetrics
-	client  otlptrace.Client
+	client  uploader
+	to      destination
 	form    form
 	most    int64
 
@@ -68,17 +67,22 @@ type Exporter struct {
 	failures   int // exports since the last one that did not fail
 	lost       int // spans since the last line about it
 	complained time.Time
+	warned     time.Time // when a partial success was last logged
 }
 
 var _ tracing.Exporter = (*Exporter)(nil)
 
 // New makes an Exporter; the collector is not dialled before Run.
-func New(cfg Config) (*Exporter, error) { return newExporter(cfg, newClient(cfg)) }
+func New(cfg Config) (*Exporter, error) { return newExporter(cfg, nil) }
 
-func newExporter(cfg Config, client otlptrace.Client) (*Exporter, error) {
-	form, err := newForm(cfg)
+// newExporter uses client, or the one that cfg describes if client is nil.
+func newExporter(cfg Config, client uploader) (*Exporter, error) {
+	to, err := newDestination(cfg)
 	if err != nil {
 		return nil, err
+	}
+	if client == nil {
+		client = newUploader(to)
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
@@ -90,49 +94,16 @@ func newExporter(cfg Config, client otlptrace.Client) (*Exporter, error) {
 		cfg.Queue = queueMax
 	}
 	e := &Exporter{
-		log: cfg.Logger, metrics: cfg.Metrics, client: client, form: form, most: int64(cfg.Queue), hurry: make(chan struct{}),
+		log: cfg.Logger, metrics: cfg.Metrics, client: client, to: to, form: newForm(cfg),
+		most: int64(cfg.Queue), hurry: make(chan struct{}),
 		in: mailbox.New[[]tracing.Span](mailbox.Config{Name: "exporter", Capacity: cfg.Queue}),
 	}
 	e.in.SetBatchMax(batchMessages)
 	return e, nil
 }
 
-func newClient(cfg Config) otlptrace.Client {
-	url := strings.Contains(cfg.Address, "://")
-	if cfg.HTTP {
-		options := []otlptracehttp.Option{otlptracehttp.WithRetry(otlptracehttp.RetryConfig{})}
-		if len(cfg.Headers) > 0 {
-			options = append(options, otlptracehttp.WithHeaders(cfg.Headers))
-		}
-		if cfg.TLS != nil {
-			options = append(options, otlptracehttp.WithTLSClientConfig(cfg.TLS))
-		}
-		switch {
-		case url:
-			options = append(options, otlptracehttp.WithEndpointURL(cfg.Address))
-		case cfg.TLS == nil:
-			options = append(options, otlptracehttp.WithEndpoint(cfg.Address), otlptracehttp.WithInsecure())
-		default:
-			options = append(options, otlptracehttp.WithEndpoint(cfg.Address))
-		}
-		return otlptracehttp.NewClient(options...)
-	}
-	options := []otlptracegrpc.Option{otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{})}
-	if len(cfg.Headers) > 0 {
-		options = append(options, otlptracegrpc.WithHeaders(cfg.Headers))
-	}
-	if url {
-		options = append(options, otlptracegrpc.WithEndpointURL(cfg.Address))
-	} else {
-		options = append(options, otlptracegrpc.WithEndpoint(cfg.Address))
-	}
-	if cfg.TLS != nil {
-		options = append(options, otlptracegrpc.WithTLSCredentials(credentials.NewTLS(cfg.TLS)))
-	} else if !url {
-		options = append(options, otlptracegrpc.WithInsecure())
-	}
-	return otlptracegrpc.NewClient(options...)
-}
+// Collector returns the URL or gRPC target that spans are sent to, and whether the connection uses TLS.
+func (e *Exporter) Collector() (address string, secure bool) { return e.to.address, e.to.tls != nil }
 
 // Room says whether spans would be taken now.
 func (e *Exporter) Room() bool { return e.waiting.Load() < e.most && !e.closed.Load() }
@@ -172,7 +143,7 @@ func (e *Exporter) Run(ctx context.Context) error {
 	defer cancel()
 	e.cancel.Store(&cancel)
 	if err := e.client.Start(ctx); err != nil {
-		e.log.Error("distributed tracing has no exporter", zap.Error(err))
+		e.log.Error("failed to start the trace exporter", zap.Error(err))
 		e.closed.Store(true) // there is room for nothing
 		return nil
 	}
@@ -195,9 +166,12 @@ func (e *Exporter) Run(ctx context.Context) error {
 
 // export sends a batch of n spans, and returns how long to rest after it.
 func (e *Exporter) export(ctx context.Context, batch [][]tracing.Span, n int) (rest time.Duration) {
-	limit, cancel := context.WithTimeout(ctx, exportMax)
+	limit, cancel := context.WithTimeout(ctx, e.to.timeout)
 	defer cancel()
 	err := e.client.UploadTraces(limit, e.form.request(batch))
+	if partial, ok := errors.AsType[*partialSuccess](err); ok {
+		n, err = n-e.countRejected(partial, n), nil
+	}
 	if err == nil {
 		e.metrics.SpansExported.Add(float64(n))
 		if e.failures > 0 {
@@ -212,9 +186,21 @@ func (e *Exporter) export(ctx context.Context, batch [][]tracing.Span, n int) (r
 	e.metrics.SpansDropped.Add(float64(n))
 	if now := time.Now(); now.Sub(e.complained) >= complainEvery {
 		e.complained = now
-		e.log.Warn("export of traces failed", zap.Error(err), zap.Int("failures", e.failures), zap.Int("spans-lost", e.lost))
+		e.log.Warn("export of traces failed", e.to.errorField(err), zap.Int("failures", e.failures),
+			zap.Int("spans-lost", e.lost))
 	}
 	return min(backoffMin<<min(e.failures-1, 10), backoffMax)
+}
+
+// countRejected records a partial success for a batch of n spans, and returns how many of them were rejected.
+func (e *Exporter) countRejected(partial *partialSuccess, n int) int {
+	rejected := int(min(max(partial.rejected, 0), int64(n)))
+	e.metrics.SpansDropped.Add(float64(rejected))
+	if now := time.Now(); now.Sub(e.warned) >= complainEvery {
+		e.warned = now
+		e.log.Warn("collector accepted traces with a warning", e.to.errorField(partial), zap.Int("spans-lost", rejected))
+	}
+	return rejected
 }
 
 // rest lasts for d, or until the end begins.

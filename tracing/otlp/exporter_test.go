@@ -302,10 +302,7 @@ func (c *client) UploadTraces(ctx context.Context, list []*tracepb.ResourceSpans
 
 // Keys and errors of any bytes cost nobody a trace.
 func TestBytesThatAreNoText(t *testing.T) {
-	f, err := newForm(Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := newForm(Config{})
 	data, err := proto.Marshal(f.request([][]tracing.Span{{
 		{Name: "put", Failed: "no \xff", Attrs: []tracing.Attr{{Key: "key", Text: "a\xfeb", Form: tracing.Words}}},
 	}})[0])

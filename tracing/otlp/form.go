@@ -1,12 +1,10 @@
 package otlp
 
 import (
-	"context"
-	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
-	"go.opentelemetry.io/otel/attribute"
-	"go.opentelemetry.io/otel/sdk/resource"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -33,7 +31,7 @@ const (
 	scopeName, scopeVersion                                         = 1, 2
 	spanTrace, spanID, spanParent, spanName, spanKind               = 1, 2, 4, 5, 6
 	spanStart, spanEnd, spanAttributes, spanEvents, spanLinks       = 7, 8, 9, 11, 13
-	spanStatus, spanFlags                                           = 15, 16
+	spanState, spanStatus, spanFlags                                = 3, 15, 16
 	eventAt, eventName                                              = 1, 2
 	linkTrace, linkSpan, linkFlags                                  = 1, 2, 6
 	statusMessage, statusCode                                       = 2, 3
@@ -41,23 +39,12 @@ const (
 	valueString, valueBool, valueInt                                = 1, 2, 3
 )
 
-func newForm(cfg Config) (form, error) {
-	given := make([]attribute.KeyValue, 0, 2)
-	if cfg.Service != "" {
-		given = append(given, attribute.String("service.name", cfg.Service))
-	}
-	if cfg.Instance != "" {
-		given = append(given, attribute.String("service.instance.id", cfg.Instance))
-	}
-	// What is given wins over the environment.
-	r, err := resource.New(context.Background(), resource.WithFromEnv(), resource.WithAttributes(given...))
-	if err != nil {
-		return form{}, fmt.Errorf("read OTEL_RESOURCE_ATTRIBUTES: %w", err)
-	}
+func newForm(cfg Config) form {
+	attributes := newEnvironment(cfg).resource(cfg)
 	var f form
 	var list []byte
-	for _, a := range r.Attributes() {
-		pair := appendPair(nil, &tracing.Attr{Key: string(a.Key), Text: a.Value.String(), Form: tracing.Words})
+	for _, key := range slices.Sorted(maps.Keys(attributes)) {
+		pair := appendPair(nil, &tracing.Attr{Key: valid(key), Text: attributes[key], Form: tracing.Words})
 		list = appendBytes(list, resourceAttributes, pair)
 	}
 	f.resource = appendBytes(nil, resourceSpansResource, list)
@@ -72,7 +59,7 @@ func newForm(cfg Config) (form, error) {
 		}
 		f.scopes[i] = appendBytes(nil, scopeSpansScope, scope)
 	}
-	return f, nil
+	return f
 }
 
 // request makes the request of a batch of spans. It is one message, whose fields are encoded already: to those who
@@ -109,6 +96,9 @@ func (f *form) encode(from *tracing.Span) {
 	b = appendBytes(b, spanID, from.ID[:])
 	if from.Parent != [8]byte{} {
 		b = appendBytes(b, spanParent, from.Parent[:])
+	}
+	if from.State != "" {
+		b = appendText(b, spanState, valid(from.State))
 	}
 	b = appendText(b, spanName, from.Name)
 	kind := tracepb.Span_SPAN_KIND_INTERNAL

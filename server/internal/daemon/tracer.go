@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"net"
+	"os"
 	"strconv"
 
 	"go.uber.org/zap"
@@ -20,6 +22,7 @@ func (d *Daemon) buildTracer() (err error) {
 	options := tracing.Config{
 		Name: c.Name, Slow: c.Trace.Slow, Queued: c.Trace.Queued, Samples: c.TracingSamplesPerMillion,
 		Spans: c.Trace.SpansPerSecond, Beat: c.Heartbeat, Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
+		IgnoreParent: c.Trace.IgnoreParent,
 	}
 	if len(c.AdvertiseClientURLs) > 0 {
 		u := c.AdvertiseClientURLs[0]
@@ -31,8 +34,9 @@ func (d *Daemon) buildTracer() (err error) {
 			return fmt.Errorf("set up distributed tracing: %w", err)
 		}
 		options.Exporter = d.exporter
-		d.log.Info("distributed tracing setup enabled", zap.String("address", c.TracingAddress),
-			zap.String("exporter", c.Trace.Exporter), zap.Bool("tls", c.Trace.TLS),
+		address, secure := d.exporter.Collector()
+		d.log.Info("distributed tracing setup enabled", zap.String("address", address),
+			zap.String("exporter", c.Trace.Exporter), zap.Bool("tls", secure),
 			zap.Int("samples-per-million", c.TracingSamplesPerMillion))
 	}
 	d.tracer = tracing.NewTracer(options)
@@ -49,16 +53,40 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 			return nil, err
 		}
 	}
-	instance := c.TracingInstanceID
-	if instance == "" {
-		instance = c.Name // distinguishes the members in a trace
+	given := func(setting, value string) string {
+		if c.Origins[setting] == "" {
+			return "" // the environment may set it
+		}
+		return value
 	}
 	return otlp.New(otlp.Config{
-		HTTP: c.Trace.Exporter == config.ExporterHTTP, Address: c.TracingAddress, TLS: secure, Headers: c.Trace.Headers,
-		Service: c.TracingServiceName, Instance: instance, Version: config.Own,
+		HTTP: c.Trace.Exporter == config.ExporterHTTP, Address: given("distributed-tracing-address", c.TracingAddress),
+		TLS: secure, Headers: c.Trace.Headers, Getenv: func(name string) string { return c.Trace.Environment[name] },
+		Service: given("distributed-tracing-service-name", c.TracingServiceName), Instance: c.TracingInstanceID,
+		Defaults: defaultResource(c), Version: config.Own,
 		Queue:  int(c.Number("trace-span-queue")),
 		Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
 	})
+}
+
+// defaultResource returns the attributes that describe this member in traces.
+//
+// A follower's spans may end after the response was sent. Jaeger reports that as clock skew unless it knows that both
+// members share a host. Jaeger 2 compares host.name, and Jaeger 1 compares ip.
+func defaultResource(c *config.Config) map[string]string {
+	attributes := map[string]string{"service.name": c.TracingServiceName, "service.instance.id": c.Name}
+	if host, err := os.Hostname(); err == nil {
+		attributes["host.name"] = host
+	}
+	if len(c.AdvertisePeerURLs) > 0 {
+		host := c.AdvertisePeerURLs[0].Hostname()
+		if ip := net.ParseIP(host); host == "localhost" || ip.IsLoopback() {
+			attributes["ip"] = "127.0.0.1"
+		} else if ip != nil {
+			attributes["ip"] = ip.String()
+		}
+	}
+	return attributes
 }
 
 // runTracer runs the tracer and the exporter until the tracer is closed.
