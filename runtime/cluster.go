@@ -33,7 +33,7 @@ var (
 	// ErrRemoved stops a member that was removed from its cluster.
 	ErrRemoved = leadership.ErrRemoved
 	// ErrDiskStalled means that a WAL write has been in progress for longer than Config.DiskStallMax.
-	ErrDiskStalled = errors.New("the disk of the log does not answer")
+	ErrDiskStalled = errors.New("a WAL write is stalled")
 )
 
 // Founders is a discovery service for the members of a new cluster.

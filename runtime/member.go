@@ -255,12 +255,12 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		LocalID: m.boot.MemberID, ServerVersion: m.cfg.Version,
 		Store: mvcc.Config{
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: m.storeMetrics(),
-			PrevWanted: edges.prevWanted,
+			PrevWanted: edges.prevWanted, ResponseBytesMax: m.cfg.ResponseBytesMax,
 		},
 		Tokens:     m.tokens,
 		LeaderTerm: func() uint64 { return m.replicate.LeaderTerm() }, // replicate is built after apply
 		Removed:    m.removed.Notify, Membership: m.net.know, Image: snapshots.Data,
-		CheckpointIndex: m.boot.Index, CheckpointEntries: m.cfg.SnapshotCount,
+		CheckpointIndex: m.boot.Index, CheckpointEntries: m.cfg.SnapshotCount, CheckpointBytes: m.cfg.SnapshotBytes,
 		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
@@ -280,6 +280,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			ID: m.boot.MemberID, PreVote: m.cfg.PreVote, ElectionTicks: m.cfg.electionTicks(),
 			CatchUpEntries: m.cfg.CatchUpEntries, LogBytesMax: m.cfg.LogBytes, PersistCredits: box.Persist, ApplyCredits: box.Apply,
 			BacklogBytes:        m.cfg.UncommittedBytes,
+			AppendBytesMax:      m.cfg.PeerBytes,
 			UncommittedBytesMax: m.backstop(),
 		},
 		Boot: replicate.Boot{
@@ -287,7 +288,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			Index: m.boot.Index, Term: m.boot.Term, Entries: m.boot.Entries,
 		},
 		Tick: m.cfg.Heartbeat, Logger: m.log.Named("raft"), Meter: m.meters.replicate,
-		IntakeMessages: box.Replicate, PeerMessages: box.Replicate,
+		IntakeMessages: box.Replicate, PeerMessages: box.Replicate, PeerBytesMax: m.cfg.PeerBytes,
 		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
 		Failover: m,
 		Metrics:  m.replicateMetrics(),
@@ -399,7 +400,7 @@ func holdsDatabase(loop string) bool {
 }
 
 // ErrStuck is the end of a member whose disk does not return from a call.
-var ErrStuck = errors.New("not ended, the disk does not answer")
+var ErrStuck = errors.New("shutdown timed out waiting for disk I/O")
 
 // drain closes mailbox after mailbox in the order of the data, and waits for each stage to end.
 func (m *Member) drain(ctx context.Context) error {

@@ -232,7 +232,7 @@ type NeighbourHash remote.Hash
 // nobody is the neighbourhood of a member that was given none: it does not answer.
 type nobody struct{}
 
-var errNobody = errors.New("no way to other members")
+var errNobody = errors.New("no peer transport is configured")
 
 func (nobody) Version(context.Context, []string) (server, cluster string, err error) {
 	return "", "", errNobody

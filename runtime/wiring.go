@@ -38,6 +38,11 @@ func reserved(to, what string) Edge {
 	return Edge{To: to, What: what, Full: mailbox.Refuse, Reserved: true}
 }
 
+// reservedOrDropped is a reserved edge that duplicates could fill. The message is then dropped and counted.
+func reservedOrDropped(to, what string) Edge {
+	return Edge{To: to, What: what, Full: mailbox.Drop, Reserved: true}
+}
+
 // refusable is an edge whose sender handles a full mailbox itself.
 func refusable(to, what string) Edge { return Edge{To: to, What: what, Full: mailbox.Refuse} }
 
@@ -75,7 +80,7 @@ func stageLoops() []loop {
 			blocking("expire", "lease and leadership changes"),
 			blocking("backend", "sealed buffers, installs"),
 			reserved("replicate", "acknowledgements, verdicts"),
-			reserved("propose", "results, published index"),
+			reservedOrDropped("propose", "results, published index"),
 			reserved("apply-flusher", "flushes to wait for"),
 			refusable("apply-recaller", "values to load"),
 			latest("apply-compactor", "compactions"),
@@ -107,7 +112,7 @@ func stageLoops() []loop {
 			reserved("persist", "appends, checkpoints"),
 			reserved("persist-reader", "rereads, one at a time"),
 			reserved("apply", "committed batches, snapshots"),
-			reserved("propose", "rejections, read indexes, leadership"),
+			reservedOrDropped("propose", "rejections, read indexes, leadership"),
 			refusable("network", "raft messages"),
 			latest("snapshots", "snapshot requests"),
 			latest("failover", "loss of the leader"),

@@ -40,7 +40,8 @@ type Target struct {
 type Client struct {
 	target Target
 	entry  []*route // the members that Target names
-	used   *route   // the one of them that responded last
+	all    []*route
+	used   *route // the one of them that responded last
 }
 
 // NewClient checks t. It does not connect.
@@ -54,7 +55,7 @@ func NewClient(t Target) (*Client, error) {
 		c.entry = append(c.entry, r)
 	}
 	if len(c.entry) == 0 {
-		r := socketRoute(filepath.Join(t.DataDir, admin.SocketName),
+		r := c.socketRoute(filepath.Join(t.DataDir, admin.SocketName),
 			func(ctx context.Context) (net.Conn, error) { return admin.Dial(ctx, t.DataDir) })
 		r.dataDir = &t.DataDir
 		c.entry = []*route{r}
@@ -63,8 +64,12 @@ func NewClient(t Target) (*Client, error) {
 	return c, nil
 }
 
-// Close does nothing at present: connections end with their requests.
-func (c *Client) Close() {}
+// Close closes the idle connections, those of Members too.
+func (c *Client) Close() {
+	for _, r := range c.all {
+		r.transport.CloseIdleConnections()
+	}
+}
 
 // route is one way to one member.
 type route struct {
@@ -77,11 +82,15 @@ type route struct {
 	auth      Target  // credentials
 }
 
-func socketRoute(address string, dial func(context.Context) (net.Conn, error)) *route {
-	return &route{address: address, base: "http://localhost", socket: true, transport: &http.Transport{
-		DisableKeepAlives: true,
-		DialContext:       func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
-	}}
+func (c *Client) add(r *route) *route {
+	c.all = append(c.all, r)
+	return r
+}
+
+func (c *Client) socketRoute(address string, dial func(context.Context) (net.Conn, error)) *route {
+	return c.add(&route{address: address, base: "http://localhost", socket: true, transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) },
+	}})
 }
 
 func (c *Client) urlRoute(endpoint string) (*route, error) {
@@ -101,10 +110,10 @@ func (c *Client) urlRoute(endpoint string) (*route, error) {
 	if secure != nil {
 		secure.NextProtos = nil // the transport speaks HTTP/1.1, whatever else the configuration is used for
 	}
-	return &route{
+	return c.add(&route{
 		address: endpoint, base: u.Scheme + "://" + u.Host, auth: c.target,
-		transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: secure},
-	}, nil
+		transport: &http.Transport{TLSClientConfig: secure},
+	}), nil
 }
 
 // settings lists all settings if changes is nil. Otherwise it makes the changes and returns the changed settings.

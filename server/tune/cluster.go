@@ -128,7 +128,7 @@ func (c *Client) routeTo(m *pipeline.Member, self bool, urls []string) (*route, 
 		return nil, fmt.Errorf("it is down or cut off from the cluster (%s)", m.Why)
 	}
 	if path, found := admin.FindSocket(instance); found {
-		r := socketRoute(path, func(ctx context.Context) (net.Conn, error) {
+		r := c.socketRoute(path, func(ctx context.Context) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "unix", path)
 		})
 		r.instance = instance

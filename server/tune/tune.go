@@ -100,6 +100,7 @@ func (o *options) run(ctx context.Context, prompt io.Writer) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	switch {

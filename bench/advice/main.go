@@ -1,0 +1,206 @@
+// Command advice checks sluice tune --advise against a three-member cluster on loopback.
+//
+// Each case sets one setting badly. It passes if that costs at least 20% of the throughput, the advice names the
+// setting in every round, and the printed command restores 90% of the throughput with defaults. A last case runs with
+// defaults on a slow disk, which needs strace, and passes if the advice names the disk.
+//
+//	go run ./bench/advice
+//	go run ./bench/advice -set mailbox-apply=1 -v
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/bench/stats"
+	"sluice/server/tune"
+)
+
+const (
+	badShareMax      = 0.8
+	restoredShareMin = 0.9
+	slowSync         = 20 * time.Millisecond
+	defaultCases     = "flight-bytes=1KiB,raft-uncommitted-bytes=1KiB,batch-persist-bytes=1,batch-persist=1,waiting-max=4"
+)
+
+// check is one invocation.
+type check struct {
+	program  string
+	rounds   int
+	duration time.Duration
+	verbose  bool
+	out      io.Writer
+}
+
+func main() {
+	c := check{out: os.Stdout}
+	cases := flag.String("set", defaultCases, "bad settings to try, one at a time: name=value,...")
+	slow := flag.Bool("slow-disk", true, "also check the advice on a slow disk")
+	flag.IntVar(&c.rounds, "rounds", 9, "rounds per setting; each has a default, a bad and an advised run")
+	flag.DurationVar(&c.duration, "duration", 800*time.Millisecond, "length of a run")
+	flag.BoolVar(&c.verbose, "v", false, "print every advice")
+	flag.Parse()
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := c.run(ctx, strings.FieldsFunc(*cases, func(r rune) bool { return r == ',' }), *slow)
+	stop()
+	process.CleanUp()
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "advice:", err)
+		os.Exit(1)
+	}
+}
+
+func (c *check) printf(format string, args ...any) {
+	_, _ = fmt.Fprintf(c.out, format, args...) // the exit code carries the result
+}
+
+func (c *check) run(ctx context.Context, cases []string, slowDisk bool) (err error) {
+	if c.rounds < 1 || c.duration <= 0 {
+		return errors.New("-rounds and -duration must be positive")
+	}
+	if c.program, err = process.Sluice(); err != nil {
+		return err
+	}
+	c.printf("Puts of %d bytes from %d clients, 3 members. Medians of %d paired runs of %v.\n\n",
+		valueBytes, connections*inFlight, c.rounds, c.duration)
+	const columns = "%-28s %14s %18s %6s %18s  %s\n"
+	c.printf(columns, "setting", "default puts/s", "bad (95% CI)", "named", "advised (95% CI)", "result")
+	failed := 0
+	for _, bad := range cases {
+		r, err := c.trySetting(ctx, bad)
+		if err != nil {
+			return fmt.Errorf("%s: %w", bad, err)
+		}
+		cost, restored := stats.PairedRatio(r.bad, r.usual), stats.PairedRatio(r.advised, r.usual)
+		result := "ok"
+		if cost.Median > badShareMax || r.named < c.rounds || restored.Median < restoredShareMin {
+			result = "FAILED"
+			failed++
+		}
+		c.printf(columns, bad, fmt.Sprintf("%.0f", stats.Median(r.usual)), percent(cost),
+			fmt.Sprintf("%d/%d", r.named, c.rounds), percent(restored), result)
+		if r.falseAlarms > 0 {
+			c.printf("  FAILED: with defaults, %d of %d runs got the advice to change a setting\n", r.falseAlarms, c.rounds)
+			failed++
+		}
+	}
+	if slowDisk {
+		ok, err := c.trySlowDisk(ctx)
+		if err != nil {
+			return fmt.Errorf("slow disk: %w", err)
+		}
+		if !ok {
+			failed++
+		}
+	}
+	if failed > 0 {
+		return fmt.Errorf("%d checks failed", failed)
+	}
+	return nil
+}
+
+func percent(r stats.Ratio) string {
+	return fmt.Sprintf("%.0f%% (%.0f-%.0f)", 100*r.Median, 100*r.Low, 100*r.High)
+}
+
+// outcome holds the throughput of each round's three runs.
+type outcome struct {
+	usual, bad, advised []float64
+	named               int // bad runs for which the advice named the setting
+	falseAlarms         int // default runs for which it named any
+}
+
+func (c *check) trySetting(ctx context.Context, bad string) (o outcome, err error) {
+	cl, err := startCluster(ctx, c.program, 0)
+	if err != nil {
+		return o, err
+	}
+	defer func() { err = errors.Join(err, cl.stop()) }()
+	name, _, _ := strings.Cut(bad, "=")
+	reset, err := cl.current(ctx, name)
+	if err != nil {
+		return o, err
+	}
+	usual := func() error {
+		rate, advice, err := c.measure(ctx, cl, cl.tuneCommand(reset))
+		if advice.Setting != "" {
+			o.falseAlarms++
+		}
+		o.usual = append(o.usual, rate)
+		return err
+	}
+	badThenAdvised := func() error {
+		rate, advice, err := c.measure(ctx, cl, cl.tuneCommand(bad))
+		if err != nil {
+			return err
+		}
+		if advice.Setting == name {
+			o.named++
+		}
+		o.bad = append(o.bad, rate)
+		rate, _, err = c.measure(ctx, cl, advice.Command)
+		o.advised = append(o.advised, rate)
+		return err
+	}
+	if _, err := cl.load(ctx, c.duration); err != nil { // warm-up
+		return o, err
+	}
+	for round := range c.rounds { // alternate the order, so that drift favours neither side
+		first, second := usual, badThenAdvised
+		if round%2 == 1 {
+			first, second = second, first
+		}
+		if err := first(); err != nil {
+			return o, err
+		}
+		if err := second(); err != nil {
+			return o, err
+		}
+	}
+	return o, nil
+}
+
+// measure runs a shell command, which may be empty, then the load, and then sluice tune --advise.
+func (c *check) measure(ctx context.Context, cl *cluster, command string) (rate float64, a tune.Advice, err error) {
+	if _, err := cl.shell(ctx, command); err != nil {
+		return 0, a, err
+	}
+	if rate, err = cl.load(ctx, c.duration); err != nil {
+		return 0, a, err
+	}
+	a, err = cl.advise(ctx)
+	if c.verbose && err == nil {
+		c.printf("\n$ %s\n%.0f puts/s\n%s", command, rate, a.Text())
+	}
+	return rate, a, err
+}
+
+func (c *check) trySlowDisk(ctx context.Context) (ok bool, err error) {
+	cl, err := startCluster(ctx, c.program, slowSync)
+	if err != nil {
+		return false, err
+	}
+	defer func() { err = errors.Join(err, cl.stop()) }()
+	var advice tune.Advice
+	named := 0
+	for range c.rounds {
+		if _, advice, err = c.measure(ctx, cl, ""); err != nil {
+			return false, err
+		}
+		if advice.Bottleneck == "disk" && !strings.Contains(advice.Text(), "mailbox") {
+			named++
+		}
+	}
+	c.printf("\nDefaults, syncs delayed by %v: the advice names the disk and no mailbox in %d of %d runs.\n%s",
+		slowSync, named, c.rounds, advice.Text())
+	return named == c.rounds, nil
+}
