@@ -95,7 +95,10 @@ func TestPage(t *testing.T) {
 	mustAwait(t, b, `/\/s/.test(document.querySelector("tr[data-row=persist] .rate").innerText)`)
 	mustAwait(t, b, `document.querySelector("#map [data-stage=persist] .sub").textContent !== "idle"`)
 	mustAwait(t, b, `document.querySelectorAll("#clients table tr").length > 1`)
-	mustAwait(t, b, `/have all/.test(document.querySelector("#watch").innerText)`)
+	mustAwait(t, b, `/up to date/.test(document.querySelector("#watch").innerText)`)
+
+	mustAwait(t, b, `/mailbox-persist=64/.test(document.querySelector("tr.box[data-row=persist] th").innerText)`)
+	mustAwait(t, b, `/Load: \d+ requests/.test(document.querySelector("#advice").innerText)`)
 
 	before := text(t, b, "thead th[data-member] .facts")
 	mustAwait(t, b, fmt.Sprintf(`document.querySelector("thead th[data-member] .facts").innerText.trim() !== %q`, before))
@@ -172,6 +175,27 @@ func stall(t *testing.T, b *tab, d *process.Daemon) {
 	t.Errorf("in none of three rounds the page has shown the stopped member within %v; the last took %v", most, took)
 }
 
+// A limit that holds requests is listed among the gates, and the advice has the command that raises it.
+func TestAdviceNamesATightLimit(t *testing.T) {
+	if _, err := browser(); err != nil {
+		process.SkipMissing(t, err)
+	}
+	c := cluster(t, func(c *process.Cluster) {
+		for _, d := range c.Members {
+			d.Extra = append(d.Extra, "--flight-bytes=1")
+		}
+	})
+	load(t, c)
+	b := open(t, c.Members[0].Client+"/pipeline")
+	mustAwait(t, b, `/flight-bytes=1\b/.test(document.querySelector("#gates").innerText)`)
+	mustAwait(t, b, `/^sluice tune .* flight-bytes=512KiB$/.test(document.querySelector("#advice-command").innerText)`)
+	b.as(t, look{"pipeline-advice", 1440, 1000, false, "light"})
+	b.as(t, look{"pipeline-advice-phone", 390, 844, true, "light"})
+	for _, fault := range b.faults() {
+		t.Error(fault)
+	}
+}
+
 // A disk that has become slow is named, with its member, in the first sentence of the page or in those below it.
 func TestSlowDisk(t *testing.T) {
 	if *slowDisk == 0 {
@@ -228,7 +252,7 @@ func TestLogin(t *testing.T) {
 	logIn("root", "wrong")
 	mustAwait(t, b, `document.querySelector("#login-error").innerText !== ""`)
 	logIn("alice", "pass-alice")
-	mustAwait(t, b, `/not one of root/.test(document.querySelector("#login-error").innerText)`)
+	mustAwait(t, b, `/not have the root role/.test(document.querySelector("#login-error").innerText)`)
 	b.picture(t, "pipeline-login")
 	logIn("root", "pass-root")
 	mustAwait(t, b, `!document.querySelector("main").hidden && document.querySelector("#login").hidden`)

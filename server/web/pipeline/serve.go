@@ -32,6 +32,10 @@ var (
 	tableJS string
 	//go:embed page/lists.js
 	listsJS string
+	//go:embed page/memory.js
+	memoryJS string
+	//go:embed page/advice.js
+	adviceJS string
 	//go:embed page/page.js
 	pageJS string
 )
@@ -45,7 +49,7 @@ type page struct {
 // newPage puts style and script into the page. Both are named by their hashes: what is not of this program is neither
 // run nor loaded, from wherever it comes.
 func newPage() page {
-	script := wordsJS + findingsJS + mapJS + tableJS + listsJS + pageJS
+	script := wordsJS + findingsJS + mapJS + tableJS + listsJS + adviceJS + memoryJS + pageJS
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +

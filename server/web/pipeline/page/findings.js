@@ -11,7 +11,7 @@ function filled(box) {
   return Math.min(1, box.bytes_max ? Math.max(places, box.bytes / box.bytes_max) : places);
 }
 
-// idleWatch says that a member has events waiting that nobody watches: they are taken with the next tick.
+// idleWatch says that a mailbox holds events that nobody watches. Members of the first release count them as waiting.
 function idleWatch(figures, box) { return box.name === "watch" && figures.watch.streams === 0; }
 
 function boxLevel(box) {
@@ -36,10 +36,10 @@ function stageLevel(figures, stage) {
 function findings(cluster) {
   const found = [];
   const say = (level, weight, text) => found.push({ level, weight, text });
-  if (!cluster.leader) say("bad", 1e9, "No leader is known: nothing can be written.");
+  if (!cluster.leader) say("bad", 1e9, "There is no leader: writes cannot commit.");
   for (const m of cluster.members) {
-    if (m.reach === "silent") say("bad", 9e8, m.name + " cannot be reached: " + m.why + ".");
-    if (m.reach === "late") say(m.age_ms > 1500 ? "bad" : "warn", 8e8, m.name + " has not answered for " + duration(m.age_ms * 1000) + ".");
+    if (m.reach === "silent") say("bad", 9e8, m.name + " is unreachable: " + m.why + ".");
+    if (m.reach === "late") say(m.age_ms > 1500 ? "bad" : "warn", 8e8, m.name + " has not responded for " + duration(m.age_ms * 1000) + ".");
     if (m.figures && m.reach === "live") ofMember(m, cluster, say);
   }
   found.sort((a, b) => (b.level === "bad") - (a.level === "bad") || b.weight - a.weight);
@@ -52,15 +52,15 @@ function ofMember(m, cluster, say) {
   for (const alarm of f.alarms || []) say("bad", 6e8, "Alarm " + alarm + " is raised.");
   for (const s of f.stages) {
     const held = inHand(f, s.name);
-    if (held > STUCK) say(held > 2 * STUCK ? "bad" : "warn", held, s.name + " on " + m.name + " has been at one batch for " + duration(held) + ".");
+    if (held > STUCK) say(held > 2 * STUCK ? "bad" : "warn", held, s.name + " on " + m.name + " has been working on one batch for " + duration(held) + ".");
     else if (s.name === "backend") continue; // nobody waits for it
     else if (s.fsync && s.fsync.worst_us > SLOW) say("warn", s.fsync.worst_us, "An fsync of " + s.name + " on " + m.name + " takes up to " + duration(s.fsync.worst_us) + ".");
     else if (s.service.worst_us > SLOW) say("warn", s.service.worst_us, s.name + " on " + m.name + " takes up to " + duration(s.service.worst_us) + " for a batch.");
   }
-  if (m.id === cluster.leader && f.quorum.worst_us > SLOW) say("warn", f.quorum.worst_us, m.name + " waits up to " + duration(f.quorum.worst_us) + " for the other members.");
+  if (m.id === cluster.leader && f.quorum.worst_us > SLOW) say("warn", f.quorum.worst_us, m.name + " waits up to " + duration(f.quorum.worst_us) + " for a quorum.");
   for (const b of f.mailboxes) {
     if (b.capacity > FULL && filled(b) >= 0.95) say("bad", 5e6, "Mailbox " + b.name + " on " + m.name + " is full.");
-    else if (b.oldest_us > STUCK) say(b.oldest_us > 2 * STUCK ? "bad" : "warn", b.oldest_us / 2, "In mailbox " + b.name + " on " + m.name + " a message has waited for " + duration(b.oldest_us) + ".");
+    else if (b.oldest_us > STUCK) say(b.oldest_us > 2 * STUCK ? "bad" : "warn", b.oldest_us / 2, "A message in mailbox " + b.name + " on " + m.name + " has waited for " + duration(b.oldest_us) + ".");
   }
 }
 
@@ -72,8 +72,8 @@ function calm(cluster) {
     reads += m.figures.reads;
     writes = Math.max(writes, m.figures.writes);
     for (const b of m.figures.mailboxes) if (!idleWatch(m.figures, b)) wait = Math.max(wait, b.wait.p99_us);
-    for (const s of m.figures.stages) if (s.busy > busiest.busy) busiest = { busy: s.busy, text: " The busiest stage is " + s.name + " on " + m.name + ", " + Math.round(100 * s.busy) + " %." };
+    for (const s of m.figures.stages) if (s.busy > busiest.busy) busiest = { busy: s.busy, text: " The busiest stage is " + s.name + " on " + m.name + ", at " + Math.round(100 * s.busy) + " %." };
   }
-  if (reads + writes < 1) return "All is quiet.";
-  return "Everything flows: " + count(writes) + " writes and " + count(reads) + " reads a second; 99 % wait " + duration(wait) + " or less in every mailbox." + (busiest.busy >= 0.3 ? busiest.text : "");
+  if (reads + writes < 1) return "The cluster is idle.";
+  return "No stalls: " + count(writes) + " writes and " + count(reads) + " reads per second. The p99 wait is at most " + duration(wait) + " in every mailbox." + (busiest.busy >= 0.3 ? busiest.text : "");
 }

@@ -14,21 +14,23 @@ function updateSlow(members) {
   list.dataset.shape = shape;
   const open = new Set([...list.querySelectorAll("details[open]")].map((d) => d.dataset.key));
   if (all.length === 0) {
-    list.replaceChildren(make("li", { class: "none" }, "None since this member's start that were slower than --trace-slow."));
+    list.replaceChildren(make("li", { class: "none" }, "No request has been slower than --trace-slow."));
     byID("slow-legend").replaceChildren();
     return;
   }
   list.replaceChildren(...all.map((r) => drawSlow(r, open)));
   const used = new Set(all.flatMap((r) => r.parts.map((p) => p.name)));
-  byID("slow-legend").replaceChildren(...[...used].map((name) => { const i = make("i", {}); i.style.setProperty("--c", partColor(name)); return make("span", {}, i, name); }));
+  byID("slow-legend").replaceChildren(...[...used].map((name) => { const i = make("i", {}); i.style.setProperty("--c", partColor(name)); return make("span", {}, i, partLabel(name)); }));
 }
 
 // guiltyParts are those to blame. What was slow on another member shows here as the longest wait for it.
 function guiltyParts(record) {
+  const longest = (parts) => [...parts].sort((a, b) => b.took_ns - a.took_ns).slice(0, 1);
+  if (record.blame in CPU_VERDICTS) return longest(record.parts);
   const elsewhere = record.where && record.where !== record.member || record.blame === "network" || record.blame === "follower";
   if (!elsewhere) return record.parts.filter((p) => p.name === record.blame);
   const waits = record.parts.filter((p) => [record.blame, "forward", "quorum", "barrier"].includes(p.name));
-  return waits.sort((a, b) => b.took_ns - a.took_ns).slice(0, 1);
+  return longest(waits);
 }
 
 function drawSlow(r, open) {
@@ -41,7 +43,7 @@ function drawSlow(r, open) {
     i.style.flexGrow = p.took_ns;
     fall.append(i);
   }
-  const blame = make("span", { class: "blame" }, r.blame + (r.where && r.where !== r.member ? " on " + r.where : ""));
+  const blame = make("span", { class: "blame" }, partLabel(r.blame) + (r.where && r.where !== r.member ? " on " + r.where : ""));
   blame.style.setProperty("--c", partColor(r.blame));
   const summary = make("summary", {}, make("span", { class: "at quiet" }, new Date(r.at).toLocaleTimeString([], { hour12: false })),
     make("span", {}, r.method.slice(r.method.lastIndexOf("/") + 1), make("span", { class: "quiet" }, " on " + r.member)),
@@ -49,10 +51,10 @@ function drawSlow(r, open) {
   const rows = r.parts.map((p) => {
     const i = make("i", {});
     i.style.setProperty("--c", partColor(p.name));
-    return make("tr", {}, make("td", {}, i, p.name), make("td", { class: "num" }, us(p.start_ns)), make("td", { class: "num" }, us(p.took_ns)),
+    return make("tr", {}, make("td", {}, i, partLabel(p.name)), make("td", { class: "num" }, us(p.start_ns)), make("td", { class: "num" }, us(p.took_ns)),
       make("td", { class: "num" }, Math.round(100 * p.took_ns / r.took_ns) + " %"), make("td", { class: "num" }, p.depth ? String(p.depth) : ""), make("td", { class: "num" }, p.count ? String(p.count) : ""));
   });
-  const head = make("tr", {}, ...["part", "began", "took", "share", "found waiting", "in its batch"].map((t, i) => make("th", { scope: "col", class: i ? "num" : "" }, t)));
+  const head = make("tr", {}, ...["part", "start", "duration", "share", "queue depth", "batch size"].map((t, i) => make("th", { scope: "col", class: i ? "num" : "" }, t)));
   const about = [r.code, r.client, r.user, r.index ? "index " + r.index : "", r.revision ? "revision " + r.revision : "", r.bytes ? bytes(r.bytes) : "", r.trace ? "trace " + r.trace : ""].filter(Boolean).join(" · ");
   const details = make("details", { "data-key": key }, summary, make("p", { class: "quiet" }, about), make("table", { class: "parts" }, make("thead", {}, head), make("tbody", {}, ...rows)));
   details.open = open.has(key);
@@ -73,7 +75,7 @@ function listOf(target, heads, rows, none) {
   target.replaceChildren(make("table", { class: "list" }, make("thead", {}, head), make("tbody", {}, ...body)));
 }
 
-const CLASSES = { live: "have all", future: "wait for a future revision", scanning: "read history", blocked: "wait for their client", compacted: "lost to a compaction" };
+const CLASSES = { live: "up to date", future: "waiting for a future revision", scanning: "reading history", blocked: "blocked by the client", compacted: "compacted" };
 
 function updateWatch(members) {
   const rows = [];
@@ -84,7 +86,7 @@ function updateWatch(members) {
       if (c.watchers > 0) rows.push({ cells: [m.name, CLASSES[c.class] || c.class, count(c.watchers), c.lag_revisions ? count(c.lag_revisions) : "–"], texts: 2, share: c.watchers / total });
     }
   }
-  listOf(byID("watch"), ["member", "watchers that", "number", "revisions behind"], rows, "Nobody watches.");
+  listOf(byID("watch"), ["member", "state", "watchers", "revisions behind"], rows, "No watchers.");
 }
 
 function updateClients(members) {
@@ -100,5 +102,5 @@ function updateClients(members) {
   const named = list.some((c) => c.user);
   listOf(byID("clients"), ["host", ...(named ? ["user"] : []), "requests", "received", "sent"], list.map((c) => ({
     cells: [c.host, ...(named ? [c.user] : []), count(c.requests), bytes(c.received), bytes(c.sent)], texts: named ? 2 : 1, share: c.requests / most,
-  })), "Nobody has asked for anything in the last minute.");
+  })), "No requests in the last minute.");
 }

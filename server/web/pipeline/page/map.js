@@ -50,8 +50,8 @@ function drawMap(members) {
   map.append(make("g", {}, make("rect", { class: "box", x: 0, y: 86, width: 88, height: 54, rx: 27 }),
     make("text", { class: "name", x: 44, y: 109, "text-anchor": "middle" }, "clients"), drawn.clients));
   for (const name in PLACES) map.append(drawNode(name, members));
-  byID("map-legend").replaceChildren(make("span", {}, make("i", {}), "tanks: how full the mailboxes of " + names + " are, from left to right"),
-    make("span", {}, "below each name: how long the slowest member takes for 99 % of its batches, and clients wait for 99 % of the answers"));
+  byID("map-legend").replaceChildren(make("span", {}, make("i", {}), "bars: mailbox fill level of " + names + ", from left to right"),
+    make("span", {}, "times: p99 per batch (for clients, per request) on the slowest member"));
 }
 
 function updateMap(members) {
@@ -82,7 +82,7 @@ function updateMap(members) {
     const peers = name === "peer" ? count(rate) + " batches/s" : p99 > 0 ? duration(p99) : "idle";
     put(node.sub, held > STUCK ? "stuck " + duration(held) : peers);
     mark(drawn.flows[name], "data-rate", rate < 0.5 ? "0" : rate < 50 ? "1" : rate < 2000 ? "2" : "3");
-    told.push(name + " " + (level === "ok" ? "flows" : level === "warn" ? "is slow" : "is stuck") + ", " + node.sub.textContent);
+    told.push(name + " " + (level === "ok" ? "is normal" : level === "warn" ? "is slow" : "is stuck") + ", " + node.sub.textContent);
   }
   put(byID("map-text"), told.join("; ") + ".");
 }

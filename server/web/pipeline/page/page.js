@@ -18,12 +18,15 @@ function show(cluster) {
   const list = byID("findings");
   while (list.children.length > sentences.length) list.lastChild.remove();
   sentences.forEach((text, i) => { if (!list.children[i]) list.append(make("li", {})); put(list.children[i], text); });
+  updateAdvice(cluster.advice);
   updateMap(cluster.members);
+  updateGates(cluster.members, byID("idle").checked);
   updateTable(cluster, byID("idle").checked);
   updateSlow(cluster.members);
   updateWatch(cluster.members);
+  updateMemory(cluster.members);
   updateClients(cluster.members);
-  put(byID("note"), "A bar is a mailbox: its water is what waits, its tick the most that ever did. “wait” and “works” are the median and the 99th percentile.");
+  put(byID("note"), "A mailbox’s bar shows its depth, and the tick its high-water mark. “wait” and “service” are p50 · p99.");
 }
 
 async function ask() {
@@ -34,12 +37,12 @@ async function ask() {
   try {
     const headers = state.token ? { Authorization: state.token } : {};
     const answer = await fetch("pipeline.json", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(5000) });
-    if (answer.status === 401) { logIn(state.token ? "This token is not one of root, or has ended." : ""); return; }
+    if (answer.status === 401) { logIn(state.token ? "This user does not have the root role, or the login has expired." : ""); return; }
     if (!answer.ok) throw new Error((await answer.text()).slice(0, 200));
     cluster = await answer.json();
     pulse("live", "live");
   } catch (e) {
-    pulse("lost", "no answer: " + (e.name === "TimeoutError" ? "the member takes too long" : e.name === "TypeError" ? "the member cannot be reached" : e.message));
+    pulse("lost", "no response: " + (e.name === "TimeoutError" ? "timed out" : e.name === "TypeError" ? "the member is unreachable" : e.message));
   } finally {
     state.asking = false;
   }

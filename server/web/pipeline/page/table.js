@@ -31,6 +31,16 @@ function boxOf(figures, key) {
   return { ...first, rate: all.reduce((sum, b) => sum + b.rate, 0), rejected: all.reduce((sum, b) => sum + b.rejected, 0) };
 }
 
+// sizedBy lists the settings that size a mailbox. If the members differ, it has each variant with its members.
+function sizedBy(members, key) {
+  const variants = new Map();
+  for (const m of members) {
+    const box = m.figures && boxOf(m.figures, key);
+    if (box && box.setting) variants.set(box.setting, [...(variants.get(box.setting) || []), m.name]);
+  }
+  return [...variants].map(([setting, names]) => variants.size > 1 ? setting + " (" + names.join(", ") + ")" : setting).join("; ");
+}
+
 function cellOf(kind) {
   const c = { root: make("div", { class: "cell" }), bar: make("i", {}), high: make("u", {}), depth: make("span", { class: "depth" }),
     rate: make("span", { class: "rate" }), rest: make("span", { class: "rest" }), alert: make("span", { class: "alert" }) };
@@ -54,7 +64,7 @@ function drawTable(members, rows) {
   table.cells = {};
   for (const row of rows) {
     const th = make("th", { scope: "row" }, row.kind === "stage" ? make("b", {}, row.name) : row.name);
-    if (row.kind === "stage") th.append(make("small", {}, row.about));
+    if (row.about) th.append(make("small", {}, row.about));
     const tr = make("tr", { class: row.kind, "data-row": row.name }, th);
     for (const m of members) {
       const c = cellOf(row.kind), td = make("td", { "data-name": m.name }, c.root);
@@ -70,7 +80,7 @@ function drawTable(members, rows) {
 function updateTable(cluster, idle) {
   const members = cluster.members, rows = [];
   for (const [name, about] of STAGES) {
-    for (const box of shownBoxes(members, name, idle)) rows.push({ kind: "box", name: box, stage: name });
+    for (const box of shownBoxes(members, name, idle)) rows.push({ kind: "box", name: box, stage: name, about: sizedBy(members, box) });
     rows.push({ kind: "stage", name, about });
   }
   const shape = JSON.stringify([members.map((m) => m.id + m.name), rows]);
@@ -112,10 +122,10 @@ function updateBox(c, box, reach) {
   c.bar.style.width = 100 * filled(box) + "%";
   c.high.style.left = "calc(" + 100 * Math.min(1, box.high_water / Math.max(box.capacity, 1)) + "% - 2px)";
   put(c.depth, count(box.depth) + "/" + count(box.capacity));
-  mark(c.root, "title", "high water " + box.high_water + ", " + bytes(box.bytes) + " waiting, " + count(box.batch) + " taken at once");
+  mark(c.root, "title", "high water " + box.high_water + ", " + bytes(box.bytes) + " queued, " + count(box.batch) + " per batch");
   put(c.rate, box.rate > 0 ? count(box.rate) + "/s" : "–");
-  facts(c.rest, box.wait.n === 0 ? [] : [["wait", pair(box.wait)], ...(box.rejected > 0 ? [["refused", count(box.rejected) + "/s"]] : [])]);
-  put(c.alert, reach === "live" && box.oldest_us > STUCK ? "the first has waited for " + duration(box.oldest_us) : "");
+  facts(c.rest, box.wait.n === 0 ? [] : [["wait", pair(box.wait)], ...(box.rejected > 0 ? [["rejected", count(box.rejected) + "/s"]] : [])]);
+  put(c.alert, reach === "live" && box.oldest_us > STUCK ? "oldest message: " + duration(box.oldest_us) : "");
 }
 
 // stageOf is a stage's figures. The network has no batches of its own to tell of, only what is sent.
@@ -132,19 +142,19 @@ function updateStage(c, figures, stage, reach) {
   const level = reach === "live" ? stageLevel(figures, stage) : "ok", held = inHand(figures, stage.name);
   mark(c.root, "data-level", level);
   c.bar.style.width = 100 * stage.busy + "%";
-  const list = stage.service.n === 0 ? [["idle", ""]] : [["works", pair(stage.service)], ["batch", count(stage.batch)], ["busy", Math.round(100 * stage.busy) + " %"]];
+  const list = stage.service.n === 0 ? [["idle", ""]] : [["service", pair(stage.service)], ["batch", count(stage.batch)], ["busy", Math.round(100 * stage.busy) + " %"]];
   if (stage.fsync && stage.fsync.n > 0) list.push(["fsync", pair(stage.fsync)]);
   if (stage.name === "replicate" && figures.quorum.n > 0) list.push(["quorum", pair(figures.quorum)]);
   if (stage.name === "propose") list.push(...inTurn(figures, "client"));
   facts(c.rest, list);
   const worst = Math.max(stage.service.worst_us, stage.fsync ? stage.fsync.worst_us : 0);
-  put(c.alert, reach !== "live" ? "" : held > STUCK ? "at one batch for " + duration(held) : level !== "ok" && worst > SLOW ? "up to " + duration(worst) + " for one batch" : "");
+  put(c.alert, reach !== "live" ? "" : held > STUCK ? "on one batch for " + duration(held) : level !== "ok" && worst > SLOW ? "up to " + duration(worst) + " for one batch" : "");
 }
 
 // inTurn tells what waits for its client's turn.
 function inTurn(figures, name) {
   const t = (figures.turns || []).find((t) => t.name === name);
-  return t && t.waiting > 0 ? [["in turn", count(t.waiting) + " of " + count(t.clients) + (t.clients === 1 ? " client" : " clients")]] : [];
+  return t && t.waiting > 0 ? [["queued", count(t.waiting) + " from " + count(t.clients) + (t.clients === 1 ? " client" : " clients")]] : [];
 }
 
 // updateRequests tells how long the calls of the most called methods took.
@@ -158,10 +168,10 @@ function updateHead(h, m, cluster) {
   if (m.id === cluster.leader) tags.push(["leader", "leader"]);
   else if (m.learner) tags.push(["learner", "learner"]);
   else if (f && m.reach === "live") tags.push([f.raft.state, f.raft.state]);
-  if (m.reach === "late") tags.push(["late", "no answer for " + duration(m.age_ms * 1000)]);
+  if (m.reach === "late") tags.push(["late", "no response for " + duration(m.age_ms * 1000)]);
   if (m.reach === "silent") tags.push(["silent", m.why]);
   if (m.reach === "foreign") tags.push(["foreign", m.why]);
-  if (m.id === cluster.self) tags.push(["self", "answers"]);
+  if (m.id === cluster.self) tags.push(["self", "this member"]);
   const shape = m.name + JSON.stringify(tags);
   if (h.who.dataset.shape !== shape) {
     h.who.dataset.shape = shape;
@@ -170,7 +180,7 @@ function updateHead(h, m, cluster) {
   if (!f) { facts(h.facts, []); return; }
   const gap = Math.max(0, f.raft.commit - f.raft.applied), progress = leaderView(cluster, m.id);
   facts(h.facts, [["writes", count(f.writes) + "/s"], ["reads", count(f.reads) + "/s"], ["term", String(f.raft.term)], ["commit", String(f.raft.commit)],
-    ["to apply", count(gap)], ...(progress ? [["log lag", count(progress.lag)]] : []), ["db", bytes(f.store.size_bytes)]]);
+    ["unapplied", count(gap)], ...(progress ? [["log lag", count(progress.lag)]] : []), ["db", bytes(f.store.size_bytes)]]);
 }
 
 function leaderView(cluster, id) {

@@ -1,22 +1,29 @@
 "use strict";
-// How figures read.
+// Labels and formatting.
 
 const STAGES = [
-  ["clients", "wait for their answers"],
-  ["propose", "admits and batches"], ["replicate", "agrees with the others"],
-  ["peer", "sends to the others"], ["persist", "writes and syncs the log"],
-  ["apply", "changes the state"], ["watch", "tells watchers"],
-  ["expire", "watches leases"], ["backend", "writes the database"],
+  ["clients", "request latency"],
+  ["propose", "admits and batches"], ["replicate", "runs Raft"],
+  ["peer", "sends to peers"], ["persist", "writes and syncs the WAL"],
+  ["apply", "updates the state"], ["watch", "notifies watchers"],
+  ["expire", "expires leases"], ["backend", "writes the database"],
 ];
 
 const PARTS = ["receive", "queue", "propose", "forward", "replicate", "persist", "write", "fsync", "quorum", "commit", "apply", "reply"];
 
 // partColor is the custom property of a part; those of reads and of the network have the colour of their kin.
 function partColor(name) {
-  const kin = { barrier: "quorum", network: "quorum", follower: "quorum", catchup: "commit", admission: "queue", read: "apply" };
+  const kin = { barrier: "quorum", network: "quorum", follower: "quorum", catchup: "commit", admission: "queue", read: "apply",
+    password: "propose", cpu: "queue", throttled: "queue", gc: "queue" };
   const known = kin[name] || name;
   return PARTS.includes(known) ? "var(--c-" + known + ")" : "var(--c-other)";
 }
+
+// CPU_VERDICTS are the labels of the verdicts that blame a lack of CPU time and not one part of a request.
+const CPU_VERDICTS = { cpu: "CPU starvation", throttled: "CPU throttling", gc: "garbage collection" };
+
+// partLabel names a part. Parts are exclusive, so "persist" is the stage's time without its write and fsync.
+function partLabel(name) { return { persist: "persist (other)", password: "password hashing" }[name] || CPU_VERDICTS[name] || name; }
 
 function duration(us) {
   if (us === 0) return "0";

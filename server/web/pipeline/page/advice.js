@@ -1,0 +1,23 @@
+// The advice and the gates.
+
+function updateAdvice(advice) {
+  const panel = byID("advice");
+  panel.hidden = !advice;
+  if (!advice) return;
+  mark(panel, "data-bottleneck", advice.bottleneck);
+  put(byID("advice-summary"), advice.summary);
+  byID("advice-evidence").replaceChildren(...advice.evidence.map((text) => make("li", {}, text)));
+  put(byID("advice-command"), advice.command || ""); // unchanged text keeps the user's selection
+  byID("advice-command").hidden = !advice.command;
+}
+
+// updateGates lists the gates that have held or rejected anything, or all of them, the most often closed first.
+function updateGates(members, idle) {
+  const gates = members.flatMap((m) => ((m.figures && m.figures.gates) || []).map((g) => ({ ...g, member: m.name })));
+  const shown = gates.filter((g) => idle || g.closed > 0 || g.waiting > 0 || g.refused > 0);
+  shown.sort((a, b) => b.closed - a.closed || a.name.localeCompare(b.name));
+  listOf(byID("gates"), ["gate", "member", "time closed", "average queue", "held", "rejected"], shown.map((g) => ({
+    cells: [g.value ? g.name + "=" + g.value : g.name, g.member, Math.round(100 * g.closed) + " %", count(g.queue), count(g.held) + "/s", count(g.refused) + "/s"],
+    texts: 2, share: g.closed,
+  })), "No limit has held or rejected anything in the last ten seconds.");
+}
