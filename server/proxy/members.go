@@ -86,14 +86,19 @@ func (p *proxy) register() {
 		case <-session.Done():
 			p.log.Warn("the session of the registration has expired", zap.String("addr", p.advertise))
 		case <-p.ctx.Done():
-			ctx, cancel := context.WithTimeout(context.Background(), farewellMax)
-			if _, err := p.client.Revoke(ctx, session.Lease()); err != nil {
-				p.log.Warn("the registration stays until its lease ends", zap.String("addr", p.advertise), zap.Error(err))
-			}
-			cancel()
-			session.Orphan()
+			p.withdraw(session)
 		}
 	}
+}
+
+// withdraw ends the registration of session, even while the proxy stops.
+func (p *proxy) withdraw(session *concurrency.Session) {
+	ctx, cancel := context.WithTimeout(context.Background(), farewellMax)
+	defer cancel()
+	if _, err := p.client.Revoke(ctx, session.Lease()); err != nil {
+		p.log.Warn("the registration stays until its lease ends", zap.String("addr", p.advertise), zap.Error(err))
+	}
+	session.Orphan()
 }
 
 func (p *proxy) announce() (*concurrency.Session, error) {
@@ -117,7 +122,7 @@ func (p *proxy) announce() (*concurrency.Session, error) {
 			endpoints.Endpoint{Addr: p.advertise, Metadata: string(about)}, clientv3.WithLease(lease.ID))
 	}
 	if err != nil {
-		session.Orphan()
+		p.withdraw(session) // a cancelled put may still have taken effect
 		return nil, err
 	}
 	return session, nil
