@@ -1,7 +1,6 @@
 package tracing
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -117,15 +116,15 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		q := &list[i]
 		story := home.Trails.story(q.Term, q.Index, q.Round, asker)
 		story.Heartbeat = home.Trails.heartbeat(q.Term, q.Heartbeat)
+		story.stalls = t.stalls.around(&story, q.Took)
 		if !story.Told() {
-			t.counters.dropped(dropStamps, 1)
+			answers.List[i].Stalls = shiftStalls(story.stalls, wall)
+			if q.Took == 0 || q.Index != 0 { // followers are asked about a slow read only for their stalls
+				t.counters.dropped(dropStamps, 1)
+			}
 			continue
 		}
 		story.Pauses, story.Felt = t.pulse.since(story.Append.In - int64(pausesBefore))
-		if q.Took > 0 {
-			seen, took := cmp.Or(story.Append.In, story.Round.In), min(q.Took, int64(pausesBefore))
-			story.stalls = t.pulse.stallsDuring(seen-2*took, seen+took)
-		}
 		answers.List[i] = story.wire(wall)
 		if q.Context.Valid() && t.cfg.Exporter != nil && t.room() {
 			t.counters.kept[keepAsked].Inc()
@@ -196,7 +195,7 @@ func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter, limit *pa
 		}
 		delete(t.spared, o.id)
 		for i, c := range o.list {
-			if o.stories[i].Told() {
+			if o.stories[i].Told() || len(o.stories[i].stalls) > 0 {
 				o.stories[i].Member = o.id
 				c.others = append(c.others, o.stories[i])
 			}

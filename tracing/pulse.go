@@ -23,7 +23,6 @@ type pulse struct {
 	beats  bool       // it is felt at all
 	last   int64
 	pauses []Stamp // the newest last
-	stalls []stall // the newest last
 }
 
 // beat notes that the process runs now, and returns how long it has not, 0 if nothing is to be told of.
@@ -53,48 +52,15 @@ func (p *pulse) since(then int64) (pauses []Stamp, felt bool) {
 	return pauses, p.beats
 }
 
-// addStall remembers an interval in which the process was short of CPU.
-func (p *pulse) addStall(s stall) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.stalls) == stallsMax {
-		p.stalls = append(p.stalls[:0], p.stalls[1:]...)
-	}
-	p.stalls = append(p.stalls, s)
-}
-
-// stallsDuring returns the stalls that overlap a window, or the latest storyStallsMax of them.
-func (p *pulse) stallsDuring(from, to int64) (stalls []stall) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, s := range p.stalls {
-		if s.To > from && s.From < to {
-			stalls = append(stalls, s)
-		}
-	}
-	return stalls[max(len(stalls)-storyStallsMax, 0):]
-}
-
 // Feel notices when the process is paused or short of CPU, until ctx or the Tracer ends.
 func (t *Tracer) Feel(ctx context.Context) {
 	ticker := time.NewTicker(pulseEvery)
 	defer ticker.Stop()
-	meter := NewCPUMeter()
-	last, woke := meter.Read(), Clock()
-	var late time.Duration // the longest delay of a tick since the last reading
 	for {
-		now := Clock()
-		if paused := t.pulse.beat(now); paused > 0 {
+		if paused := t.pulse.beat(Clock()); paused > 0 {
 			t.cfg.Metrics.Paused.Add(paused)
 		}
-		late, woke = max(late, time.Duration(now-woke)-pulseEvery), now
-		if time.Duration(now)-last.Wall >= cpuEvery {
-			reading, longest := meter.read()
-			if s, ok := newStall(reading.Sub(last), int64(reading.Wall), max(late, longest)); ok {
-				t.pulse.addStall(s)
-			}
-			last, late = reading, 0
-		}
+		t.stalls.tick(Clock())
 		select {
 		case <-ticker.C:
 		case <-t.hurry:

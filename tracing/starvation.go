@@ -1,6 +1,10 @@
 package tracing
 
-import "time"
+import (
+	"cmp"
+	"sync"
+	"time"
+)
 
 const (
 	// cpuEvery is the least time between two readings of the CPU counters.
@@ -35,6 +39,70 @@ func newStall(interval CPU, now int64, longest time.Duration) (stall, bool) {
 	return stall{
 		From: now - int64(max(interval.Wall, lost)), To: now, Lost: int64(lost), Longest: int64(longest), Cause: loss.cause(),
 	}, true
+}
+
+// stallMonitor keeps the latest intervals in which the process was short of CPU. It is safe for concurrent use.
+type stallMonitor struct {
+	mu     sync.Mutex    // guards all fields
+	meter  *CPUMeter     // nil until the first tick
+	last   CPU           // the latest reading
+	ticked int64         // when tick was last called
+	late   time.Duration // the longest delay of a tick since the latest reading
+	stalls []stall       // the newest last
+}
+
+// tick must be called every pulseEvery.
+func (m *stallMonitor) tick(now int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.meter == nil {
+		m.meter, m.ticked = NewCPUMeter(), now
+		m.last = m.meter.Read()
+	}
+	m.update(now)
+	m.ticked = now
+}
+
+// update takes a reading if one is due.
+func (m *stallMonitor) update(now int64) {
+	m.late = max(m.late, time.Duration(now-m.ticked)-pulseEvery)
+	if m.meter == nil || time.Duration(now)-m.last.Wall < cpuEvery {
+		return
+	}
+	reading, longest := m.meter.read()
+	if s, ok := newStall(reading.Sub(m.last), int64(reading.Wall), max(m.late, longest)); ok {
+		if len(m.stalls) == stallsMax {
+			m.stalls = append(m.stalls[:0], m.stalls[1:]...)
+		}
+		m.stalls = append(m.stalls, s)
+	}
+	m.last, m.late = reading, 0
+}
+
+// during returns the stalls that overlap a window, or the latest storyStallsMax of them.
+func (m *stallMonitor) during(from, to int64) (stalls []stall) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.update(Clock()) // in a starved process the next tick may be overdue
+	for _, s := range m.stalls {
+		if s.To > from && s.From < to {
+			stalls = append(stalls, s)
+		}
+	}
+	return stalls[max(len(stalls)-storyStallsMax, 0):]
+}
+
+// around returns the stalls during another member's request, which lasted took nanoseconds. story is this member's.
+func (m *stallMonitor) around(story *Story, took int64) []stall {
+	if took <= 0 {
+		return nil
+	}
+	took = min(took, int64(pausesBefore))
+	if seen := cmp.Or(story.Append.In, story.Round.In); seen != 0 {
+		return m.during(seen-2*took, seen+took)
+	}
+	now := Clock()
+	return m.during(now-took-int64(settle+askMax), now)
 }
 
 // shiftStalls returns a copy of the stalls with offset added to their times.
@@ -112,7 +180,8 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 		if s := e.starvedDuring(p, e.other(c.where)); 2*s.longest >= took && s.lost > 0 {
 			return s.culprit
 		}
-	case partApply, partRead, partHandler, VerdictPassword:
+	case VerdictPassword: // bcrypt is itself a cause of starvation
+	case partApply, partRead, partHandler:
 		// Expensive work keeps the blame unless it ran for only a small part of the time.
 		if s := e.starvedDuring(p, e.other(c.where)); 5*s.lost >= 4*took && s.lost > 0 {
 			return s.culprit

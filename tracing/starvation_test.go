@@ -90,9 +90,9 @@ func TestPeerReportsItsStarvation(t *testing.T) {
 		cluster := newMembers(t, nil)
 		cluster.run(func() {
 			trip := cluster.write(7, took)
-			cluster.tracers[leading-1].pulse.addStall(stall{
-				From: trip.Arrived, To: trip.Ended, Lost: int64(took), Cause: VerdictThrottled,
-			})
+			cluster.tracers[leading-1].stalls.stalls = []stall{
+				{From: trip.Arrived, To: trip.Ended, Lost: int64(took), Cause: VerdictThrottled},
+			}
 			for _, tracer := range cluster.tracers {
 				tracer.pulse.beat(Clock())
 			}
@@ -105,12 +105,31 @@ func TestPeerReportsItsStarvation(t *testing.T) {
 	})
 }
 
+func TestSlowReadNamesTheStarvedFollower(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		cluster := newMembers(t, nil)
+		leader := cluster.tracers[leading-1]
+		cluster.run(func() {
+			began := Clock()
+			time.Sleep(200 * time.Millisecond)
+			now := Clock()
+			cluster.trails[leading-1].Round.Record(Stamp{First: 4, Last: 4, In: began, Out: now})
+			cluster.tracers[2].stalls.stalls = []stall{{From: began, To: now, Lost: now - began, Cause: VerdictCPU}}
+			leader.Finish(&Trip{Arrived: began, Joined: began, Confirmed: now, Published: now, Ended: now, Round: 4})
+			time.Sleep(time.Second)
+		})
+		if got := leader.Slow(); len(got) != 1 || got[0].Blame != VerdictCPU || got[0].Where != "m3" {
+			t.Errorf("got %+v, want the CPU of m3", got)
+		}
+	})
+}
+
 // Older members speak version 1, send no "took", and ignore fields that they do not know.
 func TestStallsAreOptionalInThePeerExchange(t *testing.T) {
 	cluster := newMembers(t, nil)
 	trip := cluster.write(7, time.Second)
 	peer := cluster.tracers[1]
-	peer.pulse.addStall(stall{From: trip.Arrived, To: trip.Ended, Lost: 5, Cause: VerdictCPU})
+	peer.stalls.stalls = []stall{{From: trip.Arrived, To: trip.Ended, Lost: 5, Cause: VerdictCPU}}
 	for extra, want := range map[string]int{"": 0, `,"took":1000000000`: 1} {
 		body, err := peer.Answer(fmt.Appendf(nil, `{"v":1,"from":1,"ask":[{"t":3,"i":7%s}]}`, extra))
 		if err != nil {

@@ -145,11 +145,11 @@ func (t *Tracer) matter(home *Home, m *telling) *matter {
 	if m.why == keepSlow {
 		c.ask.Took = trip.Ended - trip.Arrived
 	}
-	if trip.Round != 0 && trip.Index == 0 {
+	if trip.Round != 0 && trip.Index == 0 && m.why != keepSlow {
 		if c.leader != home.ID && c.leader != 0 {
 			c.of = []uint64{c.leader}
 		}
-	} else if trip.Index != 0 && m.why != keepSampled {
+	} else if (trip.Index != 0 || trip.Round != 0) && m.why != keepSampled {
 		for _, f := range home.Members() {
 			if f.ID != home.ID {
 				c.of = append(c.of, f.ID)
@@ -173,7 +173,7 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
 	pieces := way(c.trip, &c.own)
 	var blame, where string
 	if c.why == keepSlow {
-		c.wall, c.own.stalls = wall, t.pulse.stallsDuring(c.trip.Arrived, c.trip.Ended)
+		c.wall, c.own.stalls = wall, t.stalls.during(c.trip.Arrived, c.trip.Ended)
 		blame, where = t.judge(home, c, pieces)
 		t.records.add(Clock(), t.record(c.trip, pieces, blame, where, wall))
 	}

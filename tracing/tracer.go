@@ -79,6 +79,7 @@ type Tracer struct {
 	askedAgain       *pace // of followers about reads, which adds spans only: it takes nothing from verdicts
 	records          records
 	pulse            pulse
+	stalls           stallMonitor
 	spared           map[uint64]int64 // of the worker: members that have not answered, and until when they are not asked
 	flushes          flushes          // of the worker
 }
@@ -133,6 +134,9 @@ func (t *Tracer) Settle(h Home) {
 		t.home.Store(&h)
 	}
 }
+
+// Mailbox returns the queue of requests that wait to be traced, for its metrics.
+func (t *Tracer) Mailbox() mailbox.Metered { return t.in }
 
 // SetSlow sets the time above which a request is slow; 0: none is.
 func (t *Tracer) SetSlow(d time.Duration) { t.slow.Store(int64(max(d, 0))) }

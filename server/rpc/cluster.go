@@ -125,18 +125,18 @@ func (s *clusterServer) guardAdd(ctx context.Context, urls []string, learner boo
 	}
 	voters := s.table().Voters()
 	if !learner && s.connected(voters) < quorum(len(voters)+1) {
-		return status.Error(codes.FailedPrecondition, "etcdserver: with this voter there would be no majority until it runs: "+
-			"add it as a learner and promote it, or send the metadata "+forceKey)
+		return status.Error(codes.FailedPrecondition, "etcdserver: adding this voter would lose quorum until it starts: "+
+			"add it as a learner and promote it, or send the gRPC metadata key "+forceKey)
 	}
 	cluster, ok := s.m.Answers(ctx, urls)
 	switch {
 	case !ok:
 		return nil
 	case cluster == s.m.ClusterID():
-		return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of this cluster answers at %s already",
+		return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of this cluster is already running at %s",
 			strings.Join(urls, ","))
 	}
-	return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of another cluster, %x, answers at %s: "+
+	return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of another cluster (%x) is running at %s: "+
 		"remove its data directory first", cluster, strings.Join(urls, ","))
 }
 

@@ -76,6 +76,7 @@ func New(cfg Config, m Member) *Server {
 		cfg.Metrics.Own.Refused.WithLabelValues(string(g))
 	}
 	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
+	cfg.Metrics.AddGate("read-budget-bytes", s.budget.GateStats)
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.leaders = newLeaderMonitor(m, cfg.ElectionTimeout)
 	s.transport = s.newTransport()

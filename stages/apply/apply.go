@@ -48,6 +48,7 @@ type Stage struct {
 	checkpoint  *raftpb.Snapshot // waits for its flush
 	forced      bool             // the next checkpoint is due whatever the number of entries
 	checkpoints uint64           // index of the last disk snapshot asked for
+	logBytes    int64            // of the entries applied since then
 	removed     bool             // told
 	forsake     func()           // lets readers go on who wait for a batch that failed; nil without one
 	members     *members.Table   // as published last, for the meters
@@ -203,7 +204,7 @@ func (s *Stage) announce(ctx context.Context, again bool) error {
 	events := wire.EventBatch{Revision: s.store.Revision(), CompactRevision: s.store.CompactRevision()}
 	s.sentCompact = events.CompactRevision
 	if err := s.cfg.Out.Events(ctx, events); err != nil {
-		return fmt.Errorf("tell watch revision %d: %w", events.Revision, err)
+		return fmt.Errorf("send revision %d to the watch stage: %w", events.Revision, err)
 	}
 	table := s.core.leases.Publish()
 	changes := make([]LeaseChange, 1, 1+table.Len())
@@ -216,7 +217,7 @@ func (s *Stage) announce(ctx context.Context, again bool) error {
 		changes = append(changes, LeaseChange{Kind: LeaseLeading, Term: s.core.ledTerm})
 	}
 	if err := s.cfg.Out.Leases(ctx, changes); err != nil {
-		return fmt.Errorf("tell expire %d leases: %w", table.Len(), err)
+		return fmt.Errorf("send %d leases to the expire stage: %w", table.Len(), err)
 	}
 	s.cfg.Out.Published(s.core.index)
 	s.cfg.Metrics.Applied.Set(float64(s.core.index))

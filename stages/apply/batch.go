@@ -56,6 +56,7 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 		stamp.First, stamp.Last = 0, 0
 	}
 	s.cfg.Meter.Record(stamp)
+	s.logBytes += stamp.Bytes
 	return s.afterBatch(ctx)
 }
 

@@ -14,10 +14,10 @@ import (
 func (s *Stage) install(ctx context.Context, m Install) error {
 	index := m.Snapshot.GetMetadata().GetIndex()
 	if index <= s.core.index {
-		return fmt.Errorf("install snapshot %d: %d entries are applied", index, s.core.index)
+		return fmt.Errorf("install snapshot %d: the applied index is already %d", index, s.core.index)
 	}
 	if s.cfg.SnapshotFile == nil {
-		return fmt.Errorf("install snapshot %d: no place where its database could be", index)
+		return fmt.Errorf("install snapshot %d: no snapshot directory is configured", index)
 	}
 	s.cfg.Metrics.Installing.Set(1)
 	defer s.cfg.Metrics.Installing.Set(0)
@@ -41,7 +41,7 @@ func (s *Stage) install(ctx context.Context, m Install) error {
 	}
 	s.core.ledTerm = led
 	s.cfg.Tokens.Clear() // which of them an entry in between has made invalid is unknown
-	s.checkpoint, s.forced, s.checkpoints = nil, false, index
+	s.checkpoint, s.forced, s.checkpoints, s.logBytes = nil, false, index, 0
 	s.compacting = false
 	s.closePhysical(math.MaxInt64)
 	if err := s.announce(ctx, true); err != nil {

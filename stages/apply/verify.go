@@ -107,7 +107,7 @@ func checkNamed(key, value []byte, m namedMessage) error {
 	case err != nil:
 		return err
 	case !bytes.Equal(m.GetName(), key):
-		return errors.New("value has another name")
+		return errors.New("name in the value does not match the key")
 	case len(m.ProtoReflect().GetUnknown()) > 0:
 		return errUnknownField
 	}

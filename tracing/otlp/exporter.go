@@ -105,6 +105,9 @@ func newExporter(cfg Config, client uploader) (*Exporter, error) {
 // Collector returns the URL or gRPC target that spans are sent to, and whether the connection uses TLS.
 func (e *Exporter) Collector() (address string, secure bool) { return e.to.address, e.to.tls != nil }
 
+// Mailbox returns the queue of spans that wait for export, for its metrics.
+func (e *Exporter) Mailbox() mailbox.Metered { return e.in }
+
 // Room says whether spans would be taken now.
 func (e *Exporter) Room() bool { return e.waiting.Load() < e.most && !e.closed.Load() }
 

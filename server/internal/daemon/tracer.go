@@ -34,12 +34,14 @@ func (d *Daemon) buildTracer() (err error) {
 			return fmt.Errorf("set up distributed tracing: %w", err)
 		}
 		options.Exporter = d.exporter
+		d.metrics.AddMailbox(d.exporter.Mailbox())
 		address, secure := d.exporter.Collector()
 		d.log.Info("distributed tracing setup enabled", zap.String("address", address),
 			zap.String("exporter", c.Trace.Exporter), zap.Bool("tls", secure),
 			zap.Int("samples-per-million", c.TracingSamplesPerMillion))
 	}
 	d.tracer = tracing.NewTracer(options)
+	d.metrics.AddMailbox(d.tracer.Mailbox())
 	return nil
 }
 
