@@ -84,6 +84,12 @@ type Config struct {
 	RevokesPerSecond int             // 0: the expire stage's default
 	Shares           []propose.Share // of the client lane
 
+	// Sizes that follow from a memory limit. 0 selects the default.
+	BufferBytes      int64 // of changes that apply collects while the database cannot take them
+	PeerBytes        int64 // of entries from the leader that are queued, and of those that wait for the disk
+	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
+	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
+
 	Version members.Version // reported server version
 	Logger  *zap.Logger
 	Metrics *tracing.Metrics // nil discards
@@ -104,7 +110,6 @@ type Config struct {
 	// For tests and simulations, which cannot write gigabytes; 0 is the ordinary size.
 	MappingBytes int64 // of the database's first mapping
 	SegmentBytes int64 // of a log segment
-	BufferBytes  int64 // of changes that apply collects while the database cannot take them
 }
 
 // Mailboxes are the capacities of the stages' mailboxes in messages; 0 means the default in the settings table.

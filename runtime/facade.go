@@ -106,6 +106,9 @@ func (m *Member) DBSize() (total, inUse, quota int64) {
 	return total, inUse, m.cfg.QuotaBytes
 }
 
+// BufferedBytes returns the size of the changes that have been handed to the database writer and are not yet committed.
+func (m *Member) BufferedBytes() int64 { return m.backend.SealedBytes() }
+
 // Snapshot returns the length and the content of a consistent image of the database. The caller closes it.
 func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
 	s, err := m.apply.Snapshot(ctx)

@@ -25,6 +25,7 @@ const (
 	FromEnvironment Origin = "environment"
 	FromFile        Origin = "file"
 	FromChange      Origin = "changed"
+	FromMemoryLimit Origin = "memory-limit"
 )
 
 // Value is a setting as it is in force.

@@ -57,6 +57,11 @@ var operationSpecs = []Spec{
 
 var admissionSpecs = []Spec{
 	{
+		Name: "memory-limit", Type: Bytes,
+		Help: "Memory within which the caches, queues and garbage collector are sized; at least 64MiB. 0 uses the " +
+			"cgroup's limit or GOMEMLIMIT, whichever is smaller. A negative value means no limit.",
+	},
+	{
 		Name: "value-cache-bytes", Type: Bytes, Default: "1GiB", Field: "ValueCacheBytes", ZeroIsDefault: true,
 		Help: "Maximum size of the cache of current values. A negative value disables the cache.",
 	},

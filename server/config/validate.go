@@ -9,6 +9,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
+	"sluice/server/internal/memory"
 )
 
 // CheckFlag reports whether the daemon has a flag of this name and whether value fits its type and bounds. It does
@@ -64,6 +65,12 @@ func checkTune(c *Config) error {
 }
 
 func (o *Outcome) checkSetting(c *Config, s settings.Spec) error {
+	if s.Name == memory.Setting {
+		if n := c.Number(s.Name); n > 0 && n < memory.LimitMin {
+			return fmt.Errorf("--%s must be at least %s, 0 to detect it, or negative for none (set to %s)",
+				s.Name, s.Type.Format(memory.LimitMin), s.Type.Format(n))
+		}
+	}
 	if s.Type.Numeric() {
 		return o.checkBounds(s, c.Number(s.Name))
 	}

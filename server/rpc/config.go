@@ -45,6 +45,7 @@ type Config struct {
 	StrictReconfig   bool          // --strict-reconfig-check
 	GuardMemberAdd   bool          // --guard-member-add
 	ReadBudgetBytes  int64         // --read-budget-bytes
+	ResponseBytesMax int64         // of a read, from the memory limit; 0: what gRPC can send
 	ReadStall        time.Duration // a counted answer without progress for so long is given up
 	StreamWorkers    int           // --grpc-stream-workers: goroutines kept for calls; negative: none
 	Transport        Transport     // --transport
@@ -87,6 +88,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.ReadBudgetBytes == 0 {
 		c.ReadBudgetBytes = response.BudgetDefault
+	}
+	if c.ResponseBytesMax == 0 || c.ResponseBytesMax > response.BytesMax {
+		c.ResponseBytesMax = response.BytesMax
 	}
 	if c.Transport == "" {
 		c.Transport = TransportNative

@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -115,6 +116,10 @@ func (s *Server) readAnswer(
 	if err == nil {
 		err = s.unchanged(who)
 	}
+	if s.cfg.ResponseBytesMax < response.BytesMax &&
+		(err == nil && a.TooLarge() || errors.Is(err, mvcc.ErrAnswerTooLarge)) {
+		err = s.exceedsMemory()
+	}
 	if err == nil && a.TooLarge() {
 		err = status.Errorf(codes.ResourceExhausted, "grpc: trying to send message larger than max (%d vs. %d)",
 			a.Len(), response.BytesMax)
@@ -143,6 +148,7 @@ func (s *Server) boundedAnswer(
 ) (*response.Builder, error) {
 	bound := rd.bound(v) + headerBytesMax
 	a := response.NewBuilder(s.cfg.Buffers, int(bound))
+	a.Limit(s.cfg.ResponseBytesMax)
 	if bound > response.SmallBytesMax {
 		v.Release()
 		g, err := s.acquire(ctx, user, rd.key(), bound)

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/protoadapt"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"sluice/server/internal/response"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
@@ -40,7 +39,7 @@ func (s *Server) refusal(err error) *propose.Refused {
 	case errors.Is(err, apply.ErrNoSpace):
 		return &propose.Refused{Gate: gateQuota} // it was refused where it was applied
 	case errors.Is(err, mvcc.ErrAnswerTooLarge):
-		return &propose.Refused{Gate: gateAnswer, Limit: response.BytesMax}
+		return &propose.Refused{Gate: gateAnswer, Limit: s.cfg.ResponseBytesMax}
 	}
 	return nil
 }
@@ -75,6 +74,14 @@ func (s *Server) explained(client, err error) error {
 		return client // the code and the text say what matters
 	}
 	return st.Err()
+}
+
+// exceedsMemory is the error of a read whose response does not fit the memory limit.
+func (s *Server) exceedsMemory() error {
+	client := status.Errorf(codes.ResourceExhausted,
+		"%s: the member's memory limit allows a response of %d bytes; read fewer keys at a time or raise the limit",
+		status.Convert(errAnswerTooLarge).Message(), s.cfg.ResponseBytesMax)
+	return s.explained(client, mvcc.ErrAnswerTooLarge)
 }
 
 // appliedWithoutResponse is the error of a write that took effect but whose response is too large to send.

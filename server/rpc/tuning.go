@@ -24,7 +24,13 @@ func (s *Server) WarnApply() time.Duration { return time.Duration(s.warnings.app
 // ReadBudget is the bytes of answers that may be made or sent at one time.
 func (s *Server) ReadBudget() int64 { return s.budget.Size() }
 
-// SetReadBudget changes it, to at least 1. Any goroutine.
+// ReadBudgetUsed returns the part of the read budget that responses hold now.
+func (s *Server) ReadBudgetUsed() int64 {
+	free, _, _ := s.budget.Usage()
+	return max(s.budget.Size()-free, 0)
+}
+
+// SetReadBudget changes the budget, to at least 1. Any goroutine.
 func (s *Server) SetReadBudget(bytes int64) { s.budget.Resize(max(bytes, 1)) }
 
 // CheckRootToken returns nil if the token is root's. While authentication is off, everybody is.

@@ -63,7 +63,8 @@ func (s *Stage) flushLater(ctx context.Context, f flush) error {
 // Rule: contract/disk-and-peer.md sections 3 and 17.12.
 func (s *Stage) checkpointIfDue(ctx context.Context) error {
 	c := s.core
-	due := s.forced || c.index-min(s.checkpoints, c.index) > s.cfg.CheckpointEntries
+	due := s.forced || c.index-min(s.checkpoints, c.index) > s.cfg.CheckpointEntries ||
+		s.cfg.CheckpointBytes > 0 && s.logBytes > s.cfg.CheckpointBytes && c.index > s.checkpoints
 	if !due || s.checkpoint != nil {
 		return nil
 	}
@@ -76,7 +77,7 @@ func (s *Stage) checkpointIfDue(ctx context.Context) error {
 	s.log.Info("triggering snapshot",
 		zap.Uint64("local-member-applied-index", c.index), zap.Uint64("local-member-snapshot-index", s.checkpoints),
 		zap.Uint64("local-member-snapshot-count", s.cfg.CheckpointEntries), zap.Bool("snapshot-forced", s.forced))
-	s.forced, s.checkpoints = false, c.index
+	s.forced, s.checkpoints, s.logBytes = false, c.index, 0
 	return s.flushLater(ctx, flush{checkpoint: s.checkpoint})
 }
 

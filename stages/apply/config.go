@@ -61,6 +61,8 @@ type Config struct {
 	// CheckpointIndex is the index of the newest disk snapshot, CheckpointEntries the --snapshot-count: more
 	// entries than this above the last disk snapshot, and the next is asked for.
 	CheckpointIndex, CheckpointEntries uint64
+	// CheckpointBytes of entries also trigger a disk snapshot, which bounds the log that a restart reads. 0: no limit.
+	CheckpointBytes int64
 
 	LearnersMax     int           // --max-learners, inclusive
 	BcryptCost      int           // --bcrypt-cost, for entries with a plaintext password; 0: 10

@@ -42,6 +42,7 @@ type Member struct {
 	Leader   bool
 	Meters   *Meters           // of the interval to judge; nil for a member that reports none
 	Settings map[string]string // current values, spelled as in sluice tune
+	Ceilings map[string]int64  // the largest values that fit the member's memory limit
 }
 
 const (
@@ -76,7 +77,9 @@ func (c *cluster) judge(hasLeader bool) Advice {
 		return Advice{Bottleneck: Leader, Summary: "The cluster has no leader. No setting will help: " +
 			"check that a majority of the members is running and connected."}
 	}
-	rules := []func() *Advice{c.elections, c.refusals, c.gates, c.backendCommits, c.linger, c.revocations, c.resource}
+	rules := []func() *Advice{
+		c.elections, c.refusals, c.gates, c.smallBatches, c.backendCommits, c.linger, c.revocations, c.resource,
+	}
 	if c.requests.Count < requestsMin || c.inFlight() < inFlightMin {
 		rules = []func() *Advice{c.refusals, c.revocations, c.idle}
 	}

@@ -11,13 +11,20 @@ const (
 	saturated = 0.8
 	// starved is the share of the time without a CPU from which a member counts as starved.
 	starved = 0.5
-	// slowSync is the time from which a sync is slow in itself. Shorter ones can be inflated by CPU starvation.
-	slowSync = 4e-3
+	// A sync is slow in itself from slowSync seconds on, if it also takes as long as syncWakeUps wake-ups. Shorter
+	// ones may consist of waits for a CPU.
+	slowSync    = 4e-3
+	syncWakeUps = 6
 )
 
 func (m *Meters) busy(stage string) float64 { return ratio(m.Stages[stage].Batches.Seconds, m.Seconds) }
 
 func (m *Meters) diskBusy() float64 { return ratio(m.Stages["persist"].Disk.Seconds, m.Seconds) }
+
+// wakeUp estimates how long a goroutine waits for a CPU, from the mailbox of a stage that never waits for I/O.
+func (m *Meters) wakeUp() float64 {
+	return max(m.Mailboxes["replicate-intake"].mean(), m.Mailboxes["replicate-peers"].mean())
+}
 
 // elections reports requests that have waited for a leader.
 func (c *cluster) elections() *Advice {
@@ -36,7 +43,11 @@ func (c *cluster) elections() *Advice {
 // peers, so the CPU goes before all but a plainly slow disk.
 func (c *cluster) resource() *Advice {
 	for _, rule := range []func() *Advice{
-		func() *Advice { return c.disk(slowSync) }, c.cpu, func() *Advice { return c.disk(0) }, c.stage, c.network,
+		func() *Advice { return c.disk(func(m *Meters) float64 { return max(slowSync, syncWakeUps*m.wakeUp()) }) },
+		c.cpu,
+		func() *Advice { return c.disk(func(*Meters) float64 { return 0 }) },
+		c.stage,
+		c.network,
 	} {
 		if a := rule(); a != nil {
 			return a
@@ -46,7 +57,7 @@ func (c *cluster) resource() *Advice {
 }
 
 // disk reports a disk that writes wait for, if its syncs take at least syncMin.
-func (c *cluster) disk(syncMin float64) *Advice {
+func (c *cluster) disk(syncMin func(*Meters) float64) *Advice {
 	latency := c.writes.mean()
 	if c.writes.Seconds < 2*significant*c.requests.Seconds {
 		return nil
@@ -54,7 +65,7 @@ func (c *cluster) disk(syncMin float64) *Advice {
 	m, sync := c.worst(func(m Member) float64 {
 		sync, busy := m.Meters.Stages["persist"].Disk.mean(), m.Meters.diskBusy()
 		// If a sync takes longer than a write, the quorum does not wait for this member.
-		if sync < syncMin || sync > 1.25*latency || sync < latency/3 && busy < saturated {
+		if sync < syncMin(m.Meters) || sync > 1.25*latency || sync < latency/3 && busy < saturated {
 			return 0
 		}
 		return sync
@@ -67,7 +78,9 @@ func (c *cluster) disk(syncMin float64) *Advice {
 			fmt.Sprintf("The WAL waits for the disk %s of the time, with %.1f entries per sync.",
 				percent(m.Meters.diskBusy()), wal.Items/wal.Disk.Count))
 	}
-	m, closed := c.worst(func(m Member) float64 { return ratio(m.Meters.Gates["sealed-buffers"].Closed, m.Meters.Seconds) })
+	m, closed := c.worst(func(m Member) float64 {
+		return ratio(m.Meters.Gates["sealed-buffers"].Closed, m.Meters.Seconds)
+	})
 	if closed < 2*significant {
 		return nil
 	}

@@ -109,6 +109,32 @@ func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
 		l.setting != "read-budget-bytes" && ratio(wal.Bytes, wal.Disk.Count) >= efficientSyncBytes
 }
 
+// efficientBatch is the number of requests from which a larger proposal batch saves next to nothing.
+const efficientBatch = 32
+
+// smallBatches recommends larger proposal batches when a limit splits many of them and the CPU is saturated. The
+// requests then wait only briefly at the limit itself, but every batch costs CPU time on every member.
+func (c *cluster) smallBatches() *Advice {
+	if r := c.resource(); r == nil || r.Bottleneck != CPU {
+		return nil
+	}
+	for _, name := range []string{"batch-propose", "batch-propose-bytes"} {
+		m, held := c.worst(func(m Member) float64 { return m.Meters.Gates[name].Held })
+		propose := m.Meters.Stages["propose"]
+		size, share := ratio(propose.Items, propose.Batches.Count), ratio(held, propose.Items)
+		if share < 2*significant || size >= efficientBatch || !belowDefault(name, m) ||
+			ratio(propose.Bytes, propose.Batches.Count) >= efficientSyncBytes {
+			continue
+		}
+		if a := c.raise(name, m); a != nil {
+			a.Evidence = []string{fmt.Sprintf("On %s, this limit kept %s of the writes out of a batch. A batch has "+
+				"%.1f requests on average, and the CPU is saturated.", m.Name, percent(share), size)}
+			return a
+		}
+	}
+	return nil
+}
+
 // refusedShare is the part of the requests from which refusals matter.
 const refusedShare = 0.02
 
@@ -127,7 +153,7 @@ func (c *cluster) refusals() *Advice {
 		if a := c.raise(name, m); a != nil {
 			what := "requests were rejected"
 			if name == "mailbox-peer-log" {
-				what = "batches of entries for peers were dropped and had to be sent again"
+				what = "batches of entries for peers were dropped"
 			}
 			a.Evidence = []string{fmt.Sprintf("%.0f %s at this limit, most of them on %s.", refused, what, m.Name)}
 			return a
@@ -201,6 +227,7 @@ func (c *cluster) linger() *Advice {
 
 // raise recommends the default for a setting that is below it on m, and otherwise four times the value. The command
 // changes every member, so it never recommends less than another member has. It returns nil at the maximum.
+// It stays within every member's memory limit.
 func (c *cluster) raise(name string, m Member) *Advice {
 	spec := settings.MustLookup(name)
 	current, known := value(name, m)
@@ -220,6 +247,20 @@ func (c *cluster) raise(name string, m Member) *Advice {
 			next, why = v, ", as on "+other.Name
 		}
 	}
+	for _, other := range c.members {
+		ceiling, limited := other.Ceilings[name]
+		if !limited || next != 0 && next <= ceiling {
+			continue
+		}
+		if ceiling <= current {
+			return &Advice{
+				Bottleneck: Setting, Setting: "memory-limit",
+				Summary: fmt.Sprintf("%s=%s is the bottleneck, and the memory limit of %s leaves no room to raise it. "+
+					"Give that member more memory and restart it.", name, m.Settings[name], other.Name),
+			}
+		}
+		next, why = ceiling, ", the most that fits the memory limit of "+other.Name
+	}
 	text := spec.Type.Format(next)
 	return &Advice{
 		Bottleneck: Setting, Setting: name, Value: text,
@@ -236,5 +277,8 @@ func value(name string, m Member) (n int64, known bool) {
 func belowDefault(name string, m Member) bool {
 	n, known := value(name, m)
 	usual := settings.MustLookup(name).DefaultNumber()
+	if ceiling, limited := m.Ceilings[name]; limited && n >= ceiling {
+		return false // the memory limit has lowered the default
+	}
 	return known && (n < usual || usual == 0 && n > 0)
 }

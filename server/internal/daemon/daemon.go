@@ -22,6 +22,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/compactor"
 	"sluice/server/config"
+	"sluice/server/internal/memory"
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/server/web/pipeline"
@@ -54,6 +55,7 @@ type Daemon struct {
 	peerClient     *peerClient
 	metricsServers []*httpServer
 	settings       *settings.Registry
+	memory         memory.Plan
 	admin          *httpServer // the admin socket; nil without one
 
 	initialized bool // the data directory already had a WAL
@@ -72,6 +74,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 		failures: make(chan error, 1), cancel: func() {},
 	}
 	d.metrics.SetLogDropped(logDropped)
+	d.LimitMemory(memory.Given(cfg.Number(memory.Setting)))
 	var err error
 	if d.initialized, err = inspectDataDir(cfg, log); err != nil {
 		return nil, err
@@ -112,6 +115,7 @@ func (d *Daemon) open(ctx context.Context) error {
 // only. On failure, Start calls Release.
 func (d *Daemon) Start(ctx context.Context) error {
 	logStart(d.cfg, d.log, d.initialized)
+	logMemory(d.log, &d.memory)
 	if err := d.open(ctx); err != nil {
 		d.Release()
 		return err

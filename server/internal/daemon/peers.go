@@ -12,6 +12,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/server/config"
+	"sluice/server/internal/memory"
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
@@ -27,6 +28,7 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 		TLS: d.dialTLS, LocalAddr: d.localAddr(),
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
+		LogBytesMax: d.memory.Bytes(memory.PeerQueues),
 		ReadTimeout: c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout, SnapshotKeep: snapshotKeep(c),
 		Logger: d.log.Named("peer"), Metrics: d.metrics.Peers,
 	})

@@ -83,7 +83,7 @@ func (d *Daemon) knownMembers() []pipeline.Known {
 // pipelineState returns the part of the page's data that does not come from metrics.
 func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	m := memberAdapter{d.member}
-	st := pipeline.State{Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms()}
+	st := pipeline.State{Raft: raftStats(d.member.RaftStatus()), Alarms: m.Alarms(), Memory: new(d.memoryUsage())}
 	st.Slow = d.tracer.Slow()
 	st.Slow = st.Slow[:min(len(st.Slow), slow)]
 	st.Raft.Commit, st.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()

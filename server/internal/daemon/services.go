@@ -13,6 +13,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/internal/memory"
 	"sluice/server/jwt"
 	"sluice/server/rpc"
 	"sluice/server/web"
@@ -50,8 +51,9 @@ func (d *Daemon) memberConfig() runtime.Config {
 	cfg := memberConfig(d.cfg, d.log, d.metrics)
 	d.peerClient = &peerClient{client: ask.New(d.askConfig(0))}
 	cfg.Network, cfg.Neighbours, cfg.Tracer = d.network, d.peerClient, d.tracer
-	d.settings = settings.New(settings.Config{Logger: d.log, Origin: d.cfg.Origin})
+	d.settings = settings.New(settings.Config{Logger: d.log, Origin: d.origin})
 	cfg.Settings = d.settings
+	sizeMember(&cfg, &d.memory)
 	configureDiscovery(&cfg, d.cfg, net.DefaultResolver, d.log)
 	return cfg
 }
@@ -60,10 +62,11 @@ func (d *Daemon) memberConfig() runtime.Config {
 func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	c, m := d.cfg, memberAdapter{d.member}
 	services := rpcConfig(c, d.log, d.metrics, d.tracer)
-	services.Requests = d.member.Requests()
+	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
 	d.clients = rpc.New(services, d.member)
 	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
+	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage))
 	pages := web.Config{
 		Admin:  admin.Remote(d.adminConfig()),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),

@@ -8,7 +8,9 @@ import (
 )
 
 // tuned returns the start-up values that are applied through the settings registry.
-func (d *Daemon) tuned() []settings.Change { return d.cfg.StartupChanges() }
+func (d *Daemon) tuned() []settings.Change {
+	return append(d.cfg.StartupChanges(), derivedChanges(&d.memory)...)
+}
 
 // tunable binds the tunable settings that the member does not own.
 func (d *Daemon) tunable() []settings.Setting {

@@ -26,7 +26,7 @@ type Builder struct {
 	open  *pieces       // replaces chunk while all of its content is borrowed
 	hint  int           // expected total bytes; only used to size chunks
 	extra int           // bytes not covered by the grant
-	max   int           // BytesMax, except in tests
+	max   int           // at most BytesMax
 	spare [32]byte      // scratch space that Reserve returns beyond max
 }
 
@@ -48,7 +48,10 @@ func (b *Builder) BorrowFrom(v *mvcc.View) {
 	}
 }
 
-// TooLarge reports whether the response exceeds BytesMax. The excess is counted but not stored.
+// Limit lowers the size from which the response is TooLarge. The builder must be empty.
+func (b *Builder) Limit(n int64) { b.max = int(min(int64(b.max), n)) }
+
+// TooLarge reports whether the response exceeds its limit. The excess is counted but not stored.
 func (b *Builder) TooLarge() bool { return b.size > b.max }
 
 // Append copies p to the end of the response.

@@ -64,6 +64,9 @@ func (c *Cluster) Advise(since *Cluster) Advice {
 			continue
 		}
 		members[i].Settings, members[i].Meters = t.Settings, &t.Recent
+		if memory := m.Figures.Memory; memory != nil {
+			members[i].Ceilings = memory.Ceilings
+		}
 		if before, found := earlier[m.ID+t.Instance]; found { // else it has restarted or was unreachable
 			members[i].Meters = new(t.Totals.Sub(before))
 		}

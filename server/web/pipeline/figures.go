@@ -3,6 +3,7 @@ package pipeline
 import (
 	"time"
 
+	"sluice/server/internal/memory"
 	"sluice/tracing"
 )
 
@@ -63,7 +64,11 @@ type Figures struct {
 	Alarms    []string         `json:"alarms,omitempty"`
 	Stalled   string           `json:"stalled,omitempty"` // why this member should not be asked now
 	Tuning    *Tuning          `json:"tuning,omitempty"`  // nil from older members
+	Memory    *Memory          `json:"memory,omitempty"`  // likewise
 }
+
+// Memory is a member's memory limit and its use by owner.
+type Memory = memory.Usage
 
 // Raft is how far a member is.
 type Raft struct {

@@ -41,6 +41,7 @@ type Known struct {
 type State struct {
 	Raft    Raft
 	Store   Store
+	Memory  *Memory
 	Alarms  []string
 	Stalled string
 	Clients []Client
@@ -116,6 +117,7 @@ func (p *Pipeline) Figures() *Figures {
 		Version: p.cfg.Version, Up: round(p.cfg.Now().Sub(p.started).Seconds()), Raft: st.Raft, Store: st.Store,
 		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: st.Slow, Watch: p.watch(),
 	}
+	f.Memory = st.Memory
 	f.Raft.Backlog = tracing.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
 	f.Tuning = p.tuning()

@@ -107,6 +107,16 @@ func (b *buffer) changes(fn func(c change) error) error {
 	return nil
 }
 
+// SealedBytes returns the size of the sealed buffers that are not in the file yet. Any goroutine may call it.
+func (b *Backend) SealedBytes() (n int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, s := range b.sealed {
+		n += s.bytes
+	}
+	return n
+}
+
 // layer is an immutable prefix of a buffer. Any number of goroutines may read it.
 type layer struct {
 	run  []pair

@@ -50,6 +50,9 @@ type Config struct {
 	// ValueCacheBytes bounds the memory of the newest values; what does not fit is read from the
 	// backend. 0 means DefaultValueCacheBytes, a negative number keeps no value.
 	ValueCacheBytes int64
+	// ResponseBytesMax lowers the size above which a transaction or delete returns ErrAnswerTooLarge. It never changes
+	// what is written, so members may differ in it. 0 means the size that gRPC can send.
+	ResponseBytesMax int64
 	// PrevWanted says whether anybody wants to see in events what they have replaced. Else it is not copied into
 	// them, and whoever wants it after all reads it. nil: always. It is called on apply's goroutine.
 	PrevWanted func() bool

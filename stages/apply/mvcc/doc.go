@@ -13,8 +13,8 @@
 //
 // Invariants: the same calls give the same records, revisions, bodies and events on every member, byte for
 //
-//	byte, but for which events bring the record before: nothing here reads a clock, a random number, a
-//	setting or a map's order. What a view reads never changes, unless the view was given back by Reclaim: of a
+//	byte, but for which events bring the record before and which bodies are too large: nothing here reads a
+//	clock, a random number or a map's order. What a view reads never changes, unless the view was given back by Reclaim: of a
 //	published page the Store still moves the way to its newer copy, of a published slab the marks of dead
 //	records, and no view looks at either. A page is copied at most once between two Publish calls.
 //

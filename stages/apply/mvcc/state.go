@@ -23,7 +23,7 @@ type state struct {
 	ended       bool  // see Ended
 	hashes      []compactionHash
 
-	readMax, changeMax int // readBytesMax and changeBytesMax, but in tests
+	readMax, changeMax int // at most readBytesMax and changeBytesMax
 }
 
 // recent is a record written since the last Publish.

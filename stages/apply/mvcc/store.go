@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/google/btree"
@@ -26,12 +27,13 @@ type Store struct {
 	lent      bool                // the tree and its pages are the last view's: see part
 	published *btree.BTreeG[item] // the tree of the last view; nil once it was reclaimed
 
-	slabs   slabs
-	loaded  [][][]byte // what Recall takes
-	arena   arena
-	events  []wire.Event
-	changes uint32 // of the running transaction
-	bulk    bool   // it deletes many keys: see smallKeysMax
+	slabs      slabs
+	loaded     [][][]byte        // what Recall takes
+	loadedFrom *backend.Snapshot // that loaded lies in; nil for another kind of reader
+	arena      arena
+	events     []wire.Event
+	changes    uint32 // of the running transaction
+	bulk       bool   // it deletes many keys: see smallKeysMax
 
 	compactions compactions
 
@@ -70,10 +72,11 @@ func newStore(r backend.Reader, w backend.Writer, cfg Config, l Leases) *Store {
 	if cfg.PrevWanted == nil {
 		cfg.PrevWanted = func() bool { return true }
 	}
+	responseMax := int(min(cmp.Or(cfg.ResponseBytesMax, readBytesMax), readBytesMax))
 	return &Store{
 		state: state{
 			tree: newTree(), reader: r, rev: 1, compactRev: -1, unpublished: true,
-			readMax: readBytesMax, changeMax: changeBytesMax,
+			readMax: responseMax, changeMax: min(responseMax, changeBytesMax),
 		},
 		w:          w,
 		leases:     l,

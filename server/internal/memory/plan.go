@@ -1,0 +1,170 @@
+package memory
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"sluice/runtime/settings"
+)
+
+// The owners of memory, as named in the log and in metrics.
+const (
+	ValueCache      = "value-cache"
+	ReadBudget      = "read-budget"
+	WatchWindow     = "watch-window"
+	RaftLog         = "raft-log"
+	RaftUncommitted = "raft-uncommitted"
+	ProposeQueue    = "propose-queue"
+	SystemQueue     = "system-queue"
+	WatchQueue      = "watch-queue"
+	PeerQueues      = "peer-queues"
+	DatabaseBuffers = "database-buffers"
+	GoHeap          = "go-heap" // includes all others, but for the value cache
+)
+
+// owners lists the part of the usable memory that each owner may take.
+var owners = []struct {
+	name, setting string // no setting: only the limit sizes it
+	divisor       int64
+	copies        int64 // how many there are of this size
+}{
+	{ValueCache, "value-cache-bytes", 4, 1},
+	{ReadBudget, "read-budget-bytes", 8, 1},
+	{WatchWindow, "watch-window-bytes", 32, 1},
+	{RaftLog, "raft-log-bytes", 32, 1},
+	{RaftUncommitted, "raft-uncommitted-bytes", 32, 1},
+	{ProposeQueue, "mailbox-propose-bytes", 32, 1},
+	{SystemQueue, "mailbox-system-bytes", 128, 1},
+	{WatchQueue, "mailbox-watch-bytes", 32, 1},
+	{PeerQueues, "", 32, 2},      // a leader's queues to two followers, or a follower's inbox and append backlog
+	{DatabaseBuffers, "", 64, 3}, // one is filled while two are written
+}
+
+const (
+	// bufferBytes is the default size of the owners without a setting.
+	bufferBytes = 64 << 20
+	// reserveBytes and one reserveDivisor-th of the limit are left for the program's code, the kernel, the page cache,
+	// and replaced cache blocks that wait for a collection.
+	reserveBytes, reserveDivisor = 16 << 20, 8
+	// granule is the unit of derived sizes, which keeps them readable.
+	granule = 256 << 10
+	// waitingSetting limits the writes that wait for admission.
+	waitingSetting = "waiting-bytes-max"
+)
+
+// Share is the memory of one owner.
+type Share struct {
+	Owner, Setting string
+	Bytes, Copies  int64 // the owner holds up to Copies times Bytes
+}
+
+// Plan is the division of a limit. Without a limit it holds the configured sizes, and its other fields are zero.
+type Plan struct {
+	Limit  Limit
+	Shares []Share
+	// Derived holds the settings whose values the limit has changed.
+	Derived map[string]int64
+	// Ceilings holds the largest value of each setting that fits the limit. It may exceed the setting's default.
+	Ceilings map[string]int64
+
+	Heap          int64 // soft limit of the Go runtime
+	ResponseBytes int64 // larger responses are refused
+	SnapshotBytes int64 // of log entries between two snapshots; a restart holds those after the last one in memory
+	Warnings      []string
+}
+
+// Split divides a limit. given holds the settings that the operator has set, which are kept even if they do not fit.
+// No size is raised above its default.
+func Split(limit Limit, given map[string]int64) Plan {
+	p := Plan{Limit: limit, Derived: map[string]int64{}, Ceilings: map[string]int64{}}
+	available, total := usable(limit.Bytes), int64(0)
+	var oversized []string
+	for _, o := range owners {
+		fair := int64(math.MaxInt64)
+		if limit.Bytes > 0 {
+			fair = part(available, o.divisor)
+		}
+		size := min(fair, bufferBytes)
+		if o.setting != "" {
+			size = p.settle(o.setting, fair, given)
+		}
+		if size > fair {
+			oversized = append(oversized, fmt.Sprintf("%s=%s (its share is %s)", o.setting, format(size), format(fair)))
+		}
+		p.Shares = append(p.Shares, Share{Owner: o.name, Setting: o.setting, Bytes: size, Copies: o.copies})
+		total += min(size*o.copies, math.MaxInt64-total)
+	}
+	if limit.Bytes == 0 {
+		return p
+	}
+	p.Heap = max(available-p.Bytes(ValueCache), part(available, 4))
+	p.SnapshotBytes = part(available, 8)
+	if limit.Hard > 0 {
+		hard := usable(limit.Hard)
+		p.ResponseBytes = 3 * part(hard, 8)
+		if _, most := settings.MustLookup(waitingSetting).Bounds(); part(hard, 4) <= most {
+			p.settle(waitingSetting, part(hard, 4), given)
+		}
+	}
+	if limit.Bytes < LimitMin {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("the %s limit of %s is too small; sizing for %s, which may exceed it",
+			limit.Source, format(limit.Bytes), format(LimitMin)))
+	}
+	if total > available {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("explicit settings do not fit the memory limit of %s: %s",
+			format(limit.Bytes), strings.Join(oversized, ", ")))
+	}
+	return p
+}
+
+// settle returns the size that a setting allows, and records its ceiling and any derived value.
+func (p *Plan) settle(setting string, fair int64, given map[string]int64) int64 {
+	if p.Limit.Bytes > 0 {
+		p.Ceilings[setting] = fair
+	}
+	if n, ok := given[setting]; ok {
+		return max(n, 0)
+	}
+	if usual := settings.MustLookup(setting).DefaultNumber(); usual != 0 && usual <= fair { // 0 is unlimited
+		return usual
+	}
+	p.Derived[setting] = fair
+	return fair
+}
+
+// Bytes returns the size of one copy of an owner.
+func (p *Plan) Bytes(owner string) int64 {
+	for _, s := range p.Shares {
+		if s.Owner == owner {
+			return s.Bytes
+		}
+	}
+	panic("memory: unknown owner " + owner)
+}
+
+// Settings returns the names of the settings that a limit sizes.
+func Settings() []string {
+	names := []string{waitingSetting}
+	for _, o := range owners {
+		if o.setting != "" {
+			names = append(names, o.setting)
+		}
+	}
+	return names
+}
+
+func usable(limit int64) int64 {
+	limit = max(limit, LimitMin)
+	return limit - limit/reserveDivisor - reserveBytes
+}
+
+// part returns a fraction of n, in whole MiB if it is more than a few.
+func part(n, divisor int64) int64 {
+	if n /= divisor; n >= 4<<20 {
+		return n >> 20 << 20
+	}
+	return n / granule * granule
+}
+
+func format(n int64) string { return settings.Bytes.Format(n) }
