@@ -48,8 +48,8 @@
 // memory and reads it before the start goes on, while here the newest values live in memory elsewhere and the
 // mapping is hardly read after the start. The start asks the kernel to read the file ahead instead, which
 // fills the page cache without mapping anything.
-// For the same reason the writer lets go of what has become resident, once the start has read everything and
-// every few seconds from then on: the values would else be counted twice, and remain so.
+// For the same reason the writer lets go of what has become resident, once the start has read everything, after
+// every few MiB written and every few seconds: the values would else be counted twice, and remain so.
 //
 // A new file is built under a temporary name and linked into place, so an empty file is never ours and is
 // refused: taking it for a new database would hide that the old one was lost.

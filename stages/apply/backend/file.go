@@ -232,7 +232,7 @@ func (f *file) begin(index, term uint64) (t *txn, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("begin a read transaction: %w", err)
 	}
-	t = &txn{file: f, tx: tx, tree: f.tree(tx), index: index, term: term}
+	t = &txn{file: f, tx: tx, tree: f.tree(tx), data: f.mapping(tx.Size()), index: index, term: term}
 	for i, name := range bucketNames {
 		pages, err := t.tree.Bucket([]byte(name))
 		if err != nil {

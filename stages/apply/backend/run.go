@@ -68,7 +68,7 @@ func (b *Backend) loop(ctx context.Context) error {
 	tick := time.NewTicker(time.Duration(interval))
 	defer tick.Stop()
 	unmapped := time.Now()
-	b.file.unmap(b.total.Load()) // the start has read it all
+	b.unmap() // the start has read it all
 	in, seals := b.in.Receiver(), b.seals.Receiver()
 	for {
 		select {
@@ -88,7 +88,7 @@ func (b *Backend) loop(ctx context.Context) error {
 			b.Tick()
 			if time.Since(unmapped) >= unmapInterval {
 				unmapped = time.Now()
-				b.file.unmap(b.total.Load())
+				b.unmap()
 			}
 		case <-b.monitor.found:
 			return b.Damage()

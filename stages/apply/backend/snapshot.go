@@ -119,6 +119,7 @@ type txn struct {
 	file        *file
 	tx          *bolt.Tx
 	tree        *boltfile.File // the pages of tx
+	data        []byte         // their mapping
 	buckets     [buckets]fileBucket
 	index, term uint64
 	err         error // no transaction could be opened: the member is stopping

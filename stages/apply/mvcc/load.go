@@ -46,6 +46,9 @@ func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (_ *Store, e
 	if err := s.build(recs, goruntime.GOMAXPROCS(0)); err != nil {
 		return nil, backend.Report(r, err)
 	}
+	if len(s.loaded) > 0 {
+		s.loadedFrom, _ = r.(*backend.Snapshot)
+	}
 	return s, nil
 }
 

@@ -15,6 +15,7 @@ type Recall struct {
 	block   int        // size of the slabs
 	values  [][][]byte // still to be copied; they alias the memory of the reader that Load had
 	filling *Recalled
+	copy    func(dst, value []byte)
 }
 
 // Recalled is one slab of values. It belongs to the worker until it is given to Adopt, and then to the Store.
@@ -32,7 +33,11 @@ func (s *Store) Recall() *Recall {
 		return nil
 	}
 	r := &Recall{memory: s.slabs.memory, block: s.slabs.block, values: s.loaded}
-	s.loaded = nil
+	r.copy = func(dst, value []byte) { copy(dst, value) }
+	if s.loadedFrom != nil {
+		r.copy = s.loadedFrom.CopyUnmapped
+	}
+	s.loaded, s.loadedFrom = nil, nil
 	return r
 }
 
@@ -52,7 +57,8 @@ func (r *Recall) Next(valuesMax int) (full *Recalled, done bool) {
 			full, r.filling = r.filling, nil
 			return full, false
 		}
-		fillSlab(r.filling.block.mem, &r.filling.stat, page[0])
+		mem := r.filling.block.mem
+		r.copy(mem[reserveRecord(mem, &r.filling.stat, len(page[0])):], page[0])
 		r.values[0] = page[1:]
 	}
 	full, r.filling = r.filling, nil

@@ -76,15 +76,18 @@ func (sl *slabs) put(b []byte, rewrite bool) (slab, at uint32) {
 }
 
 func (sl *slabs) fill(slab uint32, b []byte) (at uint32) {
-	return fillSlab(sl.table[slab].mem, &sl.stats[slab], b)
+	mem := sl.table[slab].mem
+	at = reserveRecord(mem, &sl.stats[slab], len(b))
+	copy(mem[at:], b)
+	return at
 }
 
-func fillSlab(mem []byte, st *slabStat, b []byte) (at uint32) {
+// reserveRecord appends the head of a record of n bytes to a slab and returns where the record goes.
+func reserveRecord(mem []byte, st *slabStat, n int) (at uint32) {
 	at = st.used + slabHeadBytes
-	binary.LittleEndian.PutUint32(mem[st.used:], uint32(len(b)))
-	copy(mem[at:], b)
-	st.used = at + uint32(len(b))
-	st.live += uint32(len(b)) + slabHeadBytes
+	binary.LittleEndian.PutUint32(mem[st.used:], uint32(n))
+	st.used = at + uint32(n)
+	st.live += uint32(n) + slabHeadBytes
 	return at
 }
 
