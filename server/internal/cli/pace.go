@@ -15,15 +15,9 @@ const (
 	// allocateMin is the allocation allowed between collections in addition to the scannable heap. Keys and values
 	// are pointer-free, so that heap is small, and a purely proportional rule would collect every few hundred
 	// requests.
-	allocateMin = 32 << 20
-	// stackWeight is the extra allocation allowed per byte of goroutine stack, which is slow to scan because each
-	// frame is unwound. allocateStacksMax caps the total.
-	stackWeight, allocateStacksMax = 64, 256 << 20
-	// allocateStart is the allocation allowed during startup before the first collection. heapMin is the heap size of
-	// Go's first collection at GOGC=100.
-	allocateStart, heapMin = 256 << 20, 4 << 20
-	// startMax bounds how long collection is deferred, because startup can wait for peers indefinitely.
-	startMax = 10 * time.Second
+	allocateMin = 16 << 20
+	// heapMin is Go's smallest heap goal at GOGC=100. It scales with the percentage.
+	heapMin = 4 << 20
 	// gcPercentMin keeps a very large heap from collecting all the time.
 	gcPercentMin = 10
 	// gcPercentDefault is Go's default, restored when pacing ends.
@@ -38,12 +32,8 @@ const (
 // gcPercent returns the GC percentage that allows allocating the scannable heap size plus allocateMin, which keeps GC
 // work proportional to allocation. Go's rule counts all live memory, so a pointer-free store would grow to twice its
 // size.
-//
-// Stacks count stackWeight times. With a thousand busy connections they are few bytes, but most of a 40 ms collection
-// that slows every request.
 func gcPercent(h heap) int {
-	allocate := allocateMin + h.scan + min(stackWeight*h.stacks, allocateStacksMax)
-	return max(gcPercentMin, int(allocate*100/max(h.live, 1<<20)))
+	return max(gcPercentMin, int((allocateMin+h.scan)*100/max(h.live+h.stacks, heapMin)))
 }
 
 // heap is a sample of the process's memory statistics, in bytes.
@@ -80,19 +70,6 @@ type pacing struct {
 	mu      sync.Mutex // guards below: the finalizer goroutine and stop
 	percent int        // as last set, 0 before
 	stopped bool
-}
-
-// deferGC postpones collection during startup, which creates little garbage. It ends at the first collection (after
-// allocateStart bytes), after startMax, or when end is called.
-func deferGC(environ []string) (end func()) {
-	if hasGOGC(environ) {
-		return func() {}
-	}
-	debug.SetGCPercent(allocateStart / heapMin * gcPercentDefault)
-	end = sync.OnceFunc(func() { debug.SetGCPercent(gcPercentDefault) })
-	goruntime.AddCleanup(new(*int), func(struct{}) { end() }, struct{}{})
-	time.AfterFunc(startMax, end)
-	return end
 }
 
 // hasGOGC reports whether the environment sets GOGC.

@@ -9,26 +9,19 @@ import (
 
 func TestGCPercent(t *testing.T) {
 	for _, c := range []struct {
-		live, scan uint64
-		want       int
+		h    heap
+		want int
 	}{
-		{0, 0, 3200},                // nothing is known before the first collection
-		{4 << 20, 2 << 20, 850},     // the next one at 38 MiB
-		{32 << 20, 8 << 20, 125},    // at 72 MiB
-		{128 << 20, 8 << 20, 31},    // at 168 MiB, where Go's own proportion would say 256
-		{128 << 20, 128 << 20, 125}, // a little above it if all is pointers
-		{1 << 40, 1 << 20, 10},
+		{heap{}, 400}, // Go multiplies its smallest heap, so the first collection is at 16 MiB
+		{heap{live: 1 << 20, scan: 1 << 20}, 425},                    // at 17 MiB
+		{heap{live: 32 << 20, scan: 8 << 20}, 75},                    // at 56 MiB
+		{heap{live: 32 << 20, scan: 24 << 20, stacks: 8 << 20}, 100}, // at 72 MiB: Go counts the stacks too
+		{heap{live: 128 << 20, scan: 8 << 20}, 18},                   // at 151 MiB, where Go's default would say 256
+		{heap{live: 128 << 20, scan: 128 << 20}, 112},
+		{heap{live: 1 << 40, scan: 1 << 20}, 10},
 	} {
-		if got := gcPercent(heap{live: c.live, scan: c.scan}); got != c.want {
-			t.Errorf("gcPercent(%d, %d) = %d, want %d", c.live, c.scan, got, c.want)
-		}
-	}
-}
-
-func TestStacksMakeCollectionsRarer(t *testing.T) {
-	for stacks, want := range map[uint64]int{0: 40, 1 << 20: 104, 4 << 20: 296, 8 << 20: 296} {
-		if got := gcPercent(heap{live: 100 << 20, scan: 8 << 20, stacks: stacks}); got != want {
-			t.Errorf("%d bytes of stacks: %d percent, want %d", stacks, got, want)
+		if got := gcPercent(c.h); got != c.want {
+			t.Errorf("gcPercent(%+v) = %d, want %d", c.h, got, c.want)
 		}
 	}
 }
@@ -69,7 +62,7 @@ func TestPaceFollowsTheHeap(t *testing.T) {
 	if got := percent(); got <= 100 {
 		t.Fatalf("percentage of a small heap is %d", got)
 	}
-	held := make([]byte, 4*allocateMin)
+	held := make([]byte, 8*allocateMin)
 	for percent() > 30 {
 		goruntime.GC() // the finalizer follows on a goroutine of its own
 	}
@@ -94,31 +87,5 @@ func TestPaceLeavesTheEnvironmentItsWord(t *testing.T) {
 	pace([]string{"GOGC=77"})()
 	if got := debug.SetGCPercent(77); got != 77 {
 		t.Errorf("percentage is %d, the environment said 77", got)
-	}
-}
-
-func TestStartIsSpared(t *testing.T) {
-	was := debug.SetGCPercent(77)
-	defer debug.SetGCPercent(was)
-	percent := func() int {
-		p := debug.SetGCPercent(100)
-		debug.SetGCPercent(p)
-		return p
-	}
-	deferGC([]string{"GOGC=77"})()
-	if got := percent(); got != 77 {
-		t.Errorf("percentage is %d, the environment said 77", got)
-	}
-	end := deferGC(nil)
-	if got := percent(); got*heapMin/100 != allocateStart {
-		t.Errorf("percentage of a start is %d", got)
-	}
-	end()
-	if got := percent(); got != gcPercentDefault {
-		t.Errorf("percentage is %d after a start", got)
-	}
-	deferGC(nil)
-	for percent() != gcPercentDefault {
-		goruntime.GC() // the cleanup follows on a goroutine of its own
 	}
 }

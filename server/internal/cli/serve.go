@@ -56,8 +56,7 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	started := deferGC(os.Environ())
-	defer started()
+	defer pace(os.Environ())()
 	d, err := daemon.Listen(ctx, cfg, log.Logger, log.Dropped)
 	if err == nil {
 		err = d.Start(ctx)
@@ -77,8 +76,6 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	d.Serve(ctx)
-	started()
-	defer pace(os.Environ())() // only now, so that an idle member keeps its small startup heap
 	notifyReady(log.Logger)
 	select {
 	case received = <-signals:
