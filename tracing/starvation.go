@@ -177,7 +177,7 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 	switch c.word {
 	case partWrite, partFsync:
 		// The disk works without the CPU, so only a long delay in waking up can pass for a slow disk.
-		if s := e.starvedDuring(p, e.other(c.where)); 2*s.longest >= took && s.lost > 0 {
+		if s := e.starvedDuring(p, e.other(c.where)); 5*s.longest >= 4*took && s.lost > 0 {
 			return s.culprit
 		}
 	case VerdictPassword: // bcrypt is itself a cause of starvation
@@ -188,7 +188,7 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 		}
 	case partAdmission, partConsensus:
 		// These wait for other requests or for an election, and starvation alone rarely accounts for them.
-		if s := e.starvedDuring(p, &e.own); 2*s.longest >= took && s.lost > 0 {
+		if s := e.starvedDuring(p, &e.own); 5*s.longest >= 4*took && s.lost > 0 {
 			return s.culprit
 		}
 	default:

@@ -66,7 +66,7 @@ func TestStarvationVerdicts(t *testing.T) {
 			forward(stalled(VerdictThrottled, 0, 194, 190, 190), stamp(0, 194)), culprit{VerdictThrottled, 2},
 		},
 		"slow disk on a busy member": {fsync(heavy), culprit{partFsync, 1}},
-		"late wake-up after fsync":   {fsync(stalled(VerdictCPU, 0, 200, 190, 150)), culprit{VerdictCPU, 1}},
+		"late wake-up after fsync":   {fsync(stalled(VerdictCPU, 0, 200, 190, 170)), culprit{VerdictCPU, 1}},
 		"expensive apply":            {apply(stalled(VerdictCPU, 0, 200, 110, 9)), culprit{partApply, 1}},
 		"starved apply":              {apply(heavy), culprit{VerdictCPU, 1}},
 	} {

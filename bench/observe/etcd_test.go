@@ -125,7 +125,7 @@ func tells(t *testing.T, program string) (list []told) {
 		if sp.parent != root.id {
 			t.Errorf("%s of %s does not hang under %s", s.want, program, root.name)
 		}
-		list = append(list, told{root.scope + " " + root.name + "/" + sp.name, sp.attributes, sp.events})
+		list = append(list, told{root.name + "/" + sp.name, sp.attributes, sp.events})
 	}
 	return list
 }

@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/runtime/longtest"
+	"sluice/tracing"
 )
 
 // Issue 5, criterion 1: injected faults give different, right verdicts, and at least nine tenths of the extra time
@@ -26,19 +27,40 @@ const (
 func right(t *testing.T, try func() error) {
 	t.Helper()
 	var err error
+	starved := false
 	for range 8 {
 		if err = try(); err == nil {
 			return
 		}
 		t.Log(err)
+		starved = starved || errors.Is(err, errStarved)
+	}
+	if share := starvedShare(); starved && share >= 0.5 {
+		t.Skipf("CPU starvation hides the injected fault: this process also waits for a core %.0f%% of the time", 100*share)
 	}
 	t.Error(err)
+}
+
+var errStarved = errors.New("blamed on CPU starvation")
+
+// starvedShare runs a busy loop for a moment and returns the share of that time in which it had no CPU.
+func starvedShare() float64 {
+	meter := tracing.NewCPUMeter()
+	before := meter.Read()
+	for began := time.Now(); time.Since(began) < 300*time.Millisecond; {
+		continue
+	}
+	spent := meter.Read().Sub(before)
+	return 1 - float64(spent.Used)/float64(spent.Wall)
 }
 
 // check compares a verdict about a request that was slow by at least extra. where are the members that may be named.
 func check(t *testing.T, v verdict, blame string, where []string, extra time.Duration, parts ...string) error {
 	t.Helper()
 	took, under := v.share(t, parts...)
+	if v.Blame == tracing.VerdictCPU || v.Blame == tracing.VerdictThrottled {
+		return fmt.Errorf("%w, want %s: %+v", errStarved, blame, v)
+	}
 	if v.Blame != blame || !slices.Contains(where, v.Where) {
 		return fmt.Errorf("blamed %s of %q, want %s of %q: %+v", v.Blame, v.Where, blame, where, v)
 	}

@@ -8,14 +8,18 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
-var withJaeger = flag.Bool("jaeger", false, "ask a real Jaeger too, which is built the first time")
+var withJaeger = flag.Bool("jaeger", false, "run TestJaeger outside the long form; the first run builds Jaeger")
 
 // keyFiles writes a certificate of loopback and its key.
 func keyFiles(t *testing.T) (certFile, keyFile string) {
@@ -39,11 +43,16 @@ func keyFiles(t *testing.T) (certFile, keyFile string) {
 	return certFile, keyFile
 }
 
-// Issue 5, criterion 2, with a real Jaeger that is asked through its API, and gets the spans over TLS.
-func TestJaeger(t *testing.T) {
-	if !*withJaeger {
-		t.Skip("needs -jaeger")
-	}
+// jaegerCluster is a cluster that is set up as docs/tracing.md describes, and the Jaeger that it exports to over TLS.
+type jaegerCluster struct {
+	*cluster
+	jaeger    *process.Jaeger
+	leader    *process.Daemon
+	followers []*process.Daemon
+}
+
+func startWithJaeger(t *testing.T) *jaegerCluster {
+	t.Helper()
 	program, err := process.JaegerProgram()
 	if err != nil {
 		t.Fatal(err)
@@ -55,52 +64,107 @@ func TestJaeger(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(j.Kill)
-	c := start(t, false, []string{
+	c := &jaegerCluster{jaeger: j, cluster: start(t, false, []string{
 		"--enable-distributed-tracing", "--distributed-tracing-address=" + j.Collector, "--trace-trusted-ca-file=" + certFile,
-	}, nil)
-	leader, followers := c.roles()
-	client := c.clients[followers[0].Name]
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-	defer cancel()
-	if _, err := client.Put(traced(ctx, trace, parent), "k", "v"); err != nil {
-		t.Fatal(err)
-	}
-	read := strings.Replace(trace, "0af", "1bf", 1)
-	if _, err := client.Get(traced(ctx, read, parent), "k"); err != nil {
-		t.Fatal(err)
-	}
-	spans := jaegerTrace(ctx, t, j, trace, func(spans []span) bool {
-		return len(instances(spans)) == 3 && has(spans, followers[0].Name, "etcdserverpb.KV/Put")
-	})
-	checkTree(t, spans, "")
-	spans = jaegerTrace(ctx, t, j, read, func(spans []span) bool {
-		return wholeRead(spans, followers[0], leader, followers)
-	})
-	checkTree(t, spans, "")
+	}, func(p *process.Cluster) {
+		for _, d := range p.Members {
+			d.Env = append(d.Env, "OTEL_SERVICE_NAME=sluice-"+d.Name, "OTEL_TRACES_SAMPLER=parentbased_always_on")
+		}
+	})}
+	c.leader, c.followers = c.roles()
+	return c
 }
 
-// jaegerTrace waits until Jaeger knows a trace as it is wanted. A parent that nobody has sent is none.
-func jaegerTrace(
-	ctx context.Context, t *testing.T, j *process.Jaeger, id string, wanted func([]span) bool,
-) (spans []span) {
-	t.Helper()
-	for ctx.Err() == nil {
-		list, err := j.Trace(ctx, id)
+// A put, a read, a watch event and a lease expiry each give one complete trace in a real Jaeger.
+func TestJaeger(t *testing.T) {
+	if !*withJaeger {
+		longtest.Only(t)
+	}
+	c := startWithJaeger(t)
+	asked, other := c.followers[0], c.followers[1]
+	client := c.clients[asked.Name]
+	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	defer cancel()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	id := func(prefix string) string { return prefix + trace[len(prefix):] }
+
+	must(client.Put(traced(ctx, id("1"), parent), "k", "v"))
+	must(client.Get(traced(ctx, id("2"), parent), "k"))
+	c.await(ctx, id("1"), func(spans []span) bool {
+		return c.wholeWrite(spans) && has(spans, asked.Name, "etcdserverpb.KV/Put")
+	})
+	c.await(ctx, id("2"), func(spans []span) bool { return wholeRead(spans, asked, c.leader, c.followers) })
+
+	events := c.clients[other.Name].Watch(ctx, "watched", clientv3.WithCreatedNotify())
+	<-events
+	must(client.Put(traced(ctx, id("3"), parent), "watched", "v"))
+	<-events
+	lease, err := client.Grant(traced(ctx, id("4"), parent), 1)
+	must(lease, err)
+	must(client.Put(ctx, "watched", "v", clientv3.WithLease(lease.ID)))
+	watchedOnOther := func(spans []span) bool {
+		return c.wholeWrite(spans) && has(spans, other.Name, "watch") && has(spans, other.Name, "sent")
+	}
+	c.await(ctx, id("3"), watchedOnOther)
+	c.await(ctx, c.find(ctx, "lease.revoke"), func(spans []span) bool {
+		return watchedOnOther(spans) && has(spans, c.leader.Name, "expire")
+	})
+
+	// Every member has exported by now. Nobody waited for an event of these two requests.
+	for _, unwatched := range []string{id("1"), id("4")} {
+		spans := c.await(ctx, unwatched, c.wholeWrite)
+		if i := slices.IndexFunc(spans, func(s span) bool { return s.name == "watch" }); i >= 0 {
+			t.Errorf("trace %s has a watch span on %s", unwatched, spans[i].instance)
+		}
+	}
+}
+
+// wholeWrite reports whether every member has applied the entry.
+func (c *jaegerCluster) wholeWrite(spans []span) bool {
+	return !slices.ContainsFunc(c.Members, func(d *process.Daemon) bool { return !has(spans, d.Name, "apply") })
+}
+
+// find waits for a trace in which the leader has a span with the given name, and returns its ID.
+func (c *jaegerCluster) find(ctx context.Context, name string) string {
+	c.t.Helper()
+	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		if list, err := c.jaeger.Search(ctx, "sluice-"+c.leader.Name, name); err == nil && len(list) > 0 {
+			return list[0].Trace
+		}
+	}
+	c.t.Fatalf("Jaeger has no span %s", name)
+	return ""
+}
+
+// await waits until a trace is complete, then checks that it is one tree and that Jaeger has no warning about it.
+func (c *jaegerCluster) await(ctx context.Context, id string, complete func([]span) bool) (spans []span) {
+	c.t.Helper()
+	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		list, err := c.jaeger.Details(ctx, id)
 		spans = spans[:0]
 		for _, s := range list {
-			if s.Parent == parent {
+			if s.Parent == parent { // the client's span, which nobody exports
 				s.Parent = ""
-			}
-			if s.Service != "etcd" {
-				t.Errorf("%s is of the service %q", s.Name, s.Service)
 			}
 			spans = append(spans, span{trace: id, id: s.ID, parent: s.Parent, name: s.Name, instance: s.Instance})
 		}
-		if err == nil && wanted(spans) {
-			return spans
+		if err != nil || !complete(spans) || !slices.ContainsFunc(spans, func(s span) bool { return s.parent == "" }) {
+			continue
 		}
-		time.Sleep(50 * time.Millisecond)
+		checkTree(c.t, spans, "")
+		for _, s := range list {
+			aboutClient := func(warning string) bool { return strings.Contains(warning, parent) }
+			if warnings := slices.DeleteFunc(s.Warnings, aboutClient); len(warnings) > 0 || s.Service != "sluice-"+s.Instance {
+				c.t.Errorf("%s on %s: service %q, warnings %q", s.Name, s.Instance, s.Service, warnings)
+			}
+		}
+		return spans
 	}
-	t.Fatalf("Jaeger has not got the trace %s whole: %+v", id, spans)
+	c.t.Fatalf("trace %s is incomplete in Jaeger: %+v", id, spans)
 	return nil
 }

@@ -321,7 +321,7 @@ func (c *cluster) verdict(d *process.Daemon, began time.Time, method string) ver
 				continue
 			}
 			var v verdict
-			if json.Unmarshal([]byte(line), &v) != nil || v.Method != "/etcdserverpb.KV/"+method {
+			if json.Unmarshal([]byte(line), &v) != nil || !strings.HasSuffix(v.Method, "/"+method) {
 				continue
 			}
 			at, err := time.Parse(logTime, v.At)

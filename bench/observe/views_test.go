@@ -131,7 +131,7 @@ func (c *cluster) traceOf(asked *process.Daemon, v verdict, e *expectation) erro
 	}
 	var under time.Duration
 	for _, s := range spans {
-		if s.parent == root.id && slices.Contains(e.parts, s.name) {
+		if s.instance == asked.Name && slices.Contains(e.parts, s.name) {
 			under += s.took
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os/exec"
 	"sync"
 	"time"
@@ -104,17 +105,47 @@ func (j *Jaeger) get(ctx context.Context, path string) ([]byte, error) {
 // JaegerSpan is a span as Jaeger shows it. Parent is empty for a root.
 type JaegerSpan struct{ ID, Parent, Name, Service, Instance string }
 
+// JaegerDetails is a span with its timing and Jaeger's warnings about it, such as clock skew.
+type JaegerDetails struct {
+	JaegerSpan
+	Trace    string
+	Start    time.Time
+	Took     time.Duration
+	Warnings []string
+}
+
 // Trace returns the spans of a trace; none, with an error, while it does not know it.
 func (j *Jaeger) Trace(ctx context.Context, id string) ([]JaegerSpan, error) {
-	body, err := j.get(ctx, "/api/traces/"+id)
+	details, err := j.Details(ctx, id)
+	var spans []JaegerSpan
+	for _, s := range details {
+		spans = append(spans, s.JaegerSpan)
+	}
+	return spans, err
+}
+
+// Details is like Trace, and includes timings and warnings.
+func (j *Jaeger) Details(ctx context.Context, id string) ([]JaegerDetails, error) {
+	return j.spans(ctx, "/api/traces/"+id)
+}
+
+// Search returns all spans of the traces in which a service has a span with the given name.
+func (j *Jaeger) Search(ctx context.Context, service, name string) ([]JaegerDetails, error) {
+	return j.spans(ctx, "/api/traces?"+url.Values{"service": {service}, "operation": {name}}.Encode())
+}
+
+func (j *Jaeger) spans(ctx context.Context, path string) ([]JaegerDetails, error) {
+	body, err := j.get(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	var answer struct {
 		Data []struct {
 			Spans []struct {
-				SpanID, OperationName, ProcessID string
-				References                       []struct{ RefType, SpanID string }
+				TraceID, SpanID, OperationName, ProcessID string
+				StartTime, Duration                       int64 // microseconds
+				Warnings                                  []string
+				References                                []struct{ RefType, SpanID string }
 			}
 			Processes map[string]struct {
 				ServiceName string
@@ -126,9 +157,9 @@ func (j *Jaeger) Trace(ctx context.Context, id string) ([]JaegerSpan, error) {
 		}
 	}
 	if err := json.Unmarshal(body, &answer); err != nil {
-		return nil, fmt.Errorf("read Jaeger's answer: %w", err)
+		return nil, fmt.Errorf("decode Jaeger's response: %w", err)
 	}
-	var spans []JaegerSpan
+	var spans []JaegerDetails
 	for _, trace := range answer.Data {
 		for _, s := range trace.Spans {
 			p := trace.Processes[s.ProcessID]
@@ -143,7 +174,10 @@ func (j *Jaeger) Trace(ctx context.Context, id string) ([]JaegerSpan, error) {
 					out.Instance = fmt.Sprint(tag.Value)
 				}
 			}
-			spans = append(spans, out)
+			spans = append(spans, JaegerDetails{
+				JaegerSpan: out, Trace: s.TraceID, Start: time.UnixMicro(s.StartTime),
+				Took: time.Duration(s.Duration) * time.Microsecond, Warnings: s.Warnings,
+			})
 		}
 	}
 	return spans, nil

@@ -1,0 +1,29 @@
+package observe
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+)
+
+func TestPasswordHashingIsNamed(t *testing.T) {
+	r := newReceiver(t)
+	c := startOf(t, []string{process.NeedSluice(t)}, false, r.flags("--trace-slow=10ms", "--bcrypt-cost=11"), nil)
+	member := c.Members[0]
+	right(t, func() error {
+		began := time.Now()
+		if _, err := c.clients[member.Name].UserAdd(t.Context(), began.String(), "password"); err != nil {
+			t.Fatal(err)
+		}
+		v := c.verdict(member, began, "UserAdd")
+		r.await(t, "the password span", func(id string, spans []span) bool {
+			return id == v.Trace && has(spans, member.Name, "password")
+		})
+		if v.Blame != "password" {
+			return fmt.Errorf("want the verdict password: %+v", v)
+		}
+		return nil
+	})
+}
