@@ -192,13 +192,18 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
 		if given[name] || !ok || value == "" {
 			return
 		}
+		used[name] = true
 		if setErr := fs.Set(f.Name, value); setErr != nil {
+			if s, ok := settings.Lookup(f.Name); ok && errors.Is(setErr, errParse) {
+				// The error keeps etcd's text, which does not name the valid form.
+				o.note(zap.WarnLevel, "environment variable has an invalid value",
+					zap.String("variable-name", name), zap.String("reason", explain(s, value, setErr).Error()))
+			}
 			if err == nil {
 				err = fmt.Errorf("invalid value %q for %s: %w", value, name, setErr)
 			}
 			return
 		}
-		used[name] = true
 		if isSecret(f.Name) {
 			value = hidden
 		}

@@ -212,6 +212,13 @@ func TestRejectedValuesNameTheValidForm(t *testing.T) {
 	}
 }
 
+func TestInvalidVariableNamesTheValidForm(t *testing.T) {
+	out := parse(t, []string{"ETCD_QUOTA_BACKEND_BYTES=8GB"})
+	if logged := fmt.Sprint(out.Notices); !strings.Contains(logged, "1.5MiB") || strings.Contains(logged, "unrecognized") {
+		t.Errorf("logged %s", logged)
+	}
+}
+
 func TestTuneOverridesTheFlagOfTheSameName(t *testing.T) {
 	got := effective(t, nil, "--batch-apply=1", "--tune=batch-apply=2", "--flight-bytes=1024").StartupChanges()
 	want := []settings.Change{{Name: "batch-apply", Value: "2"}, {Name: "flight-bytes", Value: "1KiB"}}
