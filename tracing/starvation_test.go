@@ -30,7 +30,9 @@ func TestStarvationVerdicts(t *testing.T) {
 	}
 	forward := func(leader []stall, pauses ...Stamp) evidence {
 		return evidence{
-			own:    Story{Append: from(2, 203, 204), Persist: disk(204, 206, 1, 1), Commit: stamp(1, 205), Apply: stamp(207, 208)},
+			own: Story{
+				Append: from(2, 203, 204), Persist: disk(204, 206, 1, 1), Commit: stamp(1, 205), Apply: stamp(207, 208),
+			},
 			others: []Story{{Member: 2, Append: stamp(195, 196), Felt: true, Pauses: pauses, stalls: leader}},
 		}
 	}

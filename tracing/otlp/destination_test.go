@@ -223,7 +223,8 @@ func TestPartialSuccessDropsOnlyRejectedSpans(t *testing.T) {
 			e, delay := exportOnce(t, cfg)
 			lost, sent := counted(t, e.metrics.SpansDropped), counted(t, e.metrics.SpansExported)
 			if delay != pause || lost != dropped || sent != 2-dropped || !strings.Contains(log(), "old schema") {
-				t.Errorf("%s rejects %d: delay %v, %d dropped, %d exported, log %q", cfg.Address, rejected, delay, lost, sent, log())
+				t.Errorf("%s rejects %d: delay %v, %d dropped, %d exported, log %q",
+					cfg.Address, rejected, delay, lost, sent, log())
 			}
 		}
 	}
