@@ -67,7 +67,9 @@ func Run(name string, h host.Host, command Command, args []string) int {
 	}
 	text := err.Error()
 	if ctx.Err() != nil {
-		text = strings.ReplaceAll(text, context.Canceled.Error(), "interrupted")
+		text = strings.NewReplacer(
+			context.Cause(ctx).Error(), "interrupted", ctx.Err().Error(), "interrupted",
+		).Replace(text)
 	}
 	term.NewWriter(h.Stderr).Linef("%s: %s", name, text)
 	return 1

@@ -158,7 +158,7 @@ func suggest(w *term.Writer, c *members.Cluster, sluice string) {
 	} else {
 		w.Linef(`  curl %s/v3/kv/put -d '{"key":"Z3JlZXRpbmc=","value":"aGVsbG8="}'`, first)
 	}
-	w.Command(sluice, "bench", "--endpoints", endpoints, "--ops", "5000")
+	w.Command(sluice, "bench", "--endpoints", endpoints, "--ops", "2000")
 	w.Command(sluice, "tune", "--advise", "--endpoint", addresses[0])
 	w.Command(sluice, "tune", "--cluster", "--endpoint", addresses[0], "flight-bytes=1MiB")
 }

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"sluice/bench/chart"
+	"sluice/runtime/settings"
 )
 
 const (
@@ -32,7 +34,8 @@ type Flow struct {
 	Leading   bool
 	Stages    []StageFlow
 	Mailboxes []MailboxFlow
-	Fsync     float64 // of the log: mean, microseconds
+	Gates     []GateFlow `json:",omitempty"`
+	Fsync     float64    // of the log: mean, microseconds
 }
 
 // StageFlow is the work of one stage.
@@ -49,6 +52,15 @@ type MailboxFlow struct {
 	Messages, Receives float64
 	Wait               float64 // microseconds per message
 	Blocked, Rejected  float64
+	Settings           []string `json:",omitempty"` // that size it, as NAME=VALUE
+}
+
+// GateFlow is the waiting at one limit, such as flight-bytes.
+type GateFlow struct {
+	Name   string
+	Held   float64 // requests, entries or messages that had to wait
+	Wait   float64 // microseconds per wait
+	Closed float64 // seconds during which anything waited
 }
 
 // stageNames are the stages in the order of a write.
@@ -80,6 +92,16 @@ func flowOf(member string, now, diff readings) Flow {
 				Wait:     mean("sluice_mailbox_wait_seconds", label),
 				Blocked:  diff["sluice_mailbox_blocked_sends_total"+label],
 				Rejected: diff["sluice_mailbox_rejected_total"+label],
+				Settings: mailboxSettings(name, now),
+			})
+		}
+	}
+	for _, name := range labelValues(diff, "sluice_gate_held_total{gate=%q}") {
+		label := fmt.Sprintf("{gate=%q}", name)
+		if n := diff["sluice_gate_held_total"+label]; n > 0 {
+			f.Gates = append(f.Gates, GateFlow{
+				Name: name, Held: n, Wait: 1e6 * diff["sluice_gate_wait_seconds_total"+label] / n,
+				Closed: diff["sluice_gate_closed_seconds_total"+label],
 			})
 		}
 	}
@@ -88,10 +110,29 @@ func flowOf(member string, now, diff readings) Flow {
 }
 
 // mailboxNames are the mailboxes that a scrape shows, sorted.
-func mailboxNames(diff readings) (names []string) {
-	for sample := range diff {
+func mailboxNames(r readings) []string {
+	return labelValues(r, "sluice_mailbox_received_total{mailbox=%q}")
+}
+
+// mailboxSettings returns the settings that size a mailbox, as NAME=VALUE.
+func mailboxSettings(mailbox string, r readings) (all []string) {
+	pattern := fmt.Sprintf("sluice_mailbox_setting{mailbox=%q,setting=%%q}", mailbox)
+	for _, name := range labelValues(r, pattern) {
+		spec, _ := settings.Lookup(name)
+		all = append(all, name+"="+spec.Type.Format(int64(r[fmt.Sprintf(pattern, name)])))
+	}
+	return all
+}
+
+// labelValues returns the sorted values of the %q in pattern among the samples' names.
+func labelValues(r readings, pattern string) (names []string) {
+	family, _, _ := strings.Cut(pattern, "%")
+	for sample := range r {
+		if !strings.HasPrefix(sample, family) {
+			continue
+		}
 		var name string
-		if _, err := fmt.Sscanf(sample, "sluice_mailbox_received_total{mailbox=%q}", &name); err == nil {
+		if _, err := fmt.Sscanf(sample, pattern, &name); err == nil {
 			names = append(names, name)
 		}
 	}

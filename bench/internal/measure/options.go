@@ -2,6 +2,7 @@
 package measure
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -103,6 +104,15 @@ func (o *options) warnOfIgnoredEndpoints() {
 		term.NewWriter(o.Stderr).Linef("Ignoring ETCDCTL_ENDPOINTS and starting %s. Use --endpoints to load a "+
 			"running cluster.", term.Count(o.members, "temporary member"))
 	}
+}
+
+// announceCleanup explains the delay after an interrupt, until stop is called.
+func (o *options) announceCleanup(ctx context.Context) (stop func() bool) {
+	return context.AfterFunc(ctx, func() {
+		if o.running() {
+			term.NewWriter(o.Stderr).Linef("\nCleaning up the cluster before exiting...")
+		}
+	})
 }
 
 // describe summarizes the load. It starts with the workloads' names.

@@ -1,7 +1,9 @@
 package measure
 
 import (
+	"cmp"
 	"fmt"
+	"strings"
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/term"
@@ -29,7 +31,8 @@ func runTable(runs []Run) term.Table {
 	return t
 }
 
-// flowTables show how long each stage of a member worked on a batch, and how long messages waited in each mailbox.
+// flowTables show how long each stage of a member worked on a batch, and the waits in its mailboxes
+// and at its gates.
 func flowTables(f Flow) []term.Table {
 	stages := term.Table{Head: []string{"stage", "batches", "items/batch", "service us/batch", "busy s"}, Keys: 1}
 	for _, s := range f.Stages {
@@ -37,14 +40,21 @@ func flowTables(f Flow) []term.Table {
 			s.Name, number0(s.Batches), number1(s.Items / s.Batches), number1(s.Service), fmt.Sprintf("%.3f", s.Busy),
 		})
 	}
-	boxes := term.Table{Head: []string{"mailbox", "messages", "per receive", "wait us", "blocked", "rejected"}, Keys: 1}
+	boxes := term.Table{Head: []string{"mailbox", "sized by", "messages", "wait us", "blocked", "rejected"}, Keys: 2}
 	for _, m := range f.Mailboxes {
 		boxes.Rows = append(boxes.Rows, []string{
-			m.Name, number0(m.Messages), number1(m.Messages / max(1, m.Receives)), number1(m.Wait), number0(m.Blocked),
-			number0(m.Rejected),
+			m.Name, cmp.Or(strings.Join(m.Settings, " "), "-"), number0(m.Messages), number0(m.Wait),
+			number0(m.Blocked), number0(m.Rejected),
 		})
 	}
-	return []term.Table{stages, boxes}
+	if len(f.Gates) == 0 {
+		return []term.Table{stages, boxes}
+	}
+	gates := term.Table{Head: []string{"gate", "waits", "wait us", "closed s"}, Keys: 1}
+	for _, g := range f.Gates {
+		gates.Rows = append(gates.Rows, []string{g.Name, number0(g.Held), number0(g.Wait), fmt.Sprintf("%.3f", g.Closed)})
+	}
+	return []term.Table{stages, boxes, gates}
 }
 
 func memberTitle(f Flow) string {

@@ -80,6 +80,7 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 		return err
 	}
 	o.warnOfIgnoredEndpoints()
+	defer o.announceCleanup(ctx)()
 	t, err := o.open(ctx, o.extra)
 	if err != nil {
 		return err
@@ -91,7 +92,8 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	w := term.NewWriter(o.Stdout)
 	w.Linef("%s", now.Load)
 	if o.running() {
-		w.Linef("Writing under %s, which is removed afterwards.", t.session.Prefix)
+		w.Linef("Writing under %s, which is removed afterwards.\n"+
+			"Server costs cover only the members in --endpoints.", t.session.Prefix)
 	}
 	runs, err := o.runAll(ctx, t)
 	if err != nil {
@@ -102,6 +104,7 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	if before != nil {
 		now.printAgainst(w, before)
 	}
+	t.printAdvice(w, runs)
 	return errors.Join(w.Err(), now.drawing().Store(o.report), saved.Write(o.save, now))
 }
 
@@ -135,7 +138,7 @@ func (r *StageResults) print(w *term.Writer, unmetered error) {
 	case unmetered != nil:
 		w.Linef("\nServer costs and stages are missing, because the metrics could not be read: %v", unmetered)
 	case len(r.Run.Members) == 0:
-		w.Linef("\nThe servers are not Sluice, so there is no breakdown or tuning advice.")
+		w.Linef("\nThe servers are not Sluice, so there is no breakdown and nothing to tune.")
 	case len(r.More) > 0:
 		w.Linef("\nStages during the %s workload. To see those of another, choose it with --workload.", r.Run.Workload)
 	}
@@ -144,6 +147,9 @@ func (r *StageResults) print(w *term.Writer, unmetered error) {
 		for _, table := range flowTables(f) {
 			w.Linef("")
 			w.Table(table)
+		}
+		if len(f.Gates) == 0 {
+			w.Linef("\nNothing waited at a gate.")
 		}
 	}
 }

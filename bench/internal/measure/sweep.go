@@ -110,9 +110,11 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	o.warnOfIgnoredEndpoints()
+	defer o.announceCleanup(ctx)()
 	var s subject = temporary{o}
+	w := term.NewWriter(o.Stdout)
 	if o.running() {
-		if s, err = openLive(ctx, o); err != nil {
+		if s, err = openLive(ctx, o, w); err != nil {
 			return err
 		}
 	} else if _, err := o.Program(); err != nil {
@@ -127,7 +129,7 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		return errors.Join(err, s.close(ctx))
 	}
 	closeErr := s.close(ctx)
-	w, v := term.NewWriter(o.Stdout), newVerdict(now, s)
+	v := newVerdict(now, s)
 	w.Linef("%s; medians of %s\n", now.Load, term.Count(o.rounds, "run"))
 	w.Table(v.table())
 	if before != nil {

@@ -81,6 +81,10 @@ func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
 			})
 		}
 	}
+	if len(t.Rows) == 0 {
+		w.Linef("The two sweeps have no values in common.")
+		return
+	}
 	w.Table(t)
 }
 

@@ -9,6 +9,7 @@ import (
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
 	"sluice/bench/process"
+	"sluice/server/tune"
 )
 
 // exitGrace is how long after a failed request a member's exit is still reported as its cause.
@@ -24,6 +25,8 @@ type Run struct {
 	Allocs         float64 // per operation
 	Resident       float64 // MiB
 	Members        []Flow  // where the time went; empty for etcd
+
+	Advice *tune.Advice `json:",omitempty"`
 }
 
 // target is the cluster under load. The caller must call close.
@@ -32,40 +35,51 @@ type target struct {
 	session *load.Session
 	daemons []*process.Daemon // of a running cluster, they only have a name, a URL and TLS
 	started *members.Cluster  // nil for a running cluster
+	tuner   *tune.Client
 
-	// unmetered is the reason why a running cluster's metrics could not be read.
-	unmetered error
+	// The reasons why a running cluster's metrics could not be read, and why there is no advice.
+	unmetered, unadvised error
 }
 
 // open connects to the running cluster, or starts members with the given flags.
 func (o *options) open(ctx context.Context, memberFlags []string) (*target, error) {
 	t := &target{options: o}
+	var err error
 	if o.running() {
-		session, listed, err := o.remote.Connect(ctx, o.conns)
-		for _, m := range listed {
-			t.daemons = append(t.daemons, &process.Daemon{Name: m.Name, Client: m.URL, TLS: o.remote.TLS})
-		}
-		t.session = session
-		return t, err
+		err = t.attach(ctx)
+	} else {
+		err = t.start(ctx, memberFlags)
 	}
-	program, err := o.Program()
-	if err != nil {
-		return nil, err
+	if err == nil {
+		err = t.connectTuner()
 	}
-	t.started, err = members.Start(ctx, members.Config{
-		Program: program, Count: o.members, Flags: func(string) []string { return memberFlags },
-	})
-	if err != nil {
-		return nil, err
+	if err != nil && t.session != nil {
+		err = errors.Join(err, t.close(ctx))
 	}
-	t.daemons, t.session = t.started.Members, &load.Session{Prefix: "/registry/", Timeout: o.remote.CommandTimeout}
-	if err := t.connect(); err != nil {
-		return nil, errors.Join(err, t.close(ctx))
-	}
-	return t, nil
+	return t, err
 }
 
-func (t *target) connect() (err error) {
+func (t *target) attach(ctx context.Context) error {
+	session, listed, err := t.remote.Connect(ctx, t.conns)
+	for _, m := range listed {
+		t.daemons = append(t.daemons, &process.Daemon{Name: m.Name, Client: m.URL, TLS: t.remote.TLS})
+	}
+	t.session = session
+	return err
+}
+
+func (t *target) start(ctx context.Context, memberFlags []string) error {
+	program, err := t.Program()
+	if err != nil {
+		return err
+	}
+	t.started, err = members.Start(ctx, members.Config{
+		Program: program, Count: t.members, Flags: func(string) []string { return memberFlags },
+	})
+	if err != nil {
+		return err
+	}
+	t.daemons, t.session = t.started.Members, &load.Session{Prefix: "/registry/", Timeout: t.remote.CommandTimeout}
 	for i := range t.conns {
 		c, err := t.daemons[i%len(t.daemons)].Connect()
 		if err != nil {
@@ -80,6 +94,9 @@ func (t *target) connect() (err error) {
 // close removes the members, or the data in a running cluster. It does so even if ctx is canceled.
 func (t *target) close(ctx context.Context) error {
 	defer t.session.Close()
+	if t.tuner != nil {
+		defer t.tuner.Close()
+	}
 	if t.started != nil {
 		return t.started.Stop()
 	}
@@ -127,13 +144,17 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	}
 	defer job.Close()
 	before, errBefore := t.read(ctx)
+	advice := t.beginAdvice(ctx)
 	result, err := job.Run(seed)
 	if err != nil {
 		return Run{}, fmt.Errorf("%s: %w", w.Name, err)
 	}
 	micros := func(q float64) float64 { return float64(result.Latency.Quantile(q)) / 1000 }
 	n := float64(result.Ops)
-	r := Run{Workload: w.Name, Rate: n / result.Elapsed.Seconds(), P50: micros(0.5), P99: micros(0.99), P999: micros(0.999)}
+	r := Run{
+		Workload: w.Name, Rate: n / result.Elapsed.Seconds(), P50: micros(0.5), P99: micros(0.99), P999: micros(0.999),
+		Advice: advice(),
+	}
 	after, err := t.read(ctx)
 	if errBefore != nil {
 		err = errBefore

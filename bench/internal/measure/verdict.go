@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/term"
@@ -111,6 +112,8 @@ func (v verdict) print(w *term.Writer) {
 		w.Linef("Result: %s gives %.0f %% more throughput than %s. To use it, run:",
 			v.results.name(*v.measured[best]), 100*(c.ratio(best, v.baseline)-1), baseName)
 		w.Command(v.subject.command(changes(v.results.Axes, *v.measured[best]))...)
+	case c.faster(v.baseline, worst) && strings.Contains(v.results.name(*base), varies):
+		w.Linef("Result: no value beats the members' current values, so there is nothing to run.")
 	case c.faster(v.baseline, worst):
 		w.Linef("Result: no value beats %s, and %s costs %.0f %% of the throughput. To set %s, run:", baseName,
 			v.results.name(*v.measured[worst]), 100*(1-c.ratio(worst, v.baseline)), baseName)

@@ -73,12 +73,44 @@ func (w *Writer) Command(words ...string) {
 			if at := strings.LastIndexAny(head, ",/"); at > room/2 {
 				head = head[:at+1]
 			}
-			head = strings.TrimRight(head, `\`)
+			if backslashes := len(head) - len(strings.TrimRight(head, `\`)); backslashes%2 == 1 {
+				head = head[:len(head)-1] // keep an escape with its character
+			}
 			w.line(head + `\`)
 			line = line[len(head):]
 		}
 	}
 	w.line(line)
+}
+
+// Words splits a shell command into its unquoted words. It performs no expansion.
+func Words(command string) (words []string) {
+	var word strings.Builder
+	var open rune // the quotation mark to be closed
+	started, escaped := false, false
+	for _, r := range command + " " {
+		switch {
+		case escaped:
+			word.WriteRune(r)
+			escaped = false
+		case r == '\\' && open != '\'':
+			started, escaped = true, true
+		case open != 0 && r == open:
+			open = 0
+		case open == 0 && (r == '\'' || r == '"'):
+			started, open = true, r
+		case open == 0 && r == ' ':
+			if started {
+				words = append(words, word.String())
+			}
+			word.Reset()
+			started = false
+		default:
+			word.WriteRune(r)
+			started = true
+		}
+	}
+	return words
 }
 
 // quote escapes shell metacharacters. Unlike quotation marks, backslashes allow a line break inside the word.

@@ -1,0 +1,210 @@
+package command_test
+
+import (
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"sluice/bench/internal/measure"
+	"sluice/bench/internal/saved"
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+const defaultPrefix = "/sluice-bench/"
+
+func wantRates(t *testing.T, text string, workloads ...string) {
+	t.Helper()
+	for _, name := range workloads {
+		if !regexp.MustCompile(" " + name + ` [1-9]\d* [1-9]\d* [1-9]\d* `).MatchString(text) {
+			t.Errorf("no throughput and latency for %s in:\n%s", name, text)
+		}
+	}
+}
+
+func TestBenchStartsItsOwnMemberDespiteEndpointsInTheEnvironment(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "stages.json")
+	earlier, err := filepath.Abs("testdata/stages.json")
+	must(t, err)
+	out := start(t, []string{fmt.Sprint("ETCDCTL_ENDPOINTS=127.0.0.1:", freePort(t))},
+		"bench", "-ops", "101", "-mailbox-apply", "7", "-sluice-flags", "--flight-bytes=1KiB",
+		"-json", file, "-against", earlier).finish(0)
+	wantRates(t, out, "put")
+	wantAll(t, out, "Ignoring ETCDCTL_ENDPOINTS", "apply mailbox-apply=7", "closed s flight-bytes", "Against 20", "Advice:")
+	results, err := saved.Read[measure.StageResults](file)
+	must(t, err)
+	puts := 0.0
+	for _, m := range results.Run.Members[0].Mailboxes {
+		if m.Name == "propose" {
+			puts = m.Messages
+		}
+	}
+	if r := results.Run; puts != 101 || r.CPU <= 0 || r.Fsyncs <= 0 || r.Advice == nil {
+		t.Errorf("%v puts in the saved run %+v", puts, r)
+	}
+}
+
+func TestBenchLoadsEtcdAndRemovesOnlyItsOwnData(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	d := startMember(t, process.NeedOracle(t).Etcd, "--max-txn-ops=10")
+	unchanged := plant(t, connect(t, d), defaultPrefix)
+	out := start(t, nil, "bench", "--endpoints", d.Client, "--ops", "50").finish(0)
+	wantRates(t, out, "put", "get", "kubernetes", "watch")
+	wantAll(t, out, "not Sluice")
+	wantAll(t, start(t, nil, "bench", "sweep", "--endpoints", d.Client).finish(1), "may be etcd")
+	unchanged()
+}
+
+// secured starts a member that requires a client certificate and a password. The user "app" may use only /app/.
+func secured(t *testing.T) (d *process.Daemon, info transport.TLSInfo, root *clientv3.Client) {
+	t.Helper()
+	info, err := transport.SelfCert(zap.NewNop(), t.TempDir(), []string{"127.0.0.1:0"}, 1, x509.ExtKeyUsageClientAuth)
+	must(t, err)
+	info.TrustedCAFile = info.CertFile
+	d, err = process.New(process.NeedSluice(t), t.TempDir(), "--bcrypt-cost=4",
+		"--cert-file="+info.CertFile, "--key-file="+info.KeyFile, "--trusted-ca-file="+info.CertFile)
+	must(t, err)
+	d.Client = strings.Replace(d.Client, "http:", "https:", 1)
+	d.TLS, err = info.ClientConfig()
+	must(t, err)
+	t.Cleanup(d.Kill)
+	must(t, d.Start(t.Context()))
+	c, ctx := connect(t, d), t.Context()
+	for _, name := range []string{"root", "app"} {
+		_, err = c.UserAdd(ctx, name, "secret")
+		must(t, err)
+		_, err = c.RoleAdd(ctx, name)
+		must(t, err)
+		_, err = c.UserGrantRole(ctx, name, name)
+		must(t, err)
+	}
+	_, err = c.RoleGrantPermission(ctx, "app", "/app/", "/app0", clientv3.PermissionType(clientv3.PermReadWrite))
+	must(t, err)
+	_, err = c.AuthEnable(ctx)
+	must(t, err)
+	root, err = clientv3.New(clientv3.Config{
+		Endpoints: []string{d.Client}, TLS: d.TLS, Username: "root", Password: "secret", Logger: zap.NewNop(),
+	})
+	must(t, err)
+	t.Cleanup(func() { must(t, root.Close()) })
+	return d, info, root
+}
+
+func TestBenchUsesEtcdctlsTLSAndAuthFlags(t *testing.T) {
+	t.Parallel()
+	d, info, root := secured(t)
+	unchanged := plant(t, root, "/app/")
+	env := []string{"ETCDCTL_CACERT=" + info.CertFile, "ETCDCTL_CERT=" + info.CertFile, "ETCDCTL_KEY=" + info.KeyFile}
+	bench := func(code int, env []string, args ...string) string {
+		return start(t, env, append([]string{"bench", "--endpoints", d.Client, "--ops=50"}, args...)...).finish(code)
+	}
+	out := bench(0, append(env, "ETCDCTL_PASSWORD=secret"), "--user", "app", "--prefix", "/app/")
+	wantRates(t, out, "put", "get", "kubernetes", "watch")
+	wantAll(t, out, "leader: fsync", "no tuning advice")
+	out = bench(0, nil, "--cacert", info.CertFile, "--cert", info.CertFile, "--key", info.KeyFile,
+		"--user", "root:secret", "--workload", "mixed")
+	if wantAll(t, out, "Advice:"); strings.Contains(out, "secret") {
+		t.Errorf("the password is in the output:\n%s", out)
+	}
+	wantAll(t, bench(1, nil), "certificate", "--cacert")
+	wantAll(t, bench(1, env), "requires authentication")
+	wantAll(t, bench(1, env, "--user", "app:wrong"), "authentication failed")
+	wantAll(t, bench(1, env, "--user", "app:secret"), "permission denied", "--prefix")
+	unchanged()
+}
+
+func TestBenchCleansUpAfterAnInterruptOrAnError(t *testing.T) {
+	t.Parallel()
+	d := startMember(t, process.NeedSluice(t), "--max-request-bytes=8192")
+	c := connect(t, d)
+	unchanged := plant(t, c, defaultPrefix)
+	p := start(t, nil, "bench", "--endpoints", d.Client, "--workload=kubernetes", "--ops=1000000", "--keys=1500")
+	p.await("the first event", func() bool {
+		resp, err := c.Get(t.Context(), defaultPrefix, clientv3.WithPrefix(), clientv3.WithCountOnly())
+		return err == nil && resp.Count > 1510
+	})
+	must(t, p.cmd.Process.Signal(os.Interrupt))
+	wantAll(t, p.finish(1), "interrupted")
+	unchanged()
+
+	// A put of this size fits the request limit, but a conditional update does not.
+	out := start(t, nil, "bench", "--endpoints", d.Client, "--workload=put,kubernetes", "--ops=20", "--size=8050").finish(1)
+	wantAll(t, out, "kubernetes: ", "request is too large")
+	unchanged()
+
+	out = start(t, nil, "bench", "--endpoints", d.Client, "--ops=100000000").finish(1)
+	wantAll(t, out, "2048 MiB quota", "Reduce --ops")
+	unchanged()
+}
+
+func TestBenchRefusesEndpointsOfDifferentClusters(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	a, b := startMember(t, process.NeedSluice(t)), startMember(t, process.NeedSluice(t))
+	wantAll(t, start(t, nil, "bench", "--endpoints", a.Client+","+b.Client).finish(1), "different clusters")
+}
+
+func TestBenchRemovesItsMembersAfterAnInterrupt(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	p := start(t, nil, "bench", "--members=3", "--ops=100000000")
+	p.await("the start", func() bool { return strings.Contains(p.stdout.String(), "3 members") })
+	must(t, p.cmd.Process.Signal(os.Interrupt))
+	wantAll(t, p.finish(1), "interrupted")
+}
+
+func TestCompareEndsWithRatios(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	earlier, err := filepath.Abs("testdata/compare.json")
+	must(t, err)
+	out := start(t, []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)},
+		"bench", "compare", "-only", "W1", "-headline", "-quick", "-ops", "20", "-against", earlier).finish(0)
+	wantAll(t, out, "put-latency: put 256 B, 1x1, stock client metric before now")
+	if !regexp.MustCompile(`peak memory put-latency 1( \(?[\d.]+\)?){5}$`).MatchString(out) || strings.Contains(out, "gate") {
+		t.Errorf("want a table of ratios at the end, and no gates:\n%s", out)
+	}
+}
+
+func TestMistakesAreExplained(t *testing.T) {
+	t.Parallel()
+	closed := fmt.Sprint("127.0.0.1:", freePort(t))
+	for args, want := range map[string]string{
+		"bench measure":                           `unknown command "measure"`,
+		"bench --workload dance":                  "choose from put, get",
+		"bench --clients 0":                       "at least 1",
+		"bench --user root:secret":                "--user requires --endpoints",
+		"bench --sluice-flags --nope":             "member m1 exited (exit status 2): flag provided but not defined",
+		"bench --endpoints=":                      `invalid endpoint ""`,
+		"bench --endpoints " + closed:             "connection refused",
+		"bench --user root --endpoints " + closed: "both a user and a password",
+		"bench --members 3 --endpoints " + closed: "cannot be used with --endpoints",
+		"bench compare --quick":                   "needs Sluice's source and Go",
+		"bench check":                             "needs Sluice's source and Go",
+		"bench sweep --vary pre-vote=true,false --endpoints " + closed: "cannot change while a member runs",
+		"local --members 8":              "between 1 and 7",
+		"local --port 50000":             "between 1 and 45534",
+		"local --jaeger localhost":       "expected HOST:PORT",
+		"local --jaeger localhost:16686": "OTLP port",
+		"local --members 0 now":          `unexpected argument "now"`,
+	} {
+		wantAll(t, start(t, []string{"XDG_CACHE_HOME=" + t.TempDir()}, strings.Fields(args)...).finish(1), want)
+	}
+}
+
+func TestEveryCommandHasHelp(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"local", "bench", "bench sweep", "bench compare", "bench check"} {
+		wantAll(t, start(t, nil, strings.Fields(command+" --help")...).finish(0), "Usage: sluice "+command, "--sluice-flags")
+	}
+}

@@ -1,0 +1,59 @@
+package command_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"sync"
+	"testing"
+
+	collector "go.opentelemetry.io/proto/otlp/collector/trace/v1"
+	"google.golang.org/grpc"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+// services is an OTLP collector that records the service names it sees.
+type services struct {
+	collector.UnimplementedTraceServiceServer
+	seen sync.Map
+}
+
+func (s *services) Export(
+	_ context.Context, req *collector.ExportTraceServiceRequest,
+) (*collector.ExportTraceServiceResponse, error) {
+	for _, spans := range req.ResourceSpans {
+		for _, a := range spans.Resource.Attributes {
+			if a.Key == "service.name" {
+				s.seen.Store(a.Value.GetStringValue(), true)
+			}
+		}
+	}
+	return &collector.ExportTraceServiceResponse{}, nil
+}
+
+func TestLocalTracesTheFirstPutUnderEachMembersName(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	server, got := grpc.NewServer(), new(services)
+	collector.RegisterTraceServiceServer(server, got)
+	go func() { _ = server.Serve(l) }() // until Stop
+	defer server.Stop()
+
+	port := fmt.Sprint(freePort(t))
+	p, _ := startLocal(t, nil, "--port", port, "--jaeger", l.Addr().String())
+	_, err = connect(t, &process.Daemon{Client: "http://127.0.0.1:" + port}).Put(t.Context(), "greeting", "hello")
+	must(t, err)
+	for _, name := range []string{"sluice-m1", "sluice-m2", "sluice-m3"} {
+		p.await("a span of "+name, func() bool {
+			_, ok := got.seen.Load(name)
+			return ok
+		})
+	}
+	must(t, p.cmd.Process.Signal(os.Interrupt))
+	wantAll(t, p.finish(0), "sluice-m1, sluice-m2, sluice-m3")
+}

@@ -1,0 +1,111 @@
+package command_test
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+// startLocal runs sluice local until it has printed its suggestions, and returns its members' process IDs.
+func startLocal(t *testing.T, env []string, args ...string) (p *program, pids []int) {
+	t.Helper()
+	p = start(t, env, append([]string{"local"}, args...)...)
+	p.await("the last suggestion", func() bool { return strings.Contains(p.stdout.String(), "flight-bytes=") })
+	for _, row := range regexp.MustCompile(`/pipeline +(\d+)\n`).FindAllStringSubmatch(p.stdout.String(), -1) {
+		pid, err := strconv.Atoi(row[1])
+		must(t, err)
+		pids = append(pids, pid)
+	}
+	return p, pids
+}
+
+func wantGone(t *testing.T, pids []int) {
+	t.Helper()
+	for _, pid := range pids {
+		if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
+			t.Errorf("process %d is still there: %v", pid, err)
+		}
+	}
+}
+
+func TestLocalPrintsCommandsThatWorkAndIgnoresTheUsersEnvironment(t *testing.T) {
+	t.Parallel()
+	path := "PATH=" + filepath.Dir(process.NeedSluice(t)) + ":" + filepath.Dir(process.NeedOracle(t).Etcdctl)
+	precious := t.TempDir()
+	p, pids := startLocal(t, []string{
+		path, "ETCD_DATA_DIR=" + precious, "ETCD_WAL_DIR=" + precious, "ETCD_CONFIG_FILE=" + precious + "/etcd.yaml",
+	}, "--port", fmt.Sprint(freePort(t)))
+	if len(pids) != 3 {
+		t.Fatalf("want three members:\n%s", &p.stdout)
+	}
+	page, err := http.Get(regexp.MustCompile(`http://\S+/pipeline`).FindString(p.stdout.String()))
+	must(t, err)
+	if err := page.Body.Close(); err != nil || page.StatusCode != http.StatusOK {
+		t.Errorf("the pipeline page: %s, %v", page.Status, err)
+	}
+	_, script, _ := strings.Cut(p.stdout.String(), "another terminal:")
+	shell := exec.Command("/bin/sh", "-ec", strings.Replace(script, "--ops 2000", "--ops 100", 1))
+	shell.Env, shell.Dir = []string{path, "XDG_RUNTIME_DIR=" + p.temp}, t.TempDir()
+	out, err := shell.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	wantAll(t, string(out), "OK\n", "m3, ", "leader: fsync", "mailbox-persist=64", "Advice:", "1MiB")
+
+	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
+	p.finish(0)
+	wantGone(t, pids)
+	if files, err := os.ReadDir(precious); err != nil || len(files) > 0 {
+		t.Errorf("the user's data directory holds %v: %v", files, err)
+	}
+}
+
+func TestLocalNamesABusyPort(t *testing.T) {
+	t.Parallel()
+	port := freePort(t)
+	busy := fmt.Sprint("127.0.0.1:", port+10001)
+	l, err := net.Listen("tcp", busy)
+	must(t, err)
+	defer func() { must(t, l.Close()) }()
+	wantAll(t, start(t, nil, "local", "--port", fmt.Sprint(port)).finish(1), busy, "already in use", "--port")
+}
+
+func TestLocalReportsDeadMembersAndStopsWithoutAQuorum(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	p, pids := startLocal(t, nil, "--port", fmt.Sprint(freePort(t)))
+	must(t, syscall.Kill(pids[1], syscall.SIGKILL))
+	p.await("the report", func() bool { return strings.Contains(p.stderr.String(), "2 of 3 members") })
+	must(t, syscall.Kill(pids[2], syscall.SIGKILL))
+	wantAll(t, p.finish(1), "member m2 exited (signal: killed)", "member m3 exited", "lost its quorum")
+	wantGone(t, pids)
+}
+
+func TestLocalKeepsTheDataInDir(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	port, dir := fmt.Sprint(freePort(t)), t.TempDir()
+	for version := range int64(2) {
+		p, pids := startLocal(t, nil, "-port", port, "-dir", dir)
+		resp, err := connect(t, &process.Daemon{Client: "http://127.0.0.1:" + port}).Put(t.Context(), "key", "value")
+		must(t, err)
+		if resp.Header.Revision != 2+version {
+			t.Errorf("start %d: the put has revision %d", version+1, resp.Header.Revision)
+		}
+		must(t, p.cmd.Process.Signal(os.Interrupt))
+		p.finish(0)
+		wantGone(t, pids)
+	}
+}

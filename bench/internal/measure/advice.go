@@ -1,0 +1,81 @@
+package measure
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"sluice/bench/internal/term"
+	"sluice/server/tune"
+)
+
+// connectTuner creates the client for advice and settings.
+func (t *target) connectTuner() (err error) {
+	secure, auth := t.remote.Secure, t.remote.Auth
+	to := tune.Target{TLS: t.remote.TLS, User: auth.Username, Password: auth.Password, Token: auth.Token}
+	for _, d := range t.daemons {
+		to.Endpoints = append(to.Endpoints, d.Client)
+	}
+	for _, file := range [][]string{{"--cacert", secure.Cacert}, {"--cert", secure.Cert}, {"--key", secure.Key}} {
+		if file[1] != "" {
+			to.Flags = append(to.Flags, file...)
+		}
+	}
+	if secure.InsecureSkipVerify {
+		to.Flags = append(to.Flags, "--insecure-skip-tls-verify")
+	}
+	t.tuner, err = tune.NewClient(to)
+	return err
+}
+
+// beginAdvice reads the meters. The returned function gives the advice for the time since then. Advice is optional:
+// if there is none, the reason is kept in t.unadvised.
+func (t *target) beginAdvice(ctx context.Context) (end func() *tune.Advice) {
+	call, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
+	defer cancel()
+	mark, err := t.tuner.Mark(call)
+	return func() *tune.Advice {
+		call, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
+		defer cancel()
+		var a tune.Advice
+		if err == nil {
+			a, err = t.tuner.AdviseSince(call, mark)
+		}
+		if err != nil {
+			t.unadvised = err
+			return nil
+		}
+		if t.started != nil {
+			a = a.WithCommand(nil) // the temporary members' endpoints will be gone
+		}
+		return &a
+	}
+}
+
+// tuneCommand splits a command line of sluice tune, and names the program so that the shell finds it.
+func (o *options) tuneCommand(line string) []string {
+	return append([]string{o.Sluice()}, term.Words(line)[1:]...)
+}
+
+// printAdvice shows the advice for the first workload, and for others if it names another setting.
+func (t *target) printAdvice(w *term.Writer, runs []Run) {
+	var shown []string
+	for _, r := range runs {
+		if r.Advice == nil || len(shown) > 0 && (r.Advice.Setting == "" || slices.Contains(shown, r.Advice.Setting)) {
+			continue
+		}
+		a := *r.Advice
+		shown, a.Command = append(shown, a.Setting), ""
+		if len(runs) > 1 {
+			a.Summary = "(" + r.Workload + " workload) " + a.Summary
+		}
+		w.Linef("\n%s", strings.TrimSuffix(a.Text(), "\n"))
+		if r.Advice.Command != "" {
+			w.Linef("Run:")
+			w.Command(t.tuneCommand(r.Advice.Command)...)
+		}
+	}
+	if len(shown) == 0 && len(runs[0].Members) > 0 {
+		w.Linef("\nThere is no tuning advice: %v", t.unadvised)
+	}
+}

@@ -1,0 +1,70 @@
+package term
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func written(t *testing.T, write func(*Writer)) string {
+	t.Helper()
+	var out strings.Builder
+	write(NewWriter(&out))
+	for line := range strings.SplitSeq(out.String(), "\n") {
+		if columns(line) > Width {
+			t.Errorf("%d columns: %s", columns(line), line)
+		}
+	}
+	return out.String()
+}
+
+func TestWrappedCommandsKeepTheirWordsInAShell(t *testing.T) {
+	words := []string{
+		"--endpoints", strings.Repeat("https://etcd.example.com:2379,", 8), "", "user=a b:weight=3;prefix='$x'",
+		strings.Repeat(`\`, 120), strings.Repeat("é", 250), "last",
+	}
+	script := written(t, func(w *Writer) { w.Command(append([]string{"printf", `%s\n`}, words...)...) })
+	out, err := exec.Command("/bin/sh", "-c", script).Output()
+	if want := strings.Join(words, "\n") + "\n"; err != nil || string(out) != want {
+		t.Errorf("%s\nprinted %q, %v; want %q", script, out, err, want)
+	}
+}
+
+func TestWordsUnquotes(t *testing.T) {
+	got := Words(`sluice  tune 'a b'\''c' "d e" '' f\ g`)
+	if want := []string{"sluice", "tune", "a b'c", "d e", "", "f g"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestWrappingLosesNoText(t *testing.T) {
+	text := "  " + strings.Repeat("word ", 50) + strings.Repeat("µ", 230)
+	got := written(t, func(w *Writer) { w.Linef("%s", text) })
+	if strings.Join(strings.Fields(got), "") != strings.Join(strings.Fields(text), "") {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestWideTablesAreSplitAndRepeatTheirKeys(t *testing.T) {
+	table := Table{Head: []string{"name"}, Rows: [][]string{{"key"}}, Keys: 1}
+	for range 20 {
+		table.Head, table.Rows[0] = append(table.Head, "a column"), append(table.Rows[0], "7")
+	}
+	got := written(t, func(w *Writer) { w.Table(table) })
+	if strings.Count(got, "7") != 20 || strings.Count(got, "key") != 3 {
+		t.Errorf("got\n%s", got)
+	}
+}
+
+func TestProgressOffATerminalIsPlainAndRare(t *testing.T) {
+	var out strings.Builder
+	p := NewProgress(&out)
+	p.logged = p.logged.Add(-logInterval)
+	p.Showf("first")
+	p.Showf("second")
+	p.Clear()
+	if got := out.String(); !strings.HasSuffix(got, "] first\n") || strings.ContainsAny(got, "\r\x1b") {
+		t.Errorf("got %q", got)
+	}
+}
