@@ -204,7 +204,7 @@ func (ss *serverStream) Queued() int {
 	return ss.waiting
 }
 
-var errInterrupted = status.Error(codes.Canceled, "the handler wants no more messages")
+var errInterrupted = status.Error(codes.Canceled, "the handler has stopped receiving messages")
 
 // Interrupt ends RecvMsg, now or when it is called next, with an error of code Canceled. The call goes on. So a handler
 // that waits for messages needs no second goroutine to wait for what else may end it.

@@ -120,7 +120,7 @@ type webBody struct {
 	rest    []byte // of buf
 }
 
-var errBodyClosed = errors.New("h2: the body of the request is closed")
+var errBodyClosed = errors.New("h2: request body is closed")
 
 // Read implements io.Reader.
 func (b *webBody) Read(p []byte) (int, error) {

@@ -233,7 +233,7 @@ func (o *options) word(w string) error {
 	name, value, sets := strings.Cut(w, "=")
 	switch {
 	case name == "":
-		return fmt.Errorf("%q names no setting", w)
+		return fmt.Errorf("%q has no setting name", w)
 	case !sets:
 		o.names = append(o.names, name)
 		return nil
@@ -252,7 +252,7 @@ func (o *options) chosen(list []settings.Value) ([]settings.Value, error) {
 	}
 	for _, name := range o.names {
 		if !slices.ContainsFunc(list, func(v settings.Value) bool { return v.Name == name }) {
-			return nil, fmt.Errorf("there is no setting %q", name)
+			return nil, fmt.Errorf("unknown setting %q", name)
 		}
 	}
 	return slices.DeleteFunc(list, func(v settings.Value) bool {

@@ -91,12 +91,12 @@ func (s *Stage) send(ctx context.Context) error {
 	if len(events.Events) > 0 || events.CompactRevision != s.sentCompact {
 		s.sentCompact = events.CompactRevision
 		if err := s.cfg.Out.Events(ctx, events); err != nil {
-			return fmt.Errorf("tell watch of %d events up to revision %d: %w", len(events.Events), events.Revision, err)
+			return fmt.Errorf("send %d events up to revision %d to watch: %w", len(events.Events), events.Revision, err)
 		}
 	}
 	if len(o.leases) > 0 {
 		if err := s.cfg.Out.Leases(ctx, o.leases); err != nil {
-			return fmt.Errorf("tell expire of %d lease changes: %w", len(o.leases), err)
+			return fmt.Errorf("send %d lease changes to expire: %w", len(o.leases), err)
 		}
 	}
 	if len(o.results) > 0 {

@@ -51,7 +51,7 @@ func (s *Stage) flushLater(ctx context.Context, f flush) error {
 	}
 	f.generation = s.generation
 	if err := s.flushes.Sender(mailbox.Refuse).Send(ctx, f); err != nil {
-		return fmt.Errorf("ask for a flush at entry %d: %w", s.core.index, err)
+		return fmt.Errorf("request a flush at entry %d: %w", s.core.index, err)
 	}
 	return nil
 }

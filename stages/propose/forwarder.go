@@ -111,7 +111,7 @@ func (f *forwarder) requestReadIndex(ctx context.Context) error {
 		return nil
 	}
 	if err := f.cfg.Replicate.ReadIndex(ctx, round); err != nil {
-		return fmt.Errorf("ask for a read index: %w", err)
+		return fmt.Errorf("request a read index: %w", err)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func newLog(b Boot) (*log, error) {
 	}
 	for i, e := range b.Entries {
 		if want := b.Index + 1 + uint64(i); e.GetIndex() != want {
-			return nil, fmt.Errorf("replicate: log has entry %d where %d is due", e.GetIndex(), want)
+			return nil, fmt.Errorf("replicate: log has entry %d, expected %d", e.GetIndex(), want)
 		}
 	}
 	l.append(b.Entries)

@@ -496,7 +496,7 @@ func (s *Stage) deliver(o *output) error {
 	}
 	if o.reread != nil {
 		if err := s.cfg.Reader.Reread(*o.reread); err != nil {
-			return fmt.Errorf("ask for entries from %d on: %w", o.reread.First, err)
+			return fmt.Errorf("request entries from index %d: %w", o.reread.First, err)
 		}
 	}
 	if o.unreadable != nil {

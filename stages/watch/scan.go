@@ -68,7 +68,7 @@ func (s *scanner) entries() *result {
 func (s *scanner) history(v HistoryView) (*result, error) {
 	j := s.job
 	if v.Revision() < j.to {
-		return nil, fmt.Errorf("view at revision %d, watch at %d", v.Revision(), j.to)
+		return nil, fmt.Errorf("view is at revision %d, but the watch stage is at %d", v.Revision(), j.to)
 	}
 	r := &result{job: j, upTo: j.to, compact: v.CompactRevision()}
 	err := s.changes(v, max(j.from, r.compact), func(ev *wire.Event) bool {

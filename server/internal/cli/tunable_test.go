@@ -80,9 +80,9 @@ func TestTune(t *testing.T) {
 	}{
 		{[]string{"mailbox-persist=8", "mailbox-apply=0"}, 1, "want 1 to 1048576"},
 		{[]string{"mailbox-persist=8", "mailbox=1"}, 1, `unknown setting "mailbox"`},
-		{[]string{"nothing"}, 1, `there is no setting "nothing"`},
+		{[]string{"nothing"}, 1, `unknown setting "nothing"`},
 		{[]string{"--nothing"}, 2, "--help"},
-		{[]string{"=1"}, 2, "names no setting"},
+		{[]string{"=1"}, 2, "has no setting name"},
 		{[]string{"--data-dir=elsewhere"}, 1, "elsewhere/admin.sock"},
 		{[]string{"--endpoint=" + p.client, "mailbox-persist=8"}, 1, "over the socket"},
 	} {

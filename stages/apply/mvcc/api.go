@@ -22,7 +22,7 @@ var ErrEnded = errors.New("mvcc: the store has failed")
 
 // ErrAnswerTooLarge stands for an answer that nobody could be sent. A read has none; a change was made, on
 // every member alike, and only what it was asked to return is missing.
-var ErrAnswerTooLarge = errors.New("mvcc: answer is too large")
+var ErrAnswerTooLarge = errors.New("mvcc: response is too large")
 
 // Bounds of an answer's bytes, inclusive.
 const (

@@ -84,8 +84,8 @@ func TestLoadRefusesDamage(t *testing.T) {
 		key, value []byte
 		want       string
 	}{
-		"short key":     {backend.Key, []byte("short"), nil, "is no revision"},
-		"long key":      {backend.Key, append(revision{main: 2}.append(nil), 'x'), nil, "is no revision"},
+		"short key":     {backend.Key, []byte("short"), nil, "is not a valid revision"},
+		"long key":      {backend.Key, append(revision{main: 2}.append(nil), 'x'), nil, "is not a valid revision"},
 		"sub too large": {backend.Key, unhex("00000000000000025fffffffff00000000"), nil, "out of range"},
 		"key cut":       {backend.Key, revision{main: 2}.append(nil), []byte{0x0a, 9, 'k'}, "record 2.0"},
 		"tail cut":      {backend.Key, revision{main: 2}.append(nil), good.Append(nil)[:good.Size()-1], "record 2.0"},

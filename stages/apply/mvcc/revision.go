@@ -54,7 +54,7 @@ func (r revision) append(b []byte) []byte {
 // readRevision reads a key of bucket key, or a value of bucket meta that holds a revision.
 func readRevision(b []byte) (r revision, err error) {
 	if len(b) != revisionBytes && (len(b) != tombstoneBytes || b[revisionBytes] != 't') || b[8] != '_' {
-		return r, fmt.Errorf("%x is no revision", b)
+		return r, fmt.Errorf("%x is not a valid revision", b)
 	}
 	r.main = int64(binary.BigEndian.Uint64(b))
 	sub := binary.BigEndian.Uint64(b[9:])
