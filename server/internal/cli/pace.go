@@ -44,16 +44,18 @@ type heap struct {
 	free      uint64 // free but not returned to the kernel
 	allocated uint64 // since the start
 	stacks    uint64 // the part of scan in goroutine stacks
+	overhead  uint64 // of the runtime: stacks, metadata and fragmentation
 }
 
 func readHeap() heap {
 	s := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/stack:bytes"},
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
 	}
 	metrics.Read(s)
 	at := func(i int) uint64 { return s[i].Value.Uint64() }
-	return heap{at(0), at(1), at(2), at(3), at(4), at(5)}
+	return heap{at(0), at(1), at(2), at(3), at(4), at(5), at(6) - min(at(6), at(7)+at(2)+at(3))}
 }
 
 // wasteful reports whether the process has been idle since before and holds unneeded memory: free spans, or garbage
@@ -63,12 +65,14 @@ func (h heap) wasteful(before heap) bool {
 }
 
 // pacing recomputes the GC percentage after each collection. A fixed percentage that suits a small heap lets a large
-// one grow to many times its size. A memory limit causes continuous collection once the heap outgrows it.
+// one grow to many times its size. It also updates the soft memory limit.
 type pacing struct {
-	done chan struct{} // closed by stop
+	done  chan struct{} // closed by stop
+	fixed bool          // GOGC sets the percentage
 
 	mu      sync.Mutex // guards below: the finalizer goroutine and stop
 	percent int        // as last set, 0 before
+	limit   heapLimit
 	stopped bool
 }
 
@@ -77,20 +81,22 @@ func hasGOGC(environ []string) bool {
 	return slices.ContainsFunc(environ, func(e string) bool { return strings.HasPrefix(e, "GOGC=") })
 }
 
-// pace paces the collector until stop is called, unless GOGC is set. GOMEMLIMIT still applies.
-func pace(environ []string) (stop func()) {
-	if hasGOGC(environ) {
-		return func() {}
-	}
-	p := &pacing{done: make(chan struct{})}
+// pace paces the collector until stop is called. If GOGC is set, it only maintains the limit.
+func pace(environ []string, limit heapLimit) (stop func()) {
+	p := &pacing{done: make(chan struct{}), fixed: hasGOGC(environ), limit: limit}
 	p.collected()
-	go p.releaseWhenIdle()
+	if !p.fixed {
+		go p.releaseWhenIdle()
+	}
 	return func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.stopped = true
 		close(p.done)
-		debug.SetGCPercent(gcPercentDefault)
+		p.limit.restore()
+		if !p.fixed {
+			debug.SetGCPercent(gcPercentDefault)
+		}
 	}
 }
 
@@ -126,8 +132,9 @@ func (p *pacing) collected() {
 		return
 	}
 	h := readHeap()
+	p.limit.update(h)
 	want := gcPercent(h)
-	if diff := want - p.percent; diff > p.percent/8 || -diff > p.percent/8 {
+	if diff := want - p.percent; !p.fixed && max(diff, -diff) > p.percent/8 {
 		p.percent = want
 		debug.SetGCPercent(want)
 	}

@@ -52,7 +52,7 @@ func TestWasteful(t *testing.T) {
 func TestPaceFollowsTheHeap(t *testing.T) {
 	was := debug.SetGCPercent(100)
 	defer debug.SetGCPercent(was)
-	stop := pace(nil)
+	stop := pace(nil, heapLimit{})
 	defer stop()
 	percent := func() int {
 		p := debug.SetGCPercent(100)
@@ -75,7 +75,7 @@ func TestPaceFollowsTheHeap(t *testing.T) {
 func TestPaceEnds(t *testing.T) {
 	was := debug.SetGCPercent(77)
 	defer debug.SetGCPercent(was)
-	pace(nil)()
+	pace(nil, heapLimit{})()
 	if got := debug.SetGCPercent(77); got != gcPercentDefault {
 		t.Errorf("percentage is %d after pacing ended", got)
 	}
@@ -84,7 +84,7 @@ func TestPaceEnds(t *testing.T) {
 func TestPaceLeavesTheEnvironmentItsWord(t *testing.T) {
 	was := debug.SetGCPercent(77)
 	defer debug.SetGCPercent(was)
-	pace([]string{"GOGC=77"})()
+	pace([]string{"GOGC=77"}, heapLimit{})()
 	if got := debug.SetGCPercent(77); got != 77 {
 		t.Errorf("percentage is %d, the environment said 77", got)
 	}

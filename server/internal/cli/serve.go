@@ -56,9 +56,10 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	defer pace(os.Environ())()
 	d, err := daemon.Listen(ctx, cfg, log.Logger, log.Dropped)
 	if err == nil {
+		detectMemory(d, cfg, log.Logger)
+		defer pace(os.Environ(), newHeapLimit(d.HeapLimit(), log.Logger))()
 		err = d.Start(ctx)
 	}
 	if logDiscoveryError(cfg, log.Logger, err) {

@@ -1,0 +1,75 @@
+package cli
+
+import (
+	"runtime/debug"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/server/config"
+	"sluice/server/internal/daemon"
+	"sluice/server/internal/memory"
+)
+
+const (
+	// limitStep is the unit in which the soft limit follows a heap that has outgrown it. Each change stops the world.
+	limitStep = 4 << 20
+	// overrunInterval is the shortest time between two warnings about such a heap.
+	overrunInterval = time.Minute
+)
+
+// detectMemory sizes the member for this process's limits, unless --memory-limit is given.
+func detectMemory(d *daemon.Daemon, cfg *config.Config, log *zap.Logger) {
+	if cfg.Number(memory.Setting) != 0 {
+		return
+	}
+	limit, err := memory.Detect()
+	if err != nil {
+		log.Info("cannot read the cgroup's memory limit; set --memory-limit if there is one", zap.Error(err))
+	}
+	d.LimitMemory(limit)
+}
+
+// softLimit returns the budget, unless that leaves too little room above what a collection cannot free. A fixed limit
+// below that would make the collector run continuously without saving anything.
+func softLimit(budget int64, h heap) int64 {
+	needed := int64(h.live + h.overhead)
+	return max(budget, (needed+needed/8)/limitStep*limitStep+2*limitStep)
+}
+
+// heapLimit maintains the Go runtime's soft memory limit. The zero value leaves it alone.
+type heapLimit struct {
+	log      *zap.Logger
+	budget   int64
+	original int64 // from GOMEMLIMIT
+	current  int64
+	warned   time.Time
+}
+
+// newHeapLimit limits the heap to budget, or to GOMEMLIMIT if that is less. A budget of 0 is no limit.
+func newHeapLimit(budget int64, log *zap.Logger) heapLimit {
+	original := debug.SetMemoryLimit(-1)
+	return heapLimit{log: log, budget: min(budget, original), original: original, current: original}
+}
+
+// update is called after each collection.
+func (l *heapLimit) update(h heap) {
+	if l.budget == 0 {
+		return
+	}
+	if want := softLimit(l.budget, h); want != l.current {
+		l.current = want
+		debug.SetMemoryLimit(want)
+	}
+	if int64(h.live+h.overhead) > l.budget && time.Since(l.warned) >= overrunInterval {
+		l.warned = time.Now()
+		l.log.Warn("live heap exceeds its share of the memory limit; compact the history or raise the limit",
+			zap.Uint64("live-bytes", h.live+h.overhead), zap.Int64("budget-bytes", l.budget))
+	}
+}
+
+func (l *heapLimit) restore() {
+	if l.budget != 0 {
+		debug.SetMemoryLimit(l.original)
+	}
+}
