@@ -15,7 +15,7 @@ const (
 	// allocateMin is the allocation allowed between collections in addition to the scannable heap. Keys and values
 	// are pointer-free, so that heap is small, and a purely proportional rule would collect every few hundred
 	// requests.
-	allocateMin = 16 << 20
+	allocateMin = 8 << 20
 	// heapMin is Go's smallest heap goal at GOGC=100. It scales with the percentage.
 	heapMin = 4 << 20
 	// gcPercentMin keeps a very large heap from collecting all the time.

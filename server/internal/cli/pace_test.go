@@ -12,12 +12,12 @@ func TestGCPercent(t *testing.T) {
 		h    heap
 		want int
 	}{
-		{heap{}, 400}, // Go multiplies its smallest heap, so the first collection is at 16 MiB
-		{heap{live: 1 << 20, scan: 1 << 20}, 425},                    // at 17 MiB
-		{heap{live: 32 << 20, scan: 8 << 20}, 75},                    // at 56 MiB
-		{heap{live: 32 << 20, scan: 24 << 20, stacks: 8 << 20}, 100}, // at 72 MiB: Go counts the stacks too
-		{heap{live: 128 << 20, scan: 8 << 20}, 18},                   // at 151 MiB, where Go's default would say 256
-		{heap{live: 128 << 20, scan: 128 << 20}, 112},
+		{heap{}, 200}, // Go multiplies its smallest heap, so the first collection is at 8 MiB
+		{heap{live: 1 << 20, scan: 1 << 20}, 225},                   // at 9 MiB
+		{heap{live: 32 << 20, scan: 8 << 20}, 50},                   // at 48 MiB
+		{heap{live: 32 << 20, scan: 24 << 20, stacks: 8 << 20}, 80}, // at 64 MiB: Go counts the stacks too
+		{heap{live: 128 << 20, scan: 8 << 20}, 12},                  // at 143 MiB, where Go's default would say 256
+		{heap{live: 128 << 20, scan: 128 << 20}, 106},
 		{heap{live: 1 << 40, scan: 1 << 20}, 10},
 	} {
 		if got := gcPercent(c.h); got != c.want {
