@@ -136,7 +136,7 @@ func (s *clusterServer) guardAdd(ctx context.Context, urls []string, learner boo
 		return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of this cluster is already running at %s",
 			strings.Join(urls, ","))
 	}
-	return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of another cluster (%x) is running at %s: "+
+	return status.Errorf(codes.FailedPrecondition, "etcdserver: a member of another cluster, %x, is running at %s: "+
 		"remove its data directory first", cluster, strings.Join(urls, ","))
 }
 
