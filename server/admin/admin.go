@@ -53,7 +53,7 @@ type Answer struct {
 
 // Cluster is the body of a response at ClusterPath.
 type Cluster struct {
-	Pipeline   *pipeline.Cluster   `json:"pipeline"`
+	pipeline.Report
 	ClientURLs map[string][]string `json:"client_urls"` // by member ID
 	Auth       bool                `json:"auth_enabled"`
 }
@@ -179,7 +179,7 @@ func read(body io.Reader) ([]settings.Change, error) {
 	d.UseNumber()
 	var fields map[string]any
 	if err := d.Decode(&fields); err != nil {
-		return nil, fmt.Errorf(`expected an object {"name": "value", ...}: %w`, err)
+		return nil, fmt.Errorf(`want an object {"name": "value", ...}: %w`, err)
 	}
 	if _, err := d.Token(); err != io.EOF {
 		return nil, errors.New("unexpected data after the JSON object")
@@ -192,7 +192,7 @@ func read(body io.Reader) ([]settings.Change, error) {
 		case json.Number:
 			changes = append(changes, settings.Change{Name: name, Value: v.String()})
 		default:
-			return nil, fmt.Errorf("%s: expected a string or a number", name)
+			return nil, fmt.Errorf("%s: want a string or a number", name)
 		}
 	}
 	slices.SortFunc(changes, func(a, b settings.Change) int { return strings.Compare(a.Name, b.Name) })

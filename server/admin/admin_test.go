@@ -114,7 +114,7 @@ func TestAccess(t *testing.T) {
 // A body that is not what is wanted changes nothing, and is told what is.
 func TestBadBodies(t *testing.T) {
 	for body, says := range map[string]string{
-		``: "want an object", `[]`: "want an object", `{"size": 7} {}`: "nothing behind it", `{"size": [7]}`: "size: want",
+		``: "want an object", `[]`: "want an object", `{"size": 7} {}`: "unexpected data", `{"size": [7]}`: "size: want",
 		`{"size": 11}`: "1 to 10", `{"size": 7, "nothing": 1}`: `unknown setting "nothing"`,
 		`{"size": "` + strings.Repeat("7", bodyMax) + `"}`: "too large",
 	} {

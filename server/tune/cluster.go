@@ -19,14 +19,14 @@ import (
 type Advice = advice.Advice
 
 // Mark is a reading of all members' meters.
-type Mark struct{ cluster *pipeline.Cluster }
+type Mark struct{ report pipeline.Report }
 
 // cluster fetches all members' meters from the first entry that serves them.
 func (c *Client) cluster(ctx context.Context) (*admin.Cluster, error) {
 	var failures []error
 	for _, r := range c.entry {
 		response, err := r.send(ctx, "GET", admin.ClusterPath, nil)
-		if err == nil && response.Pipeline == nil { // an older member serves its settings at every path
+		if err == nil && response.Report.Cluster == nil { // an older member serves its settings at every path
 			err = fmt.Errorf("%s: %s is %w", r.address, admin.ClusterPath, ErrUnsupported)
 		}
 		if err == nil {
@@ -44,7 +44,7 @@ func (c *Client) Mark(ctx context.Context) (Mark, error) {
 	if err != nil {
 		return Mark{}, err
 	}
-	return Mark{cluster.Pipeline}, nil
+	return Mark{cluster.Report}, nil
 }
 
 // Advise judges the load of the last minute, or since the last change of a setting.
@@ -56,7 +56,7 @@ func (c *Client) AdviseSince(ctx context.Context, mark Mark) (Advice, error) {
 	if err != nil {
 		return Advice{}, err
 	}
-	return cluster.Pipeline.Advise(mark.cluster).WithCommand(c.flags()), nil
+	return cluster.Advise(mark.report).WithCommand(c.flags()), nil
 }
 
 // Command returns the shell command that makes changes, each "name=value", on all members. It contains no secret:
@@ -99,20 +99,21 @@ func (c *Client) Members(ctx context.Context) ([]*Member, error) {
 		return nil, err
 	}
 	var members []*Member
-	for i := range cluster.Pipeline.Members {
-		known := &cluster.Pipeline.Members[i]
+	for i := range cluster.Cluster.Members {
+		known := &cluster.Cluster.Members[i]
 		m := &Member{ID: known.ID, Name: known.Name, auth: cluster.Auth}
 		if m.Name == "" {
 			m.Name = m.ID
 		}
-		m.route, m.err = c.routeTo(known, known.ID == cluster.Pipeline.Self, cluster.ClientURLs[known.ID])
+		m.route, m.err = c.routeTo(known, cluster)
 		members = append(members, m)
 	}
 	slices.SortStableFunc(members, func(a, b *Member) int { return strings.Compare(a.Name, b.Name) })
 	return members, nil
 }
 
-func (c *Client) routeTo(m *pipeline.Member, self bool, urls []string) (*route, error) {
+func (c *Client) routeTo(m *pipeline.Member, cluster *admin.Cluster) (*route, error) {
+	self := m.ID == cluster.Cluster.Self
 	if self && c.used.socket {
 		return c.used, nil
 	}
@@ -120,11 +121,11 @@ func (c *Client) routeTo(m *pipeline.Member, self bool, urls []string) (*route, 
 	// default. Members that check the header refuse this value, and older members ignore it.
 	instance := "unknown"
 	switch {
-	case m.Figures != nil && m.Figures.Tuning != nil:
-		instance = m.Figures.Tuning.Instance
+	case cluster.Tuning[m.ID] != nil:
+		instance = cluster.Tuning[m.ID].Instance
 	case m.Reach == pipeline.Foreign:
 		return nil, fmt.Errorf("it is not connected, or tuning is %w", ErrUnsupported)
-	case m.Figures == nil:
+	case m.Reach != pipeline.Live:
 		return nil, fmt.Errorf("it is down or cut off from the cluster (%s)", m.Why)
 	}
 	if path, found := admin.FindSocket(instance); found {
@@ -137,7 +138,7 @@ func (c *Client) routeTo(m *pipeline.Member, self bool, urls []string) (*route, 
 	if self {
 		return c.used, nil
 	}
-	r, err := c.bestURL(urls)
+	r, err := c.bestURL(cluster.ClientURLs[m.ID])
 	if err == nil {
 		r.instance = instance
 	}

@@ -27,13 +27,13 @@ const (
 
 // Advice is the result of Advise.
 type Advice struct {
-	Bottleneck Bottleneck `json:"bottleneck"`
-	Summary    string     `json:"summary"`
-	Evidence   []string   `json:"evidence"`
-	Setting    string     `json:"setting,omitempty"`
-	Value      string     `json:"value,omitempty"`   // recommended for Setting; empty if that is a matter of policy
-	Command    string     `json:"command,omitempty"` // makes the change; see WithCommand
-	Seconds    float64    `json:"window_s"`          // length of the measured load
+	Bottleneck  Bottleneck `json:"bottleneck"`
+	Summary     string     `json:"summary"`
+	Evidence    []string   `json:"evidence"`
+	Setting     string     `json:"setting,omitempty"`
+	Recommended string     `json:"recommended,omitempty"` // value for Setting; empty if it is a matter of policy
+	Command     string     `json:"command,omitempty"`     // makes the change; see WithCommand
+	Seconds     float64    `json:"window_s"`              // length of the measured load
 }
 
 // Member is one member's part of the input.

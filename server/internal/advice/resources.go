@@ -43,7 +43,9 @@ func (c *cluster) elections() *Advice {
 // peers, so the CPU goes before all but a plainly slow disk.
 func (c *cluster) resource() *Advice {
 	for _, rule := range []func() *Advice{
-		func() *Advice { return c.disk(func(m *Meters) float64 { return max(slowSync, syncWakeUps*m.wakeUp()) }) },
+		func() *Advice {
+			return c.disk(func(m *Meters) float64 { return max(slowSync, syncWakeUps*m.wakeUp()) })
+		},
 		c.cpu,
 		func() *Advice { return c.disk(func(*Meters) float64 { return 0 }) },
 		c.stage,

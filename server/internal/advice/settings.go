@@ -263,7 +263,7 @@ func (c *cluster) raise(name string, m Member) *Advice {
 	}
 	text := spec.Type.Format(next)
 	return &Advice{
-		Bottleneck: Setting, Setting: name, Value: text,
+		Bottleneck: Setting, Setting: name, Recommended: text,
 		Summary: fmt.Sprintf("%s=%s is the bottleneck. Set it to %s%s.", name, m.Settings[name], text, why),
 	}
 }

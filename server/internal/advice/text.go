@@ -10,8 +10,8 @@ import (
 // WithCommand returns a with the command that makes its change, if it has one. flags select the members.
 func (a Advice) WithCommand(flags []string) Advice {
 	a.Command = ""
-	if a.Value != "" {
-		a.Command = Command(flags, a.Setting+"="+a.Value)
+	if a.Recommended != "" {
+		a.Command = Command(flags, a.Setting+"="+a.Recommended)
 	}
 	return a
 }

@@ -105,7 +105,7 @@ func (d *Daemon) memoryUsage() memory.Usage {
 		used[mailboxOwner(s.Name)] += s.Bytes
 	}
 	used[memory.DatabaseBuffers] = d.member.BufferedBytes()
-	u := memory.Usage{Limit: p.Limit.Bytes, Source: p.Limit.Source, Ceilings: p.Ceilings}
+	u := memory.Usage{Limit: p.Limit.Bytes, Source: p.Limit.Source}
 	u.Owners = append(u.Owners, memory.Use{Owner: memory.GoHeap, Used: memory.HeapBytes(), Budget: p.Heap})
 	for _, s := range p.Shares {
 		budget := s.Bytes * s.Copies

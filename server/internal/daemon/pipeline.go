@@ -26,6 +26,7 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState,
 		Settings: d.settings, Instance: d.instance, TuneFlags: d.tuneFlags,
+		Ceilings: func() map[string]int64 { return d.memory.Ceilings },
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
 		Ask: func(ctx context.Context, id uint64) ([]byte, error) {
 			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
@@ -60,7 +61,7 @@ func (d *Daemon) tuneFlags() []string {
 // adminCluster returns all members with their current meters.
 func (d *Daemon) adminCluster(ctx context.Context) admin.Cluster {
 	c := admin.Cluster{
-		Pipeline: d.pipeline.Fresh(ctx), ClientURLs: map[string][]string{}, Auth: memberAdapter{d.member}.AuthEnabled(),
+		Report: d.pipeline.Report(ctx), ClientURLs: map[string][]string{}, Auth: memberAdapter{d.member}.AuthEnabled(),
 	}
 	for _, m := range d.member.Tables().Members.List() {
 		c.ClientURLs[hex(m.ID)] = m.ClientURLs

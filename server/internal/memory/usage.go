@@ -11,8 +11,6 @@ type Usage struct {
 	Limit  int64  `json:"limit_bytes"` // 0: none
 	Source string `json:"source,omitempty"`
 	Owners []Use  `json:"owners"`
-	// Ceilings holds the largest value of each setting that fits the limit.
-	Ceilings map[string]int64 `json:"ceilings,omitempty"`
 }
 
 // Use is the memory of one owner.

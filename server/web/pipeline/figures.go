@@ -63,7 +63,6 @@ type Figures struct {
 	Slow      []tracing.Record `json:"slow"`    // the newest first
 	Alarms    []string         `json:"alarms,omitempty"`
 	Stalled   string           `json:"stalled,omitempty"` // why this member should not be asked now
-	Tuning    *Tuning          `json:"tuning,omitempty"`  // nil from older members
 	Memory    *Memory          `json:"memory,omitempty"`  // likewise
 }
 

@@ -12,7 +12,7 @@ import (
 // Gate is a limit that can make work wait or can reject it. Rates are per second.
 type Gate struct {
 	Name    string  `json:"name"`            // that of its setting, if it has one
-	Value   string  `json:"value,omitempty"` // of the setting
+	Limit   string  `json:"limit,omitempty"` // the value of the setting
 	Waiting int     `json:"waiting"`         // items waiting now
 	Held    float64 `json:"held"`            // rate of items that had to wait
 	Closed  float64 `json:"closed"`          // share of the time in which anything was waiting, 0 to 1

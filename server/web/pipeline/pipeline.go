@@ -16,6 +16,8 @@ import (
 const (
 	// askMax is how long another member may take to tell its figures.
 	askMax = 600 * time.Millisecond
+	// reportAskMax is the same for sluice tune, which must reach an overloaded member too.
+	reportAskMax = 3 * time.Second
 	// freshMax is how old the answers of others may be for who asks next.
 	freshMax = 250 * time.Millisecond
 	// lateMax is the age from which old figures of a member that does not answer stand for nothing any more.
@@ -66,8 +68,9 @@ type Config struct {
 	Allowed func(ctx context.Context, token string) error
 	Now     func() time.Time // nil is time.Now
 
-	Settings *settings.Registry // without it, no setting is recommended
-	Instance func() string      // see Tuning.Instance
+	Settings *settings.Registry      // without it, no setting is recommended
+	Instance func() string           // see Tuning.Instance
+	Ceilings func() map[string]int64 // see Tuning.Ceilings
 	// TuneFlags returns the flags with which sluice tune reaches this member, for the advice's command.
 	TuneFlags func() []string
 }
@@ -81,14 +84,28 @@ type Pipeline struct {
 	sampler sampler
 	history history
 
-	mu    sync.Mutex // guards below; held while the others are asked, so that who comes meanwhile gets the same
+	forPage, forTune peers
+}
+
+// peers holds the other members' newest responses.
+type peers struct {
+	timeout time.Duration // of a round of requests
+	ageMax  time.Duration // up to which a round's responses are reused
+
+	mu    sync.Mutex // guards below; held during a round, so that concurrent callers share it
 	heard map[uint64]*answer
 	asked time.Time
 }
 
+// peerResponse is what ServePeer sends. Older members send no Tuning.
+type peerResponse struct {
+	Figures
+	Tuning *Tuning `json:"tuning,omitempty"`
+}
+
 // answer is the newest figures of another member.
 type answer struct {
-	figures *Figures // nil before the first answer
+	figures *peerResponse // nil before the first answer
 	at      time.Time
 	failed  error // of the last question; nil for an answer
 }
@@ -99,7 +116,8 @@ func New(cfg Config) *Pipeline {
 		cfg.Now = time.Now
 	}
 	p := &Pipeline{
-		cfg: cfg, started: cfg.Now(), page: newPage(), heard: make(map[uint64]*answer),
+		cfg: cfg, started: cfg.Now(), page: newPage(),
+		forPage: peers{timeout: askMax, ageMax: freshMax}, forTune: peers{timeout: reportAskMax},
 		sampler: sampler{metrics: cfg.Metrics, now: cfg.Now},
 		history: history{metrics: cfg.Metrics, cpu: tracing.NewCPUMeter()},
 	}
@@ -120,9 +138,10 @@ func (p *Pipeline) Figures() *Figures {
 	f.Memory = st.Memory
 	f.Raft.Backlog = tracing.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
-	f.Tuning = p.tuning()
-	for i := range f.Gates {
-		f.Gates[i].Value = f.Tuning.Settings[f.Gates[i].Name]
+	if p.cfg.Settings != nil {
+		for i := range f.Gates {
+			f.Gates[i].Limit, _ = p.cfg.Settings.Get(f.Gates[i].Name)
+		}
 	}
 	return f
 }
@@ -142,23 +161,26 @@ func (p *Pipeline) watch() Watch {
 }
 
 // ServePeer answers another member with this one's figures.
-func (p *Pipeline) ServePeer(w http.ResponseWriter, _ *http.Request) { writeJSON(w, p.Figures()) }
+func (p *Pipeline) ServePeer(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, peerResponse{*p.Figures(), p.tuning()})
+}
 
 // Cluster are the figures of all members. It asks the others, and returns after askMax at the latest: who has not
 // answered by then is shown by what it has told last.
-func (p *Pipeline) Cluster(ctx context.Context) *Cluster { return p.cluster(ctx, freshMax) }
+func (p *Pipeline) Cluster(ctx context.Context) *Cluster { return p.report(ctx, &p.forPage).Cluster }
 
-// Fresh is like Cluster, but never reuses the responses to an earlier call.
-func (p *Pipeline) Fresh(ctx context.Context) *Cluster { return p.cluster(ctx, 0) }
+// Report is like Cluster, but waits longer for the other members and never reuses their earlier responses.
+func (p *Pipeline) Report(ctx context.Context) Report { return p.report(ctx, &p.forTune) }
 
-func (p *Pipeline) cluster(ctx context.Context, ageMax time.Duration) *Cluster {
+func (p *Pipeline) report(ctx context.Context, others *peers) Report {
 	leader, term := p.cfg.Standing()
 	c := &Cluster{At: p.cfg.Now(), ID: hex(p.cfg.Cluster), Self: hex(p.cfg.Self), Term: term}
 	if leader != 0 {
 		c.Leader = hex(leader)
 	}
 	known := p.cfg.Members()
-	p.ask(ctx, known, ageMax)
+	p.ask(ctx, known, others)
+	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning()}}
 	for _, k := range known {
 		m := Member{ID: hex(k.ID), Name: k.Name, Learner: k.Learner, Reach: Live}
 		if k.ID == p.cfg.Self {
@@ -166,56 +188,60 @@ func (p *Pipeline) cluster(ctx context.Context, ageMax time.Duration) *Cluster {
 			c.Members = append([]Member{m}, c.Members...)
 			continue
 		}
-		p.told(k.ID, &m)
+		if t := p.told(k.ID, &m, others); t != nil {
+			r.Tuning[m.ID] = t
+		}
 		c.Members = append(c.Members, m)
 	}
 	var flags []string
 	if p.cfg.TuneFlags != nil {
 		flags = p.cfg.TuneFlags()
 	}
-	c.Advice = new(c.Advise(nil).WithCommand(flags))
-	return c
+	c.Advice = new(r.Advise(Report{}).WithCommand(flags))
+	return r
 }
 
-// told fills in what is known of another member.
-func (p *Pipeline) told(id uint64, m *Member) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	a := p.heard[id]
+// told fills in what is known of another member, and returns its Tuning if that is current.
+func (p *Pipeline) told(id uint64, m *Member, others *peers) *Tuning {
+	others.mu.Lock()
+	defer others.mu.Unlock()
+	a := others.heard[id]
 	if a == nil { // it became a member after the others were asked
 		m.Reach, m.Why = Silent, "not asked yet"
-		return
+		return nil
 	}
 	age := p.cfg.Now().Sub(a.at)
 	switch {
 	case errors.Is(a.failed, ErrForeign):
 		m.Reach, m.Why = Foreign, "not a Sluice member, or not connected yet"
 	case a.failed == nil:
-		m.Figures, m.Age = a.figures, age.Milliseconds()
+		m.Figures, m.Age = &a.figures.Figures, age.Milliseconds()
+		return a.figures.Tuning
 	case a.figures != nil && age < lateMax:
-		m.Reach, m.Why, m.Figures, m.Age = Late, reason(a.failed), a.figures, age.Milliseconds()
+		m.Reach, m.Why, m.Figures, m.Age = Late, reason(a.failed), &a.figures.Figures, age.Milliseconds()
 	default:
 		m.Reach, m.Why = Silent, reason(a.failed)
 	}
+	return nil
 }
 
 // reason is why a member did not answer, in words that give no address away.
 func reason(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "no response"
+		return "no answer"
 	}
 	return "not reachable"
 }
 
 // ask asks all others at once, unless that was just done.
-func (p *Pipeline) ask(ctx context.Context, known []Known, ageMax time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.cfg.Now().Sub(p.asked) < ageMax {
+func (p *Pipeline) ask(ctx context.Context, known []Known, others *peers) {
+	others.mu.Lock()
+	defer others.mu.Unlock()
+	if p.cfg.Now().Sub(others.asked) < others.ageMax {
 		return
 	}
 	// The answer is for all who wait here, not only for the first who came.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askMax)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), others.timeout)
 	defer cancel()
 	heard := make(map[uint64]*answer, len(known))
 	var asking sync.WaitGroup
@@ -223,7 +249,7 @@ func (p *Pipeline) ask(ctx context.Context, known []Known, ageMax time.Duration)
 		if k.ID == p.cfg.Self {
 			continue
 		}
-		a := p.heard[k.ID]
+		a := others.heard[k.ID]
 		if a == nil {
 			a = &answer{}
 		}
@@ -231,22 +257,22 @@ func (p *Pipeline) ask(ctx context.Context, known []Known, ageMax time.Duration)
 		asking.Go(func() { a.take(p.askOne(ctx, k.ID)) })
 	}
 	asking.Wait()
-	p.heard, p.asked = heard, p.cfg.Now()
+	others.heard, others.asked = heard, p.cfg.Now()
 	for _, a := range heard {
 		if a.failed == nil {
-			a.at = p.asked
+			a.at = others.asked
 		}
 	}
 }
 
-func (a *answer) take(f *Figures, err error) {
+func (a *answer) take(f *peerResponse, err error) {
 	a.failed = err
 	if err == nil {
 		a.figures = f
 	}
 }
 
-func (p *Pipeline) askOne(ctx context.Context, id uint64) (*Figures, error) {
+func (p *Pipeline) askOne(ctx context.Context, id uint64) (*peerResponse, error) {
 	body, err := p.cfg.Ask(ctx, id)
 	if err != nil {
 		return nil, err
@@ -254,7 +280,7 @@ func (p *Pipeline) askOne(ctx context.Context, id uint64) (*Figures, error) {
 	if len(body) > answerBytesMax {
 		return nil, fmt.Errorf("statistics of member %x are too large: %d bytes", id, len(body))
 	}
-	f := &Figures{}
+	f := &peerResponse{}
 	if err := json.Unmarshal(body, f); err != nil {
 		return nil, fmt.Errorf("decode the statistics of member %x: %w", id, err)
 	}

@@ -17,7 +17,7 @@ function updateGates(members, idle) {
   const shown = gates.filter((g) => idle || g.closed > 0 || g.waiting > 0 || g.refused > 0);
   shown.sort((a, b) => b.closed - a.closed || a.name.localeCompare(b.name));
   listOf(byID("gates"), ["gate", "member", "time closed", "average queue", "held", "rejected"], shown.map((g) => ({
-    cells: [g.value ? g.name + "=" + g.value : g.name, g.member, Math.round(100 * g.closed) + " %", count(g.queue), count(g.held) + "/s", count(g.refused) + "/s"],
+    cells: [g.limit ? g.name + "=" + g.limit : g.name, g.member, Math.round(100 * g.closed) + " %", count(g.queue), count(g.held) + "/s", count(g.refused) + "/s"],
     texts: 2, share: g.closed,
   })), "No limit has held or rejected anything in the last ten seconds.");
 }

@@ -1,0 +1,197 @@
+package advice
+
+import (
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"sluice/runtime/settings"
+	"sluice/tracing"
+)
+
+// healthy returns three members with default settings. In 10 s the leader, m1, has served 100,000 writes of 2 ms.
+func healthy() []Member {
+	var members []Member
+	for _, name := range []string{"m1", "m2", "m3"} {
+		m := Member{Name: name, Settings: map[string]string{}, Meters: &Meters{
+			Seconds: 10, Gates: map[string]Gate{}, Mailboxes: map[string]Timing{"persist": {Count: 10_000}},
+			Stages: map[string]Stage{"persist": {Disk: Timing{10_000, 2}, Items: 100_000, Bytes: 30e6}},
+			CPU:    tracing.CPU{Wall: 10 * time.Second, Used: 5 * time.Second, Procs: 4},
+		}}
+		for s := range settings.All() {
+			if s.Tunable && s.Type.Numeric() {
+				m.Settings[s.Name] = s.Type.Format(s.DefaultNumber())
+			}
+		}
+		members = append(members, m)
+	}
+	members[0].Leader, members[0].Meters.Writes = true, Timing{100_000, 200}
+	return members
+}
+
+type change func(members []Member)
+
+func set(name, value string) change {
+	return func(members []Member) {
+		for _, m := range members {
+			m.Settings[name] = value
+		}
+	}
+}
+
+// hold makes requests spend a share of their time at a gate of the leader.
+func hold(gate string, share float64) change {
+	return func(m []Member) {
+		m[0].Meters.Gates[gate] = Gate{Held: 50_000, Closed: 10 * share, Wait: share * m[0].Meters.Writes.Seconds}
+	}
+}
+
+func refuse(gate string, n float64) change {
+	return func(m []Member) { m[0].Meters.Gates[gate] = Gate{Refused: n} }
+}
+
+// slowDisks gives all members syncs of 20 ms, and writes a latency of 40 ms.
+func slowDisks(members []Member) {
+	for _, m := range members {
+		m.Meters.Stages["persist"] = Stage{Disk: Timing{490, 9.8}, Items: 16_000, Bytes: 5e6}
+	}
+	members[0].Meters.Writes = Timing{16_000, 640}
+}
+
+func starve(m []Member) { m[1].Meters.CPU.RunQueue = 40 * time.Second }
+
+type adviceCase struct {
+	name    string
+	changes []change
+	want    string // the bottleneck, or name=value
+	says    string
+}
+
+func settingCases() []adviceCase {
+	tight := set("flight-bytes", "1KiB")
+	return []adviceCase{
+		{"tight limit that holds requests", []change{tight, hold("flight-bytes", 0.8)}, "flight-bytes=512KiB", "80%"},
+		{"tight limit that holds nothing", []change{tight}, "clients", ""},
+		{"tight limit that holds little", []change{tight, hold("flight-bytes", 0.1)}, "clients", ""},
+		{"default that holds requests", []change{hold("flight-bytes", 0.8)}, "flight-bytes=2MiB", ""},
+		{"limit at its maximum", []change{set("flight-bytes", "4GiB"), hold("flight-bytes", 0.8)}, "clients", ""},
+		{"small batches saturate the disk", []change{slowDisks, tight, hold("flight-bytes", 0.8)},
+			"flight-bytes=512KiB", ""},
+		{"queue behind another gate", []change{
+			tight, set("mailbox-propose", "1"), hold("flight-bytes", 0.8), hold("mailbox-propose", 0.9),
+		}, "flight-bytes=512KiB", ""},
+		{"no member is lowered", []change{tight, hold("flight-bytes", 0.8), func(m []Member) {
+			m[2].Settings["flight-bytes"] = "8MiB"
+		}}, "flight-bytes=8MiB", "as on m3"},
+		{"batch limit of a mailbox", []change{set("batch-persist", "1"), func(m []Member) {
+			m[1].Meters.Gates["batch-persist"] = Gate{Held: 9000, Closed: 9, Wait: 10}
+		}}, "batch-persist=0", "no limit"},
+		{"batch limit that costs CPU", []change{set("batch-propose", "1"), starve, hold("batch-propose", 0.01),
+			func(m []Member) { m[0].Meters.Stages["propose"] = Stage{Batches: Timing{100_000, 1}, Items: 100_000} },
+		}, "batch-propose=4096", "1.0 requests"},
+		{"rejections", []change{set("waiting-max", "4"), refuse("waiting-max", 50_000)}, "waiting-max=0", "50000"},
+		{"rare rejections", []change{set("waiting-max", "4"), refuse("waiting-max", 60)}, "clients", ""},
+		{"admission rule", []change{refuse("share-bytes-per-second", 50_000)}, "admission-shares=", "relax"},
+		{"expired leases without requests", []change{func(m []Member) {
+			m[0].Meters.Writes, m[0].Meters.Gates["revoke-rate"] = Timing{}, Gate{Held: 9000, Closed: 8, Wait: 32_000}
+		}}, "revoke-rate=4000", "4000 expired leases"},
+		{"slow disk without linger", []change{slowDisks, set("batch-persist-linger", "0s")},
+			"batch-persist-linger=5ms", ""},
+		{"tiny database commits", []change{set("backend-batch-limit", "1"), func(m []Member) {
+			m[0].Meters.Stages["backend"] = Stage{Batches: Timing{5000, 9}}
+		}}, "backend-batch-limit=10000", "500 times"},
+	}
+}
+
+func resourceCases() []adviceCase {
+	quorum := func(m []Member) { m[0].Meters.Quorum = Timing{10_000, 15} }
+	return []adviceCase{
+		{"nothing saturated", nil, "clients", "20.0 in flight"},
+		{"few requests", []change{func(m []Member) { m[0].Meters.Writes = Timing{20, 1} }}, "idle", ""},
+		{"slow disk", []change{slowDisks}, "disk", "20.0 ms"},
+		{"default mailbox in front of a slow disk", []change{slowDisks, hold("mailbox-persist", 0.5)}, "disk", ""},
+		{"slow disk on a busy machine", []change{slowDisks, starve}, "disk", ""},
+		{"syncs inflated by starvation", []change{slowDisks, starve, func(members []Member) {
+			for _, m := range members {
+				m.Meters.Mailboxes["replicate-peers"] = Timing{1000, 8}
+			}
+		}}, "cpu", ""},
+		{"large writes saturate the disk", []change{slowDisks, set("flight-bytes", "400KiB"), hold("flight-bytes", 0.8),
+			func(m []Member) { m[0].Meters.Stages["persist"] = Stage{Disk: Timing{490, 9.8}, Bytes: 490 * 400e3} },
+		}, "disk", ""},
+		{"slow follower outside the quorum", []change{func(m []Member) {
+			m[2].Meters.Stages["persist"] = Stage{Disk: Timing{490, 9.8}}
+		}}, "clients", ""},
+		{"slow database writer", []change{hold("sealed-buffers", 0.6)}, "disk", "database writer"},
+		{"starved member", []change{starve}, "cpu", "m2"},
+		{"throttled member", []change{func(m []Member) { m[0].Meters.CPU.Throttled = 7 * time.Second }}, "cpu", "cgroup"},
+		{"busy stage", []change{func(m []Member) { m[0].Meters.Stages["apply"] = Stage{Batches: Timing{1000, 9}} }},
+			"cpu", "apply"},
+		{"slow peers", []change{quorum}, "network", ""},
+		{"starved peers", []change{quorum, starve}, "cpu", ""},
+		{"slow peers without meters", []change{quorum, func(m []Member) { m[1].Meters, m[2].Meters = nil, nil }},
+			"network", "No meters from m2, m3"},
+		{"no meters at all", []change{func(m []Member) { m[0].Meters, m[1].Meters, m[2].Meters = nil, nil, nil }},
+			"idle", ""},
+		{"election", []change{hold("no-leader", 0.7)}, "leader", "70%"},
+	}
+}
+
+func TestAdvise(t *testing.T) {
+	for _, c := range append(settingCases(), resourceCases()...) {
+		members := healthy()
+		for _, change := range c.changes {
+			change(members)
+		}
+		a := Advise(members, true).WithCommand(nil)
+		got, text := string(a.Bottleneck), a.Text()
+		if a.Bottleneck == Setting {
+			got = a.Setting + "=" + a.Recommended
+		}
+		if got != c.want || !strings.Contains(strings.Join(strings.Fields(text), " "), c.says) {
+			t.Errorf("%s: got %s, want %s and %q:\n%s", c.name, got, c.want, c.says, text)
+		}
+		if (a.Recommended != "") != (a.Command == "sluice tune "+got) {
+			t.Errorf("%s: command %q", c.name, a.Command)
+		}
+		for line := range strings.SplitSeq(text, "\n") {
+			if utf8.RuneCountInString(line) > 100 || strings.Contains(line, "NaN") {
+				t.Errorf("%s: bad line %q", c.name, line)
+			}
+		}
+	}
+}
+
+func TestClusterWithoutLeaderGetsNoSetting(t *testing.T) {
+	members := healthy()
+	hold("flight-bytes", 0.9)(members)
+	if a := Advise(members, false); a.Bottleneck != Leader || a.Setting != "" {
+		t.Errorf("%+v", a)
+	}
+}
+
+func TestEveryLimitIsATunableSetting(t *testing.T) {
+	for _, l := range limits {
+		if s, found := settings.Lookup(l.setting); !found || !s.Tunable {
+			t.Errorf("%s is not tunable", l.setting)
+		}
+	}
+}
+
+func TestQuietSecondsDoNotDiluteABurst(t *testing.T) {
+	readings := []Meters{{}}
+	for _, writes := range []float64{1, 0, 5000, 6000, 2, 0} {
+		readings = append(readings, readings[len(readings)-1].add(Meters{Seconds: 1, Writes: Timing{writes, writes}}, 1))
+	}
+	if m := UnderLoad(readings); m.Seconds != 2 || m.Writes.Count != 11_000 {
+		t.Errorf("%v writes in %v s, want 11000 in 2", m.Writes.Count, m.Seconds)
+	}
+}
+
+func TestCommandIsQuotedForTheShell(t *testing.T) {
+	got := Command([]string{"--data-dir", "/my data/it's", "--endpoint", "[::1]:2379"}, "a=1")
+	if want := `sluice tune --data-dir '/my data/it'\''s' --endpoint '[::1]:2379' a=1`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
