@@ -1,4 +1,4 @@
-# What etcd's own alerts do not see. Those work on Sluice unchanged, and should be loaded beside these.
+# Alerts on Sluice's own metrics. Load etcd's alerts as well: they work unchanged.
 groups:
   - name: sluice
     rules:
@@ -8,7 +8,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Mailbox {{ $labels.mailbox }} of {{ $labels.instance }} is nearly full.
-          description: The stage behind it takes less than it is given. Look at /pipeline for which one is slow.
+          description: A stage cannot keep up. /pipeline shows which one.
       - alert: SluiceSendersWait
         # A compaction waits for apply-work by design.
         expr: rate(sluice_mailbox_blocked_sends_total{mailbox!="apply-work"}[5m]) > 10
@@ -16,21 +16,28 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Senders wait for room in {{ $labels.mailbox }} of {{ $labels.instance }}.
-          description: The queue in front of the stage is full for more than a moment.
+          description: The mailbox is often full. Run sluice tune --advise.
+      - alert: SluiceGateClosed
+        expr: rate(sluice_gate_closed_seconds_total[5m]) > 0.5
+        for: 10m
+        labels: {severity: info}
+        annotations:
+          summary: Work waits at the gate {{ $labels.gate }} of {{ $labels.instance }} most of the time.
+          description: Run sluice tune --advise to see whether raising the limit would help.
       - alert: SluiceRequestsRefused
         expr: rate(sluice_admission_refused_total{gate!~"max-request-bytes|answer-bytes|share-.*"}[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests at the gate {{ $labels.gate }}."
-          description: More is proposed than can be agreed on, applied or kept. sluice tune shows and moves the gate.
+          summary: "{{ $labels.instance }} rejects requests at the gate {{ $labels.gate }}."
+          description: Requests arrive faster than they are applied. Run sluice tune --advise.
       - alert: SluiceFsyncSlow
         expr: histogram_quantile(0.99, rate(sluice_stage_fsync_seconds_bucket{stage="persist"}[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a sync of the log.
-          description: Every write waits for it on the leader, and for the faster half of the members.
+          summary: The disk of {{ $labels.instance }} takes {{ $value | humanizeDuration }} for a WAL sync.
+          description: Every write waits for a sync on a majority of the members.
       - alert: SluiceQuorumSlow
         expr: histogram_quantile(0.99, rate(sluice_raft_quorum_seconds_bucket[5m])) > 0.1
         for: 5m
@@ -51,13 +58,13 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.stage }} is the bottleneck of {{ $labels.instance }}: busy {{ $value | humanizePercentage }} of the time."
-          description: What comes faster will wait in front of it.
+          description: Additional load will queue in front of this stage.
       - alert: SluiceAppendsDropped
         expr: rate(sluice_raft_append_dropped_total[5m]) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} drops what the leader sends: too much waits for its disk."
+          summary: "{{ $labels.instance }} drops the leader's appends because its disk backlog is full."
           description: It falls behind, and will be sent a snapshot if it stays there.
       - alert: SluiceWatchersBehind
         expr: sluice_watch_lag_revisions > 10000
@@ -72,13 +79,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A reader of {{ $labels.instance }} has held its view for {{ $value | humanizeDuration }}.
-          description: What is overwritten meanwhile stays in memory.
+          description: Values that are overwritten meanwhile stay in memory.
       - alert: SluiceLeasesOverdue
         expr: sluice_lease_due > 1000
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} leases of {{ $labels.instance }} have run out and are not revoked."
+          summary: "{{ $value }} leases of {{ $labels.instance }} have expired and are not revoked."
           description: Revocations are proposed at --revoke-rate a second at most.
       - alert: SluiceBlind
         expr: rate(sluice_log_dropped_total[5m]) + rate(sluice_trace_spans_dropped_total[5m]) > 0
@@ -86,4 +93,4 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.instance }} drops log lines or spans."
-          description: An output is blocked, or the collector does not answer. Requests are not affected.
+          description: An output is blocked, or the collector is not responding. Requests are not affected.
