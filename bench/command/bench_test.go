@@ -39,7 +39,8 @@ func TestBenchStartsItsOwnMemberDespiteEndpointsInTheEnvironment(t *testing.T) {
 		"bench", "-ops", "101", "-mailbox-apply", "7", "-sluice-flags", "--flight-bytes=1KiB",
 		"-json", file, "-against", earlier).finish(0)
 	wantRates(t, out, "put")
-	wantAll(t, out, "Ignoring ETCDCTL_ENDPOINTS", "apply mailbox-apply=7", "closed s flight-bytes", "Against 20", "Advice:")
+	wantAll(t, out, "Ignoring ETCDCTL_ENDPOINTS", "apply mailbox-apply=7", "closed s flight-bytes",
+		"Against 20", "Advice:")
 	results, err := saved.Read[measure.StageResults](file)
 	must(t, err)
 	puts := 0.0
@@ -138,7 +139,8 @@ func TestBenchCleansUpAfterAnInterruptOrAnError(t *testing.T) {
 	unchanged()
 
 	// A put of this size fits the request limit, but a conditional update does not.
-	out := start(t, nil, "bench", "--endpoints", d.Client, "--workload=put,kubernetes", "--ops=20", "--size=8050").finish(1)
+	out := start(t, nil, "bench", "--endpoints", d.Client,
+		"--workload=put,kubernetes", "--ops=20", "--size=8050").finish(1)
 	wantAll(t, out, "kubernetes: ", "request is too large")
 	unchanged()
 
@@ -171,7 +173,8 @@ func TestCompareEndsWithRatios(t *testing.T) {
 	out := start(t, []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)},
 		"bench", "compare", "-only", "W1", "-headline", "-quick", "-ops", "20", "-against", earlier).finish(0)
 	wantAll(t, out, "put-latency: put 256 B, 1x1, stock client metric before now")
-	if !regexp.MustCompile(`peak memory put-latency 1( \(?[\d.]+\)?){5}$`).MatchString(out) || strings.Contains(out, "gate") {
+	if !regexp.MustCompile(`peak memory put-latency 1( \(?[\d.]+\)?){5}$`).MatchString(out) ||
+		strings.Contains(out, "gate") {
 		t.Errorf("want a table of ratios at the end, and no gates:\n%s", out)
 	}
 }
@@ -205,6 +208,7 @@ func TestMistakesAreExplained(t *testing.T) {
 func TestEveryCommandHasHelp(t *testing.T) {
 	t.Parallel()
 	for _, command := range []string{"local", "bench", "bench sweep", "bench compare", "bench check"} {
-		wantAll(t, start(t, nil, strings.Fields(command+" --help")...).finish(0), "Usage: sluice "+command, "--sluice-flags")
+		wantAll(t, start(t, nil, strings.Fields(command+" --help")...).finish(0),
+			"Usage: sluice "+command, "--sluice-flags")
 	}
 }

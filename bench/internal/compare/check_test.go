@@ -10,7 +10,8 @@ import (
 
 // Of what a check writes only its verdict is left, whatever was drawn over it.
 func TestCheckVerdict(t *testing.T) {
-	text := " 0 / 60 B\r 1 / 60 Booooooo  1.67%\r 60 / 60 Boooooo 100.00% 1 p/s" +
+	text := " 0 / 60 B\r 1 / 60 Booooooo  1.67%\r" +
+		" 60 / 60 Boooooo 100.00% 1 p/s" +
 		"PASS: Approximate system memory used : 71.09 MB.\n" +
 		"Start data scale check for work load [10000 key-value pairs, 1024 bytes per key-value, 50 concurrent clients].\n" +
 		"PASS: Throughput is 150 writes/s\nPASS: Slowest request took 0.011s\n\nPASS\n"

@@ -35,7 +35,9 @@ func TestEveryWorkloadHasANameAndKeepsItsAlias(t *testing.T) {
 func TestRatiosAboveOneAreBetterThanEtcd(t *testing.T) {
 	runs := func(rate, p99, cpu float64, peaks ...float64) (all []workload.Sample) {
 		for _, peak := range peaks {
-			all = append(all, workload.Sample{workload.Rate: rate, workload.P99: p99, workload.CPU: cpu, workload.Peak: peak})
+			all = append(all, workload.Sample{
+				workload.Rate: rate, workload.P99: p99, workload.CPU: cpu, workload.Peak: peak,
+			})
 		}
 		return all
 	}

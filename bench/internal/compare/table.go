@@ -66,7 +66,8 @@ func printGates(w *term.Writer, c CellResult) {
 		if g.Goal != 0 {
 			goal = fmt.Sprintf(", goal %s %s", number(g.Goal), c.goal(g))
 		}
-		w.Linef("  %s, %s %s: gate %s %s %s%s", g.Metric, subject(g), interval(r), bound(g), number(g.Limit), verdict, goal)
+		w.Linef("  %s, %s %s: gate %s %s %s%s",
+			g.Metric, subject(g), interval(r), bound(g), number(g.Limit), verdict, goal)
 	}
 }
 

@@ -50,7 +50,8 @@ func openLive(ctx context.Context, o *sweepOptions, w *term.Writer) (subject, er
 	}
 	s := &live{target: t}
 	if err = s.record(ctx, names); err == nil {
-		w.Linef("Writing under %s, which is removed afterwards.\nThese settings are restored afterwards:", t.session.Prefix)
+		w.Linef("Writing under %s, which is removed afterwards.\nThese settings are restored afterwards:",
+			t.session.Prefix)
 		for _, m := range s.members {
 			w.Linef("  %s: %s", m.Name, m.originalText())
 		}

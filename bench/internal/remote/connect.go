@@ -44,7 +44,8 @@ func (o *Options) Connect(ctx context.Context, conns int) (*load.Session, []Memb
 			return nil, nil, fmt.Errorf("cannot reach %s: %w", endpoint, err)
 		}
 	}
-	s := &load.Session{Prefix: o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/", Timeout: o.CommandTimeout}
+	prefix := o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/"
+	s := &load.Session{Prefix: prefix, Timeout: o.CommandTimeout}
 	members, err := o.open(ctx, s, conns)
 	if err != nil {
 		s.Close()
