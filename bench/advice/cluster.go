@@ -23,10 +23,10 @@ import (
 	"sluice/server/tune"
 )
 
-// The load: a closed loop of puts to the leader.
+// The load: a closed loop of puts, spread over the members.
 const (
-	connections = 8
-	inFlight    = 8 // per connection
+	connections = 48
+	inFlight    = 2 // per connection
 	valueBytes  = 256
 	keys        = 1000 // per connection
 )
@@ -35,7 +35,7 @@ const (
 type cluster struct {
 	members  *process.Cluster
 	dir      string // also holds a link named sluice to the program
-	endpoint string // of the leader
+	endpoint string // for sluice tune
 }
 
 // startCluster starts the members with every sync delayed by syncDelay.
@@ -68,11 +68,7 @@ func startCluster(ctx context.Context, program string, syncDelay time.Duration) 
 	if err := c.members.Start(ctx); err != nil {
 		return nil, err
 	}
-	leader, err := c.members.Leader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c.endpoint = strings.TrimPrefix(leader.Client, "http://")
+	c.endpoint = strings.TrimPrefix(c.members.Members[0].Client, "http://")
 	return c, nil
 }
 
@@ -125,10 +121,10 @@ func (c *cluster) advise(ctx context.Context) (a tune.Advice, err error) {
 func (c *cluster) load(ctx context.Context, duration time.Duration) (float64, error) {
 	var succeeded atomic.Int64
 	var group errgroup.Group
-	value, began := make([]byte, valueBytes), time.Now()
+	value, urls, began := make([]byte, valueBytes), c.members.Endpoints(), time.Now()
 	for client := range connections {
 		group.Go(func() error {
-			conn, err := lean.Dial(ctx, c.endpoint, nil, nil)
+			conn, err := lean.Dial(ctx, strings.TrimPrefix(urls[client%len(urls)], "http://"), nil, nil)
 			if err != nil {
 				return err
 			}

@@ -2,7 +2,10 @@
 //
 // Each case sets one setting badly. It passes if that costs at least 20% of the throughput, the advice names the
 // setting in every round, and the printed command restores 90% of the throughput with defaults. A last case runs with
-// defaults on a slow disk, which needs strace, and passes if the advice names the disk.
+// defaults on a slow disk, and passes if the advice names the disk.
+//
+// What a setting costs depends on the disk. To make results comparable between machines, strace delays every sync by
+// as much as a network disk takes; -sync-delay 0 turns that off.
 //
 //	go run ./bench/advice
 //	go run ./bench/advice -set mailbox-apply=1 -v
@@ -29,7 +32,7 @@ const (
 	badShareMax      = 0.8
 	restoredShareMin = 0.9
 	slowSync         = 20 * time.Millisecond
-	defaultCases     = "flight-bytes=1KiB,raft-uncommitted-bytes=1KiB,batch-persist-bytes=1,batch-persist=1,waiting-max=4"
+	defaultCases     = "flight-bytes=1KiB,batch-persist=1,batch-persist-bytes=1,waiting-max=4,waiting-bytes-max=1KiB"
 )
 
 // check is one invocation.
@@ -37,6 +40,7 @@ type check struct {
 	program  string
 	rounds   int
 	duration time.Duration
+	delay    time.Duration
 	verbose  bool
 	out      io.Writer
 }
@@ -47,6 +51,7 @@ func main() {
 	slow := flag.Bool("slow-disk", true, "also check the advice on a slow disk")
 	flag.IntVar(&c.rounds, "rounds", 9, "rounds per setting; each has a default, a bad and an advised run")
 	flag.DurationVar(&c.duration, "duration", 800*time.Millisecond, "length of a run")
+	flag.DurationVar(&c.delay, "sync-delay", 2*time.Millisecond, "added to every sync while settings are tried")
 	flag.BoolVar(&c.verbose, "v", false, "print every advice")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -70,8 +75,8 @@ func (c *check) run(ctx context.Context, cases []string, slowDisk bool) (err err
 	if c.program, err = process.Sluice(); err != nil {
 		return err
 	}
-	c.printf("Puts of %d bytes from %d clients, 3 members. Medians of %d paired runs of %v.\n\n",
-		valueBytes, connections*inFlight, c.rounds, c.duration)
+	c.printf("%d-byte puts, %d clients, 3 members, syncs delayed by %v. Medians of %d paired runs of %v.\n\n",
+		valueBytes, connections*inFlight, c.delay, c.rounds, c.duration)
 	const columns = "%-28s %14s %18s %6s %18s  %s\n"
 	c.printf(columns, "setting", "default puts/s", "bad (95% CI)", "named", "advised (95% CI)", "result")
 	failed := 0
@@ -120,7 +125,7 @@ type outcome struct {
 }
 
 func (c *check) trySetting(ctx context.Context, bad string) (o outcome, err error) {
-	cl, err := startCluster(ctx, c.program, 0)
+	cl, err := startCluster(ctx, c.program, c.delay)
 	if err != nil {
 		return o, err
 	}

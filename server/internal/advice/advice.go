@@ -49,8 +49,10 @@ const (
 	// requestsMin and inFlightMin are the least load that is judged: in total, and on average at a time.
 	requestsMin = 50
 	inFlightMin = 0.05
-	// significant is the share of the request time from which a wait matters.
-	significant = 0.15
+	// significant is the share of the request time from which a wait matters. At a limit that is tighter than its
+	// default, less counts: such a limit also shrinks batches, which costs more than the wait shows.
+	significant      = 0.15
+	significantTight = 0.05
 )
 
 // Advise judges a cluster. hasLeader says whether a leader is known now.

@@ -73,7 +73,7 @@ func settingCases() []adviceCase {
 	return []adviceCase{
 		{"tight limit that holds requests", []change{tight, hold("flight-bytes", 0.8)}, "flight-bytes=512KiB", "80%"},
 		{"tight limit that holds nothing", []change{tight}, "clients", ""},
-		{"tight limit that holds little", []change{tight, hold("flight-bytes", 0.1)}, "clients", ""},
+		{"tight limit that holds little", []change{tight, hold("flight-bytes", 0.03)}, "clients", ""},
 		{"default that holds requests", []change{hold("flight-bytes", 0.8)}, "flight-bytes=2MiB", ""},
 		{"limit at its maximum", []change{set("flight-bytes", "4GiB"), hold("flight-bytes", 0.8)}, "clients", ""},
 		{"small batches saturate the disk", []change{slowDisks, tight, hold("flight-bytes", 0.8)},

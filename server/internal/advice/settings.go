@@ -72,7 +72,11 @@ func (c *cluster) gates() (best *Advice) {
 	var bestShare float64
 	for _, l := range limits {
 		m, share := c.share(l)
-		if share < significant || share < 1.5*bestShare || c.onlyMovesQueue(l, m) {
+		least := significant
+		if belowDefault(l.setting, m) {
+			least = significantTight
+		}
+		if share < least || share < 1.5*bestShare || c.onlyMovesQueue(l, m) {
 			continue
 		}
 		a := c.raise(l.setting, m)
@@ -112,13 +116,13 @@ func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
 // efficientBatch is the number of requests from which a larger proposal batch saves next to nothing.
 const efficientBatch = 32
 
-// smallBatches recommends larger proposal batches when a limit splits many of them and the CPU is saturated. The
-// requests then wait only briefly at the limit itself, but every batch costs CPU time on every member.
+// smallBatches recommends larger proposal batches when a limit splits many of them and no disk or network is
+// saturated. Requests wait only briefly at such a limit, but every batch costs CPU time on every member.
 func (c *cluster) smallBatches() *Advice {
-	if r := c.resource(); r == nil || r.Bottleneck != CPU {
+	if r := c.resource(); r != nil && r.Bottleneck != CPU {
 		return nil
 	}
-	for _, name := range []string{"batch-propose", "batch-propose-bytes"} {
+	for _, name := range []string{"batch-propose", "batch-propose-bytes", "mailbox-propose", "mailbox-propose-bytes"} {
 		m, held := c.worst(func(m Member) float64 { return m.Meters.Gates[name].Held })
 		propose := m.Meters.Stages["propose"]
 		size, share := ratio(propose.Items, propose.Batches.Count), ratio(held, propose.Items)
@@ -128,7 +132,7 @@ func (c *cluster) smallBatches() *Advice {
 		}
 		if a := c.raise(name, m); a != nil {
 			a.Evidence = []string{fmt.Sprintf("On %s, this limit kept %s of the writes out of a batch. A batch has "+
-				"%.1f requests on average, and the CPU is saturated.", m.Name, percent(share), size)}
+				"%.1f requests on average, and every batch costs CPU time.", m.Name, percent(share), size)}
 			return a
 		}
 	}
