@@ -39,7 +39,7 @@ func TestBenchStartsItsOwnMemberDespiteEndpointsInTheEnvironment(t *testing.T) {
 		"bench", "-ops", "101", "-mailbox-apply", "7", "-sluice-flags", "--flight-bytes=1KiB",
 		"-json", file, "-against", earlier).finish(0)
 	wantRates(t, out, "put")
-	wantAll(t, out, "Ignoring ETCDCTL_ENDPOINTS", "apply mailbox-apply=7", "closed s flight-bytes",
+	wantAll(t, out, "Ignoring ETCDCTL_ENDPOINTS", "apply mailbox-apply=7", "closed s", " flight-bytes ",
 		"Against 20", "Advice:")
 	results, err := saved.Read[measure.StageResults](file)
 	must(t, err)
