@@ -89,6 +89,9 @@ func NewTurns[K comparable, T any](quantum int64) *Turns[K, T] {
 	return &Turns[K, T]{quantum: max(quantum, 1), queues: make(map[K]*turnQueue[K])}
 }
 
+// SetQuantum changes the quantum, at least 1, for the turns that begin from now on.
+func (t *Turns[K, T]) SetQuantum(quantum int64) { t.quantum = max(quantum, 1) }
+
 // Len is how many items wait.
 func (t *Turns[K, T]) Len() int { return t.n }
 

@@ -39,6 +39,8 @@ const (
 	// turnQuantum is what a client may hand over in its turn, in bytes; each request costs requestCost besides. Where
 	// requests cost more than this, the last to be served waits for several rounds of all.
 	turnQuantum = 128 << 10
+	// quantumMin bounds the steps that fair queuing takes for one large request.
+	quantumMin  = 2 << 10
 	requestCost = 256
 	// clientsRoom is how many times the client mailbox's limits may wait in turn.
 	clientsRoom = 4
@@ -94,6 +96,13 @@ func (x *Limits) backlogOf(l Lane) int64 {
 		return x.UncommittedBytes + x.UncommittedBytes/8
 	}
 	return x.UncommittedBytes
+}
+
+// setLimits puts new limits in force. A turn shrinks with FlightBytes: if it lasted for many round trips, the other
+// clients' requests would time out.
+func (c *core) setLimits(l *Limits) {
+	c.limits = l
+	c.clients.SetQuantum(min(max(l.FlightBytes/4, quantumMin), turnQuantum))
 }
 
 // open says whether a lane may be drained now.

@@ -18,7 +18,8 @@ func (s *Stage) receive() error {
 	}
 	s.core.backlog = s.levels.backlog.Load()
 	if limits := s.limits.Load(); limits != s.core.limits {
-		s.core.limits, s.resumeBelow = limits, 0
+		s.core.setLimits(limits)
+		s.resumeBelow = 0
 	}
 	if standing != s.core.standing {
 		s.stand(standing, s.cfg.Clock())
