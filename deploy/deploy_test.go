@@ -299,7 +299,8 @@ func TestSettings(t *testing.T) {
 			service := s.Environment["ETCD_DISTRIBUTED_TRACING_SERVICE_NAME"]
 			rate := s.Environment["ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE"]
 			if service != "sluice-"+name || rate != "1000000" {
-				t.Errorf("compose.yaml, %s: service %q samples %q per million, want its own name and all", name, service, rate)
+				t.Errorf("compose.yaml, %s: service %q at rate %q, want its own name and 1000000",
+					name, service, rate)
 			}
 		}
 		for _, v := range s.Volumes {

@@ -84,7 +84,8 @@ func renderNotices(components map[string]component) ([]byte, error) {
 			if err != nil {
 				return nil, err
 			}
-			text = fmt.Appendf(text, "\n%s\n%s: %s\n%[1]s\n\n%[4]s\n", rule, name, file, bytes.TrimRight(content, "\r\n"))
+			content = bytes.TrimRight(content, "\r\n")
+			text = fmt.Appendf(text, "\n%s\n%s: %s\n%s\n\n%s\n", rule, name, file, rule, content)
 		}
 	}
 	return text, nil

@@ -43,11 +43,12 @@ func module(t *testing.T, files ...string) component {
 func TestNoticesCoverExactlyTheLinkedCode(t *testing.T) {
 	included := []string{"LICENSE.txt", "NOTICE", "internal/copied/LICENSE-MIT"}
 	excluded := []string{"license.go", "unlinked/LICENSE"}
-	text, err := renderNotices(map[string]component{"example.com/m v1.0.0": module(t, slices.Concat(included, excluded)...)})
+	all := slices.Concat(included, excluded)
+	text, err := renderNotices(map[string]component{"example.com/m v1.0.0": module(t, all...)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range slices.Concat(included, excluded) {
+	for _, name := range all {
 		if got := strings.Contains(string(text), "text of "+name); got != slices.Contains(included, name) {
 			t.Errorf("%s included: %t\n%s", name, got, text)
 		}

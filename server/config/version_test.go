@@ -14,8 +14,10 @@ func TestBuildIDNamesVersionAndCommit(t *testing.T) {
 		{"embedded in another program", "example.com/app", commit, "false", ""},
 	} {
 		info := &debug.BuildInfo{
-			Main:     debug.Module{Path: c.module},
-			Settings: []debug.BuildSetting{{Key: "vcs.revision", Value: c.commit}, {Key: "vcs.modified", Value: c.modified}},
+			Main: debug.Module{Path: c.module},
+			Settings: []debug.BuildSetting{
+				{Key: "vcs.revision", Value: c.commit}, {Key: "vcs.modified", Value: c.modified},
+			},
 		}
 		if got, want := buildID(info), "sluice-"+Own+c.suffix; got != want {
 			t.Errorf("%s: got %q, want %q", c.name, got, want)
