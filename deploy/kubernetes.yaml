@@ -106,12 +106,7 @@ spec:
                 sluice-1=http://sluice-1.sluice.$(NAMESPACE).svc:2380,\
                 sluice-2=http://sluice-2.sluice.$(NAMESPACE).svc:2380"
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "sluice-$(NAMESPACE)"}
-            # Sluice does not read the memory limit below, so change these together with it. The value cache is
-            # outside the Go heap. GOMEMLIMIT plus the cache leaves 512 MiB for database pages and the kernel.
-            - {name: GOMEMLIMIT, value: 1280MiB}
-            - {name: ETCD_VALUE_CACHE_BYTES, value: 256MiB}
-            - {name: ETCD_READ_BUDGET_BYTES, value: 128MiB}
-            - {name: ETCD_WAITING_BYTES_MAX, value: 128MiB}
+          # Sluice sizes its caches, queues and garbage collector from the memory limit.
           resources:
             requests: {cpu: 500m, memory: 2Gi}
             limits: {cpu: "2", memory: 2Gi}

@@ -140,9 +140,8 @@ func TestStatefulSetSettingsFitThePod(t *testing.T) {
 			t.Errorf("data directory %s is not on the volume", c.DataDir)
 		}
 		limit := parseBytes(t, m.container().Resources.Limits.Memory)
-		heap := parseBytes(t, lookup(environ, "GOMEMLIMIT"))
-		if c.ValueCacheBytes == 0 || heap+c.ValueCacheBytes > limit*3/4 {
-			t.Errorf("heap %d and value cache %d (0 is the default) must fit in 3/4 of %d", heap, c.ValueCacheBytes, limit)
+		if limit < 64<<20 || c.Number("memory-limit") != 0 || lookup(environ, "GOMEMLIMIT") != "" {
+			t.Errorf("the member must size itself from the container's limit, which is %d", limit)
 		}
 	}
 }
