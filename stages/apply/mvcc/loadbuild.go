@@ -46,21 +46,22 @@ func (b *builder) build(recs []*loadChunk) {
 // take picks the records of the part.
 func (b *builder) take(recs []*loadChunk) []sortKey {
 	b.recs = recs
-	total, size := 0, 0
+	total := 0
 	for _, chunk := range recs {
 		total += len(chunk.recs)
-		size += len(chunk.keys)
+		b.keys.blocks = append(b.keys.blocks, chunk.keys)
 	}
-	share := func(n int) int { return n/b.parts + n/(8*b.parts) }
-	b.keys.arena = make([]byte, 0, share(size))
-	order := make([]sortKey, 0, share(total))
+	order := make([]sortKey, 0, total/b.parts+total/(8*b.parts))
 	for n, chunk := range recs {
 		for i := range chunk.recs {
-			key := chunk.key(&chunk.recs[i])
+			r := &chunk.recs[i]
+			key := chunk.key(r)
 			if b.from != nil && bytes.Compare(key, b.from) < 0 || b.to != nil && bytes.Compare(key, b.to) >= 0 {
 				continue
 			}
-			order = b.keys.add(order, key, n*scanChunk+i)
+			order = append(order, sortKey{
+				block: uint32(n), at: r.keyAt, bytes: r.keyBytes, place: uint32(n*scanChunk + i),
+			})
 		}
 	}
 	return order

@@ -10,7 +10,8 @@ import (
 // sortKey is a record as Load sorts it: by key, and records of one key by their place.
 type sortKey struct {
 	word  uint64 // eight bytes of the key behind what its group shares, zeros behind its end
-	at    uint64 // of the key in the arena
+	block uint32 // that holds the key
+	at    uint32 // of the key in it
 	bytes uint32 // of the key
 	place uint32 // among the records, which are in revision order
 }
@@ -19,8 +20,8 @@ type sortKey struct {
 // reads far into both, each time from memory that is in no cache: for a few hundred thousand keys that is the
 // better part of a start. Here a key is read about once for each eight bytes that tell it from others.
 type keySort struct {
-	arena []byte    // the keys, without gaps
-	spare []sortKey // room for distribute
+	blocks [][]byte  // that hold the keys
+	spare  []sortKey // room for distribute
 }
 
 const (
@@ -29,14 +30,7 @@ const (
 	groupCounted = 400 // a larger one is distributed by its bytes' values, which costs less than comparisons then
 )
 
-// add appends a key, which the record at place has, to ks.
-func (s *keySort) add(ks []sortKey, key []byte, place int) []sortKey {
-	at := uint64(len(s.arena))
-	s.arena = append(s.arena, key...)
-	return append(ks, sortKey{at: at, bytes: uint32(len(key)), place: uint32(place)})
-}
-
-func (s *keySort) key(k *sortKey) []byte { return s.arena[k.at : k.at+uint64(k.bytes)] }
+func (s *keySort) key(k *sortKey) []byte { return s.blocks[k.block][k.at : k.at+k.bytes] }
 
 func (s *keySort) same(a, b *sortKey) bool { return bytes.Equal(s.key(a), s.key(b)) }
 

@@ -18,7 +18,8 @@ func sorted(t *testing.T, keys [][]byte) {
 	var s keySort
 	var order []sortKey
 	for i, key := range keys {
-		order = s.add(order, key, i)
+		s.blocks = append(s.blocks, key)
+		order = append(order, sortKey{block: uint32(i), bytes: uint32(len(key)), place: uint32(i)})
 	}
 	s.sort(order, 0)
 	want := make([]int, len(keys))
