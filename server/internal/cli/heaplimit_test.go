@@ -18,7 +18,7 @@ func TestSoftLimitStaysAboveTheLiveHeap(t *testing.T) {
 		warnings   int
 	}{
 		{100 << 20, budget, 0},
-		{1000 << 20, 1152 << 20, 0},
+		{1000 << 20, 1148 << 20, 0},
 		{2032 << 20, 2312 << 20, 1},
 		{2032 << 20, 2312 << 20, 1},
 		{100 << 20, budget, 1},

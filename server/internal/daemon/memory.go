@@ -11,6 +11,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/config"
 	"sluice/server/internal/memory"
+	"sluice/server/internal/response"
 	"sluice/tracing"
 )
 
@@ -24,10 +25,14 @@ func (d *Daemon) HeapLimit() int64 { return d.memory.Heap }
 func givenSizes(c *config.Config) map[string]int64 {
 	given := map[string]int64{}
 	tuned := c.StartupChanges()
+	zero := map[string]bool{ // 0 asks for the default, which the limit may lower
+		"value-cache-bytes": c.ValueCacheBytes == 0, "read-budget-bytes": c.ReadBudgetBytes == 0,
+		"watch-window-bytes": c.WatchWindowBytes == 0, "raft-log-bytes": c.RaftLogBytes == 0,
+	}
 	for _, name := range memory.Settings() {
 		spec := settings.MustLookup(name)
-		if n := c.Number(name); n != spec.DefaultNumber() || c.Origin(name) != settings.FromDefault {
-			given[name] = n
+		if c.Origin(name) != settings.FromDefault && !zero[name] {
+			given[name] = c.Number(name)
 		}
 		if i := slices.IndexFunc(tuned, func(x settings.Change) bool { return x.Name == name }); i >= 0 {
 			given[name], _ = spec.Type.Parse(tuned[i].Value) // config has checked it
@@ -77,7 +82,7 @@ func logMemory(log *zap.Logger, p *memory.Plan) {
 			size("snapshot-bytes", p.SnapshotBytes),
 		}
 	}
-	if p.ResponseBytes > 0 {
+	if p.ResponseBytes > 0 && p.ResponseBytes < response.BytesMax {
 		fields = append(fields, size("largest-response", p.ResponseBytes))
 	}
 	for _, s := range p.Shares {

@@ -156,7 +156,7 @@ func Settings() []string {
 
 func usable(limit int64) int64 {
 	limit = max(limit, LimitMin)
-	return limit - limit/reserveDivisor - reserveBytes
+	return (limit - limit/reserveDivisor - reserveBytes) >> 20 << 20
 }
 
 // part returns a fraction of n, in whole MiB if it is more than a few.

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+)
+
+const (
+	sampleInterval = 5 * time.Millisecond
+	// warmUp lets a restarted Sluice refill its value cache, which begins a second after the start.
+	warmUp   = 4 * time.Second
+	phaseMax = 10 * time.Minute
+)
+
+// peak is what one process used during its life.
+type peak struct {
+	phase     string
+	resident  int64 // VmHWM, which the kernel tracks
+	anonymous int64 // the highest sample of RssAnon
+	cpu       time.Duration
+}
+
+// measure runs a shape on a new member and returns the peaks before and after the restart.
+func measure(ctx context.Context, s shape, program string, flags []string) (_ []peak, err error) {
+	dir, err := os.MkdirTemp("", "sluice-memory-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	d, err := process.New(program, dir, append([]string{"--quota-backend-bytes=8589934592"}, flags...)...)
+	if err != nil {
+		return nil, err
+	}
+	written, err := runPhase(ctx, d, "write", s.write)
+	if err != nil {
+		return nil, err
+	}
+	restarted, err := runPhase(ctx, d, "restart", func(ctx context.Context, c *clientv3.Client) error {
+		select {
+		case <-time.After(warmUp):
+		case <-ctx.Done():
+		}
+		return s.read(ctx, c)
+	})
+	return []peak{written, restarted}, err
+}
+
+// runPhase starts the member, runs work and stops the member.
+func runPhase(
+	ctx context.Context, d *process.Daemon, name string, work func(context.Context, *clientv3.Client) error,
+) (p peak, err error) {
+	ctx, cancel := context.WithTimeout(ctx, phaseMax)
+	defer cancel()
+	if err := d.Spawn(); err != nil {
+		return p, err
+	}
+	defer d.Kill()
+	done := make(chan error, 1)
+	go func() { done <- whenReady(ctx, d, work) }() // sampling covers the start too
+	p.phase = name
+	for finished := false; !finished; {
+		select {
+		case err = <-done:
+			finished = true
+		case <-time.After(sampleInterval):
+		}
+		if err = errors.Join(err, p.sample(d.PID())); err != nil {
+			return p, fmt.Errorf("%s: %w\n%s", name, err, d.Log())
+		}
+	}
+	if p.cpu, err = process.CPUTime(d.PID()); err != nil {
+		return p, err
+	}
+	return p, d.Stop()
+}
+
+func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context, *clientv3.Client) error) error {
+	for {
+		page, err := d.Page(ctx, "/health")
+		if err == nil {
+			_ = page.Close() // only the status matters
+			break
+		}
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), err)
+		}
+	}
+	c, err := d.Connect()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // all calls have returned
+	return work(ctx, c)
+}
+
+func (p *peak) sample(pid int) error {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return err
+	}
+	for field, highest := range map[string]*int64{"VmHWM:": &p.resident, "RssAnon:": &p.anonymous} {
+		_, rest, _ := strings.Cut(string(status), field)
+		var kib int64
+		if _, err := fmt.Sscan(rest, &kib); err != nil {
+			return fmt.Errorf("read %s of process %d: %w", field, pid, err)
+		}
+		*highest = max(*highest, kib<<10)
+	}
+	return nil
+}

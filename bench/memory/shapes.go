@@ -1,0 +1,119 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// shape is a load: puts go round the keys in a scattered order. Then the member restarts and all keys are read.
+type shape struct {
+	name                 string
+	puts, keys, clients  int
+	keyBytes, valueBytes int
+	watchStreams         int // idle during the puts
+}
+
+var shapes = []shape{
+	{name: "small-values", puts: 100_000, keys: 10_000, clients: 64, keyBytes: 24, valueBytes: 256},
+	{name: "hot-key", puts: 200_000, keys: 1, clients: 128, keyBytes: 24, valueBytes: 64},
+	{name: "idle-watches", puts: 12_000, keys: 1, clients: 16, keyBytes: 24, valueBytes: 1000, watchStreams: 2000},
+	{name: "objects", puts: 100_000, keys: 100_000, clients: 64, keyBytes: 48, valueBytes: 2000},
+	{name: "long-keys", puts: 20_000, keys: 20_000, clients: 64, keyBytes: 4000, valueBytes: 64},
+	{name: "huge-keys", puts: 1000, keys: 1000, clients: 8, keyBytes: 100_000, valueBytes: 64},
+	{name: "long-history", puts: 500_000, keys: 100, clients: 128, keyBytes: 200, valueBytes: 64},
+	{name: "large-values", puts: 250, keys: 250, clients: 4, keyBytes: 24, valueBytes: 1_000_000},
+	{name: "large-store", puts: 90_000, keys: 90_000, clients: 32, keyBytes: 24, valueBytes: 16_000},
+}
+
+func selectShapes(names string) (chosen []shape, err error) {
+	if names == "" {
+		return shapes, nil
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(shapes, func(s shape) bool { return s.name == name })
+		if i < 0 {
+			var known []string
+			for _, s := range shapes {
+				known = append(known, s.name)
+			}
+			return nil, fmt.Errorf("unknown shape %q; choose from %s", name, strings.Join(known, ", "))
+		}
+		chosen = append(chosen, shapes[i])
+	}
+	return chosen, nil
+}
+
+// scatter is a prime, so that its multiples visit every key.
+const scatter = 7919
+
+func (s shape) key(n int) string { return pad(fmt.Sprintf("/%08d", n), s.keyBytes) }
+
+func (s shape) value(n int) string { return pad(fmt.Sprintf("%08d", n), s.valueBytes) }
+
+func pad(text string, size int) string { return text + strings.Repeat("x", size-len(text)) }
+
+func (s shape) write(ctx context.Context, c *clientv3.Client) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for i := range s.watchStreams {
+		w := clientv3.NewWatcher(c)
+		defer func() { _ = w.Close() }() // the measurement is over
+		if created := <-w.Watch(ctx, fmt.Sprint("idle", i), clientv3.WithCreatedNotify()); !created.Created {
+			return fmt.Errorf("watch %d was not created: %w", i, created.Err())
+		}
+	}
+	return parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
+		n := int(int64(i) * scatter % int64(s.keys))
+		_, err := c.Put(ctx, s.key(n), s.value(n))
+		return err
+	})
+}
+
+// pageBytes is the approximate size of a response in read.
+const pageBytes = 4 << 20
+
+// read lists all keys in pages, from four clients, and checks their values.
+func (s shape) read(ctx context.Context, c *clientv3.Client) error {
+	page := max(1, pageBytes/(s.keyBytes+s.valueBytes))
+	return parallel(ctx, 4, (s.keys+page-1)/page, func(ctx context.Context, i int) error {
+		from, to := i*page, min((i+1)*page, s.keys)
+		resp, err := c.Get(ctx, s.key(from), clientv3.WithRange(s.key(to)))
+		if err != nil {
+			return err
+		}
+		if len(resp.Kvs) != to-from {
+			return fmt.Errorf("read %d keys from key %d, want %d", len(resp.Kvs), from, to-from)
+		}
+		for n, kv := range resp.Kvs {
+			if string(kv.Value) != s.value(from+n) {
+				return fmt.Errorf("key %d has the wrong value", from+n)
+			}
+		}
+		return nil
+	})
+}
+
+// parallel calls do for 0 to n-1 from several goroutines, until the first error.
+func parallel(ctx context.Context, workers, n int, do func(context.Context, int) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	var next atomic.Int64
+	var wg sync.WaitGroup
+	for range workers {
+		wg.Go(func() {
+			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
+				if err := do(ctx, i); err != nil {
+					cancel(err)
+				}
+			}
+		})
+	}
+	wg.Wait()
+	return context.Cause(ctx)
+}
