@@ -23,7 +23,7 @@ type flow struct {
 }
 
 // AddMailbox registers a mailbox outside the request pipeline under sluice_mailbox_*, replacing any of the same name.
-// Flow does not return it.
+// No request waits for it, so it has no wait histogram and Flow does not return it.
 func (m *Metrics) AddMailbox(box mailbox.Metered) {
 	f := &m.flow
 	f.mu.Lock()
@@ -156,11 +156,17 @@ func (f *flow) Collect(out chan<- prometheus.Metric) {
 	if p == nil {
 		return
 	}
-	for _, box := range append(f.otherMailboxes(), p.mailboxes()...) {
-		s := box.Stats()
+	counters := func(s mailbox.Stats) {
 		for _, fam := range families {
 			out <- prometheus.MustNewConstMetric(fam.desc, fam.kind, fam.value(s), s.Name)
 		}
+	}
+	for _, box := range f.otherMailboxes() {
+		counters(box.Stats())
+	}
+	for _, box := range p.mailboxes() {
+		s := box.Stats()
+		counters(s)
 		out <- durations(mailboxWait, s.WaitBuckets[:], s.WaitTotal.Seconds(), s.Name)
 		for _, v := range f.settingsOf(s.Name) {
 			out <- prometheus.MustNewConstMetric(mailboxSetting, prometheus.GaugeValue, float64(v.Value), s.Name, v.Name)

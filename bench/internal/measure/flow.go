@@ -109,9 +109,9 @@ func flowOf(member string, now, diff readings) Flow {
 	return f
 }
 
-// mailboxNames are the mailboxes that a scrape shows, sorted.
+// mailboxNames returns the pipeline's mailboxes in a scrape, sorted. Those outside it have no wait histogram.
 func mailboxNames(r readings) []string {
-	return labelValues(r, "sluice_mailbox_received_total{mailbox=%q}")
+	return labelValues(r, "sluice_mailbox_wait_seconds_count{mailbox=%q}")
 }
 
 // mailboxSettings returns the settings that size a mailbox, as NAME=VALUE.
