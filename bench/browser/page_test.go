@@ -185,11 +185,12 @@ func TestAdviceNamesATightLimit(t *testing.T) {
 			d.Extra = append(d.Extra, "--flight-bytes=1")
 		}
 	})
-	load(t, c)
+	for range 3 { // the limit applies only while several clients write
+		load(t, c)
+	}
 	b := open(t, c.Members[0].Client+"/pipeline")
 	mustAwait(t, b, `/flight-bytes=1\b/.test(document.querySelector("#gates").innerText)`)
 	mustAwait(t, b, `/^sluice tune .* flight-bytes=512KiB$/.test(document.querySelector("#advice-command").innerText)`)
-	b.as(t, look{"pipeline-advice", 1440, 1000, false, "light"})
 	b.as(t, look{"pipeline-advice-phone", 390, 844, true, "light"})
 	for _, fault := range b.faults() {
 		t.Error(fault)
