@@ -174,6 +174,8 @@ func (r *route) send(ctx context.Context, method, path string, body []byte) (*re
 		return nil, errors.New(out.Error)
 	case err != nil || resp.StatusCode != http.StatusOK:
 		return nil, fmt.Errorf("%s: unexpected response to %s (%s)", r.address, path, resp.Status)
+	case r.instance != "" && r.instance != unknownInstance && resp.Header.Get(admin.InstanceHeader) != r.instance:
+		return nil, fmt.Errorf("%s: the response came from another server than this member", r.address)
 	}
 	return &out, nil
 }

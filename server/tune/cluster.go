@@ -112,14 +112,16 @@ func (c *Client) Members(ctx context.Context) ([]*Member, error) {
 	return members, nil
 }
 
+// unknownInstance is sent to a member whose process is unknown, so that it is not confused with one that advertises the
+// same URL, such as the default. Members that check the header refuse this value, and older members ignore it.
+const unknownInstance = "unknown"
+
 func (c *Client) routeTo(m *pipeline.Member, cluster *admin.Cluster) (*route, error) {
 	self := m.ID == cluster.Cluster.Self
 	if self && c.used.socket {
 		return c.used, nil
 	}
-	// A member whose process is unknown must not be confused with one that advertises the same URL, such as the
-	// default. Members that check the header refuse this value, and older members ignore it.
-	instance := "unknown"
+	instance := unknownInstance
 	switch {
 	case cluster.Tuning[m.ID] != nil:
 		instance = cluster.Tuning[m.ID].Instance
@@ -139,10 +141,14 @@ func (c *Client) routeTo(m *pipeline.Member, cluster *admin.Cluster) (*route, er
 		return c.used, nil
 	}
 	r, err := c.bestURL(cluster.ClientURLs[m.ID])
-	if err == nil {
-		r.instance = instance
+	if err != nil {
+		return nil, err
 	}
-	return r, err
+	r.instance = instance
+	if !cluster.Auth {
+		r.auth = Target{} // the user did not name this URL, and it needs no credentials
+	}
+	return r, nil
 }
 
 // bestURL prefers https. If the caller chose https and has credentials, it accepts nothing else.

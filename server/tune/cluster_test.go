@@ -120,6 +120,22 @@ func TestURLThatLeadsToAnotherMemberIsAFailure(t *testing.T) {
 	}
 }
 
+func TestURLThatLeadsToAnotherServerIsAFailure(t *testing.T) {
+	for _, auth := range []bool{true, false} {
+		var gotCredentials atomic.Bool
+		other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			gotCredentials.Store(r.Header.Get("Authorization") != "")
+			_, _ = w.Write([]byte(`{"settings": []}`))
+		}))
+		t.Cleanup(other.Close)
+		m := remotes(t, auth, func(c *admin.Cluster) { c.ClientURLs["m2"] = []string{other.URL} }, plain, plain)
+		code, out := run(t, "--cluster", "--endpoint", m[0].URL, "--user=root:secret")
+		if code != 1 || !strings.Contains(out, "another server") || gotCredentials.Load() != auth {
+			t.Errorf("auth %t: exit code %d, credentials sent: %t: %s", auth, code, gotCredentials.Load(), out)
+		}
+	}
+}
+
 func TestCommandHasTheFlagsAndNoSecret(t *testing.T) {
 	c, err := NewClient(Target{
 		Endpoints: []string{"https://host:2379"}, User: "admin", Password: "secret", Flags: []string{"--cacert", "ca.pem"},
