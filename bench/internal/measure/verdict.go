@@ -103,6 +103,8 @@ func (v verdict) print(w *term.Writer) {
 		w.Linef("\nOnly %s was measured. Give --vary more values.", baseName)
 	case math.IsInf(c.margin, 1):
 		w.Linef("\nOne round cannot tell an effect from noise. Use --rounds 3 or more.")
+	case c.margin > math.Log(2):
+		w.Linef("\nThe runs are too noisy to show a factor of two. Use more --rounds or --ops.")
 	default:
 		w.Linef("\nChanges in parentheses are within the noise, from %+.0f %% to %+.0f %%. More --rounds narrow it.",
 			100*(math.Exp(-c.margin)-1), 100*(math.Exp(c.margin)-1))

@@ -49,6 +49,8 @@ const (
 	// requestsMin and inFlightMin are the least load that is judged: in total, and on average at a time.
 	requestsMin = 50
 	inFlightMin = 0.05
+	// requestSecondsMin is the total request time from which fewer requests are judged too, because they are slow.
+	requestSecondsMin = 10
 	// significant is the share of the request time from which a wait matters. At a limit that is tighter than its
 	// default, less counts: such a limit also shrinks batches, which costs more than the wait shows.
 	significant      = 0.15
@@ -82,7 +84,7 @@ func (c *cluster) judge(hasLeader bool) Advice {
 	rules := []func() *Advice{
 		c.elections, c.refusals, c.gates, c.smallBatches, c.backendCommits, c.linger, c.revocations, c.resource,
 	}
-	if c.requests.Count < requestsMin || c.inFlight() < inFlightMin {
+	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin || c.inFlight() < inFlightMin {
 		rules = []func() *Advice{c.refusals, c.revocations, c.idle}
 	}
 	for _, rule := range rules {

@@ -195,3 +195,13 @@ func TestCommandIsQuotedForTheShell(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestAFewSlowRequestsAreJudged(t *testing.T) {
+	members := healthy()
+	members[0].Meters.Writes = Timing{36, 100}
+	set("flight-bytes", "1KiB")(members)
+	hold("flight-bytes", 0.9)(members)
+	if a := Advise(members, true); a.Setting != "flight-bytes" {
+		t.Errorf("got %+v", a)
+	}
+}
