@@ -235,7 +235,7 @@ func (c *core) next(l Lane, hand func(request) bool) (entries []*raftpb.Entry, b
 // batchLimit returns the limit that keeps one more request out of a batch of count requests. bytes includes it.
 func (c *core) batchLimit(count int, bytes int64) hold {
 	switch {
-	case count >= c.limits.BatchCount:
+	case count > 0 && count >= c.limits.BatchCount:
 		return heldByBatchCount
 	case count > 0 && bytes > c.limits.BatchBytes:
 		return heldByBatchBytes
