@@ -61,17 +61,19 @@ var loggingSpecs = []Spec{
 var distributedTracingSpecs = []Spec{
 	{
 		Name: "enable-distributed-tracing", Type: Bool, Field: "EnableTracing",
-		Help: "Export traces over OTLP. See also the --trace-* settings.",
+		Help: "Export traces over OTLP. The standard OTEL_* variables apply where no flag is given. " +
+			"See also the --trace-* settings.",
 	},
 	{
 		Name: "distributed-tracing-address", Type: Text, Default: "localhost:4317", Field: "TracingAddress",
 		Requires: "enable-distributed-tracing",
-		Help:     "Address or URL of the trace collector.",
+		Help: "Trace collector: host:port, a URL or a gRPC target. With --trace-exporter http, the default port " +
+			"is 4318 and the default path is /v1/traces.",
 	},
 	{
 		Name: "distributed-tracing-service-name", Type: Text, Default: "etcd", Field: "TracingServiceName",
 		Requires: "enable-distributed-tracing",
-		Help:     "Service name in traces. Use the same name on every member.",
+		Help:     "Service name in traces. Give each member its own name to tell the members apart in Jaeger.",
 	},
 	{
 		Name: "distributed-tracing-instance-id", Type: Text, Field: "TracingInstanceID",
