@@ -40,7 +40,7 @@ func TestCopiedDataDirectoryIsIndependent(t *testing.T) {
 	want := keyState(t, d)
 	runCopy := func(clone *process.Daemon) {
 		t.Helper()
-		if err := tune(program, clone); err == nil || !strings.Contains(err.Error(), "no member runs") {
+		if err := tune(program, clone); err == nil || !strings.Contains(err.Error(), "no member is running") {
 			t.Errorf("tuning a copy that is not running: %v", err)
 		}
 		check(t, clone.Start(t.Context()))

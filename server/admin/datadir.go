@@ -12,7 +12,7 @@ import (
 // to the original's socket, so reaching a socket does not prove that it belongs to the intended member.
 const dataDirHeader = "Sluice-Data-Dir"
 
-var errOtherDataDir = errors.New("no member runs on this data directory: its " + SocketName +
+var errOtherDataDir = errors.New("no member is running on this data directory: its " + SocketName +
 	" links to the member of another directory")
 
 // SetDataDir marks a request as meant only for the member that runs on dataDir.

@@ -185,5 +185,5 @@ func (r *route) unreachable(err error) error {
 	if r.dataDir == nil {
 		return fmt.Errorf("cannot reach %s: %w", r.address, err)
 	}
-	return fmt.Errorf("no member is listening on %s (select one with --data-dir or --endpoint): %w", r.address, err)
+	return fmt.Errorf("no member is running on %s (select one with --data-dir or --endpoint): %w", r.address, err)
 }

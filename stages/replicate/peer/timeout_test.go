@@ -6,9 +6,9 @@ import (
 	"net/http/httptest"
 	"os"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 )
 
@@ -21,7 +21,7 @@ func (stalledListener) Accept() (net.Conn, error) {
 }
 
 func TestAcceptedConnectionsUseConfiguredTimeouts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		conn, err := ListenerWithTimeouts(stalledListener{}, time.Minute, time.Hour).Accept()
 		if err != nil {
 			t.Fatal(err)
