@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -138,6 +139,11 @@ func TestParityTLS(t *testing.T) {
 			for _, speaks := range []bool{false, true} {
 				call.alpn, call.http2 = alpn, speaks
 				ref, got := both(p, func(s *party) tlsAnswer { return s.overTLS(t.Context(), call) })
+				onlyH2 := slices.Contains(alpn, "h2") && !slices.Contains(alpn, "http/1.1")
+				if *transportFlag == "grpc-go" && onlyH2 && speaks && name != "rpc" {
+					// An intended difference: see docs/differences.md.
+					ref.status, ref.contentType, ref.grpcStatus, ref.body = 415, "application/grpc", "3", "false"
+				}
 				if ref != got {
 					t.Errorf("%q, HTTP/2 %v, %s\nreference: %+v\nsluice:    %+v", alpn, speaks, name, ref, got)
 				}
