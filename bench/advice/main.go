@@ -49,7 +49,7 @@ func main() {
 	c := check{out: os.Stdout}
 	cases := flag.String("set", defaultCases, "bad settings to try, one at a time: name=value,...")
 	slow := flag.Bool("slow-disk", true, "also check the advice on a slow disk")
-	flag.IntVar(&c.rounds, "rounds", 9, "rounds per setting; each has a default, a bad and an advised run")
+	flag.IntVar(&c.rounds, "rounds", 21, "rounds per setting; each has a default, a bad and an advised run")
 	flag.DurationVar(&c.duration, "duration", 800*time.Millisecond, "length of a run")
 	flag.DurationVar(&c.delay, "sync-delay", 2*time.Millisecond, "added to every sync while settings are tried")
 	flag.BoolVar(&c.verbose, "v", false, "print every advice")
