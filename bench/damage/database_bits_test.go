@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
@@ -228,6 +229,7 @@ func logClasses(t *testing.T, counts map[string]int) {
 }
 
 func TestDatabaseBitSweep(t *testing.T) {
+	longtest.Only(t)
 	t.Run("sluice", func(t *testing.T) { sweepBits(t, process.NeedSluice(t), true) })
 	t.Run("etcd", func(t *testing.T) { sweepBits(t, process.NeedOracle(t).Etcd, false) })
 }

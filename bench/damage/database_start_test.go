@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice/runtime/longtest"
 )
 
 // namesDatabase reports whether a fatal line names a database file and the next step.
@@ -52,6 +54,7 @@ func startCases(file string, size int, records []int) (cases []mutation) {
 }
 
 func TestDatabaseStartSweep(t *testing.T) {
+	longtest.Only(t)
 	for _, how := range []shutdown{stopped, killed} {
 		t.Run(string(how), func(t *testing.T) { sweepStarts(t, newFixture(t, how), databaseFile) })
 	}

@@ -60,7 +60,10 @@ func wantLogRefusal(t *testing.T, name string, got outcome, words ...string) {
 	}
 }
 
-func TestLogSweep(t *testing.T) { sweepLog(t, 20, logMutations) }
+func TestLogSweep(t *testing.T) {
+	longtest.Only(t)
+	sweepLog(t, 20, logMutations)
+}
 
 func sweepLog(t *testing.T, sampleSize int, mutations func(*testing.T, *fixture) []mutation) {
 	lastKey, _ := fixturePut(fixturePuts - 1)
@@ -83,6 +86,7 @@ func sweepLog(t *testing.T, sampleSize int, mutations func(*testing.T, *fixture)
 
 // Zeroing the log from a record to its end leaves no mark behind. Only the last write may go unnoticed.
 func TestLogTailSweep(t *testing.T) {
+	longtest.Only(t)
 	sweepLog(t, 6, func(t *testing.T, f *fixture) (cases []mutation) {
 		file := slices.Max(f.files(t, logSegments))
 		frames := logFrames(f.read(t, file))
@@ -95,6 +99,7 @@ func TestLogTailSweep(t *testing.T) {
 
 // Start-up uses only the names of snapshot files, and the watermark is optional.
 func TestSnapshotFileSweep(t *testing.T) {
+	longtest.Only(t)
 	for _, how := range []shutdown{killed, stopped} {
 		f := newFixture(t, how)
 		var cases []mutation
