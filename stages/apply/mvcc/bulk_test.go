@@ -52,6 +52,26 @@ func TestBulkDeleteCopiesNoValues(t *testing.T) {
 	}
 }
 
+func TestEventsCarryPreviousValuesThatAreNotCached(t *testing.T) {
+	mem := newMemory()
+	s, err := Load(mem.snapshot(), mem, Config{ValueCacheBytes: -1}, newLeases())
+	if err != nil {
+		t.Fatal(err)
+	}
+	mustPut(t, s, "k", "stored")
+	s.Publish(mem.snapshot())
+	mustPut(t, s, "k", "unpublished")
+	if _, err := s.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("k")}); err != nil {
+		t.Fatal(err)
+	}
+	events := s.TakeEvents()
+	for i, want := range []string{"stored", "unpublished"} {
+		if ev := events[i+1]; ev.PrevUnknown || string(recordValue(ev.Prev)) != want {
+			t.Errorf("event at revision %d: previous record %q, want the value %q", ev.Rev, ev.Prev, want)
+		}
+	}
+}
+
 // TestPrevOnlyWhereWanted: the events of a change bring the record before while somebody wants that; the caller
 // that asks for it gets it either way.
 func TestPrevOnlyWhereWanted(t *testing.T) {

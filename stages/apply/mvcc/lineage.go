@@ -27,13 +27,3 @@ func (l *lineage) add(rev revision, create, version, compactRev int64) error {
 	*l = lineage{create, version, l.anchored || rev.deleted() || version == 1}
 	return nil
 }
-
-// checkHistory checks the records of one key, oldest first, and keeps the first error.
-func (b *builder) checkHistory(recs []sortKey) {
-	var l lineage
-	for i := 0; i < len(recs) && b.err == nil; i++ {
-		if r := b.record(&recs[i]); r.main > b.compactRev {
-			b.err = l.add(r.revision, r.create, r.version, b.compactRev)
-		}
-	}
-}

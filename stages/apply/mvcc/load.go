@@ -2,19 +2,17 @@ package mvcc
 
 import (
 	"fmt"
-	goruntime "runtime"
 	"runtime/debug"
-	"sync"
 
 	"sluice/stages/apply/backend"
+	"sluice/stages/wire"
 )
 
 // Load rebuilds the store from r, and tells l of every live key with a granted lease. r is read until the
 // first Publish, and by Recall.
 //
-// All records are read and decoded once, in intervals of revisions that the processors share out. Then each
-// processor takes one interval of the keys, sorts its records, and builds its pages from left to right. The values
-// stay in the backend, where reads find them; Recall brings them to memory once the start is over.
+// The records are added to the index in revision order, as they were when first written, so a start needs no memory
+// besides the index. The values stay in the backend, where reads find them; Recall caches them after the start.
 //
 // Rule: contract/disk-and-peer.md 9.3 (revisions at boot) and 14.2 (records without a value).
 func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (_ *Store, err error) {
@@ -31,24 +29,12 @@ func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (_ *Store, e
 		// Some of its deletions may be done already, so its hash would be that of a half.
 		c.due = append(c.due, compactionJob{prev: finished, rev: scheduled})
 	}
-	recs, err := loadRecords(r, goruntime.GOMAXPROCS(0))
-	if err == nil {
-		err = checkSequence(recs, s.compactRev)
-	}
-	if err != nil {
+	if err := s.replay(r); err != nil {
 		return nil, backend.Report(r, err)
-	}
-	if n := len(recs); n > 0 {
-		last := recs[n-1].recs
-		s.rev = max(s.rev, last[len(last)-1].main)
 	}
 	s.rev = max(s.rev, s.compactRev)
-	if err := s.build(recs, goruntime.GOMAXPROCS(0)); err != nil {
-		return nil, backend.Report(r, err)
-	}
-	if len(s.loaded) > 0 {
-		s.loadedFrom, _ = r.(*backend.Snapshot)
-	}
+	s.finishLoad()
+	s.loadedFrom = r
 	return s, nil
 }
 
@@ -65,83 +51,69 @@ func metaRevision(r backend.Reader, key string) (int64, error) {
 	return rev.main, nil
 }
 
-// loadRecord is a record as Load sorts it. Its value aliases the backend's memory.
-type loadRecord struct {
-	revision
-	create, version, lease int64
-	keyAt, keyBytes        uint32 // in the chunk's keys
-	value                  []byte
-}
-
-func (r *loadRecord) record() record {
-	if r.deleted() {
-		return record{main: r.main, sub: r.sub}
-	}
-	return record{r.main, r.sub, uint32(len(r.value))}
-}
-
-// loadChunk is a piece of the records, in revision order, with their keys: read once and then needed many times,
-// these do not stay spread over the file.
-type loadChunk struct {
-	recs []loadRecord // one at least, and at most scanChunk
-	keys []byte
-}
-
-func (c *loadChunk) key(r *loadRecord) []byte { return c.keys[r.keyAt : r.keyAt+r.keyBytes] }
-
-// add takes the record that value encodes. One without a value has the empty key, which no request can name: a
-// restore with a bumped revision leaves one, and it stays for ever.
-func (c *loadChunk) add(key, value []byte) error {
-	rev, kv, err := readRecord(key, value)
-	if err != nil {
-		return err
-	}
-	c.recs = append(c.recs, loadRecord{
-		revision: rev, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease,
-		keyAt: uint32(len(c.keys)), keyBytes: uint32(len(kv.Key)), value: value,
+// replay checks every record of r and adds it to the empty index.
+func (s *Store) replay(r backend.Reader) (err error) {
+	s.place(&page{epoch: s.epoch})
+	order := sequenceAfter(s.compactRev)
+	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
+		var rev revision
+		var kv wire.KeyValue
+		if rev, kv, err = readRecord(key, value); err == nil {
+			err = order.add(rev, value)
+		}
+		if err == nil {
+			err = s.restore(rev, &kv, len(value))
+		}
+		return err == nil
 	})
-	c.keys = append(c.keys, kv.Key...)
+	return err
+}
+
+// anchoredMark in a loaded entry's valueAt says that the key's lineage is anchored. The field has no other meaning
+// until the entry has a slab.
+const anchoredMark = 1
+
+// restore makes kv, of size encoded bytes, the newest record of its key. A record without a value has the empty key,
+// which no request can name: a restore with a bumped revision leaves one, and it stays for ever.
+func (s *Store) restore(rev revision, kv *wire.KeyValue, size int) error {
+	p := s.page(kv.Key)
+	i, known := p.find(kv.Key)
+	e := entry{revision: rev}
+	if !rev.deleted() {
+		e.create, e.version, e.lease, e.size = kv.CreateRevision, kv.Version, kv.Lease, uint32(size)
+	}
+	if rev.main > s.compactRev {
+		var l lineage
+		if known && p.entry(i).main > s.compactRev {
+			old := p.entry(i)
+			l = lineage{old.create, old.version, old.valueAt == anchoredMark}
+		}
+		if err := l.add(rev, e.create, e.version, s.compactRev); err != nil {
+			return err
+		}
+		if l.anchored {
+			e.valueAt = anchoredMark
+		}
+	}
+	s.index(p, i, known, kv.Key, e)
+	s.rev = max(s.rev, rev.main)
 	return nil
 }
 
-// build makes the index from the records, in parallel parts.
-func (s *Store) build(recs []*loadChunk, parts int) error {
-	splits := splitters(recs, parts)
-	parts = len(splits) + 1
-	done := make([]*builder, parts)
-	var wg sync.WaitGroup
-	for n := range parts {
-		b := &builder{parts: parts, recalls: s.slabs.bytesMax > 0, compactRev: s.compactRev}
-		if n > 0 {
-			b.from = splits[n-1]
-		}
-		if n < len(splits) {
-			b.to = splits[n]
-		}
-		done[n] = b
-		wg.Go(func() { b.build(recs) })
-	}
-	wg.Wait()
-	for _, b := range done {
-		if b.err != nil {
-			return b.err
-		}
-		for _, p := range b.pages {
-			s.tree.ReplaceOrInsert(item{p.low, p})
-			s.live += p.sum.live
-		}
-		s.loaded = append(s.loaded, b.values...)
-	}
-	s.attachAll()
-	return nil
-}
-
-// attachAll gives the leases their keys. A lease that is not granted any more is no error.
-func (s *Store) attachAll() {
+// finishLoad counts the live keys, attaches them to their leases, and lists as many of their records as the value
+// cache can hold. A lease that is not granted any more is no error.
+func (s *Store) finishLoad() {
+	room := s.slabs.bytesMax
 	s.tree.Ascend(func(it item) bool {
+		s.live += it.page.sum.live
 		for i := range it.page.ents {
-			if e := &it.page.ents[i]; e.lease != 0 && s.leases.Exists(e.lease) {
+			e := &it.page.ents[i]
+			if e.lease != 0 && s.leases.Exists(e.lease) {
 				s.leases.Attach(e.lease, string(it.page.key(i)))
+			}
+			if room > 0 && !e.deleted() {
+				room -= int64(e.size) + slabHeadBytes
+				s.loaded = append(s.loaded, e.revision)
 			}
 		}
 		return true

@@ -15,8 +15,8 @@ import (
 	"sluice/stages/wire"
 )
 
-// TestLoadInParts: however many parts load builds, the store is the one that was written.
-func TestLoadInParts(t *testing.T) {
+// TestLoadRebuildsTheStore: keys, history and leases are those that were written.
+func TestLoadRebuildsTheStore(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	mem, l := newMemory(), newLeases(7)
 	s, err := Load(mem.snapshot(), mem, Config{}, l)
@@ -46,15 +46,15 @@ func TestLoadInParts(t *testing.T) {
 	old.Revision = s.Revision() / 2
 	v := s.Publish(mem.snapshot())
 	want, wantOld := rangeOf(t, v, all), rangeOf(t, v, &old)
-	recs, err := loadRecords(mem, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, parts := range []int{1, 2, 3, 7, 100} {
+	for _, cache := range []int64{-1, 64 << 10, 64 << 20} {
 		l2 := newLeases(7)
-		s2 := newStore(mem.snapshot(), mem, Config{ValueCacheBytes: 64 << 20}, l2)
-		s2.rev = s.rev
-		s2.build(recs, parts)
+		s2, err := Load(mem.snapshot(), newMemory(), Config{ValueCacheBytes: cache}, l2)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if listed := int64(len(s2.loaded)); (listed == s2.live) != (cache == 64<<20) || cache < 0 && listed > 0 {
+			t.Fatalf("cache of %d bytes: %d of %d values are to be recalled", cache, listed, s2.live)
+		}
 		r := &random{T: t, s: s2}
 		r.invariants()
 		v := s2.Publish(mem.snapshot())
@@ -63,11 +63,11 @@ func TestLoadInParts(t *testing.T) {
 			want *pb.RangeResponse
 		}{{all, want}, {&old, wantOld}} {
 			if got := rangeOf(t, v, c.req); got.String() != c.want.String() {
-				t.Fatalf("%d parts: answer to %+v differs", parts, c.req)
+				t.Fatalf("cache of %d bytes: answer to %+v differs", cache, c.req)
 			}
 		}
 		if !slices.Equal(l2.of(7), l.of(7)) {
-			t.Fatalf("%d parts: lease keys differ", parts)
+			t.Fatalf("cache of %d bytes: lease keys differ", cache)
 		}
 		// What was loaded can be changed.
 		mustPut(t, s2, want.String()[:20], "x")

@@ -12,7 +12,7 @@ import (
 
 const (
 	pageKeysMax  = 64 // a page that would exceed it is split; page.changed has a bit for each
-	pageKeysFill = 48 // keys per page after Load
+	pageKeysFill = 48 // the most keys in a page that the sweep joins
 	pageKeysMin  = 16 // the sweep joins neighbours that fit a page when one is below it
 	editsMax     = 8  // of entries, before a page gets a block of entries of its own
 )

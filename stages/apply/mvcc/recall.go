@@ -3,6 +3,7 @@ package mvcc
 import (
 	"encoding/binary"
 
+	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
 
@@ -12,8 +13,10 @@ import (
 // each other.
 type Recall struct {
 	memory  *blocks
-	block   int        // size of the slabs
-	values  [][][]byte // still to be copied; they alias the memory of the reader that Load had
+	block   int            // size of the slabs
+	records []revision     // still to be copied
+	reader  backend.Reader // that Load had
+	key     []byte         // scratch
 	filling *Recalled
 	copy    func(dst, value []byte)
 }
@@ -29,37 +32,36 @@ type Recalled struct {
 // Recall returns what is to be recalled after Load, nil if that is nothing. The reader that Load had must stay valid
 // for as long as Next is called.
 func (s *Store) Recall() *Recall {
-	if len(s.loaded) == 0 {
+	r := &Recall{memory: s.slabs.memory, block: s.slabs.block, records: s.loaded, reader: s.loadedFrom}
+	s.loaded, s.loadedFrom = nil, nil
+	if len(r.records) == 0 {
 		return nil
 	}
-	r := &Recall{memory: s.slabs.memory, block: s.slabs.block, values: s.loaded}
 	r.copy = func(dst, value []byte) { copy(dst, value) }
-	if s.loadedFrom != nil {
-		r.copy = s.loadedFrom.CopyUnmapped
+	if file, ok := r.reader.(*backend.Snapshot); ok {
+		r.copy = file.CopyUnmapped
 	}
-	s.loaded, s.loadedFrom = nil, nil
 	return r
 }
 
 // Next copies up to valuesMax more values. It returns a slab once it is full, and the last one when done.
 func (r *Recall) Next(valuesMax int) (full *Recalled, done bool) {
-	for len(r.values) > 0 {
-		page := r.values[0]
-		if len(page) == 0 {
-			r.values[0], r.values = nil, r.values[1:]
-			continue
-		}
+	for ; len(r.records) > 0; r.records = r.records[1:] {
 		if valuesMax == 0 {
 			return nil, false
 		}
 		valuesMax--
-		if !r.room(len(page[0]) + slabHeadBytes) {
+		r.key = r.records[0].append(r.key[:0])
+		value := r.reader.Get(backend.Key, r.key)
+		if value == nil {
+			panic(backend.Report(r.reader, recordError(r.records[0], "is missing")))
+		}
+		if !r.room(len(value) + slabHeadBytes) {
 			full, r.filling = r.filling, nil
 			return full, false
 		}
 		mem := r.filling.block.mem
-		r.copy(mem[reserveRecord(mem, &r.filling.stat, len(page[0])):], page[0])
-		r.values[0] = page[1:]
+		r.copy(mem[reserveRecord(mem, &r.filling.stat, len(value)):], value)
 	}
 	full, r.filling = r.filling, nil
 	return full, true

@@ -28,8 +28,8 @@ type Store struct {
 	published *btree.BTreeG[item] // the tree of the last view; nil once it was reclaimed
 
 	slabs      slabs
-	loaded     [][][]byte        // what Recall takes
-	loadedFrom *backend.Snapshot // that loaded lies in; nil for another kind of reader
+	loaded     []revision     // the records that Recall caches, in key order
+	loadedFrom backend.Reader // that holds them
 	arena      arena
 	events     []wire.Event
 	changes    uint32 // of the running transaction

@@ -116,18 +116,6 @@ func (s *sequence) reached(rev int64) error {
 	return nil
 }
 
-func checkSequence(chunks []*loadChunk, compactRev int64) error {
-	order := sequenceAfter(compactRev)
-	for _, chunk := range chunks {
-		for i := range chunk.recs {
-			if err := order.add(chunk.recs[i].revision, chunk.recs[i].value); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // abort reports a non-nil err as damage and panics with it. backend.Catch turns the panic into the error of a read.
 // In apply it ends the stage, so that a local fault never becomes the result of an entry.
 func (st *state) abort(err error) {

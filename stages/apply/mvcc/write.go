@@ -136,14 +136,16 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 }
 
 // prev returns the record that the change of ev replaces, and puts a copy of it into ev if that is wanted: slabs do
-// not outlive the views, events do. A record that is not in memory is read only when the caller needs it.
+// not outlive the views, events do. A record that is not cached is read only if the caller or a watcher needs it.
+// Without it, every change of an uncached key would make the watcher fall behind and scan the history.
 func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) []byte {
+	// prev_kv is the state at revision - 1, not what the same transaction wrote just before.
+	watched := old.main != ev.Rev && !s.bulk && s.prevWanted()
 	b := s.cached(old)
-	if b == nil && needed {
+	if b == nil && (needed || watched) {
 		b, _ = s.fetch(key, old.record(), old)
 	}
-	// prev_kv is the state at revision - 1, not what the same transaction wrote just before.
-	if b == nil || old.main == ev.Rev || s.bulk || !s.prevWanted() {
+	if !watched {
 		ev.PrevUnknown = true
 		return b
 	}
