@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"sluice/server/config"
-	"sluice/stages/apply/mvcc"
 	"sluice/tracing"
 )
 
@@ -20,7 +19,7 @@ func TestLocalAddressSkipsLoopback(t *testing.T) {
 
 func TestDaemonAndLibraryDefaultsAgree(t *testing.T) {
 	got := memberConfig(config.Default(), nil, nil)
-	if got.ValueCacheBytes != mvcc.DefaultValueCacheBytes || got.TrailBytes != tracing.TrailBytes {
+	if got.ValueCacheBytes != 32<<20 || got.TrailBytes != tracing.TrailBytes {
 		t.Errorf("value cache has %d bytes, trace rings have %d", got.ValueCacheBytes, got.TrailBytes)
 	}
 }

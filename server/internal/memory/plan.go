@@ -29,7 +29,7 @@ var owners = []struct {
 	divisor       int64
 	copies        int64 // how many there are of this size
 }{
-	{ValueCache, "value-cache-bytes", 4, 1},
+	{ValueCache, cacheSetting, 4, 1},
 	{ReadBudget, "read-budget-bytes", 8, 1},
 	{WatchWindow, "watch-window-bytes", 32, 1},
 	{RaftLog, "raft-log-bytes", 32, 1},
@@ -47,6 +47,10 @@ const (
 	// reserveBytes and one reserveDivisor-th of the limit are left for the program's code, the kernel, the page cache,
 	// and replaced cache blocks that wait for a collection.
 	reserveBytes, reserveDivisor = 16 << 20, 8
+	// cacheBytesMax is the largest value cache that a limit gives. Without a limit the cache is small, because a member
+	// must then fit wherever etcd does.
+	cacheBytesMax = 1 << 30
+	cacheSetting  = "value-cache-bytes"
 	// granule is the unit of derived sizes, which keeps them readable.
 	granule = 256 << 10
 	// waitingSetting limits the writes that wait for admission.
@@ -75,7 +79,7 @@ type Plan struct {
 }
 
 // Split divides a limit. given holds the settings that the operator has set, which are kept even if they do not fit.
-// No size is raised above its default.
+// Only the value cache is raised above its default.
 func Split(limit Limit, given map[string]int64) Plan {
 	p := Plan{Limit: limit, Derived: map[string]int64{}, Ceilings: map[string]int64{}}
 	available, total := usable(limit.Bytes), int64(0)
@@ -126,7 +130,9 @@ func (p *Plan) settle(setting string, fair int64, given map[string]int64) int64 
 	if n, ok := given[setting]; ok {
 		return max(n, 0)
 	}
-	if usual := settings.MustLookup(setting).DefaultNumber(); usual != 0 && usual <= fair { // 0 is unlimited
+	if setting == cacheSetting && p.Limit.Bytes > 0 {
+		fair = min(fair, cacheBytesMax)
+	} else if usual := settings.MustLookup(setting).DefaultNumber(); usual != 0 && usual <= fair { // 0 is unlimited
 		return usual
 	}
 	p.Derived[setting] = fair
