@@ -62,6 +62,8 @@ type conn struct {
 	empties  int    // frames in a row that carried nothing
 
 	lastRead atomic.Int64 // nanoseconds since opened: the reader sets it, the keepalive timer looks at it
+	// incomplete is the bytes that count towards Config.Incomplete: the reader adds, whoever ends a message subtracts.
+	incomplete atomic.Int64
 
 	mu       sync.Mutex // guards all below: the reader, handlers, the writer, timers
 	streams  map[uint32]*stream

@@ -168,6 +168,11 @@ func (s *stream) begin() {
 		s.complete()
 		return
 	}
+	if !s.reserveBody() {
+		s.skip = true
+		s.deliver(message{err: s.c.srv.cfg.Incomplete.Refuse()})
+		return
+	}
 	s.body = s.c.srv.cfg.Buffers.Get(min(s.want, bodyBytesFirst))
 	*s.body = (*s.body)[:0]
 }
@@ -190,6 +195,7 @@ func (s *stream) complete() {
 	if s.method.unary == nil && s.queuePacked() {
 		return
 	}
+	s.releaseBody()
 	m := message{compressed: s.prefix[0]}
 	if s.body != nil {
 		m.buf = mem.NewBuffer(s.body, s.c.srv.cfg.Buffers)
@@ -307,6 +313,7 @@ func (s *stream) giveBack() {
 // freeBody drops a message that is not whole.
 func (s *stream) freeBody() {
 	if s.body != nil {
+		s.releaseBody()
 		s.c.srv.cfg.Buffers.Put(s.body)
 		s.body = nil
 	}

@@ -29,6 +29,7 @@ type Config struct {
 	Handshake       time.Duration // a client must have said what it is by then; 0: it may take for ever
 	WorkersIdle     int           // goroutines that are kept for the next unary calls
 	KeepAlive       KeepAlive
+	Incomplete      RequestLimit
 
 	// Settled names the unary methods ("/service/method") whose handlers keep nothing of their context once they
 	// have returned, nor of what they got from it, such as its Done channel: the next call gets the same one.

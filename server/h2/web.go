@@ -181,6 +181,8 @@ type webWriter struct {
 	code   int  // 0 until the handler has said it
 	sent   bool // the headers are
 	buf    []byte
+
+	deadline *time.Timer // see SetWriteDeadline
 }
 
 var (

@@ -17,6 +17,8 @@ const (
 	// copyBytesMax is the size up to which a message is copied behind its frame's header. Above it is written from
 	// where it stands.
 	copyBytesMax = 8 << 10
+	// unpooledBytesMax is the size up to which a queued message is copied out of its much larger pooled buffer.
+	unpooledBytesMax = 1 << 10
 	// batchFrames and batchBytesMax bound the data frames of one write.
 	batchFrames   = 32
 	batchBytesMax = 256 << 10
@@ -322,7 +324,14 @@ func (c *conn) fits(s *stream, md metadata.MD) bool {
 func (c *conn) sendMessage(s *stream, bufs mem.BufferSlice, n int, compressed byte) {
 	if whole := n + prefixBytes; !c.copies(s, whole) {
 		prefix := messagePrefix(n, compressed)
-		s.queue = append(append(s.queue, mem.SliceBuffer(prefix[:])), bufs...)
+		if n <= unpooledBytesMax {
+			exact := make(mem.SliceBuffer, whole)
+			bufs.CopyTo(exact[copy(exact, prefix[:]):])
+			bufs.Free()
+			s.queue = append(s.queue, exact)
+		} else {
+			s.queue = append(append(s.queue, mem.SliceBuffer(prefix[:])), bufs...)
+		}
 		s.queued += whole
 		c.enqueue(s)
 		return

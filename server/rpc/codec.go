@@ -47,6 +47,10 @@ func (c *codec) Marshal(v any) (mem.BufferSlice, error) {
 	case proto.Message:
 		size := proto.Size(m)
 		c.sent.Add(float64(size))
+		if mem.IsBelowBufferPoolingThreshold(size) { // a stream may queue thousands, each retaining its buffer
+			b, err := proto.MarshalOptions{UseCachedSize: true}.Marshal(m)
+			return mem.BufferSlice{mem.SliceBuffer(b)}, err
+		}
 		buf := c.pool.Get(size)
 		b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend((*buf)[:0], m)
 		if err != nil {

@@ -46,6 +46,7 @@ type Config struct {
 	GuardMemberAdd   bool          // --guard-member-add
 	ReadBudgetBytes  int64         // --read-budget-bytes
 	ResponseBytesMax int64         // of a read, from the memory limit; 0: what gRPC can send
+	IncomingBytesMax int64         // of a connection's incomplete requests, from the memory limit; 0: no limit
 	ReadStall        time.Duration // a counted answer without progress for so long is given up
 	StreamWorkers    int           // --grpc-stream-workers: goroutines kept for calls; negative: none
 	Transport        Transport     // --transport
@@ -63,6 +64,8 @@ type Config struct {
 	HealthNeedsLeader bool
 	// LearnerServesReads is --learner-serves-reads: as a learner this member is a read-only replica.
 	LearnerServesReads bool
+	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
+	RecheckWatches bool
 
 	Metrics *tracing.Metrics
 	Tracer  *tracing.Tracer // is told of every unary call and of slow renewals; nil: there are no trips

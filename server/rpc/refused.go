@@ -84,6 +84,13 @@ func (s *Server) exceedsMemory() error {
 	return s.explained(client, mvcc.ErrAnswerTooLarge)
 }
 
+// tooManyIncoming is the error of a request that exceeds IncomingBytesMax.
+func (s *Server) tooManyIncoming() error {
+	return s.status(&propose.Refused{
+		Gate: propose.GateWaitingBytes, Limit: s.cfg.IncomingBytesMax, Reason: propose.ErrTooManyRequests,
+	})
+}
+
 // appliedWithoutResponse is the error of a write that took effect but whose response is too large to send.
 func (s *Server) appliedWithoutResponse(revision int64) error {
 	client := status.Errorf(codes.ResourceExhausted,

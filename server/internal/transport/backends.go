@@ -70,6 +70,7 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 			HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: int(streams)},
 		}
 		ServeHTTP2(b.https)
+		b.https.IdleTimeout = httpIdleTimeout // only now, or HTTP/2 would inherit it
 	}
 	s.mu.Lock()
 	shutDown := s.shutDown
@@ -147,8 +148,8 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 	}
 	g := h2.New(h2.Config{
 		Codec: s.cfg.Codec, Unary: s.cfg.Unary, Stream: s.cfg.Stream, Buffers: s.cfg.Buffers,
-		MessageBytesMax: s.cfg.MessageBytesMax,
-		StreamsMax:      streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
+		MessageBytesMax: s.cfg.MessageBytesMax, Incomplete: s.cfg.Incomplete,
+		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests,
 	})
 	s.cfg.Register(g)

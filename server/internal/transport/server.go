@@ -45,6 +45,8 @@ type Config struct {
 	// KeepAliveInterval and KeepAliveTimeout control server pings. If either is 0, gRPC's defaults apply.
 	KeepAliveInterval, KeepAliveTimeout time.Duration
 
+	Incomplete h2.RequestLimit // of the native transport
+
 	Buffers mem.BufferPool
 	Tracker *clientconn.Tracker
 	Logger  *zap.Logger

@@ -1,0 +1,178 @@
+package h2_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/server/h2"
+)
+
+func TestIncompleteRequestsOfAConnectionAreLimited(t *testing.T) {
+	const size = 20_000
+	s := native(t, func(c *h2.Config) {
+		c.Incomplete = h2.RequestLimit{
+			BytesMax: 2 * size, Refuse: func() error { return status.Error(codes.ResourceExhausted, "full") },
+		}
+	})
+	request := func(size int) []byte { // a length of three bytes follows the tag
+		m, err := proto.Marshal(&bytesValue{Value: make([]byte, size-4)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return envelope(0, m)
+	}
+	begin := func(r *raw, id uint32, m []byte) {
+		r.open(id, "Echo", false)
+		r.send(id, m[:5])
+	}
+	expect := func(r *raw, id uint32, rest []byte, want string) {
+		t.Helper()
+		r.send(id, rest)
+		r.must(r.WriteData(id, true, nil))
+		if got := r.outcome(id); got != want {
+			t.Errorf("call %d: %s, want %s", id, got, want)
+		}
+	}
+	connect := func() *raw {
+		r := s.connect(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
+		r.must(r.WriteWindowUpdate(0, 1<<20))
+		return r
+	}
+	r, other, m, oversized := connect(), connect(), request(size), request(3*size)
+	for id := uint32(1); id <= 5; id += 2 {
+		begin(r, id, m)
+	}
+	expect(r, 5, nil, "status 8")
+	begin(r, 7, hello())
+	expect(r, 7, hello()[5:], "status 0")
+	begin(other, 1, m)
+	expect(other, 1, m[5:], "status 0")
+
+	// Both a completed and a cancelled request make room.
+	expect(r, 1, m[5:], "status 0")
+	r.must(r.WriteRSTStream(3, http2.ErrCodeCancel))
+	begin(r, 9, oversized)
+	expect(r, 9, oversized[5:], "status 0")
+}
+
+func TestHeaderListLimit(t *testing.T) {
+	r := native(t).connect(t)
+	for i, c := range []struct {
+		padding int
+		want    string
+	}{{1<<20 - 400, "status 0"}, {1<<20 - 100, "RST FRAME_SIZE_ERROR"}, {0, "status 0"}} {
+		id, block := uint32(2*i+1), r.fields("Echo", "padding", strings.Repeat("p", c.padding))
+		r.must(r.WriteHeaders(http2.HeadersFrameParam{StreamID: id, BlockFragment: block[:1]}))
+		for block = block[1:]; len(block) > 0; {
+			n := min(len(block), 16<<10)
+			r.must(r.WriteContinuation(id, n == len(block), block[:n]))
+			block = block[n:]
+		}
+		r.must(r.WriteData(id, true, hello()))
+		if got := r.outcome(id); got != c.want {
+			t.Errorf("a header of %d bytes: %s, want %s", c.padding, got, c.want)
+		}
+	}
+}
+
+// The stream's window is closed, so its responses wait in the server.
+func TestQueuedResponsesKeepNoPooledBuffers(t *testing.T) {
+	const responses = 200
+	pool, sent := &countingPool{}, make(chan error, 1)
+	s := native(t, func(c *h2.Config) {
+		c.Codec = pooledCodec{c.Codec, pool}
+		c.Stream = func(_ any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, _ grpc.StreamHandler) (err error) {
+			for i := 0; i < responses && err == nil; i++ {
+				err = ss.SendMsg([]byte{byte(i)})
+			}
+			sent <- err
+			return err
+		}
+	})
+	r := s.connect(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 0})
+	r.open(1, "Chat", false)
+	r.must(<-sent)
+	if n := pool.out.Load(); n != 0 {
+		t.Errorf("%d responses of one byte retain %d pooled buffers", responses, n)
+	}
+	var want, got []byte
+	for i := range responses {
+		want = append(want, envelope(0, []byte{byte(i)})...)
+	}
+	r.must(r.WriteWindowUpdate(1, 1<<20))
+	for len(got) < len(want) {
+		switch f := r.next().(type) {
+		case nil:
+			t.Fatalf("closed after %d bytes", len(got))
+		case *http2.DataFrame:
+			got = append(got, f.Data()...)
+		}
+	}
+	if !bytes.Equal(got, want) {
+		t.Errorf("got %x, want %x", got, want)
+	}
+}
+
+// countingPool counts the buffers that were not returned.
+type countingPool struct{ out atomic.Int64 }
+
+func (p *countingPool) Get(n int) *[]byte {
+	p.out.Add(1)
+	return new(make([]byte, n, 4<<10))
+}
+
+func (p *countingPool) Put(*[]byte) { p.out.Add(-1) }
+
+// pooledCodec sends byte slices in pooled buffers.
+type pooledCodec struct {
+	encoding.CodecV2
+	pool mem.BufferPool
+}
+
+func (c pooledCodec) Marshal(v any) (mem.BufferSlice, error) {
+	buf := c.pool.Get(len(v.([]byte)))
+	copy(*buf, v.([]byte))
+	return mem.BufferSlice{mem.NewBuffer(buf, c.pool)}, nil
+}
+
+func TestWebWriteDeadline(t *testing.T) {
+	failed := make(chan error, 1)
+	s := nativeWeb(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		rc := http.NewResponseController(w)
+		err := errors.Join(rc.SetWriteDeadline(time.Now().Add(time.Hour)), rc.Flush())
+		if r.URL.Path == "/expired" {
+			err = errors.Join(err, rc.SetWriteDeadline(time.Now()))
+			for err == nil {
+				_, err = w.Write(make([]byte, 64<<10))
+			}
+		}
+		failed <- errors.Join(err, rc.SetWriteDeadline(time.Time{}))
+	}))
+	for path, fails := range map[string]bool{"/early": false, "/expired": true} {
+		resp, err := webClient(t, s.address).Get("http://host" + path)
+		if got := <-failed; (got != nil) != fails || errors.Is(got, http.ErrNotSupported) {
+			t.Errorf("%s: the handler got %v", path, got)
+		}
+		if err == nil {
+			_, err = io.Copy(io.Discard, resp.Body)
+			_ = resp.Body.Close()
+		}
+		if (err != nil) != fails {
+			t.Errorf("%s: the client got %v", path, err)
+		}
+	}
+}
