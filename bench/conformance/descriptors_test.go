@@ -53,6 +53,10 @@ func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
 		_ = c.Close()
 	}
 	put(1, func() {})
+	series, err := d.Scrape(ctx)
+	if err != nil || series[`sluice_connections_delayed_total{listener="client"}`] == 0 {
+		t.Errorf("no delayed connection was counted: %v", err)
+	}
 }
 
 func idleConnections(t *testing.T, address string, n int) (conns []net.Conn) {

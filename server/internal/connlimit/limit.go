@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -17,16 +18,21 @@ const warningInterval = time.Minute
 // Limit bounds the open connections of a group of listeners. Unlike netutil.LimitListener it can be shared, and its
 // connections keep the methods that vectored writes and half-closing need.
 type Limit struct {
+	kind  string
+	max   int64
 	slots *semaphore.Weighted
 	log   *zap.Logger
+
+	open, delayed atomic.Int64 // written by Accept and Close, read by Collect
 }
 
-// New returns a limit of n connections. kind names the listeners in the log.
+// New returns a limit of n connections. kind names the listeners in the log and in metrics.
 func New(kind string, n int64, log *zap.Logger) *Limit {
 	log = log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
 		return zapcore.NewSamplerWithOptions(c, warningInterval, 1, 0)
 	}))
-	return &Limit{slots: semaphore.NewWeighted(n), log: log.With(zap.String("listener", kind), zap.Int64("limit", n))}
+	log = log.With(zap.String("listener", kind), zap.Int64("limit", n))
+	return &Limit{kind: kind, max: n, slots: semaphore.NewWeighted(n), log: log}
 }
 
 // Wrap returns a listener whose Accept waits while the limit is reached. It holds one connection while it waits.
@@ -50,13 +56,18 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 	slots := l.limit.slots
 	if !slots.TryAcquire(1) {
+		l.limit.delayed.Add(1)
 		l.limit.log.Warn("connection limit reached; new connections wait; raise the open file limit (ulimit -n)")
 		if slots.Acquire(l.closed, 1) != nil {
 			_ = c.Close()
 			return nil, net.ErrClosed
 		}
 	}
-	release := sync.OnceFunc(func() { slots.Release(1) })
+	l.limit.open.Add(1)
+	release := sync.OnceFunc(func() {
+		l.limit.open.Add(-1)
+		slots.Release(1)
+	})
 	if tcp, ok := c.(*net.TCPConn); ok {
 		return &tcpConn{tcp, release}, nil
 	}

@@ -2,10 +2,13 @@ package connlimit
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"path/filepath"
+	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 )
@@ -48,16 +51,37 @@ func TestListenersShareALimit(t *testing.T) {
 	case err := <-second:
 		t.Fatalf("Accept above the limit returned %v", err)
 	}
+	metrics := prometheus.NewPedanticRegistry()
+	metrics.MustRegister(Limits{limit, New("peer", 2, log), New("metrics", 3, log)})
+	wantClientMetrics(t, metrics, map[string]float64{"open": 1, "limit": 1, "delayed_total": 1})
 	_, _ = first.Close(), first.Close() // the second Close must not free another slot
 	if err := <-second; err != nil {
 		t.Fatal(err)
 	}
+	wantClientMetrics(t, metrics, map[string]float64{"open": 1, "limit": 1, "delayed_total": 1})
 
 	l := listenAndDial("tcp", "127.0.0.1:0")
 	third := accept(l)
 	_ = l.Close()
 	if err := <-third; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Accept on a closed listener returned %v", err)
+	}
+}
+
+func wantClientMetrics(t *testing.T, metrics prometheus.Gatherer, want map[string]float64) {
+	t.Helper()
+	families, err := metrics.Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]float64{}
+	for _, f := range families {
+		client := f.Metric[0] // sorted by label
+		name := strings.TrimPrefix(f.GetName(), "sluice_connections_")
+		got[name] = client.GetGauge().GetValue() + client.GetCounter().GetValue()
+	}
+	if !maps.Equal(got, want) {
+		t.Errorf("metrics are %v, want %v", got, want)
 	}
 }
 
