@@ -1,0 +1,63 @@
+package web
+
+import (
+	"bufio"
+	"net"
+	"net/http"
+	"time"
+)
+
+// A JSON response is outside the read budget, so a client that stops reading would retain it until it disconnects.
+
+const (
+	// responseStall is how long a client may take to read one piece of a response. It is shorter than the gRPC server's
+	// timeout, which would close the one connection that all JSON requests share.
+	responseStall      = 30 * time.Second
+	responsePieceBytes = 64 << 10
+)
+
+type writeDeadliner interface{ SetWriteDeadline(time.Time) error }
+
+// beforeStall runs write under a deadline. Errors in setting it are ignored, because a closed connection fails in write.
+func beforeStall(conn writeDeadliner, write func()) {
+	_ = conn.SetWriteDeadline(time.Now().Add(responseStall))
+	write()
+	_ = conn.SetWriteDeadline(time.Time{})
+}
+
+// writePieces gives each piece of p its own deadline, so that a slow client can read a response of any size.
+func writePieces(conn writeDeadliner, write func([]byte) (int, error), p []byte) (n int, err error) {
+	for n < len(p) && err == nil {
+		var written int
+		beforeStall(conn, func() { written, err = write(p[n:min(len(p), n+responsePieceBytes)]) })
+		n += written
+	}
+	return n, err
+}
+
+// stallWriter fails a write that the client does not read.
+type stallWriter struct{ http.ResponseWriter }
+
+func (w stallWriter) Write(p []byte) (int, error) {
+	return writePieces(http.NewResponseController(w.ResponseWriter), w.ResponseWriter.Write, p)
+}
+
+// FlushError supports http.ResponseController.
+func (w stallWriter) FlushError() (err error) {
+	rc := http.NewResponseController(w.ResponseWriter)
+	beforeStall(rc, func() { err = rc.Flush() })
+	return err
+}
+
+// Hijack applies the same deadlines to a websocket.
+func (w stallWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	conn, buffers, err := http.NewResponseController(w.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	return stallConn{conn}, buffers, nil
+}
+
+type stallConn struct{ net.Conn }
+
+func (c stallConn) Write(p []byte) (int, error) { return writePieces(c.Conn, c.Conn.Write, p) }
