@@ -75,6 +75,12 @@ func (s Settings) withDefaults() Settings {
 	return s
 }
 
+// inflightBytes limits the unacknowledged appends to one follower. It assumes that the follower has this member's
+// AppendBytesMax: what exceeds that would be dropped, and sent again only after a heartbeat.
+func (s Settings) inflightBytes() uint64 {
+	return uint64(max(min(s.AppendBytesMax, inflightBytesMax), messageBytesMax))
+}
+
 // Metrics of the stage; missing ones are discarded.
 type Metrics struct {
 	HasLeader     tracing.Gauge   // etcd_server_has_leader

@@ -136,7 +136,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c.node, err = raft.NewRawNode(&raft.Config{
 		ID: set.ID, ElectionTick: set.ElectionTicks, HeartbeatTick: heartbeatTicks, Storage: lg,
 		AsyncStorageWrites: true, CheckQuorum: true, PreVote: set.PreVote,
-		MaxSizePerMsg: messageBytesMax, MaxInflightMsgs: inflightMessages, MaxInflightBytes: inflightBytesMax,
+		MaxSizePerMsg: messageBytesMax, MaxInflightMsgs: inflightMessages, MaxInflightBytes: set.inflightBytes(),
 		MaxCommittedSizePerReady: applyingBytesMax, MaxUncommittedEntriesSize: set.UncommittedBytesMax,
 		Logger: l,
 	})
