@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
+	"sluice/bench/internal/probe"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
 )
@@ -65,7 +66,7 @@ func Check(ctx context.Context, h host.Host, args []string) error {
 	if err != nil {
 		return err
 	}
-	tools, err := findEtcd(h)
+	tools, err := probe.Etcd(h)
 	if err != nil {
 		return err
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/internal/host"
+	"sluice/bench/internal/probe"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
@@ -102,7 +103,7 @@ func runCompare(ctx context.Context, o compareOptions) (err error) {
 // findPrograms finds or builds the two servers.
 func (c *comparison) findPrograms(dir string) (err error) {
 	if !c.alone {
-		tools, err := findEtcd(c.Host)
+		tools, err := probe.Etcd(c.Host)
 		if err != nil {
 			return err
 		}
@@ -115,17 +116,6 @@ func (c *comparison) findPrograms(dir string) (err error) {
 		err = errors.New("--floor needs Sluice's source and Go: use 'go run ./bench compare --floor' in a checkout")
 	}
 	return err
-}
-
-// findEtcd returns etcd's programs, and builds them on first use.
-func findEtcd(h host.Host) (process.Tools, error) {
-	tools, err := process.Oracle()
-	if errors.Is(err, process.ErrNoSource) {
-		err = fmt.Errorf("this command builds etcd, which needs Sluice's source and Go\n"+
-			"Use 'go run ./bench' in a checkout, or set SLUICE_ETCD to a directory that contains etcd, etcdctl and "+
-			"etcdutl. To measure an etcd cluster that is already running, use '%s --endpoints URLS'", h.Bench)
-	}
-	return tools, err
 }
 
 // profileSelf begins a CPU profile of this process, none for an empty file name. The returned function ends it.

@@ -1,0 +1,98 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/internal/host"
+	"sluice/bench/internal/members"
+	"sluice/bench/process"
+)
+
+// Server is a program to measure.
+type Server struct {
+	Name, Program string
+	Flags         []string
+}
+
+// Servers returns Sluice with the given flags and then, unless alone is set, etcd.
+func Servers(h host.Host, sluiceFlags []string, alone bool) ([]Server, error) {
+	sluice, err := h.Program()
+	servers := []Server{{Name: "Sluice", Program: sluice, Flags: sluiceFlags}}
+	if err != nil || alone {
+		return servers, err
+	}
+	tools, err := Etcd(h)
+	return append(servers, Server{Name: "etcd", Program: tools.Etcd}), err
+}
+
+// Etcd returns etcd's programs, and builds them on first use.
+func Etcd(h host.Host) (process.Tools, error) {
+	tools, err := process.Oracle()
+	if errors.Is(err, process.ErrNoSource) {
+		err = fmt.Errorf("this command builds etcd, which needs Sluice's source and Go\n"+
+			"Use 'go run ./bench' in a checkout, or set SLUICE_ETCD to a directory that contains etcd, etcdctl and "+
+			"etcdutl. To measure an etcd cluster that is already running, use '%s --endpoints URLS'", h.Bench)
+	}
+	return tools, err
+}
+
+// Address returns the host and port of a member that serves plain HTTP.
+func Address(d *process.Daemon) string { return strings.TrimPrefix(d.Client, "http://") }
+
+// AwaitRevision returns once the member serves a read at or after revision. Only ctx limits the wait.
+func AwaitRevision(ctx context.Context, d *process.Daemon, revision int64, opts ...clientv3.OpOption) error {
+	for {
+		current, err := readRevision(ctx, d, opts)
+		if err == nil && current >= revision {
+			return nil
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-d.Exited():
+			return members.ExitError(d)
+		case <-ctx.Done():
+			return errors.Join(ctx.Err(), err)
+		}
+	}
+}
+
+// readRevision uses a new client each time, because a client that has failed to connect backs off for seconds.
+func readRevision(ctx context.Context, d *process.Daemon, opts []clientv3.OpOption) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", Address(d))
+	if err != nil {
+		return 0, err
+	}
+	_ = conn.Close() // it only shows that the member listens
+	c, err := d.Connect()
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = c.Close() }() // the call has returned
+	resp, err := c.Get(ctx, "ready", opts...)
+	if err != nil {
+		return 0, err
+	}
+	return resp.Header.Revision, nil
+}
+
+// Explain returns the cause of a member's exit in place of err, which is then only a symptom.
+func Explain(d *process.Daemon, err error) error {
+	if err == nil {
+		return nil
+	}
+	select {
+	case <-d.Exited():
+		return members.ExitError(d)
+	case <-time.After(100 * time.Millisecond): // connections break just before the process ends
+		return err
+	}
+}

@@ -1,0 +1,235 @@
+package scale
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/internal/probe"
+	"sluice/bench/internal/term"
+	"sluice/bench/process"
+)
+
+const (
+	rowFormat = "%-6s  %-10s  %8s  %7s  %8s  %9s  %s"
+	// idleMax is how long a restarted member is observed at rest. Sluice refills its value cache meanwhile.
+	idleMax       = 20 * time.Second
+	writeInterval = 10 * time.Millisecond
+)
+
+// trial takes one server through all steps.
+type trial struct {
+	store
+	server probe.Server
+	out    *term.Writer
+
+	cluster  *process.Cluster
+	member   *process.Daemon // the first one
+	fillTime time.Duration
+}
+
+func (t *trial) run(ctx context.Context, parent string) (err error) {
+	dir := filepath.Join(parent, t.server.Name)
+	quota := fmt.Sprint("--quota-backend-bytes=", max(2*t.databaseBytes(), 2<<30))
+	flags := append([]string{quota}, t.server.Flags...)
+	if t.cluster, err = process.NewCluster([]string{t.server.Program}, dir, false, flags...); err != nil {
+		return err
+	}
+	t.member = t.cluster.Members[0]
+	defer func() {
+		for _, d := range t.cluster.Members {
+			d.Kill()
+			d.RemoveSocket()
+		}
+		err = errors.Join(err, os.RemoveAll(dir))
+	}()
+	for _, step := range []struct {
+		name string
+		run  func(context.Context) error
+	}{{"fill", t.fillMember}, {"restart", t.restart}, {"defragment", t.defragment}, {"join", t.join}} {
+		ctx, cancel := context.WithTimeout(ctx, t.stepMax())
+		err := probe.Explain(t.member, step.run(ctx))
+		cancel()
+		if err != nil {
+			return fmt.Errorf("%s: %w", step.name, err)
+		}
+	}
+	return nil
+}
+
+// stepMax is the time limit of the next step.
+func (t *trial) stepMax() time.Duration {
+	if t.fillTime == 0 {
+		return time.Minute + time.Duration(t.keys+t.leases)*2*time.Millisecond
+	}
+	return time.Minute + 2*t.fillTime
+}
+
+func (t *trial) report(step string, u probe.Usage, note string) {
+	t.out.Linef(rowFormat, t.server.Name, step, fmt.Sprintf("%.2f", u.Wall.Seconds()),
+		fmt.Sprintf("%.2f", u.CPU.Seconds()), fmt.Sprint(u.Resident>>20), fmt.Sprint(u.Anonymous>>20), note)
+}
+
+func (t *trial) fillMember(ctx context.Context) error {
+	if err := t.member.Spawn(); err != nil {
+		return err
+	}
+	if err := probe.AwaitRevision(ctx, t.member, 1); err != nil {
+		return err
+	}
+	u, err := probe.Measure(ctx, t.member, func(ctx context.Context) error {
+		return t.fill(ctx, probe.Address(t.member))
+	})
+	if err != nil {
+		return err
+	}
+	c, err := t.member.Connect()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // all calls have returned
+	status, err := c.Status(ctx, t.member.Client)
+	if err != nil {
+		return err
+	}
+	t.fillTime = u.Wall
+	t.report("fill", u, fmt.Sprintf("database %.2f GB", float64(status.DbSize)/1e9))
+	return nil
+}
+
+func (t *trial) restart(ctx context.Context) error {
+	if err := t.member.Stop(); err != nil {
+		return err
+	}
+	if err := t.member.Spawn(); err != nil {
+		return err
+	}
+	u, err := probe.Measure(ctx, t.member, func(ctx context.Context) error {
+		return probe.AwaitRevision(ctx, t.member, 1)
+	})
+	if err != nil {
+		return err
+	}
+	t.report("restart", u, "until the first linearizable read")
+	u, err = probe.Measure(ctx, t.member, func(ctx context.Context) error {
+		select {
+		case <-time.After(min(t.fillTime, idleMax)):
+		case <-ctx.Done():
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	t.report("idle", u, "after the restart")
+	_, err = t.verify(ctx, t.member)
+	return err
+}
+
+// verify checks that a member has every key, and returns its revision.
+func (t *trial) verify(ctx context.Context, d *process.Daemon) (int64, error) {
+	c, err := d.Connect()
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = c.Close() }() // the call has returned
+	resp, err := c.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly(), clientv3.WithSerializable())
+	if err != nil {
+		return 0, fmt.Errorf("count the keys of %s: %w", d.Name, err)
+	}
+	if resp.Count != int64(t.keys) {
+		return 0, fmt.Errorf("member %s has %d keys, want %d", d.Name, resp.Count, t.keys)
+	}
+	return resp.Header.Revision, nil
+}
+
+func (t *trial) defragment(ctx context.Context) error {
+	c, err := t.member.Connect()
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }() // all calls have returned
+	u, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) error {
+		_, err := c.Defragment(ctx, t.member.Client)
+		return err
+	})
+	if err == nil {
+		t.report("defragment", u, fmt.Sprintf("longest write pause %.3f s", pause.Seconds()))
+	}
+	return err
+}
+
+// measureWithWrites measures the first member during work, and also returns the longest pause of a light writer.
+func (t *trial) measureWithWrites(
+	ctx context.Context, work func(context.Context) error,
+) (probe.Usage, time.Duration, error) {
+	c, err := t.member.Connect()
+	if err != nil {
+		return probe.Usage{}, 0, err
+	}
+	defer func() { _ = c.Close() }() // the writer has returned
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	finished, pause := make(chan struct{}), make(chan time.Duration, 1)
+	go func() { pause <- longestPause(ctx, c, finished) }()
+	u, err := probe.Measure(ctx, t.member, work)
+	close(finished)
+	if err != nil {
+		cancel()
+	}
+	longest := <-pause
+	return u, longest, cmp.Or(err, ctx.Err())
+}
+
+// longestPause writes a key at intervals, until a write succeeds after finished is closed. It returns the longest
+// wait for a successful write. Writes that time out are part of that wait.
+func longestPause(ctx context.Context, c *clientv3.Client, finished <-chan struct{}) (longest time.Duration) {
+	for since := time.Now(); ctx.Err() == nil; {
+		if _, err := c.Put(ctx, "pause", ""); err == nil {
+			longest, since = max(longest, time.Since(since)), time.Now().Add(writeInterval)
+			select {
+			case <-finished:
+				return longest
+			default:
+			}
+		}
+		time.Sleep(writeInterval)
+	}
+	return longest
+}
+
+// join adds a learner, and measures from its start until it serves the first member's revision. The writes are
+// necessary: etcd does not become ready after a snapshot until another entry follows.
+func (t *trial) join(ctx context.Context) error {
+	revision, err := t.verify(ctx, t.member)
+	if err != nil {
+		return err
+	}
+	learner, err := t.cluster.Announce(ctx, t.server.Program, true)
+	if err != nil {
+		return err
+	}
+	if err := learner.Spawn(); err != nil {
+		return err
+	}
+	var received probe.Usage
+	sent, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) (err error) {
+		received, err = probe.Measure(ctx, learner, func(ctx context.Context) error {
+			return probe.AwaitRevision(ctx, learner, revision, clientv3.WithSerializable())
+		})
+		return probe.Explain(learner, err)
+	})
+	if err != nil {
+		return err
+	}
+	t.report("join", received, "the new member, until it has caught up")
+	t.report("join", sent, fmt.Sprintf("the leader; longest write pause %.3f s", pause.Seconds()))
+	_, err = t.verify(ctx, learner)
+	return err
+}
