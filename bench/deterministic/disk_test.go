@@ -74,7 +74,7 @@ func (d *disk) MkdirAll(name string, perm fs.FileMode) error {
 
 // SyncDir always goes to the fault disk: the parent of the log directory is real, but the name in it is simulated.
 func (d *disk) SyncDir(dir string) error {
-	return d.modify(func() error { return d.log.SyncDir(dir) })
+	return d.modify(func() error { return errors.Join(d.log.MkdirAll(dir, 0o700), d.log.SyncDir(dir)) })
 }
 
 type file struct {

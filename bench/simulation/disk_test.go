@@ -86,6 +86,9 @@ func (d *disk) List(dir string) ([]string, error)            { return d.of(dir).
 
 // SyncDir makes names durable on both: the folder of the log is a name in one that is real.
 func (d *disk) SyncDir(dir string) error {
+	if err := d.current().MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
 	if err := d.current().SyncDir(dir); err != nil {
 		return err
 	}

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
@@ -36,9 +35,9 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 	s.Snap = snap.Open(snap.Config{
 		Disk: c.WAL.Disk, Path: c.SnapDir, Log: c.Logger.Named("snap"),
 		UnsafeNoFsync: c.WAL.UnsafeNoFsync, Clock: c.WAL.Clock,
-		Check: checkDatabase,
+		Check: checkDatabase, CheckRoom: c.Backend.CheckRoom,
 	})
-	if _, err := s.Snap.CleanUp(); err != nil {
+	if _, err := s.Snap.RemoveTemporary(); err != nil {
 		return nil, err
 	}
 	if !wal.Exists(c.disk(), c.WAL.Dir) {
@@ -71,28 +70,6 @@ func (c *Config) disk() wal.FS {
 	return c.WAL.Disk
 }
 
-func (c *Config) makeDirs() error {
-	for _, dir := range []string{c.DataDir, c.MemberDir, c.SnapDir} {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
-			return fmt.Errorf("create data directory %s: %w", dir, err)
-		}
-		probe := filepath.Join(dir, ".probe")
-		if err := os.WriteFile(probe, nil, 0o600); err != nil {
-			return fmt.Errorf("cannot write to data directory: %w", err)
-		}
-		if err := os.Remove(probe); err != nil {
-			return fmt.Errorf("cannot write to data directory: %w", err)
-		}
-		if info, err := os.Stat(dir); err == nil && info.Mode().Perm() != 0o700 {
-			c.Logger.Warn("check file permission", zap.String("error", fmt.Sprintf(
-				"directory %q exists, but the permission is %q. The recommended permission is %q "+
-					"to prevent possible unprivileged access to the data",
-				dir, info.Mode(), os.ModeDir|0o700)))
-		}
-	}
-	return nil
-}
-
 // create creates the log of a new member.
 func (c *Config) create(ctx context.Context, s *Storage) error {
 	if ci, _ := s.Backend.ConsistentIndex(); ci > 0 {
@@ -101,6 +78,9 @@ func (c *Config) create(ctx context.Context, s *Storage) error {
 	}
 	f, err := c.discover(ctx)
 	if err != nil {
+		return err
+	}
+	if err := c.makeLogDir(); err != nil {
 		return err
 	}
 	w, err := wal.Create(c.WAL, wal.Metadata{NodeID: f.local, ClusterID: f.cluster})

@@ -14,6 +14,7 @@ import (
 
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/stages/persist/wal"
 	"sluice/tracing"
 )
 
@@ -32,6 +33,7 @@ func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err er
 		case "member":
 			kind = "member"
 		case admin.SocketName: // left by a crash
+		case "lost+found": // the directory is the root of a volume
 		case "proxy":
 			return false, fmt.Errorf("data directory %s belongs to an etcd v2 proxy, which is not supported", c.DataDir)
 		default:
@@ -48,8 +50,7 @@ func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err er
 	if walDir == "" {
 		walDir = filepath.Join(c.DataDir, "member", "wal")
 	}
-	segments, err := filepath.Glob(filepath.Join(walDir, "*.wal"))
-	return len(segments) > 0, err
+	return wal.Exists(wal.Disk{}, walDir), nil
 }
 
 // watchDescriptors counts the open file descriptors now and every ten minutes.

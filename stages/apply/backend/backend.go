@@ -32,6 +32,10 @@ type Config struct {
 	Metrics        Metrics
 	Meter          *tracing.Stage     // one stamp per commit
 	Requests       *courtesy.Requests // that commits and copies give way to; nil for none
+
+	// CheckRoom returns an error if the volume cannot take that many more bytes of a defragmentation's copy. nil means
+	// no limit.
+	CheckRoom func(bytes int64) error
 }
 
 // Metrics are the meters that the backend feeds.
@@ -96,6 +100,7 @@ type Backend struct {
 	changed                   chan struct{} // closed and replaced with every change of base or sealed
 	started                   bool
 
+	openBytes    atomic.Int64 // published by apply: the size of current after the last entry
 	pending      atomic.Bool  // published by apply: current has changes
 	due          atomic.Bool  // published by Run: they have waited for a batch interval
 	draining     atomic.Bool  // published by Run: a flush waits for read transactions to end
@@ -198,6 +203,7 @@ func (b *Backend) Seal(ctx context.Context, s Seal) error {
 	b.sealedCount++
 	b.mu.Unlock()
 	b.current, b.last = newBuffer(min(len(full.run), int(b.batchLimit.Load()))), s
+	b.openBytes.Store(0)
 	b.due.Store(false)
 	b.pending.Store(false)
 	err := b.seals.Sender(mailbox.Refuse).Send(ctx, full)
@@ -266,6 +272,7 @@ func (b *Backend) settle() {
 // that apply goes on and the next commit is larger, up to BufferBytesMax. Apply alone calls it.
 func (b *Backend) SealWanted() bool {
 	c := b.current
+	b.openBytes.Store(c.bytes)
 	wanted := b.demanded.Load() || c.ops > 0 && (b.due.Load() || int64(c.ops) >= b.batchLimit.Load())
 	return wanted && len(b.slots) < sealedMax || c.bytes >= b.cfg.BufferBytesMax
 }

@@ -117,6 +117,9 @@ func (b *Backend) SealedBytes() (n int64) {
 	return n
 }
 
+// UnflushedBytes returns the size of all changes that are not in the file yet. Any goroutine may call it.
+func (b *Backend) UnflushedBytes() int64 { return b.openBytes.Load() + b.SealedBytes() }
+
 // layer is an immutable prefix of a buffer. Any number of goroutines may read it.
 type layer struct {
 	run  []pair

@@ -85,6 +85,9 @@ func (b *Backend) defragment(ctx context.Context) error {
 		return err
 	}
 	total, inUse := b.Size()
+	if err := b.cfg.CheckRoom(inUse); err != nil {
+		return fmt.Errorf("defragment %s: %w", b.cfg.Path, err)
+	}
 	b.log.Info("defragmenting", sizeFields(b.cfg.Path, total, inUse)...)
 	f, err := openTemp(&b.cfg, total)
 	if err != nil {
@@ -115,9 +118,12 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 		if err != nil {
 			return err
 		}
-		err = c.replay(r.journal.set)
+		keys, size := max(copyKeysMax, 2*r.journal.ops), max(copyBytesMax, 2*r.journal.bytes)
+		_, inUse := b.Size()
+		if err = b.cfg.CheckRoom(r.journal.bytes + min(size, inUse)); err == nil {
+			err = c.replay(r.journal.set)
+		}
 		if err == nil {
-			keys, size := max(copyKeysMax, 2*r.journal.ops), max(copyBytesMax, 2*r.journal.bytes)
 			err = c.copy(r.base.wait(), keys, size)
 		}
 		r.base.release()

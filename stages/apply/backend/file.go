@@ -48,6 +48,9 @@ func openFile(cfg *Config, path string) (*file, error) {
 		f, err := openLocked(cfg, path, 0)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
+			if target, err := os.Readlink(path); err == nil {
+				return nil, fmt.Errorf("database %s is a link to %s, which does not exist", path, target)
+			}
 			if err := createFile(cfg, path); err != nil {
 				return nil, fmt.Errorf("create database %s: %w", path, err)
 			}
@@ -67,7 +70,7 @@ var (
 )
 
 // createFile makes an empty database in one step: one that exists is whole, whenever the process dies, and
-// of two starts at once only one makes it, since link does not replace.
+// of two starts at once only one makes it, see nameIfAbsent.
 func createFile(cfg *Config, path string) error {
 	temp, err := tempFile(path)
 	if err != nil {
@@ -81,7 +84,7 @@ func createFile(cfg *Config, path string) error {
 	if err := db.Close(); err != nil {
 		return err
 	}
-	err = os.Link(temp, path)
+	err = nameIfAbsent(temp, path, os.Link)
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, fs.ErrNotExist) {
 		return nil // another start was faster, and may have tidied our temporary file: open what it made
 	}
@@ -306,12 +309,15 @@ func syncDir(dir string) error {
 // removeTemps deletes what interrupted defragmentations left beside path. Its lock must be held: the owner
 // of a temporary file holds it.
 func removeTemps(path string) error {
-	names, err := filepath.Glob(filepath.Join(filepath.Dir(path), tempPattern))
+	entries, err := os.ReadDir(filepath.Dir(path))
 	if err != nil {
 		return err
 	}
-	for _, name := range names {
-		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for _, e := range entries {
+		if !tempName.MatchString(e.Name()) {
+			continue
+		}
+		if err := removeTemp(filepath.Join(filepath.Dir(path), e.Name())); err != nil {
 			return fmt.Errorf("remove temporary file: %w", err)
 		}
 	}

@@ -21,6 +21,7 @@ func (b *Backend) Install(ctx context.Context, path string, index uint64) error 
 		return err
 	}
 	b.current = newBuffer(0)
+	b.openBytes.Store(0)
 	b.pending.Store(false)
 	done := make(chan error, 1)
 	if err := b.ask(ctx, install{path, index, done}, done); err != nil {

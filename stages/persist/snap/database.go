@@ -71,7 +71,7 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	w := bufio.NewWriterSize(io.NewOffsetWriter(f, 0), copyBytes)
+	w := bufio.NewWriterSize(checkedWriter{io.NewOffsetWriter(f, 0), d.room}, copyBytes)
 	// ReadFrom ends at io.EOF alone: a body that was cut off gives io.ErrUnexpectedEOF, and is no whole database.
 	if bytes, err = w.ReadFrom(r); err == nil {
 		err = w.Flush()

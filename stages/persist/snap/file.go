@@ -50,6 +50,7 @@ type Dir struct {
 	noFsync bool
 	clock   func() int64
 	check   func(path string, index uint64) error
+	room    func(bytes int64) error
 	saves   atomic.Uint64 // counts SaveDB, for the names of its temporary files
 }
 
@@ -63,6 +64,8 @@ type Config struct {
 	// Check looks at the received copy in the file at path before it counts as the database of the snapshot at index.
 	// nil lets all pass.
 	Check func(path string, index uint64) error
+	// CheckRoom returns an error if the volume cannot take that many more bytes of a received copy. nil means no limit.
+	CheckRoom func(bytes int64) error
 }
 
 // Open returns the snapshot directory.
@@ -79,8 +82,12 @@ func Open(c Config) *Dir {
 	if c.Check == nil {
 		c.Check = func(string, uint64) error { return nil }
 	}
+	if c.CheckRoom == nil {
+		c.CheckRoom = func(int64) error { return nil }
+	}
 	return &Dir{
 		disk: c.Disk, path: filepath.Clean(c.Path), log: c.Log, noFsync: c.UnsafeNoFsync, clock: c.Clock, check: c.Check,
+		room: c.CheckRoom,
 	}
 }
 

@@ -236,6 +236,9 @@ func FuzzDecode(f *testing.F) {
 func TestFailedSave(t *testing.T) {
 	for _, kind := range []fault.Kind{fault.Write, fault.Sync, fault.SyncDir} {
 		disk := fault.New()
+		if err := disk.MkdirAll(dirPath, 0); err != nil {
+			t.Fatal(err)
+		}
 		d := Open(Config{Disk: disk, Path: dirPath})
 		disk.Before(func(op fault.Op) error {
 			if op.Kind == kind {

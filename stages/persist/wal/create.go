@@ -6,104 +6,114 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
-	"time"
-
-	"go.uber.org/zap"
+	"syscall"
 )
 
-// Create makes a log in c.Dir, whose parent need not exist; it must not hold a log yet. It is built beside
-// and moved into place, so that a crash leaves a whole log or none.
+// firstTemp is the name of the first segment until its head is durable.
+const firstTemp = "first" + suffixTemp
+
+// Create makes a log in c.Dir, which must not hold one yet. The directory may be missing, a link or a mount point, and
+// may hold other files. A crash leaves a whole log or none: the first segment gets its name last.
 func Create(c Config, m Metadata) (*WAL, error) {
 	c = c.filled()
-	if Exists(c.Disk, c.Dir) {
-		return nil, fmt.Errorf("create log %s: %w", c.Dir, os.ErrExist)
-	}
-	temp := c.Dir + suffixTemp
-	if err := c.Disk.RemoveAll(temp); err != nil {
-		return nil, fmt.Errorf("create log: %w", err)
-	}
-	if err := c.Disk.MkdirAll(temp, dirMode); err != nil {
-		return nil, fmt.Errorf("create log: %w", err)
-	}
-	w, err := build(c, temp, m)
+	first, err := claim(c)
 	if err != nil {
-		c.Disk.RemoveAll(temp) // it would be removed before the next attempt anyway
 		return nil, fmt.Errorf("create log %s: %w", c.Dir, err)
-	}
-	if err := w.settle(temp); err != nil {
-		w.Abandon()
-		return nil, fmt.Errorf("create log %s: %w", c.Dir, err)
-	}
-	return w, nil
-}
-
-// build writes the first segment into the directory temp.
-func build(c Config, temp string, m Metadata) (*WAL, error) {
-	first := segment{path: filepath.Join(temp, segmentName(0, 0))}
-	var err error
-	if first.file, err = newSegment(c.Disk, first.path, c.SegmentBytes, c.Log); err != nil {
-		return nil, err
 	}
 	w := newWAL(c, m.Append(nil), []segment{first})
-	w.enc.checksum()
-	w.enc.record(recordMetadata, w.metadata)
-	w.AppendSnapshot(Snapshot{})
-	if _, err = w.flush(true); err == nil {
-		w.openWatermark(temp)
-		err = w.syncDir(temp)
-	}
-	if err != nil {
+	if err := w.initialize(); err != nil {
+		// A member that found a segment whose name may not be durable would consider itself initialized.
+		err = errors.Join(err, c.Disk.Remove(w.segs[0].path))
 		w.Abandon()
-		return nil, err
+		return nil, fmt.Errorf("create log %s: %w", c.Dir, err)
 	}
 	return w, nil
 }
 
-// settle moves the finished directory to its place.
-func (w *WAL) settle(temp string) error {
-	if err := w.clearTarget(); err != nil {
-		return err
+// claim opens and locks the temporary first segment. The lock excludes another process that creates a log in the same
+// directory, so nothing is modified before it is held.
+func claim(c Config) (segment, error) {
+	if err := c.Disk.MkdirAll(c.Dir, dirMode); err != nil {
+		return segment{}, err
 	}
-	if err := w.disk.Rename(temp, w.dir); err != nil {
-		w.disk.RemoveAll(temp)
-		return err
+	if err := checkNoLog(c); err != nil {
+		return segment{}, err
 	}
-	w.segs[0].path = filepath.Join(w.dir, segmentName(0, 0))
-	w.publish()
-	err := w.syncDir(filepath.Dir(w.dir))
-	if err == nil {
-		w.prep.active, err = w.zeroingOf(w.segs[0].file, w.segs[0].path, w.tail)
+	path := filepath.Join(c.Dir, firstTemp)
+	f, err := c.Disk.Open(path, os.O_RDWR|os.O_CREATE, fileMode)
+	if err != nil {
+		return segment{}, err
 	}
-	if err == nil {
-		return nil
+	if err = f.Lock(); err == nil {
+		err = checkNoLog(c)
 	}
-	// The log has its name, and nobody can say whether it will keep it: put it aside, since a member that
-	// found it would take itself for initialised.
-	broken := w.dir + suffixBroken + "." + time.Now().UTC().Format("20060102.150405.000000")
-	if rerr := w.disk.Rename(w.dir, broken); rerr != nil {
-		return errors.Join(err, rerr)
+	if err != nil {
+		return segment{}, errors.Join(err, f.Close())
 	}
-	w.log.Warn("put a half-made WAL directory aside", zap.String("path", broken), zap.Error(err))
+	return segment{path: path, file: f}, nil
+}
+
+func checkNoLog(c Config) error {
+	names, err := c.Disk.List(c.Dir)
+	if err == nil && hasSegment(names) {
+		return os.ErrExist
+	}
 	return err
 }
 
-// clearTarget removes leftovers of a log that was removed by hand, since a directory can only take the place
-// of an empty one. Anything else stays, and makes the rename fail.
-func (w *WAL) clearTarget() error {
-	names, err := w.disk.List(w.dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if strings.HasSuffix(name, suffixTemp) || strings.HasSuffix(name, suffixBroken) {
-			if err := w.disk.Remove(filepath.Join(w.dir, name)); err != nil {
-				return err
-			}
+// initialize writes the head of the first segment and gives the segment its name.
+func (w *WAL) initialize() (err error) {
+	first := &w.segs[0]
+	// The watermark of a deleted log would make this one look truncated.
+	for _, name := range []string{watermarkName, spareName(0), spareName(1)} {
+		if err := w.disk.Remove(filepath.Join(w.dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
 		}
 	}
-	return nil
+	if err := first.file.Truncate(0); err != nil {
+		return err
+	}
+	if err := reserve(first.file, first.path, w.preallocation(), w.log); err != nil {
+		return err
+	}
+	w.enc.checksum()
+	w.enc.record(recordMetadata, w.metadata)
+	w.AppendSnapshot(Snapshot{})
+	if _, err := w.flush(true); err != nil {
+		return err
+	}
+	w.openWatermark(w.dir)
+	if err := w.syncDir(w.dir); err != nil {
+		return err
+	}
+	path := filepath.Join(w.dir, segmentName(0, 0))
+	if err := w.disk.Rename(first.path, path); err != nil {
+		return err
+	}
+	first.path = path
+	w.publish()
+	if err := w.syncNames(); err != nil {
+		return err
+	}
+	w.prep.active, err = w.zeroingOf(first.file, first.path, w.tail)
+	return err
+}
+
+// syncNames makes the names in the log's directory durable, and the name of the directory itself.
+func (w *WAL) syncNames() error {
+	if err := w.syncDir(w.dir); err != nil || w.noFsync {
+		return err
+	}
+	return SyncParent(w.disk, w.dir)
+}
+
+// SyncParent makes the name of dir durable. It skips a parent that this process may not read, or that is on a read-only
+// file system: dir was then prepared by the operator.
+func SyncParent(disk FS, dir string) error {
+	parent := filepath.Dir(filepath.Clean(dir))
+	err := disk.SyncDir(parent)
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return fmt.Errorf("sync directory %s: %w", parent, err)
 }

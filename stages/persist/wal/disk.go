@@ -24,7 +24,7 @@ func (Disk) Open(name string, flag int, perm os.FileMode) (File, error) {
 	return diskFile{f}, nil
 }
 
-// Rename replaces to, which may be a file or an empty directory.
+// Rename replaces to if it is a file. It never replaces a directory.
 func (Disk) Rename(from, to string) error { return os.Rename(from, to) }
 
 // Remove removes a file or an empty directory.
@@ -53,7 +53,7 @@ func (Disk) List(dir string) ([]string, error) {
 
 // SyncDir fsyncs the directory.
 func (Disk) SyncDir(dir string) error {
-	f, err := os.Open(dir)
+	f, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
 )
@@ -136,10 +135,8 @@ func (w *WAL) resume(wiped int64) (err error) {
 	if err := w.confirm(seg); err != nil {
 		return fmt.Errorf("sync the end of segment %s: %w", seg.path, err)
 	}
-	for _, dir := range []string{w.dir, filepath.Dir(w.dir)} { // the names may be new, too
-		if err := w.syncDir(dir); err != nil {
-			return err
-		}
+	if err := w.syncNames(); err != nil { // the names may be new, too
+		return err
 	}
 	w.openWatermark(w.dir) // not before the last segment's name is durable
 	if w.trackSyncs {
@@ -187,7 +184,7 @@ func (w *WAL) wipe(seg *segment, staleBytes int64) error {
 	if err := seg.file.Truncate(w.tail); err != nil {
 		return err
 	}
-	return reserve(seg.file, seg.path, w.segmentBytes, w.log) // resume syncs
+	return reserve(seg.file, seg.path, w.preallocation(), w.log) // resume syncs
 }
 
 // lastNonZero returns the offset behind the last non-zero byte of [from, size), from when there is none.
@@ -220,7 +217,7 @@ func (w *WAL) removeTemps() error {
 		switch {
 		case name == watermarkName && !w.trackSyncs:
 			err = w.removeWatermark()
-		case name != watermarkName && strings.HasSuffix(name, suffixTemp):
+		case name == firstTemp || name == spareName(0) || name == spareName(1):
 			err = w.disk.Remove(filepath.Join(w.dir, name))
 		}
 		if err != nil {

@@ -103,11 +103,14 @@ func (w *WAL) prepare() (more bool, err error) {
 	return false, w.dropSpare(next, err)
 }
 
+// spareName returns the temporary name of the n-th spare.
+func spareName(n int) string { return fmt.Sprintf("%d%s", n%2, suffixTemp) }
+
 // makeSpare makes the next temporary file. The caller holds prep.mu.
 func (w *WAL) makeSpare() (*spare, error) {
-	path := filepath.Join(w.dir, fmt.Sprintf("%d%s", w.prep.made%2, suffixTemp))
+	path := filepath.Join(w.dir, spareName(w.prep.made))
 	w.prep.made++
-	file, err := newSegment(w.disk, path, w.segmentBytes, w.log)
+	file, err := newSegment(w.disk, path, w.preallocation(), w.log)
 	if err != nil {
 		return nil, err
 	}

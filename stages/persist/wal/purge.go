@@ -5,10 +5,14 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"go.uber.org/zap"
 )
+
+// numbered matches the name of a segment or snapshot file without its suffix.
+var numbered = regexp.MustCompile(`^[0-9a-f]{16}(-[0-9a-f]{16})?$`)
 
 // Purge removes released segments, the oldest first, until keep segments are left; 0 keeps all. Any goroutine
 // may call it.
@@ -17,7 +21,7 @@ func (w *WAL) Purge(keep uint) error {
 	return err
 }
 
-// Purge removes the oldest files of dir whose name ends in suffix until keep are left, and returns their
+// Purge removes the oldest numbered files of dir that end in suffix until keep are left, and returns their
 // paths. keep 0 keeps all. With locked, a file is only removed when nobody holds its lock, and the first one
 // that is held ends the pass: everything from there on is in use. Names order by age in all our directories.
 //
@@ -32,7 +36,7 @@ func Purge(disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger)
 	}
 	var files []string
 	for _, name := range names {
-		if strings.HasSuffix(name, suffix) {
+		if stem, ok := strings.CutSuffix(name, suffix); ok && numbered.MatchString(stem) {
 			files = append(files, filepath.Join(dir, name))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -59,15 +60,14 @@ var (
 // Exists reports whether dir holds a log: any file named like a segment. A missing directory holds none.
 func Exists(disk FS, dir string) bool {
 	names, err := disk.List(dir)
-	if err != nil {
-		return false
-	}
-	for _, name := range names {
-		if strings.HasSuffix(name, suffixSegment) {
-			return true
-		}
-	}
-	return false
+	return err == nil && hasSegment(names)
+}
+
+func hasSegment(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool {
+		_, _, ok := parseSegment(name)
+		return ok
+	})
 }
 
 // listSegments returns the segments of dir in order. Other names are skipped, with a warning unless they
@@ -81,7 +81,7 @@ func listSegments(disk FS, dir string, log *zap.Logger) ([]segment, error) {
 	for _, name := range names {
 		seq, index, ok := parseSegment(name)
 		if !ok {
-			if !strings.HasSuffix(name, suffixTemp) {
+			if !strings.HasSuffix(name, suffixTemp) && name != "lost+found" {
 				log.Warn("ignored file in WAL directory", zap.String("path", filepath.Join(dir, name)))
 			}
 			continue
@@ -180,7 +180,7 @@ func newSegment(disk FS, path string, size int64, log *zap.Logger) (_ File, err 
 // reserve allocates up to size, or gives back what it got of a full disk.
 func reserve(f File, path string, size int64, log *zap.Logger) error {
 	before, err := f.Size()
-	if err != nil {
+	if err != nil || size == 0 {
 		return err
 	}
 	err = f.Allocate(size)

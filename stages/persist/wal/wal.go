@@ -39,6 +39,9 @@ type Config struct {
 	TrackSyncs bool
 	// Zeroed counts the bytes of zeros that Prepare writes ahead of the log; nil counts nothing.
 	Zeroed tracing.Counter
+	// Room returns how many more bytes the log's volume should take. With little room, segments are not preallocated
+	// and end early. It is called at every Flush, and from several goroutines. nil means no limit.
+	Room func() int64
 	// SegmentBytes is for tests and simulations; 0 is the format's SegmentBytes.
 	SegmentBytes int64
 }
@@ -75,6 +78,7 @@ type WAL struct {
 	noFsync      bool
 	trackSyncs   bool
 	segmentBytes int64
+	room         func() int64
 	metadata     []byte
 
 	// Owned by the writing goroutine.
@@ -108,7 +112,7 @@ type Timing struct {
 func newWAL(c Config, metadata []byte, segs []segment) *WAL {
 	w := &WAL{
 		disk: c.Disk, dir: c.Dir, log: c.Log, clock: c.Clock, zeroed: c.Zeroed, noFsync: c.UnsafeNoFsync,
-		segmentBytes: c.SegmentBytes, metadata: metadata, segs: segs, synced: true,
+		segmentBytes: c.SegmentBytes, room: c.Room, metadata: metadata, segs: segs, synced: true,
 		trackSyncs: c.TrackSyncs && !c.UnsafeNoFsync,
 		prep:       preparation{wake: make(chan struct{}, 1), done: make(chan struct{})},
 	}
@@ -159,7 +163,7 @@ func (w *WAL) Flush(sync bool) (Timing, error) {
 		return Timing{}, w.failed
 	}
 	t, err := w.flush(sync)
-	if err == nil && w.tail >= w.segmentBytes {
+	if err == nil && w.tail >= w.cutBytes() {
 		t.Cut = true
 		err = w.cut()
 	}

@@ -3,6 +3,7 @@ package fault
 import (
 	"errors"
 	"math/rand/v2"
+	"path/filepath"
 )
 
 // sectorBytes is what a disk writes whole or not at all.
@@ -73,6 +74,7 @@ func (d *Disk) Crash(rng *rand.Rand) *Disk {
 		data := n.survivors(rng)
 		kept := &node{data: data, stable: append([]byte{}, data...)}
 		after.nodes[path], after.durable[path] = kept, kept
+		after.makeDirs(filepath.Dir(path)) // the rename or removal of its directory may be lost
 	}
 	return after
 }
@@ -160,10 +162,11 @@ func (d *Disk) Content(path string) []byte {
 	return append([]byte{}, n.data...)
 }
 
-// Put makes a durable file.
+// Put makes a durable file, and its directory if that is missing.
 func (d *Disk) Put(path string, data []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := &node{data: append([]byte{}, data...), stable: append([]byte{}, data...)}
 	d.nodes[path], d.durable[path] = n, n
+	d.makeDirs(filepath.Dir(path))
 }

@@ -2,7 +2,8 @@
 //
 // It stands where the real disk does, at wal.FS, under tests and simulations. It is stricter than a real
 // file system where programs may not rely on one: a name is durable only after SyncDir of its directory, a
-// byte only after Sync of its file, and a Sync that failed has forgotten what it was to write.
+// byte only after Sync of its file, and a Sync that failed has forgotten what it was to write. It rejects what the real
+// disk rejects, with the same errors. It has no links, mount points or permissions.
 package fault
 
 import (
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 
 	"sluice/stages/persist/wal"
 )
@@ -117,125 +119,6 @@ func (d *Disk) ask(op Op) error {
 	return nil
 }
 
-// Open follows os.OpenFile for the flags O_CREATE, O_EXCL and O_TRUNC.
-func (d *Disk) Open(name string, flag int, _ os.FileMode) (wal.File, error) {
-	name = filepath.Clean(name)
-	if err := d.ask(Op{Kind: Open, Path: name}); err != nil {
-		return nil, err
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	n := d.nodes[name]
-	switch {
-	case n == nil && flag&os.O_CREATE == 0:
-		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrNotExist}
-	case n != nil && flag&os.O_EXCL != 0:
-		return nil, &fs.PathError{Op: "open", Path: name, Err: fs.ErrExist}
-	case n == nil:
-		n = &node{}
-		d.nodes[name] = n
-		d.pending = append(d.pending, nameOp{to: name, n: n})
-	case flag&os.O_TRUNC != 0:
-		n.resize(0)
-	}
-	return &handle{disk: d, node: n, path: name}, nil
-}
-
-// Rename moves a file over another, or a directory to a name that no file stands below.
-func (d *Disk) Rename(from, to string) error {
-	from, to = filepath.Clean(from), filepath.Clean(to)
-	if err := d.ask(Op{Kind: Rename, Path: from}); err != nil {
-		return err
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if n := d.nodes[from]; n != nil {
-		delete(d.nodes, from)
-		d.nodes[to] = n
-		d.pending = append(d.pending, nameOp{from: from, to: to, n: n})
-		return nil
-	}
-	if !d.dirs[from] {
-		return &fs.PathError{Op: "rename", Path: from, Err: fs.ErrNotExist}
-	}
-	if len(below(d.nodes, to)) > 0 {
-		return &fs.PathError{Op: "rename", Path: to, Err: fs.ErrExist}
-	}
-	moveDir(d.nodes, from, to)
-	delete(d.dirs, from)
-	d.dirs[to] = true
-	d.pending = append(d.pending, nameOp{from: from, to: to})
-	return nil
-}
-
-// Remove removes a file, or a directory that is empty.
-func (d *Disk) Remove(name string) error {
-	name = filepath.Clean(name)
-	if err := d.ask(Op{Kind: Remove, Path: name}); err != nil {
-		return err
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.dirs[name] && len(below(d.nodes, name)) == 0 {
-		delete(d.dirs, name)
-		return nil
-	}
-	if d.nodes[name] == nil {
-		return &fs.PathError{Op: "remove", Path: name, Err: fs.ErrNotExist}
-	}
-	delete(d.nodes, name)
-	d.pending = append(d.pending, nameOp{from: name})
-	return nil
-}
-
-// RemoveAll removes everything at and below name.
-func (d *Disk) RemoveAll(name string) error {
-	name = filepath.Clean(name)
-	if err := d.ask(Op{Kind: Remove, Path: name}); err != nil {
-		return err
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, path := range below(d.nodes, name) {
-		delete(d.nodes, path)
-		d.pending = append(d.pending, nameOp{from: path})
-	}
-	if d.nodes[name] != nil {
-		delete(d.nodes, name)
-		d.pending = append(d.pending, nameOp{from: name})
-	}
-	delete(d.dirs, name)
-	return nil
-}
-
-// MkdirAll makes a directory, durable at once: nothing here depends on that.
-func (d *Disk) MkdirAll(name string, _ os.FileMode) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for name = filepath.Clean(name); !d.dirs[name] && name != filepath.Dir(name); name = filepath.Dir(name) {
-		d.dirs[name] = true
-	}
-	return nil
-}
-
-// List returns the names directly in dir.
-func (d *Disk) List(dir string) ([]string, error) {
-	dir = filepath.Clean(dir)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	paths := below(d.nodes, dir)
-	if len(paths) == 0 && !d.dirs[dir] {
-		return nil, &fs.PathError{Op: "open", Path: dir, Err: fs.ErrNotExist}
-	}
-	var names []string
-	for _, path := range paths {
-		if filepath.Dir(path) == dir {
-			names = append(names, filepath.Base(path))
-		}
-	}
-	return names, nil
-}
-
 // SyncDir makes all name changes durable up to the last one in dir: file systems keep their order.
 func (d *Disk) SyncDir(dir string) error {
 	dir = filepath.Clean(dir)
@@ -244,6 +127,9 @@ func (d *Disk) SyncDir(dir string) error {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if err := d.checkDir(dir); err != nil {
+		return pathError("open", dir, err)
+	}
 	d.syncs++
 	upTo := 0
 	for i, op := range d.pending {
@@ -290,10 +176,11 @@ func moveDir(names map[string]*node, from, to string) {
 
 // handle is an open file.
 type handle struct {
-	disk *Disk
-	node *node
-	path string
-	done bool
+	disk   *Disk
+	node   *node
+	path   string
+	access int // O_RDONLY, O_WRONLY or O_RDWR
+	done   bool
 }
 
 func (h *handle) begin(op Op) error {
@@ -302,11 +189,24 @@ func (h *handle) begin(op Op) error {
 		return err
 	}
 	h.disk.mu.Lock()
-	if h.done {
+	if err := h.check(op); err != nil {
 		h.disk.mu.Unlock()
-		return &fs.PathError{Op: "use", Path: h.path, Err: fs.ErrClosed}
+		return pathError("use", h.path, err)
 	}
 	return nil // with mu held
+}
+
+// check returns the error with which the kernel would reject op on this descriptor.
+func (h *handle) check(op Op) error {
+	switch {
+	case h.done:
+		return fs.ErrClosed
+	case op.Offset < 0, op.Kind == Allocate && op.Offset == 0, op.Kind == Truncate && h.access == os.O_RDONLY:
+		return syscall.EINVAL
+	case op.Kind == Read && h.access == os.O_WRONLY, op.Kind != Read && op.Kind != Sync && h.access == os.O_RDONLY:
+		return syscall.EBADF
+	}
+	return nil
 }
 
 func (h *handle) ReadAt(p []byte, off int64) (int, error) {
@@ -343,6 +243,9 @@ func (h *handle) WriteAt(p []byte, off int64) (int, error) {
 func (h *handle) Size() (int64, error) {
 	h.disk.mu.Lock()
 	defer h.disk.mu.Unlock()
+	if h.done {
+		return 0, pathError("stat", h.path, fs.ErrClosed)
+	}
 	return int64(len(h.node.data)), nil
 }
 
