@@ -176,3 +176,85 @@ func TestWebWriteDeadline(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadRequestsOfAStreamAreLimited(t *testing.T) {
+	r := native(t, func(c *h2.Config) {
+		c.Stream = func(_ any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, _ grpc.StreamHandler) error {
+			<-ss.Context().Done()
+			return nil
+		}
+	}).connect(t)
+	r.open(1, "Chat", false)
+	r.send(1, bytes.Repeat(envelope(0, make([]byte, 1024-5)), 256))
+	r.quiet()
+	r.send(1, []byte{0})
+	if got := r.outcome(1); got != "RST FLOW_CONTROL_ERROR" {
+		t.Errorf("one byte more than 256 KiB: %s", got)
+	}
+}
+
+func TestConnectionPausesAboveTheLimitOfCancelledCalls(t *testing.T) {
+	release := make(chan struct{})
+	defer close(release)
+	r := native(t, func(c *h2.Config) {
+		c.KeepAlive = h2.KeepAlive{ClientMinTime: time.Nanosecond, WithoutCalls: true}
+		c.Stream = func(any, grpc.ServerStream, *grpc.StreamServerInfo, grpc.StreamHandler) error {
+			<-release
+			return nil
+		}
+	}).connect(t)
+	for id := uint32(1); id < 2*256; id += 2 {
+		r.open(id, "Chat", false)
+		r.must(r.WriteRSTStream(id, http2.ErrCodeCancel))
+	}
+	r.quiet()
+	r.quiet()
+
+	// The server handles what it has already read, so the last reset and a ping go in one write.
+	r.open(513, "Chat", false)
+	var last bytes.Buffer
+	frames := http2.NewFramer(&last, nil)
+	r.must(errors.Join(frames.WriteRSTStream(513, http2.ErrCodeCancel), frames.WritePing(false, [8]byte{})))
+	r.write(last.Bytes())
+	r.next()
+	r.must(r.WritePing(false, [8]byte{}))
+	response := make(chan http2.Frame, 1)
+	go func() { response <- r.next() }()
+	select {
+	case f := <-response:
+		t.Fatalf("the connection is still read: %v", f)
+	case <-time.After(50 * time.Millisecond):
+	}
+	release <- struct{}{}
+	if _, ok := (<-response).(*http2.PingFrame); !ok {
+		t.Error("the connection is not read after a handler has returned")
+	}
+}
+
+func TestFramesWithoutContentAreLimited(t *testing.T) {
+	var frame bytes.Buffer
+	r := native(t).connect(t)
+	r.must(http2.NewFramer(&frame, nil).WritePriority(1, http2.PriorityParam{}))
+	r.write(bytes.Repeat(frame.Bytes(), 9999))
+	r.quiet() // acknowledges the server's settings, which is the 10,000th
+	r.quiet()
+	r.write(frame.Bytes())
+	if got := r.outcome(1); got != "GOAWAY ENHANCE_YOUR_CALM" {
+		t.Errorf("frame 10,001: %s", got)
+	}
+}
+
+func TestClientPingsAreLimited(t *testing.T) {
+	const pong, refused = `pong "12345678"`, "GOAWAY ENHANCE_YOUR_CALM"
+	for interval, want := range map[time.Duration]string{time.Nanosecond: pong, time.Hour: refused} {
+		r := native(t, func(c *h2.Config) { c.KeepAlive.ClientMinTime = interval }).connect(t)
+		r.open(1, "Echo", false)
+		for range 4 {
+			r.quiet()
+		}
+		_ = r.WritePing(false, [8]byte([]byte("12345678"))) // the server may have closed the connection
+		if got := r.outcome(1); got != want {
+			t.Errorf("minimum interval %v: %s, want %s", interval, got, want)
+		}
+	}
+}

@@ -1,0 +1,192 @@
+package docs
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+// limitTests maps the first cell of every row in the tables of limits to the tests that together check it below and
+// above the limit. A test is written as its directory, a dot, and its name without "Test".
+var limitTests = map[string][]string{
+	// limits.md: requests and data
+	"Size of a write":             {"stages/propose.Gates"},
+	"Size of any gRPC request":    {"server/rpc.SizeLimits", "bench/conformance.ParityLimits"},
+	"Size of a JSON request":      {"server/web.MessageLimit"},
+	"Size of a response":          {"server/rpc.ResponseOfUpTo2GiBIsSent", "stages/apply/mvcc.ReadTxnAnswerLimit"},
+	"Operations in a transaction": {"server/rpc.TransactionHoldsAtMost128Operations", "server/rpc.ManyOperations"},
+	"Database size":               {"bench/conformance.BC15"},
+	"Lease TTL":                   {"stages/apply/lease.GrantRules"},
+	"Lease expiries":              {"stages/expire.LeaseLivesItsTTL", "stages/expire.MassExpiryIsPaced"},
+	"User or role name":           {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
+	"Learners":                    {"stages/apply/members.Learners"},
+
+	// limits.md: memory
+	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
+	"Recent watch events":                      {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},
+	"Unsent responses of a watch stream": {
+		"stages/watch.StreamQueuesResponsesUpToItsLimits", "stages/watch.SlowStreamDelaysOnlyItself",
+	},
+	"Changes during a defragmentation": {"stages/apply/backend.FullJournalHoldsSealsBack"},
+	"Trace timestamps":                 {"tracing.Trail"},
+	"Unwritten log lines":              {"server/logging.BlockedOutput"},
+	"Client versions in metric labels": {"server/rpc.ClientVersionLabelsAreLimited"},
+
+	// limits.md: queues and admission
+	"Queued client writes": {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"Queued lease revocations, membership, alarm and auth requests": {"stages/propose.WritesWaitInFrontOfAFullLane"},
+
+	"In-flight proposals of a member":   {"stages/propose.WritesWaitAtTheInFlightLimit"},
+	"Entries committed but not applied": {"stages/propose.Gates"},
+	"Pending writes":                    {"stages/propose.Gates", "stages/propose.WaitingBytes"},
+	"Writes that wait for a result":     {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
+
+	"JSON requests of 256 KiB or more, other than watches and renewals": {"server/web.LargeBodiesTakeTurns"},
+
+	"Rules for users and prefixes":         {"runtime/shares.AtMost64Rules"},
+	"Unacknowledged appends to a follower": {"stages/replicate.UnacknowledgedAppendsAreLimited"},
+	"Entries waiting for a follower's disk": {
+		"stages/replicate.UnacknowledgedAppendsAreLimited", "stages/replicate.FollowerBoundsItsAppendBacklog",
+	},
+	"How far a follower can lag": {
+		"stages/replicate.FollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries", "stages/replicate.PastIsBounded",
+	},
+	"Spans": {"tracing.Drops", "tracing/otlp.CollectorDown"},
+
+	// limits.md: connections
+	"Client connections": {
+		"server/internal/connlimit.ListenersShareALimit", "bench/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+	},
+	"Peer connections": {
+		"server/internal/connlimit.ListenersShareALimit", "bench/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+	},
+	"Connections to the metrics URLs": {"server/internal/connlimit.ListenersShareALimit"},
+	"Streams per connection":          {"server/rpc.StreamLimit"},
+	"Headers of a request":            {"server/h2.HeaderListLimit"},
+	"Unprocessed requests of a stream": {
+		"server/h2.UnreadRequestsOfAStreamAreLimited", "server/h2.QueuedMessagesRetainAboutTheirSize",
+	},
+	"Unread responses to a watch stream's requests":          {"stages/watch.UnreadAnswersHoldTheAsker"},
+	"Cancelled calls of a connection that are still running": {"server/h2.ConnectionPausesAboveTheLimitOfCancelledCalls"},
+	"Pings from a plaintext client":                          {"server/h2.ClientPingsAreLimited"},
+	"HTTP/2 frames without content in a row":                 {"server/h2.FramesWithoutContentAreLimited"},
+	"Size of a peer message":                                 {"stages/replicate/peer.HostileFrames"},
+
+	// limits.md: timeouts
+	"A write or a linearizable read": {"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut"},
+	"Election":                       {"stages/replicate.FollowerCampaignsAfterOneToTwoElectionTimeouts"},
+	"A stalled log write, until the leader steps down": {
+		"runtime/internal/monitor.LeaderStepsDownOnlyBeyondTheStallLimit",
+	},
+	"A client that reads nothing of a large response": {
+		"server/internal/response.UnreadResponseStallsAtItsTimeout", "server/rpc.StalledReader",
+	},
+	"A client that reads nothing of a JSON response, other than watches and renewals": {
+		"server/web.UnreadJSONResponseIsAbandoned", "server/h2.WebWriteDeadline",
+	},
+	"A client that does not respond to a ping":    {"server/h2.ServerPings"},
+	"A new connection that sends nothing":         {"server/rpc.SilentConnectionIsClosedAfter30Seconds"},
+	"An idle HTTP/1.1 connection to a client URL": {"server/rpc.IdleHTTPConnectionIsClosedAfterFiveMinutes"},
+	"A read or write on a peer stream":            {"stages/replicate/peer.AcceptedConnectionsUseConfiguredTimeouts"},
+	"Resuming an interrupted snapshot transfer": {
+		"stages/replicate/peer.SnapshotResumes", "stages/replicate/peer.SnapshotGivenUp",
+	},
+	"An unused simple auth token": {"stages/apply/auth.Tokens"},
+
+	// memory.md: the split
+	"`value-cache`": {
+		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile", "bench/memory.StoreLargerThanTheLimitStaysWithinIt",
+	},
+	"`read-budget`":      {"server/internal/response.BudgetIsFIFO", "bench/faults.ReadBudgetBoundsMemory"},
+	"`watch-window`":     {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},
+	"`raft-log`":         {"stages/replicate.LogOfASingleMemberIsShort"},
+	"`raft-uncommitted`": {"stages/propose.BacklogClosesTheLanes", "runtime.StalledDiskIsBounded"},
+	"`propose-queue`":    {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"`system-queue`":     {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"`watch-queue`":      {"stages/watch.EventsWaitForRoomInTheMailbox"},
+	"`peer-queues`": {
+		"stages/replicate/peer.FullLanes", "bench/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
+	},
+	"`database-buffers`": {"stages/apply/backend.SealWantedWhileTheWriterIsBehind"},
+	"`go-heap`":          {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
+
+	// memory.md: refused requests
+	"A read with a larger response": {"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect"},
+	"A write with a larger response": {
+		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
+		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",
+	},
+	"More pending writes (`waiting-bytes-max`)": {"stages/propose.WaitingBytes"},
+	"More incomplete requests on one connection": {
+		"server/h2.IncompleteRequestsOfAConnectionAreLimited", "bench/memory.BurstOfLargeWritesIsRefusedWithinTheLimit",
+	},
+}
+
+// limitRows returns the first cells of the tables of limits, which have a column "Default" or "Share".
+func limitRows(text string) (rows []string) {
+	var header []string
+	for line := range strings.Lines(text) {
+		cells := strings.Split(strings.Trim(line, "| \n"), " | ")
+		switch {
+		case !strings.HasPrefix(line, "|"):
+			header = nil
+		case header == nil:
+			header = cells
+		case !strings.HasPrefix(line, "|-") && (slices.Contains(header, "Default") || slices.Contains(header, "Share")):
+			rows = append(rows, cells[0])
+		}
+	}
+	return rows
+}
+
+func testExists(root fs.FS, test string) bool {
+	dir, name, _ := strings.Cut(test, ".")
+	files, _ := fs.Glob(root, path.Join(dir, "*_test.go")) // a bad pattern matches nothing
+	return slices.ContainsFunc(files, func(file string) bool {
+		source, err := fs.ReadFile(root, file)
+		return err == nil && strings.Contains(string(source), "\nfunc Test"+name+"(")
+	})
+}
+
+// coverageGaps compares the rows of the manual with tests.
+func coverageGaps(root fs.FS, manual string, tests map[string][]string) (gaps []string) {
+	rows := limitRows(manual)
+	for _, row := range rows {
+		if len(tests[row]) == 0 {
+			gaps = append(gaps, fmt.Sprintf("limit %q has no test", row))
+		}
+	}
+	for _, row := range slices.Sorted(maps.Keys(tests)) {
+		if !slices.Contains(rows, row) {
+			gaps = append(gaps, fmt.Sprintf("limit %q is not in the manual", row))
+		}
+		for _, test := range tests[row] {
+			if !testExists(root, test) {
+				gaps = append(gaps, fmt.Sprintf("test %s does not exist", test))
+			}
+		}
+	}
+	return gaps
+}
+
+func TestEveryLimitHasATest(t *testing.T) {
+	all := pages(t, repository)
+	for _, gap := range coverageGaps(repository, all["docs/limits.md"]+"\n"+all["docs/memory.md"], limitTests) {
+		t.Errorf("%s: update limitTests", gap)
+	}
+}
+
+func TestUntestedLimitsAreFound(t *testing.T) {
+	root := fstest.MapFS{"a/b_test.go": {Data: []byte("package a\n\nfunc TestKeys(t *testing.T) {}\n")}}
+	manual := "| Limit | Default |\n|---|---|\n| Keys | 1 |\n| Values | 2 |\n\n| Metric | Meaning |\n|---|---|\n| m | n |\n"
+	got := coverageGaps(root, manual, map[string][]string{"Keys": {"a.Keys", "a.Key"}, "Leases": {"a.Keys"}})
+	want := []string{`limit "Values" has no test`, "test a.Key does not exist", `limit "Leases" is not in the manual`}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

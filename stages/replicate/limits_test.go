@@ -1,0 +1,73 @@
+package replicate
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// A stalled follower acknowledges nothing, so what it has received is the leader's window.
+func TestUnacknowledgedAppendsAreLimited(t *testing.T) {
+	for name, c := range map[string]struct {
+		queueBytes                  int64
+		entryBytes, written, inward int
+	}{
+		"few appends":                   {0, 8, 511, 511},
+		"too many appends":              {0, 8, 520, 512},
+		"within the follower's queue":   {1280 << 10, 500 << 10, 2, 2},
+		"above the follower's queue":    {1280 << 10, 500 << 10, 5, 3},
+		"entries larger than the queue": {1280 << 10, 1536 << 10, 2, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cl := newCluster(t, 3, func(s *Settings) { s.AppendBytesMax = c.queueBytes })
+			l := cl.elect()
+			f, before := cl.others(l)[0], l.index
+			f.stalled = true
+			for range c.written {
+				l.c.propose([]*raftpb.Entry{{Data: make([]byte, c.entryBytes)}})
+				cl.run()
+			}
+			if sent := l.c.node.Status().Progress[f.c.set.ID].Next - 1 - before; sent != uint64(c.inward) {
+				t.Errorf("%d of %d entries were sent, want %d", sent, c.written, c.inward)
+			}
+			f.stalled = false
+			if cl.run(); f.index != l.index { // a dropped append would need a heartbeat
+				t.Errorf("the follower is at %d, the leader at %d", f.index, l.index)
+			}
+		})
+	}
+	if got := (Settings{}).withDefaults().inflightBytes(); got != 64<<20 {
+		t.Errorf("the default is %d bytes", got)
+	}
+}
+
+func TestFollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries(t *testing.T) {
+	const kept = 150
+	for lag, want := range map[uint64]bool{kept - 1: false, kept + 2*cutEvery: true} {
+		c := newCluster(t, 3, func(s *Settings) { s.CatchUpEntries = kept })
+		l := c.elect()
+		f := c.others(l)[0]
+		c.write(l, 2*kept)
+		c.isolate(f.c.set.ID)
+		c.write(l, int(lag))
+		c.heal()
+		if c.tick(3); l.wants != want || (f.index == l.index) == want {
+			t.Errorf("lag %d: snapshot wanted: %t, follower at %d of %d", lag, l.wants, f.index, l.index)
+		}
+	}
+}
+
+func TestFollowerCampaignsAfterOneToTwoElectionTimeouts(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	f := c.others(c.elect())[0]
+	c.tick(1)
+	c.isolate(f.c.set.ID)
+	timeout := f.c.set.ElectionTicks
+	if c.tick(timeout - 1); f.c.node.BasicStatus().RaftState != raft.StateFollower {
+		t.Error("a follower campaigns before the timeout")
+	}
+	if c.tick(timeout + 1); f.c.node.BasicStatus().RaftState == raft.StateFollower {
+		t.Error("a follower does not campaign after twice the timeout")
+	}
+}
