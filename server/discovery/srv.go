@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.uber.org/zap"
+
+	"sluice/runtime/address"
 )
 
 // DNS is what is asked of a resolver. A net.Resolver is one.
@@ -99,7 +101,7 @@ type cluster struct {
 
 func (c *cluster) has(host string) bool {
 	for _, h := range c.hosts {
-		if strings.EqualFold(h, host) {
+		if address.HostPort(h) == address.HostPort(host) {
 			return true
 		}
 	}
@@ -141,7 +143,7 @@ func (s *SRV) resolveOwn(ctx context.Context) ownURLs {
 // that cannot be resolved is another's.
 func (o ownURLs) match(ctx context.Context, dns DNS, hostPort string) (url.URL, bool) {
 	for _, own := range o {
-		if strings.EqualFold(own.url.Host, hostPort) {
+		if address.HostPort(own.url.Host) == address.HostPort(hostPort) {
 			return own.url, true
 		}
 	}
@@ -154,7 +156,7 @@ func (o ownURLs) match(ctx context.Context, dns DNS, hostPort string) (url.URL, 
 		return url.URL{}, false
 	}
 	for _, own := range o {
-		if own.url.Port() != port {
+		if address.HostPort(":"+own.url.Port()) != address.HostPort(":"+port) {
 			continue
 		}
 		for _, a := range addresses {

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/runtime/address"
 	"sluice/stages/apply/members"
 )
 
@@ -71,6 +72,9 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 		return nil, err
 	}
 	peers := urls.StringSlice()
+	if s.respellsPeerURL(peers, 0) {
+		return nil, rpctypes.ErrGRPCPeerURLExist
+	}
 	m := members.Member{ID: members.AddedID(peers, s.cfg.Now().Unix()), PeerURLs: peers, IsLearner: r.IsLearner}
 	if err := s.guardAdd(ctx, peers, r.IsLearner); err != nil {
 		return nil, err
@@ -83,6 +87,20 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 		Header: s.clusterHeader(), Members: listed(list),
 		Member: &pb.Member{ID: m.ID, PeerURLs: m.PeerURLs, IsLearner: m.IsLearner},
 	}, nil
+}
+
+// respellsPeerURL reports whether one of urls is another spelling of a peer URL of a member other than except. This
+// check must precede the proposal: applying the change compares only text, so that etcd members reach the same result.
+func (s *clusterServer) respellsPeerURL(urls []string, except uint64) bool {
+	for _, m := range s.table().List() {
+		for _, used := range m.PeerURLs {
+			respells := func(u string) bool { return u != used && address.SameURL(u, used) }
+			if m.ID != except && slices.ContainsFunc(urls, respells) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // change proposes a membership change and returns the members after it.
@@ -231,6 +249,9 @@ func (s *clusterServer) MemberUpdate(
 			return nil, rpctypes.ErrGRPCMemberNotFound
 		}
 		return nil, rpctypes.ErrGRPCMemberBadURLs
+	}
+	if _, ok := s.table().Get(r.ID); ok && s.respellsPeerURL(urls.StringSlice(), r.ID) {
+		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
 	list, err := s.change(ctx, members.Update(r.ID, urls.StringSlice()))
 	if err != nil {

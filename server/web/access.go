@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"go.uber.org/zap"
+
+	"sluice/runtime/address"
 )
 
 // adminPath is where what changes the member lies.
@@ -36,7 +38,7 @@ func (w *Web) origins(next http.Handler) http.Handler {
 		switch origin := r.Header.Get("Origin"); {
 		case slices.Contains(w.cfg.CORS, "*"):
 			allowOrigin(rw.Header(), "*")
-		case slices.Contains(w.cfg.CORS, origin):
+		case originListed(w.cfg.CORS, origin):
 			allowOrigin(rw.Header(), origin)
 		}
 		if r.Method == http.MethodOptions {
@@ -61,7 +63,12 @@ func (w *Web) hostAllowed(host string) bool {
 	if h, _, err := net.SplitHostPort(host); err == nil {
 		host = h
 	}
-	return slices.Contains(w.cfg.HostWhitelist, strings.Trim(host, "[]"))
+	host = address.Host(host)
+	return slices.ContainsFunc(w.cfg.HostWhitelist, func(allowed string) bool { return address.Host(allowed) == host })
+}
+
+func originListed(allowed []string, origin string) bool {
+	return slices.ContainsFunc(allowed, func(a string) bool { return address.SameURL(a, origin) })
 }
 
 // betaPath serves the old prefix of the gateway.

@@ -89,7 +89,7 @@ func copyMessages(body *io.PipeWriter, conn *websocket.Conn, single bool) error 
 // originAllowed lets pages of this host and those of --cors in; programs send no Origin.
 func (g *gateway) originAllowed(r *http.Request) bool {
 	origin := r.Header.Get("Origin")
-	if origin == "" || slices.Contains(g.cfg.CORS, "*") || slices.Contains(g.cfg.CORS, origin) {
+	if origin == "" || slices.Contains(g.cfg.CORS, "*") || originListed(g.cfg.CORS, origin) {
 		return true
 	}
 	u, err := url.Parse(origin)

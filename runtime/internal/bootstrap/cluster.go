@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/runtime/address"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -59,13 +60,14 @@ func parseInitialCluster(text, token string) (initialCluster, error) {
 			continue
 		}
 		name, u, ok := strings.Cut(part, "=")
-		if !ok || name == "" || u == "" {
+		if !ok || u == "" {
 			return initialCluster{}, fmt.Errorf("initial cluster %q: %q is not name=url", text, part)
 		}
-		if _, err := url.Parse(u); err != nil {
+		parsed, err := url.Parse(strings.TrimSpace(u))
+		if err != nil {
 			return initialCluster{}, fmt.Errorf("initial cluster %q: %w", text, err)
 		}
-		byName[name] = append(byName[name], u)
+		byName[name] = append(byName[name], parsed.String()) // the text that etcd hashes
 	}
 	var c initialCluster
 	for name, urls := range byName {
@@ -242,11 +244,11 @@ func sorted(s []string) []string {
 	return s
 }
 
-// without returns the distinct elements of a that are not in b.
+// without returns the distinct URLs of a whose addresses are not in b.
 func without(a, b []string) []string {
 	var out []string
 	for _, s := range a {
-		if !slices.Contains(b, s) && !slices.Contains(out, s) {
+		if !slices.Contains(address.URLs(b), address.URL(s)) && !slices.Contains(out, s) {
 			out = append(out, s)
 		}
 	}

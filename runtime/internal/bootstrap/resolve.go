@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"sluice/runtime/address"
 )
 
 const (
@@ -18,12 +20,12 @@ const (
 	resolveRetryInterval = time.Second
 )
 
-// sameURLs reports whether two sorted lists are equal, literally or after resolving their hosts. Resolution is
-// retried until ctx ends. mismatch describes the first difference.
+// sameURLs reports whether two sorted lists name the same addresses, as written or after resolving their hosts.
+// Resolution is retried until ctx ends. mismatch describes the first difference.
 //
 // Rule: contract/disk-and-peer.md section 7.2.
 func (c *Config) sameURLs(ctx context.Context, a, b []string) (same bool, mismatch error) {
-	if slices.Equal(a, b) {
+	if slices.Equal(address.URLs(a), address.URLs(b)) {
 		return true, nil
 	}
 	if len(a) != len(b) {
@@ -58,20 +60,19 @@ func (c *Config) resolveAll(ctx context.Context, urls []string) ([]string, error
 		}
 		out = append(out, u.String())
 	}
-	slices.Sort(out)
-	return out, nil
+	return address.URLs(out), nil
 }
 
 // resolve replaces u's host with its address. It skips Unix sockets, and localhost, which differs on every machine.
 func (c *Config) resolve(ctx context.Context, u *url.URL) error {
-	host := u.Hostname()
+	host := address.Host(u.Hostname())
 	if u.Scheme == "unix" || u.Scheme == "unixs" || host == "localhost" || net.ParseIP(host) != nil {
 		return nil
 	}
 	for {
-		address, err := c.Resolver.Resolve(ctx, u.Host)
+		resolved, err := c.Resolver.Resolve(ctx, u.Host)
 		if err == nil {
-			u.Host = address
+			u.Host = resolved
 			return nil
 		}
 		c.Logger.Warn("failed to resolve URL Host", zap.String("url", u.String()), zap.String("host", u.Host),
