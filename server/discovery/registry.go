@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
+	"sluice/server/internal/redact"
 )
 
 // Why a member cannot found a cluster by a token.
@@ -71,13 +73,12 @@ func (r *Registry) Join(ctx context.Context, id uint64, self string) (founders s
 		found, err := j.step(ctx)
 		switch {
 		case err == nil && found != "":
-			r.Logger.Info("discovery joined cluster successfully", zap.String("discovery-token", r.Token),
-				zap.String("cluster", found))
+			r.Logger.Info("discovery joined cluster successfully", zap.String("cluster", found))
 			return found, nil
 		case ctx.Err() != nil:
 			return "", &Error{context.Cause(ctx)}
 		case err != nil && final(err):
-			r.Logger.Error("discovery failed to join cluster", zap.String("discovery-token", r.Token), zap.Error(err))
+			r.Logger.Error("discovery failed to join cluster", zap.Error(err))
 			return "", &Error{err}
 		case err != nil:
 			if err := j.back(ctx, err); err != nil {
@@ -100,6 +101,9 @@ type join struct {
 
 func (j *join) members() string { return registryRoot + j.Token + "/members/" }
 
+// shownKey returns a member's key without the token, which lets anybody join the new cluster.
+func shownKey(key string) string { return registryRoot + redact.Hidden + "/members/" + path.Base(key) }
+
 // final says whether trying again is in vain.
 func final(err error) bool {
 	for _, e := range []error{ErrSizeNotFound, ErrBadSize, ErrFull, ErrInvalidURL, ErrSameName} {
@@ -112,8 +116,7 @@ func final(err error) bool {
 
 // back waits before the service is asked again.
 func (j *join) back(ctx context.Context, why error) error {
-	j.Logger.Warn("retry connecting to discovery service", zap.String("discovery-token", j.Token),
-		zap.Duration("backoff", j.pause), zap.Error(why))
+	j.Logger.Warn("retry connecting to discovery service", zap.Duration("backoff", j.pause), zap.Error(why))
 	again := time.NewTimer(j.pause)
 	defer again.Stop()
 	j.pause = min(2*j.pause, retryMax)
@@ -140,7 +143,7 @@ func (j *join) step(ctx context.Context) (founders string, err error) {
 	case len(registered) >= size:
 		return assemble(registered[:size])
 	}
-	j.Logger.Info("waiting for peers from discovery service", zap.String("discovery-token", j.Token),
+	j.Logger.Info("waiting for peers from discovery service",
 		zap.Int("clusterSize", size), zap.Int("found-peers", len(registered)))
 	return "", j.await(ctx, revision+1)
 }
@@ -177,7 +180,7 @@ func (j *join) read(kvs []*mvccpb.KeyValue) []registration {
 	for _, kv := range kvs {
 		if !strings.Contains(string(kv.Value), "=") {
 			j.Logger.Warn("invalid peer info returned from discovery service",
-				zap.ByteString("memberKey", kv.Key), zap.ByteString("memberInfo", kv.Value))
+				zap.String("memberKey", shownKey(string(kv.Key))), zap.ByteString("memberInfo", kv.Value))
 			continue
 		}
 		list = append(list, registration{string(kv.Key), string(kv.Value), kv.CreateRevision})
@@ -192,8 +195,8 @@ func (j *join) register(ctx context.Context) error {
 	if _, err := j.service.Put(ctx, j.key, j.self); err != nil {
 		return err
 	}
-	j.Logger.Info("register member itself successfully", zap.String("discovery-token", j.Token),
-		zap.String("memberKey", j.key), zap.String("memberInfo", j.self))
+	j.Logger.Info("register member itself successfully",
+		zap.String("memberKey", shownKey(j.key)), zap.String("memberInfo", j.self))
 	return nil
 }
 
@@ -226,7 +229,7 @@ func assemble(founders []registration) (string, error) {
 				return "", ErrInvalidURL
 			}
 			if other, ok := owner[name]; ok && other != f.key {
-				return "", fmt.Errorf("%w: %q in %s and %s", ErrSameName, name, other, f.key)
+				return "", fmt.Errorf("%w: %q in %s and %s", ErrSameName, name, shownKey(other), shownKey(f.key))
 			}
 			owner[name] = f.key
 		}

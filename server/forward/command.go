@@ -14,7 +14,9 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 
+	"sluice/runtime/address"
 	"sluice/server/forward/subprogram"
+	"sluice/server/internal/redact"
 	"sluice/server/logging"
 )
 
@@ -42,7 +44,7 @@ func Run(args []string, std logging.Streams, ready func(*zap.Logger)) (code int,
 	return subprogram.Command{
 		Name: Verb, Short: "forward TCP connections to an etcd cluster", Start: "start the gateway", Flags: o.addFlags,
 		Run: func(s subprogram.Session) error {
-			s.Log.Info("Running: ", zap.Strings("args", args))
+			s.Log.Info("Running: ", zap.Strings("args", redact.Args(args)))
 			return o.run(s, ready)
 		},
 	}.Execute(args, std)
@@ -67,12 +69,12 @@ func (o *options) run(s subprogram.Session, ready func(*zap.Logger)) error {
 	var addresses []string
 	var list []*endpoint
 	for _, t := range targets {
-		address, err := addressOf(ctx, t.URL, o.listen)
+		target, err := addressOf(ctx, t.URL, o.listen)
 		if err != nil {
 			return err
 		}
-		addresses = append(addresses, address)
-		list = append(list, &endpoint{address: address, priority: t.Priority, weight: t.Weight})
+		addresses = append(addresses, target)
+		list = append(list, &endpoint{address: target, priority: t.Priority, weight: t.Weight})
 	}
 	l, err := new(net.ListenConfig).Listen(ctx, "tcp", o.listen)
 	if err != nil {
@@ -94,27 +96,30 @@ func (o *options) run(s subprogram.Session, ready func(*zap.Logger)) error {
 // addressOf returns host:port of an endpoint, which may be a URL. One that leads back to the gateway's own address is
 // refused: every connection would make others without end.
 func addressOf(ctx context.Context, endpoint, listen string) (string, error) {
-	address := endpoint
+	target, shown := endpoint, redact.Value("endpoints", endpoint)
 	if strings.Contains(endpoint, "://") {
 		u, err := url.Parse(endpoint)
+		if err != nil && shown != endpoint { // the cause may quote a part of the password
+			return "", fmt.Errorf("error parsing endpoint %q", shown)
+		}
 		if err != nil {
 			return "", fmt.Errorf("error parsing endpoint %q: %w", endpoint, err)
 		}
-		address = u.Host
+		target = u.Host
 	}
-	host, port, err := net.SplitHostPort(address)
+	host, port, err := net.SplitHostPort(target)
 	if err != nil {
-		return "", fmt.Errorf("error parsing endpoint %q", endpoint)
+		return "", fmt.Errorf("error parsing endpoint %q", shown)
 	}
 	addresses, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil {
 		return "", fmt.Errorf("failed to resolve endpoint host: %s: %w", host, err)
 	}
 	for _, a := range addresses {
-		if net.JoinHostPort(a, port) == listen {
+		if address.HostPort(net.JoinHostPort(a, port)) == address.HostPort(listen) {
 			return "", fmt.Errorf("SRV or endpoint (%s->%s) should not resolve to the gateway listen addr (%s)",
-				address, net.JoinHostPort(a, port), listen)
+				target, net.JoinHostPort(a, port), listen)
 		}
 	}
-	return address, nil
+	return target, nil
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/url"
 	"os"
 	"slices"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 
 	"sluice/server/config"
+	"sluice/server/internal/redact"
 )
 
 // timeLayout has microseconds in the local zone, "Z" for UTC.
@@ -51,7 +53,7 @@ func New(c *config.Config, std Streams) (*Log, error) {
 		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
-		w := newWriter(out, func(n uint64) []byte { return droppedLine(encoder.Clone(), n) })
+		w := newWriter(redact.Writer(out), func(n uint64) []byte { return droppedLine(encoder.Clone(), n) })
 		l.writers = append(l.writers, w)
 		if output == config.JournalOutput {
 			journals = append(journals, w)
@@ -97,12 +99,20 @@ func (l *Log) open(c *config.Config, name string, std Streams) (io.Writer, error
 		l.files = append(l.files, file)
 		return file, nil
 	}
-	file, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666) // the umask has the last word
+	file, err := os.OpenFile(FilePath(name), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o666) // the umask has the last word
 	if err != nil {
 		return nil, fmt.Errorf("open sink %q: %w", name, err)
 	}
 	l.files = append(l.files, file)
 	return file, nil
+}
+
+// FilePath returns the file that a log output names. As in etcd, the output may be a file: URL.
+func FilePath(output string) string {
+	if u, err := url.Parse(output); err == nil && u.Scheme == "file" && (u.Host == "" || u.Host == "localhost") {
+		return u.Path
+	}
+	return output
 }
 
 // Dropped is how many lines the outputs did not take.

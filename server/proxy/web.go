@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/pprof"
+	"os"
 	"strings"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"sluice/server/internal/redact"
 )
 
 // probeMax is how long a read for a health check, or the fetching of a member's metrics, may take.
@@ -46,7 +49,11 @@ func (w *pages) handler(withPprof bool) http.Handler {
 	mux.Handle("/proxy/metrics", promhttp.HandlerFor(w.meters.registry, promhttp.HandlerOpts{}))
 	if withPprof {
 		mux.HandleFunc("/debug/pprof/", pprof.Index)
-		mux.HandleFunc("/debug/pprof/cmdline", pprof.Cmdline)
+		mux.HandleFunc("/debug/pprof/cmdline", func(rw http.ResponseWriter, _ *http.Request) {
+			rw.Header().Set("X-Content-Type-Options", "nosniff")
+			rw.Header().Set("Content-Type", "text/plain; charset=utf-8")
+			_, _ = io.WriteString(rw, strings.Join(redact.Args(os.Args), "\x00"))
+		})
 		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 		mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)

@@ -7,6 +7,8 @@ import (
 	"os"
 	goruntime "runtime"
 	"syscall"
+
+	"sluice/server/internal/redact"
 )
 
 // version serves /version.
@@ -51,7 +53,7 @@ func (w *Web) vars(rw http.ResponseWriter, r *http.Request) {
 		name  string
 		value any
 	}{
-		{"cmdline", os.Args}, {"file_descriptor_limit", limit.Cur}, {"memstats", memory},
+		{"cmdline", redact.Args(os.Args)}, {"file_descriptor_limit", limit.Cur}, {"memstats", memory},
 		{"raft.status", w.cfg.Member.RaftStatus()},
 	} {
 		text, err := json.Marshal(v.value)

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/google/pprof/profile"
+
+	"sluice/server/internal/redact"
 )
 
 const symbolRequestBytesMax = 16 << 20
@@ -54,7 +56,7 @@ func profileIndex(w http.ResponseWriter, _ *http.Request) {
 }
 
 func commandLine(w http.ResponseWriter, _ *http.Request) {
-	_, _ = io.WriteString(w, strings.Join(os.Args, "\x00"))
+	_, _ = io.WriteString(w, strings.Join(redact.Args(os.Args), "\x00"))
 }
 
 // recording serves a CPU profile or an execution trace. A missing or invalid duration selects the default.

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
+	"sluice/server/internal/redact"
 	"sluice/server/logging"
 )
 
@@ -38,6 +39,7 @@ type Session struct {
 
 // Execute parses args, those of the process, and runs the command. received is the signal that ended it, if one did.
 func (c Command) Execute(args []string, std logging.Streams) (code int, received os.Signal) {
+	std.Stderr = redact.Writer(std.Stderr)
 	var failed error
 	start := &cobra.Command{
 		Use: "start", Short: c.Start,

@@ -99,7 +99,7 @@ func logDiscoveryError(c *config.Config, log *zap.Logger, err error) bool {
 	if !errors.As(err, &refused) {
 		return false
 	}
-	log.Warn("failed to bootstrap; discovery token was already used", zap.String("discovery-token", c.Discovery.Token),
+	log.Warn("failed to bootstrap; discovery token was already used",
 		zap.Strings("discovery-endpoints", c.Discovery.Endpoints), zap.Error(err))
 	log.Warn("do not reuse discovery token; generate a new one to bootstrap a cluster")
 	return true

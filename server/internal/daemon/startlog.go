@@ -9,6 +9,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/config"
+	"sluice/server/internal/redact"
 )
 
 // logStart writes every effective setting in one line, under etcd's keys.
@@ -18,6 +19,10 @@ func logStart(c *config.Config, log *zap.Logger, initialized bool) {
 	memberDir := c.DataDir + "/member"
 	retention := fmt.Sprint(c.AutoCompactionRetention)
 	d := c.Discovery
+	token := c.InitialClusterToken
+	if d.Token != "" { // it has replaced the cluster token
+		token = redact.Hidden
+	}
 	fields := []zap.Field{
 		zap.String("etcd-version", config.Version), zap.String("git-sha", config.BuildID()),
 		zap.String("go-version", goruntime.Version()), zap.String("go-os", goruntime.GOOS),
@@ -36,8 +41,9 @@ func logStart(c *config.Config, log *zap.Logger, initialized bool) {
 		zap.Strings("listen-client-urls", c.ListenClientURLs.Strings()),
 		zap.Strings("listen-metrics-urls", c.ListenMetricsURLs.Strings()), zap.String("local-address", localAddress(c)),
 		zap.Strings("cors", c.CORS), zap.Strings("host-whitelist", c.HostWhitelist),
-		zap.String("initial-cluster", c.InitialCluster), zap.String("initial-cluster-state", c.InitialClusterState),
-		zap.String("initial-cluster-token", c.InitialClusterToken),
+		zap.String("initial-cluster", redact.Value("initial-cluster", c.InitialCluster)),
+		zap.String("initial-cluster-state", c.InitialClusterState),
+		zap.String("initial-cluster-token", token),
 		zap.Int64("quota-backend-bytes", c.QuotaBackendBytes), zap.Uint("max-request-bytes", c.RequestBytesMax),
 		zap.Uint32("max-concurrent-streams", c.ConcurrentStreamsMax), zap.Bool("pre-vote", c.PreVote),
 		zap.Stringer("feature-gates", c.FeatureGates), zap.Bool("initial-corrupt-check", false),
@@ -45,7 +51,8 @@ func logStart(c *config.Config, log *zap.Logger, initialized bool) {
 		zap.Stringer("compact-check-time-interval", c.CompactHashCheckTime),
 		zap.String("auto-compaction-mode", c.AutoCompactionMode), zap.String("auto-compaction-retention", retention),
 		zap.String("auto-compaction-interval", retention),
-		zap.String("discovery-token", d.Token), zap.String("discovery-endpoints", strings.Join(d.Endpoints, ",")),
+		zap.String("discovery-token", redact.Value("discovery-token", d.Token)),
+		zap.String("discovery-endpoints", redact.Value("discovery-endpoints", strings.Join(d.Endpoints, ","))),
 		zap.Stringer("discovery-dial-timeout", d.DialTimeout),
 		zap.Stringer("discovery-request-timeout", d.RequestTimeout),
 		zap.Stringer("discovery-keepalive-time", d.KeepAliveTime),
