@@ -39,14 +39,16 @@ const largeBodyBytes = 256 << 10
 // gateway serves /v3/ by translating JSON to gRPC calls.
 type gateway struct {
 	cfg   GatewayConfig
+	codec *requestCodec
 	mux   *gwruntime.ServeMux
 	large chan struct{} // a token per large body that is being served
 }
 
 // NewGateway returns the handler of /v3/. ctx bounds its registration only.
 func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
-	g := &gateway{cfg: cfg, large: make(chan struct{}, goruntime.GOMAXPROCS(0)), mux: gwruntime.NewServeMux(
-		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, marshaler()), gwruntime.WithErrorHandler(refuse),
+	codec := newRequestCodec(cfg.Logger)
+	g := &gateway{cfg: cfg, codec: codec, large: make(chan struct{}, goruntime.GOMAXPROCS(0)), mux: gwruntime.NewServeMux(
+		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),
 	)}
 	for _, register := range []func() error{
 		func() error { return gw.RegisterKVHandlerClient(ctx, g.mux, pb.NewKVClient(cfg.Conn)) },
@@ -84,15 +86,25 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			http.StatusBadRequest)
 		return
 	}
+	stream := slices.Contains(streamPaths(), r.URL.Path)
+	if !stream { // as with gRPC, a watch may wait for its client indefinitely
+		w = stallWriter{w}
+	}
 	if websocketRequest(r) {
 		g.serveWebsocket(w, r)
 		return
 	}
-	if slices.Contains(streamPaths(), r.URL.Path) {
+	if stream {
 		g.mux.ServeHTTP(w, r)
 		return
 	}
-	body := &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, g.cfg.BodyBytesMax)}
+	r.Body = http.MaxBytesReader(w, r.Body, g.cfg.BodyBytesMax)
+	g.serveSingle(w, r)
+}
+
+// serveSingle serves a call whose body is one request.
+func (g *gateway) serveSingle(w http.ResponseWriter, r *http.Request) {
+	body := &boundedBody{ReadCloser: r.Body}
 	done, admitted := g.admit(r.Context(), body)
 	if !admitted {
 		return // the client has left

@@ -74,7 +74,7 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 			out.fail(err)
 			return
 		}
-		requests := newMessages(r.Body, g.cfg.BodyBytesMax)
+		requests := newMessages(r.Body, g.cfg.BodyBytesMax, g.codec)
 		first := new(Req)
 		if err := requests.next(first); errors.Is(err, io.EOF) {
 			out.fail(status.Error(codes.InvalidArgument, "request body is empty"))
@@ -113,12 +113,13 @@ var errMessageTooLarge = status.Error(codes.ResourceExhausted, "grpc: received m
 // read ahead.
 type messages struct {
 	body           io.Reader
+	codec          *requestCodec
 	decoder        *json.Decoder // of this
 	left, bytesMax int64         // that may be read until the next message
 }
 
-func newMessages(body io.Reader, bytesMax int64) *messages {
-	m := &messages{body: body, bytesMax: bytesMax}
+func newMessages(body io.Reader, bytesMax int64, codec *requestCodec) *messages {
+	m := &messages{body: body, bytesMax: bytesMax, codec: codec}
 	m.decoder = json.NewDecoder(m)
 	return m
 }
@@ -142,7 +143,7 @@ func (m *messages) next(into any) error {
 	case errors.Is(err, io.EOF), errors.Is(err, errMessageTooLarge):
 		return err
 	case err == nil:
-		err = marshaler().Unmarshal(text, into)
+		err = m.codec.Unmarshal(text, into)
 	}
 	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "decode request: %v", err)
