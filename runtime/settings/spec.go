@@ -5,6 +5,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"sync"
 )
 
 // Spec declares one setting. Its flag, environment variable, file key, help and reference entry derive from it.
@@ -91,14 +92,18 @@ func All() iter.Seq[Spec] {
 	}
 }
 
+var byName = sync.OnceValue(func() map[string]Spec {
+	index := map[string]Spec{}
+	for s := range All() {
+		index[s.Name] = s
+	}
+	return index
+})
+
 // Lookup finds a setting by name.
 func Lookup(name string) (Spec, bool) {
-	for s := range All() {
-		if s.Name == name {
-			return s, true
-		}
-	}
-	return Spec{}, false
+	s, ok := byName()[name]
+	return s, ok
 }
 
 // MustLookup is Lookup for names written in code. It panics if the table has no such setting.

@@ -66,7 +66,8 @@ var clusterSpecs = []Spec{
 var discoverySpecs = []Spec{
 	{
 		Name: "discovery-token", Type: Text, Field: "Discovery.Token", FileKeys: []string{"discovery-config.token"},
-		Help: "Create the cluster from the members that register under this token.",
+		Secret: true,
+		Help:   "Create the cluster from the members that register under this token.",
 	},
 	{
 		Name: "discovery-endpoints", Type: TextSet, Field: "Discovery.Endpoints",

@@ -36,6 +36,10 @@ var operationSpecs = []Spec{
 		Help: "Serve linearizable reads, watches and lease queries while this member is a learner.",
 	},
 	{
+		Name: "auth-recheck-watches", Type: Bool, Field: "AuthRecheckWatches",
+		Help: "Cancel a watch when its user loses the permission to read its keys.",
+	},
+	{
 		Name: "guard-member-add", Type: Bool, Field: "GuardMemberAdd",
 		Help: "Reject a new member if adding it as a voter would leave no live quorum, or if its peer URL is " +
 			"already in use.",
@@ -43,6 +47,11 @@ var operationSpecs = []Spec{
 	{
 		Name: "disk-stall-max", Type: Duration, Field: "DiskStallMax", Min: "0",
 		Help: "Transfer leadership when a WAL write takes longer than this. 0 means the election timeout.",
+	},
+	{
+		Name: "volume-reserve-bytes", Type: Bytes,
+		Help: "Free space on the database's or the log's volume at which the NOSPACE alarm is raised. 0 means an " +
+			"eighth of the space that the member can use, at most 512 MiB. A negative value disables the reserve.",
 	},
 	{
 		Name: "snapshot-keep", Type: Duration, Default: "5m", Field: "SnapshotKeep", Min: "0",

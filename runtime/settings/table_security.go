@@ -29,7 +29,7 @@ var securitySpecs = []Spec{
 		Help:     "Private key file for --client-cert-file.",
 	},
 	{
-		Name: "client-crl-file", Type: Text, Field: "ClientTLS.CRLFile", NotInFile: true,
+		Name: "client-crl-file", Type: Text, Field: "ClientTLS.CRLFile", FileKeys: []string{"clienttlsinfo.crlfile"},
 		Help: "Revocation list for client certificates, in DER format.",
 	},
 	{
@@ -99,10 +99,8 @@ var securitySpecs = []Spec{
 	},
 	{
 		Name: "peer-skip-client-san-verification", Type: Bool, Field: "PeerSkipClientSANVerification",
-		FileKeys: []string{
-			"peer-transport-security.skip-client-san-verification", "peer-skip-client-san-verification",
-		},
-		Help: "Do not check that a peer's certificate matches its address.",
+		FileKeys: []string{"peer-transport-security.skip-client-san-verification"},
+		Help:     "Do not check that a peer's certificate matches its address.",
 	},
 	{
 		Name: "peer-auto-tls", Type: Bool, Field: "PeerAutoTLS",
@@ -110,7 +108,7 @@ var securitySpecs = []Spec{
 		Help:     "Generate a self-signed certificate for the peer URLs.",
 	},
 	{
-		Name: "peer-crl-file", Type: Text, Field: "PeerTLS.CRLFile", NotInFile: true,
+		Name: "peer-crl-file", Type: Text, Field: "PeerTLS.CRLFile", FileKeys: []string{"peertlsinfo.crlfile"},
 		Help: "Revocation list for peer certificates, in DER format.",
 	},
 	{

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 
 	"sluice/runtime/settings"
 )
@@ -40,16 +41,29 @@ func (c *Config) setDefault(s settings.Spec) {
 	}
 }
 
+// fieldIndexes maps each Spec.Field to its position in Config.
+var fieldIndexes = sync.OnceValue(func() map[string][]int {
+	indexes := map[string][]int{}
+	for s := range settings.All() {
+		if s.Field == "" {
+			continue
+		}
+		t := reflect.TypeFor[Config]()
+		for name := range strings.SplitSeq(s.Field, ".") {
+			f, ok := t.FieldByName(name)
+			if !ok {
+				panic(fmt.Sprintf("config: setting %s names the unknown field %s", s.Name, s.Field))
+			}
+			t, indexes[s.Field] = f.Type, append(indexes[s.Field], f.Index...)
+		}
+	}
+	return indexes
+})
+
 // field returns the variable that holds a setting.
 func (c *Config) field(s settings.Spec) reflect.Value {
 	if s.Field != "" {
-		v := reflect.ValueOf(c).Elem()
-		for name := range strings.SplitSeq(s.Field, ".") {
-			if v = v.FieldByName(name); !v.IsValid() {
-				panic(fmt.Sprintf("config: setting %s names the unknown field %s", s.Name, s.Field))
-			}
-		}
-		return v
+		return reflect.ValueOf(c).Elem().FieldByIndex(fieldIndexes()[s.Field])
 	}
 	switch v := c.scalars[s.Name]; {
 	case v == nil: // c is a struct literal

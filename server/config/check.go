@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"golang.org/x/crypto/bcrypt"
 
+	"sluice/runtime/address"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 )
@@ -37,7 +39,6 @@ var errAdvertiseUnset = errors.New(
 // check verifies c and puts in the defaults that 0 stands for. explicit holds the names of the settings
 // that were given. What it refuses is logged as "failed to verify flags".
 func (o *Outcome) check(c *Config, explicit map[string]bool) error {
-	c.explicitCluster = explicit["initial-cluster"]
 	if err := o.checkLogging(c); err != nil || o.ExitCode != 0 {
 		return err
 	}
@@ -76,6 +77,8 @@ func (o *Outcome) check(c *Config, explicit map[string]bool) error {
 	}
 	c.V2Deprecation = "write-only"
 	o.warnIneffective(c)
+	o.warnUnusedTLS(c)
+	o.warnSharedAddresses(c)
 	return nil
 }
 
@@ -93,7 +96,7 @@ func (o *Outcome) checkLogging(c *Config) error {
 		return errors.New(`multi logoutput for "default" is not supported yet`)
 	}
 	if c.LogRotation {
-		if err := checkRotation(c); err != nil {
+		if err := o.checkRotation(c); err != nil {
 			return err
 		}
 	}
@@ -103,9 +106,10 @@ func (o *Outcome) checkLogging(c *Config) error {
 	if c.LogFormat != "json" && c.LogFormat != "console" {
 		return fmt.Errorf("unknown log format: %s, supported values json, console", c.LogFormat)
 	}
-	if _, err := zapcore.ParseLevel(c.LogLevel); err != nil || c.LogLevel == "dpanic" {
+	if _, err := zapcore.ParseLevel(c.LogLevel); err != nil {
 		o.ExitCode = 2
-		o.Stderr = fmt.Sprintf("panic: unrecognized level: %q\n", c.LogLevel)
+		o.Stderr = fmt.Sprintf("panic: unrecognized level: %q\n", c.LogLevel) +
+			"--log-level must be debug, info, warn, error, panic or fatal\n"
 	}
 	return nil
 }
@@ -134,14 +138,16 @@ func (c *Config) Rotation() (Rotation, error) {
 	return r, err
 }
 
-func checkRotation(c *Config) error {
+func (o *Outcome) checkRotation(c *Config) error {
 	files := 0
 	for _, output := range c.LogOutputs {
 		if !slices.Contains([]string{"default", "stderr", "stdout", JournalOutput}, output) {
 			files++
 		}
 	}
-	if files != 1 {
+	if files == 0 && len(c.LogOutputs) > 1 { // etcd accepts this
+		o.noEffect("enable-log-rotation", "--log-outputs names no file")
+	} else if files != 1 {
 		return errors.New("--log-outputs requires a single file path when --log-rotate-config-json is defined")
 	}
 	_, err := c.Rotation()
@@ -298,13 +304,29 @@ func (o *Outcome) fillZeros(c *Config) {
 // Prepare checks what etcd finds only when it starts serving, and parses the texts that need it. Its
 // errors are logged as "discovery failed", etcd's word for every failure of that phase.
 func (c *Config) Prepare() error {
+	if err := c.PrepareRestart(); err != nil {
+		return err
+	}
+	err := withoutSecrets("initial-cluster", c.InitialCluster, func(text string) error {
+		_, err := parseCluster(text)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("error setting up initial cluster: %w", err)
+	}
+	return nil
+}
+
+// PrepareRestart is Prepare for a member that has data. Like etcd, it does not check the initial cluster, which such a
+// member never reads.
+func (c *Config) PrepareRestart() error {
 	if err := c.checkSuites(); err != nil {
 		return err
 	}
 	if !c.SinglePort {
 		for _, u := range c.ListenClientURLs {
 			for _, h := range c.ListenClientHTTPURLs {
-				if u.Host == h.Host && u.Path == h.Path {
+				if sameListener(u, h) {
 					return fmt.Errorf("cannot bind both --listen-client-urls and --listen-client-http-urls "+
 						"on the same url %s", u.String())
 				}
@@ -329,26 +351,33 @@ func (c *Config) Prepare() error {
 		return fmt.Errorf("auth: invalid auth options: %w", err)
 	}
 	c.AutoCompactionRetention, err = parseRetention(c.AutoCompactionMode, c.AutoCompactionRetentionText)
-	if err != nil {
-		return err
+	c.prepareCluster()
+	return err
+}
+
+// sameListener reports whether two URLs name one socket, with or without TLS.
+func sameListener(a, b url.URL) bool {
+	if _, unix := Unix(a); unix {
+		return a.Host == b.Host && a.Path == b.Path
 	}
-	return c.prepareCluster()
+	return address.HostPort(a.Host) == address.HostPort(b.Host)
 }
 
 // parseToken reads the kind of token and its options. Those of simple tokens mean nothing, but must have the form.
+// Errors quote nothing, because people mistake the setting for a place to put a secret.
 func parseToken(text string) (kind string, options map[string]string, err error) {
 	kind, rest, found := strings.Cut(text, ",")
 	if kind != "" && kind != "simple" && kind != "jwt" || kind == "" && found {
-		return "", nil, fmt.Errorf("unknown token type %q", kind)
+		return "", nil, errors.New("unknown token type: want simple, jwt or an empty value")
 	}
 	options = map[string]string{}
-	for _, o := range strings.Split(rest, ",") {
+	for i, o := range strings.Split(rest, ",") {
 		name, value, ok := strings.Cut(o, "=")
 		if !found {
 			break
 		}
 		if _, twice := options[name]; !ok || twice || strings.Contains(value, "=") {
-			return "", nil, fmt.Errorf("malformed or repeated option %q: want name=value", o)
+			return "", nil, fmt.Errorf("option %d is malformed or repeated: want name=value", i+1)
 		}
 		options[name] = value
 	}

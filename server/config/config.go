@@ -102,6 +102,7 @@ type Config struct {
 	TokenKind                string            // as Prepare reads AuthToken: simple, jwt, or empty for none
 	TokenOptions             map[string]string // likewise
 	AuthTokenTTL             time.Duration
+	AuthRecheckWatches       bool
 	BcryptCost               uint
 	ClientTLS, PeerTLS       TLS
 	ClientAutoTLS            bool
@@ -150,7 +151,7 @@ type Config struct {
 	Origins              map[string]settings.Origin // of what was given, by the flag's name
 	SinglePort           bool                       // no listen-client-http-urls were given: gRPC and HTTP share the client URLs
 	QuotaIsDefault       bool                       // quota-backend-bytes was 0
-	explicitCluster      bool                       // initial-cluster was given
+	explicitCluster      bool                       // initial-cluster is not the default
 	scalars              map[string]*scalar         // the settings without a field; read-only after Parse
 }
 

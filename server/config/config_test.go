@@ -261,8 +261,8 @@ trace-span-queue: 9
 		c.WatchProgressNotifyInterval != 10*time.Minute || c.ClientTLS.AllowedCNs[0] != "a" {
 		t.Errorf("config %+v", c)
 	}
-	if got := messages(out, zapcore.WarnLevel); strings.Contains(got, "environment") {
-		t.Errorf("the environment was looked at: %s", got)
+	if got := messages(out, zapcore.InfoLevel); strings.Contains(got, "recognized and used") {
+		t.Errorf("the environment was used: %s", got)
 	}
 }
 

@@ -30,7 +30,8 @@ type Discovery struct {
 
 func checkBootstrap(c *Config, explicit map[string]bool) error {
 	d, ways := c.Discovery, 0
-	for _, way := range []bool{explicit["initial-cluster"], c.DiscoverySRV != "", len(d.Endpoints) > 0} {
+	listed := explicit["initial-cluster"] && c.InitialCluster != ""
+	for _, way := range []bool{listed, c.DiscoverySRV != "", len(d.Endpoints) > 0} {
 		if way {
 			ways++
 		}
@@ -58,16 +59,11 @@ func checkBootstrap(c *Config, explicit map[string]bool) error {
 
 // prepareCluster settles what is known of the initial cluster before others are asked: with SRV records nothing,
 // with a discovery service this member, whose token is the cluster's.
-func (c *Config) prepareCluster() error {
+func (c *Config) prepareCluster() {
 	switch {
 	case c.DiscoverySRV != "":
 		c.InitialCluster = ""
-		return nil
 	case len(c.Discovery.Endpoints) > 0:
 		c.InitialCluster, c.InitialClusterToken = clusterOf(c.Name, c.AdvertisePeerURLs), c.Discovery.Token
 	}
-	if _, err := c.InitialPeers(); err != nil {
-		return fmt.Errorf("error setting up initial cluster: %w", err)
-	}
-	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/redact"
 )
 
 // fileURLError is a bad URL in the file: etcd prints it as a plain line, outside the log.
@@ -38,7 +38,7 @@ func (e *fileURLError) shown() string {
 //
 // Rule: contract/operations.md 1.3.
 func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) error {
-	values, err := parseFile(text)
+	values, err := o.parseFile(text)
 	if err != nil {
 		return err
 	}
@@ -59,17 +59,12 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) err
 			c.Origins[s.Name], explicit[s.Name] = settings.FromFile, true
 		}
 	}
-	o.warnUnusedKeys(values)
+	o.warnUnusedKeys(values, "")
 	if c.SelfSignedCertValid == 0 { // in etcd, the file treats 0 as the default but the flag does not
 		c.setDefault(settings.MustLookup("self-signed-cert-validity"))
 	}
-	// Discovery replaces a default or empty initial cluster. A name alone derives one.
-	discovers := c.DiscoverySRV != "" || len(c.Discovery.Endpoints) > 0
-	if c.InitialCluster == Default().InitialCluster || c.InitialCluster == "" && discovers {
+	if c.InitialCluster == settings.MustLookup("initial-cluster").Default { // in the file, discovery may replace it
 		explicit["initial-cluster"] = false
-	}
-	if !c.given("initial-cluster") && c.Name != DefaultName {
-		c.InitialCluster = clusterOf(c.Name, c.AdvertisePeerURLs)
 	}
 	return nil
 }
@@ -100,9 +95,6 @@ func (o *Outcome) setFromFile(c *Config, s settings.Spec, n node) error {
 				zap.String("setting", s.Name), zap.String("value", text))
 		}
 	}
-	if seconds, err := strconv.ParseUint(n.resolved, 10, 64); err == nil && s.Type == settings.Seconds {
-		text = strconv.FormatUint(min(seconds, math.MaxInt64/uint64(time.Second)), 10) // a huge number means forever
-	}
 	if err := c.flagValue(s).Set(text); err != nil {
 		return fmt.Errorf("%q: %w", n.text, explain(s, text, err))
 	}
@@ -122,11 +114,13 @@ func (c *Config) setListFromFile(s settings.Spec, n node) error {
 	text := cmp.Or(n.text, strings.Join(items, ","))
 	switch s.Type {
 	case settings.URLList:
-		urls, err := ParseURLs(strings.Split(text, ","))
+		err := withoutSecrets(s.Name, text, func(text string) (err error) {
+			*pointer[URLs](c.field(s)), err = ParseURLs(strings.Split(text, ","))
+			return err
+		})
 		if err != nil {
 			return &fileURLError{s.Name, err}
 		}
-		*pointer[URLs](c.field(s)) = urls
 		return nil
 	case settings.TextList, settings.TextSet, settings.ChangeList:
 		if n.kind == listNode { // the items keep their order and may contain commas
@@ -134,20 +128,31 @@ func (c *Config) setListFromFile(s settings.Spec, n node) error {
 			return nil
 		}
 	}
-	return c.flagValue(s).Set(text)
+	return withoutSecrets(s.Name, text, c.flagValue(s).Set)
 }
 
 // warnUnusedKeys logs the keys that no setting reads. It never logs their values, which may be secrets.
-func (o *Outcome) warnUnusedKeys(values map[string]node) {
-	for _, key := range slices.Sorted(maps.Keys(values)) {
+func (o *Outcome) warnUnusedKeys(values map[string]node, prefix string) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		key, n := prefix+name, values[name]
 		switch s, known := settings.Lookup(key); {
-		case values[key].empty():
+		case n.empty():
+		case n.kind == mapNode: // a mistyped section, or one that wraps the settings
+			o.warnUnusedKeys(n.fields, key+".")
 		case !known:
-			o.noEffect(key, "unknown key in the configuration file")
+			o.noEffect(shownKey(key), didYouMean("unknown key in the configuration file", nearestKey(key)))
 		case s.NotInFile:
-			o.noEffect(key, "it can be set only by a flag or an environment variable")
+			o.noEffect(key, "it has no key in the configuration file")
 		default:
 			o.noEffect(key, "its key in the configuration file is "+s.Keys()[0])
 		}
 	}
+}
+
+// shownKey cuts off a value that a missing space or colon has made part of the key.
+func shownKey(key string) string {
+	if i := strings.IndexAny(key, ":= "); i > 0 {
+		return key[:i+1] + redact.Hidden
+	}
+	return key
 }

@@ -21,7 +21,7 @@ func flagSet(c *Config, version *bool) *flag.FlagSet {
 	fs := flag.NewFlagSet("etcd", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
 	fs.BoolVar(version, "version", false, "")
-	fs.StringVar(&c.ConfigFile, "config-file", "", "")
+	fs.StringVar(&c.ConfigFile, configFileFlag, "", "")
 	for s := range settings.All() {
 		if !s.FileOnly {
 			fs.Var(c.flagValue(s), s.Name, s.Help)

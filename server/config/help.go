@@ -21,6 +21,9 @@ const usage = `Usage:
 
   sluice --config-file FILE
     Start a member from a YAML or JSON file. Other flags and environment variables are ignored.
+
+  sluice --check-config [flags]
+    Print each setting with its origin, check the files that are named, and exit without starting.
 `
 
 const helpFooter = `Unsafe flags break the guarantees of the consensus protocol. Use them with care.

@@ -34,3 +34,23 @@ func (c *Config) Origin(name string) settings.Origin {
 	}
 	return settings.FromDefault
 }
+
+// Effective returns the value that a member starts with, and its origin. Unlike Text, it includes --tune and the
+// OTEL_* variables, but not a memory limit. Callers that show the value must hide secrets.
+func (c *Config) Effective(name string) (string, settings.Origin) {
+	s := settings.MustLookup(name)
+	for _, pair := range c.Tune {
+		if text, ok := strings.CutPrefix(pair, name+"="); ok {
+			if n, err := s.Type.Parse(text); err == nil && s.Type.Numeric() {
+				text = s.Type.Format(n)
+			}
+			return text, c.Origin("tune")
+		}
+	}
+	for _, variable := range otelEquivalents[name] {
+		if text := c.Trace.Environment[variable]; text != "" && !c.given(name) && s.Choices == nil && !s.Type.Numeric() {
+			return text, settings.FromEnvironment
+		}
+	}
+	return c.Text(name), c.Origin(name)
+}

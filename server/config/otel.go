@@ -46,6 +46,7 @@ func (o *Outcome) fromOTEL(environ []string, c *Config) {
 		return
 	}
 	c.Trace.Environment = env
+	o.warnOverriddenOTEL(env, c)
 	o.otelProtocol(env, c)
 	o.otelSampler(env, c)
 	if list := env["OTEL_PROPAGATORS"]; list != "" && !otelListIsOnly(list, "tracecontext", "baggage") {
@@ -54,6 +55,32 @@ func (o *Outcome) fromOTEL(environ []string, c *Config) {
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		if !otelSupported(name) && !otelOtherSignal(name) {
 			o.ignoreOTEL(name, "not supported")
+		}
+	}
+}
+
+// otelEquivalents pairs settings with the variables that apply in their absence. The first variable that is set wins.
+var otelEquivalents = map[string][]string{
+	"distributed-tracing-address":       otelExporterVariables("ENDPOINT"),
+	"distributed-tracing-service-name":  {"OTEL_SERVICE_NAME"},
+	"distributed-tracing-sampling-rate": {"OTEL_TRACES_SAMPLER"},
+	"trace-exporter":                    otelExporterVariables("PROTOCOL"),
+	"trace-headers":                     otelExporterVariables("HEADERS"),
+	"trace-trusted-ca-file":             otelExporterVariables("CERTIFICATE"),
+	"trace-cert-file":                   otelExporterVariables("CLIENT_CERTIFICATE"),
+	"trace-key-file":                    otelExporterVariables("CLIENT_KEY"),
+}
+
+func otelExporterVariables(option string) []string {
+	return []string{"OTEL_EXPORTER_OTLP_TRACES_" + option, "OTEL_EXPORTER_OTLP_" + option}
+}
+
+func (o *Outcome) warnOverriddenOTEL(env map[string]string, c *Config) {
+	for _, setting := range slices.Sorted(maps.Keys(otelEquivalents)) {
+		for _, name := range otelEquivalents[setting] {
+			if c.given(setting) && env[name] != "" {
+				o.overridden(name, "--"+setting+" takes precedence")
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/redact"
 )
 
 // Input is what Parse looks at.
@@ -36,6 +38,7 @@ type Outcome struct {
 	ExitCode       int
 	Stdout, Stderr string
 	Notices        []Notice
+	CheckOnly      bool // --check-config: report on Config instead of starting a member
 }
 
 func (o *Outcome) note(level zapcore.Level, message string, fields ...zap.Field) {
@@ -49,7 +52,9 @@ func (o *Outcome) note(level zapcore.Level, message string, fields ...zap.Field)
 func Parse(in Input) Outcome {
 	c, version := Default(), false
 	fs := flagSet(c, &version)
-	if err := fs.Parse(in.Args[1:]); err != nil {
+	checkOnly := fs.Bool(checkConfigFlag, false, "")
+	uses, err := parseFlags(fs, in.Args[1:])
+	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
 			return Outcome{Stdout: flagsHelp(), Stderr: usage + "\n"}
 		}
@@ -58,12 +63,13 @@ func Parse(in Input) Outcome {
 	if version {
 		return Outcome{Stdout: versionText()}
 	}
-	out := Outcome{}
-	err := out.fill(in, fs, c)
+	out := Outcome{CheckOnly: *checkOnly}
+	out.warnRepeatedFlags(uses)
+	err = out.fill(in, fs, c)
 	if out.ExitCode != 0 {
 		return out
 	}
-	out.note(zap.InfoLevel, "Running: ", zap.Strings("args", shown(in.Args)))
+	out.note(zap.InfoLevel, "Running: ", zap.Strings("args", redact.Args(in.Args)))
 	if err != nil {
 		out.note(zap.WarnLevel, "failed to verify flags", zap.Error(err))
 		if errors.Is(err, errAdvertiseUnset) {
@@ -81,7 +87,7 @@ func Parse(in Input) Outcome {
 // fill merges the sources into c and checks it.
 func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 	if fs.NArg() != 0 {
-		return fmt.Errorf("%q is not a valid flag", fs.Arg(0))
+		return fmt.Errorf("%q is not a valid flag", redact.Args(in.Args)[len(in.Args)-fs.NArg()])
 	}
 	env := environment(in.Environ)
 	if c.ConfigFile == "" {
@@ -94,8 +100,9 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		if err != nil {
 			return err
 		}
+		read, write := c.RaftReadTimeout, c.RaftWriteTimeout
 		*c = *Default()
-		c.ConfigFile = path
+		c.ConfigFile, c.RaftReadTimeout, c.RaftWriteTimeout = path, read, write
 		err = o.fromFile(c, text, explicit)
 		var listen *fileURLError
 		if errors.As(err, &listen) {
@@ -107,6 +114,8 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		}
 		o.note(zap.InfoLevel, "loaded server configuration, other configuration command line flags and "+
 			"environment variables will be ignored if provided", zap.String("path", path))
+		o.flagsBesideFile(fs, c)
+		o.warnIgnoredVariables(in.Environ, fs, path)
 	} else {
 		c.note(fs, settings.FromFlag)
 		if err := o.fromEnvironment(in.Environ, fs); err != nil || o.ExitCode != 0 {
@@ -114,118 +123,20 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		}
 		c.note(fs, settings.FromEnvironment)
 		fs.Visit(func(f *flag.Flag) { explicit[f.Name] = true })
-		if c.Name != DefaultName && c.InitialCluster == Default().InitialCluster {
-			c.InitialCluster = clusterOf(c.Name, c.AdvertisePeerURLs)
-		}
 	}
+	c.explicitCluster = c.InitialCluster != settings.MustLookup("initial-cluster").Default
+	o.warnSuspiciousValues(c)
+	o.warnOverridden(c)
+	c.deriveCluster()
 	c.tuned()
 	return o.check(c, explicit)
 }
 
-// isSecret reports whether a flag's value must stay out of the log.
-func isSecret(name string) bool {
-	s, _ := settings.Lookup(name)
-	return s.Secret
-}
-
-// parseHint describes the valid values after a flag error that, as in etcd, says only "parse error".
-func parseHint(err error) string {
-	for s := range settings.All() {
-		if strings.HasSuffix(err.Error(), " -"+s.Name+": "+errParse.Error()) {
-			return fmt.Sprintf("--%s: %v\n", s.Name, explain(s, "", errParse))
-		}
+// deriveCluster replaces the default initial cluster with one of this member alone, if the member has a name.
+func (c *Config) deriveCluster() {
+	if c.Name != DefaultName && !c.explicitCluster {
+		c.InitialCluster = clusterOf(cmp.Or(c.Name, DefaultName), c.AdvertisePeerURLs)
 	}
-	return ""
-}
-
-// hidden stands for a secret in the log.
-const hidden = "***"
-
-// shown is the command line without its secrets.
-func shown(args []string) []string {
-	args = slices.Clone(args)
-	for i, arg := range args {
-		name, _, inOne := strings.Cut(strings.TrimLeft(arg, "-"), "=")
-		if !strings.HasPrefix(arg, "-") || !isSecret(name) {
-			continue
-		}
-		if inOne {
-			args[i] = arg[:strings.Index(arg, "=")+1] + hidden
-		} else if i+1 < len(args) {
-			args[i+1] = hidden
-		}
-	}
-	return args
-}
-
-// environment maps the ETCD_ variables that are not empty.
-func environment(environ []string) map[string]string {
-	env := make(map[string]string)
-	for _, pair := range environ {
-		if name, value, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "ETCD_") {
-			env[name] = value
-		}
-	}
-	return env
-}
-
-// EnvName is the environment variable of a flag.
-func EnvName(flagName string) string {
-	return "ETCD_" + strings.ToUpper(strings.ReplaceAll(flagName, "-", "_"))
-}
-
-// fromEnvironment sets the flags that the command line left, in order of name. A variable of a flag that
-// the command line set ends the process, even an empty one: nobody should have to guess which one wins.
-func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
-	env := environment(environ)
-	if value, ok := env["ETCD_VERSION"]; ok {
-		o.note(zap.WarnLevel, "cannot set special environment variable",
-			zap.String("key", "ETCD_VERSION"), zap.String("value", value))
-		delete(env, "ETCD_VERSION")
-	}
-	given, used := map[string]bool{}, map[string]bool{}
-	fs.Visit(func(f *flag.Flag) { given[EnvName(f.Name)] = true })
-	var err error
-	fs.VisitAll(func(f *flag.Flag) {
-		name := EnvName(f.Name)
-		value, ok := env[name]
-		if given[name] || !ok || value == "" {
-			return
-		}
-		used[name] = true
-		if setErr := fs.Set(f.Name, value); setErr != nil {
-			if s, ok := settings.Lookup(f.Name); ok && errors.Is(setErr, errParse) {
-				// The error keeps etcd's text, which does not name the valid form.
-				o.note(zap.WarnLevel, "environment variable has an invalid value",
-					zap.String("variable-name", name), zap.String("reason", explain(s, value, setErr).Error()))
-			}
-			if err == nil {
-				err = fmt.Errorf("invalid value %q for %s: %w", value, name, setErr)
-			}
-			return
-		}
-		if isSecret(f.Name) {
-			value = hidden
-		}
-		o.note(zap.InfoLevel, "recognized and used environment variable",
-			zap.String("variable-name", name), zap.String("variable-value", value))
-	})
-	for _, pair := range environ {
-		name, _, _ := strings.Cut(pair, "=")
-		_, known := env[name]
-		switch {
-		case !known || used[name]:
-		case given[name]:
-			o.note(zap.FatalLevel, "conflicting environment variable is shadowed by corresponding "+
-				"command-line flag (either unset environment variable or disable flag))",
-				zap.String("environment-variable", name))
-			o.ExitCode = 1
-			return nil
-		default:
-			o.note(zap.WarnLevel, "unrecognized environment variable", zap.String("environment-variable", pair))
-		}
-	}
-	return err
 }
 
 // clusterOf is the initial cluster of one member: name=url for each of its URLs.
@@ -257,11 +168,8 @@ func (o *Outcome) defaultHost(in Input, c *Config) {
 		return out
 	}
 	if peer {
-		derived := c.Name != DefaultName && !c.explicitCluster
 		c.AdvertisePeerURLs = replace(c.AdvertisePeerURLs, c.ListenPeerURLs)
-		if derived {
-			c.InitialCluster = clusterOf(c.Name, c.AdvertisePeerURLs)
-		}
+		c.deriveCluster()
 	}
 	if client {
 		c.AdvertiseClientURLs = replace(c.AdvertiseClientURLs, c.ListenClientURLs)

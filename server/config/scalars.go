@@ -6,6 +6,7 @@ import (
 	"math"
 	"reflect"
 	"strconv"
+	"time"
 
 	"sluice/runtime/settings"
 )
@@ -33,6 +34,10 @@ func (v numberValue) Set(text string) error {
 	}
 	if n, err := strconv.ParseUint(text, 0, 64); err == nil && v.field.CanUint() && !v.field.OverflowUint(n) {
 		v.field.SetUint(n) // may exceed the range of int64
+		return nil
+	}
+	if n, err := strconv.ParseUint(text, 0, 64); err == nil && v.unit == settings.Seconds {
+		v.field.SetInt(int64(min(n, math.MaxInt64/uint64(time.Second))) * int64(time.Second)) // a huge number is forever
 		return nil
 	}
 	n, err := v.parse(text)

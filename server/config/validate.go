@@ -45,6 +45,10 @@ func (o *Outcome) checkTable(c *Config) error {
 
 // checkTune applies the rules of a running member to --tune, so that a mistake is found before any file is written.
 func checkTune(c *Config) error {
+	changes := c.StartupChanges()
+	if len(changes) == 0 {
+		return nil
+	}
 	registry := settings.New(settings.Config{})
 	for s := range settings.All() {
 		switch {
@@ -58,7 +62,7 @@ func checkTune(c *Config) error {
 				}))
 		}
 	}
-	if err := registry.Check(c.StartupChanges()); err != nil {
+	if err := registry.Check(changes); err != nil {
 		return fmt.Errorf("--tune: %w", err)
 	}
 	return nil
@@ -75,7 +79,7 @@ func (o *Outcome) checkSetting(c *Config, s settings.Spec) error {
 		return o.checkBounds(s, c.Number(s.Name))
 	}
 	text := c.Text(s.Name)
-	if s.Choices == nil || slices.Contains(s.Choices, text) {
+	if s.Choices == nil || s.NoEffect != "" || slices.Contains(s.Choices, text) {
 		return nil
 	}
 	if s.Startup != settings.AnyValue {
@@ -84,6 +88,7 @@ func (o *Outcome) checkSetting(c *Config, s settings.Spec) error {
 	if text != "" {
 		o.noEffect(s.Name, fmt.Sprintf("%q is not %s; using %s", text, validValues(s), s.Default))
 	}
+	c.setDefault(s)
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -72,26 +71,11 @@ func (v originsValue) Set(text string) error {
 		*v.set = append([]string{"*"}, *v.set...)
 		return nil
 	}
-	var set []string
-	for _, part := range strings.Split(text, ",") {
-		part = strings.TrimSpace(part)
-		u, err := url.Parse(part)
-		if err != nil {
-			return err
-		}
-		if u.Scheme != "http" && u.Scheme != "https" && u.Scheme != "unix" && u.Scheme != "unixs" {
-			return fmt.Errorf("URL scheme must be http, https, unix, or unixs: %s", part)
-		}
-		if _, _, err := net.SplitHostPort(u.Host); err != nil {
-			return fmt.Errorf(`URL address does not have the form "host:port": %s`, part)
-		}
-		if u.Path != "" {
-			return fmt.Errorf("URL must not contain a path: %s", part)
-		}
-		set = append(set, u.String())
+	urls, err := ParseURLs(strings.Split(text, ","))
+	if err != nil {
+		return err
 	}
-	slices.Sort(set)
-	*v.set = slices.Compact(set)
+	*v.set = slices.Compact(urls.Strings())
 	return nil
 }
 
@@ -145,7 +129,7 @@ func (v headersValue) Set(text string) error {
 type enumValue struct {
 	text    *string
 	allowed []string
-	quote   bool // the error names the value once more, as --v2-deprecation's does
+	list    bool // several values may be given, as to --v2-deprecation
 }
 
 func (v enumValue) String() string {
@@ -156,10 +140,13 @@ func (v enumValue) String() string {
 }
 
 func (v enumValue) Set(text string) error {
-	if !slices.Contains(v.allowed, text) {
-		if v.quote {
-			return fmt.Errorf("invalid value %q", text)
+	if v.list {
+		for item := range strings.SplitSeq(text, ",") {
+			if !slices.Contains(v.allowed, item) {
+				return fmt.Errorf("invalid value %q", item)
+			}
 		}
+	} else if !slices.Contains(v.allowed, text) {
 		return errors.New("invalid value")
 	}
 	*v.text = text

@@ -1,9 +1,12 @@
 package config
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -66,16 +69,62 @@ func (n node) empty() bool { return n.text == "" && len(n.items) == 0 && len(n.f
 
 // parseFile returns the values of a YAML or JSON file by dotted path, without nulls. As in etcd, the case of keys
 // does not matter.
-func parseFile(text []byte) (map[string]node, error) {
+func (o *Outcome) parseFile(text []byte) (map[string]node, error) {
 	var root node
-	if err := yaml.Unmarshal(text, &root); err != nil {
-		return nil, fmt.Errorf("error converting YAML to JSON: %w", err) // etcd's text
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	if err := decoder.Decode(&root); err != nil && !errors.Is(err, io.EOF) {
+		return nil, fmt.Errorf("error converting YAML to JSON: %s", yamlProblem(err)) // etcd's text
+	} else if err == nil && hasMoreContent(decoder) {
+		o.noEffect(configFileFlag, "everything after the first YAML document in the file is ignored")
 	}
 	if root.kind != mapNode && root.kind != nullNode {
 		return nil, errors.New("invalid configuration file: want lines of the form key: value")
 	}
+	var ordered yaml.MapSlice
+	if yaml.Unmarshal(text, &ordered) == nil {
+		o.warnRepeatedKeys(ordered, "")
+	}
 	values := map[string]node{}
 	return values, flatten(root, "", values)
+}
+
+func hasMoreContent(decoder *yaml.Decoder) bool {
+	for {
+		var next node
+		if err := decoder.Decode(&next); err != nil || !next.empty() {
+			return !errors.Is(err, io.EOF)
+		}
+	}
+}
+
+var quotedValue = regexp.MustCompile("(?s)`.*`")
+
+// yamlProblem returns the text of a YAML error without the values that it quotes. An unquoted password is a common
+// cause of these errors.
+func yamlProblem(err error) string {
+	switch text := err.Error(); {
+	case strings.Contains(text, "anchor '"):
+		return "yaml: invalid alias; quote a value that starts with * or &"
+	case strings.Contains(text, "invalid map key"):
+		return "yaml: invalid map key; quote a value that starts with { or ["
+	default:
+		return quotedValue.ReplaceAllString(text, "a value")
+	}
+}
+
+// warnRepeatedKeys logs the keys that a section has more than once. Repeated sections are not merged.
+func (o *Outcome) warnRepeatedKeys(section yaml.MapSlice, prefix string) {
+	seen := map[string]bool{}
+	for _, item := range section {
+		key := prefix + strings.ToLower(fmt.Sprint(item.Key))
+		if seen[key] {
+			o.overridden(shownKey(key), "the configuration file has this key more than once")
+		}
+		seen[key] = true
+		if inner, ok := item.Value.(yaml.MapSlice); ok && isSection(key) {
+			o.warnRepeatedKeys(inner, key+".")
+		}
+	}
 }
 
 func flatten(section node, prefix string, values map[string]node) error {
