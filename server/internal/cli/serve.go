@@ -33,6 +33,9 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 		_, _ = fmt.Fprint(std.Stderr, commandUsage(commands))
 	}
 	_, _ = fmt.Fprint(std.Stdout, out.Stdout)
+	if out.CheckOnly {
+		return checkConfig(out, std), nil
+	}
 	log, err := openLog(out, std)
 	if err != nil {
 		if !errors.Is(err, errReported) {

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+
+	"sluice/runtime/settings"
+	"sluice/server/config"
+	"sluice/server/internal/daemon"
+	"sluice/server/internal/memory"
+	"sluice/server/internal/redact"
+	"sluice/server/logging"
+)
+
+// checkConfig implements --check-config. Settings and passed checks go to stdout, warnings and errors to stderr. It
+// opens none of the configured log outputs.
+func checkConfig(out config.Outcome, std logging.Streams) (code int) {
+	var report, problems strings.Builder
+	for _, n := range out.Notices {
+		if n.Level >= zap.WarnLevel {
+			problems.WriteString(noticeLine(n))
+		}
+	}
+	code = out.ExitCode
+	if c := out.Config; c != nil {
+		results := daemon.Check(c, time.Now())
+		report.WriteString(settingsTable(c) + "\n")
+		for _, r := range results {
+			if r.Err == nil {
+				fmt.Fprintf(&report, "ok: %s\n", r.Subject)
+				continue
+			}
+			fmt.Fprintf(&problems, "error: %s: %v\n", r.Subject, r.Err)
+			code = 1
+		}
+	}
+	if code == 0 {
+		problems.WriteString("The configuration is valid.\n")
+	} else {
+		problems.WriteString("The configuration is not valid.\n")
+	}
+	_, _ = io.WriteString(std.Stdout, report.String())
+	_, _ = io.WriteString(std.Stderr, redact.Text(problems.String()))
+	return code
+}
+
+// noticeLine prints a log entry for a terminal: its severity, message and field values.
+func noticeLine(n config.Notice) string {
+	severity, parts := "warning", []string{n.Message}
+	for _, f := range n.Fields {
+		if f.Type == zapcore.ErrorType || n.Level > zap.WarnLevel {
+			severity = "error"
+		}
+		values := zapcore.NewMapObjectEncoder()
+		f.AddTo(values)
+		if f.Type == zapcore.StringType || f.Type == zapcore.ErrorType {
+			parts = append(parts, printable(fmt.Sprint(values.Fields[f.Key])))
+		} else {
+			parts = append(parts, fmt.Sprint(f.Key, "=", values.Fields[f.Key]))
+		}
+	}
+	return severity + ": " + strings.Join(parts, ": ") + "\n"
+}
+
+// settingsTable lists every setting. The value is the last column because it may contain spaces.
+func settingsTable(c *config.Config) string {
+	limit := memory.Given(c.Number(memory.Setting))
+	if c.Number(memory.Setting) == 0 {
+		limit, _ = memory.Detect() // like a member, use what could be detected
+	}
+	derived := daemon.DerivedSettings(c, limit)
+	const row = "%-38s %-12s %s\n"
+	var table strings.Builder
+	fmt.Fprintf(&table, row, "SETTING", "ORIGIN", "VALUE")
+	for s := range settings.All() {
+		value, origin := c.Effective(s.Name)
+		if n, ok := derived[s.Name]; ok {
+			value, origin = s.Type.Format(n), settings.FromMemoryLimit
+		}
+		if s.Name == "initial-cluster-token" && c.Discovery.Token != "" {
+			value, origin = redact.Hidden, c.Origin("discovery-token")
+		}
+		fmt.Fprintf(&table, row, s.Name, origin, printable(redact.Value(s.Name, value)))
+	}
+	return table.String()
+}
+
+// printable quotes text that is empty, or that has characters which a terminal would hide.
+func printable(text string) string {
+	if text == "" || text != strings.TrimSpace(text) ||
+		strings.ContainsFunc(text, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return text
+}

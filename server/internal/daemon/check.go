@@ -1,0 +1,200 @@
+package daemon
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/netip"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"sluice/runtime/address"
+	"sluice/server/config"
+	"sluice/server/internal/memory"
+	"sluice/server/internal/tlsconfig"
+	"sluice/server/jwt"
+	"sluice/server/logging"
+)
+
+// CheckResult is the result of checking one thing that a configuration names.
+type CheckResult struct {
+	Subject string // the settings that name it
+	Err     error
+}
+
+// Check finds the problems that would stop a member with this configuration, as far as that is possible without
+// writing a file, opening the member's data or using the network. It completes c as Listen does.
+func Check(c *config.Config, now time.Time) (results []CheckResult) {
+	add := func(subject string, err error) { results = append(results, CheckResult{subject, err}) }
+	initialized, err := inspectDataDir(c, zap.NewNop())
+	if err == nil {
+		err = checkDirectory(filepath.Join(c.DataDir, "member"))
+	}
+	add("data-dir", err)
+	if c.WALDir != "" {
+		add("wal-dir", checkDirectory(c.WALDir))
+	}
+	err = prepare(c, initialized)
+	add("settings", errors.Join(err, checkPeerCertificate(c)))
+	if err == nil && !initialized && c.DiscoverySRV == "" {
+		add("initial-cluster", checkInitialCluster(c))
+	}
+	for _, output := range c.LogOutputs {
+		if !slices.Contains([]string{"default", "stderr", "stdout", config.JournalOutput}, output) {
+			add("log-outputs", checkLogFile(logging.FilePath(output), c.LogRotation))
+		}
+	}
+	if c.TokenKind == "jwt" {
+		_, err := jwt.New(c.TokenOptions, time.Now)
+		add("auth-token", err)
+	}
+	return append(results, checkTLSFiles(c, now)...)
+}
+
+// DerivedSettings returns the settings whose values a memory limit changes.
+func DerivedSettings(c *config.Config, limit memory.Limit) map[string]int64 {
+	return memory.Split(limit, givenSizes(c)).Derived
+}
+
+func prepare(c *config.Config, initialized bool) error {
+	if initialized {
+		return c.PrepareRestart()
+	}
+	return c.Prepare()
+}
+
+func checkPeerCertificate(c *config.Config) error {
+	if slices.ContainsFunc(c.ListenPeerURLs, config.Secure) && c.PeerTLS.Empty() && !c.PeerAutoTLS {
+		return errors.New("a peer URL uses TLS, but neither --peer-cert-file nor --peer-auto-tls is set")
+	}
+	return nil
+}
+
+// checkInitialCluster looks for this member in the initial cluster. It compares URLs only if none needs DNS.
+func checkInitialCluster(c *config.Config) error {
+	peers, err := c.InitialPeers()
+	if err != nil {
+		return err
+	}
+	listed, ok := peers[c.Name]
+	if !ok {
+		return fmt.Errorf("no member is named %q", c.Name)
+	}
+	needsDNS := func(u url.URL) bool {
+		_, err := netip.ParseAddr(u.Hostname())
+		_, socket := config.Unix(u)
+		return err != nil && !socket && address.Host(u.Hostname()) != "localhost"
+	}
+	if !c.IsNewCluster() || slices.ContainsFunc(slices.Concat(listed, c.AdvertisePeerURLs), needsDNS) {
+		return nil
+	}
+	if !slices.Equal(address.URLs(listed.Strings()), address.URLs(c.AdvertisePeerURLs.Strings())) {
+		return fmt.Errorf("member %q has %s, but --initial-advertise-peer-urls is %s", c.Name, listed, c.AdvertisePeerURLs)
+	}
+	return nil
+}
+
+// checkDirectory checks that the member can use or create a directory.
+func checkDirectory(path string) error {
+	for {
+		info, err := os.Stat(path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && filepath.Dir(path) != path:
+			path = filepath.Dir(path)
+		case err != nil:
+			return err
+		case !info.IsDir():
+			return fmt.Errorf("%s is not a directory", path)
+		default:
+			return checkAccess(path, unix.W_OK|unix.X_OK)
+		}
+	}
+}
+
+func checkAccess(path string, mode uint32) error {
+	if err := unix.Access(path, mode); err != nil {
+		return fmt.Errorf("cannot write to %s: %w", path, err)
+	}
+	return nil
+}
+
+func checkLogFile(path string, rotated bool) error {
+	switch info, err := os.Stat(path); {
+	case path == "":
+		return errors.New("an output is empty")
+	case err == nil && info.IsDir():
+		return fmt.Errorf("%s is a directory", path)
+	case err == nil:
+		return checkAccess(path, unix.W_OK)
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	case rotated: // rotation creates missing directories
+		return checkDirectory(filepath.Dir(path))
+	}
+	return checkAccess(filepath.Dir(path), unix.W_OK|unix.X_OK)
+}
+
+func checkTLSFiles(c *config.Config, now time.Time) (results []CheckResult) {
+	file := func(setting string) string {
+		path, _ := c.Effective(setting)
+		return path
+	}
+	for _, pair := range [][2]string{
+		{"cert-file", "key-file"}, {"peer-cert-file", "peer-key-file"},
+		{"peer-client-cert-file", "peer-client-key-file"}, {"discovery-cert", "discovery-key"},
+		{"trace-cert-file", "trace-key-file"},
+	} {
+		if cert, key := file(pair[0]), file(pair[1]); cert != "" || key != "" {
+			results = append(results, CheckResult{pair[0] + ", " + pair[1], checkKeyPair(cert, key, now)})
+		}
+	}
+	for _, setting := range []string{
+		"trusted-ca-file", "peer-trusted-ca-file", "discovery-cacert", "trace-trusted-ca-file",
+	} {
+		if path := file(setting); path != "" {
+			_, err := tlsconfig.Client(tlsconfig.Options{TrustedCAFile: path}, false)
+			results = append(results, CheckResult{setting, err})
+		}
+	}
+	for _, setting := range []string{"client-crl-file", "peer-crl-file"} {
+		if path := file(setting); path != "" {
+			results = append(results, CheckResult{setting, checkRevocationList(path)})
+		}
+	}
+	return results
+}
+
+func checkKeyPair(certFile, keyFile string, now time.Time) error {
+	if certFile == "" || keyFile == "" {
+		return errors.New("a certificate and its key must be set together")
+	}
+	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	switch {
+	case err != nil:
+		return err
+	case now.After(pair.Leaf.NotAfter):
+		return fmt.Errorf("%s expired at %s", certFile, pair.Leaf.NotAfter.Format(time.RFC3339))
+	case now.Before(pair.Leaf.NotBefore):
+		return fmt.Errorf("%s is not valid before %s", certFile, pair.Leaf.NotBefore.Format(time.RFC3339))
+	}
+	return nil
+}
+
+func checkRevocationList(path string) error {
+	der, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	if _, err := x509.ParseRevocationList(der); err != nil {
+		return fmt.Errorf("%s is not a revocation list in DER format: %w", path, err)
+	}
+	return nil
+}
