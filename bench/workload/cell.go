@@ -11,6 +11,9 @@ type Settings struct {
 	Ops      int           // calls of one run at most; 0 is as many as fit
 	Divide   int           // key spaces and crowds are this much smaller than planned; 1 is the plan
 	Trials   int           // runs of a cell that is about single events, for each kind of member
+
+	// OpsPerClient ends a run of the stock client after so many calls for each concurrent one; 0 is no limit.
+	OpsPerClient int `json:",omitempty"`
 }
 
 // Size is the planned number n, made smaller as the settings say.
@@ -26,7 +29,7 @@ type Family struct {
 // Group is a row of cells that share members and data.
 type Group struct {
 	Security Security
-	Members  int                                        // of one cluster, over plain text; 0 and 1 are one alone
+	Members  int                                        // of one cluster; 0 and 1 are one alone
 	Delay    time.Duration                              // of every sync of the disk of one alone; 0 is none
 	Fill     func(ctx context.Context, m *Member) error // writes the data; nil for none
 	Cells    []Cell
@@ -135,7 +138,7 @@ func (m Metric) More() bool { return m == Rate || m.Inverse() }
 func All(s Settings) []Family {
 	return []Family{
 		putLatency(s), puts(s), putRates(s), txns(s), gets(s), mixes(s), lists(s), fanOut(s), catchUp(s), leases(s),
-		compactions(s), restarts(s), recoveries(s), clusters(s), secured(s), memory(s), slowDisks(s),
-		longWork(s),
+		compactions(s), restarts(s), recoveries(s), clusters(s), secured(s), memory(s), securedClusters(s),
+		slowDisks(s), longWork(s),
 	}
 }

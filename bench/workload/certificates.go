@@ -13,7 +13,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
+
+	"sluice/bench/process"
 )
 
 // certify makes an authority and a certificate of 127.0.0.1 signed by it, in dir, and returns how clients
@@ -43,6 +47,25 @@ func certify(dir string, s Security) (*tls.Config, []string, error) {
 		flags = append(flags, "--client-cert-auth", "--trusted-ca-file="+filepath.Join(dir, "ca.pem"))
 	}
 	return config, flags, nil
+}
+
+// requireCertificates gives a cluster that has not started mutual TLS on its client and peer ports.
+func requireCertificates(c *process.Cluster, dir string) error {
+	config, flags, err := certify(dir, MutualTLS)
+	if err != nil {
+		return err
+	}
+	secure := strings.NewReplacer("http://", "https://")
+	for _, d := range c.Members {
+		d.Client, d.Peer, d.TLS, d.Extra = secure.Replace(d.Client), secure.Replace(d.Peer), config, slices.Clone(d.Extra)
+		for i, other := range d.Others {
+			d.Others[i] = secure.Replace(other)
+		}
+		for _, flag := range flags {
+			d.Extra = append(d.Extra, flag, "--peer-"+strings.TrimPrefix(flag, "--"))
+		}
+	}
+	return nil
 }
 
 // issue writes path.pem and path.key: an authority if ca is nil, else a certificate signed by ca.

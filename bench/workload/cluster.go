@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"sluice/bench/process"
@@ -30,6 +31,11 @@ func (m *Member) beginCluster(ctx context.Context) error {
 		return err
 	}
 	m.cluster.SetEnv(m.program.Env)
+	if m.secure {
+		if err := requireCertificates(m.cluster, filepath.Join(dir, "certificates")); err != nil {
+			return err
+		}
+	}
 	if err := m.cluster.Start(ctx); err != nil {
 		return err
 	}
@@ -105,6 +111,8 @@ func clusters(s Settings) Family {
 	keys := s.Size(keySpace)
 	p50, cpu := Gate{Metric: P50, Limit: 0.5, Goal: 0.35}, Gate{Metric: CPU, Limit: 4, Goal: 10}
 	one, many := getTraffic(1, 1, keys, false), getTraffic(8, 64, keys, false)
+	spread := stockGetTraffic(9, 64, keys, false)
+	spread.spread = true
 	return Family{ID: "W14", Title: "three members, costs summed", Groups: []Group{
 		{Members: clusterMembers, Fill: filled(keys, 256), Cells: []Cell{
 			stockPutTraffic(1, 1, keys, 256).cell(s, "put 256 B", "put", p50).at(true).floor(),
@@ -115,6 +123,7 @@ func clusters(s Settings) Family {
 			one.cell(s, "linearizable get", "get").at(false),
 			many.cell(s, "linearizable get", "get").at(true),
 			many.cell(s, "linearizable get", "get").at(false),
+			spread.cell(s, "linearizable get, spread", "get", Gate{Metric: CPU, Limit: 5}),
 		}},
 	}}
 }

@@ -45,6 +45,7 @@ type Member struct {
 	cluster *process.Cluster // nil for one alone
 	program Program          // of a cluster's members
 	size    int              // of the cluster at its beginning
+	secure  bool             // a cluster has mutual TLS on both ports
 }
 
 // Start runs a fresh member for the group below dir and fills it.
@@ -56,7 +57,7 @@ func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error)
 	}
 	m := &Member{Name: p.Name, dir: dir, fill: g.Fill}
 	if g.Members > 1 {
-		m.program, m.size = p, g.Members
+		m.program, m.size, m.secure = p, g.Members, s != Plain
 		if err := m.beginCluster(ctx); err != nil {
 			m.Close()
 			return nil, err
@@ -203,9 +204,14 @@ func (m *Member) lean(ctx context.Context, n int, h lean.Handler) ([]*lean.Conn,
 
 // stock opens n connections of the stock client.
 func (m *Member) stock(n int) ([]*clientv3.Client, error) {
+	return m.stockOf([]*process.Daemon{m.daemon}, n)
+}
+
+// stockOf opens n connections of the stock client, to the daemons in turn.
+func (m *Member) stockOf(daemons []*process.Daemon, n int) ([]*clientv3.Client, error) {
 	var clients []*clientv3.Client
-	for range n {
-		c, err := m.daemon.Connect()
+	for i := range n {
+		c, err := daemons[i%len(daemons)].Connect()
 		if err != nil {
 			closeAll(clients)
 			return nil, err

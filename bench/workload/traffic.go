@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/bench/lean"
+	"sluice/bench/process"
 	"sluice/bench/stats"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -26,6 +27,7 @@ type traffic struct {
 	conns   int
 	clients int     // calls in flight, over all connections, in a closed loop
 	rate    float64 // calls per second in an open loop, lean only; 0 is a closed loop
+	spread  bool    // the stock client's connections go to all members of a cluster
 	// One of these is set. Lean makes the caller of connection n; stock makes one call.
 	lean  func(n int, g *rand.Rand) caller
 	stock func(ctx context.Context, c *clientv3.Client, g *rand.Rand) error
@@ -61,7 +63,11 @@ func (t traffic) name(what string) string {
 func (t traffic) sample(ctx context.Context, m *Member, s Settings) (Sample, error) {
 	var do func() (Work, error)
 	if t.stock != nil {
-		clients, err := m.stock(t.conns)
+		daemons := []*process.Daemon{m.daemon}
+		if t.spread {
+			daemons = m.daemons()
+		}
+		clients, err := m.stockOf(daemons, t.conns)
 		if err != nil {
 			return nil, err
 		}
@@ -143,6 +149,9 @@ func (t traffic) driveStock(ctx context.Context, s Settings, clients []*clientv3
 	var wg sync.WaitGroup
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	if most := s.OpsPerClient * t.clients; most > 0 && (s.Ops == 0 || s.Ops > most) {
+		s.Ops = most
+	}
 	began := time.Now()
 	for w := range t.clients {
 		wg.Go(func() {

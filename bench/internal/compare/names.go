@@ -27,6 +27,7 @@ func workloadNames() []workloadName {
 		{"W14", "cluster", "puts and gets on three members, with costs summed"},
 		{"W15", "tls", "requests over TLS and mutual TLS"},
 		{"W16", "memory", "memory of keys, connections and watchers"},
+		{"W17", "kubernetes-mix", "kube-apiserver's requests on three members, with mutual TLS on both ports"},
 		{"FSYNC", "slow-disk", "puts with every fsync delayed (needs strace)"},
 		{workload.LongWork, "interference", "puts and gets during long operations"},
 	}
@@ -50,12 +51,15 @@ func workloadHelp() (text string) {
 	return text
 }
 
-// headlineCell returns the name of the family's cell that --headline runs, or "" if there is none.
-func headlineCell(id string) string {
-	return map[string]string{
-		"put-latency": "put 256 B, 1x1, stock client",
-		"put":         "put 256 B, 8x64, stock client",
-		"get":         "linearizable get, 8x64, stock client",
-		"cluster":     "put 256 B, 8x64, stock client, at the leader",
+// headlineCells returns the names of the family's cells that --headline runs.
+func headlineCells(id string) []string {
+	return map[string][]string{
+		"put-latency": {"put 256 B, 1x1, stock client"},
+		"put":         {"put 256 B, 8x64, stock client"},
+		"get":         {"linearizable get, 8x64, stock client"},
+		"cluster": {
+			"put 256 B, 8x64, stock client, at the leader", "linearizable get, spread, 9x64, stock client",
+		},
+		"kubernetes-mix": {"Kubernetes mix, 9x64, stock client, spread"},
 	}[nameOf(id)]
 }

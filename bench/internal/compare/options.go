@@ -48,7 +48,7 @@ type compareOptions struct {
 
 func (o *compareOptions) register(f *flags.Set) {
 	f.BoolVar(&o.quick, "quick", false, "short runs, two pairs and a fifth of the keys: about five minutes")
-	f.BoolVar(&o.headline, "headline", false, "run only puts and gets with the standard client: about four minutes")
+	f.BoolVar(&o.headline, "headline", false, "run six cases of equal work with the standard client: about ten minutes")
 	f.BoolVar(&o.details, "details", false, "show every metric of every case, and the gates (performance targets)")
 	f.IntVar(&o.pairs, "pairs", 0, "`number` of pairs of runs for each case (default 7, or 2 with --quick)")
 	f.DurationVar(&o.settings.Duration, "duration", 0, "length of a run (default 3s, or 500ms with --quick)")
@@ -120,6 +120,10 @@ func (o *compareOptions) fillDefaults() {
 	if few {
 		o.pairsAlone = 1
 	}
+	if o.headline && !o.quick && o.settings.Duration == 0 && o.settings.Ops == 0 {
+		// Memory is comparable only if both servers do the same work.
+		o.settings.Ops, o.settings.OpsPerClient, o.settings.Duration = 20_000, 2000, time.Minute
+	}
 	if o.settings.Duration == 0 {
 		o.settings.Duration = 3 * time.Second
 		if o.quick {
@@ -130,7 +134,8 @@ func (o *compareOptions) fillDefaults() {
 
 // selects reports whether a cell of a chosen family is to be run.
 func (o *compareOptions) selects(family workload.Family, cell workload.Cell) bool {
-	if o.quick && cell.Long || o.floor && !cell.Floor || o.headline && cell.Name != headlineCell(family.ID) {
+	headline := slices.Contains(headlineCells(family.ID), cell.Name)
+	if o.quick && cell.Long || o.floor && !cell.Floor || o.headline && !headline {
 		return false
 	}
 	return strings.Contains(cell.Name, o.match)

@@ -27,8 +27,8 @@ func TestEveryWorkloadHasANameAndKeepsItsAlias(t *testing.T) {
 			}
 		}
 	}
-	if headlines != 4 {
-		t.Errorf("--headline selects %d cases, want 4", headlines)
+	if headlines != 6 {
+		t.Errorf("--headline selects %d cases, want 6", headlines)
 	}
 }
 
