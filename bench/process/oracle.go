@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"testing"
 
 	"golang.org/x/sys/unix"
 )
@@ -56,6 +57,13 @@ func CleanUp() {
 // Root returns the top folder of this module's source.
 func Root() string {
 	_, file, _, _ := runtime.Caller(0)
+	if !filepath.IsAbs(file) && testing.Testing() { // built with -trimpath; a test runs in its package's directory
+		for dir, _ := os.Getwd(); dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+			if _, err := os.Stat(filepath.Join(dir, "bench", "process")); err == nil {
+				return dir
+			}
+		}
+	}
 	return filepath.Dir(filepath.Dir(filepath.Dir(file)))
 }
 
@@ -145,7 +153,7 @@ func buildSluice() (string, error) {
 	}
 	built.Store(&dir)
 	path := filepath.Join(dir, "sluice")
-	return path, build(Root(), path, "./server")
+	return path, buildDaemon(path)
 }
 
 // ErrNoSource is returned when a program must be built, but Go or this module's source is missing.
