@@ -14,6 +14,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -51,6 +52,7 @@ type Daemon struct {
 
 	cmd    *exec.Cmd
 	log    *logBuffer
+	args   []string // of a subcommand; they replace the member's flags
 	exited chan struct{}
 	state  error // of Wait; read after exited
 }
@@ -137,6 +139,9 @@ func (d *Daemon) Spawn() error {
 }
 
 func (d *Daemon) flags() []string {
+	if d.args != nil {
+		return slices.Clone(d.args)
+	}
 	name, advertised := cmp.Or(d.Name, "m1"), cmp.Or(d.Advertised, d.Peer)
 	cluster := append([]string{name + "=" + advertised}, d.Others...)
 	flags := []string{

@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
+	"sluice/server/internal/tlsconfig"
 )
 
 // Client returns what connects a Registry with the service that d names.
@@ -24,6 +25,16 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 		}, log)
 		if err != nil {
 			return nil, nil, err
+		}
+		if d.CertFile != "" || d.CAFile != "" { // the wait for the other members can outlast a rotation
+			files := &tlsconfig.Set{Logger: log}
+			dialer, err := files.Dialer(
+				tlsconfig.Options{CertFile: d.CertFile, KeyFile: d.KeyFile, TrustedCAFile: d.CAFile}, d.InsecureSkipTLSVerify)
+			if err != nil {
+				return nil, nil, err
+			}
+			dialer.ServerName = d.ServerName
+			settings.DialOptions = append(settings.DialOptions, dialer.EtcdOptions(d.Endpoints)...)
 		}
 		settings.Context, settings.Logger = ctx, log.Named("etcd-client")
 		client, err := clientv3.New(*settings)

@@ -39,12 +39,12 @@ const ttlDefault = 5 * time.Minute
 // Tokens implements auth.Tokens.
 type Tokens struct {
 	method jwt.SigningMethod
-	keys   keys
 	ttl    time.Duration
 	now    func() time.Time
 	parser *jwt.Parser
 
-	mu      sync.RWMutex // guards checked: many look up, few add
+	mu      sync.RWMutex // guards the rest: many look up, few add, SetKeys replaces
+	keys    *keys
 	checked map[string]checked
 }
 
@@ -88,11 +88,28 @@ func New(o Options, now func() time.Time) (*Tokens, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.keys, err = load(t.method, private, public); err != nil {
-		return nil, fmt.Errorf("keys for %s: %w", name, err)
+	if err := t.SetKeys(private, public); err != nil {
+		return nil, err
 	}
 	t.parser = jwt.NewParser(jwt.WithValidMethods([]string{name}), jwt.WithTimeFunc(now))
 	return t, nil
+}
+
+// SetKeys replaces the keys with the given contents of the priv-key and pub-key files. Tokens that the new keys do not
+// verify become invalid at once. On error, the old keys stay in force.
+func (t *Tokens) SetKeys(private, public []byte) error {
+	loaded, err := load(t.method, private, public)
+	if err != nil {
+		return fmt.Errorf("keys for %s: %w", t.method.Alg(), err)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.keys != nil && t.keys.sign != nil && loaded.sign == nil {
+		return fmt.Errorf("priv-key: %w", errNoKey)
+	}
+	t.keys = &loaded
+	clear(t.checked)
+	return nil
 }
 
 // read returns the contents of a file, nil without a name.
@@ -108,14 +125,17 @@ func (t *Tokens) Issue(string, uint64, string, uint64) (string, error) { return 
 
 // Finish makes the token. ErrVerifyOnly without a private key.
 func (t *Tokens) Finish(name string, revision uint64, _ string) (string, error) {
-	if t.keys.sign == nil {
+	t.mu.RLock()
+	keys := t.keys
+	t.mu.RUnlock()
+	if keys.sign == nil {
 		return "", ErrVerifyOnly
 	}
 	known := float64(revision)
 	token, err := jwt.NewWithClaims(t.method, claims{
 		Username: &name, Revision: &known,
 		RegisteredClaims: jwt.RegisteredClaims{ExpiresAt: jwt.NewNumericDate(t.now().Add(t.ttl))},
-	}).SignedString(t.keys.sign)
+	}).SignedString(keys.sign)
 	if err != nil {
 		return "", fmt.Errorf("sign a token: %w", err)
 	}
@@ -127,12 +147,13 @@ func (t *Tokens) Finish(name string, revision uint64, _ string) (string, error) 
 func (t *Tokens) Resolve(_ *auth.Table, token string) (auth.Identity, bool) {
 	t.mu.RLock()
 	c, ok := t.checked[token]
+	keys := t.keys
 	t.mu.RUnlock()
 	if ok {
 		return c.who, c.expires.IsZero() || t.now().Before(c.expires)
 	}
 	var say claims
-	key := func(*jwt.Token) (any, error) { return t.keys.verify, nil }
+	key := func(*jwt.Token) (any, error) { return keys.verify, nil }
 	if _, err := t.parser.ParseWithClaims(token, &say, key); err != nil {
 		return auth.Identity{}, false
 	}
@@ -147,7 +168,9 @@ func (t *Tokens) Resolve(_ *auth.Table, token string) (auth.Identity, bool) {
 	if len(t.checked) >= checkedMax {
 		clear(t.checked)
 	}
-	t.checked[token] = c
+	if t.keys == keys { // SetKeys may have run meanwhile
+		t.checked[token] = c
+	}
 	t.mu.Unlock()
 	return c.who, true
 }

@@ -30,6 +30,7 @@ type destination struct {
 	http    bool
 	address string      // a URL for HTTP, a target for gRPC; it holds no credentials
 	tls     *tls.Config // nil for plaintext
+	files   TLSFiles
 	headers map[string]string
 	gzip    bool
 	timeout time.Duration
@@ -41,10 +42,8 @@ func newDestination(cfg Config) (destination, error) {
 	if err != nil {
 		return destination{}, err
 	}
-	d := destination{
-		http: cfg.HTTP, address: to.target, tls: chooseTLS(cfg.TLS, to.scheme, env), headers: cfg.Headers,
-		timeout: defaultTimeout,
-	}
+	d := destination{http: cfg.HTTP, address: to.target, headers: cfg.Headers, timeout: defaultTimeout}
+	d.tls, d.files = chooseTLS(cfg.TLS, to.scheme, env)
 	if d.http {
 		u := url.URL{Scheme: "http", Host: to.target, Path: to.path}
 		if d.tls != nil {
@@ -128,7 +127,7 @@ func parseEndpoint(address string, http bool) (endpoint, error) {
 
 // chooseTLS returns the TLS configuration, or nil for plaintext. A configured one comes first, then the scheme of the
 // address, then the INSECURE variable. Without any of these, certificates in the environment turn TLS on.
-func chooseTLS(configured *tls.Config, scheme string, env environment) *tls.Config {
+func chooseTLS(configured *tls.Config, scheme string, env environment) (_ *tls.Config, used TLSFiles) {
 	caName, caFile := env.exporter("CERTIFICATE")
 	certName, certFile := env.exporter("CLIENT_CERTIFICATE")
 	keyName, keyFile := env.exporter("CLIENT_KEY")
@@ -147,13 +146,15 @@ func chooseTLS(configured *tls.Config, scheme string, env environment) *tls.Conf
 		if name := cmp.Or(caName, certName, keyName); name != "" {
 			env.ignore(name, "the connection to the collector does not use TLS")
 		}
-		return nil
+		return nil, used
 	}
 	config := cmp.Or(configured.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
 	if caFile != "" && config.RootCAs == nil {
 		var err error
 		if config.RootCAs, err = readCAs(caFile); err != nil {
 			env.ignore(caName, err.Error())
+		} else {
+			used.CA = caFile
 		}
 	}
 	if (certFile != "" || keyFile != "") && len(config.Certificates) == 0 && config.GetClientCertificate == nil {
@@ -163,9 +164,10 @@ func chooseTLS(configured *tls.Config, scheme string, env environment) *tls.Conf
 			env.ignore(certName, err.Error())
 		} else {
 			config.Certificates = []tls.Certificate{pair}
+			used.Cert, used.Key = certFile, keyFile
 		}
 	}
-	return config
+	return config, used
 }
 
 func readCAs(file string) (*x509.CertPool, error) {

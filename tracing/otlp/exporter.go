@@ -41,6 +41,9 @@ type Config struct {
 
 	// Defaults are resource attributes that the environment and the fields above can override.
 	Defaults map[string]string
+	// FollowTLS, if set, is called once if the connection uses TLS. It returns a function that gives the current
+	// configuration, which replaces TLS. The exporter reconnects when that returns a different pointer.
+	FollowTLS func(TLSFiles) (current func() *tls.Config, err error)
 	// Getenv looks up OTEL_* variables. Nil means os.Getenv.
 	Getenv func(name string) string
 
@@ -80,6 +83,13 @@ func newExporter(cfg Config, client uploader) (*Exporter, error) {
 	to, err := newDestination(cfg)
 	if err != nil {
 		return nil, err
+	}
+	if client == nil && to.tls != nil && cfg.FollowTLS != nil {
+		current, err := cfg.FollowTLS(to.files)
+		if err != nil {
+			return nil, err
+		}
+		client = newReloadingUploader(to, current)
 	}
 	if client == nil {
 		client = newUploader(to)

@@ -1,14 +1,17 @@
 // Package tlsconfig builds TLS configurations from certificate files, revocation lists and allow lists.
+//
+// The files are followed while the process runs: see Set. A file that is missing or invalid leaves its last good
+// version in force. Established connections are not affected by a change.
 package tlsconfig
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -16,10 +19,10 @@ import (
 
 // Options are the TLS settings of the client URLs or of the peer URLs.
 type Options struct {
-	CertFile, KeyFile string // --cert-file, --key-file: read again for every handshake
-	TrustedCAFile     string // --trusted-ca-file: makes client certificates mandatory by itself; read once
+	CertFile, KeyFile string // --cert-file, --key-file
+	TrustedCAFile     string // --trusted-ca-file: makes client certificates mandatory by itself
 	ClientCertAuth    bool   // --client-cert-auth
-	CRLFile           string // --client-crl-file, DER: read again for every handshake
+	CRLFile           string // --client-crl-file, DER
 	AllowedHostnames  []string
 	AllowedCNs        []string
 
@@ -35,85 +38,101 @@ var (
 // sanLookupTimeout bounds the DNS lookups for one connection.
 const sanLookupTimeout = 5 * time.Second
 
-// Server validates the files and returns the configuration of a listener.
+// Server is Set.Server for a caller that may clone and modify the result. It reads TrustedCAFile only once.
 func Server(o Options) (*tls.Config, error) {
-	if _, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile); err != nil {
-		return nil, fmt.Errorf("load certificate %s, key %s: %w", o.CertFile, o.KeyFile, err)
+	cfg, err := new(Set).Server(o)
+	if err != nil {
+		return nil, err
 	}
-	cfg := &tls.Config{
-		MinVersion:   max(o.MinVersion, tls.VersionTLS12),
-		MaxVersion:   o.MaxVersion,
-		CipherSuites: o.CipherSuites,
-		NextProtos:   []string{"h2", "http/1.1"},
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
-			cert, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile)
-			return &cert, err
-		},
-		VerifyConnection: o.verify,
+	cfg.GetConfigForClient = nil
+	return cfg, nil
+}
+
+// Server validates the files and returns the configuration of a listener that follows them. Use PerConnection to
+// extend it.
+func (s *Set) Server(o Options) (*tls.Config, error) {
+	pair, err := s.keyPair(o.CertFile, o.KeyFile, false)
+	if err != nil {
+		return nil, err
 	}
-	if o.TrustedCAFile != "" {
-		cas, err := certPool(o.TrustedCAFile)
-		if err != nil {
-			return nil, err
-		}
-		cfg.ClientCAs = cas
-	}
+	cfg := s.baseConfig(o)
+	cfg.NextProtos = []string{"h2", "http/1.1"}
+	cfg.GetCertificate = func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair.current().Certificate, nil }
 	if o.TrustedCAFile != "" || o.ClientCertAuth {
 		cfg.ClientAuth = tls.RequireAndVerifyClientCert
 	}
+	if o.TrustedCAFile == "" {
+		return cfg, nil
+	}
+	cas, err := s.bundle(o.TrustedCAFile)
+	if err != nil {
+		return nil, err
+	}
+	// Verification stays with crypto/tls. It records the chains from which user names are taken, and does not resume
+	// a session whose CA has left ClientCAs.
+	cfg.ClientCAs = cas.current().pool
+	cfg.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		current := cfg.Clone()
+		current.ClientCAs = cas.current().pool
+		return current, nil
+	}
 	return cfg, nil
+}
+
+// PerConnection returns a copy of base that calls adjust on the configuration of each connection. It preserves the
+// effect of base.GetConfigForClient.
+func PerConnection(base *tls.Config, adjust func(*tls.ClientHelloInfo, *tls.Config)) *tls.Config {
+	outer := base.Clone()
+	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (chosen *tls.Config, err error) {
+		if base.GetConfigForClient != nil {
+			if chosen, err = base.GetConfigForClient(hello); err != nil {
+				return nil, err
+			}
+		}
+		chosen = cmp.Or(chosen, base).Clone()
+		adjust(hello, chosen)
+		return chosen, nil
+	}
+	return outer
 }
 
 // Client returns the configuration for outgoing connections. CertFile and KeyFile are the optional client
 // certificate. The server's certificate must be signed by TrustedCAFile (default: the system CAs), match the dialled
 // host, and be on the allow lists, if any. skipVerify accepts any certificate, for self-signed members. HTTP/2 is
 // never offered, because peers would negotiate it and then not speak it.
+//
+// The result keeps the CAs that TrustedCAFile has now. Set.Dialer follows that file too.
 func Client(o Options, skipVerify bool) (*tls.Config, error) {
-	cfg := &tls.Config{
-		MinVersion:         max(o.MinVersion, tls.VersionTLS12),
-		MaxVersion:         o.MaxVersion,
-		CipherSuites:       o.CipherSuites,
-		InsecureSkipVerify: skipVerify,
-		VerifyConnection:   o.verify,
-	}
-	if o.CertFile != "" || o.KeyFile != "" {
-		if _, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile); err != nil {
-			return nil, fmt.Errorf("load certificate %s, key %s: %w", o.CertFile, o.KeyFile, err)
-		}
-		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			cert, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile)
-			return &cert, err
-		}
-	}
-	if o.TrustedCAFile != "" {
-		cas, err := certPool(o.TrustedCAFile)
-		if err != nil {
-			return nil, err
-		}
-		cfg.RootCAs = cas
-	}
-	return cfg, nil
-}
-
-func certPool(file string) (*x509.CertPool, error) {
-	pem, err := os.ReadFile(file)
+	d, err := new(Set).Dialer(o, skipVerify)
 	if err != nil {
-		return nil, fmt.Errorf("read trusted CA file: %w", err)
+		return nil, err
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("trusted CA file %s contains no certificate", file)
-	}
-	return pool, nil
+	return d.Config(), nil
 }
 
-// verify checks the remote certificate against the CRL and the allow lists. It also runs for resumed sessions.
-func (o *Options) verify(st tls.ConnectionState) error {
+// baseConfig returns the settings common to both directions. It checks the remote certificate against the CRL and the
+// allow lists, for resumed sessions too.
+func (s *Set) baseConfig(o Options) *tls.Config {
+	cfg := &tls.Config{
+		MinVersion:       max(o.MinVersion, tls.VersionTLS12),
+		MaxVersion:       o.MaxVersion,
+		CipherSuites:     o.CipherSuites,
+		VerifyConnection: o.checkAllowed,
+	}
 	if o.CRLFile != "" {
-		if err := o.checkRevoked(st.PeerCertificates); err != nil {
-			return err
+		list := s.revocations(o.CRLFile)
+		cfg.VerifyConnection = func(st tls.ConnectionState) error {
+			if err := checkRevoked(list, st.PeerCertificates); err != nil {
+				return err
+			}
+			return o.checkAllowed(st)
 		}
 	}
+	return cfg
+}
+
+// checkAllowed checks the remote certificate against the allow lists.
+func (o *Options) checkAllowed(st tls.ConnectionState) error {
 	if len(o.AllowedHostnames) == 0 && len(o.AllowedCNs) == 0 {
 		return nil
 	}
@@ -133,21 +152,15 @@ func (o *Options) verify(st tls.ConnectionState) error {
 	return errClientCertAuth
 }
 
-// checkRevoked rejects revoked certificates. If the CRL is unreadable, it rejects every certificate.
-func (o *Options) checkRevoked(certs []*x509.Certificate) error {
-	der, err := os.ReadFile(o.CRLFile)
-	if err != nil {
-		return fmt.Errorf("read revocation list: %w", err)
-	}
-	crl, err := x509.ParseRevocationList(der)
-	if err != nil {
-		return fmt.Errorf("parse revocation list %s: %w", o.CRLFile, err)
+// checkRevoked rejects revoked certificates. If the CRL has never been readable, it rejects every certificate.
+func checkRevoked(list *credential[revocations], certs []*x509.Certificate) error {
+	serials := list.current()
+	if serials == nil {
+		return fmt.Errorf("read revocation list %s: %w", list.paths[0], list.describe().err)
 	}
 	for _, c := range certs {
-		for _, revoked := range crl.RevokedCertificateEntries {
-			if c.SerialNumber.Cmp(revoked.SerialNumber) == 0 {
-				return fmt.Errorf("%w: %s", errRevoked, c.SerialNumber)
-			}
+		if _, revoked := (*serials)[c.SerialNumber.String()]; revoked {
+			return fmt.Errorf("%w: %s", errRevoked, c.SerialNumber)
 		}
 	}
 	return nil
@@ -189,12 +202,11 @@ func CheckSAN(ctx context.Context, cert *x509.Certificate, remote net.Addr) erro
 
 // VerifySAN returns a copy of base that applies CheckSAN to client certificates.
 func VerifySAN(ctx context.Context, base *tls.Config) *tls.Config {
-	outer := base.Clone()
-	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		inner := base.Clone()
-		inner.VerifyConnection = func(st tls.ConnectionState) error {
-			if base.VerifyConnection != nil {
-				if err := base.VerifyConnection(st); err != nil {
+	return PerConnection(base, func(hello *tls.ClientHelloInfo, cfg *tls.Config) {
+		verify := cfg.VerifyConnection
+		cfg.VerifyConnection = func(st tls.ConnectionState) error {
+			if verify != nil {
+				if err := verify(st); err != nil {
 					return err
 				}
 			}
@@ -203,7 +215,5 @@ func VerifySAN(ctx context.Context, base *tls.Config) *tls.Config {
 			}
 			return CheckSAN(ctx, st.PeerCertificates[0], hello.Conn.RemoteAddr())
 		}
-		return inner, nil
-	}
-	return outer
+	})
 }

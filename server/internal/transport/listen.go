@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/tlsconfig"
 )
 
 // ListenConfig names the addresses on which clients are served.
@@ -118,17 +119,13 @@ func Listen(ctx context.Context, cfg ListenConfig) (endpoints []*Endpoint, err e
 // helloConfig extends base to choose the ALPN protocols per client. A client that offers only h2, as gRPC clients
 // do, is not offered http/1.1. The offer is recorded on the connection.
 func (e *Endpoint) helloConfig(base *tls.Config) *tls.Config {
-	outer, onlyH2 := base.Clone(), base.Clone()
-	onlyH2.NextProtos = []string{"h2"}
-	outer.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	return tlsconfig.PerConnection(base, func(hello *tls.ClientHelloInfo, cfg *tls.Config) {
 		c := hello.Conn.(*clientconn.Conn)
 		c.OffersHTTP1 = len(hello.SupportedProtos) == 0 || slices.Contains(hello.SupportedProtos, "http/1.1")
 		if e.secure.grpc && (!e.secure.http || !c.OffersHTTP1) {
-			return onlyH2, nil
+			cfg.NextProtos = []string{"h2"}
 		}
-		return base, nil
-	}
-	return outer
+	})
 }
 
 func addressOf(u url.URL) (network, address string, secure bool, err error) {

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/stages/replicate/peer/dial"
 	"sluice/tracing"
 )
 
@@ -26,6 +27,8 @@ type Config struct {
 	ElectionTimeout time.Duration // (1s) of the cluster; part of the dial timeout and of the rate of Gone
 	TLS             *tls.Config   // for https and unixs URLs of others; nil: they cannot be reached
 	LocalAddr       net.Addr      // source address of connections; nil: the system's choice
+
+	TLSSource dial.TLSSource // if set, replaces TLS
 
 	// ReadTimeout (5s) and WriteTimeout (5s) limit each read and write on a stream.
 	ReadTimeout, WriteTimeout time.Duration

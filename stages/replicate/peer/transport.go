@@ -93,7 +93,9 @@ func New(cfg Config) (*Transport, error) {
 		calls:     make(map[string]http.Handler),
 		transfers: make(map[uint64]*transfer), waiting: make(map[*context.CancelCauseFunc]struct{}),
 	}
-	d := dial.Config{TLS: cfg.TLS, Local: cfg.LocalAddr, Timeout: time.Second + cfg.ElectionTimeout}
+	d := dial.Config{
+		TLS: cfg.TLS, TLSSource: cfg.TLSSource, Local: cfg.LocalAddr, Timeout: time.Second + cfg.ElectionTimeout,
+	}
 	d.ReadTimeout, d.WriteTimeout, d.BufferBytes = cfg.ReadTimeout, cfg.WriteTimeout, bufferBytes
 	t.streams = dial.New(d)
 	d.ReadTimeout, d.WriteTimeout, d.KeepIdle = 0, 0, true

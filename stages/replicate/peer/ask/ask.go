@@ -72,6 +72,8 @@ type Config struct {
 	TLS     *tls.Config // for https and unixs URLs, nil for none
 	Local   net.Addr    // source address, nil for the system's choice
 	Timeout time.Duration
+
+	TLSSource dial.TLSSource // if set, replaces TLS
 }
 
 // Client asks. Any number of goroutines may use it.
@@ -83,7 +85,9 @@ type Client struct {
 
 // New makes a client. Config.Timeout limits the dial; 0 is the default of package dial.
 func New(cfg Config) *Client {
-	dialing := dial.Config{TLS: cfg.TLS, Timeout: cfg.Timeout, Local: cfg.Local, KeepIdle: true}
+	dialing := dial.Config{
+		TLS: cfg.TLS, TLSSource: cfg.TLSSource, Timeout: cfg.Timeout, Local: cfg.Local, KeepIdle: true,
+	}
 	return &Client{cfg: cfg, http: dial.New(dialing)}
 }
 

@@ -25,6 +25,8 @@ import (
 type Config struct {
 	// TLS is for https and unixs URLs; nil refuses them. NextProtos is ignored: peers speak HTTP/1.1 only.
 	TLS *tls.Config
+	// TLSSource, if set, replaces TLS. It is asked before each new connection.
+	TLSSource TLSSource
 	// Timeout of a dial, with the TLS handshake on top; 0 is 2 s: etcd's 1 s and its default election timeout.
 	Timeout time.Duration
 	// ReadTimeout and WriteTimeout limit each single read and write; 0 is no limit.
@@ -61,10 +63,7 @@ func New(cfg Config) *Client {
 	if cfg.Timeout == 0 {
 		cfg.Timeout = timeoutDefault
 	}
-	if cfg.TLS != nil {
-		cfg.TLS = cfg.TLS.Clone()
-		cfg.TLS.NextProtos = nil // the other member might choose h2, and then not speak it
-	}
+	cfg.TLS = withoutALPN(cfg.TLS)
 	c := &Client{cfg: cfg, dialer: net.Dialer{Timeout: cfg.Timeout, KeepAlive: keepAlive, LocalAddr: cfg.Local}}
 	c.idle = &http.Transport{
 		Proxy:               proxy,
@@ -84,6 +83,9 @@ func New(cfg Config) *Client {
 		Transport:     c.idle,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
+	if cfg.TLSSource != nil {
+		c.http.Transport = &reloadingTransport{direct: c.idle, source: cfg.TLSSource}
+	}
 	return c
 }
 
@@ -99,7 +101,7 @@ func proxy(r *http.Request) (*url.URL, error) {
 func (c *Client) Do(r *http.Request) (*http.Response, error) { return c.http.Do(r) }
 
 // Close closes the connections that are idle.
-func (c *Client) Close() { c.idle.CloseIdleConnections() }
+func (c *Client) Close() { c.http.CloseIdleConnections() }
 
 // Direct says that no proxy stands between this member and the one that r goes to.
 func Direct(r *http.Request) bool {
@@ -199,16 +201,15 @@ func place(network, address string) (string, string, error) {
 }
 
 func (c *Client) dialTLS(ctx context.Context, network, address string) (net.Conn, error) {
-	if c.cfg.TLS == nil {
+	cfg := c.cfg.tlsConfig()
+	if cfg == nil {
 		return nil, ErrNoTLS
 	}
 	conn, err := c.dial(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}
-	cfg := c.cfg.TLS
 	if cfg.ServerName == "" {
-		cfg = cfg.Clone()
 		cfg.ServerName = serverName(address)
 	}
 	secure := tls.Client(conn, cfg)
