@@ -25,6 +25,9 @@ func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
 	if !table.Enabled() {
 		return auth.Identity{}, nil
 	}
+	if name, ok := admittedUser(ctx); ok {
+		return table.Known(name), nil
+	}
 	md, _ := metadata.FromIncomingContext(ctx)
 	token, ok := first(md, rpctypes.TokenFieldNameGRPC)
 	if !ok {

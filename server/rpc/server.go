@@ -50,6 +50,7 @@ type Server struct {
 	watchBatches sync.Pool     // of *watchBatch
 	watchOnce    sync.Once     // sets watchEnd
 	watchEnd     context.Context
+	guarded      guardedStreams
 
 	calls          sync.Pool // of *call
 	warnings       warnings

@@ -20,9 +20,15 @@ import (
 // and are traced as part of the calling RPC.
 type localStore struct{ *Server }
 
-func (s localStore) Authenticate(ctx context.Context) error {
-	_, err := s.identity(ctx)
-	return err
+func (s localStore) Admit(ctx context.Context) (context.Context, error) { return s.pinUser(ctx) }
+
+func (s localStore) CheckPut(ctx context.Context, key []byte) error {
+	who, err := s.identity(ctx)
+	if err != nil {
+		return err
+	}
+	table := s.authTable()
+	return table.CheckPut(table.Known(who.User), key)
 }
 
 func (s localStore) Status(err error) error { return s.status(err) }
@@ -43,12 +49,16 @@ func (s localStore) RootTxn(ctx context.Context, r *wire.TxnRequest) error {
 }
 
 func (s localStore) Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error) {
-	resp, err := s.serveTxn(ctx, &call{kind: callTxn, txn: *r, told: tripOf(ctx)})
+	resp, err := retryAdmitted(ctx, func() (*response.Message, error) {
+		return s.serveTxn(ctx, &call{kind: callTxn, txn: *r, told: tripOf(ctx)})
+	})
 	return decoded(resp, err, new(pb.TxnResponse))
 }
 
 func (s localStore) Range(ctx context.Context, r *wire.RangeRequest) (*pb.RangeResponse, error) {
-	resp, err := s.serveRange(ctx, &call{kind: callRange, rng: *r, told: tripOf(ctx)})
+	resp, err := retryAdmitted(ctx, func() (*response.Message, error) {
+		return s.serveRange(ctx, &call{kind: callRange, rng: *r, told: tripOf(ctx)})
+	})
 	return decoded(resp, err, new(pb.RangeResponse))
 }
 
@@ -69,14 +79,16 @@ func decoded[M proto.Message](r *response.Message, err error, into M) (M, error)
 // localWatch is an in-process watch that runs on its caller's goroutine.
 type localWatch struct {
 	*watch.Stream
-	s *Server
+	s     *Server
+	grant watchGrant
 }
 
 func (s localStore) Watch(ctx context.Context, r watch.CreateRequest) (concurrency.Watcher, error) {
-	if err := s.mayWatch(ctx, &r); err != nil {
+	user, err := retryAdmitted(ctx, func() (string, error) { return s.mayWatch(ctx, &r) })
+	if err != nil {
 		return nil, err
 	}
-	w := &localWatch{s.m.OpenWatch(watch.StreamConfig{}), s.Server}
+	w := &localWatch{s.m.OpenWatch(watch.StreamConfig{}), s.Server, watchGrant{user: user, key: r.Key, end: r.End}}
 	if err := w.Create(ctx, r); err != nil {
 		w.Close()
 		return nil, stoppedWatch(err)
@@ -90,6 +102,11 @@ func (w *localWatch) Next(ctx context.Context) (*pb.ResponseHeader, []*mvccpb.Ev
 		m, err := w.Stream.Next(ctx)
 		if err != nil {
 			return nil, nil, stoppedWatch(err)
+		}
+		if w.s.cfg.RecheckWatches {
+			if err := w.grant.check(w.s.authTable()); err != nil {
+				return nil, nil, err
+			}
 		}
 		r := new(pb.WatchResponse)
 		if err := proto.Unmarshal(m.AppendTo(nil, w.s.header(m.Revision)), r); err != nil {

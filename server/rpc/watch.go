@@ -31,6 +31,10 @@ func (s *Server) serveWatch(ss grpc.ServerStream) error {
 	w.held, _ = w.ss.(heldStream)
 	w.ctx, w.cancel = context.WithCancelCause(ss.Context())
 	w.st = s.m.OpenWatch(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: clientconn.FromContext(w.ctx).ID()})
+	if s.cfg.RecheckWatches {
+		w.guard = &watchGuard{watchers: make(map[int64]*watchGrant)}
+		defer s.guardWatch(w)()
+	}
 	if i, ok := w.ss.(interruptible); ok {
 		defer context.AfterFunc(w.ctx, i.Interrupt)()
 		defer context.AfterFunc(s.watching(w.st), func() { w.cancel(watch.ErrStopped) })()
@@ -54,7 +58,7 @@ func (s *Server) serveWatch(ss grpc.ServerStream) error {
 
 // receive carries the client's requests to the stage until there are no more. An error ends the stream.
 func (w *watchStream) receive(ss grpc.ServerStream) {
-	if err := w.s.receiveWatch(w.ctx, ss, w.st); err != nil {
+	if err := w.s.receiveWatch(w.ctx, ss, w); err != nil {
 		w.cancel(err)
 	}
 }
@@ -88,7 +92,7 @@ func (s *Server) watchStatus(outer, inner context.Context, err error) error {
 }
 
 // receiveWatch is receive with what went wrong.
-func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, st *watch.Stream) error {
+func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, w *watchStream) error {
 	c := &call{kind: callWatch}
 	defer c.reset()
 	for {
@@ -101,7 +105,7 @@ func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, st *wat
 			}
 			return err
 		}
-		if err := s.watchTold(ctx, ss, st, c); err != nil {
+		if err := s.watchTold(ctx, ss, w, c); err != nil {
 			return err
 		}
 		c.free() // the next one may be long in coming
@@ -109,69 +113,72 @@ func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, st *wat
 }
 
 // watchTold gives a request of the client to the stage. The trip of a watcher ends there, as etcd's span of it does.
-func (s *Server) watchTold(ctx context.Context, ss grpc.ServerStream, st *watch.Stream, c *call) error {
+func (s *Server) watchTold(ctx context.Context, ss grpc.ServerStream, w *watchStream, c *call) error {
 	if s.cfg.Tracer == nil || c.watch.kind != watchCreate {
-		return s.requestWatch(ctx, st, &c.watch)
+		return s.requestWatch(ctx, w, &c.watch)
 	}
 	c.trip = tracing.Trip{Asker: c}
 	s.depart(ctx, ss.(*countedStream).method, &c.trip)
-	err := s.requestWatch(ctx, st, &c.watch)
+	err := s.requestWatch(ctx, w, &c.watch)
 	s.arrive(ctx, &c.trip, err, c.bytes)
 	return err
 }
 
-func (s *Server) requestWatch(ctx context.Context, st *watch.Stream, r *watchRequest) error {
+func (s *Server) requestWatch(ctx context.Context, w *watchStream, r *watchRequest) error {
 	switch r.kind {
 	case watchCreate:
 		req := r.create
 		// The stage keeps them, and the request's bytes are freed with the next message.
 		req.Key, req.End = bytes.Clone(req.Key), bytes.Clone(req.End)
+		var user string
 		if req.Start >= 0 {
-			reason, err := s.refusesWatch(ctx, &req)
-			if err != nil {
+			var err error
+			if user, req.Refuse, err = s.refusesWatch(ctx, &req); err != nil {
 				return err
 			}
-			req.Refuse = reason
 		}
-		return st.Create(ctx, req)
+		if w.guard != nil {
+			w.guard.expect(&watchGrant{user: user, key: req.Key, end: req.End})
+		}
+		return w.st.Create(ctx, req)
 	case watchCancel:
-		return st.Cancel(ctx, r.cancel)
+		return w.st.Cancel(ctx, r.cancel)
 	case watchProgress:
-		return st.Progress(ctx)
+		return w.st.Progress(ctx)
 	}
 	return nil
 }
 
-// refusesWatch returns the cancel reason of a create that the caller may not make, empty if it may. Rights are
-// looked at here only: a watcher that exists keeps going.
+// refusesWatch returns the caller's user name, and the cancel reason if the create is not permitted. Without
+// RecheckWatches, this is the only check of a watcher's permission.
 //
 // Rule: contract/client-api.md sections 7.2 and 7.5.
-func (s *Server) refusesWatch(ctx context.Context, req *watch.CreateRequest) (reason string, err error) {
-	err = s.mayWatch(ctx, req)
+func (s *Server) refusesWatch(ctx context.Context, req *watch.CreateRequest) (user, reason string, err error) {
+	user, err = s.mayWatch(ctx, req)
 	if err == nil {
-		return "", nil
+		return user, "", nil
 	}
 	if ctx.Err() != nil {
-		return "", ctx.Err()
+		return "", "", ctx.Err()
 	}
 	switch {
 	case errors.Is(err, auth.ErrUserEmpty), errors.Is(err, auth.ErrInvalidToken), errors.Is(err, auth.ErrOldRevision):
-		return s.status(err).Error(), nil
+		return "", s.status(err).Error(), nil
 	}
-	return rpctypes.ErrGRPCPermissionDenied.Error(), nil
+	return "", rpctypes.ErrGRPCPermissionDenied.Error(), nil
 }
 
 // mayWatch checks the caller's right to read what it wants to watch.
-func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) error {
+func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) (user string, err error) {
 	who, err := s.identity(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	key := req.Key
 	if len(key) == 0 {
 		key = []byte{0}
 	}
-	return s.authTable().CheckRange(who, key, req.End)
+	return who.User, s.authTable().CheckRange(who, key, req.End)
 }
 
 func (s *Server) streamFailed(direction, api string) {

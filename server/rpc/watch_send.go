@@ -3,8 +3,10 @@ package rpc
 import (
 	"context"
 	"runtime"
+	"slices"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/server/internal/clientconn"
@@ -32,6 +34,7 @@ type watchStream struct {
 	conn   *clientconn.Conn // nil for one that is not ours
 	meters *tracing.RPC
 	st     *watch.Stream
+	guard  *watchGuard // nil without RecheckWatches
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -88,12 +91,20 @@ func (s *Server) sendGroup(st *watch.Stream) {
 func (w *watchStream) Send() {
 	b := w.s.watchBatches.Get().(*watchBatch)
 	defer w.s.watchBatches.Put(b)
+	if w.guard != nil {
+		w.guard.sending.Lock()
+		defer w.guard.sending.Unlock()
+	}
 	for range takesMax {
 		var err error
 		if b.msgs, err = w.st.Take(w.ctx, b.msgs[:0], takeBytesMax); err != nil || len(b.msgs) == 0 {
 			return // the end of the stream, or of what it has
 		}
-		err = w.send(b)
+		if w.guard != nil {
+			err = w.sendPermitted(b)
+		} else {
+			err = w.send(b)
+		}
 		clear(b.msgs)
 		if err != nil {
 			w.s.streamFailed("send", "watch")
@@ -166,11 +177,13 @@ func (w *watchStream) sendMessage(b *watchBatch, m *watch.Message) (size int, er
 		return size, w.held.SendHeldEach(header, m.Heads, events)
 	}
 	for _, head := range m.Heads {
-		r := b.pieces(m, head)
-		if w.held != nil {
-			err = w.held.SendHeld(r)
-		} else {
-			err = w.ss.SendMsg(r)
+		switch {
+		case w.held != nil:
+			err = w.held.SendHeld(b.pieces(m, head))
+		case m.Bytes/len(m.Heads) < sharedEventBytes:
+			err = w.ss.SendMsg(b.exact(m, head))
+		default:
+			err = w.ss.SendMsg(b.pieces(m, head))
 		}
 		if err != nil {
 			return 0, err
@@ -213,6 +226,14 @@ func (b *watchBatch) encodedHeader(revision int64) []byte {
 		b.encoded = b.header.AppendField(b.encoded[:0])
 	}
 	return b.encoded
+}
+
+// exact is pieces for a small response, in a buffer of its own size. grpc-go queues 64 KiB of responses for a client
+// that does not read, which in pooled chunks would retain a hundred times as much.
+func (b *watchBatch) exact(m *watch.Message, head []byte) *response.Message {
+	r := new(response.Message)
+	r.Set(mem.SliceBuffer(slices.Concat(append([][]byte{b.encoded, head}, m.Events...)...)))
+	return r
 }
 
 // pieces puts the response with head together, behind the header that was encoded last. Small pieces of its events

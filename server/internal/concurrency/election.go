@@ -36,11 +36,11 @@ func NewElectionServer(store Store, logger *zap.Logger) electionpb.ElectionServe
 func (s *electionServer) Campaign(
 	ctx context.Context, r *electionpb.CampaignRequest,
 ) (*electionpb.CampaignResponse, error) {
-	p, err := s.enqueue(ctx, r.Name, r.Lease, r.Value)
+	admitted, p, err := s.enqueue(ctx, r.Name, r.Lease, r.Value)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	if err := s.lead(ctx, p, r.Value); err != nil {
+	if err := s.lead(admitted, p, r.Value); err != nil {
 		s.dequeue(ctx, p)
 		return nil, s.status(ctx, err)
 	}
@@ -117,12 +117,18 @@ func (s *electionServer) Leader(
 }
 
 // Observe streams the current leader, its updates and its successors. As in etcd, a failed read or watch ends the
-// stream without an error, and clients reopen it.
+// stream without an error, and clients reopen it. The stream outlives the caller's token.
 func (s *electionServer) Observe(
 	r *electionpb.LeaderRequest, ss grpc.ServerStreamingServer[electionpb.LeaderResponse],
 ) error {
 	o := &observation{s: s, prefix: queuePrefix(r.Name), stream: ss}
-	ctx := ss.Context()
+	ctx, err := s.store.Admit(ss.Context())
+	if err == nil {
+		_, err = s.store.Range(ss.Context(), oldest(o.prefix)) // rejects an outdated token
+	}
+	if err != nil {
+		return s.status(ctx, ctx.Err())
+	}
 	for {
 		header, kv, err := o.leader(ctx)
 		if err == nil {

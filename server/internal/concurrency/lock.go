@@ -26,11 +26,11 @@ func NewLockServer(store Store, logger *zap.Logger) lockpb.LockServer {
 
 // Lock blocks until the caller's lease holds the named lock.
 func (s *lockServer) Lock(ctx context.Context, r *lockpb.LockRequest) (*lockpb.LockResponse, error) {
-	p, err := s.enqueue(ctx, r.Name, r.Lease, nil)
+	admitted, p, err := s.enqueue(ctx, r.Name, r.Lease, nil)
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	header, err := s.acquire(ctx, p)
+	header, err := s.acquire(admitted, p)
 	if err != nil {
 		s.dequeue(ctx, p)
 		return nil, s.status(ctx, err)

@@ -80,16 +80,18 @@ func (q *queue) session(ctx context.Context, lease int64) (int64, error) {
 	return q.store.GrantLease(ctx, sessionTTL)
 }
 
-// enqueue adds the lease to the named queue, or finds its existing entry.
-func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []byte) (*entry, error) {
-	lease, err := q.session(ctx, lease)
-	if err != nil {
-		return nil, err
+// enqueue adds the lease to the named queue, or finds its existing entry. The rest of the call must use the
+// admitted context, because the wait may outlast the token.
+func (q *queue) enqueue(
+	ctx context.Context, name []byte, lease int64, value []byte,
+) (admitted context.Context, p *entry, err error) {
+	if lease, err = q.session(ctx, lease); err != nil {
+		return nil, nil, err
 	}
-	if err := q.store.Authenticate(ctx); err != nil { // may wait for a token, so it needs the cancellable context
-		return nil, err
+	if admitted, err = q.store.Admit(ctx); err != nil { // may wait for a token, so it needs the cancellable context
+		return nil, nil, err
 	}
-	p := &entry{prefix: queuePrefix(name), lease: lease}
+	p = &entry{prefix: queuePrefix(name), lease: lease}
 	p.key = strconv.AppendInt(bytes.Clone(p.prefix), lease, 16)
 	owner := oldest(p.prefix)
 	owner.KeysOnly = true
@@ -103,7 +105,7 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 		Failure: []wire.RequestOp{{Range: &wire.RangeRequest{Key: p.key}}, {Range: owner}},
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	p.header, p.created, p.revision = r.Header, r.Succeeded, r.Header.GetRevision()
 	if !p.created {
@@ -114,7 +116,7 @@ func (q *queue) enqueue(ctx context.Context, name []byte, lease int64, value []b
 	if ctx.Err() != nil && (p.created || !p.first) {
 		q.dequeue(ctx, p)
 	}
-	return p, ctx.Err()
+	return admitted, p, ctx.Err()
 }
 
 // await blocks until no key is older than p. By then p itself may have been deleted; see lookup.
@@ -152,17 +154,17 @@ func (q *queue) awaitDelete(ctx context.Context, key []byte, revision int64) err
 }
 
 // lookup returns the key of p, or nil if it was deleted. A recreated key is a different entry at the end of the
-// queue.
+// queue. It fails if the user may no longer write the key, and so could not release it.
 func (q *queue) lookup(ctx context.Context, p *entry) (*pb.ResponseHeader, *mvccpb.KeyValue, error) {
 	r, err := q.store.Range(ctx, &wire.RangeRequest{Key: p.key})
 	if err != nil || len(r.Kvs) == 0 || r.Kvs[0].CreateRevision != p.revision {
 		return r.Header, nil, err
 	}
-	return r.Header, r.Kvs[0], nil
+	return r.Header, r.Kvs[0], q.store.CheckPut(ctx, p.key)
 }
 
 // dequeue removes the entry of a cancelled or failed call, whose caller will not release it. It runs as root,
-// because the caller's token may have expired during the wait. It can only delete the key that the caller was
+// because the caller may have lost its permission during the wait. It can only delete the key that the caller was
 // permitted to put.
 func (q *queue) dequeue(ctx context.Context, p *entry) {
 	err := q.store.RootTxn(context.WithoutCancel(ctx), &wire.TxnRequest{

@@ -19,8 +19,11 @@ import (
 // Store is the key-value API under the services. Except for RootTxn, requests run as the user in ctx and pass the
 // same checks as a client's. Responses are non-nil even on error.
 type Store interface {
-	// Authenticate verifies the credentials in ctx.
-	Authenticate(ctx context.Context) error
+	// Admit verifies the credentials in ctx. Requests with the returned context run with the user's current
+	// permissions, even after the token has expired. An outdated token is detected only by a request with ctx.
+	Admit(ctx context.Context) (admitted context.Context, err error)
+	// CheckPut verifies that the user may write key.
+	CheckPut(ctx context.Context, key []byte) error
 	Range(ctx context.Context, r *wire.RangeRequest) (*pb.RangeResponse, error)
 	DeleteRange(ctx context.Context, r *wire.DeleteRangeRequest) (*pb.DeleteRangeResponse, error)
 	Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error)
