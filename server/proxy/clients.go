@@ -67,7 +67,7 @@ func (c *clients) tlsOptions() (o tlsconfig.Options, err error) {
 }
 
 // tls is nil in plaintext. A generated certificate stands in the flags afterwards.
-func (c *clients) tls(host Host, log *zap.Logger) (*tls.Config, error) {
+func (c *clients) tls(files *tlsconfig.Set, host Host, log *zap.Logger) (*tls.Config, error) {
 	o, err := c.tlsOptions()
 	if err != nil {
 		return nil, err
@@ -82,6 +82,12 @@ func (c *clients) tls(host Host, log *zap.Logger) (*tls.Config, error) {
 		if c.cert, c.key, err = host.Certificate(dir, []string{c.listen}, time.Now(), valid, log); err != nil {
 			return nil, err
 		}
+		if err := files.Renew(c.cert, c.key, func() error {
+			_, _, err := host.Certificate(dir, []string{c.listen}, time.Now(), valid, log)
+			return err
+		}); err != nil {
+			return nil, err
+		}
 	}
 	if c.cert == "" {
 		if c.ca != "" {
@@ -92,7 +98,7 @@ func (c *clients) tls(host Host, log *zap.Logger) (*tls.Config, error) {
 	log.Info("gRPC proxy server TLS", zap.String("cert", c.cert), zap.String("key", c.key), zap.String("trusted-ca", c.ca),
 		zap.String("crl-file", c.revoked))
 	o.CertFile, o.KeyFile, o.TrustedCAFile, o.CRLFile = c.cert, c.key, c.ca, c.revoked
-	return tlsconfig.Server(o)
+	return files.Server(o)
 }
 
 // bind opens the addresses. monitor is nil if no flag asks for it.
@@ -128,8 +134,7 @@ func (c *clients) selfTLS(secure *tls.Config) *tls.Config {
 	return &tls.Config{
 		InsecureSkipVerify: true, //nolint:gosec // nothing secret is sent
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			cert, err := tls.LoadX509KeyPair(c.cert, c.key)
-			return &cert, err
+			return secure.GetCertificate(nil)
 		},
 	}
 }

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"crypto/tls"
 	"fmt"
 	"math"
 	"time"
@@ -37,24 +36,14 @@ func (c *cluster) addFlags(fs *pflag.FlagSet) {
 }
 
 // tls is nil if no flag asks for it; endpoints that begin with https have TLS all the same.
-func (c *cluster) tls() (*tls.Config, error) {
+func (c *cluster) tls(files *tlsconfig.Set) (*tlsconfig.Dialer, error) {
 	if c.cert == "" && c.key == "" && c.ca == "" && !c.anyServer {
 		return nil, nil
 	}
 	if err := checkPair(c.cert, c.key); err != nil {
 		return nil, err
 	}
-	if c.cert != "" {
-		pair, err := tls.LoadX509KeyPair(c.cert, c.key)
-		if err != nil {
-			return nil, err
-		}
-		// The cluster would take every client without a token for the user of that name.
-		if name := pair.Leaf.Subject.CommonName; name != "" {
-			return nil, fmt.Errorf("cert has non empty Common Name (%s): %s", name, c.cert)
-		}
-	}
-	return tlsconfig.Client(tlsconfig.Options{CertFile: c.cert, KeyFile: c.key, TrustedCAFile: c.ca}, c.anyServer)
+	return files.AnonymousDialer(tlsconfig.Options{CertFile: c.cert, KeyFile: c.key, TrustedCAFile: c.ca}, c.anyServer)
 }
 
 func checkPair(cert, key string) error {
@@ -65,17 +54,18 @@ func checkPair(cert, key string) error {
 }
 
 // connect makes the client of the cluster. It does not wait for a connection.
-func (c *cluster) connect(endpoints []string, requestMax int, log *zap.Logger) (*clientv3.Client, *tls.Config, error) {
-	secure, err := c.tls()
-	if err != nil {
-		return nil, nil, err
-	}
-	client, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints, TLS: secure, Logger: log.Named("client"),
+func (c *cluster) connect(
+	endpoints []string, secure *tlsconfig.Dialer, requestMax int, log *zap.Logger,
+) (*clientv3.Client, error) {
+	cfg := clientv3.Config{
+		Endpoints: endpoints, Logger: log.Named("client"),
 		DialKeepAliveTime: c.pingEvery, DialKeepAliveTimeout: c.pingMax, PermitWithoutStream: c.pingIdle,
 		MaxCallSendMsgSize: requestMax, MaxCallRecvMsgSize: c.answerMax, DialOptions: dialOptions(requestMax, c.answerMax),
-	})
-	return client, secure, err
+	}
+	if secure != nil {
+		cfg.TLS, cfg.DialOptions = secure.Config(), append(cfg.DialOptions, secure.EtcdOptions(endpoints)...)
+	}
+	return clientv3.New(cfg)
 }
 
 // dialOptions make the proxy find a cluster soon after it is back, and ask another member when one fails with a read.

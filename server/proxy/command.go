@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/forward/subprogram"
+	"sluice/server/internal/tlsconfig"
 	"sluice/server/logging"
 )
 
@@ -22,7 +23,8 @@ const Verb = "grpc-proxy"
 // Host is what the program does for the proxy.
 type Host struct {
 	Ready func(*zap.Logger) // tells the init system that clients are served
-	// Certificate makes a certificate for hosts in dir, or takes the one that is there.
+	// Certificate makes a certificate for hosts in dir, or takes the one that is there. It is called again to renew
+	// a certificate that is about to expire.
 	Certificate func(
 		dir string, hosts []string, now time.Time, valid time.Duration, log *zap.Logger,
 	) (cert, key string, err error)
@@ -35,6 +37,7 @@ type options struct {
 	clients   clients
 	cluster   cluster
 	debug     bool
+	files     tlsconfig.Set // the TLS files that the flags name
 }
 
 func (o *options) addFlags(fs *pflag.FlagSet) {
@@ -97,7 +100,10 @@ func (o *options) run(s subprogram.Session, host Host) error {
 	}
 	ctx, failed := context.WithCancelCause(context.Background())
 	defer failed(nil)
-	secure, err := o.clients.tls(host, s.Log)
+	o.files.Logger = s.Log
+	o.files.Start()
+	defer o.files.Stop()
+	secure, err := o.clients.tls(&o.files, host, s.Log)
 	if err != nil {
 		return err
 	}
@@ -143,7 +149,11 @@ func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
 	if len(endpoints) == 0 {
 		return nil, nil, clientv3.ErrNoAvailableEndpoints
 	}
-	client, secure, err := o.cluster.connect(endpoints, o.requestMax, log)
+	secure, err := o.cluster.tls(&o.files)
+	if err != nil {
+		return nil, nil, err
+	}
+	client, err := o.cluster.connect(endpoints, secure, o.requestMax, log)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -152,9 +162,14 @@ func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
 		client.Close()
 		return nil, nil, err
 	}
+	p.meters.registry.MustRegister(o.files.Collector())
+	members := &http.Transport{}
+	if secure != nil {
+		members.DialTLSContext = secure.DialContext
+	}
 	web := &pages{
 		log: log, cluster: client, secure: secure != nil, meters: p.meters,
-		members: &http.Client{Transport: &http.Transport{TLSClientConfig: secure}},
+		members: &http.Client{Transport: members},
 	}
 	return p, web, nil
 }

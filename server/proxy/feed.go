@@ -13,17 +13,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/mailbox"
+	"sluice/server/rpc"
 )
 
 const (
 	// retryMin and retryMax bound the pause before a feed that was cut begins again.
 	retryMin = 20 * time.Millisecond
 	retryMax = time.Second
-	// progressEvery is how often the cluster is asked how far a feed is. Without that, one whose keys never change
-	// would begin again, after a loss, at a revision that may be compacted. progressFirst is when it is asked for the
-	// first time: one that had history to catch up with may join others then.
-	progressEvery = time.Minute
-	progressFirst = 200 * time.Millisecond
+	// establishMax bounds how long a created response waits for the upstream watch.
+	establishMax = time.Second
 )
 
 // feed is a watch on the cluster, for all watchers that want the same of the same keys.
@@ -41,18 +39,28 @@ type feed struct {
 	ctx     context.Context // ends with the last watcher
 	cancel  context.CancelFunc
 	ask     chan struct{} // of capacity 1: the cluster is to be asked how far the feed is
+	// established is closed when the first upstream watch exists.
+	established chan struct{}
+
+	// Owned by run.
+	exact bool // the revision before next was found to be compacted
 
 	// Guarded by hub.mu.
-	watchers map[*watcher]struct{}
-	next     int64 // events before this revision were handed over
-	live     bool  // next is the present; else history may be to come, or a future that was asked for, or nothing
-	torn     bool  // half of a response was handed over
-	waits    bool  // for its only watcher
-	started  bool  // the current upstream watch has sent events or progress
+	watchers   map[*watcher]struct{}
+	next       int64  // events before this revision were handed over
+	live       bool   // next is the present; else history may be to come, or a future that was asked for, or nothing
+	waits      bool   // for its only watcher
+	owner      string // credentials with which the upstream watch is made
+	public     bool   // the member checks permissions only at creation, so other credentials may share the feed
+	round      uint64 // number of the last progress request
+	unanswered uint64 // number of the oldest progress request without a response; 0 for none
 }
 
 // open says whether a watcher may join.
-func (f *feed) open() bool { return f.live && !f.torn && !f.waits && f.ctx.Err() == nil }
+func (f *feed) open() bool { return f.live && !f.waits && f.ctx.Err() == nil }
+
+// serves reports whether a client with these credentials may get the events of f.
+func (f *feed) serves(credentials string) bool { return f.public || f.owner == credentials }
 
 // run keeps the feed going, on another member if need be, until it has no watcher.
 func (f *feed) run() {
@@ -64,7 +72,7 @@ func (f *feed) run() {
 		if heard {
 			pause = retryMin
 		}
-		if torn := f.hub.lost(f); torn || !passing(err) {
+		if f.hub.lost(f); !passing(err) {
 			f.hub.endFeed(f, err)
 			return
 		}
@@ -91,6 +99,12 @@ func passing(err error) bool {
 // follow watches from where the feed stands until the stream breaks. It says whether anything was heard.
 func (f *feed) follow() (heard bool, err error) {
 	request, md := f.hub.resume(f)
+	// A member reports no progress to a watcher of a future revision, which next is on an idle cluster. So the watch
+	// starts one revision early, and pass drops the events of that revision.
+	early := !f.exact && request.StartRevision > 1
+	if f.exact = false; early {
+		request.StartRevision--
+	}
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(f.ctx, md))
 	defer cancel()
 	up, err := f.hub.client.Watch(ctx)
@@ -101,7 +115,8 @@ func (f *feed) follow() (heard bool, err error) {
 	if err := up.Send(create); err != nil && !errors.Is(err, io.EOF) { // io.EOF: Recv knows why
 		return false, err
 	}
-	f.hub.running.Go(func() { f.askProgress(up) }) // the only sender from here on
+	f.hub.running.Go(func() { f.requestProgress(up) }) // the only sender from here on
+	var parts []*pb.WatchResponse
 	for {
 		r, err := up.Recv()
 		if err != nil {
@@ -117,72 +132,60 @@ func (f *feed) follow() (heard bool, err error) {
 			return heard, nil
 		}
 		if r.Created {
-			f.hub.begun(f, r.Header)
+			header, _ := up.Header() // it came before r
+			f.hub.begun(f, r.Header, len(header.Get(rpc.RecheckWatchesHeader)) == 0)
 			continue
 		}
-		if err := f.pass(r); err != nil {
+		if early && r.Canceled && r.CompactRevision == request.StartRevision+1 {
+			f.exact = true
+			return heard, status.Error(codes.Aborted, "the extra revision is compacted")
+		}
+		if r.Canceled {
+			parts = nil
+		}
+		if parts = append(parts, r); r.Fragment {
+			continue
+		}
+		if err := f.pass(parts); err != nil {
 			return heard, err
 		}
+		parts = nil
 	}
 }
 
-// wantProgress has the cluster asked soon.
-func (f *feed) wantProgress() {
-	select {
-	case f.ask <- struct{}{}:
-	default: // it will be
-	}
-}
-
-// askProgress asks the cluster how far the feed is, now and then and when a client wants to know, until up ends.
-func (f *feed) askProgress(up pb.Watch_WatchClient) {
-	timer := time.NewTimer(progressFirst)
-	defer timer.Stop()
-	for {
-		select {
-		case <-f.ask:
-		case <-timer.C:
-			timer.Reset(progressEvery)
-		case <-up.Context().Done():
-			return
-		}
-		r := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
-		if up.Send(r) != nil {
-			return
-		}
-	}
-}
-
-// pass hands a response to the watchers, and waits for one that is alone and has no room.
-func (f *feed) pass(r *pb.WatchResponse) error {
+// pass hands a response, in one or more fragments, to the watchers. It waits for one that is alone and has no room.
+func (f *feed) pass(parts []*pb.WatchResponse) error {
 	h := f.hub
-	for _, e := range r.Events {
-		h.keys.stripKV(e.Kv)
-		h.keys.stripKV(e.PrevKv)
-	}
-	encoded, err := proto.Marshal(&pb.WatchResponse{Header: r.Header, Events: r.Events, Fragment: r.Fragment})
-	if err != nil {
-		panic(err) // it was decoded
+	encoded := make([][]byte, len(parts))
+	for i, r := range parts {
+		for _, e := range r.Events {
+			h.keys.stripKV(e.Kv)
+			h.keys.stripKV(e.PrevKv)
+		}
+		var err error
+		encoded[i], err = proto.Marshal(&pb.WatchResponse{Header: r.Header, Events: r.Events, Fragment: r.Fragment})
+		if err != nil {
+			panic(err) // it was decoded
+		}
 	}
 	h.mu.Lock()
-	slow, left := f.take(r, encoded)
+	slow, left := f.take(parts, encoded)
 	h.mu.Unlock()
 	if slow == nil {
 		return f.ctx.Err()
 	}
-	err = slow.stream.out.Sender(mailbox.Wait).Send(f.ctx, left)
+	err := slow.stream.out.Sender(mailbox.Wait).Send(f.ctx, left)
 	h.mu.Lock()
 	f.waits = false
 	h.mu.Unlock()
 	return err
 }
 
-// take hands a response over and notes where the feed stands then. encoded is what all get of it. take returns the only
-// watcher, if that has no room, with what is left to send it.
-func (f *feed) take(r *pb.WatchResponse, encoded []byte) (slow *watcher, left delivery) {
-	h := f.hub
+// take hands a response over and notes where the feed stands then. encoded is what all get of its parts. take returns
+// the only watcher, if that has no room, with what is left to send it.
+func (f *feed) take(parts []*pb.WatchResponse, encoded [][]byte) (slow *watcher, left delivery) {
+	h, r := f.hub, parts[len(parts)-1]
 	h.saw(r.Header)
-	f.started = true
 	if r.Canceled {
 		f.overtaken(r)
 		return nil, left
@@ -191,50 +194,34 @@ func (f *feed) take(r *pb.WatchResponse, encoded []byte) (slow *watcher, left de
 		f.progress(r)
 		return nil, left
 	}
+	last := r.Events[len(r.Events)-1].Kv.ModRevision
 	for w := range f.watchers {
-		d, ok := w.deliver(r, encoded)
-		if !ok || w.stream.out.Sender(mailbox.Refuse).Send(f.ctx, d) == nil {
+		d, ok := w.deliver(parts, encoded, max(w.start, f.next))
+		if !ok {
 			continue
 		}
-		if len(f.watchers) == 1 {
+		if w.stream.out.Sender(mailbox.Refuse).Send(f.ctx, d) != nil {
+			if len(f.watchers) > 1 {
+				h.part(w)
+				continue
+			}
 			slow, left, f.waits = w, d, true
-			break
 		}
-		h.part(w)
+		w.seen = max(w.seen, last)
 	}
-	h.meters.events.Add(float64(max(len(f.watchers)-1, 0) * len(r.Events)))
-	if f.torn = r.Fragment; f.torn {
-		return slow, left
+	for _, part := range parts {
+		if last >= f.next {
+			h.meters.events.Add(float64(max(len(f.watchers)-1, 0) * len(part.Events)))
+		}
 	}
-	last := r.Events[len(r.Events)-1].Kv.ModRevision
 	f.next = max(f.next, last+1)
-	f.live = r.Header.Revision <= last
-	if !f.waits {
-		h.merge(f)
-	}
+	f.live = r.Header.Revision == f.next-1
+	h.merge(f)
 	return slow, left
 }
 
-// progress notes that no event up to the revision of r is still to come, and tells those who want to know.
-func (f *feed) progress(r *pb.WatchResponse) {
-	f.next = max(f.next, r.Header.Revision+1)
-	f.live = f.next == r.Header.Revision+1
-	for w := range f.watchers {
-		if w.start > r.Header.Revision+1 {
-			continue // it waits for a revision that is not there yet, and would begin too early after a loss
-		}
-		if w.progress && r.WatchId >= 0 {
-			// Without room it is left out: it says nothing that the next one does not say.
-			d := delivery{to: w, response: &pb.WatchResponse{Header: r.Header, WatchId: w.id}}
-			_ = w.stream.out.Sender(mailbox.Refuse).Send(f.ctx, d)
-		}
-		w.stream.answered(w, r.Header)
-	}
-	f.hub.merge(f)
-}
-
-// overtaken tells the watchers that the cluster has cancelled the feed, because events that they want were compacted.
-// Each keeps its id until its client cancels it.
+// overtaken tells the watchers that the cluster has cancelled the feed, because events that they want were compacted
+// or because their user has lost the permission. Each keeps its id until its client cancels it.
 func (f *feed) overtaken(r *pb.WatchResponse) {
 	for w := range f.watchers {
 		w.feed = nil

@@ -2,13 +2,13 @@ package proxy
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 )
@@ -50,7 +50,10 @@ func (h *hub) join(w *watcher, r *pb.WatchCreateRequest, header *pb.ResponseHead
 	group := groupOf(shared, w.stream.md)
 	var best *feed
 	for _, f := range h.groups[group] {
-		if f.open() && (r.StartRevision == 0 || f.next <= r.StartRevision) && (best == nil || f.next > best.next) {
+		if !f.open() || !f.serves(w.stream.credentials) {
+			continue
+		}
+		if (r.StartRevision == 0 || f.next <= r.StartRevision) && (best == nil || f.next > best.next) {
 			best = f
 		}
 	}
@@ -62,7 +65,7 @@ func (h *hub) join(w *watcher, r *pb.WatchCreateRequest, header *pb.ResponseHead
 		w.start = now + 1
 	}
 	if best == nil {
-		best = h.begin(group, shared, w.start, w.start == now+1)
+		best = h.begin(w, group, shared, w.start, w.start == now+1)
 	}
 	best.watchers[w] = struct{}{}
 	w.feed = best
@@ -81,10 +84,16 @@ func groupOf(request *pb.WatchCreateRequest, md metadata.MD) string {
 	return string(name)
 }
 
-// begin starts a feed that stands at next.
-func (h *hub) begin(group string, request *pb.WatchCreateRequest, next int64, live bool) *feed {
+// credentialsOf returns the tokens in md as one string.
+func credentialsOf(md metadata.MD) string {
+	return fmt.Sprintf("%q %q", md.Get(rpctypes.TokenFieldNameGRPC), md.Get(rpctypes.TokenFieldNameSwagger))
+}
+
+// begin starts a feed for w that stands at next.
+func (h *hub) begin(w *watcher, group string, request *pb.WatchCreateRequest, next int64, live bool) *feed {
 	f := &feed{
 		hub: h, group: group, request: request, ask: make(chan struct{}, 1),
+		owner: w.stream.credentials, established: make(chan struct{}),
 		watchers: make(map[*watcher]struct{}), next: next, live: live,
 	}
 	f.ctx, f.cancel = context.WithCancel(h.ctx)
@@ -118,13 +127,12 @@ func (h *hub) drop(f *feed) {
 // part gives w a feed of its own, that stands where the shared one does.
 func (h *hub) part(w *watcher) {
 	f := w.feed
-	if f.torn { // it has one half of a response
-		w.stream.end(ended(codes.Unavailable, "the client is too slow for a response in parts"))
-		return
-	}
 	h.leave(w)
-	w.feed = h.begin(f.group, f.request, max(w.start, f.next), false)
+	w.feed = h.begin(w, f.group, f.request, max(w.start, f.next), false)
 	w.feed.watchers[w] = struct{}{}
+	if _, ok := w.stream.asked[w]; ok {
+		w.stream.askFor(w)
+	}
 }
 
 // merge makes one feed of f and another, if there is one that stands where f does or before that. The watchers of f
@@ -134,14 +142,14 @@ func (h *hub) merge(f *feed) {
 		return
 	}
 	for _, o := range h.groups[f.group] {
-		if o == f || !o.open() || o.next > f.next {
+		if o == f || !o.open() || o.next > f.next || !o.public && (f.public || f.owner != o.owner) {
 			continue
 		}
 		for w := range f.watchers {
 			w.feed, w.start = o, max(w.start, f.next)
 			o.watchers[w] = struct{}{}
 			if _, ok := w.stream.asked[w]; ok {
-				o.wantProgress()
+				w.stream.askFor(w)
 			}
 		}
 		clear(f.watchers)
@@ -170,28 +178,41 @@ func (h *hub) resume(f *feed) (*pb.WatchCreateRequest, metadata.MD) {
 	request := proto.CloneOf(f.request)
 	request.StartRevision = f.next
 	for w := range f.watchers {
+		f.owner = w.stream.credentials
 		return request, w.stream.md
 	}
 	return request, nil
 }
 
-// begun notes that a member, which is at the revision of header, watches for f.
-func (h *hub) begun(f *feed, header *pb.ResponseHeader) {
+// begun notes that a member, which is at the revision of header, watches for f. Unless the watch is public, the member
+// checks the permission of f.owner for as long as it lasts, and other clients need their own.
+func (h *hub) begun(f *feed, header *pb.ResponseHeader, public bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	select {
+	case <-f.established:
+	default:
+		close(f.established)
+	}
+	f.public = public
+	for w := range f.watchers {
+		if !f.serves(w.stream.credentials) {
+			h.part(w)
+		} else if _, ok := w.stream.asked[w]; ok {
+			f.wantProgress()
+		}
+	}
 	if header.Revision+1 == f.next {
 		f.live = true
 		h.merge(f)
 	}
 }
 
-// lost notes that f is cut off from the cluster. It cannot go on if it is torn: its watchers have one half of a
-// response, and would get that again.
-func (h *hub) lost(f *feed) (torn bool) {
+// lost notes that f is cut off from the cluster.
+func (h *hub) lost(f *feed) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	f.live, f.started = false, false
-	return f.torn
+	f.live, f.unanswered = false, 0
 }
 
 // endFeed ends the streams of all clients of f, who begin again themselves.

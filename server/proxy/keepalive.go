@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -12,12 +11,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"sluice/mailbox"
 )
 
-// renewalsMax is how many renewals of one client may be under way, and how many of all may wait to be sent.
+// renewalsMax is how many renewals of one client may be under way.
 const renewalsMax = 4096
 
 // silenceMin is how long renewals may go without any answer before they are sent on a new stream, and so to the next
@@ -28,8 +29,7 @@ const silenceMin, silenceMax = 500 * time.Millisecond, 8 * time.Second
 var errSilent = errors.New("proxy: no response to lease renewals")
 
 // pulses renew leases for all clients over one stream to the cluster, or one for each token where authentication is
-// enabled. Renewals of a lease that are wanted while one is under way share its answer: a client counts the TTL from
-// the answer, so it is as right for one who has asked late as for the first.
+// enabled. Every renewal is forwarded, so each client gets its responses in order and none is stale.
 type pulses struct {
 	// Fixed.
 	ctx    context.Context // of the streams
@@ -46,26 +46,28 @@ type pulse struct {
 	name   string
 	ctx    context.Context // ends with the last client
 	cancel context.CancelFunc
-	leases *mailbox.Mailbox[int64] // to renew
+	queued chan struct{} // capacity 1: waiting has grown
 
 	clients int
-	silence time.Duration       // that is borne now
-	heard   time.Time           // of the last answer, or since when one is waited for
-	waiting map[int64][]renewal // by lease
+	silence time.Duration // that is borne now
+	heard   time.Time     // of the last answer, or since when one is waited for
+	waiting []renewal     // without a response, oldest first
+	sent    int           // how many of them were sent on the current stream
 }
 
 // renewal is a client's wish, with a place for the answer.
 type renewal struct {
 	by    *keeper
+	lease int64
 	place mailbox.Slot[*pb.LeaseKeepAliveResponse]
 }
 
 // keeper is the LeaseKeepAlive call of a client.
 type keeper struct {
-	end     context.CancelCauseFunc
 	answers *mailbox.Mailbox[*pb.LeaseKeepAliveResponse]
-	open    int  // renewals that have no answer yet
-	last    bool // the client will ask for no more
+	open    int   // renewals that have no answer yet
+	last    bool  // the client will ask for no more
+	err     error // why the call ends once answers is drained
 }
 
 func newPulses(ctx context.Context, conn *grpc.ClientConn) *pulses {
@@ -78,9 +80,10 @@ func (p *proxy) keepAlive(down grpc.ServerStream) error {
 	defer end(nil)
 	defer context.AfterFunc(p.ctx, func() { end(errStopping) })()
 	limits := mailbox.Config{Name: "keepalive", Capacity: renewalsMax}
-	k := &keeper{end: end, answers: mailbox.New[*pb.LeaseKeepAliveResponse](limits)}
+	k := &keeper{answers: mailbox.New[*pb.LeaseKeepAliveResponse](limits)}
 	beat := p.pulses.enter(down.Context())
 	defer p.pulses.leave(beat)
+	defer p.pulses.abort(k, context.Canceled)
 	go func() { // until the handler returns, at the latest
 		for {
 			r := new(pb.LeaseKeepAliveRequest)
@@ -91,6 +94,9 @@ func (p *proxy) keepAlive(down grpc.ServerStream) error {
 			}
 			if err == nil {
 				err = p.pulses.renew(ctx, beat, k, r.ID)
+			}
+			if errors.Is(err, mailbox.ErrClosed) {
+				return // the handler sends the remaining responses first
 			}
 			if err != nil {
 				end(err)
@@ -103,7 +109,7 @@ func (p *proxy) keepAlive(down grpc.ServerStream) error {
 		batch, err := in.Receive(ctx, nil)
 		switch {
 		case errors.Is(err, mailbox.ErrClosed):
-			return nil
+			return p.pulses.abort(k, nil)
 		case err != nil:
 			return context.Cause(ctx)
 		}
@@ -131,10 +137,7 @@ func (p *pulses) enter(call context.Context) *pulse {
 	defer p.mu.Unlock()
 	b := p.known[name]
 	if b == nil {
-		b = &pulse{
-			name: name, silence: silenceMin, waiting: make(map[int64][]renewal),
-			leases: mailbox.New[int64](mailbox.Config{Name: "renewals", Capacity: renewalsMax}),
-		}
+		b = &pulse{name: name, silence: silenceMin, queued: make(chan struct{}, 1)}
 		b.ctx, b.cancel = context.WithCancel(metadata.NewOutgoingContext(p.ctx, md))
 		p.known[name] = b
 		p.running.Go(func() { p.run(b) })
@@ -159,20 +162,36 @@ func (p *pulses) renew(ctx context.Context, b *pulse, k *keeper, lease int64) er
 		return err
 	}
 	p.mu.Lock()
+	defer p.mu.Unlock()
+	if k.err != nil {
+		place.Cancel()
+		return mailbox.ErrClosed
+	}
 	k.open++
 	if len(b.waiting) == 0 {
 		b.heard = time.Now()
 	}
-	first := len(b.waiting[lease]) == 0
-	b.waiting[lease] = append(b.waiting[lease], renewal{k, place})
-	p.mu.Unlock()
-	if !first {
-		return nil
-	}
-	if b.leases.Sender(mailbox.Wait).Send(b.ctx, lease) != nil { // others may wait for it, whatever becomes of k
-		return errStopping
+	b.waiting = append(b.waiting, renewal{k, lease, place})
+	select {
+	case b.queued <- struct{}{}:
+	default:
 	}
 	return nil
+}
+
+// abort ends the call of k with err, after the responses that it already has. It returns the first such error.
+func (p *pulses) abort(k *keeper, err error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	k.fail(err)
+	return k.err
+}
+
+func (k *keeper) fail(err error) {
+	if k.err == nil && err != nil {
+		k.err = err
+		k.answers.Close()
+	}
 }
 
 // finish notes that k asks for no more. Its call ends with the last answer.
@@ -189,25 +208,22 @@ func (k *keeper) closeIfDone() {
 	}
 }
 
-// run keeps the stream of b until its last client has gone. When it breaks, so do the calls of those who wait for a
-// renewal: they ask again.
+// run keeps the stream of b until its last client has gone.
 func (p *pulses) run(b *pulse) {
-	in := b.leases.Receiver()
-	for b.ctx.Err() == nil {
-		leases, err := in.Receive(b.ctx, nil)
-		if err != nil {
+	for {
+		select {
+		case <-b.queued:
+		case <-b.ctx.Done():
 			return
 		}
-		err = p.exchange(b, leases)
-		for errors.Is(err, errSilent) {
-			err = p.exchange(b, p.unanswered(b))
+		for again := true; again && b.ctx.Err() == nil; {
+			again = p.afterFailure(b, p.exchange(b))
 		}
-		p.fail(b, err)
 	}
 }
 
-// exchange renews leases, and what comes after them, until the stream breaks or is errSilent.
-func (p *pulses) exchange(b *pulse, leases []int64) error {
+// exchange sends renewals until the stream breaks or is errSilent.
+func (p *pulses) exchange(b *pulse) error {
 	ctx, cancel := context.WithCancelCause(b.ctx)
 	defer cancel(nil)
 	up, err := p.client.LeaseKeepAlive(ctx)
@@ -219,15 +235,15 @@ func (p *pulses) exchange(b *pulse, leases []int64) error {
 	defer cancel(nil)
 	sending.Go(func() { cancel(p.awaitSilence(ctx, b)) })
 	sending.Go(func() {
-		in := b.leases.Receiver()
 		for {
-			for _, id := range leases {
+			for _, id := range p.unsent(b) {
 				if up.Send(&pb.LeaseKeepAliveRequest{ID: id}) != nil {
 					return // Recv knows why
 				}
 			}
-			var err error
-			if leases, err = in.Receive(ctx, leases[:0]); err != nil {
+			select {
+			case <-b.queued:
+			case <-ctx.Done():
 				return
 			}
 		}
@@ -240,7 +256,9 @@ func (p *pulses) exchange(b *pulse, leases []int64) error {
 		if err != nil {
 			return err
 		}
-		p.answer(b, r)
+		if err := p.answer(b, r); err != nil {
+			return err
+		}
 	}
 }
 
@@ -264,35 +282,55 @@ func (p *pulses) awaitSilence(ctx context.Context, b *pulse) error {
 	}
 }
 
-// unanswered returns the leases to send again after a silence.
-func (p *pulses) unanswered(b *pulse) []int64 {
+// unsent returns the leases to send next.
+func (p *pulses) unsent(b *pulse) (leases []int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	b.silence = min(2*b.silence, silenceMax)
-	return slices.Collect(maps.Keys(b.waiting))
-}
-
-// answer gives r to all who wait for the lease.
-func (p *pulses) answer(b *pulse, r *pb.LeaseKeepAliveResponse) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, w := range b.waiting[r.ID] {
-		_ = w.place.Put(r) // fails only if the call has ended
-		w.by.open--
-		w.by.closeIfDone()
+	for _, w := range b.waiting[b.sent:] {
+		leases = append(leases, w.lease)
 	}
-	delete(b.waiting, r.ID)
-	b.heard, b.silence = time.Now(), min(max(silenceMin, 2*time.Since(b.heard)), silenceMax)
+	b.sent = len(b.waiting)
+	return leases
 }
 
-// fail ends the calls of all who wait.
-func (p *pulses) fail(b *pulse, err error) {
+// answer gives r to the oldest renewal: a member responds in order.
+func (p *pulses) answer(b *pulse, r *pb.LeaseKeepAliveResponse) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, list := range b.waiting {
-		for _, w := range list {
-			w.by.end(err)
+	if b.sent == 0 || b.waiting[0].lease != r.ID {
+		return ended(codes.Unavailable, "unexpected response for lease %x", r.ID)
+	}
+	w := b.waiting[0]
+	b.waiting[0] = renewal{}
+	b.waiting, b.sent = b.waiting[1:], b.sent-1
+	_ = w.place.Put(r) // fails only if the call has ended
+	w.by.open--
+	w.by.closeIfDone()
+	b.heard, b.silence = time.Now(), min(max(silenceMin, 2*time.Since(b.heard)), silenceMax)
+	return nil
+}
+
+// afterFailure ends the calls that the failure of the stream concerns; their clients ask again. It reports whether
+// renewals remain for a new stream.
+func (p *pulses) afterFailure(b *pulse, err error) (again bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	switch {
+	case errors.Is(err, errSilent):
+		b.silence = min(2*b.silence, silenceMax)
+	case status.Code(err) == codes.PermissionDenied && b.sent > 0: // concerns only the oldest renewal
+		b.waiting[0].by.fail(err)
+	default:
+		for _, w := range b.waiting {
+			w.by.fail(err)
 		}
 	}
-	clear(b.waiting)
+	b.sent = 0
+	b.waiting = slices.DeleteFunc(b.waiting, func(w renewal) bool {
+		if w.by.err != nil {
+			w.place.Cancel()
+		}
+		return w.by.err != nil
+	})
+	return len(b.waiting) > 0
 }

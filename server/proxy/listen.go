@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/server/internal/tlsconfig"
 	"sluice/server/internal/transport"
 )
 
@@ -81,13 +82,11 @@ func (l *listener) sort(c net.Conn) (ready net.Conn, to *side, err error) {
 // shake makes the TLS handshake.
 func (l *listener) shake(c net.Conn) (net.Conn, *side, error) {
 	to := l.http
-	cfg := l.tls.Clone()
-	cfg.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+	cfg := tlsconfig.PerConnection(l.tls, func(hello *tls.ClientHelloInfo, _ *tls.Config) {
 		if slices.Contains(hello.SupportedProtos, "h2") && !slices.Contains(hello.SupportedProtos, "http/1.1") {
 			to = l.grpc
 		}
-		return nil, nil
-	}
+	})
 	secure := tls.Server(c, cfg)
 	if err := secure.HandshakeContext(l.ctx); err != nil {
 		if l.ctx.Err() == nil {

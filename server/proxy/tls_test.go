@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/forward/subprogram"
+	"sluice/server/internal/tlsconfig"
 )
 
 // certificate writes a certificate for 127.0.0.1 that has signed itself.
@@ -60,11 +61,11 @@ func certificate(t *testing.T, commonName string) (certFile, keyFile string) {
 // A certificate that would make every client a user is not shown to the cluster.
 func TestCommonName(t *testing.T) {
 	named, namedKey := certificate(t, "root")
-	if _, err := (&cluster{cert: named, key: namedKey}).tls(); err == nil || !strings.Contains(err.Error(), "cert has non empty Common Name") {
+	if _, err := (&cluster{cert: named, key: namedKey}).tls(new(tlsconfig.Set)); err == nil || !strings.Contains(err.Error(), "cert has non empty Common Name") {
 		t.Errorf("a certificate with a name: %v", err)
 	}
 	cert, key := certificate(t, "")
-	if cfg, err := (&cluster{cert: cert, key: key}).tls(); err != nil || cfg == nil {
+	if cfg, err := (&cluster{cert: cert, key: key}).tls(new(tlsconfig.Set)); err != nil || cfg == nil {
 		t.Errorf("one without: %v", err)
 	}
 }

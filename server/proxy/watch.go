@@ -33,13 +33,15 @@ const (
 
 // watcher is one watch of a client.
 type watcher struct {
-	stream   *watchStream
-	id       int64
-	progress bool        // the client wants to know how far it is, now and then
-	gone     atomic.Bool // the client has cancelled it; the sender reads it
+	stream    *watchStream
+	id        int64
+	progress  bool        // the client wants to know how far it is, now and then
+	requested int64       // the start revision of its create request
+	gone      atomic.Bool // the client has cancelled it; the sender reads it
 
 	// Guarded by hub.mu.
 	start int64 // no event before this revision is for it
+	seen  int64 // it has had all events up to this revision, and none after
 	feed  *feed // nil once the cluster has cancelled it
 	ended bool  // the cluster's cancellation is queued for the client
 }
@@ -48,22 +50,37 @@ type watcher struct {
 type delivery struct {
 	to       *watcher // nil: to the client, whatever its watchers are
 	response any      // a pb.WatchResponse, or a message that is one
+	more     []any    // the other fragments of response; nothing may come between them
 	size     int
+	after    *feed // if set, the response waits until this feed is established
 }
 
-// deliver is what of r is for w. encoded is r without a watch id: all watchers share it, but those that do not want the
-// first events.
-func (w *watcher) deliver(r *pb.WatchResponse, encoded []byte) (d delivery, ok bool) {
-	if r.Events[0].Kv.ModRevision >= w.start {
-		id := protowire.AppendVarint(protowire.AppendTag(nil, watchIDField, protowire.VarintType), uint64(w.id))
-		return delivery{w, &message{encoded, id}, len(encoded)}, true
+// deliver returns the events of a response from revision start on. encoded holds its parts without a watch id: all
+// watchers share them, but those that do not want the first events.
+func (w *watcher) deliver(parts []*pb.WatchResponse, encoded [][]byte, start int64) (d delivery, ok bool) {
+	d.to = w
+	for i, r := range parts {
+		events := r.Events
+		for len(events) > 0 && events[0].Kv.ModRevision < start {
+			events = events[1:]
+		}
+		var response any
+		switch len(events) {
+		case 0:
+			continue
+		case len(r.Events):
+			id := protowire.AppendVarint(protowire.AppendTag(nil, watchIDField, protowire.VarintType), uint64(w.id))
+			response = &message{encoded[i], id}
+		default:
+			response = &pb.WatchResponse{Header: r.Header, WatchId: w.id, Events: events, Fragment: r.Fragment}
+		}
+		if d.size += len(encoded[i]); d.response == nil {
+			d.response = response
+		} else {
+			d.more = append(d.more, response)
+		}
 	}
-	events := r.Events
-	for len(events) > 0 && events[0].Kv.ModRevision < w.start {
-		events = events[1:]
-	}
-	response := &pb.WatchResponse{Header: r.Header, WatchId: w.id, Events: events, Fragment: r.Fragment}
-	return delivery{w, response, len(encoded)}, len(events) > 0
+	return d, d.response != nil
 }
 
 // watchStream is the Watch call of a client. One goroutine receives, the handler's sends.
@@ -76,11 +93,15 @@ type watchStream struct {
 	end  context.CancelCauseFunc
 	out  *mailbox.Mailbox[delivery]
 
+	credentials      string      // the tokens in md
+	progressDeferred atomic.Bool // a progress response found no room; the sender asks again
+
 	// Guarded by hub.mu.
 	watchers map[int64]*watcher
 	nextID   int64
-	asked    map[*watcher]struct{} // those whose progress is still to come; nil: the client has not asked
-	reached  *pb.ResponseHeader    // the oldest that those have told who are not in asked any more
+	asked    map[*watcher]uint64 // the round that each awaits of its feed; nil: the client has not asked
+	askAgain bool                // the client has asked again meanwhile
+	reached  *pb.ResponseHeader  // the oldest that those have told who are not in asked any more
 }
 
 // watch serves a Watch call.
@@ -90,6 +111,7 @@ func (p *proxy) watch(down grpc.ServerStream) error {
 		out: mailbox.NewSized(mailbox.Config{Name: "watch", Capacity: waitingMax, BytesMax: waitingBytesMax},
 			func(d delivery) int { return d.size }),
 	}
+	s.credentials = credentialsOf(s.md)
 	s.out.SetBatchMax(1) // what is received counts no more as waiting
 	s.ctx, s.end = context.WithCancelCause(metadata.NewOutgoingContext(down.Context(), s.md))
 	defer s.end(nil)
@@ -116,15 +138,35 @@ func (s *watchStream) send() error {
 			return err
 		}
 		for _, d := range batch {
-			if d.to != nil && d.to.gone.Load() {
-				continue
-			}
-			if err := s.down.SendMsg(d.response); err != nil {
+			if err := s.sendDelivery(d); err != nil {
 				return err
 			}
 		}
 		clear(batch)
+		if s.progressDeferred.Swap(false) {
+			s.askProgress()
+		}
 	}
+}
+
+func (s *watchStream) sendDelivery(d delivery) error {
+	if d.after != nil {
+		// A client that knows of its watcher may write and compact, which must not overtake the feed.
+		select {
+		case <-d.after.established:
+		case <-d.after.ctx.Done():
+		case <-s.ctx.Done():
+		case <-time.After(establishMax):
+		}
+	}
+	if d.to != nil && d.to.gone.Load() {
+		return nil
+	}
+	err := s.down.SendMsg(d.response)
+	for i := 0; i < len(d.more) && err == nil; i++ {
+		err = s.down.SendMsg(d.more[i])
+	}
+	return err
 }
 
 // receive carries out what the client asks for. The end of its requests does not end its watches.
@@ -153,7 +195,6 @@ func (s *watchStream) request(r *pb.WatchRequest) error {
 		return s.cancel(r.CancelRequest.WatchId)
 	case *pb.WatchRequest_ProgressRequest:
 		s.askProgress()
-		s.answerIdle()
 	}
 	return nil
 }
@@ -192,15 +233,16 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 			Header: header, WatchId: -1, Created: true, Canceled: true, CancelReason: refusal,
 		}})
 	}
-	w := &watcher{stream: s, id: s.pickID(r.WatchId), progress: r.ProgressNotify}
+	w := &watcher{stream: s, id: s.pickID(r.WatchId), progress: r.ProgressNotify, requested: r.StartRevision}
 	h.saw(header)
 	created := proto.CloneOf(header)
 	created.Revision = h.join(w, r, header)
+	w.seen = min(w.start-1, created.Revision)
 	s.watchers[w.id] = w
 	if s.asked != nil {
 		s.askFor(w)
 	}
-	return place.Put(delivery{to: w, response: &pb.WatchResponse{Header: created, WatchId: w.id, Created: true}})
+	return place.Put(delivery{after: w.feed, response: &pb.WatchResponse{Header: created, WatchId: w.id, Created: true}})
 }
 
 // mayWatch asks the cluster for its revision and whether the client may read what it wants to watch. It does so by a
@@ -285,23 +327,6 @@ func (s *watchStream) leave() {
 	}
 }
 
-// askProgress has the client told how far its watchers are, once all of them have been heard of. Watchers that the
-// cluster has cancelled do not count.
-func (s *watchStream) askProgress() {
-	s.hub.mu.Lock()
-	defer s.hub.mu.Unlock()
-	if len(s.watchers) == 0 {
-		return
-	}
-	s.asked, s.reached = make(map[*watcher]struct{}), nil
-	for _, w := range s.watchers {
-		if !w.ended {
-			s.askFor(w)
-		}
-	}
-	s.settle()
-}
-
 // sendCancellation queues the cluster's cancellation of a watcher, then excludes the watcher from progress requests.
 // The order matters: an earlier progress response would tell the client that the watcher had missed nothing.
 func (s *watchStream) sendCancellation(d delivery) {
@@ -313,39 +338,6 @@ func (s *watchStream) sendCancellation(d delivery) {
 	d.to.ended = true
 	delete(s.asked, d.to)
 	s.settle()
-}
-
-func (s *watchStream) askFor(w *watcher) {
-	s.asked[w] = struct{}{}
-	if w.feed != nil {
-		w.feed.wantProgress()
-	}
-}
-
-// answered notes that w has had all events up to the revision of h.
-func (s *watchStream) answered(w *watcher, h *pb.ResponseHeader) {
-	if _, ok := s.asked[w]; !ok {
-		return
-	}
-	delete(s.asked, w)
-	if s.reached == nil || h.Revision < s.reached.Revision {
-		s.reached = h
-	}
-	s.settle()
-}
-
-// settle answers the client if all that it asked for is known.
-func (s *watchStream) settle() {
-	if s.asked == nil || len(s.asked) > 0 {
-		return
-	}
-	s.asked = nil
-	if s.reached == nil { // no active watcher is left
-		return
-	}
-	// Without room there is no answer: the client has much to read first, and asks again.
-	all := delivery{response: &pb.WatchResponse{Header: s.reached, WatchId: -1}}
-	_ = s.out.Sender(mailbox.Refuse).Send(s.ctx, all)
 }
 
 func isNoLeader(err error) bool { return errors.Is(rpctypes.Error(err), rpctypes.ErrNoLeader) }
