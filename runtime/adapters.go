@@ -29,6 +29,9 @@ func (e replicatePersist) Append(a replicate.Append) error {
 }
 
 func (e replicatePersist) Checkpoint(c replicate.Checkpoint) error {
+	if e.m.logCramped() {
+		c.Keep = 0 // a follower that needs the released segments gets a snapshot
+	}
 	return e.m.persistIn.Sender(mailbox.Refuse).Send(e.m.loops.ctx, persist.Checkpoint(c))
 }
 
@@ -71,8 +74,12 @@ func (e replicatePropose) Refuse(entries []*raftpb.Entry, why replicate.Refusal)
 }
 func (e replicatePropose) ReadIndexed(round, index uint64) { e.m.propose.ReadIndexed(round, index) }
 func (e replicatePropose) Standing(s replicate.Standing)   { e.m.propose.Standing(propose.Standing(s)) }
-func (e replicatePropose) Backlog(bytes int64)             { e.m.propose.Backlog(bytes) }
 func (e replicatePropose) Complete(results []wire.Result)  { e.m.propose.Complete(results) }
+
+func (e replicatePropose) Backlog(bytes int64) {
+	e.m.backlog.Store(bytes)
+	e.m.propose.Backlog(bytes)
+}
 
 // applyOut is everything that apply emits.
 type applyOut struct{ m *Member }

@@ -17,7 +17,7 @@ import (
 // bootstrapConfig describes the data directory and the cluster to create or join.
 func (m *Member) bootstrapConfig() bootstrap.Config {
 	c := &m.cfg
-	return bootstrap.Config{
+	boot := bootstrap.Config{
 		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, Version: c.Version, Logger: c.Logger,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
 		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.resolver(),
@@ -36,6 +36,10 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 			TrackSyncs: true,
 		},
 	}
+	if m.volumes != nil {
+		boot.Backend.CheckRoom, boot.WAL.Room = m.volumes.CheckCopy, m.volumes.LogRoom
+	}
+	return boot
 }
 
 // buildRaftWorkers builds the components that replicate and the network call. A Stepped member has them too.

@@ -52,6 +52,11 @@ type Config struct {
 	DefragBytes     int64 // bootstrap defragmentation threshold; 0: off
 	RequestBytesMax int64
 
+	// GuardVolumes makes the member raise NOSPACE when the volume of its database or log has only VolumeReserveBytes
+	// left. 0 selects a reserve that suits the volume.
+	GuardVolumes       bool
+	VolumeReserveBytes int64
+
 	CompactionRecordsMax int
 	CompactionPause      time.Duration
 	ProgressInterval     time.Duration

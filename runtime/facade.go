@@ -53,6 +53,9 @@ func (m *Member) Applied(ctx context.Context, index uint64) error {
 
 // Propose sends r through consensus and waits for its result.
 func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
+	if m.space != nil {
+		return m.proposeWithRoom(ctx, r, lane)
+	}
 	return m.propose.Propose(ctx, r, lane)
 }
 

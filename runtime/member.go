@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,6 +19,7 @@ import (
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
 	"sluice/runtime/internal/snapshots"
+	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
 	"sluice/runtime/internal/worker"
 	"sluice/runtime/settings"
@@ -75,6 +77,8 @@ type Member struct {
 	corruption *monitor.Corruption
 	disk       *monitor.Disk
 	learners   *monitor.Learners
+	volumes    *space.Volumes // nil without Config.GuardVolumes
+	space      *space.Guard   // likewise
 
 	// Signals from apply, which is built before their receivers.
 	removed worker.Signal // this member was removed from the cluster
@@ -82,7 +86,9 @@ type Member struct {
 
 	loops    *supervisor
 	applied  *appliedIndex
+	backlog  atomic.Int64  // bytes appended but not applied; replicate writes it, the space guard reads it
 	ready    chan struct{} // closed when the member is published in its cluster
+	isolated chan struct{} // closed when a restarted member finds no quorum
 	stopping chan struct{} // closed when Stop begins or a stage has failed
 	patience time.Duration // cutPatience
 	stop     stopOnce
@@ -161,7 +167,12 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 	m := &Member{
 		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes), tokens: cfg.tokens(), started: time.Now(),
 		applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
-		ready: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
+		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
+	}
+	if cfg.GuardVolumes {
+		m.volumes = space.New(space.Config{
+			DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), ReserveBytes: cfg.VolumeReserveBytes, Log: m.log,
+		})
 	}
 	var err error
 	if m.boot, err = bootstrap.Open(ctx, m.bootstrapConfig()); err != nil {
@@ -203,6 +214,7 @@ func (m *Member) build() error {
 	m.buildReaders(view)
 	m.buildLeases()
 	m.buildMonitors()
+	m.buildSpaceGuard()
 	return m.net.make(m)
 }
 
@@ -265,7 +277,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost,
-		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions,
+		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.checkpointWanted,
 	})
 	return err
 }

@@ -138,6 +138,13 @@ func workerLoops() []loop {
 		{name: "alarmer", run: func(m *Member) runFunc { return m.runAlarms }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
 		}},
+		{name: "space-watcher", run: func(m *Member) runFunc { return m.ifGuarded(m.space.Run) }, sends: []Edge{
+			latest("space-alarmer", "requests to review the alarm"),
+		}},
+		{name: "space-alarmer", run: func(m *Member) runFunc { return m.ifGuarded(m.space.RunAlarm) }, sends: []Edge{
+			blocking("propose", "NOSPACE alarms"),
+		}},
+		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
 		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),
 		}},

@@ -64,7 +64,8 @@ func (s *Stage) flushLater(ctx context.Context, f flush) error {
 func (s *Stage) checkpointIfDue(ctx context.Context) error {
 	c := s.core
 	due := s.forced || c.index-min(s.checkpoints, c.index) > s.cfg.CheckpointEntries ||
-		s.cfg.CheckpointBytes > 0 && s.logBytes > s.cfg.CheckpointBytes && c.index > s.checkpoints
+		s.cfg.CheckpointBytes > 0 && s.logBytes > s.cfg.CheckpointBytes && c.index > s.checkpoints ||
+		s.cfg.CheckpointWanted != nil && c.index > s.checkpoints && s.cfg.CheckpointWanted()
 	if !due || s.checkpoint != nil {
 		return nil
 	}

@@ -63,6 +63,8 @@ type Config struct {
 	CheckpointIndex, CheckpointEntries uint64
 	// CheckpointBytes of entries also trigger a disk snapshot, which bounds the log that a restart reads. 0: no limit.
 	CheckpointBytes int64
+	// CheckpointWanted reports whether a disk snapshot should be taken early, to release log segments. It may be nil.
+	CheckpointWanted func() bool
 
 	LearnersMax     int           // --max-learners, inclusive
 	BcryptCost      int           // --bcrypt-cost, for entries with a plaintext password; 0: 10

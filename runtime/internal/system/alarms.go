@@ -39,13 +39,33 @@ func (a Alarms) Run(ctx context.Context, env worker.Env, noSpace <-chan struct{}
 
 // RaiseNoSpace activates this member's NOSPACE alarm, unless it is active, and waits until it is applied.
 func (a Alarms) RaiseNoSpace(ctx context.Context) error {
-	if a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) {
+	if a.NoSpaceActive() {
 		return nil
 	}
 	total, _, quota := a.Member.DBSize()
 	a.Log.Warn("message exceeded backend quota; raising alarm",
 		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total))
+	return a.ActivateNoSpace(ctx)
+}
+
+// NoSpaceActive reports whether this member's NOSPACE alarm is active.
+func (a Alarms) NoSpaceActive() bool { return a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) }
+
+// ActivateNoSpace activates this member's NOSPACE alarm and waits until it is applied.
+func (a Alarms) ActivateNoSpace(ctx context.Context) error {
 	result, err := a.activate(ctx, a.Member.MemberID(), pb.AlarmType_NOSPACE)
+	return cmp.Or(err, result.Err)
+}
+
+// DeactivateNoSpace disarms this member's NOSPACE alarm, unless the database has reached its quota.
+func (a Alarms) DeactivateNoSpace(ctx context.Context) error {
+	if total, _, quota := a.Member.DBSize(); quota > 0 && total >= quota {
+		return nil
+	}
+	req := &pb.AlarmRequest{
+		Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.Member.MemberID(), Alarm: pb.AlarmType_NOSPACE,
+	}
+	result, err := a.Member.Propose(ctx, AsRoot(a.Member, &pb.InternalRaftRequest{Alarm: req}), propose.System)
 	return cmp.Or(err, result.Err)
 }
 

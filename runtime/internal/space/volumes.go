@@ -1,0 +1,144 @@
+package space
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"go.uber.org/zap"
+)
+
+// windowBytes bounds the entries that are accepted between two readings.
+const windowBytes = 16 * mebibyte
+
+// Config describes a member's directories.
+type Config struct {
+	DatabaseDir, LogDir string
+	ReserveBytes        int64 // on each volume; 0 selects a size from the space that the member can use
+	Log                 *zap.Logger
+}
+
+// Volumes measures the free space of a member. It is safe for concurrent use.
+type Volumes struct {
+	cfg  Config
+	stat func(dir string) (device uint64, free int64, err error)
+
+	mu       sync.Mutex // guards the fields below; held by every reading
+	load     func() Load
+	volumes  []volume // nil until both directories exist
+	ballasts []ballast
+
+	// An entry may skip the reading while accepted stays within limit. A reading writes limit and logRoom.
+	accepted, limit atomic.Int64
+	inFlight        atomic.Int64
+	logRoom         atomic.Int64
+	found           atomic.Bool // volumes is set
+}
+
+// New returns the volumes of directories that need not exist yet.
+func New(cfg Config) *Volumes {
+	s := &Volumes{cfg: cfg, stat: stat, load: func() Load { return Load{} }}
+	s.logRoom.Store(unlimited)
+	return s
+}
+
+// LogRoom returns the bytes beyond the reserve on the log's volume, as of the last reading.
+func (s *Volumes) LogRoom() int64 {
+	if !s.found.Load() {
+		s.read()
+	}
+	return s.logRoom.Load()
+}
+
+// CheckCopy returns an error if that many bytes beside the database would endanger the member.
+func (s *Volumes) CheckCopy(bytes int64) error {
+	r := s.read()
+	v, full := r.find(func(v volume) bool { return v.database && v.free-v.worstCase(r.load)-bytes < v.floor() })
+	if !full {
+		return nil
+	}
+	return fmt.Errorf("not enough space to copy the database: %.1f MiB are needed and %.1f MiB are free; "+
+		"delete and compact more keys, or enlarge the volume",
+		float64(bytes+v.floor()+v.worstCase(r.load))/mebibyte, float64(v.free)/mebibyte)
+}
+
+// read measures the volumes. It follows the direction of the data, so that moving bytes are counted at least once.
+func (s *Volumes) read() reading {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.volumes == nil {
+		s.discover()
+	}
+	accepted := s.accepted.Load()
+	r := reading{inFlight: s.inFlight.Load(), load: s.load()}
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		s.measure(v)
+		if v.free < v.floor() && s.ballasts[i].held {
+			s.cfg.Log.Warn("volume is almost full; deleting the ballast file", zap.String("path", s.ballasts[i].path))
+			s.ballasts[i].release()
+			s.measure(v)
+		}
+		if v.log {
+			s.logRoom.Store(v.free - v.reserve)
+		}
+	}
+	r.volumes = slices.Clone(s.volumes)
+	s.limit.Store(accepted + min(r.allowance(), windowBytes))
+	return r
+}
+
+// measure keeps the previous values after an error. The member's file check reports a missing directory.
+func (s *Volumes) measure(v *volume) {
+	if _, free, err := s.stat(v.dir); err == nil {
+		v.free = free
+	}
+	if s.cfg.ReserveBytes == 0 {
+		v.reserve = max(v.reserve, defaultReserve(v.free)) // the volume may have been enlarged
+	}
+}
+
+// discover finds out whether the directories share a volume, and sizes the reserves.
+func (s *Volumes) discover() {
+	databaseDevice, databaseFree, databaseErr := s.stat(s.cfg.DatabaseDir)
+	logDevice, logFree, logErr := s.stat(s.cfg.LogDir)
+	if cmp.Or(databaseErr, logErr) != nil {
+		return
+	}
+	s.volumes = []volume{{dir: s.cfg.DatabaseDir, database: true, free: databaseFree}}
+	used := []int64{fileBytes(s.cfg.DatabaseDir), fileBytes(s.cfg.LogDir)}
+	if logDevice == databaseDevice {
+		s.volumes[0].log = true
+		used[0] += used[1]
+	} else {
+		s.volumes = append(s.volumes, volume{dir: s.cfg.LogDir, log: true, free: logFree})
+	}
+	for i := range s.volumes {
+		v := &s.volumes[i]
+		v.reserve = cmp.Or(s.cfg.ReserveBytes, defaultReserve(v.free+used[i]))
+		s.ballasts = append(s.ballasts, newBallast(*v))
+		s.cfg.Log.Info("keeping a reserve of free space", v.fields()...)
+	}
+	s.found.Store(true)
+}
+
+func (v volume) fields() []zap.Field {
+	return []zap.Field{
+		zap.String("volume", v.name()), zap.String("path", v.dir),
+		zap.Int64("free-bytes", v.free), zap.Int64("volume-reserve-bytes", v.reserve),
+	}
+}
+
+// fileBytes returns the size of the files in dir, as far as they can be read.
+func fileBytes(dir string) (n int64) {
+	entries, _ := os.ReadDir(dir)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && info.Mode().IsRegular() {
+			n += info.Size()
+		}
+	}
+	return n
+}
