@@ -5,8 +5,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/google/btree"
-
 	"sluice/stages/apply/backend"
 )
 
@@ -100,10 +98,10 @@ func (s *Store) FinishCompaction(c *Compaction) {
 // last, calls FinishCompaction. The worker holds a view only during a call, so none pins the database.
 type Compaction struct {
 	compactionJob
-	tree      *btree.BTreeG[item] // until the keep set is built
-	keep      []revision          // the records that stay, in order
-	met       int                 // records of keep that the walk has passed
-	from      []byte              // the record to go on with
+	tree      *tree      // until the keep set is built
+	keep      []revision // the records that stay, in order
+	met       int        // records of keep that the walk has passed
+	from      []byte     // the record to go on with
 	hash      uint32
 	scanned   int
 	disturbed int64
@@ -199,7 +197,7 @@ func (c *Compaction) keeps(rev revision) bool {
 
 // keepSet returns what a compaction at rev leaves of the records up to rev: for each key the newest one if
 // it is no tombstone, and the tombstones of rev itself, which a watch from rev must still deliver.
-func keepSet(tree *btree.BTreeG[item], rev int64) (keep []revision) {
+func keepSet(tree *tree, rev int64) (keep []revision) {
 	tree.Ascend(func(it item) bool {
 		p := it.page
 		for i := range p.ents {
@@ -242,13 +240,13 @@ func (s *Store) SweepIndex(budget int) (done bool) {
 	s.part()
 	var pages []*page
 	more := false
-	s.tree.AscendGreaterOrEqual(item{low: c.sweepAt}, func(it item) bool {
+	s.tree.ascendFrom(c.sweepAt, func(it item) bool {
 		if budget <= 0 {
 			c.sweepAt, more = it.low, true
 			return false
 		}
 		// A page without old records costs a glance; its place in the budget is small but not nothing.
-		p := it.page.latest()
+		p := it.page
 		budget -= 1 + len(p.pasts) + len(p.edits) + int(p.tombs)
 		pages = append(pages, p)
 		return true
@@ -271,9 +269,6 @@ func (s *Store) sweep(before, p *page, rev int64) *page {
 		for i := range p.ents {
 			clean.takeSwept(p, i, rev)
 		}
-		if p.epoch == s.epoch {
-			p.merged = true
-		}
 		s.place(clean)
 		p = clean
 	}
@@ -282,10 +277,7 @@ func (s *Store) sweep(before, p *page, rev int64) *page {
 	if joined || before != nil && len(p.ents) == 0 {
 		both := before.part(before.low, 0, len(before.ents), s.epoch)
 		both.take(p, 0, len(p.ents))
-		if before.epoch == s.epoch {
-			before.merged = true
-		}
-		s.drop(p)
+		s.tree.remove(p.low)
 		s.place(both)
 		return both
 	}

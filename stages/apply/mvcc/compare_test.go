@@ -224,7 +224,7 @@ func (r *random) invariants() {
 	s, live, low, first := r.s, int64(0), "", true
 	used := map[uint32]uint32{}
 	s.tree.Ascend(func(it item) bool {
-		p, sum, tombs := it.page.latest(), summary{}, int32(0)
+		p, sum, tombs := it.page, summary{}, int32(0)
 		if it.low != p.low || first != (len(it.low) == 0) || !first && low >= it.low {
 			r.Fatalf("page %q after %q", it.low, low)
 		}
@@ -270,6 +270,7 @@ func (r *random) invariants() {
 		live += p.sum.live
 		return true
 	})
+	checkTree(r.T, s.tree)
 	if live != s.live {
 		r.Fatalf("%d live keys, store says %d", live, s.live)
 	}

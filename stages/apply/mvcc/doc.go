@@ -23,8 +23,8 @@
 //
 //	compaction is due again.
 //
-// The index is a btree of small leaf pages. A page has a summary - live keys, their encoded bytes, the highest
-// revision that changed it - so that counting and skipping costs pages, not keys.
+// The index is a B+ tree of small leaf pages. Each page and subtree has a summary - live keys, their encoded bytes, the
+// highest revision that changed it - so that counting and skipping take logarithmic time.
 // Per key a page holds the newest record; older records since the last compaction hang off the key as a
 // slice in revision order, to which only the newest copy of the page appends. A copy shares the block of newest
 // records with the older one until a handful of them differ.

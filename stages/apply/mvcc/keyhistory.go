@@ -30,7 +30,7 @@ func (v *View) HistoryOf(
 	search := changeSearch{from: from, to: to, steps: min(int64(stepsMax), to-from+1)}
 	for key, end := range ranges {
 		search.steps -= lookupSteps
-		v.parts(spanOf(key, end), search.part)
+		v.tree.walk(spanOf(key, end), ascending, search.unchanged, search.part)
 		if search.steps < 0 {
 			return false, nil
 		}
@@ -64,13 +64,21 @@ type changeSearch struct {
 	found    []found
 }
 
+// unchanged reports whether a page or subtree has no change to find.
+func (s *changeSearch) unchanged(sum *summary) bool {
+	if sum.highest >= s.from {
+		return false
+	}
+	s.steps--
+	return true
+}
+
 func (s *changeSearch) part(p part) bool {
 	s.steps--
 	if p.page.sum.highest < s.from {
 		return s.steps >= 0
 	}
-	lo, hi := p.bounds()
-	for i := lo; i < hi && s.steps >= 0; i++ {
+	for i := p.lo; i < p.hi && s.steps >= 0; i++ {
 		s.steps--
 		past := p.page.past(i)
 		first := sort.Search(len(past), func(n int) bool { return past[n].main >= s.from })

@@ -40,7 +40,7 @@ func (r record) deleted() bool { return r.sub&tombstone != 0 }
 // record is the newest record of the entry.
 func (e *entry) record() record { return record{e.main, e.sub, e.size} }
 
-// summary is what a page tells without being looked into.
+// summary is what a page or a subtree tells without being looked into.
 type summary struct {
 	live    int64 // keys that are not deleted
 	bytes   int64 // Σ rowBytes of their newest records
@@ -53,8 +53,8 @@ type edit struct {
 	past []record
 }
 
-// page is a leaf of the index: the keys of one interval, sorted. While a view shows it it never changes, but for newer,
-// which views do not look at; what a newer copy appends to blocks that both share lies beyond the older one's length.
+// page is a leaf of the index: the keys of one interval, sorted. While a view shows it it never changes;
+// what a newer copy appends to blocks that both share lies beyond the older one's length.
 //
 // A batch of random puts meets each page once, so that copying a page for it would cost 4 KiB a put, twelve
 // times what the put itself keeps. So a copy shares the block of entries, which are 64 bytes each, and has only
@@ -75,10 +75,8 @@ type page struct {
 	edits   []edit            // in the order of their places
 	tombs   int32             // entries that are deleted
 	shared  bool              // ents and pasts are an older copy's: hands off
-	merged  bool              // this copy has left the tree
 	sum     summary
 	epoch   uint64 // of the store when this copy was made: it may change while the epochs are equal
-	newer   *page  // the Store's own: the copy that takes this page's place at the next Publish
 }
 
 // entry returns the newest of entry i.
@@ -102,14 +100,6 @@ func (p *page) past(i int) []record {
 
 // rank is the place in edits of entry i, or where it would stand.
 func (p *page) rank(i int) int { return bits.OnesCount64(p.changed & (1<<i - 1)) }
-
-// latest is the page that the Store works on where its tree still has p.
-func (p *page) latest() *page {
-	if p.newer != nil {
-		return p.newer
-	}
-	return p
-}
 
 // rowBytes is the space of a record of size bytes in a range response.
 func rowBytes(size uint32) int64 { return int64(1 + protowire.SizeBytes(int(size))) }
@@ -170,7 +160,7 @@ func (p *page) at(i int, rev int64) (r record, newest, ok bool) {
 // nothing once they are full.
 func (p *page) copy(epoch uint64) *page {
 	c := *p
-	c.epoch, c.shared, c.newer = epoch, true, nil
+	c.epoch, c.shared = epoch, true
 	if len(p.edits) == editsMax {
 		c.flatten()
 	} else {

@@ -1,11 +1,8 @@
 package mvcc
 
 import (
-	"bytes"
-	"cmp"
 	"runtime"
 	"runtime/debug"
-	"slices"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -74,7 +71,7 @@ func (st *state) answer(r *wire.RangeRequest, out Sink) {
 	switch {
 	case r.CountOnly:
 		tail(out, false, st.count(sp, rev))
-	case inKeyOrder(r):
+	case r.SortTarget == int32(pb.RangeRequest_KEY):
 		st.answerInOrder(r, sp, rev, out)
 	default:
 		st.answerSorted(r, sp, rev, out)
@@ -84,6 +81,13 @@ func (st *state) answer(r *wire.RangeRequest, out Sink) {
 // inKeyOrder says that the answer is the first matching keys as the index has them.
 func inKeyOrder(r *wire.RangeRequest) bool {
 	return r.SortTarget == int32(pb.RangeRequest_KEY) && r.SortOrder != int32(pb.RangeRequest_DESCEND)
+}
+
+func directionOf(r *wire.RangeRequest) direction {
+	if r.SortOrder == int32(pb.RangeRequest_DESCEND) {
+		return descending
+	}
+	return ascending
 }
 
 func hasFilter(r *wire.RangeRequest) bool {
@@ -107,7 +111,7 @@ func (st *state) passes(r *wire.RangeRequest, f *found) bool {
 func (st *state) answerInOrder(r *wire.RangeRequest, sp span, rev int64, out Sink) {
 	rows := st.rows(r, out)
 	filter, sent, seen, more := hasFilter(r), int64(0), int64(0), false
-	st.visit(sp, rev, func(f found) bool {
+	st.visitIn(directionOf(r), sp, rev, func(f found) bool {
 		if r.Limit > 0 && sent == r.Limit {
 			// Without a filter this key is the one too many; with one the next match would be.
 			more = !filter || st.passes(r, &f)
@@ -137,7 +141,7 @@ type sortRow struct {
 // limit+1 keys are collected before they are sorted: that the globally first may be missed is etcd's rule.
 func (st *state) answerSorted(r *wire.RangeRequest, sp span, rev int64, out Sink) {
 	filter, partial := hasFilter(r), false
-	var all []sortRow
+	best := selection{limit: r.Limit, direction: directionOf(r)}
 	seen := int64(0)
 	st.visit(sp, rev, func(f found) bool {
 		if !filter && r.SortOrder == int32(pb.RangeRequest_NONE) && r.Limit > 0 && seen > r.Limit {
@@ -146,40 +150,24 @@ func (st *state) answerSorted(r *wire.RangeRequest, sp span, rev int64, out Sink
 		}
 		seen++
 		if !filter || st.passes(r, &f) {
-			all = append(all, st.sortRow(r.SortTarget, f))
+			best.add(st.sortRow(r.SortTarget, f))
 		}
 		return true
 	})
-	descend := r.SortOrder == int32(pb.RangeRequest_DESCEND)
-	slices.SortStableFunc(all, func(a, b sortRow) int {
-		c := cmp.Compare(a.number, b.number)
-		if c == 0 {
-			c = bytes.Compare(a.bytes, b.bytes)
-		}
-		if descend {
-			return -c
-		}
-		return c
-	})
-	more := r.Limit > 0 && int64(len(all)) > r.Limit
-	if more {
-		all = all[:r.Limit]
-	}
+	best.sort()
 	rows := st.rows(r, out)
-	for i := range all {
-		rows.write(&all[i].found)
+	for i := range best.rows {
+		rows.write(&best.rows[i].found)
 	}
 	if partial {
 		seen = st.count(sp, rev)
 	}
-	tail(out, more, seen)
+	tail(out, best.more, seen)
 }
 
 func (st *state) sortRow(target int32, f found) sortRow {
 	row := sortRow{found: f}
 	switch pb.RangeRequest_SortTarget(target) {
-	case pb.RangeRequest_KEY:
-		row.bytes = f.key()
 	case pb.RangeRequest_VERSION:
 		row.number = st.fields(&f).Version
 	case pb.RangeRequest_CREATE:
@@ -286,21 +274,25 @@ func (v *View) RangeBound(r *wire.RangeRequest) int64 {
 
 func (st *state) bound(r *wire.RangeRequest) (n int64) {
 	limit := int64(newest)
-	if r.Limit > 0 && inKeyOrder(r) && !hasFilter(r) {
+	if r.Limit > 0 && r.SortTarget == int32(pb.RangeRequest_KEY) && !hasFilter(r) {
 		limit = r.Limit
 	}
-	rev := st.at(r.Revision)
-	st.parts(spanOf(r.Key, r.RangeEnd), func(p part) bool {
-		if sum := &p.page.sum; p.settled(rev) && sum.live <= limit {
+	rev, d := st.at(r.Revision), directionOf(r)
+	st.tree.walk(spanOf(r.Key, r.RangeEnd), d, func(sum *summary) bool {
+		// Without values, the size depends on the keys, which only their page knows.
+		if !sum.settled(rev) || sum.live > limit || r.KeysOnly && sum.live > 0 {
+			return false
+		}
+		limit, n = limit-sum.live, n+sum.bytes
+		return true
+	}, func(p part) bool {
+		if sum := &p.page.sum; r.KeysOnly && p.hi-p.lo == len(p.page.ents) && sum.settled(rev) && sum.live <= limit {
 			limit -= sum.live
-			n += sum.bytes
-			if r.KeysOnly {
-				n += min(0, keyRowBytes(0)*sum.live+int64(len(p.page.keys))-sum.bytes)
-			}
+			n += min(sum.bytes, keyRowBytes(0)*sum.live+int64(len(p.page.keys)))
 			return limit > 0
 		}
-		lo, hi := p.bounds()
-		for i := lo; i < hi && limit > 0; i++ {
+		for k := 0; k < p.hi-p.lo && limit > 0; k++ {
+			i := d.nth(k, p.lo, p.hi)
 			rec, _, ok := p.page.at(i, rev)
 			switch {
 			case !ok:

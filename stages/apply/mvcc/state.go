@@ -4,24 +4,21 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/google/btree"
-
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
 
 // state is what a read needs. A View holds one that never changes, the Store the one that it changes.
 type state struct {
-	tree        *btree.BTreeG[item]
-	table       []*block       // the slabs of the newest values
-	reader      backend.Reader // everything up to the last Publish
-	recent      []recent       // the Store's only: what it has written since then
-	rev         int64
-	compactRev  int64 // -1 before any compaction
-	live        int64 // keys that are not deleted
-	unpublished bool  // the Store's: of a page in the tree there may be a newer copy
-	ended       bool  // see Ended
-	hashes      []compactionHash
+	tree       *tree
+	table      []*block       // the slabs of the newest values
+	reader     backend.Reader // everything up to the last Publish
+	recent     []recent       // the Store's only: what it has written since then
+	rev        int64
+	compactRev int64 // -1 before any compaction
+	live       int64 // keys that are not deleted
+	ended      bool  // see Ended
+	hashes     []compactionHash
 
 	readMax, changeMax int // at most readBytesMax and changeBytesMax
 }
@@ -45,7 +42,7 @@ func (v *View) Ended() *View {
 	e := &View{state: state{
 		tree: newTree(), reader: v.reader, rev: v.rev, compactRev: v.compactRev, live: v.live, ended: true,
 	}, metrics: v.metrics}
-	e.tree.ReplaceOrInsert(item{page: &page{}})
+	e.tree.put(&page{})
 	return e
 }
 
@@ -91,7 +88,7 @@ func (v *View) Get(key []byte, rev int64) (kv []byte, ok bool) {
 	if v.check(rev) != nil {
 		return nil, false
 	}
-	p := leaf(v.tree, key).page
+	p := v.tree.page(key)
 	i, ok := p.find(key)
 	if !ok {
 		return nil, false

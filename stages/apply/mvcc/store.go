@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/google/btree"
-
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -23,9 +21,8 @@ type Store struct {
 
 	// The index since the last Publish.
 	epoch     uint64 // pages of this epoch may change
-	dirty     []dirty
-	lent      bool                // the tree and its pages are the last view's: see part
-	published *btree.BTreeG[item] // the tree of the last view; nil once it was reclaimed
+	lent      bool   // the tree and its pages are the last view's: see part
+	published *tree  // the tree of the last view; nil once it was reclaimed
 
 	slabs      slabs
 	loaded     []revision     // the records that Recall caches, in key order
@@ -75,7 +72,7 @@ func newStore(r backend.Reader, w backend.Writer, cfg Config, l Leases) *Store {
 	responseMax := int(min(cmp.Or(cfg.ResponseBytesMax, readBytesMax), readBytesMax))
 	return &Store{
 		state: state{
-			tree: newTree(), reader: r, rev: 1, compactRev: -1, unpublished: true,
+			tree: newTree(), reader: r, rev: 1, compactRev: -1,
 			readMax: responseMax, changeMax: min(responseMax, changeBytesMax),
 		},
 		w:          w,
@@ -115,7 +112,6 @@ func (s *Store) Publish(r backend.Reader) *View {
 	}
 	s.rewriteSparse(sparseStepMax)
 	s.table = s.slabs.publish()
-	s.refresh()
 	s.published, s.lent = s.tree, true
 	s.compactions.published = s.rev
 	s.reader = r
@@ -123,7 +119,7 @@ func (s *Store) Publish(r backend.Reader) *View {
 	s.recent = s.recent[:0]
 	s.meter()
 	v := &View{state: s.state, metrics: s.metrics}
-	v.tree, v.recent, v.unpublished = s.published, nil, false
+	v.tree, v.recent = s.published, nil
 	return v
 }
 
