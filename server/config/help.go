@@ -93,6 +93,9 @@ func describe(s settings.Spec) string {
 	if s.Requires != "" {
 		text += " Requires " + requirement(s) + "."
 	}
+	if s.Secret {
+		text += " Secret."
+	}
 	if s.Tunable {
 		text += " Tunable."
 	}

@@ -25,7 +25,7 @@ func nearest(name string, candidates []candidate) (suggestion string) {
 	}
 	best := len(name)/4 + 2 // the smallest distance that is too large
 	for _, c := range candidates {
-		if d := levenshtein.ComputeDistance(name, letters(c.name)); d < best && 2*d <= len(name) {
+		if d := levenshtein.ComputeDistance(name, letters(c.name)); d < best && 2*d < len(name) {
 			best, suggestion = d, c.suggestion
 		}
 	}

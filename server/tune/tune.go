@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/redact"
 )
 
 // Verb is the first argument that means this package.
@@ -70,6 +71,7 @@ var errUsage = errors.New("see sluice tune --help")
 
 // Run carries out the verb. args are those behind it.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) (code int) {
+	stderr = redact.Writer(stderr) // errors quote endpoints
 	o, err := parse(args, environ)
 	switch {
 	case errors.Is(err, flag.ErrHelp):

@@ -103,12 +103,17 @@ func launch(t *testing.T, dir string, env []string, scheme string, args ...strin
 	t.Helper()
 	ports := freePorts(t, 2)
 	client, peer := fmt.Sprintf("%s://127.0.0.1:%d", scheme, ports[0]), fmt.Sprintf("http://127.0.0.1:%d", ports[1])
-	p := &process{t: t, dir: dir, client: client, ended: make(chan struct{})}
-	p.seen = sync.NewCond(&p.mu)
-	p.cmd = command(t, dir, env, append([]string{
+	return spawn(t, client, command(t, dir, env, append([]string{
 		"--name=m", "--data-dir=data", "--listen-client-urls=" + client, "--advertise-client-urls=" + client,
 		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
-	}, args...)...)
+	}, args...)...))
+}
+
+// spawn starts a command that serves the URL client, and collects its output.
+func spawn(t *testing.T, client string, cmd *exec.Cmd) *process {
+	t.Helper()
+	p := &process{t: t, cmd: cmd, dir: cmd.Dir, client: client, ended: make(chan struct{})}
+	p.seen = sync.NewCond(&p.mu)
 	p.cmd.Stdout = &p.stdout
 	stderr, err := p.cmd.StderrPipe()
 	if err != nil {
