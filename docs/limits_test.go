@@ -46,7 +46,9 @@ var limitTests = map[string][]string{
 	"Pending writes":                    {"stages/propose.Gates", "stages/propose.WaitingBytes"},
 	"Writes that wait for a result":     {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
 
-	"JSON requests of 256 KiB or more, other than watches and renewals": {"server/web.LargeBodiesTakeTurns"},
+	"JSON requests of 256 KiB or more, other than watches and renewals": {
+		"server/web.LargeBodiesTakeTurns", "server/web.LargeWebsocketRequestWaitsForOtherLargeRequests",
+	},
 
 	"Rules for users and prefixes":         {"runtime/shares.AtMost64Rules"},
 	"Unacknowledged appends to a follower": {"stages/replicate.UnacknowledgedAppendsAreLimited"},
@@ -71,11 +73,13 @@ var limitTests = map[string][]string{
 	"Unprocessed requests of a stream": {
 		"server/h2.UnreadRequestsOfAStreamAreLimited", "server/h2.QueuedMessagesRetainAboutTheirSize",
 	},
-	"Unread responses to a watch stream's requests":          {"stages/watch.UnreadAnswersHoldTheAsker"},
-	"Cancelled calls of a connection that are still running": {"server/h2.ConnectionPausesAboveTheLimitOfCancelledCalls"},
-	"Pings from a plaintext client":                          {"server/h2.ClientPingsAreLimited"},
-	"HTTP/2 frames without content in a row":                 {"server/h2.FramesWithoutContentAreLimited"},
-	"Size of a peer message":                                 {"stages/replicate/peer.HostileFrames"},
+	"Unread responses to a watch stream's requests": {"stages/watch.UnreadAnswersHoldTheAsker"},
+	"Cancelled calls of a connection that are still running": {
+		"server/h2.ConnectionPausesAboveTheLimitOfCancelledCalls",
+	},
+	"Pings from a plaintext client":          {"server/h2.ClientPingsAreLimited"},
+	"HTTP/2 frames without content in a row": {"server/h2.FramesWithoutContentAreLimited"},
+	"Size of a peer message":                 {"stages/replicate/peer.HostileFrames"},
 
 	// limits.md: timeouts
 	"A write or a linearizable read": {"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut"},
@@ -100,7 +104,8 @@ var limitTests = map[string][]string{
 
 	// memory.md: the split
 	"`value-cache`": {
-		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile", "bench/memory.StoreLargerThanTheLimitStaysWithinIt",
+		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile",
+		"bench/memory.StoreLargerThanTheLimitStaysWithinIt",
 	},
 	"`read-budget`":      {"server/internal/response.BudgetIsFIFO", "bench/faults.ReadBudgetBoundsMemory"},
 	"`watch-window`":     {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},
@@ -183,7 +188,8 @@ func TestEveryLimitHasATest(t *testing.T) {
 
 func TestUntestedLimitsAreFound(t *testing.T) {
 	root := fstest.MapFS{"a/b_test.go": {Data: []byte("package a\n\nfunc TestKeys(t *testing.T) {}\n")}}
-	manual := "| Limit | Default |\n|---|---|\n| Keys | 1 |\n| Values | 2 |\n\n| Metric | Meaning |\n|---|---|\n| m | n |\n"
+	manual := "| Limit | Default |\n|---|---|\n| Keys | 1 |\n| Values | 2 |\n\n" +
+		"| Metric | Meaning |\n|---|---|\n| m | n |\n"
 	got := coverageGaps(root, manual, map[string][]string{"Keys": {"a.Keys", "a.Key"}, "Leases": {"a.Keys"}})
 	want := []string{`limit "Values" has no test`, "test a.Key does not exist", `limit "Leases" is not in the manual`}
 	if !slices.Equal(got, want) {

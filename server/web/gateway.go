@@ -98,13 +98,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.mux.ServeHTTP(w, r)
 		return
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, g.cfg.BodyBytesMax)
-	g.serveSingle(w, r)
-}
-
-// serveSingle serves a call whose body is one request.
-func (g *gateway) serveSingle(w http.ResponseWriter, r *http.Request) {
-	body := &boundedBody{ReadCloser: r.Body}
+	body := &boundedBody{ReadCloser: http.MaxBytesReader(w, r.Body, g.cfg.BodyBytesMax)}
 	done, admitted := g.admit(r.Context(), body)
 	if !admitted {
 		return // the client has left

@@ -18,7 +18,7 @@ const (
 
 type writeDeadliner interface{ SetWriteDeadline(time.Time) error }
 
-// beforeStall runs write under a deadline. Errors in setting it are ignored, because a closed connection fails in write.
+// beforeStall runs write under a deadline. Errors in setting it are ignored: a closed connection fails in write.
 func beforeStall(conn writeDeadliner, write func()) {
 	_ = conn.SetWriteDeadline(time.Now().Add(responseStall))
 	write()

@@ -3,12 +3,14 @@ package web
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gorilla/websocket"
@@ -31,7 +33,8 @@ func (largeRanges) Invoke(_ context.Context, _ string, _, reply any, _ ...grpc.C
 }
 
 func rangeByPost(conn net.Conn) (io.Reader, error) {
-	if _, err := io.WriteString(conn, "POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}"); err != nil {
+	const request = "POST /v3/kv/range HTTP/1.1\r\nHost: h\r\nContent-Length: 2\r\n\r\n{}"
+	if _, err := io.WriteString(conn, request); err != nil {
 		return nil, err
 	}
 	resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -41,13 +44,15 @@ func rangeByPost(conn net.Conn) (io.Reader, error) {
 	return resp.Body, nil
 }
 
-func rangeByWebsocket(conn net.Conn) (io.Reader, error) {
+func rangeByWebsocket(conn net.Conn) (io.Reader, error) { return paddedRangeByWebsocket(conn, 0) }
+
+func paddedRangeByWebsocket(conn net.Conn, padding int) (io.Reader, error) {
 	dialer := websocket.Dialer{NetDial: func(string, string) (net.Conn, error) { return conn, nil }}
 	ws, _, err := dialer.Dial("ws://h/v3/kv/range", nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := ws.WriteMessage(websocket.TextMessage, []byte("{}")); err != nil {
+	if err := ws.WriteMessage(websocket.TextMessage, []byte("{}"+strings.Repeat(" ", padding))); err != nil {
 		return nil, err
 	}
 	_, body, err := ws.NextReader()
@@ -79,7 +84,8 @@ func TestUnreadJSONResponseIsAbandoned(t *testing.T) {
 		for pause, complete := range map[time.Duration]bool{29 * time.Second: true, 31 * time.Second: false} {
 			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) {
-					body, err := request(dialGateway(t))
+					conn, _ := dialGateway(t)
+					body, err := request(conn)
 					if err != nil {
 						t.Fatal(err)
 					}
@@ -97,16 +103,42 @@ func TestUnreadJSONResponseIsAbandoned(t *testing.T) {
 	}
 }
 
+func TestLargeWebsocketRequestWaitsForOtherLargeRequests(t *testing.T) {
+	for padding, waits := range map[int]bool{largeBodyBytes - 10: false, largeBodyBytes: true} {
+		bubble.Test(t, func(t *testing.T) {
+			conn, g := dialGateway(t)
+			for range cap(g.large) {
+				g.large <- struct{}{}
+			}
+			result := make(chan error, 1)
+			go func() {
+				_, err := paddedRangeByWebsocket(conn, padding)
+				result <- err
+			}()
+			if synctest.Wait(); (len(result) == 0) != waits {
+				t.Errorf("%d bytes: want the request to wait: %t", padding, waits)
+			}
+			<-g.large
+			if err := errors.Join(<-result, conn.Close()); err != nil {
+				t.Fatal(err)
+			}
+			if synctest.Wait(); len(g.large) != cap(g.large)-1 {
+				t.Errorf("%d bytes: the request did not release its slot", padding)
+			}
+		})
+	}
+}
+
 // dialGateway returns an unbuffered connection to a gateway in front of largeRanges.
-func dialGateway(t *testing.T) net.Conn {
-	gateway, err := NewGateway(t.Context(), GatewayConfig{Conn: largeRanges{}, Logger: zap.NewNop(), BodyBytesMax: 100})
+func dialGateway(t *testing.T) (net.Conn, *gateway) {
+	g, err := NewGateway(t.Context(), GatewayConfig{Conn: largeRanges{}, Logger: zap.NewNop(), BodyBytesMax: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, server := pipeListener{conns: make(chan net.Conn)}, &http.Server{Handler: gateway}
+	l, server := pipeListener{conns: make(chan net.Conn)}, &http.Server{Handler: g}
 	go func() { _ = server.Serve(l) }()
 	client, accepted := net.Pipe()
 	l.conns <- accepted
 	t.Cleanup(func() { _, _ = client.Close(), server.Close() })
-	return client
+	return client, g.(*gateway)
 }

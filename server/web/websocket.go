@@ -49,12 +49,18 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	} else if cookie, err := r.Cookie("token"); err == nil {
 		call.Header.Set("Authorization", "Bearer "+cookie.Value)
 	}
+	// A call that does not stream reads its body to the end: that is after one message.
+	single := !slices.Contains(streamPaths(), r.URL.Path)
+	if single {
+		limited := &admittedBody{boundedBody: boundedBody{ReadCloser: body}}
+		limited.admit = func() (func(), bool) { return g.admit(ctx, &limited.boundedBody) }
+		defer limited.release()
+		call.Body = limited
+	}
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
 		defer cancel() // the client has left
-		// A call that does not stream reads its body to the end: that is after one message.
-		single := !slices.Contains(streamPaths(), r.URL.Path)
 		requests.CloseWithError(copyMessages(requests, conn, single))
 	}()
 	out := &messageWriter{conn: conn, header: http.Header{}}
@@ -63,6 +69,30 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	body.Close()
 	conn.Close()
 	<-read
+}
+
+// admittedBody makes a large request wait as it would in a POST. It waits in the first Read, so that an unknown path
+// is reported before the client has sent a message.
+type admittedBody struct {
+	boundedBody
+	admit func() (done func(), admitted bool)
+	done  func() // nil until admitted
+}
+
+func (b *admittedBody) Read(p []byte) (int, error) {
+	if b.done == nil {
+		var admitted bool
+		if b.done, admitted = b.admit(); !admitted {
+			return 0, context.Canceled
+		}
+	}
+	return b.boundedBody.Read(p)
+}
+
+func (b *admittedBody) release() {
+	if b.done != nil {
+		b.done()
+	}
 }
 
 // copyMessages writes each text message of conn to body, until the client leaves or nobody reads. With
