@@ -64,6 +64,9 @@ func (s *authServer) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*
 //
 // Rule: contract/client-api.md section 9.5.
 func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	if !s.isReady() {
+		return s.authenticateLocally(ctx, r)
+	}
 	if err := s.m.Barrier(ctx, tripOf(ctx)); err != nil {
 		return nil, err
 	}

@@ -64,6 +64,8 @@ type Config struct {
 	HealthNeedsLeader bool
 	// LearnerServesReads is --learner-serves-reads: as a learner this member is a read-only replica.
 	LearnerServesReads bool
+	// Ready is closed once the member has published itself. Until then, calls that need a quorum wait. nil means ready.
+	Ready <-chan struct{}
 	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
 	RecheckWatches bool
 

@@ -14,9 +14,10 @@ import (
 type serving struct {
 	health *health.Server // fixed
 
-	mu      sync.Mutex // guards below: handlers and watch
-	defrags int        // that run, with the gate StopGRPCServiceOnDefrag
-	away    bool       // with --health-needs-leader: clients are better off elsewhere
+	mu       sync.Mutex // guards below: handlers and watch
+	defrags  int        // that run, with the gate StopGRPCServiceOnDefrag
+	away     bool       // with --health-needs-leader: clients are better off elsewhere
+	starting bool       // the member is not ready yet
 }
 
 // newServing says SERVING.
@@ -37,10 +38,17 @@ func (s *serving) setAway(away bool) {
 	s.tell()
 }
 
+func (s *serving) setStarting(starting bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.starting = starting
+	s.tell()
+}
+
 // tell is called with mu held, so that the last word is that of the last change.
 func (s *serving) tell() {
 	status := healthpb.HealthCheckResponse_SERVING
-	if s.defrags > 0 || s.away {
+	if s.defrags > 0 || s.away || s.starting {
 		status = healthpb.HealthCheckResponse_NOT_SERVING
 	}
 	s.health.SetServingStatus("", status)

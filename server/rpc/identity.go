@@ -64,6 +64,9 @@ func (s *Server) resolve(ctx context.Context, table *auth.Table, token string) (
 	if who, ok := s.m.Tokens().Resolve(table, token); ok {
 		return who, nil
 	}
+	if who, ok := s.resolveLocally(table, token); ok {
+		return who, nil
+	}
 	index, ok := s.m.Tokens().Awaited(token)
 	if !ok || index <= s.m.AppliedIndex() {
 		return auth.Identity{}, auth.ErrInvalidToken

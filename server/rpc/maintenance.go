@@ -53,6 +53,7 @@ func (s *maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*p
 		StorageVersion:   v.StorageVersion,
 		DowngradeInfo:    &pb.DowngradeInfo{Enabled: downgrade.Enabled, TargetVersion: downgrade.TargetVersion},
 	}
+	out.RaftIndex = max(out.RaftIndex, out.RaftAppliedIndex) // after a crash, the log's commit index can be behind
 	if out.Leader == 0 {
 		out.Errors = append(out.Errors, rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader))
 	}

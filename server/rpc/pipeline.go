@@ -31,6 +31,9 @@ const (
 // admit makes the checks that every RPC passes, in the order of client-api.md 2.1. c is the request of a hot
 // call, else nil. hasLeader is whether the client insists on a leader.
 func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call) (hasLeader bool, err error) {
+	if err := s.awaitReady(ctx, m, c); err != nil {
+		return false, err
+	}
 	table := s.m.Tables().Members
 	version, learner := table.ClusterVersion(), table.IsLearner()
 	if !s.capable(version) {

@@ -22,7 +22,7 @@ func (s *Server) newTransport() *transport.Server {
 	return transport.New(transport.Config{
 		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
-		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger,
+		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready,
 		Incomplete: h2.RequestLimit{BytesMax: cfg.IncomingBytesMax, Refuse: s.tooManyIncoming},
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
@@ -40,6 +40,7 @@ func (s *Server) newTransport() *transport.Server {
 func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.Handler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	s.reportReadiness(ctx)
 	go s.leaders.run(ctx)
 	if s.cfg.HealthNeedsLeader {
 		go s.serves.watch(ctx, s.m, s.cfg.ElectionTimeout)

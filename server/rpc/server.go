@@ -54,6 +54,7 @@ type Server struct {
 
 	calls          sync.Pool // of *call
 	warnings       warnings
+	startup        startup
 	capableVersion atomic.Pointer[string] // cluster version that was last found good: any call sets it
 }
 
@@ -68,6 +69,7 @@ func New(cfg Config, m Member) *Server {
 		loads:   clientconn.NewTracker(),
 	}
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
+	s.startup.tokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)
 	s.calls.New = func() any { return new(call) }
 	s.outlet, s.sendersKept = watch.NewOutlet(), int32(runtime.GOMAXPROCS(0))
 	s.watchBatches.New = func() any { return new(watchBatch) }

@@ -44,7 +44,13 @@ func (w *Web) unhealthy(ctx context.Context, serializable bool, exclude []string
 			continue
 		}
 		w.cfg.Logger.Warn("serving /health false due to an alarm", zap.String("alarm", alarm))
+		if err := w.lowSpace(); err != nil && alarm == "NOSPACE" {
+			return "ALARM NOSPACE: " + err.Error()
+		}
 		return "ALARM " + alarm
+	}
+	if err := w.lowSpace(); err != nil && !slices.Contains(exclude, "NOSPACE") {
+		return "ALARM NOSPACE: " + err.Error() // the member has not applied its own alarm yet
 	}
 	if err := w.cfg.Member.Stalled(); err != nil && !serializable {
 		w.cfg.Logger.Warn("serving /health false; the disk is stalled")
@@ -59,6 +65,13 @@ func (w *Web) unhealthy(ctx context.Context, serializable bool, exclude []string
 		return "RANGE ERROR:" + err.Error()
 	}
 	return ""
+}
+
+func (w *Web) lowSpace() error {
+	if w.cfg.LowSpace == nil {
+		return nil
+	}
+	return w.cfg.LowSpace()
 }
 
 func (w *Web) read(ctx context.Context, serializable bool) error {
@@ -144,18 +157,23 @@ func (w *Web) serveChecks(rw http.ResponseWriter, r *http.Request, kind string, 
 		w.meter(kind, c.name, "success", 1)
 		fmt.Fprintf(&lines, "[+]%s ok\n", c.name)
 	}
+	// Low space is not a failure: a member that is taken out of service cannot receive the deletes that free space.
+	var warning string
+	if err := w.lowSpace(); err != nil && kind == "readyz" {
+		warning = fmt.Sprintf("[!]NOSPACE: %v\n", err)
+	}
 	rw.Header().Set("X-Content-Type-Options", "nosniff")
 	if failed.Len() > 0 {
 		w.cfg.Logger.Error("Health check error", zap.String("path", r.URL.Path),
 			zap.String("reason", failed.String()), zap.Int("status-code", http.StatusServiceUnavailable))
-		http.Error(rw, lines.String(), http.StatusServiceUnavailable)
+		http.Error(rw, lines.String()+warning, http.StatusServiceUnavailable)
 		return
 	}
 	rw.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	if r.URL.Query().Has("verbose") {
 		_, _ = fmt.Fprint(rw, lines.String())
 	}
-	_, _ = fmt.Fprint(rw, "ok\n")
+	_, _ = fmt.Fprint(rw, warning, "ok\n")
 }
 
 func (w *Web) meter(kind, name, status string, result float64) {

@@ -65,6 +65,8 @@ type Config struct {
 	HostWhitelist  []string // hosts of plain HTTP; "*" is all
 	// LearnerServesReads says that this member is of use to clients as a learner too, and then ready.
 	LearnerServesReads bool
+	// LowSpace describes the volume because of which the member rejects writes, if there is one. It may be nil.
+	LowSpace func() error
 }
 
 // Web makes the handlers of a member.

@@ -15,6 +15,8 @@ import (
 	"sluice/stages/wire"
 )
 
+var errNoQuorum = errors.New("the member has not reached a quorum since its restart")
+
 // memberAdapter adapts a member to the HTTP endpoints and the auto-compactor.
 type memberAdapter struct{ *runtime.Member }
 
@@ -37,7 +39,11 @@ func (m memberAdapter) Alarms() []string {
 // Read reads the first key, for health checks.
 func (m memberAdapter) Read(ctx context.Context, serializable bool) error {
 	if !serializable {
-		if err := m.Barrier(ctx, nil); err != nil {
+		err := m.awaitReady(ctx)
+		if err == nil {
+			err = m.Barrier(ctx, nil)
+		}
+		if err != nil {
 			if errors.Is(err, context.DeadlineExceeded) {
 				return propose.ErrTimeout // the error text that probes expect
 			}
@@ -48,6 +54,24 @@ func (m memberAdapter) Read(ctx context.Context, serializable bool) error {
 	defer view.Release()
 	// Keys from 0 to 0 are all keys.
 	return view.KV.Range(&wire.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}, Limit: 1, KeysOnly: true}, &discard{})
+}
+
+// awaitReady keeps probes from succeeding before the member has published itself. An isolated member fails at once.
+func (m memberAdapter) awaitReady(ctx context.Context) error {
+	select {
+	case <-m.Ready():
+	case <-m.Isolated():
+	case <-m.Done():
+		return propose.ErrStopped
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	select {
+	case <-m.Ready():
+		return nil
+	default:
+		return errNoQuorum
+	}
 }
 
 func (m memberAdapter) ClusterVersion() string {

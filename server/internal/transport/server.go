@@ -47,6 +47,9 @@ type Config struct {
 
 	Incomplete h2.RequestLimit // of the native transport
 
+	// Ready delays the readiness messages in the log until it is closed. nil means no delay.
+	Ready <-chan struct{}
+
 	Buffers mem.BufferPool
 	Tracker *clientconn.Tracker
 	Logger  *zap.Logger
@@ -109,9 +112,20 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 				go s.dispatch(ctx, b, e, clientconn.New(c, s.cfg.Tracker))
 			})
 		})
+	}
+	stopped := make(chan error, 1)
+	go func() { stopped <- running.Wait() }()
+	if s.cfg.Ready != nil {
+		select {
+		case <-s.cfg.Ready:
+		case err := <-stopped:
+			return err
+		}
+	}
+	for _, e := range endpoints {
 		s.announce(e)
 	}
-	return running.Wait()
+	return <-stopped
 }
 
 // announce logs etcd's readiness messages, which scripts wait for.

@@ -1,0 +1,137 @@
+package rpc
+
+import (
+	"context"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
+	"sluice/server/h2"
+	"sluice/stages/apply/auth"
+	"sluice/stages/propose"
+)
+
+const (
+	// heldBytesMax bounds the memory of the calls that wait for the member to get ready. Each counts heldCallBytes
+	// beside its request.
+	heldBytesMax  = 64 << 20
+	heldCallBytes = 16 << 10
+
+	localTokenTTL = 5 * time.Minute
+)
+
+// startup is the state of a server whose member is not ready yet: it has not published itself through a quorum.
+type startup struct {
+	ready     atomic.Bool  // caches that Config.Ready is closed
+	heldBytes atomic.Int64 // written by the calls in awaitReady
+	tokens    *auth.SimpleTokens
+}
+
+// isReady reports whether the member has published itself.
+func (s *Server) isReady() bool {
+	if s.cfg.Ready == nil || s.startup.ready.Load() {
+		return true
+	}
+	select {
+	case <-s.cfg.Ready:
+		s.startup.ready.Store(true)
+		return true
+	default:
+		return false
+	}
+}
+
+// needsNoQuorum reports whether a call can be answered from the member's own state. c is nil unless the call is hot.
+func needsNoQuorum(m *method, c *call) bool {
+	switch m.name {
+	case pb.KV_Range_FullMethodName:
+		return c != nil && c.rng.Serializable
+	case pb.KV_Txn_FullMethodName:
+		if c == nil {
+			return false
+		}
+		only, serializable := readOnly(&c.txn)
+		return only && serializable
+	case pb.KV_RangeStream_FullMethodName, pb.Cluster_MemberList_FullMethodName: // linearizable ones wait in a barrier
+		return true
+	case pb.Maintenance_Status_FullMethodName, pb.Maintenance_Hash_FullMethodName, pb.Maintenance_HashKV_FullMethodName,
+		pb.Maintenance_Snapshot_FullMethodName, pb.Auth_Authenticate_FullMethodName,
+		healthpb.Health_Check_FullMethodName, healthpb.Health_Watch_FullMethodName, healthpb.Health_List_FullMethodName:
+		return true
+	}
+	return false
+}
+
+// awaitReady holds a call that needs a quorum until the member is ready, as a queued connection would.
+func (s *Server) awaitReady(ctx context.Context, m *method, c *call) error {
+	if s.isReady() || needsNoQuorum(m, c) {
+		return nil
+	}
+	v, _ := h2.Incoming(ctx, rpctypes.MetadataRequireLeaderKey)
+	if v == rpctypes.MetadataHasLeader && s.m.Leader() == 0 {
+		return rpctypes.ErrGRPCNoLeader
+	}
+	bytes := int64(heldCallBytes)
+	if c != nil {
+		bytes += int64(c.bytes)
+	}
+	defer s.startup.heldBytes.Add(-bytes)
+	if s.startup.heldBytes.Add(bytes) > heldBytesMax {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
+	select {
+	case <-s.cfg.Ready:
+		return nil
+	case <-s.m.Done():
+		return s.status(propose.ErrStopped)
+	case <-ctx.Done():
+		return s.status(ctx.Err())
+	}
+}
+
+// reportReadiness makes the gRPC health service say NOT_SERVING until the member is ready.
+func (s *Server) reportReadiness(ctx context.Context) {
+	if s.isReady() {
+		return
+	}
+	s.serves.setStarting(true)
+	go func() {
+		select {
+		case <-s.cfg.Ready:
+			s.serves.setStarting(false)
+		case <-ctx.Done():
+		}
+	}()
+}
+
+// authenticateLocally logs a user in without a quorum. The password may have been changed elsewhere in the meantime.
+// The token is therefore valid only on this member, and only until it is ready or its permissions change.
+func (s *Server) authenticateLocally(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
+	revision, err := s.checkPassword(ctx, r.Name, r.Password)
+	if err != nil {
+		return nil, err
+	}
+	if _, disabled := s.m.Tokens().(auth.NoTokens); disabled {
+		return nil, auth.ErrFailed
+	}
+	// With index 0, other members reject the token at once, and the client logs in again.
+	token, err := s.startup.tokens.Issue(r.Name, revision, localTokenPrefix(revision)+s.tokenPrefix(), 0)
+	return &pb.AuthenticateResponse{Header: s.messageHeader(s.revision()), Token: token}, err
+}
+
+// resolveLocally returns the owner of a token from authenticateLocally.
+func (s *Server) resolveLocally(table *auth.Table, token string) (auth.Identity, bool) {
+	if s.isReady() || !strings.HasPrefix(token, localTokenPrefix(table.Revision())) {
+		return auth.Identity{}, false
+	}
+	return s.startup.tokens.Resolve(table, token)
+}
+
+func localTokenPrefix(authRevision uint64) string {
+	return "local-" + strconv.FormatUint(authRevision, 10) + "-"
+}
