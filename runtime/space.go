@@ -36,7 +36,7 @@ func (m *Member) buildSpaceGuard() {
 			l.Queued += m.backlog.Load()
 			l.Unflushed = m.backend.UnflushedBytes()
 			total, inUse := m.backend.Size()
-			l.FreePages = total - inUse
+			l.Database, l.FreePages = total, total-inUse
 			return l
 		},
 	})

@@ -141,6 +141,9 @@ func (g *Guard) review(ctx context.Context) error {
 
 // raise activates the alarm because v has no room for an entry of this size. The caller holds turn.
 func (g *Guard) raise(ctx context.Context, v volume, bytes int64) error {
+	if g.raisedAt.IsZero() {
+		g.volumes.discountFreePages()
+	}
 	g.raisedAt, g.refusedBytes = time.Now(), max(g.refusedBytes, bytes)
 	if g.shortage.Swap(&v) == nil {
 		g.env.Log.Warn("volume is running out of space; raising the NOSPACE alarm; "+

@@ -28,7 +28,8 @@ func defaultReserve(budget int64) int64 {
 type Load struct {
 	Queued    int64 // entries that are not applied yet
 	Unflushed int64 // applied changes that are not in the database file yet
-	FreePages int64 // of the database file
+	Database  int64 // the size of the database file
+	FreePages int64 // in the database file
 }
 
 // volume is a file system that holds the database, the log or both.
@@ -68,11 +69,11 @@ func (v volume) weight() (n int64) {
 	return n
 }
 
-// room returns the bytes beyond the reserve. Many free pages count for up to half of the reserve, so that writes can
+// room returns the bytes beyond the reserve. Free pages count for up to half of the reserve, so that writes can
 // resume after a compaction. They do not count in full, because they may be too scattered to use.
 func (v volume) room(l Load) int64 {
 	if v.database {
-		return v.free - v.reserve + min(max(l.FreePages-v.reserve/2, 0), v.reserve/2)
+		return v.free - v.reserve + min(l.FreePages, v.reserve/2)
 	}
 	return v.free - v.reserve
 }
@@ -96,8 +97,8 @@ func (v volume) expectedRoom(l Load) int64 {
 // reading is the state of the volumes at one moment. Without volumes, nothing is limited.
 type reading struct {
 	volumes  []volume // the database's first
-	load     Load
-	inFlight int64 // bytes of admitted client writes, which the load may or may not include
+	load     Load     // FreePages is reduced by Volumes.scatteredBytes
+	inFlight int64    // bytes of admitted client writes, which the load may or may not include
 }
 
 // find returns the first volume for which test is true.

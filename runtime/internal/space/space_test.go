@@ -36,7 +36,9 @@ func startMember(t *testing.T, free int64) *member {
 	env := worker.Env{Log: zap.NewNop(), Election: time.Second, RequestTimeout: 7 * time.Second}
 	m.Guard = NewGuard(env, volumes, GuardConfig{
 		Alarm: m, Reclaim: func() {},
-		Load: func() Load { return Load{Unflushed: m.unflushed.Load(), FreePages: m.freePages.Load()} },
+		Load: func() Load {
+			return Load{Unflushed: m.unflushed.Load(), Database: 10 * testReserve, FreePages: m.freePages.Load()}
+		},
 	})
 	go func() { _ = m.Run(t.Context()) }()
 	go func() { _ = m.RunAlarm(t.Context()) }()
@@ -62,6 +64,7 @@ func TestDefaultReserveSuitsTheVolume(t *testing.T) {
 func TestWriteWaitsForEarlierWritesAndIsRejectedOnlyIfItCannotFit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := startMember(t, testReserve+3*mebibyte)
+		m.freePages.Store(testReserve) // scattered ones
 		if err := m.Admit(t.Context(), mebibyte); err != nil {
 			t.Fatal(err)
 		}
@@ -77,7 +80,7 @@ func TestWriteWaitsForEarlierWritesAndIsRejectedOnlyIfItCannotFit(t *testing.T) 
 			t.Fatalf("got %v, want ErrNoSpace", err)
 		}
 		m.expectAlarm(t, true)
-		m.freePages.Store(testReserve) // a compaction
+		m.freePages.Add(testReserve / 2) // a compaction
 		m.expectAlarm(t, false)
 	})
 }

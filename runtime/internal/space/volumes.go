@@ -30,6 +30,9 @@ type Volumes struct {
 	load     func() Load
 	volumes  []volume // nil until both directories exist
 	ballasts []ballast
+	// scatteredBytes of free pages did not keep the database from growing, so they do not count as room. They are
+	// those at the last alarm, and at most half of the file.
+	scatteredBytes int64
 
 	// An entry may skip the reading while accepted stays within limit. A reading writes limit and logRoom.
 	accepted, limit atomic.Int64
@@ -40,7 +43,7 @@ type Volumes struct {
 
 // New returns the volumes of directories that need not exist yet.
 func New(cfg Config) *Volumes {
-	s := &Volumes{cfg: cfg, stat: stat, load: func() Load { return Load{} }}
+	s := &Volumes{cfg: cfg, stat: stat, load: func() Load { return Load{} }, scatteredBytes: unlimited}
 	s.logRoom.Store(unlimited)
 	return s
 }
@@ -74,6 +77,7 @@ func (s *Volumes) read() reading {
 	}
 	accepted := s.accepted.Load()
 	r := reading{inFlight: s.inFlight.Load(), load: s.load()}
+	r.load.FreePages = max(r.load.FreePages-min(s.scatteredBytes, r.load.Database/2), 0)
 	for i := range s.volumes {
 		v := &s.volumes[i]
 		s.measure(v)
@@ -89,6 +93,13 @@ func (s *Volumes) read() reading {
 	r.volumes = slices.Clone(s.volumes)
 	s.limit.Store(accepted + min(r.allowance(), windowBytes))
 	return r
+}
+
+// discountFreePages stops counting the present free pages as room.
+func (s *Volumes) discountFreePages() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.scatteredBytes = s.load().FreePages
 }
 
 // measure keeps the previous values after an error. The member's file check reports a missing directory.
