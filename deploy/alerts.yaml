@@ -87,6 +87,31 @@ groups:
         annotations:
           summary: "{{ $value }} leases of {{ $labels.instance }} have expired and are not revoked."
           description: Revocations are proposed at --revoke-rate a second at most.
+      - alert: SluiceConnectionsNearLimit
+        expr: sluice_connections_open / sluice_connections_limit > 0.9
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The {{ $labels.listener }} connections of {{ $labels.instance }} are near their limit.
+          description: Further connections will wait. Raise the limit on open files, or look for a client that leaks them.
+      - alert: SluiceCredentialExpiring
+        # The second condition keeps short-lived certificates quiet while they are renewed in time.
+        expr: >-
+          sluice_credential_expiry_timestamp_seconds - time() < 14 * 86400
+          and sluice_credential_expiry_timestamp_seconds - time()
+          < (sluice_credential_expiry_timestamp_seconds - sluice_credential_start_timestamp_seconds) / 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          description: Replace the file; no restart is needed. For a bundle, this is its first certificate to expire.
+      - alert: SluiceCredentialReloadFailing
+        expr: sluice_credential_reload_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot load {{ $labels.file }}."
+          description: The last good version stays in force, but a restart may fail. The log gives the cause.
       - alert: SluiceBlind
         expr: rate(sluice_log_dropped_total[5m]) + rate(sluice_trace_spans_dropped_total[5m]) > 0
         for: 10m

@@ -215,6 +215,7 @@ func loaded(ctx context.Context, t *testing.T) *process.Daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
+	c.SecurePeers() // for the metrics of certificates
 	t.Cleanup(c.Kill)
 	if err := c.Start(ctx); err != nil {
 		t.Fatal(err)

@@ -1,9 +1,11 @@
 package daemon
 
 import (
+	"bytes"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -18,14 +20,15 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
+	"sluice/server/internal/tlsconfig"
 )
 
 // year is the unit of --self-signed-cert-validity.
 const year = 365 * 24 * time.Hour
 
-// autoCertificates creates or reuses the certificates for --auto-tls and --peer-auto-tls, and stores their paths in
-// c.
-func autoCertificates(c *config.Config, log *zap.Logger) error {
+// autoCertificates creates or reuses the certificates for --auto-tls and --peer-auto-tls, stores their paths in c,
+// and has files renew them.
+func autoCertificates(c *config.Config, files *tlsconfig.Set, log *zap.Logger) error {
 	for _, side := range []struct {
 		auto  bool
 		name  string
@@ -47,7 +50,14 @@ func autoCertificates(c *config.Config, log *zap.Logger) error {
 			hosts = append(hosts, u.Host)
 		}
 		dir := filepath.Join(c.DataDir, "fixtures", side.name)
-		cert, key, err := SelfSignedCertificate(dir, hosts, time.Now(), time.Duration(c.SelfSignedCertValid)*year, log)
+		valid := time.Duration(c.SelfSignedCertValid) * year
+		cert, key, err := SelfSignedCertificate(dir, hosts, time.Now(), valid, log)
+		if err == nil {
+			err = files.Renew(cert, key, func() error {
+				_, _, err := SelfSignedCertificate(dir, hosts, time.Now(), valid, log)
+				return err
+			})
+		}
 		if err != nil {
 			return fmt.Errorf("generate a certificate for the %s URLs: %w", side.name, err)
 		}
@@ -56,22 +66,71 @@ func autoCertificates(c *config.Config, log *zap.Logger) error {
 	return nil
 }
 
-// SelfSignedCertificate returns the certificate and key files in dir, creating them if either is missing.
+// SelfSignedCertificate returns the certificate and key files in dir. It creates them if either is
+// missing or empty, and renews a self-signed certificate that is about to expire.
 func SelfSignedCertificate(
 	dir string, hosts []string, now time.Time, valid time.Duration, log *zap.Logger,
 ) (certFile, keyFile string, err error) {
 	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	_, certErr := os.Stat(certFile)
-	_, keyErr := os.Stat(keyFile)
-	if certErr == nil && keyErr == nil {
-		return certFile, keyFile, nil
+	var key *ecdsa.PrivateKey // kept on renewal, so that one rename completes it
+	if hasContent(certFile) && hasContent(keyFile) {
+		old, err := tls.LoadX509KeyPair(certFile, keyFile)
+		if err != nil {
+			return "", "", fmt.Errorf("load certificate %s, key %s: %w", certFile, keyFile, err)
+		}
+		leaf, err := x509.ParseCertificate(old.Certificate[0])
+		if err != nil {
+			return "", "", fmt.Errorf("load certificate %s: %w", certFile, err)
+		}
+		key, _ = old.PrivateKey.(*ecdsa.PrivateKey)
+		generated := key != nil && bytes.Equal(leaf.RawIssuer, leaf.RawSubject)
+		if !generated || !tlsconfig.DueForRenewal(leaf, now) {
+			return certFile, keyFile, nil
+		}
 	}
 	if valid <= 0 {
 		return "", "", errors.New("--self-signed-cert-validity must be greater than 0")
 	}
+	if key == nil {
+		if err := os.Remove(certFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+			return "", "", err // after a crash, it would not match the new key
+		}
+		if key, err = createKey(keyFile); err != nil {
+			return "", "", err
+		}
+	}
+	log.Warn("automatically generate certificates", zap.Time("certificate-validity-bound-not-after", now.Add(valid)))
+	cert, err := selfSign(key, hosts, now, valid)
+	if err != nil {
+		return "", "", err
+	}
+	return certFile, keyFile, writePEM(certFile, 0o644, "CERTIFICATE", cert)
+}
+
+func hasContent(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.Size() > 0
+}
+
+func createKey(path string) (*ecdsa.PrivateKey, error) {
+	key, err := ecdsa.GenerateKey(elliptic.P521(), rand.Reader)
+	if err != nil {
+		return nil, fmt.Errorf("generate a key: %w", err)
+	}
+	secret, err := x509.MarshalECPrivateKey(key)
+	if err != nil {
+		return nil, fmt.Errorf("encode the key: %w", err)
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	return key, writePEM(path, 0o600, "EC PRIVATE KEY", secret)
+}
+
+func selfSign(key *ecdsa.PrivateKey, hosts []string, now time.Time, valid time.Duration) (der []byte, err error) {
 	serial, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 128))
 	if err != nil {
-		return "", "", fmt.Errorf("choose a serial number: %w", err)
+		return nil, fmt.Errorf("choose a serial number: %w", err)
 	}
 	template := x509.Certificate{
 		SerialNumber: serial, Subject: pkix.Name{Organization: []string{"etcd"}},
@@ -89,28 +148,21 @@ func SelfSignedCertificate(
 			template.DNSNames = append(template.DNSNames, host)
 		}
 	}
-	log.Warn("automatically generate certificates", zap.Time("certificate-validity-bound-not-after", template.NotAfter))
-	key, err := ecdsa.GenerateKey(elliptic.P521(), rand.Reader)
-	if err != nil {
-		return "", "", fmt.Errorf("generate a key: %w", err)
+	if der, err = x509.CreateCertificate(rand.Reader, &template, &template, &key.PublicKey, key); err != nil {
+		return nil, fmt.Errorf("sign: %w", err)
 	}
-	cert, err := x509.CreateCertificate(rand.Reader, &template, &template, &key.PublicKey, key)
-	if err != nil {
-		return "", "", fmt.Errorf("sign: %w", err)
-	}
-	secret, err := x509.MarshalECPrivateKey(key)
-	if err != nil {
-		return "", "", fmt.Errorf("encode the key: %w", err)
-	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", "", err
-	}
-	if err := writePEM(certFile, 0o644, "CERTIFICATE", cert); err != nil {
-		return "", "", err
-	}
-	return certFile, keyFile, writePEM(keyFile, 0o600, "EC PRIVATE KEY", secret)
+	return der, nil
 }
 
+// writePEM replaces a file atomically.
 func writePEM(path string, mode os.FileMode, kind string, data []byte) error {
-	return os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: data}), mode)
+	temporary := path + ".tmp"
+	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(pem.Encode(f, &pem.Block{Type: kind, Bytes: data}), f.Sync(), f.Close()); err != nil {
+		return errors.Join(err, os.Remove(temporary))
+	}
+	return os.Rename(temporary, path)
 }

@@ -6,7 +6,6 @@ package daemon
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net/http"
@@ -23,6 +22,7 @@ import (
 	"sluice/server/compactor"
 	"sluice/server/config"
 	"sluice/server/internal/memory"
+	"sluice/server/internal/tlsconfig"
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/server/web/pipeline"
@@ -50,8 +50,9 @@ type Daemon struct {
 	handler        http.Handler // of the client URLs
 	endpoints      []*rpc.Endpoint
 	peers          []*httpServer
-	dialTLS        *tls.Config     // for connections to peers
-	transport      *peer.Transport // the raft connections, served on the peer URLs
+	credentials    tlsconfig.Set
+	dialTLS        *tlsconfig.Dialer // for connections to peers
+	transport      *peer.Transport   // the raft connections, served on the peer URLs
 	peerClient     *peerClient
 	metricsServers []*httpServer
 	settings       *settings.Registry
@@ -64,6 +65,9 @@ type Daemon struct {
 	failures chan error                    // holds the first listener failure
 	tasks    sync.WaitGroup
 	cancel   context.CancelFunc // ends the tasks of Serve
+
+	serving       chan struct{}      // closed by Serve
+	cancelClients context.CancelFunc // ends the task of startClients
 }
 
 // Listen binds the peer, client and metrics URLs. The daemon takes ownership of cfg. The caller must follow up with
@@ -71,7 +75,7 @@ type Daemon struct {
 func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped func() uint64) (*Daemon, error) {
 	d := &Daemon{
 		cfg: cfg, log: log, metrics: tracing.NewMetrics(cfg.Metrics == "extensive"),
-		failures: make(chan error, 1), cancel: func() {},
+		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
 	}
 	d.metrics.SetLogDropped(logDropped)
 	d.LimitMemory(memory.Given(cfg.Number(memory.Setting)))
@@ -79,7 +83,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 	if d.initialized, err = inspectDataDir(cfg, log); err != nil {
 		return nil, err
 	}
-	if err := cfg.Prepare(); err != nil {
+	if err := prepare(cfg, d.initialized); err != nil {
 		return nil, err
 	}
 	if err := d.listen(context.WithoutCancel(ctx)); err != nil { // TLS handshakes keep using the context
@@ -135,7 +139,25 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	d.servePeersAndMetrics()
 	d.serveAdmin()
+	d.startClients(ctx)
 	return nil
+}
+
+// startClients serves the client URLs as soon as Serve is called or the member is isolated. A member that merely
+// catches up accepts no connections, so that clients keep using the others.
+func (d *Daemon) startClients(ctx context.Context) {
+	ctx, d.cancelClients = context.WithCancel(ctx)
+	d.tasks.Go(func() {
+		select {
+		case <-d.serving:
+		case <-d.member.Isolated():
+		case <-ctx.Done():
+			return
+		}
+		if err := d.clients.Serve(ctx, d.endpoints, d.handler); err != nil {
+			d.report(fmt.Errorf("serve clients: %w", err))
+		}
+	})
 }
 
 func (d *Daemon) report(err error) {
@@ -145,14 +167,11 @@ func (d *Daemon) report(err error) {
 	}
 }
 
-// Serve starts serving clients and the background tasks of a ready member. Until then, client connections queue.
+// Serve starts serving clients and the background tasks of a ready member. Until then, client connections queue,
+// unless the member has restarted without a quorum.
 func (d *Daemon) Serve(ctx context.Context) {
 	ctx, d.cancel = context.WithCancel(ctx)
-	d.tasks.Go(func() {
-		if err := d.clients.Serve(ctx, d.endpoints, d.handler); err != nil {
-			d.report(fmt.Errorf("serve clients: %w", err))
-		}
-	})
+	close(d.serving)
 	d.tasks.Go(func() { watchDescriptors(ctx, d.metrics, d.log) })
 	d.tasks.Go(func() { d.pipeline.Run(ctx) })
 	if d.cfg.AutoCompactionRetention > 0 {
@@ -179,6 +198,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	d.clients.Shutdown(ctx)
 	cancel()
+	d.cancelClients()
 	d.cancel()
 	for _, s := range d.metricsServers {
 		s.stop()
@@ -198,6 +218,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 		d.log.Info("stopped serving peer traffic", zap.String("address", s.listener.Addr().String()))
 	}
 	d.peerClient.close()
+	d.credentials.Stop()
 	d.tracer.Close()
 	for _, e := range d.endpoints {
 		_ = e.Close() // not served if the member failed before it was ready
@@ -209,6 +230,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 
 // Release frees the resources of a daemon that was not started.
 func (d *Daemon) Release() {
+	d.credentials.Stop()
 	if d.member != nil {
 		d.member.Abandon()
 	}

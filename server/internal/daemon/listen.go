@@ -20,20 +20,21 @@ import (
 func (d *Daemon) listen(ctx context.Context) error {
 	c := d.cfg
 	selfSigned := c.PeerAutoTLS && c.PeerTLS.Empty()
-	if err := autoCertificates(c, d.log); err != nil {
+	d.credentials.Logger = d.log
+	d.credentials.Start()
+	d.metrics.Registry().MustRegister(d.credentials.Collector())
+	if err := autoCertificates(c, &d.credentials, d.log); err != nil {
 		return err
 	}
-	peerTLS, err := tlsConfig(c, c.PeerTLS)
+	peerTLS, err := tlsConfig(c, &d.credentials, c.PeerTLS)
 	if err != nil {
 		return err
 	}
-	if d.dialTLS, err = peerClientTLS(c, selfSigned); err != nil {
+	if d.dialTLS, err = peerClientTLS(c, &d.credentials, selfSigned); err != nil {
 		return err
 	}
-	if name := peerServerName(c); name != "" {
-		d.dialTLS.ServerName = name
-	}
-	clientTLS, err := tlsConfig(c, c.ClientTLS)
+	d.dialTLS.ServerName = peerServerName(c)
+	clientTLS, err := tlsConfig(c, &d.credentials, c.ClientTLS)
 	if err != nil {
 		return err
 	}
@@ -45,6 +46,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	d.metrics.Registry().MustRegister(limits)
 	sockets := rpc.ListenConfig{
 		Client: c.ListenClientURLs, HTTP: c.ListenClientHTTPURLs, TLS: clientTLS,
 		Rejected:  rpc.LogRejected(d.log, "client"),

@@ -26,7 +26,7 @@ var _ runtime.Neighbours = (*peerClient)(nil)
 var errNoCluster = errors.New("the cluster ID is not known yet")
 
 func (d *Daemon) askConfig(cluster uint64) ask.Config {
-	return ask.Config{Cluster: cluster, TLS: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election}
+	return ask.Config{Cluster: cluster, TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election}
 }
 
 // dialExtra is added to the election timeout to give the peer dial timeout.

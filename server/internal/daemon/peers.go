@@ -25,10 +25,11 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	t, err := peer.New(peer.Config{
 		Local: cfg.MemberID, Cluster: cfg.ClusterID, URLs: c.AdvertisePeerURLs.Strings(),
 		Version: config.Version, Sluice: config.Own, ElectionTimeout: c.Election,
-		TLS: d.dialTLS, LocalAddr: d.localAddr(),
+		TLSSource: d.dialTLS, LocalAddr: d.localAddr(),
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
-		LogBytesMax: d.memory.Bytes(memory.PeerQueues),
+		// Raft keeps its in-flight appends within the share, but for the last one: 1 MiB of entries, or one request.
+		LogBytesMax: d.memory.Bytes(memory.PeerQueues) + 1<<20 + int64(c.RequestBytesMax),
 		ReadTimeout: c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout, SnapshotKeep: snapshotKeep(c),
 		Logger: d.log.Named("peer"), Metrics: d.metrics.Peers,
 	})

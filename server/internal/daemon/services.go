@@ -14,6 +14,7 @@ import (
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/internal/memory"
+	"sluice/server/internal/tlsconfig"
 	"sluice/server/jwt"
 	"sluice/server/rpc"
 	"sluice/server/web"
@@ -34,6 +35,10 @@ func (d *Daemon) tokens() (auth.Tokens, error) {
 		return auth.NoTokens{}, nil
 	case "jwt":
 		t, err := jwt.New(d.cfg.TokenOptions, time.Now)
+		private, public := d.cfg.TokenOptions["priv-key"], d.cfg.TokenOptions["pub-key"]
+		if err == nil && tlsconfig.Rereadable(private, public) {
+			err = d.credentials.FollowKeys(private, public, t.SetKeys)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("auth: invalid auth options: %w", err)
 		}
@@ -63,6 +68,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	c, m := d.cfg, memberAdapter{d.member}
 	services := rpcConfig(c, d.log, d.metrics, d.tracer)
 	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
+	services.IncomingBytesMax = d.incomingBytes()
+	services.Ready = d.member.Ready()
 	d.clients = rpc.New(services, d.member)
 	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
@@ -71,7 +78,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		Admin:  admin.Remote(d.adminConfig()),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
 		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipeline.Handler(),
-		LearnerServesReads: c.LearnerServesReads,
+		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace,
 	}
 	if pages.Pprof {
 		d.log.Info("pprof is enabled", zap.String("path", "/debug/pprof"))

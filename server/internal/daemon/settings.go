@@ -9,6 +9,7 @@ import (
 	"sluice/runtime"
 	"sluice/runtime/shares"
 	"sluice/server/config"
+	"sluice/server/internal/tlsconfig"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
 	"sluice/tracing"
@@ -49,6 +50,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		UncommittedBytes:       int64(c.RaftUncommittedBytes), ValueCacheBytes: c.Number("value-cache-bytes"),
 		TrailBytes: int(c.Number("trace-ring-bytes")), LogBytes: c.Number("raft-log-bytes"),
 		WindowBytes: c.Number("watch-window-bytes"), RevokesPerSecond: c.RevokesPerSecondMax,
+		GuardVolumes: c.Number("volume-reserve-bytes") >= 0, VolumeReserveBytes: c.Number("volume-reserve-bytes"),
 		Shares:  list,
 		Version: version, Logger: log, Metrics: metrics,
 	}
@@ -83,13 +85,14 @@ func rpcConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics, trac
 		KeepAliveMinTime: c.KeepAliveMinTime, KeepAliveInterval: c.KeepAliveInterval,
 		KeepAliveTimeout: c.KeepAliveTimeout,
 		ClientCertAuth:   c.ClientTLS.ClientCertAuth,
+		RecheckWatches:   c.AuthRecheckWatches,
 		StopOnDefrag:     c.FeatureGates.Enabled(config.GateStopGRPCServiceOnDefrag),
 		Metrics:          metrics, Tracer: tracer, Logger: log,
 	}
 }
 
 // tlsConfig returns the TLS configuration of the client or peer listeners, or nil without a certificate.
-func tlsConfig(c *config.Config, t config.TLS) (*tls.Config, error) {
+func tlsConfig(c *config.Config, files *tlsconfig.Set, t config.TLS) (*tls.Config, error) {
 	if t.Empty() {
 		return nil, nil
 	}
@@ -97,14 +100,14 @@ func tlsConfig(c *config.Config, t config.TLS) (*tls.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	secure, err := rpc.ServerTLS(o)
+	secure, err := files.Server(o)
 	if err != nil {
 		return nil, &ListenerError{err}
 	}
 	return secure, nil
 }
 
-func tlsOptions(c *config.Config, t config.TLS) (o rpc.TLSOptions, err error) {
+func tlsOptions(c *config.Config, t config.TLS) (o tlsconfig.Options, err error) {
 	suites, err := c.Suites()
 	if err != nil {
 		return o, err
@@ -117,7 +120,7 @@ func tlsOptions(c *config.Config, t config.TLS) (o rpc.TLSOptions, err error) {
 	if err != nil {
 		return o, err
 	}
-	return rpc.TLSOptions{
+	return tlsconfig.Options{
 		CertFile: t.CertFile, KeyFile: t.KeyFile, TrustedCAFile: t.TrustedCAFile, ClientCertAuth: t.ClientCertAuth,
 		CRLFile: t.CRLFile, AllowedHostnames: t.AllowedHostnames, AllowedCNs: t.AllowedCNs,
 		CipherSuites: suites, MinVersion: low, MaxVersion: high,
@@ -126,7 +129,7 @@ func tlsOptions(c *config.Config, t config.TLS) (o rpc.TLSOptions, err error) {
 
 // peerClientTLS returns the TLS configuration for dialing peers. self says that the members use self-signed
 // certificates, which no CA can verify.
-func peerClientTLS(c *config.Config, self bool) (*tls.Config, error) {
+func peerClientTLS(c *config.Config, files *tlsconfig.Set, self bool) (*tlsconfig.Dialer, error) {
 	t := c.PeerTLS
 	o, err := tlsOptions(c, t)
 	if err != nil {
@@ -136,7 +139,7 @@ func peerClientTLS(c *config.Config, self bool) (*tls.Config, error) {
 	if t.ClientCertFile != "" {
 		o.CertFile, o.KeyFile = t.ClientCertFile, t.ClientKeyFile
 	}
-	return rpc.ClientTLS(o, self && t.TrustedCAFile == "")
+	return files.Dialer(o, self && t.TrustedCAFile == "")
 }
 
 // ListenerError is an error that etcd detects only when it starts serving. It is logged as "listener failed".

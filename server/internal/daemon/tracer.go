@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -11,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
-	"sluice/server/rpc"
+	"sluice/server/internal/tlsconfig"
 	"sluice/tracing"
 	"sluice/tracing/otlp"
 )
@@ -48,12 +49,12 @@ func (d *Daemon) buildTracer() (err error) {
 func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 	c := d.cfg
 	var secure *tls.Config
-	if t := &c.Trace; t.TLS {
-		var err error
-		secure, err = rpc.ClientTLS(rpc.TLSOptions{CertFile: t.CertFile, KeyFile: t.KeyFile, TrustedCAFile: t.CAFile}, false)
+	if c.Trace.TLS {
+		current, err := d.collectorTLS(otlp.TLSFiles{})
 		if err != nil {
 			return nil, err
 		}
+		secure = current()
 	}
 	given := func(setting, value string) string {
 		if c.Origins[setting] == "" {
@@ -65,10 +66,22 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 		HTTP: c.Trace.Exporter == config.ExporterHTTP, Address: given("distributed-tracing-address", c.TracingAddress),
 		TLS: secure, Headers: c.Trace.Headers, Getenv: func(name string) string { return c.Trace.Environment[name] },
 		Service: given("distributed-tracing-service-name", c.TracingServiceName), Instance: c.TracingInstanceID,
-		Defaults: defaultResource(c), Version: config.Own,
+		Defaults: defaultResource(c), Version: config.Own, FollowTLS: d.collectorTLS,
 		Queue:  int(c.Number("trace-span-queue")),
 		Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
 	})
+}
+
+// collectorTLS follows the TLS files of the exporter: those of the flags, and those that the environment adds.
+func (d *Daemon) collectorTLS(env otlp.TLSFiles) (current func() *tls.Config, err error) {
+	t := &d.cfg.Trace
+	dialer, err := d.credentials.Dialer(tlsconfig.Options{
+		CertFile: cmp.Or(env.Cert, t.CertFile), KeyFile: cmp.Or(env.Key, t.KeyFile), TrustedCAFile: cmp.Or(env.CA, t.CAFile),
+	}, false)
+	if err != nil {
+		return nil, err
+	}
+	return dialer.Config, nil
 }
 
 // defaultResource returns the attributes that describe this member in traces.
