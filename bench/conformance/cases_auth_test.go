@@ -30,9 +30,9 @@ const cheap = "--bcrypt-cost=4"
 
 // guarded is a server where users have rights, as root and as alice see it. She has a role, "hers", that may read and
 // write [key, end).
-func guarded(t *testing.T, key, end string) (root, alice *server) {
+func guarded(t *testing.T, key, end string, flags ...string) (root, alice *server) {
 	t.Helper()
-	s := serve(t, cheap)
+	s := serve(t, append(flags, cheap)...)
 	ctx := within(t, 20*time.Second)
 	must := func(_ any, err error) {
 		t.Helper()
@@ -45,7 +45,8 @@ func guarded(t *testing.T, key, end string) (root, alice *server) {
 	must(s.c.RoleGrantPermission(ctx, "hers", key, end, clientv3.PermissionType(clientv3.PermReadWrite)))
 	must(s.c.UserGrantRole(ctx, "alice", "hers"))
 	enableAuth(ctx, t, s.c)
-	return through(s.Daemon, login(t, s.Daemon, "root", "r")), through(s.Daemon, login(t, s.Daemon, "alice", "a"))
+	front := entry(t, s.Daemon)
+	return through(s.Daemon, login(t, front, "root", "r")), through(s.Daemon, login(t, front, "alice", "a"))
 }
 
 // denied fails unless err says that a right is missing.

@@ -31,6 +31,8 @@ type group struct {
 	ctx context.Context // bounds the whole test
 
 	root string // the password of root, once authentication is on
+
+	entries sync.Map // by member: where its clients connect, see entry
 }
 
 func form(t *testing.T, members int, links bool, flags ...string) *group {
@@ -65,6 +67,11 @@ func formFor(t *testing.T, limit time.Duration, members int, links bool, flags .
 // client is a client of d alone, who may do everything.
 func (g *group) client(d *process.Daemon) *clientv3.Client {
 	g.t.Helper()
+	front, ok := g.entries.Load(d)
+	if !ok {
+		front, _ = g.entries.LoadOrStore(d, entry(g.t, d))
+	}
+	d = front.(*process.Daemon)
 	if g.root != "" {
 		return login(g.t, d, "root", g.root)
 	}

@@ -39,7 +39,7 @@ func serve(t *testing.T, flags ...string) *server {
 
 func attach(t *testing.T, d *process.Daemon) *server {
 	t.Helper()
-	return through(d, connect(t, d))
+	return through(d, connect(t, entry(t, d)))
 }
 
 // through is d as a client of it sees it.

@@ -184,7 +184,7 @@ func TestBC41(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	s.grant(t, 7, 3000)
-	const n = 100000
+	n := scaled(100000)
 	var wg sync.WaitGroup
 	for c := range 8 {
 		wg.Go(func() {
@@ -201,7 +201,7 @@ func TestBC41(t *testing.T) {
 	}
 	wg.Wait()
 	before := s.get(t, "l/", clientv3.WithPrefix(), clientv3.WithCountOnly())
-	if before.Count != n {
+	if before.Count != int64(n) {
 		t.Fatalf("%d keys, want %d", before.Count, n)
 	}
 	ctx, stop := context.WithCancel(t.Context())
@@ -235,7 +235,7 @@ func TestBC42(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range int64(300) {
+	for i := range int64(scaled(300)) {
 		id := 1000 + i
 		s.grant(t, id, 300)
 		done := make(chan error, 1)

@@ -133,7 +133,7 @@ func TestBC27(t *testing.T) {
 	fast.create(&pb.WatchCreateRequest{Key: []byte{0}, RangeEnd: []byte{0}, StartRevision: 1})
 	fast.next()
 	var last int64
-	for i := range 2000 {
+	for i := range scaled(2000) {
 		last = s.put(t, fmt.Sprintf("q/%d", i), "v")
 	}
 	next := int64(2)
@@ -198,7 +198,7 @@ func TestBC34(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i := range int64(1000) {
+	for i := range int64(scaled(1000)) {
 		s.grant(t, i+1, 60)
 		if err := stream.Send(&pb.LeaseKeepAliveRequest{ID: i + 1}); err != nil {
 			t.Fatal(err)

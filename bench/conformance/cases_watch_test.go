@@ -141,12 +141,12 @@ func TestBC18(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	w := s.stream(t)
-	const watchers = 100
+	watchers := scaled(100)
 	for range watchers {
 		w.create(&pb.WatchCreateRequest{Key: []byte("p/"), RangeEnd: []byte("p0"), PrevKv: true, StartRevision: 2})
 	}
 	value := strings.Repeat("v", 2000)
-	for i := range 6000 { // far beyond what a stream may hold, while nobody reads
+	for i := range scaled(6000) { // far beyond what a stream may hold, while nobody reads
 		rev := s.put(t, fmt.Sprintf("p/%d", i%50), value)
 		if i%1000 == 999 {
 			if _, err := s.c.Compact(t.Context(), rev-50); err != nil {
@@ -187,7 +187,7 @@ func TestBC21(t *testing.T) {
 	for i := range 500 {
 		s.put(t, fmt.Sprintf("p/%d", i%10), "v")
 	}
-	ctx, stop := context.WithTimeout(t.Context(), 4*time.Second)
+	ctx, stop := context.WithTimeout(t.Context(), time.Duration(scaled(4000))*time.Millisecond)
 	defer stop()
 	var wg, writers sync.WaitGroup
 	for i := range 10 {
@@ -334,7 +334,7 @@ func TestBC28(t *testing.T) {
 		w := s.stream(t)
 		w.create(&pb.WatchCreateRequest{Key: []byte("t/"), RangeEnd: []byte("t0"), Fragment: fragment})
 		w.next()
-		for range 40 {
+		for range scaled(40) {
 			var ops []*pb.RequestOp
 			var want []string
 			used := map[string]bool{}
@@ -407,7 +407,7 @@ func TestBC28Fragments(t *testing.T) {
 func TestBC30(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
-	const streams = 2000
+	streams := scaled(2000)
 	got := make(chan int, streams)
 	ctx := within(t, time.Minute)
 	for i := range streams {
@@ -474,7 +474,7 @@ func TestBC81(t *testing.T) {
 	w := s.stream(t)
 	w.create(&pb.WatchCreateRequest{Key: []byte("/registry/a/"), RangeEnd: []byte("/registry/a0"), ProgressNotify: true})
 	w.next()
-	for round := range 50 {
+	for round := range scaled(50) {
 		for i := range 20 {
 			s.put(t, fmt.Sprintf("/registry/%c/%d", "bc"[round%2], i), "v")
 		}
@@ -495,7 +495,7 @@ func TestWatchAfterPut(t *testing.T) {
 	t.Parallel()
 	s := serve(t)
 	w := s.stream(t)
-	for range 500 {
+	for range scaled(500) {
 		rev := s.put(t, "k", "v")
 		w.create(&pb.WatchCreateRequest{Key: []byte("k")})
 		r := w.next()

@@ -5,6 +5,10 @@
 //
 //	go test ./bench/conformance -run Differential -ops 100000 -seed 7
 //
+// This runs the watch and lease tests through the gRPC proxy:
+//
+//	go test ./bench/conformance -proxy
+//
 // A real kube-apiserver with Sluice as its only store, built on the first run (minutes), is one of them:
 //
 //	go test ./bench/conformance -run KubeAPIServer -kube -v

@@ -36,6 +36,7 @@ func TestMain(m *testing.M) {
 			panic(err)
 		}
 	}
+	selectProxyTests()
 	code := m.Run()
 	process.CleanUp()
 	os.Exit(code)

@@ -50,9 +50,8 @@ func pairUp(t *testing.T, flags ...string) *pair {
 	if err := errors.Join(errs[:]...); err != nil {
 		t.Fatal(err)
 	}
-	for _, s := range []*party{p.ref, p.got} {
-		s.conn = connect(t, s.Daemon).ActiveConnection()
-	}
+	p.ref.conn = connect(t, p.ref.Daemon).ActiveConnection()
+	p.got.conn = connect(t, entry(t, p.got.Daemon)).ActiveConnection()
 	return p
 }
 
