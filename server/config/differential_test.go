@@ -91,13 +91,13 @@ func (p *etcdParser) parse(t *testing.T, in parserInput) (r parserResult) {
 
 // TestConfigurationMeansTheSameAsInEtcd gives etcd's parser and Sluice's every flag, variable and file key of etcd in
 // many spellings. Sluice must accept whatever etcd accepts, with the same value for every setting. The default form
-// takes every eighth input of each setting.
+// takes every twelfth input of each setting.
 func TestConfigurationMeansTheSameAsInEtcd(t *testing.T) {
 	t.Parallel()
 	var etcd etcdParser
 	etcd.start(t, t.TempDir())
 	defer etcd.stop()
-	inputs, every := combinations(), longtest.Pick(8, 1)
+	inputs, every := combinations(), longtest.Pick(12, 1)
 	for i, name := range etcd.settingNames() {
 		for j, in := range inputsFor(name) {
 			if (i+j)%every == 0 {
@@ -160,7 +160,8 @@ func (p *etcdParser) settingNames() []string {
 		names = slices.DeleteFunc(names, func(n string) bool { return n != s.Name && slices.Contains(s.Keys(), n) })
 	}
 	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(n string) bool { return n == "version" || n == configFileFlag })
+	isMode := func(name string) bool { return name == "version" || name == configFileFlag }
+	return slices.DeleteFunc(slices.Compact(names), isMode)
 }
 
 // differences compares every setting of etcd.

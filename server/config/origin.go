@@ -47,8 +47,9 @@ func (c *Config) Effective(name string) (string, settings.Origin) {
 			return text, c.Origin("tune")
 		}
 	}
+	verbatim := s.Choices == nil && !s.Type.Numeric() // fromOTEL has translated the others
 	for _, variable := range otelEquivalents[name] {
-		if text := c.Trace.Environment[variable]; text != "" && !c.given(name) && s.Choices == nil && !s.Type.Numeric() {
+		if text := c.Trace.Environment[variable]; text != "" && verbatim && !c.given(name) {
 			return text, settings.FromEnvironment
 		}
 	}

@@ -37,7 +37,8 @@ func (v numberValue) Set(text string) error {
 		return nil
 	}
 	if n, err := strconv.ParseUint(text, 0, 64); err == nil && v.unit == settings.Seconds {
-		v.field.SetInt(int64(min(n, math.MaxInt64/uint64(time.Second))) * int64(time.Second)) // a huge number is forever
+		n = min(n, math.MaxInt64/uint64(time.Second)) // a huge number means forever
+		v.field.SetInt(int64(n) * int64(time.Second))
 		return nil
 	}
 	n, err := v.parse(text)

@@ -145,7 +145,6 @@ func TestAcceptedValues(t *testing.T) {
 		{file: "name: 2026-01-02", want: "name=2026-01-02"},
 		{file: "\ufeffName: a\r\n", want: "name=a"},
 		{file: "<<: {name: a}", want: "name=a"},
-		{file: "# only a comment", want: "name=default"},
 		{file: "pre-vote: no", want: "pre-vote=false"},
 		{file: "quota-backend-bytes: 8.589934592e+09", want: "quota-backend-bytes=8GiB"},
 		{file: `{"trace-slow": 50000000}`, want: "trace-slow=50ms"},
@@ -173,6 +172,7 @@ func TestIneffectiveAndSuspiciousSettingsWarn(t *testing.T) {
 		{args: "--peer-election-timeout=1", want: "peer-election-timeout"},
 		{args: "--metrics=full", want: "metrics"},
 		{args: "--mailbox-persist=1048577", want: "mailbox-persist"},
+		{file: "# only a comment", want: "config-file"},
 		{file: "trace-slow: 50", want: "trace-slow"},
 		{file: "discovery-fallback: proxy", want: "discovery-fallback"},
 		{file: "client-cert-auth: true", want: "client-cert-auth"},
@@ -201,6 +201,8 @@ func TestRejectedValuesNameTheValidForm(t *testing.T) {
 		{file: "pre-vote: maybe", want: "true or false"},
 		{file: "name: [a]", want: "single value"},
 		{file: "client-transport-security: true", want: "nested keys"},
+		{file: "name:\u00a0a\nmax-wals: 1", want: "line 1 has a no-break space"},
+		{file: "socket-options:\n\treuse-port: true", want: "line 2 is indented with a tab"},
 		{file: "ETCD_NAME=a", want: "key: value"},
 	} {
 		if got := ends(t, start{args: c.args, file: c.file}); got.code != 1 || !strings.Contains(got.err, c.want) {

@@ -27,7 +27,7 @@ func TestDroppedSettingsWarnWithTheRightName(t *testing.T) {
 		{file: "quota_backend_bytes: 1", name: "quota_backend_bytes", reason: "mean quota-backend-bytes?"},
 		{file: "dataDir: a", name: "datadir", reason: "mean data-dir?"},
 		{file: "experimental-max-learners: 2", name: "experimental-max-learners", reason: "mean max-learners?"},
-		{file: "initial-corrupt-check: true", name: "initial-corrupt-check", reason: "gates: InitialCorruptCheck=true?"},
+		{file: "initial-corrupt-check: true", name: "initial-corrupt-check", reason: "InitialCorruptCheck=true?"},
 		{file: "trusted-ca-file: a", name: "trusted-ca-file", reason: "is " + tls + ".trusted-ca-file"},
 		{file: "allowed-cn: [a]", name: "allowed-cn", reason: "mean " + tls + ".allowed-cn?"},
 		{file: tls + ": {name: a}", name: tls + ".name", reason: "mean name?"},

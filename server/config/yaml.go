@@ -73,12 +73,15 @@ func (o *Outcome) parseFile(text []byte) (map[string]node, error) {
 	var root node
 	decoder := yaml.NewDecoder(bytes.NewReader(text))
 	if err := decoder.Decode(&root); err != nil && !errors.Is(err, io.EOF) {
-		return nil, fmt.Errorf("error converting YAML to JSON: %s", yamlProblem(err)) // etcd's text
+		return nil, fmt.Errorf("error converting YAML to JSON: %s%s", yamlProblem(err), syntaxHint(text))
 	} else if err == nil && hasMoreContent(decoder) {
 		o.noEffect(configFileFlag, "everything after the first YAML document in the file is ignored")
 	}
 	if root.kind != mapNode && root.kind != nullNode {
 		return nil, errors.New("invalid configuration file: want lines of the form key: value")
+	}
+	if root.empty() {
+		o.suspicious(configFileFlag, "the file is empty, so every setting has its default")
 	}
 	var ordered yaml.MapSlice
 	if yaml.Unmarshal(text, &ordered) == nil {
@@ -110,6 +113,23 @@ func yamlProblem(err error) string {
 	default:
 		return quotedValue.ReplaceAllString(text, "a value")
 	}
+}
+
+// syntaxHint names a hard-to-see cause of a syntax error. The parser's own message is often about a later line.
+func syntaxHint(text []byte) string {
+	for i, line := range strings.Split(string(text), "\n") {
+		switch trimmed := strings.TrimLeft(line, " "); {
+		case strings.Contains(line, "\u00a0"):
+			return fmt.Sprintf(" (line %d has a no-break space)", i+1)
+		case strings.HasPrefix(trimmed, "\t"):
+			return fmt.Sprintf(" (line %d is indented with a tab)", i+1)
+		case strings.HasPrefix(trimmed, "//"):
+			return fmt.Sprintf(" (line %d starts with //; comments start with #)", i+1)
+		case strings.HasPrefix(trimmed, "```"):
+			return fmt.Sprintf(" (line %d is a Markdown fence)", i+1)
+		}
+	}
+	return ""
 }
 
 // warnRepeatedKeys logs the keys that a section has more than once. Repeated sections are not merged.

@@ -91,6 +91,9 @@ func (c Config) parse() (*config.Config, error) {
 	if parsed == nil {
 		return nil, fmt.Errorf("invalid configuration: %w", parseError(out))
 	}
+	if out.CheckOnly {
+		return nil, errors.New("--check-config is not supported by an embedded member")
+	}
 	for _, f := range []struct {
 		flag, field string
 		conflicts   bool
@@ -111,10 +114,15 @@ func (c Config) parse() (*config.Config, error) {
 			return nil, fmt.Errorf("set Config.Logger instead of --%s", flag)
 		}
 	}
-	for _, n := range out.Notices {
+	for _, n := range slices.DeleteFunc(out.Notices, overridesDefault) {
 		c.Logger.Log(min(n.Level, zap.ErrorLevel), n.Message, n.Fields...) // higher levels exit or panic
 	}
 	return parsed, nil
+}
+
+// overridesDefault recognizes the warning that Config.Flags has replaced the default advertised URLs, which it may.
+func overridesDefault(n config.Notice) bool {
+	return n.Message == "setting is overridden" && strings.Contains(n.Fields[0].String, "advertise-")
 }
 
 // sameURLs compares sorted lists, ignoring duplicates.

@@ -47,9 +47,10 @@ type gateway struct {
 // NewGateway returns the handler of /v3/. ctx bounds its registration only.
 func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	codec := newRequestCodec(cfg.Logger)
-	g := &gateway{cfg: cfg, codec: codec, large: make(chan struct{}, goruntime.GOMAXPROCS(0)), mux: gwruntime.NewServeMux(
+	g := &gateway{cfg: cfg, codec: codec, large: make(chan struct{}, goruntime.GOMAXPROCS(0))}
+	g.mux = gwruntime.NewServeMux(
 		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),
-	)}
+	)
 	for _, register := range []func() error{
 		func() error { return gw.RegisterKVHandlerClient(ctx, g.mux, pb.NewKVClient(cfg.Conn)) },
 		func() error { return gw.RegisterLeaseHandlerClient(ctx, g.mux, pb.NewLeaseClient(cfg.Conn)) },

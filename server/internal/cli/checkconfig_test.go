@@ -87,7 +87,8 @@ ClientTLSInfo: {CRLFile: text}
 			t.Errorf("exit code %d; want 1 and %q", code, want)
 		}
 	}
-	if code, output := checkOutput(t, dir, nil, "--election-timeout=1"); code != 1 || !strings.Contains(output, "error: ") {
+	code, output = checkOutput(t, dir, nil, "--election-timeout=1")
+	if code != 1 || !strings.Contains(output, "error: ") {
 		t.Errorf("an invalid value gives exit code %d and %s", code, output)
 	}
 }

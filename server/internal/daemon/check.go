@@ -97,7 +97,8 @@ func checkInitialCluster(c *config.Config) error {
 		return nil
 	}
 	if !slices.Equal(address.URLs(listed.Strings()), address.URLs(c.AdvertisePeerURLs.Strings())) {
-		return fmt.Errorf("member %q has %s, but --initial-advertise-peer-urls is %s", c.Name, listed, c.AdvertisePeerURLs)
+		return fmt.Errorf("member %q has %s, but --initial-advertise-peer-urls is %s",
+			c.Name, listed, c.AdvertisePeerURLs)
 	}
 	return nil
 }

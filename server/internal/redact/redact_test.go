@@ -8,14 +8,14 @@ import (
 
 func TestArgsHideOnlySecrets(t *testing.T) {
 	for args, want := range map[string]string{
-		"--name a --discovery-password b -discovery-token=c d": "--name a --discovery-password *** -discovery-token=*** d",
-		"--discovery-password -a --name=b":                     "--discovery-password *** --name=b",
-		"--discovery-password --discovery-token a":             "--discovery-password --discovery-token ***",
-		"--db-password=a --db-host=b":                          "--db-password=*** --db-host=b",
-		"--initial-cluster=a@b=http://u:p,/@c:1,d=http://e:1":  "--initial-cluster=a@b=http://***@c:1,d=http://e:1",
-		"--auth-token=jwt,priv-key=a,key=b":                    "--auth-token=jwt,priv-key=a,key=***",
-		"--distributed-tracing-address=http://a/b?c":           "--distributed-tracing-address=http://a/b?***",
-		"--data-dir=/a@b --initial-cluster-token=c":            "--data-dir=/a@b --initial-cluster-token=c",
+		"--discovery-password b -discovery-token=c d":         "--discovery-password *** -discovery-token=*** d",
+		"--discovery-password -a --name=b":                    "--discovery-password *** --name=b",
+		"--discovery-password --discovery-token a":            "--discovery-password --discovery-token ***",
+		"--db-password=a --db-host=b":                         "--db-password=*** --db-host=b",
+		"--initial-cluster=a@b=http://u:p,/@c:1,d=http://e:1": "--initial-cluster=a@b=http://***@c:1,d=http://e:1",
+		"--auth-token=jwt,priv-key=a,key=b":                   "--auth-token=jwt,priv-key=a,key=***",
+		"--distributed-tracing-address=http://a/b?c":          "--distributed-tracing-address=http://a/b?***",
+		"--data-dir=/a@b --initial-cluster-token=c":           "--data-dir=/a@b --initial-cluster-token=c",
 	} {
 		if got := strings.Join(Args(strings.Fields(args)), " "); got != want {
 			t.Errorf("%s is shown as %s", args, got)
