@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 	"sluice/runtime/longtest"
 )
@@ -30,17 +31,9 @@ func deadline(t *testing.T) context.Context {
 // peakDuring returns the highest anonymous memory of d while work runs.
 func peakDuring(t *testing.T, d *process.Daemon, work func() error) int64 {
 	t.Helper()
-	done := make(chan error, 1)
-	go func() { done <- work() }()
-	for p := (peak{}); ; {
-		check(t, p.sample(d.PID()))
-		select {
-		case err := <-done:
-			check(t, err)
-			return p.anonymous
-		case <-time.After(sampleInterval):
-		}
-	}
+	used, err := probe.Measure(t.Context(), d, func(context.Context) error { return work() })
+	check(t, err)
+	return used.Anonymous
 }
 
 // A gRPC client interleaves the requests of its goroutines, so all of them are incomplete at the same time.
@@ -50,7 +43,7 @@ func TestBurstOfLargeWritesIsRefusedWithinTheLimit(t *testing.T) {
 	ctx, value := deadline(t), strings.Repeat("v", 1_000_000)
 	var refused atomic.Int64
 	used := peakDuring(t, d, func() error {
-		return parallel(ctx, writes, writes, func(ctx context.Context, _ int) error {
+		return probe.Parallel(ctx, writes, writes, func(ctx context.Context, _ int) error {
 			_, err := c.Put(ctx, "k", value)
 			if errors.Is(err, rpctypes.ErrTooManyRequests) {
 				refused.Add(1)

@@ -12,6 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
@@ -154,8 +155,8 @@ func TestFollowerCatchesUpUnderTheSmallestLimit(t *testing.T) {
 	check(t, follower.Spawn())
 	check(t, whenReady(ctx, follower, s.read))
 	for _, m := range cluster.Members {
-		var p peak
-		check(t, p.sample(m.PID()))
-		t.Logf("%s: peak resident %d MiB, anonymous now %d MiB", m.Name, p.resident>>20, p.anonymous>>20)
+		memory, err := probe.ReadMemory(m.PID())
+		check(t, err)
+		t.Logf("%s: peak resident %d MiB, anonymous now %d MiB", m.Name, memory.Peak>>20, memory.Anonymous>>20)
 	}
 }

@@ -5,16 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 )
 
 const (
-	sampleInterval = 5 * time.Millisecond
 	// warmUp lets a restarted Sluice refill its value cache, which begins a second after the start.
 	warmUp   = 4 * time.Second
 	phaseMax = 10 * time.Minute
@@ -63,23 +62,11 @@ func runPhase(
 		return p, err
 	}
 	defer d.Kill()
-	done := make(chan error, 1)
-	go func() { done <- whenReady(ctx, d, work) }() // sampling covers the start too
-	p.phase = name
-	for finished := false; !finished; {
-		select {
-		case err = <-done:
-			finished = true
-		case <-time.After(sampleInterval):
-		}
-		if err = errors.Join(err, p.sample(d.PID())); err != nil {
-			return p, fmt.Errorf("%s: %w\n%s", name, err, d.Log())
-		}
+	u, err := probe.Measure(ctx, d, func(ctx context.Context) error { return whenReady(ctx, d, work) })
+	if err != nil {
+		return p, fmt.Errorf("%s: %w\n%s", name, err, d.Log())
 	}
-	if p.cpu, err = process.CPUTime(d.PID()); err != nil {
-		return p, err
-	}
-	return p, d.Stop()
+	return peak{phase: name, resident: u.Resident, anonymous: u.Anonymous, cpu: u.CPU}, d.Stop()
 }
 
 func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context, *clientv3.Client) error) error {
@@ -101,20 +88,4 @@ func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context
 	}
 	defer func() { _ = c.Close() }() // all calls have returned
 	return work(ctx, c)
-}
-
-func (p *peak) sample(pid int) error {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return err
-	}
-	for field, highest := range map[string]*int64{"VmHWM:": &p.resident, "RssAnon:": &p.anonymous} {
-		_, rest, _ := strings.Cut(string(status), field)
-		var kib int64
-		if _, err := fmt.Sscan(rest, &kib); err != nil {
-			return fmt.Errorf("read %s of process %d: %w", field, pid, err)
-		}
-		*highest = max(*highest, kib<<10)
-	}
-	return nil
 }

@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/internal/probe"
 )
 
 // shape is a load: puts go round the keys in a scattered order. Then the member restarts and all keys are read.
@@ -68,7 +68,7 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 			return fmt.Errorf("watch %d was not created: %w", i, created.Err())
 		}
 	}
-	return parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
+	return probe.Parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
 		n := int(int64(i) * scatter % int64(s.keys))
 		_, err := c.Put(ctx, s.key(n), s.value(n))
 		return err
@@ -81,7 +81,7 @@ const pageBytes = 4 << 20
 // read lists all keys in pages, from four clients, and checks their values.
 func (s shape) read(ctx context.Context, c *clientv3.Client) error {
 	page := max(1, pageBytes/(s.keyBytes+s.valueBytes))
-	return parallel(ctx, 4, (s.keys+page-1)/page, func(ctx context.Context, i int) error {
+	return probe.Parallel(ctx, 4, (s.keys+page-1)/page, func(ctx context.Context, i int) error {
 		from, to := i*page, min((i+1)*page, s.keys)
 		resp, err := c.Get(ctx, s.key(from), clientv3.WithRange(s.key(to)))
 		if err != nil {
@@ -97,23 +97,4 @@ func (s shape) read(ctx context.Context, c *clientv3.Client) error {
 		}
 		return nil
 	})
-}
-
-// parallel calls do for 0 to n-1 from several goroutines, until the first error.
-func parallel(ctx context.Context, workers, n int, do func(context.Context, int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range workers {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if err := do(ctx, i); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return context.Cause(ctx)
 }

@@ -21,6 +21,7 @@ import (
 	"sluice/bench/internal/local"
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/scale"
+	"sluice/bench/internal/shapes"
 	"sluice/bench/internal/term"
 )
 
@@ -38,7 +39,7 @@ func Bench(ctx context.Context, h host.Host, args []string) error {
 	commands := map[string]Command{
 		"stages": measure.Stages, "sweep": measure.Sweep, "local": local.Run,
 		"compare": compare.Run, "interference": compare.Interference, "check": compare.Check,
-		"scale": scale.Run,
+		"scale": scale.Run, "shapes": shapes.Run,
 	}
 	if command, ok := commands[args[0]]; ok {
 		return command(ctx, h, args[1:])

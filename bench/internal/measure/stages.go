@@ -32,6 +32,8 @@ Commands (each has its own --help):
   compare       compare Sluice with etcd (builds etcd)
   interference  measure short requests during long operations (builds etcd)
   check         run etcdctl check perf and check datascale (builds etcd)
+  shapes        look for unusual loads that cost more than on etcd (builds etcd)
+  scale         measure a store of millions of keys (builds etcd)
 
 %[2]s
   all           put, get, kubernetes and watch; the default with --endpoints`

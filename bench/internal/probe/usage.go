@@ -13,7 +13,7 @@ import (
 	"sluice/bench/process"
 )
 
-const sampleInterval = 10 * time.Millisecond
+const sampleInterval = 5 * time.Millisecond
 
 // Memory is the memory of a process, in bytes.
 type Memory struct {

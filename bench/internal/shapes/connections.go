@@ -1,0 +1,54 @@
+package shapes
+
+import (
+	"context"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"sluice/bench/internal/probe"
+)
+
+func connectionShapes() []shape {
+	return []shape{
+		{name: "connections-open", about: "open N connections and get a key on each", n: 100, run: openConnections},
+		{name: "connections-busy", about: "get a key on one of N connections", n: 100, run: busyConnections},
+	}
+}
+
+// connections are N clients of one member. Each connects on first use.
+type connections []*grpc.ClientConn
+
+// withConnections calls use with n connections, and closes them afterwards.
+func (s *session) withConnections(n int, use func(connections) error) error {
+	var all connections
+	for range n {
+		conn, err := grpc.NewClient("passthrough:///"+probe.Address(s.member),
+			grpc.WithTransportCredentials(insecure.NewCredentials()))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = conn.Close() }() // all calls have returned
+		all = append(all, conn)
+	}
+	return use(all)
+}
+
+func (c connections) get(ctx context.Context, i int) error {
+	_, err := pb.NewKVClient(c[i%len(c)]).Range(ctx, &pb.RangeRequest{Key: []byte(key(0))})
+	return err
+}
+
+func openConnections(ctx context.Context, s *session, n int) error {
+	return s.withConnections(n, func(c connections) error { return s.measureAll(ctx, n, c.get) })
+}
+
+func busyConnections(ctx context.Context, s *session, n int) error {
+	return s.withConnections(n, func(c connections) error {
+		if err := probe.Parallel(ctx, clients, n, c.get); err != nil {
+			return err
+		}
+		return s.repeat(ctx, clients, c.get)
+	})
+}

@@ -1,0 +1,153 @@
+package shapes
+
+import (
+	"context"
+	"fmt"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/bench/internal/probe"
+)
+
+// firstRevision is the revision of a new member's first change.
+const firstRevision = 2
+
+func watchShapes() []shape {
+	return []shape{
+		{name: "watch-keys", about: "put beside N watchers of other keys", n: 500, run: idleWatchers(watchKey)},
+		{name: "watch-ranges", about: "put beside N watchers of other ranges", n: 500, run: idleWatchers(watchPrefix)},
+		{name: "watch-streams", about: "open N streams with a watcher each", n: 300, run: manyStreams},
+		{name: "watch-fan-out", about: "deliver an event to one of N watchers of a key", n: 100, run: fanOut},
+		{name: "watch-churn", about: "create and cancel a watcher beside N of the same key", n: 500, run: churn},
+		{name: "watch-progress", about: "request progress on a stream with N watchers", n: 500, run: progress},
+		{name: "watch-resume", about: "resume a watcher of one key, N revisions back", n: 1000, run: resumeKeys},
+		{name: "watch-resume-range", about: "the same for a prefix of 5 N keys", n: 1000, run: resumeRange},
+		{name: "watch-replay", about: "replay one of N changes of a key, with previous values", n: 1000, run: replay},
+	}
+}
+
+// watchers opens a stream with n watchers.
+func (s *session) watchers(ctx context.Context, n int, request watchRequest) (*watchStream, error) {
+	w, err := s.openWatch(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return w, w.createAll(n, request)
+}
+
+func watchFirstKey(int) *pb.WatchCreateRequest { return watchKey(key(0), 0) }
+
+func idleWatchers(watch func(string, int64) *pb.WatchCreateRequest) func(context.Context, *session, int) error {
+	return func(ctx context.Context, s *session, n int) error {
+		_, err := s.watchers(ctx, n, func(i int) *pb.WatchCreateRequest { return watch(key(2*i), 0) })
+		if err != nil {
+			return err
+		}
+		return s.repeat(ctx, clients, s.put(func(i int) string { return key(2*probe.Scatter(i, n) + 1) }))
+	}
+}
+
+func manyStreams(ctx context.Context, s *session, n int) error {
+	return s.measureAll(ctx, n, func(_ context.Context, i int) error { // the streams outlive the operations
+		_, err := s.watchers(ctx, 1, func(int) *pb.WatchCreateRequest { return watchKey(key(i), 0) })
+		return err
+	})
+}
+
+func fanOut(ctx context.Context, s *session, n int) error {
+	w, err := s.watchers(ctx, n, watchFirstKey)
+	if err != nil {
+		return err
+	}
+	puts := scaled(30_000, s.factor)/n + 1
+	return s.measure(ctx, func() (int, error) {
+		return puts * n, probe.Parallel(ctx, 1, puts, func(ctx context.Context, _ int) error {
+			if err := s.put(key)(ctx, 0); err != nil {
+				return err
+			}
+			return w.awaitEvents(n)
+		})
+	})
+}
+
+func churn(ctx context.Context, s *session, n int) error {
+	w, err := s.watchers(ctx, n, watchFirstKey)
+	if err != nil {
+		return err
+	}
+	return s.repeat(ctx, 1, func(_ context.Context, i int) error {
+		id, err := w.create(watchFirstKey(i))
+		if err != nil {
+			return err
+		}
+		return w.cancel(id)
+	})
+}
+
+func progress(ctx context.Context, s *session, n int) error {
+	w, err := s.watchers(ctx, n, func(i int) *pb.WatchCreateRequest { return watchKey(key(i), 0) })
+	if err != nil {
+		return err
+	}
+	request := &pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+	}
+	return s.repeat(ctx, 1, func(context.Context, int) error {
+		resp, err := w.call(request)
+		if err != nil {
+			return err
+		}
+		return expect("the ID of the progress notification", resp.WatchId, -1)
+	})
+}
+
+// resume measures watchers that start one after the other and receive one old event each.
+func (s *session) resume(ctx context.Context, request watchRequest) error {
+	n := scaled(1500, s.factor)
+	return s.measure(ctx, func() (int, error) {
+		w, err := s.watchers(ctx, n, request)
+		if err != nil {
+			return 0, err
+		}
+		return n, w.awaitEvents(n)
+	})
+}
+
+func resumeKeys(ctx context.Context, s *session, n int) error {
+	if err := probe.Parallel(ctx, 4*clients, n, s.put(key)); err != nil {
+		return err
+	}
+	return s.resume(ctx, func(i int) *pb.WatchCreateRequest {
+		return watchKey(key(probe.Scatter(i, n)), firstRevision)
+	})
+}
+
+func resumeRange(ctx context.Context, s *session, n int) error {
+	if err := s.fill(ctx, 5*n, key); err != nil {
+		return err
+	}
+	change, err := s.Put(ctx, key(n), smallValue)
+	if err != nil {
+		return err
+	}
+	others := s.put(func(i int) string { return fmt.Sprint("/other/", i) })
+	if err := probe.Parallel(ctx, 4*clients, n, others); err != nil {
+		return err
+	}
+	return s.resume(ctx, func(int) *pb.WatchCreateRequest { return watchPrefix(prefix, change.Header.Revision) })
+}
+
+func replay(ctx context.Context, s *session, n int) error {
+	if err := probe.Parallel(ctx, 4*clients, n, s.put(always(key(0)))); err != nil {
+		return err
+	}
+	request := watchKey(key(0), firstRevision)
+	request.PrevKv = true
+	return s.measure(ctx, func() (int, error) {
+		w, err := s.watchers(ctx, 1, func(int) *pb.WatchCreateRequest { return request })
+		if err != nil {
+			return 0, err
+		}
+		return n, w.awaitEvents(n)
+	})
+}
