@@ -77,6 +77,9 @@ const (
 	slabBytes = 4096
 	// slabBytesScan is that of a scan, whose events wait together: what stands in a row leaves in one piece.
 	slabBytesScan = 64 << 10
+	// slabGrowth is the factor by which slabs grow to their full size. The first holds one event, which is all that
+	// many scans find.
+	slabGrowth = 4
 )
 
 // encoder makes entries. It copies everything that it keeps.
@@ -143,7 +146,7 @@ func (c *encoder) take(n int) []byte {
 		return make([]byte, 0, n)
 	}
 	if n > cap(c.slab)-len(c.slab) {
-		c.slab = make([]byte, 0, size)
+		c.slab = make([]byte, 0, min(size, max(n, slabGrowth*cap(c.slab))))
 	}
 	at := len(c.slab)
 	c.slab = c.slab[:at+n]
