@@ -76,7 +76,8 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 func (d *Daemon) collectorTLS(env otlp.TLSFiles) (current func() *tls.Config, err error) {
 	t := &d.cfg.Trace
 	dialer, err := d.credentials.Dialer(tlsconfig.Options{
-		CertFile: cmp.Or(env.Cert, t.CertFile), KeyFile: cmp.Or(env.Key, t.KeyFile), TrustedCAFile: cmp.Or(env.CA, t.CAFile),
+		CertFile: cmp.Or(env.Cert, t.CertFile), KeyFile: cmp.Or(env.Key, t.KeyFile),
+		TrustedCAFile: cmp.Or(env.CA, t.CAFile),
 	}, false)
 	if err != nil {
 		return nil, err
