@@ -234,5 +234,5 @@ func (s *Server) mayRenew(ctx context.Context, id int64) error {
 	if err := s.authTable().CheckKnown(who); err != nil {
 		return err
 	}
-	return s.leaseKeys(who, id, (*auth.Table).CheckDelete, nil)
+	return s.leaseKeys(who, id, (*auth.Table).CheckPutEach, nil)
 }

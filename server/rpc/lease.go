@@ -82,7 +82,7 @@ func (s *leaseServer) LeaseTimeToLive(
 		return nil, err
 	}
 	if r.Keys {
-		if err := s.leaseKeys(who, r.ID, (*auth.Table).CheckRange, nil); err != nil {
+		if err := s.leaseKeys(who, r.ID, (*auth.Table).CheckRangeEach, nil); err != nil {
 			return nil, err
 		}
 	}
@@ -102,7 +102,7 @@ func (s *leaseServer) LeaseTimeToLive(
 	default:
 		out.TTL, out.GrantedTTL = remaining, granted
 		if r.Keys {
-			err := s.leaseKeys(who, r.ID, (*auth.Table).CheckRange, func(key string) {
+			err := s.leaseKeys(who, r.ID, (*auth.Table).CheckRangeEach, func(key string) {
 				out.Keys = append(out.Keys, []byte(key))
 			})
 			if err != nil {
@@ -123,26 +123,23 @@ func (s *leaseServer) LeaseTimeToLive(
 // leaseKeys calls fn, which may be nil, for the keys of a lease if the caller has a right on each of them.
 // A user with the root role is not checked, even with an outdated auth revision.
 func (s *Server) leaseKeys(
-	who auth.Identity, id int64, right func(t *auth.Table, who auth.Identity, key, end []byte) error, fn func(string),
-) (err error) {
+	who auth.Identity, id int64, right func(*auth.Table, auth.Identity, auth.NextKey) error, fn func(string),
+) error {
 	v := s.m.View()
 	defer v.Release()
-	exempt := v.Auth.CheckAdmin(who) == nil
-	if exempt && fn == nil {
-		return nil
+	if v.Auth.CheckAdmin(who) != nil {
+		next := func(from string) (string, bool) { return v.Leases.NextKey(id, from) }
+		if err := right(v.Auth, who, next); err != nil {
+			return err
+		}
 	}
-	v.Leases.Keys(id, func(key string) bool {
-		if !exempt {
-			if err = right(v.Auth, who, []byte(key), nil); err != nil {
-				return false
-			}
-		}
-		if fn != nil {
+	if fn != nil {
+		v.Leases.Keys(id, func(key string) bool {
 			fn(key)
-		}
-		return true
-	})
-	return err
+			return true
+		})
+	}
+	return nil
 }
 
 // LeaseLeases lists this member's leases. Whoever is not root needs the right to read every key of every lease.
@@ -163,7 +160,7 @@ func (s *leaseServer) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest)
 	exempt := table.CheckAdmin(who) == nil
 	for _, id := range ids {
 		if !exempt {
-			if err := s.leaseKeys(who, id, (*auth.Table).CheckRange, nil); err != nil {
+			if err := s.leaseKeys(who, id, (*auth.Table).CheckRangeEach, nil); err != nil {
 				return nil, err
 			}
 		}

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"sluice/stages/apply/auth"
+	"sluice/stages/apply/lease"
 	"sluice/stages/wire"
 )
 
@@ -9,6 +10,13 @@ import (
 type LeaseKeys interface {
 	Keys(id int64, fn func(key string) bool)
 }
+
+// keySeeker is a LeaseKeys that lets a check skip the keys of a permitted range. Both lease tables implement it.
+type keySeeker interface {
+	NextKey(id int64, from string) (string, bool)
+}
+
+var _, _ keySeeker = (*lease.Set)(nil), (*lease.Table)(nil)
 
 // MayPut says whether who may make the put: write its key and, because the put changes what the lease will
 // delete, every key on the lease; read the key when the previous value is asked for.
@@ -34,6 +42,9 @@ func MayPut(t *auth.Table, leases LeaseKeys, r *wire.PutRequest, who auth.Identi
 func MayLease(t *auth.Table, leases LeaseKeys, id int64, who auth.Identity) error {
 	if t.CheckAdmin(who) == nil {
 		return nil
+	}
+	if seeker, ok := leases.(keySeeker); ok {
+		return t.CheckPutEach(who, func(from string) (string, bool) { return seeker.NextKey(id, from) })
 	}
 	var err error
 	leases.Keys(id, func(key string) bool {

@@ -32,14 +32,7 @@ type mergedRoles struct {
 
 // permits reports whether u has access a to all of [key, end).
 func (t *Table) permits(u *user, a access, key, end []byte) bool {
-	sets := make([][]interval, 0, rolesUnmergedMax)
-	var root, degenerate bool
-	if len(u.roles) > rolesUnmergedMax {
-		m := t.mergedRoles(u, a)
-		sets, root, degenerate = append(sets, m.ranges), m.root, m.degenerate
-	} else if root = u.isRoot(); !root {
-		sets, degenerate = t.appendRoleRanges(sets, u, a)
-	}
+	sets, root, degenerate := t.rangesOf(u, a, make([][]interval, 0, rolesUnmergedMax))
 	if root {
 		return true
 	}
@@ -48,6 +41,19 @@ func (t *Table) permits(u *user, a access, key, end []byte) bool {
 		return t.treePermits(u, a, key, end)
 	}
 	return covered(sets, want)
+}
+
+// rangesOf appends to sets the ranges to which u has access a. They are irrelevant if u has the root role.
+func (t *Table) rangesOf(u *user, a access, sets [][]interval) (_ [][]interval, root, degenerate bool) {
+	if len(u.roles) > rolesUnmergedMax {
+		m := t.mergedRoles(u, a)
+		return append(sets, m.ranges), m.root, m.degenerate
+	}
+	if u.isRoot() {
+		return sets, true, false
+	}
+	sets, degenerate = t.appendRoleRanges(sets, u, a)
+	return sets, false, degenerate
 }
 
 // appendRoleRanges appends the ranges of each of u's roles to sets.

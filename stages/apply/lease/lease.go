@@ -151,6 +151,9 @@ func (s *Set) Detach(id int64, key string) {
 // Keys calls fn for every key of the lease id in byte order until fn returns false.
 func (s *Set) Keys(id int64, fn func(key string) bool) { ascendKeys(s.leases, id, fn) }
 
+// NextKey returns the first key of the lease id that is not below from, or false if there is none.
+func (s *Set) NextKey(id int64, from string) (string, bool) { return nextKey(s.leases, id, from) }
+
 // Orphans is the number of Attach calls that named no existing lease.
 func (s *Set) Orphans() int { return s.orphan }
 

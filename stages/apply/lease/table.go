@@ -33,6 +33,19 @@ func (t *Table) Each(fn func(Info) bool) {
 // Keys calls fn for every key of the lease id in byte order until fn returns false.
 func (t *Table) Keys(id int64, fn func(key string) bool) { ascendKeys(t.leases, id, fn) }
 
+// NextKey returns the first key of the lease id that is not below from, or false if there is none.
+func (t *Table) NextKey(id int64, from string) (string, bool) { return nextKey(t.leases, id, from) }
+
+func nextKey(leases *btree.BTreeG[*record], id int64, from string) (key string, found bool) {
+	if rec, ok := leases.Get(&record{id: id}); ok && rec.keys != nil {
+		rec.keys.AscendGreaterOrEqual(from, func(k string) bool {
+			key, found = k, true
+			return false
+		})
+	}
+	return key, found
+}
+
 func ascendKeys(leases *btree.BTreeG[*record], id int64, fn func(key string) bool) {
 	if rec, ok := leases.Get(&record{id: id}); ok && rec.keys != nil {
 		rec.keys.Ascend(fn)
