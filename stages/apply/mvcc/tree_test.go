@@ -147,7 +147,8 @@ func hidePages(t *testing.T, v *View) {
 func TestReadsSkipSubtreesOfDeletedKeys(t *testing.T) {
 	const n = 10_000
 	s, publish := numberedStore(t, n+1)
-	if _, err := s.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte(numberedKey(n))}); err != nil {
+	allButLast := &wire.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte(numberedKey(n))}
+	if _, err := s.DeleteRange(allButLast); err != nil {
 		t.Fatal(err)
 	}
 	v := publish()
@@ -168,7 +169,8 @@ func TestLimitedReadsOnlyLookAtTheEndsOfARange(t *testing.T) {
 	}
 	v := publish()
 	hidePages(t, v)
-	for order, want := range map[pb.RangeRequest_SortOrder]int{pb.RangeRequest_NONE: 0, pb.RangeRequest_DESCEND: n - 1} {
+	first := map[pb.RangeRequest_SortOrder]int{pb.RangeRequest_NONE: 0, pb.RangeRequest_DESCEND: n - 1}
+	for order, want := range first {
 		r := &wire.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), Limit: 1, SortOrder: int32(order)}
 		got := rangeOf(t, v, r)
 		if got.Count != n || !got.More || string(got.Kvs[0].Key) != numberedKey(want) || v.RangeBound(r) > 100 {
