@@ -71,7 +71,7 @@ type encoder struct {
 func (e *encoder) begin(n int) []byte {
 	need := len(e.buf) + frameBytes + headerBytesMax + n + frameBytes
 	if need > cap(e.buf) {
-		grown := make([]byte, len(e.buf), max(need, 2*cap(e.buf)))
+		grown := make([]byte, len(e.buf), max(need+need/8, 2*cap(e.buf))) // a hard state follows a large entry
 		copy(grown, e.buf)
 		e.buf = grown
 	}

@@ -16,7 +16,7 @@ import (
 
 const (
 	// bufferBytesKeep is the largest buffer kept between two flushes; one grown by big entries is let go.
-	bufferBytesKeep = 1 << 20
+	bufferBytesKeep = 8 << 20
 	// BufferBytesMax is how much may wait for a flush at the most: hard states whose only news is the
 	// commit index are not flushed by themselves.
 	BufferBytesMax = 128 << 10
