@@ -152,7 +152,7 @@ func (c *core) events(b *wire.EventBatch) {
 }
 
 // desertedMax is for how many revisions the window is kept up when no watcher is left: clients come back.
-const desertedMax = 4096
+const desertedMax = 1024
 
 // revision dispatches the events of one revision.
 func (c *core) revision(rev int64, evs []wire.Event) {

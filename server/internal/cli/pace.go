@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// allocateMin is the allocation allowed between collections in addition to the scannable heap. Keys and values
-	// are pointer-free, so that heap is small, and a purely proportional rule would collect every few hundred
-	// requests.
-	allocateMin = 8 << 20
+	// headroomMin keeps a small member close to etcd's size.
+	headroomMin, headroomMax = 2 << 20, 32 << 20
+	// The headroom holds at least headroomObjects allocations, and one headroomDivisor-th of the heap's budget.
+	headroomObjects, headroomDivisor = 2048, 32
 	// heapMin is Go's smallest heap goal at GOGC=100. It scales with the percentage.
 	heapMin = 4 << 20
 	// gcPercentMin keeps a very large heap from collecting all the time.
@@ -29,11 +29,19 @@ const (
 	wasteMin = 8 << 20
 )
 
-// gcPercent returns the GC percentage that allows allocating the scannable heap size plus allocateMin, which keeps GC
+// headroom returns the allocation allowed between collections in addition to the scannable heap, which is small
+// because keys and values are pointer-free. It follows the mean size of the objects allocated since before; otherwise
+// each large put would cost a collection.
+func headroom(h, before heap, budget int64) uint64 {
+	mean := (h.allocated - before.allocated) / max(h.allocations-before.allocations, 1)
+	return min(max(headroomMin, mean*headroomObjects, uint64(budget/headroomDivisor)), headroomMax)
+}
+
+// gcPercent returns the GC percentage that allows allocating the scannable heap size plus extra bytes, which keeps GC
 // work proportional to allocation. Go's rule counts all live memory, so a pointer-free store would grow to twice its
 // size.
-func gcPercent(h heap) int {
-	return max(gcPercentMin, int((allocateMin+h.scan)*100/max(h.live+h.stacks, heapMin)))
+func gcPercent(h heap, extra uint64) int {
+	return max(gcPercentMin, int((extra+h.scan)*100/max(h.live+h.stacks, heapMin)))
 }
 
 // heap is a sample of the process's memory statistics, in bytes.
@@ -45,6 +53,8 @@ type heap struct {
 	allocated uint64 // since the start
 	stacks    uint64 // the part of scan in goroutine stacks
 	overhead  uint64 // of the runtime: stacks, metadata and fragmentation
+
+	allocations uint64 // number of objects since the start
 }
 
 func readHeap() heap {
@@ -52,10 +62,11 @@ func readHeap() heap {
 		{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/heap/free:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/stack:bytes"},
 		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/gc/heap/allocs:objects"},
 	}
 	metrics.Read(s)
 	at := func(i int) uint64 { return s[i].Value.Uint64() }
-	return heap{at(0), at(1), at(2), at(3), at(4), at(5), at(6) - min(at(6), at(7)+at(2)+at(3))}
+	return heap{at(0), at(1), at(2), at(3), at(4), at(5), at(6) - min(at(6), at(7)+at(2)+at(3)), at(8)}
 }
 
 // wasteful reports whether the process has been idle since before and holds unneeded memory: free spans, or garbage
@@ -72,6 +83,7 @@ type pacing struct {
 
 	mu      sync.Mutex // guards below: the finalizer goroutine and stop
 	percent int        // as last set, 0 before
+	last    heap       // after the previous collection
 	limit   heapLimit
 	stopped bool
 }
@@ -133,7 +145,8 @@ func (p *pacing) collected() {
 	}
 	h := readHeap()
 	p.limit.update(h)
-	want := gcPercent(h)
+	want := gcPercent(h, headroom(h, p.last, p.limit.budget))
+	p.last = h
 	if diff := want - p.percent; !p.fixed && max(diff, -diff) > p.percent/8 {
 		p.percent = want
 		debug.SetGCPercent(want)

@@ -20,8 +20,30 @@ func TestGCPercent(t *testing.T) {
 		{heap{live: 128 << 20, scan: 128 << 20}, 106},
 		{heap{live: 1 << 40, scan: 1 << 20}, 10},
 	} {
-		if got := gcPercent(c.h); got != c.want {
+		if got := gcPercent(c.h, 8<<20); got != c.want {
 			t.Errorf("gcPercent(%+v) = %d, want %d", c.h, got, c.want)
+		}
+	}
+}
+
+func TestGCHeadroomFollowsObjectSizeAndMemoryLimit(t *testing.T) {
+	before := heap{allocated: 1 << 30, allocations: 1000}
+	for _, c := range []struct {
+		objects, objectBytes uint64
+		budget               int64
+		want                 uint64
+	}{
+		{0, 0, 0, 2 << 20},
+		{5000, 100, 0, 2 << 20},
+		{5000, 4 << 10, 0, 8 << 20},
+		{10, 1 << 20, 0, 32 << 20},
+		{5000, 100, 30 << 20, 2 << 20},
+		{5000, 100, 512 << 20, 16 << 20},
+		{5000, 100, 1 << 40, 32 << 20},
+	} {
+		h := heap{allocated: before.allocated + c.objects*c.objectBytes, allocations: before.allocations + c.objects}
+		if got := headroom(h, before, c.budget); got != c.want {
+			t.Errorf("%+v: headroom is %d", c, got)
 		}
 	}
 }
@@ -59,15 +81,15 @@ func TestPaceFollowsTheHeap(t *testing.T) {
 		debug.SetGCPercent(p)
 		return p
 	}
-	if got := percent(); got <= 100 {
-		t.Fatalf("percentage of a small heap is %d", got)
+	for percent() <= 40 {
+		goruntime.GC() // garbage of earlier tests
 	}
-	held := make([]byte, 8*allocateMin)
-	for percent() > 30 {
+	held := make([]byte, 8*headroomMax)
+	for percent() > 20 {
 		goruntime.GC() // the finalizer follows on a goroutine of its own
 	}
 	goruntime.KeepAlive(held)
-	for percent() <= 100 {
+	for percent() <= 40 {
 		goruntime.GC() // and up again when the memory is free
 	}
 }
