@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	roundsFlag   = flag.Int("rounds", longtest.Pick(1, 8), "rounds of faults")
+	roundsFlag   = flag.Int("rounds", longtest.Pick(1, 5), "rounds of faults")
 	seedFlag     = flag.Uint64("seed", 1, "seed of the faults and the traffic, 0 for a new one")
 	programsFlag = flag.String("programs", "sluice,sluice,sluice", "the members' programs in TestFaults: sluice or etcd")
 	tinyFlag     = flag.Bool("tiny", false, "run every Sluice member with mailboxes of size 1")

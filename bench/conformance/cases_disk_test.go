@@ -251,6 +251,7 @@ func TestLogTails(t *testing.T) {
 }
 
 func TestBC65(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	dir := volume(t, 220)
 	d := sluice(t)

@@ -155,6 +155,7 @@ func run(ctx context.Context, t *testing.T, program string, args ...string) stri
 // etcdutl works on Sluice's files: snapshot status and restore, hashkv, defrag; and Sluice starts from what
 // etcdutl restored, plain and with bumped revisions.
 func TestEtcdutl(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	tool := process.NeedOracle(t)
 	d := sluice(t)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // httpAnswer is what both servers must agree on.
@@ -149,6 +150,7 @@ func gatewayPaths() []string {
 
 // Every path of the gateway, with bodies and methods of every kind.
 func TestParityGateway(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	cases := []httpCase{ // after a compaction at 0 the reference answers HashKV(0) from its cache ever after

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 	"sluice/runtime/settings"
 	"sluice/server/tune"
 )
@@ -60,6 +61,7 @@ func (p *progress) await(ctx context.Context, t *testing.T, n int64, what string
 // TestTuningUnderLoad halves and doubles every mailbox, and sets all batches to 1 and back, on the leader and
 // a follower of a cluster while puts, reads and lease renewals run through it: no request fails, and a watch misses none of the puts.
 func TestTuningUnderLoad(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	c := form(t, 3, false)
 	ctx := within(t, 3*time.Minute)

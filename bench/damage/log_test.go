@@ -137,6 +137,7 @@ func holeAt(key string) mutation {
 }
 
 func TestHoleInTheLogIsRefusedAtEveryStart(t *testing.T) {
+	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		d, f := startMember(t, program)
 		f.putKeys(t, d, 3000)
@@ -152,6 +153,7 @@ func TestHoleInTheLogIsRefusedAtEveryStart(t *testing.T) {
 }
 
 func TestMemberWithAHoleDoesNotOutvoteTheCompleteLog(t *testing.T) {
+	longtest.Only(t)
 	c, f := startThreeMembers(t)
 	complete, lagging, damaged := c.Members[0], c.Members[1], c.Members[2]
 	f.putKeys(t, complete, 3000)
@@ -170,6 +172,7 @@ func TestMemberWithAHoleDoesNotOutvoteTheCompleteLog(t *testing.T) {
 }
 
 func TestPowerLossDuringALargeWriteNeedsNoOperator(t *testing.T) {
+	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		d, f := startMember(t, program, "--backend-batch-interval=1h")
 		f.putKeys(t, d, 50)

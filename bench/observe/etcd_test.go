@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // etcdScope is that of the spans that etcd makes of requests.
@@ -132,6 +133,7 @@ func tells(t *testing.T, program string) (list []told) {
 
 // What etcd tells of a request in a span of its own, with the events on its way through consensus, Sluice tells too.
 func TestSpansAsEtcd(t *testing.T) {
+	longtest.Only(t)
 	tools, err := process.Oracle()
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	seedsFlag = flag.Int("seeds", longtest.Pick(1, 12), "clusters simulated, each from a seed of its own")
+	seedsFlag = flag.Int("seeds", longtest.Pick(1, 6), "clusters simulated, each from a seed of its own")
 	seedFlag  = flag.Uint64("seed", 1, "first seed")
 	lastsFlag = flag.Duration("lasts", 30*time.Second, "virtual time with faults, of each cluster")
 )

@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
@@ -544,6 +545,7 @@ func TestNoSpaceIsAskedFor(t *testing.T) {
 // TestCompactionCommitsInPortions: while requests come, deletes among large values that stay are committed as the
 // compaction goes, not all at once with the next batch; and an orderly stop does not wait for the rest.
 func TestCompactionCommitsInPortions(t *testing.T) {
+	longtest.Only(t)
 	dir, paused := t.TempDir(), make(pausing)
 	var requests atomic.Uint64
 	m := start(t, dir, func(c *Config) {

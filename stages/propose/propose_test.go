@@ -16,6 +16,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 	"sluice/stages/wire"
 )
 
@@ -313,6 +314,7 @@ func TestRequestsWaitForACellWhenAllAreTaken(t *testing.T) {
 }
 
 func TestHundredThousandWait(t *testing.T) {
+	longtest.Only(t)
 	n := 100_000
 	if testing.Short() {
 		n = 10_000

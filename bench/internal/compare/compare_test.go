@@ -221,6 +221,7 @@ func TestCommandLine(t *testing.T) {
 
 // The floor serves both clients, alone and as a cluster, and does not leave out the writes that it is about.
 func TestCompareFloor(t *testing.T) {
+	longtest.Only(t)
 	file := filepath.Join(t.TempDir(), "results.json")
 	o, err := parseCompare(testHost(io.Discard), "compare", []string{
 		"-floor", "-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "100", "-duration", "1m", "-json", file,

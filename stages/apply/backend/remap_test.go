@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 )
 
 // The trap of bbolt: a commit that outgrows the mapping waits for every open read transaction, and no new one
@@ -181,6 +182,7 @@ func TestRemapThatWasNotForeseen(t *testing.T) {
 
 // The writer's own idea of the mapping never exceeds the real one, which the kernel knows.
 func TestMappingIsNotOverestimated(t *testing.T) {
+	longtest.Only(t)
 	r := start(t, Config{Path: dbPath(t), MappingBytes: 1})
 	for i := int64(1); i <= 40; i++ {
 		r.Writer().Put(Key, revKey(i, 0), make([]byte, 9000*i))

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
@@ -91,6 +92,7 @@ func used(disk *fault.Disk, path string) int {
 }
 
 func TestEveryDamageToAClosedLogIsHarmlessOrRefused(t *testing.T) {
+	longtest.Only(t)
 	disk := fault.New()
 	c := tracked(disk)
 	c.SegmentBytes = 640
@@ -160,6 +162,7 @@ func TestLostVoteIsRefused(t *testing.T) {
 
 // Each life is written with or without tracking, as in upgrades and rollbacks, and ends at a random disk operation.
 func TestPowerLossIsNeverTakenForDamage(t *testing.T) {
+	longtest.Only(t)
 	errPower := errors.New("power loss")
 	for seed := range uint64(4 * *crashRounds) {
 		rng := rand.New(rand.NewPCG(seed, 1))
