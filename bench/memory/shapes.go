@@ -20,6 +20,9 @@ type shape struct {
 }
 
 var shapes = []shape{
+	{name: "nearly-idle", puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256},
+	{name: "one-client", puts: 5000, keys: 5000, clients: 1, keyBytes: 24, valueBytes: 256},
+	{name: "documents", puts: 300, keys: 300, clients: 8, keyBytes: 24, valueBytes: 100_000},
 	{name: "small-values", puts: 100_000, keys: 10_000, clients: 64, keyBytes: 24, valueBytes: 256},
 	{name: "hot-key", puts: 200_000, keys: 1, clients: 128, keyBytes: 24, valueBytes: 64},
 	{name: "idle-watches", puts: 12_000, keys: 1, clients: 16, keyBytes: 24, valueBytes: 1000, watchStreams: 2000},
