@@ -14,7 +14,7 @@ import (
 const isolationElections = 2
 
 // Isolated is closed if the member has restarted, has replayed the entries that it knows to be committed, and finds no
-// leader. It can then serve requests that need no quorum. Ready may still follow.
+// leader or has no space to follow it. It can then serve requests that need no quorum. Ready may still follow.
 func (m *Member) Isolated() <-chan struct{} { return m.isolated }
 
 // watchIsolation is the worker that closes isolated, unless the member gets ready first.
@@ -31,8 +31,9 @@ func (m *Member) watchIsolation(ctx context.Context) error {
 			return nil
 		default:
 		}
-		// A learner does not campaign, so it remembers a leader that is gone.
-		if leader := m.Leader(); leader != 0 && !m.net.ActiveSince(leader).IsZero() {
+		// A learner does not campaign, so it remembers a leader that is gone. A member without space may be unable to
+		// take entries from its leader.
+		if leader := m.Leader(); leader != 0 && !m.net.ActiveSince(leader).IsZero() && m.LowSpace() == nil {
 			led = time.Now()
 		}
 		if time.Since(led) >= isolationElections*m.cfg.Election && m.replayed() {

@@ -12,7 +12,7 @@ import (
 	"sluice/runtime/longtest"
 )
 
-// A volume that fills, the log's or the database's: the process ends with exit code 1 and one line that names the
+// Without a reserve, a volume that fills ends the process with exit code 1 and one line that names the
 // file, and with room again it starts with everything that was acknowledged.
 func TestFullVolume(t *testing.T) {
 	longtest.Only(t)
@@ -30,7 +30,7 @@ func TestFullVolume(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			full := volume(t, c.mib)
 			data, wal := c.place(t.TempDir(), full)
-			d := sluice(t, "--wal-dir="+wal)
+			d := sluice(t, "--wal-dir="+wal, "--volume-reserve-bytes=-1")
 			d.Dir = data
 			start(t, d)
 			s := attach(t, d)

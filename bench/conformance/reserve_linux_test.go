@@ -1,0 +1,243 @@
+package conformance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+// fillToAlarm puts values of 1 MiB from several clients until each gets NOSPACE. It returns how many succeeded.
+func (s *server) fillToAlarm(t *testing.T, clients int) int64 {
+	t.Helper()
+	ctx := within(t, 2*time.Minute)
+	var attempts, stored atomic.Int64
+	var writers sync.WaitGroup
+	for range clients {
+		writers.Go(func() {
+			for n := attempts.Add(1); n < 1000 && ctx.Err() == nil; n = attempts.Add(1) {
+				_, err := s.c.Put(ctx, fmt.Sprintf("big/%04d", n), fillValue)
+				if errors.Is(err, rpctypes.ErrNoSpace) {
+					return
+				} else if err == nil {
+					stored.Add(1)
+				}
+			}
+			t.Errorf("no NOSPACE after %d puts", stored.Load())
+		})
+	}
+	writers.Wait()
+	if t.Failed() {
+		t.Fatal(s.Log())
+	}
+	return stored.Load()
+}
+
+// checkLowSpace expects d to explain its alarm, and to stay ready for reads and deletes.
+func checkLowSpace(t *testing.T, d *process.Daemon, volume string) {
+	t.Helper()
+	reason := "the " + volume + " volume has"
+	awaitSuccess(t, func(context.Context) error {
+		if status, body := probePage(t, d, "/health"); status == http.StatusOK || !strings.Contains(body, reason) {
+			return fmt.Errorf("/health: %d %s\n%s", status, body, d.Log())
+		}
+		return nil
+	})
+	if status, body := probePage(t, d, "/readyz"); status != http.StatusOK || !strings.Contains(body, reason) {
+		t.Errorf("/readyz: %d %s", status, body)
+	}
+	if !strings.Contains(d.Log(), "volume is running out of space") {
+		t.Error("the log does not explain the alarm")
+	}
+}
+
+// deleteAndCompact frees the pages of the large values.
+func (s *server) deleteAndCompact(t *testing.T) {
+	t.Helper()
+	ctx := within(t, time.Minute)
+	deleted, err := s.c.Delete(ctx, "big/", clientv3.WithPrefix())
+	if err == nil {
+		_, err = s.c.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (s *server) awaitWritable(t *testing.T) {
+	t.Helper()
+	awaitSuccess(t, func(ctx context.Context) error {
+		if _, err := s.c.Put(ctx, "after", "v"); err != nil {
+			_, health := probePage(t, s.Daemon, "/health")
+			return fmt.Errorf("put: %w; /health: %s", err, health)
+		}
+		return nil
+	})
+}
+
+func TestFillingVolumeRaisesNoSpaceAndRecovers(t *testing.T) {
+	t.Parallel()
+	d := sluice(t, quickElections()...)
+	d.Dir = filepath.Join(volume(t, 64), "data")
+	start(t, d)
+	s, ctx := attach(t, d), within(t, 2*time.Minute)
+	stored := s.fillToAlarm(t, 16)
+	checkLowSpace(t, d, "data")
+	if got := s.get(t, "big/", clientv3.WithPrefix(), clientv3.WithCountOnly()).Count; got != stored || got < 25 {
+		t.Errorf("%d keys after %d puts", got, stored)
+	}
+	if _, err := s.c.Defragment(ctx, d.Client); err == nil || !strings.Contains(err.Error(), "not enough space") {
+		t.Errorf("defragmentation without room for the copy: %v", err)
+	}
+	d.Kill()
+	start(t, d)
+	s = attach(t, d)
+	s.deleteAndCompact(t)
+	if _, err := s.c.Defragment(ctx, d.Client); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.c.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
+		t.Fatal(err)
+	}
+	s.put(t, "big/again", fillValue)
+}
+
+func TestCompactionAloneEndsTheAlarm(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	d := sluice(t, quickElections()...)
+	d.Dir = filepath.Join(volume(t, 260), "data")
+	start(t, d)
+	s := attach(t, d)
+	t.Logf("%d MiB stored", s.fillToAlarm(t, 64))
+	s.deleteAndCompact(t)
+	s.awaitWritable(t)
+	sameInReference(t, d)
+}
+
+// occupy takes all the free space of a volume, as another program might, and returns the file.
+func occupy(t *testing.T, dir string) string {
+	t.Helper()
+	f, err := os.Create(filepath.Join(dir, "other"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var state syscall.Statfs_t
+	if err = syscall.Statfs(dir, &state); err == nil {
+		err = syscall.Fallocate(int(f.Fd()), 0, 0, int64(state.Bavail)*int64(state.Bsize))
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
+		t.Fatal(err)
+	}
+	return f.Name()
+}
+
+// The log's volume is smaller than what is written, and than one regular segment.
+func TestSmallLogVolumeIsReusedAndSurvivesAnotherProgram(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	dir := volume(t, 48)
+	s := serve(t, append(quickElections(), "--wal-dir="+dir)...)
+	for range 60 {
+		s.put(t, "big/k", fillValue)
+	}
+	s.put(t, "small", "v")
+	awaitSuccess(t, func(context.Context) error { // else purging would free space again
+		if segments, _ := filepath.Glob(dir + "/*.wal"); len(segments) > 2 {
+			return fmt.Errorf("segments are not purged: %v", segments)
+		}
+		_, err := os.Stat(filepath.Join(dir, ".ballast.tmp"))
+		return err
+	})
+	other := occupy(t, dir)
+	checkLowSpace(t, s.Daemon, "log")
+	if _, err := s.c.Put(within(t, time.Minute), "k", "v"); !errors.Is(err, rpctypes.ErrNoSpace) {
+		t.Errorf("put: %v", err)
+	}
+	s.deleteAndCompact(t)
+	if err := os.Remove(other); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitWritable(t)
+}
+
+// The leader is etcd, which knows nothing of its follower's volume.
+func TestFollowerOnASmallVolumeStopsTheClusterInTime(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	program, dir := process.NeedSluice(t), volume(t, 64)
+	c := describe(t, []string{process.NeedOracle(t).Etcd, program, program}, false, "--heartbeat-interval=50")
+	c.Members[0].Extra = append(c.Members[0].Extra, "--election-timeout=500")
+	small := c.Members[2]
+	small.Dir = filepath.Join(dir, "data")
+	for _, d := range c.Members[1:] {
+		d.Extra = append([]string{"--election-timeout=5000", "--initial-election-tick-advance=false"}, d.Extra...)
+	}
+	ctx := within(t, 3*time.Minute)
+	if err := c.Start(ctx); err != nil {
+		t.Fatal(err)
+	}
+	s := attach(t, c.Members[0])
+	t.Logf("%d MiB stored", s.fillToAlarm(t, 16))
+	if status, body := probePage(t, small, "/livez"); status != http.StatusOK {
+		t.Errorf("/livez: %d %s", status, body)
+	}
+	if r := attach(t, small).get(t, "big/0001", clientv3.WithSerializable()); len(r.Kvs) != 1 {
+		t.Error("the follower does not serve its keys")
+	}
+	enlarge(t, dir)
+	s.awaitWritable(t)
+	sameHashes(ctx, t, c)
+}
+
+func TestFollowerWithoutSpaceStaysDiagnosableAcrossARestart(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	program, dir := process.NeedSluice(t), volume(t, 64)
+	c, ctx := describe(t, []string{program, program, program}, false, quickElections()...), within(t, 3*time.Minute)
+	small := c.Members[2]
+	small.Dir = filepath.Join(dir, "data")
+	if err := c.Start(ctx); err != nil {
+		t.Fatal(err)
+	}
+	attach(t, small).put(t, "k", "v")
+	stopped(t, small)
+	s := attach(t, c.Members[0])
+	awaitSuccess(t, func(ctx context.Context) error {
+		_, err := s.c.Put(ctx, "big/k", fillValue)
+		return err
+	})
+	other := occupy(t, dir)
+	info, err := os.Stat(other)
+	if err == nil {
+		err = errors.Join(os.Truncate(other, info.Size()-3<<20), small.Spawn())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r, err := connect(t, small).Get(ctx, "k", clientv3.WithSerializable()); err != nil || len(r.Kvs) != 1 {
+		t.Fatalf("serializable read: %v, %v\n%s", r, err, small.Log())
+	}
+	if status, body := probePage(t, small, "/readyz"); status == http.StatusOK || !strings.Contains(body, "NOSPACE") {
+		t.Errorf("/readyz: %d %s", status, body)
+	}
+	if err := errors.Join(os.Remove(other), c.Await(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	s.awaitWritable(t)
+	sameHashes(ctx, t, c)
+}
