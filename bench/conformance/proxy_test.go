@@ -181,8 +181,7 @@ func TestWatchFragmentsAreConsecutive(t *testing.T) {
 func TestLeaseRenewalFailsOnlyItsOwnStream(t *testing.T) {
 	t.Parallel()
 	root, alice := guarded(t, "a/", "a0")
-	const allowed, forbidden, renewals = 1, 2, 200
-	root.grant(t, allowed, 300)
+	const forbidden, renewals = -1, 1000 // the other leases do not exist, which is no error
 	root.grant(t, forbidden, 300)
 	root.put(t, "secret", "v", clientv3.WithLease(forbidden))
 	conn, ctx := fixedToken(t, alice)
@@ -191,15 +190,17 @@ func TestLeaseRenewalFailsOnlyItsOwnStream(t *testing.T) {
 	must(good, err)
 	bad, err := pb.NewLeaseClient(conn).LeaseKeepAlive(ctx)
 	must(bad, err)
-	for i := range renewals {
+	for i := range int64(renewals) {
 		if i == renewals/2 {
 			must(nil, bad.Send(&pb.LeaseKeepAliveRequest{ID: forbidden}))
 		}
-		must(nil, good.Send(&pb.LeaseKeepAliveRequest{ID: allowed}))
+		must(nil, good.Send(&pb.LeaseKeepAliveRequest{ID: i}))
 	}
 	_, err = bad.Recv()
 	denied(t, "renewal", err)
-	for range renewals {
-		must(good.Recv())
+	for i := range int64(renewals) {
+		if r, err := good.Recv(); err != nil || r.ID != i {
+			t.Fatalf("renewal %d: %v, %v", i, r, err)
+		}
 	}
 }

@@ -364,7 +364,8 @@ func TestTraceExporterFollowsItsFiles(t *testing.T) {
 				d.Extra = append(d.Extra, files.flags("--trace-")...)
 			} else {
 				d.Env = []string{
-					"OTEL_EXPORTER_OTLP_CERTIFICATE=" + files.path("ca"), "OTEL_EXPORTER_OTLP_CLIENT_KEY=" + files.path("key"),
+					"OTEL_EXPORTER_OTLP_CERTIFICATE=" + files.path("ca"),
+					"OTEL_EXPORTER_OTLP_CLIENT_KEY=" + files.path("key"),
 					"OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE=" + files.path("cert"),
 				}
 			}
@@ -400,7 +401,8 @@ func TestDiscoveryFollowsItsFiles(t *testing.T) {
 	c := newCluster(t, process.NeedSluice(t), process.NeedSluice(t))
 	for _, d := range c.Members {
 		d.Founding = []string{
-			"--discovery-token=token", "--discovery-endpoints=" + registry.Client, "--discovery-cacert=" + files.path("ca"),
+			"--discovery-token=token", "--discovery-endpoints=" + registry.Client,
+			"--discovery-cacert=" + files.path("ca"),
 			"--discovery-cert=" + files.path("cert"), "--discovery-key=" + files.path("key"), "--election-timeout=500",
 		}
 	}

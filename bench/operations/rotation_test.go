@@ -68,7 +68,8 @@ func startStrictLoad(t *testing.T, c *process.Cluster, client *tls.Config) *stri
 		lease, err := old.Grant(bounded(t), 600)
 		check(t, err)
 		repeat(2*time.Millisecond, func(ctx context.Context) error {
-			return errors.Join(errOf(old.Put(ctx, "k", "v")), errOf(old.Get(ctx, "k")), errOf(old.KeepAliveOnce(ctx, lease.ID)))
+			return errors.Join(errOf(old.Put(ctx, "k", "v")), errOf(old.Get(ctx, "k")),
+				errOf(old.KeepAliveOnce(ctx, lease.ID)))
 		})
 		repeat(20*time.Millisecond, func(ctx context.Context) error { return putOnce(ctx, d.Client, l.client, "k") })
 		repeat(20*time.Millisecond, func(ctx context.Context) error {

@@ -28,8 +28,9 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 		}
 		if d.CertFile != "" || d.CAFile != "" { // the wait for the other members can outlast a rotation
 			files := &tlsconfig.Set{Logger: log}
-			dialer, err := files.Dialer(
-				tlsconfig.Options{CertFile: d.CertFile, KeyFile: d.KeyFile, TrustedCAFile: d.CAFile}, d.InsecureSkipTLSVerify)
+			dialer, err := files.Dialer(tlsconfig.Options{
+				CertFile: d.CertFile, KeyFile: d.KeyFile, TrustedCAFile: d.CAFile,
+			}, d.InsecureSkipTLSVerify)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -83,7 +83,7 @@ func (p *proxy) keepAlive(down grpc.ServerStream) error {
 	k := &keeper{answers: mailbox.New[*pb.LeaseKeepAliveResponse](limits)}
 	beat := p.pulses.enter(down.Context())
 	defer p.pulses.leave(beat)
-	defer p.pulses.abort(k, context.Canceled)
+	defer p.pulses.abandon(k)
 	go func() { // until the handler returns, at the latest
 		for {
 			r := new(pb.LeaseKeepAliveRequest)
@@ -109,7 +109,7 @@ func (p *proxy) keepAlive(down grpc.ServerStream) error {
 		batch, err := in.Receive(ctx, nil)
 		switch {
 		case errors.Is(err, mailbox.ErrClosed):
-			return p.pulses.abort(k, nil)
+			return p.pulses.result(k)
 		case err != nil:
 			return context.Cause(ctx)
 		}
@@ -179,16 +179,23 @@ func (p *pulses) renew(ctx context.Context, b *pulse, k *keeper, lease int64) er
 	return nil
 }
 
-// abort ends the call of k with err, after the responses that it already has. It returns the first such error.
-func (p *pulses) abort(k *keeper, err error) error {
+// abandon notes that the call of k has ended, so that its renewals are not sent again.
+func (p *pulses) abandon(k *keeper) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	k.fail(err)
+	k.fail(context.Canceled)
+}
+
+// result returns the error with which the call of k ends, if any.
+func (p *pulses) result(k *keeper) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	return k.err
 }
 
+// fail ends the call of k with err, after the responses that it already has.
 func (k *keeper) fail(err error) {
-	if k.err == nil && err != nil {
+	if k.err == nil {
 		k.err = err
 		k.answers.Close()
 	}
