@@ -1,0 +1,49 @@
+package command_test
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+func besideEtcd(t *testing.T, args string) string {
+	t.Helper()
+	env := []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)}
+	return start(t, env, strings.Fields(args)...).finish(0)
+}
+
+func TestShapesRunOnBothServers(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	names := []string{"deleted-first", "lease-user-put", "watch-resume"}
+	out := besideEtcd(t, "bench shapes --factor 0.02 --attempts 1 --only "+strings.Join(names, ","))
+	wantAll(t, out, append(names, "of 3 shapes marked")...)
+	if strings.Contains(out, "NaN") || strings.Contains(out, "Inf") {
+		t.Errorf("a cost is missing:\n%s", out)
+	}
+}
+
+func TestScaleTakesBothServersThroughEveryStep(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	out := besideEtcd(t, "bench scale --keys 1000 --leases 100")
+	for _, server := range []string{"Sluice ", "etcd "} {
+		wantAll(t, out, server+"fill", server+"restart", server+"idle", server+"defragment", server+"join")
+	}
+}
+
+func TestShapesAndScaleExplainThemselves(t *testing.T) {
+	t.Parallel()
+	wantAll(t, start(t, nil, "bench", "shapes", "--list").finish(0), "keys-hot 1000 put one key N times")
+	for args, want := range map[string]string{
+		"bench shapes --only square":                        `unknown shape "square"`,
+		"bench shapes --factor 0":                           "--factor must be above 0",
+		"bench scale --keys 0":                              "--keys must be between 1 and",
+		"bench scale --keys 1000000000 --value-bytes 32768": "GB are free",
+	} {
+		wantAll(t, start(t, nil, strings.Fields(args)...).finish(1), want)
+	}
+}
