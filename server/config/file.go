@@ -34,6 +34,10 @@ func (e *fileURLError) shown() string {
 	return e.name
 }
 
+// deprecatedKeys lists, by setting, the file keys that etcd ignores but existing Sluice clusters may rely on. They
+// override the setting's own key.
+var deprecatedKeys = map[string][]string{"peer-skip-client-san-verification": {"peer-skip-client-san-verification"}}
+
 // fromFile fills c from YAML or JSON text and records in explicit which settings were given.
 //
 // Rule: contract/operations.md 1.3.
@@ -44,7 +48,7 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) err
 	}
 	c.Origins = map[string]settings.Origin{}
 	for s := range settings.All() {
-		for _, key := range s.Keys() {
+		for _, key := range slices.Concat(s.Keys(), deprecatedKeys[s.Name]) {
 			n, present := values[key]
 			delete(values, key)
 			if !present || selectsDefault(s, n) {
@@ -57,6 +61,10 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) err
 				return fmt.Errorf("invalid value for %s in the configuration file: %w", key, err)
 			}
 			c.Origins[s.Name], explicit[s.Name] = settings.FromFile, true
+			if slices.Contains(deprecatedKeys[s.Name], key) {
+				o.note(zap.WarnLevel, "setting has a deprecated key",
+					zap.String("setting", key), zap.String("reason", "etcd ignores this key; write "+s.Keys()[0]))
+			}
 		}
 	}
 	o.warnUnusedKeys(values, "")

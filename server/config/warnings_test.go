@@ -113,3 +113,22 @@ func TestUsageErrorsSuggestACorrection(t *testing.T) {
 		}
 	}
 }
+
+func TestTopLevelSkipSANKeyAppliesWithAWarning(t *testing.T) {
+	const nested = "peer-transport-security: {skip-client-san-verification: true}\n"
+	for file, want := range map[string]bool{
+		"peer-skip-client-san-verification: true":           true,
+		nested + "peer-skip-client-san-verification: false": false,
+	} {
+		out := Parse(start{file: file}.input("sluice"))
+		if out.Config == nil || out.Config.PeerSkipClientSANVerification != want ||
+			out.Config.Origin("peer-skip-client-san-verification") != settings.FromFile {
+			t.Errorf("%q: exit code %d; want the value %t from the file", file, out.ExitCode, want)
+		}
+		const reason = "peer-skip-client-san-verification: etcd ignores this key; " +
+			"write peer-transport-security.skip-client-san-verification"
+		if got := reasons(out); got != reason {
+			t.Errorf("%q: warnings %q", file, got)
+		}
+	}
+}
