@@ -26,6 +26,8 @@ import (
 // year is the unit of --self-signed-cert-validity.
 const year = 365 * 24 * time.Hour
 
+var errNoValidity = errors.New("--self-signed-cert-validity must be greater than 0")
+
 // autoCertificates creates or reuses the certificates for --auto-tls and --peer-auto-tls, stores their paths in c,
 // and has files renew them.
 func autoCertificates(c *config.Config, files *tlsconfig.Set, log *zap.Logger) error {
@@ -49,7 +51,7 @@ func autoCertificates(c *config.Config, files *tlsconfig.Set, log *zap.Logger) e
 		for _, u := range side.hosts {
 			hosts = append(hosts, u.Host)
 		}
-		dir := filepath.Join(c.DataDir, "fixtures", side.name)
+		dir := fixturesDir(c, side.name)
 		valid := time.Duration(c.SelfSignedCertValid) * year
 		cert, key, err := SelfSignedCertificate(dir, hosts, time.Now(), valid, log)
 		if err == nil {
@@ -66,13 +68,24 @@ func autoCertificates(c *config.Config, files *tlsconfig.Set, log *zap.Logger) e
 	return nil
 }
 
-// SelfSignedCertificate returns the certificate and key files in dir. It creates them if either is
-// missing or empty, and renews a self-signed certificate that is about to expire.
+// SelfSignedCertificate returns the certificate and key files in dir. It creates them if either is missing or empty,
+// and renews a self-signed certificate that is about to expire. A failed renewal is only logged, so that a full volume
+// does not prevent a start.
 func SelfSignedCertificate(
 	dir string, hosts []string, now time.Time, valid time.Duration, log *zap.Logger,
 ) (certFile, keyFile string, err error) {
-	certFile, keyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-	var key *ecdsa.PrivateKey // kept on renewal, so that one rename completes it
+	certFile, keyFile = certificateFiles(dir)
+	issue := func(key *ecdsa.PrivateKey) error {
+		if valid <= 0 {
+			return errNoValidity
+		}
+		log.Warn("automatically generate certificates", zap.Time("certificate-validity-bound-not-after", now.Add(valid)))
+		cert, err := selfSign(key, hosts, now, valid)
+		if err != nil {
+			return err
+		}
+		return writePEM(certFile, 0o644, "CERTIFICATE", cert)
+	}
 	if hasContent(certFile) && hasContent(keyFile) {
 		old, err := tls.LoadX509KeyPair(certFile, keyFile)
 		if err != nil {
@@ -82,29 +95,35 @@ func SelfSignedCertificate(
 		if err != nil {
 			return "", "", fmt.Errorf("load certificate %s: %w", certFile, err)
 		}
-		key, _ = old.PrivateKey.(*ecdsa.PrivateKey)
+		key, _ := old.PrivateKey.(*ecdsa.PrivateKey) // kept on renewal, so that one rename completes it
 		generated := key != nil && bytes.Equal(leaf.RawIssuer, leaf.RawSubject)
-		if !generated || !tlsconfig.DueForRenewal(leaf, now) {
-			return certFile, keyFile, nil
+		if generated && tlsconfig.DueForRenewal(leaf, now) {
+			if err := issue(key); err != nil {
+				log.Warn("cannot renew the generated certificate", zap.String("path", certFile), zap.Error(err))
+			}
 		}
+		return certFile, keyFile, nil
 	}
 	if valid <= 0 {
-		return "", "", errors.New("--self-signed-cert-validity must be greater than 0")
+		return "", "", errNoValidity
 	}
-	if key == nil {
-		if err := os.Remove(certFile); err != nil && !errors.Is(err, os.ErrNotExist) {
-			return "", "", err // after a crash, it would not match the new key
-		}
-		if key, err = createKey(keyFile); err != nil {
-			return "", "", err
-		}
+	if err := os.Remove(certFile); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return "", "", err // after a crash, it would not match the new key
 	}
-	log.Warn("automatically generate certificates", zap.Time("certificate-validity-bound-not-after", now.Add(valid)))
-	cert, err := selfSign(key, hosts, now, valid)
+	key, err := createKey(keyFile)
 	if err != nil {
 		return "", "", err
 	}
-	return certFile, keyFile, writePEM(certFile, 0o644, "CERTIFICATE", cert)
+	return certFile, keyFile, issue(key)
+}
+
+// fixturesDir returns the directory of the generated certificate for the client or the peer URLs.
+func fixturesDir(c *config.Config, side string) string {
+	return filepath.Join(c.DataDir, "fixtures", side)
+}
+
+func certificateFiles(dir string) (certFile, keyFile string) {
+	return filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
 }
 
 func hasContent(path string) bool {

@@ -43,7 +43,7 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 		add("wal-dir", checkDirectory(c.WALDir))
 	}
 	err = prepare(c, initialized)
-	add("settings", errors.Join(err, checkPeerCertificate(c)))
+	add("settings", errors.Join(err, checkPeerCertificate(c), checkAutoTLS(c)))
 	if err == nil && !initialized && c.DiscoverySRV == "" {
 		add("initial-cluster", checkInitialCluster(c))
 	}
@@ -74,6 +74,19 @@ func prepare(c *config.Config, initialized bool) error {
 func checkPeerCertificate(c *config.Config) error {
 	if slices.ContainsFunc(c.ListenPeerURLs, config.Secure) && c.PeerTLS.Empty() && !c.PeerAutoTLS {
 		return errors.New("a peer URL uses TLS, but neither --peer-cert-file nor --peer-auto-tls is set")
+	}
+	return nil
+}
+
+// checkAutoTLS checks that the member can generate the certificates that it lacks.
+func checkAutoTLS(c *config.Config) error {
+	lacks := func(auto bool, given config.TLS, side string) bool {
+		cert, key := certificateFiles(fixturesDir(c, side))
+		return auto && given.Empty() && (!hasContent(cert) || !hasContent(key))
+	}
+	generates := lacks(c.ClientAutoTLS, c.ClientTLS, "client") || lacks(c.PeerAutoTLS, c.PeerTLS, "peer")
+	if generates && c.SelfSignedCertValid == 0 {
+		return errNoValidity
 	}
 	return nil
 }
