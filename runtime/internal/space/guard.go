@@ -25,6 +25,15 @@ type Alarm interface {
 	DeactivateNoSpace(ctx context.Context) error
 }
 
+// claim is a Guard's part in the alarm, which an operator and the quota can raise too.
+type claim int
+
+const (
+	unclaimed claim = iota // if the alarm is active, it has another cause
+	proposed               // the Guard has proposed it, with an unknown outcome
+	applied                // the Guard has raised it
+)
+
 // GuardConfig connects a Guard to its member.
 type GuardConfig struct {
 	Alarm   Alarm
@@ -41,8 +50,9 @@ type Guard struct {
 
 	// turn is a lock that is granted in order and can be given up on. It guards the fields below.
 	turn         chan struct{}
-	raisedAt     time.Time // when the alarm was last needed; zero if this Guard does not own it
+	raisedAt     time.Time // when the alarm was last needed; zero once the volumes have room again
 	refusedBytes int64     // the size of the entry that did not fit
+	claim        claim
 
 	shortage     atomic.Pointer[volume] // written under turn, read by health probes; nil if there is none
 	droppedBytes atomic.Int64           // a peer's entries that can never fit; Accept writes it, RunAlarm takes it
@@ -123,6 +133,9 @@ func (g *Guard) review(ctx context.Context) error {
 	v, tight := r.unrelieved(g.refusedBytes)
 	if !g.cfg.Alarm.NoSpaceActive() {
 		g.shortage.Store(nil) // an operator has disarmed it
+		if g.claim == applied {
+			g.claim = unclaimed
+		}
 	} else if tight {
 		g.shortage.Store(&v)
 	}
@@ -130,11 +143,13 @@ func (g *Guard) review(ctx context.Context) error {
 		return nil
 	}
 	// Even if the alarm seems inactive: a member that dropped entries has not applied its own alarm yet.
-	if err := g.cfg.Alarm.DeactivateNoSpace(ctx); err != nil {
-		return err
+	if g.claim != unclaimed {
+		if err := g.cfg.Alarm.DeactivateNoSpace(ctx); err != nil {
+			return err
+		}
 	}
 	g.env.Log.Info("volumes have enough free space again")
-	g.raisedAt, g.refusedBytes = time.Time{}, 0
+	g.raisedAt, g.refusedBytes, g.claim = time.Time{}, 0, unclaimed
 	g.shortage.Store(nil)
 	return nil
 }
@@ -152,5 +167,10 @@ func (g *Guard) raise(ctx context.Context, v volume, bytes int64) error {
 	if g.cfg.Alarm.NoSpaceActive() {
 		return nil
 	}
-	return g.cfg.Alarm.ActivateNoSpace(ctx)
+	g.claim = proposed
+	if err := g.cfg.Alarm.ActivateNoSpace(ctx); err != nil {
+		return err
+	}
+	g.claim = applied
+	return nil
 }

@@ -121,3 +121,38 @@ func TestPeersAndCopiesStopAtTheFloor(t *testing.T) {
 		}
 	})
 }
+
+func TestShortageDoesNotDisarmAnAlarmWithAnotherCause(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startMember(t, 2*testReserve)
+		setFree := func(bytes int64) {
+			m.free.Store(bytes)
+			time.Sleep(2 * alarmHoldMin)
+		}
+		m.alarm.Store(true) // by an operator or the quota
+		setFree(testReserve - 1)
+		m.expectAlarm(t, true)
+		setFree(2 * testReserve)
+		if !m.alarm.Load() || m.Shortage() != nil {
+			t.Errorf("an alarm from before the shortage: active %t, shortage %v", m.alarm.Load(), m.Shortage())
+		}
+
+		m.alarm.Store(false)
+		setFree(testReserve - 1)
+		setFree(testReserve) // within the margin
+		m.alarm.Store(false)
+		m.expectAlarm(t, false)
+		m.alarm.Store(true)
+		setFree(2 * testReserve)
+		if !m.alarm.Load() {
+			t.Error("an alarm that replaced the member's own was disarmed")
+		}
+
+		m.alarm.Store(true)
+		setFree(testReserve - 1)
+		m.alarm.Store(false) // the member raises it again, and then owns it
+		m.expectAlarm(t, true)
+		setFree(2 * testReserve)
+		m.expectAlarm(t, false)
+	})
+}
