@@ -186,6 +186,9 @@ func checkLocalCalls(ctx context.Context, t *testing.T, d *process.Daemon, c *cl
 	if err != nil {
 		t.Errorf("snapshot: %v", err)
 	}
+	if _, err := c.Defragment(ctx, d.Client); err != nil {
+		t.Errorf("defragmentation: %v", err)
+	}
 }
 
 const readyLine = "ready to serve client requests"

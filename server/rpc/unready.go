@@ -60,7 +60,8 @@ func needsNoQuorum(m *method, c *call) bool {
 	case pb.KV_RangeStream_FullMethodName, pb.Cluster_MemberList_FullMethodName: // linearizable ones wait in a barrier
 		return true
 	case pb.Maintenance_Status_FullMethodName, pb.Maintenance_Hash_FullMethodName, pb.Maintenance_HashKV_FullMethodName,
-		pb.Maintenance_Snapshot_FullMethodName, pb.Auth_Authenticate_FullMethodName,
+		pb.Maintenance_Snapshot_FullMethodName, pb.Maintenance_Defragment_FullMethodName,
+		pb.Auth_Authenticate_FullMethodName,
 		healthpb.Health_Check_FullMethodName, healthpb.Health_Watch_FullMethodName, healthpb.Health_List_FullMethodName:
 		return true
 	}
