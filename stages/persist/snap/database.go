@@ -20,6 +20,7 @@ const (
 // returns how many bytes came. A copy that is there already is kept, since it is whole, and r is read to its end
 // all the same. A copy that does not pass Config.Check is refused: raft must not hear of it, since a log that speaks of
 // a snapshot without its database cannot be opened. After an error nothing is left behind. Any goroutine may call it, also for the same index.
+// If r has a Size method, a copy that Config.CheckRoom has no room for is refused before any of it is read.
 //
 // Rule: contract/disk-and-peer.md section 11.7.
 func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
@@ -32,6 +33,11 @@ func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
 			return n, fmt.Errorf("receive database of snapshot %d: %w", index, err)
 		}
 		return n, nil
+	}
+	if sized, ok := r.(interface{ Size() int64 }); ok && sized.Size() > 0 {
+		if err := d.room(sized.Size()); err != nil {
+			return 0, fmt.Errorf("save database of snapshot %d: %w", index, err)
+		}
 	}
 	temp := filepath.Join(d.path, fmt.Sprintf("%s%016x-%d", prefixTemp, index, d.saves.Add(1)))
 	if bytes, err = d.saveTemp(temp, r); err == nil {

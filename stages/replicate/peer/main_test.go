@@ -218,6 +218,7 @@ type files struct {
 	images map[uint64]*image
 	gate   chan struct{} // SaveDB waits for a token before each read, when not nil
 	open   int
+	room   int64 // SaveDB refuses a larger announced size, when not 0
 }
 
 func newFiles() *files {
@@ -225,6 +226,12 @@ func newFiles() *files {
 }
 
 func (f *files) SaveDB(index uint64, r io.Reader) (int64, error) {
+	f.mu.Lock()
+	room := f.room
+	f.mu.Unlock()
+	if sized, ok := r.(interface{ Size() int64 }); ok && room > 0 && sized.Size() > room {
+		return 0, io.ErrShortWrite
+	}
 	var b bytes.Buffer
 	n, err := io.Copy(&b, r)
 	if err != nil {

@@ -64,5 +64,6 @@ type Images interface {
 type Databases interface {
 	// SaveDB reads the database of the snapshot at index to its end and makes it durable under its name.
 	// A database that is already there is kept, and r is read to its end.
+	// r may have a method Size() int64, which returns the size that the sender announced, or -1.
 	SaveDB(index uint64, r io.Reader) (bytes int64, err error)
 }

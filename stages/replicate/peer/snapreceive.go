@@ -177,11 +177,19 @@ func (t *Transport) newTransfer(r *http.Request, from uint64, p *peer, size int6
 	go func() {
 		defer t.serving.Done()
 		defer close(tr.saved)
-		_, tr.err = t.cfg.Databases.SaveDB(index, reader)
+		_, tr.err = t.cfg.Databases.SaveDB(index, announced{reader, size})
 		reader.CloseWithError(tr.err) // whoever feeds it must not wait for a reader that has given up
 	}()
 	return tr, 0, nil
 }
+
+// announced is a database with the size that its sender announced, -1 for none.
+type announced struct {
+	io.Reader
+	size int64
+}
+
+func (a announced) Size() int64 { return a.size }
 
 // resume makes r the request that goes on with its transfer, nil when there is none at this offset.
 func (t *Transport) resume(r *http.Request, from uint64, offset int64) *transfer {

@@ -86,6 +86,21 @@ func TestSnapshotReceiverRestarts(t *testing.T) {
 	}
 }
 
+func TestSnapshotCanBeRefusedByItsAnnouncedSize(t *testing.T) {
+	a, b := newNode(t, 0xa), newNode(t, 0xb)
+	b.files.mu.Lock()
+	b.files.room = 1000
+	b.files.mu.Unlock()
+	a.SetMembership(Membership{Members: []Member{b.member()}})
+	b.SetMembership(Membership{Members: []Member{a.member()}})
+	connected(t, a, b)
+	a.files.hold(9, database(1, 1001))
+	a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
+	if in := a.inbox.event(t, "status", func(in Input) bool { return in.Snapshot != 0 }); in.Snapshot != SnapshotFailed {
+		t.Errorf("%+v", in)
+	}
+}
+
 // TestSnapshotToEtcd: etcd gets the plain POST: message, then database, no header or trailer of ours; the answers
 // mean what they mean.
 func TestSnapshotToEtcd(t *testing.T) {
