@@ -8,7 +8,7 @@ type window struct {
 	revsMax  int
 	bytesMax int64
 
-	ring    []*entry
+	ring    []*entry // its length is a power of two
 	head, n int
 	bytes   int64
 	floor   int64 // all events from here on are in the window
@@ -16,7 +16,10 @@ type window struct {
 	last    int64 // revision up to which the window goes
 }
 
-func (w *window) at(i int) *entry { return w.ring[(w.head+i)%len(w.ring)] }
+// slot returns the place in the ring of the i-th event. A division would be half the cost of a replay.
+func (w *window) slot(i int) int { return (w.head + i) & (len(w.ring) - 1) }
+
+func (w *window) at(i int) *entry { return w.ring[w.slot(i)] }
 
 // reset empties the window: what comes next is at revision from or later.
 func (w *window) reset(from int64) {
@@ -33,7 +36,7 @@ func (w *window) add(e *entry) {
 		}
 		w.ring, w.head = ring, 0
 	}
-	w.ring[(w.head+w.n)%len(w.ring)] = e
+	w.ring[w.slot(w.n)] = e
 	w.n++
 	w.bytes += e.size()
 	w.last = e.rev
@@ -47,7 +50,7 @@ func (w *window) trim() {
 	for w.n > 0 && (w.bytes > w.bytesMax || w.last-w.at(0).rev >= int64(w.revsMax)) {
 		e := w.at(0)
 		w.ring[w.head] = nil
-		w.head = (w.head + 1) % len(w.ring)
+		w.head = w.slot(1)
 		w.n--
 		w.bytes -= e.size()
 		w.floor = e.rev + 1
