@@ -26,6 +26,14 @@ func TestShapesRunOnBothServers(t *testing.T) {
 	}
 }
 
+func TestFailedShapeIsNotCountedAsUnmarked(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	env := []string{"SLUICE_ETCD=" + filepath.Dir(process.NeedOracle(t).Etcd)}
+	out := start(t, env, "bench", "shapes", "--only", "keys-hot", "--sluice-flags=--square").finish(1)
+	wantAll(t, out, "0 of 0 shapes marked; 1 could not be measured.", "member m1 exited")
+}
+
 func TestScaleTakesBothServersThroughEveryStep(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()

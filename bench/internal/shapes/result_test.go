@@ -42,3 +42,10 @@ func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
 		t.Errorf("got %v, %v; want %v", names, err, want)
 	}
 }
+
+func TestShapeThatIsNamedTwiceRunsOnce(t *testing.T) {
+	chosen, err := selectShapes("connections-busy,connections,connections-busy")
+	if err != nil || len(chosen) != 2 {
+		t.Errorf("got %d shapes, %v; want 2", len(chosen), err)
+	}
+}

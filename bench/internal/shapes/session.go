@@ -55,6 +55,7 @@ func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor f
 	if err != nil {
 		return cost{}, err
 	}
+	d.Name = "m1" // the default, which errors would show as empty
 	if err := d.Spawn(); err != nil {
 		return cost{}, err
 	}

@@ -50,7 +50,11 @@ func selectShapes(names string) ([]shape, error) {
 		if len(matches) == 0 {
 			return nil, fmt.Errorf("unknown shape %q; --list shows them", name)
 		}
-		chosen = append(chosen, matches...)
+		for _, s := range matches {
+			if !slices.ContainsFunc(chosen, func(c shape) bool { return c.name == s.name }) {
+				chosen = append(chosen, s)
+			}
+		}
 	}
 	return chosen, nil
 }
@@ -109,11 +113,12 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	}
 	printHeader(out)
 	var failures error
-	marked := 0
+	marked, failed := 0, 0
 	for _, s := range o.shapes {
 		r, err := o.compare(ctx, s, servers[0], servers[1])
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", s.name, err))
+			failed++
 		} else if r.print(out); len(r.marks()) > 0 {
 			marked++
 		}
@@ -121,7 +126,11 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 			return errors.Join(failures, out.Err())
 		}
 	}
-	out.Linef("\n%d of %s marked.\n%s", marked, term.Count(len(o.shapes), "shape"), legend)
+	total := fmt.Sprintf("%d of %s marked", marked, term.Count(len(o.shapes)-failed, "shape"))
+	if failed > 0 {
+		total += fmt.Sprintf("; %d could not be measured", failed)
+	}
+	out.Linef("\n%s.\n%s", total, legend)
 	if o.check && marked > 0 {
 		failures = errors.Join(failures, fmt.Errorf("%s marked", term.Count(marked, "shape")))
 	}
