@@ -293,12 +293,14 @@ func TestBC66(t *testing.T) {
 	for range 4 {
 		want := read(t, s.Daemon)
 		done := make(chan struct{})
+		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
 			defer close(done)
-			_, _ = s.c.Defragment(t.Context(), s.c.Endpoints()[0])
+			_, _ = s.c.Defragment(ctx, s.c.Endpoints()[0])
 		}()
 		time.Sleep(time.Duration(g.IntN(60)) * time.Millisecond) // when the kill strikes
 		s.Kill()
+		cancel() // a call that had not connected yet would wait for the dead member
 		<-done
 		start(t, s.Daemon)
 		s = attach(t, s.Daemon)
