@@ -97,7 +97,8 @@ func TestFillingVolumeRaisesNoSpaceAndRecovers(t *testing.T) {
 	s, ctx := attach(t, d), within(t, 2*time.Minute)
 	stored := s.fillToAlarm(t, 16)
 	checkLowSpace(t, d, "data")
-	if got := s.get(t, "big/", clientv3.WithPrefix(), clientv3.WithCountOnly()).Count; got != stored || got < 25 {
+	// Of the 48 MiB above the reserve, log segments and replaced pages take a part that depends on the batches.
+	if got := s.get(t, "big/", clientv3.WithPrefix(), clientv3.WithCountOnly()).Count; got != stored || got < 16 {
 		t.Errorf("%d keys after %d puts", got, stored)
 	}
 	if _, err := s.c.Defragment(ctx, d.Client); err == nil || !strings.Contains(err.Error(), "not enough space") {

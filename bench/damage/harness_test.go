@@ -22,6 +22,7 @@ import (
 	"sluice/bench/process"
 	"sluice/runtime"
 	"sluice/stages/apply/members"
+	"sluice/stages/persist/snap"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -307,7 +308,7 @@ func digests(t *testing.T, dir string) map[string][sha256.Size]byte {
 	t.Helper()
 	sums := map[string][sha256.Size]byte{}
 	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.Type().IsRegular() {
+		if err != nil || !entry.Type().IsRegular() || entry.Name() == snap.BallastName { // it holds no data
 			return err
 		}
 		content, err := os.ReadFile(path)
