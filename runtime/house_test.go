@@ -15,6 +15,9 @@ import (
 // sources calls fn for every Go file of the module, by its slash path from the module's top.
 func sources(t *testing.T, mode parser.Mode, fn func(path string, fset *token.FileSet, file *ast.File)) {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("reads only the source, so the race detector's run leaves it out")
+	}
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err

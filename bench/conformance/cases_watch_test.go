@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"sluice/runtime/longtest"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -146,7 +148,7 @@ func TestBC18(t *testing.T) {
 		w.create(&pb.WatchCreateRequest{Key: []byte("p/"), RangeEnd: []byte("p0"), PrevKv: true, StartRevision: 2})
 	}
 	value := strings.Repeat("v", 2000)
-	for i := range scaled(6000) { // far beyond what a stream may hold, while nobody reads
+	for i := range max(1200, scaled(longtest.Pick(2000, 6000))) { // far beyond what a stream may hold, while nobody reads
 		rev := s.put(t, fmt.Sprintf("p/%d", i%50), value)
 		if i%1000 == 999 {
 			if _, err := s.c.Compact(t.Context(), rev-50); err != nil {

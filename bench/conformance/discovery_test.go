@@ -11,11 +11,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/runtime/longtest"
 )
 
 // TestDiscovery founds clusters of both kinds of members through a discovery service of either kind: one of etcd,
 // and one of Sluice that checks users. Whoever comes too late is told so, and a founder starts again without it.
 func TestDiscovery(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	own := process.NeedSluice(t)
 	etcd := process.NeedOracle(t).Etcd

@@ -196,6 +196,7 @@ func TestParityGateway(t *testing.T) {
 
 // What requests of clients look like, and headers of every kind.
 func TestParityGatewayCalls(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
 	const key = `"key":"aw=="`

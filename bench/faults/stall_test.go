@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/runtime"
+	"sluice/runtime/longtest"
 	"sluice/server/rpc"
 )
 
@@ -245,6 +246,7 @@ func newStore(t *testing.T, s *served, n int) *store {
 // Clients that stop reading half-way through their answers must not hold one: writes and reads go on through
 // several remaps, and the clients get their whole answers in the end.
 func TestGrowthWhileClientsStall(t *testing.T) {
+	longtest.Only(t)
 	const keys, more = 60, 200 // 6 MB, then 20 MB
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
@@ -281,6 +283,7 @@ func TestGrowthWhileClientsStall(t *testing.T) {
 // database among them: it finishes, writes go on, and the clients get what they began with. The old file is
 // closed with the last of them.
 func TestDefragmentationWhileClientsStall(t *testing.T) {
+	longtest.Only(t)
 	const keys, more = 60, 100
 	for name, boxes := range sizes {
 		t.Run(name, func(t *testing.T) {
