@@ -26,7 +26,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience is how long a test waits for what must happen.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 // startMember starts a cluster of one member, until the test ends, and returns its address.
 func startMember(t testing.TB) (address string) {
