@@ -52,9 +52,6 @@ func selectShapes(names string) (chosen []shape, err error) {
 	return chosen, nil
 }
 
-// scatter is a prime, so that its multiples visit every key.
-const scatter = 7919
-
 func (s shape) key(n int) string { return pad(fmt.Sprintf("/%08d", n), s.keyBytes) }
 
 func (s shape) value(n int) string { return pad(fmt.Sprintf("%08d", n), s.valueBytes) }
@@ -72,7 +69,7 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 		}
 	}
 	return probe.Parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
-		n := int(int64(i) * scatter % int64(s.keys))
+		n := probe.Scatter(i, s.keys)
 		_, err := c.Put(ctx, s.key(n), s.value(n))
 		return err
 	})

@@ -14,8 +14,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-
-	"golang.org/x/sys/unix"
 )
 
 // Tools are the paths of the reference's programs.
@@ -97,18 +95,11 @@ func provideWith(dir string, programs map[string]string, compile func(out, pkg s
 	if missing, err := lacks(dir, programs); err != nil || !missing {
 		return err
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("make a folder for programs: %w", err)
-	}
-	// One builder at a time: several packages' tests come here at once.
-	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := lockDir(dir) // one builder at a time: several packages' tests come here at once
 	if err != nil {
-		return fmt.Errorf("open the lock of the folder that lacks programs: %w", err)
+		return err
 	}
 	defer lock.Close()
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
-		return fmt.Errorf("wait for who builds programs in %s: %w", dir, err)
-	}
 	for name, pkg := range programs {
 		if missing, err := lacks(dir, map[string]string{name: pkg}); err != nil {
 			return err

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -15,7 +16,12 @@ const daemonFlags = "-ldflags=-w"
 // buildDaemon builds this tree's daemon at path. Linking takes seconds and the go command does not cache its result,
 // so the last daemon is kept in the user's cache directory, where go build replaces it only if the source has changed.
 func buildDaemon(path string) error {
-	dir, lock, err := lockDaemonCache()
+	cache, err := os.UserCacheDir()
+	dir := filepath.Join(cache, "sluice-build")
+	var lock *os.File
+	if err == nil {
+		lock, err = lockDir(dir)
+	}
 	if err != nil { // no usable cache directory
 		return build(Root(), path, "./server", daemonFlags)
 	}
@@ -31,21 +37,17 @@ func buildDaemon(path string) error {
 	return nil
 }
 
-func lockDaemonCache() (dir string, lock *os.File, err error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", nil, err
-	}
-	dir = filepath.Join(cache, "sluice-build")
+// lockDir creates a directory for programs and waits for its lock. Closing the file releases the lock.
+func lockDir(dir string) (*os.File, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return "", nil, err
+		return nil, fmt.Errorf("make a folder for programs: %w", err)
 	}
-	if lock, err = os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600); err != nil {
-		return "", nil, err
+	lock, err := os.OpenFile(filepath.Join(dir, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("open the lock of the folder that lacks programs: %w", err)
 	}
 	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
-		_ = lock.Close() // the caller builds without the cache
-		return "", nil, err
+		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), lock.Close())
 	}
-	return dir, lock, nil
+	return lock, nil
 }

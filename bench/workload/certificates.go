@@ -49,7 +49,7 @@ func certify(dir string, s Security) (*tls.Config, []string, error) {
 	return config, flags, nil
 }
 
-// requireCertificates gives a cluster that has not started mutual TLS on its client and peer ports.
+// requireCertificates turns on mutual TLS on the client and peer ports. Call it before the cluster starts.
 func requireCertificates(c *process.Cluster, dir string) error {
 	config, flags, err := certify(dir, MutualTLS)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"sluice/bench/internal/load"
 )
 
-// securedClusters is W17: what kube-apiserver sends, to a cluster that is set up as kubeadm does.
+// securedClusters is W17: what kube-apiserver sends, to three members with mutual TLS on both ports.
 func securedClusters(s Settings) Family {
 	spec := load.Spec{Clients: 64, Ops: cmp.Or(s.Ops, s.Size(20_000)), Size: 1300, Keys: s.Size(10_000)}
 	cell := Cell{

@@ -6,10 +6,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
 	"sluice/bench/internal/probe"
 	"sluice/bench/lean"
+	"sluice/stages/wire"
 )
 
 const (
@@ -49,10 +48,10 @@ func (s store) fill(ctx context.Context, address string) error {
 }
 
 func (s store) grants() lean.Load {
-	id := 0
+	var id int64
 	next := func(_ int, _ time.Time, dst []byte) (string, []byte) {
 		id++
-		return "/etcdserverpb.Lease/LeaseGrant", appendInt(appendInt(dst, 1, leaseTTL), 2, id)
+		return "/etcdserverpb.Lease/LeaseGrant", wire.AppendIntField(wire.AppendIntField(dst, 1, leaseTTL), 2, id)
 	}
 	return lean.Load{InFlight: 256, Ops: s.leases, Next: next}
 }
@@ -69,22 +68,14 @@ func (s store) transactions() lean.Load {
 			n := probe.Scatter(written, s.keys)
 			key = fmt.Appendf(key[:0], prefix+"namespace-%06d/thing-%09d", n/100, n)
 			size := s.valueBytes/2 + int(random.Uint64()%uint64(s.valueBytes+1))
-			put = appendBytes(appendBytes(put[:0], 1, key), 2, noise[:size])
+			put = wire.AppendBytesField(wire.AppendBytesField(put[:0], 1, key), 2, noise[:size])
 			if written < s.leases {
-				put = appendInt(put, 3, written+1)
+				put = wire.AppendIntField(put, 3, int64(written+1))
 			}
-			op = appendBytes(op[:0], 2, put) // RequestOp.request_put
-			dst = appendBytes(dst, 2, op)    // TxnRequest.success
+			op = wire.AppendBytesField(op[:0], 2, put) // RequestOp.request_put
+			dst = wire.AppendBytesField(dst, 2, op)    // TxnRequest.success
 		}
 		return "/etcdserverpb.KV/Txn", dst
 	}
 	return lean.Load{InFlight: 32, Ops: (s.keys + perTxn - 1) / perTxn, Next: next}
-}
-
-func appendBytes(dst []byte, field protowire.Number, v []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(dst, field, protowire.BytesType), v)
-}
-
-func appendInt(dst []byte, field protowire.Number, v int) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(dst, field, protowire.VarintType), uint64(v))
 }
