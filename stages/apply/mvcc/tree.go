@@ -15,7 +15,6 @@ const nodeItemsMax = 24
 // counted does not pay for them. The page with the empty low is inserted first and never deleted.
 type tree struct {
 	root  *node
-	pages int
 	epoch uint64 // nodes of this epoch belong to this tree alone
 }
 
@@ -36,10 +35,7 @@ type node struct {
 func newTree() *tree { return &tree{root: &node{}} }
 
 // Clone returns a tree that shares all nodes with t. From now on, t must not change.
-func (t *tree) Clone() *tree { return &tree{root: t.root, pages: t.pages, epoch: t.epoch + 1} }
-
-// Len returns the number of pages.
-func (t *tree) Len() int { return t.pages }
+func (t *tree) Clone() *tree { return &tree{root: t.root, epoch: t.epoch + 1} }
 
 // search returns the place of the item that covers key: the last one whose low is not above key, or else the first.
 func search[K string | []byte](n *node, key K) int {
@@ -106,7 +102,7 @@ func (n *node) item() item { return item{low: n.items[0].low, child: n} }
 // putBelow puts p below the writable node n. If n has to be split, it returns the new right half.
 func (t *tree) putBelow(n *node, p *page) (right *node) {
 	if len(n.items) == 0 {
-		n.items, t.pages = []item{{low: p.low, page: p}}, 1
+		n.items = []item{{low: p.low, page: p}}
 		return nil
 	}
 	i := search(n, p.low)
@@ -120,7 +116,6 @@ func (t *tree) putBelow(n *node, p *page) (right *node) {
 		it.page = p
 	default:
 		n.items = slices.Insert(n.items, i+1, item{low: p.low, page: p})
-		t.pages++
 	}
 	if len(n.items) <= nodeItemsMax {
 		return nil
@@ -135,7 +130,6 @@ func (t *tree) putBelow(n *node, p *page) (right *node) {
 func (t *tree) remove(low string) {
 	t.root = t.writable(t.root)
 	t.removeBelow(t.root, low)
-	t.pages--
 	for len(t.root.items) == 1 && t.root.items[0].child != nil {
 		t.root = t.root.items[0].child
 	}

@@ -230,3 +230,12 @@ func TestSelectionMatchesAStableSortAndStaysSmall(t *testing.T) {
 		}
 	}
 }
+
+// Len returns the number of pages.
+func (t *tree) Len() (pages int) {
+	t.Ascend(func(item) bool {
+		pages++
+		return true
+	})
+	return pages
+}
