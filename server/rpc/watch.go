@@ -174,11 +174,15 @@ func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) (user s
 	if err != nil {
 		return "", err
 	}
-	key := req.Key
+	return who.User, checkWatch(s.authTable(), who, req.Key, req.End)
+}
+
+// checkWatch is CheckRange for a watch, whose empty key means the smallest key.
+func checkWatch(table *auth.Table, who auth.Identity, key, end []byte) error {
 	if len(key) == 0 {
 		key = []byte{0}
 	}
-	return who.User, s.authTable().CheckRange(who, key, req.End)
+	return table.CheckRange(who, key, end)
 }
 
 func (s *Server) streamFailed(direction, api string) {

@@ -66,11 +66,7 @@ type watchGrant struct {
 }
 
 func (g *watchGrant) check(table *auth.Table) error {
-	key := g.key
-	if len(key) == 0 {
-		key = []byte{0}
-	}
-	return table.CheckRange(table.Known(g.user), key, g.end)
+	return checkWatch(table, table.Known(g.user), g.key, g.end)
 }
 
 // watchGuard cancels the watchers of one stream that lose their permission.
