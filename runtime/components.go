@@ -37,7 +37,7 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 		},
 	}
 	if m.volumes != nil {
-		boot.Backend.CheckRoom, boot.WAL.Room = m.volumes.CheckCopy, m.volumes.LogRoom
+		boot.Backend.Volume, boot.WAL.Room = m.volumes, m.volumes.LogRoom
 	}
 	return boot
 }

@@ -32,10 +32,14 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 	if err := c.makeDirs(); err != nil {
 		return nil, err
 	}
+	var checkRoom func(int64) error
+	if c.Backend.Volume != nil {
+		checkRoom = c.Backend.Volume.CheckCopy
+	}
 	s.Snap = snap.Open(snap.Config{
 		Disk: c.WAL.Disk, Path: c.SnapDir, Log: c.Logger.Named("snap"),
 		UnsafeNoFsync: c.WAL.UnsafeNoFsync, Clock: c.WAL.Clock,
-		Check: checkDatabase, CheckRoom: c.Backend.CheckRoom,
+		Check: checkDatabase, CheckRoom: checkRoom,
 	})
 	if _, err := s.Snap.RemoveTemporary(); err != nil {
 		return nil, err

@@ -33,9 +33,21 @@ type Config struct {
 	Meter          *tracing.Stage     // one stamp per commit
 	Requests       *courtesy.Requests // that commits and copies give way to; nil for none
 
-	// CheckRoom returns an error if the volume cannot take that many more bytes of a defragmentation's copy. nil means
-	// no limit.
-	CheckRoom func(bytes int64) error
+	Volume Volume // nil means no limit
+}
+
+// Volume limits the copy that a defragmentation makes. It is an interface, not a function, so that Config stays
+// comparable.
+type Volume interface {
+	// CheckCopy returns an error if the volume cannot take that many more bytes.
+	CheckCopy(bytes int64) error
+}
+
+func (cfg *Config) checkRoom(bytes int64) error {
+	if cfg.Volume == nil {
+		return nil
+	}
+	return cfg.Volume.CheckCopy(bytes)
 }
 
 // Metrics are the meters that the backend feeds.

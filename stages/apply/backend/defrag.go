@@ -85,7 +85,7 @@ func (b *Backend) defragment(ctx context.Context) error {
 		return err
 	}
 	total, inUse := b.Size()
-	if err := b.cfg.CheckRoom(inUse); err != nil {
+	if err := b.cfg.checkRoom(inUse); err != nil {
 		return fmt.Errorf("defragment %s: %w", b.cfg.Path, err)
 	}
 	b.log.Info("defragmenting", sizeFields(b.cfg.Path, total, inUse)...)
@@ -120,7 +120,7 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 		}
 		keys, size := max(copyKeysMax, 2*r.journal.ops), max(copyBytesMax, 2*r.journal.bytes)
 		_, inUse := b.Size()
-		if err = b.cfg.CheckRoom(r.journal.bytes + min(size, inUse)); err == nil {
+		if err = b.cfg.checkRoom(r.journal.bytes + min(size, inUse)); err == nil {
 			err = c.replay(r.journal.set)
 		}
 		if err == nil {

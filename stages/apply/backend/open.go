@@ -94,9 +94,6 @@ func (cfg *Config) fill() {
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
 	}
-	if cfg.CheckRoom == nil {
-		cfg.CheckRoom = func(int64) error { return nil }
-	}
 	m := &cfg.Metrics
 	for _, o := range []*tracing.Observer{&m.CommitSeconds, &m.RebalanceSeconds, &m.SpillSeconds,
 		&m.WriteSeconds, &m.DefragSeconds, &m.SnapshotSeconds} {
@@ -244,7 +241,7 @@ func defragmentAtOpen(cfg *Config, f *file) (*file, error) {
 			zap.String("bootstrap-defrag-threshold", humanBytes(cfg.DefragBytes)))...)
 		return f, nil
 	}
-	if full := cfg.CheckRoom(inUse + inUse/4); err == nil && full != nil { // the copy's pages can be emptier
+	if full := cfg.checkRoom(inUse + inUse/4); err == nil && full != nil { // the copy's pages can be emptier
 		cfg.Logger.Warn("Skipping defragmentation", append(sizeFields(cfg.Path, total, inUse), zap.Error(full))...)
 		return f, nil
 	}
