@@ -48,7 +48,7 @@ type compareOptions struct {
 
 func (o *compareOptions) register(f *flags.Set) {
 	f.BoolVar(&o.quick, "quick", false, "short runs, two pairs and a fifth of the keys: about five minutes")
-	f.BoolVar(&o.headline, "headline", false, "run six cases of equal work with the standard client: about ten minutes")
+	f.BoolVar(&o.headline, "headline", false, "run six cases of equal work with the standard client: about eight minutes")
 	f.BoolVar(&o.details, "details", false, "show every metric of every case, and the gates (performance targets)")
 	f.IntVar(&o.pairs, "pairs", 0, "`number` of pairs of runs for each case (default 7, or 2 with --quick)")
 	f.DurationVar(&o.settings.Duration, "duration", 0, "length of a run (default 3s, or 500ms with --quick)")
