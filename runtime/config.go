@@ -70,6 +70,8 @@ type Config struct {
 	// it never does.
 	LearnerPromoteLag uint64
 
+	Recovery
+
 	// Checks of this member's keys against the others': at the start of an initialised member, by the leader
 	// every CorruptCheck (0: never), and by the leader of what was compacted, every CompactHashCheck (0: never).
 	InitialCorruptCheck bool

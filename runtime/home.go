@@ -3,13 +3,17 @@ package runtime
 import (
 	"context"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/leases"
 	"sluice/tracing"
 )
 
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
-	answers := map[string]func([]byte) ([]byte, error){leases.CallRenew: m.leases.ServeRenew}
+	answers := map[string]func([]byte) ([]byte, error){
+		leases.CallRenew: m.leases.ServeRenew,
+		announce.Call:    m.board.Serve,
+	}
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}

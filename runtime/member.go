@@ -14,6 +14,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
@@ -67,6 +68,7 @@ type Member struct {
 
 	// The components around the stages, fixed at New.
 	net        network
+	board      *announce.Board
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
 	leases     *leases.Router
@@ -183,6 +185,7 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
+	m.buildBoard()
 	return m, nil
 }
 

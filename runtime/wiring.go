@@ -169,6 +169,7 @@ func networkLoops() []loop {
 		{name: "haste", run: func(m *Member) runFunc { return m.leadership.RunTickAdvance }, sends: []Edge{
 			blocking("replicate", "election ticks"),
 		}},
+		{name: "status-poller", run: func(m *Member) runFunc { return m.board.Run }},
 		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},

@@ -73,6 +73,7 @@ func Table() []Group {
 		{Title: "Distributed tracing", Specs: distributedTracingSpecs},
 		{Title: "Request tracing", Specs: requestTracingSpecs, Extension: true},
 		{Title: "Operations", Specs: operationSpecs, Extension: true},
+		{Title: "Recovery", Specs: recoverySpecs, Extension: true},
 		{Title: "Memory and admission", Specs: admissionSpecs, Extension: true},
 		{Title: "Pipeline", Specs: pipelineSpecs, Extension: true},
 		{Title: "Unsafe feature", Specs: unsafeSpecs},

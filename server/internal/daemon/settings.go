@@ -51,7 +51,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		TrailBytes: int(c.Number("trace-ring-bytes")), LogBytes: c.Number("raft-log-bytes"),
 		WindowBytes: c.Number("watch-window-bytes"), RevokesPerSecond: c.RevokesPerSecondMax,
 		GuardVolumes: c.Number("volume-reserve-bytes") >= 0, VolumeReserveBytes: c.Number("volume-reserve-bytes"),
-		Shares:  list,
+		Shares: list, Recovery: recoveryConfig(c),
 		Version: version, Logger: log, Metrics: metrics,
 	}
 }

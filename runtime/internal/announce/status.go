@@ -1,0 +1,42 @@
+// Package announce exchanges each member's recovery status between Sluice peers.
+//
+// etcd and older Sluice releases announce nothing. A missing status means unknown, and never counts as agreement.
+package announce
+
+import "time"
+
+// ApplyVersion identifies the effect of log entries on the store. It must change whenever an entry's effect does:
+// members with different versions cannot outvote each other.
+const ApplyVersion = 1
+
+// Role says what a member is meant to become while it is a learner.
+type Role string
+
+// The roles. The empty role is unknown.
+const (
+	Voter   Role = "voter"   // promoted once it is stable
+	Standby Role = "standby" // promoted to replace a dead voter
+	Replica Role = "replica" // promoted only by hand
+)
+
+// Status is what a member announces. Its JSON keys are a peer protocol: add keys, but do not change them.
+//
+// Times are by the announcing member's wall clock. They are for display and must not decide anything on a peer.
+type Status struct {
+	Role         Role   `json:"role"`
+	ApplyVersion int    `json:"applyVersion"`
+	Applied      uint64 `json:"applied"` // index
+
+	Fenced        bool `json:"fenced,omitempty"`
+	Repairing     bool `json:"repairing,omitempty"`
+	Defragmenting bool `json:"defragmenting,omitempty"`
+
+	PassAgreed    bool      `json:"passAgreed,omitempty"` // the latest complete scrub pass agreed with a majority
+	Mismatch      bool      `json:"mismatch,omitempty"`   // a scrub found a mismatch that is not resolved
+	LastCleanPass time.Time `json:"lastCleanPass,omitzero"`
+	LastBackup    time.Time `json:"lastBackup,omitzero"`
+
+	// Silence is a lower bound on how long each other member has been neither connected nor responding. Time during
+	// which the announcing member was stopped or paused does not count.
+	Silence map[uint64]time.Duration `json:"silence,omitempty"`
+}

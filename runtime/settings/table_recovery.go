@@ -1,0 +1,44 @@
+package settings
+
+var recoverySpecs = []Spec{
+	{
+		Name: "learner-first", Type: Bool,
+		Help: "Add every new member as a learner, and promote it once it is stable if its role is voter.",
+	},
+	{
+		Name: "learner-role", Type: Enum, Default: "voter", Choices: []string{"voter", "standby", "replica"},
+		Help: "This member's role while it is a learner. A standby is promoted to replace a dead voter, a replica " +
+			"only by hand.",
+	},
+	{
+		Name: "replace-dead-after", Type: Duration, Min: "0",
+		Help: "Remove a voter that has been silent for this long, and promote a standby. Removal is permanent, so " +
+			"this must exceed the slowest restart. 0 disables it.",
+	},
+	{
+		Name: "backup-dir", Type: Text,
+		Help: "Directory for periodic backups of this member. Empty disables them.",
+	},
+	{
+		Name: "backup-interval", Type: Duration, Default: "1h", Min: "100ms", Requires: "backup-dir",
+		Help: "Time between backups.",
+	},
+	{
+		Name: "backup-keep", Type: Count, Default: "24", Min: "0", Requires: "backup-dir",
+		Help: "Number of this member's backups to keep. 0 keeps all.",
+	},
+	{
+		Name: "scrub-interval", Type: Duration, Default: "10m", Min: "0",
+		Help: "Pause between scrub passes, which compare the members' data and fence a member that differs from " +
+			"the majority. 0 disables scrubbing.",
+	},
+	{
+		Name: "auto-repair", Type: Bool,
+		Help: "Replace this member's database with a peer's if it is damaged or outvoted, and serve this member's " +
+			"database to peers under repair.",
+	},
+	{
+		Name: "auto-defrag", Type: Bool,
+		Help: "Defragment when half of the database file is free, and clear NOSPACE once the file fits the quota.",
+	},
+}

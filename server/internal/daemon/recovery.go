@@ -1,0 +1,19 @@
+package daemon
+
+import (
+	"time"
+
+	"sluice/runtime"
+	"sluice/server/config"
+)
+
+func recoveryConfig(c *config.Config) runtime.Recovery {
+	return runtime.Recovery{
+		LearnerFirst: c.Bool("learner-first"), LearnerRole: c.Text("learner-role"),
+		ReplaceDeadAfter: time.Duration(c.Number("replace-dead-after")),
+		BackupDir:        c.Text("backup-dir"), BackupInterval: time.Duration(c.Number("backup-interval")),
+		BackupKeep:    int(c.Number("backup-keep")),
+		ScrubInterval: time.Duration(c.Number("scrub-interval")),
+		AutoRepair:    c.Bool("auto-repair"), AutoDefrag: c.Bool("auto-defrag"),
+	}
+}
