@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -125,15 +126,15 @@ func (b *Board) Serve([]byte) ([]byte, error) {
 
 // Run polls the peers once per election timeout.
 func (b *Board) Run(ctx context.Context) error {
-	return worker.Every(ctx, b.env, b.env.Election, func(ctx context.Context) error {
-		b.poll(ctx)
+	calls, cancel := worker.UntilStop(ctx, b.env)
+	defer cancel()
+	return worker.Every(ctx, b.env, b.env.Election, func(context.Context) error {
+		b.poll(calls, remote.Others(b.cfg.Network.Members().List(), b.env.ID))
 		return nil
 	})
 }
 
-func (b *Board) poll(ctx context.Context) {
-	table := b.cfg.Network.Members()
-	others := remote.Others(table.List(), b.env.ID)
+func (b *Board) poll(ctx context.Context, others []members.Member) {
 	heard := remote.FanOut(ctx, others, b.env.Election, func(ctx context.Context, m members.Member) bool {
 		_, err := b.Fetch(ctx, m.ID)
 		return err == nil || !b.cfg.Network.ActiveSince(m.ID).IsZero()
@@ -154,5 +155,7 @@ func (b *Board) poll(ctx context.Context) {
 		}
 	}
 	b.local.Silence = silence
-	maps.DeleteFunc(b.peers, func(id uint64, _ received) bool { return table.Removed(id) })
+	maps.DeleteFunc(b.peers, func(id uint64, _ received) bool {
+		return !slices.ContainsFunc(others, func(m members.Member) bool { return m.ID == id })
+	})
 }

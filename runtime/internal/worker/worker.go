@@ -25,6 +25,11 @@ type Env struct {
 // returns mailbox.ErrClosed, which the supervisor treats as an orderly exit.
 func Await[T any](ctx context.Context, env Env, ch <-chan T) error {
 	select {
+	case <-env.Stopping: // takes precedence: ch is always ready if the work takes longer than its interval
+		return mailbox.ErrClosed
+	default:
+	}
+	select {
 	case <-ch:
 		return nil
 	case <-ctx.Done():
@@ -32,6 +37,20 @@ func Await[T any](ctx context.Context, env Env, ch <-chan T) error {
 	case <-env.Stopping:
 		return mailbox.ErrClosed
 	}
+}
+
+// UntilStop returns a context that also ends when the member begins to stop. An orderly stop does not cancel a
+// worker's own context, so work that can take long uses this one.
+func UntilStop(ctx context.Context, env Env) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		select {
+		case <-env.Stopping:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	return ctx, cancel
 }
 
 // Each calls fn for every value from ch, until fn or Await returns an error.
