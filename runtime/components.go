@@ -56,7 +56,7 @@ func (m *Member) buildRaftWorkers() {
 // buildLeases connects the expire stage to the cluster.
 func (m *Member) buildLeases() {
 	m.leases = leases.NewRouter(m.env, leases.RouterConfig{
-		Local: m.expire, Peers: peerClient{m.cfg.Neighbours}, Network: &m.net, Raft: m.replicate,
+		Local: m.localLeases(), Peers: peerClient{m.cfg.Neighbours}, Network: &m.net, Raft: m.replicate,
 	})
 	m.revoker = leases.NewRevoker(m.env, leases.RevokerConfig{
 		In: m.revoking.Receiver(), Store: m.apply, Proposer: m.propose, Tracer: m.cfg.Tracer, Clock: m.meters.clock,

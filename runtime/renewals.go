@@ -2,7 +2,15 @@ package runtime
 
 import (
 	"context"
+
+	"sluice/runtime/internal/leases"
 )
+
+// localLeases returns the expire stage as renewals use it. The shortest lease lasts one and a half election timeouts
+// and is renewed after a third of that, so its response can wait for half of one.
+func (m *Member) localLeases() leases.Committed {
+	return leases.Committed{Local: m.expire, Progress: m, WaitMax: m.cfg.Election / 2}
+}
 
 // Renew renews a lease on the leader and returns its TTL in seconds. It returns expire.ErrNotFound for an unknown
 // lease. After the request timeout it returns propose.ErrNoLeader, or propose.ErrTimeout if the leader did not respond.
@@ -26,7 +34,7 @@ func (m *Member) TimeToLive(ctx context.Context, id int64) (granted, remaining i
 
 // RenewHere is Renew without forwarding. It returns expire.ErrNotPrimary unless this member leads.
 func (m *Member) RenewHere(ctx context.Context, id int64) (ttl int64, err error) {
-	return m.expire.Renew(ctx, id)
+	return m.localLeases().Renew(ctx, id)
 }
 
 // TimeToLiveHere is TimeToLive without forwarding. It returns expire.ErrNotPrimary unless this member leads.
