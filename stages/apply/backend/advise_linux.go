@@ -6,8 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// readAhead asks the kernel to read the first size bytes of h. It may decline.
-func readAhead(h *os.File, size int64) { _ = unix.Fadvise(int(h.Fd()), 0, size, unix.FADV_WILLNEED) }
+// willNeed asks the kernel to read size bytes of h from offset. It may decline.
+func willNeed(h *os.File, offset, size int64) {
+	_ = unix.Fadvise(int(h.Fd()), offset, size, unix.FADV_WILLNEED)
+}
 
 // leaveOut takes size bytes of a mapping at data out of resident memory. The kernel may decline.
 func leaveOut(data, size uintptr) {

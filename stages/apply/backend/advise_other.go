@@ -4,7 +4,7 @@ package backend
 
 import "os"
 
-// readAhead and leaveOut only advise the kernel, and not all kernels understand the same.
-func readAhead(*os.File, int64) {}
+// willNeed and leaveOut only advise the kernel, and not all kernels understand the same.
+func willNeed(_ *os.File, _, _ int64) {}
 
 func leaveOut(_, _ uintptr) {}
