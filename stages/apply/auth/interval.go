@@ -27,10 +27,11 @@ func endBelow(end, b []byte) bool { return end != nil && (b == nil || bytes.Comp
 func (i interval) empty() bool { return i.end != nil && bytes.Compare(i.end, i.begin) <= 0 }
 
 // merge returns the union of in as the fewest disjoint intervals in ascending order. Adjacent ones join.
+// It reuses the memory of in.
 func merge(in []interval) []interval {
-	in = slices.DeleteFunc(slices.Clone(in), interval.empty)
+	in = slices.DeleteFunc(in, interval.empty)
 	slices.SortFunc(in, func(a, b interval) int { return bytes.Compare(a.begin, b.begin) })
-	var out []interval
+	out := in[:0]
 	for _, i := range in {
 		if n := len(out); n > 0 && !endBelow(out[n-1].end, i.begin) {
 			if endBelow(out[n-1].end, i.end) {

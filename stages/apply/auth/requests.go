@@ -279,10 +279,10 @@ func (s *Store) RoleGrantPermission(
 	if !ok {
 		return nil, ErrRoleNotFound
 	}
-	perms := clonePermissions(old.perms)
+	perms := append(make([]*authpb.Permission, 0, len(old.perms)+1), old.perms...) // the permissions are immutable
 	at := sort.Search(len(perms), func(i int) bool { return bytes.Compare(perms[i].Key, r.Perm.Key) >= 0 })
 	if at < len(perms) && samePlace(perms[at], r.Perm.Key, r.Perm.RangeEnd) {
-		perms[at].PermType = r.Perm.PermType
+		perms[at] = &authpb.Permission{PermType: r.Perm.PermType, Key: perms[at].Key, RangeEnd: perms[at].RangeEnd}
 	} else {
 		perms = append(perms, &authpb.Permission{
 			PermType: r.Perm.PermType, Key: bytes.Clone(r.Perm.Key), RangeEnd: bytes.Clone(r.Perm.RangeEnd),
@@ -304,7 +304,7 @@ func (s *Store) RoleRevokePermission(
 	if !ok {
 		return nil, ErrRoleNotFound
 	}
-	perms := slices.DeleteFunc(clonePermissions(old.perms), func(p *authpb.Permission) bool {
+	perms := slices.DeleteFunc(slices.Clone(old.perms), func(p *authpb.Permission) bool {
 		return samePlace(p, r.Key, r.RangeEnd)
 	})
 	if len(perms) == len(old.perms) {

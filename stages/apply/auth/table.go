@@ -31,7 +31,7 @@ type role struct {
 // newRole derives the merged intervals of perms, which it keeps.
 func newRole(name string, perms []*authpb.Permission) *role {
 	r := &role{name: name, perms: perms}
-	var read, write []interval
+	read, write := make([]interval, 0, len(perms)), make([]interval, 0, len(perms))
 	for _, p := range perms {
 		i := intervalOf(p.Key, p.RangeEnd)
 		r.degenerate = r.degenerate || i.degenerate()
