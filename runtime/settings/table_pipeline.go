@@ -71,7 +71,7 @@ var admissionSpecs = []Spec{
 			"cgroup's limit or GOMEMLIMIT, whichever is smaller. A negative value means no limit.",
 	},
 	{
-		Name: "value-cache-bytes", Type: Bytes, Default: "32MiB", Field: "ValueCacheBytes", ZeroIsDefault: true,
+		Name: "value-cache-bytes", Type: Bytes, Default: "8MiB", Field: "ValueCacheBytes", ZeroIsDefault: true,
 		Help: "Maximum size of the cache of current values. Under a memory limit, the default is a share of the limit, " +
 			"up to 1GiB. A negative value disables the cache.",
 	},

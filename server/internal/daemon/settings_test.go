@@ -19,7 +19,7 @@ func TestLocalAddressSkipsLoopback(t *testing.T) {
 
 func TestDefaultSizesReachTheMember(t *testing.T) {
 	got := memberConfig(config.Default(), nil, nil)
-	if got.ValueCacheBytes != 32<<20 || got.TrailBytes != tracing.TrailBytes {
+	if got.ValueCacheBytes != 8<<20 || got.TrailBytes != tracing.TrailBytes {
 		t.Errorf("value cache has %d bytes, trace rings have %d", got.ValueCacheBytes, got.TrailBytes)
 	}
 }

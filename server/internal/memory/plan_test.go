@@ -23,7 +23,7 @@ func TestSplit(t *testing.T) {
 		cache, read, heap, response int64 // MiB
 		warning                     string
 	}{
-		{name: "no limit", cache: 32, read: 256},
+		{name: "no limit", cache: 8, read: 256},
 		{name: "no limit, large cache", given: given{"value-cache-bytes": 1 << 40}, cache: 1 << 20, read: 256},
 		{name: "smallest", limit: Given(64 * mib), cache: 10, read: 5, heap: 30, response: 15},
 		{name: "small", limit: Given(300 * mib), cache: 61, read: 30, heap: 185, response: 90},
