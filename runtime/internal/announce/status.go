@@ -29,7 +29,8 @@ type Status struct {
 
 	Fenced        bool `json:"fenced,omitempty"`
 	Repairing     bool `json:"repairing,omitempty"`
-	Defragmenting bool `json:"defragmenting,omitempty"`
+	Defragmenting bool `json:"defragmenting,omitempty"` // automatically, or is about to
+	DefragDue     bool `json:"defragDue,omitempty"`     // waits for its turn to defragment
 
 	PassAgreed    bool      `json:"passAgreed,omitempty"` // the latest complete scrub pass agreed with a majority
 	Mismatch      bool      `json:"mismatch,omitempty"`   // a scrub found a mismatch that is not resolved
