@@ -36,6 +36,7 @@ type File struct {
 	data                             []byte
 	pageBytes, pages, root, freelist uint64
 	txID                             uint64
+	observe                          func(bytes int) error // nil unless Observe was called
 }
 
 // Open returns the newest transaction in data that has a valid meta page, which is the one bbolt uses.
@@ -85,6 +86,13 @@ func readMeta(data []byte, offset uint64) *File {
 		root: u64(m[16:]), freelist: u64(m[32:]), pages: u64(m[40:]), txID: u64(m[48:]),
 	}
 }
+
+// Observe makes f call fn with the size of each page that it is about to read. An error of fn fails that read. Call
+// it before f is shared.
+func (f *File) Observe(fn func(bytes int) error) { f.observe = fn }
+
+// Bytes returns the bytes given to Open or At.
+func (f *File) Bytes() []byte { return f.data }
 
 // TxID returns the ID of the transaction.
 func (f *File) TxID() uint64 { return f.txID }

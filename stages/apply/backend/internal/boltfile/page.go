@@ -48,7 +48,11 @@ func (f *File) extent(id uint64) ([]byte, error) {
 	if pages > f.pages-id {
 		return nil, pageError(id, "extends past the end of the file")
 	}
-	return data[:pages*f.pageBytes], nil
+	data = data[:pages*f.pageBytes]
+	if f.observe != nil {
+		return data, f.observe(len(data))
+	}
+	return data, nil
 }
 
 func (f *File) page(id uint64, depth int) (page, error) {

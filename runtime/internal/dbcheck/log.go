@@ -1,0 +1,67 @@
+package dbcheck
+
+import (
+	"errors"
+	"fmt"
+
+	"sluice/stages/persist/wal"
+)
+
+// LogState is the condition of a write-ahead log.
+type LogState int
+
+const (
+	LogMissing LogState = iota // the directory does not exist or has no segment
+	LogDamaged                 // synced records are lost; a start is refused
+	LogTorn                    // the last write is incomplete, with no evidence that it was synced; a start discards it
+	LogSound
+)
+
+func (s LogState) String() string { return [...]string{"missing", "damaged", "torn", "sound"}[s] }
+
+// Log describes a write-ahead log.
+type Log struct {
+	State LogState
+	Cause error // why the log is damaged or torn
+
+	// Set for a sound or torn log.
+	MemberID, ClusterID uint64
+	HardState           wal.HardState
+	LastIndex           uint64         // the highest index of an entry or a snapshot record, committed or not
+	Snapshot            wal.Snapshot   // the newest committed snapshot record, where a start begins
+	Snapshots           []wal.Snapshot // the records of the segments that were read, committed or not
+	Recovery            *wal.Recovery  // for its Contents and Check; its files are closed
+}
+
+// CheckLog reads the log in dir as a start would, and needs as much memory. hint is the likely snapshot; a wrong one
+// only costs time. An error means that the log could not be examined, not that it is damaged.
+//
+// The log alone cannot reveal every loss: Recovery.Check also compares it with the database.
+func CheckLog(dir string, hint wal.Snapshot) (Log, error) {
+	found, err := wal.Inspect(dir, hint)
+	if damage, ok := errors.AsType[*wal.DamageError](err); ok {
+		return Log{State: LogDamaged, Cause: damage}, nil
+	}
+	switch {
+	case errors.Is(err, wal.ErrNotFound):
+		return Log{State: LogMissing}, nil
+	case errors.Is(err, wal.ErrLocked):
+		return Log{}, fmt.Errorf("check %s: %w", dir, ErrLocked)
+	case err != nil:
+		return Log{}, err
+	}
+	r := found.Recovery
+	log := Log{
+		State: LogSound, Cause: found.Torn,
+		MemberID: r.Contents.Metadata.NodeID, ClusterID: r.Contents.Metadata.ClusterID, HardState: r.Contents.HardState,
+		LastIndex: r.Snapshot.Index + uint64(len(r.Contents.Entries)),
+		Snapshot:  r.Snapshot, Snapshots: found.Snapshots, Recovery: r,
+	}
+	if found.Torn != nil {
+		log.State = LogTorn
+	}
+	for _, s := range found.Snapshots {
+		log.LastIndex = max(log.LastIndex, s.Index)
+	}
+	return log, nil
+}
