@@ -16,6 +16,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
@@ -69,6 +70,7 @@ type Member struct {
 	// The components around the stages, fixed at New.
 	net        network
 	board      *announce.Board
+	fence      *fence.Fence
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
 	leases     *leases.Router
@@ -186,6 +188,10 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
 	m.buildBoard()
+	if err := m.openFence(); err != nil {
+		m.boot.Abandon()
+		return nil, err
+	}
 	return m, nil
 }
 

@@ -144,6 +144,7 @@ func workerLoops() []loop {
 		{name: "space-alarmer", run: func(m *Member) runFunc { return m.ifGuarded(m.space.RunAlarm) }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
 		}},
+		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
 		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
 		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),
