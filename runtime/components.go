@@ -36,8 +36,9 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 			TrackSyncs: true,
 		},
 	}
+	boot.Backend.Volume = copyLimit{m}
 	if m.volumes != nil {
-		boot.Backend.Volume, boot.WAL.Room = m.volumes, m.volumes.LogRoom
+		boot.WAL.Room = m.volumes.LogRoom
 	}
 	return boot
 }

@@ -15,6 +15,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/autodefrag"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/leadership"
@@ -83,6 +84,8 @@ type Member struct {
 	learners   *monitor.Learners
 	volumes    *space.Volumes // nil without Config.GuardVolumes
 	space      *space.Guard   // likewise
+
+	defrag *autodefrag.Worker // nil without Config.AutoDefrag
 
 	// Signals from apply, which is built before their receivers.
 	removed worker.Signal // this member was removed from the cluster
@@ -224,6 +227,7 @@ func (m *Member) build() error {
 	m.buildLeases()
 	m.buildMonitors()
 	m.buildSpaceGuard()
+	m.buildAutoDefrag()
 	return m.net.make(m)
 }
 

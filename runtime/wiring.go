@@ -145,6 +145,10 @@ func workerLoops() []loop {
 			blocking("propose", "NOSPACE alarms"),
 		}},
 		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
+		{name: "auto-defrag", run: func(m *Member) runFunc { return m.runAutoDefrag }, sends: []Edge{
+			blocking("propose", "read barriers, NOSPACE alarms"),
+			blocking("backend-defrag", "defragmentation requests"),
+		}},
 		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
 		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),

@@ -62,9 +62,12 @@ func (a Alarms) DeactivateNoSpace(ctx context.Context) error {
 	if total, _, quota := a.Member.DBSize(); quota > 0 && total >= quota {
 		return nil
 	}
-	req := &pb.AlarmRequest{
-		Action: pb.AlarmRequest_DEACTIVATE, MemberID: a.Member.MemberID(), Alarm: pb.AlarmType_NOSPACE,
-	}
+	return a.DisarmNoSpace(ctx, a.Member.MemberID())
+}
+
+// DisarmNoSpace deactivates the NOSPACE alarm of the member id and waits until that is applied.
+func (a Alarms) DisarmNoSpace(ctx context.Context, id uint64) error {
+	req := &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: id, Alarm: pb.AlarmType_NOSPACE}
 	result, err := a.Member.Propose(ctx, AsRoot(a.Member, &pb.InternalRaftRequest{Alarm: req}), propose.System)
 	return cmp.Or(err, result.Err)
 }

@@ -1,0 +1,58 @@
+package runtime
+
+import (
+	"cmp"
+	"context"
+
+	"sluice/runtime/internal/autodefrag"
+	"sluice/runtime/internal/space"
+	"sluice/stages/persist/wal"
+)
+
+func (m *Member) buildAutoDefrag() {
+	metrics := autodefrag.NewMetrics(m.cfg.Metrics.Registry())
+	if !m.cfg.AutoDefrag {
+		return
+	}
+	m.defrag = autodefrag.New(m.env, autodefrag.Config{
+		Member: m, Board: m.board, Metrics: metrics, Disarm: m.alarms.DisarmNoSpace, CheckRoom: m.checkDefragRoom,
+		CompactRevision: func() int64 {
+			view := m.apply.View()
+			defer view.Release()
+			return view.KV.CompactRevision()
+		},
+	})
+}
+
+func (m *Member) runAutoDefrag(ctx context.Context) error {
+	if m.defrag == nil {
+		return nil
+	}
+	return m.defrag.Run(ctx)
+}
+
+func (m *Member) checkDefragRoom(bytes int64, alarmed bool) error {
+	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes))
+	switch {
+	case err != nil || m.volumes == nil:
+		return err
+	case alarmed:
+		return m.volumes.CheckCopy(bytes)
+	}
+	return m.volumes.CheckReserve(bytes)
+}
+
+// copyLimit bounds the copies of the database. It is stricter during an automatic defragmentation.
+type copyLimit struct{ m *Member }
+
+func (l copyLimit) CheckCopy(bytes int64) error {
+	if l.m.volumes != nil {
+		if err := l.m.volumes.CheckCopy(bytes); err != nil {
+			return err
+		}
+	}
+	if l.m.defrag == nil {
+		return nil
+	}
+	return l.m.defrag.CheckCopy(bytes)
+}
