@@ -37,6 +37,10 @@ type Status struct {
 	LastCleanPass time.Time `json:"lastCleanPass,omitzero"`
 	LastBackup    time.Time `json:"lastBackup,omitzero"`
 
+	// A pass vouches only for the backups taken before its first slice. These two are not announced.
+	PassBegan      time.Time `json:"-"` // the first slice of the pass in progress; zero between passes
+	CleanPassBegan time.Time `json:"-"` // the first slice of the pass that ended at LastCleanPass
+
 	// Silence is a lower bound on how long each other member has been neither connected nor responding. Time during
 	// which the announcing member was stopped or paused does not count.
 	Silence map[uint64]time.Duration `json:"silence,omitempty"`
