@@ -81,9 +81,9 @@ func (m *Member) buildMonitors() {
 		StallMax: m.cfg.diskStallMax(),
 	})
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
-		Raft: m.replicate, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours},
-		LagMax: m.cfg.LearnerPromoteLag,
+		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours}, Fenced: m.PeerFenced,
 	})
+	m.buildRoles()
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,
 		Store: m.apply, Proposer: m.propose, DecideVersion: m.versions.Decide, Ready: m.ready,

@@ -21,6 +21,7 @@ import (
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
+	"sluice/runtime/internal/roles"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
@@ -82,6 +83,7 @@ type Member struct {
 	corruption *monitor.Corruption
 	disk       *monitor.Disk
 	learners   *monitor.Learners
+	roles      *roles.Controller
 	volumes    *space.Volumes // nil without Config.GuardVolumes
 	space      *space.Guard   // likewise
 

@@ -162,8 +162,8 @@ func workerLoops() []loop {
 		{name: "leaver", run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
-		{name: "promoter", run: func(m *Member) runFunc { return m.learners.Run }, sends: []Edge{
-			blocking("propose", "promotions"),
+		{name: "promoter", run: func(m *Member) runFunc { return m.roles.Run }, sends: []Edge{
+			blocking("replicate", "promotions, removals of dead voters"),
 		}},
 	}
 }

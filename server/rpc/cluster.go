@@ -27,6 +27,17 @@ type clusterServer struct {
 	*Server
 }
 
+// peerStatus is the optional part of a Member that knows what its peers announce.
+type peerStatus interface {
+	CheckAdd(ctx context.Context, added members.Member) error
+	PeerFenced(id uint64) bool
+}
+
+func (s *clusterServer) peerFenced(id uint64) bool {
+	peers, ok := s.m.(peerStatus)
+	return ok && peers.PeerFenced(id)
+}
+
 func (s *clusterServer) table() *members.Table {
 	return s.m.Tables().Members
 }
@@ -68,16 +79,22 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	if err := s.admin(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.mayAdd(r.IsLearner); err != nil {
+	learner := r.IsLearner || s.cfg.LearnerFirst
+	if err := s.mayAdd(learner); err != nil {
 		return nil, err
 	}
 	peers := urls.StringSlice()
 	if s.respellsPeerURL(peers, 0) {
 		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
-	m := members.Member{ID: members.AddedID(peers, s.cfg.Now().Unix()), PeerURLs: peers, IsLearner: r.IsLearner}
-	if err := s.guardAdd(ctx, peers, r.IsLearner); err != nil {
+	m := members.Member{ID: members.AddedID(peers, s.cfg.Now().Unix()), PeerURLs: peers, IsLearner: learner}
+	if err := s.guardAdd(ctx, peers, learner); err != nil {
 		return nil, err
+	}
+	if peers, ok := s.m.(peerStatus); ok {
+		if err := peers.CheckAdd(ctx, m); err != nil {
+			return nil, err
+		}
 	}
 	list, err := s.change(ctx, members.Add(m))
 	if err != nil {
@@ -158,11 +175,11 @@ func (s *clusterServer) guardAdd(ctx context.Context, urls []string, learner boo
 		"remove its data directory first", cluster, strings.Join(urls, ","))
 }
 
-// settled counts the voters that are connected and have been for a while, this member included.
+// settled counts the unfenced voters that are connected and have been for a while, this member included.
 func (s *clusterServer) settled(voters []members.Member) (n int) {
 	for _, m := range voters {
 		since := s.m.ActiveSince(m.ID)
-		if !since.IsZero() && s.cfg.Now().Sub(since) >= settledAfter {
+		if !since.IsZero() && s.cfg.Now().Sub(since) >= settledAfter && !s.peerFenced(m.ID) {
 			n++
 		}
 	}
@@ -229,7 +246,11 @@ func (s *clusterServer) mayRemove(id uint64) error {
 	if id != s.m.MemberID() && s.m.ActiveSince(id).IsZero() {
 		return nil // it takes no part already
 	}
-	if s.settled(voters)-1 < quorum(len(left)) {
+	remaining := s.settled(voters) - 1
+	if s.peerFenced(id) {
+		remaining = s.settled(left)
+	}
+	if remaining < quorum(len(left)) {
 		return rpctypes.ErrGRPCUnhealthy
 	}
 	return nil

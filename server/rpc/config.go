@@ -44,6 +44,7 @@ type Config struct {
 	LearnersMax      int           // --max-learners
 	StrictReconfig   bool          // --strict-reconfig-check
 	GuardMemberAdd   bool          // --guard-member-add
+	LearnerFirst     bool          // --learner-first
 	ReadBudgetBytes  int64         // --read-budget-bytes
 	ResponseBytesMax int64         // of a read, from the memory limit; 0: what gRPC can send
 	IncomingBytesMax int64         // of a connection's incomplete requests, from the memory limit; 0: no limit

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -69,6 +70,9 @@ type core struct {
 	frozenTil uint64 // the read round that confirms it, first asked after the freeze; 0 until one is stepped
 	round     uint64 // newest read round stepped
 
+	ticks   int            // since the start
+	heardAt map[uint64]int // by member: ticks at its last message to this member as leader
+
 	trails trails
 }
 
@@ -131,7 +135,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 		return nil, err
 	}
 	lg.past.pieceBytes = set.PastBytesMax / piecesMax
-	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer)}
+	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer), heardAt: make(map[uint64]int)}
 	c.credits.persist, c.credits.apply = set.PersistCredits, set.ApplyCredits
 	c.node, err = raft.NewRawNode(&raft.Config{
 		ID: set.ID, ElectionTick: set.ElectionTicks, HeartbeatTick: heartbeatTicks, Storage: lg,
@@ -174,6 +178,7 @@ func (c *core) configured(conf *raftpb.ConfState) {
 	c.leaderLeft = c.standing.Leader != 0 && !c.within(c.standing.Leader)
 	c.single = c.alone && len(conf.GetLearners())+len(conf.GetVotersOutgoing()) == 0
 	c.trails.forget(c.within)
+	maps.DeleteFunc(c.heardAt, func(id uint64, _ int) bool { return !c.within(id) })
 	c.checkOffer()
 }
 
@@ -274,6 +279,7 @@ func (c *core) tick(now, every int64) {
 		}
 	}
 	c.lastTick = now
+	c.ticks++
 	c.forgetAfter = max(c.forgetAfter-1, 0)
 	c.impatient = true
 	if !c.storingVote() {

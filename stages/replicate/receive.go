@@ -28,6 +28,7 @@ func (c *core) receive(m *raftpb.Message) {
 		return
 	}
 	if c.standing.Leading && c.within(m.GetFrom()) {
+		c.heardAt[m.GetFrom()] = c.ticks
 		c.out.acked = c.trails.hear(m, c.standing.Term, c.out.acked)
 	}
 	switch m.GetType() {

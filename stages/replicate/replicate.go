@@ -26,6 +26,7 @@ type intake struct {
 	campaign   uint64 // term
 	advance    int
 	room       *Room
+	guarded    *guardedChange
 	observed   chan struct{} // closed when Status is that of now
 }
 
@@ -367,6 +368,8 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 			s.core.proposeAs(in.term, in.entries)
 		case in.entries != nil:
 			s.core.propose(in.entries)
+		case in.guarded != nil:
+			in.guarded.proposed <- s.core.proposeGuarded(in.guarded)
 		case in.round != 0:
 			s.core.read(in.round)
 		case in.transferee != 0:

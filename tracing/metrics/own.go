@@ -22,6 +22,9 @@ type Own struct {
 	LeasesDue        prometheus.Gauge       // sluice_lease_due
 	Refused          *prometheus.CounterVec // sluice_admission_refused_total{gate}
 	WALZeroed        prometheus.Counter     // sluice_wal_zeroed_bytes_total
+
+	MembershipChanges   *prometheus.CounterVec // sluice_membership_changes_total{action}
+	MaxLearnersMismatch prometheus.Gauge       // sluice_max_learners_mismatch
 }
 
 func newOwn(b builder) *Own {
@@ -47,7 +50,11 @@ func newOwn(b builder) *Own {
 		WatchWindowBytes: b.gauge("sluice_watch_window_bytes", "Bytes of recent events kept encoded."),
 		WatchScans:       b.counter("sluice_watch_scans_total", "Catch-up scans of history."),
 		Refused:          b.counterVec("sluice_admission_refused_total", "Requests refused, by the gate.", "gate"),
-		LeasesDue:        b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
+		MembershipChanges: b.counterVec("sluice_membership_changes_total",
+			"Automatic membership changes that this member proposed as leader.", "action"),
+		MaxLearnersMismatch: b.gauge("sluice_max_learners_mismatch",
+			"Peers whose --max-learners differs from this member's."),
+		LeasesDue: b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
 		WALZeroed: b.counter("sluice_wal_zeroed_bytes_total",
 			"Bytes of zeros written ahead of the log, so that its own syncs cost less."),
 	}

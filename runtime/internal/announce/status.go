@@ -25,7 +25,8 @@ const (
 type Status struct {
 	Role         Role   `json:"role"`
 	ApplyVersion int    `json:"applyVersion"`
-	Applied      uint64 `json:"applied"` // index
+	Applied      uint64 `json:"applied"`     // index
+	LearnersMax  int    `json:"learnersMax"` // --max-learners
 
 	Fenced        bool `json:"fenced,omitempty"`
 	Repairing     bool `json:"repairing,omitempty"`

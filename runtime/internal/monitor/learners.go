@@ -6,8 +6,6 @@ import (
 	"fmt"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
 
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/system"
@@ -15,8 +13,6 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
-	"sluice/stages/wire"
-	"sluice/tracing"
 )
 
 // Progress reports leadership and the followers' replication progress.
@@ -31,18 +27,15 @@ type Progress interface {
 
 // LearnersConfig connects a Learners monitor to its member.
 type LearnersConfig struct {
-	Raft     Progress
-	Store    system.Store
-	Proposer interface {
-		ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip) (wire.Result, error)
-	}
+	Raft  Progress
+	Store system.Store
 	Peers interface {
 		Promote(ctx context.Context, urls []string, id uint64, token string) ([]remote.Member, error)
 	}
-	LagMax uint64 // in entries, for automatic promotion; 0 disables it
+	Fenced func(id uint64) bool
 }
 
-// Learners decides when a learner can be promoted. It is safe for concurrent use.
+// Learners decides when a learner can be promoted by hand. It is safe for concurrent use.
 type Learners struct {
 	env worker.Env
 	cfg LearnersConfig
@@ -53,7 +46,7 @@ func NewLearners(env worker.Env, cfg LearnersConfig) *Learners {
 	return &Learners{env: env, cfg: cfg}
 }
 
-// CheckReady returns nil if this member leads and the member id has at least 90% of its log.
+// CheckReady returns nil if this member leads and the member id is unfenced and has at least 90% of its log.
 //
 // Rule: contract/disk-and-peer.md section 8.3.
 func (m *Learners) CheckReady(ctx context.Context, id uint64) error {
@@ -79,7 +72,7 @@ func (m *Learners) CheckReady(ctx context.Context, id uint64) error {
 		return members.ErrIDNotFound
 	}
 	// A member that raft has not learnt of yet is not in its status, and has no log.
-	if id != m.env.ID && status.Progress[id].Match < own/10*9+own%10*9/10 {
+	if id != m.env.ID && (status.Progress[id].Match < own/10*9+own%10*9/10 || m.cfg.Fenced(id)) {
 		return members.ErrLearnerNotReady
 	}
 	return nil
@@ -110,46 +103,4 @@ func (m *Learners) Forward(ctx context.Context, id uint64, token string) ([]memb
 		out = append(out, members.Member(x))
 	}
 	return out, nil
-}
-
-// Run promotes learners that have caught up, while this member leads.
-func (m *Learners) Run(ctx context.Context) error {
-	if m.cfg.LagMax == 0 {
-		return nil
-	}
-	return worker.Every(ctx, m.env, m.env.Election, func(ctx context.Context) error {
-		m.promote(ctx)
-		return nil
-	})
-}
-
-func (m *Learners) promote(ctx context.Context) {
-	if m.cfg.Raft.LeaderTerm() == 0 {
-		return
-	}
-	list := m.cfg.Store.Tables().Members.List()
-	for _, id := range caughtUp(list, m.cfg.Raft.Status(), m.cfg.Raft.Committed(), m.cfg.LagMax) {
-		r, err := m.cfg.Proposer.ProposeConfChange(ctx, members.Promote(id), nil)
-		if err == nil {
-			err = r.Err
-		}
-		if err != nil {
-			m.env.Log.Warn("failed to promote learner", zap.String("member-id", remote.Hex(id)), zap.Error(err))
-			continue
-		}
-		m.env.Log.Info("promoted a learner that has caught up", zap.String("member-id", remote.Hex(id)))
-	}
-}
-
-// caughtUp returns the started, recently active learners that are at most lag entries behind both the commit index
-// and the leader's log as of its last tick.
-func caughtUp(list []members.Member, status raft.Status, committed, lag uint64) (ids []uint64) {
-	own := max(status.Progress[status.ID].Match, committed)
-	for _, x := range list {
-		p, ok := status.Progress[x.ID]
-		if x.IsLearner && x.Started() && ok && p.RecentActive && p.Match+lag >= own {
-			ids = append(ids, x.ID)
-		}
-	}
-	return ids
 }

@@ -1,12 +1,8 @@
 package monitor
 
 import (
-	"slices"
 	"testing"
 	"time"
-
-	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/tracker"
 
 	"sluice/stages/apply/members"
 )
@@ -41,30 +37,6 @@ func TestNextVersion(t *testing.T) {
 		if got := nextVersion(c.current, c.downgrade, c.lowest, c.all); got != c.want {
 			t.Errorf("case %d, %+v: %q", i, c, got)
 		}
-	}
-}
-
-// A learner is promoted automatically once it has started, is active and is within the allowed lag.
-func TestCaughtUp(t *testing.T) {
-	learner := func(id uint64, name string) members.Member {
-		return members.Member{ID: id, Name: name, IsLearner: true}
-	}
-	list := []members.Member{
-		{ID: 1, Name: "leader"}, learner(2, "at the bound"), learner(3, "behind"), learner(4, ""),
-		learner(5, "silent"),
-		learner(6, "unknown to raft"), {ID: 7, Name: "voter"},
-	}
-	var st raft.Status
-	st.ID = 1
-	st.Progress = map[uint64]tracker.Progress{
-		1: {Match: 100, RecentActive: true}, 2: {Match: 90, RecentActive: true}, 3: {Match: 89, RecentActive: true},
-		4: {Match: 100, RecentActive: true}, 5: {Match: 100}, 7: {Match: 100, RecentActive: true},
-	}
-	if ids := caughtUp(list, st, 0, 10); !slices.Equal(ids, []uint64{2}) {
-		t.Errorf("caught up: %d", ids)
-	}
-	if ids := caughtUp(list, st, 101, 10); len(ids) > 0 {
-		t.Errorf("caught up with what was committed since the last tick: %d", ids)
 	}
 }
 

@@ -1,0 +1,178 @@
+package roles
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
+	"sluice/stages/replicate"
+)
+
+// Raft is the member's replicate stage.
+type Raft interface {
+	LeaderTerm() uint64
+	Committed() uint64
+	Status() raft.Status
+	ProposeGuarded(ctx context.Context, change *raftpb.ConfChange, guard replicate.Guard) (<-chan bool, error)
+}
+
+// Board provides the members' announced status.
+type Board interface {
+	Local() announce.Status
+	Peer(id uint64) (announce.Status, bool)
+	Fetch(ctx context.Context, id uint64) (announce.Status, error)
+}
+
+// Config connects a Controller to its member.
+type Config struct {
+	Policy
+	Raft       Raft
+	Board      Board
+	Membership func() (table *members.Table, applied uint64) // table includes every change up to applied
+	Connected  func(id uint64) bool
+	NextID     func() uint64 // of a request
+	Changes    *prometheus.CounterVec
+	Mismatch   prometheus.Gauge
+}
+
+// Controller makes the automatic membership changes while its member leads, and compares learner limits always.
+type Controller struct {
+	env    worker.Env
+	cfg    Config
+	limits limits
+
+	// Owned by Run.
+	core    core
+	waiting decision // the last one that was logged
+}
+
+// New returns the Controller of the member env.
+func New(env worker.Env, cfg Config) *Controller {
+	for _, a := range []action{promoteLearner, promoteStandby, removeDead} {
+		cfg.Changes.WithLabelValues(string(a))
+	}
+	return &Controller{env: env, cfg: cfg, core: core{id: env.ID, election: env.Election, policy: cfg.Policy}}
+}
+
+// Run reviews the membership once per election timeout.
+func (c *Controller) Run(ctx context.Context) error {
+	calls, cancel := worker.UntilStop(ctx, c.env)
+	defer cancel()
+	start := time.Now()
+	return worker.Every(ctx, c.env, c.env.Election, func(context.Context) error {
+		c.compareLimits()
+		basis, due := c.Begin()
+		if !due {
+			return nil
+		}
+		peers := c.poll(calls, basis.Members)
+		if proposal, ok := c.Decide(basis, time.Since(start), peers); ok {
+			c.propose(calls, proposal)
+		}
+		return nil
+	})
+}
+
+// Basis is the term and the membership that a review is about.
+type Basis struct {
+	Members []members.Member
+	guard   replicate.Guard
+}
+
+// Begin starts a review. due is false if this member does not lead or its policy allows no change. Run calls Begin,
+// polls the members and calls Decide; a simulator does the same itself.
+func (c *Controller) Begin() (basis Basis, due bool) {
+	term := c.cfg.Raft.LeaderTerm()
+	if term == 0 || c.cfg.Policy == (Policy{}) {
+		return Basis{}, false
+	}
+	table, applied := c.cfg.Membership()
+	hasLearners := len(table.Voters()) < len(table.List())
+	basis = Basis{Members: table.List(), guard: replicate.Guard{Term: term, Index: applied}}
+	return basis, hasLearners || c.cfg.ReplaceDeadAfter > 0
+}
+
+// poll requests the status of each member. The board's copies can be three election timeouts old.
+func (c *Controller) poll(ctx context.Context, list []members.Member) []Peer {
+	peers := remote.FanOut(ctx, list, c.env.Election, func(ctx context.Context, m members.Member) Peer {
+		peer := Peer{ID: m.ID, Learner: m.IsLearner}
+		if status, err := c.cfg.Board.Fetch(ctx, m.ID); err == nil {
+			peer.Status = &status
+		}
+		peer.Connected = c.cfg.Connected(m.ID)
+		return peer
+	})
+	if i := slices.IndexFunc(peers, func(p Peer) bool { return p.ID == c.env.ID }); i >= 0 {
+		peers[i].Status = new(c.cfg.Board.Local()) // this member may have been fenced during the calls
+	}
+	return peers
+}
+
+// Proposal is an automatic change and the conditions under which it may be proposed.
+type Proposal struct {
+	Change   *raftpb.ConfChange
+	Guard    replicate.Guard
+	decision decision
+}
+
+// Decide ends a review at the monotonic time now. peers describes basis.Members, in the same order.
+func (c *Controller) Decide(basis Basis, now time.Duration, peers []Peer) (Proposal, bool) {
+	progress := c.cfg.Raft.Status().Progress
+	o := observation{now: now, term: basis.guard.Term, committed: c.cfg.Raft.Committed()}
+	o.last = max(progress[c.env.ID].Match, o.committed)
+	for i, m := range basis.Members {
+		o.members = append(o.members, observed{Peer: peers[i], started: m.Started(), match: progress[m.ID].Match})
+	}
+	p := Proposal{Guard: basis.guard, decision: c.core.step(o)}
+	switch p.decision.action {
+	case promoteLearner, promoteStandby:
+		p.Change = members.Promote(p.decision.member)
+	case removeDead:
+		p.Change = members.Remove(p.decision.member)
+		// Polls can miss a member that was up briefly. The first and the last tick may cover no time.
+		p.Guard.SilentTicks = int(c.cfg.ReplaceDeadAfter/c.env.Heartbeat) + 2
+	default:
+		c.wait(p.decision)
+		return Proposal{}, false
+	}
+	return p, true
+}
+
+func (c *Controller) propose(ctx context.Context, p Proposal) {
+	p.Change.Id = new(c.cfg.NextID())
+	result, err := c.cfg.Raft.ProposeGuarded(ctx, p.Change, p.Guard)
+	if err != nil {
+		return // the member is stopping
+	}
+	select {
+	case <-ctx.Done():
+	case proposed := <-result:
+		d := p.decision
+		if !proposed {
+			c.wait(decision{member: d.member, reason: "leadership or membership changed, or the member sent a message"})
+			return
+		}
+		c.waiting = decision{}
+		c.cfg.Changes.WithLabelValues(string(d.action)).Inc()
+		c.env.Log.Info("proposed an automatic membership change", zap.String("action", string(d.action)),
+			zap.String("member-id", remote.Hex(d.member)), zap.String("reason", d.reason))
+	}
+}
+
+// wait logs why a change has to wait, once per reason.
+func (c *Controller) wait(d decision) {
+	if d != c.waiting && d.member != 0 {
+		c.env.Log.Warn("postponed an automatic membership change",
+			zap.String("member-id", remote.Hex(d.member)), zap.String("reason", d.reason))
+	}
+	c.waiting = d
+}

@@ -1,0 +1,62 @@
+package replicate
+
+import (
+	"context"
+	"fmt"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/mailbox"
+)
+
+// Guard is the state on which a leader based a membership change.
+type Guard struct {
+	Term  uint64 // that the member led
+	Index uint64 // applied index at which it read the membership
+	// SilentTicks is for how many ticks no message may have come from the member that the change is about.
+	SilentTicks int
+}
+
+// guardedChange is a conf change that is proposed only while its guard holds.
+type guardedChange struct {
+	Guard
+	member   uint64
+	entry    *raftpb.Entry
+	proposed chan bool // capacity 1
+}
+
+// ProposeGuarded proposes change if guard still holds when raft is stepped, and drops it otherwise. The returned
+// channel reports which, unless the stage stops first. A dropped change is never held, retried or forwarded.
+//
+// Only this stage can check the guard. Raft forwards a deposed leader's proposal to its successor, accepts a change
+// once the previous one is applied, whatever that was, and replaces it with an empty entry before then.
+func (s *Stage) ProposeGuarded(ctx context.Context, change *raftpb.ConfChange, guard Guard) (<-chan bool, error) {
+	data, err := proto.Marshal(change)
+	if err != nil {
+		return nil, fmt.Errorf("encode conf change: %w", err)
+	}
+	g := &guardedChange{
+		Guard: guard, member: change.GetNodeId(), proposed: make(chan bool, 1),
+		entry: &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data},
+	}
+	return g.proposed, s.intake.Sender(mailbox.Wait).Send(ctx, intake{guarded: g})
+}
+
+// proposeGuarded steps g if its guard holds, and reports whether raft appended it.
+func (c *core) proposeGuarded(g *guardedChange) bool {
+	entries := []*raftpb.Entry{g.entry}
+	switch {
+	case !c.leads() || c.node.BasicStatus().GetTerm() != g.Term:
+		return false
+	case c.early(entries) || c.confAfter > g.Index:
+		return false
+	case c.ticks-c.heardAt[g.member] < g.SilentTicks:
+		return false
+	}
+	if c.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(c.set.ID), Entries: entries}) != nil {
+		return false
+	}
+	c.confStepped = true
+	return true
+}
