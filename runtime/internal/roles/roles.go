@@ -84,8 +84,9 @@ func (c *Controller) Run(ctx context.Context) error {
 
 // Basis is the term and the membership that a review is about.
 type Basis struct {
-	Members []members.Member
-	guard   replicate.Guard
+	Members   []members.Member
+	guard     replicate.Guard
+	committed uint64
 }
 
 // Begin starts a review. due is false if this member does not lead or its policy allows no change. Run calls Begin,
@@ -98,6 +99,8 @@ func (c *Controller) Begin() (basis Basis, due bool) {
 	table, applied := c.cfg.Membership()
 	hasLearners := len(table.Voters()) < len(table.List())
 	basis = Basis{Members: table.List(), guard: replicate.Guard{Term: term, Index: applied}}
+	// Read before the poll: if that times out, the next review follows at once, and no learner could keep up.
+	basis.committed = c.cfg.Raft.Committed()
 	return basis, hasLearners || c.cfg.ReplaceDeadAfter > 0
 }
 
@@ -127,8 +130,8 @@ type Proposal struct {
 // Decide ends a review at the monotonic time now. peers describes basis.Members, in the same order.
 func (c *Controller) Decide(basis Basis, now time.Duration, peers []Peer) (Proposal, bool) {
 	progress := c.cfg.Raft.Status().Progress
-	o := observation{now: now, term: basis.guard.Term, committed: c.cfg.Raft.Committed()}
-	o.last = max(progress[c.env.ID].Match, o.committed)
+	o := observation{now: now, term: basis.guard.Term, committed: basis.committed}
+	o.last = max(progress[c.env.ID].Match, c.cfg.Raft.Committed())
 	for i, m := range basis.Members {
 		o.members = append(o.members, observed{Peer: peers[i], started: m.Started(), match: progress[m.ID].Match})
 	}
