@@ -6,6 +6,7 @@ import (
 
 	"sluice/runtime/internal/autodefrag"
 	"sluice/runtime/internal/space"
+	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 )
 
@@ -16,6 +17,7 @@ func (m *Member) buildAutoDefrag() {
 	}
 	m.defrag = autodefrag.New(m.env, autodefrag.Config{
 		Member: m, Board: m.board, Metrics: metrics, Disarm: m.alarms.DisarmNoSpace, CheckRoom: m.checkDefragRoom,
+		Members: func() []members.Member { return m.Tables().Members.List() },
 		CompactRevision: func() int64 {
 			view := m.apply.View()
 			defer view.Release()

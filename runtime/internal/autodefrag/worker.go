@@ -50,6 +50,7 @@ type Config struct {
 	Member          Member
 	Board           Board
 	Metrics         *Metrics
+	Members         func() []members.Member
 	CompactRevision func() int64
 	Disarm          func(ctx context.Context, id uint64) error // the NOSPACE alarm of the member id
 	// CheckRoom returns an error if a copy of this size would leave too little space. If alarmed, writes are rejected
@@ -97,7 +98,7 @@ func (w *Worker) CheckCopy(bytes int64) error {
 }
 
 func (w *Worker) review(ctx context.Context) {
-	v := w.view(w.knownPeers())
+	v := w.view(w.cachedStatus)
 	p := w.core.step(time.Now(), v)
 	w.reportOtherAlarms(v)
 	w.reportPostponed(p.postponed, v)
@@ -111,7 +112,7 @@ func (w *Worker) review(ctx context.Context) {
 		w.announce(false, false) // the peers should not wait for a member without a quorum
 		return
 	}
-	v = w.view(w.fetchPeers(ctx))
+	v = w.view(w.fetchStatuses(ctx))
 	confirmed := w.core.step(time.Now(), v)
 	if p.start && confirmed.start {
 		w.defragment(ctx, confirmed.reason, v)
@@ -172,12 +173,16 @@ func (w *Worker) size() size {
 	return size{total, inUse}
 }
 
-func (w *Worker) view(peers []peer) view {
+// view reads the alarms before the membership, so that a new member's alarm never looks like a former member's.
+func (w *Worker) view(status func(id uint64) peer) view {
 	local := w.cfg.Board.Local()
 	v := view{
 		size: w.size(), compactRevision: w.cfg.CompactRevision(), leader: w.cfg.Member.Leader(),
 		untrusted:   local.Fenced || local.Repairing || len(w.alarms(pb.AlarmType_CORRUPT)) > 0,
-		volumeShort: w.cfg.Member.LowSpace() != nil, alarms: w.alarms(pb.AlarmType_NOSPACE), peers: peers,
+		volumeShort: w.cfg.Member.LowSpace() != nil, alarms: w.alarms(pb.AlarmType_NOSPACE),
+	}
+	for _, m := range w.others() {
+		v.peers = append(v.peers, status(m.ID))
 	}
 	v.noRoom = w.checkRoom(v) != nil
 	return v
@@ -198,20 +203,16 @@ func (w *Worker) alarms(kind pb.AlarmType) (ids []uint64) {
 	return ids
 }
 
-func (w *Worker) others() []members.Member {
-	return remote.Others(w.cfg.Member.Tables().Members.List(), w.env.ID)
+func (w *Worker) others() []members.Member { return remote.Others(w.cfg.Members(), w.env.ID) }
+
+func (w *Worker) cachedStatus(id uint64) peer {
+	status, _ := w.cfg.Board.Peer(id)
+	return peer{id: id, due: status.DefragDue, defragmenting: status.Defragmenting}
 }
 
-func (w *Worker) knownPeers() (peers []peer) {
-	for _, m := range w.others() {
-		status, _ := w.cfg.Board.Peer(m.ID)
-		peers = append(peers, peer{id: m.ID, due: status.DefragDue, defragmenting: status.Defragmenting})
-	}
-	return peers
-}
-
-func (w *Worker) fetchPeers(ctx context.Context) []peer {
-	return remote.FanOut(ctx, w.others(), w.env.RequestTimeout, func(ctx context.Context, m members.Member) peer {
+// fetchStatuses asks all peers, and returns a lookup of their responses.
+func (w *Worker) fetchStatuses(ctx context.Context) func(id uint64) peer {
+	peers := remote.FanOut(ctx, w.others(), w.env.RequestTimeout, func(ctx context.Context, m members.Member) peer {
 		if w.cfg.Member.ActiveSince(m.ID).IsZero() { // probably down, so it gets less time
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, w.env.Election)
@@ -222,6 +223,12 @@ func (w *Worker) fetchPeers(ctx context.Context) []peer {
 		slow := errors.Is(err, context.DeadlineExceeded) && !w.cfg.Member.ActiveSince(m.ID).IsZero()
 		return peer{id: m.ID, due: status.DefragDue, defragmenting: status.Defragmenting || slow}
 	})
+	return func(id uint64) peer {
+		if i := slices.IndexFunc(peers, func(p peer) bool { return p.id == id }); i >= 0 {
+			return peers[i]
+		}
+		return peer{id: id}
+	}
 }
 
 // warning limits a repeated log line to one per warnInterval.
