@@ -154,6 +154,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Settings.Add(m.settings()...)
 	m.meterGates()
 	m.setLive()
+	m.publishHealth()
 	m.cfg.Tracer.Settle(m.home())
 	return m, nil
 }

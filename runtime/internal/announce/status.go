@@ -38,6 +38,9 @@ type Status struct {
 	LastCleanPass time.Time `json:"lastCleanPass,omitzero"`
 	LastBackup    time.Time `json:"lastBackup,omitzero"`
 
+	ScrubInterval  time.Duration `json:"scrubInterval,omitempty"`  // 0 if scrubbing is off
+	BackupInterval time.Duration `json:"backupInterval,omitempty"` // 0 if backups are off
+
 	// A pass vouches only for the backups taken before its first slice. These two are not announced.
 	PassBegan      time.Time `json:"-"` // the first slice of the pass in progress; zero between passes
 	CleanPassBegan time.Time `json:"-"` // the first slice of the pass that ended at LastCleanPass

@@ -24,7 +24,7 @@ const pipelineCall = "pipeline"
 func (d *Daemon) newPipeline() *pipeline.Pipeline {
 	p := pipeline.New(pipeline.Config{
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
-		Members: d.knownMembers, State: d.pipelineState,
+		Members: d.knownMembers, State: d.pipelineState, Health: d.pipelineHealth,
 		Settings: d.settings, Instance: d.instance, TuneFlags: d.tuneFlags,
 		Ceilings: func() map[string]int64 { return d.memory.Ceilings },
 		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
@@ -102,6 +102,26 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 		})
 	}
 	return st
+}
+
+// pipelineHealth returns the health of the cluster and its members.
+func (d *Daemon) pipelineHealth() (pipeline.Health, map[uint64]pipeline.MemberHealth) {
+	h, members := d.member.Health(), map[uint64]pipeline.MemberHealth{}
+	for id, m := range h.Members {
+		out := pipeline.MemberHealth{
+			Role: m.Role, State: string(m.State), Mismatch: m.Mismatch, Defragmenting: m.Defragmenting,
+		}
+		if m.Scrub != nil {
+			out.Scrub = &pipeline.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}
+		}
+		if m.Backup != nil {
+			out.Backup = &pipeline.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last}
+		}
+		members[id] = out
+	}
+	return pipeline.Health{
+		Voters: h.Voters, Live: h.Live, Unknown: h.Unknown, FailuresTolerated: h.FailuresTolerated,
+	}, members
 }
 
 // raftStates holds the display names of raft's states.

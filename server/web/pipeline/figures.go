@@ -16,6 +16,7 @@ type Cluster struct {
 	Term    uint64    `json:"term"`
 	Members []Member  `json:"members"`          // this one first, then by name
 	Advice  *Advice   `json:"advice,omitempty"` // from the last minute
+	Health  *Health   `json:"health,omitempty"`
 }
 
 // Reach says how a member's figures came.
@@ -39,6 +40,8 @@ type Member struct {
 	Age     int64    `json:"age_ms"` // of the figures
 	Why     string   `json:"why,omitempty"`
 	Figures *Figures `json:"figures,omitempty"`
+
+	Health *MemberHealth `json:"health,omitempty"`
 }
 
 // Figures are what a member tells of itself. Rates are per second.

@@ -36,6 +36,8 @@ var (
 	memoryJS string
 	//go:embed page/advice.js
 	adviceJS string
+	//go:embed page/health.js
+	healthJS string
 	//go:embed page/page.js
 	pageJS string
 )
@@ -49,7 +51,7 @@ type page struct {
 // newPage puts style and script into the page. Both are named by their hashes: what is not of this program is neither
 // run nor loaded, from wherever it comes.
 func newPage() page {
-	script := wordsJS + findingsJS + mapJS + tableJS + listsJS + adviceJS + memoryJS + pageJS
+	script := wordsJS + findingsJS + mapJS + tableJS + listsJS + adviceJS + memoryJS + healthJS + pageJS
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +

@@ -37,7 +37,9 @@ function findings(cluster) {
   const found = [];
   const say = (level, weight, text) => found.push({ level, weight, text });
   if (!cluster.leader) say("bad", 1e9, "There is no leader: writes cannot commit.");
+  healthFindings(cluster, say);
   for (const m of cluster.members) {
+    if (m.health && m.health.state === "repairing") continue; // it has no statistics meanwhile
     if (m.reach === "silent") say("bad", 9e8, m.name + " is unreachable: " + m.why + ".");
     if (m.reach === "late") say(m.age_ms > 1500 ? "bad" : "warn", 8e8, m.name + " has not responded for " + duration(m.age_ms * 1000) + ".");
     if (m.figures && m.reach === "live") ofMember(m, cluster, say);

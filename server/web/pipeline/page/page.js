@@ -18,6 +18,7 @@ function show(cluster) {
   const list = byID("findings");
   while (list.children.length > sentences.length) list.lastChild.remove();
   sentences.forEach((text, i) => { if (!list.children[i]) list.append(make("li", {})); put(list.children[i], text); });
+  updateHealth(cluster);
   updateAdvice(cluster.advice);
   updateMap(cluster.members);
   updateGates(cluster.members, byID("idle").checked);

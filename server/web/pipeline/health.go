@@ -1,0 +1,54 @@
+package pipeline
+
+import "time"
+
+// Health is the redundancy of a cluster, as the responding member sees it.
+type Health struct {
+	Voters  int `json:"voters"`
+	Live    int `json:"live"`    // voters that are connected, and not known to be fenced or under repair
+	Unknown int `json:"unknown"` // live voters that announce no status, such as etcd members
+	// FailuresTolerated is the number of further voters that can fail. It is negative without a quorum.
+	FailuresTolerated int `json:"failures_tolerated"`
+}
+
+// MemberHealth is a member's role and condition.
+type MemberHealth struct {
+	Role          string `json:"role"`  // "voter", "learner", "standby" or "replica"
+	State         string `json:"state"` // "healthy", "fenced", "repairing", "unknown" or "unreachable"
+	Mismatch      bool   `json:"mismatch,omitempty"`
+	Defragmenting bool   `json:"defragmenting,omitempty"` // automatically
+	Scrub         *Job   `json:"scrub,omitempty"`         // nil if unknown
+	Backup        *Job   `json:"backup,omitempty"`        // likewise
+}
+
+// Job is the schedule of a member's scrubs or backups.
+type Job struct {
+	Interval float64   `json:"interval_s"`      // 0 if the job is off
+	Last     time.Time `json:"last,omitzero"`   // the last clean pass or backup, by that member's clock
+	Age      *float64  `json:"age_s,omitempty"` // of Last; nil if there is none
+}
+
+// addHealth completes c with Config.Health.
+func (p *Pipeline) addHealth(c *Cluster) {
+	if p.cfg.Health == nil {
+		return
+	}
+	cluster, members := p.cfg.Health()
+	c.Health = &cluster
+	for id, h := range members {
+		h.Scrub, h.Backup = h.Scrub.aged(c.At), h.Backup.aged(c.At)
+		for i := range c.Members {
+			if c.Members[i].ID == hex(id) {
+				c.Members[i].Health = &h
+			}
+		}
+	}
+}
+
+// aged returns a copy of j with its Age at now. A clock that is ahead of this member's gives 0.
+func (j *Job) aged(now time.Time) *Job {
+	if j == nil || j.Last.IsZero() {
+		return j
+	}
+	return &Job{Interval: j.Interval, Last: j.Last, Age: new(round(max(now.Sub(j.Last), 0).Seconds()))}
+}
