@@ -229,9 +229,10 @@ func (f *fixture) try(t *testing.T, m mutation, flags ...string) outcome {
 }
 
 // start runs d, compares its data with the fixture's, and kills it.
-func (f *fixture) start(t *testing.T, d *process.Daemon) outcome {
+func (f *fixture) start(t *testing.T, d *process.Daemon) (got outcome) {
 	t.Helper()
 	before := digests(t, filepath.Join(d.Dir, "member"))
+	defer diagnose(t, d).wantAgreement(t, &got)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	defer d.Kill()

@@ -12,12 +12,13 @@ import (
 
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
+	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 )
 
 // replaceMember is the operator's next step when a member has lost durable state.
 const replaceMember = "remove this member from the cluster and add it again with an empty data directory, " +
-	"or restore a backup with etcdutl snapshot restore"
+	"or restore a backup (sluice doctor prints the commands)"
 
 // withNextStep adds the operator's next step to an error about a damaged log.
 func withNextStep(err error) error {
@@ -55,25 +56,34 @@ func sameDirectory(a, b string) bool {
 
 // checkHistory verifies that the log continues the database. It modifies neither.
 func (c *Config) checkHistory(s *Storage, log *wal.Recovery) error {
-	index, term := s.Backend.ConsistentIndex()
-	_, err := os.Stat(filepath.Join(c.MemberDir, rulesMarker)) // etcd removes the marker when it starts
-	applied := wal.Applied{Index: index, Term: term, SnapshotIndex: s.Snap.NewestName().Index, Foreign: err != nil}
-	if index < log.Snapshot.Index { // a received database is about to replace this one
-		applied.Term = 0
-		if applied.Index, err = c.receivedIndex(s, log.Snapshot); err != nil {
+	if index, _ := s.Backend.ConsistentIndex(); index < log.Snapshot.Index { // a received database is about to replace this one
+		received, err := c.receivedIndex(s, log.Snapshot)
+		if err != nil {
 			return err
 		}
-		return log.Check(applied)
+		return log.Check(c.applied(s.Snap, received, 0))
 	}
 	db, err := summarize(s.Backend)
 	if err != nil {
 		return err
 	}
+	return c.checkContinues(log, db, s.Snap)
+}
+
+// applied describes a database whose last entry has the given index and term.
+func (c *Config) applied(snaps *snap.Dir, index, term uint64) wal.Applied {
+	_, err := os.Stat(filepath.Join(c.MemberDir, rulesMarker)) // etcd removes the marker when it starts
+	return wal.Applied{Index: index, Term: term, SnapshotIndex: snaps.NewestName().Index, Foreign: err != nil}
+}
+
+// checkContinues is checkHistory for a database that includes the log's snapshot.
+func (c *Config) checkContinues(log *wal.Recovery, db databaseSummary, snaps *snap.Dir) error {
+	applied := c.applied(snaps, db.index, db.term)
 	if err := db.matches(log); err != nil {
 		return fmt.Errorf("database %s and the log in %s have different histories: %w; "+
 			"check --data-dir and --wal-dir, or %s", c.Backend.Path, c.WAL.Dir, err, replaceMember)
 	}
-	list, err := foldMembers(db.members, log.Contents.Entries, index)
+	list, err := foldMembers(db.members, log.Contents.Entries, db.index)
 	if err != nil {
 		return err
 	}

@@ -20,6 +20,7 @@ type Facts struct {
 	StorageVersion  string // empty in the format of etcd 3.5, and before a cluster version is known
 	AuthEnabled     bool
 	HasRecords      bool  // bucket key is not empty
+	MetaPageLost    bool  // one meta page is invalid, as after a power loss; the facts are those of the other
 	HasTrailer      bool  // verified unless Options.Trailer is IgnoreTrailer
 	Bytes           int64 // the size of the file without its trailer
 }
@@ -47,6 +48,7 @@ func readFacts(ctx context.Context, r backend.Reader, info backend.FileInfo) (Fa
 		StorageVersion: string(r.Get(backend.Meta, []byte("storageVersion"))),
 		AuthEnabled:    string(r.Get(backend.Auth, []byte("authEnabled"))) == "\x01",
 		HasRecords:     info.LastKey != nil,
+		MetaPageLost:   info.MetaPageLost,
 	}, nil
 }
 

@@ -24,13 +24,15 @@ type Log struct {
 	State LogState
 	Cause error // why the log is damaged or torn
 
+	MemberID, ClusterID uint64 // zero if no segment header is readable
+
 	// Set for a sound or torn log.
-	MemberID, ClusterID uint64
-	HardState           wal.HardState
-	LastIndex           uint64         // the highest index of an entry or a snapshot record, committed or not
-	Snapshot            wal.Snapshot   // the newest committed snapshot record, where a start begins
-	Snapshots           []wal.Snapshot // the records of the segments that were read, committed or not
-	Recovery            *wal.Recovery  // for its Contents and Check; its files are closed
+	HardState wal.HardState
+	LastIndex uint64         // the highest index of an entry or a snapshot record, committed or not
+	Snapshot  wal.Snapshot   // the newest committed snapshot record, where a start begins
+	Snapshots []wal.Snapshot // the records of the segments that were read, committed or not
+	Obsolete  []string       // the segments that a start does not need; they were not examined
+	Recovery  *wal.Recovery  // for its Contents and Check; its files are closed
 }
 
 // CheckLog reads the log in dir as a start would, and needs as much memory. hint is the likely snapshot; a wrong one
@@ -40,7 +42,8 @@ type Log struct {
 func CheckLog(dir string, hint wal.Snapshot) (Log, error) {
 	found, err := wal.Inspect(dir, hint)
 	if damage, ok := errors.AsType[*wal.DamageError](err); ok {
-		return Log{State: LogDamaged, Cause: damage}, nil
+		owner := wal.Owner(dir)
+		return Log{State: LogDamaged, Cause: damage, MemberID: owner.NodeID, ClusterID: owner.ClusterID}, nil
 	}
 	switch {
 	case errors.Is(err, wal.ErrNotFound):
@@ -55,7 +58,7 @@ func CheckLog(dir string, hint wal.Snapshot) (Log, error) {
 		State: LogSound, Cause: found.Torn,
 		MemberID: r.Contents.Metadata.NodeID, ClusterID: r.Contents.Metadata.ClusterID, HardState: r.Contents.HardState,
 		LastIndex: r.Snapshot.Index + uint64(len(r.Contents.Entries)),
-		Snapshot:  r.Snapshot, Snapshots: found.Snapshots, Recovery: r,
+		Snapshot:  r.Snapshot, Snapshots: found.Snapshots, Obsolete: found.Obsolete, Recovery: r,
 	}
 	if found.Torn != nil {
 		log.State = LogTorn

@@ -17,6 +17,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/forward"
 	"sluice/server/internal/daemon"
+	"sluice/server/internal/doctor"
 	"sluice/server/logging"
 	"sluice/server/proxy"
 	"sluice/server/tune"
@@ -49,6 +50,9 @@ func builtinCommands() []Command {
 	return []Command{
 		{tune.Verb, "Show or change the settings of a running member.", func(in Invocation) (int, os.Signal) {
 			return tune.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
+		}},
+		{doctor.Verb, "Check the data directory of a stopped member.", func(in Invocation) (int, os.Signal) {
+			return doctor.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}},
 		{forward.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
 			return forward.Run(in.Args, in.Streams, notifyReady)

@@ -22,7 +22,7 @@ type DamageError struct {
 // Error is one line that names the file, the damage and the operator's next step.
 func (e *DamageError) Error() string {
 	return fmt.Sprintf("database %s is damaged: %s; remove this member from the cluster and add it again with an "+
-		"empty data directory, or restore a backup with etcdutl snapshot restore",
+		"empty data directory, or restore a backup (sluice doctor prints the commands)",
 		e.Path, strings.ReplaceAll(e.Err.Error(), "\n", ", "))
 }
 

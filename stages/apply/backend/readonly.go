@@ -17,8 +17,9 @@ const residentBytesMax = 32 << 20
 
 // FileInfo describes the newest transaction of a database file.
 type FileInfo struct {
-	Index, Term uint64 // the consistent index and its term
-	LastKey     []byte // of bucket Key, nil if that is empty; valid as long as the Reader
+	Index, Term  uint64 // the consistent index and its term
+	LastKey      []byte // of bucket Key, nil if that is empty; valid as long as the Reader
+	MetaPageLost bool   // one of the two meta pages is invalid, so there may have been a newer transaction
 }
 
 // ReadFile checks the pages, buckets and checksum of the database in h, then calls fn with its contents. It does not
@@ -48,7 +49,7 @@ func ReadFile(ctx context.Context, h *os.File, progress func(bytes int), fn func
 			return err
 		}
 		r := &treeReader{tree: tree}
-		err = fn(r, FileInfo{Index: meta.index, Term: meta.term, LastKey: last})
+		err = fn(r, FileInfo{Index: meta.index, Term: meta.term, LastKey: last, MetaPageLost: !tree.BothMetaPagesValid()})
 		return cmp.Or(r.err, err)
 	})
 	return cmp.Or(ctx.Err(), err, meta.unsupported)

@@ -16,6 +16,8 @@ type Inspection struct {
 	Torn error
 	// Snapshots lists the snapshot records that no entry has superseded, committed or not, in file order.
 	Snapshots []Snapshot
+	// Obsolete lists the paths of the segments before the one that a start needs first. They were not examined.
+	Obsolete []string
 }
 
 // Inspect is Recover without write access. It returns ErrLocked if a member has the log open, and keeps no lock.
@@ -30,7 +32,47 @@ func Inspect(dir string, hint Snapshot) (Inspection, error) {
 		found.Torn = fmt.Errorf("segment %s has %d bytes of an incomplete write after offset %d",
 			d.path(), r.dirtyEnd-d.off, d.off)
 	}
+	segs, err := listSegments(Disk{}, dir, r.cfg.Log)
+	if err != nil {
+		return Inspection{}, err
+	}
+	needed, err := fromIndex(segs, r.Snapshot.Index)
+	if err != nil {
+		return Inspection{}, err
+	}
+	for _, s := range segs[:len(segs)-len(needed)] {
+		found.Obsolete = append(found.Obsolete, s.path)
+	}
 	return found, nil
+}
+
+// Owner returns the metadata in the first readable segment header in dir, or zeros if there is none. It identifies a
+// damaged log.
+func Owner(dir string) Metadata {
+	segs, _ := listSegments(Disk{}, dir, orNop(nil))
+	for i := range segs {
+		if m, ok := readOwner(segs[i : i+1]); ok {
+			return m
+		}
+	}
+	return Metadata{}
+}
+
+func readOwner(segs []segment) (m Metadata, ok bool) {
+	if openSegments(readOnlyDisk{}, segs, false) != nil {
+		return m, false
+	}
+	defer closeSegments(segs)
+	d, err := newDecoder(segs)
+	var r record
+	for err == nil && d.count < 2 { // the checksum, then the metadata
+		r, err = d.next()
+	}
+	if err != nil || r.typ != recordMetadata {
+		return m, false
+	}
+	m, err = DecodeMetadata(r.data)
+	return m, err == nil
 }
 
 // readOnlyDisk opens every file for reading only.

@@ -94,6 +94,11 @@ func (f *File) Observe(fn func(bytes int) error) { f.observe = fn }
 // Bytes returns the bytes given to Open or At.
 func (f *File) Bytes() []byte { return f.data }
 
+// BothMetaPagesValid reports whether Open could choose between two transactions.
+func (f *File) BothMetaPagesValid() bool {
+	return readMeta(f.data, 0) != nil && readMeta(f.data, f.pageBytes) != nil
+}
+
 // TxID returns the ID of the transaction.
 func (f *File) TxID() uint64 { return f.txID }
 

@@ -1,0 +1,35 @@
+package damage
+
+import (
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/runtime"
+)
+
+// diagnosis is what sluice doctor says before a start. Every start in this package is compared with one.
+type diagnosis struct {
+	report string
+	sound  bool
+	err    error
+}
+
+func diagnose(t *testing.T, d *process.Daemon) (result diagnosis) {
+	var walDir string
+	for _, flag := range d.Extra {
+		if dir, ok := strings.CutPrefix(flag, "--wal-dir="); ok {
+			walDir = dir
+		}
+	}
+	result.report, result.sound, result.err = runtime.Diagnose(t.Context(), d.Dir, walDir)
+	return result
+}
+
+func (d diagnosis) wantAgreement(t *testing.T, start *outcome) {
+	t.Helper()
+	predictsRefusal := d.err != nil || strings.Contains(d.report, "The member cannot start")
+	if predictsRefusal != (start.verdict == refused) || d.err == nil && d.sound == strings.Contains(d.report, "\n    ") {
+		t.Errorf("the start ended as %s (%s), but the diagnosis was: %v\n%s", start.verdict, start.detail, d.err, d.report)
+	}
+}

@@ -1,0 +1,33 @@
+package runtime
+
+import (
+	"context"
+	"path/filepath"
+
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/doctor"
+	"sluice/stages/apply/backend"
+	"sluice/stages/persist/wal"
+)
+
+// Diagnose examines the directories of a stopped member without changing them. walDir is empty for the default
+// location. The report is for an operator: what is damaged, what is intact and what to run. An error means that the
+// directories could not be examined, for example because the member is running.
+func Diagnose(ctx context.Context, dataDir, walDir string) (report string, sound bool, err error) {
+	c := Config{WALDir: walDir}
+	// Absolute paths make the printed commands work from any directory.
+	if c.DataDir, err = filepath.Abs(dataDir); err == nil && walDir != "" {
+		c.WALDir, err = filepath.Abs(walDir)
+	}
+	if err != nil {
+		return "", false, err
+	}
+	found, err := doctor.Examine(ctx, bootstrap.Config{
+		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(),
+		Backend: backend.Config{Path: c.dbPath()}, WAL: wal.Config{Dir: c.walDir()},
+	})
+	if err != nil {
+		return "", false, err
+	}
+	return found.String(), found.Sound(), nil
+}

@@ -1,0 +1,179 @@
+package doctor
+
+import (
+	"fmt"
+	"time"
+
+	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/fence"
+)
+
+// core turns evidence into a Report.
+type core struct {
+	evidence
+	report Report
+}
+
+func diagnose(e evidence) Report {
+	c := core{evidence: e}
+	c.report.identity = c.identity()
+	c.describeLog()
+	c.describeDatabases()
+	c.describeOtherFiles()
+	c.decide()
+	return c.report
+}
+
+func (c *core) damaged(text string) { c.report.damaged = append(c.report.damaged, text) }
+func (c *core) intact(text string)  { c.report.intact = append(c.report.intact, text) }
+func (c *core) note(text string)    { c.report.notes = append(c.report.notes, text) }
+
+func (c *core) identity() string {
+	text := "Data directory " + c.dataDir
+	if c.memberID != 0 {
+		text += fmt.Sprintf("\nMember %x", c.memberID)
+	}
+	if self, ok := c.self(); ok && self.Name != "" {
+		text += " (" + quote(self.Name) + ")"
+	}
+	if c.clusterID != 0 {
+		text += fmt.Sprintf(" of cluster %x", c.clusterID)
+	}
+	return text
+}
+
+func (c *core) describeLog() {
+	log := c.log
+	switch {
+	case c.location != nil:
+		c.damaged(c.location.Error())
+	case log.State == dbcheck.LogMissing:
+		c.damaged("there is no write-ahead log (WAL) in " + c.logDir)
+	case log.State == dbcheck.LogDamaged:
+		c.damaged("write-ahead log (WAL): " + log.Cause.Error())
+	case c.history != nil:
+		c.damaged("write-ahead log (WAL): " + c.history.Error())
+	default:
+		c.intact(fmt.Sprintf("write-ahead log (WAL) %s: snapshot at entry %d, last entry %d, commit index %d, term %d",
+			c.logDir, log.Snapshot.Index, log.LastIndex, log.HardState.Commit, log.HardState.Term))
+		if log.State == dbcheck.LogTorn {
+			c.note("the log ends with an incomplete write, as after a crash, and a start discards it: " +
+				log.Cause.Error())
+		}
+	}
+	if c.obsoleteErr != nil {
+		c.damaged("a WAL segment before the newest snapshot: " + c.obsoleteErr.Error())
+	}
+}
+
+func (c *core) describeDatabases() {
+	db, received := c.db, c.received
+	switch {
+	case db.sound() && received != nil && received.missing:
+		c.damaged(fmt.Sprintf("database %s is too old: it ends at entry %d, the log begins after entry %d, "+
+			"and %s is missing", db.path, db.facts.Index, c.log.Snapshot.Index, received.path))
+	case db.sound() && c.outvoted():
+		c.note(fmt.Sprintf("database %s is well-formed: %s", db.path, summary(db.facts)))
+	default:
+		c.describeDatabase("database", db)
+	}
+	if received != nil && !received.missing {
+		c.describeDatabase("received database", *received)
+		if received.sound() {
+			c.note("a start installs the received database")
+		}
+	}
+	if db.facts.MetaPageLost {
+		c.note("one of the database's two meta pages is invalid, as after a power loss, so a start uses the other")
+	}
+	for _, alarm := range db.facts.Alarms {
+		c.note(fmt.Sprintf("alarm %s is raised for member %x", alarm.Type, alarm.Member))
+	}
+}
+
+func (c *core) describeDatabase(kind string, db database) {
+	switch {
+	case db.missing:
+		c.damaged(fmt.Sprintf("%s %s is missing", kind, db.path))
+	case db.damage != nil:
+		c.damaged(fmt.Sprintf("%s %s: %v", kind, db.path, db.damage))
+	default:
+		c.intact(fmt.Sprintf("%s %s: %s", kind, db.path, summary(db.facts)))
+	}
+}
+
+func summary(f dbcheck.Facts) string {
+	text := fmt.Sprintf("revision %d, applied entry %d, %d bytes", f.Revision, f.Index, f.Bytes)
+	if f.StorageVersion != "" {
+		text += ", storage version " + f.StorageVersion
+	}
+	return text
+}
+
+func (c *core) describeOtherFiles() {
+	for _, err := range c.badSnapshotFiles {
+		c.note("a start does not need this unreadable file: " + err.Error())
+	}
+	if c.fence != nil {
+		text := "the member is fenced: " + c.fence.String()
+		if !c.fence.Time.IsZero() {
+			text += " (since " + c.fence.Time.UTC().Format(time.RFC3339) + ")"
+		}
+		if c.outvoted() {
+			c.damaged(text)
+		} else {
+			c.note(text + "; it serves clients again after a clean scrub pass")
+		}
+	}
+	if c.repairing {
+		c.damaged("an automatic repair was interrupted")
+	}
+	if c.removed {
+		c.damaged("the member was removed from its cluster")
+	}
+	if c.setAside != "" {
+		c.note("a repair kept the previous database, and another repair is refused until you run: rm " +
+			quote(c.setAside))
+	}
+}
+
+// outvoted reports whether the member is fenced because its data is suspect.
+func (c *core) outvoted() bool { return c.fence != nil && c.fence.Reason != fence.Repaired }
+
+func (c *core) logUsable() bool { return c.log.Recovery != nil && c.history == nil }
+
+// databaseUsable reports whether a start finds, installs or rebuilds a database that the log continues.
+func (c *core) databaseUsable() bool {
+	return c.db.damage == nil && (c.received == nil || c.received.sound())
+}
+
+// decide sets the verdict and the recovery steps.
+func (c *core) decide() {
+	r := &c.report
+	r.verdict = refused
+	switch {
+	case len(r.damaged) == 0:
+		r.verdict = sound
+	case c.location != nil:
+		c.adviseOtherLog()
+	case c.removed:
+		c.adviseRejoin()
+	case !c.logUsable():
+		c.adviseLostLog()
+	case c.repairing:
+		r.verdict = repairing
+		c.adviseAutoRepair()
+		c.adviseReplacement()
+	case !c.databaseUsable():
+		c.adviseLostDatabase()
+	case c.outvoted():
+		if c.fence.Reason != fence.MembershipDiffers {
+			r.verdict = fenced
+		}
+		c.adviseAutoRepair()
+		c.adviseReplacement()
+	default:
+		r.verdict = recoverable
+		c.adviseStart()
+	}
+}

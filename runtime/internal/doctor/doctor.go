@@ -1,0 +1,195 @@
+// Package doctor diagnoses the data directory of a stopped member without changing it.
+//
+// doctor.go and membership.go read the directory into an evidence value, using the checks of a start. core.go turns
+// the evidence into findings, steps.go into recovery commands, and report.go formats both.
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/fence"
+	"sluice/stages/apply/members"
+	"sluice/stages/persist/snap"
+	"sluice/stages/persist/wal"
+)
+
+// evidence is everything that a diagnosis depends on.
+type evidence struct {
+	paths
+	log         dbcheck.Log
+	obsoleteErr error // damage in segments that a start does not need
+	db          database
+	received    *database // came with the log's snapshot; nil if db includes that snapshot
+
+	location    error // the log is not, or not only, where --wal-dir says
+	history     error // the log does not continue the database
+	rebuildable bool  // a start would succeed without db, from the log or the received database
+
+	badSnapshotFiles []error
+	fence            *fence.Marker // nil if not fenced
+	repairing        bool
+	setAside         string // the database that a repair replaced; empty if there is none
+
+	memberID, clusterID uint64           // zero if unknown
+	members             []members.Member // empty if unknown
+	removed             bool
+}
+
+// paths holds the locations of a member's files.
+type paths struct {
+	dataDir, memberDir, logDir string
+	hasMemberDir, hasLogDir    bool
+	separateLog                bool   // logDir is not in its default location
+	asideSuffix                string // gives an unused name when appended to memberDir, logDir or the database
+}
+
+type database struct {
+	path    string
+	facts   dbcheck.Facts // zero unless the database is sound
+	missing bool
+	damage  error
+}
+
+func (d database) sound() bool { return !d.missing && d.damage == nil }
+
+// Examine diagnoses the directory that c describes. It uses only the paths in c. An error means that there is no
+// diagnosis: the member is running, a file is not accessible, a newer release wrote it, or there is no member.
+func Examine(ctx context.Context, c bootstrap.Config) (Report, error) {
+	e := evidence{paths: pathsOf(c)}
+	snaps := snap.Open(snap.Config{Path: c.SnapDir})
+	var err error
+	if e.db, err = checkDatabase(ctx, c.Backend.Path); err == nil {
+		e.log, err = dbcheck.CheckLog(c.WAL.Dir, snaps.NewestName())
+	}
+	if errors.Is(err, dbcheck.ErrLocked) {
+		return Report{}, fmt.Errorf("%w; stop the member first", err)
+	}
+	if err != nil {
+		return Report{}, err
+	}
+	if err := checkLinks(c.WAL.Dir); err != nil {
+		return Report{}, err
+	}
+	e.location = c.CheckLogLocation()
+	if e.log.State == dbcheck.LogMissing && e.location == nil && !hasRun(e.db, c) {
+		return Report{}, errNoMember(c.DataDir)
+	}
+	if e.log.Recovery != nil {
+		if err := e.compare(ctx, c, snaps); err != nil {
+			return Report{}, err
+		}
+	}
+	e.memberID, e.clusterID = e.log.MemberID, e.log.ClusterID
+	e.readMarkers(c)
+	e.findMembers(e.readSnapshotFiles(snaps))
+	return diagnose(e), nil
+}
+
+func pathsOf(c bootstrap.Config) paths {
+	p := paths{dataDir: c.DataDir, memberDir: c.MemberDir, logDir: filepath.Clean(c.WAL.Dir), asideSuffix: ".damaged"}
+	p.hasMemberDir, p.hasLogDir = exists(p.memberDir), exists(p.logDir)
+	p.separateLog = p.logDir != filepath.Join(p.memberDir, "wal")
+	taken := func(path string) bool { return exists(path + p.asideSuffix) }
+	for n := 2; slices.ContainsFunc([]string{p.memberDir, p.logDir, c.Backend.Path}, taken); n++ {
+		p.asideSuffix = fmt.Sprint(".damaged-", n)
+	}
+	return p
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// hasRun reports whether a directory without a log shows that a member has used it.
+func hasRun(db database, c bootstrap.Config) bool {
+	files, _ := os.ReadDir(c.WAL.Dir)
+	return db.damage != nil || db.facts.Index > 0 ||
+		snap.Open(snap.Config{Path: c.SnapDir}).NewestName().Index > 0 ||
+		slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() == ".synced.tmp" })
+}
+
+func errNoMember(dataDir string) error {
+	if _, err := os.Stat(dataDir); err != nil {
+		return err
+	}
+	if exists(filepath.Join(dataDir, "snap", "db")) {
+		return fmt.Errorf("%s holds no member's data: did you mean its parent directory?", dataDir)
+	}
+	return fmt.Errorf("%s holds no member's data", dataDir)
+}
+
+func checkDatabase(ctx context.Context, path string) (database, error) {
+	facts, err := dbcheck.Check(ctx, path, dbcheck.Options{})
+	if damage, ok := errors.AsType[*dbcheck.DamageError](err); ok {
+		return database{path: path, damage: damage.Err}, nil
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		return database{path: path, missing: true}, checkLinks(path)
+	}
+	return database{path: path, facts: facts}, err
+}
+
+// checkLinks returns an error if path is missing because of a dangling link, whose volume may not be mounted.
+func checkLinks(path string) error {
+	for ; path != filepath.Dir(path); path = filepath.Dir(path) {
+		if _, err := os.Stat(path); err == nil {
+			break
+		}
+		if target, err := os.Readlink(path); err == nil {
+			return fmt.Errorf("%s is a link to %s, which does not exist", path, target)
+		}
+	}
+	return nil
+}
+
+// compare checks a readable log against the databases.
+func (e *evidence) compare(ctx context.Context, c bootstrap.Config, snaps *snap.Dir) error {
+	log, start := e.log.Recovery, e.log.Snapshot.Index
+	if e.db.facts.Index >= start {
+		e.history = c.CheckHistory(log, e.db.facts)
+	} else {
+		received, err := checkDatabase(ctx, snaps.DBPath(start))
+		if err != nil {
+			return err
+		}
+		if received.sound() && received.facts.Index < start {
+			received.damage = fmt.Errorf("it ends at entry %d", received.facts.Index)
+		}
+		if e.received = &received; received.sound() {
+			e.history = c.CheckReceived(log, received.facts)
+		}
+	}
+	e.rebuildable = e.history == nil && (e.received == nil && start == 0 || e.received != nil && e.received.sound())
+	if len(e.log.Obsolete) > 0 {
+		_, err := wal.ValidSnapshots(wal.Disk{}, c.WAL.Dir, nil) // reads every segment
+		if damage, ok := errors.AsType[*wal.DamageError](err); ok {
+			e.obsoleteErr = damage
+		}
+	}
+	return nil
+}
+
+// readMarkers reads what fencing and repair have left in the directory.
+func (e *evidence) readMarkers(c bootstrap.Config) {
+	marker, fenced := fence.Read(c.SnapDir)
+	differ := func(a, b uint64) bool { return a != 0 && b != 0 && a != b }
+	if fenced && !differ(marker.MemberID, e.memberID) && !differ(marker.ClusterID, e.clusterID) {
+		e.fence, e.repairing = &marker, len(marker.Repair) > 0
+		if e.memberID == 0 {
+			e.memberID, e.clusterID = marker.MemberID, marker.ClusterID
+		}
+	}
+
+	if path := c.Backend.Path + ".before-repair"; exists(path) {
+		e.setAside = path
+	}
+}

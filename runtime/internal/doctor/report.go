@@ -1,0 +1,84 @@
+package doctor
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+// verdict sums up a report and predicts the next start.
+type verdict string
+
+const (
+	sound       verdict = "The directory is sound."
+	recoverable verdict = "The directory is damaged, but the member can start."
+	fenced      verdict = "The member starts fenced and serves no clients."
+	repairing   verdict = "The member must finish its repair."
+	refused     verdict = "The member cannot start from this directory."
+)
+
+const limits = "Not checked: keys and values have no checksum, so a change that leaves valid data is invisible here.\n" +
+	"Scrubbing finds it by comparing members. An older copy of the whole directory also looks sound."
+
+const usage = "Add the member's other flags to the command that starts it, and your credentials to etcdctl.\n" +
+	"Replace any words in capitals; `etcdctl member list` shows IDs, names and URLs."
+
+// Report is a diagnosis.
+type Report struct {
+	identity               string
+	verdict                verdict
+	damaged, intact, notes []string
+	warning, footer        string   // before and after the options
+	options                []option // alternatives, best first
+}
+
+// option is one way to recover.
+type option struct {
+	text     string
+	commands []string
+}
+
+// Sound reports whether the directory holds nothing worse than what a crash leaves.
+func (r Report) Sound() bool { return r.verdict == sound }
+
+// String formats the report for a terminal. Each command is on a line of its own, indented by four spaces.
+func (r Report) String() string {
+	paragraphs := []string{r.identity, string(r.verdict),
+		list("Damaged:", r.damaged), list("Intact:", r.intact), list("Notes:", r.notes), r.warning}
+	if len(r.options) > 0 {
+		paragraphs = append(paragraphs, "What to run:\n"+usage)
+	}
+	for i, o := range r.options {
+		if len(r.options) > 1 {
+			o.text = fmt.Sprintf("Option %d. %s", i+1, o.text)
+		}
+		paragraphs = append(paragraphs, o.text+indent("    ", o.commands))
+	}
+	var text strings.Builder
+	for _, p := range append(paragraphs, r.footer) {
+		if p != "" {
+			text.WriteString(p + "\n\n")
+		}
+	}
+	return text.String() + limits + "\n"
+}
+
+func list(heading string, items []string) string {
+	if len(items) == 0 {
+		return ""
+	}
+	return heading + indent("  - ", items)
+}
+
+// indent puts each item on a new line. It replaces control characters, which a damaged file can contain.
+func indent(prefix string, items []string) (text string) {
+	for _, item := range items {
+		text += "\n" + prefix + strings.Map(func(r rune) rune {
+			if unicode.IsControl(r) {
+				return ' '
+			}
+			return r
+		}, item)
+	}
+	return text
+}

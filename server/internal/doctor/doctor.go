@@ -1,0 +1,88 @@
+// Package doctor is the command sluice doctor.
+package doctor
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"strings"
+
+	"sluice/runtime"
+)
+
+// Verb is the name of the command.
+const Verb = "doctor"
+
+const (
+	exitSound       = 0
+	exitDamaged     = 1
+	exitNotExamined = 2
+)
+
+const usage = `Usage: sluice doctor --data-dir DIR [--wal-dir DIR]
+
+Checks the files of a stopped member without changing them. Reports what is damaged, what is
+intact and what to run.
+
+Flags:
+  --data-dir DIR   the member's data directory (ETCD_DATA_DIR)
+  --wal-dir DIR    its write-ahead log directory, if it has a separate one (ETCD_WAL_DIR)
+
+Exit status:
+  0   the directory is sound, or has only what a crash leaves and a start repairs
+  1   it is damaged, or the member is fenced or removed
+  2   it could not be examined: wrong arguments, a running member, no permission or a newer release
+`
+
+// Run runs the command and returns its exit code. args are the arguments after the verb.
+func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
+	fail := func(err error) int {
+		_, _ = fmt.Fprintf(stderr, "sluice doctor: %v\n", err)
+		return exitNotExamined
+	}
+	dataDir, walDir, err := parse(args, environ)
+	if errors.Is(err, flag.ErrHelp) {
+		_, _ = io.WriteString(stdout, usage)
+		return 0
+	}
+	if err != nil {
+		return fail(fmt.Errorf("%w; see sluice doctor --help", err))
+	}
+	report, sound, err := runtime.Diagnose(ctx, dataDir, walDir)
+	if err == nil {
+		_, err = io.WriteString(stdout, report)
+	}
+	switch {
+	case err != nil:
+		return fail(err)
+	case !sound:
+		return exitDamaged
+	}
+	return exitSound
+}
+
+func parse(args, environ []string) (dataDir, walDir string, err error) {
+	flags := flag.NewFlagSet(Verb, flag.ContinueOnError)
+	flags.SetOutput(io.Discard)
+	flags.StringVar(&dataDir, "data-dir", lookUp(environ, "ETCD_DATA_DIR"), "")
+	flags.StringVar(&walDir, "wal-dir", lookUp(environ, "ETCD_WAL_DIR"), "")
+	switch err = flags.Parse(args); {
+	case err != nil:
+	case flags.NArg() > 0:
+		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
+	case dataDir == "":
+		err = errors.New("--data-dir is required")
+	}
+	return dataDir, walDir, err
+}
+
+func lookUp(environ []string, name string) string {
+	for _, variable := range environ {
+		if value, ok := strings.CutPrefix(variable, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
