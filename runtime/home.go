@@ -5,6 +5,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/leases"
+	"sluice/runtime/internal/scrub"
 	"sluice/tracing"
 )
 
@@ -13,6 +14,7 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers := map[string]func([]byte) ([]byte, error){
 		leases.CallRenew: m.leases.ServeRenew,
 		announce.Call:    m.board.Serve,
+		scrub.Call:       m.scrub.Serve,
 	}
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer

@@ -22,6 +22,7 @@ import (
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
 	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/scrub"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
@@ -81,6 +82,7 @@ type Member struct {
 	publisher  *system.Publisher
 	versions   *monitor.Versions
 	corruption *monitor.Corruption
+	scrub      *scrub.Scrubber
 	disk       *monitor.Disk
 	learners   *monitor.Learners
 	roles      *roles.Controller
@@ -212,6 +214,7 @@ func (m *Member) build() error {
 		apply: applyOut{m}, replicate: replicatePropose{m},
 		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry
 		awaited:    func(id uint64) bool { return m.propose.Awaited(id) },
+		marked:     func(token uint64, acquire func() *apply.View) { m.scrub.Marked(token, acquire) },
 	})
 	if err != nil {
 		return err
@@ -229,6 +232,7 @@ func (m *Member) build() error {
 	m.buildReaders(view)
 	m.buildLeases()
 	m.buildMonitors()
+	m.buildScrubber()
 	m.buildSpaceGuard()
 	m.buildAutoDefrag()
 	return m.net.make(m)
@@ -240,6 +244,7 @@ type clientEdges struct {
 	replicate  replicate.Propose
 	prevWanted func() bool
 	awaited    func(id uint64) bool
+	marked     func(token uint64, acquire func() *apply.View)
 }
 
 // buildStorage reconciles the log with the database and builds apply, replicate and persist.
@@ -292,7 +297,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
-		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost,
+		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
 		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.checkpointWanted,
 	})
 	return err
@@ -424,7 +429,7 @@ func (m *Member) end(ctx context.Context) error {
 
 // holdsDatabase says whether a loop that does not end may still read the database, so that it cannot be closed.
 func holdsDatabase(loop string) bool {
-	return loop == "apply" || loop == "backend" || loop == "network"
+	return loop == "apply" || loop == "backend" || loop == "network" || loop == "scrub-reader"
 }
 
 // ErrStuck is the end of a member whose disk does not return from a call.

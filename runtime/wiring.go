@@ -88,6 +88,7 @@ func stageLoops() []loop {
 			latest("leaver", "this member's removal"),
 			latest("alarmer", "exceeded quota"),
 			latest("versions", "won elections"),
+			latest("scrub-reader", "views of scrub rounds"),
 		}},
 		{name: "apply-compactor", run: func(m *Member) runFunc { return m.apply.RunCompactor }, sends: []Edge{
 			blocking("apply", "deletions"),
@@ -158,6 +159,13 @@ func workerLoops() []loop {
 		}},
 		{name: "corruption", run: func(m *Member) runFunc { return m.corruption.Run }, sends: []Edge{
 			blocking("propose", "read barriers, CORRUPT alarms"),
+		}},
+		{name: "scrubber", run: func(m *Member) runFunc { return m.scrub.Run }, sends: []Edge{
+			blocking("propose", "no-ops of scrub rounds"),
+			latest("scrub-reader", "slices to check"),
+		}},
+		{name: "scrub-reader", run: func(m *Member) runFunc { return m.scrub.RunReader }, sends: []Edge{
+			blocking("scrubber", "digests"),
 		}},
 		{name: "leaver", run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),

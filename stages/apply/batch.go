@@ -67,6 +67,9 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	if revision := s.store.Revision(); revision != before && wire.TraceOf(e.Data) != nil {
 		s.cfg.Revisions.Record(e.GetIndex(), revision)
 	}
+	if kind == KindAlarm {
+		s.offerView()
+	}
 	end = tracing.Clock()
 	if kind == KindNone || kind == KindConfChange {
 		return end

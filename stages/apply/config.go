@@ -55,6 +55,9 @@ type Config struct {
 	// Membership is called with the members as New finds them, and with each table that replaces them, once it
 	// is published and before anybody hears of the entry that changed it. It must not wait.
 	Membership func(*members.Table)
+	// Marked is called after each entry made by Mark, and must not wait. During the call, acquire returns the view
+	// at exactly that entry, which the caller must release. Marked may be nil.
+	Marked func(token uint64, acquire func() *View)
 	// Image makes the v2 JSON that goes into disk snapshots.
 	Image func(*members.Table) []byte
 

@@ -22,6 +22,7 @@ type Own struct {
 	LeasesDue        prometheus.Gauge       // sluice_lease_due
 	Refused          *prometheus.CounterVec // sluice_admission_refused_total{gate}
 	WALZeroed        prometheus.Counter     // sluice_wal_zeroed_bytes_total
+	Scrub            Scrub
 
 	MembershipChanges   *prometheus.CounterVec // sluice_membership_changes_total{action}
 	MaxLearnersMismatch prometheus.Gauge       // sluice_max_learners_mismatch
@@ -57,5 +58,6 @@ func newOwn(b builder) *Own {
 		LeasesDue: b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
 		WALZeroed: b.counter("sluice_wal_zeroed_bytes_total",
 			"Bytes of zeros written ahead of the log, so that its own syncs cost less."),
+		Scrub: newScrub(b),
 	}
 }
