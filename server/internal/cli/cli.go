@@ -18,6 +18,7 @@ import (
 	"sluice/server/forward"
 	"sluice/server/internal/daemon"
 	"sluice/server/internal/doctor"
+	"sluice/server/internal/restore"
 	"sluice/server/logging"
 	"sluice/server/proxy"
 	"sluice/server/tune"
@@ -54,6 +55,7 @@ func builtinCommands() []Command {
 		{doctor.Verb, "Check the data directory of a stopped member.", func(in Invocation) (int, os.Signal) {
 			return doctor.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}},
+		Tool(restore.Verb, restore.Summary, restore.Run),
 		{forward.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
 			return forward.Run(in.Args, in.Streams, notifyReady)
 		}},

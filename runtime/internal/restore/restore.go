@@ -1,0 +1,221 @@
+// Package restore creates a member's data directory from a backup.
+//
+// The result is what etcdutl snapshot restore writes (contract/disk-and-peer.md section 14.2), without alarms. All
+// files are built in staging directories and the last step is a rename, so a crash never leaves part of a restore that
+// a member would start from.
+package restore
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/snapshots"
+	"sluice/stages/apply/members"
+	"sluice/stages/persist/snap"
+	"sluice/stages/persist/wal"
+)
+
+// foundingTerm is the term of the entries that create a cluster.
+const foundingTerm = 1
+
+// Config describes a backup and the member to create from it. Fields without a comment mean the same as a member's.
+type Config struct {
+	File          string // the backup
+	SkipHashCheck bool   // ignore the file's SHA-256 checksum; its structure is still checked
+
+	Name                string
+	DataDir             string
+	WALDir              string
+	AdvertisePeerURLs   []string
+	InitialCluster      string
+	InitialClusterToken string // must be new; empty selects a random one, which only a cluster of one can use
+
+	RevisionBump uint64 // if positive, added to the revision, which is then marked as compacted
+	MappingBytes int    // of the database's memory mapping during the restore; 0 fits the file
+
+	// Progress, if not nil, is called repeatedly during each step. total is 0 for a step of unknown length.
+	Progress func(step string, done, total int64)
+}
+
+// Result describes a restored member.
+type Result struct {
+	MemberID, ClusterID uint64
+	Members             int
+	BackupRevision      int64
+	Revision            int64 // after the bump
+}
+
+// Run restores cfg.File. resolver compares the advertised peer URLs with those of the initial cluster.
+func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result, err error) {
+	if cfg.Progress == nil {
+		cfg.Progress = func(string, int64, int64) {}
+	}
+	cluster, err := cfg.found(ctx, resolver)
+	if err != nil {
+		return Result{}, err
+	}
+	source, size, err := openBackup(cfg.File)
+	if err != nil {
+		return Result{}, err
+	}
+	defer func() { _ = source.Close() }() // it was only read
+
+	t, err := newTarget(cfg.DataDir, cfg.WALDir)
+	if err != nil {
+		return Result{}, err
+	}
+	defer func() { err = errors.Join(err, t.close()) }()
+	if err := t.open(source); err != nil {
+		return Result{}, err
+	}
+	if err := cfg.copyBackup(ctx, source, size, t.stagedDatabase()); err != nil {
+		return Result{}, err
+	}
+	result, err := cfg.build(ctx, t, cluster)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := ctx.Err(); err != nil {
+		return Result{}, err
+	}
+	return result, t.commit(os.Rename)
+}
+
+// found derives the new cluster's IDs.
+func (c *Config) found(ctx context.Context, resolver bootstrap.Resolver) (bootstrap.Founding, error) {
+	cluster, err := bootstrap.Found(ctx, bootstrap.Config{
+		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, InitialCluster: c.InitialCluster,
+		InitialClusterToken: cmp.Or(c.InitialClusterToken, rand.Text()), Resolver: resolver, Logger: zap.NewNop(),
+	})
+	if err == nil && c.InitialClusterToken == "" && len(cluster.Members) > 1 {
+		err = fmt.Errorf("a cluster of %d members needs --initial-cluster-token: "+
+			"choose a value that was never used before, and give the same one to every member", len(cluster.Members))
+	}
+	return cluster, err
+}
+
+// openBackup opens a regular file that no member has open.
+func openBackup(path string) (_ *os.File, size int64, err error) {
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0) // opening a named pipe would block
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	switch {
+	case err != nil:
+	case !info.Mode().IsRegular():
+		err = fmt.Errorf("%s is not a regular file", path)
+	case isLocked(f, syscall.LOCK_SH):
+		err = fmt.Errorf("%s is in use by a running member: stop it, or use etcdctl snapshot save", path)
+	default:
+		return f, info.Size(), nil
+	}
+	return nil, 0, errors.Join(err, f.Close())
+}
+
+// isLocked tries to lock f and reports whether another process prevents it. Some file systems have no locks.
+func isLocked(f *os.File, how int) bool {
+	return errors.Is(syscall.Flock(int(f.Fd()), how|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+}
+
+func (c *Config) copyBackup(ctx context.Context, source io.Reader, size int64, path string) (err error) {
+	const step, stepBytes = "Copying", 8 << 20
+	dst, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dst.Close()) }()
+	for done := int64(0); done < size; done += stepBytes {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		c.Progress(step, done, size)
+		if _, err := io.CopyN(dst, source, min(stepBytes, size-done)); err != nil {
+			return fmt.Errorf("copy %s: %w", c.File, err)
+		}
+	}
+	c.Progress(step, size, size)
+	return dst.Sync()
+}
+
+// verify checks the copy at path rather than the backup itself, so that the bytes checked are the bytes used.
+func (c *Config) verify(ctx context.Context, path string) (dbcheck.Facts, error) {
+	options := dbcheck.Options{
+		Trailer: dbcheck.RequireTrailer, Progress: func(done, total int64) { c.Progress("Verifying", done, total) },
+	}
+	if c.SkipHashCheck {
+		options.Trailer = dbcheck.IgnoreTrailer
+	}
+	facts, err := dbcheck.Check(ctx, path, options)
+	if damage, ok := errors.AsType[*dbcheck.DamageError](err); ok {
+		return facts, fmt.Errorf("%w; use another backup", &dbcheck.DamageError{Path: c.File, Err: damage.Err})
+	}
+	switch {
+	case errors.Is(err, dbcheck.ErrNoTrailer):
+		err = fmt.Errorf("%s: %w, so it is truncated or not a backup; "+
+			"if it is a copy of member/snap/db, use --skip-hash-check", c.File, dbcheck.ErrNoTrailer)
+	case err != nil:
+		err = fmt.Errorf("verify %s: %w", c.File, err)
+	}
+	return facts, err
+}
+
+// build turns the staged copy of the backup into the files of a member of cluster.
+func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Founding) (Result, error) {
+	facts, err := c.verify(ctx, t.stagedDatabase())
+	if err != nil {
+		return Result{}, err
+	}
+	if err := checkNewIdentity(cluster.Members, facts.Members); err != nil {
+		return Result{}, err
+	}
+	revision, err := bump(facts.Revision, c.RevisionBump)
+	if err != nil {
+		return Result{}, err
+	}
+	c.Progress("Writing the new cluster's membership and log", 0, 0)
+	if err := os.Truncate(t.stagedDatabase(), facts.Bytes); err != nil {
+		return Result{}, err
+	}
+	table, err := c.rewrite(t.stagedDatabase(), cluster, revision)
+	if err != nil {
+		return Result{}, fmt.Errorf("update %s: %w", t.stagedDatabase(), err)
+	}
+	return Result{
+		MemberID: cluster.MemberID, ClusterID: cluster.ClusterID, Members: len(cluster.Members),
+		BackupRevision: facts.Revision, Revision: revision,
+	}, writeLog(t, cluster, table)
+}
+
+// writeLog writes the founding entries and a snapshot that covers them. Members added later then receive the database.
+func writeLog(t *target, cluster bootstrap.Founding, table *members.Table) error {
+	at := wal.Snapshot{Index: uint64(len(cluster.Entries)), Term: foundingTerm, ConfState: table.ConfState()}
+	if _, err := snap.Open(snap.Config{Path: t.stagedSnap}).Save(&raftpb.Snapshot{
+		Data:     snapshots.Data(table),
+		Metadata: &raftpb.SnapshotMetadata{Index: &at.Index, Term: &at.Term, ConfState: at.ConfState},
+	}); err != nil {
+		return err
+	}
+	identity := wal.Metadata{NodeID: cluster.MemberID, ClusterID: cluster.ClusterID}
+	log, err := wal.Create(wal.Config{Dir: t.stagedWAL}, identity)
+	if err != nil {
+		return err
+	}
+	for _, e := range cluster.Entries {
+		log.AppendEntry(e)
+	}
+	log.AppendState(wal.HardState{Term: at.Term, Commit: at.Index})
+	log.AppendSnapshot(at)
+	return log.Close()
+}

@@ -1,0 +1,135 @@
+package restore
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"strings"
+
+	"github.com/spf13/pflag"
+	"go.etcd.io/etcd/client/pkg/v3/types"
+
+	"sluice/runtime"
+	"sluice/server/internal/textfmt"
+)
+
+const (
+	defaultPeerURL = "http://localhost:2380"
+	defaultBump    = 1_000_000_000
+)
+
+const introduction = `Usage: sluice restore FILE --data-dir DIR [flags]
+
+Creates the data directory of one member of a new cluster from FILE, which is a file from
+--backup-dir or from etcdctl snapshot save. Keys, leases, users and roles are kept. Members and
+alarms are reset. FILE is verified, and existing data is never overwritten. If a restore is
+interrupted, run it again.
+
+Stop all members of the old cluster first, and run the command as the member's user.
+
+One member:
+
+  sluice restore backup.db --data-dir /var/lib/sluice
+
+Several members, once for each with its own --name:
+
+  sluice restore backup.db --data-dir /var/lib/sluice --name m1 --initial-cluster-token NEW_TOKEN \
+    --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380
+
+The exit status is 0 on success, 1 if the restore failed and 2 for invalid arguments.
+
+Flags:
+`
+
+// options are the flags of etcdutl snapshot restore.
+type options struct {
+	runtime.RestoreConfig
+	peerURLs      string
+	markCompacted bool
+	mappingBytes  uint64
+}
+
+func (o *options) flags() *pflag.FlagSet {
+	f := pflag.NewFlagSet(Verb, pflag.ContinueOnError)
+	f.SetOutput(io.Discard)
+	f.SortFlags = false
+	f.StringVar(&o.DataDir, "data-dir", "", "Data directory to create (default NAME.etcd)")
+	f.StringVar(&o.WALDir, "wal-dir", "", "Separate directory for the write-ahead log")
+	f.StringVar(&o.Name, "name", "default", "Name of this member")
+	f.StringVar(&o.InitialCluster, "initial-cluster", "",
+		"All members of the new cluster, as NAME=URL,... (default: only this member)")
+	f.StringVar(&o.peerURLs, "initial-advertise-peer-urls", "",
+		"Peer URLs of this member (default: those in --initial-cluster, or "+defaultPeerURL+")")
+	f.StringVar(&o.InitialClusterToken, "initial-cluster-token", "",
+		"A token that was never used before. Required for several members, and random for one")
+	f.Uint64Var(&o.RevisionBump, "bump-revision", defaultBump,
+		"Amount to add to the revision, so that clients never see it decrease. 0 keeps the revision")
+	f.BoolVar(&o.markCompacted, "mark-compacted", true,
+		"Compact at the bumped revision, which ends old watches. false implies --bump-revision=0")
+	f.BoolVar(&o.SkipHashCheck, "skip-hash-check", false,
+		"Ignore the SHA-256 checksum, which a copy of member/snap/db lacks. The structure is still checked")
+	f.Uint64Var(&o.mappingBytes, "initial-memory-map-size", 0,
+		"Bytes of the database to map during the restore (default: as needed)")
+	f.Duration("timeout", 0, "Ignored; accepted for compatibility with etcdutl")
+	f.StringP("write-out", "w", "", "Ignored; accepted for compatibility with etcdutl")
+	return f
+}
+
+func usage() string { return introduction + new(options).flags().FlagUsagesWrapped(textfmt.Columns) }
+
+func parse(args []string) (runtime.RestoreConfig, error) {
+	var o options
+	f := o.flags()
+	err := f.Parse(args)
+	switch {
+	case err != nil:
+	case f.NArg() != 1:
+		err = fmt.Errorf("expected one backup file, got %d arguments", f.NArg())
+	case o.Name == "":
+		err = errors.New("--name is empty")
+	case f.Changed("data-dir") && o.DataDir == "": // probably an unset shell variable
+		err = errors.New("--data-dir is empty")
+	case o.mappingBytes > math.MaxInt:
+		err = fmt.Errorf("--initial-memory-map-size %d is too large", o.mappingBytes)
+	default:
+		err = cmp.Or(o.resolveBump(f), o.resolveCluster())
+	}
+	o.File, o.DataDir, o.MappingBytes = f.Arg(0), cmp.Or(o.DataDir, o.Name+".etcd"), int(o.mappingBytes)
+	return o.RestoreConfig, err
+}
+
+// resolveBump keeps the bump and the compaction together. Turning one off also turns off the other's default.
+func (o *options) resolveBump(f *pflag.FlagSet) error {
+	if f.Changed("bump-revision") && f.Changed("mark-compacted") && o.markCompacted != (o.RevisionBump > 0) {
+		return fmt.Errorf("--bump-revision=%d conflicts with --mark-compacted=%t: use both or neither",
+			o.RevisionBump, o.markCompacted)
+	}
+	if !o.markCompacted {
+		o.RevisionBump = 0
+	}
+	return nil
+}
+
+// resolveCluster validates the URLs, and derives the initial cluster and the advertised URLs from each other.
+func (o *options) resolveCluster() error {
+	advertised, err := types.NewURLs(strings.Split(cmp.Or(o.peerURLs, defaultPeerURL), ","))
+	if err != nil {
+		return fmt.Errorf("--initial-advertise-peer-urls: %w", err)
+	}
+	cluster := types.URLsMap{o.Name: advertised}
+	if o.InitialCluster != "" {
+		if cluster, err = types.NewURLsMap(o.InitialCluster); err != nil {
+			return fmt.Errorf("--initial-cluster: %w", err)
+		}
+	}
+	if cluster[o.Name] == nil {
+		return fmt.Errorf("--initial-cluster has no member %q: set --name to one of its members", o.Name)
+	}
+	if o.peerURLs == "" {
+		advertised = cluster[o.Name]
+	}
+	o.InitialCluster, o.AdvertisePeerURLs = cluster.String(), advertised.StringSlice()
+	return nil
+}

@@ -1,0 +1,95 @@
+// Package restore is the command sluice restore, which creates a member's data directory from a backup.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"sluice/runtime"
+	"sluice/server/internal/textfmt"
+)
+
+// The command's name and its line in the usage text.
+const (
+	Verb    = "restore"
+	Summary = "Create a member's data directory from a backup."
+)
+
+const (
+	exitFailed = 1
+	exitUsage  = 2
+)
+
+// Run runs the command with the arguments after its name, and returns the exit code.
+func Run(args []string, stdout, stderr io.Writer) int {
+	cfg, err := parse(args)
+	switch {
+	case errors.Is(err, pflag.ErrHelp):
+		_, _ = io.WriteString(stdout, usage())
+		return 0
+	case err != nil:
+		_, _ = fmt.Fprintf(stderr, "sluice restore: %v\nSee sluice restore --help.\n", err)
+		return exitUsage
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process
+	cfg.Progress = (&progress{out: stderr, now: time.Now}).report
+	result, err := runtime.Restore(ctx, cfg)
+	if errors.Is(err, context.Canceled) {
+		err = errors.New("interrupted; nothing was restored")
+	}
+	if err != nil {
+		_, _ = fmt.Fprintf(stderr, "sluice restore: %v\n", err)
+		return exitFailed
+	}
+	_, _ = io.WriteString(stdout, summary(cfg, result)) // the restore has succeeded regardless
+	return 0
+}
+
+func summary(cfg runtime.RestoreConfig, r runtime.RestoreResult) string {
+	text := fmt.Sprintf("Restored revision %d to %s as member %x of the new cluster %x.\n",
+		r.BackupRevision, cfg.DataDir, r.MemberID, r.ClusterID)
+	if r.Revision > r.BackupRevision {
+		text += fmt.Sprintf("The revision is now %d, and all earlier revisions are compacted.\n", r.Revision)
+	} else {
+		text += "The revision was not bumped: restart all clients that watch or cache keys.\n"
+	}
+	if r.Members > 1 {
+		text += fmt.Sprintf("Restore all %d members with the same file, initial cluster, token and bump.\n", r.Members)
+	}
+	flags := []string{"--name", textfmt.Quote(cfg.Name), "--data-dir", textfmt.Quote(cfg.DataDir)}
+	if cfg.WALDir != "" {
+		flags = append(flags, "--wal-dir", textfmt.Quote(cfg.WALDir))
+	}
+	return text + "Start the member with its usual settings and " + strings.Join(flags, " ") + "\n"
+}
+
+// progress prints a line when a step begins, and then at most one per second. Whole lines suit logs and terminals.
+type progress struct {
+	out     io.Writer
+	now     func() time.Time
+	step    string
+	printed time.Time
+}
+
+func (p *progress) report(step string, done, total int64) {
+	now := p.now()
+	if step == p.step && done < total && now.Sub(p.printed) < time.Second {
+		return
+	}
+	p.step, p.printed = step, now
+	if total > 0 {
+		step = fmt.Sprintf("%s: %d%%", step, done*100/total)
+	}
+	_, _ = fmt.Fprintln(p.out, step)
+}
