@@ -16,6 +16,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/autodefrag"
+	"sluice/runtime/internal/backup"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/leadership"
@@ -89,7 +90,8 @@ type Member struct {
 	volumes    *space.Volumes // nil without Config.GuardVolumes
 	space      *space.Guard   // likewise
 
-	defrag *autodefrag.Worker // nil without Config.AutoDefrag
+	defrag  *autodefrag.Worker // nil without Config.AutoDefrag
+	backups *backup.Worker     // nil without Config.BackupDir
 
 	// Signals from apply, which is built before their receivers.
 	removed worker.Signal // this member was removed from the cluster
@@ -163,6 +165,9 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 
 // openMember opens the data directory and returns a member without stages.
 func openMember(ctx context.Context, cfg Config) (*Member, error) {
+	if err := cfg.checkRestoreFinished(); err != nil {
+		return nil, err
+	}
 	cfg.Mailboxes = cfg.Mailboxes.withDefaults()
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
@@ -235,6 +240,7 @@ func (m *Member) build() error {
 	m.buildScrubber()
 	m.buildSpaceGuard()
 	m.buildAutoDefrag()
+	m.buildBackups()
 	return m.net.make(m)
 }
 

@@ -150,6 +150,11 @@ func workerLoops() []loop {
 			blocking("propose", "read barriers, NOSPACE alarms"),
 			blocking("backend-defrag", "defragmentation requests"),
 		}},
+		{name: "backups", run: func(m *Member) runFunc { return m.runBackups }, sends: []Edge{
+			blocking("propose", "read barriers"),
+			blocking("apply", "requests to seal"),
+			blocking("backend", "requests to pin the database"),
+		}},
 		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
 		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),

@@ -1,0 +1,179 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/worker"
+)
+
+// pollInterval is how often the worker reads the member's status. It equals the shortest backup interval.
+const pollInterval = 100 * time.Millisecond
+
+// Config connects a Worker to its member.
+type Config struct {
+	Dir      string
+	Interval time.Duration
+	Keep     int // 0 keeps all
+
+	Board    *announce.Board
+	Ready    <-chan struct{} // closed once the member has joined its cluster
+	Failures prometheus.Counter
+
+	Barrier   func(context.Context) error // returns once the member has applied everything committed before the call
+	Snapshot  func(context.Context) (size int64, database io.ReadCloser, err error)
+	Draining  func() bool             // writes are waiting for snapshots to be closed
+	Corrupt   func() bool             // a CORRUPT alarm is active
+	CheckRoom func(bytes int64) error // refuses further bytes in Dir that would endanger the member
+}
+
+// NewFailures registers the counter for Config.Failures.
+func NewFailures(registry prometheus.Registerer) prometheus.Counter {
+	failures := prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "sluice_backup_failures_total", Help: "Failed attempts to take a backup or to prune old backups.",
+	})
+	registry.MustRegister(failures)
+	return failures
+}
+
+// Worker takes the backups of one member. A failure is logged, counted and retried; it never stops the member.
+type Worker struct {
+	env worker.Env
+	cfg Config
+	dir directory
+
+	// Owned by Run.
+	core     *core
+	resumed  bool // the state of the previous run has been read
+	skipping bool // a due backup is waiting for the fence to lift
+}
+
+// New returns a Worker. It does not touch the directory.
+func New(env worker.Env, cfg Config) *Worker {
+	return &Worker{
+		env: env, cfg: cfg, dir: directory{path: filepath.Clean(cfg.Dir), member: env.ID},
+		core: newCore(time.Now(), cfg.Interval, cfg.Keep),
+	}
+}
+
+// Run takes backups until the member stops.
+func (w *Worker) Run(ctx context.Context) error {
+	if err := w.resume(); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		w.env.Log.Warn("cannot read the backup directory", zap.String("path", w.dir.path), zap.Error(err))
+	}
+	if err := worker.Await(ctx, w.env, w.cfg.Ready); err != nil {
+		return err
+	}
+	work, cancel := worker.UntilStop(ctx, w.env)
+	defer cancel()
+	return worker.Every(ctx, w.env, pollInterval, func(context.Context) error {
+		w.step(work)
+		return nil
+	})
+}
+
+// resume reads the schedule and the vouched backup of the previous run.
+func (w *Worker) resume() error {
+	files, err := w.dir.list()
+	if err != nil {
+		return err
+	}
+	vouched, err := w.dir.readVouched()
+	if err != nil {
+		return err
+	}
+	w.announce(w.core.resume(time.Now(), files, vouched))
+	w.resumed = true
+	return w.dir.removeTemporary()
+}
+
+func (w *Worker) announce(last time.Time) {
+	w.cfg.Board.Update(func(s *announce.Status) { s.LastBackup = last })
+}
+
+func (w *Worker) step(ctx context.Context) {
+	w.observe()
+	began := time.Now()
+	if !w.core.isDue(began) {
+		return
+	}
+	if w.core.health.fenced {
+		if !w.skipping {
+			w.env.Log.Warn("postponing backups while this member is fenced")
+		}
+		w.skipping = true
+		return
+	}
+	w.skipping = false
+	saved, size, err := w.take(ctx)
+	if err != nil {
+		if ctx.Err() == nil {
+			w.fail("backup failed", err, zap.Duration("retry-in", w.core.failed(time.Now())))
+		}
+		return
+	}
+	w.core.succeeded(began, time.Now())
+	w.announce(saved.taken)
+	w.env.Log.Info("saved a scheduled backup", zap.String("path", w.dir.join(saved.name())),
+		zap.Int64("revision", saved.revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
+	if err := w.prune(saved); err != nil {
+		w.fail("cannot prune old backups", err)
+	}
+}
+
+func (w *Worker) fail(message string, err error, fields ...zap.Field) {
+	w.cfg.Failures.Inc()
+	w.env.Log.Warn(message, append(fields, zap.String("path", w.dir.path), zap.Error(err))...)
+}
+
+func (w *Worker) health() health {
+	s := w.cfg.Board.Local()
+	return health{
+		fenced: s.Fenced || s.Repairing, mismatch: s.Mismatch || w.cfg.Corrupt(),
+		passBegan: s.PassBegan, cleanPassBegan: s.CleanPassBegan,
+	}
+}
+
+// observe passes the member's health to the core, and records which backup a clean pass has vouched for.
+func (w *Worker) observe() {
+	if !w.core.observe(time.Now(), w.health()) || !w.resumed {
+		return
+	}
+	files, err := w.dir.list()
+	if err == nil && w.core.vouch(files) {
+		w.env.Log.Info("a clean scrub pass followed this backup", zap.String("path", w.dir.join(w.core.vouched)))
+		err = w.dir.writeVouched(w.core.vouched)
+	}
+	if err != nil {
+		w.fail("cannot record the backup that a clean scrub pass followed", err)
+	}
+}
+
+func (w *Worker) prune(latest file) error {
+	w.observe()
+	if w.core.health.mismatch && w.cfg.Keep > 0 {
+		w.env.Log.Warn("keeping all backups until the mismatch between members is resolved")
+	}
+	files, err := w.dir.list()
+	if err != nil {
+		return err
+	}
+	for _, f := range w.core.expired(files, latest) {
+		path := w.dir.join(f.name())
+		if failure := os.Remove(path); failure == nil {
+			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.cfg.Keep))
+		} else if !errors.Is(failure, fs.ErrNotExist) {
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}
