@@ -1,0 +1,368 @@
+package operations
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+// newQuickCluster is newCluster with short election timeouts and further flags.
+func newQuickCluster(t *testing.T, programs []string, flags ...string) *process.Cluster {
+	t.Helper()
+	c := newCluster(t, programs...)
+	for _, d := range c.Members {
+		d.Extra = slices.Concat(d.Extra, []string{"--heartbeat-interval=50", "--election-timeout=500"}, flags)
+	}
+	return c
+}
+
+// backupsIn lists the backups whose names contain part, oldest first.
+func backupsIn(t *testing.T, dir, part string) []string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, "*"+part+"*.db"))
+	check(t, err)
+	return paths
+}
+
+// awaitBackup returns a copy of a backup that has at least the given revision. The original may be pruned at any time.
+func awaitBackup(t *testing.T, dir string, revision int64) (path string, at int64) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "backup.db")
+	eventually(t, func(context.Context) error {
+		for _, name := range slices.Backward(backupsIn(t, dir, "")) {
+			if _, err := fmt.Sscanf(name[strings.LastIndex(name, "-"):], "-rev%d.db", &at); err == nil && at >= revision {
+				return os.Link(name, path)
+			}
+		}
+		return fmt.Errorf("no backup has revision %d", revision)
+	})
+	return path, at
+}
+
+// restoreCommand returns the command that restores a backup for d. tool is the program and its subcommand.
+func restoreCommand(t *testing.T, tool []string, backup string, d *process.Daemon, flags ...string) *exec.Cmd {
+	cluster := strings.Join(append([]string{d.Name + "=" + d.Peer}, d.Others...), ",")
+	args := slices.Concat(tool[1:], []string{
+		backup, "--data-dir", d.Dir, "--name", d.Name, "--initial-cluster", cluster,
+		"--initial-advertise-peer-urls", d.Peer,
+	}, flags)
+	return exec.CommandContext(t.Context(), tool[0], args...)
+}
+
+func restoreCluster(t *testing.T, tool []string, backup string, c *process.Cluster, flags ...string) {
+	t.Helper()
+	for _, d := range c.Members {
+		if out, err := restoreCommand(t, tool, backup, d, flags...).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", tool, err, out)
+		}
+	}
+	check(t, c.Start(t.Context()))
+}
+
+func sluiceRestore(t *testing.T) []string { return []string{process.NeedSluice(t), "restore"} }
+
+// keysAt describes all keys at a revision, or the current ones for 0.
+func keysAt(t *testing.T, c *clientv3.Client, revision int64) (keys string) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) error {
+		r, err := c.Get(ctx, "k", clientv3.WithFromKey(), clientv3.WithRev(revision))
+		if err == nil {
+			keys = fmt.Sprint(r.Kvs)
+		}
+		return err
+	})
+	return keys
+}
+
+func putRevision(t *testing.T, c *clientv3.Client, key string) (revision int64) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) error {
+		r, err := c.Put(ctx, key, "v")
+		if err == nil {
+			revision = r.Header.Revision
+		}
+		return err
+	})
+	return revision
+}
+
+// awaitMetric returns the value of a metric once it is at least minimum.
+func awaitMetric(t *testing.T, d *process.Daemon, name string, minimum float64) (value float64) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) error {
+		samples, err := d.Scrape(ctx)
+		if value = samples[name]; err == nil && value < minimum {
+			err = fmt.Errorf("%s is %v, want at least %v", name, value, minimum)
+		}
+		return err
+	})
+	return value
+}
+
+func TestRestoreEndsOldWatches(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := newQuickCluster(t, []string{process.NeedSluice(t)}, "--backup-dir="+dir, "--backup-interval=200ms")
+	check(t, c.Start(t.Context()))
+	d := c.Members[0]
+	client := connect(t, "", d)
+	backup, revision := awaitBackup(t, dir, putRevision(t, client, "kept"))
+	want := keysAt(t, client, revision)
+	watch := client.Watch(t.Context(), "lost", clientv3.WithRev(revision))
+	putRevision(t, client, "lost")
+	event := <-watch
+	check(t, event.Err())
+	d.Kill()
+
+	member := filepath.Join(d.Dir, "member")
+	check(t, os.Rename(member, member+".old"))
+	restoreCluster(t, sluiceRestore(t), backup, c)
+	eventually(t, func(ctx context.Context) error {
+		select {
+		case r := <-watch:
+			if errors.Is(r.Err(), rpctypes.ErrCompacted) && r.CompactRevision == revision+1e9 {
+				return nil
+			}
+			return fmt.Errorf("the old watch received %+v", r)
+		case <-ctx.Done():
+			return errors.New("the old watch has not ended")
+		}
+	})
+	if got := keysAt(t, client, 0); got != want {
+		t.Errorf("restored %s, want %s", got, want)
+	}
+	if got := putRevision(t, client, "new"); got <= revision+1e9 {
+		t.Errorf("the first write has revision %d", got)
+	}
+}
+
+func TestBackupTakenUnderLoadRestores(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice, tools, release, dir := process.NeedSluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
+	source := newQuickCluster(t, []string{sluice, sluice, sluice},
+		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
+	check(t, source.Start(t.Context()))
+	enableAuth(t, source.Members[0])
+	root := connect(t, "root", source.Members...)
+	lease, err := root.Grant(bounded(t), 3600)
+	check(t, err)
+	check(t, errOf(root.Put(bounded(t), "leased", "v", clientv3.WithLease(lease.ID))))
+	l := startLoad(t, source)
+	l.awaitProgress()
+	backup, revision := awaitBackup(t, dir, l.revision.Load())
+	want := keysAt(t, root, revision)
+	l.stop()
+	source.Kill()
+
+	token := "--initial-cluster-token=restored"
+	for name, c := range map[string]struct {
+		tool, programs, flags []string
+	}{
+		"one member":    {sluiceRestore(t), []string{sluice}, nil},
+		"three members": {sluiceRestore(t), []string{sluice, sluice, sluice}, []string{token}},
+		"mixed cluster": {sluiceRestore(t), []string{tools.Etcd, release, sluice}, []string{token}},
+		"etcd, no bump": {sluiceRestore(t), []string{tools.Etcd}, []string{"--bump-revision=0"}},
+		"etcdutl":       {[]string{tools.Etcdutl, "snapshot", "restore"}, []string{sluice}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			restored := newQuickCluster(t, c.programs)
+			restored.SetEnv([]string{"ETCD_VERIFY=all"})
+			restoreCluster(t, c.tool, backup, restored, c.flags...)
+			at := revision // the load's leases may expire meanwhile
+			if name != "etcdutl" && name != "etcd, no bump" {
+				at += 1e9
+			}
+			for _, d := range restored.Members {
+				wantBackupState(t, d, want, at, lease.ID)
+			}
+		})
+	}
+}
+
+// wantBackupState checks the keys at a revision, a lease, and the permissions of enableAuth.
+func wantBackupState(t *testing.T, d *process.Daemon, keys string, revision int64, lease clientv3.LeaseID) {
+	t.Helper()
+	root, app := connect(t, "root", d), connect(t, "app", d)
+	if got := keysAt(t, root, revision); got != keys {
+		t.Errorf("%s has the keys\n%.500s\nwant\n%.500s", d.Name, got, keys)
+	}
+	eventually(t, func(ctx context.Context) error {
+		l, err := root.TimeToLive(ctx, lease, clientv3.WithAttachedKeys())
+		if err == nil && (l.GrantedTTL != 3600 || fmt.Sprintf("%s", l.Keys) != "[leased]") {
+			err = fmt.Errorf("%s has the lease %+v", d.Name, l)
+		}
+		return err
+	})
+	putRevision(t, app, "k")
+	eventually(t, func(ctx context.Context) error {
+		if _, err := app.Put(ctx, "z", "v"); !errors.Is(err, rpctypes.ErrPermissionDenied) {
+			return fmt.Errorf("a forbidden write through %s: %v", d.Name, err)
+		}
+		return nil
+	})
+}
+
+func TestRestoreAcceptsSavedSnapshots(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
+	for _, programs := range [][]string{{etcd, sluice}, {sluice, etcd}} {
+		source := newQuickCluster(t, programs[:1])
+		check(t, source.Start(t.Context()))
+		populate(t, source.Members[0]) // leaves an alarm, a learner and a removed member
+		want, backup := keysAt(t, connect(t, "root", source.Members[0]), 0), filepath.Join(t.TempDir(), "saved.db")
+		check(t, errOf(source.Members[0].Etcdctl(t.Context(), "", "--user=root:"+password,
+			"--dial-timeout=1m", "--command-timeout=1m", "snapshot", "save", backup)))
+		source.Kill()
+		wantDamageRefused(t, backup)
+
+		walDir := "--wal-dir=" + t.TempDir()
+		restored := newQuickCluster(t, programs[1:], walDir)
+		d := restored.Members[0]
+		check(t, os.MkdirAll(filepath.Join(d.Dir, "member", "snap", "lost+found"), 0o700))
+		restoreCluster(t, sluiceRestore(t), backup, restored, walDir)
+		root := connect(t, "root", d)
+		list, err := root.MemberList(bounded(t))
+		check(t, err)
+		if got := keysAt(t, root, 0); got != want || len(list.Members) != 1 {
+			t.Errorf("%s has the members %v and the keys %s, want %s", d.Program, list.Members, got, want)
+		}
+		putRevision(t, root, "the alarm is gone")
+		restored.Kill()
+	}
+}
+
+func wantDamageRefused(t *testing.T, backup string) {
+	t.Helper()
+	sound, err := os.ReadFile(backup)
+	check(t, err)
+	flipped := slices.Clone(sound)
+	flipped[len(sound)/2] ^= 1
+	d := newCluster(t, process.NeedSluice(t)).Members[0]
+	for i, content := range [][]byte{flipped, sound[:len(sound)/2], sound[:len(sound)-1], sound[:len(sound)-32]} {
+		path := filepath.Join(t.TempDir(), "damaged.db")
+		check(t, os.WriteFile(path, content, 0o600))
+		command := restoreCommand(t, sluiceRestore(t), path, d)
+		out, _ := command.CombinedOutput()
+		_, err := os.Stat(d.Dir)
+		if command.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), path) || !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("damage %d: %v; stat of the data directory: %v\n%s", i, command.ProcessState, err, out)
+		}
+	}
+}
+
+func TestKilledRestoreCanBeRepeated(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice, dir := process.NeedSluice(t), t.TempDir()
+	source := newQuickCluster(t, []string{sluice}, "--backup-dir="+dir, "--backup-interval=200ms")
+	check(t, source.Start(t.Context()))
+	client := connect(t, "", source.Members[0])
+	backup, _ := awaitBackup(t, dir, putRevision(t, client, "kept"))
+	want := keysAt(t, client, 0)
+	source.Kill()
+
+	for _, step := range []string{"Copying", "Verifying", "Writing"} {
+		walDir := "--wal-dir=" + t.TempDir()
+		c := newQuickCluster(t, []string{sluice}, walDir)
+		d := c.Members[0]
+		command := restoreCommand(t, sluiceRestore(t), backup, d, walDir)
+		progress, err := command.StderrPipe()
+		check(t, err)
+		check(t, command.Start())
+		for lines := bufio.NewScanner(progress); lines.Scan() && !strings.HasPrefix(lines.Text(), step); {
+			continue
+		}
+		check(t, command.Process.Kill())
+		t.Logf("%s: %v", step, command.Wait())
+		if err := d.Start(t.Context()); err != nil { // else the restore finished first
+			if !strings.Contains(d.Log(), "run sluice restore again") {
+				t.Fatal(err)
+			}
+			restoreCluster(t, sluiceRestore(t), backup, c, walDir)
+		}
+		if got := keysAt(t, connect(t, "", d), 0); got != want {
+			t.Errorf("killed at %s: restored %s, want %s", step, got, want)
+		}
+		c.Kill()
+	}
+}
+
+func TestBackupsArePrunedAndStopWithoutAQuorum(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice, dir := process.NeedSluice(t), t.TempDir()
+	c := newQuickCluster(t, []string{sluice, sluice},
+		"--backup-dir="+dir, "--backup-interval=100ms", "--backup-keep=2", "--scrub-interval=0")
+	check(t, c.Start(t.Context()))
+	var parts []string
+	for _, d := range c.Members {
+		id, err := c.ID(bounded(t), d)
+		check(t, err)
+		part, seen := fmt.Sprintf("-%x-", id), map[string]bool{}
+		parts = append(parts, part)
+		eventually(t, func(context.Context) error {
+			paths := backupsIn(t, dir, part)
+			for _, path := range paths {
+				seen[path] = true
+			}
+			if len(seen) < 5 || len(paths) != 2 {
+				return fmt.Errorf("%s has %q of %d backups", d.Name, paths, len(seen))
+			}
+			return nil
+		})
+	}
+
+	const failures = "sluice_backup_failures_total"
+	d := c.Members[0]
+	c.Members[1].Kill()
+	failed := awaitMetric(t, d, failures, awaitMetric(t, d, failures, 0)+1)
+	before := backupsIn(t, dir, "")
+	awaitMetric(t, d, failures, failed+1)
+	if after := backupsIn(t, dir, ""); !slices.Equal(before, after) || len(backupsIn(t, dir, parts[0])) < 2 {
+		t.Errorf("without a quorum, the backups changed from %q to %q", before, after)
+	}
+	check(t, c.Members[1].Start(t.Context()))
+	awaitBackup(t, dir, putRevision(t, connect(t, "", d), "k"))
+}
+
+func TestBackupScheduleSurvivesARestart(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	const last = "sluice_backup_last_success_timestamp_seconds"
+	dir := t.TempDir()
+	d := newQuickCluster(t, []string{process.NeedSluice(t)}, "--backup-dir="+dir, "--scrub-interval=0").Members[0]
+	check(t, d.Start(t.Context()))
+	taken, before := awaitMetric(t, d, last, 1), backupsIn(t, dir, "")
+	status, err := connect(t, "", d).Status(bounded(t), d.Client)
+	check(t, err)
+	d.Kill()
+	unfinished := filepath.Join(dir, fmt.Sprintf(".sluice-%x-1.tmp", status.Header.MemberId))
+	check(t, os.WriteFile(unfinished, nil, 0o600))
+
+	check(t, d.Start(t.Context()))
+	time.Sleep(500 * time.Millisecond) // time for a backup that is not due
+	if got := awaitMetric(t, d, last, 1); got != taken {
+		t.Errorf("the last backup's time changed from %v to %v", taken, got)
+	}
+	check(t, d.Stop())
+	if after, _ := filepath.Glob(filepath.Join(dir, "*")); len(before) != 1 || !slices.Equal(before, after) {
+		t.Errorf("files changed from %q to %q", before, after)
+	}
+}
