@@ -81,6 +81,15 @@ var limitTests = map[string][]string{
 	"HTTP/2 frames without content in a row": {"server/h2.FramesWithoutContentAreLimited"},
 	"Size of a peer message":                 {"stages/replicate/peer.HostileFrames"},
 
+	// limits.md: backups
+	"Backups of a member": {"runtime/internal/backup.PruningKeepsTheNewest"},
+	"Disk space for a backup": {
+		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments",
+		"runtime/internal/space.BackupLeavesTheReserveOfASharedVolume",
+	},
+	"Time spent on backups":    {"runtime/internal/backup.BackupsTakeAtMostHalfOfTheTime"},
+	"Revision after a restore": {"runtime/internal/restore.BumpIsLimited"},
+
 	// limits.md: timeouts
 	"A write or a linearizable read": {"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut"},
 	"Election":                       {"stages/replicate.FollowerCampaignsAfterOneToTwoElectionTimeouts"},

@@ -27,7 +27,8 @@ Creates the data directory of one member of a new cluster from FILE, which is a 
 alarms are reset. FILE is verified, and existing data is never overwritten. If a restore is
 interrupted, run it again.
 
-Stop all members of the old cluster first, and run the command as the member's user.
+Stop all members of the old cluster first, and run the command as the member's user. It reads
+neither ETCD_* variables nor a configuration file.
 
 One member:
 
