@@ -177,7 +177,7 @@ type observedApply struct {
 
 func (observedApply) Events(context.Context, wire.EventBatch) error     { return nil }
 func (observedApply) Leases(context.Context, []apply.LeaseChange) error { return nil }
-func (observedApply) Published(uint64)                                  {}
+func (o observedApply) Published(index uint64)                          { o.m.applied.set(index) }
 func (o observedApply) Complete(results []wire.Result)                  { o.observer.Complete(results) }
 
 func (o observedApply) Acknowledge(ack apply.Ack) {

@@ -80,6 +80,7 @@ func (m *membership) after(change *raftpb.ConfChange) *membership {
 	next := &membership{m.voters, m.learners, m.removed}
 	switch kind := change.GetType(); {
 	case slices.Contains(m.removed, id), slices.Equal(m.voters, []uint64{id}): // refused
+	case kind == raftpb.ConfChangeAddLearnerNode && slices.Contains(m.all(), id): // refused
 	case kind == raftpb.ConfChangeAddLearnerNode:
 		next.learners = with(m.learners)
 	case kind == raftpb.ConfChangeAddNode:

@@ -15,13 +15,14 @@ const tasks = runtime.TaskSnapshot + 1
 
 // member is a machine: its disk outlives its processes.
 type member struct {
-	sim     *simulation
-	id      uint64
-	name    string
-	founder bool
-	disk    *disk
-	durable durableLog
-	proc    *process // nil while down
+	sim      *simulation
+	id       uint64
+	name     string
+	founder  bool
+	disk     *disk
+	durable  durableLog
+	proc     *process      // nil while down
+	offUntil time.Duration // it does not start before this time
 
 	committed uint64 // the log is known to hold the committed entries up to this index durably
 }
@@ -45,7 +46,7 @@ func (p *process) alive() bool { return p.proc == p }
 // start boots the member from its disk. The boot itself may crash.
 func (m *member) start() {
 	s := m.sim
-	if m.proc != nil || s.history.removed(m.id) {
+	if m.proc != nil || s.history.removed(m.id) || s.now < m.offUntil {
 		return
 	}
 	if s.chance(s.hazards.crashInBoot) {

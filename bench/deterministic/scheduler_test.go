@@ -17,6 +17,8 @@ type scheduler struct {
 	hash   uint64
 	out    io.Writer // receives the trace; nil for none
 	err    error     // the first violation
+
+	afterEvent func() // optional
 }
 
 type event struct {
@@ -38,6 +40,9 @@ func (s *scheduler) runFor(period time.Duration) {
 		next := s.events[n-1]
 		s.events, s.now = s.events[:n-1], next.at
 		next.run()
+		if s.afterEvent != nil {
+			s.afterEvent()
+		}
 	}
 	s.now = end
 }

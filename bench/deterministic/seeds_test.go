@@ -35,6 +35,10 @@ func newRunner(t *testing.T) *runner {
 }
 
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
+	return r.runWith(seed, (*simulation).run)
+}
+
+func (r *runner) runWith(seed uint64, scenario func(*simulation) error) (traceHash uint64, err error) {
 	dir, err := os.MkdirTemp("/dev/shm", "sluice-simulation-") // syncs are free there
 	if err != nil {
 		dir = r.t.TempDir()
@@ -50,7 +54,7 @@ func (r *runner) run(seed uint64) (traceHash uint64, err error) {
 	if *printTrace {
 		s.out = os.Stdout
 	}
-	err = s.run()
+	err = scenario(s)
 	return s.hash, err
 }
 
