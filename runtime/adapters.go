@@ -98,7 +98,7 @@ func (e applyOut) Leases(ctx context.Context, changes []apply.LeaseChange) error
 			e.m.versions.Elected()
 		}
 	}
-	return e.m.expire.Changes(ctx, out)
+	return e.m.suspender.Changes(ctx, out)
 }
 
 var changeKinds = map[apply.LeaseChangeKind]expire.ChangeKind{

@@ -26,7 +26,7 @@ var (
 	ErrInconsistent = monitor.ErrInconsistent
 	// ErrNotLeader rejects a request that only the leader can serve.
 	ErrNotLeader = leadership.ErrNotLeader
-	// ErrBadTransferee rejects a leadership transfer to a member that is not a voter.
+	// ErrBadTransferee rejects a leadership transfer to a member that is fenced or not a voter.
 	ErrBadTransferee = leadership.ErrBadTransferee
 	// ErrUnhealthy means that no connected voter can take over leadership.
 	ErrUnhealthy = leadership.ErrUnhealthy

@@ -47,10 +47,10 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
-		Lifetime: func() context.Context { return m.loops.ctx },
+		Fence: m.fence, Board: m.board, Lifetime: func() context.Context { return m.loops.ctx },
 	})
 	m.snapshots = snapshots.New(m.env, snapshots.Config{
-		Raft: m.replicate, Store: m.apply, Draining: m.backend.Draining, LearnersMax: m.cfg.LearnersMax,
+		Raft: m.replicate, Store: m.apply, Draining: m.backend.Draining, LearnersMax: m.cfg.LearnersMax, Fence: m.fence,
 	})
 }
 
@@ -61,19 +61,21 @@ func (m *Member) buildLeases() {
 	})
 	m.revoker = leases.NewRevoker(m.env, leases.RevokerConfig{
 		In: m.revoking.Receiver(), Store: m.apply, Proposer: m.propose, Tracer: m.cfg.Tracer, Clock: m.meters.clock,
+		Fence: m.fence,
 	})
+	m.suspender = leases.NewSuspender(m.env, m.fence, m.expire.Changes)
 }
 
 // buildMonitors builds the periodic checks, the alarms and the publisher.
 func (m *Member) buildMonitors() {
 	m.alarms = system.Alarms{Member: m, Log: m.log}
 	m.versions = monitor.NewVersions(m.env, monitor.VersionsConfig{
-		Raft: m.replicate, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours}, Ready: m.ready,
-		Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
+		Raft: unfencedLeader{m}, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours},
+		Ready: m.ready, Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
 	})
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
-		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
-		Barrier: m.propose.Barrier, RaiseAlarm: m.alarms.RaiseCorrupt,
+		Raft: unfencedLeader{m}, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
+		Barrier: m.propose.Barrier, RaiseAlarm: m.raiseCorrupt,
 		Interval: m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{

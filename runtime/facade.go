@@ -51,8 +51,12 @@ func (m *Member) Applied(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// Propose sends r through consensus and waits for its result.
+// Propose sends r through consensus and waits for its result. A fenced member proposes no compaction: its revision
+// may be wrong.
 func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
+	if r.Compaction != nil && m.fence.Fenced() {
+		return wire.Result{}, ErrFenced
+	}
 	if m.space != nil {
 		return m.proposeWithRoom(ctx, r, lane)
 	}
@@ -66,10 +70,13 @@ func (m *Member) Turn(user, from string, key []byte) (who string, weight int64) 
 
 // ProposeConfChange sends a membership change through consensus and waits until raft knows it. A leader that is to
 // be removed hands over first: afterwards nobody would listen to it, and what it was asked would be lost.
-// trip may be nil.
+// trip may be nil. A fenced member returns ErrFenced.
 func (m *Member) ProposeConfChange(
 	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
 ) (wire.Result, error) {
+	if err := m.Fenced(); err != nil {
+		return wire.Result{}, err
+	}
 	if st := m.replicate.Standing(); cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == st.Leader {
 		m.leadership.ReplaceLeader(ctx, st.Term)
 		// An etcd leader silently drops a change that arrives before it has applied the previous term's entries.
@@ -113,14 +120,18 @@ func (m *Member) DBSize() (total, inUse, quota int64) {
 func (m *Member) BufferedBytes() int64 { return m.backend.SealedBytes() }
 
 // Snapshot returns the length and the content of a consistent image of the database. The caller closes it.
+// On a fenced member, the call or the next read returns ErrFenced.
 func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
+	if err := m.Fenced(); err != nil {
+		return 0, nil, err
+	}
 	s, err := m.apply.Snapshot(ctx)
 	if err != nil {
 		return 0, nil, err
 	}
 	read, write := io.Pipe()
 	go func() {
-		_, err := s.WriteTo(write)
+		_, err := s.WriteTo(m.fence.Writer(write))
 		write.CloseWithError(err)
 		s.Close()
 	}()
@@ -130,8 +141,14 @@ func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
 // Hash is the checksum of the whole database.
 func (m *Member) Hash(ctx context.Context) (uint32, error) { return m.apply.Hash(ctx) }
 
-// Defragment rewrites the database without its free pages, while reads and writes go on.
-func (m *Member) Defragment(ctx context.Context) error { return m.apply.Defragment(ctx) }
+// Defragment rewrites the database without its free pages, while reads and writes go on. A fenced member returns
+// ErrFenced: its file is evidence.
+func (m *Member) Defragment(ctx context.Context) error {
+	if err := m.Fenced(); err != nil {
+		return err
+	}
+	return m.apply.Defragment(ctx)
+}
 
 // ActiveSince is when the connection to a member came up: for this member its start, zero for others.
 func (m *Member) ActiveSince(id uint64) time.Time { return m.net.ActiveSince(id) }

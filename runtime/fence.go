@@ -1,6 +1,9 @@
 package runtime
 
 import (
+	"context"
+	"fmt"
+
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/remote"
@@ -22,7 +25,32 @@ func (m *Member) openFence() (err error) {
 		SnapDir: m.cfg.snapDir(), ClusterID: m.boot.ClusterID, Existing: m.boot.Existing, Peers: m.fencePeers,
 		Publish: func(fenced bool) { m.board.Update(func(s *announce.Status) { s.Fenced = fenced }) },
 	})
-	return err
+	if err != nil || !m.cfg.ForceNewCluster {
+		return err
+	}
+	if marker, fenced := m.fence.Marker(); fenced { // no majority would be left to check or replace its data
+		return fmt.Errorf("cannot force a new cluster: %w (%s); use an unfenced member or a backup, "+
+			"or delete %s to accept this member's data", ErrFenced, marker, fence.Path(m.cfg.snapDir()))
+	}
+	return nil
+}
+
+// unfencedLeader hides the leadership of a fenced member from the workers that act on local state.
+type unfencedLeader struct{ m *Member }
+
+func (l unfencedLeader) LeaderTerm() uint64 {
+	if l.m.fence.Fenced() {
+		return 0
+	}
+	return l.m.replicate.LeaderTerm()
+}
+
+// raiseCorrupt drops the verdict of a hash check that began before the fence. The alarm would stop the whole cluster.
+func (m *Member) raiseCorrupt(ctx context.Context, id uint64) error {
+	if err := m.Fenced(); err != nil {
+		return err
+	}
+	return m.alarms.RaiseCorrupt(ctx, id)
 }
 
 func (m *Member) fencePeers() (peers []fence.Peer) {

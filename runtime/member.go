@@ -79,6 +79,7 @@ type Member struct {
 	snapshots  *snapshots.Source
 	leases     *leases.Router
 	revoker    *leases.Revoker
+	suspender  *leases.Suspender
 	alarms     system.Alarms
 	publisher  *system.Publisher
 	versions   *monitor.Versions

@@ -8,8 +8,9 @@ import (
 
 // localLeases returns the expire stage as renewals use it. The shortest lease lasts one and a half election timeouts
 // and is renewed after a third of that, so its response can wait for half of one.
-func (m *Member) localLeases() leases.Committed {
-	return leases.Committed{Local: m.expire, Progress: m, WaitMax: m.cfg.Election / 2}
+func (m *Member) localLeases() leases.Local {
+	local := leases.Committed{Local: m.expire, Progress: m, WaitMax: m.cfg.Election / 2}
+	return leases.Unfenced{Local: local, Fence: m.fence}
 }
 
 // Renew renews a lease on the leader and returns its TTL in seconds. It returns expire.ErrNotFound for an unknown
@@ -39,5 +40,5 @@ func (m *Member) RenewHere(ctx context.Context, id int64) (ttl int64, err error)
 
 // TimeToLiveHere is TimeToLive without forwarding. It returns expire.ErrNotPrimary unless this member leads.
 func (m *Member) TimeToLiveHere(ctx context.Context, id int64) (granted, remaining int64, err error) {
-	return m.expire.TimeToLive(ctx, id)
+	return m.localLeases().TimeToLive(ctx, id)
 }

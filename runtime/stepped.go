@@ -138,6 +138,9 @@ func (s *Stepped) Step(ctx context.Context, task Task) error {
 	case TaskSnapshot:
 		<-m.snapshots.Requested()
 		snapshot, err := m.snapshots.Create(ctx)
+		if errors.Is(err, ErrFenced) {
+			return nil
+		}
 		if err != nil {
 			return err
 		}

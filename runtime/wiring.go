@@ -155,6 +155,12 @@ func workerLoops() []loop {
 			blocking("apply", "requests to seal"),
 			blocking("backend", "requests to pin the database"),
 		}},
+		{name: "lease-suspender", run: func(m *Member) runFunc { return m.suspender.Run }, sends: []Edge{
+			blocking("expire", "leadership changes"),
+		}},
+		{name: "fence-handover", run: func(m *Member) runFunc { return m.leadership.RunFencedHandover }, sends: []Edge{
+			blocking("replicate", "leadership transfers"),
+		}},
 		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
 		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),

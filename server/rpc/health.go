@@ -18,6 +18,7 @@ type serving struct {
 	defrags  int        // that run, with the gate StopGRPCServiceOnDefrag
 	away     bool       // with --health-needs-leader: clients are better off elsewhere
 	starting bool       // the member is not ready yet
+	fenced   bool
 }
 
 // newServing says SERVING.
@@ -45,10 +46,17 @@ func (s *serving) setStarting(starting bool) {
 	s.tell()
 }
 
+func (s *serving) setFenced(fenced bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fenced = fenced
+	s.tell()
+}
+
 // tell is called with mu held, so that the last word is that of the last change.
 func (s *serving) tell() {
 	status := healthpb.HealthCheckResponse_SERVING
-	if s.defrags > 0 || s.away || s.starting {
+	if s.defrags > 0 || s.away || s.starting || s.fenced {
 		status = healthpb.HealthCheckResponse_NOT_SERVING
 	}
 	s.health.SetServingStatus("", status)

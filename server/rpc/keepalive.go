@@ -20,10 +20,11 @@ import (
 )
 
 // serveKeepAlive answers renewals in the order in which they come. The end of the client's requests ends the
-// stream, with OK. Where the loss of the leader must end a stream that waits for its client, a goroutine of its
-// own receives.
+// stream, with OK. A fence or the loss of the leader must end a stream that waits for its client, so a goroutine of
+// its own receives where the transport cannot be interrupted.
 func (s *Server) serveKeepAlive(ss grpc.ServerStream) error {
-	if !ss.(*countedStream).followed {
+	if i, ok := ss.(*countedStream).ServerStream.(interruptible); ok {
+		defer context.AfterFunc(ss.Context(), i.Interrupt)()
 		return s.keepAlive(ss.Context(), ss)
 	}
 	ctx, cancel := context.WithCancel(ss.Context())

@@ -16,6 +16,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -56,6 +57,9 @@ func (s *maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*p
 	out.RaftIndex = max(out.RaftIndex, out.RaftAppliedIndex) // after a crash, the log's commit index can be behind
 	if out.Leader == 0 {
 		out.Errors = append(out.Errors, rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader))
+	}
+	if err := s.fence.Fenced(); err != nil {
+		out.Errors = append(out.Errors, err.Error())
 	}
 	for _, a := range v.Alarms {
 		out.Errors = append(out.Errors, a.String())
@@ -188,6 +192,9 @@ func (s *maintenanceServer) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequ
 		return &pb.MoveLeaderResponse{}, nil
 	}
 	err := s.m.MoveLeader(ctx, r.TargetID)
+	if errors.Is(err, runtime.ErrBadTransferee) {
+		return nil, rpctypes.ErrGRPCBadLeaderTransferee
+	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, errTransferTimeout
 	}

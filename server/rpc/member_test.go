@@ -38,6 +38,7 @@ const (
 // testMember is a member without a log: what is proposed is applied at once, by the real apply stage on a real
 // backend, and watched through the real watch stage. Raft's part is played by a counter.
 type testMember struct {
+	testFence
 	apply   *apply.Stage
 	watch   *watch.Stage
 	watchIn *mailbox.Mailbox[watch.Inbound]

@@ -34,6 +34,9 @@ func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call
 	if err := s.awaitReady(ctx, m, c); err != nil {
 		return false, err
 	}
+	if s.fence.blocks(m) {
+		return false, s.fence.refuse(ctx, m)
+	}
 	table := s.m.Tables().Members
 	version, learner := table.ClusterVersion(), table.IsLearner()
 	if !s.capable(version) {
@@ -90,7 +93,7 @@ func (s *Server) unary(
 	_, err := s.admit(ctx, m, unaryRequest, nil)
 	var resp any
 	if err == nil {
-		resp, err = handler(ctx, req)
+		resp, err = s.fence.serveUnary(ctx, m, req, handler)
 		err = s.status(err)
 	}
 	received, sent := messageBytes(req), messageBytes(resp)
@@ -153,6 +156,12 @@ func (s *Server) hotUnary(
 		var r *response.Message
 		if err == nil {
 			r, err = serve(ctx, c)
+			if s.fence.blocks(m) { // the result, or the error, comes from local state
+				if r != nil {
+					r.Free()
+				}
+				r, err = nil, s.fence.interrupt(ctx, m, c)
+			}
 			err = s.status(err)
 		}
 		if conn := clientconn.FromContext(ctx); conn != nil {
@@ -176,16 +185,23 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	hasLeader, err := s.admit(ss.Context(), m, streamRequest, nil)
 	if err == nil {
 		counted := &countedStream{
-			ServerStream: ss, ctx: ss.Context(), method: m, followed: hasLeader,
+			ServerStream: ss, ctx: ss.Context(), method: m, fence: s.fence,
 			conn: clientconn.FromContext(ss.Context()),
+		}
+		if m.fence != fenceDiagnostic {
+			var done func()
+			counted.ctx, done = s.fence.follow(counted.ctx)
+			defer done()
 		}
 		if hasLeader {
 			var done func()
-			counted.ctx, done = s.leaders.follow(ss.Context())
+			counted.ctx, done = s.leaders.follow(counted.ctx)
 			defer done()
 		}
 		err = s.status(handler(srv, counted))
-		if err != nil && context.Cause(counted.ctx) == rpctypes.ErrGRPCNoLeader {
+		if s.fence.ended(counted.ctx, m) {
+			err = s.fence.interrupt(ss.Context(), m, nil)
+		} else if err != nil && context.Cause(counted.ctx) == rpctypes.ErrGRPCNoLeader {
 			err = rpctypes.ErrGRPCNoLeader
 		}
 	}
@@ -195,13 +211,13 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 }
 
 // countedStream counts messages. Its context ends with ErrGRPCNoLeader when the client insisted on a leader
-// and there has been none for too long.
+// and there has been none for too long, and with errFenced when the member is fenced.
 type countedStream struct {
 	grpc.ServerStream
-	ctx      context.Context
-	method   *method
-	followed bool             // the client insists on a leader: ctx may end before the stream's own
-	conn     *clientconn.Conn // nil for one that is not ours
+	ctx    context.Context
+	method *method
+	fence  *fenceGuard
+	conn   *clientconn.Conn // nil for one that is not ours
 }
 
 func (c *countedStream) Context() context.Context { return c.ctx }
@@ -221,6 +237,12 @@ func (c *countedStream) SendMsg(m any) error { return c.send(m, c.ServerStream.S
 
 // send sends m by a method of the transport's stream.
 func (c *countedStream) send(m any, by func(any) error) error {
+	if c.fence.blocks(c.method) {
+		if r, ok := m.(*response.Message); ok {
+			r.Free()
+		}
+		return errFenced
+	}
 	n := messageBytes(m) // before it is sent: it may be used again after that
 	err := by(m)
 	if err == nil {

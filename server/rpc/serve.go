@@ -41,6 +41,7 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	s.reportReadiness(ctx)
+	s.fence.start(ctx, s.serves)
 	go s.leaders.run(ctx)
 	if s.cfg.HealthNeedsLeader {
 		go s.serves.watch(ctx, s.m, s.cfg.ElectionTimeout)

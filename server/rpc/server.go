@@ -41,6 +41,7 @@ type Server struct {
 	loads     *clientconn.Tracker
 	serves    *serving
 	leaders   *leaderMonitor
+	fence     *fenceGuard
 	hashing   *semaphore.Weighted // limits concurrent bcrypt runs, so that logins cannot take all processors
 	transport *transport.Server
 
@@ -82,6 +83,7 @@ func New(cfg Config, m Member) *Server {
 	cfg.Metrics.AddGate("read-budget-bytes", s.budget.GateStats)
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.leaders = newLeaderMonitor(m, cfg.ElectionTimeout)
+	s.fence = newFenceGuard(m, cfg.Metrics.Registry())
 	s.transport = s.newTransport()
 	return s
 }

@@ -68,9 +68,10 @@ func needsNoQuorum(m *method, c *call) bool {
 	return false
 }
 
-// awaitReady holds a call that needs a quorum until the member is ready, as a queued connection would.
+// awaitReady holds a call that needs a quorum until the member is ready, as a queued connection would. A fenced member
+// holds nothing, because admit refuses the call anyway.
 func (s *Server) awaitReady(ctx context.Context, m *method, c *call) error {
-	if s.isReady() || needsNoQuorum(m, c) {
+	if s.isReady() || needsNoQuorum(m, c) || s.fence.blocks(m) {
 		return nil
 	}
 	v, _ := h2.Incoming(ctx, rpctypes.MetadataRequireLeaderKey)

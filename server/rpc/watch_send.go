@@ -100,6 +100,11 @@ func (w *watchStream) Send() {
 		if b.msgs, err = w.st.Take(w.ctx, b.msgs[:0], takeBytesMax); err != nil || len(b.msgs) == 0 {
 			return // the end of the stream, or of what it has
 		}
+		if w.s.fence.Fenced() != nil {
+			clear(b.msgs)
+			w.cancel(errFenced)
+			return
+		}
 		if w.guard != nil {
 			err = w.sendPermitted(b)
 		} else {

@@ -39,6 +39,12 @@ func healthBody(healthy bool, reason string) string {
 
 // unhealthy returns why the member is not healthy, empty when it is.
 func (w *Web) unhealthy(ctx context.Context, serializable bool, exclude []string) string {
+	if err := w.fenced(); err != nil {
+		if serializable { // the form that liveness probes use; see liveRead
+			return ""
+		}
+		return "FENCED: " + err.Error()
+	}
 	for _, alarm := range w.cfg.Member.Alarms() {
 		if slices.Contains(exclude, alarm) {
 			continue
@@ -75,6 +81,9 @@ func (w *Web) lowSpace() error {
 }
 
 func (w *Web) read(ctx context.Context, serializable bool) error {
+	if err := w.fenced(); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.RequestTimeout)
 	defer cancel()
 	return w.cfg.Member.Read(ctx, serializable)
@@ -97,7 +106,15 @@ var (
 		if slices.Contains(w.cfg.Member.Alarms(), "CORRUPT") {
 			return errCorrupt
 		}
-		return nil
+		return w.fenced()
+	}}
+	// liveRead spares a fenced member, whose database may be unreadable. A restart would not help it, and would cost
+	// the cluster its vote.
+	liveRead = check{"serializable_read", func(w *Web, ctx context.Context) error {
+		if w.fenced() != nil {
+			return nil
+		}
+		return w.read(ctx, true)
 	}}
 	serializableRead = check{"serializable_read", func(w *Web, ctx context.Context) error {
 		return w.read(ctx, true)

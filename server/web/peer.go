@@ -76,12 +76,12 @@ func (w *Web) Peer(cfg PeerConfig) http.Handler {
 	p := &peer{PeerConfig: cfg, id: strconv.FormatUint(cfg.ClusterID, 16)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/version", w.version)
-	mux.HandleFunc("/members", p.members)
-	mux.HandleFunc(promotePath, p.promote)
-	mux.HandleFunc("/members/hashkv", p.hashKV)
-	mux.HandleFunc("/downgrade/enabled", p.downgrade)
-	mux.HandleFunc("/leases", p.renew)
-	mux.HandleFunc("/leases/internal", p.timeToLive)
+	mux.HandleFunc("/members", w.unlessFenced(p.members))
+	mux.HandleFunc(promotePath, w.unlessFenced(p.promote))
+	mux.HandleFunc("/members/hashkv", w.unlessFenced(p.hashKV))
+	mux.HandleFunc("/downgrade/enabled", w.unlessFenced(p.downgrade))
+	mux.HandleFunc("/leases", w.unlessFenced(p.renew))
+	mux.HandleFunc("/leases/internal", w.unlessFenced(p.timeToLive))
 	if cfg.Raft != nil {
 		mux.Handle("/raft", cfg.Raft)
 		mux.Handle("/raft/", cfg.Raft)

@@ -129,7 +129,7 @@ func beside(own, next http.Handler) http.Handler {
 func (w *Web) probes(mux *http.ServeMux) {
 	mux.Handle("/metrics", w.metrics)
 	mux.HandleFunc("/health", w.health)
-	w.checkRoutes(mux, "livez", serializableRead)
+	w.checkRoutes(mux, "livez", liveRead)
 	w.checkRoutes(mux, "readyz", dataCorruption, serializableRead, linearizableRead, nonLearner)
 }
 

@@ -107,13 +107,19 @@ func (c *Controller) campaign(ctx context.Context) error {
 	}
 }
 
-// rank returns this member's position among the connected voters by ID, or -1 if it is not a voter, and their number.
+// rank returns this member's position among the connected voters, or -1 if it is not a voter, and their number. They
+// are ordered by ID, with the fenced ones last.
 func (c *Controller) rank() (rank, live int) {
-	var ids []uint64
+	var ids, fenced []uint64
 	for _, v := range c.cfg.Network.Members().Voters() {
-		if v.ID == c.env.ID || !c.cfg.Network.ActiveSince(v.ID).IsZero() {
+		switch {
+		case v.ID != c.env.ID && c.cfg.Network.ActiveSince(v.ID).IsZero():
+		case c.fenced(v.ID):
+			fenced = append(fenced, v.ID)
+		default:
 			ids = append(ids, v.ID)
 		}
 	}
+	ids = append(ids, fenced...)
 	return slices.Index(ids, c.env.ID), len(ids)
 }

@@ -1,5 +1,5 @@
-// Package leadership moves raft leadership: on request, before a stop, after this member's removal, and when the
-// leader's process dies. It only asks raft for transfers and campaigns, so election safety remains raft's.
+// Package leadership moves raft leadership: on request, before a stop, after this member's removal or fencing, and
+// when the leader's process dies. It only asks raft for transfers and campaigns, so election safety remains raft's.
 package leadership
 
 import (
@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
@@ -50,6 +52,8 @@ type Network interface {
 type Config struct {
 	Raft        Raft
 	Network     Network
+	Fence       *fence.Fence
+	Board       *announce.Board // tells which members are fenced
 	Removed     <-chan struct{} // signals that this member was removed from the cluster
 	TickAdvance bool            // --initial-election-tick-advance
 	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.

@@ -12,7 +12,7 @@ import (
 	"sluice/runtime/internal/remote"
 )
 
-// MoveLeader transfers leadership to the voter target and waits, at most the request timeout, until it leads.
+// MoveLeader transfers leadership to the unfenced voter target and waits, at most the request timeout, until it leads.
 //
 // Rule: contract/client-api.md section 11.5.
 func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
@@ -20,7 +20,7 @@ func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
 	if term == 0 {
 		return ErrNotLeader
 	}
-	if x, ok := c.cfg.Network.Members().Get(target); !ok || x.IsLearner {
+	if x, ok := c.cfg.Network.Members().Get(target); !ok || x.IsLearner || c.fencedNow(ctx, target) {
 		return ErrBadTransferee
 	}
 	return c.transfer(ctx, term, target)
@@ -105,9 +105,9 @@ func (c *Controller) transferOnce(ctx context.Context, term, target uint64) erro
 	return c.transfer(ctx, term, target)
 }
 
-// Successors returns the connected voters that could replace the leader, ordered by longest log (known only on the
-// leader), then by oldest connection. etcd considers only the connection, so it can pick a member that has a stalled
-// disk or is still catching up. Raft's RecentActive is of no use here: it is reset once per election timeout.
+// Successors returns the connected, unfenced voters that could replace the leader, ordered by longest log (known only
+// on the leader), then by oldest connection. etcd considers only the connection, so it can pick a member that has a
+// stalled disk or is still catching up. Raft's RecentActive is of no use here: it is reset once per election timeout.
 func (c *Controller) Successors() (ids []uint64) {
 	type candidate struct {
 		id    uint64
@@ -118,7 +118,7 @@ func (c *Controller) Successors() (ids []uint64) {
 	progress, leader := c.cfg.Raft.Status().Progress, c.leader()
 	for _, v := range c.cfg.Network.Members().Voters() {
 		p, since := progress[v.ID], c.cfg.Network.ActiveSince(v.ID)
-		if v.ID != c.env.ID && v.ID != leader && p.State != tracker.StateSnapshot && !since.IsZero() {
+		if v.ID != c.env.ID && v.ID != leader && p.State != tracker.StateSnapshot && !since.IsZero() && !c.fenced(v.ID) {
 			list = append(list, candidate{v.ID, p.Match, since})
 		}
 	}
@@ -135,7 +135,7 @@ func (c *Controller) Successors() (ids []uint64) {
 // election timeout and only logs a failure.
 func (c *Controller) ReplaceLeader(ctx context.Context, term uint64) {
 	target := c.env.ID
-	if c.cfg.Raft.LeaderTerm() != 0 || c.cfg.Network.Members().IsLearner() {
+	if c.cfg.Raft.LeaderTerm() != 0 || c.cfg.Network.Members().IsLearner() || c.cfg.Fence.Fenced() {
 		next := c.Successors()
 		if len(next) == 0 {
 			return

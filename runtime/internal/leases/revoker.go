@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/system"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/expire"
@@ -30,6 +31,7 @@ type RevokerConfig struct {
 	Proposer interface {
 		SubmitAs(ctx context.Context, term uint64, r *wire.Request) error
 	}
+	Fence  *fence.Fence
 	Tracer *tracing.Tracer // optional
 	Clock  func() int64
 }
@@ -95,6 +97,9 @@ func (w *Revoker) startTrace(r *wire.Request, lease int64) {
 }
 
 func (w *Revoker) submitOne(ctx context.Context, term uint64, r *wire.Request) error {
+	if w.cfg.Fence.Fenced() { // decided before the expire stage was suspended
+		return nil
+	}
 	err := w.cfg.Proposer.SubmitAs(ctx, term, r)
 	if err == nil || ctx.Err() != nil || errors.Is(err, propose.ErrStopped) {
 		return ctx.Err()

@@ -6,12 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
@@ -23,6 +25,8 @@ const (
 	// idleTimeout is how long an unused snapshot stays pinned, and so how long an interrupted transfer stays resumable.
 	idleTimeout   = 3 * time.Minute
 	sweepInterval = time.Second
+	// fencedWarningInterval limits how often a refused request is logged. Raft repeats it at every heartbeat.
+	fencedWarningInterval = 30 * time.Second
 )
 
 // Config connects a Source to its member.
@@ -36,6 +40,7 @@ type Config struct {
 	}
 	Draining    func() bool // reports whether the database is waiting for its readers to finish
 	LearnersMax int
+	Fence       *fence.Fence // a fenced member neither creates nor sends snapshots
 }
 
 // Source provides snapshots to raft and their databases to the transport. It is safe for concurrent use.
@@ -44,6 +49,7 @@ type Source struct {
 	cfg       Config
 	requested worker.Signal
 	images    images
+	warned    time.Time // owned by Run: when it last logged a refusal
 }
 
 // New returns a Source for the member env.
@@ -58,7 +64,24 @@ func (s *Source) Request() { s.requested.Notify() }
 func (s *Source) Requested() <-chan struct{} { return s.requested }
 
 // Image implements peer.Images.
-func (s *Source) Image(index uint64) (peer.Image, bool) { return s.images.Image(index) }
+func (s *Source) Image(index uint64) (peer.Image, bool) {
+	if s.cfg.Fence.Fenced() {
+		return nil, false
+	}
+	image, ok := s.images.Image(index)
+	if !ok {
+		return nil, false
+	}
+	return fencedImage{image, s.cfg.Fence}, true
+}
+
+// fencedImage aborts a transfer when the member is fenced.
+type fencedImage struct {
+	peer.Image
+	fence *fence.Fence
+}
+
+func (i fencedImage) WriteTo(w io.Writer) (int64, error) { return i.Image.WriteTo(i.fence.Writer(w)) }
 
 // Withdraw releases the snapshot at index once no transfer uses it.
 func (s *Source) Withdraw(index uint64) { s.images.withdraw(index) }
@@ -77,13 +100,23 @@ func (s *Source) offer(ctx context.Context) error {
 	if ctx.Err() != nil || errors.Is(err, mailbox.ErrClosed) {
 		return err
 	}
+	if errors.Is(err, fence.ErrFenced) {
+		if time.Since(s.warned) >= fencedWarningInterval {
+			s.warned = time.Now()
+			s.env.Log.Warn("a follower needs a snapshot and must wait for an unfenced leader", zap.Error(err))
+		}
+		return nil
+	}
 	s.env.Log.Warn("failed to make a snapshot for a follower", zap.Error(err)) // raft asks again
 	return nil
 }
 
 // Create pins the database at an entry boundary. It reads the metadata from the pinned state, so that index, members
-// and conf state are consistent.
+// and conf state are consistent. It returns fence.ErrFenced on a fenced member.
 func (s *Source) Create(ctx context.Context) (*raftpb.Snapshot, error) {
+	if err := s.cfg.Fence.Err(); err != nil {
+		return nil, err
+	}
 	stream, err := s.cfg.Store.Snapshot(ctx)
 	if err != nil {
 		return nil, err
@@ -110,7 +143,7 @@ func (s *Source) RunSweeper(ctx context.Context) error {
 
 func (s *Source) sweep(ctx context.Context) error {
 	before := time.Now().Add(-idleTimeout)
-	if s.cfg.Draining() {
+	if s.cfg.Draining() || s.cfg.Fence.Fenced() {
 		before = time.Now()
 	}
 	index, ok := s.images.idle(before)
