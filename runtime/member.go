@@ -187,6 +187,7 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 		applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
 	}
+	m.net.m = m // components may ask about connections while they are built
 	if cfg.GuardVolumes {
 		m.volumes = space.New(space.Config{
 			DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), ReserveBytes: cfg.VolumeReserveBytes, Log: m.log,

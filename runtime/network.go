@@ -74,7 +74,6 @@ func (n *network) know(t *members.Table) {
 
 // make asks the maker for the network, and tells it the members.
 func (n *network) make(m *Member) (err error) {
-	n.m = m
 	if m.cfg.Network == nil {
 		return nil
 	}
