@@ -131,7 +131,7 @@ func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
 	}
 	read, write := io.Pipe()
 	go func() {
-		_, err := s.WriteTo(m.fence.Writer(write))
+		_, err := m.fence.Copy(write, s)
 		write.CloseWithError(err)
 		s.Close()
 	}()

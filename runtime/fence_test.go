@@ -13,6 +13,7 @@ import (
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/leases"
+	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/expire"
 	"sluice/stages/propose"
@@ -95,6 +96,7 @@ func TestFencedMemberWithOnlyCompleteLogPassesItOn(t *testing.T) {
 }
 
 func TestFencedLeaderSendsNoSnapshot(t *testing.T) {
+	longtest.Only(t)
 	inFenceCluster(t, 3, func(t *testing.T, c *cluster) {
 		leader, followers := c.members[c.leader()], c.followers()
 		c.stop(followers[0])

@@ -81,7 +81,7 @@ type fencedImage struct {
 	fence *fence.Fence
 }
 
-func (i fencedImage) WriteTo(w io.Writer) (int64, error) { return i.Image.WriteTo(i.fence.Writer(w)) }
+func (i fencedImage) WriteTo(w io.Writer) (int64, error) { return i.fence.Copy(w, i.Image) }
 
 // Withdraw releases the snapshot at index once no transfer uses it.
 func (s *Source) Withdraw(index uint64) { s.images.withdraw(index) }

@@ -218,6 +218,7 @@ type files struct {
 	images map[uint64]*image
 	gate   chan struct{} // SaveDB waits for a token before each read, when not nil
 	open   int
+	once   bool  // an image is withdrawn when it is first used
 	room   int64 // SaveDB refuses a larger announced size, when not 0
 }
 
@@ -268,6 +269,9 @@ func (f *files) Image(index uint64) (Image, bool) {
 	im, ok := f.images[index]
 	if ok {
 		f.open++
+	}
+	if f.once {
+		delete(f.images, index)
 	}
 	return im, ok
 }

@@ -143,6 +143,9 @@ func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 			if tr.p.snaps.Stats().Depth > 0 {
 				return errSuperseded
 			}
+			if !tr.available() {
+				return errors.Join(errNoImage, err)
+			}
 			if time.Now().After(deadline) || !tr.p.sluice.Load() {
 				return err
 			}
@@ -166,6 +169,12 @@ func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 			log.Info("resuming the transfer of a database snapshot", zap.Int64("offset", offset), zap.Int64("size", tr.size))
 		}
 	}
+}
+
+// available reports whether the member still provides the database. It stops doing so when it is fenced.
+func (tr *outgoing) available() bool {
+	image, ok := tr.p.t.cfg.Images.Image(tr.m.GetSnapshot().GetMetadata().GetIndex())
+	return ok && image.Close() == nil
 }
 
 // progress is what the receiver has of a transfer: nothing when it does not know it.

@@ -220,3 +220,21 @@ func TestSnapshotGivenUp(t *testing.T) {
 	a.inbox.event(t, "failure", func(in Input) bool { return in.Snapshot == SnapshotFailed })
 	poll(t, "end of the transfer", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.transfers) == 0 })
 }
+
+func TestWithdrawnSnapshotIsNotResumed(t *testing.T) {
+	a, b := newNode(t, 0xa), newNode(t, 0xb)
+	way := newDoor(t, b.server.Listener.Addr().String())
+	a.SetMembership(Membership{Members: []Member{{ID: 0xb, URLs: []string{way.url()}}}})
+	b.SetMembership(Membership{Members: []Member{a.member()}})
+	connected(t, a, b)
+	a.files.hold(9, database(1, 4<<20))
+	a.files.mu.Lock()
+	a.files.once = true
+	a.files.mu.Unlock()
+	way.cutAfter(1 << 20)
+	a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
+	a.inbox.event(t, "failure", func(in Input) bool { return in.Snapshot == SnapshotFailed })
+	if b.files.get(9) != nil {
+		t.Error("the database arrived")
+	}
+}
