@@ -130,6 +130,9 @@ func followAdvice(t *testing.T, d *process.Daemon, report, phrase string) {
 			}
 			return nil
 		})
+		if words[1] == "restore" {
+			examine(t, d, 0, "is sound")
+		}
 	}
 	wantDoctorData(t, d)
 }
@@ -217,4 +220,21 @@ func TestDoctorsCommandsRecoverAClusterOfTwo(t *testing.T) {
 	survivor.Extra = append(survivor.Extra, "--force-new-cluster")
 	check(t, survivor.Start(t.Context()))
 	followAdvice(t, d, report, "add this member again")
+}
+
+func TestDoctorsCommandsRestoreASingleMember(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := doctorCluster(t, process.NeedSluice(t), 1)
+	d := c.Members[0]
+	writeForDoctor(t, c)
+	check(t, d.Stop())
+	punchLog(t, filepath.Join(d.Dir, "member", "wal"))
+	followAdvice(t, d, examine(t, d, 1, "Intact:\n  - database"), "own database")
+
+	check(t, d.Stop())
+	zeroDataPages(t, d)
+	backup := filepath.Join(d.Dir, "member.damaged", "snap", "db") + " --skip-hash-check"
+	report := strings.ReplaceAll(examine(t, d, 1, "member.damaged-2"), "BACKUP_FILE", backup)
+	followAdvice(t, d, report, "newest backup")
 }

@@ -17,6 +17,12 @@ type core struct {
 func diagnose(e evidence) Report {
 	c := core{evidence: e}
 	c.report.identity = c.identity()
+	if c.restoring != nil {
+		c.report.verdict = refused
+		c.damaged(c.restoring.Error())
+		c.advise("Run the restore again, with the flags that it had:", "sluice restore BACKUP_FILE "+c.directoryFlags())
+		return c.report
+	}
 	c.describeLog()
 	c.describeDatabases()
 	c.describeOtherFiles()

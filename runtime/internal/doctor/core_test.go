@@ -51,7 +51,7 @@ var diagnoses = map[string]struct {
 }{
 	"torn log":      {changes{tearLog}, sound, "a start discards it", "What to run"},
 	"just repaired": {changes{fenceFor(fence.Repaired), keepOld}, sound, "rm /d/old", "What to run"},
-	"outvoted":      {changes{fenceFor(fence.DataDiffers)}, fenced, "--data-dir /d --auto-repair", "- database /d/member/snap/db:"},
+	"outvoted":      {changes{fenceFor(fence.DataDiffers)}, fenced, "/d --auto-repair", "snap/db: revision"},
 	"outvoted again": {changes{fenceFor(fence.DataDiffers), keepOld}, fenced,
 		"    rm /d/old\n    sluice --name a", "restore"},
 	"other membership": {changes{fenceFor(fence.MembershipDiffers)}, refused, "member remove a", "restore"},
@@ -74,6 +74,7 @@ var diagnoses = map[string]struct {
 		"member add NAME --peer-urls PEER_URL", "member remove"},
 	"damaged old segment": {changes{func(e *evidence) { e.obsoleteErr, e.log.Obsolete = errBroken, []string{"/0.wal"} }},
 		recoverable, "    rm /0.wal\n", "member remove"},
+	"interrupted restore": {changes{func(e *evidence) { e.restoring = errBroken }}, refused, "restore again", "Intact"},
 	"path that needs quotes": {changes{loseLog, func(e *evidence) { e.dataDir = "/it's a $dir" }}, refused,
 		`--data-dir '/it'\''s a $dir'`, "restore"},
 }

@@ -16,54 +16,21 @@ import (
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/fence"
-	"sluice/stages/apply/members"
+	"sluice/runtime/internal/restore"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 )
 
-// evidence is everything that a diagnosis depends on.
-type evidence struct {
-	paths
-	log         dbcheck.Log
-	obsoleteErr error // damage in segments that a start does not need
-	db          database
-	received    *database // came with the log's snapshot; nil if db includes that snapshot
-
-	location    error // the log is not, or not only, where --wal-dir says
-	history     error // the log does not continue the database
-	rebuildable bool  // a start would succeed without db, from the log or the received database
-
-	badSnapshotFiles []error
-	fence            *fence.Marker // nil if not fenced
-	repairing        bool
-	setAside         string // the database that a repair replaced; empty if there is none
-
-	memberID, clusterID uint64           // zero if unknown
-	members             []members.Member // empty if unknown
-	removed             bool
-}
-
-// paths holds the locations of a member's files.
-type paths struct {
-	dataDir, memberDir, logDir string
-	hasMemberDir, hasLogDir    bool
-	separateLog                bool   // logDir is not in its default location
-	asideSuffix                string // gives an unused name when appended to memberDir, logDir or the database
-}
-
-type database struct {
-	path    string
-	facts   dbcheck.Facts // zero unless the database is sound
-	missing bool
-	damage  error
-}
-
-func (d database) sound() bool { return !d.missing && d.damage == nil }
+// examiner collects evidence from the disk.
+type examiner struct{ evidence }
 
 // Examine diagnoses the directory that c describes. It uses only the paths in c. An error means that there is no
 // diagnosis: the member is running, a file is not accessible, a newer release wrote it, or there is no member.
 func Examine(ctx context.Context, c bootstrap.Config) (Report, error) {
-	e := evidence{paths: pathsOf(c)}
+	e := examiner{evidence{paths: pathsOf(c)}}
+	if e.restoring = restore.CheckFinished(c.DataDir); e.restoring != nil {
+		return diagnose(e.evidence), nil
+	}
 	snaps := snap.Open(snap.Config{Path: c.SnapDir})
 	var err error
 	if e.db, err = checkDatabase(ctx, c.Backend.Path); err == nil {
@@ -90,7 +57,7 @@ func Examine(ctx context.Context, c bootstrap.Config) (Report, error) {
 	e.memberID, e.clusterID = e.log.MemberID, e.log.ClusterID
 	e.readMarkers(c)
 	e.findMembers(e.readSnapshotFiles(snaps))
-	return diagnose(e), nil
+	return diagnose(e.evidence), nil
 }
 
 func pathsOf(c bootstrap.Config) paths {
@@ -152,7 +119,7 @@ func checkLinks(path string) error {
 }
 
 // compare checks a readable log against the databases.
-func (e *evidence) compare(ctx context.Context, c bootstrap.Config, snaps *snap.Dir) error {
+func (e *examiner) compare(ctx context.Context, c bootstrap.Config, snaps *snap.Dir) error {
 	log, start := e.log.Recovery, e.log.Snapshot.Index
 	if e.db.facts.Index >= start {
 		e.history = c.CheckHistory(log, e.db.facts)
@@ -179,7 +146,7 @@ func (e *evidence) compare(ctx context.Context, c bootstrap.Config, snaps *snap.
 }
 
 // readMarkers reads what fencing and repair have left in the directory.
-func (e *evidence) readMarkers(c bootstrap.Config) {
+func (e *examiner) readMarkers(c bootstrap.Config) {
 	marker, fenced := fence.Read(c.SnapDir)
 	differ := func(a, b uint64) bool { return a != 0 && b != 0 && a != b }
 	if fenced && !differ(marker.MemberID, e.memberID) && !differ(marker.ClusterID, e.clusterID) {

@@ -24,7 +24,7 @@ type membership struct {
 }
 
 // readSnapshotFiles checks the .snap files and returns the membership in the newest valid one.
-func (e *evidence) readSnapshotFiles(snaps *snap.Dir) (newest membership) {
+func (e *examiner) readSnapshotFiles(snaps *snap.Dir) (newest membership) {
 	files, _ := os.ReadDir(snaps.Path()) // a start does not need them
 	for _, file := range files {
 		if !strings.HasSuffix(file.Name(), snap.Suffix) || !file.Type().IsRegular() {
@@ -64,7 +64,7 @@ func imageMembers(image []byte) (list []members.Member) {
 
 // findMembers sets the newest known member list: that of a database or a snapshot file, with the committed changes in
 // the log. It leaves the list empty if it could describe another cluster.
-func (e *evidence) findMembers(known membership) {
+func (e *examiner) findMembers(known membership) {
 	db := e.db
 	if e.received != nil && e.received.sound() {
 		db = *e.received
@@ -137,6 +137,7 @@ func (m *membership) publish(data []byte) {
 	}
 	set := request.Other.GetClusterMemberAttrSet()
 	if i := m.find(set.GetMember_ID()); i >= 0 {
-		m.list[i].Name, m.list[i].ClientURLs = set.GetMemberAttributes().GetName(), set.GetMemberAttributes().GetClientUrls()
+		published := set.GetMemberAttributes()
+		m.list[i].Name, m.list[i].ClientURLs = published.GetName(), published.GetClientUrls()
 	}
 }

@@ -1,0 +1,47 @@
+package doctor
+
+import (
+	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/fence"
+	"sluice/stages/apply/members"
+)
+
+// evidence is everything that a diagnosis depends on.
+type evidence struct {
+	paths
+	log         dbcheck.Log
+	obsoleteErr error // damage in segments that a start does not need
+	db          database
+	received    *database // came with the log's snapshot; nil if db includes that snapshot
+
+	restoring   error // a restore was interrupted; nothing else is examined
+	location    error // the log is not, or not only, where --wal-dir says
+	history     error // the log does not continue the database
+	rebuildable bool  // a start would succeed without db, from the log or the received database
+
+	badSnapshotFiles []error
+	fence            *fence.Marker // nil if not fenced
+	repairing        bool
+	setAside         string // the database that a repair replaced; empty if there is none
+
+	memberID, clusterID uint64           // zero if unknown
+	members             []members.Member // empty if unknown
+	removed             bool
+}
+
+// paths holds the locations of a member's files.
+type paths struct {
+	dataDir, memberDir, logDir string
+	hasMemberDir, hasLogDir    bool
+	separateLog                bool   // logDir is not in its default location
+	asideSuffix                string // gives an unused name when appended to memberDir, logDir or the database
+}
+
+type database struct {
+	path    string
+	facts   dbcheck.Facts // zero unless the database is sound
+	missing bool
+	damage  error
+}
+
+func (d database) sound() bool { return !d.missing && d.damage == nil }
