@@ -26,6 +26,8 @@ var limitTests = map[string][]string{
 	"User or role name":           {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
 	"Learners":                    {"stages/apply/members.Learners"},
 
+	"Automatic removals of dead voters": {"runtime/internal/roles.DeadVotersAreRemovedOnePerLimitAndReplaced"},
+
 	// limits.md: memory
 	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
 	"Recent watch events":                      {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},

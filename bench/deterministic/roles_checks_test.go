@@ -166,7 +166,7 @@ func (p *process) publishName() {
 	})
 }
 
-func TestSearchFindsRemovedSafeguardsOfRoles(t *testing.T) {
+func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
 	if !*mutants {
 		t.Skip("needs -mutants")
 	}

@@ -69,8 +69,8 @@ func expectMembership(t *testing.T, d *process.Daemon, voters []*process.Daemon,
 	awaitMembership(t, d, func(votes map[string]bool) bool { return maps.Equal(votes, want) })
 }
 
-// awaitMetric waits until the sum of a series over members satisfies done.
-func awaitMetric(t *testing.T, series string, done func(float64) bool, members ...*process.Daemon) {
+// awaitSeriesSum waits until the sum of a series over members satisfies done.
+func awaitSeriesSum(t *testing.T, series string, done func(float64) bool, members ...*process.Daemon) {
 	t.Helper()
 	eventually(t, func(ctx context.Context) error {
 		var sum float64
@@ -231,7 +231,7 @@ func TestStandbyReplacesADeadVoter(t *testing.T) {
 	if log := second.Log() + third.Log(); !strings.Contains(log, "silent for --replace-dead-after") {
 		t.Errorf("the reason is not logged:\n%s", log)
 	}
-	awaitMetric(t, `sluice_membership_changes_total{action="remove_dead"}`, func(n float64) bool { return n >= 1 },
+	awaitSeriesSum(t, `sluice_membership_changes_total{action="remove_dead"}`, func(n float64) bool { return n >= 1 },
 		second, third)
 	second.Kill()
 	writes.awaitProgress()
@@ -284,7 +284,7 @@ func TestDifferentLearnerLimitsCannotSplitTheMembership(t *testing.T) {
 	c := startRolesCluster(t, 1, false, "--max-learners=2")
 	first := c.Members[0]
 	learner := joinAs(t, c, true, "--max-learners=1")
-	awaitMetric(t, "sluice_max_learners_mismatch", func(n float64) bool { return n == 2 }, first, learner)
+	awaitSeriesSum(t, "sluice_max_learners_mismatch", func(n float64) bool { return n == 2 }, first, learner)
 	learner.Kill() // it would apply the addition when it returns
 	unused, err := process.New("", t.TempDir())
 	check(t, err)
@@ -295,7 +295,7 @@ func TestDifferentLearnerLimitsCannotSplitTheMembership(t *testing.T) {
 	}
 	learner.Extra = first.Extra
 	check(t, learner.Spawn())
-	awaitMetric(t, "sluice_max_learners_mismatch", func(n float64) bool { return n == 0 }, first)
+	awaitSeriesSum(t, "sluice_max_learners_mismatch", func(n float64) bool { return n == 0 }, first)
 	check(t, errOf(client.MemberAddAsLearner(bounded(t), []string{unused.Peer})))
 	awaitMembership(t, learner, func(votes map[string]bool) bool { return len(votes) == 3 })
 }

@@ -135,7 +135,7 @@ func (c *core) keepsUp(m observed) bool {
 // heard reports whether the leader or any other voter is in contact with m.
 func heard(o observation, m observed) bool {
 	return m.Connected || m.Status != nil || slices.ContainsFunc(o.members, func(witness observed) bool {
-		if witness.Status == nil {
+		if witness.Status == nil || witness.Status.Repairing { // a member under repair polls nobody
 			return false
 		}
 		_, silent := witness.Status.Silence[m.ID]

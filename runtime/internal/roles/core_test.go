@@ -139,6 +139,13 @@ func TestVoterThatAnyVoterHearsStays(t *testing.T) {
 	s.expect(t, removeDead, 5, 16)
 }
 
+func TestRepairOfAnotherVoterDoesNotDelayARemoval(t *testing.T) {
+	s := newScene(Policy{ReplaceDeadAfter: limit}, 5, announce.Standby)
+	s.kill(5)
+	s.member(4).Connected, s.member(4).Status = false, &announce.Status{Repairing: true}
+	s.expect(t, removeDead, 5, 16)
+}
+
 func TestFencedLeaderOfALiveMajorityChangesNothing(t *testing.T) {
 	s := newScene(Policy{LagMax: 100, ReplaceDeadAfter: limit}, 4, announce.Voter, announce.Standby)
 	s.member(1).Status.Fenced = true
