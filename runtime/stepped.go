@@ -17,8 +17,9 @@ import (
 // apply stages and the same wiring, but no goroutines: the caller decides which task runs next. It has no propose,
 // watch or expire stage, and it does not compact or defragment. It is not safe for concurrent use.
 type Stepped struct {
-	m      *Member
-	reader *wal.Reader
+	m        *Member
+	reader   *wal.Reader
+	scrubber *SteppedScrubber // nil until Scrub
 }
 
 // Observer receives the output of a Stepped member in place of the propose stage.
@@ -69,7 +70,7 @@ func NewStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, e
 	m.loops = newSupervisor(ctx) // the edges use its context
 	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
 	s := &Stepped{m: m, reader: m.boot.WAL.Reader()}
-	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer})
+	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer, marked: s.offerView})
 	if err == nil {
 		err = m.net.make(m)
 	}
