@@ -1,0 +1,186 @@
+package operations
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+const scrubContinuously = "--scrub-interval=1ms"
+
+// scrubbedValue is too large to share a page with other buckets, so later commits do not move it.
+var scrubbedValue = "original value" + strings.Repeat(".", 64<<10)
+
+// awaitScrubMetric waits until a metric of d has reached least, and returns all of its metrics.
+func awaitScrubMetric(t *testing.T, d *process.Daemon, name string, least float64) (metrics map[string]float64) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) (err error) {
+		if metrics, err = d.Scrape(ctx); err == nil && metrics[name] < least {
+			err = fmt.Errorf("%s has %s %v, want %v\n%s", d.Name, name, metrics[name], least, d.Log())
+		}
+		return err
+	})
+	return metrics
+}
+
+// awaitCleanScrub waits for a pass that begins after the call, and requires that d has never seen a mismatch.
+func awaitCleanScrub(t *testing.T, d *process.Daemon) {
+	t.Helper()
+	const passes = "sluice_scrub_passes_total"
+	metrics := awaitScrubMetric(t, d, passes, awaitScrubMetric(t, d, passes, 0)[passes]+2)
+	if metrics["sluice_scrub_mismatches_total"] != 0 {
+		t.Fatalf("false alarm on %s:\n%s", d.Name, d.Log())
+	}
+}
+
+// scrubReplace overwrites text in the database of a running member, once it is there.
+func scrubReplace(t *testing.T, d *process.Daemon, old, with string) {
+	t.Helper()
+	f, err := os.OpenFile(filepath.Join(d.Dir, "member/snap/db"), os.O_RDWR, 0)
+	check(t, err)
+	defer func() { check(t, f.Close()) }()
+	check(t, errOf(pb.NewMaintenanceClient(connect(t, "", d).ActiveConnection()).Hash(bounded(t), &pb.HashRequest{})))
+	db, err := os.ReadFile(f.Name()) // Hash has flushed it
+	check(t, err)
+	if !bytes.Contains(db, []byte(old)) {
+		t.Fatalf("%q is not in the database of %s", old, d.Name)
+	}
+	for at := range db {
+		if bytes.HasPrefix(db[at:], []byte(old)) {
+			check(t, errOf(f.WriteAt([]byte(with), int64(at))))
+		}
+	}
+}
+
+func TestScrubFencesADamagedLeaderUntilAPassAgrees(t *testing.T) {
+	t.Parallel()
+	program := process.NeedSluice(t)
+	c := newCluster(t, program, program, program)
+	for _, d := range c.Members {
+		d.Extra = append(d.Extra, scrubContinuously)
+	}
+	check(t, c.Start(t.Context()))
+	victim, sound := c.Members[0], c.Members[1]
+	makeLeader(t, "", c, victim)
+	client := connect(t, "", victim)
+	eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, "k", scrubbedValue)) })
+	scrubReplace(t, victim, "original value", "modified value")
+
+	awaitScrubMetric(t, victim, "sluice_member_fenced", 1)
+	if awaitScrubMetric(t, sound, "sluice_scrub_mismatch", 1)["sluice_member_fenced"] != 0 {
+		t.Error("a sound member is fenced")
+	}
+
+	// Without periodic passes, only the member's own request can lift its fence.
+	c.Kill()
+	path := filepath.Join(victim.Dir, "member/snap/db")
+	db, err := os.ReadFile(path)
+	check(t, err)
+	check(t, os.WriteFile(path, bytes.ReplaceAll(db, []byte("modified value"), []byte("original value")), 0o600))
+	for _, d := range c.Members {
+		d.Extra = append(d.Extra, "--scrub-interval=0")
+	}
+	check(t, c.Start(t.Context()))
+	eventually(t, func(context.Context) error {
+		if !strings.Contains(victim.Log(), "lifted the fence") {
+			return errors.New("still fenced:\n" + victim.Log())
+		}
+		return nil
+	})
+}
+
+func TestSingleMemberReportsDamageAndKeepsServing(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := newCluster(t, process.NeedSluice(t))
+	d := c.Members[0]
+	d.Extra = append(d.Extra, scrubContinuously)
+	check(t, c.Start(t.Context()))
+	client := connect(t, "", d)
+	check(t, errOf(client.Put(bounded(t), "k", scrubbedValue)))
+	awaitCleanScrub(t, d)
+	scrubReplace(t, d, "original value", "modified value")
+	awaitScrubMetric(t, d, "sluice_scrub_mismatches_total", 3)
+	check(t, errOf(client.Put(bounded(t), "other", "value")))
+}
+
+// scrubHistory writes records whose stored form could depend on the program that applies and compacts them.
+func scrubHistory(t *testing.T, client *clientv3.Client, prefix string) {
+	t.Helper()
+	eventually(t, func(ctx context.Context) error {
+		lease, err := client.Grant(ctx, 600)
+		if err != nil {
+			return err
+		}
+		var last *clientv3.TxnResponse
+		for _, ops := range [][]clientv3.Op{
+			{clientv3.OpPut(prefix+"a", ""), clientv3.OpPut(prefix+"b", "1"), clientv3.OpPut(prefix+"c", "1")},
+			{clientv3.OpPut(prefix+"a", "2", clientv3.WithLease(lease.ID)), clientv3.OpDelete(prefix + "b")},
+			{clientv3.OpPut(prefix+"d", "3"), clientv3.OpDelete(prefix + "c")},
+		} {
+			if last, err = client.Txn(ctx).Then(ops...).Commit(); err != nil {
+				return err
+			}
+		}
+		if _, err := client.Compact(ctx, last.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
+			return err
+		}
+		return errOf(client.Put(ctx, prefix+"c", "4"))
+	})
+}
+
+func TestScrubRaisesNoFalseAlarmWithOtherPrograms(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for name, other := range map[string]func(*testing.T) string{
+		"etcd":             func(t *testing.T) string { return process.NeedOracle(t).Etcd },
+		"previous release": func(t *testing.T) string { return process.NeedRelease(t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			program := process.NeedSluice(t)
+			c := newCluster(t, program, program, other(t))
+			for _, d := range c.Members[:2] {
+				d.Extra = append(d.Extra, scrubContinuously)
+			}
+			check(t, c.Start(t.Context()))
+			first, last := c.Members[0], c.Members[2]
+			scrubHistory(t, connect(t, "", last), "mixed/")
+			enableAuth(t, last)
+			awaitCleanScrub(t, first)
+			awaitCleanScrub(t, c.Members[1])
+			if strings.Contains(first.Log(), `"kind":"compared"`) {
+				t.Errorf("a mixed cluster ran a periodic comparison:\n%s", first.Log())
+			}
+
+			// The other program's directory then agrees with the rest, with auth enabled and under both alarms.
+			check(t, last.Stop())
+			last.Extra = append(last.Extra, scrubContinuously)
+			startAs(t, last, program)
+			maintenance := pb.NewMaintenanceClient(connect(t, "root", first).ActiveConnection())
+			for _, alarm := range []pb.AlarmType{pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT} {
+				raise := &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: alarm}
+				eventually(t, func(ctx context.Context) error { return errOf(maintenance.Alarm(ctx, raise)) })
+			}
+			before := strings.Count(last.Log(), `"kind":"compared"`)
+			eventually(t, func(context.Context) error {
+				if strings.Count(last.Log(), `"kind":"compared"`) < before+2 {
+					return errors.New("no comparison:\n" + last.Log())
+				}
+				return nil
+			})
+			awaitCleanScrub(t, last)
+		})
+	}
+}
