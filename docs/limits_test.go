@@ -113,6 +113,13 @@ var limitTests = map[string][]string{
 	},
 	"An unused simple auth token": {"stages/apply/auth.Tokens"},
 
+	// limits.md: scrubbing
+	"Rate of a scrub pass":                                {"runtime/internal/scrub.PassesWaitForTheIntervalAndKeepTheirRate"},
+	"Time to check a slice":                               {"runtime/internal/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay"},
+	"Rounds for one slice":                                {"runtime/internal/scrub.OutvotedMemberIsFencedWithItsReason"},
+	"Pause between a fenced member's requests for a pass": {"runtime/internal/scrub.UnrepairedMemberCausesNoBusyLoop"},
+	"Received scrub messages that are waiting":            {"runtime/internal/scrub.InvalidAndExcessMessagesAreRefused"},
+
 	// memory.md: the split
 	"`value-cache`": {
 		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile",
