@@ -1,0 +1,302 @@
+package operations
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+func fenceMarker(d *process.Daemon) string { return filepath.Join(d.Dir, "member", "snap", "fence") }
+
+// stopAndFence stops a member and leaves a marker in its directory.
+func stopAndFence(t *testing.T, d *process.Daemon) {
+	t.Helper()
+	check(t, d.Stop())
+	check(t, os.WriteFile(fenceMarker(d), []byte(`{"version": 1, "reason": "data differs"}`), 0o600))
+}
+
+// awaitFencePage waits until url responds with the status code and the text. A body makes the request a POST.
+func awaitFencePage(t *testing.T, url, body string, code int, text string) {
+	t.Helper()
+	method := http.MethodGet
+	if body != "" {
+		method = http.MethodPost
+	}
+	eventually(t, func(ctx context.Context) error {
+		req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+		check(t, err)
+		req.Close = true
+		resp, err := http.DefaultClient.Do(req)
+		if err != nil {
+			return err
+		}
+		got, err := io.ReadAll(resp.Body)
+		if resp.StatusCode != code || !strings.Contains(string(got), text) {
+			err = fmt.Errorf("%s: got %d %s, want %d %s", url, resp.StatusCode, got, code, text)
+		}
+		return errors.Join(err, resp.Body.Close())
+	})
+}
+
+func awaitFencedProbe(t *testing.T, d *process.Daemon) {
+	t.Helper()
+	awaitFencePage(t, d.Client+"/readyz", "", http.StatusServiceUnavailable, "member is fenced")
+}
+
+func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
+	t.Parallel()
+	d := startCluster(t, process.NeedSluice(t)).Members[0]
+	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "v")))
+	stopAndFence(t, d)
+	socket := filepath.Join(filepath.Dir(d.Dir), "notify")
+	systemd, err := net.ListenPacket("unixgram", socket)
+	check(t, err)
+	defer func() { check(t, systemd.Close()) }()
+	d.Env = append(d.Env, "NOTIFY_SOCKET="+socket)
+	check(t, d.Spawn())
+
+	check(t, systemd.SetReadDeadline(time.Now().Add(waitTimeout)))
+	message := make([]byte, 256)
+	if n, _, err := systemd.ReadFrom(message); err != nil || !bytes.Contains(message[:n], []byte("READY=1")) {
+		t.Fatalf("systemd received %q, %v", message[:n], err)
+	}
+	awaitFencedProbe(t, d)
+	awaitFencePage(t, d.Client+"/health", "", 503, "FENCED")
+	awaitFencePage(t, d.Client+"/livez", "", 200, "ok")
+	awaitFencePage(t, d.Peer+"/members", "", 503, "fenced")
+	awaitFencePage(t, d.Client+"/v3/kv/put", `{"key": "aw=="}`, 503, "fenced")
+	awaitFencePage(t, d.Client+"/v3/watch", `{"create_request": {"key": "aw=="}}`, 503, "fenced")
+	awaitFencePage(t, d.Client+"/v3/maintenance/status", "{}", 200, "member is fenced: data differs")
+	awaitFencePage(t, d.Client+"/metrics", "", 200, "sluice_fence_refused_requests_total 2\n")
+
+	check(t, d.Stop())
+	check(t, os.Remove(fenceMarker(d)))
+	check(t, d.Start(t.Context()))
+	awaitFencePage(t, d.Client+"/v3/kv/range", `{"key": "aw=="}`, 200, `"value":"dg=="`)
+}
+
+func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	sluice := process.NeedSluice(t)
+	d := startCluster(t, sluice).Members[0]
+	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "v")))
+	stopAndFence(t, d)
+	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t)} {
+		startAs(t, d, program)
+		awaitFencePage(t, d.Client+"/v3/kv/range", `{"key": "aw=="}`, 200, `"value":"dg=="`)
+		check(t, d.Stop())
+	}
+	d.Program = sluice
+	check(t, d.Spawn())
+	awaitFencedProbe(t, d)
+}
+
+// fenceLoad is a stock client of all members that writes, reads, renews a lease and watches.
+type fenceLoad struct {
+	client       *clientv3.Client
+	lease        clientv3.LeaseID
+	acknowledged sync.Map // keys
+	watched      sync.Map // keys
+	rounds       atomic.Int64
+	failures     atomic.Int64
+	stop         func()
+}
+
+func startFenceLoad(t *testing.T, c *process.Cluster) *fenceLoad {
+	l := &fenceLoad{client: connect(t, "", c.Members...)}
+	lease, err := l.client.Grant(bounded(t), 60)
+	check(t, err)
+	l.lease = lease.ID
+	ctx, cancel := context.WithCancel(t.Context())
+	var writers sync.WaitGroup
+	l.stop = func() { cancel(); writers.Wait() }
+	t.Cleanup(l.stop)
+	for writer := range 3 {
+		writers.Go(func() {
+			for n := 0; ctx.Err() == nil; n++ {
+				if err := l.round(ctx, fmt.Sprint("load/", writer, "/", n)); err != nil && ctx.Err() == nil {
+					t.Log(err)
+					l.failures.Add(1)
+				}
+				l.rounds.Add(1)
+				time.Sleep(5 * time.Millisecond)
+			}
+		})
+	}
+	events := l.client.Watch(t.Context(), "load/", clientv3.WithPrefix(), clientv3.WithRev(lease.Revision+1))
+	go func() {
+		for r := range events {
+			for _, e := range r.Events {
+				l.watched.Store(string(e.Kv.Key), true)
+			}
+		}
+	}()
+	return l
+}
+
+// round ignores the errors of an election, which an overloaded machine can cause at any time.
+func (l *fenceLoad) round(ctx context.Context, key string) error {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
+	defer cancel()
+	_, err := l.client.Put(ctx, key, "v", clientv3.WithLease(l.lease))
+	if err == nil {
+		l.acknowledged.Store(key, true)
+		err = errors.Join(errOf(l.client.Get(ctx, key)), errOf(l.client.KeepAliveOnce(ctx, l.lease)))
+	}
+	if err != nil && (strings.Contains(err.Error(), "timed out") || errors.Is(err, rpctypes.ErrNoLeader)) {
+		return nil
+	}
+	return err
+}
+
+// advance waits for more rounds and returns how many of them failed.
+func (l *fenceLoad) advance(t *testing.T) (failures int64) {
+	t.Helper()
+	before, want := l.failures.Load(), l.rounds.Load()+60
+	eventually(t, func(context.Context) error {
+		if l.rounds.Load() < want {
+			return errors.New("the load is stuck")
+		}
+		return nil
+	})
+	return l.failures.Load() - before
+}
+
+// expectFailover checks that the fenced member d does not stay leader, and that clients do not notice it.
+func (l *fenceLoad) expectFailover(t *testing.T, d *process.Daemon) {
+	t.Helper()
+	awaitFencedProbe(t, d)
+	eventually(t, func(ctx context.Context) error {
+		st, err := d.Status(ctx)
+		if err == nil && (st.Leader == 0 || st.Leader == st.Header.MemberId) {
+			return errors.New("no other member leads")
+		}
+		return err
+	})
+	l.advance(t) // for the requests that were in flight
+	if failures := l.advance(t); failures > 0 {
+		t.Errorf("%d rounds failed while a member was fenced", failures)
+	}
+	awaitFencedProbe(t, d)
+}
+
+// verify stops the load and checks that every acknowledged write is stored and was watched.
+func (l *fenceLoad) verify(t *testing.T) {
+	t.Helper()
+	l.stop()
+	r, err := l.client.Get(bounded(t), "load/", clientv3.WithPrefix())
+	check(t, err)
+	stored := map[string]bool{}
+	for _, kv := range r.Kvs {
+		stored[string(kv.Key)] = true
+	}
+	eventually(t, func(context.Context) error {
+		for key := range l.acknowledged.Range {
+			if _, watched := l.watched.Load(key); !watched || !stored[key.(string)] {
+				return fmt.Errorf("%s: stored is %t, watched is %t", key, stored[key.(string)], watched)
+			}
+		}
+		return nil
+	})
+	t.Logf("%d keys, %d failed rounds", len(stored), l.failures.Load())
+}
+
+// replaceWhilePaused replaces text in the database file of a running member, and reports whether it was there.
+func replaceWhilePaused(t *testing.T, d *process.Daemon, from, to string) (found bool) {
+	check(t, d.Signal(syscall.SIGSTOP))
+	f, err := os.OpenFile(filepath.Join(d.Dir, "member", "snap", "db"), os.O_RDWR, 0)
+	check(t, err)
+	defer func() { check(t, errors.Join(f.Close(), d.Signal(syscall.SIGCONT))) }()
+	data, err := io.ReadAll(f)
+	check(t, err)
+	for at := 0; ; at++ {
+		next := bytes.Index(data[at:], []byte(from))
+		if next < 0 {
+			return found
+		}
+		at, found = at+next, true
+		check(t, errOf(f.WriteAt([]byte(to), int64(at))))
+	}
+}
+
+func TestClientsFailOverFromFencedLeader(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	program := process.NeedSluice(t)
+	c := newCluster(t, program, program, program)
+	for _, d := range c.Members {
+		d.Extra = append(d.Extra, "--scrub-interval=500ms")
+	}
+	check(t, c.Start(t.Context()))
+	d := c.Members[0]
+	makeLeader(t, "", c, d)
+	// The large values keep the load away from the page of the first key.
+	only, filler := connect(t, "", d), strings.Repeat("x", 8<<10)
+	for _, value := range []string{"original value", filler, filler, filler, filler, filler, filler, "last value"} {
+		check(t, errOf(only.Put(bounded(t), "k", value)))
+	}
+	eventually(t, func(context.Context) error {
+		if db, err := os.ReadFile(filepath.Join(d.Dir, "member/snap/db")); !bytes.Contains(db, []byte("last value")) {
+			return errors.Join(errors.New("the values are not in the database yet"), err)
+		}
+		return nil
+	})
+	l := startFenceLoad(t, c)
+	l.advance(t)
+	if !replaceWhilePaused(t, d, "original value", "modified value") {
+		t.Fatal("the value is not in the database")
+	}
+	l.expectFailover(t, d)
+
+	d.Kill()
+	d.Extra = append(d.Extra, "--scrub-interval=0")
+	check(t, d.Spawn())
+	l.expectFailover(t, d)
+	l.verify(t)
+}
+
+func TestFencedMemberReturnsLeadershipToEtcd(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	etcd := process.NeedOracle(t).Etcd
+	c := startCluster(t, process.NeedSluice(t), etcd, etcd)
+	d, l := c.Members[0], startFenceLoad(t, c)
+	stopAndFence(t, d)
+	check(t, d.Spawn())
+	l.expectFailover(t, d)
+	st, err := d.Status(bounded(t))
+	check(t, err)
+	clients := []*clientv3.Client{connect(t, "", c.Members[1]), connect(t, "", c.Members[2])}
+	eventually(t, func(ctx context.Context) error {
+		if strings.Contains(d.Log(), "because this member is fenced") {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // etcd polls, and can miss the short leadership
+		defer cancel()
+		for _, client := range clients {
+			_, _ = client.MoveLeader(ctx, st.Header.MemberId) // only the leader accepts the request
+		}
+		return errors.New("the fenced member has not led")
+	})
+	l.expectFailover(t, d)
+	l.verify(t)
+}
