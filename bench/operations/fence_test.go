@@ -81,7 +81,7 @@ func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
 	awaitFencedProbe(t, d)
 	awaitFencePage(t, d.Client+"/health", "", 503, "FENCED")
 	awaitFencePage(t, d.Client+"/livez", "", 200, "ok")
-	awaitFencePage(t, d.Peer+"/members", "", 503, "fenced")
+	awaitFencePage(t, d.Peer+"/members/hashkv", "", 503, "fenced")
 	awaitFencePage(t, d.Client+"/v3/kv/put", `{"key": "aw=="}`, 503, "fenced")
 	awaitFencePage(t, d.Client+"/v3/watch", `{"create_request": {"key": "aw=="}}`, 503, "fenced")
 	awaitFencePage(t, d.Client+"/v3/maintenance/status", "{}", 200, "member is fenced: data differs")
@@ -108,6 +108,24 @@ func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
 	d.Program = sluice
 	check(t, d.Spawn())
 	awaitFencedProbe(t, d)
+}
+
+func TestFencedMemberKeepsWipedPeerFromRejoining(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	program := process.NeedSluice(t)
+	c := startCluster(t, program, program)
+	fenced, wiped := c.Members[0], c.Members[1]
+	check(t, errOf(connect(t, "", fenced).Put(bounded(t), "k", "v"))) // it has applied both members' attributes
+	wiped.Kill()
+	check(t, os.RemoveAll(wiped.Dir))
+	stopAndFence(t, fenced)
+	check(t, fenced.Spawn())
+	awaitFencePage(t, fenced.Peer+"/members", "", 200, wiped.Client)
+	awaitFencedProbe(t, fenced)
+	if err := wiped.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "already been bootstrapped") {
+		t.Fatalf("starting the wiped member: got %v, want a refusal", err)
+	}
 }
 
 // fenceLoad is a stock client of all members that writes, reads, renews a lease and watches.

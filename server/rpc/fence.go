@@ -3,8 +3,6 @@ package rpc
 import (
 	"context"
 	"errors"
-	"path"
-	"strings"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,7 +12,6 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/h2"
 	"sluice/server/rpc/electionpb"
 )
 
@@ -41,7 +38,7 @@ type fenceRule uint8
 const (
 	fenceWrite      fenceRule = iota // refused; in flight, its outcome is unknown. The safe default for a new RPC.
 	fenceRead                        // refused, and safe to repeat even if it was in flight
-	fenceRetried                     // a read or stream that clients repeat after any Unavailable
+	fenceRetried                     // like fenceRead, but Unavailable is enough to make a client fail over
 	fenceLocal                       // refused, and pointless on another member
 	fenceDiagnostic                  // served
 )
@@ -49,7 +46,8 @@ const (
 func fenceRuleOf(method string) fenceRule {
 	switch method {
 	case pb.Maintenance_Status_FullMethodName, pb.Maintenance_Hash_FullMethodName, pb.Maintenance_HashKV_FullMethodName,
-		pb.Maintenance_MoveLeader_FullMethodName:
+		pb.Maintenance_MoveLeader_FullMethodName,
+		healthpb.Health_Check_FullMethodName, healthpb.Health_List_FullMethodName, healthpb.Health_Watch_FullMethodName:
 		return fenceDiagnostic
 	case pb.Maintenance_Snapshot_FullMethodName, pb.Maintenance_Defragment_FullMethodName:
 		return fenceLocal
@@ -62,9 +60,6 @@ func fenceRuleOf(method string) fenceRule {
 		return fenceRetried
 	case pb.Auth_Authenticate_FullMethodName, pb.Auth_AuthStatus_FullMethodName:
 		return fenceRead
-	}
-	if strings.TrimPrefix(path.Dir(method), "/") == healthpb.Health_ServiceDesc.ServiceName {
-		return fenceDiagnostic
 	}
 	return fenceWrite
 }
@@ -111,28 +106,39 @@ func newFenceGuard(m Member, metrics prometheus.Registerer) *fenceGuard {
 func (g *fenceGuard) blocks(m *method) bool { return m.fence != fenceDiagnostic && g.Fenced() != nil }
 
 // refuse counts a call that had no effect and returns its error.
-func (g *fenceGuard) refuse(ctx context.Context, m *method) error {
+func (g *fenceGuard) refuse(m *method) error {
 	g.refused.Inc()
-	_, viaGateway := h2.Incoming(ctx, gatewayKey) // its HTTP clients go by the status code alone
-	switch {
-	case m.fence == fenceLocal:
+	switch m.fence {
+	case fenceLocal:
 		return errFencedHere
-	case m.fence == fenceRetried || viaGateway:
+	case fenceRetried:
 		return errFenced
 	}
 	return errFencedNoEffect
 }
 
+// nameFence restores the descriptive text for the gateway, whose HTTP clients go by the status code alone.
+func nameFence(
+	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
+	opts ...grpc.CallOption,
+) error {
+	err := invoke(ctx, method, req, reply, conn, opts...)
+	if errors.Is(err, errFencedNoEffect) {
+		return errFenced
+	}
+	return err
+}
+
 // interrupt counts a call that was in flight when the member was fenced, and returns the error that replaces its
 // result or its own error. c is nil unless the call is hot.
-func (g *fenceGuard) interrupt(ctx context.Context, m *method, c *call) error {
+func (g *fenceGuard) interrupt(m *method, c *call) error {
 	writes := m.fence == fenceWrite
 	if c != nil && c.kind == callTxn {
 		only, _ := readOnly(&c.txn)
 		writes = !only
 	}
 	if !writes {
-		return g.refuse(ctx, m)
+		return g.refuse(m)
 	}
 	g.refused.Inc()
 	return errFencedInFlight
@@ -169,7 +175,7 @@ func (g *fenceGuard) serveUnary(ctx context.Context, m *method, req any, handler
 	}
 	resp, err := handler(ctx, req)
 	if g.blocks(m) || m.waits && g.ended(ctx, m) {
-		return nil, g.interrupt(ctx, m, nil)
+		return nil, g.interrupt(m, nil)
 	}
 	return resp, err
 }

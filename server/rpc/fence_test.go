@@ -14,7 +14,6 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -150,8 +149,10 @@ func TestFencedMemberServesOnlyDiagnostics(t *testing.T) {
 		if !slices.Contains(st.Errors, runtime.ErrFenced.Error()) {
 			t.Errorf("Status reports %q", st.Errors)
 		}
-		gateway := metadata.AppendToOutgoingContext(within(t), gatewayKey, "*/*")
-		expectStatus(t, "a put through the gateway", callEmpty(gateway, conn, pb.KV_Put_FullMethodName), errFenced)
+		gateway := noError(s.DialLocal())(t)
+		_, err := pb.NewKVClient(gateway).Put(within(t), &pb.PutRequest{})
+		expectStatus(t, "a put through the gateway", err, errFenced)
+		noError(0, gateway.Close())(t)
 
 		s.m.setFence(nil)
 		noError(s.kv(t).Put(within(t), &pb.PutRequest{Key: []byte("k")}))(t)

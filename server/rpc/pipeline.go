@@ -35,7 +35,7 @@ func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call
 		return false, err
 	}
 	if s.fence.blocks(m) {
-		return false, s.fence.refuse(ctx, m)
+		return false, s.fence.refuse(m)
 	}
 	table := s.m.Tables().Members
 	version, learner := table.ClusterVersion(), table.IsLearner()
@@ -160,7 +160,7 @@ func (s *Server) hotUnary(
 				if r != nil {
 					r.Free()
 				}
-				r, err = nil, s.fence.interrupt(ctx, m, c)
+				r, err = nil, s.fence.interrupt(m, c)
 			}
 			err = s.status(err)
 		}
@@ -200,7 +200,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 		}
 		err = s.status(handler(srv, counted))
 		if s.fence.ended(counted.ctx, m) {
-			err = s.fence.interrupt(ss.Context(), m, nil)
+			err = s.fence.interrupt(m, nil)
 		} else if err != nil && context.Cause(counted.ctx) == rpctypes.ErrGRPCNoLeader {
 			err = rpctypes.ErrGRPCNoLeader
 		}

@@ -33,11 +33,11 @@ func TestFencedMemberIsLiveButNotReady(t *testing.T) {
 	}
 }
 
-func TestFencedMemberTellsPeersOnlyItsVersion(t *testing.T) {
+func TestFencedMemberRefusesPeerRequestsForItsData(t *testing.T) {
 	raft := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	h := newWeb(&fencedMember{}, nil).Peer(PeerConfig{Raft: raft}) // using the nil Side would panic
 	for request, want := range map[string]int{
-		"GET /version": 200, "POST /raft": 200, "GET /members": 503, "POST /members/promote/1": 503,
+		"GET /version": 200, "POST /raft": 200, "POST /members/promote/1": 503,
 		"GET /members/hashkv": 503, "GET /downgrade/enabled": 503, "POST /leases": 503, "POST /leases/internal": 503,
 	} {
 		method, target, _ := strings.Cut(request, " ")

@@ -76,7 +76,8 @@ func (w *Web) Peer(cfg PeerConfig) http.Handler {
 	p := &peer{PeerConfig: cfg, id: strconv.FormatUint(cfg.ClusterID, 16)}
 	mux := http.NewServeMux()
 	mux.HandleFunc("/version", w.version)
-	mux.HandleFunc("/members", w.unlessFenced(p.members))
+	// Also served while fenced: it is how a member that lost its data learns that it must not vote again.
+	mux.HandleFunc("/members", p.members)
 	mux.HandleFunc(promotePath, w.unlessFenced(p.promote))
 	mux.HandleFunc("/members/hashkv", w.unlessFenced(p.hashKV))
 	mux.HandleFunc("/downgrade/enabled", w.unlessFenced(p.downgrade))
