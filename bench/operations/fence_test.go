@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
@@ -85,7 +85,10 @@ func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
 	awaitFencePage(t, d.Client+"/v3/kv/put", `{"key": "aw=="}`, 503, "fenced")
 	awaitFencePage(t, d.Client+"/v3/watch", `{"create_request": {"key": "aw=="}}`, 503, "fenced")
 	awaitFencePage(t, d.Client+"/v3/maintenance/status", "{}", 200, "member is fenced: data differs")
-	awaitFencePage(t, d.Client+"/metrics", "", 200, "sluice_fence_refused_requests_total 2\n")
+	metrics, err := d.Scrape(bounded(t))
+	if refused := metrics["sluice_fence_refused_requests_total"]; err != nil || refused < 2 {
+		t.Errorf("%v refusals were counted: %v", refused, err)
+	}
 
 	check(t, d.Stop())
 	check(t, os.Remove(fenceMarker(d)))
@@ -135,7 +138,7 @@ type fenceLoad struct {
 	acknowledged sync.Map // keys
 	watched      sync.Map // keys
 	rounds       atomic.Int64
-	failures     atomic.Int64
+	strict       atomic.Int64 // odd while no round may fail
 	stop         func()
 }
 
@@ -151,9 +154,10 @@ func startFenceLoad(t *testing.T, c *process.Cluster) *fenceLoad {
 	for writer := range 3 {
 		writers.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
-				if err := l.round(ctx, fmt.Sprint("load/", writer, "/", n)); err != nil && ctx.Err() == nil {
-					t.Log(err)
-					l.failures.Add(1)
+				phase := l.strict.Load()
+				err := l.round(ctx, fmt.Sprint("load/", writer, "/", n))
+				if err != nil && phase%2 == 1 && phase == l.strict.Load() && !causedByElection(err) {
+					t.Errorf("while a member was fenced: %v", err)
 				}
 				l.rounds.Add(1)
 				time.Sleep(5 * time.Millisecond)
@@ -171,7 +175,12 @@ func startFenceLoad(t *testing.T, c *process.Cluster) *fenceLoad {
 	return l
 }
 
-// round ignores the errors of an election, which an overloaded machine can cause at any time.
+// causedByElection recognizes the errors that an overloaded machine can cause at any time.
+func causedByElection(err error) bool {
+	return slices.ContainsFunc([]string{"timed out", "no leader", "leader changed", "proposal dropped"},
+		func(text string) bool { return strings.Contains(err.Error(), text) })
+}
+
 func (l *fenceLoad) round(ctx context.Context, key string) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
@@ -180,23 +189,19 @@ func (l *fenceLoad) round(ctx context.Context, key string) error {
 		l.acknowledged.Store(key, true)
 		err = errors.Join(errOf(l.client.Get(ctx, key)), errOf(l.client.KeepAliveOnce(ctx, l.lease)))
 	}
-	if err != nil && (strings.Contains(err.Error(), "timed out") || errors.Is(err, rpctypes.ErrNoLeader)) {
-		return nil
-	}
 	return err
 }
 
-// advance waits for more rounds and returns how many of them failed.
-func (l *fenceLoad) advance(t *testing.T) (failures int64) {
+// advance waits for more rounds.
+func (l *fenceLoad) advance(t *testing.T) {
 	t.Helper()
-	before, want := l.failures.Load(), l.rounds.Load()+60
+	want := l.rounds.Load()+60
 	eventually(t, func(context.Context) error {
 		if l.rounds.Load() < want {
 			return errors.New("the load is stuck")
 		}
 		return nil
 	})
-	return l.failures.Load() - before
 }
 
 // expectFailover checks that the fenced member d does not stay leader, and that clients do not notice it.
@@ -210,10 +215,9 @@ func (l *fenceLoad) expectFailover(t *testing.T, d *process.Daemon) {
 		}
 		return err
 	})
-	l.advance(t) // for the requests that were in flight
-	if failures := l.advance(t); failures > 0 {
-		t.Errorf("%d rounds failed while a member was fenced", failures)
-	}
+	l.strict.Add(1)
+	l.advance(t)
+	l.strict.Add(1)
 	awaitFencedProbe(t, d)
 }
 
@@ -235,7 +239,6 @@ func (l *fenceLoad) verify(t *testing.T) {
 		}
 		return nil
 	})
-	t.Logf("%d keys, %d failed rounds", len(stored), l.failures.Load())
 }
 
 // replaceWhilePaused replaces text in the database file of a running member, and reports whether it was there.

@@ -56,9 +56,10 @@ func fenceRuleOf(method string) fenceRule {
 		pb.Lease_LeaseLeases_FullMethodName, pb.Cluster_MemberList_FullMethodName,
 		pb.Auth_UserGet_FullMethodName, pb.Auth_UserList_FullMethodName,
 		pb.Auth_RoleGet_FullMethodName, pb.Auth_RoleList_FullMethodName,
-		electionpb.Election_Leader_FullMethodName, electionpb.Election_Observe_FullMethodName:
+		electionpb.Election_Observe_FullMethodName:
 		return fenceRetried
-	case pb.Auth_Authenticate_FullMethodName, pb.Auth_AuthStatus_FullMethodName:
+	case pb.Auth_Authenticate_FullMethodName, pb.Auth_AuthStatus_FullMethodName,
+		electionpb.Election_Leader_FullMethodName:
 		return fenceRead
 	}
 	return fenceWrite

@@ -115,8 +115,8 @@ func fencedResponses() map[string]error {
 		{"etcdserverpb.Auth", "AuthEnable AuthDisable AuthStatus Authenticate UserAdd UserDelete UserChangePassword " +
 			"UserGrantRole UserRevokeRole RoleAdd RoleDelete RoleGrantPermission RoleRevokePermission", errFencedNoEffect},
 		{"v3lockpb.Lock", "Lock Unlock", errFencedNoEffect},
-		{"v3electionpb.Election", "Leader Observe", errFenced},
-		{"v3electionpb.Election", "Campaign Proclaim Resign", errFencedNoEffect},
+		{"v3electionpb.Election", "Observe", errFenced},
+		{"v3electionpb.Election", "Leader Campaign Proclaim Resign", errFencedNoEffect},
 		{"grpc.health.v1.Health", "Check List Watch", nil},
 	} {
 		for name := range strings.FieldsSeq(row.methods) {
