@@ -114,6 +114,9 @@ type Config struct {
 	// its whole cluster for ever. What it returns is closed if the member is abandoned.
 	Network func(NetworkConfig) (Network, error)
 
+	// RepairTransport is needed for AutoRepair to repair this member. Without it the member is only a donor.
+	RepairTransport RepairTransport
+
 	// For tests and simulations, which cannot write gigabytes; 0 is the ordinary size.
 	MappingBytes int64 // of the database's first mapping
 	SegmentBytes int64 // of a log segment

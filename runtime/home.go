@@ -5,6 +5,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/leases"
+	"sluice/runtime/internal/repair"
 	"sluice/runtime/internal/scrub"
 	"sluice/tracing"
 )
@@ -12,9 +13,11 @@ import (
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers := map[string]func([]byte) ([]byte, error){
-		leases.CallRenew: m.leases.ServeRenew,
-		announce.Call:    m.board.Serve,
-		scrub.Call:       m.scrub.Serve,
+		leases.CallRenew:  m.leases.ServeRenew,
+		announce.Call:     m.board.Serve,
+		scrub.Call:        m.scrub.Serve,
+		repair.CallPermit: m.repairs.arbiter.Serve,
+		repair.CallOffer:  m.repairs.donor.ServeOffer,
 	}
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer

@@ -75,6 +75,7 @@ type Member struct {
 	net        network
 	board      *announce.Board
 	fence      *fence.Fence
+	repairs    repairs
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
 	leases     *leases.Router
@@ -135,17 +136,10 @@ func (m meters) all() []*tracing.Stage {
 }
 
 // New opens the data directory and builds the member. Nothing runs yet. Whoever does not Start it calls
-// Abandon. ctx bounds what a member that founds or joins a cluster asks of the others.
+// Abandon. ctx bounds what a member that founds or joins a cluster asks of the others, and a repair.
 func New(ctx context.Context, cfg Config) (*Member, error) {
-	m, err := openMember(ctx, cfg)
+	m, err := openRepaired(ctx, cfg)
 	if err != nil {
-		return nil, err
-	}
-	if err := m.build(); err != nil {
-		if m.apply != nil {
-			m.apply.Close() // its view keeps the database locked
-		}
-		m.boot.Abandon()
 		return nil, err
 	}
 	if m.cfg.InitialCorruptCheck && m.boot.Existing {
@@ -164,11 +158,23 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	return m, nil
 }
 
-// openMember opens the data directory and returns a member without stages.
-func openMember(ctx context.Context, cfg Config) (*Member, error) {
-	if err := cfg.checkRestoreFinished(); err != nil {
+func openAndBuild(ctx context.Context, cfg Config) (*Member, error) {
+	m, err := openMember(ctx, cfg)
+	if err != nil {
 		return nil, err
 	}
+	if err := m.build(); err != nil {
+		if m.apply != nil {
+			m.apply.Close() // its view keeps the database locked
+		}
+		m.boot.Abandon()
+		return nil, err
+	}
+	return m, nil
+}
+
+// unopenedMember returns a member that has only its configuration, with defaults.
+func unopenedMember(cfg Config) *Member {
 	cfg.Mailboxes = cfg.Mailboxes.withDefaults()
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
@@ -193,6 +199,15 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 			DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), ReserveBytes: cfg.VolumeReserveBytes, Log: m.log,
 		})
 	}
+	return m
+}
+
+// openMember opens the data directory and returns a member without stages.
+func openMember(ctx context.Context, cfg Config) (*Member, error) {
+	if err := cfg.checkRestoreFinished(); err != nil {
+		return nil, err
+	}
+	m := unopenedMember(cfg)
 	var err error
 	if m.boot, err = bootstrap.Open(ctx, m.bootstrapConfig()); err != nil {
 		return nil, err
@@ -286,6 +301,7 @@ func (m *Member) buildStorage(edges clientEdges) error {
 		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: m.persistMetrics(),
 	})
 	m.buildRaftWorkers()
+	m.buildRepairs()
 	return nil
 }
 
@@ -396,7 +412,7 @@ func (m *Member) Stop(ctx context.Context) error {
 			m.leadership.HandOver(ctx)
 		}
 		m.stop.begin(m.stopping)
-		m.outcome = m.end(ctx)
+		m.outcome = m.repairAfter(m.end(ctx))
 	})
 	return m.outcome
 }

@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"errors"
+	"io"
 	"sync/atomic"
 	"time"
 
@@ -47,6 +48,8 @@ type NetworkConfig struct {
 	Databases peer.Databases
 	// Answers are the names under which other members may call this one, and what answers them.
 	Answers map[string]func(question []byte) (answer []byte, err error)
+	// Streams are like Answers, but write a response of any size. After an error the response is incomplete.
+	Streams map[string]func(ctx context.Context, request []byte, response io.Writer) error
 }
 
 // network is the member's side of its Network: what passes, in both directions, and who is known.
@@ -79,7 +82,7 @@ func (n *network) make(m *Member) (err error) {
 	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: m.answers(),
+		Answers: m.answers(), Streams: m.streams(),
 	})
 	if err == nil {
 		n.know(n.table.Load())

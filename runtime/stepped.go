@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/repair"
 	"sluice/stages/apply"
 	"sluice/stages/persist/wal"
 	"sluice/stages/replicate"
@@ -62,7 +64,18 @@ func (t Task) applyInput() apply.Input {
 }
 
 // NewStepped opens the data directory and builds the member. Call Begin before the first Step, and Kill at the end.
-func NewStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, error) {
+// A requested repair asks each peer once.
+func NewStepped(ctx context.Context, cfg Config, observer Observer) (s *Stepped, err error) {
+	once := repairConfig(cfg)
+	once.Attempts, once.Interval = 1, 0
+	_, err = repair.Open(ctx, once, func() (err error) {
+		s, err = openStepped(ctx, cfg, observer)
+		return err
+	})
+	return s, err
+}
+
+func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, error) {
 	m, err := openMember(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -159,6 +172,15 @@ func (s *Stepped) EndBatch() { s.m.backend.Tick() }
 func (s *Stepped) Purge() error {
 	return errors.Join(s.m.boot.Snap.Purge(s.m.cfg.SnapshotsMax), s.m.boot.WAL.Purge(s.m.cfg.WALsMax))
 }
+
+// RequestRepair fences the member as outvoted, so that its next start repairs its database.
+func (s *Stepped) RequestRepair() error {
+	s.m.fence.Raise(fence.DataDiffers, "simulated")
+	return repair.Request(s.m.fence)
+}
+
+// LiftFence does what an agreed scrub pass would.
+func (s *Stepped) LiftFence() error { return s.m.fence.Lift("simulated") }
 
 // Kill releases the member's files without writing buffered data, like the death of its process.
 func (s *Stepped) Kill() {

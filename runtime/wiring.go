@@ -194,6 +194,7 @@ func networkLoops() []loop {
 			blocking("replicate", "election ticks"),
 		}},
 		{name: "status-poller", run: func(m *Member) runFunc { return m.board.Run }},
+		{name: "repair-requester", run: func(m *Member) runFunc { return m.runRepairRequester }},
 		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
@@ -211,6 +212,9 @@ func networkLoops() []loop {
 		{name: "network", run: func(m *Member) runFunc { return m.net.outer.Run }, sends: []Edge{
 			blocking("replicate", "raft messages, connection events"),
 			blocking("expire", "forwarded renewals"),
+			blocking("propose", "no-ops for a peer's repair"),
+			blocking("apply", "requests to seal"),
+			blocking("backend", "requests to pin the database"),
 			latest("leaver", "this member's removal"),
 		}},
 	}

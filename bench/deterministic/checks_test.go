@@ -71,6 +71,7 @@ func (p *process) checkLeaderCommit(previous uint64) {
 		s.fail("%s committed entry %d before it was durable on a quorum", p.name, at.index)
 	}
 	s.onQuorumUpTo = at.index
+	s.commits = append(s.commits, position{raft.Standing().Term, at.index})
 }
 
 func (s *simulation) onQuorum(m *membership, at position) bool {

@@ -45,6 +45,8 @@ var disruptions = []disruption{
 	{"links fail one way", (*process).cutRandomLinks},
 	{"crashes", (*process).crash},
 	{"crashes in a write", func(p *process) { p.disk.fuse = 1 + p.sim.rng.IntN(8) }},
+	{"is outvoted", (*process).outvote},
+	{"is outvoted without a leader", func(p *process) { p.campaign(); p.outvote() }},
 	{"cluster crashes", (*process).crashAll},
 	{"transfers leadership", (*process).transfer},
 	{"replaces a dead leader", (*process).campaign},

@@ -24,6 +24,7 @@ type member struct {
 	proc     *process      // nil while down
 	offUntil time.Duration // it does not start before this time
 
+	outvoted  bool   // its next start attempts a repair
 	committed uint64 // the log is known to hold the committed entries up to this index durably
 }
 
@@ -67,6 +68,7 @@ func (m *member) start() {
 		s.fail("%s does not start: %v", m.name, err)
 		return
 	}
+	p.checkRepair()
 	p.checkRecovery()
 	m.disk.synced = func(frames []byte) {
 		m.durable.append(frames)

@@ -46,6 +46,18 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		name: "entries are not synced",
 		file: "stages/persist/core.go", old: "step{entries: entries})\n\tp.sync = true", new: "step{entries: entries})",
 		outcomesOnly: true, want: "before it was durable",
+	}, {
+		name: "a repair accepts a copy that ends within the log",
+		file: "runtime/internal/repair/core.go", old: "return index > last", new: "return true",
+		outcomesOnly: true, want: "synced .* and recovered|lost committed|does not start",
+	}, {
+		name: "a repair drops the vote",
+		file: "runtime/internal/repair/core.go", old: "Vote: old.Vote, ", new: "",
+		outcomesOnly: true, want: "synced .* and recovered|two leaders",
+	}, {
+		name: "a repair adopts the snapshot's term, not the donor's",
+		file: "runtime/internal/repair/install.go", old: "got.donorTerm", new: "got.Term",
+		want: "committed it|divergence",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",

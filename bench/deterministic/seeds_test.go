@@ -69,7 +69,8 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 	}
 	c := r.counts
 	t.Logf("%+v", c)
-	if !t.Failed() && *seeds >= 100 && min(c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads) == 0 {
+	rarest := min(c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs)
+	if !t.Failed() && *seeds >= 100 && rarest == 0 {
 		t.Error("some kind of event never happened")
 	}
 }

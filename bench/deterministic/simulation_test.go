@@ -45,14 +45,15 @@ type simulation struct {
 	// The state of the checks.
 	history      history
 	leaders      map[uint64]*process
-	newestTerm   uint64 // that had a leader
-	onQuorumUpTo uint64 // the highest index that a leader has committed
+	newestTerm   uint64     // that had a leader
+	onQuorumUpTo uint64     // the highest index that a leader has committed
+	commits      []position // each new highest index, with the term of the leader that committed it
 	sightings    map[position]sighting
 	requests     map[uint64]*request
 }
 
 // counts shows what the runs exercised.
-type counts struct{ steps, elections, crashes, changes, snapshots, replies, reads int }
+type counts struct{ steps, elections, crashes, changes, snapshots, replies, reads, repairs int }
 
 // run injects faults, heals them and waits for progress. It returns the first violation.
 func (s *simulation) run() (err error) {
@@ -151,6 +152,7 @@ func (s *simulation) config(p *process) runtime.Config {
 	c := s.base
 	c.Name, c.DataDir, c.Disk, c.AdvertisePeerURLs = p.name, filepath.Join(s.dir, p.name), p.disk, peerURLs(p.name)
 	c.InitialCluster, c.NewCluster, c.Neighbours = strings.Join(initial, ","), p.founder, peers
+	c.AutoRepair, c.RepairTransport = true, repairTransport{p}
 	c.Network = func(ports runtime.NetworkConfig) (runtime.Network, error) {
 		p.ports = ports
 		return transport{p}, nil

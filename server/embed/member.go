@@ -21,6 +21,9 @@ var (
 	ErrClosed = errors.New("member is closed")
 	// ErrRemoved means that the member stopped because it was removed from its cluster.
 	ErrRemoved = runtime.ErrRemoved
+	// ErrRestart means that a member with --auto-repair stopped to repair its database. Start it again with
+	// [Member.Config]; Start then returns once the repair is done or given up.
+	ErrRestart = runtime.ErrRestart
 	// ErrDataDirInUse means that another member has the data directory open.
 	ErrDataDirInUse = errors.New("data directory is in use by another member")
 )

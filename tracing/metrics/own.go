@@ -26,6 +26,8 @@ type Own struct {
 
 	MembershipChanges   *prometheus.CounterVec // sluice_membership_changes_total{action}
 	MaxLearnersMismatch prometheus.Gauge       // sluice_max_learners_mismatch
+	Repairs             prometheus.Counter     // sluice_repair_completed_total
+	RepairCopiesSent    prometheus.Counter     // sluice_repair_copies_sent_total
 }
 
 func newOwn(b builder) *Own {
@@ -55,7 +57,10 @@ func newOwn(b builder) *Own {
 			"Automatic membership changes that this member proposed as leader.", "action"),
 		MaxLearnersMismatch: b.gauge("sluice_max_learners_mismatch",
 			"Peers whose --max-learners differs from this member's."),
-		LeasesDue: b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
+		LeasesDue:        b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
+		LeasesDue:        b.gauge("sluice_lease_due", "Leases that have expired and are not revoked yet."),
+		Repairs:          b.counter("sluice_repair_completed_total", "Repairs of the database during the start of this process."),
+		RepairCopiesSent: b.counter("sluice_repair_copies_sent_total", "Databases sent to members under repair."),
 		WALZeroed: b.counter("sluice_wal_zeroed_bytes_total",
 			"Bytes of zeros written ahead of the log, so that its own syncs cost less."),
 		Scrub: newScrub(b),

@@ -103,7 +103,9 @@ func (s *Storage) KnownMembers(t *members.Table) []members.Member {
 func (s *Storage) CheckFiles(ctx context.Context) error {
 	err := s.WAL.CheckFiles()
 	if err == nil {
-		err = s.Backend.CheckFile(ctx)
+		if err = s.Backend.CheckFile(ctx); err != nil {
+			err = lostError{err}
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%w; move the original back if it still exists, or %s", err, replaceMember)

@@ -87,7 +87,11 @@ func (c *Config) create(ctx context.Context, s *Storage) error {
 	if err := c.makeLogDir(); err != nil {
 		return err
 	}
-	w, err := wal.Create(c.WAL, wal.Metadata{NodeID: f.local, ClusterID: f.cluster})
+	metadata := wal.Metadata{NodeID: f.local, ClusterID: f.cluster}
+	if err := wal.CheckNotLost(c.WAL, metadata); err != nil { // the member could vote twice in a term
+		return fmt.Errorf("%w: put the log back, or %s", err, replaceMember)
+	}
+	w, err := wal.Create(c.WAL, metadata)
 	if err != nil {
 		return err
 	}
@@ -210,9 +214,9 @@ func (c *Config) receivedIndex(s *Storage, at wal.Snapshot) (uint64, error) {
 	ci, _ := s.Backend.ConsistentIndex()
 	path := s.Snap.DBPath(at.Index)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return 0, fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot file "+
-			"(snap: snapshot file doesn't exist): database %s ends at entry %d, the log begins at %d, "+
-			"%s is missing; %s", c.Backend.Path, ci, at.Index, path, replaceMember)
+		return 0, lostError{fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot "+
+			"file (snap: snapshot file doesn't exist): database %s ends at entry %d, the log begins at %d, "+
+			"%s is missing; %s", c.Backend.Path, ci, at.Index, path, replaceMember)}
 	}
 	// It may have been installed and written to, before the new name was durable.
 	got, err := backend.IndexOf(path)

@@ -21,6 +21,9 @@ import (
 // failedGrace is how long a failed member waits for error responses to reach its clients.
 const failedGrace = time.Second
 
+// codeRestart, in place of an exit code, makes runMember restart the program.
+const codeRestart = -1
+
 // runMember parses the member's flags and runs it. notices are logged first; commands are listed in the usage text.
 func runMember(in Invocation, notices []config.Notice, commands []Command) (code int, received os.Signal) {
 	std := in.Streams
@@ -43,7 +46,13 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 		}
 		return 1, nil
 	}
-	defer func() { _ = log.Close() }() // there is nowhere left to report an error
+	defer func() {
+		_ = log.Close() // there is nowhere left to report an error
+		if code == codeRestart {
+			_, _ = fmt.Fprintln(std.Stderr, restart(in))
+			code = 1
+		}
+	}()
 	if out.Config == nil {
 		return out.ExitCode, nil
 	}
@@ -89,7 +98,14 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 		}
 		return 0, received
 	case <-d.Member().Done():
-		return stopEnded(d, log.Logger), nil
+		if code = stopEnded(d, log.Logger); code != codeRestart {
+			return code, nil
+		}
+		signal.Stop(signals) // from here on a signal ends the process; the restart would lose an earlier one
+		if len(signals) > 0 {
+			return 0, <-signals
+		}
+		return codeRestart, nil
 	case err := <-d.Failures():
 		log.Error("listener failed", zap.Error(err))
 		_ = d.Stop(cfg.RequestTimeout()) // the listener's failure is the root cause
@@ -103,6 +119,10 @@ func stopEnded(d *daemon.Daemon, log *zap.Logger) int {
 	if errors.Is(err, runtime.ErrRemoved) {
 		log.Warn("server error", zap.Error(runtime.ErrRemoved))
 		return 0
+	}
+	if errors.Is(err, runtime.ErrRestart) {
+		log.Warn("restarting to repair the database", zap.Error(err))
+		return codeRestart
 	}
 	if err == nil {
 		err = errors.New("the member stopped unexpectedly")

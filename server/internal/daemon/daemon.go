@@ -66,6 +66,8 @@ type Daemon struct {
 	tasks    sync.WaitGroup
 	cancel   context.CancelFunc // ends the tasks of Serve
 
+	metricsHandler atomic.Pointer[http.Handler] // written by Start, read by the metrics servers
+
 	serving       chan struct{}      // closed by Serve
 	cancelClients context.CancelFunc // ends the task of startClients
 }

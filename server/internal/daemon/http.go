@@ -74,10 +74,18 @@ func (d *Daemon) servePeersAndMetrics() {
 		zap.Strings("listen-metrics-urls", d.cfg.ListenMetricsURLs.Strings()))
 	d.peerMux.Store(d.peerHandler())
 	d.AcceptPeers()
-	metrics := d.web.Metrics()
+	d.serveMetrics(d.web.Metrics())
+}
+
+// serveMetrics serves the metrics URLs with handler, in place of any earlier one.
+func (d *Daemon) serveMetrics(handler http.Handler) {
+	d.metricsHandler.Store(&handler)
+	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*d.metricsHandler.Load()).ServeHTTP(w, r) })
 	for _, s := range d.metricsServers {
-		d.log.Info("serving metrics", zap.String("address", s.url.String()))
-		d.serveHTTP(s, metrics)
+		if s.server == nil {
+			d.log.Info("serving metrics", zap.String("address", s.url.String()))
+			d.serveHTTP(s, current)
+		}
 	}
 }
 

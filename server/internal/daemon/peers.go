@@ -39,6 +39,9 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	for name, handle := range cfg.Answers {
 		t.Handle(name, peerCallHandler(handle))
 	}
+	for name, handle := range cfg.Streams {
+		t.Handle(name, peerStreamHandler(handle))
+	}
 	d.transport = t
 	d.peerClient.hashes.Store(ask.New(d.askConfig(cfg.ClusterID)))
 	return t, nil

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 
 	"sluice/mailbox"
@@ -44,6 +45,12 @@ func (t *Transport) serveCall(w http.ResponseWriter, r *http.Request) {
 	}
 	if !t.compatible(w, r) {
 		return
+	}
+	// A member under repair opens no streams, so only its calls show that it runs Sluice.
+	if id, err := strconv.ParseUint(r.Header.Get("X-Server-From"), 16, 64); err == nil {
+		if p := t.known.Load().find(id); p != nil {
+			p.sluice.Store(true)
+		}
 	}
 	name, _, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, sluicePath), "/")
 	if name == callSnapshot {

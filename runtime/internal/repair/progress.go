@@ -1,0 +1,62 @@
+package repair
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"sluice/runtime/internal/fence"
+)
+
+// OldDatabase returns the path at which a repair keeps the database that it has replaced.
+func OldDatabase(snapDir string) string { return filepath.Join(snapDir, "db.before-repair") }
+
+// checkFirst refuses a repair while the database that an earlier one replaced is still there.
+func checkFirst(snapDir string) error {
+	if old := OldDatabase(snapDir); exists(old) {
+		return fmt.Errorf("an earlier repair left %s: check the disk, then move or delete that file to allow "+
+			"another repair", old)
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
+// progress is the part of the fence marker that carries a repair across restarts.
+type progress struct {
+	// Index is that of a verified copy, or 0 before there is one. The repair is committed once the log begins there.
+	Index uint64 `json:"index"`
+}
+
+func progressAt(index uint64) json.RawMessage {
+	return json.RawMessage(`{"index":` + strconv.FormatUint(index, 10) + `}`)
+}
+
+// Request makes the next start of a fenced member repair its database.
+func Request(f *fence.Fence) error {
+	return f.Update(func(m *fence.Marker) { m.Repair = progressAt(0) })
+}
+
+// markerFor returns the marker of a member that failure has stopped or kept from starting.
+func markerFor(snapDir string, failure error) fence.Marker {
+	m, fenced := fence.Read(snapDir)
+	if !fenced || m.Reason != fence.MembershipDiffers {
+		m.Reason, m.Time = fence.Damaged, time.Now().UTC()
+		m.Detail, _, _ = strings.Cut(failure.Error(), "; ") // without the advice to replace the member
+	}
+	return m
+}
+
+func peerURLs(peers []fence.Peer) (urls []string) {
+	for _, p := range peers {
+		urls = append(urls, p.URLs...)
+	}
+	return urls
+}

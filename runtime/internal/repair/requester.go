@@ -1,0 +1,151 @@
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/worker"
+)
+
+// postponeElections is the number of election timeouts for which a member runs after it has given up a repair.
+const postponeElections = 60
+
+// ErrRestart means that the member has stopped so that its next start can repair its database.
+var ErrRestart = errors.New("the member must restart to repair its database")
+
+// RequesterConfig connects a Requester to its member.
+type RequesterConfig struct {
+	SnapDir   string
+	Fence     *fence.Fence
+	Network   Network
+	Board     *announce.Board
+	Leader    func() uint64
+	CheckRoom func(bytes int64) error
+}
+
+// Requester records the need for a repair in a running member's directory.
+type Requester struct {
+	env       worker.Env
+	cfg       RequesterConfig
+	notBefore time.Time
+	waiting   waitLog
+}
+
+// NewRequester returns the Requester of the member env.
+func NewRequester(env worker.Env, cfg RequesterConfig) *Requester {
+	return &Requester{env: env, cfg: cfg, waiting: waitLog{log: env.Log}}
+}
+
+// Postpone delays the next restart. Call it before Run.
+func (r *Requester) Postpone() { r.notBefore = time.Now().Add(postponeElections * r.env.Election) }
+
+// Run returns ErrRestart once the member is outvoted, and a repair is both possible and permitted. Until then the
+// member keeps running, because it still counts towards the quorum.
+func (r *Requester) Run(ctx context.Context) error {
+	calls, cancel := worker.UntilStop(ctx, r.env)
+	defer cancel()
+	return worker.Every(ctx, r.env, r.env.Election, func(context.Context) error {
+		marker, fenced := r.cfg.Fence.Marker()
+		unverified := marker.Reason == fence.Repaired || marker.Reason == fence.Unreadable // a scrub pass decides
+		if !fenced || unverified || time.Now().Before(r.notBefore) {
+			return nil
+		}
+		if err := r.request(calls); err != nil {
+			r.waiting.report(err)
+			return nil
+		}
+		r.cfg.Board.Update(func(s *announce.Status) { s.Repairing = true })
+		return fmt.Errorf("%w: %s", ErrRestart, marker)
+	})
+}
+
+func (r *Requester) request(ctx context.Context) error {
+	if err := checkFirst(r.cfg.SnapDir); err != nil {
+		return err
+	}
+	body := request{Member: r.env.ID, ApplyVersion: announce.ApplyVersion}.encode()
+	if err := r.findDonor(ctx, body); err != nil {
+		return err
+	}
+	leader := r.cfg.Leader()
+	if leader == 0 || leader == r.env.ID {
+		return errors.New("no other member is the leader")
+	}
+	if _, err := r.call(ctx, leader, CallPermit, body); err != nil {
+		return fmt.Errorf("request the leader's permission: %w", err)
+	}
+	return Request(r.cfg.Fence)
+}
+
+// findDonor returns nil if some peer offers a database that fits this member's volume.
+func (r *Requester) findDonor(ctx context.Context, body []byte) error {
+	refusals := []error{errNoDonor}
+	for _, m := range remote.Others(r.cfg.Network.Members().List(), r.env.ID) {
+		var offer header
+		response, err := r.call(ctx, m.ID, CallOffer, body)
+		if err == nil {
+			err = json.Unmarshal(response, &offer)
+		}
+		if err == nil {
+			err = r.cfg.CheckRoom(offer.Bytes)
+		}
+		if err == nil {
+			return nil
+		}
+		refusals = append(refusals, fmt.Errorf("member %s: %w", remote.Hex(m.ID), err))
+	}
+	return errors.Join(refusals...)
+}
+
+func (r *Requester) call(ctx context.Context, to uint64, name string, body []byte) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.env.RequestTimeout)
+	defer cancel()
+	return r.cfg.Network.Call(ctx, to, name, body)
+}
+
+// Failed records a repair for a member that has stopped because of its database, and returns cause wrapped in
+// ErrRestart. If no repair is possible, it logs why and returns cause. No permission is needed: the member is down.
+func (r *Requester) Failed(cause error) error {
+	marker := markerFor(r.cfg.SnapDir, cause)
+	marker.Repair, marker.Peers = progressAt(0), nil
+	for _, m := range remote.Others(r.cfg.Network.Members().List(), r.env.ID) {
+		marker.Peers = append(marker.Peers, fence.Peer{ID: m.ID, URLs: m.PeerURLs})
+	}
+	err := checkFirst(r.cfg.SnapDir)
+	if len(marker.Peers) == 0 {
+		err = errAlone
+	}
+	if err == nil {
+		err = fence.Write(r.cfg.SnapDir, marker)
+	}
+	if err != nil {
+		r.env.Log.Error("cannot repair the database", zap.Error(err))
+		return cause
+	}
+	return fmt.Errorf("%w: %w", ErrRestart, cause)
+}
+
+// waitLogInterval is the time after which an unchanged reason to wait is logged again.
+const waitLogInterval = time.Minute
+
+// waitLog logs why a repair is waiting, without a line for each attempt.
+type waitLog struct {
+	log  *zap.Logger
+	text string
+	at   time.Time
+}
+
+func (w *waitLog) report(reason error) {
+	if reason.Error() != w.text || time.Since(w.at) >= waitLogInterval {
+		w.text, w.at = reason.Error(), time.Now()
+		w.log.Warn("repair is waiting", zap.Error(reason))
+	}
+}
