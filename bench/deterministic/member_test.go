@@ -47,7 +47,7 @@ func (p *process) alive() bool { return p.proc == p }
 // start boots the member from its disk. The boot itself may crash.
 func (m *member) start() {
 	s := m.sim
-	if m.proc != nil || s.history.removed(m.id) || s.now < m.offUntil {
+	if m.proc != nil || s.history.removed(m.id) || s.now < m.offUntil || m.awaitsDonor() {
 		return
 	}
 	if s.chance(s.hazards.crashInBoot) {

@@ -11,8 +11,7 @@ import (
 	"slices"
 )
 
-// outvote restarts the process for a repair, with no regard for the cluster's health or for other repairs. The other
-// members write meanwhile, in place of a donor's no-ops.
+// outvote restarts the process for a repair, with no regard for the cluster's health or for other repairs.
 func (p *process) outvote() {
 	s := p.sim
 	err := os.Remove(filepath.Join(s.dir, p.name, "member", "snap", "db.before-repair")) // as the operator would
@@ -24,9 +23,19 @@ func (p *process) outvote() {
 	if p.alive() {
 		p.crash()
 	}
-	for _, other := range s.running() {
-		s.after(s.upTo(2*election), func() { other.write(1) })
+}
+
+// awaitsDonor usually delays the start of an outvoted member while no peer is ahead of its log. A peer then writes, in
+// place of a donor's no-op.
+func (m *member) awaitsDonor() bool {
+	s, peers := m.sim, m.sim.running()
+	ahead := slices.ContainsFunc(peers, func(p *process) bool { return p.applied > m.durable.last() })
+	if !m.outvoted || ahead || len(peers) == 0 || s.now >= s.healAt || s.chance(0.05) {
+		return false
 	}
+	pick(s.rng, peers...).write(1)
+	s.after(s.upTo(election), m.start)
+	return true
 }
 
 // checkRepair runs at each start, before checkRecovery. A repair may discard the whole log. The member must then
