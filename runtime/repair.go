@@ -81,10 +81,11 @@ func (m *Member) checkRepairRoom(bytes int64) error {
 func (m *Member) buildRepairs() {
 	m.repairs.arbiter = repair.NewArbiter(m.env, &m.net, m.board, func() bool { return m.replicate.LeaderTerm() != 0 })
 	m.repairs.donor = repair.NewDonor(m.env, repair.DonorConfig{
-		Enabled: m.cfg.AutoRepair, Scrubbing: m.cfg.ScrubInterval > 0,
+		Enabled:       m.cfg.AutoRepair,
 		PeersVerified: m.cfg.RepairTransport != nil && m.cfg.RepairTransport.PeersVerified(),
 		Store:         m.apply, Status: m.board.Local, Term: m.Term, Draining: m.backend.Draining,
-		CommitNoop: m.commitRepairNoop, RequestPass: func() {}, Sent: m.cfg.Metrics.Own.RepairCopiesSent.Inc,
+		CommitNoop: m.commitRepairNoop, RequestPass: func() { m.scrub.RequestPass() }, // the scrubber is built later
+		Sent: m.cfg.Metrics.Own.RepairCopiesSent.Inc,
 	})
 	if m.cfg.repairsItself() {
 		m.repairs.requester = repair.NewRequester(m.env, repair.RequesterConfig{

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/repair"
 	"sluice/stages/apply"
@@ -179,8 +180,11 @@ func (s *Stepped) RequestRepair() error {
 	return repair.Request(s.m.fence)
 }
 
-// LiftFence does what an agreed scrub pass would.
-func (s *Stepped) LiftFence() error { return s.m.fence.Lift("simulated") }
+// PassScrub does what an agreed scrub pass would: it lifts the fence and lets the member be a donor.
+func (s *Stepped) PassScrub() error {
+	s.m.board.Update(func(status *announce.Status) { status.PassAgreed = true })
+	return s.m.fence.Lift("simulated")
+}
 
 // Kill releases the member's files without writing buffered data, like the death of its process.
 func (s *Stepped) Kill() {

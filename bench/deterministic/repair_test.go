@@ -41,15 +41,12 @@ func (m *member) awaitsDonor() bool {
 // checkRepair runs at each start, before checkRecovery. A repair may discard the whole log. The member must then
 // reject every leader older than the one that committed its snapshot: such a leader's log may conflict with it.
 func (p *process) checkRepair() {
-	if !p.outvoted {
-		return
-	}
+	s, now, outvoted := p.sim, recoveredLog(p.stepped.Recovered()), p.outvoted
 	p.outvoted = false
-	s, now := p.sim, recoveredLog(p.stepped.Recovered())
-	if err := p.stepped.LiftFence(); err != nil {
+	if err := p.stepped.PassScrub(); err != nil {
 		s.fail("%s stays fenced: %v", p.name, err)
 	}
-	if now.base <= p.durable.last() {
+	if !outvoted || now.base <= p.durable.last() {
 		return
 	}
 	s.counts.repairs++

@@ -343,8 +343,13 @@ func TestRepairWithAuthUsesPeerCertificates(t *testing.T) {
 	t.Parallel()
 	ca := process.NewCA(t, "peers")
 	identity := ca.Issue(t, "peer")
-	c := newRepairCluster(t, "--peer-client-cert-auth", "--peer-trusted-ca-file="+ca.CertFile,
-		"--peer-cert-file="+identity.CertFile, "--peer-key-file="+identity.KeyFile)
+	flags := []string{"--peer-client-cert-auth"}
+	for flag, pem := range map[string][]byte{"trusted-ca": ca.CertPEM, "cert": identity.CertPEM, "key": identity.KeyPEM} {
+		path := filepath.Join(t.TempDir(), flag)
+		check(t, os.WriteFile(path, pem, 0o600))
+		flags = append(flags, "--peer-"+flag+"-file="+path)
+	}
+	c := newRepairCluster(t, flags...)
 	c.SecurePeers()
 	c.start()
 	enableAuth(t, c.Members[0])

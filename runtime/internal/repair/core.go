@@ -56,7 +56,6 @@ func (c *core) permit(now time.Time, hold time.Duration, requester uint64, clust
 type donorState struct {
 	status           announce.Status
 	enabled          bool // --auto-repair
-	scrubbing        bool
 	authEnabled      bool
 	peersVerified    bool
 	member, departed bool // about the requester
@@ -76,7 +75,7 @@ var (
 // admit returns the reason to refuse a requester with the given apply version, or nil.
 //
 // Unnoticed damage in a copy would be on two members, which could then outvote an intact one. A donor therefore needs
-// an agreed pass, unless the operator has turned scrubbing off.
+// an agreed pass.
 func (d donorState) admit(applyVersion int) error {
 	switch {
 	case !d.enabled:
@@ -91,7 +90,7 @@ func (d donorState) admit(applyVersion int) error {
 		return errNotMember
 	case d.status.ApplyVersion != applyVersion:
 		return fmt.Errorf("the donor has apply version %d, the requester %d", d.status.ApplyVersion, applyVersion)
-	case !d.status.PassAgreed && (d.scrubbing || d.status.Mismatch):
+	case !d.status.PassAgreed:
 		return errUnscrubbed
 	}
 	return nil

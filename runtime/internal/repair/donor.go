@@ -37,7 +37,6 @@ var (
 // DonorConfig connects a Donor to its member.
 type DonorConfig struct {
 	Enabled       bool // --auto-repair
-	Scrubbing     bool
 	PeersVerified bool // every peer connection has a verified certificate
 
 	Store interface {
@@ -70,7 +69,7 @@ func (d *Donor) admit(r request) error {
 	tables := d.cfg.Store.Tables()
 	_, member := tables.Members.Get(r.Member)
 	err := donorState{
-		status: d.cfg.Status(), enabled: d.cfg.Enabled, scrubbing: d.cfg.Scrubbing,
+		status: d.cfg.Status(), enabled: d.cfg.Enabled,
 		authEnabled: tables.Auth.Enabled(), peersVerified: d.cfg.PeersVerified,
 		member: member && r.Member != d.env.ID, departed: tables.Members.Removed(r.Member),
 	}.admit(r.ApplyVersion)
