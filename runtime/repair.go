@@ -84,6 +84,11 @@ func (m *Member) buildRepairs() {
 		Enabled:       m.cfg.AutoRepair,
 		PeersVerified: m.cfg.RepairTransport != nil && m.cfg.RepairTransport.PeersVerified(),
 		Store:         m.apply, Status: m.board.Local, Term: m.Term, Draining: m.backend.Draining,
+		Applied: func() uint64 {
+			view := m.View()
+			defer view.Release()
+			return view.Index
+		},
 		CommitNoop: m.commitRepairNoop, RequestPass: func() { m.scrub.RequestPass() }, // the scrubber is built later
 		Sent: m.cfg.Metrics.Own.RepairCopiesSent.Inc,
 	})

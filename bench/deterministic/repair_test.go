@@ -73,6 +73,10 @@ func (t repairTransport) Request(
 	if donor == nil || s.now < s.link(to, t.member).cutUntil {
 		return nil, errors.New("unreachable")
 	}
+	if answer := donor.ports.Answers[name]; answer != nil {
+		response, err := answer(body)
+		return io.NopCloser(bytes.NewReader(response)), err
+	}
 	var response bytes.Buffer
 	donor.do(func() error { return donor.ports.Streams[name](ctx, body, &response) })
 	s.trace(t.name, "asked for the database of "+to.name)

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -41,11 +42,11 @@ type DonorConfig struct {
 
 	Store interface {
 		Tables() apply.Tables
-		View() *apply.View
 		Size() (total, inUse int64)
 		Snapshot(ctx context.Context) (*backend.SnapshotStream, error)
 	}
 	Status      func() announce.Status
+	Applied func() uint64
 	Term        func() uint64
 	Draining    func() bool                     // reports whether the database is waiting for its readers to finish
 	CommitNoop  func(ctx context.Context) error // returns once the entry is applied locally
@@ -85,11 +86,14 @@ func (d *Donor) ServeOffer(body []byte) ([]byte, error) {
 	if err == nil {
 		err = d.admit(r)
 	}
+	var response bytes.Buffer
 	if err != nil {
-		return nil, err
+		err = refuse(&response, err)
+	} else {
+		total, _ := d.cfg.Store.Size()
+		err = json.NewEncoder(&response).Encode(header{Bytes: total})
 	}
-	total, _ := d.cfg.Store.Size()
-	return json.Marshal(header{Bytes: total})
+	return response.Bytes(), err
 }
 
 // ServeCopy responds to StreamCopy. A refusal is part of the response; an error means that the response is incomplete.
@@ -130,7 +134,7 @@ func (d *Donor) prepare(ctx context.Context, r request, w io.Writer) (*backend.S
 	if err := d.advance(ctx, r.LastIndex); err != nil {
 		return nil, fmt.Errorf("the donor cannot commit an entry: %w", err)
 	}
-	if applied := d.applied(); !supersedes(applied, r.LastIndex) {
+	if applied := d.cfg.Applied(); !supersedes(applied, r.LastIndex) {
 		return nil, fmt.Errorf("the donor has applied entry %d, the requester's log ends at %d", applied, r.LastIndex)
 	}
 	stream, err := d.cfg.Store.Snapshot(ctx)
@@ -141,12 +145,6 @@ func (d *Donor) prepare(ctx context.Context, r request, w io.Writer) (*backend.S
 		return nil, errors.Join(err, stream.Close())
 	}
 	return stream, nil
-}
-
-func (d *Donor) applied() uint64 {
-	view := d.cfg.Store.View()
-	defer view.Release()
-	return view.Index
 }
 
 // keepAlive writes spaces to w until stop is called.
@@ -177,7 +175,7 @@ func (d *Donor) advance(ctx context.Context, last uint64) error {
 	if err := commit(ctx); err != nil {
 		return err
 	}
-	applied := d.applied()
+	applied := d.cfg.Applied()
 	if applied > last {
 		return nil
 	}

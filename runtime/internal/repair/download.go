@@ -40,6 +40,9 @@ func (c Config) downloadAny(ctx context.Context, log *bootstrap.Log, peers []str
 // download saves a peer's database under the name of a received snapshot. After an error, it leaves no file behind.
 func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (got copied, err error) {
 	r := request{Member: log.MemberID, ApplyVersion: announce.ApplyVersion, LastIndex: log.LastIndex}
+	if err := c.checkOffer(ctx, log, url, r); err != nil {
+		return got, err
+	}
 	body, err := c.Transport.Request(ctx, log.ClusterID, log.MemberID, url, StreamCopy, r.encode())
 	if err != nil {
 		return got, err
@@ -73,6 +76,16 @@ func (c Config) download(ctx context.Context, log *bootstrap.Log, url string) (g
 		zap.Int64("bytes", h.Bytes))
 	got.donorTerm = h.Term
 	return got, nil
+}
+
+// checkOffer asks whether the peer is a donor and its database fits. Unlike a download, that costs the peer nothing.
+func (c Config) checkOffer(ctx context.Context, log *bootstrap.Log, url string, r request) error {
+	body, err := c.Transport.Request(ctx, log.ClusterID, log.MemberID, url, CallOffer, r.encode())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = body.Close() }() // the response has been read
+	return acceptOffer(body, c.CheckRoom)
 }
 
 func checkCopy(f dbcheck.Facts, h header, member uint64) error {

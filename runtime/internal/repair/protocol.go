@@ -77,6 +77,15 @@ func readHeader(r *bufio.Reader) (h header, err error) {
 	return h, nil
 }
 
+// acceptOffer reads the response to CallOffer, which is a header with only a refusal or a size.
+func acceptOffer(response io.Reader, checkRoom func(bytes int64) error) error {
+	h, err := readHeader(bufio.NewReader(response))
+	if err != nil {
+		return err
+	}
+	return checkRoom(h.Bytes)
+}
+
 var errChecksum = errors.New("the download does not match its SHA-256 checksum")
 
 // checkedBody reads the database of a download. It returns io.EOF only after the checksum has matched.

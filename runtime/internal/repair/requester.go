@@ -1,8 +1,8 @@
 package repair
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -89,13 +89,9 @@ func (r *Requester) request(ctx context.Context) error {
 func (r *Requester) findDonor(ctx context.Context, body []byte) error {
 	refusals := []error{errNoDonor}
 	for _, m := range remote.Others(r.cfg.Network.Members().List(), r.env.ID) {
-		var offer header
 		response, err := r.call(ctx, m.ID, CallOffer, body)
 		if err == nil {
-			err = json.Unmarshal(response, &offer)
-		}
-		if err == nil {
-			err = r.cfg.CheckRoom(offer.Bytes)
+			err = acceptOffer(bytes.NewReader(response), r.cfg.CheckRoom)
 		}
 		if err == nil {
 			return nil

@@ -19,7 +19,7 @@ import (
 )
 
 // Attempts is the usual value of Config.Attempts.
-const Attempts = 10
+const Attempts = 3
 
 var (
 	errNoDonor = errors.New("no peer has provided its database")
