@@ -83,6 +83,17 @@ var limitTests = map[string][]string{
 	"HTTP/2 frames without content in a row": {"server/h2.FramesWithoutContentAreLimited"},
 	"Size of a peer message":                 {"stages/replicate/peer.HostileFrames"},
 
+	// limits.md: repair
+	"Members that restart for a [repair](repair.md)": {"runtime/internal/repair.OneMemberRestartsAtATime"},
+
+	"Downloads from a donor":                      {"runtime/internal/repair.DonorServesOneDownloadAtATime"},
+	"No-ops that a donor commits for one request": {"runtime/internal/repair.DonorCommitsALimitedNumberOfNoops"},
+	"Disk space for a repair": {
+		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments",
+		"runtime/internal/repair.UnusableDownloadLeavesNoFile",
+	},
+	"Repairs of a member": {"bench/operations.DamagedDatabaseIsRepairedOnceAtStart"},
+
 	// limits.md: backups
 	"Backups of a member": {"runtime/internal/backup.PruningKeepsTheNewest"},
 	"Disk space for a backup": {

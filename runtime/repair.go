@@ -38,14 +38,17 @@ type repairs struct {
 	requester *repair.Requester // nil if the member does not repair itself
 }
 
-func (c *Config) repairsItself() bool { return c.AutoRepair && c.RepairTransport != nil }
+// repairsItself is false with ForceNewCluster: a restart would remove the members that were added since the start.
+func (c *Config) repairsItself() bool {
+	return c.AutoRepair && c.RepairTransport != nil && !c.ForceNewCluster
+}
 
 // repairConfig describes the repair of a member that is not open yet.
 func repairConfig(cfg Config) repair.Config {
 	cfg.TrailBytes = 1 // this Member only describes the directory
 	m := unopenedMember(cfg)
 	return repair.Config{
-		Storage: m.bootstrapConfig(), Enabled: cfg.repairsItself() && !cfg.ForceNewCluster,
+		Storage: m.bootstrapConfig(), Enabled: cfg.repairsItself(),
 		Transport: cfg.RepairTransport, Role: cmp.Or(announce.Role(cfg.LearnerRole), announce.Voter),
 		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: m.checkRepairRoom,
 	}

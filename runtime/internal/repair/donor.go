@@ -46,7 +46,7 @@ type DonorConfig struct {
 		Snapshot(ctx context.Context) (*backend.SnapshotStream, error)
 	}
 	Status      func() announce.Status
-	Applied func() uint64
+	Applied     func() uint64
 	Term        func() uint64
 	Draining    func() bool                     // reports whether the database is waiting for its readers to finish
 	CommitNoop  func(ctx context.Context) error // returns once the entry is applied locally

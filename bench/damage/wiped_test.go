@@ -1,0 +1,29 @@
+package damage
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+)
+
+// A member that founded its cluster again under the same ID could vote twice in a term.
+func TestMemberWithOnlyItsWatermarkDoesNotStartAsNew(t *testing.T) {
+	t.Parallel()
+	d, err := process.New(process.NeedSluice(t), tempDir(t))
+	must(t, err)
+	t.Cleanup(d.Kill)
+	must(t, d.Start(t.Context()))
+	must(t, errorOf(connectTo(t, d).Put(t.Context(), "k", strings.Repeat("v", 1000))))
+	must(t, d.Stop())
+	must(t, os.Remove(filepath.Join(d.Dir, firstSegment)))
+	must(t, os.RemoveAll(filepath.Join(d.Dir, "member/snap")))
+
+	if err := d.Start(t.Context()); err == nil || !strings.Contains(d.Log(), "had one") {
+		t.Fatalf("got %v, want a refusal that names the watermark", err)
+	}
+	d.Extra = []string{"--initial-cluster-token=another"} // gives another member ID
+	must(t, d.Start(t.Context()))
+}
