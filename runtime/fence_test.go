@@ -20,12 +20,10 @@ import (
 	"sluice/stages/wire"
 )
 
-// inFenceCluster runs a test on members that cannot scrub each other, so that only the test lifts a fence. They keep
-// few log entries for followers.
+// inFenceCluster runs a test on members that cannot scrub each other, so that only the test lifts a fence.
 func inFenceCluster(t *testing.T, n int, test func(*testing.T, *cluster)) {
 	t.Helper()
 	inClusterSized(t, map[string]Mailboxes{"size 1": tiny}, n, func(cfg *Config) {
-		cfg.SnapshotCount, cfg.CatchUpEntries, cfg.LogBytes = 10, 2, 1
 		connect := cfg.Network
 		cfg.Network = func(n NetworkConfig) (Network, error) {
 			maps.DeleteFunc(n.Answers, func(name string, _ func([]byte) ([]byte, error)) bool {
@@ -98,6 +96,11 @@ func TestFencedMemberWithOnlyCompleteLogPassesItOn(t *testing.T) {
 func TestFencedLeaderSendsNoSnapshot(t *testing.T) {
 	longtest.Only(t)
 	inFenceCluster(t, 3, func(t *testing.T, c *cluster) {
+		c.stopAll()
+		for i := range c.configs {
+			c.configs[i].SnapshotCount, c.configs[i].CatchUpEntries, c.configs[i].LogBytes = 10, 2, 1
+		}
+		c.startAll()
 		leader, followers := c.members[c.leader()], c.followers()
 		c.stop(followers[0])
 		for i := range 40 {

@@ -113,7 +113,8 @@ func fencedResponses() map[string]error {
 		{"etcdserverpb.Maintenance", "Alarm Downgrade", errFencedNoEffect},
 		{"etcdserverpb.Auth", "UserGet UserList RoleGet RoleList", errFenced},
 		{"etcdserverpb.Auth", "AuthEnable AuthDisable AuthStatus Authenticate UserAdd UserDelete UserChangePassword " +
-			"UserGrantRole UserRevokeRole RoleAdd RoleDelete RoleGrantPermission RoleRevokePermission", errFencedNoEffect},
+			"UserGrantRole UserRevokeRole", errFencedNoEffect},
+		{"etcdserverpb.Auth", "RoleAdd RoleDelete RoleGrantPermission RoleRevokePermission", errFencedNoEffect},
 		{"v3lockpb.Lock", "Lock Unlock", errFencedNoEffect},
 		{"v3electionpb.Election", "Observe", errFenced},
 		{"v3electionpb.Election", "Leader Campaign Proclaim Resign", errFencedNoEffect},
@@ -137,13 +138,14 @@ func TestFencedMemberServesOnlyDiagnostics(t *testing.T) {
 				t.Errorf("%s is new: give it a rule in fenceRuleOf and list it in fencedResponses", method)
 			}
 			if method == pb.Maintenance_MoveLeader_FullMethodName {
-				noError(pb.NewMaintenanceClient(conn).MoveLeader(within(t), &pb.MoveLeaderRequest{TargetID: testMemberID}))(t)
+				toItself := &pb.MoveLeaderRequest{TargetID: testMemberID}
+				noError(pb.NewMaintenanceClient(conn).MoveLeader(within(t), toItself))(t)
 				continue
 			}
 			expectStatus(t, method, callEmpty(within(t), conn, method), want)
 		}
-		if len(responses) != len(s.methods) || s.m.proposed.Load() != proposed {
-			t.Errorf("%d of %d methods exist, %d proposals", len(s.methods), len(responses), s.m.proposed.Load()-proposed)
+		if proposed = s.m.proposed.Load() - proposed; len(responses) != len(s.methods) || proposed > 0 {
+			t.Errorf("%d of %d methods exist, %d proposals", len(s.methods), len(responses), proposed)
 		}
 		st := noError(pb.NewMaintenanceClient(conn).Status(within(t), &pb.StatusRequest{}))(t)
 		if !slices.Contains(st.Errors, runtime.ErrFenced.Error()) {
@@ -178,7 +180,8 @@ func TestFenceEndsStreamsAndWaits(t *testing.T) {
 		watch := noError(pb.NewWatchClient(conn).Watch(ctx))(t)
 		alive := noError(pb.NewLeaseClient(conn).LeaseKeepAlive(ctx))(t)
 		create := &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: name, RangeEnd: []byte{0}}}
-		err := errors.Join(watch.Send(&pb.WatchRequest{RequestUnion: create}), alive.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+		err := errors.Join(watch.Send(&pb.WatchRequest{RequestUnion: create}),
+			alive.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
 		streams := map[string]grpc.ClientStream{"observe": observe, "watch": watch, "keep-alive": alive}
 		for _, st := range streams {
 			err = errors.Join(err, st.RecvMsg(&emptypb.Empty{}))
@@ -250,11 +253,11 @@ func stockClient(t *testing.T, servers ...*testServer) *clientv3.Client {
 
 func TestClientDoesNotRepeatWriteFencedInFlight(t *testing.T) {
 	s := newServer(t)
-	c := stockClient(t, s)
+	c, remove := stockClient(t, s), clientv3.OpDelete("k")
 	s.m.proposing.Store(new(s.m.raiseFence))
 	for name, write := range map[string]func(context.Context) error{
 		"put":   func(ctx context.Context) error { _, err := c.Put(ctx, "k", "v"); return err },
-		"txn":   func(ctx context.Context) error { _, err := c.Txn(ctx).Then(clientv3.OpDelete("k")).Commit(); return err },
+		"txn":   func(ctx context.Context) error { _, err := c.Txn(ctx).Then(remove).Commit(); return err },
 		"grant": func(ctx context.Context) error { _, err := c.Grant(ctx, 60); return err },
 		// Its own error, that the lease does not exist, is local state too.
 		"revoke": func(ctx context.Context) error { _, err := c.Revoke(ctx, 7); return err },

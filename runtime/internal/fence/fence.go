@@ -160,7 +160,8 @@ func (f *Fence) Lift(detail string) error {
 	if err != nil {
 		return errors.Join(err, f.write())
 	}
-	f.env.Log.Info("lifted the fence", zap.String("local-member-id", remote.Hex(f.env.ID)), zap.String("reason", detail))
+	f.env.Log.Info("lifted the fence",
+		zap.String("local-member-id", remote.Hex(f.env.ID)), zap.String("reason", detail))
 	return nil
 }
 
