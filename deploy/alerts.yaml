@@ -119,3 +119,80 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} drops log lines or spans."
           description: An output is blocked, or the collector is not responding. Requests are not affected.
+  - name: sluice-recovery
+    rules:
+      - alert: SluiceNoFailureTolerated
+        # An isolated member sees no quorum, so the best-connected member's view counts.
+        expr: max without (instance) (sluice_cluster_failures_tolerated and sluice_cluster_voters > 1) <= 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster {{ $labels.job }} tolerates no further failure.
+          description: A voter is down, fenced or under repair, or there are only two. /pipeline shows which.
+          runbook: docs/runbooks.md#no-failure-tolerated
+      - alert: SluiceMemberFenced
+        expr: sluice_member_fenced == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is fenced."
+          description: It serves no clients until its data is verified or repaired.
+          runbook: docs/runbooks.md#a-member-is-fenced
+      - alert: SluiceScrubMismatch
+        expr: max without (instance) (sluice_scrub_mismatch) == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The members of {{ $labels.job }} hold different data.
+          description: Unless a member is fenced, clients may be reading damaged data.
+          runbook: docs/runbooks.md#a-mismatch-without-a-majority
+      - alert: SluiceScrubOverdue
+        # Allows for three passes at 8 MiB/s and an hour. Members that run etcd or an older release take no part.
+        expr: >-
+          time() - (sluice_scrub_last_clean_timestamp_seconds > 0 or process_start_time_seconds)
+          > 3 * ((sluice_scrub_interval_seconds > 0) + etcd_mvcc_db_total_size_in_bytes / 8388608) + 3600
+          and sluice_cluster_voters_unknown == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has had no clean scrub for {{ $value | humanizeDuration }}."
+          description: Damage to its data would go unnoticed.
+          runbook: docs/runbooks.md#scrubs-are-overdue
+      - alert: SluiceBackupOverdue
+        expr: >-
+          time() - (sluice_backup_last_success_timestamp_seconds > 0 or process_start_time_seconds)
+          > 2 * (sluice_backup_interval_seconds > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has taken no backup for {{ $value | humanizeDuration }}."
+          description: A restore would lose the writes since then.
+          runbook: docs/runbooks.md#backups-are-failing
+      - alert: SluiceBackupFailing
+        # The second condition ends the alert at the next success.
+        expr: >-
+          increase(sluice_backup_failures_total[1h]) > 0
+          and time() - sluice_backup_last_success_timestamp_seconds > (sluice_backup_interval_seconds > 0)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The backups of {{ $labels.instance }} are failing.
+          description: Its log gives the cause.
+          runbook: docs/runbooks.md#backups-are-failing
+      - alert: SluiceRepairStuck
+        # The peers report it, because a member under repair may serve no metrics.
+        expr: max without (instance, state) (sluice_cluster_members{state="repairing"}) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: A member of {{ $labels.job }} has been under repair for 30 minutes.
+          description: It may be waiting for a quorum, a donor or disk space. Its log says which.
+          runbook: docs/runbooks.md#a-repair-is-stuck
+      - alert: SluiceDefragPostponed
+        expr: sluice_defrag_postponed == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks the disk space to defragment."
+          description: --auto-defrag cannot shrink its database or clear a NOSPACE alarm.
+          runbook: docs/runbooks.md#nospace

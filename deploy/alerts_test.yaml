@@ -1,0 +1,141 @@
+# promtool test rules deploy/alerts_test.yaml
+rule_files: [alerts.yaml]
+evaluation_interval: 1m
+tests:
+  - name: a single member with every feature off
+    interval: 1m
+    input_series:
+      - {series: 'sluice_cluster_failures_tolerated{instance="a"}', values: 0x150}
+      - {series: 'sluice_cluster_voters{instance="a"}', values: 1x150}
+      - {series: 'sluice_member_fenced{instance="a"}', values: 0x150}
+      - {series: 'sluice_scrub_mismatch{instance="a"}', values: 0x150}
+      - {series: 'sluice_defrag_postponed{instance="a"}', values: 0x150}
+      - {series: 'sluice_cluster_members{instance="a", state="repairing"}', values: 0x150}
+      - {series: 'process_start_time_seconds{instance="a"}', values: 0x150}
+      - {series: 'sluice_scrub_interval_seconds{instance="a"}', values: 0x150}
+      - {series: 'sluice_scrub_last_clean_timestamp_seconds{instance="a"}', values: 0x150}
+      - {series: 'sluice_cluster_voters_unknown{instance="a"}', values: 0x150}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="a"}', values: 0x150}
+      - {series: 'sluice_backup_interval_seconds{instance="a"}', values: 0x150}
+      - {series: 'sluice_backup_last_success_timestamp_seconds{instance="a"}', values: 0x150}
+      - {series: 'sluice_backup_failures_total{instance="a"}', values: 0x150}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 150m
+        exp_samples: []
+  - name: one member is isolated, then a second voter fails
+    interval: 1m
+    input_series:
+      - {series: 'sluice_cluster_failures_tolerated{instance="a"}', values: 1x9 0x20}
+      - {series: 'sluice_cluster_failures_tolerated{instance="b"}', values: -3x30}
+      - {series: 'sluice_cluster_voters{instance="a"}', values: 5x30}
+      - {series: 'sluice_cluster_voters{instance="b"}', values: 5x30}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SluiceNoFailureTolerated"}', value: 1}
+  - name: a mismatch, a fence and a long repair
+    interval: 1m
+    input_series:
+      - {series: 'sluice_scrub_mismatch{instance="a"}', values: 1x19 0x40}
+      - {series: 'sluice_member_fenced{instance="b"}', values: 1x19 stale}
+      - {series: 'sluice_cluster_members{instance="a", state="repairing"}', values: 0x19 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="SluiceScrubMismatch"}', value: 1}
+          - {labels: '{alertname="SluiceMemberFenced", instance="b"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 49m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="SluiceRepairStuck"}', value: 1}
+  - name: scrubs
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{instance="working"}', values: 0x150}
+      - {series: 'sluice_scrub_interval_seconds{instance="working"}', values: 600x150}
+      - {series: 'sluice_scrub_last_clean_timestamp_seconds{instance="working"}', values: 0+60x150}
+      - {series: 'sluice_cluster_voters_unknown{instance="working"}', values: 0x150}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="working"}', values: 0x150}
+      - {series: 'process_start_time_seconds{instance="stopped"}', values: 0x150}
+      - {series: 'sluice_scrub_interval_seconds{instance="stopped"}', values: 600x150}
+      - {series: 'sluice_scrub_last_clean_timestamp_seconds{instance="stopped"}', values: 60x150}
+      - {series: 'sluice_cluster_voters_unknown{instance="stopped"}', values: 0x150}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="stopped"}', values: 0x150}
+      - {series: 'process_start_time_seconds{instance="never"}', values: 0x150}
+      - {series: 'sluice_scrub_interval_seconds{instance="never"}', values: 600x150}
+      - {series: 'sluice_scrub_last_clean_timestamp_seconds{instance="never"}', values: 0x150}
+      - {series: 'sluice_cluster_voters_unknown{instance="never"}', values: 0x150}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="never"}', values: 0x150}
+      - {series: 'process_start_time_seconds{instance="beside-etcd"}', values: 0x150}
+      - {series: 'sluice_scrub_interval_seconds{instance="beside-etcd"}', values: 600x150}
+      - {series: 'sluice_scrub_last_clean_timestamp_seconds{instance="beside-etcd"}', values: 0x150}
+      - {series: 'sluice_cluster_voters_unknown{instance="beside-etcd"}', values: 1x150}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="beside-etcd"}', values: 0x150}
+      - {series: 'process_start_time_seconds{instance="large"}', values: 0x150}
+      - {series: 'sluice_scrub_interval_seconds{instance="large"}', values: 600x150}
+      - {series: 'sluice_scrub_last_clean_timestamp_seconds{instance="large"}', values: 60x150}
+      - {series: 'sluice_cluster_voters_unknown{instance="large"}', values: 0x150}
+      - {series: 'etcd_mvcc_db_total_size_in_bytes{instance="large"}', values: 8589934592x150}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 100m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 110m
+        exp_samples:
+          - {labels: '{alertname="SluiceScrubOverdue", instance="stopped"}', value: 1}
+          - {labels: '{alertname="SluiceScrubOverdue", instance="never"}', value: 1}
+  - name: backups
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{instance="working"}', values: 0x150}
+      - {series: 'sluice_backup_interval_seconds{instance="working"}', values: 3600x150}
+      - {series: 'sluice_backup_last_success_timestamp_seconds{instance="working"}', values: 1x59 3600x59 7200x30}
+      - {series: 'sluice_backup_failures_total{instance="working"}', values: 0x150}
+      - {series: 'process_start_time_seconds{instance="recovered"}', values: 0x150}
+      - {series: 'sluice_backup_interval_seconds{instance="recovered"}', values: 3600x150}
+      - {series: 'sluice_backup_last_success_timestamp_seconds{instance="recovered"}', values: 1x64 3900x59 7500x25}
+      - {series: 'sluice_backup_failures_total{instance="recovered"}', values: 0x59 1x90}
+      - {series: 'process_start_time_seconds{instance="failing"}', values: 0x150}
+      - {series: 'sluice_backup_interval_seconds{instance="failing"}', values: 3600x150}
+      - {series: 'sluice_backup_last_success_timestamp_seconds{instance="failing"}', values: 1x150}
+      - {series: 'sluice_backup_failures_total{instance="failing"}', values: 0x59 1+1x90}
+      - {series: 'process_start_time_seconds{instance="never"}', values: 0x150}
+      - {series: 'sluice_backup_interval_seconds{instance="never"}', values: 3600x150}
+      - {series: 'sluice_backup_last_success_timestamp_seconds{instance="never"}', values: 0x150}
+      - {series: 'sluice_backup_failures_total{instance="never"}', values: 0x150}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 75m
+        exp_samples:
+          - {labels: '{alertname="SluiceBackupFailing", instance="failing"}', value: 1}
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 140m
+        exp_samples:
+          - {labels: '{alertname="SluiceBackupFailing", instance="failing"}', value: 1}
+          - {labels: '{alertname="SluiceBackupOverdue", instance="failing"}', value: 1}
+          - {labels: '{alertname="SluiceBackupOverdue", instance="never"}', value: 1}
+  - name: no room to defragment
+    interval: 1m
+    input_series:
+      - {series: 'sluice_defrag_postponed{instance="a"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="SluiceDefragPostponed", instance="a"}', value: 1}
