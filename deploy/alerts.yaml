@@ -180,8 +180,8 @@ groups:
           description: Its log gives the cause.
           runbook: docs/runbooks.md#backups-are-failing
       - alert: SluiceRepairStuck
-        # The peers report it, because a member under repair may serve no metrics.
-        expr: max without (instance, state) (sluice_cluster_members{state="repairing"}) > 0
+        # The peers report it too, because a member under repair serves metrics only on its metrics URLs.
+        expr: max without (instance, state) (sluice_member_repairing or sluice_cluster_members{state="repairing"}) > 0
         for: 30m
         labels: {severity: warning}
         annotations:

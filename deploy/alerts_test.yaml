@@ -57,6 +57,15 @@ tests:
         eval_time: 50m
         exp_samples:
           - {labels: '{alertname="SluiceRepairStuck"}', value: 1}
+  - name: a long repair that only the member itself reports
+    interval: 1m
+    input_series:
+      - {series: 'sluice_member_repairing{instance="a"}', values: 1x40}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="SluiceRepairStuck"}', value: 1}
   - name: scrubs
     interval: 1m
     input_series:

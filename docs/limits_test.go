@@ -94,6 +94,15 @@ var limitTests = map[string][]string{
 	},
 	"Repairs of a member": {"bench/operations.DamagedDatabaseIsRepairedOnceAtStart"},
 
+	// limits.md: automatic defragmentation
+	"Routine defragmentations of a member": {"runtime/internal/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
+	"Disk space for an automatic defragmentation": {
+		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments", "runtime/internal/space.RoutineCopyStopsAtTheReserve",
+		"runtime/internal/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
+	},
+	"Wait for a compaction to free its pages": {"runtime/internal/autodefrag.CopyWaitsForARunningCompaction"},
+	"Wait for peers before disarming NOSPACE": {"runtime/internal/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit"},
+
 	// limits.md: backups
 	"Backups of a member": {"runtime/internal/backup.PruningKeepsTheNewest"},
 	"Disk space for a backup": {
