@@ -366,3 +366,33 @@ func TestBackupScheduleSurvivesARestart(t *testing.T) {
 		t.Errorf("files changed from %q to %q", before, after)
 	}
 }
+
+func TestPruningSparesTheBackupBeforeACleanScrub(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	dir := t.TempDir()
+	d := newQuickCluster(t, []string{process.NeedSluice(t)},
+		"--backup-dir="+dir, "--backup-interval=100ms", "--backup-keep=1", "--scrub-interval=200ms").Members[0]
+	check(t, d.Start(t.Context()))
+	status, err := connect(t, "", d).Status(bounded(t), d.Client)
+	check(t, err)
+	marker := filepath.Join(dir, fmt.Sprintf(".sluice-%x.scrubbed", status.Header.MemberId))
+	eventually(t, func(context.Context) error { return errOf(os.Stat(marker)) })
+	check(t, d.Stop())
+	name, err := os.ReadFile(marker)
+	check(t, err)
+	spared := filepath.Join(dir, strings.TrimSpace(string(name)))
+
+	d.Extra = append(d.Extra, "--scrub-interval=0")
+	check(t, d.Start(t.Context()))
+	client := connect(t, "", d)
+	for range 2 {
+		awaitBackup(t, dir, putRevision(t, client, "k"))
+	}
+	eventually(t, func(context.Context) error {
+		if paths := backupsIn(t, dir, ""); len(paths) != 2 || paths[0] != spared {
+			return fmt.Errorf("the backups are %q, want %s and the newest", paths, spared)
+		}
+		return nil
+	})
+}
