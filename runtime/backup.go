@@ -41,9 +41,10 @@ func (m *Member) runBackups(ctx context.Context) error {
 }
 
 func (m *Member) checkBackupRoom(bytes int64) error {
-	err := space.CheckLogRoom(m.cfg.BackupDir, m.cfg.walDir(), bytes, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes))
+	dir, segmentBytes := m.cfg.BackupDir, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes)
+	err := cmp.Or(space.CheckLogRoom(dir, m.cfg.walDir(), bytes, segmentBytes), space.CheckFits(dir, bytes))
 	if err != nil || m.volumes == nil {
 		return err
 	}
-	return m.volumes.CheckReserveAt(m.cfg.BackupDir, bytes)
+	return m.volumes.CheckReserveAt(dir, bytes)
 }

@@ -17,3 +17,13 @@ func TestBackupLeavesTheReserveOfASharedVolume(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupMustFitItsVolume(t *testing.T) {
+	dir := t.TempDir()
+	if _, free, err := stat(dir); err != nil || free == unlimited {
+		t.Skip("the volume cannot be measured")
+	}
+	if small, huge := CheckFits(dir, 1), CheckFits(dir, unlimited); small != nil || huge == nil {
+		t.Errorf("one byte: %v; an exbibyte: %v", small, huge)
+	}
+}
