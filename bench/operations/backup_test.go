@@ -45,7 +45,8 @@ func awaitBackup(t *testing.T, dir string, revision int64) (path string, at int6
 	path = filepath.Join(t.TempDir(), "backup.db")
 	eventually(t, func(context.Context) error {
 		for _, name := range slices.Backward(backupsIn(t, dir, "")) {
-			if _, err := fmt.Sscanf(name[strings.LastIndex(name, "-"):], "-rev%d.db", &at); err == nil && at >= revision {
+			_, err := fmt.Sscanf(name[strings.LastIndex(name, "-"):], "-rev%d.db", &at)
+			if err == nil && at >= revision {
 				return os.Link(name, path)
 			}
 		}
@@ -261,7 +262,8 @@ func wantDamageRefused(t *testing.T, backup string) {
 		command := restoreCommand(t, sluiceRestore(t), path, d)
 		out, _ := command.CombinedOutput()
 		_, err := os.Stat(d.Dir)
-		if command.ProcessState.ExitCode() != 1 || !strings.Contains(string(out), path) || !errors.Is(err, fs.ErrNotExist) {
+		refused := command.ProcessState.ExitCode() == 1 && strings.Contains(string(out), path)
+		if !refused || !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("damage %d: %v; stat of the data directory: %v\n%s", i, command.ProcessState, err, out)
 		}
 	}

@@ -103,7 +103,7 @@ func (c *core) expired(files []file, latest file) []file {
 	}
 	// Without the second, a pass that lasts longer than keep intervals would find nothing left to vouch for.
 	spared := []string{c.vouched, c.candidate(files, c.health.passBegan)}
-	// A higher revision is from before a restore or the loss of the data directory, and may be the only copy of its data.
+	// A higher revision predates a restore or a lost data directory, and may be the only copy of its data.
 	older := slices.DeleteFunc(slices.Clone(files), func(f file) bool {
 		return !f.taken.Before(latest.taken) || f.revision > latest.revision
 	})

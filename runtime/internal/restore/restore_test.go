@@ -91,7 +91,8 @@ func wantRestored(t *testing.T, cfg Config) {
 	check(t, err)
 	want := result.BackupRevision + int64(cfg.RevisionBump)
 	if list := facts.Members.List(); facts.Revision != want || facts.CompactRevision != want || facts.HasTrailer ||
-		len(list) != 1 || list[0].ID != log.MemberID || log.MemberID != result.MemberID || log.LastIndex != facts.Index {
+		len(list) != 1 || list[0].ID != log.MemberID || log.MemberID != result.MemberID ||
+		log.LastIndex != facts.Index {
 		t.Errorf("result %+v, database %+v, log %+v", result, facts, log)
 	}
 	if paths := tree(t); strings.Contains(strings.Join(paths, " "), ".tmp") {
