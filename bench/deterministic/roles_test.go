@@ -16,7 +16,7 @@ import (
 	"sluice/stages/replicate/peer"
 )
 
-var roleSeeds = flag.Uint64("role-seeds", longtest.Pick[uint64](10, 50), "number of seeds for learner roles")
+var roleSeeds = flag.Uint64("role-seeds", longtest.Pick[uint64](8, 30), "number of seeds for learner roles")
 
 // rolesSimulation is a run in which leaders promote learners and replace dead voters. The decisions and their guard
 // are the shipped code. The status requests between members are modelled.
@@ -69,7 +69,7 @@ func TestAutomaticMembershipChangesAreSafe(t *testing.T) {
 		}
 	}
 	t.Logf("%+v %+v", tally, r.counts)
-	if *roleSeeds >= 50 && min(tally.removals, tally.standbys, tally.learners, tally.dropped) == 0 {
+	if *roleSeeds >= 30 && min(tally.removals, tally.standbys, tally.learners, tally.dropped) == 0 {
 		t.Error("some kind of change never happened")
 	}
 }

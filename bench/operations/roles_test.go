@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,7 +38,23 @@ func startRolesCluster(t *testing.T, voters int, links bool, flags ...string) *p
 func joinAs(t *testing.T, c *process.Cluster, learner bool, flags ...string) (d *process.Daemon) {
 	t.Helper()
 	d, err := c.Announce(bounded(t), process.NeedSluice(t), learner)
-	check(t, err)
+	if d == nil {
+		t.Fatal(err)
+	}
+	if err != nil { // an election on a loaded machine leaves the outcome unknown
+		client := connect(t, "", c.Members[0])
+		eventually(t, func(ctx context.Context) error {
+			_, err := client.MemberAddAsLearner(ctx, []string{cmp.Or(d.Advertised, d.Peer)})
+			if errors.Is(err, rpctypes.ErrPeerURLExist) {
+				return nil
+			}
+			return err
+		})
+		for _, other := range c.Members {
+			d.Others = append(d.Others, other.Name+"="+cmp.Or(other.Advertised, other.Peer))
+		}
+		c.Members = append(c.Members, d)
+	}
 	d.Extra = slices.Concat(d.Extra, flags)
 	// A new member exits if the peer that it asks for the membership has not applied the addition yet.
 	for _, other := range c.Members[:len(c.Members)-1] {
