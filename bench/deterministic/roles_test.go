@@ -62,7 +62,9 @@ func (p *poller) Receive(ctx context.Context, in peer.Input) error {
 func TestAutomaticMembershipChangesAreSafe(t *testing.T) {
 	r, tally := newRunner(t), roleCounts{}
 	for seed := *firstSeed; seed < *firstSeed+*roleSeeds; seed++ {
-		_, err := r.runWith(seed, func(s *simulation) error { return (&rolesSimulation{simulation: s, tally: &tally}).run() })
+		_, err := r.runWith(seed, func(s *simulation) error {
+			return (&rolesSimulation{simulation: s, tally: &tally}).run()
+		})
 		if err != nil {
 			t.Fatalf("seed %d: %v\nreplay: go test ./bench/deterministic -run AutomaticMembership -seed %d "+
 				"-role-seeds 1 -print-trace", seed, err, seed)

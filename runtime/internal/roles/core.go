@@ -7,8 +7,13 @@ import (
 	"sluice/runtime/internal/announce"
 )
 
-// stableElections is for how many election timeouts a learner must keep up to be stable.
-const stableElections = 10
+// Periods in election timeouts.
+const (
+	stableElections = 10 // for which a learner must keep up to be stable
+	// unknownElections is for how long a connected voter must announce nothing to count as a release that cannot be
+	// fenced. Until then it may be a fenced member whose response was lost.
+	unknownElections = 3
+)
 
 // Policy selects the automatic changes. The zero value makes none.
 type Policy struct {
@@ -61,11 +66,12 @@ type core struct {
 	policy   Policy
 
 	// Reset in each term.
-	previous    observation
-	clock       time.Duration
-	removedAt   time.Duration            // when a voter last left; a term may begin just after a removal
-	silentSince map[uint64]time.Duration // of voters
-	stableSince map[uint64]time.Duration // of learners
+	previous     observation
+	clock        time.Duration
+	removedAt    time.Duration            // when a voter last left; a term may begin just after a removal
+	silentSince  map[uint64]time.Duration // of voters
+	stableSince  map[uint64]time.Duration // of learners
+	unknownSince map[uint64]time.Duration // of voters that are connected and announce nothing
 }
 
 func (c *core) step(o observation) decision {
@@ -76,6 +82,9 @@ func (c *core) step(o observation) decision {
 	peers := make([]Peer, len(o.members))
 	for i, m := range o.members {
 		peers[i] = m.Peer
+		if m.Status == nil {
+			peers[i].Connected = c.lasted(c.unknownSince, m.ID, unknownElections*c.election)
+		}
 	}
 	health := Assess(peers)
 	if health.FailuresTolerated < 0 {
@@ -103,16 +112,18 @@ func (c *core) track(o observation) {
 			c.removedAt = c.clock
 		}
 	}
-	silent, stable := map[uint64]time.Duration{}, map[uint64]time.Duration{}
+	silent, stable, unknown := map[uint64]time.Duration{}, map[uint64]time.Duration{}, map[uint64]time.Duration{}
 	for _, m := range o.members {
 		switch {
 		case m.Learner && c.keepsUp(m):
 			stable[m.ID] = c.since(c.stableSince, m.ID)
 		case !m.Learner && !heard(o, m):
 			silent[m.ID] = c.since(c.silentSince, m.ID)
+		case !m.Learner && m.Connected && m.Status == nil:
+			unknown[m.ID] = c.since(c.unknownSince, m.ID)
 		}
 	}
-	c.silentSince, c.stableSince, c.previous = silent, stable, o
+	c.silentSince, c.stableSince, c.unknownSince, c.previous = silent, stable, unknown, o
 }
 
 // since returns the start of a running timer, or the present.
@@ -158,7 +169,7 @@ func (c *core) promotion(o observation, health Health) (waiting decision) {
 			return decision{promoteLearner, m.ID, "the learner is within --learner-promote-lag"}
 		case !c.policy.LearnerFirst || !c.stable(m, announce.Voter):
 		case health.Voters%2 == 1 && health.Live < health.Voters:
-			waiting = decision{member: m.ID, reason: "its promotion would raise the quorum while a voter is down or fenced"}
+			waiting = decision{member: m.ID, reason: "promotion would raise the quorum, and a voter is down or fenced"}
 		default:
 			return decision{promoteLearner, m.ID, "the learner is stable and its role is voter"}
 		}
@@ -187,7 +198,7 @@ func (c *core) replacement(o observation, health Health) decision {
 		case c.clock-c.removedAt < limit:
 			waiting = decision{member: m.ID, reason: "another voter was removed within --replace-dead-after"}
 		case health.Voters%2 == 1:
-			return decision{removeDead, m.ID, "the voter has been silent for --replace-dead-after and a standby is stable"}
+			return decision{removeDead, m.ID, "the voter was silent for --replace-dead-after and a standby is stable"}
 		}
 	}
 	return waiting

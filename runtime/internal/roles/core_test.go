@@ -173,6 +173,14 @@ func TestLearnerFirstKeepsTheQuorumWhileAVoterIsDown(t *testing.T) {
 	s.expect(t, promoteLearner, 5, 1) // the standby stays in reserve
 }
 
+func TestLostResponseDoesNotMakeAFencedVoterLive(t *testing.T) {
+	s := newScene(Policy{LearnerFirst: true}, 3, announce.Voter)
+	s.member(3).Status.Fenced = true
+	s.run(20)
+	s.member(3).Status = nil
+	s.expect(t, promoteLearner, 4, 4) // by then it counts as etcd
+}
+
 func TestPromoteLagRespectsRolesAndItsBound(t *testing.T) {
 	for name, c := range map[string]struct {
 		change   func(*scene)
