@@ -118,6 +118,16 @@ func (g *fenceGuard) refuse(m *method) error {
 	return errFencedNoEffect
 }
 
+// awaitRenewal delays the refusal of a keep-alive stream until its first request. If the stream ended earlier,
+// clientv3's KeepAliveOnce would return io.EOF from its send, and would not fail over.
+func awaitRenewal(ss grpc.ServerStream, m *method) {
+	if m.name == pb.Lease_LeaseKeepAlive_FullMethodName {
+		c := &call{kind: callKeepAlive}
+		defer c.reset()
+		_ = ss.RecvMsg(c) // the stream is refused either way
+	}
+}
+
 // nameFence restores the descriptive text for the gateway, whose HTTP clients go by the status code alone.
 func nameFence(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,

@@ -167,6 +167,19 @@ func TestFencedMemberDoesNotHoldCallsUntilReady(t *testing.T) {
 	expectStatus(t, "put", callEmpty(within(t), s.dial(t), pb.KV_Put_FullMethodName), errFencedNoEffect)
 }
 
+func TestFencedMemberAcceptsFirstRenewalBeforeRefusing(t *testing.T) {
+	onBothTransports(t, func(t *testing.T, s *testServer) {
+		conn := s.dial(t)
+		s.m.raiseFence()
+		alive := noError(pb.NewLeaseClient(conn).LeaseKeepAlive(within(t)))(t)
+		for range 10 { // time for an early refusal to arrive
+			expectStatus(t, "range", callEmpty(within(t), conn, pb.KV_Range_FullMethodName), errFenced)
+		}
+		expectStatus(t, "send", alive.Send(&pb.LeaseKeepAliveRequest{ID: 1}), nil)
+		expectStatus(t, "receive", alive.RecvMsg(&emptypb.Empty{}), errFenced)
+	})
+}
+
 func TestFenceEndsStreamsAndWaits(t *testing.T) {
 	onBothTransports(t, func(t *testing.T, s *testServer) {
 		conn, ctx, name := s.dial(t), within(t), []byte("name")

@@ -183,6 +183,9 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	m, start := s.called(info.FullMethod), s.cfg.Now()
 	m.meters.Started.Add(1)
 	hasLeader, err := s.admit(ss.Context(), m, streamRequest, nil)
+	if err == errFenced {
+		awaitRenewal(ss, m)
+	}
 	if err == nil {
 		counted := &countedStream{
 			ServerStream: ss, ctx: ss.Context(), method: m, fence: s.fence,
