@@ -69,6 +69,7 @@ func (d *disturber) leader() *process.Daemon {
 func (d *disturber) sleep(most time.Duration) { time.Sleep(time.Duration(d.rng.Int64N(int64(most)))) }
 
 func (d *disturber) spawn(m *process.Daemon) {
+	audit(d.t, m) // before its log is replaced
 	if err := m.Spawn(); err != nil {
 		d.t.Fatal(err)
 	}
@@ -111,6 +112,7 @@ func (d *disturber) replace(m *process.Daemon) {
 	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
 	defer cancel()
 	m.Kill()
+	audit(d.t, m)
 	if err := os.RemoveAll(m.Dir); err != nil {
 		d.t.Fatal(err)
 	}
@@ -147,14 +149,15 @@ func (d *disturber) name() {
 
 // Nothing that was acknowledged is lost, every answer is linearizable, watches miss nothing and repeat nothing,
 // leases live as long as they were promised, and all members agree, whatever happens to the processes, their
-// disks and the network between them.
+// disks and the network between them. Continuous scrubbing finds no mismatch.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	s := seed(t)
-	c := cluster(t, true, programs(t, kinds()...))
+	c := cluster(t, true, programs(t, kinds()...), faultFlags()...)
 	d := &disturber{t: t, c: c, rng: rand.New(rand.NewPCG(s, 1))}
 	d.name()
 	tr := start(t, c, s)
+	stopMaintenance := maintain(t, c, tr, s)
 	for i := range *roundsFlag {
 		f := faults[d.rng.IntN(len(faults))]
 		if i < len(faults) && *roundsFlag >= len(faults) {
@@ -164,6 +167,9 @@ func TestFaults(t *testing.T) {
 		f.run(d)
 		d.await()
 		d.sleep(time.Second)
+		awaitPasses(t, c)
 	}
+	stopMaintenance()
 	judge(t, c, tr)
+	awaitPasses(t, c)
 }

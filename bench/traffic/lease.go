@@ -26,6 +26,7 @@ func (t *Traffic) hold(ctx context.Context, id int) {
 
 // life is one lease from its grant to its end.
 func (t *Traffic) life(ctx context.Context, key string, rng *rand.Rand, client func() *clientv3.Client) {
+	defer t.keepHistory(key)()
 	ttl := time.Duration(t.cfg.LeaseTTL) * time.Second
 	until := time.Now().Add(ttl) // it is granted later
 	lease, put, ok := t.begin(ctx, client(), key)

@@ -50,6 +50,7 @@ type Traffic struct {
 	changes []history.Change
 	seen    []seen // of each watcher
 	faults  []error
+	leased  map[string]int64 // for the key of each current lease, a revision before its put
 
 	clients, watchers, archivist      sync.WaitGroup
 	quit, quitWatchers, quitArchivist context.CancelFunc
@@ -58,7 +59,7 @@ type Traffic struct {
 // Start begins with clients, watchers and lease holders, whose own contexts end with ctx. The store must
 // be at revision 1.
 func Start(ctx context.Context, cfg Config) *Traffic {
-	t := &Traffic{cfg: cfg, began: time.Now()}
+	t := &Traffic{cfg: cfg, began: time.Now(), leased: map[string]int64{}}
 	watching, quitWatchers := context.WithCancel(ctx)
 	working, quit := context.WithCancel(ctx)
 	archiving, quitArchivist := context.WithCancel(ctx)

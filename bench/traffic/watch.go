@@ -43,6 +43,40 @@ type seen struct {
 	revision int64
 }
 
+// Watched returns a revision that every watch has passed. A compaction up to it cancels none of them.
+func (t *Traffic) Watched() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	rev := t.lastArchived()
+	for _, s := range t.seen {
+		rev = min(rev, s.revision)
+	}
+	for _, before := range t.leased {
+		rev = min(rev, before)
+	}
+	return rev
+}
+
+// lastArchived returns the newest revision in the archive. The caller holds mu.
+func (t *Traffic) lastArchived() int64 {
+	if len(t.changes) == 0 {
+		return 0
+	}
+	return t.changes[len(t.changes)-1].Revision
+}
+
+// keepHistory holds Watched back for the watch of a lease's key, until release is called.
+func (t *Traffic) keepHistory(key string) (release func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.leased[key] = t.lastArchived()
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		delete(t.leased, key)
+	}
+}
+
 // furthest is the highest revision that any watcher has seen, at least rev.
 func (t *Traffic) furthest(rev int64) int64 {
 	t.mu.Lock()
