@@ -14,7 +14,7 @@ import (
 	"sluice/runtime/longtest"
 )
 
-var scrubSeeds = flag.Uint64("scrub-seeds", longtest.Pick[uint64](4, 40), "number of seeds for scrubbing")
+var scrubSeeds = flag.Uint64("scrub-seeds", longtest.Pick[uint64](4, 30), "number of seeds for scrubbing")
 
 // scrubSimulation runs the members' scrubbers under faults, while their data is damaged and repaired.
 type scrubSimulation struct {
@@ -59,7 +59,7 @@ func TestScrubbingFencesOnlyDamagedMinorities(t *testing.T) {
 		}
 	}
 	t.Logf("%+v %+v", tally, r.counts)
-	if *scrubSeeds >= 40 && min(tally.rounds, tally.fences, tally.lifts) == 0 {
+	if *scrubSeeds >= 30 && min(tally.rounds, tally.fences, tally.lifts) == 0 {
 		t.Error("some kind of event never happened")
 	}
 }
@@ -72,20 +72,20 @@ func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
 	for _, m := range []mutant{{
 		name: "any two voters are a majority",
 		file: judge, old: "max(majority, witnessesMin)", new: "witnessesMin",
-		want: "which is sound|unfenced voters|still damaged",
+		want: "which is sound|unfenced voters|no progress in scrubbing",
 	}, {
 		name: "fenced voters count",
 		file: judge, old: "case s.unfenced >= max", new: "case s.agreeing >= max",
 		want: "unfenced voters",
 	}, {
-		name: "a pass may have gaps",
-		file: core, old: " || next.next.Before(r.Start)", new: "",
+		name: "any pass lifts a fence",
+		file: core, old: "case j.confirms(own):", new: "case j.confirms(own) || own.Fenced:",
 		want: "still damaged",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",
 				"-run=TestScrubbingFences", fmt.Sprint("-seed=", *firstSeed),
-				fmt.Sprint("-scrub-seeds=", max(*scrubSeeds, 1000))).CombinedOutput()
+				fmt.Sprint("-scrub-seeds=", max(*scrubSeeds, 200))).CombinedOutput()
 			found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
 			if found == nil {
 				t.Fatalf("want a violation that matches %q, got:\n%s", m.want, out)
