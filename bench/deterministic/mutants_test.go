@@ -55,9 +55,9 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		file: "runtime/internal/repair/core.go", old: "Vote: old.Vote, ", new: "",
 		outcomesOnly: true, want: "synced .* and recovered|two leaders",
 	}, {
-		name: "a repair adopts the snapshot's term, not the donor's",
-		file: "runtime/internal/repair/install.go", old: "got.donorTerm", new: "got.Term",
-		want: "committed it|divergence",
+		name: "a repair keeps an old term",
+		file: "runtime/internal/repair/core.go", old: "donorTerm > old.Term", new: "false",
+		want: "committed it",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
 			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",

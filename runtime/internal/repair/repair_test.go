@@ -7,9 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime/internal/announce"
 	"sluice/stages/persist/wal"
@@ -78,6 +83,38 @@ func TestVoteIsKeptUnlessTheDonorHasALaterTerm(t *testing.T) {
 		if got := installedState(wal.HardState{Term: 5, Vote: 7, Commit: 10}, 20, donorTerm); got != want {
 			t.Errorf("donor in term %d: got %+v, want %+v", donorTerm, got, want)
 		}
+	}
+}
+
+// Term 4 has committed entry 9, which is from term 2. The leader of term 3 has other entries from index 6 on.
+func TestRepairedMemberDoesNotAcknowledgeADeposedLeader(t *testing.T) {
+	acknowledges := func(adoptedTerm uint64) bool {
+		storage := raft.NewMemoryStorage()
+		state := installedState(wal.HardState{Term: 3, Vote: 2, Commit: 5}, 9, adoptedTerm)
+		err := storage.ApplySnapshot(&raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
+			Index: new(uint64(9)), Term: new(uint64(2)), ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}},
+		}})
+		expect(t, "storage", errors.Join(err, storage.SetHardState(state.Raft())), "")
+		node, err := raft.NewRawNode(&raft.Config{
+			ID: 1, ElectionTick: 10, HeartbeatTick: 1, Storage: storage, MaxInflightMsgs: 1, CheckQuorum: true,
+			Logger: &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)},
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expect(t, "step", node.Step(&raftpb.Message{
+			Type: raftpb.MsgApp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(uint64(3)),
+			Index: new(uint64(5)), LogTerm: new(uint64(2)),
+		}), "")
+		return slices.ContainsFunc(node.Ready().Messages, func(m *raftpb.Message) bool {
+			return m.GetType() == raftpb.MsgAppResp && m.GetTerm() == 3 && !m.GetReject() && m.GetIndex() > 5
+		})
+	}
+	if acknowledges(4) {
+		t.Error("with the donor's term, the member acknowledged the deposed leader's entries")
+	}
+	if !acknowledges(2) {
+		t.Error("the snapshot's term alone was enough: the scenario no longer shows the danger")
 	}
 }
 
