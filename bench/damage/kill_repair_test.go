@@ -42,7 +42,8 @@ func TestKillAtEveryStepOfARepair(t *testing.T) {
 		must(t, r.victim.Spawn())
 		r.retry(func(context.Context) error {
 			log := r.victim.Log()
-			if done = strings.Contains(log, `"repaired the database"`); !done && !strings.Contains(log, killSwitchNotice) {
+			done = strings.Contains(log, `"repaired the database"`)
+			if !done && !strings.Contains(log, killSwitchNotice) {
 				return errors.New("neither repaired nor killed:\n" + log)
 			}
 			return nil

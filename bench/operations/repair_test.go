@@ -344,7 +344,8 @@ func TestRepairWithAuthUsesPeerCertificates(t *testing.T) {
 	ca := process.NewCA(t, "peers")
 	identity := ca.Issue(t, "peer")
 	flags := []string{"--peer-client-cert-auth"}
-	for flag, pem := range map[string][]byte{"trusted-ca": ca.CertPEM, "cert": identity.CertPEM, "key": identity.KeyPEM} {
+	files := map[string][]byte{"trusted-ca": ca.CertPEM, "cert": identity.CertPEM, "key": identity.KeyPEM}
+	for flag, pem := range files {
 		path := filepath.Join(t.TempDir(), flag)
 		check(t, os.WriteFile(path, pem, 0o600))
 		flags = append(flags, "--peer-"+flag+"-file="+path)

@@ -28,7 +28,8 @@ func (c Config) announce(ctx context.Context, log *bootstrap.Log, peers []string
 	for _, url := range peers {
 		contacts.Go(func() {
 			for ctx.Err() == nil {
-				if body, err := c.Transport.Request(ctx, log.ClusterID, log.MemberID, url, announce.Call, nil); err == nil {
+				body, err := c.Transport.Request(ctx, log.ClusterID, log.MemberID, url, announce.Call, nil)
+				if err == nil {
 					_ = body.Close() // only the request matters
 				}
 				select {

@@ -57,7 +57,8 @@ func (a *Arbiter) Serve(body []byte) ([]byte, error) {
 	if err := a.core.permit(time.Now(), permitElections*a.env.Election, r.Member, cluster); err != nil {
 		return nil, err
 	}
-	a.env.Log.Info("allowed a fenced member to restart for a repair", zap.String("remote-peer-id", remote.Hex(r.Member)))
+	a.env.Log.Info("allowed a fenced member to restart for a repair",
+		zap.String("remote-peer-id", remote.Hex(r.Member)))
 	return []byte("{}"), nil
 }
 

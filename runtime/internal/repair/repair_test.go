@@ -61,7 +61,7 @@ func TestOneMemberRestartsAtATime(t *testing.T) {
 
 func TestDonorAdmission(t *testing.T) {
 	for want, change := range map[string]func(*donorState){
-		"":                      func(d *donorState) { d.authEnabled, d.peersVerified, d.status.Mismatch = true, true, true },
+		"":                      func(d *donorState) { d.authEnabled, d.peersVerified = true, true },
 		"without --auto-repair": func(d *donorState) { d.enabled = false },
 		"peer certificates":     func(d *donorState) { d.authEnabled = true },
 		"fenced":                func(d *donorState) { d.status.Fenced = true },
@@ -138,7 +138,8 @@ func TestDownloadMustBeCompleteAndUnchanged(t *testing.T) {
 	expect(t, "changed", read(bytes.Replace(whole, []byte("data"), []byte("date"), 1)), "SHA-256")
 	expect(t, "endless header", read(bytes.Repeat([]byte("x"), 1<<16)), "buffer full")
 	var refusal bytes.Buffer
-	if err := refuse(&refusal, fmt.Errorf("x: %w", ErrRemoved)); err != nil || !errors.Is(read(refusal.Bytes()), ErrRemoved) {
+	err := refuse(&refusal, fmt.Errorf("x: %w", ErrRemoved))
+	if err != nil || !errors.Is(read(refusal.Bytes()), ErrRemoved) {
 		t.Errorf("the refusal %q does not end the repair: %v", refusal.Bytes(), err)
 	}
 }

@@ -36,7 +36,8 @@ func (store) Put(backend.Bucket, []byte, []byte)                          {}
 func (store) Delete(backend.Bucket, []byte)                               {}
 func (store) Size() (total, inUse int64)                                  { return 1, 1 }
 func (store) Snapshot(context.Context) (*backend.SnapshotStream, error)   { return nil, errPinned }
-func (s store) Tables() apply.Tables                                      { return apply.Tables{Members: s.members, Auth: &auth.Table{}} }
+
+func (s store) Tables() apply.Tables { return apply.Tables{Members: s.members, Auth: &auth.Table{}} }
 
 func newStore(t *testing.T) store {
 	set, err := members.Load(store{}, store{}, 1, 0)
@@ -61,7 +62,8 @@ func newDonor(t *testing.T, wait func()) *Donor {
 
 func refusalOf(d *Donor, lastIndex uint64) error {
 	var response bytes.Buffer
-	if err := d.ServeCopy(context.Background(), request{Member: 2, LastIndex: lastIndex}.encode(), &response); err != nil {
+	body := request{Member: 2, LastIndex: lastIndex}.encode()
+	if err := d.ServeCopy(context.Background(), body, &response); err != nil {
 		return err
 	}
 	_, err := readHeader(bufio.NewReader(&response))
@@ -70,7 +72,8 @@ func refusalOf(d *Donor, lastIndex uint64) error {
 
 func TestDonorCommitsALimitedNumberOfNoops(t *testing.T) {
 	for last, want := range map[uint64]string{
-		0: errPinned.Error(), noopsMax - 1: errPinned.Error(), noopsMax: "has applied entry 4096", 1<<64 - 1: "entry 4096",
+		0: errPinned.Error(), noopsMax - 1: errPinned.Error(),
+		noopsMax: "has applied entry 4096", 1<<64 - 1: "entry 4096",
 	} {
 		d := newDonor(t, func() {})
 		expect(t, "request", refusalOf(d, last), want)

@@ -80,7 +80,9 @@ func (d *Daemon) servePeersAndMetrics() {
 // serveMetrics serves the metrics URLs with handler, in place of any earlier one.
 func (d *Daemon) serveMetrics(handler http.Handler) {
 	d.metricsHandler.Store(&handler)
-	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*d.metricsHandler.Load()).ServeHTTP(w, r) })
+	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		(*d.metricsHandler.Load()).ServeHTTP(w, r)
+	})
 	for _, s := range d.metricsServers {
 		if s.server == nil {
 			d.log.Info("serving metrics", zap.String("address", s.url.String()))
