@@ -1,6 +1,7 @@
 package damage
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,7 @@ type diagnosis struct {
 	report string
 	sound  bool
 	err    error
+	moot   bool // with --auto-repair, the outcome also depends on the peers
 }
 
 func diagnose(t *testing.T, d *process.Daemon) (result diagnosis) {
@@ -22,12 +24,16 @@ func diagnose(t *testing.T, d *process.Daemon) (result diagnosis) {
 			walDir = dir
 		}
 	}
+	result.moot = slices.Contains(d.Extra, "--auto-repair")
 	result.report, result.sound, result.err = runtime.Diagnose(t.Context(), d.Dir, walDir)
 	return result
 }
 
 func (d diagnosis) wantAgreement(t *testing.T, start *outcome) {
 	t.Helper()
+	if d.moot {
+		return
+	}
 	predictsRefusal := d.err != nil || strings.Contains(d.report, "The member cannot start")
 	if predictsRefusal != (start.verdict == refused) || d.err == nil && d.sound == strings.Contains(d.report, "\n    ") {
 		t.Errorf("the start ended as %s (%s), but the diagnosis was: %v\n%s", start.verdict, start.detail, d.err, d.report)

@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"io"
 	"io/fs"
@@ -68,7 +69,7 @@ func fileStates(t *testing.T, dir string) (states []string) {
 			check(t, errOf(io.Copy(hash, io.LimitReader(f, 1<<20))))
 			check(t, f.Close())
 		}
-		states = append(states, fmt.Sprint(path, info.Mode(), info.Size(), info.ModTime(), hash.Sum(nil)))
+		states = append(states, fmt.Sprint(path, info.Mode(), info.Size(), info.ModTime(), hex.EncodeToString(hash.Sum(nil))))
 		return nil
 	}))
 	return states

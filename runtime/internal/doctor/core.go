@@ -132,12 +132,12 @@ func (c *core) describeOtherFiles() {
 		}
 	}
 	if c.repairing {
-		c.damaged("an automatic repair was interrupted")
+		c.damaged("an automatic repair has not finished")
 	}
 	if c.removed {
 		c.damaged("the member was removed from its cluster")
 	}
-	if c.setAside != "" {
+	if c.setAside != "" && !c.repairing {
 		c.note("a repair kept the previous database, and another repair is refused until you run: rm " +
 			quote(c.setAside))
 	}

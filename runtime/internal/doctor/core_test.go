@@ -56,7 +56,7 @@ var diagnoses = map[string]struct {
 		"    rm /d/old\n    sluice --name a", "restore"},
 	"other membership": {changes{fenceFor(fence.MembershipDiffers)}, refused, "member remove a", "restore"},
 	"interrupted repair": {changes{loseDatabase, keepOld, func(e *evidence) { e.repairing = true }}, repairing,
-		"--auto-repair", "    rm "},
+		"--auto-repair", "rm /d/old"},
 	"lost database": {changes{loseDatabase}, refused, "--auto-repair", "rebuilds"},
 	"lost log":      {changes{loseLog}, refused, "--endpoints c://b,c://c member remove a", "--auto-repair"},
 	"lost database, torn log": {changes{loseDatabase, tearLog, func(e *evidence) { e.rebuildable = true }}, refused,

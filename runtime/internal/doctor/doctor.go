@@ -1,7 +1,7 @@
 // Package doctor diagnoses the data directory of a stopped member without changing it.
 //
-// doctor.go and membership.go read the directory into an evidence value, using the checks of a start. core.go turns
-// the evidence into findings, steps.go into recovery commands, and report.go formats both.
+// An examiner collects evidence with the checks of a start. The core turns the evidence into findings and recovery
+// commands, which a Report formats.
 package doctor
 
 import (
@@ -16,6 +16,7 @@ import (
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/repair"
 	"sluice/runtime/internal/restore"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
@@ -156,7 +157,7 @@ func (e *examiner) readMarkers(c bootstrap.Config) {
 		}
 	}
 
-	if path := c.Backend.Path + ".before-repair"; exists(path) {
+	if path := repair.OldDatabase(c.SnapDir); exists(path) {
 		e.setAside = path
 	}
 }

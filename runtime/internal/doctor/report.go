@@ -20,7 +20,7 @@ const (
 const limits = "Not checked: keys and values have no checksum, so a change that leaves valid data is invisible here.\n" +
 	"Scrubbing finds it by comparing members. An older copy of the whole directory also looks sound."
 
-const usage = "Add the member's other flags to the command that starts it, and your credentials to etcdctl.\n" +
+const preamble = "Add the member's other flags to the command that starts it, and your credentials to etcdctl.\n" +
 	"Replace any words in capitals; `etcdctl member list` shows IDs, names and URLs."
 
 // Report is a diagnosis.
@@ -46,7 +46,7 @@ func (r Report) String() string {
 	paragraphs := []string{r.identity, string(r.verdict),
 		list("Damaged:", r.damaged), list("Intact:", r.intact), list("Notes:", r.notes), r.warning}
 	if len(r.options) > 0 {
-		paragraphs = append(paragraphs, "What to run:\n"+usage)
+		paragraphs = append(paragraphs, "What to run:\n"+preamble)
 	}
 	for i, o := range r.options {
 		if len(r.options) > 1 {

@@ -74,7 +74,7 @@ func (c *core) adviseLostDatabase() {
 }
 
 func (c *core) adviseAutoRepair() {
-	if c.needed() || c.log.State != dbcheck.LogSound {
+	if c.needed() {
 		return
 	}
 	var commands []string
