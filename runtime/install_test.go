@@ -163,7 +163,7 @@ func installAndDie(t *testing.T, dir string, boxes Mailboxes) {
 		}
 		c.start(f)
 		c.ready(f)
-		if from := c.members[f].boot.Index; recorded(n) != (from > before) && !(step.op == "sync" && step.part == ".wal") {
+		if from := c.members[f].boot.Index; recorded(n) != (from > before) && (step.op != "sync" || step.part != ".wal") {
 			t.Errorf("%s: it starts from %d, before the snapshot it had %d", step.name, from, before)
 		}
 		put(t, c.members[f], "through it", step.name)
