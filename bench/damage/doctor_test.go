@@ -35,7 +35,8 @@ func (d diagnosis) wantAgreement(t *testing.T, start *outcome) {
 		return
 	}
 	predictsRefusal := d.err != nil || strings.Contains(d.report, "The member cannot start")
-	if predictsRefusal != (start.verdict == refused) || d.err == nil && d.sound == strings.Contains(d.report, "\n    ") {
-		t.Errorf("the start ended as %s (%s), but the diagnosis was: %v\n%s", start.verdict, start.detail, d.err, d.report)
+	hasCommands := strings.Contains(d.report, "\n    ")
+	if predictsRefusal != (start.verdict == refused) || d.err == nil && d.sound == hasCommands {
+		t.Errorf("start: %s (%s); diagnosis: %v\n%s", start.verdict, start.detail, d.err, d.report)
 	}
 }

@@ -69,7 +69,8 @@ func fileStates(t *testing.T, dir string) (states []string) {
 			check(t, errOf(io.Copy(hash, io.LimitReader(f, 1<<20))))
 			check(t, f.Close())
 		}
-		states = append(states, fmt.Sprint(path, info.Mode(), info.Size(), info.ModTime(), hex.EncodeToString(hash.Sum(nil))))
+		sum := hex.EncodeToString(hash.Sum(nil))
+		states = append(states, fmt.Sprint(path, info.Mode(), info.Size(), info.ModTime(), sum))
 		return nil
 	}))
 	return states
@@ -125,7 +126,8 @@ func followAdvice(t *testing.T, d *process.Daemon, report, phrase string) {
 		eventually(t, func(context.Context) error {
 			out, err := exec.CommandContext(bounded(t), words[0], words[1:]...).CombinedOutput()
 			// On a slow machine, an attempt that timed out can have taken effect.
-			repeated := strings.Contains(string(out), "member not found") || strings.Contains(string(out), "already exists")
+			text := string(out)
+			repeated := strings.Contains(text, "member not found") || strings.Contains(text, "already exists")
 			if err != nil && (!repeated || !strings.HasPrefix(line, "etcdctl")) {
 				return fmt.Errorf("%s: %w: %s", line, err, out)
 			}

@@ -69,7 +69,8 @@ func database(t testing.TB, storageVersion string, valueBytes int) []byte {
 		put(backend.Meta, "finishedCompactRev", revision(4))
 		put(backend.Meta, "storageVersion", []byte(storageVersion))
 		for rev := int64(2); rev <= lastRevision; rev++ {
-			kv := &mvccpb.KeyValue{Key: fmt.Append(nil, "key-", rev), CreateRevision: rev, ModRevision: rev, Version: 1}
+			key := fmt.Append(nil, "key-", rev)
+			kv := &mvccpb.KeyValue{Key: key, CreateRevision: rev, ModRevision: rev, Version: 1}
 			if rev == lastRevision/2 {
 				kv.Value = bytes.Repeat([]byte("v"), valueBytes)
 			}
@@ -112,6 +113,7 @@ func TestCheckTellsDamageFromOtherFailures(t *testing.T) {
 	sound := soundDatabase(t)
 	replace := func(b []byte, from, to string) []byte { return bytes.Replace(b, []byte(from), []byte(to), 1) }
 	changedValue := replace(withTrailer(sound), "vvv", "vwv")
+	badRecord := replace(sound, "\x05key-9", "\x06key-9")
 	locked := writeFile(t, sound)
 	holder, err := os.Open(locked)
 	must(t, err)
@@ -130,7 +132,7 @@ func TestCheckTellsDamageFromOtherFailures(t *testing.T) {
 		"only a trailer":             {writeFile(t, withTrailer(nil)), RequireTrailer, ErrDamaged},
 		"empty":                      {writeFile(t, nil), IgnoreTrailer, ErrDamaged},
 		"bad member":                 {writeFile(t, replace(sound, `"id":7`, `"id":9`)), IgnoreTrailer, ErrDamaged},
-		"bad record":                 {writeFile(t, replace(sound, "\x05key-9", "\x06key-9")), IgnoreTrailer, ErrDamaged},
+		"bad record":                 {writeFile(t, badRecord), IgnoreTrailer, ErrDamaged},
 		"newer version":              {writeFile(t, database(t, "3.8.0", 1)), IgnoreTrailer, ErrNewerVersion},
 		"missing":                    {filepath.Join(t.TempDir(), "db"), IgnoreTrailer, fs.ErrNotExist},
 		"locked":                     {locked, IgnoreTrailer, ErrLocked},
@@ -186,7 +188,8 @@ func FuzzCheck(f *testing.F) {
 		must(t, err)
 		_, err = file.Write(content)
 		must(t, errors.Join(err, file.Close()))
-		if _, err = Check(t.Context(), path, Options{}); errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewerVersion) {
+		_, err = Check(t.Context(), path, Options{})
+		if errors.Is(err, ErrDamaged) || errors.Is(err, ErrNewerVersion) {
 			return
 		}
 		must(t, err)

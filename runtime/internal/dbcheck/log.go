@@ -13,7 +13,7 @@ type LogState int
 const (
 	LogMissing LogState = iota // the directory does not exist or has no segment
 	LogDamaged                 // synced records are lost; a start is refused
-	LogTorn                    // the last write is incomplete, with no evidence that it was synced; a start discards it
+	LogTorn                    // the last write is incomplete and not known to be synced; a start discards it
 	LogSound
 )
 
@@ -56,7 +56,8 @@ func CheckLog(dir string, hint wal.Snapshot) (Log, error) {
 	r := found.Recovery
 	log := Log{
 		State: LogSound, Cause: found.Torn,
-		MemberID: r.Contents.Metadata.NodeID, ClusterID: r.Contents.Metadata.ClusterID, HardState: r.Contents.HardState,
+		MemberID: r.Contents.Metadata.NodeID, ClusterID: r.Contents.Metadata.ClusterID,
+		HardState: r.Contents.HardState,
 		LastIndex: r.Snapshot.Index + uint64(len(r.Contents.Entries)),
 		Snapshot:  r.Snapshot, Snapshots: found.Snapshots, Obsolete: found.Obsolete, Recovery: r,
 	}

@@ -20,7 +20,7 @@ func diagnose(e evidence) Report {
 	if c.restoring != nil {
 		c.report.verdict = refused
 		c.damaged(c.restoring.Error())
-		c.advise("Run the restore again, with the flags that it had:", "sluice restore BACKUP_FILE "+c.directoryFlags())
+		c.advise("Run the restore again with the same flags:", "sluice restore BACKUP_FILE "+c.directoryFlags())
 		return c.report
 	}
 	c.describeLog()

@@ -15,7 +15,8 @@ import (
 func soundEvidence() evidence {
 	e := evidence{
 		paths: paths{
-			dataDir: "/d", memberDir: "/d/member", logDir: "/d/member/wal", hasMemberDir: true, asideSuffix: ".damaged",
+			dataDir: "/d", memberDir: "/d/member", logDir: "/d/member/wal",
+			hasMemberDir: true, asideSuffix: ".damaged",
 		},
 		log:      dbcheck.Log{State: dbcheck.LogSound, Snapshot: wal.Snapshot{Index: 5}, Recovery: &wal.Recovery{}},
 		db:       database{path: "/d/member/snap/db", facts: dbcheck.Facts{Index: 9, Revision: 7}},
@@ -72,9 +73,10 @@ var diagnoses = map[string]struct {
 		"--endpoints CLIENT_URLS member remove MEMBER_ID", "restore"},
 	"removed": {changes{func(e *evidence) { e.removed, e.members = true, e.members[1:] }}, refused,
 		"member add NAME --peer-urls PEER_URL", "member remove"},
-	"damaged old segment": {changes{func(e *evidence) { e.obsoleteErr, e.log.Obsolete = errBroken, []string{"/0.wal"} }},
-		recoverable, "    rm /0.wal\n", "member remove"},
-	"interrupted restore": {changes{func(e *evidence) { e.restoring = errBroken }}, refused, "restore again", "Intact"},
+	"damaged old segment": {changes{func(e *evidence) { e.obsoleteErr, e.log.Obsolete = errBroken, []string{"/0"} }},
+		recoverable, "    rm /0\n", "member remove"},
+	"interrupted restore": {changes{func(e *evidence) { e.restoring = errBroken }}, refused,
+		"restore again", "Intact"},
 	"path that needs quotes": {changes{loseLog, func(e *evidence) { e.dataDir = "/it's a $dir" }}, refused,
 		`--data-dir '/it'\''s a $dir'`, "restore"},
 }

@@ -67,7 +67,8 @@ func (c *core) adviseStart() {
 func (c *core) adviseLostDatabase() {
 	// With a torn log, only the database could have shown that the missing write had been acknowledged.
 	if c.rebuildable && !c.outvoted() && (c.log.State == dbcheck.LogSound || c.alone()) {
-		c.advise("Move the database aside. The member rebuilds it at its next start:", c.moveAside(c.db.path), c.start())
+		c.advise("Move the database aside. The member rebuilds it at its next start:",
+			c.moveAside(c.db.path), c.start())
 	}
 	c.adviseAutoRepair()
 	c.adviseReplacement()

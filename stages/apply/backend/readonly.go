@@ -49,7 +49,9 @@ func ReadFile(ctx context.Context, h *os.File, progress func(bytes int), fn func
 			return err
 		}
 		r := &treeReader{tree: tree}
-		err = fn(r, FileInfo{Index: meta.index, Term: meta.term, LastKey: last, MetaPageLost: !tree.BothMetaPagesValid()})
+		err = fn(r, FileInfo{
+			Index: meta.index, Term: meta.term, LastKey: last, MetaPageLost: !tree.BothMetaPagesValid(),
+		})
 		return cmp.Or(r.err, err)
 	})
 	return cmp.Or(ctx.Err(), err, meta.unsupported)
