@@ -97,7 +97,8 @@ var limitTests = map[string][]string{
 	// limits.md: automatic defragmentation
 	"Routine defragmentations of a member": {"runtime/internal/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
 	"Disk space for an automatic defragmentation": {
-		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments", "runtime/internal/space.RoutineCopyStopsAtTheReserve",
+		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments",
+		"runtime/internal/space.RoutineCopyStopsAtTheReserve",
 		"runtime/internal/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
 	},
 	"Wait for a compaction to free its pages": {"runtime/internal/autodefrag.CopyWaitsForARunningCompaction"},

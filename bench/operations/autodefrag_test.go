@@ -188,7 +188,9 @@ func TestFullStoreKeepsItsAlarmUntilEnoughIsDeleted(t *testing.T) {
 	d.Extra = nil
 	check(t, d.Start(t.Context()))
 	for n := range smallQuota/len(fillValue) + 1 {
-		eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, fmt.Sprint("fill/", n), fillValue)) })
+		eventually(t, func(ctx context.Context) error {
+			return errOf(client.Put(ctx, fmt.Sprint("fill/", n), fillValue))
+		})
 	}
 	check(t, d.Stop())
 	d.Extra = flags

@@ -6,6 +6,6 @@
 //   - The leader disarms the alarms of former members. Nobody disarms the alarm of another current member.
 //
 // Members take turns without a coordinator. Each announces that it is defragmenting, then asks its peers, and
-// withdraws if one of them is defragmenting too. Of two members that can reach each other, at least one sees the other's
-// announcement. The lower ID goes first afterwards.
+// withdraws if one of them is defragmenting too. Of two members that can reach each other, at least one sees the
+// other's announcement. The lower ID goes first afterwards.
 package autodefrag

@@ -130,7 +130,8 @@ func (w *Worker) announce(due, defragmenting bool) {
 }
 
 func (w *Worker) defragment(ctx context.Context, why reason, v view) {
-	w.env.Log.Info("starting automatic defragmentation", append(w.fields(v.size), zap.String("reason", string(why)))...)
+	w.env.Log.Info("starting automatic defragmentation",
+		append(w.fields(v.size), zap.String("reason", string(why)))...)
 	began := time.Now()
 	w.copying.Store(true)
 	err := w.cfg.Member.Defragment(ctx)
@@ -266,6 +267,7 @@ func (w *Worker) reportOtherAlarms(v view) {
 	for _, id := range v.alarms {
 		w.env.Log.Warn("the NOSPACE alarm of another member blocks writes; start that member with --auto-defrag, "+
 			"remove it, or defragment it and run etcdctl alarm disarm",
-			zap.String("alarm-member-id", remote.Hex(id)), zap.Bool("connected", !w.cfg.Member.ActiveSince(id).IsZero()))
+			zap.String("alarm-member-id", remote.Hex(id)),
+			zap.Bool("connected", !w.cfg.Member.ActiveSince(id).IsZero()))
 	}
 }

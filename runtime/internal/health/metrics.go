@@ -13,7 +13,7 @@ var (
 		"Number of further voters that can fail without loss of the quorum; negative without a quorum.")
 	votersDesc  = describe("sluice_cluster_voters", "Number of configured voters.")
 	unknownDesc = describe("sluice_cluster_voters_unknown", "Number of connected voters that announce no status.")
-	membersDesc = describe("sluice_cluster_members", "Number of members in each state, as this member sees them.", "state")
+	membersDesc = describe("sluice_cluster_members", "Members in each state, as this member sees them.", "state")
 
 	roleDesc      = describe("sluice_member_role", "1 for this member's role, and 0 for the others.", "role")
 	fencedDesc    = describe("sluice_member_fenced", "1 while this member is fenced.")

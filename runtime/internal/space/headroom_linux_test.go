@@ -17,7 +17,8 @@ func TestBackgroundWritesLeaveFourLogSegments(t *testing.T) {
 	if err := CheckLogRoom(dir, dir, free/8, free/16); err != nil {
 		t.Errorf("with ample room: %v", err)
 	}
-	if err := CheckLogRoom(dir, dir, free/2, free/4); err == nil || !strings.Contains(err.Error(), "four log segments") {
+	err = CheckLogRoom(dir, dir, free/2, free/4)
+	if err == nil || !strings.Contains(err.Error(), "four log segments") {
 		t.Errorf("without room: %v", err)
 	}
 	if err := CheckLogRoom(dir, "/proc", free/2, free/4); err != nil {

@@ -23,7 +23,9 @@ function backupCell(job) {
   return overdue ? [ago(job.age_s) + ", overdue", "warn"] : jobCell(job);
 }
 
-function stateCell(h) {
+function stateCell(m) {
+  const h = m.health;
+  if (h.state === "healthy" && m.reach === "late") return ["not responding", "warn"]; // its last status is still valid
   if (h.state === "healthy" && h.mismatch) return ["sees a mismatch", "warn"];
   return [h.defragmenting ? "defragmenting" : h.state, STATE_LEVELS[h.state]];
 }
@@ -46,7 +48,7 @@ function updateHealth(cluster) {
   members.forEach((m, i) => {
     if (!body.rows[i]) body.append(make("tr", {}, make("th", { scope: "row" }), ...[1, 2, 3, 4].map(() => make("td", {}))));
     mark(body.rows[i], "data-name", m.name);
-    const cells = [[m.name || m.id, ""], [m.health.role, ""], stateCell(m.health), jobCell(m.health.scrub), backupCell(m.health.backup)];
+    const cells = [[m.name || m.id, ""], [m.health.role, ""], stateCell(m), jobCell(m.health.scrub), backupCell(m.health.backup)];
     cells.forEach(([text, level], n) => { put(body.rows[i].cells[n], text); mark(body.rows[i].cells[n], "data-level", level); });
   });
 }
@@ -62,5 +64,5 @@ function healthFindings(cluster, say) {
     if (m.health.state === "unreachable" && m.reach === "foreign") say("bad", 9e8, (m.name || m.id) + " is not connected.");
   }
   if (members.some((m) => m.health.mismatch)) say("warn", 7.5e8, "A scrub has found that the members' data differs.");
-  if (h.voters > 1 && h.failures_tolerated === 0) say("warn", 1, "One more failure would lose the quorum.");
+  if (h.voters > 1 && h.failures_tolerated === 0) say("warn", 7e8, "One more failure would lose the quorum.");
 }
