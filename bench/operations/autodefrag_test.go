@@ -197,7 +197,7 @@ func TestFullStoreKeepsItsAlarmUntilEnoughIsDeleted(t *testing.T) {
 	check(t, d.Start(t.Context()))
 	fillToQuota(t, client)
 	deleteAndCompact(t, client, "fill/6") // less than a tenth
-	time.Sleep(5 * time.Second) // longer than the member holds an alarm that it may disarm
+	time.Sleep(5 * time.Second)           // longer than the member holds an alarm that it may disarm
 	if _, err := client.Put(bounded(t), "k", "v"); !errors.Is(err, rpctypes.ErrNoSpace) {
 		t.Fatalf("a write to a full store: %v", err)
 	}
