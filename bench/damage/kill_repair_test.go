@@ -4,13 +4,13 @@ package damage
 
 import (
 	"bytes"
-	"context"
-	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice/runtime/longtest"
 )
@@ -22,7 +22,8 @@ func TestKillAtEveryStepOfARepair(t *testing.T) {
 	t.Parallel()
 	r := newKillRun(t, 3, 0)
 	for _, d := range r.cluster.Members {
-		d.Extra = append([]string{"--auto-repair"}, d.Extra...)
+		d.Extra = slices.Concat(d.Extra,
+			[]string{"--auto-repair", "--heartbeat-interval=50", "--election-timeout=500"})
 	}
 	c := r.start()
 	stride, kills := 9, 0
@@ -40,14 +41,7 @@ func TestKillAtEveryStepOfARepair(t *testing.T) {
 
 		r.arm()
 		must(t, r.victim.Spawn())
-		r.retry(func(context.Context) error {
-			log := r.victim.Log()
-			done = strings.Contains(log, `"repaired the database"`)
-			if !done && !strings.Contains(log, killSwitchNotice) {
-				return errors.New("neither repaired nor killed:\n" + log)
-			}
-			return nil
-		})
+		done = r.awaitRepairOrKill()
 		r.restart(nil)
 		r.fill(c, 2)
 		r.retry(r.check)
@@ -60,4 +54,18 @@ func TestKillAtEveryStepOfARepair(t *testing.T) {
 	if t.Logf("%d kills", kills); kills < 2 {
 		t.Error("the kill switch never fired")
 	}
+}
+
+// awaitRepairOrKill reports whether the repair ended before the kill switch fired. It waits longer than retry, because
+// a repair needs a scrub pass as well as a quorum.
+func (r *killRun) awaitRepairOrKill() (repaired bool) {
+	for deadline := time.Now().Add(3 * time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+		log := r.victim.Log()
+		repaired = strings.Contains(log, `"repaired the database"`)
+		if repaired || strings.Contains(log, killSwitchNotice) {
+			return repaired
+		}
+	}
+	r.t.Fatalf("neither repaired nor killed:\n%s", r.victim.Log())
+	return false
 }
