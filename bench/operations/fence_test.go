@@ -195,7 +195,7 @@ func (l *fenceLoad) round(ctx context.Context, key string) error {
 // advance waits for more rounds.
 func (l *fenceLoad) advance(t *testing.T) {
 	t.Helper()
-	want := l.rounds.Load()+60
+	want := l.rounds.Load() + 60
 	eventually(t, func(context.Context) error {
 		if l.rounds.Load() < want {
 			return errors.New("the load is stuck")
