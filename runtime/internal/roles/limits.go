@@ -35,6 +35,7 @@ func (c *Controller) compareLimits() {
 	for _, m := range table.List() {
 		last, differed := before[m.ID]
 		status, announced := c.cfg.Board.Peer(m.ID)
+		announced = announced && !status.Repairing // a member under repair announces no limit
 		switch {
 		case !announced && differed:
 			differing[m.ID] = last
