@@ -55,6 +55,9 @@ type Worker struct {
 	core     *core
 	resumed  bool // the state of the previous run has been read
 	skipping bool // a due backup is waiting for the fence to lift
+
+	inheritedMismatch bool // the previous run ended during a mismatch
+	recordedMismatch  bool // as last written to the directory
 }
 
 // New returns a Worker. It does not touch the directory.
@@ -81,7 +84,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	})
 }
 
-// resume reads the schedule and the vouched backup of the previous run.
+// resume reads the schedule, the vouched backup and any unresolved mismatch of the previous run.
 func (w *Worker) resume() error {
 	files, err := w.dir.list()
 	if err != nil {
@@ -91,6 +94,10 @@ func (w *Worker) resume() error {
 	if err != nil {
 		return err
 	}
+	if w.inheritedMismatch, err = w.dir.readMismatch(); err != nil {
+		return err
+	}
+	w.recordedMismatch = w.inheritedMismatch
 	w.announce(w.core.resume(time.Now(), files, vouched))
 	w.resumed = true
 	return w.dir.removeTemporary()
@@ -137,15 +144,27 @@ func (w *Worker) fail(message string, err error, fields ...zap.Field) {
 
 func (w *Worker) health() health {
 	s := w.cfg.Board.Local()
+	// The scrubber forgets a mismatch at a restart, and finds it again only in its next pass.
+	unchecked := w.inheritedMismatch && s.ScrubInterval > 0 && s.CleanPassBegan.IsZero()
 	return health{
-		fenced: s.Fenced || s.Repairing, mismatch: s.Mismatch || w.cfg.Corrupt(),
+		fenced: s.Fenced || s.Repairing, mismatch: s.Mismatch || unchecked || w.cfg.Corrupt(),
 		passBegan: s.PassBegan, cleanPassBegan: s.CleanPassBegan,
 	}
 }
 
-// observe passes the member's health to the core, and records which backup a clean pass has vouched for.
+// observe passes the member's health to the core, and records what pruning must remember across a restart.
 func (w *Worker) observe() {
-	if !w.core.observe(time.Now(), w.health()) || !w.resumed {
+	passed := w.core.observe(time.Now(), w.health())
+	if !w.resumed {
+		return
+	}
+	if mismatch := w.core.health.mismatch; mismatch != w.recordedMismatch {
+		w.recordedMismatch = mismatch
+		if err := w.dir.writeMismatch(mismatch); err != nil {
+			w.fail("cannot record whether a mismatch is unresolved", err)
+		}
+	}
+	if !passed {
 		return
 	}
 	files, err := w.dir.list()

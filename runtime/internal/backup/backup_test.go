@@ -125,7 +125,8 @@ func TestCorruptAlarmSuspendsPruning(t *testing.T) {
 	w := start(t, t.TempDir())
 	w.cfg.Corrupt = func() bool { return true }
 	stepWhenDue(t, w)
-	if stepWhenDue(t, w); len(names(t, w)) != 2 {
+	stepWhenDue(t, w)
+	if files, err := w.dir.list(); err != nil || len(files) != 2 {
 		t.Errorf("files: %q, want both backups", names(t, w))
 	}
 }
@@ -165,5 +166,28 @@ func TestOnlyOwnFilesAreDeleted(t *testing.T) {
 	info, err := os.Stat(w.dir.join(latest))
 	if check(t, err); info.Mode() != 0o600 {
 		t.Errorf("a backup has mode %v", info.Mode())
+	}
+}
+
+func TestMismatchSuspendsPruningAcrossARestart(t *testing.T) {
+	for name, resolve := range map[string]func(*announce.Status){
+		"clean pass":       func(s *announce.Status) { s.CleanPassBegan = time.Now().Add(-time.Hour) },
+		"scrubbing is off": func(s *announce.Status) { s.ScrubInterval = 0 },
+	} {
+		w := start(t, t.TempDir())
+		w.cfg.Board.Update(func(s *announce.Status) { s.Mismatch = true })
+		stepWhenDue(t, w)
+
+		w = start(t, w.dir.path)
+		w.cfg.Board.Update(func(s *announce.Status) { s.ScrubInterval = time.Hour })
+		check(t, w.resume())
+		stepWhenDue(t, w)
+		if files, err := w.dir.list(); err != nil || len(files) != 2 {
+			t.Errorf("%s: after the restart: %q, %v; want both backups", name, names(t, w), err)
+		}
+		w.cfg.Board.Update(resolve)
+		if stepWhenDue(t, w); len(names(t, w)) != 1 {
+			t.Errorf("%s: files %q, want only the newest backup", name, names(t, w))
+		}
 	}
 }

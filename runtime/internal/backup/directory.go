@@ -22,6 +22,7 @@ type directory struct {
 func (d directory) join(name string) string { return filepath.Join(d.path, name) }
 func (d directory) tempPrefix() string      { return fmt.Sprintf(".sluice-%x-", d.member) }
 func (d directory) markerName() string      { return fmt.Sprintf(".sluice-%x.scrubbed", d.member) }
+func (d directory) mismatchName() string    { return fmt.Sprintf(".sluice-%x.mismatch", d.member) }
 
 // create durably creates the directory if it is missing.
 func (d directory) create() error {
@@ -92,4 +93,23 @@ func (d directory) writeVouched(name string) error {
 		}
 		return d.markerName(), f.Sync()
 	})
+}
+
+// readMismatch returns what writeMismatch stored last, or false.
+func (d directory) readMismatch() (bool, error) {
+	_, err := os.Stat(d.join(d.mismatchName()))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+func (d directory) writeMismatch(unresolved bool) error {
+	if unresolved {
+		return d.publish(func(f *os.File) (string, error) { return d.mismatchName(), f.Sync() })
+	}
+	if err := os.Remove(d.join(d.mismatchName())); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }

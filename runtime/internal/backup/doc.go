@@ -3,6 +3,7 @@
 // A backup is a file in the format of etcdctl snapshot save: the database followed by its SHA-256 checksum. It gets its
 // name only after it has been synced and checked, so every file that ends in .db is complete.
 //
-// The directory holds all durable state. The file names give the schedule, and a marker file names the newest backup
-// that a scrub pass has vouched for. Several members can share a directory, because every name has the member's ID.
+// The directory holds all durable state. The file names give the schedule, a marker file names the newest backup
+// that a scrub pass has vouched for, and another exists during a mismatch. Several members can share a directory,
+// because every name has the member's ID.
 package backup
