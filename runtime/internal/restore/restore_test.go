@@ -265,3 +265,12 @@ func TestBumpIsLimited(t *testing.T) {
 		wantError(t, err, "--bump-revision")
 	}
 }
+
+func TestFileInPlaceOfADirectoryIsRefused(t *testing.T) {
+	cfg, _ := setUp(t)
+	create(t, "file")
+	for _, paths := range [][2]string{{cfg.File, ""}, {"file", ""}, {"data", "file"}} {
+		cfg.DataDir, cfg.WALDir = paths[0], paths[1]
+		wantRefusal(t.Context(), t, cfg, "not a directory")
+	}
+}

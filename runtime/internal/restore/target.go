@@ -100,7 +100,9 @@ func (t *target) stage(dir, name string) (string, error) {
 
 // makeDir durably creates dir and its missing parents.
 func (t *target) makeDir(dir string) error {
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
+		return fmt.Errorf("%s is not a directory", dir)
+	} else if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if link, err := os.Readlink(dir); err == nil { // its volume may not be mounted yet
