@@ -102,6 +102,7 @@ type Member struct {
 	loops    *supervisor
 	applied  *appliedIndex
 	backlog  atomic.Int64  // bytes appended but not applied; replicate writes it, the space guard reads it
+	overdue  atomic.Uint64 // see leases.Committed
 	ready    chan struct{} // closed when the member is published in its cluster
 	isolated chan struct{} // closed when a restarted member finds no quorum
 	stopping chan struct{} // closed when Stop begins or a stage has failed

@@ -9,7 +9,7 @@ import (
 // localLeases returns the expire stage as renewals use it. The shortest lease lasts one and a half election timeouts
 // and is renewed after a third of that, so its response can wait for half of one.
 func (m *Member) localLeases() leases.Local {
-	local := leases.Committed{Local: m.expire, Progress: m, WaitMax: m.cfg.Election / 2}
+	local := leases.Committed{Local: m.expire, Progress: m, WaitMax: m.cfg.Election / 2, Overdue: &m.overdue}
 	return leases.Unfenced{Local: local, Fence: m.fence}
 }
 

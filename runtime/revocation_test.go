@@ -69,3 +69,18 @@ func TestLeasesAreRenewedWhileLeadersApplyIsStalled(t *testing.T) {
 		}
 	})
 }
+
+// A keep-alive stream renews its leases in order, so a wait for each response would let the later ones expire.
+func TestSerialRenewalsDoNotEachWaitForAStalledApply(t *testing.T) {
+	withStalledLeader(t, func(t *testing.T, leader, _ *Member, _ func()) {
+		start := time.Now() // virtual time
+		for range 10 {
+			if ttl, err := leader.RenewHere(t.Context(), 1); ttl != 60 || err != nil {
+				t.Fatalf("renewal returned %d, %v", ttl, err)
+			}
+		}
+		if took := time.Since(start); took > leader.cfg.Election {
+			t.Errorf("ten renewals took %v", took)
+		}
+	})
+}

@@ -2,12 +2,16 @@ package leases
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"sluice/stages/apply"
 	"sluice/stages/expire"
 )
+
+var errOverdue = errors.New("apply did not catch up in time")
 
 // Progress reports how far this member has committed and applied the log.
 type Progress interface {
@@ -21,11 +25,13 @@ type Progress interface {
 // apply and acknowledge a revocation before the leader has applied it.
 //
 // The lease is renewed first, and only the response waits for apply. After WaitMax the response is sent unchecked:
-// otherwise a stalled apply stage would make clients give up leases that are alive.
+// otherwise a stalled apply stage would make clients give up leases that are alive. Later responses then do not wait
+// until apply has reached that index, because each one holds up the next renewal of its stream.
 type Committed struct {
 	Local
 	Progress Progress
 	WaitMax  time.Duration
+	Overdue  *atomic.Uint64 // the last index that was not applied within WaitMax; shared by a member's renewals
 }
 
 // Renew renews a lease and returns its TTL in seconds.
@@ -48,18 +54,22 @@ func (c Committed) RenewBurst(ctx context.Context, ids []int64) ([]int64, error)
 	return ttls, err
 }
 
-// position returns the commit index and whether apply is behind it. apply passes lease changes to expire before it
-// advances the applied index.
+// position returns the commit index and whether a response must wait for it. apply passes lease changes to expire
+// before it advances the applied index.
 func (c Committed) position() (committed uint64, behind bool) {
 	committed = c.Progress.CommitIndex()
-	return committed, c.Progress.AppliedIndex() < committed
+	applied := c.Progress.AppliedIndex()
+	return committed, applied < committed && applied >= c.Overdue.Load()
 }
 
 // existing waits for index to be applied, and returns the length of the prefix of ids whose leases exist.
 func (c Committed) existing(ctx context.Context, index uint64, ids []int64) int {
-	ctx, cancel := context.WithTimeout(ctx, c.WaitMax)
+	ctx, cancel := context.WithTimeoutCause(ctx, c.WaitMax, errOverdue)
 	defer cancel()
 	if c.Progress.Applied(ctx, index) != nil {
+		if errors.Is(context.Cause(ctx), errOverdue) {
+			c.Overdue.Store(index)
+		}
 		return len(ids)
 	}
 	view := c.Progress.View()
