@@ -33,12 +33,14 @@ func (m *Member) runAutoDefrag(ctx context.Context) error {
 	return m.defrag.Run(ctx)
 }
 
+// checkDefragRoom keeps room for four log segments. During an alarm the reserve is enough: the log hardly grows, and
+// the alarm would never end on a small volume.
 func (m *Member) checkDefragRoom(bytes int64, alarmed bool) error {
 	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes))
 	switch {
-	case err != nil || m.volumes == nil:
+	case m.volumes == nil, err != nil && !alarmed:
 		return err
-	case alarmed:
+	case err == nil && alarmed:
 		return m.volumes.CheckCopy(bytes)
 	}
 	return m.volumes.CheckReserve(bytes)
