@@ -150,7 +150,7 @@ func (c *core) logUsable() bool { return c.log.Recovery != nil && c.history == n
 
 // databaseUsable reports whether a start finds, installs or rebuilds a database that the log continues.
 func (c *core) databaseUsable() bool {
-	return c.db.damage == nil && (c.received == nil || c.received.sound())
+	return (c.db.damage == nil || c.superseded) && (c.received == nil || c.received.sound())
 }
 
 // decide sets the verdict and the recovery steps.

@@ -18,6 +18,7 @@ import (
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/repair"
 	"sluice/runtime/internal/restore"
+	"sluice/stages/apply/backend"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 )
@@ -134,6 +135,7 @@ func (e *examiner) compare(ctx context.Context, c bootstrap.Config, snaps *snap.
 		}
 		if e.received = &received; received.sound() {
 			e.history = c.CheckReceived(log, received.facts)
+			e.superseded = e.db.damage != nil && opensBefore(e.db.path, start)
 		}
 	}
 	e.rebuildable = e.history == nil && (e.received == nil && start == 0 || e.received != nil && e.received.sound())
@@ -144,6 +146,12 @@ func (e *examiner) compare(ctx context.Context, c bootstrap.Config, snaps *snap.
 		}
 	}
 	return nil
+}
+
+// opensBefore reports whether the database at path has sound pages and ends before the entry index.
+func opensBefore(path string, index uint64) bool {
+	last, err := backend.IndexOf(path)
+	return err == nil && last < index
 }
 
 // readMarkers reads what fencing and repair have left in the directory.

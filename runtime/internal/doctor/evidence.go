@@ -17,6 +17,7 @@ type evidence struct {
 	restoring   error // a restore was interrupted; nothing else is examined
 	location    error // the log is not, or not only, where --wal-dir says
 	history     error // the log does not continue the database
+	superseded  bool  // db has a bad record, but a start installs the received database without reading it
 	rebuildable bool  // a start would succeed without db, from the log or the received database
 
 	badSnapshotFiles []error

@@ -58,8 +58,11 @@ func (c *core) adviseStart() {
 		commands = append(commands, "rm "+strings.Join(quoteAll(c.log.Obsolete), " "))
 	}
 	text := "Start the member. It does not need the damaged segments, but etcd would refuse them:"
-	if c.db.missing {
+	switch {
+	case c.db.missing:
 		text = "Start the member. It rebuilds the database and loses nothing:"
+	case c.superseded:
+		text = "Start the member. It replaces the damaged database with the received one and loses nothing:"
 	}
 	c.advise(text, append(commands, c.start())...)
 }
