@@ -21,7 +21,8 @@ type selfCheck struct {
 // rounds, it first gives them another interval.
 func (c *core) checkSelf(s *situation) {
 	self := &c.self
-	if c.limits.Interval == 0 || self.reading || s.now.Before(self.restUntil) {
+	joining := len(s.membership.Voters) == 0 // there is no data to check yet
+	if c.limits.Interval == 0 || joining || self.reading || s.now.Before(self.restUntil) {
 		return
 	}
 	if self.began.IsZero() {
@@ -65,7 +66,8 @@ func (c *core) checkedSelf(s *situation, r *report) {
 		alone := len(s.membership.Voters)+len(s.membership.Learners) == 1
 		c.status.mismatch = c.status.mismatch && !self.failed && !alone
 		self.failed = false
-		if !c.status.mismatch && !s.fenced {
+		// Nor does it replace a comparison that should have run: the alert for overdue scrubs must fire.
+		if !c.status.mismatch && !s.fenced && !s.comparing() {
 			c.passClean(s, self.began, "self-check")
 		}
 	}
