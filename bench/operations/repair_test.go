@@ -210,7 +210,9 @@ func TestDamageUnderLoadIsFencedAndRepaired(t *testing.T) {
 	for _, role := range []string{"follower", "leader"} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
-			c := newRepairCluster(t, "--scrub-interval=200ms").start()
+			// The refill of the value cache after a repair could read the next damage before the scrubber does. The member
+			// would then stop and be repaired without a verdict.
+			c := newRepairCluster(t, "--scrub-interval=200ms", "--value-cache-bytes=-1").start()
 			d := c.Members[2]
 			for _, member := range c.Members { // leaves no free page with the value, which a commit could be reusing
 				client := connect(t, "", member)
