@@ -4,6 +4,6 @@
 //
 // The short forms run with "go test ./..."; flags make the long ones, for instance
 //
-//	go test ./bench/chaos -run TestFaults -rounds 200 -seed 0 -timeout 2h
+//	go test ./bench/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
 //	go test ./bench/chaos -run TestFaults -programs etcd,etcd,etcd
 package chaos
