@@ -25,6 +25,12 @@ type request = pb.InternalRaftRequest
 
 func proceed() error { return nil }
 
+// startWithoutRemaps starts a member whose file never outgrows its mapping. A check during a remap abstains.
+func startWithoutRemaps(t *testing.T, dir string, change func(*Config)) *member {
+	t.Helper()
+	return startMapped(t, dir, 256<<20, change)
+}
+
 // scrubAll returns the digests of all slices of a view, up to the first error.
 func scrubAll(s *Stage, v *View, sliceBytes int64) (digests []Digest, err error) {
 	for from := (mvcc.Position{}); ; {
@@ -90,7 +96,7 @@ func TestDigestsAtAMarkAreEqualWhateverDiffersLocally(t *testing.T) {
 	var cluster []*member
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	for i, dir := range dirs {
-		cluster = append(cluster, start(t, dir, configure(i)))
+		cluster = append(cluster, startWithoutRemaps(t, dir, configure(i)))
 	}
 	defer func() {
 		for _, m := range cluster {
@@ -122,7 +128,7 @@ func TestDigestsAtAMarkAreEqualWhateverDiffersLocally(t *testing.T) {
 		switch i := rng.IntN(len(cluster)); rng.IntN(8) {
 		case 0:
 			cluster[i].stop()
-			cluster[i] = start(t, dirs[i], configure(i))
+			cluster[i] = startWithoutRemaps(t, dirs[i], configure(i))
 		case 1:
 			must(t, cluster[i].stage.Defragment(t.Context()))
 		}
@@ -189,7 +195,7 @@ func TestScrubReportsDamageWithoutStoppingTheBackend(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
-			m := start(t, dir, nil)
+			m := startWithoutRemaps(t, dir, nil)
 			defer m.kill()
 			fillForScrub(m)
 			_, err := m.scrub()
@@ -206,7 +212,7 @@ func TestScrubReportsDamageWithoutStoppingTheBackend(t *testing.T) {
 // These changes pass a member's own checks after a restart, so only a comparison can find them.
 func TestDigestCoversStoredData(t *testing.T) {
 	source := t.TempDir()
-	m := start(t, source, nil)
+	m := startWithoutRemaps(t, source, nil)
 	fillForScrub(m)
 	want, err := m.scrub()
 	must(t, err)
@@ -239,9 +245,9 @@ func TestDigestCoversStoredData(t *testing.T) {
 			if c.edit != nil {
 				editInPlace(t, dir, c.edit)
 			} else { // the write must precede the stage's goroutine
-				start(t, dir, func(cfg *Config) { c.write(cfg.Backend.Writer()) }).stop()
+				startWithoutRemaps(t, dir, func(cfg *Config) { c.write(cfg.Backend.Writer()) }).stop()
 			}
-			m := start(t, dir, nil)
+			m := startWithoutRemaps(t, dir, nil)
 			defer m.stop()
 			got, err := m.scrub()
 			must(t, err)
@@ -253,7 +259,7 @@ func TestDigestCoversStoredData(t *testing.T) {
 }
 
 func TestPassEndsAtItsFirstRevisionAndCanBeInterrupted(t *testing.T) {
-	m := start(t, t.TempDir(), nil)
+	m := startWithoutRemaps(t, t.TempDir(), nil)
 	defer m.stop()
 	large := strings.Repeat("v", 200<<10)
 	m.do(put("a", large), put("b", large))

@@ -131,7 +131,12 @@ type member struct {
 
 func start(t testing.TB, dir string, change func(*Config)) *member {
 	t.Helper()
-	disk, err := backend.Open(backend.Config{Path: filepath.Join(dir, "db"), MappingBytes: 1 << 20, Capacity: 1})
+	return startMapped(t, dir, 1<<20, change)
+}
+
+func startMapped(t testing.TB, dir string, mappingBytes int64, change func(*Config)) *member {
+	t.Helper()
+	disk, err := backend.Open(backend.Config{Path: filepath.Join(dir, "db"), MappingBytes: mappingBytes, Capacity: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
