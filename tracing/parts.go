@@ -200,7 +200,7 @@ func (c *course) proposal(trip *Trip, own *Story) {
 	if own.Append.Out != 0 && own.Append.Peer != 0 {
 		c.to(own.Append.In, partForward, Stamp{Peer: own.Append.Peer})
 	}
-	c.to(own.Append.Out, partReplicate, own.Append)
+	c.to(own.handedOver(), partReplicate, own.Append)
 	c.replicated(own)
 	c.rest(partReply)
 	c.end = end

@@ -306,7 +306,7 @@ func (s *spanning) fellow(story *Story, term, index uint64) {
 		return
 	}
 	c := course{at: first, end: max(story.Append.Out, story.Persist.Out, story.Commit.Out, story.Apply.Out, first)}
-	c.to(story.Append.Out, partReplicate, story.Append)
+	c.to(story.handedOver(), partReplicate, story.Append)
 	c.replicated(story)
 	name := spanFollower
 	if story.Leads() {

@@ -39,6 +39,15 @@ func (s *Story) Told() bool {
 // Leads says whether the entry entered the log of its term on this member.
 func (s *Story) Leads() bool { return s.Append.Out != 0 && s.Append.Peer == 0 }
 
+// handedOver returns when replicate passed the entry to persist. replicate stamps its turn only after that, so if it is
+// preempted, the fsync can end before Append.Out.
+func (s *Story) handedOver() int64 {
+	if s.Append.In < s.Persist.In {
+		return min(s.Append.Out, s.Persist.In)
+	}
+	return s.Append.Out
+}
+
 // story looks up a request: its entry, 0 for none, and its read round, 0 for none, which peer has asked for; 0 is this
 // member.
 func (t *Trails) story(term, index, round, peer uint64) Story {

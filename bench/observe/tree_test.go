@@ -41,13 +41,11 @@ func TestOneTree(t *testing.T) {
 		}
 	}
 	for _, d := range []*process.Daemon{leader, followers[1]} {
-		if !has(spans, d.Name, "apply") {
-			t.Errorf("no apply of %s", d.Name)
+		for _, name := range []string{"fsync", "apply"} {
+			if !has(spans, d.Name, name) {
+				t.Errorf("no %s of %s", name, d.Name)
+			}
 		}
-	}
-	// A member outside the committing majority can apply the entry and export its spans before its own fsync ends.
-	if !has(spans, leader.Name, "fsync") && !has(spans, followers[1].Name, "fsync") {
-		t.Error("no fsync of a second member")
 	}
 	checkRoot(t, spans)
 

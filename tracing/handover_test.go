@@ -1,0 +1,18 @@
+package tracing
+
+import (
+	"slices"
+	"testing"
+)
+
+// replicate stamps a turn after it has handed its entries to persist, which may have synced them by then.
+func TestFsyncIsShownWhenReplicateIsPreemptedAfterTheHandOver(t *testing.T) {
+	trails := NewTrails(0)
+	trails.Append.Record(Stamp{Term: 2, First: 7, Last: 7, In: 100, Out: 900})
+	trails.Persist.Record(Stamp{Term: 2, First: 7, Last: 7, In: 200, Out: 500, Sync: 250})
+	story := trails.Proposal(2, 7)
+	pieces := way(&Trip{Arrived: 10, Queued: 20, Taken: 30, Handed: 40, Done: 950, Ended: 1000, Term: 2, Index: 7}, &story)
+	if !slices.ContainsFunc(pieces, func(p piece) bool { return p.name == partFsync && p.from == 250 && p.to == 500 }) {
+		t.Errorf("got %+v, want an fsync from 250 to 500", pieces)
+	}
+}
