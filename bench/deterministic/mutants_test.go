@@ -60,17 +60,22 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		want: "committed it",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",
-				"-run=TestClusterStaysSafeAndRecovers", fmt.Sprint("-seed=", *firstSeed),
-				fmt.Sprint("-seeds=", max(*seeds, 1000)),
-				fmt.Sprint("-outcomes-only=", m.outcomesOnly)).CombinedOutput()
-			found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
-			if found == nil {
-				t.Fatalf("want a violation that matches %q, got:\n%s", m.want, out)
-			}
-			t.Logf("%s", found)
+			m.expectFound(t, "TestClusterStaysSafeAndRecovers", fmt.Sprint("-seeds=", max(*seeds, 1000)),
+				fmt.Sprint("-outcomes-only=", m.outcomesOnly))
 		})
 	}
+}
+
+// expectFound runs test with the change applied, and fails unless it reports the wanted violation.
+func (m mutant) expectFound(t *testing.T, test string, flags ...string) {
+	t.Helper()
+	args := []string{"test", "-vet=off", "-overlay", m.overlay(t), ".", "-run=" + test, fmt.Sprint("-seed=", *firstSeed)}
+	out, _ := exec.CommandContext(t.Context(), "go", append(args, flags...)...).CombinedOutput()
+	found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
+	if found == nil {
+		t.Fatalf("want a violation that matches %q, got:\n%s", m.want, out)
+	}
+	t.Logf("%s", found)
 }
 
 // overlay writes the changed source file and returns the argument for the go command's -overlay flag.

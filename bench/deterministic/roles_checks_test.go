@@ -2,8 +2,6 @@ package deterministic
 
 import (
 	"fmt"
-	"os/exec"
-	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -197,14 +195,7 @@ func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
 		want: "witnesses",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",
-				"-run=TestAutomaticMembershipChangesAreSafe", fmt.Sprint("-seed=", *firstSeed),
-				fmt.Sprint("-role-seeds=", max(*roleSeeds, 500))).CombinedOutput()
-			found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
-			if found == nil {
-				t.Fatalf("want a violation that matches %q, got:\n%s", m.want, out)
-			}
-			t.Logf("%s", found)
+			m.expectFound(t, "TestAutomaticMembershipChangesAreSafe", fmt.Sprint("-role-seeds=", max(*roleSeeds, 500)))
 		})
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"flag"
 	"fmt"
 	"math"
-	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -77,21 +76,9 @@ func TestAutomaticMembershipChangesAreSafe(t *testing.T) {
 }
 
 func (s *rolesSimulation) run() (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			s.fail("panic: %v\n%s", v, debug.Stack())
-		}
-		for _, m := range s.members {
-			m.stop()
-		}
-		err = s.err
-	}()
+	defer s.finish(&err)
 	s.draw()
-	for size := pick(s.rng, 0, 3, 5); len(s.founders) < size; {
-		m := s.addMachine()
-		m.founder, s.founders = true, append(s.founders, m.id)
-	}
-	slices.Sort(s.founders)
+	s.addFounders(pick(s.rng, 0, 3, 5))
 	s.healAt, s.limit, s.lastRemoval = 40*election, pick(s.rng, 2*election, 5*election, 12*election), math.MinInt64/2
 	s.base.ReplaceDeadAfter, s.base.LearnerFirst = s.limit, s.chance(0.5)
 	s.base.LearnerPromoteLag = pick[uint64](s.rng, 0, 0, 0, 5)

@@ -3,9 +3,6 @@ package deterministic
 import (
 	"flag"
 	"fmt"
-	"os/exec"
-	"regexp"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -83,34 +80,15 @@ func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
 		want: "still damaged",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
-			out, _ := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-overlay", m.overlay(t), ".",
-				"-run=TestScrubbingFences", fmt.Sprint("-seed=", *firstSeed),
-				fmt.Sprint("-scrub-seeds=", max(*scrubSeeds, 200))).CombinedOutput()
-			found := regexp.MustCompile(`seed \d+: .*(` + m.want + `).*`).Find(out)
-			if found == nil {
-				t.Fatalf("want a violation that matches %q, got:\n%s", m.want, out)
-			}
-			t.Logf("%s", found)
+			m.expectFound(t, "TestScrubbingFences", fmt.Sprint("-scrub-seeds=", max(*scrubSeeds, 200)))
 		})
 	}
 }
 
 func (s *scrubSimulation) run() (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			s.fail("panic: %v\n%s", v, debug.Stack())
-		}
-		for _, m := range s.members {
-			m.stop()
-		}
-		err = s.err
-	}()
+	defer s.finish(&err)
 	s.draw()
-	for size := pick(s.rng, 0, 3, 5); len(s.founders) < size; {
-		m := s.addMachine()
-		m.founder, s.founders = true, append(s.founders, m.id)
-	}
-	slices.Sort(s.founders)
+	s.addFounders(pick(s.rng, 0, 3, 5))
 	s.healAt, s.base.ScrubInterval = 50*election, pick(s.rng, heartbeat, election, 3*election)
 	s.sliceBytes, s.resizing = int64(pick(s.rng, 4, 8, 1000)*(100+s.valueBytesMax/2)), s.chance(0.25)
 	s.hazards.loss, s.hazards.delay = s.hazards.loss/2, s.hazards.delay/2 // or few passes complete

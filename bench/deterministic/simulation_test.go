@@ -57,15 +57,7 @@ type counts struct{ steps, elections, crashes, changes, snapshots, replies, read
 
 // run injects faults, heals them and waits for progress. It returns the first violation.
 func (s *simulation) run() (err error) {
-	defer func() {
-		if v := recover(); v != nil {
-			s.fail("panic: %v\n%s", v, debug.Stack())
-		}
-		for _, m := range s.members {
-			m.stop()
-		}
-		err = s.err
-	}()
+	defer s.finish(&err)
 	s.draw()
 	for _, m := range s.members {
 		m.start()
@@ -80,6 +72,26 @@ func (s *simulation) run() (err error) {
 	s.runFor(s.healAt)
 	s.heal()
 	return nil
+}
+
+// finish stops the members and sets err to the first violation. Defer it directly: it turns a panic into one.
+func (s *simulation) finish(err *error) {
+	if v := recover(); v != nil {
+		s.fail("panic: %v\n%s", v, debug.Stack())
+	}
+	for _, m := range s.members {
+		m.stop()
+	}
+	*err = s.err
+}
+
+// addFounders grows the initial cluster to at least size members.
+func (s *simulation) addFounders(size int) {
+	for len(s.founders) < size {
+		m := s.addMachine()
+		m.founder, s.founders = true, append(s.founders, m.id)
+	}
+	slices.Sort(s.founders)
 }
 
 func (s *simulation) draw() {
