@@ -3,17 +3,15 @@ package bootstrap
 import (
 	"encoding/json"
 	"errors"
-	"maps"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
@@ -53,9 +51,7 @@ func (c Config) OpenLog() (*Log, error) {
 		return nil, withNextStep(err)
 	}
 	applied, _ := backend.IndexOf(c.Backend.Path) // 0 if it is damaged, and then no evidence
-	_, err = os.Stat(filepath.Join(c.MemberDir, rulesMarker))
-	evidence := wal.Applied{Index: applied, SnapshotIndex: dir.NewestName().Index, Foreign: err != nil}
-	if err := r.Check(evidence); err != nil {
+	if err := r.Check(c.applied(dir, applied, 0)); err != nil {
 		r.Abandon()
 		return nil, withNextStep(err)
 	}
@@ -98,7 +94,9 @@ func loggedPeers(dir *snap.Dir, r *wal.Recovery) map[uint64][]string {
 		peers[id] = nil
 	}
 	if s, err := dir.Read(snap.Name(r.Snapshot.Term, r.Snapshot.Index)); err == nil {
-		maps.Copy(peers, imagePeers(s.GetData()))
+		for _, m := range snapshots.Members(s.GetData()) {
+			peers[m.ID] = m.PeerURLs
+		}
 	}
 	for _, e := range r.Contents.Entries {
 		var change raftpb.ConfChange
@@ -129,27 +127,4 @@ func (l *Log) PeerURLs(known []string) []string {
 	}
 	slices.Sort(urls)
 	return slices.DeleteFunc(slices.Compact(urls), func(u string) bool { return slices.Contains(l.own, u) })
-}
-
-// imageNode is a directory or a key of the v2 store image in a snapshot file.
-type imageNode struct {
-	Value    string
-	Children map[string]imageNode
-}
-
-// imagePeers returns the peer URLs in a snapshot's v2 store image, by member ID.
-func imagePeers(data []byte) map[uint64][]string {
-	var image struct{ Root imageNode }
-	if json.Unmarshal(data, &image) != nil {
-		return nil
-	}
-	peers := map[uint64][]string{}
-	for name, node := range image.Root.Children["0"].Children["members"].Children {
-		var m remote.Member
-		id, err := strconv.ParseUint(name, 16, 64)
-		if err == nil && json.Unmarshal([]byte(node.Children["raftAttributes"].Value), &m) == nil {
-			peers[id] = m.PeerURLs
-		}
-	}
-	return peers
 }

@@ -28,11 +28,10 @@ type Log struct {
 
 	// Set for a sound or torn log.
 	HardState wal.HardState
-	LastIndex uint64         // the highest index of an entry or a snapshot record, committed or not
-	Snapshot  wal.Snapshot   // the newest committed snapshot record, where a start begins
-	Snapshots []wal.Snapshot // the records of the segments that were read, committed or not
-	Obsolete  []string       // the segments that a start does not need; they were not examined
-	Recovery  *wal.Recovery  // for its Contents and Check; its files are closed
+	LastIndex uint64        // the highest index of an entry or a snapshot record, committed or not
+	Snapshot  wal.Snapshot  // the newest committed snapshot record, where a start begins
+	Obsolete  []string      // the segments that a start does not need; they were not examined
+	Recovery  *wal.Recovery // for its Contents and Check; its files are closed
 }
 
 // CheckLog reads the log in dir as a start would, and needs as much memory. hint is the likely snapshot; a wrong one
@@ -59,7 +58,7 @@ func CheckLog(dir string, hint wal.Snapshot) (Log, error) {
 		MemberID: r.Contents.Metadata.NodeID, ClusterID: r.Contents.Metadata.ClusterID,
 		HardState: r.Contents.HardState,
 		LastIndex: r.Snapshot.Index + uint64(len(r.Contents.Entries)),
-		Snapshot:  r.Snapshot, Snapshots: found.Snapshots, Obsolete: found.Obsolete, Recovery: r,
+		Snapshot:  r.Snapshot, Obsolete: found.Obsolete, Recovery: r,
 	}
 	if found.Torn != nil {
 		log.State = LogTorn

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 	"sluice/stages/wire"
@@ -33,33 +33,11 @@ func (e *examiner) readSnapshotFiles(snaps *snap.Dir) (newest membership) {
 		s, err := snaps.Read(file.Name())
 		if err != nil {
 			e.badSnapshotFiles = append(e.badSnapshotFiles, err)
-		} else if list := imageMembers(s.GetData()); len(list) > 0 {
+		} else if list := snapshots.Members(s.GetData()); len(list) > 0 {
 			newest = membership{s.GetMetadata().GetIndex(), list}
 		}
 	}
 	return newest
-}
-
-// imageMembers returns the members in the v2 store image of a snapshot, or nil if it has none.
-func imageMembers(image []byte) (list []members.Member) {
-	type node struct {
-		Value    string
-		Children map[string]node
-	}
-	var store struct{ Root node }
-	if json.Unmarshal(image, &store) != nil {
-		return nil
-	}
-	for name, dir := range store.Root.Children["0"].Children["members"].Children {
-		id, err := strconv.ParseUint(name, 16, 64)
-		m := members.Member{ID: id}
-		if err != nil || json.Unmarshal([]byte(dir.Children["raftAttributes"].Value), &m) != nil {
-			return nil
-		}
-		_ = json.Unmarshal([]byte(dir.Children["attributes"].Value), &m) // absent until the member has started
-		list = append(list, m)
-	}
-	return list
 }
 
 // findMembers sets the newest known member list: that of a database or a snapshot file, with the committed changes in
