@@ -102,14 +102,8 @@ const (
 func peerCallHandler(handle func(request []byte) ([]byte, error)) http.Handler {
 	inflight := semaphore.NewWeighted(peerCallsInFlightMax)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost {
-			w.Header().Set("Allow", http.MethodPost)
-			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
-			return
-		}
-		request, err := io.ReadAll(http.MaxBytesReader(w, r.Body, peerCallBytesMax))
-		if err != nil {
-			http.Error(w, "error reading body", http.StatusBadRequest)
+		request, ok := readPeerRequest(w, r)
+		if !ok {
 			return
 		}
 		ctx, cancel := context.WithTimeout(r.Context(), peerCallQueueTimeout)
@@ -130,4 +124,19 @@ func peerCallHandler(handle func(request []byte) ([]byte, error)) http.Handler {
 			_, _ = w.Write(response) // fails only if the peer has gone
 		}
 	})
+}
+
+// readPeerRequest returns the body of a peer's POST. Otherwise it responds with an error and returns false.
+func readPeerRequest(w http.ResponseWriter, r *http.Request) (body []byte, ok bool) {
+	if r.Method != http.MethodPost {
+		w.Header().Set("Allow", http.MethodPost)
+		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+		return nil, false
+	}
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, peerCallBytesMax))
+	if err != nil {
+		http.Error(w, "error reading body", http.StatusBadRequest)
+		return nil, false
+	}
+	return body, true
 }

@@ -113,14 +113,8 @@ func (t repairTransport) PeersVerified() bool {
 // peerStreamHandler serves one kind of peer request whose response has no size limit.
 func peerStreamHandler(handle func(context.Context, []byte, io.Writer) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodPost {
-			w.Header().Set("Allow", http.MethodPost)
-			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
-			return
-		}
-		request, err := io.ReadAll(http.MaxBytesReader(w, r.Body, peerCallBytesMax))
-		if err != nil {
-			http.Error(w, "error reading body", http.StatusBadRequest)
+		request, ok := readPeerRequest(w, r)
+		if !ok {
 			return
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
