@@ -1,13 +1,11 @@
 package runtime
 
 import (
-	"cmp"
 	"context"
 
 	"sluice/runtime/internal/autodefrag"
 	"sluice/runtime/internal/space"
 	"sluice/stages/apply/members"
-	"sluice/stages/persist/wal"
 )
 
 func (m *Member) buildAutoDefrag() {
@@ -36,7 +34,7 @@ func (m *Member) runAutoDefrag(ctx context.Context) error {
 // checkDefragRoom keeps room for four log segments. During an alarm the reserve is enough: the log hardly grows, and
 // the alarm would never end on a small volume.
 func (m *Member) checkDefragRoom(bytes int64, alarmed bool) error {
-	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes))
+	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, m.cfg.segmentBytes())
 	switch {
 	case m.volumes == nil, err != nil && !alarmed:
 		return err

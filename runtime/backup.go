@@ -11,7 +11,6 @@ import (
 	"sluice/runtime/internal/backup"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/settings"
-	"sluice/stages/persist/wal"
 )
 
 func (m *Member) buildBackups() {
@@ -41,7 +40,7 @@ func (m *Member) runBackups(ctx context.Context) error {
 }
 
 func (m *Member) checkBackupRoom(bytes int64) error {
-	dir, segmentBytes := m.cfg.BackupDir, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes)
+	dir, segmentBytes := m.cfg.BackupDir, m.cfg.segmentBytes()
 	err := cmp.Or(space.CheckLogRoom(dir, m.cfg.walDir(), bytes, segmentBytes), space.CheckFits(dir, bytes))
 	if err != nil || m.volumes == nil {
 		return err

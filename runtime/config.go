@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"time"
@@ -150,6 +151,8 @@ func (c *Config) walDir() string {
 	}
 	return filepath.Join(c.memberDir(), "wal")
 }
+
+func (c *Config) segmentBytes() int64 { return cmp.Or(c.SegmentBytes, wal.SegmentBytes) }
 
 func (c *Config) electionTicks() int { return int(c.Election / c.Heartbeat) }
 

@@ -11,8 +11,7 @@ type Health = health.Cluster
 
 // Health describes the cluster as this member sees it. It does not wait for peers.
 func (m *Member) Health() Health {
-	connected := func(id uint64) bool { return !m.net.ActiveSince(id).IsZero() }
-	return health.Describe(roles.Peers(m.Tables().Members.List(), m.board.Peer, connected))
+	return health.Describe(roles.Peers(m.Tables().Members.List(), m.board.Peer, m.net.connected))
 }
 
 // publishHealth announces the member's schedules and registers the metrics, in place of an earlier member's.

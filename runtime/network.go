@@ -185,6 +185,8 @@ func (n *network) ActiveSince(id uint64) time.Time {
 	return n.outer.ActiveSince(id)
 }
 
+func (n *network) connected(id uint64) bool { return !n.ActiveSince(id).IsZero() }
+
 // ConnectedFor says whether the connection to a member has held for d.
 func (n *network) ConnectedFor(id uint64, d time.Duration) bool {
 	since := n.ActiveSince(id)

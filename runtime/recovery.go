@@ -23,8 +23,10 @@ type Recovery struct {
 	AutoDefrag    bool
 }
 
+func (r *Recovery) role() announce.Role { return cmp.Or(announce.Role(r.LearnerRole), announce.Voter) }
+
 func (m *Member) buildBoard() {
 	m.board = announce.New(m.env, announce.Config{
-		Network: &m.net, Role: cmp.Or(announce.Role(m.cfg.LearnerRole), announce.Voter), Applied: m.applied.get,
+		Network: &m.net, Role: m.cfg.role(), Applied: m.applied.get,
 	})
 }

@@ -1,19 +1,15 @@
 package runtime
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
-	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/repair"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
-	"sluice/stages/persist/wal"
+	"sluice/stages/apply"
 	"sluice/stages/propose"
 )
 
@@ -49,7 +45,7 @@ func repairConfig(cfg Config) repair.Config {
 	m := unopenedMember(cfg)
 	return repair.Config{
 		Storage: m.bootstrapConfig(), Enabled: cfg.repairsItself(),
-		Transport: cfg.RepairTransport, Role: cmp.Or(announce.Role(cfg.LearnerRole), announce.Voter),
+		Transport: cfg.RepairTransport, Role: cfg.role(),
 		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: m.checkRepairRoom,
 	}
 }
@@ -74,7 +70,7 @@ func openRepaired(ctx context.Context, cfg Config) (m *Member, err error) {
 }
 
 func (m *Member) checkRepairRoom(bytes int64) error {
-	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, cmp.Or(m.cfg.SegmentBytes, wal.SegmentBytes))
+	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, m.cfg.segmentBytes())
 	if err == nil && m.volumes != nil {
 		err = m.volumes.CheckCopy(bytes)
 	}
@@ -103,13 +99,12 @@ func (m *Member) buildRepairs() {
 	}
 }
 
-// commitRepairNoop commits an alarm GET, which every release applies without effect.
+// commitRepairNoop commits an entry without effect and waits until it is applied.
 func (m *Member) commitRepairNoop(ctx context.Context) error {
 	if m.propose == nil { // the caller of a Stepped member proposes all entries
 		return nil
 	}
-	noop := &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_GET}}
-	result, err := m.propose.Propose(ctx, system.AsRoot(m, noop), propose.System)
+	result, err := m.propose.Propose(ctx, system.AsRoot(m, apply.Mark(0)), propose.System)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ func (m *Member) buildRoles() {
 			applied := m.applied.get() // first, so that the table is at least as new
 			return m.apply.Tables().Members, applied
 		},
-		Connected: func(id uint64) bool { return !m.net.ActiveSince(id).IsZero() },
+		Connected: m.net.connected,
 		Changes:   m.cfg.Metrics.Own.MembershipChanges, Mismatch: m.cfg.Metrics.Own.MaxLearnersMismatch,
 	})
 }

@@ -28,7 +28,7 @@ func (m *Member) scrubConfig() scrub.Config {
 			ViewTimeout: scrub.ViewTimeout, SliceBytes: scrub.SliceBytes,
 		},
 		Store: m.apply, Fence: m.fence, Board: m.board, Leader: m.Leader,
-		Connected: func(id uint64) bool { return !m.net.ActiveSince(id).IsZero() },
+		Connected: m.net.connected,
 		Metrics: scrub.Metrics{
 			Rounds: counters.Rounds, Abstentions: counters.Abstentions,
 			Mismatches: counters.Mismatches, Passes: counters.Passes,

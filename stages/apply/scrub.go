@@ -16,7 +16,7 @@ import (
 	"sluice/stages/apply/mvcc"
 )
 
-// Mark returns a request that changes nothing and makes each member call Config.Marked with token, which must not be
+// Mark returns a request that changes nothing and makes each member call Config.Marked with token, unless that is
 // 0. It is an alarm GET, which every etcd release can apply under any alarm, and whose member ID has no meaning.
 func Mark(token uint64) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{Alarm: &pb.AlarmRequest{Action: pb.AlarmRequest_GET, MemberID: token}}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"os"
-	"unsafe"
 
 	"sluice/stages/apply/backend/internal/boltfile"
 )
@@ -32,7 +31,7 @@ func ReadFile(ctx context.Context, h *os.File, progress func(bytes int), fn func
 		data, resident := tree.Bytes(), 0
 		tree.Observe(func(bytes int) error {
 			if resident += bytes; resident >= residentBytesMax {
-				leaveOut(uintptr(unsafe.Pointer(unsafe.SliceData(data))), uintptr(len(data)))
+				leaveOut(address(data), uintptr(len(data)))
 				resident = 0
 			}
 			progress(bytes)
