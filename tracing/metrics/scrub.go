@@ -12,7 +12,7 @@ type Scrub struct {
 
 func newScrub(b builder) Scrub {
 	return Scrub{
-		Rounds: b.counter("sluice_scrub_rounds_total", "Scrub rounds that this member has answered, one per slice."),
+		Rounds: b.counter("sluice_scrub_rounds_total", "Scrub rounds that this member took part in, one per slice."),
 		Abstentions: b.counter("sluice_scrub_abstentions_total",
 			"Scrub rounds in which this member could not check its slice."),
 		Mismatches: b.counter("sluice_scrub_mismatches_total",

@@ -1,5 +1,5 @@
-// Package repair replaces a member's database with a copy from a peer, the donor. The member keeps its ID, its term
-// and its vote.
+// Package repair replaces a member's database with a copy from a peer, the donor. The member keeps its ID. It keeps
+// its term and vote too, unless the donor's term is higher.
 //
 // A repair runs at start-up, before raft, which ignores snapshots at or below its commit index. The package has four
 // parts:

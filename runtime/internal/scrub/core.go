@@ -22,7 +22,7 @@ const (
 
 // Limits are the fixed parameters of scrubbing.
 type Limits struct {
-	Interval    time.Duration // pause between passes; 0 leaves only requested passes, which fence nobody
+	Interval    time.Duration // pause between passes; with 0, only requested passes run and none fences this member
 	Election    time.Duration // election timeout
 	ViewTimeout time.Duration
 	SliceBytes  int64
