@@ -111,6 +111,7 @@ func randomMethods() []string {
 func TestRandomMessages(t *testing.T) {
 	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
+	awaitStorageVersion(t, p.ref.Daemon)
 	g := &filler{rand.New(rand.NewPCG(seed(t), 2))}
 	methods := randomMethods()
 	var raised []*pb.AlarmRequest
