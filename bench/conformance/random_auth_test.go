@@ -56,6 +56,7 @@ func (s *party) login(ctx context.Context, t *testing.T, user string) string {
 func TestRandomRights(t *testing.T) {
 	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
+	awaitStorageVersion(t, p.ref.Daemon)
 	for _, m := range authScript() {
 		ref, got := both(p, func(s *party) outcome { return s.call(t.Context(), authMethods(m), encoded(t, m)) })
 		if ref.code != codes.OK || !ref.equal(got) {

@@ -12,6 +12,7 @@ import (
 func TestRandomBytes(t *testing.T) {
 	t.Parallel()
 	p := pairUp(t, "--bcrypt-cost=4")
+	awaitStorageVersion(t, p.ref.Daemon)
 	g := &filler{rand.New(rand.NewPCG(seed(t), 3))}
 	methods := randomMethods()
 	for i := range *opsFlag {
