@@ -6,8 +6,9 @@ import (
 )
 
 type rpcVectors struct {
-	started, received, sent, handled *prometheus.CounterVec
-	handling                         *prometheus.HistogramVec // nil unless extensive
+	started, received, sent *prometheus.CounterVec
+	handled                 *handledCalls
+	handling                *prometheus.HistogramVec // nil unless extensive
 }
 
 func newRPCVectors(b builder, extensive bool) rpcVectors {
@@ -19,9 +20,7 @@ func newRPCVectors(b builder, extensive bool) rpcVectors {
 			"Total number of RPC stream messages received on the server.", labels...),
 		sent: b.counterVec("grpc_server_msg_sent_total",
 			"Total number of gRPC stream messages sent by the server.", labels...),
-		handled: b.counterVec("grpc_server_handled_total",
-			"Total number of RPCs completed on the server, regardless of success or failure.",
-			append(labels[:3:3], "grpc_code")...),
+		handled: newHandledCalls(b),
 	}
 	if extensive {
 		v.handling = prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -40,7 +39,7 @@ type RPC struct {
 	Started, Received, Sent prometheus.Counter
 	Handling                prometheus.Observer // nil unless --metrics=extensive
 	Took                    *Durations          // of unary calls; nil for streams
-	handled                 [codes.Unauthenticated + 1]prometheus.Counter
+	handled                 *callsByCode
 }
 
 // RPC returns the meters of a method; kind is "unary", "server_stream", "client_stream" or "bidi_stream".
@@ -50,15 +49,13 @@ func (m *Metrics) RPC(kind, service, method string) *RPC {
 		Started:  m.rpc.started.WithLabelValues(kind, service, method),
 		Received: m.rpc.received.WithLabelValues(kind, service, method),
 		Sent:     m.rpc.sent.WithLabelValues(kind, service, method),
+		handled:  m.rpc.handled.of(rpcLabels{kind, service, method}),
 	}
 	if m.rpc.handling != nil {
 		r.Handling = m.rpc.handling.WithLabelValues(kind, service, method)
 	}
 	if kind == "unary" {
 		r.Took = m.requests.of(service, method)
-	}
-	for c := range r.handled {
-		r.handled[c] = m.rpc.handled.WithLabelValues(kind, service, method, codes.Code(c).String())
 	}
 	return r
 }
