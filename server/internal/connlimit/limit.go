@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"go.uber.org/zap"
-	"go.uber.org/zap/zapcore"
 	"golang.org/x/sync/semaphore"
 )
 
@@ -23,16 +22,22 @@ type Limit struct {
 	slots *semaphore.Weighted
 	log   *zap.Logger
 
-	open, delayed atomic.Int64 // written by Accept and Close, read by Collect
+	open, delayed atomic.Int64              // written by Accept and Close, read by Collect
+	warned        atomic.Pointer[time.Time] // nil before the first warning
 }
 
 // New returns a limit of n connections. kind names the listeners in the log and in metrics.
 func New(kind string, n int64, log *zap.Logger) *Limit {
-	log = log.WithOptions(zap.WrapCore(func(c zapcore.Core) zapcore.Core {
-		return zapcore.NewSamplerWithOptions(c, warningInterval, 1, 0)
-	}))
 	log = log.With(zap.String("listener", kind), zap.Int64("limit", n))
 	return &Limit{kind: kind, max: n, slots: semaphore.NewWeighted(n), log: log}
+}
+
+// warn logs that the limit is reached, at most once in warningInterval. A zap sampler would take 448 KiB for that.
+func (l *Limit) warn(now time.Time) {
+	last := l.warned.Load()
+	if (last == nil || now.Sub(*last) >= warningInterval) && l.warned.CompareAndSwap(last, &now) {
+		l.log.Warn("connection limit reached; new connections wait; raise the open file limit (ulimit -n)")
+	}
 }
 
 // Wrap returns a listener whose Accept waits while the limit is reached. It holds one connection while it waits.
@@ -57,7 +62,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	slots := l.limit.slots
 	if !slots.TryAcquire(1) {
 		l.limit.delayed.Add(1)
-		l.limit.log.Warn("connection limit reached; new connections wait; raise the open file limit (ulimit -n)")
+		l.limit.warn(time.Now())
 		if slots.Acquire(l.closed, 1) != nil {
 			_ = c.Close()
 			return nil, net.ErrClosed

@@ -7,10 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+	"go.uber.org/zap/zaptest/observer"
 )
 
 func TestListenersShareALimit(t *testing.T) {
@@ -65,6 +67,17 @@ func TestListenersShareALimit(t *testing.T) {
 	_ = l.Close()
 	if err := <-third; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Accept on a closed listener returned %v", err)
+	}
+}
+
+func TestAFullLimitWarnsOnceAMinute(t *testing.T) {
+	core, logs := observer.New(zap.WarnLevel)
+	limit, start := New("client", 1, zap.New(core)), time.Now()
+	for _, step := range []struct{ second, warnings int }{{0, 1}, {0, 1}, {59, 1}, {60, 2}, {119, 2}, {500, 3}} {
+		limit.warn(start.Add(time.Duration(step.second) * time.Second))
+		if logs.Len() != step.warnings {
+			t.Errorf("%d warnings after %d s, want %d", logs.Len(), step.second, step.warnings)
+		}
 	}
 }
 
