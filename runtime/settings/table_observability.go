@@ -104,9 +104,9 @@ var requestTracingSpecs = []Spec{
 		Help: "Maximum rate of spans from sampled requests. 0 disables sampling.",
 	},
 	{
-		Name: "trace-ring-bytes", Type: Bytes, Default: "1MiB", Field: "Trace.RingBytes",
-		Min: "0", ZeroIsDefault: true,
-		Help: "Size of each ring buffer of stage timestamps, from which traces are built.",
+		Name: "trace-ring-bytes", Type: Bytes, Default: "0", Field: "Trace.RingBytes", Min: "0",
+		Help: "Size of each ring buffer of stage timestamps, which explain slow requests and become spans. " +
+			"0 selects 1MiB with tracing enabled, and 256KiB without.",
 	},
 	{
 		Name: "trace-exporter", Type: Text, Default: "grpc", Field: "Trace.Exporter",

@@ -48,12 +48,27 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		PriorityRequest:        c.FeatureGates.Enabled(config.GatePriorityRequest),
 		Mailboxes:              stageMailboxes(c.Mailboxes),
 		UncommittedBytes:       int64(c.RaftUncommittedBytes), ValueCacheBytes: c.Number("value-cache-bytes"),
-		TrailBytes: int(c.Number("trace-ring-bytes")), LogBytes: c.Number("raft-log-bytes"),
+		TrailBytes: trailBytes(c), LogBytes: c.Number("raft-log-bytes"),
 		WindowBytes: c.Number("watch-window-bytes"), RevokesPerSecond: c.RevokesPerSecondMax,
 		GuardVolumes: c.Number("volume-reserve-bytes") >= 0, VolumeReserveBytes: c.Number("volume-reserve-bytes"),
 		Shares: list, Recovery: recoveryConfig(c),
 		Version: version, Logger: log, Metrics: metrics,
 	}
+}
+
+// untracedTrailBytes holds about 3,000 batches. That explains a slow request, which is looked up soon after it ends.
+// Spans need more, because they can queue for export.
+const untracedTrailBytes = 256 << 10
+
+// trailBytes returns the size of each ring buffer of timestamps.
+func trailBytes(c *config.Config) int {
+	switch {
+	case c.Trace.RingBytes > 0:
+		return c.Trace.RingBytes
+	case c.EnableTracing:
+		return tracing.TrailBytes
+	}
+	return untracedTrailBytes
 }
 
 // stageMailboxes returns the capacities of the stages' mailboxes. The peer queues belong to the transport.

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"strings"
 	"testing"
 
 	"sluice/server/config"
@@ -19,7 +20,22 @@ func TestLocalAddressSkipsLoopback(t *testing.T) {
 
 func TestDefaultSizesReachTheMember(t *testing.T) {
 	got := memberConfig(config.Default(), nil, nil)
-	if got.ValueCacheBytes != 8<<20 || got.TrailBytes != tracing.TrailBytes {
-		t.Errorf("value cache has %d bytes, trace rings have %d", got.ValueCacheBytes, got.TrailBytes)
+	if got.ValueCacheBytes != 8<<20 {
+		t.Errorf("value cache has %d bytes", got.ValueCacheBytes)
+	}
+}
+
+func TestTraceRingsAreSmallerWithoutTracing(t *testing.T) {
+	for flags, want := range map[string]int{
+		"":                             256 << 10,
+		"--trace-ring-bytes=0":         256 << 10,
+		"--trace-ring-bytes=2MiB":      2 << 20,
+		"--enable-distributed-tracing": tracing.TrailBytes,
+		"--enable-distributed-tracing --trace-ring-bytes=4096": 4096,
+	} {
+		out := config.Parse(config.Input{Args: strings.Fields("sluice " + flags)})
+		if got := memberConfig(out.Config, nil, nil).TrailBytes; got != want {
+			t.Errorf("%q: rings have %d bytes, want %d", flags, got, want)
+		}
 	}
 }
