@@ -82,7 +82,7 @@ type Pipeline struct {
 	// Fixed at New.
 	cfg     Config
 	started time.Time
-	page    page
+	page    func() page // built on first use
 	sampler sampler
 	history history
 
@@ -118,7 +118,7 @@ func New(cfg Config) *Pipeline {
 		cfg.Now = time.Now
 	}
 	p := &Pipeline{
-		cfg: cfg, started: cfg.Now(), page: newPage(),
+		cfg: cfg, started: cfg.Now(), page: sync.OnceValue(newPage),
 		forPage: peers{timeout: askMax, ageMax: freshMax}, forTune: peers{timeout: reportAskMax},
 		sampler: sampler{metrics: cfg.Metrics, now: cfg.Now},
 		history: history{metrics: cfg.Metrics, cpu: tracing.NewCPUMeter()},

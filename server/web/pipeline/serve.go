@@ -91,9 +91,10 @@ func (p *Pipeline) servePage(w http.ResponseWriter, r *http.Request) {
 		refuseForeign(w)
 		return
 	}
+	page := p.page()
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", p.page.policy)
-	_, _ = w.Write(p.page.text) // who has left needs no page
+	w.Header().Set("Content-Security-Policy", page.policy)
+	_, _ = w.Write(page.text) // who has left needs no page
 }
 
 func (p *Pipeline) serveJSON(w http.ResponseWriter, r *http.Request) {
