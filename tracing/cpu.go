@@ -83,6 +83,13 @@ func (c CPU) elapsed(waits time.Duration) time.Duration {
 // schedulerSampling is how many goroutine wake-ups each sample in /sched/latencies:seconds stands for.
 const schedulerSampling = 8
 
+const (
+	// A process that uses less than idlePercentMax percent of one core is idle.
+	idlePercentMax = 5
+	// idleKernelEvery is the longest time for which a lazy reading repeats the kernel's counters.
+	idleKernelEvery = 2 * time.Second
+)
+
 // Positions in CPUMeter.samples.
 const (
 	sampleLatencies = iota
@@ -100,6 +107,8 @@ type CPUMeter struct {
 	samples   []gometrics.Sample
 	latencies []uint64 // bucket counts at the previous reading
 	scheduler time.Duration
+	previous  CPU           // the previous reading
+	kernelAt  time.Duration // when the kernel's counters were last read
 }
 
 // NewCPUMeter returns a meter for this process.
@@ -117,12 +126,13 @@ func newCPUMeter(root fs.FS) *CPUMeter {
 
 // Read returns the current counters.
 func (m *CPUMeter) Read() CPU {
-	c, _ := m.read()
+	c, _ := m.read(false)
 	return c
 }
 
-// read also returns the longest sampled wait of a goroutine since the previous reading.
-func (m *CPUMeter) read() (c CPU, longest time.Duration) {
+// read also returns the longest sampled wait of a goroutine since the previous reading. If lazy is set and the process
+// is idle, it repeats the kernel's recent counters: reading them would be a third of an idle member's CPU time.
+func (m *CPUMeter) read(lazy bool) (c CPU, longest time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c = CPU{Wall: time.Duration(Clock()), Procs: goruntime.GOMAXPROCS(0)}
@@ -130,13 +140,25 @@ func (m *CPUMeter) read() (c CPU, longest time.Duration) {
 	if syscall.Getrusage(syscall.RUSAGE_SELF, &usage) == nil {
 		c.Used = time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
-	c.RunQueue, c.Throttled = m.kernel.read(c.Wall)
+	if lazy && !m.kernelDue(c) {
+		c.RunQueue, c.Throttled = m.previous.RunQueue, m.previous.Throttled
+	} else {
+		c.RunQueue, c.Throttled = m.kernel.read(c.Wall)
+		m.kernelAt = c.Wall
+	}
 	gometrics.Read(m.samples)
 	longest = m.addLatencies()
 	c.Scheduler = m.scheduler
 	c.GC = m.duration(sampleGC) - m.duration(sampleGCIdle)
 	c.GCStall = m.duration(sampleGCAssist) + m.duration(sampleGCPause)/time.Duration(c.Procs)
+	m.previous = c
 	return c, longest
+}
+
+// kernelDue reports whether the process was busy since the previous reading, or the kernel's counters are old.
+func (m *CPUMeter) kernelDue(now CPU) bool {
+	interval := now.Sub(m.previous)
+	return 100*interval.Used >= idlePercentMax*interval.Wall || now.Wall-m.kernelAt >= idleKernelEvery
 }
 
 func (m *CPUMeter) duration(sample int) time.Duration {

@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"fmt"
 	"math"
 	goruntime "runtime"
 	"testing"
@@ -49,6 +50,36 @@ func TestRunQueueDelaySurvivesThreadExit(t *testing.T) {
 	setFiles(root, map[string]string{"proc/self/task/1/schedstat": "9 103 2\n", "proc/self/task/3/schedstat": "garbage"})
 	if got, _ := k.read(1); got != 123 {
 		t.Errorf("after one exited: got %d, want 123", got)
+	}
+}
+
+func TestAnIdleProcessReadsTheKernelLessOften(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		used, age time.Duration // in the last 100 ms; of the kernel's counters
+		due       bool
+	}{
+		"idle":          {used: 4 * ms, age: 1900 * ms},
+		"busy":          {used: 5 * ms, age: 100 * ms, due: true},
+		"idle for long": {age: 2000 * ms, due: true},
+	} {
+		now := CPU{Wall: time.Hour, Used: time.Minute}
+		m := CPUMeter{previous: CPU{Wall: now.Wall - 100*ms, Used: now.Used - c.used}, kernelAt: now.Wall - c.age}
+		if got := m.kernelDue(now); got != c.due {
+			t.Errorf("%s: due is %t", name, got)
+		}
+	}
+}
+
+func TestReadAlwaysReturnsCurrentKernelCounters(t *testing.T) {
+	root := fstest.MapFS{}
+	m := newCPUMeter(root)
+	for _, want := range []time.Duration{100, 250} {
+		setFiles(root, map[string]string{"proc/self/task/1/schedstat": fmt.Sprintf("5 %d 1\n", want)})
+		m.previous.Used = time.Hour // as if idle
+		if got := m.Read().RunQueue; got != want {
+			t.Errorf("run-queue delay is %d, want %d", got, want)
+		}
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 const (
 	// cpuEvery is the least time between two readings of the CPU counters.
 	cpuEvery = 90 * time.Millisecond
+	// tickLateMin is the smallest delay of a tick that suggests a shortage of CPU.
+	tickLateMin = 5 * time.Millisecond
 	// stallShareMin is the share of an interval, in percent, that must be lost for the interval to be kept.
 	stallShareMin = 10
 	// stallsMax bounds the intervals that a member keeps: about 25 seconds of continuous starvation.
@@ -69,7 +71,8 @@ func (m *stallMonitor) update(now int64) {
 	if m.meter == nil || time.Duration(now)-m.last.Wall < cpuEvery {
 		return
 	}
-	reading, longest := m.meter.read()
+	// A starved process uses little CPU too, but its ticks are late.
+	reading, longest := m.meter.read(m.late < tickLateMin)
 	if s, ok := newStall(reading.Sub(m.last), int64(reading.Wall), max(m.late, longest)); ok {
 		if len(m.stalls) == stallsMax {
 			m.stalls = append(m.stalls[:0], m.stalls[1:]...)
