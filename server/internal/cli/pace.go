@@ -31,10 +31,12 @@ const (
 
 // headroom returns the allocation allowed between collections in addition to the scannable heap, which is small
 // because keys and values are pointer-free. It follows the mean size of the objects allocated since before; otherwise
-// each large put would cost a collection.
+// each large put would cost a collection. Without a budget it is at most half the live heap, so a small member stays
+// small.
 func headroom(h, before heap, budget int64) uint64 {
 	mean := (h.allocated - before.allocated) / max(h.allocations-before.allocations, 1)
-	return min(max(headroomMin, mean*headroomObjects, uint64(budget/headroomDivisor)), headroomMax)
+	wanted := min(max(headroomMin, mean*headroomObjects), h.live/2)
+	return min(max(wanted, uint64(budget/headroomDivisor)), headroomMax)
 }
 
 // gcPercent returns the GC percentage that allows allocating the scannable heap size plus extra bytes, which keeps GC

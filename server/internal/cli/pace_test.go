@@ -29,19 +29,23 @@ func TestGCPercent(t *testing.T) {
 func TestGCHeadroomFollowsObjectSizeAndMemoryLimit(t *testing.T) {
 	before := heap{allocated: 1 << 30, allocations: 1000}
 	for _, c := range []struct {
-		objects, objectBytes uint64
-		budget               int64
-		want                 uint64
+		live, objects, objectBytes uint64
+		budget                     int64
+		want                       uint64
 	}{
-		{0, 0, 0, 2 << 20},
-		{5000, 100, 0, 2 << 20},
-		{5000, 4 << 10, 0, 8 << 20},
-		{10, 1 << 20, 0, 32 << 20},
-		{5000, 100, 30 << 20, 2 << 20},
-		{5000, 100, 512 << 20, 16 << 20},
-		{5000, 100, 1 << 40, 32 << 20},
+		{1 << 30, 0, 0, 0, 2 << 20},
+		{1 << 30, 5000, 100, 0, 2 << 20},
+		{1 << 30, 5000, 4 << 10, 0, 8 << 20},
+		{1 << 30, 10, 1 << 20, 0, 32 << 20},
+		{1 << 30, 5000, 100, 30 << 20, 2 << 20},
+		{1 << 30, 5000, 100, 512 << 20, 16 << 20},
+		{1 << 30, 5000, 100, 1 << 40, 32 << 20},
+		{3 << 20, 5000, 100, 0, 3 << 19},
+		{6 << 20, 10, 1 << 20, 0, 3 << 20},
+		{3 << 20, 5000, 100, 512 << 20, 16 << 20},
 	} {
-		h := heap{allocated: before.allocated + c.objects*c.objectBytes, allocations: before.allocations + c.objects}
+		h := heap{live: c.live}
+		h.allocated, h.allocations = before.allocated+c.objects*c.objectBytes, before.allocations+c.objects
 		if got := headroom(h, before, c.budget); got != c.want {
 			t.Errorf("%+v: headroom is %d", c, got)
 		}
