@@ -3,10 +3,11 @@ package chart
 import (
 	"bytes"
 	"fmt"
-	"html/template"
+	"html"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // Table is what a page has below its drawing.
@@ -23,33 +24,47 @@ type Report struct {
 	Tables []Table
 }
 
-// pageText is parsed on use, because the sluice program links this package.
-const pageText = `<!doctype html>
+// pageHead takes the escaped title. This package avoids html/template, because the sluice program links it: a
+// template calls methods by name, so the linker would keep every exported method of every type.
+const pageHead = `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width,initial-scale=1">
-<meta name="color-scheme" content="light dark"><title>{{.Title}}</title><style>
+<meta name="color-scheme" content="light dark"><title>%s</title><style>
 body{font:15px/1.5 system-ui,sans-serif;max-width:60rem;margin:2rem auto;padding:0 1rem;color:CanvasText;background:Canvas}
-svg{width:100%;height:auto}.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
+svg{width:100%%;height:auto}.wide{overflow-x:auto}table{border-collapse:collapse;font-variant-numeric:tabular-nums}
 th,td{padding:.25rem .7rem;text-align:right;border-bottom:1px solid #8884;white-space:nowrap}
 th:first-child,td:first-child{text-align:left}
-</style></head><body><h1>{{.Title}}</h1>{{range .Notes}}<p>{{.}}</p>{{end}}{{.Drawing}}{{range .Tables}}
-<div class="wide"><table><thead><tr>{{range .Head}}<th>{{.}}</th>{{end}}</tr></thead><tbody>{{range .Rows}}
-<tr>{{range .}}<td>{{.}}</td>{{end}}</tr>{{end}}</tbody></table></div>{{end}}</body></html>
-`
+</style></head><body>`
 
 // Page writes the report as one HTML page without outside assets.
 func (r Report) Page(w io.Writer) error {
-	var drawing bytes.Buffer
-	if err := SVG(&drawing, r.Title, r.Panels...); err != nil {
+	var page bytes.Buffer
+	fmt.Fprintf(&page, pageHead, html.EscapeString(r.Title))
+	page.WriteString(elements("h1", r.Title) + elements("p", r.Notes...))
+	if err := SVG(&page, r.Title, r.Panels...); err != nil {
 		return err
 	}
-	err := template.Must(template.New("page").Parse(pageText)).Execute(w, struct {
-		Report
-		Drawing template.HTML
-	}{r, template.HTML(drawing.String())})
-	if err != nil {
+	for _, table := range r.Tables {
+		page.WriteString("\n" + `<div class="wide"><table><thead>`)
+		page.WriteString("<tr>" + elements("th", table.Head...) + "</tr></thead><tbody>")
+		for _, row := range table.Rows {
+			page.WriteString("\n<tr>" + elements("td", row...) + "</tr>")
+		}
+		page.WriteString("</tbody></table></div>")
+	}
+	page.WriteString("</body></html>\n")
+	if _, err := page.WriteTo(w); err != nil {
 		return fmt.Errorf("write page %s: %w", r.Title, err)
 	}
 	return nil
+}
+
+// elements escapes each text and wraps it in the tag.
+func elements(tag string, texts ...string) string {
+	var b strings.Builder
+	for _, text := range texts {
+		b.WriteString("<" + tag + ">" + html.EscapeString(text) + "</" + tag + ">")
+	}
+	return b.String()
 }
 
 // Store writes the report to a file: the drawing alone if its name ends in .svg, else the page. An empty path is

@@ -13,6 +13,9 @@ import (
 // daemonFlags leave out the debugger's information, which profiles and stack traces do not need.
 const daemonFlags = "-ldflags=-w"
 
+// daemonTags are the release's build tags, which affect the daemon's resident memory.
+const daemonTags = "-tags=grpcnotrace"
+
 // buildDaemon builds this tree's daemon at path. Linking takes seconds and the go command does not cache its result,
 // so the last daemon is kept in the user's cache directory, where go build replaces it only if the source has changed.
 func buildDaemon(path string) error {
@@ -23,11 +26,11 @@ func buildDaemon(path string) error {
 		lock, err = lockDir(dir)
 	}
 	if err != nil { // no usable cache directory
-		return build(Root(), path, "./server", daemonFlags)
+		return build(Root(), path, "./server", daemonFlags, daemonTags)
 	}
 	defer func() { _ = lock.Close() }() // nothing was written to it
 	cached := filepath.Join(dir, "sluice")
-	if err := build(Root(), cached, "./server", daemonFlags); err != nil {
+	if err := build(Root(), cached, "./server", daemonFlags, daemonTags); err != nil {
 		return err
 	}
 	// Another process copies it: a child forked while this one had the file open would make it busy.

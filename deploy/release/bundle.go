@@ -32,7 +32,7 @@ func newBundle(root, work, arch string) (*bundle, error) {
 	b := &bundle{root: root, arch: arch, dir: filepath.Join(work, "sluice-"+config.Own+"-linux-"+arch)}
 	program := filepath.Join(b.dir, "sluice")
 	build := goCommand(root, "linux", arch,
-		"build", "-trimpath", "-buildvcs=true", "-ldflags=-s -w", "-o", program, mainPackage)
+		"build", "-trimpath", "-buildvcs=true", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", program, mainPackage)
 	if _, err := output(build); err != nil {
 		return nil, err
 	}
