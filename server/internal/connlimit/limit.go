@@ -9,6 +9,8 @@ import (
 
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
+
+	"sluice/server/internal/socket"
 )
 
 // warningInterval is the shortest time between two warnings about one limit.
@@ -74,7 +76,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		slots.Release(1)
 	})
 	if tcp, ok := c.(*net.TCPConn); ok {
-		return &tcpConn{tcp, release}, nil
+		return &tcpConn{socket.New(tcp), release}, nil
 	}
 	return &unixConn{c.(*net.UnixConn), release}, nil
 }
@@ -85,13 +87,13 @@ func (l *listener) Close() error {
 }
 
 type tcpConn struct {
-	*net.TCPConn
+	*socket.Conn
 	release func()
 }
 
 func (c *tcpConn) Close() error {
 	defer c.release()
-	return c.TCPConn.Close()
+	return c.Conn.Close()
 }
 
 type unixConn struct {
