@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -16,11 +17,13 @@ type shape struct {
 	name                 string
 	puts, keys, clients  int
 	keyBytes, valueBytes int
-	watchStreams         int // idle during the puts
+	watchStreams         int           // idle during the puts
+	rest                 time.Duration // without requests, after the puts
 }
 
 var shapes = []shape{
 	{name: "nearly-idle", puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256},
+	{name: "resting", puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256, rest: time.Minute},
 	{name: "one-client", puts: 5000, keys: 5000, clients: 1, keyBytes: 24, valueBytes: 256},
 	{name: "documents", puts: 300, keys: 300, clients: 8, keyBytes: 24, valueBytes: 100_000},
 	{name: "small-values", puts: 100_000, keys: 10_000, clients: 64, keyBytes: 24, valueBytes: 256},
@@ -68,11 +71,20 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 			return fmt.Errorf("watch %d was not created: %w", i, created.Err())
 		}
 	}
-	return probe.Parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
+	err := probe.Parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
 		n := probe.Scatter(i, s.keys)
 		_, err := c.Put(ctx, s.key(n), s.value(n))
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	select {
+	case <-time.After(s.rest):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
 }
 
 // pageBytes is the approximate size of a response in read.

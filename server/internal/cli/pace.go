@@ -25,8 +25,9 @@ const (
 	// A process that allocates at most idleBytes in idleInterval is idle.
 	idleInterval = time.Second
 	idleBytes    = 1 << 20
-	// wasteMin is the smallest amount of memory worth returning to the kernel.
-	wasteMin = 8 << 20
+	// wasteMin is the smallest amount of memory worth returning to the kernel. A small heap, which is cheap to collect,
+	// returns a wasteDivisor-th of its live size.
+	wasteMin, wasteDivisor = 8 << 20, 4
 )
 
 // headroom returns the allocation allowed between collections in addition to the scannable heap, which is small
@@ -74,7 +75,8 @@ func readHeap() heap {
 // wasteful reports whether the process has been idle since before and holds unneeded memory: free spans, or garbage
 // that would otherwise stay for two minutes.
 func (h heap) wasteful(before heap) bool {
-	return h.allocated-before.allocated <= idleBytes && h.objects-min(h.live, h.objects)+h.free >= wasteMin
+	waste := h.objects - min(h.live, h.objects) + h.free
+	return h.allocated-before.allocated <= idleBytes && waste >= min(wasteMin, max(h.live, heapMin)/wasteDivisor)
 }
 
 // pacing recomputes the GC percentage after each collection. A fixed percentage that suits a small heap lets a large

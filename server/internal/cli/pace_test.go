@@ -63,6 +63,9 @@ func TestWasteful(t *testing.T) {
 		{"left over", heap{live: 50 << 20, objects: 50 << 20, free: 8 << 20}, true},
 		{"both, just below", heap{live: 50 << 20, objects: 54 << 20, free: 4<<20 - 1}, false},
 		{"freed by a collection in between", heap{live: 50 << 20, objects: 40 << 20, free: 8<<20 - 1}, false},
+		{"small heap", heap{live: 8 << 20, objects: 10 << 20}, true},
+		{"small heap, just below", heap{live: 8 << 20, objects: 10<<20 - 1}, false},
+		{"before the first collection", heap{objects: 1<<20 - 1}, false},
 		{"hardly quiet", heap{live: 1 << 20, objects: 58 << 20, allocated: idleBytes}, true},
 		{"busy", heap{live: 1 << 20, objects: 58 << 20, allocated: idleBytes + 1}, false},
 	} {
@@ -85,6 +88,8 @@ func TestPaceFollowsTheHeap(t *testing.T) {
 		debug.SetGCPercent(p)
 		return p
 	}
+	pointers := make([]*int, 1<<19) // a scannable heap of the size of an idle member's
+	defer goruntime.KeepAlive(pointers)
 	for percent() <= 40 {
 		goruntime.GC() // garbage of earlier tests
 	}
