@@ -86,7 +86,7 @@ const schedulerSampling = 8
 const (
 	// A process that uses less than idlePercentMax percent of one core is idle.
 	idlePercentMax = 5
-	// idleKernelEvery is the longest time for which a lazy reading repeats the kernel's counters.
+	// idleKernelEvery is the longest time for which a lazy reading repeats the threads' counters.
 	idleKernelEvery = 2 * time.Second
 )
 
@@ -108,7 +108,7 @@ type CPUMeter struct {
 	latencies []uint64 // bucket counts at the previous reading
 	scheduler time.Duration
 	previous  CPU           // the previous reading
-	kernelAt  time.Duration // when the kernel's counters were last read
+	kernelAt  time.Duration // when the threads' counters were last read
 }
 
 // NewCPUMeter returns a meter for this process.
@@ -131,7 +131,7 @@ func (m *CPUMeter) Read() CPU {
 }
 
 // read also returns the longest sampled wait of a goroutine since the previous reading. If lazy is set and the process
-// is idle, it repeats the kernel's recent counters: reading them would be a third of an idle member's CPU time.
+// is idle, it repeats the threads' recent counters: reading them would be a third of an idle member's CPU time.
 func (m *CPUMeter) read(lazy bool) (c CPU, longest time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -141,7 +141,7 @@ func (m *CPUMeter) read(lazy bool) (c CPU, longest time.Duration) {
 		c.Used = time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 	}
 	if lazy && !m.kernelDue(c) {
-		c.RunQueue, c.Throttled = m.previous.RunQueue, m.previous.Throttled
+		c.RunQueue, c.Throttled = m.previous.RunQueue, m.kernel.readThrottled(c.Wall)
 	} else {
 		c.RunQueue, c.Throttled = m.kernel.read(c.Wall)
 		m.kernelAt = c.Wall
@@ -155,7 +155,7 @@ func (m *CPUMeter) read(lazy bool) (c CPU, longest time.Duration) {
 	return c, longest
 }
 
-// kernelDue reports whether the process was busy since the previous reading, or the kernel's counters are old.
+// kernelDue reports whether the process was busy since the previous reading, or the threads' counters are old.
 func (m *CPUMeter) kernelDue(now CPU) bool {
 	interval := now.Sub(m.previous)
 	return 100*interval.Used >= idlePercentMax*interval.Wall || now.Wall-m.kernelAt >= idleKernelEvery

@@ -25,6 +25,11 @@ type kernelCounters struct {
 // read returns the totals. They never decrease, even when a thread exits or the process changes cgroup.
 func (k *kernelCounters) read(now time.Duration) (runQueue, throttled time.Duration) {
 	k.readThreads()
+	return k.runQueue, k.readThrottled(now)
+}
+
+// readThrottled returns the total throttled time. Without a CPU limit it opens files only once in cgroupRefresh.
+func (k *kernelCounters) readThrottled(now time.Duration) time.Duration {
 	for file, last := range k.cgroups {
 		if value := k.throttledTime(file); value > last {
 			k.throttled += value - last
@@ -38,7 +43,7 @@ func (k *kernelCounters) read(now time.Duration) (runQueue, throttled time.Durat
 			k.cgroups[file] = k.throttledTime(file)
 		}
 	}
-	return k.runQueue, k.throttled
+	return k.throttled
 }
 
 func (k *kernelCounters) readThreads() {

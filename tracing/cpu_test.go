@@ -83,6 +83,25 @@ func TestReadAlwaysReturnsCurrentKernelCounters(t *testing.T) {
 	}
 }
 
+// A quota's period can keep step with the ticks, which are then never late.
+func TestAnIdleProcessSeesThrottlingAtOnce(t *testing.T) {
+	const stat = "sys/fs/cgroup/cpu.stat"
+	root := fstest.MapFS{}
+	setFiles(root, map[string]string{
+		"proc/self/cgroup":      "0::/\n",
+		"proc/self/mountinfo":   "30 24 0:26 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n",
+		"sys/fs/cgroup/cpu.max": "50000 100000\n",
+		stat:                    "throttled_usec 0\n",
+	})
+	m := newCPUMeter(root)
+	m.Read()
+	setFiles(root, map[string]string{stat: "throttled_usec 40000\n"})
+	m.previous.Used = time.Hour // as if idle
+	if got, _ := m.read(true); got.Throttled != 40*time.Millisecond {
+		t.Errorf("throttled for %v, want 40ms", got.Throttled)
+	}
+}
+
 func TestThrottlingIsReadFromTheLimitedCgroup(t *testing.T) {
 	for name, c := range map[string]struct {
 		files               map[string]string
