@@ -74,7 +74,8 @@ func (t *Table) mergedRoles(u *user, a access) mergedRoles {
 	m, ok := cache.merged[key]
 	if !ok {
 		sets, degenerate := t.appendRoleRanges(nil, u, a)
-		m = mergedRoles{ranges: merge(slices.Concat(sets...)), root: u.isRoot(), degenerate: degenerate}
+		ranges := slices.Clone(merge(slices.Concat(sets...))) // the union can be much smaller than its input
+		m = mergedRoles{ranges: ranges, root: u.isRoot(), degenerate: degenerate}
 		if cache.merged == nil {
 			cache.merged = map[cacheKey]mergedRoles{}
 		}

@@ -41,3 +41,23 @@ func TestPermissionsOfManyRolesAddUpAndFollowChanges(t *testing.T) {
 		}
 	}
 }
+
+func TestMergedRolesRetainOnlyTheirUnion(t *testing.T) {
+	const roles = 100
+	s := enabled(t, buckets.New())
+	for i := range roles {
+		name := fmt.Sprint("role", i)
+		must[*pb.AuthRoleAddResponse](t)(s.RoleAdd(&pb.AuthRoleAddRequest{Name: name}))
+		grant(t, s, name, authpb.Permission_READ, "a", "z")
+		must[*pb.AuthUserGrantRoleResponse](t)(s.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: "u", Role: name}))
+	}
+	table := s.Table()
+	if err := table.CheckRange(table.Known("u"), []byte("a"), []byte("z")); err != nil || len(table.cache.merged) != 1 {
+		t.Fatalf("%d cached unions: %v", len(table.cache.merged), err)
+	}
+	for _, m := range table.cache.merged {
+		if cap(m.ranges) > 2*len(m.ranges) {
+			t.Errorf("a union of %d ranges retains %d", len(m.ranges), cap(m.ranges))
+		}
+	}
+}
