@@ -4,13 +4,17 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/codes"
 )
 
 // callsByCode counts the finished calls of one method by status code.
-type callsByCode [codes.Unauthenticated + 1]atomic.Uint64
+type callsByCode struct {
+	created time.Time
+	counts  [codes.Unauthenticated + 1]atomic.Uint64
+}
 
 // rpcLabels identifies a method.
 type rpcLabels struct{ kind, service, method string }
@@ -40,7 +44,7 @@ func (h *handledCalls) of(l rpcLabels) *callsByCode {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.methods[l] == nil {
-		h.methods[l] = new(callsByCode)
+		h.methods[l] = &callsByCode{created: time.Now()}
 	}
 	return h.methods[l]
 }
@@ -54,9 +58,9 @@ func (h *handledCalls) Collect(out chan<- prometheus.Metric) {
 	methods := maps.Clone(h.methods)
 	h.mu.Unlock()
 	for l, calls := range methods {
-		for code := range calls {
-			out <- prometheus.MustNewConstMetric(h.desc, prometheus.CounterValue, float64(calls[code].Load()),
-				l.kind, l.service, l.method, codes.Code(code).String())
+		for code := range calls.counts {
+			out <- prometheus.MustNewConstMetricWithCreatedTimestamp(h.desc, prometheus.CounterValue,
+				float64(calls.counts[code].Load()), calls.created, l.kind, l.service, l.method, codes.Code(code).String())
 		}
 	}
 }

@@ -62,8 +62,8 @@ func (m *Metrics) RPC(kind, service, method string) *RPC {
 
 // Handled counts a finished call. A code that gRPC does not define counts as Unknown.
 func (r *RPC) Handled(c codes.Code) {
-	if int(c) >= len(r.handled) {
+	if int(c) >= len(r.handled.counts) {
 		c = codes.Unknown
 	}
-	r.handled[c].Add(1)
+	r.handled.counts[c].Add(1)
 }
