@@ -120,7 +120,7 @@ func (d *Daemon) open(ctx context.Context) error {
 // Start opens the data directory, starts the member and serves everything but the client URLs. ctx applies to startup
 // only. On failure, Start calls Release.
 func (d *Daemon) Start(ctx context.Context) error {
-	logStart(d.cfg, d.log, d.initialized)
+	logStart(d.cfg, d.memory.Derived, d.log, d.initialized)
 	logMemory(d.log, &d.memory)
 	if err := d.open(ctx); err != nil {
 		d.Release()

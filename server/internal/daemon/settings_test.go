@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
+
 	"sluice/server/config"
 	"sluice/tracing"
 )
@@ -22,6 +25,15 @@ func TestDefaultSizesReachTheMember(t *testing.T) {
 	got := memberConfig(config.Default(), nil, nil)
 	if got.ValueCacheBytes != 8<<20 {
 		t.Errorf("value cache has %d bytes", got.ValueCacheBytes)
+	}
+}
+
+func TestStartLogShowsSizesDerivedFromTheMemoryLimit(t *testing.T) {
+	core, logs := observer.New(zap.InfoLevel)
+	logStart(config.Default(), map[string]int64{"read-budget-bytes": 5 << 20}, zap.New(core), false)
+	got := logs.All()[0].ContextMap()
+	if got["read-budget-bytes"] != int64(5<<20) || got["value-cache-bytes"] != int64(8<<20) {
+		t.Errorf("read budget is %v, value cache is %v", got["read-budget-bytes"], got["value-cache-bytes"])
 	}
 }
 

@@ -12,10 +12,11 @@ import (
 	"sluice/server/internal/redact"
 )
 
-// logStart writes every effective setting in one line, under etcd's keys.
+// logStart writes every effective setting in one line, under etcd's keys. derived holds the sizes that follow
+// from the memory limit.
 //
 // Rule: contract/operations.md 6.2.
-func logStart(c *config.Config, log *zap.Logger, initialized bool) {
+func logStart(c *config.Config, derived map[string]int64, log *zap.Logger, initialized bool) {
 	memberDir := c.DataDir + "/member"
 	retention := fmt.Sprint(c.AutoCompactionRetention)
 	d := c.Discovery
@@ -65,15 +66,18 @@ func logStart(c *config.Config, log *zap.Logger, initialized bool) {
 		zap.String("v2-deprecation", c.V2Deprecation), zap.String("sluice-version", config.Own),
 		zap.Any("mailboxes", c.Mailboxes),
 	}
-	log.Info("starting an etcd server", append(fields, extensionFields(c)...)...)
+	log.Info("starting an etcd server", append(fields, extensionFields(c, derived)...)...)
 }
 
 // extensionFields returns a log field for each of Sluice's own settings, except secrets.
-func extensionFields(c *config.Config) (fields []zap.Field) {
+func extensionFields(c *config.Config, derived map[string]int64) (fields []zap.Field) {
 	for _, group := range settings.Table() {
 		for _, s := range group.Specs {
+			size, isDerived := derived[s.Name]
 			switch {
 			case !group.Extension || s.Secret:
+			case isDerived:
+				fields = append(fields, zap.Int64(s.Name, size))
 			case s.Type == settings.Bool:
 				fields = append(fields, zap.Bool(s.Name, c.Bool(s.Name)))
 			case s.Type.Numeric() && s.Type != settings.Duration:
