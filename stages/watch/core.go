@@ -75,7 +75,7 @@ type core struct {
 	slow    map[*Stream]struct{} // streams with cursors that wait for room
 
 	total      int         // watchers
-	deserted   int         // revisions in a row without any
+	deserted   int         // events in a row without any
 	counts     [states]int // watchers by state
 	wantsPrev  int         // watchers with prev_kv that are not compacted
 	wantsPlain int         // and without
@@ -151,14 +151,14 @@ func (c *core) events(b *wire.EventBatch) {
 	c.settle()
 }
 
-// desertedMax is for how many revisions the window is kept up when no watcher is left: clients come back.
+// desertedMax is for how many events the window is kept up when no watcher is left: clients come back.
 const desertedMax = 1024
 
 // revision dispatches the events of one revision.
 func (c *core) revision(rev int64, evs []wire.Event) {
 	if c.total > 0 {
 		c.deserted = 0
-	} else if c.deserted++; c.deserted > desertedMax {
+	} else if c.deserted += len(evs); c.deserted > desertedMax {
 		c.rev = rev
 		c.window.reset(rev + 1) // who wants them after all reads them from the store
 		return

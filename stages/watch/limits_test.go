@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 	"errors"
+	"slices"
 	"testing"
 	"time"
 
@@ -23,6 +24,23 @@ func TestWindowKeepsRecentRevisionsWithinItsLimits(t *testing.T) {
 		}
 		if !w.covers(c.floor, 0) || w.covers(c.floor-1, 0) || int64(w.n) != c.revisions-c.floor+1 {
 			t.Errorf("%+v: %d events are kept from revision %d", c, w.n, w.floor)
+		}
+	}
+}
+
+func TestWindowIsDroppedAfterEnoughEventsWithoutWatchers(t *testing.T) {
+	for _, perRevision := range []int{1, 128, desertedMax} {
+		c := newCore(Config{}.withDefaults())
+		apply := func() {
+			rev := c.rev + 1
+			c.revision(rev, slices.Repeat([]wire.Event{{Key: []byte("k"), Rev: rev, KV: []byte("\n\x01k")}}, perRevision))
+		}
+		for range desertedMax / perRevision {
+			apply()
+		}
+		kept := c.window.n
+		if apply(); kept != desertedMax || c.window.n != 0 || c.window.covers(c.rev, 0) {
+			t.Errorf("%d events per revision: kept %d, and then %d", perRevision, kept, c.window.n)
 		}
 	}
 }
