@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"bytes"
+	"slices"
 
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
@@ -43,7 +44,7 @@ func (s *Store) DeleteRange(r *wire.DeleteRangeRequest) (Result, error) {
 // DeleteKeys deletes those of keys that exist, in one revision: a lease's, when it is revoked. keys is in
 // ascending byte order and not the lease table's own slice, which Detach may change meanwhile.
 func (s *Store) DeleteKeys(keys []string) Result {
-	s.bulk = len(keys) > smallKeysMax
+	s.beginDeleting(len(keys))
 	for _, k := range keys {
 		s.delete([]byte(k), false, nil)
 	}
@@ -227,7 +228,7 @@ func (s *Store) deleteRange(sp span, wanted bool) (n int64, prevs [][]byte) {
 		keys = append(keys, f.key())
 		return true
 	})
-	s.bulk = len(keys) > smallKeysMax
+	s.beginDeleting(len(keys))
 	for _, key := range keys {
 		if !s.delete(key, wanted, &prevs) {
 			panic("mvcc: a key of the range to delete is gone: " + string(bytes.Clone(key)))
@@ -235,6 +236,12 @@ func (s *Store) deleteRange(sp span, wanted bool) (n int64, prevs [][]byte) {
 	}
 	s.bulk = false
 	return int64(len(keys)), prevs
+}
+
+// beginDeleting prepares the deletion of n keys. Growing the lists step by step would allocate five times their size.
+func (s *Store) beginDeleting(n int) {
+	s.bulk = n > smallKeysMax
+	s.events, s.recent = slices.Grow(s.events, n), slices.Grow(s.recent, n)
 }
 
 // smallKeysMax is how many keys a deletion may have whose events bring the records before. Those of a larger one go
