@@ -243,6 +243,10 @@ func (p *page) supersede(i int, e entry) {
 func (p *page) insert(i int, key []byte, e entry) {
 	p.flatten()
 	e.keyAt, e.keyBytes, e.past = uint32(len(p.keys)), uint32(len(key)), 0
+	if cap(p.keys)-len(p.keys) < len(key) {
+		// Double the block, but only as far as the page can fill it. append would copy long keys five times.
+		p.keys = slices.Grow(p.keys, min(len(p.keys)+len(key), (pageKeysMax-len(p.ents))*len(key)))
+	}
 	p.keys = append(p.keys, key...)
 	copy(p.prints[i+1:], p.prints[i:len(p.ents)])
 	p.prints[i] = print(key)
