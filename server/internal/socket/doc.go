@@ -2,7 +2,8 @@
 //
 // Package net tells the scheduler about every system call, in case it blocks. That wakes the runtime's monitor thread,
 // which then polls every 20 µs and hands the caller's processor to another thread. Go's sockets are non-blocking, so a
-// small transfer needs neither. Skipping both saves 6 to 9 % of a member's CPU time per linearizable get.
+// small transfer needs neither. Skipping both saves 5 to 8 % of a member's CPU time per linearizable get under
+// load.
 //
 // The price is that a sleeping monitor wakes only at the next timer or announced system call. Until then it cannot
 // preempt a request that computes for long. The tracer's pulse limits that time to 50 ms.
