@@ -83,6 +83,18 @@ func TestReadAlwaysReturnsCurrentKernelCounters(t *testing.T) {
 	}
 }
 
+func TestALazyReadingRepeatsTheRunQueueDelay(t *testing.T) {
+	root := fstest.MapFS{}
+	setFiles(root, map[string]string{"proc/self/task/1/schedstat": "5 100 1\n"})
+	m := newCPUMeter(root)
+	m.Read()
+	setFiles(root, map[string]string{"proc/self/task/1/schedstat": "5 250 1\n"})
+	m.previous.Used, m.kernelAt = time.Hour, time.Hour // as if idle, with recent counters
+	if got, _ := m.read(true); got.RunQueue != 100 {
+		t.Errorf("run-queue delay is %d, want the previous 100", got.RunQueue)
+	}
+}
+
 // A quota's period can keep step with the ticks, which are then never late.
 func TestAnIdleProcessSeesThrottlingAtOnce(t *testing.T) {
 	const stat = "sys/fs/cgroup/cpu.stat"
