@@ -75,7 +75,7 @@ type core struct {
 	slow    map[*Stream]struct{} // streams with cursors that wait for room
 
 	total      int         // watchers
-	deserted   int         // events in a row without any
+	deserted   int         // events since the last watcher left
 	counts     [states]int // watchers by state
 	wantsPrev  int         // watchers with prev_kv that are not compacted
 	wantsPlain int         // and without
@@ -151,7 +151,7 @@ func (c *core) events(b *wire.EventBatch) {
 	c.settle()
 }
 
-// desertedMax is for how many events the window is kept up when no watcher is left: clients come back.
+// desertedMax is the number of events for which the window is kept without watchers, because clients may reconnect.
 const desertedMax = 1024
 
 // revision dispatches the events of one revision.

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	// headroomMin keeps a small member close to etcd's size.
+	// The headroom is at most headroomMax. It is at least headroomMin, unless that exceeds half the live heap.
 	headroomMin, headroomMax = 2 << 20, 32 << 20
-	// The headroom holds at least headroomObjects allocations, and one headroomDivisor-th of the heap's budget.
+	// The headroom aims at headroomObjects allocations, and is at least the heap's budget divided by headroomDivisor.
 	headroomObjects, headroomDivisor = 2048, 32
 	// heapMin is Go's smallest heap goal at GOGC=100. It scales with the percentage.
 	heapMin = 4 << 20
@@ -25,8 +25,8 @@ const (
 	// A process that allocates at most idleBytes in idleInterval is idle.
 	idleInterval = time.Second
 	idleBytes    = 1 << 20
-	// wasteMin is the smallest amount of memory worth returning to the kernel. A small heap, which is cheap to collect,
-	// returns a wasteDivisor-th of its live size.
+	// wasteMin is the smallest amount of memory worth returning to the kernel. For a small heap, which is cheap to
+	// collect, that amount is its live size divided by wasteDivisor.
 	wasteMin, wasteDivisor = 8 << 20, 4
 )
 

@@ -34,7 +34,8 @@ var (
 	limitDesc = prometheus.NewDesc("sluice_memory_limit_bytes",
 		"Memory limit from which the budgets are derived; 0 without one.", nil, nil)
 	usedDesc = prometheus.NewDesc("sluice_memory_used_bytes",
-		"Memory in use. go-heap includes all other owners, but of value-cache only large values.", []string{"owner"}, nil)
+		"Memory in use. go-heap includes all other owners except value-cache, whose large values count for both.",
+		[]string{"owner"}, nil)
 	budgetDesc = prometheus.NewDesc("sluice_memory_budget_bytes",
 		"Memory that the owner may use; for go-heap 0 means no limit.", []string{"owner"}, nil)
 )
