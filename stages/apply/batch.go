@@ -102,10 +102,10 @@ func (s *Stage) send(ctx context.Context) error {
 			return fmt.Errorf("send %d lease changes to expire: %w", len(o.leases), err)
 		}
 	}
+	s.cfg.Out.Published(s.core.index) // first, so that a client never sees an applied index below its own write
 	if len(o.results) > 0 {
 		s.cfg.Out.Complete(o.results)
 	}
-	s.cfg.Out.Published(s.core.index)
 	if o.raiseNoSpace {
 		s.cfg.Out.RaiseNoSpace()
 	}

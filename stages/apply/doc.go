@@ -14,7 +14,7 @@
 //
 // Emits:      per batch and in this order: the published view; events to watch; lease changes and Leading to
 //
-//	expire; results and the published index to propose; the acknowledgement, with one verdict per
+//	expire; the published index and results to propose; the acknowledgement, with one verdict per
 //	conf change, to replicate. Sealed buffers to the backend's writer.
 //
 // Invariants: entries are applied exactly once and without a gap: what is not above the consistent index has
