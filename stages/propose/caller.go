@@ -70,8 +70,6 @@ func (s *Stage) withdraw(ctx context.Context, c *cell, cause error) *cell {
 
 // submit puts req into its lane and waits for the outcome of c. trip may be nil.
 func (s *Stage) submit(ctx context.Context, c *cell, req request, lane Lane, trip *tracing.Trip) (wire.Result, error) {
-	s.waitingBytes.Add(int64(req.bytes()))
-	defer s.waitingBytes.Add(-int64(req.bytes()))
 	if err := s.enqueue(ctx, req, lane); errors.Is(err, mailbox.ErrClosed) {
 		s.withdraw(ctx, c, ErrStopped)
 		return wire.Result{}, s.failed(ErrStopped)

@@ -1,7 +1,5 @@
 package propose
 
-import "sluice/stages/wire"
-
 // Limits are what can be changed while the stage runs. Those without a remark are at least 1.
 type Limits struct {
 	GapMax           int64 // commit index minus applied index, above which requests are refused
@@ -20,11 +18,11 @@ const (
 	littlePart  = 8
 )
 
-// waitingBytes is the limit of the bytes that wait as it is for r: those who send little are not refused because others
+// waitingBytes is the limit of the bytes that wait for a request of size: those who send little are not refused because others
 // send much.
-func (x *Limits) waitingBytes(r *wire.Request) int64 {
+func (x *Limits) waitingBytes(size int64) int64 {
 	most := x.WaitingBytesMax
-	if r.Size() > littleBytes {
+	if size > littleBytes {
 		return most - most/littlePart
 	}
 	return most

@@ -141,6 +141,11 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 	if err := s.admit(r, lane); err != nil {
 		return wire.Result{}, err
 	}
+	size := int64(r.Size())
+	if err := s.reserveBytes(size, lane); err != nil {
+		return wire.Result{}, err
+	}
+	defer s.waitingBytes.Add(-size)
 	now := s.cfg.Clock()
 	req := request{waits: true}
 	if lane == Client {
@@ -261,10 +266,22 @@ func (s *Stage) admit(r *wire.Request, lane Lane) error {
 	if waiting := s.Pending(); limits.WaitingMax > 0 && waiting >= limits.WaitingMax {
 		return s.overloaded(GateWaiting, limits.WaitingMax, waiting, waiting-limits.WaitingMax+1)
 	}
-	if held := s.waitingBytes.Load(); limits.WaitingBytesMax > 0 && held >= limits.waitingBytes(r) {
-		return s.overloaded(GateWaitingBytes, limits.WaitingBytesMax, held, 1)
-	}
 	return nil
+}
+
+// reserveBytes counts a request as pending, unless it is a client's and WaitingBytesMax is reached. Checking and
+// counting are one step, so that concurrent requests cannot all pass the same check.
+func (s *Stage) reserveBytes(size int64, lane Lane) error {
+	limits := s.limits.Load()
+	for {
+		held := s.waitingBytes.Load()
+		if lane == Client && limits.WaitingBytesMax > 0 && held >= limits.waitingBytes(size) {
+			return s.overloaded(GateWaitingBytes, limits.WaitingBytesMax, held, 1)
+		}
+		if s.waitingBytes.CompareAndSwap(held, held+size) {
+			return nil
+		}
+	}
 }
 
 // encode is the only encoding of a request on its way: raft, the WAL and the peers share these bytes.
