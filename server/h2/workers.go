@@ -1,6 +1,10 @@
 package h2
 
-import "sync"
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+)
 
 // workers run unary handlers. A goroutine that has run one waits for the next, with the stack that it has
 // grown: growing a fresh one for every call costs more than the call. Any number of calls run at once; max of
@@ -8,6 +12,8 @@ import "sync"
 // watches take none of these away.
 type workers struct {
 	max int
+
+	starting atomic.Int64 // new goroutines that have not run yet: readers add, the goroutines subtract
 
 	mu      sync.Mutex // guards below: readers that give work, workers that end it
 	idle    []*worker  // the last one first: its stack is warm
@@ -23,7 +29,7 @@ func (w *workers) run(s *stream) {
 	n := len(w.idle) - 1
 	if n < 0 {
 		w.mu.Unlock()
-		go w.work(s)
+		w.start(s)
 		return
 	}
 	next := w.idle[n]
@@ -32,7 +38,21 @@ func (w *workers) run(s *stream) {
 	next.wake <- s
 }
 
+// startingMax is the number of new goroutines above which a reader yields to them.
+const startingMax = 32
+
+// start serves s on a new goroutine. A reader can start calls much faster than they are refused or served, and each
+// holds a stack and a request until then.
+func (w *workers) start(s *stream) {
+	backlog := w.starting.Add(1)
+	go w.work(s)
+	if backlog > startingMax {
+		runtime.Gosched()
+	}
+}
+
 func (w *workers) work(s *stream) {
+	w.starting.Add(-1)
 	self := &worker{wake: make(chan *stream, 1)}
 	for s != nil {
 		s.serveUnary()
