@@ -122,6 +122,9 @@ var limitTests = map[string][]string{
 	"A client that reads nothing of a large response": {
 		"server/internal/response.UnreadResponseStallsAtItsTimeout", "server/rpc.StalledReader",
 	},
+	"A client that stops within a large request": {
+		"server/h2.StalledUploadIsClosedOnlyForARefusedRequest", "server/h2.SlowUploadThatProgressesIsKept",
+	},
 	"A client that reads nothing of a JSON response, other than watches and renewals": {
 		"server/web.UnreadJSONResponseIsAbandoned", "server/h2.WebWriteDeadline",
 	},
@@ -165,9 +168,13 @@ var limitTests = map[string][]string{
 		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
 		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",
 	},
-	"More pending writes (`waiting-bytes-max`)": {"stages/propose.WaitingBytes"},
-	"More incomplete requests on one connection": {
-		"server/h2.IncompleteRequestsOfAConnectionAreLimited", "bench/memory.BurstOfLargeWritesIsRefusedWithinTheLimit",
+	"More pending writes (`waiting-max`)": {"stages/propose.Gates", "bench/memory.FloodOfWritesIsRefusedWithinTheLimit"},
+	"More bytes of pending writes (`waiting-bytes-max`)": {
+		"stages/propose.WaitingBytes", "stages/propose.RequestsWaitingForASlotCountAsPendingBytes",
+	},
+	"More bytes of requests above 16 KiB": {
+		"server/h2.ServersShareTheRequestBudget", "server/h2.RequestCountsUntilItsBufferIsFreed",
+		"server/h2.CompressedRequestCountsWithItsFullSize", "bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
 	},
 }
 

@@ -62,8 +62,9 @@ type conn struct {
 	empties  int    // frames in a row that carried nothing
 
 	lastRead atomic.Int64 // nanoseconds since opened: the reader sets it, the keepalive timer looks at it
-	// incomplete is the bytes that count towards Config.Incomplete: the reader adds, whoever ends a message subtracts.
-	incomplete atomic.Int64
+	// lastProgress is when a request that counts towards Config.Incoming last received data, in nanoseconds since
+	// opened. The reader sets it, and the budget reads it.
+	lastProgress atomic.Int64
 
 	mu       sync.Mutex // guards all below: the reader, handlers, the writer, timers
 	streams  map[uint32]*stream

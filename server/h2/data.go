@@ -140,6 +140,7 @@ func (c *conn) assemble(s *stream, n int) error {
 			return err
 		}
 		n -= m
+		s.noteProgress()
 		if *s.body = (*s.body)[:had+m]; had+m == s.want {
 			s.complete()
 		}
@@ -168,13 +169,10 @@ func (s *stream) begin() {
 		s.complete()
 		return
 	}
-	if !s.reserveBody() {
+	if err := s.openBody(); err != nil {
 		s.skip = true
-		s.deliver(message{err: s.c.srv.cfg.Incomplete.Refuse()})
-		return
+		s.deliver(message{err: err})
 	}
-	s.body = s.c.srv.cfg.Buffers.Get(min(s.want, bodyBytesFirst))
-	*s.body = (*s.body)[:0]
 }
 
 // room returns the next bytes of the message's buffer, between one and n. A full buffer is changed for a larger
@@ -195,10 +193,9 @@ func (s *stream) complete() {
 	if s.method.unary == nil && s.queuePacked() {
 		return
 	}
-	s.releaseBody()
 	m := message{compressed: s.prefix[0]}
 	if s.body != nil {
-		m.buf = mem.NewBuffer(s.body, s.c.srv.cfg.Buffers)
+		m.buf = mem.NewBuffer(s.body, s.closeBody())
 	}
 	s.body, s.prefixed = nil, 0
 	s.deliver(m)
@@ -313,8 +310,7 @@ func (s *stream) giveBack() {
 // freeBody drops a message that is not whole.
 func (s *stream) freeBody() {
 	if s.body != nil {
-		s.releaseBody()
-		s.c.srv.cfg.Buffers.Put(s.body)
+		s.closeBody().Put(s.body)
 		s.body = nil
 	}
 }

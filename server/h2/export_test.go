@@ -1,5 +1,7 @@
 package h2
 
+import "time"
+
 // Stuck says whether data of the call is being written: for longer than a moment it is while the client takes
 // nothing.
 func (c Call) Stuck() bool {
@@ -40,4 +42,13 @@ func (s *Server) each(look func(*conn)) {
 		look(c)
 		c.mu.Unlock()
 	}
+}
+
+// AgeUploads moves the last progress of every upload, and the last search for stalled ones, into the past.
+func (s *Server) AgeUploads(by time.Duration) {
+	s.each(func(c *conn) { c.lastProgress.Add(-int64(by)) })
+	b := s.cfg.Incoming
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.nextSweep = b.nextSweep.Add(-by)
 }

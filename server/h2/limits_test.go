@@ -12,62 +12,11 @@ import (
 
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/encoding"
 	"google.golang.org/grpc/mem"
-	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/proto"
 
 	"sluice/server/h2"
 )
-
-func TestIncompleteRequestsOfAConnectionAreLimited(t *testing.T) {
-	const size = 20_000
-	s := native(t, func(c *h2.Config) {
-		c.Incomplete = h2.RequestLimit{
-			BytesMax: 2 * size, Refuse: func() error { return status.Error(codes.ResourceExhausted, "full") },
-		}
-	})
-	request := func(size int) []byte { // a length of three bytes follows the tag
-		m, err := proto.Marshal(&bytesValue{Value: make([]byte, size-4)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return envelope(0, m)
-	}
-	begin := func(r *raw, id uint32, m []byte) {
-		r.open(id, "Echo", false)
-		r.send(id, m[:5])
-	}
-	expect := func(r *raw, id uint32, rest []byte, want string) {
-		t.Helper()
-		r.send(id, rest)
-		r.must(r.WriteData(id, true, nil))
-		if got := r.outcome(id); got != want {
-			t.Errorf("call %d: %s, want %s", id, got, want)
-		}
-	}
-	connect := func() *raw {
-		r := s.connect(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
-		r.must(r.WriteWindowUpdate(0, 1<<20))
-		return r
-	}
-	r, other, m, oversized := connect(), connect(), request(size), request(3*size)
-	for id := uint32(1); id <= 5; id += 2 {
-		begin(r, id, m)
-	}
-	expect(r, 5, nil, "status 8")
-	begin(r, 7, hello())
-	expect(r, 7, hello()[5:], "status 0")
-	begin(other, 1, m)
-	expect(other, 1, m[5:], "status 0")
-
-	// Both a completed and a cancelled request make room.
-	expect(r, 1, m[5:], "status 0")
-	r.must(r.WriteRSTStream(3, http2.ErrCodeCancel))
-	begin(r, 9, oversized)
-	expect(r, 9, oversized[5:], "status 0")
-}
 
 func TestHeaderListLimit(t *testing.T) {
 	r := native(t).connect(t)

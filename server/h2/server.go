@@ -6,6 +6,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"runtime"
 	"sync"
 	"time"
 
@@ -29,7 +30,7 @@ type Config struct {
 	Handshake       time.Duration // a client must have said what it is by then; 0: it may take for ever
 	WorkersIdle     int           // goroutines that are kept for the next unary calls
 	KeepAlive       KeepAlive
-	Incomplete      RequestLimit
+	Incoming        *RequestBudget // nil: no limit
 
 	// Settled names the unary methods ("/service/method") whose handlers keep nothing of their context once they
 	// have returned, nor of what they got from it, such as its Done channel: the next call gets the same one.
@@ -75,6 +76,8 @@ type Server struct {
 	calls   sync.Pool // of *stream, of settled methods
 	large   sync.Pool // of *[]byte, output buffers
 	workers workers
+	// decompressing has one slot per CPU. A compressed message's size is unknown, and not counted, until it is expanded.
+	decompressing chan struct{}
 
 	mu       sync.Mutex // guards below: connections that begin and end, and the stop
 	conns    map[*conn]struct{}
@@ -112,6 +115,7 @@ func New(cfg Config) *Server {
 	s := &Server{
 		cfg: cfg, methods: make(map[string]*method), services: make(map[string]bool),
 		settled: make(map[string]bool), conns: make(map[*conn]struct{}),
+		decompressing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}
 	for _, path := range cfg.Settled {
 		s.settled[path] = true

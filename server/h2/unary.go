@@ -78,8 +78,15 @@ func (s *stream) unpack(m *message) *status.Status {
 	case s.encoding == "":
 		return status.New(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
 	}
-	buf, err := s.decompress(m.buf)
+	s.c.srv.decompressing <- struct{}{}
+	defer func() { <-s.c.srv.decompressing }()
+	plain, err := s.decompress(m.buf)
 	m.free()
+	if err != nil {
+		return status.Convert(err)
+	}
+	defer plain.Free()
+	buf, err := s.admitDecompressed(plain)
 	if err != nil {
 		return status.Convert(err)
 	}
@@ -89,7 +96,7 @@ func (s *stream) unpack(m *message) *status.Status {
 
 // decompress returns the content of a compressed message, which is freed by the caller. What would become larger
 // than a message may be is given up as soon as that shows.
-func (s *stream) decompress(buf mem.Buffer) (mem.Buffer, error) {
+func (s *stream) decompress(buf mem.Buffer) (mem.BufferSlice, error) {
 	cfg := &s.c.srv.cfg
 	var in mem.BufferSlice
 	if buf != nil {
@@ -105,15 +112,16 @@ func (s *stream) decompress(buf mem.Buffer) (mem.Buffer, error) {
 		defer closer.Close()
 	}
 	out, err := mem.ReadAll(io.LimitReader(plain, int64(cfg.MessageBytesMax)+1), cfg.Buffers)
-	defer out.Free()
 	if err != nil {
+		out.Free()
 		return nil, status.Errorf(codes.Internal, "grpc: failed to read decompressed data: %v", err)
 	}
 	if out.Len() > cfg.MessageBytesMax {
+		out.Free()
 		return nil, status.Errorf(codes.ResourceExhausted,
 			"grpc: received message after decompression larger than max %d", cfg.MessageBytesMax)
 	}
-	return out.MaterializeToBuffer(cfg.Buffers), nil
+	return out, nil
 }
 
 // decodeFirst is the function that a unary handler decodes its request with.

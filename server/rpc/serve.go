@@ -23,7 +23,9 @@ func (s *Server) newTransport() *transport.Server {
 		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready,
-		Incomplete: h2.RequestLimit{BytesMax: cfg.IncomingBytesMax, Refuse: s.tooManyIncoming},
+		Incoming: h2.NewRequestBudget(h2.RequestLimit{
+			BytesMax: cfg.IncomingBytesMax, Refuse: s.tooManyIncoming, Stall: incomingStall, Stalled: s.logStalledUpload,
+		}),
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
 		StreamsMax:        cfg.StreamsMax,

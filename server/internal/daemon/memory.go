@@ -55,8 +55,8 @@ func sizeMember(cfg *runtime.Config, p *memory.Plan) {
 	cfg.ResponseBytesMax, cfg.SnapshotBytes = p.ResponseBytes, p.SnapshotBytes
 }
 
-// incomingBytes returns the limit on a connection's incomplete requests, or 0 for none. They are about to become
-// pending writes, so under a hard memory limit they get the same size.
+// incomingBytes returns the limit on the buffers of large requests, or 0 for none. Most of them are pending writes or
+// about to become them, so under a hard memory limit they get the same size.
 func (d *Daemon) incomingBytes() int64 {
 	const setting = "waiting-bytes-max"
 	share := d.memory.Ceilings[setting]

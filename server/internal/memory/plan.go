@@ -53,8 +53,10 @@ const (
 	cacheSetting  = "value-cache-bytes"
 	// granule is the unit of derived sizes, which keeps them readable.
 	granule = 256 << 10
-	// waitingSetting limits the writes that wait for admission.
-	waitingSetting = "waiting-bytes-max"
+	// These two settings limit the size and the number of pending writes.
+	waitingBytesSetting, waitingSetting = "waiting-bytes-max", "waiting-max"
+	// pendingOverheadBytes is what a pending write holds besides its data: a goroutine, a stream and a pooled buffer.
+	pendingOverheadBytes = 32 << 10
 )
 
 // Share is the memory of one owner.
@@ -107,9 +109,9 @@ func Split(limit Limit, given map[string]int64) Plan {
 	if limit.Hard > 0 {
 		hard := usable(limit.Hard)
 		p.ResponseBytes = 3 * part(hard, 8)
-		if _, most := settings.MustLookup(waitingSetting).Bounds(); part(hard, 4) <= most {
-			p.settle(waitingSetting, part(hard, 4), given)
-		}
+		// A pending write is held twice, as the request and as its log entry.
+		p.limitPending(waitingBytesSetting, part(hard, 8), given)
+		p.limitPending(waitingSetting, part(hard, 4)/pendingOverheadBytes, given)
 	}
 	if limit.Bytes < LimitMin {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the %s limit of %s is too small; sizing for %s, which may exceed it",
@@ -120,6 +122,13 @@ func Split(limit Limit, given map[string]int64) Plan {
 			format(limit.Bytes), strings.Join(oversized, ", ")))
 	}
 	return p
+}
+
+// limitPending derives a limit on pending writes, unless the share is beyond the setting's range.
+func (p *Plan) limitPending(setting string, fair int64, given map[string]int64) {
+	if _, most := settings.MustLookup(setting).Bounds(); fair <= most {
+		p.settle(setting, fair, given)
+	}
 }
 
 // settle returns the size that a setting allows, and records its ceiling and any derived value.
@@ -151,7 +160,7 @@ func (p *Plan) Bytes(owner string) int64 {
 
 // Settings returns the names of the settings that a limit sizes.
 func Settings() []string {
-	names := []string{waitingSetting}
+	names := []string{waitingBytesSetting, waitingSetting}
 	for _, o := range owners {
 		if o.setting != "" {
 			names = append(names, o.setting)

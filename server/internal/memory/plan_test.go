@@ -66,6 +66,28 @@ func TestSplit(t *testing.T) {
 	}
 }
 
+func TestOnlyAHardLimitBoundsPendingWrites(t *testing.T) {
+	for _, c := range []struct {
+		limit         Limit
+		given         map[string]int64
+		writes, bytes int64 // 0: not derived
+	}{
+		{limit: Limit{}},
+		{limit: Limit{Bytes: 300 * mib}},
+		{limit: Given(64 * mib), writes: 320, bytes: 5 * mib},
+		{limit: Given(300 * mib), writes: 1952, bytes: 30 * mib},
+		{limit: Given(300 * mib), given: map[string]int64{waitingSetting: 0}, bytes: 30 * mib},
+		{limit: Given(36 << 30), writes: 257_920, bytes: 4030 * mib},
+		{limit: Given(37 << 30), writes: 265_088},
+		{limit: Given(147 << 30)},
+	} {
+		derived := Split(c.limit, c.given).Derived
+		if writes, bytes := derived[waitingSetting], derived[waitingBytesSetting]; writes != c.writes || bytes != c.bytes {
+			t.Errorf("%+v: %d writes and %d bytes", c, writes, bytes)
+		}
+	}
+}
+
 func TestEveryLimitGivesValidSettingsThatFit(t *testing.T) {
 	for limit := int64(LimitMin); limit > 0; limit += limit / 7 {
 		p := Split(Given(limit), nil)

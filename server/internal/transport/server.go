@@ -45,7 +45,7 @@ type Config struct {
 	// KeepAliveInterval and KeepAliveTimeout control server pings. If either is 0, gRPC's defaults apply.
 	KeepAliveInterval, KeepAliveTimeout time.Duration
 
-	Incomplete h2.RequestLimit // of the native transport
+	Incoming *h2.RequestBudget // of the native transport
 
 	// Ready delays the readiness messages in the log until it is closed. nil means no delay.
 	Ready <-chan struct{}

@@ -1,0 +1,211 @@
+package h2_test
+
+import (
+	"bytes"
+	"compress/gzip"
+	"net"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/server/h2"
+)
+
+const (
+	largeBytes        = 20_000
+	accepted, refused = "status 0", "status 8"
+)
+
+// budgetOfTwo returns an option for a budget of two large requests, and the addresses that it reports as stalled.
+func budgetOfTwo(stall time.Duration) (func(*h2.Config), <-chan net.Addr) {
+	stalled := make(chan net.Addr, 100)
+	budget := h2.NewRequestBudget(h2.RequestLimit{
+		BytesMax: 2 * largeBytes, Refuse: func() error { return status.Error(codes.ResourceExhausted, "full") },
+		Stall: stall, Stalled: func(client net.Addr) { stalled <- client },
+	})
+	return func(c *h2.Config) { c.Incoming = budget }, stalled
+}
+
+// uploader sends each request in two steps: its length, then the rest.
+type uploader struct {
+	*raw
+	lastID uint32
+}
+
+func newUploader(t *testing.T, s *served) *uploader {
+	r := s.connect(t, http2.Setting{ID: http2.SettingInitialWindowSize, Val: 1 << 20})
+	r.must(r.WriteWindowUpdate(0, 1<<20))
+	return &uploader{raw: r}
+}
+
+func (u *uploader) message(size int) []byte {
+	value := &bytesValue{Value: make([]byte, size)}
+	for proto.Size(value) > size {
+		value.Value = value.Value[1:]
+	}
+	m, err := proto.Marshal(value)
+	u.must(err)
+	return m
+}
+
+func (u *uploader) start(method string, data []byte, headers ...string) (id uint32) {
+	u.lastID = u.lastID + 1 | 1
+	u.open(u.lastID, method, false, headers...)
+	u.send(u.lastID, data)
+	return u.lastID
+}
+
+// announce sends the length of a large request, and returns once the server has read it.
+func (u *uploader) announce() (id uint32) {
+	id = u.start("Echo", envelope(0, u.message(largeBytes))[:5])
+	u.sync()
+	return id
+}
+
+// sync returns once the server has read all frames so far.
+func (u *uploader) sync() {
+	u.t.Helper()
+	u.finish(u.start("Echo", hello()), nil, accepted)
+}
+
+func (u *uploader) finish(id uint32, rest []byte, want string) {
+	u.t.Helper()
+	u.send(id, rest)
+	u.must(u.WriteData(id, true, nil))
+	if got := u.outcome(id); got != want {
+		u.t.Fatalf("call %d: %s, want %s", id, got, want)
+	}
+}
+
+func (u *uploader) echo(size int, want string) {
+	u.t.Helper()
+	u.finish(u.start("Echo", envelope(0, u.message(size))), nil, want)
+}
+
+func (u *uploader) echoCompressed(size int, want string) {
+	u.t.Helper()
+	var packed bytes.Buffer
+	w, err := gzip.NewWriterLevel(&packed, gzip.HuffmanOnly) // an eighth of the size
+	u.must(err)
+	_, err = w.Write(u.message(size))
+	u.must(err)
+	u.must(w.Close())
+	u.finish(u.start("Echo", envelope(1, packed.Bytes()), "grpc-encoding", "gzip"), nil, want)
+}
+
+// echoOnceFreed repeats a request that needs the whole budget until it is accepted.
+func (u *uploader) echoOnceFreed() {
+	u.t.Helper()
+	for {
+		id := u.start("Echo", envelope(0, u.message(2*largeBytes)))
+		u.must(u.WriteData(id, true, nil))
+		switch got := u.outcome(id); got { // the connection's deadline ends the loop
+		case accepted:
+			return
+		case refused:
+		default:
+			u.t.Fatalf("call %d: %s", id, got)
+		}
+	}
+}
+
+func TestServersShareTheRequestBudget(t *testing.T) {
+	budget, _ := budgetOfTwo(time.Hour)
+	first, second := newUploader(t, native(t, budget)), newUploader(t, native(t, budget))
+	completed, cancelled := first.announce(), second.announce()
+	first.echo(largeBytes, refused)
+	second.echo(16<<10+1, refused)
+	second.echo(16<<10, accepted)
+
+	first.finish(completed, first.message(largeBytes), accepted)
+	first.echo(largeBytes+1, refused)
+	first.echo(largeBytes, accepted)
+
+	second.must(second.WriteRSTStream(cancelled, http2.ErrCodeCancel))
+	second.echo(3*largeBytes, accepted) // alone, it may exceed the budget
+
+	first.announce()
+	second.echo(2*largeBytes, refused)
+	first.must(first.conn.Close())
+	second.echoOnceFreed()
+}
+
+// retainingCodec keeps a reference to each large request, as a handler does whose request aliases the buffer.
+type retainingCodec struct {
+	encoding.CodecV2
+	retained chan mem.BufferSlice
+}
+
+func (c retainingCodec) Unmarshal(data mem.BufferSlice, v any) error {
+	data.Ref()
+	c.retained <- append(mem.BufferSlice{}, data...)
+	return c.CodecV2.Unmarshal(data, v)
+}
+
+func TestRequestCountsUntilItsBufferIsFreed(t *testing.T) {
+	budget, _ := budgetOfTwo(time.Hour)
+	retained := make(chan mem.BufferSlice, 3)
+	u := newUploader(t, native(t, budget, func(c *h2.Config) { c.Codec = retainingCodec{c.Codec, retained} }))
+	u.echo(largeBytes, accepted)
+	u.echo(largeBytes, accepted)
+	u.echo(largeBytes, refused)
+	(<-retained).Free()
+	u.echo(largeBytes, accepted)
+}
+
+func TestCompressedRequestCountsWithItsFullSize(t *testing.T) {
+	budget, _ := budgetOfTwo(time.Hour)
+	u := newUploader(t, native(t, budget))
+	u.echoCompressed(10*largeBytes, accepted) // alone, although the compressed form counts too
+	u.announce()
+	u.echoCompressed(largeBytes+1, refused)
+	u.echoCompressed(largeBytes, accepted)
+}
+
+func TestStalledUploadIsClosedOnlyForARefusedRequest(t *testing.T) {
+	budget, stalled := budgetOfTwo(time.Nanosecond)
+	s := native(t, budget)
+	slow, idle, other := newUploader(t, s), newUploader(t, s), newUploader(t, s)
+	idle.echo(largeBytes, accepted)
+	id := slow.announce()
+	other.echo(largeBytes, accepted)
+	slow.finish(id, slow.message(largeBytes), accepted)
+
+	id = slow.announce()
+	other.echoOnceFreed()
+	if got := slow.outcome(id); got != "closed" {
+		t.Errorf("the stalled call ended with %s", got)
+	}
+	if got := <-stalled; got.String() != slow.conn.LocalAddr().String() {
+		t.Errorf("%v was reported, want %v", got, slow.conn.LocalAddr())
+	}
+	idle.sync()
+}
+
+func TestSlowUploadThatProgressesIsKept(t *testing.T) {
+	const stall = time.Hour
+	budget, stalled := budgetOfTwo(stall)
+	s := native(t, budget)
+	slow, other := newUploader(t, s), newUploader(t, s)
+	id, m := slow.announce(), slow.message(largeBytes)
+	s.native.AgeUploads(stall)
+	slow.send(id, m[:1])
+	slow.sync()
+	other.echo(2*largeBytes, refused)
+	slow.finish(id, m[1:], accepted)
+	select {
+	case client := <-stalled:
+		t.Errorf("%v was reported as stalled", client)
+	default:
+	}
+
+	slow.announce()
+	s.native.AgeUploads(stall)
+	other.echoOnceFreed()
+}
