@@ -71,6 +71,29 @@ func TestWritesWaitAtTheInFlightLimit(t *testing.T) {
 	}
 }
 
+// No backlog is reported, as on a follower whose forwarded proposals have not come back yet.
+func TestSingleClientWaitsAtTheUncommittedLimit(t *testing.T) {
+	for writes, want := range map[int]int{4: 4, 5: 5, 10: 5} {
+		bubble.Test(t, func(t *testing.T) {
+			f := &fakeRaft{}
+			s, stop := start(t, f, nil)
+			defer stop()
+			limits := *s.Limits()
+			limits.FlightBytes, limits.UncommittedBytes = 1, 5500
+			s.SetLimits(limits)
+			s.Standing(leading)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			for range writes {
+				go func() { _, _ = s.Propose(ctx, put("k", string(make([]byte, 1000))), Client) }()
+			}
+			if synctest.Wait(); f.count() != want {
+				t.Errorf("%d of %d writes are in flight, want %d", f.count(), writes, want)
+			}
+		})
+	}
+}
+
 func TestWriteTimesOutAfterSevenSeconds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		s, stop := start(t, &fakeRaft{}, nil)

@@ -174,21 +174,25 @@ func (c *core) take(l Lane) request {
 }
 
 // crowded says whether clients that take turns must wait before r, the next, goes, behind the batch that is being cut:
-// what is on its way cannot be overtaken, and the next to come would wait behind it. One client alone need not, when the
-// last one to go was it, too: many who come one by one are not alone.
+// what is on its way cannot be overtaken, and the next to come would wait behind it.
 func (c *core) crowded(batch int64, r *request) bool {
 	aloft := c.aloft + batch
-	return !c.ending && aloft > 0 && aloft+int64(r.bytes()) > c.room(r) &&
-		(c.clients.Queues() > 1 || r.from != c.last)
+	return !c.ending && aloft > 0 && aloft+int64(r.bytes()) > c.room(r)
 }
 
 // room is how many bytes may be on their way with r, the next, among them. A small request of a client that does not
 // use up its turns finds as much room again: it does not wait for a flood's to land, only behind them on the disk, which
 // halves its way and costs the flood next to nothing.
+//
+// A client is alone if no other waits and the previous request was its own. It delays nobody, so only memory limits it.
+// The backlog cannot do that on a follower, where it omits forwarded proposals until the leader has sent them back.
 func (c *core) room(r *request) int64 {
 	limit := c.limits.FlightBytes
 	if int64(r.bytes()) <= limit/smallPart && c.clients.Begins() {
-		return 2 * limit
+		limit *= 2
+	}
+	if c.clients.Queues() <= 1 && r.from == c.last {
+		return max(limit, c.limits.UncommittedBytes)
 	}
 	return limit
 }
