@@ -81,6 +81,10 @@ func (s Settings) inflightBytes() uint64 {
 	return uint64(max(min(s.AppendBytesMax, inflightBytesMax), messageBytesMax))
 }
 
+// applyingBytes limits the entries that apply has not acknowledged. Apply copies each of them several times, so a
+// memory limit that lowers AppendBytesMax lowers this too.
+func (s Settings) applyingBytes() uint64 { return min(s.inflightBytes(), applyingBytesMax) }
+
 // Metrics of the stage; missing ones are discarded.
 type Metrics struct {
 	HasLeader     tracing.Gauge   // etcd_server_has_leader

@@ -141,7 +141,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 		ID: set.ID, ElectionTick: set.ElectionTicks, HeartbeatTick: heartbeatTicks, Storage: lg,
 		AsyncStorageWrites: true, CheckQuorum: true, PreVote: set.PreVote,
 		MaxSizePerMsg: messageBytesMax, MaxInflightMsgs: inflightMessages, MaxInflightBytes: set.inflightBytes(),
-		MaxCommittedSizePerReady: applyingBytesMax, MaxUncommittedEntriesSize: set.UncommittedBytesMax,
+		MaxCommittedSizePerReady: set.applyingBytes(), MaxUncommittedEntriesSize: set.UncommittedBytesMax,
 		Logger: l,
 	})
 	if err != nil {

@@ -42,6 +42,31 @@ func TestUnacknowledgedAppendsAreLimited(t *testing.T) {
 	}
 }
 
+func TestEntriesHandedToApplyFollowTheQueueSize(t *testing.T) {
+	const entryBytes = 1_000_000
+	for _, c := range []struct {
+		queueBytes     int64
+		written, batch int
+	}{{2 << 20, 2, 2}, {2 << 20, 20, 2}, {0, 16, 16}, {0, 20, 16}} {
+		cl := newCluster(t, 1, func(s *Settings) { s.AppendBytesMax = c.queueBytes })
+		l := cl.elect()
+		before, entries := l.index, make([]*raftpb.Entry, c.written)
+		for i := range entries {
+			entries[i] = &raftpb.Entry{Data: make([]byte, entryBytes)}
+		}
+		l.slow = true
+		l.c.propose(entries)
+		cl.run()
+		if got := len(l.work[0].batch.Entries); got != c.batch {
+			t.Errorf("%+v: the first batch has %d entries", c, got)
+		}
+		l.slow = false
+		if cl.run(); l.index != before+uint64(c.written) {
+			t.Errorf("%+v: %d entries were applied", c, l.index-before)
+		}
+	}
+}
+
 func TestFollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries(t *testing.T) {
 	const kept = 150
 	for lag, want := range map[uint64]bool{kept - 1: false, kept + 2*cutEvery: true} {
