@@ -13,7 +13,7 @@ import (
 
 const (
 	// limitStep is the unit in which the soft limit follows a heap that has outgrown it. Each change stops the world.
-	limitStep = 4 << 20
+	limitStep = 1 << 20
 	// overrunInterval is the shortest time between two warnings about such a heap.
 	overrunInterval = time.Minute
 )

@@ -18,9 +18,9 @@ func TestSoftLimitStaysAboveTheLiveHeap(t *testing.T) {
 		warnings   int
 	}{
 		{100 << 20, budget, 0},
-		{1000 << 20, 1148 << 20, 0},
-		{2032 << 20, 2312 << 20, 1},
-		{2032 << 20, 2312 << 20, 1},
+		{1000 << 20, 1145 << 20, 0},
+		{2032 << 20, 2306 << 20, 1},
+		{2032 << 20, 2306 << 20, 1},
 		{100 << 20, budget, 1},
 	} {
 		l.update(heap{live: uint64(c.live), overhead: 16 << 20})
