@@ -110,9 +110,10 @@ func (m memberAdapter) Revision() int64 {
 	return view.KV.Revision()
 }
 
-// Compact proposes a compaction. A revision that is already compacted is not an error.
+// Compact proposes a compaction in the system lane, where a flood of writes cannot keep it out. A revision that is
+// already compacted is not an error.
 func (m memberAdapter) Compact(ctx context.Context, revision int64) error {
-	result, err := m.Propose(ctx, &wire.Request{Compaction: &wire.CompactionRequest{Revision: revision}}, propose.Client)
+	result, err := m.Propose(ctx, &wire.Request{Compaction: &wire.CompactionRequest{Revision: revision}}, propose.System)
 	if err == nil {
 		err = result.Err
 	}
