@@ -14,6 +14,7 @@ type foreign struct {
 	version      string // names a folder in that: a new version is built anew
 	module       string // that builds it, below bench
 	pkg, ldflags string
+	unoptimized  bool // its speed does not matter, so it is compiled a quarter faster, without inlining
 }
 
 // build returns the program, building it the first time, which takes minutes.
@@ -26,5 +27,9 @@ func (f foreign) build() (string, error) {
 		return "", fmt.Errorf("find a folder for %s: %w", f.name, err)
 	}
 	dir := filepath.Join(cache, f.folder, f.version)
-	return filepath.Join(dir, f.name), provide(dir, f.module, map[string]string{f.name: f.pkg}, "-ldflags", f.ldflags)
+	flags := []string{"-ldflags", f.ldflags}
+	if f.unoptimized { // the standard library stays shared with other builds
+		flags = append(flags, "-gcflags=all=-l -dwarf=false", "-gcflags=std=")
+	}
+	return filepath.Join(dir, f.name), provide(dir, f.module, map[string]string{f.name: f.pkg}, flags...)
 }

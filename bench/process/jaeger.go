@@ -14,7 +14,7 @@ import (
 
 var jaeger = sync.OnceValues(foreign{
 	env: "SLUICE_JAEGER", name: "jaeger", folder: "sluice-jaeger", version: "1.75.0",
-	module: "observe/jaeger", pkg: "github.com/jaegertracing/jaeger/cmd/all-in-one",
+	module: "observe/jaeger", pkg: "github.com/jaegertracing/jaeger/cmd/all-in-one", ldflags: "-s", unoptimized: true,
 }.build)
 
 // JaegerProgram returns the program jaeger all-in-one, building it from the module in bench/observe/jaeger into the
