@@ -43,7 +43,9 @@ var limitTests = map[string][]string{
 	"Queued client writes": {"stages/propose.WritesWaitInFrontOfAFullLane"},
 	"Queued lease revocations, membership, alarm and auth requests": {"stages/propose.WritesWaitInFrontOfAFullLane"},
 
-	"In-flight proposals of a member":   {"stages/propose.WritesWaitAtTheInFlightLimit"},
+	"In-flight proposals of a member": {
+		"stages/propose.WritesWaitAtTheInFlightLimit", "stages/propose.SingleClientWaitsAtTheUncommittedLimit",
+	},
 	"Entries committed but not applied": {"stages/propose.Gates"},
 	"Pending writes":                    {"stages/propose.Gates", "stages/propose.WaitingBytes"},
 	"Writes that wait for a result":     {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
@@ -123,7 +125,8 @@ var limitTests = map[string][]string{
 		"server/internal/response.UnreadResponseStallsAtItsTimeout", "server/rpc.StalledReader",
 	},
 	"A client that stops within a large request": {
-		"server/h2.StalledUploadIsClosedOnlyForARefusedRequest", "server/h2.SlowUploadThatProgressesIsKept",
+		"server/h2.StalledUploadIsClosedAfterARefusal",
+		"server/h2.UploadIsKeptWhileItsConnectionSendsOrNoRequestIsRefused",
 	},
 	"A client that reads nothing of a JSON response, other than watches and renewals": {
 		"server/web.UnreadJSONResponseIsAbandoned", "server/h2.WebWriteDeadline",
@@ -158,6 +161,7 @@ var limitTests = map[string][]string{
 	"`watch-queue`":      {"stages/watch.EventsWaitForRoomInTheMailbox"},
 	"`peer-queues`": {
 		"stages/replicate/peer.FullLanes", "bench/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
+		"stages/replicate.EntriesHandedToApplyFollowTheQueueSize",
 	},
 	"`database-buffers`": {"stages/apply/backend.SealWantedWhileTheWriterIsBehind"},
 	"`go-heap`":          {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
@@ -174,7 +178,8 @@ var limitTests = map[string][]string{
 	},
 	"More bytes of requests above 16 KiB": {
 		"server/h2.ServersShareTheRequestBudget", "server/h2.RequestCountsUntilItsBufferIsFreed",
-		"server/h2.CompressedRequestCountsWithItsFullSize", "bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
+		"server/h2.CompressedRequestCountsWithItsFullSize", "server/h2.OneConnectionLeavesAQuarterOfTheBudget",
+		"bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
 	},
 }
 

@@ -63,6 +63,9 @@ func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane
 	return m.propose.Propose(ctx, r, lane)
 }
 
+// PendingBytesMax returns the current value of waiting-bytes-max.
+func (m *Member) PendingBytesMax() int64 { return m.propose.Limits().WaitingBytesMax }
+
 // Turn says who takes turns for a request of a user about a key, and with which weight; see propose.Shares.
 func (m *Member) Turn(user, from string, key []byte) (who string, weight int64) {
 	return m.propose.Limits().Shares.Turn(user, from, key)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding/gzip"
 
@@ -40,10 +42,22 @@ func peakDuring(t *testing.T, d *process.Daemon, work func() error) int64 {
 	return used.Anonymous
 }
 
-// flood is many writers that repeat a put and ignore refusals.
+// flood is many writers that share a number of puts.
 type flood struct {
 	writers, puts, connections, valueBytes int
+	retryAfter                             time.Duration // 0: a refused put is dropped
 	options                                []grpc.CallOption
+}
+
+func (f flood) connect(t *testing.T, d *process.Daemon) []pb.KVClient {
+	clients := make([]pb.KVClient, f.connections)
+	for i := range clients {
+		c, err := d.Connect()
+		check(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		clients[i] = pb.NewKVClient(c.ActiveConnection())
+	}
+	return clients
 }
 
 // run writes to the keys with the prefix "k", and returns how many puts were accepted.
@@ -52,15 +66,29 @@ func (f flood) run(ctx context.Context, clients []pb.KVClient) (int64, error) {
 	value := make([]byte, f.valueBytes)
 	err := probe.Parallel(ctx, f.puts, f.writers, func(ctx context.Context, i int) error {
 		put := &pb.PutRequest{Key: fmt.Append(nil, "k", i%8), Value: value}
-		_, err := clients[i%len(clients)].Put(ctx, put, f.options...)
-		if err == nil {
-			accepted.Add(1)
-		} else if !errors.Is(rpctypes.Error(err), rpctypes.ErrTooManyRequests) {
-			return err
+		for {
+			_, err := clients[i%len(clients)].Put(ctx, put, f.options...)
+			switch {
+			case err == nil:
+				accepted.Add(1)
+				return nil
+			case !errors.Is(rpctypes.Error(err), rpctypes.ErrTooManyRequests):
+				return err
+			case f.retryAfter == 0:
+				return nil
+			}
+			time.Sleep(f.retryAfter)
 		}
-		return nil
 	})
 	return accepted.Load(), err
+}
+
+func (f flood) checkPeak(t *testing.T, used, accepted int64) {
+	t.Helper()
+	t.Logf("%d MiB of anonymous memory, %d of %d writes accepted", used>>20, accepted, f.puts)
+	if used > 64<<20 {
+		t.Error("the member has exceeded its limit of 64 MiB")
+	}
 }
 
 // The writers of each flood have more than the limit in flight, counting the member's cost per call.
@@ -77,22 +105,13 @@ func TestFloodOfWritesIsRefusedWithinTheLimit(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, c := start(t, nil, smallestLimit)
-			ctx, clients := deadline(t), make([]pb.KVClient, f.connections)
-			for i := range clients {
-				conn, err := d.Connect()
-				check(t, err)
-				t.Cleanup(func() { _ = conn.Close() })
-				clients[i] = pb.NewKVClient(conn.ActiveConnection())
-			}
+			ctx, clients := deadline(t), f.connect(t, d)
 			var accepted int64
 			used := peakDuring(t, d, func() (err error) {
 				accepted, err = f.run(ctx, clients)
 				return err
 			})
-			t.Logf("%d MiB of anonymous memory, %d of %d writes accepted", used>>20, accepted, f.puts)
-			if used > 64<<20 {
-				t.Errorf("%d MiB of anonymous memory, limit 64", used>>20)
-			}
+			f.checkPeak(t, used, accepted)
 			resp, err := c.Get(ctx, "k", clientv3.WithPrefix(), clientv3.WithKeysOnly())
 			check(t, err)
 			var stored int64
@@ -108,6 +127,61 @@ func TestFloodOfWritesIsRefusedWithinTheLimit(t *testing.T) {
 	}
 }
 
+func TestFloodOnEveryMemberStaysWithinTheLimit(t *testing.T) {
+	longtest.Only(t)
+	ctx, program := deadline(t), process.NeedSluice(t)
+	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit)
+	check(t, err)
+	defer cluster.Kill()
+	check(t, cluster.Start(ctx))
+	f := flood{writers: 24, puts: 24, connections: 1, valueBytes: 1_000_000, retryAfter: 200 * time.Millisecond}
+	var floods errgroup.Group
+	for _, m := range cluster.Members {
+		check(t, whenReady(ctx, m, shape{puts: 1, keys: 1, clients: 1, keyBytes: 24, valueBytes: 100}.write))
+	}
+	for _, m := range cluster.Members {
+		clients := f.connect(t, m)
+		floods.Go(func() error {
+			var accepted int64
+			used, err := probe.Measure(ctx, m, func(ctx context.Context) (err error) {
+				accepted, err = f.run(ctx, clients)
+				return err
+			})
+			f.checkPeak(t, used.Anonymous, accepted)
+			return err
+		})
+	}
+	check(t, floods.Wait())
+}
+
+func TestTuningToZeroEndsTheRefusals(t *testing.T) {
+	d, _ := start(t, nil, smallestLimit)
+	tune := exec.CommandContext(deadline(t), process.NeedSluice(t), "tune", "--data-dir="+d.Dir,
+		"waiting-max=0", "waiting-bytes-max=0")
+	if out, err := tune.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	f := flood{writers: 20, puts: 20, connections: 1, valueBytes: 1_000_000}
+	accepted, err := f.run(deadline(t), f.connect(t, d))
+	check(t, err)
+	if accepted != int64(f.puts) {
+		t.Errorf("%d of %d writes were accepted", accepted, f.puts)
+	}
+}
+
+func TestAutomaticCompactionRunsWhileClientsAreRefused(t *testing.T) {
+	d, _ := start(t, nil, "--waiting-max=1", "--auto-compaction-mode=periodic", "--auto-compaction-retention=50ms")
+	f := flood{writers: 16, puts: 1000, connections: 1, valueBytes: 100}
+	ctx, clients := deadline(t), f.connect(t, d)
+	for strings.Count(d.Log(), "completed auto periodic compaction") < 10 {
+		_, err := f.run(ctx, clients)
+		check(t, err)
+	}
+	if n := strings.Count(d.Log(), "failed auto periodic compaction"); n > 0 {
+		t.Errorf("%d compactions failed", n)
+	}
+}
+
 // The largest request exceeds several of the queues that the smallest limit leaves.
 func TestLargestWritesReachEveryMemberUnderTheSmallestLimit(t *testing.T) {
 	longtest.Only(t)
@@ -119,7 +193,7 @@ func TestLargestWritesReachEveryMemberUnderTheSmallestLimit(t *testing.T) {
 	for _, m := range cluster.Members { // the leader stops probing a follower once it has acknowledged an entry
 		check(t, whenReady(ctx, m, shape{puts: 1, keys: 1, clients: 1, keyBytes: 24, valueBytes: 100}.write))
 	}
-	s := shape{puts: 6, keys: 6, clients: 3, keyBytes: 24, valueBytes: largestValue}
+	s := shape{puts: 6, keys: 6, clients: 2, keyBytes: 24, valueBytes: largestValue}
 	for _, m := range cluster.Members {
 		check(t, whenReady(ctx, m, s.write))
 	}

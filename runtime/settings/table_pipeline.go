@@ -105,12 +105,13 @@ var admissionSpecs = []Spec{
 	},
 	{
 		Name: "waiting-max", Type: Messages, Min: "0", Max: countMax, Tunable: true,
-		Help: "Number of pending requests above which new ones are rejected. 0 means no limit.",
+		Help: "Number of pending requests above which new ones are rejected. 0 means no limit. Under a memory limit, " +
+			"the default follows from that limit.",
 	},
 	{
 		Name: "waiting-bytes-max", Type: Bytes, Min: "0", Max: "4GiB", Tunable: true,
 		Help: "Size of pending requests above which new ones are rejected. The last eighth is reserved for " +
-			"requests of up to 4 KiB. 0 means no limit.",
+			"requests of up to 4 KiB. 0 means no limit. Under a memory limit, the default follows from that limit.",
 	},
 	{
 		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true,

@@ -61,10 +61,8 @@ type conn struct {
 	unacked  uint32 // bytes of data received, not yet given back to the connection's window
 	empties  int    // frames in a row that carried nothing
 
-	lastRead atomic.Int64 // nanoseconds since opened: the reader sets it, the keepalive timer looks at it
-	// lastProgress is when a request that counts towards Config.Incoming last received data, in nanoseconds since
-	// opened. The reader sets it, and the budget reads it.
-	lastProgress atomic.Int64
+	lastRead  atomic.Int64 // nanoseconds since opened: the reader sets it, the keepalive timer looks at it
+	dataBytes atomic.Int64 // of all DATA frames: the reader adds, the request budget watches it
 
 	mu       sync.Mutex // guards all below: the reader, handlers, the writer, timers
 	streams  map[uint32]*stream

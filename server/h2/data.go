@@ -14,7 +14,7 @@ import (
 const (
 	// prefixBytes is what a gRPC message begins with: whether it is compressed, and its length.
 	prefixBytes = 5
-	// bodyBytesFirst is the buffer that a message gets at first: its announced length is no reason to trust it.
+	// bodyBytesFirst is the first buffer of a message. Only a RequestBudget allocates a larger announced length at once.
 	bodyBytesFirst = 16 << 10
 	// grantMax keeps a window that is opened for a whole message below HTTP/2's limit.
 	grantMax = 1 << 30
@@ -59,6 +59,7 @@ func (c *conn) data(h frameHeader) error {
 	} else if err := c.empty(); err != nil {
 		return err
 	}
+	c.dataBytes.Add(int64(n))
 	s, err := c.receiving(h)
 	if err != nil {
 		return err
@@ -140,7 +141,6 @@ func (c *conn) assemble(s *stream, n int) error {
 			return err
 		}
 		n -= m
-		s.noteProgress()
 		if *s.body = (*s.body)[:had+m]; had+m == s.want {
 			s.complete()
 		}

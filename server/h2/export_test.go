@@ -1,7 +1,5 @@
 package h2
 
-import "time"
-
 // Stuck says whether data of the call is being written: for longer than a moment it is while the client takes
 // nothing.
 func (c Call) Stuck() bool {
@@ -44,11 +42,14 @@ func (s *Server) each(look func(*conn)) {
 	}
 }
 
-// AgeUploads moves the last progress of every upload, and the last search for stalled ones, into the past.
-func (s *Server) AgeUploads(by time.Duration) {
-	s.each(func(c *conn) { c.lastProgress.Add(-int64(by)) })
-	b := s.cfg.Incoming
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.nextSweep = b.nextSweep.Add(-by)
+// CheckUploads runs n checks for stalled uploads at once, as far as refusals have asked for them.
+func (b *RequestBudget) CheckUploads(n int) {
+	for range n {
+		b.mu.Lock()
+		due := b.checksLeft > 0
+		b.mu.Unlock()
+		if due {
+			b.checkUploads()
+		}
+	}
 }

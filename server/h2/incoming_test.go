@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,15 +23,24 @@ const (
 	accepted, refused = "status 0", "status 8"
 )
 
-// budgetOfTwo returns an option for a budget of two large requests, and the addresses that it reports as stalled.
-func budgetOfTwo(stall time.Duration) (func(*h2.Config), <-chan net.Addr) {
-	stalled := make(chan net.Addr, 100)
-	budget := h2.NewRequestBudget(h2.RequestLimit{
-		BytesMax: 2 * largeBytes, Refuse: func() error { return status.Error(codes.ResourceExhausted, "full") },
-		Stall: stall, Stalled: func(client net.Addr) { stalled <- client },
-	})
-	return func(c *h2.Config) { c.Incoming = budget }, stalled
+// testBudget has room for two large requests.
+type testBudget struct {
+	*h2.RequestBudget
+	limit   atomic.Int64
+	stalled chan net.Addr
 }
+
+func newBudget(stall time.Duration) *testBudget {
+	b := &testBudget{stalled: make(chan net.Addr, 100)}
+	b.limit.Store(2 * largeBytes)
+	b.RequestBudget = h2.NewRequestBudget(h2.RequestLimit{
+		BytesMax: b.limit.Load, Refuse: func(_, _ int64) error { return status.Error(codes.ResourceExhausted, "full") },
+		Stall: stall, Stalled: func(client net.Addr) { b.stalled <- client },
+	})
+	return b
+}
+
+func (b *testBudget) option(c *h2.Config) { c.Incoming = b.RequestBudget }
 
 // uploader sends each request in two steps: its length, then the rest.
 type uploader struct {
@@ -116,8 +126,8 @@ func (u *uploader) echoOnceFreed() {
 }
 
 func TestServersShareTheRequestBudget(t *testing.T) {
-	budget, _ := budgetOfTwo(time.Hour)
-	first, second := newUploader(t, native(t, budget)), newUploader(t, native(t, budget))
+	budget := newBudget(time.Hour)
+	first, second := newUploader(t, native(t, budget.option)), newUploader(t, native(t, budget.option))
 	completed, cancelled := first.announce(), second.announce()
 	first.echo(largeBytes, refused)
 	second.echo(16<<10+1, refused)
@@ -149,9 +159,10 @@ func (c retainingCodec) Unmarshal(data mem.BufferSlice, v any) error {
 }
 
 func TestRequestCountsUntilItsBufferIsFreed(t *testing.T) {
-	budget, _ := budgetOfTwo(time.Hour)
+	budget := newBudget(time.Hour)
 	retained := make(chan mem.BufferSlice, 3)
-	u := newUploader(t, native(t, budget, func(c *h2.Config) { c.Codec = retainingCodec{c.Codec, retained} }))
+	retain := func(c *h2.Config) { c.Codec = retainingCodec{c.Codec, retained} }
+	u := newUploader(t, native(t, budget.option, retain))
 	u.echo(largeBytes, accepted)
 	u.echo(largeBytes, accepted)
 	u.echo(largeBytes, refused)
@@ -160,52 +171,72 @@ func TestRequestCountsUntilItsBufferIsFreed(t *testing.T) {
 }
 
 func TestCompressedRequestCountsWithItsFullSize(t *testing.T) {
-	budget, _ := budgetOfTwo(time.Hour)
-	u := newUploader(t, native(t, budget))
+	budget := newBudget(time.Hour)
+	u := newUploader(t, native(t, budget.option))
 	u.echoCompressed(10*largeBytes, accepted) // alone, although the compressed form counts too
 	u.announce()
 	u.echoCompressed(largeBytes+1, refused)
 	u.echoCompressed(largeBytes, accepted)
 }
 
-func TestStalledUploadIsClosedOnlyForARefusedRequest(t *testing.T) {
-	budget, stalled := budgetOfTwo(time.Nanosecond)
-	s := native(t, budget)
-	slow, idle, other := newUploader(t, s), newUploader(t, s), newUploader(t, s)
-	idle.echo(largeBytes, accepted)
-	id := slow.announce()
+func TestOneConnectionLeavesAQuarterOfTheBudget(t *testing.T) {
+	budget := newBudget(time.Hour)
+	budget.limit.Store(4 * largeBytes)
+	s := native(t, budget.option)
+	slow, other := newUploader(t, s), newUploader(t, s)
+	for range 3 {
+		slow.announce()
+	}
+	slow.echo(largeBytes, refused)
 	other.echo(largeBytes, accepted)
-	slow.finish(id, slow.message(largeBytes), accepted)
+	other.echo(largeBytes+1, refused)
 
-	id = slow.announce()
-	other.echoOnceFreed()
-	if got := slow.outcome(id); got != "closed" {
+	budget.limit.Store(0)
+	slow.echo(largeBytes, accepted)
+	other.echo(largeBytes+1, accepted)
+}
+
+func TestStalledUploadIsClosedAfterARefusal(t *testing.T) {
+	budget := newBudget(10 * time.Millisecond)
+	s := native(t, budget.option)
+	stalled, idle, other := newUploader(t, s), newUploader(t, s), newUploader(t, s)
+	idle.echo(largeBytes, accepted)
+	id := stalled.announce()
+	other.echo(2*largeBytes, refused)
+	if got := stalled.outcome(id); got != "closed" {
 		t.Errorf("the stalled call ended with %s", got)
 	}
-	if got := <-stalled; got.String() != slow.conn.LocalAddr().String() {
-		t.Errorf("%v was reported, want %v", got, slow.conn.LocalAddr())
+	if got := <-budget.stalled; got.String() != stalled.conn.LocalAddr().String() {
+		t.Errorf("%v was reported, want %v", got, stalled.conn.LocalAddr())
 	}
+	other.echoOnceFreed()
 	idle.sync()
 }
 
-func TestSlowUploadThatProgressesIsKept(t *testing.T) {
-	const stall = time.Hour
-	budget, stalled := budgetOfTwo(stall)
-	s := native(t, budget)
+func TestUploadIsKeptWhileItsConnectionSendsOrNoRequestIsRefused(t *testing.T) {
+	const checks = 5
+	budget := newBudget(time.Hour)
+	s := native(t, budget.option)
 	slow, other := newUploader(t, s), newUploader(t, s)
-	id, m := slow.announce(), slow.message(largeBytes)
-	s.native.AgeUploads(stall)
-	slow.send(id, m[:1])
-	slow.sync()
-	other.echo(2*largeBytes, refused)
-	slow.finish(id, m[1:], accepted)
-	select {
-	case client := <-stalled:
-		t.Errorf("%v was reported as stalled", client)
-	default:
+	id := slow.announce()
+	budget.CheckUploads(2 * checks)
+	for range 3 {
+		other.echo(2*largeBytes, refused)
+		budget.CheckUploads(checks - 1)
+		slow.echo(16<<10, accepted)
 	}
+	slow.finish(id, slow.message(largeBytes), accepted)
 
-	slow.announce()
-	s.native.AgeUploads(stall)
-	other.echoOnceFreed()
+	id = slow.announce()
+	for range checks { // a trickle is no progress
+		slow.send(id, []byte{0})
+		other.echo(2*largeBytes, refused)
+		budget.CheckUploads(1)
+	}
+	if got := slow.outcome(id); got != "closed" {
+		t.Errorf("the trickling call ended with %s", got)
+	}
+	if n := len(budget.stalled); n != 1 {
+		t.Errorf("%d stalls were reported, want 1", n)
+	}
 }

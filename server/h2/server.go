@@ -6,7 +6,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"runtime"
 	"sync"
 	"time"
 
@@ -76,8 +75,6 @@ type Server struct {
 	calls   sync.Pool // of *stream, of settled methods
 	large   sync.Pool // of *[]byte, output buffers
 	workers workers
-	// decompressing has one slot per CPU. A compressed message's size is unknown, and not counted, until it is expanded.
-	decompressing chan struct{}
 
 	mu       sync.Mutex // guards below: connections that begin and end, and the stop
 	conns    map[*conn]struct{}
@@ -115,7 +112,6 @@ func New(cfg Config) *Server {
 	s := &Server{
 		cfg: cfg, methods: make(map[string]*method), services: make(map[string]bool),
 		settled: make(map[string]bool), conns: make(map[*conn]struct{}),
-		decompressing: make(chan struct{}, runtime.GOMAXPROCS(0)),
 	}
 	for _, path := range cfg.Settled {
 		s.settled[path] = true

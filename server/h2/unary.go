@@ -78,15 +78,7 @@ func (s *stream) unpack(m *message) *status.Status {
 	case s.encoding == "":
 		return status.New(codes.Internal, "grpc: compressed flag set with identity or empty encoding")
 	}
-	s.c.srv.decompressing <- struct{}{}
-	defer func() { <-s.c.srv.decompressing }()
-	plain, err := s.decompress(m.buf)
-	m.free()
-	if err != nil {
-		return status.Convert(err)
-	}
-	defer plain.Free()
-	buf, err := s.admitDecompressed(plain)
+	buf, err := s.expand(m)
 	if err != nil {
 		return status.Convert(err)
 	}

@@ -47,7 +47,7 @@ type Config struct {
 	LearnerFirst     bool          // --learner-first
 	ReadBudgetBytes  int64         // --read-budget-bytes
 	ResponseBytesMax int64         // of a read, from the memory limit; 0: what gRPC can send
-	IncomingBytesMax int64         // of all large requests, from the memory limit; 0: no limit
+	IncomingBytesMax func() int64  // of all large requests, under a memory limit; nil or 0: no limit
 	ReadStall        time.Duration // a counted answer without progress for so long is given up
 	StreamWorkers    int           // --grpc-stream-workers: goroutines kept for calls; negative: none
 	Transport        Transport     // --transport

@@ -2,12 +2,9 @@ package rpc
 
 import (
 	"errors"
-	"net"
 	"strconv"
 	"strings"
-	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -86,21 +83,6 @@ func (s *Server) exceedsMemory() error {
 		"%s: the member's memory limit allows a response of %d bytes; read fewer keys at a time or raise the limit",
 		status.Convert(errAnswerTooLarge).Message(), s.cfg.ResponseBytesMax)
 	return s.explained(client, mvcc.ErrAnswerTooLarge)
-}
-
-// tooManyIncoming is the error of a request that exceeds IncomingBytesMax.
-func (s *Server) tooManyIncoming() error {
-	return s.status(&propose.Refused{
-		Gate: propose.GateWaitingBytes, Limit: s.cfg.IncomingBytesMax, Reason: propose.ErrTooManyRequests,
-	})
-}
-
-// incomingStall is how long a client may pause within a large request while other requests exceed IncomingBytesMax.
-const incomingStall = 5 * time.Second
-
-func (s *Server) logStalledUpload(client net.Addr) {
-	s.logger.Warn("closing a connection whose stalled request holds memory that other requests need",
-		zap.Stringer("remote", client))
 }
 
 // appliedWithoutResponse is the error of a write that took effect but whose response is too large to send.

@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/transport"
 )
@@ -23,9 +22,7 @@ func (s *Server) newTransport() *transport.Server {
 		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready,
-		Incoming: h2.NewRequestBudget(h2.RequestLimit{
-			BytesMax: cfg.IncomingBytesMax, Refuse: s.tooManyIncoming, Stall: incomingStall, Stalled: s.logStalledUpload,
-		}),
+		Incoming: s.requestBudget(),
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
 		StreamsMax:        cfg.StreamsMax,

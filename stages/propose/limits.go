@@ -18,8 +18,8 @@ const (
 	littlePart  = 8
 )
 
-// waitingBytes is the limit of the bytes that wait for a request of size: those who send little are not refused because others
-// send much.
+// waitingBytes returns the limit on pending bytes that applies to a request of this size. The reserve keeps large
+// requests from crowding out small ones.
 func (x *Limits) waitingBytes(size int64) int64 {
 	most := x.WaitingBytesMax
 	if size > littleBytes {

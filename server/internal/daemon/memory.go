@@ -55,17 +55,6 @@ func sizeMember(cfg *runtime.Config, p *memory.Plan) {
 	cfg.ResponseBytesMax, cfg.SnapshotBytes = p.ResponseBytes, p.SnapshotBytes
 }
 
-// incomingBytes returns the limit on the buffers of large requests, or 0 for none. Most of them are pending writes or
-// about to become them, so under a hard memory limit they get the same size.
-func (d *Daemon) incomingBytes() int64 {
-	const setting = "waiting-bytes-max"
-	share := d.memory.Ceilings[setting]
-	if given, ok := givenSizes(d.cfg)[setting]; ok && share > 0 {
-		return given
-	}
-	return share
-}
-
 // derivedChanges returns the tunable settings that the memory limit has changed.
 func derivedChanges(p *memory.Plan) (changes []settings.Change) {
 	for _, name := range slices.Sorted(maps.Keys(p.Derived)) {

@@ -68,7 +68,9 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	c, m := d.cfg, memberAdapter{d.member}
 	services := rpcConfig(c, d.log, d.metrics, d.tracer)
 	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
-	services.IncomingBytesMax = d.incomingBytes()
+	if d.memory.Limit.Hard > 0 { // large requests are mostly pending writes, or about to become so
+		services.IncomingBytesMax = d.member.PendingBytesMax
+	}
 	services.Ready = d.member.Ready()
 	d.clients = rpc.New(services, d.member)
 	d.pipeline = d.newPipeline()

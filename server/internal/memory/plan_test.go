@@ -82,7 +82,8 @@ func TestOnlyAHardLimitBoundsPendingWrites(t *testing.T) {
 		{limit: Given(147 << 30)},
 	} {
 		derived := Split(c.limit, c.given).Derived
-		if writes, bytes := derived[waitingSetting], derived[waitingBytesSetting]; writes != c.writes || bytes != c.bytes {
+		writes, bytes := derived[waitingSetting], derived[waitingBytesSetting]
+		if writes != c.writes || bytes != c.bytes {
 			t.Errorf("%+v: %d writes and %d bytes", c, writes, bytes)
 		}
 	}

@@ -1,0 +1,39 @@
+package rpc
+
+import (
+	"net"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/server/h2"
+	"sluice/stages/propose"
+)
+
+const (
+	// incomingStall is how long a client may pause within a large request while other requests are refused.
+	incomingStall = 5 * time.Second
+	// incomingRetry is the suggested delay after such a refusal. It is fixed, because the clients' speed is unknown.
+	incomingRetry = 100 * time.Millisecond
+)
+
+// requestBudget returns the budget that enforces IncomingBytesMax, or nil for none.
+func (s *Server) requestBudget() *h2.RequestBudget {
+	if s.cfg.IncomingBytesMax == nil {
+		return nil
+	}
+	return h2.NewRequestBudget(h2.RequestLimit{
+		BytesMax: s.cfg.IncomingBytesMax,
+		Refuse: func(used, limit int64) error {
+			return s.status(&propose.Refused{
+				Gate: propose.GateWaitingBytes, Limit: limit, Value: used, Retry: incomingRetry,
+				Reason: propose.ErrTooManyRequests,
+			})
+		},
+		Stall: incomingStall,
+		Stalled: func(client net.Addr) {
+			s.logger.Warn("closing a connection whose stalled request holds memory that other requests need",
+				zap.Stringer("remote", client))
+		},
+	})
+}
