@@ -43,9 +43,8 @@ func measure(ctx context.Context, s shape, program string, flags []string) (_ []
 		return nil, err
 	}
 	restarted, err := runPhase(ctx, d, "restart", func(ctx context.Context, c *clientv3.Client) error {
-		select {
-		case <-time.After(warmUp):
-		case <-ctx.Done():
+		if err := sleep(ctx, warmUp); err != nil {
+			return err
 		}
 		return s.read(ctx, c)
 	})
@@ -69,6 +68,16 @@ func runPhase(
 	return peak{phase: name, resident: u.Resident, anonymous: u.Anonymous, cpu: u.CPU}, d.Stop()
 }
 
+// sleep waits for d, and returns the context's error if that ends first.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context, *clientv3.Client) error) error {
 	for {
 		page, err := d.Page(ctx, "/health")
@@ -76,10 +85,8 @@ func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context
 			_ = page.Close() // only the status matters
 			break
 		}
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
+		if ended := sleep(ctx, 50*time.Millisecond); ended != nil {
+			return errors.Join(ended, err)
 		}
 	}
 	c, err := d.Connect()

@@ -79,12 +79,7 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-time.After(s.rest):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return sleep(ctx, s.rest)
 }
 
 // pageBytes is the approximate size of a response in read.
