@@ -14,8 +14,8 @@ type RequestLimit struct {
 	BytesMax func() int64
 	// Refuse returns the error for a request that does not fit beside the used bytes.
 	Refuse func(used, limit int64) error
-	// Stall is how long a connection with incomplete requests may send less than 16 KiB after a refusal. It is then
-	// closed, so that a dead client cannot keep the memory from other clients.
+	// Stall is how long a connection with incomplete requests may send less than 16 KiB once the budget is full. It is
+	// then closed, so that a dead client cannot keep the memory from other clients.
 	Stall time.Duration
 	// Stalled is called with the client's address before such a connection is closed.
 	Stalled func(net.Addr)

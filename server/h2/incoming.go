@@ -10,15 +10,15 @@ func (s *stream) budget() *RequestBudget {
 	return s.c.srv.cfg.Incoming
 }
 
-// openBody gives the message that begins a buffer, or refuses it. The connection's reader calls it.
+// counted reports whether a message of n bytes counts towards the budget.
+func (s *stream) counted(n int) bool { return n > bodyBytesFirst && s.budget() != nil }
+
+// openBody allocates the buffer of a new message, or refuses the message. The connection's reader calls it.
 func (s *stream) openBody() (err error) {
-	if b := s.budget(); b == nil || s.want <= bodyBytesFirst {
+	if !s.counted(s.want) {
 		s.body = s.c.srv.cfg.Buffers.Get(min(s.want, bodyBytesFirst))
-	} else {
-		if s.body, err = b.reserve(s.want, s.c); err != nil {
-			return err
-		}
-		s.reserved = true
+	} else if s.body, err = s.budget().reserve(s.want, s.c); err != nil {
+		return err
 	}
 	*s.body = (*s.body)[:0]
 	return nil
@@ -27,10 +27,9 @@ func (s *stream) openBody() (err error) {
 // closeBody ends a message that is complete or abandoned, and returns the pool that its buffer belongs to.
 func (s *stream) closeBody() mem.BufferPool {
 	cfg := &s.c.srv.cfg
-	if !s.reserved {
+	if !s.counted(s.want) {
 		return cfg.Buffers
 	}
-	s.reserved = false
 	cfg.Incoming.endUpload(s.want, s.c)
 	return (*budgetPool)(cfg.Incoming)
 }
@@ -48,7 +47,7 @@ func (s *stream) expand(m *message) (mem.Buffer, error) {
 		return nil, err
 	}
 	defer plain.Free()
-	if b == nil || plain.Len() <= bodyBytesFirst {
+	if !s.counted(plain.Len()) {
 		return plain.MaterializeToBuffer(s.c.srv.cfg.Buffers), nil
 	}
 	buf, err := b.reserve(plain.Len(), nil)

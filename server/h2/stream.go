@@ -37,7 +37,6 @@ type stream struct {
 	prefixed int     // bytes of it
 	body     *[]byte // of the message that is coming in; nil while its prefix is
 	want     int     // length of that message
-	reserved bool    // body belongs to the request budget
 	skip     bool    // no message is wanted any more
 	got      int64   // bytes of data
 
