@@ -149,7 +149,7 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 	now := s.cfg.Clock()
 	req := request{waits: true}
 	if lane == Client {
-		rule, err := s.share(r, now, &req)
+		rule, err := s.share(r, size, now, &req)
 		if err != nil {
 			return wire.Result{}, err
 		}
@@ -178,7 +178,7 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 
 // share says in req who takes turns for r. It returns the rule that has let r through, whose place r has until it
 // ends, nil if there is none; or the rule's refusal.
-func (s *Stage) share(r *wire.Request, now int64, req *request) (*share, error) {
+func (s *Stage) share(r *wire.Request, size, now int64, req *request) (*share, error) {
 	req.from = clientOf(r.Username, r.From)
 	shares := s.limits.Load().Shares
 	if shares == nil {
@@ -188,7 +188,7 @@ func (s *Stage) share(r *wire.Request, now int64, req *request) (*share, error) 
 	if rule == nil {
 		return nil, nil
 	}
-	if refused := rule.take(now, int64(r.Size())); refused != nil {
+	if refused := rule.take(now, size); refused != nil {
 		return nil, refused
 	}
 	if rule.Weight > 0 {
