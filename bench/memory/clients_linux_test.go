@@ -173,9 +173,14 @@ func TestAutomaticCompactionRunsWhileClientsAreRefused(t *testing.T) {
 	d, _ := start(t, nil, "--waiting-max=1", "--auto-compaction-mode=periodic", "--auto-compaction-retention=50ms")
 	f := flood{writers: 16, puts: 1000, connections: 1, valueBytes: 100}
 	ctx, clients := deadline(t), f.connect(t, d)
+	var refused int64
 	for strings.Count(d.Log(), "completed auto periodic compaction") < 10 {
-		_, err := f.run(ctx, clients)
+		accepted, err := f.run(ctx, clients)
 		check(t, err)
+		refused += int64(f.puts) - accepted
+	}
+	if refused == 0 {
+		t.Error("no write was refused")
 	}
 	if n := strings.Count(d.Log(), "failed auto periodic compaction"); n > 0 {
 		t.Errorf("%d compactions failed", n)
@@ -186,14 +191,15 @@ func TestAutomaticCompactionRunsWhileClientsAreRefused(t *testing.T) {
 func TestLargestWritesReachEveryMemberUnderTheSmallestLimit(t *testing.T) {
 	longtest.Only(t)
 	ctx, program := deadline(t), process.NeedSluice(t)
-	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit)
+	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, smallestLimit,
+		"--waiting-bytes-max=10MiB") // admits four such writes at once
 	check(t, err)
 	defer cluster.Kill()
 	check(t, cluster.Start(ctx))
 	for _, m := range cluster.Members { // the leader stops probing a follower once it has acknowledged an entry
 		check(t, whenReady(ctx, m, shape{puts: 1, keys: 1, clients: 1, keyBytes: 24, valueBytes: 100}.write))
 	}
-	s := shape{puts: 6, keys: 6, clients: 2, keyBytes: 24, valueBytes: largestValue}
+	s := shape{puts: 6, keys: 6, clients: 4, keyBytes: 24, valueBytes: largestValue}
 	for _, m := range cluster.Members {
 		check(t, whenReady(ctx, m, s.write))
 	}

@@ -42,7 +42,7 @@ func newBudget(stall time.Duration) *testBudget {
 
 func (b *testBudget) option(c *h2.Config) { c.Incoming = b.RequestBudget }
 
-// uploader sends each request in two steps: its length, then the rest.
+// uploader sends Echo requests, whole or in steps.
 type uploader struct {
 	*raw
 	lastID uint32
@@ -64,16 +64,16 @@ func (u *uploader) message(size int) []byte {
 	return m
 }
 
-func (u *uploader) start(method string, data []byte, headers ...string) (id uint32) {
+func (u *uploader) start(data []byte, headers ...string) (id uint32) {
 	u.lastID = u.lastID + 1 | 1
-	u.open(u.lastID, method, false, headers...)
+	u.open(u.lastID, "Echo", false, headers...)
 	u.send(u.lastID, data)
 	return u.lastID
 }
 
 // announce sends the length of a large request, and returns once the server has read it.
 func (u *uploader) announce() (id uint32) {
-	id = u.start("Echo", envelope(0, u.message(largeBytes))[:5])
+	id = u.start(envelope(0, u.message(largeBytes))[:5])
 	u.sync()
 	return id
 }
@@ -81,7 +81,7 @@ func (u *uploader) announce() (id uint32) {
 // sync returns once the server has read all frames so far.
 func (u *uploader) sync() {
 	u.t.Helper()
-	u.finish(u.start("Echo", hello()), nil, accepted)
+	u.finish(u.start(hello()), nil, accepted)
 }
 
 func (u *uploader) finish(id uint32, rest []byte, want string) {
@@ -95,7 +95,7 @@ func (u *uploader) finish(id uint32, rest []byte, want string) {
 
 func (u *uploader) echo(size int, want string) {
 	u.t.Helper()
-	u.finish(u.start("Echo", envelope(0, u.message(size))), nil, want)
+	u.finish(u.start(envelope(0, u.message(size))), nil, want)
 }
 
 func (u *uploader) echoCompressed(size int, want string) {
@@ -106,14 +106,14 @@ func (u *uploader) echoCompressed(size int, want string) {
 	_, err = w.Write(u.message(size))
 	u.must(err)
 	u.must(w.Close())
-	u.finish(u.start("Echo", envelope(1, packed.Bytes()), "grpc-encoding", "gzip"), nil, want)
+	u.finish(u.start(envelope(1, packed.Bytes()), "grpc-encoding", "gzip"), nil, want)
 }
 
 // echoOnceFreed repeats a request that needs the whole budget until it is accepted.
 func (u *uploader) echoOnceFreed() {
 	u.t.Helper()
 	for {
-		id := u.start("Echo", envelope(0, u.message(2*largeBytes)))
+		id := u.start(envelope(0, u.message(2*largeBytes)))
 		u.must(u.WriteData(id, true, nil))
 		switch got := u.outcome(id); got { // the connection's deadline ends the loop
 		case accepted:
@@ -146,7 +146,7 @@ func TestServersShareTheRequestBudget(t *testing.T) {
 	second.echoOnceFreed()
 }
 
-// retainingCodec keeps a reference to each large request, as a handler does whose request aliases the buffer.
+// retainingCodec keeps a reference to each request, as a handler does whose request aliases the buffer.
 type retainingCodec struct {
 	encoding.CodecV2
 	retained chan mem.BufferSlice
@@ -197,7 +197,7 @@ func TestOneConnectionLeavesAQuarterOfTheBudget(t *testing.T) {
 }
 
 func TestStalledUploadIsClosedAfterARefusal(t *testing.T) {
-	budget := newBudget(10 * time.Millisecond)
+	budget := newBudget(time.Second) // long enough that no other upload stalls on a busy machine
 	s := native(t, budget.option)
 	stalled, idle, other := newUploader(t, s), newUploader(t, s), newUploader(t, s)
 	idle.echo(largeBytes, accepted)

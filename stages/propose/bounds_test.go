@@ -13,11 +13,16 @@ import (
 
 // sendWrites starts n writes of 1000 bytes, each from its own client. The result cancels them.
 func sendWrites(t *testing.T, s *Stage, lane Lane, n int) (cancel func()) {
+	return sendWritesFrom(t, s, lane, n, n)
+}
+
+// sendWritesFrom is sendWrites with the writes spread over a number of clients.
+func sendWritesFrom(t *testing.T, s *Stage, lane Lane, n, clients int) (cancel func()) {
 	ctx, stop := context.WithCancel(t.Context())
 	var callers sync.WaitGroup
 	for i := range n {
 		r := put("k", string(make([]byte, 1000)))
-		r.From = fmt.Sprint("client", i)
+		r.From = fmt.Sprint("client", i%clients)
 		callers.Go(func() { _, _ = s.Propose(ctx, r, lane) })
 		synctest.Wait()
 	}
@@ -82,12 +87,8 @@ func TestSingleClientWaitsAtTheUncommittedLimit(t *testing.T) {
 			limits.FlightBytes, limits.UncommittedBytes = 1, 5500
 			s.SetLimits(limits)
 			s.Standing(leading)
-			ctx, cancel := context.WithCancel(t.Context())
-			defer cancel()
-			for range writes {
-				go func() { _, _ = s.Propose(ctx, put("k", string(make([]byte, 1000))), Client) }()
-			}
-			if synctest.Wait(); f.count() != want {
+			defer sendWritesFrom(t, s, Client, writes, 1)()
+			if f.count() != want {
 				t.Errorf("%d of %d writes are in flight, want %d", f.count(), writes, want)
 			}
 		})
