@@ -78,6 +78,9 @@ func command(t *testing.T, dir string, env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
+// usedPorts holds every port that freePorts has drawn. A returned port looks free until its daemon has started.
+var usedPorts sync.Map
+
 // freePorts returns n ports of the loopback that were free a moment ago.
 func freePorts(t *testing.T, n int) []int {
 	t.Helper()
@@ -88,6 +91,9 @@ func freePorts(t *testing.T, n int) []int {
 		}
 		// Stay below the ephemeral range, where an outgoing connection could take the port first.
 		port := 10000 + rand.IntN(22000)
+		if _, used := usedPorts.LoadOrStore(port, true); used {
+			continue
+		}
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
 		if err != nil {
 			continue
