@@ -19,5 +19,7 @@
 //   - tlsconfig: TLS configurations
 //   - clientconn: state and traffic counters of each connection
 //   - response: response buffers and the read budget
+//   - watchsend: sending of watch responses
+//   - requesttext: requests as text for the log
 //   - concurrency: the Lock and Election services
 package rpc

@@ -106,6 +106,14 @@ func newFenceGuard(m Member, metrics prometheus.Registerer) *fenceGuard {
 // blocks reports whether calls of m are fenced off now.
 func (g *fenceGuard) blocks(m *method) bool { return m.fence != fenceDiagnostic && g.Fenced() != nil }
 
+// streamError returns the error that ends a stream while the member is fenced, and otherwise nil.
+func (g *fenceGuard) streamError() error {
+	if g.Fenced() != nil {
+		return errFenced
+	}
+	return nil
+}
+
 // refuse counts a call that had no effect and returns its error.
 func (g *fenceGuard) refuse(m *method) error {
 	g.refused.Inc()

@@ -22,8 +22,6 @@ import (
 	"sluice/server/rpc/lockpb"
 )
 
-var _ fenceable = (*runtime.Member)(nil)
-
 // testFence makes a testMember fenceable.
 type testFence struct {
 	mu      sync.Mutex

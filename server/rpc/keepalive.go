@@ -44,7 +44,9 @@ const burstMax = 512
 
 // queuedStream is what a transport's streams may offer beside RecvMsg: Queued is how many times that would not wait.
 type queuedStream interface {
-	heldStream
+	// SendHeld is like SendMsg, but the message may stay buffered until Flush.
+	SendHeld(m any) error
+	Flush()
 	Queued() int
 }
 

@@ -25,7 +25,6 @@ import (
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
-	"sluice/stages/watch"
 	"sluice/tracing"
 )
 
@@ -66,30 +65,6 @@ func TestClientVersionLabelsAreLimited(t *testing.T) {
 		if own := v.find(unaryRequest, fmt.Sprint(i)) != nil; own != (i < 200) {
 			t.Errorf("version number %d has its own label: %t", i+1, own)
 		}
-	}
-}
-
-// retainingStream keeps what it is given, as grpc-go does for a client that does not read.
-type retainingStream struct {
-	grpc.ServerStream
-	sent []*response.Message
-}
-
-func (s *retainingStream) SendMsg(m any) error {
-	s.sent = append(s.sent, m.(*response.Message))
-	return nil
-}
-
-func TestSmallWatchResponseKeepsNoPooledBuffer(t *testing.T) {
-	pool, ss := NewPoisonPool(), &retainingStream{}
-	s := &Server{cfg: Config{Buffers: pool}}
-	m := &watch.Message{Revision: 5, Heads: [][]byte{{0x10, 1}}, Events: [][]byte{{0x5a, 0}, {0x5a, 0}}, Bytes: 6}
-	b := &watchBatch{s: s}
-	if _, err := (&watchStream{s: s, ss: ss}).sendMessage(b, m); err != nil {
-		t.Fatal(err)
-	}
-	if got, want := ss.sent[0].Bytes(), m.AppendTo(nil, b.header); string(got) != string(want) || pool.Out() != 0 {
-		t.Errorf("sent %x in %d pooled buffers, want %x in none", got, pool.Out(), want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/runtime"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
@@ -14,6 +15,13 @@ import (
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 	"sluice/tracing"
+)
+
+// The optional extensions of Member are found by type assertion, so a changed signature would silently disable them.
+var (
+	_ peerStatus     = (*runtime.Member)(nil)
+	_ peerIdentifier = (*runtime.Member)(nil)
+	_ fenceable      = (*runtime.Member)(nil)
 )
 
 // Member is what the services need of the member they speak for; *runtime.Member is one. Every method may

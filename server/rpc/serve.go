@@ -45,8 +45,7 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 	if s.cfg.HealthNeedsLeader {
 		go s.serves.watch(ctx, s.m, s.cfg.ElectionTimeout)
 	}
-	s.freeSenders.Store(1)
-	go s.sendWatches(ctx)
+	s.watches.Start(ctx)
 	go s.budget.Run(ctx, s.abortStalled)
 	go s.loads.Run(ctx)
 	bound := make([]*transport.Endpoint, len(endpoints))

@@ -19,10 +19,10 @@ import (
 	"sluice/server/internal/concurrency"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
+	"sluice/server/internal/watchsend"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
-	"sluice/stages/watch"
 	"sluice/stages/wire"
 )
 
@@ -43,15 +43,8 @@ type Server struct {
 	leaders   *leaderMonitor
 	fence     *fenceGuard
 	hashing   *semaphore.Weighted // limits concurrent bcrypt runs, so that logins cannot take all processors
+	watches   *watchsend.Senders
 	transport *transport.Server
-
-	outlet       *watch.Outlet // watch streams with something to send
-	sendersKept  int32         // fixed
-	freeSenders  atomic.Int32  // goroutines of sendWatches that wait for a stream, or are about to
-	watchBatches sync.Pool     // of *watchBatch
-	watchOnce    sync.Once     // sets watchEnd
-	watchEnd     context.Context
-	guarded      guardedStreams
 
 	calls          sync.Pool // of *call
 	warnings       warnings
@@ -72,8 +65,6 @@ func New(cfg Config, m Member) *Server {
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
 	s.startup.tokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)
 	s.calls.New = func() any { return new(call) }
-	s.outlet, s.sendersKept = watch.NewOutlet(), int32(runtime.GOMAXPROCS(0))
-	s.watchBatches.New = func() any { return new(watchBatch) }
 	s.SetWarnings(cfg.WarnUnary, cfg.WarnApply)
 	s.meters = newMeters(cfg.Metrics)
 	for _, g := range gates() { // the series exist before the first refusal
@@ -84,6 +75,10 @@ func New(cfg Config, m Member) *Server {
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.leaders = newLeaderMonitor(m, cfg.ElectionTimeout)
 	s.fence = newFenceGuard(m, cfg.Metrics.Registry())
+	s.watches = watchsend.New(watchsend.Config{
+		Open: m.OpenWatch, Header: s.header, Fenced: s.fence.streamError, Auth: s.authTable, Recheck: cfg.RecheckWatches,
+		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Now: cfg.Now,
+	})
 	s.transport = s.newTransport()
 	return s
 }

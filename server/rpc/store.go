@@ -11,6 +11,7 @@ import (
 	"sluice/mailbox"
 	"sluice/server/internal/concurrency"
 	"sluice/server/internal/response"
+	"sluice/server/internal/watchsend"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -79,8 +80,9 @@ func decoded[M proto.Message](r *response.Message, err error, into M) (M, error)
 // localWatch is an in-process watch that runs on its caller's goroutine.
 type localWatch struct {
 	*watch.Stream
-	s     *Server
-	grant watchGrant
+	s        *Server
+	user     string
+	key, end []byte
 }
 
 func (s localStore) Watch(ctx context.Context, r watch.CreateRequest) (concurrency.Watcher, error) {
@@ -88,7 +90,7 @@ func (s localStore) Watch(ctx context.Context, r watch.CreateRequest) (concurren
 	if err != nil {
 		return nil, err
 	}
-	w := &localWatch{s.m.OpenWatch(watch.StreamConfig{}), s.Server, watchGrant{user: user, key: r.Key, end: r.End}}
+	w := &localWatch{s.m.OpenWatch(watch.StreamConfig{}), s.Server, user, r.Key, r.End}
 	if err := w.Create(ctx, r); err != nil {
 		w.Close()
 		return nil, stoppedWatch(err)
@@ -104,7 +106,8 @@ func (w *localWatch) Next(ctx context.Context) (*pb.ResponseHeader, []*mvccpb.Ev
 			return nil, nil, stoppedWatch(err)
 		}
 		if w.s.cfg.RecheckWatches {
-			if err := w.grant.check(w.s.authTable()); err != nil {
+			table := w.s.authTable()
+			if err := watchsend.Check(table, table.Known(w.user), w.key, w.end); err != nil {
 				return nil, nil, err
 			}
 		}

@@ -12,65 +12,51 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/mailbox"
-	"sluice/server/internal/clientconn"
+	"sluice/server/internal/watchsend"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/tracing"
 )
 
+// RecheckWatchesHeader is the response header with which a Watch stream announces Config.RecheckWatches. It tells a
+// proxy not to share the stream between users.
+const RecheckWatchesHeader = watchsend.RecheckHeader
+
 // interruptible is what a transport's streams may offer beside RecvMsg: Interrupt ends it with an error, and not the
 // call. Any goroutine.
 type interruptible interface{ Interrupt() }
 
-// serveWatch is one Watch stream. It receives, or has another goroutine do so where it could not be interrupted;
-// sendWatches sends. The end of the client's requests does not end the stream: events go on until its context ends.
+// serveWatch receives the requests of one Watch stream, on a second goroutine if RecvMsg cannot be interrupted. Package
+// watchsend sends the responses. Events continue after the client's last request, until the stream's context ends.
 func (s *Server) serveWatch(ss grpc.ServerStream) error {
 	counted := ss.(*countedStream)
-	w := &watchStream{s: s, ss: counted.ServerStream, conn: counted.conn, meters: counted.method.meters}
-	w.held, _ = w.ss.(heldStream)
-	w.ctx, w.cancel = context.WithCancelCause(ss.Context())
-	w.st = s.m.OpenWatch(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: clientconn.FromContext(w.ctx).ID()})
-	if s.cfg.RecheckWatches {
-		w.guard = &watchGuard{watchers: make(map[int64]*watchGrant)}
-		defer s.guardWatch(w)()
+	ctx, cancel := context.WithCancelCause(ss.Context())
+	w := s.watches.Open(ctx, cancel, counted.ServerStream, counted.method.meters)
+	receive := func() {
+		if err := s.receiveWatch(ctx, ss, w); err != nil {
+			cancel(err)
+		}
 	}
-	if i, ok := w.ss.(interruptible); ok {
-		defer context.AfterFunc(w.ctx, i.Interrupt)()
-		defer context.AfterFunc(s.watching(w.st), func() { w.cancel(watch.ErrStopped) })()
-		w.receive(ss)
+	if i, ok := counted.ServerStream.(interruptible); ok {
+		defer context.AfterFunc(ctx, i.Interrupt)()
+		defer context.AfterFunc(w.Stage(), func() { cancel(watch.ErrStopped) })()
+		receive()
 	} else {
-		go w.receive(ss)
+		go receive()
 	}
 	var err error
 	select {
-	case <-w.ctx.Done():
-		err = w.ctx.Err()
-	case <-w.st.Stopped():
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-w.Stage().Done():
 		err = watch.ErrStopped
 	}
-	w.cancel(err)
-	// The receiver may wait for a message until this handler has returned, and a sender for room: they are not
-	// waited for. They use the stream only in ways that a closed one ignores.
-	w.st.Close()
-	return s.watchStatus(ss.Context(), w.ctx, err)
-}
-
-// receive carries the client's requests to the stage until there are no more. An error ends the stream.
-func (w *watchStream) receive(ss grpc.ServerStream) {
-	if err := w.s.receiveWatch(w.ctx, ss, w); err != nil {
-		w.cancel(err)
-	}
-}
-
-// watching returns a context that ends with the watch stage, whose stream st is.
-func (s *Server) watching(st *watch.Stream) context.Context {
-	s.watchOnce.Do(func() {
-		ctx, cancel := context.WithCancel(context.Background())
-		s.watchEnd = ctx
-		go func() { <-st.Stopped(); cancel() }()
-	})
-	return s.watchEnd
+	cancel(err)
+	// The receiver and a sender may be blocked until this handler returns, so it cannot wait for them. A closed stream
+	// ignores their calls.
+	w.Close()
+	return s.watchStatus(ss.Context(), ctx, err)
 }
 
 // watchStatus is how a watch stream ends.
@@ -91,8 +77,8 @@ func (s *Server) watchStatus(outer, inner context.Context, err error) error {
 	return err
 }
 
-// receiveWatch is receive with what went wrong.
-func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, w *watchStream) error {
+// receiveWatch passes the client's requests to the watch stage until there are no more.
+func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, w *watchsend.Stream) error {
 	c := &call{kind: callWatch}
 	defer c.reset()
 	for {
@@ -113,7 +99,7 @@ func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, w *watc
 }
 
 // watchTold gives a request of the client to the stage. The trip of a watcher ends there, as etcd's span of it does.
-func (s *Server) watchTold(ctx context.Context, ss grpc.ServerStream, w *watchStream, c *call) error {
+func (s *Server) watchTold(ctx context.Context, ss grpc.ServerStream, w *watchsend.Stream, c *call) error {
 	if s.cfg.Tracer == nil || c.watch.kind != watchCreate {
 		return s.requestWatch(ctx, w, &c.watch)
 	}
@@ -124,7 +110,7 @@ func (s *Server) watchTold(ctx context.Context, ss grpc.ServerStream, w *watchSt
 	return err
 }
 
-func (s *Server) requestWatch(ctx context.Context, w *watchStream, r *watchRequest) error {
+func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, r *watchRequest) error {
 	switch r.kind {
 	case watchCreate:
 		req := r.create
@@ -137,14 +123,11 @@ func (s *Server) requestWatch(ctx context.Context, w *watchStream, r *watchReque
 				return err
 			}
 		}
-		if w.guard != nil {
-			w.guard.expect(&watchGrant{user: user, key: req.Key, end: req.End})
-		}
-		return w.st.Create(ctx, req)
+		return w.Create(req, user)
 	case watchCancel:
-		return w.st.Cancel(ctx, r.cancel)
+		return w.Cancel(r.cancel)
 	case watchProgress:
-		return w.st.Progress(ctx)
+		return w.Progress()
 	}
 	return nil
 }
@@ -174,15 +157,7 @@ func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) (user s
 	if err != nil {
 		return "", err
 	}
-	return who.User, checkWatch(s.authTable(), who, req.Key, req.End)
-}
-
-// checkWatch is CheckRange for a watch, whose empty key means the smallest key.
-func checkWatch(table *auth.Table, who auth.Identity, key, end []byte) error {
-	if len(key) == 0 {
-		key = []byte{0}
-	}
-	return table.CheckRange(who, key, end)
+	return who.User, watchsend.Check(s.authTable(), who, req.Key, req.End)
 }
 
 func (s *Server) streamFailed(direction, api string) {

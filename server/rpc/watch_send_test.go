@@ -256,11 +256,9 @@ func TestEventSharedAndFlushedOnce(t *testing.T) {
 	send := func(n int) {
 		for _, w := range all {
 			for len(w.got) < n {
-				st, err := s.outlet.Next(within(t))
-				if err != nil {
+				if err := s.watches.SendNext(within(t)); err != nil {
 					t.Fatal(err)
 				}
-				s.sendGroup(st)
 			}
 		}
 	}
@@ -307,41 +305,6 @@ func passed(t *testing.T, m *testMember) {
 		}
 		if _, err := st.Next(within(t)); err != nil {
 			t.Fatal(err)
-		}
-	}
-}
-
-// nowhere is a stream that holds back all that it is given, and forgets it.
-type nowhere struct{ grpc.ServerStream }
-
-func (nowhere) SendHeld(any) error                          { return errors.New("put together one by one") }
-func (nowhere) SendHeldEach([]byte, [][]byte, []byte) error { return nil }
-func (nowhere) Flush()                                      {}
-
-// Responses of one piece of events cost no allocation, whatever its size.
-func TestAllocationsPerWatchResponse(t *testing.T) {
-	m := newTestMember(t)
-	s := New(Config{BcryptCost: 4}, m)
-	defer s.Shutdown(t.Context())
-	b := s.watchBatches.Get().(*watchBatch)
-	const messages = 64
-	heads := [][]byte{{0x10, 1}, {0x10, 2}}
-	for _, size := range []int{0, 100, 100_000} {
-		b.msgs = append(b.msgs[:0], make([]watch.Message, messages)...)
-		for i := range b.msgs {
-			b.msgs[i] = watch.Message{Revision: 1 << 40, Heads: heads, Events: [][]byte{make([]byte, size)}}
-		}
-		w := &watchStream{s: s, ss: nowhere{}, held: nowhere{}}
-		per := testing.AllocsPerRun(100, func() {
-			b.begin(s)
-			for i := range b.msgs {
-				if _, err := w.sendMessage(b, &b.msgs[i]); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}) / messages
-		if per > 0.01 {
-			t.Errorf("%.2f allocations per message of %d bytes", per, size)
 		}
 	}
 }

@@ -1,12 +1,19 @@
 package web
 
-import "net/http"
+import (
+	"net/http"
+
+	"sluice/runtime"
+)
 
 // fenceable is a Member that can be fenced.
 type fenceable interface {
 	// Fenced returns an error while the member's data cannot be trusted.
 	Fenced() error
 }
+
+// The daemon's Member embeds this type. A changed signature would otherwise disable the check silently.
+var _ fenceable = (*runtime.Member)(nil)
 
 // fenced returns the error of a fenced member, or nil.
 func (w *Web) fenced() error {

@@ -1,4 +1,4 @@
-package rpc
+package watchsend
 
 import (
 	"context"
@@ -16,98 +16,76 @@ import (
 	"sluice/stages/wire"
 )
 
-// RecheckWatchesHeader is the response header with which a Watch stream announces Config.RecheckWatches. It tells a
-// proxy not to share the stream between users.
-const RecheckWatchesHeader = "sluice-recheck-watches"
+// RecheckHeader is the response header with which a stream announces Config.Recheck.
+const RecheckHeader = "sluice-recheck-watches"
 
 // recheckInterval is how soon a watcher without events learns that it has lost its permission.
 const recheckInterval = 250 * time.Millisecond
 
-// Field numbers of WatchResponse.
-const (
-	fieldWatchID         = 2
-	fieldCreated         = 3
-	fieldCanceled        = 4
-	fieldCompactRevision = 5
-	fieldCancelReason    = 6
-	fieldFragment        = 7
-)
-
-// watchHead is the part of a WatchResponse that comes before its events.
-type watchHead struct {
-	id                                     int64
-	created, canceled, compacted, fragment bool
-}
-
-func parseWatchHead(encoded []byte) (h watchHead) {
-	_ = fields(encoded, func(num protowire.Number, v uint64, _ []byte) error { // the watch stage encoded it
-		switch num {
-		case fieldWatchID:
-			h.id = int64(v)
-		case fieldCreated:
-			h.created = v != 0
-		case fieldCanceled:
-			h.canceled = v != 0
-		case fieldCompactRevision:
-			h.compacted = v != 0
-		case fieldFragment:
-			h.fragment = v != 0
-		}
-		return nil
-	})
-	return h
-}
-
-// watchGrant is the permission on which a watcher depends.
-type watchGrant struct {
+// grant is the permission on which a watcher depends.
+type grant struct {
 	user     string // empty if authentication was disabled
 	key, end []byte
 	ended    bool // the client was or will be told that the watcher is cancelled
 }
 
-func (g *watchGrant) check(table *auth.Table) error {
-	return checkWatch(table, table.Known(g.user), g.key, g.end)
+// Permissions is the part of an auth.Table that decides about watches.
+type Permissions interface {
+	Known(user string) auth.Identity
+	CheckRange(who auth.Identity, key, end []byte) error
 }
 
-// watchGuard cancels the watchers of one stream that lose their permission.
+// Check is CheckRange for a watch, whose empty key means the smallest key.
+func Check(table Permissions, who auth.Identity, key, end []byte) error {
+	if len(key) == 0 {
+		key = []byte{0}
+	}
+	return table.CheckRange(who, key, end)
+}
+
+func (g *grant) check(table Permissions) error {
+	return Check(table, table.Known(g.user), g.key, g.end)
+}
+
+// guard cancels the watchers of one stream that lose their permission.
 //
 // It filters responses on their way to the client, using an auth table that is read after the responses were taken.
 // Apply publishes a table before any later event, so no event written after a revocation passes. As after a
 // compaction, a cancelled watcher keeps its ID until the client cancels it too.
-type watchGuard struct {
+type guard struct {
 	sweeping atomic.Bool // a sweep is waiting for sending
 
-	pendingMu sync.Mutex    // guards pending: the receiver appends, the sender takes
-	pending   []*watchGrant // of creates without a response yet, in order
+	pendingMu sync.Mutex // guards pending: the receiver appends, the sender takes
+	pending   []*grant   // of creates without a response yet, in order
 
 	sending  sync.Mutex // serializes sends on the stream, and guards the rest
-	table    *auth.Table
-	watchers map[int64]*watchGrant
-	revoked  []int64     // watchers whose cancellation is still to be sent
-	partial  *watchGrant // the watcher whose fragments are being sent; nothing may come between them
+	table    Permissions
+	watchers map[int64]*grant
+	revoked  []int64 // watchers whose cancellation is still to be sent
+	partial  *grant  // the watcher whose fragments are being sent; nothing may come between them
 }
 
 // expect records a create request. It must be called before the request goes to the watch stage.
-func (g *watchGuard) expect(grant *watchGrant) {
+func (g *guard) expect(p *grant) {
 	g.pendingMu.Lock()
 	defer g.pendingMu.Unlock()
-	g.pending = append(g.pending, grant)
+	g.pending = append(g.pending, p)
 }
 
-func (g *watchGuard) nextPending() *watchGrant {
+func (g *guard) nextPending() *grant {
 	g.pendingMu.Lock()
 	defer g.pendingMu.Unlock()
-	grant := g.pending[0]
+	p := g.pending[0]
 	g.pending = slices.Delete(g.pending, 0, 1)
-	return grant
+	return p
 }
 
 // filter returns the messages to send instead of in: those of permitted watchers, and cancellations.
-func (g *watchGuard) filter(table *auth.Table, in []watch.Message) []watch.Message {
+func (g *guard) filter(table Permissions, in []watch.Message) []watch.Message {
 	if table != g.table {
 		g.table = table
-		for id, grant := range g.watchers {
-			g.recheck(id, grant)
+		for id, p := range g.watchers {
+			g.recheck(id, p)
 		}
 	}
 	out := g.appendCancellations(make([]watch.Message, 0, len(in)))
@@ -120,22 +98,22 @@ func (g *watchGuard) filter(table *auth.Table, in []watch.Message) []watch.Messa
 	return out
 }
 
-func (g *watchGuard) recheck(id int64, grant *watchGrant) {
-	if !grant.ended && grant.check(g.table) != nil {
-		grant.ended = true
+func (g *guard) recheck(id int64, p *grant) {
+	if !p.ended && p.check(g.table) != nil {
+		p.ended = true
 		g.revoked = append(g.revoked, id)
 	}
 }
 
 // permittedPart removes the responses of cancelled watchers from m, without modifying its shared slices.
-func (g *watchGuard) permittedPart(m watch.Message) watch.Message {
+func (g *guard) permittedPart(m watch.Message) watch.Message {
 	all, eventBytes := m.Heads, 0
 	for _, events := range m.Events {
 		eventBytes += len(events)
 	}
 	m.Heads = make([][]byte, 0, len(all))
 	for _, head := range all {
-		if g.pass(parseWatchHead(head)) {
+		if g.pass(parseHead(head)) {
 			m.Heads = append(m.Heads, head)
 		} else {
 			m.Bytes -= len(head) + eventBytes
@@ -146,33 +124,33 @@ func (g *watchGuard) permittedPart(m watch.Message) watch.Message {
 }
 
 // pass tracks the watcher of one response and reports whether the client gets the response.
-func (g *watchGuard) pass(h watchHead) bool {
+func (g *guard) pass(h responseHead) bool {
 	switch {
 	case h.created:
-		if grant := g.nextPending(); !h.canceled {
-			g.watchers[h.id] = grant
-			g.recheck(h.id, grant)
+		if p := g.nextPending(); !h.canceled {
+			g.watchers[h.id] = p
+			g.recheck(h.id, p)
 		}
 		return true
 	case h.canceled && !h.compacted: // the client asked for it
 		delete(g.watchers, h.id)
 		return true
 	}
-	grant := g.watchers[h.id]
-	if grant == nil {
+	p := g.watchers[h.id]
+	if p == nil {
 		return true // progress of the whole stream
 	}
-	if grant.ended {
+	if p.ended {
 		return false
 	}
-	grant.ended, g.partial = h.canceled, nil
+	p.ended, g.partial = h.canceled, nil
 	if h.fragment {
-		g.partial = grant
+		g.partial = p
 	}
 	return true
 }
 
-func (g *watchGuard) appendCancellations(out []watch.Message) []watch.Message {
+func (g *guard) appendCancellations(out []watch.Message) []watch.Message {
 	if g.partial != nil && !g.partial.ended {
 		return out
 	}
@@ -191,30 +169,31 @@ type guardedStreams struct {
 	start sync.Once // starts sweepWatches
 
 	mu      sync.Mutex // guards streams: handlers write, sweepWatches reads
-	streams map[*watchStream]struct{}
+	streams map[*Stream]struct{}
 }
 
-// guardWatch includes w in the sweeps until release is called.
-func (s *Server) guardWatch(w *watchStream) (release func()) {
-	_ = w.ss.SetHeader(metadata.Pairs(RecheckWatchesHeader, "true")) // fails only if the stream has ended
+// addGuarded includes w in the sweeps.
+func (s *Senders) addGuarded(w *Stream) {
+	_ = w.ss.SetHeader(metadata.Pairs(RecheckHeader, "true")) // fails only if the stream has ended
 	all := &s.guarded
 	all.start.Do(func() {
-		all.streams = make(map[*watchStream]struct{})
-		go s.sweepWatches(s.watching(w.st), s.authTable())
+		all.streams = make(map[*Stream]struct{})
+		go s.sweepWatches(w.Stage(), s.cfg.Auth())
 	})
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.streams[w] = struct{}{}
-	return func() {
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		delete(all.streams, w)
-	}
+}
+
+func (s *Senders) removeGuarded(w *Stream) {
+	s.guarded.mu.Lock()
+	defer s.guarded.mu.Unlock()
+	delete(s.guarded.streams, w)
 }
 
 // sweepWatches rechecks all streams after each change of the auth table, because an idle stream sends nothing that its
 // guard would see.
-func (s *Server) sweepWatches(ctx context.Context, swept *auth.Table) {
+func (s *Senders) sweepWatches(ctx context.Context, swept *auth.Table) {
 	ticker := time.NewTicker(recheckInterval)
 	defer ticker.Stop()
 	for {
@@ -223,7 +202,7 @@ func (s *Server) sweepWatches(ctx context.Context, swept *auth.Table) {
 		case <-ctx.Done():
 			return
 		}
-		table := s.authTable()
+		table := s.cfg.Auth()
 		if table == swept {
 			continue
 		}
@@ -239,21 +218,21 @@ func (s *Server) sweepWatches(ctx context.Context, swept *auth.Table) {
 }
 
 // sweep sends the cancellations that are due.
-func (w *watchStream) sweep() {
+func (w *Stream) sweep() {
 	w.guard.sending.Lock()
 	defer w.guard.sending.Unlock()
 	w.guard.sweeping.Store(false)
-	if err := w.sendPermitted(new(watchBatch)); err != nil {
+	if err := w.sendPermitted(new(batch)); err != nil {
 		w.cancel(err)
 	}
 	w.Flush()
 }
 
 // sendPermitted is send for a guarded stream. The caller holds guard.sending.
-func (w *watchStream) sendPermitted(b *watchBatch) error {
+func (w *Stream) sendPermitted(b *batch) error {
 	taken := b.msgs
 	defer func() { b.msgs = taken }()
-	if b.msgs = w.guard.filter(w.s.authTable(), taken); len(b.msgs) == 0 {
+	if b.msgs = w.guard.filter(w.s.cfg.Auth(), taken); len(b.msgs) == 0 {
 		return nil
 	}
 	return w.send(b)

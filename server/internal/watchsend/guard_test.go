@@ -1,0 +1,51 @@
+package watchsend
+
+import (
+	"slices"
+	"testing"
+
+	"sluice/stages/apply/auth"
+	"sluice/stages/watch"
+	"sluice/stages/wire"
+)
+
+// onlyRoot denies everything to other users.
+type onlyRoot struct{}
+
+func (onlyRoot) Known(user string) auth.Identity { return auth.Identity{User: user} }
+
+func (onlyRoot) CheckRange(who auth.Identity, _, _ []byte) error {
+	if who.User != "root" {
+		return auth.ErrPermissionDenied
+	}
+	return nil
+}
+
+// The etcd client discards the fragments that it has collected when any cancellation arrives.
+func TestCancellationWaitsForAnotherWatchersLastFragment(t *testing.T) {
+	table := onlyRoot{}
+	const permitted, revoked = 1, 2
+	g := &guard{table: table, watchers: map[int64]*grant{
+		permitted: {user: "root", key: []byte("k")}, revoked: {user: "deleted", key: []byte("k")},
+	}}
+	send := func(heads ...responseHead) (got []responseHead) {
+		m := watch.Message{Count: len(heads)}
+		for _, h := range heads {
+			m.Heads = append(m.Heads,
+				wire.AppendBoolField(wire.AppendIntField(nil, fieldWatchID, h.id), fieldFragment, h.fragment))
+		}
+		for _, out := range g.filter(table, []watch.Message{m}) {
+			for _, head := range out.Heads {
+				got = append(got, parseHead(head))
+			}
+		}
+		return got
+	}
+	part, last := responseHead{id: permitted, fragment: true}, responseHead{id: permitted}
+	got := send(part)
+	g.table = nil // the table changes
+	got = slices.Concat(got, send(part), send(last), send(responseHead{id: revoked}, last))
+	if want := []responseHead{part, part, last, {id: revoked, canceled: true}, last}; !slices.Equal(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

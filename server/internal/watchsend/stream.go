@@ -1,0 +1,193 @@
+package watchsend
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"sluice/server/internal/clientconn"
+	"sluice/stages/watch"
+	"sluice/tracing"
+)
+
+const (
+	// takeBytesMax is the size of a batch. After takesMax batches, other streams go first.
+	takeBytesMax = 256 << 10
+	takesMax     = 4
+)
+
+// Stream is the sending side of one Watch RPC. Its fields do not change.
+type Stream struct {
+	s      *Senders
+	ss     grpc.ServerStream
+	held   heldStream       // nil if ss does not implement it
+	conn   *clientconn.Conn // nil if the connection is not tracked
+	meters *tracing.RPC
+	st     *watch.Stream
+	guard  *guard // nil without Config.Recheck
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+}
+
+var _ watch.Sender = (*Stream)(nil)
+
+// heldStream is an optional extension of a transport's stream. It lets the responses to a batch of events leave in one
+// write per connection. The transport also flushes before it blocks, and when a stream ends.
+type heldStream interface {
+	// SendHeld is like SendMsg, but the message may stay buffered until any stream of the connection is flushed.
+	SendHeld(m any) error
+	// SendHeldEach is SendHeld for encoded messages: one for each of parts, between first and last. It may retain
+	// last, which must not be modified afterwards.
+	SendHeldEach(first []byte, parts [][]byte, last []byte) error
+	Flush()
+}
+
+// Open opens a stream of the watch stage whose responses go to ss, and are counted in meters. Sending stops when ctx
+// ends. A failure to send calls cancel, which must end ctx. The caller must close the stream.
+func (s *Senders) Open(
+	ctx context.Context, cancel context.CancelCauseFunc, ss grpc.ServerStream, meters *tracing.RPC,
+) *Stream {
+	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
+	w.held, _ = ss.(heldStream)
+	w.st = s.cfg.Open(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID()})
+	if s.cfg.Recheck {
+		w.guard = &guard{watchers: make(map[int64]*grant)}
+		s.addGuarded(w)
+	}
+	return w
+}
+
+// Close removes the stream's watchers. It does not wait for a send in progress.
+func (w *Stream) Close() {
+	w.st.Close()
+	if w.guard != nil {
+		w.s.removeGuarded(w)
+	}
+}
+
+// Stage returns a context that ends when the watch stage stops.
+func (w *Stream) Stage() context.Context { return w.s.stageContext(w.st) }
+
+// Create adds a watcher for user, who is empty if authentication is disabled. It retains the keys of r.
+func (w *Stream) Create(r watch.CreateRequest, user string) error {
+	if w.guard != nil {
+		w.guard.expect(&grant{user: user, key: r.Key, end: r.End})
+	}
+	return w.st.Create(w.ctx, r)
+}
+
+// Cancel removes a watcher.
+func (w *Stream) Cancel(id int64) error { return w.st.Cancel(w.ctx, id) }
+
+// Progress requests a progress notification.
+func (w *Stream) Progress() error { return w.st.Progress(w.ctx) }
+
+// Send implements watch.Sender. It sends the queued responses.
+func (w *Stream) Send() {
+	b := w.s.batches.Get().(*batch)
+	defer w.s.batches.Put(b)
+	if w.guard != nil {
+		w.guard.sending.Lock()
+		defer w.guard.sending.Unlock()
+	}
+	for range takesMax {
+		var err error
+		if b.msgs, err = w.st.Take(w.ctx, b.msgs[:0], takeBytesMax); err != nil || len(b.msgs) == 0 {
+			return // the stream has ended, or its queue is empty
+		}
+		if err := w.s.cfg.Fenced(); err != nil {
+			clear(b.msgs)
+			w.cancel(err)
+			return
+		}
+		if w.guard != nil {
+			err = w.sendPermitted(b)
+		} else {
+			err = w.send(b)
+		}
+		clear(b.msgs)
+		if err != nil {
+			w.s.cfg.Metrics.StreamFailures.WithLabelValues("send", "watch").Inc()
+			w.cancel(err)
+			return
+		}
+	}
+	w.s.outlet.Again(w.st)
+}
+
+// Flush implements watch.Sender.
+func (w *Stream) Flush() {
+	if w.held != nil {
+		w.held.Flush()
+	}
+}
+
+// send sends a batch. The metrics record the average duration for each of its responses.
+func (w *Stream) send(b *batch) error {
+	start := w.s.cfg.Now()
+	b.begin(w.s)
+	size, n := 0, 0
+	for i := range b.msgs {
+		bytes, err := w.sendMessage(b, &b.msgs[i])
+		if err != nil {
+			return err
+		}
+		size += bytes
+		n += len(b.msgs[i].Heads)
+	}
+	w.st.Sent(b.msgs)
+	if w.conn != nil {
+		w.conn.Meter.Count(0, 0, size)
+	}
+	w.meters.Sent.Add(float64(n))
+	each := w.s.cfg.Now().Sub(start).Seconds() / float64(n)
+	m := w.s.cfg.Metrics
+	singleEvents := 0
+	for i := range b.msgs {
+		responses := len(b.msgs[i].Heads)
+		switch count := b.msgs[i].Count / responses; {
+		case count == 1:
+			singleEvents += responses
+		case count > 1:
+			m.WatchSendLoop.Observe(each, responses)
+			m.WatchSendLoopPerEvent.Observe(each/float64(count), responses)
+		case parseHead(b.msgs[i].Heads[0]).control():
+			m.WatchSendLoopControl.Observe(each)
+		default:
+			m.WatchSendLoopProgress.Observe(each)
+		}
+	}
+	if singleEvents > 0 {
+		m.WatchSendLoop.Observe(each, singleEvents)
+		m.WatchSendLoopPerEvent.Observe(each, singleEvents)
+	}
+	return nil
+}
+
+// sendMessage sends the responses of one message and returns their size.
+func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {
+	header := b.encodedHeader(m.Revision)
+	size = len(m.Heads)*len(header) + m.Bytes
+	if w.held != nil && len(m.Events) <= 1 {
+		var events []byte
+		if len(m.Events) == 1 {
+			events = m.Events[0]
+		}
+		w.s.cfg.Metrics.ClientSentBytes.Add(float64(size)) // these bypass the codec
+		return size, w.held.SendHeldEach(header, m.Heads, events)
+	}
+	for _, head := range m.Heads {
+		switch {
+		case w.held != nil:
+			err = w.held.SendHeld(b.pieces(m, head))
+		case m.Bytes/len(m.Heads) < sharedEventBytes:
+			err = w.ss.SendMsg(b.exact(m, head))
+		default:
+			err = w.ss.SendMsg(b.pieces(m, head))
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return size, nil
+}
