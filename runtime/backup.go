@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/runtime/internal/backup"
-	"sluice/runtime/internal/space"
 	"sluice/runtime/settings"
 )
 
@@ -22,8 +21,9 @@ func (m *Member) buildBackups() {
 		Dir: m.cfg.BackupDir, Keep: m.cfg.BackupKeep,
 		Interval: cmp.Or(m.cfg.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    m.board, Ready: m.ready, Failures: failures,
-		Snapshot: m.Snapshot, Draining: m.backend.Draining, CheckRoom: m.checkBackupRoom,
-		Barrier: func(ctx context.Context) error { return m.propose.Barrier(ctx, nil) },
+		Snapshot: m.Snapshot, Draining: m.backend.Draining,
+		CheckRoom: func(bytes int64) error { return m.volumes.CheckBackup(m.cfg.BackupDir, bytes) },
+		Barrier:   func(ctx context.Context) error { return m.propose.Barrier(ctx, nil) },
 		Corrupt: func() bool {
 			return slices.ContainsFunc(m.apply.Tables().Alarms, func(a *pb.AlarmMember) bool {
 				return a.Alarm == pb.AlarmType_CORRUPT
@@ -37,13 +37,4 @@ func (m *Member) runBackups(ctx context.Context) error {
 		return nil
 	}
 	return m.backups.Run(ctx)
-}
-
-func (m *Member) checkBackupRoom(bytes int64) error {
-	dir, segmentBytes := m.cfg.BackupDir, m.cfg.segmentBytes()
-	err := cmp.Or(space.CheckLogRoom(dir, m.cfg.walDir(), bytes, segmentBytes), space.CheckFits(dir, bytes))
-	if err != nil || m.volumes == nil {
-		return err
-	}
-	return m.volumes.CheckReserveAt(dir, bytes)
 }

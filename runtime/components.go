@@ -33,13 +33,10 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 		WAL: wal.Config{
 			Disk: c.Disk, Dir: c.walDir(), Log: c.Logger.Named("wal"), Clock: m.meters.clock,
 			UnsafeNoFsync: c.UnsafeNoFsync, SegmentBytes: c.SegmentBytes, Zeroed: c.Metrics.Own.WALZeroed,
-			TrackSyncs: true,
+			TrackSyncs: true, Room: m.volumes.LogRoom,
 		},
 	}
 	boot.Backend.Volume = copyLimit{m}
-	if m.volumes != nil {
-		boot.WAL.Room = m.volumes.LogRoom
-	}
 	return boot
 }
 

@@ -57,10 +57,7 @@ func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane
 	if r.Compaction != nil && m.fence.Fenced() {
 		return wire.Result{}, ErrFenced
 	}
-	if m.space != nil {
-		return m.proposeWithRoom(ctx, r, lane)
-	}
-	return m.propose.Propose(ctx, r, lane)
+	return m.space.Propose(ctx, r, lane)
 }
 
 // PendingBytesMax returns the current value of waiting-bytes-max.

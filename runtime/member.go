@@ -89,8 +89,9 @@ type Member struct {
 	disk       *monitor.Disk
 	learners   *monitor.Learners
 	roles      *roles.Controller
-	volumes    *space.Volumes // nil without Config.GuardVolumes
-	space      *space.Guard   // likewise
+	volumes    *space.Volumes
+	space      *space.Guard
+	logSpace   space.Log
 
 	defrag  *autodefrag.Worker // nil without Config.AutoDefrag
 	backups *backup.Worker     // nil without Config.BackupDir
@@ -195,11 +196,10 @@ func unopenedMember(cfg Config) *Member {
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
 	}
 	m.net.m = m // components may ask about connections while they are built
-	if cfg.GuardVolumes {
-		m.volumes = space.New(space.Config{
-			DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), ReserveBytes: cfg.VolumeReserveBytes, Log: m.log,
-		})
-	}
+	m.volumes = space.New(space.Config{
+		DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), SegmentBytes: cfg.segmentBytes(),
+		ReserveBytes: cfg.VolumeReserveBytes, NoReserve: !cfg.GuardVolumes, Log: m.log,
+	})
 	return m
 }
 
@@ -214,6 +214,7 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 		return nil, err
 	}
 	m.backend = m.boot.Backend
+	m.logSpace = space.Log{WAL: m.boot.WAL, Snap: m.boot.Snap, WALsMax: cfg.WALsMax, SnapshotsMax: cfg.SnapshotsMax}
 	m.env = worker.Env{
 		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
@@ -323,7 +324,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
-		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.checkpointWanted,
+		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.logSpace.CheckpointWanted,
 	})
 	return err
 }

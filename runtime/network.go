@@ -143,7 +143,7 @@ func (n *network) Receive(ctx context.Context, in peer.Input) error {
 		n.m.removed.Notify()
 	}
 	to := replicate.PeerInput{
-		Messages: n.m.withRoom(n.admitted(in.Messages)), Unsent: in.Unsent, Unreachable: in.Unreachable,
+		Messages: n.m.space.Filter(n.admitted(in.Messages)), Unsent: in.Unsent, Unreachable: in.Unreachable,
 		Snapshot: snapshotStatus[in.Snapshot], To: in.To,
 	}
 	if in.Gone != 0 && n.m.leadership.CanFailOver(in.Gone) {

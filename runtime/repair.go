@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"sluice/runtime/internal/repair"
-	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
 	"sluice/stages/apply"
 	"sluice/stages/propose"
@@ -46,7 +45,7 @@ func repairConfig(cfg Config) repair.Config {
 	return repair.Config{
 		Storage: m.bootstrapConfig(), Enabled: cfg.repairsItself(),
 		Transport: cfg.RepairTransport, Role: cfg.role(),
-		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: m.checkRepairRoom,
+		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: m.volumes.CheckRepair,
 	}
 }
 
@@ -69,14 +68,6 @@ func openRepaired(ctx context.Context, cfg Config) (m *Member, err error) {
 	return m, nil
 }
 
-func (m *Member) checkRepairRoom(bytes int64) error {
-	err := space.CheckLogRoom(m.cfg.snapDir(), m.cfg.walDir(), bytes, m.cfg.segmentBytes())
-	if err == nil && m.volumes != nil {
-		err = m.volumes.CheckCopy(bytes)
-	}
-	return err
-}
-
 func (m *Member) buildRepairs() {
 	m.repairs.arbiter = repair.NewArbiter(m.env, &m.net, m.board, func() bool { return m.replicate.LeaderTerm() != 0 })
 	m.repairs.donor = repair.NewDonor(m.env, repair.DonorConfig{
@@ -94,7 +85,7 @@ func (m *Member) buildRepairs() {
 	if m.cfg.repairsItself() {
 		m.repairs.requester = repair.NewRequester(m.env, repair.RequesterConfig{
 			SnapDir: m.cfg.snapDir(), Fence: m.fence, Network: &m.net, Board: m.board, Leader: m.Leader,
-			CheckRoom: m.checkRepairRoom,
+			CheckRoom: m.volumes.CheckRepair,
 		})
 	}
 }

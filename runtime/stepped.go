@@ -86,6 +86,7 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 	s := &Stepped{m: m, reader: m.boot.WAL.Reader()}
 	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer, marked: s.offerView})
 	if err == nil {
+		m.buildSpaceGuard()
 		err = m.net.make(m)
 	}
 	if err != nil {

@@ -139,10 +139,10 @@ func workerLoops() []loop {
 		{name: "alarmer", run: func(m *Member) runFunc { return m.runAlarms }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
 		}},
-		{name: "space-watcher", run: func(m *Member) runFunc { return m.ifGuarded(m.space.Run) }, sends: []Edge{
+		{name: "space-watcher", run: func(m *Member) runFunc { return m.space.Run }, sends: []Edge{
 			latest("space-alarmer", "requests to review the alarm"),
 		}},
-		{name: "space-alarmer", run: func(m *Member) runFunc { return m.ifGuarded(m.space.RunAlarm) }, sends: []Edge{
+		{name: "space-alarmer", run: func(m *Member) runFunc { return m.space.RunAlarm }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
 		}},
 		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},

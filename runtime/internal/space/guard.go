@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/worker"
+	"sluice/stages/apply"
 )
 
 const (
@@ -36,9 +37,12 @@ const (
 
 // GuardConfig connects a Guard to its member.
 type GuardConfig struct {
-	Alarm   Alarm
-	Load    func() Load
-	Reclaim func() // removes log files that are no longer needed, if space is scarce
+	Proposer        Proposer
+	Tables          func() apply.Tables
+	RequestBytesMax int64
+	Alarm           Alarm
+	Load            func() Load
+	Reclaim         func() // removes log files that are no longer needed, if space is scarce
 }
 
 // Guard admits entries as far as the volumes have room, and maintains the alarm. It is safe for concurrent use.
@@ -76,6 +80,9 @@ func (g *Guard) Shortage() error {
 
 // Run watches the volumes. It is separate from RunAlarm, which can wait for a quorum.
 func (g *Guard) Run(ctx context.Context) error {
+	if g.volumes.cfg.NoReserve {
+		return nil
+	}
 	defer g.volumes.releaseBallast()
 	return worker.Every(ctx, g.env, readInterval, func(context.Context) error {
 		g.cfg.Reclaim()

@@ -2,7 +2,6 @@ package space
 
 import (
 	"cmp"
-	"fmt"
 	"os"
 	"slices"
 	"sync"
@@ -18,6 +17,8 @@ const windowBytes = 16 * mebibyte
 type Config struct {
 	DatabaseDir, LogDir string
 	ReserveBytes        int64 // on each volume; 0 selects a size from the space that the member can use
+	NoReserve           bool  // every write is admitted; copies still leave room for the log
+	SegmentBytes        int64 // of the log
 	Log                 *zap.Logger
 }
 
@@ -28,7 +29,7 @@ type Volumes struct {
 
 	mu       sync.Mutex // guards the fields below; held by every reading
 	load     func() Load
-	volumes  []volume // nil until both directories exist
+	volumes  []volume // nil until both directories exist, and without a reserve
 	ballasts []ballast
 	// scatteredBytes of free pages did not keep the database from growing, so they do not count as room. They are
 	// those at the last alarm, and at most half of the file.
@@ -38,13 +39,14 @@ type Volumes struct {
 	accepted, limit atomic.Int64
 	inFlight        atomic.Int64
 	logRoom         atomic.Int64
-	found           atomic.Bool // volumes is set
+	found           atomic.Bool // volumes is final
 }
 
 // New returns the volumes of directories that need not exist yet.
 func New(cfg Config) *Volumes {
 	s := &Volumes{cfg: cfg, stat: stat, load: func() Load { return Load{} }, scatteredBytes: unlimited}
 	s.logRoom.Store(unlimited)
+	s.found.Store(cfg.NoReserve)
 	return s
 }
 
@@ -56,23 +58,11 @@ func (s *Volumes) LogRoom() int64 {
 	return s.logRoom.Load()
 }
 
-// CheckCopy returns an error if that many bytes beside the database would endanger the member.
-func (s *Volumes) CheckCopy(bytes int64) error {
-	r := s.read()
-	v, full := r.find(func(v volume) bool { return v.database && v.free-v.worstCase(r.load)-bytes < v.floor() })
-	if !full {
-		return nil
-	}
-	return fmt.Errorf("not enough space to copy the database: %.1f MiB are needed and %.1f MiB are free; "+
-		"delete and compact more keys, or enlarge the volume",
-		float64(bytes+v.floor()+v.worstCase(r.load))/mebibyte, float64(v.free)/mebibyte)
-}
-
 // read measures the volumes. It follows the direction of the data, so that moving bytes are counted at least once.
 func (s *Volumes) read() reading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.volumes == nil {
+	if s.volumes == nil && !s.cfg.NoReserve {
 		s.discover()
 	}
 	accepted := s.accepted.Load()

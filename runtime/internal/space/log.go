@@ -1,0 +1,27 @@
+package space
+
+import (
+	"sluice/stages/persist/snap"
+	"sluice/stages/persist/wal"
+)
+
+// Log decides when old log segments are given up ahead of their time, because their volume is short of space.
+type Log struct {
+	WAL                   *wal.WAL
+	Snap                  *snap.Dir
+	WALsMax, SnapshotsMax uint
+}
+
+// Cramped reports whether old segments should be given up at once. --max-wals=0 keeps them all.
+func (l Log) Cramped() bool { return l.WALsMax > 0 && l.WAL.Cramped() }
+
+// CheckpointWanted reports whether an early snapshot would free space.
+func (l Log) CheckpointWanted() bool { return l.Cramped() && l.WAL.Releasable() }
+
+// Reclaim purges ahead of the regular pass, which reports any errors.
+func (l Log) Reclaim() {
+	if l.Cramped() {
+		_ = l.WAL.Purge(1)
+		_ = l.Snap.Purge(l.SnapshotsMax)
+	}
+}
