@@ -4,20 +4,25 @@ import (
 	"context"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
+	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/system"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
+	"sluice/stages/propose"
+	"sluice/stages/wire"
 )
 
 // bootstrapConfig describes the data directory and the cluster to create or join.
 func (m *Member) bootstrapConfig() bootstrap.Config {
 	c := &m.cfg
-	boot := bootstrap.Config{
+	return bootstrap.Config{
 		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, Version: c.Version, Logger: c.Logger,
 		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
 		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.resolver(),
@@ -28,7 +33,7 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 			FreelistType: c.FreelistType, UnsafeNoFsync: c.UnsafeNoFsync, Mlock: c.Mlock,
 			BatchInterval: c.BatchInterval, BatchLimit: c.BatchLimit, DefragBytes: c.DefragBytes,
 			Capacity: c.Mailboxes.Backend, Logger: c.Logger.Named("backend"), Metrics: m.backendMetrics(),
-			Meter: m.meters.backend, Requests: m.meters.requests,
+			Meter: m.meters.backend, Requests: m.meters.requests, Volume: m.recovery,
 		},
 		WAL: wal.Config{
 			Disk: c.Disk, Dir: c.walDir(), Log: c.Logger.Named("wal"), Clock: m.meters.clock,
@@ -36,15 +41,36 @@ func (m *Member) bootstrapConfig() bootstrap.Config {
 			TrackSyncs: true, Room: m.volumes.LogRoom,
 		},
 	}
-	boot.Backend.Volume = copyLimit{m}
-	return boot
+}
+
+// newRecovery returns the recovery workers of a member that has only its configuration and volumes.
+func newRecovery(m *Member) *recovery.Workers {
+	c := &m.cfg
+	return recovery.New(recovery.Config{
+		Options: recovery.Options(c.Recovery), SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
+		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
+		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
+	})
+}
+
+// buildSafeguards builds the space guard and the recovery workers, which send their own entries to out.
+func (m *Member) buildSafeguards(out system.Proposer) {
+	m.alarms = system.Alarms{Member: m, Log: m.log}
+	m.space = newSpaceGuard(m)
+	m.recovery.Build(recovery.Stages{
+		Member: m, Store: m.apply, Raft: m.replicate, Alarms: m.alarms, Ready: m.ready,
+		Requests: m.meters.requests, Draining: m.backend.Draining, NextID: m.propose.NextID,
+		Propose: func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error) {
+			return out.Propose(ctx, system.AsRoot(m.apply, r), propose.System)
+		},
+	})
 }
 
 // buildRaftWorkers builds the components that replicate and the network call. A Stepped member has them too.
 func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
-		Fence: m.fence, Board: m.board, Lifetime: func() context.Context { return m.loops.ctx },
+		Fence: m.fence, Board: m.recovery.Board, Lifetime: func() context.Context { return m.loops.ctx },
 	})
 	m.snapshots = snapshots.New(m.env, snapshots.Config{
 		Raft: m.replicate, Store: m.apply, Draining: m.backend.Draining, LearnersMax: m.cfg.LearnersMax, Fence: m.fence,
@@ -63,16 +89,15 @@ func (m *Member) buildLeases() {
 	m.suspender = leases.NewSuspender(m.env, m.fence, m.expire.Changes)
 }
 
-// buildMonitors builds the periodic checks, the alarms and the publisher.
+// buildMonitors builds the periodic checks and the publisher.
 func (m *Member) buildMonitors() {
-	m.alarms = system.Alarms{Member: m, Log: m.log}
 	m.versions = monitor.NewVersions(m.env, monitor.VersionsConfig{
-		Raft: unfencedLeader{m}, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours},
+		Raft: m.recovery, Store: m.apply, Proposer: m.propose, Peers: peerClient{m.cfg.Neighbours},
 		Ready: m.ready, Version: m.cfg.Version, DowngradeCheck: m.cfg.DowngradeCheck,
 	})
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
-		Raft: unfencedLeader{m}, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
-		Barrier: m.propose.Barrier, RaiseAlarm: m.raiseCorrupt,
+		Raft: m.recovery, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
+		Barrier: m.propose.Barrier, RaiseAlarm: m.recovery.RaiseCorrupt,
 		Interval: m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{
@@ -82,7 +107,6 @@ func (m *Member) buildMonitors() {
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
 		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours}, Fenced: m.PeerFenced,
 	})
-	m.buildRoles()
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,
 		Store: m.apply, Proposer: m.propose, DecideVersion: m.versions.Decide, Ready: m.ready,

@@ -11,6 +11,10 @@
 //   - monitor: cluster version, corruption, disk stalls and learner promotion.
 //   - leases: forwarding to the leader, and revocation.
 //   - system: alarms and member attributes.
+//   - space: every decision about disk space.
+//   - recovery: builds and runs the packages announce, health, fence, scrub, repair, roles, backup and autodefrag.
+//   - restore, doctor and dbcheck: creating and examining the files of a stopped member.
+//   - worker and remote: the workers' shared environment, and calls to several peers.
 //
 // Rule: design.md sections 1 to 3; contract/disk-and-peer.md sections 5 and 7.
 package runtime

@@ -168,7 +168,7 @@ func TestFencedMemberStartsNoMaintenance(t *testing.T) {
 		_, err = m.ProposeConfChange(ctx, members.Add(members.Member{ID: 7, PeerURLs: []string{peerURL(7)}}), nil)
 		expectErr(t, "membership change", err, ErrFenced)
 		expectErr(t, "defragmentation", m.Defragment(ctx), ErrFenced)
-		expectErr(t, "CORRUPT alarm", m.raiseCorrupt(ctx, 7), ErrFenced)
+		expectErr(t, "CORRUPT alarm", m.recovery.RaiseCorrupt(ctx, 7), ErrFenced)
 	})
 }
 

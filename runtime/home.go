@@ -3,22 +3,14 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/leases"
-	"sluice/runtime/internal/repair"
-	"sluice/runtime/internal/scrub"
 	"sluice/tracing"
 )
 
 // answers are the questions of other members that this one answers.
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
-	answers := map[string]func([]byte) ([]byte, error){
-		leases.CallRenew:  m.leases.ServeRenew,
-		announce.Call:     m.board.Serve,
-		scrub.Call:        m.scrub.Serve,
-		repair.CallPermit: m.repairs.arbiter.Serve,
-		repair.CallOffer:  m.repairs.donor.ServeOffer,
-	}
+	answers := m.recovery.Calls()
+	answers[leases.CallRenew] = m.leases.ServeRenew
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}

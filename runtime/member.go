@@ -14,16 +14,12 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
-	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/autodefrag"
-	"sluice/runtime/internal/backup"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
-	"sluice/runtime/internal/roles"
-	"sluice/runtime/internal/scrub"
+	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
@@ -73,9 +69,8 @@ type Member struct {
 
 	// The components around the stages, fixed at New.
 	net        network
-	board      *announce.Board
-	fence      *fence.Fence
-	repairs    repairs
+	recovery   *recovery.Workers
+	fence      *fence.Fence // recovery.Fence, which every request reads
 	leadership *leadership.Controller
 	snapshots  *snapshots.Source
 	leases     *leases.Router
@@ -85,16 +80,11 @@ type Member struct {
 	publisher  *system.Publisher
 	versions   *monitor.Versions
 	corruption *monitor.Corruption
-	scrub      *scrub.Scrubber
 	disk       *monitor.Disk
 	learners   *monitor.Learners
-	roles      *roles.Controller
 	volumes    *space.Volumes
 	space      *space.Guard
 	logSpace   space.Log
-
-	defrag  *autodefrag.Worker // nil without Config.AutoDefrag
-	backups *backup.Worker     // nil without Config.BackupDir
 
 	// Signals from apply, which is built before their receivers.
 	removed worker.Signal // this member was removed from the cluster
@@ -155,7 +145,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Settings.Add(m.settings()...)
 	m.meterGates()
 	m.setLive()
-	m.publishHealth()
+	m.recovery.PublishHealth()
 	m.cfg.Tracer.Settle(m.home())
 	return m, nil
 }
@@ -200,6 +190,7 @@ func unopenedMember(cfg Config) *Member {
 		DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), SegmentBytes: cfg.segmentBytes(),
 		ReserveBytes: cfg.VolumeReserveBytes, NoReserve: !cfg.GuardVolumes, Log: m.log,
 	})
+	m.recovery = newRecovery(m)
 	return m
 }
 
@@ -219,11 +210,11 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
-	m.buildBoard()
-	if err := m.openFence(); err != nil {
+	if err := m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing); err != nil {
 		m.boot.Abandon()
 		return nil, err
 	}
+	m.fence = m.recovery.Fence
 	return m, nil
 }
 
@@ -238,7 +229,7 @@ func (m *Member) build() error {
 		apply: applyOut{m}, replicate: replicatePropose{m},
 		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry
 		awaited:    func(id uint64) bool { return m.propose.Awaited(id) },
-		marked:     func(token uint64, acquire func() *apply.View) { m.scrub.Marked(token, acquire) },
+		marked:     func(token uint64, acquire func() *apply.View) { m.recovery.Scrubber.Marked(token, acquire) },
 	})
 	if err != nil {
 		return err
@@ -256,10 +247,7 @@ func (m *Member) build() error {
 	m.buildReaders(view)
 	m.buildLeases()
 	m.buildMonitors()
-	m.buildScrubber()
-	m.buildSpaceGuard()
-	m.buildAutoDefrag()
-	m.buildBackups()
+	m.buildSafeguards(m.propose)
 	return m.net.make(m)
 }
 
@@ -303,7 +291,6 @@ func (m *Member) buildStorage(edges clientEdges) error {
 		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: m.persistMetrics(),
 	})
 	m.buildRaftWorkers()
-	m.buildRepairs()
 	return nil
 }
 
@@ -414,7 +401,7 @@ func (m *Member) Stop(ctx context.Context) error {
 			m.leadership.HandOver(ctx)
 		}
 		m.stop.begin(m.stopping)
-		m.outcome = m.repairAfter(m.end(ctx))
+		m.outcome = m.recovery.RepairAfter(m.end(ctx))
 	})
 	return m.outcome
 }

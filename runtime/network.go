@@ -82,7 +82,7 @@ func (n *network) make(m *Member) (err error) {
 	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: m.answers(), Streams: m.streams(),
+		Answers: m.answers(), Streams: m.recovery.Streams(),
 	})
 	if err == nil {
 		n.know(n.table.Load())
@@ -116,6 +116,11 @@ func (n *network) Sluice(id uint64) bool { return n.outer != nil && n.outer.Slui
 
 // RunsSluice is like Sluice, but also requires the peer to be connected.
 func (n *network) RunsSluice(id uint64) bool { return !n.ActiveSince(id).IsZero() && n.Sluice(id) }
+
+// PeersVerified reports whether every incoming peer connection must present a verified certificate.
+func (n *network) PeersVerified() bool {
+	return n.m.cfg.RepairTransport != nil && n.m.cfg.RepairTransport.PeersVerified()
+}
 
 // Call sends a named request to a Sluice peer and returns its response.
 func (n *network) Call(ctx context.Context, to uint64, name string, request []byte) ([]byte, error) {
@@ -184,8 +189,6 @@ func (n *network) ActiveSince(id uint64) time.Time {
 	}
 	return n.outer.ActiveSince(id)
 }
-
-func (n *network) connected(id uint64) bool { return !n.ActiveSince(id).IsZero() }
 
 // ConnectedFor says whether the connection to a member has held for d.
 func (n *network) ConnectedFor(id uint64, d time.Duration) bool {

@@ -1,10 +1,12 @@
 package runtime
 
 import (
-	"cmp"
+	"context"
 	"time"
 
-	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/health"
+	"sluice/stages/apply/members"
 )
 
 // Recovery configures how a member detects damage, replaces lost members and keeps backups. The zero value turns
@@ -23,10 +25,27 @@ type Recovery struct {
 	AutoDefrag    bool
 }
 
-func (r *Recovery) role() announce.Role { return cmp.Or(announce.Role(r.LearnerRole), announce.Voter) }
+// ErrFenced rejects work that depends on the data of a fenced member.
+var ErrFenced = fence.ErrFenced
 
-func (m *Member) buildBoard() {
-	m.board = announce.New(m.env, announce.Config{
-		Network: &m.net, Role: m.cfg.role(), Applied: m.applied.get,
-	})
+// Fenced returns ErrFenced, wrapped with the reason, while this member's data cannot be trusted. Nothing that comes
+// from its data may then reach a client. It costs one atomic load while the member is not fenced.
+func (m *Member) Fenced() error { return m.fence.Err() }
+
+// FenceChanged returns a channel that is closed at the next change of Fenced.
+func (m *Member) FenceChanged() <-chan struct{} { return m.fence.Changed() }
+
+// PeerFenced reports whether the member id has announced that it is fenced.
+func (m *Member) PeerFenced(id uint64) bool { return m.recovery.PeerFenced(id) }
+
+// Health is the number of failures that a cluster tolerates, and each member's role, state, scrubs and backups.
+type Health = health.Cluster
+
+// Health describes the cluster as this member sees it. It does not wait for peers.
+func (m *Member) Health() Health { return m.recovery.Health() }
+
+// CheckAdd returns members.ErrTooManyLearners if the addition of added must not be proposed, because it exceeds the
+// learner limit of some member.
+func (m *Member) CheckAdd(ctx context.Context, added members.Member) error {
+	return m.recovery.CheckAdd(ctx, added)
 }

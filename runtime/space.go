@@ -7,10 +7,10 @@ import (
 // LowSpace describes the volume because of which this member has raised NOSPACE. It returns nil if there is none.
 func (m *Member) LowSpace() error { return m.space.Shortage() }
 
-// buildSpaceGuard connects the volumes to the stages.
-func (m *Member) buildSpaceGuard() {
+// newSpaceGuard connects the volumes to the stages.
+func newSpaceGuard(m *Member) *space.Guard {
 	inboxes := m.replicate.Mailboxes()
-	m.space = space.NewGuard(m.env, m.volumes, space.GuardConfig{
+	return space.NewGuard(m.env, m.volumes, space.GuardConfig{
 		Proposer: m.propose, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
 		Alarm: m.alarms, Reclaim: m.logSpace.Reclaim,
 		Load: func() (l space.Load) {

@@ -12,6 +12,7 @@ import (
 	"sluice/runtime/internal/repair"
 	"sluice/stages/apply"
 	"sluice/stages/persist/wal"
+	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/wire"
 )
@@ -86,7 +87,7 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 	s := &Stepped{m: m, reader: m.boot.WAL.Reader()}
 	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer, marked: s.offerView})
 	if err == nil {
-		m.buildSpaceGuard()
+		m.buildSafeguards(noProposals{})
 		err = m.net.make(m)
 	}
 	if err != nil {
@@ -183,7 +184,7 @@ func (s *Stepped) RequestRepair() error {
 
 // PassScrub does what an agreed scrub pass would: it lifts the fence and lets the member be a donor.
 func (s *Stepped) PassScrub() error {
-	s.m.board.Update(func(status *announce.Status) { status.PassAgreed = true })
+	s.m.recovery.Board.Update(func(status *announce.Status) { status.PassAgreed = true })
 	return s.m.fence.Lift("simulated")
 }
 
@@ -198,6 +199,13 @@ func (s *Stepped) Kill() {
 		s.m.apply.Close()
 	}
 	s.m.boot.Abandon()
+}
+
+// noProposals discards a Stepped member's own entries, because its caller proposes all entries.
+type noProposals struct{}
+
+func (noProposals) Propose(context.Context, *wire.Request, propose.Lane) (wire.Result, error) {
+	return wire.Result{}, nil
 }
 
 // observedApply keeps apply's edge to replicate and replaces its edges to the stages that a Stepped member lacks.

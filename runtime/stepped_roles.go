@@ -27,14 +27,11 @@ type SteppedReview struct {
 
 // BeginReview starts a review of the membership. It returns nil if none is due.
 func (s *Stepped) BeginReview() *SteppedReview {
-	if s.m.roles == nil {
-		s.m.buildRoles()
-	}
-	basis, due := s.m.roles.Begin()
+	basis, due := s.m.recovery.Roles.Begin()
 	if !due {
 		return nil
 	}
-	return &SteppedReview{s.m.roles, basis}
+	return &SteppedReview{s.m.recovery.Roles, basis}
 }
 
 // Decide returns the automatic change that is due at now, or nil. The caller passes it to Raft().ProposeGuarded.

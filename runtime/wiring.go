@@ -146,11 +146,11 @@ func workerLoops() []loop {
 			blocking("propose", "NOSPACE alarms"),
 		}},
 		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
-		{name: "auto-defrag", run: func(m *Member) runFunc { return m.runAutoDefrag }, sends: []Edge{
+		{name: "auto-defrag", run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag }, sends: []Edge{
 			blocking("propose", "read barriers, NOSPACE alarms"),
 			blocking("backend-defrag", "defragmentation requests"),
 		}},
-		{name: "backups", run: func(m *Member) runFunc { return m.runBackups }, sends: []Edge{
+		{name: "backups", run: func(m *Member) runFunc { return m.recovery.RunBackups }, sends: []Edge{
 			blocking("propose", "read barriers"),
 			blocking("apply", "requests to seal"),
 			blocking("backend", "requests to pin the database"),
@@ -171,17 +171,17 @@ func workerLoops() []loop {
 		{name: "corruption", run: func(m *Member) runFunc { return m.corruption.Run }, sends: []Edge{
 			blocking("propose", "read barriers, CORRUPT alarms"),
 		}},
-		{name: "scrubber", run: func(m *Member) runFunc { return m.scrub.Run }, sends: []Edge{
+		{name: "scrubber", run: func(m *Member) runFunc { return m.recovery.Scrubber.Run }, sends: []Edge{
 			blocking("propose", "no-ops of scrub rounds"),
 			latest("scrub-reader", "slices to check"),
 		}},
-		{name: "scrub-reader", run: func(m *Member) runFunc { return m.scrub.RunReader }, sends: []Edge{
+		{name: "scrub-reader", run: func(m *Member) runFunc { return m.recovery.Scrubber.RunReader }, sends: []Edge{
 			blocking("scrubber", "digests"),
 		}},
 		{name: "leaver", run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
-		{name: "promoter", run: func(m *Member) runFunc { return m.roles.Run }, sends: []Edge{
+		{name: "promoter", run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{
 			blocking("replicate", "promotions, removals of dead voters"),
 		}},
 	}
@@ -193,8 +193,8 @@ func networkLoops() []loop {
 		{name: "haste", run: func(m *Member) runFunc { return m.leadership.RunTickAdvance }, sends: []Edge{
 			blocking("replicate", "election ticks"),
 		}},
-		{name: "status-poller", run: func(m *Member) runFunc { return m.board.Run }},
-		{name: "repair-requester", run: func(m *Member) runFunc { return m.runRepairRequester }},
+		{name: "status-poller", run: func(m *Member) runFunc { return m.recovery.Board.Run }},
+		{name: "repair-requester", run: func(m *Member) runFunc { return m.recovery.RunRepairRequester }},
 		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},

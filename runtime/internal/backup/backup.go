@@ -41,6 +41,7 @@ func NewFailures(registry prometheus.Registerer) prometheus.Counter {
 	failures := prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "sluice_backup_failures_total", Help: "Failed attempts to take a backup or to prune old backups.",
 	})
+	registry.Unregister(failures) // of an earlier member
 	registry.MustRegister(failures)
 	return failures
 }

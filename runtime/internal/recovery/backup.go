@@ -1,0 +1,41 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/runtime/internal/backup"
+	"sluice/runtime/settings"
+)
+
+func (w *Workers) buildBackups() {
+	c, s := &w.cfg, &w.stages
+	failures := backup.NewFailures(c.Metrics.Registry())
+	if c.BackupDir == "" {
+		return
+	}
+	w.backups = backup.New(w.env, backup.Config{
+		Dir: c.BackupDir, Keep: c.BackupKeep,
+		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
+		Board:    w.Board, Ready: s.Ready, Failures: failures,
+		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,
+		CheckRoom: func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
+		Corrupt: func() bool {
+			return slices.ContainsFunc(s.Store.Tables().Alarms, func(a *pb.AlarmMember) bool {
+				return a.Alarm == pb.AlarmType_CORRUPT
+			})
+		},
+	})
+}
+
+// RunBackups takes periodic backups. It returns at once if they are off.
+func (w *Workers) RunBackups(ctx context.Context) error {
+	if w.backups == nil {
+		return nil
+	}
+	return w.backups.Run(ctx)
+}

@@ -1,0 +1,160 @@
+// Package recovery builds and runs a member's recovery workers: the status board, the fence, the scrubber, the three
+// parts of repair, the roles controller, backups and automatic defragmentation. Their rules are in their own packages.
+//
+// Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
+// member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
+// the network.
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/autodefrag"
+	"sluice/runtime/internal/backup"
+	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/repair"
+	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/scrub"
+	"sluice/runtime/internal/system"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply"
+	"sluice/stages/courtesy"
+	"sluice/stages/wire"
+	"sluice/tracing"
+)
+
+// Options has the fields of runtime.Recovery.
+type Options struct {
+	LearnerFirst     bool
+	LearnerRole      string
+	ReplaceDeadAfter time.Duration
+
+	BackupDir      string
+	BackupInterval time.Duration
+	BackupKeep     int
+
+	ScrubInterval time.Duration
+	AutoRepair    bool
+	AutoDefrag    bool
+}
+
+// Role returns what the member is meant to become while it is a learner.
+func (o Options) Role() announce.Role { return cmp.Or(announce.Role(o.LearnerRole), announce.Voter) }
+
+// Config describes a member.
+type Config struct {
+	Options
+	SnapDir           string
+	ForceNewCluster   bool
+	RepairsItself     bool // AutoRepair is set, and the member can download a database at its next start
+	LearnersMax       int
+	LearnerPromoteLag uint64
+
+	Network Network
+	Space   Space
+	Applied func() uint64 // the published index
+	Metrics *tracing.Metrics
+}
+
+// Network reaches the other members.
+type Network interface {
+	repair.Network
+	// PeersVerified reports whether every incoming peer connection must present a verified certificate.
+	PeersVerified() bool
+}
+
+// Space returns an error if a copy of the database cannot take that many more bytes; see space.Volumes.
+type Space interface {
+	CheckCopy(bytes int64) error
+	CheckAutoDefrag(bytes int64, alarmed bool) error
+	CheckBackup(dir string, bytes int64) error
+	CheckRepair(bytes int64) error
+}
+
+// Member is what the workers need of a built member.
+type Member interface {
+	autodefrag.Member
+	Term() uint64
+	Applied(ctx context.Context, index uint64) error
+	Snapshot(ctx context.Context) (size int64, database io.ReadCloser, err error)
+}
+
+// Stages connects the workers to the pipeline.
+type Stages struct {
+	Member   Member
+	Store    *apply.Stage
+	Raft     roles.Raft
+	Alarms   system.Alarms
+	Ready    <-chan struct{} // closed once the member has joined its cluster
+	Requests *courtesy.Requests
+	Draining func() bool   // the database is waiting for its readers to finish
+	NextID   func() uint64 // of a request
+	// Propose proposes one of the member's own requests and waits for its result.
+	Propose func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error)
+}
+
+// Workers are the recovery workers of one member. After Build, they are safe for concurrent use.
+type Workers struct {
+	cfg Config
+
+	// Set by Open.
+	env   worker.Env
+	Board *announce.Board
+	Fence *fence.Fence
+
+	// Set by Build.
+	stages    Stages
+	Scrubber  *scrub.Scrubber
+	Roles     *roles.Controller
+	donor     *repair.Donor
+	arbiter   *repair.Arbiter
+	requester *repair.Requester  // nil unless the member repairs itself
+	defrag    *autodefrag.Worker // nil without AutoDefrag
+	backups   *backup.Worker     // nil without BackupDir
+}
+
+// New returns workers of which only CheckCopy may be used before Open.
+func New(cfg Config) *Workers { return &Workers{cfg: cfg} }
+
+// Open creates the board and restores the fence. existing says that the log existed before this start.
+func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
+	w.env = env
+	w.Board = announce.New(env, announce.Config{Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied})
+	return w.openFence(clusterID, existing)
+}
+
+// Build creates the remaining workers.
+func (w *Workers) Build(stages Stages) {
+	w.stages = stages
+	w.buildRoles()
+	w.buildScrubber()
+	w.buildRepairs()
+	w.buildAutoDefrag()
+	w.buildBackups()
+}
+
+// Calls returns the peer calls that the workers serve, by name.
+func (w *Workers) Calls() map[string]func(request []byte) ([]byte, error) {
+	return map[string]func([]byte) ([]byte, error){
+		announce.Call:     w.Board.Serve,
+		scrub.Call:        w.Scrubber.Serve,
+		repair.CallPermit: w.arbiter.Serve,
+		repair.CallOffer:  w.donor.ServeOffer,
+	}
+}
+
+// Streams is like Calls, for the calls whose responses have no size limit.
+func (w *Workers) Streams() map[string]func(ctx context.Context, request []byte, response io.Writer) error {
+	return map[string]func(context.Context, []byte, io.Writer) error{repair.StreamCopy: w.donor.ServeCopy}
+}
+
+func (w *Workers) connected(id uint64) bool { return !w.cfg.Network.ActiveSince(id).IsZero() }
+
+// barrier returns once the member has applied everything that was committed before the call.
+func (w *Workers) barrier(ctx context.Context) error { return w.stages.Member.Barrier(ctx, nil) }
