@@ -114,7 +114,6 @@ func (p *proxy) watch(down grpc.ServerStream) error {
 	s.credentials = credentialsOf(s.md)
 	s.out.SetBatchMax(1) // what is received counts no more as waiting
 	s.ctx, s.end = context.WithCancelCause(metadata.NewOutgoingContext(down.Context(), s.md))
-	defer s.end(nil)
 	defer context.AfterFunc(p.ctx, func() { s.end(errStopping) })()
 	defer s.leave()
 	go s.receive() // until the handler returns, at the latest
@@ -225,6 +224,10 @@ func (s *watchStream) create(r *pb.WatchCreateRequest) error {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if err := s.ctx.Err(); err != nil { // leave may have run already, and nothing else would remove the watcher
+		place.Cancel()
+		return err
+	}
 	if refusal == "" && r.WatchId != 0 && s.watchers[r.WatchId] != nil {
 		refusal = "mvcc: duplicate watch ID provided on the WatchStream"
 	}
@@ -318,8 +321,9 @@ func (s *watchStream) cancel(id int64) error {
 	return place.Put(delivery{response: &pb.WatchResponse{Header: h.header, WatchId: id, Canceled: true}})
 }
 
-// leave ends all watchers, with the stream.
+// leave ends the stream and removes its watchers. The receiver may still be running, but adds none afterwards.
 func (s *watchStream) leave() {
+	s.end(nil)
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	for _, w := range s.watchers {
