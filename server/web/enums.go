@@ -20,8 +20,9 @@ const enumWarningInterval = time.Minute
 // requestCodec is the gateway's JSON codec. Like etcd's, it ignores unknown enum names, but it also logs them.
 type requestCodec struct {
 	*gwruntime.JSONPb
-	log *zap.Logger
-	now func() time.Time
+	log    *zap.Logger
+	now    func() time.Time
+	opsMax int // --max-txn-ops; 0 is no limit
 
 	mu     sync.Mutex                             // guards fields, which all request handlers update
 	fields map[protoreflect.FullName]enumWarnings // bounded by the number of enum fields in the API
@@ -51,8 +52,13 @@ func (c *requestCodec) NewDecoder(r io.Reader) gwruntime.Decoder {
 // Unmarshal implements gwruntime.Marshaler. A request without unknown names is parsed only once.
 func (c *requestCodec) Unmarshal(text []byte, into any) error {
 	message, isMessage := into.(proto.Message)
-	if isMessage && protojson.Unmarshal(text, message) == nil {
-		return nil
+	if isMessage {
+		if err := checkLists(text, message, c.opsMax); err != nil {
+			return err
+		}
+		if protojson.Unmarshal(text, message) == nil {
+			return nil
+		}
 	}
 	if err := c.JSONPb.Unmarshal(text, into); err != nil || !isMessage {
 		return err
@@ -91,16 +97,23 @@ func (c *requestCodec) scan(d *json.Decoder, message protoreflect.MessageDescrip
 	return err
 }
 
-func (c *requestCodec) scanField(d *json.Decoder, message protoreflect.MessageDescriptor) error {
+// nextField reads a field name in either spelling. It returns nil if message is nil or has no such field.
+func nextField(d *json.Decoder, message protoreflect.MessageDescriptor) (protoreflect.FieldDescriptor, error) {
 	token, err := d.Token()
+	name, ok := token.(string)
+	if !ok || message == nil {
+		return nil, err
+	}
+	if field := message.Fields().ByJSONName(name); field != nil {
+		return field, nil
+	}
+	return message.Fields().ByTextName(name), nil
+}
+
+func (c *requestCodec) scanField(d *json.Decoder, message protoreflect.MessageDescriptor) error {
+	field, err := nextField(d, message)
 	if err != nil {
 		return err
-	}
-	var field protoreflect.FieldDescriptor
-	if name, ok := token.(string); ok && message != nil {
-		if field = message.Fields().ByJSONName(name); field == nil {
-			field = message.Fields().ByTextName(name)
-		}
 	}
 	switch {
 	case field == nil:

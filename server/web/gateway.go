@@ -28,12 +28,13 @@ type GatewayConfig struct {
 	Logger *zap.Logger
 	// BodyBytesMax bounds each JSON message: a body that is one, one of a stream's body, one of a websocket.
 	BodyBytesMax int64
+	TxnOpsMax    int      // --max-txn-ops, at which decoding stops; 0 leaves the check to the member
 	CORS         []string // origins that may open a websocket; "*" is all
 	// AuthEnabled says whether users are checked: then the name in a client certificate would mislead.
 	AuthEnabled func() bool
 }
 
-// largeBodyBytes is the size from which a JSON body waits for its turn: decoded it may be fifty times as large.
+// largeBodyBytes is the size from which a JSON body waits for its turn: decoded it may be ten times as large.
 const largeBodyBytes = 256 << 10
 
 // gateway serves /v3/ by translating JSON to gRPC calls.
@@ -47,6 +48,7 @@ type gateway struct {
 // NewGateway returns the handler of /v3/. ctx bounds its registration only.
 func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	codec := newRequestCodec(cfg.Logger)
+	codec.opsMax = cfg.TxnOpsMax
 	g := &gateway{cfg: cfg, codec: codec, large: make(chan struct{}, goruntime.GOMAXPROCS(0))}
 	g.mux = gwruntime.NewServeMux(
 		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),
