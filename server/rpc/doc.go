@@ -21,5 +21,6 @@
 //   - response: response buffers and the read budget
 //   - watchsend: sending of watch responses
 //   - requesttext: requests as text for the log
+//   - release: admission of requests that free a lock, a lease or history
 //   - concurrency: the Lock and Election services
 package rpc

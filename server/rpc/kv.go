@@ -10,6 +10,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/release"
 	"sluice/server/internal/response"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
@@ -97,7 +98,7 @@ func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, 
 		return nil, err
 	}
 	c.proposal.Compaction = &c.compact
-	res, err := s.propose(ctx, &c.proposal, propose.Client)
+	res, err := s.proposeRelease(ctx, &c.proposal, "history", release.Exists)
 	if err != nil {
 		return nil, err
 	}
@@ -162,6 +163,17 @@ func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane
 		return res, s.appliedWithoutResponse(res.Revision)
 	}
 	return res, res.Err
+}
+
+// proposeRelease is propose for a request that frees target. See package release.
+func (s *Server) proposeRelease(
+	ctx context.Context, r *wire.Request, target string, exists release.Probe,
+) (res wire.Result, err error) {
+	err = s.releases.Do(ctx, target, exists, func(lane propose.Lane) (err error) {
+		res, err = s.propose(ctx, r, lane)
+		return err
+	})
+	return res, err
 }
 
 // quota refuses a write of this cost when it would not fit below the quota, and raises the alarm. It looks at

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 
+	"sluice/server/internal/release"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
 	"sluice/stages/propose"
@@ -62,11 +64,22 @@ func (s *leaseServer) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest)
 	if err := s.known(ctx); err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, &wire.Request{Other: &pb.InternalRaftRequest{LeaseRevoke: r}}, propose.System)
+	req := &wire.Request{Other: &pb.InternalRaftRequest{LeaseRevoke: r}}
+	res, err := s.propose(ctx, req, propose.System)
+	if release.Refused(err) && s.hasLease(r.ID) {
+		res, err = s.proposeRelease(ctx, req, "lease "+strconv.FormatInt(r.ID, 16), release.Exists)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return &pb.LeaseRevokeResponse{Header: s.messageHeader(res.Revision)}, nil
+}
+
+func (s *leaseServer) hasLease(id int64) bool {
+	v := s.m.View()
+	defer v.Release()
+	_, ok := v.Leases.Get(id)
+	return ok
 }
 
 // LeaseTimeToLive asks the leader. An unknown lease is no error: it has a TTL of -1.

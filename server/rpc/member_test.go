@@ -68,6 +68,9 @@ type testMember struct {
 	refuse  atomic.Pointer[error]
 	from    atomic.Pointer[string] // of the last proposal
 
+	clientLaneFull atomic.Bool
+	systemRefusals atomic.Int64 // how many more requests the system lane refuses
+
 	order   sync.Mutex // held while an entry gets its index and is sent
 	mu      sync.Mutex
 	index   uint64
@@ -189,8 +192,11 @@ func (m *testMember) Turn(user, from string, _ []byte) (who string, weight int64
 	return cmp.Or(user, from), 0
 }
 
-func (m *testMember) Propose(ctx context.Context, r *wire.Request, _ propose.Lane) (wire.Result, error) {
+func (m *testMember) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
 	called(&m.proposing)
+	if lane == propose.Client && m.clientLaneFull.Load() || lane == propose.System && m.systemRefusals.Add(-1) >= 0 {
+		return wire.Result{}, propose.ErrTooManyRequests
+	}
 	if refused := m.refuse.Load(); refused != nil {
 		return wire.Result{}, *refused
 	}

@@ -17,6 +17,7 @@ import (
 
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/concurrency"
+	"sluice/server/internal/release"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
 	"sluice/server/internal/watchsend"
@@ -43,6 +44,7 @@ type Server struct {
 	leaders   *leaderMonitor
 	fence     *fenceGuard
 	hashing   *semaphore.Weighted // limits concurrent bcrypt runs, so that logins cannot take all processors
+	releases  release.Gate
 	watches   *watchsend.Senders
 	transport *transport.Server
 
@@ -65,6 +67,7 @@ func New(cfg Config, m Member) *Server {
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
 	s.startup.tokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)
 	s.calls.New = func() any { return new(call) }
+	s.releases.Timeout = cfg.RequestTimeout
 	s.SetWarnings(cfg.WarnUnary, cfg.WarnApply)
 	s.meters = newMeters(cfg.Metrics)
 	for _, g := range gates() { // the series exist before the first refusal

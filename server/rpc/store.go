@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -10,6 +11,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/server/internal/concurrency"
+	"sluice/server/internal/release"
 	"sluice/server/internal/response"
 	"sluice/server/internal/watchsend"
 	"sluice/stages/propose"
@@ -42,11 +44,10 @@ func (s localStore) GrantLease(ctx context.Context, ttlSeconds int64) (int64, er
 func (s localStore) RootTxn(ctx context.Context, r *wire.TxnRequest) error {
 	root := s.authTable().Root()
 	req := &wire.Request{Username: root.User, AuthRevision: root.Revision, Txn: r}
-	res, err := s.m.Propose(ctx, req, propose.Client)
-	if err != nil {
-		return err
-	}
-	return res.Err
+	return s.releases.Insist(ctx, func(lane propose.Lane) error {
+		res, err := s.m.Propose(ctx, req, lane)
+		return cmp.Or(err, res.Err)
+	})
 }
 
 func (s localStore) Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error) {
@@ -63,9 +64,19 @@ func (s localStore) Range(ctx context.Context, r *wire.RangeRequest) (*pb.RangeR
 	return decoded(resp, err, new(pb.RangeResponse))
 }
 
-func (s localStore) DeleteRange(ctx context.Context, r *wire.DeleteRangeRequest) (*pb.DeleteRangeResponse, error) {
-	resp, err := s.serveDelete(ctx, &call{kind: callDelete, del: *r})
-	return decoded(resp, err, new(pb.DeleteRangeResponse))
+func (s localStore) Release(
+	ctx context.Context, r *wire.Request, key []byte, held release.Probe,
+) (_ *pb.ResponseHeader, err error) {
+	if r.Txn != nil {
+		err = checkTxn(r.Txn, s.cfg.TxnOpsMax)
+	} else {
+		err = checkDelete(r.DeleteRange)
+	}
+	if err != nil {
+		return nil, err
+	}
+	res, err := s.proposeRelease(ctx, r, "key "+string(key), held)
+	return s.messageHeader(res.Revision), err
 }
 
 // decoded unmarshals a response and frees its buffers.

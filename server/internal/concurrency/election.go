@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"sluice/server/internal/release"
 	"sluice/server/rpc/electionpb"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -217,15 +218,14 @@ func (s *electionServer) Resign(
 		return nil, s.status(ctx, errMissingLeader)
 	}
 	// Like the other calls, Resign creates a session, although it does not use the lease.
-	if _, err := s.session(ctx, r.Leader.Lease); err != nil {
+	if _, err := s.session(ctx, r.Leader.Lease); err != nil && !release.Refused(err) {
 		return nil, s.status(ctx, err)
 	}
-	done, err := s.store.Txn(ctx, &wire.TxnRequest{
-		Compare: createdAt(r.Leader.Key, r.Leader.Rev),
-		Success: []wire.RequestOp{{Delete: &wire.DeleteRangeRequest{Key: r.Leader.Key}}},
-	})
+	key, own := r.Leader.Key, createdAt(r.Leader.Key, r.Leader.Rev)
+	del := &wire.TxnRequest{Compare: own, Success: []wire.RequestOp{{Delete: &wire.DeleteRangeRequest{Key: key}}}}
+	header, err := s.store.Release(ctx, &wire.Request{Txn: del}, key, s.held(ctx, key, own))
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	return &electionpb.ResignResponse{Header: done.Header}, nil
+	return &electionpb.ResignResponse{Header: header}, nil
 }

@@ -55,9 +55,10 @@ func (s *lockServer) acquire(ctx context.Context, p *entry) (*pb.ResponseHeader,
 
 // Unlock deletes the key without checking that it belongs to a lock.
 func (s *lockServer) Unlock(ctx context.Context, r *lockpb.UnlockRequest) (*lockpb.UnlockResponse, error) {
-	deleted, err := s.store.DeleteRange(ctx, &wire.DeleteRangeRequest{Key: r.Key})
+	del := &wire.Request{DeleteRange: &wire.DeleteRangeRequest{Key: r.Key}}
+	header, err := s.store.Release(ctx, del, r.Key, s.held(ctx, r.Key, nil))
 	if err != nil {
 		return nil, s.status(ctx, err)
 	}
-	return &lockpb.UnlockResponse{Header: deleted.Header}, nil
+	return &lockpb.UnlockResponse{Header: header}, nil
 }

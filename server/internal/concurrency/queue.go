@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/release"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
@@ -21,13 +22,18 @@ import (
 // sessionTTL is the TTL, in seconds, of the lease granted to a caller that has none.
 const sessionTTL = 60
 
+// releaseKeyBytesMax is the longest key whose release bypasses admission, and so the memory limit.
+const releaseKeyBytesMax = 4 << 10
+
 // Enum values of etcdserverpb.Compare and RangeRequest.
 const (
-	compareEqual   = 0
-	compareCreate  = 1
-	sortByCreation = 2
-	sortAscend     = 1
-	sortDescend    = 2
+	compareEqual    = 0
+	compareNotEqual = 3
+	compareCreate   = 1
+	compareLease    = 4
+	sortByCreation  = 2
+	sortAscend      = 1
+	sortDescend     = 2
 )
 
 // queue implements the operations that locks and elections share.
@@ -161,6 +167,22 @@ func (q *queue) lookup(ctx context.Context, p *entry) (*pb.ResponseHeader, *mvcc
 		return r.Header, nil, err
 	}
 	return r.Header, r.Kvs[0], q.store.CheckPut(ctx, p.key)
+}
+
+// held returns a probe for whether key can be a queue entry that the caller may delete: it exists, has a lease and
+// passes the further compares.
+func (q *queue) held(ctx context.Context, key []byte, further []wire.Compare) release.Probe {
+	return func(linearizable bool) bool {
+		if len(key) > releaseKeyBytesMax {
+			return false
+		}
+		leased := wire.Compare{Key: key, Result: compareNotEqual, Target: compareLease, Operand: wire.OperandLease}
+		r, err := q.store.Txn(ctx, &wire.TxnRequest{
+			Compare: append([]wire.Compare{leased}, further...),
+			Success: []wire.RequestOp{{Range: &wire.RangeRequest{Key: key, CountOnly: true, Serializable: !linearizable}}},
+		})
+		return err == nil && r.Succeeded && q.store.CheckPut(ctx, key) == nil
+	}
 }
 
 // dequeue removes the entry of a cancelled or failed call, whose caller will not release it. It runs as root,

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"sluice/server/internal/release"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )
@@ -25,9 +26,10 @@ type Store interface {
 	// CheckPut verifies that the user may write key.
 	CheckPut(ctx context.Context, key []byte) error
 	Range(ctx context.Context, r *wire.RangeRequest) (*pb.RangeResponse, error)
-	DeleteRange(ctx context.Context, r *wire.DeleteRangeRequest) (*pb.DeleteRangeResponse, error)
+	// Release runs a DeleteRange or Txn that deletes key. If held is true, load is no reason to refuse it.
+	Release(ctx context.Context, r *wire.Request, key []byte, held release.Probe) (*pb.ResponseHeader, error)
 	Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error)
-	// RootTxn runs a transaction with root permissions.
+	// RootTxn runs a clean-up with root permissions. Load is no reason to refuse it.
 	RootTxn(ctx context.Context, r *wire.TxnRequest) error
 	GrantLease(ctx context.Context, ttlSeconds int64) (id int64, err error)
 	Watch(ctx context.Context, r watch.CreateRequest) (Watcher, error)
