@@ -55,6 +55,8 @@ type cluster struct {
 	rereads int                // ranges read back from disks
 	acks    int                // MsgAppResp sent
 	given   int                // Appends handed to disks
+
+	loseSnapshots bool
 }
 
 func newMember(t *testing.T, set Settings, b Boot) *member {
@@ -256,7 +258,7 @@ func (c *cluster) run() {
 		c.net = nil
 		for _, msg := range net {
 			m := c.members[msg.GetTo()]
-			if m == nil || c.cut[[2]uint64{msg.GetFrom(), msg.GetTo()}] {
+			if m == nil || c.cut[[2]uint64{msg.GetFrom(), msg.GetTo()}] || c.loseSnapshots && msg.GetType() == raftpb.MsgSnap {
 				continue
 			}
 			m.c.peer(PeerInput{Messages: []*raftpb.Message{msg}})

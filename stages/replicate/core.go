@@ -58,6 +58,7 @@ type core struct {
 	outside     bool                 // this member is not in conf
 	leaderLeft  bool                 // the leader is not in conf: nothing reaches it any more
 	sending     map[uint64]*transfer // by follower
+	retries     retries              // of failed transfers
 	cutAt       uint64               // applied index of the last cut
 	wantedAt    uint64               // applied index when the snapshot that is being made was asked for
 	wantedFor   int                  // ticks until that no longer counts, 0 when none is

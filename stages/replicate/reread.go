@@ -128,7 +128,7 @@ func (c *core) needed() uint64 {
 		switch {
 		case id == c.set.ID:
 		case pr.State == tracker.StateSnapshot:
-			if pr.PendingSnapshot >= floor {
+			if pr.PendingSnapshot >= floor && c.sending[id] != nil {
 				need = min(need, pr.PendingSnapshot+1)
 			}
 		case pr.Match >= floor:

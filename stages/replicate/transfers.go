@@ -17,34 +17,107 @@ type transfer struct {
 	ticks     int // since it was delivered, or raft went on without it
 }
 
-// transferElections is for how many election timeouts after its delivery a transfer lasts at most: a follower
-// that takes longer to install it gets another one.
-const transferElections = 60
+// Limits, in election timeouts.
+const (
+	// transferElections is how long a transfer lasts after its delivery. A follower that takes longer to install the
+	// snapshot gets another one.
+	transferElections = 60
+	// silenceElections is how long the log is kept for a follower that has stopped responding during its transfer.
+	silenceElections = 30
+	// offerElections is how long a snapshot stays on offer if no follower takes it.
+	offerElections = 5
+)
+
+// retryDoublings limits the delay between failed transfers to 8 times its first value.
+const retryDoublings = 3
+
+// retries delays the next snapshot for followers whose transfers fail. Each attempt pins and verifies the whole
+// database, and raft by itself would make one at every heartbeat.
+type retries struct {
+	followers map[uint64]retry
+	creating  int // ticks that the requested snapshot has taken so far
+	created   int // ticks that the last snapshot took to create
+	unused    int // ticks for which the offer has had no transfer
+}
+
+type retry struct {
+	failures int // in a row
+	delay    int // ticks until raft is told of the last one; 0 if it has been told
+}
 
 // sent notes that a snapshot leaves for a follower.
 func (c *core) sent(m *raftpb.Message) {
-	c.sending[m.GetTo()] = &transfer{index: m.GetSnapshot().GetMetadata().GetIndex()}
+	to := m.GetTo()
+	c.sending[to] = &transfer{index: m.GetSnapshot().GetMetadata().GetIndex()}
+	if r, ok := c.retries.followers[to]; ok {
+		c.retries.followers[to] = retry{failures: r.failures}
+	}
 }
 
-// snapshotStatus takes the end of a transfer. A snapshot that did not arrive stays offered, so that what has
-// arrived of it is of use.
+// snapshotStatus takes the end of a transfer. The transport has given up resuming a failed one, so neither the
+// database nor the log is kept for it.
 func (c *core) snapshotStatus(to uint64, status SnapshotStatus) {
-	t := c.sending[to]
 	if status == SnapshotDelivered {
-		if t != nil {
+		if t := c.sending[to]; t != nil {
 			t.delivered = true
 		}
+		delete(c.retries.followers, to)
 		c.node.ReportSnapshot(to, raft.SnapshotFinish)
 		return
 	}
 	delete(c.sending, to)
-	c.node.ReportSnapshot(to, raft.SnapshotFailure)
+	if len(c.sending) == 0 {
+		c.spend()
+	}
+	r := c.retries.followers[to]
+	if r.failures == 0 {
+		c.node.ReportSnapshot(to, raft.SnapshotFailure)
+	} else { // raft sends the follower only heartbeats until it is told
+		r.delay = max(c.set.ElectionTicks, c.retries.created) << min(r.failures-1, retryDoublings)
+	}
+	r.failures++
+	if c.retries.followers == nil {
+		c.retries.followers = map[uint64]retry{}
+	}
+	c.retries.followers[to] = r
+}
+
+// watchRetries reports the failures whose delay has passed, and forgets followers that have recovered or left.
+func (c *core) watchRetries() {
+	if c.wantedFor > 0 {
+		c.retries.creating++
+	} else {
+		c.retries.creating = 0
+	}
+	if len(c.retries.followers) == 0 {
+		return
+	}
+	var due []uint64
+	waiting := map[uint64]retry{}
+	c.node.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		r, ok := c.retries.followers[id]
+		if !ok || !c.standing.Leading || pr.State == tracker.StateReplicate {
+			return
+		}
+		if r.delay == 1 {
+			due = append(due, id)
+		}
+		waiting[id] = retry{failures: r.failures, delay: max(r.delay-1, 0)}
+	})
+	c.retries.followers = waiting
+	for _, id := range due {
+		c.node.ReportSnapshot(id, raft.SnapshotFailure)
+	}
 }
 
 // watchTransfers ends the transfers of followers that have caught up, that take too long or that have left, and
 // with the last one the offer. Called once per tick.
 func (c *core) watchTransfers() {
+	c.watchRetries()
 	if len(c.sending) == 0 {
+		if c.retries.unused++; c.retries.unused > offerElections*c.set.ElectionTicks {
+			c.spend()
+		}
 		return
 	}
 	known := 0
@@ -53,24 +126,27 @@ func (c *core) watchTransfers() {
 		if t == nil {
 			return
 		}
-		known++
-		if !t.delivered && pr.State == tracker.StateSnapshot {
-			return
-		}
-		// Also without news of the transfer, whose end may be lost with a connection: raft has heard of the follower.
-		t.ticks++
-		caughtUp := pr.Match >= t.index && pr.Match+c.set.CatchUpEntries/2 >= c.log.last()
-		if caughtUp || t.ticks > transferElections*c.set.ElectionTicks {
+		if c.transferEnded(id, t, pr) {
 			delete(c.sending, id)
-			known--
+		} else {
+			known++
 		}
 	})
 	if !c.standing.Leading || known == 0 {
 		clear(c.sending)
-	}
-	if len(c.sending) == 0 {
 		c.spend()
 	}
+}
+
+// transferEnded advances t by one tick and reports whether the log is no longer kept for it.
+func (c *core) transferEnded(id uint64, t *transfer, pr tracker.Progress) bool {
+	if !t.delivered && pr.State == tracker.StateSnapshot {
+		return c.ticks-c.heardAt[id] > silenceElections*c.set.ElectionTicks
+	}
+	// Also without news of the transfer, whose end may be lost with a connection: raft has heard of the follower.
+	t.ticks++
+	caughtUp := pr.Match >= t.index && pr.Match+c.set.CatchUpEntries/2 >= c.log.last()
+	return caughtUp || t.ticks > transferElections*c.set.ElectionTicks
 }
 
 // spend ends the offer.
@@ -84,6 +160,7 @@ func (c *core) spend() {
 // of no use any more.
 func (c *core) offered(s *raftpb.Snapshot) {
 	c.log.offer, c.log.wanted, c.wantedFor = s, false, 0
+	c.retries.created, c.retries.creating, c.retries.unused = c.retries.creating, 0, 0
 	c.checkOffer()
 	if c.log.offer != nil {
 		c.sendOffer()

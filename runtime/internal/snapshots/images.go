@@ -3,10 +3,8 @@ package snapshots
 import (
 	"io"
 	"sync"
-	"time"
 
 	"sluice/stages/apply/backend"
-	"sluice/stages/replicate/peer"
 )
 
 // images holds the pinned databases of the snapshots offered to raft. At most one is on offer, and any number of
@@ -20,15 +18,12 @@ type images struct {
 
 // image is one pinned database.
 type image struct {
-	stream io.WriterTo
-	size   int64
-	close  func() error
+	stream *backend.SnapshotStream
 	users  int
-	idle   time.Time // when it was last offered or used
 }
 
-// Image implements peer.Images.
-func (i *images) Image(index uint64) (peer.Image, bool) {
+// use returns a reference to the image at index, if it is held.
+func (i *images) use(index uint64) (*imageUse, bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	x := i.held[index]
@@ -47,7 +42,9 @@ type imageUse struct {
 	once   sync.Once
 }
 
-func (u *imageUse) Size() int64 { return u.size }
+func (u *imageUse) Size() int64 { return u.stream.Size }
+
+func (u *imageUse) Outdated() bool { return u.stream.Outdated() }
 
 func (u *imageUse) WriteTo(w io.Writer) (int64, error) { return u.stream.WriteTo(w) }
 
@@ -55,7 +52,6 @@ func (u *imageUse) Close() error {
 	u.once.Do(func() {
 		u.images.mu.Lock()
 		u.users--
-		u.idle = time.Now()
 		u.images.drop(u.index)
 		u.images.mu.Unlock()
 	})
@@ -70,12 +66,12 @@ func (i *images) add(index uint64, s *backend.SnapshotStream) {
 	if i.closed || i.held[index] != nil { // an image at the same index is equivalent
 		_ = s.Close() // cannot fail
 	} else {
-		i.held[index] = &image{stream: s, size: s.Size, close: s.Close}
+		i.held[index] = &image{stream: s}
 	}
 	if i.closed {
 		return
 	}
-	i.held[index].idle, i.offer = time.Now(), index // also renews a withdrawn offer that is still in use
+	i.offer = index // also renews a withdrawn offer that is still in use
 	if old == index {
 		return
 	}
@@ -96,16 +92,16 @@ func (i *images) withdraw(index uint64) {
 func (i *images) drop(index uint64) {
 	if x := i.held[index]; x != nil && x.users == 0 && i.offer != index {
 		delete(i.held, index)
-		_ = x.close()
+		_ = x.stream.Close() // cannot fail
 	}
 }
 
-// idle returns the index of the offered image and whether it has been unused since before.
-func (i *images) idle(before time.Time) (index uint64, found bool) {
+// offered returns the index of the offered image, 0 for none, and whether that image is outdated.
+func (i *images) offered() (index uint64, outdated bool) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	x := i.held[i.offer]
-	return i.offer, x != nil && x.users == 0 && x.idle.Before(before)
+	return i.offer, x != nil && x.stream.Outdated()
 }
 
 // release withdraws all images and rejects new ones.

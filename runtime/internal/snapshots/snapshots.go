@@ -22,8 +22,6 @@ import (
 )
 
 const (
-	// idleTimeout is how long an unused snapshot stays pinned, and so how long an interrupted transfer stays resumable.
-	idleTimeout   = 3 * time.Minute
 	sweepInterval = time.Second
 	// fencedWarningInterval limits how often a refused request is logged. Raft repeats it at every heartbeat.
 	fencedWarningInterval = 30 * time.Second
@@ -68,7 +66,7 @@ func (s *Source) Image(index uint64) (peer.Image, bool) {
 	if s.cfg.Fence.Fenced() {
 		return nil, false
 	}
-	image, ok := s.images.Image(index)
+	image, ok := s.images.use(index)
 	if !ok {
 		return nil, false
 	}
@@ -77,11 +75,11 @@ func (s *Source) Image(index uint64) (peer.Image, bool) {
 
 // fencedImage aborts a transfer when the member is fenced.
 type fencedImage struct {
-	peer.Image
+	*imageUse
 	fence *fence.Fence
 }
 
-func (i fencedImage) WriteTo(w io.Writer) (int64, error) { return i.fence.Copy(w, i.Image) }
+func (i fencedImage) WriteTo(w io.Writer) (int64, error) { return i.fence.Copy(w, i.imageUse) }
 
 // Withdraw releases the snapshot at index once no transfer uses it.
 func (s *Source) Withdraw(index uint64) { s.images.withdraw(index) }
@@ -95,6 +93,10 @@ func (s *Source) Run(ctx context.Context) error { return worker.Each(ctx, s.env,
 func (s *Source) offer(ctx context.Context) error {
 	snapshot, err := s.Create(ctx)
 	if err == nil {
+		select {
+		case <-s.requested: // raft repeated its request while the snapshot was being created
+		default:
+		}
 		return s.cfg.Raft.Offer(ctx, snapshot)
 	}
 	if ctx.Err() != nil || errors.Is(err, mailbox.ErrClosed) {
@@ -127,6 +129,7 @@ func (s *Source) Create(ctx context.Context) (*raftpb.Snapshot, error) {
 		return nil, fmt.Errorf("read members for the snapshot at index %d: %w", stream.Index, err)
 	}
 	table, index, term := set.Table(), stream.Index, stream.Term
+	stream.AllowEviction()
 	s.images.add(index, stream)
 	return &raftpb.Snapshot{
 		Data:     Data(table),
@@ -134,20 +137,16 @@ func (s *Source) Create(ctx context.Context) (*raftpb.Snapshot, error) {
 	}, nil
 }
 
-// RunSweeper withdraws idle snapshots, and closes s when it returns. A pinned database prevents page reuse and blocks
-// the growth of the memory mapping, so an unused snapshot is withdrawn early when the database is waiting for it.
+// RunSweeper withdraws an offer that has become too expensive to keep, and closes s when it returns. Transfers in
+// progress continue. The next follower gets a new snapshot.
 func (s *Source) RunSweeper(ctx context.Context) error {
 	defer s.Close()
 	return worker.Every(ctx, s.env, sweepInterval, s.sweep)
 }
 
 func (s *Source) sweep(ctx context.Context) error {
-	before := time.Now().Add(-idleTimeout)
-	if s.cfg.Draining() || s.cfg.Fence.Fenced() {
-		before = time.Now()
-	}
-	index, ok := s.images.idle(before)
-	if !ok {
+	index, outdated := s.images.offered()
+	if index == 0 || !outdated && !s.cfg.Draining() && !s.cfg.Fence.Fenced() {
 		return nil
 	}
 	s.images.withdraw(index)

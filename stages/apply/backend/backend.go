@@ -38,6 +38,9 @@ type Config struct {
 
 // Volume limits the copy that a defragmentation makes. It is an interface, not a function, so that Config stays
 // comparable.
+//
+// A Volume may have a method CheckReserve(bytes int64) error, which fails if that many more bytes would stop writes.
+// It limits the copies of snapshot streams.
 type Volume interface {
 	// CheckCopy returns an error if the volume cannot take that many more bytes.
 	CheckCopy(bytes int64) error
@@ -48,6 +51,13 @@ func (cfg *Config) checkRoom(bytes int64) error {
 		return nil
 	}
 	return cfg.Volume.CheckCopy(bytes)
+}
+
+func (cfg *Config) checkReserve(bytes int64) error {
+	if v, ok := cfg.Volume.(interface{ CheckReserve(int64) error }); ok {
+		return v.CheckReserve(bytes)
+	}
+	return cfg.checkRoom(bytes)
 }
 
 // Metrics are the meters that the backend feeds.
@@ -118,6 +128,7 @@ type Backend struct {
 	draining     atomic.Bool  // published by Run: a flush waits for read transactions to end
 	demanded     atomic.Bool  // published by whoever demands a seal
 	total, inUse atomic.Int64 // published by Run
+	committed    atomic.Int64 // published by Run: bytes of pages written since Open
 
 	// Published by SetBatch: Run reads the interval, apply the limit.
 	batchInterval, batchLimit atomic.Int64

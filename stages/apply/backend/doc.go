@@ -36,6 +36,12 @@
 //
 // Any goroutine reads a Snapshot that it holds.
 //
+// # Snapshot streams
+//
+// An open read transaction keeps bbolt from reusing freed pages and from growing its mapping. A SnapshotStream is read
+// at somebody else's pace, so the backend evicts one that becomes expensive: it moves the stream to a temporary file and
+// ends the transaction. Its reader notices nothing. If the volume has no room for that, only a stalled stream is ended.
+//
 // # Damage
 //
 // bbolt trusts its file, so this package checks first: all pages before bbolt opens a file or a snapshot is sent, and

@@ -27,6 +27,10 @@ const (
 // file is one bbolt file: the database, or the copy that will replace it. It stays open, and locked, until
 // the backend has left it and its last read transaction has ended.
 type file struct {
+	// Published by the writer after each commit.
+	occupied atomic.Int64 // bytes that new data cannot use: the pages in use and those in pending
+	pending  atomic.Int64 // bytes of freed pages that an open read transaction keeps from being reused
+
 	db      *bolt.DB
 	handle  *os.File // owned by db
 	monitor *monitor // replaced only before the file has readers
@@ -291,11 +295,14 @@ func (f *file) close() {
 }
 
 // pages returns the file's size as of the last commit, and the part of it that is not free. Pages that
-// wait for older readers count as free: nothing but those readers needs them.
+// wait for older readers count as free: nothing but those readers needs them. It updates occupied and pending.
 func (f *file) pages(tx *bolt.Tx) (total, inUse int64) {
-	stats := f.db.Stats()
+	stats, page := f.db.Stats(), int64(f.db.Info().PageSize)
 	total = tx.Size()
-	return total, total - int64(stats.FreePageN+stats.PendingPageN)*int64(f.db.Info().PageSize)
+	occupied, pending := total-int64(stats.FreePageN)*page, int64(stats.PendingPageN)*page
+	f.occupied.Store(occupied)
+	f.pending.Store(pending)
+	return total, occupied - pending
 }
 
 func syncDir(dir string) error {

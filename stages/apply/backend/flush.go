@@ -186,6 +186,7 @@ func (b *Backend) flush(ctx context.Context, set []*buffer) error {
 	f.mapped = max(f.mapped, mappingBytes(t.tx.Size()+int64(f.db.Info().PageSize)))
 	b.flushedIndex, b.flushedTerm = t.index, t.term
 	b.record(set)
+	b.committed.Add(stats.GetPageAlloc())
 	b.publish(t, len(set))
 	b.stamp(in, set, took, &stats)
 	if b.written += stats.GetPageAlloc(); b.written >= unmapBytes {
@@ -252,6 +253,7 @@ func (b *Backend) drain(ctx context.Context, f *file) error {
 	defer slow.Stop()
 	b.draining.Store(true)
 	defer b.draining.Store(false)
+	b.signal()
 	for f.open.Load() > 0 {
 		select {
 		case <-f.drained:

@@ -3,16 +3,11 @@ package backend
 import (
 	"bytes"
 	"context"
-	"errors"
-	"fmt"
 	"hash"
 	"hash/crc32"
-	"io"
 	"sync/atomic"
-	"time"
 
 	"sluice/stages/apply/backend/internal/boltfile"
-	"sluice/tracing"
 )
 
 // pinned is a hold on the last commit's read transaction, on its way from the writer to somebody who may
@@ -64,70 +59,6 @@ func (b *Backend) pin(ctx context.Context) (*base, error) {
 	}
 	<-p.ready
 	return p.base, nil
-}
-
-// SnapshotStream is a whole database as of one commit.
-type SnapshotStream struct {
-	Index, Term uint64 // the consistent index in it, and its term
-	Size        int64  // in bytes
-	base        *base
-	start       time.Time
-	seconds     tracing.Observer
-	closed      atomic.Bool
-}
-
-// Snapshot has apply seal, waits until that is durable, and pins the state of that commit. Writes and reads
-// go on; only when the file outgrows its mapping (10 GiB at least) the writer waits for the stream to end.
-//
-// The seal is apply's: Snapshot demands one, Wanted and SealWanted tell apply, and the next Seal answers.
-// The stream's Index is that of the commit that holds it, or of a later one.
-func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
-	start := time.Now()
-	if err := b.demand(ctx); err != nil {
-		return nil, err
-	}
-	base, err := b.pin(ctx)
-	if err != nil {
-		return nil, err
-	}
-	t := base.wait()
-	if err := t.verify(); err != nil { // damage must not spread to a backup or to another member
-		base.release()
-		return nil, err
-	}
-	return &SnapshotStream{
-		Index: t.index, Term: t.term, Size: t.tx.Size(),
-		base: base, start: start, seconds: b.cfg.Metrics.SnapshotSeconds,
-	}, nil
-}
-
-// WriteTo writes Size bytes: a bbolt file.
-func (s *SnapshotStream) WriteTo(w io.Writer) (int64, error) {
-	t := s.base.wait()
-	n, err := t.tx.WriteTo(w)
-	if errors.Is(err, io.EOF) {
-		if info, statErr := t.file.handle.Stat(); statErr == nil && info.Size() < s.Size {
-			err = t.file.monitor.report(fmt.Errorf("file is truncated: %d bytes of %d", info.Size(), s.Size))
-		}
-	}
-	if err != nil {
-		return n, fmt.Errorf("snapshot of the database, %d of %d bytes: %w", n, s.Size, err)
-	}
-	return n, nil
-}
-
-// Reader sees what the stream holds, until it is closed.
-func (s *SnapshotStream) Reader() Reader {
-	return &Snapshot{base: s.base, monitor: s.base.wait().file.monitor}
-}
-
-// Close releases the pinned state. Closing twice is harmless.
-func (s *SnapshotStream) Close() error {
-	if s.closed.CompareAndSwap(false, true) {
-		s.base.release()
-		s.seconds.Observe(time.Since(s.start).Seconds())
-	}
-	return nil
 }
 
 // Hash returns the checksum that etcd's Hash gives: over every bucket except what members keep differently.

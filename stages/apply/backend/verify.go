@@ -47,6 +47,10 @@ func verify(tree *boltfile.File) error {
 	if err := tree.Verify(); err != nil {
 		return err
 	}
+	return verifyContent(tree)
+}
+
+func verifyContent(tree *boltfile.File) error {
 	if err := checkBuckets(tree); err != nil {
 		return err
 	}

@@ -46,7 +46,10 @@ type Inbox interface {
 	Receive(ctx context.Context, in Input) error
 }
 
-// Image is a database at the index of a snapshot, pinned until it is closed.
+// Image is a database at the index of a snapshot, pinned until it is closed. Every WriteTo writes the same
+// bytes, which a resumed transfer relies on.
+//
+// An Image may have a method Outdated() bool, which reports that keeping it costs more than sending a new snapshot.
 type Image interface {
 	Size() int64 // bytes that WriteTo writes
 	io.WriterTo

@@ -23,6 +23,8 @@ var (
 	errReplaced  = errors.New("peer: snapshot transfer was resumed by another request")
 	errAbandoned = errors.New("peer: snapshot transfer was abandoned")
 	errChecksum  = errors.New("peer: the database is damaged")
+	// Earlier releases include free pages in the checksum, and those change between two requests.
+	errResumed = errors.New("peer: the resumed snapshot does not match the sender's checksum and must be sent again")
 )
 
 // transfer is one snapshot that is being received. SaveDB reads it from a pipe, on a goroutine of its own, which
@@ -270,6 +272,8 @@ func (tr *transfer) verify(r *http.Request) error {
 		return nil
 	case tr.received != tr.size:
 		return fmt.Errorf("%w: %d bytes, want %d", errChecksum, tr.received, tr.size)
+	case r.Trailer.Get(headerChecksum) != checksumText(tr.sum) && r.Header.Get(headerOffset) != "0":
+		return errResumed
 	case r.Trailer.Get(headerChecksum) != checksumText(tr.sum):
 		return fmt.Errorf("%w: checksum %s, want %q", errChecksum, checksumText(tr.sum), r.Trailer.Get(headerChecksum))
 	}

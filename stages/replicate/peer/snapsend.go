@@ -43,6 +43,7 @@ const (
 var (
 	errNoImage    = errors.New("peer: the snapshot's database is no longer available")
 	errSuperseded = errors.New("peer: superseded by a newer snapshot")
+	errOutdated   = errors.New("peer: the snapshot is outdated and its transfer makes no progress")
 	errForgotten  = errors.New("peer: snapshot transfer is unknown to the receiver")
 )
 
@@ -126,7 +127,8 @@ type outgoing struct {
 	id    string // "" for a transfer that is not resumed
 }
 
-// complete posts the snapshot, and its rest for as long as some of it arrives within SnapshotKeep.
+// complete posts the snapshot, and its rest for as long as some of it arrives within SnapshotKeep. It waits for
+// an unreachable receiver only until the image is outdated, because the leader keeps the database and the log for it.
 func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 	offset, most := int64(0), int64(0)
 	deadline := time.Now().Add(tr.p.t.cfg.SnapshotKeep)
@@ -150,11 +152,14 @@ func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 				return err
 			}
 			st, askErr := tr.ask(ctx)
-			if askErr != nil {
-				continue // not reachable now
-			}
 			if st.Done {
 				return nil // only the answer was lost
+			}
+			if (askErr != nil || st.Received <= offset) && tr.outdated() {
+				return errors.Join(errOutdated, err)
+			}
+			if askErr != nil {
+				continue // not reachable now
 			}
 			offset = st.Received
 			break
@@ -177,6 +182,11 @@ func (tr *outgoing) available() bool {
 	return ok && image.Close() == nil
 }
 
+func (tr *outgoing) outdated() bool {
+	image, ok := tr.image.(interface{ Outdated() bool })
+	return ok && image.Outdated()
+}
+
 // progress is what the receiver has of a transfer: nothing when it does not know it.
 type progress struct {
 	Received int64
@@ -191,10 +201,10 @@ func (tr *outgoing) ask(ctx context.Context) (st progress, err error) {
 		return st, err
 	}
 	if err := json.Unmarshal(answer, &st); err != nil {
-		return st, fmt.Errorf("read snapshot progress: %w", err)
+		return progress{}, fmt.Errorf("read snapshot progress: %w", err)
 	}
 	if st.Received < 0 || st.Received > tr.size {
-		return st, fmt.Errorf("invalid snapshot progress: %d of %d bytes", st.Received, tr.size)
+		return progress{}, fmt.Errorf("invalid snapshot progress: %d of %d bytes", st.Received, tr.size)
 	}
 	return st, nil
 }

@@ -16,9 +16,33 @@ func (f *File) Verify() error {
 	return v.freelist()
 }
 
+// PageSet is a bit set of page numbers.
+type PageSet []byte
+
+// Has reports whether the set contains the page id.
+func (s PageSet) Has(id int64) bool { return s[id/8]&(1<<(id%8)) != 0 }
+
+// UsedPages checks every reachable page, as Verify does, and returns them with the pages of the stored freelist. meta
+// is the transaction's meta page. These are the pages that bbolt leaves unchanged while the transaction is open.
+func (f *File) UsedPages(meta []byte) (PageSet, error) {
+	m := readMeta(meta, 0)
+	if m == nil {
+		return nil, pageError(0, "is not a valid meta page")
+	}
+	v := verifier{file: f, used: make([]byte, f.pages/8+1)}
+	if err := v.bucket(f.Root()); err != nil || m.freelist == noFreelist {
+		return v.used, err
+	}
+	data, err := f.extent(m.freelist)
+	if err != nil {
+		return nil, err
+	}
+	return v.used, v.claim(m.freelist, len(data))
+}
+
 type verifier struct {
 	file *File
-	used []byte // bit set of page numbers
+	used PageSet
 }
 
 // claim marks the pages that hold size bytes, starting at page first.
