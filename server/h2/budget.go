@@ -1,48 +1,96 @@
 package h2
 
 import (
+	"container/list"
+	"context"
 	"net"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// RequestLimit configures a RequestBudget. All fields are required, and the functions must not block.
+// RequestLimit configures a RequestBudget. All fields but Writes are required, and the functions must not block.
 type RequestLimit struct {
-	// BytesMax returns the current limit on the sum of the requests' lengths, or 0 for none. A single request may
-	// exceed it.
+	// BytesMax returns the current limit on the memory of requests, or 0 for none. A single request may exceed it.
 	BytesMax func() int64
 	// Refuse returns the error for a request that does not fit beside the used bytes.
 	Refuse func(used, limit int64) error
-	// Stall is how long a connection with incomplete requests may send less than 16 KiB once the budget is full. It is
-	// then closed, so that a dead client cannot keep the memory from other clients.
+	// Stall is how long a connection with incomplete requests may send less than 16 KiB while other connections need
+	// the memory. It is then closed, so that a dead client cannot keep it.
 	Stall time.Duration
 	// Stalled is called with the client's address before such a connection is closed.
 	Stalled func(net.Addr)
+	// Writes limits the handlers of writes. With nil, every handler starts as soon as its request is complete.
+	Writes *WriteLimit
 }
 
-// RequestBudget bounds the memory of unary requests above 16 KiB, on all connections of the servers that share it. A
-// request counts from the arrival of its length until its buffer is freed; a compressed one counts again once it is
-// decompressed. The incomplete requests of one connection get three quarters, so that a slow client leaves room.
+// WriteLimit bounds the memory of the writes whose handlers run. Each counts with its length and 24 KiB. Further
+// writes wait without a goroutine until their deadline, and their connections take turns.
+type WriteLimit struct {
+	// IsWrite classifies a request. The request is nil if it is compressed.
+	IsWrite func(method string, request []byte) bool
+	// SmallBytesMax is for requests of up to 16 KiB, and LargeBytesMax for the others, so neither waits for the other.
+	SmallBytesMax, LargeBytesMax int64
+	// Queued derives the handler's context for a write that has waited.
+	Queued func(context.Context) context.Context
+}
+
+// RequestBudget bounds the memory of unary requests, on all connections of the servers that share it. It counts
+// requests above 16 KiB until their buffers are freed, and smaller ones while they wait for a WriteLimit. A compressed
+// request counts again once it is decompressed.
 //
-// A client interleaves the frames of its calls, so a burst of large requests is incomplete all at once. Flow control
-// cannot bound that: every call has its own window, and withholding the rest could leave all of them incomplete.
+// A client may send recvWindow bytes of each request unasked. That part is counted when the length arrives, and the
+// request is refused if it does not fit. The last quarter of the budget is for connections that hold little of it.
+//
+// Flow control holds back the rest of a request until all of it is reserved. An admitted request can therefore always
+// complete, and partly received ones cannot deadlock. Only stream windows are withheld, so the connection's other calls
+// continue. Once a quarter of the budget is used, each connection is admitted one request at a time, so that slow
+// clients reserve little.
 type RequestBudget struct {
 	limit RequestLimit
 	// decompressing has one slot per CPU, because a message is not counted while it is decompressed.
 	decompressing chan struct{}
 
-	mu         sync.Mutex // guards below; taken by readers, handlers and the timer, also under a connection's mu
-	used       int64
-	uploads    map[*conn]*upload
-	checksLeft int // runs of checkUploads that are still due
+	mu           sync.Mutex // guards below, claims and accounts; also taken under a connection's mu
+	used         int64
+	extended     int       // claims whose rest is reserved
+	withheld     fairQueue // claims that wait for that
+	small, large lane
+	uploads      map[*conn]*upload
+	checksLeft   int // runs of checkUploads that are still due
+	refusedLeft  int // those of them that follow a refusal
 }
 
-// upload is the incomplete requests of one connection.
+// account is one connection's use of the budget. It covers the requests whose handlers have not started.
+type account struct {
+	bytes    int64
+	extended int // requests whose rest is reserved
+}
+
+// upload tracks a connection with incomplete requests that it is free to complete.
 type upload struct {
-	bytes    int64 // their announced lengths
+	requests int
 	received int64 // the connection's dataBytes when it last made progress
 	strikes  int   // checks since then
+}
+
+// claim is one request's part of the budget. It is also the mem.BufferPool of the request's buffer, which has the
+// exact size, whereas those of Config.Buffers can be four times as large. Freeing the buffer releases the claim.
+type claim struct {
+	budget *RequestBudget
+	conn   *conn // nil for a decompressed request
+	id     uint32
+
+	withheld atomic.Bool // the stream's window must stay closed
+
+	bytes    int64 // counted
+	need     int64 // what it waits for: the rest of the request, or its cost in a lane
+	extended bool
+	pending  bool // counted in the connection's account
+	sending  bool // counted in the connection's upload
+	queue    *fairQueue
+	place    *list.Element
 }
 
 const (
@@ -51,55 +99,166 @@ const (
 	stallChecks = 5
 	// progressBytes is the data that a connection must send to count as making progress.
 	progressBytes = 16 << 10
+	// A connection that holds more than one heavyDivisor-th of the budget cannot use its last quarter.
+	heavyDivisor = 16
 )
 
 // NewRequestBudget returns an unused budget.
 func NewRequestBudget(limit RequestLimit) *RequestBudget {
-	return &RequestBudget{
+	b := &RequestBudget{
 		limit: limit, decompressing: make(chan struct{}, runtime.GOMAXPROCS(0)), uploads: map[*conn]*upload{},
 	}
-}
-
-// reserve returns a buffer of budgetPool for a request of n bytes, or the refusal. If the request is incomplete, from
-// is its connection, and the caller must call endUpload later.
-func (b *RequestBudget) reserve(n int, from *conn) (*[]byte, error) {
-	limit := b.limit.BytesMax()
-	if used, ok := b.count(int64(n), limit, from); !ok {
-		return nil, b.limit.Refuse(used, limit)
+	if w := limit.Writes; w != nil {
+		b.small.max, b.large.max = w.SmallBytesMax, w.LargeBytesMax
 	}
-	return (*budgetPool)(b).Get(n), nil
+	return b
 }
 
-// count adds a request if it fits, and returns the bytes that were used before.
-func (b *RequestBudget) count(n, limit int64, from *conn) (used int64, ok bool) {
+// beginUpload counts a request of n bytes whose length has arrived, or refuses it. The caller must call endUpload.
+func (b *RequestBudget) beginUpload(s *stream, n int) (*claim, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	used, own := b.used, b.uploads[from]
-	switch {
-	case limit == 0 || used == 0:
-	case used+n > limit:
+	first := min(n, recvWindow)
+	cl, err := b.reserve(s.c, s.id, first)
+	if err != nil {
+		return nil, err
+	}
+	if n == first {
+		b.expectData(cl)
+		return cl, nil
+	}
+	cl.need = int64(n - first)
+	cl.withheld.Store(true)
+	b.withheld.push(cl)
+	if b.extend(cl); cl.withheld.Load() {
 		b.startChecks()
-		return used, false
-	case own != nil && own.bytes+n > limit-limit/4:
-		return used, false
 	}
-	b.used += n
-	if own != nil {
-		own.bytes += n
-	} else if from != nil {
-		b.uploads[from] = &upload{bytes: n, received: from.dataBytes.Load()}
-	}
-	return used, true
+	return cl, nil
 }
 
-// endUpload notes that a request of n bytes is complete or abandoned.
-func (b *RequestBudget) endUpload(n int, from *conn) {
+// reserve counts n bytes if they fit, or returns the refusal. from may be nil. b.mu is held.
+func (b *RequestBudget) reserve(from *conn, id uint32, n int) (*claim, error) {
+	limit, size := b.limit.BytesMax(), int64(n)
+	room := limit
+	if from != nil && from.account.bytes > 0 && from.account.bytes+size > limit/heavyDivisor {
+		room -= limit / 4
+	}
+	if limit > 0 && b.used > 0 && b.used+size > room {
+		if b.used+size > limit {
+			b.refusedLeft = 1 + stallChecks
+			b.startChecks()
+		}
+		return nil, b.limit.Refuse(b.used, limit)
+	}
+	cl := &claim{budget: b, conn: from, id: id, pending: from != nil}
+	b.charge(cl, size)
+	return cl, nil
+}
+
+func (b *RequestBudget) charge(cl *claim, n int64) {
+	b.used += n
+	cl.bytes += n
+	if cl.pending {
+		cl.conn.account.bytes += n
+	}
+}
+
+// extend reserves the rest of withheld requests while they fit, and opens their windows. The window of current, which
+// may be nil, is left to the caller. b.mu is held.
+func (b *RequestBudget) extend(current *claim) {
+	for b.withheld.len > 0 {
+		cl := b.nextToExtend()
+		if cl == nil {
+			return
+		}
+		b.withheld.take(cl)
+		b.charge(cl, cl.need)
+		b.extended++
+		cl.extended = true
+		cl.conn.account.extended++
+		b.expectData(cl)
+		cl.withheld.Store(false)
+		if cl != current {
+			go cl.conn.openWindow(cl.id) // the caller may hold any connection's mu
+		}
+	}
+}
+
+func (b *RequestBudget) nextToExtend() *claim {
+	limit := b.limit.BytesMax()
+	for cl := range b.withheld.heads {
+		switch after := b.used + cl.need; {
+		case limit == 0 || b.extended == 0 || after <= limit/4:
+			return cl
+		case cl.conn.account.extended > 0:
+		case after <= limit:
+			return cl
+		default:
+			return nil // smaller requests must not starve it
+		}
+	}
+	return nil
+}
+
+// expectData notes that only the client keeps a request from completing. b.mu is held.
+func (b *RequestBudget) expectData(cl *claim) {
+	u := b.uploads[cl.conn]
+	if u == nil {
+		u = &upload{received: cl.conn.dataBytes.Load()}
+		b.uploads[cl.conn] = u
+	}
+	u.requests++
+	cl.sending = true
+}
+
+// endUpload notes that a request is complete or abandoned.
+func (b *RequestBudget) endUpload(cl *claim) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	own := b.uploads[from]
-	if own.bytes -= int64(n); own.bytes == 0 {
-		delete(b.uploads, from)
+	cl.dequeue()
+	if !cl.sending {
+		return
 	}
+	cl.sending = false
+	u := b.uploads[cl.conn]
+	if u.requests--; u.requests == 0 {
+		delete(b.uploads, cl.conn)
+	}
+}
+
+// settle removes a request from its connection's account. b.mu is held.
+func (cl *claim) settle() {
+	if !cl.pending {
+		return
+	}
+	cl.pending = false
+	cl.conn.account.bytes -= cl.bytes
+	if cl.extended {
+		cl.conn.account.extended--
+	}
+}
+
+// release ends a claim. It may be repeated. b.mu is held.
+func (b *RequestBudget) release(cl *claim) {
+	cl.dequeue()
+	cl.settle()
+	b.used -= cl.bytes
+	if cl.extended {
+		b.extended--
+	}
+	cl.bytes, cl.extended = 0, false
+	b.extend(nil)
+}
+
+func (*claim) Get(n int) *[]byte {
+	buf := make([]byte, n)
+	return &buf
+}
+
+func (cl *claim) Put(*[]byte) {
+	cl.budget.mu.Lock()
+	defer cl.budget.mu.Unlock()
+	cl.budget.release(cl)
 }
 
 // startChecks watches the uploads for long enough to find those that stall from now on. b.mu is held.
@@ -110,12 +269,14 @@ func (b *RequestBudget) startChecks() {
 	b.checksLeft = 1 + stallChecks // the first may still see progress
 }
 
-// checkUploads closes the connections whose uploads have stalled.
+// checkUploads closes the connections whose uploads have stalled while others need the memory.
 func (b *RequestBudget) checkUploads() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.extend(nil) // the limit may have been raised
 	for c, u := range b.uploads {
-		if received := c.dataBytes.Load(); received-u.received >= progressBytes {
+		received := c.dataBytes.Load()
+		if received-u.received >= progressBytes || b.refusedLeft == 0 && !b.withheld.hasOtherThan(c) {
 			u.received, u.strikes = received, 0
 		} else if u.strikes++; u.strikes == stallChecks {
 			go func() { // closing TLS writes, and may wait
@@ -124,22 +285,11 @@ func (b *RequestBudget) checkUploads() {
 			}()
 		}
 	}
-	if b.checksLeft--; b.checksLeft > 0 {
+	b.refusedLeft = max(b.refusedLeft-1, 0)
+	if b.withheld.len == 0 {
+		b.checksLeft--
+	}
+	if b.checksLeft > 0 {
 		time.AfterFunc(b.limit.Stall/stallChecks, b.checkUploads)
 	}
-}
-
-// budgetPool is the mem.BufferPool of counted requests. Its buffers have the exact size, whereas those of
-// Config.Buffers can be four times as large. Freeing one releases its reservation.
-type budgetPool RequestBudget
-
-func (*budgetPool) Get(n int) *[]byte {
-	buf := make([]byte, n)
-	return &buf
-}
-
-func (p *budgetPool) Put(buf *[]byte) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.used -= int64(cap(*buf))
 }

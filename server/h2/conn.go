@@ -63,6 +63,7 @@ type conn struct {
 
 	lastRead  atomic.Int64 // nanoseconds since opened: the reader sets it, the keepalive timer looks at it
 	dataBytes atomic.Int64 // of all DATA frames: the reader adds, the request budget watches it
+	account   account      // guarded by the request budget's mu
 
 	mu       sync.Mutex // guards all below: the reader, handlers, the writer, timers
 	streams  map[uint32]*stream

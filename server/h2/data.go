@@ -179,7 +179,10 @@ func (s *stream) begin() {
 // one.
 func (s *stream) room(n int) []byte {
 	b := *s.body
-	if len(b) == cap(b) {
+	if len(b) == cap(b) && s.claim != nil { // the budget has reserved the rest
+		b = append(make([]byte, 0, s.want), b...)
+		*s.body = b
+	} else if len(b) == cap(b) {
 		grown := s.c.srv.cfg.Buffers.Get(min(s.want, 4*len(b)))
 		*grown = (*grown)[:copy(*grown, b)]
 		s.c.srv.cfg.Buffers.Put(s.body)
@@ -276,7 +279,7 @@ func (c *conn) endRequest(s *stream) {
 
 // begin gives a unary call that is due to a worker. mu is held, and released.
 func (c *conn) begin(s *stream) {
-	due := s.due
+	due := s.due && (c.srv.cfg.Incoming == nil || c.srv.cfg.Incoming.admit(s))
 	if due {
 		s.due, s.running = false, true
 		c.running++
@@ -291,6 +294,9 @@ func (c *conn) begin(s *stream) {
 // does not fit the window, the rest of it is granted in advance, so that it takes one more round trip at any size.
 // c.mu is held.
 func (s *stream) giveBack() {
+	if s.method.unary != nil && s.claim != nil && s.claim.withheld.Load() {
+		return
+	}
 	grant := 0
 	if len(s.msgs) == 0 && !(s.method.unary != nil && s.skip) {
 		s.owed += s.held

@@ -17,7 +17,8 @@
 //	in the call's own queue, and SendMsg with them, until the client's window takes them and less
 //	than outBytesMax of the connection's output waits in front. Calls
 //	above the limit are refused. A connection is not read while more than outBytesMax of small
-//	frames, or more than orphansMax calls that it has given up, are not done with.
+//	frames, or more than orphansMax calls that it has given up, are not done with. A RequestBudget
+//	makes large requests and writes wait.
 //
 // Restart:    holds nothing durable.
 //

@@ -53,3 +53,10 @@ func (b *RequestBudget) CheckUploads(n int) {
 		}
 	}
 }
+
+// State returns the counted bytes, and the numbers of requests that wait for their window and for a slot.
+func (b *RequestBudget) State() (used int64, withheld, parked int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used + b.small.used + b.large.used, b.withheld.len, b.small.waiting.len + b.large.waiting.len
+}

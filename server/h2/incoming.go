@@ -17,8 +17,12 @@ func (s *stream) counted(n int) bool { return n > bodyBytesFirst && s.budget() !
 func (s *stream) openBody() (err error) {
 	if !s.counted(s.want) {
 		s.body = s.c.srv.cfg.Buffers.Get(min(s.want, bodyBytesFirst))
-	} else if s.body, err = s.budget().reserve(s.want, s.c); err != nil {
+	} else if s.claim, err = s.budget().beginUpload(s, s.want); err != nil {
 		return err
+	} else if s.claim.withheld.Load() {
+		s.body = s.claim.Get(recvWindow)
+	} else {
+		s.body = s.claim.Get(s.want)
 	}
 	*s.body = (*s.body)[:0]
 	return nil
@@ -30,8 +34,17 @@ func (s *stream) closeBody() mem.BufferPool {
 	if !s.counted(s.want) {
 		return cfg.Buffers
 	}
-	cfg.Incoming.endUpload(s.want, s.c)
-	return (*budgetPool)(cfg.Incoming)
+	cfg.Incoming.endUpload(s.claim)
+	return s.claim
+}
+
+// openWindow lets the client send the rest of a request that the budget has withheld.
+func (c *conn) openWindow(id uint32) {
+	c.mu.Lock()
+	if s := c.streams[id]; s != nil && !s.assembling { // otherwise the reader does it at the end of the frame
+		s.giveBack()
+	}
+	c.writeSoon()
 }
 
 // expand returns the content of a compressed message in one buffer, or refuses it. It frees m.
@@ -50,10 +63,13 @@ func (s *stream) expand(m *message) (mem.Buffer, error) {
 	if !s.counted(plain.Len()) {
 		return plain.MaterializeToBuffer(s.c.srv.cfg.Buffers), nil
 	}
-	buf, err := b.reserve(plain.Len(), nil)
+	b.mu.Lock()
+	cl, err := b.reserve(nil, 0, plain.Len())
+	b.mu.Unlock()
 	if err != nil {
 		return nil, err
 	}
+	buf := cl.Get(plain.Len())
 	plain.CopyTo(*buf)
-	return mem.NewBuffer(buf, (*budgetPool)(b)), nil
+	return mem.NewBuffer(buf, cl), nil
 }

@@ -30,12 +30,14 @@ type testBudget struct {
 	stalled chan net.Addr
 }
 
-func newBudget(stall time.Duration) *testBudget {
+func newBudget(stall time.Duration) *testBudget { return newBudgetWith(stall, nil) }
+
+func newBudgetWith(stall time.Duration, writes *h2.WriteLimit) *testBudget {
 	b := &testBudget{stalled: make(chan net.Addr, 100)}
 	b.limit.Store(2 * largeBytes)
 	b.RequestBudget = h2.NewRequestBudget(h2.RequestLimit{
 		BytesMax: b.limit.Load, Refuse: func(_, _ int64) error { return status.Error(codes.ResourceExhausted, "full") },
-		Stall: stall, Stalled: func(client net.Addr) { b.stalled <- client },
+		Stall: stall, Stalled: func(client net.Addr) { b.stalled <- client }, Writes: writes,
 	})
 	return b
 }

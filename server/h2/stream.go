@@ -37,12 +37,15 @@ type stream struct {
 	prefixed int     // bytes of it
 	body     *[]byte // of the message that is coming in; nil while its prefix is
 	want     int     // length of that message
+	claim    *claim  // of a unary request that the request budget counts
 	skip     bool    // no message is wanted any more
 	got      int64   // bytes of data
 
 	// Guarded by c.mu.
 	first       message   // of a unary call
 	due         bool      // it is there
+	parked      bool      // it waits for a slot
+	slot        slot      // held while its handler runs
 	msgs        []message // of a stream
 	waiting     int       // messages in msgs, counting each packed one
 	engaged     bool      // the handler has not come back for more since the last one
@@ -176,6 +179,7 @@ func (c *conn) retire(s *stream, why endKind) {
 	s.disengage()
 	if s.due {
 		s.due = false
+		s.unpark()
 		s.first.free()
 	}
 	if why != endNot {

@@ -1,6 +1,7 @@
 package h2
 
 import (
+	"context"
 	"io"
 	"math"
 
@@ -18,7 +19,11 @@ func (s *stream) serveUnary() {
 	st := s.unpack(&s.first)
 	if st == nil {
 		var err error
-		reply, err = s.method.unary(s.method.service, s, s.decode, s.c.srv.cfg.Unary)
+		ctx := context.Context(s)
+		if s.slot.waited {
+			ctx = s.budget().limit.Writes.Queued(ctx)
+		}
+		reply, err = s.method.unary(s.method.service, ctx, s.decode, s.c.srv.cfg.Unary)
 		s.first.free() // unless decode has
 		if err == nil {
 			bufs, compressed, err = s.encode(reply)
@@ -26,6 +31,9 @@ func (s *stream) serveUnary() {
 		st = statusOf(err)
 	}
 	s.first.free()
+	if s.slot.lane != nil {
+		s.budget().vacate(s.slot)
+	}
 	c := s.c
 	c.mu.Lock()
 	c.returned(s)

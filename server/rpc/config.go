@@ -6,6 +6,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/mem"
 
+	"sluice/server/h2"
 	"sluice/server/internal/response"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
@@ -70,6 +71,7 @@ type Config struct {
 	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
 	RecheckWatches bool
 
+	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
 	Metrics *tracing.Metrics
 	Tracer  *tracing.Tracer // is told of every unary call and of slow renewals; nil: there are no trips
 	// Requests are those that large answers and snapshots give way to; nil for none.

@@ -23,7 +23,7 @@ func (s *Server) requestBudget() *h2.RequestBudget {
 		return nil
 	}
 	return h2.NewRequestBudget(h2.RequestLimit{
-		BytesMax: s.cfg.IncomingBytesMax,
+		BytesMax: s.cfg.IncomingBytesMax, Writes: s.cfg.Writes,
 		Refuse: func(used, limit int64) error {
 			return s.status(&propose.Refused{
 				Gate: propose.GateWaitingBytes, Limit: limit, Value: used, Retry: incomingRetry,

@@ -138,7 +138,7 @@ func (s *Stage) Pending() int64 { return int64(len(s.slots)) }
 // ErrTimeoutLeaderFail, ErrTimeoutConnectionLost, ErrCanceled and ErrStopped leave it open whether r takes
 // effect; ErrTooManyRequests, ErrRequestTooLarge, ErrNoLeader and a context error say that it does not.
 func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.Result, error) {
-	if err := s.admit(r, lane); err != nil {
+	if err := s.admit(ctx, r, lane); err != nil {
 		return wire.Result{}, err
 	}
 	size := int64(r.Size())
@@ -205,7 +205,7 @@ func clientOf(user, from string) string { return cmp.Or(user, from) }
 // term: what a leader has decided must not be proposed through its successor. It waits only for room in the lane. A
 // trip of r belongs to the stage until its result comes; then the Finisher gets it.
 func (s *Stage) SubmitAs(ctx context.Context, term uint64, r *wire.Request) error {
-	if err := s.admit(r, System); err != nil {
+	if err := s.admit(ctx, r, System); err != nil {
 		return err
 	}
 	r.ID = s.ids.next()
@@ -248,7 +248,7 @@ func (s *Stage) ProposeConfChange(
 
 // admit is the gates that need no encoding. Those that count what waits are for clients: a flood of theirs must not keep
 // out a revocation or the removal of a member.
-func (s *Stage) admit(r *wire.Request, lane Lane) error {
+func (s *Stage) admit(ctx context.Context, r *wire.Request, lane Lane) error {
 	limits := s.limits.Load()
 	gap := limits.GapMax
 	if r.Other != nil && r.Other.LeaseRevoke != nil {
@@ -256,7 +256,8 @@ func (s *Stage) admit(r *wire.Request, lane Lane) error {
 	}
 	// Applied is read first: the other order could see entries that were committed and applied in between.
 	applied := s.cfg.Progress.Applied()
-	if committed := s.cfg.Progress.Committed(); committed > applied && committed-applied > uint64(gap) {
+	committed := s.cfg.Progress.Committed()
+	if committed > applied && committed-applied > uint64(gap) && ctx.Value(queuedKey{}) == nil {
 		behind := int64(committed - applied)
 		return s.overloaded(GateGap, gap, behind, behind-gap)
 	}
@@ -268,6 +269,12 @@ func (s *Stage) admit(r *wire.Request, lane Lane) error {
 	}
 	return nil
 }
+
+type queuedKey struct{}
+
+// Queued marks the context of a request that has waited for earlier ones to finish. GapMax does not refuse it: it
+// arrives just when those are being applied, and its queue already bounds how many are pending.
+func Queued(ctx context.Context) context.Context { return context.WithValue(ctx, queuedKey{}, true) }
 
 // reserveBytes counts a request as pending, unless it is a client's and WaitingBytesMax is reached. Checking and
 // counting are one step, so that concurrent requests cannot all pass the same check.

@@ -436,6 +436,9 @@ func TestGates(t *testing.T) {
 		if err := propose(put("k", "")); !errors.Is(err, ErrTooManyRequests) {
 			t.Errorf("a gap of 5001: %v", err)
 		}
+		if _, err := s.Propose(Queued(t.Context()), put("k", ""), Client); err != nil {
+			t.Errorf("a gap of 5001, after waiting in a queue: %v", err)
+		}
 		revoke := &wire.Request{Other: leaseRevoke(1)}
 		if err := propose(revoke); err != nil {
 			t.Errorf("a revocation at a gap of 5001 of 6000: %v", err)

@@ -15,6 +15,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/writes"
 	"sluice/server/jwt"
 	"sluice/server/rpc"
 	"sluice/server/web"
@@ -70,6 +71,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
 	if d.memory.Limit.Hard > 0 { // large requests are mostly pending writes, or about to become so
 		services.IncomingBytesMax = d.member.PendingBytesMax
+		services.Writes = writes.Limit(d.memory.SmallWritesBytes, d.memory.LargeWritesBytes)
 	}
 	services.Ready = d.member.Ready()
 	d.clients = rpc.New(services, d.member)

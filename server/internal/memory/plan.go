@@ -78,6 +78,9 @@ type Plan struct {
 	ResponseBytes int64 // larger responses are refused
 	SnapshotBytes int64 // of log entries between two snapshots; a restart holds those after the last one in memory
 	Warnings      []string
+
+	// The memory of running writes of up to 16 KiB, and of larger ones. Further writes wait.
+	SmallWritesBytes, LargeWritesBytes int64
 }
 
 // Split divides a limit. given holds the settings that the operator has set, which are kept even if they do not fit.
@@ -109,9 +112,10 @@ func Split(limit Limit, given map[string]int64) Plan {
 	if limit.Hard > 0 {
 		hard := usable(limit.Hard)
 		p.ResponseBytes = 3 * part(hard, 8)
-		// A pending write is held twice, as the request and as its log entry.
-		p.limitPending(waitingBytesSetting, part(hard, 8), given)
-		p.limitPending(waitingSetting, part(hard, 4)/pendingOverheadBytes, given)
+		// Only a running write has a goroutine, and a second copy as its log entry. Most of a burst waits without.
+		p.SmallWritesBytes, p.LargeWritesBytes = part(hard, 4), part(hard, 8)
+		p.limitPending(waitingBytesSetting, 3*part(hard, 8), given)
+		p.limitPending(waitingSetting, 3*part(hard, 4)/pendingOverheadBytes, given)
 	}
 	if limit.Bytes < LimitMin {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("the %s limit of %s is too small; sizing for %s, which may exceed it",

@@ -74,12 +74,12 @@ func TestOnlyAHardLimitBoundsPendingWrites(t *testing.T) {
 	}{
 		{limit: Limit{}},
 		{limit: Limit{Bytes: 300 * mib}},
-		{limit: Given(64 * mib), writes: 320, bytes: 5 * mib},
-		{limit: Given(300 * mib), writes: 1952, bytes: 30 * mib},
-		{limit: Given(300 * mib), given: map[string]int64{waitingSetting: 0}, bytes: 30 * mib},
-		{limit: Given(36 << 30), writes: 257_920, bytes: 4030 * mib},
-		{limit: Given(37 << 30), writes: 265_088},
-		{limit: Given(147 << 30)},
+		{limit: Given(64 * mib), writes: 960, bytes: 15 * mib},
+		{limit: Given(300 * mib), writes: 5856, bytes: 90 * mib},
+		{limit: Given(300 * mib), given: map[string]int64{waitingSetting: 0}, bytes: 90 * mib},
+		{limit: Given(12 << 30), writes: 257_664, bytes: 4026 * mib},
+		{limit: Given(13 << 30), writes: 279_168},
+		{limit: Given(49 << 30)},
 	} {
 		derived := Split(c.limit, c.given).Derived
 		writes, bytes := derived[waitingSetting], derived[waitingBytesSetting]
