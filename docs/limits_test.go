@@ -166,6 +166,18 @@ var limitTests = map[string][]string{
 	"`database-buffers`": {"stages/apply/backend.SealWantedWhileTheWriterIsBehind"},
 	"`go-heap`":          {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
 
+	// memory.md: bursts of writes
+	"Writes of up to 16 KiB": {
+		"server/h2.WaitingWritesOfConnectionsTakeTurns", "bench/memory.BurstWaitsAndIsNotRefused",
+	},
+	"Larger writes": {
+		"server/h2.WritesWaitForASlotWhileOtherCallsPass", "server/h2.WaitingWriteEndsWithItsCallAndNeverRuns",
+	},
+	"The part of a request beyond 256 KiB": {
+		"server/h2.BurstOfLargeRequestsWaitsForTheBudget", "server/h2.SlowUploadersDoNotBlockOtherClients",
+		"server/h2.WithheldRequestGetsNoWindowAndIsNoStall",
+	},
+
 	// memory.md: refused requests
 	"A read with a larger response": {"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect"},
 	"A write with a larger response": {
@@ -176,7 +188,8 @@ var limitTests = map[string][]string{
 	"More bytes of pending writes (`waiting-bytes-max`)": {
 		"stages/propose.WaitingBytes", "stages/propose.RequestsWaitingForASlotCountAsPendingBytes",
 	},
-	"More bytes of requests above 16 KiB": {
+	"More requests than the request budget holds": {
+		"server/h2.FloodOfSmallWritesIsRefusedBeforeOtherClients",
 		"server/h2.ServersShareTheRequestBudget", "server/h2.RequestCountsUntilItsBufferIsFreed",
 		"server/h2.CompressedRequestCountsWithItsFullSize", "server/h2.OneConnectionLeavesAQuarterOfTheBudget",
 		"bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
