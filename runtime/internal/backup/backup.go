@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -34,6 +35,7 @@ type Config struct {
 	Draining  func() bool             // writes are waiting for snapshots to be closed
 	Corrupt   func() bool             // a CORRUPT alarm is active
 	CheckRoom func(bytes int64) error // refuses further bytes in Dir that would endanger the member
+	Revision  func() int64            // of the store; if it is nil, no backup counts as ahead of the store
 }
 
 // NewFailures registers the counter for Config.Failures.
@@ -59,6 +61,7 @@ type Worker struct {
 
 	inheritedMismatch bool // the previous run ended during a mismatch
 	recordedMismatch  bool // as last written to the directory
+	mismatchUnsaved   bool // that write failed
 }
 
 // New returns a Worker. It does not touch the directory.
@@ -124,17 +127,31 @@ func (w *Worker) step(ctx context.Context) {
 	w.skipping = false
 	saved, size, err := w.take(ctx)
 	if err != nil {
-		if ctx.Err() == nil {
-			w.fail("backup failed", err, zap.Duration("retry-in", w.core.failed(time.Now())))
+		if ctx.Err() != nil {
+			return
 		}
+		if lacksSpace(err) && w.resumed {
+			w.makeRoom()
+		}
+		w.fail("backup failed", err, zap.Duration("retry-in", w.core.failed(time.Now())))
 		return
 	}
 	w.core.succeeded(began, time.Now())
 	w.announce(saved.taken)
 	w.env.Log.Info("saved a scheduled backup", zap.String("path", w.dir.join(saved.name())),
 		zap.Int64("revision", saved.revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
-	if err := w.prune(saved); err != nil {
-		w.fail("cannot prune old backups", err)
+	w.prune(saved)
+}
+
+// makeRoom prunes without a new backup, which may not fit until older ones are deleted.
+func (w *Worker) makeRoom() {
+	revision := int64(math.MaxInt64)
+	if w.cfg.Revision != nil {
+		revision = w.cfg.Revision()
+	}
+	files, _ := w.dir.list() // prune lists them again, and reports an error
+	if latest, ok := newest(files, time.Now(), revision); ok {
+		w.prune(latest)
 	}
 }
 
@@ -159,11 +176,8 @@ func (w *Worker) observe() {
 	if !w.resumed {
 		return
 	}
-	if mismatch := w.core.health.mismatch; mismatch != w.recordedMismatch {
-		w.recordedMismatch = mismatch
-		if err := w.dir.writeMismatch(mismatch); err != nil {
-			w.fail("cannot record whether a mismatch is unresolved", err)
-		}
+	if w.core.health.mismatch != w.recordedMismatch {
+		w.recordMismatch()
 	}
 	if !passed {
 		return
@@ -171,15 +185,44 @@ func (w *Worker) observe() {
 	files, err := w.dir.list()
 	if err == nil && w.core.vouch(files) {
 		w.env.Log.Info("a clean scrub pass followed this backup", zap.String("path", w.dir.join(w.core.vouched)))
-		err = w.dir.writeVouched(w.core.vouched)
+		err = w.recordVouched()
 	}
 	if err != nil {
 		w.fail("cannot record the backup that a clean scrub pass followed", err)
 	}
 }
 
-func (w *Worker) prune(latest file) error {
+func (w *Worker) recordMismatch() {
+	w.recordedMismatch = w.core.health.mismatch
+	err := w.dir.writeMismatch(w.recordedMismatch)
+	if w.mismatchUnsaved = err != nil; err != nil {
+		w.fail("cannot record whether a mismatch is unresolved", err)
+	}
+}
+
+func (w *Worker) recordVouched() error {
+	if w.core.vouched == w.core.recorded {
+		return nil
+	}
+	err := w.dir.writeVouched(w.core.vouched)
+	if err == nil {
+		w.core.recorded = w.core.vouched
+	}
+	return err
+}
+
+// prune deletes the expired backups, then repeats the writes that a full volume may have prevented.
+func (w *Worker) prune(latest file) {
 	w.observe()
+	if err := errors.Join(w.deleteExpired(latest), w.recordVouched()); err != nil {
+		w.fail("cannot prune old backups", err)
+	}
+	if w.mismatchUnsaved {
+		w.recordMismatch()
+	}
+}
+
+func (w *Worker) deleteExpired(latest file) error {
 	if w.core.health.mismatch && w.cfg.Keep > 0 {
 		w.env.Log.Warn("keeping all backups until the mismatch between members is resolved")
 	}
@@ -191,6 +234,7 @@ func (w *Worker) prune(latest file) error {
 		path := w.dir.join(f.name())
 		if failure := os.Remove(path); failure == nil {
 			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.cfg.Keep))
+			w.core.retry = 0 // the next attempt may fit
 		} else if !errors.Is(failure, fs.ErrNotExist) {
 			err = errors.Join(err, failure)
 		}

@@ -32,6 +32,7 @@ type core struct {
 	health       health
 	trustedSince time.Time // earlier backups cannot be vouched for
 	vouched      string    // file name; empty if there is none
+	recorded     string    // what a restart would read as vouched; it lags if the directory cannot be written
 }
 
 func newCore(now time.Time, interval time.Duration, keep int) *core {
@@ -41,7 +42,7 @@ func newCore(now time.Time, interval time.Duration, keep int) *core {
 // resume continues the schedule of an earlier run, and returns the time of its last backup, if any. It ignores files
 // dated in the future: after a clock error they would postpone all backups.
 func (c *core) resume(now time.Time, files []file, vouched string) (last time.Time) {
-	c.vouched = vouched
+	c.vouched, c.recorded = vouched, vouched
 	for _, f := range slices.Backward(files) {
 		if age := now.Sub(f.taken); age >= 0 {
 			c.due = now.Add(c.interval - age) // keeps the monotonic reading of now
@@ -96,13 +97,23 @@ func (c *core) candidate(files []file, passBegan time.Time) string {
 	return ""
 }
 
-// expired returns the backups to delete now that latest has been written.
+// newest returns the most recent backup of the current data, which has reached the given revision.
+func newest(files []file, now time.Time, revision int64) (file, bool) {
+	for _, f := range slices.Backward(files) {
+		if !f.taken.After(now) && f.revision <= revision {
+			return f, true
+		}
+	}
+	return file{}, false
+}
+
+// expired returns the backups to delete, given that latest is the most recent one.
 func (c *core) expired(files []file, latest file) []file {
 	if c.keep == 0 || c.health.fenced || c.health.mismatch {
 		return nil
 	}
 	// Without the second, a pass that lasts longer than keep intervals would find nothing left to vouch for.
-	spared := []string{c.vouched, c.candidate(files, c.health.passBegan)}
+	spared := []string{c.vouched, c.candidate(files, c.health.passBegan), c.recorded}
 	// A higher revision predates a restore or a lost data directory, and may be the only copy of its data.
 	older := slices.DeleteFunc(slices.Clone(files), func(f file) bool {
 		return !f.taken.Before(latest.taken) || f.revision > latest.revision

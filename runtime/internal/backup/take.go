@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"sync"
+	"syscall"
 	"time"
 
 	"sluice/runtime/internal/dbcheck"
@@ -21,6 +22,17 @@ var (
 	errFenced = errors.New("the member was fenced during the backup")
 	errRemap  = errors.New("aborted so that the database's memory mapping can grow")
 )
+
+// noRoomError is a refusal by Config.CheckRoom.
+type noRoomError struct{ error }
+
+func (e noRoomError) Unwrap() error { return e.error }
+
+// lacksSpace reports whether deleting files can cure the failure of a backup.
+func lacksSpace(failure error) bool {
+	_, refused := errors.AsType[noRoomError](failure)
+	return refused || errors.Is(failure, syscall.ENOSPC) || errors.Is(failure, syscall.EDQUOT)
+}
 
 // take adds one backup to the directory and returns it with its size.
 func (w *Worker) take(ctx context.Context) (saved file, size int64, err error) {
@@ -108,7 +120,7 @@ func (w *Worker) write(dst *os.File, database io.Reader, size int64) error {
 	hash := sha256.New()
 	for left := size; left > 0; left -= syncBytes {
 		if err := w.cfg.CheckRoom(left); err != nil {
-			return err
+			return noRoomError{err}
 		}
 		if _, err := io.CopyN(io.MultiWriter(dst, hash), database, min(left, syncBytes)); err != nil {
 			return fmt.Errorf("copy the database: %w", err)
