@@ -13,7 +13,7 @@ var recoverySpecs = []Spec{
 	{
 		Name: "replace-dead-after", Type: Duration, Min: "0",
 		Help: "Remove a voter that has been silent for this long, and promote a standby. Removal is permanent, so " +
-			"this must exceed the slowest restart. 0 disables it.",
+			"this must exceed the slowest restart. The minimum is 10 election timeouts and 1s. 0 disables it.",
 	},
 	{
 		Name: "backup-dir", Type: Text,

@@ -56,7 +56,7 @@ func (o *Outcome) check(c *Config, explicit map[string]bool) error {
 			}
 			return nil
 		},
-		checkModes, checkTLSVersions, checkTracing, checkShares, o.checkTable,
+		checkModes, checkTLSVersions, checkTracing, checkShares, o.checkTable, checkReplaceDeadAfter,
 	} {
 		if err := step(c); err != nil {
 			return err
