@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/runtime/address"
+	"sluice/server/internal/reconfig"
 	"sluice/stages/apply/members"
 )
 
@@ -141,10 +142,7 @@ func (s *clusterServer) mayAdd(learner bool) error {
 	if !learner && started(voters) < quorum(len(voters)+1) && !(len(voters) == 1 && voters[0].Started()) {
 		return errNotEnoughStarted
 	}
-	if len(voters) > 1 && s.settled(voters) < quorum(len(voters)+1) {
-		return rpctypes.ErrGRPCUnhealthy
-	}
-	return nil
+	return s.connections(voters).CheckAdd(learner)
 }
 
 // forceKey is the metadata with which a client adds a member that --guard-member-add would refuse.
@@ -175,15 +173,15 @@ func (s *clusterServer) guardAdd(ctx context.Context, urls []string, learner boo
 		"remove its data directory first", cluster, strings.Join(urls, ","))
 }
 
-// settled counts the unfenced voters that are connected and have been for a while, this member included.
-func (s *clusterServer) settled(voters []members.Member) (n int) {
+// connections describes the voters for the strict check.
+func (s *clusterServer) connections(voters []members.Member) reconfig.Cluster {
+	c := reconfig.Cluster{Log: s.logger}
 	for _, m := range voters {
 		since := s.m.ActiveSince(m.ID)
-		if !since.IsZero() && s.cfg.Now().Sub(since) >= settledAfter && !s.peerFenced(m.ID) {
-			n++
-		}
+		settled := !since.IsZero() && s.cfg.Now().Sub(since) >= settledAfter
+		c.Voters = append(c.Voters, reconfig.Voter{ID: m.ID, Settled: settled, Fenced: s.peerFenced(m.ID)})
 	}
-	return n
+	return c
 }
 
 func (s *clusterServer) connected(voters []members.Member) (n int) {
@@ -246,14 +244,7 @@ func (s *clusterServer) mayRemove(id uint64) error {
 	if id != s.m.MemberID() && s.m.ActiveSince(id).IsZero() {
 		return nil // it takes no part already
 	}
-	remaining := s.settled(voters) - 1
-	if s.peerFenced(id) {
-		remaining = s.settled(left)
-	}
-	if remaining < quorum(len(left)) {
-		return rpctypes.ErrGRPCUnhealthy
-	}
-	return nil
+	return s.connections(voters).CheckRemove(id)
 }
 
 // MemberUpdate replaces the peer URLs of a member. The reference stores whatever it is sent; URLs that no
