@@ -63,6 +63,7 @@ func (m *Member) buildSafeguards(out system.Proposer) {
 		Propose: func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error) {
 			return out.Propose(ctx, system.AsRoot(m.apply, r), propose.System)
 		},
+		ClearAlarms: func() error { return m.corruption.ClearAlarms(m.propose) },
 	})
 }
 

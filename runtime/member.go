@@ -135,7 +135,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 		return nil, err
 	}
 	if m.cfg.InitialCorruptCheck && m.boot.Existing {
-		if err := m.corruption.CheckInitial(ctx); err != nil {
+		if err := m.corruption.CheckOrFence(ctx, m.recovery.Fence, m.cfg.repairsItself()); err != nil {
 			m.Abandon()
 			return nil, err
 		}

@@ -26,10 +26,12 @@ func (c *core) adopt(m Marker, existing bool) bool {
 }
 
 // raise fences the member and reports whether anything changed. The first reason stands, unless the new one stops the
-// member or the first one said nothing against the current data.
+// member or the first one was no verdict against the current data.
 func (c *core) raise(now time.Time, reason Reason, detail string) bool {
-	provisional := c.marker.Reason == Repaired || c.marker.Reason == Unreadable
-	if c.fenced && (reason == c.marker.Reason || !provisional && reason != MembershipDiffers) {
+	provisional := c.marker.Precautionary() || c.marker.Reason == Unreadable
+	verdict := !Marker{Reason: reason, Detail: detail}.Precautionary()
+	replaces := provisional && (verdict || reason != c.marker.Reason) || reason == MembershipDiffers && !c.mustStop()
+	if c.fenced && !replaces {
 		return false
 	}
 	c.fenced, c.dirty = true, true

@@ -74,7 +74,8 @@ func Open(env worker.Env, cfg Config) (*Fence, error) {
 		return nil, f.stopError(marker)
 	default:
 		env.Log.Warn("starting fenced; this member serves no clients until a scrub pass agrees with a majority",
-			f.fields(marker)...)
+			append(f.fields(marker), zap.String("override", "if no pass can succeed, stop the member and delete "+
+				Path(cfg.SnapDir)+" to accept its data as it is; see docs/fencing.md"))...)
 	}
 	f.publish()
 	return f, nil
@@ -99,6 +100,12 @@ func (f *Fence) Marker() (m Marker, fenced bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.core.marker, f.core.fenced
+}
+
+// Precautionary reports whether the member is fenced without having been outvoted.
+func (f *Fence) Precautionary() bool {
+	marker, _ := f.Marker()
+	return marker.Precautionary()
 }
 
 // Changed returns a channel that is closed at the next change of the fence or its reason. Call it before Fenced.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"sluice/stages/persist/wal"
@@ -32,7 +33,12 @@ const (
 	Damaged           Reason = "database damaged"   // the database cannot be read
 	Repaired          Reason = "repaired"           // the new database has not passed a scrub yet
 	Unreadable        Reason = "marker unreadable"  // the marker exists, but its content is unknown
+	Disputed          Reason = "data disputed"      // a peer differs, and too few members responded to decide
 )
+
+// OutvotedDetail begins the detail of every fence that a majority has decided. It is part of the storage format: it
+// distinguishes damage that a scrub has confirmed from a failure that only the member itself has seen.
+const OutvotedDetail = "differs from the majority"
 
 // Marker is the file that preserves a fence across restarts. Its JSON keys are a storage format: add keys, but do not
 // change them.
@@ -47,6 +53,8 @@ type Marker struct {
 	Peers []Peer `json:"peers,omitempty"`
 	// Repair is the progress of an unfinished repair, in a format that this package does not interpret.
 	Repair json.RawMessage `json:"repair,omitempty"`
+	// FailedRepairs counts the repairs that were given up since the member was fenced.
+	FailedRepairs int `json:"failedRepairs,omitempty"`
 }
 
 // Peer is another member of the cluster.
@@ -61,6 +69,13 @@ func (m Marker) String() string {
 		return string(m.Reason)
 	}
 	return string(m.Reason) + ": " + m.Detail
+}
+
+// Precautionary reports whether the member is fenced although no majority has outvoted its current data. An
+// unreadable marker may hide such a verdict, so it is not precautionary.
+func (m Marker) Precautionary() bool {
+	return m.Reason == Repaired || m.Reason == Disputed ||
+		m.Reason == Damaged && !strings.HasPrefix(m.Detail, OutvotedDetail)
 }
 
 // Path returns the path of the marker in a member's snapshot directory.

@@ -20,6 +20,14 @@ import (
 // ErrInconsistent means that this member's keys differ from its peers'.
 var ErrInconsistent = errors.New("found data inconsistency with peers")
 
+// Two findings of the initial check that a fence can contain. Both wrap ErrInconsistent.
+var (
+	// ErrOutvoted means that a majority of the members agrees on another hash.
+	ErrOutvoted = fmt.Errorf("%w", ErrInconsistent)
+	// ErrUndecided means that a peer differs, and only the members that could not be compared can decide who is right.
+	ErrUndecided = fmt.Errorf("%w: too few members could be compared to tell which copy is intact", ErrInconsistent)
+)
+
 // CorruptionConfig connects a Corruption monitor to its member.
 type CorruptionConfig struct {
 	Raft  Leader
@@ -78,8 +86,8 @@ func (m *Corruption) ownHash() (remote.Hash, error) {
 }
 
 // CheckInitial compares hashes at this member's revision before it starts serving. A peer that is unreachable or
-// cannot hash that revision does not prevent the start. Neither does a peer that differs while a majority agrees with
-// this member.
+// cannot hash that revision does not prevent the start. Neither does a peer that differs while more members agree
+// with this member than with that peer, unless all were compared and no hash has a majority.
 //
 // Rule: contract/disk-and-peer.md section 13.
 func (m *Corruption) CheckInitial(ctx context.Context) error {
@@ -111,23 +119,57 @@ func (m *Corruption) CheckInitial(ctx context.Context) error {
 			m.env.Log.Warn("found different compact revision values from remote peer", fields...)
 		}
 	}
-	corrupt, _ := compareHashes(m.env.ID, own, peers)
-	switch {
+	return m.judgeInitial(own, peers)
+}
+
+func (m *Corruption) judgeInitial(own remote.Hash, peers []peerHash) error {
+	local := remote.Hex(m.env.ID)
+	switch corrupt, complete := compareHashes(m.env.ID, own, peers); {
+	case len(corrupt) == 0:
+		m.env.Log.Info("initial corruption checking passed; no corruption", zap.String("local-member-id", local))
 	case slices.Contains(corrupt, m.env.ID):
-		return fmt.Errorf("%s %w", remote.Hex(m.env.ID), ErrInconsistent)
-	case slices.Contains(corrupt, unknownMember):
-		return fmt.Errorf("%s %w: no hash has a majority, so this member's data may be the intact copy",
-			remote.Hex(m.env.ID), ErrInconsistent)
-	case len(corrupt) > 0:
+		return fmt.Errorf("%s %w", local, ErrOutvoted)
+	case !slices.Contains(corrupt, unknownMember):
 		for _, id := range corrupt {
 			m.env.Log.Error("a peer's hash differs from the majority",
 				zap.String("corrupted-member-id", remote.Hex(id)))
 		}
-		return nil
+	case complete:
+		return fmt.Errorf("%s %w: no hash has a majority, so this member's data may be the intact copy",
+			local, ErrInconsistent)
+	case !mostCommon(own, peers):
+		return fmt.Errorf("%s %w", local, ErrUndecided)
+	default:
+		m.env.Log.Error("a peer's hash differs, but more members agree with this one",
+			zap.String("local-member-id", local))
 	}
-	m.env.Log.Info("initial corruption checking passed; no corruption",
-		zap.String("local-member-id", remote.Hex(m.env.ID)))
 	return nil
+}
+
+// mostCommon reports whether more members have this member's hash than any other.
+func mostCommon(own remote.Hash, peers []peerHash) bool {
+	votes := map[uint32]int{own.Hash: 1}
+	for _, p := range peers {
+		if p.err == nil && p.hash.CompactRevision == own.CompactRevision {
+			votes[p.hash.Hash]++
+		}
+	}
+	for hash, n := range votes {
+		if hash != own.Hash && n >= votes[own.Hash] {
+			return false
+		}
+	}
+	return true
+}
+
+// AllAgree reports whether every other member could be compared and has this member's hash.
+func (m *Corruption) AllAgree(ctx context.Context) bool {
+	own, err := m.ownHash()
+	if err != nil {
+		return false
+	}
+	corrupt, complete := compareHashes(m.env.ID, own, m.peerHashes(ctx, m.others(), own.HashRevision))
+	return complete && len(corrupt) == 0
 }
 
 // Run performs the periodic checks while this member leads.

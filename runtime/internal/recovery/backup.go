@@ -24,6 +24,11 @@ func (w *Workers) buildBackups() {
 		Board:    w.Board, Ready: s.Ready, Failures: failures,
 		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,
 		CheckRoom: func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
+		Revision: func() int64 {
+			view := s.Store.View()
+			defer view.Release()
+			return view.KV.Revision()
+		},
 		Corrupt: func() bool {
 			return slices.ContainsFunc(s.Store.Tables().Alarms, func(a *pb.AlarmMember) bool {
 				return a.Alarm == pb.AlarmType_CORRUPT

@@ -97,6 +97,8 @@ type Stages struct {
 	NextID   func() uint64 // of a request
 	// Propose proposes one of the member's own requests and waits for its result.
 	Propose func(ctx context.Context, r *pb.InternalRaftRequest) (wire.Result, error)
+	// ClearAlarms disarms the CORRUPT alarms that end with this member's fence.
+	ClearAlarms func() error
 }
 
 // Workers are the recovery workers of one member. After Build, they are safe for concurrent use.

@@ -9,7 +9,9 @@ import (
 )
 
 func (w *Workers) buildScrubber() {
-	w.Scrubber = scrub.New(w.env, w.ScrubConfig(), scrub.Ports{
+	cfg := w.ScrubConfig()
+	cfg.Precautionary, cfg.BeforeLift = w.Fence.Precautionary, w.stages.ClearAlarms
+	w.Scrubber = scrub.New(w.env, cfg, scrub.Ports{
 		Call: w.cfg.Network.Call, Draining: w.stages.Draining, Requests: w.stages.Requests,
 		Propose: func(ctx context.Context, token uint64) error {
 			result, err := w.stages.Propose(ctx, apply.Mark(token))

@@ -44,10 +44,11 @@ func Request(f *fence.Fence) error {
 	return f.Update(func(m *fence.Marker) { m.Repair = progressAt(0) })
 }
 
-// markerFor returns the marker of a member that failure has stopped or kept from starting.
+// markerFor returns the marker of a member that failure has stopped or kept from starting. It keeps an earlier
+// verdict: a failure must not turn an outvoted member into one that is fenced only as a precaution.
 func markerFor(snapDir string, failure error) fence.Marker {
 	m, fenced := fence.Read(snapDir)
-	if !fenced || m.Reason != fence.MembershipDiffers {
+	if !fenced || m.Precautionary() {
 		m.Reason, m.Time = fence.Damaged, time.Now().UTC()
 		m.Detail, _, _ = strings.Cut(failure.Error(), "; ") // without the advice to replace the member
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -14,9 +15,6 @@ import (
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
 )
-
-// postponeElections is the number of election timeouts for which a member runs after it has given up a repair.
-const postponeElections = 60
 
 // ErrRestart means that the member has stopped so that its next start can repair its database.
 var ErrRestart = errors.New("the member must restart to repair its database")
@@ -36,6 +34,7 @@ type Requester struct {
 	env       worker.Env
 	cfg       RequesterConfig
 	notBefore time.Time
+	failures  int // consecutive requests that did not lead to a restart
 	waiting   waitLog
 }
 
@@ -44,8 +43,15 @@ func NewRequester(env worker.Env, cfg RequesterConfig) *Requester {
 	return &Requester{env: env, cfg: cfg, waiting: waitLog{log: env.Log}}
 }
 
-// Postpone delays the next restart. Call it before Run.
-func (r *Requester) Postpone() { r.notBefore = time.Now().Add(postponeElections * r.env.Election) }
+// Postpone delays the next restart after a repair was given up. The marker counts such repairs across restarts. Call
+// Postpone before Run.
+func (r *Requester) Postpone() {
+	marker, _ := r.cfg.Fence.Marker()
+	delay := postponement(r.env.Election, marker.FailedRepairs)
+	r.notBefore = time.Now().Add(delay)
+	r.env.Log.Warn("postponed the next repair; restart this member to try sooner",
+		zap.Int("failed-repairs", marker.FailedRepairs), zap.Duration("retry-in", delay))
+}
 
 // Run returns ErrRestart once the member is outvoted, and a repair is both possible and permitted. Until then the
 // member keeps running, because it still counts towards the quorum.
@@ -54,11 +60,19 @@ func (r *Requester) Run(ctx context.Context) error {
 	defer cancel()
 	return worker.Every(ctx, r.env, r.env.Election, func(context.Context) error {
 		marker, fenced := r.cfg.Fence.Marker()
-		unverified := marker.Reason == fence.Repaired || marker.Reason == fence.Unreadable // a scrub pass decides
-		if !fenced || unverified || time.Now().Before(r.notBefore) {
+		if !fenced {
+			r.notBefore, r.failures = time.Time{}, 0
+			return nil
+		}
+		// A scrub pass decides whether these members need a repair.
+		unverified := slices.Contains([]fence.Reason{fence.Repaired, fence.Unreadable, fence.Disputed}, marker.Reason)
+		if unverified || time.Now().Before(r.notBefore) {
 			return nil
 		}
 		if err := r.request(calls); err != nil {
+			r.failures++
+			// The next tick comes up to one election timeout later.
+			r.notBefore = time.Now().Add(retryDelay(r.env.Election, r.failures) - r.env.Election)
 			r.waiting.report(err)
 			return nil
 		}

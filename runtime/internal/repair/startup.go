@@ -43,7 +43,8 @@ type Config struct {
 
 	// Attempts is how often all peers are asked before the member tries to start with its old database.
 	Attempts int
-	// Interval is the time between two attempts, and between two contacts with each peer. 0 makes no such contacts.
+	// Interval is the time between two contacts with each peer, and the delay after the first attempt, which then
+	// doubles. 0 makes no such contacts.
 	Interval time.Duration
 
 	CheckRoom func(bytes int64) error
@@ -132,6 +133,9 @@ func (c Config) resume(ctx context.Context) (Outcome, error) {
 	}
 	c.Storage.Logger.Warn("gave up the repair; trying to start with the old database", zap.Error(err))
 	marker.Repair = nil
+	if c.Enabled {
+		marker.FailedRepairs++
+	}
 	if err := fence.Write(c.Storage.SnapDir, marker); err != nil { // a full disk must not keep the member from voting
 		c.Storage.Logger.Warn("the next start tries the repair again", zap.Error(err))
 	}
@@ -168,7 +172,7 @@ func (c Config) run(ctx context.Context, marker fence.Marker, attempts int) erro
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("repair the database: %w", context.Cause(ctx))
-		case <-time.After(c.Interval):
+		case <-time.After(retryDelay(c.Interval, attempt)):
 		}
 	}
 }

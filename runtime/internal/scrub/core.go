@@ -37,12 +37,18 @@ type situation struct {
 	membership membership
 	announced  []uint64 // members that have announced this member's apply version, itself included
 	mixed      bool     // a connected member has announced no version or another one
+
+	precautionary bool // fenced, but not outvoted
+}
+
+// enough reports whether the members ids can hold a round. A sole voter needs a round of its own only to lift its
+// fence.
+func (s *situation) enough(ids []uint64) bool {
+	return (len(ids) > 1 || s.precautionary) && s.membership.countVoters(ids) >= s.membership.majority()
 }
 
 // quorate reports whether enough members can take part in a round.
-func (s *situation) quorate() bool {
-	return len(s.announced) > 1 && s.membership.countVoters(s.announced) >= s.membership.majority()
-}
+func (s *situation) quorate() bool { return s.enough(s.announced) }
 
 // comparing reports whether the cluster runs periodic passes.
 func (s *situation) comparing() bool { return s.quorate() && !s.mixed }
@@ -101,6 +107,7 @@ type core struct {
 	wanted  bool
 	askAt   time.Time
 	backoff time.Duration
+	present int // members that were announced at the last tick
 
 	// As the leader.
 	token   uint64 // the last one used
@@ -130,6 +137,10 @@ func pause(bytes int64) time.Duration {
 
 func (c *core) tick(s *situation) {
 	c.observe(s)
+	if s.precautionary && len(s.announced) > c.present { // a member that has returned may decide
+		c.wanted, c.askAt, c.backoff = true, s.now, 0
+	}
+	c.present = len(s.announced)
 	if c.wanted && s.leader != 0 && s.quorate() && !s.now.Before(c.askAt) {
 		c.send(s.leader, message{Request: true})
 		c.askAt = s.now.Add(2 * c.limits.Election)
@@ -171,7 +182,7 @@ func (c *core) receive(s *situation, m message) {
 // checked takes the result of reading a slice. installs is the number of snapshots installed before its view.
 func (c *core) checked(s *situation, r report, installs int) {
 	c.observe(s)
-	r.Member, r.Fenced = c.id, s.fenced
+	r.Member, r.Fenced, r.Precautionary = c.id, s.fenced, s.precautionary
 	if installs != s.installs {
 		r.Fault, r.Abstained = "", "a snapshot has replaced the database"
 	}
@@ -225,8 +236,8 @@ func (c *core) weigh(s *situation, v *verdict, j judgement, own *report) {
 	if c.strikes++; c.strikes < strikesToFence && !s.fenced {
 		return
 	}
-	c.out.detail = fmt.Sprintf("differs from the majority at index %d, in the slice from revision %d: %s",
-		v.Index, v.Round.Start.Revision, difference(own, j.majority))
+	c.out.detail = fmt.Sprintf("%s at index %d, in the slice from revision %d: %s",
+		fence.OutvotedDetail, v.Index, v.Round.Start.Revision, difference(own, j.majority))
 	switch {
 	case !own.Membership.equal(j.majority.Membership):
 		c.out.raise = fence.MembershipDiffers
@@ -272,8 +283,13 @@ func (c *core) passClean(s *situation, began time.Time, kind string) {
 // schedule adopts the leader's progress.
 func (c *core) schedule(s *situation, v *verdict) {
 	var bytes int64
+	// If every member is fenced, there are no clients to protect, and the outage lasts as long as the pass.
+	outage := !slices.ContainsFunc(v.Reports, func(r report) bool { return !r.Fenced }) && v.judge().majority != nil
 	for _, r := range v.Reports {
-		if bytes = max(bytes, r.Digest.Bytes); r.Abstained != "" {
+		if !outage {
+			bytes = max(bytes, r.Digest.Bytes)
+		}
+		if r.Abstained != "" {
 			bytes = max(bytes, bytesPerSecond*int64(c.limits.Election/time.Millisecond)/1000)
 		}
 	}

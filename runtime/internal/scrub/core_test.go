@@ -24,6 +24,7 @@ type fakeMember struct {
 	expected      round
 	down, foreign bool
 	fence         fence.Reason
+	detail        string
 	installs      int
 	alter         func(start int64, r *report) // damages a report
 	passes        []string
@@ -50,6 +51,7 @@ func (c *cluster) restart(m *fakeMember, interval time.Duration) {
 
 func (c *cluster) situation(m *fakeMember) *situation {
 	s := &situation{now: c.now, leader: c.leader, fenced: m.fence != "", installs: m.installs}
+	s.precautionary = fence.Marker{Reason: m.fence, Detail: m.detail}.Precautionary()
 	for i, other := range c.members {
 		id := uint64(i + 1)
 		if i < len(c.members)-c.learners {
@@ -73,7 +75,7 @@ func (c *cluster) step(m *fakeMember, input func(*situation)) {
 	m.out = effects{}
 	switch {
 	case out.raise != "":
-		m.fence = out.raise
+		m.fence, m.detail = out.raise, out.detail
 	case out.lift:
 		m.fence = ""
 	}

@@ -10,9 +10,10 @@
 // The verdict also holds the next position, so any member can continue the pass when it becomes leader. Members that
 // cannot be compared check their own data, which needs no entries and fences nobody.
 //
-// Invariant: while the membership does not change, a majority of the voters stays unfenced. A fence needs a majority
-// that was unfenced when it answered the round, and a member ignores a verdict once it has answered a later round. So
-// no verdict can fence a member of the latest such majority.
+// Invariant: while the membership does not change, verdicts leave a majority of the voters unfenced. A fence needs a
+// majority that was unfenced when it answered the round, and a member ignores a verdict once it has answered a later
+// round. So no verdict can fence a member of the latest such majority. Precautionary fences have other causes, and can
+// affect all members at once.
 //
 // Messages may be lost, repeated or reordered. Nothing is durable except the fence. core decides, Node connects it to
 // a member, and Scrubber runs a Node on goroutines.

@@ -17,7 +17,7 @@ type judgement struct {
 }
 
 // support counts the voters behind a report, by the membership in that report.
-type support struct{ agreeing, unfenced, opposed int }
+type support struct{ agreeing, unfenced, precautionary, opposed int }
 
 func (v *verdict) supportFor(r *report) (s support) {
 	for i := range v.Reports {
@@ -29,6 +29,8 @@ func (v *verdict) supportFor(r *report) (s support) {
 			s.agreeing++
 			if !o.Fenced {
 				s.unfenced++
+			} else if o.Precautionary {
+				s.precautionary++
 			}
 		}
 	}
@@ -36,8 +38,11 @@ func (v *verdict) supportFor(r *report) (s support) {
 }
 
 // judge finds the majority. A majority of unfenced voters can fence a member. A majority that needs fenced voters can
-// only confirm them, and only if an unfenced voter is part of it and none opposes it. Without that second kind, a
-// repaired member could not return while another voter is down.
+// only confirm them. It counts in two cases:
+//
+//   - An unfenced voter is part of it, and none opposes it. A member that was outvoted by mistake can then return
+//     while another voter is down.
+//   - It needs no outvoted voter. Otherwise one event that fences all members would fence them for good.
 func (v *verdict) judge() (j judgement) {
 	var distinct, strong, weak []*report
 	for i := range v.Reports {
@@ -50,7 +55,7 @@ func (v *verdict) judge() (j judgement) {
 		switch s, majority := v.supportFor(r), r.Membership.majority(); {
 		case s.unfenced >= max(majority, witnessesMin):
 			strong = append(strong, r)
-		case s.agreeing >= majority && s.unfenced > 0 && s.opposed == 0:
+		case s.agreeing >= majority && s.unfenced > 0 && s.opposed == 0, s.unfenced+s.precautionary >= majority:
 			weak = append(weak, r)
 		}
 	}

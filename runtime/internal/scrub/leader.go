@@ -35,7 +35,7 @@ func (c *core) lead(s *situation) {
 		if r.awaits(s, r.invited, func(id uint64) bool { return !slices.Contains(r.ready, id) }) {
 			return
 		}
-		if len(r.ready) < 2 || s.membership.countVoters(r.ready) < s.membership.majority() {
+		if !s.enough(r.ready) {
 			c.abort(s, r.round.Token)
 			return
 		}

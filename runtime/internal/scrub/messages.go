@@ -48,6 +48,8 @@ type report struct {
 	Digest     apply.Digest `json:"digest"`
 	Fault      string       `json:"fault,omitempty"`     // why the member's own check failed
 	Abstained  string       `json:"abstained,omitempty"` // why the slice was not checked
+
+	Precautionary bool `json:"precautionary,omitempty"` // fenced, but not outvoted
 }
 
 // sound reports whether the digest is valid.

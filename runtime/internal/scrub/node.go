@@ -50,6 +50,11 @@ type Config struct {
 	Leader    func() uint64
 	Connected func(id uint64) bool
 	Metrics   Metrics
+
+	// Precautionary reports whether the member is fenced without having been outvoted. If it is nil, no fence is.
+	Precautionary func() bool
+	// BeforeLift is optional. The fence stays until another pass if it fails. It may wait for a proposal.
+	BeforeLift func() error
 }
 
 // Host does a Node's slow work. Its methods must not block or call the Node.
@@ -128,6 +133,7 @@ func (n *Node) situation(now time.Time) *situation {
 		now: now, leader: n.cfg.Leader(), fenced: n.cfg.Fence.Fenced(), installs: n.cfg.Store.Installed(),
 		membership: membershipOf(table),
 	}
+	s.precautionary = s.fenced && n.cfg.Precautionary != nil && n.cfg.Precautionary()
 	for _, m := range table.List() {
 		if status, ok := n.cfg.Board.Peer(m.ID); ok && status.ApplyVersion == announce.ApplyVersion {
 			s.announced = append(s.announced, m.ID)
@@ -159,8 +165,9 @@ func (n *Node) step(now time.Time, input func(*situation)) {
 		n.cfg.Fence.Raise(out.raise, out.detail)
 	}
 	if out.lift {
-		if err := n.cfg.Fence.Lift("a complete scrub pass agreed with a majority"); err != nil {
+		if err := n.lift(); err != nil {
 			n.log.Error("cannot lift the fence; retrying after the next scrub pass", zap.Error(err))
+			n.core.wanted = true
 		}
 	}
 	if after != before {
@@ -176,6 +183,15 @@ func (n *Node) step(now time.Time, input func(*situation)) {
 		n.host.Queue(Job{store: n.cfg.Store, round: *out.selfCheck, installs: n.core.installs})
 	}
 	n.deliver(now, out.send)
+}
+
+func (n *Node) lift() error {
+	if n.cfg.BeforeLift != nil {
+		if err := n.cfg.BeforeLift(); err != nil {
+			return err
+		}
+	}
+	return n.cfg.Fence.Lift("a complete scrub pass agreed with a majority")
 }
 
 func (n *Node) deliver(now time.Time, messages []message) {

@@ -1,0 +1,37 @@
+package monitor
+
+import (
+	"errors"
+	"io"
+	"testing"
+
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/worker"
+)
+
+// The member has the hash a. Each letter is a peer's hash; a dash is a peer that is down or fenced.
+func TestInitialCheckBlamesAMemberOnlyWithEvidence(t *testing.T) {
+	m := NewCorruption(worker.Env{ID: 1, Log: zap.NewNop()}, CorruptionConfig{})
+	for letters, want := range map[string]error{
+		"aa": nil, "--": nil, "ab": nil, "ab-": nil, "ab--": nil,
+		"bb": ErrOutvoted, "bbb-": ErrOutvoted,
+		"b-": ErrUndecided, "bb--": ErrUndecided, "abb-": ErrUndecided,
+		"b": ErrInconsistent, "bc": ErrInconsistent, "abb": ErrInconsistent,
+	} {
+		var peers []peerHash
+		for i, letter := range letters {
+			peers = append(peers, peerHash{id: uint64(i + 2), hash: remote.Hash{Hash: uint32(letter)}})
+			if letter == '-' {
+				peers[i].err = io.EOF
+			}
+		}
+		got := m.judgeInitial(remote.Hash{Hash: 'a'}, peers)
+		for _, finding := range []error{ErrInconsistent, ErrOutvoted, ErrUndecided} {
+			if errors.Is(got, finding) != errors.Is(want, finding) {
+				t.Errorf("%s: got %v, want %v", letters, got, want)
+			}
+		}
+	}
+}
