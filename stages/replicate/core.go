@@ -66,6 +66,12 @@ type core struct {
 	readFor     uint64               // for which follower the last one was
 	forgetAfter int                  // ticks until a leader may be forgotten again
 
+	poll       poll
+	bootTerm   uint64
+	voteWait   int   // ticks for which a candidate's election timer stays paused
+	transferAt int   // ticks when the last leadership transfer began
+	commitTook int64 // nanoseconds from append to commit of the last batch that this member led
+
 	lastTick  int64  // when, 0 before the first
 	frozen    bool   // a tick came late and leadership was not confirmed since
 	frozenTil uint64 // the read round that confirms it, first asked after the freeze; 0 until one is stepped
@@ -162,6 +168,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c.hurry = c.alone || len(conf.GetVoters()) == 0 // without voters: the first ones stand in the log's committed entries
 	st := c.node.BasicStatus()
 	c.commit, c.standing.Term = st.GetCommit(), st.GetTerm()
+	c.bootTerm = st.GetTerm()
 	c.gate.append(b.Entries)
 	c.gate.synced(lg.hardState.GetCommit())
 	c.trails.committed = c.commit
@@ -255,20 +262,6 @@ func (c *core) stoodUp() bool {
 	return c.standing.Leading && c.standing.Term == c.node.BasicStatus().GetTerm()
 }
 
-func (c *core) transfer(to uint64) { c.node.TransferLeader(to) }
-
-// transferIn starts a leadership transfer unless term is over.
-func (c *core) transferIn(term, to uint64) {
-	if c.node.BasicStatus().GetTerm() == term {
-		c.transfer(to)
-	}
-}
-
-// forget makes a follower forget its leader, so that it takes part in an election at once.
-func (c *core) forget() {
-	_ = c.node.ForgetLeader() // a leader ignores it
-}
-
 // tick advances raft's clock by one. now is monotonic nanoseconds, every is the heartbeat interval.
 func (c *core) tick(now, every int64) {
 	if gap := now - c.lastTick; c.lastTick != 0 {
@@ -283,42 +276,11 @@ func (c *core) tick(now, every int64) {
 	c.ticks++
 	c.forgetAfter = max(c.forgetAfter-1, 0)
 	c.impatient = true
-	if !c.storingVote() {
-		c.node.Tick()
-	}
+	c.tickRaft(every)
 	c.watchTransfers()
 	c.closeWindow()
 	c.wantedFor = max(c.wantedFor-1, 0)
 	c.giveUp()
-}
-
-// advance lets n ticks pass at once, unless a leader is known: at the start, when the peers are connected, there
-// is no use in waiting for one that does not show.
-func (c *core) advance(n int) {
-	for range n {
-		if c.standing.Leader != 0 {
-			return
-		}
-		c.node.Tick()
-	}
-}
-
-// gone takes the news that a peer's process has died. A follower forgets it at once if it was the leader, at most
-// once per election timeout; campaign does the rest.
-func (c *core) gone(id uint64) {
-	if id != c.standing.Leader || c.standing.Leading || c.forgetAfter > 0 {
-		return
-	}
-	c.forgetAfter = c.set.ElectionTicks
-	c.out.forgot = c.standing.Term
-	c.forget()
-}
-
-// stand up for election in place of the leader of term, unless there is another one by now.
-func (c *core) succeed(term uint64) {
-	if c.standing.Term == term && c.standing.Leader == 0 && !c.standing.Leading {
-		_ = c.node.Campaign() // a learner, or a member with unapplied conf changes, does not
-	}
 }
 
 // persisted takes persist's acknowledgement.

@@ -28,10 +28,11 @@ func deferVoteRequests(msgs []*raftpb.Message) []*raftpb.Message {
 	return slices.DeleteFunc(msgs, isVote)
 }
 
-// storingVote reports whether this member's part in an election waits for its disk. The election timer pauses
-// meanwhile. Otherwise the candidate's sync and the voter's would both have to fit in one timeout.
-func (c *core) storingVote() bool {
-	return c.standing.Leader == 0 && (slices.ContainsFunc(c.inFlight, func(w write) bool { return w.votes }) ||
+// electionWaitsForDisk reports whether this member has no leader and is storing a vote or entries. Its votes and
+// pre-votes leave only after those writes, so the election timer pauses meanwhile.
+func (c *core) electionWaitsForDisk() bool {
+	return c.standing.Leader == 0 && (c.appendBytes > 0 ||
+		slices.ContainsFunc(c.inFlight, func(w write) bool { return w.votes }) ||
 		slices.ContainsFunc(c.appends, func(p pendingAppend) bool { return p.votes }))
 }
 

@@ -18,6 +18,8 @@ type published struct {
 	fresh     atomic.Bool                   // no freeze since leadership was last confirmed
 	index     atomic.Uint64                 // first index in the log
 	last      atomic.Uint64
+
+	transferExtra atomic.Int64 // core.transferExtra as of the last tick
 }
 
 func (p *published) init(c *core) {
@@ -77,6 +79,12 @@ func (s *Stage) Changed() <-chan struct{} { return *s.published.changed.Load() }
 // Status returns raft's status as of the last tick, change of leader or Observe, with the progress of the peers
 // when this member leads. The caller must not change it.
 func (s *Stage) Status() raft.Status { return *s.published.status.Load() }
+
+// TransferTimeout returns how long one leadership transfer may take: an election timeout, and more if this member's
+// last commit as leader was slow.
+func (s *Stage) TransferTimeout() time.Duration {
+	return time.Duration(s.cfg.ElectionTicks)*s.cfg.Tick + time.Duration(s.published.transferExtra.Load())
+}
 
 // Fresh says whether this member's time may be trusted for leases: the last tick is at most three ticks
 // old, and since any longer pause the leadership was confirmed by a read round. A process that was frozen

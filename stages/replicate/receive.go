@@ -40,6 +40,8 @@ func (c *core) receive(m *raftpb.Message) {
 		c.asked = c.asked || len(m.GetEntries()) > 0 || m.GetIndex() != c.promised.index
 	case raftpb.MsgAppResp:
 		c.withholdDeparture(m)
+	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
+		c.notePreVote(m)
 	case raftpb.MsgProp:
 		c.forwarded(m.GetEntries(), m.GetFrom())
 		return

@@ -170,12 +170,13 @@ func (s *Stage) Forget(ctx context.Context) error {
 	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{forget: true})
 }
 
-// Campaign makes this member stand for election if the leader of term was forgotten and nobody has come since.
+// Campaign makes this member seek election if the leader of term was forgotten, that term has not ended, and no better
+// candidate has appeared. Calling it again cancels nothing.
 func (s *Stage) Campaign(ctx context.Context, term uint64) error {
 	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{campaign: term})
 }
 
-// Advance lets ticks pass at once as long as no leader is known.
+// Advance lets ticks pass at once, unless a leader is known or an election has begun.
 func (s *Stage) Advance(ctx context.Context, ticks int) error {
 	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{advance: ticks})
 }
@@ -404,6 +405,7 @@ func (s *Stage) turnTick() int {
 		s.core.tick(s.clock(), int64(s.cfg.Tick))
 		status := s.core.node.Status()
 		s.published.status.Store(&status)
+		s.published.transferExtra.Store(s.core.transferExtra(int64(s.cfg.Tick)))
 		s.gates.window.Set(pausedFollowers(&status))
 	}
 	s.ticked = ticked
@@ -448,6 +450,7 @@ func (s *Stage) measure(now int64) {
 	for _, w := range s.waits {
 		s.cfg.Metrics.Quorum.Observe(w.quorum.Seconds())
 		s.cfg.Metrics.Commit.Observe(w.commit.Seconds())
+		c.commitTook = int64(w.commit)
 	}
 	for _, a := range c.out.acked {
 		s.ackedBy(a.from).Observe(a.took.Seconds())

@@ -65,10 +65,10 @@ func (c *Controller) LeaderLost() { c.leaderLost.Notify() }
 // RunFailover campaigns when the leader's process has died.
 //
 // The leader's connections break and its address refuses new ones. Every follower sees this right after the leader's
-// last message and forgets the leader, which by itself starts no election. Simultaneous campaigns would split the
-// vote, so each follower waits its rank among the live voters times a step, plus jitter. The first campaign can reach
-// peers that have not yet forgotten the leader and reject it. A follower therefore campaigns again after each full
-// round without a leader, until raft's own election timeout takes over.
+// last message and forgets the leader, which by itself starts no election. Each follower then waits its rank among the
+// live voters times a step, plus jitter, and asks for pre-votes. The request can reach peers that have not yet
+// forgotten the leader and ignore it, so it is repeated after each full round. That cancels nothing: replicate settles
+// on one candidate and starts at most one term. If that election fails, raft's own timeout takes over.
 func (c *Controller) RunFailover(ctx context.Context) error {
 	return worker.Each(ctx, c.env, c.leaderLost, c.campaign)
 }

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// handoverPause is the number of election timeouts between two failed handovers. Raft accepts no proposals during
-	// an attempt, which lasts up to one.
-	handoverPause = 3
+	// The pause after a failed handover, in election timeouts, doubles from handoverPause to handoverPauseMax. Raft
+	// accepts no proposals during an attempt.
+	handoverPause    = 3
+	handoverPauseMax = 24
 	// stuckWarningInterval is how often a fenced leader logs that it has no successor.
 	stuckWarningInterval = 30 * time.Second
 )
@@ -57,6 +58,7 @@ func (c *Controller) handOverWhileFenced(ctx context.Context) error {
 	defer cancel()
 	local := zap.String("local-member-id", remote.Hex(c.env.ID))
 	var warnAt time.Time
+	backoff := handoverPause * c.env.Election
 	for try := 0; c.cfg.Fence.Fenced(); {
 		pause := c.env.Heartbeat
 		switch term, next := c.cfg.Raft.LeaderTerm(), c.caughtUp(); {
@@ -64,7 +66,7 @@ func (c *Controller) handOverWhileFenced(ctx context.Context) error {
 			warnAt = time.Time{}
 		case len(next) > 0:
 			if c.handOverTo(attempts, term, next[try%len(next)]) != nil {
-				pause = handoverPause * c.env.Election
+				pause, backoff = backoff, min(2*backoff, handoverPauseMax*c.env.Election)
 			}
 			try++
 		case warnAt.IsZero():

@@ -31,6 +31,7 @@ type Raft interface {
 	Changed() <-chan struct{}
 	Status() raft.Status
 	TransferIn(ctx context.Context, term, to uint64) error
+	TransferTimeout() time.Duration
 	Campaign(ctx context.Context, term uint64) error
 	Advance(ctx context.Context, ticks int) error
 }

@@ -98,9 +98,9 @@ func (c *Controller) HandOver(ctx context.Context) {
 	}
 }
 
-// transferOnce limits transfer to a single attempt by raft.
+// transferOnce limits transfer to a single attempt. A second one that began too early would split the vote.
 func (c *Controller) transferOnce(ctx context.Context, term, target uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, c.env.Election)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.Raft.TransferTimeout())
 	defer cancel()
 	return c.transfer(ctx, term, target)
 }
@@ -131,8 +131,8 @@ func (c *Controller) Successors() (ids []uint64) {
 	return ids
 }
 
-// ReplaceLeader tries to replace the leader of term with another voter, this one if possible. It waits at most an
-// election timeout and only logs a failure.
+// ReplaceLeader tries to replace the leader of term with another voter, this one if possible. It makes one attempt
+// and only logs a failure.
 func (c *Controller) ReplaceLeader(ctx context.Context, term uint64) {
 	target := c.env.ID
 	if c.cfg.Raft.LeaderTerm() != 0 || c.cfg.Network.Members().IsLearner() || c.cfg.Fence.Fenced() {

@@ -7,22 +7,18 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
 )
 
 // DiskConfig connects a Disk monitor to its member.
 type DiskConfig struct {
-	Raft interface {
-		Leader
-		TransferIn(ctx context.Context, term, to uint64) error
-	}
+	Raft          StalledRaft
 	WriteDuration func() time.Duration // of the WAL write in progress; 0 if there is none
 	Successors    func() []uint64      // candidates for leadership, best first
 	StallMax      time.Duration        // a longer write counts as stalled
 }
 
-// Disk detects a stalled WAL write and makes a stalled leader transfer leadership.
+// Disk detects a stalled WAL write, and makes a stalled leader transfer leadership if its peers' disks are faster.
 //
 // The raft loop does not wait for the disk, so a stalled leader keeps sending heartbeats and its peers notice nothing,
 // but it acknowledges no writes. Its proposals are in the peers' logs; it responds only once they are in its own too.
@@ -31,8 +27,8 @@ type Disk struct {
 	cfg DiskConfig
 
 	// Owned by Run.
-	observed     time.Duration
-	lastTransfer time.Time
+	observed time.Duration
+	handover handover
 
 	// Written by Run, read by health probes.
 	stalled atomic.Bool
@@ -41,7 +37,7 @@ type Disk struct {
 
 // NewDisk returns a Disk monitor for the member env.
 func NewDisk(env worker.Env, cfg DiskConfig) *Disk {
-	m := &Disk{env: env, cfg: cfg}
+	m := &Disk{env: env, cfg: cfg, handover: newHandover(env, cfg.Raft, cfg.Successors)}
 	m.changed.Store(new(make(chan struct{})))
 	return m
 }
@@ -62,24 +58,15 @@ func (m *Disk) check(ctx context.Context) error {
 	if stalled := m.observed > m.cfg.StallMax; stalled != m.Stalled() {
 		m.setStalled(stalled)
 	}
-	term := m.cfg.Raft.LeaderTerm()
-	if !m.Stalled() || term == 0 || time.Since(m.lastTransfer) < m.env.Election {
-		return nil
+	if !m.Stalled() {
+		return m.handover.check(ctx, 0)
 	}
-	next := m.cfg.Successors()
-	if len(next) == 0 {
-		return nil
-	}
-	m.lastTransfer = time.Now()
-	m.env.Log.Warn("leadership is handed over because of the disk",
-		zap.String("local-member-id", remote.Hex(m.env.ID)), zap.String("transferee-member-id", remote.Hex(next[0])))
-	return m.cfg.Raft.TransferIn(ctx, term, next[0])
+	return m.handover.check(ctx, m.observed)
 }
 
 func (m *Disk) setStalled(stalled bool) {
 	m.stalled.Store(stalled)
 	close(*m.changed.Swap(new(make(chan struct{}))))
-	m.lastTransfer = time.Time{}
 	if stalled {
 		m.env.Log.Warn("the disk of the log does not answer; this member is not ready",
 			zap.Duration("took", m.observed), zap.Duration("expected-duration", m.cfg.StallMax))

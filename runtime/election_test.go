@@ -1,0 +1,173 @@
+package runtime
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"sluice/runtime/bubble"
+	"sluice/runtime/simnet"
+	"sluice/stages/propose"
+)
+
+const slowSync = 1200 * time.Millisecond // longer than the election timeout
+
+// slowCluster is a cluster whose disks can be slowed down.
+type slowCluster struct {
+	*cluster
+	disks []*faultyDisk
+}
+
+func inSlowCluster(t *testing.T, n int, preVote bool, test func(*testing.T, *slowCluster)) {
+	dir := t.TempDir()
+	bubble.Test(t, func(t *testing.T) {
+		c := &slowCluster{}
+		c.cluster = newTestCluster(t, dir, n, Mailboxes{}, func(cfg *Config) {
+			disk := &faultyDisk{}
+			cfg.Disk, cfg.PreVote, c.disks = disk, preVote, append(c.disks, disk)
+		})
+		c.startAll()
+		defer c.stopAll()
+		defer c.slowAll(0)
+		test(t, c)
+	})
+}
+
+func (c *slowCluster) slow(i int, d time.Duration) {
+	c.disks[i].hook(func(op, _ string) error {
+		if op == "sync" {
+			time.Sleep(d)
+		}
+		return nil
+	})
+}
+
+func (c *slowCluster) slowAll(d time.Duration) {
+	for i := range c.disks {
+		c.slow(i, d)
+	}
+}
+
+func (c *slowCluster) term() uint64 { return c.members[c.leader()].replicate.Standing().Term }
+
+// write sends a put through m every 300 ms, whatever becomes of the earlier ones, until stop is called.
+func (c *slowCluster) write(m *Member) (stop func()) {
+	var clients sync.WaitGroup
+	done := make(chan struct{})
+	clients.Go(func() {
+		for {
+			clients.Go(func() { _, _ = m.Propose(c.t.Context(), request("load", "v"), propose.Client) })
+			select {
+			case <-done:
+				return
+			case <-time.After(300 * time.Millisecond):
+			}
+		}
+	})
+	return func() {
+		close(done)
+		clients.Wait()
+	}
+}
+
+func TestFailoverTakesOneTermOnSlowDisksAndLinks(t *testing.T) {
+	const ms = time.Millisecond
+	for _, f := range []struct {
+		sync, link        time.Duration
+		noPreVote, loaded bool
+	}{
+		{}, {sync: 15 * ms}, {sync: 40 * ms}, {sync: slowSync}, {link: 100 * ms}, {sync: 40 * ms, link: 40 * ms},
+		{sync: 40 * ms, noPreVote: true}, {sync: 400 * ms, loaded: true},
+	} {
+		for _, n := range []int{3, 5} {
+			t.Run(fmt.Sprintf("%d voters %+v", n, f), func(t *testing.T) {
+				inSlowCluster(t, n, !f.noPreVote, func(t *testing.T, c *slowCluster) {
+					c.slowAll(f.sync)
+					c.net.Set(simnet.Faults{DelayMin: f.link + ms, DelayMax: f.link + 2*ms})
+					dead, term := c.leader(), c.term()
+					rounds := time.Duration(3) // the candidate's vote, the others' votes, the first entry
+					if f.loaded {
+						defer c.write(c.members[c.followers()[0]])()
+						rounds += 4 // two writes ahead of the pre-vote, and again ahead of the first entry
+					}
+					time.Sleep(5 * time.Second)
+					c.kill(dead)
+					died := time.Now()
+					terms := c.term() - term
+					if took := time.Since(died); terms != 1 || took > rounds*f.sync+8*f.link+150*ms {
+						t.Errorf("%d terms in %v", terms, took)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestLeaderStaysWhenAllDisksAreSlow(t *testing.T) {
+	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+		leader, term := c.members[c.leader()], c.term()
+		c.slowAll(slowSync)
+		for range 10 {
+			put(t, leader, "alone", "v")
+		}
+		defer c.write(leader)()
+		for i := range 12 {
+			put(t, c.members[i%3], "under load", "v")
+		}
+		if now := c.term(); now != term {
+			t.Errorf("term %d became %d", term, now)
+		}
+	})
+}
+
+func TestLeaderStaysWhenAllDisksPauseTogether(t *testing.T) {
+	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+		term := c.term()
+		defer c.write(c.members[c.leader()])()
+		for _, pause := range []time.Duration{1150 * time.Millisecond, 1500 * time.Millisecond, 4 * time.Second} {
+			var releases []func()
+			for _, d := range c.disks {
+				_, release := d.stall(t)
+				releases = append(releases, release)
+			}
+			time.Sleep(pause)
+			for _, release := range releases {
+				release()
+			}
+			time.Sleep(time.Second)
+		}
+		if now := c.term(); now != term {
+			t.Errorf("term %d became %d", term, now)
+		}
+	})
+}
+
+func TestOnlySlowLeaderHandsOverAfterASingleWrite(t *testing.T) {
+	for _, delay := range []time.Duration{1150 * time.Millisecond, slowSync, 4 * time.Second} {
+		inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+			time.Sleep(time.Second)
+			slow, term := c.leader(), c.term()
+			c.slow(slow, delay)
+			put(t, c.members[c.followers()[0]], "k", "v")
+			time.Sleep(3 * time.Second)
+			if c.leader() == slow || c.term() != term+1 {
+				t.Errorf("syncs of %v on member %d: member %d leads after %d terms", delay, slow, c.leader(), c.term()-term)
+			}
+		})
+	}
+}
+
+func TestStoppingLeaderHandsOverInOneTermOnSlowDisks(t *testing.T) {
+	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+		l, term := c.leader(), c.term()
+		c.slowAll(slowSync)
+		defer c.write(c.members[c.followers()[0]])()
+		time.Sleep(5 * time.Second)
+		leader := c.members[l]
+		c.stop(l)
+		if next := leader.Leader(); next == 0 || next == leader.MemberID() || c.term() != term+1 {
+			t.Errorf("it stopped with leader %x, and there were %d terms", next, c.term()-term)
+		}
+	})
+}

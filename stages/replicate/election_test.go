@@ -1,0 +1,96 @@
+package replicate
+
+import (
+	"testing"
+
+	"go.etcd.io/raft/v3"
+)
+
+// killLeader removes the leader l and returns the survivors, which have forgotten it, in the order of their IDs.
+func (c *cluster) killLeader(l *member) (survivors []*member) {
+	delete(c.members, l.c.set.ID)
+	for _, id := range c.ids {
+		if m := c.members[id]; m != nil {
+			m.c.gone(l.c.set.ID)
+			m.turn(c)
+			survivors = append(survivors, m)
+		}
+	}
+	return survivors
+}
+
+// exchange delivers messages and writes until nothing is left. Unlike run, it allows for dead members.
+func (c *cluster) exchange() {
+	all := c.ids
+	c.ids = nil
+	for _, id := range all {
+		if c.members[id] != nil {
+			c.ids = append(c.ids, id)
+		}
+	}
+	c.run()
+	c.ids = all
+}
+
+func TestSimultaneousCampaignsElectTheLongestLogInOneTerm(t *testing.T) {
+	for _, n := range []int{3, 5} {
+		c := newCluster(t, n, nil)
+		l := c.elect()
+		longest := uint64(n)
+		if l.c.set.ID == longest {
+			longest--
+		}
+		term := l.c.standing.Term
+		c.isolate(l.c.set.ID)
+		delete(c.cut, [2]uint64{l.c.set.ID, longest})
+		l.propose(c, 1, 1)
+		c.run()
+		for _, m := range c.killLeader(l) {
+			m.c.succeed(term)
+		}
+		c.exchange()
+		if st := c.members[longest].c.standing; !st.Leading || st.Term != term+1 {
+			t.Errorf("%d voters: member %d has %+v after term %d", n, longest, st, term)
+		}
+	}
+}
+
+func TestCampaignsAndTickAdvanceLeaveAnElectionInProgressAlone(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect()
+	term := l.c.standing.Term
+	survivors := c.killLeader(l)
+	candidate, voter := survivors[0], survivors[1]
+	candidate.stalled = true
+	candidate.c.succeed(term)
+	c.exchange()
+	candidate.stalled, voter.stalled = false, true
+	for range 3 {
+		c.exchange()
+		for _, m := range survivors {
+			m.c.succeed(m.c.standing.Term)
+			m.c.advance(2 * m.c.set.ElectionTicks)
+		}
+	}
+	if state := candidate.c.node.BasicStatus().RaftState; state != raft.StateCandidate {
+		t.Fatalf("state %v while the vote is being stored", state)
+	}
+	voter.stalled = false
+	c.exchange()
+	if st := candidate.c.standing; !st.Leading || st.Term != term+1 {
+		t.Errorf("%+v after term %d", st, term)
+	}
+}
+
+func TestCampaignDoesNotDisturbALeaderThatOthersStillHear(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect()
+	term, f := l.c.standing.Term, c.members[l.c.set.ID%3+1]
+	f.c.gone(l.c.set.ID)
+	f.c.succeed(term)
+	c.run()
+	c.tick(1)
+	if c.leader() != l || f.c.standing.Term != term {
+		t.Errorf("%+v after term %d", f.c.standing, term)
+	}
+}
