@@ -188,6 +188,14 @@ groups:
           summary: A member of {{ $labels.job }} has been under repair for 30 minutes.
           description: It may be waiting for a quorum, a donor or disk space. Its log says which.
           runbook: docs/runbooks.md#a-repair-is-stuck
+      - alert: SluiceVolumeLow
+        expr: sluice_volume_low == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A volume of {{ $labels.instance }} is down to its reserve."
+          description: The member falls behind when the volume is full. Writes stop when too few voters have room.
+          runbook: docs/runbooks.md#a-volume-is-nearly-full
       - alert: SluiceDefragPostponed
         expr: sluice_defrag_postponed == 1
         for: 15m

@@ -148,3 +148,15 @@ tests:
         eval_time: 15m
         exp_samples:
           - {labels: '{alertname="SluiceDefragPostponed", instance="a"}', value: 1}
+  - name: a volume stays at its reserve
+    interval: 1m
+    input_series:
+      - {series: 'sluice_volume_low{instance="a"}', values: 0x4 1x5}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SluiceVolumeLow", instance="a"}', value: 1}

@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
@@ -50,6 +51,7 @@ func newRecovery(m *Member) *recovery.Workers {
 		Options: recovery.Options(c.Recovery), SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
+		SpaceStatus: func() *announce.Space { return m.space.Status() }, // the guard exists before the network
 	})
 }
 
@@ -143,4 +145,6 @@ func (m *Member) tick(ctx context.Context) error {
 	}
 }
 
-func (m *Member) runAlarms(ctx context.Context) error { return m.alarms.Run(ctx, m.env, m.noSpace) }
+func (m *Member) runAlarms(ctx context.Context) error {
+	return m.alarms.Run(ctx, m.env, m.noSpace, m.fence.Fenced)
+}

@@ -53,8 +53,8 @@ type Config struct {
 	DefragBytes     int64 // bootstrap defragmentation threshold; 0: off
 	RequestBytesMax int64
 
-	// GuardVolumes makes the member raise NOSPACE when the volume of its database or log has only VolumeReserveBytes
-	// left. 0 selects a reserve that suits the volume.
+	// GuardVolumes makes the member keep VolumeReserveBytes free on the volumes of its database and log. NOSPACE is
+	// raised when too few voters have more than that. 0 selects a reserve that suits the volume.
 	GuardVolumes       bool
 	VolumeReserveBytes int64
 

@@ -1,18 +1,29 @@
 package runtime
 
 import (
+	"context"
+
 	"sluice/runtime/internal/space"
 )
 
-// LowSpace describes the volume because of which this member has raised NOSPACE. It returns nil if there is none.
+// ErrOutOfSpace means that this member cannot store entries, although the other members may. A request that fails with
+// it had no effect.
+var ErrOutOfSpace = space.ErrOutOfSpace
+
+// LowSpace describes this member's volume that is down to its reserve. It returns nil if there is none.
 func (m *Member) LowSpace() error { return m.space.Shortage() }
+
+// KeepingUp returns a context that ends with ErrOutOfSpace when this member has no room for its leader's entries.
+// Clients should then use another member. Once this one applies entries again, it returns a new context.
+func (m *Member) KeepingUp() context.Context { return m.space.KeepingUp() }
 
 // newSpaceGuard connects the volumes to the stages.
 func newSpaceGuard(m *Member) *space.Guard {
 	inboxes := m.replicate.Mailboxes()
 	return space.NewGuard(m.env, m.volumes, space.GuardConfig{
 		Proposer: m.propose, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
-		Alarm: m.alarms, Reclaim: m.logSpace.Reclaim,
+		Applied: m.applied.get, Reclaim: m.logSpace.Reclaim, Metrics: m.cfg.Metrics.Registry(),
+		Alarm: m.alarms, Board: m.recovery.Board, Network: &m.net, HandOver: m.leadership.HandOverForSpace,
 		Load: func() (l space.Load) {
 			for _, box := range inboxes {
 				l.Queued += box.Stats().Bytes

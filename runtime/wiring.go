@@ -144,6 +144,7 @@ func workerLoops() []loop {
 		}},
 		{name: "space-alarmer", run: func(m *Member) runFunc { return m.space.RunAlarm }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
+			blocking("replicate", "leadership transfers"),
 		}},
 		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
 		{name: "auto-defrag", run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag }, sends: []Edge{

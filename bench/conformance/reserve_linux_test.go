@@ -111,9 +111,7 @@ func TestFillingVolumeRaisesNoSpaceAndRecovers(t *testing.T) {
 	if _, err := s.c.Defragment(ctx, d.Client); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := s.c.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
-		t.Fatal(err)
-	}
+	s.awaitWritable(t)
 	s.put(t, "big/again", fillValue)
 }
 
@@ -177,7 +175,7 @@ func TestSmallLogVolumeIsReusedAndSurvivesAnotherProgram(t *testing.T) {
 }
 
 // The leader is etcd, which knows nothing of its follower's volume.
-func TestFollowerOnASmallVolumeStopsTheClusterInTime(t *testing.T) {
+func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	program, dir := process.NeedSluice(t), volume(t, 64)
@@ -193,7 +191,10 @@ func TestFollowerOnASmallVolumeStopsTheClusterInTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	s := attach(t, c.Members[0])
-	t.Logf("%d MiB stored", s.fillToAlarm(t, 16))
+	for i := range 80 {
+		s.put(t, fmt.Sprintf("big/%04d", i), fillValue)
+	}
+	awaitLogged(t, small, "volume is too full for the leader's entries")
 	if status, body := probePage(t, small, "/livez"); status != http.StatusOK {
 		t.Errorf("/livez: %d %s", status, body)
 	}
@@ -201,7 +202,7 @@ func TestFollowerOnASmallVolumeStopsTheClusterInTime(t *testing.T) {
 		t.Error("the follower does not serve its keys")
 	}
 	enlarge(t, dir)
-	s.awaitWritable(t)
+	attach(t, small).awaitWritable(t)
 	sameHashes(ctx, t, c)
 }
 

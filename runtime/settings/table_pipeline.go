@@ -50,8 +50,9 @@ var operationSpecs = []Spec{
 	},
 	{
 		Name: "volume-reserve-bytes", Type: Bytes,
-		Help: "Free space on the database's or the log's volume at which the NOSPACE alarm is raised. 0 means an " +
-			"eighth of the space that the member can use, at most 512 MiB. A negative value disables the reserve.",
+		Help: "Free space on the database's or the log's volume below which a member is low on space. The NOSPACE " +
+			"alarm is raised when too few voters have room. 0 means an eighth of the space that the member can use, " +
+			"at most 512 MiB. A negative value disables the reserve.",
 	},
 	{
 		Name: "snapshot-keep", Type: Duration, Default: "5m", Field: "SnapshotKeep", Min: "0",

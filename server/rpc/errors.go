@@ -8,6 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/runtime"
+	"sluice/server/internal/failover"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
@@ -54,6 +56,7 @@ func errorTable() []errorRow {
 		{propose.ErrRequestTooLarge, rpctypes.ErrGRPCRequestTooLarge},
 
 		{apply.ErrNoSpace, rpctypes.ErrGRPCNoSpace},
+		{runtime.ErrOutOfSpace, failover.OutOfSpace.Refusal(false)},
 		{apply.ErrCorrupt, rpctypes.ErrGRPCCorrupt},
 		{backend.ErrDamaged, errDamaged},
 

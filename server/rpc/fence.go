@@ -12,6 +12,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/failover"
 	"sluice/server/rpc/electionpb"
 )
 
@@ -23,7 +24,7 @@ var (
 	errFenced = status.Error(codes.Unavailable, fencedText)
 	// errFencedNoEffect does the same for every other unary call. clientv3 repeats those only after this exact text,
 	// which promises that the request had no effect.
-	errFencedNoEffect = status.Error(codes.Unavailable, "there is no connection available")
+	errFencedNoEffect = status.Error(codes.Unavailable, failover.NoEffectText)
 	// errFencedHere rejects a call that is meant for this very member. After Unavailable, clientv3 would repeat a
 	// snapshot request forever.
 	errFencedHere = status.Error(codes.FailedPrecondition, fencedText)

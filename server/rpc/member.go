@@ -21,6 +21,7 @@ import (
 var (
 	_ peerStatus     = (*runtime.Member)(nil)
 	_ peerIdentifier = (*runtime.Member)(nil)
+	_ spaceLimited   = (*runtime.Member)(nil)
 	_ fenceable      = (*runtime.Member)(nil)
 )
 

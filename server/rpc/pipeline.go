@@ -16,6 +16,7 @@ import (
 
 	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/failover"
 	"sluice/server/internal/response"
 	"sluice/stages/apply/members"
 )
@@ -31,6 +32,9 @@ const (
 // admit makes the checks that every RPC passes, in the order of client-api.md 2.1. c is the request of a hot
 // call, else nil. hasLeader is whether the client insists on a leader.
 func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call) (hasLeader bool, err error) {
+	if keepingUp(s.m, m, c).Err() != nil {
+		return false, failover.OutOfSpace.Refusal(m.fence == fenceRetried)
+	}
 	if err := s.awaitReady(ctx, m, c); err != nil {
 		return false, err
 	}
@@ -93,7 +97,13 @@ func (s *Server) unary(
 	_, err := s.admit(ctx, m, unaryRequest, nil)
 	var resp any
 	if err == nil {
+		if m.waits {
+			var done func()
+			ctx, done = failover.Follow(ctx, keepingUp(s.m, m, nil))
+			defer done()
+		}
 		resp, err = s.fence.serveUnary(ctx, m, req, handler)
+		err = failover.Explain(ctx, err)
 		err = s.status(err)
 	}
 	received, sent := messageBytes(req), messageBytes(resp)
@@ -183,7 +193,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	m, start := s.called(info.FullMethod), s.cfg.Now()
 	m.meters.Started.Add(1)
 	hasLeader, err := s.admit(ss.Context(), m, streamRequest, nil)
-	if err == errFenced {
+	if err == errFenced || err == failover.OutOfSpace.Err() || err == failover.NoQuorum.Err() {
 		awaitRenewal(ss, m)
 	}
 	if err == nil {
@@ -195,13 +205,15 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 			var done func()
 			counted.ctx, done = s.fence.follow(counted.ctx)
 			defer done()
+			counted.ctx, done = failover.Follow(counted.ctx, keepingUp(s.m, m, nil))
+			defer done()
 		}
 		if hasLeader {
 			var done func()
 			counted.ctx, done = s.leaders.follow(counted.ctx)
 			defer done()
 		}
-		err = s.status(handler(srv, counted))
+		err = failover.Explain(counted.ctx, s.status(handler(srv, counted)))
 		if s.fence.ended(counted.ctx, m) {
 			err = s.fence.interrupt(m, nil)
 		} else if err != nil && context.Cause(counted.ctx) == rpctypes.ErrGRPCNoLeader {

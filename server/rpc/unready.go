@@ -12,6 +12,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/server/h2"
+	"sluice/server/internal/failover"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 )
@@ -68,7 +69,7 @@ func needsNoQuorum(m *method, c *call) bool {
 	return false
 }
 
-// awaitReady holds a call that needs a quorum until the member is ready, as a queued connection would. A fenced member
+// awaitReady holds a call that needs a quorum for a short time, and then sends it to another member. A fenced member
 // holds nothing, because admit refuses the call anyway.
 func (s *Server) awaitReady(ctx context.Context, m *method, c *call) error {
 	if s.isReady() || needsNoQuorum(m, c) || s.fence.blocks(m) {
@@ -89,6 +90,8 @@ func (s *Server) awaitReady(ctx context.Context, m *method, c *call) error {
 	select {
 	case <-s.cfg.Ready:
 		return nil
+	case <-time.After(failover.Patience(ctx, s.cfg.ElectionTimeout)):
+		return failover.NoQuorum.Refusal(m.fence == fenceRetried)
 	case <-s.m.Done():
 		return s.status(propose.ErrStopped)
 	case <-ctx.Done():

@@ -55,9 +55,6 @@ func (w *Web) unhealthy(ctx context.Context, serializable bool, exclude []string
 		}
 		return "ALARM " + alarm
 	}
-	if err := w.lowSpace(); err != nil && !slices.Contains(exclude, "NOSPACE") {
-		return "ALARM NOSPACE: " + err.Error() // the member has not applied its own alarm yet
-	}
 	if err := w.cfg.Member.Stalled(); err != nil && !serializable {
 		w.cfg.Logger.Warn("serving /health false; the disk is stalled")
 		return "DISK STALLED"

@@ -65,7 +65,7 @@ type Config struct {
 	HostWhitelist  []string // hosts of plain HTTP; "*" is all
 	// LearnerServesReads says that this member is of use to clients as a learner too, and then ready.
 	LearnerServesReads bool
-	// LowSpace describes the volume because of which the member rejects writes, if there is one. It may be nil.
+	// LowSpace describes the volume that is down to its reserve, if there is one. It may be nil.
 	LowSpace func() error
 }
 

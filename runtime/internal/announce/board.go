@@ -32,6 +32,7 @@ type Config struct {
 	Network Network
 	Role    Role
 	Applied func() uint64
+	Space   func() *Space // measures the volumes for a peer; optional
 }
 
 // Board holds this member's status and the latest status of each peer. It is safe for concurrent use.
@@ -121,7 +122,11 @@ type announcement struct {
 
 // Serve responds to Call.
 func (b *Board) Serve([]byte) ([]byte, error) {
-	return json.Marshal(announcement{ID: b.env.ID, Status: b.Local()})
+	status := b.Local()
+	if b.cfg.Space != nil {
+		status.Space = b.cfg.Space()
+	}
+	return json.Marshal(announcement{ID: b.env.ID, Status: status})
 }
 
 // Run polls the peers once per election timeout.

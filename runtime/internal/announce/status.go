@@ -33,6 +33,8 @@ type Status struct {
 	Defragmenting bool `json:"defragmenting,omitempty"` // automatically, or is about to
 	DefragDue     bool `json:"defragDue,omitempty"`     // waits for its turn to defragment
 
+	Space *Space `json:"space,omitempty"` // nil without a reserve, and in the local status
+
 	PassAgreed    bool      `json:"passAgreed,omitempty"` // the latest complete scrub pass agreed with a majority
 	Mismatch      bool      `json:"mismatch,omitempty"`   // a scrub found a mismatch that is not resolved
 	LastCleanPass time.Time `json:"lastCleanPass,omitzero"`
@@ -48,4 +50,11 @@ type Status struct {
 	// Silence is a lower bound on how long each other member has been neither connected nor responding. Time during
 	// which the announcing member was stopped or paused does not count.
 	Silence map[uint64]time.Duration `json:"silence,omitempty"`
+}
+
+// Space is the state of a member's volumes.
+type Space struct {
+	Low       bool  `json:"low,omitempty"`      // a volume is down to its reserve
+	Critical  bool  `json:"critical,omitempty"` // and the member may soon be unable to store entries
+	RoomBytes int64 `json:"roomBytes"`          // of entries that fit above the reserves; negative if they are in use
 }

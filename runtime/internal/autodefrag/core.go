@@ -13,7 +13,7 @@ const (
 	routineRetryMin, routineRetryMax = time.Minute, time.Hour
 	urgentRetryMin, urgentRetryMax   = 2 * time.Second, 5 * time.Minute
 
-	// alarmHoldMin gives the peers and the volume guard time to notice an alarm, and keeps it from flapping.
+	// alarmHoldMin gives the peers time to notice an alarm, and keeps it from flapping.
 	alarmHoldMin = 3 * time.Second
 	// peerWaitMax bounds how long a member keeps its alarm only because peers are still defragmenting.
 	peerWaitMax = 5 * time.Minute
@@ -42,21 +42,22 @@ func (s size) free() int64 { return s.total - s.inUse }
 // noise is the change in size that means nothing: every commit moves a few pages.
 func (s size) noise() int64 { return min(max(s.total/100, 16<<10), 1<<20) }
 
-// peer is another member. Both flags are false if it is down or announces nothing.
+// peer is another member. The flags are false if it is down or announces nothing.
 type peer struct {
-	id                 uint64
-	due, defragmenting bool
+	id                         uint64
+	due, defragmenting, fenced bool
 }
 
 // view is what a member knows at one moment.
 type view struct {
 	size
 	compactRevision int64
-	leader          uint64 // 0 if there is none
-	untrusted       bool   // fenced, under repair, or in a cluster with a CORRUPT alarm
-	volumeShort     bool   // the volume guard needs the alarm
-	noRoom          bool   // for a copy
-	alarms          []uint64
+	leader          uint64   // 0 if there is none
+	untrusted       bool     // fenced, under repair, or in a cluster with a CORRUPT alarm
+	volumeShort     bool     // a volume is down to its reserve
+	noRoom          bool     // for a copy
+	volumeAlarm     bool     // too few voters have disk space
+	alarms          []uint64 // the other NOSPACE alarms, by member ID
 	peers           []peer
 }
 
@@ -132,14 +133,14 @@ func (c *core) observe(now time.Time, v view) {
 	if v.inUse < c.previous.inUse-v.noise() {
 		c.shrankAt = now
 	}
-	if len(v.alarms) == 0 {
+	if len(v.alarms) == 0 && !v.volumeAlarm {
 		c.compactedAt = time.Time{}
 	} else if v.compactRevision > c.previous.compactRevision {
 		c.compactedAt = now
 	}
 	own := slices.Contains(v.alarms, c.id)
 	c.alarmSince = since(c.alarmSince, now, own)
-	c.fittingSince = since(c.fittingSince, now, own && c.fits(v.total) && !v.volumeShort)
+	c.fittingSince = since(c.fittingSince, now, own && c.fits(v.total))
 	c.previous = v
 }
 
@@ -147,13 +148,14 @@ func (c *core) observe(now time.Time, v view) {
 func (c *core) fits(bytes int64) bool { return c.quota <= 0 || bytes < c.quota-c.quota/5 }
 
 // orphans returns, on the leader, the alarms of IDs that are not members. They were removed, or belong to the cluster
-// that a restored snapshot came from. No member ever has the ID 0, so that alarm is an operator's.
+// that a restored snapshot came from. The alarms of fenced members count too, because those cannot defragment. No
+// member ever has the ID 0, so that alarm is an operator's.
 func (c *core) orphans(v view) (ids []uint64) {
 	if v.leader != c.id {
 		return nil
 	}
 	for _, id := range v.alarms {
-		if id != 0 && id != c.id && !slices.ContainsFunc(v.peers, func(p peer) bool { return p.id == id }) {
+		if id != 0 && id != c.id && !slices.ContainsFunc(v.peers, func(p peer) bool { return p.id == id && !p.fenced }) {
 			ids = append(ids, id)
 		}
 	}
@@ -195,10 +197,10 @@ func (c *core) wouldHelp(v view) bool {
 		return false
 	}
 	if !c.fits(v.total) { // the alarm may be another member's
-		return len(v.alarms) > 0 || v.total >= c.quota
+		return len(v.alarms) > 0 || v.volumeShort || v.total >= c.quota
 	}
 	// The volume is short, or one write is larger than a fifth of the quota.
-	return !c.alarmSince.IsZero() && v.free() >= max(v.total/5, 2*v.noise())
+	return (v.volumeShort || !c.alarmSince.IsZero()) && v.free() >= max(v.total/5, 2*v.noise())
 }
 
 // rested reports whether the pause after the last attempt is over. It is at least as long as that attempt.

@@ -56,7 +56,9 @@ func TestPlanFollowsSizesAlarmsAndPeers(t *testing.T) {
 		"former members, follower":  {leading(1, 1, 7).with(func(v *view) { v.leader = 1 }), plan{}},
 		"fenced":                    {leading(1000, 1, self, 7).with(func(v *view) { v.untrusted = true }), plan{}},
 		"no leader":                 {leading(1000, 1, self).with(func(v *view) { v.leader = 0 }), plan{}},
-		"short volume":              {leading(1, 1, self).with(func(v *view) { v.volumeShort = true }), plan{}},
+		"short volume, file fits":   {leading(1, 1, self).with(short), disarm(self)},
+		"short volume, free pages":  {leading(60, 1).with(short), start(fitsQuota)},
+		"fenced peer":               {leading(1, 1, 1, 3).with(func(v *view) { v.peers[1].fenced = true }), disarm(3)},
 		"no room":                   {leading(1000, 1, self).with(noRoom), plan{postponed: fitsQuota}},
 		"no room, file fits":        {leading(500, 1, self).with(noRoom), disarm(self)},
 		"lower ID is due":           {leading(128, 1).with(due(0)), plan{reason: halfFree}},
@@ -74,6 +76,7 @@ func TestPlanFollowsSizesAlarmsAndPeers(t *testing.T) {
 	}
 }
 
+func short(v *view)         { v.volumeShort = true }
 func noRoom(v *view)        { v.noRoom = true }
 func due(i int) func(*view) { return func(v *view) { v.peers[i].due = true } }
 func acts(p plan) bool      { return p.start || len(p.disarm) > 0 }

@@ -2,8 +2,8 @@
 //
 //   - A member defragments at most hourly when half of its file, and at least 64 MiB, is free.
 //   - It does not wait for the hour if the cluster rejects writes and a smaller file would change that.
-//   - It disarms its own alarm once its file is below 80% of the quota and its volumes have room.
-//   - The leader disarms the alarms of former members. Nobody disarms the alarm of another current member.
+//   - It disarms its own alarm once its file is below 80% of the quota.
+//   - The leader disarms the alarms of former and fenced members. Nobody disarms the alarm of any other member.
 //
 // Members take turns without a coordinator. Each announces that it is defragmenting, then asks its peers, and
 // withdraws if one of them is defragmenting too. Of two members that can reach each other, at least one sees the

@@ -12,6 +12,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/system"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
@@ -94,7 +95,7 @@ func (w *Worker) CheckCopy(bytes int64) error {
 	case w.cfg.Board.Local().Fenced:
 		return errFenced
 	}
-	return w.cfg.CheckRoom(bytes, len(w.alarms(pb.AlarmType_NOSPACE)) > 0)
+	return w.cfg.CheckRoom(bytes, w.alarmed())
 }
 
 func (w *Worker) review(ctx context.Context) {
@@ -149,9 +150,9 @@ func (w *Worker) defragment(ctx context.Context, why reason, v view) {
 }
 
 func (w *Worker) disarm(ctx context.Context, id uint64, v view) {
-	why := "the file is below 80% of the quota and the volumes have room"
+	why := "the file is below 80% of the quota"
 	if id != w.env.ID {
-		why = "its member is no longer in the cluster"
+		why = "its member is fenced or no longer in the cluster"
 	}
 	fields := append(w.fields(v.size), zap.String("alarm-member-id", remote.Hex(id)), zap.String("reason", why))
 	if err := w.cfg.Disarm(ctx, id); err != nil {
@@ -182,6 +183,9 @@ func (w *Worker) view(status func(id uint64) peer) view {
 		untrusted:   local.Fenced || local.Repairing || len(w.alarms(pb.AlarmType_CORRUPT)) > 0,
 		volumeShort: w.cfg.Member.LowSpace() != nil, alarms: w.alarms(pb.AlarmType_NOSPACE),
 	}
+	if i := slices.Index(v.alarms, system.VolumeAlarmID); i >= 0 { // package space ends that one
+		v.volumeAlarm, v.alarms = true, slices.Delete(v.alarms, i, i+1)
+	}
 	for _, m := range w.others() {
 		v.peers = append(v.peers, status(m.ID))
 	}
@@ -191,7 +195,12 @@ func (w *Worker) view(status func(id uint64) peer) view {
 
 // checkRoom allows for a copy whose pages are emptier than the original's.
 func (w *Worker) checkRoom(v view) error {
-	return w.cfg.CheckRoom(v.inUse+v.inUse/4, len(v.alarms) > 0)
+	return w.cfg.CheckRoom(v.inUse+v.inUse/4, w.alarmed())
+}
+
+// alarmed reports whether a copy may use the reserve, because writes are rejected anyway.
+func (w *Worker) alarmed() bool {
+	return len(w.alarms(pb.AlarmType_NOSPACE)) > 0
 }
 
 // alarms returns the IDs of the members with an alarm of this kind.
@@ -208,7 +217,7 @@ func (w *Worker) others() []members.Member { return remote.Others(w.cfg.Members(
 
 func (w *Worker) cachedStatus(id uint64) peer {
 	status, _ := w.cfg.Board.Peer(id)
-	return peer{id: id, due: status.DefragDue, defragmenting: status.Defragmenting}
+	return peer{id: id, due: status.DefragDue, defragmenting: status.Defragmenting, fenced: status.Fenced}
 }
 
 // fetchStatuses asks all peers, and returns a lookup of their responses.
@@ -222,7 +231,7 @@ func (w *Worker) fetchStatuses(ctx context.Context) func(id uint64) peer {
 		status, err := w.cfg.Board.Fetch(ctx, m.ID)
 		// A connected peer that is too slow to respond may well be defragmenting.
 		slow := errors.Is(err, context.DeadlineExceeded) && !w.cfg.Member.ActiveSince(m.ID).IsZero()
-		return peer{id: m.ID, due: status.DefragDue, defragmenting: status.Defragmenting || slow}
+		return peer{id: m.ID, due: status.DefragDue, defragmenting: status.Defragmenting || slow, fenced: status.Fenced}
 	})
 	return func(id uint64) peer {
 		if i := slices.IndexFunc(peers, func(p peer) bool { return p.id == id }); i >= 0 {

@@ -56,10 +56,11 @@ type Config struct {
 	LearnersMax       int
 	LearnerPromoteLag uint64
 
-	Network Network
-	Space   Space
-	Applied func() uint64 // the published index
-	Metrics *tracing.Metrics
+	Network     Network
+	Space       Space
+	SpaceStatus func() *announce.Space
+	Applied     func() uint64 // the published index
+	Metrics     *tracing.Metrics
 }
 
 // Network reaches the other members.
@@ -127,7 +128,9 @@ func New(cfg Config) *Workers { return &Workers{cfg: cfg} }
 // Open creates the board and restores the fence. existing says that the log existed before this start.
 func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 	w.env = env
-	w.Board = announce.New(env, announce.Config{Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied})
+	w.Board = announce.New(env, announce.Config{
+		Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied, Space: w.cfg.SpaceStatus,
+	})
 	return w.openFence(clusterID, existing)
 }
 

@@ -20,8 +20,9 @@ const (
 	reclaimGrace = 500 * time.Millisecond
 )
 
-// Admit waits until a client's write of this size fits on the volumes. If it does not fit even after the earlier
-// writes, Admit raises the alarm and rejects it. After a nil error, the caller calls Done when the write has ended.
+// Admit waits until a client's write of this size fits on this member and on a quorum. If it does not fit even after
+// the earlier writes, Admit rejects it: with NOSPACE if too few voters have room, and otherwise with ErrOutOfSpace.
+// After a nil error, the caller calls Done when the write has ended.
 func (g *Guard) Admit(ctx context.Context, bytes int64) error {
 	s := g.volumes
 	s.inFlight.Add(bytes)
@@ -48,25 +49,39 @@ func (g *Guard) Admit(ctx context.Context, bytes int64) error {
 // Done ends a write that Admit has admitted.
 func (g *Guard) Done(bytes int64) { g.volumes.inFlight.Add(-bytes) }
 
+func (g *Guard) lock(ctx context.Context) error {
+	select {
+	case g.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (g *Guard) unlock() { <-g.turn }
+
 // awaitRoom polls, because neither the file system nor other programs announce free space. The caller holds turn.
 func (g *Guard) awaitRoom(ctx context.Context, bytes int64) error {
 	var lackingSince time.Time
 	for {
 		r := g.volumes.read()
-		if bytes <= r.allowance() {
-			g.volumes.inFlight.Add(bytes)
-			g.volumes.accepted.Add(bytes)
-			return nil
-		}
+		admitted := bytes <= r.allowance() || g.useCredit(ctx, r, bytes)
 		v, lacking := r.lacking(bytes)
 		if !lacking || lackingSince.IsZero() {
 			lackingSince = time.Now()
 		}
-		if lacking && (g.shortage.Load() != nil || time.Since(lackingSince) > reclaimGrace) {
-			if err := g.raise(ctx, v, bytes); err != nil {
-				g.env.Log.Debug("failed to raise the NOSPACE alarm", zap.Error(err)) // the next write tries again
+		if !admitted && lacking && (g.Shortage() != nil || time.Since(lackingSince) > reclaimGrace) {
+			g.markLow(v, bytes)
+			if err := g.refusal(ctx, r, v, bytes); err != nil {
+				return err
 			}
-			return &propose.Refused{Gate: Gate, Limit: v.reserve, Value: v.free, Reason: apply.ErrNoSpace}
+			// A quorum is close to its reserves, but has not reached them. Single writes take it there.
+			admitted = r.inFlight == 0 && r.fitsAboveFloor(bytes)
+		}
+		if admitted {
+			g.volumes.inFlight.Add(bytes)
+			g.volumes.accepted.Add(bytes)
+			return nil
 		}
 		if err := worker.Sleep(ctx, g.env, pollInterval); err != nil {
 			if ctx.Err() == nil {
@@ -77,20 +92,56 @@ func (g *Guard) awaitRoom(ctx context.Context, bytes int64) error {
 	}
 }
 
-// Accept reports whether a peer's entries of this size fit above the floor. earlier is the size of the entries that
+// useCredit reports whether a write may use this member's reserve, because a quorum has room for it. Credit is bounded
+// so that the peers are asked again long before their reserves are gone. The caller holds turn.
+func (g *Guard) useCredit(ctx context.Context, r reading, bytes int64) bool {
+	if !r.fitsAboveFloor(bytes) {
+		return false
+	}
+	if g.credit < bytes {
+		g.fetch(ctx)
+		g.credit = min(g.voters(r).room()-r.inFlight, max(windowBytes, bytes))
+	}
+	if g.credit < bytes {
+		return false
+	}
+	g.credit -= bytes
+	return true
+}
+
+// refusal returns the error for a write that v has no room for, or nil if waiting may help.
+func (g *Guard) refusal(ctx context.Context, r reading, v volume, bytes int64) error {
+	if g.voters(r).needAlarm() {
+		g.fetch(ctx)
+	}
+	if vs := g.voters(r); vs.needAlarm() {
+		if err := g.setAlarm(ctx, vs); err != nil {
+			g.env.Log.Debug("failed to raise the NOSPACE alarm", zap.Error(err)) // RunAlarm tries again
+		}
+		return &propose.Refused{Gate: Gate, Limit: v.reserve, Value: v.free, Reason: apply.ErrNoSpace}
+	}
+	if v, blocked := r.blocking(bytes, Load{}); blocked {
+		return &propose.Refused{Gate: Gate, Limit: v.floor(), Value: v.free, Reason: ErrOutOfSpace}
+	}
+	return nil
+}
+
+// accept reports whether a peer's entries of this size fit above the floor. earlier is the size of the entries that
 // the caller has accepted but not passed on yet. It does not wait.
-func (g *Guard) Accept(bytes, earlier int64) bool {
+func (g *Guard) accept(bytes, earlier int64, fromLeader bool) bool {
 	if g.volumes.accepted.Add(bytes) <= g.volumes.limit.Load() {
 		return true
 	}
 	r := g.volumes.read()
 	g.volumes.accepted.Add(earlier + bytes)
 	r.load.Queued += earlier
-	if _, blocked := r.blocking(bytes, Load{}); blocked {
-		g.droppedBytes.Store(bytes)
-	}
-	if _, short := r.short(); short {
-		g.wake.Notify()
+	if v, blocked := r.blocking(bytes, Load{}); blocked {
+		g.markLow(v, bytes)
+		if fromLeader {
+			g.fallBehind(v)
+		}
+	} else if v, short := r.short(); short {
+		g.markLow(v, 0)
 	}
 	_, blocked := r.blocking(bytes, r.load)
 	return !blocked

@@ -39,9 +39,10 @@ func (s *Volumes) CheckBackup(dir string, bytes int64) error {
 	return cmp.Or(s.checkLogRoom(dir, bytes), s.checkFits(dir, bytes), s.checkReserve(dir, bytes))
 }
 
-// CheckRepair is CheckCopy for the database that a repair downloads, which also leaves room for the log.
+// CheckRepair is CheckCopy for the database that a repair downloads. The damaged file is kept, so the space is gone
+// for good, as for a backup.
 func (s *Volumes) CheckRepair(bytes int64) error {
-	return cmp.Or(s.checkLogRoom(s.cfg.DatabaseDir, bytes), s.CheckCopy(bytes))
+	return s.CheckBackup(s.cfg.DatabaseDir, bytes)
 }
 
 // checkLogRoom returns an error if that many bytes in dir would leave the log less than four segments of space. Like

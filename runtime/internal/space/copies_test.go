@@ -29,9 +29,9 @@ func TestRoomForEachKindOfCopy(t *testing.T) {
 		{free, true, true, verdicts{true, true, true, true, true}},
 		{free, true, false, verdicts{true, false, true, false, false}},
 		{free, false, false, verdicts{true, true, true, true, true}},
-		{taken, true, true, verdicts{true, false, true, false, true}},
+		{taken, true, true, verdicts{true, false, true, false, false}},
 		{taken, true, false, verdicts{true, false, false, false, false}},
-		{taken, false, false, verdicts{true, false, true, false, true}},
+		{taken, false, false, verdicts{true, false, true, false, false}},
 	} {
 		cfg := Config{NoReserve: c.reserve == none, ReserveBytes: c.reserve, SegmentBytes: 249 * mebibyte}
 		if !c.logRoom {

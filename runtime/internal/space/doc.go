@@ -1,12 +1,16 @@
-// Package space keeps a member from filling the volumes of its database and its log.
+// Package space makes every decision about the free space on the volumes of a member's database and log.
 //
 // Each volume has a reserve. As free space shrinks, these measures apply in turn:
 //
 //   - The log ends its segments early, and the member purges them as soon as a snapshot covers them.
-//   - Client writes wait until the writes in flight have reached the disk.
-//   - At the reserve, the member raises NOSPACE. It disarms the alarm when there is room again.
-//   - At the floor, a part of the reserve, the member drops entries from its peers and stops copying databases.
+//   - At the reserve, the member announces that it is low on space. It keeps working while a quorum has room.
+//   - When the volume is critical, a leader hands over to a voter that has room.
+//   - At the floor, a part of the reserve, the member drops entries from its peers, stops copying databases and sends
+//     its clients to the other members.
 //   - Below the floor it deletes a ballast file, in case another program has taken the rest.
+//
+// NOSPACE is active while too few voters have room. That alarm has the ID system.VolumeAlarmID and belongs to no
+// member, so any voter can end it, also after a restart or the removal of the member that raised it.
 //
 // None of this changes the effect of a committed entry. Only the replicated alarm does.
 package space

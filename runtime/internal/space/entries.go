@@ -62,7 +62,7 @@ func (g *Guard) Filter(msgs []*raftpb.Message) []*raftpb.Message {
 			bytes += int64(len(e.GetData()))
 		}
 		logged := msg.GetType() == raftpb.MsgApp || msg.GetType() == raftpb.MsgProp
-		if logged && bytes > 0 && !g.Accept(bytes, accepted) {
+		if logged && bytes > 0 && !g.accept(bytes, accepted, msg.GetType() == raftpb.MsgApp) {
 			if kept == nil {
 				kept = append(make([]*raftpb.Message, 0, len(msgs)), msgs[:i]...)
 			}

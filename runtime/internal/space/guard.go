@@ -3,46 +3,38 @@ package space
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
-	"go.uber.org/zap"
+	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 )
 
-const (
-	readInterval = 100 * time.Millisecond
-	// alarmHoldMin keeps the alarm from flapping while the free space moves.
-	alarmHoldMin = 3 * time.Second
-)
+const readInterval = 100 * time.Millisecond
 
-// Alarm is the member's own NOSPACE alarm.
-type Alarm interface {
-	NoSpaceActive() bool
-	ActivateNoSpace(ctx context.Context) error
-	// DeactivateNoSpace leaves the alarm in place if the database has reached its quota.
-	DeactivateNoSpace(ctx context.Context) error
-}
-
-// claim is a Guard's part in the alarm, which an operator and the quota can raise too.
-type claim int
-
-const (
-	unclaimed claim = iota // if the alarm is active, it has another cause
-	proposed               // the Guard has proposed it, with an unknown outcome
-	applied                // the Guard has raised it
-)
+// ErrOutOfSpace means that this member cannot store entries, although the other members may. A request that fails with
+// it had no effect.
+var ErrOutOfSpace = errors.New("etcdserver: member is out of disk space")
 
 // GuardConfig connects a Guard to its member.
 type GuardConfig struct {
 	Proposer        Proposer
 	Tables          func() apply.Tables
+	Applied         func() uint64
 	RequestBytesMax int64
-	Alarm           Alarm
 	Load            func() Load
 	Reclaim         func() // removes log files that are no longer needed, if space is scarce
+	Metrics         prometheus.Registerer
+
+	Alarm   Alarm
+	Board   Board
+	Network Network
+	// HandOver makes one attempt to transfer leadership to a suitable voter, if this member leads and there is one.
+	HandOver func(ctx context.Context, suitable func(id uint64) bool) (attempted bool)
 }
 
 // Guard admits entries as far as the volumes have room, and maintains the alarm. It is safe for concurrent use.
@@ -52,132 +44,145 @@ type Guard struct {
 	volumes *Volumes
 	wake    worker.Signal // of RunAlarm
 
-	// turn is a lock that is granted in order and can be given up on. It guards the fields below.
-	turn         chan struct{}
-	raisedAt     time.Time // when the alarm was last needed; zero once the volumes have room again
-	refusedBytes int64     // the size of the entry that did not fit
-	claim        claim
+	// turn is a lock for writes that wait for room. It is granted in order and can be given up on.
+	turn   chan struct{}
+	credit int64 // bytes of writes that a quorum has room for; guarded by turn
 
-	shortage     atomic.Pointer[volume] // written under turn, read by health probes; nil if there is none
-	droppedBytes atomic.Int64           // a peer's entries that can never fit; Accept writes it, RunAlarm takes it
+	mu           sync.Mutex // guards the fields below, which admission, the network and Run change
+	shortage     *volume    // the volume that is low on space, or nil
+	refusedBytes int64      // the largest entry that did not fit during the shortage
+	droppedAt    uint64     // the applied index when an append was last dropped
+
+	turnedLow atomic.Bool             // set with shortage, taken by RunAlarm
+	keepingUp atomic.Pointer[service] // written under mu, read by every request
 }
 
-// NewGuard returns the Guard of the member env.
+// service is a period during which the member stores its leader's entries.
+type service struct {
+	ctx context.Context
+	end context.CancelCauseFunc
+}
+
+func newService() *service {
+	ctx, end := context.WithCancelCause(context.Background())
+	return &service{ctx, end}
+}
+
+// NewGuard returns the Guard of the member env. Its metric replaces that of an earlier member.
 func NewGuard(env worker.Env, volumes *Volumes, cfg GuardConfig) *Guard {
+	g := &Guard{env: env, cfg: cfg, volumes: volumes, wake: worker.NewSignal(), turn: make(chan struct{}, 1)}
+	g.keepingUp.Store(newService())
+	low := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "sluice_volume_low", Help: "1 while the volume of the database or the log is down to its reserve.",
+	}, func() float64 {
+		if g.Shortage() != nil {
+			return 1
+		}
+		return 0
+	})
+	cfg.Metrics.Unregister(low)
+	cfg.Metrics.MustRegister(low)
+
 	volumes.mu.Lock()
 	defer volumes.mu.Unlock()
 	volumes.load = cfg.Load
-	return &Guard{env: env, cfg: cfg, volumes: volumes, wake: worker.NewSignal(), turn: make(chan struct{}, 1)}
+	return g
 }
 
-// Shortage describes the volume because of which the member rejects writes. It returns nil if there is none.
+// Shortage describes the volume that is low on space. It returns nil if there is none.
 func (g *Guard) Shortage() error {
-	if v := g.shortage.Load(); v != nil {
-		return errors.New(v.String())
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.shortage == nil {
+		return nil
 	}
-	return nil
+	return errors.New(g.shortage.String())
+}
+
+// KeepingUp returns a context that ends with ErrOutOfSpace when the member drops its leader's entries. Once the member
+// applies entries again, it returns a new one.
+func (g *Guard) KeepingUp() context.Context { return g.keepingUp.Load().ctx }
+
+func (g *Guard) behind() bool { return g.KeepingUp().Err() != nil }
+
+// Status measures the volumes for an announcement. It returns nil for a member without a reserve.
+func (g *Guard) Status() *announce.Space {
+	if g.volumes.cfg.NoReserve {
+		return nil
+	}
+	return new(g.status(g.volumes.read()))
+}
+
+func (g *Guard) status(r reading) announce.Space {
+	_, short := r.short()
+	g.mu.Lock()
+	low := short || g.shortage != nil
+	g.mu.Unlock()
+	return announce.Space{
+		Low: low, Critical: low && (r.critical(g.cfg.RequestBytesMax) || g.behind()), RoomBytes: r.allowance(),
+	}
 }
 
 // Run watches the volumes. It is separate from RunAlarm, which can wait for a quorum.
 func (g *Guard) Run(ctx context.Context) error {
-	if g.volumes.cfg.NoReserve {
-		return nil
-	}
 	defer g.volumes.releaseBallast()
-	return worker.Every(ctx, g.env, readInterval, func(context.Context) error {
+	interval := readInterval
+	if g.volumes.cfg.NoReserve { // such a member still ends an alarm that is no longer needed
+		interval = g.env.Election
+	}
+	return worker.Every(ctx, g.env, interval, func(context.Context) error {
 		g.cfg.Reclaim()
-		g.wake.Notify()
-		g.volumes.read()
+		g.observe(g.volumes.read())
 		g.volumes.allocateBallast()
+		g.wake.Notify()
 		return nil
 	})
 }
 
-// RunAlarm raises and disarms the alarm.
-func (g *Guard) RunAlarm(ctx context.Context) error {
-	return worker.Each(ctx, g.env, g.wake, func(ctx context.Context) error {
-		if err := g.lock(ctx); err != nil {
-			return err
-		}
-		err := g.review(ctx)
-		g.unlock()
-		if err == nil {
-			return nil
-		}
-		if ended := worker.Sleep(ctx, g.env, g.env.Election); ended != nil {
-			return ended
-		}
-		g.env.Log.Warn("failed to update the NOSPACE alarm", zap.Error(err))
-		return nil
-	})
-}
-
-func (g *Guard) lock(ctx context.Context) error {
-	select {
-	case g.turn <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (g *Guard) unlock() { <-g.turn }
-
-// review makes the alarm match the volumes. The caller holds turn.
-func (g *Guard) review(ctx context.Context) error {
-	r := g.volumes.read()
-	if dropped := g.droppedBytes.Swap(0); dropped > 0 {
-		if v, blocked := r.blocking(dropped, Load{}); blocked {
-			return g.raise(ctx, v, dropped)
-		}
-	}
+// observe begins or ends the shortage according to r.
+func (g *Guard) observe(r reading) {
 	if v, short := r.short(); short {
-		return g.raise(ctx, v, 0)
+		g.markLow(v, 0)
 	}
-	if g.raisedAt.IsZero() {
-		return nil
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.behind() && g.cfg.Applied() > g.droppedAt {
+		g.keepingUp.Store(newService())
+		g.env.Log.Info("storing the leader's entries again")
 	}
-	v, tight := r.unrelieved(g.refusedBytes)
-	if !g.cfg.Alarm.NoSpaceActive() {
-		g.shortage.Store(nil) // an operator has disarmed it
-		if g.claim == applied {
-			g.claim = unclaimed
-		}
-	} else if tight {
-		g.shortage.Store(&v)
+	if g.shortage == nil {
+		return
 	}
-	if tight || time.Since(g.raisedAt) < alarmHoldMin {
-		return nil
+	if v, tight := r.unrelieved(g.refusedBytes); tight {
+		g.shortage = &v
+		return
 	}
-	// Even if the alarm seems inactive: a member that dropped entries has not applied its own alarm yet.
-	if g.claim != unclaimed {
-		if err := g.cfg.Alarm.DeactivateNoSpace(ctx); err != nil {
-			return err
-		}
-	}
+	g.shortage, g.refusedBytes = nil, 0
 	g.env.Log.Info("volumes have enough free space again")
-	g.raisedAt, g.refusedBytes, g.claim = time.Time{}, 0, unclaimed
-	g.shortage.Store(nil)
-	return nil
 }
 
-// raise activates the alarm because v has no room for an entry of this size. The caller holds turn.
-func (g *Guard) raise(ctx context.Context, v volume, bytes int64) error {
-	if g.raisedAt.IsZero() {
+// markLow records that v has no room for an entry of this size.
+func (g *Guard) markLow(v volume, bytes int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.shortage == nil {
 		g.volumes.discountFreePages()
+		g.turnedLow.Store(true)
+		g.wake.Notify()
+		g.env.Log.Warn("volume is running out of space; free space, or delete keys, compact and defragment",
+			v.fields()...)
 	}
-	g.raisedAt, g.refusedBytes = time.Now(), max(g.refusedBytes, bytes)
-	if g.shortage.Swap(&v) == nil {
-		g.env.Log.Warn("volume is running out of space; raising the NOSPACE alarm; "+
-			"free space, or delete keys, compact and defragment", v.fields()...)
+	g.shortage, g.refusedBytes = &v, max(g.refusedBytes, bytes)
+}
+
+// fallBehind records that an append was dropped because v has no room for it.
+func (g *Guard) fallBehind(v volume) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.droppedAt = g.cfg.Applied()
+	if !g.behind() {
+		g.keepingUp.Load().end(ErrOutOfSpace)
+		g.env.Log.Warn("volume is too full for the leader's entries; until it has room, this member falls behind "+
+			"and serves only serializable reads", v.fields()...)
 	}
-	if g.cfg.Alarm.NoSpaceActive() {
-		return nil
-	}
-	g.claim = proposed
-	if err := g.cfg.Alarm.ActivateNoSpace(ctx); err != nil {
-		return err
-	}
-	g.claim = applied
-	return nil
 }

@@ -147,3 +147,17 @@ func (r reading) blocking(bytes int64, l Load) (volume, bool) {
 		return v.free-v.worstCase(l)-v.weight()*bytes < floor
 	})
 }
+
+// fitsAboveFloor reports whether a client's write of this size leaves the floors intact, whatever is in flight.
+func (r reading) fitsAboveFloor(bytes int64) bool {
+	l := r.load
+	l.Queued += r.inFlight
+	_, blocked := r.blocking(bytes, l)
+	return !blocked
+}
+
+// critical reports whether half of a reserve is gone, or the largest request would touch a floor.
+func (r reading) critical(requestBytesMax int64) bool {
+	_, found := r.find(func(v volume) bool { return v.free < max(v.reserve/2, v.floor()+v.weight()*requestBytesMax) })
+	return found
+}

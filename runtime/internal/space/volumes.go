@@ -31,6 +31,7 @@ type Volumes struct {
 	load     func() Load
 	volumes  []volume // nil until both directories exist, and without a reserve
 	ballasts []ballast
+	latest   reading
 	// scatteredBytes of free pages did not keep the database from growing, so they do not count as room. They are
 	// those at the last alarm, and at most half of the file.
 	scatteredBytes int64
@@ -82,7 +83,15 @@ func (s *Volumes) read() reading {
 	}
 	r.volumes = slices.Clone(s.volumes)
 	s.limit.Store(accepted + min(r.allowance(), windowBytes))
+	s.latest = r
 	return r
+}
+
+// last returns the latest reading.
+func (s *Volumes) last() reading {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.latest
 }
 
 // discountFreePages stops counting the present free pages as room.

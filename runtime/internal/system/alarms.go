@@ -13,6 +13,10 @@ import (
 	"sluice/stages/wire"
 )
 
+// VolumeAlarmID is the member ID in the NOSPACE alarm for full volumes. It tells that alarm from those of the quota
+// and of operators, which must not end by themselves. The value is that of ENOSPC. It is stored, so it must not change.
+const VolumeAlarmID = 28
+
 // Member is what Alarms needs of a member.
 type Member interface {
 	Store
@@ -27,9 +31,13 @@ type Alarms struct {
 	Log    *zap.Logger
 }
 
-// Run raises NOSPACE after each signal from apply, which cannot wait for a proposal.
-func (a Alarms) Run(ctx context.Context, env worker.Env, noSpace <-chan struct{}) error {
+// Run raises NOSPACE after each signal from apply, which cannot wait for a proposal. A learner or a fenced member
+// raises none: it takes no writes, and the other voters' quotas bound its data.
+func (a Alarms) Run(ctx context.Context, env worker.Env, noSpace <-chan struct{}, fenced func() bool) error {
 	return worker.Each(ctx, env, noSpace, func(ctx context.Context) error {
+		if fenced() || a.Member.Tables().Members.IsLearner() {
+			return nil
+		}
 		if err := a.RaiseNoSpace(ctx); err != nil && ctx.Err() == nil {
 			a.Log.Warn("failed to raise alarm", zap.Error(err)) // apply signals again on the next write
 		}
@@ -39,30 +47,29 @@ func (a Alarms) Run(ctx context.Context, env worker.Env, noSpace <-chan struct{}
 
 // RaiseNoSpace activates this member's NOSPACE alarm, unless it is active, and waits until it is applied.
 func (a Alarms) RaiseNoSpace(ctx context.Context) error {
-	if a.NoSpaceActive() {
+	if a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) {
 		return nil
 	}
 	total, _, quota := a.Member.DBSize()
 	a.Log.Warn("message exceeded backend quota; raising alarm",
 		zap.Int64("quota-size-bytes", quota), zap.Int64("current-db-size-bytes", total))
-	return a.ActivateNoSpace(ctx)
+	return a.activateNoSpace(ctx, a.Member.MemberID())
 }
 
-// NoSpaceActive reports whether this member's NOSPACE alarm is active.
-func (a Alarms) NoSpaceActive() bool { return a.active(a.Member.MemberID(), pb.AlarmType_NOSPACE) }
+// VolumeAlarmActive reports whether the NOSPACE alarm for full volumes is active.
+func (a Alarms) VolumeAlarmActive() bool { return a.active(VolumeAlarmID, pb.AlarmType_NOSPACE) }
 
-// ActivateNoSpace activates this member's NOSPACE alarm and waits until it is applied.
-func (a Alarms) ActivateNoSpace(ctx context.Context) error {
-	result, err := a.activate(ctx, a.Member.MemberID(), pb.AlarmType_NOSPACE)
-	return cmp.Or(err, result.Err)
-}
-
-// DeactivateNoSpace disarms this member's NOSPACE alarm, unless the database has reached its quota.
-func (a Alarms) DeactivateNoSpace(ctx context.Context) error {
-	if total, _, quota := a.Member.DBSize(); quota > 0 && total >= quota {
-		return nil
+// SetVolumeAlarm activates or deactivates the NOSPACE alarm for full volumes, and waits until that is applied.
+func (a Alarms) SetVolumeAlarm(ctx context.Context, active bool) error {
+	if active {
+		return a.activateNoSpace(ctx, VolumeAlarmID)
 	}
-	return a.DisarmNoSpace(ctx, a.Member.MemberID())
+	return a.DisarmNoSpace(ctx, VolumeAlarmID)
+}
+
+func (a Alarms) activateNoSpace(ctx context.Context, id uint64) error {
+	result, err := a.activate(ctx, id, pb.AlarmType_NOSPACE)
+	return cmp.Or(err, result.Err)
 }
 
 // DisarmNoSpace deactivates the NOSPACE alarm of the member id and waits until that is applied.

@@ -39,7 +39,10 @@ func (m memberAdapter) Alarms() []string {
 // Read reads the first key, for health checks.
 func (m memberAdapter) Read(ctx context.Context, serializable bool) error {
 	if !serializable {
-		err := m.awaitReady(ctx)
+		err := context.Cause(m.KeepingUp())
+		if err == nil {
+			err = m.awaitReady(ctx)
+		}
 		if err == nil {
 			err = m.Barrier(ctx, nil)
 		}

@@ -1,0 +1,173 @@
+package space
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply"
+	"sluice/stages/apply/backend"
+	"sluice/stages/apply/members"
+)
+
+// Free space on a test volume.
+const (
+	testReserve   = 24 * mebibyte
+	ampleBytes    = 10 * testReserve
+	lowBytes      = testReserve - 1
+	criticalBytes = testReserve/2 - 1
+)
+
+// cluster is the state that the guards of several members share.
+type cluster struct {
+	members []*member // by ID, from 1
+	table   *members.Table
+	alarm   atomic.Bool
+	raises  atomic.Int64
+	leader  atomic.Uint64
+}
+
+// member has one volume, with a reserve of testReserve.
+type member struct {
+	*Guard
+	*cluster
+	id                         uint64
+	free, unflushed, freePages atomic.Int64
+	applied                    atomic.Uint64
+	down, etcd                 atomic.Bool
+	handOvers                  atomic.Int64
+	stop                       context.CancelFunc
+}
+
+type noRecords struct{}
+
+func (noRecords) Get(backend.Bucket, []byte) []byte                           { return nil }
+func (noRecords) Scan(backend.Bucket, []byte, []byte, func(k, v []byte) bool) {}
+func (noRecords) Put(backend.Bucket, []byte, []byte)                          {}
+func (noRecords) Delete(backend.Bucket, []byte)                               {}
+
+// startCluster starts voters and then learners, all with ample space. The first one leads.
+func startCluster(t *testing.T, voters, learners int) *cluster {
+	set, err := members.Load(noRecords{}, noRecords{}, 1, learners)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := &cluster{}
+	c.leader.Store(1)
+	for i := range voters + learners {
+		m := &member{cluster: c, id: uint64(i + 1)}
+		m.free.Store(ampleBytes)
+		c.members = append(c.members, m)
+		added := members.Member{ID: m.id, PeerURLs: []string{fmt.Sprint("http://127.0.0.1:", m.id)}, IsLearner: i >= voters}
+		if err := set.Apply(members.Add(added)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.table = set.Table()
+	for _, m := range c.members {
+		m.build(t, false)
+	}
+	for _, m := range c.members {
+		m.run(t)
+	}
+	return c
+}
+
+func (m *member) build(t *testing.T, noReserve bool) {
+	dir := t.TempDir()
+	volumes := New(Config{DatabaseDir: dir, LogDir: dir, ReserveBytes: testReserve, NoReserve: noReserve, Log: zap.NewNop()})
+	volumes.stat = func(string) (uint64, int64, error) { return 1, m.free.Load(), nil }
+	env := worker.Env{ID: m.id, Log: zap.NewNop(), Election: time.Second, RequestTimeout: 7 * time.Second}
+	m.Guard = NewGuard(env, volumes, GuardConfig{
+		Alarm: m, Board: m, Network: m, HandOver: m.handOver, Reclaim: func() {}, Metrics: prometheus.NewRegistry(),
+		Tables: func() apply.Tables { return apply.Tables{Members: m.table} }, Applied: m.applied.Load,
+		Load: func() Load {
+			return Load{Unflushed: m.unflushed.Load(), Database: 10 * testReserve, FreePages: m.freePages.Load()}
+		},
+	})
+}
+
+func (m *member) run(t *testing.T) {
+	ctx, stop := context.WithCancel(t.Context())
+	m.stop = stop
+	guard := m.Guard
+	go func() { _ = guard.Run(ctx) }()
+	go func() { _ = guard.RunAlarm(ctx) }()
+}
+
+func (m *member) kill() {
+	m.stop()
+	m.down.Store(true)
+}
+
+func (c *cluster) VolumeAlarmActive() bool { return c.alarm.Load() }
+
+func (c *cluster) SetVolumeAlarm(_ context.Context, active bool) error {
+	if !c.alarm.Swap(active) && active {
+		c.raises.Add(1)
+	}
+	return nil
+}
+
+func (c *cluster) Peer(id uint64) (announce.Status, bool) {
+	m := c.members[id-1]
+	if m.down.Load() || m.etcd.Load() {
+		return announce.Status{}, false
+	}
+	return announce.Status{Space: m.Status()}, true
+}
+
+func (c *cluster) Fetch(_ context.Context, id uint64) (announce.Status, error) {
+	status, _ := c.Peer(id)
+	return status, nil
+}
+
+func (c *cluster) ActiveSince(id uint64) time.Time {
+	if c.members[id-1].down.Load() {
+		return time.Time{}
+	}
+	return time.Unix(1, 0)
+}
+
+func (c *cluster) QuorumFor(time.Duration) bool {
+	voters, up := c.table.Voters(), 0
+	for _, v := range voters {
+		if !c.members[v.ID-1].down.Load() {
+			up++
+		}
+	}
+	return up > len(voters)/2
+}
+
+func (m *member) handOver(_ context.Context, suitable func(uint64) bool) bool {
+	for _, v := range m.table.Voters() {
+		if m.leader.Load() == m.id && v.ID != m.id && suitable(v.ID) {
+			m.handOvers.Add(1)
+			m.leader.Store(v.ID)
+			return true
+		}
+	}
+	return false
+}
+
+// setFree sets the free space of the first members.
+func (c *cluster) setFree(bytes ...int64) {
+	for i, free := range bytes {
+		c.members[i].free.Store(free)
+	}
+}
+
+func (c *cluster) expectAlarm(t *testing.T, want bool) {
+	t.Helper()
+	time.Sleep(2 * alarmHoldMin)
+	if got := c.alarm.Load(); got != want {
+		t.Fatalf("alarm %t, want %t", got, want)
+	}
+}
