@@ -7,6 +7,7 @@ import (
 	"go/types"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -165,4 +166,50 @@ func TestBubblesAreMadeInOnePlace(t *testing.T) {
 			}
 		}
 	})
+}
+
+// shipped calls fn for every file of the package in dir, except its tests.
+func shipped(t *testing.T, dir string, fn func(name string, fset *token.FileSet, file *ast.File)) {
+	t.Helper()
+	sources(t, parser.SkipObjectResolution, func(name string, fset *token.FileSet, file *ast.File) {
+		if path.Dir(name) == dir && !strings.HasSuffix(name, "_test.go") {
+			fn(name, fset, file)
+		}
+	})
+}
+
+func TestMemberOnlyWiresItsParts(t *testing.T) {
+	const methodsMax = 40
+	var methods []string
+	shipped(t, "runtime", func(name string, _ *token.FileSet, file *ast.File) {
+		for _, decl := range file.Decls {
+			fn, ok := decl.(*ast.FuncDecl)
+			if ok && fn.Recv != nil && !fn.Name.IsExported() &&
+				strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*") == "Member" {
+				methods = append(methods, fn.Name.Name)
+			}
+		}
+		for _, spec := range file.Imports {
+			if p := spec.Path.Value; p == `"sluice/runtime/internal/backup"` || p == `"sluice/runtime/internal/autodefrag"` {
+				t.Errorf("%s imports %s: build and run recovery workers in runtime/internal/recovery", name, p)
+			}
+		}
+	})
+	if len(methods) == 0 || len(methods) > methodsMax {
+		t.Errorf("Member has %d private methods, want 1 to %d: put rules for disk space in runtime/internal/space, "+
+			"recovery in runtime/internal/recovery, and any other feature in a new package there: %v",
+			len(methods), methodsMax, methods)
+	}
+}
+
+func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
+	const linesMax = 5500
+	lines := 0
+	shipped(t, "server/rpc", func(_ string, fset *token.FileSet, file *ast.File) {
+		lines += fset.File(file.Pos()).LineCount()
+	})
+	if lines == 0 || lines > linesMax {
+		t.Errorf("server/rpc has %d lines outside its tests, want 1 to %d: put watch sending in "+
+			"server/internal/watchsend, and any other feature in a new package under server/internal", lines, linesMax)
+	}
 }
