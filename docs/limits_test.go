@@ -91,7 +91,7 @@ var limitTests = map[string][]string{
 	"Downloads from a donor":                      {"runtime/internal/repair.DonorServesOneDownloadAtATime"},
 	"No-ops that a donor commits for one request": {"runtime/internal/repair.DonorCommitsALimitedNumberOfNoops"},
 	"Disk space for a repair": {
-		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments",
+		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/repair.UnusableDownloadLeavesNoFile",
 	},
 	"Repairs of a member": {"bench/operations.DamagedDatabaseIsRepairedOnceAtStart"},
@@ -99,8 +99,8 @@ var limitTests = map[string][]string{
 	// limits.md: automatic defragmentation
 	"Routine defragmentations of a member": {"runtime/internal/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
 	"Disk space for an automatic defragmentation": {
-		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments",
-		"runtime/internal/space.RoutineCopyStopsAtTheReserve",
+		"runtime/internal/space.RoomForEachKindOfCopy",
+		"runtime/internal/space.AutomaticDefragmentationStopsAtTheReserve",
 		"runtime/internal/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
 	},
 	"Wait for a compaction to free its pages": {"runtime/internal/autodefrag.CopyWaitsForARunningCompaction"},
@@ -109,7 +109,7 @@ var limitTests = map[string][]string{
 	// limits.md: backups
 	"Backups of a member": {"runtime/internal/backup.PruningKeepsTheNewest"},
 	"Disk space for a backup": {
-		"runtime/internal/space.BackgroundWritesLeaveFourLogSegments",
+		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/space.BackupLeavesTheReserveOfASharedVolume",
 	},
 	"Time spent on backups":    {"runtime/internal/backup.BackupsTakeAtMostHalfOfTheTime"},
