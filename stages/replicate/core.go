@@ -329,6 +329,8 @@ func (c *core) applied(a ApplyAck) {
 func (c *core) respond(msgs []*raftpb.Message) {
 	for _, m := range msgs {
 		switch {
+		case c.outdatedGrant(m):
+			continue
 		case m.GetTo() != c.set.ID:
 			c.send(m)
 			continue

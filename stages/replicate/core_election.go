@@ -117,6 +117,12 @@ func (c *core) tally() {
 	}
 }
 
+// outdatedGrant reports whether m grants a pre-vote for a term that this member entered while m waited for the disk.
+// The peer would become a second candidate in that term.
+func (c *core) outdatedGrant(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgPreVoteResp && !m.GetReject() && m.GetTerm() <= c.standing.Term
+}
+
 // advance lets n ticks pass at once, to shorten the first election timeout. It stops as soon as a leader is known or an
 // election has begun.
 func (c *core) advance(n int) {

@@ -94,3 +94,25 @@ func TestCampaignDoesNotDisturbALeaderThatOthersStillHear(t *testing.T) {
 		t.Errorf("%+v after term %d", f.c.standing, term)
 	}
 }
+
+// The grant waits for the same write as the candidate's vote. Delivered, it would let the peer split that vote.
+func TestCandidateWithdrawsAPreVoteThatHasNotLeft(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect()
+	term := l.c.standing.Term
+	survivors := c.killLeader(l)
+	candidate, rival := survivors[0], survivors[1]
+	candidate.stalled = true
+	rival.c.succeed(term)
+	candidate.c.succeed(term)
+	c.exchange()
+	for rival.c.node.BasicStatus().RaftState != raft.StatePreCandidate {
+		rival.c.tick(rival.c.lastTick+100, 100)
+	}
+	c.exchange()
+	candidate.stalled = false
+	c.exchange()
+	if st := candidate.c.standing; !st.Leading || st.Term != term+1 {
+		t.Errorf("%+v after term %d", st, term)
+	}
+}
