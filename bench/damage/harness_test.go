@@ -23,6 +23,7 @@ import (
 	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
+	"sluice/stages/persist/wal"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -222,10 +223,31 @@ func (f *fixture) try(t *testing.T, m mutation, flags ...string) outcome {
 	d, err := process.New(process.NeedSluice(t), tempDir(t), flags...)
 	must(t, err)
 	defer func() { must(t, os.RemoveAll(d.Dir)) }()
-	member := filepath.Join(d.Dir, "member")
-	must(t, os.CopyFS(member, os.DirFS(filepath.Join(f.dir, "member"))))
+	must(t, os.CopyFS(filepath.Join(d.Dir, "member"), os.DirFS(filepath.Join(f.dir, "member"))))
+	passForOriginal(t, d.Dir)
 	m.applyTo(t, d.Dir)
 	return f.start(t, d)
+}
+
+// passForOriginal makes the copied data directory dir look like the original, because a start trusts the watermark only
+// there. It writes the copied position into the watermark file of a new log and moves that file into dir.
+func passForOriginal(t *testing.T, dir string) {
+	t.Helper()
+	path, scratch := filepath.Join(dir, logWatermark), filepath.Join(dir, "scratch")
+	copied, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	must(t, err)
+	w, err := wal.Create(wal.Config{Dir: scratch, TrackSyncs: true, SegmentBytes: logSector}, wal.Metadata{})
+	must(t, err)
+	must(t, w.Close())
+	must(t, os.Rename(filepath.Join(scratch, filepath.Base(path)), path))
+	must(t, os.RemoveAll(scratch))
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	must(t, err)
+	const positionBytes = 20
+	must(t, errors.Join(errorOf(file.Write(copied[:positionBytes])), file.Close()))
 }
 
 // start runs d, compares its data with the fixture's, and kills it.

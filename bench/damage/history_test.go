@@ -73,7 +73,8 @@ func TestOlderCopyOfTheLogIsRefusedAndTheDatabaseCanBeSalvaged(t *testing.T) {
 	must(t, d.Stop())
 	must(t, os.RemoveAll(log))
 	must(t, os.Rename(older, log))
-	wantLogRefusal(t, "older log", f.start(t, d), firstSegment, "the database has applied entry")
+	wantLogRefusal(t, "older log", f.start(t, d), firstSegment, "the database has applied entry",
+		"--skip-hash-check")
 
 	d.Dir += "-salvaged"
 	restoreBackup(t, d, f.read(t, "member/snap/db"), d.Dir)

@@ -62,6 +62,9 @@ func (c *core) describeLog() {
 	default:
 		c.intact(fmt.Sprintf("write-ahead log (WAL) %s: snapshot at entry %d, last entry %d, commit index %d, term %d",
 			c.logDir, log.Snapshot.Index, log.LastIndex, log.HardState.Commit, log.HardState.Term))
+		if log.Recovery != nil && log.Recovery.Copied {
+			c.note("the log is a copy; if the member was running at the time, it lacks the later writes and votes")
+		}
 		if log.State == dbcheck.LogTorn {
 			c.note("the log ends with an incomplete write, as after a crash, and a start discards it: " +
 				log.Cause.Error())

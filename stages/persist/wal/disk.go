@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"sort"
+	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -67,6 +69,16 @@ func (f diskFile) Size() (int64, error) {
 		return 0, err
 	}
 	return st.Size(), nil
+}
+
+func (f diskFile) origin() (o origin, modified time.Time, err error) {
+	info, err := f.Stat()
+	if err != nil {
+		return o, modified, err
+	}
+	st := info.Sys().(*syscall.Stat_t)
+	const blockBytes = 512 // the unit of st.Blocks
+	return origin{inode: st.Ino, born: f.birthTime(), reserved: st.Blocks*blockBytes >= reservedBytes}, info.ModTime(), nil
 }
 
 // Allocate uses fallocate, which reserves the blocks, and only extends the file where that is unknown.

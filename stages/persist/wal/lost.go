@@ -9,7 +9,8 @@ import (
 // header. The hidden watermark shows that: it survives the deletion of the segments, and its checksum covers m.
 func CheckNotLost(c Config, m Metadata) error {
 	c = c.filled()
-	if durable, found := readWatermark(c, m.Append(nil)); found && (durable.seq > 0 || durable.offset > sectorBytes) {
+	durable, found, _ := readWatermark(c, m.Append(nil))
+	if found && (durable.seq > 0 || durable.offset > sectorBytes) {
 		return fmt.Errorf("there is no log in %s, but %s shows that member %x had one",
 			c.Dir, filepath.Join(c.Dir, watermarkName), m.NodeID)
 	}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"go.uber.org/zap"
 )
 
 // Recovery is a log that has been locked and read, but not modified. The caller checks it against the database and
@@ -14,13 +16,15 @@ import (
 type Recovery struct {
 	Contents Contents
 	Snapshot Snapshot // Contents.Entries follow it
+	Copied   bool     // the directory is a copy, possibly of a running member
 
 	cfg      Config
 	dec      *decoder // positioned after the last readable record
 	torn     error    // why the next record is unreadable; nil at a zero length word or the end of the file
 	dirtyEnd int64    // the offset after the last non-zero byte of the last segment
 	remains  remains
-	tracked  bool // the last readable record was written with TrackSyncs
+	durable  position // according to the watermark; zero in a copy
+	tracked  bool     // the last readable record was written with TrackSyncs
 }
 
 // Recover reads the log after its newest committed snapshot record. hint is the likely snapshot: if it is right, the
@@ -28,6 +32,7 @@ type Recovery struct {
 func Recover(c Config, hint Snapshot) (*Recovery, error) {
 	c = c.filled()
 	if r, err := recoverAt(c, hint); err == nil {
+		r.skipSnapshotsAfterCopy()
 		var ok bool
 		if r.Snapshot, ok = r.Contents.begin(hint); ok {
 			return r.checked()
@@ -64,6 +69,11 @@ func recoverAt(c Config, at Snapshot) (*Recovery, error) {
 		closeSegments(segs)
 		return nil, fmt.Errorf("open log %s: %w", c.Dir, err)
 	}
+	durable, found, copied := readWatermark(c, r.Contents.metadata)
+	r.tracked, r.Copied = found && r.Contents.marked, copied
+	if !copied {
+		r.durable = durable
+	}
 	return r, nil
 }
 
@@ -82,9 +92,13 @@ func (r *Recovery) checked() (*Recovery, error) {
 }
 
 // staleWatermarkHint completes an error whose only evidence is the watermark. A shell glob misses the hidden file, so
-// it can outlive its log.
+// it can outlive its log. Some copies are not recognized as such.
 const staleWatermarkHint = " according to " + watermarkName +
-	" (delete that file only if you replaced the segments with those of a restore)"
+	" (delete that file only if the segments come from a restore, or the directory is a copy of a running member)"
+
+// databaseAheadHint completes the error about a copy whose database is newer than its log.
+const databaseAheadHint = " (this directory is a copy, and its log may have been copied before its database: " +
+	"`sluice restore member/snap/db --skip-hash-check` creates a new cluster from that database)"
 
 // checkTail looks in the log's directory for evidence of a sync beyond the last readable record.
 func (r *Recovery) checkTail() (err error) {
@@ -93,12 +107,14 @@ func (r *Recovery) checkTail() (err error) {
 	if r.dirtyEnd, err = lastNonZero(last.file, d.off, d.size); err != nil {
 		return fmt.Errorf("read segment %s: %w", last.path, err)
 	}
-	if r.remains, err = d.scanRemains(r.dirtyEnd); err != nil {
+	gap, err := r.endsAtCopyGap()
+	if err == nil && !gap {
+		r.remains, err = d.scanRemains(r.dirtyEnd)
+	}
+	if err != nil {
 		return err
 	}
-	synced := r.remains.synced
-	durable, found := readWatermark(r.cfg, r.Contents.metadata)
-	r.tracked = found && r.Contents.marked
+	synced, durable := r.remains.synced, r.durable
 	if durable.seq == last.seq {
 		synced = max(synced, durable.offset)
 	}
@@ -141,7 +157,11 @@ func (r *Recovery) Check(a Applied) error {
 	snapshotAhead := last < a.SnapshotIndex && a.SnapshotIndex <= a.Index
 	switch term := r.term(a.Index); {
 	case a.Index > last && (strict || infer && (r.remains.severalBatches || snapshotAhead)):
-		return r.dec.damaged(fmt.Errorf("the log ends at entry %d, but the database has applied entry %d", last, a.Index))
+		err := fmt.Errorf("the log ends at entry %d, but the database has applied entry %d", last, a.Index)
+		if r.Copied {
+			err = fmt.Errorf("%w%s", err, databaseAheadHint)
+		}
+		return r.dec.damaged(err)
 	case a.Term != 0 && term != 0 && term != a.Term && (strict || a.Index <= commit):
 		return r.dec.damaged(fmt.Errorf("entry %d has term %d in the log, but term %d in the database",
 			a.Index, term, a.Term))
@@ -169,6 +189,10 @@ func (r *Recovery) term(index uint64) uint64 {
 // the locks if it fails.
 func (r *Recovery) Resume() (_ *WAL, err error) {
 	d, contents := r.dec, &r.Contents
+	if r.Copied {
+		r.cfg.Log.Info("the WAL directory is a copy; it may lack the newest records of the original",
+			zap.String("path", r.cfg.Dir), zap.Uint64("last-index", contents.last))
+	}
 	if r.torn == nil {
 		contents.Wiped = r.dirtyEnd - d.off
 	} else if contents.Repaired, err = repair(r.cfg, &d.segs[d.at], d.off, r.torn); err != nil {

@@ -10,38 +10,38 @@ import (
 	"go.uber.org/zap"
 )
 
-// watermarkName ends in .tmp, so that etcd ignores the file without a warning. It sorts before the segments, so that
-// a copy made in name order never has a watermark newer than its log.
+// watermarkName ends in .tmp, so that etcd ignores the file without a warning.
 const watermarkName = ".synced" + suffixTemp
 
 // watermark is a file that holds a position up to which the log is durable. It reveals damage that leaves no mark to
 // find: a zeroed or truncated tail, or a missing last segment.
 //
 // Updates are not synced. The log only grows, so an old value is still true, also after etcd has appended to the log.
-// For the same reason a failed update is only a warning.
+// For the same reason a failed update is only a warning. A copy of the file proves nothing; see origin.go.
 type watermark struct {
 	file File // nil when disabled
 	at   position
 	buf  [pairBytes]byte
 }
 
-// readWatermark returns the watermark of the log with the given metadata, if it has a valid one.
-func readWatermark(c Config, metadata []byte) (position, bool) {
+// readWatermark returns the watermark of the log with the given metadata, if it has a valid one, and whether that
+// file is a copy.
+func readWatermark(c Config, metadata []byte) (at position, found, copied bool) {
 	path := filepath.Join(c.Dir, watermarkName)
 	f, err := c.Disk.Open(path, os.O_RDONLY, fileMode)
 	if errors.Is(err, fs.ErrNotExist) {
-		return position{}, false
+		return position{}, false, false
 	}
 	if err == nil {
 		defer func() { _ = f.Close() }()
 		b := make([]byte, pairBytes)
 		_, err = f.ReadAt(b, 0)
 		if seq, offset, ok := parsePair(b, crc32.Checksum(metadata, castagnoli)); ok {
-			return position{seq, int64(offset)}, true
+			return position{seq, int64(offset)}, true, isCopy(f)
 		}
 	}
 	c.Log.Warn("ignored an invalid WAL watermark", zap.String("path", path), zap.Error(err))
-	return position{}, false
+	return position{}, false, false
 }
 
 // openWatermark starts tracking at the end of the log, which must be durable. The caller syncs the directory.
@@ -55,6 +55,9 @@ func (w *WAL) openWatermark(dir string) {
 		w.watermark.file = f
 		if err = w.writeWatermark(); err == nil {
 			err = f.Sync()
+		}
+		if err == nil {
+			err = recordOrigin(f)
 		}
 	}
 	if err != nil {
