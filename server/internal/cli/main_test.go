@@ -11,7 +11,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -29,6 +28,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+
+	reference "sluice/bench/process"
 )
 
 // asDaemon makes the test binary the daemon, so that exit codes and signals are those of a real process.
@@ -78,37 +79,10 @@ func command(t *testing.T, dir string, env []string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// usedPorts holds every port that freePorts has drawn. A returned port looks free until its daemon has started.
-var usedPorts sync.Map
-
-// freePorts returns n ports of the loopback that were free a moment ago.
-func freePorts(t *testing.T, n int) []int {
-	t.Helper()
-	var ports []int
-	for tries := 0; len(ports) < n; tries++ {
-		if tries == 1000 {
-			t.Fatal("no free ports on loopback")
-		}
-		// Stay below the ephemeral range, where an outgoing connection could take the port first.
-		port := 10000 + rand.IntN(22000)
-		if _, used := usedPorts.LoadOrStore(port, true); used {
-			continue
-		}
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		defer func() { _ = l.Close() }()
-		ports = append(ports, port)
-	}
-	return ports
-}
-
 // launch starts a daemon in dir with URLs of its own; args come last and so override them.
 func launch(t *testing.T, dir string, env []string, scheme string, args ...string) *process {
 	t.Helper()
-	ports := freePorts(t, 2)
-	client, peer := fmt.Sprintf("%s://127.0.0.1:%d", scheme, ports[0]), fmt.Sprintf("http://127.0.0.1:%d", ports[1])
+	client, peer := scheme+"://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)
 	return spawn(t, client, command(t, dir, env, append([]string{
 		"--name=m", "--data-dir=data", "--listen-client-urls=" + client, "--advertise-client-urls=" + client,
 		"--listen-peer-urls=" + peer, "--initial-advertise-peer-urls=" + peer,
@@ -257,7 +231,7 @@ func TestLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = systemd.Close() }()
-	metrics := fmt.Sprintf("http://127.0.0.1:%d", freePorts(t, 1)[0])
+	metrics := "http://" + reference.NeedAddress(t)
 	p := launch(t, dir, []string{"NOTIFY_SOCKET=" + socket, "ETCD_LISTEN_METRICS_URLS=" + metrics}, "http")
 	p.await("successfully notified init daemon")
 	message := make([]byte, 64)
@@ -348,10 +322,9 @@ func TestExitCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = taken.Close() }()
-	ports := freePorts(t, 2)
-	free := fmt.Sprintf("http://127.0.0.1:%d", ports[0])
+	free := "http://" + reference.NeedAddress(t)
 	peer := []string{
-		fmt.Sprintf("--listen-peer-urls=http://127.0.0.1:%d", ports[1]), "--advertise-client-urls=" + free,
+		"--listen-peer-urls=http://" + reference.NeedAddress(t), "--advertise-client-urls=" + free,
 	}
 	for _, c := range []struct {
 		name string
@@ -478,7 +451,7 @@ func TestUnixSocket(t *testing.T) {
 
 // With URLs for HTTP the client URLs are for gRPC alone; the gateway can be off; pprof can be on.
 func TestSeparateHTTP(t *testing.T) {
-	web := fmt.Sprintf("http://127.0.0.1:%d", freePorts(t, 1)[0])
+	web := "http://" + reference.NeedAddress(t)
 	p := launch(t, t.TempDir(), nil, "http", "--listen-client-http-urls="+web,
 		"--enable-grpc-gateway=false", "--enable-pprof")
 	p.await("successfully notified init daemon")

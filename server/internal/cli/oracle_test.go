@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"os/exec"
@@ -63,8 +62,7 @@ func roundTrip(t *testing.T, url, method, path, body string, headers ...string) 
 // TestHTTPAsEtcd asks etcd and the daemon the same and compares status, headers and body.
 func TestHTTPAsEtcd(t *testing.T) {
 	etcd := reference.NeedOracle(t).Etcd
-	ports := freePorts(t, 2)
-	url, peer := fmt.Sprintf("http://127.0.0.1:%d", ports[0]), fmt.Sprintf("http://127.0.0.1:%d", ports[1])
+	url, peer := "http://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)
 	reference := exec.Command(etcd, "--name=m", "--data-dir="+t.TempDir(),
 		"--listen-client-urls="+url, "--advertise-client-urls="+url, "--listen-peer-urls="+peer,
 		"--initial-advertise-peer-urls="+peer, "--initial-cluster=m="+peer)

@@ -23,8 +23,7 @@ type soleMember struct {
 }
 
 func newSoleMember(t *testing.T) soleMember {
-	ports := freePorts(t, 2)
-	return soleMember{t, fmt.Sprint("http://127.0.0.1:", ports[0]), fmt.Sprint(ports[1])}
+	return soleMember{t, "http://" + reference.NeedAddress(t), reference.NeedPort(t)}
 }
 
 // start runs etcd, or Sluice if etcd is empty. In args, PORT stands for the peer port and DIR for dir.
@@ -143,7 +142,7 @@ func TestZeroAndNegativeNumbersStartWhereEtcdStarts(t *testing.T) {
 
 func TestMembershipChangesCompareAddresses(t *testing.T) {
 	t.Parallel()
-	m, port := newSoleMember(t), fmt.Sprint(freePorts(t, 1)[0])
+	m, port := newSoleMember(t), reference.NeedPort(t)
 	p := m.start("", t.TempDir(), "--election-timeout=1000")
 	p.await("successfully notified init daemon")
 	plain := func(port string) string { return "http://" + net.JoinHostPort("127.0.0.1", port) }

@@ -1,19 +1,14 @@
 package wal_test
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
-	"syscall"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -24,57 +19,17 @@ import (
 	"sluice/stages/wire"
 )
 
-// etcd is a running member of the real thing.
+// etcd is an etcd member with helpers for its JSON gateway.
 type etcd struct {
-	t      *testing.T
-	cmd    *exec.Cmd
-	client string
+	*process.Daemon
+	t *testing.T
 }
 
-// startEtcd starts the reference on dir, and waits until it serves.
-func startEtcd(t *testing.T, dir string) *etcd {
-	t.Helper()
-	binary := process.NeedOracle(t).Etcd
-	client, peer := freeURL(t), freeURL(t)
-	e := &etcd{t: t, client: client, cmd: exec.Command(binary, "--name", "m1", "--data-dir", dir, "--snapshot-count", "20",
-		"--listen-client-urls", client, "--advertise-client-urls", client, "--listen-peer-urls", peer,
-		"--initial-advertise-peer-urls", peer, "--initial-cluster", "m1="+peer)}
-	logs, err := e.cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := e.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { e.stop(syscall.SIGKILL) })
-	lines := bufio.NewScanner(logs)
-	lines.Buffer(nil, 1<<20)
-	var seen []string
-	for lines.Scan() {
-		seen = append(seen, lines.Text())
-		if strings.Contains(lines.Text(), "ready to serve client requests") {
-			go io.Copy(io.Discard, logs)
-			return e
-		}
-	}
-	t.Fatalf("etcd does not start:\n%s", strings.Join(seen, "\n"))
-	return nil
-}
-
-func freeURL(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return "http://" + l.Addr().String()
-}
-
-func (e *etcd) stop(sig os.Signal) {
-	if e.cmd.ProcessState == nil {
-		e.cmd.Process.Signal(sig)
-		e.cmd.Wait()
+// start runs the member and waits until it serves.
+func (e *etcd) start() {
+	e.t.Helper()
+	if err := e.Start(e.t.Context()); err != nil {
+		e.t.Fatal(err)
 	}
 }
 
@@ -85,7 +40,7 @@ func (e *etcd) call(path string, in, out any) {
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	resp, err := http.Post(e.client+path, "application/json", bytes.NewReader(body))
+	resp, err := http.Post(e.Client+path, "application/json", bytes.NewReader(body))
 	if err != nil {
 		e.t.Fatal(err)
 	}
@@ -131,14 +86,18 @@ func TestLogsOfEtcd(t *testing.T) {
 	if !longtest.Enabled() {
 		t.Skip("runs etcd and reads 70 MB")
 	}
-	data := filepath.Join(t.TempDir(), "etcd")
-	dir := filepath.Join(data, "member", "wal")
-	e := startEtcd(t, data)
+	d, err := process.New(process.NeedOracle(t).Etcd, t.TempDir(), "--snapshot-count=20")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(d.Kill)
+	e, dir := &etcd{d, t}, filepath.Join(d.Dir, "member", "wal")
+	e.start()
 	for i := range 50 { // 70 MB: past the border of the first segment
 		e.put(fmt.Sprintf("big%d", i), 1_400_000)
 		e.put(fmt.Sprintf("small%d", i), 10)
 	}
-	e.stop(syscall.SIGKILL)
+	e.Kill()
 
 	at := lastSnapshot(t, dir)
 	w, c, err := wal.Open(wal.Config{Dir: dir}, at)
@@ -154,20 +113,22 @@ func TestLogsOfEtcd(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	e = startEtcd(t, data)
+	e.start()
 	if got := e.count(); got != "100" {
 		t.Fatalf("%s keys on the log appended to", got)
 	}
 	e.put("after", 10)
-	e.stop(syscall.SIGTERM)
+	if err := e.Stop(); err != nil {
+		t.Fatal(err)
+	}
 
 	rewriteLog(t, dir)
-	e = startEtcd(t, data)
+	e.start()
 	if got := e.count(); got != "101" {
 		t.Fatalf("%s keys on the log written here", got)
 	}
 	e.put("again", 10)
-	e.stop(syscall.SIGKILL)
+	e.Kill()
 	before := last.GetIndex()
 	_, c, err = wal.Open(wal.Config{Dir: dir}, lastSnapshot(t, dir))
 	if err != nil || c.Entries[len(c.Entries)-1].GetIndex() <= before+3 {

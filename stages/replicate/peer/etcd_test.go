@@ -1,7 +1,6 @@
 package peer_test
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -17,7 +15,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
 	reference "sluice/bench/process"
@@ -29,70 +26,40 @@ import (
 
 const patience = 60 * time.Second
 
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
-// process is a running etcd.
+// process is an etcd member with a client.
 type process struct {
-	peer, client string
-	cl           *clientv3.Client
-	cmd          *exec.Cmd
+	*reference.Daemon
+	cl *clientv3.Client
 }
 
-func startEtcd(t *testing.T, name, cluster, peerURL string, more ...string) *process {
+// newEtcd describes a member that is killed when the test ends.
+func newEtcd(t *testing.T, name string) *process {
 	t.Helper()
-	p := &process{peer: peerURL, client: "http://" + freeAddress(t)}
-	args := append([]string{"--name", name, "--data-dir", t.TempDir(), "--listen-client-urls", p.client,
-		"--advertise-client-urls", p.client, "--listen-peer-urls", p.peer, "--initial-advertise-peer-urls", p.peer,
-		"--initial-cluster", cluster, "--max-learners", "2", "--strict-reconfig-check=false", "--log-level", "debug"}, more...)
-	p.cmd = exec.Command(reference.NeedOracle(t).Etcd, args...)
-	logs, err := p.cmd.StderrPipe()
+	d, err := reference.New(reference.NeedOracle(t).Etcd, t.TempDir(), "--max-learners=2", "--strict-reconfig-check=false")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
+	d.Name = name
+	t.Cleanup(d.Kill)
+	return &process{Daemon: d}
+}
+
+// start runs the member and connects to it. It waits for a serializable read, which a learner serves too.
+func (p *process) start(t *testing.T) {
+	t.Helper()
+	err := p.Spawn()
+	if err == nil {
+		p.cl, err = p.Connect()
 	}
-	ready, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		lines := bufio.NewScanner(logs)
-		lines.Buffer(nil, 1<<20)
-		for lines.Scan() {
-			switch text := lines.Text(); {
-			case strings.Contains(text, "ready to serve client requests"):
-				close(ready)
-			case strings.Contains(text, `"level":"error"`), strings.Contains(text, "panic"),
-				strings.Contains(text, `"level":"fatal"`):
-				t.Logf("%s: %s", name, text)
-			}
-		}
-	}()
-	t.Cleanup(func() {
-		_ = p.cmd.Process.Kill()
-		<-ended
-		_ = p.cmd.Wait()
-	})
-	select {
-	case <-ready:
-	case <-ended:
-		t.Fatal("etcd has ended")
-	case <-time.After(patience):
-		t.Fatal("etcd does not start")
+	if err == nil {
+		t.Cleanup(func() { _ = p.cl.Close() })
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		_, err = p.cl.Get(ctx, "k", clientv3.WithSerializable())
 	}
-	p.cl, err = clientv3.New(clientv3.Config{Endpoints: []string{p.client}, Logger: zap.NewNop()})
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("%s: %v\n%s", p.Name, err, p.Log())
 	}
-	t.Cleanup(func() { p.cl.Close() })
-	return p
 }
 
 // stand is a member of which only replicate and the Transport are real: its disk is memory, and its state machine
@@ -282,9 +249,8 @@ func poll(t *testing.T, what string, ok func() bool) {
 func TestRealEtcd(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*patience)
 	defer cancel()
-	reference.NeedOracle(t) // before anything is set up
-	peerURL := "http://" + freeAddress(t)
-	e1 := startEtcd(t, "e1", "e1="+peerURL, peerURL)
+	e1, e2 := newEtcd(t, "e1"), newEtcd(t, "e2")
+	e1.start(t)
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -293,10 +259,10 @@ func TestRealEtcd(t *testing.T) {
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	must(nil, err)
-	ours, e2URL := "http://"+l.Addr().String(), "http://"+freeAddress(t)
+	ours := "http://" + l.Addr().String()
 	added, err := e1.cl.MemberAddAsLearner(ctx, []string{ours})
 	must(added, err)
-	_, err = e1.cl.MemberAddAsLearner(ctx, []string{e2URL})
+	_, err = e1.cl.MemberAddAsLearner(ctx, []string{e2.Peer})
 	must(nil, err)
 	for i := range 200 {
 		must(e1.cl.Put(ctx, fmt.Sprintf("before%03d", i), strings.Repeat("v", 100)))
@@ -357,7 +323,8 @@ func TestRealEtcd(t *testing.T) {
 	}
 
 	// An etcd that joins gets the snapshot from here.
-	e2 := startEtcd(t, "e2", "e1="+peerURL+",s="+ours+",e2="+e2URL, e2URL, "--initial-cluster-state", "existing")
+	e2.Others, e2.Joining = []string{"e1=" + e1.Peer, "s=" + ours}, true
+	e2.start(t)
 	poll(t, "state of the joiner", func() bool {
 		first, err1 := e2.cl.Get(ctx, "before000", clientv3.WithSerializable())
 		last, err2 := e2.cl.Get(ctx, "led49", clientv3.WithSerializable())
@@ -365,8 +332,8 @@ func TestRealEtcd(t *testing.T) {
 	})
 	c := ask.New(ask.Config{Cluster: added.Header.ClusterId})
 	defer c.Close()
-	h1, err1 := c.HashKV(ctx, []string{e1.peer}, got.Header.Revision)
-	h2, err2 := c.HashKV(ctx, []string{e2.peer}, got.Header.Revision) // a learner serves no Maintenance
+	h1, err1 := c.HashKV(ctx, []string{e1.Peer}, got.Header.Revision)
+	h2, err2 := c.HashKV(ctx, []string{e2.Peer}, got.Header.Revision) // a learner serves no Maintenance
 	if err1 != nil || err2 != nil || h1.Hash != h2.Hash {
 		t.Errorf("hashes %+v and %+v: %v %v", h1, h2, err1, err2)
 	}
@@ -375,7 +342,7 @@ func TestRealEtcd(t *testing.T) {
 
 // askEtcd puts every question of package ask to a real member.
 func askEtcd(t *testing.T, ctx context.Context, c *ask.Client, e *process, cluster uint64, rev int64) {
-	urls := []string{"http://127.0.0.1:1", e.peer} // the first one does not answer
+	urls := []string{"http://127.0.0.1:1", e.Peer} // the first one does not answer
 	if v, cv, err := c.Version(ctx, urls); err != nil || v != "3.7.3" || cv != "3.7.0" {
 		t.Errorf("version %s %s %v", v, cv, err)
 	}
@@ -386,7 +353,7 @@ func askEtcd(t *testing.T, ctx context.Context, c *ask.Client, e *process, clust
 		t.Errorf("downgrade %v %v", on, err)
 	}
 	h, err := c.HashKV(ctx, urls, rev)
-	want, werr := e.cl.HashKV(ctx, e.client, rev)
+	want, werr := e.cl.HashKV(ctx, e.Client, rev)
 	if err != nil || werr != nil || h.Hash != want.Hash || h.HashRevision != rev {
 		t.Errorf("hash %+v %v, want %v %v", h, err, want, werr)
 	}
