@@ -17,7 +17,7 @@ import (
 func TestHealthyDatabasesOfOtherWritersLoad(t *testing.T) {
 	longtest.Only(t)
 	t.Run("etcd", func(t *testing.T) { loadAfterCrashes(t, process.NeedOracle(t).Etcd) })
-	t.Run("release", func(t *testing.T) { loadAfterCrashes(t, process.NeedRelease(t)) })
+	process.ForEachRelease(t, loadAfterCrashes)
 }
 
 func loadAfterCrashes(t *testing.T, program string) {

@@ -123,7 +123,7 @@ func TestSnapshotFileSweep(t *testing.T) {
 // forEachLogWriter runs test with each program whose logs this version must recover.
 func forEachLogWriter(t *testing.T, test func(t *testing.T, program string)) {
 	t.Run("this version", func(t *testing.T) { test(t, process.NeedSluice(t)) })
-	t.Run("previous release", func(t *testing.T) { test(t, process.NeedRelease(t)) })
+	process.ForEachRelease(t, test)
 	t.Run("etcd", func(t *testing.T) { test(t, process.NeedOracle(t).Etcd) })
 }
 

@@ -156,6 +156,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	sluice, tools, release, dir := process.NeedSluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
+	latest := process.NeedLatestRelease(t)
 	source := newQuickCluster(t, []string{sluice, sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
 	check(t, source.Start(t.Context()))
@@ -178,6 +179,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 		"one member":    {sluiceRestore(t), []string{sluice}, nil},
 		"three members": {sluiceRestore(t), []string{sluice, sluice, sluice}, []string{token}},
 		"mixed cluster": {sluiceRestore(t), []string{tools.Etcd, release, sluice}, []string{token}},
+		"rollback":      {[]string{latest, "restore"}, []string{latest}, nil},
 		"etcd, no bump": {sluiceRestore(t), []string{tools.Etcd}, []string{"--bump-revision=0"}},
 		"etcdutl":       {[]string{tools.Etcdutl, "snapshot", "restore"}, []string{sluice}, nil},
 	} {

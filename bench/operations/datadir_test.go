@@ -14,7 +14,13 @@ import (
 
 func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
 	t.Parallel()
-	release, current, etcd := process.NeedRelease(t), process.NeedSluice(t), process.NeedOracle(t).Etcd
+	process.ForEachRelease(t, alternateOnOneDirectory)
+}
+
+// alternateOnOneDirectory upgrades a release's data directory, rolls it back, and also opens it with etcd.
+func alternateOnOneDirectory(t *testing.T, release string) {
+	t.Parallel()
+	current, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
 	for name, c := range map[string]struct {
 		flag string
 		kill bool

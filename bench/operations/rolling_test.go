@@ -18,7 +18,16 @@ func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
 func TestRollingUpgradeLosesNothing(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	replaceUnderLoad(t, process.NeedRelease(t), process.NeedSluice(t))
+	process.ForEachRelease(t, func(t *testing.T, release string) {
+		t.Parallel()
+		replaceUnderLoad(t, release, process.NeedSluice(t))
+	})
+}
+
+func TestRollingRollbackLosesNothing(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	replaceUnderLoad(t, process.NeedSluice(t), process.NeedLatestRelease(t))
 }
 
 // replaceUnderLoad moves three members with auth, leases and mutual TLS from one program to another, one at a time.

@@ -1,0 +1,82 @@
+package operations
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+func TestReleasedSnapshotsRestore(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	process.ForEachRelease(t, func(t *testing.T, release string) {
+		t.Parallel()
+		restoreBackupOf(t, release, nil, func(d *process.Daemon, _ int64) string {
+			path := filepath.Join(t.TempDir(), "saved.db")
+			check(t, errOf(d.Etcdctl(bounded(t), "", "--user=root:"+password, "snapshot", "save", path)))
+			return path
+		})
+	})
+}
+
+func TestScheduledBackupOfTheLatestReleaseRestores(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	dir := t.TempDir()
+	flags := []string{"--backup-dir=" + dir, "--backup-interval=300ms"}
+	restoreBackupOf(t, process.NeedLatestRelease(t), flags, func(_ *process.Daemon, revision int64) string {
+		path, _ := awaitBackup(t, dir, revision)
+		return path
+	})
+}
+
+// restoreBackupOf fills a member that runs program, and restores its backup with this version.
+func restoreBackupOf(t *testing.T, program string, flags []string, save func(d *process.Daemon, revision int64) string) {
+	source := newQuickCluster(t, []string{program}, flags...)
+	check(t, source.Start(t.Context()))
+	d := source.Members[0]
+	enableAuth(t, d)
+	root := connect(t, "root", d)
+	lease, err := root.Grant(bounded(t), 3600)
+	check(t, err)
+	check(t, errOf(root.Put(bounded(t), "leased", "v", clientv3.WithLease(lease.ID))))
+	revision := putRevision(t, root, "k")
+	want, backup := keysAt(t, root, revision), save(d, revision)
+	source.Kill()
+
+	restored := newQuickCluster(t, []string{process.NeedSluice(t)})
+	restoreCluster(t, sluiceRestore(t), backup, restored)
+	wantBackupState(t, restored.Members[0], want, 0, lease.ID)
+}
+
+// Each version scrubs together with the other, and stays fenced on a marker that the other has written.
+func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	release, current := process.NeedLatestRelease(t), process.NeedSluice(t)
+	for name, c := range map[string]struct{ from, to string }{"upgrade": {release, current}, "rollback": {current, release}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			cluster := newQuickCluster(t, []string{c.from, c.to, c.to}, scrubContinuously)
+			check(t, cluster.Start(t.Context()))
+			victim := cluster.Members[0]
+			client := connect(t, "", victim)
+			eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, "k", scrubbedValue)) })
+			awaitCleanScrub(t, victim)
+			scrubReplace(t, victim, "original value", "modified value")
+			awaitFencedProbe(t, victim)
+			eventually(t, func(context.Context) error { return errOf(os.Stat(fenceMarker(victim))) })
+
+			cluster.Kill() // without peers, only the marker can fence the member again
+			victim.Program = c.to
+			check(t, victim.Spawn())
+			awaitFencedProbe(t, victim)
+		})
+	}
+}
