@@ -12,27 +12,28 @@ import (
 func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	replaceUnderLoad(t, process.NeedOracle(t).Etcd, process.NeedSluice(t))
+	_, l := replaceUnderLoad(t, process.NeedOracle(t).Etcd, process.NeedSluice(t))
+	l.verify()
 }
 
-func TestRollingUpgradeLosesNothing(t *testing.T) {
+func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	process.ForEachRelease(t, func(t *testing.T, release string) {
 		t.Parallel()
-		replaceUnderLoad(t, release, process.NeedSluice(t))
+		c, l := replaceUnderLoad(t, release, process.NeedSluice(t))
+		for _, d := range c.Members {
+			check(t, d.Stop())
+			startAs(t, d, release)
+			l.awaitProgress()
+		}
+		l.verify()
 	})
 }
 
-func TestRollingRollbackLosesNothing(t *testing.T) {
-	longtest.Only(t)
-	t.Parallel()
-	replaceUnderLoad(t, process.NeedSluice(t), process.NeedLatestRelease(t))
-}
-
 // replaceUnderLoad moves three members with auth, leases and mutual TLS from one program to another, one at a time.
-// Both programs lead the mixed cluster.
-func replaceUnderLoad(t *testing.T, from, to string) {
+// Both programs lead the mixed cluster. The load keeps running until the caller verifies it.
+func replaceUnderLoad(t *testing.T, from, to string) (*process.Cluster, *load) {
 	c := newCluster(t, from, from, from)
 	useMutualTLS(t, c)
 	check(t, c.Start(t.Context()))
@@ -51,5 +52,5 @@ func replaceUnderLoad(t *testing.T, from, to string) {
 		check(t, errOf(l.targets[i].root.Compact(bounded(t), compared, clientv3.WithCompactPhysical())))
 		l.awaitProgress()
 	}
-	l.verify()
+	return c, l
 }
