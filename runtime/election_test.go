@@ -151,8 +151,8 @@ func TestOnlySlowLeaderHandsOverAfterASingleWrite(t *testing.T) {
 			c.slow(slow, delay)
 			put(t, c.members[c.followers()[0]], "k", "v")
 			time.Sleep(3 * time.Second)
-			if c.leader() == slow || c.term() != term+1 {
-				t.Errorf("syncs of %v on member %d: member %d leads after %d terms", delay, slow, c.leader(), c.term()-term)
+			if now, terms := c.leader(), c.term()-term; now == slow || terms != 1 {
+				t.Errorf("syncs of %v on member %d: member %d leads after %d terms", delay, slow, now, terms)
 			}
 		})
 	}
