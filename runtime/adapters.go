@@ -47,6 +47,9 @@ type persistOut struct{ m *Member }
 
 func (e persistOut) Acknowledge(a persist.Ack) error {
 	e.m.replicate.Persisted(replicate.PersistAck(a))
+	if a.CheckpointIndex != 0 {
+		e.m.apply.CheckpointSaved(a.CheckpointIndex)
+	}
 	return nil
 }
 

@@ -312,6 +312,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
 		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.logSpace.CheckpointWanted,
+		CheckpointsConfirmed: true,
 	})
 	return err
 }
@@ -430,6 +431,16 @@ func (m *Member) end(ctx context.Context) error {
 	}
 	if len(stuck) == 0 {
 		m.loops.loops.Wait()
+		if m.cfg.AwaitReaders {
+			var timeout <-chan time.Time
+			if m.loops.err() != nil { // a loop that failed may never release its view
+				timeout = time.After(m.patience)
+			}
+			select {
+			case <-m.backend.Released():
+			case <-timeout:
+			}
+		}
 	} else {
 		err = &StageError{Stage: stuck[0], Err: fmt.Errorf("%w: %s", ErrStuck, strings.Join(stuck, ", "))}
 	}

@@ -72,6 +72,7 @@ func listen(ctx context.Context, cfg Config) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
+	d.AwaitReaders = true
 	clients, peers := d.BoundURLs()
 	cfg.ClientURLs, cfg.PeerURLs = clients.Strings(), peers.Strings()
 	m := &Member{
@@ -187,8 +188,9 @@ func (m *Member) Config() Config { return m.cfg.clone() }
 // Done is closed when the member has stopped and released its ports and data directory. Close then returns the cause.
 func (m *Member) Done() <-chan struct{} { return m.done }
 
-// Close drains clients, transfers leadership and stops the member. It returns the member's failure, if any. Further
-// calls return the same result.
+// Close drains clients, transfers leadership and stops the member. It waits for reads that are still scanning the
+// database, even if their clients have left. It returns the member's failure, if any. Further calls return the same
+// result.
 func (m *Member) Close() error {
 	m.closeOnce.Do(func() { close(m.closing) })
 	<-m.done

@@ -56,11 +56,14 @@ type Stage struct {
 	// Published.
 	views   published
 	slowest atomic.Int64 // nanoseconds that an entry may take unlogged: SetWarningDuration writes, Run reads
+
+	saved       atomic.Uint64 // index of the newest disk snapshot that CheckpointSaved has confirmed
+	downgrading atomic.Bool   // the storage version is lowered once the snapshot at checkpoints is saved
 }
 
-// flushesMax is how many flushes can be outstanding: one checkpoint and one compaction, and as many again of a
-// database that an Install has just replaced, whose flushes end at once.
-const flushesMax = 4
+// flushesMax is how many flushes can be outstanding: one checkpoint, one compaction and one storage version, and as
+// many again of a database that an Install has just replaced, whose flushes end at once.
+const flushesMax = 6
 
 // New rebuilds the state from cfg.Backend and publishes its view.
 func New(cfg Config) (*Stage, error) {
@@ -109,7 +112,7 @@ func (s *Stage) load() error {
 	s.store, s.core = store, c
 	c.long = s.share
 	s.publish()
-	s.recallValues(r)
+	s.recallValues()
 	return nil
 }
 
@@ -153,7 +156,8 @@ func loadCore(cfg Config, r backend.Reader, w backend.Writer, index, term uint64
 	return c, store, nil
 }
 
-// View acquires the published view; the caller releases it. Any goroutine, until Close.
+// View acquires the published view; the caller releases it. Any goroutine. After Close, the view refuses
+// reads of keys with mvcc.ErrEnded.
 func (s *Stage) View() *View { return s.views.acquire() }
 
 // Tables are those of the published view. Any goroutine.
@@ -223,7 +227,7 @@ func (s *Stage) announce(ctx context.Context, again bool) error {
 	s.cfg.Metrics.Applied.Set(float64(s.core.index))
 	s.tellRemoval()
 	s.nextCompaction()
-	return nil
+	return s.resumeDowngrade(ctx)
 }
 
 // takeLog works on all that replicate has sent. closed is the orderly end.
@@ -260,6 +264,9 @@ func (s *Stage) takeLog(ctx context.Context) (closed bool, err error) {
 // refresh does what the backend wants of an idle applier: the buffer sealed, or views on a new file or a newer
 // read transaction, so that the old ones end.
 func (s *Stage) refresh(ctx context.Context) error {
+	if err := s.lowerIfDue(ctx); err != nil {
+		return err
+	}
 	if s.cfg.Backend.SealWanted() {
 		if err := s.seal(ctx); err != nil {
 			return err
@@ -289,7 +296,8 @@ func (s *Stage) publish() {
 	c := s.core
 	v := &View{
 		Tables: Tables{
-			Members: c.members.Table(), Auth: c.auth.Table(), Alarms: c.alarms.List(), StorageVersion: c.storage.version,
+			Members: c.members.Table(), Auth: c.auth.Table(), Alarms: c.alarms.List(),
+			StorageVersion: c.storage.reported(),
 		},
 		KV: s.store.Publish(reader), Leases: c.leases.Publish(), Index: c.index, Term: c.term,
 		reader: reader, generation: s.generation, hold: &hold{born: s.cfg.Clock.Now()},
@@ -362,16 +370,12 @@ func (s *Stage) end(ctx context.Context) {
 	close(s.stopped)
 }
 
-// Close gives back the published view, once Run and the workers have ended and nobody reads keys any more.
+// Close gives back the published view, once Run and the workers have ended. Views that are still held stay readable.
 func (s *Stage) Close() {
 	if s.forsake != nil {
 		s.forsake()
 	}
 	s.views.close()
-	jobs, _ := s.recalls.Receiver().TryReceive(nil) // the recaller has not come to them
-	for _, job := range jobs {
-		job.reader.Release()
-	}
 }
 
 // logVersions tells of the cluster versions that were set.

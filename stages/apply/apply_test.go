@@ -182,7 +182,7 @@ func TestDowngradeForcesSnapshot(t *testing.T) {
 	if a := <-m.out.acks; a.Checkpoint.GetMetadata().GetIndex() != 2 {
 		t.Errorf("ack %+v", a)
 	}
-	m.do(put("a", "1"))
+	m.awaitReadyToDowngrade()
 	v := m.stage.View()
 	defer v.Release()
 	if v.StorageVersion != "3.6.0" || v.Members.ClusterVersion() != "3.6.0" {

@@ -15,10 +15,11 @@ type flush struct {
 	generation int
 	checkpoint *raftpb.Snapshot // a disk snapshot waits for it
 	compaction *finished        // a compaction waits for it
+	lowered    bool             // a lower storage version waits for it
 }
 
-// RunFlusher is the worker that waits for the disk in place of the applier: at most for one checkpoint and one
-// compaction. It ends with mailbox.ErrClosed after Run.
+// RunFlusher is the worker that waits for the disk in place of the applier: at most for one checkpoint, one
+// compaction and one storage version. It ends with mailbox.ErrClosed after Run.
 func (s *Stage) RunFlusher(ctx context.Context) error {
 	for {
 		batch, err := s.flushes.Receiver().Receive(ctx, nil)
@@ -79,6 +80,7 @@ func (s *Stage) checkpointIfDue(ctx context.Context) error {
 		zap.Uint64("local-member-applied-index", c.index), zap.Uint64("local-member-snapshot-index", s.checkpoints),
 		zap.Uint64("local-member-snapshot-count", s.cfg.CheckpointEntries), zap.Bool("snapshot-forced", s.forced))
 	s.forced, s.checkpoints, s.logBytes = false, c.index, 0
+	s.downgrading.Store(c.storageTooNew())
 	return s.flushLater(ctx, flush{checkpoint: s.checkpoint})
 }
 
@@ -90,21 +92,16 @@ func (s *Stage) flushDone(ctx context.Context, f *flush) error {
 	if f.compaction != nil {
 		s.compactionDurable(f.compaction)
 	}
+	if f.lowered {
+		s.announceDowngrade()
+	}
 	if f.checkpoint == nil {
 		return nil
 	}
 	s.checkpoint = nil
 	s.cfg.Out.Acknowledge(Ack{Index: s.core.index, Checkpoint: f.checkpoint})
-	step, err := s.core.storage.lower(
-		s.core.members.Table().ClusterVersion(), s.core.term, f.checkpoint.GetMetadata().GetIndex())
-	if err != nil {
-		s.log.Warn("failed to update storage version", zap.Error(err))
-	}
-	if step != "" {
-		s.logMigration([]string{step})
-		s.log.Info("The server is ready to downgrade",
-			zap.String("target-version", step), zap.Stringer("server-version", s.core.server))
-		s.publish()
+	if !s.cfg.CheckpointsConfirmed {
+		s.CheckpointSaved(f.checkpoint.GetMetadata().GetIndex())
 	}
 	return s.checkpointIfDue(ctx)
 }

@@ -112,14 +112,10 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 	commitAt := int64(rewriteBytes) // of Disturbed
 	var took time.Duration          // by the scans since the last pause
 	for {
-		v := s.View()
-		if v.generation != job.generation {
-			v.Release()
+		begun := s.cfg.Clock.Now()
+		if !s.scanStep(&step, records-job.c.Scanned()%records) {
 			return false, nil
 		}
-		begun := s.cfg.Clock.Now()
-		step.deletes, step.done = job.c.Next(v.KV, records-job.c.Scanned()%records)
-		v.Release()
 		took += s.cfg.Clock.Now().Sub(begun)
 		step.total += len(step.deletes)
 		for _, this := range step.parts() {
@@ -147,6 +143,17 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 			}
 		}
 	}
+}
+
+// scanStep finds the deletes among the next records. It reports false if the database was replaced.
+func (s *Stage) scanStep(step *compacted, records int) bool {
+	v := s.View()
+	defer v.Release() // also when damage ends the scan, or the file would stay locked
+	if v.generation != step.generation {
+		return false
+	}
+	step.deletes, step.done = step.c.Next(v.KV, records)
+	return true
 }
 
 // commitDeletes waits until the deletes that apply has are durable, and returns how many bytes the next ones may have

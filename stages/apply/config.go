@@ -68,6 +68,9 @@ type Config struct {
 	CheckpointBytes int64
 	// CheckpointWanted reports whether a disk snapshot should be taken early, to release log segments. It may be nil.
 	CheckpointWanted func() bool
+	// CheckpointsConfirmed promises a call of Stage.CheckpointSaved for each disk snapshot. Without it, a snapshot counts
+	// as durable once it is requested.
+	CheckpointsConfirmed bool
 
 	LearnersMax     int           // --max-learners, inclusive
 	BcryptCost      int           // --bcrypt-cost, for entries with a plaintext password; 0: 10

@@ -5,14 +5,12 @@ import (
 	"time"
 
 	"sluice/mailbox"
-	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"
 )
 
-// recall is a job of the recaller. Whoever takes it releases the reader.
+// recall is a job of the recaller.
 type recall struct {
 	values     *mvcc.Recall
-	reader     *backend.Snapshot // that values lie in
 	generation int
 }
 
@@ -43,15 +41,11 @@ const (
 )
 
 // recallValues has the recaller bring the newest values to memory, which the store has left in the database when it
-// was loaded from r.
-func (s *Stage) recallValues(r *backend.Snapshot) {
-	values := s.store.Recall()
-	if values == nil || !r.Retain() {
-		return
-	}
-	// Without a place for the job the values stay where they are: the applier waits for nobody.
-	if s.recalls.Sender(mailbox.Refuse).Send(context.Background(), recall{values, r, s.generation}) != nil {
-		r.Release()
+// was loaded.
+func (s *Stage) recallValues() {
+	if values := s.store.Recall(); values != nil {
+		// Without a place for the job the values stay where they are: the applier waits for nobody.
+		_ = s.recalls.Sender(mailbox.Refuse).Send(context.Background(), recall{values, s.generation})
 	}
 }
 
@@ -64,21 +58,25 @@ func (s *Stage) RunRecaller(ctx context.Context) error {
 			return err
 		}
 		for _, job := range jobs {
-			if err == nil {
-				err = s.recall(ctx, job)
+			if err := s.recall(ctx, job); err != nil {
+				return err
 			}
-			job.reader.Release()
-		}
-		if err != nil {
-			return err
 		}
 	}
 }
 
-// recallable says whether a job may go on: its state was not replaced, and its reader is not in the way of a database
-// that must grow.
-func (s *Stage) recallable(job recall) bool {
-	return s.Installed() == job.generation && !s.cfg.Backend.Draining()
+// recallable reports whether the state of a job is still the current one.
+func (s *Stage) recallable(job recall) bool { return s.Installed() == job.generation }
+
+// recallStep copies the next values. It holds a view only for that long: a read transaction that is held while waiting
+// for apply would deadlock with a remap, and one that is held for the whole job would make the file grow.
+func (s *Stage) recallStep(job recall) (slab *mvcc.Recalled, done bool) {
+	v := s.View()
+	defer v.Release()
+	if v.generation != job.generation || v.reader == nil {
+		return nil, true
+	}
+	return job.values.NextFrom(v.reader, recallPerStep)
 }
 
 // recall carries out one job.
@@ -89,9 +87,9 @@ func (s *Stage) recall(ctx context.Context, job recall) error {
 		}
 	}
 	pace := s.cfg.Requests.Pace()
-	for done := false; !done && s.recallable(job); pace.GiveWay() {
+	for done := false; !done; pace.GiveWay() {
 		var slab *mvcc.Recalled
-		slab, done = job.values.Next(recallPerStep)
+		slab, done = s.recallStep(job)
 		for answer := answerMore; slab != nil && answer != answerDone; pace.GiveWay() {
 			var err error
 			if answer, err = s.adopted(ctx, recalled{slab: slab, generation: job.generation}); err != nil {

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"fmt"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -20,6 +21,7 @@ var keyStorageVersion = []byte("storageVersion")
 type storage struct {
 	w       backend.Writer
 	version string // as stored, empty in the format of 3.5 and before a cluster version is known
+	durable string // the version on disk while a lower one is not committed yet; else empty
 
 	// The newest DowngradeVersionTest seen: an entry that pretends to need a version. No request that is
 	// really written needs more than 3.6, the lowest version this binary can be lowered to.
@@ -62,20 +64,31 @@ func (s *storage) raise(cluster string, term uint64) []string {
 		steps = append(steps, cur.String())
 	}
 	s.set(cur)
+	s.durable = ""
 	return steps
 }
 
-// lower follows a cluster version downwards, once a disk snapshot at checkpoint is durable.
-func (s *storage) lower(cluster string, term, checkpoint uint64) (step string, err error) {
+// above reports whether the storage version is higher than the cluster version.
+func (s *storage) above(cluster string, term uint64) bool {
 	target, ok := s.target(cluster)
 	cur, known := s.current(term)
-	if !ok || !known || !target.Less(cur) {
+	return ok && known && target.Less(cur)
+}
+
+// reported is the version that clients see. A lower one tells them that an older binary can start, so it must be on disk.
+func (s *storage) reported() string { return cmp.Or(s.durable, s.version) }
+
+// lower follows a cluster version downwards, once a disk snapshot at checkpoint is durable.
+func (s *storage) lower(cluster string, term, checkpoint uint64) (step string, err error) {
+	if !s.above(cluster, term) {
 		return "", nil
 	}
+	target, _ := s.target(cluster)
 	if s.testIndex > checkpoint && target.Less(s.testVersion.Release()) {
 		return "", fmt.Errorf("cannot downgrade storage, WAL contains newer entries, as the target version (%s) is "+
 			"lower than the version (%s) detected from WAL logs", target, s.testVersion)
 	}
+	s.durable = s.reported()
 	s.set(target)
 	return target.String(), nil
 }

@@ -93,13 +93,17 @@ type published struct {
 }
 
 // reclaim takes the published view back, if readers can do without; false leaves it to them.
+//
+// Readers then wait for apply, so it keeps a view through which apply might wait for a remap. The remap waits for every
+// read transaction, and a reader may hold one.
 func (p *published) reclaim() bool {
-	hold := p.current.Load().hold
+	v := p.current.Load()
+	hold := v.hold
 	if p.shared || hold.read.Load() {
 		p.unread = 0
 		return false
 	}
-	if p.unread++; p.unread < p.unreadMin || !p.renewal.TryLock() {
+	if p.unread++; p.unread < p.unreadMin || v.reader.Promised() || !p.renewal.TryLock() {
 		return false
 	}
 	if !hold.refs.CompareAndSwap(1, 0) { // a reader came first
@@ -112,7 +116,7 @@ func (p *published) reclaim() bool {
 
 // acquire returns the published view, or the next one if apply has reclaimed it.
 func (p *published) acquire() *View {
-	if v := p.current.Load(); v.hold.acquire() {
+	if v := p.current.Load(); !p.closed.Load() && v.hold.acquire() {
 		return v
 	}
 	p.waiting.Add(1)
@@ -123,22 +127,26 @@ func (p *published) acquire() *View {
 }
 
 // latest acquires the published view while it cannot be reclaimed. The stage's own reference may fall between the
-// load and the acquisition, but only when a newer view is already in its place, or at close. Who comes after that,
-// such as a last scrape of the meters, gets the last tables with nothing behind them: what lies in memory can be
-// read, the backend not.
+// load and the acquisition, but only when a newer view is already in its place, or at close. A caller after that,
+// such as a last scrape of the metrics, gets the last tables and revision, and an error for every read of keys.
 func (p *published) latest() *View {
 	for {
 		v := p.current.Load()
+		if p.closed.Load() {
+			return v.ended()
+		}
 		if v.hold.acquire() {
 			return v
 		}
-		if p.closed.Load() {
-			last := *v
-			last.reader, last.hold = nil, &hold{}
-			last.hold.refs.Store(1)
-			return &last
-		}
 	}
+}
+
+// ended returns a copy of v that does not hold the database and refuses reads of keys. It has one reference.
+func (v *View) ended() *View {
+	e := *v
+	e.KV, e.reader, e.hold = v.KV.Ended(), nil, &hold{born: v.hold.born}
+	e.hold.refs.Store(1)
+	return &e
 }
 
 // close gives the published view back.
@@ -149,12 +157,7 @@ func (p *published) close() {
 }
 
 // end puts a view that refuses to be read in the place of a reclaimed one.
-func (p *published) end() {
-	v := *p.current.Load()
-	v.KV, v.reader, v.hold = v.KV.Ended(), nil, &hold{born: v.hold.born}
-	v.hold.refs.Store(1)
-	p.set(&v)
-}
+func (p *published) end() { p.set(p.current.Load().ended()) }
 
 // set publishes v, whose first reference passes to p, and drops the view before.
 func (p *published) set(v *View) {

@@ -40,3 +40,6 @@ func (w *Workers) CheckCopy(bytes int64) error {
 	}
 	return w.defrag.CheckCopy(bytes)
 }
+
+// CheckReserve bounds the backend's copies of snapshot streams, which must not stop writes.
+func (w *Workers) CheckReserve(bytes int64) error { return w.cfg.Space.CheckSpill(bytes) }

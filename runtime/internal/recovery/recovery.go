@@ -72,6 +72,7 @@ type Network interface {
 
 // Space returns an error if a copy of the database cannot take that many more bytes; see space.Volumes.
 type Space interface {
+	CheckSpill(bytes int64) error
 	CheckCopy(bytes int64) error
 	CheckAutoDefrag(bytes int64, alarmed bool) error
 	CheckBackup(dir string, bytes int64) error

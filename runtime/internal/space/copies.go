@@ -39,6 +39,11 @@ func (s *Volumes) CheckBackup(dir string, bytes int64) error {
 	return cmp.Or(s.checkLogRoom(dir, bytes), s.checkFits(dir, bytes), s.checkReserve(dir, bytes))
 }
 
+// CheckSpill is CheckCopy for a snapshot that is moved out of the database while it is sent, which leaves the reserve.
+func (s *Volumes) CheckSpill(bytes int64) error {
+	return cmp.Or(s.checkFits(s.cfg.DatabaseDir, bytes), s.checkReserve(s.cfg.DatabaseDir, bytes))
+}
+
 // CheckRepair is CheckCopy for the database that a repair downloads. The damaged file is kept, so the space is gone
 // for good, as for a backup.
 func (s *Volumes) CheckRepair(bytes int64) error {

@@ -36,6 +36,10 @@ const stopExtra = 10 * time.Second
 
 // Daemon is a member with its listeners.
 type Daemon struct {
+	// AwaitReaders makes Stop wait for reads that outlive their calls, which keep the data directory locked. A process
+	// that exits after Stop does not need it. Set it before Start.
+	AwaitReaders bool
+
 	// Set by Listen and Start.
 	cfg            *config.Config
 	log            *zap.Logger
@@ -106,7 +110,7 @@ func (d *Daemon) open(ctx context.Context) error {
 		return err
 	}
 	member := d.memberConfig()
-	member.Tokens = tokens
+	member.Tokens, member.AwaitReaders = tokens, d.AwaitReaders
 	if d.member, err = runtime.New(ctx, member); err != nil {
 		d.log.Error("bootstrap failed", zap.Error(err))
 		return err

@@ -98,6 +98,9 @@ type Backend struct {
 	closing      chan *file                // unbuffered: replaced files without a hold
 	ended        chan struct{}             // closed when Run has ended or never will; err is set before
 
+	unclosed atomic.Int64  // the present file and the replaced ones that still have readers
+	released chan struct{} // closed when there is none
+
 	manualSeal func(context.Context) error // nil unless SetManual was called
 
 	current     *buffer // owned by apply
@@ -500,3 +503,17 @@ func (b *Backend) Close() error {
 	}
 	return err
 }
+
+// adopt makes f the database file.
+func (b *Backend) adopt(f *file) {
+	b.unclosed.Add(1)
+	b.file, f.closed = f, func() {
+		if b.unclosed.Add(-1) == 0 {
+			close(b.released)
+		}
+	}
+}
+
+// Released is closed after Close, once the last snapshot is released and with it the file's lock and mapping. That
+// never happens to a file on which bbolt has panicked.
+func (b *Backend) Released() <-chan struct{} { return b.released }

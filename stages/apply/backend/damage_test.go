@@ -48,9 +48,9 @@ func editWithBolt(t testing.TB, path string, fn func(*bolt.Tx) error) {
 
 // branched returns a backend whose bucket key has a branch page as its root, and the number of that page.
 func branched(t testing.TB) (r *running, root int) {
-	r = start(t, Config{Path: dbPath(t), MappingBytes: 1 << 20, UnsafeNoFsync: true})
+	r = start(t, Config{Path: dbPath(t), MappingBytes: 64 << 20, UnsafeNoFsync: true})
 	for i := range int64(12) {
-		r.Writer().Put(Key, revKey(i, 0), bytes.Repeat([]byte{'v'}, os.Getpagesize()/5))
+		r.Writer().Put(Key, revKey(i, 0), bytes.Repeat([]byte{'v'}, newPageBytes/5))
 	}
 	r.commit(1)
 	s := r.Acquire()
@@ -91,7 +91,7 @@ func TestStructuralDamageStopsEveryAccess(t *testing.T) {
 				r, root := branched(t)
 				path := r.cfg.Path
 				offset, data := damage(root)
-				patchFile(t, path, root*os.Getpagesize()+offset, data)
+				patchFile(t, path, root*newPageBytes+offset, data)
 				wantDamage(t, access(r), path, "page")
 				wantDamage(t, <-r.run, path, "page")
 				wantDamage(t, r.Close(), path, "page")
@@ -107,7 +107,7 @@ func TestStructuralDamageStopsEveryAccess(t *testing.T) {
 // bbolt would fall back to the other meta page, and commit a higher consistent index without the last transaction.
 func TestCommitRefusesToDropThePreviousCommit(t *testing.T) {
 	r, _ := branched(t)
-	patchFile(t, r.cfg.Path, r.commits(t)%2*os.Getpagesize(), make([]byte, 512))
+	patchFile(t, r.cfg.Path, r.commits(t)%2*newPageBytes, make([]byte, 512))
 	r.seal(2)
 	wantDamage(t, r.Flush(t.Context()), r.cfg.Path, "meta page")
 }
@@ -218,7 +218,7 @@ func FuzzOpen(f *testing.F) {
 	editWithBolt(f, r.cfg.Path, func(*bolt.Tx) error { return nil })
 	content, err := os.ReadFile(r.cfg.Path)
 	noError(f, err)
-	content = content[:min(len(content), 16*os.Getpagesize())]
+	content = content[:min(len(content), 16*newPageBytes)]
 	for page := range uint8(12) {
 		for _, offset := range []uint16{8, 10, 12, 16, 24} {
 			f.Add(page, offset, []byte{5})
@@ -226,7 +226,7 @@ func FuzzOpen(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, page uint8, offset uint16, data []byte) {
 		damaged, path := slices.Clone(content), dbPath(t)
-		copy(damaged[(int(page)*os.Getpagesize()+int(offset))%len(damaged):], data)
+		copy(damaged[(int(page)*newPageBytes+int(offset))%len(damaged):], data)
 		noError(t, os.WriteFile(path, damaged, 0o600))
 		b, err := Open(Config{Path: path, MappingBytes: 1 << 20, UnsafeNoFsync: true})
 		if err != nil {

@@ -212,7 +212,7 @@ func (b *Backend) swap(f *file, index, term uint64) error {
 		return fmt.Errorf("replace %s: %w", b.cfg.Path, err)
 	}
 	old := b.file
-	b.file = f
+	b.adopt(f)
 	f.mapped = max(f.mapped, mappingBytes(t.tx.Size()))
 	b.publish(t, 0)
 	old.closer = b.closing

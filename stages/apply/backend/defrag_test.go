@@ -442,7 +442,7 @@ func TestSnapshotStream(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if n, err := stream.WriteTo(f); err != nil || n != stream.Size || n%4096 != 0 {
+	if n, err := stream.WriteTo(f); err != nil || n != stream.Size || n%int64(newPageBytes) != 0 {
 		t.Errorf("%d bytes, want %d: %v", n, stream.Size, err)
 	}
 	f.Close()

@@ -113,7 +113,7 @@ func breakLeaf(t *testing.T, r *running) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, err := f.WriteAt([]byte(strings.Repeat("junk", 1024)), page*4096); err != nil {
+	if _, err := f.WriteAt([]byte(strings.Repeat("junk", 1024)), page*int64(newPageBytes)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -126,7 +126,7 @@ func lastChild(t *testing.T, tx *bolt.Tx, id int64) int64 {
 	if _, err := tx.WriteTo(&file); err != nil {
 		t.Fatal(err)
 	}
-	p := file.String()[id*4096:]
+	p := file.String()[id*int64(newPageBytes):]
 	if p[8]&1 == 0 {
 		return id // a leaf
 	}

@@ -24,6 +24,9 @@ const (
 	tempPattern     = "db.tmp.*"
 )
 
+// newPageBytes is the page size of new files: the kernel's, as in etcd. Only tests change it.
+var newPageBytes = os.Getpagesize()
+
 // file is one bbolt file: the database, or the copy that will replace it. It stays open, and locked, until
 // the backend has left it and its last read transaction has ended.
 type file struct {
@@ -42,6 +45,7 @@ type file struct {
 	holds   atomic.Int64  // one by its owner, one by each read transaction
 	open    atomic.Int64  // read transactions
 	drained chan struct{} // capacity 1: open may be 0 now
+	closed  func()        // called after it is closed; nil unless it has been the database
 	closer  chan<- *file  // who closes it, if ready; set by the writer before it leaves a file it has replaced
 }
 
@@ -195,6 +199,7 @@ func (cfg *Config) boltOptions(size int64, open func(string, int, os.FileMode) (
 		NoGrowSync:      cfg.UnsafeNoFsync,
 		OpenFile:        open,
 		Mlock:           cfg.Mlock,
+		PageSize:        newPageBytes,
 	}
 	if cfg.FreelistType == "array" {
 		o.FreelistType = bolt.FreelistArrayType
@@ -291,6 +296,9 @@ func (f *file) close() {
 	f.monitor.untrack(f)
 	if err := f.db.Close(); err != nil {
 		f.log.Warn("close of a database file", zap.String("path", f.path), zap.Error(err))
+	}
+	if f.closed != nil {
+		f.closed()
 	}
 }
 

@@ -55,7 +55,7 @@ func (s Seal) pairs() []pair {
 // commit writes the buffers, oldest first, to f in one transaction. keep chooses among their changes; nil
 // takes all. It calls giveWay every commitYield changes.
 func (f *file) commit(set []*buffer, keep func(c change) bool, giveWay func()) (bolt.TxStats, error) {
-	if err := f.checkNewest(func(tree *boltfile.File) error { return checkWrites(tree, set) }); err != nil {
+	if err := f.checkNewest(func(tree *boltfile.File) error { return walkWrites(tree, set, nil) }); err != nil {
 		return bolt.TxStats{}, err
 	}
 	return f.update(func(tx *bolt.Tx) error {
@@ -145,8 +145,8 @@ func (c change) write(b *bolt.Bucket) error {
 // bbolt replaces its mapping when the file outgrows it, and for that waits until no read transaction is
 // open, while it lets no new one begin. Views that follow each other would keep the old one open for ever.
 // So before a flush that could outgrow the mapping, snapshots are given out without a read transaction, the
-// older ones are waited for, and only then bbolt is asked. The estimate can be too low (a delete rewrites
-// a leaf with large neighbours); then the same promise, made late by a timer, lets the old ones drain.
+// older ones are waited for, and only then bbolt is asked. Should the estimate be too low, the same
+// promise, made late by a timer, lets the old ones drain.
 func (b *Backend) flush(ctx context.Context, set []*buffer) error {
 	if len(set) == 0 {
 		return nil
@@ -216,17 +216,49 @@ func (b *Backend) stamp(in int64, set []*buffer, took time.Duration, stats *bolt
 	b.cfg.Meter.Record(st)
 }
 
-// outgrows estimates whether a commit of set could need a larger mapping.
+// outgrows reports whether a commit of set could need a larger mapping. Only the writer calls it.
 func (b *Backend) outgrows(set []*buffer) bool {
-	page := int64(b.file.db.Info().PageSize)
-	need := b.total.Load() + 64*page
+	f := b.file
+	page := int64(f.db.Info().PageSize)
+	room := f.mapped - b.total.Load() - 64*page // for the root, the seal and the checksum
 	for _, s := range set {
-		need += 2 * s.bytes // pages are at worst half full
+		room -= 2 * s.bytes // pages are at worst half full
+	}
+	if room <= 0 {
+		return true
+	}
+	if room > 2*b.inUse.Load() { // a commit rewrites each page at most once, and may split it
+		return false
+	}
+	var rewritten int64
+	err := f.checkNewest(func(tree *boltfile.File) (err error) {
+		rewritten, err = rewrittenBytes(tree, set, page)
+		return err
+	})
+	return err == nil && rewritten >= room // the commit reports the same error
+}
+
+// rewrittenBytes returns an upper bound for the space that a commit of set needs to rewrite existing pages.
+func rewrittenBytes(tree *boltfile.File, set []*buffer, page int64) (int64, error) {
+	pages := map[uint64]int{}
+	if err := walkWrites(tree, set, pages); err != nil {
+		return 0, err
+	}
+	var size, splits int64
+	for _, n := range pages {
+		size += int64(n)
+	}
+	for _, s := range set {
 		if s.rest != nil {
-			need += 4 * page * int64(s.rest.Len()) // a change in the middle rewrites its way to the root
+			s.rest.Ascend(func(c change) bool {
+				if c.value != nil {
+					splits += page
+				}
+				return true
+			})
 		}
 	}
-	return need >= b.file.mapped
+	return size + min(splits, size), nil
 }
 
 // promise gives out snapshots whose read transaction is still to come, and asks apply to publish one, so

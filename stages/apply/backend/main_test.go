@@ -11,7 +11,10 @@ import (
 	"sluice/mailbox"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	setPageSizeFromEnv()
+	goleak.VerifyTestMain(m)
+}
 
 // running is a backend whose writer runs. The test's goroutine is apply.
 type running struct {

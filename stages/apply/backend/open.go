@@ -60,14 +60,16 @@ func Open(cfg Config) (*Backend, error) {
 		changed:      make(chan struct{}),
 		jobs:         make(chan *defragment),
 		closing:      make(chan *file),
+		released:     make(chan struct{}),
 		ended:        make(chan struct{}),
 		current:      newBuffer(0),
 		last:         Seal{Index: index, Term: term},
 		index:        index, term: term,
-		file: f, flushedIndex: index, flushedTerm: term,
+		flushedIndex: index, flushedTerm: term,
 		durable: Seal{Index: index, Term: term},
 		base:    newBase(),
 	}
+	b.adopt(f)
 	b.send = b.in.Sender(mailbox.Wait)
 	b.SetBatch(cfg.BatchInterval, cfg.BatchLimit)
 	b.base.fill(t)

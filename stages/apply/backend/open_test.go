@@ -41,7 +41,7 @@ func TestNewFile(t *testing.T) {
 	if size := info.Size(); size < 16<<20 || size > 17<<20 {
 		t.Errorf("file of %d bytes, want one step of 16 MiB and some pages", size)
 	}
-	if total != 5*4096 && total != 6*4096 || inUse <= 0 || inUse > total {
+	if page := int64(newPageBytes); total != 5*page && total != 6*page || inUse <= 0 || inUse > total {
 		t.Errorf("size %d, in use %d", total, inUse)
 	}
 	head := make([]byte, 4096)
@@ -143,7 +143,7 @@ func TestBrokenFiles(t *testing.T) {
 			}
 		}
 	}
-	junk := strings.Repeat("junk", 2048)
+	junk := strings.Repeat("junk", newPageBytes/2)
 	for _, c := range []struct {
 		name   string
 		damage func(t *testing.T, path string)
@@ -152,7 +152,7 @@ func TestBrokenFiles(t *testing.T) {
 		{"zero length", truncate(0), "file is empty"},
 		{"one byte", truncate(1), "invalid database"},
 		{"half a page", truncate(2048), "file is truncated"},
-		{"pages missing", truncate(3 * 4096), "file is truncated"},
+		{"pages missing", truncate(3 * int64(newPageBytes)), "file is truncated"},
 		{"both meta pages", overwrite(0, junk), "invalid database"},
 		{"index of 3 bytes", meta("consistent_index", "abc"), "consistent_index of 3 bytes, want 8"},
 		{"future version", meta("storageVersion", "3.8.0"), `version "3.8.0" is not supported`},
@@ -187,7 +187,7 @@ func TestOneBrokenMetaPage(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.WriteAt(make([]byte, 4096), page*4096); err != nil {
+		if _, err := f.WriteAt(make([]byte, 4096), page*int64(newPageBytes)); err != nil {
 			t.Fatal(err)
 		}
 		f.Close()

@@ -48,6 +48,9 @@ func (s *Snapshot) Release() {
 	}
 }
 
+// Promised reports whether the snapshot's read transaction is still to come, so that a read of the file would wait.
+func (s *Snapshot) Promised() bool { return s.base.txn.Load() == nil }
+
 // Get is Reader's.
 func (s *Snapshot) Get(b Bucket, key []byte) []byte {
 	for _, l := range s.layers {

@@ -123,14 +123,15 @@ func (f *file) checkNewest(fn func(*boltfile.File) error) error {
 	})
 }
 
-// checkWrites checks the pages that a commit of set rewrites.
-func checkWrites(tree *boltfile.File, set []*buffer) (err error) {
+// walkWrites checks the pages that a commit of set may rewrite, and records their sizes in pages unless that is nil.
+func walkWrites(tree *boltfile.File, set []*buffer, pages map[uint64]int) (err error) {
 	root := boltfile.WriteCheck{Bucket: tree.Root()}
 	var checks [buckets]boltfile.WriteCheck
 	for i, name := range bucketNames {
 		if err := root.Key([]byte(name)); err != nil {
 			return err
 		}
+		checks[i].Pages = pages
 		if checks[i].Bucket, err = tree.Bucket([]byte(name)); err != nil {
 			return err
 		}

@@ -18,7 +18,6 @@ type Recall struct {
 	reader  backend.Reader // that Load had
 	key     []byte         // scratch
 	filling *Recalled
-	copy    func(dst, value []byte)
 }
 
 // Recalled is one slab of values. It belongs to the worker until it is given to Adopt, and then to the Store.
@@ -37,31 +36,46 @@ func (s *Store) Recall() *Recall {
 	if len(r.records) == 0 {
 		return nil
 	}
-	r.copy = func(dst, value []byte) { copy(dst, value) }
-	if file, ok := r.reader.(*backend.Snapshot); ok {
-		r.copy = file.CopyUnmapped
-	}
 	return r
 }
 
 // Next copies up to valuesMax more values. It returns a slab once it is full, and the last one when done.
 func (r *Recall) Next(valuesMax int) (full *Recalled, done bool) {
+	return r.next(valuesMax, r.reader, false)
+}
+
+// NextFrom is Next with a later reader of the same store, so that the reader of Load need not be kept. It skips the
+// values that have been compacted since.
+func (r *Recall) NextFrom(reader backend.Reader, valuesMax int) (full *Recalled, done bool) {
+	r.reader = nil
+	return r.next(valuesMax, reader, true)
+}
+
+func (r *Recall) next(valuesMax int, reader backend.Reader, later bool) (full *Recalled, done bool) {
+	file, _ := reader.(*backend.Snapshot)
 	for ; len(r.records) > 0; r.records = r.records[1:] {
 		if valuesMax == 0 {
 			return nil, false
 		}
 		valuesMax--
 		r.key = r.records[0].append(r.key[:0])
-		value := r.reader.Get(backend.Key, r.key)
+		value := reader.Get(backend.Key, r.key)
+		if value == nil && later {
+			continue
+		}
 		if value == nil {
-			panic(backend.Report(r.reader, recordError(r.records[0], "is missing")))
+			panic(backend.Report(reader, recordError(r.records[0], "is missing")))
 		}
 		if !r.room(len(value) + slabHeadBytes) {
 			full, r.filling = r.filling, nil
 			return full, false
 		}
 		mem := r.filling.block.mem
-		r.copy(mem[reserveRecord(mem, &r.filling.stat, len(value)):], value)
+		if dst := mem[reserveRecord(mem, &r.filling.stat, len(value)):]; file != nil {
+			file.CopyUnmapped(dst, value)
+		} else {
+			copy(dst, value)
+		}
 	}
 	full, r.filling = r.filling, nil
 	return full, true

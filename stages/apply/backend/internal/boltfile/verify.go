@@ -141,6 +141,7 @@ func (b Bucket) checkKinds(n *node) error {
 // damaged page appears to hold into a well-formed page.
 type WriteCheck struct {
 	Bucket Bucket
+	Pages  map[uint64]int // if not nil, receives the size of each checked page, with its overflow, by page number
 
 	path []node // to the previous key, so that consecutive keys share the work
 }
@@ -151,7 +152,7 @@ func (w *WriteCheck) Key(key []byte) error {
 	if len(w.path) == 0 {
 		root, err := b.rootNode()
 		if err == nil {
-			err = b.checkKinds(&root)
+			err = w.check(&root)
 		}
 		if err != nil {
 			return err
@@ -166,7 +167,7 @@ func (w *WriteCheck) Key(key []byte) error {
 		for i := max(at-1, 0); i < min(at+2, parent.count); i++ {
 			child, err := b.file.childNode(&parent, i)
 			if err == nil {
-				err = b.checkKinds(&child)
+				err = w.check(&child)
 			}
 			if err != nil {
 				return err
@@ -177,6 +178,13 @@ func (w *WriteCheck) Key(key []byte) error {
 		}
 	}
 	return nil
+}
+
+func (w *WriteCheck) check(n *node) error {
+	if w.Pages != nil {
+		w.Pages[n.id] = len(n.data)
+	}
+	return w.Bucket.checkKinds(n)
 }
 
 func (n *node) covers(key []byte) bool {

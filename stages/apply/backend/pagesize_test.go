@@ -1,0 +1,69 @@
+package backend
+
+import (
+	"os"
+	"os/exec"
+	"strconv"
+	"testing"
+)
+
+const pageSizeVariable = "SLUICE_TEST_PAGE_BYTES"
+
+func setPageSizeFromEnv() {
+	if n, err := strconv.Atoi(os.Getenv(pageSizeVariable)); err == nil {
+		newPageBytes = n
+	}
+}
+
+// bbolt takes its page size from the kernel, and the size travels with backups and snapshots.
+func TestWithOtherPageSizes(t *testing.T) {
+	if os.Getenv(pageSizeVariable) != "" {
+		t.Skip("already running with a chosen page size")
+	}
+	for _, size := range []int{4 << 10, 16 << 10, 64 << 10} {
+		if size == newPageBytes {
+			continue
+		}
+		t.Run(strconv.Itoa(size), func(t *testing.T) {
+			t.Parallel()
+			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.timeout=5m")
+			cmd.Env = append(os.Environ(), pageSizeVariable+"="+strconv.Itoa(size), "SLUICE_LONG_TESTS=0")
+			if out, err := cmd.CombinedOutput(); err != nil {
+				t.Errorf("%v\n%s", err, out)
+			}
+		})
+	}
+}
+
+func TestGrowthIsEstimatedFromThePagesThatChange(t *testing.T) {
+	const records = 40_000
+	for name, c := range map[string]struct {
+		valueBytes, records, stride int64
+		outgrows                    bool
+	}{
+		"neighboring deletes":         {valueBytes: 200, records: records, stride: 1},
+		"deletes in every leaf":       {valueBytes: 200, records: records, stride: 8, outgrows: true},
+		"deletes beside large values": {valueBytes: 1 << 20, records: 12, stride: 2, outgrows: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := start(t, Config{Path: dbPath(t), UnsafeNoFsync: true})
+			value := make([]byte, c.valueBytes)
+			for i := range c.records {
+				r.Writer().Put(Key, revKey(i, 0), value)
+			}
+			r.commit(1)
+			r.shutInOrder()
+			b, err := Open(r.cfg)
+			noError(t, err)
+			defer func() { noError(t, b.Close()) }()
+			for i := range c.records / max(c.stride, 8/c.stride) {
+				b.Writer().Delete(Key, revKey(i*c.stride, 0))
+			}
+			total, _ := b.Size()
+			b.file.mapped = total + total/2 + 64*int64(newPageBytes)
+			if got := b.outgrows([]*buffer{b.current}); got != c.outgrows {
+				t.Errorf("%d deletes in a file of %d bytes outgrow %d bytes: %t", b.current.ops, total, b.file.mapped, got)
+			}
+		})
+	}
+}
