@@ -36,8 +36,11 @@ func TestScheduledBackupOfTheLatestReleaseRestores(t *testing.T) {
 	})
 }
 
+// backupSource returns the path of a backup of d that includes revision.
+type backupSource func(d *process.Daemon, revision int64) string
+
 // restoreBackupOf fills a member that runs program, and restores its backup with this version.
-func restoreBackupOf(t *testing.T, program string, flags []string, save func(d *process.Daemon, revision int64) string) {
+func restoreBackupOf(t *testing.T, program string, flags []string, save backupSource) {
 	source := newQuickCluster(t, []string{program}, flags...)
 	check(t, source.Start(t.Context()))
 	d := source.Members[0]
@@ -60,7 +63,9 @@ func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	release, current := process.NeedLatestRelease(t), process.NeedSluice(t)
-	for name, c := range map[string]struct{ from, to string }{"upgrade": {release, current}, "rollback": {current, release}} {
+	for name, c := range map[string]struct{ from, to string }{
+		"upgrade": {release, current}, "rollback": {current, release},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cluster := newQuickCluster(t, []string{c.from, c.to, c.to}, scrubContinuously)
