@@ -129,7 +129,7 @@ func TestFencedMemberSkipsTheInitialCheckAndVotes(t *testing.T) {
 func TestSoundMembersOutlastADamagedPeerInTheInitialCheck(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := newRepairCluster(t, initialCheck, "--scrub-interval=200ms").start()
+	c := newRepairCluster(t, initialCheck).start()
 	c.Kill()
 	damaged := c.Members[0]
 	c.damage(damaged, changeValue)

@@ -268,7 +268,9 @@ func (c *core) endPass(s *situation) {
 	if c.covered.whole {
 		c.status.passAgreed, c.status.mismatch = true, c.sawMismatch
 		c.out.lift = s.fenced && c.covered.fenced
-		c.wanted, c.backoff = s.fenced && !c.out.lift, 0
+		// A majority that has just become unfenced can now fence the member that differs, so it asks for another pass.
+		again := s.precautionary && c.sawMismatch
+		c.wanted, c.backoff = s.fenced && (!c.out.lift || again), 0
 		c.passClean(s, c.covered.began, "compared")
 	} else if c.sawMismatch {
 		c.status.passAgreed = false
@@ -283,8 +285,9 @@ func (c *core) passClean(s *situation, began time.Time, kind string) {
 // schedule adopts the leader's progress.
 func (c *core) schedule(s *situation, v *verdict) {
 	var bytes int64
-	// If every member is fenced, there are no clients to protect, and the outage lasts as long as the pass.
-	outage := !slices.ContainsFunc(v.Reports, func(r report) bool { return !r.Fenced }) && v.judge().majority != nil
+	// If every voter is fenced, the cluster is out of service until the pass ends, so it is not paced.
+	serving := func(r report) bool { return !r.Fenced && slices.Contains(r.Membership.Voters, r.Member) }
+	outage := !slices.ContainsFunc(v.Reports, serving) && v.judge().majority != nil
 	for _, r := range v.Reports {
 		if !outage {
 			bytes = max(bytes, r.Digest.Bytes)

@@ -57,8 +57,8 @@ func TestSoleVoterWithAFaultStaysFenced(t *testing.T) {
 	c.expectFenced(t, 1)
 }
 
-func TestPassIsNotPacedWhileAllMembersAreFenced(t *testing.T) {
-	c := clusterOf("ppp", 0)
+func TestPassIsNotPacedWhileAllVotersAreFenced(t *testing.T) {
+	c := clusterOf("pppu", 1)
 	c.run(4 * time.Second) // the pause after one slice
 	c.expectFenced(t)
 }
@@ -70,4 +70,18 @@ func TestReturningVoterDecidesADisputeAtOnce(t *testing.T) {
 	c.members[2].down = false
 	c.run(time.Minute)
 	c.expectFenced(t)
+}
+
+func TestLiftedMajorityFencesTheOtherMemberBeforeTheNextPeriodicPass(t *testing.T) {
+	c := clusterOf("ppU", 0)
+	for _, m := range c.members {
+		c.restart(m, testInterval)
+	}
+	c.run(time.Minute)
+	c.expectFenced(t, 3)
+	rounds := len(c.starts)
+	c.run(testInterval / 2)
+	if len(c.starts) != rounds {
+		t.Errorf("%d further rounds", len(c.starts)-rounds)
+	}
 }
