@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -55,6 +56,8 @@ type Daemon struct {
 	args   []string // of a subcommand; they replace the member's flags
 	exited chan struct{}
 	state  error // of Wait; read after exited
+
+	syncDelay *atomic.Int64 // see ControlSyncs
 }
 
 // ErrNotReady is returned by Start when the daemon ended or did not answer in time.
@@ -124,8 +127,15 @@ func (d *Daemon) Spawn() error {
 	go func() {
 		// The kernel takes the end of the thread that has started a process for the death of its parent.
 		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		err := d.cmd.Start()
+		var err error
+		if d.syncDelay != nil {
+			err = interceptSyncs(d.syncDelay, d.exited) // the thread stays locked, so its filter ends with it
+		} else {
+			defer runtime.UnlockOSThread()
+		}
+		if err == nil {
+			err = d.cmd.Start()
+		}
 		started <- err
 		if err == nil {
 			d.state = d.cmd.Wait()

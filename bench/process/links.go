@@ -20,6 +20,8 @@ import (
 // A cut way refuses nothing: bytes stop, as on a broken network. A member that is down is not refused either:
 // its front accepts, and closes at once.
 type Links struct {
+	snapshots snapshotFaults
+
 	mu     sync.Mutex // guards all below: proxies and tests
 	cond   *sync.Cond
 	ids    map[string]string  // member id in hex → name, as told by Name
@@ -175,7 +177,8 @@ func (l *Links) serve(in net.Conn, to, target string) {
 	}
 	done := make(chan struct{}, 2)
 	go func() {
-		l.copy(out, io.MultiReader(strings.NewReader(head.String()), in), w)
+		requests := io.MultiReader(strings.NewReader(head.String()), in)
+		l.copy(out, &snapshotFilter{requests: requests, responses: in, faults: &l.snapshots, to: to}, w)
 		done <- struct{}{}
 	}()
 	go func() { l.copy(in, out, w); done <- struct{}{} }()

@@ -1,0 +1,141 @@
+// Package verdict compares what clients saw of Sluice and of etcd in one scenario. It knows nothing about faults.
+package verdict
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Outcome is what clients saw of one server in one scenario.
+type Outcome struct {
+	Probes    []Probe
+	Gap       time.Duration // longest time without an acknowledged write
+	Elections uint64        // Raft terms used
+	Exits     int           // members that exited by themselves, or exceeded the memory limit
+	Faulty    []string      // members whose process, disk or link had a fault
+	Fenced    []string      // members that had a damaged database and were fenced
+	Stuck     string        // why a member could not be removed
+}
+
+// Probe sums up the requests of one kind to one member.
+type Probe struct {
+	Kind, Member string
+
+	Total   Tally         // from the first fault to the end of the run
+	During  Tally         // while the faults lasted, after the time allowed for a failover
+	Refused int           // ResourceExhausted responses, which clients do not retry
+	Late    time.Duration // from the end of the faults to the start of the last failed request
+	Down    bool          // still failing at the end of the run
+	Error   string        // the last error
+}
+
+// Tally counts requests.
+type Tally struct{ OK, Failed int }
+
+// Write is the kind of probe that every voter has.
+const Write = "write"
+
+// served reports that there were requests, and that at most a tenth failed.
+func (t Tally) served() bool { return t.OK > 0 && t.Failed*10 <= t.OK+t.Failed }
+
+// failing reports that more than one request failed, and at least a quarter.
+func (t Tally) failing() bool { return t.Failed > 1 && t.Failed*4 >= t.OK+t.Failed }
+
+// Requests returns the totals of all probes.
+func (o Outcome) Requests() (sum Tally) {
+	for _, p := range o.Probes {
+		sum.OK += p.Total.OK
+		sum.Failed += p.Total.Failed
+	}
+	return sum
+}
+
+// Recovered reports whether service returned without an operator. A fenced member with damaged data does not count.
+func (o Outcome) Recovered() bool {
+	return o.Stuck == "" && !slices.ContainsFunc(o.Probes, func(p Probe) bool {
+		return p.Down && !slices.Contains(o.Fenced, p.Member)
+	})
+}
+
+// staysLocal reports whether member had a fault itself while another voter served all its requests. Such a member may
+// fall behind.
+func (o Outcome) staysLocal(member string) bool {
+	return slices.Contains(o.Faulty, member) && slices.ContainsFunc(o.Probes, func(voter Probe) bool {
+		return voter.Kind == Write && voter.Member != member && !slices.ContainsFunc(o.Probes, func(p Probe) bool {
+			return p.Member == voter.Member && (p.During.failing() || p.Refused > 0)
+		})
+	})
+}
+
+// Class is a way of being less available than etcd.
+type Class string
+
+// The classes, worst first.
+const (
+	NeedsOperator Class = "needs an operator"
+	Refuses       Class = "refuses requests"
+	FailsDuring   Class = "fails during the fault"
+	RecoversLate  Class = "fails after etcd has recovered"
+)
+
+// Finding is one way in which Sluice did worse than etcd.
+type Finding struct {
+	Class  Class
+	Detail string
+}
+
+// lateMargin covers a randomized election, a supervisor's pause and a client's reconnection.
+const lateMargin = 5 * time.Second
+
+// Judge returns at most one finding of each class. Gaps and counts alone are never a finding.
+func Judge(sluice, etcd Outcome) (findings []Finding) {
+	add := func(class Class, detail string) {
+		if !slices.ContainsFunc(findings, func(f Finding) bool { return f.Class == class }) {
+			findings = append(findings, Finding{class, detail})
+		}
+	}
+	if sluice.Stuck != "" && etcd.Stuck == "" {
+		add(NeedsOperator, sluice.Stuck)
+	}
+	var etcdLate time.Duration
+	for _, e := range etcd.Probes {
+		if !e.Down {
+			etcdLate = max(etcdLate, e.Late)
+		}
+	}
+	for _, s := range sluice.Probes {
+		i := slices.IndexFunc(etcd.Probes, func(e Probe) bool { return e.Kind == s.Kind && e.Member == s.Member })
+		if i < 0 || slices.Contains(sluice.Fenced, s.Member) {
+			continue
+		}
+		e := etcd.Probes[i]
+		report := func(class Class, what string) {
+			add(class, fmt.Sprintf("%s at %s: %s (%s)", s.Kind, s.Member, what, s.Error))
+		}
+		switch {
+		case e.Down || etcd.Stuck != "":
+		case s.Down:
+			report(NeedsOperator, "still failing at the end")
+		case s.Late > etcdLate+lateMargin:
+			report(RecoversLate, fmt.Sprintf("failed %.1f s after the end, etcd %.1f s",
+				s.Late.Seconds(), etcdLate.Seconds()))
+		}
+		switch {
+		case !e.During.served() || sluice.staysLocal(s.Member):
+		case s.Refused > 0 && e.Refused == 0:
+			report(Refuses, fmt.Sprintf("%d refused", s.Refused))
+		case s.During.failing():
+			report(FailsDuring, fmt.Sprintf("%d of %d failed, etcd %d",
+				s.During.Failed, s.During.Failed+s.During.OK, e.During.Failed))
+		}
+	}
+	return findings
+}
+
+// Confirmed returns the findings of a rerun whose class the first run had too.
+func Confirmed(first, rerun []Finding) []Finding {
+	return slices.DeleteFunc(slices.Clone(rerun), func(r Finding) bool {
+		return !slices.ContainsFunc(first, func(f Finding) bool { return f.Class == r.Class })
+	})
+}

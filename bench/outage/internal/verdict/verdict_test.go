@@ -1,0 +1,98 @@
+package verdict
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+// change modifies an outcome in which three members served all their writes.
+type change func(*Outcome)
+
+func outcome(changes []change) Outcome {
+	var o Outcome
+	for _, member := range []string{"m1", "m2", "m3"} {
+		o.Probes = append(o.Probes, Probe{Kind: Write, Member: member, During: Tally{OK: 20}})
+	}
+	for _, apply := range changes {
+		apply(&o)
+	}
+	return o
+}
+
+// at changes the probes of the first n members.
+func at(n int, apply func(*Probe)) change {
+	return func(o *Outcome) {
+		for i := range n {
+			apply(&o.Probes[i])
+		}
+	}
+}
+
+func fail(n, failed int) change {
+	return at(n, func(p *Probe) { p.During = Tally{OK: 20 - failed, Failed: failed} })
+}
+func refuse(n int) change { return at(n, func(p *Probe) { p.Refused = 1 }) }
+func down(n int) change   { return at(n, func(p *Probe) { p.Down = true }) }
+func late(seconds time.Duration) change {
+	return at(1, func(p *Probe) { p.Late = seconds * time.Second })
+}
+func faulty(members ...string) change { return func(o *Outcome) { o.Faulty = members } }
+func fenced(o *Outcome)               { o.Fenced = []string{"m1"} }
+func stuck(o *Outcome)                { o.Stuck = "unhealthy cluster" }
+func unsettled(o *Outcome)            { o.Gap, o.Elections, o.Exits = time.Minute, 20, 3 }
+
+func TestJudge(t *testing.T) {
+	type changes = []change
+	for name, c := range map[string]struct {
+		sluice, etcd changes
+		want         Class
+	}{
+		"both serve":                        {},
+		"gaps and counts are only reported": {sluice: changes{unsettled}},
+		"etcd is worse":                     {etcd: changes{down(3), fail(3, 20), refuse(3), stuck}},
+		"one member stays down":             {sluice: changes{down(1)}, want: NeedsOperator},
+		"a faulty member stays down":        {sluice: changes{down(1), faulty("m1")}, want: NeedsOperator},
+		"both stay down":                    {sluice: changes{down(3)}, etcd: changes{down(3)}},
+		"more members stay down":            {sluice: changes{down(3)}, etcd: changes{down(1)}, want: NeedsOperator},
+		"a removal fails":                   {sluice: changes{stuck}, want: NeedsOperator},
+		"a removal fails on both":           {sluice: changes{stuck}, etcd: changes{stuck}},
+		"a damaged member is fenced":        {sluice: changes{down(1), fail(1, 20), fenced}},
+		"a fence excuses no other member":   {sluice: changes{down(2), fenced}, want: NeedsOperator},
+		"one refusal":                       {sluice: changes{refuse(1)}, want: Refuses},
+		"both refuse":                       {sluice: changes{refuse(1)}, etcd: changes{refuse(1)}},
+		"a refusal while etcd fails":        {sluice: changes{refuse(1)}, etcd: changes{fail(1, 10)}},
+		"a few timeouts":                    {sluice: changes{fail(3, 4)}},
+		"many timeouts":                     {sluice: changes{fail(1, 5)}, want: FailsDuring},
+		"both time out":                     {sluice: changes{fail(3, 20)}, etcd: changes{fail(3, 5)}},
+		"a faulty member falls behind":      {sluice: changes{fail(1, 20), refuse(1), faulty("m1")}},
+		"its trouble spreads":               {sluice: changes{refuse(3), faulty("m1")}, want: Refuses},
+		"all are faulty and fail":           {sluice: changes{fail(3, 8), faulty("m1", "m2", "m3")}, want: FailsDuring},
+		"recovery is a little later":        {sluice: changes{late(6)}, etcd: changes{late(2)}},
+		"recovery is much later":            {sluice: changes{late(8)}, etcd: changes{late(2)}, want: RecoversLate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			got := Judge(outcome(c.sluice), outcome(c.etcd))
+			if c.want == "" && len(got) > 0 || c.want != "" && (len(got) != 1 || got[0].Class != c.want) {
+				t.Errorf("got %v, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+func TestRecoveredIgnoresOnlyFencedMembers(t *testing.T) {
+	if !outcome([]change{down(1), fenced}).Recovered() {
+		t.Error("a fenced member counts as an outage")
+	}
+	if outcome([]change{down(2), fenced}).Recovered() || outcome([]change{stuck}).Recovered() {
+		t.Error("an outage counts as recovered")
+	}
+}
+
+func TestConfirmedKeepsTheClassesOfBothRuns(t *testing.T) {
+	got := Confirmed([]Finding{{Refuses, "first"}, {RecoversLate, "first"}},
+		[]Finding{{NeedsOperator, "rerun"}, {Refuses, "rerun"}})
+	if !slices.Equal(got, []Finding{{Refuses, "rerun"}}) {
+		t.Errorf("got %v", got)
+	}
+}

@@ -1,0 +1,26 @@
+package process
+
+import (
+	"errors"
+	"os"
+	"testing"
+	"time"
+)
+
+func TestControlledSyncsAreDelayedAcrossRestarts(t *testing.T) {
+	d := &Daemon{Under: []string{"sh", "-c", "exec sync " + os.Args[0]}}
+	setDelay := d.ControlSyncs()
+	for _, delay := range []time.Duration{0, 200 * time.Millisecond} {
+		setDelay(delay)
+		start := time.Now()
+		if err := d.Spawn(); errors.Is(err, ErrCannotDelay) {
+			t.Skip(err)
+		} else if err != nil {
+			t.Fatal(err)
+		}
+		<-d.Exited()
+		if took := time.Since(start); !d.State().Success() || took < delay {
+			t.Errorf("delay %v: %v after %v\n%s", delay, d.State(), took, d.Log())
+		}
+	}
+}
