@@ -75,7 +75,7 @@ func (s *storage) above(cluster string, term uint64) bool {
 	return ok && known && target.Less(cur)
 }
 
-// reported is the version that clients see. A lower one tells them that an older binary can start, so it must be on disk.
+// reported is the version that clients see. A lower one says that an older binary can start, so it must be on disk.
 func (s *storage) reported() string { return cmp.Or(s.durable, s.version) }
 
 // lower follows a cluster version downwards, once a disk snapshot at checkpoint is durable.

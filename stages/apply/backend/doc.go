@@ -39,8 +39,8 @@
 // # Snapshot streams
 //
 // An open read transaction keeps bbolt from reusing freed pages and from growing its mapping. A SnapshotStream is read
-// at somebody else's pace, so the backend evicts one that becomes expensive: it moves the stream to a temporary file and
-// ends the transaction. Its reader notices nothing. If the volume has no room for that, only a stalled stream is ended.
+// at somebody else's pace, so the backend evicts one that becomes expensive: it moves the stream to a temporary file
+// and ends the transaction. Its reader notices nothing. If the volume has no room for that, only a stalled stream ends.
 //
 // # Damage
 //
