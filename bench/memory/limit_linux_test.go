@@ -57,8 +57,8 @@ func TestStoreLargerThanTheLimitStaysWithinIt(t *testing.T) {
 	}
 }
 
-// overResponseLimit holds 17 MB. A limit of 64 MiB allows responses of 15 MiB.
-var overResponseLimit = shape{puts: 17, keys: 17, clients: 1, keyBytes: 24, valueBytes: 1_000_000}
+// overResponseLimit holds 22 MB. A limit of 64 MiB allows responses of 20 MiB.
+var overResponseLimit = shape{puts: 22, keys: 22, clients: 1, keyBytes: 24, valueBytes: 1_000_000}
 
 func TestResponseThatCannotFitIsRefusedButWritesTakeEffect(t *testing.T) {
 	_, c := start(t, nil, "--memory-limit=64MiB")
@@ -73,8 +73,8 @@ func TestResponseThatCannotFitIsRefusedButWritesTakeEffect(t *testing.T) {
 	txn := func(ops ...clientv3.Op) clientv3.Op { return clientv3.OpTxn(nil, ops, nil) }
 	refused(clientv3.OpGet("/", all), "memory limit")
 	refused(txn(clientv3.OpGet("/", all)), "memory limit")
-	wantKeys(ctx, t, c, 15, "/", all, clientv3.WithLimit(15))
-	wantKeys(ctx, t, c, 2, "/", all, clientv3.WithMinModRev(17)) // its upper bound is over the limit
+	wantKeys(ctx, t, c, 20, "/", all, clientv3.WithLimit(20))
+	wantKeys(ctx, t, c, 2, "/", all, clientv3.WithMinModRev(22))
 	refused(txn(clientv3.OpGet("/", all), clientv3.OpPut("after", "")), "the change was made")
 	wantKeys(ctx, t, c, 1, "after")
 	refused(clientv3.OpDelete("/", all, clientv3.WithPrevKV()), "the change was made")
@@ -94,7 +94,7 @@ func TestGoMemLimitSizesTheMemberButRefusesNothing(t *testing.T) {
 	d, c := start(t, []string{"GOMEMLIMIT=64MiB"}, "--mailbox-watch-bytes=2MiB", "--tune=raft-uncommitted-bytes=3MiB")
 	ctx := t.Context()
 	check(t, overResponseLimit.write(ctx, c))
-	wantKeys(ctx, t, c, 17, "/", clientv3.WithPrefix())
+	wantKeys(ctx, t, c, 22, "/", clientv3.WithPrefix())
 	series, err := d.Scrape(ctx)
 	check(t, err)
 	for name, mib := range map[string]float64{

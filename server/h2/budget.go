@@ -25,13 +25,13 @@ type RequestLimit struct {
 	Writes *WriteLimit
 }
 
-// WriteLimit bounds the memory of the writes whose handlers run. Each counts with its length and 24 KiB. Further
-// writes wait without a goroutine until their deadline, and their connections take turns.
+// WriteLimit bounds the memory of the writes whose handlers run. Each counts with four times its length, plus
+// 24 KiB. Further writes wait without a goroutine until their deadline, and their connections take turns.
 type WriteLimit struct {
 	// IsWrite classifies a request. The request is nil if it is compressed.
 	IsWrite func(method string, request []byte) bool
-	// SmallBytesMax is for requests of up to 16 KiB, and LargeBytesMax for the others, so neither waits for the other.
-	SmallBytesMax, LargeBytesMax int64
+	// BytesMax applies separately to requests of up to 16 KiB and to larger ones, so neither waits for the other.
+	BytesMax int64
 	// Queued derives the handler's context for a write that has waited.
 	Queued func(context.Context) context.Context
 }
@@ -109,7 +109,7 @@ func NewRequestBudget(limit RequestLimit) *RequestBudget {
 		limit: limit, decompressing: make(chan struct{}, runtime.GOMAXPROCS(0)), uploads: map[*conn]*upload{},
 	}
 	if w := limit.Writes; w != nil {
-		b.small.max, b.large.max = w.SmallBytesMax, w.LargeBytesMax
+		b.small.max, b.large.max = w.BytesMax, w.BytesMax
 	}
 	return b
 }

@@ -12,6 +12,8 @@ import (
 const (
 	// handlerBytes is what a running write holds besides its request: a stack, a stream and a pooled buffer.
 	handlerBytes = 24 << 10
+	// writeCopies is how often a write is copied: the request, the log entry, the database buffer and the page.
+	writeCopies = 4
 	// queuedBytes is the same for a waiting write: a stream with its headers and timer, and a claim.
 	queuedBytes = 2 << 10
 )
@@ -94,9 +96,9 @@ func (b *RequestBudget) slotFor(s *stream) slot {
 	case !w.IsWrite(s.method.path, request):
 		return slot{}
 	case size <= bodyBytesFirst:
-		return slot{lane: &b.small, cost: size + handlerBytes}
+		return slot{lane: &b.small, cost: writeCopies*size + handlerBytes}
 	}
-	return slot{lane: &b.large, cost: size + handlerBytes}
+	return slot{lane: &b.large, cost: writeCopies*size + handlerBytes}
 }
 
 // vacate returns a slot, and resumes the writes that then fit.

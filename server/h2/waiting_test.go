@@ -169,7 +169,7 @@ func holdWrites(t *testing.T, limit int64) *heldWrites {
 		return strings.HasSuffix(method, "/Echo") || strings.HasSuffix(method, "/Settled")
 	}
 	h.testBudget = newBudgetWith(time.Hour, &h2.WriteLimit{
-		IsWrite: isWrite, SmallBytesMax: 1, LargeBytesMax: 1,
+		IsWrite: isWrite, BytesMax: 1,
 		Queued: func(ctx context.Context) context.Context { return context.WithValue(ctx, queuedKey{}, true) },
 	})
 	h.limit.Store(limit)

@@ -47,6 +47,7 @@ type Config struct {
 	GuardMemberAdd   bool          // --guard-member-add
 	LearnerFirst     bool          // --learner-first
 	ReadBudgetBytes  int64         // --read-budget-bytes
+	ReadCeilingBytes int64         // of all responses, including slow ones; 0: derived from the read budget
 	ResponseBytesMax int64         // of a read, from the memory limit; 0: what gRPC can send
 	IncomingBytesMax func() int64  // of all large requests, under a memory limit; nil or 0: no limit
 	ReadStall        time.Duration // a counted answer without progress for so long is given up

@@ -146,7 +146,7 @@ func (s *Server) acquire(ctx context.Context, user string, key []byte, n int64) 
 func (s *Server) boundedAnswer(
 	ctx context.Context, v *apply.View, rd reader, user string, trip *tracing.Trip,
 ) (*response.Builder, error) {
-	bound := rd.bound(v) + headerBytesMax
+	bound := min(rd.bound(v), s.cfg.ResponseBytesMax) + headerBytesMax // the builder stores no more
 	a := response.NewBuilder(s.cfg.Buffers, int(bound))
 	a.Limit(s.cfg.ResponseBytesMax)
 	if bound > response.SmallBytesMax {
@@ -159,7 +159,7 @@ func (s *Server) boundedAnswer(
 		if trip != nil {
 			trip.Admitted, trip.Revision = tracing.Clock(), v.KV.Revision()
 		}
-		if now := rd.bound(v) + headerBytesMax; now > bound {
+		if now := min(rd.bound(v), s.cfg.ResponseBytesMax) + headerBytesMax; now > bound {
 			g.Charge(now - bound)
 		}
 		a.UseGrant(g, s.cfg.Requests.Pace())

@@ -59,7 +59,7 @@ func New(cfg Config, m Member) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{
 		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(), serves: newServing(),
-		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now),
+		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now).WithCeiling(cfg.ReadCeilingBytes),
 		hashing: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
 		methods: make(map[string]*method),
 		loads:   clientconn.NewTracker(),

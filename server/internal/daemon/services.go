@@ -71,7 +71,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	services.Requests, services.ResponseBytesMax = d.member.Requests(), d.memory.ResponseBytes
 	if d.memory.Limit.Hard > 0 { // large requests are mostly pending writes, or about to become so
 		services.IncomingBytesMax = d.member.PendingBytesMax
-		services.Writes = writes.Limit(d.memory.SmallWritesBytes, d.memory.LargeWritesBytes)
+		services.ReadCeilingBytes = d.memory.ResponseBytes
+		services.Writes = writes.Limit(d.memory.RunningWritesBytes)
 	}
 	services.Ready = d.member.Ready()
 	d.clients = rpc.New(services, d.member)

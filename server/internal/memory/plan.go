@@ -38,7 +38,7 @@ var owners = []struct {
 	{SystemQueue, "mailbox-system-bytes", 128, 1},
 	{WatchQueue, "mailbox-watch-bytes", 32, 1},
 	{PeerQueues, "", 32, 2},      // a leader's queues to two followers, or a follower's inbox and append backlog
-	{DatabaseBuffers, "", 64, 3}, // one is filled while two are written
+	{DatabaseBuffers, "", 32, 3}, // one is filled while two are written
 }
 
 const (
@@ -75,12 +75,13 @@ type Plan struct {
 	Ceilings map[string]int64
 
 	Heap          int64 // soft limit of the Go runtime
-	ResponseBytes int64 // larger responses are refused
+	ResponseBytes int64 // larger responses are refused; also the read budget's ceiling
 	SnapshotBytes int64 // of log entries between two snapshots; a restart holds those after the last one in memory
 	Warnings      []string
 
-	// The memory of running writes of up to 16 KiB, and of larger ones. Further writes wait.
-	SmallWritesBytes, LargeWritesBytes int64
+	// RunningWritesBytes bounds the running writes of each size class. It admits twice the data of RaftUncommitted:
+	// enough to keep the log busy, and little enough to finish before the request timeout on a slow disk.
+	RunningWritesBytes int64
 }
 
 // Split divides a limit. given holds the settings that the operator has set, which are kept even if they do not fit.
@@ -111,9 +112,9 @@ func Split(limit Limit, given map[string]int64) Plan {
 	p.SnapshotBytes = part(available, 8)
 	if limit.Hard > 0 {
 		hard := usable(limit.Hard)
-		p.ResponseBytes = 3 * part(hard, 8)
+		p.ResponseBytes = 4 * part(hard, 8) // etcd needs three times the size of a response
 		// Only a running write has a goroutine, and a second copy as its log entry. Most of a burst waits without.
-		p.SmallWritesBytes, p.LargeWritesBytes = part(hard, 4), part(hard, 8)
+		p.RunningWritesBytes = part(hard, 4)
 		p.limitPending(waitingBytesSetting, 3*part(hard, 8), given)
 		p.limitPending(waitingSetting, 3*part(hard, 4)/pendingOverheadBytes, given)
 	}

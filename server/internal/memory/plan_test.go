@@ -25,28 +25,28 @@ func TestSplit(t *testing.T) {
 	}{
 		{name: "no limit", cache: 8, read: 256},
 		{name: "no limit, large cache", given: given{"value-cache-bytes": 1 << 40}, cache: 1 << 20, read: 256},
-		{name: "smallest", limit: Given(64 * mib), cache: 10, read: 5, heap: 30, response: 15},
-		{name: "small", limit: Given(300 * mib), cache: 61, read: 30, heap: 185, response: 90},
-		{name: "above all defaults", limit: Given(8192 * mib), cache: 1024, read: 256, heap: 6128, response: 2682},
+		{name: "smallest", limit: Given(64 * mib), cache: 10, read: 5, heap: 30, response: 20},
+		{name: "small", limit: Given(300 * mib), cache: 61, read: 30, heap: 185, response: 120},
+		{name: "above all defaults", limit: Given(8192 * mib), cache: 1024, read: 256, heap: 6128, response: 3576},
 		{name: "soft", limit: Limit{Bytes: 300 * mib}, cache: 61, read: 30, heap: 185},
 		{
 			name: "soft below hard", limit: Limit{Bytes: 300 * mib, Hard: 1024 * mib},
-			cache: 61, read: 30, heap: 185, response: 330,
+			cache: 61, read: 30, heap: 185, response: 440,
 		}, {
 			name: "detected and too small", limit: Limit{Bytes: 20 * mib, Source: "cgroup", Hard: 20 * mib},
-			cache: 10, read: 5, heap: 30, response: 15, warning: "cgroup limit of 20MiB is too small",
+			cache: 10, read: 5, heap: 30, response: 20, warning: "cgroup limit of 20MiB is too small",
 		}, {
 			name: "larger cache that fits", limit: Given(300 * mib), given: given{"value-cache-bytes": 100 * mib},
-			cache: 100, read: 30, heap: 146, response: 90,
+			cache: 100, read: 30, heap: 146, response: 120,
 		}, {
 			name: "no cache", limit: Given(300 * mib), given: given{"value-cache-bytes": -1},
-			read: 30, heap: 246, response: 90,
+			read: 30, heap: 246, response: 120,
 		}, {
 			name: "cache that does not fit", limit: Given(300 * mib), given: given{"value-cache-bytes": 1024 * mib},
-			cache: 1024, read: 30, heap: 61, response: 90, warning: "value-cache-bytes=1GiB (its share is 61MiB)",
+			cache: 1024, read: 30, heap: 61, response: 120, warning: "value-cache-bytes=1GiB (its share is 61MiB)",
 		}, {
 			name: "no overflow", limit: Given(300 * mib), given: given{"read-budget-bytes": math.MaxInt64},
-			cache: 61, read: math.MaxInt64 / mib, heap: 185, response: 90, warning: "read-budget-bytes=",
+			cache: 61, read: math.MaxInt64 / mib, heap: 185, response: 120, warning: "read-budget-bytes=",
 		},
 	} {
 		p := Split(c.limit, c.given)

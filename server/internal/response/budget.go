@@ -2,6 +2,7 @@ package response
 
 import (
 	"cmp"
+	"container/list"
 	"context"
 	"runtime"
 	"sync"
@@ -21,43 +22,73 @@ const (
 	SmallBytesMax = 64 << 10
 	// StallDefault is the default time after which a response that makes no progress is aborted.
 	StallDefault = time.Minute
-	// contendedDivisor shortens that time while other responses wait. Otherwise each client that stops reading could
-	// block all large responses for the full time.
+	// contendedDivisor shortens that time while another response waits for the memory. Otherwise each client that stops
+	// reading could block it for the full time.
 	contendedDivisor = 12
+	// slowAfter is the time after which a response that is still being sent counts as slow.
+	slowAfter = 250 * time.Millisecond
+	// besideDivisor gives the part of the budget that stays available beside a response that exceeds it.
+	besideDivisor = 8
+	// ceilingFactor gives the ceiling without a memory limit, from the budget or the largest response.
+	ceilingFactor = 3
 	// budgetQuantum is the number of bytes that a client may acquire per round of fair queuing.
 	budgetQuantum = 1 << 20
 )
 
-// Budget admits responses by size before they take a view. It queues fairly between clients, and in FIFO order for
-// each client. The next response waits until it fits, and smaller ones do not overtake it, so large ones cannot
-// starve. A response larger than the whole budget is admitted alone.
+// Budget admits responses by size before they take a view. Without it, a few clients listing a large store would hold
+// several copies of it in memory. A response acquires all of its bytes at once, so two partly built responses cannot
+// deadlock. It has two limits:
 //
-// Without a budget, a few clients listing a large store would hold several copies of it in memory. A response
-// acquires all of its bytes at once, so two partly built responses cannot deadlock.
+//   - The budget bounds the responses that are being built or have just been finished. One that is larger runs beside
+//     small ones only. This wait is short, because it depends on no client. Clients queue fairly, each in FIFO order.
+//   - The ceiling also covers slow responses, which their clients are still reading. This wait can be long, so later
+//     responses pass one that waits, as long as they leave it room.
 type Budget struct {
 	stall time.Duration
 	now   func() time.Time
 	gate  mailbox.Gate
 
-	mu      sync.Mutex // guards the fields below; taken by handlers, transport writers and Run
-	max     int64
-	free    int64 // may be negative after Charge or Resize
-	waiting *mailbox.Turns[string, *waiter]
-	shares  map[*share]struct{}
+	mu       sync.Mutex // guards the fields below and the shares; taken by handlers, transport writers, timers and Run
+	max      int64
+	ceiling  func(budget, largest int64) int64
+	used     int64
+	slow     int64 // of used, by slow responses
+	passed   int64 // of used, by responses that passed a waiting one
+	largest  int64 // request since the budget was last idle
+	waiting  *mailbox.Turns[string, *waiter]
+	arrivals list.List // the same waiters in order of arrival
+	shares   map[*share]struct{}
 }
 
 // waiter is a queued Acquire call.
 type waiter struct {
-	bytes int64         // changed under mu until ready is closed
-	ready chan struct{} // closed under mu on admission
+	share   *share
+	name    string
+	bytes   int64
+	arrival *list.Element
+	ready   chan struct{} // closed under mu on admission
 }
 
-// NewBudget returns a budget of bytesMax bytes. A response is stalled once it has made no progress for stall.
+// NewBudget returns a budget of bytesMax bytes, which is also its ceiling. A response is stalled once it has made no
+// progress for stall.
 func NewBudget(bytesMax int64, stall time.Duration, now func() time.Time) *Budget {
 	return &Budget{
-		stall: stall, now: now, max: bytesMax, free: bytesMax, shares: make(map[*share]struct{}),
+		stall: stall, now: now, max: bytesMax, shares: make(map[*share]struct{}),
+		ceiling: func(budget, _ int64) int64 { return budget },
 		waiting: mailbox.NewTurns[string, *waiter](budgetQuantum),
 	}
+}
+
+// WithCeiling raises the ceiling of an unused budget to n bytes, and returns b. With 0, it follows the budget and the
+// size of the responses. There is always room for other responses beside the largest one.
+func (b *Budget) WithCeiling(n int64) *Budget {
+	b.ceiling = func(budget, largest int64) int64 {
+		if n == 0 {
+			return ceilingFactor * max(budget, largest)
+		}
+		return max(n, budget, largest+budget/2)
+	}
+	return b
 }
 
 // Requester identifies the client of a response. Requesters with the same Name share a queue.
@@ -70,41 +101,46 @@ type Requester struct {
 // Acquire waits for a grant of n bytes, whose chunks come from pool. If the requester's connection closes, the grant
 // is released immediately, even if its chunks are never freed.
 func (b *Budget) Acquire(ctx context.Context, r Requester, n int64, pool mem.BufferPool) (*Grant, error) {
+	s := &share{budget: b, pool: pool, caller: r.Caller}
 	b.mu.Lock()
-	n = min(n, b.max)
-	if b.waiting.Len() == 0 && b.free >= n {
-		b.free -= n
-		b.mu.Unlock()
-		return b.grant(r.Caller, n, pool), nil
+	if b.used == 0 && b.waiting.Len() == 0 {
+		b.largest = 0
 	}
-	w := &waiter{bytes: n, ready: make(chan struct{})}
-	b.waiting.Push(r.Name, cmp.Or(r.Weight, mailbox.WeightOne), n, w)
+	b.largest = max(b.largest, n)
+	if b.waiting.Len() == 0 && b.fitsCeiling(n) && b.fitsBudget(n) {
+		s.add(n)
+		b.mu.Unlock()
+		return b.grant(s), nil
+	}
+	w := &waiter{share: s, name: r.Name, bytes: n, ready: make(chan struct{})}
+	w.arrival = b.arrivals.PushBack(w)
+	b.waiting.Push(r.Name, cmp.Or(r.Weight, mailbox.WeightOne), min(n, b.max), w)
 	b.admit() // fair queuing may put it first
 	b.mu.Unlock()
 	b.gate.Add(1)
 	defer b.gate.Add(-1)
 	select {
 	case <-w.ready:
-		return b.grant(r.Caller, w.bytes, pool), nil
+		return b.grant(s), nil
 	case <-ctx.Done():
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	select {
 	case <-w.ready:
-		b.free += w.bytes
+		s.add(-n)
 	default:
 		b.waiting.Remove(r.Name, func(x *waiter) bool { return x == w })
+		b.arrivals.Remove(w.arrival)
 	}
 	b.admit()
 	return nil, ctx.Err()
 }
 
-// Resize changes the limit. Existing grants are unaffected. Queued requests are capped at the new limit.
+// Resize changes the limit. Existing grants are unaffected.
 func (b *Budget) Resize(bytesMax int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.free += bytesMax - b.max
 	b.max = bytesMax
 	b.admit()
 }
@@ -120,11 +156,12 @@ func (b *Budget) Queue() tracing.Turns {
 // GateStats measures the waits for the budget.
 func (b *Budget) GateStats() mailbox.GateStats { return b.gate.Stats() }
 
-// Usage returns the free bytes and the numbers of waiting and admitted responses.
+// Usage returns the free bytes and the numbers of waiting and admitted responses. Slow and oversized responses can make
+// the free bytes negative.
 func (b *Budget) Usage() (free int64, waiting, grants int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.free, b.waiting.Len(), len(b.shares)
+	return b.max - b.used, b.waiting.Len(), len(b.shares)
 }
 
 // Size returns the limit in bytes.
@@ -134,31 +171,60 @@ func (b *Budget) Size() int64 {
 	return b.max
 }
 
+func (b *Budget) fitsBudget(n int64) bool {
+	active, room := b.used-b.slow, b.max
+	if beside := b.max / besideDivisor; n <= beside && b.largest > b.max {
+		room = b.largest + beside
+	}
+	return active == 0 || active+n <= room
+}
+
+func (b *Budget) fitsCeiling(n int64) bool {
+	return b.used == 0 || b.used+n <= b.ceiling(b.max, b.largest)
+}
+
 // admit admits waiters in order while they fit. The caller holds mu.
 func (b *Budget) admit() {
 	for next, _ := b.waiting.Next(); next != nil; next, _ = b.waiting.Next() {
 		w := *next
-		w.bytes = min(w.bytes, b.max)
-		if b.free < w.bytes {
+		if !b.fitsCeiling(w.bytes) {
+			b.pass(w)
 			return
 		}
-		b.free -= w.bytes
+		if !b.fitsBudget(w.bytes) {
+			return
+		}
 		b.waiting.Take()
-		close(w.ready)
+		b.wake(w)
 	}
 }
 
-func (b *Budget) release(n int64) {
-	b.mu.Lock()
-	b.free += n
-	b.admit()
-	b.mu.Unlock()
+// pass admits the waiters that fit although the next one does not. Together they leave room for it, so it is admitted
+// once the earlier responses are sent.
+func (b *Budget) pass(blocked *waiter) {
+	room := b.ceiling(b.max, b.largest) - blocked.bytes
+	for e := b.arrivals.Front(); e != nil; {
+		w := e.Value.(*waiter)
+		e = e.Next()
+		if !b.fitsCeiling(w.bytes) || b.passed+w.bytes > room {
+			continue
+		}
+		if !b.fitsBudget(w.bytes) {
+			return
+		}
+		b.waiting.Remove(w.name, func(x *waiter) bool { return x == w })
+		w.share.passed = true
+		b.wake(w)
+	}
 }
 
-func (b *Budget) grant(caller clientconn.Caller, n int64, pool mem.BufferPool) *Grant {
-	s := &share{budget: b, pool: pool, caller: caller}
-	s.remaining.Store(n)
-	s.progress.Store(b.now().UnixNano())
+func (b *Budget) wake(w *waiter) {
+	b.arrivals.Remove(w.arrival)
+	w.share.add(w.bytes)
+	close(w.ready)
+}
+
+func (b *Budget) grant(s *share) *Grant {
 	b.mu.Lock()
 	b.shares[s] = struct{}{}
 	b.mu.Unlock()
@@ -173,17 +239,19 @@ func (b *Budget) grant(caller clientconn.Caller, n int64, pool mem.BufferPool) *
 // stalled returns the callers whose finished responses have made no progress for too long.
 func (b *Budget) stalled() (callers []clientconn.Caller) {
 	b.mu.Lock()
+	defer b.mu.Unlock()
 	stall := b.stall
-	if b.waiting.Len() > 0 {
-		stall /= contendedDivisor
+	for e := b.arrivals.Front(); e != nil && stall == b.stall; e = e.Next() {
+		if !b.fitsCeiling(e.Value.(*waiter).bytes) {
+			stall /= contendedDivisor
+		}
 	}
-	limit := b.now().Add(-stall).UnixNano()
+	limit := b.now().Add(-stall)
 	for s := range b.shares {
-		if s.sealed.Load() && s.progress.Load() < limit && s.caller.Conn != nil {
+		if s.slowTimer != nil && s.progress.Before(limit) && s.caller.Conn != nil {
 			callers = append(callers, s.caller)
 		}
 	}
-	b.mu.Unlock()
 	return callers
 }
 

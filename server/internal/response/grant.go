@@ -1,7 +1,8 @@
 package response
 
 import (
-	"sync/atomic"
+	"math"
+	"time"
 
 	"google.golang.org/grpc/mem"
 
@@ -16,12 +17,15 @@ type Grant struct{ *share }
 // share is the part of the budget held by one response. The handler, the transport's writer and the connection's
 // Close may use it concurrently.
 type share struct {
-	budget    *Budget
-	pool      mem.BufferPool
-	caller    clientconn.Caller
-	remaining atomic.Int64
-	progress  atomic.Int64 // unix nanoseconds of the last chunk that was freed
-	sealed    atomic.Bool  // the response is complete and only remains to be sent
+	budget *Budget
+	pool   mem.BufferPool
+	caller clientconn.Caller
+
+	// Guarded by budget.mu.
+	remaining    int64
+	slow, passed bool        // it also counts in these totals of the budget
+	progress     time.Time   // when the last chunk was freed
+	slowTimer    *time.Timer // nil until the response is complete and only remains to be sent
 }
 
 // Get returns a chunk.
@@ -34,50 +38,72 @@ func (s *share) Put(b *[]byte) {
 	s.refund(n)
 }
 
+// add changes the size of the share. The caller holds budget.mu.
+func (s *share) add(n int64) {
+	b := s.budget
+	s.remaining += n
+	b.used += n
+	if s.slow {
+		b.slow += n
+	}
+	if s.passed {
+		b.passed += n
+	}
+}
+
 // seal shrinks the share to the actual size of the response.
 func (s *share) seal(size int) {
-	s.progress.Store(s.budget.now().UnixNano())
-	s.sealed.Store(true)
-	s.refund(s.remaining.Load() - int64(size))
+	b := s.budget
+	b.mu.Lock()
+	s.progress, s.slowTimer = b.now(), time.AfterFunc(slowAfter, s.markSlow)
+	excess := s.remaining - int64(size)
+	b.mu.Unlock()
+	s.refund(excess)
+}
+
+// markSlow takes the share out of the budget. It still counts towards the ceiling.
+func (s *share) markSlow() {
+	b := s.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s.slow = true
+	b.slow += s.remaining
+	b.admit()
 }
 
 // Charge adds n bytes without waiting, for a response that grew between admission and taking its view. Waiting while
 // holding a share could deadlock.
 func (s *share) Charge(n int64) {
-	s.remaining.Add(n)
 	s.budget.mu.Lock()
-	s.budget.free -= n
-	s.budget.mu.Unlock()
-}
-
-// Release refunds all remaining bytes.
-func (s *share) Release() { s.refund(s.remaining.Load()) }
-
-// refund returns n bytes to the budget, or all remaining bytes if there are fewer.
-func (s *share) refund(n int64) {
-	for {
-		remaining := s.remaining.Load()
-		n = min(n, remaining)
-		if n < 0 || remaining == 0 {
-			return
-		}
-		if !s.remaining.CompareAndSwap(remaining, remaining-n) {
-			continue
-		}
-		s.progress.Store(s.budget.now().UnixNano())
-		if n == remaining {
-			s.end()
-		}
-		s.budget.release(n)
-		return
+	defer s.budget.mu.Unlock()
+	if s.remaining > 0 { // otherwise its connection has closed
+		s.add(n)
 	}
 }
 
-func (s *share) end() {
-	s.budget.mu.Lock()
-	delete(s.budget.shares, s)
-	s.budget.mu.Unlock()
-	if s.caller.Conn != nil {
+// Release refunds all remaining bytes.
+func (s *share) Release() { s.refund(math.MaxInt64) }
+
+// refund returns n bytes to the budget, or all remaining bytes if there are fewer.
+func (s *share) refund(n int64) {
+	b := s.budget
+	b.mu.Lock()
+	if n = min(n, s.remaining); n <= 0 {
+		b.mu.Unlock()
+		return
+	}
+	s.add(-n)
+	s.progress = b.now()
+	ended := s.remaining == 0
+	if ended {
+		delete(b.shares, s)
+		if s.slowTimer != nil {
+			s.slowTimer.Stop()
+		}
+	}
+	b.admit()
+	b.mu.Unlock()
+	if ended && s.caller.Conn != nil {
 		s.caller.Conn.Detach(s)
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"sluice/stages/propose"
 )
 
-// Limit returns the limit on running writes for the given sizes.
-func Limit(smallBytes, largeBytes int64) *h2.WriteLimit {
-	return &h2.WriteLimit{IsWrite: isWrite, SmallBytesMax: smallBytes, LargeBytesMax: largeBytes, Queued: propose.Queued}
+// Limit returns the limit on running writes for the given size.
+func Limit(bytesMax int64) *h2.WriteLimit {
+	return &h2.WriteLimit{IsWrite: isWrite, BytesMax: bytesMax, Queued: propose.Queued}
 }
 
 // isWrite leaves out revocations and compactions, which release something, and locks, whose handlers wait for other

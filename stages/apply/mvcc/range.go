@@ -263,15 +263,16 @@ func tail(out Sink, more bool, count int64) {
 }
 
 // RangeBound returns an upper bound of the bytes that Range will append for r; for an unsorted range
-// without filters and keys_only it is exact to a few bytes. It reads no value, and pages that have not
-// changed since the asked revision by their summary only.
+// without filters and keys_only it is exact to a few bytes. It reads no value. It looks at each key
+// only for a large range with a filter, or with a sort target and a limit, as Range does.
 func (v *View) RangeBound(r *wire.RangeRequest) int64 {
 	if r.CountOnly || v.check(r.Revision) != nil {
 		return tailBytesMax
 	}
-	return v.bound(r) + tailBytesMax
+	return v.tightBound(r) + tailBytesMax
 }
 
+// bound ignores filters, and the limit unless the order is that of the keys. It mostly reads summaries.
 func (st *state) bound(r *wire.RangeRequest) (n int64) {
 	limit := int64(newest)
 	if r.Limit > 0 && r.SortTarget == int32(pb.RangeRequest_KEY) && !hasFilter(r) {

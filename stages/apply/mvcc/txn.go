@@ -112,8 +112,27 @@ func (v *View) Txn(r *wire.TxnRequest) (body []byte, err error) {
 // opBytesMax bounds what a response operation adds to its answer: three heads and a header of a revision.
 const opBytesMax = 3*11 + 13 + tailBytesMax
 
-// TxnBound returns an upper bound of the bytes of a read-only transaction's answer.
-func (v *View) TxnBound(r *wire.TxnRequest) int64 {
+// TxnBound returns an upper bound of the bytes of a read-only transaction's response. If either branch is large, it
+// evaluates the compares and counts only the branch that they choose.
+func (v *View) TxnBound(r *wire.TxnRequest) (n int64) {
+	if n = v.eitherBranchBound(r); n <= looseBoundMax || v.ended {
+		return n
+	}
+	var damage error // Txn reports it
+	defer backend.Catch(v.reader, &damage, debug.SetPanicOnFault(true))
+	t := txn{st: &v.state}
+	t.decide(r)
+	taken := int64(tailBytesMax)
+	for op := range t.operations(r) {
+		if taken += opBytesMax; op.Range != nil {
+			taken += v.RangeBound(op.Range)
+		}
+	}
+	runtime.KeepAlive(v)
+	return taken
+}
+
+func (v *View) eitherBranchBound(r *wire.TxnRequest) int64 {
 	return max(v.opsBound(r.Success), v.opsBound(r.Failure)) + tailBytesMax
 }
 
@@ -121,10 +140,10 @@ func (v *View) opsBound(ops []wire.RequestOp) (n int64) {
 	for i := range ops {
 		n += opBytesMax
 		switch op := &ops[i]; {
-		case op.Range != nil:
-			n += v.RangeBound(op.Range)
+		case op.Range != nil && !op.Range.CountOnly && v.check(op.Range.Revision) == nil:
+			n += v.bound(op.Range)
 		case op.Txn != nil:
-			n += v.TxnBound(op.Txn)
+			n += v.eitherBranchBound(op.Txn)
 		}
 	}
 	return n
@@ -137,7 +156,7 @@ func (t *txn) bound(r *wire.TxnRequest) (n int64) {
 		n += opBytesMax
 		switch op := &ops[i]; {
 		case op.Range != nil && !op.Range.CountOnly:
-			n += t.st.bound(op.Range)
+			n += t.st.tightBound(op.Range)
 		case op.Txn != nil:
 			n += t.bound(op.Txn)
 		}
