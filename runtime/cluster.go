@@ -83,7 +83,8 @@ func (m *Member) RunsSluice(id uint64) bool {
 	return m.net.RunsSluice(id)
 }
 
-// Stalled returns ErrDiskStalled while a WAL write is stalled. Health probes should then direct clients elsewhere.
+// Stalled returns ErrDiskStalled while a WAL write is stalled. Health probes should then direct clients elsewhere. If
+// the other voters are slow too, that takes until requests time out.
 func (m *Member) Stalled() error {
 	if m.disk.Stalled() {
 		return ErrDiskStalled

@@ -15,6 +15,7 @@ import (
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/system"
 	"sluice/stages/apply/backend"
+	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -105,7 +106,8 @@ func (m *Member) buildMonitors() {
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{
 		Raft: m.replicate, WriteDuration: m.persist.Stalled, Successors: m.leadership.Successors,
-		StallMax: m.cfg.diskStallMax(),
+		StallMax: m.cfg.diskStallMax(), Board: m.recovery.Board,
+		Voters: func() []members.Member { return m.net.Members().Voters() },
 	})
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
 		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours}, Fenced: m.PeerFenced,

@@ -33,7 +33,8 @@ type Status struct {
 	Defragmenting bool `json:"defragmenting,omitempty"` // automatically, or is about to
 	DefragDue     bool `json:"defragDue,omitempty"`     // waits for its turn to defragment
 
-	Space *Space `json:"space,omitempty"` // nil without a reserve, and in the local status
+	SlowDisk bool   `json:"slowDisk,omitempty"` // a recent log write took more than half of --disk-stall-max
+	Space    *Space `json:"space,omitempty"`    // nil without a reserve, and in the local status
 
 	PassAgreed    bool      `json:"passAgreed,omitempty"` // the latest complete scrub pass agreed with a majority
 	Mismatch      bool      `json:"mismatch,omitempty"`   // a scrub found a mismatch that is not resolved

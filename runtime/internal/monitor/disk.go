@@ -7,8 +7,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
 )
+
+// slowElections is the number of election timeouts for which a slow write is announced.
+const slowElections = 10
 
 // DiskConfig connects a Disk monitor to its member.
 type DiskConfig struct {
@@ -16,6 +21,8 @@ type DiskConfig struct {
 	WriteDuration func() time.Duration // of the WAL write in progress; 0 if there is none
 	Successors    func() []uint64      // candidates for leadership, best first
 	StallMax      time.Duration        // a longer write counts as stalled
+	Board         *announce.Board      // exchanges which disks are slow; optional
+	Voters        func() []members.Member
 }
 
 // Disk detects a stalled WAL write, and makes a stalled leader transfer leadership if its peers' disks are faster.
@@ -28,6 +35,9 @@ type Disk struct {
 
 	// Owned by Run.
 	observed time.Duration
+	slowAt   time.Time // when a write last took more than half of StallMax
+	slow     bool      // as announced
+	logged   bool      // the current stall
 	handover handover
 
 	// Written by Run, read by health probes.
@@ -42,7 +52,8 @@ func NewDisk(env worker.Env, cfg DiskConfig) *Disk {
 	return m
 }
 
-// Stalled reports whether the disk is stalled.
+// Stalled reports whether clients should avoid this member because of its disk: a write is stalled, and either a quorum
+// of other voters has faster disks or requests are timing out. When all disks are slow, there is nowhere better to go.
 func (m *Disk) Stalled() bool { return m.stalled.Load() }
 
 // Changed returns a channel that is closed at the next change of Stalled.
@@ -55,24 +66,56 @@ func (m *Disk) Run(ctx context.Context) error {
 
 func (m *Disk) check(ctx context.Context) error {
 	m.observed = observedStall(m.observed, m.cfg.WriteDuration(), m.env.Heartbeat)
-	if stalled := m.observed > m.cfg.StallMax; stalled != m.Stalled() {
-		m.setStalled(stalled)
+	m.announce()
+	stalled := m.observed > m.cfg.StallMax
+	m.report(stalled)
+	avoid := stalled && (m.Stalled() || m.observed > m.env.RequestTimeout || m.peersFaster())
+	if m.stalled.Swap(avoid) != avoid {
+		close(*m.changed.Swap(new(make(chan struct{}))))
 	}
-	if !m.Stalled() {
+	if !stalled {
 		return m.handover.check(ctx, 0)
 	}
 	return m.handover.check(ctx, m.observed)
 }
 
-func (m *Disk) setStalled(stalled bool) {
-	m.stalled.Store(stalled)
-	close(*m.changed.Swap(new(make(chan struct{}))))
-	if stalled {
-		m.env.Log.Warn("the disk of the log does not answer; this member is not ready",
-			zap.Duration("took", m.observed), zap.Duration("expected-duration", m.cfg.StallMax))
-	} else {
-		m.env.Log.Info("the disk of the log answers again")
+// announce tells the peers whether this disk has been slow recently.
+func (m *Disk) announce() {
+	if m.observed > m.cfg.StallMax/fasterBy {
+		m.slowAt = time.Now()
 	}
+	slow := time.Since(m.slowAt) < slowElections*m.env.Election
+	if slow != m.slow && m.cfg.Board != nil {
+		m.slow = slow
+		m.cfg.Board.Update(func(s *announce.Status) { s.SlowDisk = slow })
+	}
+}
+
+// peersFaster reports whether the other voters that do not announce a slow disk are a quorum.
+func (m *Disk) peersFaster() bool {
+	if m.cfg.Board == nil {
+		return true
+	}
+	voters, faster := m.cfg.Voters(), 0
+	for _, v := range voters {
+		if status, _ := m.cfg.Board.Peer(v.ID); v.ID != m.env.ID && !status.SlowDisk {
+			faster++
+		}
+	}
+	return faster > len(voters)/2
+}
+
+// report logs the beginning and the end of a stall.
+func (m *Disk) report(stalled bool) {
+	switch {
+	case stalled == m.logged:
+	case stalled:
+		m.env.Log.Warn("a write to the log is stalled",
+			zap.Duration("took", m.observed), zap.Duration("expected-duration", m.cfg.StallMax))
+	default:
+		m.env.Log.Info("the stalled write to the log has ended")
+	}
+	m.logged = stalled
 }
 
 // observedStall returns how much of the current write's duration counts against the disk, given the result of the
