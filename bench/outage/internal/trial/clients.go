@@ -22,12 +22,6 @@ const (
 	slowBytesPerSecond = 256 << 10
 	stalledAfterBytes  = 128 << 10
 
-	burstValues          = 32
-	burstValueBytes      = 1 << 20
-	smallBurstValues     = 2500
-	smallBurstValueBytes = 256
-	burstSyncDelay       = 300 * time.Millisecond
-
 	// The rounds write half as much again as the quota, of which a tenth is ever live.
 	quotaBytes          = 12 << 20
 	rewrittenPrefix     = "rewritten/"
@@ -112,15 +106,23 @@ func (t *trial) startBurst(ctx context.Context, members []*member) error {
 		small = append(small, t.newProbe("small burst", m, false))
 	}
 	t.work.Go(func() {
-		for _, m := range t.members {
-			m.delaySyncs(burstSyncDelay)
-			defer m.delaySyncs(-burstSyncDelay)
-		}
-		b.send(ctx, large, burstValues, burstValueBytes)
-		b.send(ctx, small, smallBurstValues, smallBurstValueBytes)
+		b.send(ctx, large, largeBurst)
+		b.send(ctx, small, smallBurst)
 	})
 	return nil
 }
+
+// burst is a number of puts, and the sync delay under which they arrive.
+type burst struct {
+	count, valueBytes int
+	syncDelay         time.Duration
+}
+
+// etcd syncs once for each large put, so those get a shorter delay.
+var (
+	largeBurst = burst{32, 1 << 20, 100 * time.Millisecond}
+	smallBurst = burst{2500, 256, 400 * time.Millisecond}
+)
 
 // burster queues requests behind a gate, so that they leave together even if the client is short of CPU time.
 type burster struct {
@@ -129,18 +131,18 @@ type burster struct {
 	gate    sync.RWMutex
 }
 
-// send makes count puts. It needs one probe for each client.
-func (b *burster) send(ctx context.Context, probes []*probe, count, bytes int) {
+// send makes the puts. It needs one probe for each client.
+func (b *burster) send(ctx context.Context, probes []*probe, shape burst) {
 	for _, client := range b.clients {
 		connecting, cancel := context.WithTimeout(ctx, time.Second)
 		_, _ = client.Get(connecting, writtenKey, clientv3.WithSerializable()) // the member may be down
 		cancel()
 	}
-	value := strings.Repeat("b", bytes)
+	value := strings.Repeat("b", shape.valueBytes)
 	var started, puts sync.WaitGroup
-	started.Add(count)
+	started.Add(shape.count)
 	b.gate.Lock()
-	for i := range count {
+	for i := range shape.count {
 		p, client := probes[i%len(probes)], b.clients[i%len(probes)]
 		puts.Go(func() {
 			b.trial.request(ctx, p, max(b.trial.timeout, heavyTimeout), func(ctx context.Context) error {
@@ -152,6 +154,10 @@ func (b *burster) send(ctx context.Context, probes []*probe, count, bytes int) {
 	}
 	started.Wait()
 	sleep(ctx, period)
+	for _, m := range b.trial.members {
+		m.delaySyncs(shape.syncDelay)
+		defer m.delaySyncs(-shape.syncDelay)
+	}
 	b.gate.Unlock()
 	puts.Wait()
 }

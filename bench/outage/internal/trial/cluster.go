@@ -29,6 +29,8 @@ func (s Server) flags(setting schedule.Setting) []string {
 		return []string{
 			"--snapshot-count=10000", "--feature-gates=InitialCorruptCheck=true", "--watch-progress-notify-interval=5s",
 		}
+	case setting == schedule.Limited && s.Sluice: // in place of a cgroup's limit
+		return []string{fmt.Sprint("--memory-limit=", memoryBytes)}
 	case setting == schedule.Recovery && s.Sluice:
 		return []string{"--auto-repair", "--auto-defrag", "--scrub-interval=2s"}
 	}
@@ -48,11 +50,9 @@ func (t *trial) start(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	limit := "GOMEMLIMIT=off"
-	if t.scenario.Setting == schedule.Limited {
-		limit = fmt.Sprint("GOMEMLIMIT=", memoryBytes) // Sluice takes this as its memory limit
+	if t.scenario.Setting == schedule.Limited && !t.server.Sluice {
+		t.cluster.SetEnv([]string{fmt.Sprint("GOMEMLIMIT=", memoryBytes)})
 	}
-	t.cluster.SetEnv([]string{limit})
 	for _, d := range t.cluster.Members {
 		if err := t.launch(d, false); err != nil {
 			return err

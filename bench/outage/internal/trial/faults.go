@@ -47,7 +47,7 @@ func needsOf(s schedule.Scenario) (n needs) {
 		case schedule.ClientSlow, schedule.ClientStalled:
 			n.bulk, n.storedBytes = true, n.storedBytes+bulkValues*bulkValueBytes
 		case schedule.Burst:
-			n.syncs, n.storedBytes = true, n.storedBytes+burstValues*burstValueBytes
+			n.syncs, n.storedBytes = true, n.storedBytes+largeBurst.count*largeBurst.valueBytes
 		}
 	}
 	return n

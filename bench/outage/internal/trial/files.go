@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 )
 
 // canary is the value that gets damaged. The load does not read it.
@@ -22,25 +23,40 @@ func damage(ctx context.Context, m *member) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
+	// A commit may move the value, so repeat until no intact copy is left.
 	damaged := false
-	// A commit may move the value while it is being changed, so repeat until no intact copy is left.
 	return retry(ctx, setupMax, func(context.Context) error {
-		data, err := os.ReadFile(file.Name())
-		if err != nil {
+		// A running member could reuse a page between the search and the write.
+		if err := m.signal(syscall.SIGSTOP); err != nil {
 			return err
 		}
-		if damaged && !bytes.Contains(data, []byte(canary)) {
-			return nil
+		changed, err := changeCanaries(file, m.Name[len(m.Name)-1:])
+		if err := errors.Join(err, m.signal(syscall.SIGCONT)); err != nil || damaged && !changed {
+			return err
 		}
-		for at := len(data); ; damaged = true {
-			if at = bytes.LastIndex(data[:at], []byte(canary)); at < 0 {
-				return fmt.Errorf("could not damage the database of %s", m.Name)
-			}
-			if _, err := file.WriteAt([]byte(m.Name[len(m.Name)-1:]), int64(at)); err != nil {
-				return err
-			}
-		}
+		damaged = damaged || changed
+		return fmt.Errorf("could not damage the database of %s", m.Name)
 	})
+}
+
+// changeCanaries overwrites the first letter of every canary in the file.
+func changeCanaries(file *os.File, letter string) (changed bool, err error) {
+	data, err := os.ReadFile(file.Name())
+	if err != nil {
+		return false, err
+	}
+	want, now := []byte(canary), make([]byte, len(canary))
+	for at := bytes.LastIndex(data, want); at >= 0; at = bytes.LastIndex(data[:at], want) {
+		changed = true
+		// A stop signal takes effect a little later, so look again.
+		if _, err = file.ReadAt(now, int64(at)); err == nil && bytes.Equal(now, want) {
+			_, err = file.WriteAt([]byte(letter), int64(at))
+		}
+		if err != nil {
+			return changed, err
+		}
+	}
+	return changed, nil
 }
 
 func (t *trial) copyOf(m *member) string { return filepath.Join(t.dir, "copies", m.Name) }

@@ -76,7 +76,7 @@ func Run(ctx context.Context, cfg Config) (outcome verdict.Outcome, err error) {
 		patience: patience,
 	}
 	// A write takes several syncs in sequence.
-	t.window, t.timeout = window+16*t.needs.syncDelay, timeout+6*t.needs.syncDelay
+	t.window, t.timeout = window+18*t.needs.syncDelay, timeout+2*t.needs.syncDelay
 	if cfg.Patient {
 		t.window, t.patience = 2*t.window, 2*t.patience
 	}
@@ -268,13 +268,15 @@ func (t *trial) describeMembers(o *verdict.Outcome, faults []*fault) {
 		o.Exits += int(m.exits.Load())
 	}
 	for _, f := range faults {
+		var names []string
 		for _, m := range f.members {
-			if !f.Fault.OfClient() && f.Fault != schedule.Copied {
-				o.Faulty = append(o.Faulty, m.Name)
-			}
+			names = append(names, m.Name)
 			if f.Fault == schedule.Damaged && m.fenced.Load() {
 				o.Fenced = append(o.Fenced, m.Name)
 			}
+		}
+		if !f.Fault.OfClient() && f.Fault != schedule.Copied {
+			o.Hit = append(o.Hit, names)
 		}
 	}
 }

@@ -13,7 +13,7 @@ type Outcome struct {
 	Gap       time.Duration // longest time without an acknowledged write
 	Elections uint64        // Raft terms used
 	Exits     int           // members that exited by themselves, or exceeded the memory limit
-	Faulty    []string      // members whose process, disk or link had a fault
+	Hit       [][]string    // for each fault of a process, disk or link, the members that had it
 	Fenced    []string      // members that had a damaged database and were fenced
 	Stuck     string        // why a member could not be removed
 }
@@ -58,13 +58,23 @@ func (o Outcome) Recovered() bool {
 	})
 }
 
-// staysLocal reports whether member had a fault itself while another voter served all its requests. Such a member may
-// fall behind.
+// staysLocal reports whether member had a fault while a voter without that fault served all its requests. Such a
+// member may fall behind.
 func (o Outcome) staysLocal(member string) bool {
-	return slices.Contains(o.Faulty, member) && slices.ContainsFunc(o.Probes, func(voter Probe) bool {
-		return voter.Kind == Write && voter.Member != member && !slices.ContainsFunc(o.Probes, func(p Probe) bool {
-			return p.Member == voter.Member && (p.During.failing() || p.Refused > 0)
-		})
+	for _, hit := range o.Hit {
+		for _, voter := range o.Probes {
+			spared := voter.Kind == Write && !slices.Contains(hit, voter.Member)
+			if slices.Contains(hit, member) && spared && o.serves(voter.Member) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+func (o Outcome) serves(member string) bool {
+	return !slices.ContainsFunc(o.Probes, func(p Probe) bool {
+		return p.Member == member && (p.During.failing() || p.Refused > 0)
 	})
 }
 

@@ -37,13 +37,14 @@ func down(n int) change   { return at(n, func(p *Probe) { p.Down = true }) }
 func late(seconds time.Duration) change {
 	return at(1, func(p *Probe) { p.Late = seconds * time.Second })
 }
-func faulty(members ...string) change { return func(o *Outcome) { o.Faulty = members } }
+func faulty(members ...string) change { return func(o *Outcome) { o.Hit = append(o.Hit, members) } }
 func fenced(o *Outcome)               { o.Fenced = []string{"m1"} }
 func stuck(o *Outcome)                { o.Stuck = "unhealthy cluster" }
 func unsettled(o *Outcome)            { o.Gap, o.Elections, o.Exits = time.Minute, 20, 3 }
 
 func TestJudge(t *testing.T) {
 	type changes = []change
+	everywhere := faulty("m1", "m2", "m3")
 	for name, c := range map[string]struct {
 		sluice, etcd changes
 		want         Class
@@ -67,7 +68,9 @@ func TestJudge(t *testing.T) {
 		"both time out":                     {sluice: changes{fail(3, 20)}, etcd: changes{fail(3, 5)}},
 		"a faulty member falls behind":      {sluice: changes{fail(1, 20), refuse(1), faulty("m1")}},
 		"its trouble spreads":               {sluice: changes{refuse(3), faulty("m1")}, want: Refuses},
-		"all are faulty and fail":           {sluice: changes{fail(3, 8), faulty("m1", "m2", "m3")}, want: FailsDuring},
+		"all are faulty and fail":           {sluice: changes{fail(3, 8), everywhere}, want: FailsDuring},
+		"a shared fault excuses nobody":     {sluice: changes{fail(1, 8), everywhere}, want: FailsDuring},
+		"a second fault stays local":        {sluice: changes{fail(1, 8), everywhere, faulty("m1")}},
 		"recovery is a little later":        {sluice: changes{late(6)}, etcd: changes{late(2)}},
 		"recovery is much later":            {sluice: changes{late(8)}, etcd: changes{late(2)}, want: RecoversLate},
 	} {
