@@ -31,6 +31,8 @@ type Comparison struct {
 	Store        *Store
 	Parallel     int
 	Logs         string // gets a directory for each scenario that had a finding or an error
+
+	running chan struct{} // one element for each cluster
 }
 
 // Result is the comparison of one scenario. After a rerun, the outcomes are those of the rerun.
@@ -46,6 +48,7 @@ type Result struct {
 // Run compares the scenarios, and calls report for each result, one at a time. If ctx ends, it returns the results
 // that are complete.
 func (c Comparison) Run(ctx context.Context, scenarios []schedule.Scenario, report func(Result)) (results []Result) {
+	c.running = make(chan struct{}, c.Parallel)
 	var mu sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(c.Parallel)
@@ -87,10 +90,12 @@ func (c Comparison) compare(ctx context.Context, s schedule.Scenario) Result {
 
 func (c Comparison) runBoth(ctx context.Context, s schedule.Scenario, logs string, rerun bool) Result {
 	r := Result{Scenario: s, Rerun: rerun}
-	if r.Etcd, r.Err = c.runOne(ctx, c.Etcd, s, logs, rerun); r.Err != nil {
-		return r
-	}
-	if r.Sluice, r.Err = c.runOne(ctx, c.Sluice, s, logs, rerun); r.Err == nil {
+	var sluiceErr, etcdErr error
+	var both sync.WaitGroup // side by side, they meet the same load on the machine
+	both.Go(func() { r.Sluice, sluiceErr = c.runOne(ctx, c.Sluice, s, logs, rerun) })
+	both.Go(func() { r.Etcd, etcdErr = c.runOne(ctx, c.Etcd, s, logs, rerun) })
+	both.Wait()
+	if r.Err = errors.Join(sluiceErr, etcdErr); r.Err == nil {
 		r.Findings = verdict.Judge(r.Sluice, r.Etcd)
 	}
 	return r
@@ -107,6 +112,8 @@ func (c Comparison) runOne(
 	if logs = filepath.Join(logs, server.Name); rerun {
 		logs += "-rerun"
 	}
+	c.running <- struct{}{}
+	defer func() { <-c.running }()
 	var failures error
 	for range 2 {
 		if ctx.Err() != nil {
