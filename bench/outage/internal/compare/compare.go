@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -49,12 +50,16 @@ type Result struct {
 // that are complete.
 func (c Comparison) Run(ctx context.Context, scenarios []schedule.Scenario, report func(Result)) (results []Result) {
 	c.running = make(chan struct{}, c.Parallel)
-	var mu sync.Mutex
+	var mu, bursting sync.Mutex
 	var group errgroup.Group
 	group.SetLimit(c.Parallel)
 	// Mixing the scenarios keeps the expensive ones from running together.
 	for _, i := range rand.New(rand.NewPCG(0, 0)).Perm(len(scenarios)) {
 		group.Go(func() error {
+			if slices.ContainsFunc(scenarios[i].Events, isBurst) {
+				bursting.Lock() // several bursts at once would overload a small machine
+				defer bursting.Unlock()
+			}
 			if r := c.compare(ctx, scenarios[i]); r.Err == nil || ctx.Err() == nil {
 				mu.Lock()
 				defer mu.Unlock()
@@ -67,6 +72,8 @@ func (c Comparison) Run(ctx context.Context, scenarios []schedule.Scenario, repo
 	_ = group.Wait() // errors are part of the results
 	return results
 }
+
+func isBurst(e schedule.Event) bool { return e.Fault == schedule.Burst }
 
 // compare runs both servers, and both again if there is a finding, since a busy machine can cause one.
 func (c Comparison) compare(ctx context.Context, s schedule.Scenario) Result {

@@ -87,7 +87,7 @@ func (c *slowConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// startBurst sends a few large puts at once and then many small ones, spread over the voters among the members.
+// startBurst sends many small puts at once and then a few large ones, spread over the voters among the members.
 // Meanwhile the disks are slow, so that a burst's requests are in flight together.
 func (t *trial) startBurst(ctx context.Context, members []*member) error {
 	b := &burster{trial: t}
@@ -106,8 +106,8 @@ func (t *trial) startBurst(ctx context.Context, members []*member) error {
 		small = append(small, t.newProbe("small burst", m, false))
 	}
 	t.work.Go(func() {
-		b.send(ctx, large, largeBurst)
 		b.send(ctx, small, smallBurst)
+		b.send(ctx, large, largeBurst)
 	})
 	return nil
 }
@@ -120,7 +120,7 @@ type burst struct {
 
 // etcd syncs once for each large put, so those get a shorter delay.
 var (
-	largeBurst = burst{32, 1 << 20, 100 * time.Millisecond}
+	largeBurst = burst{24, 1 << 20, 100 * time.Millisecond}
 	smallBurst = burst{2500, 256, 400 * time.Millisecond}
 )
 
