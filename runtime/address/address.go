@@ -11,6 +11,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -39,7 +40,7 @@ func HostPort(hostPort string) string {
 
 // URL returns the canonical form of a URL's scheme, host, port and path. Other text is returned unchanged.
 func URL(text string) string {
-	u, err := url.Parse(strings.TrimSpace(text))
+	u, err := url.Parse(UnbracketIPv4(strings.TrimSpace(text)))
 	switch {
 	case err != nil || u.Scheme == "" || u.Opaque != "":
 		return text
@@ -48,6 +49,12 @@ func URL(text string) string {
 	}
 	return u.Scheme + "://" + HostPort(u.Host) + u.Path
 }
+
+var bracketedIPv4 = regexp.MustCompile(`(://(?:[^/\s]*@)?)\[(\d{1,3}(?:\.\d{1,3}){3})\]`)
+
+// UnbracketIPv4 rewrites each http://[10.0.0.1]:2379 in a text as http://10.0.0.1:2379. Templates that serve both IPv4
+// and IPv6 write such URLs, and net/url no longer accepts them. Unlike the other results, this one is meant for use.
+func UnbracketIPv4(text string) string { return bracketedIPv4.ReplaceAllString(text, "$1$2") }
 
 // URLs returns the canonical forms of a list of URLs, sorted.
 func URLs(texts []string) []string {

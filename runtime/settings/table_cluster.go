@@ -166,7 +166,7 @@ var discoverySpecs = []Spec{
 	},
 	{
 		Name: "discovery-fallback", Type: Enum, Default: "exit", Choices: []string{"exit", "proxy"}, NotInFile: true,
-		Help: "Action when discovery fails. Only exit is supported; proxy is rejected, as in etcd.",
+		Help: "Action when discovery fails. The member always exits; proxy is accepted with a warning.",
 	},
 	{
 		Name: "discovery-srv", Type: Text, Field: "DiscoverySRV",

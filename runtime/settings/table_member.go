@@ -151,9 +151,9 @@ var storageSpecs = []Spec{
 	},
 	{
 		Name: "v2-deprecation", Type: Enum, Default: "write-only", Field: "V2Deprecation",
-		Choices: []string{"write-only", "write-only-skip-check", "write-only-drop-data", "gone"}, NotInFile: true,
-		NoEffect: "write-only is always used",
-		Help:     "Deprecated.",
+		Choices:  []string{"write-only", "write-only-skip-check", "write-only-drop-data", "gone", "not-yet"},
+		NoEffect: "write-only is always used", NotInFile: true,
+		Help: "Deprecated.",
 	},
 }
 

@@ -43,7 +43,8 @@ func valuesFor(s settings.Spec) []string {
 		return []string{"http://127.0.0.1:1", "https://[::1]:2", "http://127.0.0.2:2, http://127.0.0.1:1",
 			"HTTP://[0:0::01]:02", "http://127.0.0.1:1,http://127.0.0.1:1", "http://0.0.0.0:1", "http://localhost:2380",
 			"http://localhost:2379", "http://a.example:1", "http://:1", "unix://a:1", "unixs:///run/a", "unix:a",
-			"http://u:p@127.0.0.1:1", "http://127.0.0.1:1?a=b", "http://127.0.0.1:1\r", "*", "http://127.0.0.1:1/"}
+			"http://u:p@127.0.0.1:1", "http://127.0.0.1:1?a=b", "http://127.0.0.1:1\r", "*", "http://127.0.0.1:1/",
+			"http://[127.0.0.1]:1"}
 	case s.Type == settings.TextList || s.Type == settings.TextSet:
 		return []string{"a", "b", "b,a,b", "a, b", "a,", "*"}
 	}

@@ -135,11 +135,14 @@ func TestConfigurationMeansTheSameAsInEtcd(t *testing.T) {
 }
 
 // lenientFlag reports whether Sluice may accept a flag or variable that etcd rejects. Numbers may have a unit, a sign
-// or spaces, a listener may omit its host, and log outputs are opened only after parsing.
+// or spaces, a listener may omit its host, and log outputs are opened only after parsing. Some values of older
+// versions of etcd are still accepted.
 func lenientFlag(in parserInput, etcdError string) bool {
 	return extendedNumber.MatchString(in.String()) || strings.Contains(etcdError, "binding (http://:") ||
-		strings.Contains(etcdError, "open sink")
+		strings.Contains(etcdError, "open sink") || legacyInput.MatchString(in.String())
 }
+
+var legacyInput = regexp.MustCompile(`(?i)not-yet|fallback(=|" ")proxy|compaction-mode="|\[127\.0\.0\.1\]`)
 
 var extendedNumber = regexp.MustCompile(`=(1MiB|2s|\+5|7\\r)"`)
 

@@ -48,9 +48,6 @@ func checkBootstrap(c *Config, explicit map[string]bool) error {
 			return errors.New("--discovery-endpoints must not contain empty endpoints")
 		}
 	}
-	if c.Text("discovery-fallback") == "proxy" {
-		return errors.New("v2 proxy is deprecated, and --discovery-fallback can't be configured as \"proxy\"")
-	}
 	if c.InitialClusterState != "new" && c.InitialClusterState != "existing" {
 		return fmt.Errorf("unexpected clusterState %q", c.InitialClusterState)
 	}

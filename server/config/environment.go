@@ -34,6 +34,9 @@ func variables(fs *flag.FlagSet) map[string]string {
 	flags := map[string]string{}
 	fs.VisitAll(func(f *flag.Flag) { flags[EnvName(f.Name)] = f.Name })
 	delete(flags, EnvName(checkConfigFlag))
+	for _, l := range legacySettings { // applyLegacy reads these
+		delete(flags, EnvName(l.name))
+	}
 	return flags
 }
 
@@ -59,6 +62,7 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
 		switch flagName, known := flags[name]; {
+		case isLegacyVariable(name):
 		case !known:
 			o.warnUnknownVariable(name, flags)
 		case name == "ETCD_VERSION":
@@ -97,7 +101,7 @@ func (o *Outcome) warnIgnoredVariables(environ []string, fs *flag.FlagSet, path 
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")
 		switch flagName, known := flags[name]; {
-		case !known:
+		case !known && !isLegacyVariable(name):
 			o.warnUnknownVariable(name, flags)
 		case value == "", flagName == configFileFlag && value == path:
 		case flagName == configFileFlag:

@@ -38,13 +38,14 @@ func (e *fileURLError) shown() string {
 // override the setting's own key.
 var deprecatedKeys = map[string][]string{"peer-skip-client-san-verification": {"peer-skip-client-san-verification"}}
 
-// fromFile fills c from YAML or JSON text and records in explicit which settings were given.
+// fromFile fills c from YAML or JSON text and records in explicit which settings were given. It returns the
+// legacy settings, which it does not apply.
 //
 // Rule: contract/operations.md 1.3.
-func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) error {
+func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) ([]legacyUse, error) {
 	values, err := o.parseFile(text)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c.Origins = map[string]settings.Origin{}
 	for s := range settings.All() {
@@ -56,9 +57,9 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) err
 			}
 			if err := o.setFromFile(c, s, n); err != nil {
 				if s.Type == settings.GateList && n.kind == scalarNode {
-					return err // etcd's text
+					return nil, err // etcd's text
 				}
-				return fmt.Errorf("invalid value for %s in the configuration file: %w", key, err)
+				return nil, fmt.Errorf("invalid value for %s in the configuration file: %w", key, err)
 			}
 			c.Origins[s.Name], explicit[s.Name] = settings.FromFile, true
 			if slices.Contains(deprecatedKeys[s.Name], key) {
@@ -67,6 +68,7 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) err
 			}
 		}
 	}
+	legacy := takeLegacyKeys(values)
 	o.warnUnusedKeys(values, "")
 	if c.SelfSignedCertValid == 0 { // in etcd, the file treats 0 as the default but the flag does not
 		c.setDefault(settings.MustLookup("self-signed-cert-validity"))
@@ -74,7 +76,7 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) err
 	if c.InitialCluster == settings.MustLookup("initial-cluster").Default { // in the file, discovery may replace it
 		explicit["initial-cluster"] = false
 	}
-	return nil
+	return legacy, nil
 }
 
 // selectsDefault reports whether a value was left empty, as templates do. In free text the empty string is a value:

@@ -52,6 +52,7 @@ func (o *Outcome) note(level zapcore.Level, message string, fields ...zap.Field)
 func Parse(in Input) Outcome {
 	c, version := Default(), false
 	fs := flagSet(c, &version)
+	addLegacyFlags(fs)
 	checkOnly := fs.Bool(checkConfigFlag, false, "")
 	uses, err := parseFlags(fs, in.Args[1:])
 	if err != nil {
@@ -94,6 +95,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		c.ConfigFile = env["ETCD_CONFIG_FILE"]
 	}
 	explicit := map[string]bool{}
+	var legacy []legacyUse
 	if c.ConfigFile != "" {
 		path := c.ConfigFile
 		text, err := in.ReadFile(path)
@@ -103,7 +105,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		read, write := c.RaftReadTimeout, c.RaftWriteTimeout
 		*c = *Default()
 		c.ConfigFile, c.RaftReadTimeout, c.RaftWriteTimeout = path, read, write
-		err = o.fromFile(c, text, explicit)
+		legacy, err = o.fromFile(c, text, explicit)
 		var listen *fileURLError
 		if errors.As(err, &listen) {
 			o.ExitCode, o.Stderr = 1, listen.Error()+"\n"
@@ -118,12 +120,18 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		o.warnIgnoredVariables(in.Environ, fs, path)
 	} else {
 		c.note(fs, settings.FromFlag)
+		legacy = legacyFlagsAndVariables(fs, env)
 		if err := o.fromEnvironment(in.Environ, fs); err != nil || o.ExitCode != 0 {
 			return err
 		}
 		c.note(fs, settings.FromEnvironment)
 		fs.Visit(func(f *flag.Flag) { explicit[f.Name] = true })
 	}
+	o.acceptLegacyValues(c)
+	if err := o.applyLegacy(c, legacy, explicit); err != nil {
+		return err
+	}
+	c.unbracketIPv4()
 	c.explicitCluster = c.InitialCluster != settings.MustLookup("initial-cluster").Default
 	o.warnSuspiciousValues(c)
 	o.warnOverridden(c)

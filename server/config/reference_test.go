@@ -50,9 +50,32 @@ func referenceTables() string {
 	for _, g := range gateSpecs {
 		fmt.Fprintf(&b, "| `%s` | %s | `%t` | %s |\n", g.Name, g.Stage, g.Enabled, g.describe())
 	}
+	b.WriteString("\n## Renamed and removed settings\n\nSee [the rules](#settings-of-etcd-34-to-36).\n\n" +
+		"| Old setting | Now |\n|---|---|\n")
+	for _, l := range legacySettings {
+		b.WriteString(legacyRow(l))
+	}
 	fmt.Fprintf(&b, "\n## Obsolete flags\n\nAs in etcd, these are accepted and have no effect: `--%s`.\n",
 		strings.Join(obsoleteFlags, "`, `--"))
 	return b.String()
+}
+
+func legacyRow(l legacySetting) string {
+	name, now := "`"+l.name+"`", "`"+l.setting+"`"
+	switch {
+	case l.fileKey != "":
+		name += ", in the file also `" + l.fileKey + "`"
+	case l.gate != "":
+		now = "Feature gate `" + l.gate + "`"
+	case l.whenTrue != "":
+		now = "If true, `" + l.setting + "=" + l.whenTrue + "`"
+	case l.removed != "":
+		now = map[removedKind]string{
+			tuning: "No effect", boolTuning: "No effect",
+			boolSwitch: "Must be false", textSwitch: "Must be empty", modeSwitch: "Must be `off`",
+		}[l.kind] + ": " + flagMention.ReplaceAllString(l.removed, "`$0`")
+	}
+	return fmt.Sprintf("| %s | %s |\n", name, now)
 }
 
 func referenceRow(s settings.Spec) string {

@@ -85,7 +85,8 @@ func TestEverySettingIsSpelledTheSameInEverySource(t *testing.T) {
 		for _, key := range s.Keys() {
 			for _, text := range []string{value, "'" + value + "'"} {
 				c := Default()
-				check("the file", c, out.fromFile(c, []byte(fileWith(key, text)), map[string]bool{}))
+				_, err := out.fromFile(c, []byte(fileWith(key, text)), map[string]bool{})
+				check("the file", c, err)
 				if c.Origin(s.Name) != settings.FromFile {
 					t.Errorf("%s has origin %s", key, c.Origin(s.Name))
 				}

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"sluice/runtime/address"
 )
 
 // URLs is a list of listen or advertise addresses, sorted by their text as etcd keeps them.
@@ -32,7 +34,7 @@ func ParseURLs(texts []string) (URLs, error) {
 	urls := make(URLs, 0, len(texts))
 	for _, text := range texts {
 		text = strings.TrimSpace(text)
-		u, err := url.Parse(text)
+		u, err := url.Parse(address.UnbracketIPv4(text))
 		if err != nil {
 			return nil, err
 		}
@@ -52,6 +54,15 @@ func ParseURLs(texts []string) (URLs, error) {
 	}
 	slices.SortFunc(urls, func(a, b url.URL) int { return strings.Compare(a.String(), b.String()) })
 	return urls, nil
+}
+
+// unbracketIPv4 rewrites the URLs of the settings that are kept as text. ParseURLs does the same for the others.
+func (c *Config) unbracketIPv4() {
+	c.InitialCluster = address.UnbracketIPv4(c.InitialCluster)
+	c.TracingAddress = address.UnbracketIPv4(c.TracingAddress)
+	for i, endpoint := range c.Discovery.Endpoints {
+		c.Discovery.Endpoints[i] = address.UnbracketIPv4(endpoint)
+	}
 }
 
 func mustURLs(text string) URLs {

@@ -26,7 +26,7 @@ func TestDroppedSettingsWarnWithTheRightName(t *testing.T) {
 		{file: "mailbox-persit: 128", name: "mailbox-persit", reason: "mean mailbox-persist?"},
 		{file: "quota_backend_bytes: 1", name: "quota_backend_bytes", reason: "mean quota-backend-bytes?"},
 		{file: "dataDir: a", name: "datadir", reason: "mean data-dir?"},
-		{file: "experimental-max-learners: 2", name: "experimental-max-learners", reason: "mean max-learners?"},
+		{file: "experimental-max-learner: 2", name: "experimental-max-learner", reason: "mean max-learners?"},
 		{file: "initial-corrupt-check: true", name: "initial-corrupt-check", reason: "InitialCorruptCheck=true?"},
 		{file: "trusted-ca-file: a", name: "trusted-ca-file", reason: "is " + tls + ".trusted-ca-file"},
 		{file: "allowed-cn: [a]", name: "allowed-cn", reason: "mean " + tls + ".allowed-cn?"},
@@ -102,11 +102,11 @@ func TestEveryFileKeyIsSuggestedWhenRespelled(t *testing.T) {
 
 func TestUsageErrorsSuggestACorrection(t *testing.T) {
 	for arg, want := range map[string]string{
-		"--data_dir=a":                           "Did you mean --data-dir?",
-		"--check-confg":                          "Did you mean --check-config?",
-		"--experimental-enable-lease-checkpoint": "Did you mean --feature-gates=LeaseCheckpoint=true?",
-		"--feature-gates=compacthashcheck=true":  "Did you mean CompactHashCheck=true?",
-		"--log-level=trace":                      "debug, info, warn, error, panic or fatal",
+		"--data_dir=a":                          "Did you mean --data-dir?",
+		"--check-confg":                         "Did you mean --check-config?",
+		"--enable-lease-checkpoint":             "Did you mean --feature-gates=LeaseCheckpoint=true?",
+		"--feature-gates=compacthashcheck=true": "Did you mean CompactHashCheck=true?",
+		"--log-level=trace":                     "debug, info, warn, error, panic or fatal",
 	} {
 		if out := parse(t, nil, arg); out.ExitCode != 2 || !strings.Contains(out.Stderr, want) {
 			t.Errorf("%s: exit code %d, %s", arg, out.ExitCode, out.Stderr)

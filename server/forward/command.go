@@ -98,7 +98,7 @@ func (o *options) run(s subprogram.Session, ready func(*zap.Logger)) error {
 func addressOf(ctx context.Context, endpoint, listen string) (string, error) {
 	target, shown := endpoint, redact.Value("endpoints", endpoint)
 	if strings.Contains(endpoint, "://") {
-		u, err := url.Parse(endpoint)
+		u, err := url.Parse(address.UnbracketIPv4(endpoint))
 		if err != nil && shown != endpoint { // the cause may quote a part of the password
 			return "", fmt.Errorf("error parsing endpoint %q", shown)
 		}

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/runtime/address"
 	"sluice/server/forward/subprogram"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/logging"
@@ -98,6 +99,7 @@ func (o *options) run(s subprogram.Session, host Host) error {
 	if err := o.check(); err != nil {
 		return err
 	}
+	o.advertise = address.UnbracketIPv4(o.advertise)
 	ctx, failed := context.WithCancelCause(context.Background())
 	defer failed(nil)
 	o.files.Logger = s.Log
@@ -144,7 +146,7 @@ func (o *options) connect(log *zap.Logger) (*proxy, *pages, error) {
 	}
 	var endpoints []string
 	for _, t := range targets {
-		endpoints = append(endpoints, t.URL)
+		endpoints = append(endpoints, address.UnbracketIPv4(t.URL))
 	}
 	if len(endpoints) == 0 {
 		return nil, nil, clientv3.ErrNoAvailableEndpoints

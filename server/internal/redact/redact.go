@@ -61,7 +61,7 @@ func Value(name, value string) string {
 		return Hidden
 	case name == "auth-token":
 		return tokenOptions(value)
-	case name == "distributed-tracing-address":
+	case strings.TrimPrefix(name, "experimental-") == "distributed-tracing-address":
 		if address, _, hasQuery := strings.Cut(value, "?"); hasQuery && !strings.Contains(value[len(address):], "@") {
 			value = address + "?" + Hidden
 		}

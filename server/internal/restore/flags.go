@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
 	"sluice/runtime"
+	"sluice/runtime/address"
 	"sluice/server/internal/textfmt"
 )
 
@@ -115,13 +116,13 @@ func (o *options) resolveBump(f *pflag.FlagSet) error {
 
 // resolveCluster validates the URLs, and derives the initial cluster and the advertised URLs from each other.
 func (o *options) resolveCluster() error {
-	advertised, err := types.NewURLs(strings.Split(cmp.Or(o.peerURLs, defaultPeerURL), ","))
+	advertised, err := types.NewURLs(strings.Split(address.UnbracketIPv4(cmp.Or(o.peerURLs, defaultPeerURL)), ","))
 	if err != nil {
 		return fmt.Errorf("--initial-advertise-peer-urls: %w", err)
 	}
 	cluster := types.URLsMap{o.Name: advertised}
 	if o.InitialCluster != "" {
-		if cluster, err = types.NewURLsMap(o.InitialCluster); err != nil {
+		if cluster, err = types.NewURLsMap(address.UnbracketIPv4(o.InitialCluster)); err != nil {
 			return fmt.Errorf("--initial-cluster: %w", err)
 		}
 	}

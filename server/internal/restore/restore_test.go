@@ -20,6 +20,8 @@ func TestFlagsAndTheirDefaults(t *testing.T) {
 		"f --initial-memory-map-size=1073741824": "default.etcd " + local + " 1000000000",
 
 		"f --name=a --initial-advertise-peer-urls=http://a:1": "a.etcd a=http://a:1 [http://a:1] 1000000000",
+		"f --name=a --initial-cluster=a=http://[10.0.0.1]:1 --initial-advertise-peer-urls=http://[10.0.0.1]:1": "a.etcd " +
+			"a=http://10.0.0.1:1 [http://10.0.0.1:1] 1000000000",
 		"f --name=b --initial-cluster=b=http://b:1,a=http://a:1": "b.etcd a=http://a:1,b=http://b:1 " +
 			"[http://b:1] 1000000000",
 	} {
