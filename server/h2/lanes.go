@@ -88,7 +88,8 @@ func (b *RequestBudget) slotFor(s *stream) slot {
 	size := int64(len(request))
 	if m.compressed != 0 {
 		if s.encoding == "gzip" && size >= 4 { // its trailer has the full size; expand refuses what does not fit
-			size = max(size, min(int64(binary.LittleEndian.Uint32(request[size-4:])), int64(s.c.srv.cfg.MessageBytesMax)))
+			full := int64(binary.LittleEndian.Uint32(request[size-4:]))
+			size = max(size, min(full, int64(s.c.srv.cfg.MessageBytesMax)))
 		}
 		request = nil
 	}

@@ -50,7 +50,9 @@ func mustRead(t *testing.T, b *Budget, client string, n int64) *Grant {
 }
 
 func TestSlowResponseBlocksNoOtherRead(t *testing.T) {
-	for _, c := range []struct{ ceiling, slow, large int64 }{{400, 80, 120}, {400, 150, 150}, {0, 80, 120}, {0, 900, 900}} {
+	for _, c := range []struct{ ceiling, slow, large int64 }{
+		{400, 80, 120}, {400, 150, 150}, {0, 80, 120}, {0, 900, 900},
+	} {
 		bubble.Test(t, func(t *testing.T) {
 			b := NewBudget(100, time.Minute, time.Now).WithCeiling(c.ceiling)
 			mustRead(t, b, "slow", c.slow)
