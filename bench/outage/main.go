@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/signal"
 	"regexp"
+	"runtime"
 	"slices"
 	"syscall"
 
@@ -42,7 +43,8 @@ func parseFlags() (o options, err error) {
 	filter := flag.String("run", "", "run only the scenarios whose name matches this regular expression")
 	flag.Uint64Var(&o.seed, "seed", 1, "seed of the pairs")
 	flag.IntVar(&o.pairs, "pairs", 100, "number of scenarios with two faults")
-	flag.IntVar(&o.parallel, "parallel", 12, "number of clusters at a time; each takes up to 1 GiB of memory")
+	flag.IntVar(&o.parallel, "parallel", min(4*runtime.NumCPU(), 16),
+		"number of clusters at a time; each takes up to 1 GiB of memory")
 	flag.BoolVar(&o.everySetting, "every-setting", false, "run each single fault under all four settings")
 	flag.BoolVar(&o.list, "list", false, "print the names of the scenarios and exit")
 	flag.Parse()

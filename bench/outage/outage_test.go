@@ -43,7 +43,7 @@ func TestSafeguardsCauseNoOutageThatEtcdAvoids(t *testing.T) {
 		"directory-copied/all/restart@kubeadm",
 	}
 	out, err := command(t, "-program", process.NeedSluice(t), "-every-setting", "-pairs=0",
-		"-run", strings.Join(scenarios, "|"))
+		"-parallel=6", "-run", strings.Join(scenarios, "|"))
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
