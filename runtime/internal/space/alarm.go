@@ -144,13 +144,26 @@ func (g *Guard) fetch(ctx context.Context) {
 func (g *Guard) voters(r reading) (vs voters) {
 	settled := g.settled()
 	for _, m := range g.cfg.Tables().Members.Voters() {
-		v := voter{id: m.ID, down: settled && g.cfg.Network.ActiveSince(m.ID).IsZero(), Space: g.peerSpace(m.ID)}
+		v := voter{id: m.ID, down: settled && g.down(m.ID), Space: g.peerSpace(m.ID)}
 		if m.ID == g.env.ID {
 			v.Space = g.status(r)
 		}
 		vs = append(vs, v)
 	}
 	return vs
+}
+
+// down reports whether neither this member nor another voter hears the voter id. The two ends of a broken link would
+// otherwise raise an alarm that the others disarm, again and again.
+func (g *Guard) down(id uint64) bool {
+	if id == g.env.ID || !g.cfg.Network.ActiveSince(id).IsZero() {
+		return false
+	}
+	return !slices.ContainsFunc(g.cfg.Tables().Members.Voters(), func(m members.Member) bool {
+		status, announced := g.cfg.Board.Peer(m.ID)
+		_, silent := status.Silence[id]
+		return announced && !silent && m.ID != g.env.ID && m.ID != id
+	})
 }
 
 // settled reports whether the member has been connected to a quorum for long enough to tell which voters are down.

@@ -42,6 +42,7 @@ type member struct {
 	free, unflushed, freePages atomic.Int64
 	applied                    atomic.Uint64
 	down, etcd                 atomic.Bool
+	cutFrom                    atomic.Uint64 // a peer that this member cannot reach
 	handOvers                  atomic.Int64
 	stop                       context.CancelFunc
 }
@@ -116,21 +117,27 @@ func (c *cluster) SetVolumeAlarm(_ context.Context, active bool) error {
 	return nil
 }
 
-func (c *cluster) Peer(id uint64) (announce.Status, bool) {
-	m := c.members[id-1]
-	if m.down.Load() || m.etcd.Load() {
+func (m *member) Peer(id uint64) (announce.Status, bool) {
+	peer := m.members[id-1]
+	if m.ActiveSince(id).IsZero() || peer.etcd.Load() {
 		return announce.Status{}, false
 	}
-	return announce.Status{Space: m.Status()}, true
+	silence := map[uint64]time.Duration{}
+	for _, other := range m.members {
+		if peer.ActiveSince(other.id).IsZero() {
+			silence[other.id] = 0
+		}
+	}
+	return announce.Status{Space: peer.Status(), Silence: silence}, true
 }
 
-func (c *cluster) Fetch(_ context.Context, id uint64) (announce.Status, error) {
-	status, _ := c.Peer(id)
+func (m *member) Fetch(_ context.Context, id uint64) (announce.Status, error) {
+	status, _ := m.Peer(id)
 	return status, nil
 }
 
-func (c *cluster) ActiveSince(id uint64) time.Time {
-	if c.members[id-1].down.Load() {
+func (m *member) ActiveSince(id uint64) time.Time {
+	if m.members[id-1].down.Load() || m.cutFrom.Load() == id {
 		return time.Time{}
 	}
 	return time.Unix(1, 0)

@@ -84,6 +84,19 @@ func TestPeersAndCopiesStopAtTheFloor(t *testing.T) {
 	})
 }
 
+func TestBrokenLinkOfACriticalMemberRaisesNoAlarm(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3, 0)
+		c.members[1].cutFrom.Store(3)
+		c.members[2].cutFrom.Store(2)
+		c.setFree(ampleBytes, ampleBytes, criticalBytes)
+		time.Sleep(time.Minute)
+		if raises := c.raises.Load(); raises > 0 {
+			t.Errorf("%d alarms, although the leader and a follower have room", raises)
+		}
+	})
+}
+
 func TestAlarmIsRaisedOnlyIfTooFewVotersHaveRoom(t *testing.T) {
 	const down, etcd = -1, -2
 	for name, c := range map[string]struct {
