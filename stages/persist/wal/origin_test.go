@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/stages/persist/wal"
 )
@@ -110,6 +112,23 @@ func TestCopyWithANewerWatermarkOpens(t *testing.T) {
 			l.Abandon()
 			wantEntries(t, writeFiles(t, target(t, l.dir), segments, watermark), 3)
 		})
+	}
+}
+
+func TestCopyWarnsIfItLacksSyncedRecords(t *testing.T) {
+	l := newLiveLog(t)
+	older := l.read("*.wal")
+	syncUpTo(t, l.WAL, 6)
+	for warnings, segments := range []map[string][]byte{l.read("*.wal"), older} {
+		core, logged := observer.New(zap.WarnLevel)
+		cfg := realConfig(writeFiles(t, t.TempDir(), segments, l.read(watermarkFile)))
+		cfg.Log = zap.New(core)
+		w, _, _, err := wal.OpenNewest(cfg, wal.Snapshot{})
+		must(t, err)
+		w.Abandon()
+		if got := logged.FilterMessageSnippet("lacks the newest records").Len(); got != warnings {
+			t.Errorf("%d warnings, want %d", got, warnings)
+		}
 	}
 }
 

@@ -23,7 +23,8 @@ type Recovery struct {
 	torn     error    // why the next record is unreadable; nil at a zero length word or the end of the file
 	dirtyEnd int64    // the offset after the last non-zero byte of the last segment
 	remains  remains
-	durable  position // according to the watermark; zero in a copy
+	durable  position // according to the watermark
+	lacking  bool     // this copy lacks records that the original had written
 	tracked  bool     // the last readable record was written with TrackSyncs
 }
 
@@ -70,10 +71,7 @@ func recoverAt(c Config, at Snapshot) (*Recovery, error) {
 		return nil, fmt.Errorf("open log %s: %w", c.Dir, err)
 	}
 	durable, found, copied := readWatermark(c, r.Contents.metadata)
-	r.tracked, r.Copied = found && r.Contents.marked, copied
-	if !copied {
-		r.durable = durable
-	}
+	r.durable, r.tracked, r.Copied = durable, found && r.Contents.marked, copied
 	return r, nil
 }
 
@@ -115,6 +113,10 @@ func (r *Recovery) checkTail() (err error) {
 		return err
 	}
 	synced, durable := r.remains.synced, r.durable
+	if r.Copied {
+		ahead := durable.seq > last.seq || durable.seq == last.seq && durable.offset > d.off
+		r.lacking, durable = ahead || gap && r.dirtyEnd > d.off, position{}
+	}
 	if durable.seq == last.seq {
 		synced = max(synced, durable.offset)
 	}
@@ -189,9 +191,12 @@ func (r *Recovery) term(index uint64) uint64 {
 // the locks if it fails.
 func (r *Recovery) Resume() (_ *WAL, err error) {
 	d, contents := r.dec, &r.Contents
-	if r.Copied {
-		r.cfg.Log.Info("the WAL directory is a copy; it may lack the newest records of the original",
-			zap.String("path", r.cfg.Dir), zap.Uint64("last-index", contents.last))
+	switch fields := []zap.Field{zap.String("path", r.cfg.Dir), zap.Uint64("last-index", contents.last)}; {
+	case r.lacking:
+		r.cfg.Log.Warn("the WAL directory is a copy that lacks the newest records of the original; "+
+			"unless that member was running, the copy is incomplete or damaged", fields...)
+	case r.Copied:
+		r.cfg.Log.Info("the WAL directory is a copy; it may lack the newest records of the original", fields...)
 	}
 	if r.torn == nil {
 		contents.Wiped = r.dirtyEnd - d.off
