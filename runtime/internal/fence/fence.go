@@ -102,12 +102,6 @@ func (f *Fence) Marker() (m Marker, fenced bool) {
 	return f.core.marker, f.core.fenced
 }
 
-// Precautionary reports whether the member is fenced without having been outvoted.
-func (f *Fence) Precautionary() bool {
-	marker, _ := f.Marker()
-	return marker.Precautionary()
-}
-
 // Changed returns a channel that is closed at the next change of the fence or its reason. Call it before Fenced.
 func (f *Fence) Changed() <-chan struct{} {
 	f.mu.Lock()

@@ -10,7 +10,7 @@ import (
 
 func (w *Workers) buildScrubber() {
 	cfg := w.ScrubConfig()
-	cfg.Precautionary, cfg.BeforeLift = w.Fence.Precautionary, w.stages.ClearAlarms
+	cfg.Marker, cfg.BeforeLift = w.Fence.Marker, w.stages.ClearAlarms
 	w.Scrubber = scrub.New(w.env, cfg, scrub.Ports{
 		Call: w.cfg.Network.Call, Draining: w.stages.Draining, Requests: w.stages.Requests,
 		Propose: func(ctx context.Context, token uint64) error {

@@ -39,6 +39,7 @@ type situation struct {
 	mixed      bool     // a connected member has announced no version or another one
 
 	precautionary bool // fenced, but not outvoted
+	repaired      bool // fenced, with an unconfirmed copy of a peer's database
 }
 
 // enough reports whether the members ids can hold a round. A sole voter needs a round of its own only to lift its
@@ -182,7 +183,7 @@ func (c *core) receive(s *situation, m message) {
 // checked takes the result of reading a slice. installs is the number of snapshots installed before its view.
 func (c *core) checked(s *situation, r report, installs int) {
 	c.observe(s)
-	r.Member, r.Fenced, r.Precautionary = c.id, s.fenced, s.precautionary
+	r.Member, r.Fenced, r.Precautionary, r.Repaired = c.id, s.fenced, s.precautionary, s.repaired
 	if installs != s.installs {
 		r.Fault, r.Abstained = "", "a snapshot has replaced the database"
 	}

@@ -52,6 +52,7 @@ func (c *cluster) restart(m *fakeMember, interval time.Duration) {
 func (c *cluster) situation(m *fakeMember) *situation {
 	s := &situation{now: c.now, leader: c.leader, fenced: m.fence != "", installs: m.installs}
 	s.precautionary = fence.Marker{Reason: m.fence, Detail: m.detail}.Precautionary()
+	s.repaired = m.fence == fence.Repaired
 	for i, other := range c.members {
 		id := uint64(i + 1)
 		if i < len(c.members)-c.learners {

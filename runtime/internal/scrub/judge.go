@@ -17,7 +17,16 @@ type judgement struct {
 }
 
 // support counts the voters behind a report, by the membership in that report.
-type support struct{ agreeing, unfenced, precautionary, opposed int }
+type support struct{ agreeing, unfenced, precautionary, repaired, opposed, differing int }
+
+// witnesses counts the agreeing voters that were never outvoted. A repaired one would repeat its donor's damage, so it
+// does not count against a voter that differs and was never outvoted either.
+func (s support) witnesses() int {
+	if s.differing > 0 {
+		return s.unfenced + s.precautionary
+	}
+	return s.unfenced + s.precautionary + s.repaired
+}
 
 func (v *verdict) supportFor(r *report) (s support) {
 	for i := range v.Reports {
@@ -25,11 +34,17 @@ func (v *verdict) supportFor(r *report) (s support) {
 		case !o.sound() || !slices.Contains(r.Membership.Voters, o.Member):
 		case !o.agrees(r) && !o.Fenced:
 			s.opposed++
+			s.differing++
+		case !o.agrees(r) && o.Precautionary:
+			s.differing++
 		case o.agrees(r):
 			s.agreeing++
-			if !o.Fenced {
+			switch {
+			case !o.Fenced:
 				s.unfenced++
-			} else if o.Precautionary {
+			case o.Repaired:
+				s.repaired++
+			case o.Precautionary:
 				s.precautionary++
 			}
 		}
@@ -55,7 +70,7 @@ func (v *verdict) judge() (j judgement) {
 		switch s, majority := v.supportFor(r), r.Membership.majority(); {
 		case s.unfenced >= max(majority, witnessesMin):
 			strong = append(strong, r)
-		case s.agreeing >= majority && s.unfenced > 0 && s.opposed == 0, s.unfenced+s.precautionary >= majority:
+		case s.agreeing >= majority && s.unfenced > 0 && s.opposed == 0, s.witnesses() >= majority:
 			weak = append(weak, r)
 		}
 	}

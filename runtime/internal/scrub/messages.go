@@ -50,6 +50,7 @@ type report struct {
 	Abstained  string       `json:"abstained,omitempty"` // why the slice was not checked
 
 	Precautionary bool `json:"precautionary,omitempty"` // fenced, but not outvoted
+	Repaired      bool `json:"repaired,omitempty"`      // fenced, with an unconfirmed copy of a peer's database
 }
 
 // sound reports whether the digest is valid.

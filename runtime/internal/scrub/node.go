@@ -51,8 +51,8 @@ type Config struct {
 	Connected func(id uint64) bool
 	Metrics   Metrics
 
-	// Precautionary reports whether the member is fenced without having been outvoted. If it is nil, no fence is.
-	Precautionary func() bool
+	// Marker says why the member is fenced. If it is nil, every fence counts as a majority's verdict.
+	Marker func() (m fence.Marker, fenced bool)
 	// BeforeLift is optional. The fence stays until another pass if it fails. It may wait for a proposal.
 	BeforeLift func() error
 }
@@ -133,7 +133,10 @@ func (n *Node) situation(now time.Time) *situation {
 		now: now, leader: n.cfg.Leader(), fenced: n.cfg.Fence.Fenced(), installs: n.cfg.Store.Installed(),
 		membership: membershipOf(table),
 	}
-	s.precautionary = s.fenced && n.cfg.Precautionary != nil && n.cfg.Precautionary()
+	if s.fenced && n.cfg.Marker != nil {
+		marker, _ := n.cfg.Marker()
+		s.precautionary, s.repaired = marker.Precautionary(), marker.Reason == fence.Repaired
+	}
 	for _, m := range table.List() {
 		if status, ok := n.cfg.Board.Peer(m.ID); ok && status.ApplyVersion == announce.ApplyVersion {
 			s.announced = append(s.announced, m.ID)

@@ -8,8 +8,8 @@ import (
 	"sluice/runtime/internal/fence"
 )
 
-// clusterOf starts one member per letter, without periodic passes. It is unfenced (u), fenced as a precaution (p) or
-// outvoted (o). A capital letter gives it a changed value. A dash is a member that is down.
+// clusterOf starts one member per letter, without periodic passes. It is unfenced (u), fenced as a precaution (p),
+// repaired (r) or outvoted (o). A capital letter gives it a changed value. A dash is a member that is down.
 func clusterOf(letters string, learners int) *cluster {
 	c := newCluster(len(letters), 0)
 	c.learners = learners
@@ -18,6 +18,7 @@ func clusterOf(letters string, learners int) *cluster {
 		m.down = letter == '-'
 		m.fence = map[rune]fence.Reason{
 			'p': fence.Damaged, 'P': fence.Damaged, 'o': fence.DataDiffers, 'O': fence.DataDiffers,
+			'r': fence.Repaired, 'R': fence.Repaired,
 		}[letter]
 		if letter >= 'A' && letter <= 'Z' {
 			m.alter = changedValue
@@ -38,6 +39,7 @@ func TestMajorityThatWasNeverOutvotedLiftsItsFences(t *testing.T) {
 		{"ppP", 0, []uint64{3}}, {"ppO", 0, []uint64{3}}, {"pppP", 1, []uint64{4}},
 		{"P-u", 0, []uint64{1}}, {"pP-", 0, []uint64{1, 2}}, {"p--", 0, []uint64{1}},
 		{"PO-", 0, []uint64{1, 2}}, {"pOO", 0, []uint64{1, 2, 3}}, {"op", 1, []uint64{1, 2}}, {"O", 0, []uint64{1}},
+		{"r", 0, nil}, {"rp-", 0, nil}, {"ru-", 0, nil}, {"ruu", 0, nil}, {"rpO", 0, []uint64{3}},
 	} {
 		t.Run(fmt.Sprint(tc.letters, tc.learners), func(t *testing.T) {
 			c := clusterOf(tc.letters, tc.learners)
@@ -48,6 +50,15 @@ func TestMajorityThatWasNeverOutvotedLiftsItsFences(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestRepairedCopyDoesNotHelpItsDamagedDonorOutvoteTheIntactMember(t *testing.T) {
+	c := clusterOf("RUu", 0)
+	for _, m := range c.members {
+		c.restart(m, testInterval)
+	}
+	c.run(3 * testInterval)
+	c.expectFenced(t, 1)
 }
 
 func TestSoleVoterWithAFaultStaysFenced(t *testing.T) {
