@@ -145,6 +145,27 @@ func TestSoundMembersOutlastADamagedPeerInTheInitialCheck(t *testing.T) {
 	}
 }
 
+func TestUndecidedMemberGivesADamagedPeerNoQuorumWithoutAutoRepair(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := newRepairCluster(t, initialCheck, "--auto-repair=false").start()
+	damaged, sound := c.Members[0], c.Members[1]
+	c.Kill()
+	c.damage(damaged, changeValue)
+	check(t, damaged.Spawn())
+	awaitFencePage(t, damaged.Peer+"/members", "", 200, damaged.Client)
+	check(t, sound.Spawn())
+	c.awaitLog(sound, "too few members could be compared", 1)
+	eventually(t, func(context.Context) error {
+		select {
+		case <-sound.Exited():
+			return nil
+		default:
+			return errors.New("the member still runs, and votes")
+		}
+	})
+}
+
 func TestCorruptAlarmEndsWithTheRepair(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()

@@ -17,7 +17,8 @@ import (
 // CheckOrFence runs the initial check, and fences the member where that is better than refusing its start: a fenced
 // member serves no data, but still votes. A member that is already fenced skips the check.
 //
-// An outvoted member is fenced only if it repairs itself. Otherwise it does not start, as in etcd.
+// Only a member that repairs itself is fenced. Any other does not start, as in etcd: its vote could give a damaged
+// peer the quorum to serve clients.
 func (m *Corruption) CheckOrFence(ctx context.Context, f *fence.Fence, repairsItself bool) error {
 	if f.Fenced() {
 		m.env.Log.Info("skipped the initial corruption check, because this member is fenced")
@@ -26,7 +27,7 @@ func (m *Corruption) CheckOrFence(ctx context.Context, f *fence.Fence, repairsIt
 	switch err := m.CheckInitial(ctx); {
 	case errors.Is(err, ErrOutvoted) && repairsItself:
 		f.Raise(fence.DataDiffers, fence.OutvotedDetail+" in the initial corruption check")
-	case errors.Is(err, ErrUndecided):
+	case errors.Is(err, ErrUndecided) && repairsItself:
 		f.Raise(fence.Disputed, err.Error())
 	default:
 		return err
