@@ -165,6 +165,10 @@ func (c *core) promotion(o observation, health Health) (waiting decision) {
 			continue
 		}
 		switch {
+		case m.Status.Space != nil && m.Status.Space.Low: // beside a sole voter, it would cause NOSPACE at once
+			if c.policy.LagMax > 0 || c.policy.LearnerFirst {
+				waiting = decision{member: m.ID, reason: "the learner is low on disk space"}
+			}
 		case c.policy.LagMax > 0 && m.match > 0 && o.last-min(m.match, o.last) <= c.policy.LagMax:
 			return decision{promoteLearner, m.ID, "the learner is within --learner-promote-lag"}
 		case !c.policy.LearnerFirst || !c.stable(m, announce.Voter):

@@ -94,6 +94,16 @@ func TestTimersRestartInEachTerm(t *testing.T) {
 	s.expect(t, promoteStandby, 4, 12)
 }
 
+func TestLearnerThatIsLowOnSpaceWaitsForItsPromotion(t *testing.T) {
+	for _, policy := range []Policy{{LearnerFirst: true}, {LagMax: 100}} {
+		s := newScene(policy, 1, announce.Voter)
+		s.member(2).Status.Space = &announce.Space{Low: true}
+		s.expect(t, "", 2, 100)
+		s.member(2).Status.Space.Low = false
+		s.expect(t, promoteLearner, 2, 1)
+	}
+}
+
 func TestLeaderPauseIsNotSilence(t *testing.T) {
 	s := newScene(Policy{ReplaceDeadAfter: limit}, 3, announce.Standby)
 	s.kill(3)
