@@ -105,7 +105,7 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 			dir = dirs[i]
 		}
 	}
-	leaveFree(t, dir, 25<<20)
+	leaveFree(t, dir, 13<<20)
 	awaitLogged(t, full, "volume is running out of space")
 	putAndGet(ctx, t, connect(t, full), "the member itself takes writes")
 	if status, body := probePage(t, full, "/health"); status != http.StatusOK {
@@ -192,8 +192,8 @@ func TestVolumeAlarmEndsAfterARestartWithoutAFullMember(t *testing.T) {
 	t.Parallel()
 	ctx := within(t, 3*time.Minute)
 	c, dirs, all := onVolumes(ctx, t, 300)
-	leaveFree(t, dirs[1], 20<<20)
-	leaveFree(t, dirs[2], 20<<20)
+	leaveFree(t, dirs[1], 13<<20)
+	leaveFree(t, dirs[2], 13<<20)
 	awaitSuccess(t, func(ctx context.Context) error {
 		if _, err := all.Put(ctx, "k", "v"); !errors.Is(err, rpctypes.ErrNoSpace) {
 			return fmt.Errorf("put: %v", err)

@@ -28,6 +28,24 @@ func TestDefaultReserveSuitsTheVolume(t *testing.T) {
 	}
 }
 
+func TestDefaultReserveShrinksOnlyWhenAnotherProgramFillsTheVolume(t *testing.T) {
+	s := fakeVolumes(t, Config{}, nil)
+	for _, step := range []struct{ free, database, reserve int64 }{
+		{8000, 0, 512},
+		{800, 800, 200},
+		{100, 1500, 200},
+		{20, 4, 16},
+		{0, 4, 16},
+		{1596, 4, 200},
+	} {
+		s.stat = func(string) (uint64, int64, error) { return 1, step.free * mebibyte, nil }
+		s.load = func() Load { return Load{Database: step.database * mebibyte} }
+		if got := s.read().volumes[0].reserve; got != step.reserve*mebibyte {
+			t.Errorf("%+v: reserve of %d MiB", step, got/mebibyte)
+		}
+	}
+}
+
 func TestWriteWaitsForEarlierWritesAndIsRejectedOnlyIfItCannotFit(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := startMember(t, testReserve+3*mebibyte)

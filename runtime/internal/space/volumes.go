@@ -71,11 +71,11 @@ func (s *Volumes) read() reading {
 	r.load.FreePages = max(r.load.FreePages-min(s.scatteredBytes, r.load.Database/2), 0)
 	for i := range s.volumes {
 		v := &s.volumes[i]
-		s.measure(v)
+		s.measure(v, r.load.Database)
 		if v.free < v.floor() && s.ballasts[i].held {
 			s.cfg.Log.Warn("volume is almost full; deleting the ballast file", zap.String("path", s.ballasts[i].path))
 			s.ballasts[i].release()
-			s.measure(v)
+			s.measure(v, r.load.Database)
 		}
 		if v.log {
 			s.logRoom.Store(v.free - v.reserve)
@@ -102,13 +102,21 @@ func (s *Volumes) discountFreePages() {
 }
 
 // measure keeps the previous values after an error. The member's file check reports a missing directory.
-func (s *Volumes) measure(v *volume) {
+//
+// The default reserve follows the space that the database could use now. It stays the same while the database fills
+// the volume. It shrinks when another program does, because rejecting writes early would not stop that program.
+func (s *Volumes) measure(v *volume, databaseBytes int64) {
 	if _, free, err := s.stat(v.dir); err == nil {
 		v.free = free
 	}
-	if s.cfg.ReserveBytes == 0 {
-		v.reserve = max(v.reserve, defaultReserve(v.free)) // the volume may have been enlarged
+	if s.cfg.ReserveBytes > 0 {
+		return
 	}
+	budget := v.free
+	if v.database {
+		budget += databaseBytes
+	}
+	v.reserve = max(min(v.reserve, reserveBytesMin), defaultReserve(budget))
 }
 
 // discover finds out whether the directories share a volume, and sizes the reserves.
