@@ -44,10 +44,9 @@ func (s localStore) GrantLease(ctx context.Context, ttlSeconds int64) (int64, er
 func (s localStore) RootTxn(ctx context.Context, r *wire.TxnRequest) error {
 	root := s.authTable().Root()
 	req := &wire.Request{Username: root.User, AuthRevision: root.Revision, Txn: r}
-	return s.releases.Insist(ctx, func(lane propose.Lane) error {
-		res, err := s.m.Propose(ctx, req, lane)
-		return cmp.Or(err, res.Err)
-	})
+	// Propose at once and never again: a later attempt could delete a key that its owner has taken over meanwhile.
+	res, err := s.m.Propose(propose.Queued(ctx), req, propose.System)
+	return cmp.Or(err, res.Err)
 }
 
 func (s localStore) Txn(ctx context.Context, r *wire.TxnRequest) (*pb.TxnResponse, error) {

@@ -47,12 +47,12 @@ func (g *Gate) Do(ctx context.Context, target string, exists Probe, attempt Atte
 		return attempt(propose.Client)
 	}
 	defer g.inFlight.Delete(target)
-	return g.Insist(ctx, attempt)
+	return g.insist(ctx, attempt)
 }
 
-// Insist proposes in the system lane, and retries while the request is refused. It returns the last refusal after
+// insist proposes in the system lane, and retries while the request is refused. It returns the last refusal after
 // Timeout. The caller must bound the number of concurrent calls.
-func (g *Gate) Insist(ctx context.Context, attempt Attempt) error {
+func (g *Gate) insist(ctx context.Context, attempt Attempt) error {
 	deadline := time.Now().Add(g.Timeout)
 	for pause := retryMin; ; pause = min(2*pause, retryMax) {
 		err := attempt(propose.System)

@@ -67,7 +67,7 @@ func TestRefusedReleaseIsRetriedUntilTheTimeout(t *testing.T) {
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), c.deadline)
 			start, proposed := time.Now(), 0
-			err := g.Insist(ctx, func(propose.Lane) error {
+			err := g.insist(ctx, func(propose.Lane) error {
 				if time.Since(start) < c.refusedFor {
 					return errFull
 				}
