@@ -41,5 +41,8 @@ func (w *Workers) CheckCopy(bytes int64) error {
 	return w.defrag.CheckCopy(bytes)
 }
 
+// The backend finds CheckReserve by a type assertion. With a changed signature, its copies could use the reserve.
+var _ interface{ CheckReserve(bytes int64) error } = (*Workers)(nil)
+
 // CheckReserve bounds the backend's copies of snapshot streams, which must not stop writes.
 func (w *Workers) CheckReserve(bytes int64) error { return w.cfg.Space.CheckSpill(bytes) }
