@@ -44,6 +44,7 @@ type Stage struct {
 	tasks       []work
 	physical    []physicalWaiter // of compactions that are recorded and not yet committed
 	compacting  bool             // the compactor has a job
+	finished    []finished       // compactions that are not durable yet; one flush is outstanding for the oldest ones
 	sentCompact int64            // compaction revision that watch knows
 	checkpoint  *raftpb.Snapshot // waits for its flush
 	forced      bool             // the next checkpoint is due whatever the number of entries

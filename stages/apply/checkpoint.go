@@ -12,14 +12,14 @@ import (
 
 // flush is what the flusher waits for: everything sealed so far is durable. It comes back to apply when it is done.
 type flush struct {
-	generation int
-	checkpoint *raftpb.Snapshot // a disk snapshot waits for it
-	compaction *finished        // a compaction waits for it
-	lowered    bool             // a lower storage version waits for it
+	generation  int
+	checkpoint  *raftpb.Snapshot // a disk snapshot waits for it
+	compactions int              // this many finished compactions wait for it
+	lowered     bool             // a lower storage version waits for it
 }
 
-// RunFlusher is the worker that waits for the disk in place of the applier: at most for one checkpoint, one
-// compaction and one storage version. It ends with mailbox.ErrClosed after Run.
+// RunFlusher is the worker that waits for the disk in place of the applier: at most for one checkpoint, one group of
+// compactions and one storage version. It ends with mailbox.ErrClosed after Run.
 func (s *Stage) RunFlusher(ctx context.Context) error {
 	for {
 		batch, err := s.flushes.Receiver().Receive(ctx, nil)
@@ -89,8 +89,10 @@ func (s *Stage) flushDone(ctx context.Context, f *flush) error {
 	if f.generation != s.generation {
 		return nil
 	}
-	if f.compaction != nil {
-		s.compactionDurable(f.compaction)
+	if f.compactions > 0 {
+		if err := s.compactionsDurable(ctx, f.compactions); err != nil {
+			return err
+		}
 	}
 	if f.lowered {
 		s.announceDowngrade()

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -20,8 +21,10 @@ type compaction struct {
 
 // finished is a compaction whose last deletes are written, and its figures for the log.
 type finished struct {
-	compaction
-	deleted int
+	revision int64
+	hash     uint32
+	begun    time.Time
+	deleted  int
 }
 
 // compacted is one step of the compactor.
@@ -201,7 +204,8 @@ func (s *Stage) pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// compactionStep writes the deletes of one step; after the last it has the flusher wait for them.
+// compactionStep writes the deletes of one step. After the last one, the next compaction begins without waiting for
+// the disk. Otherwise a member with a slow disk would apply writes faster than it compacts, and reach its quota.
 func (s *Stage) compactionStep(ctx context.Context, step *compacted) error {
 	if step.generation != s.generation {
 		return nil
@@ -212,20 +216,36 @@ func (s *Stage) compactionStep(ctx context.Context, step *compacted) error {
 	}
 	s.store.FinishCompaction(step.c)
 	s.publish() // the hash of the compaction can be asked for from now on
-	return s.flushLater(ctx, flush{compaction: &finished{step.compaction, step.total}})
+	s.compacting = false
+	s.nextCompaction()
+	s.finished = append(s.finished, finished{step.c.Revision(), step.c.Hash(), step.begun, step.total})
+	if len(s.finished) > 1 { // compactionsDurable requests the next flush
+		return nil
+	}
+	return s.flushLater(ctx, flush{compactions: 1})
 }
 
-// compactionDurable ends a compaction: whoever asked to wait for it is told, and the next one begins.
-func (s *Stage) compactionDurable(f *finished) {
-	s.compacting = false
-	s.closePhysical(f.c.Revision())
+// compactionsDurable ends the n oldest finished compactions, and requests one flush for the others.
+func (s *Stage) compactionsDurable(ctx context.Context, n int) error {
+	for _, f := range s.finished[:n] {
+		s.compactionDurable(f)
+	}
+	if s.finished = slices.Delete(s.finished, 0, n); len(s.finished) == 0 {
+		return nil
+	}
+	return s.flushLater(ctx, flush{compactions: len(s.finished)})
+}
+
+// compactionDurable logs a compaction and releases the requests that wait for it.
+func (s *Stage) compactionDurable(f finished) {
+	s.closePhysical(f.revision)
 	now := s.cfg.Clock.Now()
 	total, inUse := s.Size()
 	s.log.Info("finished scheduled compaction",
-		zap.Int64("compact-revision", f.c.Revision()),
+		zap.Int64("compact-revision", f.revision),
 		zap.Duration("took", now.Sub(f.begun)),
 		zap.Int("number-of-keys-compacted", f.deleted),
-		zap.Uint32("hash", f.c.Hash()),
+		zap.Uint32("hash", f.hash),
 		zap.Int64("current-db-size-bytes", total),
 		zap.String("current-db-size", humanBytes(total)),
 		zap.Int64("current-db-size-in-use-bytes", inUse),
@@ -233,7 +253,6 @@ func (s *Stage) compactionDurable(f *finished) {
 	)
 	s.cfg.Metrics.CompactionLast.Set(float64(now.Unix()))
 	s.cfg.Metrics.CompactionTotal.Observe(inMilliseconds(now.Sub(f.begun)))
-	s.nextCompaction()
 }
 
 // closePhysical tells those who wait for a compaction up to rev. Later ones wait on.

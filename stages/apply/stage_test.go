@@ -136,7 +136,13 @@ func start(t testing.TB, dir string, change func(*Config)) *member {
 
 func startMapped(t testing.TB, dir string, mappingBytes int64, change func(*Config)) *member {
 	t.Helper()
-	disk, err := backend.Open(backend.Config{Path: filepath.Join(dir, "db"), MappingBytes: mappingBytes, Capacity: 1})
+	return startOn(t, dir, backend.Config{MappingBytes: mappingBytes}, change)
+}
+
+func startOn(t testing.TB, dir string, database backend.Config, change func(*Config)) *member {
+	t.Helper()
+	database.Path, database.Capacity = filepath.Join(dir, "db"), 1
+	disk, err := backend.Open(database)
 	if err != nil {
 		t.Fatal(err)
 	}
