@@ -137,7 +137,9 @@ func (g *Guard) accept(bytes, earlier int64, fromLeader bool) bool {
 	r.load.Queued += earlier
 	if v, blocked := r.blocking(bytes, Load{}); blocked {
 		g.markLow(v, bytes)
-		if fromLeader {
+		// If no quorum has room, neither the alarm nor a delete can commit before these entries do.
+		r.needed = fromLeader && g.voters(r).needAlarm()
+		if v, blocked = r.blocking(bytes, Load{}); blocked && fromLeader {
 			g.fallBehind(v)
 		}
 	} else if v, short := r.short(); short {

@@ -85,9 +85,24 @@ func TestAlarmFollowsTheFreeSpace(t *testing.T) {
 	})
 }
 
+func TestVoterThatIsNeededForTheAlarmUsesItsFloor(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startCluster(t, 3, 0)
+		c.setFree(ampleBytes, 4*mebibyte, 4*mebibyte)
+		time.Sleep(time.Second)
+		if m := c.members[1]; !m.accept(mebibyte, 0, true) || m.behind() || m.accept(2*mebibyte, 0, true) {
+			t.Error("a needed voter must accept exactly the entries that fit its volume")
+		}
+		if c.members[2].accept(mebibyte, 0, false) {
+			t.Error("a leader accepted a proposal into its floor")
+		}
+	})
+}
+
 func TestPeersAndCopiesStopAtTheFloor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m := startMember(t, testReserve/3+5*mebibyte)
+		m := startCluster(t, 3, 0).members[1]
+		m.free.Store(testReserve/3 + 5*mebibyte)
 		m.unflushed.Store(mebibyte)
 		if !m.accept(mebibyte, 0, true) || m.accept(mebibyte+1, 0, true) || m.accept(mebibyte, 1, true) {
 			t.Error("entries must be accepted exactly as far as the floor")

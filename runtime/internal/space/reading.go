@@ -17,6 +17,8 @@ const (
 	// Messages up to smallBytes, such as deletes and alarms, may go below the floor, down to smallFloorBytes.
 	smallBytes      = 16 << 10
 	smallFloorBytes = 1 * mebibyte
+	// neededFloorBytes is the floor for all entries of a member without which nothing can commit.
+	neededFloorBytes = 256 << 10
 )
 
 // defaultReserve returns the reserve for a volume on which the member can use budget bytes in total.
@@ -99,6 +101,7 @@ type reading struct {
 	volumes  []volume // the database's first
 	load     Load     // FreePages is reduced by Volumes.scatteredBytes
 	inFlight int64    // bytes of admitted client writes, which the load may or may not include
+	needed   bool     // too few voters have room, so this one must not fall behind
 }
 
 // find returns the first volume for which test is true.
@@ -143,6 +146,9 @@ func (r reading) blocking(bytes int64, l Load) (volume, bool) {
 		floor := v.floor()
 		if bytes <= smallBytes {
 			floor = min(floor, smallFloorBytes)
+		}
+		if r.needed {
+			floor = min(floor, neededFloorBytes)
 		}
 		return v.free-v.worstCase(l)-v.weight()*bytes < floor
 	})
