@@ -24,7 +24,8 @@ const pollInterval = 100 * time.Millisecond
 type Config struct {
 	Dir      string
 	Interval time.Duration
-	Keep     int // 0 keeps all
+	Keep     int    // 0 keeps all
+	Ledger   string // the file that lists the data directory's backups; if empty, the member ID alone decides
 
 	Board    *announce.Board
 	Ready    <-chan struct{} // closed once the member has joined its cluster
@@ -64,12 +65,20 @@ type Worker struct {
 	mismatchUnsaved   bool // that write failed
 }
 
-// New returns a Worker. It does not touch the directory.
+// New returns a Worker. It does not touch the backup directory.
 func New(env worker.Env, cfg Config) *Worker {
-	return &Worker{
+	w := &Worker{
 		env: env, cfg: cfg, dir: directory{path: filepath.Clean(cfg.Dir), member: env.ID},
 		core: newCore(time.Now(), cfg.Interval, cfg.Keep),
 	}
+	if cfg.Ledger != "" {
+		w.dir.own = &ledger{path: cfg.Ledger}
+		if err := w.dir.own.load(); err != nil {
+			env.Log.Warn("cannot read the list of this member's backups; the earlier ones will not be pruned",
+				zap.String("path", cfg.Ledger), zap.Error(err))
+		}
+	}
+	return w
 }
 
 // Run takes backups until the member stops.

@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 
 	"sluice/stages/persist/wal"
 )
@@ -17,6 +19,7 @@ const tempSuffix = ".tmp"
 type directory struct {
 	path   string
 	member uint64
+	own    *ledger // may be nil
 }
 
 func (d directory) join(name string) string { return filepath.Join(d.path, name) }
@@ -43,19 +46,40 @@ func (d directory) list() ([]file, error) {
 	entries, err := os.ReadDir(d.path)
 	var files []file
 	for _, e := range entries {
-		if f, ok := parseName(e.Name()); ok && f.member == d.member && e.Type().IsRegular() {
+		if f, ok := parseName(e.Name()); ok && f.member == d.member && e.Type().IsRegular() && d.own.owns(f) {
 			files = append(files, f)
 		}
 	}
 	return files, err
 }
 
+// claim adds a backup that is about to be published to the ledger, and drops those that no longer exist.
+func (d directory) claim(f file) error {
+	return d.own.update(func() {
+		d.own.Backups = append(slices.DeleteFunc(d.own.Backups, func(name string) bool {
+			_, err := os.Lstat(d.join(name))
+			return errors.Is(err, fs.ErrNotExist)
+		}), f.name())
+	})
+}
+
+// inUse reports whether publish is writing the file, for a member of another cluster that has the same ID.
+func inUse(path string) bool {
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }() // nothing was written
+	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+}
+
 // removeTemporary deletes the member's unfinished files, which a crash leaves behind.
 func (d directory) removeTemporary() error {
 	entries, err := os.ReadDir(d.path)
 	for _, e := range entries {
-		if strings.HasPrefix(e.Name(), d.tempPrefix()) && strings.HasSuffix(e.Name(), tempSuffix) {
-			err = errors.Join(err, os.Remove(d.join(e.Name())))
+		name := e.Name()
+		if strings.HasPrefix(name, d.tempPrefix()) && strings.HasSuffix(name, tempSuffix) && !inUse(d.join(name)) {
+			err = errors.Join(err, os.Remove(d.join(name)))
 		}
 	}
 	return err
@@ -67,6 +91,7 @@ func (d directory) publish(fill func(*os.File) (name string, err error)) error {
 	if err != nil {
 		return err
 	}
+	_ = syscall.Flock(int(temp.Fd()), syscall.LOCK_SH|syscall.LOCK_NB) // for inUse; some file systems have no locks
 	name, err := fill(temp)
 	if err = errors.Join(err, temp.Close()); err == nil {
 		err = os.Rename(temp.Name(), d.join(name))
@@ -79,6 +104,9 @@ func (d directory) publish(fill func(*os.File) (name string, err error)) error {
 
 // readVouched returns the name that writeVouched stored, or "".
 func (d directory) readVouched() (string, error) {
+	if d.own != nil {
+		return d.own.Vouched, nil
+	}
 	text, err := os.ReadFile(d.join(d.markerName()))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
@@ -87,6 +115,9 @@ func (d directory) readVouched() (string, error) {
 }
 
 func (d directory) writeVouched(name string) error {
+	if err := d.own.update(func() { d.own.Vouched = name }); err != nil {
+		return err
+	}
 	return d.publish(func(f *os.File) (string, error) {
 		if _, err := f.WriteString(name + "\n"); err != nil {
 			return "", err
@@ -99,12 +130,16 @@ func (d directory) writeVouched(name string) error {
 func (d directory) readMismatch() (bool, error) {
 	_, err := os.Stat(d.join(d.mismatchName()))
 	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+		return d.own != nil && d.own.Mismatch, nil
 	}
 	return err == nil, err
 }
 
 func (d directory) writeMismatch(unresolved bool) error {
+	return errors.Join(d.own.update(func() { d.own.Mismatch = unresolved }), d.markMismatch(unresolved))
+}
+
+func (d directory) markMismatch(unresolved bool) error {
 	if unresolved {
 		return d.publish(func(f *os.File) (string, error) { return d.mismatchName(), f.Sync() })
 	}

@@ -57,6 +57,9 @@ func (w *Worker) take(ctx context.Context) (saved file, size int64, err error) {
 			return "", errFenced
 		}
 		saved, size = newFile(taken, w.env.ID, facts.Revision), facts.Bytes+sha256.Size
+		if err := w.dir.claim(saved); err != nil { // a full data volume is no reason to go without a backup
+			w.fail("cannot record the backup; after a restart, it will not be pruned", err)
+		}
 		return saved.name(), nil
 	})
 	return saved, size, err

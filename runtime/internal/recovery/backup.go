@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -19,7 +20,7 @@ func (w *Workers) buildBackups() {
 		return
 	}
 	w.backups = backup.New(w.env, backup.Config{
-		Dir: c.BackupDir, Keep: c.BackupKeep,
+		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.SnapDir, backup.LedgerName),
 		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    w.Board, Ready: s.Ready, Failures: failures,
 		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,

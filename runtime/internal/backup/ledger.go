@@ -1,0 +1,64 @@
+package backup
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+
+	"sluice/stages/persist/wal"
+)
+
+// LedgerName is the name of the ledger in a member's snap directory.
+const LedgerName = "backups"
+
+// ledger records in the data directory which backups it has produced. Their names cannot show that: unrelated clusters
+// with the same peer URLs and token have the same member IDs. They would also share the marker files, so the ledger
+// keeps their content too. A lost ledger only leaves backups unpruned.
+type ledger struct {
+	path string
+
+	Backups  []string `json:"backups"`
+	Vouched  string   `json:"scrubbed,omitempty"`
+	Mismatch bool     `json:"mismatch,omitempty"`
+}
+
+func (l *ledger) load() error {
+	text, err := os.ReadFile(l.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, l)
+}
+
+// owns reports whether the ledger lists f. Without a ledger, the member ID alone decides.
+func (l *ledger) owns(f file) bool { return l == nil || slices.Contains(l.Backups, f.name()) }
+
+// update changes the ledger, if there is one. The change stays in memory even if it cannot be saved.
+func (l *ledger) update(change func()) error {
+	if l == nil {
+		return nil
+	}
+	change()
+	text, err := json.Marshal(l)
+	if err != nil {
+		return err
+	}
+	temp := l.path + tempSuffix
+	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = os.Rename(temp, l.path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temp))
+	}
+	return wal.SyncParent(wal.Disk{}, l.path)
+}
