@@ -16,8 +16,8 @@ import (
 // gatewayKey marks a call that the gateway makes for an HTTP client. Such a call has no identity but its token.
 const gatewayKey = "grpcgateway-accept"
 
-// identity says who makes a call; nobody while authentication is off. A simple token is looked up when this
-// member has applied the login that issued it, for which the call waits: so no view may be held.
+// identity says who makes a call; nobody while authentication is off. The call may wait until this member
+// has applied the login that issued a simple token, so no view may be held.
 //
 // Rule: contract/client-api.md sections 9.6 and 9.7.
 func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
@@ -71,9 +71,8 @@ func (s *Server) resolve(ctx context.Context, table *auth.Table, token string) (
 	if !ok || index <= s.m.AppliedIndex() {
 		return auth.Identity{}, auth.ErrInvalidToken
 	}
-	if err := s.m.Applied(ctx, index); err != nil {
-		return auth.Identity{}, auth.ErrInvalidToken
-	}
+	// A barrier covers every login that has returned. The index may never come: a restore begins a new log.
+	_ = s.m.Barrier(ctx, nil) // if it fails, the client logs in again
 	if who, ok := s.m.Tokens().Resolve(s.authTable(), token); ok {
 		return who, nil
 	}
