@@ -62,7 +62,9 @@ func (g *Guard) Filter(msgs []*raftpb.Message) []*raftpb.Message {
 			bytes += int64(len(e.GetData()))
 		}
 		logged := msg.GetType() == raftpb.MsgApp || msg.GetType() == raftpb.MsgProp
-		if logged && bytes > 0 && !g.accept(bytes, accepted, msg.GetType() == raftpb.MsgApp) {
+		// A repeated append of applied entries is no sign that the member is falling behind.
+		fromLeader := msg.GetType() == raftpb.MsgApp && msg.GetIndex()+uint64(len(msg.GetEntries())) > g.cfg.Applied()
+		if logged && bytes > 0 && !g.accept(bytes, accepted, fromLeader) {
 			if kept == nil {
 				kept = append(make([]*raftpb.Message, 0, len(msgs)), msgs[:i]...)
 			}

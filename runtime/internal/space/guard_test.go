@@ -311,5 +311,10 @@ func TestMemberIsBehindFromADroppedAppendUntilItAppliesAgain(t *testing.T) {
 		if m.behind() || m.Shortage() != nil {
 			t.Fatalf("behind: %t, shortage: %v", m.behind(), m.Shortage())
 		}
+		m.free.Store(testReserve / 3)
+		time.Sleep(time.Second)
+		if passes(raftpb.MsgApp) || m.behind() {
+			t.Fatal("a repeated append must be dropped without ending the service")
+		}
 	})
 }
