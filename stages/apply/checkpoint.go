@@ -13,6 +13,7 @@ import (
 // flush is what the flusher waits for: everything sealed so far is durable. It comes back to apply when it is done.
 type flush struct {
 	generation  int
+	sealed      <-chan struct{}  // closed once the changes are sealed; nil if they already are
 	checkpoint  *raftpb.Snapshot // a disk snapshot waits for it
 	compactions int              // this many finished compactions wait for it
 	lowered     bool             // a lower storage version waits for it
@@ -35,6 +36,15 @@ func (s *Stage) RunFlusher(ctx context.Context) error {
 // awaitFlushes reports each flush to apply once everything sealed before it is durable.
 func (s *Stage) awaitFlushes(ctx context.Context, batch []flush) error {
 	for _, f := range batch {
+		if f.sealed != nil {
+			select {
+			case <-f.sealed:
+			case <-s.stopped:
+				return mailbox.ErrClosed
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
 		if err := s.cfg.Backend.Flushed(ctx); err != nil {
 			return fmt.Errorf("flush the backend: %w", err)
 		}
@@ -46,8 +56,13 @@ func (s *Stage) awaitFlushes(ctx context.Context, batch []flush) error {
 }
 
 // flushLater seals and has the flusher wait for it. There is room: see flushesMax.
+//
+// If the writer is behind, the seal is postponed. Waiting for it would hold up requests and compactions, and the
+// entries that piled up meanwhile would reach the file before their compactions.
 func (s *Stage) flushLater(ctx context.Context, f flush) error {
-	if err := s.seal(ctx); err != nil {
+	if s.cfg.Backend.Behind() {
+		f.sealed = s.cfg.Backend.Demand()
+	} else if err := s.seal(ctx); err != nil {
 		return err
 	}
 	f.generation = s.generation

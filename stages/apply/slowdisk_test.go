@@ -27,14 +27,18 @@ func TestCompactionKeepsUpWithWritesOnASlowDisk(t *testing.T) {
 		defer m.stop()
 		commits.delay.Store(int64(2 * time.Second))
 		for round := range int64(rounds) {
+			began := time.Now()
 			m.do(put("k", strings.Repeat("v", valueBytes)))
 			m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: round + 2}})
+			if waited := time.Since(began); waited > time.Second {
+				t.Fatalf("round %d waited %v for the database", round, waited)
+			}
 			time.Sleep(200 * time.Millisecond)
 		}
-		time.Sleep(10 * time.Second)
+		time.Sleep(20 * time.Second)
 		synctest.Wait()
 		finished := m.logs.FilterMessage("finished scheduled compaction").Len()
-		if size, _ := m.stage.Size(); finished != rounds || size > rounds*valueBytes/2 {
+		if size, _ := m.stage.Size(); finished != rounds || size > rounds*valueBytes/4 {
 			t.Errorf("%d of %d compactions have finished, and the database has %d bytes", finished, rounds, size)
 		}
 	})

@@ -303,6 +303,9 @@ func (b *Backend) SealWanted() bool {
 	return wanted && len(b.slots) < sealedMax || c.bytes >= b.cfg.BufferBytesMax
 }
 
+// Behind reports whether Seal would wait for the writer. Apply alone calls it.
+func (b *Backend) Behind() bool { return b.manualSeal == nil && len(b.slots) == sealedMax }
+
 // Wanted yields a token when an idle apply should look at SealWanted and publish a new view: its present
 // one keeps buffers and a read transaction that are no longer needed.
 func (b *Backend) Wanted() <-chan struct{} { return b.wanted }
