@@ -42,7 +42,11 @@ func repairConfig(cfg Config) repair.Config {
 
 // openRepaired is openAndBuild, after a repair if the database needs one.
 func openRepaired(ctx context.Context, cfg Config) (m *Member, err error) {
-	outcome, err := repair.Open(ctx, repairConfig(cfg), func() (err error) {
+	directory := repairConfig(cfg)
+	if err := directory.Storage.CheckCompatible(ctx); err != nil {
+		return nil, err
+	}
+	outcome, err := repair.Open(ctx, directory, func() (err error) {
 		m, err = openAndBuild(ctx, cfg)
 		return err
 	})

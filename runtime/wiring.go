@@ -195,6 +195,7 @@ func networkLoops() []loop {
 			blocking("replicate", "election ticks"),
 		}},
 		{name: "status-poller", run: func(m *Member) runFunc { return m.recovery.Board.Run }},
+		{name: "old-peer-watcher", run: oldPeerWatcher},
 		{name: "repair-requester", run: func(m *Member) runFunc { return m.recovery.RunRepairRequester }},
 		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),

@@ -354,6 +354,9 @@ func appendOp(ops []RequestOp, b []byte, depth, opsMax int) ([]RequestOp, error)
 func (r *Request) Decode(b []byte) error {
 	put := r.Put
 	*r = Request{}
+	if len(b) > 0 && b[0] == tagV2ID && r.translateV2(b) {
+		return nil
+	}
 	other, legacyID := false, uint64(0)
 	for in := b; len(in) > 0; {
 		f, rest, err := next(in)

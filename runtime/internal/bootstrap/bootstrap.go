@@ -41,6 +41,8 @@ type Config struct {
 	Resolver       Resolver      // required
 	LookUp         func(ctx context.Context) (initialCluster string, err error)
 	Founders       Founders
+
+	discovered func() (identity, error) // the outcome of discoverEarly, if it has run
 }
 
 // Peers queries the members of a running cluster.

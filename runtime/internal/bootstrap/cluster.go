@@ -7,14 +7,15 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/protobuf/proto"
 
 	"sluice/runtime/address"
+	"sluice/runtime/internal/compat"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -154,9 +155,6 @@ func (c *Config) newCluster(ctx context.Context) (identity, error) {
 			return identity{}, err
 		}
 	}
-	if c.alreadyBootstrapped(ctx, local.ID, initial.peerURLsExcept(c.Name)) {
-		return identity{}, fmt.Errorf("member %s has already been bootstrapped", remote.Hex(local.ID))
-	}
 	f := identity{local: local.ID, members: initial.members}
 	var ids []uint64
 	for i, m := range f.members {
@@ -166,6 +164,9 @@ func (c *Config) newCluster(ctx context.Context) (identity, error) {
 		ids = append(ids, m.ID)
 	}
 	f.cluster = members.ClusterID(ids)
+	if err := c.checkFounders(ctx, f, initial.peerURLsExcept(c.Name)); err != nil {
+		return identity{}, err
+	}
 	return f, nil
 }
 
@@ -215,27 +216,34 @@ func (c *Config) checkAdvertised(ctx context.Context, initial []string) error {
 		strings.Join(advertised, ","), entry, mismatch)
 }
 
-// alreadyBootstrapped reports whether a peer lists id as a member that has served clients. It queries all URLs
-// concurrently and ignores failures, because no peer responds during a cluster's first start.
-func (c *Config) alreadyBootstrapped(ctx context.Context, id uint64, urls []string) bool {
+// checkFounders returns an error if a peer is too old, or lists this member as one that has served clients. It queries
+// all URLs concurrently and ignores failures, because no peer responds during a cluster's first start.
+func (c *Config) checkFounders(ctx context.Context, f identity, urls []string) error {
 	ctx, cancel := context.WithTimeout(ctx, bootstrappedTimeout)
 	defer cancel()
 	var known atomic.Bool
-	var calls sync.WaitGroup
+	var calls errgroup.Group
 	for _, u := range urls {
-		calls.Go(func() {
-			_, list, err := c.Peers.Cluster(ctx, []string{u})
+		calls.Go(func() error {
+			cluster, list, err := c.Peers.Cluster(ctx, []string{u})
 			if err != nil {
-				return
+				return nil
 			}
-			i := slices.IndexFunc(list, func(m remote.Member) bool { return m.ID == id })
+			i := slices.IndexFunc(list, func(m remote.Member) bool { return m.ID == f.local })
 			if i >= 0 && len(list[i].ClientURLs) > 0 {
 				known.Store(true)
 			}
+			if cluster != f.cluster {
+				return nil
+			}
+			server, _, _ := c.Peers.Version(ctx, []string{u})
+			return compat.CheckServer([]string{u}, server)
 		})
 	}
-	calls.Wait()
-	return known.Load()
+	if err := calls.Wait(); err != nil || !known.Load() {
+		return err
+	}
+	return fmt.Errorf("member %s has already been bootstrapped", remote.Hex(f.local))
 }
 
 func sorted(s []string) []string {

@@ -78,6 +78,9 @@ func (c *Config) applied(snaps *snap.Dir, index, term uint64) wal.Applied {
 
 // checkContinues is checkHistory for a database that includes the log's snapshot.
 func (c *Config) checkContinues(log *wal.Recovery, db databaseSummary, snaps *snap.Dir) error {
+	if log.Snapshot.Term == 1 && db.index == log.Snapshot.Index {
+		db.term = 1 // a restore with the etcdctl of 3.4 leaves the term of the backup
+	}
 	applied := c.applied(snaps, db.index, db.term)
 	if err := db.matches(log); err != nil {
 		return fmt.Errorf("database %s and the log in %s have different histories: %w; "+

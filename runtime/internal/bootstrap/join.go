@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime/internal/compat"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate/peer/ask"
@@ -154,7 +155,10 @@ func (c *Config) checkJoinable(ctx context.Context, f identity) error {
 		low, high = next, next
 	}
 	known := false
-	for _, v := range remote.Versions(ctx, c.Peers, others, c.RequestTimeout) {
+	for i, v := range remote.Versions(ctx, c.Peers, others, c.RequestTimeout) {
+		if err := compat.CheckServer(others[i].PeerURLs, v.Server); err != nil {
+			return err
+		}
 		cluster, err := members.ParseVersion(v.Cluster)
 		if v.Err != nil || err != nil { // not_decided is not a version
 			continue

@@ -29,6 +29,9 @@ func Open(ctx context.Context, c Config) (_ *Storage, err error) {
 	if err := c.checkLogLocation(); err != nil {
 		return nil, err
 	}
+	if err := c.discoverEarly(ctx); err != nil {
+		return nil, err
+	}
 	if err := c.makeDirs(); err != nil {
 		return nil, err
 	}
@@ -101,6 +104,9 @@ func (c *Config) create(ctx context.Context, s *Storage) error {
 
 // discover determines the identity of a member without a log, in a new or an existing cluster.
 func (c *Config) discover(ctx context.Context) (identity, error) {
+	if c.discovered != nil {
+		return c.discovered()
+	}
 	if c.LookUp != nil {
 		text, err := c.LookUp(ctx)
 		if err != nil {

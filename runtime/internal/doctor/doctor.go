@@ -59,7 +59,7 @@ func Examine(ctx context.Context, c bootstrap.Config) (Report, error) {
 	e.memberID, e.clusterID = e.log.MemberID, e.log.ClusterID
 	e.readMarkers(c)
 	e.findMembers(e.readSnapshotFiles(snaps))
-	return diagnose(e.evidence), nil
+	return checkCompatible(ctx, c, diagnose(e.evidence))
 }
 
 func pathsOf(c bootstrap.Config) paths {

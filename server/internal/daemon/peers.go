@@ -25,7 +25,8 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	t, err := peer.New(peer.Config{
 		Local: cfg.MemberID, Cluster: cfg.ClusterID, URLs: c.AdvertisePeerURLs.Strings(),
 		Version: config.Version, Sluice: config.Own, ElectionTimeout: c.Election,
-		TLSSource: d.dialTLS, LocalAddr: d.localAddr(),
+		MinClusterVersion: runtime.OldestPeerVersion,
+		TLSSource:         d.dialTLS, LocalAddr: d.localAddr(),
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
 		// Raft keeps its in-flight appends within the share, but for the last one: 1 MiB of entries, or one request.
