@@ -106,7 +106,7 @@ func wantRefusal(t *testing.T, d *process.Daemon, words ...string) string {
 		words = append(words, "`"+command+"`")
 	}
 	before := fileStates(t, d.Dir)
-	wantExit(t, spawnSluice(t, d, "--max-learners=2", "--auto-repair"), words...)
+	wantExit(t, spawnSluice(t, d, "--max-learners=2", "--auto-repair", "--peer-auto-tls"), words...)
 	if after := fileStates(t, d.Dir); !slices.Equal(before, after) {
 		t.Fatalf("the refused start changed files:\n%q\n%q", before, after)
 	}

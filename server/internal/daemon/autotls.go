@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/tlsconfig"
 )
@@ -31,6 +32,11 @@ var errNoValidity = errors.New("--self-signed-cert-validity must be greater than
 // autoCertificates creates or reuses the certificates for --auto-tls and --peer-auto-tls, stores their paths in c,
 // and has files renew them.
 func autoCertificates(c *config.Config, files *tlsconfig.Set, log *zap.Logger) error {
+	if c.ClientAutoTLS || c.PeerAutoTLS { // the certificates are in the data directory, and are written before it opens
+		if err := runtime.CheckDataDir(c.DataDir, c.WALDir); err != nil {
+			return err
+		}
+	}
 	for _, side := range []struct {
 		auto  bool
 		name  string
