@@ -37,7 +37,12 @@ func TestDebianPackageKeepsDataAndSettings(t *testing.T) {
 	wantText(t, "the unit", text("lib/systemd/system/sluice.service"),
 		"\nExecStart=/usr/bin/sluice\n", "\nDocumentation=file:/usr/share/doc/sluice/README.md\n")
 	onlyMatch(t, root, "usr/share/doc/sluice/README.md")
-	wantText(t, "the notices", text("usr/share/doc/sluice/THIRD-PARTY-NOTICES"), "go.etcd.io/raft/v3")
+	wantText(t, "the notices", text("usr/share/doc/sluice/THIRD-PARTY-NOTICES"), "go.etcd.io/raft/v3",
+		"go.etcd.io/etcd/etcdctl/v3")
+	wantText(t, "etcdctl", run(t, root, nil, "usr/lib/sluice/etcdctl", "version"), "etcdctl version: 3.7")
+	if files := dpkg("--listfiles", "sluice"); strings.Contains(files, "/usr/bin/etcd") {
+		t.Errorf("the package has a file of Debian's etcd packages:\n%s", files)
+	}
 	oldVersion := run(t, root, nil, "usr/bin/sluice", "--version")
 	write(t, filepath.Join(root, settings), "ETCD_NAME=edited\n")
 	write(t, filepath.Join(root, data), "stored keys")

@@ -31,6 +31,10 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	run(t, source, append([]string{"GOBIN=" + fromClone}, buildEnviron...), "bash", "-c", install)
 	dist := buildRelease(t, onlyMatch(t, source, "*"), "-arch", runtime.GOARCH, "-deb=false")
 	fromArchive := installArchive(t, onlyMatch(t, dist, "sluice-"+config.Own+"-linux-"+runtime.GOARCH+".tar.gz"))
+	checkImages(t, onlyMatch(t, source, "*"))
+	if err := os.Symlink(etcdctl, filepath.Join(fromClone, "etcdctl")); err != nil {
+		t.Fatal(err)
+	}
 	if err := os.RemoveAll(source); err != nil {
 		t.Fatal(err)
 	}
@@ -40,15 +44,12 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 			t.Parallel()
 			wantText(t, "--version", run(t, bin, nil, "./sluice", "--version"),
 				"etcd Version: "+config.Version+"\nGit SHA: sluice-"+config.Own+"+"+commit+"\n")
-			if err := os.Symlink(etcdctl, filepath.Join(bin, "etcdctl")); err != nil {
-				t.Fatal(err)
-			}
 			followReadme(t, bin, jaeger)
 		})
 	}
 }
 
-// installArchive unpacks and checks an archive, and returns a directory that holds only its program.
+// installArchive unpacks and checks an archive, and returns a directory that holds only its programs.
 func installArchive(t *testing.T, archive string) (bin string) {
 	t.Helper()
 	unpacked, bin := t.TempDir(), t.TempDir()
@@ -59,22 +60,32 @@ func installArchive(t *testing.T, archive string) (bin string) {
 	} {
 		onlyMatch(t, top, name)
 	}
-	program := filepath.Join(bin, "sluice")
-	if err := os.Rename(filepath.Join(top, "sluice"), program); err != nil {
-		t.Fatal(err)
+	for _, name := range []string{"sluice", "etcdctl"} {
+		if err := os.Rename(filepath.Join(top, name), filepath.Join(bin, name)); err != nil {
+			t.Fatal(err)
+		}
 	}
-	wantStatic(t, program)
-
-	info, err := buildinfo.ReadFile(program)
-	if err != nil {
-		t.Fatal(err)
-	}
-	headings := []string{info.GoVersion + ": LICENSE\n"}
-	for _, dependency := range info.Deps {
-		headings = append(headings, "\n"+dependency.Path+" "+dependency.Version+": ")
-	}
-	wantText(t, "THIRD-PARTY-NOTICES", string(read(t, filepath.Join(top, "THIRD-PARTY-NOTICES"))), headings...)
+	wantPrograms(t, bin, filepath.Join(top, "THIRD-PARTY-NOTICES"))
 	return bin
+}
+
+// wantPrograms checks that sluice and etcdctl are static, and that the notices cover every module in them.
+func wantPrograms(t *testing.T, bin, notices string) {
+	t.Helper()
+	wantText(t, "etcdctl version", run(t, bin, nil, "./etcdctl", "version"), "etcdctl version: "+config.Version)
+	headings := []string{"\ngo.etcd.io/etcd/etcdctl/v3 v" + config.Version + ": LICENSE\n"}
+	for _, name := range []string{"sluice", "etcdctl"} {
+		wantStatic(t, filepath.Join(bin, name))
+		info, err := buildinfo.ReadFile(filepath.Join(bin, name))
+		if err != nil {
+			t.Fatal(err)
+		}
+		headings = append(headings, info.GoVersion+": LICENSE\n")
+		for _, dependency := range info.Deps {
+			headings = append(headings, "\n"+dependency.Path+" "+dependency.Version+": ")
+		}
+	}
+	wantText(t, "THIRD-PARTY-NOTICES", string(read(t, notices)), headings...)
 }
 
 func wantStatic(t *testing.T, program string) {

@@ -13,9 +13,21 @@ import (
 	"sluice/server/config"
 )
 
-const mainPackage = "./server/cmd/sluice"
+// program is an executable of the release.
+type program struct {
+	name   string
+	module string // directory in the clone
+	pkg    string
+}
 
-// bundle is a directory with the release files of one architecture: the program, the manual, the deployment files and
+var programs = []program{
+	{"sluice", ".", "./server/cmd/sluice"},
+	{"etcdctl", "bench/oracle", "go.etcd.io/etcd/etcdctl/v3"}, // the version that the tests use
+}
+
+const buildTags = "-tags=grpcnotrace"
+
+// bundle is a directory with the release files of one architecture: the programs, the manual, the deployment files and
 // the licence notices. The archive and the Debian package are both made from it.
 type bundle struct {
 	root string // of the clone
@@ -27,33 +39,33 @@ type bundle struct {
 	modified  bool      // the clone has uncommitted changes
 }
 
-// newBundle builds the program from the clone at root and assembles its bundle below work.
+// newBundle builds the programs from the clone at root and assembles its bundle below work.
 func newBundle(root, work, arch string) (*bundle, error) {
 	b := &bundle{root: root, arch: arch, dir: filepath.Join(work, "sluice-"+config.Own+"-linux-"+arch)}
-	program := filepath.Join(b.dir, "sluice")
-	build := goCommand(root, "linux", arch,
-		"build", "-trimpath", "-buildvcs=true", "-tags=grpcnotrace", "-ldflags=-s -w", "-o", program, mainPackage)
-	if _, err := output(build); err != nil {
-		return nil, err
+	executable := map[string]bool{}
+	for _, p := range programs {
+		path := filepath.Join(b.dir, p.name)
+		build := goCommand(filepath.Join(root, p.module), "linux", arch,
+			"build", "-trimpath", "-buildvcs=true", buildTags, "-ldflags=-s -w", "-o", path, p.pkg)
+		if _, err := output(build); err != nil {
+			return nil, err
+		}
+		executable[path] = true
 	}
-	if err := b.readCommit(program); err != nil {
+	if err := b.readCommit(filepath.Join(b.dir, "sluice")); err != nil {
 		return nil, err
 	}
 	if err := b.copyDocuments(); err != nil {
 		return nil, err
 	}
-	notices, err := licenceNotices(root, arch)
-	if err != nil {
-		return nil, err
-	}
-	if err := writeFile(filepath.Join(b.dir, "THIRD-PARTY-NOTICES"), notices, 0o644); err != nil {
+	if err := writeNotices(root, arch, filepath.Join(b.dir, "THIRD-PARTY-NOTICES")); err != nil {
 		return nil, err
 	}
 	return b, filepath.WalkDir(b.dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
-		if entry.IsDir() || path == program { // created with the umask applied
+		if entry.IsDir() || executable[path] { // created with the umask applied
 			err = os.Chmod(path, 0o755)
 		}
 		return errors.Join(err, os.Chtimes(path, b.committed, b.committed))

@@ -14,6 +14,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -23,6 +24,7 @@ type options struct {
 	arches     []string
 	deb        bool
 	maintainer string
+	notices    string
 }
 
 func main() {
@@ -32,7 +34,12 @@ func main() {
 	} else if err != nil {
 		os.Exit(2)
 	}
-	if err := release(o); err != nil {
+	if o.notices != "" { // for the image, whose build context may lack the git history
+		err = writeNotices(".", runtime.GOARCH, o.notices)
+	} else {
+		err = release(o)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "release:", err)
 		os.Exit(1)
 	}
@@ -47,6 +54,7 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.StringVar(&o.out, "out", "dist", "output `directory`")
 	flags.BoolVar(&o.deb, "deb", true, "build Debian packages as well as archives")
 	flags.StringVar(&o.maintainer, "maintainer", "Sluice", "Maintainer `field` of the Debian packages")
+	flags.StringVar(&o.notices, "notices", "", "only write the licence notices for the host's architecture, to `file`")
 	flags.Func("arch", "build only this `architecture`: amd64 or arm64 (default both)", func(arch string) error {
 		if !slices.Contains(supported, arch) {
 			return errors.New("expected " + strings.Join(supported, " or "))

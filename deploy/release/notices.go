@@ -15,33 +15,39 @@ import (
 // noticeName matches files such as LICENSE, LICENSE.txt, LICENSE-MIT, NOTICE and PATENTS.
 var noticeName = regexp.MustCompile(`(?i)^(licen[cs]e|copying|copyright|notice|patents)([-._].*)?$`)
 
-// component is a module, or Go itself, with code in the program.
+// component is a module, or Go itself, with code in a program.
 type component struct {
 	root     string
 	packages []string // directories below root
 }
 
-// licenceNotices returns the licence and notice files of Go and of every module that is linked into the program.
-func licenceNotices(root, arch string) ([]byte, error) {
-	components, err := linkedComponents(root, arch)
-	if err != nil {
-		return nil, err
+// writeNotices writes the licence and notice files of Go and of every module that is linked into a program.
+func writeNotices(root, arch, path string) error {
+	components := map[string]component{}
+	for _, p := range programs {
+		if err := p.addComponents(root, arch, components); err != nil {
+			return err
+		}
 	}
-	return renderNotices(components)
+	text, err := renderNotices(components)
+	if err != nil {
+		return err
+	}
+	return writeFile(path, text, 0o644)
 }
 
-// linkedComponents returns the program's components by name and version.
-func linkedComponents(root, arch string) (map[string]component, error) {
-	env, err := output(goCommand(root, "linux", arch, "env", "GOVERSION", "GOROOT"))
+// addComponents adds the program's components by name and version.
+func (p program) addComponents(root, arch string, components map[string]component) error {
+	module := filepath.Join(root, p.module)
+	env, err := output(goCommand(module, "linux", arch, "env", "GOVERSION", "GOROOT"))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	goVersion, goRoot, _ := strings.Cut(env, "\n")
-	list, err := output(goCommand(root, "linux", arch, "list", "-deps", "-json=Dir,Module", mainPackage))
+	list, err := output(goCommand(module, "linux", arch, "list", "-deps", buildTags, "-json=Dir,Module", p.pkg))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	components := map[string]component{}
 	for decoder := json.NewDecoder(strings.NewReader(list)); decoder.More(); {
 		var pkg struct {
 			Dir    string
@@ -51,7 +57,7 @@ func linkedComponents(root, arch string) (map[string]component, error) {
 			}
 		}
 		if err := decoder.Decode(&pkg); err != nil {
-			return nil, fmt.Errorf("read the output of go list: %w", err)
+			return fmt.Errorf("read the output of go list: %w", err)
 		}
 		name, dir := "Go runtime and standard library "+goVersion, goRoot
 		if m := pkg.Module; m != nil {
@@ -62,12 +68,13 @@ func linkedComponents(root, arch string) (map[string]component, error) {
 		}
 		components[name] = component{dir, append(components[name].packages, pkg.Dir)}
 	}
-	return components, nil
+	return nil
 }
 
 // renderNotices fails if a component has no licence file, rather than leave it out.
 func renderNotices(components map[string]component) ([]byte, error) {
-	text := []byte("The sluice program contains the following third-party software.\n" +
+	text := []byte("The sluice and etcdctl programs contain the following third-party software.\n" +
+		"etcdctl is the etcd project's client, built from its unmodified source.\n" +
 		"These notices apply to that software, not to Sluice's own code.\n")
 	rule := strings.Repeat("=", 80)
 	for _, name := range slices.Sorted(maps.Keys(components)) {

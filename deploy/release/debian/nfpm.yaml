@@ -17,6 +17,8 @@ suggests:
   - etcd-client
 contents:
   - {src: sluice, dst: /usr/bin/sluice}
+  # /usr/bin/etcdctl belongs to the package etcd-client.
+  - {src: etcdctl, dst: /usr/lib/sluice/etcdctl}
   - {src: debian/sluice.service, dst: /lib/systemd/system/sluice.service}
   - {src: deploy/sluice.sysusers, dst: /usr/lib/sysusers.d/sluice.conf}
   # Only root can read the settings, because they can contain secrets.
