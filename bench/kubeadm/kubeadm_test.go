@@ -1,0 +1,188 @@
+package kubeadm
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"sigs.k8s.io/yaml"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+const attemptTimeout, waitTimeout = 10 * time.Second, 2 * time.Minute
+
+func TestMain(m *testing.M) {
+	code := m.Run()
+	process.CleanUp()
+	os.Exit(code)
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, attempt func(context.Context) error) {
+	t.Helper()
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
+		ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
+		err := attempt(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+type programs struct {
+	kubeadm, apiServer, version string
+	etcdImage, sluiceImage      string // directories that have the command etcd
+	path                        string // the operator's PATH
+}
+
+func needPrograms(t *testing.T) (p programs) {
+	p.kubeadm, p.apiServer = process.NeedKubeadm(t)
+	p.etcdImage, p.sluiceImage = filepath.Dir(process.NeedOlder(t, "3.6").Etcd), t.TempDir()
+	check(t, os.Symlink(process.NeedSluice(t), filepath.Join(p.sluiceImage, "etcd")))
+	p.path = filepath.Dir(process.NeedOracle(t).Etcdctl) + ":" + os.Getenv("PATH")
+	return p
+}
+
+// page holds the sh and yaml blocks of the page by heading.
+type page map[string]string
+
+func readPage(t *testing.T) page {
+	text, err := os.ReadFile("../../docs/kubeadm.md")
+	check(t, err)
+	blocks, heading := page{}, ""
+	parts := regexp.MustCompile("(?m)^#+ (.*)$|^```(?:sh|yaml)\n((?s).*?)^```$")
+	for _, match := range parts.FindAllStringSubmatch(string(text), -1) {
+		if match[1] != "" {
+			heading = match[1]
+		} else {
+			blocks[heading] += match[2]
+		}
+	}
+	return blocks
+}
+
+// newNodes has kubeadm write the certificates and manifests of three nodes that share etcd's CA.
+func newNodes(t *testing.T, p *programs) (nodes []*node) {
+	for number := 1; number <= 3; number++ {
+		n := newNode(t, number)
+		if number == 1 {
+			p.version = strings.TrimSpace(n.run([]string{}, p.kubeadm, "version", "-o", "short"))
+			n.kubeadm(*p, "certs etcd-ca")
+			n.kubeadm(*p, "certs apiserver-etcd-client")
+		} else {
+			for _, name := range []string{pkiPath + "/etcd/ca.crt", pkiPath + "/etcd/ca.key"} {
+				n.write(name, nodes[0].read(name))
+			}
+		}
+		for _, name := range []string{"etcd-server", "etcd-peer", "etcd-healthcheck-client"} {
+			n.kubeadm(*p, "certs "+name)
+		}
+		n.write(manifestPath, n.generateManifest(*p))
+		nodes = append(nodes, n)
+	}
+	return nodes
+}
+
+func wantSamePod(t *testing.T, what, got, want string) {
+	t.Helper()
+	canonical := func(text string) string {
+		json, err := yaml.YAMLToJSON([]byte(strings.TrimSuffix(text, "status: {}\n")))
+		check(t, err)
+		return string(json)
+	}
+	if canonical(got) != canonical(want) {
+		t.Fatalf("%s is\n%s\nwant\n%s", what, canonical(got), canonical(want))
+	}
+}
+
+func startControlPlane(t *testing.T, p programs, nodes []*node) *process.APIServer {
+	var founders []string // in place of kubeadm join
+	for _, n := range nodes {
+		founders = append(founders, n.local.Replace(n.name+"=https://"+n.ip+":2380"))
+	}
+	for _, n := range nodes {
+		n.restartPod(p, "--initial-cluster="+strings.Join(founders, ","))
+	}
+	for _, n := range nodes {
+		n.awaitProbes()
+	}
+	local := nodes[0].local.Replace
+	api, err := process.NewAPIServer(p.apiServer, t.TempDir(), &process.Daemon{Client: local("https://127.0.0.1:2379")},
+		local("--etcd-cafile="+pkiPath+"/etcd/ca.crt"), local("--etcd-certfile="+pkiPath+"/apiserver-etcd-client.crt"),
+		local("--etcd-keyfile="+pkiPath+"/apiserver-etcd-client.key"))
+	check(t, err)
+	t.Cleanup(api.Kill)
+	err = api.Start(t.Context())
+	for i := 0; i < 2 && errors.Is(err, context.DeadlineExceeded); i++ { // it needs much CPU time to start
+		err = api.AwaitReady(t.Context())
+	}
+	check(t, err)
+	return api
+}
+
+func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
+	longtest.Only(t)
+	p, blocks, unused := needPrograms(t), readPage(t), readPage(t)
+	block := func(heading string) string {
+		if blocks[heading] == "" {
+			t.Fatalf("the page has no block under %q", heading)
+		}
+		delete(unused, heading)
+		return blocks[heading]
+	}
+	shell := func(n *node, script string) {
+		n.run([]string{"PATH=" + p.path}, "sh", "-ec", n.local.Replace(block("Upgrade")+script))
+	}
+	follow := func(n *node, heading string) { shell(n, block(heading)) }
+	nodes := newNodes(t, &p)
+	tr := startTraffic(t, startControlPlane(t, p, nodes))
+	tr.awaitProgress()
+
+	follow(nodes[0], "Prepare")
+	for _, n := range nodes {
+		follow(n, "Change one node")
+		n.write("/etc/kubernetes/patches/etcd.yaml", block("kubeadm upgrade"))
+		wantSamePod(t, "the patched manifest", n.generateManifest(p), n.read(manifestPath))
+		pod := strings.NewReplacer("cp1", n.name, "10.0.0.1", n.ip).Replace(block("The static pod"))
+		if strings.HasPrefix(p.version, "v1.34.") { // the version that the page shows
+			wantSamePod(t, "the edited manifest", n.read(manifestPath), pod)
+		}
+		n.write(manifestPath, pod)
+		n.restartPod(p)
+		follow(n, "Wait for Sluice")
+		n.awaitProbes()
+		tr.awaitProgress()
+	}
+
+	shell(nodes[0], `until etcdctl endpoint status -w json | grep -q '"storageVersion":"3.7'; do sleep 1; done`)
+	follow(nodes[0], "Lower the cluster version")
+	for _, n := range nodes {
+		follow(n, "Restore one node")
+		n.restartPod(p)
+		follow(n, "Wait for etcd")
+		n.awaitProbes()
+		tr.awaitProgress()
+	}
+	tr.stop()
+	t.Logf("%d writes acknowledged, %d failed; the watch needed %d lists", len(tr.created), tr.failed, tr.lists)
+	for heading := range unused {
+		t.Errorf("the block under %q was not used", heading)
+	}
+}
