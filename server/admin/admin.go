@@ -43,6 +43,9 @@ type Config struct {
 	Instance func() string                     // identifies this process; see Instance
 	Changed  func()                            // is called after each change
 	Cluster  func(ctx context.Context) Cluster // serves ClusterPath
+	// CheckCertificate returns nil if the client certificate of the request with this context identifies root. It is
+	// called only for a request without a token or password.
+	CheckCertificate func(ctx context.Context) error
 }
 
 // Answer is the body of an answer: the settings, or why there are none.
@@ -98,7 +101,8 @@ var (
 	errSocketOnly = errors.New("authentication is disabled, so settings can only be changed over the socket: " +
 		"run sluice tune on the member's machine, with --data-dir or --cluster")
 	errOtherInstance = errors.New("the request was meant for another member")
-	errNoToken       = errors.New("authentication is enabled: root's token, or name and password, is required")
+	errNoToken       = errors.New("authentication is enabled: root's token, or name and password, is required " +
+		"(with --client-cert-auth, root's certificate also works)")
 )
 
 // foreign says whether a browser asks for a page that this server has not served.
@@ -119,10 +123,13 @@ func (cfg Config) root(r *http.Request) error {
 		return cfg.CheckPassword(r.Context(), name, password)
 	}
 	token := strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
-	if token == "" {
+	if token != "" {
+		return cfg.CheckToken(r.Context(), token)
+	}
+	if cfg.CheckCertificate == nil || cfg.CheckCertificate(r.Context()) != nil {
 		return errNoToken
 	}
-	return cfg.CheckToken(r.Context(), token)
+	return nil
 }
 
 func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {

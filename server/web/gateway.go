@@ -30,7 +30,8 @@ type GatewayConfig struct {
 	BodyBytesMax int64
 	TxnOpsMax    int      // --max-txn-ops, at which decoding stops; 0 leaves the check to the member
 	CORS         []string // origins that may open a websocket; "*" is all
-	// AuthEnabled says whether users are checked: then the name in a client certificate would mislead.
+	// AuthEnabled reports whether gRPC takes a client certificate's common name for the user. The gateway cannot, so it
+	// then refuses certificates that have one.
 	AuthEnabled func() bool
 }
 

@@ -94,7 +94,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		}
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
 			Conn: d.local, Logger: d.log, BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
-			AuthEnabled: m.AuthEnabled, TxnOpsMax: int(c.TxnOpsMax),
+			AuthEnabled: func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
+			TxnOpsMax:   int(c.TxnOpsMax),
 		})
 		if err != nil {
 			return err

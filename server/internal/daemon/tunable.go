@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"time"
 
 	"sluice/runtime/settings"
@@ -42,6 +43,7 @@ func (d *Daemon) adminConfig() admin.Config {
 	return admin.Config{
 		Registry: d.settings, Logger: d.log, AuthEnabled: memberAdapter{d.member}.AuthEnabled,
 		CheckToken: d.clients.CheckRootToken, CheckPassword: d.clients.CheckRootPassword,
-		Instance: d.instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
+		CheckCertificate: func(ctx context.Context) error { return d.clients.CheckAdmin(ctx, "") },
+		Instance:         d.instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
 	}
 }

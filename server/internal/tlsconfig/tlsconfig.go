@@ -11,10 +11,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strings"
-	"time"
 )
 
 // Options are the TLS settings of the client URLs or of the peer URLs.
@@ -30,13 +27,7 @@ type Options struct {
 	MinVersion, MaxVersion uint16   // 0: TLS 1.2, no maximum
 }
 
-var (
-	errClientCertAuth = errors.New("client certificate authentication failed")
-	errRevoked        = errors.New("certificate serial is revoked")
-)
-
-// sanLookupTimeout bounds the DNS lookups for one connection.
-const sanLookupTimeout = 5 * time.Second
+var errClientCertAuth = errors.New("client certificate authentication failed")
 
 // Server is Set.Server for a caller that may clone and modify the result. It reads TrustedCAFile only once.
 func Server(o Options) (*tls.Config, error) {
@@ -160,44 +151,10 @@ func checkRevoked(list *credential[revocations], certs []*x509.Certificate) erro
 	}
 	for _, c := range certs {
 		if _, revoked := (*serials)[c.SerialNumber.String()]; revoked {
-			return fmt.Errorf("%w: %s", errRevoked, c.SerialNumber)
+			return fmt.Errorf("transport: certificate serial %x revoked", c.SerialNumber.Bytes()) // etcd's text
 		}
 	}
 	return nil
-}
-
-// CheckSAN rejects a certificate whose subject alternative names do not include the remote address. A certificate
-// without such names passes. As in etcd, the check does not apply to client URLs.
-func CheckSAN(ctx context.Context, cert *x509.Certificate, remote net.Addr) error {
-	if len(cert.IPAddresses) == 0 && len(cert.DNSNames) == 0 {
-		return nil
-	}
-	host, _, err := net.SplitHostPort(remote.String())
-	if err != nil {
-		return nil // a Unix socket has no host to compare
-	}
-	if len(cert.IPAddresses) > 0 {
-		if err := cert.VerifyHostname(host); err == nil || len(cert.DNSNames) == 0 {
-			return err
-		}
-	}
-	ctx, cancel := context.WithTimeout(ctx, sanLookupTimeout)
-	defer cancel()
-	for _, name := range cert.DNSNames {
-		addrs, err := net.DefaultResolver.LookupHost(ctx, name)
-		if err == nil && slices.Contains(addrs, host) {
-			return nil
-		}
-	}
-	names, err := net.DefaultResolver.LookupAddr(ctx, host)
-	if err == nil {
-		for _, name := range names {
-			if cert.VerifyHostname(strings.TrimSuffix(name, ".")) == nil {
-				return nil
-			}
-		}
-	}
-	return fmt.Errorf("tls: %q does not match any of DNSNames %q", host, cert.DNSNames)
 }
 
 // VerifySAN returns a copy of base that applies CheckSAN to client certificates.
