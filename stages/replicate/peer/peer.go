@@ -135,10 +135,12 @@ func (p *peer) deliver(ctx context.Context, in Input) error {
 // attach makes s the stream that this member writes to, in place of the last one of its kind.
 func (p *peer) attach(s *stream) {
 	if old := p.streams[s.kind].Swap(s); old != nil {
-		p.log.Warn("closed TCP streaming connection with remote peer", zap.Stringer("stream-writer-type", s.kind))
+		p.log.Warn("closed TCP streaming connection with remote peer",
+			zap.String("stream-writer-type", s.kind.logName()))
 		old.close()
 	}
-	p.log.Info("established TCP streaming connection with remote peer", zap.Stringer("stream-writer-type", s.kind))
+	p.log.Info("established TCP streaming connection with remote peer",
+		zap.String("stream-writer-type", s.kind.logName()))
 	select {
 	case <-p.quit: // stop may have come before the stream
 		p.detach(s, mailbox.ErrClosed)
@@ -152,7 +154,7 @@ func (p *peer) attach(s *stream) {
 func (p *peer) detach(s *stream, err error) {
 	if p.streams[s.kind].CompareAndSwap(s, nil) && !errors.Is(err, mailbox.ErrClosed) {
 		p.log.Warn("lost TCP streaming connection with remote peer",
-			zap.Stringer("stream-writer-type", s.kind), zap.Error(err))
+			zap.String("stream-writer-type", s.kind.logName()), zap.Error(err))
 	}
 	s.close()
 }
@@ -201,7 +203,8 @@ func (p *peer) linkUp(k kind) {
 		p.meter.active().Set(1)
 		p.log.Info("peer became active", zap.String("peer-id", hex(p.id)))
 	}
-	p.log.Info("established TCP streaming connection with remote peer", zap.Stringer("stream-reader-type", k))
+	p.log.Info("established TCP streaming connection with remote peer",
+		zap.String("stream-reader-type", k.logName()))
 }
 
 // linkDown notes that it ended.
@@ -222,7 +225,8 @@ func (p *peer) linkDown(k kind, err error) {
 	if errors.Is(err, mailbox.ErrClosed) {
 		return // this member stops
 	}
-	p.log.Warn("lost TCP streaming connection with remote peer", zap.Stringer("stream-reader-type", k), zap.Error(err))
+	p.log.Warn("lost TCP streaming connection with remote peer",
+		zap.String("stream-reader-type", k.logName()), zap.Error(err))
 	if last {
 		p.log.Warn("peer became inactive (message send to peer failed)",
 			zap.String("peer-id", hex(p.id)), zap.Error(err))
@@ -238,7 +242,8 @@ func (p *peer) linkFailed(k kind, err error) {
 	}
 	p.mu.Unlock()
 	if warn {
-		p.log.Warn("failed to dial stream with remote peer", zap.Stringer("stream-reader-type", k), zap.Error(err))
+		p.log.Warn("failed to dial stream with remote peer",
+			zap.String("stream-reader-type", k.logName()), zap.Error(err))
 	}
 }
 

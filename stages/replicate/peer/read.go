@@ -133,7 +133,9 @@ func (p *peer) accepted(resp *http.Response) error {
 		if err != nil {
 			return fmt.Errorf("read stream error response: %w", err)
 		}
-		return fmt.Errorf("%w: %s", errMismatch, strings.TrimSpace(string(why)))
+		reason := strings.TrimSpace(string(why))
+		p.logStreamMismatch(resp, reason)
+		return fmt.Errorf("%w: %s", errMismatch, reason)
 	}
 	return fmt.Errorf("%w: %s", errRefusal, resp.Status)
 }

@@ -219,6 +219,7 @@ func (p *peer) verdict(resp *http.Response, text string) error {
 			return errBarred
 		}
 	case http.StatusPreconditionFailed:
+		p.logPostMismatch(resp, text)
 		return fmt.Errorf("%w: %s", errMismatch, text)
 	}
 	return fmt.Errorf("%w: %s: %q", errRefusal, resp.Status, text)

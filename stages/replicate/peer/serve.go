@@ -62,39 +62,6 @@ func only(method string, w http.ResponseWriter, r *http.Request) bool {
 	return false
 }
 
-// compatible answers 412 to members that this one does not work with. A malformed version is one of them.
-//
-// Rule: contract/disk-and-peer.md section 11.3.
-func (t *Transport) compatible(w http.ResponseWriter, r *http.Request) bool {
-	server, err := headerVersion(r, "X-Server-Version")
-	minimum, minErr := headerVersion(r, "X-Min-Cluster-Version")
-	if err != nil || minErr != nil || server.less(t.minimum) || t.local.less(minimum) {
-		t.log.Warn("failed to check version compatibility", zap.String("local-member-id", hex(t.cfg.Local)),
-			zap.String("local-member-server-version", t.cfg.Version),
-			zap.String("remote-peer-id", r.Header.Get("X-Server-From")),
-			zap.String("remote-peer-server-version", r.Header.Get("X-Server-Version")),
-			zap.String("remote-peer-server-minimum-cluster-version", r.Header.Get("X-Min-Cluster-Version")))
-		http.Error(w, "incompatible version", http.StatusPreconditionFailed)
-		return false
-	}
-	if id := r.Header.Get("X-Etcd-Cluster-Id"); id != hex(t.cfg.Cluster) {
-		t.log.Warn("request cluster ID mismatch", zap.String("local-member-id", hex(t.cfg.Local)),
-			zap.String("local-member-cluster-id", hex(t.cfg.Cluster)), zap.String("remote-peer-cluster-id", id),
-			zap.String("remote-peer-id", r.Header.Get("X-Server-From")))
-		http.Error(w, "cluster ID mismatch", http.StatusPreconditionFailed)
-		return false
-	}
-	return true
-}
-
-func headerVersion(r *http.Request, name string) (version, error) {
-	text := r.Header.Get(name)
-	if text == "" {
-		text = versionMissing
-	}
-	return parseVersion(text)
-}
-
 // sender returns who sends r: a peer, a remote, or the stranger. One that is not known and says where it is
 // becomes a remote, so that it can be answered.
 func (t *Transport) sender(r *http.Request) (id uint64, p *peer) {
@@ -162,6 +129,7 @@ func (t *Transport) servePipeline(w http.ResponseWriter, r *http.Request) {
 	if !ok || !admissible(m, m.GetFrom(), t.cfg.Local, t.known.Load()) ||
 		p.deliver(ctx, Input{Messages: []*raftpb.Message{m}}) != nil {
 		p.meter.receiveFail().Add(1)
+		t.logRefusedMessage(m)
 		w.Header().Set("Connection", "close")
 		http.Error(w, "error processing raft message", http.StatusInternalServerError)
 		return
@@ -213,15 +181,17 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 	p := known.peers[from]
 	switch {
 	case known.barred(from):
-		t.log.Warn("rejected stream from remote peer because it was removed",
-			zap.String("local-member-id", hex(t.cfg.Local)), zap.String("remote-peer-id-from", hex(from)))
+		t.logRefusedStream("rejected stream from remote peer because it was removed", from)
 		http.Error(w, "removed member", http.StatusGone)
 		return
 	case p == nil:
 		t.meet(from, r)
+		t.logRefusedStream("failed to find remote peer in cluster", from)
 		http.Error(w, "error sender not found", http.StatusNotFound)
 		return
 	case r.Header.Get("X-Raft-To") != hex(t.cfg.Local):
+		t.logRefusedStream("ignored streaming request; ID mismatch", from,
+			zap.String("remote-peer-id-header", r.Header.Get("X-Raft-To")))
 		http.Error(w, "to field mismatch", http.StatusPreconditionFailed)
 		return
 	}
