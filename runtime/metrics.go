@@ -12,6 +12,7 @@ import (
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/expire"
 	"sluice/stages/persist"
+	"sluice/stages/persist/snap"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/watch"
@@ -33,6 +34,7 @@ func (m *Member) persistMetrics() persist.Metrics {
 	x := m.cfg.Metrics
 	return persist.Metrics{
 		WALFsync: x.WALFsync, WALWrite: x.WALWrite, WALBytes: x.WALBytes, SnapFsync: x.SnapFsync, SnapSave: x.SnapSave,
+		Snap: snap.Metrics{Encode: x.SnapMarshalling, DBFsync: x.SnapDBFsync, DBSave: x.SnapDBSave},
 	}
 }
 
@@ -61,6 +63,10 @@ func (m *Member) storeMetrics() mvcc.Metrics {
 	return mvcc.Metrics{
 		Puts: x.Puts, Deletes: x.Deletes, Txns: x.Txns, Ranges: x.Ranges,
 		PutBytes: x.PutBytes, CompactionKeys: x.CompactedKeys, CachedBytes: x.Own.ValueCacheBytes,
+		TimeHash: func() func() {
+			timer := prometheus.NewTimer(x.HashRevDuration)
+			return func() { timer.ObserveDuration() }
+		},
 	}
 }
 

@@ -127,12 +127,10 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 	}
 	v := s.m.View()
 	defer v.Release()
-	started := s.cfg.Now()
 	hash, compact, at, err := v.KV.HashKV(r.Revision)
 	if err != nil {
 		return nil, err
 	}
-	s.cfg.Metrics.HashRevDuration.Observe(s.cfg.Now().Sub(started).Seconds())
 	return &pb.HashKVResponse{
 		Header: s.messageHeader(v.KV.Revision()), Hash: hash, CompactRevision: compact, HashRevision: at,
 	}, nil

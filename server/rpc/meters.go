@@ -3,12 +3,14 @@ package rpc
 import (
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -75,6 +77,23 @@ func otherKind(r *pb.InternalRaftRequest) writeKind {
 		return writeDowngrade
 	}
 	return writeAuth
+}
+
+// observeWrite records a consensus request. One of type Auth is also recorded under etcd's more specific type, which
+// is the name of its field in camel case.
+func (m *meters) observeWrite(r *wire.Request, took time.Duration, err error) {
+	kind := kindOf(r)
+	m.writes[kind].observe(took, err)
+	if kind != writeAuth {
+		return
+	}
+	r.Other.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, _ protoreflect.Value) bool {
+		if name := f.JSONName(); f.Message() != nil && name != "header" {
+			specific := outcome{vec: m.writes[kind].vec, labels: []string{strings.ToUpper(name[:1]) + name[1:]}}
+			specific.observe(took, err)
+		}
+		return true
+	})
 }
 
 func newMeters(m *tracing.Metrics) *meters {

@@ -32,6 +32,7 @@ type Metrics struct {
 	WALBytes  tracing.Counter  // etcd_disk_wal_write_bytes_total, a gauge there
 	SnapFsync tracing.Observer // etcd_snap_fsync_duration_seconds
 	SnapSave  tracing.Observer // etcd_debugging_snap_save_total_duration_seconds
+	Snap      snap.Metrics
 }
 
 // Config is what the stage needs. All fields but Meter, Metrics and Now are required.
@@ -100,6 +101,9 @@ func (s *Stage) Stalled() time.Duration {
 
 // New returns the stage, to continue the log where it was opened.
 func New(c Config) *Stage {
+	if c.Snap != nil {
+		c.Snap.SetMetrics(c.Metrics.Snap)
+	}
 	for _, o := range []*tracing.Observer{&c.Metrics.WALFsync, &c.Metrics.WALWrite, &c.Metrics.SnapFsync,
 		&c.Metrics.SnapSave} {
 		if *o == nil {

@@ -56,6 +56,7 @@ type Stage struct {
 	backlog  int64    // as last told
 	logBytes int64    // as last metered
 	past     int64    // as last metered
+	commit   uint64   // as last metered
 	sent     Standing // as last told
 	acked    []ack
 	answers  []Rereadings
@@ -529,6 +530,10 @@ func (s *Stage) deliver(o *output) error {
 // meter brings the gauges and counters up to date.
 func (s *Stage) meter(o *output) {
 	s.gates.set(s.core)
+	if index := s.core.commit; index != s.commit {
+		s.commit = index
+		s.cfg.Metrics.Committed.Set(float64(index))
+	}
 	l := s.core.log
 	if b := l.unapplied; b != s.backlog {
 		s.backlog = b

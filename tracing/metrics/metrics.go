@@ -53,7 +53,7 @@ type Metrics struct {
 	SnapshotApplyInProgress prometheus.Gauge         // etcd_server_snapshot_apply_in_progress_total
 	Ranges                  prometheus.Counter       // etcd_mvcc_range_total
 	Puts                    prometheus.Counter       // etcd_mvcc_put_total
-	Deletes                 prometheus.Counter       // etcd_mvcc_delete_total; keys removed
+	Deletes                 prometheus.Counter       // etcd_mvcc_delete_total
 	Txns                    prometheus.Counter       // etcd_mvcc_txn_total; transactions of more than one operation
 	HashDuration            prometheus.Histogram     // etcd_mvcc_hash_duration_seconds
 	HashRevDuration         prometheus.Histogram     // etcd_mvcc_hash_rev_duration_seconds

@@ -66,13 +66,15 @@ const DefaultValueCacheBytes = 1 << 30
 // read from the published view at scrape.
 type Metrics struct {
 	Puts           tracing.Counter // etcd_mvcc_put_total
-	Deletes        tracing.Counter // etcd_mvcc_delete_total, keys removed
+	Deletes        tracing.Counter // etcd_mvcc_delete_total
 	Txns           tracing.Counter // etcd_mvcc_txn_total, transactions of more than one operation
 	Ranges         tracing.Counter // etcd_mvcc_range_total
 	Keys           tracing.Gauge   // etcd_debugging_mvcc_keys_total, live keys
 	PutBytes       tracing.Gauge   // etcd_debugging_mvcc_total_put_size_in_bytes, since start
 	CompactionKeys tracing.Counter // etcd_debugging_mvcc_db_compaction_keys_total, records deleted
 	CachedBytes    tracing.Gauge   // sluice_mvcc_value_cache_bytes, slabs in use
+	// TimeHash is called when HashKV starts to compute a hash, and its result when the hash is complete.
+	TimeHash func() (done func()) // etcd_mvcc_hash_rev_duration_seconds
 }
 
 // Result is what one write gave.

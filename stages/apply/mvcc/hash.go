@@ -59,6 +59,9 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err er
 	case rev > v.rev:
 		return 0, 0, 0, ErrFutureRev
 	}
+	if v.metrics.TimeHash != nil {
+		defer v.metrics.TimeHash()()
+	}
 	keep, empty := v.keepAt(rev)
 	met := 0
 	hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))

@@ -29,10 +29,10 @@ const tailBytesMax = 2 + 11
 // Rule: contract/client-api.md 6.2.
 func (v *View) Range(r *wire.RangeRequest, out Sink) (err error) {
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
+	v.metrics.Ranges.Add(1)
 	if err := v.check(r.Revision); err != nil {
 		return err
 	}
-	v.metrics.Ranges.Add(1)
 	v.answer(r, out)
 	runtime.KeepAlive(v)
 	return nil
@@ -48,6 +48,7 @@ func (v *View) RangeOne(r *wire.RangeRequest, bytesMax int64, out Sink) (done bo
 		return false, nil
 	}
 	if err := v.check(r.Revision); err != nil {
+		v.metrics.Ranges.Add(1)
 		return true, err
 	}
 	rows, count, fits := rows{st: &v.state, out: out}, int64(0), true
@@ -320,6 +321,7 @@ func (v *View) RangeChunk(
 	r *wire.RangeRequest, rev int64, c *Cursor, keysMax int, bytesMax int64, out Sink,
 ) (last bool, err error) {
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
+	v.metrics.Ranges.Add(1)
 	if err := v.check(rev); err != nil {
 		return false, err
 	}

@@ -14,6 +14,7 @@ func (s *Store) WithoutResponses() Silent { return Silent{s} }
 
 // DeleteRange is Store.DeleteRange with an empty Result.Body.
 func (w Silent) DeleteRange(r *wire.DeleteRangeRequest) (Result, error) {
+	w.store.counts.add(counts{deletes: 1, ranges: deleteRanges(r)})
 	w.store.deleteRange(spanOf(r.Key, r.RangeEnd), false)
 	return w.store.end(nil), nil
 }

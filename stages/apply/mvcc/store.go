@@ -39,15 +39,9 @@ type Store struct {
 	scratch []byte
 
 	// Meters, given out at Publish.
-	counts   counts
+	counts   counts // since the last Publish
 	putBytes int64
 }
-
-// counts are operations since the last Publish.
-type counts struct{ puts, deletes, ranges, txns int64 }
-
-// sum is the number of operations that tell a transaction of one from a larger one.
-func (c counts) sum() int64 { return c.puts + c.deletes + c.ranges }
 
 // newStore returns a store without keys.
 func newStore(r backend.Reader, w backend.Writer, cfg Config, l Leases) *Store {

@@ -30,17 +30,18 @@ const (
 //
 // Rule: contract/client-api.md 6.5, disk-and-peer.md 9.1.
 type txn struct {
-	st    *state
-	store *Store           // nil for a read-only one
-	root  *wire.TxnRequest // of a write, to size its response
-	path  []bool           // the outcome of each transaction's compares, in the order in which the path meets them
-	step  int              // how far a walk along path has come
-	gone  []span           // check: what earlier operations will have deleted
-	late  error            // check: found on the way, for when nothing else is wrong
-	out   buffer
-	max   int  // bytes that out may hold
-	over  bool // it would hold more: the changes are made, the answer is lost
-	count counts
+	st     *state
+	store  *Store           // nil for a read-only one
+	root   *wire.TxnRequest // of a write, to size its response
+	path   []bool           // the outcome of each transaction's compares, in the order in which the path meets them
+	step   int              // how far a walk along path has come
+	gone   []span           // check: what earlier operations will have deleted
+	late   error            // check: found on the way, for when nothing else is wrong
+	out    buffer
+	max    int    // bytes that out may hold
+	over   bool   // it would hold more: the changes are made, the answer is lost
+	count  counts // operations of the current step
+	silent bool   // no response is wanted, so ranges are not read
 }
 
 // Txn applies a transaction. ErrFutureRev, ErrCompacted, ErrLeaseNotFound or ErrKeyNotFound of any
@@ -51,24 +52,22 @@ func (s *Store) Txn(r *wire.TxnRequest) (Result, error) { return s.txn(r, s.chan
 func (s *Store) txn(r *wire.TxnRequest, bytesMax int) (Result, error) {
 	t := txn{
 		st: &s.state, store: s, root: r, path: s.path[:0],
-		out: buffer(s.scratch[:0]), max: bytesMax, over: bytesMax == 0,
+		out: buffer(s.scratch[:0]), max: bytesMax, over: bytesMax == 0, silent: bytesMax == 0,
 	}
 	t.decide(r)
 	s.path = t.path
-	if err := cmp.Or(t.check(r), t.late); err != nil {
+	err := cmp.Or(t.check(r), t.late)
+	s.counts.add(t.count) // etcd decides and checks in a read transaction of its own
+	if err != nil {
 		return Result{Revision: s.rev}, err
 	}
-	before := s.counts
-	t.step = 0
+	t.step, t.count = 0, counts{}
 	t.run(r)
 	s.scratch = t.out
 	if cap(s.scratch) > arenaBlockBytes {
 		s.scratch = nil // one large answer must not stay for ever
 	}
-	s.counts.ranges += t.count.ranges
-	if s.counts.sum()-before.sum() > 1 {
-		s.counts.txns++
-	}
+	s.counts.add(t.count)
 	if t.over || len(t.out) > t.max {
 		return s.end(nil), ErrAnswerTooLarge
 	}
@@ -175,6 +174,7 @@ func branch(r *wire.TxnRequest, succeeded bool) []wire.RequestOp {
 func (t *txn) decide(r *wire.TxnRequest) {
 	succeeded := true
 	for i := range r.Compare {
+		t.count.ranges++
 		if !t.st.holds(&r.Compare[i]) {
 			succeeded = false
 			break
@@ -234,6 +234,9 @@ func (t *txn) checkPut(r *wire.PutRequest) error {
 		panic("mvcc: put in a read-only transaction")
 	}
 	err := t.store.checkPut(r)
+	if err == nil {
+		t.count.ranges += putRanges(r)
+	}
 	if err != nil || !r.IgnoreValue && !r.IgnoreLease {
 		return err
 	}
@@ -285,9 +288,13 @@ func (t *txn) runOp(op *wire.RequestOp) {
 		if !t.over {
 			t.st.answer(op.Range, t)
 		}
-		t.count.ranges++
+		if !t.silent {
+			t.count.ranges++
+		}
 	case op.Put != nil:
 		field = fieldOpPut
+		t.count.puts++
+		t.count.ranges += putRanges(op.Put)
 		prev := t.store.put(op.Put)
 		t.header()
 		if op.Put.PrevKV && prev != nil && t.fits(len(prev)) {
@@ -298,6 +305,8 @@ func (t *txn) runOp(op *wire.RequestOp) {
 		if t.store == nil {
 			panic("mvcc: delete in a read-only transaction")
 		}
+		t.count.deletes++
+		t.count.ranges += deleteRanges(op.Delete)
 		n, prevs := t.store.deleteRange(spanOf(op.Delete.Key, op.Delete.RangeEnd), op.Delete.PrevKV && !t.over)
 		t.header()
 		if t.fits(deletedSize(n, prevs)) {

@@ -23,6 +23,7 @@ func (s *Store) Put(r *wire.PutRequest) (Result, error) {
 	if err := s.checkPut(r); err != nil {
 		return Result{Revision: s.rev}, err
 	}
+	s.counts.add(counts{puts: 1, ranges: putRanges(r)})
 	prev := s.put(r)
 	var body []byte
 	if r.PrevKV && prev != nil {
@@ -34,6 +35,7 @@ func (s *Store) Put(r *wire.PutRequest) (Result, error) {
 // DeleteRange applies a delete; without a key to delete it changes nothing. ErrAnswerTooLarge comes with the
 // result of a delete that was made.
 func (s *Store) DeleteRange(r *wire.DeleteRangeRequest) (Result, error) {
+	s.counts.add(counts{deletes: 1, ranges: deleteRanges(r)})
 	deleted, prevs := s.deleteRange(spanOf(r.Key, r.RangeEnd), r.PrevKV)
 	if deletedSize(deleted, prevs) > s.changeMax {
 		return s.end(nil), ErrAnswerTooLarge
@@ -44,6 +46,7 @@ func (s *Store) DeleteRange(r *wire.DeleteRangeRequest) (Result, error) {
 // DeleteKeys deletes those of keys that exist, in one revision: a lease's, when it is revoked. keys is in
 // ascending byte order and not the lease table's own slice, which Detach may change meanwhile.
 func (s *Store) DeleteKeys(keys []string) Result {
+	s.counts.add(counts{deletes: int64(len(keys))})
 	s.beginDeleting(len(keys))
 	for _, k := range keys {
 		s.delete([]byte(k), false, nil)
@@ -62,6 +65,7 @@ func (s *Store) checkPut(r *wire.PutRequest) error {
 	}
 	p := s.page(r.Key)
 	if i, ok := p.find(r.Key); !ok || p.entry(i).deleted() {
+		s.counts.ranges++
 		return ErrKeyNotFound
 	}
 	return nil
@@ -128,8 +132,7 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 	s.index(p, i, known, ev.Key, e)
 	s.attach(r.Key, old.lease, kv.Lease)
 	s.events = append(s.events, ev)
-	s.counts.puts++
-	s.putBytes += int64(len(r.Key) + len(r.Value))
+	s.putBytes += int64(len(r.Key) + len(kv.Value))
 	if !lived {
 		s.live++
 	}
@@ -178,7 +181,6 @@ func (s *Store) delete(key []byte, wanted bool, prevs *[][]byte) bool {
 	s.index(p, i, true, ev.Key, entry{revision: rev})
 	s.attach(key, old.lease, 0)
 	s.events = append(s.events, ev)
-	s.counts.deletes++
 	s.live--
 	return true
 }

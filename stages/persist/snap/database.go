@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 )
 
 const (
@@ -39,6 +40,11 @@ func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
 			return 0, fmt.Errorf("save database of snapshot %d: %w", index, err)
 		}
 	}
+	defer func(start time.Time) {
+		if err == nil {
+			observeSince(d.metrics.DBSave, start)
+		}
+	}(time.Now())
 	temp := filepath.Join(d.path, fmt.Sprintf("%s%016x-%d", prefixTemp, index, d.saves.Add(1)))
 	if bytes, err = d.saveTemp(temp, r); err == nil {
 		err = d.check(temp, index)
@@ -88,5 +94,6 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 	if d.noFsync {
 		return bytes, nil
 	}
+	defer observeSince(d.metrics.DBFsync, time.Now())
 	return bytes, f.Sync()
 }

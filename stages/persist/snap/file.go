@@ -51,6 +51,7 @@ type Dir struct {
 	clock   func() int64
 	check   func(path string, index uint64) error
 	room    func(bytes int64) error
+	metrics Metrics
 	saves   atomic.Uint64 // counts SaveDB, for the names of its temporary files
 }
 
@@ -128,7 +129,10 @@ func (d *Dir) Save(s *raftpb.Snapshot) (fsync time.Duration, err error) {
 	if err != nil {
 		return 0, fmt.Errorf("save snapshot: %w", err)
 	}
-	_, err = f.WriteAt(Encode(s), 0)
+	began := time.Now()
+	content := Encode(s)
+	observeSince(d.metrics.Encode, began)
+	_, err = f.WriteAt(content, 0)
 	start := d.clock()
 	if err == nil && !d.noFsync {
 		err = f.Sync()
