@@ -20,6 +20,7 @@ import (
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
 	"sluice/runtime/internal/recovery"
+	"sluice/runtime/internal/restore"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
@@ -86,6 +87,8 @@ type Member struct {
 	space      *space.Guard
 	logSpace   space.Log
 
+	restoreGuard *restore.Guard
+
 	// Signals from apply, which is built before their receivers.
 	removed worker.Signal // this member was removed from the cluster
 	noSpace worker.Signal // a write exceeded the quota
@@ -151,7 +154,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 }
 
 func openAndBuild(ctx context.Context, cfg Config) (*Member, error) {
-	m, err := openMember(ctx, cfg)
+	m, err := openForced(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -247,6 +250,7 @@ func (m *Member) build() error {
 	m.buildReaders(view)
 	m.buildLeases()
 	m.buildMonitors()
+	m.restoreGuard = newRestoreGuard(m)
 	m.buildSafeguards(m.propose)
 	return m.net.make(m)
 }
@@ -278,11 +282,6 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	if err := m.boot.Reconcile(view.Members); err != nil {
 		return err
 	}
-	if m.cfg.ForceNewCluster && m.boot.Existing {
-		if err := m.boot.ForceNewCluster(view.Members); err != nil {
-			return err
-		}
-	}
 	if err := m.buildReplicate(view, edges.replicate); err != nil {
 		return err
 	}
@@ -303,9 +302,14 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: m.storeMetrics(),
 			PrevWanted: edges.prevWanted, ResponseBytesMax: m.cfg.ResponseBytesMax,
 		},
-		Tokens:     m.tokens,
-		LeaderTerm: func() uint64 { return m.replicate.LeaderTerm() }, // replicate is built after apply
-		Removed:    m.removed.Notify, Membership: m.net.know, Image: snapshots.Data,
+		Tokens: m.tokens,
+		LeaderTerm: func() uint64 {
+			if m.replicate == nil { // it is built after apply, and not at all for a forced start's replay
+				return 0
+			}
+			return m.replicate.LeaderTerm()
+		},
+		Removed: m.removed.Notify, Membership: m.net.know, Image: snapshots.Data,
 		CheckpointIndex: m.boot.Index, CheckpointEntries: m.cfg.SnapshotCount, CheckpointBytes: m.cfg.SnapshotBytes,
 		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,

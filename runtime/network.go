@@ -50,6 +50,8 @@ type NetworkConfig struct {
 	Answers map[string]func(question []byte) (answer []byte, err error)
 	// Streams are like Answers, but write a response of any size. After an error the response is incomplete.
 	Streams map[string]func(ctx context.Context, request []byte, response io.Writer) error
+	// Expels reports whether the members of another cluster must be told that they were removed.
+	Expels func(cluster uint64) bool
 }
 
 // network is the member's side of its Network: what passes, in both directions, and who is known.
@@ -82,7 +84,7 @@ func (n *network) make(m *Member) (err error) {
 	}
 	n.outer, err = m.cfg.Network(NetworkConfig{
 		MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID, Inbox: n, Images: m.snapshots, Databases: m.boot.Snap,
-		Answers: m.answers(), Streams: m.recovery.Streams(),
+		Answers: m.answers(), Streams: m.recovery.Streams(), Expels: m.restoreGuard.Expels,
 	})
 	if err == nil {
 		n.know(n.table.Load())

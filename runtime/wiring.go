@@ -163,7 +163,7 @@ func workerLoops() []loop {
 			blocking("replicate", "leadership transfers"),
 		}},
 		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
-		{name: "publisher", run: func(m *Member) runFunc { return m.publisher.Run }, sends: []Edge{
+		{name: "publisher", run: guardedPublisher, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),
 		}},
 		{name: "versions", run: func(m *Member) runFunc { return m.versions.Run }, sends: []Edge{
@@ -200,6 +200,7 @@ func networkLoops() []loop {
 		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
+		{name: "restore-guard", run: func(m *Member) runFunc { return m.restoreGuard.Run }},
 		{name: "failover", run: func(m *Member) runFunc { return m.leadership.RunFailover }, sends: []Edge{
 			blocking("replicate", "campaigns"),
 		}},

@@ -9,8 +9,11 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/remote"
+	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"
+	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
 )
 
@@ -22,35 +25,34 @@ import (
 // state that the cluster really had. A sole voter keeps its whole log, because it commits entries on its own.
 //
 // etcd keeps learners and cannot recover from a surviving learner. Here learners are removed and a surviving learner
-// is promoted.
+// is promoted. If another voter is removed, writes may be lost, and BumpPending asks the caller for BumpRevision.
 //
 // Rule: contract/disk-and-peer.md section 14.1.
 func (s *Storage) ForceNewCluster(t *members.Table) error {
 	last := s.LastIndex()
-	list, err := s.dropUncommitted(t)
+	applied, _ := s.Backend.ConsistentIndex()
+	kept, err := s.survivor(t, applied)
 	if err != nil {
 		return err
 	}
+	// Even if the bump is cut short and etcd takes over, no new member may rebuild the store from the first entry.
+	if kept.lossy && s.Index == 0 && applied > 0 {
+		if err := s.snapshotAt(applied, t.ConfState(), snapshots.Data(t)); err != nil {
+			return fmt.Errorf("force a new cluster: %w", err)
+		}
+	}
+	s.Entries = slices.Clip(s.Entries[:kept.index-s.Index])
 	if s.LastIndex() < last {
 		s.cfg.Logger.Warn("discarding log entries that are not known to be committed; "+
 			"they may include acknowledged writes",
 			zap.Uint64("first-index", s.LastIndex()+1), zap.Uint64("last-index", last))
 	}
-	var changes []*raftpb.ConfChange
-	switch i := slices.IndexFunc(list, func(m members.Member) bool { return m.ID == s.MemberID }); {
-	case i < 0:
-		local := members.Member{ID: s.MemberID, PeerURLs: sorted(s.cfg.AdvertisePeerURLs)}
-		changes = append(changes, members.Add(local))
-	case list[i].IsLearner:
-		changes = append(changes, members.Promote(s.MemberID))
-	}
-	for _, m := range list {
-		if m.ID != s.MemberID {
-			changes = append(changes, members.Remove(m.ID))
-		}
-	}
+	changes := s.leaveAlone(kept.members)
 	if len(changes) == 0 {
 		return nil
+	}
+	if final := changes[len(changes)-1]; kept.lossy && final.GetType() == raftpb.ConfChangeRemoveNode {
+		final.Context = []byte(bumpRequest)
 	}
 	for _, cc := range changes {
 		e := wire.NewEntry(raftpb.EntryConfChange, s.HardState.Term, s.LastIndex()+1, encodeConfChange(cc))
@@ -67,20 +69,54 @@ func (s *Storage) ForceNewCluster(t *members.Table) error {
 	return nil
 }
 
-// dropUncommitted truncates Entries after the last one known to be committed and returns the membership there.
-func (s *Storage) dropUncommitted(t *members.Table) ([]members.Member, error) {
-	ci, _ := s.Backend.ConsistentIndex()
-	n := min(max(s.HardState.Commit, ci, s.Index)-s.Index, uint64(len(s.Entries)))
-	list, err := foldMembers(t, s.Entries[:n], ci)
-	if err != nil {
-		return nil, err
+// leaveAlone returns the changes that make this member the only one of list, and a voter.
+func (s *Storage) leaveAlone(list []members.Member) (changes []*raftpb.ConfChange) {
+	switch i := slices.IndexFunc(list, func(m members.Member) bool { return m.ID == s.MemberID }); {
+	case i < 0:
+		local := members.Member{ID: s.MemberID, PeerURLs: sorted(s.cfg.AdvertisePeerURLs)}
+		changes = append(changes, members.Add(local))
+	case list[i].IsLearner:
+		changes = append(changes, members.Promote(s.MemberID))
 	}
+	for _, m := range remote.Others(list, s.MemberID) {
+		changes = append(changes, members.Remove(m.ID))
+	}
+	return changes
+}
+
+// survivor is the part of a member's history that a forced start keeps.
+type survivor struct {
+	index   uint64           // of the last entry
+	members []members.Member // after that entry
+	lossy   bool             // other voters may have committed later entries
+}
+
+// survivor decides what ForceNewCluster keeps, given a database with the membership t that ends at the entry applied.
+func (s *Storage) survivor(t *members.Table, applied uint64) (survivor, error) {
+	committed := max(s.HardState.Commit, impliedCommit(s.Entries).GetIndex(), applied, s.Index)
+	n := min(committed-s.Index, uint64(len(s.Entries)))
+	list, err := foldMembers(t, s.Entries[:n], applied)
+	if err == nil && s.soleVoter(list) {
+		n = uint64(len(s.Entries))
+		list, err = foldMembers(t, s.Entries, applied)
+	}
+	return survivor{index: max(s.Index+n, applied), members: list, lossy: !s.soleVoter(list)}, err
+}
+
+func (s *Storage) soleVoter(list []members.Member) bool {
 	voters := slices.DeleteFunc(slices.Clone(list), func(m members.Member) bool { return m.IsLearner })
-	if len(voters) == 1 && voters[0].ID == s.MemberID {
-		return foldMembers(t, s.Entries, ci)
+	return len(voters) == 1 && voters[0].ID == s.MemberID
+}
+
+// ForcedIndex returns the last entry that ForceNewCluster would keep of a log and the database that it continues.
+// Survivors keep prefixes of one history, so the one with the highest index has everything that the others would keep.
+func ForcedIndex(log *wal.Recovery, db dbcheck.Facts) (uint64, error) {
+	s := Storage{
+		MemberID: log.Contents.Metadata.NodeID, Index: log.Snapshot.Index,
+		HardState: log.Contents.HardState, Entries: log.Contents.Entries,
 	}
-	s.Entries = s.Entries[:n:n]
-	return list, nil
+	kept, err := s.survivor(cmp.Or(db.Members, &members.Table{}), db.Index)
+	return kept.index, err
 }
 
 // foldMembers applies the conf changes after index from to the members of t, and returns the result sorted by ID.

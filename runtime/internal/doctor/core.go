@@ -27,6 +27,7 @@ func diagnose(e evidence) Report {
 	c.describeDatabases()
 	c.describeOtherFiles()
 	c.decide()
+	c.describeForcedStart()
 	return c.report
 }
 
@@ -143,6 +144,20 @@ func (c *core) describeOtherFiles() {
 	if c.setAside != "" && !c.repairing {
 		c.note("a repair kept the previous database, and another repair is refused until you run: rm " +
 			quote(c.setAside))
+	}
+}
+
+// describeForcedStart gives the number by which the survivors of a lost quorum are compared.
+func (c *core) describeForcedStart() {
+	r := &c.report
+	if r.verdict != sound && r.verdict != recoverable || c.fence != nil {
+		return // a forced start is refused
+	}
+	r.rank = fmt.Sprintf("Survivor rank: %d\nThis is the last entry that --force-new-cluster keeps. "+
+		"After a lost quorum, continue from the survivor with the highest rank.", c.forcedIndex)
+	if c.log.LastIndex > c.forcedIndex {
+		r.rank += fmt.Sprintf("\nIt discards entries %d to %d, which are not known to be committed. They may include "+
+			"acknowledged writes,\nwhich only the return of a quorum can save.", c.forcedIndex+1, c.log.LastIndex)
 	}
 }
 

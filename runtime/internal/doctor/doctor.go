@@ -138,6 +138,9 @@ func (e *examiner) compare(ctx context.Context, c bootstrap.Config, snaps *snap.
 			e.superseded = e.db.damage != nil && opensBefore(e.db.path, start)
 		}
 	}
+	if err := e.rank(); err != nil {
+		return err
+	}
 	e.rebuildable = e.history == nil && (e.received == nil && start == 0 || e.received != nil && e.received.sound())
 	if len(e.log.Obsolete) > 0 {
 		_, err := wal.ValidSnapshots(wal.Disk{}, c.WAL.Dir, nil) // reads every segment
@@ -146,6 +149,18 @@ func (e *examiner) compare(ctx context.Context, c bootstrap.Config, snaps *snap.
 		}
 	}
 	return nil
+}
+
+// rank finds the last entry that a forced start would keep.
+func (e *examiner) rank() (err error) {
+	db := e.db
+	if e.received != nil {
+		db = *e.received
+	}
+	if e.history == nil && db.damage == nil {
+		e.forcedIndex, err = bootstrap.ForcedIndex(e.log.Recovery, db.facts)
+	}
+	return err
 }
 
 // opensBefore reports whether the database at path has sound pages and ends before the entry index.

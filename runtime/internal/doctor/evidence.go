@@ -20,6 +20,8 @@ type evidence struct {
 	superseded  bool  // db has a bad record, but a start installs the received database without reading it
 	rebuildable bool  // a start would succeed without db, from the log or the received database
 
+	forcedIndex uint64 // the last entry that --force-new-cluster keeps
+
 	badSnapshotFiles []error
 	fence            *fence.Marker // nil if not fenced
 	repairing        bool

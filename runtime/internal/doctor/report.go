@@ -28,6 +28,7 @@ type Report struct {
 	identity               string
 	verdict                verdict
 	damaged, intact, notes []string
+	rank                   string   // empty if a new cluster cannot be forced
 	warning, footer        string   // before and after the options
 	options                []option // alternatives, best first
 }
@@ -44,7 +45,7 @@ func (r Report) Sound() bool { return r.verdict == sound }
 // String formats the report for a terminal. Each command is on a line of its own, indented by four spaces.
 func (r Report) String() string {
 	paragraphs := []string{r.identity, string(r.verdict),
-		list("Damaged:", r.damaged), list("Intact:", r.intact), list("Notes:", r.notes), r.warning}
+		list("Damaged:", r.damaged), list("Intact:", r.intact), list("Notes:", r.notes), r.rank, r.warning}
 	if len(r.options) > 0 {
 		paragraphs = append(paragraphs, "What to run:\n"+preamble)
 	}

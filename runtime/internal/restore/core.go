@@ -17,8 +17,8 @@ func bump(revision int64, by uint64) (int64, error) {
 	return revision + int64(by), nil
 }
 
-// checkNewIdentity refuses member IDs of the backup's cluster. They result from reusing its token, which can also give
-// its cluster ID. Surviving members could then connect, with a log that does not belong to the restored database.
+// checkNewIdentity refuses member IDs of the backup's cluster. They result from reusing its token, so an empty member
+// would get the old cluster's ID too. Surviving members could then connect to it, and go on with the old data.
 func checkNewIdentity(restored []members.Member, old *members.Table) error {
 	for _, m := range restored {
 		if _, present := old.Get(m.ID); present || old.Removed(m.ID) {

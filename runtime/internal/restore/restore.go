@@ -1,14 +1,18 @@
 // Package restore creates a member's data directory from a backup.
 //
-// The result is what etcdutl snapshot restore writes (contract/disk-and-peer.md section 14.2), without alarms. All
-// files are built in staging directories and the last step is a rename, so a crash never leaves part of a restore that
-// a member would start from.
+// The result is what etcdutl snapshot restore writes (contract/disk-and-peer.md section 14.2), without alarms and
+// with a cluster ID that depends on the backup. All files are built in staging directories and the last step is a
+// rename, so a crash never leaves part of a restore that a member would start from.
+//
+// Guard runs in every member, and stops one that has missed its cluster's restore.
 package restore
 
 import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -28,6 +32,9 @@ import (
 
 // foundingTerm is the term of the entries that create a cluster.
 const foundingTerm = 1
+
+// stepBytes is how much of a file is read between two progress reports.
+const stepBytes = 8 << 20
 
 // Config describes a backup and the member to create from it. Fields without a comment mean the same as a member's.
 type Config struct {
@@ -130,7 +137,7 @@ func isLocked(f *os.File, how int) bool {
 }
 
 func (c *Config) copyBackup(ctx context.Context, source io.Reader, size int64, path string) (err error) {
-	const step, stepBytes = "Copying", 8 << 20
+	const step = "Copying"
 	dst, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
@@ -184,6 +191,9 @@ func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Foundin
 	if err != nil {
 		return Result{}, err
 	}
+	if cluster.ClusterID, err = c.clusterID(ctx, t.stagedDatabase(), facts.Bytes, cluster.ClusterID); err != nil {
+		return Result{}, err
+	}
 	c.Progress("Writing the new cluster's membership and log", 0, 0)
 	if err := os.Truncate(t.stagedDatabase(), facts.Bytes); err != nil {
 		return Result{}, err
@@ -196,6 +206,30 @@ func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Foundin
 		MemberID: cluster.MemberID, ClusterID: cluster.ClusterID, Members: len(cluster.Members),
 		BackupRevision: facts.Revision, Revision: revision,
 	}, writeLog(t, cluster, table)
+}
+
+// clusterID derives the restored cluster's ID from the ID that an empty cluster would have, the bump, and the first
+// size bytes of the backup at path. All first logs are alike, so only this ID keeps members with different data apart.
+func (c *Config) clusterID(ctx context.Context, path string, size int64, empty uint64) (uint64, error) {
+	const step = "Deriving the cluster ID"
+	f, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	hash := sha256.New()
+	hash.Write(append(bigEndian(empty), bigEndian(c.RevisionBump)...))
+	for done := int64(0); done < size; done += stepBytes {
+		if err := ctx.Err(); err != nil {
+			return 0, err
+		}
+		c.Progress(step, done, size)
+		if _, err := io.CopyN(hash, f, min(stepBytes, size-done)); err != nil {
+			return 0, fmt.Errorf("read %s: %w", path, err)
+		}
+	}
+	c.Progress(step, size, size)
+	return binary.BigEndian.Uint64(hash.Sum(nil)), nil
 }
 
 // writeLog writes the founding entries and a snapshot that covers them. Members added later then receive the database.

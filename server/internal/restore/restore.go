@@ -66,6 +66,7 @@ func summary(cfg runtime.RestoreConfig, r runtime.RestoreResult) string {
 	}
 	if r.Members > 1 {
 		text += fmt.Sprintf("Restore all %d members with the same file, initial cluster, token and bump.\n", r.Members)
+		text += "Each must report the same new cluster.\n"
 	}
 	flags := []string{"--name", textfmt.Quote(cfg.Name), "--data-dir", textfmt.Quote(cfg.DataDir)}
 	if cfg.WALDir != "" {

@@ -18,6 +18,10 @@ type Config struct {
 	Local, Cluster uint64   // ids of this member and of the cluster, not 0
 	URLs           []string // the peer URLs that this member advertises
 
+	// Expels reports whether the members of another cluster are told that they were removed, which makes etcd stop.
+	// It may be nil.
+	Expels func(cluster uint64) bool
+
 	// Version is the etcd version that this member reports, as "3.7.3"; MinClusterVersion ("3.0.0") the oldest
 	// it works with.
 	Version, MinClusterVersion string

@@ -169,6 +169,11 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 	h.Set("X-Server-Version", t.cfg.Version)
 	h.Set("X-Etcd-Cluster-Id", hex(t.cfg.Cluster))
 	h.Set(headerSluice, t.cfg.Sluice)
+	cluster, err := strconv.ParseUint(r.Header.Get("X-Etcd-Cluster-Id"), 16, 64)
+	if err == nil && t.cfg.Expels != nil && t.cfg.Expels(cluster) {
+		http.Error(w, "this member has missed a restore", http.StatusGone)
+		return
+	}
 	if !t.compatible(w, r) {
 		return
 	}

@@ -1,0 +1,102 @@
+package runtime
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/mailbox"
+	"sluice/stages/apply"
+	"sluice/stages/wire"
+	"sluice/tracing"
+)
+
+// replayEntriesMax is the size of a batch in replayAlone.
+const replayEntriesMax = 1000
+
+// openForced is openMember after --force-new-cluster has taken effect. It also completes a forced start that a crash
+// has interrupted, with or without the flag.
+func openForced(ctx context.Context, cfg Config) (*Member, error) {
+	m, err := openMember(ctx, cfg)
+	if err != nil || !m.boot.Existing || !cfg.ForceNewCluster && !m.boot.BumpPending() {
+		return m, err
+	}
+	err = forceNewCluster(ctx, m)
+	if m.apply != nil {
+		m.apply.Close() // its view keeps the database locked
+	}
+	m.boot.Abandon() // everything is synced
+	if err != nil {
+		return nil, err
+	}
+	return openMember(ctx, cfg)
+}
+
+// forceNewCluster changes the data directory of a member that has no stages yet. The member cannot be used afterwards.
+func forceNewCluster(ctx context.Context, m *Member) error {
+	m.cfg.Metrics = tracing.NewMetrics(false) // the state is loaded again, and must be counted once
+	m.applyIn = newCredited(mailbox.New[apply.Message](mailbox.Config{Name: "apply", Capacity: 1}), 1)
+	if err := m.buildApply(clientEdges{apply: discardApplied{}}); err != nil {
+		return err
+	}
+	table := m.apply.Tables().Members
+	if table.Removed(m.boot.MemberID) {
+		return ErrRemoved
+	}
+	interrupted := m.boot.BumpPending()
+	if err := m.boot.Reconcile(table); err != nil {
+		return err
+	}
+	if !interrupted {
+		if err := m.boot.ForceNewCluster(table); err != nil || !m.boot.BumpPending() {
+			return err
+		}
+	}
+	loops := newSupervisor(ctx)
+	loops.db = m.backend
+	loops.run("backend", m.backend.Run)
+	err := replayAlone(loops, m, m.boot.Entries)
+	if err == nil {
+		view := m.apply.View()
+		revision, table := view.KV.Revision(), view.Members
+		view.Release()
+		m.apply.Close()
+		err = m.boot.BumpRevision(loops.ctx, revision, table)
+	}
+	if failure := loops.err(); failure != nil {
+		err = failure
+	}
+	loops.cancel(errors.New("the forced start has ended"))
+	loops.loops.Wait()
+	return err
+}
+
+// replayAlone applies committed entries and makes their effect durable. It ends the apply stage.
+func replayAlone(loops *supervisor, m *Member, entries []*raftpb.Entry) error {
+	loops.run("apply", m.apply.Run)
+	loops.run("apply-flusher", m.apply.RunFlusher)
+	for batch := range slices.Chunk(entries, replayEntriesMax) {
+		if err := m.applyIn.Sender(mailbox.Wait).Send(loops.ctx, apply.Batch{Entries: batch}); err != nil {
+			return err
+		}
+	}
+	m.applyIn.Close()
+	for _, name := range []string{"apply", "apply-flusher"} {
+		if err := loops.await(loops.ctx, name); err != nil {
+			return err
+		}
+	}
+	return context.Cause(loops.ctx)
+}
+
+// discardApplied is the output of an apply stage that runs without the others.
+type discardApplied struct{}
+
+func (discardApplied) Events(context.Context, wire.EventBatch) error     { return nil }
+func (discardApplied) Leases(context.Context, []apply.LeaseChange) error { return nil }
+func (discardApplied) Complete([]wire.Result)                            {}
+func (discardApplied) Published(uint64)                                  {}
+func (discardApplied) Acknowledge(apply.Ack)                             {}
+func (discardApplied) RaiseNoSpace()                                     {}

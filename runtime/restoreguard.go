@@ -1,0 +1,30 @@
+package runtime
+
+import (
+	"context"
+
+	"sluice/runtime/internal/restore"
+	"sluice/stages/apply/members"
+)
+
+func newRestoreGuard(m *Member) *restore.Guard {
+	return restore.NewGuard(m.env, restore.GuardConfig{
+		ClusterID: m.boot.ClusterID, Cluster: peerClient{m.cfg.Neighbours}.Cluster,
+		Members: func() []members.Member { return m.boot.KnownMembers(m.apply.Tables().Members) },
+		Empty: func() bool {
+			view := m.apply.View()
+			defer view.Release()
+			return view.KV.Revision() <= 1
+		},
+	})
+}
+
+// guardedPublisher makes the member ready, unless it has missed a restore.
+func guardedPublisher(m *Member) runFunc {
+	return func(ctx context.Context) error {
+		if err := m.restoreGuard.Check(ctx); err != nil {
+			return err
+		}
+		return m.publisher.Run(ctx)
+	}
+}
