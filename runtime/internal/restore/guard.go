@@ -115,7 +115,8 @@ func (g *Guard) judge(local origin, peers []origin) error {
 	}
 	if len(peers) > 0 && local.outnumbered(peers, g.cfg.Empty()) {
 		return fmt.Errorf("this member has missed a restore, or was restored from another file or with another bump: "+
-			"its cluster %x cannot reach a quorum, and %s belongs to cluster %x; %s",
+			"its cluster %x cannot reach a quorum, and %s belongs to cluster %x; %s. If there was no restore, move "+
+			"this member's data aside and join that cluster with --initial-cluster-state existing",
 			local.cluster, peers[0].describe(), peers[0].cluster, restoreAgain)
 	}
 	return nil

@@ -45,8 +45,9 @@ func TestOnlyMembersThatMissedARestoreStop(t *testing.T) {
 		"stray in an established cluster": {founder(0, "new", 0, 0, 1, 2), []origin{founder(2, "new", 1)}, false},
 		"leftover of an earlier cluster":  {founder(0, "new", 0, 0, 1), []origin{founder(2, "old", 1, 0, 1, 2)}, false},
 		"stray with other peers":          {founder(0, "new", 0, 0, 1), []origin{elsewhere}, false},
-		"mistyped token":                  {founder(0, "new", 0), []origin{founder(1, "x", 0), founder(2, "x", 0)}, false},
-		"ordinary founders":               {founder(0, "new", 0), []origin{founder(1, "new", 0)}, false},
+		"mistyped token": {founder(0, "new", 0),
+			[]origin{founder(1, "x", 0), founder(2, "x", 0)}, false},
+		"ordinary founders": {founder(0, "new", 0), []origin{founder(1, "new", 0)}, false},
 	} {
 		empty := c.local.plain() && c.local.unused()
 		guard := Guard{cfg: GuardConfig{Empty: func() bool { return empty }}}
