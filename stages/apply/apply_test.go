@@ -31,7 +31,7 @@ func TestOrder(t *testing.T) {
 	m.out.took()
 	m.do(put("a", "1"), &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: 2, TTL: 60}}, put("b", "2"))
 	want := []string{
-		"events 2 revision 3 view 3", "leases 1", "published 4 view 4", "complete 3", "ack 1 up to 4 checkpoint false",
+		"leases 1", "events 2 revision 3 view 3", "published 4 view 4", "complete 3", "ack 1 up to 4 checkpoint false",
 	}
 	if got := m.out.took(); !reflect.DeepEqual(got, want) {
 		t.Errorf("order\n%q, want\n%q", got, want)

@@ -88,6 +88,12 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 // result or an event finds at least its state in the view.
 func (s *Stage) send(ctx context.Context) error {
 	o := &s.out
+	// Leases precede events, so that a client that has seen the deletion of a lease's keys no longer finds the lease.
+	if len(o.leases) > 0 {
+		if err := s.cfg.Out.Leases(ctx, o.leases); err != nil {
+			return fmt.Errorf("send %d lease changes to expire: %w", len(o.leases), err)
+		}
+	}
 	events := wire.EventBatch{
 		Events: s.store.TakeEvents(), Revision: s.store.Revision(), CompactRevision: s.store.CompactRevision(),
 	}
@@ -95,11 +101,6 @@ func (s *Stage) send(ctx context.Context) error {
 		s.sentCompact = events.CompactRevision
 		if err := s.cfg.Out.Events(ctx, events); err != nil {
 			return fmt.Errorf("send %d events up to revision %d to watch: %w", len(events.Events), events.Revision, err)
-		}
-	}
-	if len(o.leases) > 0 {
-		if err := s.cfg.Out.Leases(ctx, o.leases); err != nil {
-			return fmt.Errorf("send %d lease changes to expire: %w", len(o.leases), err)
 		}
 	}
 	s.cfg.Out.Published(s.core.index) // first, so that a client never sees an applied index below its own write

@@ -12,9 +12,9 @@
 //	taken. The backend's wish to be sealed (its batch interval is over, or a snapshot, a hash, a
 //	defragmentation waits) or to have its old views replaced.
 //
-// Emits:      per batch and in this order: the published view; events to watch; lease changes and Leading to
+// Emits:      per batch and in this order: the published view; lease changes and Leading to expire; events to
 //
-//	expire; the published index and results to propose; the acknowledgement, with one verdict per
+//	watch; the published index and results to propose; the acknowledgement, with one verdict per
 //	conf change, to replicate. Sealed buffers to the backend's writer.
 //
 // Invariants: entries are applied exactly once and without a gap: what is not above the consistent index has
