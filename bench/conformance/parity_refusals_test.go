@@ -106,6 +106,7 @@ func (m *refusingMember) lines(message, only string) []logLine {
 		delete(line, "caller")
 		delete(line, "stacktrace")
 		delete(line, "rtt")
+		delete(line, "local-member-server-minimum-cluster-version") // Sluice refuses peers older than 3.6
 		if _, cause, found := strings.Cut(line["error"], "TLS handshake: "); found {
 			line["error"] = cause // Sluice puts the URL of a failed probe before etcd's text
 		}
