@@ -54,6 +54,7 @@ type RequestBudget struct {
 
 	mu           sync.Mutex // guards below, claims and accounts; also taken under a connection's mu
 	used         int64
+	reserved     int64     // the part of used that flow control held back
 	extended     int       // claims whose rest is reserved
 	withheld     fairQueue // claims that wait for that
 	small, large lane
@@ -64,8 +65,8 @@ type RequestBudget struct {
 
 // account is one connection's use of the budget. It covers the requests whose handlers have not started.
 type account struct {
-	bytes    int64
-	extended int // requests whose rest is reserved
+	bytes    int64 // that the client may send unasked
+	extended int   // requests whose rest is reserved
 }
 
 // upload tracks a connection with incomplete requests that it is free to complete.
@@ -85,6 +86,8 @@ type claim struct {
 	withheld atomic.Bool // the stream's window must stay closed
 
 	bytes    int64 // counted
+	reserved int64 // the part of bytes that flow control held back
+	unasked  int64 // the part of bytes that is in the connection's account
 	need     int64 // what it waits for: the rest of the request, or its cost in a lane
 	extended bool
 	pending  bool // counted in the connection's account
@@ -99,8 +102,10 @@ const (
 	stallChecks = 5
 	// progressBytes is the data that a connection must send to count as making progress.
 	progressBytes = 16 << 10
-	// A connection that holds more than one heavyDivisor-th of the budget cannot use its last quarter.
+	// A connection whose account has more than one heavyDivisor-th of the budget cannot use its last quarter.
 	heavyDivisor = 16
+	// Reserved bytes of up to one reservedDivisor-th of the budget cause no refusal, so it can be exceeded by as much.
+	reservedDivisor = 2
 )
 
 // NewRequestBudget returns an unused budget.
@@ -143,8 +148,10 @@ func (b *RequestBudget) reserve(from *conn, id uint32, n int) (*claim, error) {
 	if from != nil && from.account.bytes > 0 && from.account.bytes+size > limit/heavyDivisor {
 		room -= limit / 4
 	}
-	if limit > 0 && b.used > 0 && b.used+size > room {
-		if b.used+size > limit {
+	// Reservations fill whatever is free, so in a burst they would otherwise cause the refusal of its later requests.
+	used := b.used - min(b.reserved, limit/reservedDivisor)
+	if limit > 0 && b.used > 0 && used+size > room {
+		if used+size > limit {
 			b.refusedLeft = 1 + stallChecks
 			b.startChecks()
 		}
@@ -152,15 +159,16 @@ func (b *RequestBudget) reserve(from *conn, id uint32, n int) (*claim, error) {
 	}
 	cl := &claim{budget: b, conn: from, id: id, pending: from != nil}
 	b.charge(cl, size)
+	if cl.pending {
+		cl.unasked = size
+		from.account.bytes += size
+	}
 	return cl, nil
 }
 
 func (b *RequestBudget) charge(cl *claim, n int64) {
 	b.used += n
 	cl.bytes += n
-	if cl.pending {
-		cl.conn.account.bytes += n
-	}
 }
 
 // extend reserves the rest of withheld requests while they fit, and opens their windows. The window of current, which
@@ -173,6 +181,8 @@ func (b *RequestBudget) extend(current *claim) {
 		}
 		b.withheld.take(cl)
 		b.charge(cl, cl.need)
+		cl.reserved = cl.need
+		b.reserved += cl.need
 		b.extended++
 		cl.extended = true
 		cl.conn.account.extended++
@@ -232,7 +242,7 @@ func (cl *claim) settle() {
 		return
 	}
 	cl.pending = false
-	cl.conn.account.bytes -= cl.bytes
+	cl.conn.account.bytes -= cl.unasked
 	if cl.extended {
 		cl.conn.account.extended--
 	}
@@ -243,10 +253,11 @@ func (b *RequestBudget) release(cl *claim) {
 	cl.dequeue()
 	cl.settle()
 	b.used -= cl.bytes
+	b.reserved -= cl.reserved
 	if cl.extended {
 		b.extended--
 	}
-	cl.bytes, cl.extended = 0, false
+	cl.bytes, cl.reserved, cl.extended = 0, 0, false
 	b.extend(nil)
 }
 
