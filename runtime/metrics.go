@@ -63,10 +63,10 @@ func (m *Member) storeMetrics() mvcc.Metrics {
 	return mvcc.Metrics{
 		Puts: x.Puts, Deletes: x.Deletes, Txns: x.Txns, Ranges: x.Ranges,
 		PutBytes: x.PutBytes, CompactionKeys: x.CompactedKeys, CachedBytes: x.Own.ValueCacheBytes,
-		TimeHash: func() func() {
+		HashTimer: &mvcc.Timer{Start: func() func() {
 			timer := prometheus.NewTimer(x.HashRevDuration)
 			return func() { timer.ObserveDuration() }
-		},
+		}},
 	}
 }
 

@@ -28,8 +28,7 @@ type SnapshotStream struct {
 	// Fixed at creation.
 	backend   *Backend
 	file      *file
-	head      []byte // the two meta pages
-	used      boltfile.PageSet
+	*layout   // a pointer, so that the type stays comparable
 	start     time.Time
 	occupied  int64 // of the file, when it was pinned
 	committed int64 // by the backend, when it was pinned
@@ -44,6 +43,12 @@ type SnapshotStream struct {
 	base  *base
 	spill *os.File // closed by the evictor
 	err   error
+}
+
+// layout says what a stream's pages hold.
+type layout struct {
+	head []byte // the two meta pages
+	used boltfile.PageSet
 }
 
 // Snapshot has apply seal, waits until that is durable, and pins the state of that commit. Writes and reads go on.
@@ -62,8 +67,8 @@ func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
 	t := base.wait()
 	s := &SnapshotStream{
 		Index: t.index, Term: t.term, Size: t.tx.Size(),
-		backend: b, file: t.file, head: t.metaPages(), start: start, done: make(chan struct{}), base: base,
-		occupied: t.file.occupied.Load(), committed: b.committed.Load(),
+		backend: b, file: t.file, start: start, done: make(chan struct{}), base: base,
+		layout: &layout{head: t.metaPages()}, occupied: t.file.occupied.Load(), committed: b.committed.Load(),
 	}
 	readAhead(t.file.handle, s.Size)
 	err = t.file.monitor.check(func() (err error) { // damage must not spread to a backup or to another member

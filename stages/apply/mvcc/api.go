@@ -73,8 +73,12 @@ type Metrics struct {
 	PutBytes       tracing.Gauge   // etcd_debugging_mvcc_total_put_size_in_bytes, since start
 	CompactionKeys tracing.Counter // etcd_debugging_mvcc_db_compaction_keys_total, records deleted
 	CachedBytes    tracing.Gauge   // sluice_mvcc_value_cache_bytes, slabs in use
-	// TimeHash is called when HashKV starts to compute a hash, and its result when the hash is complete.
-	TimeHash func() (done func()) // etcd_mvcc_hash_rev_duration_seconds
+	HashTimer      *Timer          // etcd_mvcc_hash_rev_duration_seconds; optional
+}
+
+// Timer measures an operation for the store, which has no clock. Metrics refers to it by pointer to stay comparable.
+type Timer struct {
+	Start func() (done func())
 }
 
 // Result is what one write gave.

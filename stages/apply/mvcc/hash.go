@@ -59,8 +59,8 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err er
 	case rev > v.rev:
 		return 0, 0, 0, ErrFutureRev
 	}
-	if v.metrics.TimeHash != nil {
-		defer v.metrics.TimeHash()()
+	if v.metrics.HashTimer != nil {
+		defer v.metrics.HashTimer.Start()()
 	}
 	keep, empty := v.keepAt(rev)
 	met := 0
