@@ -109,9 +109,9 @@ func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, err
 	options := []grpc.ServerOption{
 		grpc.ForceServerCodecV2(codec{}), grpc.UnknownServiceHandler(p.call),
 		grpc.MaxConcurrentStreams(s.streamsMax), grpc.MaxRecvMsgSize(s.requestMax), grpc.MaxSendMsgSize(math.MaxInt32),
-	}
-	if s.pingPause > 0 {
-		options = append(options, grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: s.pingPause}))
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime: max(s.pingPause, 0), PermitWithoutStream: true, // 0 selects grpc's default
+		}),
 	}
 	if s.pingEvery > 0 && s.pingMax > 0 {
 		options = append(options, grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.pingEvery, Timeout: s.pingMax}))

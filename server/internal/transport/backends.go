@@ -54,7 +54,7 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 		},
 	}
 	if s.cfg.Native {
-		b.native = s.newNative(s.cfg.StreamsMax, h2.KeepAlive{ClientMinTime: s.cfg.KeepAliveMinTime})
+		b.native = s.newNative(s.cfg.StreamsMax, h2.KeepAlive{ClientMinTime: s.cfg.KeepAliveMinTime, WithoutCalls: true})
 	}
 	if secure {
 		streams := min(s.cfg.StreamsMax, math.MaxInt32)
@@ -115,13 +115,9 @@ func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
 
 // plainKeepAlive is the policy of the plaintext listeners.
 func (s *Server) plainKeepAlive() []grpc.ServerOption {
-	var opts []grpc.ServerOption
-	if s.cfg.KeepAliveMinTime > 0 {
-		opts = append(opts, grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
-			MinTime: s.cfg.KeepAliveMinTime,
-		}))
-	}
-	return append(opts, s.serverPings()...)
+	return append(s.serverPings(), grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+		MinTime: max(s.cfg.KeepAliveMinTime, 0), PermitWithoutStream: true, // 0 selects grpc's default
+	}))
 }
 
 // laxKeepAlive allows pings at any rate, like etcd's TLS listeners, which use net/http.
