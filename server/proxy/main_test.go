@@ -53,7 +53,7 @@ func startMember(t testing.TB) (address string) {
 		t.Fatal(err)
 	}
 	server, ended := rpc.New(rpc.Config{ServerVersion: "3.7.3", BcryptCost: 4, LearnersMax: 1}, member), make(chan error, 1)
-	metrics := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, "member's "+r.URL.Path) })
+	metrics := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, "member's "+r.URL.RequestURI()) })
 	go func() { ended <- server.Serve(context.Background(), endpoints, metrics) }()
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), patience)

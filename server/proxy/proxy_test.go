@@ -199,6 +199,8 @@ func TestPages(t *testing.T) {
 		"/metrics":       "member's /metrics",
 		"/proxy/metrics": "etcd_grpc_proxy_watchers_coalescing_total 0",
 		"/version":       "404 page not found",
+
+		"/metrics?only=etcd": "member's /metrics?only=etcd",
 	} {
 		r, err := client.Get("http://" + address + path)
 		if err != nil {

@@ -100,6 +100,7 @@ func (w *pages) memberMetrics(rw http.ResponseWriter, r *http.Request) {
 		http.Error(rw, "Internal server error", http.StatusInternalServerError)
 		return
 	}
+	request.URL.RawQuery = r.URL.RawQuery
 	answer, err := w.members.Do(request)
 	if err != nil {
 		w.log.Warn("failed to fetch metrics of a member", zap.String("endpoint", endpoint), zap.Error(err))

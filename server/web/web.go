@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"go.uber.org/zap"
 
 	"sluice/server/web/pipeline"
@@ -79,9 +78,7 @@ type Web struct {
 
 // New registers the scrape handler's own families: once per Metrics.
 func New(cfg Config) *Web {
-	registry := cfg.Metrics.Registry()
-	return &Web{cfg: cfg, metrics: promhttp.InstrumentMetricHandler(registry,
-		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))}
+	return &Web{cfg: cfg, metrics: metricsHandler(cfg.Metrics.Registry())}
 }
 
 // Client is the handler of the client URLs.

@@ -1,0 +1,32 @@
+package web
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
+)
+
+// metricsHandler serves /metrics. With ?only=etcd it leaves out Sluice's own metrics, for collectors that limit the
+// number of series.
+func metricsHandler(registry *prometheus.Registry) http.Handler {
+	all := promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	etcds := promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		families, err := registry.Gather()
+		isOwn := func(f *dto.MetricFamily) bool { return strings.HasPrefix(f.GetName(), "sluice_") }
+		return slices.DeleteFunc(families, isOwn), err
+	}), promhttp.HandlerOpts{})
+	return promhttp.InstrumentMetricHandler(registry, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Query().Get("only") {
+		case "":
+			all.ServeHTTP(w, r)
+		case "etcd":
+			etcds.ServeHTTP(w, r)
+		default:
+			http.Error(w, `the parameter "only" must be "etcd"`, http.StatusBadRequest)
+		}
+	}))
+}
