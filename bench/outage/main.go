@@ -104,8 +104,10 @@ func run(ctx context.Context) (status int, err error) {
 		return reason != nil
 	})
 	fmt.Printf("comparing %d scenarios, %d at a time\n", len(scenarios), o.parallel)
+	stopMeter := startMeter()
 	results := comparison.Run(ctx, scenarios, func(r compare.Result) { fmt.Println(r) })
 	status = summarize(results)
+	fmt.Println(stopMeter())
 	for reason, count := range skipped {
 		fmt.Printf("NOT RUN: %d scenarios: %v\n", count, reason)
 	}

@@ -41,6 +41,7 @@ func TestSafeguardsCauseNoOutageThatEtcdAvoids(t *testing.T) {
 		"burst/follower/ends@256MiB",
 		"client-slow/leader/ends@256MiB",
 		"directory-copied/all/restart@kubeadm",
+		"stopped/leader/ends@kubeadm",
 	}
 	out, err := command(t, "-program", process.NeedSluice(t), "-every-setting", "-pairs=0",
 		"-parallel=6", "-run", strings.Join(scenarios, "|"))

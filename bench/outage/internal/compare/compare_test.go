@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice/bench/outage/internal/schedule"
 	"sluice/bench/outage/internal/verdict"
@@ -30,7 +31,8 @@ func scripted(t *testing.T, name, digest, script string) Server {
 			return verdict.Outcome{}, errors.New("no free port")
 		}
 		probe := verdict.Probe{Member: "m1", Total: verdict.Tally{OK: 3, Failed: 1}, Down: step == 'd'}
-		return verdict.Outcome{Probes: []verdict.Probe{probe}, Elections: 2}, os.MkdirAll(logs, 0o700)
+		watches := []verdict.Watch{{Member: "m1", Delay: 1500 * time.Millisecond}, {Member: "m2"}}
+		return verdict.Outcome{Probes: []verdict.Probe{probe}, Elections: 2, Watches: watches}, os.MkdirAll(logs, 0o700)
 	}
 	return Server{Name: name, Digest: digest, Run: run}
 }
@@ -87,8 +89,8 @@ func TestTableHasOneRowPerFault(t *testing.T) {
 	r, _ := compareOne(t, "", scripted(t, "sluice", "", "dd"), scripted(t, "etcd", "", "uu"))
 	pair, failed := r, r
 	pair.Scenario, failed.Err = schedule.Pairs(1, 1)[0], errors.New("no free port")
-	want := "| snapshot-broken | 2 | 25 / 25 | 0.0 / 0.0 | 0.0 / 0.0 | 4 / 4 | 2 / 0 | 2 |\n" +
-		"| pairs | 1 | 25 / 25 | 0.0 / 0.0 | 0.0 / 0.0 | 2 / 2 | 1 / 0 | 1 |"
+	want := "| snapshot-broken | 2 | 25 / 25 | 0.0 / 0.0 | 0.0 / 0.0 | 1.5 / 1.5 | 4 / 4 | 2 / 0 | 2 |\n" +
+		"| pairs | 1 | 25 / 25 | 0.0 / 0.0 | 0.0 / 0.0 | 1.5 / 1.5 | 2 / 2 | 1 / 0 | 1 |"
 	if got := Table([]Result{pair, r, failed, r}); !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%s\nwant the rows\n%s", got, want)
 	}

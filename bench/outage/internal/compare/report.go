@@ -40,9 +40,13 @@ func describe(o verdict.Outcome) string {
 	if len(o.Fenced) > 0 {
 		service += ", fenced " + strings.Join(o.Fenced, " and ")
 	}
+	if o.LeaseLost {
+		service += ", lost a lease"
+	}
 	requests := o.Requests()
-	return fmt.Sprintf("%4d of %4d requests failed, gap %4.1f s, %2d elections, %2d exits, %s",
-		requests.Failed, requests.Failed+requests.OK, o.Gap.Seconds(), o.Elections, o.Exits, service)
+	return fmt.Sprintf("%4d of %4d requests failed, gap %4.1f s, watch delay %4.1f s, %2d elections, %2d exits, %s",
+		requests.Failed, requests.Failed+requests.OK, o.Gap.Seconds(), o.WatchDelay().Seconds(), o.Elections, o.Exits,
+		service)
 }
 
 // Table returns a Markdown table with one row for each single fault and one for all pairs.
@@ -61,8 +65,8 @@ func Table(results []Result) string {
 	lines := []string{
 		"Cells with two figures give Sluice / etcd.", "",
 		"| Fault | Scenarios | Failed requests, % | Median gap, s | Longest gap, s " +
-			"| Elections | Need an operator | Findings |",
-		"|---|--:|--:|--:|--:|--:|--:|--:|",
+			"| Longest watch delay, s | Elections | Need an operator | Findings |",
+		"|---|--:|--:|--:|--:|--:|--:|--:|--:|",
 	}
 	for _, name := range append(schedule.Faults(), pairs) {
 		if len(rows[name]) == 0 {
@@ -76,10 +80,10 @@ func Table(results []Result) string {
 			findings += min(1, len(r.Findings))
 		}
 		lines = append(lines, fmt.Sprintf(
-			"| %s | %d | %.0f / %.0f | %.1f / %.1f | %.1f / %.1f | %d / %d | %d / %d | %d |",
+			"| %s | %d | %.0f / %.0f | %.1f / %.1f | %.1f / %.1f | %.1f / %.1f | %d / %d | %d / %d | %d |",
 			name, len(rows[name]), s.failedPercent(), e.failedPercent(), s.medianGap(), e.medianGap(),
-			slices.Max(s.gaps).Seconds(), slices.Max(e.gaps).Seconds(), s.elections, e.elections,
-			s.operators, e.operators, findings))
+			slices.Max(s.gaps).Seconds(), slices.Max(e.gaps).Seconds(), s.watchDelay.Seconds(), e.watchDelay.Seconds(),
+			s.elections, e.elections, s.operators, e.operators, findings))
 	}
 	return strings.Join(lines, "\n")
 }
@@ -89,6 +93,7 @@ type totals struct {
 	failed, requests, operators int
 	elections                   uint64
 	gaps                        []time.Duration
+	watchDelay                  time.Duration
 }
 
 func (t *totals) add(o verdict.Outcome) {
@@ -97,6 +102,7 @@ func (t *totals) add(o verdict.Outcome) {
 	t.requests += requests.Failed + requests.OK
 	t.elections += o.Elections
 	t.gaps = append(t.gaps, o.Gap)
+	t.watchDelay = max(t.watchDelay, o.WatchDelay())
 	if !o.Recovered() {
 		t.operators++
 	}

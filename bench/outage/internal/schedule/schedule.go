@@ -29,6 +29,9 @@ const (
 	ClientSlow      Fault = "client-slow"
 	ClientStalled   Fault = "client-stalled"
 	Burst           Fault = "burst"
+	Stopped         Fault = "stopped"
+	Rolling         Fault = "rolling-restart"
+	Paused          Fault = "paused"
 )
 
 // families groups the faults that exclude each other. A pair is injected in this order: faults that need a working
@@ -38,8 +41,14 @@ var families = [][]Fault{
 	{LinkSlow, LinkOneWay, LinkCut}, {Frozen}, {Killed}, {ClientSlow, ClientStalled}, {Burst},
 }
 
+// planned are the events that an operator causes on purpose. They assume a healthy cluster, so they are not paired.
+var planned = map[Fault][]Target{Stopped: {Follower, Leader}, Rolling: {All}, Paused: {All}}
+
 // Faults returns all faults.
-func Faults() []Fault { return slices.Concat(families...) }
+func Faults() []Fault { return append(slices.Concat(families...), Stopped, Rolling, Paused) }
+
+// Planned reports whether an operator causes the fault on purpose.
+func (f Fault) Planned() bool { return planned[f] != nil }
 
 func (f Fault) family() int {
 	return slices.IndexFunc(families, func(family []Fault) bool { return slices.Contains(family, f) })
@@ -97,6 +106,8 @@ type Event struct {
 func (e Event) meaningful() bool {
 	several := e.Target == Majority || e.Target == All
 	switch {
+	case e.Fault.Planned():
+		return e.Ending == Ends && slices.Contains(planned[e.Fault], e.Target)
 	case e.Ending == Removed && (several || e.Fault.OfClient() || e.Fault == Copied):
 		return false // a quorum cannot be removed, and a sound member need not be
 	case e.Fault == SnapshotBroken || e.Fault == SnapshotRefused:
@@ -137,8 +148,8 @@ func (s Scenario) Name() string {
 	return strings.Join(parts, "+") + "@" + string(s.Setting)
 }
 
-// Singles returns every meaningful event once. The settings rotate, so that every fault meets every setting. With
-// everySetting, it returns every event under every setting.
+// Singles returns every meaningful event once. The settings rotate, so that every unplanned fault meets every setting.
+// With everySetting, it returns every event under every setting.
 func Singles(everySetting bool) (list []Scenario) {
 	for i, fault := range Faults() {
 		for j, e := range events(fault) {
@@ -155,7 +166,7 @@ func Singles(everySetting bool) (list []Scenario) {
 // Pairs draws count distinct scenarios of two events. A smaller count gives a prefix of a larger one.
 func Pairs(seed uint64, count int) (list []Scenario) {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	faults := Faults()
+	faults := slices.Concat(families...)
 	draw := func() Event {
 		choices := events(faults[rng.IntN(len(faults))])
 		return choices[rng.IntN(len(choices))]

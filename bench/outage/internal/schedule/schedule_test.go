@@ -12,8 +12,8 @@ func names(list []Scenario) (names []string) {
 	return names
 }
 
-func TestEveryFaultMeetsEverySetting(t *testing.T) {
-	for _, fault := range Faults() {
+func TestEveryUnplannedFaultMeetsEverySetting(t *testing.T) {
+	for _, fault := range slices.DeleteFunc(Faults(), Fault.Planned) {
 		for _, setting := range settings {
 			// A client's fault is strongest when it is aimed at one member.
 			if !slices.ContainsFunc(Singles(false), func(s Scenario) bool {
@@ -37,6 +37,9 @@ func TestSinglesHaveEachMeaningfulEventOnce(t *testing.T) {
 		{Burst, Leader, Ends}: 1,
 		{Full, All, Removed}:  0, {SnapshotBroken, Leader, Ends}: 0, {Burst, Learner, Ends}: 0,
 		{Killed, All, Restart}: 0,
+
+		{Stopped, Leader, Ends}: 1, {Rolling, All, Ends}: 1, {Paused, All, Ends}: 1,
+		{Stopped, Leader, Removed}: 0, {Paused, Follower, Ends}: 0,
 	} {
 		if count[event] != want {
 			t.Errorf("%v runs %d times, want %d", event, count[event], want)
@@ -67,7 +70,7 @@ func TestPairsAreDistinctAndInInjectionOrder(t *testing.T) {
 	}
 	for _, s := range pairs {
 		a, b := s.Events[0], s.Events[1]
-		if a.Fault.family() >= b.Fault.family() || !a.meaningful() || !b.meaningful() {
+		if a.Fault.family() >= b.Fault.family() || !a.meaningful() || !b.meaningful() || a.Fault.Planned() {
 			t.Errorf("invalid pair %s", s.Name())
 		}
 	}

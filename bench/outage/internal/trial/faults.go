@@ -106,6 +106,11 @@ func (t *trial) inject(ctx context.Context, f *fault) error {
 		return t.startSlowClients(ctx, f)
 	case schedule.Burst:
 		return t.startBurst(ctx, f.members)
+	case schedule.Stopped, schedule.Rolling:
+		t.restartInTurn(ctx, f)
+		return nil
+	case schedule.Paused:
+		return t.pause(ctx, f)
 	}
 	return fmt.Errorf("unknown fault %q", f.Fault)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -31,14 +30,9 @@ const (
 
 // startLoad sends writes, reads and lease renewals to every voter and watches it. A learner gets serializable reads.
 func (t *trial) startLoad(ctx context.Context) error {
-	var lease clientv3.LeaseID
-	if err := errors.Join(t.store(ctx, readKey, 1, readBytes), retry(ctx, setupMax, func(ctx context.Context) error {
-		granted, err := t.members[0].client.Grant(ctx, leaseTTL)
-		if err == nil {
-			lease = granted.ID
-		}
-		return err
-	})); err != nil {
+	var err error
+	t.lease, err = t.grant(ctx, leaseTTL)
+	if err := errors.Join(err, t.store(ctx, readKey, 1, readBytes)); err != nil {
 		return err
 	}
 	for i, m := range t.members {
@@ -47,14 +41,24 @@ func (t *trial) startLoad(ctx context.Context) error {
 			t.repeat(ctx, "read", m, offset, func(ctx context.Context) error { return t.readReplica(ctx, m) })
 			continue
 		}
-		events := &signal{}
-		t.background.Go(func() { watch(ctx, m, events) })
+		t.background.Go(func() { m.watcher.run(ctx, m.client) })
 		t.repeat(ctx, verdict.Write, m, offset, func(ctx context.Context) error { return t.write(ctx, m) })
 		t.repeat(ctx, "read", m, offset, func(ctx context.Context) error { return read(ctx, m) })
-		t.repeat(ctx, "watch", m, offset, events.wait)
-		t.repeat(ctx, "lease", m, offset, func(ctx context.Context) error { return renew(ctx, m, lease) })
+		t.repeat(ctx, "watch", m, offset, m.watcher.wait)
+		t.repeat(ctx, "lease", m, offset, func(ctx context.Context) error { return renew(ctx, m, t.lease) })
 	}
 	return nil
+}
+
+func (t *trial) grant(ctx context.Context, ttl int64) (lease clientv3.LeaseID, err error) {
+	err = retry(ctx, setupMax, func(ctx context.Context) error {
+		granted, err := t.members[0].client.Grant(ctx, ttl)
+		if err == nil {
+			lease = granted.ID
+		}
+		return err
+	})
+	return lease, err
 }
 
 // store writes count values of the given size. The keys are the prefix and a number.
@@ -113,6 +117,9 @@ func (t *trial) write(ctx context.Context, m *member) error {
 	response, err := m.client.Put(ctx, writtenKey, strings.Repeat("w", 1<<10))
 	if err == nil {
 		t.revision.Store(response.Header.Revision)
+		for _, voter := range t.members[:voters] {
+			voter.watcher.expect(response.Header.Revision)
+		}
 	}
 	return err
 }
@@ -138,6 +145,8 @@ func (t *trial) readReplica(ctx context.Context, m *member) error {
 	}
 }
 
+var errLeaseExpired = errors.New("the lease has expired")
+
 // renew does not use the client's KeepAliveOnce, which retries without a pause.
 func renew(ctx context.Context, m *member, lease clientv3.LeaseID) error {
 	stream, err := pb.NewLeaseClient(m.client.ActiveConnection()).LeaseKeepAlive(ctx, grpc.WaitForReady(true))
@@ -149,60 +158,7 @@ func renew(ctx context.Context, m *member, lease clientv3.LeaseID) error {
 	}
 	response, err := stream.Recv()
 	if err == nil && response.TTL <= 0 {
-		return errors.New("the lease has expired")
+		return errLeaseExpired
 	}
 	return err
-}
-
-// watch signals each event. When its stream ends, it starts again at the member's current revision.
-func watch(ctx context.Context, m *member, events *signal) {
-	create := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
-		CreateRequest: &pb.WatchCreateRequest{Key: []byte(writtenKey)},
-	}}
-	follow := func() {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		stream, err := pb.NewWatchClient(m.client.ActiveConnection()).Watch(ctx, grpc.WaitForReady(true))
-		if err != nil || stream.Send(create) != nil {
-			return
-		}
-		for response, err := stream.Recv(); err == nil && !response.Canceled; response, err = stream.Recv() {
-			if len(response.Events) > 0 {
-				events.notify()
-			}
-		}
-	}
-	for follow(); sleep(ctx, period); {
-		follow()
-	}
-}
-
-// signal wakes all goroutines that are waiting for the next event.
-type signal struct {
-	mu   sync.Mutex
-	next chan struct{}
-}
-
-func (s *signal) notify() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.next != nil {
-		close(s.next)
-		s.next = nil
-	}
-}
-
-func (s *signal) wait(ctx context.Context) error {
-	s.mu.Lock()
-	if s.next == nil {
-		s.next = make(chan struct{})
-	}
-	next := s.next
-	s.mu.Unlock()
-	select {
-	case <-next:
-		return nil
-	case <-ctx.Done():
-		return errors.New("no event arrived")
-	}
 }

@@ -27,6 +27,7 @@ type member struct {
 	client       *clientv3.Client
 	memoryBytes  int64 // 0 means no limit
 	setSyncDelay func(time.Duration)
+	watcher      watcher // unused on a learner
 
 	term    atomic.Uint64 // highest seen
 	fenced  atomic.Bool   // at any time

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"sluice/bench/outage/internal/schedule"
 	"sluice/bench/outage/internal/verdict"
 	"sluice/bench/process"
@@ -64,6 +66,10 @@ type trial struct {
 	writePause atomic.Int64
 	timeline   *log.Logger
 	cleanups   []func() error
+
+	lease      clientv3.LeaseID // renewed by the load
+	leaseLost  atomic.Bool      // in a pause
+	jsonErrors jsonErrors
 
 	background sync.WaitGroup // ends with the run
 	work       sync.WaitGroup // requests that belong to a fault, and end by themselves
@@ -182,6 +188,9 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	firstTerm := t.term(ctx)
 	ph := phases{injected: time.Now()}
 	t.writePause.Store(int64(8 * t.needs.syncDelay))
+	for _, m := range t.members[:voters] {
+		m.watcher.resetDelay()
+	}
 	var faults []*fault
 	for i, e := range t.scenario.Events {
 		sleep(ctx, time.Duration(i)*time.Second)
@@ -196,6 +205,7 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	if !faults[0].Fault.OfClient() { // clients come last, and are no reason for a failover
 		ph.from = ph.from.Add(failover)
 	}
+	t.sendJSON(ctx)
 	sleep(ctx, failover+t.window)
 	t.work.Wait()
 	ph.to = time.Now()
@@ -212,12 +222,14 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	t.writePause.Store(0)
 	ph.ended = time.Now()
 	t.awaitService(ctx, ph.ended, streak, t.patience)
+	t.work.Wait()
 	t.log("done")
 	ph.now = time.Now()
 	for _, p := range t.probes {
 		o.Probes = append(o.Probes, p.summary(ph))
 	}
 	o.Gap, o.Elections = longestGap(t.probes, ph), t.term(ctx)-firstTerm
+	o.LeaseLost, o.JSONErrors = t.leaseLost.Load(), t.jsonErrors.all()
 	t.describeMembers(&o, faults)
 	return o, nil
 }
@@ -266,6 +278,9 @@ func (t *trial) term(ctx context.Context) (term uint64) {
 func (t *trial) describeMembers(o *verdict.Outcome, faults []*fault) {
 	for _, m := range t.members {
 		o.Exits += int(m.exits.Load())
+		if !m.learner {
+			o.Watches = append(o.Watches, verdict.Watch{Member: m.Name, Delay: m.watcher.longestDelay()})
+		}
 	}
 	for _, f := range faults {
 		var names []string
@@ -275,7 +290,7 @@ func (t *trial) describeMembers(o *verdict.Outcome, faults []*fault) {
 				o.Fenced = append(o.Fenced, m.Name)
 			}
 		}
-		if !f.Fault.OfClient() && f.Fault != schedule.Copied {
+		if !f.Fault.OfClient() && !f.Fault.Planned() && f.Fault != schedule.Copied {
 			o.Hit = append(o.Hit, names)
 		}
 	}

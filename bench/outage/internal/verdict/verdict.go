@@ -16,6 +16,24 @@ type Outcome struct {
 	Hit       [][]string    // for each fault of a process, disk or link, the members that had it
 	Fenced    []string      // members that had a damaged database and were fenced
 	Stuck     string        // why a member could not be removed
+
+	Watches    []Watch
+	JSONErrors []JSONError
+	LeaseLost  bool // a lease expired while all members were paused
+}
+
+// Watch sums up the watch on one member.
+type Watch struct {
+	Member string
+	// Delay is the longest time from the acknowledgement of a write until its event arrived or the stream ended.
+	Delay time.Duration
+}
+
+// JSONError is the response to a JSON request that failed.
+type JSONError struct {
+	Path   string
+	Code   int // the gRPC code in the body
+	Status int // the HTTP status
 }
 
 // Probe sums up the requests of one kind to one member.
@@ -51,6 +69,14 @@ func (o Outcome) Requests() (sum Tally) {
 	return sum
 }
 
+// WatchDelay returns the longest delay of an event on any member.
+func (o Outcome) WatchDelay() (longest time.Duration) {
+	for _, w := range o.Watches {
+		longest = max(longest, w.Delay)
+	}
+	return longest
+}
+
 // Recovered reports whether service returned without an operator. A fenced member with damaged data does not count.
 func (o Outcome) Recovered() bool {
 	return o.Stuck == "" && !slices.ContainsFunc(o.Probes, func(p Probe) bool {
@@ -78,18 +104,21 @@ func (o Outcome) serves(member string) bool {
 	})
 }
 
-// Class is a way of being less available than etcd.
+// Class is a way of being less available than etcd, or of breaking a rule.
 type Class string
 
 // The classes, worst first.
 const (
 	NeedsOperator Class = "needs an operator"
+	LosesLease    Class = "loses a lease"
 	Refuses       Class = "refuses requests"
 	FailsDuring   Class = "fails during the fault"
 	RecoversLate  Class = "fails after etcd has recovered"
+	SilentWatch   Class = "leaves a watch silent"
+	WrongStatus   Class = "sends another HTTP status"
 )
 
-// Finding is one way in which Sluice did worse than etcd.
+// Finding is one way in which Sluice did worse than it should.
 type Finding struct {
 	Class  Class
 	Detail string
@@ -140,7 +169,37 @@ func Judge(sluice, etcd Outcome) (findings []Finding) {
 				s.During.Failed, s.During.Failed+s.During.OK, e.During.Failed))
 		}
 	}
-	return findings
+	if sluice.LeaseLost { // etcd loses it too
+		add(LosesLease, "it expired while nobody could renew it")
+	}
+	return slices.Concat(findings, judgeWatches(sluice, etcd), judgeStatuses(sluice, etcd))
+}
+
+// judgeWatches finds a member without a fault whose watch stayed open and delivered much later than etcd's.
+func judgeWatches(sluice, etcd Outcome) []Finding {
+	faulty := slices.Concat(sluice.Hit...)
+	for _, s := range sluice.Watches {
+		for _, e := range etcd.Watches {
+			if s.Member == e.Member && s.Delay > e.Delay+lateMargin && !slices.Contains(faulty, s.Member) {
+				return []Finding{{SilentWatch, fmt.Sprintf("an event at %s was %.1f s late, etcd %.1f s",
+					s.Member, s.Delay.Seconds(), e.Delay.Seconds())}}
+			}
+		}
+	}
+	return nil
+}
+
+// judgeStatuses finds an error that both servers sent on the same path, but with different statuses.
+func judgeStatuses(sluice, etcd Outcome) []Finding {
+	for _, s := range sluice.JSONErrors {
+		for _, e := range etcd.JSONErrors {
+			if s.Path == e.Path && s.Code == e.Code && s.Status != e.Status {
+				return []Finding{{WrongStatus, fmt.Sprintf("%s with code %d has status %d, etcd %d",
+					s.Path, s.Code, s.Status, e.Status)}}
+			}
+		}
+	}
+	return nil
 }
 
 // Confirmed returns the findings of a rerun whose class the first run had too.

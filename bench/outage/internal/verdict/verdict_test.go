@@ -41,6 +41,15 @@ func faulty(members ...string) change { return func(o *Outcome) { o.Hit = append
 func fenced(o *Outcome)               { o.Fenced = []string{"m1"} }
 func stuck(o *Outcome)                { o.Stuck = "unhealthy cluster" }
 func unsettled(o *Outcome)            { o.Gap, o.Elections, o.Exits = time.Minute, 20, 3 }
+func leaseLost(o *Outcome)            { o.LeaseLost = true }
+
+func silent(seconds time.Duration) change {
+	return func(o *Outcome) { o.Watches = []Watch{{"m1", seconds * time.Second}} }
+}
+
+func jsonError(code, status int) change {
+	return func(o *Outcome) { o.JSONErrors = []JSONError{{"/v3/lease/keepalive", code, status}} }
+}
 
 func TestJudge(t *testing.T) {
 	type changes = []change
@@ -73,6 +82,17 @@ func TestJudge(t *testing.T) {
 		"a second fault stays local":        {sluice: changes{fail(1, 8), everywhere, faulty("m1")}},
 		"recovery is a little later":        {sluice: changes{late(6)}, etcd: changes{late(2)}},
 		"recovery is much later":            {sluice: changes{late(8)}, etcd: changes{late(2)}, want: RecoversLate},
+
+		"a lease is lost on both":      {sluice: changes{leaseLost}, etcd: changes{leaseLost}, want: LosesLease},
+		"only etcd loses a lease":      {etcd: changes{leaseLost}},
+		"a watch is silent":            {sluice: changes{silent(7)}, etcd: changes{silent(0)}, want: SilentWatch},
+		"both watches are silent":      {sluice: changes{silent(9)}, etcd: changes{silent(7)}},
+		"a faulty member's watch lags": {sluice: changes{silent(7), faulty("m1")}, etcd: changes{silent(0)}},
+		"an error has the same status": {sluice: changes{jsonError(14, 503)}, etcd: changes{jsonError(14, 503)}},
+		"the errors differ":            {sluice: changes{jsonError(14, 503)}, etcd: changes{jsonError(4, 504)}},
+		"an error has another status": {
+			sluice: changes{jsonError(14, 200)}, etcd: changes{jsonError(14, 503)}, want: WrongStatus,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := Judge(outcome(c.sluice), outcome(c.etcd))
