@@ -34,8 +34,8 @@ func (s *Server) newTransport() *transport.Server {
 	})
 }
 
-// Serve serves the endpoints, passing non-gRPC requests to handler. It returns nil after Shutdown, or the first
-// fatal error. Call it once.
+// Serve serves the endpoints, passing non-gRPC requests to handler. It returns when all connections have ended:
+// nil after Shutdown, or the first fatal error. Until then, open streams are served. Call it once.
 func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.Handler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

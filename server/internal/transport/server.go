@@ -58,9 +58,13 @@ type Config struct {
 // Server accepts client connections and dispatches each to a gRPC or HTTP server.
 type Server struct {
 	// Fixed at New.
-	cfg   Config
-	local *connQueue   // in-process connections
-	plain *grpc.Server // serves local, and plaintext connections unless the transport is native
+	cfg     Config
+	toLocal *connQueue   // in-process connections
+	local   *grpc.Server // serves toLocal
+	plain   *grpc.Server // serves plaintext connections; nil if the transport is native
+
+	stopped  chan struct{} // closed when all connections have ended
+	stopOnce sync.Once
 
 	mu       sync.Mutex // guards the fields below; taken by Serve and Shutdown
 	backends *backends  // set by Serve
@@ -69,13 +73,16 @@ type Server struct {
 
 // New returns a server. Call Shutdown to release it, even if it never served.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, local: newConnQueue(clientconn.MemoryAddr{})}
-	s.plain = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+	s := &Server{cfg: cfg, toLocal: newConnQueue(clientconn.MemoryAddr{}), stopped: make(chan struct{})}
+	s.local = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+	if !cfg.Native {
+		s.plain = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+	}
 	return s
 }
 
-// Serve serves the endpoints, passing non-gRPC requests to handler. It returns nil after Shutdown, or the first
-// fatal error. Call it once.
+// Serve serves the endpoints, passing non-gRPC requests to handler. It returns when all connections have ended:
+// nil after Shutdown, or the first fatal error. Call it once.
 func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.Handler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -97,9 +104,11 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 			return err
 		})
 	}
-	run(func() error { return s.plain.Serve(s.local) })
-	run(func() error { return s.plain.Serve(b.toPlain) })
+	run(func() error { return s.local.Serve(s.toLocal) })
 	run(func() error { return b.http.Serve(b.toHTTP) })
+	if s.plain != nil {
+		run(func() error { return s.plain.Serve(b.toPlain) })
+	}
 	if b.tls != nil {
 		run(func() error { return b.tls.Serve(b.toTLS) })
 	}
@@ -114,7 +123,10 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 		})
 	}
 	stopped := make(chan error, 1)
-	go func() { stopped <- running.Wait() }()
+	go func() {
+		<-s.stopped // the accept loops end earlier, when draining starts
+		stopped <- running.Wait()
+	}()
 	if s.cfg.Ready != nil {
 		select {
 		case <-s.cfg.Ready:
@@ -143,7 +155,7 @@ func (s *Server) announce(e *Endpoint) {
 }
 
 // DialMemory opens an in-process connection for plaintext gRPC. It blocks until Serve accepts it.
-func (s *Server) DialMemory(ctx context.Context) (net.Conn, error) { return s.local.dial(ctx) }
+func (s *Server) DialMemory(ctx context.Context) (net.Conn, error) { return s.toLocal.dial(ctx) }
 
 // closeEndpoints stops accepting connections.
 func (b *backends) closeEndpoints() {
@@ -162,8 +174,7 @@ func (s *Server) stop(b *backends) {
 	if b.https != nil {
 		_ = b.https.Close()
 	}
-	s.plain.Stop()
-	for _, g := range []*grpc.Server{b.tls, b.web} {
+	for _, g := range []*grpc.Server{s.local, s.plain, b.tls, b.web} {
 		if g != nil {
 			g.Stop()
 		}
@@ -173,6 +184,7 @@ func (s *Server) stop(b *backends) {
 			g.Stop()
 		}
 	}
+	s.stopOnce.Do(func() { close(s.stopped) })
 }
 
 // Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It then aborts the
@@ -183,7 +195,10 @@ func (s *Server) Shutdown(ctx context.Context) {
 	s.shutDown = b == nil
 	s.mu.Unlock()
 	if b == nil {
-		s.plain.Stop()
+		s.local.Stop()
+		if s.plain != nil {
+			s.plain.Stop()
+		}
 		return
 	}
 	b.closeEndpoints()
@@ -207,18 +222,21 @@ func (s *Server) Shutdown(ctx context.Context) {
 		drain(func() { _ = h.Shutdown(ctx) }, func() {})
 	}
 	httpDrain(b.http)
-	drain(s.plain.GracefulStop, s.plain.Stop)
 	if b.https != nil {
 		httpDrain(b.https)
 	}
-	if b.tls != nil {
-		drain(b.tls.GracefulStop, b.tls.Stop)
+	for _, g := range []*grpc.Server{s.plain, b.tls} {
+		if g != nil {
+			drain(g.GracefulStop, g.Stop)
+		}
 	}
 	for _, g := range []*h2.Server{b.native, b.nativeTLS} {
 		if g != nil {
 			drain(g.GracefulStop, g.Stop)
 		}
 	}
+	draining.Wait()
+	drain(s.local.GracefulStop, s.local.Stop) // last, because the JSON requests in flight still make calls on it
 	draining.Wait()
 	s.stop(b)
 }
