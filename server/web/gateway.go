@@ -55,7 +55,7 @@ func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	g := &gateway{cfg: cfg, codec: codec, large: make(chan struct{}, goruntime.GOMAXPROCS(0))}
 	g.mux = gwruntime.NewServeMux(
 		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),
-		gwruntime.WithIncomingHeaderMatcher(forwardedHeader),
+		gwruntime.WithIncomingHeaderMatcher(forwardedHeader), gwruntime.WithForwardResponseOption(markStream),
 	)
 	for _, register := range []func() error{
 		func() error { return gw.RegisterKVHandlerClient(ctx, g.mux, pb.NewKVClient(cfg.Conn)) },

@@ -15,7 +15,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/gorilla/websocket"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -417,24 +416,6 @@ func TestGatewayWatchEnds(t *testing.T) {
 	code, body, _ = post(t, s, pathWatch, `{"create_request":{"key":"Zm9yYmlkZGVu"}}`)
 	if code != 403 || compact(body) != `{"error":{"code":7,"message":"etcdserver: permission denied"}}` {
 		t.Errorf("error before any answer: %d %s", code, body)
-	}
-}
-
-// A watch that asks for nothing is an open, idle stream, and shows it.
-func TestIdleStreamShowsItsHeader(t *testing.T) {
-	s := serveGateway(t, false, nil)
-	requests, answers, cancel := openStream(t, s, pathWatch)
-	defer cancel()
-	fmt.Fprint(requests, `{}`)
-	requests.Close()
-	select {
-	case resp := <-answers:
-		if resp == nil || resp.StatusCode != 200 {
-			t.Fatalf("answer %v", resp)
-		}
-		resp.Body.Close()
-	case <-time.After(20 * idleHeader):
-		t.Fatal("no header")
 	}
 }
 

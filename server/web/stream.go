@@ -19,10 +19,6 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// idleHeader is when a stream that has nothing to say yet shows that it is open, by its header. Until then
-// an error can still choose the status.
-const idleHeader = time.Second
-
 const (
 	pathWatch     = "/v3/watch"
 	pathKeepAlive = "/v3/lease/keepalive"
@@ -224,17 +220,10 @@ func (l *lines) awaitSender(body io.Closer) {
 	<-l.bodyRead
 }
 
-// forward writes answers until their end.
+// forward writes answers until their end. The header waits for the first one, so that an error can choose the status.
 func (l *lines) forward(ctx context.Context, answers <-chan answer) {
-	idle := time.NewTimer(idleHeader)
-	defer idle.Stop()
 	for {
 		select {
-		case <-idle.C:
-			l.start(http.StatusOK, nil)
-			if err := l.rc.Flush(); err != nil {
-				return
-			}
 		case <-ctx.Done():
 			l.fail(context.Cause(ctx))
 			return
@@ -282,7 +271,20 @@ func (l *lines) start(code int, header map[string][]string) {
 		l.w.Header().Add("Grpc-Metadata-Content-Type", v)
 	}
 	l.w.Header().Set("Content-Type", "application/json")
+	disableProxyBuffering(l.w)
 	l.w.WriteHeader(code)
+}
+
+// disableProxyBuffering asks nginx to pass each line on at once. By default it waits until a buffer is full.
+func disableProxyBuffering(w http.ResponseWriter) { w.Header().Set("X-Accel-Buffering", "no") }
+
+// markStream prepares the header of a stream that a generated handler serves. The gateway calls it without a message
+// only at the start of a stream.
+func markStream(_ context.Context, w http.ResponseWriter, m proto.Message) error {
+	if m == nil {
+		disableProxyBuffering(w)
+	}
+	return nil
 }
 
 func (l *lines) result(m proto.Message) error {
