@@ -1,2 +1,2 @@
-// Package kubeadm tests docs/kubeadm.md with the real kubeadm, kube-apiserver and etcd.
+// Package kubeadm tests docs/kubeadm.md and rolling restarts with the real kubeadm, kube-apiserver and etcd.
 package kubeadm

@@ -124,9 +124,13 @@ func startControlPlane(t *testing.T, p programs, nodes []*node) *process.APIServ
 		n.awaitProbes()
 	}
 	local := nodes[0].local.Replace
-	api, err := process.NewAPIServer(p.apiServer, t.TempDir(), &process.Daemon{Client: local("https://127.0.0.1:2379")},
+	return startAPIServer(t, p.apiServer, local("https://127.0.0.1:2379"),
 		local("--etcd-cafile="+pkiPath+"/etcd/ca.crt"), local("--etcd-certfile="+pkiPath+"/apiserver-etcd-client.crt"),
 		local("--etcd-keyfile="+pkiPath+"/apiserver-etcd-client.key"))
+}
+
+func startAPIServer(t *testing.T, program, endpoints string, flags ...string) *process.APIServer {
+	api, err := process.NewAPIServer(program, t.TempDir(), &process.Daemon{Client: endpoints}, flags...)
 	check(t, err)
 	t.Cleanup(api.Kill)
 	err = api.Start(t.Context())

@@ -47,6 +47,7 @@ type traffic struct {
 	mu            sync.Mutex
 	created, seen map[string]int64 // resource versions by name
 	failed, lists int
+	lagMax        int // the most acknowledged writes that the watch has lacked at once
 }
 
 func startTraffic(t *testing.T, api *process.APIServer) *traffic {
@@ -86,6 +87,21 @@ func (tr *traffic) create(ctx context.Context) {
 		return
 	}
 	tr.created[o.Metadata.Name] = o.Metadata.ResourceVersion
+	lag := 0
+	for name := range tr.created {
+		if tr.seen[name] == 0 {
+			lag++
+		}
+	}
+	tr.lagMax = max(tr.lagMax, lag)
+}
+
+// takeLag returns lagMax and resets it.
+func (tr *traffic) takeLag() (lag int) {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
+	lag, tr.lagMax = tr.lagMax, 0
+	return lag
 }
 
 func (tr *traffic) list(ctx context.Context) (versions map[string]int64, version int64, err error) {

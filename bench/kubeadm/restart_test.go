@@ -1,0 +1,40 @@
+package kubeadm
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+// The API server's own watch is on one of the members, so at least one step of the restart stops the member that has it.
+func TestAPIServerWatchKeepsUpThroughARollingRestart(t *testing.T) {
+	longtest.Only(t)
+	// The lag is counted in writes, which a slow machine delays too. A member drains for as long as 140 of them take.
+	const lagAllowed = 50
+	_, apiServer := process.NeedKubeadm(t)
+	cluster, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, 3), t.TempDir(), false)
+	check(t, err)
+	t.Cleanup(cluster.Kill)
+	check(t, cluster.Start(t.Context()))
+	tr := startTraffic(t, startAPIServer(t, apiServer, strings.Join(cluster.Endpoints(), ",")))
+	tr.awaitProgress()
+	tr.takeLag()
+
+	for _, member := range cluster.Members {
+		check(t, member.Stop())
+		check(t, member.Start(t.Context()))
+		tr.awaitProgress()
+		lag := tr.takeLag()
+		t.Logf("while %s restarted, the watch was up to %d writes behind", member.Name, lag)
+		if lag > lagAllowed {
+			t.Errorf("the watch fell more than %d writes behind", lagAllowed)
+		}
+	}
+	tr.stop()
+	if tr.lists != 1 {
+		t.Errorf("the watch needed %d lists, want only the first", tr.lists)
+	}
+}
