@@ -198,7 +198,7 @@ func unopenedMember(cfg Config) *Member {
 	m.net.m = m // components may ask about connections while they are built
 	m.volumes = space.New(space.Config{
 		DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), SegmentBytes: cfg.segmentBytes(),
-		ReserveBytes: cfg.VolumeReserveBytes, NoReserve: !cfg.GuardVolumes, Log: m.log,
+		ReserveBytes: cfg.VolumeReserveBytes, NoReserve: !cfg.GuardVolumes, Log: m.log, Disk: cfg.Disk,
 	})
 	m.recovery = newRecovery(m)
 	return m

@@ -24,6 +24,8 @@ type member struct {
 	proc     *process      // nil while down
 	offUntil time.Duration // it does not start before this time
 
+	syncDelay time.Duration // added to every write of the log
+
 	outvoted  bool   // its next start attempts a repair
 	committed uint64 // the log is known to hold the committed entries up to this index durably
 }
@@ -112,7 +114,11 @@ func (p *process) do(op func() error) {
 	for task := range tasks {
 		if !p.scheduled[task] && p.stepped.Runnable(task) {
 			p.scheduled[task] = true
-			p.sim.after(p.sim.upTo(p.sim.taskDelay[task]), func() { p.step(task) })
+			delay := p.sim.upTo(p.sim.taskDelay[task])
+			if task == runtime.TaskPersist {
+				delay += p.syncDelay
+			}
+			p.sim.after(delay, func() { p.step(task) })
 		}
 	}
 }

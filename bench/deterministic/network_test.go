@@ -34,9 +34,15 @@ type transport struct{ *process }
 func (transport) Run(context.Context) error     { return errors.ErrUnsupported }
 func (transport) Close()                        {}
 func (transport) SetMembership(peer.Membership) {}
-func (transport) ActiveSince(uint64) time.Time  { return time.Unix(1, 0) }
 func (transport) Sluice(uint64) bool            { return true }
 func (transport) Mailboxes() []mailbox.Metered  { return nil }
+
+func (t transport) ActiveSince(id uint64) time.Time {
+	if t.sim.member(id).proc == nil {
+		return time.Time{}
+	}
+	return time.Unix(1, 0)
+}
 
 func (transport) Call(context.Context, uint64, string, []byte) ([]byte, error) {
 	return nil, errors.ErrUnsupported
@@ -110,7 +116,7 @@ func (t transport) sendSnapshot(to *member, m *raftpb.Message) {
 	}
 	t.transmit(to, func(receiver *process) {
 		status := peer.SnapshotFailed
-		if receiver != nil && held {
+		if receiver != nil && held && !t.sim.tight {
 			if t.sim.chance(t.sim.hazards.crashInInstall) {
 				to.disk.fuse = 1 + t.sim.rng.IntN(16)
 			}

@@ -37,6 +37,7 @@ type simulation struct {
 	taskDelay     [tasks]time.Duration
 	batchInterval time.Duration
 	valueBytesMax int
+	tight         bool // the volumes have room for the log, but not for a second copy of the database
 
 	members  []*member // every machine, including those that never joined or were removed
 	founders []uint64

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"go.uber.org/zap"
+
+	"sluice/stages/persist/wal"
 )
 
 // windowBytes bounds the entries that are accepted between two readings.
@@ -20,7 +22,11 @@ type Config struct {
 	NoReserve           bool  // every write is admitted; copies still leave room for the log
 	SegmentBytes        int64 // of the log
 	Log                 *zap.Logger
+	Disk                wal.FS // nil for the real one
 }
+
+// simulatedDisk is a wal.FS that is a volume of its own.
+type simulatedDisk interface{ FreeBytes() int64 }
 
 // Volumes measures the free space of a member. It is safe for concurrent use.
 type Volumes struct {
@@ -46,6 +52,9 @@ type Volumes struct {
 // New returns the volumes of directories that need not exist yet.
 func New(cfg Config) *Volumes {
 	s := &Volumes{cfg: cfg, stat: stat, load: func() Load { return Load{} }, scatteredBytes: unlimited}
+	if disk, ok := cfg.Disk.(simulatedDisk); ok {
+		s.stat = func(string) (uint64, int64, error) { return 0, disk.FreeBytes(), nil }
+	}
 	s.logRoom.Store(unlimited)
 	s.found.Store(cfg.NoReserve)
 	return s

@@ -1,0 +1,269 @@
+package deterministic
+
+import (
+	"flag"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/runtime"
+	"sluice/runtime/longtest"
+	"sluice/stages/apply/members"
+	"sluice/stages/wire"
+)
+
+var states = flag.Uint64("states", longtest.Pick[uint64](60, 400), "number of generated states")
+
+const (
+	// serviceMax is how long a majority may take to commit and apply a write. One slow disk adds slowSyncsMax of its
+	// syncs, and a stopped member adds nothing.
+	serviceMax   = 40 * election
+	slowSyncsMax = 40
+
+	// A tight volume has less than one segment beyond its reserve, so the member purges its log early.
+	tightSegmentBytes = 1 << 20
+	tightReserveBytes = 48 << 20
+	tightFreeBytes    = tightReserveBytes + tightSegmentBytes*3/4
+
+	forever = time.Duration(math.MaxInt64)
+)
+
+// FreeBytes is read only by members that guard their volumes, which the scenario with tight volumes turns on.
+func (*disk) FreeBytes() int64 { return tightFreeBytes }
+
+// A situation is a kind of state from which a majority must serve.
+type situation struct {
+	name     string
+	generate func(*simulation)
+}
+
+var situations = []situation{
+	{"after faults", (*simulation).generateByFaults},
+	{"one slow disk", (*simulation).generateWithSlowDisk},
+	{"after faults", (*simulation).generateByFaults},
+	{"tight volumes", (*simulation).generateOnTightVolumes},
+}
+
+// TestMajorityServesFromGeneratedStates stops a minority for good in a generated state, injects no further fault, and
+// requires that every running member applies a new write in bounded time.
+func TestMajorityServesFromGeneratedStates(t *testing.T) {
+	r, failures, longest := newRunner(t), 0, map[string]time.Duration{}
+	for seed := *firstSeed; seed < *firstSeed+*states && failures < *failuresMax; seed++ {
+		kind := situations[seed%uint64(len(situations))]
+		_, err := r.runWith(seed, func(s *simulation) (err error) {
+			defer s.finish(&err)
+			s.draw()
+			s.addFounders(3)
+			kind.generate(s)
+			longest[kind.name] = max(longest[kind.name], s.requireService())
+			return nil
+		})
+		if err != nil {
+			failures++
+			t.Errorf("seed %d: %s: %v\nreplay with: -run MajorityServes -seed %d -states 1 -print-trace",
+				seed, kind.name, err, seed)
+		}
+	}
+	t.Logf("%+v", r.counts)
+	for name, took := range longest {
+		t.Logf("%s: served within %d election timeouts", name, took/election)
+	}
+}
+
+// form starts a healthy cluster with up to two learners.
+func (s *simulation) form() {
+	s.hazards = hazards{}
+	for _, m := range s.members {
+		m.start()
+	}
+	s.requireService()
+	for range pick(s.rng, 0, 0, 1, 2) {
+		m := s.addMachine()
+		add := members.Add(members.Member{ID: m.id, PeerURLs: peerURLs(m.name), IsLearner: true})
+		for deadline := s.now + serviceMax; s.err == nil && !slices.Contains(s.history.membership().learners, m.id); {
+			if s.now > deadline {
+				s.fail("learner %s was not added", m.name)
+			}
+			s.leader().proposeChange(add)
+			s.runFor(election)
+		}
+		m.start()
+		s.requireService()
+	}
+}
+
+// leader returns the process that won the latest election.
+func (s *simulation) leader() *process { return s.leaders[s.newestTerm] }
+
+// stateFaults leave the membership alone, so that it is clear which members are a minority.
+var stateFaults = slices.DeleteFunc(slices.Clone(disruptions), func(d disruption) bool {
+	return slices.Contains([]string{
+		"is outvoted", "is outvoted without a leader",
+		"changes membership", "removes a member", "changes membership repeatedly", "misses membership changes",
+	}, d.name)
+})
+
+// generateByFaults lets random faults produce differing terms, votes, logs, snapshots and purged segments.
+func (s *simulation) generateByFaults() {
+	drawn := s.hazards
+	s.form()
+	period := pick(s.rng, election, 3*election, 8*election)
+	s.hazards, s.healAt = drawn, s.now+period
+	s.repeat(2*election, func(p *process) {
+		d := pick(s.rng, stateFaults...)
+		s.trace(p.name, d.name)
+		d.inject(p)
+	})
+	s.repeat(2*heartbeat, (*process).serveClient)
+	s.runFor(period)
+	s.hazards = hazards{}
+	for _, m := range s.members {
+		m.disk.fuse = 0
+		m.start()
+	}
+	stopped := s.drawMinority()
+	if len(stopped) > 0 && s.chance(0.7) {
+		s.interruptElections(stopped[0])
+	}
+	s.stopForGood(stopped)
+	s.restartSome()
+}
+
+// interruptElections plays the last campaigns of a member that is about to stop: in a partition, they reach some
+// members and not others. Meanwhile a leader can append entries that no other member gets.
+func (s *simulation) interruptElections(candidate *member) {
+	candidate.offUntil = forever
+	candidate.stop()
+	period := 2 * heartbeat
+	for _, from := range s.members {
+		for _, to := range s.members {
+			s.link(from, to).cutUntil = s.now + period
+		}
+	}
+	for _, p := range s.running() {
+		m := &raftpb.Message{From: new(candidate.id), To: new(p.id), Term: new(s.newestTerm + pick[uint64](s.rng, 1, 1, 2))}
+		switch {
+		case p == s.leader() && s.chance(0.8), s.chance(0.2):
+			p.write(1)
+			continue
+		case s.chance(0.7): // it enters the term without a vote
+			m.Type, m.Reject = raftpb.MsgPreVoteResp.Enum(), new(true)
+		default: // it votes, unless its log is longer or it still hears a leader
+			last := s.history[s.history.last()].entry
+			m.Type, m.LogTerm, m.Index = raftpb.MsgVote.Enum(), last.Term, last.Index
+		}
+		p.do(func() error { return p.receive(wire.AppendMessage(nil, m)) })
+	}
+	s.runFor(period)
+}
+
+// generateWithSlowDisk gives one running member syncs that can outlast the election timeout.
+func (s *simulation) generateWithSlowDisk() {
+	s.generateByFaults()
+	slow := pick(s.rng, s.running()...)
+	slow.syncDelay = pick(s.rng, election/2, election*5/4, election*5/2, 4*election)
+	s.trace(slow.name, "has slow syncs, in ms", uint64(slow.syncDelay.Milliseconds()))
+}
+
+// generateOnTightVolumes leaves some followers behind, by less than the catch-up entries, and then stops others so that
+// the majority needs them. A snapshot does not fit.
+func (s *simulation) generateOnTightVolumes() {
+	c := &s.base
+	c.GuardVolumes, c.VolumeReserveBytes, c.SegmentBytes = true, tightReserveBytes, tightSegmentBytes
+	c.SnapshotCount, c.CatchUpEntries, c.LogBytes, c.BufferBytes = 1000, 1000, 0, 0
+	s.form()
+	s.tight, s.valueBytesMax = true, 64<<10
+	load := func() {
+		for range 1 + s.rng.IntN(4) {
+			s.leader().write(6)
+			s.runFor(election)
+		}
+		for _, p := range s.running() {
+			p.do(p.stepped.Purge)
+		}
+	}
+	load()
+	s.requireService()
+	behind := slices.DeleteFunc(s.drawMinority(), func(m *member) bool { return m == s.leader().member })
+	s.stopForGood(behind)
+	load()
+	s.valueBytesMax = 8
+	stopped := slices.DeleteFunc(s.drawMinority(), func(m *member) bool { return slices.Contains(behind, m) })
+	s.stopForGood(stopped)
+	s.restartSome()
+	for _, m := range behind {
+		m.offUntil = 0
+		m.start()
+	}
+}
+
+// drawMinority returns fewer than half of the voters, with a bias towards the largest minority.
+func (s *simulation) drawMinority() (minority []*member) {
+	voters := slices.Clone(s.founders)
+	s.rng.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+	largest := (len(voters) - 1) / 2
+	for _, id := range voters[:pick(s.rng, largest, largest, largest, s.rng.IntN(largest+1))] {
+		minority = append(minority, s.member(id))
+	}
+	return minority
+}
+
+func (s *simulation) stopForGood(list []*member) {
+	for _, m := range list {
+		s.trace(m.name, "stays down")
+		m.offUntil = forever
+		m.crash()
+	}
+}
+
+// restartSome restarts none, some or all of the running members, so that only their durable state counts.
+func (s *simulation) restartSome() {
+	s.hazards.powerLoss = 0.5
+	probability := pick(s.rng, 0, 0.5, 1)
+	for _, p := range s.running() {
+		if s.chance(probability) {
+			p.crash()
+			p.start()
+		}
+	}
+	s.hazards = hazards{}
+	if p := pick(s.rng, s.running()...); s.chance(0.3) {
+		p.stalled = [tasks]time.Duration{runtime.TaskPersist: s.now + s.upTo(election)} // a long first sync
+	}
+}
+
+// requireService writes through every running member until all have applied one of these writes. It returns how long
+// that took.
+func (s *simulation) requireService() time.Duration {
+	began, limit := s.now, serviceMax
+	for _, m := range s.members {
+		limit += slowSyncsMax * m.syncDelay
+	}
+	var writes []*request
+	for s.err == nil {
+		first := uint64(math.MaxUint64)
+		for _, r := range writes {
+			if r.index != 0 {
+				first = min(first, r.index)
+			}
+		}
+		var waiting []string
+		for _, p := range s.running() {
+			if p.applied < first {
+				waiting = append(waiting, p.name)
+				writes = append(writes, p.write(1))
+			}
+		}
+		if len(waiting) == 0 {
+			break
+		}
+		if s.now-began > limit {
+			s.fail("no write was applied on %v within %d election timeouts", waiting, limit/election)
+		}
+		s.runFor(election)
+	}
+	return s.now - began
+}
