@@ -218,7 +218,10 @@ func openMember(ctx context.Context, cfg Config) (*Member, error) {
 		return nil, err
 	}
 	m.backend = m.boot.Backend
-	m.logSpace = space.Log{WAL: m.boot.WAL, Snap: m.boot.Snap, WALsMax: cfg.WALsMax, SnapshotsMax: cfg.SnapshotsMax}
+	m.logSpace = space.Log{
+		WAL: m.boot.WAL, Snap: m.boot.Snap, WALsMax: cfg.WALsMax, SnapshotsMax: cfg.SnapshotsMax,
+		Volumes: m.volumes, VoterDown: m.net.voterDown,
+	}
 	m.env = worker.Env{
 		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -207,6 +208,13 @@ func (n *network) QuorumFor(d time.Duration) bool {
 		}
 	}
 	return connected > len(voters)/2
+}
+
+// voterDown reports whether another voter is not connected.
+func (n *network) voterDown() bool {
+	return slices.ContainsFunc(n.Members().Voters(), func(v members.Member) bool {
+		return v.ID != n.m.boot.MemberID && n.ActiveSince(v.ID).IsZero()
+	})
 }
 
 // Neighbours asks other members what is no raft message, over their peer URLs: every method waits for the

@@ -40,7 +40,6 @@ type member struct {
 	keep       uint64  // as the last checkpoint said
 	spent      uint64  // the last offer that has ended
 	stalled    bool    // the disk acknowledges nothing
-	stallVotes bool    // the disk stops at a write with a new vote
 	slow       bool    // the state machine acknowledges nothing
 	trace      []string
 }
@@ -233,7 +232,7 @@ func (m *member) read(c *cluster) {
 
 // step does one thing on m's disk and state machine, as far as they are not stalled.
 func (m *member) step(c *cluster) (did bool) {
-	if len(m.appends) > 0 && !m.stalled && (!m.stallVotes || !m.c.inFlight[0].votes) {
+	if len(m.appends) > 0 && !m.stalled {
 		m.persist(c)
 		did = true
 	}

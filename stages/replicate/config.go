@@ -43,7 +43,7 @@ const (
 	inflightBytesMax   = 64 << 20  // and their bytes
 	applyingBytesMax   = 16 << 20  // handed to apply and not acknowledged
 	cutEvery           = 100       // applied entries between two cuts of the log
-	idleLogBytesMax    = 256 << 10 // of the log in memory while no follower needs more
+	singleBytesMax     = 256 << 10 // of the log in memory in a cluster of one member
 	freshTicks         = 3         // a last tick of this age still proves that the process was not frozen
 	lateHeartbeatTicks = 2         // intervals after which a leader's heartbeat counts as late
 )

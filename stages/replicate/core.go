@@ -59,7 +59,6 @@ type core struct {
 	leaderLeft  bool                 // the leader is not in conf: nothing reaches it any more
 	sending     map[uint64]*transfer // by follower
 	retries     retries              // of failed transfers
-	noReader    bool                 // entries that leave memory cannot be read back
 	cutAt       uint64               // applied index of the last cut
 	wantedAt    uint64               // applied index when the snapshot that is being made was asked for
 	wantedFor   int                  // ticks until that no longer counts, 0 when none is
@@ -67,11 +66,9 @@ type core struct {
 	readFor     uint64               // for which follower the last one was
 	forgetAfter int                  // ticks until a leader may be forgotten again
 
-	poll       poll
-	bootTerm   uint64
-	voteWait   int   // ticks for which a candidate's election timer stays paused
-	transferAt int   // ticks when the last leadership transfer began
-	commitTook int64 // nanoseconds from append to commit of the last batch that this member led
+	poll     poll
+	backoff  backoff
+	bootTerm uint64
 
 	lastTick  int64  // when, 0 before the first
 	frozen    bool   // a tick came late and leadership was not confirmed since
@@ -277,7 +274,7 @@ func (c *core) tick(now, every int64) {
 	c.ticks++
 	c.forgetAfter = max(c.forgetAfter-1, 0)
 	c.impatient = true
-	c.tickRaft(every)
+	c.tickRaft()
 	c.watchTransfers()
 	c.closeWindow()
 	c.wantedFor = max(c.wantedFor-1, 0)
@@ -291,6 +288,9 @@ func (c *core) persisted(a PersistAck) {
 	}
 	for _, w := range c.inFlight[:a.Appends] {
 		c.appendBytes -= w.bytes
+		if w.votes || w.bytes > 0 {
+			c.backoff.sync = c.ticks - w.began
+		}
 		for _, m := range c.gate.synced(w.commit) {
 			c.send(m)
 		}
@@ -330,10 +330,8 @@ func (c *core) applied(a ApplyAck) {
 func (c *core) respond(msgs []*raftpb.Message) {
 	for _, m := range msgs {
 		switch {
-		case grantsPreVote(m) && m.GetTo() != c.set.ID:
-			c.grantPreVote(m)
-			continue
 		case m.GetTo() != c.set.ID:
+			c.noteVote(m)
 			c.send(m)
 			continue
 		case m.GetType() == raftpb.MsgStorageAppendResp && m.GetSnapshot() != nil:
@@ -347,26 +345,20 @@ func (c *core) respond(msgs []*raftpb.Message) {
 	}
 }
 
-// cut shortens the log. Every member retains the newest CatchUpEntries, up to logBytesMax, because it may have to send
-// them as a future leader. Beyond idleLogBytesMax, only those that a follower is waiting for stay in memory,
-// unless there is no Reader to read the others back.
+// cut shortens the log. Every member keeps the newest CatchUpEntries in memory, up to logBytesMax, because it may have
+// to send them as a future leader, and its segments may be purged by then. Older entries stay readable from the
+// segments while a follower needs them.
 func (c *core) cut() {
-	l, catchUp, bytesMax := c.log, c.set.CatchUpEntries, c.logBytesMax()
-	index := l.cutIndex(catchUp, bytesMax)
-	if !c.noReader {
-		index = max(index, min(l.cutIndex(catchUp, idleLogBytesMax), c.slowestMatch()))
-	}
-	l.cut(index)
-	retained := l.past.newest(l.applied-min(l.applied, catchUp), bytesMax-l.bytes)
-	l.past.forget(min(c.needed(), retained), c.set.PastBytesMax)
-	c.cutAt = l.applied
+	c.log.cut(c.log.cutIndex(c.set.CatchUpEntries, c.logBytesMax()))
+	c.log.past.forget(c.needed(), c.set.PastBytesMax)
+	c.cutAt = c.log.applied
 }
 
 // logBytesMax bounds the log as far as it is applied. Without another member nobody will ever ask for an entry:
 // one that joins begins with a snapshot, and what follows on that is kept from the moment that it is known.
 func (c *core) logBytesMax() int64 {
 	if c.single {
-		return min(c.set.LogBytesMax, idleLogBytesMax)
+		return min(c.set.LogBytesMax, singleBytesMax)
 	}
 	return c.set.LogBytesMax
 }

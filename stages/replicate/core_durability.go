@@ -106,10 +106,11 @@ type write struct {
 	bytes  int64
 	commit uint64 // durable once acknowledged; 0 unless the Append asked for a sync
 	votes  bool   // has a new term or vote
+	began  int    // in ticks
 }
 
-func (p *pendingAppend) write() write {
-	w := write{bytes: p.bytes, votes: p.votes}
+func (p *pendingAppend) write(now int) write {
+	w := write{bytes: p.bytes, votes: p.votes, began: now}
 	if p.Sync {
 		w.commit = p.HardState.GetCommit()
 	}

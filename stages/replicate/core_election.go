@@ -8,18 +8,15 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// This file keeps an election or a leadership transfer from being cancelled by the next attempt, however long syncs and
-// round trips take. It only decides when raft campaigns, so election safety remains raft's.
+// This file only decides when raft campaigns. It drops no message, so safety and liveness remain raft's.
 
 const (
-	// voteWaitMax limits, in election timeouts, the extra time that a candidate with a slow disk gives its voters.
-	voteWaitMax = 2
-	// yieldTicks is how long a yielding member ignores pre-vote grants: the rest of this tick, and the next one.
-	yieldTicks = 2
-	// A transfer needs three rounds: the successor catches up, stores its own vote, and collects the others.
-	transferRounds = 3
-	// transferExtraMax limits, in election timeouts, the extra time for those rounds. Proposals wait meanwhile.
-	transferExtraMax = 4
+	// backoffDoublings limits the backoff to 16 election timeouts.
+	backoffDoublings = 4
+	// syncRounds is how many syncs in a row the successor of a transfer may need: two to catch up, one for its vote.
+	syncRounds = 3
+	// syncStretchMax limits the backoff that follows from one slow sync. Proposals are held during a transfer.
+	syncStretchMax = 4
 )
 
 // poll is the pre-vote that follows the death of a leader. The survivors start at almost the same time, so with raft's
@@ -29,10 +26,6 @@ type poll struct {
 	term   uint64    // of the forgotten leader; 0 if there is no poll
 	grants []uint64  // starts with this member; empty until its turn
 	rival  candidacy // the best one that has asked this member
-
-	// These apply to raft's own pre-vote, if the election timeout passes while the term is unchanged.
-	yieldUntil int  // the tick until which this member ignores grants
-	yielded    bool // it has ignored one
 }
 
 // candidacy describes a member that asks for pre-votes.
@@ -123,33 +116,6 @@ func (c *core) tally() {
 	}
 }
 
-// grantPreVote sends a grant that has waited for the disk. Two members that grant each other's pre-votes can both become
-// candidates and split the vote. So the grant is dropped if this member has entered its term meanwhile. After a poll, a
-// member that grants one to a lower ID also briefly ignores the grants that it receives itself. It yields only once:
-// the rival may be unable to win, and raft can time the two out together in every round.
-func (c *core) grantPreVote(m *raftpb.Message) {
-	if m.GetTerm() <= c.standing.Term {
-		return
-	}
-	if m.GetTo() < c.set.ID && m.GetTerm() == c.poll.term+1 && !c.poll.yielded {
-		c.poll.yieldUntil = c.ticks + yieldTicks
-	}
-	c.send(m)
-}
-
-// yields reports whether m is a grant that this member must ignore, and records that it has yielded.
-func (c *core) yields(m *raftpb.Message) bool {
-	if !grantsPreVote(m) || c.ticks >= c.poll.yieldUntil || c.node.BasicStatus().RaftState != raft.StatePreCandidate {
-		return false
-	}
-	c.poll.yielded = true
-	return true
-}
-
-func grantsPreVote(m *raftpb.Message) bool {
-	return m.GetType() == raftpb.MsgPreVoteResp && !m.GetReject()
-}
-
 // advance lets n ticks pass at once, to shorten the first election timeout. It stops as soon as a leader is known or an
 // election has begun.
 func (c *core) advance(n int) {
@@ -162,28 +128,56 @@ func (c *core) advance(n int) {
 	}
 }
 
-// tickRaft advances raft's clock, unless an election is waiting for disks. A candidate assumes that its voters need as
-// long to store their votes as it did.
-func (c *core) tickRaft(interval int64) {
-	before := c.node.BasicStatus()
-	if before.RaftState != raft.StateCandidate {
-		c.voteWait = 0
+// backoff stretches the election timeout, so that raft does not abandon an election or a transfer that is only waiting
+// for disks. A member assumes that its peers sync as slowly as it does. If they are slower still, terms fail, and each
+// one doubles the timeout. A term counts only if a peer took part, so a member that was alone keeps the usual pace.
+type backoff struct {
+	sync       int    // ticks that the last write of entries or a vote took
+	contested  int    // terms with a vote response, since a leader last committed in its own term
+	term       uint64 // the newest of them
+	transferAt int    // the tick at which the last transfer began
+}
+
+// stretch returns the factor for the election timeout.
+func (c *core) stretch() int {
+	failed := c.backoff.contested
+	if failed > 0 && c.backoff.term == c.standing.Term {
+		failed--
 	}
-	switch {
-	case c.electionWaitsForDisk():
-		c.voteWait = min(c.voteWait+1, voteWaitMax*c.set.ElectionTicks)
-	case c.voteWait > 0:
-		c.voteWait--
-	default:
-		c.node.Tick()
-		c.prolongTransfer(before.LeadTransferee, interval)
+	return max(1<<min(failed, backoffDoublings), min(1+syncRounds*c.backoff.sync/c.set.ElectionTicks, syncStretchMax))
+}
+
+// noteVote counts the term of a vote response that this member sends or receives.
+func (c *core) noteVote(m *raftpb.Message) {
+	if b := &c.backoff; m.GetType() == raftpb.MsgVoteResp && m.GetTerm() > max(b.term, c.standing.CommittedTerm) {
+		b.term, b.contested = m.GetTerm(), b.contested+1
+	}
+}
+
+// tickRaft advances raft's clock. Without a leader, the clock stands still while this member writes, and runs slower
+// once it has voted. A member that has rejected the candidate is not slowed down, so that it gets its turn.
+//
+// A leader's clock also drives its heartbeats, so it restarts a transfer that raft has aborted instead. Otherwise it
+// would append new entries, and the successor would lose the election that it has begun.
+func (c *core) tickRaft() {
+	if c.standing.Leader != 0 && c.standing.CommittedTerm == c.standing.Term {
+		c.backoff.contested = 0
+	}
+	st, stretch := c.node.BasicStatus(), c.stretch()
+	voted := st.Lead == raft.None && st.GetVote() != raft.None && st.RaftState != raft.StatePreCandidate
+	if c.electionWaitsForDisk() || voted && c.ticks%stretch != 0 {
+		return
+	}
+	c.node.Tick()
+	if st.LeadTransferee != raft.None && c.leads() && c.ticks-c.backoff.transferAt < stretch*c.set.ElectionTicks {
+		c.node.TransferLeader(st.LeadTransferee) // ignored while the transfer is in progress
 	}
 }
 
 // transfer starts a leadership transfer, or forwards the request to the leader.
 func (c *core) transfer(to uint64) {
 	if c.node.BasicStatus().LeadTransferee != to {
-		c.transferAt = c.ticks
+		c.backoff.transferAt = c.ticks
 	}
 	c.node.TransferLeader(to)
 }
@@ -193,17 +187,4 @@ func (c *core) transferIn(term, to uint64) {
 	if c.node.BasicStatus().GetTerm() == term {
 		c.transfer(to)
 	}
-}
-
-// prolongTransfer restarts a transfer that raft has just aborted, if the cluster is too slow to have finished it.
-// Otherwise the leader would append new entries, and the successor would lose the election that it has begun.
-func (c *core) prolongTransfer(to uint64, interval int64) {
-	if to != raft.None && c.leads() && int64(c.ticks-c.transferAt)*interval < c.transferExtra(interval) {
-		c.node.TransferLeader(to) // ignored while the transfer is in progress
-	}
-}
-
-// transferExtra returns the nanoseconds that a transfer is expected to need, judging by the last commit.
-func (c *core) transferExtra(interval int64) int64 {
-	return min(transferRounds*c.commitTook, transferExtraMax*int64(c.set.ElectionTicks)*interval)
 }

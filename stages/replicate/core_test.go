@@ -881,8 +881,8 @@ func TestLogOfASingleMemberIsShort(t *testing.T) {
 	c := newCluster(t, 1, func(s *Settings) { s.LogBytesMax = 16 << 20 })
 	l := c.elect()
 	write(c, l, 200)
-	if got := l.c.log.bytes; got > idleLogBytesMax || got < idleLogBytesMax/2 {
-		t.Errorf("a single member keeps %d bytes, want up to %d", got, idleLogBytesMax)
+	if got := l.c.log.bytes; got > singleBytesMax || got < singleBytesMax/2 {
+		t.Errorf("a single member keeps %d bytes, want up to %d", got, singleBytesMax)
 	}
 	l.change(c, confChange(1, raftpb.ConfChangeAddLearnerNode, 9))
 	c.run()

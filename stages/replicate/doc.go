@@ -43,9 +43,8 @@
 //
 // Restart:    the log, hard state and conf state come from persist's WAL and apply's members, see Boot.
 //
-// The log holds every entry at its full size from the moment that the Ready is taken. Memory is cut every 100
-// applied entries to the newest CatchUpEntries, earlier if they are more than LogBytesMax, or over 256 KiB while no
-// follower is waiting for them, never above the applied index. What is cut only for that last reason, and what a
+// The log holds every entry at its full size from the moment that the Ready is taken. Memory is cut every 100 applied
+// entries to the newest CatchUpEntries, earlier if they are more than LogBytesMax, never above the applied index. What a
 // follower may still need of the rest - because it lags by no more than CatchUpEntries, or because it comes behind a
 // snapshot that is being made, sent or installed - stays in persist's segments, up to PastBytesMax bytes. raft is told
 // that it has it; when it asks, a reader is sent for it and raft tries again when it is here, a window of some MiB at

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // killLeader removes the leader l and returns the survivors, which have forgotten it, in the order of their IDs.
@@ -95,101 +96,39 @@ func TestCampaignDoesNotDisturbALeaderThatOthersStillHear(t *testing.T) {
 	}
 }
 
-// The grant waits for the same write as the candidate's vote. Delivered, it would let the peer split that vote.
-func TestCandidateWithdrawsAPreVoteThatHasNotLeft(t *testing.T) {
+// One member has the longer log, and the other has entered the next term without voting in it.
+func TestMemberInAnOlderTermWinsWithTheLongerLog(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	l := c.elect()
-	term := l.c.standing.Term
-	survivors := c.killLeader(l)
-	candidate, rival := survivors[0], survivors[1]
-	candidate.stalled = true
-	rival.c.succeed(term)
-	candidate.c.succeed(term)
-	c.exchange()
-	rival.timeOut()
-	c.exchange()
-	candidate.stalled = false
-	c.exchange()
-	if st := candidate.c.standing; !st.Leading || st.Term != term+1 {
-		t.Errorf("%+v after term %d", st, term)
+	ahead, down := c.others(l)[0], c.others(l)[1]
+	c.isolate(l.c.set.ID)
+	l.propose(c, 1, 1)
+	c.run()
+	ahead.c.receive(&raftpb.Message{
+		Type: raftpb.MsgPreVoteResp.Enum(), From: new(down.c.set.ID), To: new(ahead.c.set.ID),
+		Term: new(l.c.standing.Term + 1), Reject: new(true),
+	})
+	for l.c.leads() { // until it misses its quorum
+		l.c.tick(l.c.lastTick+100, 100)
+	}
+	c.run()
+	c.heal()
+	c.isolate(down.c.set.ID)
+	c.tick(10 * l.c.set.ElectionTicks)
+	if !l.c.standing.Leading {
+		t.Errorf("no leader: %+v and %+v", l.c.standing, ahead.c.standing)
 	}
 }
 
-// timeOut ticks m until it asks for pre-votes. The requests leave with its next turn.
-func (m *member) timeOut() {
-	for m.c.node.BasicStatus().RaftState != raft.StatePreCandidate {
-		m.c.tick(m.c.lastTick+100, 100)
-	}
-}
-
-// If both became candidates, the first one could get only two of the five votes.
-func TestSimultaneousTimeoutsDoNotSplitTheVotesOfASlowCandidate(t *testing.T) {
-	c := newCluster(t, 5, nil)
-	l := c.elect()
-	term := l.c.standing.Term
-	survivors := c.killLeader(l)
-	candidate := survivors[0]
-	candidate.stalled = true
-	candidate.c.succeed(term)
-	c.exchange()
-	survivors[1].timeOut()
-	survivors[2].timeOut()
-	for _, m := range survivors[1:] {
-		m.turn(c)
-		m.stallVotes = true
-	}
-	c.exchange()
-	candidate.stalled = false
-	c.exchange()
-	for _, m := range survivors[1:] {
-		if m.c.node.BasicStatus().RaftState != raft.StateCandidate {
-			m.stallVotes = false
+// Without pre-votes, a member that is alone goes through many terms. It must be as quick as ever when a peer returns.
+func TestMemberThatIsAloneDoesNotBackOff(t *testing.T) {
+	c := newCluster(t, 3, func(s *Settings) { s.PreVote = false })
+	m := c.others(c.elect())[0]
+	c.isolate(m.c.set.ID)
+	for range 10 {
+		term := m.c.standing.Term
+		if c.tick(2 * m.c.set.ElectionTicks); m.c.standing.Term == term {
+			t.Fatalf("no campaign for two election timeouts in term %d", term)
 		}
-	}
-	c.exchange()
-	if st := candidate.c.standing; !st.Leading || st.Term != term+1 {
-		t.Errorf("%+v after term %d", st, term)
-	}
-}
-
-func TestSimultaneousTimeoutsElectALeaderInOneTerm(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.elect()
-	term := l.c.standing.Term
-	survivors := c.killLeader(l)
-	for _, m := range survivors {
-		m.timeOut()
-	}
-	c.exchange()
-	if st := survivors[0].c.standing; !st.Leading || st.Term != term+1 {
-		t.Errorf("%+v after term %d", st, term)
-	}
-}
-
-// Raft keeps a pre-candidate's timeout, so two members that time out together once do so in every round.
-func TestRivalThatCannotWinDelaysAnElectionOnlyOnce(t *testing.T) {
-	c := newCluster(t, 5, nil)
-	survivors := c.killLeader(c.elect())
-	rival, hub := survivors[0], survivors[3]
-	for _, a := range survivors[:3] { // they reach only the hub
-		for _, b := range survivors[:3] {
-			c.cut[[2]uint64{a.c.set.ID, b.c.set.ID}] = true
-		}
-	}
-	for range 2 {
-		for _, m := range []*member{rival, hub} {
-			for range yieldTicks {
-				m.c.tick(m.c.lastTick+100, 100)
-			}
-			if err := m.c.node.Campaign(); err != nil {
-				t.Fatal(err)
-			}
-			m.turn(c)
-			m.step(c)
-		}
-		c.exchange()
-	}
-	if st := hub.c.standing; !st.Leading {
-		t.Errorf("%+v after two rounds", st)
 	}
 }

@@ -1,7 +1,6 @@
 package replicate
 
 import (
-	"math"
 	"slices"
 	"sort"
 
@@ -59,18 +58,6 @@ func (p *past) add(e *raftpb.Entry) {
 		return
 	}
 	p.pieces = append(p.pieces, piece{e.GetIndex(), term, n})
-}
-
-// newest returns an index from which forget keeps the newest pieces that end above after and fit in bytesMax.
-func (p *past) newest(after uint64, bytesMax int64) uint64 {
-	first := uint64(math.MaxUint64)
-	for _, piece := range slices.Backward(p.pieces) {
-		if bytesMax -= piece.bytes; piece.last <= after || bytesMax < 0 {
-			break
-		}
-		first = piece.last
-	}
-	return first
 }
 
 // forget gives up what lies below the entry at first, piece by piece, and the oldest pieces beyond bytesMax.

@@ -331,54 +331,22 @@ func TestOfferEndsWithItsConfiguration(t *testing.T) {
 	}
 }
 
-// Entries that no follower is waiting for leave memory. They stay in the segments, so a new leader can still send them.
-func TestLogStaysInMemoryOnlyForAFollowerThatIsBehind(t *testing.T) {
+// A member that is short of space purges its segments, so it cannot rely on them for the catch-up entries.
+func TestNewLeaderSendsTheCatchUpEntriesFromMemory(t *testing.T) {
 	const entries, dataBytes = 300, 32 << 10
 	c := newCluster(t, 3, func(s *Settings) { s.CatchUpEntries, s.LogBytesMax, s.PastBytesMax = 5000, 64<<20, 1<<30 })
 	old := c.elect()
 	next, behind := c.others(old)[0], c.others(old)[1]
-	write := func() {
-		for range entries {
-			old.c.propose([]*raftpb.Entry{{Data: make([]byte, dataBytes)}})
-			c.run()
-		}
-	}
-	wantShortLog := func(members ...*member) {
-		t.Helper()
-		for _, m := range members {
-			if limit := int64(idleLogBytesMax + cutEvery*dataBytes); m.c.log.bytes > limit {
-				t.Errorf("member %d has %d bytes in memory, want at most %d", m.c.set.ID, m.c.log.bytes, limit)
-			}
-		}
-	}
-	write()
-	wantShortLog(old, next, behind)
-
 	c.isolate(behind.c.set.ID)
-	write()
-	wantShortLog(next)
-	if old.c.log.index > behind.index {
-		t.Errorf("the leader's memory begins after %d, but a follower is at %d", old.c.log.index, behind.index)
+	for range entries {
+		old.c.propose([]*raftpb.Entry{{Data: make([]byte, dataBytes)}})
+		c.run()
 	}
-
 	c.heal()
 	c.isolate(old.c.set.ID)
 	c.settle(next, behind)
-	if next.wants || behind.installed != 0 || c.rereads == 0 {
-		t.Errorf("snapshot wanted %t, installed at %d, %d rereads", next.wants, behind.installed, c.rereads)
-	}
-}
-
-func TestLogStaysInMemoryWithoutAReader(t *testing.T) {
-	const entries, dataBytes = 300, 32 << 10
-	c := newCluster(t, 3, func(s *Settings) { s.CatchUpEntries, s.LogBytesMax = 5000, 64<<20 })
-	leader := c.elect()
-	leader.c.noReader = true
-	for range entries {
-		leader.c.propose([]*raftpb.Entry{{Data: make([]byte, dataBytes)}})
-		c.run()
-	}
-	if got := leader.c.log.bytes; got < entries*dataBytes {
-		t.Errorf("%d bytes are in memory, want all %d", got, entries*dataBytes)
+	if next.wants || behind.installed != 0 || c.rereads != 0 || behind.index < entries {
+		t.Errorf("snapshot wanted %t, installed at %d, %d rereads, follower at %d",
+			next.wants, behind.installed, c.rereads, behind.index)
 	}
 }

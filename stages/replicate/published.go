@@ -19,7 +19,7 @@ type published struct {
 	index     atomic.Uint64                 // first index in the log
 	last      atomic.Uint64
 
-	transferExtra atomic.Int64 // core.transferExtra as of the last tick
+	extraTimeouts atomic.Int64 // by which the backoff exceeded one election timeout at the last tick
 }
 
 func (p *published) init(c *core) {
@@ -81,9 +81,10 @@ func (s *Stage) Changed() <-chan struct{} { return *s.published.changed.Load() }
 func (s *Stage) Status() raft.Status { return *s.published.status.Load() }
 
 // TransferTimeout returns how long one leadership transfer may take: an election timeout, and more if this member's
-// last commit as leader was slow.
+// last sync was slow.
 func (s *Stage) TransferTimeout() time.Duration {
-	return time.Duration(s.cfg.ElectionTicks)*s.cfg.Tick + time.Duration(s.published.transferExtra.Load())
+	timeouts := 1 + s.published.extraTimeouts.Load()*3/2 // the votes follow the part that the leader prolongs
+	return time.Duration(timeouts*int64(s.cfg.ElectionTicks)) * s.cfg.Tick
 }
 
 // Fresh says whether this member's time may be trusted for leases: the last tick is at most three ticks

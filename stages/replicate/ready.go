@@ -254,7 +254,7 @@ func (c *core) flush() {
 	c.impatient = false
 	for i := range n {
 		c.out.appends = append(c.out.appends, c.appends[i].Append)
-		c.inFlight = append(c.inFlight, c.appends[i].write())
+		c.inFlight = append(c.inFlight, c.appends[i].write(c.ticks))
 	}
 	c.appends = shift(c.appends, n)
 	c.credits.persist -= n

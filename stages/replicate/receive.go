@@ -42,9 +42,8 @@ func (c *core) receive(m *raftpb.Message) {
 		c.withholdDeparture(m)
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
 		c.notePreVote(m)
-		if c.yields(m) {
-			return
-		}
+	case raftpb.MsgVoteResp:
+		c.noteVote(m)
 	case raftpb.MsgProp:
 		c.forwarded(m.GetEntries(), m.GetFrom())
 		return

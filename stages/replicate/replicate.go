@@ -98,7 +98,7 @@ func New(cfg Config) (_ *Stage, err error) {
 	if s.core, err = newCore(cfg.Settings, cfg.Boot, s.raft); err != nil {
 		return nil, err
 	}
-	s.core.trails.Trails, s.core.noReader = cfg.Trails, cfg.Reader == nil
+	s.core.trails.Trails = cfg.Trails
 	s.acks = mailbox.New[ack](mailbox.Config{Name: "replicate-acks", Capacity: cfg.PersistCredits + cfg.ApplyCredits + ackExtra})
 	// An answer belongs to the one Reread that is out.
 	s.reread = mailbox.New[Rereadings](mailbox.Config{Name: "replicate-reread", Capacity: 1})
@@ -406,7 +406,7 @@ func (s *Stage) turnTick() int {
 		s.core.tick(s.clock(), int64(s.cfg.Tick))
 		status := s.core.node.Status()
 		s.published.status.Store(&status)
-		s.published.transferExtra.Store(s.core.transferExtra(int64(s.cfg.Tick)))
+		s.published.extraTimeouts.Store(int64(s.core.stretch() - 1))
 		s.gates.window.Set(pausedFollowers(&status))
 	}
 	s.ticked = ticked
@@ -451,7 +451,6 @@ func (s *Stage) measure(now int64) {
 	for _, w := range s.waits {
 		s.cfg.Metrics.Quorum.Observe(w.quorum.Seconds())
 		s.cfg.Metrics.Commit.Observe(w.commit.Seconds())
-		c.commitTook = int64(w.commit)
 	}
 	for _, a := range c.out.acked {
 		s.ackedBy(a.from).Observe(a.took.Seconds())

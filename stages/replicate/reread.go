@@ -116,15 +116,6 @@ func (c *core) closeWindow() {
 	}
 }
 
-// slowestMatch returns the last index that all followers are known to have. Only a leader has followers.
-func (c *core) slowestMatch() uint64 {
-	match := uint64(math.MaxUint64)
-	if c.standing.Leading {
-		c.node.WithProgress(func(_ uint64, _ raft.ProgressType, pr tracker.Progress) { match = min(match, pr.Match) })
-	}
-	return match
-}
-
 // needed returns the first index that the segments must keep for a follower: of what one has not got yet, or of what
 // comes behind a snapshot that is on its way, offered or wanted. A member that is behind by more than CatchUpEntries
 // is sent a snapshot, and until it has caught up with that there is no such limit.

@@ -10,10 +10,17 @@ type Log struct {
 	WAL                   *wal.WAL
 	Snap                  *snap.Dir
 	WALsMax, SnapshotsMax uint
+	Volumes               *Volumes
+	VoterDown             func() bool // another voter is not connected
 }
 
 // Cramped reports whether old segments should be given up at once. --max-wals=0 keeps them all.
-func (l Log) Cramped() bool { return l.WALsMax > 0 && l.WAL.Cramped() }
+//
+// While a voter is down, that waits until the room is nearly gone. The voter may return when nothing can commit without
+// it, this member may have restarted by then, and a snapshot may not fit on the voter's volume.
+func (l Log) Cramped() bool {
+	return l.WALsMax > 0 && l.WAL.Cramped() && (!l.VoterDown() || l.Volumes.logNearReserve.Load())
+}
 
 // CheckpointWanted reports whether an early snapshot would free space.
 func (l Log) CheckpointWanted() bool { return l.Cramped() && l.WAL.Releasable() }

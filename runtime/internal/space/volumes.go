@@ -46,6 +46,7 @@ type Volumes struct {
 	accepted, limit atomic.Int64
 	inFlight        atomic.Int64
 	logRoom         atomic.Int64
+	logNearReserve  atomic.Bool // logRoom is under a quarter of a segment, and of the reserve
 	found           atomic.Bool // volumes is final
 }
 
@@ -88,6 +89,7 @@ func (s *Volumes) read() reading {
 		}
 		if v.log {
 			s.logRoom.Store(v.free - v.reserve)
+			s.logNearReserve.Store(v.free-v.reserve < min(s.cfg.SegmentBytes, v.reserve)/4)
 		}
 	}
 	r.volumes = slices.Clone(s.volumes)
