@@ -78,7 +78,9 @@ func (m *Member) buildSafeguards(out system.Proposer) {
 func (m *Member) buildRaftWorkers() {
 	m.leadership = leadership.New(m.env, leadership.Config{
 		Raft: m.replicate, Network: &m.net, Removed: m.removed, TickAdvance: m.cfg.TickAdvance,
-		Fence: m.fence, Board: m.recovery.Board, Lifetime: func() context.Context { return m.loops.ctx },
+		Fenced: m.fence.Fenced, Board: m.recovery.Board, Lifetime: func() context.Context { return m.loops.ctx },
+		Space: func() *announce.Space { return m.space.LastStatus() }, // these two are built later
+		Stall: func() time.Duration { return m.disk.Stall() },
 	})
 	m.snapshots = snapshots.New(m.env, snapshots.Config{
 		Raft: m.replicate, Store: m.apply, Draining: m.backend.Draining, LearnersMax: m.cfg.LearnersMax, Fence: m.fence,
@@ -110,8 +112,7 @@ func (m *Member) buildMonitors() {
 		Interval: m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{
-		Raft: m.replicate, WriteDuration: m.persist.Stalled, Successors: m.leadership.Successors,
-		StallMax: m.cfg.diskStallMax(), Board: m.recovery.Board,
+		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.recovery.Board,
 		Voters: func() []members.Member { return m.net.Members().Voters() },
 	})
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{

@@ -23,8 +23,7 @@ func newSpaceGuard(m *Member) *space.Guard {
 	return space.NewGuard(m.env, m.volumes, space.GuardConfig{
 		Proposer: m.propose, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
 		Applied: m.applied.get, Reclaim: m.logSpace.Reclaim, Metrics: m.cfg.Metrics.Registry(),
-		Alarm: m.alarms, Board: m.recovery.Board, Network: &m.net, HandOver: m.leadership.HandOverForSpace,
-		Usage: m.usage,
+		Alarm: m.alarms, Board: m.recovery.Board, Network: &m.net, Usage: m.usage,
 		Load: func() (l space.Load) {
 			for _, box := range inboxes {
 				l.Queued += box.Stats().Bytes

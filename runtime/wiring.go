@@ -150,7 +150,6 @@ func workerLoops() []loop {
 		}},
 		{name: "space-alarmer", run: func(m *Member) runFunc { return m.space.RunAlarm }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
-			blocking("replicate", "leadership transfers"),
 		}},
 		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
 		{name: "auto-defrag", run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag }, sends: []Edge{
@@ -165,8 +164,8 @@ func workerLoops() []loop {
 		{name: "lease-suspender", run: func(m *Member) runFunc { return m.suspender.Run }, sends: []Edge{
 			blocking("expire", "leadership changes"),
 		}},
-		{name: "fence-handover", run: func(m *Member) runFunc { return m.leadership.RunFencedHandover }, sends: []Edge{
-			blocking("replicate", "leadership transfers"),
+		{name: "step-down", run: func(m *Member) runFunc { return m.leadership.RunStepDown }, sends: []Edge{
+			blocking("replicate", "leadership transfers, probes of the peers' disks"),
 		}},
 		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
 		{name: "publisher", run: guardedPublisher, sends: []Edge{
@@ -203,9 +202,7 @@ func networkLoops() []loop {
 		{name: "status-poller", run: func(m *Member) runFunc { return m.recovery.Board.Run }},
 		{name: "old-peer-watcher", run: oldPeerWatcher},
 		{name: "repair-requester", run: func(m *Member) runFunc { return m.recovery.RunRepairRequester }},
-		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }, sends: []Edge{
-			blocking("replicate", "leadership transfers"),
-		}},
+		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }},
 		{name: "restore-guard", run: func(m *Member) runFunc { return m.restoreGuard.Run }},
 		{name: "failover", run: func(m *Member) runFunc { return m.leadership.RunFailover }, sends: []Edge{
 			blocking("replicate", "campaigns"),

@@ -1,6 +1,7 @@
 package leadership
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -108,18 +109,14 @@ func (c *Controller) campaign(ctx context.Context) error {
 }
 
 // rank returns this member's position among the connected voters, or -1 if it is not a voter, and their number. They
-// are ordered by ID, with the fenced ones last.
+// are ordered by condition, then by ID.
 func (c *Controller) rank() (rank, live int) {
-	var ids, fenced []uint64
+	var ids []uint64
 	for _, v := range c.cfg.Network.Members().Voters() {
-		switch {
-		case v.ID != c.env.ID && c.cfg.Network.ActiveSince(v.ID).IsZero():
-		case c.fenced(v.ID):
-			fenced = append(fenced, v.ID)
-		default:
+		if v.ID == c.env.ID || !c.cfg.Network.ActiveSince(v.ID).IsZero() {
 			ids = append(ids, v.ID)
 		}
 	}
-	ids = append(ids, fenced...)
+	slices.SortStableFunc(ids, func(a, b uint64) int { return cmp.Compare(c.condition(a), c.condition(b)) })
 	return slices.Index(ids, c.env.ID), len(ids)
 }

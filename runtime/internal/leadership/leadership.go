@@ -1,16 +1,18 @@
-// Package leadership moves raft leadership: on request, before a stop, after this member's removal or fencing, and
-// when the leader's process dies. It only asks raft for transfers and campaigns, so election safety remains raft's.
+// Package leadership moves raft leadership: on request, before a stop, after this member's removal, when it is unfit to
+// lead, and when the leader's process dies. It chooses every successor. It only asks raft for transfers and campaigns,
+// so election safety remains raft's.
 package leadership
 
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
@@ -30,6 +32,8 @@ type Raft interface {
 	LeaderTerm() uint64
 	Changed() <-chan struct{}
 	Status() raft.Status
+	Log() (first, last uint64)
+	ProposeAs(ctx context.Context, term uint64, entries []*raftpb.Entry) error
 	TransferIn(ctx context.Context, term, to uint64) error
 	TransferTimeout() time.Duration
 	Campaign(ctx context.Context, term uint64) error
@@ -49,14 +53,22 @@ type Network interface {
 	Rejected() bool
 }
 
+// Board provides the members' announcements; see announce.Board.
+type Board interface {
+	Peer(id uint64) (announce.Status, bool)
+	Fetch(ctx context.Context, id uint64) (announce.Status, error)
+}
+
 // Config connects a Controller to its member.
 type Config struct {
 	Raft        Raft
 	Network     Network
-	Fence       *fence.Fence
-	Board       *announce.Board // tells which members are fenced
-	Removed     <-chan struct{} // signals that this member was removed from the cluster
-	TickAdvance bool            // --initial-election-tick-advance
+	Board       Board
+	Fenced      func() bool
+	Space       func() *announce.Space // of this member, without touching its volumes; nil if unknown
+	Stall       func() time.Duration   // how long the stalled write of the log has taken; 0 if there is none
+	Removed     <-chan struct{}        // signals that this member was removed from the cluster
+	TickAdvance bool                   // --initial-election-tick-advance
 	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.
 	Lifetime func() context.Context
 }
@@ -66,6 +78,7 @@ type Controller struct {
 	env        worker.Env
 	cfg        Config
 	leaderLost worker.Signal
+	committed  atomic.Uint64 // the commit index a heartbeat ago; written by RunStepDown while this member leads
 }
 
 // New returns a Controller for the member env.

@@ -1,12 +1,9 @@
 package leadership
 
 import (
-	"cmp"
 	"context"
-	"slices"
 	"time"
 
-	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/remote"
@@ -20,7 +17,7 @@ func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
 	if term == 0 {
 		return ErrNotLeader
 	}
-	if x, ok := c.cfg.Network.Members().Get(target); !ok || x.IsLearner || c.fencedNow(ctx, target) {
+	if x, ok := c.cfg.Network.Members().Get(target); !ok || x.IsLearner || c.conditionNow(ctx, target) == fenced {
 		return ErrBadTransferee
 	}
 	return c.transfer(ctx, term, target)
@@ -58,7 +55,7 @@ func (c *Controller) transfer(ctx context.Context, term, target uint64) error {
 }
 
 // HandOver transfers leadership before this member stops, so that its peers need not detect its absence. The choice
-// of successor differs from etcd's; see Successors.
+// of successor differs from etcd's; see successors.
 //
 // Rule: contract/operations.md section 7.
 func (c *Controller) HandOver(ctx context.Context) {
@@ -77,12 +74,12 @@ func (c *Controller) HandOver(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.env.RequestTimeout)
 	defer cancel()
 	for try, term := 0, c.cfg.Raft.LeaderTerm(); term != 0; try, term = try+1, c.cfg.Raft.LeaderTerm() {
-		next := c.Successors()
+		next := c.successors()
 		if len(next) == 0 {
 			c.env.Log.Warn("leadership transfer failed", local, zap.Error(ErrUnhealthy))
 			return
 		}
-		target := next[try%len(next)]
+		target := next[try%len(next)].id
 		to := zap.String("transferee-member-id", remote.Hex(target))
 		c.env.Log.Info("leadership transfer starting", local, leader, to)
 		began := time.Now()
@@ -105,42 +102,16 @@ func (c *Controller) transferOnce(ctx context.Context, term, target uint64) erro
 	return c.transfer(ctx, term, target)
 }
 
-// Successors returns the connected, unfenced voters that could replace the leader, ordered by longest log (known only
-// on the leader), then by oldest connection. etcd considers only the connection, so it can pick a member that has a
-// stalled disk or is still catching up. Raft's RecentActive is of no use here: it is reset once per election timeout.
-func (c *Controller) Successors() (ids []uint64) {
-	type candidate struct {
-		id    uint64
-		match uint64
-		since time.Time
-	}
-	var list []candidate
-	progress, leader := c.cfg.Raft.Status().Progress, c.leader()
-	for _, v := range c.cfg.Network.Members().Voters() {
-		p, since := progress[v.ID], c.cfg.Network.ActiveSince(v.ID)
-		if v.ID != c.env.ID && v.ID != leader && p.State != tracker.StateSnapshot && !since.IsZero() && !c.fenced(v.ID) {
-			list = append(list, candidate{v.ID, p.Match, since})
-		}
-	}
-	slices.SortStableFunc(list, func(a, b candidate) int {
-		return cmp.Or(cmp.Compare(b.match, a.match), a.since.Compare(b.since))
-	})
-	for _, c := range list {
-		ids = append(ids, c.id)
-	}
-	return ids
-}
-
 // ReplaceLeader tries to replace the leader of term with another voter, this one if possible. It makes one attempt
 // and only logs a failure.
 func (c *Controller) ReplaceLeader(ctx context.Context, term uint64) {
 	target := c.env.ID
-	if c.cfg.Raft.LeaderTerm() != 0 || c.cfg.Network.Members().IsLearner() || c.cfg.Fence.Fenced() {
-		next := c.Successors()
+	if c.cfg.Raft.LeaderTerm() != 0 || c.cfg.Network.Members().IsLearner() || c.condition(target) >= criticalSpace {
+		next := c.successors()
 		if len(next) == 0 {
 			return
 		}
-		target = next[0]
+		target = next[0].id
 	}
 	if err := c.transferOnce(ctx, term, target); err != nil {
 		c.env.Log.Warn("leadership transfer failed",

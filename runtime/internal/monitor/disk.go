@@ -12,20 +12,22 @@ import (
 	"sluice/stages/apply/members"
 )
 
-// slowElections is the number of election timeouts for which a slow write is announced.
-const slowElections = 10
+const (
+	// slowElections is the number of election timeouts for which a slow write is announced.
+	slowElections = 10
+	// A write counts as slow if it takes more than StallMax divided by slowFraction.
+	slowFraction = 2
+)
 
 // DiskConfig connects a Disk monitor to its member.
 type DiskConfig struct {
-	Raft          StalledRaft
 	WriteDuration func() time.Duration // of the WAL write in progress; 0 if there is none
-	Successors    func() []uint64      // candidates for leadership, best first
 	StallMax      time.Duration        // a longer write counts as stalled
 	Board         *announce.Board      // exchanges which disks are slow; optional
 	Voters        func() []members.Member
 }
 
-// Disk detects a stalled WAL write, and makes a stalled leader transfer leadership if its peers' disks are faster.
+// Disk detects a stalled WAL write, and tells the peers, the health probes and package leadership.
 //
 // The raft loop does not wait for the disk, so a stalled leader keeps sending heartbeats and its peers notice nothing,
 // but it acknowledges no writes. Its proposals are in the peers' logs; it responds only once they are in its own too.
@@ -34,20 +36,19 @@ type Disk struct {
 	cfg DiskConfig
 
 	// Owned by Run.
-	observed time.Duration
-	slowAt   time.Time // when a write last took more than half of StallMax
-	slow     bool      // as announced
-	logged   bool      // the current stall
-	handover handover
+	slowAt time.Time // when a write last took more than half of StallMax
+	slow   bool      // as announced
+	logged bool      // the current stall
 
-	// Written by Run, read by health probes.
-	stalled atomic.Bool
-	changed atomic.Pointer[chan struct{}]
+	// Written by Run, read by health probes and Stall.
+	observed atomic.Int64 // nanoseconds of the write in progress that count against the disk
+	stalled  atomic.Bool
+	changed  atomic.Pointer[chan struct{}]
 }
 
 // NewDisk returns a Disk monitor for the member env.
 func NewDisk(env worker.Env, cfg DiskConfig) *Disk {
-	m := &Disk{env: env, cfg: cfg, handover: newHandover(env, cfg.Raft, cfg.Successors)}
+	m := &Disk{env: env, cfg: cfg}
 	m.changed.Store(new(make(chan struct{})))
 	return m
 }
@@ -64,24 +65,33 @@ func (m *Disk) Run(ctx context.Context) error {
 	return worker.Every(ctx, m.env, m.env.Heartbeat, m.check)
 }
 
-func (m *Disk) check(ctx context.Context) error {
-	m.observed = observedStall(m.observed, m.cfg.WriteDuration(), m.env.Heartbeat)
-	m.announce()
-	stalled := m.observed > m.cfg.StallMax
-	m.report(stalled)
-	avoid := stalled && (m.Stalled() || m.observed > m.env.RequestTimeout || m.peersFaster())
+// Stall returns how long the write in progress has taken, or 0 if that is within StallMax.
+func (m *Disk) Stall() time.Duration {
+	if observed := m.observe(); observed > m.cfg.StallMax {
+		return observed
+	}
+	return 0
+}
+
+func (m *Disk) observe() time.Duration {
+	return observedStall(time.Duration(m.observed.Load()), m.cfg.WriteDuration(), m.env.Heartbeat)
+}
+
+func (m *Disk) check(context.Context) error {
+	observed := m.observe()
+	m.observed.Store(int64(observed))
+	m.announce(observed)
+	m.report(observed)
+	avoid := observed > m.cfg.StallMax && (m.Stalled() || observed > m.env.RequestTimeout || m.peersFaster())
 	if m.stalled.Swap(avoid) != avoid {
 		close(*m.changed.Swap(new(make(chan struct{}))))
 	}
-	if !stalled {
-		return m.handover.check(ctx, 0)
-	}
-	return m.handover.check(ctx, m.observed)
+	return nil
 }
 
 // announce tells the peers whether this disk has been slow recently.
-func (m *Disk) announce() {
-	if m.observed > m.cfg.StallMax/fasterBy {
+func (m *Disk) announce(observed time.Duration) {
+	if observed > m.cfg.StallMax/slowFraction {
 		m.slowAt = time.Now()
 	}
 	slow := time.Since(m.slowAt) < slowElections*m.env.Election
@@ -106,12 +116,13 @@ func (m *Disk) peersFaster() bool {
 }
 
 // report logs the beginning and the end of a stall.
-func (m *Disk) report(stalled bool) {
+func (m *Disk) report(observed time.Duration) {
+	stalled := observed > m.cfg.StallMax
 	switch {
 	case stalled == m.logged:
 	case stalled:
 		m.env.Log.Warn("a write to the log is stalled",
-			zap.Duration("took", m.observed), zap.Duration("expected-duration", m.cfg.StallMax))
+			zap.Duration("took", observed), zap.Duration("expected-duration", m.cfg.StallMax))
 	default:
 		m.env.Log.Info("the stalled write to the log has ended")
 	}

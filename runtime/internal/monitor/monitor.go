@@ -2,7 +2,7 @@
 //
 //   - Versions maintains the cluster version and ends completed downgrades.
 //   - Corruption compares the members' key-value hashes.
-//   - Disk detects a stalled WAL write and gives up leadership.
+//   - Disk detects a stalled WAL write.
 //   - Learners promotes learners that have caught up.
 package monitor
 

@@ -13,12 +13,8 @@ import (
 	"sluice/stages/apply/members"
 )
 
-const (
-	// alarmHoldMin keeps the alarm from flapping, and gives a restarted member time to hear from its peers.
-	alarmHoldMin = 3 * time.Second
-	// The pause after a handover, in election timeouts, doubles from handOverPauseMin to handOverPauseMax.
-	handOverPauseMin, handOverPauseMax = 3, 24
-)
+// alarmHoldMin keeps the alarm from flapping, and gives a restarted member time to hear from its peers.
+const alarmHoldMin = 3 * time.Second
 
 // Alarm is the cluster's NOSPACE alarm for full volumes.
 type Alarm interface {
@@ -41,19 +37,16 @@ type Network interface {
 // reviewer is the state of RunAlarm.
 type reviewer struct {
 	*Guard
-	activeSince   time.Time // of the alarm
-	handOverAt    time.Time // the earliest next attempt
-	handOverPause time.Duration
+	activeSince time.Time // of the alarm
 }
 
-// RunAlarm raises and disarms the alarm, and makes a leader with a critical volume hand over.
+// RunAlarm raises and disarms the alarm.
 func (g *Guard) RunAlarm(ctx context.Context) error {
 	work, cancel := worker.UntilStop(ctx, g.env)
 	defer cancel()
 	r := reviewer{Guard: g}
 	return worker.Each(ctx, g.env, g.wake, func(ctx context.Context) error {
 		err := r.reviewAlarm(work)
-		r.reviewLeadership(work)
 		if err == nil {
 			return nil
 		}
@@ -105,28 +98,6 @@ func (g *Guard) setAlarm(ctx context.Context, vs voters) error {
 		g.env.Log.Info("enough voters have free disk space; disarming the NOSPACE alarm")
 	}
 	return g.cfg.Alarm.SetVolumeAlarm(ctx, needed)
-}
-
-// reviewLeadership hands over while the volume is critical, because a leader cannot fall behind.
-func (r *reviewer) reviewLeadership(ctx context.Context) {
-	if !r.status(r.volumes.last()).Critical {
-		r.handOverPause = 0
-		return
-	}
-	if time.Now().Before(r.handOverAt) {
-		return
-	}
-	attempted := r.cfg.HandOver(ctx, func(id uint64) bool {
-		if r.peerSpace(id).Low {
-			return false
-		}
-		r.fetch(ctx) // the same cause may have filled that volume since its last announcement
-		return !r.peerSpace(id).Low
-	})
-	if attempted {
-		r.handOverPause = min(max(2*r.handOverPause, handOverPauseMin*r.env.Election), handOverPauseMax*r.env.Election)
-		r.handOverAt = time.Now().Add(r.handOverPause)
-	}
 }
 
 // fetch refreshes the announcements of the other voters. If one does not respond in time, its last one counts.

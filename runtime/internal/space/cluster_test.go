@@ -31,7 +31,6 @@ type cluster struct {
 	table   *members.Table
 	alarm   atomic.Bool
 	raises  atomic.Int64
-	leader  atomic.Uint64
 }
 
 // member has one volume, with a reserve of testReserve.
@@ -43,7 +42,6 @@ type member struct {
 	applied                    atomic.Uint64
 	down, etcd                 atomic.Bool
 	cutFrom                    atomic.Uint64 // a peer that this member cannot reach
-	handOvers                  atomic.Int64
 	stop                       context.CancelFunc
 }
 
@@ -54,14 +52,13 @@ func (noRecords) Scan(backend.Bucket, []byte, []byte, func(k, v []byte) bool) {}
 func (noRecords) Put(backend.Bucket, []byte, []byte)                          {}
 func (noRecords) Delete(backend.Bucket, []byte)                               {}
 
-// startCluster starts voters and then learners, all with ample space. The first one leads.
+// startCluster starts voters and then learners, all with ample space.
 func startCluster(t *testing.T, voters, learners int) *cluster {
 	set, err := members.Load(noRecords{}, noRecords{}, 1, learners)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c := &cluster{}
-	c.leader.Store(1)
 	for i := range voters + learners {
 		m := &member{cluster: c, id: uint64(i + 1)}
 		m.free.Store(ampleBytes)
@@ -87,7 +84,7 @@ func (m *member) build(t *testing.T, noReserve bool) {
 	volumes.stat = func(string) (uint64, int64, error) { return 1, m.free.Load(), nil }
 	env := worker.Env{ID: m.id, Log: zap.NewNop(), Election: time.Second, RequestTimeout: 7 * time.Second}
 	m.Guard = NewGuard(env, volumes, GuardConfig{
-		Alarm: m, Board: m, Network: m, HandOver: m.handOver, Reclaim: func() {}, Metrics: prometheus.NewRegistry(),
+		Alarm: m, Board: m, Network: m, Reclaim: func() {}, Metrics: prometheus.NewRegistry(),
 		Tables: func() apply.Tables { return apply.Tables{Members: m.table} }, Applied: m.applied.Load,
 		Load: func() Load {
 			return Load{Unflushed: m.unflushed.Load(), Database: 10 * testReserve, FreePages: m.freePages.Load()}
@@ -151,17 +148,6 @@ func (c *cluster) QuorumFor(time.Duration) bool {
 		}
 	}
 	return up > len(voters)/2
-}
-
-func (m *member) handOver(_ context.Context, suitable func(uint64) bool) bool {
-	for _, v := range m.table.Voters() {
-		if m.leader.Load() == m.id && v.ID != m.id && suitable(v.ID) {
-			m.handOvers.Add(1)
-			m.leader.Store(v.ID)
-			return true
-		}
-	}
-	return false
 }
 
 // setFree sets the free space of the first members.

@@ -2,9 +2,10 @@
 //
 // Each volume has a reserve. As free space shrinks, these measures apply in turn:
 //
-//   - The log ends its segments early, and the member purges them as soon as a snapshot covers them.
+//   - The log ends its segments early, and the member purges them as soon as a snapshot covers them. While a voter
+//     is down, it puts that off for as long as it can.
 //   - At the reserve, the member announces that it is low on space. It keeps working while a quorum has room.
-//   - When the volume is critical, a leader hands over to a voter that has room.
+//   - When the volume is critical, package leadership makes a leader hand over to a voter that has room.
 //   - At the floor, a part of the reserve, the member drops entries from its peers, stops copying databases and sends
 //     its clients to the other members.
 //   - Below the floor it deletes a ballast file, in case another program has taken the rest.

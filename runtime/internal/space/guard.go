@@ -38,8 +38,6 @@ type GuardConfig struct {
 	Usage   *usage.Monitor // optional; names the largest prefixes in the log
 	Board   Board
 	Network Network
-	// HandOver makes one attempt to transfer leadership to a suitable voter, if this member leads and there is one.
-	HandOver func(ctx context.Context, suitable func(id uint64) bool) (attempted bool)
 }
 
 // Guard admits entries as far as the volumes have room, and maintains the alarm. It is safe for concurrent use.
@@ -58,8 +56,9 @@ type Guard struct {
 	refusedBytes int64      // the largest entry that did not fit during the shortage
 	droppedAt    uint64     // the applied index when an append was last dropped
 
-	turnedLow atomic.Bool             // set with shortage, taken by RunAlarm
-	keepingUp atomic.Pointer[service] // written under mu, read by every request
+	turnedLow  atomic.Bool                    // set with shortage, taken by RunAlarm
+	lastStatus atomic.Pointer[announce.Space] // written by Run
+	keepingUp  atomic.Pointer[service]        // written under mu, read by every request
 }
 
 // service is a period during which the member stores its leader's entries.
@@ -118,6 +117,9 @@ func (g *Guard) Status() *announce.Space {
 	return new(g.status(g.volumes.read()))
 }
 
+// LastStatus returns the status at Run's last reading, or nil. Unlike Status, it never waits for a stalled volume.
+func (g *Guard) LastStatus() *announce.Space { return g.lastStatus.Load() }
+
 func (g *Guard) status(r reading) announce.Space {
 	_, short := r.short()
 	g.mu.Lock()
@@ -146,6 +148,7 @@ func (g *Guard) Run(ctx context.Context) error {
 			skip = roomyIntervals
 		}
 		g.observe(r)
+		g.lastStatus.Store(new(g.status(r)))
 		g.volumes.allocateBallast()
 		g.wake.Notify()
 		return nil

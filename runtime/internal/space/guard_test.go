@@ -259,29 +259,15 @@ func TestWritesStopNearTheReserveWhenAllVolumesFillTogether(t *testing.T) {
 	})
 }
 
-func TestCriticalLeaderHandsOverOnlyToAVoterWithRoom(t *testing.T) {
+func TestLastStatusFollowsTheVolume(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3, 0)
-		for _, step := range []struct {
-			free   []int64
-			leader uint64
-		}{
-			{[]int64{lowBytes, ampleBytes, ampleBytes}, 1},
-			{[]int64{criticalBytes, lowBytes, lowBytes}, 1},
-			{[]int64{criticalBytes, lowBytes, ampleBytes}, 3},
-		} {
-			c.setFree(step.free...)
-			time.Sleep(time.Minute)
-			if got := c.leader.Load(); got != step.leader {
-				t.Fatalf("with %v free, member %d leads", step.free, got)
+		c.setFree(criticalBytes, lowBytes, ampleBytes)
+		time.Sleep(2 * time.Second)
+		for i, m := range c.members {
+			if got := m.LastStatus(); got.Critical != (i == 0) || got.Low != (i < 2) {
+				t.Errorf("member %d: %+v", m.id, got)
 			}
-		}
-		for range 600 { // leadership keeps coming back
-			c.leader.Store(1)
-			time.Sleep(100 * time.Millisecond)
-		}
-		if n := c.members[0].handOvers.Load(); n < 3 || n > 6 {
-			t.Errorf("%d handovers in a minute", n)
 		}
 	})
 }
