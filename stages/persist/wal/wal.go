@@ -173,15 +173,7 @@ func (w *WAL) Flush(sync bool) (Timing, error) {
 	return t, err
 }
 
-// combined is how far writeAndSync got. flush does the rest with ordinary calls, which report why a write fails.
-type combined struct {
-	written, synced bool
-	syncNanos       int64
-	err             error // of the sync, which must not be retried
-}
-
 func (w *WAL) flush(sync bool) (Timing, error) {
-	var done combined
 	t := Timing{Bytes: len(w.enc.buf)}
 	seg := &w.segs[len(w.segs)-1]
 	start := w.clock()
@@ -189,15 +181,10 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 		if w.prep.active.claim(w.tail + int64(t.Bytes)) {
 			w.prep.signal()
 		}
+		w.advanceWatermark()
 		marked := w.fillMark()
-		if sync && !w.noFsync {
-			done = w.writeAndSync(seg.file)
-		}
-		if !done.written {
-			w.advanceWatermark()
-			if _, err := seg.file.WriteAt(w.enc.buf, w.tail); err != nil {
-				return t, fmt.Errorf("append to segment %s: %w", seg.path, err)
-			}
+		if _, err := seg.file.WriteAt(w.enc.buf, w.tail); err != nil {
+			return t, fmt.Errorf("append to segment %s: %w", seg.path, err)
 		}
 		if marked {
 			seg.id.lastMark.Store(w.tail)
@@ -210,16 +197,13 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 			w.enc.buf = nil
 		}
 	}
-	written := max(w.clock()-done.syncNanos, start)
+	written := w.clock()
 	t.Write = time.Duration(written - start)
 	if !sync || w.synced {
 		return t, nil
 	}
-	if !done.synced {
-		done.err = w.sync(seg.file)
-	}
-	if done.err != nil {
-		return t, fmt.Errorf("sync segment %s: %w", seg.path, done.err)
+	if err := w.sync(seg.file); err != nil {
+		return t, fmt.Errorf("sync segment %s: %w", seg.path, err)
 	}
 	w.synced = true
 	t.Sync = time.Duration(w.clock() - written)

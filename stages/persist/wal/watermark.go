@@ -87,13 +87,9 @@ func (w *WAL) advanceWatermark() {
 func (w *WAL) writeWatermark() error {
 	m := &w.watermark
 	m.at = w.durable
-	w.encodeWatermark()
+	putPair(m.buf[:], m.at.seq, uint64(m.at.offset), crc32.Checksum(w.metadata, castagnoli))
 	_, err := m.file.WriteAt(m.buf[:], 0)
 	return err
-}
-
-func (w *WAL) encodeWatermark() {
-	putPair(w.watermark.buf[:], w.durable.seq, uint64(w.durable.offset), crc32.Checksum(w.metadata, castagnoli))
 }
 
 func (w *WAL) disableWatermark(cause error) {

@@ -1,5 +1,3 @@
-//go:build linux && (amd64 || arm64)
-
 package wal
 
 import (
@@ -40,7 +38,7 @@ func replace(t *testing.T, file *File, path string, flag int) {
 	*file = other
 }
 
-func TestCombinedWriteRecordsOnlyThePreviousSync(t *testing.T) {
+func TestFlushRecordsOnlyThePreviousSync(t *testing.T) {
 	w, c := realLog(t)
 	previous := w.durable
 	timing, err := w.Flush(true)
@@ -52,7 +50,7 @@ func TestCombinedWriteRecordsOnlyThePreviousSync(t *testing.T) {
 	}
 }
 
-func TestCombinedWriteReportsTheCallThatFailed(t *testing.T) {
+func TestFlushReportsTheCallThatFailed(t *testing.T) {
 	for name, c := range map[string]struct {
 		flag  int
 		cause syscall.Errno
@@ -70,7 +68,7 @@ func TestCombinedWriteReportsTheCallThatFailed(t *testing.T) {
 	}
 }
 
-func TestCombinedWriteGoesOnWithoutItsWatermark(t *testing.T) {
+func TestFlushGoesOnWithoutItsWatermark(t *testing.T) {
 	w, _ := realLog(t)
 	durable := w.durable
 	replace(t, &w.watermark.file, os.DevNull, os.O_RDONLY)
