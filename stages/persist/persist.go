@@ -292,7 +292,6 @@ func (s *Stage) Prepare(ctx context.Context) error {
 // mailbox is closed, or when ctx ends. What cannot be read is the asker's matter.
 func (s *Stage) Reread(ctx context.Context) error {
 	r := s.WAL.Reader()
-	defer r.Close()
 	var batch []Reread
 	for {
 		var err error

@@ -19,10 +19,12 @@ func (s *Stage) Step(batch []Message) error {
 	return nil
 }
 
-// StepReread serves a batch of requests for the Reread worker from r.
+// StepReread serves a batch of requests for the Reread worker from r. It leaves no segment open, because the next
+// request may never come.
 func (s *Stage) StepReread(r *wal.Reader, batch []Reread) {
 	for _, m := range batch {
 		entries, err := r.Read(m.First, m.Last, m.Terms, m.BytesMax)
+		r.Close()
 		s.Out.Reread(Rereadings{Entries: entries, Err: err})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"sync"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -17,12 +18,16 @@ const (
 	readBytes = 256 << 10
 	// segmentBytesMax bounds a segment whose first group is very long, as after a restart with a backlog.
 	segmentBytesMax = 8 * objectBytes
+	// readerIdleMax is how long the reader keeps a WAL segment open after a read. An open segment stays readable if it
+	// is purged between two uploads, but its disk space is not freed.
+	readerIdleMax = 30 * time.Second
 )
 
 // segmentWriter is the state that consecutive segments share.
 type segmentWriter struct {
 	mu      sync.Mutex // close may be called during an upload
 	reader  LogReader
+	idle    *time.Timer // closes the reader; nil before the first read
 	encoder format.Encoder
 	record  []byte
 	end     uint64 // of the last segment
@@ -31,7 +36,18 @@ type segmentWriter struct {
 func (w *segmentWriter) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if w.idle != nil {
+		w.idle.Stop()
+	}
 	w.reader.Close()
+}
+
+// closeWhenIdle restarts the timer that closes the reader. The caller holds w.mu.
+func (w *segmentWriter) closeWhenIdle() {
+	if w.idle == nil {
+		w.idle = time.AfterFunc(readerIdleMax, w.close)
+	}
+	w.idle.Reset(readerIdleMax)
 }
 
 // uploadSegment uploads the entries after from, up to the last mark. It returns their end and size.
@@ -59,6 +75,7 @@ func (w *segmentWriter) encode(
 	if err := ctx.Err(); err != nil { // the reader may be closed
 		return from, 0, err
 	}
+	defer w.closeWhenIdle()
 	end := marks[len(marks)-1]
 	if w.end != from.Index { // the reader keeps a file open wherever it has stopped
 		w.reader.Close()

@@ -51,7 +51,7 @@ const placesMax = 4
 // place is where a reading has ended: in front of the records behind entry next-1.
 type place struct {
 	at   extent
-	file File
+	file File // nil after Reader.Close
 	dec  *decoder
 	next uint64
 }
@@ -89,19 +89,37 @@ func (r *Reader) Read(first, last uint64, terms []wire.TermRun, bytesMax int64) 
 		return nil, fmt.Errorf("read entry %d: %w", p.next, err)
 	}
 	if len(r.places) == placesMax {
-		r.places[0].file.Close()
+		r.places[0].close()
 		r.places = slices.Delete(r.places, 0, 1)
 	}
 	r.places = append(r.places, p)
 	return entries, nil
 }
 
-// Close ends the use of all files.
+// Close closes all files, so that purging a segment frees its space. r remains usable and remembers its positions.
 func (r *Reader) Close() {
 	for _, p := range r.places {
-		p.file.Close()
+		p.close()
 	}
-	r.places = nil
+}
+
+func (p *place) close() {
+	if p.file != nil {
+		_ = p.file.Close() // it was only read
+		p.file, p.dec.block = nil, nil
+	}
+}
+
+// resume prepares p for the next read. It fails if p was closed and its segment has been purged.
+func (p *place) resume(disk FS) error {
+	if p.file == nil {
+		f, err := disk.Open(p.at.path, os.O_RDONLY, fileMode)
+		if err != nil {
+			return err
+		}
+		p.file, p.dec.segs[0].file = f, f
+	}
+	return p.dec.refresh()
 }
 
 // place takes the place in front of entry first, or makes one at the begin of the segment to look in.
@@ -109,11 +127,10 @@ func (r *Reader) place(first uint64) (*place, error) {
 	if i := slices.IndexFunc(r.places, func(p *place) bool { return p.next == first }); i >= 0 {
 		p := r.places[i]
 		r.places = slices.Delete(r.places, i, i+1)
-		if err := p.dec.refresh(); err != nil {
-			p.file.Close()
-			return nil, err
+		if p.resume(r.disk) == nil {
+			return p, nil
 		}
-		return p, nil
+		p.close() // the entry may be in the next segment
 	}
 	held := r.held()
 	for _, x := range slices.Backward(held) {
