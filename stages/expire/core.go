@@ -21,21 +21,21 @@ const (
 	left        // and a revocation is on its way
 )
 
-// lease is one lease. Times are nanoseconds of the member's monotonic clock.
+// lease is one lease. Times are nanoseconds of the lease clock, unless they are marked as monotonic.
 type lease struct {
 	id       int64
 	ttl      int64 // granted, seconds
 	recorded int64 // remaining seconds at the last checkpoint applied; 0: the whole TTL
 	expiry   int64 // forever while this member does not lead
 	since    int64 // last renewal or checkpoint
-	sentAt   int64 // when the revocation left
+	sentAt   int64 // when the revocation left; monotonic
 	slots    [orders]slot
 	phase    phase
 	dead     bool // revoked: lists may still hold it
 
 	inFlight bool     // a checkpoint has left, and may still be applied
 	clearing bool     // checkpoints are being taken back for a renewal
-	clearAt  int64    // when that was asked for; 0: not yet
+	clearAt  int64    // when that was asked for, monotonic; 0: not yet
 	renewals []*reply // that wait for clearing
 	waiters  []*reply // renewals that wait for the end
 }
@@ -49,9 +49,11 @@ type settings struct {
 	checkpointInterval int64
 }
 
-// core is the state machine of the stage: no goroutine, channel or clock. Answers are appended to out.
+// core is the state machine of the stage: no goroutine, channel or clock. Answers are appended to out. Its methods
+// take now from the lease clock.
 type core struct {
 	settings
+	clock   leaseClock
 	leases  map[int64]*lease
 	leading bool
 	term    uint64 // in which it leads
@@ -61,13 +63,13 @@ type core struct {
 	due         []*lease   // FIFO; may hold dead ones
 	left        []*lease   // by sentAt; may hold dead ones and ones that left again later
 	clears      []*lease   // that want their checkpoints taken back, FIFO; may hold dead ones
-	parked      []renewMsg // that wait for a read barrier
+	parked      []question // that wait for a read barrier
 	overdue     int        // leases that have run out and exist
 	look        bool       // due may hold what has not been offered since the last Tick
 
 	ticked    int64 // the last Tick
 	credit    int64 // nanoseconds of the revocation rate saved up, at most a second's worth
-	confirmed int64 // when the last read barrier that succeeded began
+	confirmed int64 // when the last read barrier that succeeded began; monotonic
 	confirm   bool  // a read barrier is wanted
 
 	out outputs
@@ -81,6 +83,12 @@ type outputs struct {
 	expired  int
 }
 
+// question is a renewMsg or a timeToLiveMsg.
+type question struct {
+	message Inbound
+	reply   *reply
+}
+
 // departed is a lease whose revocation has left.
 type departed struct{ id, expiry int64 }
 
@@ -92,7 +100,7 @@ type answered struct {
 func newCore(s settings, now int64) *core {
 	return &core{
 		settings: s, leases: make(map[int64]*lease), ticked: now, credit: second, confirmed: math.MinInt64 / 2,
-		expiries: heap{order: byExpiry}, checkpoints: heap{order: byCheckpoint},
+		expiries: heap{order: byExpiry}, checkpoints: heap{order: byCheckpoint}, clock: leaseClock{last: now},
 	}
 }
 
@@ -108,7 +116,7 @@ func (c *core) step(now int64, fresh bool, m Inbound) {
 	case burstMsg:
 		c.renewBurst(now, fresh, m)
 	case timeToLiveMsg:
-		c.timeToLive(now, m)
+		c.timeToLive(now, fresh, m)
 	case listMsg:
 		c.list(m)
 	case confirmedMsg:
@@ -277,11 +285,13 @@ func (c *core) demote() {
 	c.overdue = 0
 }
 
-func (c *core) timeToLive(now int64, m timeToLiveMsg) {
+func (c *core) timeToLive(now int64, fresh bool, m timeToLiveMsg) {
 	l := c.leases[m.id]
 	switch {
 	case !c.leading:
 		c.answer(m.reply, answer{err: ErrNotPrimary})
+	case !c.trusted(now, fresh): // another leader may have revoked the lease during a pause
+		c.park(m, m.reply)
 	case l == nil:
 		c.answer(m.reply, answer{err: ErrNotFound})
 	default:

@@ -3,7 +3,13 @@ package expire
 // trusted says whether this member may act as the leader at now: replicate's tick is fresh, or a read barrier
 // that began at most an election timeout ago has succeeded.
 func (c *core) trusted(now int64, fresh bool) bool {
-	return fresh || now-c.confirmed <= c.electionTimeout
+	return fresh || c.clock.monotonic(now)-c.confirmed <= c.electionTimeout
+}
+
+// park keeps a question until a read barrier has confirmed the leadership.
+func (c *core) park(m Inbound, r *reply) {
+	c.parked = append(c.parked, question{m, r})
+	c.confirm = true
 }
 
 // renew answers a renewal, or keeps it: until the leadership is confirmed, until the lease's end has come
@@ -14,8 +20,7 @@ func (c *core) renew(now int64, fresh bool, m renewMsg) {
 		return
 	}
 	if !c.trusted(now, fresh) {
-		c.parked = append(c.parked, m)
-		c.confirm = true
+		c.park(m, m.reply)
 		return
 	}
 	l := c.leases[m.id]

@@ -17,7 +17,7 @@ func (c *core) tick(now int64, fresh bool) {
 	parked := c.parked
 	c.parked = nil
 	for _, p := range parked {
-		c.renew(now, fresh, p)
+		c.step(now, fresh, p.message)
 	}
 	for l := c.expiries.top(now); l != nil; l = c.expiries.top(now) {
 		if l.expiry > now { // renewed since
@@ -33,7 +33,7 @@ func (c *core) tick(now int64, fresh bool) {
 	}
 	for len(c.left) > 0 {
 		l := c.left[0]
-		if !l.dead && now-l.sentAt < c.requestTimeout {
+		if !l.dead && c.clock.monotonic(now)-l.sentAt < c.requestTimeout {
 			break
 		}
 		if !l.dead {
@@ -83,9 +83,9 @@ func (c *core) rateLimited() int {
 // sent says that the first n of the last revocations have left.
 func (c *core) sent(now int64, n int) {
 	for i, l := range c.due[:n] {
-		l.phase, l.sentAt = left, now
+		l.phase, l.sentAt = left, c.clock.monotonic(now)
 		c.left = append(c.left, l)
-		c.out.departed = append(c.out.departed, departed{l.id, l.expiry})
+		c.out.departed = append(c.out.departed, departed{l.id, c.clock.monotonic(l.expiry)})
 		c.due[i] = nil
 	}
 	c.due = c.due[n:]
@@ -104,7 +104,7 @@ func (c *core) records(now int64, fresh bool, cps []Checkpoint) []Checkpoint {
 			continue
 		}
 		kept = append(kept, l)
-		if len(cps) < checkpointsMax && (l.clearAt == 0 || now-l.clearAt >= c.requestTimeout) {
+		if len(cps) < checkpointsMax && (l.clearAt == 0 || c.clock.monotonic(now)-l.clearAt >= c.requestTimeout) {
 			cps = append(cps, Checkpoint{ID: l.id})
 		}
 	}
@@ -132,7 +132,7 @@ func (c *core) recordsSent(now int64, cps []Checkpoint, accepted bool) {
 		l := c.leases[cp.ID]
 		switch {
 		case cp.Remaining == 0 && accepted:
-			l.clearAt = max(now, 1)
+			l.clearAt = max(c.clock.monotonic(now), 1)
 		case cp.Remaining > 0 && accepted:
 			l.inFlight = true
 			c.again(l, now, now)

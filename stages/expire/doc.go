@@ -8,8 +8,9 @@
 // Emits:      lease ids to revoke and checkpoints of remaining TTLs, to propose's system lane; TTL answers.
 // Invariants: no lease is revoked before its TTL has passed since its last renewal, as this member's
 //
-//	monotonic clock counts it. A lease is due until Revoked comes back. Nothing is renewed or revoked while
-//	replicate's last tick is stale: first a read barrier must confirm the leadership. Once a lease is due,
+//	monotonic clock counts it, less pauses of the process (core_clock.go). A lease is due until Revoked comes back.
+//	Nothing is renewed or revoked, and no TTL is reported, while replicate's last tick is stale: first a read
+//	barrier must confirm the leadership. Once a lease is due,
 //	renewals of it wait for its end. A renewal is answered only when no checkpoint of the time before can
 //	shorten the lease any more. A change of leader lengthens leases, and neither it nor a renewal shortens one: the
 //	leader before, which may not know yet, has renewed them too.

@@ -122,7 +122,8 @@ func (s *Stage) Changes(ctx context.Context, changes []Change) error {
 	return s.cfg.Self.Send(ctx, changesMsg{changes})
 }
 
-// Tick makes the stage look for leases that have run out. Called every 500 ms or oftener; never waits.
+// Tick makes the stage look for leases that have run out. It never waits. Call it at least every 500 ms: a
+// longer gap counts as a pause of the process.
 func (s *Stage) Tick() {
 	s.tick.Store(true)
 	select {
@@ -244,7 +245,7 @@ func (s *Stage) Run(ctx context.Context) error {
 
 // step works on one batch of messages and on a flagged Tick, then hands over what the core has decided.
 func (s *Stage) step(batch []Inbound) {
-	in, now, fresh := tracing.Clock(), s.cfg.Now(), s.cfg.Standing.Fresh()
+	in, now, fresh := tracing.Clock(), s.core.clock.advance(s.cfg.Now()), s.cfg.Standing.Fresh()
 	for _, m := range batch {
 		switch m := m.(type) {
 		case confirmedMsg:
@@ -271,7 +272,7 @@ func (s *Stage) step(batch []Inbound) {
 		s.confirmer.busy = true
 		s.confirmer.jobs <- struct{}{}
 	}
-	s.publish(now)
+	s.publish(s.core.clock.monotonic(now))
 	if len(batch) > 0 {
 		n := int32(len(batch))
 		s.cfg.Meter.Record(tracing.Stamp{In: in, Out: tracing.Clock(), Depth: n, Count: n})
