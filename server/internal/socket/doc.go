@@ -7,6 +7,6 @@
 //
 // The price is that a sleeping monitor wakes only at the next timer or announced system call. Until then it cannot
 // preempt a request that computes for long. A running member always has a timer due within 100 ms, whatever its
-// tracing and heartbeat settings: the tracer's pulse, and the tick of its stages. Preemption can therefore start up to
-// 100 ms later than usual. TestMemberNeverLetsTheRuntimeMonitorSleepLong holds the program to that bound.
+// tracing and heartbeat settings: the tracer's pulse is one of several. Preemption can therefore start up to 100 ms
+// later than usual. TestMemberNeverLetsTheRuntimeMonitorSleepLong checks that bound on the program.
 package socket
