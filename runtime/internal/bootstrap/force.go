@@ -40,6 +40,11 @@ func (s *Storage) ForceNewCluster(t *members.Table) error {
 		return errors.New("cannot force a new cluster: this member has no committed entry, so the cluster would be " +
 			"empty; force another survivor, restore a backup, or start without --force-new-cluster")
 	}
+	isLocal := func(m members.Member) bool { return m.ID == s.MemberID }
+	if slices.ContainsFunc(t.List(), isLocal) && !slices.ContainsFunc(kept.members, isLocal) {
+		return errors.New("cannot force a new cluster: this member has been removed from the cluster; " +
+			"force another survivor, or restore a backup")
+	}
 	// Even if the bump is cut short and etcd takes over, no new member may rebuild the store from the first entry.
 	if kept.lossy && s.Index == 0 && applied > 0 {
 		if err := s.snapshotAt(applied, t.ConfState(), snapshots.Data(t)); err != nil {
@@ -115,8 +120,12 @@ func (s *Storage) survivor(t *members.Table, applied uint64) (survivor, error) {
 }
 
 func (s *Storage) soleVoter(list []members.Member) bool {
-	voters := slices.DeleteFunc(slices.Clone(list), func(m members.Member) bool { return m.IsLearner })
-	return len(voters) == 1 && voters[0].ID == s.MemberID
+	list = voters(list)
+	return len(list) == 1 && list[0].ID == s.MemberID
+}
+
+func voters(list []members.Member) []members.Member {
+	return slices.DeleteFunc(slices.Clone(list), func(m members.Member) bool { return m.IsLearner })
 }
 
 // ForcedIndex returns the last entry that ForceNewCluster would keep of a log and the database that it continues.
@@ -151,7 +160,7 @@ func foldMembers(t *members.Table, entries []*raftpb.Entry, from uint64) ([]memb
 				list[i].IsLearner = false
 			}
 		case raftpb.ConfChangeRemoveNode:
-			if i >= 0 {
+			if i >= 0 && (list[i].IsLearner || len(voters(list)) > 1) { // apply refuses to remove the last voter
 				list = slices.Delete(list, i, i+1)
 			}
 		}

@@ -8,12 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
+	"sluice/stages/wire"
 )
 
 // runningCluster responds like the peers of a running cluster with these members.
@@ -65,6 +67,20 @@ func TestForceLearner(t *testing.T) {
 	list, err := foldMembers(table, s.Entries, 0)
 	if err != nil || len(list) != 1 || list[0].ID != 10 || list[0].IsLearner {
 		t.Errorf("members %+v, %v", list, err)
+	}
+}
+
+func TestRefusedRemovalOfTheSoleVoterCostsNoEntry(t *testing.T) {
+	s, table := joinAsLearner(t)
+	s.Entries = append(identity{members: []members.Member{{ID: s.MemberID}}}.entries(),
+		wire.NewEntry(raftpb.EntryConfChange, 2, 2, encodeConfChange(members.Remove(s.MemberID))),
+		wire.NewEntry(raftpb.EntryNormal, 2, 3, nil))
+	s.HardState = wal.HardState{Term: 2, Commit: 2}
+	if err := s.ForceNewCluster(table); err != nil {
+		t.Fatal(err)
+	}
+	if s.LastIndex() != 3 || s.Entries[2].GetType() != raftpb.EntryNormal {
+		t.Errorf("the log has become %v", s.Entries)
 	}
 }
 
