@@ -161,13 +161,14 @@ func TestListen(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(other, SocketName), []byte("mine"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Listen(t.Context(), other); !errors.Is(err, errNotSocket) {
+	if _, err := Listen(t.Context(), other); err == nil || !strings.Contains(err.Error(), "not a socket") {
 		t.Errorf("in place of a file: %v", err)
 	}
 	if text, err := os.ReadFile(filepath.Join(other, SocketName)); err != nil || string(text) != "mine" {
 		t.Errorf("the file is %q, %v", text, err)
 	}
-	if _, err := Listen(t.Context(), filepath.Join(dir, strings.Repeat("x", pathMax))); !errors.Is(err, errTooLong) {
+	if _, err := Listen(t.Context(), filepath.Join(dir, strings.Repeat("x", 108))); err == nil ||
+		!strings.Contains(err.Error(), "at most") {
 		t.Errorf("a long path: %v", err)
 	}
 }

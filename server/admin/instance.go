@@ -4,12 +4,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 
+	"sluice/server/internal/adminsocket"
 	"sluice/server/web/pipeline"
 )
 
@@ -31,11 +31,11 @@ func pathHash(path string) string {
 // those of all users. A socket set by --admin-socket is not found. Send InstanceHeader with requests to the result.
 func FindSocket(instance string) (path string, found bool) {
 	hash, _, _ := strings.Cut(instance, "-")
-	for _, parent := range runtimeParents() {
+	for _, parent := range adminsocket.RuntimeParents() {
 		entries, _ := os.ReadDir(parent) // an unreadable directory has no usable socket
 		for _, e := range entries {
 			path := filepath.Join(parent, e.Name(), SocketName)
-			if pathHash(path) == hash && isOwnSocket(path) {
+			if pathHash(path) == hash && adminsocket.IsOwn(path) {
 				return path, true
 			}
 		}
@@ -46,19 +46,8 @@ func FindSocket(instance string) (path string, found bool) {
 // LocalSocket returns the socket of a member if it is on this machine and this user may use it. Unlike FindSocket, it
 // also finds one in a runtime directory that only the member knows, such as that of its systemd unit.
 func LocalSocket(member *pipeline.Tuning) (path string, found bool) {
-	if isOwnSocket(member.Socket) {
+	if adminsocket.IsOwn(member.Socket) {
 		return member.Socket, true
 	}
 	return FindSocket(member.Instance) // an older member does not report the path
-}
-
-// isOwnSocket reports whether path is a socket in a private runtime directory, and this user's or root is asking. The
-// check of the names keeps a remote member from directing requests to another program's socket.
-func isOwnSocket(path string) bool {
-	if !filepath.IsAbs(path) || filepath.Base(path) != SocketName ||
-		!strings.HasPrefix(filepath.Base(filepath.Dir(path)), runtimePrefix) {
-		return false
-	}
-	info, err := os.Lstat(path)
-	return err == nil && info.Mode()&fs.ModeSocket != 0 && (owner(info) == os.Geteuid() || os.Geteuid() == 0)
 }

@@ -2,32 +2,18 @@ package admin
 
 import (
 	"context"
-	"fmt"
-	"io/fs"
 	"net"
-	"os"
-	"path/filepath"
+
+	"sluice/server/internal/adminsocket"
 )
 
 // SocketName is the name of the link to the socket in the data directory.
-const SocketName = "admin.sock"
+const SocketName = adminsocket.Name
 
-// Dial connects to the socket of a data directory. It resolves the link itself, so the directory's path may be longer
-// than a socket address. See SetDataDir for copied directories.
+// Dial connects to the socket of a data directory, whose path may be longer than a socket address. See SetDataDir for
+// copied directories.
 func Dial(ctx context.Context, dataDir string) (net.Conn, error) {
-	path := filepath.Join(dataDir, SocketName)
-	if link, err := os.Lstat(path); err == nil && link.Mode()&fs.ModeSymlink != 0 {
-		if path, err = filepath.EvalSymlinks(path); err != nil {
-			return nil, err
-		}
-		// Any user can recreate the target of a stale link in a shared directory such as /tmp.
-		if socket, err := os.Stat(path); err != nil {
-			return nil, err
-		} else if owner(socket) != owner(link) && owner(socket) != os.Geteuid() {
-			return nil, fmt.Errorf("socket %s and the link to it belong to different users", path)
-		}
-	}
-	return new(net.Dialer).DialContext(ctx, "unix", path)
+	return adminsocket.Dial(ctx, dataDir)
 }
 
 type callerKey struct{}

@@ -1,6 +1,7 @@
-package admin
+package adminsocket
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,6 +29,14 @@ func shortDir(t *testing.T) string {
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
 	return dir
+}
+
+func listenUnder(ctx context.Context, dataDir string, parents []string) (net.Listener, error) {
+	return Options{DataDir: dataDir}.listen(ctx, parents)
+}
+
+func listenAt(ctx context.Context, dataDir, path string) (net.Listener, error) {
+	return Options{DataDir: dataDir, Path: path}.Listen(ctx)
 }
 
 func staleSocket(t *testing.T, path string) {
@@ -87,8 +96,8 @@ func TestSocketFallsBackToDataDirectory(t *testing.T) {
 
 func TestSweepRemovesOnlySocketsOfDeadMembers(t *testing.T) {
 	parent, unrelated := shortDir(t), shortDir(t)
-	staleSocket(t, filepath.Join(parent, runtimePrefix+"dead", SocketName))
-	staleSocket(t, filepath.Join(unrelated, SocketName))
+	staleSocket(t, filepath.Join(parent, runtimePrefix+"dead", Name))
+	staleSocket(t, filepath.Join(unrelated, Name))
 	check(t, os.Symlink(unrelated, filepath.Join(parent, runtimePrefix+"link")))
 	dirs := []string{shortDir(t), shortDir(t), shortDir(t), shortDir(t)}
 	var starting sync.WaitGroup
@@ -114,11 +123,11 @@ func TestExplicitPathReplacesOnlyStaleSockets(t *testing.T) {
 	t.Chdir(shortDir(t))
 	data, other := shortDir(t), shortDir(t)
 	staleSocket(t, "stale")
-	for _, path := range []string{"stale", "new/dir/socket", filepath.Join(data, SocketName)} {
-		l, err := ListenAt(t.Context(), data, path)
+	for _, path := range []string{"stale", "new/dir/socket", filepath.Join(data, Name)} {
+		l, err := listenAt(t.Context(), data, path)
 		check(t, err)
 		expectMode(t, path, fs.ModeSocket|0o600)
-		if _, err := ListenAt(t.Context(), other, path); !errors.Is(err, errInUse) {
+		if _, err := listenAt(t.Context(), other, path); !errors.Is(err, errInUse) {
 			t.Errorf("second member on %s: %v", path, err)
 		}
 		expectReachable(t, data)
@@ -127,7 +136,7 @@ func TestExplicitPathReplacesOnlyStaleSockets(t *testing.T) {
 	}
 	check(t, os.WriteFile("file", nil, 0o600))
 	for path, want := range map[string]error{"file": errNotSocket, strings.Repeat("x", pathMax): errTooLong} {
-		if _, err := ListenAt(t.Context(), data, path); !errors.Is(err, want) {
+		if _, err := listenAt(t.Context(), data, path); !errors.Is(err, want) {
 			t.Errorf("%s: got %v, want %v", path, err, want)
 		}
 	}
@@ -145,4 +154,53 @@ func TestDialRefusesSocketOfAnotherUser(t *testing.T) {
 	if _, err := Dial(t.Context(), data); err == nil || !strings.Contains(err.Error(), "different users") {
 		t.Errorf("got %v, want a refusal", err)
 	}
+}
+
+func dataDirWithMember(t *testing.T) string {
+	t.Helper()
+	data := shortDir(t)
+	check(t, os.Mkdir(filepath.Join(data, "member"), 0o700))
+	return data
+}
+
+func TestSocketWithoutLinkIsFoundThroughTheMemberDirectory(t *testing.T) {
+	for _, path := range []string{"", filepath.Join(shortDir(t), "socket")} {
+		data := dataDirWithMember(t)
+		check(t, os.Symlink("/left/by/a/crash", filepath.Join(data, Name)))
+		check(t, os.WriteFile(pathFile(data), []byte("/left/by/a/crash\n"), 0o600))
+		l, err := Options{DataDir: data, Path: path, NoLink: true}.listen(t.Context(), []string{shortDir(t)})
+		check(t, err)
+		expectEntries(t, data, 1)
+		expectMode(t, pathFile(data), 0o600)
+		expectReachable(t, data)
+		check(t, l.Close())
+		expectEntries(t, filepath.Join(data, "member"), 0)
+	}
+}
+
+func TestSocketWithoutLinkNeverFallsBackToDataDirectory(t *testing.T) {
+	data := dataDirWithMember(t)
+	if _, err := (Options{DataDir: data, NoLink: true}).listen(t.Context(), []string{"/missing/dir"}); err == nil {
+		t.Error("listening without a runtime directory")
+	}
+	expectEntries(t, data, 1)
+}
+
+func TestSocketIsFoundAfterItsLinkIsDeleted(t *testing.T) {
+	data := dataDirWithMember(t)
+	l, err := listenUnder(t.Context(), data, []string{shortDir(t)})
+	check(t, err)
+	check(t, os.Remove(filepath.Join(data, Name)))
+	expectReachable(t, data)
+	check(t, l.Close())
+}
+
+func TestLinkOfAnOlderReleaseWinsOverAStalePathFile(t *testing.T) {
+	data := shortDir(t)
+	l, err := listenUnder(t.Context(), data, []string{shortDir(t)})
+	check(t, err)
+	check(t, os.Mkdir(filepath.Join(data, "member"), 0o700))
+	check(t, os.WriteFile(pathFile(data), []byte("/left/by/a/crash\n"), 0o600))
+	expectReachable(t, data)
+	check(t, l.Close())
 }

@@ -1,4 +1,4 @@
-package admin
+package adminsocket
 
 import (
 	"errors"
@@ -18,9 +18,9 @@ const (
 	createAttemptsMax = 8
 )
 
-// runtimeParents lists the places for a private runtime directory, best first. /dev/shm precedes the temporary
+// RuntimeParents lists the places for a private runtime directory, best first. /dev/shm precedes the temporary
 // directory because a service's /tmp is often invisible to other processes (systemd's PrivateTmp).
-func runtimeParents() []string {
+func RuntimeParents() []string {
 	service, _, _ := strings.Cut(os.Getenv("RUNTIME_DIRECTORY"), ":")
 	parents := []string{service, os.Getenv("XDG_RUNTIME_DIR"), "/run", "/dev/shm", os.TempDir(), "/tmp"}
 	return slices.DeleteFunc(parents, func(dir string) bool { return !filepath.IsAbs(dir) })
@@ -81,7 +81,7 @@ func sweep(parent string) {
 	}
 }
 
-func (d *runtimeDir) socket() string { return filepath.Join(d.lock.Name(), SocketName) }
+func (d *runtimeDir) socket() string { return filepath.Join(d.lock.Name(), Name) }
 
 // remove deletes the socket and the directory, but no other file, and releases the lock.
 func (d *runtimeDir) remove() error {
