@@ -1,4 +1,4 @@
-// Package savedsettings keeps the values of sluice tune --save in a file of the data directory.
+// Package savedsettings keeps the values of sluice tune --save in a file of the member directory.
 //
 // A saved value overrides the flag, variable or file key of the same name. The file never prevents a start: what cannot
 // be used is logged and skipped.
@@ -30,7 +30,7 @@ const (
 
 // File is the saved settings of one member.
 type File struct {
-	dir        string
+	dataDir    string
 	registry   *settings.Registry
 	configured map[string]string // the values that the member starts with if nothing is saved
 
@@ -39,7 +39,7 @@ type File struct {
 
 // Restore applies the saved values to a registry that has its configured values.
 func Restore(dataDir string, registry *settings.Registry, log *zap.Logger) *File {
-	f := &File{dir: dataDir, registry: registry, configured: map[string]string{}}
+	f := &File{dataDir: dataDir, registry: registry, configured: map[string]string{}}
 	log = log.With(zap.String("path", f.path()))
 	saved, err := f.read()
 	if err != nil {
@@ -75,13 +75,22 @@ func (f *File) Save(names []string) error {
 			delete(saved, name)
 		}
 	}
-	if err := f.write(saved); err != nil {
-		return err
-	}
-	return wal.Disk{}.SyncDir(f.dir)
+	return f.write(saved)
 }
 
-func (f *File) path() string { return filepath.Join(f.dir, Name) }
+// dirs returns the places of the file, in order of precedence. Sluice 0.3.0 created it in the data directory. There it
+// stays in use, so that a rollback finds it.
+func (f *File) dirs() []string { return []string{f.dataDir, filepath.Join(f.dataDir, "member")} }
+
+func (f *File) path() (path string) {
+	for _, dir := range f.dirs() {
+		path = filepath.Join(dir, Name)
+		if _, err := os.Lstat(path); err == nil {
+			break
+		}
+	}
+	return path
+}
 
 func (f *File) read() (map[string]string, error) {
 	text, err := os.ReadFile(f.path())
@@ -100,12 +109,10 @@ func (f *File) read() (map[string]string, error) {
 // write replaces the file atomically, or removes it if there is nothing to save.
 func (f *File) write(saved map[string]string) error {
 	if len(saved) == 0 {
-		if err := os.Remove(f.path()); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return f.remove()
 	}
-	temp, err := os.OpenFile(filepath.Join(f.dir, TempName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	dir := filepath.Dir(f.path())
+	temp, err := os.OpenFile(filepath.Join(dir, TempName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
@@ -114,5 +121,22 @@ func (f *File) write(saved map[string]string) error {
 	if err := errors.Join(encoder.Encode(saved), temp.Sync(), temp.Close()); err != nil {
 		return errors.Join(err, os.Remove(temp.Name()))
 	}
-	return os.Rename(temp.Name(), f.path())
+	if err := os.Rename(temp.Name(), f.path()); err != nil {
+		return err
+	}
+	return wal.Disk{}.SyncDir(dir)
+}
+
+// remove deletes the file that is in use last, so that it never uncovers an outdated one.
+func (f *File) remove() error {
+	for _, dir := range slices.Backward(f.dirs()) {
+		err := os.Remove(filepath.Join(dir, Name))
+		if err == nil {
+			err = wal.Disk{}.SyncDir(dir)
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
 }

@@ -43,8 +43,14 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestOnlySavedValuesSurviveARestart(t *testing.T) {
+func dataDir(t *testing.T) string {
 	dir := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(dir, "member"), 0o700))
+	return dir
+}
+
+func TestOnlySavedValuesSurviveARestart(t *testing.T) {
+	dir := dataDir(t)
 	m := start(dir)
 	m.a.Store(5)
 	m.b.Store(6)
@@ -60,19 +66,19 @@ func TestOnlySavedValuesSurviveARestart(t *testing.T) {
 }
 
 func TestSavingTheConfiguredValueRemovesTheEntry(t *testing.T) {
-	dir := t.TempDir()
+	dir := dataDir(t)
 	for _, value := range []int64{5, 1} {
 		m := start(dir)
 		m.a.Store(value)
 		must(t, m.file.Save([]string{"a"}))
 	}
-	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
+	if files, err := os.ReadDir(filepath.Join(dir, "member")); err != nil || len(files) > 0 {
 		t.Errorf("the directory has %v: %v", files, err)
 	}
 }
 
 func TestUnusableEntriesAreSkippedAndKept(t *testing.T) {
-	dir := t.TempDir()
+	dir := dataDir(t)
 	must(t, os.WriteFile(filepath.Join(dir, Name), []byte(`{"a": "10", "b": "2", "future": "x"}`), 0o600))
 	m := start(dir)
 	if m.a.Load() != 1 || m.b.Load() != 2 || m.warnings.FilterMessage("ignored a saved setting").Len() != 2 {
@@ -86,7 +92,7 @@ func TestUnusableEntriesAreSkippedAndKept(t *testing.T) {
 
 func TestDamagedFileIsNeitherUsedNorOverwritten(t *testing.T) {
 	for _, damaged := range []string{"", "null", `{"b": "2", "a": 3}`, `{"b": "2"`} {
-		dir := t.TempDir()
+		dir := dataDir(t)
 		must(t, os.WriteFile(filepath.Join(dir, Name), []byte(damaged), 0o600))
 		m := start(dir)
 		if m.b.Load() != 0 || m.warnings.Len() != 1 {
@@ -96,5 +102,24 @@ func TestDamagedFileIsNeitherUsedNorOverwritten(t *testing.T) {
 		if text, _ := os.ReadFile(filepath.Join(dir, Name)); err == nil || string(text) != damaged {
 			t.Errorf("%q: saving returned %v and left %q", damaged, err, text)
 		}
+	}
+}
+
+func TestFileOfAnOlderReleaseStaysInUse(t *testing.T) {
+	dir := dataDir(t)
+	must(t, os.WriteFile(filepath.Join(dir, "member", Name), []byte(`{"b": "9"}`), 0o600)) // from before a rollback
+	must(t, os.WriteFile(filepath.Join(dir, Name), []byte(`{"b": "2"}`), 0o600))
+	m := start(dir)
+	if m.b.Swap(3) != 2 {
+		t.Error("the older release's value was not restored")
+	}
+	must(t, m.file.Save([]string{"b"}))
+	if text, err := os.ReadFile(filepath.Join(dir, Name)); err != nil || !strings.Contains(string(text), `"3"`) {
+		t.Errorf("the older release would read %s: %v", text, err)
+	}
+	m.b.Store(0)
+	must(t, m.file.Save([]string{"b"}))
+	if b := start(dir).b.Load(); b != 0 {
+		t.Errorf("b is %d after its entry was removed", b)
 	}
 }
