@@ -92,6 +92,9 @@ func ServeHTTP2(s *http.Server) {
 	}
 }
 
+// grpcWorkersMax bounds the workers of a grpc-go server, which starts all of them at once.
+const grpcWorkersMax = 16384
+
 // newGRPC creates a grpc-go server with all services.
 func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
 	opts := append([]grpc.ServerOption{
@@ -106,7 +109,7 @@ func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
 		experimental.BufferPool(s.cfg.Buffers),
 	}, extra...)
 	if workers > 0 {
-		opts = append(opts, grpc.NumStreamWorkers(uint32(workers)))
+		opts = append(opts, grpc.NumStreamWorkers(uint32(min(workers, grpcWorkersMax))))
 	}
 	g := grpc.NewServer(opts...)
 	s.cfg.Register(g)
