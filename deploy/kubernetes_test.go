@@ -131,6 +131,9 @@ func TestStatefulSetSettingsFitThePod(t *testing.T) {
 		if c == nil {
 			t.Fatalf("%s: %s %v", m.podName(ordinal), out.Stderr, out.Notices)
 		}
+		if len(c.Ignored) > 0 {
+			t.Errorf("%s ignores %v", m.podName(ordinal), c.Ignored)
+		}
 		members := strings.Split(c.InitialCluster, ",")
 		self := c.Name + "=http://" + m.podHost(ordinal) + ":2380"
 		if len(members) != replicas || !slices.Contains(members, self) {

@@ -6,8 +6,12 @@ const countMax = "1048576"
 var operationSpecs = []Spec{
 	{
 		Name: "admin-socket", Type: Text, Field: "AdminSocket",
-		Help: "Path of the Unix socket for 'sluice tune'. Empty selects a private runtime directory. admin.sock " +
-			"in the data directory is a symbolic link to it.",
+		Help: "Path of the Unix socket for 'sluice tune'. Empty selects a private runtime directory.",
+	},
+	{
+		Name: "admin-socket-link", Type: Bool, Default: "true",
+		Help: "Keep admin.sock, a symbolic link to the admin socket, in the data directory. Sluice's commands do not " +
+			"need it.",
 	},
 	{
 		Name: "tune", Type: ChangeList, Field: "Tune",

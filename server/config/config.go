@@ -149,6 +149,7 @@ type Config struct {
 	AdminSocket          string   // path of the admin socket; empty selects a private runtime directory
 	ConfigFile           string
 	Origins              map[string]settings.Origin // of what was given, by the flag's name
+	Ignored              []IgnoredSetting           // unusable variables and file keys
 	SinglePort           bool                       // no listen-client-http-urls were given: gRPC and HTTP share the client URLs
 	QuotaIsDefault       bool                       // quota-backend-bytes was 0
 	explicitCluster      bool                       // initial-cluster is not the default

@@ -40,9 +40,9 @@ func variables(fs *flag.FlagSet) map[string]string {
 	return flags
 }
 
-// fromEnvironment sets the flags that the command line left, in order of name. A variable of a flag that
+// fromEnvironment sets the flags that the command line left, in order of name. A variable of an etcd flag that
 // the command line set ends the process, even an empty one: nobody should have to guess which one wins.
-func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
+func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet, c *Config) error {
 	env, flags := environment(environ), variables(fs)
 	if value, ok := env["ETCD_VERSION"]; ok {
 		o.note(zap.WarnLevel, "cannot set special environment variable",
@@ -54,7 +54,7 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
 	var err error
 	fs.VisitAll(func(f *flag.Flag) {
 		if name := EnvName(f.Name); !given[f.Name] && env[name] != "" && flags[name] != "" {
-			if setErr := o.setFromVariable(fs, f.Name, env[name]); err == nil {
+			if setErr := o.setFromVariable(fs, c, f.Name, env[name]); err == nil {
 				err = setErr
 			}
 		}
@@ -66,6 +66,8 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
 		case !known:
 			o.warnUnknownVariable(name, flags)
 		case name == "ETCD_VERSION":
+		case given[flagName] && isOwn(flagName):
+			c.Ignored = append(c.Ignored, IgnoredSetting{Source: name, Effect: "the flag applies", Err: errShadowed})
 		case given[flagName]:
 			o.note(zap.FatalLevel, "conflicting environment variable is shadowed by corresponding "+
 				"command-line flag (either unset environment variable or disable flag))",
@@ -79,7 +81,7 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet) error {
 	return err
 }
 
-func (o *Outcome) setFromVariable(fs *flag.FlagSet, flagName, value string) error {
+func (o *Outcome) setFromVariable(fs *flag.FlagSet, c *Config, flagName, value string) error {
 	name, shown := EnvName(flagName), redact.Value(flagName, value)
 	err := fs.Set(flagName, value)
 	if err == nil {
@@ -87,7 +89,12 @@ func (o *Outcome) setFromVariable(fs *flag.FlagSet, flagName, value string) erro
 			zap.String("variable-name", name), zap.String("variable-value", shown))
 		return nil
 	}
-	if s, ok := settings.Lookup(flagName); ok && errors.Is(err, errParse) {
+	s, inTable := settings.Lookup(flagName)
+	if isOwn(flagName) {
+		c.ignore(s, settings.FromEnvironment, fmt.Errorf("invalid value %q: %w", shown, explain(s, value, err)))
+		return nil
+	}
+	if inTable && errors.Is(err, errParse) {
 		// The error keeps etcd's text, which does not name the valid form.
 		o.note(zap.WarnLevel, "environment variable has an invalid value",
 			zap.String("variable-name", name), zap.String("reason", explain(s, value, err).Error()))

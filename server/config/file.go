@@ -56,6 +56,10 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) ([]
 				continue
 			}
 			if err := o.setFromFile(c, s, n); err != nil {
+				if isOwn(s.Name) {
+					c.ignore(s, settings.FromFile, err)
+					continue
+				}
 				if s.Type == settings.GateList && n.kind == scalarNode {
 					return nil, err // etcd's text
 				}

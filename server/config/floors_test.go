@@ -33,6 +33,9 @@ func TestReplaceDeadAfterHasAFloor(t *testing.T) {
 				}
 			}
 			refused := out.Config == nil
+			if !refused && source != "flag" && out.Config.Number("replace-dead-after") == 0 {
+				refused, text = len(out.Config.Ignored) > 0, fmt.Sprint(out.Config.Ignored)
+			}
 			if refused != (c.floor != "") || refused && !strings.Contains(text, "must be 0 or at least "+c.floor) {
 				t.Errorf("%+v as a %s: refused is %t: %s", c, source, refused, text)
 			}

@@ -125,16 +125,18 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 	} else {
 		c.note(fs, settings.FromFlag)
 		legacy = legacyFlagsAndVariables(fs, env)
-		if err := o.fromEnvironment(in.Environ, fs); err != nil || o.ExitCode != 0 {
+		if err := o.fromEnvironment(in.Environ, fs, c); err != nil || o.ExitCode != 0 {
 			return err
 		}
 		c.note(fs, settings.FromEnvironment)
 		fs.Visit(func(f *flag.Flag) { explicit[f.Name] = true })
 	}
 	o.acceptLegacyValues(c)
+	c.ignoreInvalid()
 	if err := o.applyLegacy(c, legacy, func(c *Config) error { return in.problem(c, explicit) }); err != nil {
 		return err
 	}
+	c.applySwitches()
 	c.unbracketIPv4()
 	c.explicitCluster = c.InitialCluster != settings.MustLookup("initial-cluster").Default
 	o.warnSuspiciousValues(c)

@@ -104,6 +104,9 @@ func (v textValue) Set(text string) error {
 
 // explain replaces etcd's bare "parse error" with a description of the valid values.
 func explain(s settings.Spec, text string, err error) error {
+	if err != nil && s.Type == settings.Enum && isOwn(s.Name) {
+		return errors.New(mustBe(s))
+	}
 	if !errors.Is(err, errParse) {
 		return err
 	}

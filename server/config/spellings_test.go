@@ -35,7 +35,11 @@ func TestMistakesGetAHint(t *testing.T) {
 		{env: "ETCD_LEARNER_ROLE=spare", want: "must be voter or standby or replica"},
 	} {
 		out := parse(t, []string{c.env}, strings.Fields(c.arg)...)
-		if text := out.Stderr + fmt.Sprint(out.Notices); !strings.Contains(text, c.want) {
+		text := out.Stderr + fmt.Sprint(out.Notices)
+		if out.Config != nil {
+			text += fmt.Sprint(out.Config.Ignored)
+		}
+		if !strings.Contains(text, c.want) {
 			t.Errorf("%+v: got %s", c, text)
 		}
 	}

@@ -80,7 +80,7 @@ func TestEverySettingIsSpelledTheSameInEverySource(t *testing.T) {
 			c := Default()
 			check("a flag", c, flagSet(c, new(bool)).Parse([]string{"--" + s.Name + "=" + value}))
 			c = Default()
-			check("a variable", c, out.fromEnvironment([]string{EnvName(s.Name) + "=" + value}, flagSet(c, new(bool))))
+			check("a variable", c, out.fromEnvironment([]string{EnvName(s.Name) + "=" + value}, flagSet(c, new(bool)), c))
 		}
 		for _, key := range s.Keys() {
 			for _, text := range []string{value, "'" + value + "'"} {
@@ -196,7 +196,7 @@ func TestRejectedValuesNameTheValidForm(t *testing.T) {
 		{args: "--tune=admission-shares=user", want: "admission-shares"},
 		{args: "--tune=quota-backend-bytes=1GiB", want: "set --quota-backend-bytes and restart"},
 		{file: "quota-backend-bytes: 8GB", want: "64KiB"},
-		{file: "trace-slow: 0.5", want: "100ms"},
+		{file: "warning-apply-duration: 0.5", want: "100ms"},
 		{file: "heartbeat-interval: 1.5ms", want: "whole number of milliseconds"},
 		{file: "max-wals: -1", want: "must not be negative"},
 		{file: "pre-vote: maybe", want: "true or false"},

@@ -226,7 +226,10 @@ func TestStartupOutputShowsNoSecret(t *testing.T) {
 	const auth = "discovery-config:\n client:\n  auth:\n   "
 	for _, c := range []struct{ args, env, file string }{
 		{args: "--trace-headers=" + marker},
-		{env: "ETCD_TRACE_HEADERS=" + marker},
+		{args: "--check-config", env: "ETCD_TRACE_HEADERS=" + marker},
+		{args: "--auth-token=x", env: "ETCD_TRACE_HEADERS=" + marker}, // fails after the warning
+		{args: "--auth-token=x --archive-url=a", env: "ETCD_ARCHIVE_RECIPIENT=" + marker},
+		{args: "--auth-token=x", env: "ETCD_ARCHIVE_URL=s3://u:" + marker + "@bucket"},
 		{args: "---discovery-password=" + marker},
 		{args: "--discovery-pasword=" + marker},
 		{args: "--discovery-password= " + marker},

@@ -3,24 +3,31 @@ package daemon
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/url"
 	"path/filepath"
 
 	"go.uber.org/zap"
 
 	"sluice/server/admin"
+	"sluice/server/config"
+	"sluice/server/internal/adminsocket"
 )
 
 // listenAdmin binds the admin socket. The data directory must be locked. Only an unusable --admin-socket is an error:
 // otherwise the member runs without a socket, and root can still change settings over the client URLs.
-func (d *Daemon) listenAdmin(ctx context.Context) (err error) {
-	var l net.Listener
-	if d.cfg.AdminSocket != "" {
-		if l, err = admin.ListenAt(ctx, d.cfg.DataDir, d.cfg.AdminSocket); err != nil {
+func (d *Daemon) listenAdmin(ctx context.Context) error {
+	options := adminsocket.Options{
+		DataDir: d.cfg.DataDir, Path: d.cfg.AdminSocket, NoLink: !d.cfg.Bool("admin-socket-link"),
+	}
+	l, err := options.Listen(ctx)
+	if err != nil && options.Path != "" {
+		if !d.ignoreAdminSocket(err) {
 			return fmt.Errorf("--admin-socket: %w", err)
 		}
-	} else if l, err = admin.Listen(ctx, d.cfg.DataDir); err != nil {
+		options.Path = ""
+		l, err = options.Listen(ctx)
+	}
+	if err != nil {
 		d.log.Warn("no socket for changing settings; only root can do so, over a client URL, "+
 			"with authentication enabled", zap.Error(err))
 		return nil
@@ -34,6 +41,19 @@ func (d *Daemon) listenAdmin(ctx context.Context) (err error) {
 	server.ConnContext = admin.WithCaller
 	d.admin = &httpServer{url: url.URL{Scheme: "unix", Path: path}, listener: l, server: server}
 	return nil
+}
+
+// ignoreAdminSocket ignores a path that has failed with err, unless it comes from the flag.
+func (d *Daemon) ignoreAdminSocket(err error) bool {
+	logged := len(d.cfg.Ignored)
+	remaining := d.cfg.Tolerate(func(c *config.Config) error {
+		if c.AdminSocket == "" {
+			return nil
+		}
+		return err
+	})
+	logIgnored(d.log, d.cfg.Ignored[logged:])
+	return remaining == nil
 }
 
 // instance identifies this process to sluice tune.

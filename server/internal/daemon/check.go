@@ -30,10 +30,14 @@ type CheckResult struct {
 	Err     error
 }
 
-// Check finds the problems that would stop a member with this configuration, as far as that is possible without
+// Check finds the problems that would stop a member or make it ignore a setting, as far as that is possible without
 // writing a file, opening the member's data or using the network. It completes c as Listen does.
 func Check(c *config.Config, now time.Time) (results []CheckResult) {
 	add := func(subject string, err error) { results = append(results, CheckResult{subject, err}) }
+	ignoreUnusable(c)
+	for _, ignored := range c.Ignored {
+		add(ignored.Source, ignored.Err)
+	}
 	initialized, err := inspectDataDir(c, zap.NewNop())
 	if err == nil {
 		err = checkDirectory(filepath.Join(c.DataDir, "member"))

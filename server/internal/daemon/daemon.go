@@ -86,6 +86,8 @@ type Daemon struct {
 // Listen binds the peer, client and metrics URLs. The daemon takes ownership of cfg. The caller must follow up with
 // Start or Release. logDropped reports the number of dropped log lines.
 func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped func() uint64) (*Daemon, error) {
+	ignoreUnusable(cfg)
+	logIgnored(log, cfg.Ignored)
 	d := &Daemon{
 		cfg: cfg, log: log, metrics: tracing.NewMetrics(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},

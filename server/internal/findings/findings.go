@@ -34,6 +34,7 @@ const (
 	Quota       Kind = "quota"
 	OldBackup   Kind = "backup"
 	OldArchive  Kind = "archive"
+	Ignored     Kind = "setting"
 	FullMailbox Kind = "full-mailbox"
 	Slow        Kind = "slow"
 )
@@ -41,7 +42,7 @@ const (
 // order ranks the findings of one level: causes come before their symptoms.
 var order = []Kind{
 	NoLeader, Fenced, Repairing, Unreachable, Alarmed, Mismatch, Stalled, NoTolerance, LowVolume, Quota, OldBackup,
-	OldArchive, FullMailbox, Slow,
+	OldArchive, Ignored, FullMailbox, Slow,
 }
 
 // Finding is one thing that needs attention. Its texts contain member names as they are, so whoever shows them must
@@ -72,6 +73,7 @@ const (
 	runbookDown       = runbooks + "a-member-is-down"
 	runbookAlarm      = runbooks + "an-unknown-alarm"
 	runbookArchive    = runbooks + "the-archive-is-behind"
+	runbookIgnored    = runbooks + "a-setting-is-ignored"
 	runbookSlow       = runbooks + "requests-are-slow"
 	runbookDisk       = runbooks + "a-disk-is-slow"
 	runbookFollowers  = runbooks + "the-leader-waits-for-its-followers"
@@ -133,6 +135,14 @@ type Figures struct {
 	QuorumWait         time.Duration // the longest recent one
 	Size, InUse, Quota int64         // of the database, in bytes; Quota is 0 for none
 	Capacity           Capacity      // zero for older members
+	Ignored            []IgnoredSetting
+}
+
+// IgnoredSetting is a variable or file key that a member cannot use. Only the log has the reason, which may
+// quote the value.
+type IgnoredSetting struct {
+	Source string `json:"source"` // the variable or key
+	Effect string `json:"effect"` // what applies instead
 }
 
 // Stage is the recent work of a stage.

@@ -75,6 +75,13 @@ var scenarios = []struct {
 			c.Members[1].ArchiveLag, c.Members[1].ArchiveError = 5*time.Minute, "timeout"
 		},
 	},
+	{
+		name: "an ignored setting", count: 1,
+		want: `^warn setting: m2 cannot use ETCD_BACKUP_KEEP, so --backup-dir is off\..*#a-setting-is-ignored$`,
+		change: func(c *Cluster) {
+			c.Members[1].Figures.Ignored = []IgnoredSetting{{Source: "ETCD_BACKUP_KEEP", Effect: "--backup-dir is off"}}
+		},
+	},
 	{name: "an old backup just after a restart", change: func(c *Cluster) {
 		c.Members[0].BackupInterval, c.Members[0].BackupAge = time.Hour, 9*time.Hour
 	}},

@@ -59,6 +59,12 @@ func (m Member) condition() (found []Finding) {
 			Level: Bad, Kind: Stalled, Text: m.name() + ": " + m.Figures.Stalled + ".", Runbook: runbookDisk,
 		})
 	}
+	for _, s := range m.Figures.Ignored {
+		found = append(found, Finding{
+			Level: Warn, Kind: Ignored, Runbook: runbookIgnored,
+			Text: fmt.Sprintf("%s cannot use %s, so %s. Its log has the reason.", m.name(), s.Source, s.Effect),
+		})
+	}
 	if m.BackupInterval > 0 && m.BackupAge > 2*m.BackupInterval+backupGrace && m.Figures.Up > backupGrace {
 		found = append(found, Finding{
 			Level: Warn, Kind: OldBackup, Runbook: runbookBackups,

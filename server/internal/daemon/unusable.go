@@ -1,0 +1,34 @@
+package daemon
+
+import (
+	"go.uber.org/zap"
+
+	"sluice/server/config"
+	"sluice/server/internal/adminsocket"
+	"sluice/tracing"
+)
+
+// ignoreUnusable ignores the variables and file keys of Sluice's own settings that fail only when their feature is set
+// up. Any other error recurs at that point, and is reported there.
+func ignoreUnusable(c *config.Config) {
+	_ = c.Tolerate(func(c *config.Config) error { return archiveOptions(c).Check() })
+	_ = c.Tolerate(checkExporter)
+	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.AdminSocket) })
+}
+
+func checkExporter(c *config.Config) error {
+	if !c.EnableTracing {
+		return nil
+	}
+	trial := &Daemon{cfg: c, log: zap.NewNop(), metrics: tracing.NewMetrics(false)}
+	defer trial.credentials.Stop()
+	_, err := trial.newExporter() // it is idle until it runs
+	return err
+}
+
+func logIgnored(log *zap.Logger, ignored []config.IgnoredSetting) {
+	for _, s := range ignored {
+		log.Warn("setting is unusable and ignored",
+			zap.String("setting", s.Source), zap.Error(s.Err), zap.String("effect", s.Effect))
+	}
+}
