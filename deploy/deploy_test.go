@@ -268,6 +268,8 @@ func takes(t *testing.T, of string, args, environ []string) {
 	})
 	if out.Config == nil {
 		t.Errorf("%s: the daemon refuses it: %s%s %v", of, out.Stderr, out.Stdout, out.Notices)
+	} else if len(out.Config.Ignored) > 0 {
+		t.Errorf("%s: the daemon ignores %v", of, out.Config.Ignored)
 	}
 }
 
@@ -345,6 +347,7 @@ func TestUnit(t *testing.T) {
 		"ProtectHome": "yes", "PrivateTmp": "yes", "PrivateDevices": "yes", "CapabilityBoundingSet": "",
 		"MemoryDenyWriteExecute": "yes", "SystemCallFilter": "@system-service", "Restart": "on-failure",
 		"RuntimeDirectory": "sluice", "RuntimeDirectoryMode": "0700",
+		"ExecStopPost": "-/bin/rm -f ${ETCD_DATA_DIR}/admin.sock",
 	} {
 		if got, ok := unit[key]; !ok || got != want {
 			t.Errorf("%s=%q, want %q", key, got, want)
