@@ -43,7 +43,8 @@ func TestLeasesOutliveAPauseOfTheWholeCluster(t *testing.T) {
 			}
 			check(t, errOf(client.KeepAliveOnce(bounded(t), renewed)))
 			check(t, errOf(client.KeepAlive(t.Context(), renewed)))
-			events := <-client.Watch(bounded(t), "", clientv3.WithPrefix(), clientv3.WithRev(1), clientv3.WithFilterPut())
+			events := <-client.Watch(bounded(t), "",
+				clientv3.WithPrefix(), clientv3.WithRev(1), clientv3.WithFilterPut())
 			if len(events.Events) != 1 || string(events.Events[0].Kv.Key) != "abandoned" {
 				t.Errorf("deletions %v, want only the abandoned key: %v", events.Events, events.Err())
 			}
