@@ -9,7 +9,7 @@ import (
 	"sluice/runtime/longtest"
 )
 
-// The API server's own watch is on one of the members, so at least one step of the restart stops the member that has it.
+// The API server's own watch is on one of the members, so at least one step of the restart drains it.
 func TestAPIServerWatchKeepsUpThroughARollingRestart(t *testing.T) {
 	longtest.Only(t)
 	// The lag is counted in writes, which a slow machine delays too. A member drains for as long as 140 of them take.

@@ -53,7 +53,7 @@ func describeLoad(samples []cpuTicks) string {
 			saturated++
 		}
 	}
-	return fmt.Sprintf("the machine's CPU utilisation was %.0f %% on average, and above %.0f %% in %d %% of the seconds",
+	return fmt.Sprintf("the machine was %.0f %% busy on average, and above %.0f %% in %d %% of the seconds",
 		100*last.busySince(first), 100*saturatedAbove, 100*saturated/(len(samples)-1))
 }
 

@@ -11,7 +11,7 @@ func TestLoadIsTheMeanAndTheShareOfSaturatedSeconds(t *testing.T) {
 		parseTicks("cpu  110 0 110 1170 10 0 0 0 0 0\n"),
 		parseTicks("cpu  260 0 140 1170 10 0 0 20 150 0\n"),
 	}
-	if got := describeLoad(samples); !strings.Contains(got, "55 % on average, and above 90 % in 50 % of") {
+	if got := describeLoad(samples); !strings.Contains(got, "55 % busy on average, and above 90 % in 50 % of") {
 		t.Error(got)
 	}
 	if got := describeLoad([]cpuTicks{parseTicks(""), parseTicks("")}); !strings.Contains(got, "unknown") {
