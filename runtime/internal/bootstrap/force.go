@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-	"google.golang.org/protobuf/proto"
 
 	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/remote"
@@ -137,34 +136,4 @@ func ForcedIndex(log *wal.Recovery, db dbcheck.Facts) (uint64, error) {
 	}
 	kept, err := s.survivor(cmp.Or(db.Members, &members.Table{}), db.Index)
 	return kept.index, err
-}
-
-// foldMembers applies the conf changes after index from to the members of t, and returns the result sorted by ID.
-func foldMembers(t *members.Table, entries []*raftpb.Entry, from uint64) ([]members.Member, error) {
-	list := slices.Clone(t.List())
-	for _, e := range entries {
-		if e.GetIndex() <= from || e.GetType() != raftpb.EntryConfChange {
-			continue
-		}
-		cc := &raftpb.ConfChange{}
-		if err := proto.Unmarshal(e.Data, cc); err != nil {
-			return nil, fmt.Errorf("read conf change %d: %w", e.GetIndex(), err)
-		}
-		i := slices.IndexFunc(list, func(m members.Member) bool { return m.ID == cc.GetNodeId() })
-		switch cc.GetType() {
-		case raftpb.ConfChangeAddNode, raftpb.ConfChangeAddLearnerNode:
-			learner := cc.GetType() == raftpb.ConfChangeAddLearnerNode
-			if i < 0 {
-				list = append(list, members.Member{ID: cc.GetNodeId(), IsLearner: learner})
-			} else if !learner {
-				list[i].IsLearner = false
-			}
-		case raftpb.ConfChangeRemoveNode:
-			if i >= 0 && (list[i].IsLearner || len(voters(list)) > 1) { // apply refuses to remove the last voter
-				list = slices.Delete(list, i, i+1)
-			}
-		}
-	}
-	slices.SortFunc(list, func(a, b members.Member) int { return cmp.Compare(a.ID, b.ID) })
-	return list, nil
 }

@@ -70,17 +70,24 @@ func TestForceLearner(t *testing.T) {
 	}
 }
 
-func TestRefusedRemovalOfTheSoleVoterCostsNoEntry(t *testing.T) {
-	s, table := joinAsLearner(t)
-	s.Entries = append(identity{members: []members.Member{{ID: s.MemberID}}}.entries(),
-		wire.NewEntry(raftpb.EntryConfChange, 2, 2, encodeConfChange(members.Remove(s.MemberID))),
-		wire.NewEntry(raftpb.EntryNormal, 2, 3, nil))
-	s.HardState = wal.HardState{Term: 2, Commit: 2}
-	if err := s.ForceNewCluster(table); err != nil {
-		t.Fatal(err)
-	}
-	if s.LastIndex() != 3 || s.Entries[2].GetType() != raftpb.EntryNormal {
-		t.Errorf("the log has become %v", s.Entries)
+func TestRefusedMembershipChangeCostsASoleVoterNoEntry(t *testing.T) {
+	urls := []string{"unix://a"}
+	for name, change := range map[string]*raftpb.ConfChange{
+		"removal of the last voter": members.Remove(10),
+		"voter with a URL in use":   members.Add(members.Member{ID: 20, PeerURLs: urls}),
+		"promotion of a stranger":   members.Promote(20),
+	} {
+		s, table := joinAsLearner(t)
+		s.Entries = append(identity{members: []members.Member{{ID: s.MemberID, PeerURLs: urls}}}.entries(),
+			wire.NewEntry(raftpb.EntryConfChange, 2, 2, encodeConfChange(change)),
+			wire.NewEntry(raftpb.EntryNormal, 2, 3, nil))
+		s.HardState = wal.HardState{Term: 2, Commit: 2}
+		if err := s.ForceNewCluster(table); err != nil {
+			t.Fatal(err)
+		}
+		if s.LastIndex() != 3 || s.Entries[2].GetType() != raftpb.EntryNormal {
+			t.Errorf("%s: the log has become %v", name, s.Entries)
+		}
 	}
 }
 
