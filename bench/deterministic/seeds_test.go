@@ -30,7 +30,12 @@ type runner struct {
 
 func newRunner(t *testing.T) *runner {
 	percent := debug.SetGCPercent(1000) // the live heap is tiny
-	t.Cleanup(func() { debug.SetGCPercent(percent) })
+	// Finalizers keep part of each run for one more collection, so without a limit the heap would grow at every one.
+	limit := debug.SetMemoryLimit(512 << 20)
+	t.Cleanup(func() {
+		debug.SetGCPercent(percent)
+		debug.SetMemoryLimit(limit)
+	})
 	return &runner{t: t, metrics: tracing.NewMetrics(false)}
 }
 
