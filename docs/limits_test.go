@@ -144,7 +144,7 @@ var limitTests = map[string][]string{
 	"A write or a linearizable read": {"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut"},
 	"Election":                       {"stages/replicate.FollowerCampaignsAfterOneToTwoElectionTimeouts"},
 	"A stalled log write, until the leader steps down": {
-		"runtime/internal/monitor.LeaderStepsDownOnlyBeyondTheStallLimit",
+		"runtime/internal/leadership.LeaderStepsDownOnlyBeyondTheStallLimit",
 	},
 	"A client that reads nothing of a large response": {
 		"server/internal/response.UnreadResponseStallsAtItsTimeout", "server/rpc.StalledReader",
