@@ -12,6 +12,7 @@ import (
 
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 	"sluice/stages/replicate/peer"
@@ -90,6 +91,9 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 		st.LowVolume = err.Error()
 	}
 	st.AlarmMembers = m.alarmMembers()
+	for _, s := range d.cfg.Ignored {
+		st.Ignored = append(st.Ignored, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
+	}
 	view := d.member.View()
 	st.CompactRevision, st.AutoCompaction = view.KV.CompactRevision(), d.cfg.AutoCompactionRetention > 0
 	st.Store.Revision, st.Store.Keys = view.KV.Revision(), view.KV.Keys()

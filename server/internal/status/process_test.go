@@ -145,6 +145,15 @@ func TestACorruptAlarmNamesItsMember(t *testing.T) {
 	await(t, []string{"tune", "--advise", "--endpoint", first.Client}, 0, `^Advice: Alarm CORRUPT`)
 }
 
+func TestAnIgnoredVariableIsAFindingOnEveryMember(t *testing.T) {
+	c := newCluster(t, three(t))
+	c.Members[0].Env = []string{"ETCD_BACKUP_KEEP=7d"}
+	must(t, c.Start(t.Context()))
+	for _, d := range c.Members {
+		await(t, statusOf(d), 1, `cannot use ETCD_BACKUP_KEEP, so --backup-dir is off`, `#a-setting-is-ignored`)
+	}
+}
+
 func TestMissingMembersAreExplained(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, three(t))

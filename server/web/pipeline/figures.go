@@ -3,6 +3,7 @@ package pipeline
 import (
 	"time"
 
+	"sluice/server/internal/findings"
 	"sluice/server/internal/memory"
 	"sluice/tracing"
 )
@@ -84,6 +85,8 @@ type Figures struct {
 	Build        string    `json:"build,omitempty"` // the version with its commit, as in Member.Version
 	AlarmMembers []Alarm   `json:"alarm_members,omitempty"`
 	Capacity     *Capacity `json:"capacity,omitempty"`
+
+	Ignored []findings.IgnoredSetting `json:"ignored_settings,omitempty"`
 }
 
 // Memory is a member's memory limit and its use by owner.

@@ -80,7 +80,7 @@ func (m Member) assessable(leader string) findings.Member {
 func (f *Figures) assessable() *findings.Figures {
 	out := &findings.Figures{
 		Up: fromSeconds(f.Up), Reads: f.Reads, Writes: f.Writes, Stalled: f.Stalled, QuorumWait: fromMicros(f.Quorum.Worst),
-		Size: f.Store.Size, InUse: f.Store.InUse, Quota: f.Store.Quota,
+		Size: f.Store.Size, InUse: f.Store.InUse, Quota: f.Store.Quota, Ignored: f.Ignored,
 	}
 	if f.Capacity != nil {
 		out.Capacity = *f.Capacity

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/findings"
 	"sluice/tracing"
 )
 
@@ -59,6 +60,8 @@ type State struct {
 	CompactRevision int64
 	AutoCompaction  bool   // this member compacts while it leads
 	LowVolume       string // describes a volume that is down to its reserve
+
+	Ignored []findings.IgnoredSetting
 }
 
 // Config of a Pipeline; Allowed, Now and the fields after it are optional. Functions may be called by any goroutine.
@@ -158,6 +161,7 @@ func (p *Pipeline) Figures() *Figures {
 		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: st.Slow, Watch: p.watch(),
 	}
 	f.Memory, f.Build, f.AlarmMembers, f.Capacity = st.Memory, p.cfg.Build, st.AlarmMembers, p.capacity(st)
+	f.Ignored = st.Ignored
 	f.Raft.Backlog = tracing.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
 	if p.cfg.Settings != nil {
