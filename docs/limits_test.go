@@ -16,11 +16,11 @@ import (
 var limitTests = map[string][]string{
 	// limits.md: requests and data
 	"Size of a write":             {"stages/propose.Gates"},
-	"Size of any gRPC request":    {"server/rpc.SizeLimits", "bench/conformance.ParityLimits"},
+	"Size of any gRPC request":    {"server/rpc.SizeLimits", "tests/conformance.ParityLimits"},
 	"Size of a JSON request":      {"server/web.MessageLimit"},
 	"Size of a response":          {"server/rpc.ResponseOfUpTo2GiBIsSent", "stages/apply/mvcc.ReadTxnAnswerLimit"},
 	"Operations in a transaction": {"server/rpc.TransactionHoldsAtMost128Operations", "server/rpc.ManyOperations"},
-	"Database size":               {"bench/conformance.BC15"},
+	"Database size":               {"tests/conformance.BC15"},
 	"Lease TTL":                   {"stages/apply/lease.GrantRules"},
 	"Lease expiries":              {"stages/expire.LeaseLivesItsTTL", "stages/expire.MassExpiryIsPaced"},
 	"User or role name":           {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
@@ -54,7 +54,7 @@ var limitTests = map[string][]string{
 		"server/web.LargeBodiesTakeTurns", "server/web.LargeWebsocketRequestWaitsForOtherLargeRequests",
 	},
 
-	"Live keys and bytes under a prefix": {"bench/operations.PrefixQuotaStopsAFloodWithinItsBound"},
+	"Live keys and bytes under a prefix": {"tests/operations.PrefixQuotaStopsAFloodWithinItsBound"},
 	"Reports of usage by prefix": {
 		"runtime/internal/usage.ReportsTakeATenthOfTheTimeHoweverOftenTheyAreRequested",
 	},
@@ -77,10 +77,10 @@ var limitTests = map[string][]string{
 
 	// limits.md: connections
 	"Client connections": {
-		"server/internal/connlimit.ListenersShareALimit", "bench/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+		"server/internal/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
 	},
 	"Peer connections": {
-		"server/internal/connlimit.ListenersShareALimit", "bench/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+		"server/internal/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
 	},
 	"Connections to the metrics URLs": {"server/internal/connlimit.ListenersShareALimit"},
 	"Streams per connection":          {"server/rpc.StreamLimit"},
@@ -105,7 +105,7 @@ var limitTests = map[string][]string{
 		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/repair.UnusableDownloadLeavesNoFile",
 	},
-	"Repairs of a member": {"bench/operations.DamagedDatabaseIsRepairedOnceAtStart"},
+	"Repairs of a member": {"tests/operations.DamagedDatabaseIsRepairedOnceAtStart"},
 
 	// limits.md: automatic defragmentation
 	"Routine defragmentations of a member": {"runtime/internal/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
@@ -177,7 +177,7 @@ var limitTests = map[string][]string{
 		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile",
 		"bench/memory.StoreLargerThanTheLimitStaysWithinIt",
 	},
-	"`read-budget`":      {"server/internal/response.BudgetIsFIFO", "bench/faults.ReadBudgetBoundsMemory"},
+	"`read-budget`":      {"server/internal/response.BudgetIsFIFO", "tests/faults.ReadBudgetBoundsMemory"},
 	"`watch-window`":     {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},
 	"`raft-log`":         {"stages/replicate.LogOfASingleMemberIsShort"},
 	"`raft-uncommitted`": {"stages/propose.BacklogClosesTheLanes", "runtime.StalledDiskIsBounded"},

@@ -12,7 +12,7 @@ type foreign struct {
 	name         string
 	folder       string // of the user's cache
 	version      string // names a folder in that: a new version is built anew
-	module       string // that builds it, below bench
+	module       string // that builds it, below tests/tools
 	pkg, ldflags string
 	unoptimized  bool // its speed does not matter, so it is compiled a quarter faster, without inlining
 }
@@ -31,5 +31,5 @@ func (f foreign) build() (string, error) {
 	if f.unoptimized { // the standard library stays shared with other builds
 		flags = append(flags, "-gcflags=all=-l -dwarf=false", "-gcflags=std=")
 	}
-	return filepath.Join(dir, f.name), provide(dir, f.module, map[string]string{f.name: f.pkg}, flags...)
+	return filepath.Join(dir, f.name), provide(dir, "tests/tools/"+f.module, map[string]string{f.name: f.pkg}, flags...)
 }

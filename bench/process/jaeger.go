@@ -15,10 +15,10 @@ import (
 
 var jaeger = sync.OnceValues(foreign{
 	env: "SLUICE_JAEGER", name: "jaeger", folder: "sluice-jaeger", version: "2.12.0",
-	module: "observe/jaeger", pkg: "github.com/jaegertracing/jaeger/cmd/jaeger", ldflags: "-s", unoptimized: true,
+	module: "jaeger", pkg: "github.com/jaegertracing/jaeger/cmd/jaeger", ldflags: "-s", unoptimized: true,
 }.build)
 
-// JaegerProgram returns the program of Jaeger 2, building it from the module in bench/observe/jaeger into the
+// JaegerProgram returns the program of Jaeger 2, building it from the module in tests/tools/jaeger into the
 // user's cache folder the first time, which takes minutes. An environment variable SLUICE_JAEGER names a program to
 // take instead.
 func JaegerProgram() (string, error) { return jaeger() }

@@ -28,7 +28,7 @@ var kube = sync.OnceValues(foreign{
 	ldflags: "-s -w -X k8s.io/component-base/version.gitVersion=v" + kubeVersion,
 }.build)
 
-// KubeAPIServer returns the program kube-apiserver, building it from the module in bench/kube into the user's
+// KubeAPIServer returns the program kube-apiserver, building it from the module in tests/tools/kube into the user's
 // cache folder the first time, which takes minutes. An environment variable SLUICE_KUBE_APISERVER names a
 // program to take instead.
 func KubeAPIServer() (string, error) { return kube() }

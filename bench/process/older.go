@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// olderVersions has the release that each module in bench/older builds. 3.5.16 does not record promotions in its
+// olderVersions has the release that each module in tests/tools/older builds. 3.5.16 does not record promotions in its
 // database.
 var olderVersions = map[string]string{"3.5": "3.5.16", "3.6": "3.6.5"}
 
@@ -37,6 +37,7 @@ func older(release string) (Tools, error) {
 	dir := filepath.Join(cache, "sluice-older", version)
 	programs := map[string]string{"etcd": "go.etcd.io/etcd/" + "server/v3", "etcdutl": "go.etcd.io/etcd/etcdutl/v3"}
 	// Their speed does not matter, and they compile faster without inlining.
-	err = provide(dir, "older/etcd"+release, programs, "-ldflags=-s", "-gcflags=all=-l -dwarf=false", "-gcflags=std=")
+	module := "tests/tools/older/etcd" + release
+	err = provide(dir, module, programs, "-ldflags=-s", "-gcflags=all=-l -dwarf=false", "-gcflags=std=")
 	return Tools{Etcd: filepath.Join(dir, "etcd"), Etcdutl: filepath.Join(dir, "etcdutl")}, err
 }

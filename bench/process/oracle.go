@@ -75,7 +75,7 @@ func buildOracle() (Tools, error) {
 		dir = filepath.Join(cache, "sluice-oracle", oracleVersion)
 	}
 	t := Tools{filepath.Join(dir, "etcd"), filepath.Join(dir, "etcdctl"), filepath.Join(dir, "etcdutl")}
-	return t, provide(dir, "oracle", map[string]string{
+	return t, provide(dir, "bench/oracle", map[string]string{
 		"etcd":    "go.etcd.io/etcd/" + "server/v3",
 		"etcdctl": "go.etcd.io/etcd/etcdctl/v3",
 		"etcdutl": "go.etcd.io/etcd/etcdutl/v3",
@@ -83,10 +83,10 @@ func buildOracle() (Tools, error) {
 }
 
 // provide builds those of the programs, names with their packages, that dir does not have, from the module in a folder
-// below bench. A folder that has them all is only read: who names it may have no right to write there.
+// below Root. A folder that has them all is only read: who names it may have no right to write there.
 func provide(dir, module string, programs map[string]string, flags ...string) error {
 	return provideWith(dir, programs, func(out, pkg string) error {
-		return build(filepath.Join(Root(), "bench", module), out, pkg, flags...)
+		return build(filepath.Join(Root(), module), out, pkg, flags...)
 	})
 }
 

@@ -27,5 +27,5 @@ var configParser = sync.OnceValues(func() (string, error) {
 	}
 	dir := filepath.Join(cache, "sluice-oracle", oracleVersion)
 	name := fmt.Sprintf("parseconfig-%.6x", sha256.Sum256(source)) // an edit causes a rebuild
-	return filepath.Join(dir, name), provide(dir, "oracle", map[string]string{name: "./parseconfig"}, "-ldflags=-s -w")
+	return filepath.Join(dir, name), provide(dir, "bench/oracle", map[string]string{name: "./parseconfig"}, "-ldflags=-s -w")
 })

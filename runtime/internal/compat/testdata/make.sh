@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the archives in this directory with the real servers, which the long tests of bench/operations have cached.
+# Writes the archives in this directory with the real servers, which the long tests of tests/operations have cached.
 set -euo pipefail
 out=$(cd "$(dirname "$0")" && pwd)
 cache=${XDG_CACHE_HOME:-$HOME/.cache}

@@ -1,9 +1,0 @@
-// Package chaos holds the tests of whole clusters of real processes: Sluice alone, etcd alone (which proves
-// the tests themselves), and both in one cluster, under traffic, while members are killed, frozen, cut off,
-// wiped, replaced. What clients saw is judged by bench/history.
-//
-// The short forms run with "go test ./..."; flags make the long ones, for instance
-//
-//	go test ./bench/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
-//	go test ./bench/chaos -run TestFaults -programs etcd,etcd,etcd
-package chaos

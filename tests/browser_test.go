@@ -1,0 +1,29 @@
+package tests
+
+import (
+	"context"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/runtime/longtest"
+)
+
+// TestPageInBrowser runs the tests of tests/browser, a module of its own, where there is a browser.
+func TestPageInBrowser(t *testing.T) {
+	longtest.Only(t)
+	if _, err := exec.LookPath("chromium"); err != nil {
+		process.SkipMissing(t, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	test := exec.CommandContext(ctx, "go", "test", "-count=1", "-timeout=4m", "-v", "./...")
+	test.Dir = filepath.Join(process.Root(), "tests", "browser")
+	out, err := test.CombinedOutput()
+	if err != nil {
+		t.Fatalf("go test in %s: %v\n%s", test.Dir, err, out)
+	}
+	t.Logf("%s", out)
+}
