@@ -26,7 +26,7 @@ var limitTests = map[string][]string{
 	"User or role name":           {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
 	"Learners":                    {"stages/apply/members.Learners"},
 
-	"Automatic removals of dead voters": {"runtime/internal/roles.DeadVotersAreRemovedOnePerLimitAndReplaced"},
+	"Automatic removals of dead voters": {"runtime/internal/recovery/roles.DeadVotersAreRemovedOnePerLimitAndReplaced"},
 
 	// limits.md: memory
 	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
@@ -77,12 +77,12 @@ var limitTests = map[string][]string{
 
 	// limits.md: connections
 	"Client connections": {
-		"server/internal/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+		"server/internal/daemon/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
 	},
 	"Peer connections": {
-		"server/internal/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+		"server/internal/daemon/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
 	},
-	"Connections to the metrics URLs": {"server/internal/connlimit.ListenersShareALimit"},
+	"Connections to the metrics URLs": {"server/internal/daemon/connlimit.ListenersShareALimit"},
 	"Streams per connection":          {"server/rpc.StreamLimit"},
 	"Headers of a request":            {"server/h2.HeaderListLimit"},
 	"Unprocessed requests of a stream": {
@@ -97,48 +97,48 @@ var limitTests = map[string][]string{
 	"Size of a peer message":                 {"stages/replicate/peer.HostileFrames"},
 
 	// limits.md: repair
-	"Members that restart for a [repair](damage.md#automatic-repair)": {"runtime/internal/repair.OneMemberRestartsAtATime"},
+	"Members that restart for a [repair](damage.md#automatic-repair)": {"runtime/internal/recovery/repair.OneMemberRestartsAtATime"},
 
-	"Downloads from a donor":                      {"runtime/internal/repair.DonorServesOneDownloadAtATime"},
-	"No-ops that a donor commits for one request": {"runtime/internal/repair.DonorCommitsALimitedNumberOfNoops"},
+	"Downloads from a donor":                      {"runtime/internal/recovery/repair.DonorServesOneDownloadAtATime"},
+	"No-ops that a donor commits for one request": {"runtime/internal/recovery/repair.DonorCommitsALimitedNumberOfNoops"},
 	"Disk space for a repair": {
 		"runtime/internal/space.RoomForEachKindOfCopy",
-		"runtime/internal/repair.UnusableDownloadLeavesNoFile",
+		"runtime/internal/recovery/repair.UnusableDownloadLeavesNoFile",
 	},
 	"Repairs of a member": {"tests/operations.DamagedDatabaseIsRepairedOnceAtStart"},
 
 	// limits.md: automatic defragmentation
-	"Routine defragmentations of a member": {"runtime/internal/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
+	"Routine defragmentations of a member": {"runtime/internal/recovery/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
 	"Disk space for an automatic defragmentation": {
 		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/space.AutomaticDefragmentationStopsAtTheReserve",
-		"runtime/internal/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
+		"runtime/internal/recovery/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
 	},
-	"Wait for a compaction to free its pages": {"runtime/internal/autodefrag.CopyWaitsForARunningCompaction"},
-	"Wait for peers before disarming NOSPACE": {"runtime/internal/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit"},
+	"Wait for a compaction to free its pages": {"runtime/internal/recovery/autodefrag.CopyWaitsForARunningCompaction"},
+	"Wait for peers before disarming NOSPACE": {"runtime/internal/recovery/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit"},
 
 	// limits.md: backups
-	"Backups of a member": {"runtime/internal/backup.PruningKeepsTheNewest"},
+	"Backups of a member": {"runtime/internal/recovery/backup.PruningKeepsTheNewest"},
 	"Disk space for a backup": {
 		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/space.BackupLeavesTheReserveOfASharedVolume",
 	},
-	"Time spent on backups":    {"runtime/internal/backup.BackupsTakeAtMostHalfOfTheTime"},
+	"Time spent on backups":    {"runtime/internal/recovery/backup.BackupsTakeAtMostHalfOfTheTime"},
 	"Revision after a restore": {"runtime/internal/restore.BumpIsLimited"},
 
 	"Backlog of the archive": {
-		"runtime/internal/archive.OutageIsReportedAndCaughtUpWithoutAGap", "runtime.DeadArchiveKeepsNoWALSegment",
+		"runtime/internal/recovery/archive.OutageIsReportedAndCaughtUpWithoutAGap", "runtime.DeadArchiveKeepsNoWALSegment",
 	},
-	"Revisions and times of that backlog": {"runtime/internal/archive.MarksAreBounded"},
+	"Revisions and times of that backlog": {"runtime/internal/recovery/archive.MarksAreBounded"},
 	"Time that a stalled archive upload pins the database": {
-		"runtime/internal/archive.LogFollowsABaseInFlight",
-		"runtime/internal/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
+		"runtime/internal/recovery/archive.LogFollowsABaseInFlight",
+		"runtime/internal/recovery/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
 	},
 	"Time that a stop waits for the archive": {
 		"runtime.StoppingAllMembersFlushesTheArchive",
-		"runtime/internal/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
+		"runtime/internal/recovery/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
 	},
-	"Age of the archive": {"runtime/internal/archive.PruningKeepsEveryPointWithinKeep"},
+	"Age of the archive": {"runtime/internal/recovery/archive.PruningKeepsEveryPointWithinKeep"},
 
 	// limits.md: timeouts
 	"A write or a linearizable read": {"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut"},
@@ -166,11 +166,11 @@ var limitTests = map[string][]string{
 	"An unused simple auth token": {"stages/apply/auth.Tokens"},
 
 	// limits.md: scrubbing
-	"Rate of a scrub pass":                                {"runtime/internal/scrub.PassesWaitForTheIntervalAndKeepTheirRate"},
-	"Time to check a slice":                               {"runtime/internal/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay"},
-	"Rounds for one slice":                                {"runtime/internal/scrub.OutvotedMemberIsFencedWithItsReason"},
-	"Pause between a fenced member's requests for a pass": {"runtime/internal/scrub.UnrepairedMemberCausesNoBusyLoop"},
-	"Received scrub messages that are waiting":            {"runtime/internal/scrub.InvalidAndExcessMessagesAreRefused"},
+	"Rate of a scrub pass":                                {"runtime/internal/recovery/scrub.PassesWaitForTheIntervalAndKeepTheirRate"},
+	"Time to check a slice":                               {"runtime/internal/recovery/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay"},
+	"Rounds for one slice":                                {"runtime/internal/recovery/scrub.OutvotedMemberIsFencedWithItsReason"},
+	"Pause between a fenced member's requests for a pass": {"runtime/internal/recovery/scrub.UnrepairedMemberCausesNoBusyLoop"},
+	"Received scrub messages that are waiting":            {"runtime/internal/recovery/scrub.InvalidAndExcessMessagesAreRefused"},
 
 	// memory.md: how the limit is divided
 	"`value-cache`": {

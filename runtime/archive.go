@@ -1,8 +1,8 @@
 package runtime
 
 import (
-	"sluice/runtime/internal/archive"
-	"sluice/runtime/internal/archive/replay"
+	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/internal/recovery/archive/replay"
 )
 
 // The types for writing and reading a continuous archive; see docs/backups.md.

@@ -8,7 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
-	"sluice/runtime/internal/archive"
+	"sluice/runtime/internal/recovery/archive"
 	"sluice/stages/apply"
 	"sluice/stages/wire"
 	"sluice/tracing"

@@ -191,7 +191,7 @@ func TestMemberOnlyWiresItsParts(t *testing.T) {
 			}
 		}
 		for _, spec := range file.Imports {
-			if p := spec.Path.Value; p == `"sluice/runtime/internal/backup"` || p == `"sluice/runtime/internal/autodefrag"` {
+			if p := spec.Path.Value; p == `"sluice/runtime/internal/recovery/backup"` || p == `"sluice/runtime/internal/recovery/autodefrag"` {
 				t.Errorf("%s imports %s: build and run recovery workers in runtime/internal/recovery", name, p)
 			}
 		}
@@ -211,7 +211,7 @@ func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
 	})
 	if lines == 0 || lines > linesMax {
 		t.Errorf("server/rpc has %d lines outside its tests, want 1 to %d: put watch sending in "+
-			"server/internal/watchsend, and any other feature in a new package under server/internal", lines, linesMax)
+			"server/rpc/internal/watchsend, and any other feature in a new package under server/internal", lines, linesMax)
 	}
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/health"
+	"sluice/runtime/internal/recovery/health"
 	"sluice/stages/apply/members"
 )
 

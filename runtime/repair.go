@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"sluice/runtime/internal/recovery"
-	"sluice/runtime/internal/repair"
+	"sluice/runtime/internal/recovery/repair"
 )
 
 // ErrRestart is the failure of a member with AutoRepair that has stopped so that the next New can repair its database.

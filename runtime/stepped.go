@@ -9,7 +9,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/repair"
+	"sluice/runtime/internal/recovery/repair"
 	"sluice/stages/apply"
 	"sluice/stages/persist/wal"
 	"sluice/stages/propose"

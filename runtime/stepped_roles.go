@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/recovery/roles"
 	"sluice/stages/replicate"
 )
 

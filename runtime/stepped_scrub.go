@@ -6,7 +6,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/scrub"
+	"sluice/runtime/internal/recovery/scrub"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/mvcc"

@@ -15,7 +15,7 @@ import (
 
 	"sluice/runtime/address"
 	"sluice/server/internal/calltrace"
-	"sluice/server/internal/reconfig"
+	"sluice/server/rpc/internal/reconfig"
 	"sluice/stages/apply/members"
 )
 

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/runtime"
-	"sluice/server/internal/failover"
+	"sluice/server/rpc/internal/failover"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"

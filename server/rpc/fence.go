@@ -12,8 +12,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/failover"
 	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/internal/failover"
 )
 
 const fencedText = "etcdserver: member is fenced because its data cannot be trusted"

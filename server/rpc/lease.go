@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"sluice/server/internal/calltrace"
-	"sluice/server/internal/release"
+	"sluice/server/rpc/internal/release"
 	"sluice/stages/apply/auth"
 	"sluice/stages/expire"
 	"sluice/stages/propose"

@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/concurrency"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"

@@ -18,8 +18,8 @@ import (
 	"sluice/server/h2"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
-	"sluice/server/internal/failover"
 	"sluice/server/internal/response"
+	"sluice/server/rpc/internal/failover"
 	"sluice/stages/apply/members"
 )
 

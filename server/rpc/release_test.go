@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/concurrency"
 	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/lockpb"
 )
 

@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/grpc/peer"
 
-	"sluice/server/internal/requesttext"
 	"sluice/server/internal/response"
+	"sluice/server/rpc/internal/requesttext"
 	"sluice/stages/wire"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"sluice/mailbox"
 	"sluice/server/internal/calltrace"
-	"sluice/server/internal/concurrency"
-	"sluice/server/internal/release"
 	"sluice/server/internal/response"
-	"sluice/server/internal/watchsend"
+	"sluice/server/rpc/internal/concurrency"
+	"sluice/server/rpc/internal/release"
+	"sluice/server/rpc/internal/watchsend"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"

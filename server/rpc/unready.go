@@ -12,7 +12,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/server/h2"
-	"sluice/server/internal/failover"
+	"sluice/server/rpc/internal/failover"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 )

@@ -13,7 +13,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/server/internal/calltrace"
-	"sluice/server/internal/watchsend"
+	"sluice/server/rpc/internal/watchsend"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/watch"

@@ -48,15 +48,15 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		outcomesOnly: true, want: "before it was durable",
 	}, {
 		name: "a repair accepts a copy that ends within the log",
-		file: "runtime/internal/repair/core.go", old: "return index > last", new: "return true",
+		file: "runtime/internal/recovery/repair/core.go", old: "return index > last", new: "return true",
 		outcomesOnly: true, want: "synced .* and recovered|lost committed|does not start",
 	}, {
 		name: "a repair drops the vote",
-		file: "runtime/internal/repair/core.go", old: "Vote: old.Vote, ", new: "",
+		file: "runtime/internal/recovery/repair/core.go", old: "Vote: old.Vote, ", new: "",
 		outcomesOnly: true, want: "synced .* and recovered|two leaders",
 	}, {
 		name: "a repair keeps an old term",
-		file: "runtime/internal/repair/core.go", old: "donorTerm > old.Term", new: "false",
+		file: "runtime/internal/recovery/repair/core.go", old: "donorTerm > old.Term", new: "false",
 		want: "committed it",
 	}} {
 		t.Run(m.name, func(t *testing.T) {

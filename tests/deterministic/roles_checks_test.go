@@ -167,7 +167,7 @@ func (p *process) publishName() {
 
 func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
 	longtest.OnlyWith(t, "mutants")
-	const core, guard = "runtime/internal/roles/core.go", "stages/replicate/guard.go"
+	const core, guard = "runtime/internal/recovery/roles/core.go", "stages/replicate/guard.go"
 	for _, m := range []mutant{{
 		name: "a deposed leader forwards its change",
 		file: guard, old: "!c.leads() || c.node.BasicStatus().GetTerm() != g.Term", new: "false",

@@ -63,7 +63,7 @@ func TestScrubbingFencesOnlyDamagedMinorities(t *testing.T) {
 
 func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
 	longtest.OnlyWith(t, "mutants")
-	const core, judge = "runtime/internal/scrub/core.go", "runtime/internal/scrub/judge.go"
+	const core, judge = "runtime/internal/recovery/scrub/core.go", "runtime/internal/recovery/scrub/judge.go"
 	for _, m := range []mutant{{
 		name: "any two voters are a majority",
 		file: judge, old: "max(majority, witnessesMin)", new: "witnessesMin",

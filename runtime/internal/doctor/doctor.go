@@ -16,7 +16,7 @@ import (
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/fence"
-	"sluice/runtime/internal/repair"
+	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/restore"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/snap"

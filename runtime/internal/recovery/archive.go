@@ -6,8 +6,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/mailbox"
-	"sluice/runtime/internal/archive"
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/recovery/archive"
 	"sluice/stages/apply/members"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"sluice/runtime/internal/backup"
+	"sluice/runtime/internal/recovery/backup"
 	"sluice/runtime/settings"
 )
 

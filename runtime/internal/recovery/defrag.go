@@ -3,7 +3,7 @@ package recovery
 import (
 	"context"
 
-	"sluice/runtime/internal/autodefrag"
+	"sluice/runtime/internal/recovery/autodefrag"
 	"sluice/stages/apply/members"
 )
 

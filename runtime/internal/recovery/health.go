@@ -2,8 +2,8 @@ package recovery
 
 import (
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/health"
-	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/recovery/health"
+	"sluice/runtime/internal/recovery/roles"
 )
 
 // Health describes the cluster as this member sees it. It does not wait for peers.

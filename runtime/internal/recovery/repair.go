@@ -3,7 +3,7 @@ package recovery
 import (
 	"context"
 
-	"sluice/runtime/internal/repair"
+	"sluice/runtime/internal/recovery/repair"
 	"sluice/stages/apply"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/recovery/roles"
 	"sluice/stages/apply/members"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"sluice/runtime/internal/scrub"
+	"sluice/runtime/internal/recovery/scrub"
 	"sluice/stages/apply"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"sluice/server/admin"
 	"sluice/server/config"
-	"sluice/server/internal/savedsettings"
+	"sluice/server/internal/daemon/savedsettings"
 	"sluice/stages/persist/wal"
 	"sluice/tracing"
 )

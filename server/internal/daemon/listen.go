@@ -11,7 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/config"
-	"sluice/server/internal/connlimit"
+	"sluice/server/internal/daemon/connlimit"
 	"sluice/server/rpc"
 	"sluice/stages/replicate/peer"
 )

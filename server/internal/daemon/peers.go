@@ -12,8 +12,8 @@ import (
 
 	"sluice/runtime"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/socket"
 	"sluice/server/internal/memory"
-	"sluice/server/internal/socket"
 	"sluice/server/web"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"

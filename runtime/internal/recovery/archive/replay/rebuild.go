@@ -12,8 +12,8 @@ import (
 	"slices"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/archive/format"
 	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/recovery/archive/format"
 )
 
 // Result describes a rebuilt database.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice/runtime/internal/archive/format"
+	"sluice/runtime/internal/recovery/archive/format"
 )
 
 // Target selects a point of a history. The zero value selects the newest.

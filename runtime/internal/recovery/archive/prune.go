@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice/runtime/internal/archive/format"
-	"sluice/runtime/internal/archive/store"
+	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 )
 
 // abandonedAfter is the age from which parts without a base are not taken for another member's upload in flight.

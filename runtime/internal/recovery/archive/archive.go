@@ -14,8 +14,8 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/archive/format"
-	"sluice/runtime/internal/archive/store"
+	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"

@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"sluice/server/internal/release"
+	"sluice/server/rpc/internal/release"
 	"sluice/stages/propose"
 	"sluice/stages/watch"
 	"sluice/stages/wire"

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/archive/format"
-	"sluice/runtime/internal/archive/store"
+	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/stages/wire"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/runtime/internal/archive/format"
-	"sluice/runtime/internal/archive/store"
+	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 )
 
 // downloadsMax is the number of objects in flight. Segments are small, so latency limits a sequential reader.

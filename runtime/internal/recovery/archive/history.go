@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"sluice/runtime/internal/archive/format"
+	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/recovery/roles"
 )
 
 // State is the condition of a member.

@@ -10,8 +10,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	"sluice/server/internal/release"
 	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/internal/release"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )

@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/archive/format"
+	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/backend"
 )

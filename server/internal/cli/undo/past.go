@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/runtime"
-	"sluice/server/internal/archive"
+	"sluice/server/internal/cli/archive"
 )
 
 // past is the state that a revert goes back to. Without a file or an archive, it is in the cluster's history.

@@ -10,7 +10,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sync/semaphore"
 
-	"sluice/server/internal/socket"
+	"sluice/server/internal/daemon/socket"
 )
 
 // warningInterval is the shortest time between two warnings about one limit.

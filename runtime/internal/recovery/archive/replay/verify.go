@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"sluice/runtime/internal/archive/format"
 	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/recovery/archive/format"
 )
 
 // Verdict is the result of verifying one base and the log up to the next.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/archive/format"
+	"sluice/runtime/internal/recovery/archive/format"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/runtime/address"
-	"sluice/server/internal/archive"
+	"sluice/server/internal/cli/archive"
 	"sluice/server/internal/textfmt"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/roles"
+	"sluice/runtime/internal/recovery/roles"
 )
 
 func TestStateIsNeverGuessed(t *testing.T) {

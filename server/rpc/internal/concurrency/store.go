@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/server/internal/release"
+	"sluice/server/rpc/internal/release"
 	"sluice/stages/watch"
 	"sluice/stages/wire"
 )

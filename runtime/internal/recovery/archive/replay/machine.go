@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math"
 
-	"sluice/runtime/internal/archive/format"
+	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
