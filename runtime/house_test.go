@@ -50,6 +50,11 @@ func sources(t *testing.T, mode parser.Mode, fn func(path string, fset *token.Fi
 func layer(pkg string) (rank int, room string) {
 	parts := strings.Split(pkg, "/")
 	switch parts[0] {
+	case "internal":
+		if parts[1] == "testkit" {
+			return 5, testkitRoom
+		}
+		return -2, parts[0]
 	case "mailbox", "docs":
 		return -1, parts[0]
 	case "tracing": // shows the meters of mailboxes
@@ -63,6 +68,8 @@ func layer(pkg string) (rank int, room string) {
 		return 3, "runtime"
 	case "server":
 		return 4, "server"
+	case "tests":
+		return 6, parts[0]
 	default:
 		return 5, parts[0]
 	}
@@ -73,6 +80,9 @@ const oracleModule = "go.etcd.io/etcd/" + "server"
 
 // processRoom starts programs; it imports nothing of the daemon's.
 const processRoom = "bench/process"
+
+// testkitRoom starts members for tests.
+const testkitRoom = "internal/testkit"
 
 // bubbleRoom gives tests virtual time; it imports nothing of the daemon's either.
 const bubbleRoom = "runtime/bubble"
@@ -97,7 +107,8 @@ func TestImportsPointOneWay(t *testing.T) {
 				continue
 			}
 			toRank, toRoom := layer(to)
-			if (to == processRoom || to == bubbleRoom || to == "runtime/longtest") && strings.HasSuffix(path, "_test.go") {
+			forTests := to == processRoom || to == bubbleRoom || to == "runtime/longtest" || toRoom == testkitRoom
+			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
 			}
 			if to == "bench/command" && (path == "server/main.go" || path == "server/cmd/sluice/main.go") {
