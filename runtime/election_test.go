@@ -191,3 +191,19 @@ func TestStoppingLeaderHandsOverInOneTermOnSlowDisks(t *testing.T) {
 		}
 	})
 }
+
+func TestFastLeaderHandsOverInOneTermToSlowFollowers(t *testing.T) {
+	for _, sync := range []time.Duration{700 * time.Millisecond, slowSync} {
+		inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+			leader, term, followers := c.members[c.leader()], c.term(), c.followers()
+			for _, f := range followers {
+				c.slow(f, sync)
+			}
+			defer c.write(leader)()
+			time.Sleep(5 * time.Second)
+			if err := leader.MoveLeader(t.Context(), c.members[followers[0]].MemberID()); err != nil || c.term() != term+1 {
+				t.Errorf("syncs of %v: %d terms, error %v", sync, c.term()-term, err)
+			}
+		})
+	}
+}

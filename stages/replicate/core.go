@@ -331,7 +331,7 @@ func (c *core) respond(msgs []*raftpb.Message) {
 	for _, m := range msgs {
 		switch {
 		case m.GetTo() != c.set.ID:
-			c.noteVote(m)
+			c.noteVote(m, m.GetTo())
 			c.send(m)
 			continue
 		case m.GetType() == raftpb.MsgStorageAppendResp && m.GetSnapshot() != nil:

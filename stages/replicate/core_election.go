@@ -129,28 +129,37 @@ func (c *core) advance(n int) {
 }
 
 // backoff stretches the election timeout, so that raft does not abandon an election or a transfer that is only waiting
-// for disks. A member assumes that its peers sync as slowly as it does. If they are slower still, terms fail, and each
-// one doubles the timeout. A term counts only if a peer took part, so a member that was alone keeps the usual pace.
+// for disks. A member assumes that its peers sync as slowly as it does, or as its last commit took. If they are slower
+// still, terms fail, and each one doubles the timeout. A minority keeps the usual pace, because it could not have won.
 type backoff struct {
-	sync       int    // ticks that the last write of entries or a vote took
-	contested  int    // terms with a vote response, since a leader last committed in its own term
-	term       uint64 // the newest of them
-	transferAt int    // the tick at which the last transfer began
+	sync       int      // ticks that the last write of entries or a vote took
+	commit     int      // ticks that the last commit took, until another member leads
+	peers      []uint64 // that have exchanged votes with this member since the last contested term
+	contested  int      // terms in which those peers made a quorum, since a leader last committed in its own term
+	term       uint64   // the newest of them
+	transferAt int      // the tick at which the last transfer began
 }
 
 // stretch returns the factor for the election timeout.
 func (c *core) stretch() int {
-	failed := c.backoff.contested
-	if failed > 0 && c.backoff.term == c.standing.Term {
+	b := &c.backoff
+	failed := b.contested
+	if failed > 0 && b.term == c.standing.Term {
 		failed--
 	}
-	return max(1<<min(failed, backoffDoublings), min(1+syncRounds*c.backoff.sync/c.set.ElectionTicks, syncStretchMax))
+	slow := 1 + syncRounds*max(b.sync, b.commit)/c.set.ElectionTicks
+	return max(1<<min(failed, backoffDoublings), min(slow, syncStretchMax))
 }
 
-// noteVote counts the term of a vote response that this member sends or receives.
-func (c *core) noteVote(m *raftpb.Message) {
-	if b := &c.backoff; m.GetType() == raftpb.MsgVoteResp && m.GetTerm() > max(b.term, c.standing.CommittedTerm) {
-		b.term, b.contested = m.GetTerm(), b.contested+1
+// noteVote counts a vote response that this member sends to peer or receives from it.
+func (c *core) noteVote(m *raftpb.Message, peer uint64) {
+	b := &c.backoff
+	if m.GetType() != raftpb.MsgVoteResp || m.GetTerm() <= max(b.term, c.standing.CommittedTerm) ||
+		slices.Contains(b.peers, peer) {
+		return
+	}
+	if b.peers = append(b.peers, peer); len(b.peers) >= len(c.conf.GetVoters())/2 {
+		b.term, b.contested, b.peers = m.GetTerm(), b.contested+1, nil
 	}
 }
 
@@ -161,7 +170,10 @@ func (c *core) noteVote(m *raftpb.Message) {
 // would append new entries, and the successor would lose the election that it has begun.
 func (c *core) tickRaft() {
 	if c.standing.Leader != 0 && c.standing.CommittedTerm == c.standing.Term {
-		c.backoff.contested = 0
+		c.backoff.contested, c.backoff.peers = 0, nil
+		if !c.standing.Leading {
+			c.backoff.commit = 0
+		}
 	}
 	st, stretch := c.node.BasicStatus(), c.stretch()
 	voted := st.Lead == raft.None && st.GetVote() != raft.None && st.RaftState != raft.StatePreCandidate
@@ -169,8 +181,9 @@ func (c *core) tickRaft() {
 		return
 	}
 	c.node.Tick()
-	if st.LeadTransferee != raft.None && c.leads() && c.ticks-c.backoff.transferAt < stretch*c.set.ElectionTicks {
-		c.node.TransferLeader(st.LeadTransferee) // ignored while the transfer is in progress
+	aborted := st.LeadTransferee != raft.None && c.leads() && c.node.BasicStatus().LeadTransferee == raft.None
+	if aborted && c.ticks-c.backoff.transferAt < stretch*c.set.ElectionTicks {
+		c.node.TransferLeader(st.LeadTransferee)
 	}
 }
 

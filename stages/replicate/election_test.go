@@ -132,3 +132,21 @@ func TestMemberThatIsAloneDoesNotBackOff(t *testing.T) {
 		}
 	}
 }
+
+// The same holds for a minority whose members vote for each other.
+func TestMinorityDoesNotBackOff(t *testing.T) {
+	c := newCluster(t, 5, func(s *Settings) { s.PreVote = false })
+	leader := c.elect()
+	others := c.others(leader)
+	for _, m := range append(others[2:], leader) {
+		c.isolate(m.c.set.ID)
+	}
+	m := others[0]
+	c.tick(2 * m.c.set.ElectionTicks)
+	for range 20 {
+		term := m.c.standing.Term
+		if c.tick(2 * m.c.set.ElectionTicks); m.c.standing.Term == term {
+			t.Fatalf("no campaign for two election timeouts in term %d", term)
+		}
+	}
+}

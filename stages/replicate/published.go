@@ -81,7 +81,7 @@ func (s *Stage) Changed() <-chan struct{} { return *s.published.changed.Load() }
 func (s *Stage) Status() raft.Status { return *s.published.status.Load() }
 
 // TransferTimeout returns how long one leadership transfer may take: an election timeout, and more if this member's
-// last sync was slow.
+// last sync or commit was slow.
 func (s *Stage) TransferTimeout() time.Duration {
 	timeouts := 1 + s.published.extraTimeouts.Load()*3/2 // the votes follow the part that the leader prolongs
 	return time.Duration(timeouts*int64(s.cfg.ElectionTicks)) * s.cfg.Tick

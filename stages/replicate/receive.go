@@ -43,7 +43,7 @@ func (c *core) receive(m *raftpb.Message) {
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
 		c.notePreVote(m)
 	case raftpb.MsgVoteResp:
-		c.noteVote(m)
+		c.noteVote(m, m.GetFrom())
 	case raftpb.MsgProp:
 		c.forwarded(m.GetEntries(), m.GetFrom())
 		return
