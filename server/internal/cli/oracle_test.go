@@ -51,6 +51,7 @@ func roundTrip(t *testing.T, url, method, path, body string, headers ...string) 
 	}
 	resp.Header.Del("Date")
 	resp.Header.Del("Content-Length")
+	resp.Header.Del("X-Accel-Buffering") // only Sluice asks nginx not to buffer streams
 	var header strings.Builder
 	if err := resp.Header.Write(&header); err != nil {
 		t.Fatal(err)
