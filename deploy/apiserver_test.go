@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -48,14 +49,7 @@ func startAPIServer(t *testing.T) *process.APIServer {
 	if err != nil {
 		process.SkipMissing(t, err)
 	}
-	store, err := process.New(process.NeedSluice(t), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(store.Kill)
-	if err := store.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	store := testkit.StartMember(t)
 	api, err := process.NewAPIServer(program, t.TempDir(), store)
 	if err != nil {
 		t.Fatal(err)

@@ -16,15 +16,12 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 func read(t *testing.T, name string) []byte {
 	t.Helper()
@@ -210,11 +207,7 @@ func exists(series []string, labels string) bool {
 // loaded starts a cluster, uses it, and returns the leader.
 func loaded(ctx context.Context, t *testing.T) *process.Daemon {
 	t.Helper()
-	program := process.NeedSluice(t)
-	c, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, "--metrics=extensive")
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := testkit.Describe(t, testkit.Spec{Size: 3, Flags: []string{"--metrics=extensive"}})
 	c.SecurePeers() // for the metrics of certificates
 	t.Cleanup(c.Kill)
 	if err := c.Start(ctx); err != nil {

@@ -13,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
@@ -162,14 +163,8 @@ func newPods(t *testing.T, m manifest) []pod {
 	var dns []string                     // replacements for all
 	for i := range pods {
 		volume := t.TempDir()
-		d, err := process.New(process.NeedSluice(t), volume)
-		if err != nil {
-			t.Fatal(err)
-		}
-		spare, err := process.New("", "") // for its free port
-		if err != nil {
-			t.Fatal(err)
-		}
+		d := testkit.MemberIn(t, volume, testkit.Sluice(t))
+		spare := testkit.Member(t, "")              // for its free port
 		d.Under = []string{"sh", "-c", `exec "$0"`} // drops the flags
 		t.Cleanup(d.Kill)
 		pods[i] = pod{d, map[string]string{"client": d.Client, "peer": d.Peer, "metrics": spare.Client}}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -43,7 +44,7 @@ func newSite(t *testing.T) *site {
 	}
 	s, bin := &site{t: t, home: t.TempDir(), s3: process.NeedS3(t)}, t.TempDir()
 	s.path = bin + ":" + os.Getenv("PATH")
-	must(t, os.Symlink(process.NeedSluice(t), filepath.Join(bin, "sluice")))
+	must(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
 	must(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
 	// The test starts the services itself.
 	must(t, os.WriteFile(filepath.Join(bin, "systemctl"), []byte("#!/bin/sh\n"), 0o700))
@@ -123,7 +124,7 @@ func (s *site) startMember(n int, naming, setup string) string {
 	env := strings.Fields(string(read(s.t, root+"/etc/sluice/sluice.env")))
 	env = append(env, "ETCD_DATA_DIR="+root+"/var/lib/sluice", "RUNTIME_DIRECTORY="+root)
 	env = append(env, "ETCD_ELECTION_TIMEOUT=5000") // so that a busy machine fails no command with a leader change
-	s.serve(env, process.NeedSluice(s.t))
+	s.serve(env, testkit.Sluice(s.t))
 	return root
 }
 

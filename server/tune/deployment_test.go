@@ -8,17 +8,14 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 // startWith starts three members after edit has changed each. Its second argument is a directory for sockets.
 func startWith(t *testing.T, edit func(d *process.Daemon, dir string)) *process.Cluster {
 	t.Helper()
-	program := process.NeedSluice(t)
-	c, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := testkit.Describe(t, testkit.Spec{Size: 3})
 	for _, d := range c.Members {
 		dir, err := os.MkdirTemp("", "run") // t.TempDir is too long for a socket
 		if err != nil {
@@ -92,7 +89,7 @@ func TestSavedValuesSurviveACrashOfAllMembers(t *testing.T) {
 
 func TestEtcdAndOlderReleasesStartOnADirectoryWithSavedValues(t *testing.T) {
 	longtest.Only(t)
-	c := startCluster(t, process.NeedSluice(t))
+	c := startCluster(t, testkit.Sluice(t))
 	d := c.Members[0]
 	mustRun(t, "--data-dir", d.Dir, "--save", "mailbox-apply=3")
 	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t)} {
@@ -111,7 +108,7 @@ func TestEtcdAndOlderReleasesStartOnADirectoryWithSavedValues(t *testing.T) {
 }
 
 func TestTuneExplainsValuesThatDoNothing(t *testing.T) {
-	d := startCluster(t, process.NeedSluice(t)).Members[0]
+	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	for _, c := range []struct {
 		arg  string
 		code int

@@ -4,34 +4,22 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"testing"
 	"unicode/utf8"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 func startCluster(t *testing.T, programs ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.NewCluster(programs, t.TempDir(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Kill)
-	if err := c.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	return c
+	return testkit.StartCluster(t, testkit.Spec{Programs: programs})
 }
 
 // load makes 16 puts from each of 8 connections to one member.
@@ -87,7 +75,7 @@ func pageAdvice(t *testing.T, d *process.Daemon) Advice {
 }
 
 func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := startCluster(t, program, program, program)
 	first := c.Members[0]
 	out := mustRun(t, "--cluster", "--endpoint", first.Client, "flight-bytes=1")
@@ -135,7 +123,7 @@ func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
 
 func TestEtcdAndOlderMembersDoNotBreakTheAdvice(t *testing.T) {
 	longtest.Only(t)
-	c := startCluster(t, process.NeedSluice(t), process.NeedRelease(t), process.NeedOracle(t).Etcd)
+	c := startCluster(t, testkit.Sluice(t), process.NeedRelease(t), process.NeedOracle(t).Etcd)
 	first := c.Members[0]
 	code, out := run(t, "--cluster", "--endpoint", first.Client, "flight-bytes=1")
 	if code != 1 || !strings.Contains(out, "m1: ok") || !strings.Contains(out, "failed on 2 of 3") {

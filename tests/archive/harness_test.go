@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -26,11 +27,7 @@ const (
 	waitTimeout = 90 * time.Second
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // world is an S3 server and a cluster that archives to it.
 type world struct {
@@ -60,17 +57,14 @@ func (w *world) encrypt() string {
 // start returns when the archive has its first base. Later flags override earlier ones.
 func (w *world) start(members int, flags ...string) {
 	flags = append([]string{"--archive-url=" + archiveURL, "--archive-endpoint=" + w.s3.Endpoint}, flags...)
-	w.cluster = w.newCluster(slices.Repeat([]string{process.NeedSluice(w)}, members), flags...)
+	w.cluster = w.newCluster(slices.Repeat([]string{testkit.Sluice(w)}, members), flags...)
 	w.check(w.cluster.Start(w.Context()))
 	w.awaitArchived(1)
 }
 
 func (w *world) newCluster(programs []string, flags ...string) *process.Cluster {
-	dir, err := os.MkdirTemp("", "sluice-") // TempDir can be too long for a socket address
-	w.check(err)
-	w.Cleanup(func() { w.check(os.RemoveAll(dir)) })
-	c, err := process.NewCluster(programs, dir, false, append(flags, "--bcrypt-cost=4")...)
-	w.check(err)
+	dir := testkit.ShortDir(w)
+	c := testkit.Describe(w, testkit.Spec{Programs: programs, Dir: dir, Flags: append(flags, "--bcrypt-cost=4")})
 	c.SetEnv(w.s3.Env())
 	w.Cleanup(func() {
 		c.Kill()
@@ -139,7 +133,7 @@ func (w *world) connect(user string, members ...*process.Daemon) (c *clientv3.Cl
 // sluice runs a subcommand that reads the archive, and returns its standard output.
 func (w *world) sluice(args ...string) (string, error) {
 	args = slices.Concat(args, w.identity, []string{"--archive-endpoint=" + w.s3.Endpoint})
-	cmd := exec.CommandContext(w.bounded(), process.NeedSluice(w), args...)
+	cmd := exec.CommandContext(w.bounded(), testkit.Sluice(w), args...)
 	cmd.Env = slices.Concat(os.Environ(), w.s3.Env(), []string{"TMPDIR=" + w.scratch})
 	var stderr strings.Builder
 	cmd.Stderr = &stderr

@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // bench/pace measures how many seconds such a loss costs.
@@ -42,7 +43,7 @@ func loseEveryDisk(w *world, flags ...string) {
 		d.Dir, d.Extra = d.Dir+".lost", nil
 	}
 
-	sluice, etcd := process.NeedSluice(w), process.NeedOracle(w).Etcd
+	sluice, etcd := testkit.Sluice(w), process.NeedOracle(w).Etcd
 	var restored []hash
 	for _, programs := range [][]string{{sluice, sluice, sluice}, {etcd}} {
 		c := w.newCluster(programs)

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 func TestRandomRevisionsAreRestorableAcrossFaults(t *testing.T) {
@@ -28,7 +29,7 @@ func TestRandomRevisionsAreRestorableAcrossFaults(t *testing.T) {
 		}
 	}
 	joinAndLead := func() {
-		d, err := w.cluster.Add(w.bounded(), process.NeedSluice(w), true)
+		d, err := w.cluster.Add(w.bounded(), testkit.Sluice(w), true)
 		w.check(err)
 		w.check(w.cluster.Promote(w.bounded(), d))
 		w.moveLeader(d)

@@ -22,6 +22,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 var (
@@ -29,11 +30,7 @@ var (
 	slowDisk = flag.Duration("slow-disk", 0, "delay of each sync of a member in TestSlowDisk; 0: the test is skipped")
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // browser finds Chromium.
 func browser() (string, error) {

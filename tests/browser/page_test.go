@@ -13,18 +13,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 // cluster starts three members.
 func cluster(t *testing.T, change func(*process.Cluster)) *process.Cluster {
 	t.Helper()
-	program := process.NeedSluice(t)
-	c, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Kill)
+	c := testkit.Describe(t, testkit.Spec{Size: 3})
 	if change != nil {
 		change(c)
 	}
@@ -207,15 +203,7 @@ func TestLogin(t *testing.T) {
 	if _, err := browser(); err != nil {
 		process.SkipMissing(t, err)
 	}
-	program := process.NeedSluice(t)
-	d, err := process.New(program, t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(d.Kill)
-	if err := d.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	d := testkit.StartMember(t)
 	cli, err := d.Connect()
 	if err != nil {
 		t.Fatal(err)

@@ -3,7 +3,6 @@ package chaos
 import (
 	"context"
 	"flag"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -19,15 +19,9 @@ var (
 	roundsFlag   = flag.Int("rounds", longtest.Pick(1, 5), "rounds of faults")
 	seedFlag     = flag.Uint64("seed", 1, "seed of the faults and the traffic, 0 for a new one")
 	programsFlag = flag.String("programs", "sluice,sluice,sluice", "the members' programs in TestFaults: sluice or etcd")
-	tinyFlag     = flag.Bool("tiny", false, "run every Sluice member with mailboxes of size 1")
 )
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // seed returns the seed of a random test and prints it, so that a failure can be replayed.
 func seed(t *testing.T) uint64 {
@@ -53,7 +47,7 @@ func program(t *testing.T, kind string) string {
 	t.Helper()
 	switch kind {
 	case "sluice":
-		return process.NeedSluice(t)
+		return testkit.Sluice(t)
 	case "etcd":
 		return process.NeedOracle(t).Etcd
 	}
@@ -64,15 +58,7 @@ func program(t *testing.T, kind string) string {
 // cluster makes and starts a cluster; links says whether its peer connections can be cut, else they are over TLS.
 func cluster(t *testing.T, links bool, paths []string, flags ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.NewCluster(paths, t.TempDir(), links, flags...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range c.Members {
-		if *tinyFlag && d.Program == program(t, "sluice") {
-			d.Extra = append(process.TinyMailboxes(), d.Extra...)
-		}
-	}
+	c := testkit.Describe(t, testkit.Spec{Programs: paths, Links: links, Flags: flags})
 	if !links {
 		c.SecurePeers()
 	}

@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // Cases of cases/bug-cases.md that need several members: watch, lease, disk and kv. Membership is in
@@ -43,13 +44,10 @@ func form(t *testing.T, members int, links bool, flags ...string) *group {
 // formFor is form, for a test that lasts.
 func formFor(t *testing.T, limit time.Duration, members int, links bool, flags ...string) *group {
 	t.Helper()
-	own := process.NeedSluice(t)
+	own := testkit.Sluice(t)
 	programs := make([]string, members)
 	for i := range programs {
 		programs[i] = own
-	}
-	if *tinyFlag {
-		flags = append(process.TinyMailboxes(), flags...)
 	}
 	c := describe(t, programs, links, flags...)
 	g := &group{Cluster: c, t: t, ctx: within(t, limit)}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -25,7 +26,7 @@ const loose = "--strict-reconfig-check=false"
 // nobody is a peer URL that nobody listens at.
 func nobody(t *testing.T) string {
 	t.Helper()
-	return member(t, process.NeedSluice(t)).Peer
+	return member(t, testkit.Sluice(t)).Peer
 }
 
 // members lists the members, as name/L for learners and name for voters; what has not started has no name.
@@ -73,7 +74,7 @@ func TestBC54(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	learner, err := g.Announce(g.ctx, process.NeedSluice(t), true)
+	learner, err := g.Announce(g.ctx, testkit.Sluice(t), true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -389,7 +390,7 @@ func TestBC59(t *testing.T) {
 	g := form(t, 3, false, loose, "--snapshot-count=20")
 	survivor := g.leader()
 	c := g.client(survivor)
-	if _, err := g.Add(g.ctx, process.NeedSluice(t), true); err != nil {
+	if _, err := g.Add(g.ctx, testkit.Sluice(t), true); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 100 {

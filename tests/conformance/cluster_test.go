@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestMembershipOfMixedClusters(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	own := process.NeedSluice(t)
+	own := testkit.Sluice(t)
 	etcd := process.NeedOracle(t).Etcd
 	for name, programs := range map[string][]string{
 		"Sluice": {own, own, own, own},
@@ -174,7 +175,7 @@ func TestRenewalsOfMixedClusters(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	const leases, burst = 40, 1200
-	own := process.NeedSluice(t)
+	own := testkit.Sluice(t)
 	c := describe(t, []string{own, process.NeedOracle(t).Etcd, own}, false)
 	g := &group{Cluster: c, t: t, ctx: within(t, 3*time.Minute)}
 	if err := c.Start(g.ctx); err != nil {

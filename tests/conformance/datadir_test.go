@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -112,7 +113,7 @@ func TestDataDirectoryMovesBothWays(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	reference := process.NeedOracle(t)
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	for _, c := range []struct{ name, first, second string }{
 		{"etcd to sluice", reference.Etcd, program}, {"sluice to etcd", program, reference.Etcd},
 	} {

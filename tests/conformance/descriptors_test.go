@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // Connections to any port can exceed the descriptor limit. The member must still write snapshots and serve the clients
@@ -19,10 +19,7 @@ func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	d, err := process.New(process.NeedSluice(t), t.TempDir(), "--snapshot-count=10")
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := testkit.Member(t, testkit.Sluice(t), "--snapshot-count=10")
 	d.Under = []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}
 	if err := d.Start(ctx); err != nil {
 		t.Fatal(err)

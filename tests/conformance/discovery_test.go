@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -19,7 +20,7 @@ import (
 func TestDiscovery(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	own := process.NeedSluice(t)
+	own := testkit.Sluice(t)
 	etcd := process.NeedOracle(t).Etcd
 	for name, programs := range map[string][]string{
 		"at Sluice": {own, etcd, own, own}, // the service, and the founders

@@ -16,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -59,7 +60,7 @@ func awaitLogged(t *testing.T, d *process.Daemon, text string) {
 // onVolumes starts three members, each on a volume of its own, and returns the volumes and a client of all members.
 func onVolumes(ctx context.Context, t *testing.T, mib int) (*process.Cluster, []string, *clientv3.Client) {
 	t.Helper()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	dirs := []string{volume(t, mib), volume(t, mib), volume(t, mib)}
 	c := describe(t, []string{program, program, program}, false)
 	for i, d := range c.Members {

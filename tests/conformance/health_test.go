@@ -13,13 +13,14 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // TestHealthFollowsLeader: with --health-needs-leader the gRPC health service of a member turns to NOT_SERVING when
 // the majority is gone, and back once there is a leader again; without the flag it stays.
 func TestHealthFollowsLeader(t *testing.T) {
 	t.Parallel()
-	own := process.NeedSluice(t)
+	own := testkit.Sluice(t)
 	ctx := within(t, time.Minute)
 	c := describe(t, []string{own, own, own}, false)
 	flagged, bare, third := c.Members[0], c.Members[1], c.Members[2]

@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 // The volumes are so tight that old log segments are purged at once and a snapshot does not fit, but raise no alarm.
 func TestLaggingFollowerCatchesUpFromANewLeaderOnTightVolumes(t *testing.T) {
 	longtest.Only(t)
-	c := describe(t, slices.Repeat([]string{process.NeedSluice(t)}, 3), false)
+	c := describe(t, slices.Repeat([]string{testkit.Sluice(t)}, 3), false)
 	for _, d := range c.Members {
 		d.Dir = filepath.Join(volume(t, 96), "data")
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -20,9 +21,6 @@ var (
 	opsFlag    = flag.Int("ops", longtest.Pick(600, 4000), "operations of the differential test")
 	seedFlag   = flag.Uint64("seed", 1, "seed of random tests, 0 for a new one")
 	roundsFlag = flag.Int("rounds", longtest.Pick(2, 4), "rounds of the kill -9 test")
-	tinyFlag   = flag.Bool("tiny", false, "run every daemon with mailboxes of size 1")
-
-	transportFlag = flag.String("transport", "", "run every Sluice member with this --transport")
 )
 
 func TestMain(m *testing.M) {
@@ -30,16 +28,8 @@ func TestMain(m *testing.M) {
 	if order := os.Getenv(floodOrder); order != "" {
 		os.Exit(runFlood(order))
 	}
-	if *transportFlag != "" {
-		// The variable reaches every member, however it is started. etcd only warns about it.
-		if err := os.Setenv("ETCD_TRANSPORT", *transportFlag); err != nil {
-			panic(err)
-		}
-	}
 	selectProxyTests()
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
+	testkit.Main(m)
 }
 
 // seed returns the seed of a random test and prints it, so that a failure can be replayed.
@@ -55,10 +45,7 @@ func seed(t *testing.T) uint64 {
 // sluice describes a Sluice member with a fresh data directory.
 func sluice(t *testing.T, extra ...string) *process.Daemon {
 	t.Helper()
-	if *tinyFlag {
-		extra = append(process.TinyMailboxes(), extra...)
-	}
-	return member(t, process.NeedSluice(t), extra...)
+	return member(t, testkit.Sluice(t), extra...)
 }
 
 // etcd describes a member of the reference with a fresh data directory.
@@ -69,23 +56,14 @@ func etcd(t *testing.T, extra ...string) *process.Daemon {
 
 func member(t *testing.T, program string, extra ...string) *process.Daemon {
 	t.Helper()
-	d, err := process.New(program, t.TempDir(), extra...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return d
+	return testkit.Member(t, program, extra...)
 }
 
 // describe describes a cluster of members that run these programs, with fresh data directories. Who of them has been
 // started is killed when the test ends.
 func describe(t *testing.T, programs []string, links bool, flags ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.NewCluster(programs, t.TempDir(), links, flags...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(c.Kill)
-	return c
+	return testkit.Describe(t, testkit.Spec{Programs: programs, Links: links, Flags: flags})
 }
 
 // start runs d until the test ends.

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -85,7 +86,7 @@ func TestPlaintextPasswordsInTheLogAreHashed(t *testing.T) {
 
 func TestPutAfterOpenDeleteRequiresAllMembersToRunSluice(t *testing.T) {
 	t.Parallel()
-	own, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
+	own, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
 	c := describe(t, []string{own, own, own}, false, "--unsafe-no-fsync")
 	g := &group{Cluster: c, t: t, ctx: within(t, 2*time.Minute)}
 	if err := c.Start(g.ctx); err != nil {

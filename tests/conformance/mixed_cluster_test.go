@@ -23,6 +23,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // mixedCluster is one etcd member and one Sluice member. The test holds their JWT key, so it can issue a token for
@@ -47,7 +48,7 @@ func startMixed(t *testing.T) *mixedCluster {
 	c := &mixedCluster{t: t, scratch: t.TempDir()}
 	key := filepath.Join(c.scratch, "jwt.key")
 	c.must(os.WriteFile(key, []byte(mixedJWTKey), 0o600))
-	cluster := describe(t, []string{process.NeedOracle(t).Etcd, process.NeedSluice(t)}, false,
+	cluster := describe(t, []string{process.NeedOracle(t).Etcd, testkit.Sluice(t)}, false,
 		"--unsafe-no-fsync", "--bcrypt-cost=4", "--auth-token=jwt,sign-method=HS256,priv-key="+key,
 		"--strict-reconfig-check=false", "--max-learners=2", "--log-level=error",
 		"--compaction-sleep-interval=1ms")

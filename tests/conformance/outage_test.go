@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 func quickElections() []string { return []string{"--heartbeat-interval=20", "--election-timeout=200"} }
@@ -83,7 +84,7 @@ func notifiedWithin(socket net.PacketConn, limit time.Duration) bool {
 // database is never committed, so it must replay the key and the users from its log.
 func restartAlone(t *testing.T) (*process.Cluster, net.PacketConn) {
 	t.Helper()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := describe(t, []string{program, program}, false,
 		append(quickElections(), "--bcrypt-cost=4", "--backend-batch-interval=1h")...)
 	if err := c.Start(t.Context()); err != nil {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // metricClass says how a family of etcd's metrics must behave in Sluice.
@@ -295,7 +296,7 @@ func (m metricComparison) gaps() (found []string) {
 
 func TestMetricsMoveAsInEtcd(t *testing.T) {
 	t.Parallel()
-	ref, got := startMetered(t, process.NeedOracle(t).Etcd), startMetered(t, process.NeedSluice(t))
+	ref, got := startMetered(t, process.NeedOracle(t).Etcd), startMetered(t, testkit.Sluice(t))
 	m := metricComparison{ref: ref, got: got, classes: metricClasses()}
 	both := func(steps ...func(*meteredCluster)) {
 		for _, step := range steps {

@@ -20,6 +20,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // refusingMember is a sole voter with three learners: a scripted one, one with an untrusted certificate, and one that
@@ -187,7 +188,7 @@ func TestRefusedPeersAreLoggedAsInEtcd(t *testing.T) {
 // Bitnami's start script waits for this text to learn that a data directory belongs to a former cluster.
 func TestMemberOfFormerClusterLogsTheMismatch(t *testing.T) {
 	t.Parallel()
-	for name, program := range map[string]string{"etcd": process.NeedOracle(t).Etcd, "sluice": process.NeedSluice(t)} {
+	for name, program := range map[string]string{"etcd": process.NeedOracle(t).Etcd, "sluice": testkit.Sluice(t)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := describe(t, []string{program, program}, false)

@@ -19,6 +19,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+
+	"sluice/internal/testkit"
 )
 
 // secured runs d with certificates of its own and returns its https address.
@@ -140,7 +142,7 @@ func TestParityTLS(t *testing.T) {
 				call.alpn, call.http2 = alpn, speaks
 				ref, got := both(p, func(s *party) tlsAnswer { return s.overTLS(t.Context(), call) })
 				onlyH2 := slices.Contains(alpn, "h2") && !slices.Contains(alpn, "http/1.1")
-				if *transportFlag == "grpc-go" && onlyH2 && speaks && name != "rpc" {
+				if testkit.Transport() == "grpc-go" && onlyH2 && speaks && name != "rpc" {
 					// An intended difference: see docs/differences.md.
 					ref.status, ref.contentType, ref.grpcStatus, ref.body = 415, "application/grpc", "3", "false"
 				}

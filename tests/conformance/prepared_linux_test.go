@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -204,7 +205,7 @@ func TestJoinerUsesPreparedDirectoriesAndEtcdOpensThem(t *testing.T) {
 	for name, l := range layouts() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			program := process.NeedSluice(t)
+			program := testkit.Sluice(t)
 			c := describe(t, []string{program}, false,
 				append(quickElections(), "--snapshot-count=3", "--snapshot-catchup-entries=1")...)
 			h := newHost(t)

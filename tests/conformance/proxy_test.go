@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 var proxyFlag = flag.Bool("proxy", false, "go through grpc-proxy; without -run, run the watch and lease tests")
@@ -56,7 +57,7 @@ func startProxy(t *testing.T, d *process.Daemon) *process.Daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy.Program = process.NeedSluice(t)
+	proxy.Program = testkit.Sluice(t)
 	if d.TLS != nil {
 		proxy.Extra = append(proxy.Extra, "--insecure-skip-tls-verify", "--auto-tls", "--data-dir="+t.TempDir())
 		proxy.Client, proxy.TLS = strings.Replace(proxy.Client, "http:", "https:", 1), d.TLS

@@ -13,6 +13,7 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -21,7 +22,7 @@ import (
 func TestReadOnlyReplica(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	own := process.NeedSluice(t)
+	own := testkit.Sluice(t)
 	etcd := process.NeedOracle(t).Etcd
 	for name, programs := range map[string][]string{
 		"Sluice": {own, own, own},

@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -178,7 +179,7 @@ func TestSmallLogVolumeIsReusedAndSurvivesAnotherProgram(t *testing.T) {
 func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	program, dir := process.NeedSluice(t), volume(t, 64)
+	program, dir := testkit.Sluice(t), volume(t, 64)
 	c := describe(t, []string{process.NeedOracle(t).Etcd, program, program}, false, "--heartbeat-interval=50")
 	c.Members[0].Extra = append(c.Members[0].Extra, "--election-timeout=500")
 	small := c.Members[2]
@@ -209,7 +210,7 @@ func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 func TestFollowerWithoutSpaceStaysDiagnosableAcrossARestart(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	program, dir := process.NeedSluice(t), volume(t, 64)
+	program, dir := testkit.Sluice(t), volume(t, 64)
 	c, ctx := describe(t, []string{program, program, program}, false, quickElections()...), within(t, 3*time.Minute)
 	small := c.Members[2]
 	small.Dir = filepath.Join(dir, "data")

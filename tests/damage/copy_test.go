@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 func mustRun(t *testing.T, program string, args ...string) {
@@ -20,7 +21,7 @@ func mustRun(t *testing.T, program string, args ...string) {
 // kubeadm copies the directory of the running member before an upgrade, and copies it back for a rollback.
 func TestCopyOfARunningMemberStarts(t *testing.T) {
 	t.Parallel()
-	d, f := startMember(t, process.NeedSluice(t))
+	d, f := startMember(t, testkit.Sluice(t))
 	f.putKeys(t, d, 10)
 	original, backup := d.Dir, d.Dir+"-backup"
 	mustRun(t, "cp", "-R", original, backup)
@@ -40,7 +41,7 @@ func TestCopyOfARunningMemberStarts(t *testing.T) {
 // If the new pod fails, kubeadm copies the old files over those that it has left, and starts the old program.
 func TestCopyRollsBackAChangeOfProgram(t *testing.T) {
 	t.Parallel()
-	etcd, sluice := process.NeedOracle(t).Etcd, process.NeedSluice(t)
+	etcd, sluice := process.NeedOracle(t).Etcd, testkit.Sluice(t)
 	for name, programs := range map[string][]string{"to etcd": {etcd, sluice}, "to sluice": {sluice, etcd}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -79,7 +80,7 @@ func TestCopyRollsBackAChangeOfProgram(t *testing.T) {
 
 func TestCopyThatTookTheLogFirstCanBeRestored(t *testing.T) {
 	t.Parallel()
-	d, f := startMember(t, process.NeedSluice(t))
+	d, f := startMember(t, testkit.Sluice(t))
 	f.putKeys(t, d, 10)
 	backup := d.Dir + "-backup"
 	mustRun(t, "cp", "-R", d.Dir, backup)

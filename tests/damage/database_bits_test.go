@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
@@ -33,10 +34,8 @@ const (
 // startDaemon starts a single member and connects to it.
 func startDaemon(t *testing.T, program string, flags ...string) (*process.Daemon, *clientv3.Client) {
 	t.Helper()
-	d, err := process.New(program, tempDir(t), flags...)
-	must(t, err)
-	t.Cleanup(d.Kill)
-	must(t, d.Start(t.Context()))
+	d := testkit.MemberIn(t, tempDir(t), program, flags...)
+	testkit.Start(t, d)
 	return d, connectTo(t, d)
 }
 
@@ -85,8 +84,7 @@ func variedDatabase(t *testing.T, program string) []byte {
 	}
 	must(t, errorOf(c.Put(ctx, "large", strings.Repeat("L", 4200))))
 	must(t, errorOf(c.Compact(ctx, variedCompaction, clientv3.WithCompactPhysical())))
-	absent, err := process.New(program, t.TempDir())
-	must(t, err)
+	absent := testkit.Member(t, program)
 	learner, err := c.MemberAddAsLearner(ctx, []string{absent.Peer})
 	must(t, err)
 	must(t, errorOf(c.MemberRemove(ctx, learner.Member.ID)))
@@ -230,7 +228,7 @@ func logClasses(t *testing.T, counts map[string]int) {
 
 func TestDatabaseBitSweep(t *testing.T) {
 	longtest.Only(t)
-	t.Run("sluice", func(t *testing.T) { sweepBits(t, process.NeedSluice(t), true) })
+	t.Run("sluice", func(t *testing.T) { sweepBits(t, testkit.Sluice(t), true) })
 	t.Run("etcd", func(t *testing.T) { sweepBits(t, process.NeedOracle(t).Etcd, false) })
 }
 

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -31,7 +32,7 @@ const (
 
 // memberWithTarget returns a member that has just restarted, so that its values and events are only in the database.
 func memberWithTarget(t *testing.T, flags ...string) (*process.Daemon, *clientv3.Client, []byte) {
-	d, c := startDaemon(t, process.NeedSluice(t), append(flags, "--backend-batch-interval=1h")...)
+	d, c := startDaemon(t, testkit.Sluice(t), append(flags, "--backend-batch-interval=1h")...)
 	for i := range targetRevision - 2 {
 		must(t, errorOf(c.Put(t.Context(), fmt.Sprint("key-", i), strings.Repeat("v", 400))))
 	}

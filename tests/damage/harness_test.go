@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
@@ -43,8 +44,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	defer process.CleanUp()
-	m.Run()
+	testkit.Main(m)
 }
 
 // shutdown is how the member that wrote a fixture ended.
@@ -220,8 +220,7 @@ type outcome struct {
 // try damages a copy of the fixture and starts the daemon on it.
 func (f *fixture) try(t *testing.T, m mutation, flags ...string) outcome {
 	t.Helper()
-	d, err := process.New(process.NeedSluice(t), tempDir(t), flags...)
-	must(t, err)
+	d := testkit.MemberIn(t, tempDir(t), testkit.Sluice(t), flags...)
 	defer func() { must(t, os.RemoveAll(d.Dir)) }()
 	must(t, os.CopyFS(filepath.Join(d.Dir, "member"), os.DirFS(filepath.Join(f.dir, "member"))))
 	passForOriginal(t, d.Dir)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // restoreBackup restores a backup into dir with the member and cluster IDs that d already has.
@@ -24,7 +25,7 @@ func restoreBackup(t *testing.T, d *process.Daemon, backup []byte, dir string) {
 
 func TestOldLogDoesNotUndoARestore(t *testing.T) {
 	separate := filepath.Join(tempDir(t), "wal")
-	d, f := startMember(t, process.NeedSluice(t), "--wal-dir="+separate)
+	d, f := startMember(t, testkit.Sluice(t), "--wal-dir="+separate)
 	f.putKeys(t, d, 10)
 	backup := flushDatabase(t, d)
 	_, err := clientOf(t, d).Delete(t.Context(), numberedKey(0))
@@ -56,7 +57,7 @@ func TestOldLogDoesNotUndoARestore(t *testing.T) {
 }
 
 func TestDatabaseOfAnotherClusterIsRefused(t *testing.T) {
-	d, f := startMember(t, process.NeedSluice(t))
+	d, f := startMember(t, testkit.Sluice(t))
 	f.putKeys(t, d, 2*fixturePuts)
 	must(t, d.Stop())
 	const file = "member/snap/db"
@@ -65,7 +66,7 @@ func TestDatabaseOfAnotherClusterIsRefused(t *testing.T) {
 }
 
 func TestOlderCopyOfTheLogIsRefusedAndTheDatabaseCanBeSalvaged(t *testing.T) {
-	d, f := startMember(t, process.NeedSluice(t))
+	d, f := startMember(t, testkit.Sluice(t))
 	f.putKeys(t, d, 10)
 	log, older := filepath.Join(d.Dir, "member", "wal"), d.Dir+"-wal"
 	must(t, os.CopyFS(older, os.DirFS(log)))

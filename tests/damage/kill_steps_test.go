@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -78,11 +79,10 @@ func TestKillAtEveryStep(t *testing.T) {
 
 func newKillRun(t *testing.T, members, step int) *killRun {
 	dir := tempDir(t)
-	cluster, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, members), dir, false,
+	cluster := testkit.Describe(t, testkit.Spec{Size: members, Dir: dir, Flags: []string{
 		"--heartbeat-interval=20", "--election-timeout=200", "--strict-reconfig-check=false",
-		"--snapshot-count=30", "--snapshot-catchup-entries=1")
-	must(t, err)
-	t.Cleanup(cluster.Kill)
+		"--snapshot-count=30", "--snapshot-catchup-entries=1",
+	}})
 	return &killRun{t: t, cluster: cluster, control: filepath.Join(dir, "kill"), step: step, alarms: map[uint64]bool{}}
 }
 
@@ -200,7 +200,7 @@ func (r *killRun) promote(victim int) error {
 		r.choose(r.cluster.Members[0])
 	}
 	c := r.start()
-	learner, err := r.cluster.Announce(r.t.Context(), process.NeedSluice(r.t), true)
+	learner, err := r.cluster.Announce(r.t.Context(), testkit.Sluice(r.t), true)
 	must(r.t, err)
 	r.choose(r.cluster.Members[victim])
 	must(r.t, learner.Spawn())

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -122,7 +123,7 @@ func TestSnapshotFileSweep(t *testing.T) {
 
 // forEachLogWriter runs test with each program whose logs this version must recover.
 func forEachLogWriter(t *testing.T, test func(t *testing.T, program string)) {
-	t.Run("this version", func(t *testing.T) { test(t, process.NeedSluice(t)) })
+	t.Run("this version", func(t *testing.T) { test(t, testkit.Sluice(t)) })
 	process.ForEachRelease(t, test)
 	t.Run("etcd", func(t *testing.T) { test(t, process.NeedOracle(t).Etcd) })
 }
@@ -145,7 +146,7 @@ func TestHoleInTheLogIsRefusedAtEveryStart(t *testing.T) {
 		f.putKeys(t, d, 500)
 		d.Kill()
 		holeAt(numberedKey(1500)).applyTo(t, d.Dir)
-		d.Program = process.NeedSluice(t)
+		d.Program = testkit.Sluice(t)
 		for _, name := range []string{"first start", "second start"} {
 			wantLogRefusal(t, name, f.start(t, d), filepath.Join(d.Dir, firstSegment), "offset", "restore a backup")
 		}
@@ -208,13 +209,11 @@ func TestLogWithMarksSurvivesARollback(t *testing.T) {
 	longtest.Only(t)
 	forEachLogWriter(t, func(t *testing.T, program string) {
 		f := newFixture(t, killed)
-		d, err := process.New(program, filepath.Dir(f.dir))
-		must(t, err)
-		t.Cleanup(d.Kill)
-		must(t, d.Start(t.Context()))
+		d := testkit.MemberIn(t, filepath.Dir(f.dir), program)
+		testkit.Start(t, d)
 		f.putKeys(t, d, 20)
 		d.Kill()
-		d.Program = process.NeedSluice(t)
+		d.Program = testkit.Sluice(t)
 		if got := f.start(t, d); got.verdict != intact {
 			t.Errorf("%s: %s", got.verdict, got.detail)
 		}

@@ -11,25 +11,20 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // startMember starts a new single member. The fixture tracks the data that putKeys writes to it.
 func startMember(t *testing.T, program string, flags ...string) (*process.Daemon, *fixture) {
 	t.Helper()
-	d, err := process.New(program, tempDir(t), flags...)
-	must(t, err)
-	t.Cleanup(d.Kill)
-	must(t, d.Start(t.Context()))
+	d := testkit.MemberIn(t, tempDir(t), program, flags...)
+	testkit.Start(t, d)
 	return d, &fixture{dir: d.Dir, data: map[string]string{}, revision: 1}
 }
 
 func startThreeMembers(t *testing.T, flags ...string) (*process.Cluster, *fixture) {
 	t.Helper()
-	program := process.NeedSluice(t)
-	c, err := process.NewCluster([]string{program, program, program}, tempDir(t), false, flags...)
-	must(t, err)
-	t.Cleanup(c.Kill)
-	must(t, c.Start(t.Context()))
+	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Dir: tempDir(t), Flags: flags})
 	return c, &fixture{data: map[string]string{}, revision: 1}
 }
 

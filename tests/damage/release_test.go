@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 // upgradeAndRollBack runs test with the program that writes a directory and the one that opens it next.
 func upgradeAndRollBack(t *testing.T, test func(t *testing.T, writer, reader string)) {
 	longtest.Only(t)
-	release, current := process.NeedLatestRelease(t), process.NeedSluice(t)
+	release, current := process.NeedLatestRelease(t), testkit.Sluice(t)
 	t.Run("upgrade", func(t *testing.T) { test(t, release, current) })
 	t.Run("rollback", func(t *testing.T) { test(t, current, release) })
 }
@@ -50,7 +51,7 @@ func TestSyncEvidenceOfTheLatestReleaseIsUsed(t *testing.T) {
 				from, length = (from/logSector+1)*logSector, logSector
 			}
 			zeroRange(firstSegment, from, length).applyTo(t, d.Dir)
-			d.Program = process.NeedSluice(t)
+			d.Program = testkit.Sluice(t)
 			wantLogRefusal(t, evidence, f.start(t, d), ".wal is damaged at offset")
 		})
 	}

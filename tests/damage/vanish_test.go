@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -33,7 +33,7 @@ func TestMemberStopsWhenItLosesItsFiles(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			d, f := startMember(t, process.NeedSluice(t))
+			d, f := startMember(t, testkit.Sluice(t))
 			f.putKeys(t, d, 5)
 			path := filepath.Join(d.Dir, c.path)
 			must(t, c.damage(path))

@@ -6,16 +6,14 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // A member that founded its cluster again under the same ID could vote twice in a term.
 func TestMemberWithOnlyItsWatermarkDoesNotStartAsNew(t *testing.T) {
 	t.Parallel()
-	d, err := process.New(process.NeedSluice(t), tempDir(t))
-	must(t, err)
-	t.Cleanup(d.Kill)
-	must(t, d.Start(t.Context()))
+	d := testkit.MemberIn(t, tempDir(t), testkit.Sluice(t))
+	testkit.Start(t, d)
 	must(t, errorOf(connectTo(t, d).Put(t.Context(), "k", strings.Repeat("v", 1000))))
 	must(t, d.Stop())
 	must(t, os.Remove(filepath.Join(d.Dir, firstSegment)))

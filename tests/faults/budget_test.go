@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -41,11 +42,8 @@ type daemon struct {
 
 func startBudgeted(t *testing.T) *daemon {
 	t.Helper()
-	program := process.NeedSluice(t)
-	p, err := process.New(program, t.TempDir(), fmt.Sprintf("--read-budget-bytes=%d", readBudget))
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := testkit.Sluice(t)
+	p := testkit.Member(t, program, fmt.Sprintf("--read-budget-bytes=%d", readBudget))
 	d := &daemon{p, t}
 	if err := d.Start(t.Context()); err != nil {
 		t.Fatal(err)

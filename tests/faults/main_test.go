@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
@@ -24,7 +24,7 @@ import (
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
-		process.CleanUp()
+		testkit.CleanUp()
 		os.Exit(code)
 	}))
 }

@@ -13,16 +13,13 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 const attemptTimeout, waitTimeout = 10 * time.Second, 2 * time.Minute
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -55,7 +52,7 @@ type programs struct {
 func needPrograms(t *testing.T) (p programs) {
 	p.kubeadm, p.apiServer = process.NeedKubeadm(t)
 	p.etcdImage, p.sluiceImage = filepath.Dir(process.NeedOlder(t, "3.6").Etcd), t.TempDir()
-	check(t, os.Symlink(process.NeedSluice(t), filepath.Join(p.sluiceImage, "etcd")))
+	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(p.sluiceImage, "etcd")))
 	p.path = filepath.Dir(process.NeedOracle(t).Etcdctl) + ":" + os.Getenv("PATH")
 	return p
 }

@@ -1,11 +1,11 @@
 package kubeadm
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -15,10 +15,7 @@ func TestAPIServerWatchKeepsUpThroughARollingRestart(t *testing.T) {
 	// The lag is counted in writes, which a slow machine delays too. A member drains for as long as 140 of them take.
 	const lagAllowed = 50
 	_, apiServer := process.NeedKubeadm(t)
-	cluster, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, 3), t.TempDir(), false)
-	check(t, err)
-	t.Cleanup(cluster.Kill)
-	check(t, cluster.Start(t.Context()))
+	cluster := testkit.StartCluster(t, testkit.Spec{Size: 3})
 	tr := startTraffic(t, startAPIServer(t, apiServer, strings.Join(cluster.Endpoints(), ",")))
 	tr.awaitProgress()
 	tr.takeLag()

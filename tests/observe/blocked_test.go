@@ -18,6 +18,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/stats"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -27,17 +28,11 @@ var noise = flag.Int("noise", 0, "rounds in which p99 with everything that looks
 // output is nil to have its lines read.
 func watched(t *testing.T, address string, output *os.File, flags ...string) *process.Daemon {
 	t.Helper()
-	program, err := process.Sluice()
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := process.New(program, t.TempDir(), append([]string{
+	program := testkit.Sluice(t)
+	d := testkit.Member(t, program, append([]string{
 		"--log-level=debug", "--enable-distributed-tracing", "--distributed-tracing-address=" + address,
 		"--distributed-tracing-sampling-rate=1000000", "--trace-span-queue=100",
 	}, flags...)...)
-	if err != nil {
-		t.Fatal(err)
-	}
 	d.Output = output
 	t.Cleanup(d.Kill)
 	if err := d.Start(t.Context()); err != nil {

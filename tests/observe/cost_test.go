@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/stats"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -39,24 +40,15 @@ type way struct {
 // else.
 func TestCost(t *testing.T) {
 	longtest.OnlyWith(t, "cost")
-	program, err := process.Sluice()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := testkit.Sluice(t)
 	r := newReceiver(t)
 	const off, never, always = 0, 1, 2
 	ways := make([]way, 3)
 	for i, flags := range [][]string{
 		off: {"--trace-slow=0"}, never: r.flags(), always: r.flags("--distributed-tracing-sampling-rate=1000000"),
 	} {
-		d, err := process.New(program, t.TempDir(), flags...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := d.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(d.Kill)
+		d := testkit.Member(t, program, flags...)
+		testkit.Start(t, d)
 		client, err := d.Connect()
 		if err != nil {
 			t.Fatal(err)

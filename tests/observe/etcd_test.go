@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -94,14 +95,8 @@ func tells(t *testing.T, program string) (list []told) {
 	t.Helper()
 	r := &receiver{}
 	r.serve(t)
-	d, err := process.New(program, t.TempDir(), "--enable-distributed-tracing", "--distributed-tracing-address="+r.address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(d.Kill)
-	if err := d.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	d := testkit.Member(t, program, "--enable-distributed-tracing", "--distributed-tracing-address="+r.address)
+	testkit.Start(t, d)
 	client, err := d.Connect()
 	if err != nil {
 		t.Fatal(err)
@@ -138,10 +133,7 @@ func TestSpansAsEtcd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program, err := process.Sluice()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := testkit.Sluice(t)
 	want, got := tells(t, tools.Etcd), tells(t, program)
 	for i, w := range want {
 		if g := got[i]; g.name != w.name || !maps.Equal(g.attributes, w.attributes) || !slices.Equal(g.events, w.events) {

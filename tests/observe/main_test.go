@@ -26,16 +26,12 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 var puts = flag.Int("puts", 2000, "fast puts around the slow one; the long form is 100000")
 
-func TestMain(m *testing.M) {
-	flag.Parse()
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // patience is how long a test waits for what must come.
 const patience = 60 * time.Second
@@ -212,18 +208,14 @@ type cluster struct {
 // start starts a cluster; prepare may change its members before.
 func start(t *testing.T, links bool, flags []string, prepare func(*process.Cluster)) *cluster {
 	t.Helper()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	return startOf(t, []string{program, program, program}, links, flags, prepare)
 }
 
 // startOf is start with a program for each member.
 func startOf(t *testing.T, programs []string, links bool, flags []string, prepare func(*process.Cluster)) *cluster {
 	t.Helper()
-	p, err := process.NewCluster(programs, t.TempDir(), links, flags...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(p.Kill)
+	p := testkit.Describe(t, testkit.Spec{Programs: programs, Links: links, Flags: flags})
 	if prepare != nil {
 		prepare(p)
 	}

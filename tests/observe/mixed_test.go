@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // A proposal that is sampled carries its trace context in its entry. To a real etcd among the members, leading or not,
@@ -16,10 +17,7 @@ func TestTracedBesideEtcd(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	program, err := process.Sluice()
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := testkit.Sluice(t)
 	r := newReceiver(t)
 	c := startOf(t, []string{program, program, tools.Etcd}, false, nil, func(p *process.Cluster) {
 		for _, d := range p.Members[:2] {

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 func TestPasswordHashingIsNamed(t *testing.T) {
 	r := newReceiver(t)
-	c := startOf(t, []string{process.NeedSluice(t)}, false, r.flags("--trace-slow=10ms", "--bcrypt-cost=11"), prioritize)
+	c := startOf(t, []string{testkit.Sluice(t)}, false, r.flags("--trace-slow=10ms", "--bcrypt-cost=11"), prioritize)
 	member := c.Members[0]
 	right(t, func() error {
 		began := time.Now()

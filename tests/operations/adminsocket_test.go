@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // tune changes a setting through a member's data directory.
@@ -32,7 +33,7 @@ func copyMember(t *testing.T, d *process.Daemon) *process.Daemon {
 
 func TestCopiedDataDirectoryIsIndependent(t *testing.T) {
 	t.Parallel()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	d := newCluster(t, program).Members[0]
 	d.Extra = []string{"--backend-batch-interval=1h"} // the database must not change while it is copied
 	check(t, d.Start(t.Context()))
@@ -70,7 +71,7 @@ func TestCopiedDataDirectoryIsIndependent(t *testing.T) {
 
 func TestTuneWorksAcrossReleases(t *testing.T) {
 	t.Parallel()
-	release, current := process.NeedRelease(t), process.NeedSluice(t)
+	release, current := process.NeedRelease(t), testkit.Sluice(t)
 	d := startCluster(t, release).Members[0]
 	check(t, tune(current, d))
 	d.Kill() // leaves a socket in the data directory
@@ -90,7 +91,7 @@ func TestTuneWorksAcrossReleases(t *testing.T) {
 
 func TestAdminSocketInUseFailsStart(t *testing.T) {
 	t.Parallel()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	first, second := newCluster(t, program).Members[0], newCluster(t, program).Members[0]
 	first.Extra = []string{"--admin-socket=" + first.Dir + ".sock"}
 	second.Extra = first.Extra

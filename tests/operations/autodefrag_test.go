@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -26,7 +27,7 @@ func startWithSmallQuota(t *testing.T, size int) (*process.Cluster, *clientv3.Cl
 	t.Helper()
 	var programs []string
 	for range size {
-		programs = append(programs, process.NeedSluice(t))
+		programs = append(programs, testkit.Sluice(t))
 	}
 	c := newCluster(t, programs...)
 	for _, d := range c.Members {

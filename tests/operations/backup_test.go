@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -75,7 +76,7 @@ func restoreCluster(t *testing.T, tool []string, backup string, c *process.Clust
 	check(t, c.Start(t.Context()))
 }
 
-func sluiceRestore(t *testing.T) []string { return []string{process.NeedSluice(t), "restore"} }
+func sluiceRestore(t *testing.T) []string { return []string{testkit.Sluice(t), "restore"} }
 
 // keysAt describes all keys at a revision, or the current ones for 0.
 func keysAt(t *testing.T, c *clientv3.Client, revision int64) (keys string) {
@@ -118,7 +119,7 @@ func awaitMetric(t *testing.T, d *process.Daemon, name string, minimum float64) 
 func TestRestoreEndsOldWatches(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c := newQuickCluster(t, []string{process.NeedSluice(t)}, "--backup-dir="+dir, "--backup-interval=200ms")
+	c := newQuickCluster(t, []string{testkit.Sluice(t)}, "--backup-dir="+dir, "--backup-interval=200ms")
 	check(t, c.Start(t.Context()))
 	d := c.Members[0]
 	client := connect(t, "", d)
@@ -155,7 +156,7 @@ func TestRestoreEndsOldWatches(t *testing.T) {
 func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, tools, release, dir := process.NeedSluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
+	sluice, tools, release, dir := testkit.Sluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
 	latest := process.NeedLatestRelease(t)
 	source := newQuickCluster(t, []string{sluice, sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
@@ -224,7 +225,7 @@ func wantBackupState(t *testing.T, d *process.Daemon, keys string, revision int6
 func TestRestoreAcceptsSavedSnapshots(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
+	sluice, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
 	for _, programs := range [][]string{{etcd, sluice}, {sluice, etcd}} {
 		source := newQuickCluster(t, programs[:1])
 		check(t, source.Start(t.Context()))
@@ -257,7 +258,7 @@ func wantDamageRefused(t *testing.T, backup string) {
 	check(t, err)
 	flipped := slices.Clone(sound)
 	flipped[len(sound)/2] ^= 1
-	d := newCluster(t, process.NeedSluice(t)).Members[0]
+	d := newCluster(t, testkit.Sluice(t)).Members[0]
 	for i, content := range [][]byte{flipped, sound[:len(sound)/2], sound[:len(sound)-1], sound[:len(sound)-32]} {
 		path := filepath.Join(t.TempDir(), "damaged.db")
 		check(t, os.WriteFile(path, content, 0o600))
@@ -274,7 +275,7 @@ func wantDamageRefused(t *testing.T, backup string) {
 func TestKilledRestoreCanBeRepeated(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, dir := process.NeedSluice(t), t.TempDir()
+	sluice, dir := testkit.Sluice(t), t.TempDir()
 	source := newQuickCluster(t, []string{sluice}, "--backup-dir="+dir, "--backup-interval=200ms")
 	check(t, source.Start(t.Context()))
 	client := connect(t, "", source.Members[0])
@@ -311,7 +312,7 @@ func TestKilledRestoreCanBeRepeated(t *testing.T) {
 func TestBackupsArePrunedAndStopWithoutAQuorum(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, dir := process.NeedSluice(t), t.TempDir()
+	sluice, dir := testkit.Sluice(t), t.TempDir()
 	c := newQuickCluster(t, []string{sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=100ms", "--backup-keep=2", "--scrub-interval=0")
 	check(t, c.Start(t.Context()))
@@ -351,7 +352,7 @@ func TestBackupScheduleSurvivesARestart(t *testing.T) {
 	t.Parallel()
 	const last = "sluice_backup_last_success_timestamp_seconds"
 	dir := t.TempDir()
-	d := newQuickCluster(t, []string{process.NeedSluice(t)}, "--backup-dir="+dir, "--scrub-interval=0").Members[0]
+	d := newQuickCluster(t, []string{testkit.Sluice(t)}, "--backup-dir="+dir, "--scrub-interval=0").Members[0]
 	check(t, d.Start(t.Context()))
 	taken, before := awaitMetric(t, d, last, 1), backupsIn(t, dir, "")
 	status, err := connect(t, "", d).Status(bounded(t), d.Client)
@@ -375,7 +376,7 @@ func TestPruningSparesTheBackupBeforeACleanScrub(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
-	d := newQuickCluster(t, []string{process.NeedSluice(t)},
+	d := newQuickCluster(t, []string{testkit.Sluice(t)},
 		"--backup-dir="+dir, "--backup-interval=100ms", "--backup-keep=1", "--scrub-interval=200ms").Members[0]
 	check(t, d.Start(t.Context()))
 	status, err := connect(t, "", d).Status(bounded(t), d.Client)

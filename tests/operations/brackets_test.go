@@ -11,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -50,7 +51,7 @@ func wantPeerURL(t *testing.T, d *process.Daemon, url string) {
 func TestStoredPeerURLsMayHaveBracketedIPv4Addresses(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice := process.NeedSluice(t)
+	sluice := testkit.Sluice(t)
 	c := doctorCluster(t, process.NeedOlder(t, "3.6").Etcd, 2)
 	writeForDoctor(t, c)
 	awaitClusterVersion(t, "3.6", c.Members...)
@@ -68,7 +69,7 @@ func TestStoredPeerURLsMayHaveBracketedIPv4Addresses(t *testing.T) {
 // The current Go client rejects the brackets itself, so the requests bypass its checks.
 func TestMembershipChangesDropBracketsThatEtcdCannotApply(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, process.NeedSluice(t), process.NeedOracle(t).Etcd)
+	c := startCluster(t, testkit.Sluice(t), process.NeedOracle(t).Etcd)
 	cluster := pb.NewClusterClient(connect(t, "", c.Members[0]).ActiveConnection())
 	unused := newCluster(t, "", "").Members
 	added, err := cluster.MemberAdd(bounded(t),

@@ -12,13 +12,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 // corruptCluster returns three members, of which the last is stopped and has a changed value at revision 2.
 func corruptCluster(t *testing.T) (*process.Cluster, *process.Daemon) {
 	t.Helper()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := startCluster(t, program, program, program)
 	d := c.Members[2]
 	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "original value")))

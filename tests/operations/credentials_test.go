@@ -28,6 +28,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -106,7 +107,7 @@ func https(url string) string { return strings.Replace(url, "http:", "https:", 1
 
 // secureCluster describes members whose client and peer URLs use the given files.
 func secureCluster(t *testing.T, client *tls.Config, files ...*secrets) *process.Cluster {
-	c := newCluster(t, slices.Repeat([]string{process.NeedSluice(t)}, len(files))...)
+	c := newCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, len(files))...)
 	c.SecurePeers()
 	for i, d := range c.Members {
 		d.Client, d.TLS = https(d.Client), client
@@ -179,8 +180,7 @@ func TestEveryListenerFollowsItsFiles(t *testing.T) {
 	}
 	oldID, newID, revokedID := oldCA.Issue(t, "a"), newCA.Issue(t, "b"), newCA.Issue(t, "c")
 	d := secureCluster(t, oldID.TLS(oldCA), files).Members[0]
-	spare, err := process.New("", "")
-	check(t, err)
+	spare := testkit.Member(t, "")
 	metrics, proxyMetrics := https(spare.Client), https(spare.Peer)
 	crl := "crl-file=" + files.path("crl")
 	d.Extra = append(d.Extra, "--listen-metrics-urls="+metrics, "--client-"+crl, "--peer-"+crl)
@@ -257,7 +257,7 @@ func TestEveryListenerFollowsItsFiles(t *testing.T) {
 
 func TestGeneratedCertificatesAreRenewed(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, process.NeedSluice(t))
+	c := newCluster(t, testkit.Sluice(t))
 	c.SecurePeers()
 	d, proxyDir := c.Members[0], t.TempDir()
 	d.Client, d.TLS, d.Extra = https(d.Client), &tls.Config{InsecureSkipVerify: true}, append(d.Extra, "--auto-tls")
@@ -292,7 +292,7 @@ func TestJWTKeysFollowTheirFiles(t *testing.T) {
 	t.Parallel()
 	first := process.NewCA(t, "first")
 	files := newSecrets(t, byRename, first, first)
-	d := newCluster(t, process.NeedSluice(t)).Members[0]
+	d := newCluster(t, testkit.Sluice(t)).Members[0]
 	d.Extra = append(d.Extra,
 		"--auth-token=jwt,sign-method=ES256,priv-key="+files.path("key")+",pub-key="+files.path("cert"))
 	startDaemon(t, d)
@@ -357,7 +357,7 @@ func TestTraceExporterFollowsItsFiles(t *testing.T) {
 			collector.StartTLS()
 			t.Cleanup(collector.Close)
 
-			d := newCluster(t, process.NeedSluice(t)).Members[0]
+			d := newCluster(t, testkit.Sluice(t)).Members[0]
 			d.Extra = append(d.Extra, "--enable-distributed-tracing", "--distributed-tracing-sampling-rate=1000000",
 				"--trace-exporter="+protocol, "--distributed-tracing-address="+collector.URL)
 			if protocol == "grpc" {
@@ -398,7 +398,7 @@ func TestDiscoveryFollowsItsFiles(t *testing.T) {
 	admin := connect(t, "", registry)
 	check(t, errOf(admin.Put(bounded(t), "/_etcd/registry/token/_config/size", "2")))
 	files := newSecrets(t, byRename, oldCA, oldCA.Issue(t, "founder"))
-	c := newCluster(t, process.NeedSluice(t), process.NeedSluice(t))
+	c := newCluster(t, testkit.Sluice(t), testkit.Sluice(t))
 	for _, d := range c.Members {
 		d.Founding = []string{
 			"--discovery-token=token", "--discovery-endpoints=" + registry.Client,

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
@@ -20,7 +21,7 @@ func TestReleasedDataDirectoryOpensWhole(t *testing.T) {
 // alternateOnOneDirectory upgrades a release's data directory, rolls it back, and also opens it with etcd.
 func alternateOnOneDirectory(t *testing.T, release string) {
 	t.Parallel()
-	current, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
+	current, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
 	for name, c := range map[string]struct {
 		flag string
 		kill bool

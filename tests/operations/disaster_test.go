@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -36,7 +37,7 @@ func saveSnapshot(t *testing.T, c *clientv3.Client) string {
 
 // twoBackups returns backups with the key kept, and with the keys kept and later.
 func twoBackups(t *testing.T) (first, second string) {
-	source := newQuickCluster(t, []string{process.NeedSluice(t)})
+	source := newQuickCluster(t, []string{testkit.Sluice(t)})
 	check(t, source.Start(t.Context()))
 	defer source.Kill()
 	client := connect(t, "", source.Members[0])
@@ -122,7 +123,7 @@ func finishRestore(t *testing.T, c *process.Cluster, backup string, missed ...*p
 func TestEmptyMajorityNeverServesBesideARestoredMember(t *testing.T) {
 	t.Parallel()
 	backup, _ := twoBackups(t)
-	c := newQuickCluster(t, slices.Repeat([]string{process.NeedSluice(t)}, 3)) // the flags keep the old token
+	c := newQuickCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, 3)) // the flags keep the old token
 	restored, empty := c.Members[0], c.Members[1:]
 	restoreMembers(t, sluiceRestore(t), backup, c.Members[:1])
 	check(t, restored.Spawn())
@@ -145,7 +146,7 @@ func TestEmptyMajorityNeverServesBesideARestoredMember(t *testing.T) {
 func TestEmptyMajorityStopsWhenARestoredMemberAppears(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice := process.NeedSluice(t)
+	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
 	lastWords := map[string]string{sluice: missedRestore, process.NeedOracle(t).Etcd: "permanently removed"}
 	for program, text := range lastWords {
@@ -166,7 +167,7 @@ func TestEmptyMajorityStopsWhenARestoredMemberAppears(t *testing.T) {
 func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, tools, ours := process.NeedSluice(t), process.NeedOracle(t), sluiceRestore(t)
+	sluice, tools, ours := testkit.Sluice(t), process.NeedOracle(t), sluiceRestore(t)
 	backup, other := twoBackups(t)
 	for name, odd := range map[string]struct {
 		majority, file string
@@ -196,7 +197,7 @@ func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
 func TestEmptyEtcdCannotJoinRestoredMembersAsAFounder(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice := process.NeedSluice(t)
+	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
 	c := newQuickCluster(t, []string{sluice, sluice, process.NeedOracle(t).Etcd}, newToken)
 	restoreMembers(t, sluiceRestore(t), backup, c.Members[:2])
@@ -223,7 +224,7 @@ func TestEmptyEtcdCannotJoinRestoredMembersAsAFounder(t *testing.T) {
 func TestRestoredStrayCannotStopAnEstablishedCluster(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice := process.NeedSluice(t)
+	sluice := testkit.Sluice(t)
 	backup, _ := twoBackups(t)
 	c := newQuickCluster(t, []string{sluice, process.NeedOracle(t).Etcd, sluice}, newToken)
 	check(t, c.Start(t.Context()))
@@ -338,7 +339,7 @@ func TestClientsRecoverOrFailAfterARestore(t *testing.T) {
 	for _, kind := range []string{"simple", "jwt"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			c := newQuickCluster(t, []string{process.NeedSluice(t)}, tokenFlag(t, kind))
+			c := newQuickCluster(t, []string{testkit.Sluice(t)}, tokenFlag(t, kind))
 			check(t, c.Start(t.Context()))
 			var backup string
 			clients := startRunningClients(t, c, func() { backup = saveSnapshot(t, connect(t, "root", c.Members...)) })
@@ -358,7 +359,7 @@ func TestClientsRecoverOrFailAfterAForcedNewCluster(t *testing.T) {
 				longtest.Only(t)
 			}
 			t.Parallel()
-			c := newCluster(t, slices.Repeat([]string{process.NeedSluice(t)}, 3)...)
+			c := newCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, 3)...)
 			addFlags(tokenFlag(t, kind), c.Members...)
 			check(t, c.Start(t.Context()))
 			survivor := c.Members[2]
@@ -377,7 +378,7 @@ func TestClientsRecoverOrFailAfterAForcedNewCluster(t *testing.T) {
 func TestLaterMembersGetTheStateOfAForcedCluster(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice, etcd := process.NeedSluice(t), process.NeedOracle(t).Etcd
+	sluice, etcd := testkit.Sluice(t), process.NeedOracle(t).Etcd
 	// The survivor's database stays behind its log, so the forced start must apply entries before it bumps.
 	c := newQuickCluster(t, []string{sluice, sluice, sluice})
 	survivor := c.Members[0]
@@ -455,7 +456,7 @@ func TestClustersWithEqualIDsShareABackupDirectory(t *testing.T) {
 		if paths = backupsIn(t, dir, ""); !slices.Equal(paths[:len(foreign)], foreign) {
 			t.Fatalf("the backups are %q, want %q first", paths, foreign)
 		}
-		foreign, d.Program = paths, process.NeedSluice(t)
+		foreign, d.Program = paths, testkit.Sluice(t)
 		check(t, os.RemoveAll(d.Dir))
 	}
 	restoreCluster(t, sluiceRestore(t), foreign[0], c)

@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -79,7 +80,7 @@ func fileStates(t *testing.T, dir string) (states []string) {
 // runDoctor runs sluice doctor, and checks its exit code and that its output has all words.
 func runDoctor(t *testing.T, args []string, code int, words ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(bounded(t), process.NeedSluice(t), append([]string{"doctor"}, args...)...)
+	cmd := exec.CommandContext(bounded(t), testkit.Sluice(t), append([]string{"doctor"}, args...)...)
 	out, _ := cmd.CombinedOutput()
 	missing := slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(string(out), word) })
 	if cmd.ProcessState.ExitCode() != code || missing {
@@ -116,10 +117,10 @@ func followAdvice(t *testing.T, d *process.Daemon, report, phrase string) {
 		switch {
 		case words[0] == "sluice" && words[1] == "--name":
 			d.Extra = slices.Concat(d.Extra, words[1:])
-			startAs(t, d, process.NeedSluice(t))
+			startAs(t, d, testkit.Sluice(t))
 			continue
 		case words[0] == "sluice":
-			words[0] = process.NeedSluice(t)
+			words[0] = testkit.Sluice(t)
 		case words[0] == "etcdctl":
 			words[0] = process.NeedOracle(t).Etcdctl
 		}
@@ -164,7 +165,7 @@ func punchLog(t *testing.T, walDir string) {
 
 func TestDoctorExaminesAStoppedMemberWithoutChangingIt(t *testing.T) {
 	t.Parallel()
-	c := doctorCluster(t, process.NeedSluice(t), 1)
+	c := doctorCluster(t, testkit.Sluice(t), 1)
 	d := c.Members[0]
 	runDoctor(t, nil, 2, "--data-dir is required")
 	runDoctor(t, []string{"--data-dir", d.Dir}, 2, "no such file")
@@ -196,7 +197,7 @@ func TestDoctorAcceptsDirectoriesOfEtcdAndThePreviousRelease(t *testing.T) {
 func TestDoctorsCommandsReplaceAMember(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := doctorCluster(t, process.NeedSluice(t), 3, "--snapshot-count=8")
+	c := doctorCluster(t, testkit.Sluice(t), 3, "--snapshot-count=8")
 	d := c.Members[1]
 	walDir := d.Dir + "-wal"
 	d.Extra = append(d.Extra, "--wal-dir", walDir)
@@ -212,7 +213,7 @@ func TestDoctorsCommandsReplaceAMember(t *testing.T) {
 func TestDoctorsCommandsRecoverAClusterOfTwo(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := doctorCluster(t, process.NeedSluice(t), 2)
+	c := doctorCluster(t, testkit.Sluice(t), 2)
 	survivor, d := c.Members[0], c.Members[1]
 	writeForDoctor(t, c)
 	check(t, d.Stop())
@@ -228,7 +229,7 @@ func TestDoctorsCommandsRecoverAClusterOfTwo(t *testing.T) {
 func TestDoctorsCommandsRestoreASingleMember(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := doctorCluster(t, process.NeedSluice(t), 1)
+	c := doctorCluster(t, testkit.Sluice(t), 1)
 	d := c.Members[0]
 	writeForDoctor(t, c)
 	check(t, d.Stop())

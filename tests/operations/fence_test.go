@@ -21,6 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -63,7 +64,7 @@ func awaitFencedProbe(t *testing.T, d *process.Daemon) {
 
 func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
 	t.Parallel()
-	d := startCluster(t, process.NeedSluice(t)).Members[0]
+	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "v")))
 	stopAndFence(t, d)
 	socket := filepath.Join(filepath.Dir(d.Dir), "notify")
@@ -99,7 +100,7 @@ func TestSoleMemberStaysFencedUntilMarkerIsDeleted(t *testing.T) {
 func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	sluice := process.NeedSluice(t)
+	sluice := testkit.Sluice(t)
 	d := startCluster(t, sluice).Members[0]
 	check(t, errOf(connect(t, "", d).Put(bounded(t), "k", "v")))
 	stopAndFence(t, d)
@@ -116,7 +117,7 @@ func TestOtherProgramsIgnoreFenceMarker(t *testing.T) {
 func TestFencedMemberKeepsWipedPeerFromRejoining(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := startCluster(t, program, program)
 	fenced, wiped := c.Members[0], c.Members[1]
 	check(t, errOf(connect(t, "", fenced).Put(bounded(t), "k", "v"))) // it has applied both members' attributes
@@ -262,7 +263,7 @@ func replaceWhilePaused(t *testing.T, d *process.Daemon, from, to string) (found
 func TestClientsFailOverFromFencedLeader(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
 	for _, d := range c.Members {
 		d.Extra = append(d.Extra, "--scrub-interval=500ms")
@@ -299,7 +300,7 @@ func TestFencedMemberReturnsLeadershipToEtcd(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	etcd := process.NeedOracle(t).Etcd
-	c := startCluster(t, process.NeedSluice(t), etcd, etcd)
+	c := startCluster(t, testkit.Sluice(t), etcd, etcd)
 	d, l := c.Members[0], startFenceLoad(t, c)
 	stopAndFence(t, d)
 	check(t, d.Spawn())

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -33,7 +34,7 @@ type lastMember struct {
 }
 
 func newLastMember(t *testing.T, receivesSnapshot bool) *lastMember {
-	c := newQuickCluster(t, slices.Repeat([]string{process.NeedSluice(t)}, 3))
+	c := newQuickCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, 3))
 	for _, d := range c.Members[:2] {
 		d.Extra = append(d.Extra, "--snapshot-count=5", "--snapshot-catchup-entries=1")
 	}

@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -44,7 +45,7 @@ func TestNoSpaceEndsBesideMembersThatCannotDefragment(t *testing.T) {
 func TestLearnerOverItsQuotaRaisesNoAlarm(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := startCluster(t, program)
 	learner, err := c.Announce(t.Context(), program, true)
 	check(t, err)
@@ -100,11 +101,7 @@ func TestRepairWaitsUntilItLeavesTheReserve(t *testing.T) {
 func TestClientsAvoidAMemberThatRestartedWithoutAQuorum(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	program := process.NeedSluice(t)
-	c, err := process.NewCluster([]string{program, program, program}, t.TempDir(), true)
-	check(t, err)
-	t.Cleanup(c.Kill)
-	check(t, c.Start(t.Context()))
+	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Links: true})
 	alone := c.Members[2]
 	check(t, errOf(connect(t, "", alone).Put(bounded(t), "k", "v")))
 	check(t, alone.Stop())

@@ -3,7 +3,6 @@ package operations
 import (
 	"context"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 const (
@@ -21,11 +21,7 @@ const (
 	waitTimeout    = time.Minute
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -63,13 +59,8 @@ func eventually(t *testing.T, attempt func(context.Context) error) {
 // newCluster describes a cluster with one member per program and kills it when the test ends.
 func newCluster(t *testing.T, programs ...string) *process.Cluster {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "sluice-") // t.TempDir can be too long for a socket address
-	check(t, err)
-	t.Cleanup(func() { check(t, os.RemoveAll(dir)) })
-	c, err := process.NewCluster(programs, dir, false, "--bcrypt-cost=4", "--strict-reconfig-check=false")
-	check(t, err)
-	t.Cleanup(c.Kill)
-	return c
+	flags := []string{"--bcrypt-cost=4", "--strict-reconfig-check=false"}
+	return testkit.Describe(t, testkit.Spec{Programs: programs, Dir: testkit.ShortDir(t), Flags: flags})
 }
 
 func startCluster(t *testing.T, programs ...string) *process.Cluster {

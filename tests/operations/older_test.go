@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -77,7 +78,7 @@ func requestText(ctx context.Context, d *process.Daemon, method, path string) (s
 func spawnSluice(t *testing.T, d *process.Daemon, flags ...string) *process.Daemon {
 	t.Helper()
 	trial := *d
-	trial.Program, trial.Extra = process.NeedSluice(t), slices.Concat(d.Extra, flags)
+	trial.Program, trial.Extra = testkit.Sluice(t), slices.Concat(d.Extra, flags)
 	check(t, trial.Spawn())
 	t.Cleanup(trial.Kill)
 	return &trial
@@ -134,7 +135,7 @@ func runShell(t *testing.T, dir, line string) {
 	const functions = `sluice() { "$SLUICE" "$@"; }; etcdctl() { "$CTL" "$@"; }; `
 	cmd := exec.CommandContext(bounded(t), "sh", "-c", functions+line)
 	cmd.Dir, cmd.WaitDelay = dir, time.Second
-	cmd.Env = append(os.Environ(), "SLUICE="+process.NeedSluice(t), "CTL="+process.NeedOracle(t).Etcdctl)
+	cmd.Env = append(os.Environ(), "SLUICE="+testkit.Sluice(t), "CTL="+process.NeedOracle(t).Etcdctl)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", line, err, out)
 	}
@@ -154,7 +155,7 @@ func migrateAsPrinted(t *testing.T, c *process.Cluster, etcdctlFlags string) {
 	for _, d := range c.Members {
 		runPrinted(t, examine(t, d, 1), phrase, dir, false)
 		examine(t, d, 0)
-		d.Program = process.NeedSluice(t)
+		d.Program = testkit.Sluice(t)
 	}
 	check(t, c.Start(t.Context()))
 }
@@ -197,7 +198,7 @@ func TestSoleOldMemberMovesFromItsOwnDatabase(t *testing.T) {
 		report := wantRefusal(t, d, "a cluster of etcd "+release)
 		runPrinted(t, report, "own database", t.TempDir(), false)
 		old := d.Program
-		startAs(t, d, process.NeedSluice(t))
+		startAs(t, d, testkit.Sluice(t))
 		wantVoters(t, c)
 
 		stopMembers(t, d)
@@ -280,7 +281,7 @@ func TestFormerMembersThatSurviveAnUpgradeAreFound(t *testing.T) {
 		stopMembers(t, d)
 	}
 	runPrinted(t, wantRefusal(t, d, "wrong membership"), "own database", t.TempDir(), false)
-	startAs(t, d, process.NeedSluice(t))
+	startAs(t, d, testkit.Sluice(t))
 	wantVoters(t, c)
 }
 
@@ -321,20 +322,20 @@ func TestRestoreByAnOldToolIsCarriedOverOrRefused(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	etcdctl, etcdutl := process.NeedOlder(t, "3.4").Etcdctl, process.NeedOlder(t, "3.5").Etcdutl
-	source := doctorCluster(t, process.NeedSluice(t), 1)
+	source := doctorCluster(t, testkit.Sluice(t), 1)
 	writeForDoctor(t, source)
 	restoreWith(t, etcdctl, source, source) // with the same members, the database is right
 	examine(t, source.Members[0], 0)
 	check(t, source.Start(t.Context()))
 	wantVoters(t, source)
 
-	c := doctorCluster(t, process.NeedSluice(t), 1)
+	c := doctorCluster(t, testkit.Sluice(t), 1)
 	restoreWith(t, etcdutl, source, c)
 	examine(t, c.Members[0], 0)
 	check(t, c.Start(t.Context()))
 	wantVoters(t, c)
 
-	three := doctorCluster(t, process.NeedSluice(t), 3)
+	three := doctorCluster(t, testkit.Sluice(t), 3)
 	restoreWith(t, etcdctl, c, three)
 	for _, d := range three.Members {
 		runPrinted(t, wantRefusal(t, d, "restored by a tool that is too old"), "same data", t.TempDir(), false)
@@ -454,7 +455,7 @@ func TestRollingSwapAndBackUnderLoad(t *testing.T) {
 				makeLeader(t, "root", c, d)
 			}
 		}
-		swap(process.NeedSluice(t))
+		swap(testkit.Sluice(t))
 		awaitClusterVersion(t, "3.7", c.Members...)
 		if release != "3.7" {
 			downgrade(t, c, release)
@@ -499,12 +500,12 @@ func TestClusterUpgradedFromAnOldReleaseIsTakenOver(t *testing.T) {
 		}
 	}
 	awaitClusterVersion(t, "3.6", c.Members...)
-	check(t, errOf(c.Add(t.Context(), process.NeedSluice(t), false)))
+	check(t, errOf(c.Add(t.Context(), testkit.Sluice(t), false)))
 	wantVoters(t, c)
 	for _, d := range c.Members[:2] {
 		stopMembers(t, d)
 		examine(t, d, 0)
-		startAs(t, d, process.NeedSluice(t))
+		startAs(t, d, testkit.Sluice(t))
 	}
 	wantVoters(t, c)
 }
@@ -516,7 +517,7 @@ func TestRestoredClusterWithAnOldVersionIsNotRefused(t *testing.T) {
 	c := doctorCluster(t, "", 3, "--snapshot-count=5")
 	restoreWith(t, process.NeedOracle(t).Etcdutl, source, c)
 	c.Members = c.Members[:2]
-	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t), process.NeedSluice(t)} {
+	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t), testkit.Sluice(t)} {
 		for _, d := range c.Members {
 			examine(t, d, 0)
 			d.Program = program

@@ -8,7 +8,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -19,7 +19,7 @@ func TestLeasesOutliveAPauseOfTheWholeCluster(t *testing.T) {
 	for name, size := range map[string]int{"one member": 1, "three members": 3} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := startCluster(t, slices.Repeat([]string{process.NeedSluice(t)}, size)...)
+			c := startCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, size)...)
 			client := connect(t, "", c.Members...)
 			grant := func(key string) clientv3.LeaseID {
 				lease, err := client.Grant(bounded(t), ttl)

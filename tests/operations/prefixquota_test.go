@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 func wantQuotaError(t *testing.T, err error, rule string) {
@@ -55,7 +56,7 @@ func floodPrefix(t *testing.T, prefix, rule string, writers int, members ...*pro
 
 func TestPrefixQuotaStopsAFloodWithinItsBound(t *testing.T) {
 	const keysRule, bytesRule, writers = "prefix=k/:keys-max=100", "prefix=b/:bytes-max=64KiB", 8
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := startCluster(t, program, program, program)
 	follower := c.Members[1]
 	makeLeader(t, "", c, c.Members[0])
@@ -107,7 +108,7 @@ func TestPrefixQuotaStopsAFloodWithinItsBound(t *testing.T) {
 
 func TestEachMemberEnforcesItsOwnPrefixQuotas(t *testing.T) {
 	const rule = "prefix=k/:keys-max=1"
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
 	strict, warning, free := c.Members[0], c.Members[1], c.Members[2]
 	strict.Extra = append(strict.Extra, "--admission-shares="+rule)

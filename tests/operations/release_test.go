@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -53,7 +54,7 @@ func restoreBackupOf(t *testing.T, program string, flags []string, save backupSo
 	want, backup := keysAt(t, root, revision), save(d, revision)
 	source.Kill()
 
-	restored := newQuickCluster(t, []string{process.NeedSluice(t)})
+	restored := newQuickCluster(t, []string{testkit.Sluice(t)})
 	restoreCluster(t, sluiceRestore(t), backup, restored)
 	wantBackupState(t, restored.Members[0], want, 0, lease.ID)
 }
@@ -62,7 +63,7 @@ func restoreBackupOf(t *testing.T, program string, flags []string, save backupSo
 func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	release, current := process.NeedLatestRelease(t), process.NeedSluice(t)
+	release, current := process.NeedLatestRelease(t), testkit.Sluice(t)
 	for name, c := range map[string]struct{ from, to string }{
 		"upgrade": {release, current}, "rollback": {current, release},
 	} {

@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -37,7 +38,7 @@ type repairCluster struct {
 }
 
 func newRepairCluster(t *testing.T, flags ...string) *repairCluster {
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := &repairCluster{newCluster(t, program, program, program), t, map[string]string{}}
 	for _, d := range c.Members {
 		d.Extra = slices.Concat(d.Extra, []string{

@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -35,7 +36,7 @@ func expectKeyState(t *testing.T, c *process.Cluster, want string) {
 
 func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
 	t.Parallel()
-	release, current := process.NeedRelease(t), process.NeedSluice(t)
+	release, current := process.NeedRelease(t), testkit.Sluice(t)
 	for name, founder := range map[string]string{"first upgrade": release, "upgrade after a rollback": current} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -66,7 +67,7 @@ func TestNewMemberDoesNotReapplyOldEntries(t *testing.T) {
 func TestLaggingMemberDoesNotReapplyOldEntries(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	release, current := process.NeedRelease(t), process.NeedSluice(t)
+	release, current := process.NeedRelease(t), testkit.Sluice(t)
 	c := startCluster(t, release, release, release)
 	lagging, rest := c.Members[0], c.Members[1:]
 	check(t, lagging.Stop())
@@ -105,7 +106,7 @@ func TestOnlyFirstStartSavesSnapshot(t *testing.T) {
 	want := databaseHash()
 	for range 2 {
 		check(t, d.Stop())
-		startAs(t, d, process.NeedSluice(t))
+		startAs(t, d, testkit.Sluice(t))
 		if files, err := filepath.Glob(filepath.Join(d.Dir, "member/snap/*.snap")); err != nil || len(files) != 1 {
 			t.Errorf("snapshots: %v (%v), want one", files, err)
 		}

@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -27,17 +28,13 @@ import (
 func startRolesCluster(t *testing.T, voters int, links bool, flags ...string) *process.Cluster {
 	t.Helper()
 	flags = append(flags, "--heartbeat-interval=50", "--election-timeout=300", "--strict-reconfig-check=false")
-	c, err := process.NewCluster(slices.Repeat([]string{process.NeedSluice(t)}, voters), t.TempDir(), links, flags...)
-	check(t, err)
-	t.Cleanup(c.Kill)
-	check(t, c.Start(t.Context()))
-	return c
+	return testkit.StartCluster(t, testkit.Spec{Size: voters, Links: links, Flags: flags})
 }
 
 // joinAs adds and starts a member with further flags.
 func joinAs(t *testing.T, c *process.Cluster, learner bool, flags ...string) (d *process.Daemon) {
 	t.Helper()
-	d, err := c.Announce(bounded(t), process.NeedSluice(t), learner)
+	d, err := c.Announce(bounded(t), testkit.Sluice(t), learner)
 	if d == nil {
 		t.Fatal(err)
 	}
@@ -190,8 +187,7 @@ func TestLearnerFirstSurvivesAWrongPeerURL(t *testing.T) {
 	t.Parallel()
 	c := startRolesCluster(t, 1, false, "--learner-first")
 	client, writes := connect(t, "", c.Members[0]), startSteadyWrites(t, c.Members[0])
-	unused, err := process.New("", t.TempDir()) // reserves two ports on which nothing listens
-	check(t, err)
+	unused := testkit.Member(t, "") // reserves two ports on which nothing listens
 	added, err := client.MemberAdd(bounded(t), []string{unused.Peer})
 	check(t, err)
 	if !added.Member.IsLearner {
@@ -303,10 +299,9 @@ func TestDifferentLearnerLimitsCannotSplitTheMembership(t *testing.T) {
 	learner := joinAs(t, c, true, "--max-learners=1")
 	awaitSeriesSum(t, "sluice_max_learners_mismatch", func(n float64) bool { return n == 2 }, first, learner)
 	learner.Kill() // it would apply the addition when it returns
-	unused, err := process.New("", t.TempDir())
-	check(t, err)
+	unused := testkit.Member(t, "")
 	client := connect(t, "", first)
-	_, err = client.MemberAddAsLearner(bounded(t), []string{unused.Peer})
+	_, err := client.MemberAddAsLearner(bounded(t), []string{unused.Peer})
 	if !errors.Is(err, rpctypes.ErrTooManyLearners) {
 		t.Fatalf("an addition between the limits: %v", err)
 	}

@@ -6,13 +6,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
 func TestMigrationFromEtcdKeepsHashesEqual(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	_, l := replaceUnderLoad(t, process.NeedOracle(t).Etcd, process.NeedSluice(t))
+	_, l := replaceUnderLoad(t, process.NeedOracle(t).Etcd, testkit.Sluice(t))
 	l.verify()
 }
 
@@ -21,7 +22,7 @@ func TestRollingUpgradeAndRollbackLoseNothing(t *testing.T) {
 	t.Parallel()
 	process.ForEachRelease(t, func(t *testing.T, release string) {
 		t.Parallel()
-		c, l := replaceUnderLoad(t, release, process.NeedSluice(t))
+		c, l := replaceUnderLoad(t, release, testkit.Sluice(t))
 		for _, d := range c.Members {
 			check(t, d.Stop())
 			startAs(t, d, release)

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -65,7 +66,7 @@ func scrubReplace(t *testing.T, d *process.Daemon, old, with string) {
 
 func TestScrubFencesADamagedLeaderUntilAPassAgrees(t *testing.T) {
 	t.Parallel()
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
 	for _, d := range c.Members {
 		d.Extra = append(d.Extra, scrubContinuously)
@@ -103,7 +104,7 @@ func TestScrubFencesADamagedLeaderUntilAPassAgrees(t *testing.T) {
 func TestSingleMemberReportsDamageAndKeepsServing(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := newCluster(t, process.NeedSluice(t))
+	c := newCluster(t, testkit.Sluice(t))
 	d := c.Members[0]
 	d.Extra = append(d.Extra, scrubContinuously)
 	check(t, c.Start(t.Context()))
@@ -149,7 +150,7 @@ func TestScrubRaisesNoFalseAlarmWithOtherPrograms(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			program := process.NeedSluice(t)
+			program := testkit.Sluice(t)
 			c := newCluster(t, program, program, other(t))
 			for _, d := range c.Members[:2] {
 				d.Extra = append(d.Extra, scrubContinuously)

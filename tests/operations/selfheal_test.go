@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -88,7 +89,7 @@ func TestSoundMajorityReturnsFromItsMarkersWithoutTheDamagedMember(t *testing.T)
 
 func TestSoleVoterLiftsAPrecautionaryFence(t *testing.T) {
 	t.Parallel()
-	d := startCluster(t, process.NeedSluice(t)).Members[0]
+	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	check(t, d.Stop())
 	check(t, os.WriteFile(fenceMarker(d), []byte(stoppedMarker), 0o600))
 	addFlags("--auto-repair", d)

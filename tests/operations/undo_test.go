@@ -23,6 +23,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // undoTest is one member, on which sluice history and sluice revert are run.
@@ -35,7 +36,7 @@ type undoTest struct {
 // onSluiceAndEtcd runs test against a member of each kind.
 func onSluiceAndEtcd(t *testing.T, flags []string, test func(undoTest)) {
 	t.Parallel()
-	for name, program := range map[string]string{"sluice": process.NeedSluice(t), "etcd": process.NeedOracle(t).Etcd} {
+	for name, program := range map[string]string{"sluice": testkit.Sluice(t), "etcd": process.NeedOracle(t).Etcd} {
 		t.Run(name, func(t *testing.T) {
 			d := newCluster(t, program).Members[0]
 			d.Extra = slices.Concat(d.Extra, flags)
@@ -118,7 +119,7 @@ func (u undoTest) wantState(want map[string]string) {
 // command prepares a subcommand for the member. Later flags override earlier ones.
 func (u undoTest) command(verb string, args ...string) *exec.Cmd {
 	args = append([]string{verb, "--endpoint", u.member.Client, "--timeout=1m"}, args...)
-	return exec.CommandContext(bounded(u.T), process.NeedSluice(u.T), args...)
+	return exec.CommandContext(bounded(u.T), testkit.Sluice(u.T), args...)
 }
 
 // run checks a subcommand's exit code, and returns all that it printed with single spaces between columns.
@@ -473,7 +474,7 @@ func TestUndoUsesTLSAndTheUsersPermissions(t *testing.T) {
 	t.Parallel()
 	ca := process.NewCA(t, "ca")
 	files := newSecrets(t, inPlace, ca, ca.Issue(t, "stranger"))
-	for name, program := range map[string]string{"sluice": process.NeedSluice(t), "etcd": process.NeedOracle(t).Etcd} {
+	for name, program := range map[string]string{"sluice": testkit.Sluice(t), "etcd": process.NeedOracle(t).Etcd} {
 		t.Run(name, func(t *testing.T) {
 			d := newCluster(t, program).Members[0]
 			d.Client, d.TLS = https(d.Client), ca.Issue(t, "root").TLS(ca)
@@ -521,13 +522,13 @@ func TestUndoUsesTLSAndTheUsersPermissions(t *testing.T) {
 
 func TestUndoFindsAMemberByItsDataDirectory(t *testing.T) {
 	t.Parallel()
-	d := startCluster(t, process.NeedSluice(t)).Members[0]
+	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	u := undoTest{t, d, connect(t, "", d)}
 	u.put("k", "v")
 	u.wantText(u.run(0, "history", "k", "--endpoint=", "--data-dir", d.Dir, "--user=not:needed"), `create k "v"`)
 
 	// This member advertises a URL that leads to another cluster, as the default can.
-	other := newCluster(t, process.NeedSluice(t)).Members[0]
+	other := newCluster(t, testkit.Sluice(t)).Members[0]
 	other.Extra = append(other.Extra, "--advertise-client-urls="+d.Client)
 	startDaemon(t, other)
 	u.wantText(u.run(1, "revert", "--prefix=k", "--to-revision=1", "--apply", "--endpoint=", "--data-dir", other.Dir),

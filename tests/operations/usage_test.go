@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // usageRow and usageReport are the JSON output of sluice usage.
@@ -47,7 +48,7 @@ func (r usageReport) stored() (text string) {
 // runSluice runs a subcommand, and returns its output or an error with its message.
 func runSluice(t *testing.T, args ...string) (string, error) {
 	t.Helper()
-	out, err := exec.CommandContext(bounded(t), process.NeedSluice(t), args...).Output()
+	out, err := exec.CommandContext(bounded(t), testkit.Sluice(t), args...).Output()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("%w: %s", err, exit.Stderr)
 	}
@@ -97,7 +98,7 @@ func awaitApplied(t *testing.T, d *process.Daemon) {
 }
 
 func TestUsageListsPrefixesOfMembersAndSnapshots(t *testing.T) {
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := startCluster(t, program, program, program)
 	client := connect(t, "", c.Members[0])
 	revision := fillForUsage(t, client)
@@ -181,7 +182,7 @@ func TestUsageReadsSnapshotsOfEtcdAndRefusesOtherFiles(t *testing.T) {
 
 func TestKeyNamesReachOnlyRootOnClientURLs(t *testing.T) {
 	const secret = "payroll"
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
 	d, metricsURL := c.Members[0], "http://"+process.NeedAddress(t)
 	d.Extra = append(d.Extra, "--listen-metrics-urls="+metricsURL, "--admission-shares=prefix="+secret+"/:keys-max=1")
@@ -223,7 +224,7 @@ func TestKeyNamesReachOnlyRootOnClientURLs(t *testing.T) {
 }
 
 func TestNoSpaceLogNamesTheLargestPrefixes(t *testing.T) {
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	c := newCluster(t, program, program, program)
 	d := c.Members[0]
 	d.Extra = append(d.Extra, "--quota-backend-bytes=2000000")

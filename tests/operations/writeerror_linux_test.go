@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -18,7 +19,7 @@ func TestFirstFailedWriteToTheLogStopsTheMember(t *testing.T) {
 	if err != nil {
 		process.SkipMissing(t, err)
 	}
-	d := newCluster(t, process.NeedSluice(t)).Members[0]
+	d := newCluster(t, testkit.Sluice(t)).Members[0]
 	segment := filepath.Join(d.Dir, "member", "wal", "0000000000000000-0000000000000000.wal")
 	// strace counts per thread, and a start needs fewer writes. Repeating the failed one would succeed.
 	d.Under = []string{

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // seriesOf returns the names and labels in a scrape.
@@ -21,12 +22,7 @@ func seriesOf(scrape string) (series []string) {
 
 func TestScrapeCanAskForEtcdsMetricsAlone(t *testing.T) {
 	const collectorLimit = 2000
-	program := reference.NeedSluice(t)
-	cluster, err := reference.NewCluster([]string{program, program, program}, t.TempDir(), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(cluster.Kill)
+	cluster := testkit.Describe(t, testkit.Spec{Size: 3})
 	member, metricsURL := cluster.Members[0], "http://"+reference.NeedAddress(t)
 	member.Extra = append(member.Extra, "--listen-metrics-urls="+metricsURL)
 	if err := cluster.Start(t.Context()); err != nil {

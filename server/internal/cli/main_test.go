@@ -30,6 +30,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 // asDaemon makes the test binary the daemon, so that exit codes and signals are those of a real process.
@@ -48,7 +49,7 @@ func TestMain(m *testing.M) {
 		}
 		Main()
 	}
-	os.Exit(m.Run())
+	testkit.Main(m)
 }
 
 // process is a daemon that a test started.

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/stages/persist/wal"
 	"sluice/stages/wire"
@@ -84,11 +85,7 @@ func lastSnapshot(t *testing.T, dir string) wal.Snapshot {
 // log written wholly here, with segments and snapshot records, does as well.
 func TestLogsOfEtcd(t *testing.T) {
 	longtest.Only(t)
-	d, err := process.New(process.NeedOracle(t).Etcd, t.TempDir(), "--snapshot-count=20")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(d.Kill)
+	d := testkit.Member(t, process.NeedOracle(t).Etcd, "--snapshot-count=20")
 	e, dir := &etcd{d, t}, filepath.Join(d.Dir, "member", "wal")
 	e.start()
 	for i := range 50 { // 70 MB: past the border of the first segment

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
@@ -35,12 +36,8 @@ type process struct {
 // newEtcd describes a member that is killed when the test ends.
 func newEtcd(t *testing.T, name string) *process {
 	t.Helper()
-	d, err := reference.New(reference.NeedOracle(t).Etcd, t.TempDir(), "--max-learners=2", "--strict-reconfig-check=false")
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := testkit.Member(t, reference.NeedOracle(t).Etcd, "--max-learners=2", "--strict-reconfig-check=false")
 	d.Name = name
-	t.Cleanup(d.Kill)
 	return &process{Daemon: d}
 }
 

@@ -15,14 +15,11 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -33,14 +30,11 @@ func must(t *testing.T, err error) {
 
 func newCluster(t *testing.T, programs []string, flags ...string) *process.Cluster {
 	t.Helper()
-	c, err := process.NewCluster(programs, t.TempDir(), false, flags...)
-	must(t, err)
-	t.Cleanup(c.Kill)
-	return c
+	return testkit.Describe(t, testkit.Spec{Programs: programs, Flags: flags})
 }
 
 func three(t *testing.T) []string {
-	program := process.NeedSluice(t)
+	program := testkit.Sluice(t)
 	return []string{program, program, program}
 }
 
@@ -57,7 +51,7 @@ func connect(t *testing.T, d *process.Daemon) *clientv3.Client {
 func await(t *testing.T, args []string, code int, patterns ...string) string {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-		cmd := exec.CommandContext(t.Context(), process.NeedSluice(t), args...)
+		cmd := exec.CommandContext(t.Context(), testkit.Sluice(t), args...)
 		raw, _ := cmd.CombinedOutput() // the exit status is checked below
 		out := regexp.MustCompile(`\n  (\S)`).ReplaceAllString(string(raw), " $1")
 		matches := cmd.ProcessState.ExitCode() == code
@@ -117,7 +111,7 @@ func TestAFullDatabaseIsExplainedAndItsCommandsEndTheAlarm(t *testing.T) {
 	// Like the runbook, repeat the commands if a member was still compacting.
 	for round := 0; strings.Contains(out, "of its quota:") && round < 10; round++ {
 		script := strings.Join(regexp.MustCompile(`(?m)^    \S.*$`).FindAllString(out, -1), "\n")
-		script = strings.Replace(script, "sluice usage", process.NeedSluice(t)+" usage", 1)
+		script = strings.Replace(script, "sluice usage", testkit.Sluice(t)+" usage", 1)
 		shell := exec.CommandContext(t.Context(), "/bin/sh", "-ec", script)
 		shell.Env = []string{"PATH=" + filepath.Dir(process.NeedOracle(t).Etcdctl), "ETCDCTL_ENDPOINTS=" + first.Peer}
 		if text, err := shell.CombinedOutput(); err != nil {
@@ -193,7 +187,7 @@ func TestARejectedCertificateIsNamed(t *testing.T) {
 func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := newCluster(t, []string{process.NeedSluice(t), process.NeedLatestRelease(t), process.NeedOracle(t).Etcd})
+	c := newCluster(t, []string{testkit.Sluice(t), process.NeedLatestRelease(t), process.NeedOracle(t).Etcd})
 	current, older, etcd := c.Members[0], c.Members[1], c.Members[2]
 	etcd.Extra = append(etcd.Extra, "--quota-backend-bytes=1000000")
 	must(t, c.Start(t.Context()))

@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
+
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // monitorSleepMax is the bound that the package comment states.
 const monitorSleepMax = 100 * time.Millisecond
@@ -36,10 +39,8 @@ func TestMemberNeverLetsTheRuntimeMonitorSleepLong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			calls := filepath.Join(t.TempDir(), "calls")
-			d, err := process.New(process.NeedSluice(t), t.TempDir(), flags...)
-			check(t, err)
+			d := testkit.Member(t, testkit.Sluice(t), flags...)
 			d.Under = []string{strace, "-D", "-f", "--seccomp-bpf", "-qq", "-o", calls, "-e", "trace=futex"}
-			t.Cleanup(d.Kill)
 			check(t, d.Start(t.Context()))
 			before := len(sleeps(t, calls))
 			var idle []time.Duration

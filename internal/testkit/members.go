@@ -1,0 +1,82 @@
+package testkit
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"sluice/bench/process"
+)
+
+// Spec describes the members of a new cluster.
+type Spec struct {
+	Programs []string // one for each member; by default, Size times Sluice
+	Size     int      // ignored if Programs is set; one by default
+	Flags    []string // for every member, including those that join later
+	Links    bool     // send peer traffic through proxies that can cut it
+	Dir      string   // holds the data directories; a new temporary directory by default
+}
+
+// Describe returns a cluster on free loopback ports without starting it, so that the test can still change its
+// members. They are killed when the test ends.
+func Describe(t testing.TB, spec Spec) *process.Cluster {
+	t.Helper()
+	if spec.Programs == nil {
+		spec.Programs = slices.Repeat([]string{Sluice(t)}, max(spec.Size, 1))
+	}
+	if spec.Dir == "" {
+		spec.Dir = t.TempDir()
+	}
+	// Clipping keeps a flag that is appended for one member from reaching the others.
+	c, err := process.NewCluster(spec.Programs, spec.Dir, spec.Links, slices.Clip(spec.Flags)...)
+	Check(t, err)
+	t.Cleanup(c.Kill)
+	return c
+}
+
+// StartCluster describes a cluster, starts it and waits until every member is healthy.
+func StartCluster(t testing.TB, spec Spec) *process.Cluster {
+	t.Helper()
+	c := Describe(t, spec)
+	Check(t, c.Start(t.Context()))
+	return c
+}
+
+// Member describes a cluster of one member and returns that member.
+func Member(t testing.TB, program string, flags ...string) *process.Daemon {
+	t.Helper()
+	return MemberIn(t, t.TempDir(), program, flags...)
+}
+
+// MemberIn is like [Member], with the data directory at dir/data.
+func MemberIn(t testing.TB, dir, program string, flags ...string) *process.Daemon {
+	t.Helper()
+	d := Describe(t, Spec{Programs: []string{program}, Flags: flags, Dir: dir}).Members[0]
+	d.Dir = filepath.Join(dir, "data")
+	return d
+}
+
+// Start starts d and waits until it is healthy. It is killed when the test ends.
+func Start(t testing.TB, d *process.Daemon) {
+	t.Helper()
+	t.Cleanup(d.Kill)
+	Check(t, d.Start(t.Context()))
+}
+
+// StartMember starts a cluster of one Sluice member.
+func StartMember(t testing.TB, flags ...string) *process.Daemon {
+	t.Helper()
+	d := Member(t, Sluice(t), flags...)
+	Start(t, d)
+	return d
+}
+
+// ShortDir returns a temporary directory whose path, unlike that of t.TempDir, leaves room in a socket address.
+func ShortDir(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("", "sluice-")
+	Check(t, err)
+	t.Cleanup(func() { Check(t, os.RemoveAll(dir)) })
+	return dir
+}

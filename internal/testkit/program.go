@@ -1,0 +1,87 @@
+package testkit
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"sluice/bench/process"
+)
+
+var (
+	tiny      = flag.Bool("tiny", false, "run every Sluice member with mailboxes of size 1")
+	transport = flag.String("transport", "", "run every Sluice member with this --transport")
+
+	program    = sync.OnceValues(buildProgram)
+	wrapperDir atomic.Pointer[string]
+)
+
+// Tiny reports whether -tiny is set.
+func Tiny() bool { return *tiny }
+
+// Transport returns the value of -transport, which is empty by default.
+func Transport() string { return *transport }
+
+// Sluice returns the path of this tree's program.
+//
+// With -tiny or -transport, it is a script that adds the matching flags and then executes the program. The flags
+// therefore follow the program: they reach members that join, restart, replace their flags or switch from etcd, and
+// never reach etcd or an older release. A test's own flags come later and take precedence.
+func Sluice(t testing.TB) string {
+	t.Helper()
+	path, err := program()
+	Check(t, err)
+	return path
+}
+
+// Main runs a package's tests and removes the programs that were built for them. Call it last in TestMain.
+func Main(m *testing.M) {
+	defer CleanUp()
+	m.Run()
+}
+
+// CleanUp removes the programs that were built. It is for a TestMain that cannot call [Main].
+func CleanUp() {
+	process.CleanUp()
+	if dir := wrapperDir.Load(); dir != nil {
+		_ = os.RemoveAll(*dir) // the tests have already ended
+	}
+}
+
+// wrapper passes subcommands through unchanged. A member starts with a flag or with no argument.
+const wrapper = `#!/bin/sh
+case "$1" in ''|-*) set -- %s "$@" ;; esac
+exec %s "$@"
+`
+
+func buildProgram() (string, error) {
+	daemon, err := process.Sluice()
+	var flags []string
+	if *tiny {
+		flags = process.TinyMailboxes()
+	}
+	if *transport != "" {
+		flags = append(flags, quote("--transport="+*transport))
+	}
+	if err != nil || len(flags) == 0 {
+		return daemon, err
+	}
+	dir, err := os.MkdirTemp("", "sluice-testkit-")
+	if err != nil {
+		return "", err
+	}
+	wrapperDir.Store(&dir)
+	path := filepath.Join(dir, "sluice")
+	// A child forked while the script is open for writing would make it busy.
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	return path, os.WriteFile(path, fmt.Appendf(nil, wrapper, strings.Join(flags, " "), quote(daemon)), 0o700)
+}
+
+func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

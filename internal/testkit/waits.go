@@ -1,0 +1,81 @@
+package testkit
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+)
+
+// Check ends the test if err is not nil.
+func Check(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Within returns a context that ends after limit, so that a hang fails the test that caused it.
+func Within(t testing.TB, limit time.Duration) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// Wait is a policy for polling. Its methods end the test with the last error once Limit has passed.
+type Wait struct {
+	Limit   time.Duration // for all attempts
+	Attempt time.Duration // for one attempt; zero means the rest of Limit
+	Pause   time.Duration // between attempts
+}
+
+// Until repeats attempt until it succeeds.
+func (w Wait) Until(t testing.TB, attempt func(context.Context) error) {
+	t.Helper()
+	for deadline := time.Now().Add(w.Limit); ; time.Sleep(w.Pause) {
+		end := deadline
+		if w.Attempt != 0 {
+			end = time.Now().Add(w.Attempt)
+		}
+		ctx, cancel := context.WithDeadline(t.Context(), end)
+		err := attempt(ctx)
+		cancel()
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// Metric waits until a series of d has reached least, and returns all of d's samples.
+func (w Wait) Metric(t testing.TB, d *process.Daemon, series string, least float64) (samples map[string]float64) {
+	t.Helper()
+	w.Until(t, func(ctx context.Context) (err error) {
+		if samples, err = d.Scrape(ctx); err == nil && samples[series] < least {
+			err = fmt.Errorf("%s has %s %v, want at least %v\n%s", d.Name, series, samples[series], least, logEnd(d))
+		}
+		return err
+	})
+	return samples
+}
+
+// Log waits until d has logged text count times.
+func (w Wait) Log(t testing.TB, d *process.Daemon, text string, count int) {
+	t.Helper()
+	w.Until(t, func(context.Context) error {
+		if got := strings.Count(d.Log(), text); got < count {
+			return fmt.Errorf("%s has logged %q %d times, want %d\n%s", d.Name, text, got, count, logEnd(d))
+		}
+		return nil
+	})
+}
+
+func logEnd(d *process.Daemon) string {
+	log := d.Log()
+	return log[max(len(log)-20000, 0):]
+}
