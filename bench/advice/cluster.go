@@ -9,11 +9,11 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"time"
 
+	"sluice/bench/internal/members"
+	"sluice/bench/internal/probe"
 	"sluice/bench/internal/puts"
-	"sluice/bench/process"
 	"sluice/runtime/settings"
 	"sluice/server/tune"
 )
@@ -27,15 +27,17 @@ const (
 
 // cluster is three members in a temporary directory.
 type cluster struct {
-	members  *process.Cluster
-	dir      string // also holds a link named sluice to the program
-	endpoint string // for sluice tune
+	members  *members.Cluster // its directory also holds a link named sluice to the program
+	endpoint string           // for sluice tune
 }
 
 // startCluster starts the members with every sync delayed by syncDelay.
 func startCluster(ctx context.Context, program string, syncDelay time.Duration) (_ *cluster, err error) {
+	if program, err = filepath.Abs(program); err != nil {
+		return nil, err
+	}
 	c := &cluster{}
-	if c.dir, err = os.MkdirTemp("", "sluice-advice-"); err != nil {
+	if c.members, err = members.New(members.Config{Program: program, Count: 3, Prefix: "sluice-advice-"}); err != nil {
 		return nil, err
 	}
 	defer func() {
@@ -43,13 +45,7 @@ func startCluster(ctx context.Context, program string, syncDelay time.Duration) 
 			err = errors.Join(err, c.stop())
 		}
 	}()
-	if program, err = filepath.Abs(program); err != nil {
-		return nil, err
-	}
-	if err := os.Symlink(program, filepath.Join(c.dir, "sluice")); err != nil {
-		return nil, err
-	}
-	if c.members, err = process.NewCluster([]string{program, program, program}, c.dir, false); err != nil {
+	if err := os.Symlink(program, filepath.Join(c.members.Dir, "sluice")); err != nil {
 		return nil, err
 	}
 	for _, d := range c.members.Members {
@@ -62,21 +58,16 @@ func startCluster(ctx context.Context, program string, syncDelay time.Duration) 
 	if err := c.members.Start(ctx); err != nil {
 		return nil, err
 	}
-	c.endpoint = strings.TrimPrefix(c.members.Members[0].Client, "http://")
+	c.endpoint = probe.Address(c.members.Members[0])
 	return c, nil
 }
 
-func (c *cluster) stop() error {
-	if c.members != nil {
-		c.members.Kill()
-	}
-	return os.RemoveAll(c.dir)
-}
+func (c *cluster) stop() error { return c.members.Stop() }
 
 // shell runs a command line as a user would paste it.
 func (c *cluster) shell(ctx context.Context, line string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, "sh", "-c", line)
-	cmd.Env = append(os.Environ(), "PATH="+c.dir+string(os.PathListSeparator)+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "PATH="+c.members.Dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()

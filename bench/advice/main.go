@@ -23,6 +23,7 @@ import (
 	"syscall"
 	"time"
 
+	"sluice/bench/internal/paired"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 	"sluice/server/tune"
@@ -166,16 +167,11 @@ func (c *check) trySetting(ctx context.Context, bad string) (o outcome, err erro
 	if _, err := cl.load(ctx, c.duration); err != nil { // warm-up
 		return o, err
 	}
-	for round := range c.rounds { // alternate the order, so that drift favours neither side
-		first, second := usual, badThenAdvised
-		if round%2 == 1 {
-			first, second = second, first
-		}
-		if err := first(); err != nil {
-			return o, err
-		}
-		if err := second(); err != nil {
-			return o, err
+	for _, order := range paired.Rounds(c.rounds, usual, badThenAdvised) {
+		for _, run := range order {
+			if err := run(); err != nil {
+				return o, err
+			}
 		}
 	}
 	return o, nil

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"sluice/bench/internal/probe"
 )
 
 const (
@@ -43,7 +45,7 @@ func (p *plane) churn(ctx context.Context, duration time.Duration) error {
 	every := func(interval time.Duration, task func(ctx context.Context, n int) error) {
 		for n := range max(1, int(duration/interval)) {
 			work.Go(func() {
-				err := sleep(ctx, time.Until(began.Add(time.Duration(n)*interval)))
+				err := probe.Sleep(ctx, time.Until(began.Add(time.Duration(n)*interval)))
 				if err == nil {
 					err = task(ctx, n)
 				}
@@ -75,7 +77,7 @@ func (p *plane) deploy(ctx context.Context, method, path, name string, version i
 	if err := p.send(ctx, method, path, fmt.Sprintf(deploymentJSON, name, replicas, version)); err != nil {
 		return err
 	}
-	for sleep(ctx, pollInterval) == nil {
+	for probe.Sleep(ctx, pollInterval) == nil {
 		if done, err := p.available(ctx, name, version); done || ignoreNotFound(err) != nil {
 			return err
 		}
@@ -108,13 +110,13 @@ func (p *plane) editConfigMap(ctx context.Context, n int) error {
 	if err := p.send(ctx, http.MethodPost, configMaps, body(size)); err != nil {
 		return err
 	}
-	if err := sleep(ctx, editPause); err != nil {
+	if err := probe.Sleep(ctx, editPause); err != nil {
 		return err
 	}
 	if err := p.send(ctx, http.MethodPatch, path, body(size+1500)); err != nil {
 		return err
 	}
-	if err := sleep(ctx, editPause); err != nil {
+	if err := probe.Sleep(ctx, editPause); err != nil {
 		return err
 	}
 	if n%3 == 0 {

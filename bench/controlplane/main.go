@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"sluice/bench/internal/paired"
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 )
@@ -95,16 +96,18 @@ func (o *options) run(ctx context.Context) error {
 
 // compare runs a load on both servers, in alternating order.
 func (o *options) compare(ctx context.Context, sluice, etcd server, l driver) (c comparison, err error) {
-	for i := range 2 * o.pairs {
-		s, results := sluice, &c.sluice
-		if i%4 == 1 || i%4 == 2 {
-			s, results = etcd, &c.etcd
+	type side struct {
+		server
+		results *[]result
+	}
+	for _, order := range paired.Rounds(o.pairs, side{sluice, &c.sluice}, side{etcd, &c.etcd}) {
+		for _, s := range order {
+			r, err := measureAndPrint(ctx, s.server, l)
+			if err != nil {
+				return c, err
+			}
+			*s.results = append(*s.results, r)
 		}
-		r, err := measureAndPrint(ctx, s, l)
-		if err != nil {
-			return c, err
-		}
-		*results = append(*results, r)
 	}
 	return c, nil
 }

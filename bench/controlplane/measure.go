@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"sluice/bench/internal/load"
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/bench/workload"
 )
@@ -25,11 +27,8 @@ type server struct {
 	profiles string // the directory for the members' profiles; empty for none
 }
 
-// store is three running members.
-type store struct {
-	*process.Cluster
-	dir string // holds their data and certificates
-}
+// store is three running members. Their directory also holds their certificates.
+type store struct{ *members.Cluster }
 
 // driver is a kind of load. Its run function prepares the load, passes the part to be measured to timed, and cleans up.
 type driver struct {
@@ -50,20 +49,15 @@ func (r result) rate() float64 { return r.requests / r.elapsed.Seconds() }
 
 // measure runs a load on new members that are configured as kubeadm would.
 func measure(ctx context.Context, s server, l driver) (r result, err error) {
-	dir, err := os.MkdirTemp("", "sluice-controlplane-")
-	if err != nil {
-		return r, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	if s.profiles != "" {
 		s.Flags = append(slices.Clone(s.Flags), "--enable-pprof")
 	}
-	c, err := process.NewCluster(slices.Repeat([]string{s.Program}, 3), dir, false, s.Flags...)
+	c, err := members.New(members.Config{Program: s.Program, Count: 3, Flags: s.Flags, Prefix: "sluice-controlplane-"})
 	if err != nil {
 		return r, err
 	}
-	defer c.Kill()
-	err = workload.RequireCertificates(c, dir)
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	err = workload.RequireCertificates(c.Cluster, c.Dir)
 	for _, d := range c.Members {
 		err = errors.Join(err, d.UseKubeadmFlags())
 	}
@@ -73,7 +67,7 @@ func measure(ctx context.Context, s server, l driver) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
-	st := store{c, dir}
+	st := store{c}
 	err = l.run(ctx, st, func(work func() error) (err error) {
 		r, err = st.observe(ctx, work, s.profiles)
 		return err
@@ -114,7 +108,7 @@ func (s store) observe(ctx context.Context, work func() error, profiles string) 
 func (s store) totals(ctx context.Context) (r result, err error) {
 	for _, d := range s.Members {
 		cpu, cpuErr := process.CPUTime(d.PID())
-		memory, memoryErr := probe.ReadMemory(d.PID())
+		memory, memoryErr := procfs.ReadMemory(d.PID())
 		metrics, err := d.Scrape(ctx)
 		if err = errors.Join(cpuErr, memoryErr, err); err != nil {
 			return r, probe.Explain(d, err)
@@ -133,19 +127,10 @@ func (s store) totals(ctx context.Context) (r result, err error) {
 
 // probeReadiness sends the readiness probe of kubeadm's manifest until ctx ends. A failed probe stops nothing.
 func probeReadiness(ctx context.Context, d *process.Daemon) {
-	for sleep(ctx, time.Second) == nil {
+	for probe.Sleep(ctx, time.Second) == nil {
 		if page, err := d.Page(ctx, "/readyz"); err == nil {
 			_ = page.Close() // only the member's work matters
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }
 
@@ -155,14 +140,14 @@ func (s store) profile(ctx context.Context, work func() error, dir string) error
 		return err
 	}
 	var ends []func() error
-	var members []*process.Daemon
+	var daemons []*process.Daemon
 	profilers := make([]workload.Profiler, len(s.Members))
 	for i, d := range s.Members {
 		d = &process.Daemon{Name: d.Name, Client: d.Client, TLS: d.TLS} // the metrics port serves no profiles
-		members, ends = append(members, d), append(ends, profilers[i].Begin(ctx, d))
+		daemons, ends = append(daemons, d), append(ends, profilers[i].Begin(ctx, d))
 	}
 	err := work()
-	for i, d := range members {
+	for i, d := range daemons {
 		err = errors.Join(err, saveHeapProfile(ctx, d, filepath.Join(dir, d.Name+".heap")), ends[i](),
 			profilers[i].WriteFile(filepath.Join(dir, d.Name+".cpu")))
 	}

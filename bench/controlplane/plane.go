@@ -43,10 +43,10 @@ type plane struct {
 // controlPlane starts Kubernetes from the programs in dir, and keeps it busy for the given time.
 func controlPlane(dir string, duration time.Duration) driver {
 	return driver{planeName, func(ctx context.Context, s store, timed func(func() error) error) error {
-		api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), s.dir, s.Members[0],
+		api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), s.Dir, s.Members[0],
 			"--etcd-servers="+strings.Join(s.Endpoints()[1:], ","), // adds to the first member
-			"--etcd-cafile="+filepath.Join(s.dir, "ca.pem"), "--etcd-certfile="+filepath.Join(s.dir, "member.pem"),
-			"--etcd-keyfile="+filepath.Join(s.dir, "member.key"),
+			"--etcd-cafile="+filepath.Join(s.Dir, "ca.pem"), "--etcd-certfile="+filepath.Join(s.Dir, "member.pem"),
+			"--etcd-keyfile="+filepath.Join(s.Dir, "member.key"),
 			"--event-ttl="+load.EventTTL.String(), "--etcd-compaction-interval="+load.CompactionInterval.String())
 		if err != nil {
 			return err

@@ -15,10 +15,10 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"strings"
 	"syscall"
 
+	"sluice/bench/internal/paired"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -73,8 +73,8 @@ const defaults = ""
 
 // measure returns the rounds' results by size.
 func measure(ctx context.Context, program string, l load, rounds int, verbose bool) (map[string][]result, error) {
-	results, order := map[string][]result{}, append([]string{defaults}, l.sizes...)
-	for range rounds {
+	results := map[string][]result{}
+	for _, order := range paired.Rounds(rounds, append([]string{defaults}, l.sizes...)...) {
 		for _, size := range order {
 			r, err := runOnce(ctx, program, l, size)
 			if err != nil {
@@ -85,7 +85,6 @@ func measure(ctx context.Context, program string, l load, rounds int, verbose bo
 			}
 			results[size] = append(results[size], r)
 		}
-		slices.Reverse(order) // so that drift favours no size
 	}
 	return results, nil
 }

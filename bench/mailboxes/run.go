@@ -3,11 +3,11 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"time"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
-	"sluice/bench/process"
+	"sluice/bench/internal/procfs"
 	"sluice/server/tune"
 )
 
@@ -27,20 +27,17 @@ type result struct {
 func runOnce(ctx context.Context, program string, l load, size string) (r result, err error) {
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	dir, err := os.MkdirTemp("", "sluice-mailboxes-")
-	if err != nil {
-		return r, err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	flags := l.flags
 	if size != defaults {
 		flags = append([]string{"--tune=" + size}, flags...)
 	}
-	c, err := process.NewCluster([]string{program, program, program}, dir, l.linkDelay > 0, flags...)
+	c, err := members.New(members.Config{
+		Program: program, Count: 3, Flags: flags, Links: l.linkDelay > 0, Prefix: "sluice-mailboxes-",
+	})
 	if err != nil {
 		return r, err
 	}
-	defer c.Kill()
+	defer func() { err = errors.Join(err, c.Stop()) }()
 	urls, err := start(ctx, c, l)
 	if err != nil {
 		return r, err
@@ -58,7 +55,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 		return r, err
 	}
 	for _, d := range c.Members {
-		memory, err := probe.ReadMemory(d.PID())
+		memory, err := procfs.ReadMemory(d.PID())
 		if err != nil {
 			return r, probe.Explain(d, err)
 		}
@@ -69,7 +66,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 }
 
 // start starts the members with the load's slow disks and links. It returns their client URLs, the leader's first.
-func start(ctx context.Context, c *process.Cluster, l load) (urls []string, err error) {
+func start(ctx context.Context, c *members.Cluster, l load) (urls []string, err error) {
 	var setDelays []func(time.Duration)
 	if l.syncDelay > 0 {
 		for _, d := range c.Members {

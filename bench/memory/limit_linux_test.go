@@ -12,7 +12,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"sluice/bench/internal/probe"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
@@ -155,7 +155,7 @@ func TestFollowerCatchesUpUnderTheSmallestLimit(t *testing.T) {
 	check(t, follower.Spawn())
 	check(t, whenReady(ctx, follower, s.read))
 	for _, m := range cluster.Members {
-		memory, err := probe.ReadMemory(m.PID())
+		memory, err := procfs.ReadMemory(m.PID())
 		check(t, err)
 		t.Logf("%s: peak resident %d MiB, anonymous now %d MiB", m.Name, memory.Peak>>20, memory.Anonymous>>20)
 	}

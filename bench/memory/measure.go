@@ -4,11 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
 )
@@ -29,21 +29,19 @@ type peak struct {
 
 // measure runs a shape on a new member and returns the peaks before and after the restart.
 func measure(ctx context.Context, s shape, program string, flags []string) (_ []peak, err error) {
-	dir, err := os.MkdirTemp("", "sluice-memory-")
+	flags = append([]string{"--quota-backend-bytes=8589934592"}, flags...)
+	cluster, err := members.New(members.Config{Program: program, Count: 1, Flags: flags, Prefix: "sluice-memory-"})
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	d, err := process.New(program, dir, append([]string{"--quota-backend-bytes=8589934592"}, flags...)...)
-	if err != nil {
-		return nil, err
-	}
+	defer func() { err = errors.Join(err, cluster.Stop()) }()
+	d := cluster.Members[0]
 	written, err := runPhase(ctx, d, "write", s.write)
 	if err != nil {
 		return nil, err
 	}
 	restarted, err := runPhase(ctx, d, "restart", func(ctx context.Context, c *clientv3.Client) error {
-		if err := sleep(ctx, warmUp); err != nil {
+		if err := probe.Sleep(ctx, warmUp); err != nil {
 			return err
 		}
 		return s.read(ctx, c)
@@ -68,16 +66,6 @@ func runPhase(
 	return peak{phase: name, resident: u.Resident, anonymous: u.Anonymous, cpu: u.CPU}, d.Stop()
 }
 
-// sleep waits for d, and returns the context's error if that ends first.
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
 func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context, *clientv3.Client) error) error {
 	for {
 		page, err := d.Page(ctx, "/health")
@@ -85,7 +73,7 @@ func whenReady(ctx context.Context, d *process.Daemon, work func(context.Context
 			_ = page.Close() // only the status matters
 			break
 		}
-		if ended := sleep(ctx, 50*time.Millisecond); ended != nil {
+		if ended := probe.Sleep(ctx, 50*time.Millisecond); ended != nil {
 			return errors.Join(ended, err)
 		}
 	}

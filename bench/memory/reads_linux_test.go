@@ -29,7 +29,7 @@ type slowLink struct {
 
 func (l *slowLink) Read(p []byte) (int, error) {
 	if l.read.Load() >= l.fastBytes {
-		if err := sleep(l.ctx, l.pause); err != nil {
+		if err := probe.Sleep(l.ctx, l.pause); err != nil {
 			return 0, err
 		}
 	}
@@ -63,7 +63,7 @@ func listSlowly(t *testing.T, d *process.Daemon, prefix string, fastBytes int64,
 		done <- err
 	}()
 	for link.read.Load() < fastBytes {
-		check(t, sleep(ctx, 10*time.Millisecond))
+		check(t, probe.Sleep(ctx, 10*time.Millisecond))
 	}
 	return done
 }

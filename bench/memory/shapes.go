@@ -79,7 +79,7 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 	if err != nil {
 		return err
 	}
-	return sleep(ctx, s.rest)
+	return probe.Sleep(ctx, s.rest)
 }
 
 // pageBytes is the approximate size of a response in read.

@@ -2,59 +2,29 @@ package main
 
 import (
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"sluice/bench/internal/procfs"
 )
 
 // saturatedAbove is the share of the machine's CPU time above which a second counts as saturated.
 const saturatedAbove = 0.9
 
-// cpuTicks is the time of all CPUs since the machine started.
-type cpuTicks struct{ all, idle int64 }
-
-// parseTicks reads the first line of /proc/stat. Time stolen by a hypervisor counts as busy.
-func parseTicks(stat string) (ticks cpuTicks) {
-	const idle, iowait, steal = 4, 5, 8 // columns
-	line, _, _ := strings.Cut(stat, "\n")
-	for column, word := range strings.Fields(line) {
-		n, _ := strconv.ParseInt(word, 10, 64) // the first column is a label
-		if column <= steal {
-			ticks.all += n
-		}
-		if column == idle || column == iowait {
-			ticks.idle += n
-		}
-	}
-	return ticks
-}
-
-// readTicks returns zeros on a system without /proc/stat.
-func readTicks() cpuTicks {
-	stat, _ := os.ReadFile("/proc/stat")
-	return parseTicks(string(stat))
-}
-
-func (t cpuTicks) busySince(earlier cpuTicks) float64 {
-	return 1 - float64(t.idle-earlier.idle)/float64(max(1, t.all-earlier.all))
-}
-
 // describeLoad sums up samples that were taken once a second.
-func describeLoad(samples []cpuTicks) string {
+func describeLoad(samples []procfs.Ticks) string {
 	first, last := samples[0], samples[len(samples)-1]
-	if first.all == last.all {
+	if first.All == last.All {
 		return "the machine's CPU utilisation is unknown"
 	}
 	saturated := 0
 	for i, sample := range samples[1:] {
-		if sample.busySince(samples[i]) > saturatedAbove {
+		if sample.BusySince(samples[i]) > saturatedAbove {
 			saturated++
 		}
 	}
 	return fmt.Sprintf("the machine was %.0f %% busy on average, and above %.0f %% in %d %% of the seconds",
-		100*last.busySince(first), 100*saturatedAbove, 100*saturated/(len(samples)-1))
+		100*last.BusySince(first), 100*saturatedAbove, 100*saturated/(len(samples)-1))
 }
 
 // ownCPUTime returns the CPU time of this process and of its children that have ended.
@@ -75,7 +45,7 @@ func startMeter() (stop func() string) {
 	go func() {
 		ticker := time.NewTicker(time.Second)
 		defer ticker.Stop()
-		for samples := []cpuTicks{readTicks()}; ; samples = append(samples, readTicks()) {
+		for samples := []procfs.Ticks{procfs.ReadTicks()}; ; samples = append(samples, procfs.ReadTicks()) {
 			select {
 			case <-ticker.C:
 			case <-stopped:

@@ -6,11 +6,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/process"
 )
 
@@ -22,38 +22,35 @@ type server struct {
 
 // bed is the processes of one run.
 type bed struct {
-	dir     string
 	s3      *process.S3 // nil without an archive
-	cluster *process.Cluster
+	cluster *members.Cluster
 	leader  *process.Daemon
 	client  *clientv3.Client // of the leader
 }
 
-func startBed(ctx context.Context, s server, members int) (*bed, error) {
-	dir, err := os.MkdirTemp("", "sluice-pace-")
+func startBed(ctx context.Context, s server, count int) (*bed, error) {
+	c, err := members.New(members.Config{Program: s.program, Count: count, Flags: s.flags, Prefix: "sluice-pace-"})
 	if err != nil {
 		return nil, err
 	}
-	b := &bed{dir: dir}
-	if err := b.start(ctx, s, members); err != nil {
+	b := &bed{cluster: c}
+	if err := b.start(ctx, s); err != nil {
 		return nil, errors.Join(err, b.close())
 	}
 	return b, nil
 }
 
-func (b *bed) start(ctx context.Context, s server, members int) (err error) {
-	var flags, env []string
+func (b *bed) start(ctx context.Context, s server) (err error) {
 	if s.archive {
-		if flags, err = b.startArchive(ctx); err != nil {
+		flags, err := b.startArchive(ctx)
+		if err != nil {
 			return err
 		}
-		env = b.s3.Env()
+		for _, d := range b.cluster.Members {
+			d.Extra = slices.Concat(flags, d.Extra)
+		}
+		b.cluster.SetEnv(b.s3.Env())
 	}
-	programs := slices.Repeat([]string{s.program}, members)
-	if b.cluster, err = process.NewCluster(programs, b.dir, false, append(flags, s.flags...)...); err != nil {
-		return err
-	}
-	b.cluster.SetEnv(env)
 	if err := b.cluster.Start(ctx); err != nil {
 		return err
 	}
@@ -70,13 +67,10 @@ func (b *bed) close() (err error) {
 	if b.client != nil {
 		err = b.client.Close()
 	}
-	if b.cluster != nil {
-		b.cluster.Kill()
-	}
 	if b.s3 != nil {
-		b.s3.Kill()
+		b.s3.Kill() // its files are in the cluster's directory
 	}
-	return errors.Join(err, os.RemoveAll(b.dir))
+	return errors.Join(err, b.cluster.Stop())
 }
 
 // put makes the nth put of a load.

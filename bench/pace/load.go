@@ -4,11 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
+	"sluice/bench/internal/probe"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -97,11 +96,7 @@ func (l load) figures(before, after cost, latency *stats.Histogram, duration tim
 func (l load) drive(ctx context.Context, put func(n int) error, duration time.Duration) error {
 	began := time.Now()
 	if l.idle {
-		select {
-		case <-ctx.Done():
-		case <-time.After(duration):
-		}
-		return ctx.Err()
+		return probe.Sleep(ctx, duration)
 	}
 	for n := 0; time.Since(began) < duration; n++ {
 		time.Sleep(time.Until(began.Add(time.Duration(n) * l.interval)))
@@ -121,51 +116,31 @@ type cost struct {
 
 func readCosts(beds []*bed) (costs []cost, _ error) {
 	for _, b := range beds {
-		sum, err := readCost(b.cluster)
-		if err == nil {
-			sum.peakMiB, err = peakMiB(b.leader.PID())
-		}
+		sum, err := readCost(b.cluster.Members)
 		if err != nil {
 			return nil, err
 		}
+		memory, err := procfs.ReadMemory(b.leader.PID())
+		if err != nil {
+			return nil, err
+		}
+		sum.peakMiB = float64(memory.Peak) / (1 << 20)
 		costs = append(costs, sum)
 	}
 	return costs, nil
 }
 
-func readCost(c *process.Cluster) (sum cost, err error) {
-	for _, d := range c.Members {
+func readCost(daemons []*process.Daemon) (sum cost, err error) {
+	for _, d := range daemons {
 		cpu, err := process.CPUTime(d.PID())
 		if err != nil {
 			return sum, err
 		}
-		sum.cpu += cpu
-		threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", d.PID())) // the pattern is valid
-		for _, path := range threads {
-			var running, waiting, switches int64
-			text, err := os.ReadFile(path)
-			if err == nil {
-				_, err = fmt.Sscan(string(text), &running, &waiting, &switches)
-			}
-			if err != nil {
-				return sum, fmt.Errorf("count context switches: %w", err)
-			}
-			sum.switches += switches
+		switches, err := procfs.Timeslices(d.PID())
+		if err != nil {
+			return sum, fmt.Errorf("count context switches: %w", err)
 		}
+		sum.cpu, sum.switches = sum.cpu+cpu, sum.switches+switches
 	}
 	return sum, nil
-}
-
-// peakMiB returns the highest resident size that a process has had.
-func peakMiB(pid int) (float64, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, err
-	}
-	_, rest, _ := strings.Cut(string(status), "VmHWM:")
-	var kiB float64
-	if _, err := fmt.Sscan(rest, &kiB); err != nil {
-		return 0, fmt.Errorf("read the peak memory: %w", err)
-	}
-	return kiB / 1024, nil
 }

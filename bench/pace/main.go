@@ -21,6 +21,7 @@ import (
 	"syscall"
 	"time"
 
+	"sluice/bench/internal/paired"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -96,8 +97,7 @@ func (c comparison) run(ctx context.Context, names []string) error {
 func (c comparison) compare(ctx context.Context, l load, sluice string) error {
 	servers := [2]server{{sluice, c.flags, c.archive}, {program: c.other}}
 	var results [2][]result
-	for n := range c.pairs {
-		sides := []int{n % 2, 1 - n%2} // ABBA, so that drift favours neither
+	for _, sides := range paired.Rounds(c.pairs, 0, 1) {
 		atOnce := 1
 		if c.together {
 			atOnce = 2

@@ -29,7 +29,7 @@ func (b *bed) startArchive(ctx context.Context) (flags []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if b.s3, err = process.StartS3(ctx, rclone, b.dir); err != nil {
+	if b.s3, err = process.StartS3(ctx, rclone, b.cluster.Dir); err != nil {
 		return nil, err
 	}
 	return []string{"--archive-url=" + archiveURL, "--archive-endpoint=" + b.s3.Endpoint}, nil
@@ -93,7 +93,7 @@ func loss(ctx context.Context, b *bed) (time.Duration, error) {
 		}
 	}
 	restore := exec.CommandContext(ctx, b.leader.Program,
-		"restore", archiveURL, "--archive-endpoint="+b.s3.Endpoint, "--data-dir", filepath.Join(b.dir, "restored"))
+		"restore", archiveURL, "--archive-endpoint="+b.s3.Endpoint, "--data-dir", filepath.Join(b.cluster.Dir, "restored"))
 	restore.Env = append(os.Environ(), b.s3.Env()...)
 	out, err := output(restore)
 	if err != nil {

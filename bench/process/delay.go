@@ -6,12 +6,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sluice/bench/internal/procfs"
 )
 
 // ErrCannotDelay is returned where syncs of the disk cannot be made slower.
@@ -47,21 +48,15 @@ func (d *Daemon) HurryTracer() error {
 	if len(d.Under) == 0 {
 		return nil
 	}
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.PID()))
+	pid, err := procfs.Tracer(d.PID())
 	if err != nil {
 		return fmt.Errorf("find the tracer: %w", err)
 	}
-	for line := range strings.Lines(string(data)) {
-		if id, ok := strings.CutPrefix(line, "TracerPid:"); ok {
-			pid, err := strconv.Atoi(strings.TrimSpace(id))
-			if err != nil || pid == 0 {
-				return fmt.Errorf("%w: nobody traces the daemon (%s)", ErrCannotDelay, strings.TrimSpace(line))
-			}
-			_ = unix.Setpriority(unix.PRIO_PROCESS, pid, -19) // not allowed to everybody
-			return nil
-		}
+	if pid == 0 {
+		return fmt.Errorf("%w: nobody traces the daemon (TracerPid:\t0)", ErrCannotDelay)
 	}
-	return fmt.Errorf("%w: the kernel names no tracer", ErrCannotDelay)
+	_ = unix.Setpriority(unix.PRIO_PROCESS, pid, -19) // not allowed to everybody
+	return nil
 }
 
 // attachMax is how long a tracer may take to take hold of a running daemon.
@@ -86,7 +81,7 @@ func (d *Daemon) StallSyncs(ctx context.Context, delay time.Duration) (end func(
 		_ = tracer.Wait()                       // ended by a signal, as it should
 	}
 	for {
-		traced, err := d.traced()
+		traced, err := procfs.Traced(d.PID())
 		if traced {
 			return end, nil
 		}
@@ -102,25 +97,4 @@ func (d *Daemon) StallSyncs(ctx context.Context, delay time.Duration) (end func(
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-}
-
-// traced says whether every thread of the daemon has a tracer.
-func (d *Daemon) traced() (bool, error) {
-	files, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", d.PID()))
-	if err != nil || len(files) == 0 {
-		return false, fmt.Errorf("list the daemon's threads: %w", errors.Join(err, os.ErrNotExist))
-	}
-	for _, file := range files {
-		data, err := os.ReadFile(file)
-		if errors.Is(err, os.ErrNotExist) {
-			continue // it has ended
-		}
-		if err != nil {
-			return false, fmt.Errorf("read a thread's status: %w", err)
-		}
-		if strings.Contains(string(data), "\nTracerPid:\t0\n") {
-			return false, nil
-		}
-	}
-	return true, nil
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/process"
 )
 
@@ -19,20 +20,16 @@ const settleTime = 6 * time.Second
 
 // beginCluster starts the members of a new cluster and fills it. Its leader is called until aim says otherwise.
 func (m *Member) beginCluster(ctx context.Context) error {
-	dir, err := os.MkdirTemp(m.dir, "cluster-")
+	c, err := members.New(members.Config{
+		Program: m.program.Path, Count: m.size, Flags: m.program.Flags, Env: m.program.Env,
+		Parent: m.dir, Prefix: "cluster-",
+	})
 	if err != nil {
-		return fmt.Errorf("make a data directory: %w", err)
-	}
-	var programs []string
-	for range m.size {
-		programs = append(programs, m.program.Path)
-	}
-	if m.cluster, err = process.NewCluster(programs, dir, false, m.program.Flags...); err != nil {
 		return err
 	}
-	m.cluster.SetEnv(m.program.Env)
+	m.cluster = c.Cluster
 	if m.secure {
-		if err := RequireCertificates(m.cluster, filepath.Join(dir, "certificates")); err != nil {
+		if err := RequireCertificates(m.cluster, filepath.Join(c.Dir, "certificates")); err != nil {
 			return err
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/bench/internal/procfs"
 	"sluice/bench/lean"
 )
 
@@ -97,7 +98,7 @@ func (l long) run(ctx context.Context, m *Member, s Settings, p *peaks) (Sample,
 	if err != nil {
 		return nil, err
 	}
-	resetPeak(m.daemon.PID())
+	procfs.ResetPeak(m.daemon.PID())
 	var failures atomic.Int64
 	beside, took, err := l.beside(ctx, m, s, rate, func(error) { failures.Add(1) })
 	if err != nil {

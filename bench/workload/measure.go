@@ -1,14 +1,12 @@
 package workload
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"time"
 
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 
@@ -37,15 +35,15 @@ func (m *Member) measure(ctx context.Context, do func() (Work, error)) (Sample, 
 		return nil, err
 	}
 	for _, d := range m.daemons() {
-		resetPeak(d.PID())
+		procfs.ResetPeak(d.PID())
 	}
 	before, err := readAll(m.daemons())
 	if err != nil {
 		return nil, err
 	}
-	began, machine := time.Now(), readMachine()
+	began, machine := time.Now(), procfs.ReadTicks()
 	work, err := do()
-	elapsed, stolen := time.Since(began), readMachine().stolenSince(machine)
+	elapsed, stolen := time.Since(began), procfs.ReadTicks().StolenPercentSince(machine)
 	if err != nil {
 		return nil, err
 	}
@@ -128,85 +126,19 @@ func readProcess(pid int) (usage, error) {
 	if u.cpu, err = ProcessCPU(pid); err != nil {
 		return u, err
 	}
-	err = readFields(fmt.Sprintf("/proc/%d/io", pid), map[string]*int64{
-		"syscr": &u.reads, "syscw": &u.writes, "write_bytes": &u.disk,
-	})
-	if err != nil {
-		return u, err
-	}
-	err = readFields(fmt.Sprintf("/proc/%d/status", pid), map[string]*int64{"VmHWM": &u.peak, "VmRSS": &u.resident})
-	if err != nil {
-		return u, err
-	}
-	u.peak, u.resident = u.peak<<10, u.resident<<10 // from kB
-	threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
-	if err != nil {
-		return u, fmt.Errorf("list the server's threads: %w", err)
-	}
-	for _, t := range threads {
-		var own, forced int64
-		err := readFields(fmt.Sprintf("/proc/%d/task/%s/status", pid, t.Name()), map[string]*int64{
-			"voluntary_ctxt_switches": &own, "nonvoluntary_ctxt_switches": &forced,
-		})
-		if err != nil && !errors.Is(err, os.ErrNotExist) { // a thread may end any time
-			return u, err
-		}
-		u.switches += own + forced
+	io, ioErr := procfs.ReadIO(pid)
+	memory, memoryErr := procfs.ReadMemory(pid)
+	u.reads, u.writes, u.disk = io.Reads, io.Writes, io.DiskBytes
+	u.peak, u.resident = memory.Peak, memory.Resident
+	u.switches, err = procfs.Switches(pid)
+	if err = cmp.Or(ioErr, memoryErr, err); err != nil {
+		return u, fmt.Errorf("read the server's counters: %w", err)
 	}
 	return u, nil
 }
 
-// machine is the time of all processors so far, in ticks of 10 ms.
-type machine struct{ all, stolen int64 }
-
-// readMachine finds zeros where the kernel does not tell.
-func readMachine() machine {
-	stat, _ := os.ReadFile("/proc/stat")
-	return parseMachine(string(stat))
-}
-
-// parseMachine reads the first line of proc_stat(5), whose eighth number is steal. Those behind it are counted twice.
-func parseMachine(stat string) (m machine) {
-	line, _, _ := strings.Cut(stat, "\n")
-	if words := strings.Fields(line); len(words) > 8 {
-		for _, word := range words[1:9] {
-			m.stolen, _ = strconv.ParseInt(word, 10, 64)
-			m.all += m.stolen
-		}
-	}
-	return m
-}
-
-// stolenSince is in percent.
-func (m machine) stolenSince(before machine) float64 {
-	return 100 * float64(m.stolen-before.stolen) / float64(max(m.all-before.all, 1))
-}
-
 // ProcessCPU reads the CPU clock of a process.
 func ProcessCPU(pid int) (time.Duration, error) { return process.CPUTime(pid) }
-
-// resetPeak makes the kernel forget the most that was resident. Where it is not allowed to, the peak is
-// that of the process's life.
-func resetPeak(pid int) { _ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0) }
-
-// readFields reads "name: number" lines of a file of the kernel.
-func readFields(path string, want map[string]*int64) error {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return fmt.Errorf("read the server's counters: %w", err)
-	}
-	for line := range strings.Lines(string(data)) {
-		name, rest, _ := strings.Cut(line, ":")
-		into, ok := want[name]
-		if !ok {
-			continue
-		}
-		if *into, err = strconv.ParseInt(strings.Fields(rest)[0], 10, 64); err != nil {
-			return fmt.Errorf("read %s of %s: %w", name, path, err)
-		}
-	}
-	return nil
-}
 
 // Readings are the samples of one scrape, by name and labels.
 type Readings map[string]float64

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/lean"
 	"sluice/bench/process"
 
@@ -73,10 +74,12 @@ func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error)
 		}
 		flags = append(append([]string{}, flags...), more...)
 	}
-	if m.daemon, err = process.New(p.Path, dir, flags...); err != nil {
+	c, err := members.New(members.Config{Program: p.Path, Count: 1, Flags: flags, Env: p.Env, Dir: dir})
+	if err != nil {
 		return nil, err
 	}
-	m.daemon.Env, m.daemon.TLS = p.Env, config
+	m.daemon = c.Members[0]
+	m.daemon.TLS = config
 	if s != Plain {
 		m.daemon.Client = strings.Replace(m.daemon.Client, "http:", "https:", 1)
 	}

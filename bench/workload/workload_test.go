@@ -130,11 +130,3 @@ func TestCellNamesDiffer(t *testing.T) {
 		}
 	}
 }
-
-func TestStolen(t *testing.T) {
-	before := parseMachine("cpu  100 0 100 100 0 0 0 7 50 0\ncpu0 1 1 1 1 1 1 1 1 1 1\n")
-	after := parseMachine("cpu  200 0 150 120 5 0 5 27 90 0\n")
-	if got, none := after.stolenSince(before), parseMachine("").stolenSince(machine{}); got != 10 || none != 0 {
-		t.Errorf("%v %% stolen, want 10; %v without figures", got, none)
-	}
-}

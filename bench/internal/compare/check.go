@@ -5,16 +5,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/term"
-	"sluice/bench/process"
 )
 
 // checkOptions are what the check command was asked for.
@@ -101,17 +100,14 @@ func Check(ctx context.Context, h host.Host, args []string) error {
 
 // checkOnce runs one check and returns what it said at its end. A check that fails says so by its exit code.
 func checkOnce(ctx context.Context, o checkOptions, program, etcdctl, what, load string) ([]string, error) {
-	dir, err := os.MkdirTemp(o.dir, "sluice-check-")
-	if err != nil {
-		return nil, fmt.Errorf("create a data directory: %w", err)
-	}
-	defer func() { _ = os.RemoveAll(dir) }() // the verdict matters more than a leftover directory
-	d, err := process.New(program, dir, o.extra...)
+	c, err := members.New(members.Config{
+		Program: program, Count: 1, Flags: o.extra, Parent: o.dir, Prefix: "sluice-check-",
+	})
 	if err != nil {
 		return nil, err
 	}
-	defer d.RemoveSocket()
-	defer d.Kill()
+	defer func() { _ = c.Stop() }() // the verdict matters more than a leftover directory
+	d := c.Members[0]
 	if err := d.Start(ctx); err != nil {
 		return nil, err
 	}

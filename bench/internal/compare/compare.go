@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"sluice/bench/internal/host"
+	"sluice/bench/internal/paired"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
@@ -270,11 +271,7 @@ func (c *comparison) cell(
 			}
 		}
 	}
-	for pair := range pairs {
-		order := slices.Clone(members)
-		if pair%2 == 1 {
-			slices.Reverse(order)
-		}
+	for pair, order := range paired.Rounds(pairs, members...) {
 		for _, m := range order {
 			c.progress.Showf("%s: pair %d of %d, %s: %s", nameOf(r.Family), pair+1, pairs, m.Name, cell.Name)
 			if err := c.settle(ctx); err != nil {

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/url"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -93,10 +94,14 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	warning := o.collectorWarning(ctx)
-	c, err := members.Start(ctx, members.Config{
-		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Flags: o.memberFlags, Logs: true,
-	})
+	c, err := members.New(members.Config{Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true})
 	if err != nil {
+		return err
+	}
+	for _, d := range c.Members {
+		d.Dir, d.Extra = filepath.Join(c.Dir, d.Name), o.memberFlags(d.Name)
+	}
+	if err := c.StartWatched(ctx); err != nil {
 		return err
 	}
 	w := term.NewWriter(h.Stdout)

@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
+	"sluice/bench/internal/paired"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/runtime/settings"
@@ -169,8 +170,7 @@ func (r *SweepResults) all() (all []*Point) {
 func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults) error {
 	progress := term.NewProgress(o.Stderr)
 	defer progress.Clear()
-	order := r.all()
-	for round := range o.rounds {
+	for round, order := range paired.Rounds(o.rounds, r.all()...) {
 		for _, p := range order {
 			if p.Error != "" {
 				continue
@@ -192,7 +192,6 @@ func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults
 				p.Runs = append(p.Runs, run)
 			}
 		}
-		slices.Reverse(order)
 		if err := saved.Write(o.save, r); err != nil {
 			return err
 		}

@@ -73,14 +73,16 @@ func (t *target) start(ctx context.Context, memberFlags []string) error {
 	if err != nil {
 		return err
 	}
-	t.started, err = members.Start(ctx, members.Config{
-		Program: program, Count: t.members, Flags: func(string) []string { return memberFlags },
-	})
+	c, err := members.New(members.Config{Program: program, Count: t.members, Flags: memberFlags})
 	if err != nil {
 		return err
 	}
+	if err := c.StartWatched(ctx); err != nil {
+		return err
+	}
+	t.started = c
 	t.daemons, t.session = t.started.Members, &load.Session{Prefix: "/registry/", Timeout: t.remote.CommandTimeout}
-	t.session.Dial, t.session.CompactEvery = (&process.Cluster{Members: t.daemons}).Connect, load.CompactionInterval
+	t.session.Dial, t.session.CompactEvery = c.Connect, load.CompactionInterval
 	for i := range t.conns {
 		c, err := t.daemons[i%len(t.daemons)].Connect()
 		if err != nil {

@@ -5,38 +5,13 @@ package probe
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"strings"
 	"time"
 
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
 const sampleInterval = 5 * time.Millisecond
-
-// Memory is the memory of a process, in bytes.
-type Memory struct {
-	Resident  int64
-	Anonymous int64 // the part of Resident that is not mapped files
-	Peak      int64 // the highest Resident since the process started, which the kernel tracks
-}
-
-// ReadMemory returns the current memory of a process.
-func ReadMemory(pid int) (m Memory, err error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return m, err
-	}
-	for field, bytes := range map[string]*int64{"VmRSS:": &m.Resident, "RssAnon:": &m.Anonymous, "VmHWM:": &m.Peak} {
-		_, rest, _ := strings.Cut(string(status), field)
-		if _, err := fmt.Sscan(rest, bytes); err != nil {
-			return m, fmt.Errorf("read %s of process %d: %w", field, pid, err)
-		}
-		*bytes <<= 10
-	}
-	return m, nil
-}
 
 // Usage is what a process used during one piece of work.
 type Usage struct {
@@ -46,7 +21,7 @@ type Usage struct {
 
 // Measure runs work and observes the member meanwhile. If the member exits, it cancels the work.
 func Measure(ctx context.Context, d *process.Daemon, work func(context.Context) error) (u Usage, err error) {
-	first, memoryErr := ReadMemory(d.PID())
+	first, memoryErr := procfs.ReadMemory(d.PID())
 	before, err := process.CPUTime(d.PID())
 	if err = errors.Join(err, memoryErr); err != nil {
 		return u, err
@@ -61,7 +36,7 @@ func Measure(ctx context.Context, d *process.Daemon, work func(context.Context) 
 			finished = true
 		case <-time.After(sampleInterval):
 		}
-		m, memoryErr := ReadMemory(d.PID())
+		m, memoryErr := procfs.ReadMemory(d.PID())
 		if memoryErr != nil && !finished {
 			cancel()
 			<-done

@@ -33,7 +33,7 @@ func (t *trial) compact(ctx context.Context) error {
 		return err
 	}
 	err = t.measurePuts(ctx, c, "put", "no compaction", func(ctx context.Context) error {
-		return sleep(ctx, min(t.fillTime, baselineMax))
+		return probe.Sleep(ctx, min(t.fillTime, baselineMax))
 	})
 	if err != nil {
 		return err

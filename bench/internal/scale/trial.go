@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
@@ -31,26 +31,22 @@ type trial struct {
 	server  probe.Server
 	out     *term.Writer
 
-	cluster  *process.Cluster
+	cluster  *members.Cluster
 	member   *process.Daemon // the first one
 	fillTime time.Duration
 }
 
 func (t *trial) run(ctx context.Context, parent string) (err error) {
-	dir := filepath.Join(parent, t.server.Name)
 	quota := fmt.Sprint("--quota-backend-bytes=", max(3*t.databaseBytes(), 2<<30))
 	flags := append([]string{quota}, t.server.Flags...)
-	if t.cluster, err = process.NewCluster([]string{t.server.Program}, dir, false, flags...); err != nil {
+	t.cluster, err = members.New(members.Config{
+		Program: t.server.Program, Count: 1, Flags: flags, Parent: parent, Prefix: t.server.Name + "-",
+	})
+	if err != nil {
 		return err
 	}
 	t.member = t.cluster.Members[0]
-	defer func() {
-		for _, d := range t.cluster.Members {
-			d.Kill()
-			d.RemoveSocket()
-		}
-		err = errors.Join(err, os.RemoveAll(dir))
-	}()
+	defer func() { err = errors.Join(err, t.cluster.Stop()) }()
 	for _, step := range []struct {
 		name string
 		run  func(context.Context) error
@@ -145,7 +141,7 @@ func (t *trial) restart(ctx context.Context) error {
 	}
 	t.report("restart", u, "until the first linearizable read")
 	u, err = probe.Measure(ctx, t.member, func(ctx context.Context) error {
-		return sleep(ctx, min(t.fillTime, idleMax))
+		return probe.Sleep(ctx, min(t.fillTime, idleMax))
 	})
 	if err != nil {
 		return err
@@ -153,14 +149,6 @@ func (t *trial) restart(ctx context.Context) error {
 	t.report("idle", u, "after the restart")
 	_, err = t.verify(ctx, t.member)
 	return err
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }
 
 // verify checks that a member has every key, and returns its revision.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -12,7 +11,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -45,17 +46,13 @@ type session struct {
 func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor float64) (_ cost, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, factor)*float64(runMax)))
 	defer cancel()
-	dir, err := os.MkdirTemp("", "sluice-shapes-")
-	if err != nil {
-		return cost{}, fmt.Errorf("create a data directory: %w", err)
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	flags := slices.Concat([]string{"--quota-backend-bytes=8589934592", "--bcrypt-cost=4"}, server.Flags)
-	d, err := process.New(server.Program, dir, flags...)
+	c, err := members.New(members.Config{Program: server.Program, Count: 1, Flags: flags, Prefix: "sluice-shapes-"})
 	if err != nil {
 		return cost{}, err
 	}
-	d.Name = "m1" // the default, which errors would show as empty
+	defer func() { err = errors.Join(err, c.Stop()) }()
+	d := c.Members[0]
 	if err := d.Spawn(); err != nil {
 		return cost{}, err
 	}
@@ -63,8 +60,6 @@ func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor f
 		if err = probe.Explain(d, err); err != nil {
 			err = fmt.Errorf("%s at size %d: %w", server.Name, n, err)
 		}
-		d.Kill()
-		d.RemoveSocket()
 	}()
 	if err := probe.AwaitRevision(ctx, d, 1); err != nil {
 		return cost{}, err
@@ -77,7 +72,7 @@ func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor f
 	if err := sh.run(ctx, s, n); err != nil {
 		return cost{}, err
 	}
-	memory, err := probe.ReadMemory(d.PID())
+	memory, err := procfs.ReadMemory(d.PID())
 	return cost{micros: s.micros, peak: memory.Peak}, err
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/outage/internal/schedule"
 	"sluice/bench/process"
 )
@@ -45,8 +46,9 @@ func (t *trial) start(ctx context.Context) (err error) {
 		flags = append(flags, "--snapshot-count=20", "--snapshot-catchup-entries=10",
 			fmt.Sprint("--quota-backend-bytes=", quotaBytes+2*t.needs.storedBytes))
 	}
-	programs := slices.Repeat([]string{t.server.Program}, voters)
-	t.cluster, err = process.NewCluster(programs, filepath.Join(t.dir, "members"), t.needs.links, flags...)
+	t.cluster, err = members.New(members.Config{
+		Program: t.server.Program, Count: voters, Flags: flags, Links: t.needs.links, Dir: filepath.Join(t.dir, "members"),
+	})
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -83,11 +84,8 @@ func (m *member) supervise() error {
 
 // anonymousBytes returns the resident memory of a process that the kernel cannot reclaim, or 0 if it is unknown.
 func anonymousBytes(pid int) int64 {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	_, field, _ := strings.Cut(string(status), "RssAnon:")
-	var kib int64
-	_, _ = fmt.Sscan(field, &kib)
-	return kib << 10
+	memory, _ := procfs.ReadMemory(pid)
+	return memory.Anonymous
 }
 
 // note adds a line to the member's log.

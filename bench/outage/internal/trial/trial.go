@@ -15,9 +15,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/members"
 	"sluice/bench/outage/internal/schedule"
 	"sluice/bench/outage/internal/verdict"
-	"sluice/bench/process"
 )
 
 // Server is a program to run as every member.
@@ -57,7 +57,7 @@ type trial struct {
 	dir, logs                 string
 	window, timeout, patience time.Duration
 
-	cluster  *process.Cluster
+	cluster  *members.Cluster
 	members  []*member // the leader, two followers and perhaps a learner
 	probes   []*probe
 	revision atomic.Int64 // of the write that was acknowledged last
