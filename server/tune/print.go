@@ -8,8 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"sluice/internal/text"
 	"sluice/runtime/settings"
-	"sluice/server/internal/textfmt"
 )
 
 // valueColumnsMax is the width of a value in a table. Longer values are printed on a line of their own.
@@ -65,14 +65,14 @@ func settingsText(list []settings.Value, describe bool) string {
 			r.cells[1], r.below = "(below)", "    "+v.Value+"\n"
 		}
 		if v.At != nil {
-			r.below += textfmt.Wrap("    ", "    ",
+			r.below += text.Wrap("    ", "    ",
 				fmt.Sprintf("changed from %s at %s by %s", shown(v.Start), v.At.Format("2006-01-02 15:04:05"), v.By))
 		}
 		if v.Warning != "" {
-			r.below += textfmt.Wrap("    warning: ", "    ", v.Warning)
+			r.below += text.Wrap("    warning: ", "    ", v.Warning)
 		}
 		if describe {
-			r.below += textfmt.Wrap("    ", "    ", v.Help)
+			r.below += text.Wrap("    ", "    ", v.Help)
 		}
 		rows = append(rows, r)
 	}
@@ -86,17 +86,17 @@ func settingsText(list []settings.Value, describe bool) string {
 func changesText(results []result) string {
 	var out strings.Builder
 	for _, r := range results {
-		text := "failed: " + r.Error
+		message := "failed: " + r.Error
 		if r.Error == "" {
-			text = "ok:"
+			message = "ok:"
 			for _, v := range r.Settings {
-				text += " " + v.Name + "=" + v.Value
+				message += " " + v.Name + "=" + v.Value
 				if v.Warning != "" {
-					text += " (warning: " + v.Warning + ")"
+					message += " (warning: " + v.Warning + ")"
 				}
 			}
 		}
-		out.WriteString(textfmt.Wrap(r.Name+": ", "    ", text))
+		out.WriteString(text.Wrap(r.Name+": ", "    ", message))
 	}
 	return out.String()
 }
@@ -131,8 +131,8 @@ func clusterText(results []result) string {
 			}
 			if len(members) == len(results) {
 				r.cells[2] = "all"
-			} else if len(r.cells[2]) > textfmt.Columns/3 {
-				r.cells[2], r.below = "(below)", r.below+textfmt.Wrap("    ", "    ", r.cells[2])
+			} else if len(r.cells[2]) > text.Columns/3 {
+				r.cells[2], r.below = "(below)", r.below+text.Wrap("    ", "    ", r.cells[2])
 			}
 			rows = append(rows, r)
 		}

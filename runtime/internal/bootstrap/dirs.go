@@ -6,11 +6,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"go.uber.org/zap"
 
-	"sluice/stages/persist/wal"
+	"sluice/internal/durable"
 )
 
 const (
@@ -65,28 +64,12 @@ func (c *Config) makeLogDir() error {
 
 // makeDir durably creates dir and its missing parents.
 func (c *Config) makeDir(dir string) error {
-	dir = filepath.Clean(dir)
-	info, err := os.Stat(dir)
-	switch {
-	case err == nil && !info.IsDir():
-		return fmt.Errorf("%s: %w", dir, syscall.ENOTDIR)
-	case !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir):
-		return err
-	}
-	// The target is not created: it may be on a volume that is not mounted yet.
-	if target, err := os.Readlink(dir); err == nil {
-		return fmt.Errorf("%s is a link to %s, which does not exist", dir, target)
-	}
-	if err := c.makeDir(filepath.Dir(dir)); err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, dirMode); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
+	create := durable.MakeDir
 	if c.WAL.UnsafeNoFsync {
-		return nil
+		create = durable.MakeDirUnsynced
 	}
-	return wal.SyncParent(wal.Disk{}, dir)
+	_, err := create(dir, dirMode)
+	return err
 }
 
 func checkWritable(dir string) error {

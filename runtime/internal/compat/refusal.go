@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/text"
 	"sluice/stages/apply/members"
 )
 
@@ -74,7 +75,7 @@ func (d *Directory) refuse(reason string, v2 v2Traces) *Refusal {
 	r.advise("Start the old etcd again, stop its clients and save a snapshot with the first command. Then stop every "+
 		"member, restore that one file on each (sluice doctor prints each member's commands) and start Sluice. "+
 		loss+":",
-		append([]string{"etcdctl --endpoints " + quote(endpoint) + " snapshot save backup.db"},
+		append([]string{"etcdctl --endpoints " + text.Quote(endpoint) + " snapshot save backup.db"},
 			d.restore("backup.db")...)...)
 	if d.clusterVersion().Less(oldest) && !v2.keys && d.membershipDiffers() == "" {
 		r.advise("To avoid downtime, upgrade every member to etcd 3.6, one minor version at a time. " +
@@ -108,15 +109,15 @@ func (d *Directory) restore(file string) []string {
 	for n := 2; exists(p.MemberDir+suffix) || exists(p.LogDir+suffix); n++ {
 		suffix = fmt.Sprint(".old-", n)
 	}
-	source := quote(file)
+	source := text.Quote(file)
 	if file == "" {
-		source = quote(filepath.Join(p.MemberDir+suffix, "snap", "db")) + " --skip-hash-check"
+		source = text.Quote(filepath.Join(p.MemberDir+suffix, "snap", "db")) + " --skip-hash-check"
 	}
-	commands := []string{"mv " + quote(p.MemberDir) + " " + quote(p.MemberDir+suffix)}
-	directories := "--data-dir " + quote(p.DataDir)
+	commands := []string{"mv " + text.Quote(p.MemberDir) + " " + text.Quote(p.MemberDir+suffix)}
+	directories := "--data-dir " + text.Quote(p.DataDir)
 	if p.LogDir != filepath.Join(p.MemberDir, "wal") {
-		commands = append(commands, "mv "+quote(p.LogDir)+" "+quote(p.LogDir+suffix))
-		directories += " --wal-dir " + quote(p.LogDir)
+		commands = append(commands, "mv "+text.Quote(p.LogDir)+" "+text.Quote(p.LogDir+suffix))
+		directories += " --wal-dir " + text.Quote(p.LogDir)
 	}
 	cluster, self := d.cluster()
 	var pairs []string
@@ -127,20 +128,12 @@ func (d *Directory) restore(file string) []string {
 	}
 	// A token of its own gives the new cluster another ID, so a member that still runs the old etcd cannot enter it.
 	return append(commands, fmt.Sprintf("sluice restore %s %s --name %s --initial-advertise-peer-urls %s "+
-		"--initial-cluster %s --initial-cluster-token from-%x", source, directories, quote(self.Name),
-		quote(strings.Join(self.PeerURLs, ",")), quote(strings.Join(pairs, ",")), d.log.Contents.Metadata.ClusterID))
+		"--initial-cluster %s --initial-cluster-token from-%x", source, directories, text.Quote(self.Name),
+		text.Quote(strings.Join(self.PeerURLs, ",")), text.Quote(strings.Join(pairs, ",")),
+		d.log.Contents.Metadata.ClusterID))
 }
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-// quote returns word as one word of a POSIX shell command.
-func quote(word string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@%"
-	if word != "" && strings.Trim(word, plain) == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 }

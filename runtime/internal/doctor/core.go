@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"sluice/internal/text"
 	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 )
@@ -36,17 +37,17 @@ func (c *core) intact(text string)  { c.report.intact = append(c.report.intact, 
 func (c *core) note(text string)    { c.report.notes = append(c.report.notes, text) }
 
 func (c *core) identity() string {
-	text := "Data directory " + c.dataDir
+	out := "Data directory " + c.dataDir
 	if c.memberID != 0 {
-		text += fmt.Sprintf("\nMember %x", c.memberID)
+		out += fmt.Sprintf("\nMember %x", c.memberID)
 	}
 	if self, ok := c.self(); ok && self.Name != "" {
-		text += " (" + quote(self.Name) + ")"
+		out += " (" + text.Quote(self.Name) + ")"
 	}
 	if c.clusterID != 0 {
-		text += fmt.Sprintf(" of cluster %x", c.clusterID)
+		out += fmt.Sprintf(" of cluster %x", c.clusterID)
 	}
-	return text
+	return out
 }
 
 func (c *core) describeLog() {
@@ -125,14 +126,14 @@ func (c *core) describeOtherFiles() {
 		c.note("a start does not need this unreadable file: " + err.Error())
 	}
 	if c.fence != nil {
-		text := "the member is fenced: " + c.fence.String()
+		out := "the member is fenced: " + c.fence.String()
 		if !c.fence.Time.IsZero() {
-			text += " (since " + c.fence.Time.UTC().Format(time.RFC3339) + ")"
+			out += " (since " + c.fence.Time.UTC().Format(time.RFC3339) + ")"
 		}
 		if c.outvoted() {
-			c.damaged(text)
+			c.damaged(out)
 		} else {
-			c.note(text + "; it serves clients again after a clean scrub pass")
+			c.note(out + "; it serves clients again after a clean scrub pass")
 		}
 	}
 	if c.repairing {
@@ -143,7 +144,7 @@ func (c *core) describeOtherFiles() {
 	}
 	if c.setAside != "" && !c.repairing {
 		c.note("a repair kept the previous database, and another repair is refused until you run: rm " +
-			quote(c.setAside))
+			text.Quote(c.setAside))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/text"
 	"sluice/runtime/internal/dbcheck"
 	"sluice/stages/apply/members"
 )
@@ -49,7 +50,7 @@ func voters(list []members.Member) []members.Member {
 
 func (c *core) adviseOtherLog() {
 	c.advise("Check the log in the default location. If it is sound, start the member without --wal-dir:",
-		"sluice doctor --data-dir "+quote(c.dataDir))
+		"sluice doctor --data-dir "+text.Quote(c.dataDir))
 }
 
 func (c *core) adviseStart() {
@@ -83,7 +84,7 @@ func (c *core) adviseAutoRepair() {
 	}
 	var commands []string
 	if c.setAside != "" && !c.repairing {
-		commands = append(commands, "rm "+quote(c.setAside))
+		commands = append(commands, "rm "+text.Quote(c.setAside))
 	}
 	c.advise("If the other members have a quorum and run with --auto-repair, let the member copy a peer's database:",
 		append(commands, c.start("--auto-repair"))...)
@@ -92,7 +93,7 @@ func (c *core) adviseAutoRepair() {
 func (c *core) adviseLostLog() {
 	if c.log.State == dbcheck.LogMissing {
 		c.advise("If the member keeps its log elsewhere, name that directory:",
-			"sluice doctor --data-dir "+quote(c.dataDir)+" --wal-dir WAL_DIR")
+			"sluice doctor --data-dir "+text.Quote(c.dataDir)+" --wal-dir WAL_DIR")
 	}
 	c.report.warning = "Do not truncate or delete the log, and do not start etcd on this directory. A member that " +
 		"returns without its entries and votes can make the cluster lose data."
@@ -111,7 +112,7 @@ func (c *core) adviseReplacement() {
 		survivor := append(voters(started), started...)[:1]
 		c.advise(fmt.Sprintf("The other members have no quorum without this one. Restart %s once with "+
 			"--force-new-cluster, which can lose the newest writes. Then add this member again:",
-			quote(survivor[0].Name)), c.rejoin(survivor)...)
+			text.Quote(survivor[0].Name)), c.rejoin(survivor)...)
 	default:
 		id := "MEMBER_ID"
 		if c.memberID != 0 {
@@ -134,7 +135,7 @@ func (c *core) adviseRejoin() {
 // rejoin returns the commands that add this machine, with empty directories, to the cluster of others.
 func (c *core) rejoin(others []members.Member) []string {
 	name, urls := c.nameAndURLs()
-	add := fmt.Sprintf("member add %s --peer-urls %s", quote(name), quote(strings.Join(urls, ",")))
+	add := fmt.Sprintf("member add %s --peer-urls %s", text.Quote(name), text.Quote(strings.Join(urls, ",")))
 	if self, _ := c.self(); self.IsLearner {
 		add += " --learner"
 	}
@@ -143,19 +144,19 @@ func (c *core) rejoin(others []members.Member) []string {
 		cluster = initialCluster(append(slices.Clone(others), members.Member{Name: name, PeerURLs: urls}))
 	}
 	return append(c.moveAll(), c.etcdctl(others, add), c.start("--initial-cluster-state existing",
-		"--initial-advertise-peer-urls "+quote(strings.Join(urls, ",")), "--initial-cluster "+quote(cluster)))
+		"--initial-advertise-peer-urls "+text.Quote(strings.Join(urls, ",")), "--initial-cluster "+text.Quote(cluster)))
 }
 
 func (c *core) adviseRestore(condition string) {
 	name, urls := c.nameAndURLs()
 	flags := fmt.Sprintf("%s --name %s --initial-advertise-peer-urls %s --initial-cluster %s",
-		c.directoryFlags(), quote(name), quote(strings.Join(urls, ",")),
-		quote(initialCluster([]members.Member{{Name: name, PeerURLs: urls}})))
+		c.directoryFlags(), text.Quote(name), text.Quote(strings.Join(urls, ",")),
+		text.Quote(initialCluster([]members.Member{{Name: name, PeerURLs: urls}})))
 	if c.db.sound() && c.db.facts.Index > 0 && !c.outvoted() {
 		moved := filepath.Join(c.memberDir+c.asideSuffix, "snap", "db")
 		c.advise(fmt.Sprintf("%sRestore from the member's own database. This loses the writes after revision %d:",
 			condition, c.db.facts.Revision),
-			append(c.moveAll(), "sluice restore "+quote(moved)+" --skip-hash-check "+flags, c.start())...)
+			append(c.moveAll(), "sluice restore "+text.Quote(moved)+" --skip-hash-check "+flags, c.start())...)
 	}
 	c.advise(condition+"Restore the newest backup. This loses the writes since that backup:",
 		append(c.moveAll(), "sluice restore BACKUP_FILE "+flags, c.start())...)
@@ -189,11 +190,11 @@ func (c *core) etcdctl(list []members.Member, arguments string) string {
 			endpoints = append(endpoints, m.ClientURLs...)
 		}
 	}
-	return "etcdctl --endpoints " + quote(cmp.Or(strings.Join(endpoints, ","), "CLIENT_URLS")) + " " + arguments
+	return "etcdctl --endpoints " + text.Quote(cmp.Or(strings.Join(endpoints, ","), "CLIENT_URLS")) + " " + arguments
 }
 
 func (c *core) moveAside(path string) string {
-	return "mv " + quote(path) + " " + quote(path+c.asideSuffix)
+	return "mv " + text.Quote(path) + " " + text.Quote(path+c.asideSuffix)
 }
 
 func (c *core) moveAll() (commands []string) {
@@ -207,9 +208,9 @@ func (c *core) moveAll() (commands []string) {
 }
 
 func (c *core) directoryFlags() string {
-	flags := "--data-dir " + quote(c.dataDir)
+	flags := "--data-dir " + text.Quote(c.dataDir)
 	if c.separateLog {
-		flags += " --wal-dir " + quote(c.logDir)
+		flags += " --wal-dir " + text.Quote(c.logDir)
 	}
 	return flags
 }
@@ -217,21 +218,12 @@ func (c *core) directoryFlags() string {
 // start returns the command that starts the member.
 func (c *core) start(flags ...string) string {
 	name, _ := c.nameAndURLs()
-	return strings.Join(append([]string{"sluice --name", quote(name), c.directoryFlags()}, flags...), " ")
-}
-
-// quote returns word as one word of a POSIX shell command.
-func quote(word string) string {
-	const plain = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-+=.,:/@%"
-	if word != "" && strings.Trim(word, plain) == "" {
-		return word
-	}
-	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+	return strings.Join(append([]string{"sluice --name", text.Quote(name), c.directoryFlags()}, flags...), " ")
 }
 
 func quoteAll(words []string) (quoted []string) {
 	for _, word := range words {
-		quoted = append(quoted, quote(word))
+		quoted = append(quoted, text.Quote(word))
 	}
 	return quoted
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice/internal/durable"
 	"sluice/stages/persist/wal"
 )
 
@@ -120,29 +121,12 @@ func Write(snapDir string, m Marker) error {
 	m.Version = markerVersion
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err == nil {
-		err = replace(Path(snapDir), append(data, '\n'))
+		err = durable.WriteFile(Path(snapDir), Path(snapDir)+".new", append(data, '\n'), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write fence marker: %w", err)
 	}
 	return nil
-}
-
-func replace(path string, data []byte) error {
-	temporary := path + ".new"
-	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
-		_ = os.Remove(temporary) // the next write replaces it anyway
-		return err
-	}
-	return wal.Disk{}.SyncDir(filepath.Dir(path))
 }
 
 // touch creates an empty marker unless one exists. It needs no data block, so it usually works on a full disk.

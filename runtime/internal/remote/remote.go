@@ -4,10 +4,10 @@ package remote
 import (
 	"context"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
+	"sluice/internal/text"
 	"sluice/stages/apply/members"
 )
 
@@ -16,7 +16,7 @@ import (
 var MinClusterVersion = members.Version{Major: 3}
 
 // Hex formats a member or cluster ID as etcd does in logs and errors.
-func Hex(id uint64) string { return strconv.FormatUint(id, 16) }
+func Hex(id uint64) string { return text.Hex(id) }
 
 // Member is an entry of a peer's member list.
 type Member struct {

@@ -3,12 +3,12 @@ package restore
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"syscall"
 
+	"sluice/internal/durable"
 	"sluice/stages/persist/wal"
 )
 
@@ -102,22 +102,10 @@ func (t *target) stage(dir, name string) (string, error) {
 func (t *target) makeDir(dir string) error {
 	if info, err := os.Stat(dir); err == nil && !info.IsDir() {
 		return fmt.Errorf("%s is not a directory", dir)
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
-	if link, err := os.Readlink(dir); err == nil { // its volume may not be mounted yet
-		return fmt.Errorf("%s is a link to %s, which does not exist", dir, link)
-	}
-	if err := t.makeDir(filepath.Dir(dir)); err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, dirMode); errors.Is(err, fs.ErrExist) { // a parent shared with another member's restore
-		return nil
-	} else if err != nil {
-		return err
-	}
-	t.created = append(t.created, dir)
-	return wal.SyncParent(wal.Disk{}, dir)
+	created, err := durable.MakeDir(dir, dirMode)
+	t.created = append(t.created, created...)
+	return err
 }
 
 // commit moves the staged files into place. rename is os.Rename, except in tests.

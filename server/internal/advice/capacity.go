@@ -3,8 +3,8 @@ package advice
 import (
 	"slices"
 
+	"sluice/internal/text"
 	"sluice/server/internal/findings"
-	"sluice/server/internal/textfmt"
 )
 
 // The kinds of bottleneck that come from the findings and not from the load.
@@ -26,7 +26,7 @@ func (a Advice) WithCapacity(found []findings.Finding) Advice {
 		return f.Kind == findings.Alarmed && f.Level == findings.Bad
 	})
 	lead := func(kind Bottleneck, i int) {
-		a = Advice{Bottleneck: kind, Summary: textfmt.Printable(found[i].Text), Seconds: a.Seconds}
+		a = Advice{Bottleneck: kind, Summary: text.Printable(found[i].Text), Seconds: a.Seconds}
 		found = slices.Delete(found, i, i+1)
 	}
 	switch {
@@ -37,7 +37,7 @@ func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	}
 	a.Evidence = slices.Clone(a.Evidence)
 	for _, f := range found {
-		a.Evidence = append(a.Evidence, textfmt.Printable(f.Text))
+		a.Evidence = append(a.Evidence, text.Printable(f.Text))
 	}
 	a.Evidence = append(a.Evidence, "sluice status and the findings of /pipeline name the runbook and its commands.")
 	return a

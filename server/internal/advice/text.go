@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"sluice/server/internal/textfmt"
+	"sluice/internal/text"
 )
 
 // WithCommand returns a with the command that makes its change, if it has one. flags select the members.
@@ -50,7 +50,7 @@ func Command(flags []string, changes ...string) string {
 	words := []string{"sluice", "tune"}
 	for _, list := range [][]string{flags, changes} {
 		for _, word := range list {
-			words = append(words, textfmt.Quote(word))
+			words = append(words, text.Quote(word))
 		}
 	}
 	return strings.Join(words, " ")
@@ -58,21 +58,21 @@ func Command(flags []string, changes ...string) string {
 
 // Text formats the advice for a terminal. Only the command, which is never wrapped, can exceed 100 columns.
 func (a Advice) Text() string {
-	text := textfmt.Wrap("Advice: ", "  ", a.Summary)
+	out := text.Wrap("Advice: ", "  ", a.Summary)
 	for _, line := range a.Evidence {
-		text += textfmt.Wrap("  - ", "    ", line)
+		out += text.Wrap("  - ", "    ", line)
 	}
 	for _, s := range a.Steps {
-		text += textfmt.Wrap("", "", "Run on the machine or in the container of "+strings.Join(s.Members, ", ")+
+		out += text.Wrap("", "", "Run on the machine or in the container of "+strings.Join(s.Members, ", ")+
 			", as root or the member's user:") + "  " + s.Command + "\n"
 	}
 	if a.Command != "" && a.Steps == nil {
-		text += "Run:\n  " + a.Command + "\n"
+		out += "Run:\n  " + a.Command + "\n"
 	}
 	if a.Keep != "" {
-		text += textfmt.Wrap("", "", a.Keep)
+		out += text.Wrap("", "", a.Keep)
 	}
-	return text
+	return out
 }
 
 func duration(seconds float64) string {

@@ -19,6 +19,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/durable"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/tlsconfig"
@@ -179,15 +180,7 @@ func selfSign(key *ecdsa.PrivateKey, hosts []string, now time.Time, valid time.D
 	return der, nil
 }
 
-// writePEM replaces a file atomically.
+// writePEM replaces a file atomically and durably.
 func writePEM(path string, mode os.FileMode, kind string, data []byte) error {
-	temporary := path + ".tmp"
-	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(pem.Encode(f, &pem.Block{Type: kind, Bytes: data}), f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(temporary))
-	}
-	return os.Rename(temporary, path)
+	return durable.WriteFile(path, path+".tmp", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: data}), mode)
 }

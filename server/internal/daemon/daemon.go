@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
 	"sluice/server/compactor"
@@ -145,8 +146,8 @@ func (d *Daemon) Start(ctx context.Context) error {
 	if d.member.Existing() {
 		message = "restarting local member"
 	}
-	d.log.Info(message, zap.String("local-member-id", hex(d.member.MemberID())),
-		zap.String("cluster-id", hex(d.member.ClusterID())), zap.Uint64("commit-index", d.member.CommitIndex()))
+	d.log.Info(message, zap.String("local-member-id", text.Hex(d.member.MemberID())),
+		zap.String("cluster-id", text.Hex(d.member.ClusterID())), zap.Uint64("commit-index", d.member.CommitIndex()))
 	d.runTracer(ctx)
 	d.member.Start(ctx)
 	if err := d.settings.Begin(d.tuned()); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/server/rpc"
 )
 
@@ -66,7 +67,7 @@ func (d *Daemon) AcceptPeers() {
 // servePeersAndMetrics serves the URLs that must respond before the member has a leader.
 func (d *Daemon) servePeersAndMetrics() {
 	d.log.Info("now serving peer/client/metrics",
-		zap.String("local-member-id", hex(d.member.MemberID())),
+		zap.String("local-member-id", text.Hex(d.member.MemberID())),
 		zap.Strings("initial-advertise-peer-urls", d.cfg.AdvertisePeerURLs.Strings()),
 		zap.Strings("listen-peer-urls", d.cfg.ListenPeerURLs.Strings()),
 		zap.Strings("advertise-client-urls", d.cfg.AdvertiseClientURLs.Strings()),

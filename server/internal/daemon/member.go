@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/server/web"
 	"sluice/server/web/pipeline"
@@ -36,9 +36,9 @@ func (m memberAdapter) alarmMembers() (alarms []pipeline.Alarm) {
 		switch a.Alarm {
 		case pb.AlarmType_NONE:
 		case pb.AlarmType_NOSPACE, pb.AlarmType_CORRUPT:
-			alarms = append(alarms, pipeline.Alarm{Type: a.Alarm.String(), Member: hex(a.MemberID)})
+			alarms = append(alarms, pipeline.Alarm{Type: a.Alarm.String(), Member: text.Hex(a.MemberID)})
 		default:
-			alarms = append(alarms, pipeline.Alarm{Type: "UNKNOWN", Member: hex(a.MemberID)})
+			alarms = append(alarms, pipeline.Alarm{Type: "UNKNOWN", Member: text.Hex(a.MemberID)})
 		}
 	}
 	return alarms
@@ -102,17 +102,16 @@ func (m memberAdapter) AuthEnabled() bool {
 func (m memberAdapter) RaftStatus() web.RaftStatus {
 	st := m.Member.RaftStatus()
 	out := web.RaftStatus{
-		ID: hex(st.ID), Term: st.GetTerm(), Vote: hex(st.GetVote()), Commit: st.GetCommit(), Lead: hex(st.Lead),
+		ID: text.Hex(st.ID), Term: st.GetTerm(), Vote: text.Hex(st.GetVote()), Commit: st.GetCommit(),
+		Lead:      text.Hex(st.Lead),
 		RaftState: st.RaftState.String(), Applied: st.Applied, Progress: map[string]web.Progress{},
-		LeadTransferee: hex(st.LeadTransferee),
+		LeadTransferee: text.Hex(st.LeadTransferee),
 	}
 	for id, p := range st.Progress {
-		out.Progress[hex(id)] = web.Progress{Match: p.Match, Next: p.Next, State: p.State.String()}
+		out.Progress[text.Hex(id)] = web.Progress{Match: p.Match, Next: p.Next, State: p.State.String()}
 	}
 	return out
 }
-
-func hex(id uint64) string { return strconv.FormatUint(id, 16) }
 
 // Revision is the store's current revision.
 func (m memberAdapter) Revision() int64 {

@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/config"
 	"sluice/server/internal/findings"
@@ -48,7 +49,7 @@ func (d *Daemon) adminCluster(ctx context.Context) admin.Cluster {
 		Report: d.pipeline.Report(ctx), ClientURLs: map[string][]string{}, Auth: memberAdapter{d.member}.AuthEnabled(),
 	}
 	for _, m := range d.member.Tables().Members.List() {
-		c.ClientURLs[hex(m.ID)] = m.ClientURLs
+		c.ClientURLs[text.Hex(m.ID)] = m.ClientURLs
 	}
 	return c
 }
@@ -140,7 +141,7 @@ var raftStates = map[raft.StateType]string{
 func raftStats(st raft.Status) pipeline.Raft {
 	out := pipeline.Raft{State: raftStates[st.RaftState], Term: st.GetTerm()}
 	if st.Lead != 0 {
-		out.Leader = hex(st.Lead)
+		out.Leader = text.Hex(st.Lead)
 	}
 	last := st.Progress[st.ID].Match // the leader's last index
 	for id, p := range st.Progress {
@@ -152,7 +153,7 @@ func raftStats(st raft.Status) pipeline.Raft {
 			lag = last - p.Match
 		}
 		out.Progress = append(out.Progress,
-			pipeline.Progress{ID: hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
+			pipeline.Progress{ID: text.Hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
 	}
 	slices.SortFunc(out.Progress, func(a, b pipeline.Progress) int { return strings.Compare(a.ID, b.ID) })
 	return out

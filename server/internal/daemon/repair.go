@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/stages/replicate/peer/dial"
@@ -49,20 +50,20 @@ func (t repairTransport) Request(
 	if len(body) > 0 {
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	}
-	r.Header.Set(clusterIDHeader, hex(cluster))
-	r.Header.Set("X-Server-From", hex(member))
+	r.Header.Set(clusterIDHeader, text.Hex(cluster))
+	r.Header.Set("X-Server-From", text.Hex(member))
 	r.Header.Set("X-Server-Version", config.Version)
 	r.Header.Set("X-Sluice-Version", config.Own)
 	resp, err := t.client.Do(r)
 	if err != nil {
 		return nil, err
 	}
-	if resp.StatusCode == http.StatusOK && resp.Header.Get(clusterIDHeader) == hex(cluster) {
+	if resp.StatusCode == http.StatusOK && resp.Header.Get(clusterIDHeader) == text.Hex(cluster) {
 		return resp.Body, nil
 	}
-	text, _ := io.ReadAll(io.LimitReader(resp.Body, refusalBytesMax)) // the status is reported in any case
+	refusal, _ := io.ReadAll(io.LimitReader(resp.Body, refusalBytesMax)) // the status is reported in any case
 	_ = resp.Body.Close()
-	return nil, fmt.Errorf("unexpected response %s: %q", resp.Status, bytes.TrimSpace(text))
+	return nil, fmt.Errorf("unexpected response %s: %q", resp.Status, bytes.TrimSpace(refusal))
 }
 
 // Serve implements runtime.RepairTransport. It also responds to liveness probes, so that a supervisor does not
@@ -72,7 +73,7 @@ func (t repairTransport) Serve(cluster uint64, calls map[string]func([]byte) ([]
 	for name, handle := range calls {
 		handler := peerCallHandler(handle)
 		peers.HandleFunc(sluicePath+name, func(w http.ResponseWriter, r *http.Request) {
-			if r.Header.Get(clusterIDHeader) != hex(cluster) {
+			if r.Header.Get(clusterIDHeader) != text.Hex(cluster) {
 				http.Error(w, "cluster ID mismatch", http.StatusPreconditionFailed)
 				return
 			}

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
 	"sluice/server/admin"
@@ -110,7 +111,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 
 // setStaticMetrics sets the metrics that never change.
 func (d *Daemon) setStaticMetrics() {
-	x, id := d.metrics, hex(d.member.MemberID())
+	x, id := d.metrics, text.Hex(d.member.MemberID())
 	x.ServerVersion.WithLabelValues(config.Version).Set(1)
 	x.Own.BuildInfo.WithLabelValues(config.Own, config.BuildID()).Set(1)
 	x.GoVersion.WithLabelValues(goruntime.Version()).Set(1)

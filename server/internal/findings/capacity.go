@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"sluice/server/internal/textfmt"
+	"sluice/internal/text"
 )
 
 const (
@@ -119,7 +119,7 @@ func (c Cluster) etcdctl(arguments string) string {
 	return "ETCDCTL_ENDPOINTS=" + c.endpoint() + " etcdctl " + arguments
 }
 
-func (c Cluster) endpoint() string { return textfmt.Quote(cmp.Or(c.Endpoint, "CLIENT_URL")) }
+func (c Cluster) endpoint() string { return text.Quote(cmp.Or(c.Endpoint, "CLIENT_URL")) }
 
 func (m Member) volume() []Finding {
 	low := m.Figures.Capacity.LowVolume

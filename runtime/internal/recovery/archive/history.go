@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice/internal/durable"
 	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
@@ -46,12 +47,8 @@ func (s *Stage) loadHistory() string {
 }
 
 func (s *Stage) saveHistory(name string) error {
-	f, err := os.OpenFile(filepath.Join(s.cfg.SnapDir, historyFile), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.WriteString(name + "\n")
-	return errors.Join(err, f.Sync(), f.Close(), wal.Disk{}.SyncDir(s.cfg.SnapDir))
+	path := filepath.Join(s.cfg.SnapDir, historyFile)
+	return durable.WriteFile(path, path+".tmp", []byte(name+"\n"), 0o600)
 }
 
 // nextHistory returns the history that replaces old, which may be empty: the newest one of any peer, or a new one.

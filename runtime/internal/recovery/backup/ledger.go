@@ -7,7 +7,7 @@ import (
 	"os"
 	"slices"
 
-	"sluice/stages/persist/wal"
+	"sluice/internal/durable"
 )
 
 // LedgerName is the name of the ledger in a member's snap directory.
@@ -48,17 +48,5 @@ func (l *ledger) update(change func()) error {
 	if err != nil {
 		return err
 	}
-	temp := l.path + tempSuffix
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(temp, l.path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(temp))
-	}
-	return wal.SyncParent(wal.Disk{}, l.path)
+	return durable.WriteFile(l.path, l.path+tempSuffix, text, 0o600)
 }

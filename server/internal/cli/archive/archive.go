@@ -14,8 +14,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"sluice/internal/text"
 	"sluice/runtime"
-	"sluice/server/internal/textfmt"
 )
 
 // The command's name and its line in the usage text.
@@ -63,7 +63,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	}
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
-		_, _ = io.WriteString(stdout, introduction+f.FlagUsagesWrapped(textfmt.Columns))
+		_, _ = io.WriteString(stdout, introduction+f.FlagUsagesWrapped(text.Columns))
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice archive: %v\nSee sluice archive --help.\n", err)

@@ -12,10 +12,10 @@ import (
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
+	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/address"
 	"sluice/server/internal/cli/archive"
-	"sluice/server/internal/textfmt"
 )
 
 const (
@@ -87,7 +87,7 @@ func (o *options) flags() *pflag.FlagSet {
 	return f
 }
 
-func usage() string { return introduction + new(options).flags().FlagUsagesWrapped(textfmt.Columns) }
+func usage() string { return introduction + new(options).flags().FlagUsagesWrapped(text.Columns) }
 
 func parse(args []string) (runtime.RestoreConfig, error) {
 	var o options

@@ -15,8 +15,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"sluice/internal/text"
 	"sluice/runtime"
-	"sluice/server/internal/textfmt"
 )
 
 // The command's name and its line in the usage text.
@@ -58,28 +58,28 @@ func Run(args []string, stdout, stderr io.Writer) int {
 }
 
 func summary(cfg runtime.RestoreConfig, r runtime.RestoreResult) string {
-	text := fmt.Sprintf("Restored revision %d to %s as member %x of the new cluster %x.\n",
+	out := fmt.Sprintf("Restored revision %d to %s as member %x of the new cluster %x.\n",
 		r.BackupRevision, cfg.DataDir, r.MemberID, r.ClusterID)
 	source := "file"
 	if a := r.Archived; a.History != "" {
 		source = "target"
-		text += fmt.Sprintf("This is the state of history %s at %s.\n", a.History, a.Stamp())
+		out += fmt.Sprintf("This is the state of history %s at %s.\n", a.History, a.Stamp())
 	}
 	if r.Revision > r.BackupRevision {
-		text += fmt.Sprintf("The revision is now %d, and all earlier revisions are compacted.\n", r.Revision)
+		out += fmt.Sprintf("The revision is now %d, and all earlier revisions are compacted.\n", r.Revision)
 	} else {
-		text += "The revision was not bumped: restart all clients that watch or cache keys.\n"
+		out += "The revision was not bumped: restart all clients that watch or cache keys.\n"
 	}
 	if r.Members > 1 {
-		text += fmt.Sprintf("Restore all %d members with the same %s, initial cluster, token and bump.\n",
+		out += fmt.Sprintf("Restore all %d members with the same %s, initial cluster, token and bump.\n",
 			r.Members, source)
-		text += "Each must report the same new cluster.\n"
+		out += "Each must report the same new cluster.\n"
 	}
-	flags := []string{"--name", textfmt.Quote(cfg.Name), "--data-dir", textfmt.Quote(cfg.DataDir)}
+	flags := []string{"--name", text.Quote(cfg.Name), "--data-dir", text.Quote(cfg.DataDir)}
 	if cfg.WALDir != "" {
-		flags = append(flags, "--wal-dir", textfmt.Quote(cfg.WALDir))
+		flags = append(flags, "--wal-dir", text.Quote(cfg.WALDir))
 	}
-	return text + "Start the member with its usual settings and " + strings.Join(flags, " ") + "\n"
+	return out + "Start the member with its usual settings and " + strings.Join(flags, " ") + "\n"
 }
 
 // progress prints a line when a step begins, and then at most one per second. Whole lines suit logs and terminals.

@@ -12,8 +12,8 @@ import (
 	"unicode"
 	"unicode/utf16"
 
+	"sluice/internal/text"
 	"sluice/server/internal/findings"
-	"sluice/server/internal/textfmt"
 	"sluice/server/web/pipeline"
 )
 
@@ -134,22 +134,22 @@ func findingsText(c *pipeline.Cluster) string {
 		if f.Level == findings.Warn {
 			label = "WARNING: "
 		}
-		text := paragraph(label, "  ", f.Text)
+		out := paragraph(label, "  ", f.Text)
 		if f.Runbook != "" {
-			text += paragraph("  See ", "  ", f.Runbook)
+			out += paragraph("  See ", "  ", f.Runbook)
 		}
 		for _, command := range f.Commands { // never wrapped
-			text += "    " + textfmt.Printable(command) + "\n"
+			out += "    " + text.Printable(command) + "\n"
 		}
-		blocks = append(blocks, text)
+		blocks = append(blocks, out)
 	}
 	return strings.Join(blocks, "\n")
 }
 
 func name(m pipeline.Member) string { return cmp.Or(m.Name, m.ID) }
 
-func paragraph(first, indent, text string) string {
-	return textfmt.Wrap(first, indent, textfmt.Printable(text))
+func paragraph(first, indent, words string) string {
+	return text.Wrap(first, indent, text.Printable(words))
 }
 
 // table aligns the cells of rows. An empty cell is shown as a dash.
@@ -158,7 +158,7 @@ func table(rows [][]string) string {
 	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	for _, row := range rows {
 		for i, cell := range row {
-			row[i] = textfmt.Printable(cmp.Or(cell, "-"))
+			row[i] = text.Printable(cmp.Or(cell, "-"))
 		}
 		_, _ = fmt.Fprintln(w, strings.Join(row, "\t")) // a strings.Builder does not fail
 	}

@@ -5,16 +5,17 @@ import (
 	"strconv"
 	"strings"
 
+	"sluice/internal/text"
 	"sluice/runtime"
 )
 
 // table formats a report for a terminal. Its prefixes are already printable.
 func table(r *runtime.UsageReport) string {
 	line := func(row runtime.UsageRow, name string) []string {
-		cells := []string{strconv.FormatInt(row.Keys, 10), size(row.LiveBytes), size(row.HistoryBytes)}
+		cells := []string{strconv.FormatInt(row.Keys, 10), text.Bytes(row.LiveBytes), text.Bytes(row.HistoryBytes)}
 		if s := r.RecentSeconds; s > 0 {
 			writes, bytes := float64(row.RecentWrites)/s, float64(row.RecentBytes)/s
-			cells = append(cells, fmt.Sprintf("%.1f", writes), size(int64(bytes)))
+			cells = append(cells, fmt.Sprintf("%.1f", writes), text.Bytes(int64(bytes)))
 		}
 		return append(cells, name)
 	}
@@ -58,13 +59,13 @@ func quotas(r *runtime.UsageReport) string {
 			keysMax = strconv.FormatInt(q.KeysMax, 10)
 		}
 		if q.BytesMax > 0 {
-			bytesMax = size(q.BytesMax)
+			bytesMax = text.Bytes(q.BytesMax)
 		}
 		if q.WarnOnly {
 			mode = "warn"
 		}
 		lines = append(lines, []string{
-			strconv.Itoa(q.Rule), strconv.FormatInt(q.Keys, 10), keysMax, size(q.LiveBytes), bytesMax, mode, q.Prefix,
+			strconv.Itoa(q.Rule), strconv.FormatInt(q.Keys, 10), keysMax, text.Bytes(q.LiveBytes), bytesMax, mode, q.Prefix,
 		})
 	}
 	return "\n" + align(lines)
@@ -86,15 +87,4 @@ func align(lines [][]string) string {
 		out.WriteString(cells[len(widths)] + "\n")
 	}
 	return out.String()
-}
-
-func size(bytes int64) string {
-	if bytes < 1024 {
-		return fmt.Sprintf("%d B", bytes)
-	}
-	value, units := float64(bytes)/1024, []string{"KiB", "MiB", "GiB", "TiB"}
-	for value >= 1024 && len(units) > 1 {
-		value, units = value/1024, units[1:]
-	}
-	return fmt.Sprintf("%.1f %s", value, units[0])
 }

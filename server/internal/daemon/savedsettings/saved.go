@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/durable"
 	"sluice/runtime/settings"
 	"sluice/stages/persist/wal"
 )
@@ -111,20 +112,11 @@ func (f *File) write(saved map[string]string) error {
 	if len(saved) == 0 {
 		return f.remove()
 	}
-	dir := filepath.Dir(f.path())
-	temp, err := os.OpenFile(filepath.Join(dir, TempName), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	data, err := json.MarshalIndent(saved, "", "  ")
 	if err != nil {
 		return err
 	}
-	encoder := json.NewEncoder(temp)
-	encoder.SetIndent("", "  ")
-	if err := errors.Join(encoder.Encode(saved), temp.Sync(), temp.Close()); err != nil {
-		return errors.Join(err, os.Remove(temp.Name()))
-	}
-	if err := os.Rename(temp.Name(), f.path()); err != nil {
-		return err
-	}
-	return wal.Disk{}.SyncDir(dir)
+	return durable.WriteFile(f.path(), filepath.Join(filepath.Dir(f.path()), TempName), append(data, '\n'), 0o600)
 }
 
 // remove deletes the file that is in use last, so that it never uncovers an outdated one.

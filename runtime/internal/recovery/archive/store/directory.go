@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"sluice/stages/persist/wal"
+	"sluice/internal/durable"
 )
 
 // directory is a Store of files. A call blocks for as long as the file system does, whatever its context.
@@ -23,35 +23,15 @@ func (d directory) path(name string) string {
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	path := d.path(name)
 	dir := filepath.Dir(path)
-	if err := errors.Join(ctx.Err(), makeDir(dir)); err != nil {
+	_, err := durable.MakeDir(dir, 0o700)
+	if err := errors.Join(ctx.Err(), err); err != nil {
 		return err
 	}
 	f, err := os.CreateTemp(dir, filepath.Base(path)+".*.tmp")
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return wal.Disk{}.SyncDir(dir)
-}
-
-// makeDir durably creates dir and its missing parents.
-func makeDir(dir string) error {
-	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || filepath.Dir(dir) == dir {
-		return err
-	}
-	if err := makeDir(filepath.Dir(dir)); err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return wal.SyncParent(wal.Disk{}, dir)
+	return durable.Replace(path, f, data)
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {

@@ -1,5 +1,5 @@
-// Package textfmt formats text for terminals.
-package textfmt
+// Package text formats IDs, sizes, shell words and paragraphs for terminals and logs.
+package text
 
 import (
 	"strings"

@@ -1,0 +1,42 @@
+// Package durable writes small files and creates directories so that they survive a crash.
+package durable
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"syscall"
+)
+
+// WriteFile replaces path atomically and durably. It first writes to temporary, which must be in the same directory.
+// A crash can leave that file behind, and the next call overwrites it.
+func WriteFile(path, temporary string, data []byte, mode fs.FileMode) error {
+	f, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
+	if err != nil {
+		return err
+	}
+	return Replace(path, f, data)
+}
+
+// Replace is like WriteFile, but takes an empty temporary file that is already open. It closes that file, and removes
+// it if it cannot take the place of path.
+func Replace(path string, temporary *os.File, data []byte) error {
+	_, err := temporary.Write(data)
+	if err = errors.Join(err, temporary.Sync(), temporary.Close()); err == nil {
+		err = os.Rename(temporary.Name(), path)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(temporary.Name()))
+	}
+	return syncDir(filepath.Dir(path))
+}
+
+func syncDir(dir string) error {
+	f, err := os.OpenFile(dir, os.O_RDONLY|syscall.O_DIRECTORY, 0)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = f.Close() }() // nothing was written through it
+	return f.Sync()
+}
