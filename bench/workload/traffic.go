@@ -184,13 +184,6 @@ type calls func(due time.Time, dst []byte) (string, []byte)
 func (c calls) next(_ int, due time.Time, dst []byte) (string, []byte) { return c(due, dst) }
 func (c calls) answer(int, []byte) error                               { return nil }
 
-// same returns callers that repeat one request.
-func same(method string, msg []byte) func(int, *rand.Rand) caller {
-	return func(int, *rand.Rand) caller {
-		return calls(func(_ time.Time, dst []byte) (string, []byte) { return method, append(dst, msg...) })
-	}
-}
-
 // fill writes keys first to first+n-1, many in a transaction, many of those under way.
 func fill(ctx context.Context, m *Member, first, n, size int) error {
 	return fillIn(ctx, m, first, n, size, min(100, 40<<10/(size+64))) // within a stream's window

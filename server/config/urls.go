@@ -65,14 +65,6 @@ func (c *Config) unbracketIPv4() {
 	}
 }
 
-func mustURLs(text string) URLs {
-	urls, err := ParseURLs(strings.Split(text, ","))
-	if err != nil {
-		panic(err)
-	}
-	return urls
-}
-
 // Secure reports whether a listener at u speaks TLS.
 func Secure(u url.URL) bool { return u.Scheme == "https" || u.Scheme == "unixs" }
 
