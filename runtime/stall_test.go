@@ -125,6 +125,7 @@ func (f *flood) once(t *testing.T, m *Member, name string, n int) (found int64) 
 // heap is the live heap.
 func heap() int64 {
 	goruntime.GC()
+	goruntime.GC() // a sync.Pool keeps its contents for one collection
 	var s goruntime.MemStats
 	goruntime.ReadMemStats(&s)
 	return int64(s.HeapAlloc)

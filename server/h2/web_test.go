@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -186,18 +185,14 @@ func TestWebSmallFrames(t *testing.T) {
 	}))
 	r := s.connect(t)
 	r.open(1, "", false, "", "", ":method", "POST", ":scheme", "http", ":path", "/", ":authority", "x")
-	var before, after runtime.MemStats
-	runtime.GC()
-	runtime.ReadMemStats(&before)
+	before := liveHeap()
 	const n = 100_000 // within the window
 	for i := range n {
 		r.must(r.WriteData(1, i == n-1, []byte{'x'}))
 	}
 	r.must(r.WritePing(false, [8]byte{}))
 	r.next() // its answer: all is taken in
-	runtime.GC()
-	runtime.ReadMemStats(&after)
-	if grown := int64(after.HeapAlloc) - int64(before.HeapAlloc); grown > 10*n {
+	if grown := liveHeap() - before; grown > 10*n {
 		t.Errorf("%d bytes of body take %d bytes of memory", n, grown)
 	}
 	close(arrived)

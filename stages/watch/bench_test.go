@@ -196,6 +196,7 @@ func TestIdleStreamIsSmall(t *testing.T) {
 	sts := make([]*Stream, 0, streams)
 	var before, after runtime.MemStats
 	runtime.GC()
+	runtime.GC() // a sync.Pool keeps its contents for one collection
 	runtime.ReadMemStats(&before)
 	for range streams {
 		st := s.Open(StreamConfig{})
@@ -203,6 +204,7 @@ func TestIdleStreamIsSmall(t *testing.T) {
 		drain([]*Stream{st})
 		sts = append(sts, st)
 	}
+	runtime.GC()
 	runtime.GC()
 	runtime.ReadMemStats(&after)
 	per := (after.HeapAlloc - before.HeapAlloc) / streams
