@@ -190,26 +190,34 @@ func shipped(t *testing.T, dir string, fn func(name string, fset *token.FileSet,
 	})
 }
 
+// hasMember reports whether a receiver or parameter list includes a Member.
+func hasMember(list *ast.FieldList) bool {
+	return list != nil && slices.ContainsFunc(list.List, func(field *ast.Field) bool {
+		return strings.TrimPrefix(types.ExprString(field.Type), "*") == "Member"
+	})
+}
+
+// A function that takes a Member can reach as much as a method, so it counts as one.
 func TestMemberOnlyWiresItsParts(t *testing.T) {
 	const methodsMax = 40
 	var methods []string
 	shipped(t, "runtime", func(name string, _ *token.FileSet, file *ast.File) {
 		for _, decl := range file.Decls {
 			fn, ok := decl.(*ast.FuncDecl)
-			if ok && fn.Recv != nil && !fn.Name.IsExported() &&
-				strings.TrimPrefix(types.ExprString(fn.Recv.List[0].Type), "*") == "Member" {
+			if ok && !fn.Name.IsExported() && (hasMember(fn.Recv) || hasMember(fn.Type.Params)) {
 				methods = append(methods, fn.Name.Name)
 			}
 		}
 		for _, spec := range file.Imports {
-			if p := spec.Path.Value; p == `"sluice/runtime/internal/recovery/backup"` || p == `"sluice/runtime/internal/recovery/autodefrag"` {
+			p, _ := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), "sluice/runtime/internal/recovery/")
+			if p == "backup" || p == "autodefrag" {
 				t.Errorf("%s imports %s: build and run recovery workers in runtime/internal/recovery", name, p)
 			}
 		}
 	})
 	if len(methods) == 0 || len(methods) > methodsMax {
-		t.Errorf("Member has %d private methods, want 1 to %d: put rules for disk space in runtime/internal/space, "+
-			"recovery in runtime/internal/recovery, and any other feature in a new package there: %v",
+		t.Errorf("%d private methods and functions take a Member, want 1 to %d: put rules for disk space in "+
+			"runtime/internal/space, recovery in runtime/internal/recovery, and any other feature in a new package: %v",
 			len(methods), methodsMax, methods)
 	}
 }
@@ -222,8 +230,19 @@ func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
 	})
 	if lines == 0 || lines > linesMax {
 		t.Errorf("server/rpc has %d lines outside its tests, want 1 to %d: put watch sending in "+
-			"server/rpc/internal/watchsend, and any other feature in a new package under server/internal", lines, linesMax)
+			"server/rpc/internal/watchsend, and any other feature in a new package beside it", lines, linesMax)
 	}
+}
+
+// These directories stay because releases name them.
+func TestBenchGetsNoNewDirectory(t *testing.T) {
+	known := strings.Fields("advice chart command controlplane floor history internal lean mailboxes memory oracle " +
+		"outage pace process stats traffic workload")
+	sources(t, parser.PackageClauseOnly, func(path string, _ *token.FileSet, _ *ast.File) {
+		if parts := strings.Split(path, "/"); len(parts) > 2 && parts[0] == "bench" && !slices.Contains(known, parts[1]) {
+			t.Errorf("%s: add a measurement to sluice bench, with its code in bench/internal, and a test to tests/", path)
+		}
+	})
 }
 
 // A bare skip would let a test drop out of CI unnoticed.
