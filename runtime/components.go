@@ -7,44 +7,18 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
 	"sluice/runtime/internal/monitor"
 	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/system"
-	"sluice/stages/apply/backend"
+	"sluice/runtime/internal/usage"
 	"sluice/stages/apply/members"
-	"sluice/stages/persist/wal"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
-
-// bootstrapConfig describes the data directory and the cluster to create or join.
-func (m *Member) bootstrapConfig() bootstrap.Config {
-	c := &m.cfg
-	return bootstrap.Config{
-		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, Version: c.Version, Logger: c.Logger,
-		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
-		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.resolver(),
-		LookUp: c.LookUp, Founders: c.Founders,
-		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(),
-		Backend: backend.Config{
-			Path: c.dbPath(), QuotaBytes: c.QuotaBytes, MappingBytes: c.MappingBytes, BufferBytesMax: c.BufferBytes,
-			FreelistType: c.FreelistType, UnsafeNoFsync: c.UnsafeNoFsync, Mlock: c.Mlock,
-			BatchInterval: c.BatchInterval, DeferFew: c.BatchDeferFew, BatchLimit: c.BatchLimit, DefragBytes: c.DefragBytes,
-			Capacity: c.Mailboxes.Backend, Logger: c.Logger.Named("backend"), Metrics: m.backendMetrics(),
-			Meter: m.meters.backend, Requests: m.meters.requests, Volume: m.recovery,
-		},
-		WAL: wal.Config{
-			Disk: c.Disk, Dir: c.walDir(), Log: c.Logger.Named("wal"), Clock: m.meters.clock,
-			UnsafeNoFsync: c.UnsafeNoFsync, SegmentBytes: c.SegmentBytes, Zeroed: c.Metrics.Own.WALZeroed,
-			TrackSyncs: true, Room: m.volumes.LogRoom,
-		},
-	}
-}
 
 // newRecovery returns the recovery workers of a member that has only its configuration and volumes.
 func newRecovery(m *Member) *recovery.Workers {
@@ -59,11 +33,9 @@ func newRecovery(m *Member) *recovery.Workers {
 
 // buildSafeguards builds the guards and the recovery workers, which send their own entries to out.
 func (m *Member) buildSafeguards(out system.Proposer) {
-	m.usage = newUsageMonitor(m)
+	m.usage = usage.NewMonitor(usage.Store{Read: viewReader(m.apply), Revision: m.apply.Revision})
 	m.alarms = system.Alarms{Member: m, Log: m.log, Usage: m.usage}
-	m.space = newSpaceGuard(m)
-	m.quota = newQuotaGuard(m)
-	m.timed = system.NewTimed(m.quota, m.cfg.Metrics.RequestDuration)
+	m.buildAdmission()
 	m.recovery.Build(recovery.Stages{
 		Member: m, Store: m.apply, Raft: m.replicate, Alarms: m.alarms, Ready: m.ready,
 		Requests: m.meters.requests, Draining: m.backend.Draining, NextID: m.propose.NextID,

@@ -177,3 +177,32 @@ func (c *Config) tokens() auth.Tokens {
 	}
 	return auth.NewSimpleTokens(c.TokenTTL, time.Now)
 }
+
+// withDefaults fills in the optional fields.
+func (c Config) withDefaults() Config {
+	c.Mailboxes = c.Mailboxes.withDefaults()
+	if c.Logger == nil {
+		c.Logger = zap.NewNop()
+	}
+	if c.Settings == nil {
+		c.Settings = settings.New(settings.Config{})
+	}
+	if c.Neighbours == nil {
+		c.Neighbours = nobody{}
+	}
+	if c.Metrics == nil {
+		c.Metrics = tracing.NewMetrics(false)
+	}
+	return c
+}
+
+// backstop is raft's own limit on uncommitted bytes. The limit in propose stays well below it.
+func (c *Config) backstop() uint64 { return max(256<<20, 2*uint64(max(c.UncommittedBytes, 0))) }
+
+// priorityGap is the apply backlog up to which lease revocations are admitted. 0 treats them like other requests.
+func (c *Config) priorityGap() int64 {
+	if c.PriorityRequest {
+		return 10_000
+	}
+	return 0
+}

@@ -2,8 +2,9 @@
 // before senders, and stops them in the order of the data flow. A stage that fails or panics stops the member, because
 // its state may be half changed; the next start recovers from the disk.
 //
-// member.go builds the stages and components.go the workers around them. wiring.go lists every goroutine and its
-// outgoing edges; both Start and Edges read that table. The logic lives in internal packages:
+// open.go has the steps of a start. member.go builds the stages, components.go the workers around them, and
+// admission.go the chain that admits a write. wiring.go lists every goroutine and its outgoing edges; both Start and
+// Edges read that table. The logic lives in internal packages:
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
 //   - leadership: transfers, failover and the exit of a removed member.
@@ -12,7 +13,7 @@
 //   - leases: forwarding to the leader, and revocation.
 //   - system: alarms and member attributes.
 //   - space: every decision about disk space.
-//   - recovery: builds and runs the packages announce, health, fence, scrub, repair, roles, backup and autodefrag.
+//   - recovery: builds and runs announce, fence and the packages below it, such as scrub, repair, backup and archive.
 //   - restore, doctor and dbcheck: creating and examining the files of a stopped member.
 //   - worker and remote: the workers' shared environment, and calls to several peers.
 //

@@ -52,7 +52,7 @@ func (m *Member) Applied(ctx context.Context, index uint64) error {
 }
 
 // Propose sends r through consensus and waits for its result. A fenced member proposes no compaction: its revision
-// may be wrong.
+// may be wrong. admission.go lists the checks on the way.
 func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
 	if r.Compaction != nil && m.fence.Fenced() {
 		return wire.Result{}, ErrFenced

@@ -17,24 +17,6 @@ import (
 // replayEntriesMax is the size of a batch in replayAlone.
 const replayEntriesMax = 1000
 
-// openForced is openMember after --force-new-cluster has taken effect. It also completes a forced start that a crash
-// has interrupted, with or without the flag.
-func openForced(ctx context.Context, cfg Config) (*Member, error) {
-	m, err := openMember(ctx, cfg)
-	if err != nil || !m.boot.Existing || !cfg.ForceNewCluster && !m.boot.BumpPending() {
-		return m, err
-	}
-	err = forceNewCluster(ctx, m)
-	if m.apply != nil {
-		m.apply.Close() // its view keeps the database locked
-	}
-	m.boot.Abandon() // everything is synced
-	if err != nil {
-		return nil, err
-	}
-	return openMember(ctx, cfg)
-}
-
 // forceNewCluster changes the data directory of a member that has no stages yet. The member cannot be used afterwards.
 func forceNewCluster(ctx context.Context, m *Member) error {
 	m.cfg.Metrics = tracing.NewMetrics(false) // the state is loaded again, and must be counted once

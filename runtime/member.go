@@ -28,7 +28,6 @@ import (
 	"sluice/runtime/internal/system"
 	"sluice/runtime/internal/usage"
 	"sluice/runtime/internal/worker"
-	"sluice/runtime/settings"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -136,104 +135,6 @@ func (m meters) all() []*tracing.Stage {
 	return []*tracing.Stage{m.propose, m.replicate, m.persist, m.apply, m.backend, m.watch, m.expire}
 }
 
-// New opens the data directory and builds the member. Nothing runs yet. Whoever does not Start it calls
-// Abandon. ctx bounds what a member that founds or joins a cluster asks of the others, and a repair.
-func New(ctx context.Context, cfg Config) (*Member, error) {
-	m, err := openRepaired(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	if m.cfg.InitialCorruptCheck && m.boot.Existing {
-		if err := m.corruption.CheckOrFence(ctx, m.recovery.Fence, m.cfg.repairsItself()); err != nil {
-			m.Abandon()
-			return nil, err
-		}
-	}
-	m.cfg.Metrics.SetFlow(m.mailboxes, m.meters.all())
-	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
-	m.cfg.Settings.Add(m.settings()...)
-	m.cfg.Metrics.Registry().MustRegister(m.quota.Collector())
-	m.meterGates()
-	m.setLive()
-	m.recovery.PublishHealth()
-	m.cfg.Tracer.Settle(m.home())
-	return m, nil
-}
-
-func openAndBuild(ctx context.Context, cfg Config) (*Member, error) {
-	m, err := openForced(ctx, cfg)
-	if err != nil {
-		return nil, err
-	}
-	if err := m.build(); err != nil {
-		if m.apply != nil {
-			m.apply.Close() // its view keeps the database locked
-		}
-		m.boot.Abandon()
-		return nil, err
-	}
-	return m, nil
-}
-
-// unopenedMember returns a member that has only its configuration, with defaults.
-func unopenedMember(cfg Config) *Member {
-	cfg.Mailboxes = cfg.Mailboxes.withDefaults()
-	if cfg.Logger == nil {
-		cfg.Logger = zap.NewNop()
-	}
-	if cfg.Settings == nil {
-		cfg.Settings = settings.New(settings.Config{})
-	}
-	if cfg.Neighbours == nil {
-		cfg.Neighbours = nobody{}
-	}
-	if cfg.Metrics == nil {
-		cfg.Metrics = tracing.NewMetrics(false)
-	}
-	m := &Member{
-		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes), tokens: cfg.tokens(), started: time.Now(),
-		applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
-		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
-	}
-	m.net.m = m // components may ask about connections while they are built
-	m.volumes = space.New(space.Config{
-		DatabaseDir: cfg.snapDir(), LogDir: cfg.walDir(), SegmentBytes: cfg.segmentBytes(),
-		ReserveBytes: cfg.VolumeReserveBytes, NoReserve: !cfg.GuardVolumes, Log: m.log, Disk: cfg.Disk,
-	})
-	m.recovery = newRecovery(m)
-	return m
-}
-
-// openMember opens the data directory and returns a member without stages.
-func openMember(ctx context.Context, cfg Config) (*Member, error) {
-	if err := cfg.checkRestoreFinished(); err != nil {
-		return nil, err
-	}
-	if err := cfg.Recovery.Archive.Check(); err != nil {
-		return nil, err
-	}
-	m := unopenedMember(cfg)
-	var err error
-	if m.boot, err = bootstrap.Open(ctx, m.bootstrapConfig()); err != nil {
-		return nil, err
-	}
-	m.backend = m.boot.Backend
-	m.logSpace = space.Log{
-		WAL: m.boot.WAL, Snap: m.boot.Snap, WALsMax: cfg.WALsMax, SnapshotsMax: cfg.SnapshotsMax,
-		Volumes: m.volumes, VoterDown: m.net.voterDown,
-	}
-	m.env = worker.Env{
-		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
-		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
-	}
-	if err := m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing); err != nil {
-		m.boot.Abandon()
-		return nil, err
-	}
-	m.fence = m.recovery.Fence
-	return m, nil
-}
-
 // build makes the stages from the far end. Edges into stages that do not exist yet go through m.
 func (m *Member) build() error {
 	box := m.cfg.Mailboxes
@@ -255,11 +156,11 @@ func (m *Member) build() error {
 	defer view.Release()
 	m.propose = propose.New(propose.Config{
 		MemberID: m.boot.MemberID, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
-		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.priorityGap(),
+		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.cfg.priorityGap(),
 		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
 		Shares:    m.cfg.Shares,
 		Replicate: m.replicate, Progress: progress{m}, Links: &m.net, Finisher: m.cfg.Tracer, Meter: m.meters.propose,
-		Metrics: m.proposeMetrics(), Logger: m.log.Named("propose"),
+		Metrics: proposeMetrics(m.cfg.Metrics), Logger: m.log.Named("propose"),
 	})
 	m.buildReaders(view)
 	m.buildLeases()
@@ -303,7 +204,7 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	}
 	m.persist = persist.New(persist.Config{
 		In: m.persistIn.Receiver(), Back: m.rereading.Receiver(), Out: persistOut{m}, WAL: m.boot.WAL, Snap: m.boot.Snap, Log: m.log.Named("persist"),
-		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: m.persistMetrics(),
+		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: persistMetrics(m.cfg.Metrics),
 	})
 	m.buildRaftWorkers()
 	return nil
@@ -312,10 +213,10 @@ func (m *Member) buildStorage(edges clientEdges) error {
 func (m *Member) buildApply(edges clientEdges) (err error) {
 	m.apply, err = apply.New(apply.Config{
 		Log: m.applyIn.Receiver(), Out: edges.apply, Logger: m.log.Named("apply"), Meter: m.meters.apply,
-		Metrics: m.applyMetrics(), Backend: m.backend, SnapshotFile: m.boot.Snap.DBPath,
+		Metrics: applyMetrics(m.cfg.Metrics), Backend: m.backend, SnapshotFile: m.boot.Snap.DBPath,
 		LocalID: m.boot.MemberID, ServerVersion: m.cfg.Version,
 		Store: mvcc.Config{
-			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: m.storeMetrics(),
+			ValueCacheBytes: m.cfg.ValueCacheBytes, Metrics: storeMetrics(m.cfg.Metrics),
 			PrevWanted: edges.prevWanted, ResponseBytesMax: m.cfg.ResponseBytesMax,
 		},
 		Tokens: m.tokens,
@@ -337,9 +238,6 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 	return err
 }
 
-// backstop is raft's own limit of uncommitted bytes, which propose's gate stays well below.
-func (m *Member) backstop() uint64 { return max(256<<20, 2*uint64(max(m.cfg.UncommittedBytes, 0))) }
-
 func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err error) {
 	box := m.cfg.Mailboxes
 	m.replicate, err = replicate.New(replicate.Config{
@@ -348,7 +246,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			CatchUpEntries: m.cfg.CatchUpEntries, LogBytesMax: m.cfg.LogBytes, PersistCredits: box.Persist, ApplyCredits: box.Apply,
 			BacklogBytes:        m.cfg.UncommittedBytes,
 			AppendBytesMax:      m.cfg.PeerBytes,
-			UncommittedBytesMax: m.backstop(),
+			UncommittedBytesMax: m.cfg.backstop(),
 		},
 		Boot: replicate.Boot{
 			HardState: m.boot.HardState.Raft(), ConfState: view.Members.ConfState(),
@@ -358,7 +256,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate, PeerBytesMax: m.cfg.PeerBytes,
 		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
 		Failover: m,
-		Metrics:  m.replicateMetrics(),
+		Metrics:  replicateMetrics(m.cfg.Metrics),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
 			Heartbeat: m.meters.trails.Heartbeat,
@@ -375,13 +273,13 @@ func (m *Member) buildReaders(view *apply.View) {
 		In: m.watchIn.Receiver(), Self: m.watchIn.Sender(mailbox.Wait), Views: history{m},
 		Revision: view.KV.Revision(), CompactRevision: view.KV.CompactRevision(),
 		ProgressInterval: m.cfg.ProgressInterval, Jitter: rand.Float64, RequestBytesMax: m.cfg.RequestBytesMax,
-		WindowBytes: m.cfg.WindowBytes, Now: time.Now, Metrics: m.watchMetrics(), Meter: m.meters.watch,
+		WindowBytes: m.cfg.WindowBytes, Now: time.Now, Metrics: watchMetrics(m.cfg.Metrics), Meter: m.meters.watch,
 		Sent: m.meters.trails.Sent, Requests: m.meters.requests,
 	})
 	m.expire = expire.New(expire.Config{
 		In: m.expireIn.Receiver(), Self: m.expireIn.Sender(mailbox.Wait), Out: expireOut{m}, Standing: standing{m},
 		ElectionTimeout: m.cfg.Election, RequestTimeout: m.cfg.requestTimeout(), RevokeRate: m.cfg.RevokesPerSecond,
-		Checkpoint: m.cfg.LeaseCheckpoint, Metrics: m.expireMetrics(), Meter: m.meters.expire,
+		Checkpoint: m.cfg.LeaseCheckpoint, Metrics: expireMetrics(m.cfg.Metrics), Meter: m.meters.expire,
 		Trail: m.meters.trails.Expire, Leases: m.meters.trails.Leases,
 	})
 }

@@ -21,8 +21,7 @@ import (
 
 // Which of the exported metrics each stage feeds.
 
-func (m *Member) backendMetrics() backend.Metrics {
-	x := m.cfg.Metrics
+func backendMetrics(x *tracing.Metrics) backend.Metrics {
 	return backend.Metrics{
 		CommitSeconds: x.BackendCommit, RebalanceSeconds: x.BackendRebalance, SpillSeconds: x.BackendSpill,
 		WriteSeconds: x.BackendWrite, DefragSeconds: x.BackendDefrag, SnapshotSeconds: x.BackendSnapshot,
@@ -30,24 +29,21 @@ func (m *Member) backendMetrics() backend.Metrics {
 	}
 }
 
-func (m *Member) persistMetrics() persist.Metrics {
-	x := m.cfg.Metrics
+func persistMetrics(x *tracing.Metrics) persist.Metrics {
 	return persist.Metrics{
 		WALFsync: x.WALFsync, WALWrite: x.WALWrite, WALBytes: x.WALBytes, SnapFsync: x.SnapFsync, SnapSave: x.SnapSave,
 		Snap: snap.Metrics{Encode: x.SnapMarshalling, DBFsync: x.SnapDBFsync, DBSave: x.SnapDBSave},
 	}
 }
 
-func (m *Member) proposeMetrics() propose.Metrics {
-	x := m.cfg.Metrics
+func proposeMetrics(x *tracing.Metrics) propose.Metrics {
 	return propose.Metrics{
 		Pending: x.ProposalsPending, Failed: x.ProposalsFailed,
 		SlowReads: x.SlowReadIndexes, FailedReads: x.ReadIndexesFailed,
 	}
 }
 
-func (m *Member) replicateMetrics() replicate.Metrics {
-	x := m.cfg.Metrics
+func replicateMetrics(x *tracing.Metrics) replicate.Metrics {
 	return replicate.Metrics{
 		HasLeader: x.HasLeader, IsLeader: x.IsLeader, LeaderChanges: x.LeaderChanges, Committed: x.ProposalsCommitted,
 		HeartbeatLate: x.HeartbeatSendFailures, LogEntries: x.Own.RaftLogEntries, LogBytes: x.Own.RaftLogBytes,
@@ -58,8 +54,7 @@ func (m *Member) replicateMetrics() replicate.Metrics {
 	}
 }
 
-func (m *Member) storeMetrics() mvcc.Metrics {
-	x := m.cfg.Metrics
+func storeMetrics(x *tracing.Metrics) mvcc.Metrics {
 	return mvcc.Metrics{
 		Puts: x.Puts, Deletes: x.Deletes, Txns: x.Txns, Ranges: x.Ranges,
 		PutBytes: x.PutBytes, CompactionKeys: x.CompactedKeys, CachedBytes: x.Own.ValueCacheBytes,
@@ -70,8 +65,7 @@ func (m *Member) storeMetrics() mvcc.Metrics {
 	}
 }
 
-func (m *Member) applyMetrics() apply.Metrics {
-	x := m.cfg.Metrics
+func applyMetrics(x *tracing.Metrics) apply.Metrics {
 	return apply.Metrics{
 		Duration: applyDurations(x.ApplyDuration),
 		Alarm: func(member uint64, typ pb.AlarmType, raised bool) {
@@ -108,8 +102,7 @@ func applyDurations(vec *prometheus.HistogramVec) func(op string, success bool, 
 	}
 }
 
-func (m *Member) watchMetrics() watch.Metrics {
-	x := m.cfg.Metrics
+func watchMetrics(x *tracing.Metrics) watch.Metrics {
 	watchers, lag := x.Own.WatchersBy.WithLabelValues, x.Own.WatchLag.WithLabelValues
 	return watch.Metrics{
 		Streams: x.WatchStreams, Watchers: x.Watchers, SlowWatchers: x.SlowWatchers,
@@ -120,17 +113,8 @@ func (m *Member) watchMetrics() watch.Metrics {
 	}
 }
 
-func (m *Member) expireMetrics() expire.Metrics {
-	x := m.cfg.Metrics
+func expireMetrics(x *tracing.Metrics) expire.Metrics {
 	return expire.Metrics{Renewed: x.LeasesRenewed, Expired: x.LeasesExpired, Due: x.Own.LeasesDue}
-}
-
-// priorityGap is the backlog up to which lease revocations pass; 0 is the gate of all requests.
-func (m *Member) priorityGap() int64 {
-	if m.cfg.PriorityRequest {
-		return 10_000
-	}
-	return 0
 }
 
 // setLive names the values that are read at scrape.

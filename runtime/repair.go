@@ -2,8 +2,6 @@ package runtime
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"io"
 
 	"sluice/runtime/internal/recovery"
@@ -31,31 +29,11 @@ func (c *Config) repairsItself() bool {
 
 // repairConfig describes the repair of a member that is not open yet.
 func repairConfig(cfg Config) repair.Config {
-	cfg.TrailBytes = 1 // this Member only describes the directory
-	m := unopenedMember(cfg)
+	cfg = cfg.withDefaults()
+	volumes := cfg.newVolumes()
 	return repair.Config{
-		Storage: m.bootstrapConfig(), Enabled: cfg.repairsItself(),
+		Storage: cfg.storageConfig(volumes), Enabled: cfg.repairsItself(),
 		Transport: cfg.RepairTransport, Role: recovery.Options(cfg.Recovery).Role(),
-		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: m.volumes.CheckRepair,
+		Attempts: repair.Attempts, Interval: cfg.Election, CheckRoom: volumes.CheckRepair,
 	}
-}
-
-// openRepaired is openAndBuild, after a repair if the database needs one.
-func openRepaired(ctx context.Context, cfg Config) (m *Member, err error) {
-	directory := repairConfig(cfg)
-	if err := directory.Storage.CheckCompatible(ctx); err != nil {
-		return nil, err
-	}
-	outcome, err := repair.Open(ctx, directory, func() (err error) {
-		m, err = openAndBuild(ctx, cfg)
-		return err
-	})
-	switch {
-	case errors.Is(err, repair.ErrRemoved):
-		return nil, fmt.Errorf("%w: %w", err, ErrRemoved)
-	case err != nil:
-		return nil, err
-	}
-	m.recovery.Opened(outcome)
-	return m, nil
 }

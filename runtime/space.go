@@ -17,11 +17,11 @@ func (m *Member) LowSpace() error { return m.space.Shortage() }
 // Clients should then use another member. Once this one applies entries again, it returns a new context.
 func (m *Member) KeepingUp() context.Context { return m.space.KeepingUp() }
 
-// newSpaceGuard connects the volumes to the stages.
-func newSpaceGuard(m *Member) *space.Guard {
+// newSpaceGuard connects the volumes to the stages. The guard passes writes on to next.
+func newSpaceGuard(m *Member, next space.Proposer) *space.Guard {
 	inboxes := m.replicate.Mailboxes()
 	return space.NewGuard(m.env, m.volumes, space.GuardConfig{
-		Proposer: m.propose, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
+		Proposer: next, Tables: m.apply.Tables, RequestBytesMax: m.cfg.RequestBytesMax,
 		Applied: m.applied.get, Reclaim: m.logSpace.Reclaim, Metrics: m.cfg.Metrics.Registry(),
 		Alarm: m.alarms, Board: m.recovery.Board, Network: &m.net, Usage: m.usage,
 		Load: func() (l space.Load) {

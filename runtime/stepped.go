@@ -78,7 +78,7 @@ func NewStepped(ctx context.Context, cfg Config, observer Observer) (s *Stepped,
 }
 
 func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, error) {
-	m, err := openMember(ctx, cfg)
+	m, err := openStorage(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}

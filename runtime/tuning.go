@@ -22,7 +22,7 @@ func (m *Member) Settings() *settings.Registry { return m.cfg.Settings }
 
 func (m *Member) settings() []settings.Setting {
 	return slices.Concat(
-		mailboxSettings(m.mailboxes()), creditSettings(m), proposeSettings(m.propose, m.priorityGap()),
+		mailboxSettings(m.mailboxes()), creditSettings(m), proposeSettings(m.propose, m.cfg.priorityGap()),
 		backendSettings(m.backend),
 		[]settings.Setting{
 			bindSetter("batch-persist-bytes", 0, m.persist.SetBatchBytes),

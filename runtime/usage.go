@@ -3,10 +3,8 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/quota"
 	"sluice/runtime/internal/usage"
 	"sluice/stages/apply"
-	"sluice/stages/propose"
 )
 
 type (
@@ -31,18 +29,6 @@ func Usage(ctx context.Context, m *Member, q UsageQuery) (UsageReport, error) {
 // FileUsage reports on a snapshot of Sluice or etcd, or on the database of a stopped member, without changing it.
 func FileUsage(ctx context.Context, path string, q UsageQuery) (UsageReport, error) {
 	return usage.OfFile(ctx, path, q)
-}
-
-// newQuotaGuard puts the prefix quotas in front of the space guard.
-func newQuotaGuard(m *Member) *quota.Guard {
-	return quota.NewGuard(m.env, quota.Config{
-		Rules: func() *propose.Shares { return m.propose.Limits().Shares },
-		Read:  viewReader(m.apply), Barrier: m.propose.Barrier, Propose: m.space.Propose,
-	})
-}
-
-func newUsageMonitor(m *Member) *usage.Monitor {
-	return usage.NewMonitor(usage.Store{Read: viewReader(m.apply), Revision: m.apply.Revision})
 }
 
 func viewReader(store *apply.Stage) func(func(*apply.View)) {

@@ -1,0 +1,23 @@
+package runtime
+
+import (
+	"sluice/runtime/internal/quota"
+	"sluice/runtime/internal/system"
+	"sluice/stages/propose"
+)
+
+// buildAdmission builds the chain behind Member.Propose. A write passes these steps, which are built last to first:
+//
+//  1. Member.Propose refuses a compaction on a fenced member.
+//  2. system.Timed measures the request for etcd_server_request_duration_seconds.
+//  3. quota.Guard may wait, or refuse a write that would exceed a prefix quota.
+//  4. space.Guard may wait, or refuse a write for which the volumes have no room.
+//  5. The propose stage applies the limits on size and backlog, and passes the write to replicate.
+func (m *Member) buildAdmission() {
+	m.space = newSpaceGuard(m, m.propose)
+	m.quota = quota.NewGuard(m.env, quota.Config{
+		Propose: m.space.Propose, Barrier: m.propose.Barrier, Read: viewReader(m.apply),
+		Rules: func() *propose.Shares { return m.propose.Limits().Shares },
+	})
+	m.timed = system.NewTimed(m.quota, m.cfg.Metrics.RequestDuration)
+}

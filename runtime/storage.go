@@ -1,0 +1,37 @@
+package runtime
+
+import (
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/space"
+	"sluice/stages/apply/backend"
+	"sluice/stages/persist/wal"
+)
+
+func (c *Config) newVolumes() *space.Volumes {
+	return space.New(space.Config{
+		DatabaseDir: c.snapDir(), LogDir: c.walDir(), SegmentBytes: c.segmentBytes(),
+		ReserveBytes: c.VolumeReserveBytes, NoReserve: !c.GuardVolumes, Log: c.Logger, Disk: c.Disk,
+	})
+}
+
+// storageConfig describes the data directory and the cluster to create or join.
+func (c *Config) storageConfig(volumes *space.Volumes) bootstrap.Config {
+	return bootstrap.Config{
+		Name: c.Name, AdvertisePeerURLs: c.AdvertisePeerURLs, Version: c.Version, Logger: c.Logger,
+		InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, NewCluster: c.NewCluster,
+		Peers: peerClient{c.Neighbours}, RequestTimeout: c.requestTimeout(), Resolver: c.resolver(),
+		LookUp: c.LookUp, Founders: c.Founders,
+		DataDir: c.DataDir, MemberDir: c.memberDir(), SnapDir: c.snapDir(),
+		Backend: backend.Config{
+			Path: c.dbPath(), QuotaBytes: c.QuotaBytes, MappingBytes: c.MappingBytes, BufferBytesMax: c.BufferBytes,
+			FreelistType: c.FreelistType, UnsafeNoFsync: c.UnsafeNoFsync, Mlock: c.Mlock,
+			BatchInterval: c.BatchInterval, DeferFew: c.BatchDeferFew, BatchLimit: c.BatchLimit, DefragBytes: c.DefragBytes,
+			Capacity: c.Mailboxes.Backend, Logger: c.Logger.Named("backend"), Metrics: backendMetrics(c.Metrics),
+		},
+		WAL: wal.Config{
+			Disk: c.Disk, Dir: c.walDir(), Log: c.Logger.Named("wal"),
+			UnsafeNoFsync: c.UnsafeNoFsync, SegmentBytes: c.SegmentBytes, Zeroed: c.Metrics.Own.WALZeroed,
+			TrackSyncs: true, Room: volumes.LogRoom,
+		},
+	}
+}
