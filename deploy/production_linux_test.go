@@ -63,12 +63,7 @@ func newSite(t *testing.T) *site {
 	return s
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Check
 
 // try runs commands of the page on the machine whose file system is the directory root.
 func (s *site) try(root, commands string) (string, error) {

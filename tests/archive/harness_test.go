@@ -91,25 +91,13 @@ func errOf[Response any](_ Response, err error) error { return err }
 
 // bounded returns a context that turns a hang into a failure.
 func (w *world) bounded() context.Context {
-	ctx, cancel := context.WithTimeout(w.Context(), waitTimeout)
-	w.Cleanup(cancel)
-	return ctx
+	return testkit.Within(w, waitTimeout)
 }
 
 // eventually retries attempt until it succeeds.
 func (w *world) eventually(attempt func(context.Context) error) {
 	w.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(200 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(w.Context(), waitTimeout/4)
-		err := attempt(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			w.Fatal(err)
-		}
-	}
+	testkit.Wait{Limit: waitTimeout, Attempt: waitTimeout / 4, Pause: 200 * time.Millisecond}.Until(w, attempt)
 }
 
 // connect returns a client of members. An empty user does not authenticate.

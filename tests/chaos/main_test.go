@@ -1,13 +1,10 @@
 package chaos
 
 import (
-	"context"
 	"flag"
 	"strings"
 	"testing"
 	"time"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
@@ -62,7 +59,6 @@ func cluster(t *testing.T, links bool, paths []string, flags ...string) *process
 	if !links {
 		c.SecurePeers()
 	}
-	t.Cleanup(c.Kill)
 	if err := c.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -78,21 +74,11 @@ func start(t *testing.T, c *process.Cluster, seed uint64) *traffic.Traffic {
 	}
 	for _, d := range c.Members {
 		for range 2 {
-			cfg.Clients = append(cfg.Clients, connect(t, d.Connect))
+			cfg.Clients = append(cfg.Clients, testkit.Connect(t, d))
 		}
 	}
-	cfg.Archive = connect(t, c.Connect)
+	cfg.Archive = testkit.Connect(t, c)
 	return traffic.Start(t.Context(), cfg)
-}
-
-func connect(t *testing.T, dial func() (*clientv3.Client, error)) *clientv3.Client {
-	t.Helper()
-	c, err := dial()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c
 }
 
 // judge ends the traffic on the healed cluster and fails the test unless all was as etcd promises.
@@ -118,31 +104,7 @@ func judge(t *testing.T, c *process.Cluster, tr *traffic.Traffic) {
 // sameHashes fails unless all members have the same hash at a revision that all have.
 func sameHashes(t *testing.T, c *process.Cluster) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	cli := connect(t, c.Connect)
-	at, err := cli.Get(ctx, "k")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rev := at.Header.Revision
-	want := uint32(0)
-	for i, d := range c.Members {
-		one := connect(t, d.Connect)
-		if _, err := one.Get(ctx, "k"); err != nil { // linearizable: the member has caught up
-			t.Fatalf("%s: %v", d.Name, err)
-		}
-		h, err := one.HashKV(ctx, d.Client, rev)
-		if err != nil {
-			t.Fatalf("hash of %s at %d: %v", d.Name, rev, err)
-		}
-		if i == 0 {
-			want = h.Hash
-		}
-		if h.Hash != want {
-			t.Errorf("hash of %s at revision %d is %d, of %s %d", d.Name, rev, h.Hash, c.Members[0].Name, want)
-		}
-	}
+	testkit.SameHashes(testkit.Within(t, 30*time.Second), t, c.Members...)
 }
 
 func kinds() []string { return strings.Split(*programsFlag, ",") }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -99,7 +100,7 @@ func leadEverywhere(t *testing.T, c *process.Cluster) {
 				break
 			}
 			if err == nil {
-				_, err = connect(t, leader.Connect).MoveLeader(ctx, id)
+				_, err = testkit.Connect(t, leader).MoveLeader(ctx, id)
 			}
 			if ctx.Err() != nil {
 				t.Fatalf("%s does not become leader: %v\n%s", d.Name, err, logs(c))

@@ -15,6 +15,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/bench/traffic"
+	"sluice/internal/testkit"
 )
 
 const comparedPass = `"kind":"compared"` // in the log line of a pass that agreed with a majority
@@ -66,7 +67,7 @@ type chore struct {
 func maintain(t *testing.T, c *process.Cluster, tr *traffic.Traffic, seed uint64) (stop func()) {
 	var clients []*clientv3.Client
 	for _, d := range c.Members {
-		clients = append(clients, connect(t, d.Connect))
+		clients = append(clients, testkit.Connect(t, d))
 	}
 	stopping := make(chan struct{})
 	var running sync.WaitGroup

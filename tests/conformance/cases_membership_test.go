@@ -26,7 +26,7 @@ const loose = "--strict-reconfig-check=false"
 // nobody is a peer URL that nobody listens at.
 func nobody(t *testing.T) string {
 	t.Helper()
-	return member(t, testkit.Sluice(t)).Peer
+	return testkit.Member(t, testkit.Sluice(t)).Peer
 }
 
 // members lists the members, as name/L for learners and name for voters; what has not started has no name.

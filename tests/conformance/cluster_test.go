@@ -7,7 +7,6 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -115,35 +114,14 @@ func removeAndRestart(ctx context.Context, t *testing.T, c *process.Cluster, d *
 // sameHashes writes through every member and compares what all of them hold.
 func sameHashes(ctx context.Context, t *testing.T, c *process.Cluster) {
 	t.Helper()
-	var revision int64
-	clients := make([]*clientv3.Client, 0, len(c.Members))
 	for _, d := range c.Members {
-		cli, err := d.Connect()
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer cli.Close()
-		clients = append(clients, cli)
-		r, err := cli.Put(ctx, "through", d.Name)
-		if err != nil {
+		cli := connect(t, d)
+		if _, err := cli.Put(ctx, "through", d.Name); err != nil {
 			t.Fatalf("put through %s: %v", d.Name, err)
 		}
-		revision = r.Header.Revision
+		_ = cli.Close()
 	}
-	hashes := map[uint32][]string{}
-	for i, d := range c.Members {
-		if _, err := clients[i].Get(ctx, "through"); err != nil { // it has applied everything
-			t.Fatalf("get through %s: %v", d.Name, err)
-		}
-		h, err := clients[i].HashKV(ctx, d.Client, revision)
-		if err != nil {
-			t.Fatalf("hash of %s: %v", d.Name, err)
-		}
-		hashes[h.Hash] = append(hashes[h.Hash], d.Name)
-	}
-	if len(hashes) != 1 {
-		t.Errorf("hashes at revision %d: %v", revision, hashes)
-	}
+	testkit.SameHashes(ctx, t, c.Members...)
 }
 
 // refuseLostDirectory starts d with an empty data directory as if it founded the cluster.

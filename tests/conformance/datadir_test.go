@@ -120,7 +120,7 @@ func TestDataDirectoryMovesBothWays(t *testing.T) {
 		for _, kill := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, kill %v", c.name, kill), func(t *testing.T) {
 				flags := []string{"--snapshot-count=100", "--max-wals=0", "--max-snapshots=0"}
-				d := member(t, c.first, flags...)
+				d := testkit.Member(t, c.first, flags...)
 				start(t, d)
 				fill(t, d, seed(t))
 				for _, next := range []string{c.second, c.first, c.second} {

@@ -28,7 +28,7 @@ func TestDiscovery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx := within(t, time.Minute)
-			service := member(t, programs[0])
+			service := testkit.Member(t, programs[0])
 			start(t, service)
 			registry := connect(t, service)
 			const token = "a token"
@@ -50,8 +50,9 @@ func TestDiscovery(t *testing.T) {
 			}
 			sameHashes(ctx, t, c)
 			registrations(ctx, t, c, registry, "/_etcd/registry/"+token+"/members/")
-			refusedByRegistry(t, member(t, own), flags, "failed to join discovery cluster (discovery: cluster is full)")
-			refusedByRegistry(t, member(t, own), append(slices.Clone(flags), "--discovery-token=other"),
+			refusedByRegistry(t, testkit.Member(t, own), flags,
+				"failed to join discovery cluster (discovery: cluster is full)")
+			refusedByRegistry(t, testkit.Member(t, own), append(slices.Clone(flags), "--discovery-token=other"),
 				"failed to join discovery cluster (discovery: size key not found)")
 
 			service.Kill() // nobody needs it any more

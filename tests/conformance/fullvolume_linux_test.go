@@ -49,12 +49,7 @@ func freeAgain(t *testing.T, dirs ...string) {
 
 func awaitLogged(t *testing.T, d *process.Daemon, text string) {
 	t.Helper()
-	awaitSuccess(t, func(context.Context) error {
-		if !strings.Contains(d.Log(), text) {
-			return fmt.Errorf("%s has not logged %q:\n%s", d.Name, text, d.Log())
-		}
-		return nil
-	})
+	patiently.Log(t, d, text, 1)
 }
 
 // onVolumes starts three members, each on a volume of its own, and returns the volumes and a client of all members.

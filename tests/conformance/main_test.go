@@ -45,18 +45,13 @@ func seed(t *testing.T) uint64 {
 // sluice describes a Sluice member with a fresh data directory.
 func sluice(t *testing.T, extra ...string) *process.Daemon {
 	t.Helper()
-	return member(t, testkit.Sluice(t), extra...)
+	return testkit.Member(t, testkit.Sluice(t), extra...)
 }
 
 // etcd describes a member of the reference with a fresh data directory.
 func etcd(t *testing.T, extra ...string) *process.Daemon {
 	t.Helper()
-	return member(t, process.NeedOracle(t).Etcd, extra...)
-}
-
-func member(t *testing.T, program string, extra ...string) *process.Daemon {
-	t.Helper()
-	return testkit.Member(t, program, extra...)
+	return testkit.Member(t, process.NeedOracle(t).Etcd, extra...)
 }
 
 // describe describes a cluster of members that run these programs, with fresh data directories. Who of them has been
@@ -64,26 +59,6 @@ func member(t *testing.T, program string, extra ...string) *process.Daemon {
 func describe(t *testing.T, programs []string, links bool, flags ...string) *process.Cluster {
 	t.Helper()
 	return testkit.Describe(t, testkit.Spec{Programs: programs, Links: links, Flags: flags})
-}
-
-// start runs d until the test ends.
-func start(t *testing.T, d *process.Daemon) {
-	t.Helper()
-	t.Cleanup(d.Kill)
-	if err := d.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// connect returns a stock client of d that closes with the test.
-func connect(t *testing.T, d *process.Daemon) *clientv3.Client {
-	t.Helper()
-	c, err := d.Connect()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c
 }
 
 // stopped ends d in order and fails the test if it does not.
@@ -130,10 +105,4 @@ func login(t *testing.T, d *process.Daemon, name, password string) *clientv3.Cli
 	}
 }
 
-// within bounds one step of a test, so that a hang fails by name.
-func within(t *testing.T, limit time.Duration) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
+var start, connect, within = testkit.Start, testkit.Connect, testkit.Within

@@ -43,18 +43,10 @@ func probePage(t *testing.T, d *process.Daemon, path string) (int, string) {
 	return response.StatusCode, string(body)
 }
 
-// awaitSuccess repeats attempt until it succeeds, for a minute at most.
-func awaitSuccess(t *testing.T, attempt func(ctx context.Context) error) {
-	t.Helper()
-	ctx := within(t, time.Minute)
-	for err := attempt(ctx); err != nil; err = attempt(ctx) {
-		select {
-		case <-ctx.Done():
-			t.Fatal(err)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
-}
+var (
+	patiently    = testkit.Wait{Limit: time.Minute, Pause: 20 * time.Millisecond}
+	awaitSuccess = patiently.Until
+)
 
 // listenLikeSystemd returns the socket on which d will announce its readiness.
 func listenLikeSystemd(t *testing.T, d *process.Daemon) net.PacketConn {

@@ -36,15 +36,7 @@ func startDaemon(t *testing.T, program string, flags ...string) (*process.Daemon
 	t.Helper()
 	d := testkit.MemberIn(t, tempDir(t), program, flags...)
 	testkit.Start(t, d)
-	return d, connectTo(t, d)
-}
-
-func connectTo(t *testing.T, d *process.Daemon) *clientv3.Client {
-	t.Helper()
-	c, err := d.Connect()
-	must(t, err)
-	t.Cleanup(func() { _ = c.Close() })
-	return c
+	return d, testkit.Connect(t, d)
 }
 
 func errorOf[T any](_ T, err error) error { return err }

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -41,7 +42,7 @@ func loadAfterCrashes(t *testing.T, program string) {
 		must(t, c.Close())
 		must(t, errorOf(loadDatabase(path, usedPages(t, filepath.Join(d.Dir, databaseFile)))))
 		must(t, d.Start(t.Context()))
-		c = connectTo(t, d)
+		c = testkit.Connect(t, d)
 	}
 }
 

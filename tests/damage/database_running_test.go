@@ -44,7 +44,7 @@ func memberWithTarget(t *testing.T, flags ...string) (*process.Daemon, *clientv3
 		t.Fatalf("the database has %d copies of the target", n)
 	}
 	must(t, d.Start(t.Context()))
-	c = connectTo(t, d)
+	c = testkit.Connect(t, d)
 	must(t, hashDatabase(t.Context(), c)) // commits the entries of the start
 	return d, c, content
 }

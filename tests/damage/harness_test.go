@@ -353,12 +353,7 @@ func tempDir(t *testing.T) string {
 	return dir
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Check
 
 func TestHarnessComparesAllData(t *testing.T) {
 	for _, how := range []shutdown{killed, stopped} {

@@ -28,7 +28,7 @@ func TestOldLogDoesNotUndoARestore(t *testing.T) {
 	d, f := startMember(t, testkit.Sluice(t), "--wal-dir="+separate)
 	f.putKeys(t, d, 10)
 	backup := flushDatabase(t, d)
-	_, err := clientOf(t, d).Delete(t.Context(), numberedKey(0))
+	_, err := testkit.Connect(t, d).Delete(t.Context(), numberedKey(0))
 	must(t, err)
 	must(t, d.Stop())
 	oldDir, newDir := d.Dir, d.Dir+"-restored"

@@ -96,7 +96,7 @@ func (r *killRun) choose(d *process.Daemon) {
 // start starts the cluster, commits some keys to the first member's database, and returns a client of that member.
 func (r *killRun) start() *clientv3.Client {
 	must(r.t, r.cluster.Start(r.t.Context()))
-	c := connectTo(r.t, r.cluster.Members[0])
+	c := testkit.Connect(r.t, r.cluster.Members[0])
 	r.fill(c, 8)
 	must(r.t, hashDatabase(r.t.Context(), c))
 	return c
@@ -156,7 +156,7 @@ func (r *killRun) untilKilled(steps ...killStep) error {
 		if err := r.cluster.Await(ctx); err != nil {
 			return err
 		}
-		return hashDatabase(ctx, connectTo(r.t, r.victim))
+		return hashDatabase(ctx, testkit.Connect(r.t, r.victim))
 	}
 	for _, step := range append(steps, commit) {
 		if err := repeatUntilDone(ctx, step); err != nil {

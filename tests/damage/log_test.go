@@ -179,7 +179,7 @@ func TestPowerLossDuringALargeWriteNeedsNoOperator(t *testing.T) {
 		f.putKeys(t, d, 50)
 		flushDatabase(t, d)
 		from := slices.Max(logFrames(f.read(t, firstSegment)))
-		_, err := clientOf(t, d).Put(t.Context(), "unsynced", strings.Repeat("x", 64<<10))
+		_, err := testkit.Connect(t, d).Put(t.Context(), "unsynced", strings.Repeat("x", 64<<10))
 		must(t, err)
 		d.Kill()
 		to := slices.Max(logFrames(f.read(t, firstSegment)))

@@ -8,8 +8,6 @@ import (
 	"sync"
 	"testing"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 )
@@ -28,20 +26,12 @@ func startThreeMembers(t *testing.T, flags ...string) (*process.Cluster, *fixtur
 	return c, &fixture{data: map[string]string{}, revision: 1}
 }
 
-func clientOf(t *testing.T, d *process.Daemon) *clientv3.Client {
-	t.Helper()
-	client, err := d.Connect()
-	must(t, err)
-	t.Cleanup(func() { _ = client.Close() })
-	return client
-}
-
 func numberedKey(i int) string { return fmt.Sprintf("numbered-%05d", i) }
 
 // putKeys writes n new keys from 16 concurrent callers and adds them to the fixture.
 func (f *fixture) putKeys(t *testing.T, d *process.Daemon, n int) {
 	t.Helper()
-	client, first, value := clientOf(t, d), len(f.data), strings.Repeat("v", 200)
+	client, first, value := testkit.Connect(t, d), len(f.data), strings.Repeat("v", 200)
 	var callers sync.WaitGroup
 	errs := make([]error, 16)
 	for caller := range errs {
@@ -62,7 +52,7 @@ func (f *fixture) putKeys(t *testing.T, d *process.Daemon, n int) {
 // flushDatabase makes the member commit its database by taking a backup, and returns the backup.
 func flushDatabase(t *testing.T, d *process.Daemon) []byte {
 	t.Helper()
-	response, err := clientOf(t, d).SnapshotWithVersion(t.Context())
+	response, err := testkit.Connect(t, d).SnapshotWithVersion(t.Context())
 	must(t, err)
 	backup, err := io.ReadAll(response.Snapshot)
 	must(t, errors.Join(err, response.Snapshot.Close()))

@@ -40,7 +40,7 @@ func TestSyncEvidenceOfTheLatestReleaseIsUsed(t *testing.T) {
 			f.putKeys(t, d, 10)
 			flushDatabase(t, d)
 			from := slices.Max(logFrames(f.read(t, firstSegment)))
-			client := clientOf(t, d)
+			client := testkit.Connect(t, d)
 			for range 5 {
 				must(t, errorOf(client.Put(t.Context(), "synced", string(bytes.Repeat([]byte("x"), 2*logSector)))))
 			}

@@ -53,7 +53,7 @@ func TestMemberSurvivesReplacingItsOwnFiles(t *testing.T) {
 	must(t, d.Stop())
 	f.putKeys(t, other, 500)
 	must(t, d.Start(t.Context()))
-	client := clientOf(t, d)
+	client := testkit.Connect(t, d)
 	for end := time.Now().Add(1500 * time.Millisecond); time.Now().Before(end); { // spans several file checks
 		_, err := client.Defragment(t.Context(), d.Client)
 		must(t, err)

@@ -14,7 +14,7 @@ func TestMemberWithOnlyItsWatermarkDoesNotStartAsNew(t *testing.T) {
 	t.Parallel()
 	d := testkit.MemberIn(t, tempDir(t), testkit.Sluice(t))
 	testkit.Start(t, d)
-	must(t, errorOf(connectTo(t, d).Put(t.Context(), "k", strings.Repeat("v", 1000))))
+	must(t, errorOf(testkit.Connect(t, d).Put(t.Context(), "k", strings.Repeat("v", 1000))))
 	must(t, d.Stop())
 	must(t, os.Remove(filepath.Join(d.Dir, firstSegment)))
 	must(t, os.RemoveAll(filepath.Join(d.Dir, "member/snap")))

@@ -21,27 +21,9 @@ const attemptTimeout, waitTimeout = 10 * time.Second, 2 * time.Minute
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testkit.Check
 
-func eventually(t *testing.T, attempt func(context.Context) error) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
-		err := attempt(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
-}
+var eventually = testkit.Wait{Limit: waitTimeout, Attempt: attemptTimeout, Pause: 100 * time.Millisecond}.Until
 
 type programs struct {
 	kubeadm, apiServer, version string

@@ -46,34 +46,10 @@ func TestTracedBesideEtcd(t *testing.T) {
 			t.Errorf("while %s leads: spans of %v", leader.Name, names)
 		}
 	}
-	c.sameHashes(ctx)
+	testkit.SameHashes(ctx, t, c.Members...)
 	for _, d := range c.Members[:2] {
 		if failed := scrape(t, d)[`sluice_trace_asked_total{outcome="failed"}`]; failed != 0 {
 			t.Errorf("%s has asked somebody in vain %g times", d.Name, failed)
 		}
-	}
-}
-
-// sameHashes fails unless all members have the same history.
-func (c *cluster) sameHashes(ctx context.Context) {
-	c.t.Helper()
-	now, err := c.clients[c.Members[0].Name].Get(ctx, "k")
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	hashes := map[uint32][]string{}
-	for _, d := range c.Members {
-		client := c.clients[d.Name]
-		if _, err := client.Get(ctx, "k"); err != nil { // linearizable: the member has caught up
-			c.t.Fatalf("read of %s: %v", d.Name, err)
-		}
-		h, err := client.HashKV(ctx, d.Client, now.Header.Revision)
-		if err != nil {
-			c.t.Fatalf("hash of %s: %v", d.Name, err)
-		}
-		hashes[h.Hash] = append(hashes[h.Hash], d.Name)
-	}
-	if len(hashes) != 1 {
-		c.t.Errorf("hashes differ: %v", hashes)
 	}
 }

@@ -106,14 +106,7 @@ func putRevision(t *testing.T, c *clientv3.Client, key string) (revision int64) 
 // awaitMetric returns the value of a metric once it is at least minimum.
 func awaitMetric(t *testing.T, d *process.Daemon, name string, minimum float64) (value float64) {
 	t.Helper()
-	eventually(t, func(ctx context.Context) error {
-		samples, err := d.Scrape(ctx)
-		if value = samples[name]; err == nil && value < minimum {
-			err = fmt.Errorf("%s is %v, want at least %v", name, value, minimum)
-		}
-		return err
-	})
-	return value
+	return patiently.Metric(t, d, name, minimum)[name]
 }
 
 func TestRestoreEndsOldWatches(t *testing.T) {

@@ -23,38 +23,20 @@ const (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testkit.Check
 
 // errOf discards a response.
 func errOf[Response any](_ Response, err error) error { return err }
 
 // bounded returns a context that turns a hang into a failure.
 func bounded(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
-	t.Cleanup(cancel)
-	return ctx
+	return testkit.Within(t, waitTimeout)
 }
 
-// eventually retries attempt until it succeeds.
-func eventually(t *testing.T, attempt func(context.Context) error) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
-		ctx, cancel := context.WithTimeout(t.Context(), attemptTimeout)
-		err := attempt(ctx)
-		cancel()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
-}
+var (
+	patiently  = testkit.Wait{Limit: waitTimeout, Attempt: attemptTimeout, Pause: 20 * time.Millisecond}
+	eventually = patiently.Until
+)
 
 // newCluster describes a cluster with one member per program and kills it when the test ends.
 func newCluster(t *testing.T, programs ...string) *process.Cluster {

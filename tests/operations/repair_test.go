@@ -125,12 +125,7 @@ func (c *repairCluster) damage(d *process.Daemon, change pageDamage) {
 // awaitLog waits until d has logged text count times.
 func (c *repairCluster) awaitLog(d *process.Daemon, text string, count int) {
 	c.t.Helper()
-	eventually(c.t, func(context.Context) error {
-		if log := d.Log(); strings.Count(log, text) < count {
-			return fmt.Errorf("%s has not logged %s %d times:\n%s", d.Name, text, count, log[max(len(log)-20000, 0):])
-		}
-		return nil
-	})
+	patiently.Log(c.t, d, text, count)
 }
 
 // write puts new keys through all members until stop is called.
@@ -345,14 +340,7 @@ func TestRepairWithAuthUsesPeerCertificates(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	ca := process.NewCA(t, "peers")
-	identity := ca.Issue(t, "peer")
-	flags := []string{"--peer-client-cert-auth"}
-	files := map[string][]byte{"trusted-ca": ca.CertPEM, "cert": identity.CertPEM, "key": identity.KeyPEM}
-	for flag, pem := range files {
-		path := filepath.Join(t.TempDir(), flag)
-		check(t, os.WriteFile(path, pem, 0o600))
-		flags = append(flags, "--peer-"+flag+"-file="+path)
-	}
+	flags := append(testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "peer")), "--peer-client-cert-auth")
 	c := newRepairCluster(t, flags...)
 	c.SecurePeers()
 	c.start()

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 )
 
 const (
@@ -54,7 +55,7 @@ var runbooksWithoutCommands = []string{
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.
 func (o *operator) startCluster(size int, flags ...string) *process.Cluster {
 	t := o.t
-	c := newCluster(t, slices.Repeat([]string{process.NeedSluice(t)}, size)...)
+	c := newCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, size)...)
 	for i, d := range c.Members {
 		d.Extra = slices.Concat(d.Extra, []string{"--strict-reconfig-check=true"}, flags)
 		if i > 0 {
@@ -324,7 +325,7 @@ func backUpByHand(t *testing.T, o *operator) {
 	d := o.startCluster(1, "--backup-dir="+notADirectory).Members[0]
 	awaitMetric(t, d, "sluice_backup_failures_total", 1)
 	o.run(0, d, words{"FILE": "saved.db"})
-	restored := newCluster(t, process.NeedSluice(t))
+	restored := newCluster(t, testkit.Sluice(t))
 	restoreCluster(t, sluiceRestore(t), filepath.Join(o.home, "saved.db"), restored)
 	wantKeyNames(t, "kept", restored.Members...)
 }

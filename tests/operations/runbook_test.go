@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -86,7 +87,7 @@ type operator struct {
 
 func newOperator(t *testing.T, page map[string][]block, heading string) *operator {
 	o := &operator{t: t, page: page, heading: heading, executed: map[int]bool{}, home: t.TempDir()}
-	check(t, os.Symlink(process.NeedSluice(t), filepath.Join(o.home, "sluice")))
+	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(o.home, "sluice")))
 	check(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(o.home, "etcdctl")))
 	return o
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,23 +22,11 @@ const scrubContinuously = "--scrub-interval=1ms"
 // scrubbedValue is too large to share a page with other buckets, so later commits do not move it.
 var scrubbedValue = "original value" + strings.Repeat(".", 64<<10)
 
-// awaitScrubMetric waits until a metric of d has reached least, and returns all of its metrics.
-func awaitScrubMetric(t *testing.T, d *process.Daemon, name string, least float64) (metrics map[string]float64) {
-	t.Helper()
-	eventually(t, func(ctx context.Context) (err error) {
-		if metrics, err = d.Scrape(ctx); err == nil && metrics[name] < least {
-			err = fmt.Errorf("%s has %s %v, want %v\n%s", d.Name, name, metrics[name], least, d.Log())
-		}
-		return err
-	})
-	return metrics
-}
-
 // awaitCleanScrub waits for a pass that begins after the call, and requires that d has never seen a mismatch.
 func awaitCleanScrub(t *testing.T, d *process.Daemon) {
 	t.Helper()
 	const passes = "sluice_scrub_passes_total"
-	metrics := awaitScrubMetric(t, d, passes, awaitScrubMetric(t, d, passes, 0)[passes]+2)
+	metrics := patiently.Metric(t, d, passes, patiently.Metric(t, d, passes, 0)[passes]+2)
 	if metrics["sluice_scrub_mismatches_total"] != 0 {
 		t.Fatalf("false alarm on %s:\n%s", d.Name, d.Log())
 	}
@@ -78,8 +65,8 @@ func TestScrubFencesADamagedLeaderUntilAPassAgrees(t *testing.T) {
 	eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, "k", scrubbedValue)) })
 	scrubReplace(t, victim, "original value", "modified value")
 
-	awaitScrubMetric(t, victim, "sluice_member_fenced", 1)
-	if awaitScrubMetric(t, sound, "sluice_scrub_mismatch", 1)["sluice_member_fenced"] != 0 {
+	patiently.Metric(t, victim, "sluice_member_fenced", 1)
+	if patiently.Metric(t, sound, "sluice_scrub_mismatch", 1)["sluice_member_fenced"] != 0 {
 		t.Error("a sound member is fenced")
 	}
 
@@ -112,7 +99,7 @@ func TestSingleMemberReportsDamageAndKeepsServing(t *testing.T) {
 	check(t, errOf(client.Put(bounded(t), "k", scrubbedValue)))
 	awaitCleanScrub(t, d)
 	scrubReplace(t, d, "original value", "modified value")
-	awaitScrubMetric(t, d, "sluice_scrub_mismatches_total", 3)
+	patiently.Metric(t, d, "sluice_scrub_mismatches_total", 3)
 	check(t, errOf(client.Put(bounded(t), "other", "value")))
 }
 

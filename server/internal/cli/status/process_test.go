@@ -2,7 +2,6 @@ package status
 
 import (
 	"errors"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -12,7 +11,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -21,12 +19,7 @@ import (
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Check
 
 func newCluster(t *testing.T, programs []string, flags ...string) *process.Cluster {
 	t.Helper()
@@ -36,14 +29,6 @@ func newCluster(t *testing.T, programs []string, flags ...string) *process.Clust
 func three(t *testing.T) []string {
 	program := testkit.Sluice(t)
 	return []string{program, program, program}
-}
-
-func connect(t *testing.T, d *process.Daemon) *clientv3.Client {
-	t.Helper()
-	client, err := d.Connect()
-	must(t, err)
-	t.Cleanup(func() { _ = client.Close() })
-	return client
 }
 
 // await runs the program until it exits with code and prints every pattern. It returns the output with its wrapped
@@ -72,7 +57,7 @@ func statusOf(d *process.Daemon) []string { return []string{"status", "--endpoin
 // fill overwrites one key until the database of d has size bytes or a put is rejected.
 func fill(t *testing.T, d *process.Daemon, size int64) {
 	t.Helper()
-	client, value := connect(t, d), strings.Repeat("v", 200<<10)
+	client, value := testkit.Connect(t, d), strings.Repeat("v", 200<<10)
 	for {
 		status, err := d.Status(t.Context())
 		must(t, err)
@@ -120,7 +105,7 @@ func TestAFullDatabaseIsExplainedAndItsCommandsEndTheAlarm(t *testing.T) {
 		_, out = run(t.Context(), "--endpoint", first.Client)
 	}
 	await(t, statusOf(first), 0, `(m\d .* recent\n){3}`)
-	_, err := connect(t, first).Put(t.Context(), "key", "value")
+	_, err := testkit.Connect(t, first).Put(t.Context(), "key", "value")
 	must(t, err)
 }
 
@@ -132,7 +117,7 @@ func TestACorruptAlarmNamesItsMember(t *testing.T) {
 	first := c.Members[0]
 	id, err := c.ID(t.Context(), c.Members[1])
 	must(t, err)
-	_, err = pb.NewMaintenanceClient(connect(t, first).ActiveConnection()).Alarm(t.Context(),
+	_, err = pb.NewMaintenanceClient(testkit.Connect(t, first).ActiveConnection()).Alarm(t.Context(),
 		&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, Alarm: pb.AlarmType_CORRUPT, MemberID: id})
 	must(t, err)
 	await(t, statusOf(first), 1, `CORRUPT is raised for m2\..*rejects reads and writes`)
@@ -174,12 +159,8 @@ func TestARejectedCertificateIsNamed(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, three(t))
 	c.SecurePeers()
-	first, ca, dir := c.Members[0], process.NewCA(t, "other"), t.TempDir()
-	own := ca.Issue(t, "m1")
-	for flag, pem := range map[string][]byte{"trusted-ca": ca.CertPEM, "cert": own.CertPEM, "key": own.KeyPEM} {
-		must(t, os.WriteFile(filepath.Join(dir, flag), pem, 0o600))
-		first.Extra = append(first.Extra, "--peer-"+flag+"-file="+filepath.Join(dir, flag))
-	}
+	first, ca := c.Members[0], process.NewCA(t, "other")
+	first.Extra = append(first.Extra, testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "m1"))...)
 	must(t, errors.Join(first.Spawn(), c.Members[1].Spawn()))
 	await(t, []string{"status", "--data-dir", c.Members[1].Dir}, 1, `m1 is not connected: a certificate was rejected`)
 }

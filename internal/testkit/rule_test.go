@@ -1,0 +1,76 @@
+package testkit_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// replacements maps the functions of bench/process that bypass the kit to those that tests use instead.
+var replacements = map[string]string{
+	"New": "Member", "NewCluster": "Describe", "Sluice": "Sluice", "NeedSluice": "Sluice",
+}
+
+// bypasses returns the uses of those functions in a file, under whatever name it imports their package.
+func bypasses(file *ast.File) (uses []*ast.Ident) {
+	i := slices.IndexFunc(file.Imports, func(s *ast.ImportSpec) bool { return s.Path.Value == `"sluice/bench/process"` })
+	if i < 0 {
+		return nil
+	}
+	name := "process"
+	if alias := file.Imports[i].Name; alias != nil {
+		name = alias.Name
+	}
+	for node := range ast.Preorder(file) {
+		if use, ok := node.(*ast.SelectorExpr); ok && replacements[use.Sel.Name] != "" {
+			if pkg, ok := use.X.(*ast.Ident); ok && pkg.Name == name {
+				uses = append(uses, use.Sel)
+			}
+		}
+	}
+	return uses
+}
+
+// A member that bypasses the kit would ignore -tiny and -transport without failing.
+func TestTestsGetMembersFromTheKit(t *testing.T) {
+	root, files, scanned := process.Root(), token.NewFileSet(), 0
+	testkit.Check(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && (path == filepath.Join(root, "bench") || path != root && entry.Name()[0] == '.'):
+			return filepath.SkipDir
+		case !strings.HasSuffix(path, "_test.go"):
+			return nil
+		}
+		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		scanned++
+		for _, use := range bypasses(file) {
+			t.Errorf("%s: use testkit.%s, not process.%s", files.Position(use.Pos()), replacements[use.Name], use.Name)
+		}
+		return nil
+	}))
+	if scanned == 0 {
+		t.Errorf("found no tests under %s", root)
+	}
+}
+
+func TestABypassIsFoundUnderAnAlias(t *testing.T) {
+	const source = `package p; import ref "sluice/bench/process"; var _, _, _ = ref.NewCluster, ref.NewCA, errors.New`
+	file, err := parser.ParseFile(token.NewFileSet(), "", source, 0)
+	testkit.Check(t, err)
+	if uses := bypasses(file); len(uses) != 1 || uses[0].Name != "NewCluster" {
+		t.Errorf("found %v, want NewCluster", uses)
+	}
+}
