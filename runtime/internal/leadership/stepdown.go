@@ -15,6 +15,8 @@ const (
 	// The longest pauses between two probes of the peers' disks and between two transfers, in election timeouts.
 	probePauseMax    = 8
 	transferPauseMax = 32
+	// A write that takes more than hungElections election timeouts is worse than a critical volume.
+	hungElections = 5
 	// stuckWarningInterval is how often a fenced leader logs that it has no successor.
 	stuckWarningInterval = 30 * time.Second
 )
@@ -87,8 +89,12 @@ func (s *stepDown) check(ctx context.Context) {
 // attempt transfers leadership to a suitable voter that has the entry at index, unless the last attempt was too recent:
 // raft accepts no proposals meanwhile. It reports whether there is such a voter.
 func (s *stepDown) attempt(ctx context.Context, term uint64, why reason, index uint64) (found bool) {
+	worst := why.worst
+	if why == becauseSlow && s.cfg.Stall() > hungElections*s.env.Election {
+		worst = criticalSpace
+	}
 	list := slices.DeleteFunc(s.successors(), func(next successor) bool {
-		return next.lag > 0 || next.match < index || next.condition > why.worst
+		return next.lag > 0 || next.match < index || next.condition > worst
 	})
 	if len(list) == 0 {
 		return false

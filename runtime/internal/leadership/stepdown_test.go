@@ -186,7 +186,7 @@ func TestStalledLeaderNeedsAQuorumOfFasterVoters(t *testing.T) {
 // hand over itself. It makes no difference if the peers' announcements are out of date.
 func TestUnfitLeaderChoosesTheFittestSuccessor(t *testing.T) {
 	worstSuccessor := map[condition]condition{
-		healthy: -1, lowSpace: -1, slowDisk: lowSpace, criticalSpace: slowDisk, fenced: criticalSpace,
+		healthy: -1, lowSpace: -1, slowDisk: criticalSpace, criticalSpace: slowDisk, fenced: criticalSpace,
 	}
 	for own, worst := range worstSuccessor {
 		for second := range fenced + 1 {
@@ -206,6 +206,14 @@ func TestUnfitLeaderChoosesTheFittestSuccessor(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// Such a successor hands back as soon as it can, which is only worth it if the leader's disk hangs.
+func TestOnlyAHungLeaderYieldsToACriticalVolume(t *testing.T) {
+	l := leader{own: slowDisk, peers: []time.Duration{0, 0}, announced: []condition{criticalSpace, criticalSpace}}
+	if l.run(t, 15*time.Second); len(l.transfers) == 0 || l.transfers[0] < hungElections*time.Second {
+		t.Errorf("transfers after %v", l.transfers)
 	}
 }
 
