@@ -16,10 +16,21 @@ type Log struct {
 
 // Cramped reports whether old segments should be given up at once. --max-wals=0 keeps them all.
 //
-// While a voter is down, that waits until the room is nearly gone. The voter may return when nothing can commit without
+// While a voter is down, that waits until the room is needed. The voter may return when nothing can commit without
 // it, this member may have restarted by then, and a snapshot may not fit on the voter's volume.
 func (l Log) Cramped() bool {
-	return l.WALsMax > 0 && l.WAL.Cramped() && (!l.VoterDown() || l.Volumes.logNearReserve.Load())
+	return l.WALsMax > 0 && l.WAL.Cramped() && (!l.VoterDown() || l.Volumes.logMustYield.Load())
+}
+
+// mustYield reports whether the log's volume v is about to reach its reserve, or to lack room for a copy of the
+// database that would fit without the log. A defragmentation needs that room.
+func (s *Volumes) mustYield(v volume, load Load) bool {
+	margin := s.cfg.SegmentBytes / 4
+	if v.free-v.reserve < min(margin, v.reserve/4) {
+		return true
+	}
+	spare := v.free - v.floor() - v.worstCase(load) - (load.Database - load.FreePages)
+	return v.database && v.free-v.reserve < s.cfg.SegmentBytes && spare < margin && spare+fileBytes(s.cfg.LogDir) >= 0
 }
 
 // CheckpointWanted reports whether an early snapshot would free space.

@@ -46,7 +46,7 @@ type Volumes struct {
 	accepted, limit atomic.Int64
 	inFlight        atomic.Int64
 	logRoom         atomic.Int64
-	logNearReserve  atomic.Bool // logRoom is under a quarter of a segment, and of the reserve
+	logMustYield    atomic.Bool // see mustYield
 	found           atomic.Bool // volumes is final
 }
 
@@ -89,7 +89,7 @@ func (s *Volumes) read() reading {
 		}
 		if v.log {
 			s.logRoom.Store(v.free - v.reserve)
-			s.logNearReserve.Store(v.free-v.reserve < min(s.cfg.SegmentBytes, v.reserve)/4)
+			s.logMustYield.Store(s.mustYield(*v, r.load))
 		}
 	}
 	r.volumes = slices.Clone(s.volumes)
