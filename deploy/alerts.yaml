@@ -201,6 +201,14 @@ groups:
           summary: "{{ $labels.instance }} has had no clean scrub for {{ $value | humanizeDuration }}."
           description: Damage to its data would go unnoticed.
           runbook: docs/runbooks.md#scrubs-are-overdue
+      - alert: SluiceSettingIgnored
+        expr: sluice_ignored_settings > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} ignores a variable or file key that it cannot use."
+          description: Its backups, archive or quotas may be off.
+          runbook: docs/runbooks.md#a-setting-is-ignored
       - alert: SluiceBackupOverdue
         expr: >-
           time() - (sluice_backup_last_success_timestamp_seconds > 0 or process_start_time_seconds)

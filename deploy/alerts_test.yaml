@@ -140,6 +140,16 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{job="behind"}', value: 1}
+  - name: an ignored setting
+    interval: 1m
+    input_series:
+      - {series: 'sluice_ignored_settings{instance="sound"}', values: 0x10}
+      - {series: 'sluice_ignored_settings{instance="mistyped"}', values: 1x10}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="SluiceSettingIgnored", instance="mistyped"}', value: 1}
   - name: backups
     interval: 1m
     input_series:

@@ -25,6 +25,7 @@ type IgnoredSetting struct {
 var safeValues = map[string]string{
 	"auth-recheck-watches": "true",
 	"guard-member-add":     "true",
+	"learner-first":        "true",
 	"learner-role":         "replica", // never promoted automatically
 }
 

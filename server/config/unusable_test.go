@@ -91,6 +91,7 @@ func TestUnusableValueHasASafeEffect(t *testing.T) {
 		"enable-distributed-tracing=true trace-tls=please":            "enable-distributed-tracing=false",
 		"experimental-enable-distributed-tracing=true trace-tls=sure": "enable-distributed-tracing=false",
 		"enable-distributed-tracing=true trace-cert-file=c":           "enable-distributed-tracing=false",
+		"learner-first=ture":                                          "learner-first=true",
 		"auth-recheck-watches=ture guard-member-add=ture":             "auth-recheck-watches=true guard-member-add=true",
 		"learner-role=standy scrub-interval=-1s":                      "learner-role=replica scrub-interval=10m0s",
 		"replace-dead-after=30s election-timeout=5000":                "replace-dead-after=0s",

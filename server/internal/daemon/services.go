@@ -81,7 +81,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	d.clients = rpc.New(services, d.member)
 	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
-	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage))
+	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg))
 	pages := web.Config{
 		Admin:  admin.Remote(d.adminConfig()),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"sluice/server/config"
@@ -24,6 +25,15 @@ func checkExporter(c *config.Config) error {
 	defer trial.credentials.Stop()
 	_, err := trial.newExporter() // it is idle until it runs
 	return err
+}
+
+// ignoredGauge makes ignored settings visible to alerts. The feature that one turns off reports nothing itself.
+func ignoredGauge(c *config.Config) prometheus.Gauge {
+	gauge := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "sluice_ignored_settings", Help: "Variables and file keys that the member could not use at its start.",
+	})
+	gauge.Set(float64(len(c.Ignored)))
+	return gauge
 }
 
 func logIgnored(log *zap.Logger, ignored []config.IgnoredSetting) {
