@@ -19,7 +19,8 @@ type release struct {
 // releases are in order of publication.
 var releases = []release{
 	newRelease("9183b630b743599a63ea00c8d0ec4e09fb1a179a", "SLUICE_RELEASE"),
-	newRelease("4dc48b6d982ce1fe5a91c749d144e1ae6e518995", "SLUICE_LATEST_RELEASE"),
+	newRelease("4dc48b6d982ce1fe5a91c749d144e1ae6e518995", "SLUICE_RELEASE_0_2"),
+	newRelease("1687b9957364e7b32477db4face10587c4b69347", "SLUICE_LATEST_RELEASE"),
 }
 
 // newRelease describes a commit. If the environment variable env is set, it names a program to use instead.
@@ -44,6 +45,15 @@ func NeedRelease(t testing.TB) string {
 func NeedLatestRelease(t testing.TB) string {
 	t.Helper()
 	return releases[len(releases)-1].need(t)
+}
+
+// NeedReleases is like NeedRelease for all releases, oldest first.
+func NeedReleases(t testing.TB) (programs []string) {
+	t.Helper()
+	for _, r := range releases {
+		programs = append(programs, r.need(t))
+	}
+	return programs
 }
 
 // ForEachRelease runs test as a subtest with the daemon of each release.

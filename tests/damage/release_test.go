@@ -13,9 +13,11 @@ import (
 // upgradeAndRollBack runs test with the program that writes a directory and the one that opens it next.
 func upgradeAndRollBack(t *testing.T, test func(t *testing.T, writer, reader string)) {
 	longtest.Only(t)
-	release, current := process.NeedLatestRelease(t), testkit.Sluice(t)
-	t.Run("upgrade", func(t *testing.T) { test(t, release, current) })
-	t.Run("rollback", func(t *testing.T) { test(t, current, release) })
+	current := testkit.Sluice(t)
+	for _, release := range process.NeedReleases(t)[1:] { // the first has no checksum
+		t.Run("upgrade", func(t *testing.T) { test(t, release, current) })
+		t.Run("rollback", func(t *testing.T) { test(t, current, release) })
+	}
 }
 
 func TestDatabaseChecksumHoldsAcrossReleases(t *testing.T) {
@@ -34,9 +36,15 @@ func TestDatabaseChecksumHoldsAcrossReleases(t *testing.T) {
 // Both cases look like an interrupted write, unless the evidence of later syncs is understood.
 func TestSyncEvidenceOfTheLatestReleaseIsUsed(t *testing.T) {
 	longtest.Only(t)
+	for _, release := range process.NeedReleases(t)[1:] { // the first leaves no evidence
+		checkSyncEvidence(t, release)
+	}
+}
+
+func checkSyncEvidence(t *testing.T, release string) {
 	for _, evidence := range []string{"watermark", "sync marks"} {
 		t.Run(evidence, func(t *testing.T) {
-			d, f := startMember(t, process.NeedLatestRelease(t), "--backend-batch-interval=1h")
+			d, f := startMember(t, release, "--backend-batch-interval=1h")
 			f.putKeys(t, d, 10)
 			flushDatabase(t, d)
 			from := slices.Max(logFrames(f.read(t, firstSegment)))

@@ -178,7 +178,7 @@ func TestMinorityThatWasRestoredDifferentlyNeverServes(t *testing.T) {
 		"another file":       {sluice, other, ours, nil},
 		"another bump":       {sluice, backup, ours, []string{"--bump-revision=5"}},
 		"etcdutl":            {sluice, backup, []string{tools.Etcdutl, "snapshot", "restore"}, nil},
-		"the former release": {sluice, backup, []string{process.NeedLatestRelease(t), "restore"}, nil},
+		"the former release": {sluice, backup, []string{process.NeedReleases(t)[1], "restore"}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newQuickCluster(t, []string{odd.majority, odd.majority, sluice}, newToken)
@@ -435,7 +435,7 @@ func TestClustersWithEqualIDsShareABackupDirectory(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	dir := t.TempDir()
-	c := newQuickCluster(t, []string{process.NeedLatestRelease(t)},
+	c := newQuickCluster(t, []string{process.NeedReleases(t)[1]},
 		"--backup-dir="+dir, "--backup-interval=100ms", "--backup-keep=1", "--scrub-interval=0")
 	d := c.Members[0]
 	var foreign []string

@@ -184,7 +184,7 @@ func TestDoctorExaminesAStoppedMemberWithoutChangingIt(t *testing.T) {
 func TestDoctorAcceptsDirectoriesOfEtcdAndThePreviousRelease(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for _, program := range []string{process.NeedOracle(t).Etcd, process.NeedRelease(t), process.NeedLatestRelease(t)} {
+	for _, program := range append(process.NeedReleases(t), process.NeedOracle(t).Etcd) {
 		c := doctorCluster(t, program, 1, "--snapshot-count=8")
 		d := c.Members[0]
 		writeForDoctor(t, c)

@@ -29,12 +29,14 @@ func TestReleasedSnapshotsRestore(t *testing.T) {
 func TestScheduledBackupOfTheLatestReleaseRestores(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	dir := t.TempDir()
-	flags := []string{"--backup-dir=" + dir, "--backup-interval=300ms"}
-	restoreBackupOf(t, process.NeedLatestRelease(t), flags, func(_ *process.Daemon, revision int64) string {
-		path, _ := awaitBackup(t, dir, revision)
-		return path
-	})
+	for _, release := range process.NeedReleases(t)[1:] { // the first has no scheduled backups
+		dir := t.TempDir()
+		flags := []string{"--backup-dir=" + dir, "--backup-interval=300ms"}
+		restoreBackupOf(t, release, flags, func(_ *process.Daemon, revision int64) string {
+			path, _ := awaitBackup(t, dir, revision)
+			return path
+		})
+	}
 }
 
 // backupSource returns the path of a backup of d that includes revision.
@@ -63,9 +65,10 @@ func restoreBackupOf(t *testing.T, program string, flags []string, save backupSo
 func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	release, current := process.NeedLatestRelease(t), testkit.Sluice(t)
+	second, release, current := process.NeedReleases(t)[1], process.NeedLatestRelease(t), testkit.Sluice(t)
 	for name, c := range map[string]struct{ from, to string }{
 		"upgrade": {release, current}, "rollback": {current, release},
+		"upgrade from 0.2.0": {second, current}, "rollback to 0.2.0": {current, second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -169,7 +169,7 @@ func TestARejectedCertificateIsNamed(t *testing.T) {
 func TestEtcdAndOlderMembersAreShown(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	c := newCluster(t, []string{testkit.Sluice(t), process.NeedLatestRelease(t), process.NeedOracle(t).Etcd})
+	c := newCluster(t, []string{testkit.Sluice(t), process.NeedReleases(t)[1], process.NeedOracle(t).Etcd})
 	current, older, etcd := c.Members[0], c.Members[1], c.Members[2]
 	etcd.Extra = append(etcd.Extra, "--quota-backend-bytes=1000000")
 	must(t, c.Start(t.Context()))
