@@ -9,15 +9,12 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"sluice/runtime/longtest"
 )
 
 var _ = flag.Bool("deb", false, "build the Debian package and install it in a temporary directory")
 
 // Installs, upgrades, removes and purges the package with dpkg --root, which leaves the machine itself unchanged.
 func TestDebianPackageKeepsDataAndSettings(t *testing.T) {
-	longtest.OnlyWith(t, "deb")
 	need(t, "dpkg", "systemd-sysusers")
 	old, upgrade := twoPackages(t)
 	root := t.TempDir()

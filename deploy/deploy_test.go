@@ -17,11 +17,15 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/optional"
 	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
 
-func TestMain(m *testing.M) { testkit.Main(m) }
+func TestMain(m *testing.M) {
+	optional.Tests("deb", "TestDebianPackageKeepsDataAndSettings")
+	testkit.Main(m)
+}
 
 func read(t *testing.T, name string) []byte {
 	t.Helper()

@@ -39,7 +39,7 @@ func Only(t testing.TB) {
 }
 
 // OnlyWith skips the test unless the command line sets the named flag. It is for measurements and searches that are too
-// slow for the long form.
+// slow for the long form. Sluice's own tests use package optional instead, which reports no skip.
 func OnlyWith(t testing.TB, name string) {
 	t.Helper()
 	if f := flag.Lookup(name); f.Value.String() == f.DefValue {

@@ -23,6 +23,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/optional"
 )
 
 var (
@@ -30,7 +31,10 @@ var (
 	slowDisk = flag.Duration("slow-disk", 0, "delay of each sync of a member in TestSlowDisk; 0: the test is skipped")
 )
 
-func TestMain(m *testing.M) { testkit.Main(m) }
+func TestMain(m *testing.M) {
+	optional.Tests("slow-disk", "TestSlowDisk")
+	testkit.Main(m)
+}
 
 // browser finds Chromium.
 func browser() (string, error) {

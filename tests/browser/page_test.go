@@ -14,7 +14,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
 )
 
 // cluster starts three members.
@@ -184,7 +183,6 @@ func TestAdviceNamesATightLimit(t *testing.T) {
 
 // A disk that has become slow is named, with its member, in the first sentence of the page or in those below it.
 func TestSlowDisk(t *testing.T) {
-	longtest.OnlyWith(t, "slow-disk")
 	c := cluster(t, func(c *process.Cluster) {
 		if err := c.Members[0].DelaySyncs(t.Context(), *slowDisk); err != nil {
 			process.SkipMissing(t, err)

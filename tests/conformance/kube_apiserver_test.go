@@ -18,8 +18,6 @@ import (
 	"sluice/bench/process"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"sluice/runtime/longtest"
 )
 
 var (
@@ -39,7 +37,6 @@ type kubeRun struct {
 // kill -9 of the store and of the server, compaction. Each step builds on those before it.
 func TestKubeAPIServer(t *testing.T) {
 	t.Parallel()
-	longtest.OnlyWith(t, "kube")
 	program, err := process.KubeAPIServer()
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/optional"
 	"sluice/runtime/longtest"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 		os.Exit(runFlood(order))
 	}
 	selectProxyTests()
+	optional.Tests("kube", "TestKubeAPIServer")
 	testkit.Main(m)
 }
 

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
-
-	"sluice/runtime/longtest"
 )
 
 var _ = flag.Bool("mutants", false, "check that the search finds removed safeguards; builds a binary for each")
@@ -25,7 +23,6 @@ type mutant struct {
 }
 
 func TestSearchFindsRemovedSafeguards(t *testing.T) {
-	longtest.OnlyWith(t, "mutants")
 	for _, m := range []mutant{{
 		name: "vote requests do not wait for the disk",
 		file: "stages/replicate/ready.go", old: "deferVoteRequests(rd.Messages)", new: "rd.Messages",

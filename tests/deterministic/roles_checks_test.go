@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/longtest"
 	"sluice/stages/replicate"
 )
 
@@ -166,7 +165,6 @@ func (p *process) publishName() {
 }
 
 func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
-	longtest.OnlyWith(t, "mutants")
 	const core, guard = "runtime/internal/recovery/roles/core.go", "stages/replicate/guard.go"
 	for _, m := range []mutant{{
 		name: "a deposed leader forwards its change",

@@ -62,7 +62,6 @@ func TestScrubbingFencesOnlyDamagedMinorities(t *testing.T) {
 }
 
 func TestSearchFindsRemovedSafeguardsOfScrubbing(t *testing.T) {
-	longtest.OnlyWith(t, "mutants")
 	const core, judge = "runtime/internal/recovery/scrub/core.go", "runtime/internal/recovery/scrub/judge.go"
 	for _, m := range []mutant{{
 		name: "any two voters are a majority",

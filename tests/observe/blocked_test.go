@@ -197,7 +197,6 @@ func quietly(t *testing.T) *process.Daemon {
 // The long form: the 99th percentile beside that of a daemon whose log and spans are read and that nobody scrapes.
 // They take turns, in the order ABBA, and the median of the rounds counts.
 func TestNobodyReadsNoise(t *testing.T) {
-	longtest.OnlyWith(t, "noise")
 	_, w := unread(t)
 	blocked, quiet := watched(t, silent(t), w), quietly(t)
 	client := func(d *process.Daemon) *clientv3.Client {

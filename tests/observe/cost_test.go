@@ -13,7 +13,6 @@ import (
 	"sluice/bench/process"
 	"sluice/bench/stats"
 	"sluice/internal/testkit"
-	"sluice/runtime/longtest"
 )
 
 var cost = flag.Int("cost", 0, "rounds in which the CPU per put is compared with tracing off, at ratio 0 and at ratio 1")
@@ -39,7 +38,6 @@ type way struct {
 // come back in the reverse order, and the median of what the rounds say counts: a machine with other loads says little
 // else.
 func TestCost(t *testing.T) {
-	longtest.OnlyWith(t, "cost")
 	program := testkit.Sluice(t)
 	r := newReceiver(t)
 	const off, never, always = 0, 1, 2

@@ -27,11 +27,16 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/optional"
 )
 
 var puts = flag.Int("puts", 2000, "fast puts around the slow one; the long form is 100000")
 
-func TestMain(m *testing.M) { testkit.Main(m) }
+func TestMain(m *testing.M) {
+	optional.Tests("noise", "TestNobodyReadsNoise")
+	optional.Tests("cost", "TestCost")
+	testkit.Main(m)
+}
 
 // patience is how long a test waits for what must come.
 const patience = 60 * time.Second

@@ -6,8 +6,6 @@ import (
 	"io"
 	"slices"
 	"testing"
-
-	"sluice/runtime/longtest"
 )
 
 // Of what a check writes only its verdict is left, whatever was drawn over it.
@@ -42,7 +40,6 @@ var checkPerf = flag.String("check-perf", "", "loads of etcdctl check perf to ru
 
 // The checks of etcd's own client pass against Sluice. They want a machine that does nothing else.
 func TestEtcdctlCheck(t *testing.T) {
-	longtest.OnlyWith(t, "check-perf")
 	var out bytes.Buffer
 	args := []string{"-perf", *checkPerf, "-datascale", "s", "-dir", t.TempDir()}
 	if err := Check(t.Context(), testHost(&out), args); err != nil {

@@ -13,6 +13,7 @@ import (
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/workload"
+	"sluice/internal/testkit/optional"
 	"sluice/runtime/longtest"
 
 	"go.uber.org/goleak"
@@ -21,6 +22,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	optional.Tests("check-perf", "TestEtcdctlCheck")
 	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) { process.CleanUp(); os.Exit(code) }))
 }
 

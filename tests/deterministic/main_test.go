@@ -1,0 +1,14 @@
+package deterministic
+
+import (
+	"os"
+	"testing"
+
+	"sluice/internal/testkit/optional"
+)
+
+func TestMain(m *testing.M) {
+	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
+		"TestSearchFindsRemovedSafeguardsOfScrubbing")
+	os.Exit(m.Run())
+}
