@@ -240,7 +240,7 @@ func TestBenchGetsNoNewDirectory(t *testing.T) {
 		"outage pace process stats traffic workload")
 	sources(t, parser.PackageClauseOnly, func(path string, _ *token.FileSet, _ *ast.File) {
 		if parts := strings.Split(path, "/"); len(parts) > 2 && parts[0] == "bench" && !slices.Contains(known, parts[1]) {
-			t.Errorf("%s: add a measurement to sluice bench, with its code in bench/internal, and a test to tests/", path)
+			t.Errorf("%s: put a new benchmark in bench/internal, and a new suite in tests/", path)
 		}
 	})
 }
