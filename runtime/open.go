@@ -83,7 +83,7 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	if err := cfg.checkRestoreFinished(); err != nil {
 		return nil, err
 	}
-	if err := cfg.Recovery.Archive.Check(); err != nil {
+	if err := cfg.Archive.Check(); err != nil {
 		return nil, err
 	}
 	cfg = cfg.withDefaults()

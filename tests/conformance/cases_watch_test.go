@@ -322,12 +322,6 @@ func TestBC25(t *testing.T) {
 	}
 }
 
-// p99 of a hundred and more durations.
-func p99(d []time.Duration) time.Duration {
-	slices.Sort(d)
-	return d[len(d)*99/100]
-}
-
 func TestBC28(t *testing.T) {
 	t.Parallel()
 	s := serve(t)

@@ -296,20 +296,23 @@ func TestFirstLines(t *testing.T) {
 	}
 	text := strings.Join(p.raw, "\n")
 	p.mu.Unlock()
-	at := -1
-	for _, m := range []string{
-		"unrecognized environment variable",
+	inOrder := func(want ...string) {
+		at := -1
+		for _, m := range want {
+			i := slices.Index(messages, m)
+			if i <= at {
+				t.Errorf("%q is at index %d, want after %d: %q", m, i, at, messages)
+			}
+			at = max(at, i)
+		}
+	}
+	inOrder("unrecognized environment variable",
 		"Running http and grpc server on single port. This is not recommended for production.", "Running: ",
 		"Initialize and start etcd server", "configuring peer listeners", "configuring client listeners",
 		"starting an etcd server", "starting local member", "now serving peer/client/metrics", "serving peer traffic",
-		"published local member to cluster through raft", "ready to serve client requests",
-	} {
-		i := slices.Index(messages, m)
-		if i <= at {
-			t.Errorf("%q stands at %d, want behind %d: %q", m, i, at, messages)
-		}
-		at = max(at, i)
-	}
+		"ready to serve client requests")
+	// The member publishes itself concurrently with the start of the peer listeners, as in etcd.
+	inOrder("starting local member", "published local member to cluster through raft", "ready to serve client requests")
 	if !strings.Contains(text, `"snapshot-catchup-entries":1000`) {
 		t.Error("the start line lacks an effective setting")
 	}
