@@ -22,6 +22,7 @@ import (
 // archiveBeside gives all members whose data directories have one parent the same archive.
 func archiveBeside(cfg *Config) {
 	cfg.Archive.URL = filepath.Join(filepath.Dir(cfg.DataDir), "archive")
+	_ = os.MkdirAll(cfg.Archive.URL, 0o700) // the uploader reports a missing directory
 	cfg.UnsafeNoFsync, cfg.MappingBytes = true, 64<<20
 }
 

@@ -102,6 +102,7 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 	dir := t.TempDir()
 	bubble.Test(t, func(t *testing.T) {
 		options.URL = filepath.Join(dir, "objects")
+		must(t, os.Mkdir(options.URL, 0o700))
 		objects, recipients, err := options.Open()
 		must(t, err)
 		db, err := backend.Open(backend.Config{Path: filepath.Join(dir, "db"), UnsafeNoFsync: true, MappingBytes: 1 << 28})

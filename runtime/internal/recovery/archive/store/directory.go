@@ -1,13 +1,16 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 
 	"sluice/internal/durable"
 )
@@ -21,6 +24,9 @@ func (d directory) path(name string) string {
 
 // Put writes a temporary file that sorts next to the object, so pruning also removes what a crash leaves.
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
+	if err := d.checkRoot(); err != nil {
+		return err
+	}
 	path := d.path(name)
 	dir := filepath.Dir(path)
 	_, err := durable.MakeDir(dir, 0o700)
@@ -31,12 +37,17 @@ func (d directory) Put(ctx context.Context, name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	return durable.Replace(path, f, data)
+	if err = durable.Replace(path, f, data); errors.Is(err, syscall.EFBIG) {
+		return fmt.Errorf("%w: %w", ErrTooLarge, err)
+	}
+	return err
 }
 
 func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	f, err := os.Open(d.path(name))
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, cmp.Or(d.checkRoot(), ErrNotFound)
+	} else if err != nil {
 		return nil, err
 	}
 	defer func() { _ = f.Close() }() // it was only read
@@ -47,10 +58,21 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	return readObject(f, info.Size())
 }
 
+func (d directory) Has(ctx context.Context, name string) (bool, error) {
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	_, err := os.Stat(d.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, d.checkRoot()
+	}
+	return err == nil, err
+}
+
 func (d directory) List(ctx context.Context, dir string, within Span) (names []string, err error) {
 	f, err := os.Open(d.path(dir))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
+		return nil, d.checkRoot()
 	} else if err != nil {
 		return nil, err
 	}
@@ -75,5 +97,5 @@ func (d directory) Delete(ctx context.Context, name string) error {
 	if err := os.Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return nil
+	return d.checkRoot()
 }

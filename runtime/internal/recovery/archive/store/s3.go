@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"net/url"
 	"os"
 	"path"
@@ -84,7 +85,10 @@ func (f keyFile) RetrieveWithCredContext(cc *credentials.CredContext) (credentia
 	if _, unreadable := errors.AsType[*fs.PathError](err); err != nil && !unreadable {
 		err = errors.New("the credentials file is malformed, or gives no keys for [default] or AWS_PROFILE")
 	}
-	return keys, err
+	if err != nil {
+		return keys, setupError{err}
+	}
+	return keys, nil
 }
 
 func (s *s3) key(name string) string { return path.Join(s.prefix, name)[1:] }
@@ -95,6 +99,9 @@ func (s *s3) failed(err error) error {
 		return nil
 	}
 	defer s.credentials.Expire()
+	if r := minio.ToErrorResponse(err); r.StatusCode == http.StatusRequestEntityTooLarge || r.Code == minio.EntityTooLarge {
+		return fmt.Errorf("%w: %w", ErrTooLarge, err)
+	}
 	if minio.ToErrorResponse(err).StatusCode/100 == 4 && s.anonymous() {
 		return fmt.Errorf("%w (no keys were sent: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
 			"or --archive-credentials)", err)
@@ -130,6 +137,16 @@ func (s *s3) Get(ctx context.Context, name string) ([]byte, error) {
 	}
 	defer func() { _ = body.Close() }() // it was only read
 	return readObject(body, info.Size)
+}
+
+func (s *s3) Has(ctx context.Context, name string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	_, err := s.client.StatObject(ctx, s.bucket, s.key(name), minio.StatObjectOptions{})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return false, nil
+	}
+	return err == nil, s.failed(err)
 }
 
 func (s *s3) List(ctx context.Context, dir string, within Span) (names []string, err error) {

@@ -6,21 +6,19 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"strings"
 )
 
 // objectBytesMax bounds the memory that reading a foreign object can take.
 const objectBytesMax = 1 << 30
 
-// ErrNotFound is returned by Get for a missing object.
-var ErrNotFound = fs.ErrNotExist
-
 // Store holds objects under slash-separated names. It is safe for concurrent use.
 type Store interface {
 	// Put stores a whole object durably, or nothing. It does not use data after it has returned.
 	Put(ctx context.Context, name string, data []byte) error
 	Get(ctx context.Context, name string) ([]byte, error)
+	// Has reports whether an object exists. It asks for the name, so a listing that lags does not matter.
+	Has(ctx context.Context, name string) (bool, error)
 	// List returns the sorted names of the objects and directories directly in dir, which need not exist.
 	List(ctx context.Context, dir string, within Span) ([]string, error)
 	// Delete removes an object, which need not exist.

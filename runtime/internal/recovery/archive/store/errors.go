@@ -1,0 +1,52 @@
+package store
+
+import (
+	"crypto/tls"
+	"errors"
+	"io/fs"
+	"net/http"
+	"slices"
+	"syscall"
+
+	"github.com/minio/minio-go/v7"
+)
+
+var (
+	// ErrNotFound is returned by Get for a missing object, and for nothing else that is missing.
+	ErrNotFound = errors.New("no such object")
+	// ErrTooLarge is matched by the error of a Put that the store refuses for the object's size.
+	ErrTooLarge = errors.New("the store refuses an object of this size")
+)
+
+// setupError is a fault in the store's settings or surroundings, which only an operator can correct.
+type setupError struct{ error }
+
+func (e setupError) Unwrap() error { return e.error }
+
+// Permanent reports whether repeating the operation that returned err cannot help. That includes ErrNotFound and
+// ErrTooLarge. An unknown error is not permanent.
+func Permanent(err error) bool {
+	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		return refused(response)
+	}
+	_, setup := errors.AsType[setupError](err)
+	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
+	return setup || certificate || slices.ContainsFunc([]error{
+		ErrNotFound, ErrTooLarge, fs.ErrPermission, syscall.EROFS, syscall.ENOTDIR, syscall.EISDIR, http.ErrSchemeMismatch,
+	}, func(kind error) bool { return errors.Is(err, kind) })
+}
+
+// refused reports whether the server would give the same response again.
+func refused(response minio.ErrorResponse) bool {
+	const clientClosedRequest = 499 // from nginx
+	switch response.Code {
+	case "RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "ExpiredToken", "ExpiredTokenException",
+		"SlowDown", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled", "KMS.ThrottlingException":
+		return false
+	}
+	switch response.StatusCode {
+	case http.StatusRequestTimeout, http.StatusTooManyRequests, http.StatusTemporaryRedirect, clientClosedRequest:
+		return false
+	}
+	return response.StatusCode >= http.StatusMultipleChoices && response.StatusCode < http.StatusInternalServerError
+}
