@@ -500,7 +500,9 @@ func TestPruningKeepsEveryPointWithinKeep(t *testing.T) {
 
 func TestUploaderMendsWhatIsLostFromTheStore(t *testing.T) {
 	for name, harm := range map[string]func(*rig) error{
-		"everything":  func(r *rig) error { return os.RemoveAll(r.source.URL) },
+		"everything": func(r *rig) error {
+			return errors.Join(os.RemoveAll(r.source.URL), os.Mkdir(r.source.URL, 0o700))
+		},
 		"one segment": func(r *rig) error { return os.Remove(r.objects(format.LogDir)[1]) },
 		"the end of an upload": func(r *rig) error {
 			r.store.set(func(op, name string) error {
