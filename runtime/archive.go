@@ -2,6 +2,7 @@ package runtime
 
 import (
 	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/recovery/archive/replay"
 )
 
@@ -9,7 +10,7 @@ import (
 type (
 	// ArchiveOptions configures a member's archive. The zero value turns it off.
 	ArchiveOptions = archive.Options
-	// ArchiveSource reads an archive, with its methods List, Rebuild and Verify.
+	// ArchiveSource reads an archive, with its methods List, Bases, Rebuild, Changes and Verify.
 	ArchiveSource = replay.Source
 	// ArchiveTarget selects a revision or a time. The zero value selects the newest state.
 	ArchiveTarget = replay.Target
@@ -17,4 +18,14 @@ type (
 	ArchiveHistory = replay.History
 	// ArchiveVerdict is a result of ArchiveSource.Verify.
 	ArchiveVerdict = replay.Verdict
+	// ArchivePoint is the state after a log entry.
+	ArchivePoint = format.Point
+	// ArchiveRange is an interval in which every revision can be restored.
+	ArchiveRange = format.Range
+	// ArchiveWindow selects the changes for ArchiveSource.Changes.
+	ArchiveWindow = replay.Window
+	// ArchiveChange is a result of ArchiveSource.Changes.
+	ArchiveChange = replay.Change
+	// ArchiveShortError is the error of ArchiveSource.Rebuild for a time after the archive's end.
+	ArchiveShortError = replay.ShortError
 )

@@ -5,19 +5,30 @@ import (
 	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/stages/wire"
 )
 
 // Replay applies committed entries in place of Run and its workers, and emits nothing. It stops once the store has
 // reached revisionMax. Compactions are carried out at once, so the database grows no further than a member's would.
 // It returns the index of the last applied entry.
 func (s *Stage) Replay(ctx context.Context, entries []*raftpb.Entry, revisionMax int64) (index uint64, err error) {
+	return s.ReplayEvents(ctx, entries, revisionMax, nil)
+}
+
+// ReplayEvents is Replay that passes the events of each entry to visit, with the user who made the request.
+func (s *Stage) ReplayEvents(
+	ctx context.Context, entries []*raftpb.Entry, revisionMax int64, visit func(user string, events []wire.Event),
+) (index uint64, err error) {
 	for _, e := range entries {
 		if s.store.Revision() >= revisionMax {
 			break
 		}
 		s.out.reset()
 		_, _ = s.core.step(e, &s.req, &s.out) // an error is the request's result
-		s.store.TakeEvents()
+		if events := s.store.TakeEvents(); visit != nil && len(events) > 0 {
+			visit(s.req.Username, events)
+		}
 		if s.out.compacted {
 			err = s.compactNow(ctx)
 		} else if s.cfg.Backend.SealWanted() {

@@ -29,7 +29,12 @@ type Source struct {
 
 	// Progress, if not nil, is called repeatedly during each step. total is 0 for a step of unknown length.
 	Progress func(step string, done, total int64)
+
+	objects store.Store // replaces Location
 }
+
+// Over returns a Source that reads from objects.
+func Over(objects store.Store) Source { return Source{objects: objects} }
 
 // History is the restorable part of one history.
 type History struct {
@@ -45,6 +50,7 @@ type archive struct {
 	store      store.Store
 	identities []age.Identity
 	progress   func(step string, done, total int64)
+	visit      visitor
 	histories  []History // that the Source selects; at least one has a base
 }
 
@@ -53,8 +59,10 @@ func (s Source) open(ctx context.Context) (a *archive, err error) {
 	if a.progress == nil {
 		a.progress = func(string, int64, int64) {}
 	}
-	if a.store, err = store.Open(s.Location); err != nil {
-		return nil, err
+	if a.store = s.objects; a.store == nil {
+		if a.store, err = store.Open(s.Location); err != nil {
+			return nil, err
+		}
 	}
 	if s.IdentityFile != "" {
 		text, err := os.ReadFile(s.IdentityFile)

@@ -11,6 +11,7 @@ import (
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
+	"sluice/stages/wire"
 )
 
 // valueCacheBytes is small, because nobody reads from a replay.
@@ -22,10 +23,16 @@ type machine struct {
 	db    *backend.Backend
 	stage *apply.Stage
 	point format.Point // the last one reached without a problem
+	visit visitor
 }
 
+// visitor receives the events of one entry of g. nil wants none.
+type visitor func(g format.Group, user string, events []wire.Event)
+
 // openMachine loads a database that is at the given point. The caller must call run.
-func openMachine(ctx context.Context, file string, point format.Point, leaseTTLMin int64) (*machine, error) {
+func openMachine(
+	ctx context.Context, file string, point format.Point, leaseTTLMin int64, visit visitor,
+) (*machine, error) {
 	db, err := backend.Open(backend.Config{Path: file})
 	if err != nil {
 		return nil, err
@@ -33,12 +40,12 @@ func openMachine(ctx context.Context, file string, point format.Point, leaseTTLM
 	stage, err := apply.New(apply.Config{
 		Backend: db, ServerVersion: members.Version{Major: 3, Minor: 7}, LearnersMax: math.MaxInt32,
 		LeaseTTLMin: leaseTTLMin, Awaited: func(uint64) bool { return false },
-		Store: mvcc.Config{ValueCacheBytes: valueCacheBytes, PrevWanted: func() bool { return false }},
+		Store: mvcc.Config{ValueCacheBytes: valueCacheBytes, PrevWanted: func() bool { return visit != nil }},
 	})
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
-	return &machine{ctx: ctx, db: db, stage: stage, point: point}, nil
+	return &machine{ctx: ctx, db: db, stage: stage, point: point, visit: visit}, nil
 }
 
 // run calls replay, makes its result durable and closes the database.
@@ -79,7 +86,11 @@ func (m *machine) apply(name string, groups []format.Group, revisionMax int64) (
 		if last <= m.point.Index || m.point.Revision >= revisionMax {
 			continue
 		}
-		index, err := m.stage.Replay(m.ctx, g.Entries, revisionMax)
+		index, err := m.stage.ReplayEvents(m.ctx, g.Entries, revisionMax, func(user string, events []wire.Event) {
+			if m.visit != nil {
+				m.visit(g, user, events)
+			}
+		})
 		if err != nil {
 			return err
 		}

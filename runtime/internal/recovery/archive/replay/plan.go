@@ -32,6 +32,20 @@ func describe(p format.Point) string {
 	return fmt.Sprintf("revision %d (%s)", p.Revision, p.Stamp())
 }
 
+// ShortError reports a target time after the archive's last change. The cluster may have been idle since, or its later
+// changes may not have been archived.
+type ShortError struct {
+	Last format.Point
+
+	target time.Time
+}
+
+func (e *ShortError) Error() string {
+	return fmt.Sprintf("the archive ends %v before that time, at %s; later changes may not have been archived. "+
+		"To use that state, pass --to-revision %d",
+		e.target.Sub(e.Last.Time).Round(time.Millisecond), describe(e.Last), e.Last.Revision)
+}
+
 // brokenError is a problem with an object, and the last point that can be restored without it.
 type brokenError struct {
 	cause error

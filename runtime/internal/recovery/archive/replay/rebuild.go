@@ -145,7 +145,7 @@ func (a *archive) replay(
 	ctx context.Context, history string, base format.Base, segments []format.Segment, t Target,
 	manifest format.Manifest, file string,
 ) (format.Point, error) {
-	m, err := openMachine(ctx, file, base.Point, manifest.LeaseTTLMin)
+	m, err := openMachine(ctx, file, base.Point, manifest.LeaseTTLMin, a.visit)
 	if err != nil {
 		return format.Point{}, err
 	}
