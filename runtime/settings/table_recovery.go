@@ -34,12 +34,17 @@ var recoverySpecs = []Spec{
 	},
 	{
 		Name: "archive-endpoint", Type: Text, Requires: "archive-url",
-		Help: "URL of the S3 server. Empty selects AWS.",
+		Help: "URL of the S3 server. Empty uses AWS_ENDPOINT_URL or the AWS profile, or else AWS.",
 	},
 	{
 		Name: "archive-credentials", Type: Text, Requires: "archive-url",
 		Help: "AWS credentials file, or 'metadata' to ask the cloud's metadata service. Empty uses " +
-			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or else AWS_SHARED_CREDENTIALS_FILE.",
+			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or else the AWS profile.",
+	},
+	{
+		Name: "archive-sse", Type: Text, Requires: "archive-url",
+		Help: "Server-side encryption to request for each upload to S3: AES256, aws:kms or aws:kms=KEY. " +
+			"Empty leaves it to the bucket.",
 	},
 	{
 		Name: "archive-recipient", Type: Text, Requires: "archive-url", Secret: true, // in case it is the private key

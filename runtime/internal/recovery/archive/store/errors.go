@@ -30,10 +30,21 @@ func Permanent(err error) bool {
 		return refused(response)
 	}
 	_, setup := errors.AsType[setupError](err)
-	_, certificate := errors.AsType[*tls.CertificateVerificationError](err)
-	return setup || certificate || slices.ContainsFunc([]error{
-		ErrNotFound, ErrTooLarge, fs.ErrPermission, syscall.EROFS, syscall.ENOTDIR, syscall.EISDIR, http.ErrSchemeMismatch,
+	return setup || refusesCertificate(err) || slices.ContainsFunc([]error{
+		ErrNotFound, ErrTooLarge, fs.ErrPermission, syscall.EROFS, syscall.ENOTDIR, syscall.EISDIR,
+		http.ErrSchemeMismatch,
 	}, func(kind error) bool { return errors.Is(err, kind) })
+}
+
+func refusesCertificate(err error) bool {
+	_, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	return ok
+}
+
+// responseOf returns the server's response in err, or the zero value.
+func responseOf(err error) minio.ErrorResponse {
+	response, _ := errors.AsType[minio.ErrorResponse](err)
+	return response
 }
 
 // refused reports whether the server would give the same response again.
@@ -41,7 +52,8 @@ func refused(response minio.ErrorResponse) bool {
 	const clientClosedRequest = 499 // from nginx
 	switch response.Code {
 	case "RequestTimeout", "IncompleteBody", "BadDigest", "OperationAborted", "ExpiredToken", "ExpiredTokenException",
-		"SlowDown", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled", "KMS.ThrottlingException":
+		"SlowDown", "Throttling", "ThrottlingException", "RequestLimitExceeded", "RequestThrottled",
+		"KMS.ThrottlingException":
 		return false
 	}
 	switch response.StatusCode {

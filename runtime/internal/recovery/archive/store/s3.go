@@ -2,38 +2,33 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
-	"net/url"
-	"os"
 	"path"
 	"slices"
 	"strings"
-	"time"
+	"sync/atomic"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
-)
-
-const (
-	awsEndpoint = "https://s3.amazonaws.com"
-	// requestTimeout bounds an operation with its retries, or one page of a listing.
-	requestTimeout = 30 * time.Second
-	attemptsMax    = 4
 )
 
 // s3 is a Store in a bucket.
 type s3 struct {
-	client         *minio.Core
-	credentials    *credentials.Credentials
+	location       Location
 	bucket, prefix string
+	encryption     encrypt.ServerSide // may be nil
+	keys           *keySource
+	credentials    *credentials.Credentials // caches keys
+	dial           dialFunc
+
+	client atomic.Pointer[minio.Core] // nil until connect succeeds; read by every operation
 }
 
 func openS3(l Location) (*s3, error) {
@@ -44,136 +39,154 @@ func openS3(l Location) (*s3, error) {
 	if err := s3utils.CheckValidBucketName(bucket); err != nil {
 		return nil, fmt.Errorf("the archive URL must be s3://bucket/prefix: %w", err)
 	}
-	endpoint, err := url.Parse(cmp.Or(l.Endpoint, awsEndpoint))
-	if err != nil || endpoint.Scheme != "http" && endpoint.Scheme != "https" || endpoint.Host == "" ||
-		endpoint.User != nil || endpoint.RawQuery != "" || strings.Trim(endpoint.Path, "/") != "" {
-		return nil, errors.New("the archive endpoint must be http://host:port or https://host:port")
-	}
-	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	if region == "" && !s3utils.IsAmazonEndpoint(*endpoint) { // AWS reports a bucket's region; other servers may not
-		region = "us-east-1"
-	}
-	s := &s3{credentials: credentialsOf(l.Credentials), bucket: bucket, prefix: path.Clean("/" + prefix)}
-	s.client, err = minio.NewCore(endpoint.Host, &minio.Options{
-		Creds: s.credentials, Secure: endpoint.Scheme == "https", Region: region, MaxRetries: attemptsMax,
-	})
+	p, _ := loadProfile(l.Credentials) // the file may appear later, and connect reports it until then
+	routes, err := routesTo(bucket, l.Endpoint, p)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := minio.New(routes[0].endpoint.Host, &minio.Options{Transport: &transport{}}); err != nil {
 		return nil, fmt.Errorf("archive endpoint: %w", err)
+	}
+	keys := &keySource{flag: l.Credentials}
+	s := &s3{
+		location: l, bucket: bucket, prefix: path.Clean("/" + prefix),
+		keys: keys, credentials: credentials.New(keys), dial: dialTCP,
+	}
+	if s.encryption, err = parseSSE(l.SSE); err != nil {
+		return nil, err
 	}
 	return s, nil
 }
 
-// credentialsOf uses exactly one source, so that missing keys never lead to a metadata service.
-func credentialsOf(source string) *credentials.Credentials {
-	if source == MetadataCredentials {
-		return credentials.NewIAM("")
+func parseSSE(text string) (encrypt.ServerSide, error) {
+	method, key, hasKey := strings.Cut(trim(text), "=")
+	method, key = strings.ToLower(trim(method)), trim(key)
+	switch {
+	case method == "" && !hasKey:
+		return nil, nil
+	case method == "aes256" && !hasKey:
+		return encrypt.NewSSE(), nil
+	case method == "aws:kms" && hasKey == (key != "") && len(strings.Fields(key)) <= 1:
+		return encrypt.NewSSEKMS(key, nil)
 	}
-	if source == "" && os.Getenv("AWS_ACCESS_KEY_ID") == "" {
-		source = os.Getenv("AWS_SHARED_CREDENTIALS_FILE")
-	}
-	if source != "" {
-		return credentials.New(keyFile{&credentials.FileAWSCredentials{Filename: source}})
-	}
-	return credentials.NewEnvAWS()
-}
-
-// keyFile hides the errors of the file's parser, which quote its lines.
-type keyFile struct{ credentials.Provider }
-
-func (f keyFile) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
-	keys, err := f.Provider.RetrieveWithCredContext(cc)
-	if _, unreadable := errors.AsType[*fs.PathError](err); err != nil && !unreadable {
-		err = errors.New("the credentials file is malformed, or gives no keys for [default] or AWS_PROFILE")
-	}
-	if err != nil {
-		return keys, setupError{err}
-	}
-	return keys, nil
+	return nil, errors.New("--archive-sse must be AES256, aws:kms or aws:kms=KEY")
 }
 
 func (s *s3) key(name string) string { return path.Join(s.prefix, name)[1:] }
 
-// failed makes the next request load the credentials again, in case they were rotated.
-func (s *s3) failed(err error) error {
+// dir returns the prefix of the keys in a directory.
+func (s *s3) dir(name string) string { return strings.TrimPrefix(s.key(name)+"/", "/") }
+
+// do runs one operation. After a failure the next one loads the keys again, in case they were rotated.
+func (s *s3) do(ctx context.Context, call func(context.Context, *minio.Core) error) error {
+	client, err := s.connect(ctx)
 	if err == nil {
-		return nil
+		_, err = operate(ctx, func(ctx context.Context) error { return call(ctx, client) })
+		if err == nil {
+			return nil
+		} else if responseOf(err).Code == minio.NoSuchKey {
+			return ErrNotFound
+		}
 	}
-	defer s.credentials.Expire()
-	if r := minio.ToErrorResponse(err); r.StatusCode == http.StatusRequestEntityTooLarge || r.Code == minio.EntityTooLarge {
+	if refusesCertificate(err) {
+		s.client.Store(nil) // the CA may have been replaced
+	}
+	if ctx.Err() == nil { // Expire waits for a retrieval in progress
+		s.credentials.Expire()
+	}
+	return s.keys.redact(s.explain(err))
+}
+
+// explain adds to a server's refusal what the operator can do.
+func (s *s3) explain(err error) error {
+	switch r := responseOf(err); {
+	case r.StatusCode == http.StatusRequestEntityTooLarge || r.Code == minio.EntityTooLarge:
 		return fmt.Errorf("%w: %w", ErrTooLarge, err)
-	}
-	if minio.ToErrorResponse(err).StatusCode/100 == 4 && s.anonymous() {
-		return fmt.Errorf("%w (no keys were sent: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
-			"or --archive-credentials)", err)
+	case r.StatusCode/100 == 4 && s.keys.anonymous():
+		advice := "no keys were sent: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or --archive-credentials"
+		if p, _ := loadProfile(s.location.Credentials); p.skipped != nil {
+			advice += "; " + p.skipped.Error()
+		}
+		return fmt.Errorf("%w (%s)", err, advice)
+	case r.Code == minio.AuthorizationHeaderMalformed || r.Code == minio.InvalidRegion:
+		return fmt.Errorf("%w (set AWS_REGION to the bucket's region)", err)
 	}
 	return err
 }
 
-// anonymous reports whether requests are sent unsigned.
-func (s *s3) anonymous() bool {
-	keys, err := s.credentials.GetWithContext(s.client.CredContext())
-	return err == nil && keys.SignerType.IsAnonymous()
-}
-
 // Put has the server check an MD5 digest, which buckets with Object Lock require.
 func (s *s3) Put(ctx context.Context, name string, data []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	digest := md5.Sum(data)
-	body := bytes.NewReader(bytes.Clone(data)) // net/http may still read it after a failure
-	_, err := s.client.PutObject(ctx, s.bucket, s.key(name), body, body.Size(),
-		base64.StdEncoding.EncodeToString(digest[:]), "", minio.PutObjectOptions{DisableContentSha256: true})
-	return s.failed(err)
+	return s.do(ctx, func(ctx context.Context, client *minio.Core) error {
+		_, err := client.PutObject(ctx, s.bucket, s.key(name), bytes.NewReader(data), int64(len(data)),
+			base64.StdEncoding.EncodeToString(digest[:]), "",
+			minio.PutObjectOptions{DisableContentSha256: true, ServerSideEncryption: s.encryption})
+		switch code := responseOf(err).Code; {
+		case code == minio.NoSuchKey: // minio-go's name for any 404 without a body
+			return setupError{errors.New("the server responds to an upload with 404 Not Found")}
+		case code == minio.AccessDenied && s.encryption == nil:
+			return fmt.Errorf("%w (if the bucket's policy demands an encryption header, set --archive-sse)", err)
+		}
+		return err
+	})
 }
 
-func (s *s3) Get(ctx context.Context, name string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*requestTimeout) // downloads share the link
-	defer cancel()
-	body, info, _, err := s.client.GetObject(ctx, s.bucket, s.key(name), minio.GetObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
-		return nil, ErrNotFound
-	} else if err != nil {
-		return nil, s.failed(err)
-	}
-	defer func() { _ = body.Close() }() // it was only read
-	return readObject(body, info.Size)
+func (s *s3) Get(ctx context.Context, name string) (data []byte, err error) {
+	err = s.do(ctx, func(ctx context.Context, client *minio.Core) error {
+		body, info, _, err := client.GetObject(ctx, s.bucket, s.key(name), minio.GetObjectOptions{})
+		if err != nil {
+			return err
+		}
+		defer func() { _ = body.Close() }() // it was only read
+		data, err = readObject(body, info.Size)
+		return err
+	})
+	return data, err
 }
 
 func (s *s3) Has(ctx context.Context, name string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	_, err := s.client.StatObject(ctx, s.bucket, s.key(name), minio.StatObjectOptions{})
-	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+	err := s.do(ctx, func(ctx context.Context, client *minio.Core) error {
+		_, err := client.StatObject(ctx, s.bucket, s.key(name), minio.StatObjectOptions{})
+		return err
+	})
+	if errors.Is(err, ErrNotFound) {
 		return false, nil
 	}
-	return err == nil, s.failed(err)
+	return err == nil, err
 }
 
 func (s *s3) List(ctx context.Context, dir string, within Span) (names []string, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	timeout := time.AfterFunc(requestTimeout, func() { cancel(context.DeadlineExceeded) })
-	defer timeout.Stop()
-	options := minio.ListObjectsOptions{Prefix: strings.TrimPrefix(s.key(dir)+"/", "/")}
+	options := minio.ListObjectsOptions{Prefix: s.dir(dir)}
 	if within.After != "" {
 		options.StartAfter = options.Prefix + within.After
 	}
-	for object := range s.client.ListObjectsIter(ctx, s.bucket, options) {
-		if object.Err != nil {
-			return nil, s.failed(cmp.Or(context.Cause(ctx), object.Err))
+	err = s.do(ctx, func(ctx context.Context, client *minio.Core) error {
+		for object := range client.ListObjectsIter(ctx, s.bucket, options) {
+			if responseOf(object.Err).Code == minio.NoSuchKey {
+				return setupError{errors.New("the server takes a listing for a request of an object")}
+			} else if object.Err != nil {
+				return object.Err
+			}
+			name := strings.TrimSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/")
+			if within.contains(name) { // some servers ignore StartAfter, or do not sort
+				names = append(names, name)
+			}
 		}
-		timeout.Reset(requestTimeout)
-		name := strings.TrimSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/")
-		if within.contains(name) { // some servers ignore StartAfter, or do not sort
-			names = append(names, name)
-		}
+		return ctx.Err() // a cancelled listing can end without an error
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.Sort(names)
-	return names, context.Cause(ctx) // a cancelled listing can end without an error
+	return names, nil
 }
 
 func (s *s3) Delete(ctx context.Context, name string) error {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	return s.failed(s.client.RemoveObject(ctx, s.bucket, s.key(name), minio.RemoveObjectOptions{}))
+	err := s.do(ctx, func(ctx context.Context, client *minio.Core) error {
+		return client.RemoveObject(ctx, s.bucket, s.key(name), minio.RemoveObjectOptions{})
+	})
+	if errors.Is(err, ErrNotFound) { // Google's server reports it
+		return nil
+	}
+	return err
 }

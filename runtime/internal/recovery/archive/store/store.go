@@ -35,9 +35,10 @@ func (s Span) contains(name string) bool {
 // Location names a store.
 type Location struct {
 	URL      string // a directory, or s3://bucket/prefix
-	Endpoint string // the URL of an S3 server; empty selects AWS
-	// Credentials is an AWS credentials file, or MetadataCredentials. Empty selects the standard variables.
+	Endpoint string // the URL of an S3 server; empty selects AWS's variables and profile, or else AWS
+	// Credentials is an AWS credentials file, or MetadataCredentials. Empty selects AWS's variables and files.
 	Credentials string
+	SSE         string // the server-side encryption of uploads: empty, AES256, aws:kms or aws:kms=KEY
 }
 
 // MetadataCredentials requests credentials from the cloud's metadata or token service.
@@ -57,13 +58,22 @@ func Open(l Location) (Store, error) {
 		return nil, errors.New("the archive URL must be a directory or s3://bucket/prefix")
 	case l.Endpoint != "" || l.Credentials != "": // the scheme was probably forgotten
 		return nil, errors.New("--archive-endpoint and --archive-credentials need an archive URL that starts with s3://")
+	case l.SSE != "":
+		return nil, errors.New("--archive-sse needs an archive URL that starts with s3://")
 	}
 	return directory(l.URL), nil
 }
 
+// readObject reads size bytes, or up to the end if size is negative.
 func readObject(r io.Reader, size int64) ([]byte, error) {
-	if size < 0 || size > objectBytesMax {
-		return nil, fmt.Errorf("implausible object size of %d bytes", size)
+	if size < 0 {
+		data, err := io.ReadAll(io.LimitReader(r, objectBytesMax+1))
+		if size = int64(len(data)); size <= objectBytesMax {
+			return data, err
+		}
+	}
+	if size > objectBytesMax {
+		return nil, setupError{fmt.Errorf("implausible object size of %d bytes", size)}
 	}
 	data := make([]byte, size)
 	_, err := io.ReadFull(r, data)

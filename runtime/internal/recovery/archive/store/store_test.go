@@ -17,7 +17,7 @@ func TestStoresBehaveAlike(t *testing.T) {
 	if err := os.WriteFile(file, []byte(keys), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Setenv("AWS_PROFILE", "")
+	isolate(t)
 	for _, url := range []string{t.TempDir(), "s3://" + process.S3Bucket, "s3://" + process.S3Bucket + "/p/q/"} {
 		l := Location{URL: url}
 		if l.IsS3() {
@@ -61,13 +61,12 @@ func TestStoresBehaveAlike(t *testing.T) {
 }
 
 func TestMissingKeysAreNotSoughtElsewhere(t *testing.T) {
-	for _, name := range []string{"AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY", "AWS_SHARED_CREDENTIALS_FILE"} {
-		t.Setenv(name, "")
-	}
-	if keys, err := credentialsOf("").GetWithContext(nil); err != nil || !keys.SignerType.IsAnonymous() {
+	server := process.NeedS3(t)
+	isolate(t)
+	if keys, err := (&keySource{}).Retrieve(); err != nil || !keys.SignerType.IsAnonymous() {
 		t.Errorf("without keys: %v, %v", keys.SignerType, err)
 	}
-	s, err := Open(Location{URL: "s3://" + process.S3Bucket, Endpoint: process.NeedS3(t).Endpoint})
+	s, err := Open(Location{URL: "s3://" + process.S3Bucket, Endpoint: server.Endpoint})
 	if err == nil {
 		_, err = s.List(t.Context(), "", Span{})
 	}
@@ -75,7 +74,7 @@ func TestMissingKeysAreNotSoughtElsewhere(t *testing.T) {
 		t.Errorf("a listing without keys gives %v", err)
 	}
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", filepath.Join(t.TempDir(), "missing"))
-	if _, err := credentialsOf("").GetWithContext(nil); !errors.Is(err, os.ErrNotExist) {
+	if _, err := (&keySource{}).Retrieve(); !errors.Is(err, os.ErrNotExist) || errors.Is(err, ErrNotFound) {
 		t.Errorf("with a missing file: %v", err)
 	}
 }
@@ -86,7 +85,7 @@ func TestMalformedCredentialsAreNotQuoted(t *testing.T) {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := credentialsOf(file).GetWithContext(nil); err == nil || strings.Contains(err.Error(), "hunter2") {
+		if _, err := (&keySource{flag: file}).Retrieve(); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%q gives %v", text, err)
 		}
 	}
@@ -99,6 +98,8 @@ func TestInvalidLocationsAreRejected(t *testing.T) {
 		{URL: "s3://bucket", Endpoint: "http://127.0.0.1:1/bucket"},
 		{URL: "s3://key:sec/ret@bucket/p"}, {URL: "s3:/bucket"}, {URL: "s3:bucket"},
 		{URL: "bucket/p", Endpoint: "http://127.0.0.1:1"}, {URL: "bucket/p", Credentials: "file"},
+		{URL: "bucket/p", SSE: "AES256"}, {URL: "s3://bucket", SSE: "kms"}, {URL: "s3://bucket", SSE: "aws:kms="},
+		{URL: "s3://bucket", SSE: "AES256=key"},
 	} {
 		if _, err := Open(l); err == nil {
 			t.Errorf("%+v is accepted", l)
