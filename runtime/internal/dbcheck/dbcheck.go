@@ -70,6 +70,12 @@ func check(ctx context.Context, path string, o Options) (facts Facts, err error)
 	if size == 0 {
 		return facts, &backend.DamageError{Err: errors.New("file is empty")}
 	}
+	if packing := PackingOf(f); packing != Plain {
+		if o.Trailer == IgnoreTrailer { // as a member's database, it is unusable
+			return facts, &backend.DamageError{Err: PackedError{packing}}
+		}
+		return facts, PackedError{packing}
+	}
 	hashed := o.Trailer != IgnoreTrailer && hasTrailer(size)
 	meter := progress{report: o.Progress, total: 2 * size} // pages, then records
 	if hashed {

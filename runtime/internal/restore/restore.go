@@ -59,6 +59,7 @@ type Config struct {
 	Progress func(step string, done, total int64)
 
 	archived replay.Result // what Run has rebuilt from Archive
+	unpacked bool          // File was compressed
 }
 
 // Result describes a restored member.
@@ -97,7 +98,7 @@ func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result
 		return Result{}, err
 	}
 	if source != nil {
-		err = cfg.copyBackup(ctx, source, size, t.stagedDatabase())
+		err = cfg.stageBackup(ctx, source, size, t.stagedDatabase())
 	} else {
 		cfg.File, cfg.SkipHashCheck, cfg.Archive.Progress = cfg.Archive.URL, true, cfg.Progress
 		cfg.archived, err = cfg.Archive.Rebuild(ctx, cfg.Target, t.stagedDatabase())
@@ -181,6 +182,12 @@ func (c *Config) verify(ctx context.Context, path string) (dbcheck.Facts, error)
 		options.Trailer = dbcheck.IgnoreTrailer
 	}
 	facts, err := dbcheck.Check(ctx, path, options)
+	if packed, ok := errors.AsType[dbcheck.PackedError](err); ok {
+		if c.unpacked {
+			return facts, fmt.Errorf("%s, once decompressed: %w", c.File, packed)
+		}
+		return facts, fmt.Errorf("%s: %w", c.File, packed)
+	}
 	if damage, ok := errors.AsType[*dbcheck.DamageError](err); ok {
 		return facts, fmt.Errorf("%w; use another backup", &dbcheck.DamageError{Path: c.File, Err: damage.Err})
 	}

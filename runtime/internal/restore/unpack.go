@@ -1,0 +1,86 @@
+package restore
+
+import (
+	"archive/zip"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/klauspost/compress/zstd"
+
+	"sluice/runtime/internal/dbcheck"
+)
+
+// stageBackup writes the database in source to target. It unpacks the formats in which backup tools store snapshots.
+func (c *Config) stageBackup(ctx context.Context, source *os.File, size int64, target string) error {
+	var content io.ReadCloser
+	var err error
+	switch dbcheck.PackingOf(source) {
+	case dbcheck.Gzip:
+		content, err = gzip.NewReader(source)
+	case dbcheck.Zstd:
+		content, err = openZstd(source)
+	case dbcheck.Zip:
+		content, err = openZip(source, size)
+	default: // the check of the copy names any other packing
+		return c.copyBackup(ctx, source, size, target)
+	}
+	if err == nil {
+		defer func() { _ = content.Close() }() // it was only read
+		c.unpacked = true
+		err = c.unpack(ctx, content, target)
+	}
+	if err != nil {
+		return fmt.Errorf("unpack %s: %w", c.File, err)
+	}
+	return nil
+}
+
+func openZstd(source io.Reader) (io.ReadCloser, error) {
+	decoder, err := zstd.NewReader(source, zstd.WithDecoderConcurrency(1))
+	if err != nil {
+		return nil, err
+	}
+	return decoder.IOReadCloser(), nil
+}
+
+// openZip opens the only file in a zip archive, apart from the metadata that macOS adds.
+func openZip(source io.ReaderAt, size int64) (io.ReadCloser, error) {
+	archive, err := zip.NewReader(source, size)
+	if err != nil {
+		return nil, err
+	}
+	files := slices.DeleteFunc(archive.File, func(f *zip.File) bool {
+		return f.Mode().IsDir() || strings.HasPrefix(f.Name, "__MACOSX/") || path.Base(f.Name) == ".DS_Store"
+	})
+	if len(files) != 1 {
+		return nil, fmt.Errorf("it holds %d files: unzip it, and pass the snapshot", len(files))
+	}
+	if files[0].Flags&1 != 0 {
+		return nil, errors.New("it needs a password: unzip it, and pass the snapshot")
+	}
+	return files[0].Open()
+}
+
+func (c *Config) unpack(ctx context.Context, content io.Reader, target string) (err error) {
+	dst, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dst.Close()) }()
+	c.Progress("Unpacking", 0, 0)
+	for ctx.Err() == nil {
+		if n, err := io.Copy(dst, io.LimitReader(content, stepBytes)); err != nil {
+			return err
+		} else if n < stepBytes {
+			return dst.Sync()
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,70 @@
+package restore
+
+import (
+	"archive/zip"
+	"bytes"
+	"compress/gzip"
+	"io"
+	"os"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+func gzipped(t *testing.T, content []byte) []byte {
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	write(t, w, content)
+	check(t, w.Close())
+	return packed.Bytes()
+}
+
+func zipped(t *testing.T, content []byte, names ...string) []byte {
+	var packed bytes.Buffer
+	w := zip.NewWriter(&packed)
+	for _, name := range names {
+		file, err := w.Create(name)
+		check(t, err)
+		write(t, file, content)
+	}
+	check(t, w.Close())
+	return packed.Bytes()
+}
+
+func write(t *testing.T, w io.Writer, content []byte) {
+	_, err := w.Write(content)
+	check(t, err)
+}
+
+func TestCompressedBackupGivesTheSameCluster(t *testing.T) {
+	cfg, sound := setUp(t)
+	cfg.InitialClusterToken = "new"
+	want, err := Run(t.Context(), cfg, nil)
+	check(t, err)
+	encoder, err := zstd.NewWriter(nil)
+	check(t, err)
+	for name, packed := range map[string][]byte{
+		"gzip": gzipped(t, sound), "zstd": encoder.EncodeAll(sound, nil),
+		"zip": zipped(t, sound, "__MACOSX/._snapshot", "snapshot"),
+	} {
+		check(t, os.WriteFile(cfg.File, packed, 0o600))
+		cfg.DataDir = name
+		if got, err := Run(t.Context(), cfg, nil); err != nil || got.ClusterID != want.ClusterID {
+			t.Errorf("%s gives %+v and %v, want %+v", name, got, err, want)
+		}
+	}
+}
+
+func TestBackupThatCannotBeUnpackedSaysWhy(t *testing.T) {
+	cfg, sound := setUp(t)
+	packed, encrypted := gzipped(t, sound), []byte("age-encryption.org/v1\n")
+	for want, content := range map[string][]byte{
+		"unexpected EOF": packed[:len(packed)-4], "holds 2 files": zipped(t, sound, "a", "b"),
+		cfg.File + ": the file is in age format": encrypted, "age --decrypt": gzipped(t, encrypted),
+	} {
+		check(t, os.WriteFile(cfg.File, content, 0o600))
+		for _, cfg.SkipHashCheck = range []bool{false, true} {
+			wantRefusal(t.Context(), t, cfg, want)
+		}
+	}
+}
