@@ -48,8 +48,8 @@ func makeDir(dir string, mode fs.FileMode, sync bool) (created []string, err err
 
 // syncParent tolerates a directory that cannot be synced: it belongs to the user, and need not be readable.
 func syncParent(parent string) error {
-	err := syncDir(parent)
-	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) || errors.Is(err, syscall.EINVAL) {
+	err := SyncDir(parent)
+	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
 		return nil
 	}
 	return fmt.Errorf("sync directory %s: %w", parent, err)

@@ -27,7 +27,8 @@ func inspect(h *os.File, fn func(*boltfile.File) error) (err error) {
 	if info.Size() > math.MaxInt {
 		return fmt.Errorf("file of %d bytes is too large to map", info.Size())
 	}
-	data, err := syscall.Mmap(int(h.Fd()), 0, int(info.Size()), syscall.PROT_READ, syscall.MAP_SHARED)
+	// Nothing is written, so a private mapping is as good, and FUSE mounts with direct I/O allow no other.
+	data, err := syscall.Mmap(int(h.Fd()), 0, int(info.Size()), syscall.PROT_READ, syscall.MAP_PRIVATE)
 	if err != nil {
 		return fmt.Errorf("map: %w", err)
 	}

@@ -10,16 +10,21 @@ import (
 	"strings"
 	"syscall"
 
-	"sluice/stages/persist/wal"
+	"sluice/internal/durable"
 )
 
 const tempSuffix = ".tmp"
+
+// errUnsynced is the only error of publish that leaves the file in place.
+var errUnsynced = errors.New("sync the directory")
 
 // directory is one member's part of a backup directory.
 type directory struct {
 	path   string
 	member uint64
 	own    *ledger // may be nil
+
+	syncDir func(dir string) error // nil for durable.SyncDir
 }
 
 func (d directory) join(name string) string { return filepath.Join(d.path, name) }
@@ -29,16 +34,8 @@ func (d directory) mismatchName() string    { return fmt.Sprintf(".sluice-%x.mis
 
 // create durably creates the directory if it is missing.
 func (d directory) create() error {
-	if _, err := os.Stat(d.path); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	if err := (directory{path: filepath.Dir(d.path)}).create(); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(d.path, 0o700); err != nil {
-		return err
-	}
-	return wal.SyncParent(wal.Disk{}, d.path)
+	_, err := durable.MakeDir(d.path, 0o700)
+	return err
 }
 
 // list returns the member's backups, oldest first.
@@ -99,7 +96,13 @@ func (d directory) publish(fill func(*os.File) (name string, err error)) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(temp.Name()))
 	}
-	return wal.Disk{}.SyncDir(d.path)
+	if d.syncDir == nil {
+		d.syncDir = durable.SyncDir
+	}
+	if err := d.syncDir(d.path); err != nil {
+		return fmt.Errorf("%w: %w", errUnsynced, err)
+	}
+	return nil
 }
 
 // readVouched returns the name that writeVouched stored, or "".

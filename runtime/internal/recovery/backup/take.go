@@ -62,6 +62,10 @@ func (w *Worker) take(ctx context.Context) (saved file, size int64, err error) {
 		}
 		return saved.name(), nil
 	})
+	if errors.Is(err, errUnsynced) { // the backup exists, so retries would pile up or displace the older ones
+		w.fail("the new backup may not survive a crash", err)
+		err = nil
+	}
 	return saved, size, err
 }
 
