@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"sluice/runtime/settings"
 )
 
 // tuneValue collects settings, several to a flag or one to each.
@@ -20,11 +22,19 @@ func (v tuneValue) String() string {
 }
 
 func (v tuneValue) Set(text string) error {
+	previous := ""
 	for pair := range strings.SplitSeq(text, ",") {
-		if name, _, sets := strings.Cut(pair, "="); !sets || name == "" {
+		name, value, sets := strings.Cut(pair, "=")
+		if name = strings.TrimSpace(name); name == "" && !sets && previous != "" { // a trailing or doubled comma
+			continue
+		}
+		if _, known := settings.Lookup(name); !known && previous == "admission-shares" {
+			return fmt.Errorf("%q is not a setting, and a comma ends the value of %s here: use --%[2]s", name, previous)
+		}
+		if !sets || name == "" {
 			return fmt.Errorf("want name=value, not %q", pair)
 		}
-		*v.list = append(*v.list, pair)
+		*v.list, previous = append(*v.list, name+"="+strings.TrimSpace(value)), name
 	}
 	return nil
 }

@@ -5,6 +5,7 @@
 package savedsettings
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -100,9 +101,17 @@ func (f *File) read() (map[string]string, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	var saved map[string]string
-	if err := json.Unmarshal(text, &saved); err != nil || saved == nil {
+	var values map[string]json.RawMessage
+	if err := json.Unmarshal(bytes.TrimPrefix(text, []byte("\ufeff")), &values); err != nil || values == nil {
 		return nil, fmt.Errorf(`%s is not a JSON object such as {"name": "value"}`, f.path())
+	}
+	saved := map[string]string{}
+	for name, raw := range values {
+		var value string
+		if json.Unmarshal(raw, &value) != nil { // a number or a boolean; the registry refuses anything else
+			value = string(raw)
+		}
+		saved[name] = value
 	}
 	return saved, nil
 }

@@ -90,8 +90,17 @@ func TestUnusableEntriesAreSkippedAndKept(t *testing.T) {
 	}
 }
 
+func TestFileEditedByHandIsUsed(t *testing.T) {
+	dir := dataDir(t)
+	must(t, os.WriteFile(filepath.Join(dir, Name), []byte("\ufeff{\"a\": [3],\r\n \"b\": 2 }\r\n"), 0o600))
+	m := start(dir)
+	if m.a.Load() != 1 || m.b.Load() != 2 || m.warnings.FilterMessage("ignored a saved setting").Len() != 1 {
+		t.Errorf("a=%d b=%d, warnings %v", m.a.Load(), m.b.Load(), m.warnings.All())
+	}
+}
+
 func TestDamagedFileIsNeitherUsedNorOverwritten(t *testing.T) {
-	for _, damaged := range []string{"", "null", `{"b": "2", "a": 3}`, `{"b": "2"`} {
+	for _, damaged := range []string{"", "null", `["b", "2"]`, `{"b": "2"`} {
 		dir := dataDir(t)
 		must(t, os.WriteFile(filepath.Join(dir, Name), []byte(damaged), 0o600))
 		m := start(dir)
