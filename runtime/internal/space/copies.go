@@ -34,8 +34,14 @@ func (s *Volumes) CheckAutoDefrag(bytes int64, alarmed bool) error {
 	return s.checkReserve(s.cfg.DatabaseDir, bytes)
 }
 
-// CheckBackup is CheckCopy for a backup in dir, which leaves the reserve and room for the log on a shared volume.
+// CheckBackup is CheckCopy for a backup or an archive's object in dir. On a shared volume it leaves the reserve, room
+// for the log, and inodes.
 func (s *Volumes) CheckBackup(dir string, bytes int64) error {
+	return cmp.Or(s.checkLasting(dir, bytes), s.checkInodes(dir))
+}
+
+// checkLasting returns an error if dir has no room for that many bytes to stay.
+func (s *Volumes) checkLasting(dir string, bytes int64) error {
 	return cmp.Or(s.checkLogRoom(dir, bytes), s.checkFits(dir, bytes), s.checkReserve(dir, bytes))
 }
 
@@ -45,9 +51,9 @@ func (s *Volumes) CheckSpill(bytes int64) error {
 }
 
 // CheckRepair is CheckCopy for the database that a repair downloads. The damaged file is kept, so the space is gone
-// for good, as for a backup.
+// for good, as for a backup. It may use the inodes that backups leave.
 func (s *Volumes) CheckRepair(bytes int64) error {
-	return s.CheckBackup(s.cfg.DatabaseDir, bytes)
+	return s.checkLasting(s.cfg.DatabaseDir, bytes)
 }
 
 // checkLogRoom returns an error if that many bytes in dir would leave the log less than four segments of space. Like

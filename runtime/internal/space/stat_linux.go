@@ -18,3 +18,12 @@ func stat(dir string) (device uint64, free int64, err error) {
 	}
 	return uint64(file.Dev), free, nil
 }
+
+// inodes returns the total and free inodes of the volume of dir, or zeros if they are unknown.
+func inodes(dir string) (total, free uint64) {
+	var volume unix.Statfs_t
+	if unix.Statfs(dir, &volume) != nil {
+		return 0, 0
+	}
+	return volume.Files, volume.Ffree
+}

@@ -30,8 +30,9 @@ type simulatedDisk interface{ FreeBytes() int64 }
 
 // Volumes measures the free space of a member. It is safe for concurrent use.
 type Volumes struct {
-	cfg  Config
-	stat func(dir string) (device uint64, free int64, err error)
+	cfg    Config
+	stat   func(dir string) (device uint64, free int64, err error)
+	inodes func(dir string) (total, free uint64)
 
 	mu       sync.Mutex // guards the fields below; held by every reading
 	load     func() Load
@@ -52,9 +53,10 @@ type Volumes struct {
 
 // New returns the volumes of directories that need not exist yet.
 func New(cfg Config) *Volumes {
-	s := &Volumes{cfg: cfg, stat: stat, load: func() Load { return Load{} }, scatteredBytes: unlimited}
+	s := &Volumes{cfg: cfg, stat: stat, inodes: inodes, load: func() Load { return Load{} }, scatteredBytes: unlimited}
 	if disk, ok := cfg.Disk.(simulatedDisk); ok {
 		s.stat = func(string) (uint64, int64, error) { return 0, disk.FreeBytes(), nil }
+		s.inodes = func(string) (uint64, uint64) { return 0, 0 }
 	}
 	s.logRoom.Store(unlimited)
 	s.found.Store(cfg.NoReserve)
