@@ -1,0 +1,80 @@
+package kubernetes
+
+import (
+	"bytes"
+	"fmt"
+	"iter"
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+type object struct {
+	location
+	metadata
+	kv *mvccpb.KeyValue
+}
+
+// sameAs compares UIDs, or else the encrypted values.
+func (o *object) sameAs(other *object) bool {
+	return o.readable() && o.uid == other.uid || bytes.Equal(o.kv.Value, other.kv.Value)
+}
+
+// State holds the objects of a namespace at one revision, and the objects outside it that they depend on.
+type State struct {
+	namespace Namespace
+	inside    []*object // in key order, without events
+	outside   []*object // in key order
+	byPlace   map[location]*object
+}
+
+// Read takes all keys with the namespace's Prefix in key order, and keeps those that Plan needs.
+func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, error) {
+	s := &State{namespace: n, byPlace: map[location]*object{}}
+	for kv, err := range records {
+		if err != nil {
+			return nil, err
+		}
+		place, ok := n.locate(kv.Key)
+		foreign := place.namespace != "" && place.namespace != n.name
+		if !ok || place.resource == events || foreign && place.resource != services {
+			continue
+		}
+		o := &object{place, readMetadata(kv.Value), kv}
+		switch {
+		case place.namespace == n.name:
+			s.inside = append(s.inside, o)
+		case string(kv.Key) == n.Key() || n.owns(o) ||
+			slices.Contains([]string{addresses, definitions, services, volumes}, place.resource):
+			s.outside = append(s.outside, o)
+		default:
+			continue
+		}
+		s.byPlace[place] = o
+	}
+	return s, nil
+}
+
+// owns reports whether the Namespace object is an owner of o.
+func (n Namespace) owns(o *object) bool {
+	return slices.ContainsFunc(o.owners, func(by owner) bool { return by.Kind == "Namespace" && by.Name == n.name })
+}
+
+// self returns the Namespace object, or nil.
+func (s *State) self() *object {
+	return s.byPlace[location{resource: namespaces, name: s.namespace.name}]
+}
+
+// all returns the objects of a resource that are outside the namespace.
+func (s *State) all(resource string) []*object {
+	return slices.DeleteFunc(slices.Clone(s.outside), func(o *object) bool { return o.resource != resource })
+}
+
+// CheckSettled takes the present record of the Namespace object, which may be nil. It returns an error while Kubernetes
+// is deleting the namespace.
+func (n Namespace) CheckSettled(kv *mvccpb.KeyValue) error {
+	if readMetadata(kv.GetValue()).terminating {
+		return fmt.Errorf("%s is still terminating, so Kubernetes would delete its objects again: wait until it is gone", n)
+	}
+	return nil
+}
