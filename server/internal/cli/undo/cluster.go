@@ -218,6 +218,19 @@ func (c *cluster) records(ctx context.Context, s span, revision int64) records {
 	}
 }
 
+// selected reads the keys of all at a revision.
+func (c *cluster) selected(ctx context.Context, all selection, revision int64) records {
+	return func(yield func(*mvccpb.KeyValue, error) bool) {
+		for _, s := range all {
+			for kv, err := range c.records(ctx, s, revision) {
+				if !yield(kv, err) || err != nil {
+					return
+				}
+			}
+		}
+	}
+}
+
 // present reads the keys of batch. A key that does not exist is nil.
 func (c *cluster) present(ctx context.Context, batch []*change) ([]*mvccpb.KeyValue, error) {
 	var reads pb.TxnRequest

@@ -1,7 +1,8 @@
 // Package undo has the commands sluice history and sluice revert. They use only etcd's client API, so they work against
 // etcd too.
 //
-// core.go decides what a revert writes, and does no I/O. cluster.go makes the requests.
+// core.go and package kubernetes decide what a revert writes, and do no I/O. cluster.go and watch.go make the requests,
+// and source.go and past.go read archives and files.
 package undo
 
 import (
@@ -15,6 +16,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
@@ -38,6 +40,8 @@ var connectionHelp = strings.NewReplacer(
 type command interface {
 	// parse reads the command's own flags, and the connection flags into f.
 	parse(f *adminclient.Flags, args, environ []string) error
+	// offline reports whether the command needs no cluster. If so, run gets none.
+	offline() bool
 	run(ctx context.Context, c *cluster, out printer) error
 }
 
@@ -53,17 +57,7 @@ func execute(cmd command, verb, help string, args, environ []string, stdout, std
 		_, _ = fmt.Fprintf(stderr, "sluice %s: %v; see sluice %[1]s --help\n", verb, err)
 		return exitUsage
 	}
-	target, err := flags.Target(stderr) // before signals are caught, so that they end a password prompt
-	if err == nil {
-		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-		defer stop()
-		context.AfterFunc(ctx, stop) // a second signal ends the process
-		var c *cluster
-		if c, err = connect(ctx, target, flags.Timeout); err == nil {
-			defer c.close()
-			err = cmd.run(ctx, c, newPrinter(stdout, flags.Output == "json"))
-		}
-	}
+	err := run(cmd, &flags, stdout, stderr)
 	if err == nil {
 		return 0
 	}
@@ -72,6 +66,26 @@ func execute(cmd command, verb, help string, args, environ []string, stdout, std
 		return exitKeysLeft
 	}
 	return exitFailed
+}
+
+func run(cmd command, flags *adminclient.Flags, stdout, stderr io.Writer) (err error) {
+	var target adminclient.Target
+	if !cmd.offline() { // before signals are caught, so that they end a password prompt
+		if target, err = flags.Target(stderr); err != nil {
+			return err
+		}
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process
+	var c *cluster
+	if !cmd.offline() {
+		if c, err = connect(ctx, target, flags.Timeout); err != nil {
+			return err
+		}
+		defer c.close()
+	}
+	return cmd.run(ctx, c, newPrinter(stdout, flags.Output == "json"))
 }
 
 // parseKey reads a key or a prefix, which may be quoted as in the output.
@@ -86,6 +100,29 @@ func parseKey(text string) (string, error) {
 	return key, nil
 }
 
+// parseSingleKey reads a key, which cannot be empty.
+func parseSingleKey(text string) (span, error) {
+	key, err := parseKey(text)
+	if err == nil && key == "" {
+		err = errors.New("the key is empty")
+	}
+	return span{key: []byte(key)}, err
+}
+
+// timeFlag adds a flag that takes a time, or a duration that is counted back from now.
+func timeFlag(flags *flag.FlagSet, name string, t *time.Time) {
+	flags.Func(name, "", func(text string) (err error) {
+		if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
+			*t = time.Now().Add(-ago)
+			return nil
+		}
+		if *t, err = time.Parse(time.RFC3339, text); err != nil || t.IsZero() {
+			return errors.New("it is not an RFC 3339 time such as 2030-01-01T12:00:00Z, or a duration ago such as 90m")
+		}
+		return nil
+	})
+}
+
 // revisionFlag adds a flag that takes a revision. The revision stays 0 if the flag is absent.
 func revisionFlag(flags *flag.FlagSet, name string, revision *int64) {
 	flags.Func(name, "", func(text string) (err error) {
@@ -94,21 +131,4 @@ func revisionFlag(flags *flag.FlagSet, name string, revision *int64) {
 		}
 		return nil
 	})
-}
-
-// span is a single key, or the keys in [key, end), as in a range request.
-type span struct{ key, end []byte }
-
-func prefixSpan(prefix string) span {
-	s := span{key: []byte(prefix), end: []byte{0}} // this end means no upper bound
-	if prefix == "" {
-		s.key = []byte{0}
-	}
-	for i := len(prefix) - 1; i >= 0; i-- {
-		if prefix[i] != 0xff {
-			s.end = append([]byte(prefix[:i]), prefix[i]+1)
-			break
-		}
-	}
-	return s
 }

@@ -95,6 +95,15 @@ func difference(now, target records) ([]*change, error) {
 	return changes, nil
 }
 
+// leaveWrittenSince settles the changes whose key was written after a revision.
+func leaveWrittenSince(changes []*change, revision int64) {
+	for _, c := range changes {
+		if c.now.GetModRevision() > revision {
+			c.outcome = conflict
+		}
+	}
+}
+
 // core cuts changes into transactions, and records what the server said about each.
 type core struct {
 	queue            []*change // in the order of writing

@@ -164,6 +164,28 @@ func TestPrefixSpans(t *testing.T) {
 	}
 }
 
+func TestASelectionHasEachKeyOnce(t *testing.T) {
+	words := []string{"\x00", "\x00\x00", "a", "a/", "a/b", "a0", "a\xff", "b", "\xff", "\xff\xff"}
+	for seed := range uint64(1000) {
+		r := rand.New(rand.NewPCG(seed, 0))
+		var spans []span
+		for range 1 + r.IntN(4) {
+			word := words[r.IntN(len(words))]
+			spans = append(spans, []span{{key: []byte(word)}, prefixSpan(word), prefixSpan(word[1:])}[r.IntN(3)])
+		}
+		all := newSelection(spans)
+		for _, word := range words {
+			key := []byte(word)
+			lacks := func(s span) bool { return !s.contains(key) }
+			want := len(slices.DeleteFunc(slices.Clone(spans), lacks)) > 0
+			times := len(slices.DeleteFunc(slices.Clone(all), lacks))
+			if all.contains(key) != want || times > 1 || want && (times == 0 || lacks(all.cover())) {
+				t.Fatalf("%q became %q, which has %q %d times", spans, all, key, times)
+			}
+		}
+	}
+}
+
 func TestPrintedKeysCanBeTypedBack(t *testing.T) {
 	for _, key := range []string{"a", "", "a b", `"a"`, `a\n`, "\x1b[2J\xff", "é"} {
 		text := printable([]byte(key))
@@ -189,7 +211,19 @@ func TestInvalidArgumentsAreRefusedBeforeConnecting(t *testing.T) {
 		"revert --prefix=a --to-time=noon":       "not an RFC 3339 time",
 		"revert --prefix=a --from=f --history=h": "need --from with an archive",
 		"revert --prefix=a --from=. --to-revision=2 --to-time=2030-01-01T00:00:00Z": "only one of",
-		"revert --prefix=a --from=f --apply no":                                     `unexpected argument "no"`,
+		"history a --since=1h":                           "need --from with an archive",
+		"history a --from=backup.db":                     "neither a URL nor a directory",
+		"history a --from=. --since=-1h":                 "or a duration ago",
+		"history a --from=. --since=1h --until=2h":       "--until is before --since",
+		"revert --exact-key= --to-revision=2":            "the key is empty",
+		"revert --key=a --to-revision=2":                 "use --exact-key",
+		"revert --namespace=":                            "not a namespace name",
+		"revert --namespace=shop/":                       "not a namespace name",
+		"revert --namespace=a --namespace=b":             "only once",
+		"revert --namespace=a --exact-key=b":             "not with --prefix or --exact-key",
+		"revert --namespace=a --to-time=1h":              "need --from with an archive",
+		"revert --exact-key=a --from=f --etcd-prefix=/b": "needs --namespace",
+		"revert --prefix=a --from=f --apply no":          `unexpected argument "no"`,
 	} {
 		words, run := strings.Fields(args), History
 		if words[0] == RevertVerb {

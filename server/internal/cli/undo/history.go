@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"sluice/runtime"
 	"sluice/server/internal/adminclient"
 )
 
@@ -21,20 +22,26 @@ const (
 	HistorySummary = "List the changes of a key or a prefix, deletions included."
 )
 
-const historyHelp = `Usage: sluice history KEY [flags]
-       sluice history --prefix PREFIX [flags]
+const historyHelp = `Usage: sluice history KEY [--from URL] [flags]
+       sluice history --prefix PREFIX [--from URL] [flags]
 
 Lists the changes that the cluster still has, oldest first, and ends at the current revision. If
 compaction has removed older ones, it says so and starts with the keys that existed at that point.
 A key may be quoted as in the output. -o json prints one object per line, with whole values.
 
+With --from, it lists the changes in the archive instead, with their times and users, and needs no
+cluster. A time that starts with ~ is not exact.
+
 Flags:
   --prefix PREFIX     list the changes of all keys with this prefix
   --from-revision N   start at revision N
-`
-
-// progressInterval is the time between progress requests. etcd drops those that arrive while a watcher catches up.
-const progressInterval = 100 * time.Millisecond
+  --only-deleted      list only deletions
+  --from URL          read the archive at this --archive-url; this needs room for one database in
+                      $TMPDIR
+  --since TIME, --until TIME
+                      with --from, list only this period; TIME is RFC 3339, or a duration ago
+                      such as 90m
+` + archiveFlagsHelp
 
 // History runs sluice history with the arguments after its name, and returns the exit code.
 func History(args, environ []string, stdout, stderr io.Writer) int {
@@ -42,8 +49,11 @@ func History(args, environ []string, stdout, stderr io.Writer) int {
 }
 
 type history struct {
-	span span
-	from int64 // 0 for all
+	span         span
+	from         int64 // 0 for all
+	onlyDeleted  bool
+	source       source
+	since, until time.Time
 
 	last int64 // the revision of the last change that was listed
 }
@@ -56,23 +66,35 @@ func (h *history) parse(f *adminclient.Flags, args, environ []string) error {
 		return err
 	})
 	revisionFlag(flags, "from-revision", &h.from)
+	flags.BoolVar(&h.onlyDeleted, "only-deleted", false, "")
+	h.source.addFlags(flags)
+	timeFlag(flags, "since", &h.since)
+	timeFlag(flags, "until", &h.until)
 	keys, err := f.Parse(flags, args, environ)
 	switch {
 	case err != nil:
 		return err
+	case h.source.file != "":
+		return fmt.Errorf("--from needs an archive, but %s is neither a URL nor a directory", h.source.file)
+	case !h.offline() && (!h.since.IsZero() || !h.until.IsZero() || h.source.archive.History != ""):
+		return errors.New("--since, --until and --history need --from with an archive")
+	case !h.until.IsZero() && h.until.Before(h.since):
+		return errors.New("--until is before --since")
 	case h.span.key != nil && len(keys) == 0:
 		return nil
 	case h.span.key != nil || len(keys) != 1:
 		return errors.New("expected either one key or --prefix PREFIX")
 	}
-	key, err := parseKey(keys[0])
-	if h.span.key = []byte(key); err == nil && key == "" {
-		return errors.New("the key is empty")
-	}
+	h.span, err = parseSingleKey(keys[0])
 	return err
 }
 
+func (h *history) offline() bool { return h.source.archived() }
+
 func (h *history) run(ctx context.Context, c *cluster, out printer) error {
+	if h.offline() {
+		return h.listArchive(ctx, out)
+	}
 	end, err := c.revision(ctx, h.span)
 	if err != nil {
 		return err
@@ -100,16 +122,41 @@ func (h *history) run(ctx context.Context, c *cluster, out printer) error {
 	return cmp.Or(out.flush(), err)
 }
 
+// listArchive lists the changes in the archive, and then the revisions that it covered.
+func (h *history) listArchive(ctx context.Context, out printer) error {
+	window := runtime.ArchiveWindow{FromRevision: h.from, Since: h.since, Until: h.until}
+	covered, err := h.source.archive.Changes(ctx, window, func(c runtime.ArchiveChange) bool {
+		if !h.wants(c.Event) {
+			return true
+		}
+		h.last = c.Event.GetKv().GetModRevision()
+		out.event(changeName(c.Event), c.Event.GetKv(), &origin{c.Time, c.Exact, c.User})
+		return out.flush() == nil
+	})
+	if ctx.Err() != nil {
+		err = errInterrupted
+	}
+	if err == nil {
+		out.archiveEnd(covered, h.last > 0)
+	} else if h.last > 0 {
+		err = fmt.Errorf("the list is incomplete from revision %d: %w", h.last, err)
+	}
+	return cmp.Or(out.flush(), err)
+}
+
 // survivors lists the records that are older than the compaction, and were kept because they were current.
 func (h *history) survivors(ctx context.Context, c *cluster, compacted int64, out printer) error {
 	out.compacted(compacted)
+	if h.onlyDeleted {
+		return nil
+	}
 	for kv, err := range c.records(ctx, h.span, compacted) {
 		if err != nil {
 			return err
 		}
 		if kv.ModRevision < compacted {
 			h.last = compacted
-			out.event("kept", kv)
+			out.event("kept", kv, nil)
 		}
 	}
 	return nil
@@ -117,54 +164,20 @@ func (h *history) survivors(ctx context.Context, c *cluster, compacted int64, ou
 
 // watch lists the changes of the revisions from start to end, or returns the revision of a compaction in its way.
 func (h *history) watch(ctx context.Context, c *cluster, start, end int64, out printer) (compacted int64, _ error) {
-	streamCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	stream, err := pb.NewWatchClient(c.conns[0]).Watch(c.authorized(streamCtx))
-	if err != nil {
-		return 0, plain(err)
-	}
-	create := &pb.WatchCreateRequest{Key: h.span.key, RangeEnd: h.span.end, StartRevision: start, Fragment: true}
-	go sendRequests(stream, create)
-	for {
-		silence := time.AfterFunc(c.timeout, cancel)
-		got, err := stream.Recv()
-		inTime := silence.Stop()
-		switch {
-		case ctx.Err() != nil:
-			return 0, errInterrupted
-		case !inTime:
-			return 0, errors.New("no response within --timeout")
-		case err != nil:
-			return 0, plain(err)
-		case got.CompactRevision > 0:
-			return got.CompactRevision, nil
-		case got.Canceled:
-			return 0, fmt.Errorf("the watch was refused: %s", got.CancelReason)
-		case !got.Created && len(got.Events) == 0 && got.GetHeader().GetRevision() >= end:
-			return 0, nil
-		}
-		for _, event := range got.Events {
-			if event.GetKv().GetModRevision() > end {
-				return 0, nil
+	request := &pb.WatchCreateRequest{Key: h.span.key, RangeEnd: h.span.end, StartRevision: start}
+	return c.watch(ctx, request, end, func(events []*mvccpb.Event) error {
+		for _, event := range events {
+			if h.wants(event) {
+				h.last = event.GetKv().GetModRevision()
+				out.event(changeName(event), event.GetKv(), nil)
 			}
-			h.last = event.GetKv().GetModRevision()
-			out.event(changeName(event), event.GetKv())
 		}
-		if err := out.flush(); err != nil {
-			return 0, err
-		}
-	}
+		return out.flush()
+	})
 }
 
-// sendRequests creates the watcher, and asks for its progress until the stream ends. Recv reports why it ended.
-func sendRequests(stream pb.Watch_WatchClient, create *pb.WatchCreateRequest) {
-	request := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}
-	for stream.Send(request) == nil {
-		time.Sleep(progressInterval)
-		request = &pb.WatchRequest{
-			RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
-		}
-	}
+func (h *history) wants(event *mvccpb.Event) bool {
+	return h.span.contains(event.GetKv().GetKey()) && (!h.onlyDeleted || event.Type == mvccpb.Event_DELETE)
 }
 
 func changeName(event *mvccpb.Event) string {

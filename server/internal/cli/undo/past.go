@@ -7,72 +7,65 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/runtime"
-	"sluice/server/internal/cli/archive"
 )
 
 // past is the state that a revert goes back to. Without a file or an archive, it is in the cluster's history.
 type past struct {
+	source
 	revision int64 // 0 for the newest one of the file or archive, until that is read
 	time     time.Time
-	file     string
-	archive  runtime.ArchiveSource
+	reached  time.Time // the archive's time for the revision, once it is downloaded
 }
 
 func (p *past) addFlags(flags *flag.FlagSet) {
 	revisionFlag(flags, "to-revision", &p.revision)
-	flags.Func("to-time", "", func(text string) (err error) {
-		if p.time, err = time.Parse(time.RFC3339, text); err != nil || p.time.IsZero() {
-			return errors.New("it is not an RFC 3339 time such as 2030-01-01T12:00:00Z")
-		}
-		return nil
-	})
-	flags.Func("from", "", func(text string) error {
-		if text == "" {
-			return errors.New("it is empty")
-		}
-		if p.file, p.archive.URL = text, ""; archive.IsURL(text) {
-			p.file, p.archive.URL = "", text
-		}
-		return nil
-	})
-	var shared pflag.FlagSet
-	archive.AddFlags(&shared, &p.archive)
-	shared.VisitAll(func(f *pflag.Flag) { flags.Var(f.Value, f.Name, "") })
+	timeFlag(flags, "to-time", &p.time)
+	p.source.addFlags(flags)
 }
+
+// chosen reports whether there is a revision or a time.
+func (p *past) chosen() bool { return p.revision != 0 || !p.time.IsZero() }
 
 func (p *past) check() error {
 	switch {
-	case p.archive.URL == "" && (!p.time.IsZero() || p.archive.History != ""):
+	case !p.archived() && (!p.time.IsZero() || p.archive.History != ""):
 		return errors.New("--to-time and --history need --from with an archive")
 	case p.revision != 0 && !p.time.IsZero():
 		return errors.New("use only one of --to-revision and --to-time")
-	case p.revision == 0 && p.file == "" && p.archive.URL == "":
-		return errors.New("--to-revision or --from is required")
 	}
 	return nil
 }
 
-// download rebuilds the archived state as a file in dir.
-func (p *past) download(ctx context.Context, dir string) error {
+// download rebuilds the archived state as a file in dir. current is the cluster's revision.
+func (p *past) download(ctx context.Context, dir string, current int64) error {
 	p.file = filepath.Join(dir, "db")
-	_, err := p.archive.Rebuild(ctx, runtime.ArchiveTarget{Revision: p.revision, Time: p.time}, p.file)
+	got, err := p.archive.Rebuild(ctx, runtime.ArchiveTarget{Revision: p.revision, Time: p.time}, p.file)
+	if short, ok := errors.AsType[*runtime.ArchiveShortError](err); ok && short.Last.Revision == current {
+		// The archive ends before the time only because nothing has been written since.
+		got, err = p.archive.Rebuild(ctx, runtime.ArchiveTarget{Revision: current}, p.file)
+	}
+	p.reached = got.Time
 	return err
 }
 
-// fileRecords reads the keys of s from the file, and then sets the revision.
-func (p *past) fileRecords(ctx context.Context, s span) records {
+// records reads the keys of all. Reading a file sets the revision.
+func (p *past) records(ctx context.Context, c *cluster, all selection) records {
+	if p.live() {
+		return c.selected(ctx, all, p.revision)
+	}
 	return func(yield func(*mvccpb.KeyValue, error) bool) {
-		wanted := true
+		wanted, s := true, all.cover() // one range, because each call checks the whole file
 		revision, err := runtime.FileKeys(ctx, p.file, s.key, s.end, p.revision, func(kv *mvccpb.KeyValue) bool {
-			wanted = yield(kv, nil)
+			wanted = !all.contains(kv.Key) || yield(kv, nil)
 			return wanted
 		})
-		if p.revision = revision; err != nil && wanted {
+		if err != nil && wanted {
 			yield(nil, err)
+		} else if err == nil {
+			p.revision = revision
 		}
 	}
 }

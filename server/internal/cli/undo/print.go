@@ -2,14 +2,18 @@ package undo
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"sluice/runtime"
+	"sluice/server/internal/cli/undo/kubernetes"
 )
 
 // shownBytesMax is how much of a value a table shows.
@@ -18,11 +22,12 @@ const shownBytesMax = 40
 // printer writes the output of both commands in one form. flush reports the first error.
 type printer interface {
 	compacted(revision int64)
-	event(change string, kv *mvccpb.KeyValue)
+	event(change string, kv *mvccpb.KeyValue, from *origin) // only the archive knows the origin
 	historyEnd(revision int64, listed bool)
+	archiveEnd(covered []runtime.ArchiveRange, listed bool)
 
-	difference(revertReport) // before anything is written
-	result(revertReport)
+	difference(*revertReport) // before anything is written
+	result(*revertReport)
 
 	flush() error
 }
@@ -34,16 +39,37 @@ func newPrinter(w io.Writer, asJSON bool) printer {
 	return &tablePrinter{out: bufio.NewWriter(w)}
 }
 
-type revertReport struct {
-	Target  int64 `json:"to_revision"`
-	Base    int64 `json:"compared_revision"`
-	Applied bool  `json:"apply"`
-	changes []*change
+// origin is when a change was made, and by whom.
+type origin struct {
+	Time  time.Time `json:"time"`
+	Exact bool      `json:"time_exact"`
+	User  string    `json:"user,omitempty"`
 }
 
-func (r revertReport) count(o outcome) (n int) {
-	for _, c := range r.changes {
-		if c.outcome == o {
+type revertReport struct {
+	Target  int64     `json:"to_revision"`
+	Time    time.Time `json:"to_time,omitzero"` // of the target, if it is from the archive
+	Base    int64     `json:"compared_revision"`
+	Applied bool      `json:"apply"`
+	// Unseen is set if the deletions after Base and up to this revision could not be read.
+	Unseen int64             `json:"unseen_until_revision,omitempty"`
+	Notes  []kubernetes.Note `json:"notes,omitempty"`
+
+	ofNamespace bool
+	onlyCreates bool
+	stages      [][]*change // in the order of writing
+}
+
+func (r *revertReport) changes() []*change { return slices.Concat(r.stages...) }
+
+func (r *revertReport) count(o outcome) int {
+	return len(slices.DeleteFunc(r.changes(), func(c *change) bool { return c.outcome != o }))
+}
+
+// lost counts the objects of a namespace that cannot be brought back.
+func (r *revertReport) lost() (n int) {
+	for _, note := range r.Notes {
+		if note.Verdict == kubernetes.Lost {
 			n++
 		}
 	}
@@ -64,17 +90,50 @@ func (p *tablePrinter) compacted(revision int64) {
 }
 
 // event has fixed columns, because rows are printed as they arrive.
-func (p *tablePrinter) event(change string, kv *mvccpb.KeyValue) {
-	const row = "%-10v  %-6s  %-30s  %s"
+func (p *tablePrinter) event(change string, kv *mvccpb.KeyValue, from *origin) {
+	row := func(revision any, when, user, change, key, value string) {
+		text := fmt.Sprintf("%-10v  ", revision)
+		if from != nil {
+			text += fmt.Sprintf("%-28s  %-10s  ", when, user)
+		}
+		p.line(text + fmt.Sprintf("%-6s  %-30s  %s", change, key, value))
+	}
 	if !p.headed {
 		p.headed = true
-		p.line(fmt.Sprintf(row, "REVISION", "CHANGE", "KEY", "VALUE"))
+		row("REVISION", "TIME", "USER", "CHANGE", "KEY", "VALUE")
 	}
-	content := kv
+	content, when, user := kv, "", "-"
 	if change == "delete" {
 		content = nil
 	}
-	p.line(fmt.Sprintf(row, kv.GetModRevision(), change, printable(kv.GetKey()), describe(content)))
+	if from != nil {
+		if when = stamp(from.Time); !from.Exact {
+			when = "~" + when
+		}
+		if from.User != "" {
+			user = printable([]byte(from.User))
+		}
+	}
+	row(kv.GetModRevision(), when, user, change, printable(kv.GetKey()), describe(content))
+}
+
+// stamp formats a time as the other commands for the archive do, so that it can be given to --to-time.
+func stamp(t time.Time) string { return runtime.ArchivePoint{Time: t.UTC()}.Stamp() }
+
+func (p *tablePrinter) archiveEnd(covered []runtime.ArchiveRange, listed bool) {
+	if len(covered) == 0 {
+		p.line("The archive has nothing for that period.")
+		return
+	}
+	for _, g := range gaps(covered) {
+		p.line(fmt.Sprintf("The archive lacks the changes of revisions %d to %d.", g.first, g.last))
+	}
+	first, last, what := covered[0].First, covered[len(covered)-1].Last, "changes"
+	if listed {
+		what = "further changes"
+	}
+	p.line(fmt.Sprintf("No %s in the archive between revision %d (%s) and revision %d (%s).",
+		what, first.Revision, stamp(first.Time), last.Revision, stamp(last.Time)))
 }
 
 func (p *tablePrinter) historyEnd(revision int64, listed bool) {
@@ -85,41 +144,86 @@ func (p *tablePrinter) historyEnd(revision int64, listed bool) {
 	}
 }
 
-func (p *tablePrinter) difference(r revertReport) {
-	if len(r.changes) == 0 {
-		return
+func (p *tablePrinter) difference(r *revertReport) {
+	if !r.Time.IsZero() {
+		p.line(fmt.Sprintf("Going back to revision %d, archived at %s.", r.Target, stamp(r.Time)))
+	} else if r.ofNamespace {
+		p.line(fmt.Sprintf("Going back to revision %d.", r.Target))
 	}
 	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
-	_, _ = fmt.Fprintf(table, "ACTION\tKEY\tAT REVISION %d\tAT REVISION %d (TARGET)\n", r.Base, r.Target)
-	for _, c := range r.changes {
-		action, note := c.action(), ""
-		if c.outcome == leaseExpired {
-			action, note = "skip", ", expired"
-		}
-		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", action, printable(c.key), describe(c.now), describe(c.target)+note)
+	if r.ofNamespace {
+		objectRows(table, r)
+	} else {
+		keyRows(table, r)
 	}
 	_ = table.Flush()
+	if r.Unseen > 0 {
+		p.line(fmt.Sprintf("Revisions %d to %d are compacted, so a key that was deleted in them is created too.",
+			r.Base+1, r.Unseen))
+	}
 }
 
-func (p *tablePrinter) result(r revertReport) {
-	reasons := map[outcome]string{
-		conflict: "it changed meanwhile", leaseExpired: "its lease has expired",
-		tooLarge: "it is too large for the server's --max-request-bytes",
+// reasons explains the outcomes that leave a key as it is.
+var reasons = map[outcome]string{
+	conflict: "it changed meanwhile", leaseExpired: "its lease has expired",
+	tooLarge: "it is too large for the server's --max-request-bytes",
+}
+
+func keyRows(table io.Writer, r *revertReport) {
+	for i, c := range r.changes() {
+		if i == 0 {
+			_, _ = fmt.Fprintf(table, "ACTION\tKEY\tAT REVISION %d\tAT REVISION %d (TARGET)\n", r.Base, r.Target)
+		}
+		action, now, target := c.action(), describe(c.now), describe(c.target)
+		switch c.outcome {
+		case leaseExpired:
+			action, target = "skip", target+", expired"
+		case conflict:
+			action, now = "skip", "changed since"
+		}
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", action, printable(c.key), now, target)
 	}
-	for _, c := range r.changes {
+}
+
+// objectRows shows no values, because they are binary and may be secret. The rows that need attention are last.
+func objectRows(table io.Writer, r *revertReport) {
+	for _, c := range r.changes() {
+		if c.outcome == pending {
+			_, _ = fmt.Fprintf(table, "create\t%s\n", printable(c.key))
+		} else {
+			_, _ = fmt.Fprintf(table, "skip\t%s: %s\n", printable(c.key), reasons[c.outcome])
+		}
+	}
+	for _, verdict := range []kubernetes.Verdict{kubernetes.Skip, kubernetes.Keep, kubernetes.Check, kubernetes.Lost} {
+		for _, note := range r.Notes {
+			if note.Verdict == verdict {
+				_, _ = fmt.Fprintf(table, "%s\t%s: %s\n", verdict, printable(note.Key), note.Reason)
+			}
+		}
+	}
+}
+
+func (p *tablePrinter) result(r *revertReport) {
+	changes := r.changes()
+	for _, c := range changes {
 		if reason := reasons[c.outcome]; r.Applied && reason != "" {
 			p.line(fmt.Sprintf("Left %s: %s.", printable(c.key), reason))
 		}
 	}
 	switch {
-	case len(r.changes) == 0:
+	case len(changes) == 0 && r.onlyCreates:
+		p.line(fmt.Sprintf("Nothing to do: no key of revision %d is to be created.", r.Target))
+	case len(changes) == 0:
 		p.line(fmt.Sprintf("Nothing to do: the keys are the same at revisions %d and %d.", r.Base, r.Target))
 	case !r.Applied:
-		p.line(fmt.Sprintf("Would revert %d of %d differing keys. Nothing was changed.", r.count(pending), len(r.changes)))
+		p.line(fmt.Sprintf("Would revert %d of %d differing keys. Nothing was changed.", r.count(pending), len(changes)))
 		p.line(fmt.Sprintf("To write exactly these changes, add --apply --unchanged-since %d", r.Base))
+	case r.ofNamespace:
+		p.line(fmt.Sprintf("Created %d of %d objects from revision %d; %d lost.",
+			r.count(reverted), len(changes), r.Target, r.lost()))
 	default:
 		p.line(fmt.Sprintf("Reverted %d of %d differing keys to revision %d. To undo this, revert to revision %d.",
-			r.count(reverted), len(r.changes), r.Target, r.Base))
+			r.count(reverted), len(changes), r.Target, r.Base))
 	}
 }
 
@@ -153,64 +257,4 @@ func leaseName(id int64) string {
 		return ""
 	}
 	return fmt.Sprintf("%016x", id)
-}
-
-// jsonPrinter encodes keys and values in base64, as etcdctl does.
-type jsonPrinter struct{ out *bufio.Writer }
-
-type jsonContent struct {
-	Value []byte `json:"value"`
-	Lease string `json:"lease,omitempty"`
-}
-
-func contentOf(kv *mvccpb.KeyValue) *jsonContent {
-	if kv == nil {
-		return nil
-	}
-	if kv.Value == nil {
-		return &jsonContent{[]byte{}, leaseName(kv.Lease)} // not null
-	}
-	return &jsonContent{kv.Value, leaseName(kv.Lease)}
-}
-
-type jsonEvent struct {
-	Revision int64  `json:"revision"`
-	Change   string `json:"change"`
-	Key      []byte `json:"key,omitempty"`
-	*jsonContent
-}
-
-func (p jsonPrinter) flush() error { return p.out.Flush() }
-
-func (p jsonPrinter) compacted(revision int64) {
-	_ = json.NewEncoder(p.out).Encode(jsonEvent{Revision: revision, Change: "compacted"})
-}
-
-func (p jsonPrinter) event(change string, kv *mvccpb.KeyValue) {
-	event := jsonEvent{Revision: kv.GetModRevision(), Change: change, Key: kv.GetKey()}
-	if change != "delete" {
-		event.jsonContent = contentOf(kv)
-	}
-	_ = json.NewEncoder(p.out).Encode(event)
-}
-
-func (jsonPrinter) historyEnd(int64, bool)  {}
-func (jsonPrinter) difference(revertReport) {}
-
-func (p jsonPrinter) result(r revertReport) {
-	type jsonChange struct {
-		Key     []byte       `json:"key"`
-		Action  string       `json:"action"`
-		Outcome outcome      `json:"outcome"`
-		Now     *jsonContent `json:"now"`
-		Target  *jsonContent `json:"target"`
-	}
-	changes := make([]jsonChange, len(r.changes))
-	for i, c := range r.changes {
-		changes[i] = jsonChange{c.key, c.action(), c.outcome, contentOf(c.now), contentOf(c.target)}
-	}
-	_ = json.NewEncoder(p.out).Encode(struct {
-		revertReport
-		Changes []jsonChange `json:"changes"`
-	}{r, changes})
 }

@@ -7,47 +7,55 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"os"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/cli/undo/kubernetes"
 )
 
 // The name of sluice revert, and its line in the usage text.
 const (
 	RevertVerb    = "revert"
-	RevertSummary = "Put the keys of a prefix back to an earlier revision while the cluster runs."
+	RevertSummary = "Put keys, or a deleted Kubernetes namespace, back while the cluster runs."
 )
 
-const revertHelp = `Usage: sluice revert --prefix PREFIX --to-revision N [--apply] [flags]
-       sluice revert --prefix PREFIX --from FILE [--to-revision N] [--apply] [flags]
-       sluice revert --prefix PREFIX --from URL [--to-revision N | --to-time TIME] [--apply] [flags]
+const revertHelp = `Usage: sluice revert KEYS --to-revision N [--apply] [flags]
+       sluice revert KEYS --from FILE [--to-revision N] [--apply] [flags]
+       sluice revert KEYS --from URL [--to-revision N | --to-time TIME] [--apply] [flags]
+       sluice revert --namespace NAME [--from URL] [--apply] [flags]
 
-Shows how the keys with a prefix differ from revision N. With --apply, it writes their old values
-and deletes the keys that did not exist then. These are ordinary transactions, which watchers see.
-A key that changes meanwhile is reported and not overwritten.
+KEYS is any number of --prefix and --exact-key flags. The command shows how these keys differ
+from revision N. With --apply, it writes their old values and deletes the keys that did not exist
+then. These are ordinary transactions, which watchers see. A key that changes meanwhile is reported
+and not overwritten.
+
+--namespace brings back a deleted Kubernetes namespace while the controllers run. It only creates
+keys. Without a revision or time, it goes back to just before the last deletion began.
 
 A revert is not atomic. If it is interrupted, run it again. Expired leases do not return, so a key
 that had one is left as it is.
 
 The exit status is 0 on success, 1 on failure, 2 for invalid arguments, and 3 if keys were left
-because they changed meanwhile or are too large.
+because they changed meanwhile or are too large, or if a part of a namespace is lost.
 
 Flags:
   --prefix PREFIX     the keys to revert; it may be quoted as in the output, and '""' is every key
+  --exact-key KEY     one key to revert
+  --only-deleted      create the missing keys, and never update or delete one
+  --namespace NAME    the Kubernetes namespace to bring back
+  --etcd-prefix PATH  with --namespace, the API server's flag of this name (/registry)
   --to-revision N     the revision to go back to; with --from, the default is the newest there
-  --from FILE         read revision N from a backup or snapshot, instead of the cluster's history
-  --from URL          read it from the archive at this --archive-url; this needs room for one
-                      database in $TMPDIR
-  --to-time TIME      go back to this time (RFC 3339) of the archive
-  --archive-endpoint URL, --archive-credentials FILE, --identity FILE, --history NAME
-                      how to read the archive; see sluice archive --help
+  --to-time TIME      go back to this time of the archive: RFC 3339, or a duration ago such as 90m
   --apply             write the changes
   --unchanged-since R
                       leave keys that changed after revision R, such as that of a preview
-`
+  --from FILE         read revision N from a backup or snapshot, instead of the cluster's history
+  --from URL          read it from the archive at this --archive-url; this needs room for one
+                      database in $TMPDIR
+` + archiveFlagsHelp
 
 // Revert runs sluice revert with the arguments after its name, and returns the exit code.
 func Revert(args, environ []string, stdout, stderr io.Writer) int {
@@ -55,99 +63,104 @@ func Revert(args, environ []string, stdout, stderr io.Writer) int {
 }
 
 type revert struct {
-	span  span
-	apply bool
-	past  past
-	base  int64 // the revision that the past is compared with; 0 for the current one, until it is read
+	keys        selection
+	namespace   *kubernetes.Namespace // if set, keys is the API server's prefix
+	onlyDeleted bool
+	apply       bool
+	past        past
+	base        int64 // the revision that the past is compared with; 0 for the current one, until it is read
 }
 
 func (r *revert) parse(f *adminclient.Flags, args, environ []string) error {
 	flags := flag.NewFlagSet(RevertVerb, flag.ContinueOnError)
+	var spans []span
+	var names []string
 	flags.Func("prefix", "", func(text string) error {
 		if text == "" { // probably an unset shell variable
 			return errors.New(`it is empty; to revert every key, use --prefix '""'`)
 		}
 		prefix, err := parseKey(text)
-		r.span = prefixSpan(prefix)
+		spans = append(spans, prefixSpan(prefix))
 		return err
 	})
+	flags.Func("exact-key", "", func(text string) error { // --key is the private key of --cert
+		key, err := parseSingleKey(text)
+		spans = append(spans, key)
+		return err
+	})
+	flags.Func("namespace", "", func(text string) error {
+		names = append(names, text)
+		return nil
+	})
+	etcdPrefix := flags.String("etcd-prefix", kubernetes.DefaultPrefix, "")
+	flags.BoolVar(&r.onlyDeleted, "only-deleted", false, "")
 	r.past.addFlags(flags)
 	revisionFlag(flags, "unchanged-since", &r.base)
 	flags.BoolVar(&r.apply, "apply", false, "")
 	rest, err := f.Parse(flags, args, environ)
 	switch {
+	case err != nil && flags.Lookup("key").Value.String() != "" && flags.Lookup("cert").Value.String() == "":
+		return fmt.Errorf("%w; to revert one key, use --exact-key", err)
 	case err != nil:
 		return err
 	case len(rest) > 0:
 		return fmt.Errorf("unexpected argument %q", rest[0])
-	case r.span.key == nil:
-		return errors.New("--prefix is required")
+	case len(names) > 1 || len(names) > 0 && len(spans) > 0:
+		return errors.New("--namespace can be given only once, and not with --prefix or --exact-key")
+	case len(names) == 1:
+		namespace, err := kubernetes.NewNamespace(*etcdPrefix, names[0])
+		r.namespace, r.keys = &namespace, selection{prefixSpan(namespace.Prefix())}
+		return cmp.Or(err, r.past.check())
+	case len(spans) == 0:
+		return errors.New("--namespace, --exact-key or --prefix is required")
+	case *etcdPrefix != kubernetes.DefaultPrefix:
+		return errors.New("--etcd-prefix needs --namespace")
+	case !r.past.chosen() && r.past.live():
+		return cmp.Or(r.past.check(), errors.New("--to-revision or --from is required"))
 	}
+	r.keys = newSelection(spans)
 	return r.past.check()
 }
 
+func (*revert) offline() bool { return false }
+
 func (r *revert) run(ctx context.Context, c *cluster, out printer) error {
-	changes, err := r.plan(ctx, c)
+	report, err := r.plan(ctx, c)
 	if ctx.Err() != nil {
 		return errors.New("interrupted; nothing was changed")
 	} else if err != nil {
 		return err
 	}
-	report := revertReport{Target: r.past.revision, Base: r.base, Applied: r.apply, changes: changes}
 	out.difference(report)
 	if err := out.flush(); err != nil {
 		return err
 	}
 	if r.apply {
-		err = write(ctx, c, changes)
+		err = writeStages(ctx, c, report.stages)
 	}
 	out.result(report)
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w; to continue, run the command again with --unchanged-since %d", err, r.base)
-	case report.count(conflict)+report.count(tooLarge) > 0:
+	case r.apply && report.count(conflict)+report.count(tooLarge)+report.lost() > 0:
 		err = errKeysLeft
 	}
 	return cmp.Or(err, out.flush())
 }
 
-// plan reads both revisions and returns their difference.
-func (r *revert) plan(ctx context.Context, c *cluster) ([]*change, error) {
-	if r.past.archive.URL != "" {
-		if _, err := c.revision(ctx, r.span); err != nil { // before a long download
-			return nil, err
+// stagePause lets the controllers of Kubernetes see one stage before the next is written.
+const stagePause = time.Second
+
+func writeStages(ctx context.Context, c *cluster, stages [][]*change) error {
+	for i, stage := range stages {
+		if i > 0 {
+			time.Sleep(stagePause)
 		}
-		dir, err := os.MkdirTemp("", "sluice-revert-")
-		if err != nil {
-			return nil, err
-		}
-		defer func() { _ = os.RemoveAll(dir) }() // the directory is private
-		if err := r.past.download(ctx, dir); err != nil {
-			return nil, err
+		if err := write(ctx, c, stage); err != nil {
+			return err
 		}
 	}
-	current, err := c.revision(ctx, r.span)
-	if err != nil {
-		return nil, err
-	}
-	r.base = cmp.Or(r.base, current)
-	newest, target := r.base, r.past.fileRecords(ctx, r.span)
-	live := r.past.file == ""
-	if live {
-		newest, target = max(r.base, r.past.revision), c.records(ctx, r.span, r.past.revision)
-	}
-	if newest > current {
-		return nil, fmt.Errorf("revision %d is in the future: the cluster is at revision %d", newest, current)
-	}
-	changes, err := difference(c.records(ctx, r.span, r.base), target)
-	if errors.Is(err, rpctypes.ErrCompacted) && live && r.past.revision < r.base {
-		err = fmt.Errorf("%w; use --from with an archive or a backup that has revision %d", err, r.past.revision)
-	}
-	if err != nil {
-		return nil, err
-	}
-	_, err = c.dropExpired(ctx, changes)
-	return changes, err
+	return nil
 }
 
 // write sends transactions until every change has an outcome.

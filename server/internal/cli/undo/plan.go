@@ -1,0 +1,117 @@
+package undo
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+// plan reads the past and the present, and decides what to write.
+func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
+	current, err := c.revision(ctx, r.keys[0]) // before a long download
+	if err != nil {
+		return nil, err
+	}
+	if r.namespace != nil {
+		if err := r.aimAtDeletion(ctx, c, current); err != nil {
+			return nil, err
+		}
+	}
+	if r.past.archived() {
+		dir, err := os.MkdirTemp("", "sluice-revert-")
+		if err != nil {
+			return nil, err
+		}
+		defer func() { _ = os.RemoveAll(dir) }() // the directory is private
+		if err := r.past.download(ctx, dir, current); err != nil {
+			return nil, err
+		}
+		if current, err = c.revision(ctx, r.keys[0]); err != nil {
+			return nil, err
+		}
+	}
+	r.base = cmp.Or(r.base, current)
+	newest := r.base
+	if r.past.live() {
+		newest = max(r.base, r.past.revision)
+	}
+	if newest > current {
+		return nil, fmt.Errorf("revision %d is in the future: the cluster is at revision %d", newest, current)
+	}
+	report := &revertReport{Base: r.base, Applied: r.apply, ofNamespace: r.namespace != nil}
+	report.onlyCreates = r.onlyDeleted || report.ofNamespace
+	if r.namespace != nil {
+		err = r.compareNamespace(ctx, c, current, report)
+	} else {
+		err = r.compareKeys(ctx, c, current, report)
+	}
+	if errors.Is(err, rpctypes.ErrCompacted) && r.past.live() {
+		err = fmt.Errorf("%w; use --from with an archive or a backup that has revision %d", err, r.past.revision)
+	}
+	if err != nil {
+		return nil, err
+	}
+	report.Target, report.Time = r.past.revision, r.past.reached
+	if err := r.leaveDeletedSince(ctx, c, current, report); err != nil {
+		return nil, err
+	}
+	_, err = c.dropExpired(ctx, report.changes())
+	return report, err
+}
+
+// compareKeys finds the difference between the past and the base revision.
+func (r *revert) compareKeys(ctx context.Context, c *cluster, current int64, report *revertReport) error {
+	changes, err := difference(c.selected(ctx, r.keys, r.base), r.past.records(ctx, c, r.keys))
+	if errors.Is(err, rpctypes.ErrCompacted) && r.base < current {
+		// A key that has not been written since the base is the same in the current revision.
+		changes, err = difference(c.selected(ctx, r.keys, current), r.past.records(ctx, c, r.keys))
+		leaveWrittenSince(changes, r.base)
+	}
+	if r.onlyDeleted {
+		changes = slices.DeleteFunc(changes, func(ch *change) bool { return ch.now != nil })
+	}
+	report.stages = [][]*change{changes}
+	return err
+}
+
+// leaveDeletedSince settles the missing keys that a client deleted after the base revision. No guard can see this,
+// because a missing key has no mod revision.
+func (r *revert) leaveDeletedSince(ctx context.Context, c *cluster, current int64, report *revertReport) error {
+	missing := map[string]*change{}
+	for _, ch := range report.changes() {
+		if ch.now == nil {
+			missing[string(ch.key)] = ch
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	visit := func(event *mvccpb.Event) {
+		if ch := missing[string(event.GetKv().GetKey())]; ch != nil && event.Type == mvccpb.Event_DELETE {
+			ch.outcome = conflict
+		}
+	}
+	unseen := r.base // the cluster no longer has the changes after the base up to this revision
+	for _, s := range r.keys {
+		first, err := c.changes(ctx, s, r.base+1, current, visit)
+		if err != nil {
+			return fmt.Errorf("look for deletions after revision %d: %w", r.base, err)
+		}
+		unseen = max(unseen, first-1)
+	}
+	if unseen > r.base && r.past.archived() {
+		if whole, err := replay(ctx, r.past.archive, r.base+1, unseen, visit); err != nil || whole {
+			return err
+		}
+	}
+	if unseen > r.base {
+		report.Unseen = unseen
+	}
+	return nil
+}

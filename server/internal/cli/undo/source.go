@@ -1,0 +1,72 @@
+package undo
+
+import (
+	"context"
+	"errors"
+	"flag"
+
+	"github.com/spf13/pflag"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"sluice/runtime"
+	"sluice/server/internal/cli/archive"
+)
+
+const archiveFlagsHelp = `  --archive-endpoint URL, --archive-credentials FILE, --identity FILE, --history NAME
+                      how to read the archive; see sluice archive --help for these and more
+`
+
+// source is what --from names: a file, an archive, or neither.
+type source struct {
+	file    string
+	archive runtime.ArchiveSource
+}
+
+func (s *source) addFlags(flags *flag.FlagSet) {
+	flags.Func("from", "", func(text string) error {
+		if text == "" {
+			return errors.New("it is empty")
+		}
+		if s.file, s.archive.URL = text, ""; archive.IsURL(text) {
+			s.file, s.archive.URL = "", text
+		}
+		return nil
+	})
+	var shared pflag.FlagSet
+	archive.AddFlags(&shared, &s.archive)
+	shared.VisitAll(func(f *pflag.Flag) { flags.Var(f.Value, f.Name, "") })
+}
+
+func (s *source) archived() bool { return s.archive.URL != "" }
+
+func (s *source) live() bool { return s.file == "" && !s.archived() }
+
+// changeLog is the part of runtime.ArchiveSource that lists changes.
+type changeLog interface {
+	Bases(context.Context) ([]runtime.ArchivePoint, error)
+	Changes(context.Context, runtime.ArchiveWindow, func(runtime.ArchiveChange) bool) ([]runtime.ArchiveRange, error)
+}
+
+// replay calls visit with the changes from revision first to last, and reports whether the log has them all.
+func replay(ctx context.Context, log changeLog, first, last int64, visit func(*mvccpb.Event)) (whole bool, _ error) {
+	window := runtime.ArchiveWindow{FromRevision: first, ToRevision: last}
+	covered, err := log.Changes(ctx, window, func(c runtime.ArchiveChange) bool {
+		visit(c.Event)
+		return true
+	})
+	return len(covered) > 0 && len(gaps(covered)) == 0 &&
+		covered[0].First.Revision < first && covered[len(covered)-1].Last.Revision >= last, err
+}
+
+// gap is a run of revisions whose changes the archive lacks.
+type gap struct{ first, last int64 }
+
+// gaps returns what lies between ranges. A range starts with a state, and does not have the change that led to it.
+func gaps(covered []runtime.ArchiveRange) (all []gap) {
+	for i := 1; i < len(covered); i++ {
+		if g := (gap{covered[i-1].Last.Revision + 1, covered[i].First.Revision}); g.first <= g.last {
+			all = append(all, g)
+		}
+	}
+	return all
+}

@@ -1,0 +1,83 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/internal/testkit"
+)
+
+// withArchive starts a member that archives to a directory, and returns the flag that reads it.
+func withArchive(t *testing.T) (u undoTest, from string) {
+	t.Parallel()
+	dir := t.TempDir()
+	d := testkit.StartMember(t, "--archive-url="+dir, "--bcrypt-cost=4")
+	u, from = undoTest{t, d, connect(t, "", d)}, "--from="+dir
+	u.awaitArchived(from, u.put("/first", "v"))
+	return u, from
+}
+
+func (u undoTest) awaitArchived(from, revision string) {
+	u.Helper()
+	testkit.Wait{Limit: waitTimeout, Attempt: waitTimeout, Pause: 200 * time.Millisecond}.Until(u,
+		func(ctx context.Context) error {
+			out, err := exec.CommandContext(ctx, testkit.Sluice(u.T), "history", "k", from).CombinedOutput()
+			if err != nil || !strings.Contains(string(out), "and revision "+revision+" ") {
+				return fmt.Errorf("the archive does not end at revision %s: %s", revision, out)
+			}
+			return nil
+		})
+}
+
+func TestHistoryReadsTimesAndUsersFromTheArchiveWithoutACluster(t *testing.T) {
+	u, from := withArchive(t)
+	enableAuth(t, u.member)
+	u.client = connect(t, "app", u.member)
+	u.awaitArchived(from, u.put("b/key", "old"))
+	between := time.Now().Format(time.RFC3339Nano)
+	u.put("b/other", "v")
+	u.awaitArchived(from, u.deletePrefix("b/key"))
+	u.member.Kill()
+
+	row := regexp.MustCompile(`(?m)^\d+ \d{4}-\S+Z (\S+ \S+ \S+) `)
+	const created, other, deleted = "app create b/key", "app create b/other", "app delete b/key"
+	for args, want := range map[string][]string{
+		"b/key":                            {created, deleted},
+		"--prefix=b/ --since=1h":           {created, other, deleted},
+		"--prefix=b/ --only-deleted":       {deleted},
+		"--prefix=b/ --since=" + between:   {other, deleted},
+		"--prefix=b/ --until=" + between:   {created},
+		"--prefix=b/ --from-revision=5":    {deleted},
+		"--prefix=b/ --from-revision=1000": nil,
+		"--prefix=b/ --until=1h":           nil,
+	} {
+		out := u.run(0, "history", append(strings.Fields(args), from)...)
+		var got []string
+		for _, match := range row.FindAllStringSubmatch(out, -1) {
+			got = append(got, match[1])
+		}
+		if fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("sluice history %s printed\n%swant %q", args, out, want)
+		}
+	}
+}
+
+func TestUnchangedSinceFindsCompactedDeletionsInTheArchive(t *testing.T) {
+	u, from := withArchive(t)
+	target := u.fill("/a/", 2, 2, "old")
+	preview := u.deletePrefix("/a/0000")
+	u.deletePrefix("/a/0001")
+	last := u.put("/first", "again")
+	u.compact(last)
+	u.awaitArchived(from, last)
+	out := u.run(3, "revert", "--prefix=/a/", from, "--to-revision", target, "--unchanged-since", preview, "--apply")
+	if u.wantText(out, "Left /a/0001: it changed meanwhile"); strings.Contains(out, "compacted") {
+		t.Errorf("the archive has all deletions, but the output warns:\n%s", out)
+	}
+	u.wantState(map[string]string{"/a/0000": "old", "/first": "again"})
+}
