@@ -1,2 +1,3 @@
-// Package kubeadm tests docs/kubeadm.md and rolling restarts with the real kubeadm, kube-apiserver and etcd.
+// Package kubeadm tests docs/kubeadm.md, rolling restarts and the rescue of a namespace in docs/undo.md, with the real
+// kubeadm, kube-apiserver, kube-controller-manager and etcd.
 package kubeadm

@@ -42,8 +42,8 @@ func needPrograms(t *testing.T) (p programs) {
 // page holds the sh and yaml blocks of the page by heading.
 type page map[string]string
 
-func readPage(t *testing.T) page {
-	text, err := os.ReadFile("../../docs/kubeadm.md")
+func readPage(t *testing.T, name string) page {
+	text, err := os.ReadFile("../../docs/" + name)
 	check(t, err)
 	blocks, heading := page{}, ""
 	parts := regexp.MustCompile("(?m)^#+ (.*)$|^```(?:sh|yaml)\n((?s).*?)^```$")
@@ -122,7 +122,7 @@ func startAPIServer(t *testing.T, program, endpoints string, flags ...string) *p
 
 func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	longtest.Only(t)
-	p, blocks, unused := needPrograms(t), readPage(t), readPage(t)
+	p, blocks, unused := needPrograms(t), readPage(t, "kubeadm.md"), readPage(t, "kubeadm.md")
 	block := func(heading string) string {
 		if blocks[heading] == "" {
 			t.Fatalf("the page has no block under %q", heading)

@@ -21,6 +21,9 @@ func request(ctx context.Context, client *http.Client, method, url, body string)
 		return nil, err
 	}
 	r.Header.Set("Content-Type", "application/json")
+	if method == http.MethodPatch {
+		r.Header.Set("Content-Type", "application/merge-patch+json")
+	}
 	response, err := client.Do(r)
 	if err != nil || response.StatusCode < 300 {
 		return response, err
