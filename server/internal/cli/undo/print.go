@@ -194,7 +194,8 @@ func objectRows(table io.Writer, r *revertReport) {
 			_, _ = fmt.Fprintf(table, "skip\t%s: %s\n", printable(c.key), reasons[c.outcome])
 		}
 	}
-	for _, verdict := range []kubernetes.Verdict{kubernetes.Skip, kubernetes.Keep, kubernetes.Check, kubernetes.Lost} {
+	order := []kubernetes.Verdict{kubernetes.Needless, kubernetes.Taken, kubernetes.Check, kubernetes.Lost}
+	for _, verdict := range order {
 		for _, note := range r.Notes {
 			if note.Verdict == verdict {
 				_, _ = fmt.Fprintf(table, "%s\t%s: %s\n", verdict, printable(note.Key), note.Reason)

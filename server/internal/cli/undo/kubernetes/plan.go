@@ -12,10 +12,10 @@ import (
 type Verdict string
 
 const (
-	// Skip is for an object that Kubernetes creates again, or was deleting anyway.
-	Skip Verdict = "skip"
-	// Keep is for an object whose name is in use.
-	Keep Verdict = "keep"
+	// Needless is for an object that Kubernetes creates again, or was deleting anyway.
+	Needless Verdict = "skip"
+	// Taken is for an object whose name is in use.
+	Taken Verdict = "keep"
 	// Lost is for an object that cannot be brought back.
 	Lost Verdict = "lost"
 	// Check is for something that the operator should look at afterwards.
@@ -112,13 +112,13 @@ func (p *planner) decide(o *object) fate {
 	case live != nil && !live.terminating && live.sameAs(o):
 		return fate{present: true}
 	case o.terminating:
-		return p.leave(o, Skip, "it was already being deleted")
+		return p.leave(o, Needless, "it was already being deleted")
 	case transient && o.controlled():
-		return p.leave(o, Skip, "its controller creates a new one if it is needed")
+		return p.leave(o, Needless, "its controller creates a new one if it is needed")
 	case live != nil && live.terminating:
 		return p.leave(o, Lost, "an object of this name is being deleted; run the command again when it is gone")
 	case live != nil:
-		return p.leave(o, Keep, "an object of this name exists")
+		return p.leave(o, Taken, "an object of this name exists")
 	case transient && !o.readable():
 		return p.leave(o, Lost, "it is encrypted, so its owner is unknown; a controller creates a new one if it had one")
 	case custom && p.past.byPlace[definition] != nil && p.now.byPlace[definition] == nil:
@@ -136,7 +136,7 @@ func (p *planner) decide(o *object) fate {
 
 // followOwners creates o after its owners. If none of them returns, the garbage collector would delete it.
 func (p *planner) followOwners(o *object) fate {
-	f, gone, verdict := fate{create: true, present: true}, 0, Skip
+	f, gone, verdict := fate{create: true, present: true}, 0, Needless
 	for _, reference := range o.owners {
 		by := p.byUID[reference.UID]
 		if by == nil {
@@ -148,7 +148,7 @@ func (p *planner) followOwners(o *object) fate {
 		switch theirs := p.fate(by); {
 		case theirs.present:
 			f.depth = max(f.depth, theirs.depth+1)
-		case theirs.verdict == Skip:
+		case theirs.verdict == Needless:
 			gone++
 		default:
 			gone, verdict = gone+1, Lost
