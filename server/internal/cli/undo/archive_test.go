@@ -53,8 +53,9 @@ func (c *chains) Changes(
 	return covered, nil
 }
 
-func revisions(first, last int64) runtime.ArchiveRange {
-	return runtime.ArchiveRange{First: runtime.ArchivePoint{Revision: first}, Last: runtime.ArchivePoint{Revision: last}}
+func revisions(first, last int64) (r runtime.ArchiveRange) {
+	r.First.Revision, r.Last.Revision = first, last
+	return r
 }
 
 func TestTheLastDeletionIsSoughtFromTheNewestBaseBackwards(t *testing.T) {

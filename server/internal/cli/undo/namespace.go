@@ -38,7 +38,8 @@ func (r *revert) aimAtDeletion(ctx context.Context, c *cluster, current int64) e
 	case err != nil:
 		return fmt.Errorf("find the deletion of %s: %w", r.namespace, err)
 	case search.phase == kubernetes.Unreadable:
-		return fmt.Errorf("%s is encrypted, so the start of its deletion cannot be found: %s %s", r.namespace, choose, key)
+		return fmt.Errorf("%s is encrypted, so the start of its deletion cannot be found: %s %s",
+			r.namespace, choose, key)
 	case search.gap != nil:
 		return fmt.Errorf("the archive has a gap between revisions %d and %d, which may hide a deletion of %s: %s %s",
 			search.gap.first, search.gap.last, r.namespace, choose, key)

@@ -217,7 +217,8 @@ func (p *tablePrinter) result(r *revertReport) {
 	case len(changes) == 0:
 		p.line(fmt.Sprintf("Nothing to do: the keys are the same at revisions %d and %d.", r.Base, r.Target))
 	case !r.Applied:
-		p.line(fmt.Sprintf("Would revert %d of %d differing keys. Nothing was changed.", r.count(pending), len(changes)))
+		p.line(fmt.Sprintf("Would revert %d of %d differing keys. Nothing was changed.",
+			r.count(pending), len(changes)))
 		p.line(fmt.Sprintf("To write exactly these changes, add --apply --unchanged-since %d", r.Base))
 	case r.ofNamespace:
 		p.line(fmt.Sprintf("Created %d of %d objects from revision %d; %d lost.",

@@ -72,7 +72,8 @@ func protobufMetadata(envelope []byte) metadata {
 		reference := decode(encoded)
 		m.owners = append(m.owners, owner{
 			Kind: string(reference.last(fieldOwnerKind)), Name: string(reference.last(fieldOwnerName)),
-			UID: string(reference.last(fieldOwnerUID)), Controller: string(reference.last(fieldOwnerController)) == "\x01",
+			UID:        string(reference.last(fieldOwnerUID)),
+			Controller: string(reference.last(fieldOwnerController)) == "\x01",
 		})
 	}
 	return m

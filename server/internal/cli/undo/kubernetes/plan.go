@@ -120,7 +120,7 @@ func (p *planner) decide(o *object) fate {
 	case live != nil:
 		return p.leave(o, Taken, "an object of this name exists")
 	case transient && !o.readable():
-		return p.leave(o, Lost, "it is encrypted, so its owner is unknown; a controller creates a new one if it had one")
+		return p.leave(o, Lost, "it is encrypted; it returns only if a controller creates a new one")
 	case custom && p.past.byPlace[definition] != nil && p.now.byPlace[definition] == nil:
 		return p.leave(o, Lost, "its CustomResourceDefinition is gone; install that and run the command again")
 	case o.resource == services:

@@ -83,7 +83,8 @@ func wantPlan(t *testing.T, past, now keys, want ...string) {
 		got = append(got, line)
 	}
 	for _, n := range rescue.Notes {
-		got = append(got, fmt.Sprintf("%s %s: %s", n.Verdict, strings.TrimPrefix(string(n.Key), "/registry/"), n.Reason))
+		key := strings.TrimPrefix(string(n.Key), "/registry/")
+		got = append(got, fmt.Sprintf("%s %s: %s", n.Verdict, key, n.Reason))
 	}
 	if !slices.EqualFunc(got, want, func(got, want string) bool {
 		return got == want || strings.Contains(want, ":") && strings.HasPrefix(got, want)
@@ -158,7 +159,8 @@ func TestEncryptedObjectsAreOrderedByTheirKeys(t *testing.T) {
 	}, keys{},
 		"create example.com/dbs/shop/db deployments/shop/db", "create replicasets/shop/db-1",
 		"create persistentvolumeclaims/shop/data secrets/shop/db", "create namespaces/shop",
-		"check persistentvolumeclaims/shop/data: it or the volumes are encrypted", "lost pods/shop/unknown: it is encrypted")
+		"check persistentvolumeclaims/shop/data: it or the volumes are encrypted",
+		"lost pods/shop/unknown: it is encrypted")
 }
 
 func TestAServiceWhoseAddressWasGivenAwayIsLost(t *testing.T) {
@@ -178,7 +180,9 @@ func TestAServiceWhoseAddressWasGivenAwayIsLost(t *testing.T) {
 }
 
 func TestServicesThatMayHaveTakenAPortAreNamed(t *testing.T) {
-	past := keys{"services/specs/shop/web": withSpec("web", "NodePort"), "services/specs/a/old": withSpec("a", "NodePort")}
+	past := keys{
+		"services/specs/shop/web": withSpec("web", "NodePort"), "services/specs/a/old": withSpec("a", "NodePort"),
+	}
 	now := keys{
 		"services/specs/a/old": past["services/specs/a/old"], "services/specs/b/new": withSpec("b", "LoadBalancer"),
 		"services/specs/c/plain": withSpec("c", "ClusterIP"),
@@ -194,7 +198,7 @@ func TestServicesThatMayHaveTakenAPortAreNamed(t *testing.T) {
 func TestWhatIsMissingOutsideTheNamespaceIsListed(t *testing.T) {
 	past := keys{
 		"example.com/carts/shop/a": stored("cart"), definitions + "/carts.example.com": stored("definition"),
-		"clusterroles/reader": asProtobuf(metadata{uid: "role", owners: []owner{{Kind: "Namespace", Name: "shop"}}}, ""),
+		"clusterroles/reader": asProtobuf(metadata{uid: "1", owners: []owner{{Kind: "Namespace", Name: "shop"}}}, ""),
 	}
 	for _, name := range []string{"deleted", "retained", "reused"} {
 		past["persistentvolumeclaims/shop/"+name] = stored("uid-" + name)
@@ -203,16 +207,19 @@ func TestWhatIsMissingOutsideTheNamespaceIsListed(t *testing.T) {
 	wantPlan(t, past, keys{
 		"persistentvolumes/retained": past["persistentvolumes/retained"], "persistentvolumes/reused": stored("volume"),
 	},
-		"create persistentvolumeclaims/shop/deleted persistentvolumeclaims/shop/retained persistentvolumeclaims/shop/reused",
+		"create persistentvolumeclaims/shop/deleted persistentvolumeclaims/shop/retained "+
+			"persistentvolumeclaims/shop/reused",
 		"create namespaces/shop", "lost clusterroles/reader: the namespace owned it",
 		"lost example.com/carts/shop/a: its CustomResourceDefinition is gone",
-		"lost persistentvolumes/deleted: the volume was deleted", "check persistentvolumes/reused: it is no longer reserved")
+		"lost persistentvolumes/deleted: the volume was deleted",
+		"check persistentvolumes/reused: it is no longer reserved")
 }
 
 func TestPlanNeedsAnActivePastAndASettledPresent(t *testing.T) {
 	active, leaving := keys{"namespaces/shop": stored("shop")}, keys{"namespaces/shop": terminating("shop")}
 	for want, states := range map[string][2]keys{
-		"did not exist then": {{}, {}}, "already terminating then": {leaving, {}}, "still terminating": {active, leaving},
+		"did not exist then": {{}, {}}, "already terminating then": {leaving, {}},
+		"still terminating": {active, leaving},
 	} {
 		if _, err := Plan(states[0].state(t), states[1].state(t)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

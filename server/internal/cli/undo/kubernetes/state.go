@@ -74,7 +74,7 @@ func (s *State) all(resource string) []*object {
 // is deleting the namespace.
 func (n Namespace) CheckSettled(kv *mvccpb.KeyValue) error {
 	if readMetadata(kv.GetValue()).terminating {
-		return fmt.Errorf("%s is still terminating, so Kubernetes would delete its objects again: wait until it is gone", n)
+		return fmt.Errorf("%s is still terminating, so its objects would be deleted again: wait until it is gone", n)
 	}
 	return nil
 }
