@@ -27,7 +27,8 @@ func TestReadFileNeedsNoSharedMapping(t *testing.T) {
 		return err
 	}))
 	succeeds(f.Close())
-	if found := regexp.MustCompile(` r--(.) .*/unshared.db`).FindSubmatch(mappings); found == nil || found[1][0] != 'p' {
+	found := regexp.MustCompile(` r--(.) .*/unshared.db`).FindSubmatch(mappings)
+	if found == nil || found[1][0] != 'p' {
 		t.Errorf("the mapping is %q", found)
 	}
 }

@@ -49,14 +49,17 @@ func mayBeWrongRoute(err error) bool {
 		return dns.IsNotFound
 	}
 	r := responseOf(err)
-	return refusesCertificate(err) || refused(r) && r.Code != "InvalidAccessKeyId" && r.Code != "SignatureDoesNotMatch"
+	wrongKeys := r.Code == "InvalidAccessKeyId" || r.Code == "SignatureDoesNotMatch"
+	return refusesCertificate(err) || refused(r) && !wrongKeys
 }
 
 // fallBack tries the bucket as a virtual host after the usual route has failed with first.
 func (s *s3) fallBack(ctx context.Context, t *transport, r route, first error) (*minio.Core, error) {
 	client, listing, err := s.probe(ctx, t, r)
+	// A server that ignores the host name responds with its list of buckets, which decodes as an empty listing.
+	ofBucket := bytes.Contains(listing, []byte(">"+s.bucket+"<")) && !bytes.Contains(listing, []byte("<Buckets"))
 	switch response := responseOf(err); {
-	case err == nil && bytes.Contains(listing, []byte(">"+s.bucket+"<")) && !bytes.Contains(listing, []byte("<Buckets")):
+	case err == nil && ofBucket:
 		return client, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -85,7 +88,8 @@ func (s *s3) probeOnce(ctx context.Context, t *transport, r route) (*minio.Core,
 		return nil, nil, setupError{fmt.Errorf("archive endpoint: %w", err)}
 	}
 	listing, err := operate(ctx, func(ctx context.Context) error {
-		for object := range client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.dir(""), MaxKeys: 1}) {
+		options := minio.ListObjectsOptions{Prefix: s.dir(""), MaxKeys: 1}
+		for object := range client.ListObjectsIter(ctx, s.bucket, options) {
 			return object.Err
 		}
 		return ctx.Err()

@@ -32,8 +32,8 @@ func dialTCP(ctx context.Context, network, address string) (net.Conn, error) {
 func newTransport(dial dialFunc, roots *x509.CertPool) *transport {
 	return &transport{connections: &http.Transport{
 		Proxy: http.ProxyFromEnvironment, DialContext: dial, DisableCompression: true,
-		MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute,
-		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots}, TLSHandshakeTimeout: 2 * stallTimeout,
+		MaxIdleConnsPerHost: 16, IdleConnTimeout: time.Minute, TLSHandshakeTimeout: 2 * stallTimeout,
+		TLSClientConfig: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},
 	}}
 }
 

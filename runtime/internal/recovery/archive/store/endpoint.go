@@ -38,7 +38,8 @@ func routesTo(bucket, endpointFlag string, p profile) ([]route, error) {
 	parent.Host, named = strings.CutPrefix(endpoint.Host, bucket+".")
 	usual, virtual := routeOf(endpoint, minio.BucketLookupAuto), routeOf(parent, minio.BucketLookupDNS)
 
-	switch style := cmp.Or(p.values["s3.addressing_style"], p.values["addressing_style"]); strings.ToLower(style.value) {
+	style := cmp.Or(p.values["s3.addressing_style"], p.values["addressing_style"])
+	switch strings.ToLower(style.value) {
 	case "path":
 		return []route{routeOf(endpoint, minio.BucketLookupPath)}, nil
 	case "virtual":

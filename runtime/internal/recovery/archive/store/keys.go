@@ -65,7 +65,7 @@ func staticKeys(id, secret, token setting, secretName string) (credentials.Value
 	}
 	for _, s := range []setting{id, secret, token} {
 		if strings.ContainsFunc(s.value, unicode.IsControl) {
-			return credentials.Value{}, setupError{fmt.Errorf("%s contains a line break or control character", s.source)}
+			return credentials.Value{}, setupError{fmt.Errorf("%s contains a control character", s.source)}
 		}
 	}
 	return credentials.Value{

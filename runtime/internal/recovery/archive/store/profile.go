@@ -110,6 +110,7 @@ func (p *profile) merge(path string) error {
 	if err != nil {
 		return err
 	}
+	text = []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)))
 	file, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true, AllowNestedValues: true}, text)
 	if err != nil {
 		return fmt.Errorf("%s is malformed: expected lines of [profile] and key = value", path)

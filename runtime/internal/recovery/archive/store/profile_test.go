@@ -2,7 +2,9 @@ package store
 
 import (
 	"errors"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 )
@@ -14,9 +16,10 @@ func TestCredentialsFileIsReadAsPeopleSaveIt(t *testing.T) {
 	for name, text := range map[string]string{
 		"capitals":     "[default]\nAWS_ACCESS_KEY_ID=id\nAWS_SECRET_ACCESS_KEY=se/cr+et",
 		"BOM and CRLF": "\ufeff" + strings.ReplaceAll(plainKeys, "\n", "\r\n"),
+		"CR":           strings.ReplaceAll(plainKeys, "\n", "\r"),
 		"UTF-16":       "\xff\xfe" + strings.Join(strings.Split(plainKeys, ""), "\x00") + "\x00",
 		"spaces":       " [ default ] \n\taws_access_key_id=id\u00a0 \n \n  aws_secret_access_key = se/cr+et\t\n",
-		"quotes":       "# keys\n[profile default]\naws_access_key_id: \"id\"\naws_secret_access_key = 'se/cr+et' ; new",
+		"quotes":       "#\n[profile default]\naws_access_key_id: \"id\"\naws_secret_access_key = 'se/cr+et' ; x",
 		"program": "[default]\ncredential_process = cat " +
 			writeFile(t, t.TempDir()+"/json", `{"Version":1,"AccessKeyId":"id","SecretAccessKey":"se/cr+et"}`),
 	} {
@@ -102,4 +105,25 @@ func TestCredentialsFileMayAppearAndChange(t *testing.T) {
 		wantError(t, s.Put(t.Context(), "x", nil), "key ID")
 		must(t, s.Put(t.Context(), "x", nil))
 	})
+}
+
+func TestTokenServiceIsAskedOnlyOnRequest(t *testing.T) {
+	f := &fake{objects: map[string][]byte{}, intercept: func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == "/role" {
+			_, _ = io.WriteString(w, `{"AccessKeyId":"role","SecretAccessKey":"s","Expiration":"2999-01-01T00:00:00Z"}`)
+			return true
+		}
+		return !strings.Contains(r.Header.Get("Authorization"), "=role/") && refuse(w, 403, "AccessDenied", "")
+	}}
+	server := httptest.NewServer(f)
+	defer server.Close()
+	isolate(t)
+	t.Setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", server.URL+"/role")
+	put := func(credentials string) error {
+		s, err := Open(Location{URL: "s3://backups", Endpoint: server.URL, Credentials: credentials})
+		must(t, err)
+		return s.Put(t.Context(), "x", nil)
+	}
+	wantError(t, put(""), "no keys were sent")
+	must(t, put(MetadataCredentials))
 }

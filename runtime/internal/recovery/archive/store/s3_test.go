@@ -25,7 +25,8 @@ func TestResponsesAreClassified(t *testing.T) {
 		code                string
 		permanent, tooLarge bool
 	}{
-		{403, "AccessDenied", true, false}, {403, "InvalidAccessKeyId", true, false}, {404, "NoSuchBucket", true, false},
+		{403, "AccessDenied", true, false}, {403, "InvalidAccessKeyId", true, false},
+		{404, "NoSuchBucket", true, false},
 		{400, "EntityTooLarge", true, true}, {413, "", true, true}, {404, "NoSuchKey", true, false},
 		{503, "SlowDown", false, false}, {500, "InternalError", false, false}, {429, "", false, false},
 		{400, "RequestTimeout", false, false}, {400, "ExpiredToken", false, false}, {400, "BadDigest", false, false},
@@ -77,7 +78,7 @@ func TestAddressingStyleIsFound(t *testing.T) {
 	} {
 		l := withKeys(t)
 		l.Endpoint = "http://" + c.host
-		t.Setenv("AWS_CONFIG_FILE", writeFile(t, t.TempDir()+"/config", "[default]\ns3 =\n  addressing_style = "+c.style))
+		writeFile(t, homeFile("config"), "[default]\ns3 =\n  addressing_style = "+c.style)
 		withFake(t, l, func(t *testing.T, f *fake, s Store) {
 			f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
 				return c.pathRefused && r.Host == "s3.localhost" && refuse(w, 403, "PathStyleDomainForbidden", "")
@@ -118,7 +119,8 @@ func TestUploadsCarryTheEncryptionHeader(t *testing.T) {
 		l.SSE = sse
 		withFake(t, l, func(t *testing.T, f *fake, s Store) {
 			f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
-				return (r.Method == http.MethodPut) == (r.Header.Get(header) == "") && refuse(w, 403, "AccessDenied", "")
+				wrong := (r.Method == http.MethodPut) == (r.Header.Get(header) == "")
+				return wrong && refuse(w, 403, "AccessDenied", "")
 			}
 			err := s.Put(t.Context(), "x", nil)
 			if sse == "" {

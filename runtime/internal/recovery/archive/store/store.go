@@ -57,7 +57,8 @@ func Open(l Location) (Store, error) {
 	case strings.Contains(l.URL, "://"), strings.HasPrefix(l.URL, "s3:"):
 		return nil, errors.New("the archive URL must be a directory or s3://bucket/prefix")
 	case l.Endpoint != "" || l.Credentials != "": // the scheme was probably forgotten
-		return nil, errors.New("--archive-endpoint and --archive-credentials need an archive URL that starts with s3://")
+		return nil, errors.New("--archive-endpoint and --archive-credentials need an archive URL " +
+			"that starts with s3://")
 	case l.SSE != "":
 		return nil, errors.New("--archive-sse needs an archive URL that starts with s3://")
 	}
