@@ -239,6 +239,32 @@ groups:
           summary: The archive of {{ $labels.job }} is {{ $value | humanizeDuration }} behind.
           description: A restore would lose the writes since then. sluice status gives the cause.
           runbook: docs/runbooks.md#the-archive-is-behind
+      - alert: SluiceArchiveProblem
+        expr: sluice_archive_problem == 1 and etcd_server_has_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot upload a base snapshot, or list or prune the archive."
+          description: Or the members' recipients are inconsistent. sluice status gives the cause.
+          runbook: docs/runbooks.md#the-archive-needs-attention
+      - alert: SluiceArchiveBaseOld
+        # A cluster that changes anything takes a base every day. An idle one uploads nothing.
+        expr: >-
+          time() - (sluice_archive_newest_base_timestamp_seconds > 0) > 2 * 86400
+          and increase(sluice_archive_objects_total[1h]) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The newest base snapshot of {{ $labels.job }} is {{ $value | humanizeDuration }} old.
+          description: A restore has ever more log to replay, and nothing is pruned.
+          runbook: docs/runbooks.md#the-archive-needs-attention
+      - alert: SluiceArchiveGap
+        expr: increase(sluice_archive_gaps_total[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of {{ $labels.job }} has a gap.
+          description: Some recent revisions cannot be restored, or objects were lost. The newest state is archived.
+          runbook: docs/runbooks.md#the-archive-needs-attention
       - alert: SluiceRepairStuck
         # The peers report it too, because a member under repair serves metrics only on its metrics URLs.
         expr: max without (instance, state) (sluice_member_repairing or sluice_cluster_members{state="repairing"}) > 0

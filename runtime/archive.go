@@ -1,6 +1,8 @@
 package runtime
 
 import (
+	"context"
+
 	"sluice/runtime/internal/recovery/archive"
 	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/recovery/archive/replay"
@@ -29,3 +31,9 @@ type (
 	// ArchiveShortError is the error of ArchiveSource.Rebuild for a time after the archive's end.
 	ArchiveShortError = replay.ShortError
 )
+
+// RequestArchiveBase asks the cluster of m to archive a base snapshot now. It returns the index of a log entry; the
+// request is fulfilled once the health of a member shows a base with at least that index.
+func RequestArchiveBase(ctx context.Context, m *Member) (index uint64, err error) {
+	return m.recovery.RequestArchiveBase(ctx)
+}

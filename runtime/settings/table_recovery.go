@@ -48,7 +48,12 @@ var recoverySpecs = []Spec{
 	},
 	{
 		Name: "archive-recipient", Type: Text, Requires: "archive-url", Secret: true, // in case it is the private key
-		Help: "Comma-separated age public keys to encrypt the archive for. Empty leaves it unencrypted.",
+		Help: "Comma-separated age public keys to encrypt the archive for. Empty leaves it unencrypted, " +
+			"unless it was encrypted before; then only 'none' does.",
+	},
+	{
+		Name: "archive-interval", Type: Duration, Default: "1s", Min: "1s", Max: "30s", Requires: "archive-url",
+		Help: "Time between uploads of the log. A longer one costs fewer requests, and a restore loses more.",
 	},
 	{
 		Name: "archive-keep", Type: Duration, Default: "168h", Min: "0", Requires: "archive-url",

@@ -50,6 +50,8 @@ type Config struct {
 	Save     func(names []string) error        // makes the current values of these settings last across restarts
 	// Usage serves UsagePath.
 	Usage func(ctx context.Context, q runtime.UsageQuery) (runtime.UsageReport, error)
+	// ArchiveBase serves ArchiveBasePath.
+	ArchiveBase func(ctx context.Context) (index uint64, err error)
 	// CheckCertificate returns nil if the client certificate of the request with this context identifies root. It is
 	// called only for a request without a token or password.
 	CheckCertificate func(ctx context.Context) error
@@ -96,6 +98,9 @@ func Remote(cfg Config) http.Handler {
 				return
 			}
 			by = "root from " + r.RemoteAddr
+		} else if r.Method == http.MethodPut && r.URL.Path == ArchiveBasePath {
+			refuse(w, http.StatusForbidden, errBaseSocketOnly)
+			return
 		} else if r.Method == http.MethodPut {
 			refuse(w, http.StatusForbidden, errSocketOnly)
 			return
@@ -156,6 +161,10 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 	}
 	if r.URL.Path == UsagePath && cfg.Usage != nil {
 		cfg.serveUsage(w, r)
+		return
+	}
+	if r.URL.Path == ArchiveBasePath && cfg.ArchiveBase != nil {
+		cfg.serveArchiveBase(w, r, by)
 		return
 	}
 	switch r.Method {

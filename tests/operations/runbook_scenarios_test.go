@@ -37,6 +37,7 @@ var runbookScenarios = map[string]func(*testing.T, *operator){
 	"A mismatch without a majority": resolveMismatch,
 	"Backups are failing":           backUpByHand,
 	"The archive is behind":         listArchive,
+	"The archive needs attention":   takeArchiveBase,
 	"NOSPACE":                       endNoSpace,
 	"Requests are slow":             askForAdvice,
 	"A disk is slow":                moveLeader,
@@ -335,6 +336,14 @@ func listArchive(t *testing.T, o *operator) {
 	d := o.startCluster(1, "--archive-url="+archive).Members[0]
 	awaitMetric(t, d, "sluice_archive_bases_total", 1)
 	o.want(o.run(0, d, words{"URL": archive}), "LAST REVISION")
+}
+
+func takeArchiveBase(t *testing.T, o *operator) {
+	archive := t.TempDir()
+	d := o.startCluster(1, "--archive-url="+archive).Members[0]
+	awaitMetric(t, d, "sluice_archive_bases_total", 1)
+	o.want(o.run(0, d, words{"URL": archive}), "The base snapshot is archived")
+	awaitMetric(t, d, "sluice_archive_bases_total", 2)
 }
 
 func endNoSpace(t *testing.T, o *operator) {

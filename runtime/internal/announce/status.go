@@ -64,6 +64,26 @@ type Archive struct {
 	Error     string        `json:"error,omitempty"`   // why this member's uploads fail
 	Failing   bool          `json:"failing,omitempty"` // for so long that another member should try
 	Gap       bool          `json:"gap,omitempty"`     // this member's log may not continue the archive
+
+	// Release 0.3.0 has none of these.
+	Problem   string `json:"problem,omitempty"`   // a lasting fault that the lag may not show
+	GapBefore int64  `json:"gapBefore,omitempty"` // a revision that recently followed some that cannot be restored
+	Base      uint64 `json:"base,omitempty"`      // the last entry of the newest base
+	Wanted    uint64 `json:"wanted,omitempty"`    // a base is due until one has this entry
+	Keys      string `json:"keys,omitempty"`      // the fingerprint of this member's recipients
+	Ages      *Ages  `json:"ages,omitempty"`
+}
+
+// Ages says how long the archive's bases have existed, in the time that members have run.
+type Ages struct {
+	Running time.Duration `json:"running"`
+	Bases   []BaseAge     `json:"bases"` // oldest first
+}
+
+// BaseAge is a base, and the running time by which it was complete.
+type BaseAge struct {
+	Index uint64        `json:"index"`
+	At    time.Duration `json:"at"`
 }
 
 // Space is the state of a member's volumes.

@@ -2,12 +2,15 @@ package recovery
 
 import (
 	"context"
+	"errors"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 
 	"sluice/mailbox"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/stages/apply/members"
 )
 
@@ -16,17 +19,16 @@ func (w *Workers) openArchive(clusterID uint64) error {
 	if options.URL == "" {
 		return nil
 	}
-	store, recipients, err := options.Open()
-	w.archiving = &archive.Config{
-		Store: store, Recipients: recipients, Keep: options.Keep, ClusterID: clusterID, SnapDir: w.cfg.SnapDir,
-		Feed: archive.NewFeed(), Board: w.Board, Connected: w.connected, Applied: w.cfg.Applied,
-		CheckRoom: func(bytes int64) error {
-			if options.IsS3() {
-				return nil
-			}
-			return w.cfg.Space.CheckBackup(options.URL, bytes)
-		},
+	cfg, err := archive.Configure(options)
+	cfg.ClusterID, cfg.SnapDir, cfg.Feed = clusterID, w.cfg.SnapDir, archive.NewFeed()
+	cfg.Board, cfg.Connected, cfg.Applied = w.Board, w.connected, w.cfg.Applied
+	cfg.CheckRoom = func(bytes int64) error {
+		if options.IsS3() {
+			return nil
+		}
+		return w.cfg.Space.CheckBackup(options.URL, bytes)
 	}
+	w.archiving = &cfg
 	return err
 }
 
@@ -49,6 +51,10 @@ func (w *Workers) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
 	cfg.Members = func() []members.Member { return s.Store.Tables().Members.List() }
 	cfg.NewReader = func() archive.LogReader { return boot.WAL.ReaderWithReleased() }
 	applied, _ := boot.Backend.ConsistentIndex()
+	if o := w.cfg.Archive; !o.IsS3() && store.SameFileSystem(o.URL, w.cfg.SnapDir) {
+		w.env.Log.Warn("the archive is on the data directory's file system, so it does not survive the loss of that",
+			zap.String("archive-url", o.URL))
+	}
 	w.archive = archive.New(w.env, cfg, archive.Log{
 		Index: boot.Index, Term: boot.Term, Entries: boot.Entries, Applied: applied, Revision: s.Store.Revision(),
 	})
@@ -60,6 +66,18 @@ func (w *Workers) RunArchive(ctx context.Context) error {
 		return nil
 	}
 	return w.archive.Run(ctx)
+}
+
+// RequestArchiveBase asks the uploader for a new base, and returns an entry that this base will have.
+func (w *Workers) RequestArchiveBase(ctx context.Context) (index uint64, err error) {
+	if w.archive == nil {
+		return 0, errors.New("this member has no --archive-url")
+	}
+	if err := w.commitNoop(ctx); err != nil { // no existing base has this entry
+		return 0, err
+	}
+	index = w.cfg.Applied()
+	return index, w.archive.RequestBase(ctx, index)
 }
 
 // CloseArchive ends RunArchive after it has uploaded the last entries.

@@ -61,17 +61,17 @@ func builtinCommands() []Command {
 		{usage.Verb, usage.Summary, func(in Invocation) (int, os.Signal) {
 			return usage.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}},
-		{undo.HistoryVerb, undo.HistorySummary, func(in Invocation) (int, os.Signal) {
+		withinMemoryLimit(Command{undo.HistoryVerb, undo.HistorySummary, func(in Invocation) (int, os.Signal) {
 			return undo.History(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
-		{undo.RevertVerb, undo.RevertSummary, func(in Invocation) (int, os.Signal) {
+		}}),
+		withinMemoryLimit(Command{undo.RevertVerb, undo.RevertSummary, func(in Invocation) (int, os.Signal) {
 			return undo.Revert(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
-		}},
+		}}),
 		{doctor.Verb, "Check the data directory of a stopped member.", func(in Invocation) (int, os.Signal) {
 			return doctor.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}},
-		Tool(restore.Verb, restore.Summary, restore.Run),
-		Tool(archive.Verb, archive.Summary, archive.Run),
+		withinMemoryLimit(Tool(restore.Verb, restore.Summary, restore.Run)),
+		withinMemoryLimit(Tool(archive.Verb, archive.Summary, archive.Run)),
 		{forward.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
 			return forward.Run(in.Args, in.Streams, notifyReady)
 		}},

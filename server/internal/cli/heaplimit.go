@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"os"
 	"runtime/debug"
 	"time"
 
@@ -28,6 +29,19 @@ func detectMemory(d *daemon.Daemon, cfg *config.Config, log *zap.Logger) {
 		log.Info("cannot read the cgroup's memory limit; set --memory-limit if there is one", zap.Error(err))
 	}
 	d.LimitMemory(limit)
+}
+
+// withinMemoryLimit gives a command that rebuilds a database half of the container's memory for its heap. The rest is
+// for the database's pages, or for a member that runs beside it.
+func withinMemoryLimit(c Command) Command {
+	run := c.Run
+	c.Run = func(in Invocation) (int, os.Signal) {
+		if limit, _ := memory.Detect(); limit.Hard > 0 { // one that cannot be read is no limit
+			defer pace(in.Environ, newHeapLimit(limit.Hard/2, zap.NewNop()))()
+		}
+		return run(in)
+	}
+	return c
 }
 
 // softLimit returns the budget, unless that leaves too little room above what a collection cannot free. A fixed limit

@@ -123,7 +123,10 @@ func (d *Daemon) pipelineHealth() (pipeline.Health, map[uint64]pipeline.MemberHe
 			out.Backup = &pipeline.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last}
 		}
 		if a := m.Archive; a != nil {
-			out.Archive = &pipeline.Archive{History: a.History, Uploading: a.Uploading, Lag: a.Lag.Seconds(), Error: a.Error}
+			out.Archive = &pipeline.Archive{
+				History: a.History, Uploading: a.Uploading, Lag: a.Lag.Seconds(), Error: a.Error,
+				Problem: a.Problem, GapBefore: a.GapBefore, BaseIndex: a.Base,
+			}
 		}
 		members[id] = out
 	}

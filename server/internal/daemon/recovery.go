@@ -22,6 +22,6 @@ func recoveryConfig(c *config.Config) runtime.Recovery {
 func archiveOptions(c *config.Config) runtime.ArchiveOptions {
 	o := runtime.ArchiveOptions{Recipients: c.Text("archive-recipient"), Keep: time.Duration(c.Number("archive-keep"))}
 	o.URL, o.Endpoint, o.Credentials = c.Text("archive-url"), c.Text("archive-endpoint"), c.Text("archive-credentials")
-	o.SSE = c.Text("archive-sse")
+	o.SSE, o.Interval = c.Text("archive-sse"), time.Duration(c.Number("archive-interval"))
 	return o
 }

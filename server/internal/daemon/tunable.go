@@ -52,6 +52,7 @@ func (d *Daemon) adminConfig() admin.Config {
 		Usage: func(ctx context.Context, q runtime.UsageQuery) (runtime.UsageReport, error) {
 			return runtime.Usage(ctx, d.member, q)
 		},
+		ArchiveBase: func(ctx context.Context) (uint64, error) { return runtime.RequestArchiveBase(ctx, d.member) },
 	}
 }
 

@@ -59,24 +59,25 @@ type Finding struct {
 
 // The sections of the manual that findings refer to.
 const (
-	runbooks          = "docs/runbooks.md#"
-	runbookQuorum     = runbooks + "lost-quorum"
-	runbookFenced     = runbooks + "a-member-is-fenced"
-	runbookRepair     = runbooks + "a-repair-is-stuck"
-	runbookReplace    = runbooks + "replace-a-member"
-	runbookRedundancy = runbooks + "no-failure-tolerated"
-	runbookMismatch   = runbooks + "a-mismatch-without-a-majority"
-	runbookVolume     = runbooks + "a-volume-is-nearly-full"
-	runbookNoSpace    = runbooks + "nospace"
-	runbookBackups    = runbooks + "backups-are-failing"
-	runbookNoLeader   = runbooks + "there-is-no-leader"
-	runbookDown       = runbooks + "a-member-is-down"
-	runbookAlarm      = runbooks + "an-unknown-alarm"
-	runbookArchive    = runbooks + "the-archive-is-behind"
-	runbookIgnored    = runbooks + "a-setting-is-ignored"
-	runbookSlow       = runbooks + "requests-are-slow"
-	runbookDisk       = runbooks + "a-disk-is-slow"
-	runbookFollowers  = runbooks + "the-leader-waits-for-its-followers"
+	runbooks            = "docs/runbooks.md#"
+	runbookQuorum       = runbooks + "lost-quorum"
+	runbookFenced       = runbooks + "a-member-is-fenced"
+	runbookRepair       = runbooks + "a-repair-is-stuck"
+	runbookReplace      = runbooks + "replace-a-member"
+	runbookRedundancy   = runbooks + "no-failure-tolerated"
+	runbookMismatch     = runbooks + "a-mismatch-without-a-majority"
+	runbookVolume       = runbooks + "a-volume-is-nearly-full"
+	runbookNoSpace      = runbooks + "nospace"
+	runbookBackups      = runbooks + "backups-are-failing"
+	runbookNoLeader     = runbooks + "there-is-no-leader"
+	runbookDown         = runbooks + "a-member-is-down"
+	runbookAlarm        = runbooks + "an-unknown-alarm"
+	runbookArchive      = runbooks + "the-archive-is-behind"
+	runbookArchiveFault = runbooks + "the-archive-needs-attention"
+	runbookIgnored      = runbooks + "a-setting-is-ignored"
+	runbookSlow         = runbooks + "requests-are-slow"
+	runbookDisk         = runbooks + "a-disk-is-slow"
+	runbookFollowers    = runbooks + "the-leader-waits-for-its-followers"
 )
 
 // Cluster is a cluster as one member sees it.
@@ -114,6 +115,9 @@ type Member struct {
 
 	ArchiveLag   time.Duration // age of the oldest change that the member does not know to be archived
 	ArchiveError string        // why its uploads fail
+
+	ArchiveProblem   string // a lasting fault that the lag may not show
+	ArchiveGapBefore int64  // a revision that recently followed a gap
 }
 
 // Absence says why a member's figures are missing.

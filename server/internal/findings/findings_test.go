@@ -64,6 +64,16 @@ var scenarios = []struct {
 		c.Members[0].Figures.Stages = []Stage{{Name: "backend", Service: time.Second, Fsync: time.Second}}
 		c.Members[0].Figures.Mailboxes = []Mailbox{{Name: "ticks", Capacity: 1, Fill: 1}}
 	}},
+	{
+		name: "an archive that is up to date but cannot be pruned", count: 1,
+		want:   `^warn archive: The archive needs attention on m2: cannot prune: denied .*#the-archive-needs-attention$`,
+		change: func(c *Cluster) { c.Members[1].ArchiveProblem = "cannot prune: denied" },
+	},
+	{
+		name: "an archive with a gap", count: 1,
+		want:   `^warn archive: The archive has a gap: revisions before 90 .*#the-archive-needs-attention$`,
+		change: func(c *Cluster) { c.Members[0].ArchiveGapBefore = 90 },
+	},
 	{name: "an archive that has just failed", change: func(c *Cluster) {
 		c.Members[0].ArchiveLag, c.Members[0].ArchiveError = 20*time.Second, "upload: timeout"
 	}},

@@ -62,6 +62,7 @@ func (m Member) assessable(leader string) findings.Member {
 		}
 		if h.Archive != nil {
 			out.ArchiveLag, out.ArchiveError = fromSeconds(h.Archive.Lag), h.Archive.Error
+			out.ArchiveProblem, out.ArchiveGapBefore = h.Archive.Problem, h.Archive.GapBefore
 		}
 		disconnected = disconnected || h.State == "unreachable" && m.Reach != Live
 	}

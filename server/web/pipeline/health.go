@@ -29,6 +29,10 @@ type Archive struct {
 	Uploading bool    `json:"uploading"`
 	Lag       float64 `json:"lag_s"`           // age of the oldest change that is not archived
 	Error     string  `json:"error,omitempty"` // why this member's uploads fail
+
+	Problem   string `json:"problem,omitempty"`    // a lasting fault that the lag may not show
+	GapBefore int64  `json:"gap_before,omitempty"` // a revision that recently followed some that cannot be restored
+	BaseIndex uint64 `json:"base_index,omitempty"` // the last log entry in the newest base snapshot
 }
 
 // Job is the schedule of a member's scrubs or backups.

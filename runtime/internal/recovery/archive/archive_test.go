@@ -89,6 +89,7 @@ type rig struct {
 	ended  chan struct{} // of the stage
 
 	applied     atomic.Uint64
+	clockError  atomic.Int64
 	openReaders atomic.Int32
 	pinned      atomic.Pointer[backend.SnapshotStream]
 
@@ -103,12 +104,12 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 	bubble.Test(t, func(t *testing.T) {
 		options.URL = filepath.Join(dir, "objects")
 		must(t, os.Mkdir(options.URL, 0o700))
-		objects, recipients, err := options.Open()
+		cfg, err := Configure(options)
 		must(t, err)
 		db, err := backend.Open(backend.Config{Path: filepath.Join(dir, "db"), UnsafeNoFsync: true, MappingBytes: 1 << 28})
 		must(t, err)
 		r := &rig{
-			t: t, source: replay.Source{Location: options.Location}, store: &faulty{Store: objects},
+			t: t, source: replay.Source{Location: options.Location}, store: &faulty{Store: cfg.Store},
 			in: mailbox.New[apply.Message](mailbox.Config{}), ended: make(chan struct{}),
 		}
 		feed, ready := NewFeed(), make(chan struct{})
@@ -119,12 +120,14 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 		must(t, err)
 		env := worker.Env{ID: 1, Log: zap.NewNop(), Election: time.Second, RequestTimeout: time.Second}
 		r.board = announce.New(env, announce.Config{Applied: r.applied.Load})
-		r.stage = New(env, Config{
-			Store: r.store, Recipients: recipients, Keep: options.Keep, ClusterID: 7, SnapDir: dir, Feed: feed,
-			NewReader: func() LogReader { return &memoryReader{rig: r} }, Member: r, Database: r, Board: r.board,
-			Members: func() []members.Member { return nil }, Applied: r.applied.Load, Ready: ready,
-			CheckRoom: func(int64) error { return r.store.check("room", "") }, Metrics: NewMetrics(prometheus.NewRegistry()),
-		}, Log{Revision: 1})
+		cfg.Store, cfg.ClusterID, cfg.SnapDir, cfg.Feed, cfg.Ready = r.store, 7, dir, feed, ready
+		cfg.Member, cfg.Database, cfg.Board, cfg.Applied = r, r, r.board, r.applied.Load
+		cfg.NewReader = func() LogReader { return &memoryReader{rig: r} }
+		cfg.Members = func() []members.Member { return nil }
+		cfg.CheckRoom = func(int64) error { return r.store.check("room", "") }
+		cfg.Wall = func(now time.Time) time.Time { return now.Add(time.Duration(r.clockError.Load())) }
+		cfg.Metrics = NewMetrics(prometheus.NewRegistry())
+		r.stage = New(env, cfg, Log{Revision: 1})
 		ctx, cancel := context.WithCancel(t.Context())
 		var loops sync.WaitGroup
 		loops.Go(func() { _ = db.Run(ctx) })
@@ -371,7 +374,7 @@ func TestPurgedLogStartsANewChain(t *testing.T) {
 func TestLogFollowsABaseInFlight(t *testing.T) {
 	slowParts := func(r *rig) {
 		r.store.set(func(op, name string) error {
-			if op == "put" && strings.Contains(name, format.PartDir) && !strings.HasSuffix(name, "-000000") {
+			if op == "put" && strings.HasSuffix(name, "-000001") {
 				time.Sleep(20 * time.Second)
 			}
 			return nil
@@ -403,11 +406,11 @@ func TestAbandonedBaseIsNoDamage(t *testing.T) {
 		})
 	}
 	withRig(t, Options{Keep: 100 * time.Hour}, failLate, func(t *testing.T, r *rig) {
-		r.write(2)
+		r.write(12)
 		r.store.set(nil)
-		r.write(10)
+		r.write(20)
 		r.sound(1)
-		if n := len(r.objects(format.PartDir)); n != 4 || len(r.objects(format.LogDir)) == 0 {
+		if n := len(r.objects(format.PartDir)); n != 6 || len(r.objects(format.LogDir)) == 0 {
 			t.Errorf("%d parts: those that may be in flight must stay", n)
 		}
 	})
@@ -479,12 +482,12 @@ func TestPruningKeepsEveryPointWithinKeep(t *testing.T) {
 			revisions[time.Now().Add(-time.Second)] = revision
 		}
 		for at, revision := range revisions {
-			if time.Since(at) <= keep {
+			if time.Since(at) <= keep && revision < r.Revision() {
 				r.restores(replay.Target{Time: at}, revision)
 			}
 		}
 		got := r.sound(1)[0]
-		if time.Since(got.First.Time) > 2*keep || len(r.objects(format.PartDir)) != 2*got.Bases ||
+		if time.Since(got.First.Time) > 2*keep || len(r.objects(format.PartDir)) != 3*got.Bases ||
 			int64(len(r.objects(format.LogDir))) > got.Last.Revision-got.First.Revision {
 			t.Errorf("too much is kept: %+v", got)
 		}
@@ -519,7 +522,7 @@ func TestUploaderMendsWhatIsLostFromTheStore(t *testing.T) {
 			withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
 				r.write(4)
 				must(t, harm(r))
-				r.write(35)
+				r.write(65) // two surveys
 				r.sound(1)
 			})
 		})
@@ -563,14 +566,14 @@ func TestBrokenBaseIsReplacedByAnOlderOne(t *testing.T) {
 	withRig(t, Options{Keep: 20 * time.Second}, nil, func(t *testing.T, r *rig) {
 		revision := r.write(8)
 		parts := r.objects(format.PartDir)
-		if len(parts) != 4 {
+		if len(parts) != 6 {
 			t.Fatalf("want two bases: %q", parts)
 		}
-		must(t, os.Remove(parts[3]))
+		must(t, os.Remove(parts[4]))
 		r.restores(replay.Target{}, revision)
-		contains(t, r.problems(), filepath.Base(parts[3])+" is missing")
+		contains(t, r.problems(), filepath.Base(parts[4])+" is missing")
 		must(t, flipByte(parts[1]))
-		r.refuses(replay.Target{}, filepath.Base(parts[3]), "no restorable point")
+		r.refuses(replay.Target{}, filepath.Base(parts[4]), "no restorable point")
 	})
 }
 
@@ -586,28 +589,6 @@ func TestHistoryWithoutABaseIsNotOverlooked(t *testing.T) {
 			r.restores(replay.Target{}, revision)
 		})
 	}
-}
-
-func TestTimeTargetSurvivesAClockThatWasSetBack(t *testing.T) {
-	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
-		r.store.set(failAll)
-		before, target := r.Revision(), time.Now()
-		r.write(3)
-		w := &segmentWriter{reader: &memoryReader{rig: r}}
-		base, _ := format.ParseBase(filepath.Base(r.objects(format.BaseDir)[0]))
-		at := func(index uint64, offset time.Duration) mark {
-			terms := []wire.TermRun{{Index: 1, Term: 1}}
-			return mark{index: index, revision: int64(index) + 1, time: target.Add(offset), terms: terms}
-		}
-		r.store.set(func(op, _ string) error { return map[string]error{"list": errStore}[op] }) // only the test uploads
-		from := base.Position
-		for _, marks := range [][]mark{{at(2, time.Second), at(3, -time.Second)}, {at(4, 0)}} {
-			var err error
-			from, _, err = r.stage.uploadSegment(t.Context(), w, r.status().History, from, marks)
-			must(t, err)
-		}
-		r.restores(replay.Target{Time: target}, before)
-	})
 }
 
 func TestOtherApplyVersionIsNotReplayed(t *testing.T) {

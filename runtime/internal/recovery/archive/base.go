@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
@@ -13,12 +14,17 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/backend"
 )
 
-// partTimeout is how long the database stays pinned for a store that accepts no part.
-const partTimeout = 30 * time.Second
+const (
+	// partTimeout is how long the database stays pinned for a store that completes no part.
+	partTimeout = 5 * time.Minute
+	// attemptsMax is how often an object of a base is sent before the whole base is given up.
+	attemptsMax = 3
+)
 
 // baseWriter cuts a database into parts and uploads them.
 type baseWriter struct {
@@ -29,13 +35,16 @@ type baseWriter struct {
 	manifest format.Manifest
 	encoder  format.Encoder
 	buffered int
+	size     int // of the next part
+	slow     bool
 	stalled  *time.Timer // releases the database, even during a call that cannot be cancelled
 }
 
-func (s *Stage) newBaseWriter(ctx context.Context, history string) *baseWriter {
+func (s *Stage) newBaseWriter(ctx context.Context, history string, partBytes int) *baseWriter {
 	return &baseWriter{
 		ctx: ctx, stage: s, history: history, encoder: format.Encoder{Recipients: s.cfg.Recipients},
-		base:     format.Base{Upload: format.UploadID(time.Now(), rand.Uint32())},
+		base:     format.Base{Upload: format.UploadID(s.cfg.Wall(time.Now()), rand.Uint32())},
+		size:     cmp.Or(partBytes, objectBytes),
 		manifest: format.Manifest{Member: remote.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin},
 	}
 }
@@ -53,8 +62,14 @@ func (w *baseWriter) uploadParts(pinned func(root format.Position)) error {
 	if err == nil && w.buffered > 0 {
 		err = w.flush()
 	}
+	if err == nil {
+		label := format.LabelName(w.base.Upload, w.manifest.Parts, w.stage.cfg.Keys)
+		err = w.put(path.Join(w.history, format.PartDir, label))
+	}
 	if err != nil {
 		w.discard()
+	} else if !w.slow {
+		w.size = min(2*w.size, objectBytes)
 	}
 	return err
 }
@@ -66,9 +81,7 @@ func (w *baseWriter) copyDatabase(pinned func(format.Position)) error {
 	if err != nil {
 		return err
 	}
-	w.base.Point = format.Point{
-		Time: time.Now(), Revision: revisionOf(stream.Reader(), before), ApplyVersion: announce.ApplyVersion,
-	}
+	w.base.Point = format.Point{Revision: revisionOf(stream.Reader(), before), ApplyVersion: announce.ApplyVersion}
 	release := func() { _ = stream.Close() } // it cannot fail
 	defer release()
 	defer context.AfterFunc(w.ctx, release)()
@@ -82,12 +95,16 @@ func (w *baseWriter) copyDatabase(pinned func(format.Position)) error {
 }
 
 // uploadManifest completes the base. After a failure the manifest may exist, so the parts stay.
-func (w *baseWriter) uploadManifest() error {
+func (w *baseWriter) uploadManifest(at stamp) error {
 	s := w.stage
+	w.base.Time = at.time
+	if err := w.encoder.BeginWith(doubtsOf([]mark{{index: w.base.Index, stamp: at}})); err != nil {
+		return err
+	}
 	if err := json.NewEncoder(&w.encoder).Encode(w.manifest); err != nil {
 		return err
 	}
-	if err := s.put(w.ctx, &w.encoder, path.Join(w.history, format.BaseDir, w.base.Name())); err != nil {
+	if err := w.put(path.Join(w.history, format.BaseDir, w.base.Name())); err != nil {
 		return err
 	}
 	s.cfg.Metrics.bases.Inc()
@@ -110,22 +127,49 @@ func revisionOf(r backend.Reader, floor int64) int64 {
 	return revision
 }
 
-func (w *baseWriter) Write(p []byte) (int, error) {
-	n, err := w.encoder.Write(p)
-	if w.buffered += n; err == nil && w.buffered >= objectBytes {
-		err = w.flush()
-		w.stalled.Reset(partTimeout)
+func (w *baseWriter) Write(p []byte) (written int, err error) {
+	for written < len(p) && err == nil {
+		var n int
+		n, err = w.encoder.Write(p[written:min(len(p), written+w.size-w.buffered)])
+		if written, w.buffered = written+n, w.buffered+n; err == nil && w.buffered == w.size {
+			err = w.flush()
+			w.stalled.Reset(partTimeout)
+		}
 	}
-	return n, err
+	return written, err
 }
 
-// flush uploads the current part and begins the next object.
+// flush uploads the current part and begins the next object. A part that is slow or fails makes later ones smaller.
 func (w *baseWriter) flush() error {
-	if err := w.stage.put(w.ctx, &w.encoder, w.partName(w.manifest.Parts)); err != nil {
+	began := time.Now()
+	err := w.put(w.partName(w.manifest.Parts))
+	if w.buffered > 0 && (err != nil && w.ctx.Err() == nil || time.Since(began) >= slowUpload) {
+		w.size, w.slow = max(w.buffered/2, objectBytesMin), true
+	}
+	if err != nil {
 		return err
 	}
 	w.manifest.Parts, w.buffered = w.manifest.Parts+1, 0
 	return w.encoder.Begin()
+}
+
+// put stores the encoder's object. It repeats the same bytes, because a request that has failed may still arrive.
+func (w *baseWriter) put(name string) error {
+	object, err := w.encoder.Finish(name)
+	if err != nil {
+		return err
+	}
+	for attempt := 1; ; attempt++ {
+		err := w.stage.store(w.ctx, name, object)
+		if err == nil || attempt == attemptsMax || w.manifest.Parts == 0 || errors.Is(err, store.ErrTooLarge) {
+			return err
+		}
+		select {
+		case <-time.After(time.Duration(attempt) * tick):
+		case <-w.ctx.Done():
+			return err
+		}
+	}
 }
 
 func (w *baseWriter) partName(n int) string {

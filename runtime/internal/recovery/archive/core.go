@@ -3,38 +3,30 @@ package archive
 import (
 	"cmp"
 	"errors"
-	"math/bits"
-	"slices"
 	"time"
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 )
 
 const (
-	// uploadInterval is the time between segments, unless there is a backlog.
-	uploadInterval = time.Second
-	// objectBytes is the size of a part, and about the most that a segment holds, before compression.
-	objectBytes = 2 << 20
-	marksMax    = 16384
+	// tick is how often the core runs, and the default time between segments.
+	tick = time.Second
+	// Objects hold up to objectBytes before compression. They shrink if the store is slow or refuses them.
+	objectBytes    = 2 << 20
+	objectBytesMin = 16 << 10
+	slowUpload     = 10 * time.Second
+	// growAfter is the number of quick uploads after which segments may be twice as large again.
+	growAfter = 8
 
-	// A new base is taken after this many segments, or this much log, so that a restore has little to replay.
-	chainSegmentsMax = 10_000
-	chainBytesMin    = 256 << 20
-	chainSizeFactor  = 4 // times the database
-	chainAgeMax      = 24 * time.Hour
-
-	// stagedMax is how long a base waits for the log to reach it.
-	stagedMax = time.Minute
-
+	// surveyInterval is also how long a listing may lack an object before that counts as lost.
 	surveyInterval = time.Minute
 	pruneInterval  = time.Hour
 	retryDelayMax  = 8 * time.Second
-	baseDelayMax   = 30 * time.Second
 	// failingAfter is how long an uploader fails before the next member tries as well.
 	failingAfter = 10 * time.Second
-	// hungAfter is how long a survey or an upload may run before it counts as failing. A dead mount returns no error.
-	hungAfter = 45 * time.Second
+	hungAfter    = 45 * time.Second
 )
 
 // errGap means that the entries after the archive's end are no longer available.
@@ -46,8 +38,10 @@ type cluster struct {
 	leader        uint64
 	members       int
 	peers         map[uint64]announce.Archive // those that are connected, archive and are not fenced
-	eligible      bool                        // this member has joined and is not fenced
-	suspect       bool                        // a scrub mismatch is unresolved, so old bases may be needed
+	ready         bool                        // this member has joined
+	behind        bool                        // the leader has announced entries that this member has not applied
+	fenced        bool
+	suspect       bool // a scrub mismatch is unresolved, so old bases may be needed
 	stopping      bool
 	databaseBytes int64
 }
@@ -58,30 +52,48 @@ type jobs struct {
 	segment  []mark // to upload after core.cursor
 	parts    bool   // of a new base
 	manifest bool   // of the staged base
-	prune    bool
+	prune    uint64 // the index of an expired base; see ages.expired
 }
 
 // survey is what a listing of the store says about the newest chain.
 type survey struct {
-	history  string
-	base     format.Base     // zero if there is no chain
-	end      format.Position // of the chain
-	cursor   format.Position // to continue from; zero if this member cannot
-	segments int
+	history   string
+	base      format.Base // the newest complete one; zero if there is none
+	keys      string      // its fingerprint, if it has one
+	end       format.Point
+	cursor    format.Position // to continue from; zero if this member cannot
+	segments  int
+	newest    uint64    // the last entry of any object
+	oldest    time.Time // of the first base
+	encrypted bool      // the archive must not get plain objects
+}
+
+// claim is what the archive held at one moment, and must therefore show in a later listing.
+type claim struct {
+	base, end uint64
+	at        time.Time
 }
 
 // core decides whether this member uploads, and what.
 type core struct {
-	id       uint64
-	keep     time.Duration
-	election time.Duration
+	id                       uint64
+	keep, interval, election time.Duration
+	keys                     string // the fingerprint of the recipients
+	mayBePlain               bool   // the operator has turned encryption off
 
-	marks    []mark // not known to be archived, and always the newest one
-	history  string
-	adopted  time.Time // when this member learned of the history
-	archived uint64    // the end of the newest chain; 0 if none is known
+	backlog
+	history   string
+	adopted   time.Time // when this member learned of the history
+	baseIndex uint64    // of the history's newest base, as far as this member has heard
+	wanted    uint64    // a base is due until one has this entry
+	ages      ages
+	used      bool // this cluster has stored a base at some time
+	encrypted bool
 
-	chosenAt time.Time // since when no other member has had precedence
+	steppedAt time.Time
+	chosenAt  time.Time // since when no other member has had precedence
+	reporter
+	pace
 	// epoch changes when the jobs in flight become obsolete. The shell cancels them and discards their results.
 	epoch int
 	uploader
@@ -89,74 +101,33 @@ type core struct {
 
 // uploader is the state that lasts for one epoch.
 type uploader struct {
-	active     bool
-	surveyedAt time.Time       // zero if a survey is due
-	base       format.Base     // of the newest chain
-	cursor     format.Position // the last entry uploaded; zero if only a base can follow
-	rootless   bool            // the segments up to cursor continue the base in flight, and no complete one
-	segments   int             // since base
-	bytes      int64           // that this member has uploaded since base
-	uploadedAt time.Time       // when the last segment was started
-	backlog    bool            // that segment was full
+	active                              bool
+	surveying, logging, basing, pruning job
 
-	staged    format.Point // of a base that lacks only its manifest; zero if there is none
-	baseBegan time.Time
-
-	logBusy, baseBusy, pruneBusy bool // a survey counts as log work
-	logBegan                     time.Time
-	retryAt, baseAt, pruneAt     time.Time
-	delay, baseDelay             time.Duration
-	failedAt                     time.Time // the first of the current failures
-	failure                      error
+	claim   claim           // zero until the first survey has ended
+	cursor  format.Position // the last entry uploaded; zero if only a base can follow
+	endTime time.Time       // of that entry in the archive
+	reach   uint64          // the log is uploaded up to here even if it changes nothing
+	full    bool            // the last segment left a backlog
+	failed  []mark          // of a segment that is sent again as it was, to replace what the failure has left
+	expired uint64          // what the last pruning was for
+	oldest  time.Time
+	chain
 }
 
-func (c *core) newest() mark  { return c.marks[len(c.marks)-1] }
-func (c *core) pending() bool { return c.archived == 0 || c.newest().changed > c.archived }
-func (c *core) busy() bool    { return c.logBusy || c.baseBusy }
-
-// gap reports whether the entry after the archive's end may have reached this member only within a snapshot.
-func (c *core) gap() bool {
-	terms := c.newest().terms
-	return c.archived != 0 && c.pending() && len(terms) > 0 && terms[0].Index > c.archived
+func (c *core) oriented() bool { return !c.claim.at.IsZero() }
+func (c *core) busy() bool {
+	return c.logging.busy || c.basing.busy || c.surveying.busy && !c.oriented()
 }
+
+// refuses reports whether this member would put plain objects into an encrypted archive.
+func (c *core) refuses() bool { return c.encrypted && c.keys == format.Plain && !c.mayBePlain }
 
 // continues reports whether a peer has entries that continue the archive.
 func continues(p announce.Archive) bool { return p.Lag > 0 && !p.Gap }
 
-// observe adds marks. Beyond marksMax, it cuts the backlog into equal steps of bytes and of time, and merges the groups
-// within a step. Steps are powers of two, so repeated merges make no group longer than a step.
-func (c *core) observe(marks []mark) {
-	if c.marks = append(c.marks, marks...); len(c.marks) <= marksMax {
-		return
-	}
-	first, last := c.marks[0], c.newest()
-	shift := func(span int64) int { return bits.Len64(uint64(span) / (marksMax / 4)) }
-	byBytes, byTime := shift(last.bytes-first.bytes), shift(int64(last.time.Sub(first.time)))
-	step := func(m mark) [2]int64 {
-		return [2]int64{(m.bytes - first.bytes) >> byBytes, int64(m.time.Sub(first.time)) >> byTime}
-	}
-	kept := c.marks[:0]
-	for i, m := range c.marks {
-		if i == 0 || i == len(c.marks)-1 || step(m) != step(c.marks[i+1]) {
-			kept = append(kept, m)
-		}
-	}
-	c.marks = kept
-}
-
-// marksAfter returns the marks above index.
-func (c *core) marksAfter(index uint64) []mark {
-	i, _ := slices.BinarySearchFunc(c.marks, index+1, func(m mark, i uint64) int { return cmp.Compare(m.index, i) })
-	return c.marks[i:]
-}
-
-func (c *core) setArchived(index uint64) {
-	c.archived = index
-	c.marks = slices.Delete(c.marks, 0, len(c.marks)-max(len(c.marksAfter(index)), 1))
-}
-
 func (c *core) adopt(history string, now time.Time) {
-	c.history, c.adopted, c.archived = history, now, 0
+	c.history, c.adopted, c.archived, c.baseIndex, c.ages = history, now, 0, 0, ages{}
 	c.endEpoch()
 }
 
@@ -164,14 +135,11 @@ func (c *core) endEpoch() { c.epoch, c.uploader = c.epoch+1, uploader{} }
 
 // step returns the work that is due.
 func (c *core) step(in cluster) (due jobs) {
-	for _, p := range in.peers {
-		if p.History > c.history {
-			c.adopt(p.History, in.now)
-		}
-		if !c.active && p.History == c.history && p.Index > c.archived {
-			c.setArchived(p.Index)
-		}
-	}
+	elapsed := in.now.Sub(cmp.Or(c.steppedAt, in.now))
+	c.steppedAt = in.now
+	c.follow(in, elapsed > 3*tick, c.election)
+	c.ages.advance(elapsed, c.keep, c.baseIndex)
+	c.listen(in)
 	if !c.chosen(in) {
 		if c.active {
 			c.endEpoch()
@@ -179,40 +147,61 @@ func (c *core) step(in cluster) (due jobs) {
 		return due
 	}
 	c.active = true
-	if in.now.Before(c.retryAt) {
+	// Regular surveys notice objects that were lost, and a copy of this cluster that uses the same history.
+	due.survey = !c.rootless && !(in.stopping && c.oriented()) && c.surveying.start(in.now)
+	if !c.oriented() {
 		return due
 	}
-	// Regular surveys notice objects that were deleted, and a copy of this cluster that uses the same history.
-	stale := c.surveyedAt.IsZero() || c.uploadedAt.Sub(c.surveyedAt) > surveyInterval
-	switch {
-	case c.logBusy:
-	case stale && !c.rootless:
-		due.survey, c.logBusy, c.logBegan = true, true, in.now
-	default:
-		due.segment = c.nextSegment(in)
-	}
+	due.segment = c.nextSegment(in)
 	if due.manifest = c.manifestDue(in.now); due.manifest {
-		c.staged = format.Point{}
+		c.stagedAt = time.Time{}
 	}
-	if due.survey || c.surveyedAt.IsZero() || in.stopping {
+	if in.stopping {
 		return due
 	}
-	if due.parts = c.baseDue(in); due.parts {
-		c.baseBusy, c.baseBegan = true, in.now
+	due.parts = c.baseDue(in) && c.basing.start(in.now)
+	expired := c.ages.expired(c.keep)
+	if expired != c.expired && !c.pruning.busy {
+		c.expired, c.pruning.next = expired, in.now
 	}
-	due.prune = c.keep > 0 && c.base.Index != 0 && !in.suspect && !c.pruneBusy && !in.now.Before(c.pruneAt)
-	c.pruneBusy = c.pruneBusy || due.prune
+	if expired != 0 && !in.suspect && c.pruning.start(in.now) {
+		due.prune = expired
+	}
 	return due
+}
+
+// listen takes in what the peers announce.
+func (c *core) listen(in cluster) {
+	c.keysDiffer = false
+	for _, p := range in.peers {
+		if p.History > c.history {
+			c.adopt(p.History, in.now)
+		}
+		if p.Keys != "" && p.Keys != c.keys {
+			c.keysDiffer, c.encrypted = true, !c.mayBePlain
+		}
+		if p.History != c.history {
+			continue
+		}
+		c.want(p.Wanted)
+		c.ages.inherit(p.Ages)
+		if c.used = c.used || p.Index > 0; !c.active {
+			c.baseIndex = max(c.baseIndex, p.Base)
+			c.setArchived(max(c.archived, p.Index))
+		}
+	}
 }
 
 // chosen reports whether this member uploads. A member that can continue the archive has precedence over one that
 // cannot, then the leader, then the lowest ID. Members whose uploads fail keep trying, but have no precedence. Two
 // uploaders only waste effort, so this needs no agreement.
 func (c *core) chosen(in cluster) bool {
+	eligible := in.ready && !in.fenced && !c.refuses()
 	if in.stopping { // the others may be stopping too
-		return in.eligible && c.history != "" && c.pending() && c.failure == nil
+		failed := c.logging.failure != nil || c.surveying.failure != nil && !c.oriented()
+		return eligible && c.history != "" && c.pending() && !failed
 	}
-	preceded := !in.eligible
+	preceded := !eligible
 	for id, p := range in.peers {
 		switch {
 		case p.Failing, p.Gap && c.pending() && !c.gap():
@@ -231,136 +220,96 @@ func (c *core) chosen(in cluster) bool {
 	return c.active || in.leader == c.id || in.now.Sub(c.chosenAt) >= 2*c.election
 }
 
-func (c *core) nextSegment(in cluster) []mark {
-	early := in.now.Sub(c.uploadedAt) < uploadInterval*3/4 // ticks are not exact
-	if c.cursor.Index == 0 || c.newest().changed <= c.cursor.Index || early && !c.backlog && !in.stopping {
-		return nil
-	}
-	marks := c.marksAfter(c.cursor.Index)
-	n := slices.IndexFunc(marks, func(m mark) bool { return m.bytes-marks[0].bytes > objectBytes })
-	if c.backlog = n > 0; c.backlog {
-		marks = marks[:n]
-	}
-	c.logBusy, c.logBegan, c.uploadedAt = true, in.now, in.now
-	return slices.Clone(marks)
-}
-
-func (c *core) baseDue(in cluster) bool {
-	// A history gets its first object only after the peers have learned its name, so a failover does not split it.
-	if c.baseBusy || in.now.Before(c.baseAt) || in.members > 1 && in.now.Sub(c.adopted) < c.election+uploadInterval {
+// surveyed takes in a listing. One that only lacks the newest objects is ignored, because it was made beside the
+// uploads, and some stores list an object late. It reports whether objects were lost.
+func (c *core) surveyed(now time.Time, s survey, err error) (lost bool) {
+	if err != nil {
+		c.surveying.fail(now, err, retryDelayMax)
 		return false
 	}
-	if c.cursor.Index == 0 {
-		// After an outage of the store, a peer that is still backing off gets the time to close the gap.
-		for _, p := range in.peers {
-			if c.gap() && continues(p) && in.now.Sub(c.surveyedAt) < 2*retryDelayMax {
-				return false
-			}
-		}
-		return c.pending()
-	}
-	ageMax := min(cmp.Or(c.keep/2, chainAgeMax), chainAgeMax)
-	return c.segments >= chainSegmentsMax || c.bytes >= max(chainBytesMin, chainSizeFactor*in.databaseBytes) ||
-		c.segments > 0 && c.uploadedAt.Sub(c.base.Time) >= ageMax
-}
-
-// manifestDue completes a base once the log has reached it. Uploads continue from the newest base, so the entries
-// before it would be skipped.
-func (c *core) manifestDue(now time.Time) bool {
-	reached := c.cursor.Index == 0 || c.cursor.Index >= min(c.staged.Index, c.newest().changed)
-	return c.staged.Index != 0 && (reached || now.Sub(c.staged.Time) > stagedMax)
-}
-
-func (c *core) surveyed(now time.Time, s survey, err error) {
-	c.logBusy = false
-	if err != nil {
-		c.fail(now, err)
-		return
-	}
+	c.surveying.succeed(now.Add(surveyInterval))
 	if s.history != c.history {
 		c.adopt(s.history, now)
-		return
+		return false
 	}
+	c.encrypted = c.encrypted || s.encrypted && !c.mayBePlain
+	c.oldest, c.reach = s.oldest, max(c.reach, s.newest)
+	if c.rootless {
+		return false
+	}
+	first, overdue := !c.oriented(), c.surveying.began.Sub(c.claim.at) >= surveyInterval
+	lost = overdue && (s.base.Index < c.claim.base || s.end.Index < c.claim.end)
+	if first || lost || s.base.Index >= c.base.Index && s.end.Index >= c.archived {
+		c.continueFrom(now, s)
+	}
+	if first {
+		c.waitingSince = now
+	}
+	if overdue {
+		c.claim = claim{base: c.base.Index, end: c.archived, at: now}
+	}
+	return lost
+}
+
+func (c *core) continueFrom(now time.Time, s survey) {
 	if s.base.Upload != c.base.Upload {
-		c.bytes = 0
+		c.setBase(s.base, s.keys, now.Add(-c.clock.stamp(now, now).time.Sub(s.base.Time).Abs()))
 	}
-	c.surveyedAt, c.base, c.cursor, c.segments = now, s.base, s.cursor, s.segments
-	if c.setArchived(s.end.Index); !c.pending() {
-		c.succeed()
+	if s.end.Index != c.cursor.Index {
+		c.cursor, c.endTime, c.failed = s.cursor, s.end.Time, nil
+	}
+	c.segments = s.segments
+	if c.setArchived(s.end.Index); !c.pending() && !c.logging.busy {
+		c.logging.succeed(now)
 	}
 }
 
-func (c *core) uploaded(now time.Time, end format.Position, bytes int64, err error) {
-	c.logBusy = false
-	switch {
+func (c *core) nextSegment(in cluster) (marks []mark) {
+	last := c.newest()
+	early := in.now.Sub(c.logging.began) < c.interval-tick/4 // ticks are not exact
+	reaching := c.cursor.Index < min(c.reach, last.index)
+	if c.cursor.Index == 0 || !reaching && last.changed <= c.cursor.Index ||
+		early && !c.full && !reaching && !in.stopping && c.logging.failure == nil || !c.logging.start(in.now) {
+		return nil
+	}
+	if marks = c.failed; marks == nil {
+		marks = c.groups(c.cursor.Index, c.endTime, c.segmentBytes())
+	}
+	c.full = marks[len(marks)-1].changed < last.changed
+	return marks
+}
+
+// uploaded takes in the result of a segment that nextSegment has asked for.
+func (c *core) uploaded(now time.Time, marks []mark, segment format.Segment, bytes int64, err error) {
+	c.segmentEnded(now.Sub(c.logging.began), bytes, err)
+	switch c.failed = nil; {
+	case segment.From != c.cursor: // a survey or the end of a base has moved it
+		c.logging.succeed(now)
 	case errors.Is(err, errGap):
-		c.cursor = format.Position{}
+		c.logging.succeed(now)
+		c.cursor, c.rootless = format.Position{}, false
 	case err != nil:
-		c.fail(now, err)
-	case c.cursor.Index != 0: // or else the base that it continues has failed meanwhile
-		c.cursor, c.segments, c.bytes = end, c.segments+1, c.bytes+bytes
+		c.logging.fail(now, err, retryDelayMax)
+		if bytes <= c.segmentBytes() && !errors.Is(err, store.ErrTooLarge) {
+			c.failed = marks
+		}
+	default:
+		c.logging.succeed(now)
+		c.cursor, c.endTime, c.segments, c.bytes = segment.Position, segment.Time, c.segments+1, c.bytes+bytes
 		if !c.rootless {
-			c.setArchived(end.Index)
-			c.succeed()
+			c.setArchived(segment.Index)
 		}
 	}
 }
 
-// pinned lets segments follow a base that is still in flight. The WAL might not last until a large base is complete.
-func (c *core) pinned(root format.Position) {
-	if c.cursor.Index == 0 && !c.logBusy {
-		c.cursor, c.rootless = root, true
+// pruned ends a pass. more says that its limit has left expired bases.
+func (c *core) pruned(now time.Time, more bool, err error) {
+	switch {
+	case err != nil:
+		c.pruning.fail(now, err, surveyInterval)
+	case more:
+		c.pruning.succeed(now.Add(surveyInterval))
+	default:
+		c.pruning.succeed(now.Add(pruneInterval))
 	}
-}
-
-func (c *core) partsUploaded(now time.Time, base format.Point, err error) {
-	if err != nil {
-		c.based(now, err)
-		return
-	}
-	c.staged = base
-}
-
-// based ends the upload of a base. Bases take at most half of the time.
-func (c *core) based(now time.Time, err error) {
-	if err != nil {
-		c.fail(now, err)
-		c.baseDelay = min(max(2*c.baseDelay, uploadInterval), baseDelayMax)
-	} else {
-		c.pruneAt, c.baseDelay = now, uploadInterval
-	}
-	if c.rootless {
-		c.cursor = format.Position{}
-	}
-	c.baseBusy, c.rootless, c.surveyedAt = false, false, time.Time{}
-	c.baseAt = now.Add(max(now.Sub(c.baseBegan), c.baseDelay))
-}
-
-func (c *core) pruned(now time.Time) { c.pruneBusy, c.pruneAt = false, now.Add(pruneInterval) }
-
-// fail backs off. A survey comes next, because the failed upload or another member may have extended the archive.
-func (c *core) fail(now time.Time, err error) {
-	if c.failure == nil {
-		c.failedAt = now
-	}
-	c.delay = min(max(2*c.delay, uploadInterval/2), retryDelayMax)
-	c.failure, c.retryAt, c.surveyedAt = err, now.Add(c.delay), time.Time{}
-}
-
-func (c *core) succeed() { c.failure, c.delay = nil, 0 }
-
-func (c *core) status(now time.Time) announce.Archive {
-	s := announce.Archive{History: c.history, Index: c.archived, Uploading: c.active, Gap: c.gap()}
-	if c.failure != nil {
-		s.Error, s.Failing = c.failure.Error(), now.Sub(c.failedAt) >= failingAfter
-	}
-	if c.logBusy && now.Sub(c.logBegan) >= hungAfter {
-		s.Error, s.Failing = cmp.Or(s.Error, "the store does not respond"), true
-	}
-	if i := slices.IndexFunc(c.marks, func(m mark) bool { return m.changed > c.archived }); c.archived == 0 {
-		s.Lag = now.Sub(c.marks[0].time)
-	} else if i >= 0 {
-		s.Lag = now.Sub(c.marks[i].time)
-	}
-	return s
 }

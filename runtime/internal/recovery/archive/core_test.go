@@ -31,8 +31,8 @@ func TestOneMemberIsChosen(t *testing.T) {
 		"the leader and lower IDs fail": {leader: 3, peers: peers{1: {Failing: true}, 3: {Failing: true}}, atLast: true},
 		"no leader":                     {peers: peers{3: {}}, atLast: true},
 	} {
-		member := core{id: 2, election: time.Second, marks: []mark{{}}}
-		in := cluster{now: start, leader: c.leader, peers: c.peers, eligible: !c.fenced}
+		member := core{id: 2, election: time.Second, backlog: backlog{marks: []mark{{}}}}
+		in := cluster{now: start, leader: c.leader, peers: c.peers, ready: true, fenced: c.fenced}
 		member.step(in)
 		atOnce := member.active
 		in.now = start.Add(2 * time.Second)
@@ -47,7 +47,7 @@ func TestFollowerAdoptsTheNewestHistoryAndForgetsWhatIsArchived(t *testing.T) {
 	for i := range uint64(5) {
 		c.observe([]mark{{index: i + 1, changed: i + 1, time: start.Add(time.Duration(i) * time.Second)}})
 	}
-	c.step(cluster{leader: 1, eligible: true, peers: map[uint64]announce.Archive{
+	c.step(cluster{leader: 1, ready: true, peers: map[uint64]announce.Archive{
 		1: {History: "c", Index: 3}, 3: {History: "a", Index: 5},
 	}})
 	want := announce.Archive{History: "c", Index: 3, Lag: 7 * time.Second}
@@ -60,7 +60,7 @@ func TestMarksAreBounded(t *testing.T) {
 	var c core
 	const n = 10 * marksMax
 	for i := range uint64(n) {
-		c.observe([]mark{{index: i + 1}})
+		c.observe([]mark{{index: i + 1, changed: i + 1}})
 	}
 	if len(c.marks) > marksMax || c.marks[0].index != 1 || c.newest().index != n {
 		t.Errorf("%d marks from %d to %d", len(c.marks), c.marks[0].index, c.newest().index)
@@ -72,7 +72,9 @@ func TestLongBacklogIsThinnedEvenly(t *testing.T) {
 	const n, entryBytes, pause = 15 * marksMax, 1000, 10 * time.Millisecond
 	var began time.Time
 	for i := range int64(n) {
-		c.observe([]mark{{index: uint64(i + 1), bytes: i * entryBytes, time: began.Add(time.Duration(i) * pause)}})
+		c.observe([]mark{{
+			index: uint64(i + 1), changed: uint64(i + 1), bytes: i * entryBytes, time: began.Add(time.Duration(i) * pause),
+		}})
 	}
 	for i, m := range c.marks[1:] {
 		if before := c.marks[i]; m.bytes-before.bytes > objectBytes || m.time.Sub(before.time) > 2*time.Second {
@@ -92,7 +94,8 @@ func TestLongChainGetsANewBase(t *testing.T) {
 		"much log":                 {segments: 1, bytes: chainBytesMin, want: true},
 		"little for this database": {segments: 1, bytes: chainBytesMin, database: chainBytesMin},
 	} {
-		member := core{uploader: uploader{cursor: format.Position{Index: 1}, segments: c.segments, bytes: c.bytes}}
+		member := core{backlog: backlog{marks: []mark{{}}}}
+		member.cursor.Index, member.segments, member.bytes = 1, c.segments, c.bytes
 		if got := member.baseDue(cluster{now: start, databaseBytes: c.database}); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
@@ -100,8 +103,8 @@ func TestLongChainGetsANewBase(t *testing.T) {
 }
 
 func TestBaseIsCompletedOnlyOnceTheLogHasReachedIt(t *testing.T) {
-	c := core{marks: []mark{{index: 30, changed: 30}}}
-	c.staged.Index, c.staged.Time, c.cursor.Index = 20, start, 19
+	c := core{}
+	c.pinnedIndex, c.stagedAt, c.cursor.Index = 20, start, 19
 	if c.manifestDue(start) || !c.manifestDue(start.Add(2*stagedMax)) {
 		t.Error("the base does not wait for the log, or waits for ever")
 	}
@@ -111,12 +114,12 @@ func TestBaseIsCompletedOnlyOnceTheLogHasReachedIt(t *testing.T) {
 }
 
 func TestNothingIsPrunedDuringAMismatch(t *testing.T) {
-	c := core{id: 1, keep: time.Hour, marks: []mark{{}}, archived: 1}
-	c.surveyedAt, c.base.Index = start, 1
-	in := cluster{now: start, leader: 1, eligible: true, suspect: true}
-	during := c.step(in).prune
+	c := core{id: 1, keep: time.Hour, backlog: backlog{marks: []mark{{}}, archived: 1}}
+	c.claim.at, c.ages = start, ages{Running: time.Hour, Bases: []announce.BaseAge{{Index: 1}}}
+	in := cluster{now: start, leader: 1, ready: true, suspect: true}
+	during := c.step(in).prune != 0
 	in.suspect = false
-	if after := c.step(in).prune; during || !after {
+	if after := c.step(in).prune != 0; during || !after {
 		t.Errorf("pruned during it %t, after it %t", during, after)
 	}
 }
@@ -144,8 +147,8 @@ func TestFeedKeepsTheLastMarkAndForgetsTermsBeforeASnapshot(t *testing.T) {
 }
 
 func TestHungUploaderLosesItsPrecedence(t *testing.T) {
-	c := core{id: 1, history: "h", marks: []mark{{index: 2, changed: 2}}}
-	in := cluster{now: start, leader: 1, eligible: true}
+	c := core{id: 1, history: "h", backlog: backlog{marks: []mark{{index: 2, changed: 2}}}}
+	in := cluster{now: start, leader: 1, ready: true}
 	hangs := func(job string, started bool) {
 		t.Helper()
 		early, late := c.status(in.now.Add(hungAfter/2)), c.status(in.now.Add(hungAfter))
@@ -156,7 +159,7 @@ func TestHungUploaderLosesItsPrecedence(t *testing.T) {
 	hangs("survey", c.step(in).survey)
 	in.now = start.Add(2 * hungAfter)
 	end := format.Position{Index: 1}
-	if c.surveyed(in.now, survey{history: "h", end: end, cursor: end}, nil); c.status(in.now).Failing {
+	if c.surveyed(in.now, survey{history: "h", end: format.Point{Position: end}, cursor: end}, nil); c.status(in.now).Failing {
 		t.Error("still failing after the store has responded")
 	}
 	hangs("segment", c.step(in).segment != nil)

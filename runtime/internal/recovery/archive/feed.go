@@ -23,9 +23,12 @@ const (
 type mark struct {
 	index    uint64
 	revision int64
-	time     time.Time
-	bytes    int64  // of all entries since the member started
-	changed  uint64 // the last entry that may have changed what a restore keeps
+	// The monotonic times at which the group's first and last change were applied. began is zero if it is unknown.
+	began, time time.Time
+	stamp       stamp // set by the core
+	// Of all entries since the member started, up to the group's start and its end.
+	bytesBefore, bytes int64
+	changed            uint64 // the last entry that may have changed what a restore keeps
 	// terms are those of the entries up to index, from the start or the last snapshot received. The WAL can also hold
 	// entries that were never committed, and the term tells them apart. The slice is never modified.
 	terms []wire.TermRun
@@ -70,16 +73,16 @@ func (f *Feed) Applied(e *raftpb.Entry, revision int64, last bool) {
 	m := &f.current
 	f.add(e, revision != m.revision || f.changes(e, false))
 	m.revision = revision
-	// A new term is reported even without a change: it is what reveals a log that has diverged from the archive.
-	news := m.changed > f.sent.index || m.terms[len(m.terms)-1].Index > f.sent.index
-	if (!last || !news) && m.bytes-f.sent.bytes < groupBytesMax {
+	if !last && m.bytes-f.sent.bytes < groupBytesMax {
 		return
 	}
 	m.time = time.Now()
-	f.sent = *m
+	m.began, m.bytesBefore = m.time, f.sent.bytes
 	if f.box.Sender(mailbox.Refuse).Leave(context.Background(), *m) != nil {
+		m.began, m.bytesBefore = f.sent.began, f.sent.bytesBefore
 		_ = f.box.Sender(mailbox.Latest).Leave(context.Background(), *m) // fails only after the stage has ended
 	}
+	f.sent = *m
 }
 
 func (f *Feed) add(e *raftpb.Entry, changed bool) {

@@ -12,14 +12,14 @@ func TestAMemberThatCanContinueTheArchiveUploadsFirst(t *testing.T) {
 	now := time.Unix(1000, 0)
 	// The archive ends at entry 100, and the member's log has the entries from first to 200.
 	withLog := func(id, first uint64) *core {
-		c := &core{id: id, history: "h", archived: 100}
+		c := &core{id: id, history: "h", backlog: backlog{archived: 100}}
 		terms := []wire.TermRun{{Index: first, Term: 1}}
 		c.observe([]mark{{index: 200, changed: 200, time: now.Add(-time.Second), terms: terms}})
 		return c
 	}
 	beside := func(id uint64, peer announce.Archive, later time.Duration) cluster {
 		peers := map[uint64]announce.Archive{id: peer}
-		return cluster{now: now.Add(later), leader: 1, members: 2, eligible: true, peers: peers}
+		return cluster{now: now.Add(later), leader: 1, members: 2, ready: true, peers: peers}
 	}
 	leader, follower := withLog(1, 150), withLog(2, 1)
 	if leader.chosen(beside(2, follower.status(now), 0)) || !follower.chosen(beside(1, leader.status(now), 0)) {
@@ -34,7 +34,7 @@ func TestAMemberThatCanContinueTheArchiveUploadsFirst(t *testing.T) {
 	}
 
 	failing := follower.status(now)
-	failing.Failing, leader.surveyedAt = true, now
+	failing.Failing, leader.waitingSince = true, now
 	if in := beside(2, failing, retryDelayMax); !leader.chosen(in) || leader.baseDue(in) {
 		t.Error("the leader starts a new chain before the follower has retried")
 	}

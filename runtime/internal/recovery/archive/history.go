@@ -7,10 +7,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
-	"sluice/internal/durable"
 	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
@@ -37,20 +35,6 @@ func (s *Stage) owns(name string) bool {
 	return ok && h.Version == format.Version && h.ClusterID == s.cfg.ClusterID
 }
 
-// loadHistory returns "" for a missing or damaged file, which at worst starts a new history.
-func (s *Stage) loadHistory() string {
-	text, _ := os.ReadFile(filepath.Join(s.cfg.SnapDir, historyFile))
-	if name := strings.TrimSpace(string(text)); s.owns(name) {
-		return name
-	}
-	return ""
-}
-
-func (s *Stage) saveHistory(name string) error {
-	path := filepath.Join(s.cfg.SnapDir, historyFile)
-	return durable.WriteFile(path, path+".tmp", []byte(name+"\n"), 0o600)
-}
-
 // nextHistory returns the history that replaces old, which may be empty: the newest one of any peer, or a new one.
 func (s *Stage) nextHistory(ctx context.Context, old string) (string, error) {
 	if err := s.barrier(ctx); err != nil {
@@ -64,7 +48,7 @@ func (s *Stage) nextHistory(ctx context.Context, old string) (string, error) {
 	if next != old {
 		return next, nil
 	}
-	began := time.Now()
+	began := s.cfg.Wall(time.Now())
 	if h, _ := format.ParseHistory(old); began.Sub(h.Began) < time.Second { // peers adopt only a later name
 		began = h.Began.Add(time.Second)
 	}

@@ -5,50 +5,121 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 	"time"
+
+	"go.uber.org/zap"
 
 	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/runtime/internal/recovery/archive/store"
 )
 
-// abandonedAfter is the age from which parts without a base are not taken for another member's upload in flight.
-const abandonedAfter = 24 * time.Hour
+const (
+	// prunedBasesMax bounds what one pass deletes.
+	prunedBasesMax = 4
+	// abandonedAfter is how long parts must have been seen without a base. Until then they may be in flight.
+	abandonedAfter = 24 * time.Hour
+)
 
-// prune deletes what no restore within Keep needs. Bases go first, so an interruption leaves no broken chain.
-func (s *Stage) prune(ctx context.Context, history string) error {
-	now := time.Now()
-	bases, err := s.list(ctx, history, format.BaseDir, store.Span{})
-	catalog := format.NewCatalog(bases, nil)
-	if err != nil || len(catalog.Chains) == 0 {
-		return err
-	}
-	n := catalog.Expired(now.Add(-s.cfg.Keep))
-	expired, kept := catalog.Chains[:n], catalog.Chains[n:]
-	oldest, newest := kept[0].Base, kept[len(kept)-1].Base
-	if err := s.deleteBefore(ctx, history, format.BaseDir, oldest.Name(), nil); err != nil {
-		return err
-	}
-	if err := s.deleteBefore(ctx, history, format.LogDir, format.IndexBound(oldest.Index+1), nil); err != nil {
-		return err
-	}
-	abandoned := min(format.TimeBound(now.Add(-abandonedAfter)), newest.Upload)
-	return s.deleteBefore(ctx, history, format.PartDir, max(abandoned, oldest.Upload), func(part string) bool {
-		owns := func(c format.Chain) bool { return strings.HasPrefix(part, c.Base.Upload) }
-		return slices.ContainsFunc(kept, owns) || part > abandoned && !slices.ContainsFunc(expired, owns)
-	})
+// orphans holds when each upload without a base was first seen.
+type orphans map[string]time.Time
+
+// pruneResult is the outcome of a pass.
+type pruneResult struct {
+	more    bool
+	orphans orphans
 }
 
-// deleteBefore deletes the objects of dir that sort before a bound. spare, if not nil, makes exceptions.
-func (s *Stage) deleteBefore(ctx context.Context, history, dir, bound string, spare func(name string) bool) error {
-	names, err := s.list(ctx, history, dir, store.Span{Before: bound})
-	for _, name := range names {
-		if spare != nil && spare(name) {
+// prune deletes what precedes the newest complete base up to the entry expired. Bases go first, so an interruption
+// leaves no broken chain.
+func (s *Stage) prune(ctx context.Context, history string, expired uint64, seen orphans) (r pruneResult, err error) {
+	r.orphans = seen
+	bases, err := s.listBases(ctx, history)
+	if err != nil {
+		return r, err
+	}
+	keeper := -1
+	for i := len(bases) - 1; i >= 0 && keeper < 0; i-- {
+		if bases[i].Index > expired {
 			continue
 		}
-		if err := s.cfg.Store.Delete(ctx, path.Join(history, dir, name)); err != nil {
-			return fmt.Errorf("delete: %w", err)
+		state, err := s.inspect(ctx, history, bases[i], true)
+		if err != nil {
+			return r, err
+		}
+		if state.complete && state.keys != "" {
+			keeper = i
 		}
 	}
+	if keeper < 0 {
+		return r, nil
+	}
+	n := min(keeper, prunedBasesMax)
+	if err := s.deleteChains(ctx, history, bases[:n], bases[n]); err != nil {
+		return r, err
+	}
+	r.more = n < keeper
+	r.orphans, err = s.deleteOrphans(ctx, history, bases, bases[keeper].Upload, seen)
+	return r, err
+}
+
+// deleteChains deletes the bases before oldest with their parts, and the log that only they need.
+func (s *Stage) deleteChains(ctx context.Context, history string, before []format.Base, oldest format.Base) error {
+	for _, base := range before {
+		s.env.Log.Info("deleting an expired base snapshot from the archive", zap.String("history", history),
+			zap.Int64("revision", base.Revision), zap.Time("time", base.Time))
+	}
+	if _, err := s.deleteAll(ctx, history, format.BaseDir, store.Span{Before: oldest.Name()}); err != nil {
+		return err
+	}
+	for _, base := range before {
+		if _, err := s.deleteAll(ctx, history, format.PartDir, partsOf(base.Upload)); err != nil {
+			return err
+		}
+	}
+	n, err := s.deleteAll(ctx, history, format.LogDir, store.Span{Before: format.IndexBound(oldest.Index + 1)})
+	if n > 0 {
+		s.env.Log.Info("deleted expired log from the archive", zap.String("history", history),
+			zap.Int("segments", n), zap.Int64("first-restorable-revision", oldest.Revision))
+	}
 	return err
+}
+
+// deleteOrphans deletes the parts that sort before an upload and have had no base for long.
+func (s *Stage) deleteOrphans(
+	ctx context.Context, history string, bases []format.Base, before string, seen orphans,
+) (orphans, error) {
+	names, err := s.list(ctx, history, format.PartDir, store.Span{Before: before})
+	if err != nil {
+		return seen, err
+	}
+	now, found := time.Now(), orphans{}
+	for _, name := range names {
+		upload := format.UploadOf(name)
+		if !slices.ContainsFunc(bases, func(b format.Base) bool { return b.Upload == upload }) {
+			if found[upload] = seen[upload]; found[upload].IsZero() {
+				found[upload] = now
+			}
+		}
+	}
+	for upload, since := range found {
+		if now.Sub(since) < abandonedAfter {
+			continue
+		}
+		s.env.Log.Info("deleting an abandoned upload from the archive", zap.String("upload", upload))
+		if _, err := s.deleteAll(ctx, history, format.PartDir, partsOf(upload)); err != nil {
+			return found, err
+		}
+	}
+	return found, nil
+}
+
+// deleteAll deletes a span of dir, and returns the number of objects that it has deleted.
+func (s *Stage) deleteAll(ctx context.Context, history, dir string, within store.Span) (int, error) {
+	names, err := s.list(ctx, history, dir, within)
+	for i, name := range names {
+		if err := s.cfg.Store.Delete(ctx, path.Join(history, dir, name)); err != nil {
+			return i, fmt.Errorf("delete: %w", err)
+		}
+	}
+	return len(names), err
 }

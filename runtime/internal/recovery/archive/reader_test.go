@@ -15,7 +15,7 @@ func TestUnusedReaderClosesItsSegment(t *testing.T) {
 				r.store.set(func(string, string) error { <-release; return nil })
 			}
 			r.put(1)
-			time.Sleep(2 * uploadInterval)
+			time.Sleep(2 * tick)
 			if n := r.openReaders.Load(); n != 1 {
 				t.Errorf("store hung %t: %d open readers between two uploads, want 1", hung, n)
 			}

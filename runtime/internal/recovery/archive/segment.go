@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path"
 	"sync"
@@ -11,6 +12,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/stages/wire"
 )
 
@@ -50,21 +52,33 @@ func (w *segmentWriter) closeWhenIdle() {
 	w.idle.Reset(readerIdleMax)
 }
 
-// uploadSegment uploads the entries after from, up to the last mark. It returns their end and size.
+// uploadSegment uploads the entries after from, up to the last mark. It returns the segment and its content's size.
 func (s *Stage) uploadSegment(
 	ctx context.Context, w *segmentWriter, history string, from format.Position, marks []mark,
-) (_ format.Position, bytes int64, err error) {
+) (_ format.Segment, bytes int64, err error) {
 	end := marks[len(marks)-1]
 	segment := format.Segment{
-		From: from, Point: format.Point{Revision: end.revision, Time: end.time, ApplyVersion: announce.ApplyVersion},
+		From: from, Point: format.Point{Revision: end.revision, Time: end.stamp.time, ApplyVersion: announce.ApplyVersion},
 	}
 	if segment.Position, bytes, err = w.encode(ctx, from, marks); err == nil {
 		err = s.put(ctx, &w.encoder, path.Join(history, format.LogDir, segment.Name()))
 	}
+	if errors.Is(err, store.ErrTooLarge) && len(marks) == 1 {
+		err = fmt.Errorf("%w: the entries after %d cannot be split further: %w", errGap, from.Index, err)
+	}
 	if err != nil {
 		w.close() // an open file would keep a purged WAL segment on the disk
 	}
-	return segment.Position, bytes, err
+	return segment, bytes, err
+}
+
+func doubtsOf(marks []mark) (doubts []format.Doubt) {
+	for _, m := range marks {
+		if d, ok := m.stamp.doubt(m.index); ok {
+			doubts = append(doubts, d)
+		}
+	}
+	return doubts
 }
 
 func (w *segmentWriter) encode(
@@ -85,12 +99,13 @@ func (w *segmentWriter) encode(
 	if !known {
 		return from, 0, fmt.Errorf("%w: it begins after entry %d", errGap, from.Index)
 	}
-	if err := w.encoder.Begin(); err != nil {
+	if err := w.encoder.BeginWith(doubtsOf(marks)); err != nil {
 		return from, 0, err
 	}
 	var last *raftpb.Entry
+	var largest int64 // one entry may have any size
 	for next := from.Index + 1; next <= end.index; next = last.GetIndex() + 1 {
-		if bytes > segmentBytesMax {
+		if bytes-largest > segmentBytesMax {
 			return from, 0, fmt.Errorf("%w: the revisions after entry %d are unknown", errGap, from.Index)
 		}
 		entries, err := w.reader.Read(next, end.index, terms, readBytes)
@@ -100,13 +115,13 @@ func (w *segmentWriter) encode(
 		w.record = w.record[:0]
 		for _, last = range entries {
 			if w.record = format.AppendEntry(w.record, last); last.GetIndex() == marks[0].index {
-				w.record, marks = format.AppendGroupEnd(w.record, marks[0].revision, marks[0].time), marks[1:]
+				w.record, marks = format.AppendGroupEnd(w.record, marks[0].revision, marks[0].stamp.time), marks[1:]
 			}
 		}
 		if _, err := w.encoder.Write(w.record); err != nil {
 			return from, 0, err
 		}
-		bytes += int64(len(w.record))
+		bytes, largest = bytes+int64(len(w.record)), max(largest, int64(len(w.record)))
 	}
 	return format.PositionOf(last), bytes, nil
 }

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,20 +20,63 @@ import (
 // older files, or a copy of it is running.
 var errDiverged = errors.New("the archive holds entries that are not in this cluster's log")
 
+// basesTriedMax is how many of the newest bases a survey looks at to find a complete one.
+const basesTriedMax = 3
+
+// knowledge is what the core knew when it asked for a survey.
+type knowledge struct {
+	history string
+	terms   []wire.TermRun
+	cursor  format.Position
+	base    string // the upload
+	used    bool
+}
+
 // survey finds the end of the history's newest chain. It moves to another history if there is none, or if the log has
-// diverged from it.
+// diverged from it. It never changes an object.
 // A new history is not listed yet, so that its name is announced even if the store is down.
-func (s *Stage) survey(ctx context.Context, history string, terms []wire.TermRun) (found survey, err error) {
-	if history != "" {
-		if found, err = s.findEnd(ctx, history, terms); !errors.Is(err, errDiverged) {
+func (s *Stage) survey(ctx context.Context, known knowledge) (found survey, err error) {
+	if known.history != "" {
+		if found, err = s.surveyHistory(ctx, known); !errors.Is(err, errDiverged) {
 			return found, err
 		}
-		s.env.Log.Warn("leaving the archive's history", zap.String("history", history), zap.Error(err))
+		s.env.Log.Warn("leaving the archive's history", zap.String("history", known.history), zap.Error(err))
 	}
-	if history, err = s.nextHistory(ctx, history); err != nil {
-		return survey{}, err
+	history, err := s.nextHistory(ctx, known.history)
+	return survey{history: history}, err
+}
+
+func (s *Stage) surveyHistory(ctx context.Context, known knowledge) (survey, error) {
+	if !known.used { // later, a missing directory is a share that is not mounted
+		if err := s.cfg.Create(); err != nil {
+			return survey{}, err
+		}
 	}
-	return survey{history: history}, nil
+	found, err := s.findEnd(ctx, known)
+	if err == nil && !known.used && !found.encrypted && s.cfg.Keys == format.Plain && !s.cfg.MayBePlain {
+		found.encrypted, err = s.anyEncrypted(ctx)
+	}
+	return found, err
+}
+
+// anyEncrypted reports whether the newest base of any history is encrypted. A restored cluster has nothing else to
+// tell that its recipients were forgotten.
+func (s *Stage) anyEncrypted(ctx context.Context) (bool, error) {
+	histories, err := s.list(ctx, "", "", store.Span{})
+	for _, history := range histories {
+		if _, ok := format.ParseHistory(history); !ok {
+			continue
+		}
+		bases, err := s.listBases(ctx, history)
+		var state baseState
+		if len(bases) > 0 {
+			state, err = s.inspect(ctx, history, bases[len(bases)-1], true)
+		}
+		if err != nil || state.encrypted {
+			return state.encrypted, err
+		}
+	}
+	return false, err
 }
 
 func (s *Stage) list(ctx context.Context, history, dir string, within store.Span) ([]string, error) {
@@ -43,50 +87,127 @@ func (s *Stage) list(ctx context.Context, history, dir string, within store.Span
 	return names, nil
 }
 
-func (s *Stage) findEnd(ctx context.Context, history string, terms []wire.TermRun) (survey, error) {
-	found := survey{history: history}
-	bases, err := s.list(ctx, history, format.BaseDir, store.Span{})
-	newest := format.NewCatalog(bases, nil).Newest()
-	if err != nil || newest.Index == 0 {
-		return found, err
-	}
-	segments, err := s.list(ctx, history, format.LogDir, store.Span{After: format.IndexBound(newest.Index + 1)})
-	if err != nil {
-		return found, err
-	}
-	catalog := format.NewCatalog(bases, segments)
-	chain := catalog.Chains[len(catalog.Chains)-1]
-	end := chain.End()
-	present, err := s.inLog(ctx, end.Position, terms)
-	if last := catalog.Newest(); err == nil && last.Position != end.Position {
-		_, err = s.inLog(ctx, last.Position, terms)
-	}
-	if err != nil {
-		return found, err
-	}
-	if err := s.checkEnd(ctx, history, chain); err != nil {
-		return found, err
-	}
-	found.base, found.end, found.segments = chain.Base, end.Position, len(segments)
-	if present && end.ApplyVersion == announce.ApplyVersion {
-		found.cursor = end.Position
-	}
-	return found, nil
-}
-
-// checkEnd deletes a chain's last object if it is damaged. Some S3 servers keep the part of an interrupted upload that
-// they have received. A member need not be allowed to download, so a failure to do so is ignored.
-func (s *Stage) checkEnd(ctx context.Context, history string, chain format.Chain) error {
-	name := path.Join(history, format.BaseDir, chain.Base.Name())
-	for segment := range chain.Segments() {
-		if segment.Position == chain.End().Position {
-			name = path.Join(history, format.LogDir, segment.Name())
+// listBases returns the bases of a history, oldest first.
+func (s *Stage) listBases(ctx context.Context, history string) (bases []format.Base, err error) {
+	names, err := s.list(ctx, history, format.BaseDir, store.Span{})
+	for _, name := range names {
+		if base, ok := format.ParseBase(name); ok {
+			bases = append(bases, base)
 		}
 	}
-	if object, err := s.cfg.Store.Get(ctx, name); err != nil || format.Intact(name, object) {
-		return nil
+	return bases, err
+}
+
+func partsOf(upload string) store.Span {
+	return store.Span{After: upload, Before: format.UploadBound(upload)}
+}
+
+// baseState is what can be learned about a base without its key.
+type baseState struct {
+	keys                string
+	complete, encrypted bool
+}
+
+// inspect checks the names of a base's parts and, if download is set, its manifest.
+func (s *Stage) inspect(ctx context.Context, history string, base format.Base, download bool) (b baseState, err error) {
+	names, err := s.list(ctx, history, format.PartDir, partsOf(base.Upload))
+	if err != nil {
+		return b, err
 	}
-	return errors.Join(fmt.Errorf("object %s is damaged; deleting it", name), s.cfg.Store.Delete(ctx, name))
+	b.keys, b.complete = format.Parts(base.Upload, names)
+	if b.encrypted = b.keys != "" && b.keys != format.Plain; !download {
+		return b, nil
+	}
+	manifest, intact, err := s.download(ctx, path.Join(history, format.BaseDir, base.Name()))
+	b.complete, b.encrypted = b.complete && intact, b.encrypted || manifest != nil && format.Encrypted(manifest)
+	return b, err
+}
+
+// download returns an object if it is intact. Some S3 servers keep the part of an interrupted upload that they have
+// received. A member need not be allowed to download, and then takes the object to be intact.
+func (s *Stage) download(ctx context.Context, name string) (object []byte, intact bool, err error) {
+	for range 2 { // the download may be at fault
+		switch object, err = s.cfg.Store.Get(ctx, name); {
+		case errors.Is(err, store.ErrNotFound):
+			return nil, false, nil
+		case err != nil && store.Permanent(err):
+			return nil, true, nil
+		case err != nil:
+			return nil, false, fmt.Errorf("download: %w", err)
+		case format.Intact(name, object):
+			return object, true, nil
+		}
+	}
+	s.env.Log.Warn("an object of the archive reads as damaged; not relying on it", zap.String("object", name))
+	return nil, false, nil
+}
+
+func (s *Stage) findEnd(ctx context.Context, known knowledge) (survey, error) {
+	found := survey{history: known.history}
+	bases, err := s.listBases(ctx, known.history)
+	if err != nil || len(bases) == 0 {
+		return found, err
+	}
+	newest := bases[len(bases)-1]
+	for _, base := range slices.Backward(bases[max(len(bases)-basesTriedMax, 0):]) {
+		state, err := s.inspect(ctx, known.history, base, base.Upload != known.base)
+		if err != nil {
+			return found, err
+		}
+		if found.encrypted = found.encrypted || state.encrypted; state.complete {
+			found.base, found.keys = base, state.keys
+			break
+		}
+	}
+	first := cmp.Or(found.base, newest)
+	segments, err := s.list(ctx, known.history, format.LogDir, store.Span{After: format.IndexBound(first.Index + 1)})
+	if err != nil {
+		return found, err
+	}
+	catalog := format.NewCatalog([]string{first.Name()}, segments)
+	for _, p := range []format.Position{newest.Position, catalog.Newest().Position} {
+		if p == known.cursor || p == newest.Position && newest.Upload == known.base {
+			continue
+		}
+		if _, err := s.inLog(ctx, p, known.terms); err != nil {
+			return found, err
+		}
+	}
+	found.oldest, found.newest = bases[0].Time, max(newest.Index, catalog.Newest().Index)
+	if found.base.Index == 0 {
+		return found, nil
+	}
+	found.segments = len(segments)
+	found.end, found.cursor, err = s.endOf(ctx, known, catalog.Chains[0])
+	return found, err
+}
+
+// endOf returns the end of a chain, and its position if this member can continue from there. A last segment that reads
+// as damaged is passed over, so its entries are uploaded again beside it.
+func (s *Stage) endOf(
+	ctx context.Context, known knowledge, chain format.Chain,
+) (end format.Point, cursor format.Position, err error) {
+	if end = chain.End(); known.cursor.Index != 0 && end.Matches(known.cursor) {
+		return end, known.cursor, nil
+	}
+	before, last := chain.Base.Point, format.Segment{Point: chain.Base.Point}
+	for segment := range chain.Segments() {
+		before, last = last.Point, segment
+	}
+	if last.Index > chain.Base.Index {
+		_, intact, err := s.download(ctx, path.Join(known.history, format.LogDir, last.Name()))
+		if err != nil {
+			return end, cursor, err
+		}
+		if !intact {
+			end = before
+		}
+	}
+	present, err := s.inLog(ctx, end.Position, known.terms)
+	if present && end.ApplyVersion == announce.ApplyVersion {
+		cursor = end.Position
+	}
+	return end, cursor, err
 }
 
 // inLog reports whether the WAL still has the entry at p. It returns errDiverged if the log has another one there.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -21,7 +22,7 @@ import (
 // The command's name and its line in the usage text.
 const (
 	Verb    = "archive"
-	Summary = "List or verify a continuous archive."
+	Summary = "List or verify a continuous archive, or add a base snapshot."
 )
 
 const (
@@ -30,16 +31,19 @@ const (
 )
 
 const introduction = `Usage: sluice archive list URL [flags]
-       sluice archive verify URL [flags]
+       sluice archive verify URL [--since TIME] [--max-age DURATION] [flags]
+       sluice archive base [flags]
 
-URL is the --archive-url of a cluster: a directory or s3://bucket/prefix. Neither command changes
-the archive or contacts a cluster.
+URL is the --archive-url of a cluster: a directory or s3://bucket/prefix. list and verify neither
+change the archive nor contact a cluster.
 
 list shows the ranges of revisions and times that sluice restore can restore. It reads only the
 names of objects, and needs no key.
 
-verify downloads every object of every chain and replays it as a restore would. It needs room for
-one database in $TMPDIR.
+verify downloads each chain, newest first, replays it as a restore would, and compares the result
+with the next base snapshot. It needs room for one database in $TMPDIR.
+
+base makes a running cluster upload a base snapshot now; see sluice archive base --help.
 
 The exit status is 0 on success, 1 if the archive is unreadable or verify finds a problem, and 2
 for invalid arguments.
@@ -47,19 +51,54 @@ for invalid arguments.
 Flags:
 `
 
-type action func(context.Context, runtime.ArchiveSource, io.Writer) error
+type options struct {
+	source runtime.ArchiveSource
+	since  time.Time
+	maxAge time.Duration
+}
 
-// Run runs the command with the arguments after its name, and returns the exit code.
-func Run(args []string, stdout, stderr io.Writer) int {
-	var source runtime.ArchiveSource
+type action func(context.Context, options, io.Writer) error
+
+func (o *options) flags() *pflag.FlagSet {
 	f := pflag.NewFlagSet(Verb, pflag.ContinueOnError)
 	f.SetOutput(io.Discard)
 	f.SortFlags = false
-	AddFlags(f, &source)
+	AddFlags(f, &o.source)
+	f.Func("since", "Verify only what restores from this `time` on need: RFC 3339, or a duration ago such as 24h",
+		func(value string) (err error) {
+			if ago, err := time.ParseDuration(value); err == nil && ago >= 0 {
+				o.since = time.Now().Add(-ago)
+				return nil
+			}
+			if o.since, err = time.Parse(time.RFC3339, value); err != nil {
+				return errors.New("it is neither a duration such as 24h nor a time such as 2030-01-01T12:00:00Z")
+			}
+			return nil
+		})
+	f.DurationVar(&o.maxAge, "max-age", 0, "Make verify fail if the newest restorable point is older than this")
+	return f
+}
+
+// Run runs the command with the arguments after its name, and returns the exit code.
+func Run(args []string, stdout, stderr io.Writer) int {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	context.AfterFunc(ctx, stop) // a second signal ends the process
+	if len(args) > 0 && args[0] == "base" {
+		return runBase(ctx, args[1:], stdout, stderr)
+	}
+	var o options
+	f := o.flags()
 	err := f.Parse(args)
 	run := map[string]action{"list": list, "verify": verify}[f.Arg(0)]
-	if err == nil && (run == nil || f.NArg() != 2) {
-		err = errors.New("expected list URL or verify URL")
+	switch {
+	case err != nil:
+	case run == nil || f.NArg() != 2:
+		err = errors.New("expected list URL, verify URL or base")
+	case f.Arg(0) == "list" && (f.Changed("since") || f.Changed("max-age")):
+		err = errors.New("--since and --max-age are for verify")
+	case o.maxAge < 0:
+		err = errors.New("--max-age must not be negative")
 	}
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
@@ -69,19 +108,21 @@ func Run(args []string, stdout, stderr io.Writer) int {
 		_, _ = fmt.Fprintf(stderr, "sluice archive: %v\nSee sluice archive --help.\n", err)
 		return exitUsage
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	context.AfterFunc(ctx, stop) // a second signal ends the process
-	source.URL = f.Arg(1)
-	if err := run(ctx, source, stdout); err != nil {
+	o.source.URL = f.Arg(1)
+	o.source.Progress = func(step string, _, total int64) {
+		if total == 0 { // a retry
+			_, _ = fmt.Fprintln(stderr, step)
+		}
+	}
+	if err := run(ctx, o, stdout); err != nil {
 		_, _ = fmt.Fprintf(stderr, "sluice archive: %v\n", err)
 		return exitFailed
 	}
 	return 0
 }
 
-func list(ctx context.Context, source runtime.ArchiveSource, out io.Writer) error {
-	histories, err := source.List(ctx)
+func list(ctx context.Context, o options, out io.Writer) error {
+	histories, err := o.source.List(ctx)
 	if err != nil {
 		return err
 	}
@@ -102,6 +143,16 @@ func describe(h runtime.ArchiveHistory) string {
 		_, _ = fmt.Fprintf(table, "%d\t%d\t%s\t%s\t%d\t%d\n", r.First.Revision, r.Last.Revision,
 			r.First.Stamp(), r.Last.Stamp(), r.Bases, r.First.ApplyVersion)
 	}
+	for _, use := range h.Keys {
+		switch from := use.From.Revision; use.Fingerprint {
+		case "": // an older release has written it
+		case "none":
+			_, _ = fmt.Fprintf(table, "From revision %d: not encrypted\n", from)
+		default:
+			_, _ = fmt.Fprintf(table, "From revision %d: encrypted for the keys that end in %s\n",
+				from, strings.ReplaceAll(use.Fingerprint, ".", ", "))
+		}
+	}
 	for _, hole := range h.Holes {
 		_, _ = fmt.Fprintf(table, "Warning: %v\n", hole)
 	}
@@ -109,16 +160,23 @@ func describe(h runtime.ArchiveHistory) string {
 	return text.String()
 }
 
-func verify(ctx context.Context, source runtime.ArchiveSource, out io.Writer) error {
-	history, problems := "", 0
-	err := source.Verify(ctx, func(v runtime.ArchiveVerdict) {
+func verify(ctx context.Context, o options, out io.Writer) error {
+	var previous runtime.ArchiveVerdict
+	var newest time.Time
+	problems := 0
+	err := o.source.VerifySince(ctx, o.since, func(v runtime.ArchiveVerdict) {
 		text := ""
-		if v.History != history {
-			history, text = v.History, "History "+v.History+"\n"
+		if v.History != previous.History {
+			text = "History " + v.History + "\n"
+		} else if v.Err == nil && v.Last.Revision+1 < previous.First.Revision {
+			text = fmt.Sprintf("gap     revisions %d to %d were not archived\n", v.Last.Revision+1, previous.First.Revision-1)
 		}
-		if v.Last.Index != 0 {
+		if previous = v; v.Last.Index != 0 {
 			text += fmt.Sprintf("ok      revisions %d to %d, %s to %s\n",
 				v.First.Revision, v.Last.Revision, v.First.Stamp(), v.Last.Stamp())
+		}
+		if v.Last.Time.After(newest) && time.Until(v.Last.Time) < o.maxAge { // or else a clock was wrong
+			newest = v.Last.Time
 		}
 		if v.Err != nil {
 			problems++
@@ -126,8 +184,13 @@ func verify(ctx context.Context, source runtime.ArchiveSource, out io.Writer) er
 		}
 		_, _ = io.WriteString(out, text) // the exit status has the result
 	})
-	if err == nil && problems > 0 {
-		err = errors.New("the archive is incomplete or damaged")
+	switch {
+	case err != nil:
+		return err
+	case problems > 0:
+		return errors.New("the archive is incomplete or damaged")
+	case o.maxAge > 0 && time.Since(newest) > o.maxAge:
+		return fmt.Errorf("the archive has no restorable point from the last %v", o.maxAge)
 	}
-	return err
+	return nil
 }

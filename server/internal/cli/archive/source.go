@@ -16,6 +16,8 @@ func AddFlags(f *pflag.FlagSet, source *runtime.ArchiveSource) {
 		"AWS credentials file, or 'metadata' for the cloud's metadata service (default: the AWS_* variables)")
 	f.StringVar(&source.IdentityFile, "identity", "", "File with the age private key of an encrypted archive")
 	f.StringVar(&source.History, "history", "", "History to use if the archive has several; see sluice archive list")
+	f.Int64Var(&source.BaseBefore, "base-before", 0,
+		"Start only from a base snapshot below this revision; see sluice archive verify")
 }
 
 // IsURL reports whether a command's argument names an archive rather than a file.

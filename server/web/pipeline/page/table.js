@@ -106,7 +106,7 @@ const ARCHIVE = ["archive", "uploads the log"];
 function archiveOf(m) { return m.health && m.health.archive; }
 
 function updateArchive(c, archive) {
-  const error = archive && archive.error || "";
+  const error = archive && (archive.error || archive.problem) || "";
   facts(c.rest, archive ? [[archive.uploading ? "uploading" : "standing by", ""], ["behind", span(archive.lag_s)]] : [["off", ""]]);
   put(c.alert, error);
   mark(c.root, "data-level", error ? "warn" : "ok");

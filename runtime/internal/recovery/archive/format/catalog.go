@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 	"slices"
-	"time"
 )
 
 // Catalog is the bases and segments of one history, linked by their names.
@@ -141,12 +140,4 @@ func (c *Catalog) Holes() (after []Segment) {
 		}
 	}
 	return after
-}
-
-// Expired returns the number of oldest chains whose bases no point since cutoff needs. It never includes the newest.
-func (c *Catalog) Expired(cutoff time.Time) (n int) {
-	for n+1 < len(c.Chains) && !c.Chains[n+1].Base.Time.After(cutoff) {
-		n++
-	}
-	return n
 }

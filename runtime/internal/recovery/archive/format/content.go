@@ -23,6 +23,7 @@ type Group struct {
 	Entries  []*raftpb.Entry
 	Revision int64 // after the last entry
 	Time     time.Time
+	Doubt    Doubt // spans only Time if that is exact
 }
 
 // recordGroupEnd is the type of the record that ends a group. Lower types are those of Raft entries.
@@ -42,8 +43,9 @@ func AppendGroupEnd(content []byte, revision int64, applied time.Time) []byte {
 	return binary.AppendUvarint(content, uint64(applied.UnixMicro()))
 }
 
-// Groups decodes the content of s. The entries alias it. Errors continue a sentence about the object.
-func (s Segment) Groups(content []byte) (groups []Group, err error) {
+// Groups decodes c, the content of s. The entries alias it. Errors continue a sentence about the object.
+func (s Segment) Groups(c Content) (groups []Group, err error) {
+	content := c.Data
 	var entries []*raftpb.Entry
 	var last *raftpb.Entry
 	for index := s.From.Index + 1; len(content) > 0; {
@@ -56,7 +58,8 @@ func (s Segment) Groups(content []byte) (groups []Group, err error) {
 		content = content[1+n+m:]
 		switch {
 		case kind == recordGroupEnd && len(entries) > 0:
-			groups = append(groups, Group{entries, int64(first), time.UnixMicro(int64(second)).UTC()})
+			at := time.UnixMicro(int64(second)).UTC()
+			groups = append(groups, Group{entries, int64(first), at, c.DoubtAt(index-1, at)})
 			entries = nil
 		case kind != recordGroupEnd && second <= uint64(len(content)):
 			last = wire.NewEntry(raftpb.EntryType(kind), first, index, content[:second:second])

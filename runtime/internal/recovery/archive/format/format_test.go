@@ -63,14 +63,6 @@ func TestChainsFollowTheirLinks(t *testing.T) {
 	}
 }
 
-func TestBaseExpiresOnlyAfterItsSuccessorIsOldEnough(t *testing.T) {
-	for cutoff, want := range map[uint64]int{5: 0, 19: 0, 20: 1, 29: 1, 1000: 2} {
-		if got := catalog([]uint64{10, 20, 30}).Expired(point(cutoff).Time); got != want {
-			t.Errorf("at %d, %d have expired, want %d", cutoff, got, want)
-		}
-	}
-}
-
 // Stored archives must stay readable, so this name and object never change.
 const (
 	storedName   = "00000000000000000011-2-c3299f929d466f7f-11-20300101T000011.000000Z-1-00000000000000000010-2-0"
@@ -80,7 +72,7 @@ const (
 func TestVersion1StaysReadable(t *testing.T) {
 	s, ok := ParseSegment(storedName)
 	object, _ := hex.DecodeString(storedObject)
-	content, err := Decode(storedName, object, nil)
+	content, err := new(Decoder).Decode(storedName, object)
 	if !ok || err != nil {
 		t.Fatal(ok, err)
 	}
@@ -106,7 +98,7 @@ func FuzzGroups(f *testing.F) {
 		f.Add(content[:i])
 	}
 	f.Fuzz(func(t *testing.T, content []byte) {
-		if groups, err := s.Groups(content); err == nil && (len(groups) != 1 || len(groups[0].Entries) != 1) {
+		if groups, err := s.Groups(Content{Data: content}); err == nil && (len(groups) != 1 || len(groups[0].Entries) != 1) {
 			t.Errorf("a segment of one entry decodes as %v", groups)
 		}
 	})

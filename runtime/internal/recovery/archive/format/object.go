@@ -1,6 +1,7 @@
 package format
 
 import (
+	"bufio"
 	"bytes"
 	"encoding/binary"
 	"errors"
@@ -41,7 +42,10 @@ type Encoder struct {
 }
 
 // Begin starts an object. Its content is then passed to Write.
-func (e *Encoder) Begin() (err error) {
+func (e *Encoder) Begin() error { return e.BeginWith(nil) }
+
+// BeginWith starts an object that has times which are not exact.
+func (e *Encoder) BeginWith(doubts []Doubt) (err error) {
 	if e.compressor == nil {
 		e.compressor, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderCRC(false),
 			zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(windowBytes), zstd.WithZeroFrames(true))
@@ -50,14 +54,20 @@ func (e *Encoder) Begin() (err error) {
 		}
 	}
 	e.object.Reset()
+	payload := io.Writer(&e.object)
 	if len(e.Recipients) == 0 {
 		e.object.Write(append([]byte(magic), Version, 0))
-		e.compressor.Reset(&e.object)
-		return nil
+	} else {
+		e.object.Write(append([]byte(magic), Version, 1))
+		if e.cipher, err = age.Encrypt(&e.object, e.Recipients...); err != nil {
+			return err
+		}
+		payload = e.cipher
 	}
-	e.object.Write(append([]byte(magic), Version, 1))
-	e.cipher, err = age.Encrypt(&e.object, e.Recipients...)
-	e.compressor.Reset(e.cipher)
+	e.compressor.Reset(payload)
+	if len(doubts) > 0 {
+		_, err = payload.Write(doubtFrame(doubts))
+	}
 	return err
 }
 
@@ -79,41 +89,63 @@ func Intact(name string, object []byte) bool {
 	return end >= headerBytes && checksum(name, object[:end]) == binary.BigEndian.Uint32(object[end:])
 }
 
+// Encrypted reports whether an intact object is encrypted.
+func Encrypted(object []byte) bool { return object[headerBytes-1] != 0 }
+
+// Content is a decoded object.
+type Content struct {
+	Data   []byte
+	Doubts []Doubt
+}
+
+// Decoder reads objects, one at a time, and reuses its memory.
+type Decoder struct {
+	Identities []age.Identity
+
+	decompressor *zstd.Decoder
+}
+
 // Decode returns the content of the object stored under name. Its errors continue a sentence about the object.
-func Decode(name string, object []byte, identities []age.Identity) ([]byte, error) {
-	end := len(object) - checksumBytes
+func (d *Decoder) Decode(name string, object []byte) (content Content, err error) {
 	if !Intact(name, object) {
-		return nil, errors.New("is damaged: its checksum does not match")
+		return content, errors.New("is damaged: its checksum does not match")
 	}
 	if string(object[:len(magic)]) != magic || object[len(magic)] != Version {
-		return nil, errors.New("has an unknown format")
+		return content, errors.New("has an unknown format")
 	}
-	payload, err := io.Reader(bytes.NewReader(object[headerBytes:end])), error(nil)
-	if object[headerBytes-1] != 0 {
-		payload, err = age.Decrypt(payload, identities...)
-		if _, other := errors.AsType[*age.NoIdentityMatchError](err); other || len(identities) == 0 {
-			return nil, ErrEncrypted
+	payload := io.Reader(bytes.NewReader(object[headerBytes : len(object)-checksumBytes]))
+	if Encrypted(object) {
+		payload, err = age.Decrypt(payload, d.Identities...)
+		if _, other := errors.AsType[*age.NoIdentityMatchError](err); other || len(d.Identities) == 0 {
+			return content, ErrEncrypted
 		}
 	}
-	var content []byte
 	if err == nil {
-		content, err = decompress(payload)
+		content, err = d.decompress(bufio.NewReader(payload), len(object))
 	}
 	if err != nil {
-		return nil, fmt.Errorf("is damaged: %w", err)
+		return content, fmt.Errorf("is damaged: %w", err)
 	}
 	return content, nil
 }
 
-func decompress(r io.Reader) ([]byte, error) {
-	d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes))
-	if err != nil {
-		return nil, err
+func (d *Decoder) decompress(payload *bufio.Reader, objectBytes int) (content Content, err error) {
+	if content.Doubts, err = readDoubts(payload); err != nil {
+		return content, err
 	}
-	defer d.Close()
-	content, err := io.ReadAll(io.LimitReader(d, contentBytesMax+1))
-	if len(content) > contentBytesMax {
-		return nil, errors.New("its content is too large")
+	if d.decompressor == nil { // with a concurrency of 1 it has no goroutine, and needs no Close
+		d.decompressor, err = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes))
+		if err != nil {
+			return content, err
+		}
+	}
+	if err := d.decompressor.Reset(payload); err != nil {
+		return content, err
+	}
+	data := bytes.NewBuffer(make([]byte, 0, objectBytes+bytes.MinRead))
+	_, err = data.ReadFrom(io.LimitReader(d.decompressor, contentBytesMax+1))
+	if content.Data = data.Bytes(); len(content.Data) > contentBytesMax {
+		return Content{}, errors.New("its content is too large")
 	}
 	return content, err
 }

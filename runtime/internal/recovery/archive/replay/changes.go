@@ -1,9 +1,9 @@
 package replay
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"math"
 	"os"
 	"path/filepath"
 	"time"
@@ -29,30 +29,23 @@ type Change struct {
 	User  string // empty without authentication
 }
 
-// Bases returns the points of the base snapshots, oldest first.
-func (s Source) Bases(ctx context.Context) (points []format.Point, err error) {
-	a, err := s.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	h, err := a.only()
-	if err != nil {
-		return nil, err
-	}
-	for _, chain := range h.catalog.Chains {
-		points = append(points, chain.Base.Point)
-	}
-	return points, nil
+// has reports whether a change of g may lie in w.
+func (w Window) has(g format.Group, revision int64) bool {
+	d := g.Doubt
+	return revision >= w.FromRevision && !d.Latest.Before(w.Since) && (w.Until.IsZero() || !d.Earliest.After(w.Until))
 }
+
+// errEnough ends a replay whose caller wants no more changes.
+var errEnough = errors.New("no more changes are wanted")
 
 // Changes calls visit with the changes in w, in revision order, until it returns false. It returns the ranges that it
 // has replayed; the changes between two of them are not in the archive. It needs room for a database in $TMPDIR.
 func (s Source) Changes(ctx context.Context, w Window, visit func(Change) bool) (ranges []format.Range, err error) {
-	a, err := s.open(ctx)
+	h, err := s.openOne(ctx)
 	if err != nil {
 		return nil, err
 	}
-	h, err := a.only()
+	first, to, err := h.listWindow(ctx, w)
 	if err != nil {
 		return nil, err
 	}
@@ -61,36 +54,72 @@ func (s Source) Changes(ctx context.Context, w Window, visit func(Change) bool) 
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	wanted := true
-	a.visit = func(g format.Group, user string, events []wire.Event) {
-		for i := 0; i < len(events) && wanted; i++ {
-			e, change := &events[i], Change{Event: new(mvccpb.Event), Time: g.Time, Exact: true, User: user}
-			if e.Rev >= w.FromRevision && !g.Time.Before(w.Since) && (w.Until.IsZero() || !g.Time.After(w.Until)) {
-				_ = proto.Unmarshal(wire.AppendEvent(nil, e, true), change.Event) // apply has just encoded it
-				wanted = visit(change)
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	r := run{to: to, file: filepath.Join(dir, "db"), visit: func(g format.Group, user string, events []wire.Event) {
+		for i := 0; i < len(events) && ctx.Err() == nil; i++ {
+			if !w.has(g, events[i].Rev) {
+				continue
+			}
+			change := Change{Event: new(mvccpb.Event), Time: g.Time, Exact: g.Doubt.Exact(), User: user}
+			if err := proto.Unmarshal(wire.AppendEvent(nil, &events[i], true), change.Event); err != nil {
+				stop(err)
+			} else if !visit(change) {
+				stop(errEnough)
 			}
 		}
-	}
-	first := 0
-	for i, c := range h.catalog.Chains {
-		if c.Base.Revision < w.FromRevision || c.Base.Time.Before(w.Since) {
-			first = i
-		}
-	}
-	var reached uint64
-	for _, chain := range h.catalog.Chains[first:] {
-		if chain.Base.Index <= reached || !wanted || w.ToRevision > 0 && reached > 0 && chain.Base.Revision > w.ToRevision {
+	}}
+	var last format.Point
+	for r.base = first; r.base < len(h.bases) && !to.reachedBy(last); r.base++ {
+		base := h.bases[r.base]
+		if h.catalog.Chains[r.base].End().Index <= last.Index || to.passedBy(base.Point) {
 			continue
 		}
-		file := filepath.Join(dir, "db")
-		last, err := a.rebuild(ctx, h, chain, Target{Revision: w.ToRevision}, math.MaxUint64, file)
-		if err != nil {
+		if last, err = h.rebuildFrom(ctx, r); last.Index != 0 {
+			ranges = append(ranges, format.Range{First: base.Point, Last: last, Bases: 1})
+		}
+		if errors.Is(context.Cause(ctx), errEnough) {
+			return ranges, nil
+		}
+		if err = cmp.Or(context.Cause(ctx), err); err != nil {
 			return ranges, err
 		}
-		ranges, reached = append(ranges, format.Range{First: chain.Base.Point, Last: last, Bases: 1}), chain.End().Index
-		if err := os.Remove(file); err != nil {
+		if err := os.Remove(r.file); err != nil {
 			return ranges, err
 		}
 	}
 	return ranges, nil
+}
+
+// listWindow lists the segments of w. It returns the base to start from, and where to stop.
+func (h *history) listWindow(ctx context.Context, w Window) (first int, to goal, err error) {
+	since, until, before := h.momentOf(w.Since), h.momentOf(w.Until), h.archive.source.BaseBefore
+	first = max(0, h.lastBase(func(b format.Base) bool {
+		precedes := b.Revision < w.FromRevision || since.notAfter(b.Time.Add(disorderMax))
+		return precedes && (before <= 0 || b.Revision < before)
+	}))
+	last := h.lastBase(func(b format.Base) bool {
+		return (w.ToRevision <= 0 || b.Revision <= w.ToRevision) && (w.Until.IsZero() || !until.late(b.Time))
+	})
+	if err := h.list(ctx, first, max(first, last)+2); err != nil {
+		return 0, to, err
+	}
+	if to = noGoal; w.ToRevision > 0 {
+		to.revision = w.ToRevision
+	}
+	if !w.Until.IsZero() { // up to the segment after the last one that ends in time
+		var previous time.Time
+		for _, name := range h.segments {
+			if segment, ok := format.ParseSegment(name); ok {
+				if !previous.After(w.Until) {
+					to.index = segment.Index
+				}
+				previous = segment.Time
+			}
+		}
+		if to.index != noGoal.index && last >= 0 {
+			to.index = max(to.index, h.bases[last].Index)
+		}
+	}
+	return first, to, nil
 }

@@ -14,8 +14,12 @@ import (
 	"sluice/stages/wire"
 )
 
-// valueCacheBytes is small, because nobody reads from a replay.
-const valueCacheBytes = 16 << 20
+const (
+	// valueCacheBytes is small, because nobody reads from a replay.
+	valueCacheBytes = 4 << 20
+	// bufferBytes bounds the changes that wait for the disk. A replay is always faster than the disk.
+	bufferBytes = 4 << 20
+)
 
 // machine is a member's apply stage and backend, without the rest of the member.
 type machine struct {
@@ -33,7 +37,7 @@ type visitor func(g format.Group, user string, events []wire.Event)
 func openMachine(
 	ctx context.Context, file string, point format.Point, leaseTTLMin int64, visit visitor,
 ) (*machine, error) {
-	db, err := backend.Open(backend.Config{Path: file})
+	db, err := backend.Open(backend.Config{Path: file, BufferBytesMax: bufferBytes})
 	if err != nil {
 		return nil, err
 	}
@@ -70,9 +74,9 @@ func (m *machine) run(replay func() error) error {
 	return err
 }
 
-// apply applies the groups of the named segment, and stops early at revisionMax. Each group must lead to the revision
+// apply applies the groups of the named segment, and stops early at the goal. Each group must lead to the revision
 // that it had in the cluster.
-func (m *machine) apply(name string, groups []format.Group, revisionMax int64) (err error) {
+func (m *machine) apply(name string, groups []format.Group, to goal) (err error) {
 	defer func() {
 		if p := recover(); p != nil { // apply panics on an entry that it does not know
 			err = &objectError{name, fmt.Errorf("cannot be applied: %v", p)}
@@ -83,10 +87,11 @@ func (m *machine) apply(name string, groups []format.Group, revisionMax int64) (
 		if at := m.point.Index; first <= at && at <= last && !m.point.Matches(format.PositionOf(g.Entries[at-first])) {
 			return &objectError{name, errors.New("does not continue the base snapshot")}
 		}
-		if last <= m.point.Index || m.point.Revision >= revisionMax {
+		if last <= m.point.Index || to.reachedBy(m.point) {
 			continue
 		}
-		index, err := m.stage.ReplayEvents(m.ctx, g.Entries, revisionMax, func(user string, events []wire.Event) {
+		entries := g.Entries[:min(last, to.index)-first+1]
+		index, err := m.stage.ReplayEvents(m.ctx, entries, to.revision, func(user string, events []wire.Event) {
 			if m.visit != nil {
 				m.visit(g, user, events)
 			}
@@ -101,4 +106,11 @@ func (m *machine) apply(name string, groups []format.Group, revisionMax int64) (
 		m.point.Position, m.point.Revision, m.point.Time = format.PositionOf(g.Entries[index-first]), revision, g.Time
 	}
 	return m.ctx.Err()
+}
+
+// digest summarizes the keys, leases, users and roles, as a scrub does.
+func (m *machine) digest() (apply.Digest, error) {
+	view := m.stage.View()
+	defer view.Release()
+	return m.stage.CheckSlice(view, mvcc.Position{}, math.MaxInt64, m.ctx.Err)
 }

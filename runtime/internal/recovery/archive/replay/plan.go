@@ -1,7 +1,10 @@
 package replay
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -11,22 +14,21 @@ import (
 // Target selects a point of a history. The zero value selects the newest.
 type Target struct {
 	Revision int64     // if positive, the entry that created this revision
-	Time     time.Time // if not zero, the last entry applied by then
+	Time     time.Time // if not zero, the last entry committed by then
 }
 
-// follows reports whether p is not past the target.
-func (t Target) follows(p format.Point) bool {
-	return (t.Revision == 0 || p.Revision <= t.Revision) && (t.Time.IsZero() || !p.Time.After(t.Time))
+// goal is where a replay stops: at whichever of the two it reaches first.
+type goal struct {
+	revision int64
+	index    uint64
 }
 
-// within reports whether a chain that ends at end reaches the target. Time passes without changes in an idle cluster,
-// so the newest point stands for all later times.
-func (t Target) within(end, newest format.Point) bool {
-	if t.Revision > 0 {
-		return end.Revision >= t.Revision
-	}
-	return end.Index >= newest.Index || !t.Time.IsZero() && !end.Time.Before(t.Time)
-}
+var noGoal = goal{math.MaxInt64, math.MaxUint64}
+
+func goalAt(index uint64) goal { return goal{math.MaxInt64, index} }
+
+func (g goal) reachedBy(p format.Point) bool { return p.Revision >= g.revision || p.Index >= g.index }
+func (g goal) passedBy(p format.Point) bool  { return p.Revision > g.revision || p.Index > g.index }
 
 func describe(p format.Point) string {
 	return fmt.Sprintf("revision %d (%s)", p.Revision, p.Stamp())
@@ -71,33 +73,81 @@ func lastBefore(c *format.Catalog, index uint64) (last format.Point) {
 	return last
 }
 
-func holeError(c *format.Catalog, after format.Segment) error {
-	return &brokenError{
-		cause: fmt.Errorf("the object that ends at entry %d is missing", after.From.Index),
-		last:  lastBefore(c, after.Index),
-	}
+// search finds a way to a target. It lists only the segments around it, unless that way is broken.
+type search struct {
+	*history
+	target   Target
+	unusable []format.Base // found to be damaged
+	damage   error         // the first damaged object
 }
 
-// plan returns the chains that reach the target, the one with the least to replay first. c has a base.
-func plan(c *format.Catalog, t Target) (chains []format.Chain, err error) {
+// usable reports whether a replay may start from base.
+func (s *search) usable(base format.Base) bool {
+	before := s.archive.source.BaseBefore
+	return (before <= 0 || base.Revision < before) && !slices.Contains(s.unusable, base)
+}
+
+// window returns the bases between which the target and its chain should lie.
+func (s *search) window() (first, last int) {
+	t, m := s.target, s.moment()
+	precedes := func(b format.Base) bool {
+		return (t.Revision <= 0 || b.Revision <= t.Revision) && (t.Time.IsZero() || m.notAfter(b.Time))
+	}
+	first = s.lastBase(func(b format.Base) bool { return precedes(b) && s.usable(b) })
+	last = s.lastBase(precedes)
+	for later := 0; later < 2 && last < len(s.bases); { // a segment can run past the next base
+		if last++; last < len(s.bases) && (t.Time.IsZero() || m.plausible(s.bases[last].Time)) {
+			later++
+		}
+	}
+	if !t.Time.IsZero() { // the chain before shows a clock that was set back
+		first--
+	}
+	return max(first, 0), last
+}
+
+// plan returns the base that leads to the target with the least to replay.
+func (s *search) plan(ctx context.Context) (base int, g goal, err error) {
+	g = goalAt(s.newest.Index)
+	if t := s.target; t.Revision > 0 {
+		g = goal{t.Revision, math.MaxUint64}
+	} else if !t.Time.IsZero() {
+		if g.index, err = s.resolve(ctx); err != nil {
+			return 0, g, err
+		}
+	}
 	var last format.Point // the furthest that a chain gets towards the target
-	for _, chain := range slices.Backward(c.Chains) {
+	for i, chain := range slices.Backward(s.catalog.Chains) {
 		switch end := chain.End(); {
-		case !t.follows(chain.Base.Point):
-		case t.within(end, c.Newest()):
-			chains = append(chains, chain)
+		case g.passedBy(chain.Base.Point) || !s.usable(chain.Base):
+		case g.reachedBy(end):
+			return i, g, nil
 		case end.Index > last.Index:
 			last = end
 		}
 	}
-	switch {
-	case len(chains) > 0:
-		return chains, nil
-	case last.Index == 0:
-		first := c.Chains[0].Base.Point
-		return nil, fmt.Errorf("the archive begins later: its first restorable point is %s", describe(first))
-	case last.Index >= c.Newest().Index:
-		return nil, fmt.Errorf("the archive ends earlier: its last restorable point is %s", describe(last))
+	if last.Index >= s.newest.Index {
+		return 0, g, fmt.Errorf("the archive ends earlier: its last restorable point is %s", describe(last))
 	}
-	return nil, &brokenError{fmt.Errorf("the entry after %d is missing from the archive", last.Index), last}
+	return 0, g, s.unreachable(last)
+}
+
+// unreachable returns the error for a target that the chains leave at last, which is zero if none starts before it.
+func (s *search) unreachable(last format.Point) error {
+	switch first := s.bases[0]; {
+	case last.Index != 0:
+		return &brokenError{cmp.Or(s.damage, fmt.Errorf("the entry after %d is missing from the archive", last.Index)), last}
+	case s.damage != nil:
+		return &brokenError{cause: s.damage}
+	case !s.usable(first):
+		return fmt.Errorf("no base snapshot precedes --base-before: the first is at %s", describe(first.Point))
+	default:
+		return fmt.Errorf("the archive begins later: its first restorable point is %s", describe(first.Point))
+	}
+}
+
+// skip notes a damaged base.
+func (s *search) skip(base format.Base, damage error) {
+	s.unusable, s.damage = append(s.unusable, base), cmp.Or(s.damage, damage)
+	s.archive.progress(fmt.Sprintf("Skipping a base snapshot: %v", damage), 0, 0)
 }

@@ -6,10 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path"
-	"slices"
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/dbcheck"
@@ -23,56 +21,73 @@ type Result struct {
 }
 
 // Rebuild writes the database at the target to a new file, in the format of member/snap/db. If a base is damaged, an
-// older one is used. After a failure the file does not exist.
+// older one is used. A time is either met or refused. After a failure the file does not exist.
 func (s Source) Rebuild(ctx context.Context, t Target, file string) (Result, error) {
-	a, err := s.open(ctx)
+	h, err := s.openOne(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	h, err := a.only()
-	if err != nil {
-		return Result{}, err
-	}
-	chains, err := plan(h.catalog, t)
-	if err != nil {
-		return Result{}, err
-	}
-	var first *brokenError
-	for _, chain := range chains {
-		point, err := a.rebuild(ctx, h, chain, t, math.MaxUint64, file)
-		broken, ok := errors.AsType[*brokenError](err)
-		if !ok {
-			return Result{h.Name, point}, err
-		}
-		if point.Index != 0 { // past the base, so the chains of older bases have the same problem
+	h.archive.progress("Listing the archive", 0, 0)
+	search := &search{history: h, target: t}
+	for first, last := search.window(); ; first, last = -1, len(h.bases) {
+		if err := h.list(ctx, first, last); err != nil {
 			return Result{}, err
 		}
-		first = cmp.Or(first, broken)
-		a.progress(fmt.Sprintf("Skipping a base snapshot: %v", broken.cause), 0, 0)
+		point, err := search.rebuild(ctx, file)
+		if err == nil {
+			return Result{h.Name, point}, nil
+		}
+		// Once a replay is past its base, the chains of older bases have the same problem.
+		if _, broken := errors.AsType[*brokenError](err); !broken || point.Index != 0 || h.whole {
+			return Result{}, err
+		}
 	}
-	first.last = lastBefore(h.catalog, chains[len(chains)-1].Base.Index)
-	return Result{}, first
 }
 
-// rebuild replays a chain up to the target, or to the end of the segment that reaches indexMax. It returns the point
-// that it got to, which is zero if the base is unusable.
-func (a *archive) rebuild(
-	ctx context.Context, h History, chain format.Chain, t Target, indexMax uint64, file string,
-) (point format.Point, err error) {
-	if v := chain.Base.ApplyVersion; v != announce.ApplyVersion {
-		return point, fmt.Errorf("the chain from %s has apply version %d and this release has %d: "+
-			"use the release that wrote it", describe(chain.Base.Point), v, announce.ApplyVersion)
+// rebuild tries each base that leads to the target.
+func (s *search) rebuild(ctx context.Context, file string) (format.Point, error) {
+	for {
+		base, to, err := s.plan(ctx)
+		if err != nil {
+			return format.Point{}, err
+		}
+		point, err := s.rebuildFrom(ctx, run{base: base, to: to, file: file})
+		broken, ok := errors.AsType[*brokenError](err)
+		if !ok || point.Index != 0 {
+			return point, err
+		}
+		s.skip(s.bases[base], broken.cause)
 	}
-	f, err := os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+}
+
+// run describes the replay of one chain.
+type run struct {
+	base  int
+	to    goal
+	file  string
+	visit visitor
+	// inspect, if not nil, is called before and after the log is replayed.
+	inspect func(m *machine, manifest format.Manifest) error
+}
+
+// rebuildFrom replays a chain up to the goal or its end. It returns the point that it got to, which is zero if the base
+// is unusable.
+func (h *history) rebuildFrom(ctx context.Context, r run) (point format.Point, err error) {
+	base := h.bases[r.base]
+	if v := base.ApplyVersion; v != announce.ApplyVersion {
+		return point, fmt.Errorf("the chain from %s has apply version %d and this release has %d: "+
+			"use the release that wrote it", describe(base.Point), v, announce.ApplyVersion)
+	}
+	f, err := os.OpenFile(r.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return point, err
 	}
-	manifest, err := a.download(ctx, h.Name, chain.Base, f)
+	manifest, err := h.download(ctx, base, f)
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = checkBase(ctx, h.Name, chain.Base, file)
+		err = checkBase(ctx, h.basePath(base), base, r.file)
 	}
 	if err == nil {
-		point, err = a.replay(ctx, h.Name, chain.Base, segmentsTo(chain, t, indexMax), t, manifest, file)
+		point, err = h.replay(ctx, r, manifest)
 	}
 	if err == nil {
 		return point, nil
@@ -80,98 +95,108 @@ func (a *archive) rebuild(
 	if _, ok := errors.AsType[*objectError](err); ok {
 		err = &brokenError{err, point}
 	}
-	return point, cmp.Or(os.Remove(file), err)
-}
-
-func segmentsTo(chain format.Chain, t Target, indexMax uint64) (segments []format.Segment) {
-	last := chain.Base.Point
-	for s := range chain.Segments() {
-		if last.Index >= indexMax || t.Revision > 0 && last.Revision >= t.Revision ||
-			!t.Time.IsZero() && !last.Time.Before(t.Time) {
-			break
-		}
-		segments, last = append(segments, s), s.Point
-	}
-	return segments
-}
-
-func basePath(history string, base format.Base) string {
-	return path.Join(history, format.BaseDir, base.Name())
+	return point, cmp.Or(os.Remove(r.file), err)
 }
 
 // download writes the database of a base to f.
-func (a *archive) download(
-	ctx context.Context, history string, base format.Base, f *os.File,
-) (manifest format.Manifest, err error) {
-	step := fmt.Sprintf("Downloading the base snapshot of revision %d", base.Revision)
-	content, err := a.read(ctx, basePath(history, base))
+func (h *history) download(ctx context.Context, base format.Base, f *os.File) (manifest format.Manifest, err error) {
+	a, step := h.archive, fmt.Sprintf("Downloading the base snapshot of revision %d", base.Revision)
+	content, err := a.decode(a.fetch(ctx, h.basePath(base)))
 	if err != nil {
 		return manifest, err
 	}
-	if err := json.Unmarshal(content, &manifest); err != nil {
-		return manifest, &objectError{basePath(history, base), fmt.Errorf("is damaged: %w", err)}
+	if err := json.Unmarshal(content.Data, &manifest); err != nil {
+		return manifest, &objectError{h.basePath(base), fmt.Errorf("is damaged: %w", err)}
 	}
 	var written int64
-	for _, part := range a.readAll(ctx, manifest.Parts, func(n int) string {
-		return path.Join(history, format.PartDir, format.PartName(base.Upload, n))
+	for _, d := range a.fetchAll(ctx, manifest.Parts, partsAhead, func(n int) string {
+		return path.Join(h.Name, format.PartDir, format.PartName(base.Upload, n))
 	}) {
-		if part.err != nil {
-			return manifest, part.err
-		}
-		if _, err := f.Write(part.content); err != nil {
+		part, err := a.decode(d)
+		if err != nil {
 			return manifest, err
 		}
-		written += int64(len(part.content))
+		if _, err := f.Write(part.Data); err != nil {
+			return manifest, err
+		}
+		written += int64(len(part.Data))
 		a.progress(step, written, manifest.Bytes)
 	}
 	return manifest, f.Sync()
 }
 
 // checkBase checks the pages and records of a downloaded base before bbolt opens it.
-func checkBase(ctx context.Context, history string, base format.Base, file string) error {
+func checkBase(ctx context.Context, name string, base format.Base, file string) error {
 	facts, err := dbcheck.Check(ctx, file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer})
 	if damage, ok := errors.AsType[*dbcheck.DamageError](err); ok {
-		return &objectError{basePath(history, base), fmt.Errorf("is damaged: %w", damage.Err)}
+		return &objectError{name, fmt.Errorf("is damaged: %w", damage.Err)}
 	}
 	if err == nil && (facts.Index != base.Index || facts.Revision != base.Revision) {
-		return &objectError{basePath(history, base),
-			fmt.Errorf("is damaged: it holds entry %d and revision %d", facts.Index, facts.Revision)}
+		return &objectError{name, fmt.Errorf("is damaged: it holds entry %d and revision %d", facts.Index, facts.Revision)}
 	}
 	return err
 }
 
-// replay applies segments to the base in file.
-func (a *archive) replay(
-	ctx context.Context, history string, base format.Base, segments []format.Segment, t Target,
-	manifest format.Manifest, file string,
-) (format.Point, error) {
-	m, err := openMachine(ctx, file, base.Point, manifest.LeaseTTLMin, a.visit)
+// replay applies a chain's segments to its base, which is in the file.
+func (h *history) replay(ctx context.Context, r run, manifest format.Manifest) (format.Point, error) {
+	m, err := openMachine(ctx, r.file, h.bases[r.base].Point, manifest.LeaseTTLMin, r.visit)
 	if err != nil {
 		return format.Point{}, err
 	}
-	name := func(i int) string { return path.Join(history, format.LogDir, segments[i].Name()) }
-	err = m.run(func() error {
-		for i, d := range a.readAll(ctx, len(segments), name) {
-			if d.err != nil {
-				return d.err
-			}
-			groups, err := segments[i].Groups(d.content)
-			if err != nil {
-				return &objectError{name(i), err}
-			}
-			late := slices.IndexFunc(groups, func(g format.Group) bool { return !t.Time.IsZero() && g.Time.After(t.Time) })
-			if late >= 0 {
-				groups = groups[:late]
-			}
-			if err := m.apply(name(i), groups, cmp.Or(t.Revision, math.MaxInt64)); err != nil {
-				return err
-			}
-			a.progress("Replaying the log", int64(i+1), int64(len(segments)))
-			if late >= 0 { // more segments follow if the uploader's clock was set back
-				break
-			}
+	inspect := func() error {
+		if r.inspect == nil {
+			return nil
 		}
-		return nil
+		return r.inspect(m, manifest)
+	}
+	err = m.run(func() error {
+		if err := inspect(); err != nil {
+			return err
+		}
+		if err := h.follow(ctx, m, r); err != nil {
+			return err
+		}
+		return inspect()
 	})
 	return m.point, err
+}
+
+// follow applies segments. It goes around a damaged one if its entries were uploaded a second time.
+func (h *history) follow(ctx context.Context, m *machine, r run) error {
+	end := h.catalog.Chains[r.base].End()
+	for {
+		unreadable, err := h.applySegments(ctx, m, h.catalog.Chains[r.base], r.to)
+		if _, damaged := errors.AsType[*objectError](err); !damaged || unreadable.Index == 0 {
+			return err
+		}
+		h.exclude(unreadable)
+		if other := h.catalog.Chains[r.base].End(); other.Index < end.Index && !r.to.reachedBy(other) {
+			return err
+		}
+	}
+}
+
+// applySegments applies the rest of a chain. If it cannot read a segment, it returns that too.
+func (h *history) applySegments(
+	ctx context.Context, m *machine, chain format.Chain, to goal,
+) (unreadable format.Segment, err error) {
+	var segments []format.Segment
+	last := m.point
+	for s := range chain.Segments() {
+		if !to.reachedBy(last) && s.Index > last.Index {
+			segments, last = append(segments, s), s.Point
+		}
+	}
+	name := func(i int) string { return h.segmentPath(segments[i]) }
+	for i, d := range h.archive.fetchAll(ctx, len(segments), segmentsAhead, name) {
+		groups, err := h.archive.groups(segments[i], d)
+		if err != nil {
+			return segments[i], err
+		}
+		if err := m.apply(d.name, groups, to); err != nil {
+			return unreadable, err
+		}
+		h.archive.progress("Replaying the log", int64(i+1), int64(len(segments)))
+	}
+	return unreadable, nil
 }

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
+	"time"
 
 	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/stages/apply"
+	"sluice/stages/apply/backend"
 )
 
 // Verdict is the result of verifying one base and the log up to the next.
@@ -19,9 +23,14 @@ type Verdict struct {
 	Err         error
 }
 
-// Verify replays every chain of the selected histories in a temporary directory, and reports each. It returns an error
-// only if it could not finish.
-func (s Source) Verify(ctx context.Context, report func(Verdict)) (err error) {
+// Verify replays every chain of the selected histories in a temporary directory, newest first, and reports each. It
+// returns an error only if it could not finish.
+func (s Source) Verify(ctx context.Context, report func(Verdict)) error {
+	return s.VerifySince(ctx, time.Time{}, report)
+}
+
+// VerifySince is Verify for the chains that the points from since on need. That always includes the newest.
+func (s Source) VerifySince(ctx context.Context, since time.Time, report func(Verdict)) (err error) {
 	a, err := s.open(ctx)
 	if err != nil {
 		return err
@@ -32,38 +41,119 @@ func (s Source) Verify(ctx context.Context, report func(Verdict)) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	for _, h := range a.histories {
-		for i, chain := range h.catalog.Chains {
-			next := uint64(math.MaxUint64)
-			if i+1 < len(h.catalog.Chains) {
-				next = h.catalog.Chains[i+1].Base.Index
-			}
-			v := Verdict{History: h.Name, First: chain.Base.Point}
-			v.Last, v.Err = a.verify(ctx, h, chain, next, filepath.Join(dir, "db"))
-			broken, ok := errors.AsType[*brokenError](v.Err)
-			if v.Err != nil && !ok {
-				return v.Err
-			}
-			if ok && v.Last.Index == 0 {
-				v.First, broken.last = format.Point{}, lastBefore(h.catalog, chain.Base.Index)
-			}
-			report(v)
-		}
-		for _, hole := range h.Holes {
-			report(Verdict{History: h.Name, Err: hole})
+		v := verifier{history: h, file: filepath.Join(dir, "db"), report: report}
+		if err := v.run(ctx, since); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-func (a *archive) verify(
-	ctx context.Context, h History, chain format.Chain, indexMax uint64, file string,
-) (format.Point, error) {
-	last, err := a.rebuild(ctx, h, chain, Target{}, indexMax, file)
-	if err != nil {
+// state is what a database holds after an entry.
+type state struct {
+	point       format.Point
+	digest      apply.Digest
+	leaseTTLMin int64
+}
+
+// verifier verifies one history.
+type verifier struct {
+	*history
+	file   string
+	report func(Verdict)
+	later  state // of the base that was verified before, which is the next one; zero if that was unusable
+}
+
+func (v *verifier) run(ctx context.Context, since time.Time) error {
+	m := v.momentOf(since)
+	if err := v.listFrom(ctx, v.lastBase(func(b format.Base) bool { return m.notAfter(b.Time) })); err != nil {
+		return err
+	}
+	holes := v.holes()
+	for i, base := range slices.Backward(v.bases) {
+		verdict := Verdict{History: v.Name, First: base.Point}
+		verdict.Last, verdict.Err = v.chain(ctx, i)
+		if errors.Is(verdict.Err, errMissing) {
+			left, err := v.listBases(ctx)
+			if err != nil {
+				return err
+			}
+			if len(left) > 0 && left[0].Name() > base.Name() && i < len(v.bases)-1 {
+				break // the cluster has pruned this chain and all before it
+			}
+		}
+		broken, isBroken := errors.AsType[*brokenError](verdict.Err)
+		if _, differs := errors.AsType[*differsError](verdict.Err); verdict.Err != nil && !isBroken && !differs &&
+			(!errors.Is(verdict.Err, format.ErrEncrypted) || len(v.archive.decoder.Identities) == 0) {
+			return verdict.Err
+		}
+		if verdict.Last.Index == 0 {
+			if verdict.First = (format.Point{}); isBroken {
+				broken.last = lastBefore(v.catalog, base.Index)
+			}
+		}
+		v.report(verdict)
+	}
+	for _, hole := range holes {
+		v.report(Verdict{History: v.Name, Err: hole})
+	}
+	return nil
+}
+
+// chain replays the log from base i up to the next base, and compares the result with that.
+func (v *verifier) chain(ctx context.Context, i int) (format.Point, error) {
+	to, later := noGoal, v.later
+	if i+1 < len(v.bases) {
+		to = goalAt(v.bases[i+1].Index)
+	}
+	var states []state
+	last, err := v.rebuildFrom(ctx, run{base: i, to: to, file: v.file, inspect: func(m *machine, f format.Manifest) error {
+		digest, err := m.digest()
+		if _, damaged := errors.AsType[*backend.DamageError](err); damaged {
+			return &objectError{v.basePath(v.bases[i]), fmt.Errorf("is damaged: %w", err)}
+		}
+		states = append(states, state{m.point, digest, f.LeaseTTLMin})
+		return err
+	}})
+	if v.later = (state{}); len(states) == 0 {
+		return format.Point{}, err
+	}
+	if v.later = states[0]; err != nil {
 		return last, err
 	}
-	if _, err := dbcheck.Check(ctx, file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer}); err != nil {
+	if _, err := dbcheck.Check(ctx, v.file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer}); err != nil {
 		return last, fmt.Errorf("check the database at %s: %w", describe(last), err)
 	}
-	return last, os.Remove(file)
+	if err := os.Remove(v.file); err != nil || last.Index != later.point.Index {
+		return last, err
+	}
+	if tables := differences(states[1], later); tables != nil {
+		return last, &differsError{earlier: v.bases[i].Point, later: later.point, tables: tables}
+	}
+	return last, nil
+}
+
+func differences(a, b state) (tables []string) {
+	if a.digest.SliceDigest != b.digest.SliceDigest {
+		tables = append(tables, "keys")
+	}
+	if a.digest.Leases != b.digest.Leases && a.leaseTTLMin == b.leaseTTLMin {
+		tables = append(tables, "leases")
+	}
+	if a.digest.Auth != b.digest.Auth {
+		tables = append(tables, "users or roles")
+	}
+	return tables
+}
+
+// differsError is a base that contradicts the base and the log before it.
+type differsError struct {
+	earlier, later format.Point
+	tables         []string
+}
+
+func (e *differsError) Error() string {
+	return fmt.Sprintf("the base snapshot at %s differs in its %s from a replay of the one at revision %d, so one of "+
+		"them holds a member's damage; restore with --base-before %d to avoid the later one",
+		describe(e.later), strings.Join(e.tables, " and "), e.earlier.Revision, e.later.Revision)
 }

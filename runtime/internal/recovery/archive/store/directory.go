@@ -58,17 +58,6 @@ func (d directory) Get(ctx context.Context, name string) ([]byte, error) {
 	return readObject(f, info.Size())
 }
 
-func (d directory) Has(ctx context.Context, name string) (bool, error) {
-	if err := ctx.Err(); err != nil {
-		return false, err
-	}
-	_, err := os.Stat(d.path(name))
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, d.checkRoot()
-	}
-	return err == nil, err
-}
-
 func (d directory) List(ctx context.Context, dir string, within Span) (names []string, err error) {
 	f, err := os.Open(d.path(dir))
 	if errors.Is(err, fs.ErrNotExist) {

@@ -19,7 +19,6 @@ func must(t *testing.T, err error) {
 func tryAll(t *testing.T, s Store) map[string]error {
 	errs := map[string]error{"put": s.Put(t.Context(), "h/x", []byte("x"))}
 	_, errs["get"] = s.Get(t.Context(), "h/x")
-	_, errs["has"] = s.Has(t.Context(), "h/x")
 	_, errs["list"] = s.List(t.Context(), "h", Span{})
 	errs["delete"] = s.Delete(t.Context(), "h/x")
 	return errs

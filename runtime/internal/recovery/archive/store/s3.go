@@ -144,16 +144,8 @@ func (s *s3) Get(ctx context.Context, name string) (data []byte, err error) {
 	return data, err
 }
 
-func (s *s3) Has(ctx context.Context, name string) (bool, error) {
-	err := s.do(ctx, func(ctx context.Context, client *minio.Core) error {
-		_, err := client.StatObject(ctx, s.bucket, s.key(name), minio.StatObjectOptions{})
-		return err
-	})
-	if errors.Is(err, ErrNotFound) {
-		return false, nil
-	}
-	return err == nil, err
-}
+// beyondMax is how many names past its span a listing reads, in order, to be sure that the server sorts them.
+const beyondMax = 100
 
 func (s *s3) List(ctx context.Context, dir string, within Span) (names []string, err error) {
 	options := minio.ListObjectsOptions{Prefix: s.dir(dir)}
@@ -161,6 +153,7 @@ func (s *s3) List(ctx context.Context, dir string, within Span) (names []string,
 		options.StartAfter = options.Prefix + within.After
 	}
 	err = s.do(ctx, func(ctx context.Context, client *minio.Core) error {
+		previous, sorted, beyond := "", true, 0
 		for object := range client.ListObjectsIter(ctx, s.bucket, options) {
 			if responseOf(object.Err).Code == minio.NoSuchKey {
 				return setupError{errors.New("the server takes a listing for a request of an object")}
@@ -170,6 +163,11 @@ func (s *s3) List(ctx context.Context, dir string, within Span) (names []string,
 			name := strings.TrimSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/")
 			if within.contains(name) { // some servers ignore StartAfter, or do not sort
 				names = append(names, name)
+			} else if name > within.After {
+				beyond++
+			}
+			if previous, sorted = name, sorted && name > previous; sorted && beyond >= beyondMax {
+				break
 			}
 		}
 		return ctx.Err() // a cancelled listing can end without an error

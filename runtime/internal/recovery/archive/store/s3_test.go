@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"net/http"
@@ -101,7 +102,7 @@ func TestRegionThatTheServerNamesIsUsed(t *testing.T) {
 				return !strings.Contains(r.Header.Get("Authorization"), "/garage/s3/") &&
 					refuse(w, http.StatusBadRequest, "AuthorizationHeaderMalformed", named)
 			}
-			if _, err := s.Has(t.Context(), "x"); want == "" {
+			if _, err := s.List(t.Context(), "x", Span{}); want == "" {
 				must(t, err)
 			} else {
 				wantError(t, err, want)
@@ -174,5 +175,33 @@ func TestPrivateCAIsTrustedOrTheCauseIsNamed(t *testing.T) {
 		} else if wantError(t, err, c.want); !Permanent(err) {
 			t.Errorf("%v is not permanent", err)
 		}
+	}
+}
+
+func TestListingEndsWithItsSpanUnlessTheServerDoesNotSort(t *testing.T) {
+	const pages, perPage = 5, 2 * beyondMax
+	for sorted, wantPages := range map[bool]int{true: 1, false: pages} {
+		withFake(t, withKeys(t), func(t *testing.T, f *fake, s Store) {
+			served := 0
+			f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+				prefix := r.URL.Query().Get("prefix")
+				if !strings.HasSuffix(prefix, "log/") {
+					return false
+				}
+				body := fmt.Sprintf("<IsTruncated>%t</IsTruncated><NextContinuationToken>t</NextContinuationToken>",
+					served+1 < pages)
+				for n := served * perPage; n < (served+1)*perPage; n++ {
+					body += fmt.Sprintf("<Contents><Key>%s%04d</Key></Contents>", prefix,
+						map[bool]int{true: n, false: pages*perPage - 1 - n}[sorted])
+				}
+				served++
+				_, _ = fmt.Fprintf(w, "<ListBucketResult>%s</ListBucketResult>", body)
+				return true
+			}
+			names, err := s.List(t.Context(), "log", Span{Before: "0010"})
+			if err != nil || len(names) != 10 || served != wantPages {
+				t.Errorf("sorted %t: %d names from %d pages, and %v", sorted, len(names), served, err)
+			}
+		})
 	}
 }

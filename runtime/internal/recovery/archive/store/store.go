@@ -17,8 +17,6 @@ type Store interface {
 	// Put stores a whole object durably, or nothing. It does not use data after it has returned.
 	Put(ctx context.Context, name string, data []byte) error
 	Get(ctx context.Context, name string) ([]byte, error)
-	// Has reports whether an object exists. It asks for the name, so a listing that lags does not matter.
-	Has(ctx context.Context, name string) (bool, error)
 	// List returns the sorted names of the objects and directories directly in dir, which need not exist.
 	List(ctx context.Context, dir string, within Span) ([]string, error)
 	// Delete removes an object, which need not exist.

@@ -49,11 +49,6 @@ func TestStoresBehaveAlike(t *testing.T) {
 		if err := errors.Join(s.Delete(ctx, "h/log/2"), s.Delete(ctx, "h/log/2")); err != nil {
 			t.Errorf("%s: %v", url, err)
 		}
-		for name, want := range map[string]bool{"h/log/1": true, "h/log/2": false, "none/x": false} {
-			if has, err := s.Has(ctx, name); has != want || err != nil {
-				t.Errorf("%s: Has(%s) gives %v and %v", url, name, has, err)
-			}
-		}
 		if _, err := s.Get(ctx, "h/log/2"); !errors.Is(err, ErrNotFound) {
 			t.Errorf("%s: a deleted object gives %v", url, err)
 		}

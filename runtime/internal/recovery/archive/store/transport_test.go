@@ -43,7 +43,6 @@ func TestUnansweredRequestIsSentAgainOnANewConnection(t *testing.T) {
 	for name, call := range map[string]func(context.Context, Store) error{
 		"small put": put(10), "large put": put(partBytes),
 		"get":    func(ctx context.Context, s Store) error { _, err := s.Get(ctx, "x"); return err },
-		"has":    func(ctx context.Context, s Store) error { _, err := s.Has(ctx, "x"); return err },
 		"list":   func(ctx context.Context, s Store) error { _, err := s.List(ctx, "", Span{}); return err },
 		"delete": func(ctx context.Context, s Store) error { return s.Delete(ctx, "x") },
 	} {

@@ -1,0 +1,71 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"strings"
+	"time"
+	"unicode"
+
+	"filippo.io/age"
+
+	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/store"
+)
+
+// Unencrypted as the recipients allows plain objects in an archive that was encrypted.
+const Unencrypted = format.Plain
+
+// Options are the archive's settings.
+type Options struct {
+	store.Location               // an empty URL turns the archive off
+	Recipients     string        // comma-separated age public keys; empty or "none" for no encryption
+	Keep           time.Duration // how far back a restore must reach; 0 keeps everything
+	Interval       time.Duration // between uploads of the log; 0 is one second
+}
+
+func (o Options) keys() []string {
+	if strings.TrimSpace(o.Recipients) == Unencrypted {
+		return nil
+	}
+	var keys []string
+	for line := range strings.Lines(o.Recipients) {
+		line, _, _ = strings.Cut(line, "#")
+		keys = append(keys, strings.FieldsFunc(line, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })...)
+	}
+	return keys
+}
+
+// Open validates the options and returns what they name. It neither writes nor uses the network.
+func (o Options) Open() (s store.Store, recipients []age.Recipient, err error) {
+	if o.Recipients != "" && strings.TrimSpace(o.Recipients) != Unencrypted {
+		recipients, err = age.ParseRecipients(strings.NewReader(strings.Join(o.keys(), "\n")))
+		if err == nil { // some kinds of keys cannot be combined
+			err = (&format.Encoder{Recipients: recipients}).Begin()
+		}
+		if err != nil { // its text is left out, because it may quote a private key
+			return nil, nil, errors.New("--archive-recipient must be public keys from age-keygen, all of one kind, or none")
+		}
+	}
+	s, err = store.Open(o.Location)
+	return s, recipients, err
+}
+
+// Check returns the error of Open, or nil if the archive is off.
+func (o Options) Check() (err error) {
+	if o.URL != "" {
+		_, _, err = o.Open()
+	}
+	return err
+}
+
+// Configure opens the options, and returns the part of a Config that they determine.
+func Configure(o Options) (Config, error) {
+	s, recipients, err := o.Open()
+	return Config{
+		Store: s, Create: func() error { return store.Create(o.Location) },
+		Recipients: recipients, Keys: format.Fingerprint(o.keys()), MayBePlain: o.Recipients != "" && recipients == nil,
+		Keep: o.Keep, Interval: cmp.Or(o.Interval, tick),
+		Wall: func(now time.Time) time.Time { return now.Round(0) },
+	}, err
+}

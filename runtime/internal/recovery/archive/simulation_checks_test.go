@@ -1,0 +1,254 @@
+package archive
+
+import (
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"sluice/runtime/internal/dbcheck"
+	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/runtime/internal/recovery/archive/replay"
+	"sluice/stages/wire"
+)
+
+// The properties of the archive:
+//
+//  1. No intact object that a point within the retention needs is deleted.
+//  2. A restore equals the model at its target, or fails and names a point that it can give.
+//  3. After healthyPeriod of a healthy status, the newest state can be restored, less the lag.
+//  4. The archive becomes healthy within recoveryMax after the faults, and uploads a bounded number of bases.
+//  5. An archive that was encrypted gets no plain object unless the operator asks for that.
+const (
+	healthyPeriod = 4 * time.Minute
+	recoveryMax   = 15 * time.Minute
+	timeTolerance = 2 * time.Second
+)
+
+// claims is what the checks know of a run.
+type claims struct {
+	began         time.Time
+	disruptions   int // events that may cost a base
+	healthySince  time.Time
+	damaged       int64         // the revision that is wrong in the database; 0 if none is
+	ahead, behind time.Duration // the largest steady errors of the clocks
+	clockWasWrong bool
+
+	// Guarded by the bucket's mutex.
+	bases       int
+	encryptedAt time.Time // since when only encrypted bases were stored
+}
+
+// steady allows for an error that a clock has had since its member started, or has for good.
+func (w *world) steady(clockError time.Duration) {
+	w.ahead, w.behind = max(w.ahead, clockError), min(w.behind, clockError)
+}
+
+// link returns the path of a starting member to the bucket, which checks properties 1 and 5.
+func (w *world) link(m *simMember) *link {
+	c, started, recipients := m.cluster, time.Now(), m.recipients
+	isMain := c == w.main
+	own := func(name string) (history string) {
+		if history, _, _ = strings.Cut(name, "/"); slices.Contains(c.foreign, history) {
+			w.t.Errorf("property 1: a copy of the cluster has changed %s", name)
+		}
+		return history
+	}
+	l := &link{bucket: w.bucket}
+	l.onPut = func(name string, data []byte) {
+		own(name)
+		encrypted := data[len("SLUICEAR")+1] == 1
+		if !isMain {
+			return
+		}
+		if !encrypted && recipients == "" && !w.encryptedAt.IsZero() && w.encryptedAt.Before(started) {
+			w.t.Errorf("property 5: %s is not encrypted", name)
+		}
+		if recipients == Unencrypted {
+			w.encryptedAt = time.Time{}
+		} else if encrypted && w.encryptedAt.IsZero() && strings.Contains(name, "/base/") {
+			w.encryptedAt = time.Now()
+		}
+		if strings.HasSuffix(name, "-000001") {
+			w.bases++
+		}
+	}
+	l.onDelete = func(name string, remove func()) {
+		history, first := own(name), c.at(time.Now().Add(-w.keep)).entry.GetIndex()
+		before := len(w.bucket.restorable(history, first))
+		if remove(); len(w.bucket.restorable(history, first)) < before {
+			w.t.Errorf("property 1: deleted %s, which the entries from %d on need", name, first)
+		}
+		w.tally.deleted.Add(1)
+	}
+	return l
+}
+
+// source reads the main cluster's history with the given keys.
+func (w *world) source(sound bool, recipients ...string) replay.Source {
+	s := replay.Over(&link{bucket: w.bucket, sound: sound})
+	for _, m := range w.main.members {
+		s.History = max(s.History, m.stage.cfg.Board.Local().Archive.History)
+	}
+	identities := ""
+	for _, key := range w.keys {
+		if len(recipients) == 0 || slices.Contains(recipients, key.Recipient().String()) {
+			identities += key.String() + "\n"
+		}
+	}
+	if identities != "" {
+		s.IdentityFile = filepath.Join(w.dir, "identities")
+		must(w.t, os.WriteFile(s.IdentityFile, []byte(identities), 0o600))
+	}
+	return s
+}
+
+// rebuild restores a target, and checks that the result is a state of the model.
+func (w *world) rebuild(s replay.Source, target replay.Target) (revision int64, err error) {
+	file := filepath.Join(w.dir, "restored")
+	result, err := s.Rebuild(w.t.Context(), target, file)
+	if err != nil {
+		return 0, err
+	}
+	got := map[string]string{}
+	all := wire.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
+	revision, err = dbcheck.Keys(w.t.Context(), file, all, func(kv *mvccpb.KeyValue) bool {
+		got[string(kv.Key)] = string(kv.Value)
+		return true
+	})
+	must(w.t, errors.Join(err, os.Remove(file)))
+	// A base can hold the damage. checkDamageIsFound covers that.
+	sound := w.damaged == 0 || revision < w.damaged || s.BaseBefore != 0
+	if revision != result.Revision || sound && !maps.Equal(got, w.main.state(revision)) {
+		w.t.Fatalf("property 2: %+v gives revision %d, which differs from the model", target, revision)
+	}
+	return revision, nil
+}
+
+// checkTargets checks property 2 for n random revisions and times.
+func (w *world) checkTargets(n int) {
+	for range n {
+		s := w.source(w.random.IntN(3) > 0)
+		near := w.main.log[len(w.main.log)-1-w.random.IntN(min(len(w.main.log), pick(w.random, 8, 1000)))]
+		target := replay.Target{Revision: near.revision}
+		oldest, newest := near.revision, near.revision
+		if w.random.IntN(4) > 0 {
+			target = replay.Target{Time: near.at.Add(pick(w.random, -3*time.Second, time.Second/2, 3*time.Second))}
+			oldest = w.main.at(target.Time.Add(-w.ahead - timeTolerance)).revision
+			newest = w.main.at(target.Time.Add(-w.behind + timeTolerance)).revision
+		}
+		revision, err := w.rebuild(s, target)
+		switch {
+		case err == nil && (revision < oldest || revision > newest):
+			w.t.Fatalf("property 2: %+v gives revision %d, want %d to %d", target, revision, oldest, newest)
+		case err == nil && target.Revision == 0:
+			w.tally.met.Add(1)
+		case err != nil:
+			w.checkRefusal(target, err)
+		}
+	}
+}
+
+func (w *world) checkRefusal(target replay.Target, err error) {
+	text := err.Error()
+	has := func(part string) bool { return strings.Contains(text, part) }
+	if !slices.ContainsFunc([]string{"revision ", "no restorable point", "has no history", "holds no archive"}, has) &&
+		!errors.Is(err, errStore) && !has("deadline exceeded") {
+		w.t.Fatalf("property 2: the error for %+v names no point: %v", target, err)
+	}
+	if target.Revision == 0 && !has("begins later") && !has("archive ends") {
+		w.tally.refused.Add(1)
+	}
+}
+
+// healthy reports whether sluice status would have no finding for the archive. It returns the lag too.
+func (w *world) healthy() (lag time.Duration, ok bool) {
+	for _, m := range w.main.members {
+		if !m.reachable() {
+			return 0, false
+		}
+		s := m.status()
+		if lag = max(lag, s.Lag); lag > time.Minute || s.Failing || s.Problem != "" {
+			return 0, false
+		}
+	}
+	return lag, true
+}
+
+// checkHealth checks property 3.
+func (w *world) checkHealth() {
+	lag, ok := w.healthy()
+	switch {
+	case !ok:
+		w.healthySince = time.Time{}
+	case w.healthySince.IsZero():
+		w.healthySince = time.Now()
+	case time.Since(w.healthySince) >= healthyPeriod && w.ticks%200 == 0:
+		w.checkNewest(lag)
+	}
+}
+
+func (w *world) checkNewest(lag time.Duration) {
+	want := w.main.at(time.Now().Add(-lag - timeTolerance)).revision
+	revision, err := w.rebuild(w.source(true, w.main.members[0].recipients), replay.Target{})
+	if err != nil || revision < want {
+		w.t.Fatalf("property 3: healthy for %v, but a restore gives revision %d and %v, want %d",
+			time.Since(w.healthySince), revision, err, want)
+	}
+	w.tally.healthy.Add(1)
+}
+
+// checkRecovery checks property 4.
+func (w *world) checkRecovery() {
+	deadline := time.Now().Add(recoveryMax + healthyPeriod)
+	for w.healthySince.IsZero() || time.Since(w.healthySince) < healthyPeriod {
+		if w.advance(time.Second); time.Now().After(deadline) {
+			for _, m := range w.main.members {
+				w.note("member %d: %+v", m.id, m.status())
+			}
+			w.t.Fatal("property 4: the archive does not become healthy")
+		}
+	}
+	lag, _ := w.healthy()
+	w.checkNewest(lag)
+	w.bucket.mu.Lock()
+	defer w.bucket.mu.Unlock()
+	// Each member may try, with a delay that doubles.
+	perMember := 9 + int(time.Since(w.began)/min(w.keep/2, 5*time.Minute))
+	if limit := perMember*len(w.main.members) + 2*w.disruptions; w.bases > limit {
+		w.t.Fatalf("property 4: %d bases were begun, want at most %d", w.bases, limit)
+	}
+}
+
+// checkDamageIsFound checks that verify reports a damaged base if an older chain leads to it, and that a restore can
+// avoid that base.
+func (w *world) checkDamageIsFound() {
+	if w.damaged == 0 {
+		return
+	}
+	s := w.source(true)
+	histories, err := s.List(w.t.Context())
+	must(w.t, err)
+	bases, err := s.Bases(w.t.Context())
+	must(w.t, err)
+	first := slices.IndexFunc(bases, func(p format.Point) bool { return p.Revision >= w.damaged })
+	if first < 1 || len(histories[0].Holes) > 0 || !slices.ContainsFunc(histories[0].Ranges, func(r format.Range) bool {
+		return r.First.Revision < w.damaged && bases[first].Index <= r.Last.Index
+	}) {
+		return
+	}
+	found := false
+	must(w.t, s.Verify(w.t.Context(), func(v replay.Verdict) { found = found || v.Err != nil }))
+	if !found {
+		w.t.Fatal("property 2: verify passes a base that contradicts the log")
+	}
+	s.BaseBefore = bases[first].Revision
+	if _, err := w.rebuild(s, replay.Target{Revision: bases[first].Revision}); err != nil {
+		w.checkRefusal(replay.Target{Revision: bases[first].Revision}, err)
+	}
+}

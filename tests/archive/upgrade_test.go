@@ -1,0 +1,113 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// put writes through any member, and returns the revision.
+func (w *world) put(key string) (revision int64) {
+	w.Helper()
+	client := w.connect("", w.cluster.Members...)
+	w.eventually(func(ctx context.Context) error {
+		got, err := client.Put(ctx, key, "v")
+		if err == nil {
+			revision = got.Header.Revision
+		}
+		return err
+	})
+	return revision
+}
+
+// takeBase runs sluice archive base on a member.
+func (w *world) takeBase(d *process.Daemon) {
+	w.Helper()
+	out, err := exec.CommandContext(w.bounded(), testkit.Sluice(w), "archive", "base", "--data-dir", d.Dir).CombinedOutput()
+	if err != nil {
+		w.Fatalf("%v: %s", err, out)
+	}
+}
+
+func TestRollingUpgradeLeavesNoGapAndTheReleaseReadsTheResult(t *testing.T) {
+	w := newWorld(t)
+	release := process.NeedReleases(t)[2] // the first with an archive
+	w.cluster = w.newCluster(slices.Repeat([]string{release}, 3),
+		"--archive-url="+archiveURL, "--archive-endpoint="+w.s3.Endpoint, w.encrypt())
+	w.check(w.cluster.Start(w.Context()))
+	w.awaitArchived(1)
+	w.awaitArchived(w.put("old"))
+	old := w.hashAt(w.connect("", w.cluster.Members[0]), 0)
+	for _, d := range w.cluster.Members {
+		w.put("before " + d.Name)
+		w.check(d.Stop())
+		w.put("without " + d.Name)
+		d.Program = testkit.Sluice(w)
+		w.check(d.Start(w.Context()))
+	}
+	w.takeBase(w.cluster.Members[0])
+	last := w.put("new")
+	w.awaitArchived(last)
+	w.wantOneSoundRange()
+	w.wantRestorable(old)
+	w.wantRestorable(w.hashAt(w.connect("", w.cluster.Members[0]), last))
+
+	verify := exec.CommandContext(w.bounded(), release,
+		"archive", "verify", archiveURL, "--archive-endpoint="+w.s3.Endpoint, w.identity[0])
+	verify.Env = append(os.Environ(), w.s3.Env()...)
+	if out, err := verify.CombinedOutput(); err != nil || !strings.Contains(string(out), fmt.Sprint(" to ", last, ",")) {
+		t.Errorf("the release cannot verify the archive: %v\n%s", err, out)
+	}
+}
+
+func TestChangedRecipientGetsABaseAndAMissingOneUploadsNothing(t *testing.T) {
+	w := newWorld(t)
+	w.start(1, w.encrypt())
+	d := w.cluster.Members[0]
+	restart := func(recipientFlags ...string) {
+		w.check(d.Stop())
+		d.Extra = append(slices.DeleteFunc(d.Extra, func(flag string) bool {
+			return strings.HasPrefix(flag, "--archive-recipient")
+		}), recipientFlags...)
+		w.check(d.Start(w.Context()))
+	}
+	wait := testkit.Wait{Limit: waitTimeout, Attempt: waitTimeout, Pause: waitTimeout / 500}
+	revision := w.put("first")
+
+	second := w.encrypt() // the first key is lost
+	restart(second)
+	wait.Metric(w, d, "sluice_archive_bases_total", 1)
+	w.wantRestorable(w.hashAt(w.connect("", d), revision))
+	if out, err := w.sluice("archive", "list", archiveURL); err != nil || !strings.Contains(out, second[len(second)-8:]) {
+		t.Errorf("list does not name the new key: %v\n%s", err, out)
+	}
+	if out, err := w.sluice("archive", "verify", archiveURL); err == nil || !strings.Contains(out, "\nok ") {
+		t.Errorf("verify must check the new chain, and fail for the old one: %v\n%s", err, out)
+	}
+	w.check(errOf(w.sluice("archive", "verify", archiveURL, "--since=0s", "--max-age=1h")))
+	if _, err := w.sluice("archive", "verify", archiveURL, "--since=0s", "--max-age=1ms"); err == nil {
+		t.Error("verify passes an archive that is too old")
+	}
+
+	restart()
+	revision = w.put("secret")
+	if samples := wait.Metric(w, d, "sluice_archive_problem", 1); samples["sluice_archive_objects_total"] != 0 {
+		t.Error("objects were uploaded without a recipient")
+	}
+	out, _ := exec.CommandContext(w.bounded(), testkit.Sluice(w), "status", "--data-dir", d.Dir).CombinedOutput()
+	if !strings.Contains(string(out), "--archive-recipient") {
+		t.Errorf("the status does not name the cause:\n%s", out)
+	}
+
+	restart("--archive-recipient=none")
+	wait.Metric(w, d, "sluice_archive_bases_total", 1)
+	w.identity = nil
+	w.wantRestorable(w.hashAt(w.connect("", d), revision))
+}
