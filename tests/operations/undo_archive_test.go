@@ -67,6 +67,23 @@ func TestHistoryReadsTimesAndUsersFromTheArchiveWithoutACluster(t *testing.T) {
 	}
 }
 
+func TestRevertToATimeAfterTheArchiveNeedsAnIdleCluster(t *testing.T) {
+	u, from := withArchive(t)
+	last := u.put("/a/key", "v")
+	u.awaitArchived(from, last)
+	args := []string{"--prefix=/a/", from, "--apply", "--to-time", time.Now().Format(time.RFC3339Nano)}
+	u.wantText(u.run(0, "revert", args...), "Going back to revision "+last+", archived at 20", "Nothing to do")
+
+	check(t, u.member.Stop())
+	u.member.Extra = append(u.member.Extra, "--archive-url=")
+	check(t, u.member.Start(t.Context()))
+	u.put("/a/unarchived", "v")
+	want := u.state()
+	args[len(args)-1] = time.Now().Format(time.RFC3339Nano)
+	u.wantText(u.run(1, "revert", args...), "the archive ends")
+	u.wantState(want)
+}
+
 func TestUnchangedSinceFindsCompactedDeletionsInTheArchive(t *testing.T) {
 	u, from := withArchive(t)
 	target := u.fill("/a/", 2, 2, "old")
