@@ -31,14 +31,13 @@ func detectMemory(d *daemon.Daemon, cfg *config.Config, log *zap.Logger) {
 	d.LimitMemory(limit)
 }
 
-// withinMemoryLimit gives a command that rebuilds a database half of the container's memory for its heap. The rest is
-// for the database's pages, or for a member that runs beside it.
+// withinMemoryLimit paces the collector of a command that rebuilds a database as a member's. Its heap gets half of the
+// container's memory. The rest is for the database's pages, or for a member that runs beside it.
 func withinMemoryLimit(c Command) Command {
 	run := c.Run
 	c.Run = func(in Invocation) (int, os.Signal) {
-		if limit, _ := memory.Detect(); limit.Hard > 0 { // one that cannot be read is no limit
-			defer pace(in.Environ, newHeapLimit(limit.Hard/2, zap.NewNop()))()
-		}
+		limit, _ := memory.Detect() // one that cannot be read is no limit
+		defer pace(in.Environ, newHeapLimit(limit.Hard/2, zap.NewNop()))()
 		return run(in)
 	}
 	return c

@@ -16,7 +16,7 @@ const (
 	segmentsAhead = 16
 	partsAhead    = 4
 	// bytesAheadMax lowers those numbers while objects are large.
-	bytesAheadMax = 8 << 20
+	bytesAheadMax = 4 << 20
 
 	// patience is how long a request is retried. A store that has never responded gets firstPatience, because its
 	// address is probably wrong.
