@@ -19,6 +19,8 @@ Runs the same workloads against Sluice and etcd 3.7.3, and ends with a table of 
 	`two hours. etcd is built on first use, which needs Sluice's source and Go, unless SLUICE_ETCD names a directory ` +
 	`that contains etcd, etcdctl and etcdutl.
 
+In a checkout, 'go run ./bench compare fleet', 'store' and 'quota' compare the loads of large clusters.
+
 Workloads, with their aliases:%[2]s`
 
 type compareOptions struct {

@@ -107,6 +107,12 @@ func (s *Session) fill(ctx context.Context, collection string, spec Spec) error 
 	return nil
 }
 
+// NoteWrite makes Clean look for keys. A load that sends its own requests calls it before its first write.
+func (s *Session) NoteWrite() { s.written = true }
+
+// NoteLease makes Clean revoke a lease.
+func (s *Session) NoteLease(id int64) { s.leases = append(s.leases, clientv3.LeaseID(id)) }
+
 // Clean deletes the session's keys and revokes its leases, even if ctx is canceled.
 func (s *Session) Clean(ctx context.Context) error {
 	if !s.written {

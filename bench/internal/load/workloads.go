@@ -54,7 +54,7 @@ func ParseWorkloads(list string) (chosen []Workload, err error) {
 			for _, w := range known {
 				names = append(names, w.Name)
 			}
-			return nil, fmt.Errorf("unknown workload %q: choose from %s, or all", name, strings.Join(names, ", "))
+			return nil, fmt.Errorf("unknown workload %q: choose from %s, fleet, or all", name, strings.Join(names, ", "))
 		}
 		chosen = append(chosen, known[i])
 	}

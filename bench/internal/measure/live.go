@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/term"
 	"sluice/runtime/settings"
 	"sluice/server/tune"
@@ -56,7 +57,9 @@ func openLive(ctx context.Context, o *sweepOptions, w *term.Writer) (subject, er
 			w.Linef("  %s: %s", m.Name, m.originalText())
 		}
 		w.Linef("")
-		_, err = t.run(ctx, o.workloads[0], uint64(o.rounds)) // so that no point pays for creating the keys
+		if o.fleet == nil { // its fill is not part of the score
+			_, err = t.run(ctx, o.workloads[0], uint64(o.rounds)) // so that no point pays for creating the keys
+		}
 	}
 	if err != nil {
 		return nil, errors.Join(err, s.close(ctx))
@@ -123,6 +126,9 @@ func (s *live) run(ctx context.Context, changes []settings.Change, seed uint64) 
 		if err != nil {
 			return Run{}, fmt.Errorf("change the settings of member %s: %w", m.Name, err)
 		}
+	}
+	if s.fleet != nil {
+		return fleetRun(s.runFleet(ctx, func(*fleet.Trial) {}))
 	}
 	return s.target.run(ctx, s.workloads[0], seed)
 }

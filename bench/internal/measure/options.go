@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice/bench/internal/flags"
+	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/remote"
@@ -27,6 +28,7 @@ type options struct {
 	remote    remote.Options
 	spec      load.Spec
 	workloads []load.Workload
+	fleet     *fleet.Options // set instead of workloads for the fleet workload
 	conns     int
 	members   int
 	extra     []string // flags of the members
@@ -52,6 +54,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
 	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	extra := f.Member()
+	finishFleet := o.registerFleet(f)
 	o.remote.Register(f)
 	return func() (err error) {
 		o.extra = extra()
@@ -60,6 +63,12 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 		}
 		if o.running() && !f.Given("workload") {
 			*workload = runningWorkload
+		}
+		if err := finishFleet(*workload); err != nil {
+			return err
+		}
+		if o.fleet != nil {
+			return o.check(f)
 		}
 		if o.workloads, err = load.ParseWorkloads(*workload); err != nil {
 			return err
@@ -125,6 +134,9 @@ func (o *options) describe() string {
 	if o.running() {
 		target = term.Count(len(o.remote.Endpoints), "endpoint")
 	}
+	if o.fleet != nil {
+		return o.fleet.String() + ", " + target
+	}
 	text := strings.Join(names, ", ") + ", " + term.Count(o.spec.Clients, "client")
 	if len(o.workloads) > 1 || !o.workloads[0].SelfSized() {
 		text += fmt.Sprintf(" on %s, %d-byte values", term.Count(o.conns, "connection"), o.spec.Size)
@@ -141,5 +153,5 @@ func workloadHelp() string {
 	for _, w := range load.Workloads() {
 		text += fmt.Sprintf("\n  %-14s%s", w.Name, w.Summary)
 	}
-	return text
+	return text + fmt.Sprintf("\n  %-14s%s", fleetName, fleetSummary)
 }

@@ -91,6 +91,9 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	if err != nil {
 		return err
 	}
+	if o.fleet != nil {
+		return o.fleetCommand(ctx)
+	}
 	before, err := saved.Read[StageResults](o.against)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/bench/internal/flags"
+	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/paired"
 	"sluice/bench/internal/saved"
@@ -27,7 +28,8 @@ const sweepUsage = `Usage: %[1]s sweep [flags]
 
 Measures throughput for several values of one or two settings, and says whether any of them differs from the ` +
 	`default by more than noise. Each run starts temporary members. With --endpoints it changes the settings of a ` +
-	`running Sluice cluster instead, and restores each member's values afterwards.
+	`running Sluice cluster instead, and restores each member's values afterwards. With the fleet workload, it compares ` +
+	`writes per CPU second, or with --nodes max the most nodes that pass.
 
   %[1]s sweep --vary flight-bytes=1KiB,8KiB,512KiB
   %[1]s sweep --vary batch-propose=1,4096 --endpoints 127.0.0.1:2379
@@ -38,6 +40,8 @@ type sweepOptions struct {
 	options
 	axes   []Axis
 	rounds int
+	// fleetProgress shows the progress of the current run of the fleet workload.
+	fleetProgress func(line string)
 }
 
 // SweepResults is the saved form of a sweep.
@@ -47,6 +51,8 @@ type SweepResults struct {
 	Load   string
 	CPUs   int
 	Flags  []string `json:",omitempty"`
+	// Score is what the sweep compares, if not throughput.
+	Score  string `json:",omitempty"`
 	Axes   []Axis
 	Points []Point
 	// Baseline is the unchanged configuration, unless that is one of the points.
@@ -112,6 +118,9 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 	}
 	o.warnOfIgnoredEndpoints()
 	defer o.announceCleanup(ctx)()
+	if o.fleet != nil {
+		o.fleet.Progress = func(line string) { o.fleetProgress(line) }
+	}
 	var s subject = temporary{o}
 	w := term.NewWriter(o.Stdout)
 	if o.running() {
@@ -123,7 +132,7 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 	}
 	now := &SweepResults{
 		Format: saved.Format, Began: time.Now().UTC(), Load: o.describe(), CPUs: goruntime.NumCPU(), Flags: o.extra,
-		Axes: o.axes, Points: grid(o.axes),
+		Axes: o.axes, Points: grid(o.axes), Score: o.score(),
 	}
 	now.addBaseline(s)
 	if err := o.runRounds(ctx, s, now); err != nil {
@@ -135,6 +144,9 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 	w.Table(v.table())
 	if before != nil {
 		now.printAgainst(w, before)
+	}
+	for _, line := range now.fleetWarnings() {
+		w.Linef("%s", line)
 	}
 	v.print(w)
 	return errors.Join(closeErr, w.Err(), now.drawing().Store(o.report), now.failed())
@@ -176,6 +188,9 @@ func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults
 				continue
 			}
 			progress.Showf("round %d of %d: %s", round+1, o.rounds, r.name(*p))
+			if o.fleet != nil {
+				o.fleetProgress = func(line string) { progress.Showf("round %d, %s: %s", round+1, r.name(*p), line) }
+			}
 			var changed []settings.Change
 			if p != r.Baseline {
 				changed = changes(r.Axes, *p)
@@ -236,6 +251,9 @@ func (s temporary) run(ctx context.Context, changes []settings.Change, seed uint
 		if tunable(c) && slices.ContainsFunc(s.extra, func(f string) bool { return strings.Contains(f, "-tune") }) {
 			flags = append(flags, "--tune="+c.Name+"="+canonical(c.Name, c.Value)) // --tune overrides the plain flag
 		}
+	}
+	if s.fleet != nil {
+		return fleetRun(s.runFleet(ctx, flags, func(*fleet.Trial) {}))
 	}
 	t, err := s.open(ctx, flags)
 	if err != nil {

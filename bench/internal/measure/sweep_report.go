@@ -26,6 +26,22 @@ func sweepMeasures() []measure {
 	}
 }
 
+// measures returns what the sweep shows. The first is the one that it compares.
+func (r *SweepResults) measures() []measure {
+	if r.Score != "" {
+		return fleetMeasures(r.Score)
+	}
+	return sweepMeasures()
+}
+
+// waits returns the mailboxes that the report shows. The fleet workload does not read them.
+func (r *SweepResults) waits() []string {
+	if r.Score != "" {
+		return nil
+	}
+	return waitsShown()
+}
+
 // waitsShown are the mailboxes that a sweep's report shows, in the order of a write.
 func waitsShown() []string {
 	return []string{"propose", "replicate-intake", "persist", "apply", "watch", "backend"}
@@ -36,19 +52,19 @@ func (r *SweepResults) table() (t chart.Table) {
 	for _, a := range r.Axes {
 		t.Head = append(t.Head, a.Flag)
 	}
-	for _, m := range sweepMeasures() {
+	for _, m := range r.measures() {
 		t.Head = append(t.Head, m.name+" "+m.unit)
 	}
-	for _, box := range waitsShown() {
+	for _, box := range r.waits() {
 		t.Head = append(t.Head, box+" wait us")
 	}
 	for _, p := range r.Points {
 		row := slices.Clone(p.Values)
-		for _, m := range sweepMeasures() {
+		for _, m := range r.measures() {
 			mid, _, _ := p.median(m.of)
 			row = append(row, chart.Number(mid))
 		}
-		for _, box := range waitsShown() {
+		for _, box := range r.waits() {
 			mid, _, _ := p.median(func(r Run) float64 { return r.leader().wait(box) })
 			row = append(row, chart.Number(mid))
 		}
@@ -73,7 +89,7 @@ func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
 		if i < 0 {
 			continue
 		}
-		for _, m := range sweepMeasures() {
+		for _, m := range r.measures() {
 			was, _, _ := before.Points[i].median(m.of)
 			is, _, _ := p.median(m.of)
 			t.Rows = append(t.Rows, []string{
@@ -108,7 +124,7 @@ func (r *SweepResults) drawing() chart.Report {
 
 func (r *SweepResults) lines() (panels []chart.Panel) {
 	x := r.Axes[0]
-	for _, m := range sweepMeasures() {
+	for _, m := range r.measures() {
 		s := chart.Series{Name: m.name}
 		for _, p := range r.Points {
 			mid, low, high := p.median(m.of)
@@ -117,6 +133,9 @@ func (r *SweepResults) lines() (panels []chart.Panel) {
 		panels = append(panels, chart.Lines{
 			Title: m.name, Unit: m.unit, XTitle: x.Flag, X: x.Values, Series: []chart.Series{s},
 		})
+	}
+	if r.Score != "" {
+		return panels
 	}
 	var flows []Flow
 	for _, p := range r.Points {
@@ -150,10 +169,10 @@ func (r *SweepResults) maps() (panels []chart.Panel) {
 		}
 		panels = append(panels, h)
 	}
-	for _, m := range sweepMeasures() {
+	for _, m := range r.measures() {
 		add(m.name, m.unit, m.of)
 	}
-	for _, box := range waitsShown() {
+	for _, box := range r.waits() {
 		add("mean wait in "+box, "us", func(r Run) float64 { return r.leader().wait(box) })
 	}
 	return panels

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
 	"sluice/bench/process"
@@ -26,7 +27,8 @@ type Run struct {
 	Resident       float64 // MiB
 	Members        []Flow  // where the time went; empty for etcd
 
-	Advice *tune.Advice `json:",omitempty"`
+	Advice *tune.Advice  `json:",omitempty"`
+	Fleet  *fleet.Result `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
 }
 
 // target is the cluster under load. The caller must call close.
@@ -36,6 +38,7 @@ type target struct {
 	daemons []*process.Daemon // of a running cluster, they only have a name, a URL and TLS
 	started *members.Cluster  // nil for a running cluster
 	tuner   *tune.Client
+	runner  *fleet.Runner // of the fleet workload on a running cluster
 
 	// The reasons why a running cluster's metrics could not be read, and why there is no advice.
 	unmetered, unadvised error

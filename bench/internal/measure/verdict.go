@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -55,7 +56,14 @@ func (v verdict) table() (t term.Table) {
 	for _, a := range v.results.Axes {
 		t.Head = append(t.Head, a.Flag)
 	}
-	t.Head = append(t.Head, "", "ops/s", "min-max", "change", "p50 us", "p99 us", "CPU us/op", "fsyncs/op")
+	if all := v.results.measures(); v.results.Score != "" {
+		t.Head = append(t.Head, "", all[0].unit, "min-max", "change")
+		for _, m := range all[1:] {
+			t.Head = append(t.Head, m.name+" "+m.unit)
+		}
+	} else {
+		t.Head = append(t.Head, "", "ops/s", "min-max", "change", "p50 us", "p99 us", "CPU us/op", "fsyncs/op")
+	}
 	t.Keys = len(v.results.Axes) + 1
 	for _, p := range v.results.all() {
 		row := append(slices.Clone(p.Values), v.mark(p))
@@ -66,7 +74,7 @@ func (v verdict) table() (t term.Table) {
 		}
 		mid, low, high := p.median(func(r Run) float64 { return r.Rate })
 		row = append(row, number0(mid), number0(low)+"-"+number0(high), v.difference(i))
-		for _, m := range sweepMeasures()[1:] {
+		for _, m := range v.results.measures()[1:] {
 			mid, _, _ := p.median(m.of)
 			row = append(row, chart.Number(mid))
 		}
@@ -94,7 +102,7 @@ func (v verdict) print(w *term.Writer) {
 	}
 	c, base := v.contrast, v.measured[v.baseline]
 	best, worst := slices.Index(c.means, slices.Max(c.means)), slices.Index(c.means, slices.Min(c.means))
-	baseName := "the default"
+	baseName, score := "the default", cmp.Or(v.results.Score, "throughput")
 	if v.mark(base) != "default" {
 		baseName = "the current configuration"
 	}
@@ -111,14 +119,14 @@ func (v verdict) print(w *term.Writer) {
 	}
 	switch {
 	case c.faster(best, v.baseline):
-		w.Linef("Result: %s gives %.0f %% more throughput than %s. To use it, run:",
-			v.results.name(*v.measured[best]), 100*(c.ratio(best, v.baseline)-1), baseName)
+		w.Linef("Result: %s gives %.0f %% more %s than %s. To use it, run:",
+			v.results.name(*v.measured[best]), 100*(c.ratio(best, v.baseline)-1), score, baseName)
 		w.Command(v.subject.command(changes(v.results.Axes, *v.measured[best]))...)
 	case c.faster(v.baseline, worst) && strings.Contains(v.results.name(*base), varies):
 		w.Linef("Result: no value beats the members' current values, so there is nothing to run.")
 	case c.faster(v.baseline, worst):
-		w.Linef("Result: no value beats %s, and %s costs %.0f %% of the throughput. To set %s, run:", baseName,
-			v.results.name(*v.measured[worst]), 100*(1-c.ratio(worst, v.baseline)), baseName)
+		w.Linef("Result: no value beats %s, and %s costs %.0f %% of the %s. To set %s, run:", baseName,
+			v.results.name(*v.measured[worst]), 100*(1-c.ratio(worst, v.baseline)), score, baseName)
 		w.Command(v.subject.command(changes(v.results.Axes, *base))...)
 	default:
 		w.Linef("Result: no difference beyond noise")

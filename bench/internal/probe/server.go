@@ -43,8 +43,10 @@ func Etcd(h host.Host) (process.Tools, error) {
 	return tools, err
 }
 
-// Address returns the host and port of a member that serves plain HTTP.
-func Address(d *process.Daemon) string { return strings.TrimPrefix(d.Client, "http://") }
+// Address returns the host and port of a member.
+func Address(d *process.Daemon) string {
+	return strings.TrimPrefix(strings.TrimPrefix(d.Client, "http://"), "https://")
+}
 
 // AwaitRevision returns once the member serves a read at or after revision. Only ctx limits the wait.
 func AwaitRevision(ctx context.Context, d *process.Daemon, revision int64, opts ...clientv3.OpOption) error {

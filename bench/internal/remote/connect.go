@@ -144,6 +144,11 @@ func (o *Options) identify(ctx context.Context, prefix string) (members []Member
 // CheckQuota refuses a run whose writes could bring a member close to its quota, where the whole cluster stops
 // accepting writes. Members whose status the user may not read are skipped.
 func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth float64) error {
+	return o.CheckRoom(ctx, c, growth, "Reduce --ops, --keys or --size, or compact the cluster")
+}
+
+// CheckRoom is CheckQuota with another remedy in its error.
+func (o *Options) CheckRoom(ctx context.Context, c *clientv3.Client, growth float64, remedy string) error {
 	for _, endpoint := range o.Endpoints {
 		call, cancel := context.WithTimeout(ctx, o.dialTimeout)
 		s, err := c.Status(call, endpoint)
@@ -154,8 +159,7 @@ func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth flo
 		used, quota := float64(s.DbSizeInUse), float64(cmp.Or(s.DbSizeQuota, defaultQuota))
 		if used+growth > quotaShareMax*quota {
 			return fmt.Errorf("this run could add %.0f MiB to the database of %s, which uses %.0f MiB of its "+
-				"%.0f MiB quota\nReduce --ops, --keys or --size, or compact the cluster",
-				growth/(1<<20), endpoint, used/(1<<20), quota/(1<<20))
+				"%.0f MiB quota\n%s", growth/(1<<20), endpoint, used/(1<<20), quota/(1<<20), remedy)
 		}
 	}
 	return ctx.Err()

@@ -86,8 +86,7 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	out := term.NewWriter(h.Stdout)
 	out.Linef("%d keys with values of about %d bytes, and %d leases. Memory is the peak during each step.\n",
 		o.keys, o.valueBytes, o.leases)
-	out.Linef(rowFormat, "", "", "", "", "resident", "anonymous", "")
-	out.Linef(rowFormat, "server", "step", "time, s", "CPU, s", "MiB", "MiB", "")
+	printHead(out)
 	var failures error
 	history := int((int64(o.keys)*int64(o.historyPercent) + 99) / 100)
 	for _, server := range servers {
@@ -100,6 +99,11 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 		}
 	}
 	return errors.Join(failures, out.Err())
+}
+
+func printHead(out *term.Writer) {
+	out.Linef(rowFormat, "", "", "", "", "resident", "anonymous", "")
+	out.Linef(rowFormat, "server", "step", "time, s", "CPU, s", "MiB", "MiB", "")
 }
 
 func checkDisk(dir string, needed int64) error {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -30,10 +31,12 @@ type trial struct {
 	history int // keys that are overwritten before the compaction
 	server  probe.Server
 	out     *term.Writer
+	skip    []string // names of steps
 
 	cluster  *members.Cluster
 	member   *process.Daemon // the first one
 	fillTime time.Duration
+	usage    map[string]probe.Usage // by reported step
 }
 
 func (t *trial) run(ctx context.Context, parent string) (err error) {
@@ -45,7 +48,7 @@ func (t *trial) run(ctx context.Context, parent string) (err error) {
 	if err != nil {
 		return err
 	}
-	t.member = t.cluster.Members[0]
+	t.member, t.usage = t.cluster.Members[0], map[string]probe.Usage{}
 	defer func() { err = errors.Join(err, t.cluster.Stop()) }()
 	for _, step := range []struct {
 		name string
@@ -54,6 +57,9 @@ func (t *trial) run(ctx context.Context, parent string) (err error) {
 		{"fill", t.fillMember}, {"restart", t.restart}, {"defragment", t.defragment}, {"join", t.join},
 		{"compact", t.compact},
 	} {
+		if slices.Contains(t.skip, step.name) {
+			continue
+		}
 		ctx, cancel := context.WithTimeout(ctx, t.stepMax())
 		err := probe.Explain(t.member, step.run(ctx))
 		cancel()
@@ -76,6 +82,7 @@ func (t *trial) stepMax() time.Duration {
 }
 
 func (t *trial) report(step string, u probe.Usage, note string) {
+	t.usage[step] = u
 	t.out.Linef(rowFormat, t.server.Name, step, fmt.Sprintf("%.2f", u.Wall.Seconds()),
 		fmt.Sprintf("%.2f", u.CPU.Seconds()), fmt.Sprint(u.Resident>>20), fmt.Sprint(u.Anonymous>>20), note)
 }

@@ -1,0 +1,164 @@
+package fleet
+
+import (
+	"fmt"
+	"math"
+	"strings"
+
+	"sluice/bench/chart"
+	"sluice/bench/internal/term"
+)
+
+// figure formats a measurement for which 0 means that there is none.
+func figure(v float64) string {
+	switch {
+	case v == 0:
+		return "-"
+	case v >= 100:
+		return fmt.Sprintf("%.0f", v)
+	case v >= 1:
+		return fmt.Sprintf("%.1f", v)
+	}
+	return fmt.Sprintf("%.2f", v)
+}
+
+// Tables returns what the clients saw in each phase, and what the processes used.
+func (t *Trial) Tables() []term.Table {
+	clients := term.Table{Keys: 1, Head: []string{
+		"phase", "write p50 ms", "p99 ms", "get p99 ms", "watch p99 ms", "list page ms", "failed", "marks",
+	}}
+	costs := term.Table{Keys: 1, Head: []string{
+		"phase", "time s", "writes", "CPU s", "cores", "anonymous MiB", "generator cores", "late p99 ms",
+	}}
+	for _, p := range t.Phases {
+		verdict := "pass"
+		switch {
+		case len(p.Missed) > 0 || strings.HasPrefix(t.Stopped, p.Name+":"):
+			verdict = "FAIL"
+		case !underLoad(p.Name):
+			verdict = "-"
+		}
+		clients.Rows = append(clients.Rows, []string{
+			p.Name, figure(p.WriteP50), figure(p.WriteP99), figure(p.GetP99), figure(p.WatchP99), figure(p.PageMax),
+			fmt.Sprint(p.Failed), verdict,
+		})
+		costs.Rows = append(costs.Rows, []string{
+			p.Name, figure(p.Seconds), fmt.Sprint(p.Writes), figure(p.CPU), figure(p.CPU / p.Seconds),
+			figure(p.Anonymous), figure(p.GeneratorCPU / p.Seconds), figure(p.LateP99),
+		})
+	}
+	return []term.Table{clients, costs}
+}
+
+// Verdict says in one line whether the trial passed.
+func (t *Trial) Verdict() string {
+	text := term.Count(t.Nodes, "node") + ": pass"
+	if failure := t.Failure(); failure != "" {
+		text = term.Count(t.Nodes, "node") + ": FAIL in " + failure
+	}
+	if t.Bottleneck != "" {
+		text += " (limited by the load generator in " + t.Bottleneck + ")"
+	}
+	return text
+}
+
+// summary returns the sentences below the tables.
+func (r *Result) summary() (lines []string) {
+	t := r.Main()
+	if cpu := t.PeriodCPU(); cpu > 0 {
+		parts := "five minutes of the steady load"
+		if t.Phase(NameCompaction).Seconds > 0 {
+			parts += ", a compaction"
+		}
+		if t.Phase(NameCacheCheck).Seconds > 0 {
+			parts += ", three cache checks"
+		}
+		lines = append(lines, fmt.Sprintf("CPU time of one period: %s s (%s).", figure(cpu), parts))
+	}
+	lines = append(append(lines, r.Notes...), "Pass marks: "+marksText+".")
+	for _, p := range t.Phases {
+		for _, reason := range p.Missed {
+			lines = append(lines, fmt.Sprintf("Missed in %s: %s", p.Name, reason))
+		}
+	}
+	for _, t := range r.Trials {
+		if t.Bottleneck != "" && (t == r.Main() || t.Failure() != "") {
+			lines = append(lines, "The load generator was a bottleneck, so the cluster may do better than this. "+
+				"Run it on another machine with --endpoints.")
+			break
+		}
+	}
+	return append(lines, "Result: "+r.Verdict())
+}
+
+// Verdict gives the result in one line.
+func (r *Result) Verdict() string {
+	switch {
+	case !r.Searched:
+		return r.Main().Verdict()
+	case r.Most == 0:
+		return "no size passed"
+	case r.Ceiling != "":
+		return fmt.Sprintf("at least %s, because the search ended early: %s", term.Count(r.Most, "node"), r.Ceiling)
+	}
+	return "the largest cluster that passed has " + term.Count(r.Most, "node")
+}
+
+// Print writes the main trial's tables and the verdict.
+func (r *Result) Print(w *term.Writer) {
+	if r.Searched {
+		w.Linef("\nThe trial with %s:", term.Count(r.Main().Nodes, "node"))
+	}
+	for _, table := range r.Main().Tables() {
+		w.Linef("")
+		w.Table(table)
+	}
+	w.Linef("\n%s", strings.Join(r.summary(), "\n"))
+}
+
+// Draw adds the main trial's charts over time, and its tables, to a report. label starts each title.
+func (r *Result) Draw(report *chart.Report, label string) {
+	t := r.Main()
+	for _, line := range r.summary() {
+		report.Notes = append(report.Notes, label+line)
+	}
+	for _, table := range t.Tables() {
+		table.Head[0] = label + table.Head[0]
+		report.Tables = append(report.Tables, chart.Table{Head: table.Head, Rows: table.Rows})
+	}
+	var timeline chart.Timeline
+	for _, p := range t.Phases {
+		timeline.Spans = append(timeline.Spans, chart.Span{Name: p.Name, From: p.Began, To: p.Began + p.Seconds})
+	}
+	for _, s := range t.Samples {
+		timeline.Seconds = append(timeline.Seconds, s.At)
+	}
+	series := func(name string, of func(Sample) float64) chart.Series {
+		s := chart.Series{Name: name}
+		for _, sample := range t.Samples {
+			s.Y = append(s.Y, of(sample))
+		}
+		return s
+	}
+	add := func(title, unit string, mark float64, all ...chart.Series) {
+		timeline.Title, timeline.Unit, timeline.Limit, timeline.Series = label+title, unit, mark, all
+		report.Panels = append(report.Panels, timeline)
+	}
+	add("write latency, p99", "ms", writeMark.Seconds()*1000,
+		series("write p99", func(s Sample) float64 { return gapAtZero(s.WriteP99) }))
+	add("watch delay, p99", "ms", watchMark.Seconds()*1000,
+		series("watch p99", func(s Sample) float64 { return gapAtZero(s.WatchP99) }))
+	add("slowest list page", "ms", listPageMark.Seconds()*1000,
+		series("list page", func(s Sample) float64 { return gapAtZero(s.PageMax) }))
+	add("failed requests", "per sample", 0, series("failed", func(s Sample) float64 { return float64(s.Failed) }))
+	add("CPU", "cores", 0, series("members", func(s Sample) float64 { return s.Cores }),
+		series("load generator", func(s Sample) float64 { return s.GeneratorCores }))
+	add("anonymous memory", "MiB", 0, series("members", func(s Sample) float64 { return gapAtZero(s.Anonymous) }))
+}
+
+func gapAtZero(v float64) float64 {
+	if v == 0 {
+		return math.NaN()
+	}
+	return v
+}

@@ -1,0 +1,123 @@
+package fleet
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+)
+
+const (
+	// sendersMax bounds the requests in flight, about as the limits of three API servers do.
+	sendersMax = 1024
+	// backlogMax bounds the requests that are due and wait for a sender. Further ones fail.
+	backlogMax = 1 << 16
+	// pauseMax is how soon the schedule notices the end of a trial.
+	pauseMax = 20 * time.Millisecond
+	// stride is a prime above any number of objects, so that its multiples visit each object once.
+	stride = 1_000_000_007
+)
+
+var errBacklog = errors.New("too many requests wait for earlier ones")
+
+// request is one request of a stream.
+type request struct {
+	resource  Resource
+	verb      Verb
+	object    int
+	apiServer int
+	stamp     stamp
+}
+
+// schedule is the position of a stream.
+type schedule struct {
+	Stream
+	objects int
+	sent    int
+	due     time.Duration
+}
+
+// next returns the request that is due, and schedules the one after it.
+func (s *schedule) next(phase *record) request {
+	q := request{resource: s.Resource, verb: s.Verb, apiServer: s.sent % apiServers, stamp: stamp{s.due, phase.index}}
+	n := s.sent
+	if s.Verb == Churn {
+		// Several pods change at once. Each gets its writes about a second apart.
+		spacing := 1 + int(s.Rate/podWrites)
+		n = n/podWrites + (podWrites-1-n%podWrites)*spacing
+	}
+	if s.objects > 0 {
+		q.object = int(int64(n) * stride % int64(s.objects))
+	}
+	s.sent++
+	s.due += time.Duration(float64(time.Second) / s.rate(phase.pace))
+	return q
+}
+
+// generate sends the model's requests until ctx ends, and then waits for those in flight. A request is due at a time
+// that does not depend on earlier responses. If abandon has ended too, requests that wait for a sender are dropped.
+func (t *trial) generate(ctx, abandon context.Context) {
+	backlog := make(chan request, backlogMax)
+	// A sender is started only when no other is idle, so a light load keeps few stacks and buffers in use.
+	idle := make(chan struct{}, sendersMax)
+	var senders sync.WaitGroup
+	defer senders.Wait()
+	defer close(backlog)
+	schedules, started := t.schedules(), 0
+	for ctx.Err() == nil {
+		s := &schedules[0]
+		for i := range schedules {
+			if schedules[i].due < s.due {
+				s = &schedules[i]
+			}
+		}
+		late := t.now() - s.due
+		if late < 0 {
+			time.Sleep(min(-late, pauseMax))
+			continue
+		}
+		q := s.next(t.recorder.issue(s.Verb, late))
+		select {
+		case backlog <- q:
+		default:
+			t.recorder.finish(q, t.now(), errBacklog)
+			continue
+		}
+		select {
+		case <-idle:
+		default:
+			if started < sendersMax {
+				started++
+				senders.Go(func() { t.serve(abandon, backlog, idle) })
+			}
+		}
+	}
+}
+
+func (t *trial) schedules() []schedule {
+	all, now := make([]schedule, len(t.model.Streams)), t.now()
+	for i, s := range t.model.Streams {
+		// The streams start apart, or those with related rates would always send together.
+		offset := float64(time.Second) / s.Rate * float64(i) / float64(len(all))
+		all[i] = schedule{Stream: s, due: now + time.Duration(offset)}
+		if s.Resource != Events {
+			all[i].objects = t.model.Objects[s.Resource]
+		}
+	}
+	return all
+}
+
+func (t *trial) serve(abandon context.Context, backlog <-chan request, idle chan<- struct{}) {
+	s := sender{store: t.store}
+	for q := range backlog {
+		if abandon.Err() != nil {
+			continue
+		}
+		err := s.send(abandon, q)
+		t.recorder.finish(q, t.now(), err)
+		select {
+		case idle <- struct{}{}:
+		default:
+		}
+	}
+}

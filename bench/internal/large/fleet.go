@@ -1,0 +1,86 @@
+package large
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"sluice/bench/chart"
+	"sluice/bench/internal/flags"
+	"sluice/bench/internal/fleet"
+	"sluice/bench/internal/measure"
+	"sluice/bench/internal/probe"
+	"sluice/bench/internal/term"
+)
+
+const fleetUsage = `Usage: %s compare fleet [flags]
+
+Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.3, and prints the ratios.`
+
+func (c *comparison) fleet(ctx context.Context, args []string) error {
+	var o fleet.Options
+	f := flags.New(c.Bench+" compare fleet", fmt.Sprintf(fleetUsage, c.Bench))
+	validate := o.Register(f)
+	count := f.Int("members", 1, "`number` of members")
+	etcdStart := f.Int("etcd-start-nodes", 0, "`number` of nodes in etcd's first trial (default --start-nodes)")
+	page := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
+	if err := c.parse(f, args); err != nil {
+		return err
+	}
+	switch err := validate(); {
+	case err != nil:
+		return err
+	case *count < 1:
+		return errors.New("--members must be at least 1")
+	case f.Given("etcd-start-nodes") && (!o.Search || *etcdStart < 1 || *etcdStart > fleet.NodesMax):
+		return fmt.Errorf("--etcd-start-nodes requires --nodes max, and a number from 1 to %d", fleet.NodesMax)
+	}
+	load := o.String() + ", " + term.Count(*count, "member")
+	report := chart.Report{Title: "Sluice and etcd as the store of a Kubernetes cluster", Notes: []string{load}}
+	err := c.each(ctx, load, func(server probe.Server) (run, error) {
+		o := o
+		if server.Name == "etcd" && *etcdStart > 0 {
+			o.Nodes = *etcdStart
+		}
+		result, err := c.runFleet(ctx, o, *count, server)
+		if err != nil {
+			return run{}, err
+		}
+		result.Print(c.out)
+		result.Draw(&report, server.Name+": ")
+		return run{Figures: result.Figures(), Fleet: result}, nil
+	})
+	for _, r := range c.results.Runs {
+		c.out.Linef("%s: %s", r.Server, r.Fleet.Verdict())
+	}
+	if len(c.results.Runs) == 0 {
+		return err
+	}
+	table := ratios(c.results.Runs)
+	report.Tables = append([]chart.Table{{Head: table.Head, Rows: table.Rows}}, report.Tables...)
+	return errors.Join(err, report.Store(*page))
+}
+
+func (c *comparison) runFleet(
+	ctx context.Context, o fleet.Options, count int, server probe.Server,
+) (*fleet.Result, error) {
+	r, err := c.start(ctx, o, count, server)
+	if err != nil {
+		return nil, err
+	}
+	result, err := r.Run(ctx, func(t *fleet.Trial) {
+		if c.progress.Clear(); o.Search {
+			c.out.Linef("%s", t.Verdict())
+		}
+	})
+	return result, errors.Join(err, r.Close())
+}
+
+// start starts the members of one server.
+func (c *comparison) start(ctx context.Context, o fleet.Options, count int, s probe.Server) (*fleet.Runner, error) {
+	o.Progress = func(line string) { c.progress.Showf("%s, %s", s.Name, line) }
+	return fleet.Start(ctx, o, fleet.Launch{
+		Program: s.Program, Count: count, Flags: s.Flags, Parent: c.dir,
+		MemoryLimit: measure.MemoryLimit(s.Flags), Timeout: requestTimeout,
+	})
+}
