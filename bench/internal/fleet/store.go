@@ -160,7 +160,8 @@ func putOp(key, value []byte, lease int64) *pb.RequestOp {
 }
 
 func deleteOp(key []byte) *pb.RequestOp {
-	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}}
+	remove := &pb.DeleteRangeRequest{Key: key}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: remove}}
 }
 
 // commit applies op if s.key still has the given mod revision, as kube-apiserver does, and updates that revision.

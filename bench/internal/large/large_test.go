@@ -12,7 +12,8 @@ import (
 
 func TestRatiosDivideSluicesMedianByEtcds(t *testing.T) {
 	of := func(server string, seconds, failed float64) run {
-		return run{Server: server, Figures: []fleet.Figure{{Name: "s", Value: seconds}, {Name: "failed", Value: failed}}}
+		figures := []fleet.Figure{{Name: "s", Value: seconds}, {Name: "failed", Value: failed}}
+		return run{Server: server, Figures: figures}
 	}
 	got := ratios([]run{of("Sluice", 1, 0), of("etcd", 8, 23141), of("Sluice", 9, 0), of("Sluice", 2, 0)}).Rows
 	want := [][]string{{"s", "2", "8", "0.25"}, {"failed", "0", "23141", "-"}}

@@ -181,7 +181,8 @@ func (r *FleetResults) printAgainst(w *term.Writer, before *FleetResults) {
 	earlier := before.Fleet.Figures()
 	for i, is := range r.Fleet.Figures() {
 		was := earlier[i].Value
-		t.Rows = append(t.Rows, []string{is.Name, chart.Number(was), chart.Number(is.Value), term.Change(was, is.Value)})
+		row := []string{is.Name, chart.Number(was), chart.Number(is.Value), term.Change(was, is.Value)}
+		t.Rows = append(t.Rows, row)
 	}
 	w.Table(t)
 }
