@@ -115,8 +115,8 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 	commitAt := int64(rewriteBytes) // of Disturbed
 	var took time.Duration          // by the scans since the last pause
 	for {
-		begun := s.cfg.Clock.Now()
-		if !s.scanStep(&step, records-job.c.Scanned()%records) {
+		begun, before := s.cfg.Clock.Now(), job.c.Scanned()
+		if !s.scanStep(&step, records-before%records) {
 			return false, nil
 		}
 		took += s.cfg.Clock.Now().Sub(begun)
@@ -138,7 +138,7 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 			}
 			commitAt = job.c.Disturbed() + portion
 		}
-		if job.c.Scanned()%records == 0 {
+		if job.c.Scanned() > before && job.c.Scanned()%records == 0 {
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
 			took = 0
 			if err := s.pause(ctx, s.cfg.CompactionPause); err != nil {

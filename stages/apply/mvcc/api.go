@@ -56,7 +56,10 @@ type Config struct {
 	// PrevWanted says whether anybody wants to see in events what they have replaced. Else it is not copied into
 	// them, and whoever wants it after all reads it. nil: always. It is called on apply's goroutine.
 	PrevWanted func() bool
-	Metrics    Metrics
+	// CompactionsReadAll makes a compaction read the records that stay, too, so that its hash shows damage to them.
+	// Otherwise their checksums come from the index. Without damage, the hash is the same.
+	CompactionsReadAll bool
+	Metrics            Metrics
 }
 
 // DefaultValueCacheBytes is the value budget when Config names none.

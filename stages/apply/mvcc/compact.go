@@ -16,8 +16,8 @@ const (
 
 // compactions is what is still to be done for the compactions that are in force.
 //
-// A compaction has two halves. In the backend, a worker reads every record up to the revision and apply
-// deletes those that no read can reach any more. In the index, SweepIndex forgets them page by page. The
+// A compaction has two halves. In the backend, a worker reads the records that no read can reach any more,
+// and apply deletes them. In the index, SweepIndex forgets them page by page. The
 // worker's keep set comes from the index as it was when the compaction was handed out, so the sweep never
 // runs ahead of that: swept <= started.
 type compactions struct {
@@ -67,7 +67,7 @@ func (s *Store) NextCompaction() *Compaction {
 	s.part() // the worker reads the index for as long as it likes
 	job := c.due[0]
 	c.due = slices.Delete(c.due, 0, 1)
-	c.running = &Compaction{compactionJob: job, tree: s.published}
+	c.running = &Compaction{compactionJob: job, tree: s.published, readAll: s.compactionsReadAll}
 	c.started = job.rev
 	return c.running
 }
@@ -99,8 +99,10 @@ func (s *Store) FinishCompaction(c *Compaction) {
 // last, calls FinishCompaction. The worker holds a view only during a call, so none pins the database.
 type Compaction struct {
 	compactionJob
-	tree      *tree      // until the keep set is built
-	keep      []revision // the records that stay, in order
+	tree      *tree // until the keep set is built
+	readAll   bool
+	keep      []survivor // the records that stay, in order
+	skipping  bool       // the walk is in a run of survivors that need not be read
 	met       int        // records of keep that the walk has passed
 	from      []byte     // the record to go on with
 	hash      uint32
@@ -117,7 +119,7 @@ func (c *Compaction) Revision() int64 { return c.rev }
 // was resumed after a restart.
 func (c *Compaction) Hash() uint32 { return c.hash }
 
-// Scanned returns how many records Next has looked at.
+// Scanned returns how many records Next has read.
 func (c *Compaction) Scanned() int { return c.scanned }
 
 // Disturbed returns the bytes of those records so far that stay beside one that is deleted. The backend writes a leaf
@@ -126,7 +128,6 @@ func (c *Compaction) Disturbed() int64 { return c.disturbed }
 
 // pass counts a record of so many bytes.
 func (c *Compaction) pass(bytes int, kept bool) {
-	c.scanned++
 	switch {
 	case !kept:
 		c.disturbed += int64(max(c.before, 0))
@@ -146,7 +147,8 @@ const scanBytes = 256 << 10
 // delete. v is any view from the one published with the compaction on; it shows the deletes of earlier calls or not.
 //
 // The hash of the compaction (disk-and-peer.md 10.2) is taken on the way: over the records before they are
-// deleted, those left out that the previous compaction had already made unreachable.
+// deleted, those left out that the previous compaction had already made unreachable. Long runs of records that stay are
+// not read, so the reads follow the changes and not the size of the store.
 func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool) {
 	if v.compactRev < c.rev {
 		panicNumbers("compaction on a view from before it", c.rev, v.compactRev)
@@ -155,23 +157,39 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 		return nil, true
 	}
 	if c.tree != nil {
-		c.keep = keepSet(c.tree, c.rev)
+		c.keep = survivors(c.tree, c.rev, c.readAll)
 		c.tree = nil
 		c.hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 		c.from = revision{}.append(nil)
 	}
-	end := revision{main: c.rev + 1}.append(nil)
-	last, bytes, ended := c.scanned+recordsMax, 0, true
-	backend.Sweep(v.reader, backend.Key, c.from, end, func(key, value []byte) bool {
-		if c.scanned == last || bytes >= scanBytes {
-			c.from = append(c.from[:0], key...)
-			ended = false
+	last, bytes := c.scanned+recordsMax, 0
+	for skipped := 0; !c.done && c.scanned < last && bytes < scanBytes && skipped < skipMax; {
+		if c.skipping {
+			skipped += c.skip(skipMax - skipped)
+		} else {
+			deletes, bytes = c.read(v, last, bytes, deletes)
+		}
+	}
+	if c.done {
+		c.keep = nil
+	}
+	return deletes, c.done
+}
+
+// read goes on until c.scanned is last, bytes is scanBytes, a run can be skipped, or the compaction is done.
+func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte, int) {
+	ended := true
+	v.reader.Scan(backend.Key, c.from, revision{main: c.rev + 1}.append(nil), func(key, value []byte) bool {
+		rev, err := readRevision(key)
+		kept := err == nil && c.keeps(rev)
+		if c.skipping = kept && startsRun(c.keep[c.met:]); c.skipping || c.scanned == last || bytes >= scanBytes {
+			c.from, ended = slices.Clone(key), false
 			return false
 		}
 		bytes += len(value)
-		rev, _, err := readRecord(key, value)
+		_, _, err = readRecord(key, value)
 		v.abort(err)
-		kept := c.keeps(rev)
+		c.scanned++
 		c.pass(len(value), kept)
 		if !kept {
 			deletes = append(deletes, slices.Clone(key))
@@ -182,42 +200,37 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 		}
 		return true
 	})
-	if ended {
-		c.done, c.keep = true, nil
+	c.done = ended
+	return deletes, bytes
+}
+
+// skip hashes up to limit records of a run from their checksums, and returns how many.
+func (c *Compaction) skip(limit int) (n int) {
+	for ; c.skipping && n < limit; n++ {
+		s := c.keep[c.met]
+		c.pass(int(s.size), true)
+		c.hash = appendSum(c.hash, s.sum, revisionBytes+s.size)
+		c.met++
+		c.skipping = c.met < len(c.keep) && c.keep[c.met].continuesRun()
 	}
-	return deletes, c.done
+	last := c.keep[c.met-1]
+	c.from = revision{last.main, last.sub + 1}.append(c.from[:0])
+	return n
 }
 
 // keeps says whether rev is in the keep set. Revisions are asked for in order.
 func (c *Compaction) keeps(rev revision) bool {
-	for c.met < len(c.keep) && c.keep[c.met].compare(rev) < 0 {
+	for c.met < len(c.keep) && c.keep[c.met].revision().compare(rev) < 0 {
 		c.met++
 	}
-	return c.met < len(c.keep) && c.keep[c.met].compare(rev) == 0
-}
-
-// keepSet returns what a compaction at rev leaves of the records up to rev: for each key the newest one if
-// it is no tombstone, and the tombstones of rev itself, which a watch from rev must still deliver.
-func keepSet(tree *tree, rev int64) (keep []revision) {
-	tree.Ascend(func(it item) bool {
-		p := it.page
-		for i := range p.ents {
-			if r, _, ok := p.at(i, rev); ok {
-				keep = append(keep, r.revision())
-			}
-			keep = p.tombstonesOf(i, rev, keep)
-		}
-		return true
-	})
-	slices.SortFunc(keep, revision.compare)
-	return keep
+	return c.met < len(c.keep) && c.keep[c.met].revision().compare(rev) == 0
 }
 
 // tombstonesOf appends the tombstones of entry i with main revision rev.
 func (p *page) tombstonesOf(i int, rev int64, to []revision) []revision {
 	e := p.entry(i)
 	if e.main == rev && e.deleted() {
-		to = append(to, e.revision)
+		to = append(to, e.revision())
 	}
 	past := p.past(i)
 	for n := len(past) - 1; n >= 0 && past[n].main >= rev; n-- {

@@ -255,7 +255,7 @@ func (r *random) invariants() {
 			}
 			past := p.past(i)
 			for n := range past {
-				next := e.revision
+				next := e.revision()
 				if n+1 < len(past) {
 					next = past[n+1].revision()
 				}

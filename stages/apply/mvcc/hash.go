@@ -66,7 +66,7 @@ func (v *View) HashKV(rev int64) (hash uint32, compactRev, hashRev int64, err er
 	met := 0
 	hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 	end := revision{main: max(rev+1, 0)}.append(nil)
-	backend.Sweep(v.reader, backend.Key, nil, end, func(key, value []byte) bool {
+	v.reader.Scan(backend.Key, nil, end, func(key, value []byte) bool {
 		r, _, err := readRecord(key, value)
 		v.abort(err)
 		for met < len(keep) && keep[met].compare(r) < 0 {

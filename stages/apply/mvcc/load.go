@@ -62,7 +62,7 @@ func (s *Store) replay(r backend.Reader) (err error) {
 			err = order.add(rev, value)
 		}
 		if err == nil {
-			err = s.restore(rev, &kv, len(value))
+			err = s.restore(rev, &kv, len(value), sumOf(key, value))
 		}
 		return err == nil
 	})
@@ -75,12 +75,13 @@ const anchoredMark = 1
 
 // restore makes kv, of size encoded bytes, the newest record of its key. A record without a value has the empty key,
 // which no request can name: a restore with a bumped revision leaves one, and it stays for ever.
-func (s *Store) restore(rev revision, kv *wire.KeyValue, size int) error {
+func (s *Store) restore(rev revision, kv *wire.KeyValue, size int, sum uint32) error {
 	p := s.page(kv.Key)
 	i, known := p.find(kv.Key)
-	e := entry{revision: rev}
+	e := entry{main: rev.main, sub: rev.sub}
 	if !rev.deleted() {
 		e.create, e.version, e.lease, e.size = kv.CreateRevision, kv.Version, kv.Lease, uint32(size)
+		e.sum = sum
 	}
 	if rev.main > s.compactRev {
 		var l lineage
@@ -113,7 +114,7 @@ func (s *Store) finishLoad() {
 			}
 			if room > 0 && !e.deleted() {
 				room -= int64(e.size) + slabHeadBytes
-				s.loaded = append(s.loaded, e.revision)
+				s.loaded = append(s.loaded, e.revision())
 			}
 		}
 		return true

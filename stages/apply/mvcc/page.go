@@ -19,13 +19,19 @@ const (
 
 // entry is one key of a page with its newest record. It holds no pointers.
 type entry struct {
-	revision               // of the newest record
+	main                   int64  // the revision of the newest record
+	sub                    uint32 // see revision
+	sum                    uint32 // of the record as it is stored; see sumOf. 0 for a tombstone
 	create, version, lease int64
 	keyAt, keyBytes        uint32 // the key in the page's block
 	slab, valueAt          uint32 // where the encoded record lies; slab 0 = only in the backend
 	size                   uint32 // encoded bytes of the record, 0 for a tombstone
 	past                   uint32 // 1 + its place in the page's pasts, 0 = no older record
 }
+
+func (e *entry) revision() revision { return revision{e.main, e.sub} }
+
+func (e *entry) deleted() bool { return e.sub&tombstone != 0 }
 
 // record is an older record of a key: enough to find it in the backend and to know its size.
 type record struct {

@@ -127,10 +127,10 @@ func (v *View) checkStored(key, value []byte, order *sequence) (rev revision, re
 		return rev, true, nil
 	}
 	e := p.entry(i)
-	if int(indexed.size) != len(value) || e.revision == rev && !e.matches(&kv, len(value)) {
+	if int(indexed.size) != len(value) || e.revision() == rev && !e.matches(&kv, len(value)) {
 		return rev, false, recordError(rev, "differs from the index")
 	}
-	if cached := v.cached(e); e.revision == rev && cached != nil && !bytes.Equal(cached, value) {
+	if cached := v.cached(e); e.revision() == rev && cached != nil && !bytes.Equal(cached, value) {
 		return rev, false, recordError(rev, "differs from the value cache")
 	}
 	return rev, true, nil
@@ -145,7 +145,7 @@ func (p *page) survivor(i int, compactRev int64) (record, bool) {
 
 // lookUp returns record rev of entry i.
 func (p *page) lookUp(i int, rev revision) (record, bool) {
-	if e := p.entry(i); e.revision == rev {
+	if e := p.entry(i); e.revision() == rev {
 		return e.record(), true
 	}
 	past := p.past(i)

@@ -17,7 +17,9 @@ type Store struct {
 	w          backend.Writer
 	leases     Leases
 	prevWanted func() bool
-	metrics    *Metrics
+
+	compactionsReadAll bool
+	metrics            *Metrics
 
 	// The index since the last Publish.
 	epoch     uint64 // pages of this epoch may change
@@ -72,9 +74,11 @@ func newStore(r backend.Reader, w backend.Writer, cfg Config, l Leases) *Store {
 		w:          w,
 		leases:     l,
 		prevWanted: cfg.PrevWanted,
-		metrics:    &m,
-		epoch:      1,
-		slabs:      newSlabs(budget),
+
+		compactionsReadAll: cfg.CompactionsReadAll,
+		metrics:            &m,
+		epoch:              1,
+		slabs:              newSlabs(budget),
 
 		compactions: compactions{published: -1, started: -1, swept: -1},
 	}

@@ -138,7 +138,7 @@ func (st *state) fetch(key []byte, r record, newest *entry) (value []byte, kv wi
 	}
 	st.abort(checkRecord(&kv, rev, value))
 	if len(value) != int(r.size) || !bytes.Equal(kv.Key, key) ||
-		rev == newest.revision && len(value) > 0 && !newest.matches(&kv, len(value)) {
+		rev == newest.revision() && len(value) > 0 && !newest.matches(&kv, len(value)) {
 		st.abort(recordError(rev, "has changed since it was written"))
 	}
 	return value, kv

@@ -124,9 +124,10 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 	value := kv.Append(s.arena.take(kv.Size()))
 	ev.KV = value
 	ev.Key = recordKey(value)
-	s.write(rev, value)
+	stored := s.write(rev, value)
 	e := entry{
-		revision: rev, create: kv.CreateRevision, version: kv.Version, lease: kv.Lease, size: uint32(len(value)),
+		main: rev.main, sub: rev.sub, sum: sumOf(stored, value),
+		create: kv.CreateRevision, version: kv.Version, lease: kv.Lease, size: uint32(len(value)),
 	}
 	e.slab, e.valueAt = s.slabs.put(value, false)
 	s.index(p, i, known, ev.Key, e)
@@ -178,17 +179,19 @@ func (s *Store) delete(key []byte, wanted bool, prevs *[][]byte) bool {
 	ev.Key = recordKey(ev.KV)
 	n := wire.SizeBytesField(1, len(key))
 	s.write(rev, ev.KV[:n:n])
-	s.index(p, i, true, ev.Key, entry{revision: rev})
+	s.index(p, i, true, ev.Key, entry{main: rev.main, sub: rev.sub})
 	s.attach(key, old.lease, 0)
 	s.events = append(s.events, ev)
 	s.live--
 	return true
 }
 
-// write hands a record to the backend.
-func (s *Store) write(rev revision, value []byte) {
-	s.w.Put(backend.Key, rev.append(s.arena.take(tombstoneBytes)), value)
+// write hands a record to the backend, and returns its key there.
+func (s *Store) write(rev revision, value []byte) (key []byte) {
+	key = rev.append(s.arena.take(tombstoneBytes))
+	s.w.Put(backend.Key, key, value)
 	s.recent = append(s.recent, recent{rev, value})
+	return key
 }
 
 // index makes e the newest record of key, whose place in page p is i.
