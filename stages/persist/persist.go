@@ -23,6 +23,8 @@ const (
 	SlowSync = time.Second
 	// PurgeInterval is the time between two passes of Purge.
 	PurgeInterval = 30 * time.Second
+	// purgePause is the longest time between the removals of two segments.
+	purgePause = 500 * time.Millisecond
 )
 
 // Metrics are fed by the stage; nil ones are discarded. The comments name etcd's metrics.
@@ -308,11 +310,20 @@ func (s *Stage) Reread(ctx context.Context) error {
 func (s *Stage) Purge(ctx context.Context) error {
 	tick := time.NewTicker(PurgeInterval)
 	defer tick.Stop()
+	pause := func(left int) bool { // shorter with a backlog, so that purging keeps up with any rate of writes
+		select {
+		case <-time.After(min(purgePause, PurgeInterval/4/time.Duration(left))):
+			return true
+		case <-ctx.Done():
+		case <-s.WAL.Closed():
+		}
+		return false
+	}
 	for {
 		if err := s.Snap.Purge(s.MaxSnapshots); err != nil {
 			s.Log.Warn("failed to purge snapshot files", zap.Error(err))
 		}
-		if err := s.WAL.Purge(s.MaxWALs); err != nil {
+		if err := s.WAL.PurgeSlowly(s.MaxWALs, pause); err != nil {
 			s.Log.Warn("failed to purge WAL files", zap.Error(err))
 		}
 		select {

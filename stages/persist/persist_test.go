@@ -377,7 +377,11 @@ func TestCheckpoint(t *testing.T) {
 		go func() { purged <- r.stage.Purge(ctx) }()
 		synctest.Wait()
 		names, _ := r.disk.List(walDir)
-		if len(names) != 1 {
+		if len(names) == 1 {
+			t.Error("all segments were removed at once")
+		}
+		time.Sleep(PurgeInterval / 2)
+		if names, _ = r.disk.List(walDir); len(names) != 1 {
 			t.Fatalf("log files %v after a purge", names)
 		}
 		names, _ = r.disk.List(snapDir)

@@ -21,12 +21,25 @@ func (w *WAL) Purge(keep uint) error {
 	return err
 }
 
+// PurgeSlowly is Purge that calls pause between two segments, with the number that is left to remove at most. It stops if
+// pause returns false. Freeing many files at once can hold up the log's syncs for a second.
+func (w *WAL) PurgeSlowly(keep uint, pause func(left int) bool) error {
+	_, err := purge(w.disk, w.dir, suffixSegment, keep, true, w.log, pause)
+	return err
+}
+
 // Purge removes the oldest numbered files of dir that end in suffix until keep are left, and returns their
 // paths. keep 0 keeps all. With locked, a file is only removed when nobody holds its lock, and the first one
 // that is held ends the pass: everything from there on is in use. Names order by age in all our directories.
 //
 // Rule: contract/disk-and-peer.md 1.4.
 func Purge(disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger) ([]string, error) {
+	return purge(disk, dir, suffix, keep, locked, log, func(int) bool { return true })
+}
+
+func purge(
+	disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger, pause func(left int) bool,
+) ([]string, error) {
 	if keep == 0 {
 		return nil, nil
 	}
@@ -42,6 +55,9 @@ func Purge(disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger)
 	}
 	var removed []string
 	for ; uint(len(files)) > keep; files = files[1:] {
+		if len(removed) > 0 && !pause(len(files)-int(keep)) {
+			break
+		}
 		err := purgeOne(disk, files[0], locked)
 		if errors.Is(err, ErrLocked) {
 			return removed, nil
