@@ -82,7 +82,7 @@ func (d *daemon) dial() etcdserverpb.KVClient {
 	return etcdserverpb.NewKVClient(c)
 }
 
-// resident reads the daemon's resident bytes.
+// resident reads the daemon's anonymous memory, in bytes.
 func (d *daemon) resident() (n int64) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", d.PID()))
 	if err != nil {
@@ -90,7 +90,7 @@ func (d *daemon) resident() (n int64) {
 		return 0
 	}
 	for line := range strings.Lines(string(status)) {
-		if rest, ok := strings.CutPrefix(line, "VmRSS:"); ok {
+		if rest, ok := strings.CutPrefix(line, "RssAnon:"); ok {
 			if _, err := fmt.Sscan(rest, &n); err != nil {
 				d.t.Error(err)
 			}

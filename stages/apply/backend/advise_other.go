@@ -8,3 +8,5 @@ import "os"
 func willNeed(_ *os.File, _, _ int64) {}
 
 func leaveOut(_, _ uintptr) {}
+
+func populate([]byte) bool { return false }

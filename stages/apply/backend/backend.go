@@ -83,8 +83,6 @@ const (
 	capacity                       = 16
 	sealedMax                      = 2 // sealed buffers that are not in the file yet
 	promiseAfter                   = 5 * time.Second
-	unmapInterval                  = 10 * time.Second // between two times that the process lets go of the file's pages
-	unmapBytes                     = 4 << 20          // of committed pages, after which it does so sooner
 )
 
 // Backend is the database of one member. See the package comment for who may call what.
@@ -116,7 +114,6 @@ type Backend struct {
 	file                      *file // owned by Run
 	flushedIndex, flushedTerm uint64
 	copying                   *journal // of the running defragmentation, nil when there is none
-	written                   int64    // bytes of pages committed since the last unmap
 	heldSlots                 int      // not given back to apply until the journal is taken
 
 	mu                        sync.Mutex // guards the rest: written by apply, Run and Close, read by apply

@@ -50,12 +50,8 @@
 //
 // # Choices
 //
-// The file is not mapped with MAP_POPULATE as in etcd: that charges the whole file to the process's resident
-// memory and reads it before the start goes on, while here the newest values live in memory elsewhere and the
-// mapping is hardly read after the start. The start asks the kernel to read the file ahead instead, which
-// fills the page cache without mapping anything.
-// For the same reason the writer lets go of what has become resident, once the start has read everything, after
-// every few MiB written and every few seconds: the values would else be counted twice, and remain so.
+// A start reads the file once, in order, into a second mapping that it keeps until the index is loaded. Pages that
+// have been read stay mapped. They are page cache either way, and a kernel that reclaims idle cache spares mapped pages.
 //
 // A new file is built under a temporary name and linked into place, so an empty file is never ours and is
 // refused: taking it for a new database would hide that the old one was lost.

@@ -44,10 +44,11 @@ type file struct {
 	failed  atomic.Bool   // set by the writer: a panic left bbolt's locks held, so do not close
 	holds   atomic.Int64  // one by its owner, one by each read transaction
 	open    atomic.Int64  // read transactions
-	swept   atomic.Int64  // bytes that sweeps have read since they last unmapped the file
 	drained chan struct{} // capacity 1: open may be 0 now
 	closed  func()        // called after it is closed; nil unless it has been the database
 	closer  chan<- *file  // who closes it, if ready; set by the writer before it leaves a file it has replaced
+
+	preloaded *preloaded
 }
 
 // openFile opens or creates the bbolt file at path, waiting for its lock as long as it takes. A file that
@@ -119,12 +120,18 @@ func tempFile(path string) (name string, err error) {
 // on a goroutine of its own, where damage would kill the process.
 func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 	var held *os.File
+	pages := new(preloaded)
+	defer func() {
+		if f == nil {
+			pages.release(0)
+		}
+	}()
 	hook := func(name string, _ int, mode os.FileMode) (*os.File, error) {
 		h, err := os.OpenFile(name, os.O_RDWR, mode)
 		if err != nil {
 			return nil, err
 		}
-		if err := lockAndCheck(h, cfg.Logger); err != nil {
+		if err := lockAndCheck(h, cfg.Logger, pages); err != nil {
 			return nil, errors.Join(err, h.Close())
 		}
 		held = h
@@ -146,6 +153,7 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 	}
 	f = &file{
 		db: db, handle: held, monitor: newMonitor(path), path: path, log: cfg.Logger, drained: make(chan struct{}, 1),
+		preloaded: pages,
 	}
 	f.monitor.track(f, f.mapping(size))
 	f.mapped = mappingBytes(max(size, int64(options.InitialMmapSize)))
@@ -155,7 +163,7 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 
 // lockAndCheck takes the lock of the file. It passes a whole database, and an empty file only if it is a
 // temporary one, ours to fill.
-func lockAndCheck(h *os.File, log *zap.Logger) error {
+func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) error {
 	start := time.Now()
 	slow := time.AfterFunc(flockPatience, func() {
 		log.Info("db file is flocked by another process, or taking too long",
@@ -184,9 +192,7 @@ func lockAndCheck(h *os.File, log *zap.Logger) error {
 			return nil
 		}
 	}
-	// The start will read every page, and bbolt advises random access on its mapping: ask the kernel to
-	// read ahead. It may decline.
-	readAhead(h, 0, mine.Size())
+	pages.load(h, mine.Size())
 	return inspect(h, verify)
 }
 
@@ -258,15 +264,6 @@ func (f *file) begin(index, term uint64) (t *txn, err error) {
 	return t, nil
 }
 
-// unmap takes the first size bytes of the file out of the process's resident memory. They stay in the kernel's
-// page cache, where the next access finds them. Only the writer calls it: nobody else may replace the mapping
-// meanwhile. Where the kernel declines, as with locked pages, they stay.
-func (f *file) unmap(size int64) {
-	if size > 0 {
-		leaveOut(f.db.Info().Data, uintptr(size))
-	}
-}
-
 // ended takes back a read transaction.
 func (f *file) ended() {
 	if f.open.Add(-1) == 0 {
@@ -295,6 +292,7 @@ func (f *file) leave() {
 
 func (f *file) close() {
 	f.monitor.untrack(f)
+	f.preloaded.release(0)
 	if err := f.db.Close(); err != nil {
 		f.log.Warn("close of a database file", zap.String("path", f.path), zap.Error(err))
 	}

@@ -189,17 +189,7 @@ func (b *Backend) flush(ctx context.Context, set []*buffer) error {
 	b.committed.Add(stats.GetPageAlloc())
 	b.publish(t, len(set))
 	b.stamp(in, set, took, &stats)
-	if b.written += stats.GetPageAlloc(); b.written >= unmapBytes {
-		b.unmap()
-	}
 	return nil
-}
-
-// unmap drops the file's pages from resident memory. A commit reads the pages next to those it writes, and the kernel
-// maps their neighbors too, so a stream of writes would otherwise make every value resident twice.
-func (b *Backend) unmap() {
-	b.written = 0
-	b.file.unmap(b.total.Load())
 }
 
 // stamp records a commit that took so long. What is durable with it is everything up to its last index.

@@ -28,10 +28,9 @@ func (s *Snapshot) Probe(proceed func() error, read func(Reader) error) (err err
 	for i := range t.buckets {
 		t.buckets[i].monitor = private
 	}
-	p := &probe{Snapshot: &Snapshot{base: newBase(), monitor: private, layers: s.layers}, proceed: proceed, data: t.data}
+	p := &probe{Snapshot: &Snapshot{base: newBase(), monitor: private, layers: s.layers}, proceed: proceed}
 	p.base.fill(&t)
 
-	defer p.unmap()
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		switch panicked := recover(); {
@@ -52,9 +51,7 @@ type probe struct {
 	*Snapshot
 	proceed     func() error
 	interrupted error
-	data        []byte // the file's mapping, which the read transaction keeps in place
-	unchecked   int    // bytes scanned since the last call of proceed
-	resident    int    // bytes scanned since the last unmap
+	unchecked   int // bytes scanned since the last call of proceed
 }
 
 // Scan implements Reader.
@@ -68,19 +65,8 @@ func (p *probe) Scan(b Bucket, from, to []byte, fn func(key, value []byte) bool)
 }
 
 func (p *probe) checkpoint() {
-	if p.resident += p.unchecked; p.resident >= unmapBytes {
-		p.unmap()
-	}
 	p.unchecked = 0
 	if p.interrupted = p.proceed(); p.interrupted != nil {
 		panic(p.interrupted) // a scan that merely ended would look like missing records
 	}
-}
-
-// unmap keeps a long scan from making the file resident.
-func (p *probe) unmap() {
-	if p.resident > 0 {
-		leaveOut(address(p.data), uintptr(len(p.data)))
-	}
-	p.resident = 0
 }

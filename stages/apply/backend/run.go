@@ -68,8 +68,8 @@ func (b *Backend) loop(ctx context.Context) error {
 	interval := b.batchInterval.Load()
 	tick := tracing.NewTicker(time.Duration(interval))
 	defer tick.Stop()
-	unmapped, waited := time.Now(), 0
-	b.unmap() // the start has read it all
+	waited := 0
+	b.file.preloaded.release(0) // the index is loaded
 	in, seals := b.in.Receiver(), b.seals.Receiver()
 	for {
 		select {
@@ -92,10 +92,7 @@ func (b *Backend) loop(ctx context.Context) error {
 			}
 			waited = 0
 			b.Tick()
-			if time.Since(unmapped) >= unmapInterval {
-				unmapped = time.Now()
-				b.unmap()
-			}
+			b.file.preloaded.release(preloadTime)
 		case <-b.monitor.found:
 			return b.Damage()
 		case <-ctx.Done():

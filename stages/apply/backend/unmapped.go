@@ -6,7 +6,7 @@ import "unsafe"
 const unmappedBytesMin = 256
 
 // CopyUnmapped copies a value that s has returned to dst. A value in the file is read without touching the mapping, so
-// that filling a cache does not make the file resident as well.
+// that a slow disk does not hold a processor in a page fault.
 func (s *Snapshot) CopyUnmapped(dst, value []byte) {
 	if t := s.base.txn.Load(); t != nil && len(value) >= unmappedBytesMin {
 		offset := address(value) - address(t.data) // wraps around for a value below the mapping

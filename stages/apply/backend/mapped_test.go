@@ -25,17 +25,18 @@ func mappedKiB(t *testing.T, path string) (n int) {
 			ours = strings.HasSuffix(strings.TrimSpace(line), path)
 		}
 		if rest, ok := strings.CutPrefix(line, "Rss:"); ours && ok {
-			if _, err := fmt.Sscan(rest, &n); err != nil {
+			var kib int
+			if _, err := fmt.Sscan(rest, &kib); err != nil {
 				t.Fatal(err)
 			}
+			n += kib
 		}
 	}
 	return n
 }
 
-// The pages of the file that a start or a long read has made resident leave the process again, and whoever
-// reads them goes on.
-func TestMappingLeavesTheProcess(t *testing.T) {
+// The kernel drops unmapped pages first, so a start that does not hold them reads the file once for each of its walks.
+func TestStartMapsTheWholeFileAndReadPagesStayMapped(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "db")
 	b := start(t, Config{Path: path})
 	value := bytes.Repeat([]byte("v"), 1<<10)
@@ -49,6 +50,9 @@ func TestMappingLeavesTheProcess(t *testing.T) {
 	b2, err := Open(Config{Path: path})
 	if err != nil {
 		t.Fatal(err)
+	}
+	if got := mappedKiB(t, path); got < records {
+		t.Errorf("%d KiB are mapped before the index is loaded", got)
 	}
 	s := b2.Acquire()
 	defer s.Release()
@@ -64,16 +68,11 @@ func TestMappingLeavesTheProcess(t *testing.T) {
 	if n := readAll(); n != records {
 		t.Fatalf("%d records, want %d", n, records)
 	}
-	if got := mappedKiB(t, path); got < records {
-		t.Fatalf("%d KiB are resident after a read of everything: the test sees nothing", got)
-	}
 	r := startOpened(t, b2)
 	r.Writer().Put(Key, binary.BigEndian.AppendUint64(nil, records), value)
 	r.commit(2) // Run has begun
-	if got := mappedKiB(t, path); got > records/4 {
-		t.Errorf("%d KiB are resident after the start", got)
-	}
-	if n := readAll(); n != records {
-		t.Errorf("%d records, want %d", n, records)
+	info, err := os.Stat(path)
+	if got := mappedKiB(t, path); err != nil || got < records || got > int(info.Size()>>10) {
+		t.Errorf("%d KiB are mapped after the start, want the file once: %v", got, err)
 	}
 }

@@ -1,0 +1,41 @@
+package backend
+
+import (
+	"math"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// preloadTime is how long the writer leaves a file preloaded. An installed file is loaded while the writer runs.
+const preloadTime = 10 * time.Second
+
+// preloaded is a second mapping of a file that has just been opened. The check, bbolt and the index each walk all
+// pages, and a kernel that reclaims idle cache would drop them in between unless they are mapped.
+type preloaded struct {
+	mu    sync.Mutex // the writer and whoever closes the file release it
+	data  []byte
+	since time.Time
+}
+
+// load reads the file in one sequential pass. Where the kernel cannot do that, it is only asked to read ahead.
+func (p *preloaded) load(h *os.File, size int64) {
+	if size > 0 && size <= math.MaxInt/8 { // a 32-bit process needs its addresses for bbolt
+		p.data, _ = syscall.Mmap(int(h.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_PRIVATE) // nil on failure
+	}
+	if p.data == nil || !populate(p.data) {
+		readAhead(h, 0, size)
+	}
+	p.since = time.Now()
+}
+
+// release ends the mapping if it is at least that old. The mapping also holds the file's lock.
+func (p *preloaded) release(age time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.data != nil && time.Since(p.since) >= age {
+		_ = syscall.Munmap(p.data) // it fails only for a wrong address
+		p.data = nil
+	}
+}
