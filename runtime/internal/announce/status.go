@@ -67,6 +67,7 @@ type Archive struct {
 
 	// Release 0.3.0 has none of these.
 	Problem   string `json:"problem,omitempty"`   // a lasting fault that the lag may not show
+	BaseError string `json:"baseError,omitempty"` // why this member has been unable to upload a base
 	GapBefore int64  `json:"gapBefore,omitempty"` // a revision that recently followed some that cannot be restored
 	Base      uint64 `json:"base,omitempty"`      // the last entry of the newest base
 	Wanted    uint64 `json:"wanted,omitempty"`    // a base is due until one has this entry

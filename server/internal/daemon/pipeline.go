@@ -125,7 +125,7 @@ func (d *Daemon) pipelineHealth() (pipeline.Health, map[uint64]pipeline.MemberHe
 		if a := m.Archive; a != nil {
 			out.Archive = &pipeline.Archive{
 				History: a.History, Uploading: a.Uploading, Lag: a.Lag.Seconds(), Error: a.Error,
-				Problem: a.Problem, GapBefore: a.GapBefore, BaseIndex: a.Base,
+				Problem: a.Problem, GapBefore: a.GapBefore, BaseIndex: a.Base, BaseError: a.BaseError,
 			}
 		}
 		members[id] = out

@@ -32,7 +32,7 @@ func (c Cluster) archive() (found []Finding) {
 		warn(runbookArchiveFault, problem)
 	}
 	if gapBefore != 0 {
-		warn(runbookArchiveFault, fmt.Sprintf("The archive has a gap: revisions before %d cannot all be restored.", gapBefore))
+		warn(runbookArchiveFault, fmt.Sprintf("The archive had a gap or lost objects, and resumes at revision %d.", gapBefore))
 	}
 	return found
 }

@@ -71,7 +71,7 @@ var scenarios = []struct {
 	},
 	{
 		name: "an archive with a gap", count: 1,
-		want:   `^warn archive: The archive has a gap: revisions before 90 .*#the-archive-needs-attention$`,
+		want:   `^warn archive: The archive had a gap .* at revision 90.*#the-archive-needs-attention$`,
 		change: func(c *Cluster) { c.Members[0].ArchiveGapBefore = 90 },
 	},
 	{name: "an archive that has just failed", change: func(c *Cluster) {

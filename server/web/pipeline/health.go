@@ -32,6 +32,7 @@ type Archive struct {
 
 	Problem   string `json:"problem,omitempty"`    // a lasting fault that the lag may not show
 	GapBefore int64  `json:"gap_before,omitempty"` // a revision that recently followed some that cannot be restored
+	BaseError string `json:"base_error,omitempty"` // why this member has been unable to upload a base snapshot
 	BaseIndex uint64 `json:"base_index,omitempty"` // the last log entry in the newest base snapshot
 }
 

@@ -81,13 +81,15 @@ type Stage struct {
 	marks   []mark
 	saved   saved
 	orphans orphans
-	logged  announce.Archive
-	epoch   int
-	work    context.Context // of the epoch's jobs
-	cancel  context.CancelFunc
-	writer  *segmentWriter // nil until the epoch's first segment
-	base    *baseWriter    // of the base in flight
-	running sync.WaitGroup
+	// announcer is the last leader that has announced a status. etcd announces none.
+	announcer uint64
+	logged    announce.Archive
+	epoch     int
+	work      context.Context // of the epoch's jobs
+	cancel    context.CancelFunc
+	writer    *segmentWriter // nil until the epoch's first segment
+	base      *baseWriter    // of the base in flight
+	running   sync.WaitGroup
 
 	results chan func(now time.Time) // from the jobs, to run on Run's goroutine
 }
@@ -186,6 +188,13 @@ func (s *Stage) cluster(ready, stopping bool) cluster {
 		ready: ready, fenced: s.cfg.Member.Fenced() != nil, suspect: s.cfg.Board.Local().Mismatch, stopping: stopping,
 	}
 	_, c.databaseBytes = s.cfg.Database.Size()
+	if c.leader != 0 && c.leader != s.env.ID {
+		_, fresh := s.cfg.Board.Peer(c.leader)
+		if fresh {
+			s.announcer = c.leader
+		}
+		c.outOfTouch = !s.cfg.Connected(c.leader) || !fresh && s.announcer == c.leader
+	}
 	for _, m := range list {
 		status, ok := s.cfg.Board.Peer(m.ID)
 		if !ok || m.ID == s.env.ID {

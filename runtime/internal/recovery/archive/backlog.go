@@ -37,7 +37,7 @@ func (b *backlog) follow(in cluster, paused bool, election time.Duration) {
 	case !in.ready:
 	case b.currentAt.IsZero():
 		b.currentAt = in.now
-	case in.leader == 0 || paused:
+	case in.leader == 0 || in.outOfTouch || paused:
 		b.calmAt = in.now.Add(2 * election)
 	case !in.behind && !in.now.Before(b.calmAt):
 		b.currentAt = in.now

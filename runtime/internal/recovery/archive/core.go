@@ -40,6 +40,7 @@ type cluster struct {
 	peers         map[uint64]announce.Archive // those that are connected, archive and are not fenced
 	ready         bool                        // this member has joined
 	behind        bool                        // the leader has announced entries that this member has not applied
+	outOfTouch    bool                        // with the leader, which a learner keeps through a partition
 	fenced        bool
 	suspect       bool // a scrub mismatch is unresolved, so old bases may be needed
 	stopping      bool
@@ -148,7 +149,7 @@ func (c *core) step(in cluster) (due jobs) {
 	}
 	c.active = true
 	// Regular surveys notice objects that were lost, and a copy of this cluster that uses the same history.
-	due.survey = !c.rootless && !(in.stopping && c.oriented()) && c.surveying.start(in.now)
+	due.survey = !c.rootless && (!in.stopping || !c.oriented()) && c.surveying.start(in.now)
 	if !c.oriented() {
 		return due
 	}

@@ -126,7 +126,8 @@ func TestLastingFailuresBesideAWorkingLogAreReported(t *testing.T) {
 			withRig(t, Options{Keep: 20 * time.Second}, nil, func(t *testing.T, r *rig) {
 				r.store.set(func(op, name string) error { return map[bool]error{true: errStore}[fails(op, name)] })
 				r.write(70)
-				if s := r.status(); !strings.Contains(s.Problem, want) || s.Lag != 0 {
+				if s := r.status(); !strings.Contains(s.Problem, want) || s.Lag != 0 ||
+					(s.BaseError != "") != (want == "cannot upload a base") {
 					t.Errorf("status %+v", s)
 				}
 				r.store.set(nil)
@@ -151,6 +152,31 @@ func TestLostPartsOfAnIdleClusterAreListedAndReplaced(t *testing.T) {
 		r.restores(replay.Target{}, revision)
 		if s := r.status(); s.GapBefore != revision {
 			t.Errorf("the loss is not reported: %+v", s)
+		}
+	})
+}
+
+func TestBaseThatLosesItsLabelAndLastPartIsReplaced(t *testing.T) {
+	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
+		r.put(objectBytes)
+		r.requestBase()
+		parts := r.objects(format.PartDir)
+		for _, file := range append(parts[len(parts)-2:], parts[1]) {
+			must(t, os.Remove(file))
+		}
+		time.Sleep(3 * surveyInterval)
+		r.restores(replay.Target{}, r.Revision())
+	})
+}
+
+func TestPruningLeavesForeignFilesAlone(t *testing.T) {
+	withRig(t, Options{Keep: 20 * time.Second}, nil, func(t *testing.T, r *rig) {
+		history := filepath.Dir(filepath.Dir(r.objects(format.BaseDir)[0]))
+		foreign := filepath.Join(history, format.BaseDir, ".snapshot", "hourly")
+		must(t, os.MkdirAll(foreign, 0o700))
+		r.write(70)
+		if _, err := os.Stat(foreign); err != nil || r.status().Problem != "" || r.sound(1)[0].First.Revision == 2 {
+			t.Errorf("stat gives %v, and the status is %+v", err, r.status())
 		}
 	})
 }

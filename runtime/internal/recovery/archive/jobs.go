@@ -33,7 +33,9 @@ func (s *Stage) start(due jobs) {
 
 func (s *Stage) startSurvey() {
 	ctx, c := s.work, &s.core
-	known := knowledge{history: c.history, terms: c.newest().terms, cursor: c.cursor, base: c.base.Upload, used: c.used}
+	known := knowledge{
+		history: c.history, terms: c.newest().terms, cursor: c.cursor, base: c.base.Upload, keys: c.baseKeys, used: c.used,
+	}
 	s.running.Go(func() {
 		found, err := s.survey(ctx, known)
 		s.report(ctx, err, func(now time.Time) {

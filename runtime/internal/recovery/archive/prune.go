@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -95,7 +96,7 @@ func (s *Stage) deleteOrphans(
 	now, found := time.Now(), orphans{}
 	for _, name := range names {
 		upload := format.UploadOf(name)
-		if !slices.ContainsFunc(bases, func(b format.Base) bool { return b.Upload == upload }) {
+		if !foreign(name) && !slices.ContainsFunc(bases, func(b format.Base) bool { return b.Upload == upload }) {
 			if found[upload] = seen[upload]; found[upload].IsZero() {
 				found[upload] = now
 			}
@@ -113,9 +114,16 @@ func (s *Stage) deleteOrphans(
 	return found, nil
 }
 
+// foreign reports whether a name is not the archive's. Those start with an index or a date, also as temporary files.
+func foreign(name string) bool {
+	const digits = len("20300101")
+	return len(name) < digits || strings.Trim(name[:digits], "0123456789") != ""
+}
+
 // deleteAll deletes a span of dir, and returns the number of objects that it has deleted.
 func (s *Stage) deleteAll(ctx context.Context, history, dir string, within store.Span) (int, error) {
 	names, err := s.list(ctx, history, dir, within)
+	names = slices.DeleteFunc(names, foreign)
 	for i, name := range names {
 		if err := s.cfg.Store.Delete(ctx, path.Join(history, dir, name)); err != nil {
 			return i, fmt.Errorf("delete: %w", err)

@@ -109,6 +109,7 @@ func (w *world) newCluster(size int, log []committed) *simCluster {
 	}
 	for id := range uint64(size) {
 		m := &simMember{cluster: c, id: id + 1, dir: filepath.Join(dir, fmt.Sprint(id+1)), recipients: w.recipients}
+		m.learner = id > 0 && w.random.IntN(3) == 0
 		m.applied.Store(uint64(len(log)))
 		must(w.t, os.Mkdir(m.dir, 0o700))
 		c.members = append(c.members, m)
@@ -163,7 +164,7 @@ func (c *simCluster) put(bytes int, damaged bool) {
 
 // elect makes a random reachable member the leader.
 func (c *simCluster) elect() {
-	up := slices.DeleteFunc(slices.Clone(c.members), func(m *simMember) bool { return !m.reachable() })
+	up := slices.DeleteFunc(slices.Clone(c.members), func(m *simMember) bool { return !m.reachable() || m.learner })
 	if c.leader.Store(0); len(up) > 0 {
 		c.term.Add(1)
 		c.leader.Store(up[c.world.random.IntN(len(up))].id)
@@ -212,6 +213,7 @@ type simMember struct {
 	id         uint64
 	dir        string
 	recipients string
+	learner    bool // it does not campaign, so it keeps its leader while it is isolated
 
 	clockError atomic.Int64
 	isolated   atomic.Bool
@@ -289,14 +291,14 @@ func (m *simMember) Term() uint64  { return m.cluster.term.Load() }
 func (m *simMember) Fenced() error { return nil }
 
 func (m *simMember) Leader() uint64 {
-	if m.isolated.Load() {
+	if m.isolated.Load() && !m.learner {
 		return 0
 	}
 	return m.cluster.leader.Load()
 }
 
 func (m *simMember) Barrier(context.Context, *tracing.Trip) error {
-	if m.Leader() == 0 {
+	if m.Leader() == 0 || m.isolated.Load() {
 		return errors.New("no leader")
 	}
 	return nil

@@ -217,7 +217,7 @@ func (w *world) purge() {
 	w.main.purged = uint64(len(w.main.log)) - 1
 }
 
-// loss removes one object, or all that match.
+// loss removes one or two objects, or all that match.
 func (w *world) loss() {
 	w.bucket.mu.Lock()
 	defer w.bucket.mu.Unlock()
@@ -226,8 +226,9 @@ func (w *world) loss() {
 		return !strings.Contains(name, match)
 	})
 	if len(names) > 0 && w.random.IntN(2) == 0 {
-		names = []string{pick(w.random, names[max(len(names)-6, 0):]...)}
-		match = names[0]
+		names = names[len(names)-1-w.random.IntN(min(len(names), 6)):]
+		names = names[:min(len(names), 1+w.random.IntN(2))]
+		match = strings.Join(names, " ")
 	}
 	w.note("lost: %s", match)
 	for _, name := range names {

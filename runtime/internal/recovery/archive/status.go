@@ -39,6 +39,11 @@ func (c *core) status(now time.Time) announce.Archive {
 		s.GapBefore = c.gapRevision
 	}
 	s.Error, s.Failing = c.blocked(now)
+	if text, lasting := c.basing.trouble(now, stuckAfter); lasting {
+		s.BaseError = text
+	} else if s.Failing && !c.oriented() {
+		s.BaseError = s.Error
+	}
 	if problem := c.problem(now); problem == "" {
 		c.problemSince = time.Time{}
 	} else if c.problemSince = cmp.Or(c.problemSince, now); now.Sub(c.problemSince) >= problemAfter || c.refuses() {

@@ -29,6 +29,7 @@ type knowledge struct {
 	terms   []wire.TermRun
 	cursor  format.Position
 	base    string // the upload
+	keys    string // its label
 	used    bool
 }
 
@@ -154,7 +155,8 @@ func (s *Stage) findEnd(ctx context.Context, known knowledge) (survey, error) {
 		if err != nil {
 			return found, err
 		}
-		if found.encrypted = found.encrypted || state.encrypted; state.complete {
+		unlabelled := base.Upload == known.base && known.keys != "" && state.keys == "" // its last parts may be gone too
+		if found.encrypted = found.encrypted || state.encrypted; state.complete && !unlabelled {
 			found.base, found.keys = base, state.keys
 			break
 		}

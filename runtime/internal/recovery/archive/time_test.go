@@ -65,17 +65,49 @@ func TestClockThatStartsBehindTheArchiveDatesNothing(t *testing.T) {
 	}
 }
 
-func TestTimeWithinAnUploadThatWasRepeatedIsRefused(t *testing.T) {
+func TestOnlyTheTimesOfALostSegmentAreRefused(t *testing.T) {
 	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
-		early, revision := r.moment()
-		r.write(2)
+		early, revisionEarly := r.moment()
+		r.write(1)
 		lost, _ := r.moment()
+		r.write(1)
+		late, revisionLate := r.moment()
 		must(t, os.Remove(r.objects(format.LogDir)[2]))
-		r.write(65)
+		r.write(65) // the entries from there on are uploaded again, as one group
 		r.sound(1)
-		r.restores(early, revision)
+		r.restores(early, revisionEarly)
 		r.refuses(lost, "not exact")
+		r.restores(late, revisionLate)
 	})
+}
+
+func TestLearnerThatCatchesUpDoesNotMisdateChanges(t *testing.T) {
+	for _, alone := range []bool{false, true} {
+		inWorld(t, 1, func(w *world) {
+			w.valueBytes, w.main = 20, w.newCluster(2, nil)
+			voter, learner := w.main.members[0], w.main.members[1]
+			learner.learner = true
+			voter.start()
+			learner.start()
+			w.advance(time.Minute)
+			learner.isolated.Store(true)
+			if alone { // only the learner reaches the store
+				voter.cancel()
+			}
+			for range 4 {
+				w.advance(10 * time.Second)
+				w.main.put(w.valueBytes, false)
+			}
+			target := replay.Target{Time: time.Now().Add(-15 * time.Second)}
+			learner.isolated.Store(false)
+			learner.catchUp()
+			w.advance(time.Minute)
+			got, err := w.rebuild(w.source(true), target)
+			if want := w.main.at(target.Time).revision; alone != (err != nil) || err == nil && got != want {
+				w.t.Errorf("alone %t: got revision %d and %v; the cluster had %d", alone, got, err, want)
+			}
+		})
+	}
 }
 
 func TestTimeAfterTheEndIsRefused(t *testing.T) {
@@ -84,7 +116,7 @@ func TestTimeAfterTheEndIsRefused(t *testing.T) {
 		r.restores(replay.Target{Time: r.sound(1)[0].Last.Time}, revision)
 		r.store.set(failAll)
 		late, _ := r.moment()
-		r.refuses(late, "the archive ends 3.0", fmt.Sprintf("--to-revision %d", revision))
+		r.refuses(late, "the archive ends 3.0", fmt.Sprintf("revision %d ", revision), "leave out --to-time")
 	})
 }
 

@@ -161,6 +161,11 @@ func describe(h runtime.ArchiveHistory) string {
 }
 
 func verify(ctx context.Context, o options, out io.Writer) error {
+	if o.maxAge > 0 { // it fails for several histories, of which another cluster's may be the fresh one
+		if _, err := o.source.Bases(ctx); err != nil {
+			return err
+		}
+	}
 	var previous runtime.ArchiveVerdict
 	var newest time.Time
 	problems := 0

@@ -4,6 +4,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"sluice/server/web/pipeline"
 )
 
 func TestMistakesAreExplained(t *testing.T) {
@@ -29,6 +31,27 @@ func TestMistakesAreExplained(t *testing.T) {
 		var out strings.Builder
 		if code := Run(c.args, &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: status %d and %q, want %d and %q", c.args, code, out.String(), c.code, c.want)
+		}
+	}
+}
+
+func TestBaseFailsOnlyIfNoMemberCanUploadIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		members     []pipeline.Archive
+		done, fails bool
+	}{
+		"pruning fails":       {members: []pipeline.Archive{{Uploading: true, Problem: "cannot prune"}}},
+		"a follower refuses":  {members: []pipeline.Archive{{BaseError: "no recipient"}, {}}},
+		"all refuse":          {members: []pipeline.Archive{{BaseError: "no recipient"}}, fails: true},
+		"the uploader fails":  {members: []pipeline.Archive{{}, {Uploading: true, BaseError: "denied"}}, fails: true},
+		"another one has won": {members: []pipeline.Archive{{BaseError: "denied"}, {BaseIndex: 9}}, done: true},
+	} {
+		var members []pipeline.Member
+		for _, a := range c.members {
+			members = append(members, pipeline.Member{Health: &pipeline.MemberHealth{Archive: &a}})
+		}
+		if done, err := baseOutcome(members, 9); done != c.done || (err != nil) != c.fails {
+			t.Errorf("%s: done %t, error %v", name, done, err)
 		}
 	}
 }

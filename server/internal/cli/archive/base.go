@@ -8,12 +8,12 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"strings"
 	"time"
 
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
+	"sluice/server/web/pipeline"
 )
 
 const baseHelp = `Usage: sluice archive base [flags]
@@ -95,17 +95,27 @@ func baseDone(ctx context.Context, client *adminclient.Client, timeout time.Dura
 	if err != nil {
 		return false, err
 	}
-	var failure error
-	for _, m := range report.Cluster.Members {
+	return baseOutcome(report.Cluster.Members, index)
+}
+
+func baseOutcome(members []pipeline.Member, index uint64) (done bool, failure error) {
+	var uploaderFails, uploaderWorks, anyWorks bool
+	for _, m := range members {
 		if m.Health == nil || m.Health.Archive == nil {
 			continue
 		}
 		switch a := m.Health.Archive; {
 		case a.BaseIndex >= index:
 			return true, nil
-		case strings.HasPrefix(a.Problem, "cannot "):
-			failure = fmt.Errorf("%s %s; it keeps trying", m.Name, a.Problem)
+		case a.BaseError == "":
+			uploaderWorks, anyWorks = uploaderWorks || a.Uploading, true
+		case !uploaderFails:
+			uploaderFails = a.Uploading
+			failure = fmt.Errorf("%s cannot upload it: %s; the request stays in force", m.Name, a.BaseError)
 		}
+	}
+	if uploaderWorks || anyWorks && !uploaderFails {
+		return false, nil
 	}
 	return false, failure
 }

@@ -54,8 +54,9 @@ func NewCatalog(baseNames, segmentNames []string) *Catalog {
 	return c
 }
 
+// longer prefers b on a tie. It ends earlier, so its times are at least as fine.
 func longer(a, b *link) *link {
-	if a != nil && a.end.Index >= b.end.Index {
+	if a != nil && a.end.Index > b.end.Index {
 		return a
 	}
 	return b

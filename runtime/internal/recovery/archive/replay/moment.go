@@ -47,7 +47,8 @@ type timed struct {
 // uncertainError is a target time that the archive cannot place.
 func uncertainError(cause string, from, to format.Point) error {
 	return fmt.Errorf("the archive cannot tell the state at that time, because %s: it lies between %s and %s. "+
-		"Choose a revision with sluice history --from, and pass it as --to-revision", cause, describe(from), describe(to))
+		"Choose a revision with sluice history --from, and pass it as --to-revision; that leaves out leases and users "+
+		"that followed it", cause, describe(from), describe(to))
 }
 
 const (
@@ -64,29 +65,35 @@ func (s *search) resolve(ctx context.Context) (index uint64, err error) {
 		if i < 0 {
 			return 0, s.unreachable(format.Point{})
 		}
-		if err := s.checkOrder(m, i); err != nil {
+		last, err := s.checkOrder(m, i)
+		if err != nil {
 			return 0, err
 		}
-		points, err := s.around(ctx, m, s.catalog.Chains[i])
+		points, err := s.around(ctx, m, s.catalog.Chains[i], last)
 		if _, damaged := errors.AsType[*objectError](err); damaged {
 			continue
 		} else if err != nil {
 			return 0, err
 		}
-		return s.cut(m, points)
+		cut, err := s.cut(m, points)
+		if err == nil && last.Revision > cut.Revision && m.target.Sub(last.Time) > disorderMax { // on another branch
+			return 0, uncertainError(inexact, cut, last.Point)
+		}
+		return cut.Index, err
 	}
 }
 
 // checkOrder fails if the names show a time after the target, and then one before it. base is the last base before it.
-func (s *search) checkOrder(m moment, base int) error {
-	last := s.bases[base].Point
+// It returns the last segment before the target on any branch, or the point of the base.
+func (s *search) checkOrder(m moment, base int) (format.Segment, error) {
+	last := format.Segment{Point: s.bases[base].Point}
 	before, late := format.Point{}, format.Point{}
 	for _, name := range s.segments {
 		segment, ok := format.ParseSegment(name)
 		switch {
 		case !ok:
 		case m.notAfter(segment.Time) && segment.Index >= last.Index:
-			last = segment.Point
+			last = segment
 		case m.late(segment.Time) && late.Index == 0:
 			late = segment.Point
 		}
@@ -95,24 +102,41 @@ func (s *search) checkOrder(m moment, base int) error {
 		}
 	}
 	if i := slices.IndexFunc(s.bases[:base], func(b format.Base) bool { return m.late(b.Time) }); i >= 0 {
-		return uncertainError(outOfOrder, s.bases[max(i-1, 0)].Point, last)
+		return last, uncertainError(outOfOrder, s.bases[max(i-1, 0)].Point, last.Point)
 	}
 	if late.Index != 0 && late.Index < last.Index {
 		earlier := s.lastBase(func(b format.Base) bool { return b.Index < late.Index })
-		return uncertainError(outOfOrder, cmp.Or(before, s.bases[max(earlier, 0)].Point), last)
+		return last, uncertainError(outOfOrder, cmp.Or(before, s.bases[max(earlier, 0)].Point), last.Point)
 	}
-	return nil
+	return last, nil
+}
+
+// neighbours returns a chain's segments, and the place of the first that follows the target. If last is further than
+// the chain's own last segment before the target, its branch has finer times and is returned instead.
+func (s *search) neighbours(m moment, chain format.Chain, last format.Segment) (segments []format.Segment, next int) {
+	segments = slices.Collect(chain.Segments())
+	next = len(segments)
+	for next > 0 && !m.notAfter(segments[next-1].Time) {
+		next--
+	}
+	if last.Index <= chain.Base.Index || next > 0 && last.Index <= segments[next-1].Index {
+		return segments, next
+	}
+	for _, name := range s.segments {
+		if after, ok := format.ParseSegment(name); ok && after.From == last.Position {
+			return []format.Segment{last, after}, 1
+		}
+	}
+	return segments, next
 }
 
 // around returns the points of a chain around the target: those of the last object before it, and of the next segment.
 // It excludes an object that is damaged, and returns that error.
-func (s *search) around(ctx context.Context, m moment, chain format.Chain) (points []timed, err error) {
+func (s *search) around(
+	ctx context.Context, m moment, chain format.Chain, last format.Segment,
+) (points []timed, err error) {
 	a := s.archive
-	segments := slices.Collect(chain.Segments())
-	next := len(segments)
-	for next > 0 && !m.notAfter(segments[next-1].Time) {
-		next--
-	}
+	segments, next := s.neighbours(m, chain, last)
 	if base := chain.Base; next == 0 {
 		content, err := a.decode(a.fetch(ctx, s.basePath(base)))
 		if _, damaged := errors.AsType[*objectError](err); damaged {
@@ -143,28 +167,28 @@ func (s *search) around(ctx context.Context, m moment, chain format.Chain) (poin
 }
 
 // cut returns the last of points that precedes the target. One of them has a time that is not after it.
-func (s *search) cut(m moment, points []timed) (index uint64, err error) {
+func (s *search) cut(m moment, points []timed) (none format.Point, err error) {
 	i := len(points) - 1
 	for !m.notAfter(points[i].Time) {
 		i--
 	}
 	before, last := points[i], points[len(points)-1]
 	if late := slices.IndexFunc(points[:i], func(p timed) bool { return m.late(p.doubt.Earliest) }); late >= 0 {
-		return 0, uncertainError(outOfOrder, points[max(late-1, 0)].Point, before.Point)
+		return none, uncertainError(outOfOrder, points[max(late-1, 0)].Point, before.Point)
 	}
 	certain := !before.doubt.Latest.After(m.target)
 	switch {
 	case certain && i+1 == len(points) && before.Time.Equal(m.target):
-		return before.Index, nil
+		return before.Point, nil
 	case i+1 == len(points) && last.Index < s.newest.Index:
-		return 0, s.unreachable(last.Point)
+		return none, s.unreachable(last.Point)
 	case i+1 == len(points) && certain:
-		return 0, &ShortError{Last: last.Point, target: m.target}
+		return none, &ShortError{Last: last.Point, target: m.target}
 	case !certain:
-		return 0, uncertainError(inexact, points[max(i-1, 0)].Point, points[min(i+1, len(points)-1)].Point)
+		return none, uncertainError(inexact, points[max(i-1, 0)].Point, points[min(i+1, len(points)-1)].Point)
 	}
 	if after := points[i+1]; !m.plausible(after.Time) || !after.doubt.Earliest.After(m.target) {
-		return 0, uncertainError(inexact, before.Point, after.Point)
+		return none, uncertainError(inexact, before.Point, after.Point)
 	}
-	return before.Index, nil
+	return before.Point, nil
 }

@@ -44,8 +44,7 @@ type ShortError struct {
 
 func (e *ShortError) Error() string {
 	return fmt.Sprintf("the archive ends %v before that time, at %s; later changes may not have been archived. "+
-		"To use that state, pass --to-revision %d",
-		e.target.Sub(e.Last.Time).Round(time.Millisecond), describe(e.Last), e.Last.Revision)
+		"For that state, leave out --to-time", e.target.Sub(e.Last.Time).Round(time.Millisecond), describe(e.Last))
 }
 
 // brokenError is a problem with an object, and the last point that can be restored without it.
