@@ -11,6 +11,11 @@ spec:
 # /api/v1/namespaces
 metadata: {name: shop}
 ---
+# /api/v1/namespaces/shop/configmaps
+metadata:
+  name: tenant
+  ownerReferences: [{apiVersion: v1, kind: Namespace, name: shop, uid: UID}]
+---
 # /api/v1/persistentvolumes
 metadata: {name: shop}
 spec:

@@ -3,8 +3,8 @@
 //
 // The controllers keep running, which sets the order of the writes:
 //
-//   - The Namespace object is last. Until it exists, the API server refuses to create or update anything in the
-//     namespace, so no controller can replace a Secret or a claim that is about to return.
+//   - The Namespace object follows everything that it does not own. Until it exists, the API server refuses to create
+//     or update anything in the namespace, so no controller can replace a Secret or a claim that is about to return.
 //   - Owners precede their dependents, which the garbage collector would otherwise delete.
 package kubernetes
 

@@ -7,8 +7,12 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
 
-// depthLast is beyond any real chain of owners.
-const depthLast = 100
+const (
+	// depthLast is beyond any real chain of owners.
+	depthLast = 100
+	// depthNamespace puts the Namespace object after everything that it does not own.
+	depthNamespace = 2 * depthLast
+)
 
 // assumedDepth places an object whose owners are unreadable: custom resources own workloads, and both own the rest.
 func assumedDepth(o *object) int {

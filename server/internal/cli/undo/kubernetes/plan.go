@@ -78,12 +78,12 @@ func Plan(past, now *State) (Rescue, error) {
 	}
 	created := slices.DeleteFunc(slices.Clone(past.inside), func(o *object) bool { return !p.fate(o).create })
 	p.checkOutside(created)
-	stages := p.stages(created)
 	if now.self() == nil {
-		stages = append(stages, []*mvccpb.KeyValue{self.kv})
+		p.fates[self] = fate{create: true, present: true, depth: depthNamespace}
+		created = append(created, self)
 	}
 	slices.SortStableFunc(p.notes, func(a, b Note) int { return bytes.Compare(a.Key, b.Key) })
-	return Rescue{stages, p.notes}, nil
+	return Rescue{p.stages(created), p.notes}, nil
 }
 
 func (p *planner) note(o *object, v Verdict, format string, args ...any) {
@@ -138,14 +138,7 @@ func (p *planner) decide(o *object) fate {
 func (p *planner) followOwners(o *object) fate {
 	f, gone, verdict := fate{create: true, present: true}, 0, Needless
 	for _, reference := range o.owners {
-		by := p.byUID[reference.UID]
-		if by == nil {
-			by = p.encrypted[reference.Name]
-		}
-		if by == nil { // a cluster-scoped owner
-			continue
-		}
-		switch theirs := p.fate(by); {
+		switch theirs := p.ownerFate(reference); {
 		case theirs.present:
 			f.depth = max(f.depth, theirs.depth+1)
 		case theirs.verdict == Needless:
@@ -158,4 +151,27 @@ func (p *planner) followOwners(o *object) fate {
 		return p.leave(o, verdict, "its owner, %s %s, does not return", o.owners[0].Kind, o.owners[0].Name)
 	}
 	return f
+}
+
+// depthOutside is the depth of an owner that was never deleted, and so does not delay its dependents.
+const depthOutside = -1
+
+// ownerFate finds the owner that reference names. One that is not in these keys is assumed to exist.
+func (p *planner) ownerFate(reference owner) fate {
+	if by := p.byUID[reference.UID]; by != nil {
+		return p.fate(by)
+	}
+	if p.past.namespace.is(reference) {
+		switch live := p.now.self(); {
+		case live == nil:
+			return fate{present: true, depth: depthNamespace}
+		case live.readable() && live.uid != reference.UID:
+			return fate{verdict: Lost}
+		}
+		return fate{present: true}
+	}
+	if by := p.encrypted[reference.Name]; by != nil {
+		return p.fate(by)
+	}
+	return fate{present: true, depth: depthOutside}
 }

@@ -119,6 +119,23 @@ func TestOwnersComeFirstAndTheNamespaceLast(t *testing.T) {
 		"create persistentvolumeclaims/shop/data", "create namespaces/shop")
 }
 
+func TestWhatTheNamespaceOwnsComesAfterIt(t *testing.T) {
+	ofNamespace := metadata{uid: "role", owners: []owner{{"Namespace", "shop", "shop", false}}}
+	past := keys{
+		"roles/shop/tenant": asProtobuf(ofNamespace, ""), "rolebindings/shop/tenant": stored("binding", "role"),
+		"secrets/shop/shop": encrypted,
+	}
+	const secret, role = "create secrets/shop/shop", "create roles/shop/tenant"
+	const binding, exists = "create rolebindings/shop/tenant", "check namespaces/shop: it exists"
+	wantPlan(t, past, keys{}, secret, "create namespaces/shop", role, binding)
+	for _, live := range []string{stored("shop"), encrypted} {
+		wantPlan(t, past, keys{"namespaces/shop": live, "secrets/shop/shop": encrypted}, role, binding, exists)
+	}
+	wantPlan(t, past, keys{"namespaces/shop": stored("newer")}, secret, exists,
+		"lost rolebindings/shop/tenant: its owner",
+		"lost roles/shop/tenant: its owner, Namespace shop, does not return")
+}
+
 func TestACycleOfOwnersIsCreated(t *testing.T) {
 	wantPlan(t, keys{"roles/shop/a": stored("a", "b"), "roles/shop/b": stored("b", "a")}, keys{},
 		"create roles/shop/b", "create roles/shop/a", "create namespaces/shop")

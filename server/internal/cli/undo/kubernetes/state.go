@@ -56,8 +56,10 @@ func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, err
 }
 
 // owns reports whether the Namespace object is an owner of o.
-func (n Namespace) owns(o *object) bool {
-	return slices.ContainsFunc(o.owners, func(by owner) bool { return by.Kind == "Namespace" && by.Name == n.name })
+func (n Namespace) owns(o *object) bool { return slices.ContainsFunc(o.owners, n.is) }
+
+func (n Namespace) is(reference owner) bool {
+	return reference.Kind == "Namespace" && reference.Name == n.name
 }
 
 // self returns the Namespace object, or nil.
