@@ -47,7 +47,8 @@ type fate struct {
 type planner struct {
 	past, now *State
 	byUID     map[string]*object
-	encrypted map[string]*object // unreadable objects by name, which is all that matches them to an owner reference
+	encrypted map[string]*object  // unreadable objects by name, which is all that matches them to an owner reference
+	outside   map[string]location // cluster-scoped objects by UID
 	fates     map[*object]fate
 	notes     []Note
 }
@@ -68,6 +69,12 @@ func Plan(past, now *State) (Rescue, error) {
 	}
 	p := &planner{
 		past: past, now: now, byUID: map[string]*object{}, encrypted: map[string]*object{}, fates: map[*object]fate{},
+		outside: map[string]location{},
+	}
+	for place, m := range past.clusterScoped {
+		if m.readable() {
+			p.outside[m.uid] = place
+		}
 	}
 	for _, o := range past.inside {
 		if o.readable() {
@@ -170,7 +177,12 @@ func (p *planner) ownerFate(reference owner) fate {
 		}
 		return fate{present: true}
 	}
-	if by := p.encrypted[reference.Name]; by != nil {
+	if place, found := p.outside[reference.UID]; found {
+		live, exists := p.now.clusterScoped[place]
+		if !exists || live.terminating || live.readable() && live.uid != reference.UID {
+			return fate{verdict: Lost}
+		}
+	} else if by := p.encrypted[reference.Name]; by != nil {
 		return p.fate(by)
 	}
 	return fate{present: true, depth: depthOutside}

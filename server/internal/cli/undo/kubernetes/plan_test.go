@@ -136,6 +136,20 @@ func TestWhatTheNamespaceOwnsComesAfterIt(t *testing.T) {
 		"lost roles/shop/tenant: its owner, Namespace shop, does not return")
 }
 
+func TestAnObjectWhoseClusterScopedOwnerIsGoneIsLost(t *testing.T) {
+	past := keys{}
+	for _, name := range []string{"deleted", "encrypted", "kept", "leaving", "replaced"} {
+		past["example.com/tenants/"+name], past["roles/shop/"+name] = stored(name), stored("role-"+name, name)
+	}
+	wantPlan(t, past, keys{
+		"example.com/tenants/encrypted": encrypted, "example.com/tenants/kept": stored("kept"),
+		"example.com/tenants/leaving": terminating("leaving"), "example.com/tenants/replaced": stored("newer"),
+	},
+		"create roles/shop/encrypted roles/shop/kept", "create namespaces/shop",
+		"lost roles/shop/deleted: its owner, Kind deleted, does not return", "lost roles/shop/leaving: its owner",
+		"lost roles/shop/replaced: its owner")
+}
+
 func TestACycleOfOwnersIsCreated(t *testing.T) {
 	wantPlan(t, keys{"roles/shop/a": stored("a", "b"), "roles/shop/b": stored("b", "a")}, keys{},
 		"create roles/shop/b", "create roles/shop/a", "create namespaces/shop")

@@ -26,11 +26,13 @@ type State struct {
 	inside    []*object // in key order, without events
 	outside   []*object // in key order
 	byPlace   map[location]*object
+	// clusterScoped has every such object, without its value, because any of them can be an owner.
+	clusterScoped map[location]metadata
 }
 
 // Read takes all keys with the namespace's Prefix in key order, and keeps those that Plan needs.
 func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, error) {
-	s := &State{namespace: n, byPlace: map[location]*object{}}
+	s := &State{namespace: n, byPlace: map[location]*object{}, clusterScoped: map[location]metadata{}}
 	for kv, err := range records {
 		if err != nil {
 			return nil, err
@@ -41,6 +43,9 @@ func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, err
 			continue
 		}
 		o := &object{place, readMetadata(kv.Value), kv}
+		if place.namespace == "" {
+			s.clusterScoped[place] = o.metadata
+		}
 		switch {
 		case place.namespace == n.name:
 			s.inside = append(s.inside, o)
