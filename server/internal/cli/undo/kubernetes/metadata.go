@@ -79,6 +79,26 @@ func protobufMetadata(envelope []byte) metadata {
 	return m
 }
 
+// claimUID returns the UID in the claimRef of a PersistentVolume, or nothing.
+func claimUID(volume []byte) string {
+	const fieldSpec, fieldClaimRef, fieldClaimUID = 2, 4, 4
+	if envelope, ok := bytes.CutPrefix(volume, []byte(protobufMagic)); ok {
+		spec := decode(decode(decode(envelope).last(fieldRaw)).last(fieldSpec))
+		return string(decode(spec.last(fieldClaimRef)).last(fieldClaimUID))
+	}
+	var object struct {
+		Spec struct {
+			ClaimRef struct {
+				UID string `json:"uid"`
+			} `json:"claimRef"`
+		} `json:"spec"`
+	}
+	if json.Unmarshal(volume, &object) != nil {
+		return ""
+	}
+	return object.Spec.ClaimRef.UID
+}
+
 // message holds the values of a protobuf message by field number. Numbers stay encoded.
 type message map[protowire.Number][][]byte
 

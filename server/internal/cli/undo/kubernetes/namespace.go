@@ -1,5 +1,5 @@
 // Package kubernetes decides how to bring back a deleted namespace from the keys of a Kubernetes API server. It does no
-// I/O, decodes only the metadata of objects, and never changes a value.
+// I/O, decodes only metadata and the claims of volumes, and never changes a value.
 //
 // The controllers keep running, which sets the order of the writes:
 //

@@ -102,13 +102,13 @@ func (p *planner) checkVolume(claim *object, pastVolumes []*object) {
 		return
 	}
 	for _, volume := range pastVolumes {
-		if !volume.mentions(claim.uid) {
+		if !volume.mentions(claim.uid) || claimUID(volume.kv.Value) != claim.uid { // the search is cheaper
 			continue
 		}
 		switch live := p.now.byPlace[volume.location]; {
 		case live == nil || live.terminating:
 			p.note(volume, Lost, "the volume was deleted, so the claim %s returns without its data", claim.name)
-		case !live.mentions(claim.uid):
+		case claimUID(live.kv.Value) != claim.uid:
 			p.note(volume, Check, "it is no longer reserved for the claim %s", claim.name)
 		}
 	}

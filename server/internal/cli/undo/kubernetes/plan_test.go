@@ -50,6 +50,11 @@ func address(namespace, service string) string {
 	return withSpec("ip", field(1, field(1, "")+field(2, "services")+field(3, namespace)+field(4, service)))
 }
 
+// volume is bound to a claim. Like a provisioned one, it also has its first claim's UID in its name.
+func volume(firstUID, claimUID string) string {
+	return withSpec("volume", field(2, "pvc-"+firstUID)+field(4, field(1, "PersistentVolumeClaim")+field(4, claimUID)))
+}
+
 // keys holds values by their keys below /registry/.
 type keys map[string]string
 
@@ -233,10 +238,11 @@ func TestWhatIsMissingOutsideTheNamespaceIsListed(t *testing.T) {
 	}
 	for _, name := range []string{"deleted", "retained", "reused"} {
 		past["persistentvolumeclaims/shop/"+name] = stored("uid-" + name)
-		past["persistentvolumes/"+name] = withSpec("volume", "uid-"+name)
+		past["persistentvolumes/"+name] = volume("uid-"+name, "uid-"+name)
 	}
 	wantPlan(t, past, keys{
-		"persistentvolumes/retained": past["persistentvolumes/retained"], "persistentvolumes/reused": stored("volume"),
+		"persistentvolumes/retained": past["persistentvolumes/retained"],
+		"persistentvolumes/reused":   volume("uid-reused", "uid-other"),
 	},
 		"create persistentvolumeclaims/shop/deleted persistentvolumeclaims/shop/retained "+
 			"persistentvolumeclaims/shop/reused",
@@ -244,6 +250,17 @@ func TestWhatIsMissingOutsideTheNamespaceIsListed(t *testing.T) {
 		"lost example.com/carts/shop/a: its CustomResourceDefinition is gone",
 		"lost persistentvolumes/deleted: the volume was deleted",
 		"check persistentvolumes/reused: it is no longer reserved")
+}
+
+func TestAVolumesClaimIsReadFromProtobufAndJSON(t *testing.T) {
+	for value, want := range map[string]string{
+		volume("first", "claim"): "claim", `{"spec":{"claimRef":{"uid":"claim"}}}`: "claim",
+		stored("unbound"): "", encrypted: "",
+	} {
+		if got := claimUID([]byte(value)); got != want {
+			t.Errorf("%q is reserved for %q, want %q", value, got, want)
+		}
+	}
 }
 
 func TestPlanNeedsAnActivePastAndASettledPresent(t *testing.T) {
