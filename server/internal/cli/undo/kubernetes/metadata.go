@@ -16,6 +16,7 @@ const (
 	fieldRaw      = 2
 	fieldMetadata = 1
 
+	fieldNamespace         = 3
 	fieldUID               = 5
 	fieldDeletionTimestamp = 9
 	fieldOwnerReferences   = 13
@@ -28,9 +29,10 @@ const (
 
 // metadata is the part of ObjectMeta that a rescue needs. It is zero if the value is unreadable.
 type metadata struct {
-	uid         string
-	terminating bool // it has a deletion timestamp
-	owners      []owner
+	uid               string
+	terminating       bool // it has a deletion timestamp
+	owners            []owner
+	declaredNamespace string // as the value has it, whatever the key says
 }
 
 type owner struct {
@@ -53,6 +55,7 @@ func readMetadata(value []byte) metadata {
 	}
 	var object struct {
 		Metadata struct {
+			Namespace         string  `json:"namespace"`
 			UID               string  `json:"uid"`
 			DeletionTimestamp string  `json:"deletionTimestamp"`
 			OwnerReferences   []owner `json:"ownerReferences"`
@@ -62,12 +65,13 @@ func readMetadata(value []byte) metadata {
 		return metadata{}
 	}
 	m := object.Metadata
-	return metadata{m.UID, m.DeletionTimestamp != "", m.OwnerReferences}
+	return metadata{m.UID, m.DeletionTimestamp != "", m.OwnerReferences, m.Namespace}
 }
 
 func protobufMetadata(envelope []byte) metadata {
 	meta := decode(decode(decode(envelope).last(fieldRaw)).last(fieldMetadata))
 	m := metadata{uid: string(meta.last(fieldUID)), terminating: len(meta[fieldDeletionTimestamp]) > 0}
+	m.declaredNamespace = string(meta.last(fieldNamespace))
 	for _, encoded := range meta[fieldOwnerReferences] {
 		reference := decode(encoded)
 		m.owners = append(m.owners, owner{

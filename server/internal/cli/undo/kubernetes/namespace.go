@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -52,10 +53,14 @@ func (n Namespace) Prefix() string { return n.prefix }
 func (n Namespace) Key() string { return n.prefix + namespaces + "/" + n.name }
 
 // location is a key taken apart. The namespace of a cluster-scoped object is empty.
-type location struct{ resource, namespace, name string }
+type location struct {
+	resource, namespace, name string
+	nested                    bool // the key has more parts than kube-apiserver writes, so the namespace is a guess
+}
 
 // locate splits a key of the form PREFIX/RESOURCE[/NAMESPACE]/NAME. Names have no slash. RESOURCE has two parts if it
-// starts with an API group, which has a dot, or with "services".
+// starts with an API group, which has a dot, or with "services". A longer key, as an aggregated API server may write,
+// is located only if one of its inner parts is the namespace's name.
 func (n Namespace) locate(key []byte) (_ location, ok bool) {
 	rest, ok := strings.CutPrefix(string(key), n.prefix)
 	parts := strings.Split(rest, "/")
@@ -66,7 +71,10 @@ func (n Namespace) locate(key []byte) (_ location, ok bool) {
 	case 2:
 		return location{resource: parts[0], name: parts[1]}, ok
 	case 3:
-		return location{parts[0], parts[1], parts[2]}, ok
+		return location{resource: parts[0], namespace: parts[1], name: parts[2]}, ok
+	}
+	if last := len(parts) - 1; last > 2 && slices.Contains(parts[1:last], n.name) {
+		return location{strings.Join(parts[:last], "/"), n.name, parts[last], true}, ok
 	}
 	return location{}, false
 }

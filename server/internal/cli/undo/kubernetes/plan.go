@@ -77,9 +77,10 @@ func Plan(past, now *State) (Rescue, error) {
 		}
 	}
 	for _, o := range past.inside {
-		if o.readable() {
+		switch first := p.encrypted[o.name]; {
+		case o.readable():
 			p.byUID[o.uid] = o
-		} else if first := p.encrypted[o.name]; first == nil || assumedDepth(o) < assumedDepth(first) {
+		case !o.nested && (first == nil || assumedDepth(o) < assumedDepth(first)):
 			p.encrypted[o.name] = o
 		}
 	}
@@ -118,6 +119,8 @@ func (p *planner) decide(o *object) fate {
 	switch live := p.now.byPlace[o.location]; {
 	case live != nil && !live.terminating && live.sameAs(o):
 		return fate{present: true}
+	case live == nil && o.nested && o.declaredNamespace != o.namespace:
+		return p.leave(o, Check, "it is missing and may belong to the namespace; if so, revert it with --exact-key")
 	case o.terminating:
 		return p.leave(o, Needless, "it was already being deleted")
 	case transient && o.controlled():

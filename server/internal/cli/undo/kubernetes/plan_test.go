@@ -22,7 +22,7 @@ func field(number protowire.Number, content string) string {
 
 // asProtobuf encodes an object as the API server stores a built-in one.
 func asProtobuf(m metadata, spec string) string {
-	meta := field(1, "name") + field(5, m.uid) + "\x38\x01"
+	meta := field(1, "name") + field(3, m.declaredNamespace) + field(5, m.uid) + "\x38\x01"
 	if m.terminating {
 		meta += field(9, "\x08\x01")
 	}
@@ -104,12 +104,27 @@ func TestOnlyTheNamespacesOwnKeysAreCreated(t *testing.T) {
 		"configmaps/shop/a", "example.com/carts/shop/a", "services/endpoints/shop/a",
 		"events/shop/a", "configmaps/shop-eu/a", "configmaps/default/shop", "namespaces/shop-eu", "clusterroles/shop",
 		"example.com/shop/cluster-scoped", "example.com/shop/default/a", "example.com/carts/shop", "shop/default/a",
-		"services/specs/default/shop", "other-cluster/configmaps/shop/a", "health",
+		"services/specs/default/shop", "other-cluster/configmaps/shop/a", "other-cluster/namespaces/shop",
+		"health",
 	} {
 		past[key] = stored(key)
 	}
 	wantPlan(t, past, keys{},
 		"create configmaps/shop/a example.com/carts/shop/a services/endpoints/shop/a", "create namespaces/shop")
+}
+
+func TestLongerKeysAreCreatedIfTheirValueNamesTheNamespace(t *testing.T) {
+	in := func(namespace string) string {
+		return asProtobuf(metadata{uid: "uid", declaredNamespace: namespace}, "")
+	}
+	const group = "wardle/example.com/"
+	wantPlan(t, keys{
+		group + "carts/shop/a": in("shop"), group + "carts/shop/secret": encrypted, group + "carts/eu/a": in("eu"),
+		group + "carts/shop/back": in("shop"), group + "shop/cluster-scoped": in(""),
+		"cluster2/configmaps/shop/a": in("shop"), "cluster2/namespaces/shop": in(""),
+	}, keys{group + "carts/shop/back": in("shop")},
+		"create "+group+"carts/shop/a", "create namespaces/shop",
+		"check "+group+"carts/shop/secret: it is missing", "check "+group+"shop/cluster-scoped: it is missing")
 }
 
 func TestOwnersComeFirstAndTheNamespaceLast(t *testing.T) {
@@ -298,9 +313,10 @@ func TestADeletionBeginsWithItsTimestamp(t *testing.T) {
 }
 
 func TestMetadataIsReadFromProtobufAndJSON(t *testing.T) {
-	want := metadata{"uid", true, []owner{{"Job", "a", "1", true}, {"Node", "b", "2", false}}}
+	want := metadata{"uid", true, []owner{{"Job", "a", "1", true}, {"Node", "b", "2", false}}, "shop"}
 	inJSON, err := json.Marshal(map[string]any{"metadata": map[string]any{
 		"uid": "uid", "deletionTimestamp": "2030-01-01T00:00:00Z", "ownerReferences": want.owners,
+		"namespace": "shop",
 	}})
 	if err != nil {
 		t.Fatal(err)

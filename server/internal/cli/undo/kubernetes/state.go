@@ -33,9 +33,15 @@ type State struct {
 // Read takes all keys with the namespace's Prefix in key order, and keeps those that Plan needs.
 func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, error) {
 	s := &State{namespace: n, byPlace: map[location]*object{}, clusterScoped: map[location]metadata{}}
+	var otherClusters [][]byte // longer prefixes that have a Namespace object of this name
+	namespaceSuffix := []byte(namespaces + "/" + n.name)
 	for kv, err := range records {
 		if err != nil {
 			return nil, err
+		}
+		prefix, found := bytes.CutSuffix(kv.Key, namespaceSuffix)
+		if found && len(prefix) > len(n.prefix) && bytes.HasSuffix(prefix, []byte("/")) {
+			otherClusters = append(otherClusters, prefix)
 		}
 		place, ok := n.locate(kv.Key)
 		foreign := place.namespace != "" && place.namespace != n.name
@@ -57,6 +63,10 @@ func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, err
 		}
 		s.byPlace[place] = o
 	}
+	s.inside = slices.DeleteFunc(s.inside, func(o *object) bool {
+		holds := func(prefix []byte) bool { return bytes.HasPrefix(o.kv.Key, prefix) }
+		return o.nested && slices.ContainsFunc(otherClusters, holds)
+	})
 	return s, nil
 }
 
