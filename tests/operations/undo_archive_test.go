@@ -34,6 +34,12 @@ func (u undoTest) awaitArchived(from, revision string) {
 		})
 }
 
+func (u undoTest) stopArchiving() {
+	check(u, u.member.Stop())
+	u.member.Extra = append(u.member.Extra, "--archive-url=")
+	check(u, u.member.Start(u.Context()))
+}
+
 func TestHistoryReadsTimesAndUsersFromTheArchiveWithoutACluster(t *testing.T) {
 	u, from := withArchive(t)
 	enableAuth(t, u.member)
@@ -74,9 +80,7 @@ func TestRevertToATimeAfterTheArchiveNeedsAnIdleCluster(t *testing.T) {
 	args := []string{"--prefix=/a/", from, "--apply", "--to-time", time.Now().Format(time.RFC3339Nano)}
 	u.wantText(u.run(0, "revert", args...), "Going back to revision "+last+", archived at 20", "Nothing to do")
 
-	check(t, u.member.Stop())
-	u.member.Extra = append(u.member.Extra, "--archive-url=")
-	check(t, u.member.Start(t.Context()))
+	u.stopArchiving()
 	u.put("/a/unarchived", "v")
 	want := u.state()
 	args[len(args)-1] = time.Now().Format(time.RFC3339Nano)
@@ -97,4 +101,20 @@ func TestUnchangedSinceFindsCompactedDeletionsInTheArchive(t *testing.T) {
 		t.Errorf("the archive has all deletions, but the output warns:\n%s", out)
 	}
 	u.wantState(map[string]string{"/a/0000": "old", "/first": "again"})
+}
+
+func TestPreviewNamesTheRevisionOfATargetThatCanMove(t *testing.T) {
+	u, from := withArchive(t)
+	target := u.put("/a/key", "v")
+	u.awaitArchived(from, target)
+	between := time.Now().Format(time.RFC3339Nano)
+	base := u.deletePrefix("/a/")
+	u.awaitArchived(from, base)
+	u.wantText(u.run(0, "revert", "--prefix=/a/", from, "--to-time", between),
+		fmt.Sprintf("add --apply --unchanged-since %s, and replace --to-time with --to-revision %s", base, target))
+
+	u.stopArchiving()
+	last := u.put("/a/unarchived", "v")
+	u.wantText(u.run(0, "revert", "--prefix=/a/", from),
+		fmt.Sprintf("add --apply --unchanged-since %s --to-revision %s", last, base))
 }

@@ -29,6 +29,26 @@ func (p *past) addFlags(flags *flag.FlagSet) {
 // chosen reports whether there is a revision or a time.
 func (p *past) chosen() bool { return p.revision != 0 || !p.time.IsZero() }
 
+// targetFlag is how the user chose the past. Only a revision is sure to mean the same in another run.
+type targetFlag int
+
+const (
+	toRevision targetFlag = iota
+	toTime
+	noTarget
+)
+
+// targetFlag must be called before the revision is looked up.
+func (p *past) targetFlag() targetFlag {
+	switch {
+	case p.revision != 0:
+		return toRevision
+	case !p.time.IsZero():
+		return toTime
+	}
+	return noTarget
+}
+
 func (p *past) check() error {
 	switch {
 	case !p.archived() && (!p.time.IsZero() || p.archive.History != ""):

@@ -14,6 +14,7 @@ import (
 
 // plan reads the past and the present, and decides what to write.
 func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
+	report := &revertReport{Applied: r.apply, ofNamespace: r.namespace != nil, targetFlag: r.past.targetFlag()}
 	current, err := c.revision(ctx, r.keys[0]) // before a long download
 	if err != nil {
 		return nil, err
@@ -44,8 +45,7 @@ func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
 	if newest > current {
 		return nil, fmt.Errorf("revision %d is in the future: the cluster is at revision %d", newest, current)
 	}
-	report := &revertReport{Base: r.base, Applied: r.apply, ofNamespace: r.namespace != nil}
-	report.onlyCreates = r.onlyDeleted || report.ofNamespace
+	report.Base, report.onlyCreates = r.base, r.onlyDeleted || report.ofNamespace
 	if r.namespace != nil {
 		err = r.compareNamespace(ctx, c, current, report)
 	} else {

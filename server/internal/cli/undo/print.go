@@ -57,7 +57,21 @@ type revertReport struct {
 
 	ofNamespace bool
 	onlyCreates bool
+	targetFlag  targetFlag
 	stages      [][]*change // in the order of writing
+}
+
+// sameAgain names the flags with which another run has this one's base and target.
+func (r *revertReport) sameAgain() string {
+	flags := fmt.Sprintf("--unchanged-since %d", r.Base)
+	switch r.targetFlag {
+	case toTime:
+		flags += fmt.Sprintf(", and replace --to-time with --to-revision %d", r.Target)
+	case noTarget:
+		flags += fmt.Sprintf(" --to-revision %d", r.Target)
+	case toRevision:
+	}
+	return flags
 }
 
 func (r *revertReport) changes() []*change { return slices.Concat(r.stages...) }
@@ -219,7 +233,7 @@ func (p *tablePrinter) result(r *revertReport) {
 	case !r.Applied:
 		p.line(fmt.Sprintf("Would revert %d of %d differing keys. Nothing was changed.",
 			r.count(pending), len(changes)))
-		p.line(fmt.Sprintf("To write exactly these changes, add --apply --unchanged-since %d", r.Base))
+		p.line("To write exactly these changes, add --apply " + r.sameAgain())
 	case r.ofNamespace:
 		p.line(fmt.Sprintf("Created %d of %d objects from revision %d; %d lost.",
 			r.count(reverted), len(changes), r.Target, r.lost()))

@@ -141,7 +141,7 @@ func (r *revert) run(ctx context.Context, c *cluster, out printer) error {
 	out.result(report)
 	switch {
 	case err != nil:
-		err = fmt.Errorf("%w; to continue, run the command again with --unchanged-since %d", err, r.base)
+		err = fmt.Errorf("%w; to continue, run the command again with %s", err, report.sameAgain())
 	case r.apply && report.count(conflict)+report.count(tooLarge)+report.lost() > 0:
 		err = errKeysLeft
 	}
