@@ -118,3 +118,26 @@ func TestPreviewNamesTheRevisionOfATargetThatCanMove(t *testing.T) {
 	u.wantText(u.run(0, "revert", "--prefix=/a/", from),
 		fmt.Sprintf("add --apply --unchanged-since %s --to-revision %s", last, base))
 }
+
+func TestAnArchiveThatLacksTheLastDeletionIsRefused(t *testing.T) {
+	u, from := withArchive(t)
+	const key = "/registry/namespaces/shop"
+	u.put(key, `{"metadata":{"uid":"old"}}`)
+	archived := u.deletePrefix(key)
+	u.awaitArchived(from, archived)
+	u.stopArchiving()
+	created := u.put(key, `{"metadata":{"uid":"new"}}`)
+	began := u.put(key, `{"metadata":{"uid":"new","deletionTimestamp":"2030-01-01T00:00:00Z"}}`)
+	continued := u.put(key, `{"metadata":{"uid":"new","deletionTimestamp":"2030-01-01T00:00:00Z"},"spec":{}}`)
+	u.deletePrefix(key)
+	last := u.put("/first", "again")
+	want := u.state()
+	args := []string{"--namespace=shop", from, "--apply"}
+	u.wantText(u.run(1, "revert", args...), "began at revision "+began, "leave out --from")
+	u.compact(continued)
+	u.wantText(u.run(1, "revert", args...), "created again at revision "+created)
+	u.compact(last)
+	u.wantText(u.run(0, "revert", "--namespace=shop", from),
+		"the archive ends at revision "+archived+" and the cluster's history starts at revision "+last)
+	u.wantState(want)
+}

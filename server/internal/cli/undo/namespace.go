@@ -13,7 +13,7 @@ import (
 
 // aimAtDeletion refuses a terminating namespace. Unless the user has chosen a past, it chooses the revision before the
 // namespace's last deletion began.
-func (r *revert) aimAtDeletion(ctx context.Context, c *cluster, current int64) error {
+func (r *revert) aimAtDeletion(ctx context.Context, c *cluster, current int64, report *revertReport) error {
 	key := []byte(r.namespace.Key())
 	present, err := c.present(ctx, []*change{{key: key}})
 	if err != nil {
@@ -28,7 +28,9 @@ func (r *revert) aimAtDeletion(ctx context.Context, c *cluster, current int64) e
 	}
 	where, advice := "the archive", ""
 	if r.past.archived() {
-		err = search.inArchive(ctx, r.past.archive)
+		if err = search.inArchive(ctx, r.past.archive); err == nil && search.gap == nil {
+			err = search.afterArchive(ctx, c, report)
+		}
 	} else {
 		where, advice = "the cluster's history", "; if it has been compacted, use --from with the archive"
 		_, err = c.changes(ctx, span{key: key}, 1, search.end, search.visit)
@@ -60,7 +62,9 @@ type deletionSearch struct {
 
 	revision int64 // of that change, or 0
 	phase    kubernetes.Phase
-	gap      *gap // revisions that may hide a later change
+	gap      *gap  // revisions that may hide a later change
+	created  int64 // the revision that created the newest Namespace object seen
+	archived int64 // the archive has every change after the one found, up to this revision
 }
 
 // visit takes changes in the order of their revisions.
@@ -68,6 +72,7 @@ func (s *deletionSearch) visit(event *mvccpb.Event) {
 	if !bytes.Equal(event.GetKv().GetKey(), s.key) {
 		return
 	}
+	s.created = max(s.created, event.GetKv().GetCreateRevision(), event.GetPrevKv().GetCreateRevision())
 	if phase := kubernetes.PhaseOf(event); phase != kubernetes.Continues {
 		s.revision, s.phase = event.GetKv().GetModRevision(), phase
 	}
@@ -80,21 +85,46 @@ func (s *deletionSearch) inArchive(ctx context.Context, log changeLog) error {
 		return err
 	}
 	last := s.end
+	s.archived = s.end
 	for i, base := range slices.Backward(bases) {
 		if base.Revision >= last {
 			continue
 		}
-		whole, err := replay(ctx, log, base.Revision+1, last, s.visit)
+		reached, err := replay(ctx, log, base.Revision+1, last, s.visit)
 		if err != nil {
 			return err
 		}
-		if !whole && i < len(bases)-1 { // the newest log may end a moment before the cluster's
+		if i == len(bases)-1 { // the newest log may end before the cluster's
+			s.archived = reached
+		} else if reached < last {
 			s.gap = &gap{base.Revision + 1, last}
 		}
 		if s.revision != 0 || s.gap != nil {
 			return nil
 		}
 		last = base.Revision
+	}
+	return nil
+}
+
+// afterArchive searches the cluster's history for the revisions that the archive lacks at its end. It refuses a later
+// deletion than the archive's, and adds a note to report if compaction may hide one.
+func (s *deletionSearch) afterArchive(ctx context.Context, c *cluster, report *revertReport) error {
+	live := deletionSearch{key: s.key}
+	first, err := c.changes(ctx, span{key: s.key}, s.archived+1, s.end, live.visit)
+	switch {
+	case err != nil:
+		return err
+	case live.phase == kubernetes.Begins:
+		return fmt.Errorf("the last one began at revision %d, but the archive ends at revision %d: leave out --from, "+
+			"or give --to-revision for an older state", live.revision, s.archived)
+	case s.phase == kubernetes.Begins && live.created > s.revision:
+		return fmt.Errorf("it was created again at revision %d and deleted, but the archive ends at revision %d: "+
+			"give --to-revision for an older state", live.created, s.archived)
+	case first > s.archived+1:
+		reason := fmt.Sprintf("the archive ends at revision %d and the cluster's history starts at revision %d, "+
+			"so a later deletion between them would be missed", s.archived, first)
+		report.Notes = append(report.Notes, kubernetes.Note{Key: s.key, Verdict: kubernetes.Check, Reason: reason})
 	}
 	return nil
 }
@@ -114,7 +144,7 @@ func (r *revert) compareNamespace(ctx context.Context, c *cluster, current int64
 	if err != nil {
 		return fmt.Errorf("go back to revision %d: %w", r.past.revision, err)
 	}
-	report.Notes = rescue.Notes
+	report.Notes = append(report.Notes, rescue.Notes...)
 	for _, stage := range rescue.Stages {
 		changes := make([]*change, len(stage))
 		for i, kv := range stage {

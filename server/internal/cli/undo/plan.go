@@ -20,7 +20,7 @@ func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
 		return nil, err
 	}
 	if r.namespace != nil {
-		if err := r.aimAtDeletion(ctx, c, current); err != nil {
+		if err := r.aimAtDeletion(ctx, c, current, report); err != nil {
 			return nil, err
 		}
 	}
@@ -106,7 +106,7 @@ func (r *revert) leaveDeletedSince(ctx context.Context, c *cluster, current int6
 		unseen = max(unseen, first-1)
 	}
 	if unseen > r.base && r.past.archived() {
-		if whole, err := replay(ctx, r.past.archive, r.base+1, unseen, visit); err != nil || whole {
+		if reached, err := replay(ctx, r.past.archive, r.base+1, unseen, visit); err != nil || reached >= unseen {
 			return err
 		}
 	}

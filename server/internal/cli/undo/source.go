@@ -47,15 +47,21 @@ type changeLog interface {
 	Changes(context.Context, runtime.ArchiveWindow, func(runtime.ArchiveChange) bool) ([]runtime.ArchiveRange, error)
 }
 
-// replay calls visit with the changes from revision first to last, and reports whether the log has them all.
-func replay(ctx context.Context, log changeLog, first, last int64, visit func(*mvccpb.Event)) (whole bool, _ error) {
+// replay calls visit with the changes from revision first to last. It returns the revision up to which the log has them
+// all.
+func replay(ctx context.Context, log changeLog, first, last int64, visit func(*mvccpb.Event)) (int64, error) {
 	window := runtime.ArchiveWindow{FromRevision: first, ToRevision: last}
 	covered, err := log.Changes(ctx, window, func(c runtime.ArchiveChange) bool {
 		visit(c.Event)
 		return true
 	})
-	return len(covered) > 0 && len(gaps(covered)) == 0 &&
-		covered[0].First.Revision < first && covered[len(covered)-1].Last.Revision >= last, err
+	reached := first - 1
+	for _, r := range covered {
+		if r.First.Revision <= reached {
+			reached = max(reached, r.Last.Revision)
+		}
+	}
+	return reached, err
 }
 
 // gap is a run of revisions whose changes the archive lacks.
