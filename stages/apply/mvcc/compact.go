@@ -157,7 +157,7 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 		return nil, true
 	}
 	if c.tree != nil {
-		c.keep = survivors(c.tree, c.rev, c.readAll)
+		c.keep = survivors(c.tree, c.prev, c.rev, c.readAll)
 		c.tree = nil
 		c.hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 		c.from = revision{}.append(nil)

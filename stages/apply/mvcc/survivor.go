@@ -32,8 +32,9 @@ func startsRun(rest []survivor) bool {
 }
 
 // survivors returns, in order, what a compaction at rev leaves of the records up to rev: for each key the newest one if
-// it is no tombstone, and the tombstones of rev itself, which a watch from rev must still deliver.
-func survivors(tree *tree, rev int64, readAll bool) []survivor {
+// it is no tombstone, and the tombstones of rev itself, which a watch from rev must still deliver. prev is the compaction
+// before.
+func survivors(tree *tree, prev, rev int64, readAll bool) []survivor {
 	var keys int
 	tree.Ascend(func(it item) bool {
 		keys += len(it.page.ents)
@@ -62,6 +63,9 @@ func survivors(tree *tree, rev int64, readAll bool) []survivor {
 		}
 	} else {
 		markOthers(tree, rev, keep)
+		for i := 1; i < len(keep); i++ { // the index may have forgotten tombstones of prev, which the backend has kept
+			keep[i].afterOther = keep[i].afterOther || keep[i-1].main <= prev && prev <= keep[i].main
+		}
 	}
 	return keep
 }

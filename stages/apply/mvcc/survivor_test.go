@@ -68,7 +68,7 @@ func TestSkippingRecordsChangesNeitherTheHashNorTheDeletions(t *testing.T) {
 		for round, compacted := 0, int64(0); round < 6; round++ {
 			for range []int{400, 3, 30, 100}[random.IntN(min(round+1, 4))] {
 				ops := []wire.RequestOp{putOp(key(), strings.Repeat("v", random.IntN(300)))}
-				if k := key(); random.IntN(10) == 0 { // several changes of one key in a revision
+				if k := key(); random.IntN(5) == 0 { // several changes of one key in a revision
 					ops = append(ops, deleteOp(k, ""), putOp(k, "again"), deleteOp(key(), ""))
 				}
 				mustTxn(t, skipping, &wire.TxnRequest{Success: ops})
@@ -83,7 +83,7 @@ func TestSkippingRecordsChangesNeitherTheHashNorTheDeletions(t *testing.T) {
 			}
 			skipped += want.Scanned() - got.Scanned()
 			if random.IntN(3) == 0 { // the index may lag behind the backend
-				skipping.SweepIndex(random.IntN(1000))
+				skipping.SweepIndex(random.IntN(3000))
 			} else if random.IntN(3) == 0 {
 				var err error
 				if skipping, err = Load(skippingMem.snapshot(), skippingMem, Config{}, newLeases()); err != nil {
@@ -94,5 +94,23 @@ func TestSkippingRecordsChangesNeitherTheHashNorTheDeletions(t *testing.T) {
 	}
 	if skipped < 10_000 {
 		t.Errorf("only %d records were skipped", skipped)
+	}
+}
+
+func TestCompactionDeletesATombstoneThatOnlyTheBackendHasKept(t *testing.T) {
+	s, mem := emptyStore(t)
+	fill := func(prefix string) {
+		for i := range 2 * runMin {
+			mustPut(t, s, fmt.Sprint(prefix, i), "v")
+		}
+	}
+	mustPut(t, s, "k", "first")
+	fill("before")
+	mustTxn(t, s, &wire.TxnRequest{Success: []wire.RequestOp{deleteOp("k", ""), putOp("k", "second")}})
+	compactInSteps(t, s, mem, s.Revision(), 1000) // a watch from this revision still needs the tombstone
+	s.SweepIndex(1 << 20)
+	fill("after")
+	if _, deleted := compactInSteps(t, s, mem, s.Revision(), 1000); len(deleted) != 1 {
+		t.Errorf("deleted %q, want the tombstone", deleted)
 	}
 }
