@@ -195,7 +195,14 @@ func (w *world) checkHealth() {
 
 func (w *world) checkNewest(lag time.Duration) {
 	want := w.main.at(time.Now().Add(-lag - timeTolerance)).revision
-	revision, err := w.rebuild(w.source(true, w.main.members[0].recipients), replay.Target{})
+	source := w.source(true, w.main.members[0].recipients)
+	revision, err := w.rebuild(source, replay.Target{})
+	if err != nil { // a restore refuses a torn upload that awaits its retry, but the lag covers its entries
+		w.checkRefusal(replay.Target{Revision: want}, err)
+		if w.bucket.isTorn(err.Error()) {
+			revision, err = w.rebuild(source, replay.Target{Revision: want})
+		}
+	}
 	if err != nil || revision < want {
 		w.t.Fatalf("property 3: healthy for %v, but a restore gives revision %d and %v, want %d",
 			time.Since(w.healthySince), revision, err, want)

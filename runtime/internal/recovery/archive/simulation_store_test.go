@@ -96,6 +96,18 @@ func (l *link) Put(ctx context.Context, name string, data []byte) error {
 	return err
 }
 
+// isTorn reports whether an error's text names an object that an interrupted upload has left.
+func (b *bucket) isTorn(text string) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for name, o := range b.objects {
+		if o.torn && strings.Contains(text, name) {
+			return true
+		}
+	}
+	return false
+}
+
 func (b *bucket) store(name string, o object) {
 	o.at = time.Now()
 	switch dir, file := path.Split(name); path.Base(dir) {

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"io/fs"
+	"net"
 	"net/http"
 	"slices"
 	"syscall"
@@ -28,6 +29,9 @@ func (e setupError) Unwrap() error { return e.error }
 func Permanent(err error) bool {
 	if response, ok := errors.AsType[minio.ErrorResponse](err); ok {
 		return refused(response)
+	}
+	if _, ok := errors.AsType[*net.OpError](err); ok && errors.Is(err, fs.ErrPermission) {
+		return false // a firewall gives this error while its rules are reloaded
 	}
 	_, setup := errors.AsType[setupError](err)
 	return setup || refusesCertificate(err) || slices.ContainsFunc([]error{

@@ -81,11 +81,16 @@ func (s *s3) dir(name string) string { return strings.TrimPrefix(s.key(name)+"/"
 func (s *s3) do(ctx context.Context, call func(context.Context, *minio.Core) error) error {
 	client, err := s.connect(ctx)
 	if err == nil {
-		_, err = operate(ctx, func(ctx context.Context) error { return call(ctx, client) })
-		if err == nil {
+		var body []byte
+		body, err = operate(ctx, func(ctx context.Context) error { return call(ctx, client) })
+		switch {
+		case err == nil:
 			return nil
-		} else if responseOf(err).Code == minio.NoSuchKey {
+		case responseOf(err).Code != minio.NoSuchKey:
+		case len(body) == 0 || bytes.Contains(body, []byte(minio.NoSuchKey)):
 			return ErrNotFound
+		default: // minio-go gives that code to any 404 that it cannot parse
+			err = errors.New("the response is 404 Not Found, but not from an S3 server: a proxy may have lost its route")
 		}
 	}
 	if refusesCertificate(err) {

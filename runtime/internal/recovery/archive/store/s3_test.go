@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -61,6 +63,29 @@ func TestMissingBucketIsNotAMissingObject(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPageOfAProxyIsNotAMissingObject(t *testing.T) {
+	withFake(t, withKeys(t), func(t *testing.T, f *fake, s Store) {
+		f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+			if strings.HasSuffix(r.URL.Path, "/x") {
+				http.NotFound(w, r)
+			}
+			return strings.HasSuffix(r.URL.Path, "/x")
+		}
+		_, err := s.Get(t.Context(), "x")
+		for _, err := range []error{err, s.Delete(t.Context(), "x")} {
+			if wantError(t, err, "not from an S3 server"); Permanent(err) {
+				t.Errorf("%v is not retried", err)
+			}
+		}
+	})
+}
+
+func TestPacketThatAFirewallRefusedIsRetried(t *testing.T) {
+	if err := (&net.OpError{Op: "dial", Err: syscall.EPERM}); Permanent(err) {
+		t.Errorf("%v is not retried", err)
+	}
 }
 
 func TestAddressingStyleIsFound(t *testing.T) {
