@@ -28,6 +28,12 @@ func newRecovery(m *Member) *recovery.Workers {
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
 		SpaceStatus: func() *announce.Space { return m.space.Status() }, // the guard exists before the network
+		Watched: func() int64 {
+			if m.watch == nil { // a Stepped member has none
+				return 0
+			}
+			return m.watch.OldestNeeded()
+		},
 	})
 }
 

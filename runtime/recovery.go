@@ -25,6 +25,9 @@ type Recovery struct {
 	ScrubInterval time.Duration // pause between scrub passes
 	AutoRepair    bool
 	AutoDefrag    bool
+
+	CompactNearQuota bool          // while leading, compact when the data in use nears the quota
+	CompactRetention time.Duration // of history, which those compactions keep
 }
 
 // ErrFenced rejects work that depends on the data of a fenced member.

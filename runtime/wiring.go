@@ -156,6 +156,9 @@ func workerLoops() []loop {
 			blocking("propose", "read barriers, NOSPACE alarms"),
 			blocking("backend-defrag", "defragmentation requests"),
 		}},
+		{name: "auto-compact", run: func(m *Member) runFunc { return m.recovery.RunAutoCompact }, sends: []Edge{
+			blocking("propose", "compactions"),
+		}},
 		{name: "backups", run: func(m *Member) runFunc { return m.recovery.RunBackups }, sends: []Edge{
 			blocking("propose", "read barriers"),
 			blocking("apply", "requests to seal"),

@@ -123,13 +123,13 @@ var storageSpecs = []Spec{
 	},
 	{
 		Name: "auto-compaction-mode", Type: Text, Default: "periodic", Field: "AutoCompactionMode",
-		Choices: []string{"periodic", "revision"},
-		Help:    "Whether --auto-compaction-retention is a time or a number of revisions.",
+		Choices: []string{"periodic", "revision", "quota"},
+		Help:    "Compact by time, by the number of revisions, or only when the data in use nears the quota.",
 	},
 	{
 		Name: "auto-compaction-retention", Type: Text, Default: "0", Field: "AutoCompactionRetentionText",
-		Help: "History to keep: a duration or a number of hours in periodic mode, a number of revisions in " +
-			"revision mode. 0 disables auto-compaction.",
+		Help: "History to keep: a number of revisions in revision mode, or else a duration or a number of hours. " +
+			"0 disables auto-compaction, except in quota mode.",
 	},
 	{
 		Name: "compaction-batch-limit", Type: Count, Default: "1000", Field: "CompactionBatchLimit",

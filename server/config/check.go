@@ -21,10 +21,11 @@ import (
 	"sluice/runtime/shares"
 )
 
-// The two modes of auto-compaction.
+// The modes of auto-compaction.
 const (
 	ModePeriodic = "periodic"
 	ModeRevision = "revision"
+	ModeQuota    = "quota"
 )
 
 // The values of --transport.
@@ -205,7 +206,7 @@ func checkTimes(c *Config) error {
 
 func checkModes(c *Config) error {
 	switch c.AutoCompactionMode {
-	case ModePeriodic, ModeRevision:
+	case ModePeriodic, ModeRevision, ModeQuota:
 	case "":
 		return errors.New("undefined auto-compaction-mode")
 	default:
@@ -401,7 +402,7 @@ func parseRetention(mode, text string) (time.Duration, error) {
 		}
 		return time.Duration(n) * time.Hour, nil
 	}
-	if days, err := settings.Duration.Parse(text); err == nil && mode == ModePeriodic && strings.Contains(text, "d") {
+	if days, err := settings.Duration.Parse(text); err == nil && mode != ModeRevision && strings.Contains(text, "d") {
 		return time.Duration(days), nil
 	}
 	d, err := time.ParseDuration(text)

@@ -62,7 +62,7 @@ type Config struct {
 	BootstrapDefragThresholdMiB     uint // 0 is off
 	CompactionBatchLimit            int
 	CompactionSleepInterval         time.Duration
-	AutoCompactionMode              string        // "periodic" or "revision"
+	AutoCompactionMode              string        // "periodic", "revision" or "quota"
 	AutoCompactionRetention         time.Duration // in revision mode the number of revisions; 0 is off
 	AutoCompactionRetentionText     string        // as it was given
 	CorruptCheckTime                time.Duration

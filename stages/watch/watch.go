@@ -83,6 +83,7 @@ type Stage struct {
 	tick    atomic.Bool  // Tick sets, the loop clears
 	sent    sent         // senders write and read
 	prev    atomic.Bool  // a watcher wants previous values: the loop writes
+	needed  atomic.Int64 // see OldestNeeded: the loop writes
 
 	mu      sync.Mutex // guards retired: Close appends, the loop takes
 	retired []*Stream
@@ -259,7 +260,7 @@ func (s *Stage) dispatch() {
 		if j == nil {
 			return
 		}
-		j.worker, w.busy = w, true
+		j.worker, w.busy, w.from = w, true, j.from
 		s.cfg.Metrics.Scans.Add(1)
 		w.jobs <- j
 	}
@@ -292,7 +293,22 @@ func (s *Stage) report() {
 	s.cfg.Metrics.Scanning.Set(float64(s.core.counts[late] - waiting))
 	s.cfg.Metrics.LagScanning.Set(float64(scanning))
 	s.cfg.Metrics.LagBlocked.Set(float64(blocked))
+
+	needed := s.core.rev + 1 - max(scanning, blocked)
+	for _, w := range s.workers {
+		if w.busy {
+			needed = min(needed, w.from)
+		}
+	}
+	if s.core.total == 0 {
+		needed = 0
+	}
+	s.needed.Store(needed)
 }
+
+// OldestNeeded returns the oldest revision that a watcher had yet to receive at the last Tick, or 0 without watchers.
+// Any goroutine may call it.
+func (s *Stage) OldestNeeded() int64 { return s.needed.Load() }
 
 // Worker carries out catch-up scans, one at a time.
 type Worker struct {
@@ -300,6 +316,7 @@ type Worker struct {
 	stage *Stage    // fixed at New
 	jobs  chan *job // capacity 1: the stage sends only while busy is false
 	busy  bool      // owned by the stage's loop
+	from  int64     // likewise: the first revision of the scan, while busy
 }
 
 // Name is the worker's name in profiles and logs.

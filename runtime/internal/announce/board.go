@@ -33,6 +33,7 @@ type Config struct {
 	Role    Role
 	Applied func() uint64
 	Space   func() *Space // measures the volumes for a peer; optional
+	Watched func() int64  // optional
 }
 
 // Board holds this member's status and the latest status of each peer. It is safe for concurrent use.
@@ -70,6 +71,9 @@ func (b *Board) Local() Status {
 	defer b.mu.Unlock()
 	status := b.local
 	status.Applied, status.Silence = b.cfg.Applied(), maps.Clone(status.Silence)
+	if b.cfg.Watched != nil {
+		status.Watched = b.cfg.Watched()
+	}
 	return status
 }
 

@@ -28,6 +28,8 @@ type Status struct {
 	Applied      uint64 `json:"applied"`     // index
 	LearnersMax  int    `json:"learnersMax"` // --max-learners
 
+	Watched int64 `json:"watched,omitempty"` // the oldest revision that a watcher needs; 0 without watchers
+
 	Fenced        bool `json:"fenced,omitempty"`
 	Repairing     bool `json:"repairing,omitempty"`
 	Defragmenting bool `json:"defragmenting,omitempty"` // automatically, or is about to

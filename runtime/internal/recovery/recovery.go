@@ -1,6 +1,6 @@
 // Package recovery builds and runs a member's recovery workers: the status board, the fence, the scrubber, the three
-// parts of repair, the roles controller, backups, the archive and automatic defragmentation. Their rules are in their
-// own packages.
+// parts of repair, the roles controller, backups, the archive, and automatic compaction and defragmentation. Their
+// rules are in their own packages.
 //
 // Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
 // member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
@@ -18,6 +18,7 @@ import (
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/internal/recovery/autocompact"
 	"sluice/runtime/internal/recovery/autodefrag"
 	"sluice/runtime/internal/recovery/backup"
 	"sluice/runtime/internal/recovery/repair"
@@ -46,6 +47,9 @@ type Options struct {
 	ScrubInterval time.Duration
 	AutoRepair    bool
 	AutoDefrag    bool
+
+	CompactNearQuota bool
+	CompactRetention time.Duration
 }
 
 // Role returns what the member is meant to become while it is a learner.
@@ -64,6 +68,7 @@ type Config struct {
 	Space       Space
 	SpaceStatus func() *announce.Space
 	Applied     func() uint64 // the published index
+	Watched     func() int64  // see announce.Status
 	Metrics     *tracing.Metrics
 }
 
@@ -125,10 +130,11 @@ type Workers struct {
 	Roles     *roles.Controller
 	donor     *repair.Donor
 	arbiter   *repair.Arbiter
-	requester *repair.Requester  // nil unless the member repairs itself
-	defrag    *autodefrag.Worker // nil without AutoDefrag
-	backups   *backup.Worker     // nil without BackupDir
-	archive   *archive.Stage     // nil without an archive URL
+	requester *repair.Requester   // nil unless the member repairs itself
+	defrag    *autodefrag.Worker  // nil without AutoDefrag
+	compactor *autocompact.Worker // nil without CompactNearQuota
+	backups   *backup.Worker      // nil without BackupDir
+	archive   *archive.Stage      // nil without an archive URL
 }
 
 // New returns workers of which only CheckCopy may be used before Open.
@@ -139,6 +145,7 @@ func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 	w.env = env
 	w.Board = announce.New(env, announce.Config{
 		Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied, Space: w.cfg.SpaceStatus,
+		Watched: w.cfg.Watched,
 	})
 	if err := w.openArchive(clusterID); err != nil {
 		return err
@@ -153,6 +160,7 @@ func (w *Workers) Build(stages Stages) {
 	w.buildScrubber()
 	w.buildRepairs()
 	w.buildAutoDefrag()
+	w.buildAutoCompact()
 	w.buildBackups()
 }
 

@@ -191,7 +191,7 @@ func (d *Daemon) Serve(ctx context.Context) {
 	close(d.serving)
 	d.tasks.Go(func() { watchDescriptors(ctx, d.metrics, d.log) })
 	d.tasks.Go(func() { d.pipeline.Run(ctx) })
-	if d.cfg.AutoCompactionRetention > 0 {
+	if d.cfg.AutoCompactionRetention > 0 && d.cfg.AutoCompactionMode != config.ModeQuota {
 		m := memberAdapter{d.member}
 		d.tasks.Go(func() {
 			compactor.Run(ctx, compactor.Config{

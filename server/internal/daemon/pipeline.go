@@ -96,7 +96,8 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 		st.Ignored = append(st.Ignored, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
 	}
 	view := d.member.View()
-	st.CompactRevision, st.AutoCompaction = view.KV.CompactRevision(), d.cfg.AutoCompactionRetention > 0
+	st.CompactRevision, st.AutoCompaction = view.KV.CompactRevision(), d.cfg.AutoCompactionRetention > 0 ||
+		d.cfg.AutoCompactionMode == config.ModeQuota
 	st.Store.Revision, st.Store.Keys = view.KV.Revision(), view.KV.Keys()
 	view.Release()
 	size, inUse, quota := d.member.DBSize()

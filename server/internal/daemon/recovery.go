@@ -16,6 +16,8 @@ func recoveryConfig(c *config.Config) runtime.Recovery {
 		ScrubInterval: time.Duration(c.Number("scrub-interval")),
 		AutoRepair:    c.Bool("auto-repair"), AutoDefrag: c.Bool("auto-defrag"),
 		Archive: archiveOptions(c),
+
+		CompactNearQuota: c.AutoCompactionMode == config.ModeQuota, CompactRetention: max(c.AutoCompactionRetention, 0),
 	}
 }
 
