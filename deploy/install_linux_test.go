@@ -56,7 +56,8 @@ func installArchive(t *testing.T, archive string) (bin string) {
 	run(t, unpacked, nil, "tar", "-xzf", archive)
 	top := onlyMatch(t, unpacked, "*")
 	for _, name := range []string{
-		"README.md", "docs/deployment.md", "deploy/sluice.service", "deploy/sluice.env", "deploy/sluice.sysusers",
+		"README.md", "CHANGELOG.md", "docs/production.md",
+		"deploy/sluice.service", "deploy/sluice.env", "deploy/sluice.sysusers",
 	} {
 		onlyMatch(t, top, name)
 	}

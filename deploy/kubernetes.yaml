@@ -1,5 +1,5 @@
 # A three-member cluster for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
-# It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/deployment.md.
+# It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
 # Gives each member a stable DNS name, such as sluice-0.sluice.NAMESPACE.svc.
 apiVersion: v1

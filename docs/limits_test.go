@@ -14,77 +14,167 @@ import (
 // limitTests maps the first cell of every row in the tables of limits to the tests that together check it below and
 // above the limit. A test is written as its directory, a dot, and its name without "Test".
 var limitTests = map[string][]string{
-	// limits.md: requests and data
-	"Size of a write":             {"stages/propose.Gates"},
-	"Size of any gRPC request":    {"server/rpc.SizeLimits", "tests/conformance.ParityLimits"},
-	"Size of a JSON request":      {"server/web.MessageLimit"},
-	"Size of a response":          {"server/rpc.ResponseOfUpTo2GiBIsSent", "stages/apply/mvcc.ReadTxnAnswerLimit"},
-	"Operations in a transaction": {"server/rpc.TransactionHoldsAtMost128Operations", "server/rpc.ManyOperations"},
-	"Database size":               {"tests/conformance.BC15"},
-	"Lease TTL":                   {"stages/apply/lease.GrantRules"},
-	"Lease expiries":              {"stages/expire.LeaseLivesItsTTL", "stages/expire.MassExpiryIsPaced"},
-	"User or role name":           {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
-	"Learners":                    {"stages/apply/members.Learners"},
-
-	"Automatic removals of dead voters": {"runtime/internal/recovery/roles.DeadVotersAreRemovedOnePerLimitAndReplaced"},
-
-	// limits.md: memory
-	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
-	"Recent watch events":                      {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},
-	"Unsent responses of a watch stream": {
-		"stages/watch.StreamQueuesResponsesUpToItsLimits", "stages/watch.SlowStreamDelaysOnlyItself",
+	// limits.md
+	"Size of a write": {"stages/propose.Gates"},
+	"Size of any gRPC request": {
+		"server/rpc.SizeLimits", "tests/conformance.ParityLimits",
 	},
-	"Changes during a defragmentation": {"stages/apply/backend.FullJournalHoldsSealsBack"},
-	"Trace timestamps":                 {"tracing.Trail"},
-	"Unwritten log lines":              {"server/logging.BlockedOutput"},
-	"Client versions in metric labels": {"server/rpc.ClientVersionLabelsAreLimited"},
-
-	// limits.md: queues and admission
-	"Queued client writes": {"stages/propose.WritesWaitInFrontOfAFullLane"},
-	"Queued lease revocations, membership, alarm and auth requests": {"stages/propose.WritesWaitInFrontOfAFullLane"},
-
+	"Size of a JSON request": {"server/web.MessageLimit"},
+	"Size of a response": {
+		"server/rpc.ResponseOfUpTo2GiBIsSent", "stages/apply/mvcc.ReadTxnAnswerLimit",
+	},
+	"Operations in a transaction": {
+		"server/rpc.TransactionHoldsAtMost128Operations", "server/rpc.ManyOperations",
+	},
+	"Database size": {"tests/conformance.BC15"},
+	"Lease TTL":     {"stages/apply/lease.GrantRules"},
+	"Lease expiries": {
+		"stages/expire.LeaseLivesItsTTL", "stages/expire.MassExpiryIsPaced",
+	},
+	"User or role name":        {"server/rpc.NameLimit", "stages/apply/auth.NameLimit"},
+	"Learners":                 {"stages/apply/members.Learners"},
+	"Revision after a restore": {"runtime/internal/restore.BumpIsLimited"},
+	"Queued client writes":     {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"Queued lease revocations, membership, alarm and auth requests": {
+		"stages/propose.WritesWaitInFrontOfAFullLane",
+	},
 	"In-flight proposals of a member": {
 		"stages/propose.WritesWaitAtTheInFlightLimit", "stages/propose.SingleClientWaitsAtTheUncommittedLimit",
 	},
 	"Entries committed but not applied": {"stages/propose.Gates"},
 	"Pending writes":                    {"stages/propose.Gates", "stages/propose.WaitingBytes"},
-	"Writes that wait for a result":     {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
-
-	"JSON requests of 256 KiB or more, other than watches and renewals": {
+	"Live keys and bytes under a prefix": {
+		"tests/operations.PrefixQuotaStopsAFloodWithinItsBound",
+	},
+	"JSON requests of 256 KiB or more": {
 		"server/web.LargeBodiesTakeTurns", "server/web.LargeWebsocketRequestWaitsForOtherLargeRequests",
 	},
+	"Rules for users and prefixes": {"runtime/shares.AtMost64Rules"},
+	"How far a follower can lag": {
+		"stages/replicate.FollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries", "stages/replicate.PastIsBounded",
+	},
+	"Unsent responses of a watch stream": {
+		"stages/watch.StreamQueuesResponsesUpToItsLimits", "stages/watch.SlowStreamDelaysOnlyItself",
+	},
+	"Unwritten log lines": {"server/logging.BlockedOutput"},
+	"Spans":               {"tracing.Drops", "tracing/otlp.CollectorDown"},
+	"Client connections": {
+		"server/internal/daemon/connlimit.ListenersShareALimit",
+		"tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+	},
+	"Peer connections": {
+		"server/internal/daemon/connlimit.ListenersShareALimit",
+		"tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
+	},
+	"Connections to the metrics URLs": {
+		"server/internal/daemon/connlimit.ListenersShareALimit",
+	},
+	"Streams per connection":        {"server/rpc.StreamLimit"},
+	"Headers of a request":          {"server/h2.HeaderListLimit"},
+	"Pings from a plaintext client": {"server/h2.ClientPingsAreLimited"},
+	"A write or a linearizable read": {
+		"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut",
+	},
+	"Election": {
+		"stages/replicate.FollowerCampaignsAfterOneToTwoElectionTimeouts",
+	},
+	"A client that reads nothing of a large response": {
+		"server/internal/response.UnreadResponseStallsAtItsTimeout",
+		"server/rpc.StalledReader",
+		"server/web.UnreadJSONResponseIsAbandoned",
+		"server/h2.WebWriteDeadline",
+	},
+	"A client that stops within a large request": {
+		"server/h2.StalledUploadIsClosedAfterARefusal",
+		"server/h2.UploadIsKeptWhileItsConnectionSendsOrNoRequestIsRefused",
+	},
+	"A client that does not respond to a ping": {"server/h2.ServerPings"},
+	"A new connection that sends nothing":      {"server/rpc.SilentConnectionIsClosedAfter30Seconds"},
+	"An idle HTTP/1.1 connection to a client URL": {
+		"server/rpc.IdleHTTPConnectionIsClosedAfterFiveMinutes",
+	},
+	"A read or write on a peer stream": {
+		"stages/replicate/peer.AcceptedConnectionsUseConfiguredTimeouts",
+	},
+	"Resuming an interrupted snapshot transfer": {
+		"stages/replicate/peer.SnapshotResumes", "stages/replicate/peer.SnapshotGivenUp",
+	},
+	"An unused simple auth token": {"stages/apply/auth.Tokens"},
 
-	"Live keys and bytes under a prefix": {"tests/operations.PrefixQuotaStopsAFloodWithinItsBound"},
+	// capacity.md
+	"`value-cache`": {
+		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile",
+		"bench/memory.StoreLargerThanTheLimitStaysWithinIt",
+	},
+	"`read-budget`": {
+		"server/internal/response.BudgetIsFIFO", "tests/faults.ReadBudgetBoundsMemory",
+	},
+	"`watch-window`": {
+		"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits",
+	},
+	"`raft-log`": {"stages/replicate.LogOfASingleMemberIsShort"},
+	"`raft-uncommitted`, `propose-queue`": {
+		"stages/propose.BacklogClosesTheLanes",
+		"runtime.StalledDiskIsBounded",
+		"stages/propose.WritesWaitInFrontOfAFullLane",
+	},
+	"`system-queue`": {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"`watch-queue`":  {"stages/watch.EventsWaitForRoomInTheMailbox"},
+	"`peer-queues`": {
+		"stages/replicate/peer.FullLanes",
+		"bench/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
+		"stages/replicate.EntriesHandedToApplyFollowTheQueueSize",
+	},
+	"`database-buffers`": {
+		"stages/apply/backend.SealWantedWhileTheWriterIsBehind",
+	},
+	"`go-heap`": {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
+	"A larger response": {
+		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
+		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",
+	},
+	"More pending writes (`waiting-max`)": {
+		"stages/propose.Gates", "bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
+	},
+	"More bytes of pending requests (`waiting-bytes-max`)": {
+		"stages/propose.WaitingBytes",
+		"stages/propose.RequestsWaitingForASlotCountAsPendingBytes",
+		"server/h2.FloodOfSmallWritesIsRefusedBeforeOtherClients",
+		"server/h2.ServersShareTheRequestBudget",
+		"server/h2.RequestCountsUntilItsBufferIsFreed",
+		"server/h2.CompressedRequestCountsWithItsFullSize",
+		"server/h2.OneConnectionLeavesAQuarterOfTheBudget",
+		"bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
+	},
+}
+
+// otherLimitTests does the same for the limits that are described in prose, or only in the code.
+var otherLimitTests = map[string][]string{
+	"Automatic removals of dead voters": {
+		"runtime/internal/recovery/roles.DeadVotersAreRemovedOnePerLimitAndReplaced",
+	},
+	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
+	"Recent watch events": {
+		"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits",
+	},
+	"Changes during a defragmentation": {"stages/apply/backend.FullJournalHoldsSealsBack"},
+	"Trace timestamps":                 {"tracing.Trail"},
+	"Client versions in metric labels": {"server/rpc.ClientVersionLabelsAreLimited"},
+	"Writes that wait for a result":    {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
 	"Reports of usage by prefix": {
 		"runtime/internal/usage.ReportsTakeATenthOfTheTimeHoweverOftenTheyAreRequested",
 	},
-
-	"Rules for users and prefixes":         {"runtime/shares.AtMost64Rules"},
 	"Unacknowledged appends to a follower": {"stages/replicate.UnacknowledgedAppendsAreLimited"},
 	"Entries waiting for a follower's disk": {
 		"stages/replicate.UnacknowledgedAppendsAreLimited", "stages/replicate.FollowerBoundsItsAppendBacklog",
 	},
-	"How far a follower can lag": {
-		"stages/replicate.FollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries", "stages/replicate.PastIsBounded",
-	},
-	"Spans": {"tracing.Drops", "tracing/otlp.CollectorDown"},
 	"One export of spans": {
-		"tracing/otlp.LongTextsDoNotExceedTheCollectorsLimit", "tracing/otlp.ADelayBeyondTheTimeoutPostponesTheNextExport",
+		"tracing/otlp.LongTextsDoNotExceedTheCollectorsLimit",
+		"tracing/otlp.ADelayBeyondTheTimeoutPostponesTheNextExport",
 	},
 	"Requests or steps of one stream or lock in its trace": {
 		"server/internal/calltrace.AStreamAddsABoundedNumberOfSpansToItsTrace",
 	},
-
-	// limits.md: connections
-	"Client connections": {
-		"server/internal/daemon/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
-	},
-	"Peer connections": {
-		"server/internal/daemon/connlimit.ListenersShareALimit", "tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
-	},
-	"Connections to the metrics URLs": {"server/internal/daemon/connlimit.ListenersShareALimit"},
-	"Streams per connection":          {"server/rpc.StreamLimit"},
-	"Headers of a request":            {"server/h2.HeaderListLimit"},
 	"Unprocessed requests of a stream": {
 		"server/h2.UnreadRequestsOfAStreamAreLimited", "server/h2.QueuedMessagesRetainAboutTheirSize",
 	},
@@ -92,42 +182,48 @@ var limitTests = map[string][]string{
 	"Cancelled calls of a connection that are still running": {
 		"server/h2.ConnectionPausesAboveTheLimitOfCancelledCalls",
 	},
-	"Pings from a plaintext client":          {"server/h2.ClientPingsAreLimited"},
 	"HTTP/2 frames without content in a row": {"server/h2.FramesWithoutContentAreLimited"},
 	"Size of a peer message":                 {"stages/replicate/peer.HostileFrames"},
-
-	// limits.md: repair
-	"Members that restart for a [repair](damage.md#automatic-repair)": {"runtime/internal/recovery/repair.OneMemberRestartsAtATime"},
-
-	"Downloads from a donor":                      {"runtime/internal/recovery/repair.DonorServesOneDownloadAtATime"},
-	"No-ops that a donor commits for one request": {"runtime/internal/recovery/repair.DonorCommitsALimitedNumberOfNoops"},
+	"Downloads from a donor": {
+		"runtime/internal/recovery/repair.DonorServesOneDownloadAtATime",
+	},
+	"No-ops that a donor commits for one request": {
+		"runtime/internal/recovery/repair.DonorCommitsALimitedNumberOfNoops",
+	},
 	"Disk space for a repair": {
 		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/recovery/repair.UnusableDownloadLeavesNoFile",
 	},
-	"Repairs of a member": {"tests/operations.DamagedDatabaseIsRepairedOnceAtStart"},
-
-	// limits.md: automatic defragmentation
-	"Routine defragmentations of a member": {"runtime/internal/recovery/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm"},
+	"Repairs of a member": {
+		"tests/operations.DamagedDatabaseIsRepairedOnceAtStart",
+	},
+	"Routine defragmentations of a member": {
+		"runtime/internal/recovery/autodefrag.HourlyLimitDoesNotDelayClearingTheAlarm",
+	},
 	"Disk space for an automatic defragmentation": {
 		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/space.AutomaticDefragmentationStopsAtTheReserve",
 		"runtime/internal/recovery/autodefrag.RunningCopyIsAbortedByAFenceOrLackOfRoom",
 	},
-	"Wait for a compaction to free its pages": {"runtime/internal/recovery/autodefrag.CopyWaitsForARunningCompaction"},
-	"Wait for peers before disarming NOSPACE": {"runtime/internal/recovery/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit"},
-
-	// limits.md: backups
-	"Backups of a member": {"runtime/internal/recovery/backup.PruningKeepsTheNewest"},
+	"Wait for a compaction to free its pages": {
+		"runtime/internal/recovery/autodefrag.CopyWaitsForARunningCompaction",
+	},
+	"Wait for peers before disarming NOSPACE": {
+		"runtime/internal/recovery/autodefrag.AlarmIsHeldBrieflyAndForPeersUpToALimit",
+	},
+	"Backups of a member": {
+		"runtime/internal/recovery/backup.PruningKeepsTheNewest",
+	},
 	"Disk space for a backup": {
 		"runtime/internal/space.RoomForEachKindOfCopy",
 		"runtime/internal/space.BackupLeavesTheReserveOfASharedVolume",
 	},
-	"Time spent on backups":    {"runtime/internal/recovery/backup.BackupsTakeAtMostHalfOfTheTime"},
-	"Revision after a restore": {"runtime/internal/restore.BumpIsLimited"},
-
+	"Time spent on backups": {
+		"runtime/internal/recovery/backup.BackupsTakeAtMostHalfOfTheTime",
+	},
 	"Backlog of the archive": {
-		"runtime/internal/recovery/archive.OutageIsReportedAndCaughtUpWithoutAGap", "runtime.DeadArchiveKeepsNoWALSegment",
+		"runtime/internal/recovery/archive.OutageIsReportedAndCaughtUpWithoutAGap",
+		"runtime.DeadArchiveKeepsNoWALSegment",
 	},
 	"Revisions and times of that backlog": {"runtime/internal/recovery/archive.MarksAreBounded"},
 	"Time that a stalled archive upload pins the database": {
@@ -138,60 +234,27 @@ var limitTests = map[string][]string{
 		"runtime.StoppingAllMembersFlushesTheArchive",
 		"runtime/internal/recovery/archive.HungStoreReleasesTheDatabaseAndDoesNotHoldUpAStop",
 	},
-	"Age of the archive": {"runtime/internal/recovery/archive.PruningKeepsEveryPointWithinKeep"},
-
-	// limits.md: timeouts
-	"A write or a linearizable read": {"stages/propose.WriteTimesOutAfterSevenSeconds", "stages/propose.ReadsTimeOut"},
-	"Election":                       {"stages/replicate.FollowerCampaignsAfterOneToTwoElectionTimeouts"},
+	"Age of the archive": {
+		"runtime/internal/recovery/archive.PruningKeepsEveryPointWithinKeep",
+	},
 	"A stalled log write, until the leader steps down": {
 		"runtime/internal/leadership.LeaderStepsDownOnlyBeyondTheStallLimit",
 	},
-	"A client that reads nothing of a large response": {
-		"server/internal/response.UnreadResponseStallsAtItsTimeout", "server/rpc.StalledReader",
+	"Rate of a scrub pass": {
+		"runtime/internal/recovery/scrub.PassesWaitForTheIntervalAndKeepTheirRate",
 	},
-	"A client that stops within a large request": {
-		"server/h2.StalledUploadIsClosedAfterARefusal",
-		"server/h2.UploadIsKeptWhileItsConnectionSendsOrNoRequestIsRefused",
+	"Time to check a slice": {
+		"runtime/internal/recovery/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay",
 	},
-	"A client that reads nothing of a JSON response, other than watches and renewals": {
-		"server/web.UnreadJSONResponseIsAbandoned", "server/h2.WebWriteDeadline",
+	"Rounds for one slice": {
+		"runtime/internal/recovery/scrub.OutvotedMemberIsFencedWithItsReason",
 	},
-	"A client that does not respond to a ping":    {"server/h2.ServerPings"},
-	"A new connection that sends nothing":         {"server/rpc.SilentConnectionIsClosedAfter30Seconds"},
-	"An idle HTTP/1.1 connection to a client URL": {"server/rpc.IdleHTTPConnectionIsClosedAfterFiveMinutes"},
-	"A read or write on a peer stream":            {"stages/replicate/peer.AcceptedConnectionsUseConfiguredTimeouts"},
-	"Resuming an interrupted snapshot transfer": {
-		"stages/replicate/peer.SnapshotResumes", "stages/replicate/peer.SnapshotGivenUp",
+	"Pause between a fenced member's requests for a pass": {
+		"runtime/internal/recovery/scrub.UnrepairedMemberCausesNoBusyLoop",
 	},
-	"An unused simple auth token": {"stages/apply/auth.Tokens"},
-
-	// limits.md: scrubbing
-	"Rate of a scrub pass":                                {"runtime/internal/recovery/scrub.PassesWaitForTheIntervalAndKeepTheirRate"},
-	"Time to check a slice":                               {"runtime/internal/recovery/scrub.MemberAbstainsWhenItsViewIsOldOrInTheWay"},
-	"Rounds for one slice":                                {"runtime/internal/recovery/scrub.OutvotedMemberIsFencedWithItsReason"},
-	"Pause between a fenced member's requests for a pass": {"runtime/internal/recovery/scrub.UnrepairedMemberCausesNoBusyLoop"},
-	"Received scrub messages that are waiting":            {"runtime/internal/recovery/scrub.InvalidAndExcessMessagesAreRefused"},
-
-	// memory.md: how the limit is divided
-	"`value-cache`": {
-		"stages/apply/mvcc.ValuesBeyondTheCacheLimitAreReadFromTheFile",
-		"bench/memory.StoreLargerThanTheLimitStaysWithinIt",
+	"Received scrub messages that are waiting": {
+		"runtime/internal/recovery/scrub.InvalidAndExcessMessagesAreRefused",
 	},
-	"`read-budget`":      {"server/internal/response.BudgetIsFIFO", "tests/faults.ReadBudgetBoundsMemory"},
-	"`watch-window`":     {"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits"},
-	"`raft-log`":         {"stages/replicate.LogOfASingleMemberIsShort"},
-	"`raft-uncommitted`": {"stages/propose.BacklogClosesTheLanes", "runtime.StalledDiskIsBounded"},
-	"`propose-queue`":    {"stages/propose.WritesWaitInFrontOfAFullLane"},
-	"`system-queue`":     {"stages/propose.WritesWaitInFrontOfAFullLane"},
-	"`watch-queue`":      {"stages/watch.EventsWaitForRoomInTheMailbox"},
-	"`peer-queues`": {
-		"stages/replicate/peer.FullLanes", "bench/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
-		"stages/replicate.EntriesHandedToApplyFollowTheQueueSize",
-	},
-	"`database-buffers`": {"stages/apply/backend.SealWantedWhileTheWriterIsBehind"},
-	"`go-heap`":          {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
-
-	// memory.md: bursts of writes
 	"Writes of up to 16 KiB": {
 		"server/h2.WaitingWritesOfConnectionsTakeTurns", "bench/memory.BurstWaitsAndIsNotRefused",
 	},
@@ -199,29 +262,16 @@ var limitTests = map[string][]string{
 		"server/h2.WritesWaitForASlotWhileOtherCallsPass", "server/h2.WaitingWriteEndsWithItsCallAndNeverRuns",
 	},
 	"The part of a request beyond 256 KiB": {
-		"server/h2.BurstOfLargeRequestsWaitsForTheBudget", "server/h2.SlowUploadersDoNotBlockOtherClients",
+		"server/h2.BurstOfLargeRequestsWaitsForTheBudget",
+		"server/h2.SlowUploadersDoNotBlockOtherClients",
 		"server/h2.WithheldRequestGetsNoWindowAndIsNoStall",
 	},
-
-	// memory.md: refused requests
-	"A read with a larger response": {"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect"},
-	"A write with a larger response": {
-		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
-		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",
-	},
-	"More pending writes (`waiting-max`)": {"stages/propose.Gates", "bench/memory.FloodOfWritesIsRefusedWithinTheLimit"},
-	"More bytes of pending writes (`waiting-bytes-max`)": {
-		"stages/propose.WaitingBytes", "stages/propose.RequestsWaitingForASlotCountAsPendingBytes",
-	},
-	"More requests than the request budget holds": {
-		"server/h2.FloodOfSmallWritesIsRefusedBeforeOtherClients",
-		"server/h2.ServersShareTheRequestBudget", "server/h2.RequestCountsUntilItsBufferIsFreed",
-		"server/h2.CompressedRequestCountsWithItsFullSize", "server/h2.OneConnectionLeavesAQuarterOfTheBudget",
-		"bench/memory.FloodOfWritesIsRefusedWithinTheLimit",
+	"Members that restart for a repair": {
+		"runtime/internal/recovery/repair.OneMemberRestartsAtATime",
 	},
 }
 
-// limitRows returns the first cells of the tables of limits, which have a column "Default" or "Share".
+// limitRows returns the first cells of the tables of limits, which have a column "Default" or "Fraction".
 func limitRows(text string) (rows []string) {
 	var header []string
 	for line := range strings.Lines(text) {
@@ -231,7 +281,8 @@ func limitRows(text string) (rows []string) {
 			header = nil
 		case header == nil:
 			header = cells
-		case !strings.HasPrefix(line, "|-") && (slices.Contains(header, "Default") || slices.Contains(header, "Share")):
+		case strings.HasPrefix(line, "|-"):
+		case slices.Contains(header, "Default") || slices.Contains(header, "Fraction"):
 			rows = append(rows, cells[0])
 		}
 	}
@@ -270,8 +321,15 @@ func coverageGaps(root fs.FS, manual string, tests map[string][]string) (gaps []
 
 func TestEveryLimitHasATest(t *testing.T) {
 	all := pages(t, repository)
-	for _, gap := range coverageGaps(repository, all["docs/limits.md"]+"\n"+all["docs/memory.md"], limitTests) {
+	for _, gap := range coverageGaps(repository, all["docs/limits.md"]+"\n"+all["docs/capacity.md"], limitTests) {
 		t.Errorf("%s: update limitTests", gap)
+	}
+	for limit, tests := range otherLimitTests {
+		for _, test := range tests {
+			if !testExists(repository, test) {
+				t.Errorf("test %s of limit %q does not exist: update otherLimitTests", test, limit)
+			}
+		}
 	}
 }
 

@@ -1,9 +1,3 @@
-// Outage runs the same faults on real Sluice and etcd clusters, and fails if Sluice is less available than etcd.
-//
-//	go run ./bench/outage
-//
-// The exit status is 1 if there is a finding, and 2 if a scenario could not be carried out or the run was interrupted.
-// docs/development.md describes the method.
 package main
 
 import (

@@ -99,7 +99,7 @@ func (b *bundle) readCommit(program string) error {
 // those directories are never published.
 func (b *bundle) copyDocuments() error {
 	names, err := output(command(b.root, "git", "ls-files", "-z", "--",
-		"README.md", "docs", "deploy", ":!*.go", ":!deploy/release"))
+		"README.md", "CHANGELOG.md", "docs", "deploy", ":!*.go", ":!deploy/release"))
 	if err != nil {
 		return err
 	}

@@ -3,7 +3,9 @@
 //
 //	go run ./deploy/release
 //
-// It needs only Go and git. The same commit and Go version give the same files. See docs/deployment.md.
+// It needs only Go and git. The same commit and Go version give the same files. The Debian packages are built with
+// nfpm, which needs Go 1.26.4; -deb=false skips them. THIRD-PARTY-NOTICES has the licences of Go and of every module in
+// the two programs. See docs/production.md.
 package main
 
 import (

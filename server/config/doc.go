@@ -8,4 +8,9 @@
 // Parse is a plain function of its inputs: it returns what to print, what to log and whether to end the
 // process, and leaves the doing to main. The fields of the Config that it returns are effective values:
 // where etcd lets 0 mean "the default", the default stands in the field.
+//
+// Two URLs are the same address if they differ only in the spelling of the IP address, the case of the host name, or
+// leading zeros in the port. Keys of the file are not case-sensitive, and text needs no quotes. etcd also reads keys
+// that are named after fields of its Go structs; of these, Sluice reads only ClientTLSInfo.CRLFile and
+// PeerTLSInfo.CRLFile.
 package config

@@ -4,5 +4,20 @@
 // with any etcd client.
 //
 // The package reports failures as errors. It does not exit, handle signals, read ETCD_* variables, or configure the
-// garbage collector or any global logger, tracer or metrics registry. See docs/clients.md for details and limits.
+// garbage collector or any global logger, tracer or metrics registry. See docs/clients.md for an introduction.
+//
+// # The host process
+//
+//   - Config.Logger is called synchronously, so a blocked output blocks the member.
+//   - Each member creates its admin socket in a runtime directory outside DataDir, unless --admin-socket names a path.
+//   - Each member derives its connection limits from the process's open file limit, as if it ran alone.
+//   - OpenTelemetry's client still parses OTEL_* variables, and reports malformed ones to its global logger.
+//   - Some dependencies register themselves on import: gRPC's gzip compressor, and /debug/requests, /debug/events and
+//     /debug/vars on http.DefaultServeMux.
+//   - Close waits for reads that are still scanning the database, even beyond ShutdownGrace. Later garbage collections
+//     release the cached values.
+//   - Two simultaneous starts on one data directory can both pass the check for ErrDataDirInUse. One then waits for the
+//     database lock, whatever its context.
+//   - A single member can restart on peer port 0, but the member list keeps its first peer URL. Update that before
+//     adding members.
 package embed

@@ -7,7 +7,7 @@ import (
 )
 
 // With asynchronous storage writes, raft delays only its responses (MsgAppResp, MsgVoteResp, MsgPreVoteResp) until the
-// log is durable. This file adds the two rules that it leaves to the application. docs/durability.md lists all of them.
+// log is durable. This file adds the two rules that it leaves to the application. doc.go lists all of them.
 
 // deferVoteRequests moves a Ready's MsgVotes behind the write of the candidate's term and vote. Otherwise the candidate
 // could win with the other members' votes alone, crash, and win the same term again with different entries.

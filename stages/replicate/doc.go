@@ -23,7 +23,7 @@
 //	it has committed an entry of its own term, also when it is alone (see core.read).
 //
 //	A vote request is sent only after term and vote are durable. A membership change is applied, or announced
-//	as committed, only after a commit index that covers it is durable. See docs/durability.md.
+//	as committed, only after a commit index that covers it is durable. See "Durability" below.
 //
 //	A proposal that raft will not take while leadership moves is held, for a while, and proposed once; so
 //	is a conf change of another member while an earlier one is pending;
@@ -51,4 +51,29 @@
 // a time (past, reread.go). So a joiner is sent one snapshot, however much is written meanwhile. A follower whose
 // leader's process has died forgets it (Gone), at most once per election timeout. raft draws election timeouts from
 // its own random source; nothing else here is random.
+//
+// # Durability
+//
+// This is what must be durable on the sender before a message leaves:
+//
+//   - MsgVote: the term, the own vote and the whole log. Otherwise the member could lead a term, crash, and lead it
+//     again with different entries.
+//   - MsgVoteResp: term and vote. Raft delays MsgPreVoteResp in the same way.
+//   - MsgAppResp: the term, and the entries or snapshot that it acknowledges, because the leader counts it towards a
+//     commit.
+//   - MsgApp, MsgHeartbeat: term and vote, and the commit of any membership change that it announces. The entries need
+//     not be durable, because the leader counts its own copy only after the sync.
+//   - MsgSnap: term and vote, and the database at the snapshot's index.
+//   - MsgTimeoutNow, MsgReadIndexResp: term and vote, because only a leader sends them.
+//   - MsgHeartbeatResp, MsgPreVote, MsgProp, MsgReadIndex, MsgTransferLeader: nothing.
+//   - The response to a snapshot upload: the received file, to which the WAL is about to refer.
+//   - The rejection of a removed member: the commit of its removal, because that member shuts down for good.
+//
+// # Slow disks
+//
+// Without a leader, the election timer pauses while the member writes its term, vote or entries. Once the member has
+// voted, its election timeout is up to 4 times as long if its last sync, or its last commit as the leader, was slow.
+// Each further term that fails with a quorum present doubles the timeout, up to 16 times. So a majority elects a leader
+// even if some syncs take several election timeouts. With doubling alone and syncs of 1.2 s, about half of the
+// simulated failovers took a second term.
 package replicate

@@ -164,7 +164,7 @@ func (p *process) checkLogMatching(previousTerm uint64, entries []*raftpb.Entry)
 	}
 }
 
-// checkMessage enforces the rules of docs/durability.md for a message to a peer.
+// checkMessage enforces the durability rules of package replicate for a message to a peer.
 func (p *process) checkMessage(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgApp {
 		p.checkLogMatching(m.GetLogTerm(), m.GetEntries())

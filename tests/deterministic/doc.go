@@ -4,5 +4,32 @@
 // WAL on the fault disk and a real bbolt file. The seed chooses the cluster's size and limits, a mix of faults, the
 // order of all steps, and raft's election timeouts. Safety is checked after every step, and progress after healing.
 //
-// docs/development.md lists the faults, the checks and the limits of the model.
+// # Faults
+//
+//   - Stalls of the log disk, the database disk, apply or the whole process.
+//   - Partitions, one-way links, and lost, duplicated or delayed messages.
+//   - Kills and power losses: at random, in a write, a boot or a snapshot install, or right after a vote, an election,
+//     a response or a membership change.
+//   - Membership changes, learner promotions, leader transfers and snapshots.
+//   - Repairs of any member at any time, with lagging donors, broken downloads and crashes.
+//
+// # Checks
+//
+//   - A term has one leader, across restarts.
+//   - All members apply the same entry at each index, and their keys, revision and membership match a model.
+//   - A committed entry is synced on a quorum and stays there. An acknowledged one is also synced on the responding
+//     member.
+//   - Messages follow the durability rules of package replicate.
+//   - No read is stale, no request is applied twice, and no refused request is applied.
+//   - Every crashed member starts by itself, with its term and vote. A repaired one has at least the term of the leader
+//     that committed its copy.
+//   - After the faults end, every member completes a write and a read.
+//
+// Three more scenarios check that a majority in a generated state commits a write without an operator, that automatic
+// membership changes keep the invariants of package roles, and that scrubbing finds a damaged minority and fences no
+// sound member. With -mutants, the tests remove one safeguard at a time from a copy of the source, and must find a
+// violation.
+//
+// The model leaves out the propose, watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
+// transport. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic.
 package deterministic

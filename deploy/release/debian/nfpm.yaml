@@ -24,6 +24,7 @@ contents:
   # Only root can read the settings, because they can contain secrets.
   - {src: deploy/sluice.env, dst: /etc/sluice/sluice.env, type: config, file_info: {mode: 0600}}
   - {src: README.md, dst: /usr/share/doc/sluice/README.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/sluice/CHANGELOG.md}
   - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/sluice/THIRD-PARTY-NOTICES}
   - {src: docs, dst: /usr/share/doc/sluice/docs, type: tree}
   - {src: deploy, dst: /usr/share/doc/sluice/deploy, type: tree}

@@ -1,7 +1,3 @@
-// Package fence records that a member's data cannot be trusted.
-//
-// A Fence is the state of a running member. A Marker is the file that preserves it across restarts. The components
-// that serve or act on local data enforce the fence; docs/damage.md lists them.
 package fence
 
 import (

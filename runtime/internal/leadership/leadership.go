@@ -1,6 +1,3 @@
-// Package leadership moves raft leadership: on request, before a stop, after this member's removal, when it is unfit to
-// lead, and when the leader's process dies. It chooses every successor. It only asks raft for transfers and campaigns,
-// so election safety remains raft's.
 package leadership
 
 import (

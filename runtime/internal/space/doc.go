@@ -14,4 +14,8 @@
 // member, so any voter can end it, also after a restart or the removal of the member that raised it.
 //
 // None of this changes the effect of a committed entry. Only the replicated alarm does.
+//
+// A voter that no other voter can reach counts as having room until some voter is critical. Members that run etcd or
+// have no reserve always count as having room, and learners never count. The alarm ends with a margin of a quarter of
+// the reserve, and pages that a compaction has freed count as room.
 package space

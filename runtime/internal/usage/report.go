@@ -1,7 +1,3 @@
-// Package usage reports which key prefixes fill a store, and which are being written.
-//
-// It works on the key index alone and reads no value. The core, in core.go, finds the prefixes in an mvcc.Census.
-// Monitor runs it on a member's views at a bounded cost, and OfFile on a snapshot file.
 package usage
 
 import (

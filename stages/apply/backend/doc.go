@@ -42,11 +42,31 @@
 // at somebody else's pace, so the backend evicts one that becomes expensive: it moves the stream to a temporary file
 // and ends the transaction. Its reader notices nothing. If the volume has no room for that, only a stalled stream ends.
 //
+// A stream is expensive once the file's growth reaches a quarter of the room below the quota or on the volume, or 64
+// MiB and the stream's own size, or once the mapping must grow. The temporary file needs 64 MiB more above the volume's
+// reserve, and is dropped within 32 MiB of it. A stream is stalled after 2 s without a read.
+//
 // # Damage
 //
 // bbolt trusts its file, so this package checks first: all pages before bbolt opens a file or a snapshot is sent, and
 // the affected pages before each commit. Reads do not use bbolt's cursors but package boltfile, which checks each
 // reference that it follows. The first damage that any goroutine finds ends Run with a *DamageError.
+//
+// A start, an install and an outgoing snapshot or backup check all of the following. A received snapshot is checked for
+// pages, buckets and checksum, and rejected without stopping the member.
+//
+//   - Pages: number, type, size, element layout, key order, agreement with the parent, cycles, double references and
+//     the stored freelist. A memory fault inside the mapping also counts as damage.
+//   - Buckets: all ten exist. Members, leases, users and roles decode and match their keys.
+//   - Records: each decodes, has no unknown field, and has the mod revision of its key. Above the compaction revision,
+//     no revision is missing, and versions and create revisions continue from one record of a key to the next.
+//   - Checksum: each commit stores a CRC-32 of the consistent index, the last and the compaction revisions, membership,
+//     alarms and authentication settings. It is the sequence number of bucket meta, which etcd ignores. A file last
+//     written by another program has none until the first commit.
+//
+// One invalid meta page at the start is no damage, because a power loss can cause it. The member uses the previous
+// commit, if the log still reaches back to it. If a write fails while the file has an undiscovered damaged page,
+// bbolt's rollback can panic; the next start then reports the damage.
 //
 // # Choices
 //

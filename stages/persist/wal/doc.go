@@ -12,7 +12,35 @@
 // goroutine of its own, gives durable entries back from the segments that are held.
 //
 // Recover reads a log without modifying it and tells a torn last write from damage to synced records.
-// docs/durability.md lists the evidence that it uses.
+//
+// # Torn writes and damage
+//
+// After a torn write, the log ends before the first incomplete record. If part of that record exists, the segment is
+// first copied to *.wal.broken. A power loss can keep later sectors of a write and drop earlier ones, so intact records
+// after a hole prove nothing. Each of these proves that the missing records were synced, and makes the hole damage:
+//
+//   - A sync mark after the hole. Each write starts with a 40-byte record that holds the synced offset, which etcd
+//     ignores.
+//   - The watermark, .synced.tmp, which holds a synced position. It is updated without fsync before each write, after a
+//     vote or segment cut, and at a clean stop.
+//   - In a log with marks, a database that has applied a missing entry, because Sluice applies only durable entries.
+//   - A later segment, because a segment is synced before the next one gets its name.
+//   - A .snap file and a database that both cover a missing entry, because the log is synced before a snapshot.
+//   - Several batches after the hole, if the database has applied a missing entry or a single member commits one in
+//     them. etcd may apply early, but it syncs after each batch.
+//
+// etcd and a member with --unsafe-no-fsync write no marks and do not update the watermark. After a power loss, the
+// watermark is only as recent as the kernel's last writeback. Segments before the newest snapshot are normally not
+// read.
+//
+// # Copies
+//
+// The files in a copy of a running member are from different moments, which would look like damage. The watermark
+// therefore records its own inode number and birth time, and holds 128 KiB beyond its end, which overwriting the file
+// frees. These survive a reboot, a remount, a rename and a change of owner, but no copy. The first start of a copy
+// ignores the watermark's position, records after a gap that begins exactly between two writes, and local snapshots
+// that are newer than the newest .snap file. On a file system whose inode numbers change with each mount, every start
+// does so.
 //
 // Rules: contract/disk-and-peer.md sections 1 and 2.
 package wal

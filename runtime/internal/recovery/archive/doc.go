@@ -13,4 +13,36 @@
 //   - When full: a mark replaces the one before it, which makes times coarser. apply never waits. If the WAL no longer
 //     has the next entry, a new chain starts.
 //   - Restart: the history's name and the ages are in files. The position is found by listing the store.
+//
+// # Uploads
+//
+// The leader uploads. If it is etcd, has no archive, has failed for 10 s or has waited 45 s for the store, the member
+// with the lowest ID does. One whose log continues the archive goes before one that has caught up by a snapshot. Two
+// uploaders at once only store some entries twice. A stopping member uploads the rest for up to 3 s. Elections, scrubs
+// and logins are uploaded only along with the next change.
+//
+// Objects hold up to 2 MiB, and shrink down to 16 KiB after an upload that fails or takes 10 s. Entries that were
+// applied together are not split, so a store that refuses them causes a new chain. A base pins the database for at most
+// 5 minutes without a completed part. Every minute, the uploader lists the newest chain, and uploads again what has
+// been missing for a minute or starts a new chain.
+//
+// A new base follows 10,000 segments, or log of four times the database's size and at least 256 MiB, or the first
+// change after a day or half of the retention. Pruning keeps the newest complete base that is older than the retention,
+// and deletes at most four bases before it in a pass. Parts without a base go with the chains around them, after at
+// least a day.
+//
+// A new history starts when every member's directory is a copy, by the inode and creation time of member/snap, and when
+// the archive ends with an entry that the cluster never committed.
+//
+// # Simulation
+//
+// The simulation in the tests runs the real uploader, pruner and restore for one to three members, without consensus or
+// the S3 client. Against the list of committed entries with their true times, it checks these properties:
+//
+//  1. No intact object that a point within the retention needs is deleted.
+//  2. A restore equals the model, or fails and names a point. A time may be off by 2 s, and by an error that a clock
+//     has had since its member started or keeps for good.
+//  3. After four minutes of a healthy status, the newest state can be restored with the current key, less the lag.
+//  4. Within 15 minutes after the faults, the status is healthy. The number of bases is bounded.
+//  5. An encrypted archive gets no plain object unless the operator asks for that.
 package archive

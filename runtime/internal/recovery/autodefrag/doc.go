@@ -8,4 +8,8 @@
 // Members take turns without a coordinator. Each announces that it is defragmenting, then asks its peers, and
 // withdraws if one of them is defragmenting too. Of two members that can reach each other, at least one sees the
 // other's announcement. The lower ID goes first afterwards.
+//
+// A copy waits up to a minute for a compaction to free its pages. During an alarm, it is enough for it to leave either
+// the reserve or the WAL's segments free. A member keeps its alarm for up to five minutes while peers are still
+// defragmenting.
 package autodefrag

@@ -6,4 +6,8 @@
 // The directory holds all durable state. The file names give the schedule, a marker file names the newest backup
 // that a scrub pass has vouched for, and another exists during a mismatch. Several members can share a directory,
 // because every name has the member's ID.
+//
+// A member prunes only the backups that member/snap/backups lists, so clusters with equal member IDs can share a
+// directory too. A quorum confirms that the member is up to date before each backup. Backups take at most half of the
+// time, and one is aborted if it would keep the database's mapping from growing.
 package backup

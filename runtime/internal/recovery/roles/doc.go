@@ -8,4 +8,12 @@
 //     Replicas, fenced learners and learners of unknown role are never promoted. A fenced leader changes nothing.
 //   - When full: waits for replicate's intake. A dropped change is decided again from new observations.
 //   - Restart: holds nothing durable; all timers restart in each term.
+//
+// With an odd number of voters, the leader removes one that neither it nor the rest of a live majority has heard from
+// within the limit, and that no other voter is in contact with. With an even number it promotes a stable standby. The
+// timers stand still while the leader is paused.
+//
+// Each member applies its own --max-learners. Members therefore count peers with another value in
+// sluice_max_learners_mismatch, and refuse additions beyond the lowest value that they know. That check cannot see
+// etcd, or two additions at the same time.
 package roles

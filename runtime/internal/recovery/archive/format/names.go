@@ -1,5 +1,5 @@
-// Package format defines the archive's objects, their names and how they form chains. docs/backups.md describes the
-// format. Names hold everything that listing, takeover and pruning need, so none of these decrypts an object.
+// Package format defines the archive's objects, their names and how they form chains. See docs/contract/archive.md.
+// Names hold everything that listing, takeover and pruning need, so none of these decrypts an object.
 //
 // The package does no I/O and reads no clock.
 package format
