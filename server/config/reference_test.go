@@ -38,30 +38,74 @@ func TestReferencePageIsCurrent(t *testing.T) {
 
 var flagMention = regexp.MustCompile(`--[a-z][\w*=-]+`)
 
+// zeroIsDefault is a sentence of the help that the page replaces with a mark.
+const zeroIsDefault = " At start-up, 0 selects the default."
+
+var requiresFlag = regexp.MustCompile(" Requires `[^`]+`\\.")
+
 func referenceTables() string {
 	var b strings.Builder
 	for _, group := range settings.Table() {
-		fmt.Fprintf(&b, "\n## %s\n\n| Setting | Type | Default | Description |\n|---|---|---|---|\n", groupTitle(group))
+		var items string
 		for _, s := range group.Specs {
-			b.WriteString(referenceRow(s))
+			items += referenceItem(s)
 		}
+		fmt.Fprintf(&b, "\n## %s\n\n%s", groupTitle(group), withSharedRequirement(items, len(group.Specs)))
 	}
 	b.WriteString("\n## Feature gates\n\n| Gate | Stage | Default | Description |\n|---|---|---|---|\n")
 	for _, g := range gateSpecs {
 		fmt.Fprintf(&b, "| `%s` | %s | `%t` | %s |\n", g.Name, g.Stage, g.Enabled, g.describe())
 	}
-	b.WriteString("\n## Renamed and removed settings\n\nSee [the rules](#settings-of-etcd-34-to-36).\n\n" +
-		"| Old setting | Now |\n|---|---|\n")
-	for _, l := range legacySettings {
-		b.WriteString(legacyRow(l))
-	}
+	b.WriteString("\n## Renamed and removed settings\n\nSee [the rules](#settings-of-etcd-34-to-36). " + legacyList())
 	fmt.Fprintf(&b, "\n## Obsolete flags\n\nAs in etcd, these are accepted and have no effect: `--%s`.\n",
 		strings.Join(obsoleteFlags, "`, `--"))
 	return b.String()
 }
 
-func legacyRow(l legacySetting) string {
-	name, now := "`"+l.name+"`", "`"+l.setting+"`"
+// withSharedRequirement states once what most settings of a group require.
+func withSharedRequirement(items string, settings int) string {
+	shared := requiresFlag.FindString(items)
+	if shared == "" || strings.Count(items, shared) < max(settings-2, 3) {
+		return items
+	}
+	var except []string
+	for item := range strings.Lines(items) {
+		if !strings.Contains(item, shared) {
+			except = append(except, strings.Fields(item)[1])
+		}
+	}
+	subject := "Each of these"
+	if len(except) > 0 {
+		subject += " but " + strings.Join(except, " and ")
+	}
+	return subject + strings.Replace(shared, "Requires", "requires", 1) + "\n\n" + strings.ReplaceAll(items, shared, "")
+}
+
+// legacyList groups the old settings that have the same fate.
+func legacyList() string {
+	var prefixed, fates []string
+	names := map[string][]string{}
+	for _, l := range legacySettings {
+		name, fate := legacyItem(l)
+		if name == "`experimental-"+l.setting+"`" && fate == "`"+l.setting+"`" {
+			prefixed = append(prefixed, fate)
+			continue
+		}
+		if names[fate] == nil {
+			fates = append(fates, fate)
+		}
+		names[fate] = append(names[fate], name)
+	}
+	text := "These had the prefix `experimental-`: " + strings.Join(prefixed, ", ") +
+		".\n\n| Old setting | Now |\n|---|---|\n"
+	for _, fate := range fates {
+		text += fmt.Sprintf("| %s | %s |\n", strings.Join(names[fate], ", "), fate)
+	}
+	return text
+}
+
+func legacyItem(l legacySetting) (name, now string) {
+	name, now = "`"+l.name+"`", "`"+l.setting+"`"
 	switch {
 	case l.fileKey != "":
 		name += ", in the file also `" + l.fileKey + "`"
@@ -75,10 +119,10 @@ func legacyRow(l legacySetting) string {
 			boolSwitch: "Must be false", textSwitch: "Must be empty", modeSwitch: "Must be `off`",
 		}[l.kind] + ": " + flagMention.ReplaceAllString(l.removed, "`$0`")
 	}
-	return fmt.Sprintf("| %s | %s |\n", name, now)
+	return name, now
 }
 
-func referenceRow(s settings.Spec) string {
+func referenceItem(s settings.Spec) string {
 	name, value, text := "`"+s.Name+"`", defaultText(s), flagMention.ReplaceAllString(describe(s), "`$0`")
 	switch {
 	case s.FileOnly:
@@ -89,10 +133,18 @@ func referenceRow(s settings.Spec) string {
 		text += " File key: `" + strings.Join(s.FileKeys, "` or `") + "`."
 	}
 	if s.Startup != settings.Strict {
-		name += " †"
+		name += "†"
 	}
-	if value != "" {
-		value = "`" + value + "`"
+	if strings.Contains(text, zeroIsDefault) {
+		name, text = name+"‡", strings.Replace(text, zeroIsDefault, "", 1)
 	}
-	return fmt.Sprintf("| %s | %s | %s | %s |\n", name, s.Type, value, text)
+	kind := fmt.Sprint(s.Type)
+	switch {
+	case value == "":
+	case value == "true" || value == "false" || s.Type == settings.Duration || len(s.Choices) > 0:
+		kind = "`" + value + "`" // the default shows the type
+	default:
+		kind += ", `" + value + "`"
+	}
+	return fmt.Sprintf("- %s (%s): %s\n", name, kind, text)
 }
