@@ -65,7 +65,7 @@ func referenceTables() string {
 // withSharedRequirement states once what most settings of a group require.
 func withSharedRequirement(items string, settings int) string {
 	shared := requiresFlag.FindString(items)
-	if shared == "" || strings.Count(items, shared) < max(settings-2, 3) {
+	if shared == "" || strings.Count(items, shared) < max(settings*2/3, 5) {
 		return items
 	}
 	var except []string
@@ -76,7 +76,7 @@ func withSharedRequirement(items string, settings int) string {
 	}
 	subject := "Each of these"
 	if len(except) > 0 {
-		subject += " but " + strings.Join(except, " and ")
+		subject += ", except " + strings.Join(except, ", ") + ","
 	}
 	return subject + strings.Replace(shared, "Requires", "requires", 1) + "\n\n" + strings.ReplaceAll(items, shared, "")
 }
