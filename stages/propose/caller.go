@@ -53,13 +53,21 @@ func (s *Stage) acquireSlot(ctx context.Context, c *cell) error {
 
 func (s *Stage) releaseSlot() { <-s.slots }
 
+type awaitedKey struct{}
+
+// AwaitOutcome marks the context of a request whose caller must know whether it took effect. The end of the context
+// withdraws such a request only until it is given to raft. ErrCanceled then means that it has no effect.
+func AwaitOutcome(ctx context.Context) context.Context {
+	return context.WithValue(ctx, awaitedKey{}, true)
+}
+
 // withdraw asks the loop to fail c with cause, and returns a cell that holds the outcome. It waits for the loop even
 // if ctx has ended, because only the loop knows whether the request was given to raft. The loop never blocks, so the
-// wait is short.
+// wait is short, except under AwaitOutcome.
 func (s *Stage) withdraw(ctx context.Context, c *cell, cause error) *cell {
 	// If the mailbox is closed, the loop is about to fail every cell.
 	_ = s.callers.Sender(mailbox.Wait).Send(context.WithoutCancel(ctx),
-		callerMessage{kind: withdrawn, id: c.id, cause: cause})
+		callerMessage{kind: withdrawn, id: c.id, cause: cause, awaited: ctx.Value(awaitedKey{}) != nil})
 	if !s.claimed.Load() {
 		// Run has not started. It will read the withdrawal before it proposes anything, and it keeps c.
 		return &cell{started: c.started, err: cause, done: make(chan struct{}, 1)}

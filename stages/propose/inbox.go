@@ -24,11 +24,12 @@ const (
 
 // callerMessage comes from a goroutine in Propose or ProposeConfChange.
 type callerMessage struct {
-	kind  messageKind
-	id    uint64
-	cell  *cell
-	abort context.CancelFunc
-	cause error
+	kind    messageKind
+	awaited bool // see AwaitOutcome
+	id      uint64
+	cell    *cell
+	abort   context.CancelFunc
+	cause   error
 }
 
 // resultMessage comes from apply or replicate.

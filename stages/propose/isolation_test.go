@@ -115,6 +115,33 @@ func TestResultSentBeforeCancelOrAbandonWins(t *testing.T) {
 	})
 }
 
+func TestAnAwaitedRequestIsCanceledOnlyBeforeItReachesRaft(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		f := &fakeRaft{}
+		s, stop := start(t, f, nil)
+		defer stop()
+		ctx, cancel := context.WithCancel(AwaitOutcome(t.Context()))
+		leaderless := writer(ctx, s)
+		cancel()
+		ended(t, "the put without a leader", leaderless, ErrCanceled)
+
+		s.Standing(leading)
+		ticks(s, 1)
+		ctx, cancel = context.WithCancel(AwaitOutcome(t.Context()))
+		applied, lost := writer(ctx, s), writer(ctx, s)
+		cancel()
+		synctest.Wait()
+		if len(f.entries) != 2 {
+			t.Fatalf("raft has %d entries", len(f.entries))
+		}
+		complete(s)(f.entries[:1])
+		ended(t, "the applied put", applied, nil)
+		pending(t, "the put without a result", lost)
+		ticks(s, 71)
+		ended(t, "the put without a result", lost, ErrTimeout)
+	})
+}
+
 func TestCallersAreReleasedIfRunNeverStarts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		f := &fakeRaft{}

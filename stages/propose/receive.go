@@ -55,7 +55,9 @@ func (s *Stage) handleCaller(m *callerMessage) {
 	case blocked:
 		s.registry.abortOnOutcome(m.id, m.abort)
 	case withdrawn:
-		s.registry.fail(m.id, m.cause)
+		if !m.awaited || !s.registry.isHanded(m.id) {
+			s.registry.fail(m.id, m.cause)
+		}
 	default:
 		panic(fmt.Sprintf("propose: unknown caller message %d", m.kind))
 	}

@@ -100,6 +100,11 @@ func (r *registry) hand(req request, term uint64, now int64) bool {
 	return true
 }
 
+func (r *registry) isHanded(id uint64) bool {
+	c := r.byID[id]
+	return c != nil && c.handed
+}
+
 // unhand undoes hand for a request that reached no log and may be proposed again.
 func (r *registry) unhand(id uint64) {
 	if c := r.byID[id]; c != nil {

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/server/tune"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
@@ -437,6 +438,17 @@ func (r *kubeRun) metrics(t *testing.T) {
 }
 
 func (r *kubeRun) collectionDeleted(t *testing.T) {
+	// The server adds a timestamp to a pod before it deletes it. A quota that is exceeded must allow that.
+	var out strings.Builder
+	quota := []string{"--data-dir", r.store.Dir, "admission-shares=prefix=/registry/pods/:bytes-max=4KiB"}
+	if tune.Run(t.Context(), quota, nil, &out, &out) != 0 {
+		t.Fatal(out.String())
+	}
+	_, err := r.do(t.Context(), http.MethodPost, "/api/v1/namespaces/load/pods",
+		`{"metadata":{"name":"more"},"spec":{"containers":[{"name":"c","image":"example.invalid/i"}]}}`)
+	if err == nil || !strings.Contains(err.Error(), "prefix quota exceeded") {
+		t.Errorf("a new pod above the quota: %v", err)
+	}
 	for _, c := range []struct {
 		path string
 		want int

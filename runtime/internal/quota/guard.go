@@ -5,7 +5,13 @@
 //
 // The usage comes from the member's own view, so nothing is stored or replicated, and applying an entry never depends
 // on a quota. A write reserves its growth until it is applied, so the writes through one member cannot overshoot
-// together. Writes through other members count once this one has applied them.
+// together. Writes through other members count once this one has applied them. No member admits more than the room that
+// it sees, so the worst case for three members is three times the limit.
+//
+// Writes through one member can still overshoot in four ways. Small updates of Kubernetes objects are exempt. A write
+// that has timed out keeps its room for one more request timeout, and may commit later. A write is measured against the
+// keys that exist when it is admitted, so it can add more if a concurrent request deletes or shrinks the same keys. And
+// the revision numbers and lease ID of a rewritten key can grow by a few bytes.
 package quota
 
 import (
@@ -122,21 +128,23 @@ func (g *Guard) Propose(ctx context.Context, r *wire.Request, lane propose.Lane)
 	if err != nil {
 		return wire.Result{}, err
 	}
-	result, err := g.cfg.Propose(ctx, r, lane)
-	switch {
-	case len(claims) == 0:
-	case mayStillApply(err):
+	if len(claims) == 0 {
+		return g.cfg.Propose(ctx, r, lane)
+	}
+	// The reservation must last exactly until the outcome, even if the client leaves before.
+	result, err := g.cfg.Propose(propose.AwaitOutcome(ctx), r, lane)
+	if mayStillApply(err) {
 		time.AfterFunc(g.env.RequestTimeout, func() { g.release(claims) })
-	default:
+	} else {
 		g.release(claims)
 	}
 	return result, err
 }
 
-// mayStillApply reports whether err leaves the outcome of a proposal open.
+// mayStillApply reports whether err leaves the outcome of an awaited proposal open.
 func mayStillApply(err error) bool {
-	return errors.Is(err, propose.ErrCanceled) || errors.Is(err, propose.ErrTimeout) ||
-		errors.Is(err, propose.ErrTimeoutLeaderFail) || errors.Is(err, propose.ErrTimeoutConnectionLost)
+	return errors.Is(err, propose.ErrTimeout) || errors.Is(err, propose.ErrTimeoutLeaderFail) ||
+		errors.Is(err, propose.ErrTimeoutConnectionLost)
 }
 
 // admit reserves room for r, and waits while that depends on the outcome of in-flight writes.
@@ -200,6 +208,9 @@ func (g *Guard) measure(op wire.RequestOp, claims []claim) []claim {
 	g.mu.Unlock()
 
 	g.cfg.Read(func(view *apply.View) {
+		if isSmallKubernetesUpdate(view.KV, op) {
+			claims = nil
+		}
 		for i := range claims {
 			c := &claims[i]
 			if c.growth, _ = growthOf(view.KV, c.span, op, nil); c.gross != (amount{}) {

@@ -38,7 +38,8 @@ func (nothing) Exists(int64) bool                                               
 func (nothing) Attach(int64, string)                                              {}
 func (nothing) Detach(int64, string)                                              {}
 
-// cluster applies each proposal after a latency, even if its caller has left.
+// cluster applies each proposal after a latency. It can be canceled in the first half of that time, before it would
+// have reached raft.
 type cluster struct {
 	t       *testing.T
 	latency time.Duration
@@ -59,23 +60,20 @@ func newCluster(t *testing.T, latency time.Duration) *cluster {
 }
 
 func (c *cluster) propose(ctx context.Context, r *wire.Request, _ propose.Lane) (wire.Result, error) {
-	applied := make(chan struct{})
-	time.AfterFunc(c.latency, func() {
-		defer close(applied)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		op := wire.RequestOp{Put: r.Put, Delete: r.DeleteRange, Txn: r.Txn}
-		if _, err := c.store.Txn(txn(op).Txn); err != nil {
-			c.t.Error(err)
-		}
-		c.view.Store(c.store.Publish(nothing{}))
-	})
 	select {
-	case <-applied:
-		return wire.Result{}, nil
+	case <-time.After(c.latency / 2):
 	case <-ctx.Done():
 		return wire.Result{}, propose.ErrCanceled
 	}
+	time.Sleep(c.latency / 2)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	op := wire.RequestOp{Put: r.Put, Delete: r.DeleteRange, Txn: r.Txn}
+	if _, err := c.store.Txn(txn(op).Txn); err != nil {
+		c.t.Error(err)
+	}
+	c.view.Store(c.store.Publish(nothing{}))
+	return wire.Result{}, nil
 }
 
 func (c *cluster) used(prefix string) amount { return prefixSpan(prefix).live(c.view.Load()) }
@@ -277,24 +275,33 @@ func TestConcurrentRenamesCannotShareOneDelete(t *testing.T) {
 	})
 }
 
-func TestAbandonedWritesKeepTheirRoomForOneRequestTimeout(t *testing.T) {
+func TestACanceledWriteReleasesItsRoom(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCluster(t, time.Second)
-		m := c.member("prefix=a/:keys-max=3")
-		for i := range 20 {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-			if m.write(ctx, put(fmt.Sprint("a/", i), 1)) == nil {
-				t.Error("a write has ended early")
-			}
-			cancel()
-			m.tune("prefix=b/:keys-max=1;prefix=a/:keys-max=3") // a change of the rules forgets nothing
+		m := newCluster(t, time.Second).member("prefix=a/:keys-max=1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := m.write(ctx, put("a/1", 1)); !errors.Is(err, propose.ErrCanceled) {
+			t.Errorf("the canceled write returned %v", err)
 		}
-		time.Sleep(2 * time.Second)
-		if got := c.used("a/").keys; got != 3 {
-			t.Errorf("%d keys", got)
+		if began := time.Now(); !m.admits(put("a/2", 1)) || time.Since(began) != time.Second {
+			t.Errorf("the next write took %v", time.Since(began))
 		}
-		if !m.admits(del("a/", "a0")) || !m.admits(put("a/k", 1)) {
-			t.Error("the room did not come back")
+	})
+}
+
+func TestAWriteThatTimesOutKeepsItsRoomForOneRequestTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0)
+		m, began := c.member("prefix=a/:keys-max=1"), time.Now()
+		m.cfg.Propose = func(context.Context, *wire.Request, propose.Lane) (r wire.Result, _ error) {
+			return r, propose.ErrTimeout
+		}
+		_ = m.write(t.Context(), put("a/1", 1))
+		m.cfg.Propose = c.propose
+		m.tune("prefix=b/:keys-max=1;prefix=a/:keys-max=1") // a change of the rules forgets nothing
+		time.Sleep(time.Second)
+		if !m.admits(put("a/2", 1)) || time.Since(began) != requestTimeout {
+			t.Errorf("the room came back after %v", time.Since(began))
 		}
 	})
 }
