@@ -3,8 +3,8 @@
 //
 //	user=alice:weight=300;prefix=/registry/events/:weight=50,bytes-per-second=1MiB
 //
-// Rules stand between semicolons, and the first that matches a request decides about it. Each says whom it is about, and
-// after a colon what they get, between commas:
+// Semicolons or line breaks separate the rules, and the first that matches a request applies. Each names its subject,
+// and after a colon its options, separated by commas:
 //
 //	user=NAME                who is authenticated under that name
 //	prefix=KEY               who writes keys that begin so, all keys if it is empty; a transaction by its first write
@@ -15,13 +15,12 @@
 //	bytes-max=N, keys-max=N  a quota on the live keys of a prefix; every quota applies, not only the first match
 //	quota=warn               a write beyond the quota is reported but not refused; the default is quota=enforce
 //
-// A name or key that has a semicolon in it, or begins with a quote, is written in quotes as Go has them: prefix="a;b".
+// A name that contains a separator or rule syntax, or begins with a quote, is written as a Go string: prefix="a;b".
 package shares
 
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -55,109 +54,136 @@ func options() []option {
 	}
 }
 
-// Parse reads rules. An error says which rule is wrong, and what would be right.
+// Parse reads rules. An error says which rules are wrong, and what would be right.
+//
+// Unlike Usable, it takes rule syntax in an unquoted name literally if there is no other reading, because members have
+// been started with such values. Warning reports them.
 func Parse(text string) (list []propose.Share, err error) {
-	rest := strings.TrimSpace(text)
-	for n := 1; rest != ""; n++ {
-		var share propose.Share
-		whole := rest
-		if share, rest, err = parseRule(rest); err == nil && n > propose.ShareRoom {
-			err = fmt.Errorf("too many rules: the limit is %d", propose.ShareRoom)
-		}
-		if err == nil && slices.ContainsFunc(list, func(x propose.Share) bool { return x.Name() == share.Name() }) {
-			err = errors.New("duplicate rule: an earlier rule has the same user or prefix")
-		}
-		if err != nil {
-			return nil, fmt.Errorf("rule %d, at %q: %w", n, whole, err)
-		}
-		list = append(list, share)
+	if list, err = Usable(text); err == nil {
+		return list, nil
 	}
-	return list, nil
+	if list, errLiteral := parseRules(splitAtSemicolons(text), false); errLiteral == nil {
+		return list, nil
+	}
+	return nil, err
 }
 
-// parseRule reads the rule that text begins with.
-func parseRule(text string) (s propose.Share, rest string, err error) {
-	kind, value, found := strings.Cut(text, "=")
+// Usable returns the valid rules of text, even if there is an error, which describes all others.
+func Usable(text string) ([]propose.Share, error) { return parseRules(split(text), true) }
+
+var (
+	errNothing = errors.New("rule has no options: want user=NAME:option=value or prefix=KEY:option=value")
+	errTooMany = fmt.Errorf("too many rules: the limit is %d", propose.ShareRoom)
+)
+
+func parseRules(rules []string, strict bool) (list []propose.Share, _ error) {
+	var wrong []error
+	for i, rule := range rules {
+		s, given, err := parseSubject(rule, strict)
+		if err == nil {
+			err = setOptions(&s, given)
+		}
+		switch {
+		case err != nil:
+		case len(list) >= propose.ShareRoom:
+			err = errTooMany
+		case index(list, s.Name()) >= 0:
+			err = errors.New("duplicate rule: an earlier rule has the same user or prefix")
+		default:
+			list = append(list, s)
+			continue
+		}
+		wrong = append(wrong, fmt.Errorf("rule %d, at %q: %w", i+1, rule, err))
+	}
+	return list, errors.Join(wrong...)
+}
+
+// parseSubject returns a rule without options, and the text of its options. strict refuses rule syntax in an unquoted
+// name.
+func parseSubject(rule string, strict bool) (s propose.Share, given string, err error) {
+	kind, value, found := strings.Cut(rule, "=")
 	kind = strings.TrimSpace(kind)
-	s.OfUser = kind == "user"
-	if !found || !s.OfUser && kind != "prefix" {
+	if !found || kind != "user" && kind != "prefix" {
 		return s, "", errors.New("want user=NAME:... or prefix=KEY:...")
 	}
-	name, given, rest, err := cutName(value)
-	if err != nil {
+	name, given, err := cutName(value)
+	switch {
+	case err != nil:
 		return s, "", err
-	}
-	if s.OfUser {
-		s.User = name
-	} else {
-		s.Prefix = name
-	}
-	if s.OfUser && name == "" {
+	case strict && !strings.HasPrefix(value, `"`) && ruleSyntax.MatchString(name):
+		return s, "", fmt.Errorf("the name %q contains a part of a rule: write one colon after the name, separate "+
+			"options with commas and rules with semicolons, or put the name in double quotes", name)
+	case kind == "prefix":
+		return propose.Share{Prefix: name}, given, nil
+	case name == "":
 		return s, "", errors.New("user name is empty")
 	}
-	err = setOptions(&s, given)
-	return s, rest, err
+	return propose.Share{OfUser: true, User: name}, given, nil
 }
 
-// setOptions reads the options of one rule.
+// cutName splits the text after a rule's first equals sign into the name and the options.
+func cutName(text string) (name, given string, err error) {
+	if strings.HasPrefix(text, `"`) {
+		quoted, failed := strconv.QuotedPrefix(text)
+		if failed != nil {
+			return "", "", errors.New("unterminated quoted string")
+		}
+		name, _ = strconv.Unquote(quoted)
+		given, found := strings.CutPrefix(strings.TrimSpace(text[len(quoted):]), ":")
+		if !found {
+			return "", "", errNothing
+		}
+		return name, given, nil
+	}
+	at := strings.LastIndexByte(text, ':') // no option has one, but a key may
+	if at < 0 {
+		return "", "", errNothing
+	}
+	return text[:at], text[at+1:], nil
+}
+
+// setOptions changes the options of s that text names.
 func setOptions(s *propose.Share, text string) error {
-	hasMode := false
+	given := map[string]bool{}
 	for pair := range strings.SplitSeq(text, ",") {
-		pair = strings.TrimSpace(pair)
-		switch name, mode, _ := strings.Cut(pair, "="); {
-		case name != "quota":
-			if err := setOption(s, pair); err != nil {
-				return err
-			}
-		case hasMode:
-			return errors.New("quota is given twice")
-		case mode != "warn" && mode != "enforce":
-			return fmt.Errorf("quota=%q: want warn or enforce; the limits are bytes-max and keys-max", mode)
-		default:
-			hasMode, s.WarnOnly = true, mode == "warn"
+		name, value, _ := strings.Cut(pair, "=")
+		if name = strings.TrimSpace(name); given[name] {
+			return fmt.Errorf("%s is given twice", name)
+		}
+		given[name] = true
+		if err := setOption(s, name, strings.TrimSpace(value)); err != nil {
+			return err
 		}
 	}
+	s.WarnOnly = s.WarnOnly && s.HasQuota()
 	switch {
-	case hasMode && !s.HasQuota():
+	case given["quota"] && !s.HasQuota():
 		return errors.New("quota needs bytes-max or keys-max")
 	case s.OfUser && s.HasQuota():
 		return errors.New("bytes-max and keys-max need a prefix, because keys have no owner")
+	case !s.HasQuota() && !regulates(s):
+		return errLastOption
 	}
 	return nil
 }
 
-var errNothing = errors.New("rule has no options: want user=NAME:option=value or prefix=KEY:option=value")
-
-// cutName splits what stands after the first equals sign: whom the rule is about, what it gives, and the other rules.
-func cutName(text string) (name, given, rest string, err error) {
-	if strings.HasPrefix(text, `"`) {
-		quoted, failed := strconv.QuotedPrefix(text)
-		if failed != nil {
-			return "", "", "", errors.New("unterminated quoted string")
+func setOption(s *propose.Share, name, value string) error {
+	if name == "quota" {
+		if value != "warn" && value != "enforce" {
+			return fmt.Errorf("quota=%q: want warn or enforce; the limits are bytes-max and keys-max", value)
 		}
-		name, _ = strconv.Unquote(quoted)
-		given, rest, _ = strings.Cut(text[len(quoted):], ";")
-		given = strings.TrimSpace(given)
-		if !strings.HasPrefix(given, ":") {
-			return "", "", "", errNothing
-		}
-		return name, given[1:], strings.TrimSpace(rest), nil
+		s.WarnOnly = value == "warn"
+		return nil
 	}
-	text, rest, _ = strings.Cut(text, ";")
-	at := strings.LastIndexByte(text, ':') // no option has one, but a key may
-	if at < 0 {
-		return "", "", "", errNothing
-	}
-	return text[:at], text[at+1:], strings.TrimSpace(rest), nil
-}
-
-func setOption(s *propose.Share, pair string) error {
-	name, value, _ := strings.Cut(pair, "=")
 	var names []string
 	for _, o := range options() {
 		names = append(names, o.name)
 		if o.name != name {
 			continue
+		}
+		if value == none {
+			*o.of(s) = 0
+			return nil
 		}
 		n, err := o.unit.Parse(value)
 		if err == nil && (n < 1 || n > o.max) {
@@ -166,13 +192,20 @@ func setOption(s *propose.Share, pair string) error {
 		if err != nil {
 			return fmt.Errorf("%s=%q: %w", name, value, err)
 		}
-		if *o.of(s) != 0 {
-			return fmt.Errorf("%s is given twice", name)
-		}
 		*o.of(s) = n
 		return nil
 	}
 	return fmt.Errorf("unknown option %q; valid options: %s, quota", name, strings.Join(names, ", "))
+}
+
+// Subject returns the part of a rule before its options: user=NAME or prefix=KEY, quoted if necessary.
+func Subject(s propose.Share) string {
+	kind, name, _ := strings.Cut(s.Name(), "=")
+	if strings.ContainsAny(name, ";\n\r") || strings.HasPrefix(name, `"`) || !strconv.CanBackquote(name) ||
+		ruleSyntax.MatchString(name) {
+		name = strconv.Quote(name)
+	}
+	return kind + "=" + name
 }
 
 // Format writes rules so that Parse reads the same.
@@ -182,11 +215,7 @@ func Format(list []propose.Share) string {
 		if i > 0 {
 			b.WriteByte(';')
 		}
-		kind, name, _ := strings.Cut(s.Name(), "=")
-		if strings.ContainsAny(name, ";\n\r") || strings.HasPrefix(name, `"`) || !strconv.CanBackquote(name) {
-			name = strconv.Quote(name)
-		}
-		b.WriteString(kind + "=" + name)
+		b.WriteString(Subject(s))
 		sep := byte(':')
 		for _, o := range options() {
 			if n := *o.of(&s); n != 0 {
