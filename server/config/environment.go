@@ -91,7 +91,7 @@ func (o *Outcome) setFromVariable(fs *flag.FlagSet, c *Config, flagName, value s
 	}
 	s, inTable := settings.Lookup(flagName)
 	if isOwn(flagName) {
-		c.ignore(s, settings.FromEnvironment, fmt.Errorf("invalid value %q: %w", shown, explain(s, value, err)))
+		c.ignoreUnparsed(s, settings.FromEnvironment, fmt.Errorf("invalid value %q: %w", shown, explain(s, value, err)))
 		return nil
 	}
 	if inTable && errors.Is(err, errParse) {

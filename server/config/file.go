@@ -57,7 +57,7 @@ func (o *Outcome) fromFile(c *Config, text []byte, explicit map[string]bool) ([]
 			}
 			if err := o.setFromFile(c, s, n); err != nil {
 				if isOwn(s.Name) {
-					c.ignore(s, settings.FromFile, err)
+					c.ignoreUnparsed(s, settings.FromFile, err)
 					continue
 				}
 				if s.Type == settings.GateList && n.kind == scalarNode {

@@ -41,9 +41,8 @@ func isOwn(name string) bool {
 // ignore replaces the value of a variable or key. If the setting belongs to a feature, applySwitches turns that off:
 // with a default in its place, the feature could delete backups or send data unencrypted.
 func (c *Config) ignore(s settings.Spec, origin settings.Origin, err error) {
-	ignored := IgnoredSetting{Source: s.Name, Effect: "the default applies", Err: err, switchOff: s.Requires}
-	if origin == settings.FromEnvironment {
-		ignored.Source = EnvName(s.Name)
+	ignored := IgnoredSetting{
+		Source: sourceOf(s.Name, origin), Effect: "the default applies", Err: err, switchOff: s.Requires,
 	}
 	c.reset(s)
 	if value, ok := safeValues[s.Name]; ok {
@@ -54,6 +53,13 @@ func (c *Config) ignore(s settings.Spec, origin settings.Origin, err error) {
 		ignored.Effect = "--" + s.Requires + " is off"
 	}
 	c.Ignored = append(slices.Clip(c.Ignored), ignored) // a clone shares the array
+}
+
+func sourceOf(name string, origin settings.Origin) string {
+	if origin == settings.FromEnvironment {
+		return EnvName(name)
+	}
+	return name
 }
 
 // reset gives a setting the state that it has in Default.
@@ -132,9 +138,8 @@ func (c *Config) cause(err error, check func(*Config) error) (settings.Spec, boo
 // ignoreInvalid ignores the variables and keys that parse but would not pass check, which reports what remains. It
 // leaves the switches alone, because an old name may still set one.
 func (c *Config) ignoreInvalid() {
-	for _, step := range []func(*Config) error{
-		checkShares, new(Outcome).checkTable, checkReplaceDeadAfter, checkTracing,
-	} {
+	c.ignoreInvalidEntries()
+	for _, step := range []func(*Config) error{new(Outcome).checkTable, checkReplaceDeadAfter, checkTracing} {
 		_ = c.ignoreCauses(step)
 	}
 }

@@ -45,7 +45,7 @@ func TestOwnSettingsAreThoseThatEtcdLacks(t *testing.T) {
 
 func TestValueThatAFlagRefusesIsIgnoredAsVariableOrKey(t *testing.T) {
 	values := []string{
-		"60", "7d", "x/30", "-1", "-1s", "0", "1ns", "4000000000000000000", "flight-bytes=1MiB,b", "flight-bytes=0",
+		"60", "7d", "x/30", "-1", "-1s", "0", "1ns", "4000000000000000000", "a,b", "flight-bytes=0",
 	}
 	for s := range settings.All() {
 		if !isOwn(s.Name) {

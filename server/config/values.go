@@ -21,22 +21,25 @@ func (v tuneValue) String() string {
 	return strings.Join(*v.list, ",")
 }
 
-func (v tuneValue) Set(text string) error {
+// Set adds the well-formed entries, even if it returns an error for others.
+func (v tuneValue) Set(text string) (err error) {
 	previous := ""
 	for pair := range strings.SplitSeq(text, ",") {
 		name, value, sets := strings.Cut(pair, "=")
-		if name = strings.TrimSpace(name); name == "" && !sets && previous != "" { // a trailing or doubled comma
-			continue
+		name = strings.TrimSpace(name)
+		switch _, known := settings.Lookup(name); {
+		case name == "" && !sets && previous != "": // a trailing or doubled comma
+		case !known && previous == sharesSetting:
+			err = errors.Join(err,
+				fmt.Errorf("%q is not a setting, and a comma ends the value of %s here: use --%[2]s", name, previous))
+			*v.list, previous = (*v.list)[:len(*v.list)-1], name // a part of a rule could be stricter than all of it
+		case !sets || name == "":
+			err = errors.Join(err, fmt.Errorf("want name=value, not %q", pair))
+		default:
+			*v.list, previous = append(*v.list, name+"="+strings.TrimSpace(value)), name
 		}
-		if _, known := settings.Lookup(name); !known && previous == "admission-shares" {
-			return fmt.Errorf("%q is not a setting, and a comma ends the value of %s here: use --%[2]s", name, previous)
-		}
-		if !sets || name == "" {
-			return fmt.Errorf("want name=value, not %q", pair)
-		}
-		*v.list, previous = append(*v.list, name+"="+strings.TrimSpace(value)), name
 	}
-	return nil
+	return err
 }
 
 // urlsValue is a comma-separated set of URLs. As in etcd, a value replaces the set unless it is empty or a single URL

@@ -23,8 +23,9 @@ func (o *Outcome) suspicious(name, reason string) {
 
 // warnSuspiciousValues logs the values that are used as given, as in etcd, but look like a slip in a template.
 func (o *Outcome) warnSuspiciousValues(c *Config) {
+	o.warnSuspiciousRules(c)
 	for s := range settings.All() {
-		if !c.given(s.Name) {
+		if !c.given(s.Name) || s.Name == sharesSetting {
 			continue
 		}
 		name := s.Name
