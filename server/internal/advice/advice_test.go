@@ -122,7 +122,11 @@ func mailboxCases() []adviceCase {
 		{"small mailbox on a busy machine", []change{starve, persist, hold("mailbox-persist", 0.5)}, "cpu", ""},
 		{"small mailbox of a working stage", []change{persist, hold("mailbox-persist", 0.5), busy("persist", 0.5)},
 			"clients", ""},
-		{"small mailbox of a saturated stage", []change{watch, hold("mailbox-watch", 0.9), busy("watch", 0.95)},
+		{"small watch mailbox of a saturated stage", []change{
+			watch, starve, hold("mailbox-watch", 0.9), busy("watch", 0.95),
+		}, "mailbox-watch=1024", "lets watchers lag"},
+		{"small watch mailbox that is seldom full", []change{watch, starve, hold("mailbox-watch", 0.1)}, "cpu", ""},
+		{"default mailbox of a saturated stage", []change{hold("mailbox-watch", 0.9), busy("watch", 0.95)},
 			"cpu", "watch stage"},
 		{"small mailbox that leaves its stage idle", []change{watch, hold("mailbox-watch", 0.6), busy("watch", 0.2)},
 			"mailbox-watch=1024", ""},

@@ -24,14 +24,30 @@ type limit struct {
 	// stage receives from the mailbox, if that holds batches. While such a mailbox is full, its sender's next batch
 	// grows, so it costs time only while the stage is idle.
 	stage string
+	// trade is what raising the limit costs, if a small value holds requests back even while the stage is busy.
+	trade string
+}
+
+// watchTrade applies to the watch mailbox. While that is full, no write is applied. With room, writes finish at their
+// own pace and the watchers fall behind.
+const watchTrade = "A larger value gives writers more throughput, and lets watchers lag more. " +
+	"Keep this one if that trade is intended."
+
+// tradeShare is the part of the time for which a limit with a trade must be reached to count as the bottleneck.
+const tradeShare = 0.3
+
+// throttles reports whether a limit with a trade has been tightened on m, and holds requests back.
+func (l limit) throttles(m Member) bool {
+	return l.trade != "" && belowDefault(l.setting, m) &&
+		ratio(m.Meters.Gates[l.setting].Closed, m.Meters.Seconds) >= tradeShare
 }
 
 // limits lists the gates from the far end of the pipeline to the near end. A closed gate backs work up into the gates
 // before it, so of two gates that hold about as much, the one listed first is the cause.
 var limits = []limit{
 	{setting: "batch-watch", unit: senders},
-	{setting: "mailbox-watch", unit: senders, stage: "watch"},
-	{setting: "mailbox-watch-bytes", unit: senders, stage: "watch"},
+	{setting: "mailbox-watch", unit: senders, stage: "watch", trade: watchTrade},
+	{setting: "mailbox-watch-bytes", unit: senders, stage: "watch", trade: watchTrade},
 	{setting: "mailbox-expire", unit: senders, stage: "expire"},
 	{setting: "batch-expire", unit: senders},
 	{setting: "batch-apply", unit: messages, mailbox: "apply"},
@@ -56,7 +72,7 @@ var limits = []limit{
 func (c *cluster) share(l limit) (Member, float64) {
 	m, share := c.worst(func(m Member) float64 {
 		g := m.Meters.Gates[l.setting]
-		if l.stage != "" { // the rest of the wait would be spent in the mailbox instead
+		if l.stage != "" && !l.throttles(m) { // the rest of the wait would be spent in the mailbox instead
 			idle := max(g.Closed-m.Meters.Stages[l.stage].Batches.Seconds, 0)
 			g.Wait, g.Closed = g.Wait*ratio(idle, g.Closed), idle
 		}
@@ -101,6 +117,9 @@ func (c *cluster) gates() (best *Advice) {
 			a.Evidence = append(a.Evidence,
 				fmt.Sprintf("A WAL sync on %s covers %.1f entries on average.", m.Name, wal.Items/wal.Disk.Count))
 		}
+		if l.trade != "" {
+			a.Evidence = append(a.Evidence, l.trade)
+		}
 		best, bestShare = a, share
 	}
 	return best
@@ -113,7 +132,7 @@ const efficientSyncBytes = 256 << 10
 // batches small saturates them too, by the fixed cost of each batch, and raising such a limit does help. A
 // mailbox of batches makes them larger instead.
 func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
-	if r := c.resource(); r == nil || r.Bottleneck == Network {
+	if r := c.resource(); r == nil || r.Bottleneck == Network || l.throttles(m) {
 		return false
 	}
 	wal := m.Meters.Stages["persist"]
