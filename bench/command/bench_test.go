@@ -62,7 +62,7 @@ func TestBenchLoadsEtcdAndRemovesOnlyItsOwnData(t *testing.T) {
 	out := start(t, nil, "bench", "--endpoints", d.Client, "--ops", "50").finish(0)
 	wantRates(t, out, "put", "get", "kubernetes", "watch")
 	wantAll(t, out, "not Sluice")
-	wantAll(t, start(t, nil, "bench", "sweep", "--endpoints", d.Client).finish(1), "may be etcd")
+	wantAll(t, start(t, nil, "bench", "sweep", "--vary=batch-apply=1", "--endpoints", d.Client).finish(1), "may be etcd")
 	unchanged()
 }
 

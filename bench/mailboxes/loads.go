@@ -54,7 +54,7 @@ func loads() []load {
 			sizes: append(extremes("watch"), "mailbox-watch-bytes=1KiB"), run: watchers,
 		},
 		{
-			name: "expiry", summary: "10,000 leases expire at once; throughput is revocations, latency is of other puts",
+			name: "expiry", summary: "10,000 leases expire at once; writes are revocations, latency is of other puts",
 			sizes: extremes("expire", "system"), flags: []string{"--revoke-rate=1000000"}, run: expiry,
 		},
 		{

@@ -1,5 +1,5 @@
-// Command mailboxes measures what each mailbox size trades, under the loads where it should matter. It prints the
-// figures of docs/tuning.md.
+// Command mailboxes measures what each mailbox size trades, under the loads where it should matter. The figures
+// of docs/tuning.md come from it. A steady load lasts one second.
 //
 // Every run starts three members on loopback. A round runs a load once with the defaults and once with each size, and
 // the results are ratios within a round. The last column counts the runs after which the advice named a mailbox.
@@ -90,18 +90,20 @@ func measure(ctx context.Context, program string, l load, rounds int, verbose bo
 }
 
 func report(l load, results map[string][]result) string {
-	const columns = "  %-28s %17s %17s %17s %17s %7s %6s\n"
+	const columns = "  %-28s %17s %17s %17s %17s %17s %7s %6s\n"
 	measures := []struct {
 		unit string
 		of   func(result) float64
 	}{
 		{"/s", func(r result) float64 { return r.rate }},
 		{" ms", func(r result) float64 { return r.p99Millis }},
+		{"/s", func(r result) float64 { return r.deliveryRate }},
 		{" ms", func(r result) float64 { return r.eventMillis }},
 		{" MiB", func(r result) float64 { return r.peakMiB }},
 	}
 	text := fmt.Sprintf("\n%s: %s\n", l.name, l.summary) +
-		fmt.Sprintf(columns, "size", "throughput", "p99 of writes", "p99 of events", "peak memory", "failed", "named")
+		fmt.Sprintf(columns, "size", "writes", "p99 of writes", "delivered writes", "p99 of events", "peak memory",
+			"failed", "named")
 	for _, size := range append([]string{defaults}, l.sizes...) {
 		var cells []string
 		for _, m := range measures {
@@ -126,7 +128,8 @@ func report(l load, results map[string][]result) string {
 		if size == defaults {
 			name = "defaults"
 		}
-		text += fmt.Sprintf(columns, name, cells[0], cells[1], cells[2], cells[3], fmt.Sprint(failed), fmt.Sprint(named))
+		text += fmt.Sprintf(columns, name, cells[0], cells[1], cells[2], cells[3], cells[4],
+			fmt.Sprint(failed), fmt.Sprint(named))
 	}
 	return text
 }

@@ -15,12 +15,13 @@ const runTimeout = time.Minute
 
 // result is one run of a load.
 type result struct {
-	rate        float64
-	p99Millis   float64 // of writes
-	eventMillis float64 // p99 from put to event; 0 without watchers
-	failed      int
-	peakMiB     float64 // of the member with the highest peak
-	advice      tune.Advice
+	rate         float64 // of writes, until their responses
+	deliveryRate float64 // of writes, until the watchers have their events; 0 without watchers
+	p99Millis    float64 // of writes
+	eventMillis  float64 // p99 from put to event; 0 without watchers
+	failed       int
+	peakMiB      float64 // of the member with the highest peak
+	advice       tune.Advice
 }
 
 // runOnce runs a load on new members, because a member keeps the memory of earlier runs.

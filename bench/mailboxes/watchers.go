@@ -23,7 +23,7 @@ const (
 	watchedPuts          = 800
 )
 
-// watchers measures how fast a fixed number of puts reaches the watchers of the leader.
+// watchers measures how fast a fixed number of puts is written, and how fast it reaches the watchers of the leader.
 func watchers(ctx context.Context, urls []string) (result, error) {
 	group, ctx := errgroup.WithContext(ctx)
 	readers, created := make([]reader, watchConnections), make(chan struct{}, watchConnections)
@@ -55,8 +55,8 @@ func watchers(ctx context.Context, urls []string) (result, error) {
 		latency.Add(&readers[i].latency)
 	}
 	return result{
-		rate: watchedPuts / time.Since(began).Seconds(), p99Millis: p99Millis(&writes.Latency),
-		eventMillis: p99Millis(&latency),
+		rate: writes.Rate(), p99Millis: p99Millis(&writes.Latency),
+		deliveryRate: watchedPuts / time.Since(began).Seconds(), eventMillis: p99Millis(&latency),
 	}, nil
 }
 

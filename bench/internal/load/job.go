@@ -30,6 +30,8 @@ type Result struct {
 	Ops     int
 	Elapsed time.Duration
 	Latency *stats.Histogram
+	// Writes is set if Elapsed and Latency last until the events are delivered. It ends with the writers' responses.
+	Writes *Result
 }
 
 // Job is a prepared run of one workload. The caller must call Close.
@@ -38,7 +40,7 @@ type Job struct {
 	spec    Spec
 	value   string
 	operate func(ctx context.Context, c *clientv3.Client, g *rand.Rand, due time.Time) error
-	// delivered, if set, waits for the run's events. The watchers then record the latencies.
+	// delivered, if set, waits for the run's events. The watchers record their latencies.
 	delivered func(ctx context.Context) error
 
 	running    context.Context // ends on an interrupt, on the first error, or in Close
@@ -46,8 +48,8 @@ type Job struct {
 	background sync.WaitGroup
 	dialed     []*clientv3.Client // the workload's own connections
 
-	mu      sync.Mutex // guards latency, which all clients or watchers write
-	latency stats.Histogram
+	mu                sync.Mutex // guards the histograms, which all clients or watchers write
+	responses, events stats.Histogram
 }
 
 // Prepare does everything that should not be measured: it opens the connections, writes the keys to be read, and
@@ -100,12 +102,14 @@ func (j *Job) Run(seed uint64) (Result, error) {
 		})
 	}
 	clients.Wait()
+	result := Result{Ops: j.spec.Ops, Elapsed: time.Since(began), Latency: &j.responses}
 	if j.delivered != nil {
 		if err := j.delivered(j.running); err != nil {
 			j.stop(err)
 		}
+		result = Result{Ops: j.spec.Ops, Elapsed: time.Since(began), Latency: &j.events, Writes: new(result)}
 	}
-	return Result{Ops: j.spec.Ops, Elapsed: time.Since(began), Latency: &j.latency}, context.Cause(j.running)
+	return result, context.Cause(j.running)
 }
 
 // await waits until the n-th operation is due or the job stops, and returns the due time. At a fixed rate that time
@@ -130,15 +134,15 @@ func (j *Job) step(c *clientv3.Client, g *rand.Rand, due time.Time) {
 		j.stop(fmt.Errorf("%s did not respond within %v (--command-timeout)", c.Endpoints()[0], j.session.Timeout))
 	case err != nil:
 		j.stop(fmt.Errorf("request to %s: %w", c.Endpoints()[0], err))
-	case j.delivered == nil:
-		j.record(time.Since(due))
+	default:
+		j.record(&j.responses, time.Since(due))
 	}
 }
 
-func (j *Job) record(latency time.Duration) {
+func (j *Job) record(h *stats.Histogram, latency time.Duration) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.latency.Record(latency.Nanoseconds())
+	h.Record(latency.Nanoseconds())
 }
 
 // Close ends the job's watches, lease renewals and connections.

@@ -34,7 +34,7 @@ func Workloads() []Workload {
 		{"mixed", "nine gets to one put", things, 0.1, 0, reads(9)},
 		{"kubernetes", "conditional updates, gets, lists and leased events, and a watch", pods, 0.6, 0, prepareKubernetes},
 		{"apiserver", "the requests, sizes and watches of a real kube-apiserver", "", 0.75, 2500, prepareAPIServer},
-		{"watch", "puts that every watcher receives; latency is from put to event", "", 1, 0, prepareWatch},
+		{"watch", "puts that every watcher receives; reports the events and the puts", "", 1, 0, prepareWatch},
 	}
 }
 

@@ -15,6 +15,8 @@ const (
 // score returns SweepResults.Score for these options.
 func (o *options) score() string {
 	switch {
+	case o.fleet == nil && o.workloads[0].Name == "watch":
+		return scoreWrites
 	case o.fleet == nil:
 		return ""
 	case o.fleet.Search:

@@ -24,6 +24,9 @@ func runTable(runs []Run) term.Table {
 			row = append(row, number1(r.CPU), number0(r.Allocs), fmt.Sprintf("%.3f", r.Fsyncs), number0(r.Resident))
 		}
 		t.Rows = append(t.Rows, row)
+		if w := r.Writes; w != nil {
+			t.Rows = append(t.Rows, []string{"its puts", number0(w.Rate), number0(w.P50), number0(w.P99), number0(w.P999)})
+		}
 	}
 	if metered {
 		t.Head = append(t.Head, "server CPU us/op", "allocs/op", "fsyncs/op", "RSS MiB")

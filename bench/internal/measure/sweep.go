@@ -80,11 +80,15 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 		o.axes = append(o.axes, axis)
 		return err
 	}
-	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice (default "+defaultAxis+")", addAxis)
+	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice, and is required with --endpoints "+
+		"(default "+defaultAxis+")", addAxis)
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of runs for each combination of values")
 	err := f.Read(args, h.Stdout)
 	if err == nil {
 		err = finish()
+	}
+	if err == nil && len(o.axes) == 0 && o.running() { // the default includes values that throttle a cluster
+		err = errors.New("a sweep with --endpoints changes the cluster's settings, so it needs --vary NAME=A,B")
 	}
 	if err == nil && len(o.axes) == 0 {
 		err = addAxis(defaultAxis)

@@ -19,24 +19,44 @@ type measure struct {
 func sweepMeasures() []measure {
 	return []measure{
 		{"throughput", "ops/s", func(r Run) float64 { return r.Rate }},
-		{"p50", "us", func(r Run) float64 { return r.P50 }},
-		{"p99", "us", func(r Run) float64 { return r.P99 }},
+		{"p50", "ms", func(r Run) float64 { return r.P50 / 1000 }},
+		{"p99", "ms", func(r Run) float64 { return r.P99 / 1000 }},
 		{"server CPU", "us/op", func(r Run) float64 { return r.CPU }},
 		{"fsyncs", "per op", func(r Run) float64 { return r.Fsyncs }},
 	}
 }
 
+// scoreWrites is what a sweep of the watch workload compares. The rate of delivery hides what the writers lose.
+const scoreWrites = "throughput of writers"
+
+func watchMeasures() []measure {
+	writes := func(r Run) Speed { return *cmp.Or(r.Writes, &Speed{}) } // nil in a run of --against
+	return []measure{
+		{"writers", "puts/s", func(r Run) float64 { return writes(r).Rate }},
+		{"put p99", "ms", func(r Run) float64 { return writes(r).P99 / 1000 }},
+		{"delivered", "puts/s", func(r Run) float64 { return r.Rate }},
+		{"event p50", "ms", func(r Run) float64 { return r.P50 / 1000 }},
+		{"event p99", "ms", func(r Run) float64 { return r.P99 / 1000 }},
+	}
+}
+
+// ofFleet reports whether the sweep ran the fleet workload.
+func (r *SweepResults) ofFleet() bool { return r.Score != "" && r.Score != scoreWrites }
+
 // measures returns what the sweep shows. The first is the one that it compares.
 func (r *SweepResults) measures() []measure {
-	if r.Score != "" {
+	switch {
+	case r.ofFleet():
 		return fleetMeasures(r.Score)
+	case r.Score == scoreWrites:
+		return watchMeasures()
 	}
 	return sweepMeasures()
 }
 
 // waits returns the mailboxes that the report shows. The fleet workload does not read them.
 func (r *SweepResults) waits() []string {
-	if r.Score != "" {
+	if r.ofFleet() {
 		return nil
 	}
 	return waitsShown()
@@ -134,7 +154,7 @@ func (r *SweepResults) lines() (panels []chart.Panel) {
 			Title: m.name, Unit: m.unit, XTitle: x.Flag, X: x.Values, Series: []chart.Series{s},
 		})
 	}
-	if r.Score != "" {
+	if r.ofFleet() {
 		return panels
 	}
 	var flows []Flow

@@ -33,7 +33,7 @@ func TestSweepRefuses(t *testing.T) {
 		"-members 0", "-workload none", "-workload all", "-ops 3 -clients 4", "more",
 		"-vary batch-apply=1 -vary batch-watch=1 -vary batch-expire=1", "-vary batch-apply=1 -vary batch-apply=2",
 		"-vary mailbox=1", "-vary mailbox-persist=1,none", "-vary batch-propose=0,1", "-vary tune=name=a",
-		"-vary tune=flight-bytes=big", "-vary transport=native,http",
+		"-vary tune=flight-bytes=big", "-vary transport=native,http", "-endpoints 127.0.0.1:1",
 	} {
 		if _, err := parse(args); err == nil {
 			t.Errorf("%q is accepted", args)
@@ -57,7 +57,7 @@ func TestSweepConclusion(t *testing.T) {
 		{"-vary heartbeat-interval=50,100ms", [][]float64{fast, slow}, "100ms default", "sluice --heartbeat-interval=50"},
 		{"-vary mailbox-persist=1,0", [][]float64{noisy, fast}, "0 default", "no difference beyond noise"},
 		{"-vary mailbox-persist=1,64", [][]float64{{102, 102}, {100, 100}}, "(+2 %)", "no difference beyond noise"},
-		{"-vary mailbox-persist=1,64", [][]float64{{200}, {100}}, "One round", "no difference beyond noise"},
+		{"-vary mailbox-persist=1,64", [][]float64{{200}, {100}}, "One round", "Use --rounds 3 or more."},
 		// Drift that slows down a whole round does not hide an effect.
 		{"-vary mailbox-persist=1,64", [][]float64{{120, 61, 240}, {100, 50, 200}}, " +21 % ", "tune mailbox-persist=1"},
 	} {
@@ -82,6 +82,27 @@ func TestSweepConclusion(t *testing.T) {
 		if got := strings.Join(strings.Fields(out.String()), " "); !strings.Contains(got, c.row) ||
 			!strings.HasSuffix(got, c.ended) {
 			t.Errorf("%s: want %q, and %q at the end of\n%s", c.args, c.row, c.ended, out.String())
+		}
+	}
+}
+
+func TestASweepOfWatchersShowsWhatTheWritersLose(t *testing.T) {
+	o, err := parse("-workload watch -vary mailbox-watch=1,1024")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := &SweepResults{Axes: o.axes, Points: grid(o.axes), Score: o.score()}
+	for _, drift := range []float64{1, 1.1, 0.9} {
+		r.Points[0].Runs = append(r.Points[0].Runs, Run{Rate: 50, P99: 440e3, Writes: &Speed{Rate: 50 * drift, P99: 350e3}})
+		r.Points[1].Runs = append(r.Points[1].Runs, Run{Rate: 50, P99: 2.9e6, Writes: &Speed{Rate: 250 * drift}})
+	}
+	var out strings.Builder
+	w, v := term.NewWriter(&out), newVerdict(r, temporary{o})
+	w.Table(v.table())
+	v.print(w)
+	for _, want := range []string{"event p99 ms", "-80 % 350 50", " 2900 ", "costs 80 % of the throughput of writers"} {
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), want) {
+			t.Errorf("want %q in\n%s", want, out.String())
 		}
 	}
 }

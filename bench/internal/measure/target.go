@@ -27,8 +27,17 @@ type Run struct {
 	Resident       float64 // MiB
 	Members        []Flow  // where the time went; empty for etcd
 
+	Writes *Speed        `json:",omitempty"` // in the watch workload, where the figures above are of the events
 	Advice *tune.Advice  `json:",omitempty"`
 	Fleet  *fleet.Result `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
+}
+
+// Speed is a throughput in operations per second, and latencies in microseconds.
+type Speed struct{ Rate, P50, P99, P999 float64 }
+
+func speedOf(r *load.Result) Speed {
+	micros := func(q float64) float64 { return float64(r.Latency.Quantile(q)) / 1000 }
+	return Speed{float64(r.Ops) / r.Elapsed.Seconds(), micros(0.5), micros(0.99), micros(0.999)}
 }
 
 // target is the cluster under load. The caller must call close.
@@ -155,11 +164,10 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	if err != nil {
 		return Run{}, fmt.Errorf("%s: %w", w.Name, err)
 	}
-	micros := func(q float64) float64 { return float64(result.Latency.Quantile(q)) / 1000 }
-	n := float64(result.Ops)
-	r := Run{
-		Workload: w.Name, Rate: n / result.Elapsed.Seconds(), P50: micros(0.5), P99: micros(0.99), P999: micros(0.999),
-		Advice: advice(),
+	n, s := float64(result.Ops), speedOf(&result)
+	r := Run{Workload: w.Name, Rate: s.Rate, P50: s.P50, P99: s.P99, P999: s.P999, Advice: advice()}
+	if result.Writes != nil {
+		r.Writes = new(speedOf(result.Writes))
 	}
 	after, err := t.read(ctx)
 	if errBefore != nil {

@@ -29,7 +29,7 @@ func newVerdict(r *SweepResults, s subject) verdict {
 		}
 		var row []float64
 		for _, run := range p.Runs {
-			row = append(row, run.Rate)
+			row = append(row, r.measures()[0].of(run))
 		}
 		v.measured, rates = append(v.measured, p), append(rates, row)
 	}
@@ -62,7 +62,7 @@ func (v verdict) table() (t term.Table) {
 			t.Head = append(t.Head, m.name+" "+m.unit)
 		}
 	} else {
-		t.Head = append(t.Head, "", "ops/s", "min-max", "change", "p50 us", "p99 us", "CPU us/op", "fsyncs/op")
+		t.Head = append(t.Head, "", "ops/s", "min-max", "change", "p50 ms", "p99 ms", "CPU us/op", "fsyncs/op")
 	}
 	t.Keys = len(v.results.Axes) + 1
 	for _, p := range v.results.all() {
@@ -72,7 +72,7 @@ func (v verdict) table() (t term.Table) {
 			t.Rows = append(t.Rows, append(row, "failed"))
 			continue
 		}
-		mid, low, high := p.median(func(r Run) float64 { return r.Rate })
+		mid, low, high := p.median(v.results.measures()[0].of)
 		row = append(row, number0(mid), number0(low)+"-"+number0(high), v.difference(i))
 		for _, m := range v.results.measures()[1:] {
 			mid, _, _ := p.median(m.of)
@@ -94,7 +94,8 @@ func (v verdict) difference(i int) string {
 	return "(" + text + ")"
 }
 
-// print ends a sweep's output with the command to run, or with "no difference beyond noise".
+// print ends a sweep's output with the command to run, or with "no difference beyond noise". One round or one point
+// gives no result.
 func (v verdict) print(w *term.Writer) {
 	if v.baseline < 0 {
 		w.Linef("\nThe unchanged configuration failed, so there is nothing to compare with.")
@@ -109,13 +110,18 @@ func (v verdict) print(w *term.Writer) {
 	switch {
 	case len(v.measured) == 1:
 		w.Linef("\nOnly %s was measured. Give --vary more values.", baseName)
+		return
 	case math.IsInf(c.margin, 1):
 		w.Linef("\nOne round cannot tell an effect from noise. Use --rounds 3 or more.")
+		return
 	case c.margin > math.Log(2):
 		w.Linef("\nThe runs are too noisy to show a factor of two. Use more --rounds or --ops.")
 	default:
 		w.Linef("\nChanges in parentheses are within the noise, from %+.0f %% to %+.0f %%. More --rounds narrow it.",
 			100*(math.Exp(-c.margin)-1), 100*(math.Exp(c.margin)-1))
+	}
+	if v.results.Score == scoreWrites {
+		w.Linef("The result considers only the writers. What slows them can shorten the latency of events.")
 	}
 	switch {
 	case c.faster(best, v.baseline):
