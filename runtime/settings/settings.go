@@ -48,6 +48,15 @@ type Value struct {
 	Help string     `json:"help"`
 	// Warning says why the value has no effect, if it has none.
 	Warning string `json:"warning,omitempty"`
+	// Restart is nil if the member does not report it.
+	Restart *Restart `json:"restart,omitempty"`
+}
+
+// Restart is the value that a setting will have after a restart with the same flags, variables and file.
+type Restart struct {
+	Value      string `json:"value"`
+	Origin     Origin `json:"origin"`
+	Configured string `json:"configured"` // what Value would be if nothing were saved
 }
 
 // Change is one setting's new value.
@@ -185,8 +194,18 @@ func (r *Registry) begin(changes []Change, saved bool) error {
 // Change makes all changes or none, and returns the settings that it was asked for as they are then. by says who asks;
 // it stands in the log. Errors as Check.
 func (r *Registry) Change(changes []Change, by string) ([]Value, error) {
+	return r.ChangeIf(nil, changes, by)
+}
+
+// ChangeIf is Change, but fails unless the settings in expected have those values, spelled as in List.
+func (r *Registry) ChangeIf(expected map[string]string, changes []Change, by string) ([]Value, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	for name, value := range expected {
+		if at, found := r.find(name); !found || r.list[at].get() != value {
+			return nil, fmt.Errorf("another command has just changed %s; try again: %w", name, ErrInvalid)
+		}
+	}
 	steps, err := r.prepare(changes)
 	if err != nil {
 		return nil, err

@@ -48,6 +48,8 @@ type Config struct {
 	Changed  func()                            // is called after each change
 	Cluster  func(ctx context.Context) Cluster // serves ClusterPath
 	Save     func(names []string) error        // makes the current values of these settings last across restarts
+	Forget   func(names []string) error        // removes the saved values of these settings
+	Describe func(values []settings.Value)     // fills in Value.Restart
 	// Usage serves UsagePath.
 	Usage func(ctx context.Context, q runtime.UsageQuery) (runtime.UsageReport, error)
 	// ArchiveBase serves ArchiveBasePath.
@@ -101,7 +103,7 @@ func Remote(cfg Config) http.Handler {
 		} else if r.Method == http.MethodPut && r.URL.Path == ArchiveBasePath {
 			refuse(w, http.StatusForbidden, errBaseSocketOnly)
 			return
-		} else if r.Method == http.MethodPut {
+		} else if r.Method == http.MethodPut || r.Method == http.MethodDelete && cfg.Forget != nil {
 			refuse(w, http.StatusForbidden, errSocketOnly)
 			return
 		}
@@ -167,13 +169,19 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 		cfg.serveArchiveBase(w, r, by)
 		return
 	}
-	switch r.Method {
-	case http.MethodGet:
-		answer(w, http.StatusOK, Answer{Settings: cfg.Registry.List()})
-	case http.MethodPut:
+	switch {
+	case r.Method == http.MethodGet:
+		answer(w, http.StatusOK, Answer{Settings: cfg.described(cfg.Registry.List())})
+	case r.Method == http.MethodPut:
 		cfg.change(w, r, by)
+	case r.Method == http.MethodDelete && cfg.Forget != nil:
+		cfg.forget(w, r, by)
 	default:
-		w.Header().Set("Allow", "GET, PUT")
+		allowed := "GET, PUT"
+		if cfg.Forget != nil {
+			allowed += ", DELETE"
+		}
+		w.Header().Set("Allow", allowed)
 		refuse(w, http.StatusMethodNotAllowed, errors.New("use GET to list the settings or PUT to change them"))
 	}
 }
@@ -185,7 +193,7 @@ func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 		refuse(w, http.StatusBadRequest, err)
 		return
 	}
-	changed, err := cfg.Registry.Change(changes, by)
+	changed, err := cfg.Registry.ChangeIf(expectations(r), changes, by)
 	if err != nil {
 		refuse(w, http.StatusBadRequest, err)
 		return
@@ -193,7 +201,7 @@ func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 	if cfg.Changed != nil {
 		cfg.Changed()
 	}
-	save := r.URL.RawQuery == SaveQuery && cfg.Save != nil
+	save := slices.Contains(strings.Split(r.URL.RawQuery, "&"), SaveQuery) && cfg.Save != nil
 	if save {
 		var names []string
 		for _, v := range changed {
@@ -205,7 +213,7 @@ func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 		}
 		cfg.Logger.Info("settings saved", zap.Strings("settings", names), zap.String("by", by))
 	}
-	answer(w, http.StatusOK, Answer{Settings: changed, Saved: save})
+	answer(w, http.StatusOK, Answer{Settings: cfg.described(changed), Saved: save})
 }
 
 func (cfg Config) serveCluster(w http.ResponseWriter, r *http.Request) {

@@ -1,4 +1,5 @@
 // Package admin is how settings are seen and changed while the member runs: GET and PUT on /admin/settings.
+// DELETE there forgets saved values.
 // GET on /admin/cluster lists all members with their meters, for sluice tune --cluster and --advise.
 // GET on /admin/usage lists keys, bytes and writes by prefix, for sluice usage and /pipeline.
 //

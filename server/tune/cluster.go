@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -153,32 +154,40 @@ func (m *Member) List(ctx context.Context) ([]settings.Value, error) {
 
 // Change makes all changes on this member or none, and returns the changed settings.
 func (m *Member) Change(ctx context.Context, changes map[string]string) ([]settings.Value, error) {
-	return m.change(ctx, changes, false)
+	return m.change(ctx, changes, nil, false)
 }
 
 // Save is like Change, but the new values also last across restarts.
 func (m *Member) Save(ctx context.Context, changes map[string]string) ([]settings.Value, error) {
-	return m.change(ctx, changes, true)
+	return m.change(ctx, changes, nil, true)
 }
 
-func (m *Member) change(ctx context.Context, changes map[string]string, save bool) ([]settings.Value, error) {
-	switch {
-	case m.err != nil:
-		return nil, m.err
-	case !m.route.Socket && !m.auth:
-		return nil, errors.New("its admin socket was not found here, and authentication is disabled: " +
+// writable returns the reason why the member would refuse any change, or nil.
+func (m *Member) writable() error {
+	if m.err == nil && !m.route.Socket && !m.auth {
+		return errors.New("its admin socket was not found here, and authentication is disabled: " +
 			"run sluice tune --data-dir DIR on its machine, as the user that it runs as")
-	case len(changes) == 0:
-		return nil, nil
+	}
+	return m.err
+}
+
+// change fails unless the settings in expected still have those values.
+func (m *Member) change(ctx context.Context, changes, expected map[string]string, save bool) ([]settings.Value, error) {
+	if err := m.writable(); err != nil || len(changes) == 0 {
+		return nil, err
 	}
 	body, err := json.Marshal(changes)
 	if err != nil {
 		return nil, err
 	}
-	path := admin.Path
+	var query []string
 	if save {
-		path += "?" + admin.SaveQuery
+		query = append(query, admin.SaveQuery)
 	}
+	for name, value := range expected {
+		query = append(query, admin.IfParameter+"="+url.QueryEscape(name+"="+value))
+	}
+	path := strings.TrimSuffix(admin.Path+"?"+strings.Join(query, "&"), "?")
 	response, err := adminclient.Send[admin.Answer](ctx, m.route, http.MethodPut, path, body)
 	switch {
 	case err != nil:
@@ -187,4 +196,28 @@ func (m *Member) change(ctx context.Context, changes map[string]string, save boo
 		return nil, fmt.Errorf("changed, but not saved: --save is %w", ErrUnsupported)
 	}
 	return response.Settings, nil
+}
+
+// forget removes the saved values of the named settings, and returns all settings.
+func (m *Member) forget(ctx context.Context, names []string) ([]settings.Value, error) {
+	if err := m.writable(); err != nil {
+		return nil, err
+	}
+	path := admin.Path + "?" + url.Values{admin.NameParameter: names}.Encode()
+	response, err := adminclient.Send[admin.Answer](ctx, m.route, http.MethodDelete, path, nil)
+	if err != nil {
+		return nil, err
+	}
+	return response.Settings, nil
+}
+
+func (m *Member) quotas(ctx context.Context) ([]quota, error) {
+	type report struct {
+		Quotas []quota `json:"quotas"`
+	}
+	response, err := adminclient.Send[report](ctx, m.route, http.MethodGet, admin.UsagePath+"?depth=1&limit=1", nil)
+	if err != nil {
+		return nil, err
+	}
+	return response.Quotas, nil
 }

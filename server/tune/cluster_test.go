@@ -28,6 +28,7 @@ func run(t *testing.T, args ...string) (code int, output string) {
 type remote struct {
 	*httptest.Server
 	size, requests atomic.Int64
+	registry       *settings.Registry
 }
 
 // remotes starts members m1, m2 ... with the given starters. edit may change what they report of the cluster.
@@ -41,6 +42,7 @@ func remotes(t *testing.T, auth bool, edit func(*admin.Cluster), starters ...fun
 		r, name := &remote{}, "m"+string(rune('1'+i))
 		registry := settings.New(settings.Config{})
 		registry.Add(settings.Number("size", settings.Messages, 0, 10, "A size.", r.size.Load, r.size.Store))
+		r.registry = registry
 		handler := admin.Remote(admin.Config{
 			Registry: registry, Logger: zap.NewNop(), AuthEnabled: func() bool { return auth },
 			CheckPassword: func(_ context.Context, _, password string) error {

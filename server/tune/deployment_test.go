@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"slices"
@@ -34,9 +35,12 @@ func startWith(t *testing.T, edit func(d *process.Daemon, dir string)) *process.
 
 func wantEverywhere(t *testing.T, c *process.Cluster, name, value string) {
 	t.Helper()
-	got := strings.Fields(mustRun(t, "--cluster", "--endpoint", c.Members[0].Client, name))
-	if want := []string{"NAME", "VALUE", "MEMBERS", name, value, "all"}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
+	out := mustRun(t, "--cluster", "--endpoint", c.Members[0].Client, "-o", "json", name)
+	var results []result
+	differs := func(r result) bool { return len(r.Settings) != 1 || r.Settings[0].Value != value }
+	if json.Unmarshal([]byte(out), &results) != nil || len(results) != len(c.Members) ||
+		slices.ContainsFunc(results, differs) {
+		t.Errorf("want %s=%s on all members, got %s", name, value, out)
 	}
 }
 

@@ -21,6 +21,23 @@ type result struct {
 	Name     string           `json:"name"`
 	Settings []settings.Value `json:"settings,omitempty"`
 	Error    string           `json:"error,omitempty"`
+	// These two are set if the command names the rules.
+	RemovedRules []string `json:"removed_rules,omitempty"`
+	Quotas       []quota  `json:"quotas,omitempty"`
+
+	err error
+}
+
+// fail records err, unless it is nil.
+func (r *result) fail(err error) {
+	if err != nil {
+		r.err, r.Error = err, err.Error()
+	}
+}
+
+// below returns a value that is too long for its column.
+func below(name, value string) string {
+	return "    " + strings.Join(valueLines(name, value), "\n    ") + "\n"
 }
 
 func jsonText[T any](v T) (string, error) {
@@ -62,7 +79,7 @@ func settingsText(list []settings.Value, describe bool) string {
 		}
 		r := row{cells: []string{v.Name, shown(v.Value), string(v.Unit), bounds, string(v.Origin)}}
 		if len(v.Value) > valueColumnsMax {
-			r.cells[1], r.below = "(below)", "    "+v.Value+"\n"
+			r.cells[1], r.below = "(below)", below(v.Name, v.Value)
 		}
 		if v.At != nil {
 			r.below += text.Wrap("    ", "    ",
@@ -70,6 +87,9 @@ func settingsText(list []settings.Value, describe bool) string {
 		}
 		if v.Warning != "" {
 			r.below += text.Wrap("    warning: ", "    ", v.Warning)
+		}
+		if note := restartNote(v); note != "" {
+			r.below += text.Wrap("    ", "    ", note)
 		}
 		if describe {
 			r.below += text.Wrap("    ", "    ", v.Help)
@@ -86,17 +106,18 @@ func settingsText(list []settings.Value, describe bool) string {
 func changesText(results []result) string {
 	var out strings.Builder
 	for _, r := range results {
-		message := "failed: " + r.Error
+		message, rules := "failed: "+r.Error, ""
 		if r.Error == "" {
 			message = "ok:"
 			for _, v := range r.Settings {
-				message += " " + v.Name + "=" + v.Value
-				if v.Warning != "" {
-					message += " (warning: " + v.Warning + ")"
+				if v.Name == rulesSetting && v.Value != "" {
+					message, rules = message+" "+v.Name+"=(below)", below(v.Name, v.Value)
+				} else {
+					message += " " + v.Name + "=" + v.Value
 				}
 			}
 		}
-		out.WriteString(text.Wrap(r.Name+": ", "    ", message))
+		out.WriteString(text.Wrap(r.Name+": ", "    ", message) + rules)
 	}
 	return out.String()
 }
@@ -127,7 +148,7 @@ func clusterText(results []result) string {
 			members := holders[name][value]
 			r := row{cells: []string{name, shown(value), strings.Join(members, " ")}}
 			if len(value) > valueColumnsMax {
-				r.cells[1], r.below = "(below)", "    "+value+"\n"
+				r.cells[1], r.below = "(below)", below(name, value)
 			}
 			if len(members) == len(results) {
 				r.cells[2] = "all"

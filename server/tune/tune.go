@@ -6,11 +6,8 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 
 	"sluice/runtime/settings"
 	"sluice/server/internal/adminclient"
@@ -28,15 +25,17 @@ const (
 
 const usage = `Usage: sluice tune [flags] [name ...] [name=value ...]
 
-Shows or changes the tunable settings of a running member. If any value is invalid, nothing
+Shows or changes the tunable settings of a running member. If any argument is invalid, nothing
 changes. The value "default" selects a setting's default. Without --save, a change lasts until the
 member stops.
 
-  sluice tune                                   all settings of the member in ./default.etcd
-  sluice tune --data-dir /var/lib/etcd mailbox-persist=128 batch-propose-bytes=2MiB
+  sluice tune                                   all settings, and what a restart would change
+  sluice tune --data-dir /var/lib/etcd flight-bytes=1MiB batch-propose-bytes=2MiB
   sluice tune --endpoint https://host:2379 --user root:secret commit-apply-gap
   sluice tune --advise --endpoint 127.0.0.1:2379
   sluice tune --cluster --endpoint 127.0.0.1:2379 --save flight-bytes=1MiB
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --forget flight-bytes=default
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000
 
 Flags:
   --advise            name the cluster's bottleneck in the last minute, and the command to run
@@ -44,15 +43,26 @@ Flags:
                       machine, and otherwise as root over its client URL
   --save              keep the named settings across restarts, in the data directory; a saved value
                       overrides the flag, variable or file key
+  --forget            remove the saved values of the named settings
+  --rules             list the quotas, weights and rate limits, which are in admission-shares
+  --set-rule RULE     add a rule, or change the given options of the rule for that user or prefix;
+                      the value "none" removes an option
+  --remove-rule WHO   remove the rule for user=NAME or prefix=KEY
 ` + adminclient.FlagsHelp
 
 // options are the parsed arguments.
 type options struct {
 	adminclient.Flags
-	advise, save bool
-	changes      map[string]string
-	names        []string // to show; none is all
+	advise, save, forget  bool
+	changes               map[string]string
+	names                 []string // to show; none is all
+	setRules, removeRules []string
 }
+
+func (o *options) editsRules() bool { return len(o.setRules)+len(o.removeRules) > 0 }
+
+// writes reports whether the command changes anything.
+func (o *options) writes() bool { return len(o.changes) > 0 || o.save || o.forget || o.editsRules() }
 
 var errUsage = errors.New("see sluice tune --help")
 
@@ -83,8 +93,8 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 }
 
 // run returns the text to print. With --cluster there can be both a text and an error.
-func (o *options) run(ctx context.Context, prompt io.Writer) (string, error) {
-	target, err := o.Target(prompt)
+func (o *options) run(ctx context.Context, stderr io.Writer) (string, error) {
+	target, err := o.Target(stderr)
 	if err != nil {
 		return "", err
 	}
@@ -108,86 +118,47 @@ func (o *options) run(ctx context.Context, prompt io.Writer) (string, error) {
 	case o.AllMembers:
 		return o.runCluster(ctx, client)
 	}
+	return o.runMember(ctx, client, stderr)
+}
+
+func (o *options) runMember(ctx context.Context, client *Client, stderr io.Writer) (string, error) {
 	// The member itself decides whether it accepts changes over this route.
-	list, err := o.apply(ctx, &Member{route: client.conn.Entry[0], auth: true})
+	results, err := o.apply(ctx, []*Member{{route: client.conn.Entry[0], auth: true}})
 	if err != nil {
 		return "", err
 	}
-	if o.Output == "json" {
-		return jsonText(list)
+	r, rest := results[0], notes(results, func(settings.Value) []string { return nil })
+	switch {
+	case r.err != nil:
+		return "", r.err
+	case o.Output != "json":
+		return settingsText(r.Settings, len(o.names) > 0 || o.writes()) + rest, nil
+	case len(r.RemovedRules) > 0: // the JSON is a list of settings, with no place for them
+		fmt.Fprint(stderr, rest)
 	}
-	return settingsText(list, len(o.names)+len(o.changes) > 0), nil
+	return jsonText(r.Settings)
 }
 
-// runCluster works on all members at once, so that an unreachable one does not use up the others' time.
 func (o *options) runCluster(ctx context.Context, client *Client) (text string, err error) {
 	members, err := client.Members(ctx)
 	if err != nil {
 		return "", err
 	}
-	results := make([]result, len(members))
-	var failed atomic.Int64
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() {
-			list, err := o.apply(ctx, m)
-			results[i] = result{ID: m.ID, Name: m.Name, Settings: list}
-			if err != nil {
-				results[i].Error = err.Error()
-				failed.Add(1)
-			}
-		})
-	}
-	wg.Wait()
+	results, err := o.apply(ctx, members)
 	switch {
+	case err != nil:
+		return "", err
 	case o.Output == "json":
 		text, err = jsonText(results)
-	case len(o.changes) > 0 || o.save:
-		text = changesText(results)
+	case o.writes():
+		text = changesText(results) + notes(results, o.valueNotes)
 	default:
-		text = clusterText(results)
+		text = clusterText(results) + notes(results, o.valueNotes)
 	}
-	if n := failed.Load(); n > 0 {
-		err = fmt.Errorf("failed on %d of %d members", n, len(members))
+	if failed := slices.DeleteFunc(results, func(r result) bool { return r.err == nil }); len(failed) > 0 {
+		err = fmt.Errorf("failed on %d of %d members", len(failed), len(members))
 	}
 	return text, err
-}
-
-// apply makes the changes, if there are any, and returns the settings to show.
-func (o *options) apply(ctx context.Context, m *Member) ([]settings.Value, error) {
-	if o.save {
-		return o.saveOn(ctx, m)
-	}
-	if len(o.changes) > 0 {
-		changed, err := m.Change(ctx, o.changes)
-		if err != nil || len(o.names) == 0 {
-			return changed, err
-		}
-	}
-	list, err := m.List(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return o.chosen(list)
-}
-
-// saveOn saves the changes, and the current values of the settings that are only named.
-func (o *options) saveOn(ctx context.Context, m *Member) ([]settings.Value, error) {
-	changes := map[string]string{}
-	if len(o.names) > 0 {
-		list, err := m.List(ctx)
-		if err == nil {
-			list, err = o.chosen(list)
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, v := range list {
-			changes[v.Name] = v.Value
-		}
-	}
-	maps.Copy(changes, o.changes)
-	return m.Save(ctx, changes)
 }
 
 func parse(args, environ []string) (*options, error) {
@@ -195,6 +166,10 @@ func parse(args, environ []string) (*options, error) {
 	fs := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	fs.BoolVar(&o.advise, "advise", false, "")
 	fs.BoolVar(&o.save, "save", false, "")
+	fs.BoolVar(&o.forget, "forget", false, "")
+	rules := fs.Bool("rules", false, "")
+	fs.Func("set-rule", "", func(rule string) error { o.setRules = append(o.setRules, rule); return nil })
+	fs.Func("remove-rule", "", func(who string) error { o.removeRules = append(o.removeRules, who); return nil })
 	fs.BoolVar(&o.AllMembers, "cluster", false, "")
 	words, err := o.Parse(fs, args, environ)
 	if err != nil {
@@ -205,11 +180,23 @@ func parse(args, environ []string) (*options, error) {
 			return nil, err
 		}
 	}
-	switch {
-	case o.advise && len(o.names)+len(o.changes) > 0:
+	if *rules || o.editsRules() {
+		o.names = append(o.names, rulesSetting)
+	}
+	_, replacesRules := o.changes[rulesSetting]
+	switch named := len(o.names)+len(o.changes) > 0; {
+	case o.advise && named:
 		return nil, errors.New("--advise takes no settings")
-	case o.save && len(o.names)+len(o.changes) == 0:
+	case o.save && o.forget:
+		return nil, errors.New("--save and --forget exclude each other")
+	case *rules && (o.save || o.forget) && !o.editsRules(), o.forget && o.editsRules():
+		return nil, errors.New("to save or forget all rules, name " + rulesSetting + " instead")
+	case o.save && !named:
 		return nil, errors.New("--save needs a name=value, or a name to save its current value")
+	case o.forget && !named:
+		return nil, errors.New("--forget needs a name, or a name=value to change the current value too")
+	case replacesRules && o.editsRules():
+		return nil, errors.New(rulesSetting + "=... replaces all rules, so it excludes --set-rule and --remove-rule")
 	case strings.Contains(o.Endpoint, ",") && !o.advise && !o.AllMembers:
 		return nil, errors.New("several endpoints need --cluster or --advise")
 	}
@@ -222,6 +209,8 @@ func (o *options) word(w string) error {
 	switch {
 	case name == "":
 		return fmt.Errorf("%q has no setting name", w)
+	case name == "prefix" || name == "user":
+		return fmt.Errorf("%q is a rule: put --set-rule or --remove-rule before it", w)
 	case !sets:
 		o.names = append(o.names, name)
 		return nil
@@ -231,24 +220,4 @@ func (o *options) word(w string) error {
 	}
 	o.changes[name] = value
 	return nil
-}
-
-// chosen are the settings to show: those that were named or changed.
-func (o *options) chosen(list []settings.Value) ([]settings.Value, error) {
-	if len(o.names) == 0 {
-		return list, nil
-	}
-	var tunable []string
-	for _, v := range list {
-		tunable = append(tunable, v.Name)
-	}
-	for _, name := range o.names {
-		if !slices.Contains(tunable, name) {
-			return nil, settings.Unknown(name, tunable)
-		}
-	}
-	return slices.DeleteFunc(list, func(v settings.Value) bool {
-		_, changed := o.changes[v.Name]
-		return !changed && !slices.Contains(o.names, v.Name)
-	}), nil
 }

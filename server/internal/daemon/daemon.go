@@ -153,7 +153,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	if err := d.settings.Begin(d.tuned()); err != nil {
 		return errors.Join(fmt.Errorf("--tune: %w", err), d.Stop(0))
 	}
-	d.saved = savedsettings.Restore(d.cfg.DataDir, d.settings, d.log)
+	d.restoreSaved()
 	d.servePeersAndMetrics()
 	d.serveAdmin()
 	d.startClients(ctx)

@@ -7,13 +7,25 @@ import (
 
 	"sluice/runtime"
 	"sluice/runtime/settings"
+	"sluice/runtime/shares"
 	"sluice/server/admin"
+	"sluice/server/config"
+	"sluice/server/internal/daemon/savedsettings"
 	"sluice/server/web/pipeline"
 )
 
 // tuned returns the start-up values that are applied through the settings registry.
 func (d *Daemon) tuned() []settings.Change {
 	return append(d.cfg.StartupChanges(), derivedChanges(&d.memory)...)
+}
+
+// restoreSaved applies the values of sluice tune --save. It must run before anything is served.
+func (d *Daemon) restoreSaved() {
+	d.saved = savedsettings.Restore(d.cfg.DataDir, d.settings, d.log)
+	if err := d.saved.Unusable(); err != nil {
+		d.cfg.Ignored = append(d.cfg.Ignored,
+			config.IgnoredSetting{Source: savedsettings.Name, Effect: "only its valid entries apply", Err: err})
+	}
 }
 
 // tunable binds the tunable settings that the member does not own.
@@ -48,7 +60,9 @@ func (d *Daemon) adminConfig() admin.Config {
 		CheckToken: d.clients.CheckRootToken, CheckPassword: d.clients.CheckRootPassword,
 		CheckCertificate: func(ctx context.Context) error { return d.clients.CheckAdmin(ctx, "") },
 		Instance:         d.instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
-		Save: func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
+		Save:     func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
+		Forget:   func(names []string) error { return d.saved.Forget(names) },
+		Describe: func(values []settings.Value) { d.saved.Describe(values) },
 		Usage: func(ctx context.Context, q runtime.UsageQuery) (runtime.UsageReport, error) {
 			return runtime.Usage(ctx, d.member, q)
 		},
@@ -60,6 +74,10 @@ func (d *Daemon) adminConfig() admin.Config {
 func (d *Daemon) settingWarning(name, value string) string {
 	if name == "distributed-tracing-sampling-rate" && value != "0" && d.exporter == nil {
 		return "tracing is off; restart the member with --enable-distributed-tracing"
+	}
+	if name == "admission-shares" {
+		rules, _ := shares.Parse(value) // the registry has checked it
+		return shares.Warning(rules)
 	}
 	return ""
 }

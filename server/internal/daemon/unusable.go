@@ -28,12 +28,10 @@ func checkExporter(c *config.Config) error {
 }
 
 // ignoredGauge makes ignored settings visible to alerts. The feature that one turns off reports nothing itself.
-func ignoredGauge(c *config.Config) prometheus.Gauge {
-	gauge := prometheus.NewGauge(prometheus.GaugeOpts{
+func ignoredGauge(c *config.Config) prometheus.GaugeFunc {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "sluice_ignored_settings", Help: "Variables and file keys that the member could not use at its start.",
-	})
-	gauge.Set(float64(len(c.Ignored)))
-	return gauge
+	}, func() float64 { return float64(len(c.Ignored)) }) // the saved settings are read later
 }
 
 func logIgnored(log *zap.Logger, ignored []config.IgnoredSetting) {
