@@ -84,8 +84,9 @@ func (c CPU) elapsed(waits time.Duration) time.Duration {
 const schedulerSampling = 8
 
 const (
-	// A process that uses less than idlePercentMax percent of one core is idle.
-	idlePercentMax = 25
+	// idleUsedMax is the CPU time after which even a lazy reading takes the threads' counters. It bounds the old waits
+	// that a late reading finds, and could mistake for the cause of a pause.
+	idleUsedMax = 20 * time.Millisecond
 	// idleKernelEvery is the longest time for which a lazy reading repeats the threads' counters.
 	idleKernelEvery = 5 * time.Second
 )
@@ -102,13 +103,14 @@ const (
 // CPUMeter reads the process's CPU counters. A reading opens one small file per thread, so take readings
 // periodically and never per request. It is safe for concurrent use and needs no closing.
 type CPUMeter struct {
-	mu        sync.Mutex // guards all fields
-	kernel    kernelCounters
-	samples   []gometrics.Sample
-	latencies []uint64 // bucket counts at the previous reading
-	scheduler time.Duration
-	previous  CPU           // the previous reading
-	kernelAt  time.Duration // when the threads' counters were last read
+	mu         sync.Mutex // guards all fields
+	kernel     kernelCounters
+	samples    []gometrics.Sample
+	latencies  []uint64 // bucket counts at the previous reading
+	scheduler  time.Duration
+	previous   CPU           // the previous reading
+	kernelAt   time.Duration // when the threads' counters were last read
+	kernelUsed time.Duration // the CPU time used until then
 }
 
 // NewCPUMeter returns a meter for this process.
@@ -150,7 +152,7 @@ func (m *CPUMeter) read(lazy bool) (c CPU, longest time.Duration) {
 		c.RunQueue, c.Throttled = m.previous.RunQueue, m.kernel.readThrottled(c.Wall)
 	} else {
 		c.RunQueue, c.Throttled = m.kernel.read(c.Wall)
-		m.kernelAt = c.Wall
+		m.kernelAt, m.kernelUsed = c.Wall, c.Used
 	}
 	gometrics.Read(m.samples)
 	longest = m.addLatencies()
@@ -161,10 +163,9 @@ func (m *CPUMeter) read(lazy bool) (c CPU, longest time.Duration) {
 	return c, longest
 }
 
-// kernelDue reports whether the process was busy since the previous reading, or the threads' counters are old.
+// kernelDue reports whether the process has worked since the threads' counters were read, or they are old.
 func (m *CPUMeter) kernelDue(now CPU) bool {
-	interval := now.Sub(m.previous)
-	return 100*interval.Used >= idlePercentMax*interval.Wall || now.Wall-m.kernelAt >= idleKernelEvery
+	return now.Used-m.kernelUsed >= idleUsedMax || now.Wall-m.kernelAt >= idleKernelEvery
 }
 
 func (m *CPUMeter) duration(sample int) time.Duration {

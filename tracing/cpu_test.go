@@ -56,15 +56,15 @@ func TestRunQueueDelaySurvivesThreadExit(t *testing.T) {
 func TestAnIdleProcessReadsTheKernelLessOften(t *testing.T) {
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
-		used, age time.Duration // in the last 100 ms; of the kernel's counters
+		used, age time.Duration // since the kernel's counters were read
 		due       bool
 	}{
-		"idle":          {used: 24 * ms, age: 4900 * ms},
-		"busy":          {used: 25 * ms, age: 100 * ms, due: true},
+		"idle":          {used: 19 * ms, age: 4900 * ms},
+		"busy":          {used: 20 * ms, age: 100 * ms, due: true},
 		"idle for long": {age: 5000 * ms, due: true},
 	} {
 		now := CPU{Wall: time.Hour, Used: time.Minute}
-		m := CPUMeter{previous: CPU{Wall: now.Wall - 100*ms, Used: now.Used - c.used}, kernelAt: now.Wall - c.age}
+		m := CPUMeter{kernelUsed: now.Used - c.used, kernelAt: now.Wall - c.age}
 		if got := m.kernelDue(now); got != c.due {
 			t.Errorf("%s: due is %t", name, got)
 		}

@@ -177,6 +177,32 @@ func (e *evidence) starvedDuring(p piece, s *Story) starvation {
 	return s.starved(p.from+offset, p.to+offset)
 }
 
+// unlessPaused replaces the culprit of a piece with a member that did not run for nearly all of it. What that member
+// was doing when it stopped is a coincidence.
+func (e *evidence) unlessPaused(p piece, c culprit) culprit {
+	path := []*Story{&e.own, e.other(c.where)}
+	if p.name == partQuorum || p.name == partForward || p.name == partBarrier {
+		path = append(path, e.leading())
+	}
+	for _, s := range path {
+		if s == nil {
+			continue
+		}
+		offset := e.offset(s)
+		for _, pause := range s.Pauses {
+			overlap := min(pause.Out, p.to+offset) - max(pause.In, p.from+offset)
+			if overlap <= 0 || 5*overlap < 4*(p.to-p.from) {
+				continue
+			}
+			if s.Leads() || s.Member == e.leader {
+				return culprit{blameLeader, s.Member}
+			}
+			return culprit{blameFollower, s.Member}
+		}
+	}
+	return c
+}
+
 // unlessStarved replaces the culprit of a piece with CPU starvation if that explains the piece's duration better.
 func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 	took := p.to - p.from

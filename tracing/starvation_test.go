@@ -47,6 +47,8 @@ func TestStarvationVerdicts(t *testing.T) {
 		}}
 	}
 	heavy, light := stalled(VerdictCPU, 0, 200, 170, 20), stalled(VerdictCPU, 0, 200, 60, 10)
+	stopped := fsync(light)
+	stopped.own.Pauses = []Stamp{stamp(8, 204)}
 	skewed := quorum(nil, stalled(VerdictCPU, -200, 200, 340, 20), nil)
 	skewed.wall = -int64(time.Hour)
 	for name, c := range map[string]struct {
@@ -68,6 +70,7 @@ func TestStarvationVerdicts(t *testing.T) {
 			forward(stalled(VerdictThrottled, 0, 194, 190, 190), stamp(0, 194)), culprit{VerdictThrottled, 2},
 		},
 		"slow disk on a busy member": {fsync(heavy), culprit{partFsync, 1}},
+		"stopped during an fsync":    {stopped, culprit{blameLeader, 1}},
 		"late wake-up after fsync":   {fsync(stalled(VerdictCPU, 0, 200, 190, 170)), culprit{VerdictCPU, 1}},
 		"expensive apply":            {apply(stalled(VerdictCPU, 0, 200, 110, 9)), culprit{partApply, 1}},
 		"starved apply":              {apply(heavy), culprit{VerdictCPU, 1}},
@@ -83,6 +86,14 @@ func TestStarvationVerdicts(t *testing.T) {
 func TestStoppedProcessIsNotStarved(t *testing.T) {
 	if s, ok := newStall(CPU{Wall: time.Second, Used: time.Millisecond, Procs: 2}, ms(0), time.Second); ok {
 		t.Errorf("a late tick without CPU pressure gave %+v", s)
+	}
+}
+
+// Otherwise the waits of several seconds are found at once after a pause, and seem to explain it.
+func TestLightLoadKeepsTheThreadsCountersFresh(t *testing.T) {
+	m := &CPUMeter{previous: CPU{Wall: 900 * time.Millisecond, Used: 90 * time.Millisecond}}
+	if !m.kernelDue(CPU{Wall: time.Second, Used: 100 * time.Millisecond}) {
+		t.Error("after a second at 10 % of a core, the counters are not read")
 	}
 }
 

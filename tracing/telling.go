@@ -177,6 +177,7 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
 	var blame, where string
 	if c.why == keepSlow {
 		c.wall, c.own.stalls = wall, t.stalls.during(c.trip.Arrived, c.trip.Ended)
+		c.own.Pauses, _ = t.pulse.since(c.trip.Arrived)
 		blame, where = t.judge(home, c, pieces)
 		t.records.add(Clock(), t.record(c.trip, pieces, blame, where, wall))
 	}

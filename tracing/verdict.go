@@ -58,7 +58,7 @@ func (e *evidence) leading() *Story {
 func (e *evidence) verdict(pieces []piece) (most culprit, costs map[culprit]time.Duration) {
 	costs = make(map[culprit]time.Duration, len(pieces))
 	for _, p := range pieces {
-		c := e.unlessStarved(p, e.blame(p))
+		c := e.unlessStarved(p, e.unlessPaused(p, e.blame(p)))
 		costs[c] += time.Duration(p.to - p.from)
 		if costs[c] > costs[most] || most == (culprit{}) {
 			most = c
