@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,6 +20,7 @@ import (
 
 	"sluice/runtime/address"
 	"sluice/server/config"
+	"sluice/server/internal/adminsocket"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/jwt"
@@ -57,13 +60,39 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 		}
 	}
 	if archive := archiveOptions(c); archive.URL != "" {
-		add("archive-url", archive.Check())
+		subject := "archive-url"
+		if archive.Credentials != "" {
+			subject += ", archive-credentials"
+		}
+		add(subject, archive.CheckFiles(checkDirectory))
+	}
+	if dir := c.Text("backup-dir"); dir != "" {
+		add("backup-dir", checkDirectory(dir))
+	}
+	if c.AdminSocket != "" {
+		add("admin-socket", cmp.Or(adminsocket.CheckPath(c.AdminSocket), checkDirectory(filepath.Dir(c.AdminSocket))))
 	}
 	if c.TokenKind == "jwt" {
 		_, err := jwt.New(c.TokenOptions, time.Now)
 		add("auth-token", err)
 	}
-	return append(results, checkTLSFiles(c, now)...)
+	return slices.Concat(results, checkSockets(c), checkTLSFiles(c, now))
+}
+
+// checkSockets checks the directories of the Unix sockets among the listen URLs. The member does not create them.
+func checkSockets(c *config.Config) (results []CheckResult) {
+	check := func(setting string, urls config.URLs) {
+		for _, u := range urls {
+			if path, ok := config.Unix(u); ok && !strings.HasPrefix(path, "@") {
+				results = append(results, CheckResult{setting, checkWritable(filepath.Dir(path))})
+			}
+		}
+	}
+	check("listen-peer-urls", c.ListenPeerURLs)
+	check("listen-client-urls", c.ListenClientURLs)
+	check("listen-client-http-urls", c.ListenClientHTTPURLs)
+	check("listen-metrics-urls", c.ListenMetricsURLs)
+	return results
 }
 
 // DerivedSettings returns the settings whose values a memory limit changes.
@@ -129,15 +158,26 @@ func checkDirectory(path string) error {
 		info, err := os.Stat(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && filepath.Dir(path) != path:
+			if _, err := os.Lstat(path); err == nil {
+				return fmt.Errorf("%s is a link to a missing directory", path)
+			}
 			path = filepath.Dir(path)
 		case err != nil:
 			return err
 		case !info.IsDir():
 			return fmt.Errorf("%s is not a directory", path)
 		default:
-			return checkAccess(path, unix.W_OK|unix.X_OK)
+			return checkWritable(path)
 		}
 	}
+}
+
+// checkWritable checks that the member can create files in an existing directory.
+func checkWritable(dir string) error {
+	if holdsNoFiles(dir) {
+		return fmt.Errorf("cannot write to %s: its file system holds no ordinary files", dir)
+	}
+	return checkAccess(dir, unix.W_OK|unix.X_OK)
 }
 
 func checkAccess(path string, mode uint32) error {
@@ -176,7 +216,7 @@ func checkLogFile(path string, rotated bool) error {
 	case rotated: // rotation creates missing directories
 		return checkDirectory(filepath.Dir(path))
 	}
-	return checkAccess(filepath.Dir(path), unix.W_OK|unix.X_OK)
+	return checkWritable(filepath.Dir(path))
 }
 
 func checkTLSFiles(c *config.Config, now time.Time) (results []CheckResult) {

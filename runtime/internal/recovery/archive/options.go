@@ -59,6 +59,15 @@ func (o Options) Check() (err error) {
 	return err
 }
 
+// CheckFiles is a stricter Check, for a configuration that is not running yet. It also fails for a directory or
+// credentials that a member would keep waiting for. writable checks a directory that may still have to be made.
+func (o Options) CheckFiles(writable func(dir string) error) error {
+	if err := o.Check(); err != nil || o.URL == "" {
+		return err
+	}
+	return store.CheckFiles(o.Location, writable)
+}
+
 // Configure opens the options, and returns the part of a Config that they determine.
 func Configure(o Options) (Config, error) {
 	s, recipients, err := o.Open()

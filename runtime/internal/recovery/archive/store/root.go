@@ -25,12 +25,21 @@ func (d directory) checkRoot() error {
 // Create makes the directory that l names, but not its parents. It refuses if the parent is empty, as a mount point is
 // while its share is not mounted. It does nothing for a bucket or an existing directory.
 func Create(l Location) error {
+	missing, err := mayCreate(l)
+	if missing {
+		_, err = durable.MakeDir(filepath.Clean(l.URL), 0o700)
+	}
+	return err
+}
+
+// mayCreate reports whether Create has a directory to make, or returns why it must not.
+func mayCreate(l Location) (bool, error) {
 	if l.IsS3() {
-		return nil
+		return false, nil
 	}
 	root := filepath.Clean(l.URL)
 	if _, err := os.Stat(root); !errors.Is(err, fs.ErrNotExist) {
-		return err
+		return false, err
 	}
 	parent, state := filepath.Dir(root), "is empty"
 	empty, err := isEmpty(parent)
@@ -38,12 +47,11 @@ func Create(l Location) error {
 	case errors.Is(err, fs.ErrNotExist):
 		state = "does not exist"
 	case err != nil:
-		return fmt.Errorf("create the archive directory %s: %w", root, err)
+		return false, fmt.Errorf("create the archive directory %s: %w", root, err)
 	case !empty:
-		_, err = durable.MakeDir(root, 0o700)
-		return err
+		return true, nil
 	}
-	return setupError{fmt.Errorf("the archive directory %s does not exist, and %s %s: is the share mounted? "+
+	return false, setupError{fmt.Errorf("the archive directory %s does not exist, and %s %s: is the share mounted? "+
 		"If so, create the directory", root, parent, state)}
 }
 
