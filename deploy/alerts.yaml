@@ -62,6 +62,48 @@ groups:
           summary: "{{ $labels.instance }} rejects requests at the gate {{ $labels.gate }}."
           description: Requests arrive faster than they are applied. Run sluice tune --advise.
           runbook: docs/runbooks.md#requests-are-rejected
+      - alert: SluicePrefixQuotaNearlyFull
+        expr: max without (instance) (sluice_prefix_quota_used / sluice_prefix_quota_limit) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Rule {{ $labels.rule }} of admission-shares has used {{ $value | humanizePercentage }} of its {{ $labels.resource }}."
+          description: sluice status names the prefix.
+          runbook: docs/runbooks.md#a-prefix-quota-is-full
+      - alert: SluicePrefixQuotaExceeded
+        expr: increase(sluice_prefix_quota_exceeded_total[5m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Writes through {{ $labels.instance }} exceed the quota in rule {{ $labels.rule }} of admission-shares."
+          description: They are rejected, unless the rule has quota=warn. sluice status names the prefix.
+          runbook: docs/runbooks.md#a-prefix-quota-is-full
+      - alert: SluiceSettingsDiffer
+        expr: max without (instance) (sluice_setting_checksum) != min without (instance) (sluice_setting_checksum)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The members of {{ $labels.job }} differ in {{ $labels.setting }}."
+          description: What a client gets depends on its member. sluice status names the members.
+          runbook: docs/runbooks.md#settings-differ-between-members
+      - alert: SluicePeerURLMismatch
+        expr: sluice_peer_url_mismatch == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not listen at its stored peer URL."
+          description: Its peers cannot dial it. Restart no other member until this is corrected.
+          runbook: docs/runbooks.md#a-peer-url-matches-no-listener
+      - alert: SluiceMemberBehind
+        expr: >-
+          etcd_server_proposals_applied_total
+          < ignoring (instance) group_left max without (instance) (etcd_server_proposals_applied_total offset 1m)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is more than a minute behind the other members."
+          description: Its clients wait or read old data.
+          runbook: docs/runbooks.md#a-member-is-behind
       - alert: SluiceFsyncSlow
         expr: histogram_quantile(0.99, rate(sluice_stage_fsync_seconds_bucket{stage="persist"}[5m])) > 0.1
         for: 5m
@@ -173,6 +215,22 @@ groups:
           summary: The cluster {{ $labels.job }} tolerates no further failure.
           description: A voter is down, fenced or under repair, or there are only two. /pipeline shows which.
           runbook: docs/runbooks.md#no-failure-tolerated
+      - alert: SluiceNoSpaceAlarm
+        expr: max without (instance) (sluice_alarm_raised{type="NOSPACE"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The alarm NOSPACE is raised in {{ $labels.job }}."
+          description: The cluster rejects puts and lease grants, even if its databases have shrunk since.
+          runbook: docs/runbooks.md#nospace
+      - alert: SluiceCorruptAlarm
+        expr: max without (instance) (sluice_alarm_raised{type="CORRUPT"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The alarm CORRUPT is raised in {{ $labels.job }}."
+          description: The cluster rejects reads and writes. sluice status names the member.
+          runbook: docs/runbooks.md#a-mismatch-without-a-majority
       - alert: SluiceMemberFenced
         expr: sluice_member_fenced == 1
         for: 1m

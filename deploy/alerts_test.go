@@ -28,8 +28,8 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 		if !ok || !strings.Contains(headings, "\n##-"+anchor+"\n") {
 			t.Errorf("%s: its annotation runbook is %q, want a section of docs/runbooks.md", a.Alert, runbook)
 		}
-		if row := "| [`" + a.Alert + "`](runbooks.md#" + anchor + ") |"; !strings.Contains(manual, row) {
-			t.Errorf("the table of alerts in docs/monitoring.md has no row that starts with %s", row)
+		if link := "[`" + a.Alert + "`](runbooks.md#" + anchor + ")"; !strings.Contains(manual, link) {
+			t.Errorf("the table of alerts in docs/monitoring.md lacks %s", link)
 		}
 	}
 }

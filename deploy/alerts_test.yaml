@@ -227,3 +227,27 @@ tests:
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="SluiceVolumeLow", instance="a"}', value: 1}
+  - name: a member is stuck and lacks the rules, and a prefix is full
+    interval: 1m
+    input_series:
+      - {series: 'etcd_server_proposals_applied_total{instance="a"}', values: 0+600x20}
+      - {series: 'etcd_server_proposals_applied_total{instance="b"}', values: -100+600x20}
+      - {series: 'etcd_server_proposals_applied_total{instance="c"}', values: 0x20}
+      - {series: 'sluice_setting_checksum{instance="a", setting="admission-shares"}', values: 7x20}
+      - {series: 'sluice_setting_checksum{instance="c", setting="admission-shares"}', values: 0x20}
+      - {series: 'sluice_setting_checksum{instance="a", setting="archive-url"}', values: 1x20}
+      - {series: 'sluice_setting_checksum{instance="c", setting="archive-url"}', values: 1x20}
+      - {series: 'sluice_prefix_quota_used{instance="a", rule="1"}', values: 8x20}
+      - {series: 'sluice_prefix_quota_limit{instance="a", rule="1"}', values: 10x20}
+      - {series: 'sluice_prefix_quota_used{instance="a", rule="2"}', values: 7x20}
+      - {series: 'sluice_prefix_quota_limit{instance="a", rule="2"}', values: 10x20}
+      - {series: 'sluice_prefix_quota_exceeded_total{instance="a", rule="1"}', values: 0+1x20}
+      - {series: 'sluice_prefix_quota_exceeded_total{instance="a", rule="2"}', values: 5x20}
+    promql_expr_test:
+      - expr: count by (alertname, instance, rule, setting) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="SluiceMemberBehind", instance="c"}', value: 1}
+          - {labels: '{alertname="SluiceSettingsDiffer", setting="admission-shares"}', value: 1}
+          - {labels: '{alertname="SluicePrefixQuotaNearlyFull", rule="1"}', value: 1}
+          - {labels: '{alertname="SluicePrefixQuotaExceeded", instance="a", rule="1"}', value: 1}

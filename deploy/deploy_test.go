@@ -211,7 +211,9 @@ func exists(series []string, labels string) bool {
 // loaded starts a cluster, uses it, and returns the leader.
 func loaded(ctx context.Context, t *testing.T) *process.Daemon {
 	t.Helper()
-	c := testkit.Describe(t, testkit.Spec{Size: 3, Flags: []string{"--metrics=extensive"}})
+	c := testkit.Describe(t, testkit.Spec{Size: 3, Flags: []string{
+		"--metrics=extensive", "--admission-shares=prefix=unused/:keys-max=1",
+	}})
 	c.SecurePeers() // for the metrics of certificates
 	t.Cleanup(c.Kill)
 	if err := c.Start(ctx); err != nil {

@@ -14,6 +14,8 @@ type (
 	UsageReport = usage.Report
 	// UsageRow is one prefix or key of a UsageReport.
 	UsageRow = usage.Row
+	// UsageQuota is one prefix quota and its use.
+	UsageQuota = usage.Quota
 )
 
 // Usage reports on the keys and prefix quotas of a running member. The caller must not change the rows. Its cost to the
@@ -25,6 +27,9 @@ func Usage(ctx context.Context, m *Member, q UsageQuery) (UsageReport, error) {
 	}
 	return report, err
 }
+
+// Quotas returns the prefix quotas of a running member and their use. Unlike Usage, it walks no keys.
+func Quotas(m *Member) []UsageQuota { return m.quota.Quotas() }
 
 // FileUsage reports on a snapshot of Sluice or etcd, or on the database of a stopped member, without changing it.
 func FileUsage(ctx context.Context, path string, q UsageQuery) (UsageReport, error) {

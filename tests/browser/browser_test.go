@@ -27,8 +27,9 @@ import (
 )
 
 var (
-	pictures = flag.String("pictures", "", "folder for screenshots; empty: none are kept")
-	slowDisk = flag.Duration("slow-disk", 0, "delay of each sync of a member in TestSlowDisk; 0: the test is skipped")
+	pictures  = flag.String("pictures", "", "folder for screenshots; empty: none are kept")
+	slowDisk  = flag.Duration("slow-disk", 0, "delay of each sync of a member in TestSlowDisk; 0: the test is skipped")
+	allFaults = flag.Bool("all-faults", false, "also inject the slow faults in TestStatusTellsTheTruth")
 )
 
 func TestMain(m *testing.M) {
@@ -196,4 +197,12 @@ func (b *tab) picture(t *testing.T, name string) {
 func text(t *testing.T, b *tab, selector string) string {
 	t.Helper()
 	return strings.TrimSpace(eval[string](t, b, fmt.Sprintf(`(document.querySelector(%q) || {innerText: ""}).innerText`, selector)))
+}
+
+// view follows a link of the navigation.
+func (b *tab) view(t *testing.T, name string) {
+	t.Helper()
+	eval[bool](t, b, fmt.Sprintf(`(document.querySelector("nav a[href='#%s']").click(), true)`, name))
+	mustAwait(t, b, fmt.Sprintf(
+		`[...document.querySelectorAll("[data-view]:not([hidden])")].map((e) => e.dataset.view).join() === %q`, name))
 }

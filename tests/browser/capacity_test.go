@@ -52,9 +52,9 @@ func TestPageExplainsAFullDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitText(t, b, "#findings [data-kind=alarm]", `NOSPACE is raised for m\d[^]*Runbook[^]*compact[^]*alarm disarm`)
-	awaitText(t, b, "#advice", `NOSPACE`)
-	if findings := text(t, b, "#findings"); strings.Count(findings, "NOSPACE") != 1 {
-		t.Errorf("the alarm is not listed once: %s", findings)
+	awaitText(t, b, "#health [data-name=m1]", `rejects writes`)
+	if page := text(t, b, "main"); strings.Count(page, "NOSPACE") != 1 {
+		t.Errorf("the alarm is not listed once: %s", page)
 	}
 	b.as(t, look{"pipeline-full", 1440, 1000, false, "light"})
 	b.as(t, look{"pipeline-full-phone", 390, 844, true, "dark"})
@@ -82,7 +82,7 @@ func TestMemberNamesStayText(t *testing.T) {
 	front := httptest.NewServer(p.Handler())
 	defer front.Close()
 	b := open(t, front.URL+pipeline.PagePath)
-	for _, selector := range []string{"#findings", "#findings pre", "#capacity", "#advice"} {
+	for _, selector := range []string{"#findings", "#findings pre", "#capacity", "#cluster"} {
 		awaitText(t, b, selector, name)
 	}
 	if n := eval[int](t, b, `document.querySelectorAll("img").length`); n != 0 {

@@ -4,4 +4,5 @@
 //	go test -C tests/browser ./...                       needs chromium; without it the tests are skipped
 //	go test -C tests/browser ./... -pictures ../../deploy/pictures
 //	go test -C tests/browser ./... -slow-disk 200ms      and a member whose disk is slow; needs strace
+//	go test -C tests/browser -run Truth -all-faults      every fault in the status, the page and the alerts; minutes
 package browser

@@ -82,10 +82,18 @@ func TestPage(t *testing.T) {
 	if _, err := browser(); err != nil {
 		process.SkipMissing(t, err)
 	}
-	c := cluster(t, nil)
+	c := cluster(t, func(c *process.Cluster) {
+		for _, d := range c.Members {
+			d.Extra = append(d.Extra, "--admission-shares=prefix=load/:keys-max=50;prefix=events/:bytes-max=1GiB,quota=warn")
+		}
+	})
 	load(t, c)
 	asked := c.Members[0]
 	b := open(t, asked.Client+"/pipeline")
+	awaitText(t, b, "#cluster", `leader m\d`)
+	awaitText(t, b, "#health", `m\d\s+\S+\s+leader\s+healthy`)
+	awaitText(t, b, "#quotas", `1\s+load.\s+rejects\s+16 of 50\s[^]*2\s+events.\s+warns\s+0\s+0 B of 1.0 GiB`)
+	b.view(t, "pipeline")
 	mustAwait(t, b, `document.querySelectorAll("#stages thead th[data-member]").length === 3`)
 	mustAwait(t, b, `document.querySelectorAll("#stages td[data-reach=live]").length > 30`)
 	mustAwait(t, b, `document.querySelectorAll("#stages .tag[data-kind=leader]").length === 1`)
@@ -95,11 +103,14 @@ func TestPage(t *testing.T) {
 	mustAwait(t, b, `/up to date/.test(document.querySelector("#watch").innerText)`)
 
 	mustAwait(t, b, `/mailbox-persist=64/.test(document.querySelector("tr.box[data-row=persist] th").innerText)`)
-	mustAwait(t, b, `/Load: \d+ requests/.test(document.querySelector("#advice").innerText)`)
+	mustAwait(t, b, `/Load: \d+ request/.test(document.querySelector("#advice").innerText)`)
 
 	before := text(t, b, "thead th[data-member] .facts")
 	mustAwait(t, b, fmt.Sprintf(`document.querySelector("thead th[data-member] .facts").innerText.trim() !== %q`, before))
 
+	b.as(t, look{"pipeline-stages", 1440, 1000, false, "light"})
+	b.as(t, look{"pipeline-stages-phone", 390, 844, true, "light"})
+	b.view(t, "overview")
 	for _, l := range []look{
 		{"pipeline-light", 1440, 1000, false, "light"}, {"pipeline-dark", 1440, 1000, false, "dark"},
 		{"pipeline-phone", 390, 844, true, "light"}, {"pipeline-tablet", 820, 1180, true, "dark"},
@@ -107,6 +118,10 @@ func TestPage(t *testing.T) {
 		b.as(t, l)
 	}
 	b.as(t, look{"pipeline-light", 1440, 1000, false, "light"})
+	const belowBanner = `document.querySelector("[data-view=overview]").offsetHeight`
+	if height := eval[int](t, b, belowBanner); height > 1000 {
+		t.Errorf("the overview is %d pixels high", height)
+	}
 	keyboard(t, b)
 	if wrong := b.faults(); len(wrong) > 0 {
 		t.Errorf("the page did what it must not:\n%s", strings.Join(wrong, "\n"))
@@ -115,6 +130,25 @@ func TestPage(t *testing.T) {
 	if wrong := b.faults(); len(wrong) > 0 {
 		t.Errorf("with a member stopped the page did what it must not:\n%s", strings.Join(wrong, "\n"))
 	}
+	silence(t, b, c)
+}
+
+// silence kills the page's own member, the first, and with it the quorum.
+func silence(t *testing.T, b *tab, c *process.Cluster) {
+	t.Helper()
+	c.Members[0].Kill()
+	c.Members[1].Kill()
+	awaitText(t, b, "#verdict[data-level=bad]", `m1 has not responded since \d`)
+	mustAwait(t, b, `/^No response/.test(document.title) && document.querySelector("main").dataset.figures === "old"`)
+	want := c.Members[1].Client + "/pipeline," + c.Members[2].Client + "/pipeline"
+	if got := eval[string](t, b, `[...document.querySelectorAll("#findings a")].map((a) => a.href).join()`); got != want {
+		t.Errorf("the banner links to %s, want %s", got, want)
+	}
+	b.picture(t, "pipeline-silent")
+	for _, d := range c.Members[:2] {
+		testkit.Check(t, d.Spawn())
+	}
+	mustAwait(t, b, `document.querySelector("main").dataset.figures === "live" && !/^No response/.test(document.title)`)
 }
 
 // keyboard works the page without a mouse.
@@ -127,6 +161,7 @@ func keyboard(t *testing.T, b *tab) {
 	if got := eval[string](t, b, `document.querySelector("#pause").getAttribute("aria-pressed")`); got != "true" {
 		t.Errorf("paused is %q", got)
 	}
+	mustAwait(t, b, `/^Paused/.test(document.title) && document.querySelector("#verdict").dataset.level !== "ok"`)
 	eval[bool](t, b, `(document.querySelector("#pause").click(), true)`)
 	mustAwait(t, b, `document.querySelector("#pulse").dataset.state === "live"`)
 	eval[bool](t, b, `(document.querySelector("#idle").click(), true)`)

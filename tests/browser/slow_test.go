@@ -55,7 +55,7 @@ func TestSlowRequests(t *testing.T) {
 	})
 	front := httptest.NewServer(p.Handler())
 	defer front.Close()
-	b := open(t, front.URL+pipeline.PagePath)
+	b := open(t, front.URL+pipeline.PagePath+"#requests")
 	mustAwait(t, b, `document.querySelectorAll("#slow > li").length === 4`)
 	for i, blame := range []string{"fsync", "network", "apply", "barrier"} {
 		if got := eval[[]string](t, b, `[...document.querySelectorAll("#slow > li")].map((e) => e.dataset.blame)`)[i]; got != blame {

@@ -14,7 +14,9 @@ func TestPageShowsUsageByPrefix(t *testing.T) {
 		process.SkipMissing(t, err)
 	}
 	metricsURL := "http://" + process.NeedAddress(t)
-	c := cluster(t, func(c *process.Cluster) { c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL} })
+	c := cluster(t, func(c *process.Cluster) {
+		c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL, "--admission-shares=prefix=/registry/:keys-max=21"}
+	})
 	cli, err := c.Connect()
 	if err != nil {
 		t.Fatal(err)
@@ -33,7 +35,7 @@ func TestPageShowsUsageByPrefix(t *testing.T) {
 	put("<img src=x onerror=document.title=1>\xff\u202e/k", 1)
 	put(strings.Repeat("long", 100), 1)
 
-	b := open(t, c.Members[0].Client+"/pipeline")
+	b := open(t, c.Members[0].Client+"/pipeline#storage")
 	await := func(b *tab, selector, pattern string) {
 		t.Helper()
 		mustAwait(t, b, fmt.Sprintf(`new RegExp(%q).test(document.querySelector(%q)?.innerText)`, pattern, selector))
@@ -51,9 +53,10 @@ func TestPageShowsUsageByPrefix(t *testing.T) {
 		t.Error(fault)
 	}
 
-	b = open(t, metricsURL+"/pipeline")
+	b = open(t, metricsURL+"/pipeline#storage")
 	await(b, "#usage-note", "only on a client URL")
-	if page := text(t, b, "body"); strings.Contains(page, "registry") {
+	await(b, "#findings", "prefix quota in rule 1")
+	if page := eval[string](t, b, `document.querySelector("main").textContent`); strings.Contains(page, "registry") {
 		t.Errorf("the metrics URL shows a key name:\n%s", page)
 	}
 }

@@ -50,7 +50,8 @@ var runbooksWithoutCommands = []string{
 	"A member is down", "There is no leader", "An unknown alarm", "Requests are rejected",
 	"The leader waits for its followers", "Watchers are behind", "A read view is held",
 	"Connections are near the limit", "A certificate expires or does not load", "Log lines or spans are dropped",
-	"A setting is ignored",
+	"A setting is ignored", "A prefix quota is full", "Settings differ between members",
+	"A peer URL matches no listener", "A member is behind",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.

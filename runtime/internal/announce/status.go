@@ -30,10 +30,11 @@ type Status struct {
 
 	Watched int64 `json:"watched,omitempty"` // the oldest revision that a watcher needs; 0 without watchers
 
-	Fenced        bool `json:"fenced,omitempty"`
-	Repairing     bool `json:"repairing,omitempty"`
-	Defragmenting bool `json:"defragmenting,omitempty"` // automatically, or is about to
-	DefragDue     bool `json:"defragDue,omitempty"`     // waits for its turn to defragment
+	Fenced          bool `json:"fenced,omitempty"`
+	Repairing       bool `json:"repairing,omitempty"`
+	Defragmenting   bool `json:"defragmenting,omitempty"`   // automatically, or is about to
+	DefragDue       bool `json:"defragDue,omitempty"`       // waits for its turn to defragment
+	DefragPostponed bool `json:"defragPostponed,omitempty"` // for lack of disk space
 
 	SlowDisk bool   `json:"slowDisk,omitempty"` // a recent log write took more than half of --disk-stall-max
 	Space    *Space `json:"space,omitempty"`    // nil without a reserve, and in the local status
@@ -42,6 +43,7 @@ type Status struct {
 	Mismatch      bool      `json:"mismatch,omitempty"`   // a scrub found a mismatch that is not resolved
 	LastCleanPass time.Time `json:"lastCleanPass,omitzero"`
 	LastBackup    time.Time `json:"lastBackup,omitzero"`
+	BackupError   string    `json:"backupError,omitempty"` // the last one, while attempts keep failing
 
 	ScrubInterval  time.Duration `json:"scrubInterval,omitempty"`  // 0 if scrubbing is off
 	BackupInterval time.Duration `json:"backupInterval,omitempty"` // 0 if backups are off

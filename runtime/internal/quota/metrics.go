@@ -10,9 +10,8 @@ import (
 )
 
 // Quotas returns the quotas in force and their usage.
-func (g *Guard) Quotas() []usage.Quota { return g.quotas(g.rules()) }
-
-func (g *Guard) quotas(rules []rule) (quotas []usage.Quota) {
+func (g *Guard) Quotas() (quotas []usage.Quota) {
+	rules := g.rules()
 	if len(rules) == 0 {
 		return nil
 	}
@@ -25,6 +24,11 @@ func (g *Guard) quotas(rules []rule) (quotas []usage.Quota) {
 			})
 		}
 	})
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for i, r := range rules {
+		quotas[i].Exceeded = r.account.exceeded
+	}
 	return quotas
 }
 
@@ -54,8 +58,7 @@ func (c collector) Describe(out chan<- *prometheus.Desc) {
 }
 
 func (c collector) Collect(out chan<- prometheus.Metric) {
-	rules := c.guard.rules()
-	for i, q := range c.guard.quotas(rules) {
+	for _, q := range c.guard.Quotas() {
 		position := strconv.Itoa(q.Rule)
 		gauges := func(resource string, used, limit int64) {
 			if limit > 0 {
@@ -65,9 +68,6 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		}
 		gauges("keys", q.Keys, q.KeysMax)
 		gauges("bytes", q.LiveBytes, q.BytesMax)
-		c.guard.mu.Lock()
-		exceeded := rules[i].account.exceeded
-		c.guard.mu.Unlock()
-		out <- prometheus.MustNewConstMetric(c.exceeded, prometheus.CounterValue, float64(exceeded), position)
+		out <- prometheus.MustNewConstMetric(c.exceeded, prometheus.CounterValue, float64(q.Exceeded), position)
 	}
 }

@@ -80,6 +80,7 @@ type Quota struct {
 	LiveBytes int64  `json:"live_bytes"`
 	BytesMax  int64  `json:"bytes_max"`
 	WarnOnly  bool   `json:"warn_only"`
+	Exceeded  int64  `json:"exceeded"` // writes that this member has refused or warned about
 }
 
 // Name returns a key as printable text. A key that is empty, or has a space, a quote, a backslash or anything

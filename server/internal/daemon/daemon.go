@@ -24,6 +24,7 @@ import (
 	"sluice/server/compactor"
 	"sluice/server/config"
 	"sluice/server/internal/daemon/savedsettings"
+	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/rpc"
@@ -71,6 +72,9 @@ type Daemon struct {
 	memory         memory.Plan
 	admin          *httpServer // the admin socket; nil without one
 
+	logDropped func() uint64
+	rises      selfcheck.Rises
+
 	initialized bool // the data directory already had a WAL
 
 	peerMux  atomic.Pointer[http.ServeMux] // written by Start, read by the peer servers
@@ -92,6 +96,7 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 	d := &Daemon{
 		cfg: cfg, log: log, metrics: tracing.NewMetrics(cfg.Metrics == "extensive"),
 		failures: make(chan error, 1), cancel: func() {}, serving: make(chan struct{}), cancelClients: func() {},
+		logDropped: logDropped,
 	}
 	d.metrics.SetLogDropped(logDropped)
 	d.LimitMemory(memory.Given(cfg.Number(memory.Setting)))
@@ -148,6 +153,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	d.log.Info(message, zap.String("local-member-id", text.Hex(d.member.MemberID())),
 		zap.String("cluster-id", text.Hex(d.member.ClusterID())), zap.Uint64("commit-index", d.member.CommitIndex()))
+	d.warnPeerURLMismatch()
 	d.runTracer(ctx)
 	d.member.Start(ctx)
 	if err := d.settings.Begin(d.tuned()); err != nil {

@@ -99,9 +99,9 @@ func metricRows(t *testing.T, registry *prometheus.Registry) map[string]string {
 			t.Errorf("the type of %s is unknown: give it a series in startWithEveryMetric", name)
 		}
 		if labels != "" {
-			labels = "`" + strings.ReplaceAll(labels, ",", "`, `") + "` "
+			labels = "{" + labels + "}"
 		}
-		rows[name] = fmt.Sprintf("| `%s` | %s | %s| %s |\n", name, types[name], labels, help)
+		rows[name] = fmt.Sprintf("| `%s%s` | %s | %s |\n", name, labels, types[name], help)
 	}
 	return rows
 }
@@ -137,7 +137,7 @@ func TestManualListsEveryMetric(t *testing.T) {
 	page, err := os.ReadFile(path)
 	must(t, err)
 	want, _, _ := strings.Cut(string(page), listStart)
-	want += listStart + "\n| Metric | Type | Labels | Meaning |\n|---|---|---|---|\n"
+	want += listStart + "\n| Metric | Type | Meaning |\n|---|---|---|\n"
 	for _, name := range names {
 		want += rows[name]
 	}

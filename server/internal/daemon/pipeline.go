@@ -91,7 +91,7 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	if err := d.member.LowSpace(); err != nil {
 		st.LowVolume = err.Error()
 	}
-	st.AlarmMembers = m.alarmMembers()
+	st.AlarmMembers, st.Features = m.alarmMembers(), d.features()
 	for _, s := range d.cfg.Ignored {
 		st.Ignored = append(st.Ignored, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
 	}
@@ -116,12 +116,13 @@ func (d *Daemon) pipelineHealth() (pipeline.Health, map[uint64]pipeline.MemberHe
 	for id, m := range h.Members {
 		out := pipeline.MemberHealth{
 			Role: m.Role, State: string(m.State), Mismatch: m.Mismatch, Defragmenting: m.Defragmenting,
+			DefragPostponed: m.DefragPostponed,
 		}
 		if m.Scrub != nil {
 			out.Scrub = &pipeline.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}
 		}
 		if m.Backup != nil {
-			out.Backup = &pipeline.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last}
+			out.Backup = &pipeline.Job{Interval: m.Backup.Interval.Seconds(), Last: m.Backup.Last, Error: m.Backup.Error}
 		}
 		if a := m.Archive; a != nil {
 			out.Archive = &pipeline.Archive{

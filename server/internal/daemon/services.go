@@ -14,6 +14,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/admin"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/daemon/writes"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
@@ -81,7 +82,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	d.clients = rpc.New(services, d.member)
 	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
-	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg))
+	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg),
+		selfcheck.Collector{Shared: d.sharedSettings, PeerURLMismatch: d.peerURLMismatch, Alarms: m.Alarms})
 	pages := web.Config{
 		Admin:  admin.Remote(d.adminConfig()),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),

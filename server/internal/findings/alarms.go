@@ -46,7 +46,7 @@ func (c Cluster) quotaAlarm(ids []string) Finding {
 	case slices.ContainsFunc(c.Members, unmeasured):
 		f.Commands = c.shrink(nil)
 	default:
-		f.Text += " Every database is below " + Percent(quotaWarn) + " of its quota, so the alarm can be disarmed."
+		f.Text += " Every database is below " + Percent(QuotaWarn) + " of its quota, so the alarm can be disarmed."
 	}
 	f.Commands = append(f.Commands, c.etcdctl("alarm disarm"))
 	return f

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// quotaWarn and quotaBad are the shares of the quota from which a database's size is a finding.
-	quotaWarn = 0.8
+	// QuotaWarn and quotaBad are the shares of the quota from which a database's size is a finding.
+	QuotaWarn = 0.8
 	quotaBad  = 0.95
 	// A smaller database is a finding if it is due to reach the quota within fullSoon. Below quotaGrowing it is not:
 	// every new cluster grows until its first compaction.
@@ -34,7 +34,7 @@ func (f *Figures) share() float64 {
 }
 
 func (f *Figures) nearQuota() bool {
-	return f.share() >= quotaWarn ||
+	return f.share() >= QuotaWarn ||
 		f.share() >= quotaGrowing && f.Capacity.FullIn > 0 && f.Capacity.FullIn < fullSoon.Seconds()
 }
 

@@ -82,6 +82,6 @@ func Summary(c Cluster) string {
 	if reads+writes < 1 {
 		return "The cluster is idle."
 	}
-	return fmt.Sprintf("No stalls: %.0f writes and %.0f reads per second. The p99 wait is at most %s in every mailbox.%s",
-		writes, reads, Duration(wait), busiest)
+	return fmt.Sprintf("No stalls: %s and %s per second. The p99 wait is at most %s in every mailbox.%s",
+		counted(writes, "write"), counted(reads, "read"), Duration(wait), busiest)
 }

@@ -1,5 +1,3 @@
-// Package findings decides what needs attention in a cluster. The /pipeline page, sluice status and the advice all show
-// its results. It does no I/O and reads no clock.
 package findings
 
 import (
@@ -37,12 +35,24 @@ const (
 	Ignored     Kind = "setting"
 	FullMailbox Kind = "full-mailbox"
 	Slow        Kind = "slow"
+
+	PeerURL       Kind = "peer-url"
+	Behind        Kind = "behind"
+	FullPrefix    Kind = "prefix-quota"
+	OldScrub      Kind = "scrub"
+	Defrag        Kind = "defrag"
+	BadCredential Kind = "credential"
+	Differing     Kind = "settings-differ"
+	Rejecting     Kind = "rejecting"
+	SlowWatchers  Kind = "watchers"
+	Telemetry     Kind = "telemetry"
 )
 
 // order ranks the findings of one level: causes come before their symptoms.
 var order = []Kind{
-	NoLeader, Fenced, Repairing, Unreachable, Alarmed, Mismatch, Stalled, NoTolerance, LowVolume, Quota, OldBackup,
-	OldArchive, Ignored, FullMailbox, Slow,
+	PeerURL, NoLeader, Fenced, Repairing, Unreachable, Alarmed, Mismatch, Stalled, NoTolerance, LowVolume, Behind, Quota,
+	FullPrefix, OldBackup, OldArchive, OldScrub, Defrag, BadCredential, Ignored, Differing, Rejecting, SlowWatchers,
+	Telemetry, FullMailbox, Slow,
 }
 
 // Finding is one thing that needs attention. Its texts contain member names as they are, so whoever shows them must
@@ -78,6 +88,15 @@ const (
 	runbookSlow         = runbooks + "requests-are-slow"
 	runbookDisk         = runbooks + "a-disk-is-slow"
 	runbookFollowers    = runbooks + "the-leader-waits-for-its-followers"
+	runbookPeerURL      = runbooks + "a-peer-url-matches-no-listener"
+	runbookBehind       = runbooks + "a-member-is-behind"
+	runbookPrefixQuota  = runbooks + "a-prefix-quota-is-full"
+	runbookScrubs       = runbooks + "scrubs-are-overdue"
+	runbookCredential   = runbooks + "a-certificate-expires-or-does-not-load"
+	runbookDiffering    = runbooks + "settings-differ-between-members"
+	runbookRejected     = runbooks + "requests-are-rejected"
+	runbookWatchers     = runbooks + "watchers-are-behind"
+	runbookTelemetry    = runbooks + "log-lines-or-spans-are-dropped"
 )
 
 // Cluster is a cluster as one member sees it.
@@ -94,6 +113,7 @@ type Cluster struct {
 // Redundancy counts the voters.
 type Redundancy struct {
 	Voters, Live      int
+	Unknown           int // live voters that announce no status
 	FailuresTolerated int // negative without a quorum
 }
 
@@ -112,6 +132,9 @@ type Member struct {
 	Figures                     *Figures // nil unless they are current
 
 	BackupInterval, BackupAge time.Duration // 0 if backups are off, or there is none
+	BackupError               string        // the last one, while attempts keep failing
+	ScrubInterval, ScrubAge   time.Duration // 0 if scrubs are off, or there was no clean one
+	DefragPostponed           bool
 
 	ArchiveLag   time.Duration // age of the oldest change that the member does not know to be archived
 	ArchiveError string        // why its uploads fail
@@ -140,6 +163,12 @@ type Figures struct {
 	Size, InUse, Quota int64         // of the database, in bytes; Quota is 0 for none
 	Capacity           Capacity      // zero for older members
 	Ignored            []IgnoredSetting
+	Features           Features // zero for older members
+
+	Applied  uint64             // log index
+	Window   time.Duration      // that the rates cover
+	Rejected map[string]float64 // requests per second, by gate
+	WatchLag int64              // revisions, of the watcher that is farthest behind
 }
 
 // IgnoredSetting is a variable or file key that a member cannot use. Only the log has the reason, which may
@@ -167,17 +196,19 @@ type Mailbox struct {
 
 // Assess returns the findings, the most serious first. The list is never nil.
 func Assess(c Cluster) []Finding {
-	found := append([]Finding{}, c.quorum()...)
+	found := c.quorum()
 	found = append(found, c.alarms()...)
 	found = append(found, c.quota()...)
+	found = append(found, c.prefixQuotas()...)
 	found = append(found, c.archive()...)
+	found = append(found, c.differences()...)
 	for _, m := range c.Members {
 		found = append(found, m.condition()...)
 		if m.Figures != nil {
-			found = append(found, m.volume()...)
-			found = append(found, m.delays()...)
+			found = slices.Concat(found, m.volume(), m.features(), c.jobs(m), c.backlog(m), m.delays())
 		}
 	}
+	found = append([]Finding{}, found...) // never nil
 	slices.SortStableFunc(found, func(a, b Finding) int {
 		return cmp.Or(
 			cmp.Compare(a.Level, b.Level), // "bad" sorts before "warn"

@@ -96,6 +96,92 @@ var scenarios = []struct {
 		c.Members[0].BackupInterval, c.Members[0].BackupAge = time.Hour, 9*time.Hour
 	}},
 	{
+		name: "backups that have never worked", count: 1,
+		want:   `^warn backup: m2 has no backup. Its attempts keep failing. Last error: mkdir: denied`,
+		change: func(c *Cluster) { c.Members[1].BackupInterval, c.Members[1].BackupError = time.Hour, "mkdir: denied" },
+	},
+	{
+		name: "a first backup that hangs", count: 1, want: `^warn backup: m2 has no backup. docs`,
+		change: func(c *Cluster) { c.Members[1].BackupInterval, c.Members[1].Figures.Up = time.Minute, 18*time.Minute },
+	},
+	{
+		name: "scrubs that have never worked", count: 1, want: `^warn scrub: m1 has had no clean scrub for 5 h`,
+		change: func(c *Cluster) { c.Members[0].ScrubInterval, c.Members[0].Figures.Up = time.Hour, 5*time.Hour },
+	},
+	{name: "no scrubs beside etcd", change: func(c *Cluster) {
+		c.Members[0].ScrubInterval, c.Members[0].Figures.Up, c.Redundancy.Unknown = time.Hour, 5*time.Hour, 1
+	}},
+	{
+		name: "no room to defragment", count: 1, want: `^warn defrag: m1`,
+		change: func(c *Cluster) { c.Members[0].DefragPostponed = true },
+	},
+	{
+		name: "prefix quotas", count: 3,
+		want: `^bad prefix-quota: The quota on /b/ \(rule 2 .* 1 KiB of 4 KiB. It has rejected writes on m3 .*\n.*usage.*\n` +
+			`warn prefix-quota: The prefix quota in rule 1 .* at 80 %: 8 of 10 keys. docs.*\n.*\n.*rule 3 .*only warns`,
+		change: func(c *Cluster) {
+			for i, m := range c.Members {
+				m.Figures.Features.Quotas = []PrefixQuota{
+					{Rule: 1, Keys: 8, KeysMax: 10, Bytes: 1, BytesMax: 10},
+					{Rule: 2, Keys: 1, KeysMax: 10, Bytes: 1024, BytesMax: 4096, Exceeded: i == 2},
+					{Rule: 3, Keys: 11, KeysMax: 10, WarnOnly: true, Exceeded: true},
+					{Rule: 4, Keys: 7, KeysMax: 10},
+				}
+			}
+			c.Members[0].Figures.Features.Quotas[1].Prefix = "/b/"
+		},
+	},
+	{
+		name: "rules that are missing on a member", count: 1,
+		want: `^warn settings-differ: The members differ in admission-shares: one value on m1 and m2, no value on m3\.`,
+		change: func(c *Cluster) {
+			for i, sum := range []uint32{7, 7, 0} {
+				c.Members[i].Figures.Features.Shared = []SharedSetting{{SharesSetting, sum}, {"archive-url", 1}}
+			}
+		},
+	},
+	{name: "rules beside an older member", change: func(c *Cluster) {
+		c.Members[0].Figures.Features.Shared = []SharedSetting{{SharesSetting, 7}}
+	}},
+	{
+		name: "credentials", count: 3,
+		want: `^bad credential: old of m1 expired 1 min ago.*\n.*cannot load bad.*\n.*soon of m1 expires in 1 h`,
+		change: func(c *Cluster) {
+			until := time.Unix(1, 0)
+			c.Members[0].Figures.Features.Credentials = []Credential{
+				{File: "bad", Failing: true}, {File: "soon", Until: until, Left: 3600, Lifetime: 86400},
+				{File: "short-lived", Until: until, Left: 3600, Lifetime: 7200}, {File: "key"},
+				{File: "old", Until: until, Left: -60, Lifetime: 86400},
+			}
+		},
+	},
+	{
+		name: "no quorum because of the peer URLs", count: 2, want: `^bad peer-url: m1.*\nbad no-leader`, without: "lost-",
+		change: func(c *Cluster) {
+			c.HasLeader, c.Redundancy.FailuresTolerated = false, -1
+			c.Members[0].Figures.Features.PeerURLMismatch = "http and https"
+		},
+	},
+	{
+		name: "blocked outputs", count: 2, want: `cannot export its traces.*\n.*drops log lines`,
+		change: func(c *Cluster) { c.Members[0].Figures.Features = Features{ExportFailing: true, LogDropping: true} },
+	},
+	{
+		name: "a member that does not catch up", count: 1, want: `^warn behind: m3 is 2000 entries, and more than 10 s,`,
+		change: func(c *Cluster) {
+			leader := c.Members[0].Figures
+			leader.Applied, leader.Writes, leader.Window = 3000, 100, 10*time.Second
+			c.Members[1].Figures.Applied, c.Members[2].Figures.Applied = 2100, 1000
+		},
+	},
+	{
+		name: "overload", count: 2, want: `^warn rejecting: m1 .* waiting-max.*\nwarn watchers: .* 10001 revisions`,
+		change: func(c *Cluster) {
+			c.Members[0].Figures.Rejected = map[string]float64{"waiting-max": 3, "max-request-bytes": 1}
+			c.Members[0].Figures.WatchLag = 10001
+		},
+	},
+	{
 		name: "nearly full", count: 1,
 		change: func(c *Cluster) { c.fill(80, 80); c.Members[1].Figures.Size = 90 * mib },
 		want: `^warn quota: The database of m2 is at 90 % of its quota: 90 MiB of 100 MiB, with 80 MiB in use.*m1 and m3.*` +

@@ -6,12 +6,8 @@ import (
 	"time"
 )
 
-const (
-	// lateMax is how long a connected member may fail to respond before that is more than a warning.
-	lateMax = 1500 * time.Millisecond
-	// backupGrace is the time that a member gets for a backup that is due.
-	backupGrace = 15 * time.Minute
-)
+// lateMax is how long a connected member may fail to respond before that is more than a warning.
+const lateMax = 1500 * time.Millisecond
 
 // quorum returns the findings about the voters as a whole.
 func (c Cluster) quorum() (found []Finding) {
@@ -21,6 +17,9 @@ func (c Cluster) quorum() (found []Finding) {
 		if r != nil && r.FailuresTolerated < 0 {
 			f.Text += fmt.Sprintf(" The live voters, %d of %d, are not a quorum.", r.Live, r.Voters)
 			f.Runbook = runbookQuorum
+		}
+		if slices.ContainsFunc(c.Members, Member.misaddressed) { // no member is lost, so a forced start would be wrong
+			f.Runbook = runbookPeerURL
 		}
 		found = append(found, f)
 	}
@@ -35,6 +34,10 @@ func (c Cluster) quorum() (found []Finding) {
 		})
 	}
 	return found
+}
+
+func (m Member) misaddressed() bool {
+	return m.Figures != nil && m.Figures.Features.PeerURLMismatch != ""
 }
 
 // condition returns the findings about a member that does not do its part.
@@ -63,12 +66,6 @@ func (m Member) condition() (found []Finding) {
 		found = append(found, Finding{
 			Level: Warn, Kind: Ignored, Runbook: runbookIgnored,
 			Text: fmt.Sprintf("%s cannot use %s, so %s. Its log has the reason.", m.name(), s.Source, s.Effect),
-		})
-	}
-	if m.BackupInterval > 0 && m.BackupAge > 2*m.BackupInterval+backupGrace && m.Figures.Up > backupGrace {
-		found = append(found, Finding{
-			Level: Warn, Kind: OldBackup, Runbook: runbookBackups,
-			Text: fmt.Sprintf("The last backup of %s is %s old.", m.name(), Duration(m.BackupAge)),
 		})
 	}
 	return found

@@ -1,5 +1,13 @@
 // Package runbooks serves the manual's runbooks as a web page, so that a finding can link to the text that matches the
 // running version. It renders only the Markdown that docs/runbooks.md uses.
+//
+// The page says what to do. The less obvious reasons are:
+//
+//   - etcd must not be started on a damaged log, because it discards everything after a hole.
+//   - A fenced voter that the quorum needs can be neither repaired nor removed first: both fail as "unhealthy cluster".
+//   - Survivors are not ranked by the length of their logs, because a deposed leader has the longest one.
+//   - A compaction with --physical waits for one member only, so the others may be defragmented too early.
+//   - No read waits for its client while it holds a view, so a view that is held on an idle disk is a bug.
 package runbooks
 
 import (

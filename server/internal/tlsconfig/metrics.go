@@ -1,7 +1,11 @@
 package tlsconfig
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 )
@@ -33,27 +37,41 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 }
 
 func (c *collector) Collect(out chan<- prometheus.Metric) {
-	all, _ := c.set.snapshot()
-	series := make(map[[2]string]status)
-	for _, credential := range all {
-		st := credential.describe()
-		labels := [2]string{st.kind, strings.ToValidUTF8(st.file, "?")}
-		if series[labels].err == nil { // a file with several uses is failing if one of them is
-			series[labels] = st
-		}
-	}
-	for labels, st := range series {
+	for _, s := range c.set.States() {
 		gauge := func(desc *prometheus.Desc, value int64) {
-			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), labels[:]...)
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), s.Kind, s.File)
 		}
-		if st.err != nil {
+		if s.Failing {
 			gauge(c.failing, 1)
 		} else {
 			gauge(c.failing, 0)
 		}
-		if !st.validity.until.IsZero() {
-			gauge(c.start, st.validity.from.Unix())
-			gauge(c.expiry, st.validity.until.Unix())
+		if !s.Until.IsZero() {
+			gauge(c.start, s.From.Unix())
+			gauge(c.expiry, s.Until.Unix())
 		}
 	}
+}
+
+// State is the condition of one credential file.
+type State struct {
+	Kind, File  string
+	From, Until time.Time // the validity of the version in force; zero if it has none
+	Failing     bool      // the file's content is not in force
+}
+
+// States returns the state of each file, sorted by name.
+func (s *Set) States() []State {
+	all, _ := s.snapshot()
+	states := make(map[[2]string]State)
+	for _, credential := range all {
+		st := credential.describe()
+		file := strings.ToValidUTF8(st.file, "?")
+		if key := [2]string{st.kind, file}; !states[key].Failing { // a file with several uses fails if one of them does
+			states[key] = State{st.kind, file, st.validity.from, st.validity.until, st.err != nil}
+		}
+	}
+	return slices.SortedFunc(maps.Values(states), func(a, b State) int {
+		return cmp.Or(cmp.Compare(a.File, b.File), cmp.Compare(a.Kind, b.Kind))
+	})
 }

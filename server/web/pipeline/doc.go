@@ -15,5 +15,11 @@
 // Percentiles and rates are those of the last ten seconds, read as differences of the meters' histograms, so that
 // the stages pay nothing for them.
 //
+// A mailbox's capacity is its setting, with two exceptions: persist has one more place for a checkpoint, and
+// replicate-acks has mailbox-persist + mailbox-apply + 3 at the largest values so far. A message that nothing waits for,
+// such as an event while no watch stream is open, has no wait time. Mailboxes for background work are only in /metrics.
+//
+// The prefixes of quotas are key names, so only Report has them, which is not served on the metrics URLs.
+//
 // Rule: design.md section 6.
 package pipeline

@@ -86,7 +86,8 @@ type Figures struct {
 	AlarmMembers []Alarm   `json:"alarm_members,omitempty"`
 	Capacity     *Capacity `json:"capacity,omitempty"`
 
-	Ignored []findings.IgnoredSetting `json:"ignored_settings,omitempty"`
+	Ignored  []findings.IgnoredSetting `json:"ignored_settings,omitempty"`
+	Features *findings.Features        `json:"features,omitempty"`
 }
 
 // Memory is a member's memory limit and its use by owner.

@@ -21,7 +21,9 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 	}
 	in := findings.Cluster{HasLeader: c.Leader != ""}
 	if h := c.Health; h != nil {
-		in.Redundancy = &findings.Redundancy{Voters: h.Voters, Live: h.Live, FailuresTolerated: h.FailuresTolerated}
+		in.Redundancy = &findings.Redundancy{
+			Voters: h.Voters, Live: h.Live, Unknown: h.Unknown, FailuresTolerated: h.FailuresTolerated,
+		}
 	}
 	for _, m := range c.Members {
 		in.Members = append(in.Members, m.assessable(c.Leader))
@@ -57,9 +59,13 @@ func (m Member) assessable(leader string) findings.Member {
 	disconnected := m.Failure != ""
 	if h := m.Health; h != nil {
 		out.Fenced, out.Repairing, out.Mismatch = h.State == "fenced", h.State == "repairing", h.Mismatch
-		if h.Backup != nil && h.Backup.Age != nil {
-			out.BackupInterval, out.BackupAge = fromSeconds(h.Backup.Interval), fromSeconds(*h.Backup.Age)
+		if h.Backup != nil {
+			out.BackupInterval, out.BackupAge, out.BackupError = fromSeconds(h.Backup.Interval), h.Backup.age(), h.Backup.Error
 		}
+		if h.Scrub != nil {
+			out.ScrubInterval, out.ScrubAge = fromSeconds(h.Scrub.Interval), h.Scrub.age()
+		}
+		out.DefragPostponed = h.DefragPostponed
 		if h.Archive != nil {
 			out.ArchiveLag, out.ArchiveError = fromSeconds(h.Archive.Lag), h.Archive.Error
 			out.ArchiveProblem, out.ArchiveGapBefore = h.Archive.Problem, h.Archive.GapBefore
@@ -82,6 +88,16 @@ func (f *Figures) assessable() *findings.Figures {
 	out := &findings.Figures{
 		Up: fromSeconds(f.Up), Reads: f.Reads, Writes: f.Writes, Stalled: f.Stalled, QuorumWait: fromMicros(f.Quorum.Worst),
 		Size: f.Store.Size, InUse: f.Store.InUse, Quota: f.Store.Quota, Ignored: f.Ignored,
+		Applied: f.Raft.Applied, Window: fromSeconds(f.Window), Rejected: map[string]float64{},
+	}
+	if f.Features != nil {
+		out.Features = *f.Features
+	}
+	for _, g := range f.Gates {
+		out.Rejected[g.Name] = g.Refused
+	}
+	for _, class := range f.Watch.Classes {
+		out.WatchLag = max(out.WatchLag, class.Lag)
 	}
 	if f.Capacity != nil {
 		out.Capacity = *f.Capacity
@@ -108,6 +124,14 @@ func (f *Figures) assessable() *findings.Figures {
 		out.Mailboxes = append(out.Mailboxes, box)
 	}
 	return out
+}
+
+// age is 0 only if the job has never succeeded.
+func (j *Job) age() time.Duration {
+	if j.Age == nil {
+		return 0
+	}
+	return max(fromSeconds(*j.Age), time.Millisecond)
 }
 
 func fromSeconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

@@ -13,12 +13,13 @@ type Health struct {
 
 // MemberHealth is a member's role and condition.
 type MemberHealth struct {
-	Role          string `json:"role"`  // "voter", "learner", "standby" or "replica"
-	State         string `json:"state"` // "healthy", "fenced", "repairing", "unknown" or "unreachable"
-	Mismatch      bool   `json:"mismatch,omitempty"`
-	Defragmenting bool   `json:"defragmenting,omitempty"` // automatically
-	Scrub         *Job   `json:"scrub,omitempty"`         // nil if unknown
-	Backup        *Job   `json:"backup,omitempty"`        // likewise
+	Role            string `json:"role"`  // "voter", "learner", "standby" or "replica"
+	State           string `json:"state"` // "healthy", "fenced", "repairing", "unknown" or "unreachable"
+	Mismatch        bool   `json:"mismatch,omitempty"`
+	Defragmenting   bool   `json:"defragmenting,omitempty"`    // automatically
+	DefragPostponed bool   `json:"defrag_postponed,omitempty"` // for lack of disk space
+	Scrub           *Job   `json:"scrub,omitempty"`            // nil if unknown
+	Backup          *Job   `json:"backup,omitempty"`           // likewise
 
 	Archive *Archive `json:"archive,omitempty"` // nil if it is off or unknown
 }
@@ -41,6 +42,7 @@ type Job struct {
 	Interval float64   `json:"interval_s"`      // 0 if the job is off
 	Last     time.Time `json:"last,omitzero"`   // the last clean pass or backup, by that member's clock
 	Age      *float64  `json:"age_s,omitempty"` // of Last; nil if there is none
+	Error    string    `json:"error,omitempty"` // the last one, while attempts keep failing
 }
 
 // addHealth completes c with Config.Health.
@@ -65,5 +67,5 @@ func (j *Job) aged(now time.Time) *Job {
 	if j == nil || j.Last.IsZero() {
 		return j
 	}
-	return &Job{Interval: j.Interval, Last: j.Last, Age: new(round(max(now.Sub(j.Last), 0).Seconds()))}
+	return &Job{Interval: j.Interval, Last: j.Last, Age: new(round(max(now.Sub(j.Last), 0).Seconds())), Error: j.Error}
 }

@@ -61,7 +61,8 @@ type State struct {
 	AutoCompaction  bool   // this member compacts while it leads
 	LowVolume       string // describes a volume that is down to its reserve
 
-	Ignored []findings.IgnoredSetting
+	Ignored  []findings.IgnoredSetting
+	Features *findings.Features // the caller takes ownership
 }
 
 // Config of a Pipeline; Allowed, Now and the fields after it are optional. Functions may be called by any goroutine.
@@ -155,13 +156,24 @@ func (p *Pipeline) Run(ctx context.Context) {
 
 // Figures are those of this member now.
 func (p *Pipeline) Figures() *Figures {
+	f := p.figuresWithPrefixes()
+	if f.Features != nil {
+		for i := range f.Features.Quotas {
+			f.Features.Quotas[i].Prefix = ""
+		}
+	}
+	return f
+}
+
+// figuresWithPrefixes also names the prefixes of the quotas, which must not reach a metrics URL.
+func (p *Pipeline) figuresWithPrefixes() *Figures {
 	st := p.cfg.State(clientsMax, slowMax)
 	f := &Figures{
 		Version: p.cfg.Version, Up: round(p.cfg.Now().Sub(p.started).Seconds()), Raft: st.Raft, Store: st.Store,
 		Alarms: st.Alarms, Stalled: st.Stalled, Clients: st.Clients, Slow: st.Slow, Watch: p.watch(),
 	}
 	f.Memory, f.Build, f.AlarmMembers, f.Capacity = st.Memory, p.cfg.Build, st.AlarmMembers, p.capacity(st)
-	f.Ignored = st.Ignored
+	f.Ignored, f.Features = st.Ignored, st.Features
 	f.Raft.Backlog = tracing.Value(p.cfg.Metrics.Own.RaftBacklogBytes)
 	p.sampler.meters(f)
 	if p.cfg.Settings != nil {
@@ -193,12 +205,17 @@ func (p *Pipeline) ServePeer(w http.ResponseWriter, _ *http.Request) {
 
 // Cluster are the figures of all members. It asks the others, and returns after askMax at the latest: who has not
 // answered by then is shown by what it has told last.
-func (p *Pipeline) Cluster(ctx context.Context) *Cluster { return p.report(ctx, &p.forPage).Cluster }
+func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
+	return p.report(ctx, &p.forPage, p.Figures).Cluster
+}
 
-// Report is like Cluster, but waits longer for the other members and never reuses their earlier responses.
-func (p *Pipeline) Report(ctx context.Context) Report { return p.report(ctx, &p.forTune) }
+// Report is like Cluster, but waits longer for the other members and never reuses their earlier responses. It also
+// names the prefixes of this member's quotas.
+func (p *Pipeline) Report(ctx context.Context) Report {
+	return p.report(ctx, &p.forTune, p.figuresWithPrefixes)
+}
 
-func (p *Pipeline) report(ctx context.Context, others *peers) Report {
+func (p *Pipeline) report(ctx context.Context, others *peers, own func() *Figures) Report {
 	leader, term := p.cfg.Standing()
 	c := &Cluster{At: p.cfg.Now(), ID: hex(p.cfg.Cluster), Self: hex(p.cfg.Self), Term: term}
 	if leader != 0 {
@@ -214,7 +231,7 @@ func (p *Pipeline) report(ctx context.Context, others *peers) Report {
 		}
 		at := len(c.Members)
 		if k.ID == p.cfg.Self {
-			m.Figures, at = p.Figures(), 0
+			m.Figures, at = own(), 0
 		} else if t := p.told(k.ID, &m, others); t != nil {
 			r.Tuning[m.ID] = t
 		}

@@ -49,6 +49,10 @@ var (
 	healthJS string
 	//go:embed page/usage.js
 	usageJS string
+	//go:embed page/quotas.js
+	quotasJS string
+	//go:embed page/views.js
+	viewsJS string
 	//go:embed page/page.js
 	pageJS string
 )
@@ -62,11 +66,11 @@ type page struct {
 // newPage puts style and script into the page. Both are named by their hashes: what is not of this program is neither
 // run nor loaded, from wherever it comes.
 func newPage() page {
-	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g;\n",
+	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
 		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
-		findings.FullMailboxShare)
+		findings.FullMailboxShare, findings.QuotaWarn)
 	script := wordsJS + thresholds + levelsJS + findingsJS + capacityJS
-	script += mapJS + tableJS + listsJS + adviceJS + memoryJS + healthJS + usageJS + pageJS
+	script += mapJS + tableJS + listsJS + adviceJS + memoryJS + healthJS + usageJS + quotasJS + viewsJS + pageJS
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +

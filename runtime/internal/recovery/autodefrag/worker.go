@@ -253,6 +253,9 @@ func (w *warning) due(now time.Time) bool {
 }
 
 func (w *Worker) reportPostponed(why reason, v view) {
+	if postponed := why != ""; postponed != w.cfg.Board.Local().DefragPostponed {
+		w.cfg.Board.Update(func(s *announce.Status) { s.DefragPostponed = postponed })
+	}
 	if why == "" {
 		w.cfg.Metrics.postponed.Set(0)
 		return

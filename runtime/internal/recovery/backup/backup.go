@@ -20,6 +20,9 @@ import (
 // pollInterval is how often the worker reads the member's status. It equals the shortest backup interval.
 const pollInterval = 100 * time.Millisecond
 
+// lastingFailures is the number of failed attempts in a row from which the error is announced.
+const lastingFailures = 3
+
 // Config connects a Worker to its member.
 type Config struct {
 	Dir      string
@@ -58,6 +61,7 @@ type Worker struct {
 	// Owned by Run.
 	core     *core
 	resumed  bool // the state of the previous run has been read
+	failures int  // attempts since the last backup
 	skipping bool // a due backup is waiting for the fence to lift
 
 	inheritedMismatch bool // the previous run ended during a mismatch
@@ -143,8 +147,13 @@ func (w *Worker) step(ctx context.Context) {
 			w.makeRoom()
 		}
 		w.fail("backup failed", err, zap.Duration("retry-in", w.core.failed(time.Now())))
+		if w.failures++; w.failures >= lastingFailures {
+			w.cfg.Board.Update(func(s *announce.Status) { s.BackupError = err.Error() })
+		}
 		return
 	}
+	w.failures = 0
+	w.cfg.Board.Update(func(s *announce.Status) { s.BackupError = "" })
 	w.core.succeeded(began, time.Now())
 	w.announce(saved.taken)
 	w.env.Log.Info("saved a scheduled backup", zap.String("path", w.dir.join(saved.name())),

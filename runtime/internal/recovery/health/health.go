@@ -28,18 +28,20 @@ type Cluster struct {
 
 // Member is the health of one member.
 type Member struct {
-	Role          string // see roles.Peer.Role
-	State         State
-	Mismatch      bool // a scrub has found a difference that is not resolved
-	Defragmenting bool
-	Scrub, Backup *Job              // nil if unknown
-	Archive       *announce.Archive // nil if it is off or unknown
+	Role            string // see roles.Peer.Role
+	State           State
+	Mismatch        bool // a scrub has found a difference that is not resolved
+	Defragmenting   bool
+	DefragPostponed bool              // for lack of disk space
+	Scrub, Backup   *Job              // nil if unknown
+	Archive         *announce.Archive // nil if it is off or unknown
 }
 
 // Job is a periodic job of a member.
 type Job struct {
 	Interval time.Duration // 0 if the job is off
 	Last     time.Time     // the last success, by that member's clock; zero if there is none
+	Error    string        // the last one, while attempts keep failing
 }
 
 // Describe returns the health of the cluster that consists of peers.
@@ -50,7 +52,9 @@ func Describe(peers []roles.Peer) Cluster {
 		if m.State == Healthy || m.State == Fenced { // during a repair, a member announces only that
 			s := p.Status
 			m.Mismatch, m.Defragmenting, m.Archive = s.Mismatch, s.Defragmenting, s.Archive
-			m.Scrub, m.Backup = &Job{s.ScrubInterval, s.LastCleanPass}, &Job{s.BackupInterval, s.LastBackup}
+			m.DefragPostponed = s.DefragPostponed
+			m.Scrub = &Job{Interval: s.ScrubInterval, Last: s.LastCleanPass}
+			m.Backup = &Job{Interval: s.BackupInterval, Last: s.LastBackup, Error: s.BackupError}
 		}
 		c.Members[p.ID] = m
 	}

@@ -47,6 +47,9 @@ func clusterText(c *pipeline.Cluster) string {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
+		if quotas := quotaTable(c); quotas != "" {
+			sections = append(sections, quotas)
+		}
 	}
 	return strings.Join(append(sections, findingsText(c)), "\n")
 }
@@ -120,6 +123,29 @@ func databaseTable(members []pipeline.Member) string {
 			name(m), findings.Bytes(store.Size), findings.Bytes(store.InUse), quota, share,
 			capacity.TimeLeft(), string(capacity.Compaction),
 		})
+	}
+	return table(rows)
+}
+
+// quotaTable lists the prefix quotas of the responding member. It is empty without any.
+func quotaTable(c *pipeline.Cluster) string {
+	i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == c.Self && m.Figures != nil })
+	if i < 0 || c.Members[i].Figures.Features == nil || len(c.Members[i].Figures.Features.Quotas) == 0 {
+		return ""
+	}
+	rows := [][]string{{"RULE", "PREFIX", "KEYS", "SIZE", "WHEN FULL"}}
+	for _, q := range c.Members[i].Figures.Features.Quotas {
+		keys, size, effect := strconv.FormatInt(q.Keys, 10), findings.Bytes(q.Bytes), "rejects"
+		if q.KeysMax > 0 {
+			keys += " of " + strconv.FormatInt(q.KeysMax, 10)
+		}
+		if q.BytesMax > 0 {
+			size += " of " + findings.Bytes(q.BytesMax)
+		}
+		if q.WarnOnly {
+			effect = "warns"
+		}
+		rows = append(rows, []string{strconv.Itoa(q.Rule), q.Prefix, keys, size, effect})
 	}
 	return table(rows)
 }

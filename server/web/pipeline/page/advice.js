@@ -1,12 +1,13 @@
 // The advice and the gates.
 
-function updateAdvice(advice) {
+function updateAdvice({ advice, findings }) {
   const panel = byID("advice");
-  panel.hidden = !advice;
-  if (!advice) return;
+  panel.hidden = !advice || ["alarm", "capacity"].includes(advice.bottleneck); // these repeat a finding
+  if (panel.hidden) return;
+  const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text));
   mark(panel, "data-bottleneck", advice.bottleneck);
   put(byID("advice-summary"), advice.summary);
-  byID("advice-evidence").replaceChildren(...advice.evidence.map((text) => make("li", {}, text)));
+  byID("advice-evidence").replaceChildren(...evidence.map((text) => make("li", {}, text)));
   const steps = (advice.steps || []).map((s) => "# on the machine or in the container of " + s.members.join(", ") + "\n" + s.command);
   put(byID("advice-command"), steps.join("\n") || advice.command || ""); // unchanged text keeps the user's selection
   put(byID("advice-keep"), advice.keep || "");

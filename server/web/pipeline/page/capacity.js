@@ -10,7 +10,7 @@ function updateCapacity(members) {
       cells: [m.name || m.id, COMPACTION[capacity.compaction] || "unknown", bytes(store.size_bytes), bytes(store.in_use_bytes),
         store.quota_bytes ? bytes(store.quota_bytes) : "none", capacity.full_in_s ? span(capacity.full_in_s) : "–",
         store.quota_bytes ? Math.floor(100 * share) + " %" : "–"],
-      texts: 2, share: Math.min(1, share),
+      texts: 2, share: Math.min(1, share), level: fillLevel(share),
     };
   });
   listOf(byID("capacity"), ["member", "compaction", "size", "in use", "quota", "full in", "of quota"], rows, "No member reports its database.");

@@ -10,11 +10,31 @@ function drawFinding(f) {
 }
 
 function updateFindings(cluster) {
-  const found = cluster.findings.filter((f, i) => f.kind !== "slow" || i < SLOW_SHOWN), list = byID("findings");
-  mark(byID("verdict"), "data-level", found.length ? found[0].level : "ok");
-  const selection = getSelection();
-  if (found.length && !selection.isCollapsed && list.contains(selection.anchorNode)) return; // a command is being copied
-  const items = found.length ? found.map(drawFinding) : [make("li", {}, cluster.summary)];
+  const found = cluster.findings.filter((f, i) => f.kind !== "slow" || i < SLOW_SHOWN), level = found.length ? found[0].level : "ok";
+  const selection = getSelection(), copying = !selection.isCollapsed && byID("findings").contains(selection.anchorNode);
+  if (found.length && copying && byID("verdict").dataset.level === level && byID("main").dataset.figures === "live") return;
+  showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level], found.length ? found.map(drawFinding) : [make("li", {}, cluster.summary)]);
+}
+
+function clockTime(date) { return date.toLocaleTimeString([], { hour12: false }); }
+
+// showSilence replaces the findings while this page's member does not respond. last is its latest response, if any.
+function showSilence(last, reason) {
+  if (!last) { showVerdict("bad", "No response", [make("li", { "data-kind": "silent" }, "This member does not respond: " + reason + ".")]); return; }
+  const { members, self } = last.cluster, own = members.find((m) => m.id === self);
+  const items = [make("li", { "data-kind": "silent" }, (own.name || own.id) + " has not responded since " + clockTime(last.at) + ": " + reason +
+    ". The cluster's state is unknown, and the figures below are old.")];
+  const links = members.filter((m) => m !== own && m.reach !== "foreign" && /^https?:\/\//.test(m.client_url))
+    .flatMap((m) => [" ", make("a", { href: m.client_url + "/pipeline" }, m.name || m.id)]);
+  if (links.length) items.push(make("li", {}, "Try the page of another member:", ...links));
+  showVerdict("bad", "No response", items);
+}
+
+// showVerdict sets the banner and the tab's title. It leaves unchanged items in place.
+function showVerdict(level, title, items) {
+  const list = byID("findings");
+  mark(byID("verdict"), "data-level", level);
+  document.title = title + " · Sluice";
   while (list.children.length > items.length) list.lastChild.remove();
   items.forEach((item, i) => {
     if (!list.children[i]) list.append(item);

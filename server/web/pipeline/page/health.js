@@ -21,14 +21,19 @@ function jobCell(job) {
 }
 
 function backupCell(job) {
+  if (job && job.error) return [job.age_s === undefined ? "failing" : ago(job.age_s) + ", failing", "warn"];
   const overdue = job && job.interval_s > 0 && job.age_s > 2 * job.interval_s + 900;
   return overdue ? [ago(job.age_s) + ", overdue", "warn"] : jobCell(job);
 }
 
-function stateCell(m) {
+function stateCell(m, cluster) {
   const h = m.health;
-  if (h.state === "healthy" && m.reach === "late") return ["not responding", "warn"]; // its last status is still valid
+  if (h.state === "healthy" && ["late", "silent"].includes(m.reach)) return ["not responding", "warn"]; // its last status is still valid
   if (h.state === "healthy" && h.mismatch) return ["sees a mismatch", "warn"];
+  const alarms = (m.figures && m.figures.alarms || []).filter((a) => a !== "UNKNOWN");
+  if (h.state === "healthy" && alarms.length) return ["rejects writes", "bad"];
+  if (h.state === "healthy" && m.figures && m.figures.stalled) return ["stalled", "bad"];
+  if (h.state === "healthy" && !cluster.leader) return ["no leader", "bad"];
   return [h.defragmenting ? "defragmenting" : h.state, STATE_LEVELS[h.state]];
 }
 
@@ -50,7 +55,8 @@ function updateHealth(cluster) {
   members.forEach((m, i) => {
     if (!body.rows[i]) body.append(make("tr", {}, make("th", { scope: "row" }), ...[1, 2, 3, 4, 5].map(() => make("td", {}))));
     mark(body.rows[i], "data-name", m.name);
-    const cells = [[m.name || m.id, ""], [m.version || "unknown", m.version ? "" : "none"], [m.health.role, ""], stateCell(m), jobCell(m.health.scrub), backupCell(m.health.backup)];
+    const cells = [[m.name || m.id, ""], [m.version || "unknown", m.version ? "" : "none"],
+      m.id === cluster.leader ? ["leader", "leader"] : [m.health.role, ""], stateCell(m, cluster), jobCell(m.health.scrub), backupCell(m.health.backup)];
     cells.forEach(([text, level], n) => { put(body.rows[i].cells[n], text); mark(body.rows[i].cells[n], "data-level", level); });
   });
 }

@@ -1,5 +1,5 @@
 // The colours of mailboxes and stages. A level is "ok", "warn" or "bad". The server defines SLOW and STUCK (both in µs),
-// FULL and FULL_SHARE, the thresholds of its findings.
+// FULL, FULL_SHARE and QUOTA_WARN, the thresholds of its findings.
 
 function worse(a, b) { return ["ok", "warn", "bad"].indexOf(a) >= ["ok", "warn", "bad"].indexOf(b) ? a : b; }
 
@@ -7,6 +7,9 @@ function filled(box) {
   const places = box.depth / Math.max(box.capacity, 1);
   return Math.min(1, box.bytes_max ? Math.max(places, box.bytes / box.bytes_max) : places);
 }
+
+// fillLevel is the level for the used part of a quota.
+function fillLevel(share) { return share >= 1 ? "bad" : share >= QUOTA_WARN ? "warn" : "ok"; }
 
 function boxLevel(box) {
   if (box.oldest_us > 2 * STUCK) return "bad";

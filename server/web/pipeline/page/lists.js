@@ -1,14 +1,18 @@
 // Slow requests, watchers, clients.
 
+const SLOW_LISTED = 12;
+
 function slowOf(members) {
   const all = [];
   for (const m of members) for (const r of (m.figures && m.figures.slow) || []) all.push(r);
   all.sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
-  return all.slice(0, 12);
+  return all.slice(0, SLOW_LISTED);
 }
 
 function updateSlow(members) {
   const list = byID("slow"), all = slowOf(members);
+  byID("slow-count").hidden = all.length === 0;
+  put(byID("slow-count"), all.length + (all.length === SLOW_LISTED ? "+" : "") + " slow");
   const shape = JSON.stringify(all.map((r) => [r.at, r.method, r.member, r.took_ns]));
   if (list.dataset.shape === shape) return;
   list.dataset.shape = shape;
@@ -29,8 +33,8 @@ function updateSlow(members) {
 // guiltyParts are those to blame. What was slow on another member shows here as the longest wait for it.
 function guiltyParts(record) {
   const longest = (parts) => [...parts].sort((a, b) => b.took_ns - a.took_ns).slice(0, 1);
-  if (record.blame in CPU_VERDICTS) return longest(record.parts);
-  const elsewhere = record.where && record.where !== record.member || record.blame === "network" || record.blame === "follower";
+  if (record.blame in CPU_VERDICTS || record.blame in PAUSE_VERDICTS) return longest(record.parts);
+  const elsewhere = record.where && record.where !== record.member || record.blame === "network";
   if (!elsewhere) return record.parts.filter((p) => p.name === record.blame);
   const waits = record.parts.filter((p) => [record.blame, "forward", "quorum", "barrier"].includes(p.name));
   return longest(waits);
@@ -47,7 +51,7 @@ function drawSlow(r, open) {
     fall.append(i);
   }
   const blame = make("span", { class: "blame" }, partLabel(r.blame) + (r.where && r.where !== r.member ? " on " + r.where : ""));
-  blame.style.setProperty("--c", partColor(guilty.length ? guilty[0].name : r.blame));
+  blame.style.setProperty("--c", r.parts.some((p) => p.name === r.blame) || PARTS.includes(r.blame) ? partColor(r.blame) : "var(--c-other)");
   const summary = make("summary", {}, make("span", { class: "at quiet" }, new Date(r.at).toLocaleTimeString([], { hour12: false })),
     make("span", {}, r.method.slice(r.method.lastIndexOf("/") + 1), make("span", { class: "quiet" }, " on " + r.member)),
     make("span", { class: "took" }, us(r.took_ns)), blame, fall);
@@ -72,7 +76,7 @@ function listOf(target, heads, rows, none) {
   const body = rows.map((r) => {
     const i = make("i", {});
     i.style.width = 100 * r.share + "%";
-    return make("tr", {}, ...r.cells.map((c, n) => make("td", { class: n < r.texts ? "" : "num" }, c)), make("td", {}, make("div", { class: "bar", "aria-hidden": "true" }, i)));
+    return make("tr", { "data-level": r.level || "" }, ...r.cells.map((c, n) => make("td", { class: n < r.texts ? "" : "num" }, c)), make("td", {}, make("div", { class: "bar", "aria-hidden": "true" }, i)));
   });
   const head = make("tr", {}, ...heads.map((h, n) => make("th", { scope: "col", class: n < rows[0].texts ? "" : "num" }, h)), make("td", {}));
   target.replaceChildren(make("table", { class: "list" }, make("thead", {}, head), make("tbody", {}, ...body)));

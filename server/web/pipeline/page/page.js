@@ -1,7 +1,9 @@
 // The page itself: it asks every second, and draws what it is told.
 
 const POLL = 1000; // ms between two questions
-const state = { token: "", paused: false, timer: 0, asking: false };
+const HIDDEN_POLL = 10000; // the same in a background tab, whose title must stay true
+const SILENT_AFTER = 2; // failed requests in a row
+const state = { token: "", paused: false, timer: 0, asking: false, failures: 0, last: null };
 
 function pulse(kind, text) {
   mark(byID("pulse"), "data-state", kind);
@@ -11,14 +13,17 @@ function pulse(kind, text) {
 function show(cluster) {
   byID("main").hidden = false;
   byID("login").hidden = true;
-  put(byID("cluster"), cluster.members.length + (cluster.members.length === 1 ? " member" : " members") + " · term " + cluster.term + " · cluster " + cluster.cluster);
+  const leader = cluster.members.find((m) => m.id === cluster.leader);
+  put(byID("cluster"), [plural(cluster.members.length, "member"), leader ? "leader " + (leader.name || leader.id) : "no leader",
+    "term " + cluster.term, "cluster " + cluster.cluster].join(" · "));
   updateFindings(cluster);
+  mark(byID("main"), "data-figures", "live");
   updateHealth(cluster);
   updateCapacity(cluster.members);
-  updateAdvice(cluster.advice);
+  updateQuotas(cluster);
+  updateAdvice(cluster);
   updateMap(cluster.members);
-  updateGates(cluster.members, byID("idle").checked);
-  updateTable(cluster, byID("idle").checked);
+  updateStages(cluster);
   updateSlow(cluster.members);
   updateWatch(cluster.members);
   updateMemory(cluster.members);
@@ -27,30 +32,58 @@ function show(cluster) {
   put(byID("note"), "A mailbox’s bar shows its depth, and the tick its high-water mark. “wait” and “service” are p50 · p99.");
 }
 
+function updateStages(cluster) {
+  updateGates(cluster.members, byID("idle").checked);
+  updateTable(cluster, byID("idle").checked);
+}
+
 async function ask() {
   if (state.asking) return;
   state.asking = true;
   const began = performance.now();
-  let cluster = null;
+  let cluster = null, failure = null;
   try {
     const headers = state.token ? { Authorization: state.token } : {};
     const answer = await fetch("pipeline.json", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(5000) });
     if (answer.status === 401) { logIn(state.token ? "This user does not have the root role, or the login has expired." : ""); return; }
     if (!answer.ok) throw new Error((await answer.text()).slice(0, 200));
     cluster = await answer.json();
-    pulse("live", "live");
   } catch (e) {
-    pulse("lost", "no response: " + (e.name === "TimeoutError" ? "timed out" : e.name === "TypeError" ? "the member is unreachable" : e.message));
+    failure = e;
   } finally {
     state.asking = false;
   }
-  if (cluster) show(cluster);
-  next(Math.max(100, POLL - (performance.now() - began)));
+  if (state.paused) return;
+  if (cluster) {
+    state.failures = 0;
+    state.last = { cluster, at: new Date() };
+    pulse("live", "live");
+    show(cluster);
+  } else fail(failure);
+  next(Math.max(100, (document.hidden ? HIDDEN_POLL : POLL) - (performance.now() - began)));
+}
+
+// fail handles a failed request. One that has timed out has taken as long as several others.
+function fail(e) {
+  const reason = e.name === "TimeoutError" ? "the request timed out" : e.name === "TypeError" ? "the connection failed" : e.message.trim();
+  pulse("lost", "no response" + (state.last ? " for " + span((Date.now() - state.last.at) / 1000) : ""));
+  if (++state.failures < SILENT_AFTER && e.name !== "TimeoutError") return;
+  byID("main").hidden = false;
+  mark(byID("main"), "data-figures", state.last ? "old" : "none");
+  showSilence(state.last, reason);
+}
+
+function pause() {
+  clearTimeout(state.timer);
+  pulse("wait", "paused");
+  document.title = "Paused · Sluice";
+  if (byID("verdict").dataset.level !== "ok") return; // findings stay, so that they can be read
+  showVerdict("none", "Paused", [make("li", {}, "Paused. There were no findings at " + clockTime(state.last.at) + ".")]);
 }
 
 function next(wait) {
   clearTimeout(state.timer);
-  if (!state.paused && !document.hidden) state.timer = setTimeout(ask, wait);
+  if (!state.paused) state.timer = setTimeout(ask, wait);
 }
 
 function logIn(why) {
@@ -58,6 +91,7 @@ function logIn(why) {
   byID("main").hidden = true;
   byID("login").hidden = false;
   pulse("wait", "waiting for a login");
+  document.title = "Log in · Sluice";
   put(byID("login-error"), why);
 }
 
@@ -82,8 +116,8 @@ byID("login-form").addEventListener("submit", authenticate);
 byID("pause").addEventListener("click", () => {
   state.paused = !state.paused;
   mark(byID("pause"), "aria-pressed", String(state.paused));
-  if (state.paused) { clearTimeout(state.timer); pulse("wait", "paused"); } else ask();
+  if (state.paused) pause(); else ask();
 });
-byID("idle").addEventListener("change", ask);
+byID("idle").addEventListener("change", () => state.last && updateStages(state.last.cluster));
 document.addEventListener("visibilitychange", () => next(0));
 ask();

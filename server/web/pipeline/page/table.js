@@ -172,7 +172,8 @@ function inTurn(figures, name) {
 
 // updateRequests tells how long the calls of the most called methods took.
 function updateRequests(c, figures) {
-  const list = figures.requests.slice(0, 3).map((r) => [r.method, count(r.rate) + "/s " + pair(r.took)]).concat(inTurn(figures, "read-budget"));
+  const list = figures.requests.slice(0, 3)
+    .map((r) => [r.method, count(r.rate) + "/s, p50 " + duration(r.took.p50_us) + ", p99 " + duration(r.took.p99_us)]).concat(inTurn(figures, "read-budget"));
   facts(c.rest, list.length ? list : [["idle", ""]]);
 }
 

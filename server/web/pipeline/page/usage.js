@@ -28,6 +28,8 @@ async function updateUsage(token) {
 }
 
 function showUsage(report) {
+  quotaPrefixes.clear();
+  for (const q of report.quotas || []) quotaPrefixes.set(q.rule, q.prefix);
   const size = (r) => r.live_bytes + r.history_bytes, seconds = report.recent_seconds;
   const row = (r, name) => ({
     cells: [name, count(r.keys), bytes(r.live_bytes), bytes(r.history_bytes),

@@ -23,8 +23,11 @@ function partColor(name) {
 // CPU_VERDICTS are the labels of the verdicts that blame a lack of CPU time and not one part of a request.
 const CPU_VERDICTS = { cpu: "CPU starvation", throttled: "CPU throttling", gc: "garbage collection" };
 
+// PAUSE_VERDICTS are those that blame a member that was stopped or silent.
+const PAUSE_VERDICTS = { leader: "paused leader", follower: "paused follower" };
+
 // partLabel names a part. Parts are exclusive, so "persist" is the stage's time without its write and fsync.
-function partLabel(name) { return { persist: "persist (other)", password: "password hashing" }[name] || CPU_VERDICTS[name] || name; }
+function partLabel(name) { return { persist: "persist (other)", password: "password hashing" }[name] || CPU_VERDICTS[name] || PAUSE_VERDICTS[name] || name; }
 
 function duration(us) {
   if (us === 0) return "0";

@@ -1,0 +1,333 @@
+package browser
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// fault is one thing that an operator must hear about.
+type fault struct {
+	name string
+	// covers lists the workers, the settings (--name) and the faults of bench/outage (outage:name) that fail like this.
+	covers      string
+	kind, alert string        // of the finding, and the alert's name
+	pageKind    string        // if the page shows another kind
+	after       time.Duration // that the fault must last before it is shown, beyond a few seconds
+	slow        bool          // it needs -all-faults
+	inject      injection
+}
+
+// injection starts a fault and returns the function that ends it.
+type injection func(*testing.T, *lab) (end func())
+
+// withoutRow says why some subjects have no fault in the table.
+var withoutRow = map[string]string{
+	"--discovery-cert --discovery-key --discovery-cacert": "used only before a cluster exists; the start fails",
+	"outage:stopped outage:rolling-restart outage:paused": "planned, and over in seconds",
+	"outage:sync-15ms outage:sync-40ms":                   "a working disk; the advice names it if it limits the load",
+	"outage:client-slow outage:link-one-way":              "the cluster keeps serving, with all of its redundancy",
+	"scrubber scrub-reader":                               "overdue only after an hour; see the findings' and alerts' tests",
+}
+
+func faults() []fault {
+	list := []fault{
+		{
+			name: "a member is dead", kind: "unreachable", alert: "SluiceMemberDown", inject: kill(2),
+			// An error of a stage or of these workers stops the member, and so does a directory that it cannot use.
+			covers: `outage:killed outage:directory-copied --data-dir --wal-dir rpc backend backend-defrag watch watch-catchup
+				expire expire-confirmer revoker apply apply-compactor apply-flusher apply-recaller persist persist-prepare
+				persist-reader persist-purge replicate propose file-watcher clock lease-suspender step-down publisher versions
+				leaver promoter haste status-poller old-peer-watcher restore-guard failover images`,
+		},
+		{
+			name: "backups fail", covers: "backups --backup-dir", kind: "backup", alert: "SluiceBackupFailing", slow: true,
+			inject: func(t *testing.T, l *lab) func() { return l.replace(t, "backup-dir", "") },
+		},
+		{name: "backups have never worked", kind: "backup", alert: "SluiceBackupFailing", inject: blockFirstBackup},
+		{
+			name: "a prefix is nearly full", kind: "prefix-quota", alert: "SluicePrefixQuotaNearlyFull", slow: true,
+			inject: func(t *testing.T, l *lab) func() { return l.addJobs(t, 8) },
+		},
+		{name: "a quota rejects writes", kind: "prefix-quota", alert: "SluicePrefixQuotaExceeded", inject: exceedQuota},
+		{name: "a member lacks the rules", kind: "settings-differ", alert: "SluiceSettingsDiffer", inject: dropRules},
+	}
+	for _, f := range append(slowFaults(), credentialFaults()...) {
+		f.slow = true
+		list = append(list, f)
+	}
+	return list
+}
+
+func slowFaults() []fault {
+	return []fault{
+		{name: "a member is frozen", covers: "outage:frozen", kind: "unreachable", alert: "SluiceMemberDown", inject: freeze},
+		{
+			name: "a member is cut off", covers: "outage:link-cut network isolation-watcher",
+			kind: "unreachable", alert: "SluiceNoLeader",
+			inject: func(_ *testing.T, l *lab) func() { l.Links.Isolate(l.last.Name); return l.Links.Heal },
+		},
+		{name: "the quorum is lost", kind: "no-leader", alert: "SluiceNoLeader", inject: kill(1, 2)},
+		{
+			name: "the page's member is dead", kind: "unreachable", pageKind: "silent", alert: "SluiceMemberDown",
+			inject: kill(0, 1),
+		},
+		{name: "the links are slow", covers: "outage:link-slow", kind: "slow", alert: "SluiceQuorumSlow", inject: delayLinks},
+		{
+			name: "a disk is slow", covers: "outage:sync-1200ms disk-watcher", kind: "slow", alert: "SluiceFsyncSlow",
+			inject: func(_ *testing.T, l *lab) func() {
+				l.delaySyncs(1200 * time.Millisecond)
+				return func() { l.delaySyncs(0) }
+			},
+		},
+		{
+			name: "snapshots do not arrive", covers: "snapshots outage:snapshot-broken outage:snapshot-refused",
+			kind: "behind", alert: "SluiceMemberBehind", after: 10 * time.Second, inject: refuseSnapshots,
+		},
+		{
+			name: "a volume is low", covers: "space-watcher space-alarmer outage:volume-nearly-full outage:volume-full",
+			kind: "volume", alert: "SluiceVolumeLow", inject: restartWith(hugeReserve),
+		},
+		{
+			name: "there is no room to defragment", covers: "auto-defrag", kind: "defrag", alert: "SluiceDefragPostponed",
+			inject: blockDefrag,
+		},
+		{name: "NOSPACE", covers: "alarmer", kind: "alarm", alert: "SluiceNoSpaceAlarm", inject: raise(pb.AlarmType_NOSPACE)},
+		{
+			name: "CORRUPT", covers: "corruption", kind: "alarm", alert: "SluiceCorruptAlarm",
+			inject: raise(pb.AlarmType_CORRUPT),
+		},
+		{
+			name: "a member is fenced", covers: "fence-keeper repair-requester outage:database-damaged",
+			kind: "fenced", alert: "SluiceMemberFenced", inject: fence,
+		},
+		{name: "writes are rejected", covers: "outage:burst", kind: "rejecting", alert: "SluiceRequestsRefused", inject: flood},
+		{
+			name: "a watcher does not read", covers: "outage:client-stalled", kind: "watchers", alert: "SluiceWatchersBehind",
+			inject: stallWatcher,
+		},
+		{name: "TLS is turned on for a stored plain URL", kind: "peer-url", alert: "SluicePeerURLMismatch", inject: securePeer},
+		{
+			name: "a member has no archive", kind: "settings-differ", alert: "SluiceSettingsDiffer",
+			inject: restartWith("--archive-url="),
+		},
+		{
+			name: "the archive fails", covers: "archive --archive-url --archive-credentials",
+			kind: "archive", alert: "SluiceArchiveBehind", after: time.Minute,
+			inject: func(t *testing.T, l *lab) func() { return l.replace(t, "archive-url", "") },
+		},
+		{
+			name: "a variable is unusable", covers: "--admin-socket", kind: "setting", alert: "SluiceSettingIgnored",
+			inject: func(t *testing.T, l *lab) func() {
+				l.last.Env = []string{"ETCD_ADMIN_SOCKET=" + l.path("cert-file")}
+				undo := l.restart(t)
+				return func() { l.last.Env = nil; undo() }
+			},
+		},
+		{
+			name: "the collector is down", kind: "telemetry", alert: "SluiceBlind",
+			inject: func(t *testing.T, l *lab) func() {
+				undo := l.restart(t, "--distributed-tracing-sampling-rate=1000000")
+				return then(l.readLast(t), undo)
+			},
+		},
+		{name: "a log output is blocked", covers: "--log-outputs", kind: "telemetry", alert: "SluiceBlind", inject: blockLog},
+	}
+}
+
+func credentialFaults() []fault {
+	list := []fault{{
+		name: "a CA expires", kind: "credential", alert: "SluiceCredentialExpiring",
+		inject: func(t *testing.T, l *lab) func() {
+			old := process.NewIdentity(t, nil, "old", time.Now().Add(-24*time.Hour), time.Now().Add(time.Hour))
+			return l.replace(t, "trusted-ca-file", string(old.CertPEM))
+		},
+	}}
+	for setting := range strings.FieldsSeq(`cert-file key-file trusted-ca-file client-crl-file auth-token peer-cert-file
+		peer-key-file peer-client-cert-file peer-client-key-file peer-trusted-ca-file peer-crl-file trace-cert-file
+		trace-key-file trace-trusted-ca-file`) {
+		list = append(list, fault{
+			name: setting + " does not load", covers: "--" + setting,
+			kind: "credential", alert: "SluiceCredentialReloadFailing",
+			inject: func(t *testing.T, l *lab) func() { return l.replace(t, setting, "") },
+		})
+	}
+	return list
+}
+
+const hugeReserve = "--volume-reserve-bytes=1000000GiB"
+
+func then(first, second func()) func() { return func() { first(); second() } }
+
+func restartWith(flags ...string) injection {
+	return func(t *testing.T, l *lab) func() { return l.restart(t, flags...) }
+}
+
+func kill(members ...int) injection {
+	return func(t *testing.T, l *lab) func() {
+		for _, i := range members {
+			l.Members[i].Kill()
+		}
+		return func() {
+			for _, i := range members {
+				testkit.Check(t, l.Members[i].Spawn())
+			}
+		}
+	}
+}
+
+func freeze(t *testing.T, l *lab) func() {
+	testkit.Check(t, l.last.Signal(syscall.SIGSTOP))
+	return func() { testkit.Check(t, l.last.Signal(syscall.SIGCONT)) }
+}
+
+func delayLinks(_ *testing.T, l *lab) func() {
+	l.Links.Delay("", "", 120*time.Millisecond)
+	return l.Links.Heal
+}
+
+// blockFirstBackup leaves the member with another directory.
+func blockFirstBackup(t *testing.T, l *lab) func() {
+	obstacle := l.path("obstacle")
+	write(t, obstacle, "")
+	l.restart(t, "--backup-dir="+filepath.Join(obstacle, "backups"))
+	return func() { testkit.Check(t, os.Remove(obstacle)) }
+}
+
+// exceedQuota ends with the rule's removal, because the finding would outlast the last rejection by a minute.
+func exceedQuota(t *testing.T, l *lab) func() {
+	l.tuneAll(t, labShares+";prefix=small/:bytes-max=1KiB")
+	stop := every(100*time.Millisecond, func(ctx context.Context) {
+		_, _ = l.client.Put(ctx, "small/k", strings.Repeat("v", 2<<10))
+	})
+	return then(stop, func() { l.tuneAll(t, labShares) })
+}
+
+func (l *lab) tuneAll(t *testing.T, shares string) {
+	for _, d := range l.Members {
+		l.tune(t, d, "admission-shares="+shares)
+	}
+}
+
+func dropRules(t *testing.T, l *lab) func() {
+	l.tune(t, l.last, "admission-shares=")
+	return func() { l.tune(t, l.last, "admission-shares="+labShares) }
+}
+
+func refuseSnapshots(t *testing.T, l *lab) func() {
+	l.lead(t, l.first)
+	l.Links.DisturbSnapshots(l.last.Name, process.SnapshotsRefused)
+	l.Links.Isolate(l.last.Name)
+	for range 500 {
+		l.retry(t, clientv3.OpPut("missed", strings.Repeat("v", 1<<10)))
+	}
+	l.Links.Break()
+	l.Links.Heal()
+	return func() { l.Links.DisturbSnapshots(l.last.Name, process.SnapshotsPass) }
+}
+
+// blockDefrag frees more than the 64 MiB from which --auto-defrag acts.
+func blockDefrag(t *testing.T, l *lab) func() {
+	undo := l.restart(t, hugeReserve)
+	for range 80 {
+		l.retry(t, clientv3.OpPut("large", strings.Repeat("v", 1<<20)))
+	}
+	l.awaitApplied(t)
+	deleted, err := l.client.Delete(t.Context(), "large")
+	testkit.Check(t, err)
+	l.retry(t, clientv3.OpPut("load", "v"))
+	_, err = l.client.Compact(t.Context(), deleted.Header.Revision+1, clientv3.WithCompactPhysical())
+	testkit.Check(t, err)
+	return undo
+}
+
+// awaitApplied waits until the last member has applied all earlier writes.
+func (l *lab) awaitApplied(t *testing.T) {
+	_, err := testkit.Connect(t, l.last).Get(testkit.Within(t, patience), "load")
+	testkit.Check(t, err)
+}
+
+func raise(alarm pb.AlarmType) injection {
+	return func(t *testing.T, l *lab) func() {
+		id, err := l.ID(t.Context(), l.last)
+		testkit.Check(t, err)
+		send := func(action pb.AlarmRequest_AlarmAction) {
+			_, err := pb.NewMaintenanceClient(l.client.ActiveConnection()).Alarm(t.Context(),
+				&pb.AlarmRequest{Action: action, MemberID: id, Alarm: alarm})
+			testkit.Check(t, err)
+		}
+		undo := l.restart(t, "--auto-defrag=false") // or it would disarm NOSPACE
+		send(pb.AlarmRequest_ACTIVATE)
+		return then(func() { send(pb.AlarmRequest_DEACTIVATE) }, undo)
+	}
+}
+
+func fence(t *testing.T, l *lab) func() {
+	l.last.Kill()
+	marker := filepath.Join(l.last.Dir, "member", "snap", "fence")
+	write(t, marker, `{"version": 1, "reason": "data differs"}`)
+	testkit.Check(t, l.last.Spawn())
+	return func() {
+		l.last.Kill()
+		testkit.Check(t, os.RemoveAll(marker))
+		testkit.Check(t, l.last.Spawn())
+	}
+}
+
+func flood(t *testing.T, l *lab) func() {
+	end := l.restart(t, "--tune=waiting-max=1")
+	client := testkit.Connect(t, l.last)
+	for range 8 {
+		end = then(every(5*time.Millisecond, func(ctx context.Context) { _, _ = client.Put(ctx, "flood", "v") }), end)
+	}
+	return end
+}
+
+func stallWatcher(t *testing.T, l *lab) func() {
+	ctx, cancel := context.WithCancel(t.Context())
+	stream, err := pb.NewWatchClient(testkit.Connect(t, l.last).ActiveConnection()).Watch(ctx)
+	testkit.Check(t, err)
+	testkit.Check(t, stream.Send(&pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("watched")}},
+	}))
+	end := func() { cancel() }
+	for range 32 {
+		end = then(every(10*time.Millisecond, func(ctx context.Context) {
+			_, _ = l.client.Put(ctx, "watched", strings.Repeat("v", 1<<10))
+		}), end)
+	}
+	return end
+}
+
+func securePeer(t *testing.T, l *lab) func() {
+	secure := strings.Replace(l.last.Peer, "http:", "https:", 1)
+	undo := l.restart(t, "--listen-peer-urls="+secure, "--initial-advertise-peer-urls="+secure)
+	testkit.Wait{Limit: patience, Pause: 50 * time.Millisecond}.Log(t, l.last, "does not listen at its stored peer URL", 1)
+	return undo
+}
+
+// readLast sends reads to the last member until the returned function is called.
+func (l *lab) readLast(t *testing.T) (stop func()) {
+	client := testkit.Connect(t, l.last)
+	return every(time.Millisecond, func(ctx context.Context) { _, _ = client.Get(ctx, "load", clientv3.WithSerializable()) })
+}
+
+func blockLog(t *testing.T, l *lab) func() {
+	pipe := l.path("log-outputs")
+	testkit.Check(t, syscall.Mkfifo(pipe, 0o600))
+	unread, err := os.OpenFile(pipe, os.O_RDWR, 0)
+	testkit.Check(t, err)
+	t.Cleanup(func() { _ = unread.Close() })
+	undo := l.restart(t, "--log-outputs="+pipe, "--log-level=debug", "--warning-unary-request-duration=1ns")
+	return then(l.readLast(t), undo)
+}

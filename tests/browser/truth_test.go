@@ -1,0 +1,162 @@
+package browser
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// patience is generous, because it only ends a failing test.
+const patience = 45 * time.Second
+
+// symptoms are the findings and alerts that a busy test machine causes in a healthy cluster.
+var symptoms = []string{
+	"slow", "full-mailbox", "unreachable", "SluiceFsyncSlow", "SluiceQuorumSlow", "SluiceApplySlow", "SluiceStageBusy",
+	"SluiceGateClosed", "SluiceSendersWait", "SluiceMemberDown", "SluiceMemberBehind",
+}
+
+// For each fault, sluice status fails, the page is not green and an alert holds. All three clear when it ends.
+func TestStatusTellsTheTruth(t *testing.T) {
+	l := newLab(t)
+	l.awaitClear(t)
+	if *allFaults {
+		l.staysQuiet(t, 15*time.Second)
+	} else {
+		l.staysQuiet(t, time.Second)
+	}
+	for _, f := range faults() {
+		if f.slow && !*allFaults {
+			continue
+		}
+		passed := t.Run(f.name, func(t *testing.T) {
+			began := time.Now()
+			end := sync.OnceFunc(f.inject(t, l))
+			defer end()
+			l.awaitFault(t, f)
+			noticed := time.Now()
+			end()
+			l.awaitClear(t)
+			t.Logf("shown after %.1f s, clear %.1f s later", noticed.Sub(began).Seconds(), time.Since(noticed).Seconds())
+		})
+		if !passed {
+			l.awaitClear(t)
+		}
+	}
+}
+
+// status runs sluice status against the first member, and returns the kinds of its findings.
+func (l *lab) status(ctx context.Context, t *testing.T) (kinds []string, report string) {
+	t.Helper()
+	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", l.first.Client, "-o", "json").Output()
+	var status struct{ Findings []struct{ Kind, Text string } }
+	if err := json.Unmarshal(out, &status); err != nil {
+		return []string{"no output"}, err.Error()
+	}
+	if (err != nil) != (len(status.Findings) > 0) && ctx.Err() == nil {
+		t.Fatalf("sluice status ended with %v for the findings %v", err, status.Findings)
+	}
+	for _, f := range status.Findings {
+		kinds = append(kinds, f.Kind)
+	}
+	return kinds, fmt.Sprint(status.Findings)
+}
+
+func (l *lab) awaitFault(t *testing.T, f fault) {
+	t.Helper()
+	wait := testkit.Wait{Limit: f.after + patience, Pause: 200 * time.Millisecond, Attempt: patience}
+	wait.Until(t, func(ctx context.Context) error {
+		if names, err := l.alerts.firing(ctx); !slices.Contains(names, f.alert) {
+			return cmp.Or(err, fmt.Errorf("the alerts are %q, want %s", names, f.alert))
+		}
+		return nil
+	})
+	wait.Until(t, func(ctx context.Context) error {
+		if kinds, report := l.status(ctx, t); !slices.Contains(kinds, f.kind) {
+			return fmt.Errorf("sluice status has no finding %s: %s", f.kind, report)
+		}
+		return nil
+	})
+	mustAwait(t, l.page, fmt.Sprintf(`document.querySelector(
+		"#verdict:is([data-level=warn], [data-level=bad]) [data-kind=%s]") !== null`, cmp.Or(f.pageKind, f.kind)))
+}
+
+func (l *lab) awaitClear(t *testing.T) {
+	t.Helper()
+	wait := testkit.Wait{Limit: 2 * patience, Pause: 200 * time.Millisecond, Attempt: patience}
+	wait.Until(t, func(ctx context.Context) error {
+		names, err := l.alerts.firing(ctx)
+		if len(names) > 0 {
+			err = fmt.Errorf("the alerts %q hold without a fault", names)
+		}
+		return errors.Join(err, l.alerts.scraped(ctx))
+	})
+	wait.Until(t, func(ctx context.Context) error {
+		if kinds, report := l.status(ctx, t); len(kinds) > 0 {
+			return fmt.Errorf("sluice status has findings without a fault: %s", report)
+		}
+		return nil
+	})
+	mustAwait(t, l.page, `document.querySelector("#verdict").dataset.level === "ok"`)
+}
+
+// staysQuiet fails at the first finding or alert that is more than a symptom of a busy machine.
+func (l *lab) staysQuiet(t *testing.T, d time.Duration) {
+	t.Helper()
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
+		kinds, report := l.status(t.Context(), t)
+		names, err := l.alerts.firing(t.Context())
+		testkit.Check(t, err)
+		if slices.ContainsFunc(slices.Concat(kinds, names), func(s string) bool { return !slices.Contains(symptoms, s) }) {
+			t.Fatalf("a healthy cluster has the findings %s and the alerts %q", report, names)
+		}
+	}
+}
+
+// A new worker, path or outage fault needs a row in faults, or a reason in withoutRow.
+func TestEverythingThatCanFailHasARow(t *testing.T) {
+	var subjects []string
+	for _, s := range testkit.PathSettings() {
+		subjects = append(subjects, "--"+s.Name)
+	}
+	for _, source := range []struct{ file, pattern, prefix string }{
+		{"runtime/wiring.go", `\{name: "([\w-]+)"`, ""},
+		{"bench/outage/internal/schedule/schedule.go", `Fault = "([\w-]+)"`, "outage:"},
+	} {
+		text, err := os.ReadFile(filepath.Join(process.Root(), source.file))
+		testkit.Check(t, err)
+		for _, match := range regexp.MustCompile(source.pattern).FindAllStringSubmatch(string(text), -1) {
+			subjects = append(subjects, source.prefix+match[1])
+		}
+	}
+	var covered []string
+	for _, f := range faults() {
+		covered = append(covered, strings.Fields(f.covers)...)
+	}
+	for names := range withoutRow {
+		covered = append(covered, strings.Fields(names)...)
+	}
+	for _, subject := range subjects {
+		if !slices.Contains(covered, subject) {
+			t.Errorf("no row says how an operator hears that %s has failed", subject)
+		}
+	}
+	for _, name := range covered {
+		if !slices.Contains(subjects, name) {
+			t.Errorf("a row covers %s, which does not exist", name)
+		}
+	}
+}
