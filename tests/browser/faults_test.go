@@ -102,7 +102,10 @@ func slowFaults() []fault {
 			name: "there is no room to defragment", covers: "auto-defrag", kind: "defrag", alert: "SluiceDefragPostponed",
 			inject: blockDefrag,
 		},
-		{name: "NOSPACE", covers: "alarmer", kind: "alarm", alert: "SluiceNoSpaceAlarm", inject: raise(pb.AlarmType_NOSPACE)},
+		{
+			name: "NOSPACE", covers: "alarmer auto-compact", kind: "alarm", alert: "SluiceNoSpaceAlarm",
+			inject: raise(pb.AlarmType_NOSPACE),
+		},
 		{
 			name: "CORRUPT", covers: "corruption", kind: "alarm", alert: "SluiceCorruptAlarm",
 			inject: raise(pb.AlarmType_CORRUPT),

@@ -45,7 +45,7 @@ func newLab(t *testing.T) *lab {
 	l.first, l.last = l.Members[0], l.Members[2]
 	l.alerts = startPrometheus(t, l.Cluster) // it takes seconds to begin scraping
 	l.last.Extra = slices.Concat(l.last.Extra, l.credentialFlags(t),
-		[]string{"--backup-dir=" + l.path("backup-dir"), "--backup-interval=1s", "--backup-keep=2"})
+		[]string{"--backup-dir=" + l.path("backup-dir"), "--backup-interval=1500ms", "--backup-keep=2"})
 	if *allFaults {
 		l.delaySyncs = l.last.ControlSyncs()
 	}

@@ -26,7 +26,7 @@ const patience = 45 * time.Second
 // symptoms are the findings and alerts that a busy test machine causes in a healthy cluster.
 var symptoms = []string{
 	"slow", "full-mailbox", "unreachable", "SluiceFsyncSlow", "SluiceQuorumSlow", "SluiceApplySlow", "SluiceStageBusy",
-	"SluiceGateClosed", "SluiceSendersWait", "SluiceMemberDown", "SluiceMemberBehind",
+	"SluiceGateClosed", "SluiceSendersWait", "SluiceMemberDown", "SluiceMemberBehind", "SluiceBackupOverdue",
 }
 
 // For each fault, sluice status fails, the page is not green and an alert holds. All three clear when it ends.
