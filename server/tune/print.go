@@ -102,22 +102,28 @@ func settingsText(list []settings.Value, describe bool) string {
 	return table(rows) + "\nsluice tune NAME describes a setting.\n"
 }
 
-// changesText reports each member's result of a change.
+// changesText reports each member's result of a change. Consecutive members with the same rules share their listing.
 func changesText(results []result) string {
+	rules := func(r result) string {
+		v, _ := find(r.Settings, rulesSetting)
+		return v.Value
+	}
 	var out strings.Builder
-	for _, r := range results {
-		message, rules := "failed: "+r.Error, ""
+	for i, r := range results {
+		message := "failed: " + r.Error
 		if r.Error == "" {
 			message = "ok:"
-			for _, v := range r.Settings {
-				if v.Name == rulesSetting && v.Value != "" {
-					message, rules = message+" "+v.Name+"=(below)", below(v.Name, v.Value)
-				} else {
-					message += " " + v.Name + "=" + v.Value
-				}
-			}
 		}
-		out.WriteString(text.Wrap(r.Name+": ", "    ", message) + rules)
+		for _, v := range r.Settings {
+			if v.Name == rulesSetting && v.Value != "" {
+				v.Value = "(below)"
+			}
+			message += " " + v.Name + "=" + v.Value
+		}
+		out.WriteString(text.Wrap(r.Name+": ", "    ", message))
+		if rules(r) != "" && (i == len(results)-1 || rules(results[i+1]) != rules(r)) {
+			out.WriteString(below(rulesSetting, rules(r)))
+		}
 	}
 	return out.String()
 }

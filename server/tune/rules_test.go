@@ -29,7 +29,8 @@ func TestRulesAreEditedOneAtATime(t *testing.T) {
 	load(t, c.Members[0]) // writes key0 to key7
 	all := func(args ...string) []string { return append(args, "--cluster", "--endpoint", c.Members[0].Client) }
 	const user, rate = "user=alice:weight=300", "prefix=key:bytes-per-second=1MiB"
-	expect(t, all("admission-shares="+user+","+rate), 0, "m1 m2 m3: a restart sets admission-shares to none")
+	expect(t, all("admission-shares="+user+","+rate), 0, "m2: ok: admission-shares=(below) m3: ok",
+		"(below) "+user+" "+rate+" m1 m2 m3: a restart sets admission-shares to none")
 	mustRun(t, "--data-dir", c.Members[2].Dir, "--set-rule", "user=only-m3:weight=1")
 
 	expect(t, all("--set-rule", "prefix=key:keys-max=9", "--set-rule", "prefix=/jobs/*:keys-max=1"), 0,
