@@ -73,7 +73,8 @@ func (s *site) try(root, commands string) (string, error) {
 	defer cancel()
 	shell := exec.CommandContext(ctx, "bash", "--norc", "-exc", commands)
 	shell.Dir, shell.WaitDelay = s.home, time.Second
-	shell.Env = []string{"PATH=" + s.path, "HOME=" + s.home, "ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s"}
+	shell.Env = []string{"PATH=" + s.path, "HOME=" + s.home, "ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s",
+		"SLUICE_DEFAULT_ENDPOINT="}
 	out, err := shell.CombinedOutput()
 	return string(out), err
 }

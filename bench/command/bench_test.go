@@ -187,19 +187,25 @@ func TestMistakesAreExplained(t *testing.T) {
 		"bench --workload dance":                  "choose from put, get",
 		"bench --clients 0":                       "at least 1",
 		"bench --user root:secret":                "--user requires --endpoints",
-		"bench --sluice-flags --nope":             "member m1 exited (exit status 2): flag provided but not defined",
+		"bench --nothing":                         "not defined",
+		"bench --endpoint localhost":              "has no port",
 		"bench --endpoints=":                      `invalid endpoint ""`,
-		"bench --endpoints " + closed:             "connection refused",
 		"bench --user root --endpoints " + closed: "both a user and a password",
 		"bench --members 3 --endpoints " + closed: "cannot be used with --endpoints",
-		"bench compare --quick":                   "needs Sluice's source and Go",
-		"bench check":                             "needs Sluice's source and Go",
+		"local --members 8":                       "between 1 and 7",
+		"local --port 50000":                      "between 1 and 45534",
+		"local --jaeger localhost":                "expected HOST:PORT",
+		"local --jaeger localhost:16686":          "OTLP port",
+		"local --members 0 now":                   `unexpected argument "now"`,
+	} {
+		wantAll(t, start(t, nil, strings.Fields(args)...).finish(2), want)
+	}
+	for args, want := range map[string]string{
+		"bench --sluice-flags --nope": "member m1 exited (exit status 2): flag provided but not defined",
+		"bench --endpoints " + closed: "connection refused",
+		"bench compare --quick":       "needs Sluice's source and Go",
+		"bench check":                 "needs Sluice's source and Go",
 		"bench sweep --vary pre-vote=true,false --endpoints " + closed: "cannot change while a member runs",
-		"local --members 8":              "between 1 and 7",
-		"local --port 50000":             "between 1 and 45534",
-		"local --jaeger localhost":       "expected HOST:PORT",
-		"local --jaeger localhost:16686": "OTLP port",
-		"local --members 0 now":          `unexpected argument "now"`,
 	} {
 		wantAll(t, start(t, []string{"XDG_CACHE_HOME=" + t.TempDir()}, strings.Fields(args)...).finish(1), want)
 	}

@@ -69,6 +69,6 @@ func TestFleetNamesBadArguments(t *testing.T) {
 		"--workload put":       "--period requires --workload fleet",
 		"--workload put,fleet": "cannot be combined",
 	} {
-		wantAll(t, startFleet(t, strings.Fields(args)...).finish(1), want)
+		wantAll(t, startFleet(t, strings.Fields(args)...).finish(2), want)
 	}
 }

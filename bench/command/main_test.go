@@ -63,6 +63,7 @@ func start(t *testing.T, env []string, args ...string) *program {
 	must(t, err)
 	p := &program{t: t, cmd: exec.Command(sluice, args...), temp: temp, exited: make(chan struct{})}
 	p.cmd.Env = append([]string{"PATH=" + filepath.Dir(sluice), "TMPDIR=" + temp, "XDG_RUNTIME_DIR=" + temp}, env...)
+	p.cmd.Env = append(p.cmd.Env, "SLUICE_DEFAULT_ENDPOINT=")
 	p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = temp, &p.stdout, &p.stderr
 	must(t, p.cmd.Start())
 	go func() {

@@ -33,6 +33,6 @@ func TestPacedRunMayHaveMoreClientsThanOperations(t *testing.T) {
 func TestBenchRejectsAnImpossibleRate(t *testing.T) {
 	t.Parallel()
 	for _, rate := range []string{"-1", "NaN", "1e-30", "Inf"} {
-		wantAll(t, start(t, nil, "bench", "--rate="+rate).finish(1), "--rate must be between")
+		wantAll(t, start(t, nil, "bench", "--rate="+rate).finish(2), "--rate must be between")
 	}
 }

@@ -57,12 +57,12 @@ func TestShapesAndScaleExplainThemselves(t *testing.T) {
 	t.Parallel()
 	wantAll(t, start(t, nil, "bench", "shapes", "--list").finish(0), "keys-hot 1000 put one key N times")
 	for args, want := range map[string]string{
-		"bench shapes --only square":                        `unknown shape "square"`,
-		"bench shapes --factor 0":                           "--factor must be above 0",
-		"bench scale --history 101":                         "--history must be between 0 and 100",
-		"bench scale --keys 0":                              "--keys must be between 1 and",
-		"bench scale --keys 1000000000 --value-bytes 32768": "GB are free",
+		"bench shapes --only square": `unknown shape "square"`,
+		"bench shapes --factor 0":    "--factor must be above 0",
+		"bench scale --history 101":  "--history must be between 0 and 100",
+		"bench scale --keys 0":       "--keys must be between 1 and",
 	} {
-		wantAll(t, start(t, nil, strings.Fields(args)...).finish(1), want)
+		wantAll(t, start(t, nil, strings.Fields(args)...).finish(2), want)
 	}
+	wantAll(t, start(t, nil, "bench", "scale", "--keys=1000000000", "--value-bytes=32768").finish(1), "GB are free")
 }

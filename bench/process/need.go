@@ -45,10 +45,14 @@ func SkipMissing(t testing.TB, reason error) {
 	t.Skip(reason)
 }
 
-// NeedSluice returns the daemon of this tree to a test.
+// NeedSluice returns the daemon of this tree to a test. Its commands inherit an environment in which they do not fall
+// back to 127.0.0.1:2379, which the test does not own.
 func NeedSluice(t testing.TB) string {
 	t.Helper()
 	program, err := Sluice()
+	if err == nil {
+		err = os.Setenv("SLUICE_DEFAULT_ENDPOINT", "") //nolint:usetesting // t.Setenv rules out parallel tests
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,9 +1,13 @@
 package tune
 
 import (
+	"context"
 	"crypto/tls"
+	"errors"
+	"io"
 
 	"sluice/server/internal/adminclient"
+	"sluice/server/web/pipeline"
 )
 
 // ErrUnsupported is wrapped by the errors for a member that is etcd, or a Sluice too old for the request.
@@ -26,11 +30,50 @@ type Client struct{ conn *adminclient.Client }
 
 // NewClient checks t. It does not connect.
 func NewClient(t Target) (*Client, error) {
-	conn, err := adminclient.New(adminclient.Target(t))
+	return newClient(adminclient.Target{
+		Endpoints: t.Endpoints, DataDir: t.DataDir, TLS: t.TLS, User: t.User, Password: t.Password, Token: t.Token,
+		Flags: t.Flags,
+	})
+}
+
+func newClient(t adminclient.Target) (*Client, error) {
+	conn, err := adminclient.New(t)
 	if err != nil {
 		return nil, err
 	}
 	return &Client{conn}, nil
+}
+
+// connect returns the client that the flags describe. If ETCDCTL_ENDPOINTS names several members, it shows them all,
+// but changes them only with --cluster.
+func (o *options) connect(stderr io.Writer) (*Client, error) {
+	target, err := o.Target(stderr)
+	if err != nil {
+		return nil, err
+	}
+	if len(target.Endpoints) > 1 && !o.advise && !o.AllMembers {
+		if o.writes() {
+			return nil, adminclient.UsageError{Err: errors.New("ETCDCTL_ENDPOINTS names several members: " +
+				"add --cluster to change all, or choose one with --endpoints")}
+		}
+		o.AllMembers = true
+	}
+	return newClient(target)
+}
+
+// named returns the member that the target names. Without authentication only its admin socket accepts changes, so a
+// command that writes uses that if it is on this machine. Otherwise the member itself decides what it accepts.
+func (c *Client) named(ctx context.Context, writes bool) *Member {
+	m := &Member{route: c.conn.Entry[0], auth: true}
+	if !writes || m.route.Socket {
+		return m
+	}
+	if cluster, err := c.conn.Cluster(ctx); err == nil && !cluster.Auth {
+		if route, err := c.routeTo(&pipeline.Member{ID: cluster.Cluster.Self, Reach: pipeline.Live}, cluster); err == nil {
+			m.route = route
+		}
+	}
+	return m
 }
 
 // Close closes the idle connections, those of Members too.

@@ -133,7 +133,7 @@ func (c *Client) bestURL(urls []string) (*adminclient.Route, error) {
 	if i < 0 {
 		return nil, errors.New("it advertises no HTTP or HTTPS client URL")
 	}
-	secure := c.conn.Target.TLS != nil && c.conn.Used.Socket || c.conn.Used.Secure()
+	secure := c.conn.Target.NeedsTLS() && c.conn.Used.Socket || c.conn.Used.Secure()
 	if secure && (c.conn.Target.User != "" || c.conn.Target.Token != "") {
 		return nil, fmt.Errorf("refusing to send credentials over plain HTTP to %s", urls[i])
 	}

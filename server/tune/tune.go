@@ -17,11 +17,7 @@ import (
 // Verb is the first argument that means this package.
 const Verb = "tune"
 
-// Exit codes.
-const (
-	exitRefused = 1
-	exitUsage   = 2
-)
+const exitUsage = 2
 
 const usage = `Usage: sluice tune [flags] [name ...] [name=value ...]
 
@@ -72,7 +68,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	o, err := parse(args, environ)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stdout, usage)
+		fmt.Fprint(stdout, adminclient.Help(usage, err))
 		return 0
 	case err != nil:
 		fmt.Fprintf(stderr, "%v; %v\n", err, errUsage)
@@ -87,18 +83,14 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	}
 	if err != nil {
 		fmt.Fprintln(stderr, err)
-		return exitRefused
+		return adminclient.ExitStatus(err)
 	}
 	return 0
 }
 
 // run returns the text to print. With --cluster there can be both a text and an error.
 func (o *options) run(ctx context.Context, stderr io.Writer) (string, error) {
-	target, err := o.Target(stderr)
-	if err != nil {
-		return "", err
-	}
-	client, err := NewClient(Target(target))
+	client, err := o.connect(stderr)
 	if err != nil {
 		return "", err
 	}
@@ -122,8 +114,7 @@ func (o *options) run(ctx context.Context, stderr io.Writer) (string, error) {
 }
 
 func (o *options) runMember(ctx context.Context, client *Client, stderr io.Writer) (string, error) {
-	// The member itself decides whether it accepts changes over this route.
-	results, err := o.apply(ctx, []*Member{{route: client.conn.Entry[0], auth: true}})
+	results, err := o.apply(ctx, []*Member{client.named(ctx, o.writes())})
 	if err != nil {
 		return "", err
 	}

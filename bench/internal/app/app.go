@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/grpclog"
 
 	"sluice/bench/internal/compare"
+	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/local"
 	"sluice/bench/internal/measure"
@@ -44,8 +45,8 @@ func Bench(ctx context.Context, h host.Host, args []string) error {
 	if command, ok := commands[args[0]]; ok {
 		return command(ctx, h, args[1:])
 	}
-	return fmt.Errorf("unknown command %q: choose from %s",
-		args[0], strings.Join(slices.Sorted(maps.Keys(commands)), ", "))
+	return flags.Invalid(fmt.Errorf("unknown command %q: choose from %s",
+		args[0], strings.Join(slices.Sorted(maps.Keys(commands)), ", ")))
 }
 
 // Run runs a command and returns the exit code. name prefixes error messages. Signals after the first are ignored, so
@@ -75,6 +76,9 @@ func Run(name string, h host.Host, command Command, args []string) int {
 		).Replace(text)
 	}
 	term.NewWriter(h.Stderr).Linef("%s: %s", name, text)
+	if _, usage := errors.AsType[flags.UsageError](err); usage {
+		return 2
+	}
 	return 1
 }
 

@@ -63,7 +63,7 @@ func parseCheck(h host.Host, args []string) (checkOptions, error) {
 func Check(ctx context.Context, h host.Host, args []string) error {
 	o, err := parseCheck(h, args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	tools, err := probe.Etcd(h)
 	if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/paired"
 	"sluice/bench/internal/probe"
@@ -39,7 +40,7 @@ type comparison struct {
 func Run(ctx context.Context, h host.Host, args []string) error {
 	o, err := parseCompare(h, "compare", args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	return runCompare(ctx, o)
 }
@@ -48,7 +49,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 func Interference(ctx context.Context, h host.Host, args []string) error {
 	o, err := parseCompare(h, "interference", slices.Concat(args, []string{"-only", workload.LongWork}))
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	return runCompare(ctx, o)
 }

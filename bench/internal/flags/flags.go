@@ -39,9 +39,22 @@ func (s *Set) Read(args []string, out io.Writer) error {
 		err = fmt.Errorf("unexpected argument %q", s.Arg(0))
 	}
 	if err != nil {
-		return fmt.Errorf("%w\nSee '%s --help'", err, s.Name())
+		return Invalid(fmt.Errorf("%w\nSee '%s --help'", err, s.Name()))
 	}
 	return nil
+}
+
+// UsageError is a mistake on the command line, for which the exit status is 2.
+type UsageError struct{ error }
+
+func (e UsageError) Unwrap() error { return e.error }
+
+// Invalid returns err as a UsageError, or nil if it is nil.
+func Invalid(err error) error {
+	if err == nil {
+		return nil
+	}
+	return UsageError{err}
 }
 
 // Given reports whether the command line has the flag.

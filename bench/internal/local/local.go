@@ -87,7 +87,7 @@ func service(member string) string { return "sluice-" + member }
 func Run(ctx context.Context, h host.Host, args []string) error {
 	o, err := parse(h, args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	program, err := h.Program()
 	if err != nil {

@@ -11,19 +11,12 @@ import (
 
 // connectTuner creates the client for advice and settings.
 func (t *target) connectTuner() (err error) {
-	secure, auth := t.remote.Secure, t.remote.Auth
+	auth := t.remote.Auth
 	to := tune.Target{TLS: t.remote.TLS, User: auth.Username, Password: auth.Password, Token: auth.Token}
 	for _, d := range t.daemons {
 		to.Endpoints = append(to.Endpoints, d.Client)
 	}
-	for _, file := range [][]string{{"--cacert", secure.Cacert}, {"--cert", secure.Cert}, {"--key", secure.Key}} {
-		if file[1] != "" {
-			to.Flags = append(to.Flags, file...)
-		}
-	}
-	if secure.InsecureSkipVerify {
-		to.Flags = append(to.Flags, "--insecure-skip-tls-verify")
-	}
+	to.Flags = t.remote.TLSArgs()
 	t.tuner, err = tune.NewClient(to)
 	return err
 }

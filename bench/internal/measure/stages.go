@@ -89,7 +89,7 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 	o, err := parseStages(h, args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	if o.fleet != nil {
 		return o.fleetCommand(ctx)

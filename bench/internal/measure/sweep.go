@@ -114,7 +114,7 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 func Sweep(ctx context.Context, h host.Host, args []string) error {
 	o, err := parseSweep(h, args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	before, err := saved.Read[SweepResults](o.against)
 	if err != nil {

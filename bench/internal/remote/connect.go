@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -20,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/bench/internal/load"
+	"sluice/internal/connflags"
 )
 
 const (
@@ -93,18 +95,20 @@ func (o *Options) probe(ctx context.Context, endpoint string) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }() // nothing is in flight
-	call, cancel := context.WithTimeout(ctx, o.dialTimeout)
+	call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
 	defer cancel()
 	_, err = grpc_health_v1.NewHealthClient(conn).Check(call, &grpc_health_v1.HealthCheckRequest{})
+	asked := connflags.Probe{URL: &url.URL{Scheme: scheme, Host: address}, TLS: o.TLS}
 	switch status.Code(err) {
 	case codes.Unavailable:
 		cause := strings.Trim(strings.TrimPrefix(status.Convert(err).Message(), "connection error: desc = "), `"`)
-		if !strings.Contains(cause, "while dialing") {
-			cause += "\nCheck the URL's scheme, and --cacert, --cert and --key"
+		return asked.Explain(ctx, errors.New(cause))
+	case codes.Unimplemented: // also gRPC's code for HTTP's 404
+		if cause := asked.Mistake(ctx); cause != "" {
+			return errors.New(cause)
 		}
-		return errors.New(cause)
 	case codes.DeadlineExceeded:
-		return fmt.Errorf("no response within %v (--dial-timeout)", o.dialTimeout)
+		return fmt.Errorf("no response within %v (--dial-timeout)", o.conn.DialTimeout)
 	}
 	return ctx.Err()
 }
@@ -150,7 +154,7 @@ func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth flo
 // CheckRoom is CheckQuota with another remedy in its error.
 func (o *Options) CheckRoom(ctx context.Context, c *clientv3.Client, growth float64, remedy string) error {
 	for _, endpoint := range o.Endpoints {
-		call, cancel := context.WithTimeout(ctx, o.dialTimeout)
+		call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
 		s, err := c.Status(call, endpoint)
 		cancel()
 		if err != nil || s.DbSizeQuota < 0 || growth == 0 {

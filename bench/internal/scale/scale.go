@@ -68,7 +68,7 @@ func parse(h host.Host, args []string) (o options, err error) {
 func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	o, err := parse(h, args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	dir, err := os.MkdirTemp(o.dir, "sluice-scale-")
 	if err != nil {

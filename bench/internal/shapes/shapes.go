@@ -96,7 +96,7 @@ func scaled(n int, factor float64) int { return max(1, int(float64(n)*factor)) }
 func Run(ctx context.Context, h host.Host, args []string) error {
 	o, err := parse(h, args)
 	if err != nil {
-		return err
+		return flags.Invalid(err)
 	}
 	out := term.NewWriter(h.Stdout)
 	if o.list {

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"unicode"
@@ -62,6 +63,40 @@ func (r Report) String() string {
 		}
 	}
 	return text.String() + limits + "\n"
+}
+
+// verdictNames are the verdicts in JSON.
+var verdictNames = map[verdict]string{
+	sound: "sound", recoverable: "recoverable", fenced: "fenced", repairing: "repairing", refused: "refused",
+}
+
+// MarshalJSON returns the parts of the report. Lists are never null.
+func (r Report) MarshalJSON() ([]byte, error) {
+	type jsonOption struct {
+		Text     string   `json:"text"`
+		Commands []string `json:"commands"`
+	}
+	notNil := func(items []string) []string { return append([]string{}, items...) }
+	options := []jsonOption{}
+	for _, o := range r.options {
+		options = append(options, jsonOption{o.text, notNil(o.commands)})
+	}
+	return json.Marshal(struct {
+		Sound    bool         `json:"sound"`
+		Verdict  string       `json:"verdict"`
+		Summary  verdict      `json:"summary"`
+		Identity string       `json:"identity"`
+		Damaged  []string     `json:"damaged"`
+		Intact   []string     `json:"intact"`
+		Notes    []string     `json:"notes"`
+		Rank     string       `json:"rank,omitempty"`
+		Warning  string       `json:"warning,omitempty"`
+		Options  []jsonOption `json:"options"`
+		Footer   string       `json:"footer,omitempty"`
+	}{
+		r.Sound(), verdictNames[r.verdict], r.verdict, r.identity, notNil(r.damaged), notNil(r.intact), notNil(r.notes),
+		r.rank, r.warning, options, r.footer,
+	})
 }
 
 func list(heading string, items []string) string {

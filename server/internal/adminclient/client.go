@@ -6,25 +6,30 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
-	"net/url"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"sluice/internal/connflags"
 	"sluice/server/admin"
 )
 
-// Target says how to reach a cluster. It has the fields of tune.Target, which documents them.
+// Target says how to reach a cluster. tune.Target documents the first group of fields.
 type Target struct {
 	Endpoints             []string
 	DataDir               string
 	TLS                   *tls.Config
 	User, Password, Token string
 	Flags                 []string
+
+	TLSOptional bool // TLS is for https URLs only, and does not rule out plain HTTP
+	Guessed     bool // nothing named a member, so Endpoints is the default
+	Dialer      net.Dialer
 }
+
+// NeedsTLS reports whether the user has asked for TLS, so that plain HTTP must not be chosen for them.
+func (t Target) NeedsTLS() bool { return t.TLS != nil && !t.TLSOptional }
 
 // Client holds the routes to a cluster. It is not safe for concurrent use, but its routes are.
 type Client struct {
@@ -42,6 +47,7 @@ func New(t Target) (*Client, error) {
 		if err != nil {
 			return nil, err
 		}
+		r.guessed = t.Guessed
 		c.Entry = append(c.Entry, r)
 	}
 	if len(c.Entry) == 0 {
@@ -68,7 +74,7 @@ func Get[T any](ctx context.Context, c *Client, path string, served func(*T) boo
 	for _, r := range c.Entry {
 		out, err := Send[T](ctx, r, http.MethodGet, path, nil)
 		if err == nil && !served(out) {
-			err = r.unsupported(path)
+			err = r.unsupported(ctx, path)
 		}
 		if err == nil {
 			c.Used = r
@@ -118,24 +124,17 @@ func (c *Client) SocketRoute(address string, dial func(context.Context) (net.Con
 
 // URLRoute returns a route over a client URL, with the target's credentials.
 func (c *Client) URLRoute(endpoint string) (*Route, error) {
-	full := endpoint
-	switch {
-	case strings.Contains(endpoint, "://"):
-	case c.Target.TLS != nil:
-		full = "https://" + endpoint
-	default:
-		full = "http://" + endpoint
-	}
-	u, err := url.Parse(full)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, fmt.Errorf("endpoint %q is not a URL such as https://host:2379", endpoint)
+	u, err := connflags.ParseEndpoint(endpoint, c.Target.NeedsTLS())
+	if err != nil {
+		return nil, err
 	}
 	secure := c.Target.TLS.Clone()
 	if secure != nil {
 		secure.NextProtos = nil // the transport speaks HTTP/1.1, whatever else the configuration is used for
 	}
 	return c.add(&Route{
-		address: endpoint, base: u.Scheme + "://" + u.Host, Auth: c.Target,
-		transport: &http.Transport{TLSClientConfig: secure},
+		address: endpoint, base: u.String(), Auth: c.Target,
+		transport: &http.Transport{TLSClientConfig: secure, DialContext: c.Target.Dialer.DialContext},
+		probe:     connflags.Probe{URL: u, TLS: c.Target.TLS, Dial: c.Target.Dialer.DialContext},
 	}), nil
 }

@@ -7,9 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 
+	"sluice/internal/connflags"
 	"sluice/server/admin"
 )
 
@@ -32,7 +34,9 @@ type Route struct {
 	address   string // for messages
 	base      string // scheme and host
 	transport *http.Transport
-	dataDir   *string // the directory that the member must run on, if any
+	dataDir   *string         // the directory that the member must run on, if any
+	probe     connflags.Probe // of a client URL
+	guessed   bool            // see Target.Guessed
 }
 
 // Secure reports whether the route uses TLS.
@@ -52,7 +56,7 @@ func Send[T any](ctx context.Context, r *Route, method, path string, body []byte
 	}
 	resp, err := r.transport.RoundTrip(req)
 	if err != nil {
-		return nil, r.unreachable(err)
+		return nil, r.unreachable(ctx, err)
 	}
 	text, err := io.ReadAll(io.LimitReader(resp.Body, responseBytesMax))
 	if err = errors.Join(err, resp.Body.Close()); err != nil {
@@ -62,11 +66,11 @@ func Send[T any](ctx context.Context, r *Route, method, path string, body []byte
 	var out T
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
-		return nil, r.unsupported(path)
+		return nil, r.unsupported(ctx, path)
 	case json.Unmarshal(text, &failure) == nil && failure.Error != "":
 		return nil, errors.New(failure.Error)
 	case resp.StatusCode != http.StatusOK || json.Unmarshal(text, &out) != nil:
-		return nil, fmt.Errorf("%s: unexpected response to %s (%s)", r.address, req.URL.Path, resp.Status)
+		return nil, r.Explain(ctx, fmt.Errorf("%s: unexpected response to %s (%s)", r.address, req.URL.Path, resp.Status))
 	case r.Instance != "" && r.Instance != UnknownInstance && resp.Header.Get(admin.InstanceHeader) != r.Instance:
 		return nil, fmt.Errorf("%s: the response came from another server than this member", r.address)
 	}
@@ -80,7 +84,7 @@ func (r *Route) request(ctx context.Context, method, path string, body []byte) (
 	}
 	if r.dataDir != nil {
 		if err := admin.SetDataDir(req, *r.dataDir); err != nil {
-			return nil, r.unreachable(err)
+			return nil, r.unreachable(ctx, err)
 		}
 	}
 	if r.Instance != "" {
@@ -94,15 +98,43 @@ func (r *Route) request(ctx context.Context, method, path string, body []byte) (
 	return req, nil
 }
 
-func (r *Route) unsupported(path string) error {
+func (r *Route) unsupported(ctx context.Context, path string) error {
 	path, _, _ = strings.Cut(path, "?")
-	return fmt.Errorf("%s: %s is %w", r.address, path, ErrUnsupported)
+	err := fmt.Errorf("%s: %s is %w", r.address, path, ErrUnsupported)
+	switch {
+	case r.Socket:
+	case r.probe.URL.Port() == "":
+		return r.Explain(ctx, err)
+	default:
+		if cause := r.probe.Mistake(ctx); cause != "" {
+			return fmt.Errorf("%s: %s", r.address, cause)
+		}
+	}
+	return err
 }
 
 // unreachable explains a failure to connect.
-func (r *Route) unreachable(err error) error {
-	if r.dataDir == nil {
-		return fmt.Errorf("cannot reach %s: %w", r.address, err)
+func (r *Route) unreachable(ctx context.Context, err error) error {
+	if r.dataDir != nil {
+		return fmt.Errorf("no member is running on %s (select one with --data-dir or --endpoint): %w", r.address, err)
 	}
-	return fmt.Errorf("no member is running on %s (select one with --data-dir or --endpoint): %w", r.address, err)
+	err = fmt.Errorf("cannot reach %s: %w", r.address, err)
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx)
+		cancel() // a probe would only wait as long again
+	}
+	return r.Explain(ctx, err)
+}
+
+// Explain adds the likely cause to the failure of a request. It probes the endpoint unless ctx has ended.
+func (r *Route) Explain(ctx context.Context, err error) error {
+	if r.Socket {
+		return err
+	}
+	if err = r.probe.Explain(ctx, err); r.guessed {
+		return fmt.Errorf("%w (this is the default: select a member with --endpoints, %s or --data-dir)",
+			err, endpointsVariable)
+	}
+	return err
 }

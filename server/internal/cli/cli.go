@@ -15,6 +15,7 @@ import (
 
 	"sluice/server/config"
 	"sluice/server/forward"
+	"sluice/server/internal/adminclient"
 	"sluice/server/internal/cli/archive"
 	"sluice/server/internal/cli/doctor"
 	"sluice/server/internal/cli/restore"
@@ -71,7 +72,9 @@ func builtinCommands() []Command {
 			return doctor.Run(context.Background(), in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
 		}},
 		withinMemoryLimit(Tool(restore.Verb, restore.Summary, restore.Run)),
-		withinMemoryLimit(Tool(archive.Verb, archive.Summary, archive.Run)),
+		withinMemoryLimit(Command{archive.Verb, archive.Summary, func(in Invocation) (int, os.Signal) {
+			return archive.Run(in.Args[2:], in.Environ, in.Stdout, in.Stderr), nil
+		}}),
 		{forward.Verb, "Forward TCP connections to a cluster.", func(in Invocation) (int, os.Signal) {
 			return forward.Run(in.Args, in.Streams, notifyReady)
 		}},
@@ -85,7 +88,11 @@ func builtinCommands() []Command {
 // Main runs the program with the built-in and the extra subcommands. It does not return.
 func Main(extra ...Command) {
 	std := logging.Streams{Stdout: os.Stdout, Stderr: os.Stderr}
-	exit(run(Invocation{Args: os.Args, Environ: os.Environ(), Streams: std}, extra))
+	environ := os.Environ()
+	if _, set := os.LookupEnv(adminclient.DefaultVariable); !set {
+		environ = append(environ, adminclient.DefaultVariable+"="+adminclient.DefaultEndpoint)
+	}
+	exit(run(Invocation{Args: os.Args, Environ: environ, Streams: std}, extra))
 }
 
 // run runs the subcommand named by the first argument, or else a member.

@@ -76,7 +76,7 @@ func command(t *testing.T, dir string, env []string, args ...string) *exec.Cmd {
 	}
 	cmd := exec.Command(self, args...)
 	cmd.Dir = dir
-	cmd.Env = append([]string{asDaemon + "=1", "PATH=" + os.Getenv("PATH")}, env...)
+	cmd.Env = append([]string{asDaemon + "=1", "SLUICE_DEFAULT_ENDPOINT=", "PATH=" + os.Getenv("PATH")}, env...)
 	return cmd
 }
 

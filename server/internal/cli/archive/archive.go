@@ -2,6 +2,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 
 	"sluice/internal/text"
 	"sluice/runtime"
+	"sluice/server/internal/adminclient"
 )
 
 // The command's name and its line in the usage text.
@@ -43,10 +45,13 @@ names of objects, and needs no key.
 verify downloads each chain, newest first, replays it as a restore would, and compares the result
 with the next base snapshot. It needs room for one database in $TMPDIR.
 
-base makes a running cluster upload a base snapshot now; see sluice archive base --help.
-
 The exit status is 0 on success, 1 if the archive is unreadable or verify finds a problem, and 2
 for invalid arguments.
+
+Commands:
+  list    show what can be restored
+  verify  replay the archive, and check the result
+  base    make a running cluster upload a base snapshot now; it has its own --help
 
 Flags:
 `
@@ -55,6 +60,7 @@ type options struct {
 	source runtime.ArchiveSource
 	since  time.Time
 	maxAge time.Duration
+	output adminclient.Output
 }
 
 type action func(context.Context, options, io.Writer) error
@@ -76,16 +82,18 @@ func (o *options) flags() *pflag.FlagSet {
 			return nil
 		})
 	f.DurationVar(&o.maxAge, "max-age", 0, "Make verify fail if the newest restorable point is older than this")
+	f.VarP(&o.output, "write-out", "w", "Print the result as a "+adminclient.OutputHelp+"; also -o")
+	f.VarPF(&o.output, "o", "o", "").Hidden = true
 	return f
 }
 
 // Run runs the command with the arguments after its name, and returns the exit code.
-func Run(args []string, stdout, stderr io.Writer) int {
+func Run(args, environ []string, stdout, stderr io.Writer) int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop) // a second signal ends the process
 	if len(args) > 0 && args[0] == "base" {
-		return runBase(ctx, args[1:], stdout, stderr)
+		return runBase(ctx, args[1:], environ, stdout, stderr)
 	}
 	var o options
 	f := o.flags()
@@ -126,6 +134,9 @@ func list(ctx context.Context, o options, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	if o.output == adminclient.JSON {
+		return writeJSON(out, listing(histories))
+	}
 	var blocks []string
 	for _, h := range histories {
 		blocks = append(blocks, describe(h))
@@ -161,6 +172,19 @@ func describe(h runtime.ArchiveHistory) string {
 }
 
 func verify(ctx context.Context, o options, out io.Writer) error {
+	if o.output != adminclient.JSON {
+		return verifyChains(ctx, o, out, func(runtime.ArchiveVerdict) {})
+	}
+	report := verification{Chains: []jsonChain{}}
+	err := verifyChains(ctx, o, io.Discard, report.add)
+	if report.OK = err == nil; err != nil {
+		report.Error = err.Error()
+	}
+	return cmp.Or(err, writeJSON(out, report))
+}
+
+// verifyChains describes each chain on out, and passes it to visit.
+func verifyChains(ctx context.Context, o options, out io.Writer, visit func(runtime.ArchiveVerdict)) error {
 	if o.maxAge > 0 { // it fails for several histories, of which another cluster's may be the fresh one
 		if _, err := o.source.Bases(ctx); err != nil {
 			return err
@@ -170,6 +194,7 @@ func verify(ctx context.Context, o options, out io.Writer) error {
 	var newest time.Time
 	problems := 0
 	err := o.source.VerifySince(ctx, o.since, func(v runtime.ArchiveVerdict) {
+		visit(v)
 		text := ""
 		if v.History != previous.History {
 			text = "History " + v.History + "\n"

@@ -29,7 +29,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{[]string{"list", "gs://bucket"}, exitFailed, "s3://bucket/prefix"},
 	} {
 		var out strings.Builder
-		if code := Run(c.args, &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
+		if code := Run(c.args, nil, &out, &out); code != c.code || !strings.Contains(out.String(), c.want) {
 			t.Errorf("%q: status %d and %q, want %d and %q", c.args, code, out.String(), c.code, c.want)
 		}
 	}

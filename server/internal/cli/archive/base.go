@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"time"
 
 	"sluice/server/admin"
@@ -27,16 +26,16 @@ Flags:
 
 const pollInterval = 500 * time.Millisecond
 
-func runBase(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+func runBase(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
 	stderr = redact.Writer(stderr) // errors quote endpoints
 	var flags adminclient.Flags
-	rest, err := flags.Parse(flag.NewFlagSet(Verb, flag.ContinueOnError), args, os.Environ())
+	rest, err := flags.Parse(flag.NewFlagSet(Verb, flag.ContinueOnError), args, environ)
 	if err == nil && len(rest) > 0 {
 		err = fmt.Errorf("unexpected argument %q: base talks to a member, not to the store", rest[0])
 	}
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(stdout, baseHelp)
+		_, _ = io.WriteString(stdout, adminclient.Help(baseHelp, err))
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice archive base: %v; see sluice archive base --help\n", err)
@@ -45,7 +44,7 @@ func runBase(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	index, err := takeBase(ctx, flags, stderr)
 	if err != nil {
 		_, _ = fmt.Fprintf(stderr, "sluice archive base: %v\n", err)
-		return exitFailed
+		return adminclient.ExitStatus(err)
 	}
 	text := "The base snapshot is archived.\n"
 	if flags.Output == "json" {

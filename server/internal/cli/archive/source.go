@@ -11,13 +11,13 @@ import (
 
 // AddFlags adds the flags for reading an archive. The caller sets source.URL.
 func AddFlags(f *pflag.FlagSet, source *runtime.ArchiveSource) {
-	f.StringVar(&source.Endpoint, "archive-endpoint", "", "URL of the archive's S3 server (default: AWS)")
+	f.StringVar(&source.Endpoint, "archive-endpoint", "", "`URL` of the archive's S3 server (default: AWS)")
 	f.StringVar(&source.Credentials, "archive-credentials", "",
-		"AWS credentials file, or 'metadata' for the cloud's metadata service (default: the AWS_* variables)")
-	f.StringVar(&source.IdentityFile, "identity", "", "File with the age private key of an encrypted archive")
-	f.StringVar(&source.History, "history", "", "History to use if the archive has several; see sluice archive list")
+		"AWS credentials `file`, or 'metadata' for the cloud's metadata service (default: the AWS_* variables)")
+	f.StringVar(&source.IdentityFile, "identity", "", "The `file` with the age private key of an encrypted archive")
+	f.StringVar(&source.History, "history", "", "The `name` of the history to use if the archive has several; see sluice archive list")
 	f.Int64Var(&source.BaseBefore, "base-before", 0,
-		"Start only from a base snapshot below this revision; see sluice archive verify")
+		"Start only from a base snapshot below this `revision`; see sluice archive verify")
 }
 
 // IsURL reports whether a command's argument names an archive rather than a file.

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sluice/runtime"
+	"sluice/server/internal/adminclient"
 )
 
 // Verb is the name of the command.
@@ -21,15 +22,15 @@ const (
 	exitNotExamined = 2
 )
 
-const usage = `Usage: sluice doctor --data-dir DIR [--wal-dir DIR]
+const usage = `Usage: sluice doctor --data-dir DIR [--wal-dir DIR] [-w json]
 
 Checks the files of a stopped member without changing them. Reports what is damaged, what is
 intact and what to run.
 
 Flags:
-  --data-dir DIR   the member's data directory (ETCD_DATA_DIR)
-  --wal-dir DIR    its write-ahead log directory, if it has a separate one (ETCD_WAL_DIR)
-
+  --data-dir DIR      the member's data directory (ETCD_DATA_DIR)
+  --wal-dir DIR       its write-ahead log directory, if it has a separate one (ETCD_WAL_DIR)
+` + adminclient.FlagsHelp + `
 Exit status:
   0   the directory is sound, or has only what a crash leaves and a start repairs
   1   it is damaged, or the member is fenced or removed
@@ -42,7 +43,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		_, _ = fmt.Fprintf(stderr, "sluice doctor: %v\n", err)
 		return exitNotExamined
 	}
-	dataDir, walDir, err := parse(args, environ)
+	o, err := parse(args, environ)
 	if errors.Is(err, flag.ErrHelp) {
 		_, _ = io.WriteString(stdout, usage)
 		return 0
@@ -50,7 +51,11 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	if err != nil {
 		return fail(fmt.Errorf("%w; see sluice doctor --help", err))
 	}
-	report, sound, err := runtime.Diagnose(ctx, dataDir, walDir)
+	diagnose := runtime.Diagnose
+	if o.output == adminclient.JSON {
+		diagnose = runtime.DiagnoseJSON
+	}
+	report, sound, err := diagnose(ctx, o.dataDir, o.walDir)
 	if err == nil {
 		_, err = io.WriteString(stdout, report)
 	}
@@ -63,19 +68,25 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	return exitSound
 }
 
-func parse(args, environ []string) (dataDir, walDir string, err error) {
+type options struct {
+	dataDir, walDir string
+	output          adminclient.Output
+}
+
+func parse(args, environ []string) (o options, err error) {
 	flags := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.StringVar(&dataDir, "data-dir", lookUp(environ, "ETCD_DATA_DIR"), "")
-	flags.StringVar(&walDir, "wal-dir", lookUp(environ, "ETCD_WAL_DIR"), "")
+	flags.StringVar(&o.dataDir, "data-dir", lookUp(environ, "ETCD_DATA_DIR"), "")
+	flags.StringVar(&o.walDir, "wal-dir", lookUp(environ, "ETCD_WAL_DIR"), "")
+	o.output.Register(flags)
 	switch err = flags.Parse(args); {
 	case err != nil:
 	case flags.NArg() > 0:
 		err = fmt.Errorf("unexpected argument %q", flags.Arg(0))
-	case dataDir == "":
+	case o.dataDir == "":
 		err = errors.New("--data-dir is required")
 	}
-	return dataDir, walDir, err
+	return o, err
 }
 
 func lookUp(environ []string, name string) string {

@@ -56,7 +56,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	stderr = redact.Writer(stderr) // errors quote endpoints
 	o, err := parse(args, environ)
 	if errors.Is(err, flag.ErrHelp) {
-		_, _ = io.WriteString(stdout, usage)
+		_, _ = io.WriteString(stdout, adminclient.Help(usage, err))
 		return 0
 	}
 	var from *source

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,9 +37,12 @@ var errInterrupted = errors.New("interrupted")
 
 // cluster makes requests to one endpoint at a time. It is not safe for concurrent use.
 type cluster struct {
-	conns    []*grpc.ClientConn // the first is in use
-	timeout  time.Duration
-	memberID string // the member that must respond, if it was selected by its data directory
+	conns     []*grpc.ClientConn // the first is in use
+	routes    map[*grpc.ClientConn]*adminclient.Route
+	stderr    io.Writer
+	clusterID uint64 // known once revision has returned
+	timeout   time.Duration
+	memberID  string // the member that must respond, if it was selected by its data directory
 
 	user, password string
 	token          string
@@ -46,8 +51,8 @@ type cluster struct {
 }
 
 // connect prepares the connections to t's endpoints, or to the client URLs of the member on its data directory.
-func connect(ctx context.Context, t adminclient.Target, timeout time.Duration) (*cluster, error) {
-	c := &cluster{timeout: timeout, token: t.Token}
+func connect(ctx context.Context, t adminclient.Target, timeout time.Duration, stderr io.Writer) (*cluster, error) {
+	c := &cluster{timeout: timeout, token: t.Token, stderr: stderr, routes: map[*grpc.ClientConn]*adminclient.Route{}}
 	if t.Token == "" {
 		c.user, c.password, c.loginDue = t.User, t.Password, t.User != ""
 	}
@@ -61,18 +66,21 @@ func connect(ctx context.Context, t adminclient.Target, timeout time.Duration) (
 	if err != nil {
 		return nil, err
 	}
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return t.Dialer.DialContext(ctx, "tcp", address)
+	}
 	for _, route := range client.Entry {
 		security := insecure.NewCredentials()
 		if route.Secure() {
 			security = credentials.NewTLS(t.TLS)
 		}
 		conn, err := grpc.NewClient("passthrough:///"+route.Host(), grpc.WithTransportCredentials(security),
-			grpc.WithNoProxy(), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+			grpc.WithContextDialer(dial), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 		if err != nil {
 			c.close()
 			return nil, err
 		}
-		c.conns = append(c.conns, conn)
+		c.conns, c.routes[conn] = append(c.conns, conn), route
 	}
 	return c, nil
 }
@@ -93,7 +101,7 @@ func localMember(ctx context.Context, t adminclient.Target, timeout time.Duratio
 	}
 	id = report.Cluster.Self
 	urls = slices.DeleteFunc(report.ClientURLs[id], func(url string) bool {
-		return !strings.HasPrefix(url, "https://") && (t.TLS != nil || !strings.HasPrefix(url, "http://"))
+		return !strings.HasPrefix(url, "https://") && (t.NeedsTLS() || !strings.HasPrefix(url, "http://"))
 	})
 	if len(urls) == 0 {
 		return "", nil, fmt.Errorf("the member on %s advertises no suitable client URL: use --endpoint", t.DataDir)
@@ -121,15 +129,32 @@ func (c *cluster) call(ctx context.Context, method string, request, response pro
 			return errInterrupted
 		case c.user != "" && slices.ContainsFunc(tokenErrors, func(e error) bool { return errors.Is(known, e) }):
 			c.loginDue = true
+		case !c.reached && !temporary(err): // something else than etcd's API has responded
+			return c.unavailable(ctx, err)
 		case !temporary(err):
 			return plain(err)
 		}
 		if tried >= len(c.conns) && (!c.reached || time.Now().After(deadline)) {
-			return fmt.Errorf("%s: %w", strings.TrimPrefix(c.conns[0].Target(), "passthrough:///"), plain(err))
+			return c.unavailable(ctx, err)
 		}
 		c.conns = append(c.conns[1:], c.conns[0])
 		time.Sleep(retryDelay)
 	}
+}
+
+// unavailable names the endpoint in use in err. If no member has responded yet, the endpoint may be the mistake.
+func (c *cluster) unavailable(ctx context.Context, err error) error {
+	route := c.routes[c.conns[0]]
+	named := fmt.Errorf("%s: %w", route.Host(), plain(err))
+	if c.reached {
+		return named
+	}
+	return route.Explain(ctx, named)
+}
+
+// announceWrites names the cluster, which a variable or a default may have chosen.
+func (c *cluster) announceWrites() {
+	_, _ = fmt.Fprintf(c.stderr, "Writing to cluster %x at %s.\n", c.clusterID, c.routes[c.conns[0]].Host())
 }
 
 // tokenErrors are cured by logging in again.
@@ -187,6 +212,7 @@ func (c *cluster) revision(ctx context.Context, s span) (int64, error) {
 	if c.memberID != "" && id != got.GetHeader().GetMemberId() {
 		return 0, errors.New("another server responds at the client URL that the member advertises: use --endpoint")
 	}
+	c.clusterID = got.GetHeader().GetClusterId()
 	return got.GetHeader().GetRevision(), nil
 }
 

@@ -23,18 +23,12 @@ import (
 )
 
 const (
-	exitFailed   = 1
 	exitUsage    = 2
 	exitKeysLeft = 3
 )
 
 // errKeysLeft is the result of a revert that finished without reverting every key that it could have.
 var errKeysLeft = errors.New("some keys were not reverted")
-
-// connectionHelp describes the connection flags. Unlike the other commands, these two do not need root.
-var connectionHelp = strings.NewReplacer(
-	"root credentials", "credentials", "root token", "token", "for the cluster", "for each response",
-).Replace(adminclient.FlagsHelp)
 
 // command is sluice history or sluice revert.
 type command interface {
@@ -51,7 +45,7 @@ func execute(cmd command, verb, help string, args, environ []string, stdout, std
 	flags := adminclient.Flags{AllMembers: true}
 	switch err := cmd.parse(&flags, args, environ); {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(stdout, help+connectionHelp)
+		_, _ = io.WriteString(stdout, adminclient.Help(help, err))
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice %s: %v; see sluice %[1]s --help\n", verb, err)
@@ -65,7 +59,7 @@ func execute(cmd command, verb, help string, args, environ []string, stdout, std
 	if errors.Is(err, errKeysLeft) {
 		return exitKeysLeft
 	}
-	return exitFailed
+	return adminclient.ExitStatus(err)
 }
 
 func run(cmd command, flags *adminclient.Flags, stdout, stderr io.Writer) (err error) {
@@ -80,7 +74,7 @@ func run(cmd command, flags *adminclient.Flags, stdout, stderr io.Writer) (err e
 	context.AfterFunc(ctx, stop) // a second signal ends the process
 	var c *cluster
 	if !cmd.offline() {
-		if c, err = connect(ctx, target, flags.Timeout); err != nil {
+		if c, err = connect(ctx, target, flags.Timeout, stderr); err != nil {
 			return err
 		}
 		defer c.close()

@@ -38,10 +38,9 @@ Flags:
   --only-deleted      list only deletions
   --from URL          read the archive at this --archive-url; this needs room for one database in
                       $TMPDIR
-  --since TIME, --until TIME
-                      with --from, list only this period; TIME is RFC 3339, or a duration ago
-                      such as 90m
-` + archiveFlagsHelp
+  --since TIME        with --from, start at this time: RFC 3339, or a duration ago such as 90m
+  --until TIME        with --from, end at this time
+` + adminclient.FlagsHelp
 
 // History runs sluice history with the arguments after its name, and returns the exit code.
 func History(args, environ []string, stdout, stderr io.Writer) int {

@@ -55,7 +55,7 @@ Flags:
   --from FILE         read revision N from a backup or snapshot, instead of the cluster's history
   --from URL          read it from the archive at this --archive-url; this needs room for one
                       database in $TMPDIR
-` + archiveFlagsHelp
+` + adminclient.FlagsHelp
 
 // Revert runs sluice revert with the arguments after its name, and returns the exit code.
 func Revert(args, environ []string, stdout, stderr io.Writer) int {
@@ -99,8 +99,9 @@ func (r *revert) parse(f *adminclient.Flags, args, environ []string) error {
 	flags.BoolVar(&r.apply, "apply", false, "")
 	rest, err := f.Parse(flags, args, environ)
 	switch {
-	case err != nil && flags.Lookup("key").Value.String() != "" && flags.Lookup("cert").Value.String() == "":
-		return fmt.Errorf("%w; to revert one key, use --exact-key", err)
+	case len(names)+len(spans) == 0 && flags.Lookup("key").Value.String() != "" &&
+		flags.Lookup("cert").Value.String() == "" && !errors.Is(err, flag.ErrHelp):
+		return errors.New("--key is the private key of --cert; to revert one key, use --exact-key")
 	case err != nil:
 		return err
 	case len(rest) > 0:
@@ -136,6 +137,7 @@ func (r *revert) run(ctx context.Context, c *cluster, out printer) error {
 		return err
 	}
 	if r.apply {
+		c.announceWrites()
 		err = writeStages(ctx, c, report.stages)
 	}
 	out.result(report)

@@ -12,10 +12,6 @@ import (
 	"sluice/server/internal/cli/archive"
 )
 
-const archiveFlagsHelp = `  --archive-endpoint URL, --archive-credentials FILE, --identity FILE, --history NAME
-                      how to read the archive; see sluice archive --help for these and more
-`
-
 // source is what --from names: a file, an archive, or neither.
 type source struct {
 	file    string
@@ -34,7 +30,7 @@ func (s *source) addFlags(flags *flag.FlagSet) {
 	})
 	var shared pflag.FlagSet
 	archive.AddFlags(&shared, &s.archive)
-	shared.VisitAll(func(f *pflag.Flag) { flags.Var(f.Value, f.Name, "") })
+	shared.VisitAll(func(f *pflag.Flag) { flags.Var(f.Value, f.Name, f.Usage) })
 }
 
 func (s *source) archived() bool { return s.archive.URL != "" }

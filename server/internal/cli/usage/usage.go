@@ -24,10 +24,7 @@ const Verb = "usage"
 // Summary describes the command in one line.
 const Summary = "List keys, bytes and writes by prefix, for a running member or a backup."
 
-const (
-	exitFailed = 1
-	exitUsage  = 2
-)
+const exitUsage = 2
 
 const help = `Usage: sluice usage [flags]        for a running member
        sluice usage FILE [flags]   for a snapshot of Sluice or etcd, which is only read
@@ -53,7 +50,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	o, err := parse(args, environ)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(stdout, help)
+		_, _ = io.WriteString(stdout, adminclient.Help(help, err))
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice usage: %v; see sluice usage --help\n", err)
@@ -65,7 +62,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(stderr, "sluice usage: %v\n", err)
-		return exitFailed
+		return adminclient.ExitStatus(err)
 	}
 	return 0
 }

@@ -1,0 +1,189 @@
+package adminclient
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+
+	"golang.org/x/term"
+
+	"sluice/internal/connflags"
+	"sluice/server/admin"
+)
+
+const (
+	// DefaultEndpoint is tried when nothing else names a member.
+	DefaultEndpoint = "127.0.0.1:2379"
+	// DefaultVariable carries that endpoint in a command's environment. The program sets it unless it is set already,
+	// and without it there is no default. A test therefore need never dial a port that it does not own.
+	DefaultVariable = "SLUICE_DEFAULT_ENDPOINT"
+
+	defaultDataDir    = "default.etcd"
+	endpointsVariable = "ETCDCTL_ENDPOINTS"
+)
+
+// UsageError is a mistake in the flags or variables.
+type UsageError struct{ Err error }
+
+func (e UsageError) Error() string { return e.Err.Error() }
+
+func (e UsageError) Unwrap() error { return e.Err }
+
+// ExitStatus returns the exit status of a command that failed with err: 2 for a UsageError, and otherwise 1.
+func ExitStatus(err error) int {
+	if _, usage := errors.AsType[UsageError](err); usage {
+		return 2
+	}
+	return 1
+}
+
+// Target chooses the member and reads the TLS files. It may write notes and a password prompt to stderr.
+func (f *Flags) Target(stderr io.Writer) (Target, error) {
+	t, named, err := f.choose(stderr)
+	if err == nil {
+		err = f.secure(&t, named, stderr)
+	}
+	for _, endpoint := range t.Endpoints {
+		if err == nil {
+			_, err = connflags.ParseEndpoint(endpoint, false)
+		}
+	}
+	if err != nil {
+		return t, UsageError{err}
+	}
+	c := &f.conn
+	f.Timeout, t.Token = c.Timeout, c.Token
+	t.Dialer = net.Dialer{Timeout: c.DialTimeout, KeepAliveConfig: net.KeepAliveConfig{
+		Enable: true, Idle: c.KeepAliveTime, Interval: c.KeepAliveTimeout,
+	}}
+	if t.User, t.Password = c.User, c.Password; c.Given("password") {
+		if t.User == "" {
+			return t, UsageError{errors.New("--password needs --user")}
+		}
+		return t, nil
+	}
+	if user, password, both := strings.Cut(c.User, ":"); both {
+		t.User, t.Password = user, password
+	} else if t.User != "" && t.Password == "" && t.Token == "" && f.usesURLs(t) {
+		t.Password, err = readPassword(t.User, stderr)
+	}
+	return t, err
+}
+
+func (f *Flags) usesURLs(t Target) bool { return len(t.Endpoints) > 0 || f.AllMembers }
+
+// choose selects endpoints or a data directory. named is false if etcdctl's variable or default has made the choice.
+func (f *Flags) choose(stderr io.Writer) (t Target, named bool, err error) {
+	exported := f.getenv(endpointsVariable)
+	switch {
+	case f.Endpoint != "":
+		return Target{Endpoints: strings.Split(f.Endpoint, ",")}, true, nil
+	case f.conn.Given("data-dir"):
+		return Target{DataDir: f.dataDir}, true, nil
+	case f.getenv("ETCD_DATA_DIR") != "" || !vacant(defaultDataDir):
+		t.DataDir = cmp.Or(f.getenv("ETCD_DATA_DIR"), defaultDataDir)
+		if exported != "" {
+			_, _ = fmt.Fprintf(stderr, "Using the member in %s, not %s. --endpoints chooses another.\n",
+				t.DataDir, endpointsVariable)
+		}
+		return t, true, nil
+	case f.conn.Given("endpoints"): // probably an unset shell variable
+		return t, false, errors.New("--endpoints is empty")
+	case f.getenv("ETCDCTL_DISCOVERY_SRV") != "":
+		return t, false, errors.New("ETCDCTL_DISCOVERY_SRV is not supported: name the members with --endpoints")
+	case exported != "":
+		return Target{Endpoints: strings.Split(exported, ",")}, false, nil
+	case f.getenv(DefaultVariable) != "":
+		return Target{Endpoints: []string{f.getenv(DefaultVariable)}, Guessed: true}, false, nil
+	}
+	return Target{DataDir: defaultDataDir}, true, nil
+}
+
+// vacant reports whether it is certain that no member runs on dataDir.
+func vacant(dataDir string) bool {
+	conn, err := admin.Dial(context.Background(), dataDir)
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+	}
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOTDIR)
+}
+
+// secure applies the variables and reads the TLS files. The variables may be meant for another cluster than a member
+// that is named, so they must not keep the command from reaching it.
+func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
+	given := f.conn
+	errVariables := f.conn.ReadVariables(f.getenv)
+	config, err := f.conn.TLS()
+	if err = cmp.Or(errVariables, f.conn.Check(), err); err != nil {
+		if !named {
+			return err
+		}
+		ignored := err
+		given.User, given.Password, given.Token = f.conn.User, f.conn.Password, f.conn.Token
+		f.conn = given
+		if config, err = f.conn.TLS(); err != nil {
+			return err
+		}
+		if err := f.conn.Check(); err != nil {
+			return ignored
+		}
+		if f.usesURLs(*t) {
+			_, _ = fmt.Fprintf(stderr, "Ignoring etcdctl's variables for TLS and timeouts: %v\n", ignored)
+		}
+	}
+	t.TLS, t.Flags = config, f.conn.TLSArgs()
+	switch {
+	case !named || config == nil || given.Secure():
+	case len(t.Endpoints) == 0:
+		t.TLSOptional = true
+	case servePlainHTTP(t.Endpoints):
+		t.TLSOptional = true
+		_, _ = fmt.Fprintf(stderr, "Not using TLS: %s serves plain HTTP. Write https:// to require TLS.\n", f.Endpoint)
+	}
+	return nil
+}
+
+// servePlainHTTP reports whether one of the endpoints that have no scheme responds without TLS.
+func servePlainHTTP(endpoints []string) bool {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	var plain atomic.Bool
+	var probes sync.WaitGroup
+	for _, endpoint := range slices.DeleteFunc(slices.Clone(endpoints), hasScheme) {
+		probes.Go(func() {
+			u, err := connflags.ParseEndpoint(endpoint, false)
+			if err == nil && (connflags.Probe{URL: u}).ServesPlainHTTP(ctx) {
+				plain.Store(true)
+				cancel()
+			}
+		})
+	}
+	probes.Wait()
+	return plain.Load()
+}
+
+func hasScheme(endpoint string) bool { return strings.Contains(endpoint, "://") }
+
+func readPassword(user string, prompt io.Writer) (string, error) {
+	fd := int(os.Stdin.Fd())
+	if !term.IsTerminal(fd) {
+		return "", nil // if the member needs a password, its response says so
+	}
+	_, errPrompt := fmt.Fprintf(prompt, "Password for %s: ", user)
+	password, errRead := term.ReadPassword(fd)
+	_, errNewline := fmt.Fprintln(prompt)
+	if err := errors.Join(errPrompt, errRead, errNewline); err != nil {
+		return "", fmt.Errorf("read the password: %w", err)
+	}
+	return string(password), nil
+}
