@@ -58,6 +58,7 @@ func installArchive(t *testing.T, archive string) (bin string) {
 	for _, name := range []string{
 		"README.md", "CHANGELOG.md", "docs/production.md",
 		"deploy/sluice.service", "deploy/sluice.env", "deploy/sluice.sysusers",
+		"share/man/man1/sluice.1", "share/bash-completion/completions/sluice",
 	} {
 		onlyMatch(t, top, name)
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -58,6 +59,9 @@ func newBundle(root, work, arch string) (*bundle, error) {
 	if err := b.copyDocuments(); err != nil {
 		return nil, err
 	}
+	if err := b.writeShared(); err != nil {
+		return nil, err
+	}
 	if err := writeNotices(root, arch, filepath.Join(b.dir, "THIRD-PARTY-NOTICES")); err != nil {
 		return nil, err
 	}
@@ -91,6 +95,33 @@ func (b *bundle) readCommit(program string) error {
 	}
 	if b.committed, err = time.Parse(time.RFC3339, recorded["vcs.time"]); err != nil {
 		return fmt.Errorf("read the commit time: %w", err)
+	}
+	return nil
+}
+
+// shared maps the files below the bundle's share directory to the arguments with which sluice prints them.
+var shared = map[string][]string{
+	"man/man1/sluice.1":                     {"help", "--man"},
+	"bash-completion/completions/sluice":    {"completion", "bash"},
+	"zsh/site-functions/_sluice":            {"completion", "zsh"},
+	"fish/vendor_completions.d/sluice.fish": {"completion", "fish"},
+}
+
+// writeShared adds the man page and the completion scripts, laid out as below /usr/local/share.
+func (b *bundle) writeShared() error {
+	for name, args := range shared {
+		cmd := command(b.root, filepath.Join(b.dir, "sluice"), args...)
+		if runtime.GOOS != "linux" || runtime.GOARCH != b.arch { // the bundle's program cannot run here
+			cmd = goCommand(b.root, runtime.GOOS, runtime.GOARCH,
+				append([]string{"run", "-trimpath", buildTags, programs[0].pkg}, args...)...)
+		}
+		text, err := output(cmd)
+		if err != nil {
+			return err
+		}
+		if err := writeFile(filepath.Join(b.dir, "share", name), []byte(text+"\n"), 0o644); err != nil {
+			return err
+		}
 	}
 	return nil
 }

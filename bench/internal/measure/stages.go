@@ -26,7 +26,7 @@ Loads Sluice and shows throughput, latency, the time spent in each stage, and tu
 	`ETCDCTL_* variables.
 
 Commands (each has its own --help):
-  stages        the default, described here
+  stages        the default: measure each stage
   sweep         measure several values of one or two settings
   local         run a cluster on this machine
   compare       compare Sluice with etcd (builds etcd)

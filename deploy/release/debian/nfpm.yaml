@@ -23,6 +23,10 @@ contents:
   - {src: deploy/sluice.sysusers, dst: /usr/lib/sysusers.d/sluice.conf}
   # Only root can read the settings, because they can contain secrets.
   - {src: deploy/sluice.env, dst: /etc/sluice/sluice.env, type: config, file_info: {mode: 0600}}
+  - {src: share/man/man1/sluice.1, dst: /usr/share/man/man1/sluice.1}
+  - {src: share/bash-completion/completions/sluice, dst: /usr/share/bash-completion/completions/sluice}
+  - {src: share/zsh/site-functions/_sluice, dst: /usr/share/zsh/vendor-completions/_sluice}
+  - {src: share/fish/vendor_completions.d/sluice.fish, dst: /usr/share/fish/vendor_completions.d/sluice.fish}
   - {src: README.md, dst: /usr/share/doc/sluice/README.md}
   - {src: CHANGELOG.md, dst: /usr/share/doc/sluice/CHANGELOG.md}
   - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/sluice/THIRD-PARTY-NOTICES}

@@ -6,9 +6,11 @@ import (
 	"sluice/server/internal/cli"
 )
 
-func main() {
-	cli.Main(
-		cli.Tool("local", command.LocalSummary, command.Local),
-		cli.Tool("bench", command.BenchSummary, command.Bench),
-	)
+//go:generate go test -run TestCommandReferenceIsCurrent -rewrite
+
+var extra = []cli.Command{
+	cli.Tool("local", command.LocalSummary, command.Local),
+	cli.Tool("bench", command.BenchSummary, command.Bench),
 }
+
+func main() { cli.Main(extra...) }

@@ -26,9 +26,11 @@ const helpIndent = "                      "
 const connectionHelp = `
 Connection flags (etcdctl's variables, such as ETCDCTL_CACERT, apply where no flag is given):
 %s
-The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, a member that runs in
-./default.etcd, ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + `.
-`
+` + OrderHelp + "\n"
+
+// OrderHelp describes how Target chooses the member.
+const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, a member that runs in
+./default.etcd, ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + "."
 
 // Output is the format of a command's result.
 type Output string

@@ -82,6 +82,7 @@ func builtinCommands() []Command {
 			host := proxy.Host{Ready: notifyReady, Certificate: daemon.SelfSignedCertificate}
 			return proxy.Run(in.Args, in.Streams, host)
 		}},
+		Tool(completionVerb, "Print the completion script for bash, zsh or fish.", runCompletion),
 	}
 }
 

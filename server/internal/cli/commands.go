@@ -9,6 +9,7 @@ import (
 	"github.com/agnivade/levenshtein"
 
 	"sluice/server/config"
+	"sluice/server/internal/cli/manual"
 	"sluice/server/internal/redact"
 )
 
@@ -25,6 +26,11 @@ func runCommand(in Invocation, commands []Command) (code int, received os.Signal
 	switch i := slices.IndexFunc(commands, func(c Command) bool { return c.Name == name }); {
 	case i >= 0:
 		return commands[i].Run(in)
+	case name == manual.CompleteVerb:
+		return complete(in, commands)
+	case name == helpVerb && slices.Equal(in.Args[2:], []string{"--man"}):
+		_, _ = io.WriteString(in.Stdout, describe(commands).Man(config.Own))
+		return 0, nil
 	case name == versionVerb:
 		_, _ = io.WriteString(in.Stdout, config.Parse(config.Input{Args: []string{program, "--version"}}).Stdout)
 		return 0, nil
@@ -36,7 +42,7 @@ func runCommand(in Invocation, commands []Command) (code int, received os.Signal
 		return runCommand(in, commands)
 	}
 	usage := config.Parse(config.Input{Args: []string{program, "--help"}}).Stderr
-	_, _ = io.WriteString(in.Stdout, usage+commandUsage(commands))
+	_, _ = io.WriteString(in.Stdout, commandUsage(commands)+usage)
 	return 0, nil
 }
 
@@ -58,9 +64,9 @@ func unknownCommand(args []string, commands []Command) string {
 }
 
 func commandUsage(commands []Command) string {
-	text := "Commands (each has its own --help):\n\n"
+	text := "Commands (each has its own --help; sluice help --man prints the man page):\n\n"
 	for _, c := range commands {
-		text += fmt.Sprintf("  sluice %s\n    %s\n\n", c.Name, c.Summary)
+		text += fmt.Sprintf("  sluice %s\n    %s\n", c.Name, c.Summary)
 	}
-	return text
+	return text + "\n"
 }

@@ -21,6 +21,10 @@ func TestWordsInPlaceOfFlags(t *testing.T) {
 		{"help status", 0, "Usage: sluice status", ""},
 		{"help gateway start", 0, "Usage:\n  sluice gateway start", ""},
 		{"grpc-proxy --help", 0, "Usage:\n  sluice grpc-proxy", ""},
+		{"help --man", 0, ".SH SLUICE STATUS\n", ""},
+		{"completion zsh", 0, "#compdef sluice", ""},
+		{"completion csh", 2, "", `unknown shell "csh"`},
+		{"completion", 2, "", "bash, zsh, fish"},
 		{"version", 0, "etcd Version: 3.7.3\n", ""},
 		{"tun", 1, "", `"tun" is not a valid flag or command. Did you mean sluice tune?`},
 		{"help statsu", 1, "", "sluice status?"},
@@ -33,6 +37,16 @@ func TestWordsInPlaceOfFlags(t *testing.T) {
 		if code != c.code || !strings.Contains(stdout.String(), c.stdout) || !strings.Contains(stderr.String(), c.stderr) ||
 			c.stderr == "" && stderr.Len() > 0 || strings.Contains(stderr.String(), `"level"`) {
 			t.Errorf("%s: exit status %d\n%s\n%s", c.args, code, &stdout, &stderr)
+		}
+	}
+}
+
+func TestHelpBeginsWithTheCommands(t *testing.T) {
+	for _, arg := range []string{"--help", "-h", "help"} {
+		var out strings.Builder
+		run(Invocation{Args: []string{"sluice", arg}, Streams: logging.Streams{Stdout: &out, Stderr: &out}}, nil)
+		if !strings.HasPrefix(out.String(), "Commands") {
+			t.Errorf("%s begins with %.80q", arg, &out)
 		}
 	}
 }

@@ -35,7 +35,8 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 	switch {
 	case !strings.Contains(out.Stderr, "Usage:\n"):
 	case out.ExitCode == 0: // --help: a pager sees only standard output
-		out.Stdout += commandUsage(commands)
+		_, _ = fmt.Fprint(std.Stdout, commandUsage(commands))
+		out.Stdout += "sluice help lists the commands without these flags.\n"
 	default:
 		out.Stderr += commandUsage(commands)
 	}

@@ -45,13 +45,15 @@ names of objects, and needs no key.
 verify downloads each chain, newest first, replays it as a restore would, and compares the result
 with the next base snapshot. It needs room for one database in $TMPDIR.
 
+base takes other flags; see sluice archive base --help.
+
 The exit status is 0 on success, 1 if the archive is unreadable or verify finds a problem, and 2
 for invalid arguments.
 
 Commands:
   list    show what can be restored
   verify  replay the archive, and check the result
-  base    make a running cluster upload a base snapshot now; it has its own --help
+  base    make a running cluster upload a base snapshot now
 
 Flags:
 `
