@@ -88,6 +88,24 @@ func TestAnEditDoesNotOverwriteAConcurrentOne(t *testing.T) {
 	}
 }
 
+// wantForgetRefusedOverURL uses the client URL, as sluice tune does for a member on another machine.
+func wantForgetRefusedOverURL(t *testing.T, url string) {
+	t.Helper()
+	client, err := NewClient(Target{Endpoints: []string{url}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	o := &options{forget: true, names: []string{"mailbox-watch"}, changes: map[string]string{}}
+	results, err := o.apply(t.Context(), []*Member{{route: client.conn.Entry[0], auth: true}})
+	if err == nil {
+		err = results[0].err
+	}
+	if err == nil || !strings.Contains(err.Error(), "over the socket") {
+		t.Errorf("--forget over a client URL returned %v", err)
+	}
+}
+
 func TestASavedValueIsShownAndCanBeForgotten(t *testing.T) {
 	c := startWith(t, func(d *process.Daemon, _ string) { d.Extra = append(d.Extra, "--mailbox-watch=64") })
 	d := c.Members[0]
@@ -97,7 +115,7 @@ func TestASavedValueIsShownAndCanBeForgotten(t *testing.T) {
 	expect(t, all("mailbox-watch=default", "mailbox-apply=3"), 0, "m1 m2 m3: "+left)
 	expect(t, all(), 0, left, "a restart sets mailbox-apply to 8 (default)")
 	expect(t, []string{"--data-dir", d.Dir}, 0, left)
-	expect(t, []string{"--endpoint", d.Client, "--forget", "mailbox-watch"}, 1, "over the socket")
+	wantForgetRefusedOverURL(t, d.Client)
 	expect(t, all("--forget", "mailbox-watch"), 0, "m1 m2 m3: a restart sets mailbox-watch to 64 (flag)")
 	wantEverywhere(t, c, "mailbox-watch", "1024")
 
