@@ -43,6 +43,7 @@
 //  2. A restore equals the model, or fails and names a point. A time may be off by 2 s, and by an error that a clock
 //     has had since its member started or keeps for good.
 //  3. After four minutes of a healthy status, the newest state can be restored with the current key, less the lag.
+//     A restart begins a new period: the lag of older changes then counts from the start.
 //  4. Within 15 minutes after the faults, the status is healthy. The number of bases is bounded.
 //  5. An encrypted archive gets no plain object unless the operator asks for that.
 package archive

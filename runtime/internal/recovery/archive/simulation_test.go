@@ -275,6 +275,7 @@ func (w *world) restart(m *simMember, downtime time.Duration) {
 		m.cluster.leader.Store(0)
 	}
 	w.disruptions++
+	w.healthySince = time.Time{} // the member reports nothing meanwhile, even if no check falls into that time
 	w.after(downtime, func() {
 		if m.cluster == w.main {
 			w.start(m)
