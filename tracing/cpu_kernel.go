@@ -19,6 +19,7 @@ type kernelCounters struct {
 	runQueue, throttled time.Duration
 	threads             map[string]time.Duration // last value by thread ID
 	cgroups             map[string]time.Duration // last value by path of cpu.stat; only cgroups with a limit
+	longestWait         time.Duration            // of one thread, in total, between the last two readings
 	refreshAt           time.Duration
 }
 
@@ -53,13 +54,15 @@ func (k *kernelCounters) readThreads() {
 		return
 	}
 	threads := make(map[string]time.Duration, len(entries))
+	k.longestWait = 0
 	for _, entry := range entries {
 		id := entry.Name()
 		threads[id] = k.threads[id]
 		// The fields are time on a core, time on a run queue and the number of time slices.
 		if fields := strings.Fields(k.text(dir + "/" + id + "/schedstat")); len(fields) >= 2 {
 			if ns, err := strconv.ParseInt(fields[1], 10, 64); err == nil {
-				k.runQueue += max(time.Duration(ns)-threads[id], 0)
+				waited := max(time.Duration(ns)-threads[id], 0)
+				k.runQueue, k.longestWait = k.runQueue+waited, max(k.longestWait, waited)
 				threads[id] = time.Duration(ns)
 			}
 		}

@@ -79,6 +79,7 @@ func (m *stallMonitor) update(now int64) {
 		part := time.Duration(float64(interval.RunQueue) * float64(interval.Wall) / float64(covered))
 		interval.RunQueue = min(interval.RunQueue, part+m.late)
 	}
+	interval.RunQueue = waitsAroundPause(interval, m.late, m.meter.kernel.longestWait)
 	if s, ok := newStall(interval, int64(reading.Wall), max(m.late, longest)); ok {
 		if len(m.stalls) == stallsMax {
 			m.stalls = append(m.stalls[:0], m.stalls[1:]...)
@@ -86,6 +87,16 @@ func (m *stallMonitor) update(now int64) {
 		m.stalls = append(m.stalls, s)
 	}
 	m.last, m.late = reading, 0
+}
+
+// waitsAroundPause returns the run-queue time of an interval that can account for its pause. After a stop, all threads
+// wake and wait at once, and their sum may match the pause by chance. A starved process has a thread, or two in turn,
+// that waited throughout.
+func waitsAroundPause(interval CPU, pause, longestWait time.Duration) time.Duration {
+	if 2*pause < interval.Wall {
+		return interval.RunQueue
+	}
+	return min(interval.RunQueue, max(interval.Wall-pause, 0)+2*longestWait)
 }
 
 // during returns the stalls that overlap a window, or the latest storyStallsMax of them.

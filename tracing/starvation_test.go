@@ -89,6 +89,17 @@ func TestStoppedProcessIsNotStarved(t *testing.T) {
 	}
 }
 
+func TestManyShortWaitsDoNotExplainAPause(t *testing.T) {
+	const ms = time.Millisecond
+	interval := CPU{Wall: 850 * ms, RunQueue: 800 * ms}
+	if got := waitsAroundPause(interval, 800*ms, 80*ms); 2*got >= 800*ms {
+		t.Errorf("ten threads that waited 80 ms each explain %v of the pause", got)
+	}
+	if got := waitsAroundPause(interval, 800*ms, 400*ms); got != interval.RunQueue {
+		t.Errorf("two threads that waited in turn explain only %v of the pause", got)
+	}
+}
+
 // Otherwise the waits of several seconds are found at once after a pause, and seem to explain it.
 func TestLightLoadKeepsTheThreadsCountersFresh(t *testing.T) {
 	m := &CPUMeter{previous: CPU{Wall: 900 * time.Millisecond, Used: 90 * time.Millisecond}}
