@@ -215,6 +215,15 @@ groups:
           summary: The cluster {{ $labels.job }} tolerates no further failure.
           description: A voter is down, fenced or under repair, or there are only two. /pipeline shows which.
           runbook: docs/runbooks.md#no-failure-tolerated
+      - alert: SluicePeerUnreachable
+        # Prometheus may still reach a member that its peers cannot, and the link may work in the other direction.
+        expr: max without (instance, state) (sluice_cluster_members{state="unreachable"}) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A member of {{ $labels.job }} cannot reach one of its peers.
+          description: sluice status against each member gives the cause.
+          runbook: docs/runbooks.md#a-member-is-down
       - alert: SluiceNoSpaceAlarm
         expr: max without (instance) (sluice_alarm_raised{type="NOSPACE"}) > 0
         for: 1m

@@ -2,8 +2,10 @@ package browser
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -23,6 +25,7 @@ type fault struct {
 	covers      string
 	kind, alert string        // of the finding, and the alert's name
 	pageKind    string        // if the page shows another kind
+	own         bool          // only the last member's own status can have the finding
 	after       time.Duration // that the fault must last before it is shown, beyond a few seconds
 	slow        bool          // it needs -all-faults
 	inject      injection
@@ -36,7 +39,7 @@ var withoutRow = map[string]string{
 	"--discovery-cert --discovery-key --discovery-cacert": "used only before a cluster exists; the start fails",
 	"outage:stopped outage:rolling-restart outage:paused": "planned, and over in seconds",
 	"outage:sync-15ms outage:sync-40ms":                   "a working disk; the advice names it if it limits the load",
-	"outage:client-slow outage:link-one-way":              "the cluster keeps serving, with all of its redundancy",
+	"outage:client-slow":                                  "it delays only that client; once it stalls, there is a row",
 	"scrubber scrub-reader":                               "overdue only after an hour; see the findings' and alerts' tests",
 }
 
@@ -76,6 +79,11 @@ func slowFaults() []fault {
 			name: "a member is cut off", covers: "outage:link-cut network isolation-watcher",
 			kind: "unreachable", alert: "SluiceNoLeader",
 			inject: func(_ *testing.T, l *lab) func() { l.Links.Isolate(l.last.Name); return l.Links.Heal },
+		},
+		{
+			name: "a member cannot be dialled", covers: "outage:link-one-way",
+			kind: "unreachable", alert: "SluicePeerUnreachable",
+			inject: func(_ *testing.T, l *lab) func() { l.Links.Cut("", l.last.Name); return l.Links.Heal },
 		},
 		{name: "the quorum is lost", kind: "no-leader", alert: "SluiceNoLeader", inject: kill(1, 2)},
 		{
@@ -119,7 +127,10 @@ func slowFaults() []fault {
 			name: "a watcher does not read", covers: "outage:client-stalled", kind: "watchers", alert: "SluiceWatchersBehind",
 			inject: stallWatcher,
 		},
-		{name: "TLS is turned on for a stored plain URL", kind: "peer-url", alert: "SluicePeerURLMismatch", inject: securePeer},
+		{
+			name: "TLS is turned on for a stored plain URL", kind: "peer-url", own: true, pageKind: "unreachable",
+			alert: "SluicePeerURLMismatch", inject: securePeer,
+		},
 		{
 			name: "a member has no archive", kind: "settings-differ", alert: "SluiceSettingsDiffer",
 			inject: restartWith("--archive-url="),
@@ -144,7 +155,7 @@ func slowFaults() []fault {
 				return then(l.readLast(t), undo)
 			},
 		},
-		{name: "a log output is blocked", covers: "--log-outputs", kind: "telemetry", alert: "SluiceBlind", inject: blockLog},
+		{name: "a log output is full", covers: "--log-outputs", kind: "telemetry", alert: "SluiceBlind", inject: fillLog},
 	}
 }
 
@@ -231,11 +242,23 @@ func refuseSnapshots(t *testing.T, l *lab) func() {
 	l.lead(t, l.first)
 	l.Links.DisturbSnapshots(l.last.Name, process.SnapshotsRefused)
 	l.Links.Isolate(l.last.Name)
-	for range 500 {
-		l.retry(t, clientv3.OpPut("missed", strings.Repeat("v", 1<<10)))
+	testkit.Wait{Limit: patience, Pause: 100 * time.Millisecond}.Until(t, func(ctx context.Context) error {
+		if kinds, _ := l.status(ctx, t, l.first); !slices.Contains(kinds, "no-failure-tolerated") {
+			return errors.New("the leader still keeps its log for the member")
+		}
+		return nil
+	})
+	for range 200 {
+		l.retry(t, clientv3.OpPut("missed", strings.Repeat("v", 8<<10)))
 	}
 	l.Links.Break()
 	l.Links.Heal()
+	testkit.Wait{Limit: 20 * time.Second, Pause: 100 * time.Millisecond}.Until(t, func(context.Context) error {
+		if l.Links.DisturbedSnapshots(l.last.Name) == 0 {
+			return errors.New("no snapshot was sent")
+		}
+		return nil
+	})
 	return func() { l.Links.DisturbSnapshots(l.last.Name, process.SnapshotsPass) }
 }
 
@@ -325,12 +348,7 @@ func (l *lab) readLast(t *testing.T) (stop func()) {
 	return every(time.Millisecond, func(ctx context.Context) { _, _ = client.Get(ctx, "load", clientv3.WithSerializable()) })
 }
 
-func blockLog(t *testing.T, l *lab) func() {
-	pipe := l.path("log-outputs")
-	testkit.Check(t, syscall.Mkfifo(pipe, 0o600))
-	unread, err := os.OpenFile(pipe, os.O_RDWR, 0)
-	testkit.Check(t, err)
-	t.Cleanup(func() { _ = unread.Close() })
-	undo := l.restart(t, "--log-outputs="+pipe, "--log-level=debug", "--warning-unary-request-duration=1ns")
+func fillLog(t *testing.T, l *lab) func() {
+	undo := l.restart(t, "--log-outputs=/dev/full", "--warning-unary-request-duration=1ns")
 	return then(l.readLast(t), undo)
 }

@@ -50,6 +50,11 @@ func newLab(t *testing.T) *lab {
 		l.delaySyncs = l.last.ControlSyncs()
 	}
 	testkit.Check(t, l.Start(t.Context()))
+	for _, d := range l.Members {
+		id, err := l.ID(t.Context(), d)
+		testkit.Check(t, err)
+		l.Links.Name(id, d.Name)
+	}
 	l.client = testkit.Connect(t, l.first)
 	l.lead(t, l.first)
 	t.Cleanup(every(20*time.Millisecond, func(ctx context.Context) { _, _ = l.client.Put(ctx, "load", "v") }))

@@ -208,7 +208,9 @@ func TestAdviceNamesATightLimit(t *testing.T) {
 		load(t, c)
 	}
 	b := open(t, c.Members[0].Client+"/pipeline")
+	b.view(t, "pipeline")
 	mustAwait(t, b, `/flight-bytes=1\b/.test(document.querySelector("#gates").innerText)`)
+	b.view(t, "overview")
 	mustAwait(t, b, `/^sluice tune .* flight-bytes=512KiB$/.test(document.querySelector("#advice-command").innerText)`)
 	b.as(t, look{"pipeline-advice-phone", 390, 844, true, "light"})
 	for _, fault := range b.faults() {

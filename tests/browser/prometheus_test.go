@@ -20,13 +20,13 @@ import (
 // prometheus evaluates the shipped alerts on a cluster's metrics.
 type prometheus struct{ url string }
 
-// shortAlerts returns the shipped alerts without their delays and with windows of two seconds, so that they follow a
+// shortAlerts returns the shipped alerts without their delays and with windows of three seconds, so that they follow a
 // fault at once. deploy/alerts_test.yaml tests the real times.
 func shortAlerts(t *testing.T) string {
 	text, err := os.ReadFile(filepath.Join(process.Root(), "deploy", "alerts.yaml"))
 	testkit.Check(t, err)
 	text = regexp.MustCompile(`(?m)^ +for: .*\n`).ReplaceAll(text, nil)
-	return regexp.MustCompile(`(\[|offset )\d+[mh]\b`).ReplaceAllString(string(text), "${1}2s")
+	return regexp.MustCompile(`(\[|offset )\d+[mh]\b`).ReplaceAllString(string(text), "${1}3s")
 }
 
 func startPrometheus(t *testing.T, c *process.Cluster) prometheus {
@@ -37,7 +37,7 @@ func startPrometheus(t *testing.T, c *process.Cluster) prometheus {
 	dir, address := t.TempDir(), process.NeedAddress(t)
 	write(t, filepath.Join(dir, "alerts.yaml"), shortAlerts(t))
 	write(t, filepath.Join(dir, "config.yaml"), fmt.Sprintf(`
-global: {scrape_interval: 500ms, evaluation_interval: 250ms}
+global: {scrape_interval: 1s, evaluation_interval: 250ms}
 rule_files: [alerts.yaml]
 scrape_configs: [{job_name: etcd, static_configs: [{targets: [%s]}]}]
 `, strings.ReplaceAll(strings.Join(c.Endpoints(), ", "), "http://", "")))

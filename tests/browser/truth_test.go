@@ -23,10 +23,18 @@ import (
 // patience is generous, because it only ends a failing test.
 const patience = 45 * time.Second
 
-// symptoms are the findings and alerts that a busy test machine causes in a healthy cluster.
-var symptoms = []string{
-	"slow", "full-mailbox", "unreachable", "SluiceFsyncSlow", "SluiceQuorumSlow", "SluiceApplySlow", "SluiceStageBusy",
-	"SluiceGateClosed", "SluiceSendersWait", "SluiceMemberDown", "SluiceMemberBehind", "SluiceBackupOverdue",
+// A busy test machine is truly slow, and causes these findings and alerts without any fault. It can also make a member
+// or a backup late for a moment.
+var (
+	slowness = []string{
+		"slow", "full-mailbox", "SluiceFsyncSlow", "SluiceQuorumSlow", "SluiceApplySlow", "SluiceStageBusy",
+		"SluiceGateClosed", "SluiceSendersWait", "SluiceBackupOverdue",
+	}
+	lateness = []string{"unreachable", "SluiceMemberDown", "SluiceMemberBehind", "SluicePeerUnreachable"}
+)
+
+func without(names, excused []string) []string {
+	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(excused, name) })
 }
 
 // For each fault, sluice status fails, the page is not green and an alert holds. All three clear when it ends.
@@ -58,10 +66,10 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	}
 }
 
-// status runs sluice status against the first member, and returns the kinds of its findings.
-func (l *lab) status(ctx context.Context, t *testing.T) (kinds []string, report string) {
+// status runs sluice status against d, and returns the kinds of its findings.
+func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kinds []string, report string) {
 	t.Helper()
-	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", l.first.Client, "-o", "json").Output()
+	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", d.Client, "-o", "json").Output()
 	var status struct{ Findings []struct{ Kind, Text string } }
 	if err := json.Unmarshal(out, &status); err != nil {
 		return []string{"no output"}, err.Error()
@@ -84,8 +92,12 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 		}
 		return nil
 	})
+	asked := l.first
+	if f.own {
+		asked = l.last
+	}
 	wait.Until(t, func(ctx context.Context) error {
-		if kinds, report := l.status(ctx, t); !slices.Contains(kinds, f.kind) {
+		if kinds, report := l.status(ctx, t, asked); !slices.Contains(kinds, f.kind) {
 			return fmt.Errorf("sluice status has no finding %s: %s", f.kind, report)
 		}
 		return nil
@@ -94,33 +106,38 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 		"#verdict:is([data-level=warn], [data-level=bad]) [data-kind=%s]") !== null`, cmp.Or(f.pageKind, f.kind)))
 }
 
+// awaitClear excuses slowness in the short run, which has no fault that shows as such.
 func (l *lab) awaitClear(t *testing.T) {
 	t.Helper()
+	excused, green := slowness, `document.querySelector("#findings [data-kind]:not([data-kind=slow])") === null`
+	if *allFaults {
+		excused, green = nil, `document.querySelector("#verdict").dataset.level === "ok"`
+	}
 	wait := testkit.Wait{Limit: 2 * patience, Pause: 200 * time.Millisecond, Attempt: patience}
 	wait.Until(t, func(ctx context.Context) error {
 		names, err := l.alerts.firing(ctx)
-		if len(names) > 0 {
+		if names = without(names, excused); len(names) > 0 {
 			err = fmt.Errorf("the alerts %q hold without a fault", names)
 		}
 		return errors.Join(err, l.alerts.scraped(ctx))
 	})
 	wait.Until(t, func(ctx context.Context) error {
-		if kinds, report := l.status(ctx, t); len(kinds) > 0 {
+		if kinds, report := l.status(ctx, t, l.first); len(without(kinds, excused)) > 0 {
 			return fmt.Errorf("sluice status has findings without a fault: %s", report)
 		}
 		return nil
 	})
-	mustAwait(t, l.page, `document.querySelector("#verdict").dataset.level === "ok"`)
+	mustAwait(t, l.page, green)
 }
 
 // staysQuiet fails at the first finding or alert that is more than a symptom of a busy machine.
 func (l *lab) staysQuiet(t *testing.T, d time.Duration) {
 	t.Helper()
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(200 * time.Millisecond) {
-		kinds, report := l.status(t.Context(), t)
+		kinds, report := l.status(t.Context(), t, l.first)
 		names, err := l.alerts.firing(t.Context())
 		testkit.Check(t, err)
-		if slices.ContainsFunc(slices.Concat(kinds, names), func(s string) bool { return !slices.Contains(symptoms, s) }) {
+		if len(without(slices.Concat(kinds, names), slices.Concat(slowness, lateness))) > 0 {
 			t.Fatalf("a healthy cluster has the findings %s and the alerts %q", report, names)
 		}
 	}

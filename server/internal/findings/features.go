@@ -76,7 +76,7 @@ func (m Member) features() (found []Finding) {
 		say(Warn, Telemetry, runbookTelemetry, "%s cannot export its traces. Its log has the reason.", m.name())
 	}
 	if f.LogDropping {
-		say(Warn, Telemetry, runbookTelemetry, "%s drops log lines, because a log output is blocked.", m.name())
+		say(Warn, Telemetry, runbookTelemetry, "%s drops log lines, because an output is blocked or full.", m.name())
 	}
 	return found
 }

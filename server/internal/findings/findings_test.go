@@ -163,6 +163,12 @@ var scenarios = []struct {
 		},
 	},
 	{
+		name: "a peer that hangs up on a plain connection", count: 1, want: `It may expect TLS`,
+		change: func(c *Cluster) {
+			c.Members[1].Absence = &Absence{Disconnected: true, Cause: "it closed the connection", PeerURL: "http://p:2"}
+		},
+	},
+	{
 		name: "blocked outputs", count: 2, want: `cannot export its traces.*\n.*drops log lines`,
 		change: func(c *Cluster) { c.Members[0].Figures.Features = Features{ExportFailing: true, LogDropping: true} },
 	},

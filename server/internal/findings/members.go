@@ -3,6 +3,7 @@ package findings
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -88,6 +89,9 @@ func (a Absence) finding(name string) Finding {
 	f.Text += "."
 	if a.PeerURL != "" {
 		f.Text += " Its peer URL is " + a.PeerURL + "."
+	}
+	if strings.Contains(a.Cause, "closed the connection") && strings.HasPrefix(a.PeerURL, "http:") {
+		f.Text += " It may expect TLS there: run sluice status against it."
 	}
 	if a.Error != "" {
 		f.Text += " Last error: " + a.Error
