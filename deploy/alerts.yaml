@@ -327,6 +327,7 @@ groups:
           runbook: docs/runbooks.md#the-archive-needs-attention
       - alert: SluiceArchiveGap
         expr: increase(sluice_archive_gaps_total[1h]) > 0
+        for: 1m
         labels: {severity: warning}
         annotations:
           summary: The archive of {{ $labels.job }} has a gap.

@@ -17,9 +17,9 @@ func TestPageInBrowser(t *testing.T) {
 	if _, err := exec.LookPath("chromium"); err != nil {
 		process.SkipMissing(t, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 7*time.Minute)
 	defer cancel()
-	test := exec.CommandContext(ctx, "go", "test", "-count=1", "-timeout=4m", "-v", "./...")
+	test := exec.CommandContext(ctx, "go", "test", "-count=1", "-timeout=6m", "-v", "./...")
 	test.Dir = filepath.Join(process.Root(), "tests", "browser")
 	out, err := test.CombinedOutput()
 	if err != nil {

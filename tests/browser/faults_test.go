@@ -40,7 +40,7 @@ var withoutRow = map[string]string{
 	"outage:stopped outage:rolling-restart outage:paused": "planned, and over in seconds",
 	"outage:sync-15ms outage:sync-40ms":                   "a working disk; the advice names it if it limits the load",
 	"outage:client-slow":                                  "it delays only that client; once it stalls, there is a row",
-	"scrubber scrub-reader":                               "overdue only after an hour; see the findings' and alerts' tests",
+	"scrubber scrub-reader":                               "overdue only after an hour; unit tests cover it",
 }
 
 func faults() []fault {
@@ -122,7 +122,10 @@ func slowFaults() []fault {
 			name: "a member is fenced", covers: "fence-keeper repair-requester outage:database-damaged",
 			kind: "fenced", alert: "SluiceMemberFenced", inject: fence,
 		},
-		{name: "writes are rejected", covers: "outage:burst", kind: "rejecting", alert: "SluiceRequestsRefused", inject: flood},
+		{
+			name: "writes are rejected", covers: "outage:burst", kind: "rejecting", alert: "SluiceRequestsRefused",
+			inject: flood,
+		},
 		{
 			name: "a watcher does not read", covers: "outage:client-stalled", kind: "watchers", alert: "SluiceWatchersBehind",
 			inject: stallWatcher,
@@ -345,7 +348,9 @@ func securePeer(t *testing.T, l *lab) func() {
 // readLast sends reads to the last member until the returned function is called.
 func (l *lab) readLast(t *testing.T) (stop func()) {
 	client := testkit.Connect(t, l.last)
-	return every(time.Millisecond, func(ctx context.Context) { _, _ = client.Get(ctx, "load", clientv3.WithSerializable()) })
+	return every(time.Millisecond, func(ctx context.Context) {
+		_, _ = client.Get(ctx, "load", clientv3.WithSerializable())
+	})
 }
 
 func fillLog(t *testing.T, l *lab) func() {

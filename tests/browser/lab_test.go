@@ -67,7 +67,9 @@ func (l *lab) path(setting string) string { return filepath.Join(l.dir, setting)
 // credentialFlags writes every kind of credential file. A member follows them even if its URLs use no TLS.
 func (l *lab) credentialFlags(t *testing.T) []string {
 	own := l.ca.Issue(t, "member")
-	flags := []string{"--auth-token=jwt,sign-method=HS256,priv-key=" + l.path("auth-token"), "--enable-distributed-tracing"}
+	flags := []string{
+		"--auth-token=jwt,sign-method=HS256,priv-key=" + l.path("auth-token"), "--enable-distributed-tracing",
+	}
 	write(t, l.path("auth-token"), rand.Text())
 	file := func(content []byte, settings ...string) {
 		for _, setting := range settings {

@@ -28,7 +28,7 @@ function backupCell(job) {
 
 function stateCell(m, cluster) {
   const h = m.health;
-  if (h.state === "healthy" && ["late", "silent"].includes(m.reach)) return ["not responding", "warn"]; // its last status is still valid
+  if (["healthy", "unknown"].includes(h.state) && ["late", "silent"].includes(m.reach)) return ["not responding", "warn"]; // its last status is still valid
   if (h.state === "healthy" && h.mismatch) return ["sees a mismatch", "warn"];
   const alarms = (m.figures && m.figures.alarms || []).filter((a) => a !== "UNKNOWN");
   if (h.state === "healthy" && alarms.length) return ["rejects writes", "bad"];
