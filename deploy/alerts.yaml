@@ -350,6 +350,14 @@ groups:
           summary: "A volume of {{ $labels.instance }} is down to its reserve."
           description: The member falls behind when the volume is full. Writes stop when too few voters have room.
           runbook: docs/runbooks.md#a-volume-is-nearly-full
+      - alert: SluiceCompactingEarly
+        expr: sluice_early_compaction_recent == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has compacted early, because the database was near its quota."
+          description: Writes go on, but clients that needed the lost revisions must list again.
+          runbook: docs/runbooks.md#history-is-compacted-early
       - alert: SluiceDefragPostponed
         expr: sluice_defrag_postponed == 1
         for: 15m

@@ -111,7 +111,11 @@ func slowFaults() []fault {
 			inject: blockDefrag,
 		},
 		{
-			name: "NOSPACE", covers: "alarmer auto-compact", kind: "alarm", alert: "SluiceNoSpaceAlarm",
+			name: "history is compacted early", covers: "auto-compact", kind: "early-compaction",
+			alert: "SluiceCompactingEarly", slow: true, inject: nearQuota,
+		},
+		{
+			name: "NOSPACE", covers: "alarmer", kind: "alarm", alert: "SluiceNoSpaceAlarm",
 			inject: raise(pb.AlarmType_NOSPACE),
 		},
 		{
@@ -278,6 +282,15 @@ func blockDefrag(t *testing.T, l *lab) func() {
 	_, err = l.client.Compact(t.Context(), deleted.Header.Revision+1, clientv3.WithCompactPhysical())
 	testkit.Check(t, err)
 	return undo
+}
+
+func nearQuota(t *testing.T, l *lab) func() {
+	undo := l.restart(t, "--auto-compaction-mode=quota", "--quota-backend-bytes=200MiB")
+	l.lead(t, l.last)
+	for range 150 {
+		l.retry(t, clientv3.OpPut("large", strings.Repeat("v", 1<<20)))
+	}
+	return then(func() { l.lead(t, l.first) }, undo)
 }
 
 // awaitApplied waits until the last member has applied all earlier writes.

@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -67,6 +68,13 @@ func TestQuotaModeCompactsEarlyAndSparesAWatcherOnAFollower(t *testing.T) {
 	eventually(t, func(context.Context) error {
 		if percent := percentInUse(); percent >= 70 {
 			return fmt.Errorf("%d%% of the quota is in use", percent)
+		}
+		return nil
+	})
+	eventually(t, func(ctx context.Context) error {
+		out, _ := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", follower.Client).CombinedOutput()
+		if !strings.Contains(string(out), leader.Name+" has compacted early") {
+			return fmt.Errorf("the status lacks the finding:\n%s", out)
 		}
 		return nil
 	})

@@ -35,6 +35,7 @@ type Status struct {
 	Defragmenting   bool `json:"defragmenting,omitempty"`   // automatically, or is about to
 	DefragDue       bool `json:"defragDue,omitempty"`       // waits for its turn to defragment
 	DefragPostponed bool `json:"defragPostponed,omitempty"` // for lack of disk space
+	CompactedEarly  bool `json:"compactedEarly,omitempty"`  // recently, because the quota was near
 
 	SlowDisk bool   `json:"slowDisk,omitempty"` // a recent log write took more than half of --disk-stall-max
 	Space    *Space `json:"space,omitempty"`    // nil without a reserve, and in the local status

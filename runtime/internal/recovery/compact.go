@@ -7,17 +7,20 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/autocompact"
 	"sluice/stages/apply/mvcc"
 )
 
 func (w *Workers) buildAutoCompact() {
-	count := autocompact.NewCounter(w.cfg.Metrics.Registry())
+	metrics := autocompact.NewMetrics(w.cfg.Metrics.Registry())
 	if !w.cfg.CompactNearQuota {
 		return
 	}
 	w.compactor = autocompact.New(w.env, autocompact.Config{
-		Retention: w.cfg.CompactRetention, Member: w.stages.Member, Watched: w.watched, Compact: w.compact, Count: count,
+		Retention: w.cfg.CompactRetention, Member: w.stages.Member, Watched: w.watched, Compact: w.compact,
+		Metrics:  metrics,
+		Announce: func(recent bool) { w.Board.Update(func(s *announce.Status) { s.CompactedEarly = recent }) },
 		Revisions: func() (current, compacted int64) {
 			view := w.stages.Store.View()
 			defer view.Release()

@@ -116,7 +116,7 @@ func (d *Daemon) pipelineHealth() (pipeline.Health, map[uint64]pipeline.MemberHe
 	for id, m := range h.Members {
 		out := pipeline.MemberHealth{
 			Role: m.Role, State: string(m.State), Mismatch: m.Mismatch, Defragmenting: m.Defragmenting,
-			DefragPostponed: m.DefragPostponed,
+			DefragPostponed: m.DefragPostponed, CompactedEarly: m.CompactedEarly,
 		}
 		if m.Scrub != nil {
 			out.Scrub = &pipeline.Job{Interval: m.Scrub.Interval.Seconds(), Last: m.Scrub.Last}

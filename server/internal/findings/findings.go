@@ -41,6 +41,7 @@ const (
 	FullPrefix    Kind = "prefix-quota"
 	OldScrub      Kind = "scrub"
 	Defrag        Kind = "defrag"
+	Compacted     Kind = "early-compaction"
 	BadCredential Kind = "credential"
 	Differing     Kind = "settings-differ"
 	Rejecting     Kind = "rejecting"
@@ -51,8 +52,8 @@ const (
 // order ranks the findings of one level: causes come before their symptoms.
 var order = []Kind{
 	PeerURL, NoLeader, Fenced, Repairing, Unreachable, Alarmed, Mismatch, Stalled, NoTolerance, LowVolume, Behind, Quota,
-	FullPrefix, OldBackup, OldArchive, OldScrub, Defrag, BadCredential, Ignored, Differing, Rejecting, SlowWatchers,
-	Telemetry, FullMailbox, Slow,
+	Compacted, FullPrefix, OldBackup, OldArchive, OldScrub, Defrag, BadCredential, Ignored, Differing, Rejecting,
+	SlowWatchers, Telemetry, FullMailbox, Slow,
 }
 
 // Finding is one thing that needs attention. Its texts contain member names as they are, so whoever shows them must
@@ -78,6 +79,7 @@ const (
 	runbookMismatch     = runbooks + "a-mismatch-without-a-majority"
 	runbookVolume       = runbooks + "a-volume-is-nearly-full"
 	runbookNoSpace      = runbooks + "nospace"
+	runbookCompacted    = runbooks + "history-is-compacted-early"
 	runbookBackups      = runbooks + "backups-are-failing"
 	runbookNoLeader     = runbooks + "there-is-no-leader"
 	runbookDown         = runbooks + "a-member-is-down"
@@ -135,6 +137,7 @@ type Member struct {
 	BackupError               string        // the last one, while attempts keep failing
 	ScrubInterval, ScrubAge   time.Duration // 0 if scrubs are off, or there was no clean one
 	DefragPostponed           bool
+	CompactedEarly            bool
 
 	ArchiveLag   time.Duration // age of the oldest change that the member does not know to be archived
 	ArchiveError string        // why its uploads fail

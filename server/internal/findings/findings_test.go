@@ -173,6 +173,10 @@ var scenarios = []struct {
 		change: func(c *Cluster) { c.Members[0].Figures.Features = Features{ExportFailing: true, LogDropping: true} },
 	},
 	{
+		name: "an early compaction", count: 1, want: `^warn early-compaction: m1 has compacted early`,
+		change: func(c *Cluster) { c.Members[0].CompactedEarly = true },
+	},
+	{
 		name: "a member that does not catch up", count: 1, want: `^warn behind: m3 is 2000 entries, and more than 10 s,`,
 		change: func(c *Cluster) {
 			leader := c.Members[0].Figures

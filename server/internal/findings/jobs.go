@@ -35,6 +35,10 @@ func (c Cluster) jobs(m Member) (found []Finding) {
 	if age := cmp.Or(m.ScrubAge, up); m.ScrubInterval > 0 && allScrub && age > 3*pass+time.Hour+jobGrace {
 		warn(OldScrub, runbookScrubs, fmt.Sprintf("%s has had no clean scrub for %s.", m.name(), Duration(age)))
 	}
+	if m.CompactedEarly {
+		warn(Compacted, runbookCompacted, m.name()+" has compacted early in the last 15 minutes, because the data in "+
+			"use was near the quota. Clients that needed the lost revisions must list again.")
+	}
 	if m.DefragPostponed {
 		warn(Defrag, runbookVolume, m.name()+" lacks the disk space for an automatic defragmentation.")
 	}

@@ -65,7 +65,7 @@ func (m Member) assessable(leader string) findings.Member {
 		if h.Scrub != nil {
 			out.ScrubInterval, out.ScrubAge = fromSeconds(h.Scrub.Interval), h.Scrub.age()
 		}
-		out.DefragPostponed = h.DefragPostponed
+		out.DefragPostponed, out.CompactedEarly = h.DefragPostponed, h.CompactedEarly
 		if h.Archive != nil {
 			out.ArchiveLag, out.ArchiveError = fromSeconds(h.Archive.Lag), h.Archive.Error
 			out.ArchiveProblem, out.ArchiveGapBefore = h.Archive.Problem, h.Archive.GapBefore

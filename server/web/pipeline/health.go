@@ -18,6 +18,7 @@ type MemberHealth struct {
 	Mismatch        bool   `json:"mismatch,omitempty"`
 	Defragmenting   bool   `json:"defragmenting,omitempty"`    // automatically
 	DefragPostponed bool   `json:"defrag_postponed,omitempty"` // for lack of disk space
+	CompactedEarly  bool   `json:"compacted_early,omitempty"`  // recently, because the quota was near
 	Scrub           *Job   `json:"scrub,omitempty"`            // nil if unknown
 	Backup          *Job   `json:"backup,omitempty"`           // likewise
 

@@ -14,6 +14,8 @@ const (
 	interval = 500 * time.Millisecond
 	// warnInterval spaces out the warnings about a retention that does not fit.
 	warnInterval = time.Minute
+	// noticeFor is how long a compaction is reported.
+	noticeFor = 15 * time.Minute
 )
 
 // Member is what a Worker needs of a member.
@@ -31,17 +33,32 @@ type Config struct {
 	Watched func() int64
 	// Compact returns once this member has deleted the history.
 	Compact func(ctx context.Context, revision int64) error
-	Count   prometheus.Counter
+	// Announce tells the peers whether this member has compacted recently.
+	Announce func(recent bool)
+	Metrics  Metrics
 }
 
-// NewCounter registers the metric. It replaces that of an earlier member with the same registry.
-func NewCounter(registry prometheus.Registerer) prometheus.Counter {
-	c := prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "sluice_early_compactions_total", Help: "Compactions that this member began because the quota was near.",
-	})
-	registry.Unregister(c)
-	registry.MustRegister(c)
-	return c
+// Metrics reports a Worker's actions.
+type Metrics struct {
+	count  prometheus.Counter
+	recent prometheus.Gauge
+}
+
+// NewMetrics registers the metrics. They replace those of an earlier member with the same registry.
+func NewMetrics(registry prometheus.Registerer) Metrics {
+	m := Metrics{
+		count: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "sluice_early_compactions_total", Help: "Compactions that this member began because the quota was near.",
+		}),
+		recent: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "sluice_early_compaction_recent", Help: "1 for 15 minutes after such a compaction.",
+		}),
+	}
+	for _, c := range []prometheus.Collector{m.count, m.recent} {
+		registry.Unregister(c)
+		registry.MustRegister(c)
+	}
+	return m
 }
 
 // Worker carries out the core's plans.
@@ -50,9 +67,10 @@ type Worker struct {
 	cfg Config
 
 	// Owned by Run.
-	core     core
-	started  time.Time
-	warnedAt time.Time
+	core        core
+	started     time.Time
+	warnedAt    time.Time
+	compactedAt time.Time // zero unless it is reported
 }
 
 // New returns the Worker of the member env.
@@ -71,6 +89,11 @@ func (w *Worker) Run(ctx context.Context) error {
 }
 
 func (w *Worker) review(ctx context.Context) {
+	if !w.compactedAt.IsZero() && time.Since(w.compactedAt) >= noticeFor {
+		w.cfg.Metrics.recent.Set(0)
+		w.cfg.Announce(false)
+		w.compactedAt = time.Time{}
+	}
 	_, inUse, quota := w.cfg.Member.DBSize()
 	if quota <= 0 {
 		return
@@ -98,7 +121,10 @@ func (w *Worker) compact(ctx context.Context, p plan, fields []zap.Field) {
 		fields = append(fields, zap.String("limited-by", string(p.limit)))
 	}
 	w.env.Log.Warn("compacting early because the quota is near", fields...)
-	w.cfg.Count.Inc()
+	w.cfg.Metrics.count.Inc()
+	w.cfg.Metrics.recent.Set(1)
+	w.cfg.Announce(true)
+	w.compactedAt = time.Now()
 	if err := w.cfg.Compact(ctx, p.revision); err != nil && ctx.Err() == nil {
 		w.env.Log.Warn("early compaction failed; it will be retried", append(fields, zap.Error(err))...)
 	}

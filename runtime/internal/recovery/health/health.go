@@ -33,6 +33,7 @@ type Member struct {
 	Mismatch        bool // a scrub has found a difference that is not resolved
 	Defragmenting   bool
 	DefragPostponed bool              // for lack of disk space
+	CompactedEarly  bool              // recently, because the quota was near
 	Scrub, Backup   *Job              // nil if unknown
 	Archive         *announce.Archive // nil if it is off or unknown
 }
@@ -52,7 +53,7 @@ func Describe(peers []roles.Peer) Cluster {
 		if m.State == Healthy || m.State == Fenced { // during a repair, a member announces only that
 			s := p.Status
 			m.Mismatch, m.Defragmenting, m.Archive = s.Mismatch, s.Defragmenting, s.Archive
-			m.DefragPostponed = s.DefragPostponed
+			m.DefragPostponed, m.CompactedEarly = s.DefragPostponed, s.CompactedEarly
 			m.Scrub = &Job{Interval: s.ScrubInterval, Last: s.LastCleanPass}
 			m.Backup = &Job{Interval: s.BackupInterval, Last: s.LastBackup, Error: s.BackupError}
 		}

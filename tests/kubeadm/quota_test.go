@@ -1,0 +1,43 @@
+package kubeadm
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/runtime/longtest"
+)
+
+// The API server's own compaction is too rare for this quota, and finds its revision compacted already.
+func TestAPIServerWritesSeveralTimesTheQuotaInQuotaMode(t *testing.T) {
+	longtest.Only(t)
+	const quota, objectBytes = 16 << 20, 80 << 10
+	_, apiServer := process.NeedKubeadm(t)
+	member := testkit.StartMember(t, "--auto-compaction-mode=quota", fmt.Sprint("--quota-backend-bytes=", quota))
+	api := startAPIServer(t, apiServer, member.Client, "--etcd-compaction-interval=10s")
+	tr := startTraffic(t, api)
+	tr.awaitProgress()
+
+	write := func(method, path string, version int) {
+		body := fmt.Sprintf(`{"metadata": {"name": "large"}, "data": {"text": "%d%s"}}`,
+			version, strings.Repeat("x", objectBytes))
+		url := api.URL + "/api/v1/namespaces/kube-system/configmaps" + path
+		response, err := request(testkit.Within(t, waitTimeout), api.Client, method, url, body)
+		check(t, err)
+		check(t, response.Body.Close())
+	}
+	write(http.MethodPost, "", 0)
+	for version := range 5 * quota / objectBytes / 2 {
+		write(http.MethodPut, "/large", version+1)
+		time.Sleep(40 * time.Millisecond)
+	}
+	tr.awaitProgress()
+	tr.stop()
+	if early := strings.Count(member.Log(), "compacting early"); early == 0 || tr.lists != 1 {
+		t.Errorf("after %d early compactions, the watch has needed %d lists", early, tr.lists)
+	}
+}
