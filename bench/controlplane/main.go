@@ -1,6 +1,6 @@
 // Command controlplane measures the CPU time and peak memory of three members under a real Kubernetes control plane,
 // for Sluice and for etcd. It then runs the apiserver workload of sluice bench at the same pace, and fails unless that
-// predicts both ratios. It needs Linux. See docs/benchmarks.md.
+// predicts both ratios. It needs Linux. See docs/development.md.
 //
 //	go run ./bench/controlplane
 //	go run ./bench/controlplane -alone -duration 30s -profiles /tmp/profiles
