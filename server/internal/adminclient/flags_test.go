@@ -143,7 +143,6 @@ func TestVariablesDoNotDivertACommandThatNamesItsMember(t *testing.T) {
 		exported + "ETCD_DATA_DIR=d":                               "Using the member in d, not ETCDCTL_ENDPOINTS",
 
 		"ETCDCTL_CACERT=gone --data-dir d":                       "at d login",
-		"ETCDCTL_CERT=crt ETCDCTL_USER=u:p --endpoint a:1":       "at http://a:1 login=u/p/",
 		"ETCDCTL_CACERT=gone --endpoint https://a:1":             "Ignoring etcdctl's variables",
 		"ETCDCTL_COMMAND_TIMEOUT=soon --endpoint a:1":            "at http://a:1 login=// timeout=10s",
 		"ETCDCTL_WRITE_OUT=json":                                 "as table",
@@ -157,6 +156,25 @@ func TestVariablesDoNotDivertACommandThatNamesItsMember(t *testing.T) {
 	socket.SetUnlinkOnClose(false) // as after a crash
 	testkit.Check(t, socket.Close())
 	wantTargets(t, map[string]string{exported: "at https://other:1 "})
+}
+
+func TestVariablesForTLSAllowPlainHTTPOnlyWhereItIsServed(t *testing.T) {
+	enterDirectory(t)
+	plain := httptest.NewServer(http.NotFoundHandler())
+	defer plain.Close()
+	secure := httptest.NewTLSServer(http.NotFoundHandler())
+	defer secure.Close()
+	toPlain, toSecure := plain.Listener.Addr().String(), secure.Listener.Addr().String()
+	for _, variables := range []string{
+		"ETCDCTL_CACERT=ca", "ETCDCTL_CACERT=gone", "ETCDCTL_CERT=crt", "ETCDCTL_CACERT=ca ETCDCTL_COMMAND_TIMEOUT=30",
+	} {
+		line := variables + " ETCDCTL_USER=u:p --endpoints "
+		wantTargets(t, map[string]string{
+			line + toSecure:                 "at " + secure.URL,
+			line + toSecure + "," + toPlain: "at " + secure.URL,
+			line + toPlain + "," + toSecure: "at " + plain.URL,
+		})
+	}
 }
 
 func TestFailureNamesAMissingPortAndTheDefault(t *testing.T) {

@@ -9,10 +9,8 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 
 	"golang.org/x/term"
@@ -123,6 +121,7 @@ func vacant(dataDir string) bool {
 func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 	given := f.conn
 	errVariables := f.conn.ReadVariables(f.getenv)
+	onlyVariablesAskForTLS := f.conn.Secure() && !given.Secure()
 	config, err := f.conn.TLS()
 	if err = cmp.Or(errVariables, f.conn.Check(), err); err != nil {
 		if !named {
@@ -142,37 +141,38 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 		}
 	}
 	t.TLS, t.Flags = config, f.conn.TLSArgs()
-	switch {
-	case !named || config == nil || given.Secure():
-	case len(t.Endpoints) == 0:
-		t.TLSOptional = true
-	case servePlainHTTP(t.Endpoints):
-		t.TLSOptional = true
-		_, _ = fmt.Fprintf(stderr, "Not using TLS: %s serves plain HTTP. Write https:// to require TLS.\n", f.Endpoint)
+	if named && onlyVariablesAskForTLS {
+		t.TLSOptional = len(t.Endpoints) == 0
+		addSchemes(t.Endpoints, stderr)
 	}
 	return nil
 }
 
-// servePlainHTTP reports whether one of the endpoints that have no scheme responds without TLS.
-func servePlainHTTP(endpoints []string) bool {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	var plain atomic.Bool
+// addSchemes completes the endpoints that have no scheme. Only one that responds without TLS gets http, so that no
+// password is sent in the clear to a TLS port.
+func addSchemes(endpoints []string, stderr io.Writer) {
+	plain := make([]bool, len(endpoints))
 	var probes sync.WaitGroup
-	for _, endpoint := range slices.DeleteFunc(slices.Clone(endpoints), hasScheme) {
+	for i, endpoint := range endpoints {
+		u, err := connflags.ParseEndpoint(endpoint, true)
+		if err != nil || strings.Contains(endpoint, "://") {
+			continue
+		}
 		probes.Go(func() {
-			u, err := connflags.ParseEndpoint(endpoint, false)
-			if err == nil && (connflags.Probe{URL: u}).ServesPlainHTTP(ctx) {
-				plain.Store(true)
-				cancel()
+			if plain[i] = (connflags.Probe{URL: u}).ServesPlainHTTP(context.Background()); plain[i] {
+				u.Scheme = "http"
 			}
+			endpoints[i] = u.String()
 		})
 	}
 	probes.Wait()
-	return plain.Load()
+	for i, endpoint := range endpoints {
+		if plain[i] {
+			_, _ = fmt.Fprintf(stderr, "Not using TLS: %s serves plain HTTP. Write https:// to require TLS.\n",
+				strings.TrimPrefix(endpoint, "http://"))
+		}
+	}
 }
-
-func hasScheme(endpoint string) bool { return strings.Contains(endpoint, "://") }
 
 func readPassword(user string, prompt io.Writer) (string, error) {
 	fd := int(os.Stdin.Fd())
