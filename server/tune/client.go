@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 
 	"sluice/server/internal/adminclient"
 	"sluice/server/web/pipeline"
@@ -45,7 +47,7 @@ func newClient(t adminclient.Target) (*Client, error) {
 }
 
 // connect returns the client that the flags describe. If ETCDCTL_ENDPOINTS names several members, it shows them all,
-// but changes them only with --cluster.
+// but changes them only with --cluster. A change names the endpoints if the command line does not.
 func (o *options) connect(stderr io.Writer) (*Client, error) {
 	target, err := o.Target(stderr)
 	if err != nil {
@@ -57,6 +59,13 @@ func (o *options) connect(stderr io.Writer) (*Client, error) {
 				"add --cluster to change all, or choose one with --endpoints")}
 		}
 		o.AllMembers = true
+	}
+	if o.writes() && o.Endpoint == "" && len(target.Endpoints) > 0 {
+		origin := "from ETCDCTL_ENDPOINTS"
+		if target.Guessed {
+			origin = "the default endpoint"
+		}
+		_, _ = fmt.Fprintf(stderr, "Using %s (%s).\n", strings.Join(target.Endpoints, ","), origin)
 	}
 	return newClient(target)
 }

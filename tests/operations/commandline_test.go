@@ -81,7 +81,7 @@ func TestEveryCommandWorksWithEtcdctlsVariables(t *testing.T) {
 		return nil
 	})
 	s.run(2, "tune mailbox-watch=77", "add --cluster")
-	s.run(0, "tune --cluster mailbox-watch=77")
+	s.run(0, "tune --cluster mailbox-watch=77", "Using "+first.Client, "(from ETCDCTL_ENDPOINTS)")
 	if out := s.run(0, "tune mailbox-watch -w json"); strings.Count(out, `"77"`) != 3 {
 		t.Errorf("want the setting of three members:\n%s", out)
 	}
@@ -103,10 +103,13 @@ func TestEveryCommandWorksWithEtcdctlsVariables(t *testing.T) {
 	app.run(1, "usage", "permission denied")
 	secure.with("SLUICE_DEFAULT_ENDPOINT="+strings.TrimPrefix(first.Client, "https://")).run(0, "usage")
 
+	otherCA := process.NewCA(t, "other")
+	other := secure.with("ETCDCTL_CACERT=" + newSecrets(t, inPlace, otherCA, otherCA.Issue(t, "root")).path("ca"))
 	for _, command := range []string{"status", "history k", "bench"} {
 		at := command + " --endpoints "
 		bare.run(1, at+strings.TrimPrefix(first.Client, "https://"), "this port expects TLS: use "+first.Client)
 		bare.run(1, at+first.Client, "--cacert or ETCDCTL_CACERT")
+		other.run(1, at+first.Peer, "it may belong to a peer port")
 		trusting.run(1, at+first.Client, "needs a client certificate")
 		secure.run(1, at+first.Peer, "this is a peer port: use the member's client URL, "+first.Client)
 	}
@@ -128,7 +131,7 @@ func TestCommandsWithoutTLSNameTheWrongPortOrScheme(t *testing.T) {
 		s.run(1, at+metrics, "this is a metrics port")
 		s.run(1, at+https(d.Client), "this port does not use TLS: use "+d.Client)
 	}
-	s.with("SLUICE_DEFAULT_ENDPOINT="+d.Client).run(0, "tune mailbox-watch=77", "77")
+	s.with("SLUICE_DEFAULT_ENDPOINT="+d.Client).run(0, "tune mailbox-watch=77", "77", "(the default endpoint)")
 }
 
 func TestInvalidArgumentsHaveExitStatus2(t *testing.T) {
