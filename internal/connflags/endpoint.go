@@ -115,8 +115,8 @@ func (p Probe) otherSecurity(ctx context.Context, err error) string {
 	}
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
 		if p.TLS != nil && p.TLS.RootCAs != nil {
-			return "the CA in --cacert or ETCDCTL_CACERT has not signed this certificate: it may belong to a peer port " +
-				"or another cluster"
+			return "the CA in --cacert or ETCDCTL_CACERT has not signed this certificate: " +
+				"it may belong to a peer port or another cluster"
 		}
 		return "name the CA of the member's certificate with --cacert or ETCDCTL_CACERT"
 	}
