@@ -56,6 +56,14 @@ func TestParseStillAcceptsRuleSyntaxInAnUnquotedName(t *testing.T) {
 	}
 }
 
+func TestDistinguishedNameRemainsOneUsableRule(t *testing.T) {
+	const name = "/dn/cn=a,user=bob/"
+	list, err := Usable("prefix=" + name + ":keys-max=1,user=b:weight=5")
+	if err != nil || len(list) != 2 || list[0].Prefix != name {
+		t.Errorf("%+v, %v", list, err)
+	}
+}
+
 func TestAnyNameSurvivesFormatting(t *testing.T) {
 	parts := []string{"a", ":", ",", ";", " ", "\n", "\t", `"`, "`", "=", "prefix=", "user =", "keys-max=1", "\xff"}
 	r := rand.New(rand.NewPCG(1, 2))
@@ -73,6 +81,10 @@ func TestAnyNameSurvivesFormatting(t *testing.T) {
 
 func TestSuspiciousRulesGetAWarning(t *testing.T) {
 	for text, says := range map[string]string{
+		"prefix=/a/::keys-max=3":                  "ends with a colon",
+		"prefix=/a/,/b/:keys-max=3":               "list of prefixes",
+		"prefix=/a/:key-max=3:bytes-max=3":        "a part of a rule",
+		"prefix=app::keys-max=3":                  "",
 		"prefix=/jobs/*:keys-max=1":               "rule 1 contains an asterisk",
 		"user=a:weight=1;prefix='/a/':keys-max=1": "rule 2 begins with a quotation mark",
 		"prefix=“/a/”:keys-max=1":                 "quotation mark",

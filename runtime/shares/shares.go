@@ -110,7 +110,7 @@ func parseSubject(rule string, strict bool) (s propose.Share, given string, err 
 	switch {
 	case err != nil:
 		return s, "", err
-	case strict && !strings.HasPrefix(value, `"`) && ruleSyntax.MatchString(name):
+	case strict && !strings.HasPrefix(value, `"`) && ruleSyntax.MatchString(name) && optionsBegun.MatchString(name):
 		return s, "", fmt.Errorf("the name %q contains a part of a rule: write one colon after the name, separate "+
 			"options with commas and rules with semicolons, or put the name in double quotes", name)
 	case kind == "prefix":

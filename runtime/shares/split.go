@@ -14,6 +14,8 @@ var (
 	nextRule    = regexp.MustCompile(`[,\s]+(user|prefix)\s*=`)
 	// ruleSyntax matches a name that has swallowed a part of a rule, because a separator is wrong.
 	ruleSyntax = regexp.MustCompile(`[:,\s](user|prefix|` + optionNames + `)\s*=`)
+	// optionsBegun matches a text that is more than a name. Without that, "cn=a,user=b" is one name.
+	optionsBegun = regexp.MustCompile(`:|(^|[,\s])(` + optionNames + `)\s*=`)
 )
 
 // split returns the texts of the rules. A rule ends at a semicolon or line break, unless one of its options follows.
@@ -25,8 +27,11 @@ func split(text string) (rules []string) {
 		}
 		end := endOfRule(text, ";\n")
 		start := endOfName(text)
-		if next := nextRule.FindStringIndex(text[start:end]); next != nil {
-			end = start + next[0]
+		for _, next := range nextRule.FindAllStringIndex(text[start:end], -1) {
+			if optionsBegun.MatchString(text[start : start+next[0]]) {
+				end = start + next[0]
+				break
+			}
 		}
 		rule := strings.TrimRight(text[:end], ", \t\r")
 		switch text = text[end:]; {

@@ -2,6 +2,7 @@ package shares
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -26,10 +27,16 @@ func Warning(list []propose.Share) string {
 	return strings.Join(warnings, "; ")
 }
 
+var misspeltOption = regexp.MustCompile(`:[\w-]+=\d`)
+
 func slipIn(name string) string {
 	switch {
-	case ruleSyntax.MatchString(name):
+	case ruleSyntax.MatchString(name), misspeltOption.MatchString(name):
 		return "contains a part of a rule"
+	case strings.HasSuffix(name, "/:"):
+		return "ends with a colon"
+	case strings.Contains(name, ",/"), strings.Contains(name, ", /"):
+		return "looks like a list of prefixes"
 	case strings.Contains(name, "*"):
 		return "contains an asterisk"
 	case strings.IndexAny(strings.TrimSpace(name), `'"‘“`+"`") == 0:
