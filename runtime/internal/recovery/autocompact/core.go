@@ -50,6 +50,11 @@ type core struct {
 }
 
 func (c *core) observe(r reading) {
+	if c.ages == nil && r.percent >= urgentPercent { // there is no room to wait for growth, so assume that it was even
+		for p := range r.percent {
+			c.lastAt[p] = r.compactRevision + (r.revision-r.compactRevision)*int64(p)/int64(r.percent)
+		}
+	}
 	for p := r.percent; p < len(c.lastAt); p++ {
 		c.lastAt[p] = r.revision
 	}

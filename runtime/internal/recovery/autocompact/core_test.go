@@ -104,6 +104,18 @@ func TestLiveDataIsNotCompactedOverAndOver(t *testing.T) {
 	}
 }
 
+func TestHistoryFromBeforeAStartIsCompactedIfTheQuotaIsFull(t *testing.T) {
+	s := newStore(0, 0)
+	for range 100 {
+		s.write(quota/100, 0)
+	}
+	s.core = core{}
+	s.observe(s.now)
+	if p := s.plan(s.now, 0); p.revision != 50 {
+		t.Errorf("the plan is %+v, want half of the history", p)
+	}
+}
+
 func TestRetentionThatDoesNotFitIsNamed(t *testing.T) {
 	s := newStore(time.Hour, 0)
 	for range 80 {
