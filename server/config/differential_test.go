@@ -138,6 +138,9 @@ func TestConfigurationMeansTheSameAsInEtcd(t *testing.T) {
 // or spaces, a listener may omit its host, and log outputs are opened only after parsing. Some values of older
 // versions of etcd are still accepted.
 func lenientFlag(in parserInput, etcdError string) bool {
+	if strings.Contains(etcdError, `auto-compaction-mode "quota"`) { // a mode of Sluice's own
+		return true
+	}
 	return extendedNumber.MatchString(in.String()) || strings.Contains(etcdError, "binding (http://:") ||
 		strings.Contains(etcdError, "open sink") || legacyInput.MatchString(in.String())
 }

@@ -60,7 +60,7 @@ func flagsWithValues(help string) (args []string) {
 }
 
 func TestEveryReleasedFlagStillParses(t *testing.T) {
-	released, current := process.NeedLatestRelease(t), process.NeedSluice(t)
+	released, current := process.NeedLatestRelease(t), testkit.Sluice(t)
 	for _, command := range []string{
 		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive", "gateway start",
 		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local", "bench compare",
@@ -82,7 +82,7 @@ func TestEveryReleasedFlagStillParses(t *testing.T) {
 }
 
 func TestReleasedCommandLinesDoWhatTheyDid(t *testing.T) {
-	released, current := process.NeedLatestRelease(t), process.NeedSluice(t)
+	released, current := process.NeedLatestRelease(t), testkit.Sluice(t)
 	d := testkit.StartMember(t)
 	client := testkit.Connect(t, d)
 	for _, op := range []clientv3.Op{
