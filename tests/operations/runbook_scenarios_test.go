@@ -51,7 +51,7 @@ var runbooksWithoutCommands = []string{
 	"The leader waits for its followers", "Watchers are behind", "A read view is held",
 	"Connections are near the limit", "A certificate expires or does not load", "Log lines or spans are dropped",
 	"A setting is ignored", "A prefix quota is full", "Settings differ between members",
-	"A peer URL matches no listener", "A member is behind",
+	"A peer URL matches no listener", "A member is behind", "History is compacted early",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.
