@@ -22,6 +22,9 @@ import (
 	"sluice/runtime/longtest"
 )
 
+// fillKeys numbers the keys, so that a second fill overwrites none.
+var fillKeys atomic.Int64
+
 // fillToAlarm puts values of 1 MiB from several clients until each gets NOSPACE. It returns how many succeeded.
 func (s *server) fillToAlarm(t *testing.T, clients int) int64 {
 	t.Helper()
@@ -31,7 +34,7 @@ func (s *server) fillToAlarm(t *testing.T, clients int) int64 {
 	for range clients {
 		writers.Go(func() {
 			for n := attempts.Add(1); n < 1000 && ctx.Err() == nil; n = attempts.Add(1) {
-				_, err := s.c.Put(ctx, fmt.Sprintf("big/%04d", n), fillValue)
+				_, err := s.c.Put(ctx, fmt.Sprintf("big/%04d", fillKeys.Add(1)), fillValue)
 				if errors.Is(err, rpctypes.ErrNoSpace) {
 					return
 				} else if err == nil {
@@ -97,6 +100,14 @@ func TestFillingVolumeRaisesNoSpaceAndRecovers(t *testing.T) {
 	start(t, d)
 	s, ctx := attach(t, d), within(t, 2*time.Minute)
 	stored := s.fillToAlarm(t, 16)
+	// If log segments caused the alarm, it ends when they are purged. Go on until the database fills the volume.
+	for lowSince := time.Now(); time.Since(lowSince) < 3*time.Second && ctx.Err() == nil; {
+		time.Sleep(50 * time.Millisecond)
+		if _, health := probePage(t, d, "/health"); !strings.Contains(health, "the data volume has") {
+			stored += s.fillToAlarm(t, 1)
+			lowSince = time.Now()
+		}
+	}
 	checkLowSpace(t, d, "data")
 	// Of the 48 MiB above the reserve, log segments and replaced pages take a part that depends on the batches.
 	if got := s.get(t, "big/", clientv3.WithPrefix(), clientv3.WithCountOnly()).Count; got != stored || got < 16 {
