@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -129,12 +130,20 @@ func eval[T any](t *testing.T, b *tab, script string) (v T) {
 	return v
 }
 
+// navigated matches the errors of a script whose page was replaced, as by a redirect.
+var navigated = regexp.MustCompile(`Cannot find context|context was destroyed|target navigated`)
+
 // await returns how long it took until a condition held on the page, which is looked at in every frame.
 func (b *tab) await(condition string, most time.Duration) (time.Duration, error) {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(b.ctx, most)
 	defer cancel()
-	err := chromedp.Run(ctx, chromedp.Poll(condition, nil, chromedp.WithPollingTimeout(0)))
+	poll := func() error { return chromedp.Run(ctx, chromedp.Poll(condition, nil, chromedp.WithPollingTimeout(0))) }
+	err := poll()
+	for err != nil && ctx.Err() == nil && navigated.MatchString(err.Error()) {
+		time.Sleep(50 * time.Millisecond)
+		err = poll()
+	}
 	if err != nil {
 		var shown string
 		_ = chromedp.Run(b.ctx, chromedp.Evaluate(`document.body.innerText.slice(0, 600)`, &shown))
