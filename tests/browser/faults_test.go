@@ -213,7 +213,11 @@ func freeze(t *testing.T, l *lab) func() {
 }
 
 func delayLinks(_ *testing.T, l *lab) func() {
-	l.Links.Delay("", "", 120*time.Millisecond)
+	for _, from := range l.Members {
+		for _, to := range l.Members {
+			l.Links.Delay(from.Name, to.Name, 120*time.Millisecond)
+		}
+	}
 	return l.Links.Heal
 }
 
