@@ -19,7 +19,7 @@ var (
 )
 
 // split returns the texts of the rules. A rule ends at a semicolon or line break, unless one of its options follows.
-// It also ends at a comma or space before another rule.
+// Once its options have begun, it also ends at a comma or space before another rule.
 func split(text string) (rules []string) {
 	for {
 		if text = strings.TrimLeft(text, ",; \t\r\n"); text == "" {

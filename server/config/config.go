@@ -63,7 +63,7 @@ type Config struct {
 	CompactionBatchLimit            int
 	CompactionSleepInterval         time.Duration
 	AutoCompactionMode              string        // "periodic", "revision" or "quota"
-	AutoCompactionRetention         time.Duration // in revision mode the number of revisions; 0 is off
+	AutoCompactionRetention         time.Duration // in revision mode the number of revisions; 0 is off, except in quota mode
 	AutoCompactionRetentionText     string        // as it was given
 	CorruptCheckTime                time.Duration
 	CompactHashCheckTime            time.Duration

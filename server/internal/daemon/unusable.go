@@ -30,7 +30,7 @@ func checkExporter(c *config.Config) error {
 // ignoredGauge makes ignored settings visible to alerts. The feature that one turns off reports nothing itself.
 func ignoredGauge(c *config.Config) prometheus.GaugeFunc {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "sluice_ignored_settings", Help: "Variables and file keys that the member could not use at its start.",
+		Name: "sluice_ignored_settings", Help: "Variables, file keys and saved settings that the member could not use.",
 	}, func() float64 { return float64(len(c.Ignored)) }) // the saved settings are read later
 }
 

@@ -11,7 +11,7 @@ type Compaction string
 
 // The values of Compaction.
 const (
-	CompactionAutomatic Compaction = "automatic" // this member has --auto-compaction-retention
+	CompactionAutomatic Compaction = "automatic" // this member compacts while it leads
 	CompactionRecent    Compaction = "recent"    // a client or another member has compacted within the last hour
 	CompactionStopped   Compaction = "stopped"   // not within the last hour
 	CompactionNever     Compaction = "never"

@@ -4,6 +4,7 @@
 // percentage that is not compacted is the baseline. The leader compacts once the data in use is at 70% and has taken a
 // third of the room above the baseline. It keeps the newer half of the growth since the baseline. So a database that is
 // mostly live data is not compacted over and over, and requests that began recently keep their revision.
+// A member that starts at 90% or more has seen no growth, and assumes that it was even across the history.
 //
 // The retention always limits a compaction. It is measured in running time, so a member that has restarted keeps
 // everything until the retention has passed. Watchers on any member limit it until the data in use is at 90%.

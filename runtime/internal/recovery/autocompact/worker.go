@@ -51,7 +51,7 @@ func NewMetrics(registry prometheus.Registerer) Metrics {
 			Name: "sluice_early_compactions_total", Help: "Compactions that this member began because the quota was near.",
 		}),
 		recent: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "sluice_early_compaction_recent", Help: "1 for 15 minutes after such a compaction.",
+			Name: "sluice_early_compaction_recent", Help: "1 for 15 minutes after this member has compacted early.",
 		}),
 	}
 	for _, c := range []prometheus.Collector{m.count, m.recent} {
