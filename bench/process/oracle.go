@@ -1,5 +1,5 @@
 // Package process builds and runs daemons for measurements and end-to-end tests: Sluice from this tree,
-// and the reference (etcd, etcdctl, etcdutl 3.7.3) from the module in bench/oracle. Every process listens
+// and the reference (etcd, etcdctl, etcdutl 3.7.4) from the module in bench/oracle. Every process listens
 // on loopback only and is killed when its owner ends.
 package process
 
@@ -20,7 +20,7 @@ import (
 type Tools struct{ Etcd, Etcdctl, Etcdutl string }
 
 // oracleVersion names the cache folder: a new version builds anew.
-const oracleVersion = "3.7.3"
+const oracleVersion = "3.7.4"
 
 var (
 	oracle = sync.OnceValues(buildOracle)
