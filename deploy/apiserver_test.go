@@ -83,10 +83,10 @@ func controllerObjects(t *testing.T, set kubeObject) []kubeObject {
 		return kubeObject{APIVersion: "v1", Kind: kind, text: text}
 	}
 	claim := templates.Spec.VolumeClaimTemplates[0]
-	volumes := fmt.Sprintf("{volumes: [{name: %s, persistentVolumeClaim: {claimName: first}}], ", claim.Metadata.Name)
+	volumes := fmt.Sprintf(`"volumes": [{name: %s, persistentVolumeClaim: {claimName: first}}, `, claim.Metadata.Name)
 	return []kubeObject{
 		object("PersistentVolumeClaim", string(claim.Spec)),
-		object("Pod", strings.Replace(string(templates.Spec.Template.Spec), "{", volumes, 1)),
+		object("Pod", strings.Replace(string(templates.Spec.Template.Spec), `"volumes":[`, volumes, 1)),
 	}
 }
 

@@ -6,16 +6,18 @@
 #   http://localhost:16686            Jaeger: services sluice-m1, sluice-m2 and sluice-m3
 #   http://localhost:3000             Grafana: dashboard "Sluice stages"
 #   http://localhost:9090/alerts      Prometheus
+#
+# After a change, `up` restarts all members at once. docs/deployment.md restarts one at a time.
 name: sluice
 
 x-member: &member
   image: localhost/sluice
-  build: {context: .., dockerfile: deploy/Containerfile}
-  restart: on-failure
+  pull_policy: never # m1 builds it, or image.sh; remove this line for an image from a registry
+  restart: unless-stopped
   stop_grace_period: 30s
-  read_only: true
+  read_only: true # /tmp is a volume, because commands such as `sluice archive verify` rebuild a database there
   cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
+  security_opt: ["no-new-privileges=true"]
   ulimits: {nofile: 65536}
   depends_on: [jaeger]
   #mem_limit: 2g # for production: the member sizes itself from it
@@ -34,7 +36,8 @@ x-environment: &environment
 
   # For production, run each member on its own machine, and uncomment these lines. See docs/production.md.
   # Mount its certificates at /etc/sluice/pki, and add AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for the archive.
-  # TLS, with certificates for clients and peers. Change their URLs to https too, then run `etcdctl auth enable`.
+  # TLS, with certificates for clients and peers. Before the first start, change their URLs to https too.
+  # AFTERWARDS THAT STOPS THE CLUSTER: follow "Turning on TLS" in docs/security.md. Then run `etcdctl auth enable`.
   #ETCD_CERT_FILE: /etc/sluice/pki/server.crt
   #ETCD_KEY_FILE: /etc/sluice/pki/server.key
   #ETCD_TRUSTED_CA_FILE: /etc/sluice/pki/client-ca.crt
@@ -59,6 +62,7 @@ x-environment: &environment
 services:
   m1:
     <<: *member
+    build: {context: .., dockerfile: deploy/Containerfile}
     environment:
       <<: *environment
       ETCD_NAME: m1
@@ -66,7 +70,7 @@ services:
       ETCD_ADVERTISE_CLIENT_URLS: http://m1:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://m1:2380
     ports: ["127.0.0.1:2379:2379"]
-    volumes: ["m1:/var/lib/sluice"]
+    volumes: ["m1:/var/lib/sluice", /tmp]
   m2:
     <<: *member
     environment:
@@ -76,7 +80,7 @@ services:
       ETCD_ADVERTISE_CLIENT_URLS: http://m2:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://m2:2380
     ports: ["127.0.0.1:12379:2379"]
-    volumes: ["m2:/var/lib/sluice"]
+    volumes: ["m2:/var/lib/sluice", /tmp]
   m3:
     <<: *member
     environment:
@@ -86,7 +90,7 @@ services:
       ETCD_ADVERTISE_CLIENT_URLS: http://m3:2379
       ETCD_INITIAL_ADVERTISE_PEER_URLS: http://m3:2380
     ports: ["127.0.0.1:22379:2379"]
-    volumes: ["m3:/var/lib/sluice"]
+    volumes: ["m3:/var/lib/sluice", /tmp]
 
   jaeger:
     image: docker.io/jaegertracing/jaeger:2.12.0

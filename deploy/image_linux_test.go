@@ -21,7 +21,7 @@ func imageStage(t *testing.T, suffix string) string {
 
 // kubeadm's files belong to root, and a variable would conflict with a flag in its manifest.
 func TestKubeadmImageSetsNoUserOrVariable(t *testing.T) {
-	stage := imageStage(t, "/static-debian12 AS kubeadm")
+	stage := imageStage(t, "AS kubeadm")
 	if found := regexp.MustCompile(`(?m)^(USER|ENV|VOLUME) .*`).FindString(stage); found != "" {
 		t.Errorf("the stage has %q", found)
 	}
@@ -37,7 +37,7 @@ func checkImages(t *testing.T, clone string) {
 		run(t, clone, buildEnviron, "sh", "-ec", out.Replace(command[1]))
 	}
 	copies := regexp.MustCompile(`(?m)^COPY --from=build (/out/.*) (\S+)$`)
-	for stage, program := range map[string]string{"AS kubeadm": "etcd", ":nonroot": "sluice"} {
+	for stage, program := range map[string]string{"AS kubeadm": "etcd", "AS sluice": "sluice"} {
 		root := t.TempDir()
 		for _, c := range copies.FindAllStringSubmatch(imageStage(t, stage), -1) {
 			if err := os.MkdirAll(root+c[2], 0o755); err != nil {

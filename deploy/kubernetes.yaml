@@ -40,7 +40,8 @@ data:
   # Mount a Secret at /etc/sluice/pki. Its certificates must name every member, such as
   # sluice-0.sluice.NAMESPACE.svc, and sluice-client.NAMESPACE.svc.
   # Keep the metrics URL on http, for the probes. For the archive, add a Secret with the AWS_* variables to envFrom.
-  # TLS, with certificates for clients and peers. Change their URLs to https too, then run `etcdctl auth enable`.
+  # TLS, with certificates for clients and peers. Before the first start, change their URLs to https too.
+  # AFTERWARDS THAT STOPS THE CLUSTER: follow "Turning on TLS" in docs/security.md. Then run `etcdctl auth enable`.
   #ETCD_CERT_FILE: /etc/sluice/pki/server.crt
   #ETCD_KEY_FILE: /etc/sluice/pki/server.key
   #ETCD_TRUSTED_CA_FILE: /etc/sluice/pki/client-ca.crt
@@ -81,7 +82,8 @@ spec:
   serviceName: sluice
   replicas: 3 # must match ETCD_INITIAL_CLUSTER; scaling does not change the membership
   podManagementPolicy: Parallel # the first member cannot become ready alone
-  minReadySeconds: 10
+  # A rolling update would stop a member while another is down. docs/deployment.md has the commands for a change.
+  updateStrategy: {type: OnDelete, rollingUpdate: null} # null clears the default of an existing StatefulSet
   selector:
     matchLabels: {app.kubernetes.io/name: sluice}
   template:
@@ -160,6 +162,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/sluice}
+            - {name: tmp, mountPath: /tmp} # commands such as `sluice archive verify` rebuild a database there
+      volumes:
+        - {name: tmp, emptyDir: {}}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
     - metadata:

@@ -2,10 +2,13 @@ package main
 
 import (
 	"bytes"
+	"compress/gzip"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
+	"time"
 
 	"sluice/server/config"
 )
@@ -17,6 +20,18 @@ func (b *bundle) debianVersion() string {
 		version += ".dirty"
 	}
 	return version
+}
+
+// writeDebianChangelog writes one entry in Debian's format, which refers to the project's changelog.
+func (b *bundle) writeDebianChangelog(path, maintainer string) error {
+	var compressed bytes.Buffer
+	w := gzip.NewWriter(&compressed)
+	_, err := fmt.Fprintf(w, "sluice (%s) unstable; urgency=medium\n\n  * See CHANGELOG.md.\n\n -- %s  %s\n",
+		b.debianVersion(), maintainer, b.committed.UTC().Format(time.RFC1123Z))
+	if err := errors.Join(err, w.Close()); err != nil {
+		return err
+	}
+	return writeFile(path, compressed.Bytes(), 0o644)
 }
 
 // debianPackage writes a .deb file beside the bundle and returns its path. It adds a debian directory to the bundle,
@@ -40,6 +55,9 @@ func (b *bundle) debianPackage(maintainer string) (string, error) {
 	}
 	unit = bytes.ReplaceAll(unit, []byte("/usr/local/"), []byte("/usr/"))
 	if err := writeFile(filepath.Join(debian, "sluice.service"), unit, 0o644); err != nil {
+		return "", err
+	}
+	if err := b.writeDebianChangelog(filepath.Join(debian, "changelog.gz"), maintainer); err != nil {
 		return "", err
 	}
 

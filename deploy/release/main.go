@@ -55,7 +55,8 @@ func parseOptions(args []string, stderr io.Writer) (options, error) {
 	flags.SetOutput(stderr)
 	flags.StringVar(&o.out, "out", "dist", "output `directory`")
 	flags.BoolVar(&o.deb, "deb", true, "build Debian packages as well as archives")
-	flags.StringVar(&o.maintainer, "maintainer", "Sluice", "Maintainer `field` of the Debian packages")
+	flags.StringVar(&o.maintainer, "maintainer", "Sluice <nobody@sluice.invalid>",
+		"Maintainer `field` of the Debian packages")
 	flags.StringVar(&o.notices, "notices", "", "only write the licence notices for the host's architecture, to `file`")
 	flags.Func("arch", "build only this `architecture`: amd64 or arm64 (default both)", func(arch string) error {
 		if !slices.Contains(supported, arch) {

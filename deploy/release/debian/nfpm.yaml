@@ -13,6 +13,8 @@ description: |-
   installation. Removing or purging the package keeps /var/lib/sluice.
 depends:
   - systemd | systemd-standalone-sysusers | systemd-sysusers
+recommends:
+  - ca-certificates # for an archive over HTTPS
 suggests:
   - etcd-client
 contents:
@@ -27,6 +29,8 @@ contents:
   - {src: share/bash-completion/completions/sluice, dst: /usr/share/bash-completion/completions/sluice}
   - {src: share/zsh/site-functions/_sluice, dst: /usr/share/zsh/vendor-completions/_sluice}
   - {src: share/fish/vendor_completions.d/sluice.fish, dst: /usr/share/fish/vendor_completions.d/sluice.fish}
+  - {src: debian/copyright, dst: /usr/share/doc/sluice/copyright, file_info: {mode: 0644}}
+  - {src: debian/changelog.gz, dst: /usr/share/doc/sluice/changelog.gz}
   - {src: README.md, dst: /usr/share/doc/sluice/README.md}
   - {src: CHANGELOG.md, dst: /usr/share/doc/sluice/CHANGELOG.md}
   - {src: THIRD-PARTY-NOTICES, dst: /usr/share/doc/sluice/THIRD-PARTY-NOTICES}
