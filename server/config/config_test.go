@@ -187,7 +187,7 @@ func TestVersionAndHelp(t *testing.T) {
 	// The version is evaluated before the file, the environment and the checks.
 	out := parse(t, []string{"ETCD_NAME=a"}, "--name=b", "--heartbeat-interval=0", "--config-file=/missing", "--version")
 	lines := strings.Split(out.Stdout, "\n")
-	if out.ExitCode != 0 || out.Config != nil || len(lines) != 5 || lines[0] != "etcd Version: 3.7.3" ||
+	if out.ExitCode != 0 || out.Config != nil || len(lines) != 5 || lines[0] != "etcd Version: 3.7.4" ||
 		lines[2] != "Go Version: "+runtime.Version() || lines[3] != "Go OS/Arch: "+runtime.GOOS+"/"+runtime.GOARCH {
 		t.Errorf("version %+v", out)
 	}

@@ -193,7 +193,7 @@ func (o *Outcome) defaultHost(in Input, c *Config) {
 
 // Version is the release whose behaviour this server has, and Own is Sluice's own.
 const (
-	Version = "3.7.3"
+	Version = "3.7.4"
 	Own     = "0.4.0"
 )
 

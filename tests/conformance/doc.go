@@ -1,5 +1,5 @@
 // Package conformance holds the end-to-end tests of the daemon: it runs Sluice and, as the oracle, real
-// etcd 3.7.3 as processes, and compares their answers, errors, revisions, events, hashes and files.
+// etcd 3.7.4 as processes, and compares their answers, errors, revisions, events, hashes and files.
 //
 // The short forms run with "go test ./..."; flags make the long ones, for instance
 //

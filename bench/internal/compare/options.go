@@ -15,7 +15,7 @@ import (
 const compareUsage = `Usage: %[1]s compare [flags]
        %[1]s interference [flags]    (the same as --only interference)
 
-Runs the same workloads against Sluice and etcd 3.7.3, and ends with a table of ratios. All workloads take nearly ` +
+Runs the same workloads against Sluice and etcd 3.7.4, and ends with a table of ratios. All workloads take nearly ` +
 	`two hours. etcd is built on first use, which needs Sluice's source and Go, unless SLUICE_ETCD names a directory ` +
 	`that contains etcd, etcdctl and etcdutl.
 

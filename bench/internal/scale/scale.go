@@ -18,7 +18,7 @@ import (
 
 const usage = `Usage: %s scale [flags]
 
-Fills one member of Sluice, then one of etcd 3.7.3, and measures the filling, a restart, a defragmentation, a ` +
+Fills one member of Sluice, then one of etcd 3.7.4, and measures the filling, a restart, a defragmentation, a ` +
 	`joining member and a compaction. The defaults give a database of about 8 GB, and need about 27 GB of disk and ` +
 	`12 GB of memory. All data is removed afterwards. Needs Linux.`
 

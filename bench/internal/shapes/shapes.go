@@ -17,7 +17,7 @@ import (
 
 const usage = `Usage: %s shapes [flags]
 
-Runs unusual loads at the sizes N and 10 N on one member of Sluice and one of etcd 3.7.3. A shape is marked if ` +
+Runs unusual loads at the sizes N and 10 N on one member of Sluice and one of etcd 3.7.4. A shape is marked if ` +
 	`Sluice uses more CPU than etcd, or if its cost per operation more than doubles although the operation itself ` +
 	`does not grow. Needs Linux. --list describes the shapes.`
 

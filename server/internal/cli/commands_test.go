@@ -25,7 +25,7 @@ func TestWordsInPlaceOfFlags(t *testing.T) {
 		{"completion zsh", 0, "#compdef sluice", ""},
 		{"completion csh", 2, "", `unknown shell "csh"`},
 		{"completion", 2, "", "bash, zsh, fish"},
-		{"version", 0, "etcd Version: 3.7.3\n", ""},
+		{"version", 0, "etcd Version: 3.7.4\n", ""},
 		{"tun", 1, "", `"tun" is not a valid flag or command. Did you mean sluice tune?`},
 		{"help statsu", 1, "", "sluice status?"},
 		{"http://root:secret@host:1", 1, "", `"http://***@host:1" is not a valid flag or command.` + "\n"},

@@ -248,7 +248,7 @@ func TestLife(t *testing.T) {
 	awaitStorageVersion(t, p.client)
 	for url, want := range map[string]string{
 		p.client + "/health": `{"health":"true","reason":""}`, metrics + "/readyz": "ok\n",
-		p.client + "/version": `{"etcdserver":"3.7.3","etcdcluster":"3.7.0","storage":"3.7.0"}`,
+		p.client + "/version": `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
 	} {
 		if code, body := fetch(t, http.DefaultClient, "GET", url, ""); code != 200 || body != want {
 			t.Errorf("%s: %d %s", url, code, body)
@@ -338,7 +338,7 @@ func TestExitCodes(t *testing.T) {
 		out  string // prefix of stdout
 		err  string // part of stderr
 	}{
-		{"version", []string{"--version"}, nil, 0, "etcd Version: 3.7.3\n", ""},
+		{"version", []string{"--version"}, nil, 0, "etcd Version: 3.7.4\n", ""},
 		{"help", []string{"--help"}, nil, 0, "Commands", "Usage:\n"},
 		{"unknown flag", []string{"--nope"}, nil, 2, "", "flag provided but not defined: -nope\nUsage:\n"},
 		{"bad level", []string{"--log-level=trace"}, nil, 2, "", "panic: unrecognized level: \"trace\"\n"},
@@ -491,7 +491,7 @@ func TestScrapeAsEtcd(t *testing.T) {
 		}
 	}
 	for _, want := range []string{
-		`etcd_cluster_version{cluster_version="3.7"} 1`, `etcd_server_version{server_version="3.7.3"} 1`,
+		`etcd_cluster_version{cluster_version="3.7"} 1`, `etcd_server_version{server_version="3.7.4"} 1`,
 		"etcd_server_has_leader 1", "etcd_server_is_leader 1", "etcd_server_leader_changes_seen_total 1",
 		"etcd_server_quota_backend_bytes 2.147483648e+09", "etcd_debugging_mvcc_compact_revision -1",
 		"etcd_debugging_mvcc_keys_total 1", "etcd_debugging_mvcc_current_revision 2", "etcd_mvcc_put_total 1",

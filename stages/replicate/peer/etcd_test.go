@@ -80,7 +80,7 @@ func newStand(t *testing.T, id, cluster uint64, l net.Listener, others ...peer.M
 	url := "http://" + l.Addr().String()
 	var err error
 	s.Transport, err = peer.New(peer.Config{
-		Local: id, Cluster: cluster, URLs: []string{url}, Version: "3.7.3", Inbox: s, Images: s, Databases: s,
+		Local: id, Cluster: cluster, URLs: []string{url}, Version: "3.7.4", Inbox: s, Images: s, Databases: s,
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +96,7 @@ func newStand(t *testing.T, id, cluster uint64, l net.Listener, others ...peer.M
 	mux.Handle("/raft", s.Handler())
 	mux.Handle("/raft/", s.Handler())
 	mux.HandleFunc("/version", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, `{"etcdserver":"3.7.3","etcdcluster":"3.7.0","storage":"3.7.0"}`)
+		fmt.Fprint(w, `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`)
 	})
 	server := &http.Server{Handler: mux}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -340,7 +340,7 @@ func TestRealEtcd(t *testing.T) {
 // askEtcd puts every question of package ask to a real member.
 func askEtcd(t *testing.T, ctx context.Context, c *ask.Client, e *process, cluster uint64, rev int64) {
 	urls := []string{"http://127.0.0.1:1", e.Peer} // the first one does not answer
-	if v, cv, err := c.Version(ctx, urls); err != nil || v != "3.7.3" || cv != "3.7.0" {
+	if v, cv, err := c.Version(ctx, urls); err != nil || v != "3.7.4" || cv != "3.7.0" {
 		t.Errorf("version %s %s %v", v, cv, err)
 	}
 	if id, ms, err := c.Cluster(ctx, urls); err != nil || id != cluster || len(ms) != 3 {
