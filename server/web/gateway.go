@@ -78,12 +78,13 @@ func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	return g, nil
 }
 
-// forwardedHeader passes W3C trace context on to the call, in addition to the gateway's default headers.
+// forwardedHeader passes W3C trace context on to the call, in addition to the headers that etcd forwards. Those include
+// Grpc-Metadata-*, which is safe because a gRPC client can send any metadata too.
 func forwardedHeader(name string) (key string, forward bool) {
 	if strings.EqualFold(name, calltrace.Traceparent) || strings.EqualFold(name, calltrace.Tracestate) {
 		return name, true
 	}
-	return gwruntime.DefaultHeaderMatcher(name)
+	return gwruntime.LegacyHeaderMatcher(name)
 }
 
 // marshaler writes etcd's names and leaves zero fields out; unknown fields and enum names are ignored.
