@@ -71,11 +71,8 @@ func noticeLine(n config.Notice) string {
 
 // settingsTable lists every setting. The value is the last column because it may contain spaces.
 func settingsTable(c *config.Config) string {
-	limit := memory.Given(c.Number(memory.Setting))
-	if c.Number(memory.Setting) == 0 {
-		limit, _ = memory.Detect() // like a member, use what could be detected
-	}
-	derived := daemon.DerivedSettings(c, limit)
+	detected, _ := memory.Detect() // like a member, use what could be detected
+	derived := daemon.DerivedSettings(c, memory.Choose(c.Number(memory.Setting), detected))
 	const row = "%-38s %-12s %s\n"
 	var table strings.Builder
 	fmt.Fprintf(&table, row, "SETTING", "ORIGIN", "VALUE")

@@ -19,14 +19,17 @@ const (
 	overrunInterval = time.Minute
 )
 
-// detectMemory sizes the member for this process's limits, unless --memory-limit is given.
+// detectMemory sizes the member for --memory-limit and this process's limits.
 func detectMemory(d *daemon.Daemon, cfg *config.Config, log *zap.Logger) {
-	if cfg.Number(memory.Setting) != 0 {
-		return
-	}
-	limit, err := memory.Detect()
-	if err != nil {
+	setting := cfg.Number(memory.Setting)
+	detected, err := memory.Detect()
+	if err != nil && setting == 0 {
 		log.Info("cannot read the cgroup's memory limit; set --memory-limit if there is one", zap.Error(err))
+	}
+	limit := memory.Choose(setting, detected)
+	if limit.Bytes < setting {
+		log.Warn("--memory-limit exceeds the cgroup's limit; using the cgroup's",
+			zap.Int64("memory-limit-bytes", setting), zap.Int64("cgroup-bytes", limit.Bytes))
 	}
 	d.LimitMemory(limit)
 }

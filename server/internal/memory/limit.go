@@ -21,8 +21,8 @@ const LimitMin = 64 << 20
 type Limit struct {
 	Bytes  int64  // sizes the caches, queues and buffers
 	Source string // of Bytes: "memory-limit", "cgroup" or "GOMEMLIMIT"
-	// Hard is the use at which the process may be killed, or 0. It justifies refusing requests, which the soft
-	// GOMEMLIMIT does not.
+	// Hard is the use at which the process may be killed or throttled, or 0. It justifies refusing requests, which the
+	// soft GOMEMLIMIT does not.
 	Hard int64
 }
 
@@ -34,9 +34,20 @@ func Given(bytes int64) Limit {
 	return Limit{Bytes: bytes, Source: Setting, Hard: bytes}
 }
 
+// Choose returns a process's limit for a value of the setting. A size cannot exceed what the kernel grants.
+func Choose(setting int64, detected Limit) Limit {
+	switch {
+	case setting == 0:
+		return detected
+	case detected.Hard > 0 && setting > detected.Hard:
+		return Limit{Bytes: detected.Hard, Source: "cgroup", Hard: detected.Hard}
+	}
+	return Given(setting)
+}
+
 // Detect returns the smaller of this process's cgroup limit and GOMEMLIMIT. An error means that the cgroup could not
 // be read; the result then still reflects GOMEMLIMIT.
-func Detect() (Limit, error) { return detect(memlimit.FromCgroup, debug.SetMemoryLimit(-1)) }
+func Detect() (Limit, error) { return detect(cgroupLimit, debug.SetMemoryLimit(-1)) }
 
 func detect(cgroup func() (uint64, error), goLimit int64) (l Limit, err error) {
 	switch n, failure := cgroup(); {

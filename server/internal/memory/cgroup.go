@@ -1,0 +1,42 @@
+package memory
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"strconv"
+	"strings"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
+)
+
+// cgroupLimit returns the use at which the kernel kills or throttles this process, whichever is lower. Both count as
+// hard limits, because a throttled member stalls its clients and peers.
+func cgroupLimit() (uint64, error) {
+	limit, err := memlimit.FromCgroup() // reads only memory.max
+	if high := memoryHigh(os.DirFS("/")); high > 0 && (err != nil || high < limit) {
+		return high, nil
+	}
+	return limit, err
+}
+
+// memoryHigh returns the lowest memory.high of this process's cgroup and its ancestors, or 0. It looks where systemd
+// and container engines mount cgroup v2. A file that cannot be read is no limit.
+func memoryHigh(root fs.FS) (lowest uint64) {
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
+	for line := range strings.Lines(string(groups)) {
+		group, unified := strings.CutPrefix(strings.TrimSpace(line), "0::")
+		if !unified {
+			continue
+		}
+		const mount = "sys/fs/cgroup"
+		for dir := path.Join(mount, group); strings.HasPrefix(dir, mount); dir = path.Dir(dir) {
+			text, _ := fs.ReadFile(root, path.Join(dir, "memory.high"))
+			n, err := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64) // fails for "max"
+			if err == nil && (lowest == 0 || n < lowest) {
+				lowest = n
+			}
+		}
+	}
+	return lowest
+}
