@@ -34,6 +34,9 @@ func TestDebianPackageKeepsDataAndSettings(t *testing.T) {
 	wantText(t, "the unit", text("lib/systemd/system/sluice.service"),
 		"\nExecStart=/usr/bin/sluice\n", "\nDocumentation=file:/usr/share/doc/sluice/README.md\n")
 	onlyMatch(t, root, "usr/share/doc/sluice/README.md")
+	wantText(t, "the list of files", dpkg("--listfiles", "sluice"), "/copyright", "/changelog.gz", "/man1/sluice.1",
+		"/completions/sluice", "/_sluice", "/sluice.fish")
+	wantText(t, "the package's fields", dpkg("--status", "sluice"), "Recommends: ca-certificates")
 	wantText(t, "the notices", text("usr/share/doc/sluice/THIRD-PARTY-NOTICES"), "go.etcd.io/raft/v3",
 		"go.etcd.io/etcd/etcdctl/v3")
 	wantText(t, "etcdctl", run(t, root, nil, "usr/lib/sluice/etcdctl", "version"), "etcdctl version: 3.7")

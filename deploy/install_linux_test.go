@@ -1,8 +1,10 @@
 package deploy
 
 import (
+	"crypto/sha256"
 	"debug/buildinfo"
 	"debug/elf"
+	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -31,6 +33,7 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	run(t, source, append([]string{"GOBIN=" + fromClone}, buildEnviron...), "bash", "-c", install)
 	dist := buildRelease(t, onlyMatch(t, source, "*"), "-arch", runtime.GOARCH, "-deb=false")
 	fromArchive := installArchive(t, onlyMatch(t, dist, "sluice-"+config.Own+"-linux-"+runtime.GOARCH+".tar.gz"))
+	wantSBOM(t, fromArchive, onlyMatch(t, dist, "*.cdx.json"))
 	checkImages(t, onlyMatch(t, source, "*"))
 	if err := os.Symlink(etcdctl, filepath.Join(fromClone, "etcdctl")); err != nil {
 		t.Fatal(err)
@@ -57,7 +60,7 @@ func installArchive(t *testing.T, archive string) (bin string) {
 	top := onlyMatch(t, unpacked, "*")
 	for _, name := range []string{
 		"README.md", "CHANGELOG.md", "docs/production.md",
-		"deploy/sluice.service", "deploy/sluice.env", "deploy/sluice.sysusers",
+		"deploy/sluice.service", "deploy/sluice.env", "deploy/sluice.sysusers", "deploy/image.sh",
 		"share/man/man1/sluice.1", "share/bash-completion/completions/sluice",
 	} {
 		onlyMatch(t, top, name)
@@ -100,6 +103,25 @@ func wantStatic(t *testing.T, program string) {
 	for _, segment := range file.Progs {
 		if segment.Type == elf.PT_INTERP {
 			t.Errorf("%s is dynamically linked", program)
+		}
+	}
+}
+
+// wantSBOM checks that the bill of materials has the checksum of each program, and lists each module in them once.
+func wantSBOM(t *testing.T, bin, path string) {
+	t.Helper()
+	text := string(read(t, path))
+	for _, name := range []string{"sluice", "etcdctl"} {
+		program := filepath.Join(bin, name)
+		info, err := buildinfo.ReadFile(program)
+		must(t, err)
+		wantText(t, "the SBOM", text, fmt.Sprintf("%x", sha256.Sum256(read(t, program))),
+			"pkg:golang/stdlib@"+strings.TrimPrefix(info.GoVersion, "go"))
+		for _, m := range append(info.Deps, &info.Main) {
+			purl := `"purl": "pkg:golang/` + m.Path + "@" + strings.ReplaceAll(m.Version, "+", "%2B") + `"`
+			if n := strings.Count(text, purl); n != 1 && m.Version != "(devel)" {
+				t.Errorf("the SBOM has %s %d times", purl, n)
+			}
 		}
 	}
 }

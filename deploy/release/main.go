@@ -1,5 +1,5 @@
-// Command release builds Sluice's static Linux archives and Debian packages, and a checksum file. Run it in a git
-// clone:
+// Command release builds Sluice's static Linux archives and Debian packages, their SBOMs and a checksum file. Run it
+// in a git clone:
 //
 //	go run ./deploy/release
 //
@@ -101,7 +101,11 @@ func release(o options) error {
 		if err != nil {
 			return err
 		}
-		artifacts = append(artifacts, archive)
+		sbom, err := b.sbom()
+		if err != nil {
+			return err
+		}
+		artifacts = append(artifacts, archive, sbom)
 		if o.deb {
 			deb, err := b.debianPackage(o.maintainer)
 			if err != nil {
