@@ -277,6 +277,7 @@ func TestSettings(t *testing.T) {
 	var compose struct {
 		Services map[string]struct {
 			Image       string
+			Restart     string
 			Environment map[string]string
 			Volumes     []string
 			Ports       []string
@@ -298,6 +299,9 @@ func TestSettings(t *testing.T) {
 		}
 		if strings.HasPrefix(name, "m") {
 			takes(t, "compose.yaml, "+name, nil, append(environ, "ETCD_DATA_DIR=/var/lib/sluice"))
+			if s.Restart != "unless-stopped" || !slices.Contains(s.Volumes, "/tmp") {
+				t.Errorf("compose.yaml, %s: must restart with the engine and have a /tmp: %+v", name, s)
+			}
 			service := s.Environment["ETCD_DISTRIBUTED_TRACING_SERVICE_NAME"]
 			rate := s.Environment["ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE"]
 			if service != "sluice-"+name || rate != "1000000" {
@@ -346,7 +350,9 @@ func TestUnit(t *testing.T) {
 		"ProtectHome": "yes", "PrivateTmp": "yes", "PrivateDevices": "yes", "CapabilityBoundingSet": "",
 		"MemoryDenyWriteExecute": "yes", "SystemCallFilter": "@system-service", "Restart": "on-failure",
 		"RuntimeDirectory": "sluice", "RuntimeDirectoryMode": "0700",
-		"ExecStopPost": "-/bin/rm -f ${ETCD_DATA_DIR}/admin.sock",
+		"DefaultDependencies": "no", "Conflicts": "shutdown.target", "Before": "shutdown.target",
+		"RestartForceExitStatus": "SIGHUP SIGINT SIGTERM SIGPIPE",
+		"ExecStopPost":           "-/bin/rm -f ${ETCD_DATA_DIR}/admin.sock",
 	} {
 		if got, ok := unit[key]; !ok || got != want {
 			t.Errorf("%s=%q, want %q", key, got, want)

@@ -26,9 +26,10 @@ type kubeObject struct {
 	Metadata         struct{ Name string }
 	Data             map[string]string
 	Spec             struct {
-		ServiceName string
-		Replicas    int
-		Template    struct {
+		ServiceName    string
+		Replicas       int
+		UpdateStrategy struct{ Type string }
+		Template       struct {
 			Spec struct{ Containers []container }
 		}
 	}
@@ -147,6 +148,13 @@ func TestStatefulSetSettingsFitThePod(t *testing.T) {
 		if limit < 64<<20 || c.Number("memory-limit") != 0 || lookup(environ, "GOMEMLIMIT") != "" {
 			t.Errorf("the member must size itself from the container's limit, which is %d", limit)
 		}
+	}
+}
+
+// With parallel pod management, a rolling update stops a member even while another is down.
+func TestStatefulSetRestartsNothingByItself(t *testing.T) {
+	if strategy := readManifest(t).object("StatefulSet").Spec.UpdateStrategy.Type; strategy != "OnDelete" {
+		t.Errorf("the update strategy is %q", strategy)
 	}
 }
 

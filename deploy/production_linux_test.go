@@ -32,17 +32,11 @@ type site struct {
 	t        *testing.T
 	home     string // the working directory on all machines, so nothing needs to be copied
 	path     string
-	s3       *process.S3
 	replaced []string // pairs of the page's text and the test's
 }
 
 func newSite(t *testing.T) *site {
-	for _, tool := range []string{"openssl", "age-keygen", "prometheus", "promtool"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			process.SkipMissing(t, err)
-		}
-	}
-	s, bin := &site{t: t, home: t.TempDir(), s3: process.NeedS3(t)}, t.TempDir()
+	s, bin := &site{t: t, home: t.TempDir()}, t.TempDir()
 	s.path = bin + ":" + os.Getenv("PATH")
 	must(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
 	must(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
@@ -57,7 +51,7 @@ func newSite(t *testing.T) *site {
 	}
 	uid := strconv.Itoa(os.Getuid())
 	s.replaced = append(s.replaced, "10.0.0.1", "127.0.0.1", "10.0.0.2", "127.0.0.1", "10.0.0.3", "127.0.0.1",
-		"localhost:9093", process.NeedAddress(t), "https://s3.example.com", s.s3.Endpoint,
+		"localhost:9093", process.NeedAddress(t),
 		"YOUR_KEY_ID", process.S3AccessKey, "YOUR_SECRET", process.S3SecretKey,
 		"chown -R sluice", "chown -R "+uid, "chown prometheus", "chown "+uid)
 	return s
@@ -65,13 +59,17 @@ func newSite(t *testing.T) *site {
 
 var must = testkit.Check
 
+// local replaces the page's addresses and paths with the test's.
+func (s *site) local(root, text string) string {
+	paths := []string{"/etc/", root + "/etc/", "/var/", root + "/var/"}
+	return strings.NewReplacer(slices.Concat(s.replaced, paths)...).Replace(text)
+}
+
 // try runs commands of the page on the machine whose file system is the directory root.
 func (s *site) try(root, commands string) (string, error) {
-	paths := []string{"/etc/", root + "/etc/", "/var/", root + "/var/"}
-	commands = strings.NewReplacer(slices.Concat(s.replaced, paths)...).Replace(commands)
 	ctx, cancel := context.WithTimeout(s.t.Context(), 2*time.Minute)
 	defer cancel()
-	shell := exec.CommandContext(ctx, "bash", "--norc", "-exc", commands)
+	shell := exec.CommandContext(ctx, "bash", "--norc", "-exc", s.local(root, commands))
 	shell.Dir, shell.WaitDelay = s.home, time.Second
 	shell.Env = []string{"PATH=" + s.path, "HOME=" + s.home, "ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s",
 		"SLUICE_DEFAULT_ENDPOINT="}
@@ -147,7 +145,9 @@ func TestProductionPageLeadsToAWorkingCluster(t *testing.T) {
 	certificates, naming, setup, users, use, monitoring, drill :=
 		blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5], blocks[6]
 
+	need(t, "openssl", "age-keygen", "prometheus", "promtool")
 	s, workstation := newSite(t), t.TempDir()
+	s.replaced = append(s.replaced, "https://s3.example.com", process.NeedS3(t).Endpoint)
 	s.run(workstation, certificates)
 	var members []string
 	for n := 1; n <= 3; n++ {

@@ -120,6 +120,18 @@ func startAPIServer(t *testing.T, program, endpoints string, flags ...string) *p
 	return api
 }
 
+// changePod follows a procedure whose last line waits for the kubelet to restart the pod.
+func changePod(n *node, p programs, procedure string, shell func(*node, string)) {
+	const command = "    - etcd\n"
+	n.write("/etc/kubernetes/etcd-next.yaml",
+		strings.Replace(n.read(manifestPath), command, command+"    - --quota-backend-bytes=3000000000\n", 1))
+	// The old pod is healthy, but must not end the wait.
+	shell(n, `sleep() { if [ "$old" ]; then echo "$old" > old; exit 0; fi; }`+"\n"+procedure+"exit 1")
+	n.restartPod(p)
+	shell(n, "mv() { old=$(cat old); }\n"+procedure+ // resumes the wait
+		"curl -s http://127.0.0.1:2381/metrics | grep -x 'etcd_server_quota_backend_bytes 3e+09'")
+}
+
 func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	longtest.Only(t)
 	p, blocks, unused := needPrograms(t), readPage(t, "kubeadm.md"), readPage(t, "kubeadm.md")
@@ -153,6 +165,9 @@ func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 		n.awaitProbes()
 		tr.awaitProgress()
 	}
+
+	changePod(nodes[1], p, block("Later changes"), shell)
+	tr.awaitProgress()
 
 	shell(nodes[0], `until etcdctl endpoint status -w json | grep -q '"storageVersion":"3.7'; do sleep 1; done`)
 	follow(nodes[0], "Lower the cluster version")
