@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -285,13 +286,8 @@ func rawStories() map[string]func(*raw) {
 		"compressed, garbage":        with(envelope(1, []byte("x")), "grpc-encoding", "gzip"),
 		"compressed, cut": with(envelope(1, []byte("\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\xff")),
 			"grpc-encoding", "gzip"),
-		"a flag of 2":            with(envelope(2, []byte("x"))),
-		"no message":             with(nil),
-		"a cut prefix":           with(hello()[:3]),
-		"a cut message":          with(hello()[:9]),
-		"two messages":           with(append(hello(), hello()...)),
-		"a message that is none": with(envelope(0, []byte("\x0a\xff"))),
-		"an announced giant":     with(binaryPrefix(1 << 31)),
+		"a flag of 2":        with(envelope(2, []byte("x"))),
+		"an announced giant": with(binaryPrefix(1 << 31)),
 		"byte by byte": func(r *raw) {
 			r.open(1, "Echo", false)
 			for _, b := range hello() {
@@ -354,5 +350,26 @@ func TestSameAsGRPCInFrames(t *testing.T) {
 				t.Errorf("%s\ngrpc-go: %s", answers[0], answers[1])
 			}
 		})
+	}
+}
+
+// etcd's grpc-go is older than the reference, which ends all of these calls with Internal and other texts.
+func TestUnaryCallWithoutOneValidMessageEndsAsInEtcd(t *testing.T) {
+	for name, c := range map[string]struct {
+		data []byte
+		want string
+	}{
+		"no message":    {nil, `message: EOF, grpc-status: 2\n`},
+		"a cut prefix":  {hello()[:3], `message: EOF, grpc-status: 2\n`},
+		"a cut message": {hello()[:9], `message: unexpected EOF, grpc-status: 2\n`},
+		"two messages":  {append(hello(), hello()...), `grpc-status: 0\n"[^h]*hello"$`},
+		"not protobuf":  {envelope(0, []byte("\x0a\xff")), `grpc: error unmarshalling request: .*, grpc-status: 13\n`},
+	} {
+		r := native(t).connect(t)
+		r.open(1, "Echo", false)
+		r.must(r.WriteData(1, true, c.data))
+		if got := r.answer(); !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
 	}
 }

@@ -32,9 +32,9 @@
 //
 // Answers differ from grpc-go's in these points, where RFC 9113 or the protection of the server asks for it: a
 // header list may have headerBytesMax, which is announced; a request without :method, :scheme or :path, or
-// with a te other than trailers, is malformed; request trailers are accepted; a call whose request
-// ends with its headers is answered, not left until its deadline; what breaks the rules of a connection gets a
-// GOAWAY that names the rule.
+// with a te other than trailers, is malformed; request trailers are accepted; what breaks the rules of a connection
+// gets a GOAWAY that names the rule. A unary call without exactly one valid message gets the response of etcd, whose
+// grpc-go is older.
 //
 // Rule: RFC 9113, RFC 7541, gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md); design.md section 3 "Transport".
 package h2

@@ -816,7 +816,7 @@ func TestUnknownMethods(t *testing.T) {
 	}
 	err := conn.Invoke(within(t), "/etcdserverpb.KV/Range", &pb.RangeRequest{}, &pb.RangeResponse{},
 		grpc.ForceCodecV2(garbage{}))
-	if status.Code(err) != codes.Internal || !strings.Contains(err.Error(), "error unmarshalling request") {
+	if status.Code(err) != codes.Internal || !strings.Contains(err.Error(), "unmarshal") {
 		t.Errorf("malformed message: %v", err)
 	}
 }

@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/proto"
+
+	"sluice/internal/testkit"
 )
 
 // h2Answer is what a plain HTTP/2 client sees of a gRPC call.
@@ -203,7 +205,13 @@ func TestParityHTTP2(t *testing.T) {
 			}
 			return a
 		})
-		if ref != got {
+		// etcd's grpc-go is older, and does not require exactly one whole message.
+		notOneMessage := []string{"no body", "half a frame head", "half a frame", "two frames", "frame and rest"}
+		if testkit.Transport() == "grpc-go" && slices.Contains(notOneMessage, c.name) {
+			if got.grpcStatus != "13" {
+				t.Errorf("%s: %+v, want Internal", c.name, got)
+			}
+		} else if ref != got {
 			t.Errorf("%s:\nreference: %+v\nsluice:    %+v", c.name, ref, got)
 		}
 	}

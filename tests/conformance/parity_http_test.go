@@ -287,16 +287,16 @@ func withHeaders() (cases []httpCase) {
 			"text/event-stream"},
 		{"Content-Type", "application/grpc"}, {"Accept", "application/x-ndjson"}, {"Accept",
 			"application/octet-stream"}, {"Content-Type", "application/octet-stream"},
-		{"Grpc-Timeout", "1S"}, {"Grpc-Timeout", "1n"}, {"Grpc-Timeout", "x"}, {"Grpc-Timeout", "-1S"}, {"Grpc-Timeout",
-			"1"}, {"Grpc-Timeout", ""},
+		{"Grpc-Timeout", "1S"}, {"Grpc-Timeout", "1n"}, {"Grpc-Timeout", "x"}, {"Grpc-Timeout", "1"},
+		{"Grpc-Timeout", ""},
 		{"Grpc-Metadata-Hasleader", "true"}, {"Grpc-Metadata-Client-Api-Version", "\xff"}, {"Grpc-Metadata-X-Bin",
 			"***"}, {"Grpc-Metadata-X-Bin", "AAEC"},
-		{"Grpc-Metadata-", "x"}, {"Grpc-Metadata-Token", "x"}, {"Authorization", "x"}, {"Authorization", "Bearer x"},
+		{"Grpc-Metadata-Token", "x"}, {"Authorization", "x"}, {"Authorization", "Bearer x"},
 		{"Grpc-Metadata-Grpc-Status", "x"},
 		{"Grpc-Metadata-Te", "x"}, {"Grpc-Metadata-:path", "x"}, {"Grpc-Metadata-Content-Type", "x"},
 		{"Grpc-Metadata-User-Agent", "x"},
-		{"X-Forwarded-For", "1.2.3.4"}, {"X-Forwarded-Host", "evil"}, {"X-Forwarded-For", "\xff"}, {"Origin",
-			"http://evil.example"}, {"Host", "evil.example"},
+		{"X-Forwarded-For", "1.2.3.4"}, {"X-Forwarded-Host", "evil"}, {"Origin", "http://evil.example"},
+		{"Host", "evil.example"},
 		{"X-Http-Method-Override", "GET"}, {"Cookie", "token=x"}, {"Te", "trailers"}, {"Accept-Encoding", "gzip"},
 		{"Expect", "100-continue"},
 		{"User-Agent", "x\xff"}, {"Accept", "\x7f\xff"}, {"X-Odd", "a\tb"}, {"Transfer-Encoding", "chunked"},
@@ -309,6 +309,24 @@ func withHeaders() (cases []httpCase) {
 		[]string{"X-Http-Method-Override", "POST", "Content-Type", "application/x-www-form-urlencoded"}})
 	cases = append(cases, httpCase{"GET", "/v3/kv/range", "", []string{"X-Http-Method-Override", "POST"}})
 	return cases
+}
+
+// etcd has an older grpc-gateway, which responds to these headers with a server error.
+func TestMalformedGatewayHeaderIsNoServerError(t *testing.T) {
+	t.Parallel()
+	p := pairUp(t)
+	for header, want := range map[[2]string]int{
+		{"Grpc-Timeout", "-1S"}:     http.StatusBadRequest,
+		{"Grpc-Metadata-", "x"}:     http.StatusOK,
+		{"X-Forwarded-For", "\xff"}: http.StatusOK,
+	} {
+		ref, got := both(p, func(s *party) httpAnswer {
+			return s.plain(t.Context(), "POST", "/v3/kv/range", `{"key":"aw=="}`, header[:]...)
+		})
+		if got.status != want || ref.status < http.StatusInternalServerError {
+			t.Errorf("%q: want status %d\nreference: %+v\nsluice:    %+v", header, want, ref, got)
+		}
+	}
 }
 
 // authed compares the gateway's handling of tokens.
