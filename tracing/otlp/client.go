@@ -82,6 +82,7 @@ func (c *connection) useHTTP() {
 	}
 	c.Client = otlptracehttp.NewClient(otlptracehttp.WithHTTPClient(client), otlptracehttp.WithTLSClientConfig(nil),
 		otlptracehttp.WithEndpointURL(c.to.address), otlptracehttp.WithHeaders(c.to.headers),
+		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf),
 		otlptracehttp.WithCompression(compression), otlptracehttp.WithRetry(otlptracehttp.RetryConfig(retry)))
 }
 

@@ -111,6 +111,7 @@ func TestTheClientsIgnoreTheProcessEnvironment(t *testing.T) {
 	}
 	for name, value := range map[string]string{
 		"ENDPOINT": secure.URL + "/other", "CERTIFICATE": ca, "HEADERS": "x-token=host", "COMPRESSION": "gzip",
+		"PROTOCOL": "http/json",
 	} {
 		t.Setenv("OTEL_EXPORTER_OTLP_"+name, value)
 	}
