@@ -28,7 +28,8 @@ type Flag struct {
 }
 
 var (
-	flagLine        = regexp.MustCompile(`^(?:  |      )(?:-(\w), )?--([\w-]+)(?: ('.*'$|\S+))?(?: +(.*))?$`)
+	flagLine = regexp.MustCompile(
+		`^(?:  |      )(?:-(\w), )?--([\w-]+)(?:\[=true\|false\])?(?: ('.*'$|\S+))?(?: +(.*))?$`)
 	commandsHeading = regexp.MustCompile(`^(Available )?Commands.*:$`)
 	commandLine     = regexp.MustCompile(`^  (\S+) +(.*)$`)
 )
