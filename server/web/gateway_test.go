@@ -512,3 +512,21 @@ func TestWebsocketOrigin(t *testing.T) {
 		}
 	}
 }
+
+// net/http panics on the connection's next request if a full-duplex handler has left part of the body unread.
+func TestStreamWithAnUnreadBodyClosesItsConnection(t *testing.T) {
+	s := serveGateway(t, false, nil)
+	for _, path := range []string{"/v3/watch", "/v3/lease/keepalive"} {
+		for range 20 { // the response may start before or after the body is found to be broken
+			body := strings.NewReader("{} x" + strings.Repeat(" ", 2000))
+			resp, err := s.Client().Post(s.URL+path, "application/json", body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = resp.Body.Close()
+			if !resp.Close {
+				t.Fatalf("%s: the connection stays open", path)
+			}
+		}
+	}
+}

@@ -87,6 +87,7 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 		go func() {
 			defer close(sent)
 			err := sendAll(stream, requests, first)
+			out.bodyEnded = requests.ended
 			if err != nil && end == endsWithClient {
 				cancel(err)
 				return
@@ -112,6 +113,7 @@ type messages struct {
 	codec          *requestCodec
 	decoder        *json.Decoder // of this
 	left, bytesMax int64         // that may be read until the next message
+	ended          bool          // the body has returned io.EOF
 }
 
 func newMessages(body io.Reader, bytesMax int64, codec *requestCodec) *messages {
@@ -127,6 +129,7 @@ func (m *messages) Read(p []byte) (int, error) {
 	}
 	n, err := m.body.Read(p[:min(int64(len(p)), m.left)])
 	m.left -= int64(n)
+	m.ended = errors.Is(err, io.EOF)
 	return n, err
 }
 
@@ -199,13 +202,14 @@ func receive[Req, Resp any](ctx context.Context, stream grpc.BidiStreamingClient
 
 // lines writes the answer of a stream: {"result":...} and at the end perhaps {"error":...}.
 type lines struct {
-	w        http.ResponseWriter
-	rc       *http.ResponseController
-	http1    bool
-	bodyRead <-chan struct{} // closed when nobody reads the body any more
-	broken   chan error      // has how the body was broken, before the requests end
-	started  bool
-	bodyOpen bool // when the answer started
+	w         http.ResponseWriter
+	rc        *http.ResponseController
+	http1     bool
+	bodyRead  <-chan struct{} // closed when nobody reads the body any more
+	broken    chan error      // has how the body was broken, before the requests end
+	bodyEnded bool            // the whole body was read; valid once bodyRead is closed
+	started   bool
+	bodyOpen  bool // when the answer started
 }
 
 // awaitSender returns when nobody reads the body any more. The sender may be waiting for the rest of a body
@@ -263,9 +267,11 @@ func (l *lines) start(code int, header map[string][]string) {
 	select {
 	case <-l.bodyRead:
 	default:
-		if l.bodyOpen = true; l.http1 {
-			l.w.Header().Set("Connection", "close")
-		}
+		l.bodyOpen = true
+	}
+	// In full-duplex mode, net/http cannot reuse a connection whose body the handler has not read to its end.
+	if l.http1 && (l.bodyOpen || !l.bodyEnded) {
+		l.w.Header().Set("Connection", "close")
 	}
 	for _, v := range header["content-type"] {
 		l.w.Header().Add("Grpc-Metadata-Content-Type", v)
