@@ -59,12 +59,6 @@ func (n *node) UnmarshalYAML(decode func(any) error) error {
 	return decode(&n.text)
 }
 
-// UnmarshalText receives the quoted strings "null" and "~", for which the library skips UnmarshalYAML.
-func (n *node) UnmarshalText(text []byte) error {
-	n.kind, n.text = scalarNode, string(text)
-	return nil
-}
-
 func (n node) empty() bool { return n.text == "" && len(n.items) == 0 && len(n.fields) == 0 }
 
 // parseFile returns the values of a YAML or JSON file by dotted path, without nulls. As in etcd, the case of keys

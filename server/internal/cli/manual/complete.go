@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // CompleteVerb is the hidden command that the completion scripts run to get their candidates.
@@ -42,8 +43,9 @@ func (c Command) Complete(out io.Writer, words []string) error {
 func (c Command) completer() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: c.Name, Short: c.Summary,
-		Run:                func(*cobra.Command, []string) {},            // cobra offers only runnable commands
-		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlags: true}, // a flag's other spellings
+		Run: func(*cobra.Command, []string) {}, // cobra offers only runnable commands
+		// An unknown flag may be another spelling of a known one.
+		FParseErrWhitelist: cobra.FParseErrWhitelist{UnknownFlagsHandling: pflag.IgnoreUnknownFlag},
 	}
 	if c.Words != nil {
 		cmd.ValidArgsFunction = cobra.FixedCompletions(c.Words, cobra.ShellCompDirectiveNoFileComp)
