@@ -1,0 +1,27 @@
+package guest
+
+import (
+	"flag"
+	"testing"
+	"time"
+
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/optional"
+)
+
+var (
+	_          = flag.Bool("guest", false, "install QEMU, and run the release's files under emulation")
+	releaseDir = flag.String("release", "", "use the release in this `directory`, absolute or relative to the clone")
+)
+
+// patience is a deadline that only a hang reaches.
+const patience = 10 * time.Minute
+
+var must = testkit.Check
+
+func TestMain(m *testing.M) {
+	optional.Tests("guest", "TestPackage.*", "TestCompose.*", "TestPowerCut.*", "TestArm64.*")
+	defer removeBuilds()
+	defer testkit.CleanUp()
+	m.Run()
+}
