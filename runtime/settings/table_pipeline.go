@@ -77,7 +77,7 @@ var admissionSpecs = []Spec{
 	},
 	{
 		Name: "value-cache-bytes", Type: Bytes, Default: "8MiB", Field: "ValueCacheBytes", ZeroIsDefault: true,
-		Help: "Maximum size of the cache of current values. Under a memory limit, the default is a share of the limit, " +
+		Help: "Maximum size of the cache of current values. Under a memory limit, the default is a part of the limit, " +
 			"up to 1GiB. A negative value disables the cache.",
 	},
 	{

@@ -41,15 +41,15 @@ var flagMention = regexp.MustCompile(`--[a-z][\w*=-]+`)
 // zeroIsDefault is a sentence of the help that the page replaces with a mark.
 const zeroIsDefault = " At start-up, 0 selects the default."
 
+// usualRange is a sentence of the help that the page's introduction gives once.
+const usualRange = " Values: 1 to 1048576."
+
 var requiresFlag = regexp.MustCompile(" Requires `[^`]+`\\.")
 
 func referenceTables() string {
 	var b strings.Builder
 	for _, group := range settings.Table() {
-		var items string
-		for _, s := range group.Specs {
-			items += referenceItem(s)
-		}
+		items := referenceItems(group.Specs)
 		fmt.Fprintf(&b, "\n## %s\n\n%s", groupTitle(group), withSharedRequirement(items, len(group.Specs)))
 	}
 	b.WriteString("\n## Feature gates\n\n| Gate | Stage | Default | Description |\n|---|---|---|---|\n")
@@ -62,6 +62,24 @@ func referenceTables() string {
 	return b.String()
 }
 
+var namedStage = regexp.MustCompile(`that the \w+ stage`)
+
+// referenceItems lists settings. Neighbours that differ only in their stage get one item.
+func referenceItems(specs []settings.Spec) (items string) {
+	var previous string
+	for _, s := range specs {
+		name, text := referenceItem(s)
+		text = namedStage.ReplaceAllString(text, "that the stage")
+		if text == previous {
+			items = strings.TrimSuffix(items, text) + ", " + name + text
+		} else {
+			items += "- " + name + text
+		}
+		previous = text
+	}
+	return items
+}
+
 // withSharedRequirement states once what most settings of a group require.
 func withSharedRequirement(items string, settings int) string {
 	shared := requiresFlag.FindString(items)
@@ -71,7 +89,7 @@ func withSharedRequirement(items string, settings int) string {
 	var except []string
 	for item := range strings.Lines(items) {
 		if !strings.Contains(item, shared) {
-			except = append(except, strings.Fields(item)[1])
+			except = append(except, strings.TrimRight(strings.Fields(item)[1], "†‡"))
 		}
 	}
 	subject := "Each of these"
@@ -122,7 +140,7 @@ func legacyItem(l legacySetting) (name, now string) {
 	return name, now
 }
 
-func referenceItem(s settings.Spec) string {
+func referenceItem(s settings.Spec) (name, text string) {
 	name, value, text := "`"+s.Name+"`", defaultText(s), flagMention.ReplaceAllString(describe(s), "`$0`")
 	switch {
 	case s.FileOnly:
@@ -146,5 +164,5 @@ func referenceItem(s settings.Spec) string {
 	default:
 		kind += ", `" + value + "`"
 	}
-	return fmt.Sprintf("- %s (%s): %s\n", name, kind, text)
+	return name, fmt.Sprintf(" (%s): %s\n", kind, strings.Replace(text, usualRange, "", 1))
 }

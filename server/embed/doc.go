@@ -1,13 +1,36 @@
 // Package embed runs Sluice members inside a Go program.
 //
 // [Start] starts one member and [StartCluster] several. By default they listen on free loopback ports. Connect to them
-// with any etcd client.
+// with any etcd client:
+//
+//	member, err := embed.Start(ctx, embed.Config{DataDir: dir})
+//	if err != nil {
+//		return err
+//	}
+//	defer member.Close()
+//	if err := member.WaitReady(ctx); err != nil {
+//		return err
+//	}
+//	client, err := clientv3.New(clientv3.Config{Endpoints: member.ClientURLs()})
+//
+// Config.Flags takes the flags of sluice --help.
 //
 // The package reports failures as errors. It does not exit, handle signals, read ETCD_* variables, or configure the
-// garbage collector or any global logger, tracer or metrics registry. See docs/clients.md for an introduction.
+// garbage collector or any global logger, tracer or metrics registry. OTEL_* variables do not configure a member.
+//
+// # Stopping and restarting
+//
+// A member that fails or is removed stops by itself: Done is closed, and Close returns the cause. [ErrRestart] means
+// that the next Start repairs the database.
+//
+// Peer URLs are stored at the first start. Restart a member with its [Member.Config], which has the bound ports, and
+// use fixed peer ports for data that outlives the process.
 //
 // # The host process
 //
+//   - A member runs under the host's GOGC, and ignores the cgroup's limit and GOMEMLIMIT. Pass --memory-limit to size
+//     its caches and queues.
+//   - Its /metrics, /debug/vars and profiles describe the whole process, and the last two include the command line.
 //   - Config.Logger is called synchronously, so a blocked output blocks the member.
 //   - Each member creates its admin socket in a runtime directory outside DataDir, unless --admin-socket names a path.
 //   - Each member derives its connection limits from the process's open file limit, as if it ran alone.
