@@ -17,7 +17,7 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 		tar -xzf /mnt/previous.tar.gz --strip-components=1
 		cp -r /mnt/release/deploy .
 		sh deploy/image.sh localhost/sluice
-		sed -i '/^x-environment/a\  ETCD_HEARTBEAT_INTERVAL: "1000"\n  ETCD_ELECTION_TIMEOUT: "8000"' deploy/compose.yaml
+		sed -i '/^x-environment/a\  ETCD_HEARTBEAT_INTERVAL: "500"\n  ETCD_ELECTION_TIMEOUT: "3000"' deploy/compose.yaml
 		docker compose -f deploy/compose.yaml up -d --no-deps m1 m2 m3
 		ready
 		etcdctl put greeting hello`)
@@ -25,11 +25,11 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 		serve_s3 172.17.0.1
 		sh /mnt/release/deploy/image.sh localhost/sluice`)
 	m.step(t, "roll out the image and a memory limit", `
-		sed -i 's/#mem_limit: 2g/mem_limit: 256m/' deploy/compose.yaml
+		sed -i 's/#mem_limit: 2g/mem_limit: 128m/' deploy/compose.yaml
 		`+composeRollout.commands(t)[0]+`
 		image=$(docker image inspect -f '{{.Id}}' localhost/sluice)
 		for member in $members; do prints "$image" docker inspect -f '{{.Image}}' $member; done
-		for port in 2379 12379 22379; do prints $((256 << 20)) metric 127.0.0.1:$port sluice_memory_limit_bytes; done
+		for port in 2379 12379 22379; do prints $((128 << 20)) metric 127.0.0.1:$port sluice_memory_limit_bytes; done
 		prints 3 pgrep -cxu 65532 sluice`)
 	m.step(t, "the members come back after a restart of the engine", `
 		systemctl stop docker
@@ -39,7 +39,7 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 		await prints hello etcdctl get greeting --print-value-only`)
 	m.step(t, "a burst kills no member", `
 		pids=$(pgrep -x sluice)
-		load burst
+		load burst 60
 		ready
 		prints "$pids" pgrep -x sluice
 		for pid in $pids; do

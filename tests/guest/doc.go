@@ -7,5 +7,6 @@
 // mmdebstrap with apt, and keep the guest's image and the previous release in the user's cache directory, under
 // sluice-guest. -release names the output of an earlier "go run ./deploy/release" to use instead of a new build.
 //
-// Emulation is slow, so the tests raise the election and client timeouts, and assert no timing.
+// Emulation is slow, so the tests raise the election and client timeouts, and assert no timing. All members of a
+// cluster share one guest, and the power cuts hit a cluster of one member.
 package guest

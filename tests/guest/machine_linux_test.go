@@ -24,6 +24,11 @@ const (
 	agentOnly   bootMode = "agent" // boots several times faster
 )
 
+// kernelArgs make emulation cheaper. With norandmaps, QEMU translates a shared library once, not for every process.
+// The emulated kernel now and then panics as it starts, and then boots again. A later panic fails the test.
+const kernelArgs = "console=ttyS0 quiet norandmaps nokaslr mitigations=off nowatchdog no_timer_check tsc=reliable " +
+	"init_on_alloc=0 cryptomgr.notests panic=-1 systemd.show_status=1"
+
 // filesDisk returns the disk that a guest mounts at /mnt. It has the scripts in testdata, the program load, and files,
 // which maps names on the disk to paths on the host.
 func filesDisk(t *testing.T, files map[string]string) string {
@@ -54,16 +59,19 @@ func listen(t *testing.T) *net.UnixListener {
 	return l
 }
 
-// boot starts a guest and waits for its agent.
+// boot starts a guest and waits for its agent. Its CPU lacks the CRC instructions, which QEMU emulates slowly.
 func boot(t *testing.T, mode bootMode, files string, qemuArgs ...string) *machine {
 	t.Helper()
 	m, l := &machine{console: filepath.Join(t.TempDir(), "console")}, listen(t)
+	if mode == withSystemd {
+		// While the guest computes, its clock counts instructions. A slow or busy host then causes no timeout in it.
+		qemuArgs = append(qemuArgs, "-icount", "shift=1")
+	}
 	m.emulator = process.Command("qemu-system-x86_64", slices.Concat(strings.Fields(`
-		-accel tcg,tb-size=512 -machine q35,sata=off,smbus=off -cpu Westmere -m 3072 -nic none -nodefaults -display none
+		-accel tcg,tb-size=512 -machine q35,sata=off,smbus=off -cpu qemu64 -m 3072 -nic none -nodefaults -display none
 		-device virtio-rng-pci -device virtio-serial-pci -device virtserialport,chardev=agent`), []string{
 		"-kernel", need(t, imageDir, "vmlinuz"), "-initrd", need(t, imageDir, "initrd"),
-		"-append", "console=ttyS0 quiet mitigations=off nowatchdog no_timer_check init_on_alloc=0 cryptomgr.notests " +
-			"systemd.show_status=1 boot_mode=" + string(mode),
+		"-append", kernelArgs + " boot_mode=" + string(mode),
 		"-serial", "file:" + m.console, "-chardev", "socket,id=agent,path=" + l.Addr().String(),
 		"-drive", "format=raw,if=virtio,cache=unsafe,snapshot=on,file=" + need(t, imageDir, "root.img"),
 		"-drive", "format=raw,if=virtio,readonly=on,file=" + files,
@@ -93,7 +101,7 @@ func (m *machine) readUntil(t *testing.T, mark string) (before, rest string) {
 			return out.String(), strings.TrimSpace(rest)
 		}
 		out.WriteString(line)
-		if err != nil || strings.HasPrefix(line, "@@done") {
+		if err != nil || strings.HasPrefix(line, "@@") {
 			console, _ := os.ReadFile(m.console) // only for the report
 			t.Fatalf("no %q from the guest: %v\n%s\nconsole:\n%s\n%s", mark, err, &out, console, m.emulator.Log())
 		}

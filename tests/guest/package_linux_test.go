@@ -54,14 +54,14 @@ func TestPackageUnitSurvivesSignalsAndABurstUnderLimits(t *testing.T) {
 		prints inactive systemctl is-active sluice`)
 	m.step(t, "MemoryMax overrides a larger setting", `
 		echo ETCD_MEMORY_LIMIT=2GiB >>/etc/sluice/sluice.env
-		systemctl set-property sluice MemoryHigh=infinity MemoryMax=256M CPUQuota=50%
+		systemctl set-property sluice MemoryHigh=infinity MemoryMax=128M CPUQuota=50%
 		systemctl start sluice
-		prints $((256 << 20)) metric 127.0.0.1:2381 sluice_memory_limit_bytes`)
+		prints $((128 << 20)) metric 127.0.0.1:2381 sluice_memory_limit_bytes`)
 	m.step(t, "a burst reaches both limits and kills nothing", `
 		pid=$(property MainPID)
 		cd /sys/fs/cgroup/system.slice/sluice.service
 		throttled=$(counter cpu.stat nr_throttled)
-		load burst
+		load burst 125
 		prints "$pid" property MainPID
 		prints 0 counter memory.events oom_kill
 		[ "$(counter memory.events max)" -gt 0 ]

@@ -63,7 +63,7 @@ func (r *powerRig) powerOn(t *testing.T) (lost []string) {
 func (r *powerRig) load(t *testing.T) {
 	t.Helper()
 	r.machine.start(t, fmt.Sprint("load write ", r.cuts))
-	for range 100 + rand.N(400) {
+	for range 50 + rand.N(200) {
 		_, key := r.machine.readUntil(t, "key ")
 		r.acknowledged = append(r.acknowledged, key)
 	}

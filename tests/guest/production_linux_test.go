@@ -21,7 +21,7 @@ const threeMachines = `
 	done
 	for unit in sluice sluice-m2 sluice-m3; do
 		mkdir $unit.service.d
-		printf '%s\n' [Service] 'Environment=ETCD_HEARTBEAT_INTERVAL=1000 ETCD_ELECTION_TIMEOUT=8000' \
+		printf '%s\n' [Service] 'Environment=ETCD_HEARTBEAT_INTERVAL=500 ETCD_ELECTION_TIMEOUT=3000' \
 			>$unit.service.d/emulation.conf
 	done
 	systemctl enable --now site

@@ -6,7 +6,7 @@ cd
 printf '\n@@ready\n' >&3
 while read -r script <&3; do
   { echo '. /mnt/prelude.sh'; base64 -d <<<"$script"; } >/run/script
-  # The limit is below the host's, so that the host can still ask for the logs.
-  timeout -k 5 480 bash /run/script </dev/null >&3 2>&3 3>&-
+  # After a script that hangs, the host can still ask for the logs.
+  timeout -k 5 300 bash /run/script </dev/null >&3 2>&3 3>&-
   printf '\n@@done %d\n' $? >&3
 done

@@ -13,7 +13,7 @@ prints() {
 
 # await COMMAND... repeats a command until it succeeds.
 await() {
-  local end=$((SECONDS + 240))
+  local end=$((SECONDS + 90))
   until "$@" >/run/attempt 2>&1; do
     ((SECONDS < end)) || { echo "gave up on: $*"; cat /run/attempt; return 1; }
     sleep 2

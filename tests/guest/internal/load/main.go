@@ -1,6 +1,6 @@
 // Command load is the client that the tests run inside the guest, against the member on 127.0.0.1:2379.
 //
-//	load burst           puts 250 values of 1 MB at once, and retries those that the member refuses
+//	load burst N         puts N values of 1 MB at once, and retries those that the member refuses
 //	load write PREFIX    puts new keys until it is killed, and prints "key KEY REVISION" for each acknowledged one
 //	load list            checks the values that write has put, and prints the same line for each
 package main
@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -35,14 +36,18 @@ func run(ctx context.Context, args []string) error {
 	}
 	defer func() { _ = client.Close() }()
 	switch {
-	case len(args) == 1 && args[0] == "burst":
-		return burst(ctx, client)
+	case len(args) == 2 && args[0] == "burst":
+		puts, err := strconv.Atoi(args[1])
+		if err != nil {
+			return err
+		}
+		return burst(ctx, client, puts)
 	case len(args) == 2 && args[0] == "write":
 		return write(ctx, client, args[1])
 	case len(args) == 1 && args[0] == "list":
 		return list(ctx, client)
 	}
-	return errors.New("expected burst, write PREFIX or list")
+	return errors.New("expected burst N, write PREFIX or list")
 }
 
 // concurrently runs n calls of work, and returns the first error.
@@ -61,8 +66,7 @@ func concurrently(ctx context.Context, n int, work func(ctx context.Context, i i
 	return context.Cause(ctx)
 }
 
-func burst(ctx context.Context, kv clientv3.KV) error {
-	const puts = 250
+func burst(ctx context.Context, kv clientv3.KV, puts int) error {
 	value := strings.Repeat("x", 1e6)
 	var retries atomic.Int64
 	err := concurrently(ctx, puts, func(ctx context.Context, i int) error {
@@ -82,7 +86,7 @@ func burst(ctx context.Context, kv clientv3.KV) error {
 	if err != nil {
 		return err
 	}
-	if stored.Count != puts {
+	if stored.Count != int64(puts) {
 		return fmt.Errorf("the member has %d of %d keys", stored.Count, puts)
 	}
 	fmt.Printf("note: %d puts needed %d retries\n", puts, retries.Load())
