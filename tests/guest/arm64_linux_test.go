@@ -18,7 +18,8 @@ import (
 func TestArm64ClusterSurvivesTheLossOfItsLeader(t *testing.T) {
 	t.Parallel()
 	release, program := need(t, buildDir, "arm64"), filepath.Join(t.TempDir(), "sluice")
-	must(t, os.WriteFile(program, fmt.Appendf(nil, "#!/bin/sh\nexec qemu-aarch64 '%s/sluice' \"$@\"\n", release), 0o700))
+	script := fmt.Appendf(nil, "#!/bin/sh\nexec qemu-aarch64 '%s/sluice' \"$@\"\n", release)
+	must(t, os.WriteFile(program, script, 0o700))
 	c := testkit.StartCluster(t, testkit.Spec{
 		Programs: slices.Repeat([]string{program}, 3), Flags: []string{"--election-timeout=3000"},
 	})

@@ -46,7 +46,6 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 			cd "/sys/fs/cgroup$(cut -d: -f3 /proc/$pid/cgroup)"
 			prints 0 counter memory.events oom_kill
 			[ "$(counter memory.events max)" -gt 0 ]
-			echo note: $(grep VmHWM /proc/$pid/status)
 		done
 		docker kill $members`)
 	m.step(t, "the image's CA certificates let it archive over HTTPS", `

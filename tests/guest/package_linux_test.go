@@ -65,6 +65,5 @@ func TestPackageUnitSurvivesSignalsAndABurstUnderLimits(t *testing.T) {
 		prints "$pid" property MainPID
 		prints 0 counter memory.events oom_kill
 		[ "$(counter memory.events max)" -gt 0 ]
-		[ "$(counter cpu.stat nr_throttled)" -gt "$throttled" ]
-		echo note: $(grep VmHWM /proc/$pid/status)`)
+		[ "$(counter cpu.stat nr_throttled)" -gt "$throttled" ]`)
 }

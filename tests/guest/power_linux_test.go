@@ -130,7 +130,8 @@ func TestPowerCutLosesWritesWithoutSync(t *testing.T) {
 	forEachFileSystem(t, func(t *testing.T, fileSystem string) {
 		r := newPowerRig(t, fileSystem, "--unsafe-no-fsync")
 		r.powerOn(t)
-		r.machine.run(t, "sync") // so that the member finds a valid directory after the cut
+		// The member must find a valid directory after the cut, without a part of the later writes.
+		r.machine.run(t, "sysctl vm.dirty_writeback_centisecs=0; sync")
 		r.load(t)
 		r.cut(t, sectorBytes, 1)
 		lost := r.powerOn(t)
