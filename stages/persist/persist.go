@@ -23,8 +23,10 @@ const (
 	SlowSync = time.Second
 	// PurgeInterval is the time between two passes of Purge.
 	PurgeInterval = 30 * time.Second
-	// purgePause is the longest time between the removals of two segments.
-	purgePause = 500 * time.Millisecond
+	// purgePause is the longest time between two steps of freeing a segment.
+	purgePause = 20 * time.Millisecond
+	// purgeBacklog is the number of segments to remove from which the pauses get shorter.
+	purgeBacklog = 12
 )
 
 // Metrics are fed by the stage; nil ones are discarded. The comments name etcd's metrics.
@@ -312,7 +314,7 @@ func (s *Stage) Purge(ctx context.Context) error {
 	defer tick.Stop()
 	pause := func(left int) bool { // shorter with a backlog, so that purging keeps up with any rate of writes
 		select {
-		case <-time.After(min(purgePause, PurgeInterval/4/time.Duration(left))):
+		case <-time.After(min(purgePause, purgePause*purgeBacklog/time.Duration(left))):
 			return true
 		case <-ctx.Done():
 		case <-s.WAL.Closed():

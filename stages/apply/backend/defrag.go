@@ -64,7 +64,7 @@ func (b *Backend) fileCloser() {
 	for {
 		select {
 		case f := <-b.closing:
-			f.close()
+			b.closeReplaced(f)
 		case <-b.ended:
 			return
 		}

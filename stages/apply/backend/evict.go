@@ -77,7 +77,7 @@ func (e *evictor) run() {
 	err := e.watchCost()
 	e.switchTo(nil, err)
 	if e.copy != nil {
-		_ = e.copy.Close() // it has no name and nothing to flush
+		e.backend.discard(e.copy)
 	}
 }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/reclaim"
 )
 
 // numbered matches the name of a segment or snapshot file without its suffix.
@@ -21,8 +23,8 @@ func (w *WAL) Purge(keep uint) error {
 	return err
 }
 
-// PurgeSlowly is Purge that calls pause between two segments, with the number that is left to remove at most. It stops if
-// pause returns false. Freeing many files at once can hold up the log's syncs for a second.
+// PurgeSlowly is like Purge, but frees each segment in steps, so that the log's syncs do not wait. Between two steps it
+// calls pause with the most segments that are left to remove, and stops if that returns false.
 func (w *WAL) PurgeSlowly(keep uint, pause func(left int) bool) error {
 	_, err := purge(w.disk, w.dir, suffixSegment, keep, true, w.log, pause)
 	return err
@@ -34,7 +36,7 @@ func (w *WAL) PurgeSlowly(keep uint, pause func(left int) bool) error {
 //
 // Rule: contract/disk-and-peer.md 1.4.
 func Purge(disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger) ([]string, error) {
-	return purge(disk, dir, suffix, keep, locked, log, func(int) bool { return true })
+	return purge(disk, dir, suffix, keep, locked, log, nil)
 }
 
 func purge(
@@ -55,10 +57,14 @@ func purge(
 	}
 	var removed []string
 	for ; uint(len(files)) > keep; files = files[1:] {
-		if len(removed) > 0 && !pause(len(files)-int(keep)) {
-			break
+		var step func() bool
+		if pause != nil {
+			step = func() bool { return pause(len(files) - int(keep)) }
+			if len(removed) > 0 && !step() {
+				break
+			}
 		}
-		err := purgeOne(disk, files[0], locked)
+		err := purgeOne(disk, files[0], locked, step)
 		if errors.Is(err, ErrLocked) {
 			return removed, nil
 		}
@@ -72,7 +78,8 @@ func purge(
 }
 
 // purgeOne removes a file. The lock is held until it is gone, so that nobody opens the log from it meanwhile.
-func purgeOne(disk FS, path string, locked bool) error {
+// With pause, a locked file is freed gradually.
+func purgeOne(disk FS, path string, locked bool, pause func() bool) error {
 	if locked {
 		f, err := disk.Open(path, os.O_RDWR, fileMode)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -84,6 +91,9 @@ func purgeOne(disk FS, path string, locked bool) error {
 		defer f.Close()
 		if err := f.Lock(); err != nil {
 			return err
+		}
+		if file, ok := f.(diskFile); ok && pause != nil {
+			defer reclaim.Shrink(file.File, pause) // it does nothing if the removal fails
 		}
 	}
 	err := disk.Remove(path)

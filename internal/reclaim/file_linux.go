@@ -1,0 +1,29 @@
+package reclaim
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+// roomBytesMin is the free space, beyond the file's own size, below which a volume gets its space back at once.
+const roomBytesMin = 2 << 30
+
+func hasRoom(f *os.File, size int64) bool {
+	var fs unix.Statfs_t
+	return unix.Fstatfs(int(f.Fd()), &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= uint64(size+roomBytesMin)
+}
+
+// lastReference reports whether f has no name and is open nowhere else. The kernel grants a write lease only on a file
+// that is open once.
+func lastReference(f *os.File) bool {
+	var st unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &st) != nil || st.Nlink > 0 {
+		return false
+	}
+	if _, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		return false
+	}
+	_, err := unix.FcntlInt(f.Fd(), unix.F_SETLEASE, unix.F_UNLCK)
+	return err == nil
+}

@@ -1,0 +1,64 @@
+// Package reclaim frees large files gradually. A file system that frees or discards many blocks at once delays every
+// sync on its volume, including those of the log.
+package reclaim
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"sluice/internal/durable"
+)
+
+const (
+	// StepBytes is the amount that is freed at once.
+	StepBytes = 2 << 20
+	// stepPause limits the rate to 200 MiB/s.
+	stepPause = 10 * time.Millisecond
+)
+
+// Remove is like os.Remove, but frees the file gradually until ctx ends.
+func Remove(ctx context.Context, path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
+	if err != nil {
+		return os.Remove(path)
+	}
+	defer func() { _ = f.Close() }() // there is nothing to flush
+	if err := os.Remove(path); err != nil {
+		return err
+	}
+	Shrink(f, func() bool { return Pause(ctx.Done()) })
+	return nil
+}
+
+// Shrink truncates a removed file in steps for as long as pause, which precedes each step, returns true. Closing f
+// frees the rest, so errors do not matter. f must be open for writing, under a name in the directory that held it.
+//
+// A file that has another name or another reader is left whole. So is one whose volume needs the space now.
+func Shrink(f *os.File, pause func() bool) {
+	info, err := f.Stat()
+	if err != nil || info.Size() <= StepBytes || !hasRoom(f, info.Size()) {
+		return
+	}
+	// Without the sync, a power loss could bring the name back with a part of the content.
+	if durable.SyncDir(filepath.Dir(f.Name())) != nil || !lastReference(f) {
+		return
+	}
+	for size := info.Size() - StepBytes; size > 0; size -= StepBytes {
+		if !pause() || f.Truncate(size) != nil {
+			return
+		}
+	}
+}
+
+// Pause waits between two steps. It returns false once stop is closed.
+func Pause(stop <-chan struct{}) bool {
+	select {
+	case <-time.After(stepPause):
+		return true
+	case <-stop:
+		return false
+	}
+}

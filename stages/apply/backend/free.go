@@ -1,0 +1,24 @@
+package backend
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+
+	"sluice/internal/reclaim"
+)
+
+// closeReplaced closes a database that another has replaced, and frees it gradually.
+func (b *Backend) closeReplaced(f *file) {
+	fd, err := unix.FcntlInt(f.handle.Fd(), unix.F_DUPFD_CLOEXEC, 0)
+	f.close()
+	if err == nil {
+		b.discard(os.NewFile(uintptr(fd), b.cfg.Path))
+	}
+}
+
+// discard frees and closes a file that has no name. It stops pausing near the volume's reserve, and when Run ends.
+func (b *Backend) discard(h *os.File) {
+	reclaim.Shrink(h, func() bool { return b.cfg.checkReserve(b.inUse.Load()) == nil && reclaim.Pause(b.ended) })
+	_ = h.Close() // there is nothing to flush
+}
