@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"cmp"
 	"fmt"
 	"runtime/debug"
 
@@ -11,8 +12,8 @@ import (
 // Load rebuilds the store from r, and tells l of every live key with a granted lease. r is read until the
 // first Publish, and by Recall.
 //
-// The records are added to the index in revision order, as they were when first written, so a start needs no memory
-// besides the index. The values stay in the backend, where reads find them; Recall caches them after the start.
+// The records are added to the index in bounded batches, so a start needs little memory besides the index. The values
+// stay in the backend, where reads find them; Recall caches them after the start.
 //
 // Rule: contract/disk-and-peer.md 9.3 (revisions at boot) and 14.2 (records without a value).
 func Load(r backend.Reader, w backend.Writer, cfg Config, l Leases) (_ *Store, err error) {
@@ -55,6 +56,8 @@ func metaRevision(r backend.Reader, key string) (int64, error) {
 func (s *Store) replay(r backend.Reader) (err error) {
 	s.place(&page{epoch: s.epoch})
 	order := sequenceAfter(s.compactRev)
+	l := loader{store: s, limit: loadRecordsMin}
+	defer func() { _ = l.inserting.Wait() }() // damage can end the scan with a panic
 	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
 		var rev revision
 		var kv wire.KeyValue
@@ -62,27 +65,27 @@ func (s *Store) replay(r backend.Reader) (err error) {
 			err = order.add(rev, value)
 		}
 		if err == nil {
-			err = s.restore(rev, &kv, len(value), sumOf(key, value))
+			e := entry{main: rev.main, sub: rev.sub}
+			if !rev.deleted() {
+				e.create, e.version, e.lease = kv.CreateRevision, kv.Version, kv.Lease
+				e.size, e.sum = uint32(len(value)), sumOf(key, value)
+			}
+			err = l.add(kv.Key, e)
 		}
 		return err == nil
 	})
-	return err
+	return cmp.Or(l.finish(), err)
 }
 
 // anchoredMark in a loaded entry's valueAt says that the key's lineage is anchored. The field has no other meaning
 // until the entry has a slab.
 const anchoredMark = 1
 
-// restore makes kv, of size encoded bytes, the newest record of its key. A record without a value has the empty key,
+// restore makes e the newest record of key, and reports whether it had one. A record without a value has the empty key,
 // which no request can name: a restore with a bumped revision leaves one, and it stays for ever.
-func (s *Store) restore(rev revision, kv *wire.KeyValue, size int, sum uint32) error {
-	p := s.page(kv.Key)
-	i, known := p.find(kv.Key)
-	e := entry{main: rev.main, sub: rev.sub}
-	if !rev.deleted() {
-		e.create, e.version, e.lease, e.size = kv.CreateRevision, kv.Version, kv.Lease, uint32(size)
-		e.sum = sum
-	}
+func (s *Store) restore(key []byte, e entry) (known bool, err error) {
+	p, rev := s.page(key), e.revision()
+	i, known := p.find(key)
 	if rev.main > s.compactRev {
 		var l lineage
 		if known && p.entry(i).main > s.compactRev {
@@ -90,15 +93,15 @@ func (s *Store) restore(rev revision, kv *wire.KeyValue, size int, sum uint32) e
 			l = lineage{old.create, old.version, old.valueAt == anchoredMark}
 		}
 		if err := l.add(rev, e.create, e.version, s.compactRev); err != nil {
-			return err
+			return known, err
 		}
 		if l.anchored {
 			e.valueAt = anchoredMark
 		}
 	}
-	s.index(p, i, known, kv.Key, e)
+	s.index(p, i, known, key, e)
 	s.rev = max(s.rev, rev.main)
-	return nil
+	return known, nil
 }
 
 // finishLoad counts the live keys, attaches them to their leases, and lists as many of their records as the value

@@ -1,0 +1,50 @@
+package backend
+
+import (
+	"errors"
+	"hash/crc32"
+	"os"
+	"runtime"
+	"testing"
+
+	"go.uber.org/zap"
+	"golang.org/x/sys/unix"
+
+	"sluice/stages/apply/backend/internal/boltfile"
+)
+
+// After the check, bbolt and the index each walk the file. The page cache is dropped before each of the three.
+func TestStartReadsTheFileFromTheDiskOnce(t *testing.T) {
+	const records, valueBytes, blockBytes = 3000, 10_000, 512
+	path := dbPath(t)
+	b := start(t, Config{Path: path})
+	for i := range int64(records) {
+		b.Writer().Put(Key, revKey(i, 0), make([]byte, valueBytes))
+	}
+	b.commit(1)
+	b.shutInOrder()
+	h, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	drop := func() error { return unix.Fadvise(int(h.Fd()), 0, 0, unix.FADV_DONTNEED) }
+	var fileBytes int
+	walk := func() error {
+		return inspect(h, func(tree *boltfile.File) error {
+			crc32.ChecksumIEEE(tree.Bytes())
+			fileBytes = len(tree.Bytes())
+			return nil
+		})
+	}
+	pages := new(preloaded)
+	defer pages.release(0)
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	var before, after unix.Rusage
+	err = errors.Join(unix.Getrusage(unix.RUSAGE_THREAD, &before),
+		drop(), lockAndCheck(h, zap.NewNop(), pages), drop(), walk(), drop(), walk(),
+		unix.Getrusage(unix.RUSAGE_THREAD, &after), h.Close())
+	if passes := float64(after.Inblock-before.Inblock) * blockBytes / float64(fileBytes); err != nil || passes > 1.5 {
+		t.Errorf("%.1f passes over the file, error %v", passes, err)
+	}
+}
