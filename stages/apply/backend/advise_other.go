@@ -9,4 +9,8 @@ func willNeed(_ *os.File, _, _ int64) {}
 
 func leaveOut(_, _ uintptr) {}
 
+func inPageCache([]byte) bool { return true }
+
+func mapPages([]byte) {}
+
 func populate([]byte) bool { return false }

@@ -259,6 +259,7 @@ func (f *file) begin(index, term uint64) (t *txn, err error) {
 		}
 		t.buckets[i] = fileBucket{pages, f.monitor}
 	}
+	t.keyHeight = t.buckets[Key].pages.Height()
 	f.holds.Add(1)
 	f.open.Add(1)
 	return t, nil

@@ -124,6 +124,7 @@ type txn struct {
 	tree        *boltfile.File // the pages of tx
 	data        []byte         // their mapping
 	buckets     [buckets]fileBucket
+	keyHeight   int // of bucket Key
 	index, term uint64
 	err         error // no transaction could be opened: the member is stopping
 }

@@ -108,7 +108,7 @@ func (st *state) passes(r *wire.RangeRequest, f *found) bool {
 		(r.MaxCreateRevision == 0 || create <= r.MaxCreateRevision)
 }
 
-// answerInOrder writes keys as it walks: nothing is collected.
+// answerInOrder writes keys as it walks, and collects at most one group of them.
 func (st *state) answerInOrder(r *wire.RangeRequest, sp span, rev int64, out Sink) {
 	rows := st.rows(r, out)
 	filter, sent, seen, more := hasFilter(r), int64(0), int64(0), false
@@ -120,11 +120,12 @@ func (st *state) answerInOrder(r *wire.RangeRequest, sp span, rev int64, out Sin
 		}
 		seen++
 		if !filter || st.passes(r, &f) {
-			rows.write(&f)
+			rows.add(&f)
 			sent++
 		}
 		return true
 	})
+	rows.flush()
 	if r.Limit > 0 && sent == r.Limit {
 		seen = st.count(sp, rev) // the walk may have ended early
 	}
@@ -158,8 +159,9 @@ func (st *state) answerSorted(r *wire.RangeRequest, sp span, rev int64, out Sink
 	best.sort()
 	rows := st.rows(r, out)
 	for i := range best.rows {
-		rows.write(&best.rows[i].found)
+		rows.add(&best.rows[i].found)
 	}
+	rows.flush()
 	if partial {
 		seen = st.count(sp, rev)
 	}
@@ -198,6 +200,10 @@ type rows struct {
 	keysOnly bool
 	lease    bool // keys_only leaves the lease out, too, unless values were asked for as sort target
 	scratch  []byte
+
+	ungrouped  int     // rows read from the backend before the first group
+	group      []found // rows that are not written yet
+	groupBytes int64
 }
 
 func (st *state) rows(r *wire.RangeRequest, out Sink) rows {
@@ -346,11 +352,12 @@ func (v *View) RangeChunk(
 			c.from = append(c.from[:0], f.key()...)
 			return false
 		}
-		w.write(&f)
+		w.add(&f)
 		n, size = n+1, size+row
 		c.sent++
 		return true
 	})
+	w.flush()
 	if last {
 		count := v.count(sp, at)
 		tail(out, r.Limit > 0 && count > r.Limit, count)

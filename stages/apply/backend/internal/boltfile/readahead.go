@@ -50,3 +50,41 @@ func (f *File) requestChildren(parent *node, first int) {
 		f.request(int64(start), int64(end-start))
 	}
 }
+
+// Height returns the number of branch pages above each leaf, or 0 if the bucket is damaged. It reads the last leaf.
+func (b Bucket) Height() (height int) {
+	p, err := b.rootPage()
+	for ; err == nil && !p.leaf; height++ {
+		p, err = b.file.page(p.child(p.count-1), height)
+	}
+	if err != nil {
+		return 0
+	}
+	return height
+}
+
+// UncachedLeaf returns the part of the file that Get would wait for, or a size of 0. It reads no leaf page for which
+// cached is false. valueBytes is the size of the key's value. Damage is left for Get to report.
+func (b Bucket) UncachedLeaf(
+	key []byte, valueBytes, height int, cached func(offset, size int64) bool,
+) (offset, size int64) {
+	f, id := b.file, b.root
+	for depth := range height {
+		p, err := f.page(id, depth)
+		if err != nil || p.leaf {
+			return 0, 0
+		}
+		id = p.child(p.search(key))
+	}
+	if height == 0 || id >= f.pages {
+		return 0, 0
+	}
+	offset = int64(id * f.pageBytes)
+	if !cached(offset, headerBytes) { // the size is unknown, but bbolt puts large values in pairs
+		return offset, min(max(aheadBytes, 2*int64(valueBytes)+int64(f.pageBytes)), int64(len(f.data))-offset)
+	}
+	if data, err := f.extent(id); err == nil && uint64(len(data)) > f.pageBytes && !cached(offset, int64(len(data))) {
+		return offset, int64(len(data))
+	}
+	return 0, 0
+}
