@@ -87,7 +87,7 @@ func (s *stream) writeNow() {
 // write writes until nothing is left. Its caller has set writing. Who lends its goroutine gets it back after some
 // turns.
 func (c *conn) write(lent bool) {
-	pace := c.srv.cfg.Requests.Pace()
+	pace := c.srv.cfg.Requests.ResponsePace()
 	for turn := 1; ; turn++ {
 		c.mu.Lock()
 		if !c.gather() {

@@ -163,7 +163,7 @@ func (s *Server) boundedAnswer(
 		if now := min(rd.bound(v), s.cfg.ResponseBytesMax) + headerBytesMax; now > bound {
 			g.Charge(now - bound)
 		}
-		a.UseGrant(g, s.cfg.Requests.Pace())
+		a.UseGrant(g, s.cfg.Requests.ResponsePace())
 		a.BorrowFrom(v.KV)
 	}
 	a.AppendHeader(s.header(v.KV.Revision()))
@@ -287,7 +287,7 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 		if err != nil {
 			return nil, false, err
 		}
-		a.UseGrant(g, s.cfg.Requests.Pace())
+		a.UseGrant(g, s.cfg.Requests.ResponsePace())
 		if st.trip != nil && st.trip.Read == 0 {
 			st.trip.Admitted = tracing.Clock()
 		}

@@ -5,6 +5,7 @@
 // millisecond is still a core less. So long work does two things. It lets others in often, which costs nothing
 // where nobody waits. And while requests keep coming it rests for as long as it works: it takes twice as long
 // then, and they find a core. A member that nobody asks for anything works on at full speed.
+// A large response rests much less, because a client is waiting for it too.
 package courtesy
 
 import (
@@ -16,6 +17,8 @@ import (
 const (
 	// stint is how long work goes on between two rests, the time that others had meanwhile included.
 	stint = time.Millisecond
+	// A response yields after responseSlice of its own work, and rests after responseStint.
+	responseSlice, responseStint = 500 * time.Microsecond, 16 * time.Millisecond
 	// rest is what the runtime makes of a shorter sleep too, when a core has nothing to do.
 	rest = time.Millisecond
 	// recent is how long ago a request may have been for its kind to count as still coming.
@@ -48,14 +51,32 @@ func (r *Requests) coming(now time.Time, within time.Duration) bool {
 type Pace struct {
 	requests *Requests
 	began    time.Time // of the stint
+	resumed  time.Time // after the last yield; set only for a response
 }
 
 // Pace begins a piece of work. That of a nil Requests only lets others in.
 func (r *Requests) Pace() Pace { return Pace{requests: r, began: time.Now()} }
 
+// ResponsePace begins work that a client is waiting for, which gives way less often.
+func (r *Requests) ResponsePace() Pace {
+	p := r.Pace()
+	p.resumed = p.began
+	return p
+}
+
 // GiveWay is to be called after every tenth of a millisecond of work, roughly, and with nothing held that a
 // request could wait for.
 func (p *Pace) GiveWay() {
+	switch {
+	case p.resumed.IsZero():
+		p.yield(stint)
+	case time.Since(p.resumed) >= responseSlice:
+		p.yield(responseStint)
+		p.resumed = time.Now()
+	}
+}
+
+func (p *Pace) yield(stint time.Duration) {
 	runtime.Gosched()
 	if p.requests == nil {
 		return

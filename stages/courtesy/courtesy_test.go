@@ -47,3 +47,13 @@ func TestNobodyToGiveWayTo(t *testing.T) {
 		}
 	})
 }
+
+func TestResponseKeepsMostOfItsSpeedWhileRequestsCome(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var n atomic.Uint64
+		p := Watch(n.Load).ResponsePace()
+		if got := worked(&p, func() { n.Add(1) }); got < 900*time.Millisecond || got >= time.Second {
+			t.Errorf("worked for %v of a second, want at least nine tenths, and some rest", got)
+		}
+	})
+}
