@@ -26,13 +26,19 @@ func (w *rows) inBackend(f *found) bool {
 	return !f.newest || !w.keysOnly && f.entry().slab == noSlab
 }
 
+// writeAlone writes a row that belongs to no group.
+func (w *rows) writeAlone(f *found) {
+	if w.inBackend(f) {
+		w.ungrouped++
+		w.st.preload(f.record)
+	}
+	w.write(f)
+}
+
 // add writes f's row now or with its group. The caller must call flush after the last one.
 func (w *rows) add(f *found) {
 	if w.ungrouped < ungroupedMax {
-		if w.inBackend(f) {
-			w.ungrouped++
-		}
-		w.write(f)
+		w.writeAlone(f)
 		return
 	}
 	w.group = append(w.group, *f)
@@ -45,6 +51,7 @@ func (w *rows) add(f *found) {
 func (w *rows) flush() {
 	if w.prefetch(sampleEvery) {
 		w.prefetch(1)
+		w.st.preload(w.group[len(w.group)-1].record) // by then, most of the earlier reads are done
 	}
 	for i := range w.group {
 		w.write(&w.group[i])

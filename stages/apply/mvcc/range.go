@@ -54,7 +54,7 @@ func (v *View) RangeOne(r *wire.RangeRequest, bytesMax int64, out Sink) (done bo
 	rows, count, fits := rows{st: &v.state, out: out}, int64(0), true
 	v.visit(sp, v.at(r.Revision), func(f found) bool {
 		if fits = rows.size(&f)+tailBytesMax <= bytesMax; fits {
-			rows.write(&f)
+			rows.writeAlone(&f)
 			count++
 		}
 		return false

@@ -102,6 +102,7 @@ func (v *View) Get(key []byte, rev int64) (kv []byte, ok bool) {
 			return kv, true
 		}
 	}
+	v.preload(r)
 	kv, _ = v.fetch(key, r, p.entry(i))
 	return kv, true
 }

@@ -133,7 +133,6 @@ func (e *entry) matches(kv *wire.KeyValue, size int) bool {
 // fetch reads record r of key from the backend and checks it against the index. newest is the key's entry.
 func (st *state) fetch(key []byte, r record, newest *entry) (value []byte, kv wire.KeyValue) {
 	rev := r.revision()
-	st.preload(r)
 	if value = st.stored(rev); value == nil {
 		st.abort(recordError(rev, "is missing"))
 	}

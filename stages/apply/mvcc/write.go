@@ -148,6 +148,7 @@ func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) []byte
 	watched := old.main != ev.Rev && !s.bulk && s.prevWanted()
 	b := s.cached(old)
 	if b == nil && (needed || watched) {
+		s.preload(old.record())
 		b, _ = s.fetch(key, old.record(), old)
 	}
 	if !watched {
