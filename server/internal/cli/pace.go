@@ -35,10 +35,13 @@ const (
 // headroom returns the allocation allowed between collections in addition to the scannable heap, which is small
 // because keys and values are pointer-free. It follows the mean size of the objects allocated since before; otherwise
 // each large put would cost a collection. Without a budget it is at most half the live heap, so a small member stays
-// small.
+// small, and a large one gets all of headroomMax.
 func headroom(h, before heap, budget int64) uint64 {
 	mean := (h.allocated - before.allocated) / max(h.allocations-before.allocations, 1)
 	wanted := min(max(headroomMin, mean*headroomObjects), h.live/2)
+	if budget == 0 && h.live > headroomMax {
+		wanted = max(wanted, h.live-headroomMax)
+	}
 	return min(max(wanted, uint64(budget/headroomDivisor)), headroomMax)
 }
 
