@@ -53,9 +53,13 @@ type Senders struct {
 	stage     context.Context
 }
 
+// idleMin goroutines may stay idle on any machine. An event often goes to several connections at once, and a new
+// goroutine for each would have to grow its stack.
+const idleMin = 16
+
 // New returns Senders that send nothing before Start.
 func New(cfg Config) *Senders {
-	s := &Senders{cfg: cfg, outlet: watch.NewOutlet(), idleMax: int32(runtime.GOMAXPROCS(0))}
+	s := &Senders{cfg: cfg, outlet: watch.NewOutlet(), idleMax: int32(max(idleMin, runtime.GOMAXPROCS(0)))}
 	s.batches.New = func() any { return new(batch) }
 	return s
 }
