@@ -15,7 +15,7 @@ import (
 
 const fleetUsage = `Usage: %s compare fleet [flags]
 
-Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.3, and prints the ratios.`
+Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints the ratios.`
 
 func (c *comparison) fleet(ctx context.Context, args []string) error {
 	var o fleet.Options

@@ -13,7 +13,7 @@ import (
 
 const quotaUsage = `Usage: %s compare quota [flags]
 
-Updates pods of 10 KB at a fixed rate under a quota, on Sluice and on etcd 3.7.3, and counts the refused writes. ` +
+Updates pods of 10 KB at a fixed rate under a quota, on Sluice and on etcd 3.7.4, and counts the refused writes. ` +
 	`Three API servers watch the pods. Between periods, the history is compacted to the start of the period that ` +
 	`ended, as Kubernetes does.`
 

@@ -12,7 +12,7 @@ import (
 
 const storeUsage = `Usage: %s compare store [flags]
 
-Runs the restart and the compaction of the scale command on Sluice and on etcd 3.7.3, and prints the ratios. The ` +
+Runs the restart and the compaction of the scale command on Sluice and on etcd 3.7.4, and prints the ratios. The ` +
 	`keys are written directly into the database. The defaults give about 8 GB. Needs Linux.`
 
 func (c *comparison) store(ctx context.Context, args []string) error {
