@@ -23,6 +23,7 @@ type Runner struct {
 	started     *members.Cluster
 	memoryLimit int64 // bytes for each member; 0 without a limit
 	nodesMax    int   // the largest model that fits on the disk
+	overloaded  bool  // the last trial failed, and may have left a backlog or an oversized file
 
 	// Of a running cluster.
 	daemons      []*process.Daemon
@@ -108,10 +109,12 @@ func (r *Runner) trial(ctx context.Context, m Model, phases []Phase, e ending) (
 		defer context.AfterFunc(ctx, r.store.session.Close)()
 	}
 	t := &trial{Runner: r, model: m, ending: e}
-	return t.run(ctx, phases)
+	result, err := t.run(ctx, phases)
+	r.overloaded = err == nil && result.Failure() != ""
+	return result, err
 }
 
-// prepare checks that a running cluster has room for a trial, or replaces started members if one has exited.
+// prepare checks that a running cluster has room for a trial, or replaces started members after a failure.
 func (r *Runner) prepare(ctx context.Context, m Model, phases []Phase) error {
 	if r.started == nil {
 		var present Model
@@ -124,7 +127,7 @@ func (r *Runner) prepare(ctx context.Context, m Model, phases []Phase) error {
 		}
 		return nil
 	}
-	if r.started.Failure() == nil {
+	if r.started.Failure() == nil && !r.overloaded {
 		return nil
 	}
 	if err := r.Close(); err != nil {
