@@ -9,9 +9,16 @@ import (
 // roomBytesMin is the free space, beyond the file's own size, below which a volume gets its space back at once.
 const roomBytesMin = 2 << 30
 
-func hasRoom(f *os.File, size int64) bool {
+// suitable reports whether the volume of dir can wait for size bytes, and is local: a lease does not show the readers on
+// other machines.
+func suitable(dir string, size int64) bool {
 	var fs unix.Statfs_t
-	return unix.Fstatfs(int(f.Fd()), &fs) == nil && fs.Bavail*uint64(fs.Bsize) >= uint64(size+roomBytesMin)
+	if unix.Statfs(dir, &fs) != nil {
+		return false
+	}
+	kind := uint32(fs.Type)
+	return (kind == unix.EXT4_SUPER_MAGIC || kind == unix.XFS_SUPER_MAGIC || kind == unix.BTRFS_SUPER_MAGIC) &&
+		fs.Bavail*uint64(fs.Bsize) >= uint64(size+roomBytesMin)
 }
 
 // lastReference reports whether f has no name and is open nowhere else. The kernel grants a write lease only on a file

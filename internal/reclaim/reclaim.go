@@ -21,6 +21,9 @@ const (
 
 // Remove is like os.Remove, but frees the file gradually until ctx ends.
 func Remove(ctx context.Context, path string) error {
+	if !suitable(filepath.Dir(path), 0) {
+		return os.Remove(path)
+	}
 	f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return os.Remove(path)
@@ -36,18 +39,19 @@ func Remove(ctx context.Context, path string) error {
 // Shrink truncates a removed file in steps for as long as pause, which precedes each step, returns true. Closing f
 // frees the rest, so errors do not matter. f must be open for writing, under a name in the directory that held it.
 //
-// A file that has another name or another reader is left whole. So is one whose volume needs the space now.
+// A file that has another name or another reader is left whole. So is one whose volume is remote or needs the space.
 func Shrink(f *os.File, pause func() bool) {
+	dir := filepath.Dir(f.Name())
 	info, err := f.Stat()
-	if err != nil || info.Size() <= StepBytes || !hasRoom(f, info.Size()) {
+	if err != nil || info.Size() <= StepBytes || !suitable(dir, info.Size()) {
 		return
 	}
 	// Without the sync, a power loss could bring the name back with a part of the content.
-	if durable.SyncDir(filepath.Dir(f.Name())) != nil || !lastReference(f) {
+	if durable.SyncDir(dir) != nil || !lastReference(f) {
 		return
 	}
 	for size := info.Size() - StepBytes; size > 0; size -= StepBytes {
-		if !pause() || f.Truncate(size) != nil {
+		if !pause() || !suitable(dir, size) || f.Truncate(size) != nil {
 			return
 		}
 	}

@@ -38,7 +38,7 @@ func TestRemovedFileShrinksInStepsUntilStopped(t *testing.T) {
 	f := sparseFile(t, fileBytes)
 	check(t, os.Remove(f.Name()))
 	want := []int64{4, 3, 2}
-	if !hasRoom(f, fileBytes) {
+	if !suitable(filepath.Dir(f.Name()), fileBytes) {
 		want = nil
 	}
 	var steps []int64
@@ -51,13 +51,13 @@ func TestRemovedFileShrinksInStepsUntilStopped(t *testing.T) {
 	}
 }
 
-func TestVolumeThatNeedsTheSpaceDoesNotWait(t *testing.T) {
-	f := sparseFile(t, 15<<40)
-	check(t, os.Remove(f.Name()))
-	Shrink(f, func() bool {
-		t.Error("paused for a file that is larger than the free space")
-		return false
-	})
+func TestOnlyLocalDisksWithRoomAreFreedGradually(t *testing.T) {
+	if suitable(t.TempDir(), 1<<60) {
+		t.Error("a volume waits for more than its free space")
+	}
+	if suitable("/dev/shm", 0) {
+		t.Error("a file system that is not a local disk's is accepted")
+	}
 }
 
 func TestReaderOfRemovedFileKeepsAllOfIt(t *testing.T) {

@@ -13,7 +13,7 @@ func (b *Backend) closeReplaced(f *file) {
 	fd, err := unix.FcntlInt(f.handle.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	f.close()
 	if err == nil {
-		b.discard(os.NewFile(uintptr(fd), b.cfg.Path))
+		go b.discard(os.NewFile(uintptr(fd), b.cfg.Path)) // the closer must be ready for the next file
 	}
 }
 
