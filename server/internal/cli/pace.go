@@ -34,8 +34,8 @@ const (
 
 // headroom returns the allocation allowed between collections in addition to the scannable heap, which is small
 // because keys and values are pointer-free. It follows the mean size of the objects allocated since before; otherwise
-// each large put would cost a collection. Without a budget it is at most half the live heap, so a small member stays
-// small, and a large one gets all of headroomMax.
+// each large put would cost a collection. Without a budget, a small heap gets at most half of its size, so that it
+// stays small, and a large one gets headroomMax.
 func headroom(h, before heap, budget int64) uint64 {
 	mean := (h.allocated - before.allocated) / max(h.allocations-before.allocations, 1)
 	wanted := min(max(headroomMin, mean*headroomObjects), h.live/2)

@@ -49,9 +49,10 @@ func (w *rows) add(f *found) {
 
 // flush writes the rows of the group. The file is in revision order, so their records are scattered over it.
 func (w *rows) flush() {
-	if w.prefetch(sampleEvery) {
-		w.prefetch(1)
-		w.st.preload(w.group[len(w.group)-1].record) // by then, most of the earlier reads are done
+	if s, ok := w.st.reader.(*backend.Snapshot); ok && w.prefetch(s, sampleEvery) != nil {
+		if last := w.prefetch(s, 1); last != nil { // once that has arrived, most of the earlier ones have too
+			s.Preload(last.revision().append(nil), int(last.size))
+		}
 	}
 	for i := range w.group {
 		w.write(&w.group[i])
@@ -59,14 +60,19 @@ func (w *rows) flush() {
 	w.group, w.groupBytes = w.group[:0], 0
 }
 
-// prefetch requests every n-th record of the group, and reports whether any has to come from the disk.
-func (w *rows) prefetch(n int) (uncached bool) {
-	s, ok := w.st.reader.(*backend.Snapshot)
+// prefetch requests every n-th backend record of the group. It returns the last that must come from the disk, or nil.
+func (w *rows) prefetch(s *backend.Snapshot, n int) (last *found) {
 	var key [tombstoneBytes]byte
-	for i := 0; ok && i < len(w.group); i += n {
-		if f := &w.group[i]; w.inBackend(f) && s.Prefetch(f.revision().append(key[:0]), int(f.size)) {
-			uncached = true
+	seen := 0
+	for i := range w.group {
+		f := &w.group[i]
+		if !w.inBackend(f) {
+			continue
 		}
+		if seen%n == 0 && s.Prefetch(f.revision().append(key[:0]), int(f.size)) {
+			last = f
+		}
+		seen++
 	}
-	return uncached
+	return last
 }
