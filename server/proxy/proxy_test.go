@@ -239,7 +239,7 @@ func TestRefusals(t *testing.T) {
 		{"--listen-addr=127.0.0.1:0 --cert=x", "KeyFile and CertFile must both be present[key: , cert: x]\n"},
 		{"--listen-addr=127.0.0.1:0 --endpoints=", "etcdclient: no available endpoints\n"},
 		{"--listen-addr=foo", "listen tcp: address foo: missing port in address\n"},
-		{"--max-send-bytes=x", "\ninvalid argument \"x\" for \"--max-send-bytes\" flag: strconv.ParseInt: parsing \"x\": invalid syntax"},
+		{"--max-send-bytes=x", "\ninvalid argument \"x\" for \"--max-send-bytes\" flag: must be an integer"},
 		{"--bogus", "\nunknown flag: --bogus"},
 	} {
 		var stdout, stderr bytes.Buffer
