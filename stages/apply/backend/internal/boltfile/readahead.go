@@ -80,7 +80,7 @@ func (b Bucket) UncachedLeaf(
 		return 0, 0
 	}
 	offset = int64(id * f.pageBytes)
-	if !cached(offset, headerBytes) { // the size is unknown, but bbolt puts large values in pairs
+	if !cached(offset, headerBytes) { // the size is unknown, but bbolt usually puts large values in pairs
 		return offset, min(max(aheadBytes, 2*int64(valueBytes)+int64(f.pageBytes)), int64(len(f.data))-offset)
 	}
 	if data, err := f.extent(id); err == nil && uint64(len(data)) > f.pageBytes && !cached(offset, int64(len(data))) {
