@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/condition"
 	"sluice/runtime/settings"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
@@ -111,6 +112,8 @@ type Config struct {
 	// TrailBytes is what is kept for it of each kind of stamp; 0: tracing's default.
 	TrailBytes int
 	Disk       wal.FS // of the log and the snapshot files; nil is the real one
+
+	Conditions *condition.Set // takes what an operator must hear about; nil discards
 
 	// LookUp finds the initial cluster where InitialCluster does not tell it, and Founders those who found the
 	// cluster together with this member; nil: all is in InitialCluster. Both are asked only without a log.

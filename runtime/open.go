@@ -108,7 +108,7 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		Volumes: m.volumes, VoterDown: m.net.voterDown,
 	}
 	m.env = worker.Env{
-		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping,
+		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping, Conditions: cfg.Conditions,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
 	if err := m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/condition"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -16,6 +17,8 @@ type Env struct {
 	ID       uint64 // member ID
 	Log      *zap.Logger
 	Stopping <-chan struct{} // closed when the member begins to stop
+
+	Conditions *condition.Set // takes what an operator must hear about; nil discards
 
 	Heartbeat      time.Duration
 	Election       time.Duration // election timeout

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
@@ -74,6 +75,7 @@ type Daemon struct {
 
 	logDropped func() uint64
 	rises      selfcheck.Rises
+	conditions condition.Set // of the daemon and its member
 
 	initialized bool // the data directory already had a WAL
 

@@ -63,6 +63,7 @@ func (d *Daemon) memberConfig() runtime.Config {
 		Logger: d.log, Origin: d.origin, Ceilings: d.memory.Ceilings, Warning: d.settingWarning,
 	})
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
+	cfg.Conditions = &d.conditions
 	sizeMember(&cfg, &d.memory)
 	configureDiscovery(&cfg, d.cfg, net.DefaultResolver, d.log)
 	return cfg

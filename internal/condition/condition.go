@@ -1,0 +1,115 @@
+// Package condition is the path from a fault to the operator.
+//
+// A component reports a Condition to its member's Set. The member's list travels unchanged to its peers,
+// /pipeline.json, the page and sluice status, and the gauge sluice_condition exports it for the alerts. The table in
+// kinds.go declares each Kind. A condition carries its own text and runbook, so a member or command that does not know
+// its kind still shows it.
+package condition
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Level is the severity of a condition.
+type Level string
+
+// The levels.
+const (
+	Warn Level = "warn"
+	Bad  Level = "bad"
+)
+
+// Runbooks precedes the anchor of a runbook.
+const Runbooks = "docs/runbooks.md#"
+
+// placeholder stands for the member's name in a text, because most components do not know it.
+const placeholder = "{member}"
+
+// Condition is one thing that needs attention. Its JSON keys are a peer protocol. Its texts contain member names as
+// they are, so whoever shows them must escape them.
+type Condition struct {
+	Level    Level    `json:"level"`
+	Kind     Kind     `json:"kind"`
+	Member   string   `json:"member,omitempty"` // hexadecimal ID; empty if it is about the whole cluster
+	Text     string   `json:"text"`
+	Commands []string `json:"commands,omitempty"` // for a POSIX shell, in order
+	Runbook  string   `json:"runbook,omitempty"`  // a section of the manual
+
+	private string
+	delay   time.Duration
+}
+
+// Warn returns a warning with the kind's runbook. In the text, {member} stands for the member's name. A text without
+// it is about the whole cluster, and is shown once however many members report it.
+func (k Kind) Warn(format string, args ...any) Condition { return k.At(Warn, format, args...) }
+
+// Bad is like Warn, for a problem that affects clients or is about to.
+func (k Kind) Bad(format string, args ...any) Condition { return k.At(Bad, format, args...) }
+
+// At is like Warn, for any level.
+func (k Kind) At(level Level, format string, args ...any) Condition {
+	c := Condition{Level: level, Kind: k, Text: fmt.Sprintf(format, args...)}
+	if i := k.rank(); i < len(table) {
+		c.Runbook = Runbooks + table[i].Runbook
+	}
+	return c
+}
+
+// See returns c with another section of the runbooks than that of its kind.
+func (c Condition) See(anchor string) Condition {
+	c.Runbook = Runbooks + anchor
+	return c
+}
+
+// Run returns c with further commands for the operator.
+func (c Condition) Run(commands ...string) Condition {
+	c.Commands = slices.Concat(c.Commands, commands)
+	return c
+}
+
+// Private returns c with a further sentence that may name keys. That sentence is never encoded: only Reveal shows it.
+func (c Condition) Private(format string, args ...any) Condition {
+	c.private = fmt.Sprintf(format, args...)
+	return c
+}
+
+// Reveal returns c with its private sentence at the end of its text, for a reader who may see key names.
+func (c Condition) Reveal() Condition {
+	if c.private != "" {
+		c.Text, c.private = c.Text+" "+c.private, ""
+	}
+	return c
+}
+
+// Delay returns c with the delay that ranks it among those of its kind, the longest first.
+func (c Condition) Delay(d time.Duration) Condition {
+	c.delay = d
+	return c
+}
+
+// About returns the conditions with the member filled in, except for those that are about the whole cluster. A member
+// has no name until it has started. The result is never nil.
+func About(id, name string, list ...Condition) []Condition {
+	out := append([]Condition{}, list...)
+	for i, c := range out {
+		if before, after, ok := strings.Cut(c.Text, placeholder); ok {
+			out[i].Member, out[i].Text = id, before+cmp.Or(name, id)+after
+		}
+	}
+	return out
+}
+
+// Sort puts the most serious conditions first, and causes before their symptoms. Unknown kinds end their level.
+func Sort(list []Condition) {
+	slices.SortStableFunc(list, func(a, b Condition) int {
+		return cmp.Or(
+			cmp.Compare(a.Level, b.Level), // "bad" sorts before "warn"
+			cmp.Compare(a.Kind.rank(), b.Kind.rank()),
+			cmp.Compare(b.delay, a.delay),
+		)
+	})
+}

@@ -1,0 +1,171 @@
+package condition
+
+import "slices"
+
+// Kind identifies the subject of a condition, for scripts and alerts. A released kind keeps its name.
+type Kind string
+
+// The kinds.
+const (
+	PeerURL         Kind = "peer-url"
+	NoLeader        Kind = "no-leader"
+	Fenced          Kind = "fenced"
+	Repairing       Kind = "repairing"
+	Unreachable     Kind = "unreachable"
+	Alarm           Kind = "alarm"
+	Mismatch        Kind = "mismatch"
+	Stalled         Kind = "stalled"
+	NoTolerance     Kind = "no-failure-tolerated"
+	Volume          Kind = "volume"
+	Behind          Kind = "behind"
+	Quota           Kind = "quota"
+	EarlyCompaction Kind = "early-compaction"
+	PrefixQuota     Kind = "prefix-quota"
+	Backup          Kind = "backup"
+	Archive         Kind = "archive"
+	Scrub           Kind = "scrub"
+	Defrag          Kind = "defrag"
+	Credential      Kind = "credential"
+	Setting         Kind = "setting"
+	SettingsDiffer  Kind = "settings-differ"
+	Rejecting       Kind = "rejecting"
+	Watchers        Kind = "watchers"
+	Telemetry       Kind = "telemetry"
+	FullMailbox     Kind = "full-mailbox"
+	Slow            Kind = "slow"
+)
+
+// Spec declares a kind.
+type Spec struct {
+	Kind    Kind
+	Runbook string // the anchor in docs/runbooks.md, unless a condition names another
+	// Alerts names the kind's own rules in deploy/alerts.yaml, separated by spaces. A kind needs none: SluiceWarning and
+	// SluiceProblem fire for every condition that lasts and that no rule of its own has noticed.
+	Alerts string
+	// Compared says that the condition comes from comparing members or endpoints, so that no member's gauge has it.
+	Compared bool
+	Meaning  string // for the manual
+}
+
+// table is in the order in which conditions of one level are shown: causes come before their symptoms.
+var table = []Spec{
+	{
+		Kind: PeerURL, Runbook: "a-peer-url-matches-no-listener", Alerts: "SluicePeerURLMismatch",
+		Meaning: "A member listens at none of its stored peer URLs. Only the scheme and port are compared.",
+	},
+	{
+		Kind: NoLeader, Runbook: "there-is-no-leader", Alerts: "SluiceNoLeader",
+		Meaning: "The responding member knows no leader.",
+	},
+	{
+		Kind: Fenced, Runbook: "a-member-is-fenced", Alerts: "SluiceMemberFenced",
+		Meaning: "A member's data cannot be trusted.",
+	},
+	{
+		Kind: Repairing, Runbook: "a-repair-is-stuck", Alerts: "SluiceRepairStuck",
+		Meaning: "A member is replacing its database.",
+	},
+	{
+		Kind: Unreachable, Runbook: "a-member-is-down", Alerts: "SluiceMemberDown SluicePeerUnreachable",
+		Meaning: "A member does not respond.",
+	},
+	{
+		Kind: Alarm, Runbook: "nospace", Alerts: "SluiceNoSpaceAlarm SluiceCorruptAlarm",
+		Meaning: "NOSPACE or CORRUPT is raised.",
+	},
+	{
+		Kind: Mismatch, Runbook: "a-mismatch-without-a-majority", Alerts: "SluiceScrubMismatch",
+		Meaning: "The members' data differs.",
+	},
+	{
+		Kind: Stalled, Runbook: "a-disk-is-slow",
+		Meaning: "A member's disk does not respond.",
+	},
+	{
+		Kind: NoTolerance, Runbook: "no-failure-tolerated", Alerts: "SluiceNoFailureTolerated",
+		Meaning: "One more failure would lose the quorum. Standbys do not count.",
+	},
+	{
+		Kind: Volume, Runbook: "a-volume-is-nearly-full", Alerts: "SluiceVolumeLow",
+		Meaning: "A volume is down to its reserve.",
+	},
+	{
+		Kind: Behind, Runbook: "a-member-is-behind", Compared: true, Alerts: "SluiceMemberBehind",
+		Meaning: "A member is ten seconds behind the leader.",
+	},
+	{
+		Kind: Quota, Runbook: "nospace", Alerts: "SluiceQuotaNearlyFull",
+		Meaning: "A database is at 80 % of its quota, or at 50 % and due to reach it within an hour.",
+	},
+	{
+		Kind: EarlyCompaction, Runbook: "history-is-compacted-early", Alerts: "SluiceCompactingEarly",
+		Meaning: "History was compacted early within 15 minutes.",
+	},
+	{
+		Kind: PrefixQuota, Runbook: "a-prefix-quota-is-full",
+		Alerts:  "SluicePrefixQuotaNearlyFull SluicePrefixQuotaExceeded",
+		Meaning: "A prefix is at 80 % of its quota, or a write has exceeded it within a minute.",
+	},
+	{
+		Kind: Backup, Runbook: "backups-are-failing", Alerts: "SluiceBackupOverdue SluiceBackupFailing",
+		Meaning: "Three attempts in a row have failed, or none has succeeded in two intervals plus 15 minutes.",
+	},
+	{
+		Kind: Archive, Runbook: "the-archive-needs-attention",
+		Alerts:  "SluiceArchiveBehind SluiceArchiveProblem SluiceArchiveBaseOld SluiceArchiveGap",
+		Meaning: "It has been behind or failing for a minute, got a gap within the hour, or has an old base.",
+	},
+	{
+		Kind: Scrub, Runbook: "scrubs-are-overdue", Alerts: "SluiceScrubOverdue",
+		Meaning: "No clean scrub in the time of three passes plus 75 minutes.",
+	},
+	{
+		Kind: Defrag, Runbook: "a-volume-is-nearly-full", Alerts: "SluiceDefragPostponed",
+		Meaning: "A volume lacks room for `--auto-defrag`.",
+	},
+	{
+		Kind: Credential, Runbook: "a-certificate-expires-or-does-not-load",
+		Alerts:  "SluiceCredentialExpiring SluiceCredentialReloadFailing",
+		Meaning: "A certificate or key file does not load, or is in both its last 14 days and its last fifth.",
+	},
+	{
+		Kind: Setting, Runbook: "a-setting-is-ignored", Alerts: "SluiceSettingIgnored",
+		Meaning: "A member ignores a setting.",
+	},
+	{
+		Kind: SettingsDiffer, Runbook: "settings-differ-between-members", Compared: true,
+		Alerts:  "SluiceSettingsDiffer",
+		Meaning: "The members differ in a setting that must agree.",
+	},
+	{
+		Kind: Rejecting, Runbook: "requests-are-rejected", Alerts: "SluiceRequestsRefused",
+		Meaning: "A member rejects requests under overload.",
+	},
+	{
+		Kind: Watchers, Runbook: "watchers-are-behind", Alerts: "SluiceWatchersBehind",
+		Meaning: "A watcher is 10,000 revisions behind.",
+	},
+	{
+		Kind: Telemetry, Runbook: "log-lines-or-spans-are-dropped", Alerts: "SluiceBlind",
+		Meaning: "Spans or log lines were lost within a minute.",
+	},
+	{
+		Kind: FullMailbox, Runbook: "requests-are-slow", Alerts: "SluiceMailboxFull",
+		Meaning: "A mailbox of more than 16 places is 90 % full.",
+	},
+	{
+		Kind: Slow, Runbook: "requests-are-slow", Alerts: "SluiceFsyncSlow SluiceQuorumSlow SluiceApplySlow",
+		Meaning: "A batch has taken 131 ms, or a message has waited 250 ms.",
+	},
+}
+
+// Kinds returns the table of kinds.
+func Kinds() []Spec { return slices.Clone(table) }
+
+// rank is the kind's position in the table. An unknown kind comes after all others.
+func (k Kind) rank() int {
+	if i := slices.IndexFunc(table, func(s Spec) bool { return s.Kind == k }); i >= 0 {
+		return i
+	}
+	return len(table)
+}
