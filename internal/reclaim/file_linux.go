@@ -9,11 +9,14 @@ import (
 // roomBytesMin is the free space, beyond the file's own size, below which a volume gets its space back at once.
 const roomBytesMin = 2 << 30
 
+// Statfs describes a volume. Tests replace it, so that their results do not depend on the machine.
+var Statfs = unix.Statfs
+
 // suitable reports whether the volume of dir can wait for size bytes, and is local: a lease does not show the readers on
 // other machines.
 func suitable(dir string, size int64) bool {
 	var fs unix.Statfs_t
-	if unix.Statfs(dir, &fs) != nil {
+	if Statfs(dir, &fs) != nil {
 		return false
 	}
 	kind := uint32(fs.Type)

@@ -1,12 +1,13 @@
 // Package reclaim frees large files gradually. A file system that frees or discards many blocks at once delays every
 // sync on its volume, including those of the log.
+//
+// Use it only for files that no other program copies. Truncation changes pages that sendfile or splice has queued, even
+// after the sender has closed the file.
 package reclaim
 
 import (
-	"context"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"sluice/internal/durable"
@@ -18,23 +19,6 @@ const (
 	// stepPause limits the rate to 200 MiB/s.
 	stepPause = 10 * time.Millisecond
 )
-
-// Remove is like os.Remove, but frees the file gradually until ctx ends.
-func Remove(ctx context.Context, path string) error {
-	if !suitable(filepath.Dir(path), 0) {
-		return os.Remove(path)
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0)
-	if err != nil {
-		return os.Remove(path)
-	}
-	defer func() { _ = f.Close() }() // there is nothing to flush
-	if err := os.Remove(path); err != nil {
-		return err
-	}
-	Shrink(f, func() bool { return Pause(ctx.Done()) })
-	return nil
-}
 
 // Shrink truncates a removed file in steps for as long as pause, which precedes each step, returns true. Closing f
 // frees the rest, so errors do not matter. f must be open for writing, under a name in the directory that held it.

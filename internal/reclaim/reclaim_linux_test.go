@@ -1,12 +1,12 @@
 package reclaim
 
 import (
-	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 const fileBytes = 4 * StepBytes
@@ -34,54 +34,74 @@ func sizeOf(t *testing.T, f *os.File) int64 {
 	return info.Size()
 }
 
+// pretendVolume makes every volume look like one of that kind, with that much free space.
+func pretendVolume(t *testing.T, kind uint32, freeBytes uint64) {
+	Statfs = func(_ string, fs *unix.Statfs_t) error {
+		fs.Type, fs.Bsize, fs.Bavail = int64(kind), 1, freeBytes
+		return nil
+	}
+	t.Cleanup(func() { Statfs = unix.Statfs })
+}
+
+// shrinks removes f, and reports whether Shrink then truncates it.
+func shrinks(t *testing.T, f *os.File) bool {
+	t.Helper()
+	check(t, os.Remove(f.Name()))
+	Shrink(f, func() bool { return true })
+	return sizeOf(t, f) < fileBytes
+}
+
 func TestRemovedFileShrinksInStepsUntilStopped(t *testing.T) {
+	pretendVolume(t, unix.EXT4_SUPER_MAGIC, 1<<40)
 	f := sparseFile(t, fileBytes)
 	check(t, os.Remove(f.Name()))
-	want := []int64{4, 3, 2}
-	if !suitable(filepath.Dir(f.Name()), fileBytes) {
-		want = nil
-	}
 	var steps []int64
 	Shrink(f, func() bool {
 		steps = append(steps, sizeOf(t, f)/StepBytes)
 		return len(steps) < 3
 	})
-	if !slices.Equal(steps, want) || sizeOf(t, f) < 2*StepBytes {
+	if want := []int64{4, 3, 2}; !slices.Equal(steps, want) || sizeOf(t, f) != 2*StepBytes {
 		t.Errorf("sizes at the pauses: %v steps, want %v; %d bytes are left", steps, want, sizeOf(t, f))
 	}
 }
 
 func TestOnlyLocalDisksWithRoomAreFreedGradually(t *testing.T) {
-	if suitable(t.TempDir(), 1<<60) {
-		t.Error("a volume waits for more than its free space")
-	}
-	if suitable("/dev/shm", 0) {
-		t.Error("a file system that is not a local disk's is accepted")
+	const enough = fileBytes + roomBytesMin
+	for name, volume := range map[string]struct {
+		kind      uint32
+		freeBytes uint64
+		want      bool
+	}{
+		"ext4":        {unix.EXT4_SUPER_MAGIC, enough, true},
+		"XFS":         {unix.XFS_SUPER_MAGIC, enough, true},
+		"Btrfs":       {unix.BTRFS_SUPER_MAGIC, enough, true},
+		"nearly full": {unix.EXT4_SUPER_MAGIC, enough - 1, false},
+		"NFS":         {unix.NFS_SUPER_MAGIC, enough, false},
+		"tmpfs":       {unix.TMPFS_MAGIC, enough, false},
+	} {
+		pretendVolume(t, volume.kind, volume.freeBytes)
+		if got := shrinks(t, sparseFile(t, fileBytes)); got != volume.want {
+			t.Errorf("%s: truncated is %t", name, got)
+		}
 	}
 }
 
 func TestReaderOfRemovedFileKeepsAllOfIt(t *testing.T) {
+	pretendVolume(t, unix.EXT4_SUPER_MAGIC, 1<<40)
 	f := sparseFile(t, fileBytes)
-	check(t, f.Close())
 	reader, err := os.Open(f.Name())
 	check(t, err)
-	check(t, Remove(t.Context(), f.Name()))
-	if size := sizeOf(t, reader); size != fileBytes {
-		t.Errorf("the reader has %d of %d bytes", size, fileBytes)
+	if shrinks(t, f) {
+		t.Errorf("the reader has %d of %d bytes", sizeOf(t, reader), fileBytes)
 	}
 	check(t, reader.Close())
 }
 
-func TestRemovingLinkLeavesItsTargetWhole(t *testing.T) {
-	for kind, link := range map[string]func(target, name string) error{"hard": os.Link, "symbolic": os.Symlink} {
-		f := sparseFile(t, fileBytes)
-		name := f.Name() + ".link"
-		check(t, errors.Join(f.Close(), link(f.Name(), name), Remove(t.Context(), name)))
-		if info, err := os.Stat(f.Name()); err != nil || info.Size() != fileBytes {
-			t.Errorf("target of a %s link: %v, %v", kind, info, err)
-		}
-		if err := Remove(t.Context(), name); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("second removal of a %s link: %v", kind, err)
-		}
+func TestFileWithAnotherNameStaysWhole(t *testing.T) {
+	pretendVolume(t, unix.EXT4_SUPER_MAGIC, 1<<40)
+	f := sparseFile(t, fileBytes)
+	check(t, os.Link(f.Name(), f.Name()+".link"))
+	if shrinks(t, f) {
+		t.Errorf("the link has %d of %d bytes", sizeOf(t, f), fileBytes)
 	}
 }

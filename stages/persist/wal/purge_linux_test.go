@@ -5,21 +5,20 @@ import (
 	"path/filepath"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"sluice/internal/reclaim"
 	"sluice/stages/persist/wal"
 )
 
 func TestSlowPurgeFreesASegmentInSteps(t *testing.T) {
-	const size = 4 * reclaim.StepBytes
+	const size, want = 4 * reclaim.StepBytes, 3
+	reclaim.Statfs = func(_ string, fs *unix.Statfs_t) error {
+		fs.Type, fs.Bsize, fs.Bavail = unix.EXT4_SUPER_MAGIC, 1, 1<<40
+		return nil
+	}
+	t.Cleanup(func() { reclaim.Statfs = unix.Statfs })
 	root := t.TempDir()
-	plain, err := os.Create(filepath.Join(root, "plain"))
-	succeed(t, err)
-	succeed(t, plain.Truncate(size))
-	succeed(t, os.Remove(plain.Name()))
-	want := 0 // it depends on the volume
-	reclaim.Shrink(plain, func() bool { want++; return true })
-	succeed(t, plain.Close())
-
 	w := create(t, wal.Config{Disk: wal.Disk{}, Dir: filepath.Join(root, "wal"), SegmentBytes: 8192})
 	defer w.Abandon()
 	fill(t, w, 4)

@@ -6,13 +6,13 @@ import (
 	"io"
 	"io/fs"
 	"math"
+	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
-	"sluice/internal/reclaim"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
 )
@@ -144,7 +144,7 @@ func (w *Worker) step(ctx context.Context) {
 			return
 		}
 		if lacksSpace(err) && w.resumed {
-			w.makeRoom(ctx)
+			w.makeRoom()
 		}
 		w.fail("backup failed", err, zap.Duration("retry-in", w.core.failed(time.Now())))
 		if w.failures++; w.failures >= lastingFailures {
@@ -158,18 +158,18 @@ func (w *Worker) step(ctx context.Context) {
 	w.announce(saved.taken)
 	w.env.Log.Info("saved a scheduled backup", zap.String("path", w.dir.join(saved.name())),
 		zap.Int64("revision", saved.revision), zap.Int64("bytes", size), zap.Duration("took", time.Since(began)))
-	w.prune(ctx, saved)
+	w.prune(saved)
 }
 
 // makeRoom prunes without a new backup, which may not fit until older ones are deleted.
-func (w *Worker) makeRoom(ctx context.Context) {
+func (w *Worker) makeRoom() {
 	revision := int64(math.MaxInt64)
 	if w.cfg.Revision != nil {
 		revision = w.cfg.Revision()
 	}
 	files, _ := w.dir.list() // prune lists them again, and reports an error
 	if latest, ok := newest(files, time.Now(), revision); ok {
-		w.prune(ctx, latest)
+		w.prune(latest)
 	}
 }
 
@@ -230,9 +230,9 @@ func (w *Worker) recordVouched() error {
 }
 
 // prune deletes the expired backups, then repeats the writes that a full volume may have prevented.
-func (w *Worker) prune(ctx context.Context, latest file) {
+func (w *Worker) prune(latest file) {
 	w.observe()
-	if err := errors.Join(w.deleteExpired(ctx, latest), w.recordVouched()); err != nil {
+	if err := errors.Join(w.deleteExpired(latest), w.recordVouched()); err != nil {
 		w.fail("cannot prune old backups", err)
 	}
 	if w.mismatchUnsaved {
@@ -240,7 +240,7 @@ func (w *Worker) prune(ctx context.Context, latest file) {
 	}
 }
 
-func (w *Worker) deleteExpired(ctx context.Context, latest file) error {
+func (w *Worker) deleteExpired(latest file) error {
 	if w.core.health.mismatch && w.cfg.Keep > 0 {
 		w.env.Log.Warn("keeping all backups until the mismatch between members is resolved")
 	}
@@ -250,7 +250,7 @@ func (w *Worker) deleteExpired(ctx context.Context, latest file) error {
 	}
 	for _, f := range w.core.expired(files, latest) {
 		path := w.dir.join(f.name())
-		if failure := reclaim.Remove(ctx, path); failure == nil {
+		if failure := os.Remove(path); failure == nil {
 			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.cfg.Keep))
 			w.core.retry = 0 // the next attempt may fit
 		} else if !errors.Is(failure, fs.ErrNotExist) {

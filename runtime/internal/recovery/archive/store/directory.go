@@ -13,7 +13,6 @@ import (
 	"syscall"
 
 	"sluice/internal/durable"
-	"sluice/internal/reclaim"
 )
 
 // directory is a Store of files. A call blocks for as long as the file system does, whatever its context.
@@ -84,7 +83,7 @@ func (d directory) Delete(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := reclaim.Remove(ctx, d.path(name)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(d.path(name)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return d.checkRoot()
