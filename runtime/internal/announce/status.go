@@ -78,6 +78,19 @@ type Archive struct {
 	Wanted    uint64 `json:"wanted,omitempty"`    // a base is due until one has this entry
 	Keys      string `json:"keys,omitempty"`      // the fingerprint of this member's recipients
 	Ages      *Ages  `json:"ages,omitempty"`
+
+	// Older releases have none of these.
+	Keeps *Keeps `json:"keeps,omitempty"`
+	Idle  *Idle  `json:"idle,omitempty"`
+}
+
+// Keeps holds the --archive-keep of each member, as far as one member knows. It is replaced, never modified.
+type Keeps map[uint64]time.Duration
+
+// Idle says that the first change after the entry Index was not committed before Until.
+type Idle struct {
+	Index uint64    `json:"index"`
+	Until time.Time `json:"until"`
 }
 
 // Ages says how long the archive's bases have existed, in the time that members have run.
