@@ -68,7 +68,7 @@ func TestPathsAreCheckedAsTheMemberUsesThem(t *testing.T) {
 	cases := map[string]string{
 		"--backup-dir=new/backups --archive-url=archive --admin-socket=run/s": "",
 		"--backup-dir=dangling":                        "backup-dir: dangling is a link",
-		"--archive-url=unmounted/archive":              "is the share mounted?",
+		"--archive-url=unmounted/archive":              "",
 		"--listen-metrics-urls=unix://" + dir + "/a/s": "listen-metrics-urls: ",
 		bucket + "missing":                             "no such file",
 		bucket + "malformed":                           "is malformed",

@@ -48,6 +48,7 @@ type Config struct {
 	// Set by Configure.
 	Store          store.Store
 	Create         func() error // prepares a store that this cluster has never used
+	Location       string       // identifies the store
 	Recipients     []age.Recipient
 	Keys           string // their fingerprint
 	MayBePlain     bool
@@ -77,10 +78,12 @@ type Stage struct {
 	cfg Config
 
 	// Owned by Run.
-	core    core
-	marks   []mark
-	saved   saved
-	orphans orphans
+	core          core
+	marks         []mark
+	saved         saved
+	orphans       orphans
+	location      string // see saved.Location
+	recordingStop bool
 	// announcer is the last leader that has announced a status. etcd announces none.
 	announcer uint64
 	logged    announce.Archive
@@ -129,6 +132,11 @@ func (s *Stage) RequestBase(ctx context.Context, index uint64) error {
 func (s *Stage) Run(ctx context.Context) error {
 	s.beginEpoch(ctx)
 	defer s.end()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if s.location != s.cfg.Location {
+		s.startMove(ctx)
+	}
 	ticker := tracing.NewTicker(tick)
 	defer ticker.Stop()
 	in, ready := s.cfg.Feed.box.Receiver(), s.cfg.Ready
@@ -142,14 +150,17 @@ func (s *Stage) Run(ctx context.Context) error {
 			ready = nil
 		case result = <-s.results:
 		case <-deadline:
-			s.env.Log.Warn("stopping before the last entries are archived")
+			if s.core.busy() {
+				s.env.Log.Warn("stopping before the last entries are archived")
+			}
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
 		}
 		now := time.Now()
 		s.core.clock.read(now, s.cfg.Wall(now))
-		if deadline == nil && s.receive(in) {
+		stops := deadline == nil && s.receive(in)
+		if stops {
 			wake, deadline = nil, time.After(stopTimeout)
 		}
 		if result != nil {
@@ -163,7 +174,10 @@ func (s *Stage) Run(ctx context.Context) error {
 		}
 		s.publish(state.now)
 		s.start(due)
-		if deadline != nil && !s.core.busy() {
+		if stops {
+			s.startStopRecord(ctx, state)
+		}
+		if deadline != nil && !s.core.busy() && !s.recordingStop {
 			return nil
 		}
 	}
@@ -186,6 +200,7 @@ func (s *Stage) cluster(ready, stopping bool) cluster {
 	c := cluster{
 		now: time.Now(), leader: s.cfg.Member.Leader(), members: len(list), peers: map[uint64]announce.Archive{},
 		ready: ready, fenced: s.cfg.Member.Fenced() != nil, suspect: s.cfg.Board.Local().Mismatch, stopping: stopping,
+		keeps: map[uint64]announce.Keeps{},
 	}
 	_, c.databaseBytes = s.cfg.Database.Size()
 	if c.leader != 0 && c.leader != s.env.ID {
@@ -196,9 +211,15 @@ func (s *Stage) cluster(ready, stopping bool) cluster {
 		c.outOfTouch = !s.cfg.Connected(c.leader) || !fresh && s.announcer == c.leader
 	}
 	for _, m := range list {
+		if c.keeps[m.ID] = nil; !m.IsLearner {
+			c.voters, c.voter = c.voters+1, c.voter || m.ID == s.env.ID
+		}
 		status, ok := s.cfg.Board.Peer(m.ID)
 		if !ok || m.ID == s.env.ID {
 			continue
+		}
+		if a := status.Archive; a != nil && a.Keeps != nil {
+			c.keeps[m.ID] = *a.Keeps
 		}
 		c.behind = c.behind || m.ID == c.leader && status.Applied > s.cfg.Applied()
 		if a := status.Archive; a != nil && s.cfg.Connected(m.ID) && !status.Fenced && (a.History == "" || s.owns(a.History)) {

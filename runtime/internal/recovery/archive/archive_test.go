@@ -123,7 +123,7 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 		cfg.Store, cfg.ClusterID, cfg.SnapDir, cfg.Feed, cfg.Ready = r.store, 7, dir, feed, ready
 		cfg.Member, cfg.Database, cfg.Board, cfg.Applied = r, r, r.board, r.applied.Load
 		cfg.NewReader = func() LogReader { return &memoryReader{rig: r} }
-		cfg.Members = func() []members.Member { return nil }
+		cfg.Members = func() []members.Member { return []members.Member{{ID: 1}} }
 		cfg.CheckRoom = func(int64) error { return r.store.check("room", "") }
 		cfg.Wall = func(now time.Time) time.Time { return now.Add(time.Duration(r.clockError.Load())) }
 		cfg.Metrics = NewMetrics(prometheus.NewRegistry())

@@ -45,7 +45,7 @@ func (s *Stage) newBaseWriter(ctx context.Context, history string, partBytes int
 		ctx: ctx, stage: s, history: history, encoder: format.Encoder{Recipients: s.cfg.Recipients},
 		base:     format.Base{Upload: format.UploadID(s.cfg.Wall(time.Now()), rand.Uint32())},
 		size:     cmp.Or(partBytes, objectBytes),
-		manifest: format.Manifest{Member: remote.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin},
+		manifest: format.Manifest{Member: remote.Hex(s.env.ID), LeaseTTLMin: s.cfg.LeaseTTLMin, Labelled: true},
 	}
 }
 

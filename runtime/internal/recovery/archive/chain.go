@@ -9,10 +9,12 @@ import (
 
 const (
 	// A new base is taken after this many segments, or this much log, so that a restore has little to replay.
-	chainSegmentsMax = 10_000
-	chainBytesMin    = 256 << 20
-	chainSizeFactor  = 4 // times the database
-	chainAgeMax      = 24 * time.Hour
+	chainSegmentsMin  = 10_000
+	chainSegmentsMax  = 40_000   // each survey lists them
+	segmentWorthBytes = 16 << 10 // between those limits, a chain has one segment for this much of the database
+	chainBytesMin     = 256 << 20
+	chainSizeFactor   = 4 // times the database
+	chainAgeMax       = 24 * time.Hour
 
 	// stagedMax is how long a base waits for the log to reach it.
 	stagedMax = time.Minute
@@ -81,8 +83,9 @@ func (c *core) baseWanted() bool {
 
 // chainIsLong reports whether a routine base is due.
 func (c *core) chainIsLong(databaseBytes int64) bool {
-	ageMax := min(cmp.Or(c.keep/2, chainAgeMax), chainAgeMax)
-	return c.segments >= chainSegmentsMax || c.bytes >= max(chainBytesMin, chainSizeFactor*databaseBytes) ||
+	ageMax := min(cmp.Or(c.retention()/2, chainAgeMax), chainAgeMax)
+	segmentsMax := min(max(databaseBytes/segmentWorthBytes, chainSegmentsMin), chainSegmentsMax)
+	return int64(c.segments) >= segmentsMax || c.bytes >= max(chainBytesMin, chainSizeFactor*databaseBytes) ||
 		c.segments > 0 && c.logging.began.Sub(c.baseAt) >= ageMax
 }
 

@@ -21,7 +21,7 @@ func TestIdleOriginalLeavesAHistoryThatADiskImageWritesTo(t *testing.T) {
 
 		w.copy = w.newCluster(1, w.main.log)
 		image := w.copy.members[0]
-		must(w.t, os.CopyFS(image.dir, os.DirFS(original.dir)))
+		original.copyTo(image.dir)
 		state, err := os.ReadFile(filepath.Join(image.dir, stateFile))
 		must(w.t, err)
 		state = []byte(strings.ReplaceAll(string(state), directoryID(original.dir), directoryID(image.dir)))

@@ -37,6 +37,9 @@ type cluster struct {
 	now           time.Time
 	leader        uint64
 	members       int
+	voters        int
+	voter         bool                        // this member is one
+	keeps         map[uint64]announce.Keeps   // what each member announces; nil if it announces none
 	peers         map[uint64]announce.Archive // those that are connected, archive and are not fenced
 	ready         bool                        // this member has joined
 	behind        bool                        // the leader has announced entries that this member has not applied
@@ -54,6 +57,7 @@ type jobs struct {
 	parts    bool   // of a new base
 	manifest bool   // of the staged base
 	prune    uint64 // the index of an expired base; see ages.expired
+	note     bool   // whether the cluster is idle
 }
 
 // survey is what a listing of the store says about the newest chain.
@@ -64,9 +68,10 @@ type survey struct {
 	end       format.Point
 	cursor    format.Position // to continue from; zero if this member cannot
 	segments  int
-	newest    uint64    // the last entry of any object
-	oldest    time.Time // of the first base
-	encrypted bool      // the archive must not get plain objects
+	newest    uint64        // the last entry of any object
+	oldest    time.Time     // of the first base
+	encrypted bool          // the archive must not get plain objects
+	idle      announce.Idle // the latest record for the end; only the first survey looks for it
 }
 
 // claim is what the archive held at one moment, and must therefore show in a later listing.
@@ -88,9 +93,11 @@ type core struct {
 	baseIndex uint64    // of the history's newest base, as far as this member has heard
 	wanted    uint64    // a base is due until one has this entry
 	ages      ages
+	keeps     announce.Keeps
 	used      bool // this cluster has stored a base at some time
 	encrypted bool
 
+	startedAt time.Time
 	steppedAt time.Time
 	chosenAt  time.Time // since when no other member has had precedence
 	reporter
@@ -102,17 +109,18 @@ type core struct {
 
 // uploader is the state that lasts for one epoch.
 type uploader struct {
-	active                              bool
-	surveying, logging, basing, pruning job
+	active                                      bool
+	surveying, logging, basing, pruning, noting job
 
-	claim   claim           // zero until the first survey has ended
-	cursor  format.Position // the last entry uploaded; zero if only a base can follow
-	endTime time.Time       // of that entry in the archive
-	reach   uint64          // the log is uploaded up to here even if it changes nothing
-	full    bool            // the last segment left a backlog
-	failed  []mark          // of a segment that is sent again as it was, to replace what the failure has left
-	expired uint64          // what the last pruning was for
-	oldest  time.Time
+	claim    claim           // zero until the first survey has ended
+	cursor   format.Position // the last entry uploaded; zero if only a base can follow
+	endTime  time.Time       // of that entry in the archive
+	reach    uint64          // the log is uploaded up to here even if it changes nothing
+	full     bool            // the last segment left a backlog
+	failed   []mark          // of a segment that is sent again as it was, to replace what the failure has left
+	expired  uint64          // what the last pruning was for
+	oldest   time.Time
+	recorded announce.Idle // what the archive said when the epoch began
 	chain
 }
 
@@ -137,9 +145,10 @@ func (c *core) endEpoch() { c.epoch, c.uploader = c.epoch+1, uploader{} }
 // step returns the work that is due.
 func (c *core) step(in cluster) (due jobs) {
 	elapsed := in.now.Sub(cmp.Or(c.steppedAt, in.now))
-	c.steppedAt = in.now
+	c.startedAt, c.steppedAt = cmp.Or(c.startedAt, in.now), in.now
 	c.follow(in, elapsed > 3*tick, c.election)
-	c.ages.advance(elapsed, c.keep, c.baseIndex)
+	c.learnKeeps(in)
+	c.ages.advance(elapsed, c.retention(), c.baseIndex)
 	c.listen(in)
 	if !c.chosen(in) {
 		if c.active {
@@ -161,11 +170,12 @@ func (c *core) step(in cluster) (due jobs) {
 		return due
 	}
 	due.parts = c.baseDue(in) && c.basing.start(in.now)
-	expired := c.ages.expired(c.keep)
+	due.note = c.notingDue(in.now)
+	expired := c.ages.expired(c.retention())
 	if expired != c.expired && !c.pruning.busy {
 		c.expired, c.pruning.next = expired, in.now
 	}
-	if expired != 0 && !in.suspect && c.pruning.start(in.now) {
+	if expired != 0 && c.mayPrune(in) && c.pruning.start(in.now) {
 		due.prune = expired
 	}
 	return due
@@ -244,7 +254,7 @@ func (c *core) surveyed(now time.Time, s survey, err error) (lost bool) {
 		c.continueFrom(now, s)
 	}
 	if first {
-		c.waitingSince = now
+		c.waitingSince, c.recorded = now, s.idle
 	}
 	if overdue {
 		c.claim = claim{base: c.base.Index, end: c.archived, at: now}
@@ -275,6 +285,7 @@ func (c *core) nextSegment(in cluster) (marks []mark) {
 	}
 	if marks = c.failed; marks == nil {
 		marks = c.groups(c.cursor.Index, c.endTime, c.segmentBytes())
+		c.narrow(marks, in)
 	}
 	c.full = marks[len(marks)-1].changed < last.changed
 	return marks

@@ -51,7 +51,8 @@ func TestFollowerAdoptsTheNewestHistoryAndForgetsWhatIsArchived(t *testing.T) {
 		1: {History: "c", Index: 3}, 3: {History: "a", Index: 5},
 	}})
 	want := announce.Archive{History: "c", Index: 3, Lag: 7 * time.Second}
-	if got := c.status(start.Add(10 * time.Second)); got != want || len(c.marks) != 2 {
+	got := c.status(start.Add(10 * time.Second))
+	if want.Keeps = got.Keeps; got != want || len(c.marks) != 2 {
 		t.Errorf("status %+v, with %d marks", got, len(c.marks))
 	}
 }
@@ -89,8 +90,10 @@ func TestLongChainGetsANewBase(t *testing.T) {
 		bytes, database int64
 		want            bool
 	}{
-		"short":                    {segments: chainSegmentsMax - 1, bytes: chainBytesMin - 1},
-		"many segments":            {segments: chainSegmentsMax, want: true},
+		"short":                    {segments: chainSegmentsMin - 1, bytes: chainBytesMin - 1},
+		"many segments":            {segments: chainSegmentsMin, want: true},
+		"few for this database":    {segments: chainSegmentsMin, database: 1 << 30},
+		"many for any database":    {segments: chainSegmentsMax, database: 1 << 40, want: true},
 		"much log":                 {segments: 1, bytes: chainBytesMin, want: true},
 		"little for this database": {segments: 1, bytes: chainBytesMin, database: chainBytesMin},
 	} {

@@ -237,6 +237,12 @@ func TestOnePassPrunesOnlyAFewBases(t *testing.T) {
 
 func TestPartsWithoutABaseAreDeletedOnlyAfterADay(t *testing.T) {
 	withRig(t, Options{Keep: time.Minute}, nil, func(t *testing.T, r *rig) {
+		r.store.set(func(_, name string) error {
+			if strings.HasSuffix(name, format.IdleDir) && r.status().Index != 0 {
+				return errStore // a day of idle records would take many syncs
+			}
+			return nil
+		})
 		orphan := filepath.Join(filepath.Dir(r.objects(format.PartDir)[0]), format.PartName(format.UploadID(time.Time{}, 0), 0))
 		must(t, os.WriteFile(orphan, nil, 0o600))
 		time.Sleep(abandonedAfter - time.Hour)

@@ -26,6 +26,9 @@ func (s *Stage) start(due jobs) {
 	if due.manifest {
 		s.startManifest()
 	}
+	if due.note {
+		s.startNoting()
+	}
 	if due.prune != 0 {
 		s.startPrune(due.prune)
 	}
@@ -35,6 +38,7 @@ func (s *Stage) startSurvey() {
 	ctx, c := s.work, &s.core
 	known := knowledge{
 		history: c.history, terms: c.newest().terms, cursor: c.cursor, base: c.base.Upload, keys: c.baseKeys, used: c.used,
+		first: !c.oriented(),
 	}
 	s.running.Go(func() {
 		found, err := s.survey(ctx, known)
@@ -46,6 +50,18 @@ func (s *Stage) startSurvey() {
 					zap.String("history", c.history), zap.Int64("last-restorable-revision", found.end.Revision))
 			}
 		})
+	})
+}
+
+// startMove prepares a store that the operator has named in place of another. Each member does so once, so that it
+// later takes a missing directory for a share that is not mounted.
+func (s *Stage) startMove(ctx context.Context) {
+	s.running.Go(func() {
+		if err := s.cfg.Create(); err != nil {
+			s.env.Log.Warn("cannot create the new archive directory", zap.Error(err))
+			return
+		}
+		s.report(ctx, nil, func(time.Time) { s.location = s.cfg.Location })
 	})
 }
 
@@ -88,9 +104,9 @@ func (s *Stage) startManifest() {
 }
 
 func (s *Stage) startPrune(expired uint64) {
-	ctx, history, seen := s.work, s.core.history, s.orphans
+	ctx, history, seen, keep := s.work, s.core.history, s.orphans, s.core.retention()
 	s.running.Go(func() {
-		result, err := s.prune(ctx, history, expired, seen)
+		result, err := s.prune(ctx, history, expired, keep, seen)
 		s.report(ctx, err, func(now time.Time) {
 			if err != nil {
 				s.cfg.Metrics.pruneFailures.Inc()

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"errors"
+	"path"
 	"strings"
 	"time"
 	"unicode"
@@ -72,7 +73,7 @@ func (o Options) CheckFiles(writable func(dir string) error) error {
 func Configure(o Options) (Config, error) {
 	s, recipients, err := o.Open()
 	return Config{
-		Store: s, Create: func() error { return store.Create(o.Location) },
+		Store: s, Create: func() error { return store.Create(o.Location) }, Location: path.Clean(o.URL),
 		Recipients: recipients, Keys: format.Fingerprint(o.keys()), MayBePlain: o.Recipients != "" && recipients == nil,
 		Keep: o.Keep, Interval: cmp.Or(o.Interval, tick),
 		Wall: func(now time.Time) time.Time { return now.Round(0) },

@@ -32,7 +32,9 @@ type pruneResult struct {
 
 // prune deletes what precedes the newest complete base up to the entry expired. Bases go first, so an interruption
 // leaves no broken chain.
-func (s *Stage) prune(ctx context.Context, history string, expired uint64, seen orphans) (r pruneResult, err error) {
+func (s *Stage) prune(
+	ctx context.Context, history string, expired uint64, keep time.Duration, seen orphans,
+) (r pruneResult, err error) {
 	r.orphans = seen
 	bases, err := s.listBases(ctx, history)
 	if err != nil {
@@ -55,6 +57,10 @@ func (s *Stage) prune(ctx context.Context, history string, expired uint64, seen 
 		return r, nil
 	}
 	n := min(keeper, prunedBasesMax)
+	for _, base := range bases[:n] {
+		s.env.Log.Info("deleting an expired base snapshot from the archive", zap.String("history", history),
+			zap.Int64("revision", base.Revision), zap.Time("time", base.Time), zap.Duration("retention", keep))
+	}
 	if err := s.deleteChains(ctx, history, bases[:n], bases[n]); err != nil {
 		return r, err
 	}
@@ -65,10 +71,6 @@ func (s *Stage) prune(ctx context.Context, history string, expired uint64, seen 
 
 // deleteChains deletes the bases before oldest with their parts, and the log that only they need.
 func (s *Stage) deleteChains(ctx context.Context, history string, before []format.Base, oldest format.Base) error {
-	for _, base := range before {
-		s.env.Log.Info("deleting an expired base snapshot from the archive", zap.String("history", history),
-			zap.Int64("revision", base.Revision), zap.Time("time", base.Time))
-	}
 	if _, err := s.deleteAll(ctx, history, format.BaseDir, store.Span{Before: oldest.Name()}); err != nil {
 		return err
 	}

@@ -24,6 +24,7 @@ import (
 //  3. After healthyPeriod of a healthy status, the newest state can be restored, less the lag.
 //  4. The archive becomes healthy within recoveryMax after the faults, and uploads a bounded number of bases.
 //  5. An archive that was encrypted gets no plain object unless the operator asks for that.
+//  6. Without a loss, all revisions within the retention and all times away from a fault are met. Old bases go.
 const (
 	healthyPeriod = 4 * time.Minute
 	recoveryMax   = 15 * time.Minute
@@ -35,8 +36,11 @@ type claims struct {
 	began         time.Time
 	disruptions   int // events that may cost a base
 	healthySince  time.Time
-	damaged       int64         // the revision that is wrong in the database; 0 if none is
-	ahead, behind time.Duration // the largest steady errors of the clocks
+	damaged       int64 // the revision that is wrong in the database; 0 if none is
+	steadyErrors  []steadyError
+	faults        []span
+	lossy         bool    // objects or log may have been lost
+	stopped       []int64 // the revisions at which members have stopped in order
 	clockWasWrong bool
 
 	// Guarded by the bucket's mutex.
@@ -44,9 +48,29 @@ type claims struct {
 	encryptedAt time.Time // since when only encrypted bases were stored
 }
 
-// steady allows for an error that a clock has had since its member started, or has for good.
-func (w *world) steady(clockError time.Duration) {
-	w.ahead, w.behind = max(w.ahead, clockError), min(w.behind, clockError)
+// steadyError is an error that a clock has had since its member started, or has for good. Nobody can know it.
+type steadyError struct {
+	span
+	offset time.Duration
+}
+
+func (w *world) steady(offset, lasts time.Duration) {
+	w.steadyErrors = append(w.steadyErrors, steadyError{span{time.Now(), time.Now().Add(lasts)}, offset})
+}
+
+// trueTimes returns the times whose state may be given for target. An error counts only while it lasts.
+func (w *world) trueTimes(target time.Time) (from, to time.Time) {
+	times := []time.Time{target}
+	for _, e := range w.steadyErrors {
+		meant := target.Add(-e.offset)
+		if e.offset > 0 && target.After(e.from) {
+			times = append(times, slices.MaxFunc([]time.Time{meant, e.from}, time.Time.Compare))
+		} else if e.offset < 0 && target.Before(e.to) {
+			times = append(times, slices.MinFunc([]time.Time{meant, e.to}, time.Time.Compare))
+		}
+	}
+	slices.SortFunc(times, time.Time.Compare)
+	return times[0].Add(-timeTolerance), times[len(times)-1].Add(timeTolerance)
 }
 
 // link returns the path of a starting member to the bucket, which checks properties 1 and 5.
@@ -61,11 +85,10 @@ func (w *world) link(m *simMember) *link {
 	}
 	l := &link{bucket: w.bucket}
 	l.onPut = func(name string, data []byte) {
-		own(name)
-		encrypted := data[len("SLUICEAR")+1] == 1
-		if !isMain {
+		if own(name); !isMain || len(data) == 0 {
 			return
 		}
+		encrypted := data[len("SLUICEAR")+1] == 1
 		if !encrypted && recipients == "" && !w.encryptedAt.IsZero() && w.encryptedAt.Before(started) {
 			w.t.Errorf("property 5: %s is not encrypted", name)
 		}
@@ -79,6 +102,11 @@ func (w *world) link(m *simMember) *link {
 		}
 	}
 	l.onDelete = func(name string, remove func()) {
+		if strings.Contains(name, "/idle/") {
+			own(name)
+			remove()
+			return
+		}
 		history, first := own(name), c.at(time.Now().Add(-w.keep)).entry.GetIndex()
 		before := len(w.bucket.restorable(history, first))
 		if remove(); len(w.bucket.restorable(history, first)) < before {
@@ -136,22 +164,36 @@ func (w *world) checkTargets(n int) {
 		s := w.source(w.random.IntN(3) > 0)
 		near := w.main.log[len(w.main.log)-1-w.random.IntN(min(len(w.main.log), pick(w.random, 8, 1000)))]
 		target := replay.Target{Revision: near.revision}
-		oldest, newest := near.revision, near.revision
 		if w.random.IntN(4) > 0 {
 			target = replay.Target{Time: near.at.Add(pick(w.random, -3*time.Second, time.Second/2, 3*time.Second))}
-			oldest = w.main.at(target.Time.Add(-w.ahead - timeTolerance)).revision
-			newest = w.main.at(target.Time.Add(-w.behind + timeTolerance)).revision
 		}
-		revision, err := w.rebuild(s, target)
-		switch {
-		case err == nil && (revision < oldest || revision > newest):
-			w.t.Fatalf("property 2: %+v gives revision %d, want %d to %d", target, revision, oldest, newest)
-		case err == nil && target.Revision == 0:
-			w.tally.met.Add(1)
-		case err != nil:
+		if err := w.checkTarget(s, target); err != nil {
 			w.checkRefusal(target, err)
+			w.checkNamedPoint(err)
 		}
 	}
+}
+
+// checkTarget checks the result of a restore, or returns its refusal.
+func (w *world) checkTarget(s replay.Source, target replay.Target) error {
+	assumed := false
+	s.Progress = func(step string, _, _ int64) { assumed = assumed || strings.HasPrefix(step, "The cluster stopped") }
+	oldest, newest := target.Revision, target.Revision
+	if target.Revision == 0 {
+		from, to := w.trueTimes(target.Time)
+		oldest, newest = w.main.at(from).revision, w.main.at(to).revision
+	}
+	revision, err := w.rebuild(s, target)
+	switch {
+	case err != nil:
+	case assumed && slices.Contains(w.stopped, revision) && revision <= newest:
+		w.tally.assumed.Add(1)
+	case revision < oldest || revision > newest:
+		w.t.Fatalf("property 2: %+v gives revision %d, want %d to %d", target, revision, oldest, newest)
+	case target.Revision == 0:
+		w.tally.met.Add(1)
+	}
+	return err
 }
 
 func (w *world) checkRefusal(target replay.Target, err error) {

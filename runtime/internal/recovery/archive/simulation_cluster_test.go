@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -213,7 +215,8 @@ type simMember struct {
 	id         uint64
 	dir        string
 	recipients string
-	learner    bool // it does not campaign, so it keeps its leader while it is isolated
+	keep       time.Duration // 0 is the world's, which is the longest
+	learner    bool          // it does not campaign, so it keeps its leader while it is isolated
 
 	clockError atomic.Int64
 	isolated   atomic.Bool
@@ -241,7 +244,7 @@ func (m *simMember) catchUp() {
 
 func (m *simMember) start() {
 	c, w := m.cluster, m.cluster.world
-	options := Options{Location: store.Location{URL: m.dir}, Recipients: m.recipients, Keep: w.keep}
+	options := Options{Location: store.Location{URL: m.dir}, Recipients: m.recipients, Keep: cmp.Or(m.keep, w.keep)}
 	cfg, err := Configure(options)
 	must(w.t, err)
 	env := worker.Env{ID: m.id, Log: w.log.With(zap.String("member", m.dir[len(w.dir):])), Election: simulatedElection}
@@ -253,7 +256,7 @@ func (m *simMember) start() {
 	cfg.NewReader = func() LogReader { return c }
 	cfg.Members = func() (list []members.Member) {
 		for _, peer := range c.members {
-			list = append(list, members.Member{ID: peer.id})
+			list = append(list, members.Member{ID: peer.id, IsLearner: peer.learner})
 		}
 		return list
 	}
@@ -278,6 +281,19 @@ func (m *simMember) start() {
 		c.noop() // a member publishes its attributes
 	}
 	close(ready)
+}
+
+// stop ends the member in order.
+func (m *simMember) stop() {
+	m.stage.Close()
+	<-m.ended
+	m.kill()
+}
+
+// copyTo copies the member's directory as it is at one instant.
+func (m *simMember) copyTo(dir string) {
+	synctest.Wait() // the stage may be replacing a file
+	must(m.cluster.world.t, os.CopyFS(dir, os.DirFS(m.dir)))
 }
 
 func (m *simMember) kill() {

@@ -44,6 +44,14 @@ type bucket struct {
 	objects map[string]object
 	parts   map[string]int // by the path of each upload that has a manifest
 	faults  storeFaults
+
+	firstBases map[string]time.Time // by history
+}
+
+func (b *bucket) setFaults(f storeFaults) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.faults = f
 }
 
 // link is one client's path to the bucket.
@@ -115,6 +123,9 @@ func (b *bucket) store(name string, o object) {
 		o.segment, _ = format.ParseSegment(file)
 	case format.BaseDir:
 		o.base, _ = format.ParseBase(file)
+		if history, _, _ := strings.Cut(name, "/"); b.firstBases[history].IsZero() {
+			b.firstBases[history] = o.at
+		}
 	case format.PartDir:
 		if upload := name[:len(name)-len("-000000")]; name == format.PartName(upload, b.parts[upload]) {
 			b.parts[upload]++

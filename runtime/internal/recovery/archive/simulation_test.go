@@ -27,7 +27,10 @@ var (
 	narrate   = flag.Bool("narrate", false, "print the members' logs and the final objects")
 )
 
-const year = 365 * 24 * time.Hour
+const (
+	year          = 365 * 24 * time.Hour
+	briefErrorMax = 2 * time.Minute // how long a clock is wrong, unless that is for good
+)
 
 // world is one run of the simulation. The seed decides the faults, but not the order of goroutines.
 type world struct {
@@ -59,7 +62,7 @@ type scheduled struct {
 }
 
 // tally counts what the seeds have exercised.
-type tally struct{ met, refused, deleted, healthy atomic.Int64 }
+type tally struct{ met, refused, deleted, healthy, named, demanded, assumed atomic.Int64 }
 
 // TestArchiveRestoresWhatItClaims checks the properties in simulation_checks_test.go under generated faults.
 func TestArchiveRestoresWhatItClaims(t *testing.T) {
@@ -84,8 +87,11 @@ func TestArchiveRestoresWhatItClaims(t *testing.T) {
 	}
 	t.Logf("times met %d, refused %d; deletions checked %d; claims of health checked %d",
 		total.met.Load(), total.refused.Load(), total.deleted.Load(), total.healthy.Load())
-	if count >= 30 && (total.met.Load() <= total.refused.Load() || total.deleted.Load() == 0) {
-		t.Error("most times are refused, or nothing is pruned")
+	t.Logf("named points tried %d; targets that had to be met %d; restores that relied on a stop %d",
+		total.named.Load(), total.demanded.Load(), total.assumed.Load())
+	if count >= 30 && (total.met.Load() <= 2*total.refused.Load() || total.deleted.Load() == 0 ||
+		total.demanded.Load() < int64(count)) {
+		t.Error("many times are refused, nothing is pruned, or few runs lose nothing")
 	}
 }
 
@@ -97,6 +103,7 @@ func inWorld(t *testing.T, seed uint64, test func(*world)) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &world{t: t, log: zap.NewNop(), dir: dir, random: rand.New(rand.NewPCG(seed, 1)), tally: new(tally)}
 		w.bucket = &bucket{random: rand.New(rand.NewPCG(seed, 2)), objects: map[string]object{}, parts: map[string]int{}}
+		w.bucket.firstBases = map[string]time.Time{}
 		if w.began = time.Now(); *narrate {
 			w.log = zaptest.NewLogger(t)
 		}
@@ -120,12 +127,23 @@ func (w *world) run() {
 		w.pause, w.valueBytes = 60, 40<<10
 	}
 	w.main = w.newCluster(pick(w.random, 1, 1, 2, 3), nil)
-	w.note("%d members, keep %v, encrypted %t", len(w.main.members), w.keep, w.recipients != "")
+	differ := len(w.main.members) > 1 && w.random.IntN(2) == 0
+	if differ {
+		for _, m := range w.main.members {
+			m.keep = time.Minute
+		}
+		pick(w.random, w.main.members...).keep = w.keep
+	}
+	w.note("%d members, keep %v, differing %t, encrypted %t", len(w.main.members), w.keep, differ, w.recipients != "")
 	for _, m := range w.main.members {
 		m.start()
 	}
+	if differ {
+		w.advance(4 * time.Second) // nobody can honour a setting that was never announced
+	}
 	w.advance(pick(w.random, 0, 30*time.Second, 3*time.Minute, 11*time.Minute))
 	for range 1 + w.random.IntN(4) {
+		w.faults = append(w.faults, span{time.Now(), time.Now()})
 		w.pause = pick(w.random, w.pause, w.pause, 0, 30)
 		pick(w.random, w.storeFault, w.storeFault, w.loss, w.clockFault, w.clockFault, w.memberFault, w.clusterFault)()
 		w.advance(pick(w.random, 2*time.Second, 20*time.Second, 90*time.Second, 5*time.Minute))
@@ -137,6 +155,7 @@ func (w *world) run() {
 	w.note("the faults have ended")
 	w.checkRecovery()
 	w.checkTargets(4)
+	w.checkUse()
 	w.checkDamageIsFound()
 }
 
@@ -184,6 +203,7 @@ func (w *world) drive(c *simCluster, pause int) {
 
 func (w *world) after(d time.Duration, end func()) {
 	w.pending = append(w.pending, scheduled{time.Now().Add(d), end})
+	w.faults = append(w.faults, span{time.Now(), time.Now().Add(d)})
 }
 
 func (w *world) duration() time.Duration {
@@ -199,10 +219,9 @@ func (w *world) storeFault() {
 		storeFaults{listLag: pick(w.random, 20*time.Second, 3*time.Minute)}), w.duration()
 	set := func(f storeFaults) {
 		w.note("store: %+v", f)
-		w.bucket.mu.Lock()
-		defer w.bucket.mu.Unlock()
-		w.bucket.faults = f
+		w.bucket.setFaults(f)
 	}
+	w.lossy = w.lossy || faults.tears || faults.bytesMax > 0 && w.valueBytes > objectBytesMin
 	set(faults)
 	w.after(d, func() { set(storeFaults{}) })
 	if w.random.IntN(4) == 0 {
@@ -212,6 +231,7 @@ func (w *world) storeFault() {
 
 func (w *world) purge() {
 	w.note("the log is purged")
+	w.lossy = true
 	w.main.mu.Lock()
 	defer w.main.mu.Unlock()
 	w.main.purged = uint64(len(w.main.log)) - 1
@@ -231,6 +251,7 @@ func (w *world) loss() {
 		match = strings.Join(names, " ")
 	}
 	w.note("lost: %s", match)
+	w.lossy = true
 	for _, name := range names {
 		delete(w.bucket.objects, name)
 	}
@@ -250,9 +271,9 @@ func (w *world) clockFault() {
 	}
 	set(clockError)
 	if w.clockWasWrong = true; lasting {
-		w.steady(clockError)
+		w.steady(clockError, year)
 	} else {
-		w.after(pick(w.random, 4*time.Second, 40*time.Second, 2*time.Minute), func() { set(0) })
+		w.after(pick(w.random, 4*time.Second, 40*time.Second, briefErrorMax), func() { set(0) })
 	}
 	if atStart {
 		w.restart(members[0], 0)
@@ -267,8 +288,8 @@ func (w *world) restart(m *simMember, downtime time.Duration) {
 	}
 	w.note("member %d is down for %v", m.id, downtime)
 	if w.random.IntN(2) == 0 {
-		m.stage.Close()
-		<-m.ended
+		w.stopped = append(w.stopped, m.cluster.log[m.applied.Load()-1].revision)
+		m.stop()
 	}
 	m.kill()
 	if m.cluster.leader.Load() == m.id {
@@ -285,7 +306,7 @@ func (w *world) restart(m *simMember, downtime time.Duration) {
 
 func (w *world) start(m *simMember) {
 	if m.board.Load() == nil {
-		w.steady(time.Duration(m.clockError.Load()))
+		w.steady(time.Duration(m.clockError.Load()), briefErrorMax)
 		m.isolated.Store(false)
 		m.start()
 	}
@@ -350,7 +371,7 @@ func (w *world) startCopy() {
 	w.copy = w.newCluster(len(w.main.members), w.main.log)
 	for i, m := range w.copy.members {
 		original := w.main.members[i]
-		must(w.t, os.CopyFS(m.dir, os.DirFS(original.dir)))
+		original.copyTo(m.dir)
 		name, _ := os.ReadFile(filepath.Join(m.dir, historyFile)) // there may be no history yet
 		m.recipients, w.copy.foreign = original.recipients, append(w.copy.foreign, strings.TrimSpace(string(name)))
 	}

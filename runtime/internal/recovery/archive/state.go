@@ -1,8 +1,10 @@
 package archive
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,12 +26,15 @@ const stateFile = "archive.json"
 type saved struct {
 	History string `json:"history"`
 	// Directory identifies the snapshot directory. It differs in a copy, which must not write to the original's history.
-	Directory string        `json:"directory"`
-	Keys      string        `json:"keys"`
-	Encrypted bool          `json:"encrypted"`
-	Used      bool          `json:"used"`
-	Wanted    uint64        `json:"wanted"`
-	Ages      announce.Ages `json:"ages"`
+	Directory string         `json:"directory"`
+	Keys      string         `json:"keys"`
+	Encrypted bool           `json:"encrypted"`
+	Used      bool           `json:"used"`
+	Wanted    uint64         `json:"wanted"`
+	Ages      announce.Ages  `json:"ages"`
+	Keeps     announce.Keeps `json:"keeps"`
+	// Location is the last URL whose directory this member has prepared, or had no need to.
+	Location string `json:"location"`
 }
 
 // load restores the core's state. A missing or damaged file at worst starts a new history and delays pruning.
@@ -48,7 +53,7 @@ func (s *Stage) load(log Log) {
 			zap.String("history", c.history))
 		c.history = ""
 	}
-	c.used = s.saved.Used
+	c.used, c.keeps, s.location = s.saved.Used, s.saved.Keeps, cmp.Or(s.saved.Location, s.cfg.Location)
 	c.encrypted = c.keys != format.Plain || s.saved.Encrypted && !c.mayBePlain
 	if c.history != "" && c.history == s.saved.History {
 		c.wanted, c.ages = s.saved.Wanted, ages(s.saved.Ages)
@@ -66,12 +71,14 @@ func (s *Stage) save() {
 	c, old := &s.core, s.saved
 	if c.history == old.History && c.keys == old.Keys && c.encrypted == old.Encrypted && c.used == old.Used &&
 		c.wanted == old.Wanted && slices.Equal(c.ages.Bases, old.Ages.Bases) &&
-		c.ages.Running-old.Ages.Running <= min(c.keep/agesMax, 10*time.Minute) {
+		maps.Equal(c.keeps, old.Keeps) && s.location == old.Location &&
+		c.ages.Running-old.Ages.Running <= min(c.retention()/agesMax, 10*time.Minute) {
 		return
 	}
+	s.logRetention(old.Keeps)
 	s.saved = saved{
 		History: c.history, Directory: directoryID(s.cfg.SnapDir), Keys: c.keys, Encrypted: c.encrypted, Used: c.used,
-		Wanted: c.wanted, Ages: announce.Ages(c.ages),
+		Wanted: c.wanted, Ages: announce.Ages(c.ages), Keeps: c.keeps, Location: s.location,
 	}
 	write := func(file string, data []byte) error {
 		path := filepath.Join(s.cfg.SnapDir, file)
@@ -88,6 +95,22 @@ func (s *Stage) save() {
 	}
 	if err != nil {
 		s.env.Log.Warn("cannot record the archive's state; a restart may begin another history", zap.Error(err))
+	}
+}
+
+// logRetention reports a change of the longest retention. old is what the members had before.
+func (s *Stage) logRetention(old announce.Keeps) {
+	if len(old) == 0 {
+		return
+	}
+	before, now := longest(old), longest(s.core.keeps)
+	fields := []zap.Field{
+		zap.Duration("retention", now), zap.Duration("before", before), zap.Duration("archive-keep", s.core.keep),
+	}
+	if longer(before, now) != now {
+		s.env.Log.Warn("the archive's retention has become shorter; older chains will be deleted", fields...)
+	} else if before != now {
+		s.env.Log.Info("the archive's retention has become longer", fields...)
 	}
 }
 

@@ -30,7 +30,10 @@ type reporter struct {
 func (c *core) status(now time.Time) announce.Archive {
 	s := announce.Archive{
 		History: c.history, Index: c.archived, Lag: c.lag(now), Uploading: c.active, Gap: c.gap(),
-		Base: c.baseIndex, Wanted: c.wanted, Keys: c.keys,
+		Base: c.baseIndex, Wanted: c.wanted, Keys: c.keys, Idle: c.idleBeforeBacklog(),
+	}
+	if c.keeps != nil {
+		s.Keeps = new(c.keeps)
 	}
 	if len(c.ages.Bases) > 0 {
 		s.Ages = new(announce.Ages(c.ages))

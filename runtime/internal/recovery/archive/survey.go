@@ -31,6 +31,7 @@ type knowledge struct {
 	base    string // the upload
 	keys    string // its label
 	used    bool
+	first   bool // of the epoch
 }
 
 // survey finds the end of the history's newest chain. It moves to another history if there is none, or if the log has
@@ -56,6 +57,11 @@ func (s *Stage) surveyHistory(ctx context.Context, known knowledge) (survey, err
 	found, err := s.findEnd(ctx, known)
 	if err == nil && !known.used && !found.encrypted && s.cfg.Keys == format.Plain && !s.cfg.MayBePlain {
 		found.encrypted, err = s.anyEncrypted(ctx)
+	}
+	if err == nil && known.first && found.end.Index != 0 {
+		var names []string
+		names, err = s.list(ctx, known.history, format.IdleDir, store.Span{})
+		found.idle = announce.Idle{Index: found.end.Index, Until: format.IdleUntil(format.ParseIdle(names), found.end)}
 	}
 	return found, err
 }

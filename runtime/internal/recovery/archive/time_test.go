@@ -41,6 +41,28 @@ func TestBriefStepOfTheClockChangesNoRestore(t *testing.T) {
 	}
 }
 
+func TestTimeThatIsKnownWithinTheToleranceIsMet(t *testing.T) {
+	for _, step := range []time.Duration{1500 * time.Millisecond, -1500 * time.Millisecond} {
+		withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
+			time.Sleep(settleAfter)
+			r.write(1)
+			r.clockError.Store(int64(step))
+			const pause = 250 * time.Millisecond
+			var target replay.Target
+			var want int64
+			for i := range 40 {
+				revision := r.put(10)
+				if time.Sleep(pause); i == 20 {
+					target, want = replay.Target{Time: time.Now().Add(-pause / 2)}, revision
+				}
+			}
+			if got, err := r.rebuild(target); err != nil || got > want || got < want-int64(timeTolerance/pause) {
+				t.Errorf("step of %v: got revision %d and %v; the cluster had %d", step, got, err, want)
+			}
+		})
+	}
+}
+
 func TestTimeThatOccursTwiceIsRefused(t *testing.T) {
 	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
 		time.Sleep(settleAfter)

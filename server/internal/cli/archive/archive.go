@@ -207,8 +207,10 @@ func verifyChains(ctx context.Context, o options, out io.Writer, visit func(runt
 			text += fmt.Sprintf("ok      revisions %d to %d, %s to %s\n",
 				v.First.Revision, v.Last.Revision, v.First.Stamp(), v.Last.Stamp())
 		}
-		if v.Last.Time.After(newest) && time.Until(v.Last.Time) < o.maxAge { // or else a clock was wrong
-			newest = v.Last.Time
+		for _, at := range []time.Time{v.Last.Time, v.IdleUntil} {
+			if at.After(newest) && time.Until(at) < o.maxAge { // or else a clock was wrong
+				newest = at
+			}
 		}
 		if v.Err != nil {
 			problems++

@@ -62,11 +62,8 @@ func (p *past) check() error {
 // download rebuilds the archived state as a file in dir. current is the cluster's revision.
 func (p *past) download(ctx context.Context, dir string, current int64) error {
 	p.file = filepath.Join(dir, "db")
-	got, err := p.archive.Rebuild(ctx, runtime.ArchiveTarget{Revision: p.revision, Time: p.time}, p.file)
-	if short, ok := errors.AsType[*runtime.ArchiveShortError](err); ok && short.Last.Revision == current {
-		// The archive ends before the time only because nothing has been written since.
-		got, err = p.archive.Rebuild(ctx, runtime.ArchiveTarget{Revision: current}, p.file)
-	}
+	target := runtime.ArchiveTarget{Revision: p.revision, Time: p.time, LiveRevision: current}
+	got, err := p.archive.Rebuild(ctx, target, p.file)
 	p.reached = got.Time
 	return err
 }

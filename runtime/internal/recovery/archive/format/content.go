@@ -16,6 +16,7 @@ type Manifest struct {
 	Bytes       int64  `json:"bytes"`       // of the database, which is the parts' contents in order
 	Member      string `json:"member"`      // the uploader's ID, in hexadecimal
 	LeaseTTLMin int64  `json:"leaseTTLMin"` // in seconds; applying a grant depends on it
+	Labelled    bool   `json:"labelled"`    // tells a lost label from none; older releases leave it out
 }
 
 // Group is entries that were applied together.

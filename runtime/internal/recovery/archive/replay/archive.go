@@ -32,7 +32,7 @@ type Source struct {
 	objects store.Store // replaces Location
 }
 
-// Over returns a Source that reads from objects.
+// Over returns a Source that reads from objects as they are, without waiting for further ones.
 func Over(objects store.Store) Source { return Source{objects: objects} }
 
 // archive is an open Source.

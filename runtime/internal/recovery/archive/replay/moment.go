@@ -14,6 +14,10 @@ import (
 const (
 	// disorderMax is how far times may be out of order, as when the uploader changes, without contradicting each other.
 	disorderMax = 2 * time.Second
+	// tolerance is the widest doubt around the target for which a restore takes the earlier point.
+	tolerance = 2 * time.Second
+	// segmentsBackMax bounds the segments that are read for it. They are at least a second apart.
+	segmentsBackMax = 3
 	// absurd is how far a time must lie in the future, or before its history, to count as no time at all.
 	absurd = 24 * time.Hour
 )
@@ -57,7 +61,7 @@ const (
 )
 
 // resolve returns the last entry that was committed by the target time. It needs a change that certainly came by then,
-// directly followed by one that certainly came later, and no time that contradicts them.
+// directly followed by one that came later or has a small doubt, and no time that contradicts them.
 func (s *search) resolve(ctx context.Context) (index uint64, err error) {
 	m := s.moment()
 	for {
@@ -76,6 +80,9 @@ func (s *search) resolve(ctx context.Context) (index uint64, err error) {
 			return 0, err
 		}
 		cut, err := s.cut(m, points)
+		if short, ok := errors.AsType[*ShortError](err); ok {
+			return short.Last.Index, s.afterEnd(ctx, short)
+		}
 		if err == nil && last.Revision > cut.Revision && m.target.Sub(last.Time) > disorderMax { // on another branch
 			return 0, uncertainError(inexact, cut, last.Point)
 		}
@@ -130,14 +137,18 @@ func (s *search) neighbours(m moment, chain format.Chain, last format.Segment) (
 	return segments, next
 }
 
-// around returns the points of a chain around the target: those of the last object before it, and of the next segment.
+// around returns the points of a chain around the target: from the tolerance before it to the end of the next segment.
 // It excludes an object that is damaged, and returns that error.
 func (s *search) around(
 	ctx context.Context, m moment, chain format.Chain, last format.Segment,
 ) (points []timed, err error) {
 	a := s.archive
 	segments, next := s.neighbours(m, chain, last)
-	if base := chain.Base; next == 0 {
+	first := next - 1
+	for first >= 0 && next-first <= segmentsBackMax && m.target.Sub(segments[first].Time) < tolerance {
+		first--
+	}
+	if base := chain.Base; next == 0 || first < 0 && segments[0].From.Index <= base.Index {
 		content, err := a.decode(a.fetch(ctx, s.basePath(base)))
 		if _, damaged := errors.AsType[*objectError](err); damaged {
 			s.skip(base, err)
@@ -147,7 +158,7 @@ func (s *search) around(
 		}
 		points = append(points, timed{base.Point, content.DoubtAt(base.Index, base.Time)})
 	}
-	for _, segment := range segments[max(next-1, 0):min(next+1, len(segments))] {
+	for _, segment := range segments[max(first, 0):min(next+1, len(segments))] {
 		groups, err := a.groups(segment, a.fetch(ctx, s.segmentPath(segment)))
 		if _, damaged := errors.AsType[*objectError](err); damaged {
 			s.damage = cmp.Or(s.damage, err)
@@ -184,11 +195,19 @@ func (s *search) cut(m moment, points []timed) (none format.Point, err error) {
 		return none, s.unreachable(last.Point)
 	case i+1 == len(points) && certain:
 		return none, &ShortError{Last: last.Point, target: m.target}
-	case !certain:
-		return none, uncertainError(inexact, points[max(i-1, 0)].Point, points[min(i+1, len(points)-1)].Point)
 	}
-	if after := points[i+1]; !m.plausible(after.Time) || !after.doubt.Earliest.After(m.target) {
-		return none, uncertainError(inexact, before.Point, after.Point)
+	for j := i; j >= 0; j-- {
+		if points[j].doubt.Latest.After(m.target) {
+			continue
+		}
+		after, d := points[j+1], points[j+1].doubt
+		if m.plausible(after.Time) && (d.Earliest.After(m.target) || d.Latest.Sub(d.Earliest) <= tolerance) {
+			return points[j].Point, nil
+		}
+		break
 	}
-	return before.Point, nil
+	if certain {
+		return none, uncertainError(inexact, before.Point, points[i+1].Point)
+	}
+	return none, uncertainError(inexact, points[max(i-1, 0)].Point, points[min(i+1, len(points)-1)].Point)
 }

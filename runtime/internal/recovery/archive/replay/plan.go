@@ -15,6 +15,9 @@ import (
 type Target struct {
 	Revision int64     // if positive, the entry that created this revision
 	Time     time.Time // if not zero, the last entry committed by then
+	// LiveRevision is the revision of the running cluster, if the caller knows it. It tells whether anything was written
+	// after the archive's end, which then is never assumed.
+	LiveRevision int64
 }
 
 // goal is where a replay stops: at whichever of the two it reaches first.
@@ -34,17 +37,21 @@ func describe(p format.Point) string {
 	return fmt.Sprintf("revision %d (%s)", p.Revision, p.Stamp())
 }
 
-// ShortError reports a target time after the archive's last change. The cluster may have been idle since, or its later
-// changes may not have been archived.
+// ShortError reports a target time after the archive's last change, and after the time for which the cluster is known
+// to have been idle. Later changes may not have been archived.
 type ShortError struct {
 	Last format.Point
 
-	target time.Time
+	target, idleUntil time.Time
 }
 
 func (e *ShortError) Error() string {
-	return fmt.Sprintf("the archive ends %v before that time, at %s; later changes may not have been archived. "+
-		"For that state, leave out --to-time", e.target.Sub(e.Last.Time).Round(time.Millisecond), describe(e.Last))
+	end, idle := e.Last.Time, ""
+	if e.idleUntil.After(end) {
+		end, idle = e.idleUntil, ", which was still current at "+format.Point{Time: e.idleUntil}.Stamp()
+	}
+	return fmt.Sprintf("the archive ends %v before that time, at %s%s; later changes may not have been archived. "+
+		"For that state, leave out --to-time", e.target.Sub(end).Round(time.Millisecond), describe(e.Last), idle)
 }
 
 // brokenError is a problem with an object, and the last point that can be restored without it.
@@ -76,6 +83,7 @@ func lastBefore(c *format.Catalog, index uint64) (last format.Point) {
 type search struct {
 	*history
 	target   Target
+	began    time.Time
 	unusable []format.Base // found to be damaged
 	damage   error         // the first damaged object
 }

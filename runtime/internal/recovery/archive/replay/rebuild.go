@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"time"
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/dbcheck"
@@ -23,12 +24,21 @@ type Result struct {
 // Rebuild writes the database at the target to a new file, in the format of member/snap/db. If a base is damaged, an
 // older one is used. A time is either met or refused. After a failure the file does not exist.
 func (s Source) Rebuild(ctx context.Context, t Target, file string) (Result, error) {
+	for began := time.Now(); ; {
+		result, err := s.rebuild(ctx, t, began, file)
+		if !errors.Is(err, errGrown) {
+			return result, err
+		}
+	}
+}
+
+func (s Source) rebuild(ctx context.Context, t Target, began time.Time, file string) (Result, error) {
 	h, err := s.openOne(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	h.archive.progress("Listing the archive", 0, 0)
-	search := &search{history: h, target: t}
+	search := &search{history: h, target: t, began: began}
 	for first, last := search.window(); ; first, last = -1, len(h.bases) {
 		if err := h.list(ctx, first, last); err != nil {
 			return Result{}, err

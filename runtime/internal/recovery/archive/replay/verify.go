@@ -21,6 +21,7 @@ type Verdict struct {
 	History     string
 	First, Last format.Point // what was replayed; zero if nothing was
 	Err         error
+	IdleUntil   time.Time // if not zero, Last was still the cluster's state then
 }
 
 // Verify replays every chain of the selected histories in a temporary directory, newest first, and reports each. It
@@ -69,6 +70,10 @@ func (v *verifier) run(ctx context.Context, since time.Time) error {
 	if err := v.listFrom(ctx, v.lastBase(func(b format.Base) bool { return m.notAfter(b.Time) })); err != nil {
 		return err
 	}
+	idle, err := v.listIdle(ctx)
+	if err != nil {
+		return err
+	}
 	holes := v.holes()
 	for i, base := range slices.Backward(v.bases) {
 		verdict := Verdict{History: v.Name, First: base.Point}
@@ -92,6 +97,7 @@ func (v *verifier) run(ctx context.Context, since time.Time) error {
 				broken.last = lastBefore(v.catalog, base.Index)
 			}
 		}
+		verdict.IdleUntil = format.IdleUntil(idle, verdict.Last)
 		v.report(verdict)
 	}
 	for _, hole := range holes {

@@ -6,9 +6,6 @@ import "cmp"
 // It neither writes, runs a credential process nor uses the network.
 func CheckFiles(l Location, writable func(dir string) error) error {
 	if !l.IsS3() {
-		if _, err := mayCreate(l); err != nil {
-			return err
-		}
 		return writable(l.URL)
 	}
 	if l.Credentials == MetadataCredentials {

@@ -3,10 +3,8 @@ package store
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"syscall"
 
 	"sluice/internal/durable"
@@ -22,49 +20,15 @@ func (d directory) checkRoot() error {
 	return err
 }
 
-// Create makes the directory that l names, but not its parents. It refuses if the parent is empty, as a mount point is
-// while its share is not mounted. It does nothing for a bucket or an existing directory.
+// Create makes the directory that l names, with its parents. It does nothing for a bucket.
 func Create(l Location) error {
-	missing, err := mayCreate(l)
-	if missing {
-		_, err = durable.MakeDir(filepath.Clean(l.URL), 0o700)
-	}
-	return err
-}
-
-// mayCreate reports whether Create has a directory to make, or returns why it must not.
-func mayCreate(l Location) (bool, error) {
 	if l.IsS3() {
-		return false, nil
+		return nil
 	}
-	root := filepath.Clean(l.URL)
-	if _, err := os.Stat(root); !errors.Is(err, fs.ErrNotExist) {
-		return false, err
+	if _, err := durable.MakeDir(l.URL, 0o700); err != nil {
+		return fmt.Errorf("create the archive directory: %w", err)
 	}
-	parent, state := filepath.Dir(root), "is empty"
-	empty, err := isEmpty(parent)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		state = "does not exist"
-	case err != nil:
-		return false, fmt.Errorf("create the archive directory %s: %w", root, err)
-	case !empty:
-		return true, nil
-	}
-	return false, setupError{fmt.Errorf("the archive directory %s does not exist, and %s %s: is the share mounted? "+
-		"If so, create the directory", root, parent, state)}
-}
-
-func isEmpty(dir string) (bool, error) {
-	f, err := os.Open(dir)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = f.Close() }() // it was only read
-	if _, err = f.Readdirnames(1); errors.Is(err, io.EOF) {
-		return true, nil
-	}
-	return false, err
+	return nil
 }
 
 // SameFileSystem reports whether both paths exist and are on one file system.

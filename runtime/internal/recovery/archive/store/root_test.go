@@ -36,21 +36,10 @@ func TestMissingDirectoryFailsEveryOperation(t *testing.T) {
 	}
 }
 
-func TestCreateRefusesWhatLooksLikeAnUnmountedShare(t *testing.T) {
-	share := t.TempDir()
-	refuses := func(path string) {
-		t.Helper()
-		err := Create(Location{URL: filepath.Join(share, path)})
-		if !Permanent(err) || !strings.Contains(err.Error(), "is the share mounted?") {
-			t.Errorf("%s gives %v", path, err)
-		}
-	}
-	refuses("prod")
-	must(t, Create(Location{URL: share}))
-	must(t, os.Mkdir(filepath.Join(share, "lost+found"), 0o700))
-	refuses("eu/prod")
-	must(t, Create(Location{URL: share + "/prod/"}))
-	must(t, directory(share+"/prod").Put(t.Context(), "h/x", nil))
+func TestCreateMakesAllLevelsOnAnEmptyVolume(t *testing.T) {
+	root := filepath.Join(t.TempDir(), "eu", "prod")
+	must(t, Create(Location{URL: root + "/"}))
+	must(t, directory(root).Put(t.Context(), "h/x", nil))
 }
 
 func TestSameFileSystem(t *testing.T) {
