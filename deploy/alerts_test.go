@@ -23,13 +23,16 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 	headings := strings.ReplaceAll(strings.ToLower(string(read(t, "../docs/runbooks.md"))), " ", "-")
 	manual := string(read(t, "../docs/monitoring.md"))
 	for _, a := range alerts(t) {
+		if !strings.Contains(manual, "`"+a.Alert+"`") {
+			t.Errorf("docs/monitoring.md does not name %s", a.Alert)
+		}
 		runbook := a.Annotations["runbook"]
+		if strings.HasSuffix(runbook, "#{{ $labels.runbook }}") { // package condition tests those of the kinds
+			continue
+		}
 		anchor, ok := strings.CutPrefix(runbook, "docs/runbooks.md#")
 		if !ok || !strings.Contains(headings, "\n##-"+anchor+"\n") {
 			t.Errorf("%s: its annotation runbook is %q, want a section of docs/runbooks.md", a.Alert, runbook)
-		}
-		if link := "[`" + a.Alert + "`](runbooks.md#" + anchor + ")"; !strings.Contains(manual, link) {
-			t.Errorf("the table of alerts in docs/monitoring.md lacks %s", link)
 		}
 	}
 }

@@ -38,13 +38,13 @@ type Condition struct {
 	Text     string   `json:"text"`
 	Commands []string `json:"commands,omitempty"` // for a POSIX shell, in order
 	Runbook  string   `json:"runbook,omitempty"`  // a section of the manual
+	Rank     int64    `json:"rank,omitempty"`     // orders conditions of one kind, the highest first
 
 	private string
-	delay   time.Duration
 }
 
 // Warn returns a warning with the kind's runbook. In the text, {member} stands for the member's name. A text without
-// it is about the whole cluster, and is shown once however many members report it.
+// it is about the whole cluster, and is shown once if several members report the same text.
 func (k Kind) Warn(format string, args ...any) Condition { return k.At(Warn, format, args...) }
 
 // Bad is like Warn, for a problem that affects clients or is about to.
@@ -85,10 +85,18 @@ func (c Condition) Reveal() Condition {
 	return c
 }
 
-// Delay returns c with the delay that ranks it among those of its kind, the longest first.
-func (c Condition) Delay(d time.Duration) Condition {
-	c.delay = d
+// Ranked returns c with the rank of a delay, so that the longest one comes first.
+func (c Condition) Ranked(delay time.Duration) Condition {
+	c.Rank = delay.Microseconds()
 	return c
+}
+
+// If returns a list that has c if it holds.
+func If(holds bool, c Condition) []Condition {
+	if !holds {
+		return nil
+	}
+	return []Condition{c}
 }
 
 // About returns the conditions with the member filled in, except for those that are about the whole cluster. A member
@@ -109,7 +117,7 @@ func Sort(list []Condition) {
 		return cmp.Or(
 			cmp.Compare(a.Level, b.Level), // "bad" sorts before "warn"
 			cmp.Compare(a.Kind.rank(), b.Kind.rank()),
-			cmp.Compare(b.delay, a.delay),
+			cmp.Compare(b.Rank, a.Rank),
 		)
 	})
 }

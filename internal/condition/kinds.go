@@ -33,6 +33,7 @@ const (
 	Telemetry       Kind = "telemetry"
 	FullMailbox     Kind = "full-mailbox"
 	Slow            Kind = "slow"
+	Saturated       Kind = "saturated"
 )
 
 // Spec declares a kind.
@@ -156,6 +157,11 @@ var table = []Spec{
 	{
 		Kind: Slow, Runbook: "requests-are-slow", Alerts: "SluiceFsyncSlow SluiceQuorumSlow SluiceApplySlow",
 		Meaning: "A batch has taken 131 ms, or a message has waited 250 ms.",
+	},
+	{
+		Kind: Saturated, Runbook: "requests-are-slow",
+		Alerts:  "SluiceStageBusy SluiceGateClosed SluiceSendersWait SluiceAppendsDropped",
+		Meaning: "A stage, gate or mailbox has been at its limit for minutes.",
 	},
 }
 

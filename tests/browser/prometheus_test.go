@@ -72,14 +72,20 @@ func (p prometheus) scraped(ctx context.Context) error {
 	return fmt.Errorf("%d members are scraped", len(data.Result))
 }
 
-// firing returns the names of the alerts whose expressions hold.
+// firing returns the names of the alerts whose expressions hold. The two general ones are named with their kind.
 func (p prometheus) firing(ctx context.Context) (names []string, err error) {
 	var data struct {
-		Alerts []struct{ Labels struct{ Alertname string } }
+		Alerts []struct {
+			Labels struct{ Alertname, Kind, Finding string }
+		}
 	}
 	err = p.get(ctx, "alerts", &data)
 	for _, a := range data.Alerts {
-		names = append(names, a.Labels.Alertname)
+		name := a.Labels.Alertname
+		if a.Labels.Finding == "" {
+			name += " " + a.Labels.Kind
+		}
+		names = append(names, name)
 	}
 	slices.Sort(names)
 	return slices.Compact(names), err

@@ -28,9 +28,12 @@ const patience = 45 * time.Second
 var (
 	slowness = []string{
 		"slow", "full-mailbox", "SluiceFsyncSlow", "SluiceQuorumSlow", "SluiceApplySlow", "SluiceStageBusy",
-		"SluiceGateClosed", "SluiceSendersWait", "SluiceBackupOverdue",
+		"SluiceGateClosed", "SluiceSendersWait", "SluiceBackupOverdue", "SluiceWarning slow", "SluiceProblem slow",
+		"SluiceProblem full-mailbox",
 	}
-	lateness = []string{"unreachable", "SluiceMemberDown", "SluiceMemberBehind", "SluicePeerUnreachable"}
+	lateness = []string{
+		"unreachable", "SluiceMemberDown", "SluiceMemberBehind", "SluicePeerUnreachable", "SluiceProblem unreachable",
+	}
 )
 
 func without(names, excused []string) []string {
@@ -87,7 +90,8 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 	t.Helper()
 	wait := testkit.Wait{Limit: f.after + patience, Pause: 200 * time.Millisecond, Attempt: patience}
 	wait.Until(t, func(ctx context.Context) error {
-		if names, err := l.alerts.firing(ctx); !slices.Contains(names, f.alert) {
+		names, err := l.alerts.firing(ctx)
+		if !slices.Contains(names, f.alert) && !slices.Contains(names, f.alert+" "+f.kind) {
 			return cmp.Or(err, fmt.Errorf("the alerts are %q, want %s", names, f.alert))
 		}
 		return nil

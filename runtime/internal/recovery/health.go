@@ -1,6 +1,9 @@
 package recovery
 
 import (
+	"time"
+
+	"sluice/internal/condition"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/health"
 	"sluice/runtime/internal/recovery/roles"
@@ -11,7 +14,8 @@ func (w *Workers) Health() health.Cluster {
 	return health.Describe(roles.Peers(w.stages.Store.Tables().Members.List(), w.Board.Peer, w.connected))
 }
 
-// PublishHealth announces the member's schedules and registers the metrics, in place of an earlier member's.
+// PublishHealth announces the member's schedules, and registers its metrics and conditions in place of an earlier
+// member's.
 func (w *Workers) PublishHealth() {
 	w.Board.Update(func(s *announce.Status) {
 		s.ScrubInterval = w.cfg.ScrubInterval
@@ -22,4 +26,13 @@ func (w *Workers) PublishHealth() {
 	collector := &health.Collector{ID: w.env.ID, Cluster: w.Health, Local: w.Board.Local}
 	w.cfg.Metrics.Registry().Unregister(collector)
 	w.cfg.Metrics.Registry().MustRegister(collector)
+
+	started := time.Now()
+	w.env.Conditions.Probe("jobs", func() []condition.Condition {
+		size, _ := w.stages.Store.Size()
+		return health.Local{
+			Status: w.Board.Local(), Started: started, DatabaseBytes: size,
+			HasLeader: w.stages.Member.Leader() != 0, AllScrub: w.Health().Unknown == 0,
+		}.Conditions(time.Now())
+	})
 }

@@ -3,6 +3,7 @@ package advice
 import (
 	"slices"
 
+	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/internal/findings"
 )
@@ -17,13 +18,13 @@ const (
 // leader. A lack of space replaces advice that has found no limit, and is otherwise added to the evidence.
 func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	found = slices.DeleteFunc(slices.Clone(found), func(f findings.Finding) bool {
-		return f.Kind != findings.Alarmed && f.Kind != findings.Quota && f.Kind != findings.LowVolume
+		return f.Kind != condition.Alarm && f.Kind != condition.Quota && f.Kind != condition.Volume
 	})
 	if len(found) == 0 {
 		return a
 	}
 	alarm := slices.IndexFunc(found, func(f findings.Finding) bool {
-		return f.Kind == findings.Alarmed && f.Level == findings.Bad
+		return f.Kind == condition.Alarm && f.Level == condition.Bad
 	})
 	lead := func(kind Bottleneck, i int) {
 		a = Advice{Bottleneck: kind, Summary: text.Printable(found[i].Text), Seconds: a.Seconds}

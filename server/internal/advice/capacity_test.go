@@ -4,13 +4,14 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/condition"
 	"sluice/server/internal/findings"
 )
 
 func TestAlarmsAndLackOfSpaceAreNamed(t *testing.T) {
-	alarm := findings.Finding{Level: findings.Bad, Kind: findings.Alarmed, Text: "NOSPACE for \x1b[2J"}
-	quota := findings.Finding{Level: findings.Warn, Kind: findings.Quota, Text: "nearly full"}
-	slow := findings.Finding{Level: findings.Bad, Kind: findings.Slow, Text: "slow"}
+	alarm := findings.Finding{Level: condition.Bad, Kind: condition.Alarm, Text: "NOSPACE for \x1b[2J"}
+	quota := findings.Finding{Level: condition.Warn, Kind: condition.Quota, Text: "nearly full"}
+	slow := findings.Finding{Level: condition.Bad, Kind: condition.Slow, Text: "slow"}
 	for _, c := range []struct {
 		before, after Bottleneck
 		found         findings.Finding

@@ -74,7 +74,8 @@ type Daemon struct {
 	admin          *httpServer // the admin socket; nil without one
 
 	logDropped func() uint64
-	rises      selfcheck.Rises
+	lossRises  selfcheck.Rises
+	quotaRises selfcheck.Rises
 	conditions condition.Set // of the daemon and its member
 
 	initialized bool // the data directory already had a WAL

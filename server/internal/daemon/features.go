@@ -17,33 +17,49 @@ import (
 
 // features returns the state of this member's configuration and optional features, including the quotas' prefixes.
 func (d *Daemon) features() *findings.Features {
-	now, quotas := time.Now(), runtime.Quotas(d.member)
-	counters := map[string]float64{
-		"exported": tracing.Value(d.metrics.Trace.SpansExported), "unexported": tracing.Value(d.metrics.Trace.ExportFailures),
-		"unlogged": float64(d.logDropped()),
-	}
-	for _, q := range quotas {
-		counters["quota "+q.Prefix] = float64(q.Exceeded)
-	}
-	rose := d.rises.Observe(now, counters)
 	f := &findings.Features{
-		Shared: d.sharedSettings(), PeerURLMismatch: d.peerURLMismatch(),
-		ExportFailing: rose["unexported"].After(rose["exported"]), LogDropping: !rose["unlogged"].IsZero(),
+		Shared: d.sharedSettings(), PeerURLMismatch: d.peerURLMismatch(), Credentials: d.credentialStates(),
 	}
+	f.ExportFailing, f.LogDropping = d.telemetryLosses()
+	quotas, exceeded := runtime.Quotas(d.member), map[string]float64{}
+	for _, q := range quotas {
+		exceeded[q.Prefix] = float64(q.Exceeded)
+	}
+	rose := d.quotaRises.Observe(time.Now(), exceeded)
 	for _, q := range quotas {
 		f.Quotas = append(f.Quotas, findings.PrefixQuota{
 			Rule: q.Rule, Prefix: q.Prefix, Keys: q.Keys, KeysMax: q.KeysMax, Bytes: q.LiveBytes, BytesMax: q.BytesMax,
-			WarnOnly: q.WarnOnly, Exceeded: !rose["quota "+q.Prefix].IsZero(),
+			WarnOnly: q.WarnOnly, Exceeded: !rose[q.Prefix].IsZero(),
 		})
 	}
+	return f
+}
+
+// telemetryLosses reports whether spans or log lines were lost recently.
+func (d *Daemon) telemetryLosses() (exportFailing, logDropping bool) {
+	rose := d.lossRises.Observe(time.Now(), map[string]float64{
+		"exported": tracing.Value(d.metrics.Trace.SpansExported), "unexported": tracing.Value(d.metrics.Trace.ExportFailures),
+		"unlogged": float64(d.logDropped()),
+	})
+	return rose["unexported"].After(rose["exported"]), !rose["unlogged"].IsZero()
+}
+
+func (d *Daemon) credentialStates() (list []findings.Credential) {
 	for _, s := range d.credentials.States() {
 		c := findings.Credential{File: s.File, Failing: s.Failing, Until: s.Until}
 		if !s.Until.IsZero() {
-			c.Left, c.Lifetime = s.Until.Sub(now).Round(time.Second).Seconds(), s.Until.Sub(s.From).Seconds()
+			c.Left, c.Lifetime = time.Until(s.Until).Round(time.Second).Seconds(), s.Until.Sub(s.From).Seconds()
 		}
-		f.Credentials = append(f.Credentials, c)
+		list = append(list, c)
 	}
-	return f
+	return list
+}
+
+func (d *Daemon) ignoredSettings() (list []findings.IgnoredSetting) {
+	for _, s := range d.cfg.Ignored {
+		list = append(list, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
+	}
+	return list
 }
 
 // sharedSettings returns a checksum of each setting that must be the same on all members. The values stay private,

@@ -20,9 +20,9 @@ import (
 	"sluice/server/config"
 )
 
-//go:generate go test -run TestManualListsEveryMetric -rewrite
+//go:generate go test -run TestManualLists -rewrite
 
-var rewrite = flag.Bool("rewrite", false, "regenerate the list of metrics in docs/monitoring.md")
+var rewrite = flag.Bool("rewrite", false, "regenerate the tables in docs/monitoring.md")
 
 const (
 	repository = "../../.."

@@ -13,7 +13,6 @@ import (
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/config"
-	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 	"sluice/stages/replicate/peer"
@@ -28,8 +27,9 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 		Metrics: d.metrics, Version: config.Own, Cluster: d.member.ClusterID(), Self: d.member.MemberID(),
 		Members: d.knownMembers, State: d.pipelineState, Health: d.pipelineHealth, Build: config.BuildID(),
 		Settings: d.settings, Instance: d.instance, TuneFlags: d.tuneFlags, Reaches: d.tuneReaches, Process: d.process,
-		Ceilings: func() map[string]int64 { return d.memory.Ceilings },
-		Standing: func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
+		Conditions: &d.conditions,
+		Ceilings:   func() map[string]int64 { return d.memory.Ceilings },
+		Standing:   func() (leader, term uint64) { return d.member.Leader(), d.member.Term() },
 		Ask: func(ctx context.Context, id uint64) ([]byte, error) {
 			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
 			if errors.Is(err, peer.ErrNotSluice) {
@@ -85,16 +85,8 @@ func (d *Daemon) pipelineState(clients, slow int) pipeline.State {
 	st.Slow = d.tracer.Slow()
 	st.Slow = st.Slow[:min(len(st.Slow), slow)]
 	st.Raft.Commit, st.Raft.Applied = d.member.CommitIndex(), d.member.AppliedIndex()
-	if err := d.member.Stalled(); err != nil {
-		st.Stalled = err.Error()
-	}
-	if err := d.member.LowSpace(); err != nil {
-		st.LowVolume = err.Error()
-	}
-	st.AlarmMembers, st.Features = m.alarmMembers(), d.features()
-	for _, s := range d.cfg.Ignored {
-		st.Ignored = append(st.Ignored, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
-	}
+	st.Stalled, st.LowVolume = errorText(d.member.Stalled()), errorText(d.member.LowSpace())
+	st.AlarmMembers, st.Features, st.Ignored = m.alarmMembers(), d.features(), d.ignoredSettings()
 	view := d.member.View()
 	st.CompactRevision, st.AutoCompaction = view.KV.CompactRevision(), d.cfg.AutoCompactionRetention > 0 ||
 		d.cfg.AutoCompactionMode == config.ModeQuota

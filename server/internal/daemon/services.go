@@ -81,6 +81,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	}
 	services.Ready = d.member.Ready()
 	d.clients = rpc.New(services, d.member)
+	d.reportConditions()
 	d.pipeline = d.newPipeline()
 	d.settings.Add(d.tunable()...)
 	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg),

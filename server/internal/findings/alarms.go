@@ -1,44 +1,41 @@
 package findings
 
-import "slices"
+import (
+	"slices"
+
+	"sluice/internal/condition"
+)
 
 const noSpaceEffect = "The cluster rejects puts and lease grants; reads, deletes and compaction still work."
 
 // alarms returns one finding for each kind of alarm, however many members have raised it.
-func (c Cluster) alarms() (found []Finding) {
+func (c Cluster) alarms() (found []condition.Condition) {
 	if ids := c.raisedBy("CORRUPT"); len(ids) > 0 {
-		f := Finding{
-			Level: Bad, Kind: Alarmed, Runbook: runbookMismatch,
-			Text: c.raised("CORRUPT", ids) + " The members' data differs. The cluster rejects reads and writes of keys. " +
-				"Replace or repair the damaged member before you disarm the alarm.",
-			Commands: []string{c.etcdctl("endpoint hashkv --cluster -w table")},
-		}
+		runbook := "a-mismatch-without-a-majority"
 		if slices.ContainsFunc(c.Members, func(m Member) bool { return slices.Contains(ids, m.ID) }) {
-			f.Runbook = runbookReplace
+			runbook = "replace-a-member"
 		}
-		found = append(found, f)
+		f := condition.Alarm.Bad("%s The members' data differs. The cluster rejects reads and writes of keys. "+
+			"Replace or repair the damaged member before you disarm the alarm.", c.raised("CORRUPT", ids))
+		found = append(found, f.See(runbook).Run(c.etcdctl("endpoint hashkv --cluster -w table")))
 	}
 	if slices.Contains(c.raisedBy("NOSPACE"), volumeAlarm) {
-		found = append(found, Finding{
-			Level: Bad, Kind: Alarmed, Runbook: runbookVolume,
-			Text: "Alarm NOSPACE is raised because too few voters have disk space. " + noSpaceEffect +
-				" The alarm ends by itself once the volumes have room.",
-		})
+		f := condition.Alarm.Bad("Alarm NOSPACE is raised because too few voters have disk space. %s "+
+			"The alarm ends by itself once the volumes have room.", noSpaceEffect)
+		found = append(found, f.See("a-volume-is-nearly-full"))
 	}
 	if ids := c.quotaAlarms(); len(ids) > 0 {
 		found = append(found, c.quotaAlarm(ids))
 	}
 	if ids := c.raisedBy("UNKNOWN"); len(ids) > 0 {
-		found = append(found, Finding{
-			Level: Warn, Kind: Alarmed, Runbook: runbookAlarm,
-			Text: c.raised("UNKNOWN", ids), Commands: []string{c.etcdctl("alarm list")},
-		})
+		f := condition.Alarm.Warn("%s", c.raised("UNKNOWN", ids))
+		found = append(found, f.See("an-unknown-alarm").Run(c.etcdctl("alarm list")))
 	}
 	return found
 }
 
-func (c Cluster) quotaAlarm(ids []string) Finding {
-	f := Finding{Level: Bad, Kind: Alarmed, Text: c.raised("NOSPACE", ids) + " " + noSpaceEffect, Runbook: runbookNoSpace}
+func (c Cluster) quotaAlarm(ids []string) condition.Condition {
+	f := condition.Alarm.Bad("%s %s", c.raised("NOSPACE", ids), noSpaceEffect)
 	unmeasured := func(m Member) bool { return !m.Learner && m.Figures == nil }
 	switch near := c.nearQuota(); {
 	case len(near) > 0:
@@ -48,8 +45,7 @@ func (c Cluster) quotaAlarm(ids []string) Finding {
 	default:
 		f.Text += " Every database is below " + Percent(QuotaWarn) + " of its quota, so the alarm can be disarmed."
 	}
-	f.Commands = append(f.Commands, c.etcdctl("alarm disarm"))
-	return f
+	return f.Run(c.etcdctl("alarm disarm"))
 }
 
 // raisedBy returns the member IDs of the alarms of one type.

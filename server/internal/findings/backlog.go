@@ -1,9 +1,11 @@
 package findings
 
 import (
-	"fmt"
 	"slices"
 	"time"
+
+	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 const (
@@ -17,28 +19,30 @@ const (
 // reject what a client or an operator has asked for.
 var overloadGates = []string{"waiting-max", "waiting-bytes-max", "commit-apply-gap", "raft-uncommitted-bytes"}
 
-// backlog returns the findings about work that a member with figures rejects or has fallen behind with.
-func (c Cluster) backlog(m Member) (found []Finding) {
-	warn := func(kind Kind, runbook, format string, args ...any) {
-		found = append(found, Finding{Level: Warn, Kind: kind, Runbook: runbook, Text: fmt.Sprintf(format, args...)})
+// behind reports a member that lacks entries which the leader had applied before its window began.
+func (c Cluster) behind(m Member) []condition.Condition {
+	i := slices.IndexFunc(c.Members, func(m Member) bool { return m.Leader && m.Figures != nil })
+	if i < 0 || m.Figures == nil {
+		return nil
 	}
-	if i := slices.IndexFunc(c.Members, func(m Member) bool { return m.Leader && m.Figures != nil }); i >= 0 {
-		// A member is behind if it lacks entries that the leader had applied before its window began. The factor allows
-		// for the rounding of the rate.
-		leader := c.Members[i].Figures
-		lag := float64(leader.Applied) - float64(m.Figures.Applied)
-		if leader.Window >= behindWindowMin && lag > 1+1.1*leader.Writes*leader.Window.Seconds() {
-			warn(Behind, runbookBehind, "%s is %.0f entries, and more than %s, behind the leader.",
-				m.name(), lag, Duration(leader.Window.Truncate(time.Second)))
-		}
-	}
+	leader := c.Members[i].Figures
+	lag := float64(leader.Applied) - float64(m.Figures.Applied)
+	recent := 1 + 1.1*leader.Writes*leader.Window.Seconds() // the factor allows for the rounding of the rate
+	return condition.If(leader.Window >= behindWindowMin && lag > recent,
+		condition.Behind.Warn("{member} is %.0f entries, and more than %s, behind the leader.",
+			lag, text.Duration(leader.Window.Truncate(time.Second))))
+}
+
+// backlog returns the conditions about work that a member rejects or has fallen behind with.
+func (f *Figures) backlog() (found []condition.Condition) {
 	for _, gate := range overloadGates {
-		if rate := m.Figures.Rejected[gate]; rate > 0 {
-			warn(Rejecting, runbookRejected, "%s rejects %.1f requests a second at the gate %s.", m.name(), rate, gate)
+		if rate := f.Rejected[gate]; rate > 0 {
+			found = append(found,
+				condition.Rejecting.Warn("{member} rejects %.1f requests a second at the gate %s.", rate, gate))
 		}
 	}
-	if lag := m.Figures.WatchLag; lag > watchLagMax {
-		warn(SlowWatchers, runbookWatchers, "A watcher of %s is %d revisions behind.", m.name(), lag)
+	if f.WatchLag > watchLagMax {
+		found = append(found, condition.Watchers.Warn("A watcher of {member} is %d revisions behind.", f.WatchLag))
 	}
 	return found
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"sluice/internal/condition"
 	"sluice/internal/text"
 )
 
@@ -46,15 +47,16 @@ func (c Cluster) nearQuota() []Member {
 }
 
 // quota returns one finding for all databases that are near their quota, unless the alarm already says so.
-func (c Cluster) quota() []Finding {
+func (c Cluster) quota() []condition.Condition {
 	near := c.nearQuota()
 	if len(near) == 0 || len(c.quotaAlarms()) > 0 {
 		return nil
 	}
 	fullest := near[0]
-	f := Finding{Level: Warn, Kind: Quota, Text: fullest.size(), Commands: c.shrink(near), Runbook: runbookNoSpace}
+	f := condition.Quota.Warn("%s", fullest.size()).Run(c.shrink(near)...)
+	f.Member = fullest.ID
 	if fullest.Figures.share() >= quotaBad {
-		f.Level = Bad
+		f.Level = condition.Bad
 	}
 	if len(near) > 1 {
 		f.Text += " It is also filling up on " + list(names(near[1:])) + "."
@@ -64,7 +66,7 @@ func (c Cluster) quota() []Finding {
 			Bytes(int64(60*growth.Growth)), growth.TimeLeft())
 	}
 	f.Text += " At the quota, the cluster rejects writes." + c.cause(near)
-	return []Finding{f}
+	return []condition.Condition{f}
 }
 
 func (m Member) size() string {
@@ -94,7 +96,7 @@ func (c Cluster) cause(near []Member) string {
 	case CompactionNever:
 		return " Nothing compacts its history." + remedy
 	case CompactionStopped:
-		return " Nothing has compacted its history for over " + Duration(compactionPause) + "." + remedy
+		return " Nothing has compacted its history for over " + text.Duration(compactionPause) + "." + remedy
 	}
 	return ""
 }
@@ -120,15 +122,3 @@ func (c Cluster) etcdctl(arguments string) string {
 }
 
 func (c Cluster) endpoint() string { return text.Quote(cmp.Or(c.Endpoint, "CLIENT_URL")) }
-
-func (m Member) volume() []Finding {
-	low := m.Figures.Capacity.LowVolume
-	if low == "" {
-		return nil
-	}
-	return []Finding{{
-		Level: Warn, Kind: LowVolume, Runbook: runbookVolume,
-		Text: m.name() + " is running out of disk space: " + low +
-			". Without room it falls behind, and if too few voters have room, the cluster rejects writes.",
-	}}
-}

@@ -3,6 +3,9 @@ package findings
 import (
 	"fmt"
 	"time"
+
+	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 // The page colours its stages and mailboxes by the same thresholds.
@@ -12,51 +15,54 @@ const (
 	// StuckAbove is how long a batch or a queued message may take. Twice that is Bad.
 	StuckAbove = 250 * time.Millisecond
 	// TinyMailbox is the capacity up to which a full mailbox is normal.
-	TinyMailbox = 4
-	// FullMailboxShare is the fill level from which a mailbox counts as full.
-	FullMailboxShare = 0.95
+	TinyMailbox = 16
+	// FullMailboxShare is the fill level from which a mailbox counts as full. SluiceMailboxFull has both limits.
+	FullMailboxShare = 0.9
 )
 
-// delays returns the findings about the stages and mailboxes of a member with figures.
-func (m Member) delays() (found []Finding) {
-	say := func(level Level, rank time.Duration, runbook, text string) {
-		found = append(found, Finding{Level: level, Kind: Slow, Text: text, Runbook: runbook, delay: rank})
+// Conditions returns what a member's own meters show.
+func (f *Figures) Conditions(leader bool) []condition.Condition {
+	return append(f.backlog(), f.delays(leader)...)
+}
+
+func (f *Figures) delays(leader bool) (found []condition.Condition) {
+	slow := func(level condition.Level, d time.Duration, format string, args ...any) condition.Condition {
+		return condition.Slow.At(level, format, append(args, text.Duration(d))...).Ranked(d)
 	}
-	for _, s := range m.Figures.Stages {
-		stage := s.Name + " on " + m.name()
+	for _, s := range f.Stages {
 		switch {
 		case s.InHand > StuckAbove:
-			say(stuckLevel(s.InHand), s.InHand, runbookSlow,
-				stage+" has been working on one batch for "+Duration(s.InHand)+".")
+			found = append(found,
+				slow(stuckLevel(s.InHand), s.InHand, "%s on {member} has been working on one batch for %s.", s.Name))
 		case s.Name == "backend": // no request waits for it
 		case s.Fsync > SlowAbove:
-			say(Warn, s.Fsync, runbookDisk, "An fsync of "+stage+" takes up to "+Duration(s.Fsync)+".")
+			found = append(found,
+				slow(condition.Warn, s.Fsync, "An fsync of %s on {member} takes up to %s.", s.Name).See("a-disk-is-slow"))
 		case s.Service > SlowAbove:
-			say(Warn, s.Service, runbookSlow, stage+" takes up to "+Duration(s.Service)+" for a batch.")
+			found = append(found, slow(condition.Warn, s.Service, "%s on {member} takes up to %s for a batch.", s.Name))
 		}
 	}
-	if wait := m.Figures.QuorumWait; m.Leader && wait > SlowAbove {
-		say(Warn, wait, runbookFollowers, m.name()+" waits up to "+Duration(wait)+" for a quorum.")
+	if leader && f.QuorumWait > SlowAbove {
+		found = append(found, slow(condition.Warn, f.QuorumWait, "{member} waits up to %s for a quorum.").
+			See("the-leader-waits-for-its-followers"))
 	}
-	for _, b := range m.Figures.Mailboxes {
-		box := b.Name + " on " + m.name()
+	for _, b := range f.Mailboxes {
 		switch {
 		case b.Capacity > TinyMailbox && b.Fill >= FullMailboxShare:
-			found = append(found,
-				Finding{Level: Bad, Kind: FullMailbox, Text: "Mailbox " + box + " is full.", Runbook: runbookSlow})
-		case b.Oldest > StuckAbove: // ranked below the stage that causes the wait
-			say(stuckLevel(b.Oldest), b.Oldest/2, runbookSlow,
-				"A message in mailbox "+box+" has waited for "+Duration(b.Oldest)+".")
+			found = append(found, condition.FullMailbox.Bad("Mailbox %s on {member} is full.", b.Name))
+		case b.Oldest > StuckAbove:
+			wait := slow(stuckLevel(b.Oldest), b.Oldest, "A message in mailbox %s on {member} has waited for %s.", b.Name)
+			found = append(found, wait.Ranked(b.Oldest/2)) // below the stage that causes the wait
 		}
 	}
 	return found
 }
 
-func stuckLevel(d time.Duration) Level {
+func stuckLevel(d time.Duration) condition.Level {
 	if d > 2*StuckAbove {
-		return Bad
+		return condition.Bad
 	}
-	return Warn
+	return condition.Warn
 }
 
 // Summary describes the load of a cluster without findings.
@@ -83,5 +89,5 @@ func Summary(c Cluster) string {
 		return "The cluster is idle."
 	}
 	return fmt.Sprintf("No stalls: %s and %s per second. The p99 wait is at most %s in every mailbox.%s",
-		counted(writes, "write"), counted(reads, "read"), Duration(wait), busiest)
+		counted(writes, "write"), counted(reads, "read"), text.Duration(wait), busiest)
 }

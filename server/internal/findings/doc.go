@@ -1,5 +1,5 @@
-// Package findings decides what needs attention in a cluster. The /pipeline page, sluice status and the advice all show
-// its results. It does no I/O and reads no clock.
+// Package findings merges the members' conditions with those that only a view of the cluster shows. The /pipeline page,
+// sluice status and the advice all show its results. It does no I/O and reads no clock.
 //
 // "OK" needs evidence: a job that has never succeeded is as old as its process, and a member without current figures is
 // a finding. The table in tests/browser/faults_test.go ties each lasting fault to a finding and an alert.

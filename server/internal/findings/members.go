@@ -1,86 +1,65 @@
 package findings
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
+
+	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 // lateMax is how long a connected member may fail to respond before that is more than a warning.
 const lateMax = 1500 * time.Millisecond
 
 // quorum returns the findings about the voters as a whole.
-func (c Cluster) quorum() (found []Finding) {
+func (c Cluster) quorum() (found []condition.Condition) {
 	r := c.Redundancy
 	if !c.HasLeader {
-		f := Finding{Level: Bad, Kind: NoLeader, Runbook: runbookNoLeader, Text: "There is no leader: writes cannot commit."}
+		f := condition.NoLeader.Bad("There is no leader: writes cannot commit.")
 		if r != nil && r.FailuresTolerated < 0 {
-			f.Text += fmt.Sprintf(" The live voters, %d of %d, are not a quorum.", r.Live, r.Voters)
-			f.Runbook = runbookQuorum
+			f = condition.NoLeader.Bad("%s The live voters, %d of %d, are not a quorum.", f.Text, r.Live, r.Voters).
+				See("lost-quorum")
 		}
 		if slices.ContainsFunc(c.Members, Member.misaddressed) { // no member is lost, so a forced start would be wrong
-			f.Runbook = runbookPeerURL
+			f = f.See("a-peer-url-matches-no-listener")
 		}
 		found = append(found, f)
 	}
-	if slices.ContainsFunc(c.Members, func(m Member) bool { return m.Mismatch }) {
-		found = append(found, Finding{
-			Level: Warn, Kind: Mismatch, Text: "A scrub has found that the members' data differs.", Runbook: runbookMismatch,
-		})
-	}
 	if r != nil && r.Voters > 1 && r.FailuresTolerated == 0 {
-		found = append(found, Finding{
-			Level: Warn, Kind: NoTolerance, Text: "One more failure would lose the quorum.", Runbook: runbookRedundancy,
-		})
+		found = append(found, condition.NoTolerance.Warn("One more failure would lose the quorum."))
 	}
 	return found
 }
 
 func (m Member) misaddressed() bool {
-	return m.Figures != nil && m.Figures.Features.PeerURLMismatch != ""
+	return slices.ContainsFunc(m.Conditions, func(c condition.Condition) bool { return c.Kind == condition.PeerURL })
 }
 
-// condition returns the findings about a member that does not do its part.
-func (m Member) condition() (found []Finding) {
+// state returns the findings about a member that does not do its part, and may be unable to say so.
+func (m Member) state() (found []condition.Condition) {
 	if m.Repairing { // it has no connections or figures meanwhile
-		return []Finding{{Level: Warn, Kind: Repairing, Text: m.name() + " is being repaired.", Runbook: runbookRepair}}
+		return append(found, condition.Repairing.Warn("{member} is being repaired."))
 	}
 	if m.Fenced {
-		found = append(found, Finding{
-			Level: Bad, Kind: Fenced, Runbook: runbookFenced,
-			Text: m.name() + " is fenced: it serves no clients until its data is verified or repaired.",
-		})
+		found = append(found,
+			condition.Fenced.Bad("{member} is fenced: it serves no clients until its data is verified or repaired."))
 	}
 	if m.Absence != nil {
-		found = append(found, m.Absence.finding(m.name()))
-	}
-	if m.Figures == nil {
-		return found
-	}
-	if m.Figures.Stalled != "" {
-		found = append(found, Finding{
-			Level: Bad, Kind: Stalled, Text: m.name() + ": " + m.Figures.Stalled + ".", Runbook: runbookDisk,
-		})
-	}
-	for _, s := range m.Figures.Ignored {
-		found = append(found, Finding{
-			Level: Warn, Kind: Ignored, Runbook: runbookIgnored,
-			Text: fmt.Sprintf("%s cannot use %s, so %s. Its log has the reason.", m.name(), s.Source, s.Effect),
-		})
+		found = append(found, m.Absence.finding())
 	}
 	return found
 }
 
-func (a Absence) finding(name string) Finding {
-	f := Finding{Level: Bad, Kind: Unreachable, Runbook: runbookDown, Text: name + " does not respond"}
+func (a Absence) finding() condition.Condition {
+	f := condition.Unreachable.Bad("{member} does not respond")
 	switch {
 	case a.Disconnected:
-		f.Text = name + " is not connected"
+		f.Text = "{member} is not connected"
 	case a.For > 0:
-		f.Text = name + " has not responded for " + Duration(a.For)
+		f.Text = "{member} has not responded for " + text.Duration(a.For)
 		if a.For <= lateMax {
-			f.Level = Warn
+			f.Level = condition.Warn
 		}
 	}
 	if a.Cause != "" {

@@ -3,6 +3,8 @@ package findings
 import (
 	"fmt"
 	"slices"
+
+	"sluice/internal/condition"
 )
 
 // SharesSetting is the setting that has the prefix quotas.
@@ -32,7 +34,7 @@ func (q PrefixQuota) fullest() (share float64, text string) {
 }
 
 // prefixQuotas returns one finding for each rule that is nearly full or exceeded, however many members have it.
-func (c Cluster) prefixQuotas() (found []Finding) {
+func (c Cluster) prefixQuotas() (found []condition.Condition) {
 	type rule struct {
 		shares uint32 // positions mean the same only among members with the same rules
 		PrefixQuota
@@ -59,17 +61,14 @@ func (c Cluster) prefixQuotas() (found []Finding) {
 		if share < QuotaWarn && len(r.exceededOn) == 0 {
 			continue
 		}
-		f := Finding{
-			Level: Warn, Kind: FullPrefix, Runbook: runbookPrefixQuota,
-			Text:     fmt.Sprintf("%s is at %s: %s.", r.title(), Percent(share), used),
-			Commands: []string{"sluice usage --endpoint " + c.endpoint()},
-		}
+		f := condition.PrefixQuota.Warn("%s is at %s: %s.", r.title(), Percent(share), used).
+			Run("sluice usage --endpoint " + c.endpoint())
 		switch {
 		case len(r.exceededOn) == 0:
 		case r.WarnOnly:
 			f.Text += " Writes have exceeded it in the last minute, but it only warns."
 		default:
-			f.Level, f.Text = Bad, f.Text+" It has rejected writes on "+list(r.exceededOn)+" in the last minute."
+			f.Level, f.Text = condition.Bad, f.Text+" It has rejected writes on "+list(r.exceededOn)+" in the last minute."
 		}
 		found = append(found, f)
 	}

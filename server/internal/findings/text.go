@@ -5,37 +5,18 @@ import (
 	"math"
 	"strings"
 	"time"
-)
 
-// Duration formats d with about two digits.
-func Duration(d time.Duration) string {
-	const day = 24 * time.Hour
-	for _, u := range []struct {
-		name string
-		size time.Duration
-	}{{"d", day}, {"h", time.Hour}, {"min", time.Minute}, {"s", time.Second}, {"ms", time.Millisecond}} {
-		if d >= u.size {
-			return scaled(float64(d)/float64(u.size), u.name)
-		}
-	}
-	return fmt.Sprintf("%d µs", d.Microseconds())
-}
+	"sluice/internal/text"
+)
 
 // Bytes formats a size with about two digits.
 func Bytes(n int64) string {
 	for i, unit := range []string{"GiB", "MiB", "KiB"} {
 		if size := int64(1) << (30 - 10*i); n >= size {
-			return scaled(float64(n)/float64(size), unit)
+			return text.Amount(float64(n)/float64(size), unit)
 		}
 	}
 	return fmt.Sprintf("%d B", n)
-}
-
-func scaled(n float64, unit string) string {
-	if n < 10 {
-		return strings.TrimSuffix(fmt.Sprintf("%.1f", n), ".0") + " " + unit
-	}
-	return fmt.Sprintf("%.0f %s", n, unit)
 }
 
 // Percent formats a share. It rounds down, so that a value below a threshold never shows as that threshold.
@@ -50,7 +31,7 @@ func (c Capacity) TimeLeft() string {
 	case c.FullIn > year.Seconds():
 		return "over a year"
 	}
-	return Duration(time.Duration(c.FullIn * float64(time.Second)))
+	return text.Duration(time.Duration(c.FullIn * float64(time.Second)))
 }
 
 func names(members []Member) (list []string) {

@@ -19,7 +19,7 @@
 // replicate-acks has mailbox-persist + mailbox-apply + 3 at the largest values so far. A message that nothing waits for,
 // such as an event while no watch stream is open, has no wait time. Mailboxes for background work are only in /metrics.
 //
-// The prefixes of quotas are key names, so only Report has them, which is not served on the metrics URLs.
+// Only Report names keys, in quotas and conditions. It is not served on the metrics URLs.
 //
 // Rule: design.md section 6.
 package pipeline

@@ -88,6 +88,9 @@ type Figures struct {
 
 	Ignored  []findings.IgnoredSetting `json:"ignored_settings,omitempty"`
 	Features *findings.Features        `json:"features,omitempty"`
+
+	// Conditions are what the member has found about itself. They are nil from an older member.
+	Conditions []Finding `json:"conditions"`
 }
 
 // Memory is a member's memory limit and its use by owner.

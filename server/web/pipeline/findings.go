@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"sluice/internal/condition"
 	"sluice/server/internal/findings"
 )
 
@@ -26,7 +27,7 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 		}
 	}
 	for _, m := range c.Members {
-		in.Members = append(in.Members, m.assessable(c.Leader))
+		in.Members = append(in.Members, m.assessable(c))
 		if m.ID != c.Self || m.Figures == nil {
 			continue
 		}
@@ -54,21 +55,13 @@ func (f *Figures) raised() []Alarm {
 	return alarms
 }
 
-func (m Member) assessable(leader string) findings.Member {
-	out := findings.Member{ID: m.ID, Name: m.Name, Leader: m.ID == leader, Learner: m.Learner}
+func (m Member) assessable(c *Cluster) findings.Member {
+	out := findings.Member{ID: m.ID, Name: m.Name, Leader: m.ID == c.Leader, Learner: m.Learner}
 	disconnected := m.Failure != ""
 	if h := m.Health; h != nil {
-		out.Fenced, out.Repairing, out.Mismatch = h.State == "fenced", h.State == "repairing", h.Mismatch
-		if h.Backup != nil {
-			out.BackupInterval, out.BackupAge, out.BackupError = fromSeconds(h.Backup.Interval), h.Backup.age(), h.Backup.Error
-		}
-		if h.Scrub != nil {
-			out.ScrubInterval, out.ScrubAge = fromSeconds(h.Scrub.Interval), h.Scrub.age()
-		}
-		out.DefragPostponed, out.CompactedEarly = h.DefragPostponed, h.CompactedEarly
+		out.Fenced, out.Repairing = h.State == "fenced", h.State == "repairing"
 		if h.Archive != nil {
 			out.ArchiveLag, out.ArchiveError = fromSeconds(h.Archive.Lag), h.Archive.Error
-			out.ArchiveProblem, out.ArchiveGapBefore = h.Archive.Problem, h.Archive.GapBefore
 		}
 		disconnected = disconnected || h.State == "unreachable" && m.Reach != Live
 	}
@@ -81,13 +74,20 @@ func (m Member) assessable(leader string) findings.Member {
 	if m.Reach == Live && m.Figures != nil {
 		out.Figures = m.Figures.assessable()
 	}
+	if out.Figures == nil || m.Figures.Conditions == nil {
+		out.Conditions = condition.About(m.ID, m.Name, m.inOldForm(c)...)
+		return out
+	}
+	for _, own := range m.Figures.Conditions {
+		out.Conditions = append(out.Conditions, condition.Condition(own))
+	}
 	return out
 }
 
 func (f *Figures) assessable() *findings.Figures {
 	out := &findings.Figures{
-		Up: fromSeconds(f.Up), Reads: f.Reads, Writes: f.Writes, Stalled: f.Stalled, QuorumWait: fromMicros(f.Quorum.Worst),
-		Size: f.Store.Size, InUse: f.Store.InUse, Quota: f.Store.Quota, Ignored: f.Ignored,
+		Reads: f.Reads, Writes: f.Writes, QuorumWait: fromMicros(f.Quorum.Worst),
+		Size: f.Store.Size, InUse: f.Store.InUse, Quota: f.Store.Quota,
 		Applied: f.Raft.Applied, Window: fromSeconds(f.Window), Rejected: map[string]float64{},
 	}
 	if f.Features != nil {
@@ -124,14 +124,6 @@ func (f *Figures) assessable() *findings.Figures {
 		out.Mailboxes = append(out.Mailboxes, box)
 	}
 	return out
-}
-
-// age is 0 only if the job has never succeeded.
-func (j *Job) age() time.Duration {
-	if j.Age == nil {
-		return 0
-	}
-	return max(fromSeconds(*j.Age), time.Millisecond)
 }
 
 func fromSeconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/condition"
 	"sluice/runtime/settings"
 	"sluice/server/internal/findings"
 	"sluice/tracing"
@@ -93,17 +94,20 @@ type Config struct {
 	Process   func() Process
 	// Health returns the health of the cluster, and of its members by ID. Job.Age is filled in afterwards.
 	Health func() (Health, map[uint64]MemberHealth)
+	// Conditions has those of the member's components. Without it, State and Health are judged as an older member's.
+	Conditions *condition.Set
 }
 
 // Pipeline is the page of one member. New makes it, Run keeps its readings.
 type Pipeline struct {
 	// Fixed at New.
-	cfg     Config
-	started time.Time
-	page    func() page // built on first use
-	sampler sampler
-	history history
-	growth  growth
+	cfg      Config
+	started  time.Time
+	page     func() page // built on first use
+	sampler  sampler
+	history  history
+	growth   growth
+	pressure pressure
 
 	forPage, forTune peers
 }
@@ -143,6 +147,9 @@ func New(cfg Config) *Pipeline {
 		history: history{metrics: cfg.Metrics, cpu: tracing.NewCPUMeter()},
 	}
 	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
+	if cfg.Conditions != nil {
+		cfg.Metrics.Registry().MustRegister(gauge{p})
+	}
 	return p
 }
 
@@ -151,12 +158,14 @@ func (p *Pipeline) Run(ctx context.Context) {
 	p.sampler.run(ctx, func() {
 		p.history.sample()
 		p.sampleCapacity()
+		p.samplePressure()
 	})
 }
 
 // Figures are those of this member now.
 func (p *Pipeline) Figures() *Figures {
-	f := p.figuresWithPrefixes()
+	f := p.measure()
+	f.Conditions = p.conditions(f)
 	if f.Features != nil {
 		for i := range f.Features.Quotas {
 			f.Features.Quotas[i].Prefix = ""
@@ -165,8 +174,18 @@ func (p *Pipeline) Figures() *Figures {
 	return f
 }
 
-// figuresWithPrefixes also names the prefixes of the quotas, which must not reach a metrics URL.
-func (p *Pipeline) figuresWithPrefixes() *Figures {
+// figuresWithKeys also names keys, in the quotas and the conditions. They must not reach a metrics URL.
+func (p *Pipeline) figuresWithKeys() *Figures {
+	f := p.measure()
+	f.Conditions = p.conditions(f)
+	for i, c := range f.Conditions {
+		f.Conditions[i] = Finding(condition.Condition(c).Reveal())
+	}
+	return f
+}
+
+// measure returns the figures without the conditions.
+func (p *Pipeline) measure() *Figures {
 	st := p.cfg.State(clientsMax, slowMax)
 	f := &Figures{
 		Version: p.cfg.Version, Up: round(p.cfg.Now().Sub(p.started).Seconds()), Raft: st.Raft, Store: st.Store,
@@ -210,25 +229,34 @@ func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
 }
 
 // Report is like Cluster, but waits longer for the other members and never reuses their earlier responses. It also
-// names the prefixes of this member's quotas.
+// names keys, in this member's quotas and conditions.
 func (p *Pipeline) Report(ctx context.Context) Report {
-	return p.report(ctx, &p.forTune, p.figuresWithPrefixes)
+	return p.report(ctx, &p.forTune, p.figuresWithKeys)
 }
 
-func (p *Pipeline) report(ctx context.Context, others *peers, own func() *Figures) Report {
+// outline returns the cluster without its members.
+func (p *Pipeline) outline() *Cluster {
 	leader, term := p.cfg.Standing()
 	c := &Cluster{At: p.cfg.Now(), ID: hex(p.cfg.Cluster), Self: hex(p.cfg.Self), Term: term}
 	if leader != 0 {
 		c.Leader = hex(leader)
 	}
-	known := p.cfg.Members()
+	return c
+}
+
+func (k Known) member(reach Reach) Member {
+	return Member{
+		ID: hex(k.ID), Name: k.Name, Learner: k.Learner, Reach: reach,
+		Version: k.Version, PeerURL: k.PeerURL, ClientURL: k.ClientURL, Failure: k.Failure, Error: k.Error,
+	}
+}
+
+func (p *Pipeline) report(ctx context.Context, others *peers, own func() *Figures) Report {
+	c, known := p.outline(), p.cfg.Members()
 	p.ask(ctx, known, others)
 	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning()}}
 	for _, k := range known {
-		m := Member{
-			ID: hex(k.ID), Name: k.Name, Learner: k.Learner, Reach: Live,
-			Version: k.Version, PeerURL: k.PeerURL, ClientURL: k.ClientURL, Failure: k.Failure, Error: k.Error,
-		}
+		m := k.member(Live)
 		at := len(c.Members)
 		if k.ID == p.cfg.Self {
 			m.Figures, at = own(), 0

@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf16"
 
+	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/internal/findings"
 	"sluice/server/web/pipeline"
@@ -157,7 +158,7 @@ func findingsText(c *pipeline.Cluster) string {
 	var blocks []string
 	for _, f := range c.Findings {
 		label := "PROBLEM: "
-		if f.Level == findings.Warn {
+		if f.Level == condition.Warn {
 			label = "WARNING: "
 		}
 		out := paragraph(label, "  ", f.Text)

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/condition"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
-	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 )
@@ -51,7 +51,7 @@ func (s *source) fetch(ctx context.Context) *pipeline.Cluster {
 	if err != nil {
 		text := "No member has reported the cluster's status: " + strings.ReplaceAll(err.Error(), "\n", "; ")
 		return &pipeline.Cluster{At: time.Now(), Members: []pipeline.Member{}, Findings: []pipeline.Finding{
-			{Level: findings.Bad, Kind: findings.Unreachable, Text: redact.Text(text)},
+			{Level: condition.Bad, Kind: condition.Unreachable, Text: redact.Text(text)},
 		}}
 	}
 	c := report.Cluster

@@ -1,0 +1,154 @@
+package pipeline
+
+import (
+	"context"
+	"encoding/json"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"sluice/internal/condition"
+	"sluice/runtime/bubble"
+	"sluice/tracing"
+)
+
+func kinds(found []Finding) (list []string) {
+	for _, f := range found {
+		list = append(list, string(f.Kind))
+	}
+	return list
+}
+
+// raised returns the series of sluice_condition that are not 0, by kind.
+func raised(t *testing.T, p *Pipeline) map[string]float64 {
+	t.Helper()
+	families, err := p.cfg.Metrics.Registry().Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	levels := map[string]float64{}
+	for _, family := range families {
+		for _, m := range family.GetMetric() {
+			if value := m.GetGauge().GetValue(); family.GetName() == "sluice_condition" && value != 0 {
+				levels[m.GetLabel()[0].GetValue()] = value
+			}
+		}
+	}
+	return levels
+}
+
+func TestConditionsReachPeersUnchangedEvenIfTheirKindIsUnknown(t *testing.T) {
+	var set condition.Set
+	set.Report("test", condition.Kind("future").Bad("{member} has news.").See("news").Run("act").Private("Key k."))
+	reporter := fake(func(c *Config) { c.Self, c.Conditions = 3, &set })
+	reader := fake(func(c *Config) {
+		c.Members = func() []Known { return []Known{{ID: 3}, {ID: 1}} }
+		c.Ask = func(context.Context, uint64) ([]byte, error) {
+			w := httptest.NewRecorder()
+			reporter.ServePeer(w, nil)
+			return w.Body.Bytes(), nil
+		}
+	})
+	want := []Finding{{
+		Level: "bad", Kind: "future", Member: "3", Text: "a has news.", Commands: []string{"act"},
+		Runbook: "docs/runbooks.md#news",
+	}}
+	var c Cluster
+	if err := json.Unmarshal(get(reader, JSONPath).Body.Bytes(), &c); err != nil || !reflect.DeepEqual(c.Findings, want) {
+		t.Errorf("%+v, %v", c.Findings, err)
+	}
+	if page := get(reporter, JSONPath).Body.String(); strings.Contains(page, "Key k") {
+		t.Errorf("a metrics URL would name a key: %s", page)
+	}
+	if got := reporter.Report(t.Context()).Cluster.Findings; len(got) != 1 || got[0].Text != "a has news. Key k." {
+		t.Errorf("the member's own report has %+v", got)
+	}
+}
+
+func TestTheGaugeFollowsTheFindingsWithoutAskingPeers(t *testing.T) {
+	var set condition.Set
+	leader := uint64(3)
+	p := fake(func(c *Config) {
+		c.Conditions, c.Standing = &set, func() (uint64, uint64) { return leader, 7 }
+		c.Ask = func(context.Context, uint64) ([]byte, error) {
+			t.Error("a scrape has asked a peer")
+			return nil, ErrForeign
+		}
+	})
+	set.Report("test", condition.Backup.Warn("w"), condition.Volume.Bad("b"), condition.Volume.Warn("w"))
+	leader = 0
+	if got := raised(t, p); !reflect.DeepEqual(got, map[string]float64{"backup": 1, "volume": 2, "no-leader": 2}) {
+		t.Error(got)
+	}
+	set.Clear("test")
+	leader = 3
+	if got := raised(t, p); len(got) > 0 {
+		t.Error(got)
+	}
+}
+
+// oldForm has every field in which members have reported a condition.
+const oldForm = `{"self": "1", "leader": "1", "health": {"voters": 1, "live": 1}, "members": [{
+	"id": "1", "name": "m1", "reach": "live",
+	"health": {"state": "healthy", "mismatch": true, "defrag_postponed": true, "compacted_early": true,
+		"scrub": {"interval_s": 1}, "backup": {"interval_s": 1, "error": "denied"},
+		"archive": {"lag_s": 99, "problem": "cannot prune", "gap_before": 9}},
+	"figures": {"up_s": 9999, "stalled": "no disk", "capacity": {"low_volume": "1 B free"},
+		"ignored_settings": [{"source": "ETCD_X"}], "gates": [{"name": "waiting-max", "refused": 1}],
+		"watch": {"classes": [{"lag_revisions": 99999}]}, "quorum": {"worst_us": 1e6},
+		"mailboxes": [{"name": "apply", "depth": 64, "capacity": 64}],
+		"features": {"peer_url_mismatch": "x", "export_failing": true, "log_dropping": true,
+			"credentials": [{"file": "f", "failing": true}]}}}]}`
+
+func TestConditionsInTheOldFormAreShownOnce(t *testing.T) {
+	var c Cluster
+	if err := json.Unmarshal([]byte(oldForm), &c); err != nil {
+		t.Fatal(err)
+	}
+	found, _ := c.Assess()
+	want := "peer-url stalled full-mailbox mismatch volume early-compaction backup archive archive archive scrub " +
+		"defrag credential setting rejecting watchers telemetry telemetry slow"
+	if got := strings.Join(kinds(found), " "); got != want {
+		t.Errorf("got %s\nwant %s", got, want)
+	}
+	c.Members[0].Figures.Conditions = []Finding{{Kind: "listed"}}
+	if found, _ = c.Assess(); !slices.Equal(kinds(found), []string{"listed", "archive"}) {
+		t.Errorf("beside a list, only the archive's lag is judged; got %+v", found)
+	}
+	c.Members[0].Figures.Conditions, c.Health.Unknown = nil, 1
+	if found, _ = c.Assess(); slices.Contains(kinds(found), "scrub") {
+		t.Error("scrubs are overdue beside etcd")
+	}
+}
+
+func TestOnlyLastingPressureIsAFinding(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		p := fake(func(c *Config) { c.Conditions = new(condition.Set) })
+		ctx, cancel := context.WithCancel(t.Context())
+		defer synctest.Wait()
+		defer cancel()
+		go p.Run(ctx)
+		load := func(d time.Duration, each func(*tracing.Metrics), want ...string) {
+			t.Helper()
+			for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Second) {
+				each(p.cfg.Metrics)
+			}
+			if got := kinds(p.Cluster(ctx).Findings); !slices.Equal(got, want) {
+				t.Errorf("got %q, want %q", got, want)
+			}
+		}
+		healthy := func(m *tracing.Metrics) { m.Own.RaftQuorum.Add(60 * time.Millisecond) }
+		strained := func(m *tracing.Metrics) { // too short for a finding of its own
+			m.Own.RaftQuorum.Add(120 * time.Millisecond)
+			m.Own.AppendsDropped.Inc()
+		}
+		load(20*time.Minute, healthy)
+		load(4*time.Minute, strained)
+		load(2*time.Minute, strained, "slow", "saturated")
+		load(6*time.Minute, healthy)
+	})
+}
