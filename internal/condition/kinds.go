@@ -34,6 +34,7 @@ const (
 	FullMailbox     Kind = "full-mailbox"
 	Slow            Kind = "slow"
 	Saturated       Kind = "saturated"
+	Connections     Kind = "connections"
 )
 
 // Spec declares a kind.
@@ -137,6 +138,10 @@ var table = []Spec{
 		Kind: SettingsDiffer, Runbook: "settings-differ-between-members", Compared: true,
 		Alerts:  "SluiceSettingsDiffer",
 		Meaning: "The members differ in a setting that must agree.",
+	},
+	{
+		Kind: Connections, Runbook: "connections-are-near-the-limit", Alerts: "SluiceConnectionsNearLimit",
+		Meaning: "A listener has over 90 % of the connections that it accepts.",
 	},
 	{
 		Kind: Rejecting, Runbook: "requests-are-rejected", Alerts: "SluiceRequestsRefused",

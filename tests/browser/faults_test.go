@@ -65,7 +65,7 @@ func faults() []fault {
 		{name: "a quota rejects writes", kind: "prefix-quota", alert: "SluicePrefixQuotaExceeded", inject: exceedQuota},
 		{name: "a member lacks the rules", kind: "settings-differ", alert: "SluiceSettingsDiffer", inject: dropRules},
 	}
-	for _, f := range append(slowFaults(), credentialFaults()...) {
+	for _, f := range slices.Concat(slowFaults(), conditionFaults(), credentialFaults()) {
 		f.slow = true
 		list = append(list, f)
 	}
@@ -163,6 +163,12 @@ func slowFaults() []fault {
 			},
 		},
 		{name: "a log output is full", covers: "--log-outputs", kind: "telemetry", alert: "SluiceBlind", inject: fillLog},
+	}
+}
+
+func conditionFaults() []fault {
+	return []fault{
+		{name: "few connections are left", kind: "connections", alert: "SluiceConnectionsNearLimit", inject: holdConnections},
 	}
 }
 
@@ -373,4 +379,19 @@ func (l *lab) readLast(t *testing.T) (stop func()) {
 func fillLog(t *testing.T, l *lab) func() {
 	undo := l.restart(t, "--log-outputs=/dev/full", "--warning-unary-request-duration=1ns")
 	return then(l.readLast(t), undo)
+}
+
+// holdConnections takes 90 of the 98 client connections that 256 descriptors allow, which leaves Prometheus one.
+func holdConnections(t *testing.T, l *lab) func() {
+	usual := l.last.Under
+	l.last.Under = slices.Concat([]string{"/bin/sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}, usual)
+	undo := l.restart(t)
+	l.last.Under = usual
+	for range 90 {
+		client := testkit.Connect(t, l.last)
+		_, err := client.Get(testkit.Within(t, patience), "load")
+		testkit.Check(t, err)
+		undo = then(func() { _ = client.Close() }, undo)
+	}
+	return undo
 }

@@ -47,6 +47,7 @@ func (d *Daemon) listen(ctx context.Context) error {
 		return err
 	}
 	d.metrics.Registry().MustRegister(limits)
+	d.conditions.Probe("connections", limits.Conditions)
 	sockets := rpc.ListenConfig{
 		Client: c.ListenClientURLs, HTTP: c.ListenClientHTTPURLs, TLS: clientTLS,
 		Rejected:  rpc.LogRejected(d.log, "client"),

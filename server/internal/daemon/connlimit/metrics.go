@@ -1,6 +1,10 @@
 package connlimit
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"sluice/internal/condition"
+)
 
 var (
 	openDesc = prometheus.NewDesc("sluice_connections_open",
@@ -25,4 +29,19 @@ func (ls Limits) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(l.max), l.kind)
 		out <- prometheus.MustNewConstMetric(delayedDesc, prometheus.CounterValue, float64(l.delayed.Load()), l.kind)
 	}
+}
+
+// Conditions reports the limits that are nearly reached, from the same share as SluiceConnectionsNearLimit.
+func (ls Limits) Conditions() (found []condition.Condition) {
+	for _, l := range []*Limit{ls.Client, ls.Peer, ls.Metrics} {
+		switch open := l.open.Load(); {
+		case open >= l.max:
+			found = append(found,
+				condition.Connections.Bad("{member} accepts no more %s connections: all %d are in use.", l.kind, l.max))
+		case 10*open > 9*l.max:
+			found = append(found,
+				condition.Connections.Warn("{member} has %d of at most %d %s connections.", open, l.max, l.kind))
+		}
+	}
+	return found
 }
