@@ -50,6 +50,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.meterGates()
 	m.setLive()
 	m.recovery.PublishHealth()
+	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Tracer.Settle(m.home())
 	return m, nil
 }

@@ -35,6 +35,7 @@ const (
 	Slow            Kind = "slow"
 	Saturated       Kind = "saturated"
 	Connections     Kind = "connections"
+	Leases          Kind = "leases"
 )
 
 // Spec declares a kind.
@@ -150,6 +151,10 @@ var table = []Spec{
 	{
 		Kind: Watchers, Runbook: "watchers-are-behind", Alerts: "SluiceWatchersBehind",
 		Meaning: "A watcher is 10,000 revisions behind.",
+	},
+	{
+		Kind: Leases, Runbook: "leases-expire-late", Alerts: "SluiceLeasesOverdue",
+		Meaning: "Over 1,000 expired leases wait to be revoked.",
 	},
 	{
 		Kind: Telemetry, Runbook: "log-lines-or-spans-are-dropped", Alerts: "SluiceBlind",

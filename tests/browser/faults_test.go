@@ -169,6 +169,7 @@ func slowFaults() []fault {
 func conditionFaults() []fault {
 	return []fault{
 		{name: "few connections are left", kind: "connections", alert: "SluiceConnectionsNearLimit", inject: holdConnections},
+		{name: "leases expire late", kind: "leases", alert: "SluiceLeasesOverdue", inject: delayRevocations},
 	}
 }
 
@@ -394,4 +395,18 @@ func holdConnections(t *testing.T, l *lab) func() {
 		undo = then(func() { _ = client.Close() }, undo)
 	}
 	return undo
+}
+
+func delayRevocations(t *testing.T, l *lab) func() {
+	setRate := func(rate string) {
+		for _, d := range l.Members {
+			l.tune(t, d, "revoke-rate="+rate)
+		}
+	}
+	setRate("1")
+	for range 1300 {
+		_, err := l.client.Grant(testkit.Within(t, patience), 2)
+		testkit.Check(t, err)
+	}
+	return func() { setRate("1000") }
 }
