@@ -51,6 +51,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.setLive()
 	m.recovery.PublishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
+	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
 	m.cfg.Tracer.Settle(m.home())
 	return m, nil
 }

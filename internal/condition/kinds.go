@@ -36,6 +36,7 @@ const (
 	Saturated       Kind = "saturated"
 	Connections     Kind = "connections"
 	Leases          Kind = "leases"
+	View            Kind = "view"
 )
 
 // Spec declares a kind.
@@ -155,6 +156,10 @@ var table = []Spec{
 	{
 		Kind: Leases, Runbook: "leases-expire-late", Alerts: "SluiceLeasesOverdue",
 		Meaning: "Over 1,000 expired leases wait to be revoked.",
+	},
+	{
+		Kind: View, Runbook: "a-read-view-is-held", Alerts: "SluiceViewHeld",
+		Meaning: "A reader has held its view for five minutes.",
 	},
 	{
 		Kind: Telemetry, Runbook: "log-lines-or-spans-are-dropped", Alerts: "SluiceBlind",

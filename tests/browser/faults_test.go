@@ -3,7 +3,9 @@ package browser
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -170,6 +172,7 @@ func conditionFaults() []fault {
 	return []fault{
 		{name: "few connections are left", kind: "connections", alert: "SluiceConnectionsNearLimit", inject: holdConnections},
 		{name: "leases expire late", kind: "leases", alert: "SluiceLeasesOverdue", inject: delayRevocations},
+		{name: "a view is leaked", kind: "view", alert: "SluiceViewHeld", after: 5 * time.Minute, inject: leakView},
 	}
 }
 
@@ -409,4 +412,30 @@ func delayRevocations(t *testing.T, l *lab) func() {
 		testkit.Check(t, err)
 	}
 	return func() { setRate("1000") }
+}
+
+// leakView builds a program whose HashKV never releases its view, because no client can make a sound one hold it.
+func leakView(t *testing.T, l *lab) func() {
+	original := filepath.Join(process.Root(), "server", "rpc", "maintenance.go")
+	source, err := os.ReadFile(original)
+	testkit.Check(t, err)
+	before, after, ok := strings.Cut(string(source), "defer v.Release()\n\thash,")
+	if !ok {
+		t.Fatalf("HashKV has changed in %s", original)
+	}
+	write(t, l.path("leak.go"), before+"hash,"+after)
+	write(t, l.path("overlay.json"), fmt.Sprintf(`{"Replace": {%q: %q}}`, original, l.path("leak.go")))
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", process.Root(), "-overlay", l.path("overlay.json"),
+		"-o", l.path("leaky"), "./server/cmd/sluice")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	usual := l.last.Program
+	l.last.Program = l.path("leaky")
+	undo := l.restart(t)
+	l.last.Program = usual
+	l.awaitApplied(t)
+	_, err = testkit.Connect(t, l.last).HashKV(testkit.Within(t, patience), l.last.Client, 0)
+	testkit.Check(t, err)
+	return undo
 }
