@@ -164,7 +164,9 @@ func (w *world) checkTargets(n int) {
 		s := w.source(w.random.IntN(3) > 0)
 		near := w.main.log[len(w.main.log)-1-w.random.IntN(min(len(w.main.log), pick(w.random, 8, 1000)))]
 		target := replay.Target{Revision: near.revision}
-		if w.random.IntN(4) > 0 {
+		if kind := w.random.IntN(5); kind == 0 { // as a drill does
+			target = replay.Target{Time: time.Now().Add(-pick(w.random, 0, 15*time.Second))}
+		} else if kind > 1 {
 			target = replay.Target{Time: near.at.Add(pick(w.random, -3*time.Second, time.Second/2, 3*time.Second))}
 		}
 		if err := w.checkTarget(s, target); err != nil {

@@ -221,7 +221,8 @@ func (w *world) storeFault() {
 		w.note("store: %+v", f)
 		w.bucket.setFaults(f)
 	}
-	w.lossy = w.lossy || faults.tears || faults.bytesMax > 0 && w.valueBytes > objectBytesMin
+	// An uploader must take an object for lost if it reads as damaged twice.
+	w.lossy = w.lossy || faults.tears || faults.alteredIn > 0 || faults.bytesMax > 0 && w.valueBytes > objectBytesMin
 	set(faults)
 	w.after(d, func() { set(storeFaults{}) })
 	if w.random.IntN(4) == 0 {

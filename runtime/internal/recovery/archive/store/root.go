@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"sluice/internal/durable"
@@ -31,8 +32,12 @@ func Create(l Location) error {
 	return nil
 }
 
-// SameFileSystem reports whether both paths exist and are on one file system.
+// SameFileSystem reports whether the directory a is on the file system of b, or would be created there.
 func SameFileSystem(a, b string) bool {
 	var first, second syscall.Stat_t
-	return syscall.Stat(a, &first) == nil && syscall.Stat(b, &second) == nil && first.Dev == second.Dev
+	err := syscall.Stat(a, &first)
+	if parent := filepath.Dir(a); errors.Is(err, fs.ErrNotExist) && parent != a {
+		return SameFileSystem(parent, b)
+	}
+	return err == nil && syscall.Stat(b, &second) == nil && first.Dev == second.Dev
 }

@@ -44,8 +44,8 @@ func TestCreateMakesAllLevelsOnAnEmptyVolume(t *testing.T) {
 
 func TestSameFileSystem(t *testing.T) {
 	dir := t.TempDir()
-	for other, want := range map[string]bool{filepath.Dir(dir): true, os.DevNull: false, dir + "/missing": false} {
-		if got := SameFileSystem(dir, other); got != want {
+	for other, want := range map[string]bool{filepath.Dir(dir): true, os.DevNull: false, dir + "/a/b": true} {
+		if got := SameFileSystem(other, dir); got != want {
 			t.Errorf("%s gives %v", other, got)
 		}
 	}
