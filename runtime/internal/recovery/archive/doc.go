@@ -32,7 +32,7 @@
 // four bases before it in a pass. Parts without a base go with the chains around them, after at least a day.
 //
 // While nothing changes, the uploader replaces an idle record after a read barrier, at least every 10 s. Each voter
-// also records its own stop. A member that restarts with a backlog learns when that began from the record and its peers.
+// also records its own stop. A member that restarts with a backlog dates it with the record and its peers' help.
 //
 // A new history starts when every member's directory is a copy, by the inode and creation time of member/snap, and when
 // the archive ends with an entry that the cluster never committed.
