@@ -153,6 +153,10 @@ func (h historyView) HistoryOf(
 	return h.v.KV.HistoryOf(ranges, from, to, stepsMax, fn)
 }
 
+func (h historyView) CheckValue(key []byte, rev int64, encoded []byte) error {
+	return h.v.KV.CheckValue(key, rev, encoded)
+}
+
 func (h historyView) Get(key []byte, rev int64) ([]byte, bool) { return h.v.KV.Get(key, rev) }
 
 // expireOut is where expire's decisions go: the revoker, which may wait for propose in its place.

@@ -152,12 +152,14 @@ func workerLoops() []loop {
 			blocking("propose", "NOSPACE alarms"),
 		}},
 		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
+		{name: "value-guard", run: func(m *Member) runFunc { return m.recovery.RunIntegrity }},
 		{name: "auto-defrag", run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag }, sends: []Edge{
 			blocking("propose", "read barriers, NOSPACE alarms"),
 			blocking("backend-defrag", "defragmentation requests"),
 		}},
 		{name: "auto-compact", run: func(m *Member) runFunc { return m.recovery.RunAutoCompact }, sends: []Edge{
 			blocking("propose", "compactions"),
+			blocking("backend-defrag", "defragmentation requests"),
 		}},
 		{name: "backups", run: func(m *Member) runFunc { return m.recovery.RunBackups }, sends: []Edge{
 			blocking("propose", "read barriers"),

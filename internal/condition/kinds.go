@@ -10,6 +10,7 @@ const (
 	PeerURL         Kind = "peer-url"
 	NoLeader        Kind = "no-leader"
 	Fenced          Kind = "fenced"
+	ChangedValue    Kind = "changed-value"
 	Repairing       Kind = "repairing"
 	Unreachable     Kind = "unreachable"
 	Alarm           Kind = "alarm"
@@ -64,6 +65,10 @@ var table = []Spec{
 	{
 		Kind: Fenced, Runbook: "a-member-is-fenced", Alerts: "SluiceMemberFenced",
 		Meaning: "A member's data cannot be trusted.",
+	},
+	{
+		Kind: ChangedValue, Runbook: "a-value-has-changed",
+		Meaning: "A stored value no longer matches its checksum.",
 	},
 	{
 		Kind: Repairing, Runbook: "a-repair-is-stuck", Alerts: "SluiceRepairStuck",

@@ -3,11 +3,13 @@ package rpc
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/changed"
 	"sluice/runtime"
 	"sluice/server/rpc/internal/failover"
 	"sluice/stages/apply"
@@ -129,6 +131,9 @@ func clientError(table []errorRow, err error) (listed bool, client error) {
 			return true, row.client
 		}
 	}
+	if v, ok := errors.AsType[changed.Value](err); ok {
+		return true, status.Error(codes.DataLoss, describeChanged(v))
+	}
 	switch {
 	case errors.Is(err, propose.ErrPrefixQuota): // its text names the rule
 		return true, status.Error(codes.ResourceExhausted, err.Error())
@@ -138,4 +143,8 @@ func clientError(table []errorRow, err error) (listed bool, client error) {
 		return false, status.FromContextError(context.DeadlineExceeded).Err()
 	}
 	return false, status.Error(codes.Unknown, err.Error())
+}
+
+func describeChanged(v changed.Value) string {
+	return fmt.Sprintf("etcdserver: the value of key %.200q at revision %d is damaged on this member", v.Key, v.Revision)
 }

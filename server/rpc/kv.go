@@ -7,7 +7,10 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"sluice/internal/changed"
 	"sluice/runtime"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
@@ -160,6 +163,10 @@ func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane
 		return res, err
 	case errors.Is(res.Err, mvcc.ErrAnswerTooLarge):
 		return res, s.appliedWithoutResponse(res.Revision)
+	}
+	if v, ok := errors.AsType[changed.Value](res.Err); ok {
+		return res, status.Errorf(codes.DataLoss, "%s; the request was applied at revision %d, but has no response",
+			describeChanged(v), res.Revision)
 	}
 	return res, res.Err
 }

@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/lease"
@@ -297,7 +298,7 @@ func (c *core) writable(needsRoom bool) error {
 // size, so refusing it would make the members differ. The caller hears what is true, that the change was made
 // (case BC-15; the reference reports it as failed), and the alarm, an entry, will stop the next one everywhere.
 func (c *core) afterQuota(over bool, err error, o *outcome) error {
-	if !over || err != nil && !errors.Is(err, mvcc.ErrAnswerTooLarge) {
+	if !over || err != nil && !errors.Is(err, mvcc.ErrAnswerTooLarge) && !errors.Is(err, changed.Err) {
 		return err
 	}
 	if !c.alarms.Has(alarms.Alarm{Member: c.local, Type: pb.AlarmType_NOSPACE}) {

@@ -184,7 +184,7 @@ func TestScrubReportsDamageWithoutStoppingTheBackend(t *testing.T) {
 		edit func([]byte) []byte
 		want string
 	}{
-		"value":         {replacing("new value", "NEW VALUE"), "differs from the value cache"},
+		"value":         {replacing("new value", "NEW VALUE"), "has changed since it was written"},
 		"key":           {replacing("\n\x03new", "\n\x03wen"), "is not in the index"},
 		"compacted key": {replacing("\n\x03old", "\n\x03dlo"), "but the index has 1"},
 		"lease TTL":     {replacing("\x11\x10\x64", "\x11\x10\x65"), "differs from the one in memory"},

@@ -19,6 +19,7 @@ import (
 	"sluice/stages/apply/lease"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
+	"sluice/stages/wire"
 )
 
 // verifyImage decodes every bucket of a snapshot before it is sent, so that damage stops this member and not the
@@ -33,6 +34,29 @@ func verifyImage(ctx context.Context, r backend.Reader) (err error) {
 		return backend.Report(r, err)
 	}
 	return mvcc.Verify(ctx, r)
+}
+
+// valuesPerView is how many values verifyValues checks before it takes a new view.
+const valuesPerView = 4096
+
+// verifyValues compares the values of a snapshot with the checksums in the index, so that a changed value reaches
+// neither a backup nor another member. r must have passed verifyImage.
+func (s *Stage) verifyValues(ctx context.Context, r backend.Reader) (err error) {
+	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
+	view, checked := s.View(), 0
+	defer func() { view.Release() }()
+	r.Scan(backend.Key, nil, nil, func(_, value []byte) bool {
+		if checked++; checked%valuesPerView == 0 {
+			view.Release()
+			view = s.View()
+		}
+		var kv wire.KeyValue
+		if err = kv.Decode(value); err == nil && kv.ModRevision != 0 { // a tombstone has none
+			err = view.KV.CheckValue(kv.Key, kv.ModRevision, value)
+		}
+		return err == nil && ctx.Err() == nil
+	})
+	return cmp.Or(err, ctx.Err())
 }
 
 type discardWrites struct{}

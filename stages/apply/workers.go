@@ -55,7 +55,10 @@ func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := verifyImage(ctx, stream.Reader()); err != nil {
+	if err = verifyImage(ctx, stream.Reader()); err == nil {
+		err = s.verifyValues(ctx, stream.Reader())
+	}
+	if err != nil {
 		_ = stream.Close() // it cannot fail
 		return nil, err
 	}

@@ -33,6 +33,7 @@ type cohort struct {
 	next    int64
 	members []*watcher // never touched by a worker
 	found   collector
+	damaged int64 // a revision in found whose value is damaged, or 0
 }
 
 type cohortKey struct {
@@ -78,7 +79,7 @@ func (c *core) settle() {
 		switch {
 		case w.dead:
 		case w.next < c.compact:
-			c.cancelCompacted(w)
+			c.cancelCompacted(w, compactedMessage(w, c.compact))
 		case w.st.blocked:
 			c.block(w)
 		default:
@@ -158,8 +159,8 @@ func (c *core) deliverAll(w *watcher, rs []response, revision int64) bool {
 
 // cancelCompacted ends a cursor that needs events that are gone. Its id stays taken until the client
 // cancels it (contract/client-api.md 7.2).
-func (c *core) cancelCompacted(w *watcher) {
-	c.items = append(c.items[:0], item{Message: compactedMessage(w, c.compact)})
+func (c *core) cancelCompacted(w *watcher, last Message) {
+	c.items = append(c.items[:0], item{Message: last})
 	if !c.push(w.st, c.items) {
 		w.st.blocked = true
 		c.block(w)
@@ -266,6 +267,9 @@ func (c *core) scanned(r *result) {
 			}
 			switch {
 			case co.next < r.compact || co.next > r.upTo: // left out, or not reached
+			case co.damaged != 0:
+				c.cancelCompacted(w, damagedMessage(w, co.damaged))
+				continue
 			case !c.deliverAll(w, co.found.out, r.job.to):
 			default:
 				w.next = r.upTo + 1

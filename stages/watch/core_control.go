@@ -2,6 +2,7 @@ package watch
 
 import (
 	"container/heap"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -266,6 +267,14 @@ func (st *Stream) ids() []int64 { return slices.Sorted(maps.Keys(st.watchers)) }
 func compactedMessage(w *watcher, rev int64) Message {
 	head := wire.AppendBoolField(w.headOnly(), fieldCanceled, true)
 	head = wire.AppendIntField(head, fieldCompactRevision, rev)
+	return Message{Heads: [][]byte{head}, Bytes: len(head)}
+}
+
+// damagedMessage ends a watcher that needs the damaged value of rev. It reports a compaction just above rev, because
+// that makes every client list again. After a plain cancellation, most would retry the same revision forever.
+func damagedMessage(w *watcher, rev int64) Message {
+	head := wire.AppendBytesField(compactedMessage(w, rev+1).Heads[0], fieldCancelReason,
+		fmt.Appendf(nil, "etcdserver: the value of revision %d is damaged on this member", rev))
 	return Message{Heads: [][]byte{head}, Bytes: len(head)}
 }
 

@@ -86,5 +86,11 @@ type indexedView interface {
 	) (bool, error)
 }
 
+// checkedView is a HistoryView that can tell whether a stored value has changed.
+type checkedView interface {
+	// CheckValue returns an error if encoded is not what was put to key at rev.
+	CheckValue(key []byte, rev int64, encoded []byte) error
+}
+
 // Views is where the workers read history. A view is held for one chunk.
 type Views interface{ Acquire() HistoryView }

@@ -80,6 +80,7 @@ func (s *scanner) history(v HistoryView) (*result, error) {
 		s.look()
 		s.matched = s.spans.match(ev.Key, s.matched[:0])
 		if len(s.matched) > 0 {
+			s.check(v, ev)
 			s.read(v, ev)
 		}
 		return true
@@ -126,6 +127,21 @@ func (s *scanner) look() {
 func (s *scanner) enough() bool {
 	j := s.job
 	return s.events >= j.eventsMax || s.most >= j.chunkBytes || s.bytes >= j.chunkBytes*scanChunks
+}
+
+// check marks the cohorts that would get ev if its value is damaged.
+func (s *scanner) check(v HistoryView, ev *wire.Event) {
+	checked, ok := v.(checkedView)
+	if !ok || ev.Type != wire.EventPut || checked.CheckValue(ev.Key, ev.Rev, ev.KV) == nil {
+		return
+	}
+	for _, list := range s.matched {
+		for _, co := range *list {
+			if co.next <= ev.Rev && co.class&noPut == 0 {
+				co.damaged = ev.Rev
+			}
+		}
+	}
 }
 
 // read encodes an event of a view, with its previous value if a cohort wants that.

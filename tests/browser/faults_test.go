@@ -125,7 +125,7 @@ func slowFaults() []fault {
 			inject: raise(pb.AlarmType_CORRUPT),
 		},
 		{
-			name: "a member is fenced", covers: "fence-keeper repair-requester outage:database-damaged",
+			name: "a member is fenced", covers: "fence-keeper value-guard repair-requester outage:database-damaged",
 			kind: "fenced", alert: "SluiceMemberFenced", inject: fence,
 		},
 		{

@@ -21,6 +21,7 @@ import (
 	"sluice/runtime/internal/recovery/autocompact"
 	"sluice/runtime/internal/recovery/autodefrag"
 	"sluice/runtime/internal/recovery/backup"
+	"sluice/runtime/internal/recovery/integrity"
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/recovery/roles"
 	"sluice/runtime/internal/recovery/scrub"
@@ -118,9 +119,10 @@ type Workers struct {
 	cfg Config
 
 	// Set by Open.
-	env   worker.Env
-	Board *announce.Board
-	Fence *fence.Fence
+	env       worker.Env
+	Board     *announce.Board
+	Fence     *fence.Fence
+	Integrity *integrity.Guard
 	// archiving is nil without an archive URL. BuildArchive completes it.
 	archiving *archive.Config
 
@@ -150,7 +152,11 @@ func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 	if err := w.openArchive(clusterID); err != nil {
 		return err
 	}
-	return w.openFence(clusterID, existing)
+	if err := w.openFence(clusterID, existing); err != nil {
+		return err
+	}
+	w.openIntegrity()
+	return nil
 }
 
 // Build creates the remaining workers.

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"sluice/internal/changed"
 	"sluice/tracing"
 )
 
@@ -59,7 +60,9 @@ type Config struct {
 	// CompactionsReadAll makes a compaction read the records that stay, too, so that its hash shows damage to them.
 	// Otherwise their checksums come from the index. Without damage, the hash is the same.
 	CompactionsReadAll bool
-	Metrics            Metrics
+	// Changed learns of values that no longer match their checksums. It may be nil.
+	Changed changed.Observer
+	Metrics Metrics
 }
 
 // DefaultValueCacheBytes is the value budget when Config names none.

@@ -67,7 +67,8 @@ func (s *Store) NextCompaction() *Compaction {
 	s.part() // the worker reads the index for as long as it likes
 	job := c.due[0]
 	c.due = slices.Delete(c.due, 0, 1)
-	c.running = &Compaction{compactionJob: job, tree: s.published, readAll: s.compactionsReadAll}
+	readAll := s.compactionsReadAll || len(s.observer.Known()) > 0 // the index's checksums would hide the damage
+	c.running = &Compaction{compactionJob: job, tree: s.published, readAll: readAll}
 	c.started = job.rev
 	return c.running
 }

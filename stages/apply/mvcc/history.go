@@ -9,7 +9,8 @@ import (
 
 // History calls fn for every change with from <= main revision <= to, in order, as an event, until fn
 // returns false. The event is fn's for the call, its bytes for as long as the view is. Prev is not filled:
-// PrevUnknown says that Get at Rev-1 would find it, if it has not been compacted.
+// PrevUnknown says that Get at Rev-1 would find it, if it has not been compacted. Pass a put to CheckValue before
+// using its value.
 //
 // ErrCompacted: from is below the last compaction. At the compaction revision itself what the compaction
 // leaves is delivered, deletions included.

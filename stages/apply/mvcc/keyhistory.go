@@ -54,7 +54,10 @@ func (st *state) fetchChange(f *found) ([]byte, wire.KeyValue) {
 	if f.deleted() {
 		return nil, wire.KeyValue{Key: f.key()}
 	}
-	return st.fetch(f.key(), f.record, f.entry())
+	var kv wire.KeyValue
+	value, _ := st.fetch(f.key(), f.record, f.entry()) // as after History, the caller checks the events that it uses
+	st.abort(kv.Decode(value))
+	return value, kv
 }
 
 // changeSearch collects the records with a main revision in [from, to] until its steps are used up.

@@ -56,6 +56,7 @@ func metaRevision(r backend.Reader, key string) (int64, error) {
 func (s *Store) replay(r backend.Reader) (err error) {
 	s.place(&page{epoch: s.epoch})
 	order := sequenceAfter(s.compactRev)
+	written := writtenSums(s.observer.Known())
 	l := loader{store: s, limit: loadRecordsMin}
 	defer func() { _ = l.inserting.Wait() }() // damage can end the scan with a panic
 	r.Scan(backend.Key, nil, nil, func(key, value []byte) bool {
@@ -69,6 +70,9 @@ func (s *Store) replay(r backend.Reader) (err error) {
 			if !rev.deleted() {
 				e.create, e.version, e.lease = kv.CreateRevision, kv.Version, kv.Lease
 				e.size, e.sum = uint32(len(value)), sumOf(key, value)
+				if sum, known := written[record{main: e.main, sub: e.sub, sum: e.sum}]; known {
+					e.sum = sum
+				}
 			}
 			err = l.add(kv.Key, e)
 		}

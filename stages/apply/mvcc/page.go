@@ -33,10 +33,10 @@ func (e *entry) revision() revision { return revision{e.main, e.sub} }
 
 func (e *entry) deleted() bool { return e.sub&tombstone != 0 }
 
-// record is an older record of a key: enough to find it in the backend and to know its size.
+// record is an older record of a key: enough to find it in the backend, and to know its size and checksum.
 type record struct {
-	main      int64
-	sub, size uint32
+	main           int64
+	sub, size, sum uint32
 }
 
 func (r record) revision() revision { return revision{r.main, r.sub} }
@@ -44,7 +44,7 @@ func (r record) revision() revision { return revision{r.main, r.sub} }
 func (r record) deleted() bool { return r.sub&tombstone != 0 }
 
 // record is the newest record of the entry.
-func (e *entry) record() record { return record{e.main, e.sub, e.size} }
+func (e *entry) record() record { return record{e.main, e.sub, e.size, e.sum} }
 
 // summary is what a page or a subtree tells without being looked into.
 type summary struct {

@@ -28,6 +28,7 @@ const tailBytesMax = 2 + 11
 //
 // Rule: contract/client-api.md 6.2.
 func (v *View) Range(r *wire.RangeRequest, out Sink) (err error) {
+	defer catchChanged(&err)
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	v.metrics.Ranges.Add(1)
 	if err := v.check(r.Revision); err != nil {
@@ -42,6 +43,7 @@ func (v *View) Range(r *wire.RangeRequest, out Sink) (err error) {
 // appended and counted nothing, for any other request and for a larger answer: so that a small get looks its
 // key up once, and not a first time for its bound.
 func (v *View) RangeOne(r *wire.RangeRequest, bytesMax int64, out Sink) (done bool, err error) {
+	defer catchChanged(&err)
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	sp := spanOf(r.Key, r.RangeEnd)
 	if !sp.single || r.CountOnly || r.KeysOnly || hasFilter(r) {
@@ -326,6 +328,7 @@ func (st *state) bound(r *wire.RangeRequest) (n int64) {
 func (v *View) RangeChunk(
 	r *wire.RangeRequest, rev int64, c *Cursor, keysMax int, bytesMax int64, out Sink,
 ) (last bool, err error) {
+	defer catchChanged(&err)
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	v.metrics.Ranges.Add(1)
 	if err := v.check(rev); err != nil {

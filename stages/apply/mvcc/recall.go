@@ -139,6 +139,12 @@ func (s *Store) adopt(p *page, slab, at uint32, b []byte) *page {
 		s.slabs.drop(slab, at, uint32(len(b)))
 		return p
 	}
+	r := p.entry(i).record()
+	if s.scratch = r.revision().append(s.scratch[:0]); sumOf(s.scratch, b) != r.sum {
+		_ = s.report(kv.Key, r, sumOf(s.scratch, b))
+		s.slabs.drop(slab, at, uint32(len(b)))
+		return p
+	}
 	p = s.own(p)
 	p.flatten() // most entries of the page will change
 	e, _ := p.change(i, false)

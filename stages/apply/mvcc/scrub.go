@@ -2,11 +2,14 @@ package mvcc
 
 import (
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"runtime"
 	"slices"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
@@ -50,10 +53,15 @@ func (v *View) CheckSlice(r backend.Reader, from Position, bytesMax int64) (d Sl
 	begin, end := from.record(), revision{main: last + 1}
 	order := sequenceAt(begin, v.compactRev)
 	compacted := 0 // records that are hashed although they are not above the compaction revision
+	var changedValue error
 	r.Scan(backend.Key, begin.append(nil), end.append(nil), func(key, value []byte) bool {
 		var rev revision
 		var readable bool
-		if rev, readable, err = v.checkStored(key, value, &order); err != nil || !readable {
+		rev, readable, err = v.checkStored(key, value, &order)
+		if errors.Is(err, changed.Err) { // the scan continues, to find all of them
+			changedValue, err = cmp.Or(changedValue, err), nil
+		}
+		if err != nil || !readable {
 			return err == nil
 		}
 		if d.Bytes >= bytesMax {
@@ -68,8 +76,8 @@ func (v *View) CheckSlice(r backend.Reader, from Position, bytesMax int64) (d Sl
 		return true
 	})
 	switch {
-	case err != nil:
-		return d, err
+	case err != nil || changedValue != nil:
+		return d, cmp.Or(err, changedValue)
 	case d.Next != Position{}:
 		end = d.Next.record()
 	case begin.main <= last:
@@ -129,6 +137,9 @@ func (v *View) checkStored(key, value []byte, order *sequence) (rev revision, re
 	e := p.entry(i)
 	if int(indexed.size) != len(value) || e.revision() == rev && !e.matches(&kv, len(value)) {
 		return rev, false, recordError(rev, "differs from the index")
+	}
+	if sum := sumOf(key, value); sum != indexed.sum {
+		return rev, false, v.report(kv.Key, indexed, sum)
 	}
 	if cached := v.cached(e); e.revision() == rev && cached != nil && !bytes.Equal(cached, value) {
 		return rev, false, recordError(rev, "differs from the value cache")

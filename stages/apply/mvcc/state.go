@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
@@ -19,6 +20,10 @@ type state struct {
 	live       int64 // keys that are not deleted
 	ended      bool  // see Ended
 	hashes     []compactionHash
+
+	observer     changed.Observer
+	writing      bool  // this is the Store's state
+	unanswerable error // the Store's only: the running write's response needs a changed value
 
 	readMax, changeMax int // at most readBytesMax and changeBytesMax
 }
@@ -83,7 +88,8 @@ func (st *state) at(rev int64) int64 {
 }
 
 // Get returns the encoded mvccpb.KeyValue of key at main revision rev, 0 for the current one. It finds
-// nothing at a revision that is in the future or was compacted. It panics on damage: call it under backend.Guard.
+// nothing at a revision that is in the future or was compacted, or if the value has changed in the file. It panics on
+// other damage: call it under backend.Guard.
 func (v *View) Get(key []byte, rev int64) (kv []byte, ok bool) {
 	if v.check(rev) != nil {
 		return nil, false
@@ -103,7 +109,10 @@ func (v *View) Get(key []byte, rev int64) (kv []byte, ok bool) {
 		}
 	}
 	v.preload(r)
-	kv, _ = v.fetch(key, r, p.entry(i))
+	kv, err := v.fetch(key, r, p.entry(i))
+	if err != nil {
+		return nil, false
+	}
 	return kv, true
 }
 
@@ -115,26 +124,33 @@ func (st *state) cached(e *entry) []byte {
 	return st.table[e.slab].mem[e.valueAt : e.valueAt+e.size : e.valueAt+e.size]
 }
 
-// value returns the encoded record of f.
+// value returns the encoded record of f for a response.
 func (st *state) value(f *found) []byte {
-	if f.newest {
-		if b := st.cached(f.entry()); b != nil {
-			return b
-		}
-	}
-	b, _ := st.fetch(f.key(), f.record, f.entry())
+	b, err := st.tryValue(f)
+	st.failResponse(err)
 	return b
 }
 
-// stored reads a record from the backend, or from what has been written since the last Publish; nil if absent.
-func (st *state) stored(r revision) []byte {
+// tryValue returns the encoded record of f, and the error of fetch.
+func (st *state) tryValue(f *found) ([]byte, error) {
+	if f.newest {
+		if b := st.cached(f.entry()); b != nil {
+			return b, nil
+		}
+	}
+	return st.fetch(f.key(), f.record, f.entry())
+}
+
+// stored reads record r from the backend, where it has the given key, or from what has been written since the last
+// Publish. It returns nil if the record is absent.
+func (st *state) stored(r revision, key []byte) []byte {
 	if n := len(st.recent); n > 0 && st.recent[0].compare(r) <= 0 {
 		i, ok := slices.BinarySearchFunc(st.recent, r, func(a recent, r revision) int { return a.compare(r) })
 		if ok {
 			return st.recent[i].value
 		}
 	}
-	return st.reader.Get(backend.Key, r.append(make([]byte, 0, tombstoneBytes)))
+	return st.reader.Get(backend.Key, key)
 }
 
 // fields returns the numbers of f's record: from the entry, or by decoding an older record.
@@ -143,7 +159,7 @@ func (st *state) fields(f *found) (kv wire.KeyValue) {
 		e := f.entry()
 		return wire.KeyValue{CreateRevision: e.create, ModRevision: e.main, Version: e.version, Lease: e.lease}
 	}
-	_, kv = st.fetch(f.key(), f.record, f.entry())
+	st.abort(kv.Decode(st.value(f)))
 	return kv
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -33,6 +34,7 @@ type Store struct {
 	events     []wire.Event
 	changes    uint32 // of the running transaction
 	bulk       bool   // it deletes many keys: see smallKeysMax
+	withheld   bool   // it copies a changed value, so it has no events: watchers read the store, which refuses it
 
 	compactions compactions
 
@@ -65,10 +67,13 @@ func newStore(r backend.Reader, w backend.Writer, cfg Config, l Leases) *Store {
 	if cfg.PrevWanted == nil {
 		cfg.PrevWanted = func() bool { return true }
 	}
+	if cfg.Changed == nil {
+		cfg.Changed = changed.Ignore{}
+	}
 	responseMax := int(min(cmp.Or(cfg.ResponseBytesMax, readBytesMax), readBytesMax))
 	return &Store{
 		state: state{
-			tree: newTree(), reader: r, rev: 1, compactRev: -1,
+			tree: newTree(), reader: r, rev: 1, compactRev: -1, observer: cfg.Changed, writing: true,
 			readMax: responseMax, changeMax: min(responseMax, changeBytesMax),
 		},
 		w:          w,
@@ -117,7 +122,7 @@ func (s *Store) Publish(r backend.Reader) *View {
 	s.recent = s.recent[:0]
 	s.meter()
 	v := &View{state: s.state, metrics: s.metrics}
-	v.tree, v.recent = s.published, nil
+	v.tree, v.recent, v.writing = s.published, nil, false
 	return v
 }
 

@@ -16,8 +16,7 @@ const (
 // survivor is a record that a compaction leaves.
 type survivor struct {
 	record
-	sum        uint32
-	summed     bool // sum is known, so the record need not be read
+	summed     bool // sum stands in for the record, which need not be read
 	afterOther bool // a record to delete may lie between it and the survivor before it
 }
 
@@ -46,7 +45,7 @@ func survivors(tree *tree, prev, rev int64, readAll bool) []survivor {
 		p := it.page
 		for i := range p.ents {
 			if r, newest, ok := p.at(i, rev); ok {
-				keep = append(keep, survivor{record: r, sum: p.entry(i).sum, summed: newest})
+				keep = append(keep, survivor{record: r, summed: newest})
 			}
 			tombstones = p.tombstonesOf(i, rev, tombstones[:0])
 			for _, t := range tombstones {

@@ -59,6 +59,7 @@ func (s *Store) txn(r *wire.TxnRequest, bytesMax int) (Result, error) {
 	err := cmp.Or(t.check(r), t.late)
 	s.counts.add(t.count) // etcd decides and checks in a read transaction of its own
 	if err != nil {
+		s.unanswerable = nil
 		return Result{Revision: s.rev}, err
 	}
 	t.step, t.count = 0, counts{}
@@ -72,14 +73,15 @@ func (s *Store) txn(r *wire.TxnRequest, bytesMax int) (Result, error) {
 		return s.end(nil), ErrAnswerTooLarge
 	}
 	if s.scratch == nil {
-		return s.end(t.out), nil // the buffer is not reused, so it need not be copied
+		return s.respond(t.out) // the buffer is not reused, so it need not be copied
 	}
-	return s.end(append(s.arena.take(len(t.out)), t.out...)), nil
+	return s.respond(append(s.arena.take(len(t.out)), t.out...))
 }
 
 // Txn executes a read-only transaction and returns the encoded TxnResponse without its header field. Errors are
 // those of Store's, of which ErrAnswerTooLarge says here, too, that there is no answer.
 func (v *View) Txn(r *wire.TxnRequest) (body []byte, err error) {
+	defer catchChanged(&err)
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	if v.ended { // a transaction may read nothing but by its compares
 		return nil, ErrEnded
@@ -116,6 +118,7 @@ func (v *View) TxnBound(r *wire.TxnRequest) (n int64) {
 		return n
 	}
 	var damage error // Txn reports it
+	defer catchChanged(&damage)
 	defer backend.Catch(v.reader, &damage, debug.SetPanicOnFault(true))
 	t := txn{st: &v.state}
 	t.decide(r)
@@ -400,7 +403,7 @@ func (st *state) satisfies(c *wire.Compare, f *found) bool {
 		if c.Operand == wire.OperandValue {
 			want = c.Value
 		}
-		return verdict(c, bytes.Compare(recordValue(st.value(f)), want))
+		return verdict(c, st.compareValue(f, want, pb.Compare_CompareResult(c.Result)))
 	case pb.Compare_CREATE:
 		return verdict(c, cmp.Compare(e.create, operand(c)))
 	case pb.Compare_MOD:

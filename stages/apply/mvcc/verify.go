@@ -130,18 +130,18 @@ func (e *entry) matches(kv *wire.KeyValue, size int) bool {
 		kv.CreateRevision == e.create && kv.Version == e.version && kv.Lease == e.lease
 }
 
-// fetch reads record r of key from the backend and checks it against the index. newest is the key's entry.
-func (st *state) fetch(key []byte, r record, newest *entry) (value []byte, kv wire.KeyValue) {
+// checkShape aborts unless value is record r of key in everything but its checksum. newest is the key's entry.
+func (st *state) checkShape(key []byte, r record, newest *entry, value []byte) {
 	rev := r.revision()
-	if value = st.stored(rev); value == nil {
+	if value == nil {
 		st.abort(recordError(rev, "is missing"))
 	}
+	var kv wire.KeyValue
 	st.abort(checkRecord(&kv, rev, value))
 	if len(value) != int(r.size) || !bytes.Equal(kv.Key, key) ||
 		rev == newest.revision() && len(value) > 0 && !newest.matches(&kv, len(value)) {
 		st.abort(recordError(rev, "has changed since it was written"))
 	}
-	return value, kv
 }
 
 // decodeRecalled decodes a record that Recall copied from the file. The copy does not know its revision, so Verify

@@ -30,7 +30,7 @@ func (s *Store) Put(r *wire.PutRequest) (Result, error) {
 	if r.PrevKV && prev != nil {
 		body = wire.AppendBytesField(s.arena.take(wire.SizeBytesField(fieldPutPrev, len(prev))), fieldPutPrev, prev)
 	}
-	return s.end(body), nil
+	return s.respond(body)
 }
 
 // DeleteRange applies a delete; without a key to delete it changes nothing. ErrAnswerTooLarge comes with the
@@ -41,7 +41,7 @@ func (s *Store) DeleteRange(r *wire.DeleteRangeRequest) (Result, error) {
 	if deletedSize(deleted, prevs) > s.changeMax {
 		return s.end(nil), ErrAnswerTooLarge
 	}
-	return s.end(appendDeleted(s.arena.take(deletedSize(deleted, prevs)), deleted, prevs)), nil
+	return s.respond(appendDeleted(s.arena.take(deletedSize(deleted, prevs)), deleted, prevs))
 }
 
 // DeleteKeys deletes those of keys that exist, in one revision: a lease's, when it is revoked. keys is in
@@ -90,7 +90,10 @@ func (s *Store) end(body []byte) Result {
 		s.rev++
 		s.changes = 0
 	}
-	res.Revision = s.rev
+	if s.withheld {
+		s.events, s.withheld = slices.DeleteFunc(s.events, func(ev wire.Event) bool { return ev.Rev == s.rev }), false
+	}
+	res.Revision, s.unanswerable = s.rev, nil
 	return res
 }
 
@@ -108,8 +111,11 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 		old = *p.entry(i)
 	}
 	lived := known && !old.deleted()
+	var damage error
 	if lived {
-		prev = s.prev(&ev, r.Key, &old, r.PrevKV || r.IgnoreValue)
+		if prev, damage = s.prev(&ev, r.Key, &old, r.PrevKV || r.IgnoreValue); r.PrevKV {
+			s.failResponse(damage)
+		}
 		kv.CreateRevision, kv.Version = old.create, old.version+1
 		if r.IgnoreLease {
 			kv.Lease = old.lease
@@ -129,7 +135,13 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 		main: rev.main, sub: rev.sub, sum: sumOf(stored, value),
 		create: kv.CreateRevision, version: kv.Version, lease: kv.Lease, size: uint32(len(value)),
 	}
-	e.slab, e.valueAt = s.slabs.put(value, false)
+	if damage != nil && r.IgnoreValue { // the copy of a changed value must not match its checksum either
+		e.sum = ^e.sum
+		s.observer.Decided(s.report(r.Key, e.record(), ^e.sum))
+		s.withheld = true
+	} else {
+		e.slab, e.valueAt = s.slabs.put(value, false)
+	}
 	s.index(p, i, known, ev.Key, e)
 	s.attach(r.Key, old.lease, kv.Lease)
 	s.events = append(s.events, ev)
@@ -143,20 +155,22 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 // prev returns the record that the change of ev replaces, and puts a copy of it into ev if that is wanted: slabs do
 // not outlive the views, events do. A record that is not cached is read only if the caller or a watcher needs it.
 // Without it, every change of an uncached key would make the watcher fall behind and scan the history.
-func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) []byte {
+//
+// The error is that of fetch. A changed value is left out of ev.
+func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) (b []byte, err error) {
 	// prev_kv is the state at revision - 1, not what the same transaction wrote just before.
 	watched := old.main != ev.Rev && !s.bulk && s.prevWanted()
-	b := s.cached(old)
+	b = s.cached(old)
 	if b == nil && (needed || watched) {
 		s.preload(old.record())
-		b, _ = s.fetch(key, old.record(), old)
+		b, err = s.fetch(key, old.record(), old)
 	}
-	if !watched {
+	if !watched || err != nil {
 		ev.PrevUnknown = true
-		return b
+		return b, err
 	}
 	ev.Prev = append(s.arena.take(len(b)), b...)
-	return b
+	return b, nil
 }
 
 // delete executes the deletion of key and says whether it lived. With wanted its record before is
@@ -171,7 +185,8 @@ func (s *Store) delete(key []byte, wanted bool, prevs *[][]byte) bool {
 	rev.sub |= tombstone
 	old := *p.entry(i)
 	ev := wire.Event{Type: wire.EventDelete, Rev: rev.main}
-	if b := s.prev(&ev, key, &old, wanted); wanted {
+	if b, err := s.prev(&ev, key, &old, wanted); wanted {
+		s.failResponse(err)
 		*prevs = append(*prevs, b)
 	}
 	// The record is the key alone: the front of the event's encoding.

@@ -1,0 +1,52 @@
+// Package changed describes a stored value whose bytes no longer match the checksum in the key index.
+//
+// Unlike a malformed page or record, such a value does not stop the member: the rest of the database is still usable.
+package changed
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Err matches every Value in errors.Is.
+var Err = errors.New("a stored value has changed")
+
+// Value identifies one damaged record. Its JSON keys are a storage format.
+type Value struct {
+	Key      []byte `json:"key"`
+	Revision int64  `json:"revision"`
+	Sub      uint32 `json:"sub"`
+	Written  uint32 `json:"written"` // the checksum in the index
+	Found    uint32 `json:"found"`   // the checksum of the bytes in the file
+}
+
+// Error does not name the key, because the text reaches peers, fence markers and the status page.
+func (v Value) Error() string {
+	return fmt.Sprintf("the value of revision %d has changed since it was written", v.Revision)
+}
+
+// Unwrap returns Err.
+func (Value) Unwrap() error { return Err }
+
+// Observer keeps track of changed values. It must be safe for concurrent use.
+type Observer interface {
+	// Known returns the values that were found earlier, also before a restart.
+	Known() []Value
+	// Found is called at every read of a changed value, before the read has any effect.
+	Found(Value)
+	// Decided is called after Found if the value has decided the effect of a log entry, which may therefore differ
+	// from its effect on other members.
+	Decided(Value)
+}
+
+// Ignore is an Observer that keeps nothing.
+type Ignore struct{}
+
+// Known implements Observer.
+func (Ignore) Known() []Value { return nil }
+
+// Found implements Observer.
+func (Ignore) Found(Value) {}
+
+// Decided implements Observer.
+func (Ignore) Decided(Value) {}
