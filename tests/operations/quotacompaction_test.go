@@ -2,17 +2,22 @@ package operations
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/runtime/longtest"
 )
 
 // stalledWatch watches a key from now on, and buffers little until its caller reads.
@@ -57,7 +62,6 @@ func TestQuotaModeCompactsEarlyAndSparesAWatcherOnAFollower(t *testing.T) {
 	fillTo(5)
 	patiently.Metric(t, follower, "etcd_debugging_mvcc_watcher_total", 1)
 	fillTo(72)
-	patiently.Log(t, leader, "compacting early because the quota is near", 1)
 	for events := 0; events < puts; {
 		response, err := stream.Recv()
 		if check(t, err); response.Canceled {
@@ -73,12 +77,68 @@ func TestQuotaModeCompactsEarlyAndSparesAWatcherOnAFollower(t *testing.T) {
 	})
 	eventually(t, func(ctx context.Context) error {
 		out, _ := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", follower.Client).CombinedOutput()
-		if !strings.Contains(string(out), leader.Name+" has compacted early") {
+		if !strings.Contains(string(out), " has compacted early") {
 			return fmt.Errorf("the status lacks the finding:\n%s", out)
 		}
 		return nil
 	})
-	if strings.Contains(follower.Log(), "compacting early") {
-		t.Error("a follower has compacted")
+}
+
+const quotaMode = "--auto-compaction-mode=quota"
+
+// putSlowly puts a value of the given size at most at the given rate.
+func putSlowly(t *testing.T, client *clientv3.Client, key string, size, bytesPerSecond int) error {
+	time.Sleep(time.Duration(size) * time.Second / time.Duration(bytesPerSecond))
+	return errOf(client.Put(bounded(t), key, strings.Repeat("v", size)))
+}
+
+func TestQuotaModeKeepsLargeValuesFromGrowingAFragmentedFile(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	const quota = 16 << 20
+	d := testkit.StartMember(t, quotaMode, fmt.Sprint("--quota-backend-bytes=", quota))
+	client := connect(t, "", d)
+	for n := 0; !strings.Contains(d.Log(), "compacting early"); n++ {
+		ops := []clientv3.Op{clientv3.OpPut(fmt.Sprint("live/", n), strings.Repeat("v", 900))}
+		for i := range 49 {
+			ops = append(ops, clientv3.OpPut(fmt.Sprint("updated/", i), strings.Repeat("v", 900)))
+		}
+		check(t, errOf(client.Txn(bounded(t)).Then(ops...).Commit()))
+		time.Sleep(25 * time.Millisecond)
 	}
+	for range 60 {
+		check(t, putSlowly(t, client, "large", 250_000, 750_000))
+	}
+}
+
+func TestQuotaModeFollowsTheFullestVoter(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	const quota = 16 << 20
+	c := newCluster(t, testkit.Sluice(t), testkit.Sluice(t))
+	for i, d := range c.Members {
+		d.Extra = append(d.Extra, quotaMode, fmt.Sprint("--quota-backend-bytes=", 2*quota>>i))
+	}
+	check(t, c.Start(t.Context()))
+	makeLeader(t, "", c, c.Members[0])
+	client := connect(t, "", c.Members[0])
+	for n := range 400 {
+		check(t, putSlowly(t, client, fmt.Sprint(n%5), 60_000, 2_000_000))
+	}
+}
+
+func TestQuotaModeCompactsOnlyOnceTheLiveDataIsDeleted(t *testing.T) {
+	t.Parallel()
+	d := testkit.StartMember(t, quotaMode, "--auto-defrag", fmt.Sprint("--quota-backend-bytes=", 4<<20))
+	client := connect(t, "", d)
+	var err error
+	for n := 0; err == nil; n++ {
+		err = putSlowly(t, client, fmt.Sprint("k", n), 30_000, 2_000_000)
+	}
+	if !errors.Is(err, rpctypes.ErrNoSpace) || strings.Contains(d.Log(), "compacting early") {
+		t.Fatalf("got %v, want NOSPACE without a compaction:\n%s", err, d.Log())
+	}
+	check(t, errOf(client.Delete(bounded(t), "k", clientv3.WithPrefix())))
+	patiently.Log(t, d, "compacting early", 1)
+	eventually(t, func(ctx context.Context) error { return errOf(client.Put(ctx, "k", "v")) })
 }

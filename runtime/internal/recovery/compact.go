@@ -13,28 +13,30 @@ import (
 )
 
 func (w *Workers) buildAutoCompact() {
-	metrics := autocompact.NewMetrics(w.cfg.Metrics.Registry())
-	if !w.cfg.CompactNearQuota {
-		return
-	}
-	w.compactor = autocompact.New(w.env, autocompact.Config{
-		Retention: w.cfg.CompactRetention, Member: w.stages.Member, Watched: w.watched, Compact: w.compact,
-		Metrics:  metrics,
+	s := &w.stages
+	w.compaction = autocompact.Config{
+		Retention: w.cfg.CompactRetention, Store: s.Store, Size: s.Member.DBSize, Watched: w.watched, Compact: w.compact,
+		Metrics:  autocompact.NewMetrics(w.cfg.Metrics.Registry()),
 		Announce: func(recent bool) { w.Board.Update(func(s *announce.Status) { s.CompactedEarly = recent }) },
-		Revisions: func() (current, compacted int64) {
-			view := w.stages.Store.View()
-			defer view.Release()
-			return view.KV.Revision(), view.KV.CompactRevision()
+		Defragment: func(ctx context.Context) error {
+			_, inUse := s.Store.Size()
+			if err := w.cfg.Space.CheckAutoDefrag(inUse, false); err != nil {
+				return err
+			}
+			return s.Member.Defragment(ctx)
 		},
-	})
+		Role: func() (counts, leads bool) {
+			return !s.Store.Tables().Members.IsLearner() && !w.Fence.Fenced(), s.Member.Leader() == w.env.ID
+		},
+	}
 }
 
 // RunAutoCompact compacts when the quota is near. It returns at once if that is off.
 func (w *Workers) RunAutoCompact(ctx context.Context) error {
-	if w.compactor == nil {
+	if !w.cfg.CompactNearQuota {
 		return nil
 	}
-	return w.compactor.Run(ctx)
+	return autocompact.Run(ctx, w.env, w.compaction)
 }
 
 func (w *Workers) watched() (oldest int64) {

@@ -127,16 +127,16 @@ type Workers struct {
 	archiving *archive.Config
 
 	// Set by Build.
-	stages    Stages
-	Scrubber  *scrub.Scrubber
-	Roles     *roles.Controller
-	donor     *repair.Donor
-	arbiter   *repair.Arbiter
-	requester *repair.Requester   // nil unless the member repairs itself
-	defrag    *autodefrag.Worker  // nil without AutoDefrag
-	compactor *autocompact.Worker // nil without CompactNearQuota
-	backups   *backup.Worker      // nil without BackupDir
-	archive   *archive.Stage      // nil without an archive URL
+	stages     Stages
+	Scrubber   *scrub.Scrubber
+	Roles      *roles.Controller
+	donor      *repair.Donor
+	arbiter    *repair.Arbiter
+	requester  *repair.Requester  // nil unless the member repairs itself
+	defrag     *autodefrag.Worker // nil without AutoDefrag
+	compaction autocompact.Config
+	backups    *backup.Worker // nil without BackupDir
+	archive    *archive.Stage // nil without an archive URL
 }
 
 // New returns workers of which only CheckCopy may be used before Open.

@@ -1,90 +1,94 @@
-// Package autocompact compacts history early when the data in use nears the quota.
+// Package autocompact compacts history early when the database nears its quota.
 //
-// Every member records at which revision its data in use last was at each percentage of the quota. The lowest such
-// percentage that is not compacted is the baseline. The leader compacts once the data in use is at 70% and has taken a
-// third of the room above the baseline. It keeps the newer half of the growth since the baseline. So a database that is
-// mostly live data is not compacted over and over, and requests that began recently keep their revision.
-// A member that starts at 90% or more has seen no growth, and assumes that it was even across the history.
+// Every voter watches its own file, so the fullest one acts first. It compacts once 70% of its quota is occupied and
+// the history takes half as much as is left. It keeps the newer half of the history, or as much as is left.
+// A large value needs adjacent free pages, so a file can grow although much of it is free. A voter therefore also
+// defragments a file that is above 80% of the quota, if that frees 15%.
 //
 // The retention always limits a compaction. It is measured in running time, so a member that has restarted keeps
-// everything until the retention has passed. Watchers on any member limit it until the data in use is at 90%.
+// everything until the retention has passed. Watchers on any member limit it until 90% is occupied.
 package autocompact
 
 import (
-	"slices"
+	"sort"
 	"time"
+
+	"sluice/stages/apply/mvcc"
 )
 
 const (
-	startPercent  = 70
-	urgentPercent = 90
+	start, urgent      = 0.7, 0.9 // of the quota
+	largeFile, freeMin = 0.8, 0.15
 	// agesPerRetention is the number of samples that span the retention.
 	agesPerRetention = 100
 )
 
 // reading is the state of the database at one moment.
 type reading struct {
-	running         time.Duration // since the member started
-	percent         int           // of the quota that is in use, from 0 to 100
-	revision        int64
-	compactRevision int64
+	running             time.Duration // since the member started
+	total, inUse, quota int64         // bytes of the file
+	revision            int64
 }
 
-// limit names what keeps a compaction from going as far as the quota requires.
-type limit string
-
-const (
-	byRetention limit = "retention"
-	byWatchers  limit = "watchers"
-)
-
-// plan is a decision. A zero revision means no compaction.
-type plan struct {
-	revision int64
-	limit    limit
+func (r reading) wantsDefragmentation() bool {
+	quota := float64(r.quota)
+	return quota > 0 && float64(r.total) >= largeFile*quota && float64(r.total-r.inUse) >= freeMin*quota
 }
 
 type core struct {
 	retention time.Duration
-	lastAt    [101]int64 // by percentage: the last revision at which no more was in use
-	ages      []reading  // oldest first; only the first can be older than the retention
+	ages      []reading // oldest first; only the first can be older than the retention
+	last      reading
+	// stranded is the free space that the file had when it last grew. It was of no use, so it counts as occupied.
+	stranded int64
 }
 
-func (c *core) observe(r reading) {
-	if c.ages == nil && r.percent >= urgentPercent { // there is no room to wait for growth, so assume that it was even
-		for p := range r.percent {
-			c.lastAt[p] = r.compactRevision + (r.revision-r.compactRevision)*int64(p)/int64(r.percent)
-		}
+// observe takes a reading, and reports whether plan may find something to do.
+func (c *core) observe(r reading) bool {
+	if r.total > c.last.total {
+		c.stranded = c.last.total - c.last.inUse
 	}
-	for p := r.percent; p < len(c.lastAt); p++ {
-		c.lastAt[p] = r.revision
-	}
+	c.stranded, c.last = min(c.stranded, r.total-r.inUse), r
 	if n := len(c.ages); n == 0 || r.running-c.ages[n-1].running >= c.retention/agesPerRetention {
 		c.ages = append(c.ages, r)
 	}
 	for len(c.ages) > 1 && r.running-c.ages[1].running >= c.retention {
 		c.ages = c.ages[1:]
 	}
+	return r.quota > 0 && float64(r.inUse+c.stranded) >= start*float64(r.quota)
 }
 
-// plan decides for the reading that was observed last. watched is the oldest revision that a watcher needs, or 0.
-func (c *core) plan(r reading, watched int64) plan {
-	baseline := slices.IndexFunc(c.lastAt[:], func(revision int64) bool { return revision > max(r.compactRevision, 0) })
-	if baseline < 0 || r.percent < max(startPercent, baseline+max(1, (100-baseline)/3)) {
-		return plan{}
+// plan returns the revision to compact, or 0, and what has limited it, if anything. watched is the oldest revision that
+// a watcher needs, or 0.
+func (c *core) plan(store *mvcc.View, watched int64) (revision int64, limit string) {
+	r, all, compacted := c.last, store.Census(store.Revision()).Total(), max(store.CompactRevision(), 0)
+	quota := float64(r.quota)
+	onDisk := func(bytes int64) float64 {
+		return float64(bytes) * float64(r.inUse) / float64(all.LiveBytes+all.HistoryBytes+1)
 	}
-	p := plan{revision: c.lastAt[(baseline+r.percent)/2]}
-	// An event carries the previous value, which a compaction at the event's own revision would remove.
-	if watched > 0 && watched <= p.revision && r.percent < urgentPercent {
-		p = plan{watched - 1, byWatchers}
+	pending := store.Reclaimable(compacted) // a compaction in progress will free it
+	occupied, history := float64(r.inUse+c.stranded)-onDisk(pending), onDisk(all.HistoryBytes-pending)
+	room := max(quota-occupied, 0)
+	if occupied < start*quota || history < room/2 {
+		return 0, ""
+	}
+	frees := func(rev int64) float64 { return onDisk(store.Reclaimable(rev) - pending) }
+	revision = store.Revision()
+	if watched > 0 && watched <= revision && occupied < urgent*quota {
+		revision, limit = watched-1, "watchers" // an event carries the previous value, so that must stay too
 	}
 	if oldest := c.ages[0]; r.running-oldest.running < c.retention {
-		p = plan{0, byRetention}
-	} else if oldest.revision < p.revision {
-		p = plan{oldest.revision, byRetention}
+		return 0, "retention"
+	} else if c.retention > 0 && oldest.revision < revision {
+		revision, limit = oldest.revision, "retention"
 	}
-	if p.revision <= r.compactRevision {
-		p.revision = 0
+	gain, wanted := frees(revision), max(history/2, history-room)
+	switch {
+	case gain < max(room/8, quota/200): // it is not worth a walk over the index on every member
+		return 0, limit
+	case gain < wanted:
+		return revision, limit
 	}
-	return p
+	steps := sort.Search(int(revision-compacted), func(n int) bool { return frees(compacted+int64(n)) >= wanted })
+	return compacted + int64(steps), ""
 }

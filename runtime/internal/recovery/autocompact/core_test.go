@@ -1,127 +1,193 @@
 package autocompact
 
 import (
+	"flag"
+	"fmt"
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"sluice/runtime/longtest"
+	"sluice/stages/wire"
 )
 
-const quota = 100_000
+var seeds = flag.Int("seeds", 0, "number of generated loads; 0 is the default of the test's form")
 
-// store is a model with one revision per reading.
-type store struct {
+const quota = 8 << 20
+
+// voter is the core of a member with its own quota. The voters share one store.
+type voter struct {
 	core
-	now       reading
-	live      int
-	history   []int           // by revision: the bytes that a compaction there frees
-	writtenAt []time.Duration // by revision
-	inUse     int
+	quota int64
 }
 
-func newStore(retention time.Duration, live int) *store {
-	return &store{core: core{retention: retention}, live: live, inUse: live, history: []int{0},
-		writtenAt: []time.Duration{0}}
+// cluster advances by one review interval at a time.
+type cluster struct {
+	*store
+	voters                []voter
+	now                   time.Duration
+	writtenAt             map[int64]time.Duration // by revision
+	watched               int64
+	finishIn              int // steps until the running compaction frees its pages
+	shrinkIn              int // steps until the running defragmentation ends
+	planned, defragmented int
 }
 
-func (s *store) write(replaced, added int) {
-	s.now.running += interval
-	s.now.revision++
-	s.history, s.writtenAt = append(s.history, replaced), append(s.writtenAt, s.now.running)
-	s.live, s.inUse = s.live+added, s.inUse+replaced+added
-	s.now.percent = min(100, 100*s.inUse/quota)
-	s.observe(s.now)
-}
-
-func (s *store) compact(revision int64) {
-	for ; s.now.compactRevision < revision; s.now.compactRevision++ {
-		s.inUse -= s.history[s.now.compactRevision+1]
+func newCluster(t *testing.T, retention time.Duration, quotas ...int64) *cluster {
+	c := &cluster{store: openStore(t), writtenAt: map[int64]time.Duration{}}
+	for _, quota := range quotas {
+		c.voters = append(c.voters, voter{core{retention: retention}, quota})
 	}
+	return c
 }
 
-// Loads change their rate, watchers stall, clients compact, and members restart.
-func TestDataStaysWithinTheQuotaAndHistoryWithinItsLimits(t *testing.T) {
-	compactions := 0
-	for seed := range uint64(300) {
-		random := rand.New(rand.NewPCG(seed, 0))
-		retention := []time.Duration{0, 0, 5 * time.Second, time.Hour}[random.IntN(4)]
-		s := newStore(retention, random.IntN(quota*3/4))
-		var rate int
-		var watched int64
-		for range 3000 {
-			switch random.IntN(300) {
-			case 0, 1, 2:
-				rate = []int{0, 1, 50, quota / 200}[random.IntN(4)]
-			case 3, 4:
-				watched = int64(random.IntN(2)) * s.now.revision
-			case 5:
-				s.compact(s.now.revision - int64(random.IntN(100)))
-			case 6:
-				s.core = core{retention: retention}
-			}
-			s.write(rate, 0)
-			p := s.plan(s.now, watched)
-			if s.inUse >= quota && retention < time.Minute {
-				t.Fatalf("seed %d: the quota is reached with %d bytes of live data", seed, s.live)
-			}
-			if p.revision == 0 {
-				continue
-			}
-			compactions++
-			switch age := s.now.running - s.writtenAt[p.revision]; {
-			case age < retention || p.revision <= s.now.compactRevision || s.now.percent < startPercent:
-				t.Fatalf("seed %d: at %+v, revision %d is compacted at the age of %v", seed, s.now, p.revision, age)
-			case watched > 0 && watched <= p.revision && s.now.percent < urgentPercent:
-				t.Fatalf("seed %d: at %+v, a watcher loses revision %d", seed, s.now, watched)
-			}
-			s.compact(p.revision)
+// step commits, and lets each voter review the file. It returns the size of the file, and the last limit of a plan.
+func (c *cluster) step() (total int64, limit string) {
+	if c.finishIn--; c.finishIn == 0 && c.finishCompactions() == 0 {
+		c.t.Fatalf("the compaction at revision %d frees nothing", c.CompactRevision())
+	}
+	if c.shrinkIn--; c.shrinkIn == 0 {
+		c.defragment()
+	}
+	c.now += interval
+	for rev := c.Revision(); rev > 0 && c.writtenAt[rev] == 0; rev-- {
+		c.writtenAt[rev] = c.now
+	}
+	total, inUse := c.commit()
+	for i := range c.voters {
+		v := &c.voters[i]
+		r := reading{c.now, total, inUse, v.quota, c.Revision()}
+		near := v.observe(r)
+		if c.shrinkIn <= 0 && r.wantsDefragmentation() {
+			c.shrinkIn = 3
+			c.defragmented++
 		}
-		if len(s.ages) > agesPerRetention+2 {
-			t.Fatalf("seed %d: %d samples are kept", seed, len(s.ages))
+		if !near || c.shrinkIn > 0 {
+			continue
+		}
+		var revision int64
+		if revision, limit = v.plan(c.view(), c.watched); revision == 0 {
+			continue
+		}
+		switch age := c.now - c.writtenAt[revision]; {
+		case age < v.retention || float64(total) < start*float64(v.quota):
+			c.t.Fatalf("revision %d is compacted at the age of %v, with a file of %d bytes", revision, age, total)
+		case c.watched > 0 && c.watched <= revision && float64(total) < urgent*float64(v.quota):
+			c.t.Fatalf("a watcher loses revision %d, with a file of %d bytes", c.watched, total)
+		}
+		check(c.t, c.Compact(revision))
+		if c.planned++; c.finishIn <= 0 {
+			c.finishIn = 2
 		}
 	}
-	if compactions < 1000 {
-		t.Errorf("only %d compactions were planned", compactions)
-	}
+	return total, limit
 }
 
-func TestLiveDataIsNotCompactedOverAndOver(t *testing.T) {
-	s, compactions := newStore(0, 0), 0
-	for range 5000 {
-		if s.live < quota*92/100 {
-			s.write(0, 50)
-		} else {
-			s.write(1, 0)
-		}
-		if p := s.plan(s.now, 0); p.revision > 0 {
-			if compactions++; s.now.revision-p.revision < 20 {
-				t.Fatalf("at %+v, only the revisions from %d on are kept", s.now, p.revision)
+// load is a phase of writes.
+type load struct {
+	size, bytesPerStep int
+	newEvery           int // every n-th put creates a key, while the live data allows it
+	watcherLag         int64
+}
+
+// Phases differ in their sizes and rates. Watchers lag, clients compact, and members have different quotas. Live data
+// and the retention together take up to half of the smallest quota, counted with the space that bbolt wastes.
+func TestQuotaIsNeverReachedAndEveryCompactionFreesSpace(t *testing.T) {
+	for seed := range uint64(max(*seeds, longtest.Pick(10, 40))) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			retention := []time.Duration{0, 0, time.Second, 3 * time.Second}[random.IntN(4)]
+			c := newCluster(t, retention, [][]int64{{quota}, {2 * quota, quota, quota}}[random.IntN(2)]...)
+			liveMax := random.IntN(quota / 2)
+			rateMax := min(quota/200, (quota/2-liveMax)/int(retention/interval+1))
+			live, puts, credit := 0, 0, 0
+			for written := 0; written < 3*quota && c.now < 5*time.Minute; {
+				l := load{
+					size:         []int{300, 900, 2500, 10_000, quota / 200, quota / 64}[random.IntN(6)],
+					bytesPerStep: rateMax / (1 + random.IntN(3)), newEvery: []int{1, 5, 50, 1 << 30}[random.IntN(4)],
+					watcherLag: []int64{0, 0, 20, 1 << 30}[random.IntN(4)],
+				}
+				cost := l.size + max(min(l.size, 4096), l.size/4) // a leaf can be half empty, and ends with a whole page
+				if l.watcherLag == 0 && retention == 0 && random.IntN(4) == 0 {
+					_ = c.Compact(c.Revision() - 10) // a client's; it may come too late
+					c.finishCompactions()
+					c.finishIn = 0
+				}
+				for range 20 + random.IntN(200) {
+					for credit += l.bytesPerStep; credit >= cost; credit -= cost {
+						key := fmt.Sprint("updated/", l.size)
+						if puts++; puts%l.newEvery == 0 && live+cost <= liveMax {
+							key, live = fmt.Sprint("live/", puts), live+cost
+						}
+						c.put(key, l.size)
+						written += cost
+					}
+					if c.watched = 0; l.watcherLag > 0 {
+						c.watched = max(c.Revision()-l.watcherLag, c.CompactRevision()+1)
+					}
+					if total, _ := c.step(); total+int64(l.size) >= quota {
+						t.Fatalf("NOSPACE after %v and %d compactions under %+v, with %d live bytes and a retention of %v",
+							c.now, c.planned, l, live, retention)
+					}
+				}
 			}
-			s.compact(p.revision)
-		}
-	}
-	if compactions == 0 || compactions > 15 {
-		t.Errorf("%d compactions, want 1 to 15", compactions)
+		})
 	}
 }
 
-func TestHistoryFromBeforeAStartIsCompactedIfTheQuotaIsFull(t *testing.T) {
-	s := newStore(0, 0)
-	for range 100 {
-		s.write(quota/100, 0)
+func TestLiveDataIsCompactedOnlyOnceItIsDeleted(t *testing.T) {
+	c := newCluster(t, 0, quota)
+	for total := int64(0); total < quota; total, _ = c.step() {
+		c.put(fmt.Sprint("k", c.Revision()), 30_000)
 	}
-	s.core = core{}
-	s.observe(s.now)
-	if p := s.plan(s.now, 0); p.revision != 50 {
-		t.Errorf("the plan is %+v, want half of the history", p)
+	if c.planned > 0 {
+		t.Fatalf("%d compactions without any history", c.planned)
+	}
+	_, err := c.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
+	check(t, err)
+	c.voters[0].core = core{} // a restart
+	for range 10 {
+		c.step()
+	}
+	if _, inUse := c.commit(); c.planned != 1 || inUse > quota/20 {
+		t.Errorf("%d compactions have left %d bytes in use", c.planned, inUse)
+	}
+}
+
+func TestSlowWatcherDoesNotCauseACompactionAtEveryReview(t *testing.T) {
+	c := newCluster(t, 0, quota)
+	const size, lag, steps = 8000, quota * 3 / 4 / 8000, 2000
+	for range steps {
+		c.put("k", size)
+		c.watched = max(c.Revision()-lag, 1)
+		c.step()
+	}
+	if c.planned == 0 || c.planned > steps/20 {
+		t.Errorf("%d compactions in %d reviews", c.planned, steps)
+	}
+}
+
+func TestSteadyUpdatesKeepAQuarterOfTheQuotaAsHistory(t *testing.T) {
+	c := newCluster(t, 0, quota)
+	const size = 40_000
+	for range 1000 {
+		c.put("k", size)
+		c.step()
+		if kept := (c.Revision() - c.CompactRevision()) * size; c.planned > 0 && kept < quota/4 {
+			t.Fatalf("compaction %d keeps %d bytes", c.planned, kept)
+		}
+	}
+	if c.planned == 0 || c.defragmented > 0 {
+		t.Errorf("%d compactions and %d defragmentations, want only compactions", c.planned, c.defragmented)
 	}
 }
 
 func TestRetentionThatDoesNotFitIsNamed(t *testing.T) {
-	s := newStore(time.Hour, 0)
+	c := newCluster(t, time.Hour, quota)
 	for range 80 {
-		s.write(quota/100, 0)
+		c.put("k", quota/100)
 	}
-	if p := s.plan(s.now, 0); p != (plan{0, byRetention}) {
-		t.Errorf("the plan is %+v", p)
+	if _, limit := c.step(); c.planned > 0 || limit != "retention" {
+		t.Errorf("%d compactions, limited by %q", c.planned, limit)
 	}
 }

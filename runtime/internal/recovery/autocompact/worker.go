@@ -8,31 +8,31 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/worker"
+	"sluice/stages/apply"
 )
 
 const (
-	interval = 500 * time.Millisecond
-	// warnInterval spaces out the warnings about a retention that does not fit.
-	warnInterval = time.Minute
-	// noticeFor is how long a compaction is reported.
-	noticeFor = 15 * time.Minute
+	interval = 100 * time.Millisecond
+	// followerDelay lets the leader go first, so that members that are equally full do not all compact.
+	followerDelay = 2 * interval
+	// restFactor is how much longer than a fruitless plan the worker waits for the next.
+	restFactor   = 20
+	warnInterval = time.Minute      // after a retention that does not fit, or a failed defragmentation
+	noticeFor    = 15 * time.Minute // how long a compaction is reported
 )
-
-// Member is what a Worker needs of a member.
-type Member interface {
-	DBSize() (total, inUse, quota int64)
-	Leader() uint64
-}
 
 // Config connects a Worker to its member.
 type Config struct {
 	Retention time.Duration
-	Member    Member
-	Revisions func() (current, compacted int64)
+	Store     *apply.Stage
+	Size      func() (total, inUse, quota int64)
+	// Role says whether the member is an unfenced voter, which would raise NOSPACE, and whether it leads.
+	Role func() (counts, leads bool)
 	// Watched returns the oldest revision that a watcher on any member needs, or 0.
 	Watched func() int64
 	// Compact returns once this member has deleted the history.
-	Compact func(ctx context.Context, revision int64) error
+	Compact    func(ctx context.Context, revision int64) error
+	Defragment func(ctx context.Context) error
 	// Announce tells the peers whether this member has compacted recently.
 	Announce func(recent bool)
 	Metrics  Metrics
@@ -61,71 +61,59 @@ func NewMetrics(registry prometheus.Registerer) Metrics {
 	return m
 }
 
-// Worker carries out the core's plans.
-type Worker struct {
-	env worker.Env
-	cfg Config
-
-	// Owned by Run.
-	core        core
-	started     time.Time
-	warnedAt    time.Time
-	compactedAt time.Time // zero unless it is reported
-}
-
-// New returns the Worker of the member env.
-func New(env worker.Env, cfg Config) *Worker {
-	return &Worker{env: env, cfg: cfg, core: core{retention: cfg.Retention}, started: time.Now()}
-}
-
-// Run follows the database until the member stops.
-func (w *Worker) Run(ctx context.Context) error {
-	work, cancel := worker.UntilStop(ctx, w.env)
+// Run carries out the core's plans until the member stops.
+func Run(ctx context.Context, env worker.Env, cfg Config) error {
+	work, cancel := worker.UntilStop(ctx, env)
 	defer cancel()
-	return worker.Every(ctx, w.env, interval, func(context.Context) error {
-		w.review(work)
+	c, started := core{retention: cfg.Retention}, time.Now()
+	var restUntil, dueAt, warnedAt, compactedAt, failedAt time.Time
+	return worker.Every(ctx, env, interval, func(context.Context) error {
+		if !compactedAt.IsZero() && time.Since(compactedAt) >= noticeFor {
+			cfg.Metrics.recent.Set(0)
+			cfg.Announce(false)
+			compactedAt = time.Time{}
+		}
+		r := reading{revision: cfg.Store.Revision()}
+		r.total, r.inUse, r.quota = cfg.Size()
+		now := time.Now() // after the revision, so that it never seems older than it is
+		r.running = now.Sub(started)
+		counts, leads := cfg.Role()
+		if near := c.observe(r); counts && r.wantsDefragmentation() && now.Sub(failedAt) >= warnInterval {
+			if err := cfg.Defragment(work); err != nil && work.Err() == nil {
+				failedAt = time.Now()
+				env.Log.Warn("cannot defragment a file that is near the quota", zap.Error(err))
+			}
+			return nil
+		} else if !near || !counts || now.Before(restUntil) {
+			return nil
+		}
+		view := cfg.Store.View()
+		revision, limit := c.plan(view.KV, cfg.Watched())
+		view.Release()
+		log := env.Log.WithLazy(zap.Int64("current-db-size-bytes", r.total),
+			zap.Int64("current-db-size-in-use-bytes", r.inUse), zap.Int64("quota-size-bytes", r.quota))
+		switch {
+		case revision == 0:
+			restUntil = now.Add(restFactor * time.Since(now))
+			if limit == "retention" && now.Sub(warnedAt) >= warnInterval {
+				warnedAt = now
+				log.Warn("the quota is near, but --auto-compaction-retention forbids a compaction",
+					zap.Duration("retention", cfg.Retention))
+			}
+		case !leads && now.Sub(dueAt) > 2*followerDelay:
+			dueAt, restUntil = time.Now(), time.Now().Add(followerDelay)
+		default:
+			log.Warn("compacting early because the quota is near", zap.Int64("revision", revision),
+				zap.Int64("current-revision", r.revision), zap.String("limited-by", limit))
+			cfg.Metrics.count.Inc()
+			cfg.Metrics.recent.Set(1)
+			cfg.Announce(true)
+			compactedAt = now
+			if err := cfg.Compact(work, revision); err != nil && work.Err() == nil {
+				restUntil = time.Now().Add(env.Election)
+				log.Warn("early compaction failed; it will be retried", zap.Error(err))
+			}
+		}
 		return nil
 	})
-}
-
-func (w *Worker) review(ctx context.Context) {
-	if !w.compactedAt.IsZero() && time.Since(w.compactedAt) >= noticeFor {
-		w.cfg.Metrics.recent.Set(0)
-		w.cfg.Announce(false)
-		w.compactedAt = time.Time{}
-	}
-	_, inUse, quota := w.cfg.Member.DBSize()
-	if quota <= 0 {
-		return
-	}
-	r := reading{percent: int(min(100, 100*float64(inUse)/float64(quota)))}
-	r.revision, r.compactRevision = w.cfg.Revisions()
-	r.running = time.Since(w.started) // after the revision, so that it never seems older than it is
-	if w.core.observe(r); w.cfg.Member.Leader() != w.env.ID {
-		return
-	}
-	p := w.core.plan(r, w.cfg.Watched())
-	fields := []zap.Field{zap.Int64("current-db-size-in-use-bytes", inUse), zap.Int64("quota-size-bytes", quota)}
-	switch {
-	case p.revision > 0:
-		w.compact(ctx, p, append(fields, zap.Int64("revision", p.revision), zap.Int64("current-revision", r.revision)))
-	case p.limit == byRetention && time.Since(w.warnedAt) >= warnInterval:
-		w.warnedAt = time.Now()
-		w.env.Log.Warn("the quota is near, but --auto-compaction-retention forbids a compaction",
-			append(fields, zap.Duration("retention", w.cfg.Retention))...)
-	}
-}
-
-func (w *Worker) compact(ctx context.Context, p plan, fields []zap.Field) {
-	if p.limit != "" {
-		fields = append(fields, zap.String("limited-by", string(p.limit)))
-	}
-	w.env.Log.Warn("compacting early because the quota is near", fields...)
-	w.cfg.Metrics.count.Inc()
-	w.cfg.Metrics.recent.Set(1)
-	w.cfg.Announce(true)
-	w.compactedAt = time.Now()
-	if err := w.cfg.Compact(ctx, p.revision); err != nil && ctx.Err() == nil {
-		w.env.Log.Warn("early compaction failed; it will be retried", append(fields, zap.Error(err))...)
-	}
 }
