@@ -9,6 +9,9 @@ import (
 	"syscall"
 )
 
+// fsync makes an open file or directory durable. Tests replace it to see what is synced, and when.
+var fsync = (*os.File).Sync
+
 // WriteFile replaces path atomically and durably. It first writes to temporary, which must be in the same directory.
 // A crash can leave that file behind, and the next call overwrites it.
 func WriteFile(path, temporary string, data []byte, mode fs.FileMode) error {
@@ -23,7 +26,7 @@ func WriteFile(path, temporary string, data []byte, mode fs.FileMode) error {
 // it if it cannot take the place of path.
 func Replace(path string, temporary *os.File, data []byte) error {
 	_, err := temporary.Write(data)
-	if err = errors.Join(err, temporary.Sync(), temporary.Close()); err == nil {
+	if err = errors.Join(err, fsync(temporary), temporary.Close()); err == nil {
 		err = os.Rename(temporary.Name(), path)
 	}
 	if err != nil {
@@ -40,7 +43,7 @@ func SyncDir(dir string) error {
 		return err
 	}
 	defer func() { _ = f.Close() }() // nothing was written through it
-	if err := f.Sync(); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+	if err := fsync(f); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
 		return err
 	}
 	return nil
