@@ -1,14 +1,16 @@
 package process
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"sync"
 	"testing"
 )
 
-// NeedOracle returns the reference's programs to a test. Where they cannot be built, as without a network to fetch
-// their modules from, the test is skipped with the reason, unless CI asks for it.
+// NeedOracle returns the reference's programs to a test. If their modules cannot be downloaded, the test is skipped,
+// except in CI. Any other failure to build them fails the test.
 func NeedOracle(t testing.TB) Tools {
 	t.Helper()
 	return need(t, "the reference etcd", Oracle)
@@ -29,11 +31,24 @@ var h2spec = sync.OnceValues(foreign{
 func need[T any](t testing.TB, name string, build func() (T, error)) (made T) {
 	t.Helper()
 	made, err := build()
-	if err != nil {
+	switch {
+	case err == nil:
+	case errors.Is(err, errNoHistory) || errors.Is(err, errNotInstalled) || offline.MatchString(err.Error()):
 		SkipMissing(t, fmt.Errorf("%s cannot be built here: %w", name, err))
+	default:
+		t.Fatalf("the build of %s is broken: %v", name, err)
 	}
 	return made
 }
+
+// errNoHistory means that the source is a tarball or a shallow clone.
+var errNoHistory = errors.New("the git history lacks this commit")
+
+// errNotInstalled means that a program that cannot be built is missing.
+var errNotInstalled = errors.New("it is not installed")
+
+// offline matches what the go command prints when it cannot reach a module proxy.
+var offline = regexp.MustCompile(`dial tcp|proxyconnect|module lookup disabled|TLS handshake timeout`)
 
 // SkipMissing skips a test because a tool is unavailable. If the variable CI is set it fails the test instead,
 // because CI installs every tool.

@@ -30,7 +30,7 @@ func older(release string) (Tools, error) {
 		dir := filepath.Join(cache, "sluice-etcd-"+release, "usr", "bin")
 		tools := Tools{Etcd: filepath.Join(dir, "etcd"), Etcdctl: filepath.Join(dir, "etcdctl")}
 		if _, err := os.Stat(tools.Etcdctl); err != nil {
-			return Tools{}, fmt.Errorf("unpack Debian's etcd-server and etcd-client as .ci/run does: %w", err)
+			return Tools{}, fmt.Errorf("%w: unpack Debian's etcd-server and etcd-client as .ci/run does", errNotInstalled)
 		}
 		return tools, nil
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // NeedConfigParser returns the program bench/oracle/parseconfig, which runs etcd's configuration parser. Like
-// NeedOracle, it skips the test if the program cannot be built.
+// NeedOracle, it skips the test if its modules cannot be downloaded.
 func NeedConfigParser(t testing.TB) string {
 	t.Helper()
 	return need(t, "etcd's configuration parser", configParser)

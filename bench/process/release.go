@@ -78,6 +78,9 @@ func buildRelease(commit, env string) (string, error) {
 
 // compileRelease builds pkg as of commit without touching the working tree.
 func compileRelease(commit, env, out, pkg string) (err error) {
+	if exec.Command("git", "-C", Root(), "cat-file", "-e", commit).Run() != nil {
+		return fmt.Errorf("%w: fetch all of it, or set %s", errNoHistory, env)
+	}
 	source, err := os.MkdirTemp("", "sluice-release-")
 	if err != nil {
 		return err
@@ -86,7 +89,7 @@ func compileRelease(commit, env, out, pkg string) (err error) {
 	archive := filepath.Join(source, "source.tar")
 	text, err := exec.Command("git", "-C", Root(), "archive", "-o", archive, commit).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("export commit %s (fetch the full git history or set %s): %w: %s", commit, env, err, text)
+		return fmt.Errorf("export commit %s: %w: %s", commit, err, text)
 	}
 	if text, err := exec.Command("tar", "-xf", archive, "-C", source).CombinedOutput(); err != nil {
 		return fmt.Errorf("unpack %s: %w: %s", archive, err, text)
