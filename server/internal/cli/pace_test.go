@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"math"
 	"runtime/debug"
 	"testing"
+	"time"
 
 	goruntime "runtime"
 )
@@ -92,17 +94,23 @@ func TestPaceFollowsTheHeap(t *testing.T) {
 	}
 	pointers := make([]*int, 1<<19) // a scannable heap of the size of an idle member's
 	defer goruntime.KeepAlive(pointers)
-	for percent() <= 40 {
-		goruntime.GC() // garbage of earlier tests
+	await := func(heap string, least, most int) {
+		t.Helper()
+		for deadline := time.Now().Add(time.Minute); ; goruntime.GC() { // a finalizer adjusts the percentage
+			p := percent()
+			if least <= p && p <= most {
+				return
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("the percentage stays at %d with a %s heap, want %d to %d", p, heap, least, most)
+			}
+		}
 	}
+	await("small", 41, math.MaxInt)
 	held := make([]byte, 8*headroomMax)
-	for percent() > 20 {
-		goruntime.GC() // the finalizer follows on a goroutine of its own
-	}
+	await("large", 0, 20)
 	goruntime.KeepAlive(held)
-	for percent() <= 40 {
-		goruntime.GC() // and up again when the memory is free
-	}
+	await("freed", 41, math.MaxInt)
 }
 
 func TestPaceEnds(t *testing.T) {
