@@ -26,7 +26,7 @@ type Recovery struct {
 	AutoRepair    bool
 	AutoDefrag    bool
 
-	CompactNearQuota bool          // while leading, compact when the data in use nears the quota
+	CompactNearQuota bool          // compact when the database nears its quota
 	CompactRetention time.Duration // of history, which those compactions keep
 }
 

@@ -6,7 +6,8 @@
 // defragments a file that is above 80% of the quota, if that frees 15%.
 //
 // The retention always limits a compaction. It is measured in running time, so a member that has restarted keeps
-// everything until the retention has passed. Watchers on any member limit it until 90% is occupied.
+// everything until the retention has passed. Watchers on any member limit it until 80% is occupied.
+// The rest is needed: a compaction rewrites the values beside those that it deletes, which can grow the file.
 package autocompact
 
 import (
@@ -17,7 +18,7 @@ import (
 )
 
 const (
-	start, urgent      = 0.7, 0.9 // of the quota
+	start, urgent      = 0.7, 0.8 // of the quota
 	largeFile, freeMin = 0.8, 0.15
 	// agesPerRetention is the number of samples that span the retention.
 	agesPerRetention = 100
