@@ -42,6 +42,7 @@ func (w *world) checkUse() {
 	if w.lossy {
 		return
 	}
+	w.advance(time.Minute) // a request of the last fault may still hang
 	synctest.Wait()
 	s := w.source(true)
 	histories, err := s.List(w.t.Context())
