@@ -94,7 +94,11 @@ func TestNamespaceReturnsFromLiveHistory(t *testing.T) {
 			want = u.state()
 			began := u.put(namespace, `{"metadata":{"uid":"1","deletionTimestamp":"2030-01-01T00:00:00Z"}}`)
 			u.deletePrefix("/k8s/configmaps/shop")
+			u.wantText(u.run(0, "revert", "--namespace=shop", "--etcd-prefix=/k8s"), "still terminating",
+				"create /k8s/configmaps/shop/"+generation)
+			before := u.state()
 			u.wantText(revert(1), "still terminating")
+			u.wantState(before)
 			u.put(namespace, `{"metadata":{"uid":"1","deletionTimestamp":"2030-01-01T00:00:00Z"},"status":{}}`)
 			u.deletePrefix(namespace)
 			u.wantText(revert(1, "--to-revision", began), "already terminating then")

@@ -29,6 +29,7 @@ const (
 	conflict     outcome = "changed-meanwhile"
 	leaseExpired outcome = "lease-expired"
 	tooLarge     outcome = "too-large"
+	unreadable   outcome = "unreadable" // by the API server of Kubernetes
 )
 
 // change is a key that differs between now and the target revision.

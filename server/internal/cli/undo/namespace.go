@@ -5,25 +5,30 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/server/internal/cli/undo/kubernetes"
 )
 
-// aimAtDeletion refuses a terminating namespace. Unless the user has chosen a past, it chooses the revision before the
-// namespace's last deletion began.
+// aimAtDeletion chooses the revision before the namespace's last deletion began, unless the user has chosen a past.
 func (r *revert) aimAtDeletion(ctx context.Context, c *cluster, current int64, report *revertReport) error {
 	key := []byte(r.namespace.Key())
 	present, err := c.present(ctx, []*change{{key: key}})
 	if err != nil {
 		return err
 	}
-	if err := r.namespace.CheckSettled(present[0]); err != nil || r.past.chosen() || r.past.file != "" {
+	terminating := kubernetes.Terminating(present[0])
+	if terminating {
+		err = r.warnOfTermination(ctx, c, current)
+	}
+	if err != nil || r.past.chosen() || r.past.file != "" {
 		return err
 	}
+	exists := present[0] != nil && !terminating
 	search := deletionSearch{key: key, end: current}
-	if present[0] != nil { // it was never deleted, or has been created again
+	if exists { // it was never deleted, or has been created again
 		search.end = present[0].CreateRevision - 1
 	}
 	where, advice := "the archive", ""
@@ -48,23 +53,43 @@ func (r *revert) aimAtDeletion(ctx context.Context, c *cluster, current int64, r
 	case search.phase == kubernetes.Begins:
 		r.past.revision = search.revision - 1
 		return nil
-	case present[0] != nil:
+	case exists:
 		return fmt.Errorf("%s exists, and %s has no earlier deletion of it; to bring back objects that were deleted "+
 			"from it, give --to-revision or --to-time", r.namespace, where)
 	}
 	return fmt.Errorf("%s does not have the start of a deletion of %s (key %s)%s", where, r.namespace, key, advice)
 }
 
+// warnOfTermination names the volumes that can still be saved. It does not wait for the past, which can take minutes to
+// rebuild, or be unavailable.
+func (r *revert) warnOfTermination(ctx context.Context, c *cluster, current int64) error {
+	now, err := r.namespace.Read(c.selected(ctx, r.keys, current))
+	if err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintf(c.stderr, "The %s is still terminating.\n", r.namespace)
+	for _, note := range now.Urgent() {
+		if note.Verdict == kubernetes.Save {
+			_, _ = fmt.Fprint(c.stderr, noteRow(note, " "))
+		} else {
+			r.blockers = append(r.blockers, note)
+		}
+	}
+	return nil
+}
+
 // deletionSearch finds the last change of a namespace that does not just continue a deletion.
 type deletionSearch struct {
-	key []byte
-	end int64 // the last revision to look at
+	key   []byte
+	end   int64     // the last revision to look at
+	since time.Time // if set, the archive is not searched much further back
 
 	revision int64 // of that change, or 0
 	phase    kubernetes.Phase
-	gap      *gap  // revisions that may hide a later change
-	created  int64 // the revision that created the newest Namespace object seen
-	archived int64 // the archive has every change after the one found, up to this revision
+	before   *mvccpb.KeyValue // the Namespace object before that change
+	gap      *gap             // revisions that may hide a later change
+	created  int64            // the revision that created the newest Namespace object seen
+	archived int64            // the archive has every change after the one found, up to this revision
 }
 
 // visit takes changes in the order of their revisions.
@@ -75,6 +100,7 @@ func (s *deletionSearch) visit(event *mvccpb.Event) {
 	s.created = max(s.created, event.GetKv().GetCreateRevision(), event.GetPrevKv().GetCreateRevision())
 	if phase := kubernetes.PhaseOf(event); phase != kubernetes.Continues {
 		s.revision, s.phase = event.GetKv().GetModRevision(), phase
+		s.before = event.GetPrevKv()
 	}
 }
 
@@ -99,7 +125,7 @@ func (s *deletionSearch) inArchive(ctx context.Context, log changeLog) error {
 		} else if reached < last {
 			s.gap = &gap{base.Revision + 1, last}
 		}
-		if s.revision != 0 || s.gap != nil {
+		if s.revision != 0 || s.gap != nil || base.Time.Before(s.since) {
 			return nil
 		}
 		last = base.Revision
@@ -140,11 +166,17 @@ func (r *revert) compareNamespace(ctx context.Context, c *cluster, current int64
 	if err != nil {
 		return err
 	}
-	rescue, err := kubernetes.Plan(past, now)
+	rescue, err := kubernetes.Plan(past, now, r.allowUnreadable)
 	if err != nil {
 		return fmt.Errorf("go back to revision %d: %w", r.past.revision, err)
 	}
 	report.Notes = append(report.Notes, rescue.Notes...)
+	report.Terminating = now.Terminating()
+	_, report.Created = past.Creation()
+	if reason := r.earlierDeletion(ctx, c, past); reason != "" {
+		note := kubernetes.Note{Key: []byte(r.namespace.Key()), Verdict: kubernetes.Check, Reason: reason}
+		report.Notes = append(report.Notes, note)
+	}
 	for _, stage := range rescue.Stages {
 		changes := make([]*change, len(stage))
 		for i, kv := range stage {
@@ -153,4 +185,30 @@ func (r *revert) compareNamespace(ctx context.Context, c *cluster, current int64
 		report.stages = append(report.stages, changes)
 	}
 	return nil
+}
+
+// earlierDeletionWindow is how long before a namespace's creation the archive is searched for a deletion.
+const earlierDeletionWindow = 24 * time.Hour
+
+// earlierDeletion describes a deletion shortly before the namespace of past was created. If a tool has created the
+// namespace again, the data is in the one before it.
+func (r *revert) earlierDeletion(ctx context.Context, c *cluster, past *kubernetes.State) string {
+	revision, created := past.Creation()
+	search := deletionSearch{key: []byte(r.namespace.Key()), end: revision - 1}
+	var err error
+	switch {
+	case r.past.live():
+		_, err = c.changes(ctx, span{key: search.key}, 1, search.end, search.visit)
+	case r.past.archived() && !created.IsZero():
+		search.since = created.Add(-earlierDeletionWindow)
+		err = search.inArchive(ctx, r.past.archive)
+	}
+	switch {
+	case err != nil:
+		return fmt.Sprintf("the search for an earlier deletion failed: %v", err)
+	case search.phase != kubernetes.Begins || past.IsSelf(search.before):
+		return ""
+	}
+	return fmt.Sprintf("it replaced a namespace whose deletion began at revision %d; to bring that one back instead, "+
+		"give --to-revision %d", search.revision, search.revision-1)
 }

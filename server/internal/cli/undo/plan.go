@@ -61,7 +61,9 @@ func (r *revert) plan(ctx context.Context, c *cluster) (*revertReport, error) {
 	if err := r.leaveDeletedSince(ctx, c, current, report); err != nil {
 		return nil, err
 	}
-	_, err = c.dropExpired(ctx, report.changes())
+	if _, err = c.dropExpired(ctx, report.changes()); err == nil && r.namespace == nil {
+		err = r.leaveUnreadable(ctx, c, current, report)
+	}
 	return report, err
 }
 

@@ -54,6 +54,9 @@ type revertReport struct {
 	// Unseen is set if the deletions after Base and up to this revision could not be read.
 	Unseen int64             `json:"unseen_until_revision,omitempty"`
 	Notes  []kubernetes.Note `json:"notes,omitempty"`
+	// Created is the creation timestamp of the namespace that returns.
+	Created     time.Time `json:"namespace_created,omitzero"`
+	Terminating bool      `json:"terminating,omitempty"`
 
 	ofNamespace bool
 	onlyCreates bool
@@ -80,7 +83,7 @@ func (r *revertReport) count(o outcome) int {
 	return len(slices.DeleteFunc(r.changes(), func(c *change) bool { return c.outcome != o }))
 }
 
-// lost counts the objects of a namespace that cannot be brought back.
+// lost counts the Kubernetes objects that cannot be brought back.
 func (r *revertReport) lost() (n int) {
 	for _, note := range r.Notes {
 		if note.Verdict == kubernetes.Lost {
@@ -164,6 +167,9 @@ func (p *tablePrinter) difference(r *revertReport) {
 	} else if r.ofNamespace {
 		p.line(fmt.Sprintf("Going back to revision %d.", r.Target))
 	}
+	if !r.Created.IsZero() {
+		p.line(fmt.Sprintf("That namespace was created at %s.", r.Created.Format(time.RFC3339)))
+	}
 	table := tabwriter.NewWriter(p.out, 0, 0, 2, ' ', 0)
 	if r.ofNamespace {
 		objectRows(table, r)
@@ -171,6 +177,10 @@ func (p *tablePrinter) difference(r *revertReport) {
 		keyRows(table, r)
 	}
 	_ = table.Flush()
+	if !r.ofNamespace {
+		noteRows(table, r.Notes)
+		_ = table.Flush()
+	}
 	if r.Unseen > 0 {
 		p.line(fmt.Sprintf("Revisions %d to %d are compacted, so a key that was deleted in them is created too.",
 			r.Base+1, r.Unseen))
@@ -180,7 +190,8 @@ func (p *tablePrinter) difference(r *revertReport) {
 // reasons explains the outcomes that leave a key as it is.
 var reasons = map[outcome]string{
 	conflict: "it changed meanwhile", leaseExpired: "its lease has expired",
-	tooLarge: "it is too large for the server's --max-request-bytes",
+	tooLarge:   "it is too large for the server's --max-request-bytes",
+	unreadable: "the API server may be unable to read it",
 }
 
 func keyRows(table io.Writer, r *revertReport) {
@@ -194,6 +205,8 @@ func keyRows(table io.Writer, r *revertReport) {
 			action, target = "skip", target+", expired"
 		case conflict:
 			action, now = "skip", "changed since"
+		case unreadable:
+			action = "skip"
 		}
 		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", action, printable(c.key), now, target)
 	}
@@ -208,14 +221,23 @@ func objectRows(table io.Writer, r *revertReport) {
 			_, _ = fmt.Fprintf(table, "skip\t%s: %s\n", printable(c.key), reasons[c.outcome])
 		}
 	}
-	order := []kubernetes.Verdict{kubernetes.Needless, kubernetes.Taken, kubernetes.Check, kubernetes.Lost}
-	for _, verdict := range order {
-		for _, note := range r.Notes {
+	noteRows(table, r.Notes)
+}
+
+func noteRows(table io.Writer, notes []kubernetes.Note) {
+	for _, verdict := range []kubernetes.Verdict{
+		kubernetes.Needless, kubernetes.Taken, kubernetes.Check, kubernetes.Lost, kubernetes.Blocks, kubernetes.Save,
+	} {
+		for _, note := range notes {
 			if note.Verdict == verdict {
-				_, _ = fmt.Fprintf(table, "%s\t%s: %s\n", verdict, printable(note.Key), note.Reason)
+				_, _ = fmt.Fprint(table, noteRow(note, "\t"))
 			}
 		}
 	}
+}
+
+func noteRow(note kubernetes.Note, separator string) string {
+	return fmt.Sprintf("%s%s%s: %s\n", note.Verdict, separator, printable(note.Key), note.Reason)
 }
 
 func (p *tablePrinter) result(r *revertReport) {
@@ -226,6 +248,11 @@ func (p *tablePrinter) result(r *revertReport) {
 		}
 	}
 	switch {
+	case r.Terminating:
+		p.line("The namespace is still terminating, so nothing was changed. First act on the rows that say save, " +
+			"then on those that say blocks. Run the command again when the namespace is gone.")
+	case len(changes) == 0 && r.lost() > 0:
+		p.line(fmt.Sprintf("No key of revision %d can be created; %d lost.", r.Target, r.lost()))
 	case len(changes) == 0 && r.onlyCreates:
 		p.line(fmt.Sprintf("Nothing to do: no key of revision %d is to be created.", r.Target))
 	case len(changes) == 0:

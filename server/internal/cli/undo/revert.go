@@ -33,13 +33,17 @@ then. These are ordinary transactions, which watchers see. A key that changes me
 and not overwritten.
 
 --namespace brings back a deleted Kubernetes namespace while the controllers run. It only creates
-keys. Without a revision or time, it goes back to just before the last deletion began.
+keys. Without a revision or time, it goes back to just before the last deletion began. While the
+namespace is terminating, it only previews, and names the volumes that can still be saved.
+
+A Kubernetes object is lost if its encryption key or its version seems to be gone, because it would
+break its resource for the whole cluster.
 
 A revert is not atomic. If it is interrupted, run it again. Expired leases do not return, so a key
 that had one is left as it is.
 
 The exit status is 0 on success, 1 on failure, 2 for invalid arguments, and 3 if keys were left
-because they changed meanwhile or are too large, or if a part of a namespace is lost.
+because they changed meanwhile or are too large, or if a Kubernetes object is lost.
 
 Flags:
   --prefix PREFIX     the keys to revert; it may be quoted as in the output, and '""' is every key
@@ -47,6 +51,7 @@ Flags:
   --only-deleted      create the missing keys, and never update or delete one
   --namespace NAME    the Kubernetes namespace to bring back
   --etcd-prefix PATH  with --namespace, the API server's flag of this name (/registry)
+  --allow-unreadable  write Kubernetes objects even if their key or version seems to be gone
   --to-revision N     the revision to go back to; with --from, the default is the newest there
   --to-time TIME      go back to this time of the archive: RFC 3339, or a duration ago such as 90m
   --apply             write the changes
@@ -69,6 +74,9 @@ type revert struct {
 	apply       bool
 	past        past
 	base        int64 // the revision that the past is compared with; 0 for the current one, until it is read
+
+	allowUnreadable bool
+	blockers        []kubernetes.Note // of a terminating namespace
 }
 
 func (r *revert) parse(f *adminclient.Flags, args, environ []string) error {
@@ -94,6 +102,7 @@ func (r *revert) parse(f *adminclient.Flags, args, environ []string) error {
 	})
 	etcdPrefix := flags.String("etcd-prefix", kubernetes.DefaultPrefix, "")
 	flags.BoolVar(&r.onlyDeleted, "only-deleted", false, "")
+	flags.BoolVar(&r.allowUnreadable, "allow-unreadable", false, "")
 	r.past.addFlags(flags)
 	revisionFlag(flags, "unchanged-since", &r.base)
 	flags.BoolVar(&r.apply, "apply", false, "")
@@ -130,13 +139,19 @@ func (r *revert) run(ctx context.Context, c *cluster, out printer) error {
 	if ctx.Err() != nil {
 		return errors.New("interrupted; nothing was changed")
 	} else if err != nil {
+		for _, note := range r.blockers { // they need no past
+			_, _ = fmt.Fprint(c.stderr, noteRow(note, " "))
+		}
 		return err
+	}
+	if report.Terminating {
+		report.Applied = false
 	}
 	out.difference(report)
 	if err := out.flush(); err != nil {
 		return err
 	}
-	if r.apply {
+	if report.Applied {
 		c.announceWrites()
 		err = writeStages(ctx, c, report.stages)
 	}
@@ -144,6 +159,8 @@ func (r *revert) run(ctx context.Context, c *cluster, out printer) error {
 	switch {
 	case err != nil:
 		err = fmt.Errorf("%w; to continue, run the command again with %s", err, report.sameAgain())
+	case r.apply && report.Terminating:
+		err = fmt.Errorf("%s is still terminating, so its objects would be deleted again", r.namespace)
 	case r.apply && report.count(conflict)+report.count(tooLarge)+report.lost() > 0:
 		err = errKeysLeft
 	}

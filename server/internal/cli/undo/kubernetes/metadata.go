@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
@@ -15,11 +16,15 @@ const protobufMagic = "k8s\x00"
 const (
 	fieldRaw      = 2
 	fieldMetadata = 1
+	fieldSpec     = 2
+	fieldStatus   = 3
 
 	fieldNamespace         = 3
 	fieldUID               = 5
+	fieldCreationTimestamp = 8
 	fieldDeletionTimestamp = 9
 	fieldOwnerReferences   = 13
+	fieldFinalizers        = 14
 
 	fieldOwnerKind       = 1
 	fieldOwnerName       = 3
@@ -33,6 +38,8 @@ type metadata struct {
 	terminating       bool // it has a deletion timestamp
 	owners            []owner
 	declaredNamespace string // as the value has it, whatever the key says
+	finalizers        []string
+	created           time.Time
 }
 
 type owner struct {
@@ -55,23 +62,31 @@ func readMetadata(value []byte) metadata {
 	}
 	var object struct {
 		Metadata struct {
-			Namespace         string  `json:"namespace"`
-			UID               string  `json:"uid"`
-			DeletionTimestamp string  `json:"deletionTimestamp"`
-			OwnerReferences   []owner `json:"ownerReferences"`
+			Namespace         string   `json:"namespace"`
+			UID               string   `json:"uid"`
+			DeletionTimestamp string   `json:"deletionTimestamp"`
+			OwnerReferences   []owner  `json:"ownerReferences"`
+			Finalizers        []string `json:"finalizers"`
+			CreationTimestamp string   `json:"creationTimestamp"`
 		} `json:"metadata"`
 	}
 	if json.Unmarshal(value, &object) != nil {
 		return metadata{}
 	}
 	m := object.Metadata
-	return metadata{m.UID, m.DeletionTimestamp != "", m.OwnerReferences, m.Namespace}
+	created, _ := time.Parse(time.RFC3339, m.CreationTimestamp) // zero if it is missing
+	return metadata{m.UID, m.DeletionTimestamp != "", m.OwnerReferences, m.Namespace, m.Finalizers, created}
 }
 
 func protobufMetadata(envelope []byte) metadata {
 	meta := decode(decode(decode(envelope).last(fieldRaw)).last(fieldMetadata))
 	m := metadata{uid: string(meta.last(fieldUID)), terminating: len(meta[fieldDeletionTimestamp]) > 0}
 	m.declaredNamespace = string(meta.last(fieldNamespace))
+	m.finalizers = meta.texts(fieldFinalizers)
+	const fieldSeconds = 1
+	if seconds, size := protowire.ConsumeVarint(meta.child(fieldCreationTimestamp).last(fieldSeconds)); size > 0 {
+		m.created = time.Unix(int64(seconds), 0).UTC()
+	}
 	for _, encoded := range meta[fieldOwnerReferences] {
 		reference := decode(encoded)
 		m.owners = append(m.owners, owner{
@@ -81,26 +96,6 @@ func protobufMetadata(envelope []byte) metadata {
 		})
 	}
 	return m
-}
-
-// claimUID returns the UID in the claimRef of a PersistentVolume, or nothing.
-func claimUID(volume []byte) string {
-	const fieldSpec, fieldClaimRef, fieldClaimUID = 2, 4, 4
-	if envelope, ok := bytes.CutPrefix(volume, []byte(protobufMagic)); ok {
-		spec := decode(decode(decode(envelope).last(fieldRaw)).last(fieldSpec))
-		return string(decode(spec.last(fieldClaimRef)).last(fieldClaimUID))
-	}
-	var object struct {
-		Spec struct {
-			ClaimRef struct {
-				UID string `json:"uid"`
-			} `json:"claimRef"`
-		} `json:"spec"`
-	}
-	if json.Unmarshal(volume, &object) != nil {
-		return ""
-	}
-	return object.Spec.ClaimRef.UID
 }
 
 // message holds the values of a protobuf message by field number. Numbers stay encoded.
@@ -129,4 +124,15 @@ func (m message) last(field protowire.Number) []byte {
 		return values[len(values)-1]
 	}
 	return nil
+}
+
+func (m message) child(field protowire.Number) message { return decode(m.last(field)) }
+
+func (m message) text(field protowire.Number) string { return string(m.last(field)) }
+
+func (m message) texts(field protowire.Number) (all []string) {
+	for _, value := range m[field] {
+		all = append(all, string(value))
+	}
+	return all
 }

@@ -1,5 +1,6 @@
-// Package kubernetes decides how to bring back a deleted namespace from the keys of a Kubernetes API server. It does no
-// I/O, decodes only metadata and the claims of volumes, and never changes a value.
+// Package kubernetes decides how to bring back a deleted namespace from the keys of a Kubernetes API server. It also
+// keeps any revert from writing a value that the API server cannot read. It does no I/O, decodes only a few fields, and
+// never changes a value.
 //
 // The controllers keep running, which sets the order of the writes:
 //
@@ -20,11 +21,14 @@ import (
 const (
 	addresses       = "ipaddresses"
 	claims          = "persistentvolumeclaims"
+	configMaps      = "configmaps"
 	definitions     = "apiextensions.k8s.io/customresourcedefinitions"
 	endpointSlices  = "endpointslices"
 	events          = "events"
 	namespaces      = "namespaces"
 	pods            = "pods"
+	ranges          = "ranges"
+	secrets         = "secrets"
 	serviceAccounts = "serviceaccounts"
 	services        = "services/specs"
 	volumes         = "persistentvolumes"
@@ -77,6 +81,12 @@ func (n Namespace) locate(key []byte) (_ location, ok bool) {
 		return location{strings.Join(parts[:last], "/"), n.name, parts[last], true}, ok
 	}
 	return location{}, false
+}
+
+// defined returns the resource that the CustomResourceDefinition at l defines.
+func (l location) defined() string {
+	plural, group, _ := strings.Cut(l.name, ".")
+	return group + "/" + plural
 }
 
 // definition returns where the CustomResourceDefinition of a custom resource is.

@@ -42,7 +42,6 @@ func (p *planner) checkOutside(created []*object) {
 			p.note(o, Lost, "the namespace owned it, but it is cluster-scoped; revert it afterwards with --exact-key")
 		}
 	}
-	pastVolumes := p.past.all(volumes)
 	written := slices.DeleteFunc(p.now.all(services), func(o *object) bool {
 		old := p.past.byPlace[o.location]
 		return old != nil && bytes.Equal(old.kv.Value, o.kv.Value)
@@ -51,7 +50,7 @@ func (p *planner) checkOutside(created []*object) {
 	for _, o := range created {
 		switch {
 		case o.resource == claims:
-			p.checkVolume(o, pastVolumes)
+			p.checkVolume(o)
 		case o.resource == services && !addressesKnown && len(written) > 0:
 			p.noteRivals(o, "cluster IP and node ports", written)
 		case o.resource == services && mayHaveNodePorts(o):
@@ -91,25 +90,5 @@ func (p *planner) noteRivals(service *object, what string, rivals []*object) {
 	}
 	if len(rivals) > 0 {
 		p.note(service, Check, "compare its %s with the Services written since: %s", what, strings.Join(names, ", "))
-	}
-}
-
-// checkVolume looks for the volume that was bound to claim. A volume that was retained still has the claim's UID, and
-// Kubernetes binds the two again. A deleted volume is not created, because its storage was deleted with it.
-func (p *planner) checkVolume(claim *object, pastVolumes []*object) {
-	if !claim.readable() || slices.ContainsFunc(pastVolumes, func(o *object) bool { return !o.readable() }) {
-		p.note(claim, Check, "it or the volumes are encrypted, so its volume may be gone")
-		return
-	}
-	for _, volume := range pastVolumes {
-		if !volume.mentions(claim.uid) || claimUID(volume.kv.Value) != claim.uid { // the search is cheaper
-			continue
-		}
-		switch live := p.now.byPlace[volume.location]; {
-		case live == nil || live.terminating:
-			p.note(volume, Lost, "the volume was deleted, so the claim %s returns without its data", claim.name)
-		case claimUID(live.kv.Value) != claim.uid:
-			p.note(volume, Check, "it is no longer reserved for the claim %s", claim.name)
-		}
 	}
 }

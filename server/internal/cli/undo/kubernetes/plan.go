@@ -20,6 +20,10 @@ const (
 	Lost Verdict = "lost"
 	// Check is for something that the operator should look at afterwards.
 	Check Verdict = "check"
+	// Save is for a volume whose data Kubernetes is about to delete.
+	Save Verdict = "save"
+	// Blocks is for an object that keeps a terminating namespace from going away.
+	Blocks Verdict = "blocks"
 )
 
 // Note explains what happens to a key.
@@ -51,26 +55,32 @@ type planner struct {
 	outside   map[string]location // cluster-scoped objects by UID
 	fates     map[*object]fate
 	notes     []Note
+	guard     *guard
+	named     map[*object]bool // the live volumes that a note has named
+	stuck     *object          // if set, no workload is created, because it might run this object's finalizer
 }
 
 // Plan returns the keys of past that must be created in now. It never replaces or deletes a key, and creates none
-// outside the namespace except for the Namespace object.
-func Plan(past, now *State) (Rescue, error) {
+// outside the namespace except for the Namespace object. If the namespace is terminating, the plan is for the time when
+// it is gone, and must not be carried out. With insist, it creates objects that the API server may be unable to read.
+func Plan(past, now *State, insist bool) (Rescue, error) {
 	n, self := past.namespace, past.self()
 	switch {
 	case self == nil:
 		return Rescue{}, fmt.Errorf("%s did not exist then: there is no key %s", n, n.Key())
 	case self.terminating:
 		return Rescue{}, fmt.Errorf("%s was already terminating then: go back further", n)
-	case now.self() != nil:
-		if err := n.CheckSettled(now.self().kv); err != nil {
-			return Rescue{}, err
-		}
+	}
+	urgent := now.Urgent()
+	if now.Terminating() {
+		now = now.afterDeletion()
 	}
 	p := &planner{
 		past: past, now: now, byUID: map[string]*object{}, encrypted: map[string]*object{}, fates: map[*object]fate{},
-		outside: map[string]location{},
+		outside: map[string]location{}, named: map[*object]bool{}, notes: urgent,
+		guard: newGuard(past.survey, now.survey, insist),
 	}
+	p.stuck = p.endangeredByWorkloads()
 	for place, m := range past.clusterScoped {
 		if m.readable() {
 			p.outside[m.uid] = place
@@ -86,12 +96,21 @@ func Plan(past, now *State) (Rescue, error) {
 	}
 	created := slices.DeleteFunc(slices.Clone(past.inside), func(o *object) bool { return !p.fate(o).create })
 	p.checkOutside(created)
+	p.checkLeftBehind()
+	p.checkFinalizers(created)
 	if now.self() == nil {
+		if d := p.guard.judge(self.location, self.kv.Value); d.verdict == Lost {
+			return Rescue{}, fmt.Errorf("%s cannot return: %s", n, d.reason)
+		}
 		p.fates[self] = fate{create: true, present: true, depth: depthNamespace}
 		created = append(created, self)
 	}
-	slices.SortStableFunc(p.notes, func(a, b Note) int { return bytes.Compare(a.Key, b.Key) })
-	return Rescue{p.stages(created), p.notes}, nil
+	return Rescue{p.stages(created), sorted(p.notes)}, nil
+}
+
+func sorted(notes []Note) []Note {
+	slices.SortStableFunc(notes, func(a, b Note) int { return bytes.Compare(a.Key, b.Key) })
+	return notes
 }
 
 func (p *planner) note(o *object, v Verdict, format string, args ...any) {
@@ -125,23 +144,46 @@ func (p *planner) decide(o *object) fate {
 		return p.leave(o, Needless, "it was already being deleted")
 	case transient && o.controlled():
 		return p.leave(o, Needless, "its controller creates a new one if it is needed")
+	case live != nil && p.pendingFinalizer(live) != "":
+		return p.leave(o, Lost, "it is being deleted, and waits for %s; remove that without running it, "+
+			"and run the command again", p.pendingFinalizer(live))
 	case live != nil && live.terminating:
 		return p.leave(o, Lost, "an object of this name is being deleted; run the command again when it is gone")
 	case live != nil:
-		return p.leave(o, Taken, "an object of this name exists")
+		return p.keep(o, live)
 	case transient && !o.readable():
 		return p.leave(o, Lost, "it is encrypted; it returns only if a controller creates a new one")
 	case custom && p.past.byPlace[definition] != nil && p.now.byPlace[definition] == nil:
 		return p.leave(o, Lost, "its CustomResourceDefinition is gone; install that and run the command again")
+	case custom && p.now.byPlace[definition] != nil && p.now.byPlace[definition].terminating:
+		return p.leave(o, Lost, "its CustomResourceDefinition is being deleted; run the command again when it is back")
 	case o.resource == services:
 		if address := p.addressTaken(o); address != "" {
 			return p.leave(o, Lost, "another Service has its cluster IP %s now", address)
 		}
 	}
-	if !o.readable() {
-		return fate{create: true, present: true, depth: assumedDepth(o)}
+	f := fate{create: true, present: true, depth: assumedDepth(o)}
+	if o.readable() {
+		f = p.followOwners(o)
 	}
-	return p.followOwners(o)
+	if !f.create {
+		return f
+	}
+	return p.ifSafe(o, f)
+}
+
+// ifSafe returns f, unless creating o could do harm.
+func (p *planner) ifSafe(o *object, f fate) fate {
+	switch d := p.guard.judge(o.location, o.kv.Value); {
+	case d.verdict == Lost:
+		return p.leave(o, Lost, "%s", d.reason)
+	case p.stuck != nil && isWorkload(o):
+		return p.leave(o, Lost, "it is held back, because it might run the pending finalizer of %s/%s",
+			p.stuck.resource, p.stuck.name)
+	case d.verdict != "":
+		p.note(o, d.verdict, "%s", d.reason)
+	}
+	return f
 }
 
 // followOwners creates o after its owners. If none of them returns, the garbage collector would delete it.

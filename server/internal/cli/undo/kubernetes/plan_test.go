@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -22,15 +23,29 @@ func field(number protowire.Number, content string) string {
 
 // asProtobuf encodes an object as the API server stores a built-in one.
 func asProtobuf(m metadata, spec string) string {
+	return envelope("v1", field(1, protobufMeta(m))+field(2, spec))
+}
+
+func envelope(version, object string) string {
+	return "k8s\x00" + field(1, field(1, version)) + field(2, object) + field(3, "")
+}
+
+func protobufMeta(m metadata) string {
 	meta := field(1, "name") + field(3, m.declaredNamespace) + field(5, m.uid) + "\x38\x01"
 	if m.terminating {
 		meta += field(9, "\x08\x01")
+	}
+	if !m.created.IsZero() {
+		meta += field(8, string(protowire.AppendVarint([]byte{8}, uint64(m.created.Unix()))))
+	}
+	for _, finalizer := range m.finalizers {
+		meta += field(14, finalizer)
 	}
 	for _, o := range m.owners {
 		controller := map[bool]string{false: "\x30\x00", true: "\x30\x01"}[o.Controller]
 		meta += field(13, field(1, o.Kind)+field(3, o.Name)+field(4, o.UID)+controller)
 	}
-	return "k8s\x00" + field(1, field(1, "v1")) + field(2, field(1, meta)+field(2, spec)) + field(3, "")
+	return meta
 }
 
 // stored is an object with controllers that are named as their UIDs.
@@ -75,7 +90,7 @@ func (k keys) state(t *testing.T) *State {
 func wantPlan(t *testing.T, past, now keys, want ...string) {
 	t.Helper()
 	past["namespaces/shop"] = stored("shop")
-	rescue, err := Plan(past.state(t), now.state(t))
+	rescue, err := Plan(past.state(t), now.state(t), false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -147,17 +162,18 @@ func TestWhatTheNamespaceOwnsComesAfterIt(t *testing.T) {
 	}
 	const secret, role = "create secrets/shop/shop", "create roles/shop/tenant"
 	const binding, exists = "create rolebindings/shop/tenant", "check namespaces/shop: it exists"
-	wantPlan(t, past, keys{}, secret, "create namespaces/shop", role, binding)
+	const key = "check secrets/shop/shop: it is encrypted with aescbc:v1:key1, and its resource has no live object"
+	wantPlan(t, past, keys{}, secret, "create namespaces/shop", role, binding, key)
 	for _, live := range []string{stored("shop"), encrypted} {
 		wantPlan(t, past, keys{"namespaces/shop": live, "secrets/shop/shop": encrypted}, role, binding, exists)
 	}
 	wantPlan(t, past, keys{"namespaces/shop": stored("newer")}, secret, exists,
 		"lost rolebindings/shop/tenant: its owner",
-		"lost roles/shop/tenant: its owner, Namespace shop, does not return")
+		"lost roles/shop/tenant: its owner, Namespace shop, does not return", key)
 }
 
 func TestAnObjectWhoseClusterScopedOwnerIsGoneIsLost(t *testing.T) {
-	past := keys{}
+	past := keys{"secrets/default/a": encrypted}
 	for _, name := range []string{"deleted", "encrypted", "kept", "leaving", "replaced"} {
 		past["example.com/tenants/"+name], past["roles/shop/"+name] = stored(name), stored("role-"+name, name)
 	}
@@ -207,7 +223,7 @@ func TestEncryptedObjectsAreOrderedByTheirKeys(t *testing.T) {
 		"example.com/dbs/shop/db": encrypted, "secrets/shop/db": encrypted, "deployments/shop/db": stored("app", "db"),
 		"replicasets/shop/db-1": stored("set", "app"), "pods/shop/unknown": encrypted,
 		"persistentvolumeclaims/shop/data": encrypted,
-	}, keys{},
+	}, keys{"example.com/dbs/a/b": encrypted, "secrets/a/b": encrypted, "persistentvolumeclaims/a/b": encrypted},
 		"create example.com/dbs/shop/db deployments/shop/db", "create replicasets/shop/db-1",
 		"create persistentvolumeclaims/shop/data secrets/shop/db", "create namespaces/shop",
 		"check persistentvolumeclaims/shop/data: it or the volumes are encrypted",
@@ -272,19 +288,19 @@ func TestAVolumesClaimIsReadFromProtobufAndJSON(t *testing.T) {
 		volume("first", "claim"): "claim", `{"spec":{"claimRef":{"uid":"claim"}}}`: "claim",
 		stored("unbound"): "", encrypted: "",
 	} {
-		if got := claimUID([]byte(value)); got != want {
+		if got := readBinding([]byte(value)).claimUID; got != want {
 			t.Errorf("%q is reserved for %q, want %q", value, got, want)
 		}
 	}
 }
 
-func TestPlanNeedsAnActivePastAndASettledPresent(t *testing.T) {
-	active, leaving := keys{"namespaces/shop": stored("shop")}, keys{"namespaces/shop": terminating("shop")}
+func TestPlanNeedsAnActivePast(t *testing.T) {
+	leaving := keys{"namespaces/shop": terminating("shop")}
 	for want, states := range map[string][2]keys{
 		"did not exist then": {{}, {}}, "already terminating then": {leaving, {}},
-		"still terminating": {active, leaving},
 	} {
-		if _, err := Plan(states[0].state(t), states[1].state(t)); err == nil || !strings.Contains(err.Error(), want) {
+		_, err := Plan(states[0].state(t), states[1].state(t), false)
+		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
@@ -313,10 +329,13 @@ func TestADeletionBeginsWithItsTimestamp(t *testing.T) {
 }
 
 func TestMetadataIsReadFromProtobufAndJSON(t *testing.T) {
-	want := metadata{"uid", true, []owner{{"Job", "a", "1", true}, {"Node", "b", "2", false}}, "shop"}
+	want := metadata{
+		"uid", true, []owner{{"Job", "a", "1", true}, {"Node", "b", "2", false}}, "shop", []string{"a/b", "c"},
+		time.Date(2029, 1, 1, 0, 0, 0, 0, time.UTC),
+	}
 	inJSON, err := json.Marshal(map[string]any{"metadata": map[string]any{
 		"uid": "uid", "deletionTimestamp": "2030-01-01T00:00:00Z", "ownerReferences": want.owners,
-		"namespace": "shop",
+		"namespace": "shop", "finalizers": want.finalizers, "creationTimestamp": want.created,
 	}})
 	if err != nil {
 		t.Fatal(err)

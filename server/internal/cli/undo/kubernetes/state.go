@@ -2,9 +2,9 @@ package kubernetes
 
 import (
 	"bytes"
-	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -12,7 +12,8 @@ import (
 type object struct {
 	location
 	metadata
-	kv *mvccpb.KeyValue
+	binding // of a volume
+	kv      *mvccpb.KeyValue
 }
 
 // sameAs compares UIDs, or else the encrypted values.
@@ -28,17 +29,20 @@ type State struct {
 	byPlace   map[location]*object
 	// clusterScoped has every such object, without its value, because any of them can be an owner.
 	clusterScoped map[location]metadata
+	survey        *Survey
 }
 
 // Read takes all keys with the namespace's Prefix in key order, and keeps those that Plan needs.
 func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, error) {
 	s := &State{namespace: n, byPlace: map[location]*object{}, clusterScoped: map[location]metadata{}}
+	s.survey = NewSurvey(n.prefix)
 	var otherClusters [][]byte // longer prefixes that have a Namespace object of this name
 	namespaceSuffix := []byte(namespaces + "/" + n.name)
 	for kv, err := range records {
 		if err != nil {
 			return nil, err
 		}
+		s.survey.Add(kv)
 		prefix, found := bytes.CutSuffix(kv.Key, namespaceSuffix)
 		if found && len(prefix) > len(n.prefix) && bytes.HasSuffix(prefix, []byte("/")) {
 			otherClusters = append(otherClusters, prefix)
@@ -48,7 +52,10 @@ func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, err
 		if !ok || place.resource == events || foreign && place.resource != services {
 			continue
 		}
-		o := &object{place, readMetadata(kv.Value), kv}
+		o := &object{location: place, metadata: readMetadata(kv.Value), kv: kv}
+		if place.resource == volumes {
+			o.binding = readBinding(kv.Value)
+		}
 		if place.namespace == "" {
 			s.clusterScoped[place] = o.metadata
 		}
@@ -87,11 +94,13 @@ func (s *State) all(resource string) []*object {
 	return slices.DeleteFunc(slices.Clone(s.outside), func(o *object) bool { return o.resource != resource })
 }
 
-// CheckSettled takes the present record of the Namespace object, which may be nil. It returns an error while Kubernetes
-// is deleting the namespace.
-func (n Namespace) CheckSettled(kv *mvccpb.KeyValue) error {
-	if readMetadata(kv.GetValue()).terminating {
-		return fmt.Errorf("%s is still terminating, so its objects would be deleted again: wait until it is gone", n)
-	}
-	return nil
+// Creation returns the revision that created the Namespace object, which must exist, and its creation timestamp. The
+// latter is zero if the object is encrypted.
+func (s *State) Creation() (revision int64, at time.Time) {
+	return s.self().kv.CreateRevision, s.self().created
+}
+
+// IsSelf reports whether kv is a record of the same Namespace object, which must exist. A revert keeps its UID.
+func (s *State) IsSelf(kv *mvccpb.KeyValue) bool {
+	return s.self().readable() && s.self().uid == readMetadata(kv.GetValue()).uid
 }
