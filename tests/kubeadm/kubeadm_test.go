@@ -112,12 +112,17 @@ func startAPIServer(t *testing.T, program, endpoints string, flags ...string) *p
 	api, err := process.NewAPIServer(program, t.TempDir(), &process.Daemon{Client: endpoints}, flags...)
 	check(t, err)
 	t.Cleanup(api.Kill)
-	err = api.Start(t.Context())
+	runAPIServer(t, api)
+	return api
+}
+
+// runAPIServer starts api, and waits until it is ready.
+func runAPIServer(t *testing.T, api *process.APIServer) {
+	err := api.Start(t.Context())
 	for i := 0; i < 2 && errors.Is(err, context.DeadlineExceeded); i++ { // it needs much CPU time to start
 		err = api.AwaitReady(t.Context())
 	}
 	check(t, err)
-	return api
 }
 
 // changePod follows a procedure whose last line waits for the kubelet to restart the pod.

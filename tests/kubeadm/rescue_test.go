@@ -36,6 +36,8 @@ type controlPlane struct {
 	member      *process.Daemon
 	controllers *process.Daemon // started by createShop
 	archive     string
+	encryption  string // the API server's configuration file
+	dir         string // where the commands of the page run
 }
 
 // controllerManager returns the program beside apiServer. Without one it builds one, which takes minutes.
@@ -51,14 +53,16 @@ func controllerManager(t *testing.T, apiServer string) string {
 	return strings.TrimSpace(string(path))
 }
 
-func startWithControllers(t *testing.T) controlPlane {
+func startWithControllers(t *testing.T, encryption string, controllerFlags ...string) controlPlane {
 	_, apiServer := process.NeedKubeadm(t)
-	c := controlPlane{T: t, archive: t.TempDir()}
+	c := controlPlane{T: t, archive: t.TempDir(), dir: t.TempDir()}
 	c.member = testkit.StartMember(t, "--archive-url="+c.archive)
-	encryption := filepath.Join(t.TempDir(), "encryption.yaml")
-	check(t, os.WriteFile(encryption, []byte(encryptSecrets), 0o600))
-	c.api = startAPIServer(t, apiServer, c.member.Client, "--encryption-provider-config="+encryption)
-	controllers, err := c.api.Component(controllerManager(t, apiServer), "--leader-elect=false", "--kube-api-qps=200")
+	c.encryption = filepath.Join(t.TempDir(), "encryption.yaml")
+	check(t, os.WriteFile(c.encryption, []byte(encryption), 0o600))
+	c.api = startAPIServer(t, apiServer, c.member.Client, "--encryption-provider-config="+c.encryption,
+		"--etcd-compaction-interval=0")
+	controllers, err := c.api.Component(controllerManager(t, apiServer),
+		append(controllerFlags, "--leader-elect=false", "--kube-api-qps=200")...)
 	check(t, err)
 	c.controllers = controllers
 	return c
@@ -66,11 +70,13 @@ func startWithControllers(t *testing.T) controlPlane {
 
 // resource has the fields that the test reads, of any kind of object or list.
 type resource struct {
-	Metadata struct{ Name, UID string }
+	Metadata struct{ Name, Namespace, UID, DeletionTimestamp string }
 	Spec     struct {
-		ClusterIP, VolumeName string
-		Ports                 []struct{ NodePort int }
-		ParentRef             struct{ Namespace, Name string }
+		ClusterIP, VolumeName         string
+		Ports                         []struct{ NodePort int }
+		ClaimRef                      struct{ Namespace, Name, UID string }
+		PersistentVolumeReclaimPolicy string
+		ParentRef                     struct{ Namespace, Name string }
 	}
 	Data   map[string]any
 	Status struct {
@@ -167,19 +173,6 @@ func (c controlPlane) contents() map[string]string {
 	return all
 }
 
-// follow executes a block of docs/undo.md with the test's archive and member, and returns its output and exit status.
-func (c controlPlane) follow(script string) (string, int) {
-	c.Helper()
-	bin := c.TempDir()
-	check(c, os.Symlink(testkit.Sluice(c), filepath.Join(bin, "sluice")))
-	local := strings.NewReplacer("s3://backups/prod", c.archive, "127.0.0.1:2379", c.member.Client)
-	cmd := exec.CommandContext(testkit.Within(c, waitTimeout), "/bin/sh", "-ec", local.Replace(script))
-	cmd.Env = []string{"PATH=" + bin, "TMPDIR=" + c.TempDir()}
-	out, _ := cmd.CombinedOutput()
-	c.Logf("%s%s", script, out)
-	return string(out), cmd.ProcessState.ExitCode()
-}
-
 // deleteShop returns when the namespace is gone and the store is compacted.
 func (c controlPlane) deleteShop(store *clientv3.Client) {
 	c.do(http.MethodDelete, "/api/v1/namespaces/shop", "")
@@ -196,7 +189,7 @@ func (c controlPlane) deleteShop(store *clientv3.Client) {
 
 func TestPageBringsBackANamespaceWhileTheControllersRun(t *testing.T) {
 	longtest.Only(t)
-	blocks, c := readPage(t, "undo.md"), startWithControllers(t)
+	blocks, c := readPage(t, "undo.md"), startWithControllers(t, encryptSecrets)
 	store := testkit.Connect(t, c.member)
 	c.createShop()
 	want := c.contents()
@@ -213,8 +206,9 @@ func TestPageBringsBackANamespaceWhileTheControllersRun(t *testing.T) {
 		t.Fatalf("the preview ended with status %d", code)
 	}
 	const lost = "/registry/services/specs/shop/old: another Service has its cluster IP 10.96.0.99"
-	if out, code := c.follow(blocks["Apply"]); code != 3 || !strings.Contains(out, lost) ||
-		!strings.Contains(out, "; 1 lost") || strings.Contains(out, "Left ") {
+	applied, code := c.follow(blocks["Apply"])
+	if code != 3 || !strings.Contains(applied, lost) || !strings.Contains(applied, "; 1 lost") ||
+		strings.Contains(applied, "Left ") {
 		t.Fatalf("got status %d, want 3 for the one Service whose address was given away", code)
 	}
 
@@ -239,6 +233,11 @@ func TestPageBringsBackANamespaceWhileTheControllersRun(t *testing.T) {
 	if got := c.do(http.MethodGet, "/api/v1/namespaces/shop-eu/services/new", ""); got.Metadata != rival.Metadata {
 		t.Errorf("the Service of shop-eu is %v, want %v", got.Metadata, rival.Metadata)
 	}
+
+	// The page's other procedures share this control plane, which is expensive to start.
+	c.bringBackADefinition(blocks, store)
+	c.takeBack(blocks, applied)
+	c.awaitShopTakenBack(store)
 }
 
 // awaitJobControllerAndCollector gives these two controllers newer work than the rescue, and waits until it is done.
@@ -249,4 +248,21 @@ func (c controlPlane) awaitJobControllerAndCollector() {
 	c.await(pods, "the Job's pod", func(r resource) bool { return len(r.Items) == 1 })
 	c.do(http.MethodDelete, jobs+"/probe?propagationPolicy=Background", "")
 	c.await(pods, "no pod", func(r resource) bool { return len(r.Items) == 0 })
+}
+
+// takeBack follows the page with the output of a revert.
+func (c controlPlane) takeBack(blocks page, output string) {
+	check(c, os.WriteFile(filepath.Join(c.dir, "revert.txt"), []byte(output), 0o600))
+	if _, code := c.follow(blocks["Take the revert back"]); code != 0 {
+		c.Fatalf("taking the revert back ended with status %d", code)
+	}
+}
+
+func (c controlPlane) awaitShopTakenBack(store *clientv3.Client) {
+	for _, resource := range []string{"deployments", "pods", "secrets", "example.com/carts"} {
+		c.awaitKeys(store, "/registry/"+resource+"/shop/", 0)
+	}
+	c.awaitKeys(store, "/registry/namespaces/shop", 1) // shop-eu
+	c.await("/api/v1/persistentvolumes/shop", "a released volume",
+		func(r resource) bool { return r.Status.Phase == "Released" })
 }
