@@ -11,7 +11,19 @@ import (
 
 // Health describes the cluster as this member sees it. It does not wait for peers.
 func (w *Workers) Health() health.Cluster {
-	return health.Describe(roles.Peers(w.stages.Store.Tables().Members.List(), w.Board.Peer, w.connected))
+	peers := w.peers()
+	c := health.Describe(peers)
+	c.FailuresTolerated = health.Tolerated(peers, health.MissingLinks(peers, w.settled))
+	return c
+}
+
+func (w *Workers) peers() []roles.Peer {
+	return roles.Peers(w.stages.Store.Tables().Members.List(), w.Board.Peer, w.connected)
+}
+
+// settled reports whether the peers have had the time to notice that a connected member is there, and to announce it.
+func (w *Workers) settled(id uint64) bool {
+	return id == w.env.ID || time.Since(w.cfg.Network.ActiveSince(id)) > 3*w.env.Election
 }
 
 // PublishHealth announces the member's schedules, and registers its metrics and conditions in place of an earlier

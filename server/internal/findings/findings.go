@@ -106,7 +106,7 @@ func Assess(c Cluster) []Finding {
 		found = append(found, condition.About(m.ID, m.Name, append(m.state(), c.behind(m)...)...)...)
 		for _, own := range m.Conditions {
 			same := func(f condition.Condition) bool { return f.Kind == own.Kind && f.Text == own.Text }
-			if own.Member != "" || !slices.ContainsFunc(found, same) {
+			if !slices.ContainsFunc(found, same) { // several members can report one fact
 				found = append(found, own)
 			}
 		}
