@@ -38,6 +38,7 @@ const (
 	Connections     Kind = "connections"
 	Leases          Kind = "leases"
 	View            Kind = "view"
+	Link            Kind = "link"
 )
 
 // Spec declares a kind.
@@ -77,6 +78,10 @@ var table = []Spec{
 	{
 		Kind: Unreachable, Runbook: "a-member-is-down", Alerts: "SluiceMemberDown SluicePeerUnreachable",
 		Meaning: "A member does not respond.",
+	},
+	{
+		Kind: Link, Runbook: "two-members-are-not-connected",
+		Meaning: "Two live members are not connected to each other.",
 	},
 	{
 		Kind: Alarm, Runbook: "nospace", Alerts: "SluiceNoSpaceAlarm SluiceCorruptAlarm",

@@ -173,6 +173,11 @@ func conditionFaults() []fault {
 		{name: "few connections are left", kind: "connections", alert: "SluiceConnectionsNearLimit", inject: holdConnections},
 		{name: "leases expire late", kind: "leases", alert: "SluiceLeasesOverdue", inject: delayRevocations},
 		{name: "a view is leaked", kind: "view", alert: "SluiceViewHeld", after: 5 * time.Minute, inject: leakView},
+		{name: "the followers are not connected", kind: "link", alert: "SluiceWarning", inject: cutFollowers},
+		{
+			name: "a missing link uses up the tolerance", kind: "no-failure-tolerated", alert: "SluiceNoFailureTolerated",
+			inject: cutFollowers,
+		},
 	}
 }
 
@@ -438,4 +443,11 @@ func leakView(t *testing.T, l *lab) func() {
 	_, err = testkit.Connect(t, l.last).HashKV(testkit.Within(t, patience), l.last.Client, 0)
 	testkit.Check(t, err)
 	return undo
+}
+
+func cutFollowers(t *testing.T, l *lab) func() {
+	l.lead(t, l.first)
+	l.Links.Cut(l.Members[1].Name, l.last.Name)
+	l.Links.Cut(l.last.Name, l.Members[1].Name)
+	return l.Links.Heal
 }

@@ -1,9 +1,11 @@
 package recovery
 
 import (
+	"cmp"
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/text"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/health"
 	"sluice/runtime/internal/recovery/roles"
@@ -39,6 +41,7 @@ func (w *Workers) PublishHealth() {
 	w.cfg.Metrics.Registry().Unregister(collector)
 	w.cfg.Metrics.Registry().MustRegister(collector)
 
+	w.env.Conditions.Probe("links", w.missingLinks)
 	started := time.Now()
 	w.env.Conditions.Probe("jobs", func() []condition.Condition {
 		size, _ := w.stages.Store.Size()
@@ -47,4 +50,19 @@ func (w *Workers) PublishHealth() {
 			HasLeader: w.stages.Member.Leader() != 0, AllScrub: w.Health().Unknown == 0,
 		}.Conditions(time.Now())
 	})
+}
+
+// missingLinks reports the links that are down between other members. It reads their announcements, so it also covers
+// older members.
+func (w *Workers) missingLinks() (found []condition.Condition) {
+	names := map[uint64]string{}
+	for _, m := range w.stages.Store.Tables().Members.List() {
+		names[m.ID] = cmp.Or(m.Name, text.Hex(m.ID))
+	}
+	for _, l := range health.MissingLinks(w.peers(), w.settled) {
+		c := condition.Link.Warn("%s is not connected to %s, although both are running.", names[l.From], names[l.To])
+		c.Member = text.Hex(l.From)
+		found = append(found, c)
+	}
+	return found
 }
