@@ -25,7 +25,7 @@ type fault struct {
 	name string
 	// covers lists the workers, the settings (--name) and the faults of bench/outage (outage:name) that fail like this.
 	covers      string
-	kind, alert string        // of the finding, and the alert's name
+	kind, alert string        // of the finding, and the alert's name; none if only sluice status can know
 	pageKind    string        // if the page shows another kind
 	own         bool          // only the last member's own status can have the finding
 	after       time.Duration // that the fault must last before it is shown, beyond a few seconds

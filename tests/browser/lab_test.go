@@ -28,6 +28,7 @@ type lab struct {
 	dir         string // has the archive and the files of last, named after their settings
 	ca          *process.Identity
 	delaySyncs  func(time.Duration) // of last
+	stray       string              // a further endpoint for sluice status, if any
 
 	page   *tab
 	alerts prometheus

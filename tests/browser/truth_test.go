@@ -72,7 +72,8 @@ func TestStatusTellsTheTruth(t *testing.T) {
 // status runs sluice status against d, and returns the kinds of its findings.
 func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kinds []string, report string) {
 	t.Helper()
-	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", d.Client, "-o", "json").Output()
+	endpoints := strings.TrimSuffix(d.Client+","+l.stray, ",")
+	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", endpoints, "-o", "json").Output()
 	var status struct{ Findings []struct{ Kind, Text string } }
 	if err := json.Unmarshal(out, &status); err != nil {
 		return []string{"no output"}, err.Error()
@@ -91,7 +92,7 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 	wait := testkit.Wait{Limit: f.after + patience, Pause: 200 * time.Millisecond, Attempt: patience}
 	wait.Until(t, func(ctx context.Context) error {
 		names, err := l.alerts.firing(ctx)
-		if !slices.Contains(names, f.alert) && !slices.Contains(names, f.alert+" "+f.kind) {
+		if f.alert != "" && !slices.Contains(names, f.alert) && !slices.Contains(names, f.alert+" "+f.kind) {
 			return cmp.Or(err, fmt.Errorf("the alerts are %q, want %s", names, f.alert))
 		}
 		return nil
@@ -106,6 +107,9 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 		}
 		return nil
 	})
+	if f.alert == "" { // no member knows of the fault
+		return
+	}
 	mustAwait(t, l.page, fmt.Sprintf(`document.querySelector(
 		"#verdict:is([data-level=warn], [data-level=bad]) [data-kind=%s]") !== null`, cmp.Or(f.pageKind, f.kind)))
 }
