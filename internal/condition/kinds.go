@@ -39,6 +39,8 @@ const (
 	Leases          Kind = "leases"
 	View            Kind = "view"
 	Link            Kind = "link"
+	OtherCluster    Kind = "other-cluster"
+	Endpoint        Kind = "endpoint"
 )
 
 // Spec declares a kind.
@@ -55,6 +57,10 @@ type Spec struct {
 
 // table is in the order in which conditions of one level are shown: causes come before their symptoms.
 var table = []Spec{
+	{
+		Kind: OtherCluster, Runbook: "an-endpoint-fails-or-belongs-to-another-cluster", Compared: true,
+		Meaning: "An endpoint of `sluice status` belongs to another cluster, or to a copy of this one.",
+	},
 	{
 		Kind: PeerURL, Runbook: "a-peer-url-matches-no-listener", Alerts: "SluicePeerURLMismatch",
 		Meaning: "A member listens at none of its stored peer URLs. Only the scheme and port are compared.",
@@ -82,6 +88,10 @@ var table = []Spec{
 	{
 		Kind: Link, Runbook: "two-members-are-not-connected",
 		Meaning: "Two live members are not connected to each other.",
+	},
+	{
+		Kind: Endpoint, Runbook: "an-endpoint-fails-or-belongs-to-another-cluster", Compared: true,
+		Meaning: "An endpoint of `sluice status` fails.",
 	},
 	{
 		Kind: Alarm, Runbook: "nospace", Alerts: "SluiceNoSpaceAlarm SluiceCorruptAlarm",

@@ -178,6 +178,12 @@ func conditionFaults() []fault {
 			name: "a missing link uses up the tolerance", kind: "no-failure-tolerated", alert: "SluiceNoFailureTolerated",
 			inject: cutFollowers,
 		},
+		{name: "an endpoint is dead", kind: "endpoint", inject: stray(func(*testing.T, *lab, *process.Daemon) {})},
+		{
+			name: "an endpoint is another cluster", kind: "other-cluster",
+			inject: stray(func(t *testing.T, _ *lab, d *process.Daemon) { testkit.Start(t, d) }),
+		},
+		{name: "an endpoint is a copy", kind: "other-cluster", inject: stray(startCopy)},
 	}
 }
 
@@ -450,4 +456,23 @@ func cutFollowers(t *testing.T, l *lab) func() {
 	l.Links.Cut(l.Members[1].Name, l.last.Name)
 	l.Links.Cut(l.last.Name, l.Members[1].Name)
 	return l.Links.Heal
+}
+
+// stray gives sluice status the endpoint of a further member, which start may run.
+func stray(start func(*testing.T, *lab, *process.Daemon)) injection {
+	return func(t *testing.T, l *lab) func() {
+		d := testkit.Member(t, testkit.Sluice(t))
+		start(t, l, d)
+		l.stray = d.Client
+		return func() { l.stray = "" }
+	}
+}
+
+// startCopy makes d a cluster with the lab's cluster ID, and with the member ID of its last member.
+func startCopy(t *testing.T, l *lab, d *process.Daemon) {
+	l.last.Kill()
+	testkit.Check(t, os.CopyFS(filepath.Join(d.Dir, "member"), os.DirFS(filepath.Join(l.last.Dir, "member"))))
+	testkit.Check(t, l.last.Spawn())
+	d.Extra = append(d.Extra, "--force-new-cluster")
+	testkit.Start(t, d)
 }

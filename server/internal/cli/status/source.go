@@ -3,24 +3,33 @@ package status
 import (
 	"context"
 	"errors"
+	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 )
 
-// hedgeAfter is how long an endpoint may take before the next one is tried as well.
-const hedgeAfter = 500 * time.Millisecond
-
-// source fetches a cluster's figures from the first member that responds.
+// source fetches a cluster's figures from every endpoint.
 type source struct {
-	clients []*adminclient.Client // one for each endpoint; the last one that responded is first
+	clients []*adminclient.Client // one for each endpoint
 	timeout time.Duration
+}
+
+// response is what one endpoint has said.
+type response struct {
+	endpoint, host string
+	report         *admin.Cluster // nil after an error
+	err            error
+	cluster, self  string // hexadecimal IDs; empty if unknown. etcd gives them too.
 }
 
 func newSource(t adminclient.Target, timeout time.Duration) (*source, error) {
@@ -45,57 +54,160 @@ func (s *source) close() {
 	}
 }
 
-// fetch returns the cluster with its findings. If no member responds, that is the only finding.
+// fetch returns the cluster as the first working endpoint sees it, with findings about the other endpoints. If none
+// works, that is the only finding.
 func (s *source) fetch(ctx context.Context) *pipeline.Cluster {
-	report, err := s.first(ctx)
-	if err != nil {
-		text := "No member has reported the cluster's status: " + strings.ReplaceAll(err.Error(), "\n", "; ")
-		return &pipeline.Cluster{At: time.Now(), Members: []pipeline.Member{}, Findings: []pipeline.Finding{
-			{Level: condition.Bad, Kind: condition.Unreachable, Text: redact.Text(text)},
-		}}
+	c := merge(s.askAll(ctx))
+	if slices.ContainsFunc(c.Findings, func(f pipeline.Finding) bool { return f.Kind == condition.OtherCluster }) {
+		return merge(s.askAll(ctx)) // a restart or a new member between two responses looks like a copy
 	}
-	c := report.Cluster
+	return c
+}
+
+func (s *source) askAll(ctx context.Context) []response {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	responses := make([]response, len(s.clients))
+	var requests sync.WaitGroup
+	for i, client := range s.clients {
+		requests.Go(func() { responses[i] = ask(ctx, client) })
+	}
+	requests.Wait()
+	return responses
+}
+
+func ask(ctx context.Context, client *adminclient.Client) response {
+	r := response{endpoint: redact.Text(strings.Join(client.Target.Endpoints, "")), host: client.Used.Host()}
+	r.report, r.err = client.Cluster(ctx)
+	if r.err == nil {
+		r.cluster, r.self = r.report.Cluster.ID, r.report.Cluster.Self
+	} else if errors.Is(r.err, adminclient.ErrUnsupported) && !client.Used.Socket {
+		type header struct {
+			Cluster uint64 `json:"cluster_id,string"`
+			Member  uint64 `json:"member_id,string"`
+		}
+		status, err := adminclient.Send[struct{ Header header }](
+			ctx, client.Used, http.MethodPost, "/v3/maintenance/status", []byte("{}"))
+		if err == nil && status.Header.Cluster != 0 {
+			r.cluster, r.self = text.Hex(status.Header.Cluster), text.Hex(status.Header.Member)
+		}
+	}
+	return r
+}
+
+func merge(responses []response) *pipeline.Cluster {
+	i := slices.IndexFunc(responses, func(r response) bool { return r.err == nil })
+	if i < 0 {
+		var failures []string
+		for _, r := range responses {
+			failures = append(failures, r.failure())
+		}
+		f := condition.Unreachable.Bad("No member has reported the cluster's status: %s", strings.Join(failures, "; "))
+		return &pipeline.Cluster{
+			At: time.Now(), Members: []pipeline.Member{}, Findings: []pipeline.Finding{pipeline.Finding(f)},
+		}
+	}
+	first := responses[i]
+	c := first.report.Cluster
 	for i := range c.Members { // an older member lists the client URLs only here
-		if m, urls := &c.Members[i], report.ClientURLs[c.Members[i].ID]; m.ClientURL == "" && len(urls) > 0 {
+		if m, urls := &c.Members[i], first.report.ClientURLs[c.Members[i].ID]; m.ClientURL == "" && len(urls) > 0 {
 			m.ClientURL = redact.Text(urls[0])
 		}
 	}
 	c.Findings, c.Summary = c.Assess()
+	var list []condition.Condition
+	for _, f := range c.Findings {
+		list = append(list, condition.Condition(f))
+	}
+	for _, r := range slices.Delete(responses, i, i+1) {
+		found := r.judge(first)
+		list = append(list, found...)
+		if r.err == nil && (len(found) == 0 || found[0].Kind != condition.OtherCluster) {
+			list = r.addOwn(list, c)
+		}
+	}
+	condition.Sort(list)
+	if c.Findings = findings.From(list); len(list) > 0 {
+		c.Summary = ""
+	}
 	return c
 }
 
-// first returns the first response. A member that hangs delays the others by hedgeAfter only.
-func (s *source) first(ctx context.Context) (*admin.Cluster, error) {
-	type response struct {
-		client int
-		report *admin.Cluster
-		err    error
+func (r response) failure() string { return redact.Text(strings.ReplaceAll(r.err.Error(), "\n", "; ")) }
+
+// judge compares an endpoint with the one whose view is shown.
+func (r response) judge(first response) []condition.Condition {
+	const split = "Clients that use both write to separate stores."
+	switch {
+	case r.err != nil && r.cluster == "":
+		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m pipeline.Member) bool {
+			return strings.HasSuffix(m.ClientURL, "://"+r.host)
+		})
+		return condition.If(!listed || !errors.Is(r.err, adminclient.ErrUnsupported), // else etcd without its gateway
+			condition.Endpoint.Bad("The endpoint %s fails: %s", r.endpoint, r.failure()))
+	case r.cluster != first.cluster:
+		return condition.If(true, condition.OtherCluster.Bad("%s belongs to the cluster %s, but %s to %s. %s",
+			r.endpoint, r.cluster, first.endpoint, first.cluster, split))
+	case r.separateFrom(first) || first.separateFrom(r):
+		return condition.If(true, condition.OtherCluster.Bad("%s and %s have the same cluster ID, but belong to "+
+			"separate clusters: one is a restored copy. %s", r.endpoint, first.endpoint, split))
 	}
-	var requests sync.WaitGroup
-	defer requests.Wait()
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	responses, failures := make(chan response, len(s.clients)), make([]error, len(s.clients))
-	for sent, received := 0, 0; received < len(s.clients); {
-		var hedge <-chan time.Time
-		if i := sent; i < len(s.clients) {
-			client := s.clients[i]
-			requests.Go(func() {
-				report, err := client.Cluster(ctx)
-				responses <- response{i, report, err}
-			})
-			sent, hedge = sent+1, time.After(hedgeAfter)
-		}
-		select {
-		case <-hedge:
-		case r := <-responses:
-			if r.err == nil {
-				s.clients[0], s.clients[r.client] = s.clients[r.client], s.clients[0]
-				return r.report, nil
-			}
-			failures[r.client] = r.err
-			received++
+	return condition.If(r.err == nil && r.report.Cluster.Leader == "" && first.report.Cluster.Leader != "",
+		condition.Endpoint.Bad("The endpoint %s knows no leader.", r.endpoint).See("there-is-no-leader"))
+}
+
+// separateFrom reports whether r's cluster lacks the other's member, or has another process for one of its member IDs.
+func (r response) separateFrom(other response) bool {
+	if r.report == nil {
+		return false
+	}
+	if c := r.report.Cluster; c.Leader != "" && memberOf(c, other.self) == nil { // without a leader, its list may be old
+		return true
+	}
+	if other.report == nil {
+		return false
+	}
+	for id, a := range r.report.Tuning {
+		if b := other.report.Tuning[id]; a != nil && b != nil && a.Instance != b.Instance {
+			return true
 		}
 	}
-	return nil, errors.Join(failures...)
+	return false
+}
+
+// addOwn replaces what the shown cluster has heard from r's member with that member's own list. It is there even if
+// the peers cannot reach the member, and it may name keys.
+func (r response) addOwn(list []condition.Condition, shown *pipeline.Cluster) []condition.Condition {
+	same := func(f pipeline.Finding) func(condition.Condition) bool {
+		return func(c condition.Condition) bool { return c.Kind == f.Kind && c.Text == f.Text }
+	}
+	own := conditionsOf(r.report.Cluster, r.self)
+	if own == nil { // an older member
+		return list
+	}
+	for _, f := range conditionsOf(shown, r.self) {
+		if f.Member == r.self {
+			list = slices.DeleteFunc(list, same(f))
+		}
+	}
+	for _, f := range own {
+		if !slices.ContainsFunc(list, same(f)) {
+			list = append(list, condition.Condition(f))
+		}
+	}
+	return list
+}
+
+func memberOf(c *pipeline.Cluster, id string) *pipeline.Member {
+	if i := slices.IndexFunc(c.Members, func(m pipeline.Member) bool { return m.ID == id }); i >= 0 {
+		return &c.Members[i]
+	}
+	return nil
+}
+
+func conditionsOf(c *pipeline.Cluster, id string) []pipeline.Finding {
+	if m := memberOf(c, id); m != nil && m.Figures != nil {
+		return m.Figures.Conditions
+	}
+	return nil
 }
