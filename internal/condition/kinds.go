@@ -41,6 +41,7 @@ const (
 	Link            Kind = "link"
 	OtherCluster    Kind = "other-cluster"
 	Endpoint        Kind = "endpoint"
+	PeerCertificate Kind = "peer-certificate"
 )
 
 // Spec declares a kind.
@@ -146,6 +147,10 @@ var table = []Spec{
 	{
 		Kind: Defrag, Runbook: "a-volume-is-nearly-full", Alerts: "SluiceDefragPostponed",
 		Meaning: "A volume lacks room for `--auto-defrag`.",
+	},
+	{
+		Kind: PeerCertificate, Runbook: "peers-would-reject-a-certificate",
+		Meaning: "A member's peer certificate does not verify against its peer CA, or lacks its host.",
 	},
 	{
 		Kind: Credential, Runbook: "a-certificate-expires-or-does-not-load",

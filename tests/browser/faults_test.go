@@ -184,6 +184,14 @@ func conditionFaults() []fault {
 			inject: stray(func(t *testing.T, _ *lab, d *process.Daemon) { testkit.Start(t, d) }),
 		},
 		{name: "an endpoint is a copy", kind: "other-cluster", inject: stray(startCopy)},
+		{
+			name: "a peer certificate is from the wrong CA", kind: "peer-certificate", alert: "SluiceWarning",
+			inject: renewWrongly("peer-"),
+		},
+		{
+			name: "a peer client certificate is from the wrong CA", kind: "peer-certificate", alert: "SluiceWarning",
+			inject: renewWrongly("peer-client-"),
+		},
 	}
 }
 
@@ -475,4 +483,15 @@ func startCopy(t *testing.T, l *lab, d *process.Daemon) {
 	testkit.Check(t, l.last.Spawn())
 	d.Extra = append(d.Extra, "--force-new-cluster")
 	testkit.Start(t, d)
+}
+
+// renewWrongly adds a TLS listener for peers, and then replaces the certificate whose settings start with prefix.
+func renewWrongly(prefix string) injection {
+	return func(t *testing.T, l *lab) func() {
+		undo := l.restart(t, "--listen-peer-urls="+l.last.Peer+",https://"+process.NeedAddress(t))
+		l.awaitClear(t)
+		wrong := process.NewCA(t, "other").Issue(t, "member")
+		undo = then(l.replace(t, prefix+"cert-file", string(wrong.CertPEM)), undo)
+		return then(l.replace(t, prefix+"key-file", string(wrong.KeyPEM)), undo)
+	}
 }

@@ -1,7 +1,15 @@
 package daemon
 
 import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net/url"
+	"slices"
+
 	"sluice/internal/condition"
+	"sluice/server/config"
 	"sluice/server/internal/findings"
 )
 
@@ -14,6 +22,9 @@ func (d *Daemon) reportConditions() {
 	set.Probe("peer-url", func() []condition.Condition { return findings.PeerURL(d.peerURLMismatch()) })
 	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
 	set.Probe("telemetry", func() []condition.Condition { return findings.Telemetry(d.telemetryLosses()) })
+	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
+		set.Probe("peer-certificate", func() []condition.Condition { return d.checkPeerCertificates(listener) })
+	}
 }
 
 func errorText(err error) string {
@@ -21,4 +32,45 @@ func errorText(err error) string {
 		return ""
 	}
 	return err.Error()
+}
+
+// checkPeerCertificates judges this member's certificates as a peer with the same CA file would. Established
+// connections hide a bad renewal until the next restart. It only warns, because the peers may trust other CAs.
+func (d *Daemon) checkPeerCertificates(listener *tls.Config) []condition.Condition {
+	dialer := d.dialTLS.Config()
+	if dialer.InsecureSkipVerify || !slices.ContainsFunc(d.cfg.ListenPeerURLs, config.Secure) {
+		return nil
+	}
+	files := d.cfg.PeerTLS
+	served, _ := listener.GetCertificate(nil) // neither callback fails
+	file, err := files.CertFile, verifyChain(served, dialer.RootCAs, x509.ExtKeyUsageServerAuth)
+	for _, m := range d.member.Tables().Members.List() {
+		for _, stored := range m.PeerURLs {
+			if u, bad := url.Parse(stored); m.ID == d.member.MemberID() && bad == nil && u.Scheme == "https" {
+				err = cmp.Or(err, served.Leaf.VerifyHostname(cmp.Or(dialer.ServerName, u.Hostname())))
+			}
+		}
+	}
+	if err == nil && listener.ClientAuth == tls.RequireAndVerifyClientCert {
+		presented, _ := dialer.GetClientCertificate(nil)
+		file = cmp.Or(files.ClientCertFile, file)
+		err = verifyChain(presented, dialer.RootCAs, x509.ExtKeyUsageClientAuth)
+	}
+	return condition.If(err != nil, condition.PeerCertificate.Warn("Peers would reject %s of {member}: %v. "+
+		"Restart no member until this is corrected.", file, err))
+}
+
+// verifyChain ignores an expiry, which has a condition of its own.
+func verifyChain(cert *tls.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage) error {
+	options := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	for _, der := range cert.Certificate[1:] {
+		if intermediate, err := x509.ParseCertificate(der); err == nil {
+			options.Intermediates.AddCert(intermediate)
+		}
+	}
+	_, err := cert.Leaf.Verify(options)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return nil
+	}
+	return err
 }
