@@ -187,7 +187,7 @@ groups:
         labels: {severity: warning, finding: credential}
         annotations:
           summary: "{{ $labels.file }} of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
-          description: Replace the file; no restart is needed. For a bundle, this is its first certificate to expire.
+          description: Replace the file; no restart is needed. For a bundle, sluice status names the certificate.
           runbook: docs/runbooks.md#a-certificate-expires-or-does-not-load
       - alert: SluiceCredentialReloadFailing
         expr: sluice_credential_reload_failing == 1

@@ -24,7 +24,10 @@ const (
 )
 
 // validity is the period in which a credential is valid. It is zero for one that does not expire.
-type validity struct{ from, until time.Time }
+type validity struct {
+	from, until time.Time
+	subject     string // of the certificate that sets the period, if its file has several
+}
 
 func (v validity) includes(t time.Time) bool { return !t.Before(v.from) && !t.After(v.until) }
 
@@ -76,6 +79,13 @@ func (c *credential[T]) poll() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refresh(c.status.err != nil)
+}
+
+// inForce is like current, but does not check the files.
+func (c *credential[T]) inForce() *T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.value
 }
 
 func (c *credential[T]) describe() status {

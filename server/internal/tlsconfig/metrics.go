@@ -25,7 +25,7 @@ func (s *Set) Collector() prometheus.Collector {
 		set:   s,
 		start: desc("start_timestamp_seconds", "When the credential in force became valid, in Unix time."),
 		expiry: desc("expiry_timestamp_seconds",
-			"When the credential in force expires, in Unix time. For a chain or bundle, the earliest expiry."),
+			"When the credential in force expires, in Unix time. For a chain or bundle, the earliest one in use."),
 		failing: desc("reload_failing", "1 if the file is unreadable or invalid, so that its content is not in force."),
 	}
 }
@@ -58,17 +58,21 @@ type State struct {
 	Kind, File  string
 	From, Until time.Time // the validity of the version in force; zero if it has none
 	Failing     bool      // the file's content is not in force
+	Subject     string    // of the certificate that sets the validity, if the file has several
 }
 
 // States returns the state of each file, sorted by name.
 func (s *Set) States() []State {
 	all, _ := s.snapshot()
 	states := make(map[[2]string]State)
-	for _, credential := range all {
-		st := credential.describe()
+	for _, c := range all {
+		st := c.describe()
+		if cas, ok := c.(*credential[bundle]); ok {
+			st.validity = s.validityInUse(cas.inForce(), time.Now())
+		}
 		file := strings.ToValidUTF8(st.file, "?")
 		if key := [2]string{st.kind, file}; !states[key].Failing { // a file with several uses fails if one of them does
-			states[key] = State{st.kind, file, st.validity.from, st.validity.until, st.err != nil}
+			states[key] = State{st.kind, file, st.validity.from, st.validity.until, st.err != nil, st.validity.subject}
 		}
 	}
 	return slices.SortedFunc(maps.Values(states), func(a, b State) int {

@@ -15,6 +15,7 @@ var errNoCertificate = errors.New("contains no certificate")
 // keyPair is a certificate chain with its key.
 type keyPair struct {
 	tls.Certificate
+	chain    []*x509.Certificate
 	validity validity
 }
 
@@ -29,14 +30,14 @@ func parseKeyPair(contents [][]byte, old *keyPair) (*keyPair, validity, error) {
 	if cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0]); err != nil { // GODEBUG can leave Leaf unset
 		return nil, validity{}, err
 	}
-	pair := &keyPair{Certificate: cert, validity: firstToExpire(chain)}
+	pair := &keyPair{Certificate: cert, chain: chain, validity: firstToExpire(chain)}
 	if old == nil {
 		return pair, pair.validity, nil
 	}
 	if damaged > 0 {
 		return nil, validity{}, damageError(damaged)
 	}
-	leaf := validity{cert.Leaf.NotBefore, cert.Leaf.NotAfter}
+	leaf := validity{from: cert.Leaf.NotBefore, until: cert.Leaf.NotAfter}
 	if now := time.Now(); !leaf.includes(now) && old.validity.includes(now) {
 		return nil, validity{}, fmt.Errorf("certificate is valid only from %s to %s",
 			leaf.from.Format(time.RFC3339), leaf.until.Format(time.RFC3339))
@@ -56,6 +57,7 @@ func parseAnonymousKeyPair(contents [][]byte, old *keyPair) (*keyPair, validity,
 // bundle is the content of a CA file.
 type bundle struct {
 	pool    *x509.CertPool
+	certs   []*x509.Certificate
 	damaged int // certificates that were skipped
 }
 
@@ -69,7 +71,7 @@ func parseBundle(contents [][]byte, old *bundle) (*bundle, validity, error) {
 	if old != nil && damaged > old.damaged {
 		return nil, validity{}, damageError(damaged)
 	}
-	b := &bundle{pool: x509.NewCertPool(), damaged: damaged}
+	b := &bundle{pool: x509.NewCertPool(), certs: certs, damaged: damaged}
 	for _, cert := range certs {
 		b.pool.AddCert(cert)
 	}
@@ -101,8 +103,11 @@ func parseCertificates(text []byte) (certs []*x509.Certificate, damaged int) {
 func firstToExpire(certs []*x509.Certificate) (v validity) {
 	for i, cert := range certs {
 		if i == 0 || cert.NotAfter.Before(v.until) {
-			v = validity{cert.NotBefore, cert.NotAfter}
+			v = validity{cert.NotBefore, cert.NotAfter, cert.Subject.String()}
 		}
+	}
+	if len(certs) == 1 {
+		v.subject = ""
 	}
 	return v
 }
@@ -119,5 +124,5 @@ func parseRevocations(contents [][]byte, _ *revocations) (*revocations, validity
 	for _, entry := range list.RevokedCertificateEntries {
 		serials[entry.SerialNumber.String()] = struct{}{}
 	}
-	return &serials, validity{list.ThisUpdate, list.NextUpdate}, nil
+	return &serials, validity{from: list.ThisUpdate, until: list.NextUpdate}, nil
 }

@@ -40,6 +40,7 @@ type Set struct {
 	byName   map[string]followed
 	all      []followed
 	renewals []*renewal
+	uses     map[string]use // by the CA's DER encoding; bounded by the CAs that were ever trusted
 	stop     func()
 }
 

@@ -105,19 +105,23 @@ func Client(o Options, skipVerify bool) (*tls.Config, error) {
 // and then the CRL, for resumed sessions too.
 func (s *Set) baseConfig(o Options) *tls.Config {
 	cfg := &tls.Config{
-		MinVersion:       max(o.MinVersion, tls.VersionTLS12),
-		MaxVersion:       o.MaxVersion,
-		CipherSuites:     o.CipherSuites,
-		VerifyConnection: o.checkAllowed,
+		MinVersion:   max(o.MinVersion, tls.VersionTLS12),
+		MaxVersion:   o.MaxVersion,
+		CipherSuites: o.CipherSuites,
 	}
+	var list *credential[revocations]
 	if o.CRLFile != "" {
-		list := s.revocations(o.CRLFile)
-		cfg.VerifyConnection = func(st tls.ConnectionState) error {
-			if err := o.checkAllowed(st); err != nil {
-				return err
-			}
-			return checkRevoked(list, st.PeerCertificates)
+		list = s.revocations(o.CRLFile)
+	}
+	cfg.VerifyConnection = func(st tls.ConnectionState) error {
+		err := o.checkAllowed(st)
+		if err == nil && list != nil {
+			err = checkRevoked(list, st.PeerCertificates)
 		}
+		if err == nil {
+			s.noteUse(st.VerifiedChains)
+		}
+		return err
 	}
 	return cfg
 }
