@@ -26,6 +26,7 @@ type fault struct {
 	// covers lists the workers, the settings (--name) and the faults of bench/outage (outage:name) that fail like this.
 	covers      string
 	kind, alert string        // of the finding, and the alert's name; none if only sluice status can know
+	text        string        // a part of the finding, if it matters
 	pageKind    string        // if the page shows another kind
 	own         bool          // only the last member's own status can have the finding
 	after       time.Duration // that the fault must last before it is shown, beyond a few seconds
@@ -191,6 +192,10 @@ func conditionFaults() []fault {
 		{
 			name: "a peer client certificate is from the wrong CA", kind: "peer-certificate", alert: "SluiceWarning",
 			inject: renewWrongly("peer-client-"),
+		},
+		{
+			name: "the CA in use expires beside a retired one", kind: "credential", alert: "SluiceCredentialExpiring",
+			text: "CN=ending", inject: rotateToEndingCA,
 		},
 	}
 }
@@ -494,4 +499,16 @@ func renewWrongly(prefix string) injection {
 		undo = then(l.replace(t, prefix+"cert-file", string(wrong.CertPEM)), undo)
 		return then(l.replace(t, prefix+"key-file", string(wrong.KeyPEM)), undo)
 	}
+}
+
+// rotateToEndingCA first checks that an expired CA is no finding while nothing uses it.
+func rotateToEndingCA(t *testing.T, l *lab) func() {
+	now := time.Now()
+	retired := process.NewIdentity(t, nil, "retired", now.Add(-24*time.Hour), now.Add(-time.Hour))
+	ending := process.NewIdentity(t, nil, "ending", now.Add(-24*time.Hour), now.Add(time.Hour))
+	undo := l.replace(t, "trusted-ca-file", string(slices.Concat(retired.CertPEM, ending.CertPEM, l.ca.CertPEM)))
+	l.staysQuiet(t, 4*time.Second)
+	own := ending.Issue(t, "member")
+	undo = then(l.replace(t, "cert-file", string(own.CertPEM)), undo)
+	return then(l.replace(t, "key-file", string(own.KeyPEM)), undo)
 }

@@ -102,8 +102,9 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 		asked = l.last
 	}
 	wait.Until(t, func(ctx context.Context) error {
-		if kinds, report := l.status(ctx, t, asked); !slices.Contains(kinds, f.kind) {
-			return fmt.Errorf("sluice status has no finding %s: %s", f.kind, report)
+		kinds, report := l.status(ctx, t, asked)
+		if !slices.Contains(kinds, f.kind) || !strings.Contains(report, f.text) {
+			return fmt.Errorf("sluice status has no finding %s with %q: %s", f.kind, f.text, report)
 		}
 		return nil
 	})

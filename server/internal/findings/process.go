@@ -55,6 +55,7 @@ func Ignored(list []IgnoredSetting) (found []condition.Condition) {
 // Credential is the state of a certificate, CA, revocation list or key file.
 type Credential struct {
 	File    string    `json:"file"`
+	Subject string    `json:"subject,omitempty"` // of the certificate that expires at Until, if the file has several
 	Failing bool      `json:"failing,omitempty"` // the file's content is not in force
 	Until   time.Time `json:"until,omitzero"`
 	// Left and Lifetime are in seconds, by the member's clock. Both are 0 if the credential does not expire.
@@ -72,14 +73,18 @@ func (c Credential) expiring() bool {
 func Credentials(list []Credential) (found []condition.Condition) {
 	for _, c := range list {
 		left := time.Duration(c.Left * float64(time.Second))
+		what := c.File
+		if c.Subject != "" {
+			what = "The certificate " + c.Subject + " in " + c.File
+		}
 		switch {
 		case c.expiring() && left <= 0:
-			found = append(found, condition.Credential.Bad("%s of {member} expired %s ago.", c.File, text.Duration(-left)))
+			found = append(found, condition.Credential.Bad("%s of {member} expired %s ago.", what, text.Duration(-left)))
 		case c.Failing:
 			found = append(found,
 				condition.Credential.Warn("{member} cannot load %s, so a restart may fail. Its log has the reason.", c.File))
 		case c.expiring():
-			found = append(found, condition.Credential.Warn("%s of {member} expires in %s.", c.File, text.Duration(left)))
+			found = append(found, condition.Credential.Warn("%s of {member} expires in %s.", what, text.Duration(left)))
 		}
 	}
 	return found
