@@ -25,6 +25,9 @@ type Spec struct {
 	Tunable bool
 	// Secret keeps the value out of logs.
 	Secret bool
+	// Shared says that all members must have the same value, because the cluster's behaviour would otherwise depend on
+	// which one leads or responds. A difference is a finding. Its checksum is public, so it must not be Secret.
+	Shared bool
 
 	// Field is the path of the config.Config field that holds the value. Numbers, booleans and texts need none:
 	// Config.Number, Config.Bool and Config.Text read them by name.

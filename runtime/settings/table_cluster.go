@@ -25,11 +25,11 @@ var clusterSpecs = []Spec{
 		Help: "Token that gives clusters with the same initial members different IDs.",
 	},
 	{
-		Name: "heartbeat-interval", Type: Milliseconds, Default: "100", Field: "Heartbeat", Min: "1",
+		Name: "heartbeat-interval", Type: Milliseconds, Default: "100", Field: "Heartbeat", Min: "1", Shared: true,
 		Help: "Interval between the leader's heartbeats.",
 	},
 	{
-		Name: "election-timeout", Type: Milliseconds, Default: "1000", Field: "Election",
+		Name: "election-timeout", Type: Milliseconds, Default: "1000", Field: "Election", Shared: true,
 		Help: "Time without a heartbeat before a follower starts an election. At least 5 heartbeat intervals and " +
 			"at most 50s.",
 	},
@@ -50,11 +50,11 @@ var clusterSpecs = []Spec{
 		Help: "Timeout of each write on a peer connection. Values below 5s are raised to 5s.",
 	},
 	{
-		Name: "strict-reconfig-check", Type: Bool, Default: "true", Field: "StrictReconfigCheck",
+		Name: "strict-reconfig-check", Type: Bool, Default: "true", Field: "StrictReconfigCheck", Shared: true,
 		Help: "Reject membership changes that would lose quorum.",
 	},
 	{
-		Name: "max-learners", Type: Count, Default: "1", Field: "LearnersMax",
+		Name: "max-learners", Type: Count, Default: "1", Field: "LearnersMax", Shared: true,
 		Help: "Maximum number of learners in the cluster.",
 	},
 	{

@@ -37,11 +37,11 @@ var memberSpecs = []Spec{
 		Help:     "Set SO_REUSEADDR on listeners.",
 	},
 	{
-		Name: "max-txn-ops", Type: Count, Default: "128", Field: "TxnOpsMax",
+		Name: "max-txn-ops", Type: Count, Default: "128", Field: "TxnOpsMax", Shared: true,
 		Help: "Maximum number of operations in a transaction.",
 	},
 	{
-		Name: "max-request-bytes", Type: Bytes, Default: "1.5MiB", Field: "RequestBytesMax",
+		Name: "max-request-bytes", Type: Bytes, Default: "1.5MiB", Field: "RequestBytesMax", Shared: true,
 		Help: "Maximum size of a client request.",
 	},
 	{
@@ -98,6 +98,7 @@ var storageSpecs = []Spec{
 	},
 	{
 		Name: "quota-backend-bytes", Type: Bytes, Default: "2GiB", Field: "QuotaBackendBytes", ZeroIsDefault: true,
+		Shared: true,
 		Help: "Database size at which the NOSPACE alarm is raised and writes are rejected. A negative value " +
 			"disables the quota.",
 	},
@@ -122,12 +123,13 @@ var storageSpecs = []Spec{
 		Help: "Defragment at start-up if that frees at least this many MiB. 0 disables it.",
 	},
 	{
-		Name: "auto-compaction-mode", Type: Text, Default: "periodic", Field: "AutoCompactionMode",
+		Name: "auto-compaction-mode", Type: Text, Default: "periodic", Field: "AutoCompactionMode", Shared: true,
 		Choices: []string{"periodic", "revision", "quota"},
 		Help:    "Compact by time, by the number of revisions, or only when the data in use nears the quota.",
 	},
 	{
 		Name: "auto-compaction-retention", Type: Text, Default: "0", Field: "AutoCompactionRetentionText",
+		Shared: true,
 		Help: "History to keep: a number of revisions in revision mode, or else a duration or a number of hours. " +
 			"0 disables auto-compaction, except in quota mode.",
 	},

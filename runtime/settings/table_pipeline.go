@@ -32,7 +32,7 @@ var operationSpecs = []Spec{
 		Help: "Maximum number of expired leases revoked per second.",
 	},
 	{
-		Name: "learner-promote-lag", Type: Entries, Field: "LearnerPromoteLag",
+		Name: "learner-promote-lag", Type: Entries, Field: "LearnerPromoteLag", Shared: true,
 		Help: "Promote a learner automatically once it is at most this many entries behind. 0 disables it.",
 	},
 	{
@@ -40,11 +40,11 @@ var operationSpecs = []Spec{
 		Help: "Serve linearizable reads, watches and lease queries while this member is a learner.",
 	},
 	{
-		Name: "auth-recheck-watches", Type: Bool, Field: "AuthRecheckWatches",
+		Name: "auth-recheck-watches", Type: Bool, Field: "AuthRecheckWatches", Shared: true,
 		Help: "Cancel a watch when its user loses the permission to read its keys.",
 	},
 	{
-		Name: "guard-member-add", Type: Bool, Field: "GuardMemberAdd",
+		Name: "guard-member-add", Type: Bool, Field: "GuardMemberAdd", Shared: true,
 		Help: "Reject a new member if adding it as a voter would leave no live quorum, or if its peer URL is " +
 			"already in use.",
 	},
@@ -119,7 +119,7 @@ var admissionSpecs = []Spec{
 			"requests of up to 4 KiB. 0 means no limit. Under a memory limit, the default follows from that limit.",
 	},
 	{
-		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true,
+		Name: "admission-shares", Type: Text, Field: "AdmissionShares", Tunable: true, Shared: true,
 		Help: "Fair-queuing weights and write limits by user or key prefix. The first matching rule applies. " +
 			"A prefix can also have a quota: bytes-max and keys-max, which only warn with quota=warn. Example: " +
 			"'user=NAME:weight=300,waiting-max=50;prefix=KEY:bytes-per-second=1MiB,bytes-max=1GiB'.",

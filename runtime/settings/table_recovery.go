@@ -2,7 +2,7 @@ package settings
 
 var recoverySpecs = []Spec{
 	{
-		Name: "learner-first", Type: Bool,
+		Name: "learner-first", Type: Bool, Shared: true,
 		Help: "Add every new member as a learner, and promote it once it is stable if its role is voter.",
 	},
 	{
@@ -11,7 +11,7 @@ var recoverySpecs = []Spec{
 			"only by hand.",
 	},
 	{
-		Name: "replace-dead-after", Type: Duration, Min: "0",
+		Name: "replace-dead-after", Type: Duration, Min: "0", Shared: true,
 		Help: "Remove a voter that has been silent for this long, and promote a standby. Removal is permanent, so " +
 			"this must exceed the slowest restart. The minimum is 10 election timeouts and 1s. 0 disables it.",
 	},
@@ -28,9 +28,8 @@ var recoverySpecs = []Spec{
 		Help: "Number of this member's backups to keep. 0 keeps all.",
 	},
 	{
-		Name: "archive-url", Type: Text,
-		Help: "Directory or s3://bucket/prefix for a continuous archive of the cluster. Give every member the same " +
-			"one. Empty disables it.",
+		Name: "archive-url", Type: Text, Shared: true,
+		Help: "Directory or s3://bucket/prefix for a continuous archive of the cluster. Empty disables it.",
 	},
 	{
 		Name: "archive-endpoint", Type: Text, Requires: "archive-url",
@@ -42,7 +41,7 @@ var recoverySpecs = []Spec{
 			"AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or else the AWS profile.",
 	},
 	{
-		Name: "archive-sse", Type: Text, Requires: "archive-url",
+		Name: "archive-sse", Type: Text, Requires: "archive-url", Shared: true,
 		Help: "Server-side encryption to request for each upload to S3: AES256, aws:kms or aws:kms=KEY. " +
 			"Empty leaves it to the bucket.",
 	},
@@ -56,21 +55,21 @@ var recoverySpecs = []Spec{
 		Help: "Time between uploads of the log. A longer one costs fewer requests, and a restore loses more.",
 	},
 	{
-		Name: "archive-keep", Type: Duration, Default: "168h", Min: "0", Requires: "archive-url",
+		Name: "archive-keep", Type: Duration, Default: "168h", Min: "0", Requires: "archive-url", Shared: true,
 		Help: "How far back the archive can be restored. 0 keeps everything.",
 	},
 	{
-		Name: "scrub-interval", Type: Duration, Default: "10m", Min: "0",
+		Name: "scrub-interval", Type: Duration, Default: "10m", Min: "0", Shared: true,
 		Help: "Pause between scrub passes, which compare the members' data and fence a member that differs from " +
 			"the majority. 0 disables scrubbing.",
 	},
 	{
-		Name: "auto-repair", Type: Bool,
+		Name: "auto-repair", Type: Bool, Shared: true,
 		Help: "Replace this member's database with a peer's if it is damaged or outvoted, and serve this member's " +
 			"database to peers under repair.",
 	},
 	{
-		Name: "auto-defrag", Type: Bool,
+		Name: "auto-defrag", Type: Bool, Shared: true,
 		Help: "Defragment when half of the database file is free, and clear NOSPACE once the file fits the quota.",
 	},
 }

@@ -96,6 +96,9 @@ func describe(s settings.Spec) string {
 	if s.Secret {
 		text += " Secret."
 	}
+	if s.Shared {
+		text += " Same on all members."
+	}
 	if s.Tunable {
 		text += " Tunable."
 	}

@@ -197,6 +197,14 @@ func conditionFaults() []fault {
 			name: "the CA in use expires beside a retired one", kind: "credential", alert: "SluiceCredentialExpiring",
 			text: "CN=ending", inject: rotateToEndingCA,
 		},
+		{
+			name: "a member keeps the archive longer", kind: "settings-differ", alert: "SluiceSettingsDiffer",
+			text: "archive-keep", inject: restartWith("--archive-keep=1000h"),
+		},
+		{
+			name: "a member has another quota", kind: "settings-differ", alert: "SluiceSettingsDiffer",
+			text: "quota-backend-bytes", inject: restartWith("--quota-backend-bytes=1GiB"),
+		},
 	}
 }
 

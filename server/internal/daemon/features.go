@@ -1,8 +1,6 @@
 package daemon
 
 import (
-	"hash/crc32"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -60,18 +58,6 @@ func (d *Daemon) ignoredSettings() (list []findings.IgnoredSetting) {
 		list = append(list, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
 	}
 	return list
-}
-
-// sharedSettings returns a checksum of each setting that must be the same on all members. The values stay private,
-// because rules name keys.
-func (d *Daemon) sharedSettings() []findings.SharedSetting {
-	sum := func(value string) uint32 { return crc32.ChecksumIEEE([]byte(value)) }
-	shares, _ := d.settings.Get(findings.SharesSetting)
-	learners, _ := d.cfg.Effective("max-learners")
-	return []findings.SharedSetting{
-		{Name: findings.SharesSetting, Checksum: sum(shares)}, {Name: "max-learners", Checksum: sum(learners)},
-		{Name: "archive-url", Checksum: sum(strings.TrimRight(d.cfg.Text("archive-url"), "/"))},
-	}
 }
 
 // peerURLMismatch describes stored peer URLs at which this member does not listen, or returns "".
