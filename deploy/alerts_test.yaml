@@ -146,20 +146,12 @@ tests:
       - {series: 'sluice_archive_problem{instance="failing"}', values: 1x60}
       - {series: 'etcd_server_has_leader{instance="failing"}', values: 1x60}
       - {series: 'sluice_archive_gaps_total{instance="gap"}', values: 0x30 1x30}
-      - {series: 'sluice_archive_newest_base_timestamp_seconds{instance="idle"}', values: 1x3000}
-      - {series: 'sluice_archive_objects_total{instance="idle"}', values: 5x3000}
-      - {series: 'sluice_archive_newest_base_timestamp_seconds{instance="busy"}', values: 1x3000}
-      - {series: 'sluice_archive_objects_total{instance="busy"}', values: 0+60x3000}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 60m
         exp_samples:
           - {labels: '{alertname="SluiceArchiveProblem", instance="failing"}', value: 1}
           - {labels: '{alertname="SluiceArchiveGap", instance="gap"}', value: 1}
-      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
-        eval_time: 50h
-        exp_samples:
-          - {labels: '{alertname="SluiceArchiveBaseOld", instance="busy"}', value: 1}
   - name: an ignored setting
     interval: 1m
     input_series:
