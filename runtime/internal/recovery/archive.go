@@ -46,6 +46,7 @@ func (w *Workers) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
 	if w.archiving == nil {
 		return
 	}
+	w.env.Conditions.Probe("archive-base", metrics.OldBase())
 	cfg, s := *w.archiving, &w.stages
 	cfg.Member, cfg.Database, cfg.Ready, cfg.LeaseTTLMin, cfg.Metrics = s.Member, s.Store, s.Ready, leaseTTLMin, metrics
 	cfg.Members = func() []members.Member { return s.Store.Tables().Members.List() }
