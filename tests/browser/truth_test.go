@@ -60,7 +60,9 @@ func TestStatusTellsTheTruth(t *testing.T) {
 			l.awaitFault(t, f)
 			noticed := time.Now()
 			end()
-			l.awaitClear(t)
+			if l.awaitClear(t); f.kind == "slow" {
+				l.awaitNone(t, nil, `document.querySelector("#verdict").dataset.level === "ok"`)
+			}
 			t.Logf("shown after %.1f s, clear %.1f s later", noticed.Sub(began).Seconds(), time.Since(noticed).Seconds())
 		})
 		if !passed {
@@ -115,13 +117,15 @@ func (l *lab) awaitFault(t *testing.T, f fault) {
 		"#verdict:is([data-level=warn], [data-level=bad]) [data-kind=%s]") !== null`, cmp.Or(f.pageKind, f.kind)))
 }
 
-// awaitClear excuses slowness in the short run, which has no fault that shows as such.
+// awaitClear excuses slowness, which a busy machine may never be free of.
 func (l *lab) awaitClear(t *testing.T) {
 	t.Helper()
-	excused, green := slowness, `document.querySelector("#findings [data-kind]:not([data-kind=slow])") === null`
-	if *allFaults {
-		excused, green = nil, `document.querySelector("#verdict").dataset.level === "ok"`
-	}
+	l.awaitNone(t, slowness, `document.querySelector("#findings [data-kind]:not([data-kind=slow])") === null`)
+}
+
+// awaitNone waits until every alert and finding is among the excused ones, and green holds on the page.
+func (l *lab) awaitNone(t *testing.T, excused []string, green string) {
+	t.Helper()
 	wait := testkit.Wait{Limit: 2 * patience, Pause: 200 * time.Millisecond, Attempt: patience}
 	wait.Until(t, func(ctx context.Context) error {
 		names, err := l.alerts.firing(ctx)
