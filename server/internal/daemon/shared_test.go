@@ -20,6 +20,7 @@ func checksums(t *testing.T, flags string) []findings.SharedSetting {
 	if parsed.Config == nil {
 		t.Fatalf("%s: %s %v", flags, parsed.Stderr, parsed.Notices)
 	}
+	must(t, parsed.Config.PrepareRestart())
 	return (&Daemon{cfg: parsed.Config, settings: settings.New(settings.Config{})}).sharedSettings()
 }
 

@@ -36,8 +36,8 @@ const (
 const usage = `Usage: sluice status [flags]
 
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
-them. The exit status is 0 if there is no finding, 1 if there is one or no member responds, and 2
-for a usage error.
+them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if there is
+no finding, 1 if there is one, and 2 for a usage error.
 
   sluice status --data-dir /var/lib/etcd
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch

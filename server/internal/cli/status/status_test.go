@@ -24,8 +24,13 @@ func serve(t *testing.T, handler http.HandlerFunc) string {
 // member serves the clusters that next returns.
 func member(t *testing.T, next func() *pipeline.Cluster) string {
 	t.Helper()
+	return reporter(t, func() admin.Cluster { return admin.Cluster{Report: pipeline.Report{Cluster: next()}} })
+}
+
+func reporter(t *testing.T, next func() admin.Cluster) string {
+	t.Helper()
 	return serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		if err := json.NewEncoder(w).Encode(admin.Cluster{Report: pipeline.Report{Cluster: next()}}); err != nil {
+		if err := json.NewEncoder(w).Encode(next()); err != nil {
 			t.Error(err)
 		}
 	})
@@ -62,16 +67,24 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 	}
 }
 
-func TestEndpointsThatHangOrRunEtcdAreSkipped(t *testing.T) {
+func TestAnEndpointThatHangsIsAFindingAndEtcdIsNot(t *testing.T) {
 	hanging := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	etcd := serve(t, http.NotFound)
-	good := member(t, func() *pipeline.Cluster { return single("m1") })
-	code, out := run(t.Context(), "--timeout", "1m", "--endpoint", hanging+","+etcd+","+good)
+	good := member(t, func() *pipeline.Cluster {
+		c := single("m1")
+		c.Members = append(c.Members, pipeline.Member{ID: "2", Reach: pipeline.Foreign, ClientURL: etcd})
+		return c
+	})
+	code, out := run(t.Context(), "--timeout", "1m", "--endpoint", etcd+","+good)
 	if code != 0 || !strings.HasSuffix(out, "OK: The cluster is idle.\n") {
 		t.Errorf("exit status %d: %s", code, out)
 	}
-	code, out = run(t.Context(), "--timeout", "50ms", "-o", "json", "--endpoint",
-		strings.Replace(hanging, "//", "//root:secret@", 1))
+	hanging = strings.Replace(hanging, "//", "//root:secret@", 1)
+	code, out = run(t.Context(), "--timeout", "2s", "-o", "json", "--endpoint", hanging+","+good)
+	if code != 1 || !strings.Contains(out, `"kind": "endpoint"`) || strings.Contains(out, "secret") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+	code, out = run(t.Context(), "--timeout", "50ms", "-o", "json", "--endpoint", hanging)
 	if code != 1 || !strings.Contains(out, `"kind": "unreachable"`) || strings.Contains(out, "secret") {
 		t.Errorf("exit status %d: %s", code, out)
 	}

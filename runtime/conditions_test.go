@@ -1,0 +1,24 @@
+package runtime
+
+import (
+	"testing"
+	"time"
+
+	"sluice/runtime/bubble"
+)
+
+func TestABriefReaderOfAnIdleMemberHoldsNoView(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var age time.Duration
+		probe := heldView(func() time.Duration { return age })
+		for i, step := range []struct {
+			age  time.Duration
+			want int
+		}{{time.Hour, 0}, {0, 0}, {time.Hour, 0}, {time.Hour, 1}, {viewAgeMax, 0}} {
+			time.Sleep(30 * time.Second)
+			if age = step.age; len(probe()) != step.want {
+				t.Errorf("step %d: got %+v", i, probe())
+			}
+		}
+	})
+}

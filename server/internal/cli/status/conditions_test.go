@@ -1,0 +1,80 @@
+package status
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/runtime/longtest"
+)
+
+func TestOlderMembersAndCommandsShareTheFindings(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, release := range process.NeedReleases(t)[2:] { // the first two have no findings
+		c := newCluster(t, []string{testkit.Sluice(t), release, testkit.Sluice(t)})
+		current, older := c.Members[0], c.Members[1]
+		must(t, c.Start(t.Context()))
+		both := []string{"status", "--endpoint", current.Client + "," + older.Client}
+		await(t, both, 0, `\nOK: `)
+
+		for _, d := range []*process.Daemon{current, older} {
+			d.Kill()
+			d.Extra = append(d.Extra, "--volume-reserve-bytes=1000000GiB")
+			must(t, d.Spawn())
+		}
+		low := []string{`m1 is running out of disk space`, `m2 is running out of disk space`}
+		await(t, statusOf(older), 1, low...)
+		if out := await(t, both, 1, low...); strings.Count(out, "is running out") != 2 {
+			t.Errorf("a finding is repeated:\n%s", out)
+		}
+		out, _ := exec.CommandContext(t.Context(), release, statusOf(current)...).CombinedOutput() // its status is 1
+		if strings.Count(string(out), "is running out") != 2 {
+			t.Errorf("the older command prints:\n%s", out)
+		}
+		c.Kill()
+	}
+}
+
+func TestARestoredCopyWithTheSameIDsIsAFinding(t *testing.T) {
+	t.Parallel()
+	original, restored := testkit.StartMember(t), testkit.Member(t, testkit.Sluice(t))
+	snapshot := filepath.Join(t.TempDir(), "snapshot")
+	_, err := original.Etcdctl(t.Context(), "", "snapshot", "save", snapshot)
+	must(t, err)
+	await(t, []string{
+		"restore", snapshot, "--data-dir", restored.Dir, "--name", "m1", "--initial-cluster", "m1=" + original.Peer,
+	}, 0)
+	testkit.Start(t, restored)
+	await(t, []string{"status", "--endpoint", original.Client + "," + restored.Client}, 1,
+		restored.Client+` and `+original.Client+` have the same cluster ID`)
+}
+
+func TestAPeerCertificateIsJudgedBeforeAnyRestart(t *testing.T) {
+	t.Parallel()
+	ca, other := process.NewCA(t, "peers"), process.NewCA(t, "clients")
+	start := func(host string) (d *process.Daemon, dir string) {
+		flags := testkit.TLSFlags(t, "--peer-", ca, ca.Issue(t, "m1")) // for 127.0.0.1
+		d = testkit.Member(t, testkit.Sluice(t), flags...)
+		d.Peer = strings.Replace(d.Peer, "http:", "https:", 1)
+		d.Advertised = strings.Replace(d.Peer, "127.0.0.1", host, 1)
+		testkit.Start(t, d)
+		_, path, _ := strings.Cut(flags[0], "=")
+		return d, filepath.Dir(path)
+	}
+	misnamed, _ := start("localhost")
+	await(t, statusOf(misnamed), 1, `Peers would reject .* of m1: .*localhost`)
+
+	d, dir := start("127.0.0.1")
+	await(t, statusOf(d), 0)
+	wrong := other.Issue(t, "m1")
+	must(t, os.WriteFile(filepath.Join(dir, "cert"), wrong.CertPEM, 0o600))
+	must(t, os.WriteFile(filepath.Join(dir, "key"), wrong.KeyPEM, 0o600))
+	await(t, statusOf(d), 1, `Peers would reject .* unknown authority`)
+	must(t, os.WriteFile(filepath.Join(dir, "trusted-ca"), append(ca.CertPEM, other.CertPEM...), 0o600))
+	await(t, statusOf(d), 0)
+}
