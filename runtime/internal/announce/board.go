@@ -44,6 +44,7 @@ type Board struct {
 	mu    sync.Mutex // the recovery workers write local, Fetch writes peers, and anyone reads them
 	local Status
 	peers map[uint64]received
+	lost  []uint64 // the members without a connection at the last poll
 }
 
 type received struct {
@@ -148,9 +149,17 @@ func (b *Board) poll(ctx context.Context, others []members.Member) {
 		_, err := b.Fetch(ctx, m.ID)
 		return err == nil || !b.cfg.Network.ActiveSince(m.ID).IsZero()
 	})
+	var lost []uint64
+	for _, m := range others {
+		if b.cfg.Network.ActiveSince(m.ID).IsZero() {
+			lost = append(lost, m.ID)
+		}
+	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.local.Lacks = slices.DeleteFunc(b.lost, func(id uint64) bool { return !slices.Contains(lost, id) })
+	b.lost = lost
 	// Silence is counted in polls, so a pause of this member adds at most one interval. It begins at the first
 	// unanswered poll, because the peer may have been alive until just before it.
 	silence := map[uint64]time.Duration{}

@@ -83,3 +83,17 @@ func TestSilenceCountsPollsAndNotPauses(t *testing.T) {
 		}
 	})
 }
+
+func TestAPeerThatRespondsWithoutAConnectionIsLacking(t *testing.T) {
+	network := &link{to: newBoard(2, nil)}
+	b := newBoard(1, network)
+	for i, step := range []struct {
+		connected bool
+		lacks     int
+	}{{false, 0}, {false, 1}, {true, 0}, {false, 0}} {
+		network.connected = step.connected
+		if b.poll(t.Context(), []members.Member{{ID: 2}}); len(b.Local().Lacks) != step.lacks {
+			t.Errorf("poll %d: %+v", i, b.Local())
+		}
+	}
+}

@@ -60,6 +60,9 @@ type Status struct {
 	// Silence is a lower bound on how long each other member has been neither connected nor responding. Time during
 	// which the announcing member was stopped or paused does not count.
 	Silence map[uint64]time.Duration `json:"silence,omitempty"`
+	// Lacks lists the members that raft had no connection to at the last two polls, even if they still respond to
+	// calls. It is replaced, never modified.
+	Lacks []uint64 `json:"lacks,omitempty"`
 }
 
 // Archive is a member's view of the continuous archive.

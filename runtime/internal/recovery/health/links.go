@@ -16,7 +16,8 @@ func MissingLinks(peers []roles.Peer, settled func(id uint64) bool) (missing []L
 	peers = slices.DeleteFunc(slices.Clone(peers), func(p roles.Peer) bool { return !p.Live() || !settled(p.ID) })
 	for _, from := range peers {
 		for _, to := range peers {
-			if from.Status != nil && from.Status.Silence[to.ID] > 0 {
+			// An older member announces only its silent peers.
+			if s := from.Status; s != nil && (slices.Contains(s.Lacks, to.ID) || s.Silence[to.ID] > 0) {
 				missing = append(missing, Link{from.ID, to.ID})
 			}
 		}
