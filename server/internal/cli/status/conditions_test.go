@@ -42,16 +42,20 @@ func TestOlderMembersAndCommandsShareTheFindings(t *testing.T) {
 
 func TestARestoredCopyWithTheSameIDsIsAFinding(t *testing.T) {
 	t.Parallel()
-	original, restored := testkit.StartMember(t), testkit.Member(t, testkit.Sluice(t))
 	snapshot := filepath.Join(t.TempDir(), "snapshot")
-	_, err := original.Etcdctl(t.Context(), "", "snapshot", "save", snapshot)
+	_, err := testkit.StartMember(t).Etcdctl(t.Context(), "", "snapshot", "save", snapshot)
 	must(t, err)
-	await(t, []string{
-		"restore", snapshot, "--data-dir", restored.Dir, "--name", "m1", "--initial-cluster", "m1=" + original.Peer,
-	}, 0)
-	testkit.Start(t, restored)
-	await(t, []string{"status", "--endpoint", original.Client + "," + restored.Client}, 1,
-		restored.Client+` and `+original.Client+` have the same cluster ID`)
+	a, b := testkit.Member(t, testkit.Sluice(t)), testkit.Member(t, testkit.Sluice(t))
+	for _, d := range []*process.Daemon{a, b} {
+		restore := exec.CommandContext(t.Context(), process.NeedOracle(t).Etcdutl, "snapshot", "restore", snapshot,
+			"--data-dir", d.Dir, "--name", "m1", "--initial-cluster", "m1="+a.Peer, "--initial-advertise-peer-urls", a.Peer)
+		if out, err := restore.CombinedOutput(); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+		testkit.Start(t, d)
+	}
+	await(t, []string{"status", "--endpoint", a.Client + "," + b.Client}, 1,
+		b.Client+` and `+a.Client+` have the same cluster ID`)
 }
 
 func TestAPeerCertificateIsJudgedBeforeAnyRestart(t *testing.T) {
