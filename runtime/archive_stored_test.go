@@ -2,23 +2,26 @@ package runtime
 
 import (
 	"fmt"
+	"path"
 	"testing"
 
 	"sluice/runtime/bubble"
 )
 
-// The archives in testdata were written by Sluice 0.3.0, and the hashes are those of the clusters that wrote them.
-// Every later release must restore them, so never write them again. Each has a base with keys and a user, and two
-// segments with a lease, a transaction, a compaction, a new member, users, roles and a login.
+// The archives in testdata were written by Sluice 0.3.0 (v1) and 0.4.0, and the hashes are those of the clusters that
+// wrote them. Every later release must restore them, so never write them again. Each has a base with keys and a user,
+// and segments with a lease, a transaction, a compaction, a new member, users, roles and a login.
 func TestStoredArchivesAreRestored(t *testing.T) {
 	for name, hashes := range map[string][]kvHash{
-		"plain":     {{911290485, 5}, {2296726446, 6}},
-		"encrypted": {{1658889461, 5}, {2910822153, 6}},
+		"v1/plain":        {{911290485, 5}, {2296726446, 6}},
+		"v1/encrypted":    {{1658889461, 5}, {2910822153, 6}},
+		"0.4.0/plain":     {{1397490234, 5}, {4153921498, 6}},
+		"0.4.0/encrypted": {{1574727777, 5}, {2517997015, 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				var source ArchiveSource
-				if source.URL = "testdata/archive-v1/" + name; name == "encrypted" {
+				if source.URL = "testdata/archive-" + name; path.Base(name) == "encrypted" {
 					source.IdentityFile = "testdata/archive-v1/key.txt"
 				}
 				histories(t, source, 1)

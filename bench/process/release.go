@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"sync"
 	"testing"
+
+	published "sluice/internal/releases"
 )
 
 // release is a published version of Sluice, which this tree must be able to replace.
@@ -17,11 +19,12 @@ type release struct {
 }
 
 // releases are in order of publication.
-var releases = []release{
-	newRelease("9183b630b743599a63ea00c8d0ec4e09fb1a179a", "SLUICE_RELEASE"),
-	newRelease("4dc48b6d982ce1fe5a91c749d144e1ae6e518995", "SLUICE_RELEASE_0_2"),
-	newRelease("1687b9957364e7b32477db4face10587c4b69347", "SLUICE_LATEST_RELEASE"),
-}
+var releases = func() (all []release) {
+	for _, r := range published.All() {
+		all = append(all, newRelease(r.Commit, r.Variable))
+	}
+	return all
+}()
 
 // newRelease describes a commit. If the environment variable env is set, it names a program to use instead.
 func newRelease(commit, env string) release {

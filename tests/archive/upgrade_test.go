@@ -37,8 +37,12 @@ func (w *world) takeBase(d *process.Daemon) {
 }
 
 func TestRollingUpgradeLeavesNoGapAndTheReleaseReadsTheResult(t *testing.T) {
-	w := newWorld(t)
-	release := process.NeedReleases(t)[2] // the first with an archive
+	for _, release := range process.NeedReleases(t)[2:] { // those with an archive
+		t.Run("", func(t *testing.T) { upgradeWithArchive(newWorld(t), release) })
+	}
+}
+
+func upgradeWithArchive(w *world, release string) {
 	w.cluster = w.newCluster(slices.Repeat([]string{release}, 3),
 		"--archive-url="+archiveURL, "--archive-endpoint="+w.s3.Endpoint, w.encrypt())
 	w.check(w.cluster.Start(w.Context()))
@@ -63,7 +67,7 @@ func TestRollingUpgradeLeavesNoGapAndTheReleaseReadsTheResult(t *testing.T) {
 		"archive", "verify", archiveURL, "--archive-endpoint="+w.s3.Endpoint, w.identity[0])
 	verify.Env = append(os.Environ(), w.s3.Env()...)
 	if out, err := verify.CombinedOutput(); err != nil || !strings.Contains(string(out), fmt.Sprint(" to ", last, ",")) {
-		t.Errorf("the release cannot verify the archive: %v\n%s", err, out)
+		w.Errorf("the release cannot verify the archive: %v\n%s", err, out)
 	}
 }
 

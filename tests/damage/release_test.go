@@ -34,7 +34,7 @@ func TestDatabaseChecksumHoldsAcrossReleases(t *testing.T) {
 }
 
 // Both cases look like an interrupted write, unless the evidence of later syncs is understood.
-func TestSyncEvidenceOfTheLatestReleaseIsUsed(t *testing.T) {
+func TestSyncEvidenceOfEveryReleaseIsUsed(t *testing.T) {
 	longtest.Only(t)
 	for _, release := range process.NeedReleases(t)[1:] { // the first leaves no evidence
 		checkSyncEvidence(t, release)

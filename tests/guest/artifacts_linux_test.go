@@ -12,10 +12,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
 )
-
-// previousCommit is release 0.3.0.
-const previousCommit = "1687b9957364e7b32477db4face10587c4b69347"
 
 // host runs a bash script outside the guest, with args as $1 and so on.
 func host(dir, script string, args ...string) error {
@@ -66,11 +64,11 @@ var imageDir = sync.OnceValues(func() (string, error) {
 
 // previousDir holds the previous release, as its own release command builds it.
 var previousDir = sync.OnceValues(func() (string, error) {
-	return cached(previousCommit, `
+	return cached(releases.Latest().Commit, `
 		git clone -q --no-checkout "$1" clone
 		git -C clone checkout -q "$2"
 		go run -C clone ./deploy/release -arch amd64 -out "$PWD"
-		rm -rf clone`, process.Root(), previousCommit)
+		rm -rf clone`, process.Root(), releases.Latest().Commit)
 })
 
 // builds is the directory of buildDir, once it exists.

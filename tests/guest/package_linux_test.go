@@ -5,7 +5,7 @@ import "testing"
 func TestPackageKeepsDataAcrossUpgradeAndPurge(t *testing.T) {
 	t.Parallel()
 	m := boot(t, withSystemd, filesDisk(t, map[string]string{
-		"previous.deb": need(t, previousDir, "sluice_0.3.0*.deb"), "sluice.deb": need(t, buildDir, "dist/*_amd64.deb"),
+		"previous.deb": need(t, previousDir, "sluice_*.deb"), "sluice.deb": need(t, buildDir, "dist/*_amd64.deb"),
 	}))
 	m.step(t, "run the previous release", `
 		apt install /mnt/previous.deb

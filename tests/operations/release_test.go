@@ -2,6 +2,7 @@ package operations
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -26,7 +27,7 @@ func TestReleasedSnapshotsRestore(t *testing.T) {
 	})
 }
 
-func TestScheduledBackupOfTheLatestReleaseRestores(t *testing.T) {
+func TestScheduledBackupOfEveryReleaseRestores(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
 	for _, release := range process.NeedReleases(t)[1:] { // the first has no scheduled backups
@@ -65,11 +66,13 @@ func restoreBackupOf(t *testing.T, program string, flags []string, save backupSo
 func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	second, release, current := process.NeedReleases(t)[1], process.NeedLatestRelease(t), testkit.Sluice(t)
-	for name, c := range map[string]struct{ from, to string }{
-		"upgrade": {release, current}, "rollback": {current, release},
-		"upgrade from 0.2.0": {second, current}, "rollback to 0.2.0": {current, second},
-	} {
+	type change struct{ from, to string }
+	changes, current := map[string]change{}, testkit.Sluice(t)
+	for i, release := range process.NeedReleases(t)[1:] { // the first has no fence
+		changes[fmt.Sprint("upgrade from release ", i+2)] = change{release, current}
+		changes[fmt.Sprint("rollback to release ", i+2)] = change{current, release}
+	}
+	for name, c := range changes {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			cluster := newQuickCluster(t, []string{c.from, c.to, c.to}, scrubContinuously)

@@ -33,6 +33,7 @@ func flagsWithValues(help string) (args []string) {
 	for _, entry := range regexp.MustCompile(`(?m)^(?:  |      )(-\S+(?: \S+)*)`).FindAllStringSubmatch(help, -1) {
 		for spelling := range strings.SplitSeq(entry[1], ", -") {
 			name, value, _ := strings.Cut(strings.TrimLeft(spelling, "-"), " ")
+			name, _, _ = strings.Cut(name, "[") // [=true|false]
 			switch kind := strings.ToUpper(value); {
 			case len(name) == 1 && value == "" || name == "help": // a short form, or the end of parsing
 				continue
@@ -48,7 +49,7 @@ func flagsWithValues(help string) (args []string) {
 				value = "true"
 			case kind == "DURATION" || kind == "TIME":
 				value = "1s"
-			case name == "o":
+			case name == "o" || name == "write-out":
 				value = "json"
 			default:
 				value = "1"
@@ -60,7 +61,13 @@ func flagsWithValues(help string) (args []string) {
 }
 
 func TestEveryReleasedFlagStillParses(t *testing.T) {
-	released, current := process.NeedLatestRelease(t), testkit.Sluice(t)
+	for _, released := range process.NeedReleases(t)[2:] { // they have every command
+		wantFlagsOf(t, released)
+	}
+}
+
+func wantFlagsOf(t *testing.T, released string) {
+	current := testkit.Sluice(t)
 	for _, command := range []string{
 		"", "tune", "status", "usage", "history", "revert", "doctor", "restore", "archive", "gateway start",
 		"grpc-proxy start", "local", "bench", "bench stages", "bench sweep", "bench local", "bench compare",

@@ -1,0 +1,26 @@
+// Package releases lists the published versions of Sluice, which the tests compare this tree with.
+package releases
+
+// Release is a published version.
+type Release struct {
+	Version string
+	Commit  string
+	// Variable is the environment variable that names a build to use instead of one from the git history.
+	Variable string
+}
+
+// All returns the releases, oldest first.
+func All() []Release {
+	return []Release{
+		{"0.1.0", "9183b630b743599a63ea00c8d0ec4e09fb1a179a", "SLUICE_RELEASE"},
+		{"0.2.0", "4dc48b6d982ce1fe5a91c749d144e1ae6e518995", "SLUICE_RELEASE_0_2"},
+		{"0.3.0", "1687b9957364e7b32477db4face10587c4b69347", "SLUICE_RELEASE_0_3"},
+		{"0.4.0", "53cf34526020af9a7a9ed3665ec9509a23c554f6", "SLUICE_LATEST_RELEASE"},
+	}
+}
+
+// Latest returns the newest release.
+func Latest() Release {
+	all := All()
+	return all[len(all)-1]
+}
