@@ -112,11 +112,7 @@ func (s *Server) bcrypt(ctx context.Context, fn func() error) error {
 		}
 		defer func() { trip.Hashed = tracing.Clock() }()
 	}
-	if err := s.hashing.Acquire(ctx, 1); err != nil {
-		return err
-	}
-	defer s.hashing.Release(1)
-	return fn()
+	return s.hashing.Run(ctx, fn)
 }
 
 const (

@@ -11,7 +11,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
@@ -20,6 +19,7 @@ import (
 	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/concurrency"
+	"sluice/server/rpc/internal/hashing"
 	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/server/rpc/lockpb"
@@ -44,7 +44,7 @@ type Server struct {
 	serves    *serving
 	leaders   *leaderMonitor
 	fence     *fenceGuard
-	hashing   *semaphore.Weighted // limits concurrent bcrypt runs, so that logins cannot take all processors
+	hashing   *hashing.Queue
 	releases  release.Gate
 	watches   *watchsend.Senders
 	transport *transport.Server
@@ -61,7 +61,7 @@ func New(cfg Config, m Member) *Server {
 	s := &Server{
 		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(), serves: newServing(),
 		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now).WithCeiling(cfg.ReadCeilingBytes),
-		hashing: semaphore.NewWeighted(int64(max(1, runtime.GOMAXPROCS(0)/2))),
+		hashing: hashing.NewQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
 		loads:   clientconn.NewTracker(),
 	}

@@ -1,0 +1,42 @@
+// Package hashing limits concurrent password hashes, so that logins cannot take all processors.
+package hashing
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// Queue runs hashes in the order of their arrival. It is safe for concurrent use.
+type Queue struct {
+	slots *semaphore.Weighted
+	took  atomic.Int64 // by the last successful hash, in nanoseconds
+}
+
+// NewQueue returns a Queue that runs up to n hashes at once.
+func NewQueue(n int) *Queue { return &Queue{slots: semaphore.NewWeighted(int64(n))} }
+
+// Run waits for a slot and calls hash.
+//
+// Under overload, the head of the queue is always about to time out, and hashing for it would admit nobody. A call that
+// has waited is therefore dropped unless it has time for the hash, and as much again for the rest of its request.
+func (q *Queue) Run(ctx context.Context, hash func() error) error {
+	waited := !q.slots.TryAcquire(1)
+	if waited {
+		if err := q.slots.Acquire(ctx, 1); err != nil {
+			return err
+		}
+	}
+	defer q.slots.Release(1)
+	began := time.Now()
+	if deadline, ok := ctx.Deadline(); ok && waited && deadline.Sub(began) < 2*time.Duration(q.took.Load()) {
+		return context.DeadlineExceeded
+	}
+	if err := hash(); err != nil { // it may have failed before hashing
+		return err
+	}
+	q.took.Store(int64(time.Since(began)))
+	return nil
+}

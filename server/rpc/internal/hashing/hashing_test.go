@@ -1,0 +1,61 @@
+package hashing
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"sluice/runtime/bubble"
+)
+
+const hashTime = 80 * time.Millisecond
+
+// login reports whether a hash and the rest of the request end within the timeout.
+func login(ctx context.Context, q *Queue, timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	err := q.Run(ctx, func() error {
+		time.Sleep(hashTime)
+		return nil
+	})
+	time.Sleep(10 * time.Millisecond)
+	return err == nil && ctx.Err() == nil
+}
+
+func TestBurstOfLoginsIsAdmittedAtTheRateOfHashing(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const clients = 300
+		ctx, cancel := context.WithTimeout(t.Context(), 2*clients*hashTime)
+		defer cancel()
+		q := NewQueue(1)
+		var admitted atomic.Int64
+		var all sync.WaitGroup
+		for seed := range uint64(clients) {
+			all.Go(func() {
+				for random := rand.New(rand.NewPCG(seed, 0)); ctx.Err() == nil; {
+					if time.Sleep(time.Duration(random.Int64N(int64(time.Second)))); login(ctx, q, 2*time.Second) {
+						admitted.Add(1)
+						return
+					}
+				}
+			})
+		}
+		if all.Wait(); admitted.Load() != clients {
+			t.Errorf("%d of %d clients are in", admitted.Load(), clients)
+		}
+	})
+}
+
+func TestShortDeadlineIsMetWithoutAQueue(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := NewQueue(1)
+		for range 2 {
+			if !login(t.Context(), q, hashTime*3/2) {
+				t.Error("the login has failed")
+			}
+		}
+	})
+}
