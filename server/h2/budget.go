@@ -292,6 +292,7 @@ func (b *RequestBudget) checkUploads() {
 		} else if u.strikes++; u.strikes == stallChecks {
 			go func() { // closing TLS writes, and may wait
 				b.limit.Stalled(c.peer.Addr)
+				c.report("stalled", "the client stopped sending a request that holds memory")
 				c.abort()
 			}()
 		}

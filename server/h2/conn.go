@@ -152,7 +152,7 @@ func (c *conn) greet() error {
 	if err != nil {
 		return err
 	}
-	if h.kind != http2.FrameSettings || h.flags.Has(http2.FlagSettingsAck) {
+	if h.kind != http2.FrameSettings {
 		return broken(http2.ErrCodeProtocol, "the first frame is not SETTINGS")
 	}
 	if err := c.frame(h); err != nil {
@@ -185,9 +185,17 @@ func (c *conn) end(err error) {
 	c.mu.Unlock()
 	c.in.free()
 	if told {
+		c.report("protocol", breach.text)
 		c.sayFarewell()
 	}
 	c.abort()
+}
+
+// report passes on why the server ends the connection.
+func (c *conn) report(reason, detail string) {
+	if ended := c.srv.cfg.Ended; ended != nil {
+		ended(c.nc.RemoteAddr(), reason, detail)
+	}
 }
 
 // abort closes the socket, which ends whoever reads or writes it.
@@ -281,6 +289,7 @@ func (c *conn) keep() {
 	now, read := time.Since(c.opened), time.Duration(c.lastRead.Load())
 	if c.pingAt > 0 && read < c.pingAt {
 		c.mu.Unlock()
+		c.report("keepalive", "the client did not respond to a ping")
 		c.abort()
 		return
 	}

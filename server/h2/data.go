@@ -90,7 +90,7 @@ func (c *conn) receiving(h frameHeader) (*stream, error) {
 	s := c.streams[h.stream]
 	switch {
 	case s == nil && c.idle(h.stream):
-		return nil, broken(http2.ErrCodeProtocol, "DATA on a stream that was never opened")
+		return nil, c.empty()
 	case s == nil:
 		return nil, nil
 	case s.remoteDone:

@@ -30,6 +30,9 @@
 // unary.go and streaming.go how handlers are run. All state of a connection that others than its reader touch
 // stands under one mutex; nothing is done under it that waits.
 //
+// A connection survives whatever it survives on grpc-go's server, also where RFC 9113 calls for an error, except for
+// floods of empty frames, settings or header fragments.
+//
 // Answers differ from grpc-go's in these points, where RFC 9113 or the protection of the server asks for it: a
 // header list may have headerBytesMax, which is announced; a request without :method, :scheme or :path, or
 // with a te other than trailers, is malformed; request trailers are accepted; what breaks the rules of a connection

@@ -139,16 +139,18 @@ func (c *conn) headersDone() error {
 	}
 	defer c.mu.Unlock()
 	switch {
-	case b.stream%2 == 0:
-		return broken(http2.ErrCodeProtocol, "a client's stream with an even number")
 	case b.stream <= c.lastID && b.trailers():
 		return nil // the call was over, or reset, before its client could know
+	case (b.stream%2 == 0 || b.stream <= c.lastID) && !new(request).read(b.fields):
+		c.out = appendReset(c.out, b.stream, http2.ErrCodeProtocol) // as in grpc-go, a malformed block costs only its stream
+		return nil
+	case b.stream%2 == 0:
+		return broken(http2.ErrCodeProtocol, "a client's stream with an even number")
 	case b.stream <= c.lastID:
 		return broken(http2.ErrCodeStreamClosed, "HEADERS on a stream that is closed")
 	case c.phase >= leaving:
 		return nil // the client has been told that this call will not be served
 	}
-	c.lastID = b.stream
 	return c.open(b)
 }
 
@@ -159,12 +161,14 @@ func (c *conn) open(b *headerBlock) error {
 		return nil
 	}
 	if b.large {
+		c.lastID = b.stream
 		return refuse(http2.ErrCodeFrameSize)
 	}
 	var r request
 	if !r.read(b.fields) {
-		return refuse(http2.ErrCodeProtocol)
+		return refuse(http2.ErrCodeProtocol) // its number stays free, as in grpc-go
 	}
+	c.lastID = b.stream
 	web := !r.grpc && c.web != nil
 	if (web || !r.wrong()) && uint32(min(len(c.streams), windowMax)) >= c.srv.cfg.StreamsMax {
 		return refuse(http2.ErrCodeRefusedStream)

@@ -87,10 +87,8 @@ func (c *conn) frame(h frameHeader) error {
 		return c.priority(h)
 	case http2.FrameGoAway:
 		return c.goAway(h)
-	case http2.FramePushPromise:
-		return broken(http2.ErrCodeProtocol, "a client cannot push")
 	}
-	return c.empty() // an unknown frame is ignored
+	return c.empty() // PUSH_PROMISE and unknown frames are ignored
 }
 
 // empty counts a frame that carried nothing.
@@ -149,10 +147,6 @@ func (c *conn) setting(id http2.SettingID, v uint32) error {
 	switch id {
 	case http2.SettingHeaderTableSize:
 		c.enc.limit(v)
-	case http2.SettingEnablePush:
-		if v > 1 {
-			return broken(http2.ErrCodeProtocol, "SETTINGS_ENABLE_PUSH is neither 0 nor 1")
-		}
 	case http2.SettingInitialWindowSize:
 		if v > windowMax {
 			return broken(http2.ErrCodeFlowControl, "SETTINGS_INITIAL_WINDOW_SIZE too large")
@@ -160,16 +154,11 @@ func (c *conn) setting(id http2.SettingID, v uint32) error {
 		delta := int64(v) - c.initialWindow
 		c.initialWindow = int64(v)
 		for _, s := range c.streams {
-			if s.window += delta; s.window > windowMax {
-				return broken(http2.ErrCodeFlowControl, "SETTINGS_INITIAL_WINDOW_SIZE overflows a window")
-			}
+			s.window = min(s.window+delta, windowMax)
 			c.enqueue(s)
 		}
 	case http2.SettingMaxFrameSize:
-		if v < frameBytesMax || v > 1<<24-1 {
-			return broken(http2.ErrCodeProtocol, "SETTINGS_MAX_FRAME_SIZE out of bounds")
-		}
-		c.frameMax = min(int(v), sendFrameMax)
+		c.frameMax = int(min(max(v, frameBytesMax), sendFrameMax))
 	case http2.SettingMaxHeaderListSize:
 		c.headerMax = int64(v)
 	}
@@ -233,28 +222,25 @@ func (c *conn) windowUpdate(h frameHeader, p []byte) error {
 		if n == 0 {
 			return broken(http2.ErrCodeProtocol, "WINDOW_UPDATE of 0")
 		}
-		if c.window += n; c.window > windowMax {
-			return broken(http2.ErrCodeFlowControl, "the connection's window overflows")
-		}
+		c.window = min(c.window+n, windowMax)
 		return nil
 	}
 	s := c.streams[h.stream]
 	switch {
 	case s == nil && c.idle(h.stream):
-		return broken(http2.ErrCodeProtocol, "WINDOW_UPDATE for a stream that was never opened")
+		return c.empty()
 	case s == nil:
 	case n == 0:
 		c.resetStream(s, http2.ErrCodeProtocol, endCancelled)
-	case s.window+n > windowMax:
-		c.resetStream(s, http2.ErrCodeFlowControl, endCancelled)
 	default:
-		s.window += n
+		s.window = min(s.window+n, windowMax)
 		c.enqueue(s)
 	}
 	return nil
 }
 
-// idle says whether a stream was never opened. mu is held.
+// idle reports whether a stream was never opened. Like grpc-go, the server ignores its frames, although the RFC makes
+// them an error: gRPC's C core resets calls that it has cancelled before sending their headers. mu is held.
 func (c *conn) idle(stream uint32) bool {
 	return stream%2 == 0 || stream > c.lastID && c.phase < leaving
 }
@@ -267,13 +253,13 @@ func (c *conn) reset(h frameHeader, p []byte) error {
 	if h.length != 4 {
 		return broken(http2.ErrCodeFrameSize, "RST_STREAM frame size")
 	}
-	c.empties = 0
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.streams[h.stream]
 	if s == nil && c.idle(h.stream) {
-		return broken(http2.ErrCodeProtocol, "RST_STREAM of a stream that was never opened")
+		return c.empty()
 	}
+	c.empties = 0
 	if s != nil {
 		c.retire(s, endCancelled)
 		c.checkFinished()

@@ -36,6 +36,9 @@ type Config struct {
 	Settled []string
 	// Requests are those that the writing of large answers gives way to; nil for none.
 	Requests *courtesy.Requests
+	// Ended is told why the server ends a connection, unless it is stopping. reason is "protocol", "keepalive" or
+	// "stalled". It may be nil.
+	Ended func(client net.Addr, reason, detail string)
 }
 
 // KeepAlive is the policy for pings. Zero fields get grpc's defaults.

@@ -149,6 +149,7 @@ func (c *conn) resetStalled(id uint32) (closed bool) {
 		c.mu.Unlock()
 	case s.flying:
 		c.mu.Unlock()
+		c.report("stalled", "the client stopped reading a response")
 		c.abort()
 		return true
 	default:

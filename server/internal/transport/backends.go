@@ -150,6 +150,7 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests,
+		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record,
 	})
 	s.cfg.Register(g)
 	return g

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -50,9 +51,10 @@ type Config struct {
 	// Ready delays the readiness messages in the log until it is closed. nil means no delay.
 	Ready <-chan struct{}
 
-	Buffers mem.BufferPool
-	Tracker *clientconn.Tracker
-	Logger  *zap.Logger
+	Buffers  mem.BufferPool
+	Tracker  *clientconn.Tracker
+	Logger   *zap.Logger
+	Registry prometheus.Registerer // may be nil
 }
 
 // Server accepts client connections and dispatches each to a gRPC or HTTP server.
