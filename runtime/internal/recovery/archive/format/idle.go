@@ -57,6 +57,9 @@ func IdleUntil(records []Idle, end Point) (until time.Time) {
 func Stopped(records []Idle, end Point) (at time.Time, ok bool) {
 	stopped, voters := map[uint64]bool{}, 0
 	for _, r := range records {
+		if r.Index > end.Index && r.Revision > end.Revision { // the cluster has run since
+			return time.Time{}, false
+		}
 		if r.IsStop() && r.follows(end) {
 			if stopped[r.Member], voters = true, max(voters, r.Voters); r.Time.After(at) {
 				at = r.Time

@@ -54,7 +54,8 @@ func (s *search) afterEnd(ctx context.Context, short *ShortError) error {
 		if until := short.idleUntil; !until.Before(t.Time) || until.After(first) && !until.Before(s.began) {
 			return nil
 		}
-		if at, stopped := format.Stopped(records, end); stopped && !live {
+		// Members also stop in a rolling restart, so a segment may still be on its way.
+		if at, stopped := format.Stopped(records, end); stopped && !live && !time.Now().Before(s.deadline(true)) {
 			s.archive.progress(fmt.Sprintf("The cluster stopped at %s. Using its last state, which is wrong only if "+
 				"it has run without this archive since", format.Point{Time: at}.Stamp()), 0, 0)
 			return nil
