@@ -159,7 +159,6 @@ func workerLoops() []loop {
 		}},
 		{name: "auto-compact", run: func(m *Member) runFunc { return m.recovery.RunAutoCompact }, sends: []Edge{
 			blocking("propose", "compactions"),
-			blocking("backend-defrag", "defragmentation requests"),
 		}},
 		{name: "backups", run: func(m *Member) runFunc { return m.recovery.RunBackups }, sends: []Edge{
 			blocking("propose", "read barriers"),

@@ -18,13 +18,6 @@ func (w *Workers) buildAutoCompact() {
 		Retention: w.cfg.CompactRetention, Store: s.Store, Size: s.Member.DBSize, Watched: w.watched, Compact: w.compact,
 		Metrics:  autocompact.NewMetrics(w.cfg.Metrics.Registry()),
 		Announce: func(recent bool) { w.Board.Update(func(s *announce.Status) { s.CompactedEarly = recent }) },
-		Defragment: func(ctx context.Context) error {
-			_, inUse := s.Store.Size()
-			if err := w.cfg.Space.CheckAutoDefrag(inUse, false); err != nil {
-				return err
-			}
-			return s.Member.Defragment(ctx)
-		},
 		Role: func() (counts, leads bool) {
 			return !s.Store.Tables().Members.IsLearner() && !w.Fence.Fenced(), s.Member.Leader() == w.env.ID
 		},

@@ -9,12 +9,13 @@ import (
 
 func (w *Workers) buildAutoDefrag() {
 	metrics := autodefrag.NewMetrics(w.cfg.Metrics.Registry())
-	if !w.cfg.AutoDefrag {
+	if !w.cfg.AutoDefrag && !w.cfg.CompactNearQuota {
 		return
 	}
 	s := &w.stages
 	w.defrag = autodefrag.New(w.env, autodefrag.Config{
 		Member: s.Member, Board: w.Board, Metrics: metrics,
+		NearQuota: w.cfg.CompactNearQuota, OnlyNearQuota: !w.cfg.AutoDefrag,
 		Disarm: s.Alarms.DisarmNoSpace, CheckRoom: w.cfg.Space.CheckAutoDefrag,
 		Members: func() []members.Member { return s.Store.Tables().Members.List() },
 		CompactRevision: func() int64 {

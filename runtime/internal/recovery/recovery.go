@@ -133,7 +133,7 @@ type Workers struct {
 	donor      *repair.Donor
 	arbiter    *repair.Arbiter
 	requester  *repair.Requester  // nil unless the member repairs itself
-	defrag     *autodefrag.Worker // nil without AutoDefrag
+	defrag     *autodefrag.Worker // nil without AutoDefrag and CompactNearQuota
 	compaction autocompact.Config
 	backups    *backup.Worker // nil without BackupDir
 	archive    *archive.Stage // nil without an archive URL

@@ -2,8 +2,7 @@
 //
 // Every voter watches its own file, so the fullest one acts first. It compacts once 70% of its quota is occupied and
 // the history takes half as much as is left. It keeps the newer half of the history, or as much as is left.
-// A large value needs adjacent free pages, so a file can grow although much of it is free. A voter therefore also
-// defragments a file that is above 80% of the quota, if that frees 15%.
+// A large value needs adjacent free pages, so a file can still grow. Package autodefrag then shrinks it.
 //
 // The retention always limits a compaction. It is measured in running time, so a member that has restarted keeps
 // everything until the retention has passed. Watchers on any member limit it until 80% is occupied.
@@ -18,8 +17,7 @@ import (
 )
 
 const (
-	start, urgent      = 0.7, 0.8 // of the quota
-	largeFile, freeMin = 0.8, 0.15
+	start, urgent = 0.7, 0.8 // of the quota
 	// agesPerRetention is the number of samples that span the retention.
 	agesPerRetention = 100
 )
@@ -29,11 +27,6 @@ type reading struct {
 	running             time.Duration // since the member started
 	total, inUse, quota int64         // bytes of the file
 	revision            int64
-}
-
-func (r reading) wantsDefragmentation() bool {
-	quota := float64(r.quota)
-	return quota > 0 && float64(r.total) >= largeFile*quota && float64(r.total-r.inUse) >= freeMin*quota
 }
 
 type core struct {

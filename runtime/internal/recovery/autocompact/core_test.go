@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/runtime/internal/recovery/autodefrag"
 	"sluice/runtime/longtest"
 	"sluice/stages/wire"
 )
@@ -58,11 +59,11 @@ func (c *cluster) step() (total int64, limit string) {
 		v := &c.voters[i]
 		r := reading{c.now, total, inUse, v.quota, c.Revision()}
 		near := v.observe(r)
-		if c.shrinkIn <= 0 && r.wantsDefragmentation() {
-			c.shrinkIn = 3
+		if c.shrinkIn <= 0 && autodefrag.Scattered(total, inUse, v.quota) {
+			c.shrinkIn = 15
 			c.defragmented++
 		}
-		if !near || c.shrinkIn > 0 {
+		if !near {
 			continue
 		}
 		var revision int64

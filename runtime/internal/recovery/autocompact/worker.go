@@ -17,7 +17,7 @@ const (
 	followerDelay = 2 * interval
 	// restFactor is how much longer than a fruitless plan the worker waits for the next.
 	restFactor   = 20
-	warnInterval = time.Minute      // after a retention that does not fit, or a failed defragmentation
+	warnInterval = time.Minute      // between warnings about a retention that does not fit
 	noticeFor    = 15 * time.Minute // how long a compaction is reported
 )
 
@@ -31,8 +31,7 @@ type Config struct {
 	// Watched returns the oldest revision that a watcher on any member needs, or 0.
 	Watched func() int64
 	// Compact returns once this member has deleted the history.
-	Compact    func(ctx context.Context, revision int64) error
-	Defragment func(ctx context.Context) error
+	Compact func(ctx context.Context, revision int64) error
 	// Announce tells the peers whether this member has compacted recently.
 	Announce func(recent bool)
 	Metrics  Metrics
@@ -66,7 +65,7 @@ func Run(ctx context.Context, env worker.Env, cfg Config) error {
 	work, cancel := worker.UntilStop(ctx, env)
 	defer cancel()
 	c, started := core{retention: cfg.Retention}, time.Now()
-	var restUntil, dueAt, warnedAt, compactedAt, failedAt time.Time
+	var restUntil, dueAt, warnedAt, compactedAt time.Time
 	return worker.Every(ctx, env, interval, func(context.Context) error {
 		if !compactedAt.IsZero() && time.Since(compactedAt) >= noticeFor {
 			cfg.Metrics.recent.Set(0)
@@ -78,13 +77,7 @@ func Run(ctx context.Context, env worker.Env, cfg Config) error {
 		now := time.Now() // after the revision, so that it never seems older than it is
 		r.running = now.Sub(started)
 		counts, leads := cfg.Role()
-		if near := c.observe(r); counts && r.wantsDefragmentation() && now.Sub(failedAt) >= warnInterval {
-			if err := cfg.Defragment(work); err != nil && work.Err() == nil {
-				failedAt = time.Now()
-				env.Log.Warn("cannot defragment a file that is near the quota", zap.Error(err))
-			}
-			return nil
-		} else if !near || !counts || now.Before(restUntil) {
+		if !c.observe(r) || !counts || now.Before(restUntil) {
 			return nil
 		}
 		view := cfg.Store.View()

@@ -31,6 +31,7 @@ type reason string
 const (
 	halfFree   reason = "half of the file is free"
 	fitsQuota  reason = "the data in use fits the quota again"
+	scattered  reason = "the file nears the quota although much of it is free"
 	partlyUsed reason = "NOSPACE outlasted a compaction, which may have left pages partly empty"
 )
 
@@ -75,6 +76,8 @@ type core struct {
 	id    uint64
 	quota int64 // 0 or less: none
 
+	nearQuota, onlyNearQuota bool // see Config
+
 	// From the views.
 	previous     view
 	shrankAt     time.Time // when the pages in use last became fewer
@@ -98,7 +101,7 @@ func (c *core) step(now time.Time, v view) plan {
 		c.dueSince = time.Time{}
 		return plan{}
 	}
-	if orphans := c.orphans(v); len(orphans) > 0 {
+	if orphans := c.orphans(v); len(orphans) > 0 && !c.onlyNearQuota {
 		return plan{disarm: orphans}
 	}
 	why, postponed := c.due(now, v), reason("")
@@ -107,7 +110,7 @@ func (c *core) step(now time.Time, v view) plan {
 	}
 	c.dueSince = since(c.dueSince, now, why != "")
 	// A routine defragmentation can wait, but an urgent one keeps the next write from raising the alarm again.
-	if why != fitsQuota && c.mayDisarm(now, v) {
+	if why != fitsQuota && !c.onlyNearQuota && c.mayDisarm(now, v) {
 		return plan{disarm: []uint64{c.id}}
 	}
 	if why == "" {
@@ -175,10 +178,14 @@ func (c *core) mayDisarm(now time.Time, v view) bool {
 func (c *core) due(now time.Time, v view) reason {
 	recent := !c.succeededAt.IsZero() && now.Sub(c.succeededAt) < routineInterval
 	changed := v.inUse < c.before.inUse-v.noise() || v.total > c.after.total+v.noise() // or the copy would be the same
-	if c.wouldHelp(v) && (changed || !recent) && c.rested(now, urgentRetryMin, urgentRetryMax) {
+	switch {
+	case recent && !changed || !c.rested(now, urgentRetryMin, urgentRetryMax):
+	case c.wouldHelp(v) && !c.onlyNearQuota:
 		return fitsQuota
+	case c.nearQuota && Scattered(v.total, v.inUse, c.quota):
+		return scattered
 	}
-	if recent || !c.rested(now, routineRetryMin, routineRetryMax) {
+	if recent || c.onlyNearQuota || !c.rested(now, routineRetryMin, routineRetryMax) {
 		return ""
 	}
 	if v.free() >= routineFreeBytesMin && v.free() >= v.inUse {
@@ -189,6 +196,12 @@ func (c *core) due(now time.Time, v view) reason {
 		return partlyUsed
 	}
 	return ""
+}
+
+// Scattered reports whether a file has reached 80% of the quota while 15% of the quota is free inside it. A large value
+// needs adjacent free pages, so such a file can grow to the quota however often it is compacted.
+func Scattered(total, inUse, quota int64) bool {
+	return quota > 0 && total >= quota-quota/5 && total-inUse >= quota/20*3
 }
 
 // wouldHelp reports whether writes are rejected, or are about to be, and a copy would remove this member as a cause.

@@ -2,6 +2,7 @@
 //
 //   - A member defragments at most hourly when half of its file, and at least 64 MiB, is free.
 //   - It does not wait for the hour if the cluster rejects writes and a smaller file would change that.
+//   - In quota mode, it also defragments a file that is Scattered. Without --auto-defrag, that is all it does.
 //   - It disarms its own alarm once its file is below 80% of the quota.
 //   - The leader disarms the alarms of former and fenced members. Nobody disarms the alarm of any other member.
 //

@@ -57,6 +57,9 @@ type Config struct {
 	// CheckRoom returns an error if a copy of this size would leave too little space. If alarmed, writes are rejected
 	// anyway, so the copy may use the volume's reserve.
 	CheckRoom func(bytes int64, alarmed bool) error
+
+	NearQuota     bool // also defragment a file that is Scattered
+	OnlyNearQuota bool // for no other reason, and disarm no alarm
 }
 
 // Worker carries out the core's plans.
@@ -74,7 +77,9 @@ type Worker struct {
 // New returns the Worker of the member env.
 func New(env worker.Env, cfg Config) *Worker {
 	_, _, quota := cfg.Member.DBSize()
-	return &Worker{env: env, cfg: cfg, core: core{id: env.ID, quota: quota}}
+	return &Worker{env: env, cfg: cfg, core: core{
+		id: env.ID, quota: quota, nearQuota: cfg.NearQuota, onlyNearQuota: cfg.OnlyNearQuota,
+	}}
 }
 
 // Run reviews the database and the alarms until the member stops.
@@ -101,7 +106,9 @@ func (w *Worker) CheckCopy(bytes int64) error {
 func (w *Worker) review(ctx context.Context) {
 	v := w.view(w.cachedStatus)
 	p := w.core.step(time.Now(), v)
-	w.reportOtherAlarms(v)
+	if !w.cfg.OnlyNearQuota {
+		w.reportOtherAlarms(v)
+	}
 	w.reportPostponed(p.postponed, v)
 	w.announce(p.reason != "", p.start)
 	if !p.start && len(p.disarm) == 0 {
