@@ -19,7 +19,6 @@ import (
 	"sluice/stages/apply/lease"
 	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
-	"sluice/stages/wire"
 )
 
 // verifyImage decodes every bucket of a snapshot before it is sent, so that damage stops this member and not the
@@ -36,27 +35,27 @@ func verifyImage(ctx context.Context, r backend.Reader) (err error) {
 	return mvcc.Verify(ctx, r)
 }
 
-// valuesPerView is how many values verifyValues checks before it takes a new view.
-const valuesPerView = 4096
+// bytesPerView is how much verifyValues checks before it takes a new view.
+const bytesPerView = 256 << 20
 
-// verifyValues compares the values of a snapshot with the checksums in the index, so that a changed value reaches
-// neither a backup nor another member. r must have passed verifyImage.
-func (s *Stage) verifyValues(ctx context.Context, r backend.Reader) (err error) {
+// verifyValues compares a snapshot's records up to revision with the index, so that a changed key or value reaches
+// neither a backup nor another member. It reads only r: a view's own reader may wait for a remap, which waits for r.
+func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int64) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
-	view, checked := s.View(), 0
-	defer func() { view.Release() }()
-	r.Scan(backend.Key, nil, nil, func(_, value []byte) bool {
-		if checked++; checked%valuesPerView == 0 {
-			view.Release()
-			view = s.View()
+	check := func(from mvcc.Position) (mvcc.SliceDigest, error) {
+		view := s.View()
+		defer view.Release()
+		if view.reader == nil {
+			return mvcc.SliceDigest{}, mvcc.ErrEnded
 		}
-		var kv wire.KeyValue
-		if err = kv.Decode(value); err == nil && kv.ModRevision != 0 { // a tombstone has none
-			err = view.KV.CheckValue(kv.Key, kv.ModRevision, value)
+		return view.KV.CheckSlice(r, from, bytesPerView)
+	}
+	for slice := (mvcc.SliceDigest{Next: mvcc.Position{Last: revision}}); slice.Next != (mvcc.Position{}); {
+		if slice, err = check(slice.Next); err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
 		}
-		return err == nil && ctx.Err() == nil
-	})
-	return cmp.Or(err, ctx.Err())
+	}
+	return nil
 }
 
 type discardWrites struct{}

@@ -51,12 +51,18 @@ func (s *Stage) takeWork(ctx context.Context) error {
 // Snapshot returns an image of the database: everything applied before the call is in it. The backend asks apply
 // for a seal at an entry boundary; see backend.SnapshotStream for the index that came of it. Any goroutine.
 func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
+	if observer := s.cfg.Store.Changed; observer != nil {
+		if known := observer.Known(); len(known) > 0 {
+			return nil, known[0]
+		}
+	}
+	revision := s.Revision()
 	stream, err := s.cfg.Backend.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err = verifyImage(ctx, stream.Reader()); err == nil {
-		err = s.verifyValues(ctx, stream.Reader())
+		err = s.verifyValues(ctx, stream.Reader(), revision)
 	}
 	if err != nil {
 		_ = stream.Close() // it cannot fail

@@ -88,7 +88,7 @@ func TestSoleMemberRefusesOnlyItsChangedValue(t *testing.T) {
 	}
 	wantDataLoss(t, errOf(client.Get(bounded(t), "bad", clientv3.WithRev(put.Header.Revision))), "bad")
 	check(t, errOf(client.Compact(bounded(t), swap.Header.Revision)))
-	check(t, downloadSnapshot(bounded(t), client))
+	eventually(t, func(ctx context.Context) error { return downloadSnapshot(ctx, client) })
 	eventually(t, func(context.Context) error { return errOf(statusOf(t, d)) })
 }
 
@@ -123,6 +123,23 @@ func TestChangedValueCanBeDeletedAndDisplacesNoBackup(t *testing.T) {
 	saved := strings.Count(d.Log(), "saved a scheduled backup")
 	check(t, errOf(client.Compact(bounded(t), left.Header.Revision)))
 	patiently.Log(t, d, "saved a scheduled backup", saved+1)
+}
+
+func TestSnapshotWithAChangedKeyIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, compacted := range []bool{false, true} {
+		d := testkit.StartMember(t)
+		client := connect(t, "", d)
+		put, err := client.Put(bounded(t), "original key", scrubbedValue)
+		if check(t, err); compacted {
+			check(t, errOf(client.Compact(bounded(t), put.Header.Revision, clientv3.WithCompactPhysical())))
+		}
+		check(t, downloadSnapshot(bounded(t), client))
+		scrubReplace(t, d, "original key", "modified key")
+		if err := downloadSnapshot(bounded(t), client); err == nil || !strings.Contains(err.Error(), "index") {
+			t.Errorf("compacted: %t: got %v, want a difference from the index", compacted, err)
+		}
+	}
 }
 
 func TestScrubFindsAChangedValueThatTheCompactionHashThenShows(t *testing.T) {

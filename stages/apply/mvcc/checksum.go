@@ -126,22 +126,20 @@ func (st *state) puts(key []byte, rev int64, to []record) ([]record, *entry) {
 }
 
 // CheckValue returns an error if the put of key at main revision rev has changed since it was written or loaded. A
-// record that no read can reach passes. encoded is the record as the caller has read it, for example from History or a
-// copy of the database, or nil to check the backend.
+// record that no read can reach passes. encoded is the record as History gave it, or nil to check the backend.
 func (v *View) CheckValue(key []byte, rev int64, encoded []byte) (err error) {
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	if v.ended {
 		return ErrEnded
 	}
 	records, e := v.puts(key, rev, make([]record, 0, 1))
-	var sum uint32
 	for _, r := range records {
-		if sum = sumOf(r.revision().append(make([]byte, 0, revisionBytes)), encoded); sum == r.sum && encoded != nil {
+		if encoded != nil && sumOf(r.revision().append(make([]byte, 0, revisionBytes)), encoded) == r.sum {
 			return nil
 		}
 	}
-	if encoded != nil && len(records) == 1 && rev > v.compactRev {
-		return v.report(key, records[0], sum)
+	if encoded != nil && len(records) == 0 && rev > v.compactRev { // its key has changed
+		return recordError(revision{main: rev}, "is not in the index")
 	}
 	// encoded may be another put of the same transaction, so the backend decides.
 	for _, r := range records {

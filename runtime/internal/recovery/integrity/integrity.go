@@ -150,7 +150,7 @@ func sameRecord(v changed.Value) func(changed.Value) bool {
 
 // Decided implements changed.Observer. Any key may now differ from the other voters', so only they can lift this fence.
 func (g *Guard) Decided(v changed.Value) {
-	if others, _ := g.cfg.Voters(); len(others) > 0 {
+	if others, _ := g.cfg.Voters(); slices.Contains(others, Sound) {
 		g.cfg.Fence.Raise(fence.DataDiffers, fmt.Sprintf("a write depended on the changed value of revision %d",
 			v.Revision))
 	}
@@ -185,16 +185,22 @@ func (g *Guard) adjustFence() {
 	others, ok := g.cfg.Voters()
 	marker, fenced := g.cfg.Fence.Marker()
 	ours := fenced && marker.Reason == fence.Damaged && strings.HasPrefix(marker.Detail, fenceDetail)
-	switch known := g.Known(); {
+	known, replaceable := g.Known(), slices.Contains(others, Sound)
+	var lift string
+	switch {
 	case !ok:
-	case slices.Contains(others, Sound):
-		if !fenced && len(known) > 0 {
-			g.cfg.Fence.Raise(fence.Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
-		}
-	case ours && (len(others) == 0 || slices.Contains(others, Damaged)):
-		if err := g.cfg.Fence.Lift("no other voter can serve in this member's place"); err != nil {
-			g.env.Log.Error("cannot lift the fence; retrying", zap.Error(err))
-		}
+	case !fenced && replaceable && len(known) > 0:
+		g.cfg.Fence.Raise(fence.Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
+	case ours && len(known) == 0:
+		lift = "no changed value is left"
+	case ours && !replaceable && (len(others) == 0 || slices.Contains(others, Damaged)):
+		lift = "no other voter can serve in this member's place"
+	}
+	if lift == "" {
+		return
+	}
+	if err := g.cfg.Fence.Lift(lift); err != nil {
+		g.env.Log.Error("cannot lift the fence; retrying", zap.Error(err))
 	}
 }
 

@@ -82,10 +82,11 @@ func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
 			case 2:
 				m.up, m.Guard = !m.up, Open(m.env, m.cfg)
 			default:
+				m.damaged = m.damaged && random.IntN(3) > 0 // the key is overwritten and compacted
 				m.tick()
 			}
 		}
-		for range 3 {
+		for range 4 {
 			for _, m := range cluster {
 				m.tick()
 			}

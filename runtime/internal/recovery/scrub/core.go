@@ -161,7 +161,7 @@ func (c *core) observe(s *situation) {
 	}
 	c.status.passAgreed = false
 	c.cover(coverage{})
-	c.self.began, c.self.next = time.Time{}, mvcc.Position{}
+	c.self.began, c.self.next, c.self.faulted = time.Time{}, mvcc.Position{}, false
 }
 
 func (c *core) receive(s *situation, m message) {

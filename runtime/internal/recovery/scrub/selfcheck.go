@@ -14,6 +14,7 @@ type selfCheck struct {
 	reading   bool
 	restUntil time.Time
 	attempts  int
+	faulted   bool // in this pass
 	failed    bool // status.mismatch comes from a self-check alone, so a clean one clears it
 }
 
@@ -58,9 +59,12 @@ func (c *core) checkedSelf(s *situation, r *report) {
 		c.status.mismatch, c.status.passAgreed = true, false
 		c.out.mismatch = &verdict{Round: round{Start: self.next}, Index: r.Index, Reports: []report{*r}}
 		c.cover(coverage{})
-	case r.Digest.Next != mvcc.Position{}:
-		self.next, self.attempts = r.Digest.Next, 0
-		return
+		self.faulted = true
+		fallthrough // the pass continues if it can, to find all changed values
+	case r.Digest.Next != mvcc.Position{} || self.faulted:
+		if self.next, self.attempts = r.Digest.Next, 0; self.next != (mvcc.Position{}) {
+			return
+		}
 	default:
 		// A self-check cannot refute what a comparison has found, unless there is nobody left to compare with.
 		alone := len(s.membership.Voters)+len(s.membership.Learners) == 1
