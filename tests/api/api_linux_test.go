@@ -2,109 +2,132 @@ package api
 
 import (
 	"flag"
-	"go/importer"
-	"go/token"
-	"go/types"
-	"io"
+	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
+	"sluice/internal/testkit"
 )
 
-const listFile = "testdata/exported.txt"
+const addedFile = "testdata/added.txt"
 
-var rewrite = flag.Bool("rewrite", false, "add new exported names to "+listFile)
+var rewrite = flag.Bool("rewrite", false, "write the additions since the latest release to "+addedFile)
 
-func TestExportedNamesMatchTheList(t *testing.T) {
-	text, err := os.ReadFile(listFile)
-	if err != nil {
-		t.Fatal(err)
+// harmless matches the changes that apidiff calls incompatible, but that break no program.
+var harmless = regexp.MustCompile(strings.Join([]string{
+	`^server/config\.(GitSHA|Own|Version): value changed`,
+	// These types are internal, so no program can name them. Their methods are still compared.
+	`^internal/findings\.Finding\.(Kind|Level): changed from (Kind|Level) to sluice/internal/condition\.(Kind|Level)$`,
+}, "|"))
+
+func TestAPIKeepsEveryReleaseAndGrowsOnlyOnPurpose(t *testing.T) {
+	trees := []string{process.Root()}
+	for _, r := range releases.All() {
+		trees = append(trees, export(t, r))
 	}
-	listed, exported := strings.Fields(string(text)), exportedNames(t)
-	if lost := missingFrom(exported, listed); len(lost) > 0 {
-		t.Errorf("programs may use these names, which are no longer exported:\n%s", strings.Join(lost, "\n"))
-	}
-	switch added := missingFrom(listed, exported); {
-	case *rewrite:
-		all := slices.Sorted(slices.Values(append(listed, added...)))
-		if err := os.WriteFile(listFile, []byte(strings.Join(all, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
+	var added []string
+	for _, c := range compare(t, trees...) {
+		switch {
+		case !c.compatible && !harmless.MatchString(c.message):
+			t.Errorf("this breaks programs for %s: %s", c.tree, c.message)
+		case c.compatible && c.tree == releases.Latest().Version:
+			added = append(added, c.message+"\n")
 		}
-	case len(added) > 0:
-		t.Errorf("a released name must stay for ever. If users need these, run this test with -rewrite; "+
-			"otherwise use an internal package:\n%s", strings.Join(added, "\n"))
+	}
+	if *rewrite {
+		testkit.Check(t, os.WriteFile(addedFile, []byte(strings.Join(added, "")), 0o644))
+	}
+	text, err := os.ReadFile(addedFile)
+	testkit.Check(t, err)
+	listed := slices.Collect(strings.Lines(string(text)))
+	for _, line := range added {
+		if !slices.Contains(listed, line) {
+			t.Errorf("%sOnce released, this must stay. If users need it, run this test with -rewrite; "+
+				"otherwise use an internal package.", line)
+		}
+	}
+	for _, line := range listed {
+		if !slices.Contains(added, line) {
+			t.Errorf("%sThis is no longer an addition: run this test with -rewrite.", line)
+		}
 	}
 }
 
-// missingFrom returns the names that set lacks.
-func missingFrom(set, names []string) []string {
-	has := map[string]bool{}
-	for _, name := range set {
-		has[name] = true
+func TestChangesAreFoundBehindAliasesAndAfterAMove(t *testing.T) {
+	tree := func(home, parameters, fields string) string {
+		dir := t.TempDir()
+		for name, text := range map[string]string{
+			"go.mod": "module sluice\n",
+			"p/p.go": fmt.Sprintf("package p\nimport %q\ntype T = q.T\nfunc F(%s) {}\n", "sluice/"+home, parameters),
+			home + "/q.go": fmt.Sprintf("package q\ntype T struct{ U []U }\ntype U struct{ %s }\ntype V struct{ %[1]s }\n",
+				fields),
+		} {
+			testkit.Check(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o700))
+			testkit.Check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		}
+		return dir
 	}
-	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return has[name] })
+	var got []string
+	for _, c := range compare(t, tree("internal/q", "int", "A string; B int"), tree("p/internal/q", "", "A int")) {
+		got = append(got, fmt.Sprint(c.message, " ", c.compatible))
+	}
+	want := []string{
+		"internal/q.U.A: changed from int to string false",
+		"internal/q.U.B: added true",
+		"p.F: changed from func() to func(int) false",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }
 
-// exportedNames returns every name, field and method that another module can use.
-func exportedNames(t *testing.T) (names []string) {
-	list := exec.CommandContext(t.Context(), "go", "list", "-export", "-f",
-		`{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}} {{.Export}}{{end}}`, "./...")
-	list.Dir, list.Stderr = process.Root(), os.Stderr
-	out, err := list.Output()
+// export returns a directory with the source of a release, named after its version.
+func export(t *testing.T, r releases.Release) string {
+	if err := exec.Command("git", "-C", process.Root(), "cat-file", "-e", r.Commit).Run(); err != nil {
+		process.SkipMissing(t, fmt.Errorf("the git history lacks release %s: %w", r.Version, err))
+	}
+	dir := filepath.Join(t.TempDir(), r.Version)
+	testkit.Check(t, os.Mkdir(dir, 0o700))
+	const script = `git -C "$1" archive "$2" '*.go' '*go.mod' ':!*_test.go' | tar -x -C "$3"`
+	out, err := exec.Command("bash", "-o", "pipefail", "-c", script, "bash", process.Root(), r.Commit, dir).CombinedOutput()
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("export %s: %v\n%s", r.Version, err, out)
 	}
-	files := map[string]string{}
+	return dir
+}
+
+// change is a difference from an older tree.
+type change struct {
+	tree, message string
+	compatible    bool
+}
+
+// compare returns how the first tree differs from each of the others.
+func compare(t *testing.T, trees ...string) (changes []change) {
+	tool := filepath.Join(process.Root(), "tests", "tools", "apidiff")
+	if out, err := exec.Command("go", "-C", tool, "list", "-deps").CombinedOutput(); offline.Match(out) {
+		process.SkipMissing(t, fmt.Errorf("download apidiff: %w\n%s", err, out))
+	}
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"-C", tool, "run", "."}, trees...)...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("apidiff: %v\n%s", err, &stderr)
+	}
 	for line := range strings.Lines(string(out)) {
-		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
-		files[path] = file
+		fields := strings.SplitN(strings.TrimSpace(line), "\t", 3)
+		changes = append(changes, change{fields[0], fields[2], fields[1] == "compatible"})
 	}
-	loader := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(files[path])
-	})
-	for path := range files {
-		if slices.Contains(strings.Split(path, "/"), "internal") {
-			continue
-		}
-		pkg, err := loader.Import(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, name := range pkg.Scope().Names() {
-			if !token.IsExported(name) {
-				continue
-			}
-			qualified := strings.TrimPrefix(path, "sluice/") + "." + name
-			names = append(names, qualified)
-			for _, member := range members(pkg.Scope().Lookup(name)) {
-				names = append(names, qualified+"."+member)
-			}
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
+	return changes
 }
 
-// members returns the exported fields and methods of a type, also through an alias.
-func members(object types.Object) (names []string) {
-	if _, ok := object.(*types.TypeName); !ok {
-		return nil
-	}
-	typ := object.Type()
-	if s, ok := typ.Underlying().(*types.Struct); ok {
-		for field := range s.Fields() {
-			names = append(names, field.Name())
-		}
-	}
-	if !types.IsInterface(typ) {
-		typ = types.NewPointer(typ)
-	}
-	for method := range types.NewMethodSet(typ).Methods() {
-		names = append(names, method.Obj().Name())
-	}
-	return slices.DeleteFunc(names, func(name string) bool { return !token.IsExported(name) })
-}
+// offline matches what the go command prints when it cannot reach a module proxy.
+var offline = regexp.MustCompile(`dial tcp|proxyconnect|module lookup disabled|TLS handshake timeout`)

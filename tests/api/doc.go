@@ -1,2 +1,2 @@
-// Package api checks the module's exported Go names against a list, so that none is lost or added by accident.
+// Package api compares the module's Go API with that of every release, so that nothing changes or is added by accident.
 package api
