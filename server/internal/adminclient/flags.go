@@ -29,8 +29,8 @@ Connection flags (etcdctl's variables, such as ETCDCTL_CACERT, apply where no fl
 ` + OrderHelp + "\n"
 
 // OrderHelp describes how Target chooses the member.
-const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, a member that runs in
-./default.etcd, ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + "."
+const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, ./default.etcd if it
+exists (even if its member is down), ETCDCTL_ENDPOINTS, and ` + DefaultEndpoint + "."
 
 // Output is the format of a command's result.
 type Output string

@@ -9,13 +9,11 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
-	"sluice/server/admin"
 )
 
 // resolve describes the target of a line that has variables first, as in a shell. It contacts no endpoint, except for
@@ -150,12 +148,7 @@ func TestVariablesDoNotDivertACommandThatNamesItsMember(t *testing.T) {
 	})
 
 	testkit.Check(t, os.Mkdir(defaultDataDir, 0o700))
-	socket, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(defaultDataDir, admin.SocketName)})
-	testkit.Check(t, err)
-	wantTargets(t, map[string]string{exported: "at default.etcd "})
-	socket.SetUnlinkOnClose(false) // as after a crash
-	testkit.Check(t, socket.Close())
-	wantTargets(t, map[string]string{exported: "at https://other:1 "})
+	wantTargets(t, map[string]string{exported: "Using the member in default.etcd, not ETCDCTL_ENDPOINTS"})
 }
 
 func TestVariablesForTLSAllowPlainHTTPOnlyWhereItIsServed(t *testing.T) {

@@ -11,12 +11,10 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 
 	"golang.org/x/term"
 
 	"sluice/internal/connflags"
-	"sluice/server/admin"
 )
 
 const (
@@ -88,7 +86,7 @@ func (f *Flags) choose(stderr io.Writer) (t Target, named bool, err error) {
 		return Target{Endpoints: strings.Split(f.Endpoint, ",")}, true, nil
 	case f.conn.Given("data-dir"):
 		return Target{DataDir: f.dataDir}, true, nil
-	case f.getenv("ETCD_DATA_DIR") != "" || !vacant(defaultDataDir):
+	case f.getenv("ETCD_DATA_DIR") != "" || mayBeDataDir(defaultDataDir):
 		t.DataDir = cmp.Or(f.getenv("ETCD_DATA_DIR"), defaultDataDir)
 		if exported != "" {
 			_, _ = fmt.Fprintf(stderr, "Using the member in %s, not %s. --endpoints chooses another.\n",
@@ -107,13 +105,11 @@ func (f *Flags) choose(stderr io.Writer) (t Target, named bool, err error) {
 	return Target{DataDir: defaultDataDir}, true, nil
 }
 
-// vacant reports whether it is certain that no member runs on dataDir.
-func vacant(dataDir string) bool {
-	conn, err := admin.Dial(context.Background(), dataDir)
-	if err == nil {
-		_ = conn.Close() // nothing was sent
-	}
-	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOTDIR)
+// mayBeDataDir reports whether a member may have run on path. The answer must not depend on whether it runs now, or a
+// command would turn to another cluster when the member fails. Its volume may be empty or not mounted then.
+func mayBeDataDir(path string) bool {
+	info, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist) && (err != nil || !info.Mode().IsRegular())
 }
 
 // secure applies the variables and reads the TLS files. The variables may be meant for another cluster than a member
