@@ -2,6 +2,7 @@ package measure
 
 import (
 	"errors"
+	"math"
 
 	"sluice/bench/internal/fleet"
 )
@@ -57,7 +58,7 @@ func fleetMeasures(score string) []measure {
 	of := func(figure func(*fleet.Trial) float64) func(Run) float64 {
 		return func(r Run) float64 {
 			if r.Fleet == nil { // from --against with another workload
-				return 0
+				return math.NaN()
 			}
 			return figure(r.Fleet.Main())
 		}

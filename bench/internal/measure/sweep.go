@@ -40,6 +40,8 @@ type sweepOptions struct {
 	options
 	axes   []Axis
 	rounds int
+	// defaulted means that there was no --vary.
+	defaulted bool
 	// fleetProgress shows the progress of the current run of the fleet workload.
 	fleetProgress func(line string)
 }
@@ -80,17 +82,13 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 		o.axes = append(o.axes, axis)
 		return err
 	}
-	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice, and is required with --endpoints "+
-		"(default "+defaultAxis+")", addAxis)
+	f.Func("vary", "a setting and its values, as `NAME=A,B`; may be given twice (default "+defaultAxis+")", addAxis)
 	f.IntVar(&o.rounds, "rounds", 3, "`number` of runs for each combination of values")
 	err := f.Read(args, h.Stdout)
 	if err == nil {
 		err = finish()
 	}
-	if err == nil && len(o.axes) == 0 && o.running() { // the default includes values that throttle a cluster
-		err = errors.New("a sweep with --endpoints changes the cluster's settings, so it needs --vary NAME=A,B")
-	}
-	if err == nil && len(o.axes) == 0 {
+	if o.defaulted = len(o.axes) == 0; err == nil && o.defaulted {
 		err = addAxis(defaultAxis)
 	}
 	switch {
@@ -121,6 +119,10 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	o.warnOfIgnoredEndpoints()
+	if o.defaulted && o.running() {
+		term.NewWriter(o.Stderr).Linef("Without --vary, the sweep tries %s. The small values slow the cluster's "+
+			"writes until it ends.", defaultAxis)
+	}
 	defer o.announceCleanup(ctx)()
 	if o.fleet != nil {
 		o.fleet.Progress = func(line string) { o.fleetProgress(line) }

@@ -3,6 +3,7 @@ package measure
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -30,7 +31,8 @@ func sweepMeasures() []measure {
 const scoreWrites = "throughput of writers"
 
 func watchMeasures() []measure {
-	writes := func(r Run) Speed { return *cmp.Or(r.Writes, &Speed{}) } // nil in a run of --against
+	unknown := &Speed{Rate: math.NaN(), P99: math.NaN()} // a file of --against may lack the writers
+	writes := func(r Run) Speed { return *cmp.Or(r.Writes, unknown) }
 	return []measure{
 		{"writers", "puts/s", func(r Run) float64 { return writes(r).Rate }},
 		{"put p99", "ms", func(r Run) float64 { return writes(r).P99 / 1000 }},

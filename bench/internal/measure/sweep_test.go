@@ -33,7 +33,7 @@ func TestSweepRefuses(t *testing.T) {
 		"-members 0", "-workload none", "-workload all", "-ops 3 -clients 4", "more",
 		"-vary batch-apply=1 -vary batch-watch=1 -vary batch-expire=1", "-vary batch-apply=1 -vary batch-apply=2",
 		"-vary mailbox=1", "-vary mailbox-persist=1,none", "-vary batch-propose=0,1", "-vary tune=name=a",
-		"-vary tune=flight-bytes=big", "-vary transport=native,http", "-endpoints 127.0.0.1:1",
+		"-vary tune=flight-bytes=big", "-vary transport=native,http",
 	} {
 		if _, err := parse(args); err == nil {
 			t.Errorf("%q is accepted", args)
@@ -135,5 +135,21 @@ func TestNoiseAloneRarelyYieldsADifference(t *testing.T) {
 	}
 	if share := float64(alarms) / sweeps; share > falseAlarm || share < falseAlarm/4 {
 		t.Errorf("%d false alarms in %d sweeps", alarms, sweeps)
+	}
+}
+
+func TestFiguresThatTheEarlierSweepLacksAreNotShownAsZero(t *testing.T) {
+	sweep := func(score string, run Run) *SweepResults {
+		return &SweepResults{
+			Score: score, Axes: []Axis{{Flag: "mailbox-watch", Values: []string{"1"}}},
+			Points: []Point{{Values: []string{"1"}, Runs: []Run{run}}},
+		}
+	}
+	for score, row := range map[string]string{scoreWrites: "writers puts/s - 70", scoreNodes: "steady p99 ms - -"} {
+		var out strings.Builder
+		sweep(score, Run{Rate: 50, Writes: &Speed{Rate: 70}}).printAgainst(term.NewWriter(&out), sweep("", Run{Rate: 40}))
+		if !strings.Contains(strings.Join(strings.Fields(out.String()), " "), row) {
+			t.Errorf("want the row %q in:\n%s", row, &out)
+		}
 	}
 }
