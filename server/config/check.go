@@ -110,7 +110,11 @@ func (o *Outcome) checkLogging(c *Config) error {
 	}
 	if _, err := zapcore.ParseLevel(c.LogLevel); err != nil {
 		o.ExitCode = 2
-		o.Stderr = fmt.Sprintf("panic: unrecognized level: %q\n", c.LogLevel) +
+		severity := "panic"
+		if o.CheckOnly {
+			severity = "error"
+		}
+		o.Stderr = fmt.Sprintf("%s: unrecognized level: %q\n", severity, c.LogLevel) +
 			"--log-level must be debug, info, warn, error, panic or fatal\n"
 	}
 	return nil
