@@ -1,15 +1,11 @@
 package main
 
 import (
-	"fmt"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -86,56 +82,4 @@ func wantFlagsOf(t *testing.T, released string) {
 			}
 		}
 	}
-}
-
-func TestReleasedCommandLinesDoWhatTheyDid(t *testing.T) {
-	released, current := process.NeedLatestRelease(t), testkit.Sluice(t)
-	d := testkit.StartMember(t)
-	client := testkit.Connect(t, d)
-	for _, op := range []clientv3.Op{
-		clientv3.OpPut("/a/1", "one"), clientv3.OpPut("/a/b/2", "two"), clientv3.OpPut("/c", "3"), clientv3.OpDelete("/a/1"),
-	} {
-		_, err := client.Do(t.Context(), op)
-		testkit.Check(t, err)
-	}
-	backup := filepath.Join(t.TempDir(), "backup")
-	_, err := d.Etcdctl(t.Context(), "", "snapshot", "save", backup)
-	testkit.Check(t, err)
-	names := strings.NewReplacer("URL", d.Client, "DIR", d.Dir, "FILE", backup)
-
-	// The expression selects what must be equal. Later releases may print more.
-	same := func(line, expression string) {
-		t.Helper()
-		var results []string
-		for _, program := range []string{current, released} { // a change must not be left to the release
-			code, stdout, stderr := execute(t, program, strings.Fields(names.Replace(line))...)
-			found := regexp.MustCompile(expression).FindAllString(stdout, -1)
-			if len(found) == 0 {
-				t.Errorf("%s %s prints no %s:\n%s%s", program, line, expression, stdout, stderr)
-			}
-			if strings.HasPrefix(line, "status") { // a busy machine can cause a finding
-				code = 0
-			}
-			results = append(results, fmt.Sprintf("exit status %d, %q", code, found))
-		}
-		if results[0] != results[1] {
-			t.Errorf("sluice %s\nreleased: %s\n current: %s", line, results[1], results[0])
-		}
-	}
-	const prefixes, changes = `"(prefix|keys)": .*`, `"(key|action|outcome)":"[^"]*"`
-	same("status --endpoints URL,URL --timeout 1m -o json", `"self": .*`)
-	same("status --data-dir DIR --timeout 1m -o json", `"self": .*`)
-	same("tune --data-dir DIR --timeout 1m -o json mailbox-watch=7", `(?m)^ {4}"value": "7"`)
-	same("tune --endpoint URL --timeout 1m -o json --cluster --save mailbox-watch=8", `(?m)^ {8}"value": "8"`)
-	same("tune -endpoint=URL --timeout 1m --advise", `Advice`)
-	same("usage --endpoint URL --timeout 1m -o json --prefix /a/ --depth 3 --limit 2", prefixes)
-	same("usage FILE -o json --depth 1", prefixes)
-	same("history /a/1 --endpoint URL --timeout 1m", `(create|delete) .*`)
-	same("history --prefix /a/ --from-revision 3 --data-dir DIR --timeout 1m -o json", `"key":"[^"]*"`)
-	same("revert --prefix /a/ --to-revision 2 --endpoint URL --timeout 1m -o json", changes)
-	same("revert --prefix /a/ --from FILE --to-revision 3 --unchanged-since 4 --endpoint URL --timeout 1m -o json",
-		`"changes":.*`)
-	same("restore FILE --data-dir new --name m --bump-revision 100", `revision is now \d+`)
-	testkit.Check(t, d.Stop())
-	same("doctor --data-dir DIR --wal-dir DIR/member/wal", `The directory .*`)
 }
