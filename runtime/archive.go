@@ -3,9 +3,9 @@ package runtime
 import (
 	"context"
 
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
 	"sluice/runtime/internal/recovery/archive"
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/replay"
 )
 
 // The types for writing and reading a continuous archive; see docs/backups.md.

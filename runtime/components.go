@@ -6,6 +6,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/usage"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/leases"
@@ -13,7 +14,6 @@ import (
 	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/system"
-	"sluice/runtime/internal/usage"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

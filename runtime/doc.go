@@ -14,7 +14,7 @@
 //   - system: alarms and member attributes.
 //   - space: every decision about disk space.
 //   - recovery: builds and runs announce, fence and the packages below it, such as scrub, repair, backup and archive.
-//   - restore, doctor and dbcheck: creating and examining the files of a stopped member.
+//   - restore and doctor: creating and examining the files of a stopped member.
 //   - worker and remote: the workers' shared environment, and calls to several peers.
 //
 // Rule: design.md sections 1 to 3; contract/disk-and-peer.md sections 5 and 7.

@@ -51,19 +51,22 @@ func layer(pkg string) (rank int, room string) {
 	parts := strings.Split(pkg, "/")
 	switch parts[0] {
 	case "internal":
-		if parts[1] == "testkit" {
+		switch parts[1] {
+		case "testkit":
 			return 5, testkitRoom
+		case "archive", "dbcheck", "usage": // they read stored data, for both the runtime and the commands
+			return 2, "stored data"
 		}
-		return -2, parts[0]
+		return -3, parts[0]
 	case "mailbox", "docs":
-		return -1, parts[0]
+		return -2, parts[0]
 	case "tracing": // shows the meters of mailboxes
-		return 0, parts[0]
+		return -1, parts[0]
 	case "stages":
 		if parts[1] == "wire" || parts[1] == "courtesy" { // for all stages
-			return 1, "stages/" + parts[1]
+			return 0, "stages/" + parts[1]
 		}
-		return 2, "stages/" + parts[1]
+		return 1, "stages/" + parts[1]
 	case "runtime":
 		return 3, "runtime"
 	case "server":

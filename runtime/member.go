@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/usage"
 	"sluice/mailbox"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
@@ -26,7 +27,6 @@ import (
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
-	"sluice/runtime/internal/usage"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"

@@ -3,7 +3,7 @@ package runtime
 import (
 	"context"
 
-	"sluice/runtime/internal/usage"
+	"sluice/internal/usage"
 	"sluice/stages/apply"
 )
 

@@ -3,11 +3,14 @@
 // etcd and older Sluice releases announce nothing. A missing status means unknown, and never counts as agreement.
 package announce
 
-import "time"
+import (
+	"time"
 
-// ApplyVersion identifies the effect of log entries on the store. It must change whenever an entry's effect does:
-// members with different versions cannot outvote each other.
-const ApplyVersion = 1
+	"sluice/internal/applyversion"
+)
+
+// ApplyVersion identifies the effect of log entries on the store.
+const ApplyVersion = applyversion.Current
 
 // Role says what a member is meant to become while it is a learner.
 type Role string

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"strings"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"

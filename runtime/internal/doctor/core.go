@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"sluice/internal/dbcheck"
 	"sluice/internal/text"
-	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 )
 

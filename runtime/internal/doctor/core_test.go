@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"

@@ -13,8 +13,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/restore"

@@ -1,7 +1,7 @@
 package doctor
 
 import (
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 	"sluice/stages/apply/members"
 )

@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"

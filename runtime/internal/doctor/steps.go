@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/dbcheck"
 	"sluice/internal/text"
-	"sluice/runtime/internal/dbcheck"
 	"sluice/stages/apply/members"
 )
 

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"slices"
 
-	"sluice/runtime/internal/usage"
+	"sluice/internal/usage"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

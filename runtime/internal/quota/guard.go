@@ -26,7 +26,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/usage"
+	"sluice/internal/usage"
 	"sluice/runtime/internal/worker"
 	"sluice/runtime/settings"
 	"sluice/stages/apply"

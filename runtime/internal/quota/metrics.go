@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"sluice/runtime/internal/usage"
+	"sluice/internal/usage"
 	"sluice/stages/apply"
 )
 

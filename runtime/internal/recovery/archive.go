@@ -7,10 +7,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/archive/store"
 	"sluice/mailbox"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/recovery/archive"
-	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/stages/apply/members"
 )
 

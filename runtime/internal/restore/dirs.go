@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 )

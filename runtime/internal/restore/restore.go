@@ -22,9 +22,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/archive/replay"
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/dbcheck"
-	"sluice/runtime/internal/recovery/archive/replay"
 	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"

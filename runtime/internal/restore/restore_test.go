@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 )
 
 // stageBackup writes the database in source to target. It unpacks the formats in which backup tools store snapshots.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/internal/usage"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/usage"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 )

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/usage"
+	"sluice/internal/usage"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/propose"
 	"sluice/stages/wire"

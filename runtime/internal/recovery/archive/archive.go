@@ -9,9 +9,9 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/archive/store"
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"

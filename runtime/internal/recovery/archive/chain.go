@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
 )
 
 const (

@@ -3,7 +3,7 @@ package archive
 import (
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
 )
 
 const (

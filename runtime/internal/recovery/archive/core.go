@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/archive/format"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/format"
 	"sluice/stages/wire"
 )
 

@@ -12,9 +12,9 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/replay"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
+	"sluice/internal/archive/store"
 )
 
 // observed is a reader's store that records its listings and can spoil downloads.

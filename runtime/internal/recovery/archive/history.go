@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"

@@ -3,8 +3,8 @@ package archive
 import (
 	"time"
 
+	"sluice/internal/archive/format"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/format"
 )
 
 // The first idle record follows a change after idlePauseMin. The pause then doubles up to idlePauseMax.

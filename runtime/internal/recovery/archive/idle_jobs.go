@@ -9,8 +9,8 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 )
 
 // idleRecordsMax bounds the records in a store that refuses deletions.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/replay"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
 )
 
 func now() replay.Target { return replay.Target{Time: time.Now()} }

@@ -8,7 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
 	"sluice/runtime/internal/worker"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 )
 
 // Unencrypted as the recipients allows plain objects in an archive that was encrypted.

@@ -11,9 +11,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime/internal/dbcheck"
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/replay"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
+	"sluice/internal/dbcheck"
 	"sluice/stages/wire"
 )
 

@@ -21,9 +21,9 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/archive/store"
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"

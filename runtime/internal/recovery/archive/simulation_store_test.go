@@ -11,8 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 )
 
 // object is what the simulated bucket holds under one name.

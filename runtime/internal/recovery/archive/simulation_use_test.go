@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/replay"
+	"sluice/internal/archive/replay"
 )
 
 // The checks of property 6: the archive is not only safe, but useful.

@@ -14,9 +14,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/archive/format"
 	"sluice/internal/durable"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/format"
 )
 
 // stateFile is beside historyFile, which release 0.3.0 expects to hold nothing but a name.

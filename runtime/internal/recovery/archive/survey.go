@@ -10,9 +10,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
 	"sluice/stages/wire"
 )
 

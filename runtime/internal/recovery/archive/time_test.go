@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/replay"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
 )
 
 // moment writes once, and returns a target that lies between that write and the next, with its revision.

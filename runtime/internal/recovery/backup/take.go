@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 )
 
 // syncBytes bounds the unsynced part of a backup, which would otherwise delay the log's syncs on a shared disk.

@@ -9,9 +9,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/dbcheck"
 	"sluice/stages/persist/snap"
 )
 

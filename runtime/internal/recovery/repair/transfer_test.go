@@ -15,9 +15,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
-	"sluice/runtime/internal/dbcheck"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"

@@ -6,8 +6,8 @@ import (
 	"path"
 	"slices"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 )
 
 // History is the restorable part of one history.

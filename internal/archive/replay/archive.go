@@ -15,8 +15,8 @@ import (
 
 	"filippo.io/age"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 )
 
 // Source says how to read an archive.

@@ -10,9 +10,9 @@ import (
 	"path"
 	"time"
 
-	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/dbcheck"
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/applyversion"
+	"sluice/internal/archive/format"
+	"sluice/internal/dbcheck"
 )
 
 // Result describes a rebuilt database.
@@ -84,9 +84,9 @@ type run struct {
 // is unusable.
 func (h *history) rebuildFrom(ctx context.Context, r run) (point format.Point, err error) {
 	base := h.bases[r.base]
-	if v := base.ApplyVersion; v != announce.ApplyVersion {
+	if v := base.ApplyVersion; v != applyversion.Current {
 		return point, fmt.Errorf("the chain from %s has apply version %d and this release has %d: "+
-			"use the release that wrote it", describe(base.Point), v, announce.ApplyVersion)
+			"use the release that wrote it", describe(base.Point), v, applyversion.Current)
 	}
 	f, err := os.OpenFile(r.file, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"sluice/runtime/internal/dbcheck"
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
+	"sluice/internal/dbcheck"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 )

@@ -3,7 +3,7 @@ package usage
 import (
 	"context"
 
-	"sluice/runtime/internal/dbcheck"
+	"sluice/internal/dbcheck"
 	"sluice/stages/apply/mvcc"
 )
 

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
 	"sluice/stages/wire"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
+	"sluice/internal/archive/format"
 )
 
 // Target selects a point of a history. The zero value selects the newest.

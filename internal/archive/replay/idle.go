@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"sluice/runtime/internal/recovery/archive/format"
-	"sluice/runtime/internal/recovery/archive/store"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/store"
 )
 
 const (
