@@ -28,6 +28,8 @@ type httpServer struct {
 	url      url.URL
 	listener net.Listener
 	server   *http.Server // nil until it is served
+
+	connState func(net.Conn, http.ConnState) // may be nil
 }
 
 func newHTTPServer(handler http.Handler) *http.Server {
@@ -94,6 +96,7 @@ func (d *Daemon) serveMetrics(handler http.Handler) {
 
 func (d *Daemon) serveHTTP(s *httpServer, handler http.Handler) {
 	s.server = newHTTPServer(handler)
+	s.server.ConnState = s.connState
 	rpc.ServeHTTP2(s.server)
 	d.tasks.Go(func() {
 		if err := s.server.Serve(s.listener); err != nil && !errors.Is(err, http.ErrServerClosed) {

@@ -80,6 +80,9 @@ func (d *Daemon) listen(ctx context.Context) error {
 	}
 	sockets.Wrap = limits.Metrics.Wrap
 	d.metricsServers, err = bindHTTP(ctx, sockets, c.ListenMetricsURLs)
+	for _, s := range d.metricsServers {
+		s.connState = limits.Metrics.CloseIdle
+	}
 	return err
 }
 

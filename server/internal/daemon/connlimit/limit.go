@@ -24,7 +24,8 @@ type Limit struct {
 	slots *semaphore.Weighted
 	log   *zap.Logger
 
-	open, delayed atomic.Int64              // written by Accept and Close, read by Collect
+	open, delayed atomic.Int64 // written by Accept and Close, read by Collect
+	idle          idleConns
 	warned        atomic.Pointer[time.Time] // nil before the first warning
 }
 
@@ -64,8 +65,12 @@ func (l *listener) Accept() (net.Conn, error) {
 	slots := l.limit.slots
 	if !slots.TryAcquire(1) {
 		l.limit.delayed.Add(1)
-		l.limit.warn(time.Now())
-		if slots.Acquire(l.closed, 1) != nil {
+		if l.limit.busy() >= l.limit.max {
+			l.limit.warn(time.Now())
+		}
+		done := l.limit.idle.demand()
+		err := slots.Acquire(l.closed, 1)
+		if done(); err != nil {
 			_ = c.Close()
 			return nil, net.ErrClosed
 		}

@@ -25,7 +25,7 @@ func (Limits) Describe(out chan<- *prometheus.Desc) {
 // Collect implements prometheus.Collector.
 func (ls Limits) Collect(out chan<- prometheus.Metric) {
 	for _, l := range []*Limit{ls.Client, ls.Peer, ls.Metrics} {
-		out <- prometheus.MustNewConstMetric(openDesc, prometheus.GaugeValue, float64(l.open.Load()), l.kind)
+		out <- prometheus.MustNewConstMetric(openDesc, prometheus.GaugeValue, float64(l.busy()), l.kind)
 		out <- prometheus.MustNewConstMetric(limitDesc, prometheus.GaugeValue, float64(l.max), l.kind)
 		out <- prometheus.MustNewConstMetric(delayedDesc, prometheus.CounterValue, float64(l.delayed.Load()), l.kind)
 	}
@@ -34,7 +34,7 @@ func (ls Limits) Collect(out chan<- prometheus.Metric) {
 // Conditions reports the limits that are nearly reached, from the same share as SluiceConnectionsNearLimit.
 func (ls Limits) Conditions() (found []condition.Condition) {
 	for _, l := range []*Limit{ls.Client, ls.Peer, ls.Metrics} {
-		switch open := l.open.Load(); {
+		switch open := l.busy(); {
 		case open >= l.max:
 			found = append(found,
 				condition.Connections.Bad("{member} accepts no more %s connections: all %d are in use.", l.kind, l.max))
