@@ -8,7 +8,8 @@ import (
 	"sluice/runtime/internal/recovery/archive"
 )
 
-// The types for writing and reading a continuous archive; see docs/backups.md.
+// The types for writing and reading a continuous archive; see docs/backups.md. Every exported field and method of
+// theirs is public API, so what only the commands need is a function of the internal package.
 type (
 	// ArchiveOptions configures a member's archive. The zero value turns it off.
 	ArchiveOptions = archive.Options

@@ -32,8 +32,8 @@ func (h *history) listIdle(ctx context.Context) ([]format.Idle, error) {
 // afterEnd returns nil if the archive's end is the state at the target time, which follows it. For a recent time, it
 // waits for the cluster to say so.
 func (s *search) afterEnd(ctx context.Context, short *ShortError) error {
-	t, end, live := s.target, short.Last, s.target.LiveRevision != 0
-	if t.LiveRevision == end.Revision {
+	t, end, live := s.target, short.Last, s.live != 0
+	if s.live == end.Revision {
 		return nil
 	}
 	recordless, err := s.predatesLabels(ctx)

@@ -15,9 +15,6 @@ import (
 type Target struct {
 	Revision int64     // if positive, the entry that created this revision
 	Time     time.Time // if not zero, the last entry committed by then
-	// LiveRevision is the revision of the running cluster, if the caller knows it. It tells whether anything was written
-	// after the archive's end, which then is never assumed.
-	LiveRevision int64
 }
 
 // goal is where a replay stops: at whichever of the two it reaches first.
@@ -84,6 +81,7 @@ type search struct {
 	*history
 	target   Target
 	began    time.Time
+	live     int64         // see RebuildBeside
 	unusable []format.Base // found to be damaged
 	damage   error         // the first damaged object
 }

@@ -24,21 +24,27 @@ type Result struct {
 // Rebuild writes the database at the target to a new file, in the format of member/snap/db. If a base is damaged, an
 // older one is used. A time is either met or refused. After a failure the file does not exist.
 func (s Source) Rebuild(ctx context.Context, t Target, file string) (Result, error) {
+	return RebuildBeside(ctx, s, t, 0, file)
+}
+
+// RebuildBeside is Source.Rebuild beside a running cluster whose revision is live, or 0 if that is unknown. It
+// tells whether anything was written after the archive's end, which then is never assumed.
+func RebuildBeside(ctx context.Context, s Source, t Target, live int64, file string) (Result, error) {
 	for began := time.Now(); ; {
-		result, err := s.rebuild(ctx, t, began, file)
+		result, err := s.rebuild(ctx, search{target: t, began: began, live: live}, file)
 		if !errors.Is(err, errGrown) {
 			return result, err
 		}
 	}
 }
 
-func (s Source) rebuild(ctx context.Context, t Target, began time.Time, file string) (Result, error) {
+func (s Source) rebuild(ctx context.Context, search search, file string) (Result, error) {
 	h, err := s.openOne(ctx)
 	if err != nil {
 		return Result{}, err
 	}
 	h.archive.progress("Listing the archive", 0, 0)
-	search := &search{history: h, target: t, began: began}
+	search.history = h
 	for first, last := search.window(); ; first, last = -1, len(h.bases) {
 		if err := h.list(ctx, first, last); err != nil {
 			return Result{}, err

@@ -21,7 +21,6 @@ type Verdict struct {
 	History     string
 	First, Last format.Point // what was replayed; zero if nothing was
 	Err         error
-	IdleUntil   time.Time // if not zero, Last was still the cluster's state then
 }
 
 // Verify replays every chain of the selected histories in a temporary directory, newest first, and reports each. It
@@ -31,7 +30,12 @@ func (s Source) Verify(ctx context.Context, report func(Verdict)) error {
 }
 
 // VerifySince is Verify for the chains that the points from since on need. That always includes the newest.
-func (s Source) VerifySince(ctx context.Context, since time.Time, report func(Verdict)) (err error) {
+func (s Source) VerifySince(ctx context.Context, since time.Time, report func(Verdict)) error {
+	return VerifyIdle(ctx, s, since, func(v Verdict, _ time.Time) { report(v) })
+}
+
+// VerifyIdle is Source.VerifySince that also reports until when Last was still the cluster's state, or the zero time.
+func VerifyIdle(ctx context.Context, s Source, since time.Time, report func(Verdict, time.Time)) (err error) {
 	a, err := s.open(ctx)
 	if err != nil {
 		return err
@@ -61,7 +65,7 @@ type state struct {
 type verifier struct {
 	*history
 	file   string
-	report func(Verdict)
+	report func(v Verdict, idleUntil time.Time)
 	later  state // of the base that was verified before, which is the next one; zero if that was unusable
 }
 
@@ -97,11 +101,10 @@ func (v *verifier) run(ctx context.Context, since time.Time) error {
 				broken.last = lastBefore(v.catalog, base.Index)
 			}
 		}
-		verdict.IdleUntil = format.IdleUntil(idle, verdict.Last)
-		v.report(verdict)
+		v.report(verdict, format.IdleUntil(idle, verdict.Last))
 	}
 	for _, hole := range holes {
-		v.report(Verdict{History: v.Name, Err: hole})
+		v.report(Verdict{History: v.Name, Err: hole}, time.Time{})
 	}
 	return nil
 }

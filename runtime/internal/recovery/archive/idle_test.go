@@ -1,7 +1,9 @@
 package archive
 
 import (
+	"errors"
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -28,8 +30,8 @@ func TestIdleClusterIsRestoredToThePresentFromOneRecord(t *testing.T) {
 		if records := r.objects(format.IdleDir); len(records) != 1 {
 			t.Errorf("records: %q", records)
 		}
-		must(t, r.source.Verify(t.Context(), func(v replay.Verdict) {
-			if time.Since(v.IdleUntil) > idlePauseMax {
+		must(t, replay.VerifyIdle(t.Context(), r.source, time.Time{}, func(v replay.Verdict, idleUntil time.Time) {
+			if time.Since(idleUntil) > idlePauseMax {
 				t.Errorf("verify reports %+v", v)
 			}
 		}))
@@ -104,7 +106,10 @@ func TestOnlyTheStopOfAMajoritySettlesLaterTimes(t *testing.T) {
 		m[2].kill()
 		w.advance(time.Minute)
 		w.wantAt("two have stopped", now(), revision)
-		w.wantAt("a cluster with later changes is running", replay.Target{Time: time.Now(), LiveRevision: revision + 1}, 0)
+		_, err := replay.RebuildBeside(w.t.Context(), w.source(true), now(), revision+1, filepath.Join(w.dir, "beside"))
+		if _, short := errors.AsType[*replay.ShortError](err); !short {
+			w.t.Errorf("a cluster with later changes is running: got %v", err)
+		}
 
 		for _, m := range m {
 			w.start(m)

@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"sluice/internal/archive/replay"
 	"sluice/internal/text"
-	"sluice/runtime"
 	"sluice/server/internal/adminclient"
 )
 
@@ -59,7 +59,7 @@ Flags:
 `
 
 type options struct {
-	source runtime.ArchiveSource
+	source replay.Source
 	since  time.Time
 	maxAge time.Duration
 	output adminclient.Output
@@ -147,7 +147,7 @@ func list(ctx context.Context, o options, out io.Writer) error {
 	return err
 }
 
-func describe(h runtime.ArchiveHistory) string {
+func describe(h replay.History) string {
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0) // writing to memory cannot fail
 	_, _ = fmt.Fprintf(table, "History %s of cluster %x\n", h.Name, h.ClusterID)
@@ -175,7 +175,7 @@ func describe(h runtime.ArchiveHistory) string {
 
 func verify(ctx context.Context, o options, out io.Writer) error {
 	if o.output != adminclient.JSON {
-		return verifyChains(ctx, o, out, func(runtime.ArchiveVerdict) {})
+		return verifyChains(ctx, o, out, func(replay.Verdict) {})
 	}
 	report := verification{Chains: []jsonChain{}}
 	err := verifyChains(ctx, o, io.Discard, report.add)
@@ -186,16 +186,16 @@ func verify(ctx context.Context, o options, out io.Writer) error {
 }
 
 // verifyChains describes each chain on out, and passes it to visit.
-func verifyChains(ctx context.Context, o options, out io.Writer, visit func(runtime.ArchiveVerdict)) error {
+func verifyChains(ctx context.Context, o options, out io.Writer, visit func(replay.Verdict)) error {
 	if o.maxAge > 0 { // it fails for several histories, of which another cluster's may be the fresh one
 		if _, err := o.source.Bases(ctx); err != nil {
 			return err
 		}
 	}
-	var previous runtime.ArchiveVerdict
+	var previous replay.Verdict
 	var newest time.Time
 	problems := 0
-	err := o.source.VerifySince(ctx, o.since, func(v runtime.ArchiveVerdict) {
+	err := replay.VerifyIdle(ctx, o.source, o.since, func(v replay.Verdict, idleUntil time.Time) {
 		visit(v)
 		text := ""
 		if v.History != previous.History {
@@ -207,7 +207,7 @@ func verifyChains(ctx context.Context, o options, out io.Writer, visit func(runt
 			text += fmt.Sprintf("ok      revisions %d to %d, %s to %s\n",
 				v.First.Revision, v.Last.Revision, v.First.Stamp(), v.Last.Stamp())
 		}
-		for _, at := range []time.Time{v.Last.Time, v.IdleUntil} {
+		for _, at := range []time.Time{v.Last.Time, idleUntil} {
 			if at.After(newest) && time.Until(at) < o.maxAge { // or else a clock was wrong
 				newest = at
 			}

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"time"
 
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
 	"sluice/internal/text"
-	"sluice/runtime"
 )
 
 // jsonSpan is a run of restorable revisions.
@@ -18,7 +19,7 @@ type jsonSpan struct {
 	To            time.Time `json:"to"`
 }
 
-func spanOf(first, last runtime.ArchivePoint) jsonSpan {
+func spanOf(first, last format.Point) jsonSpan {
 	return jsonSpan{first.Revision, last.Revision, first.Time, last.Time}
 }
 
@@ -46,7 +47,7 @@ type jsonListing struct {
 	Histories []jsonHistory `json:"histories"`
 }
 
-func listing(histories []runtime.ArchiveHistory) jsonListing {
+func listing(histories []replay.History) jsonListing {
 	all := []jsonHistory{}
 	for _, h := range histories {
 		one := jsonHistory{h.Name, text.Hex(h.ClusterID), []jsonRange{}, []jsonEncryption{}, []string{}}
@@ -83,7 +84,7 @@ type verification struct {
 	Chains []jsonChain `json:"chains"` // newest first
 }
 
-func (r *verification) add(v runtime.ArchiveVerdict) {
+func (r *verification) add(v replay.Verdict) {
 	chain := jsonChain{History: v.History}
 	if v.Last.Index != 0 {
 		chain.Replayed = new(spanOf(v.First, v.Last))

@@ -6,11 +6,11 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"sluice/runtime"
+	"sluice/internal/archive/replay"
 )
 
 // AddFlags adds the flags for reading an archive. The caller sets source.URL.
-func AddFlags(f *pflag.FlagSet, source *runtime.ArchiveSource) {
+func AddFlags(f *pflag.FlagSet, source *replay.Source) {
 	f.StringVar(&source.Endpoint, "archive-endpoint", "", "`URL` of the archive's S3 server (default: AWS)")
 	f.StringVar(&source.Credentials, "archive-credentials", "",
 		"AWS credentials `file`, or 'metadata' for the cloud's metadata service (default: the AWS_* variables)")

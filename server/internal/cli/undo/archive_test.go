@@ -11,7 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
 	"sluice/server/internal/cli/undo/kubernetes"
 )
 
@@ -22,16 +23,16 @@ type chains struct {
 	replays          int
 }
 
-func (c *chains) Bases(context.Context) (bases []runtime.ArchivePoint, _ error) {
+func (c *chains) Bases(context.Context) (bases []format.Point, _ error) {
 	for _, r := range c.ranges {
-		bases = append(bases, runtime.ArchivePoint{Revision: r[0]})
+		bases = append(bases, format.Point{Revision: r[0]})
 	}
 	return bases, nil
 }
 
 func (c *chains) Changes(
-	_ context.Context, w runtime.ArchiveWindow, visit func(runtime.ArchiveChange) bool,
-) (covered []runtime.ArchiveRange, _ error) {
+	_ context.Context, w replay.Window, visit func(replay.Change) bool,
+) (covered []format.Range, _ error) {
 	for _, r := range c.ranges {
 		first, last := max(r[0]+1, w.FromRevision), min(r[1], w.ToRevision)
 		if first > last {
@@ -47,13 +48,13 @@ func (c *chains) Changes(
 			} else if !slices.Contains(c.deleted, revision) {
 				kv.Key = []byte("other")
 			}
-			visit(runtime.ArchiveChange{Event: event})
+			visit(replay.Change{Event: event})
 		}
 	}
 	return covered, nil
 }
 
-func revisions(first, last int64) (r runtime.ArchiveRange) {
+func revisions(first, last int64) (r format.Range) {
 	r.First.Revision, r.Last.Revision = first, last
 	return r
 }
@@ -97,7 +98,7 @@ func TestArchivedHistoryShowsEstimatedTimesAndGaps(t *testing.T) {
 		out := newPrinter(&got, asJSON)
 		out.event("delete", &mvccpb.KeyValue{Key: []byte("k"), ModRevision: 2},
 			&origin{time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC), false, "ana"})
-		out.archiveEnd([]runtime.ArchiveRange{revisions(1, 5), revisions(5, 7), revisions(9, 12)}, true)
+		out.archiveEnd([]format.Range{revisions(1, 5), revisions(5, 7), revisions(9, 12)}, true)
 		if err := out.flush(); err != nil {
 			t.Fatal(err)
 		}

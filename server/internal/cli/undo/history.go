@@ -12,7 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/internal/archive/replay"
 	"sluice/server/internal/adminclient"
 )
 
@@ -123,8 +123,8 @@ func (h *history) run(ctx context.Context, c *cluster, out printer) error {
 
 // listArchive lists the changes in the archive, and then the revisions that it covered.
 func (h *history) listArchive(ctx context.Context, out printer) error {
-	window := runtime.ArchiveWindow{FromRevision: h.from, Since: h.since, Until: h.until}
-	covered, err := h.source.archive.Changes(ctx, window, func(c runtime.ArchiveChange) bool {
+	window := replay.Window{FromRevision: h.from, Since: h.since, Until: h.until}
+	covered, err := h.source.archive.Changes(ctx, window, func(c replay.Change) bool {
 		if !h.wants(c.Event) {
 			return true
 		}

@@ -6,7 +6,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/internal/archive/format"
 )
 
 // jsonPrinter encodes keys and values in base64, as etcdctl does.
@@ -49,7 +49,7 @@ func (p jsonPrinter) event(change string, kv *mvccpb.KeyValue, from *origin) {
 	_ = json.NewEncoder(p.out).Encode(event)
 }
 
-func (p jsonPrinter) archiveEnd(covered []runtime.ArchiveRange, _ bool) {
+func (p jsonPrinter) archiveEnd(covered []format.Range, _ bool) {
 	for _, g := range gaps(covered) {
 		_ = json.NewEncoder(p.out).Encode(struct {
 			jsonEvent

@@ -116,7 +116,7 @@ func (s *deletionSearch) inArchive(ctx context.Context, log changeLog) error {
 		if base.Revision >= last {
 			continue
 		}
-		reached, err := replay(ctx, log, base.Revision+1, last, s.visit)
+		reached, err := replayRange(ctx, log, base.Revision+1, last, s.visit)
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
+	"sluice/internal/archive/replay"
 	"sluice/runtime"
 )
 
@@ -62,8 +63,7 @@ func (p *past) check() error {
 // download rebuilds the archived state as a file in dir. current is the cluster's revision.
 func (p *past) download(ctx context.Context, dir string, current int64) error {
 	p.file = filepath.Join(dir, "db")
-	target := runtime.ArchiveTarget{Revision: p.revision, Time: p.time, LiveRevision: current}
-	got, err := p.archive.Rebuild(ctx, target, p.file)
+	got, err := replay.RebuildBeside(ctx, p.archive, replay.Target{Revision: p.revision, Time: p.time}, current, p.file)
 	p.reached = got.Time
 	return err
 }

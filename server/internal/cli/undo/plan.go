@@ -108,7 +108,7 @@ func (r *revert) leaveDeletedSince(ctx context.Context, c *cluster, current int6
 		unseen = max(unseen, first-1)
 	}
 	if unseen > r.base && r.past.archived() {
-		if reached, err := replay(ctx, r.past.archive, r.base+1, unseen, visit); err != nil || reached >= unseen {
+		if reached, err := replayRange(ctx, r.past.archive, r.base+1, unseen, visit); err != nil || reached >= unseen {
 			return err
 		}
 	}

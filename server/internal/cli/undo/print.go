@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/internal/archive/format"
 	"sluice/server/internal/cli/undo/kubernetes"
 )
 
@@ -24,7 +24,7 @@ type printer interface {
 	compacted(revision int64)
 	event(change string, kv *mvccpb.KeyValue, from *origin) // only the archive knows the origin
 	historyEnd(revision int64, listed bool)
-	archiveEnd(covered []runtime.ArchiveRange, listed bool)
+	archiveEnd(covered []format.Range, listed bool)
 
 	difference(*revertReport) // before anything is written
 	result(*revertReport)
@@ -135,9 +135,9 @@ func (p *tablePrinter) event(change string, kv *mvccpb.KeyValue, from *origin) {
 }
 
 // stamp formats a time as the other commands for the archive do, so that it can be given to --to-time.
-func stamp(t time.Time) string { return runtime.ArchivePoint{Time: t.UTC()}.Stamp() }
+func stamp(t time.Time) string { return format.Point{Time: t.UTC()}.Stamp() }
 
-func (p *tablePrinter) archiveEnd(covered []runtime.ArchiveRange, listed bool) {
+func (p *tablePrinter) archiveEnd(covered []format.Range, listed bool) {
 	if len(covered) == 0 {
 		p.line("The archive has nothing for that period.")
 		return

@@ -8,14 +8,15 @@ import (
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
-	"sluice/runtime"
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/replay"
 	"sluice/server/internal/cli/archive"
 )
 
 // source is what --from names: a file, an archive, or neither.
 type source struct {
 	file    string
-	archive runtime.ArchiveSource
+	archive replay.Source
 }
 
 func (s *source) addFlags(flags *flag.FlagSet) {
@@ -37,17 +38,17 @@ func (s *source) archived() bool { return s.archive.URL != "" }
 
 func (s *source) live() bool { return s.file == "" && !s.archived() }
 
-// changeLog is the part of runtime.ArchiveSource that lists changes.
+// changeLog is the part of replay.Source that lists changes.
 type changeLog interface {
-	Bases(context.Context) ([]runtime.ArchivePoint, error)
-	Changes(context.Context, runtime.ArchiveWindow, func(runtime.ArchiveChange) bool) ([]runtime.ArchiveRange, error)
+	Bases(context.Context) ([]format.Point, error)
+	Changes(context.Context, replay.Window, func(replay.Change) bool) ([]format.Range, error)
 }
 
-// replay calls visit with the changes from revision first to last. It returns the revision up to which the log has them
+// replayRange calls visit with the changes from revision first to last. It returns the revision up to which the log has them
 // all.
-func replay(ctx context.Context, log changeLog, first, last int64, visit func(*mvccpb.Event)) (int64, error) {
-	window := runtime.ArchiveWindow{FromRevision: first, ToRevision: last}
-	covered, err := log.Changes(ctx, window, func(c runtime.ArchiveChange) bool {
+func replayRange(ctx context.Context, log changeLog, first, last int64, visit func(*mvccpb.Event)) (int64, error) {
+	window := replay.Window{FromRevision: first, ToRevision: last}
+	covered, err := log.Changes(ctx, window, func(c replay.Change) bool {
 		visit(c.Event)
 		return true
 	})
@@ -64,7 +65,7 @@ func replay(ctx context.Context, log changeLog, first, last int64, visit func(*m
 type gap struct{ first, last int64 }
 
 // gaps returns what lies between ranges. A range starts with a state, and does not have the change that led to it.
-func gaps(covered []runtime.ArchiveRange) (all []gap) {
+func gaps(covered []format.Range) (all []gap) {
 	for i := 1; i < len(covered); i++ {
 		if g := (gap{covered[i-1].Last.Revision + 1, covered[i].First.Revision}); g.first <= g.last {
 			all = append(all, g)

@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"sluice/internal/text"
-	"sluice/runtime"
+	"sluice/internal/usage"
 )
 
 // table formats a report for a terminal. Its prefixes are already printable.
-func table(r *runtime.UsageReport) string {
-	line := func(row runtime.UsageRow, name string) []string {
+func table(r *usage.Report) string {
+	line := func(row usage.Row, name string) []string {
 		cells := []string{strconv.FormatInt(row.Keys, 10), text.Bytes(row.LiveBytes), text.Bytes(row.HistoryBytes)}
 		if s := r.RecentSeconds; s > 0 {
 			writes, bytes := float64(row.RecentWrites)/s, float64(row.RecentBytes)/s
@@ -34,7 +34,7 @@ func table(r *runtime.UsageReport) string {
 	return align(lines) + "\n" + footer(r) + quotas(r)
 }
 
-func footer(r *runtime.UsageReport) string {
+func footer(r *usage.Report) string {
 	text := fmt.Sprintf("Revision %d, never compacted.", r.Revision)
 	if r.CompactRevision > 0 {
 		text = fmt.Sprintf("Revision %d, compacted at %d.", r.Revision, r.CompactRevision)
@@ -48,7 +48,7 @@ func footer(r *runtime.UsageReport) string {
 	return text + "\n"
 }
 
-func quotas(r *runtime.UsageReport) string {
+func quotas(r *usage.Report) string {
 	if len(r.Quotas) == 0 {
 		return ""
 	}

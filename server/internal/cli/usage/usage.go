@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"sluice/runtime"
+	"sluice/internal/usage"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
@@ -40,7 +40,7 @@ Flags:
 
 type options struct {
 	adminclient.Flags
-	query runtime.UsageQuery
+	query usage.Query
 	file  string
 }
 
@@ -93,9 +93,9 @@ func parse(args, environ []string) (o options, err error) {
 	return o, o.query.Check()
 }
 
-func (o *options) report(ctx context.Context, prompt io.Writer) (*runtime.UsageReport, error) {
+func (o *options) report(ctx context.Context, prompt io.Writer) (*usage.Report, error) {
 	if o.file != "" {
-		report, err := runtime.FileUsage(ctx, o.file, o.query)
+		report, err := usage.OfFile(ctx, o.file, o.query)
 		return &report, err
 	}
 	target, err := o.Target(prompt)
@@ -113,10 +113,10 @@ func (o *options) report(ctx context.Context, prompt io.Writer) (*runtime.UsageR
 		"prefix": {o.query.Prefix}, "depth": {strconv.Itoa(o.query.Depth)}, "limit": {strconv.Itoa(o.query.Limit)},
 	}
 	return adminclient.Get(ctx, client, admin.UsagePath+"?"+query.Encode(),
-		func(r *runtime.UsageReport) bool { return r.Revision > 0 })
+		func(r *usage.Report) bool { return r.Revision > 0 })
 }
 
-func (o *options) print(out io.Writer, report *runtime.UsageReport) error {
+func (o *options) print(out io.Writer, report *usage.Report) error {
 	if o.Output == "json" {
 		encoder := json.NewEncoder(out)
 		encoder.SetIndent("", "  ")
