@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/flagdoc"
 	"sluice/server/internal/redact"
 )
 
@@ -103,13 +104,13 @@ func parseHint(err error) string {
 	return ""
 }
 
-func mustBe(s settings.Spec) string { return "--" + s.Name + " must be " + validValues(s) }
+func mustBe(s settings.Spec) string { return "--" + s.Name + " must be " + flagdoc.ValidValues(s) }
 
 // errorFields returns the log fields of an invalid configuration. etcd's texts do not list a setting's choices, so a
 // hint does.
 func errorFields(c *Config, err error) []zap.Field {
 	for s := range settings.All() {
-		if len(s.Choices) < 2 || s.Startup != settings.Strict || strings.Contains(err.Error(), validValues(s)) {
+		if len(s.Choices) < 2 || s.Startup != settings.Strict || strings.Contains(err.Error(), flagdoc.ValidValues(s)) {
 			continue
 		}
 		first, _, _ := strings.Cut(c.Text(s.Name), ",") // --v2-deprecation takes a list

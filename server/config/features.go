@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"sluice/server/internal/flagdoc"
 )
 
 // The feature gates of etcd 3.7.
@@ -19,8 +21,6 @@ const (
 	GateSetMemberLocalAddr           = "SetMemberLocalAddr"
 	GateStopGRPCServiceOnDefrag      = "StopGRPCServiceOnDefrag"
 	GateTxnModeWriteWithSharedBuffer = "TxnModeWriteWithSharedBuffer"
-	gateAllAlpha                     = "AllAlpha"
-	gateAllBeta                      = "AllBeta"
 )
 
 // Gate is one feature gate and its state.
@@ -30,67 +30,6 @@ type Gate struct {
 	Enabled bool
 }
 
-// gateSpec declares a feature gate with its default. It has either help or the reason why it has no effect.
-type gateSpec struct {
-	Gate
-	help, noEffect string
-}
-
-// gateSpecs is sorted by name.
-var gateSpecs = []gateSpec{
-	{
-		Gate: Gate{gateAllAlpha, "ALPHA", false},
-		help: "Sets every ALPHA gate that is not set by name.",
-	},
-	{
-		Gate: Gate{gateAllBeta, "BETA", false},
-		help: "Sets every BETA gate that is not set by name.",
-	},
-	{
-		Gate: Gate{GateCompactHashCheck, "ALPHA", false},
-		help: "The leader compares the members' hashes of compacted revisions.",
-	},
-	{
-		Gate:     Gate{GateFastLeaseKeepAlive, "BETA", true},
-		noEffect: "Sluice always renews leases as if the gate were on",
-	},
-	{
-		Gate: Gate{GateInitialCorruptCheck, "ALPHA", false},
-		help: "A restarted member compares its data with its peers' before serving.",
-	},
-	{
-		Gate: Gate{GateLeaseCheckpoint, "ALPHA", false},
-		help: "The leader replicates remaining lease TTLs, so that elections do not reset them.",
-	},
-	{
-		Gate:     Gate{GateLeaseCheckpointPersist, "ALPHA", false},
-		noEffect: "checkpoints are always persisted in clusters of version 3.6 or later",
-	},
-	{
-		Gate: Gate{GatePriorityRequest, "ALPHA", false},
-		help: "Lease revocations are admitted at a larger apply backlog than other requests.",
-	},
-	{
-		Gate: Gate{GateSetMemberLocalAddr, "ALPHA", false},
-		help: "Connect to peers from the first non-loopback IP address among the advertised peer URLs.",
-	},
-	{
-		Gate: Gate{GateStopGRPCServiceOnDefrag, "ALPHA", false},
-		help: "Report NOT_SERVING to gRPC health checks during defragmentation.",
-	},
-	{
-		Gate:     Gate{GateTxnModeWriteWithSharedBuffer, "BETA", true},
-		noEffect: "it selects a read buffer of etcd's that Sluice does not have",
-	},
-}
-
-func (g gateSpec) describe() string {
-	if g.noEffect != "" {
-		return "No effect: " + g.noEffect + "."
-	}
-	return g.help
-}
-
 // FeatureGates is the state of all gates. The zero value has none set.
 type FeatureGates struct {
 	gates []Gate
@@ -98,8 +37,8 @@ type FeatureGates struct {
 }
 
 func defaultGates() (f FeatureGates) {
-	for _, g := range gateSpecs {
-		f.gates = append(f.gates, g.Gate)
+	for _, g := range flagdoc.Gates {
+		f.gates = append(f.gates, Gate{g.Name, g.Stage, g.Enabled})
 	}
 	return f
 }

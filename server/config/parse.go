@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap/zapcore"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/flagdoc"
 	"sluice/server/internal/redact"
 )
 
@@ -61,9 +62,9 @@ func Parse(in Input) Outcome {
 	uses, err := parseFlags(fs, in.Args[1:])
 	if err != nil {
 		if errors.Is(err, flag.ErrHelp) {
-			return Outcome{Stdout: flagsHelp(), Stderr: usage + "\n"}
+			return Outcome{Stdout: flagdoc.FlagsHelp(), Stderr: flagdoc.Usage + "\n"}
 		}
-		return Outcome{ExitCode: 2, Stderr: err.Error() + "\n" + parseHint(err) + usage + "\n"}
+		return Outcome{ExitCode: 2, Stderr: err.Error() + "\n" + parseHint(err) + flagdoc.Usage + "\n"}
 	}
 	if version {
 		return Outcome{Stdout: versionText()}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/flagdoc"
 )
 
 //go:generate go test -run TestReferencePageIsCurrent -rewrite
@@ -50,11 +51,11 @@ func referenceTables() string {
 	var b strings.Builder
 	for _, group := range settings.Table() {
 		items := referenceItems(group.Specs)
-		fmt.Fprintf(&b, "\n## %s\n\n%s", groupTitle(group), withSharedRequirement(items, len(group.Specs)))
+		fmt.Fprintf(&b, "\n## %s\n\n%s", flagdoc.GroupTitle(group), withSharedRequirement(items, len(group.Specs)))
 	}
 	b.WriteString("\n## Feature gates\n\n| Gate | Stage | Default | Description |\n|---|---|---|---|\n")
-	for _, g := range gateSpecs {
-		fmt.Fprintf(&b, "| `%s` | %s | `%t` | %s |\n", g.Name, g.Stage, g.Enabled, g.describe())
+	for _, g := range flagdoc.Gates {
+		fmt.Fprintf(&b, "| `%s` | %s | `%t` | %s |\n", g.Name, g.Stage, g.Enabled, g.Describe())
 	}
 	b.WriteString("\n## Renamed and removed settings\n\nSee [the rules](#settings-of-etcd-34-to-36). " + legacyList())
 	fmt.Fprintf(&b, "\n## Obsolete flags\n\nAs in etcd, these are accepted and have no effect: `--%s`.\n",
@@ -141,7 +142,7 @@ func legacyItem(l legacySetting) (name, now string) {
 }
 
 func referenceItem(s settings.Spec) (name, text string) {
-	name, value, text := "`"+s.Name+"`", defaultText(s), flagMention.ReplaceAllString(describe(s), "`$0`")
+	name, value, text := "`"+s.Name+"`", flagdoc.DefaultText(s), flagMention.ReplaceAllString(flagdoc.Describe(s), "`$0`")
 	switch {
 	case s.FileOnly:
 		name, text = "`"+s.Keys()[0]+"`", text+" File only."

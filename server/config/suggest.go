@@ -7,6 +7,7 @@ import (
 	"github.com/agnivade/levenshtein"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/flagdoc"
 )
 
 // candidate is a name that a mistyped one may stand for.
@@ -82,7 +83,7 @@ func nearestKey(key string) string {
 }
 
 func gateCandidates(prefix string) (candidates []candidate) {
-	for _, g := range gateSpecs {
+	for _, g := range flagdoc.Gates {
 		suggestion := prefix + g.Name + "=true"
 		candidates = append(candidates, candidate{g.Name, suggestion}, candidate{"enable" + g.Name, suggestion},
 			candidate{g.Name + "enabled", suggestion})

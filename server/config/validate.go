@@ -3,12 +3,12 @@ package config
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
+	"sluice/server/internal/flagdoc"
 	"sluice/server/internal/memory"
 )
 
@@ -83,10 +83,10 @@ func (o *Outcome) checkSetting(c *Config, s settings.Spec) error {
 		return nil
 	}
 	if s.Startup != settings.AnyValue {
-		return fmt.Errorf("--%s must be %s (set to %q)", s.Name, validValues(s), text)
+		return fmt.Errorf("--%s must be %s (set to %q)", s.Name, flagdoc.ValidValues(s), text)
 	}
 	if text != "" {
-		o.noEffect(s.Name, fmt.Sprintf("%q is not %s; using %s", text, validValues(s), s.Default))
+		o.noEffect(s.Name, fmt.Sprintf("%q is not %s; using %s", text, flagdoc.ValidValues(s), s.Default))
 	}
 	c.setDefault(s)
 	return nil
@@ -100,29 +100,16 @@ func (o *Outcome) checkBounds(s settings.Spec, n int64) error {
 	case low <= n && n <= high:
 		return nil
 	case s.Startup == settings.Strict:
-		return reject(validValues(s))
+		return reject(flagdoc.ValidValues(s))
 	case s.Startup == settings.AnyPositive && n <= 0:
 		return reject(">0")
 	case s.Startup == settings.AnyNonNegative && n < 0:
 		return reject(">=0")
 	case n != 0: // the stages read 0 as their default
 		o.note(zap.WarnLevel, "setting is outside its documented range", zap.String("setting", s.Name),
-			zap.String("value", s.Type.Format(n)), zap.String("range", validValues(s)))
+			zap.String("value", s.Type.Format(n)), zap.String("range", flagdoc.ValidValues(s)))
 	}
 	return nil
-}
-
-// validValues describes a setting's bounds or choices. It is empty if there are none.
-func validValues(s settings.Spec) string {
-	switch {
-	case s.Min != "" && s.Max != "":
-		return s.Min + " to " + s.Max
-	case s.Min != "":
-		return ">=" + s.Min
-	case s.Max != "":
-		return "<=" + s.Max
-	}
-	return strings.Join(s.Choices, " or ")
 }
 
 // warnIneffective logs each setting that was changed from its default to no effect.
@@ -134,12 +121,12 @@ func (o *Outcome) warnIneffective(c *Config) {
 		case s.NoEffect != "":
 			o.noEffect(s.Name, s.NoEffect)
 		case s.Requires != "" && !c.enabled(s.Requires):
-			o.noEffect(s.Name, "it requires "+requirement(s))
+			o.noEffect(s.Name, "it requires "+flagdoc.Requirement(s))
 		}
 	}
-	for _, g := range gateSpecs {
-		if g.noEffect != "" && c.FeatureGates.Enabled(g.Name) != g.Enabled {
-			o.noEffect(g.Name, g.noEffect)
+	for _, g := range flagdoc.Gates {
+		if g.NoEffect != "" && c.FeatureGates.Enabled(g.Name) != g.Enabled {
+			o.noEffect(g.Name, g.NoEffect)
 		}
 	}
 	for _, name := range obsoleteFlags {
@@ -163,12 +150,4 @@ func (c *Config) enabled(name string) bool {
 		return c.Bool(name)
 	}
 	return c.Text(name) != ""
-}
-
-// requirement spells Spec.Requires as a flag.
-func requirement(s settings.Spec) string {
-	if _, ok := settings.Lookup(s.Requires); ok {
-		return "--" + s.Requires
-	}
-	return "--feature-gates=" + s.Requires + "=true"
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/help"
 	"sluice/runtime/settings"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
@@ -19,7 +20,8 @@ const Verb = "tune"
 
 const exitUsage = 2
 
-const usage = `Usage: sluice tune [flags] [name ...] [name=value ...]
+var helpPage = help.Page{
+	Text: `Usage: sluice tune [flags] [name ...] [name=value ...]
 
 Shows or changes the tunable settings of a running member. If any argument is invalid, nothing
 changes. The value "default" selects a setting's default. Without --save, a change lasts until the
@@ -31,20 +33,20 @@ member stops.
   sluice tune --advise --endpoint 127.0.0.1:2379
   sluice tune --cluster --endpoint 127.0.0.1:2379 --save flight-bytes=1MiB
   sluice tune --cluster --endpoint 127.0.0.1:2379 --forget flight-bytes=default
-  sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000
-
-Flags:
-  --advise            name the cluster's bottleneck in the last minute, and the command to run
-  --cluster           show or change all members, each over its admin socket if that is on this
-                      machine, and otherwise as root over its client URL
-  --save              keep the named settings across restarts, in the data directory; a saved value
-                      overrides the flag, variable or file key
-  --forget            remove the saved values of the named settings
-  --rules             list the quotas, weights and rate limits, which are in admission-shares
-  --set-rule RULE     add a rule, or change the given options of the rule for that user or prefix;
-                      the value "none" removes an option
-  --remove-rule WHO   remove the rule for user=NAME or prefix=KEY
-` + adminclient.FlagsHelp
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000`,
+	Flags: []help.Flag{
+		{Name: "advise", Help: "name the cluster's bottleneck in the last minute, and the command to run"},
+		{Name: "cluster", Help: "show or change all members, each over its admin socket if that is on this " +
+			"machine, and otherwise as root over its client URL"},
+		{Name: "save", Help: "keep the named settings across restarts, in the data directory; a saved value " +
+			"overrides the flag, variable or file key"},
+		{Name: "forget", Help: "remove the saved values of the named settings"},
+		{Name: "rules", Help: "list the quotas, weights and rate limits, which are in admission-shares"},
+		{Name: "set-rule", Value: "RULE", Help: "add a rule, or change the given options of the rule for that " +
+			`user or prefix; the value "none" removes an option`},
+		{Name: "remove-rule", Value: "WHO", Help: "remove the rule for user=NAME or prefix=KEY"},
+	},
+}
 
 // options are the parsed arguments.
 type options struct {
@@ -68,7 +70,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	o, err := parse(args, environ)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		fmt.Fprint(stdout, adminclient.Help(usage, err))
+		adminclient.WriteHelp(stdout, helpPage, err)
 		return 0
 	case err != nil:
 		fmt.Fprintf(stderr, "%v; %v\n", err, errUsage)

@@ -96,8 +96,8 @@ func export(t *testing.T, r releases.Release) string {
 	dir := filepath.Join(t.TempDir(), r.Version)
 	testkit.Check(t, os.Mkdir(dir, 0o700))
 	const script = `git -C "$1" archive "$2" '*.go' '*go.mod' ':!*_test.go' | tar -x -C "$3"`
-	out, err := exec.Command("bash", "-o", "pipefail", "-c", script, "bash", process.Root(), r.Commit, dir).CombinedOutput()
-	if err != nil {
+	cmd := exec.Command("bash", "-o", "pipefail", "-c", script, "bash", process.Root(), r.Commit, dir)
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("export %s: %v\n%s", r.Version, err, out)
 	}
 	return dir

@@ -6,17 +6,18 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
+	"sluice/internal/help"
 )
 
 // Set is the flags of one command. Flags take one dash or two.
 type Set struct {
 	*flag.FlagSet
-	usage string
+	Commands []help.Command // for the help
+	usage    string
 }
 
 // New returns an empty set. name is the command as typed, and usage is the help text above the flags.
@@ -65,20 +66,15 @@ func (s *Set) Given(name string) (given bool) {
 
 // help lists the flags, except those without a usage text.
 func (s *Set) help(out io.Writer) error {
-	t := term.Table{Head: []string{"Flags:", ""}, Keys: 1, Text: []int{1}}
+	var wrapped strings.Builder
+	term.NewWriter(&wrapped).Linef("%s", s.usage)
+	page := help.Page{Text: wrapped.String(), Commands: s.Commands}
 	s.VisitAll(func(f *flag.Flag) {
-		value, text := flag.UnquoteUsage(f)
-		if !slices.Contains([]string{"", "0", "0s", "false"}, f.DefValue) {
-			text += " (default " + f.DefValue + ")"
-		}
 		if f.Usage != "" {
-			t.Rows = append(t.Rows, []string{strings.TrimRight("  --"+f.Name+" "+strings.ToUpper(value), " "), text})
+			page.Flags = append(page.Flags, help.OfFlag(f))
 		}
 	})
-	w := term.NewWriter(out)
-	w.Linef("%s\n", s.usage)
-	w.Table(t)
-	return w.Err()
+	return help.Write(out, page)
 }
 
 // Member adds the flags that are passed on to the members. After parsing, the returned function gives them in the

@@ -16,6 +16,7 @@ import (
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/workload"
+	"sluice/internal/help"
 )
 
 const stagesUsage = `Usage: %[1]s [command] [flags]
@@ -25,18 +26,19 @@ Loads Sluice and shows throughput, latency, the time spent in each stage, and tu
 	`prefix, and removes that prefix afterwards. The TLS and authentication flags then also read etcdctl's ` +
 	`ETCDCTL_* variables.
 
-Commands (each has its own --help):
-  stages        the default: measure each stage
-  sweep         measure several values of one or two settings
-  local         run a cluster on this machine
-  compare       compare Sluice with etcd (builds etcd)
-  interference  measure short requests during long operations (builds etcd)
-  check         run etcdctl check perf and check datascale (builds etcd)
-  shapes        look for unusual loads that cost more than on etcd (builds etcd)
-  scale         measure a store of millions of keys (builds etcd)
-
 %[2]s
   all           put, get, kubernetes and watch; the default with --endpoints`
+
+var commands = []help.Command{
+	{Name: "stages", Summary: "the default: measure each stage"},
+	{Name: "sweep", Summary: "measure several values of one or two settings"},
+	{Name: "local", Summary: "run a cluster on this machine"},
+	{Name: "compare", Summary: "compare Sluice with etcd (builds etcd)"},
+	{Name: "interference", Summary: "measure short requests during long operations (builds etcd)"},
+	{Name: "check", Summary: "run etcdctl check perf and check datascale (builds etcd)"},
+	{Name: "shapes", Summary: "look for unusual loads that cost more than on etcd (builds etcd)"},
+	{Name: "scale", Summary: "measure a store of millions of keys (builds etcd)"},
+}
 
 const (
 	rateMin, rateMax = 0.1, 1e7
@@ -65,6 +67,7 @@ func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
 func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	o := &stageOptions{options: options{Host: h}}
 	f := flags.New(h.Bench, fmt.Sprintf(stagesUsage, h.Bench, workloadHelp()))
+	f.Commands = commands
 	finish := o.register(f, "all")
 	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file`")
 	f.Float64Var(&o.spec.Rate, "rate", 0, "send this `number` of operations per second, by default for 30 seconds. "+

@@ -68,3 +68,13 @@ func TestManPageHasEveryFlag(t *testing.T) {
 		}
 	}
 }
+
+func TestEveryCommandExposesItsHelp(t *testing.T) {
+	for _, c := range cli.Describe(extra...).Commands {
+		for _, one := range append(c.Commands, c) {
+			if !strings.Contains(one.Text, "Usage:") || len(one.Flags)+len(one.Commands)+len(one.Words) == 0 {
+				t.Errorf("%s: %+v", c.Name, one)
+			}
+		}
+	}
+}

@@ -93,7 +93,7 @@ func (s script) differenceOf(v version) *difference {
 	return nil
 }
 
-// unsteady matches the JSON keys that depend on the machine's speed.
+// unsteady matches the JSON keys that depend on the machine's speed while a member runs.
 var unsteady = regexp.MustCompile(`(?i)\.(findings|advice|slow)\b`)
 
 func (s script) check(t *testing.T, v version, got, current outcome) {
@@ -106,7 +106,7 @@ func (s script) check(t *testing.T, v version, got, current outcome) {
 		t.Errorf("%s: %s prints no JSON:\n%s", v.Name, s.run, got.Output)
 	}
 	lost := slices.DeleteFunc(slices.Clone(got.JSONKeys), func(key string) bool {
-		return slices.Contains(current.JSONKeys, key) || unsteady.MatchString(key)
+		return slices.Contains(current.JSONKeys, key) || s.in != down && unsteady.MatchString(key)
 	})
 	if len(lost) > 0 {
 		t.Errorf("%s no longer prints these keys of %s: %s", s.run, v.Name, lost)

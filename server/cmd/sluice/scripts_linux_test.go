@@ -111,6 +111,9 @@ var tuneScripts = []script{
 var readingScripts = []script{
 	{in: idle, since: "0.3.0", run: "await sluice status", match: names, want: "0 [m1]"},
 	{in: idle, since: "0.3.0", run: "await sluice status --endpoints $URL,$URL --timeout 1m -o json", want: "0"},
+	{in: idle, since: "0.3.0", run: "sluice status --endpoints $URL,$OTHER", match: defaultAddress,
+		want:   "1 [" + defaultAddress + "]",
+		except: []difference{{"0.3.0 0.4.0", ".*", "they asked only the first endpoint"}}},
 	{in: down, since: "0.3.0", run: "sluice status", match: names, want: "1", except: []difference{otherCluster}},
 	{in: down, since: "0.3.0", run: "ETCDCTL_ENDPOINTS=$OTHER sluice status", match: names, want: "1",
 		except: []difference{otherCluster}},

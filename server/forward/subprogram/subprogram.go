@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.uber.org/zap"
 
+	"sluice/internal/help"
 	"sluice/server/config"
 	"sluice/server/internal/redact"
 	"sluice/server/logging"
@@ -51,6 +52,9 @@ func (c Command) Execute(args []string, std logging.Streams) (code int, received
 	group.AddCommand(start)
 	root := &cobra.Command{Use: filepath.Base(args[0])}
 	root.AddCommand(group)
+	if _, recorded := std.Stdout.(*help.Recorder); recorded { // people get etcd's layout
+		root.SetHelpFunc(func(cmd *cobra.Command, _ []string) { _ = help.Write(std.Stdout, helpPage(cmd)) })
+	}
 	root.SetArgs(args[1:])
 	root.SetOut(std.Stdout)
 	root.SetErr(std.Stderr)
@@ -63,6 +67,15 @@ func (c Command) Execute(args []string, std logging.Streams) (code int, received
 		return 1, nil
 	}
 	return 0, received
+}
+
+func helpPage(cmd *cobra.Command) help.Page {
+	page := help.Page{Text: cmd.Short + "\n\nUsage:\n  " + cmd.UseLine(), Flags: help.OfPFlags(cmd.Flags())}
+	for _, sub := range cmd.Commands() {
+		page.Text = cmd.Short + "\n\nUsage:\n  " + cmd.CommandPath() + " [command]"
+		page.Commands = append(page.Commands, help.Command{Name: sub.Name(), Summary: sub.Short})
+	}
+	return page
 }
 
 func (c Command) start(std logging.Streams) (received os.Signal, err error) {

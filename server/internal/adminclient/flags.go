@@ -3,30 +3,19 @@ package adminclient
 import (
 	"errors"
 	"flag"
-	"fmt"
 	"io"
-	"regexp"
+	"slices"
 	"strings"
 	"time"
 
 	"sluice/internal/connflags"
-	"sluice/internal/text"
+	"sluice/internal/help"
 )
 
 const defaultTimeout = 10 * time.Second
 
-// FlagsHelp ends the list of flags in a command's usage text. Help adds the connection flags.
-const FlagsHelp = "  -w, --write-out FORMAT\n" + helpIndent + OutputHelp + "; also -o\n"
-
-// OutputHelp describes the flag that an Output is the value of.
-const OutputHelp = "table or json"
-
-const helpIndent = "                      "
-
-const connectionHelp = `
-Connection flags (etcdctl's variables, such as ETCDCTL_CACERT, apply where no flag is given):
-%s
-` + OrderHelp + "\n"
+// OutputFlag describes the flag that an Output is the value of.
+var OutputFlag = help.Flag{Name: "write-out", Short: "w", Value: "FORMAT", Help: "table or json; also -o"}
 
 // OrderHelp describes how Target chooses the member.
 const OrderHelp = `The first of these chooses the member: --endpoints, --data-dir, ETCD_DATA_DIR, ./default.etcd if it
@@ -123,41 +112,22 @@ func (f *Flags) getenv(name string) string {
 	return ""
 }
 
-// Help returns a command's help. usage is its text, and request is the error of Parse. Flags that usage does not list
-// are added from the flag set, so the help and what is generated from it are always complete.
-func Help(usage string, request error) string {
-	asked, ok := errors.AsType[helpRequest](request)
-	if !ok {
-		return usage
+// WriteHelp writes a command's help. request is the error of Parse. Flags that the page does not list are added from
+// the flag set, so the help and what is generated from it are always complete.
+func WriteHelp(out io.Writer, page help.Page, request error) {
+	page.Flags = slices.Clone(page.Flags)
+	if asked, ok := errors.AsType[helpRequest](request); ok {
+		asked.flags.VisitAll(func(f *flag.Flag) {
+			_, isOutput := f.Value.(*Output)
+			listed := slices.ContainsFunc(page.Flags, func(other help.Flag) bool { return other.Name == f.Name })
+			switch shared := connflags.Has(f.Name) || f.Name == "data-dir"; {
+			case shared && f.Usage != "":
+				page.Connection = append(page.Connection, help.OfFlag(f))
+			case !shared && !isOutput && !listed:
+				page.Flags = append(page.Flags, help.OfFlag(f))
+			}
+		})
 	}
-	before, after, _ := strings.Cut(usage, FlagsHelp)
-	var own, connection strings.Builder
-	asked.flags.VisitAll(func(f *flag.Flag) {
-		_, isOutput := f.Value.(*Output)
-		listed := regexp.MustCompile(`(?m)^  (--\S+( \S+)?, )*--` + regexp.QuoteMeta(f.Name) + `[ ,\n]`)
-		switch shared := connflags.Has(f.Name) || f.Name == "data-dir"; {
-		case shared && f.Usage != "":
-			connection.WriteString(describe(f))
-		case !shared && !isOutput && !listed.MatchString(usage):
-			own.WriteString(describe(f))
-		}
-	})
-	return before + own.String() + FlagsHelp + after + fmt.Sprintf(connectionHelp, &connection)
-}
-
-func describe(f *flag.Flag) string {
-	value, usage := flag.UnquoteUsage(f)
-	switch f.DefValue {
-	case "", "0", "0s", "false":
-	default:
-		usage += " (" + f.DefValue + ")"
-	}
-	name := strings.TrimRight("  --"+f.Name+" "+strings.ToUpper(value), " ")
-	switch {
-	case usage == "":
-		return name + "\n"
-	case len(name)+2 > len(helpIndent):
-		return name + "\n" + text.Wrap(helpIndent, helpIndent, usage)
-	}
-	return text.Wrap(name+helpIndent[len(name):], helpIndent, usage)
+	page.Flags, page.Notes = append(page.Flags, OutputFlag), OrderHelp
+	_ = help.Write(out, page) // there is nowhere to report an error
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/help"
 	"sluice/internal/testkit"
 )
 
@@ -192,10 +193,11 @@ func TestHelpListsEveryFlagOnce(t *testing.T) {
 	fs.Bool("listed", false, "")
 	fs.String("forgotten", "", "a `file`")
 	_, err := new(Flags).Parse(fs, []string{"-h"}, nil)
-	help := Help("Flags:\n  --listed  unlike --forgotten\n"+FlagsHelp, err)
+	var out strings.Builder
+	WriteHelp(&out, help.Page{Flags: []help.Flag{{Name: "listed", Help: "unlike --forgotten"}}}, err)
 	for _, want := range []string{"--listed ", "--forgotten FILE ", "--endpoints URLS", "--data-dir ", "-w, "} {
-		if strings.Count(help, "\n  "+want) != 1 || !errors.Is(err, flag.ErrHelp) {
-			t.Errorf("%v: want %q once in:\n%s", err, want, help)
+		if strings.Count(out.String(), "\n  "+want) != 1 || !errors.Is(err, flag.ErrHelp) {
+			t.Errorf("%v: want %q once in:\n%s", err, want, &out)
 		}
 	}
 }

@@ -7,9 +7,10 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/help"
 	"sluice/runtime/settings"
-	"sluice/server/config"
 	"sluice/server/internal/cli/manual"
+	"sluice/server/internal/flagdoc"
 	"sluice/server/logging"
 	"sluice/server/tune"
 )
@@ -32,7 +33,7 @@ one of these lines in the shell's start-up file:
 func runCompletion(args []string, stdout, stderr io.Writer) int {
 	err := fmt.Errorf("expected one of %s", strings.Join(manual.Shells, ", "))
 	if slices.ContainsFunc(args, func(arg string) bool { return arg == "--help" || arg == "-h" }) {
-		_, err = io.WriteString(stdout, completionHelp)
+		err = help.Write(stdout, help.Page{Text: completionHelp})
 	} else if len(args) == 1 {
 		err = manual.WriteScript(stdout, programName, args[0])
 	}
@@ -46,19 +47,24 @@ func runCompletion(args []string, stdout, stderr io.Writer) int {
 // Describe returns the program with the built-in and the extra subcommands, from which its manual is generated.
 func Describe(extra ...Command) manual.Command { return describe(append(builtinCommands(), extra...)) }
 
+// Help returns the flags and the description of the command, or of one of its subcommands.
+func (c Command) Help(subcommand ...string) help.Page {
+	var out help.Recorder
+	c.Run(Invocation{
+		Args:    slices.Concat([]string{programName, c.Name}, subcommand, []string{"--help"}),
+		Streams: logging.Streams{Stdout: &out, Stderr: io.Discard},
+	})
+	return out.Page
+}
+
 func describe(commands []Command) manual.Command {
-	member := config.Parse(config.Input{Args: []string{programName, "--help"}})
-	program := manual.Parse(programName, "a consistent key-value store that replaces etcd",
-		member.Stderr+member.Stdout)
+	program := manual.New(programName, "a consistent key-value store that replaces etcd", flagdoc.Page())
 	for _, c := range commands {
-		described := manual.Read(c.Name, c.Summary, func(subcommand ...string) string {
-			var help strings.Builder
-			c.Run(Invocation{
-				Args:    slices.Concat([]string{programName, c.Name}, subcommand, []string{"--help"}),
-				Streams: logging.Streams{Stdout: &help, Stderr: &help},
-			})
-			return help.String()
-		})
+		page := c.Help()
+		described := manual.New(c.Name, c.Summary, page)
+		for _, sub := range page.Commands {
+			described.Commands = append(described.Commands, manual.New(sub.Name, sub.Summary, c.Help(sub.Name)))
+		}
 		switch c.Name {
 		case completionVerb:
 			described.Words = manual.Shells
@@ -85,8 +91,8 @@ func tunableSettings() (names []string) {
 func complete(in Invocation, commands []Command) (code int, received os.Signal) {
 	program := describe(commands)
 	program.Commands = append(program.Commands, manual.Command{Name: versionVerb, Summary: "Print the version."})
-	program.Flags = append(program.Flags, manual.Flag{Name: "version", Help: "Print the version"},
-		manual.Flag{Name: "config-file", Value: "FILE", Help: "Start a member from a YAML or JSON file"})
+	program.Flags = append(program.Flags, help.Flag{Name: "version", Help: "Print the version"},
+		help.Flag{Name: "config-file", Value: "FILE", Help: "Start a member from a YAML or JSON file"})
 	if program.Complete(in.Stdout, in.Args[2:]) != nil {
 		return 1, nil
 	}

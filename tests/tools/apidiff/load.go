@@ -72,7 +72,8 @@ func (t *tree) addSource(dir string, entry fs.DirEntry, err error) error {
 	if err != nil || !entry.IsDir() || dir == t.dir {
 		return err
 	}
-	if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil || entry.Name() == "testdata" || entry.Name()[0] == '.' {
+	_, errModule := os.Stat(filepath.Join(dir, "go.mod"))
+	if errModule == nil || entry.Name() == "testdata" || entry.Name()[0] == '.' {
 		return filepath.SkipDir
 	}
 	source, err := build.ImportDir(dir, 0)
@@ -87,7 +88,8 @@ func (t *tree) addSource(dir string, entry fs.DirEntry, err error) error {
 
 // compiled returns an importer for packages that the module in dir depends on.
 func compiled(dir string, paths []string) (types.Importer, error) {
-	list := exec.Command("go", append([]string{"list", "-e", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
+	list := exec.Command("go", "list", "-e", "-export", "-f", "{{.ImportPath}} {{.Export}}")
+	list.Args = append(list.Args, paths...)
 	list.Dir, list.Stderr = dir, os.Stderr
 	out, err := list.Output()
 	files := map[string]string{}

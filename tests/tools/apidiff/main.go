@@ -4,8 +4,8 @@
 //
 // Each line has the base name of an old tree, "compatible" or "incompatible", and the change, separated by tabs.
 //
-// golang.org/x/exp/apidiff compares a type of another package only by its name. Users also reach internal types, through
-// aliases, fields and results, so this program compares those too.
+// golang.org/x/exp/apidiff compares a type of another package only by its name. Users also reach internal types,
+// through aliases, fields and results, so this program compares those too.
 package main
 
 import (

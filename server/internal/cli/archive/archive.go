@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"sluice/internal/archive/replay"
-	"sluice/internal/text"
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 )
 
@@ -48,15 +48,13 @@ with the next base snapshot. It needs room for one database in $TMPDIR.
 base takes other flags; see sluice archive base --help.
 
 The exit status is 0 on success, 1 if the archive is unreadable or verify finds a problem, and 2
-for invalid arguments.
+for invalid arguments.`
 
-Commands:
-  list    show what can be restored
-  verify  replay the archive, and check the result
-  base    make a running cluster upload a base snapshot now
-
-Flags:
-`
+var commands = []help.Command{
+	{Name: "list", Summary: "show what can be restored"},
+	{Name: "verify", Summary: "replay the archive, and check the result"},
+	{Name: "base", Summary: "make a running cluster upload a base snapshot now"},
+}
 
 type options struct {
 	source replay.Source
@@ -84,7 +82,7 @@ func (o *options) flags() *pflag.FlagSet {
 			return nil
 		})
 	f.DurationVar(&o.maxAge, "max-age", 0, "Make verify fail if the newest restorable point is older than this")
-	f.VarP(&o.output, "write-out", "w", "Print the result as a "+adminclient.OutputHelp+"; also -o")
+	f.VarP(&o.output, "write-out", "w", adminclient.OutputFlag.Help)
 	f.VarPF(&o.output, "o", "o", "").Hidden = true
 	return f
 }
@@ -112,7 +110,7 @@ func Run(args, environ []string, stdout, stderr io.Writer) int {
 	}
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
-		_, _ = io.WriteString(stdout, introduction+f.FlagUsagesWrapped(text.Columns))
+		_ = help.Write(stdout, help.Page{Text: introduction, Commands: commands, Flags: help.OfPFlags(f)})
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice archive: %v\nSee sluice archive --help.\n", err)

@@ -9,20 +9,20 @@ import (
 	"net/http"
 	"time"
 
+	"sluice/internal/help"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 )
 
-const baseHelp = `Usage: sluice archive base [flags]
+var baseHelp = help.Page{
+	Text: `Usage: sluice archive base [flags]
 
 Makes a running cluster upload a base snapshot to its archive now, and waits until that is complete.
 Any member with --archive-url can be asked. Without authentication, only --data-dir is accepted.
-The request stays in force if the command is interrupted or the upload fails.
-
-Flags:
-` + adminclient.FlagsHelp
+The request stays in force if the command is interrupted or the upload fails.`,
+}
 
 const pollInterval = 500 * time.Millisecond
 
@@ -35,7 +35,7 @@ func runBase(ctx context.Context, args, environ []string, stdout, stderr io.Writ
 	}
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(stdout, adminclient.Help(baseHelp, err))
+		adminclient.WriteHelp(stdout, baseHelp, err)
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice archive base: %v; see sluice archive base --help\n", err)

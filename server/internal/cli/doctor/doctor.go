@@ -9,6 +9,7 @@ import (
 	"io"
 	"strings"
 
+	"sluice/internal/help"
 	"sluice/runtime"
 	"sluice/server/internal/adminclient"
 )
@@ -22,20 +23,21 @@ const (
 	exitNotExamined = 2
 )
 
-const usage = `Usage: sluice doctor --data-dir DIR [--wal-dir DIR] [-w json]
+var helpPage = help.Page{
+	Text: `Usage: sluice doctor --data-dir DIR [--wal-dir DIR] [-w json]
 
 Checks the files of a stopped member without changing them. Reports what is damaged, what is
-intact and what to run.
-
-Flags:
-  --data-dir DIR      the member's data directory (ETCD_DATA_DIR)
-  --wal-dir DIR       its write-ahead log directory, if it has a separate one (ETCD_WAL_DIR)
-` + adminclient.FlagsHelp + `
-Exit status:
+intact and what to run.`,
+	Flags: []help.Flag{
+		{Name: "data-dir", Value: "DIR", Help: "the member's data directory (ETCD_DATA_DIR)"},
+		{Name: "wal-dir", Value: "DIR", Help: "its write-ahead log directory, if it has a separate one (ETCD_WAL_DIR)"},
+		adminclient.OutputFlag,
+	},
+	Notes: `Exit status:
   0   the directory is sound, or has only what a crash leaves and a start repairs
   1   it is damaged, or the member is fenced or removed
-  2   it could not be examined: wrong arguments, a running member, no permission or a newer release
-`
+  2   it could not be examined: wrong arguments, a running member, no permission or a newer release`,
+}
 
 // Run runs the command and returns its exit code. args are the arguments after the verb.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
@@ -45,7 +47,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	}
 	o, err := parse(args, environ)
 	if errors.Is(err, flag.ErrHelp) {
-		_, _ = io.WriteString(stdout, usage)
+		_ = help.Write(stdout, helpPage)
 		return 0
 	}
 	if err != nil {

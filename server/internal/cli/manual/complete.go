@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"sluice/internal/help"
 )
 
 // CompleteVerb is the hidden command that the completion scripts run to get their candidates.
@@ -54,7 +56,7 @@ func (c Command) completer() *cobra.Command {
 		addFlag(cmd, f)
 	}
 	if output := cmd.Flags().Lookup("write-out"); output != nil {
-		addFlag(cmd, Flag{Name: "o", Short: "o", Value: "FORMAT"})
+		addFlag(cmd, help.Flag{Name: "o", Short: "o", Value: "FORMAT"})
 		cmd.Flags().Lookup("o").Hidden = true
 	}
 	for _, sub := range c.Commands {
@@ -63,7 +65,7 @@ func (c Command) completer() *cobra.Command {
 	return cmd
 }
 
-func addFlag(cmd *cobra.Command, f Flag) {
+func addFlag(cmd *cobra.Command, f help.Flag) {
 	summary, _, _ := strings.Cut(f.Help, ". ")
 	switch {
 	case cmd.Flags().Lookup(f.Name) != nil: // the help lists it for each kind of value

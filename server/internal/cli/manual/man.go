@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 )
 
@@ -57,7 +58,7 @@ func (c Command) manBody(b *strings.Builder) {
 	}
 }
 
-func manFlags(b *strings.Builder, flags []Flag) {
+func manFlags(b *strings.Builder, flags []help.Flag) {
 	for _, f := range flags {
 		fmt.Fprintf(b, ".TP\n\\fB%s\\fR\n%s\n", roff(f.String()), roff(f.Help))
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"sluice/internal/connflags"
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 )
 
@@ -52,7 +53,7 @@ func (c Command) Markdown() string {
 	b.WriteString(backquoted.Replace(introduction) + markdown(connectionVariables+"\n"+adminclient.OrderHelp) + "\n")
 	flagTable(&b, c.connection())
 	b.WriteString(backquoted.Replace(connectionNotes))
-	described := map[Flag]string{}
+	described := map[help.Flag]string{}
 	for _, cmd := range c.Commands {
 		fmt.Fprintf(&b, "\n## %s %s\n\n%s", c.Name, cmd.Name, cmd.Summary)
 		b.WriteString("\n" + cmd.synopsis())
@@ -70,7 +71,7 @@ func (c Command) Markdown() string {
 
 // referBack returns c's flags, in which a description that an earlier command has too is replaced by its name.
 // described maps the flags so far to that name.
-func (c Command) referBack(described map[Flag]string) []Flag {
+func (c Command) referBack(described map[help.Flag]string) []help.Flag {
 	flags := slices.Clone(c.Flags)
 	for i, f := range flags {
 		f.Value = "" // flag packages differ in its case
@@ -104,7 +105,7 @@ func (c Command) synopsis() (block string) {
 func (c Command) flagNames() string {
 	var names []string
 	// The gRPC proxy has etcd's own flags for its cluster, of which some have the same names.
-	isToken := func(f Flag) bool { return f.Name == "auth-jwt-token" }
+	isToken := func(f help.Flag) bool { return f.Name == "auth-jwt-token" }
 	connects := c.Connection != nil || slices.ContainsFunc(c.Flags, isToken)
 	for _, f := range c.Flags {
 		if !connects || !connflags.Has(f.Name) {
@@ -117,7 +118,7 @@ func (c Command) flagNames() string {
 	return strings.Join(names, ", ")
 }
 
-func flagTable(b *strings.Builder, flags []Flag) {
+func flagTable(b *strings.Builder, flags []help.Flag) {
 	if len(flags) > 0 {
 		b.WriteString("\n|Flag|Meaning|\n|---|---|\n")
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 
-	"sluice/internal/text"
+	"sluice/internal/help"
 	"sluice/runtime"
 	"sluice/runtime/address"
 	"sluice/server/internal/cli/archive"
@@ -44,10 +44,7 @@ Several members, once for each with its own --name:
   sluice restore backup.db --data-dir /var/lib/sluice --name m1 --initial-cluster-token NEW_TOKEN \
     --initial-cluster m1=http://10.0.0.1:2380,m2=http://10.0.0.2:2380,m3=http://10.0.0.3:2380
 
-The exit status is 0 on success, 1 if the restore failed and 2 for invalid arguments.
-
-Flags:
-`
+The exit status is 0 on success, 1 if the restore failed and 2 for invalid arguments.`
 
 // options are the flags of etcdutl snapshot restore, and those for an archive.
 type options struct {
@@ -62,32 +59,34 @@ func (o *options) flags() *pflag.FlagSet {
 	f := pflag.NewFlagSet(Verb, pflag.ContinueOnError)
 	f.SetOutput(io.Discard)
 	f.SortFlags = false
-	f.StringVar(&o.DataDir, "data-dir", "", "Data directory to create (default NAME.etcd)")
-	f.StringVar(&o.WALDir, "wal-dir", "", "Separate directory for the write-ahead log")
-	f.StringVar(&o.Name, "name", "default", "Name of this member")
+	f.StringVar(&o.DataDir, "data-dir", "", "Data `directory` to create (default NAME.etcd)")
+	f.StringVar(&o.WALDir, "wal-dir", "", "Separate `directory` for the write-ahead log")
+	f.StringVar(&o.Name, "name", "default", "`Name` of this member")
 	f.StringVar(&o.InitialCluster, "initial-cluster", "",
-		"All members of the new cluster, as NAME=URL,... (default: only this member)")
+		"All `members` of the new cluster, as NAME=URL,... (default: only this member)")
 	f.StringVar(&o.peerURLs, "initial-advertise-peer-urls", "",
-		"Peer URLs of this member (default: those in --initial-cluster, or "+defaultPeerURL+")")
+		"Peer `URLs` of this member (default: those in --initial-cluster, or "+defaultPeerURL+")")
 	f.StringVar(&o.InitialClusterToken, "initial-cluster-token", "",
-		"A token that was never used before. Required for several members, and random for one")
+		"A `token` that was never used before. Required for several members, and random for one")
 	f.Uint64Var(&o.RevisionBump, "bump-revision", defaultBump,
-		"Amount to add to the revision, so that clients never see it decrease. 0 keeps the revision")
+		"`Amount` to add to the revision, so that clients never see it decrease. 0 keeps the revision")
 	f.BoolVar(&o.markCompacted, "mark-compacted", true,
 		"Compact at the bumped revision, which ends old watches. false implies --bump-revision=0")
-	f.Int64Var(&o.Target.Revision, "to-revision", 0, "Restore an archive up to this revision")
-	f.StringVar(&o.toTime, "to-time", "", "Restore an archive up to this time (RFC 3339)")
+	f.Int64Var(&o.Target.Revision, "to-revision", 0, "Restore an archive up to this `revision`")
+	f.StringVar(&o.toTime, "to-time", "", "Restore an archive up to this `time` (RFC 3339)")
 	archive.AddFlags(f, &o.Archive)
 	f.BoolVar(&o.SkipHashCheck, "skip-hash-check", false,
 		"Ignore the SHA-256 checksum, which a copy of member/snap/db lacks. The structure is still checked")
 	f.Uint64Var(&o.mappingBytes, "initial-memory-map-size", 0,
-		"Bytes of the database to map during the restore (default: as needed)")
+		"`Bytes` of the database to map during the restore (default: as needed)")
 	f.Duration("timeout", 0, "Ignored; accepted for compatibility with etcdutl")
 	f.StringP("write-out", "w", "", "Ignored; accepted for compatibility with etcdutl")
 	return f
 }
 
-func usage() string { return introduction + new(options).flags().FlagUsagesWrapped(text.Columns) }
+func helpPage() help.Page {
+	return help.Page{Text: introduction, Flags: help.OfPFlags(new(options).flags())}
+}
 
 func parse(args []string) (runtime.RestoreConfig, error) {
 	var o options

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"sluice/internal/help"
 	"sluice/internal/text"
 	"sluice/runtime"
 )
@@ -35,7 +36,7 @@ func Run(args []string, stdout, stderr io.Writer) int {
 	cfg, err := parse(args)
 	switch {
 	case errors.Is(err, pflag.ErrHelp):
-		_, _ = io.WriteString(stdout, usage())
+		_ = help.Write(stdout, helpPage())
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice restore: %v\nSee sluice restore --help.\n", err)

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/term"
 
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
@@ -33,18 +34,19 @@ const (
 	clearScreen  = "\x1b[H\x1b[2J"
 )
 
-const usage = `Usage: sluice status [flags]
+var helpPage = help.Page{
+	Text: `Usage: sluice status [flags]
 
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
 them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if there is
 no finding, 1 if there is one, and 2 for a usage error.
 
   sluice status --data-dir /var/lib/etcd
-  sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch
-
-Flags:
-  --watch             refresh every two seconds until interrupted; -o json prints a line each time
-` + adminclient.FlagsHelp
+  sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch`,
+	Flags: []help.Flag{
+		{Name: "watch", Help: "refresh every two seconds until interrupted; -o json prints a line each time"},
+	},
+}
 
 type options struct {
 	adminclient.Flags
@@ -56,7 +58,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	stderr = redact.Writer(stderr) // errors quote endpoints
 	o, err := parse(args, environ)
 	if errors.Is(err, flag.ErrHelp) {
-		_, _ = io.WriteString(stdout, adminclient.Help(usage, err))
+		adminclient.WriteHelp(stdout, helpPage, err)
 		return 0
 	}
 	var from *source

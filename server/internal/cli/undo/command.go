@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
 )
@@ -40,12 +41,12 @@ type command interface {
 }
 
 // execute runs cmd and returns the exit code.
-func execute(cmd command, verb, help string, args, environ []string, stdout, stderr io.Writer) int {
+func execute(cmd command, verb string, page help.Page, args, environ []string, stdout, stderr io.Writer) int {
 	stderr = redact.Writer(stderr) // errors quote endpoints
 	flags := adminclient.Flags{AllMembers: true}
 	switch err := cmd.parse(&flags, args, environ); {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(stdout, adminclient.Help(help, err))
+		adminclient.WriteHelp(stdout, page, err)
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice %s: %v; see sluice %[1]s --help\n", verb, err)

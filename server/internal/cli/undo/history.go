@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/internal/archive/replay"
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 )
 
@@ -22,7 +23,8 @@ const (
 	HistorySummary = "List the changes of a key or a prefix, deletions included."
 )
 
-const historyHelp = `Usage: sluice history KEY [--from URL] [flags]
+var historyHelp = help.Page{
+	Text: `Usage: sluice history KEY [--from URL] [flags]
        sluice history --prefix PREFIX [--from URL] [flags]
 
 Lists the changes that the cluster still has, oldest first, and ends at the current revision. If
@@ -30,17 +32,18 @@ compaction has removed older ones, it says so and starts with the keys that exis
 A key may be quoted as in the output. -o json prints one object per line, with whole values.
 
 With --from, it lists the changes in the archive instead, with their times and users, and needs no
-cluster. A time that starts with ~ is not exact.
-
-Flags:
-  --prefix PREFIX     list the changes of all keys with this prefix
-  --from-revision N   start at revision N
-  --only-deleted      list only deletions
-  --from URL          read the archive at this --archive-url; this needs room for one database in
-                      $TMPDIR
-  --since TIME        with --from, start at this time: RFC 3339, or a duration ago such as 90m
-  --until TIME        with --from, end at this time
-` + adminclient.FlagsHelp
+cluster. A time that starts with ~ is not exact.`,
+	Flags: []help.Flag{
+		{Name: "prefix", Value: "PREFIX", Help: "list the changes of all keys with this prefix"},
+		{Name: "from-revision", Value: "N", Help: "start at revision N"},
+		{Name: "only-deleted", Help: "list only deletions"},
+		{Name: "from", Value: "URL", Help: "read the archive at this --archive-url; this needs room for one " +
+			"database in $TMPDIR"},
+		{Name: "since", Value: "TIME", Help: "with --from, start at this time: RFC 3339, or a duration ago such " +
+			"as 90m"},
+		{Name: "until", Value: "TIME", Help: "with --from, end at this time"},
+	},
+}
 
 // History runs sluice history with the arguments after its name, and returns the exit code.
 func History(args, environ []string, stdout, stderr io.Writer) int {

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/cli/undo/kubernetes"
 )
@@ -22,7 +23,8 @@ const (
 	RevertSummary = "Put keys, or a deleted Kubernetes namespace, back while the cluster runs."
 )
 
-const revertHelp = `Usage: sluice revert KEYS --to-revision N [--apply] [flags]
+var revertHelp = help.Page{
+	Text: `Usage: sluice revert KEYS --to-revision N [--apply] [flags]
        sluice revert KEYS --from FILE [--to-revision N] [--apply] [flags]
        sluice revert KEYS --from URL [--to-revision N | --to-time TIME] [--apply] [flags]
        sluice revert --namespace NAME [--from URL] [--apply] [flags]
@@ -43,24 +45,28 @@ A revert is not atomic. If it is interrupted, run it again. Expired leases do no
 that had one is left as it is.
 
 The exit status is 0 on success, 1 on failure, 2 for invalid arguments, and 3 if keys were left
-because they changed meanwhile or are too large, or if a Kubernetes object is lost.
-
-Flags:
-  --prefix PREFIX     the keys to revert; it may be quoted as in the output, and '""' is every key
-  --exact-key KEY     one key to revert
-  --only-deleted      create the missing keys, and never update or delete one
-  --namespace NAME    the Kubernetes namespace to bring back
-  --etcd-prefix PATH  with --namespace, the API server's flag of this name (/registry)
-  --allow-unreadable  write Kubernetes objects even if their key or version seems to be gone
-  --to-revision N     the revision to go back to; with --from, the default is the newest there
-  --to-time TIME      go back to this time of the archive: RFC 3339, or a duration ago such as 90m
-  --apply             write the changes
-  --unchanged-since R
-                      leave keys that changed after revision R, such as that of a preview
-  --from FILE         read revision N from a backup or snapshot, instead of the cluster's history
-  --from URL          read it from the archive at this --archive-url; this needs room for one
-                      database in $TMPDIR
-` + adminclient.FlagsHelp
+because they changed meanwhile or are too large, or if a Kubernetes object is lost.`,
+	Flags: []help.Flag{
+		{Name: "prefix", Value: "PREFIX", Help: `the keys to revert; it may be quoted as in the output, and '""' ` +
+			"is every key"},
+		{Name: "exact-key", Value: "KEY", Help: "one key to revert"},
+		{Name: "only-deleted", Help: "create the missing keys, and never update or delete one"},
+		{Name: "namespace", Value: "NAME", Help: "the Kubernetes namespace to bring back"},
+		{Name: "etcd-prefix", Value: "PATH", Help: "with --namespace, the API server's flag of this name (/registry)"},
+		{Name: "allow-unreadable", Help: "write Kubernetes objects even if their key or version seems to be gone"},
+		{Name: "to-revision", Value: "N", Help: "the revision to go back to; with --from, the default is the " +
+			"newest there"},
+		{Name: "to-time", Value: "TIME", Help: "go back to this time of the archive: RFC 3339, or a duration ago " +
+			"such as 90m"},
+		{Name: "apply", Help: "write the changes"},
+		{Name: "unchanged-since", Value: "R", Help: "leave keys that changed after revision R, such as that of a " +
+			"preview"},
+		{Name: "from", Value: "FILE", Help: "read revision N from a backup or snapshot, instead of the cluster's " +
+			"history"},
+		{Name: "from", Value: "URL", Help: "read it from the archive at this --archive-url; this needs room for " +
+			"one database in $TMPDIR"},
+	},
+}
 
 // Revert runs sluice revert with the arguments after its name, and returns the exit code.
 func Revert(args, environ []string, stdout, stderr io.Writer) int {

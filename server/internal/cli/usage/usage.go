@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"sluice/internal/help"
 	"sluice/internal/usage"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
@@ -26,17 +27,18 @@ const Summary = "List keys, bytes and writes by prefix, for a running member or 
 
 const exitUsage = 2
 
-const help = `Usage: sluice usage [flags]        for a running member
+var helpPage = help.Page{
+	Text: `Usage: sluice usage [flags]        for a running member
        sluice usage FILE [flags]   for a snapshot of Sluice or etcd, which is only read
 
 Lists keys, live bytes and history bytes by prefix, largest first. A row includes the indented rows
-below it. A running member also shows recent writes and its prefix quotas.
-
-Flags:
-  --prefix KEY        list only keys with this prefix; it may be quoted as in the output
-  --depth N           list N levels; by default, large and busy prefixes are broken down
-  --limit N           list at most N rows (40)
-` + adminclient.FlagsHelp
+below it. A running member also shows recent writes and its prefix quotas.`,
+	Flags: []help.Flag{
+		{Name: "prefix", Value: "KEY", Help: "list only keys with this prefix; it may be quoted as in the output"},
+		{Name: "depth", Value: "N", Help: "list N levels; by default, large and busy prefixes are broken down"},
+		{Name: "limit", Value: "N", Help: "list at most N rows (40)"},
+	},
+}
 
 type options struct {
 	adminclient.Flags
@@ -50,7 +52,7 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	o, err := parse(args, environ)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
-		_, _ = io.WriteString(stdout, adminclient.Help(help, err))
+		adminclient.WriteHelp(stdout, helpPage, err)
 		return 0
 	case err != nil:
 		_, _ = fmt.Fprintf(stderr, "sluice usage: %v; see sluice usage --help\n", err)

@@ -1,14 +1,16 @@
-package config
+// Package flagdoc describes the flags and feature gates of a member, for its help, its errors and the manual.
+package flagdoc
 
 import (
 	"fmt"
 	"strings"
 
+	"sluice/internal/help"
 	"sluice/runtime/settings"
 )
 
-// usage follows every parse error.
-const usage = `Usage:
+// Usage follows every parse error.
+const Usage = `Usage:
 
   sluice [flags]
     Start a member. Open /pipeline on a client URL for a live view of its stages and queues.
@@ -35,22 +37,21 @@ and durations as 50ms or 1m30s. 'sluice tune' changes tunable settings while the
 
 const helpColumns = 100
 
-// flagsHelp lists every flag by group, in etcd's layout.
-func flagsHelp() string {
+// FlagsHelp lists every flag by group, in etcd's layout.
+func FlagsHelp() string {
 	var b strings.Builder
 	for _, group := range settings.Table() {
-		fmt.Fprintf(&b, "%s:\n", groupTitle(group))
+		fmt.Fprintf(&b, "%s:\n", GroupTitle(group))
 		for _, s := range group.Specs {
 			if s.FileOnly {
 				continue
 			}
-			fmt.Fprintf(&b, "  --%s '%s'\n%s", s.Name, defaultText(s), wrap("    ", describe(s)))
+			fmt.Fprintf(&b, "  --%s '%s'\n%s", s.Name, DefaultText(s), wrap("    ", Describe(s)))
 			if s.Type != settings.GateList {
 				continue
 			}
-			for _, g := range gateSpecs {
-				fmt.Fprintf(&b, "    %s=true|false (%s - default=%t)\n", g.Name, g.Stage, g.Enabled)
-				b.WriteString(wrap("      ", g.describe()))
+			for _, g := range Gates {
+				b.WriteString("    " + g.synopsis() + "\n" + wrap("      ", g.Describe()))
 			}
 		}
 		b.WriteString("\n")
@@ -58,14 +59,37 @@ func flagsHelp() string {
 	return b.String() + helpFooter
 }
 
-func groupTitle(g settings.Group) string {
+// Page returns the same help as data.
+func Page() help.Page {
+	page := help.Page{Text: Usage, Notes: helpFooter}
+	for s := range settings.All() {
+		f := help.Flag{Name: s.Name, Value: "'" + DefaultText(s) + "'", Help: Describe(s)}
+		if s.Type == settings.GateList {
+			for _, g := range Gates {
+				f.Help += " " + g.synopsis() + " " + g.Describe()
+			}
+		}
+		if !s.FileOnly {
+			page.Flags = append(page.Flags, f)
+		}
+	}
+	return page
+}
+
+func (g Gate) synopsis() string {
+	return fmt.Sprintf("%s=true|false (%s - default=%t)", g.Name, g.Stage, g.Enabled)
+}
+
+// GroupTitle returns a group's heading.
+func GroupTitle(g settings.Group) string {
 	if g.Extension {
 		return g.Title + " (Sluice only)"
 	}
 	return g.Title
 }
 
-func defaultText(s settings.Spec) string {
+// DefaultText returns a setting's default as it is typed.
+func DefaultText(s settings.Spec) string {
 	switch {
 	case s.Default == "" && s.Type == settings.Bool:
 		return "false"
@@ -75,8 +99,8 @@ func defaultText(s settings.Spec) string {
 	return s.Default
 }
 
-// describe returns a setting's help, followed by the other facts of its table entry.
-func describe(s settings.Spec) string {
+// Describe returns a setting's help, followed by the other facts of its table entry.
+func Describe(s settings.Spec) string {
 	if s.NoEffect != "" {
 		return s.Help + " No effect: " + s.NoEffect + "."
 	}
@@ -84,14 +108,14 @@ func describe(s settings.Spec) string {
 	if s.Type.Scale() != 1 {
 		text += " A bare number is in " + string(s.Type) + "."
 	}
-	if values := validValues(s); values != "" {
+	if values := ValidValues(s); values != "" {
 		text += " Values: " + values + "."
 	}
 	if s.ZeroIsDefault {
 		text += " At start-up, 0 selects the default."
 	}
 	if s.Requires != "" {
-		text += " Requires " + requirement(s) + "."
+		text += " Requires " + Requirement(s) + "."
 	}
 	if s.Secret {
 		text += " Secret."
@@ -103,6 +127,27 @@ func describe(s settings.Spec) string {
 		text += " Tunable."
 	}
 	return text
+}
+
+// ValidValues describes a setting's bounds or choices. It is empty if there are none.
+func ValidValues(s settings.Spec) string {
+	switch {
+	case s.Min != "" && s.Max != "":
+		return s.Min + " to " + s.Max
+	case s.Min != "":
+		return ">=" + s.Min
+	case s.Max != "":
+		return "<=" + s.Max
+	}
+	return strings.Join(s.Choices, " or ")
+}
+
+// Requirement spells Spec.Requires as a flag.
+func Requirement(s settings.Spec) string {
+	if _, ok := settings.Lookup(s.Requires); ok {
+		return "--" + s.Requires
+	}
+	return "--feature-gates=" + s.Requires + "=true"
 }
 
 func wrap(indent, text string) string {
