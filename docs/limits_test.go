@@ -162,7 +162,7 @@ var otherLimitTests = map[string][]string{
 	"Client versions in metric labels": {"server/rpc.ClientVersionLabelsAreLimited"},
 	"Writes that wait for a result":    {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},
 	"Reports of usage by prefix": {
-		"runtime/internal/usage.ReportsTakeATenthOfTheTimeHoweverOftenTheyAreRequested",
+		"internal/usage.ReportsTakeATenthOfTheTimeHoweverOftenTheyAreRequested",
 	},
 	"Unacknowledged appends to a follower": {"stages/replicate.UnacknowledgedAppendsAreLimited"},
 	"Entries waiting for a follower's disk": {

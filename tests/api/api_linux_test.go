@@ -66,8 +66,8 @@ func TestChangesAreFoundBehindAliasesAndAfterAMove(t *testing.T) {
 		for name, text := range map[string]string{
 			"go.mod": "module sluice\n",
 			"p/p.go": fmt.Sprintf("package p\nimport %q\ntype T = q.T\nfunc F(%s) {}\n", "sluice/"+home, parameters),
-			home + "/q.go": fmt.Sprintf("package q\ntype T struct{ U []U }\ntype U struct{ %s }\ntype V struct{ %[1]s }\n",
-				fields),
+			home + "/q.go": fmt.Sprintf(
+				"package q\ntype T struct{ U []U }\ntype U struct{ %s }\ntype V struct{ %[1]s }\n", fields),
 		} {
 			testkit.Check(t, os.MkdirAll(filepath.Join(dir, filepath.Dir(name)), 0o700))
 			testkit.Check(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))

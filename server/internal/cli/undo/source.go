@@ -44,8 +44,8 @@ type changeLog interface {
 	Changes(context.Context, replay.Window, func(replay.Change) bool) ([]format.Range, error)
 }
 
-// replayRange calls visit with the changes from revision first to last. It returns the revision up to which the log has them
-// all.
+// replayRange calls visit with the changes from revision first to last. It returns the revision up to which the
+// log has them all.
 func replayRange(ctx context.Context, log changeLog, first, last int64, visit func(*mvccpb.Event)) (int64, error) {
 	window := replay.Window{FromRevision: first, ToRevision: last}
 	covered, err := log.Changes(ctx, window, func(c replay.Change) bool {
