@@ -143,7 +143,7 @@ func legacyItem(l legacySetting) (name, now string) {
 
 func referenceItem(s settings.Spec) (name, text string) {
 	name, value := "`"+s.Name+"`", flagdoc.DefaultText(s)
-	text := flagMention.ReplaceAllString(flagdoc.Describe(s), "`$0`")
+	text = flagMention.ReplaceAllString(flagdoc.Describe(s), "`$0`")
 	switch {
 	case s.FileOnly:
 		name, text = "`"+s.Keys()[0]+"`", text+" File only."
