@@ -360,12 +360,21 @@ func raise(alarm pb.AlarmType) injection {
 	}
 }
 
+// fence renews the fence whenever a scrub has lifted it, because the member's data is sound.
 func fence(t *testing.T, l *lab) func() {
-	l.last.Kill()
 	marker := filepath.Join(l.last.Dir, "member", "snap", "fence")
-	write(t, marker, `{"version": 1, "reason": "data differs"}`)
-	testkit.Check(t, l.last.Spawn())
+	stop := every(200*time.Millisecond, func(context.Context) {
+		if _, err := os.Stat(marker); err == nil {
+			return
+		}
+		l.last.Kill()
+		err := os.WriteFile(marker, []byte(`{"version": 1, "reason": "data differs"}`), 0o600)
+		if err = errors.Join(err, l.last.Spawn()); err != nil {
+			t.Error(err)
+		}
+	})
 	return func() {
+		stop()
 		l.last.Kill()
 		testkit.Check(t, os.RemoveAll(marker))
 		testkit.Check(t, l.last.Spawn())
