@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 
+	"sluice/internal/condition"
 	"sluice/mailbox"
 	"sluice/stages/watch"
 )
@@ -17,7 +18,12 @@ type loop struct {
 	run   func(*Member) runFunc         // nil for a goroutine that its stage starts
 	pool  func(*Member) []*watch.Worker // instead of run, for several goroutines with the same edges
 	sends []Edge                        // without From
+	// finding is how an operator hears that a worker cannot do its job. A stage needs none: it stops the member.
+	finding condition.Kind
 }
+
+// stops is the finding of a worker whose only failure stops the member.
+const stops = condition.Unreachable
 
 func (l loop) start(m *Member) {
 	switch {
@@ -133,65 +139,111 @@ func stageLoops() []loop {
 // workerLoops returns the workers that start after the stages.
 func workerLoops() []loop {
 	return []loop{
-		{name: "file-watcher", run: func(m *Member) runFunc { return m.watchFiles }, sends: []Edge{
+		{name: "file-watcher", finding: stops, run: func(m *Member) runFunc { return m.watchFiles }, sends: []Edge{
 			blocking("backend", "file checks"),
 		}},
-		{name: "clock", run: func(m *Member) runFunc { return m.tick }, sends: []Edge{
+		{name: "clock", finding: stops, run: func(m *Member) runFunc { return m.tick }, sends: []Edge{
 			latest("propose", "ticks"),
 			latest("replicate", "ticks"),
 			latest("expire", "ticks"),
 			latest("watch", "ticks"),
 		}},
-		{name: "alarmer", run: func(m *Member) runFunc { return m.runAlarms }, sends: []Edge{
+		{name: "alarmer", finding: condition.Alarm, run: func(m *Member) runFunc { return m.runAlarms }, sends: []Edge{
 			blocking("propose", "NOSPACE alarms"),
 		}},
-		{name: "space-watcher", run: func(m *Member) runFunc { return m.space.Run }, sends: []Edge{
-			latest("space-alarmer", "requests to review the alarm"),
-		}},
-		{name: "space-alarmer", run: func(m *Member) runFunc { return m.space.RunAlarm }, sends: []Edge{
-			blocking("propose", "NOSPACE alarms"),
-		}},
-		{name: "fence-keeper", run: func(m *Member) runFunc { return m.fence.Run }},
-		{name: "value-guard", run: func(m *Member) runFunc { return m.recovery.RunIntegrity }},
-		{name: "auto-defrag", run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag }, sends: []Edge{
-			blocking("propose", "read barriers, NOSPACE alarms"),
-			blocking("backend-defrag", "defragmentation requests"),
-		}},
-		{name: "auto-compact", run: func(m *Member) runFunc { return m.recovery.RunAutoCompact }, sends: []Edge{
-			blocking("propose", "compactions"),
-		}},
-		{name: "backups", run: func(m *Member) runFunc { return m.recovery.RunBackups }, sends: []Edge{
-			blocking("propose", "read barriers"),
-			blocking("apply", "requests to seal"),
-			blocking("backend", "requests to pin the database"),
-		}},
-		{name: "lease-suspender", run: func(m *Member) runFunc { return m.suspender.Run }, sends: []Edge{
-			blocking("expire", "leadership changes"),
-		}},
-		{name: "step-down", run: func(m *Member) runFunc { return m.leadership.RunStepDown }, sends: []Edge{
-			blocking("replicate", "leadership transfers, probes of the peers' disks"),
-		}},
-		{name: "isolation-watcher", run: func(m *Member) runFunc { return m.watchIsolation }},
-		{name: "publisher", run: guardedPublisher, sends: []Edge{
+		{
+			name: "space-watcher", finding: condition.Volume,
+			run: func(m *Member) runFunc { return m.space.Run },
+			sends: []Edge{
+				latest("space-alarmer", "requests to review the alarm"),
+			},
+		},
+		{
+			name: "space-alarmer", finding: condition.Volume,
+			run: func(m *Member) runFunc { return m.space.RunAlarm },
+			sends: []Edge{
+				blocking("propose", "NOSPACE alarms"),
+			},
+		},
+		{name: "fence-keeper", finding: condition.Fenced, run: func(m *Member) runFunc { return m.fence.Run }},
+		{
+			name: "value-guard", finding: condition.ChangedValue,
+			run: func(m *Member) runFunc { return m.recovery.RunIntegrity },
+		},
+		{
+			name: "auto-defrag", finding: condition.Defrag,
+			run: func(m *Member) runFunc { return m.recovery.RunAutoDefrag },
+			sends: []Edge{
+				blocking("propose", "read barriers, NOSPACE alarms"),
+				blocking("backend-defrag", "defragmentation requests"),
+			},
+		},
+		{
+			name: "auto-compact", finding: condition.EarlyCompaction,
+			run: func(m *Member) runFunc { return m.recovery.AutoCompact() },
+			sends: []Edge{
+				blocking("propose", "compactions"),
+			},
+		},
+		{
+			name: "backups", finding: condition.Backup,
+			run: func(m *Member) runFunc { return m.recovery.Backups() },
+			sends: []Edge{
+				blocking("propose", "read barriers"),
+				blocking("apply", "requests to seal"),
+				blocking("backend", "requests to pin the database"),
+			},
+		},
+		{
+			name: "lease-suspender", finding: stops,
+			run: func(m *Member) runFunc { return m.suspender.Run },
+			sends: []Edge{
+				blocking("expire", "leadership changes"),
+			},
+		},
+		{
+			name: "step-down", finding: stops,
+			run: func(m *Member) runFunc { return m.leadership.RunStepDown },
+			sends: []Edge{
+				blocking("replicate", "leadership transfers, probes of the peers' disks"),
+			},
+		},
+		{
+			name: "isolation-watcher", finding: condition.NoLeader,
+			run: func(m *Member) runFunc { return m.watchIsolation },
+		},
+		{name: "publisher", finding: stops, run: guardedPublisher, sends: []Edge{
 			blocking("propose", "member attributes, cluster version"),
 		}},
-		{name: "versions", run: func(m *Member) runFunc { return m.versions.Run }, sends: []Edge{
+		{name: "versions", finding: stops, run: func(m *Member) runFunc { return m.versions.Run }, sends: []Edge{
 			blocking("propose", "cluster version, end of a downgrade"),
 		}},
-		{name: "corruption", run: func(m *Member) runFunc { return m.corruption.Run }, sends: []Edge{
-			blocking("propose", "read barriers, CORRUPT alarms"),
-		}},
-		{name: "scrubber", run: func(m *Member) runFunc { return m.recovery.Scrubber.Run }, sends: []Edge{
-			blocking("propose", "no-ops of scrub rounds"),
-			latest("scrub-reader", "slices to check"),
-		}},
-		{name: "scrub-reader", run: func(m *Member) runFunc { return m.recovery.Scrubber.RunReader }, sends: []Edge{
-			blocking("scrubber", "digests"),
-		}},
-		{name: "leaver", run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
+		{
+			name: "corruption", finding: condition.Alarm,
+			run: func(m *Member) runFunc { return m.corruption.Run },
+			sends: []Edge{
+				blocking("propose", "read barriers, CORRUPT alarms"),
+			},
+		},
+		{
+			name: "scrubber", finding: condition.Scrub,
+			run: func(m *Member) runFunc { return m.recovery.Scrubber.Run },
+			sends: []Edge{
+				blocking("propose", "no-ops of scrub rounds"),
+				latest("scrub-reader", "slices to check"),
+			},
+		},
+		{
+			name: "scrub-reader", finding: condition.Scrub,
+			run: func(m *Member) runFunc { return m.recovery.Scrubber.RunReader },
+			sends: []Edge{
+				blocking("scrubber", "digests"),
+			},
+		},
+		{name: "leaver", finding: stops, run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
-		{name: "promoter", run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{
+		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{
 			blocking("replicate", "promotions, removals of dead voters"),
 		}},
 	}
@@ -200,33 +252,52 @@ func workerLoops() []loop {
 // networkLoops returns the workers that only a member with a Network runs.
 func networkLoops() []loop {
 	return []loop{
-		{name: "haste", run: func(m *Member) runFunc { return m.leadership.RunTickAdvance }, sends: []Edge{
-			blocking("replicate", "election ticks"),
-		}},
-		{name: "status-poller", run: func(m *Member) runFunc { return m.recovery.Board.Run }},
-		{name: "old-peer-watcher", run: oldPeerWatcher},
-		{name: "repair-requester", run: func(m *Member) runFunc { return m.recovery.RunRepairRequester }},
-		{name: "disk-watcher", run: func(m *Member) runFunc { return m.disk.Run }},
-		{name: "restore-guard", run: func(m *Member) runFunc { return m.restoreGuard.Run }},
-		{name: "failover", run: func(m *Member) runFunc { return m.leadership.RunFailover }, sends: []Edge{
-			blocking("replicate", "campaigns"),
-		}},
-		{name: "snapshots", run: func(m *Member) runFunc { return m.snapshots.Run }, sends: []Edge{
-			blocking("apply", "requests to seal"),
-			blocking("backend", "requests to pin the database"),
-			blocking("replicate", "snapshots"),
-		}},
-		{name: "images", run: func(m *Member) runFunc { return m.snapshots.RunSweeper }, sends: []Edge{
+		{
+			name: "haste", finding: stops,
+			run: func(m *Member) runFunc { return m.leadership.RunTickAdvance },
+			sends: []Edge{
+				blocking("replicate", "election ticks"),
+			},
+		},
+		{name: "status-poller", finding: stops, run: func(m *Member) runFunc { return m.recovery.Board.Run }},
+		{name: "old-peer-watcher", finding: stops, run: oldPeerWatcher},
+		{
+			name: "repair-requester", finding: condition.Repairing,
+			run: func(m *Member) runFunc { return m.recovery.RunRepairRequester },
+		},
+		{name: "disk-watcher", finding: condition.Slow, run: func(m *Member) runFunc { return m.disk.Run }},
+		{name: "restore-guard", finding: stops, run: func(m *Member) runFunc { return m.restoreGuard.Run }},
+		{
+			name: "failover", finding: stops,
+			run: func(m *Member) runFunc { return m.leadership.RunFailover },
+			sends: []Edge{
+				blocking("replicate", "campaigns"),
+			},
+		},
+		{
+			name: "snapshots", finding: condition.Behind,
+			run: func(m *Member) runFunc { return m.snapshots.Run },
+			sends: []Edge{
+				blocking("apply", "requests to seal"),
+				blocking("backend", "requests to pin the database"),
+				blocking("replicate", "snapshots"),
+			},
+		},
+		{name: "images", finding: stops, run: func(m *Member) runFunc { return m.snapshots.RunSweeper }, sends: []Edge{
 			blocking("replicate", "snapshot withdrawals"),
 		}},
-		{name: "network", run: func(m *Member) runFunc { return m.net.outer.Run }, sends: []Edge{
-			blocking("replicate", "raft messages, connection events"),
-			blocking("expire", "forwarded renewals"),
-			blocking("propose", "no-ops for a peer's repair"),
-			blocking("apply", "requests to seal"),
-			blocking("backend", "requests to pin the database"),
-			latest("leaver", "this member's removal"),
-		}},
+		{
+			name: "network", finding: condition.Unreachable,
+			run: func(m *Member) runFunc { return m.net.outer.Run },
+			sends: []Edge{
+				blocking("replicate", "raft messages, connection events"),
+				blocking("expire", "forwarded renewals"),
+				blocking("propose", "no-ops for a peer's repair"),
+				blocking("apply", "requests to seal"),
+				blocking("backend", "requests to pin the database"),
+				latest("leaver", "this member's removal"),
+			},
+		},
 	}
 }
 

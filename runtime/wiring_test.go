@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"sluice/internal/condition"
 	"sluice/mailbox"
 )
 
@@ -138,6 +139,14 @@ func TestEveryEdgeLeadsToAStartedLoop(t *testing.T) {
 	for _, e := range Edges() {
 		if loopOf(startedLoops(), e.To) != e.To {
 			t.Errorf("%s sends to %s, which Start does not run", e.From, e.To)
+		}
+	}
+}
+
+func TestEveryWorkerNamesTheFindingForItsFailure(t *testing.T) {
+	for _, l := range slices.Concat(workerLoops(), networkLoops()) {
+		if !slices.ContainsFunc(condition.Kinds(), func(s condition.Spec) bool { return s.Kind == l.finding }) {
+			t.Errorf("worker %s names no declared finding in wiring.go", l.name)
 		}
 	}
 }

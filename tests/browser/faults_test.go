@@ -23,7 +23,7 @@ import (
 // fault is one thing that an operator must hear about.
 type fault struct {
 	name string
-	// covers lists the workers, the settings (--name) and the faults of bench/outage (outage:name) that fail like this.
+	// covers lists the settings (--name) and the faults of bench/outage (outage:name) that fail like this.
 	covers      string
 	kind, alert string        // of the finding, and the alert's name; none if only sluice status can know
 	text        string        // a part of the finding, if it matters
@@ -43,21 +43,17 @@ var withoutRow = map[string]string{
 	"outage:stopped outage:rolling-restart outage:paused": "planned, and over in seconds",
 	"outage:sync-15ms outage:sync-40ms":                   "a working disk; the advice names it if it limits the load",
 	"outage:client-slow":                                  "it delays only that client; once it stalls, there is a row",
-	"scrubber scrub-reader":                               "overdue only after an hour; unit tests cover it",
 }
 
 func faults() []fault {
 	list := []fault{
 		{
 			name: "a member is dead", kind: "unreachable", alert: "SluiceMemberDown", inject: kill(2),
-			// An error of a stage or of these workers stops the member, and so does a directory that it cannot use.
-			covers: `outage:killed outage:directory-copied --data-dir --wal-dir rpc backend backend-defrag watch watch-catchup
-				expire expire-confirmer revoker apply apply-compactor apply-flusher apply-recaller persist persist-prepare
-				persist-reader persist-purge replicate propose file-watcher clock lease-suspender step-down publisher versions
-				leaver promoter haste status-poller old-peer-watcher restore-guard failover images`,
+			// An error of a stage stops the member, and so does a directory that it cannot use.
+			covers: "outage:killed outage:directory-copied --data-dir --wal-dir",
 		},
 		{
-			name: "backups fail", covers: "backups --backup-dir", kind: "backup", alert: "SluiceBackupFailing", slow: true,
+			name: "backups fail", covers: "--backup-dir", kind: "backup", alert: "SluiceBackupFailing", slow: true,
 			inject: func(t *testing.T, l *lab) func() { return l.replace(t, "backup-dir", "") },
 		},
 		{name: "backups have never worked", kind: "backup", alert: "SluiceBackupFailing", inject: blockFirstBackup},
@@ -79,7 +75,7 @@ func slowFaults() []fault {
 	return []fault{
 		{name: "a member is frozen", covers: "outage:frozen", kind: "unreachable", alert: "SluiceMemberDown", inject: freeze},
 		{
-			name: "a member is cut off", covers: "outage:link-cut network isolation-watcher",
+			name: "a member is cut off", covers: "outage:link-cut",
 			kind: "unreachable", alert: "SluiceNoLeader",
 			inject: func(_ *testing.T, l *lab) func() { l.Links.Isolate(l.last.Name); return l.Links.Heal },
 		},
@@ -95,38 +91,38 @@ func slowFaults() []fault {
 		},
 		{name: "the links are slow", covers: "outage:link-slow", kind: "slow", alert: "SluiceQuorumSlow", inject: delayLinks},
 		{
-			name: "a disk is slow", covers: "outage:sync-1200ms disk-watcher", kind: "slow", alert: "SluiceFsyncSlow",
+			name: "a disk is slow", covers: "outage:sync-1200ms", kind: "slow", alert: "SluiceFsyncSlow",
 			inject: func(_ *testing.T, l *lab) func() {
 				l.delaySyncs(1200 * time.Millisecond)
 				return func() { l.delaySyncs(0) }
 			},
 		},
 		{
-			name: "snapshots do not arrive", covers: "snapshots outage:snapshot-broken outage:snapshot-refused",
+			name: "snapshots do not arrive", covers: "outage:snapshot-broken outage:snapshot-refused",
 			kind: "behind", alert: "SluiceMemberBehind", after: 10 * time.Second, inject: refuseSnapshots,
 		},
 		{
-			name: "a volume is low", covers: "space-watcher space-alarmer outage:volume-nearly-full outage:volume-full",
+			name: "a volume is low", covers: "outage:volume-nearly-full outage:volume-full",
 			kind: "volume", alert: "SluiceVolumeLow", inject: restartWith(hugeReserve),
 		},
 		{
-			name: "there is no room to defragment", covers: "auto-defrag", kind: "defrag", alert: "SluiceDefragPostponed",
+			name: "there is no room to defragment", kind: "defrag", alert: "SluiceDefragPostponed",
 			inject: blockDefrag,
 		},
 		{
-			name: "history is compacted early", covers: "auto-compact", kind: "early-compaction",
+			name: "history is compacted early", kind: "early-compaction",
 			alert: "SluiceCompactingEarly", slow: true, inject: nearQuota,
 		},
 		{
-			name: "NOSPACE", covers: "alarmer", kind: "alarm", alert: "SluiceNoSpaceAlarm",
+			name: "NOSPACE", kind: "alarm", alert: "SluiceNoSpaceAlarm",
 			inject: raise(pb.AlarmType_NOSPACE),
 		},
 		{
-			name: "CORRUPT", covers: "corruption", kind: "alarm", alert: "SluiceCorruptAlarm",
+			name: "CORRUPT", kind: "alarm", alert: "SluiceCorruptAlarm",
 			inject: raise(pb.AlarmType_CORRUPT),
 		},
 		{
-			name: "a member is fenced", covers: "fence-keeper value-guard repair-requester outage:database-damaged",
+			name: "a member is fenced", covers: "outage:database-damaged",
 			kind: "fenced", alert: "SluiceMemberFenced", inject: fence,
 		},
 		{
@@ -146,7 +142,7 @@ func slowFaults() []fault {
 			inject: restartWith("--archive-url="),
 		},
 		{
-			name: "the archive fails", covers: "archive --archive-url --archive-credentials",
+			name: "the archive fails", covers: "--archive-url --archive-credentials",
 			kind: "archive", alert: "SluiceArchiveBehind", after: time.Minute,
 			inject: func(t *testing.T, l *lab) func() { return l.replace(t, "archive-url", "") },
 		},

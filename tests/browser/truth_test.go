@@ -156,21 +156,16 @@ func (l *lab) staysQuiet(t *testing.T, d time.Duration) {
 	}
 }
 
-// A new worker, path or outage fault needs a row in faults, or a reason in withoutRow.
+// A new path or outage fault needs a row in faults, or a reason in withoutRow.
 func TestEverythingThatCanFailHasARow(t *testing.T) {
 	var subjects []string
 	for _, s := range testkit.PathSettings() {
 		subjects = append(subjects, "--"+s.Name)
 	}
-	for _, source := range []struct{ file, pattern, prefix string }{
-		{"runtime/wiring.go", `\{name: "([\w-]+)"`, ""},
-		{"bench/outage/internal/schedule/schedule.go", `Fault = "([\w-]+)"`, "outage:"},
-	} {
-		text, err := os.ReadFile(filepath.Join(process.Root(), source.file))
-		testkit.Check(t, err)
-		for _, match := range regexp.MustCompile(source.pattern).FindAllStringSubmatch(string(text), -1) {
-			subjects = append(subjects, source.prefix+match[1])
-		}
+	text, err := os.ReadFile(filepath.Join(process.Root(), "bench/outage/internal/schedule/schedule.go"))
+	testkit.Check(t, err)
+	for _, match := range regexp.MustCompile(`Fault = "([\w-]+)"`).FindAllStringSubmatch(string(text), -1) {
+		subjects = append(subjects, "outage:"+match[1])
 	}
 	var covered []string
 	for _, f := range faults() {

@@ -13,13 +13,14 @@ import (
 	"sluice/runtime/settings"
 )
 
-func (w *Workers) buildBackups() {
+// Backups builds the worker that takes periodic backups.
+func (w *Workers) Backups() func(context.Context) error {
 	c, s := &w.cfg, &w.stages
 	failures := backup.NewFailures(c.Metrics.Registry())
 	if c.BackupDir == "" {
-		return
+		return off
 	}
-	w.backups = backup.New(w.env, backup.Config{
+	return backup.New(w.env, backup.Config{
 		Dir: c.BackupDir, Keep: c.BackupKeep, Ledger: filepath.Join(c.SnapDir, backup.LedgerName),
 		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    w.Board, Ready: s.Ready, Failures: failures,
@@ -35,13 +36,5 @@ func (w *Workers) buildBackups() {
 				return a.Alarm == pb.AlarmType_CORRUPT
 			})
 		},
-	})
-}
-
-// RunBackups takes periodic backups. It returns at once if they are off.
-func (w *Workers) RunBackups(ctx context.Context) error {
-	if w.backups == nil {
-		return nil
-	}
-	return w.backups.Run(ctx)
+	}).Run
 }

@@ -12,9 +12,10 @@ import (
 	"sluice/stages/apply/mvcc"
 )
 
-func (w *Workers) buildAutoCompact() {
+// AutoCompact builds the worker that compacts when the quota is near.
+func (w *Workers) AutoCompact() func(context.Context) error {
 	s := &w.stages
-	w.compaction = autocompact.Config{
+	cfg := autocompact.Config{
 		Retention: w.cfg.CompactRetention, Store: s.Store, Size: s.Member.DBSize, Watched: w.watched, Compact: w.compact,
 		Metrics:  autocompact.NewMetrics(w.cfg.Metrics.Registry()),
 		Announce: func(recent bool) { w.Board.Update(func(s *announce.Status) { s.CompactedEarly = recent }) },
@@ -22,14 +23,10 @@ func (w *Workers) buildAutoCompact() {
 			return !s.Store.Tables().Members.IsLearner() && !w.Fence.Fenced(), s.Member.Leader() == w.env.ID
 		},
 	}
-}
-
-// RunAutoCompact compacts when the quota is near. It returns at once if that is off.
-func (w *Workers) RunAutoCompact(ctx context.Context) error {
 	if !w.cfg.CompactNearQuota {
-		return nil
+		return off
 	}
-	return autocompact.Run(ctx, w.env, w.compaction)
+	return func(ctx context.Context) error { return autocompact.Run(ctx, w.env, cfg) }
 }
 
 func (w *Workers) watched() (oldest int64) {

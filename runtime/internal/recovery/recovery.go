@@ -4,7 +4,7 @@
 //
 // Workers are set up in the order in which a member comes to exist. New needs only the configuration. Open needs the
 // member's identity and provides the board and the fence, which the stages use. Build follows the stages and precedes
-// the network.
+// the network. A worker that no other component calls needs neither: its row in runtime/wiring.go builds it.
 package recovery
 
 import (
@@ -18,9 +18,7 @@ import (
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/recovery/archive"
-	"sluice/runtime/internal/recovery/autocompact"
 	"sluice/runtime/internal/recovery/autodefrag"
-	"sluice/runtime/internal/recovery/backup"
 	"sluice/runtime/internal/recovery/integrity"
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/recovery/roles"
@@ -127,16 +125,14 @@ type Workers struct {
 	archiving *archive.Config
 
 	// Set by Build.
-	stages     Stages
-	Scrubber   *scrub.Scrubber
-	Roles      *roles.Controller
-	donor      *repair.Donor
-	arbiter    *repair.Arbiter
-	requester  *repair.Requester  // nil unless the member repairs itself
-	defrag     *autodefrag.Worker // nil without AutoDefrag and CompactNearQuota
-	compaction autocompact.Config
-	backups    *backup.Worker // nil without BackupDir
-	archive    *archive.Stage // nil without an archive URL
+	stages    Stages
+	Scrubber  *scrub.Scrubber
+	Roles     *roles.Controller
+	donor     *repair.Donor
+	arbiter   *repair.Arbiter
+	requester *repair.Requester  // nil unless the member repairs itself
+	defrag    *autodefrag.Worker // nil without AutoDefrag and CompactNearQuota
+	archive   *archive.Stage     // nil without an archive URL
 }
 
 // New returns workers of which only CheckCopy may be used before Open.
@@ -166,9 +162,10 @@ func (w *Workers) Build(stages Stages) {
 	w.buildScrubber()
 	w.buildRepairs()
 	w.buildAutoDefrag()
-	w.buildAutoCompact()
-	w.buildBackups()
 }
+
+// off is a worker that is turned off.
+func off(context.Context) error { return nil }
 
 // Calls returns the peer calls that the workers serve, by name.
 func (w *Workers) Calls() map[string]func(request []byte) ([]byte, error) {
