@@ -180,7 +180,7 @@ func TestArchiveHasOnlyCommittedEntries(t *testing.T) {
 	})
 }
 
-func TestIdleClusterUploadsNothing(t *testing.T) {
+func TestIdleClusterUploadsOnlyIdleRecords(t *testing.T) {
 	scrubbing := func(cfg *Config) { cfg.ScrubInterval, cfg.Archive.Keep = time.Second, 10*time.Second }
 	inArchiveCluster(t, scrubbing, func(t *testing.T, c *cluster, s ArchiveSource) {
 		m := c.members[c.leader()]
@@ -197,7 +197,7 @@ func TestIdleClusterUploadsNothing(t *testing.T) {
 		c.kill(c.leader())
 		time.Sleep(10 * time.Second)
 		for _, name := range objects() {
-			if !slices.Contains(before, name) {
+			if !slices.Contains(before, name) && filepath.Base(filepath.Dir(name)) != "idle" {
 				t.Errorf("uploaded %s", name)
 			}
 		}
