@@ -125,6 +125,7 @@ func slowFaults() []fault {
 			name: "a member is fenced", covers: "outage:database-damaged",
 			kind: "fenced", alert: "SluiceMemberFenced", inject: fence,
 		},
+		{name: "a value has changed", kind: "changed-value", alert: "SluiceMemberFenced", inject: changeValue},
 		{
 			name: "writes are rejected", covers: "outage:burst", kind: "rejecting", alert: "SluiceRequestsRefused",
 			inject: flood,
