@@ -139,9 +139,9 @@ func TestTooSmallLimitIsRejected(t *testing.T) {
 // A backlog many times larger than the queues between the members must still reach a follower.
 func TestFollowerCatchesUpUnderTheSmallestLimit(t *testing.T) {
 	longtest.Only(t)
+	program := process.NeedSluice(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
-	program := process.NeedSluice(t)
 	cluster, err := process.NewCluster([]string{program, program, program}, t.TempDir(), false, "--memory-limit=64MiB")
 	check(t, err)
 	defer cluster.Kill()

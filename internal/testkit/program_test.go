@@ -102,8 +102,8 @@ func TestAMembersOwnFlagTakesPrecedence(t *testing.T) {
 
 func TestFlagsReachFoundersAndJoiners(t *testing.T) {
 	t.Parallel()
-	ctx := testkit.Within(t, time.Minute)
 	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Flags: []string{profiling, "--strict-reconfig-check=false"}})
+	ctx := testkit.Within(t, time.Minute)
 	_, err := c.Add(ctx, testkit.Sluice(t), false)
 	testkit.Check(t, err)
 	testkit.Check(t, c.Await(ctx))

@@ -17,9 +17,9 @@ import (
 // that it has, and accept new ones once the others leave.
 func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
 	t.Parallel()
+	d := testkit.Member(t, testkit.Sluice(t), "--snapshot-count=10")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	d := testkit.Member(t, testkit.Sluice(t), "--snapshot-count=10")
 	d.Under = []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}
 	if err := d.Start(ctx); err != nil {
 		t.Fatal(err)
