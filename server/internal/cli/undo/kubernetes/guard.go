@@ -67,6 +67,8 @@ func (g *guard) judgeKey(place location, key string) doubt {
 	used := g.now.usesKey(func(name string) bool { return name == key })
 	restarted := g.now.startedSince(g.past)
 	switch {
+	case key == unencrypted && g.now.knownPlain():
+		return doubt{}
 	case restarted && (!used || place.resource == secrets && key == unencrypted):
 		return g.unreadable("%s, an API server has started since, and its resource has no live object: %s", what, probe)
 	case key == unencrypted && g.now.Encrypts() && !g.past.Encrypts():

@@ -64,6 +64,33 @@ func TestAnOldValueIsJudgedByTheLiveOnes(t *testing.T) {
 	}
 }
 
+func TestTheAPIServersFlagsClearAnUnencryptedSecretAfterARestart(t *testing.T) {
+	const a, b = "pods/kube-system/kube-apiserver-a", "pods/kube-system/kube-apiserver-b"
+	mirror := func(flags string) string { return envelope("v1", "kubernetes.io/config.mirror "+flags) }
+	plain, encrypting := mirror("--etcd-servers=x"), mirror("--etcd-servers=x --encryption-provider-config=y")
+	for name, c := range map[string]struct {
+		now     keys
+		servers int
+		lost    bool
+	}{
+		"no server encrypts":     {keys{a: plain, b: plain}, 2, false},
+		"one server encrypts":    {keys{a: plain, b: encrypting}, 1, true},
+		"one server has no pod":  {keys{a: plain}, 2, true},
+		"the flags are hidden":   {keys{a: mirror("--config=x")}, 1, true},
+		"it is not a static pod": {keys{a: envelope("v1", "--etcd-servers=x")}, 1, true},
+		"the pod is outdated":    {keys{a: plain, "configmaps/a/a": encrypted}, 1, true},
+	} {
+		past, now := keys{}.state(t).survey, c.now.state(t).survey
+		for i := range c.servers {
+			now.Add(&mvccpb.KeyValue{Key: fmt.Append(nil, "/registry/masterleases/", i), CreateRevision: 2})
+		}
+		secret := &mvccpb.KeyValue{Key: []byte("/registry/secrets/shop/a"), Value: []byte(stored("a"))}
+		if notes := rows(CheckWrites(past, now, []Write{{Target: secret}}, false)); notes.have(Lost, "") != c.lost {
+			t.Errorf("%s: lost should be %t:%s", name, c.lost, notes)
+		}
+	}
+}
+
 func TestAReplacedClaimIsLostOnlyIfDataStaysBehind(t *testing.T) {
 	claim := func(uid, volume string) string { return withSpec(uid, field(3, volume)) }
 	const prefix = "persistentvolumeclaims/shop/"

@@ -1,7 +1,9 @@
 package kubernetes
 
 import (
+	"bytes"
 	"slices"
+	"strings"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -11,6 +13,9 @@ const apiServers = "masterleases"
 
 // systemNamespace exists in every cluster, and cannot be deleted through the API.
 const systemNamespace = "kube-system"
+
+// apiServerPods is the prefix of the API servers' own pods.
+const apiServerPods = pods + "/" + systemNamespace + "/kube-apiserver-"
 
 // Marker returns a key that exists if an API server has this prefix, which ends with a slash.
 func Marker(prefix string) string { return prefix + namespaces + "/" + systemNamespace }
@@ -23,6 +28,7 @@ type Survey struct {
 	definitions map[location]*mvccpb.KeyValue
 	starts      []int64 // the revision at which each API server started
 	founded     int64   // the revision that created the system namespace
+	plainPods   []bool  // for each API server's pod, whether it shows that the server has no encryption
 }
 
 // encodings counts the objects of a resource.
@@ -49,6 +55,8 @@ func (s *Survey) Add(kv *mvccpb.KeyValue) {
 		s.definitions[place] = kv
 	case string(kv.Key) == Marker(s.root.prefix):
 		s.founded = kv.CreateRevision
+	case strings.HasPrefix(string(kv.Key), s.root.prefix+apiServerPods):
+		s.plainPods = append(s.plainPods, lacksEncryptionFlag(kv.Value))
 	}
 	if s.resources[place.resource] == nil {
 		s.resources[place.resource] = &encodings{map[string]int{}, map[string]int{}}
@@ -95,6 +103,18 @@ func (s *Survey) usesKey(match func(name string) bool) bool {
 // Encrypts reports whether any object is encrypted.
 func (s *Survey) Encrypts() bool {
 	return s.usesKey(func(name string) bool { return name != unencrypted })
+}
+
+// lacksEncryptionFlag reports whether pod mirrors a static pod, as kubeadm creates, and has the API server's flags but
+// none for encryption.
+func lacksEncryptionFlag(pod []byte) bool {
+	has := func(text string) bool { return bytes.Contains(pod, []byte(text)) }
+	return has("kubernetes.io/config.mirror") && has("--etcd-servers") && !has("encryption-provider-config")
+}
+
+// knownPlain reports whether the pods of all running API servers show that they have no encryption.
+func (s *Survey) knownPlain() bool {
+	return len(s.plainPods) >= max(len(s.starts), 1) && !slices.Contains(s.plainPods, false) && !s.Encrypts()
 }
 
 // startedSince reports whether an API server has started since past. If all keys were deleted meanwhile, the API
