@@ -58,6 +58,8 @@ func (r response) failure() string { return redact.Text(strings.ReplaceAll(r.err
 func (r response) judge(first response) []condition.Condition {
 	const split = "Clients that use both write to separate stores."
 	switch {
+	case r.proxy && r.cluster == "":
+		return nil
 	case r.err != nil && r.cluster == "":
 		listed := slices.ContainsFunc(first.report.Cluster.Members, func(m pipeline.Member) bool {
 			return strings.HasSuffix(m.ClientURL, "://"+r.host)

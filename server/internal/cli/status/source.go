@@ -29,6 +29,7 @@ type response struct {
 	report         *admin.Cluster // nil after an error
 	err            error
 	cluster, self  string // hexadecimal IDs; empty if unknown. etcd gives them too.
+	proxy          bool   // it is a working gRPC proxy
 }
 
 func newSource(t adminclient.Target, timeout time.Duration) (*source, error) {
@@ -80,6 +81,9 @@ func ask(ctx context.Context, client *adminclient.Client) response {
 	r.report, r.err = client.Cluster(ctx)
 	if r.err == nil {
 		r.cluster, r.self = r.report.Cluster.ID, r.report.Cluster.Self
+	} else if !client.Used.Socket && isWorkingProxy(ctx, client) {
+		r.proxy, r.err = true, errors.New(r.endpoint+" is a gRPC proxy: add a member's endpoint")
+		r.cluster, r.self = behindProxy(ctx, client)
 	} else if errors.Is(r.err, adminclient.ErrUnsupported) && !client.Used.Socket {
 		type header struct {
 			Cluster uint64 `json:"cluster_id,string"`
