@@ -66,6 +66,9 @@ var limitTests = map[string][]string{
 		"server/internal/daemon/connlimit.ListenersShareALimit",
 		"tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
 	},
+	"Lease calls from a follower to the leader": {
+		"runtime.LeasesSurviveAChangeOfLeaderOnFewConnections", "runtime.LeaseQueriesAndUnknownLeasesDoNotHoldUpRenewals",
+	},
 	"Connections to the metrics URLs": {
 		"server/internal/daemon/connlimit.ListenersShareALimit",
 	},

@@ -11,6 +11,8 @@ import (
 func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 	answers := m.recovery.Calls()
 	answers[leases.CallRenew] = m.leases.ServeRenew
+	answers[leases.CallRenewals] = m.leases.ServeRenewals
+	answers[leases.CallQueries] = m.leases.ServeQueries
 	if m.cfg.Tracer != nil {
 		answers[tracing.CallKeep] = m.cfg.Tracer.Answer
 	}

@@ -24,8 +24,8 @@ func (m *Member) Renew(ctx context.Context, id int64) (ttl int64, err error) {
 // RenewBurst renews a prefix of ids on the leader in one step and returns the TTLs in seconds. Without it, a
 // follower's client could renew only one lease per round trip to the leader.
 //
-// It stops at the first lease that cannot be renewed immediately, and returns nothing if the leader is etcd or does
-// not respond. Use Renew for the remaining leases; it reports the cause.
+// The result ends at the first lease that cannot be renewed immediately, and is empty if the leader is etcd or does not
+// respond. Later leases may have been renewed too. Use Renew for them; it reports the cause.
 func (m *Member) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
 	return m.leases.RenewBurst(ctx, ids)
 }

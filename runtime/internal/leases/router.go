@@ -1,12 +1,13 @@
 // Package leases connects the expire stage to the cluster. Router takes lease requests to the leader, which alone
 // tracks expiry times. Revoker proposes the revocations and checkpoints that the stage decides on.
+//
+// A follower sends the requests of all its clients in batches, so that they take few of the leader's connections. What
+// a batch leaves undecided, and everything for an etcd leader, is sent singly, with a limit on the requests in flight.
 package leases
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"time"
 
 	"sluice/runtime/internal/remote"
@@ -18,13 +19,8 @@ import (
 	"sluice/tracing"
 )
 
-const (
-	// CallRenew names the peer call behind RenewBurst. The request is a list of lease IDs and the response a list of
-	// TTLs, both as big-endian 64-bit integers.
-	CallRenew = "renew"
-	// retryInterval is the longest pause between two attempts to reach the leader.
-	retryInterval = 50 * time.Millisecond
-)
+// retryInterval is the longest pause between two attempts to reach the leader.
+const retryInterval = 50 * time.Millisecond
 
 // Local is this member's expire stage.
 type Local interface {
@@ -48,10 +44,11 @@ type Network interface {
 
 // RouterConfig connects a Router to its member.
 type RouterConfig struct {
-	Local   Local
-	Peers   Peers
-	Network Network
-	Raft    interface {
+	Local    Local
+	Peers    Peers
+	Network  Network
+	Progress Progress
+	Raft     interface {
 		Standing() replicate.Standing
 		Changed() <-chan struct{}
 	}
@@ -61,11 +58,12 @@ type RouterConfig struct {
 type Router struct {
 	env worker.Env
 	cfg RouterConfig
+	out *forwarder
 }
 
 // NewRouter returns a Router for the member env.
 func NewRouter(env worker.Env, cfg RouterConfig) *Router {
-	return &Router{env: env, cfg: cfg}
+	return &Router{env: env, cfg: cfg, out: newForwarder(env, cfg)}
 }
 
 // Renew renews a lease and returns its TTL in seconds.
@@ -77,17 +75,17 @@ func (r *Router) Renew(ctx context.Context, id int64) (ttl int64, err error) {
 			return ttl, err
 		}
 	}
-	err = r.onLeader(ctx, id, func() (err error) {
-		ttl, err = r.cfg.Local.Renew(ctx, id)
-		return err
-	}, func(ctx context.Context, urls []string) (err error) {
-		ttl, err = r.cfg.Peers.Renew(ctx, urls, id)
-		return err
+	got, err := r.onLeader(ctx, id, &r.out.renewals, func() (got result, err error) {
+		got.granted, err = r.cfg.Local.Renew(ctx, id)
+		return got, err
+	}, func(ctx context.Context, urls []string) (got result, err error) {
+		got.granted, err = r.cfg.Peers.Renew(ctx, urls, id)
+		return got, err
 	})
-	return ttl, err
+	return got.granted, err
 }
 
-// RenewBurst renews a prefix of ids in one round trip and returns the TTLs in seconds.
+// RenewBurst renews ids in one step, and returns the TTLs in seconds up to the first lease that it could not renew.
 func (r *Router) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
 	changed, leader := r.cfg.Raft.Changed(), r.cfg.Raft.Standing().Leader
 	if leader == r.env.ID {
@@ -99,63 +97,39 @@ func (r *Router) RenewBurst(ctx context.Context, ids []int64) (ttls []int64) {
 	}
 	limit, cancel := context.WithTimeout(ctx, r.env.Election)
 	defer cancel()
-	err := callLeader(limit, changed, leader, ids[0], func(ctx context.Context) error {
-		response, err := r.cfg.Network.Call(ctx, leader, CallRenew, encodeNumbers(ids))
-		if err == nil {
-			ttls, err = decodeNumbers(response)
-		}
-		return err
+	var results []result
+	_ = callLeader(limit, changed, leader, func(ctx context.Context) (key int64, err error) { // Renew reports the cause
+		results, key, err = r.out.renewals.do(ctx, leader, ids[:min(len(ids), batchLeasesMax)])
+		return key, err
 	})
-	if err != nil || len(ttls) > len(ids) {
-		return nil
+	for _, got := range results {
+		if got.status != served {
+			break
+		}
+		ttls = append(ttls, got.granted)
 	}
 	return ttls
 }
 
-// ServeRenew is the leader's handler for CallRenew.
-func (r *Router) ServeRenew(request []byte) ([]byte, error) {
-	ids, err := decodeNumbers(request)
-	if err != nil {
-		return nil, err
-	}
-	limit, cancel := context.WithTimeout(context.Background(), r.env.Election) // as long as the caller waits
-	defer cancel()
-	ttls, err := r.cfg.Local.RenewBurst(limit, ids)
-	return encodeNumbers(ttls), err
-}
-
-func encodeNumbers(numbers []int64) []byte {
-	b, _ := binary.Append(nil, binary.BigEndian, numbers) // fails for other types only
-	return b
-}
-
-func decodeNumbers(b []byte) ([]int64, error) {
-	if len(b)%8 != 0 {
-		return nil, fmt.Errorf("payload length %d is not a multiple of 8", len(b))
-	}
-	numbers := make([]int64, len(b)/8)
-	_, err := binary.Decode(b, binary.BigEndian, numbers)
-	return numbers, err
-}
-
 // TimeToLive returns the granted and the remaining seconds of a lease.
 func (r *Router) TimeToLive(ctx context.Context, id int64) (granted, remaining int64, err error) {
-	err = r.onLeader(ctx, id, func() (err error) {
-		granted, remaining, err = r.cfg.Local.TimeToLive(ctx, id)
-		return err
-	}, func(ctx context.Context, urls []string) (err error) {
-		granted, remaining, err = r.cfg.Peers.TimeToLive(ctx, urls, id)
-		return err
+	got, err := r.onLeader(ctx, id, &r.out.queries, func() (got result, err error) {
+		got.granted, got.remaining, err = r.cfg.Local.TimeToLive(ctx, id)
+		return got, err
+	}, func(ctx context.Context, urls []string) (got result, err error) {
+		got.granted, got.remaining, err = r.cfg.Peers.TimeToLive(ctx, urls, id)
+		return got, err
 	})
-	return granted, remaining, err
+	return got.granted, got.remaining, err
 }
 
-// onLeader calls local if this member leads, and forward otherwise. Only ctx bounds local. While there is no leader
-// or it does not respond, onLeader retries until the request timeout. A new leader that does not yet know of its
-// election counts as not responding.
+// onLeader calls local if this member leads, and otherwise forwards the request through b or single. Only ctx bounds
+// local. While there is no leader or it does not respond, onLeader retries until the request timeout. A new leader that
+// does not yet know of its election counts as not responding.
 func (r *Router) onLeader(
-	ctx context.Context, id int64, local func() error, forward func(ctx context.Context, urls []string) error,
-) error {
+	ctx context.Context, id int64, b *batcher,
+	local func() (result, error), single func(ctx context.Context, urls []string) (result, error),
+) (got result, _ error) {
 	limit, cancel := context.WithTimeoutCause(ctx, r.env.RequestTimeout, propose.ErrTimeout)
 	defer cancel()
 	for {
@@ -163,11 +137,12 @@ func (r *Router) onLeader(
 		err := expire.ErrNotPrimary
 		switch leader := r.cfg.Raft.Standing().Leader; {
 		case leader == r.env.ID:
-			err = local()
+			got, err = local()
 		case leader != 0:
 			if x, ok := r.cfg.Network.Members().Get(leader); ok {
-				err = callLeader(limit, changed, leader, id, func(ctx context.Context) error {
-					return forward(ctx, x.PeerURLs)
+				err = callLeader(limit, changed, leader, func(ctx context.Context) (key int64, err error) {
+					got, key, err = r.out.forward(ctx, x, b, id, single)
+					return key, err
 				})
 			}
 			if err != nil && !errors.Is(err, expire.ErrNotFound) {
@@ -175,7 +150,7 @@ func (r *Router) onLeader(
 			}
 		}
 		if !errors.Is(err, expire.ErrNotPrimary) {
-			return err
+			return got, err
 		}
 		paused, retry := tracing.Clock(), time.NewTimer(retryInterval)
 		select {
@@ -191,21 +166,25 @@ func (r *Router) onLeader(
 		retry.Stop()
 		tracing.PhasesOf(ctx).AwaitedLeader(paused)
 		if !errors.Is(err, expire.ErrNotPrimary) {
-			return err
+			return result{}, err
 		}
 	}
 }
 
-// callLeader makes one round trip to the leader for a request that begins with lease id, and records it.
+// callLeader makes one attempt to reach the leader, and records it. call returns the lease under which the leader keeps
+// its timestamps.
 func callLeader(
-	ctx context.Context, changed <-chan struct{}, leader uint64, id int64, call func(context.Context) error,
+	ctx context.Context, changed <-chan struct{}, leader uint64, call func(context.Context) (key int64, err error),
 ) error {
-	began := tracing.Clock()
-	err := remote.CallLeader(ctx, changed, call)
+	began, key := tracing.Clock(), int64(0)
+	err := remote.CallLeader(ctx, changed, func(ctx context.Context) (err error) {
+		key, err = call(ctx)
+		return err
+	})
 	if err != nil && !errors.Is(err, expire.ErrNotFound) {
-		id = 0
+		key = 0
 	}
-	tracing.PhasesOf(ctx).Forwarded(began, leader, id)
+	tracing.PhasesOf(ctx).Forwarded(began, leader, key)
 	return err
 }
 

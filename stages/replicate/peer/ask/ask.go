@@ -31,6 +31,9 @@ import (
 // answerBytesMax bounds an answer: a list of members, a lease with its keys.
 const answerBytesMax = 64 << 20
 
+// promotionsMax is how many promotions are in flight at once. The leader makes them one at a time.
+const promotionsMax = 2
+
 var (
 	// ErrNoAnswer is returned when no URL answered; the error holds what each one gave.
 	ErrNoAnswer = errors.New("ask: no response from peer")
@@ -78,9 +81,10 @@ type Config struct {
 
 // Client asks. Any number of goroutines may use it.
 type Client struct {
-	cfg   Config
-	http  *dial.Client
-	begin sync.Map // of a member with several URLs, by its first: the place of the one to ask first
+	cfg       Config
+	http      *dial.Client
+	promoting chan struct{} // a semaphore: clients choose how many promotions are forwarded, and each takes a connection
+	begin     sync.Map      // of a member with several URLs, by its first: the place of the one to ask first
 }
 
 // New makes a client. Config.Timeout limits the dial; 0 is the default of package dial.
@@ -88,7 +92,7 @@ func New(cfg Config) *Client {
 	dialing := dial.Config{
 		TLS: cfg.TLS, TLSSource: cfg.TLSSource, Timeout: cfg.Timeout, Local: cfg.Local, KeepIdle: true,
 	}
-	return &Client{cfg: cfg, http: dial.New(dialing)}
+	return &Client{cfg: cfg, http: dial.New(dialing), promoting: make(chan struct{}, promotionsMax)}
 }
 
 // Close closes idle connections.
@@ -334,6 +338,12 @@ func timeToLive(b []byte) (*pb.LeaseTimeToLiveResponse, error) {
 // Promote has a member, the leader or one that forwards to it, promote a learner. token is the caller's, "" without
 // one. ErrMemberNotFound, ErrNotLearner, ErrNotReady, ErrTimeout.
 func (c *Client) Promote(ctx context.Context, urls []string, id uint64, token string) (members []Member, err error) {
+	select {
+	case c.promoting <- struct{}{}:
+		defer func() { <-c.promoting }()
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w: %w", ErrNoAnswer, ctx.Err())
+	}
 	q := question{method: http.MethodPost, path: "/members/promote/" + strconv.FormatUint(id, 10), once: true}
 	if token != "" {
 		q.header = [2]string{"Authorization", token}
