@@ -40,6 +40,7 @@ var limitTests = map[string][]string{
 	},
 	"In-flight proposals of a member": {
 		"stages/propose.WritesWaitAtTheInFlightLimit", "stages/propose.SingleClientWaitsAtTheUncommittedLimit",
+		"stages/propose.TwoWritersOfLargeValuesFillALongLink",
 	},
 	"Entries committed but not applied": {"stages/propose.Gates"},
 	"Pending writes":                    {"stages/propose.Gates", "stages/propose.WaitingBytes"},

@@ -51,6 +51,7 @@ type core struct {
 	limits   *Limits // in force in this turn
 	standing Standing
 	backlog  int64
+	window   window
 	elected  int64 // clock when the present leader was first seen, 0 for none
 
 	// Taken from the mailboxes, not yet handed over: in the client lane the clients take turns.
@@ -181,15 +182,15 @@ func (c *core) crowded(batch int64, r *request) bool {
 }
 
 // room is how many bytes may be on their way with r, the next, among them. A small request of a client that does not
-// use up its turns finds as much room again: it does not wait for a flood's to land, only behind them on the disk, which
+// use up its turns finds FlightBytes more: it does not wait for a flood's to land, only behind them on the disk, which
 // halves its way and costs the flood next to nothing.
 //
 // A client is alone if no other waits and the previous request was its own. It delays nobody, so only memory limits it.
 // The backlog cannot do that on a follower, where it omits forwarded proposals until the leader has sent them back.
 func (c *core) room(r *request) int64 {
-	limit := c.limits.FlightBytes
-	if int64(r.bytes()) <= limit/smallPart && c.clients.Begins() {
-		limit *= 2
+	limit := c.window.bytes(c.limits)
+	if int64(r.bytes()) <= c.limits.FlightBytes/smallPart && c.clients.Begins() {
+		limit += c.limits.FlightBytes
 	}
 	if c.clients.Queues() <= 1 && r.from == c.last {
 		return max(limit, c.limits.UncommittedBytes)

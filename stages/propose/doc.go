@@ -34,8 +34,8 @@
 //
 // Clients are served by fair queuing, which covers a few mailboxes' worth of requests; the rest wait in order of
 // arrival. While several clients are active, at most FlightBytes, or one larger request, are in flight. Small requests
-// from clients that do not use up their quantum get the same amount again. A single client may have UncommittedBytes in
-// flight, if that is more.
+// from clients that do not use up their quantum get FlightBytes more. A single client may have UncommittedBytes in
+// flight, if that is more. The default FlightBytes grows with the latency of an unloaded commit; see window.
 //
 // A request is refused at once above RequestBytesMax, when apply is more than GapMax entries behind the commit index,
 // above WaitingMax or WaitingBytesMax, and above what its Share allows.

@@ -66,6 +66,12 @@ func (s *Stage) handleCaller(m *callerMessage) {
 func (s *Stage) handleResult(m *resultMessage) {
 	switch m.kind {
 	case applied:
+		if w := &s.core.window; m.id != 0 && m.id == w.probe.id {
+			before := w.bytes(s.limits.Load())
+			if w.applied(s.cfg.Clock()); w.bytes(s.limits.Load()) > before {
+				s.resumeBelow = 0
+			}
+		}
 		s.registry.complete(m.id, m.result, nil)
 		s.confDone(m.id)
 		if t := s.submitted.take(m.id); t != nil {

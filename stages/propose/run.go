@@ -115,6 +115,9 @@ func (s *Stage) fill() (more bool, err error) {
 	}
 	s.arrivals = false
 	s.cutAt = s.cfg.Clock()
+	if probe := &s.core.window.probe; probe.id != 0 && !s.registry.isHanded(probe.id) {
+		probe.id = 0 // it has failed, or its caller has left
+	}
 	if conf := s.core.nextConf(now, s.hand); conf != nil {
 		s.confID.Store(s.core.confID)
 		s.next.conf = proposal{entries: conf, stamp: system}
@@ -153,7 +156,11 @@ func (s *Stage) cut(lane Lane, stamp tracing.Stamp) proposal {
 // hand records that r is given to raft. It returns false if r's caller has stopped waiting.
 func (s *Stage) hand(r request) bool {
 	if r.waits {
-		return s.registry.hand(r, s.core.standing.Term, s.cutAt)
+		if !s.registry.hand(r, s.core.standing.Term, s.cutAt) {
+			return false
+		}
+		s.core.window.handed(r.id, int64(r.bytes()), s.registry.inflight, s.cutAt)
+		return true
 	}
 	if r.trip != nil && s.cfg.Finisher != nil {
 		s.submitted.add(r, s.cutAt)

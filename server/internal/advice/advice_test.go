@@ -76,6 +76,9 @@ func settingCases() []adviceCase {
 		{"tight limit that holds nothing", []change{tight}, "clients", ""},
 		{"tight limit that holds little", []change{tight, hold("flight-bytes", 0.03)}, "clients", ""},
 		{"default that holds requests", []change{hold("flight-bytes", 0.8)}, "flight-bytes=2MiB", ""},
+		{"default that has grown on a long link", []change{hold("flight-bytes", 0.8), func(m []Member) {
+			m[0].Meters.Quorum = Timing{100, 7}
+		}}, "network", ""},
 		{"limit at its maximum", []change{set("flight-bytes", "4GiB"), hold("flight-bytes", 0.8)}, "clients", ""},
 		{"small batches saturate the disk", []change{slowDisks, tight, hold("flight-bytes", 0.8)},
 			"flight-bytes=512KiB", ""},

@@ -99,7 +99,7 @@ func (c *cluster) gates() (best *Advice) {
 		if belowDefault(l.setting, m) {
 			least = significantTight
 		}
-		if share < least || share < 1.5*bestShare || c.onlyMovesQueue(l, m) {
+		if share < least || share < 1.5*bestShare || c.onlyMovesQueue(l, m) || c.hasGrown(l, m) {
 			continue
 		}
 		a := c.raise(l.setting, m)
@@ -123,6 +123,16 @@ func (c *cluster) gates() (best *Advice) {
 		best, bestShare = a, share
 	}
 	return best
+}
+
+// hasGrown reports whether a long link has widened the default flight-bytes. A larger value would be a fixed limit, and
+// probably a lower one.
+func (c *cluster) hasGrown(l limit, m Member) bool {
+	const longLinkSeconds = 0.02
+	_, wait := c.worst(func(m Member) float64 { return m.Meters.Quorum.mean() })
+	current, _ := value(l.setting, m)
+	return l.setting == "flight-bytes" && current == settings.MustLookup(l.setting).DefaultNumber() &&
+		wait >= longLinkSeconds
 }
 
 // efficientSyncBytes is the size of a WAL write from which larger batches save next to nothing.
