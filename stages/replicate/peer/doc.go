@@ -35,6 +35,10 @@
 // removed for ever: Input.Removed tells replicate, once, and the member stops itself as etcd does. A malformed
 // version counts as an incompatible one; etcd dies of it.
 //
+// Without a stream, a lane sends requests. A Sluice member takes many messages in one. For any other member, appends
+// and proposals are joined, and heartbeats and responses are replaced by later ones that cover them (batch.go). A
+// backlog that is not cleared within WriteTimeout is given up like one whose request failed.
+//
 // Sluice members know each other by a header, which etcd ignores. Between them a snapshot whose connection broke
 // goes on where it stopped (snapsend.go), and /sluice/ holds calls that only they make (Handle, Call).
 //

@@ -15,7 +15,6 @@ import (
 
 	"sluice/mailbox"
 	"sluice/stages/replicate/peer/dial"
-	"sluice/stages/wire"
 	"sluice/tracing"
 )
 
@@ -26,6 +25,7 @@ type outlet struct {
 	msgs      []*raftpb.Message // buffer
 	batches   []*batch          // buffer
 	downUntil time.Time         // a request found nobody: the next one is tried then
+	mode      postMode
 }
 
 // serveLane sends what one lane holds until it is closed and empty, and the link heartbeats of its stream.
@@ -70,13 +70,14 @@ func (p *peer) serveLane(ctx context.Context, k kind) {
 func (o *outlet) transmit(ctx context.Context, msgs []*raftpb.Message) error {
 	// Check for a stream before each request. While the lane is posting, it sends no link heartbeats, so the peer
 	// would close a new stream that stayed unused.
+	var backlog posting
 	for len(msgs) > 0 {
 		s := o.stream()
 		if s == nil {
-			if sent, err := o.post(ctx, msgs); !sent {
+			var err error
+			if msgs, err = o.post(ctx, msgs, &backlog); err != nil {
 				return err
 			}
-			msgs = msgs[1:]
 			continue
 		}
 		n, began, err := s.write(msgs)
@@ -104,28 +105,45 @@ func (o *outlet) stream() *stream {
 	return nil
 }
 
-// post sends the first of msgs as a request. If that fails, it gives up on all of them, and on those that follow
-// shortly: Raft resends what matters, and proposals are returned to their callers.
-func (o *outlet) post(ctx context.Context, msgs []*raftpb.Message) (sent bool, err error) {
-	if time.Now().Before(o.downUntil) {
-		return false, o.giveUp(ctx, msgs, nil)
+// posting is the state of a backlog that is being sent as requests.
+type posting struct {
+	deadline  time.Time // zero before the first request
+	condensed bool
+}
+
+// post sends one request from the front of msgs, and returns the rest. If it fails, or the backlog has taken longer
+// than a write to a stream may, it gives up on all of them, and after a failure on those that follow shortly: Raft
+// resends what matters, and proposals are returned to their callers.
+func (o *outlet) post(ctx context.Context, msgs []*raftpb.Message, b *posting) (rest []*raftpb.Message, err error) {
+	now := time.Now()
+	if b.deadline.IsZero() {
+		b.deadline = now.Add(o.p.t.cfg.WriteTimeout)
 	}
-	failed := o.p.post(ctx, msgs[0])
-	switch {
+	if now.Before(o.downUntil) || now.After(b.deadline) {
+		return nil, o.giveUp(ctx, msgs, nil)
+	}
+	n := 1
+	if o.mode == postBatches {
+		n = batchLen(msgs)
+	} else if o.mode == postSingly && !b.condensed {
+		msgs, b.condensed = condense(msgs), true
+	}
+	var failed error
+	switch o.mode, failed = o.p.post(ctx, msgs[:n]); {
 	case failed == nil:
 		o.p.reached()
-		return true, nil
+		return msgs[n:], nil
 	case ctx.Err() != nil:
-		return false, context.Cause(ctx)
+		return nil, context.Cause(ctx)
 	case errors.Is(failed, errBarred):
-		return false, o.p.barred(ctx)
+		return nil, o.p.barred(ctx)
 	}
 	o.downUntil = time.Now().Add(dialEvery)
 	if !dial.Unsent(failed) {
-		o.p.meter.sendFailed(1)
-		msgs = msgs[1:] // this one may have arrived
+		o.p.meter.sendFailed(n)
+		msgs = msgs[n:] // these may have arrived
 	}
-	return false, o.giveUp(ctx, msgs, failed)
+	return nil, o.giveUp(ctx, msgs, failed)
 }
 
 // giveUp reports msgs, which were not sent.
@@ -154,24 +172,28 @@ var (
 	errMismatch = errors.New("peer: incompatible member")
 )
 
-// post sends one message by a request of its own.
-func (p *peer) post(ctx context.Context, m *raftpb.Message) error {
-	b := wire.AppendMessage(make([]byte, 0, wire.MessageSize(m)), m)
+// post sends msgs in one request, and returns what the peer takes in the next.
+func (p *peer) post(ctx context.Context, msgs []*raftpb.Message) (postMode, error) {
+	b, contentType := encodePost(msgs)
 	ctx, cancel := context.WithTimeout(ctx, max(p.t.cfg.ReadTimeout, p.t.cfg.WriteTimeout)+time.Second+p.t.cfg.ElectionTimeout)
 	defer cancel()
 	r, at, err := p.request(ctx, http.MethodPost, "/raft")
 	if err != nil {
-		return err
+		return postUnknown, err
 	}
-	r.Header.Set("Content-Type", "application/protobuf")
+	r.Header.Set("Content-Type", contentType)
 	body := bytes.NewReader(b)
 	r.Body, r.ContentLength = io.NopCloser(body), int64(len(b))
 	r.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b)), nil }
-	if err := p.do(r, at); err != nil {
-		return err
+	header, err := p.do(r, at)
+	if err != nil {
+		return postUnknown, err
 	}
 	p.meter.sent().Add(float64(len(b)))
-	return nil
+	if header.Get(acceptPost) == batchType {
+		return postBatches, nil
+	}
+	return postSingly, nil
 }
 
 // request makes a request to where the peer is, with the headers of the raft paths.
@@ -196,23 +218,23 @@ func (p *peer) request(ctx context.Context, method, path string) (r *http.Reques
 }
 
 // do sends a raft request, whose answer says only whether it was processed.
-func (p *peer) do(r *http.Request, at uint32) error {
+func (p *peer) do(r *http.Request, at uint32) (http.Header, error) {
 	resp, err := p.t.requests.Do(r)
 	if err != nil {
 		p.missed(at)
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
 	if err != nil {
 		p.missed(at)
-		return fmt.Errorf("read response to %s: %w", r.URL.Path, err)
+		return nil, fmt.Errorf("read response to %s: %w", r.URL.Path, err)
 	}
 	if err := p.verdict(resp, strings.TrimSpace(string(text))); err != nil {
 		p.missed(at)
-		return err
+		return nil, err
 	}
-	return nil
+	return resp.Header, nil
 }
 
 // verdict is what the answer to a raft request means.

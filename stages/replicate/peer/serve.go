@@ -7,14 +7,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
-
-	"sluice/stages/wire"
 )
 
 // headerSluice is on every request and stream response of a Sluice member: its own version. etcd ignores it.
@@ -97,7 +96,7 @@ func (t *Transport) meet(id uint64, r *http.Request) {
 	t.addRemote(Member{ID: id, URLs: urls}, remotesMax)
 }
 
-// servePipeline takes one message.
+// servePipeline takes one message, or a batch from a Sluice member.
 //
 // Rule: contract/disk-and-peer.md section 11.6.
 func (t *Transport) servePipeline(w http.ResponseWriter, r *http.Request) {
@@ -117,7 +116,7 @@ func (t *Transport) servePipeline(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "error reading raft message", http.StatusBadRequest)
 		return
 	}
-	m, err := wire.DecodeMessage(b)
+	msgs, err := decodePost(b, r.Header.Get("Content-Type"))
 	if err != nil {
 		p.meter.receiveFail().Add(1)
 		http.Error(w, "error unmarshalling raft message", http.StatusBadRequest)
@@ -126,13 +125,23 @@ func (t *Transport) servePipeline(w http.ResponseWriter, r *http.Request) {
 	p.meter.received().Add(float64(len(b)))
 	ctx, done, ok := t.begin(r.Context())
 	defer done()
-	if !ok || !admissible(m, m.GetFrom(), t.cfg.Local, t.known.Load()) ||
-		p.deliver(ctx, Input{Messages: []*raftpb.Message{m}}) != nil {
+	m, sent, known := msgs[0], len(msgs), t.known.Load()
+	msgs = slices.DeleteFunc(msgs, func(m *raftpb.Message) bool { return !admissible(m, m.GetFrom(), t.cfg.Local, known) })
+	for part := range slices.Chunk(msgs, batchMax) {
+		ok = ok && p.deliver(ctx, Input{Messages: part}) == nil
+	}
+	if !ok || len(msgs) == 0 {
 		p.meter.receiveFail().Add(1)
 		t.logRefusedMessage(m)
 		w.Header().Set("Connection", "close")
 		http.Error(w, "error processing raft message", http.StatusInternalServerError)
 		return
+	}
+	if len(msgs) < sent {
+		p.meter.receiveFail().Add(float64(sent - len(msgs)))
+	}
+	if r.Header.Get(headerSluice) != "" {
+		w.Header().Set(acceptPost, batchType)
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
