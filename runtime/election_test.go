@@ -1,7 +1,10 @@
 package runtime
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -114,9 +117,9 @@ func TestFailoverEndsWhenOnlyOneDiskIsSlow(t *testing.T) {
 		for follower := range 2 {
 			inSlowCluster(t, 3, preVote, func(t *testing.T, c *slowCluster) {
 				dead, term := c.leader(), c.term()
-				c.slow(c.followers()[follower], 2500*time.Millisecond)
+				c.slow(c.followers()[follower], 1800*time.Millisecond)
 				c.kill(dead)
-				if terms := c.term() - term; terms > 4 {
+				if terms := c.term() - term; terms > 6 {
 					t.Errorf("follower %d slow, pre-vote %t: %d terms", follower, preVote, terms)
 				}
 			})
@@ -178,32 +181,81 @@ func TestOnlySlowLeaderHandsOverAfterASingleWrite(t *testing.T) {
 	}
 }
 
-func TestStoppingLeaderHandsOverInOneTermOnSlowDisks(t *testing.T) {
+func TestStoppingLeaderIsReplacedOnSlowDisks(t *testing.T) {
 	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
-		l, term := c.leader(), c.term()
+		l, follower := c.leader(), c.members[c.followers()[0]]
 		c.slowAll(slowSync)
-		defer c.write(c.members[c.followers()[0]])()
+		stop := c.write(follower)
 		time.Sleep(5 * time.Second)
-		leader := c.members[l]
 		c.stop(l)
-		if next := leader.Leader(); next == 0 || next == leader.MemberID() || c.term() != term+1 {
-			t.Errorf("it stopped with leader %x, and there were %d terms", next, c.term()-term)
+		stop()
+		c.leader()
+		put(t, follower, "k", "v")
+	})
+}
+
+// stallDuringMove moves leadership to target while clients write through each of via. No put may fail. It returns the
+// time that the slowest client spent in puts of more than a heartbeat.
+func (c *slowCluster) stallDuringMove(leader *Member, target uint64, via ...*Member) time.Duration {
+	var clients sync.WaitGroup
+	moving, moved := context.WithCancel(c.t.Context())
+	stalls := make([]time.Duration, len(via))
+	for i, m := range via {
+		clients.Go(func() {
+			for ; moving.Err() == nil; time.Sleep(50 * time.Millisecond) {
+				began := time.Now()
+				if _, err := m.Propose(c.t.Context(), request("k", "v"), propose.Client); err != nil {
+					c.t.Errorf("put through %s: %v", m.cfg.Name, err)
+				}
+				if took := time.Since(began); took > m.cfg.Heartbeat {
+					stalls[i] += took
+				}
+			}
+		})
+	}
+	time.Sleep(200 * time.Millisecond)
+	if err := leader.MoveLeader(c.t.Context(), target); !errors.Is(err, context.DeadlineExceeded) {
+		c.t.Errorf("the transfer returned %v", err)
+	}
+	moved()
+	clients.Wait()
+	return slices.Max(stalls)
+}
+
+func TestMoveToAMemberThatIsDownHoldsNoWrite(t *testing.T) {
+	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+		leader, followers := c.members[c.leader()], c.followers()
+		target := c.members[followers[0]].MemberID()
+		c.kill(followers[0])
+		if stall := c.stallDuringMove(leader, target, leader, c.members[followers[1]]); stall > 0 {
+			t.Errorf("writes stalled for %v", stall)
 		}
 	})
 }
 
-func TestFastLeaderHandsOverInOneTermToSlowFollowers(t *testing.T) {
-	for _, sync := range []time.Duration{700 * time.Millisecond, slowSync} {
-		inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
-			leader, term, followers := c.members[c.leader()], c.term(), c.followers()
-			for _, f := range followers {
-				c.slow(f, sync)
-			}
-			defer c.write(leader)()
-			time.Sleep(5 * time.Second)
-			if err := leader.MoveLeader(t.Context(), c.members[followers[0]].MemberID()); err != nil || c.term() != term+1 {
-				t.Errorf("syncs of %v: %d terms, error %v", sync, c.term()-term, err)
-			}
-		})
-	}
+func TestMoveWaitsForAMemberThatIsAboutToConnect(t *testing.T) {
+	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+		leader, target := c.members[c.leader()], c.members[c.followers()[0]].MemberID()
+		c.net.Isolate(target)
+		time.AfterFunc(2*time.Second, c.net.Heal)
+		if err := leader.MoveLeader(t.Context(), target); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func TestMoveThatFailsHoldsWritesOnceAndDropsNone(t *testing.T) {
+	inSlowCluster(t, 3, true, func(t *testing.T, c *slowCluster) {
+		leader, followers := c.members[c.leader()], c.followers()
+		_, release := c.disks[followers[0]].stall(t)
+		defer release()
+		c.slow(followers[1], 850*time.Millisecond)
+		put(t, leader, "slow commit", "v")
+		c.slow(followers[1], 0)
+		time.Sleep(time.Second)
+		moving := c.members[followers[0]].MemberID()
+		if stall := c.stallDuringMove(leader, moving, leader, c.members[followers[1]]); stall > 1200*time.Millisecond {
+			t.Errorf("writes stalled for %v", stall)
+		}
+	})
 }

@@ -11,12 +11,11 @@ import (
 // This file only decides when raft campaigns. It drops no message, so safety and liveness remain raft's.
 
 const (
-	// backoffDoublings limits the backoff to 16 election timeouts.
-	backoffDoublings = 4
-	// syncRounds is how many syncs in a row the successor of a transfer may need: two to catch up, one for its vote.
+	// backoffDoublings limits the backoff to 4 election timeouts.
+	backoffDoublings = 2
+	stretchMax       = 1 << backoffDoublings
+	// syncRounds is how many syncs in a row a voter may need: two of entries, and one for its vote.
 	syncRounds = 3
-	// syncStretchMax limits the backoff that follows from one slow sync. Proposals are held during a transfer.
-	syncStretchMax = 4
 )
 
 // poll is the pre-vote that follows the death of a leader. The survivors start at almost the same time, so with raft's
@@ -128,27 +127,35 @@ func (c *core) advance(n int) {
 	}
 }
 
-// backoff stretches the election timeout, so that raft does not abandon an election or a transfer that is only waiting
-// for disks. A member assumes that its peers sync as slowly as it does, or as its last commit took. If they are slower
-// still, terms fail, and each one doubles the timeout. A minority keeps the usual pace, because it could not have won.
+// backoff stretches the election timeout, so that raft does not abandon an election that is only waiting for disks. A
+// member assumes that its peers sync as slowly as it does. If they are slower still, terms fail, and each one doubles
+// the timeout. A minority keeps the usual pace, because it could not have won.
 type backoff struct {
-	sync       int      // ticks that the last write of entries or a vote took
-	commit     int      // ticks that the last commit took, until another member leads
-	peers      []uint64 // that have exchanged votes with this member since the last contested term
-	contested  int      // terms in which those peers made a quorum, since a leader last committed in its own term
-	term       uint64   // the newest of them
-	transferAt int      // the tick at which the last transfer began
+	sync      int      // ticks that the last write of entries or a vote took
+	peers     []uint64 // that have exchanged votes with this member since the last contested term
+	contested int      // terms in which those peers made a quorum, since a leader was last known
+	term      uint64   // the newest of them, or that leader's
+	split     uint64   // the newest term in which this member and another were both candidates
 }
 
 // stretch returns the factor for the election timeout.
 func (c *core) stretch() int {
 	b := &c.backoff
 	failed := b.contested
-	if failed > 0 && b.term == c.standing.Term {
+	if b.split == c.standing.Term {
+		failed = 0 // waiting longer does not end a split vote
+	} else if failed > 0 && b.term == c.standing.Term {
 		failed--
 	}
-	slow := 1 + syncRounds*max(b.sync, b.commit)/c.set.ElectionTicks
-	return max(1<<min(failed, backoffDoublings), min(slow, syncStretchMax))
+	slow := 1 + syncRounds*b.sync/c.set.ElectionTicks
+	return max(1<<min(failed, backoffDoublings), min(slow, stretchMax))
+}
+
+// noteRival records a peer's MsgVote.
+func (c *core) noteRival(m *raftpb.Message) {
+	if st := c.node.BasicStatus(); st.RaftState == raft.StateCandidate && st.GetTerm() == m.GetTerm() {
+		c.backoff.split = m.GetTerm()
+	}
 }
 
 // noteVote counts a vote response that this member sends to peer or receives from it.
@@ -165,35 +172,21 @@ func (c *core) noteVote(m *raftpb.Message, peer uint64) {
 
 // tickRaft advances raft's clock. Without a leader, the clock stands still while this member writes, and runs slower
 // once it has voted. A member that has rejected the candidate is not slowed down, so that it gets its turn.
-//
-// A leader's clock also drives its heartbeats, so it restarts a transfer that raft has aborted instead. Otherwise it
-// would append new entries, and the successor would lose the election that it has begun.
 func (c *core) tickRaft() {
-	if c.standing.Leader != 0 && c.standing.CommittedTerm == c.standing.Term {
-		c.backoff.contested, c.backoff.peers = 0, nil
-		if !c.standing.Leading {
-			c.backoff.commit = 0
-		}
+	if b := &c.backoff; c.standing.Leader != 0 {
+		b.contested, b.peers, b.term = 0, nil, c.standing.Term
 	}
-	st, stretch := c.node.BasicStatus(), c.stretch()
+	st := c.node.BasicStatus()
 	voted := st.Lead == raft.None && st.GetVote() != raft.None && st.RaftState != raft.StatePreCandidate
-	if c.electionWaitsForDisk() || voted && c.ticks%stretch != 0 {
+	if c.electionWaitsForDisk() || voted && c.ticks%c.stretch() != 0 {
 		return
 	}
 	c.node.Tick()
-	aborted := st.LeadTransferee != raft.None && c.leads() && c.node.BasicStatus().LeadTransferee == raft.None
-	if aborted && c.ticks-c.backoff.transferAt < stretch*c.set.ElectionTicks {
-		c.node.TransferLeader(st.LeadTransferee)
-	}
 }
 
-// transfer starts a leadership transfer, or forwards the request to the leader.
-func (c *core) transfer(to uint64) {
-	if c.node.BasicStatus().LeadTransferee != to {
-		c.backoff.transferAt = c.ticks
-	}
-	c.node.TransferLeader(to)
-}
+// transfer starts a leadership transfer, or forwards the request to the leader. Raft aborts it after an election
+// timeout.
+func (c *core) transfer(to uint64) { c.node.TransferLeader(to) }
 
 // transferIn starts a leadership transfer unless term is over.
 func (c *core) transferIn(term, to uint64) {

@@ -81,9 +81,9 @@ func (s *Stage) Changed() <-chan struct{} { return *s.published.changed.Load() }
 func (s *Stage) Status() raft.Status { return *s.published.status.Load() }
 
 // TransferTimeout returns how long one leadership transfer may take: an election timeout, and more if this member's
-// last sync or commit was slow.
+// last sync was slow. Proposals are held only for the first election timeout.
 func (s *Stage) TransferTimeout() time.Duration {
-	timeouts := 1 + s.published.extraTimeouts.Load()*3/2 // the votes follow the part that the leader prolongs
+	timeouts := 1 + s.published.extraTimeouts.Load()*3/2 // for the syncs of the votes
 	return time.Duration(timeouts*int64(s.cfg.ElectionTicks)) * s.cfg.Tick
 }
 

@@ -42,6 +42,8 @@ func (c *core) receive(m *raftpb.Message) {
 		c.withholdDeparture(m)
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
 		c.notePreVote(m)
+	case raftpb.MsgVote:
+		c.noteRival(m)
 	case raftpb.MsgVoteResp:
 		c.noteVote(m, m.GetFrom())
 	case raftpb.MsgProp:

@@ -451,7 +451,6 @@ func (s *Stage) measure(now int64) {
 	for _, w := range s.waits {
 		s.cfg.Metrics.Quorum.Observe(w.quorum.Seconds())
 		s.cfg.Metrics.Commit.Observe(w.commit.Seconds())
-		c.backoff.commit = int(w.commit / s.cfg.Tick)
 	}
 	for _, a := range c.out.acked {
 		s.ackedBy(a.from).Observe(a.took.Seconds())

@@ -27,8 +27,8 @@
 //
 // Three more scenarios check that a majority in a generated state commits a write without an operator, that automatic
 // membership changes keep the invariants of package roles, and that scrubbing finds a damaged minority and fences no
-// sound member. With -mutants, the tests remove one safeguard at a time from a copy of the source, and must find a
-// violation.
+// sound member. The generated states follow faults, slow links, a slow disk or tight volumes. With -mutants, the tests
+// remove one safeguard at a time from a copy of the source, and must find a violation.
 //
 // The model leaves out the propose, watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
 // transport. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic.

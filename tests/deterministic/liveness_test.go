@@ -22,6 +22,9 @@ const (
 	// syncs, and a stopped member adds nothing.
 	serviceMax   = 40 * election
 	slowSyncsMax = 40
+	// afterSlowLinksMax replaces serviceMax when slow links have just recovered. It allows for the messages that are
+	// still on their way, and for a few split votes.
+	afterSlowLinksMax = 12 * election
 
 	// A tight volume has less than one segment beyond its reserve, so the member purges its log early.
 	tightSegmentBytes = 1 << 20
@@ -38,13 +41,15 @@ func (*disk) FreeBytes() int64 { return tightFreeBytes }
 type situation struct {
 	name     string
 	generate func(*simulation)
+	limit    time.Duration
 }
 
 var situations = []situation{
-	{"after faults", (*simulation).generateByFaults},
-	{"one slow disk", (*simulation).generateWithSlowDisk},
-	{"after faults", (*simulation).generateByFaults},
-	{"tight volumes", (*simulation).generateOnTightVolumes},
+	{"after faults", (*simulation).generateByFaults, serviceMax},
+	{"one slow disk", (*simulation).generateWithSlowDisk, serviceMax},
+	{"after faults", (*simulation).generateByFaults, serviceMax},
+	{"tight volumes", (*simulation).generateOnTightVolumes, serviceMax},
+	{"after slow links", (*simulation).generateBySlowLinks, afterSlowLinksMax},
 }
 
 // TestMajorityServesFromGeneratedStates stops a minority for good in a generated state, injects no further fault, and
@@ -58,7 +63,7 @@ func TestMajorityServesFromGeneratedStates(t *testing.T) {
 			s.draw()
 			s.addFounders(3)
 			kind.generate(s)
-			longest[kind.name] = max(longest[kind.name], s.requireService())
+			longest[kind.name] = max(longest[kind.name], s.requireServiceWithin(kind.limit))
 			return nil
 		})
 		if err != nil {
@@ -160,12 +165,36 @@ func (s *simulation) interruptElections(candidate *member) {
 	s.runFor(period)
 }
 
-// generateWithSlowDisk gives one running member syncs that can outlast the election timeout.
+// generateWithSlowDisk gives one running member syncs that can outlast the election timeout. An election may
+// need two of them and a timeout, and the backoff ends at four timeouts, so slower disks need a longer timeout.
 func (s *simulation) generateWithSlowDisk() {
 	s.generateByFaults()
 	slow := pick(s.rng, s.running()...)
-	slow.syncDelay = pick(s.rng, election/2, election*5/4, election*5/2, 4*election)
+	slow.syncDelay = pick(s.rng, election/2, election*5/4, election*3/2)
 	s.trace(slow.name, "has slow syncs, in ms", uint64(slow.syncDelay.Milliseconds()))
+}
+
+// generateBySlowLinks delays every message until elections have failed for a while. The links recover at a random
+// time, or just after a leader has stepped down with an entry that no other member has.
+func (s *simulation) generateBySlowLinks() {
+	s.form()
+	s.linkDelay = pick(s.rng, election*7/10, election*6/5, election*6/5, 2*election)
+	s.stopForGood(s.drawMinority())
+	s.runFor(20*election + s.upTo(30*election))
+	if s.chance(0.5) {
+		deadline := s.now + serviceMax
+		runUntil := func(done func() bool) {
+			for s.err == nil && s.now < deadline && !done() {
+				s.runFor(heartbeat)
+			}
+		}
+		leads := func() bool { return s.leader().alive() && s.leader().stepped.Raft().Standing().Leading }
+		if runUntil(leads); leads() {
+			s.leader().write(1)
+		}
+		runUntil(func() bool { return !leads() })
+	}
+	s.linkDelay = 0
 }
 
 // generateOnTightVolumes leaves some followers behind, by less than the catch-up entries, and then stops others so that
@@ -235,10 +264,12 @@ func (s *simulation) restartSome() {
 	}
 }
 
-// requireService writes through every running member until all have applied one of these writes. It returns how long
-// that took.
-func (s *simulation) requireService() time.Duration {
-	began, limit := s.now, serviceMax
+func (s *simulation) requireService() { s.requireServiceWithin(serviceMax) }
+
+// requireServiceWithin writes through every running member until all have applied one of these writes. It returns how
+// long that took.
+func (s *simulation) requireServiceWithin(limit time.Duration) time.Duration {
+	began := s.now
 	for _, m := range s.members {
 		limit += slowSyncsMax * m.syncDelay
 	}

@@ -78,7 +78,7 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 func (t transport) transmit(to *member, arrive func(*process)) {
 	s := t.sim
 	l := s.link(t.member, to)
-	l.last = max(l.last, s.now+s.upTo(s.latency))
+	l.last = max(l.last, s.now+s.linkDelay+s.upTo(s.latency))
 	delay := l.last - s.now
 	if s.chance(s.hazards.delay) {
 		delay += s.upTo(3 * election)

@@ -34,6 +34,7 @@ type simulation struct {
 	hazards       hazards
 	healAt        time.Duration
 	latency       time.Duration
+	linkDelay     time.Duration // added to every message
 	taskDelay     [tasks]time.Duration
 	batchInterval time.Duration
 	valueBytesMax int

@@ -11,6 +11,5 @@
 //
 // Every transfer prefers a voter that has caught up, has room on its volumes and has a fast disk. A leader never steps
 // down for one that would have to hand back, unless its own write has hung for five election timeouts. Writes wait for
-// up to one election timeout, or about five after a slow commit. The pause between attempts doubles from 2 to 32
-// election timeouts.
+// up to one election timeout. The pause between attempts doubles from 2 to 32 election timeouts.
 package leadership

@@ -10,6 +10,7 @@ import (
 )
 
 // MoveLeader transfers leadership to the unfenced voter target and waits, at most the request timeout, until it leads.
+// An attempt holds up all writes, so it makes only one, and only once target is connected.
 //
 // Rule: contract/client-api.md section 11.5.
 func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
@@ -23,29 +24,28 @@ func (c *Controller) MoveLeader(ctx context.Context, target uint64) error {
 	return c.transfer(ctx, term, target)
 }
 
-// transfer waits until target leads. Raft aborts a transfer after an election timeout, so the request is repeated
-// while term lasts or this member leads. It does not disturb another member that leads a later term.
+// transfer asks raft once to move the leadership of term to target, and waits until target leads. Raft aborts the
+// transfer after an election timeout, but an election that has begun by then can still succeed.
 func (c *Controller) transfer(ctx context.Context, term, target uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, c.env.RequestTimeout)
 	defer cancel()
-	retry := time.NewTicker(c.env.Election + c.env.Heartbeat)
-	defer retry.Stop()
-	send := true
-	for {
+	poll := time.NewTicker(c.env.Heartbeat)
+	defer poll.Stop()
+	for asked := false; ; {
 		changed := c.cfg.Raft.Changed()
 		if c.leader() == target {
 			return nil
 		}
-		if send && c.leader() != 0 { // a follower forwards the request
-			if err := c.cfg.Raft.TransferIn(ctx, max(term, c.cfg.Raft.LeaderTerm()), target); err != nil {
+		connected := target == c.env.ID || !c.cfg.Network.ActiveSince(target).IsZero()
+		if !asked && connected && c.leader() != 0 { // a follower forwards the request
+			if err := c.cfg.Raft.TransferIn(ctx, term, target); err != nil {
 				return err
 			}
+			asked = true
 		}
-		send = false
 		select {
 		case <-changed:
-		case <-retry.C:
-			send = true
+		case <-poll.C:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-c.cfg.Lifetime().Done():
@@ -95,7 +95,7 @@ func (c *Controller) HandOver(ctx context.Context) {
 	}
 }
 
-// transferOnce limits transfer to a single attempt. A second one that began too early would split the vote.
+// transferOnce is transfer for a caller that may try again. An attempt that began any earlier could split the vote.
 func (c *Controller) transferOnce(ctx context.Context, term, target uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Raft.TransferTimeout())
 	defer cancel()
