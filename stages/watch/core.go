@@ -38,6 +38,7 @@ type watcher struct {
 	state state
 	dead  bool  // cancelled or its stream closed: lists may still hold it
 	pos   int   // in its member list, while live or future
+	place int   // in its stream's list
 	slot  int   // in core.futures, while future
 	next  int64 // no event below it was or will be delivered; for a cursor the next revision that it needs
 
@@ -73,6 +74,7 @@ type core struct {
 	ready   []*watcher           // cursors that wait for a scan, FIFO; may hold dead ones
 	futures futures              // the watchers in state future
 	slow    map[*Stream]struct{} // streams with cursors that wait for room
+	closed  []*Stream            // that still have watchers, FIFO
 
 	total      int         // watchers
 	deserted   int         // events since the last watcher left

@@ -3,7 +3,6 @@ package watch
 import (
 	"container/heap"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -96,6 +95,7 @@ func (c *core) newWatcher(st *Stream, req *CreateRequest, s span) *watcher {
 		st.number = c.lastStream
 	}
 	st.watchers[id] = w
+	w.place, st.list = len(st.list), append(st.list, w)
 	st.out.widen(len(st.watchers))
 	if w.notify {
 		st.notify++
@@ -247,21 +247,10 @@ func (c *core) end(w *watcher) {
 	c.leave(w)
 	c.count(w, -1, w.state)
 	w.dead = true
+	list, last := w.st.list, len(w.st.list)-1
+	list[w.place], list[last].place = list[last], w.place
+	w.st.list = slices.Delete(list, last, last+1)
 }
-
-// closeStream ends a stream whose client is gone.
-func (c *core) closeStream(st *Stream) {
-	st.closed, st.asked = true, false
-	for _, id := range st.ids() {
-		c.end(st.watchers[id])
-	}
-	st.watchers, st.behind = nil, nil
-	delete(c.slow, st)
-	c.timers.stop(st)
-}
-
-// ids lists the stream's watchers in order: what the stage does must not depend on the order of a map.
-func (st *Stream) ids() []int64 { return slices.Sorted(maps.Keys(st.watchers)) }
 
 // compactedMessage is what a watcher that compaction has overtaken gets.
 func compactedMessage(w *watcher, rev int64) Message {

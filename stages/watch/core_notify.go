@@ -72,8 +72,7 @@ func (c *core) tick(now time.Time) {
 		missed := now.Sub(st.due) / st.period
 		st.due = st.due.Add((missed + 1) * st.period)
 		c.timers.down(0)
-		for _, id := range st.ids() {
-			w := st.watchers[id]
+		for _, w := range st.list {
 			if !w.notify {
 				continue
 			}

@@ -120,6 +120,7 @@ func (s *script) do(args []string) {
 		for _, st := range s.stage.takeRetired() {
 			s.stage.core.closeStream(st)
 		}
+		s.stage.core.removeClosed(removalsMax)
 	case "put", "del", "txn":
 		s.change(args)
 	case "fill": // fill key n: n puts of one key

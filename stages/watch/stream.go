@@ -50,7 +50,8 @@ type Stream struct {
 
 	// Owned by the stage's loop.
 	watchers map[int64]*watcher
-	number   uint64 // by the time of its first watcher
+	list     []*watcher // the same, in an order that does not depend on a map
+	number   uint64     // by the time of its first watcher
 	nextID   int64
 	counts   [states]int // watchers by state
 	behind   []*watcher  // cursors that wait for room in the outbox; may hold dead ones

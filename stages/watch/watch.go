@@ -238,6 +238,9 @@ func (s *Stage) step(batch []Inbound) {
 		s.core.closeStream(st)
 	}
 	s.core.handOver()
+	if s.core.removeClosed(removalsMax + len(batch)) { // never slower than watchers are created
+		s.wake()
+	}
 	s.dispatch()
 	s.publish()
 	if len(batch) > 0 {
