@@ -68,7 +68,8 @@ var limitTests = map[string][]string{
 		"tests/conformance.IdleConnectionsLeaveDescriptorsForStorage",
 	},
 	"Lease calls from a follower to the leader": {
-		"runtime.LeasesSurviveAChangeOfLeaderOnFewConnections", "runtime.LeaseQueriesAndUnknownLeasesDoNotHoldUpRenewals",
+		"runtime.LeasesSurviveAChangeOfLeaderOnFewConnections",
+		"runtime.LeaseQueriesAndUnknownLeasesDoNotHoldUpRenewals",
 	},
 	"Connections to the metrics URLs": {
 		"server/internal/daemon/connlimit.ListenersShareALimit",

@@ -82,7 +82,8 @@ func (n longNeighbours) TimeToLive(ctx context.Context, urls []string, id int64)
 
 // overLongLinks runs test once for each kind of leader, and checks how many connections the followers took.
 func overLongLinks(t *testing.T, test func(*testing.T, *cluster, leaderKind)) {
-	for kind, connectionsMax := range map[leaderKind]int{currentLeader: 8, burstsOnlyLeader: 40, etcdProtocolsOnly: 1024} {
+	limits := map[leaderKind]int{currentLeader: 8, burstsOnlyLeader: 40, etcdProtocolsOnly: 1024}
+	for kind, connectionsMax := range limits {
 		link := &longLink{kind: kind}
 		change := func(c *Config) {
 			join := c.Network

@@ -102,8 +102,8 @@ var admissionSpecs = []Spec{
 	{
 		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true,
 		Help: "Size of this member's in-flight proposals above which new requests wait. A single request may " +
-			"exceed it. The default grows by 1MiB for every 10 ms by which an unloaded commit exceeds 10 ms, up to 16MiB. " +
-			"Any other value is a fixed limit.",
+			"exceed it. The default grows by 1MiB for every 10 ms by which an unloaded commit exceeds 10 ms, " +
+			"up to 16MiB. Any other value is a fixed limit.",
 	},
 	{
 		Name: "commit-apply-gap", Type: Entries, Default: "5000", Min: "1", Max: "1099511627776", Tunable: true,

@@ -40,7 +40,8 @@ func overRoute(t *testing.T, delay time.Duration, bytesPerSecond int, test func(
 				results, size = append(results, wire.Result{ID: entryID(e)}), size+int64(len(e.GetData()))
 			}
 			r.peak.Store(max(r.peak.Load(), inflight.Add(size)))
-			free = time.Now().Add(max(time.Until(free), 0) + time.Duration(size)*time.Second/time.Duration(bytesPerSecond))
+			busy := time.Duration(size) * time.Second / time.Duration(bytesPerSecond)
+			free = time.Now().Add(max(time.Until(free), 0) + busy)
 			wait := time.Until(free) + time.Duration(r.delay.Load())
 			commits.Go(func() {
 				time.Sleep(wait)

@@ -126,7 +126,9 @@ func (t *Transport) servePipeline(w http.ResponseWriter, r *http.Request) {
 	ctx, done, ok := t.begin(r.Context())
 	defer done()
 	m, sent, known := msgs[0], len(msgs), t.known.Load()
-	msgs = slices.DeleteFunc(msgs, func(m *raftpb.Message) bool { return !admissible(m, m.GetFrom(), t.cfg.Local, known) })
+	msgs = slices.DeleteFunc(msgs, func(m *raftpb.Message) bool {
+		return !admissible(m, m.GetFrom(), t.cfg.Local, known)
+	})
 	for part := range slices.Chunk(msgs, batchMax) {
 		ok = ok && p.deliver(ctx, Input{Messages: part}) == nil
 	}

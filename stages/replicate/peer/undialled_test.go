@@ -142,7 +142,8 @@ func TestMemberThatIsNotDialledPostsOnlyWhatMattersToEtcd(t *testing.T) {
 		"appends": {
 			list(msgApp(0xa, 0xb, 2, 5, 4, "6"), msgApp(0xa, 0xb, 2, 6, 5, "7", "8"), msgApp(0xa, 0xb, 2, 8, 8),
 				msgApp(0xa, 0xb, 2, 9, 8, "10"), msgApp(0xa, 0xb, 3, 10, 8, "11")),
-			list(msgApp(0xa, 0xb, 2, 5, 8, "6", "7", "8"), msgApp(0xa, 0xb, 2, 9, 8, "10"), msgApp(0xa, 0xb, 3, 10, 8, "11")),
+			list(msgApp(0xa, 0xb, 2, 5, 8, "6", "7", "8"), msgApp(0xa, 0xb, 2, 9, 8, "10"),
+				msgApp(0xa, 0xb, 3, 10, 8, "11")),
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -168,7 +169,8 @@ func TestMalformedBatchIsRejectedWhole(t *testing.T) {
 		"empty": {}, "cut short": beats(2)[:len(beats(2))-1], "trailing byte": append(beats(2), 0),
 		"too many": beats(joinedMax + 1),
 	} {
-		resp, _ := request(t, n, http.MethodPost, "/raft", body, func(h http.Header) { h.Set("Content-Type", batchType) })
+		asBatch := func(h http.Header) { h.Set("Content-Type", batchType) }
+		resp, _ := request(t, n, http.MethodPost, "/raft", body, asBatch)
 		if resp.StatusCode != http.StatusBadRequest {
 			t.Errorf("%s: %s", name, resp.Status)
 		}
