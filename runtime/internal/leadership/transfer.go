@@ -9,6 +9,10 @@ import (
 	"sluice/runtime/internal/remote"
 )
 
+// rejoinHeartbeats is how long a transfer waits after its target was last seen disconnected. The target is probably
+// campaigning by then, and raft ignores a transfer until it has heard from the leader again.
+const rejoinHeartbeats = 3
+
 // MoveLeader transfers leadership to the unfenced voter target and waits, at most the request timeout, until it leads.
 // An attempt holds up all writes, so it makes only one, and only once target is connected.
 //
@@ -31,13 +35,16 @@ func (c *Controller) transfer(ctx context.Context, term, target uint64) error {
 	defer cancel()
 	poll := time.NewTicker(c.env.Heartbeat)
 	defer poll.Stop()
+	var notBefore time.Time
 	for asked := false; ; {
 		changed := c.cfg.Raft.Changed()
 		if c.leader() == target {
 			return nil
 		}
-		connected := target == c.env.ID || !c.cfg.Network.ActiveSince(target).IsZero()
-		if !asked && connected && c.leader() != 0 { // a follower forwards the request
+		if target != c.env.ID && c.cfg.Network.ActiveSince(target).IsZero() {
+			notBefore = time.Now().Add(rejoinHeartbeats * c.env.Heartbeat)
+		}
+		if !asked && !time.Now().Before(notBefore) && c.leader() != 0 { // a follower forwards the request
 			if err := c.cfg.Raft.TransferIn(ctx, term, target); err != nil {
 				return err
 			}
