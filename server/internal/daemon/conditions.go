@@ -38,7 +38,8 @@ func errorText(err error) string {
 // connections hide a bad renewal until the next restart. It only warns, because the peers may trust other CAs.
 func (d *Daemon) checkPeerCertificates(listener *tls.Config) []condition.Condition {
 	dialer := d.dialTLS.Config()
-	if dialer.InsecureSkipVerify || !slices.ContainsFunc(d.cfg.ListenPeerURLs, config.Secure) {
+	alone := len(d.member.Tables().Members.List()) < 2
+	if alone || dialer.InsecureSkipVerify || !slices.ContainsFunc(d.cfg.ListenPeerURLs, config.Secure) {
 		return nil
 	}
 	files := d.cfg.PeerTLS

@@ -1,11 +1,14 @@
 package status
 
 import (
+	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -70,15 +73,29 @@ func TestAPeerCertificateIsJudgedBeforeAnyRestart(t *testing.T) {
 		_, path, _ := strings.Cut(flags[0], "=")
 		return d, filepath.Dir(path)
 	}
+	addPeer := func(d *process.Daemon) {
+		unstarted := testkit.Member(t, testkit.Sluice(t))
+		_, err := testkit.Connect(t, d).MemberAddAsLearner(testkit.Within(t, time.Minute), []string{unstarted.Peer})
+		must(t, err)
+	}
 	misnamed, _ := start("localhost")
+	await(t, statusOf(misnamed), 0) // it has no peers
+	addPeer(misnamed)
 	await(t, statusOf(misnamed), 1, `Peers would reject .* of m1: .*localhost`)
 
 	d, dir := start("127.0.0.1")
-	await(t, statusOf(d), 0)
+	addPeer(d)
 	wrong := other.Issue(t, "m1")
 	must(t, os.WriteFile(filepath.Join(dir, "cert"), wrong.CertPEM, 0o600))
 	must(t, os.WriteFile(filepath.Join(dir, "key"), wrong.KeyPEM, 0o600))
 	await(t, statusOf(d), 1, `Peers would reject .* unknown authority`)
 	must(t, os.WriteFile(filepath.Join(dir, "trusted-ca"), append(ca.CertPEM, other.CertPEM...), 0o600))
-	await(t, statusOf(d), 0)
+	testkit.Wait{Limit: time.Minute, Pause: 100 * time.Millisecond, Attempt: time.Minute}.Until(t,
+		func(ctx context.Context) error {
+			out, _ := exec.CommandContext(ctx, testkit.Sluice(t), statusOf(d)...).Output() // the learner is a finding
+			if !strings.Contains(string(out), "Live voters") || strings.Contains(string(out), "would reject") {
+				return errors.New(string(out))
+			}
+			return nil
+		})
 }
