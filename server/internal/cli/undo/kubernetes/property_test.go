@@ -123,7 +123,7 @@ func TestARevertedNamespaceIsReadableAndWhatStaysBehindIsNamed(t *testing.T) {
 		}
 		w.checkNamed(past, notes, fail)
 		harmless := !w.happened("new key", "old version dropped", "upgrade", "definition deleted", "forced away",
-			"created again") && !(w.happened("new version") && past[cartDefinition].key != 0)
+			"created again") && (!w.happened("new version") || past[cartDefinition].key == 0)
 		if harmless && w.happened("retained") && notes.have(Lost, "") {
 			fail("something is lost without a cause")
 		}
