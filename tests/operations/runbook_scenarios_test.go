@@ -52,6 +52,8 @@ var runbooksWithoutCommands = []string{
 	"Connections are near the limit", "A certificate expires or does not load", "Log lines or spans are dropped",
 	"A setting is ignored", "A prefix quota is full", "Settings differ between members",
 	"A peer URL matches no listener", "A member is behind", "History is compacted early",
+	"A value has changed", "Two members are not connected", "An endpoint fails or belongs to another cluster",
+	"Peers would reject a certificate",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.
