@@ -35,6 +35,7 @@ func (c *Controller) transfer(ctx context.Context, term, target uint64) error {
 	defer cancel()
 	poll := time.NewTicker(c.env.Heartbeat)
 	defer poll.Stop()
+	began := time.Now()
 	var notBefore time.Time
 	for asked := false; ; {
 		changed := c.cfg.Raft.Changed()
@@ -44,7 +45,11 @@ func (c *Controller) transfer(ctx context.Context, term, target uint64) error {
 		if target != c.env.ID && c.cfg.Network.ActiveSince(target).IsZero() {
 			notBefore = time.Now().Add(rejoinHeartbeats * c.env.Heartbeat)
 		}
-		if !asked && !time.Now().Before(notBefore) && c.leader() != 0 { // a follower forwards the request
+		// A target that this member cannot dial can still replicate. Raft forgets a dead one within an election timeout.
+		replicates := func() bool {
+			return time.Since(began) > c.env.Election+c.env.Heartbeat && c.cfg.Raft.Status().Progress[target].RecentActive
+		}
+		if !asked && (!time.Now().Before(notBefore) || replicates()) && c.leader() != 0 { // a follower forwards it
 			if err := c.cfg.Raft.TransferIn(ctx, term, target); err != nil {
 				return err
 			}
