@@ -18,6 +18,7 @@ import (
 
 const (
 	start, urgent = 0.7, 0.8 // of the quota
+	strandedFor   = 5 * time.Minute
 	// agesPerRetention is the number of samples that span the retention.
 	agesPerRetention = 100
 )
@@ -33,14 +34,18 @@ type core struct {
 	retention time.Duration
 	ages      []reading // oldest first; only the first can be older than the retention
 	last      reading
-	// stranded is the free space that the file had when it last grew. It was of no use, so it counts as occupied.
+	// stranded is the free space that the file had when it last grew. It was of no use, so it counts as occupied for a
+	// while. It may only have been pinned by a backup.
 	stranded int64
+	grewAt   time.Duration
 }
 
 // observe takes a reading, and reports whether plan may find something to do.
 func (c *core) observe(r reading) bool {
 	if r.total > c.last.total {
-		c.stranded = c.last.total - c.last.inUse
+		c.stranded, c.grewAt = c.last.total-c.last.inUse, r.running
+	} else if r.running-c.grewAt > strandedFor {
+		c.stranded = 0
 	}
 	c.stranded, c.last = min(c.stranded, r.total-r.inUse), r
 	if n := len(c.ages); n == 0 || r.running-c.ages[n-1].running >= c.retention/agesPerRetention {

@@ -192,3 +192,14 @@ func TestRetentionThatDoesNotFitIsNamed(t *testing.T) {
 		t.Errorf("%d compactions, limited by %q", c.planned, limit)
 	}
 }
+
+func TestSpaceThatABackupHasPinnedCountsAsFreeAgain(t *testing.T) {
+	var c core
+	c.observe(reading{total: 75, inUse: 35, quota: 100})
+	if !c.observe(reading{running: interval, total: 76, inUse: 36, quota: 100}) {
+		t.Error("a file that grows despite its free space is not near the quota")
+	}
+	if c.observe(reading{running: 2 * strandedFor, total: 76, inUse: 40, quota: 100}) {
+		t.Error("a file that has long stopped growing is still near the quota")
+	}
+}
