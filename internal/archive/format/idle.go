@@ -53,14 +53,17 @@ func IdleUntil(records []Idle, end Point) (until time.Time) {
 	return until
 }
 
+// stopTolerance is by how much an idle record may seem to follow a stop, because the members' clocks differ.
+const stopTolerance = 2 * time.Second
+
 // Stopped reports whether a majority of the voters has stopped in the state at end, and when the last one did.
 func Stopped(records []Idle, end Point) (at time.Time, ok bool) {
-	stopped, voters := map[uint64]bool{}, 0
+	stopped, voters, running := map[uint64]bool{}, 0, IdleUntil(records, end).Add(-stopTolerance)
 	for _, r := range records {
 		if r.Index > end.Index && r.Revision > end.Revision { // the cluster has run since
 			return time.Time{}, false
 		}
-		if r.IsStop() && r.follows(end) {
+		if r.IsStop() && r.follows(end) && !r.Time.Before(running) {
 			if stopped[r.Member], voters = true, max(voters, r.Voters); r.Time.After(at) {
 				at = r.Time
 			}

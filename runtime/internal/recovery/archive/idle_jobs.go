@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"path"
@@ -51,12 +52,13 @@ func (s *Stage) noteIdle(ctx context.Context, history string, idle bool) error {
 	if err := s.barrier(ctx); err != nil {
 		return err
 	}
-	if err := s.deleteIdle(ctx, history, stops); err != nil || !idle {
-		return err
+	undeleted := s.deleteIdle(ctx, history, stops) // a newer record also voids them
+	if !idle {
+		return undeleted
 	}
 	record, ok := s.idleRecord(ctx)
 	if !ok {
-		return nil
+		return undeleted
 	}
 	old = slices.DeleteFunc(old, func(name string) bool {
 		return foreign(name) || name == record.Name() || slices.Contains(stops, name)
@@ -66,7 +68,7 @@ func (s *Stage) noteIdle(ctx context.Context, history string, idle bool) error {
 			return err
 		}
 	}
-	return s.deleteIdle(ctx, history, old)
+	return cmp.Or(undeleted, s.deleteIdle(ctx, history, old))
 }
 
 // idleRecord asks the core for the record. The caller has passed a barrier.
