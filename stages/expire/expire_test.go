@@ -234,6 +234,7 @@ func TestStaleTickNeedsBarrier(t *testing.T) {
 			t.Fatalf("renewal without a quorum: %v", err)
 		}
 		time.Sleep(10 * time.Second)
+		synctest.Wait() // for the barrier of a tick at this instant, which still fails
 		w.set(func() {
 			if len(w.revoked) > 0 {
 				t.Errorf("revoked on old authority: %v", w.revoked)
