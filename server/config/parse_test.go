@@ -259,6 +259,10 @@ func TestStartsAsEtcd(t *testing.T) {
 			if s.file == "" && !strings.Contains(s.args, "listen-peer-urls") {
 				args = append([]string{"--listen-peer-urls=http://127.0.0.1:0"}, args...)
 			}
+			if s.file == "" && !strings.Contains(strings.ToLower(s.args+strings.Join(s.env, " ")), "client") {
+				const free = "http://127.0.0.1:0" // the default port may be in use
+				args = append([]string{"--listen-client-urls=" + free, "--advertise-client-urls=" + free}, args...)
+			}
 			if s.file != "" {
 				if err := os.WriteFile(filepath.Join(dir, "config.yaml"), []byte(s.file), 0o600); err != nil {
 					t.Fatal(err)
