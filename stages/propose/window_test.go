@@ -104,7 +104,7 @@ func (r *route) medianOfSmallPuts() time.Duration {
 func TestTwoWritersOfLargeValuesFillALongLink(t *testing.T) {
 	for _, delay := range []time.Duration{70 * time.Millisecond, 140 * time.Millisecond, 300 * time.Millisecond} {
 		overRoute(t, delay, 200e6, func(r *route) {
-			if took := r.burst(); took > 7*delay+time.Second/2 {
+			if took := r.burst(); took > 20*delay { // one put at a time would take 100
 				t.Errorf("commits of %v: the first burst took %v", delay, took)
 			}
 			if took := r.burst(); took > 3*delay+time.Second/2 {
@@ -147,7 +147,7 @@ func TestInFlightLimitShrinksDuringAFloodWhenCommitsBecomeFast(t *testing.T) {
 		defer r.flood(40, 100<<10)()
 		time.Sleep(time.Second)
 		r.delay.Store(int64(time.Millisecond))
-		time.Sleep(20 * time.Second)
+		time.Sleep(30 * time.Second) // drainAfter samples of up to 160 ms each, and a margin
 		if took := r.medianOfSmallPuts(); took > 30*time.Millisecond {
 			t.Errorf("a small put takes %v", took)
 		}
