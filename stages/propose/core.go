@@ -189,6 +189,9 @@ func (c *core) crowded(batch int64, r *request) bool {
 // The backlog cannot do that on a follower, where it omits forwarded proposals until the leader has sent them back.
 func (c *core) room(r *request) int64 {
 	limit := c.window.bytes(c.limits)
+	if c.window.draining(c.limits) { // a flood's queued requests can all be one client's, which then looks alone
+		return limit
+	}
 	if int64(r.bytes()) <= c.limits.FlightBytes/smallPart && c.clients.Begins() {
 		limit += c.limits.FlightBytes
 	}

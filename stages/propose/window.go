@@ -45,11 +45,16 @@ func (w *window) bytes(l *Limits) int64 {
 	if l.FlightBytes != flightBytes || w.latency <= windowLatency {
 		return l.FlightBytes
 	}
-	if w.heavy == drainAfter {
+	if w.draining(l) {
 		return 1
 	}
 	extra := int64((w.latency - windowLatency).Seconds() * windowRate)
 	return max(flightBytes, min(flightBytes+extra, windowBytesMax, l.UncommittedBytes))
+}
+
+// draining reports whether the window is closed, so that one request can be timed alone.
+func (w *window) draining(l *Limits) bool {
+	return w.heavy == drainAfter && l.FlightBytes == flightBytes && w.latency > windowLatency
 }
 
 // handed notes that a request was given to raft. inflight includes it.
