@@ -77,6 +77,8 @@ func withVoters(t *testing.T, test func(w *world, revision int64)) {
 		w.valueBytes, w.main = 20, w.newCluster(3, nil)
 		for _, m := range w.main.members {
 			m.learner = false
+		}
+		for _, m := range w.main.members {
 			m.start()
 		}
 		w.advance(time.Minute)
