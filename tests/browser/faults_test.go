@@ -405,7 +405,19 @@ func stallWatcher(t *testing.T, l *lab) func() {
 
 func securePeer(t *testing.T, l *lab) func() {
 	secure := strings.Replace(l.last.Peer, "http:", "https:", 1)
-	undo := l.restart(t, "--listen-peer-urls="+secure, "--initial-advertise-peer-urls="+secure)
+	var undo func()
+	// A member that misses too much during its restart needs a snapshot, which cannot reach it. It then serves nothing.
+	testkit.Wait{Limit: 3 * patience, Pause: time.Second, Attempt: patience}.Until(t, func(context.Context) error {
+		l.awaitApplied(t)
+		undo = l.restart(t, "--listen-peer-urls="+secure, "--initial-advertise-peer-urls="+secure)
+		attempt, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		_, err := l.last.Status(attempt)
+		if err != nil {
+			undo()
+		}
+		return err
+	})
 	testkit.Wait{Limit: patience, Pause: 50 * time.Millisecond}.Log(t, l.last, "does not listen at its stored peer URL", 1)
 	return undo
 }
