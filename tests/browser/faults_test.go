@@ -413,6 +413,10 @@ func securePeer(t *testing.T, l *lab) func() {
 		attempt, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		_, err := l.last.Status(attempt)
+		for err != nil && attempt.Err() == nil {
+			time.Sleep(100 * time.Millisecond)
+			_, err = l.last.Status(attempt)
+		}
 		if err != nil {
 			undo()
 		}
