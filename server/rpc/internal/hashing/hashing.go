@@ -11,8 +11,9 @@ import (
 
 // Queue runs hashes in the order of their arrival. It is safe for concurrent use.
 type Queue struct {
-	slots *semaphore.Weighted
-	took  atomic.Int64 // by the last successful hash, in nanoseconds
+	slots   *semaphore.Weighted
+	took    atomic.Int64 // by the last successful hash, in nanoseconds
+	waiting atomic.Int64
 }
 
 // NewQueue returns a Queue that runs up to n hashes at once.
@@ -21,17 +22,19 @@ func NewQueue(n int) *Queue { return &Queue{slots: semaphore.NewWeighted(int64(n
 // Run waits for a slot and calls hash.
 //
 // Under overload, the head of the queue is always about to time out, and hashing for it would admit nobody. A call that
-// has waited is therefore dropped unless it has time for the hash, and as much again for the rest of its request.
+// has waited therefore gives way to those behind it, unless it has time for the hash and half as much again.
 func (q *Queue) Run(ctx context.Context, hash func() error) error {
-	waited := !q.slots.TryAcquire(1)
-	if waited {
-		if err := q.slots.Acquire(ctx, 1); err != nil {
+	contended := false
+	if !q.slots.TryAcquire(1) {
+		q.waiting.Add(1)
+		err := q.slots.Acquire(ctx, 1)
+		if contended = q.waiting.Add(-1) > 0; err != nil {
 			return err
 		}
 	}
 	defer q.slots.Release(1)
 	began := time.Now()
-	if deadline, ok := ctx.Deadline(); ok && waited && deadline.Sub(began) < 2*time.Duration(q.took.Load()) {
+	if deadline, ok := ctx.Deadline(); ok && contended && deadline.Sub(began) < time.Duration(q.took.Load())*3/2 {
 		return context.DeadlineExceeded
 	}
 	if err := hash(); err != nil { // it may have failed before hashing

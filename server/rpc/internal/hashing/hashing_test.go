@@ -59,3 +59,18 @@ func TestShortDeadlineIsMetWithoutAQueue(t *testing.T) {
 		}
 	})
 }
+
+func TestFewLoginsThatAllFitTheirDeadlineSucceed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := NewQueue(1)
+		var all sync.WaitGroup
+		for range 3 {
+			all.Go(func() {
+				if !login(t.Context(), q, 3*hashTime+20*time.Millisecond) {
+					t.Error("a login has failed")
+				}
+			})
+		}
+		all.Wait()
+	})
+}
