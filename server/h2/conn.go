@@ -51,6 +51,7 @@ type conn struct {
 	peer   peer.Peer
 	web    http.Handler // see Conn.Web
 	opened time.Time
+	client string // see Diverter; set during the handshake
 
 	// Owned by the reader.
 	in       input
@@ -76,6 +77,8 @@ type conn struct {
 	aborted  bool // the socket is closed
 	hushed   bool // all is written that will be
 	recvLeft int  // of the connection's window, for the client
+
+	startedID uint32 // the latest call whose handler has started, or waits for the request budget
 
 	window        int64 // for what is sent
 	initialWindow int64 // of new calls, for what is sent
@@ -127,7 +130,7 @@ func (c *conn) announce() {
 
 // run serves the connection until it ends.
 func (c *conn) run() {
-	err := c.greet()
+	err := c.handshake()
 	for err == nil {
 		err = c.readFrame()
 	}
@@ -251,7 +254,9 @@ func (c *conn) drain() {
 // it had yet to deliver is lost. mu is held.
 func (c *conn) hush() {
 	c.hushed = true
-	c.leave.Stop()
+	if c.leave != nil {
+		c.leave.Stop()
+	}
 	c.leave = time.AfterFunc(farewell, c.abort)
 	if half, ok := c.plain.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
 		go c.abort()

@@ -279,7 +279,7 @@ func (c *conn) endRequest(s *stream) {
 
 // begin gives a unary call that is due to a worker. mu is held, and released.
 func (c *conn) begin(s *stream) {
-	due := s.due && (c.srv.cfg.Incoming == nil || c.srv.cfg.Incoming.admit(s))
+	due := s.due && !c.diverted(s) && (c.srv.cfg.Incoming == nil || c.srv.cfg.Incoming.admit(s))
 	if due {
 		s.due, s.running = false, true
 		c.running++

@@ -193,6 +193,9 @@ func (c *conn) open(b *headerBlock) error {
 	if b.ended {
 		c.endRequest(s)
 	}
+	if (m.unary == nil || s.due) && c.diverted(s) {
+		return nil
+	}
 	if m.unary == nil {
 		s.running = true
 		go s.serveStream()

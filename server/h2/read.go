@@ -133,6 +133,7 @@ func (c *conn) settings(h frameHeader, p []byte) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.identify(p)
 	for ; len(p) > 0; p = p[6:] {
 		if err := c.setting(http2.SettingID(binary.BigEndian.Uint16(p)), binary.BigEndian.Uint32(p[2:])); err != nil {
 			return err

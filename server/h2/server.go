@@ -30,14 +30,15 @@ type Config struct {
 	WorkersIdle     int           // goroutines that are kept for the next unary calls
 	KeepAlive       KeepAlive
 	Incoming        *RequestBudget // nil: no limit
+	Diverter        Diverter       // may be nil
 
 	// Settled names the unary methods ("/service/method") whose handlers keep nothing of their context once they
 	// have returned, nor of what they got from it, such as its Done channel: the next call gets the same one.
 	Settled []string
 	// Requests are those that the writing of large answers gives way to; nil for none.
 	Requests *courtesy.Requests
-	// Ended is told why the server ends a connection, unless it is stopping. reason is "protocol", "keepalive" or
-	// "stalled". It may be nil.
+	// Ended is told why the server ends a connection, unless it is stopping. reason is "protocol", "keepalive",
+	// "stalled" or "diverted". It may be nil.
 	Ended func(client net.Addr, reason, detail string)
 }
 

@@ -32,7 +32,7 @@ func (c *conn) openWeb(b *headerBlock, r *request) {
 	if b.ended {
 		c.endRequest(s)
 	}
-	s.running = true
+	s.running, c.startedID = true, s.id
 	go s.serveWeb(r.method, r.path, b.ended)
 }
 

@@ -69,6 +69,9 @@ type Config struct {
 	LearnerServesReads bool
 	// Ready is closed once the member has published itself. Until then, calls that need a quorum wait. nil means ready.
 	Ready <-chan struct{}
+	// ServedElsewhere reports whether there is evidence that other members serve. It must not block. If it is set, a
+	// member that cannot serve diverts clients with GOAWAY.
+	ServedElsewhere func() bool
 	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
 	RecheckWatches bool
 

@@ -34,7 +34,7 @@ const (
 // admit makes the checks that every RPC passes, in the order of client-api.md 2.1. c is the request of a hot
 // call, else nil. hasLeader is whether the client insists on a leader.
 func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call) (hasLeader bool, err error) {
-	if keepingUp(s.m, m, c).Err() != nil {
+	if keepingUp(s.m, m).Err() != nil && (!serializable(c) || s.servedElsewhere()) {
 		return false, failover.OutOfSpace.Refusal(m.fence == fenceRetried)
 	}
 	if err := s.awaitReady(ctx, m, c); err != nil {
@@ -101,7 +101,7 @@ func (s *Server) unary(
 	if err == nil {
 		if m.waits {
 			var done func()
-			ctx, done = failover.Follow(ctx, keepingUp(s.m, m, nil))
+			ctx, done = failover.Follow(ctx, keepingUp(s.m, m))
 			defer done()
 		}
 		resp, err = s.fence.serveUnary(ctx, m, req, handler)
@@ -204,7 +204,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 			var done func()
 			counted.ctx, done = s.fence.follow(counted.ctx)
 			defer done()
-			counted.ctx, done = failover.Follow(counted.ctx, keepingUp(s.m, m, nil))
+			counted.ctx, done = failover.Follow(counted.ctx, keepingUp(s.m, m))
 			defer done()
 		}
 		if hasLeader {

@@ -22,7 +22,7 @@ func (s *Server) newTransport() *transport.Server {
 		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready,
-		Incoming: s.requestBudget(), Registry: cfg.Metrics.Registry(),
+		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
 		StreamsMax:        cfg.StreamsMax,

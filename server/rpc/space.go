@@ -8,10 +8,10 @@ type spaceLimited interface {
 	KeepingUp() context.Context
 }
 
-// keepingUp returns a context that ends when calls of m must go to another member. c is nil unless the call is hot.
-func keepingUp(member Member, m *method, c *call) context.Context {
+// keepingUp returns a context that ends when calls of m must go to another member.
+func keepingUp(member Member, m *method) context.Context {
 	limited, ok := member.(spaceLimited)
-	if !ok || m.fence == fenceDiagnostic || m.fence == fenceLocal || c != nil && needsNoQuorum(m, c) {
+	if !ok || m.fence == fenceDiagnostic || m.fence == fenceLocal {
 		return context.Background()
 	}
 	return limited.KeepingUp()

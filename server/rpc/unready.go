@@ -9,7 +9,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/server/h2"
 	"sluice/server/rpc/internal/failover"
@@ -47,37 +46,70 @@ func (s *Server) isReady() bool {
 	}
 }
 
-// needsNoQuorum reports whether a call can be answered from the member's own state. c is nil unless the call is hot.
-func needsNoQuorum(m *method, c *call) bool {
-	switch m.name {
-	case pb.KV_Range_FullMethodName:
-		return c != nil && c.rng.Serializable
-	case pb.KV_Txn_FullMethodName:
-		if c == nil {
-			return false
-		}
+func (s *Server) servedElsewhere() bool {
+	return s.cfg.ServedElsewhere != nil && s.cfg.ServedElsewhere()
+}
+
+// serializable reports whether c is a serializable read. c is nil unless the call is hot.
+func serializable(c *call) bool {
+	if c != nil && c.kind == callTxn {
 		only, serializable := readOnly(&c.txn)
 		return only && serializable
-	case pb.KV_RangeStream_FullMethodName, pb.Cluster_MemberList_FullMethodName: // linearizable ones wait in a barrier
-		return true
-	case pb.Maintenance_Status_FullMethodName, pb.Maintenance_Hash_FullMethodName, pb.Maintenance_HashKV_FullMethodName,
-		pb.Maintenance_Snapshot_FullMethodName, pb.Maintenance_Defragment_FullMethodName,
-		pb.Auth_Authenticate_FullMethodName,
-		healthpb.Health_Check_FullMethodName, healthpb.Health_Watch_FullMethodName, healthpb.Health_List_FullMethodName:
-		return true
 	}
-	return false
+	return c != nil && c.kind == callRange && c.rng.Serializable
+}
+
+// servesUnready reports whether a member that is not ready serves a call from its own state. Reads are served only if
+// no other member is known to have newer data.
+func (s *Server) servesUnready(m *method, serializable bool) bool {
+	switch m.name {
+	case pb.KV_RangeStream_FullMethodName, pb.Cluster_MemberList_FullMethodName: // linearizable ones wait in a barrier
+		return !s.servedElsewhere()
+	case pb.Auth_Authenticate_FullMethodName:
+		return true
+	case pb.Maintenance_MoveLeader_FullMethodName:
+		return false
+	}
+	return m.fence == fenceDiagnostic || m.fence == fenceLocal || serializable && !s.servedElsewhere()
+}
+
+// diverter returns what sends clients away while this member cannot serve them, or nil.
+func (s *Server) diverter() h2.Diverter {
+	if s.cfg.ServedElsewhere == nil {
+		return nil
+	}
+	ordinary := &method{fence: fenceWrite}
+	return &failover.Diverter{
+		ServedElsewhere: s.cfg.ServedElsewhere,
+		Impaired:        func() bool { return s.diversion(ordinary, false) != nil },
+		Refusal:         func(name string, serializable bool) error { return s.diversion(s.methods[name], serializable) },
+	}
+}
+
+// diversion returns the reason for which a call belongs on another member, or nil. That includes a login if the token
+// would be valid only here.
+func (s *Server) diversion(m *method, serializable bool) error {
+	switch {
+	case s.fence.blocks(m) && m.fence != fenceLocal:
+		return errFenced
+	case keepingUp(s.m, m).Err() != nil && (!serializable || s.servedElsewhere()):
+		return failover.OutOfSpace.Err()
+	case s.isReady():
+		return nil
+	case !s.servesUnready(m, serializable), m.name == pb.Auth_Authenticate_FullMethodName && s.servedElsewhere():
+		return failover.NoQuorum.Err()
+	}
+	return nil
 }
 
 // awaitReady holds a call that needs a quorum for a short time, and then sends it to another member. A fenced member
-// holds nothing, because admit refuses the call anyway.
+// holds nothing, because admit refuses the call anyway. Neither does one that the others serve without.
 func (s *Server) awaitReady(ctx context.Context, m *method, c *call) error {
-	if s.isReady() || needsNoQuorum(m, c) || s.fence.blocks(m) {
+	if s.isReady() || s.servesUnready(m, serializable(c)) || s.fence.blocks(m) {
 		return nil
 	}
-	v, _ := h2.Incoming(ctx, rpctypes.MetadataRequireLeaderKey)
-	if v == rpctypes.MetadataHasLeader && s.m.Leader() == 0 {
-		return rpctypes.ErrGRPCNoLeader
+	if s.servedElsewhere() && s.m.Leader() == 0 {
+		return failover.NoQuorum.Refusal(m.fence == fenceRetried)
 	}
 	bytes := int64(heldCallBytes)
 	if c != nil {

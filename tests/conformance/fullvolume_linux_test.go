@@ -143,9 +143,18 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 	if err := full.Spawn(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := connect(t, full).Get(ctx, "k", clientv3.WithSerializable()); err != nil {
-		t.Fatalf("serializable read after a restart: %v\n%s", err, full.Log())
+	if _, err := connect(t, full).Status(ctx, full.Client); err != nil {
+		t.Fatalf("status after a restart: %v\n%s", err, full.Log())
 	}
+	awaitSuccess(t, func(ctx context.Context) error {
+		for range 6 {
+			r, err := all.Get(ctx, "last", clientv3.WithSerializable())
+			if err != nil || len(r.Kvs) == 0 {
+				return fmt.Errorf("a serializable read was not sent to a member that has the key: %v", err)
+			}
+		}
+		return nil
+	})
 	putAndGet(ctx, t, all, "beside a restarted member without room")
 	freeAgain(t, dir)
 	if err := c.Await(ctx); err != nil {

@@ -198,8 +198,10 @@ func checkNotReady(ctx context.Context, t *testing.T, d *process.Daemon, c *clie
 	if got := grpcHealth(ctx, t, c); got != healthpb.HealthCheckResponse_NOT_SERVING {
 		t.Errorf("gRPC health is %v", got)
 	}
-	if _, err := c.Put(clientv3.WithRequireLeader(ctx), "k", "w"); !errors.Is(err, rpctypes.ErrNoLeader) {
-		t.Errorf("a write that requires a leader: %v", err)
+	brief, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), 300*time.Millisecond)
+	defer cancel()
+	if _, err := c.Put(brief, "k", "w"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("a write that requires a leader was not repeated until its deadline: %v", err)
 	}
 	if strings.Contains(d.Log(), readyLine) {
 		t.Error("the log says that the member is ready")

@@ -24,6 +24,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/compactor"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/elsewhere"
 	"sluice/server/internal/daemon/savedsettings"
 	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/memory"
@@ -67,6 +68,7 @@ type Daemon struct {
 	dialTLS        *tlsconfig.Dialer // for connections to peers
 	transport      *peer.Transport   // the raft connections, served on the peer URLs
 	peerClient     *peerClient
+	others         *elsewhere.Probe
 	metricsServers []*httpServer
 	settings       *settings.Registry
 	saved          *savedsettings.File
@@ -173,6 +175,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 // catches up accepts no connections, so that clients keep using the others.
 func (d *Daemon) startClients(ctx context.Context) {
 	ctx, d.cancelClients = context.WithCancel(ctx)
+	d.tasks.Go(func() { d.others.Run(ctx, d.member.Ready()) })
 	d.tasks.Go(func() {
 		select {
 		case <-d.serving:

@@ -79,7 +79,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		services.ReadCeilingBytes = d.memory.ResponseBytes
 		services.Writes = writes.Limit(d.memory.RunningWritesBytes)
 	}
-	services.Ready = d.member.Ready()
+	d.others = d.newOthersProbe()
+	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
 	d.pipeline = d.newPipeline()

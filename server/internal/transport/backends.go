@@ -147,7 +147,7 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 	}
 	g := h2.New(h2.Config{
 		Codec: s.cfg.Codec, Unary: s.cfg.Unary, Stream: s.cfg.Stream, Buffers: s.cfg.Buffers,
-		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming,
+		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming, Diverter: s.cfg.Diverter,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests,
 		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record,

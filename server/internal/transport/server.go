@@ -47,6 +47,7 @@ type Config struct {
 	KeepAliveInterval, KeepAliveTimeout time.Duration
 
 	Incoming *h2.RequestBudget // of the native transport
+	Diverter h2.Diverter       // likewise; may be nil
 
 	// Ready delays the readiness messages in the log until it is closed. nil means no delay.
 	Ready <-chan struct{}

@@ -1,7 +1,8 @@
 // Package failover sends clients to another member when this one is running but cannot serve them.
 //
 // An etcd member in such a state has exited or accepts no connections, so clients avoid it. A Sluice member stays
-// reachable for diagnosis. It must therefore respond with errors after which clientv3 tries its next endpoint.
+// reachable for diagnosis. It therefore responds with errors after which clientv3 tries its next endpoint, and sends
+// other gRPC clients away with a Diverter.
 package failover
 
 import (

@@ -1,0 +1,44 @@
+package daemon
+
+import (
+	"crypto/tls"
+
+	"sluice/server/internal/daemon/elsewhere"
+	"sluice/server/internal/tlsconfig"
+)
+
+// newOthersProbe returns the probe of the other members' client URLs.
+func (d *Daemon) newOthersProbe() *elsewhere.Probe {
+	return &elsewhere.Probe{Interval: d.cfg.Election, TLS: d.clientDialTLS, URLs: func() (urls []string) {
+		for _, m := range d.member.Tables().Members.List() {
+			if m.ID != d.member.MemberID() {
+				urls = append(urls, m.ClientURLs...)
+			}
+		}
+		return urls
+	}}
+}
+
+// clientDialTLS returns the configuration for dialing a client URL with this member's own certificate.
+func (d *Daemon) clientDialTLS() *tls.Config {
+	o, err := tlsOptions(d.cfg, d.cfg.ClientTLS)
+	if err != nil {
+		return nil
+	}
+	o.CRLFile, o.AllowedCNs, o.AllowedHostnames = "", nil, nil // these select clients
+	if t := d.cfg.ClientTLS; t.ClientCertFile != "" {
+		o.CertFile, o.KeyFile = t.ClientCertFile, t.ClientKeyFile
+	}
+	config, err := tlsconfig.Client(o, d.cfg.ClientAutoTLS && o.TrustedCAFile == "")
+	if err != nil {
+		return nil // the defaults; the listener reports unusable files
+	}
+	return config
+}
+
+// servedElsewhere reports whether there is evidence that other members serve clients: this one is connected to a
+// leader, or has found a member that is ready.
+func (d *Daemon) servedElsewhere() bool {
+	leader := d.member.Leader()
+	return leader != 0 && leader != d.member.MemberID() && !d.member.ActiveSince(leader).IsZero() || d.others.Serving()
+}

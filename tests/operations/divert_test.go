@@ -1,0 +1,95 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// dialBalanced returns a plain gRPC client of all members, which repeats no call itself.
+func dialBalanced(t *testing.T, c *process.Cluster, policy string) pb.KVClient {
+	t.Helper()
+	var state resolver.State
+	for _, url := range c.Endpoints() {
+		state.Addresses = append(state.Addresses, resolver.Address{Addr: strings.TrimPrefix(url, "http://")})
+	}
+	members := manual.NewBuilderWithScheme("members")
+	members.InitialState(state)
+	conn, err := grpc.NewClient("members:///", grpc.WithResolvers(members),
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithDefaultServiceConfig(fmt.Sprintf(`{"loadBalancingConfig": [{%q: {}}]}`, policy)))
+	testkit.Check(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	return pb.NewKVClient(conn)
+}
+
+func TestMemberThatCannotJoinFailsNoCallOfClientsWithOtherEndpoints(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Links: true})
+	cut := c.Members[0]
+	testkit.Check(t, cut.Stop())
+	c.Links.Isolate(cut.Name)
+	id, err := c.ID(ctx, cut)
+	testkit.Check(t, err)
+	c.Links.Name(id, cut.Name)
+	testkit.Check(t, cut.Spawn())
+	wait := testkit.Wait{Limit: time.Minute, Pause: 50 * time.Millisecond}
+	wait.Log(t, cut, "no quorum since the restart", 1)
+	alone := pb.NewKVClient(testkit.Connect(t, cut).ActiveConnection())
+	stale := &pb.RangeRequest{Key: []byte("k"), Serializable: true}
+	wait.Until(t, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
+		defer cancel()
+		if _, err := alone.Range(ctx, stale); err == nil {
+			return fmt.Errorf("%s has not noticed that the others serve", cut.Name)
+		}
+		return nil
+	})
+
+	for _, policy := range []string{"pick_first", "round_robin"} {
+		kv := dialBalanced(t, c, policy)
+		for i := range 30 {
+			if _, err := kv.Put(ctx, &pb.PutRequest{Key: []byte("k")}); err != nil {
+				t.Fatalf("%s: put %d: %v", policy, i, err)
+			}
+			if _, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("k")}); err != nil {
+				t.Fatalf("%s: get %d: %v", policy, i, err)
+			}
+		}
+	}
+	all := testkit.Connect(t, c)
+	for range 12 {
+		_, err := all.Put(clientv3.WithRequireLeader(ctx), "k", "v")
+		testkit.Check(t, err)
+	}
+	for range 12 {
+		if r, err := all.Get(ctx, "k", clientv3.WithSerializable()); err != nil || len(r.Kvs) == 0 {
+			t.Fatalf("serializable read: %v, %v", r, err)
+		}
+	}
+	if _, err := all.Status(ctx, cut.Client); err != nil {
+		t.Errorf("status: %v", err)
+	}
+	wait.Log(t, cut, `"reason":"diverted"`, 1)
+
+	c.Members[1].Kill()
+	c.Members[2].Kill()
+	wait.Until(t, func(ctx context.Context) error { // without a quorum anywhere, its data can be read again
+		_, err := alone.Range(ctx, stale)
+		return err
+	})
+}
