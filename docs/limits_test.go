@@ -47,9 +47,6 @@ var limitTests = map[string][]string{
 	"Live keys and bytes under a prefix": {
 		"tests/operations.PrefixQuotaStopsAFloodWithinItsBound",
 	},
-	"JSON requests of 256 KiB or more": {
-		"server/web.LargeBodiesTakeTurns", "server/web.LargeWebsocketRequestWaitsForOtherLargeRequests",
-	},
 	"Rules for users and prefixes": {"runtime/shares.AtMost64Rules"},
 	"How far a follower can lag": {
 		"stages/replicate.FollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries", "stages/replicate.PastIsBounded",

@@ -3,12 +3,14 @@ package web
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,15 +46,13 @@ func rangeByPost(conn net.Conn) (io.Reader, error) {
 	return resp.Body, nil
 }
 
-func rangeByWebsocket(conn net.Conn) (io.Reader, error) { return paddedRangeByWebsocket(conn, 0) }
-
-func paddedRangeByWebsocket(conn net.Conn, padding int) (io.Reader, error) {
+func rangeByWebsocket(conn net.Conn) (io.Reader, error) {
 	dialer := websocket.Dialer{NetDial: func(string, string) (net.Conn, error) { return conn, nil }}
 	ws, _, err := dialer.Dial("ws://h/v3/kv/range", nil)
 	if err != nil {
 		return nil, err
 	}
-	if err := ws.WriteMessage(websocket.TextMessage, []byte("{}"+strings.Repeat(" ", padding))); err != nil {
+	if err := ws.WriteMessage(websocket.TextMessage, []byte("{}")); err != nil {
 		return nil, err
 	}
 	_, body, err := ws.NextReader()
@@ -84,7 +84,7 @@ func TestUnreadJSONResponseIsAbandoned(t *testing.T) {
 		for pause, complete := range map[time.Duration]bool{29 * time.Second: true, 31 * time.Second: false} {
 			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) {
-					conn, _ := dialGateway(t)
+					conn := dialGateway(t)
 					body, err := request(conn)
 					if err != nil {
 						t.Fatal(err)
@@ -103,34 +103,38 @@ func TestUnreadJSONResponseIsAbandoned(t *testing.T) {
 	}
 }
 
-func TestLargeWebsocketRequestWaitsForOtherLargeRequests(t *testing.T) {
-	for padding, waits := range map[int]bool{largeBodyBytes - 10: false, largeBodyBytes: true} {
-		bubble.Test(t, func(t *testing.T) {
-			conn, g := dialGateway(t)
-			for range cap(g.large) {
-				g.large <- struct{}{}
-			}
-			result := make(chan error, 1)
-			go func() {
-				_, err := paddedRangeByWebsocket(conn, padding)
-				result <- err
-			}()
-			if synctest.Wait(); (len(result) == 0) != waits {
-				t.Errorf("%d bytes: want the request to wait: %t", padding, waits)
-			}
-			<-g.large
-			if err := errors.Join(<-result, conn.Close()); err != nil {
-				t.Fatal(err)
-			}
-			if synctest.Wait(); len(g.large) != cap(g.large)-1 {
-				t.Errorf("%d bytes: the request did not release its slot", padding)
-			}
-		})
-	}
+// waitingRanges holds every call until its context ends, like a campaign.
+type waitingRanges struct {
+	grpc.ClientConnInterface
+	calls atomic.Int64
+}
+
+func (w *waitingRanges) Invoke(ctx context.Context, _ string, _, _ any, _ ...grpc.CallOption) error {
+	w.calls.Add(1)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestLargeRequestsThatWaitHoldUpNoOthers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var member waitingRanges
+		g, err := NewGateway(t.Context(), GatewayConfig{Conn: &member, Logger: zap.NewNop(), BodyBytesMax: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		body, calls := `{"key": "`+strings.Repeat("a", 300<<10)+`"}`, runtime.GOMAXPROCS(0)+1
+		for range calls {
+			request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v3/kv/range", strings.NewReader(body))
+			go g.ServeHTTP(httptest.NewRecorder(), request)
+		}
+		if synctest.Wait(); member.calls.Load() != int64(calls) {
+			t.Errorf("%d of %d calls have reached the member", member.calls.Load(), calls)
+		}
+	})
 }
 
 // dialGateway returns an unbuffered connection to a gateway in front of largeRanges.
-func dialGateway(t *testing.T) (net.Conn, *gateway) {
+func dialGateway(t *testing.T) net.Conn {
 	g, err := NewGateway(t.Context(), GatewayConfig{Conn: largeRanges{}, Logger: zap.NewNop(), BodyBytesMax: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
@@ -140,5 +144,5 @@ func dialGateway(t *testing.T) (net.Conn, *gateway) {
 	client, accepted := net.Pipe()
 	l.conns <- accepted
 	t.Cleanup(func() { _, _ = client.Close(), server.Close() })
-	return client, g.(*gateway)
+	return client
 }

@@ -51,12 +51,6 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	}
 	// A call that does not stream reads its body to the end: that is after one message.
 	single := !slices.Contains(streamPaths(), r.URL.Path)
-	if single {
-		limited := &admittedBody{boundedBody: boundedBody{ReadCloser: body}}
-		limited.admit = func() (func(), bool) { return g.admit(ctx, &limited.boundedBody) }
-		defer limited.release()
-		call.Body = limited
-	}
 	read := make(chan struct{})
 	go func() {
 		defer close(read)
@@ -69,30 +63,6 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	body.Close()
 	conn.Close()
 	<-read
-}
-
-// admittedBody makes a large request wait as it would in a POST. It waits in the first Read, so that an unknown path
-// is reported before the client has sent a message.
-type admittedBody struct {
-	boundedBody
-	admit func() (done func(), admitted bool)
-	done  func() // nil until admitted
-}
-
-func (b *admittedBody) Read(p []byte) (int, error) {
-	if b.done == nil {
-		var admitted bool
-		if b.done, admitted = b.admit(); !admitted {
-			return 0, context.Canceled
-		}
-	}
-	return b.boundedBody.Read(p)
-}
-
-func (b *admittedBody) release() {
-	if b.done != nil {
-		b.done()
-	}
 }
 
 // copyMessages writes each text message of conn to body, until the client leaves or nobody reads. With
