@@ -44,7 +44,7 @@ type Config struct {
 	Logger    *zap.Logger
 	Metrics   *tracing.PeerMetrics
 
-	// ControlBatches (256) and ControlBytesMax (16 MiB) limit what waits for one peer in the lane of all that is
+	// ControlBatches (256) and ControlBytesMax (80 MiB) limit what waits for one peer in the lane of all that is
 	// not MsgApp, LogBatches (256) and LogBytesMax (64 MiB) in that of MsgApp. A batch is what one Send brought.
 	ControlBatches, LogBatches   int
 	ControlBytesMax, LogBytesMax int64
@@ -97,7 +97,7 @@ func (c Config) withDefaults() Config {
 		c.LogBatches = 256
 	}
 	if c.ControlBytesMax == 0 {
-		c.ControlBytesMax = 16 << 20
+		c.ControlBytesMax = 80 << 20 // above the 64 MiB of proposals that a follower may have in flight
 	}
 	if c.LogBytesMax == 0 {
 		c.LogBytesMax = 64 << 20

@@ -18,22 +18,20 @@ type batch struct {
 }
 
 // lane is the queue of one kind of messages to one peer. Send puts batches in, the lane's goroutine takes them
-// out. When it is full, the lane of control messages lets a batch join the last one that waits, within joinedMax
+// out. When it is full, it lets a batch join the last one that waits, within joinedMax
 // and joinedBytes: its capacity then bounds how many writes wait, and a small one loses no message that a large
 // one would keep.
 type lane struct {
-	box   *mailbox.Mailbox[*batch]
-	joins bool // fixed at New
+	box *mailbox.Mailbox[*batch]
 
 	mu   sync.Mutex // guards last and what it holds, until the lane's goroutine has taken it
 	last *batch     // the one that waits at the end, nil: none does
 }
 
-func newLane(name string, capacity int, bytesMax int64, joins bool) *lane {
+func newLane(name string, capacity int, bytesMax int64) *lane {
 	return &lane{
 		box: mailbox.NewSized(mailbox.Config{Name: name, Capacity: capacity, BytesMax: bytesMax},
 			func(b *batch) int { return b.bytes }),
-		joins: joins,
 	}
 }
 
@@ -56,7 +54,7 @@ func (l *lane) send(msgs []*raftpb.Message) (ok bool) {
 	defer l.mu.Unlock()
 	box := l.box.Sender(mailbox.Refuse)
 	var err error
-	if l.joins && l.last != nil && len(l.last.msgs)+len(msgs) <= joinedMax && l.last.bytes+b.bytes <= joinedBytes {
+	if l.last != nil && len(l.last.msgs)+len(msgs) <= joinedMax && l.last.bytes+b.bytes <= joinedBytes {
 		if err = box.TrySend(b); errors.Is(err, mailbox.ErrFull) { // a batch that joins is not rejected
 			l.last.msgs = append(l.last.msgs, msgs...)
 			l.last.bytes += b.bytes

@@ -58,8 +58,8 @@ func newPeer(t *Transport, m Member, remote bool) *peer {
 		log:   t.log.With(zap.String("local-member-id", hex(t.cfg.Local)), zap.String("remote-peer-id", name)),
 	}
 	p.turn <- struct{}{}
-	p.lanes[messages] = newLane("peer-"+name+"-control", int(t.controlRoom.Load()), t.cfg.ControlBytesMax, true)
-	p.lanes[app] = newLane("peer-"+name+"-log", int(t.logRoom.Load()), t.cfg.LogBytesMax, false)
+	p.lanes[messages] = newLane("peer-"+name+"-control", int(t.controlRoom.Load()), t.cfg.ControlBytesMax)
+	p.lanes[app] = newLane("peer-"+name+"-log", int(t.logRoom.Load()), t.cfg.LogBytesMax)
 	for i := range p.drained {
 		p.drained[i] = make(chan struct{})
 	}

@@ -34,7 +34,6 @@ const (
 	callSnapshot   = "snapshot"
 
 	snapshotStall   = 30 * time.Second // a write that takes longer breaks the transfer
-	snapshotAnswer  = 5 * time.Minute  // for the receiver to make the database durable
 	snapshotRetry   = 200 * time.Millisecond
 	snapshotBuffer  = 64 << 10
 	snapshotHeadMax = 64 << 20 // bytes of a MsgSnap
@@ -131,13 +130,16 @@ type outgoing struct {
 // an unreachable receiver only until the image is outdated, because the leader keeps the database and the log for it.
 func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 	offset, most := int64(0), int64(0)
-	deadline := time.Now().Add(tr.p.t.cfg.SnapshotKeep)
-	for {
+	var deadline time.Time
+	for advanced := true; ; {
 		err := tr.post(ctx, offset)
 		if err == nil || errors.Is(err, errRefusal) || errors.Is(err, errMismatch) || errors.Is(err, errBarred) {
 			return err
 		}
 		log.Warn("the transfer of a database snapshot broke", zap.Int64("size", tr.size), zap.Error(err))
+		if advanced { // however long this attempt took
+			deadline = time.Now().Add(tr.p.t.cfg.SnapshotKeep)
+		}
 		for {
 			if !sleep(ctx, snapshotRetry) {
 				return context.Cause(ctx)
@@ -148,12 +150,15 @@ func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 			if !tr.available() {
 				return errors.Join(errNoImage, err)
 			}
-			if time.Now().After(deadline) || !tr.p.sluice.Load() {
+			if !tr.p.sluice.Load() {
 				return err
 			}
 			st, askErr := tr.ask(ctx)
 			if st.Done {
 				return nil // only the answer was lost
+			}
+			if st.Received <= most && time.Now().After(deadline) {
+				return err
 			}
 			if (askErr != nil || st.Received <= offset) && tr.outdated() {
 				return errors.Join(errOutdated, err)
@@ -164,9 +169,7 @@ func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 			offset = st.Received
 			break
 		}
-		if offset > most {
-			most, deadline = offset, time.Now().Add(tr.p.t.cfg.SnapshotKeep)
-		}
+		advanced, most = offset > most, max(most, offset)
 		if offset > 0 {
 			x := tr.p.meter.m
 			x.SnapshotResumed.WithLabelValues(tr.p.meter.id).Inc()
@@ -229,12 +232,8 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		err := tr.write(writer, r, offset)
-		writer.CloseWithError(err) // nil ends the body
-		if err == nil {
-			timer := time.AfterFunc(snapshotAnswer, func() { cancel(fmt.Errorf("no response in %v", snapshotAnswer)) })
-			context.AfterFunc(ctx, func() { timer.Stop() })
-		}
+		// The response has no deadline, because the receiver first syncs and verifies the database.
+		writer.CloseWithError(tr.write(writer, r, offset)) // nil ends the body
 	}()
 	resp, err := tr.p.t.bulk.Do(r)
 	reader.CloseWithError(errStreamClosed) // an answer may come before the end of the body

@@ -221,6 +221,25 @@ func TestSnapshotGivenUp(t *testing.T) {
 	poll(t, "end of the transfer", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.transfers) == 0 })
 }
 
+func TestTransferThatRanLongerThanSnapshotKeepIsResumed(t *testing.T) {
+	const keep = 2 * time.Second
+	short := func(c *Config, _ *httptest.Server) { c.SnapshotKeep = keep }
+	a, b := newNode(t, 0xa, short), newNode(t, 0xb, short)
+	way := newDoor(t, b.server.Listener.Addr().String())
+	a.SetMembership(Membership{Members: []Member{{ID: 0xb, URLs: []string{way.url()}}}})
+	b.SetMembership(Membership{Members: []Member{a.member()}})
+	connected(t, a, b)
+	a.files.hold(9, database(1, 4<<20))
+	slow := make(chan struct{})
+	way.mu.Lock()
+	way.held = slow
+	way.mu.Unlock()
+	time.AfterFunc(keep, func() { close(slow) })
+	way.cutAfter(2 << 20)
+	a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
+	a.inbox.event(t, "delivered snapshot", func(in Input) bool { return in.Snapshot == SnapshotDelivered })
+}
+
 func TestWithdrawnSnapshotIsNotResumed(t *testing.T) {
 	a, b := newNode(t, 0xa), newNode(t, 0xb)
 	way := newDoor(t, b.server.Listener.Addr().String())
