@@ -308,7 +308,7 @@ func TestUnrepairedMemberCausesNoBusyLoop(t *testing.T) {
 	for name, want := range map[string]struct {
 		alter     func(int64, *report)
 		roundsMax int
-	}{"differs": {changedValue, 3}, "abstains": {abstention, 15 * 5}} {
+	}{"differs": {changedValue, 3}, "abstains": {abstention, 16 * 5}} {
 		c := newCluster(3, 0)
 		m := c.members[2]
 		m.fence, m.alter = fence.Repaired, want.alter
@@ -369,5 +369,22 @@ func TestIntervalZeroTakesNoPart(t *testing.T) {
 	c.expectFenced(t)
 	if !m.status.mismatch {
 		t.Error("a requested pass did not report the mismatch")
+	}
+}
+
+func TestPassCompletesOnDisksThatCannotReadAWholeSliceInTime(t *testing.T) {
+	c := newCluster(3, testInterval)
+	for _, m := range c.members {
+		m.alter = func(_ int64, r *report) {
+			if r.Digest.Bytes > 3<<20 { // 150 reads a second
+				r.Abstained = "timeout"
+			}
+		}
+	}
+	c.run(testInterval + time.Minute)
+	for _, m := range c.members {
+		if !m.status.passAgreed {
+			t.Errorf("member %d: %+v after rounds at %v", m.id, m.status, c.starts)
+		}
 	}
 }

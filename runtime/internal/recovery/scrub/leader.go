@@ -69,12 +69,25 @@ func (c *core) begin(s *situation) {
 	}
 	if underway {
 		r.round.Start, r.attempts = c.last.Next, c.last.Attempts
+		r.round.Bytes = c.last.nextBytes(c.limits.SliceBytes)
 	}
 	c.running = r
 	for _, id := range r.invited {
 		announced := r.round
 		c.send(id, message{Verdict: c.last, Announce: &announced})
 	}
+}
+
+// nextBytes returns the size of the slice after this round, so that a slow disk gets slices that it can read in time.
+// A slice that is repeated after a mismatch keeps its size.
+func (v *verdict) nextBytes(most int64) int64 {
+	switch {
+	case slices.ContainsFunc(v.Reports, func(r report) bool { return r.Abstained != "" }):
+		return max(v.Round.Bytes/8, most/64, 1)
+	case v.Attempts > 0:
+		return v.Round.Bytes
+	}
+	return min(2*v.Round.Bytes, most)
 }
 
 // coordinate takes a participant's message.
