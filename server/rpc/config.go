@@ -1,6 +1,8 @@
 package rpc
 
 import (
+	"net"
+	"net/http"
 	"time"
 
 	"go.uber.org/zap"
@@ -72,6 +74,8 @@ type Config struct {
 	// ServedElsewhere reports whether there is evidence that other members serve. It must not block. If it is set, a
 	// member that cannot serve diverts clients with GOAWAY.
 	ServedElsewhere func() bool
+	// ConnState is the http.Server.ConnState of the client URLs. It may be nil.
+	ConnState func(net.Conn, http.ConnState)
 	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
 	RecheckWatches bool
 

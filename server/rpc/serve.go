@@ -21,7 +21,7 @@ func (s *Server) newTransport() *transport.Server {
 	return transport.New(transport.Config{
 		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
-		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready,
+		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready, ConnState: cfg.ConnState,
 		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,

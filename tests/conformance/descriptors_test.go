@@ -6,7 +6,6 @@ import (
 	"io"
 	"net"
 	"net/url"
-	"strings"
 	"testing"
 	"time"
 
@@ -41,11 +40,19 @@ func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
 		}
 	}
 
-	var idle []net.Conn
-	put(50, func() { idle = append(idleConnections(t, d.Client, 300), idleConnections(t, d.Peer, 300)...) })
-	if !strings.Contains(d.Log(), "connection limit reached") {
-		t.Errorf("no warning in the log:\n%s", d.Log())
+	const request = "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"
+	for _, address := range []string{d.Client, d.Peer} { // connections between two requests give way
+		last := idleConnections(t, address, request, 300)[299]
+		testkit.Check(t, last.SetDeadline(time.Now().Add(20*time.Second)))
+		if _, err := last.Read(make([]byte, 1)); err != nil {
+			t.Errorf("a request to %s behind leaked connections: %v", address, err)
+		}
 	}
+	var idle []net.Conn
+	put(50, func() {
+		idle = append(idleConnections(t, d.Client, request[:8], 300), idleConnections(t, d.Peer, request[:8], 300)...)
+		patiently.Log(t, d, "connection limit reached", 1)
+	})
 	for _, c := range idle {
 		_ = c.Close()
 	}
@@ -56,7 +63,7 @@ func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
 	}
 }
 
-func idleConnections(t *testing.T, address string, n int) (conns []net.Conn) {
+func idleConnections(t *testing.T, address, sent string, n int) (conns []net.Conn) {
 	u, err := url.Parse(address)
 	if err != nil {
 		t.Fatal(err)
@@ -67,7 +74,7 @@ func idleConnections(t *testing.T, address string, n int) (conns []net.Conn) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = c.Close() })
-		if _, err := io.WriteString(c, "GET /version HTTP/1.1\r\nHost: localhost\r\n\r\n"); err != nil {
+		if _, err := io.WriteString(c, sent); err != nil {
 			t.Fatal(err)
 		}
 		conns = append(conns, c)

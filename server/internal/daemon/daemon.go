@@ -8,6 +8,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"slices"
 	"sync"
@@ -74,6 +75,8 @@ type Daemon struct {
 	saved          *savedsettings.File
 	memory         memory.Plan
 	admin          *httpServer // the admin socket; nil without one
+
+	clientConnState func(net.Conn, http.ConnState)
 
 	logDropped func() uint64
 	lossRises  selfcheck.Rises

@@ -69,7 +69,9 @@ func (d *Daemon) listen(ctx context.Context) error {
 	}
 	for _, s := range d.peers {
 		s.listener = peer.ListenerWithTimeouts(s.listener, d.cfg.RaftReadTimeout, d.cfg.RaftWriteTimeout)
+		s.connState = limits.Peer.CloseIdle
 	}
+	d.clientConnState = limits.Client.CloseIdle
 	d.log.Info("configuring client listeners", zap.Strings("listen-client-urls", c.ListenClientURLs.Strings()))
 	d.warnPlaintext()
 	if d.endpoints, err = rpc.Listen(ctx, sockets); err != nil {

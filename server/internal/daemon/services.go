@@ -81,6 +81,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	}
 	d.others = d.newOthersProbe()
 	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere
+	services.ConnState = d.clientConnState
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
 	d.pipeline = d.newPipeline()

@@ -50,7 +50,7 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 		toHTTP: newConnQueue(addr), toHTTPS: newConnQueue(addr),
 		http: &http.Server{
 			Handler: handler, ErrorLog: quiet, ReadHeaderTimeout: s.cfg.HandshakeTimeout, IdleTimeout: httpIdleTimeout,
-			ConnContext: clientconn.NewContext,
+			ConnContext: clientconn.NewContext, ConnState: s.cfg.ConnState,
 		},
 	}
 	if s.cfg.Native {
@@ -66,8 +66,8 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 		b.web = s.newGRPC(0)
 		b.https = &http.Server{
 			Handler: b.route(handler), ErrorLog: quiet, ReadHeaderTimeout: s.cfg.HandshakeTimeout,
-			ConnContext: clientconn.NewContext,
-			HTTP2:       &http.HTTP2Config{MaxConcurrentStreams: int(streams)},
+			ConnContext: clientconn.NewContext, ConnState: s.cfg.ConnState,
+			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: int(streams)},
 		}
 		ServeHTTP2(b.https)
 		b.https.IdleTimeout = httpIdleTimeout // only now, or HTTP/2 would inherit it

@@ -52,6 +52,8 @@ type Config struct {
 	// Ready delays the readiness messages in the log until it is closed. nil means no delay.
 	Ready <-chan struct{}
 
+	ConnState func(net.Conn, http.ConnState) // of the HTTP servers; may be nil
+
 	Buffers  mem.BufferPool
 	Tracker  *clientconn.Tracker
 	Logger   *zap.Logger

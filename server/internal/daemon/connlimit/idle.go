@@ -1,17 +1,18 @@
 package connlimit
 
 import (
+	"container/list"
 	"net"
 	"net/http"
-	"slices"
 	"sync"
 )
 
 // idleConns are the connections that give way to a new one at the limit.
 type idleConns struct {
 	mu      sync.Mutex
-	conns   []net.Conn // the longest idle one first
-	waiting int        // connections that wait for a slot
+	conns   list.List // of net.Conn, the longest idle one first
+	places  map[net.Conn]*list.Element
+	waiting int // connections that wait for a slot
 }
 
 // CloseIdle is an http.Server.ConnState. With it, the longest idle connection is closed when a new one reaches the
@@ -20,13 +21,16 @@ func (l *Limit) CloseIdle(c net.Conn, state http.ConnState) {
 	idle := &l.idle
 	idle.mu.Lock()
 	defer idle.mu.Unlock()
-	if i := slices.Index(idle.conns, c); i >= 0 {
-		idle.conns = slices.Delete(idle.conns, i, i+1)
+	if place := idle.places[c]; place != nil {
+		idle.remove(place)
 	}
 	if state != http.StateIdle {
 		return
 	}
-	if idle.conns = append(idle.conns, c); idle.waiting > 0 {
+	if idle.places == nil {
+		idle.places = map[net.Conn]*list.Element{}
+	}
+	if idle.places[c] = idle.conns.PushBack(c); idle.waiting > 0 {
 		idle.closeOldest()
 	}
 }
@@ -35,7 +39,7 @@ func (l *Limit) CloseIdle(c net.Conn, state http.ConnState) {
 func (idle *idleConns) demand() (done func()) {
 	idle.mu.Lock()
 	defer idle.mu.Unlock()
-	if idle.waiting++; len(idle.conns) > 0 {
+	if idle.waiting++; idle.conns.Len() > 0 {
 		idle.closeOldest()
 	}
 	return func() {
@@ -45,9 +49,14 @@ func (idle *idleConns) demand() (done func()) {
 	}
 }
 
+func (idle *idleConns) remove(place *list.Element) net.Conn {
+	c := idle.conns.Remove(place).(net.Conn)
+	delete(idle.places, c)
+	return c
+}
+
 func (idle *idleConns) closeOldest() {
-	oldest := idle.conns[0]
-	idle.conns = slices.Delete(idle.conns, 0, 1)
+	oldest := idle.remove(idle.conns.Front())
 	go func() { _ = oldest.Close() }() // closing TLS writes, and may wait
 }
 
@@ -55,5 +64,5 @@ func (idle *idleConns) closeOldest() {
 func (l *Limit) busy() int64 {
 	l.idle.mu.Lock()
 	defer l.idle.mu.Unlock()
-	return max(l.open.Load()-int64(len(l.idle.conns)), 0)
+	return max(l.open.Load()-int64(l.idle.conns.Len()), 0)
 }
