@@ -148,10 +148,15 @@ func (p Probe) asksForCertificate(ctx context.Context) bool {
 }
 
 // ServesPlainHTTP reports whether the endpoint's port responds without TLS, whatever its scheme says.
-func (p Probe) ServesPlainHTTP(ctx context.Context) bool {
+func (p Probe) ServesPlainHTTP(ctx context.Context) bool { return p.serves(ctx, "http") }
+
+// ServesTLS reports whether the endpoint's port responds over TLS with p's certificates, whatever its scheme says.
+func (p Probe) ServesTLS(ctx context.Context) bool { return p.serves(ctx, "https") }
+
+func (p Probe) serves(ctx context.Context, scheme string) bool {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	p.URL = &url.URL{Scheme: "http", Host: p.URL.Host}
+	p.URL = &url.URL{Scheme: scheme, Host: p.URL.Host}
 	status, _, err := p.get(ctx, "/version")
 	return err == nil && status != http.StatusBadRequest
 }

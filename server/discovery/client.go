@@ -6,6 +6,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/internal/connflags"
 	"sluice/server/config"
 	"sluice/server/internal/tlsconfig"
 )
@@ -24,6 +25,9 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 			Auth: &clientv3.AuthConfig{Username: d.User, Password: d.Password, Token: d.AuthToken},
 		}, log)
 		if err != nil {
+			return nil, nil, err
+		}
+		if err := checkCredentials(d, settings.TLS != nil); err != nil {
 			return nil, nil, err
 		}
 		if d.CertFile != "" || d.CAFile != "" { // the wait for the other members can outlast a rotation
@@ -48,4 +52,21 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 			}
 		}, nil
 	}
+}
+
+// checkCredentials refuses to log in without TLS if the settings ask for it. etcd's client decides on TLS by the first
+// endpoint alone.
+func checkCredentials(d config.Discovery, secure bool) error {
+	if d.User == "" && d.AuthToken == "" || len(d.Endpoints) == 0 {
+		return nil
+	}
+	first, err := connflags.ParseEndpoint(d.Endpoints[0], secure)
+	if err != nil {
+		return nil // a Unix socket, or a mistake that the client reports
+	}
+	request := connflags.TLSRequestIn(d.Endpoints)
+	if secure {
+		request = "a --discovery-* setting"
+	}
+	return request.CheckCredentials(first)
 }

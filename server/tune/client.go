@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"sluice/internal/connflags"
 	"sluice/server/internal/adminclient"
 	"sluice/server/web/pipeline"
 )
@@ -18,7 +19,8 @@ var ErrUnsupported = adminclient.ErrUnsupported
 // Target says how to reach a cluster.
 type Target struct {
 	// Endpoints are client URLs. The first that supports a request serves it. One without a scheme uses https if TLS
-	// is set, and http otherwise. Without endpoints, the admin socket of DataDir is used.
+	// is set, and http otherwise. Without endpoints, the admin socket of DataDir is used. If TLS is set or
+	// an endpoint uses https, credentials are sent only over TLS.
 	Endpoints []string
 	DataDir   string
 
@@ -32,9 +34,13 @@ type Client struct{ conn *adminclient.Client }
 
 // NewClient checks t. It does not connect.
 func NewClient(t Target) (*Client, error) {
+	request := connflags.TLSRequestIn(t.Endpoints)
+	if t.TLS != nil {
+		request = "the TLS configuration"
+	}
 	return newClient(adminclient.Target{
 		Endpoints: t.Endpoints, DataDir: t.DataDir, TLS: t.TLS, User: t.User, Password: t.Password, Token: t.Token,
-		Flags: t.Flags,
+		Flags: t.Flags, TLSRequest: request,
 	})
 }
 

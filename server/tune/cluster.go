@@ -114,6 +114,9 @@ func (c *Client) routeTo(m *pipeline.Member, cluster *admin.Cluster) (*adminclie
 	if err != nil {
 		return nil, err
 	}
+	if cluster.Auth && r.Withheld != nil {
+		return nil, r.Withheld
+	}
 	r.Instance = tuning.Instance
 	if !cluster.Auth {
 		r.Auth = adminclient.Target{} // the user did not name this URL, and it needs no credentials
@@ -121,7 +124,7 @@ func (c *Client) routeTo(m *pipeline.Member, cluster *admin.Cluster) (*adminclie
 	return r, nil
 }
 
-// bestURL prefers https. If the caller chose https and has credentials, it accepts nothing else.
+// bestURL prefers https.
 func (c *Client) bestURL(urls []string) (*adminclient.Route, error) {
 	find := func(scheme string) int {
 		return slices.IndexFunc(urls, func(u string) bool { return strings.HasPrefix(u, scheme+"://") })
@@ -132,10 +135,6 @@ func (c *Client) bestURL(urls []string) (*adminclient.Route, error) {
 	i := find("http")
 	if i < 0 {
 		return nil, errors.New("it advertises no HTTP or HTTPS client URL")
-	}
-	secure := c.conn.Target.NeedsTLS() && c.conn.Used.Socket || c.conn.Used.Secure()
-	if secure && (c.conn.Target.User != "" || c.conn.Target.Token != "") {
-		return nil, fmt.Errorf("refusing to send credentials over plain HTTP to %s", urls[i])
 	}
 	return c.conn.URLRoute(urls[i])
 }

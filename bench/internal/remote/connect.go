@@ -22,6 +22,7 @@ import (
 
 	"sluice/bench/internal/load"
 	"sluice/internal/connflags"
+	"sluice/internal/text"
 )
 
 const (
@@ -76,7 +77,7 @@ func (o *Options) open(ctx context.Context, s *load.Session, conns int) (members
 	if list, err := s.Cluster.MemberList(call); err == nil { // without permission, URLs stand in for the names
 		for _, listed := range list.Members {
 			if i := slices.IndexFunc(members, func(m Member) bool { return m.ID == listed.ID }); i >= 0 {
-				members[i].Name = listed.Name
+				members[i].Name = text.Printable(listed.Name)
 			}
 		}
 	}
@@ -127,6 +128,8 @@ func (o *Options) identify(ctx context.Context, prefix string) (members []Member
 		cancel()
 		_ = c.Close() // nothing is in flight
 		switch {
+		case errors.Is(err, rpctypes.ErrUserEmpty) && o.withheld(endpoint) != nil:
+			return nil, o.withheld(endpoint)
 		case errors.Is(err, rpctypes.ErrUserEmpty):
 			return nil, fmt.Errorf("%s requires authentication: give --user or a client certificate", endpoint)
 		case errors.Is(err, rpctypes.ErrPermissionDenied):

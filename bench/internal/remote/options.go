@@ -90,12 +90,31 @@ func (o *Options) load(getenv func(string) string) (err error) {
 	return nil
 }
 
+// withheld says why the credentials may not go to one of the endpoints. It returns nil if they may, or there are none.
+func (o *Options) withheld(endpoints ...string) error {
+	if o.Auth.Username == "" && o.Auth.Token == "" {
+		return nil
+	}
+	for _, endpoint := range endpoints {
+		u, err := connflags.ParseEndpoint(endpoint, o.TLS != nil)
+		if err == nil {
+			err = o.conn.TLSRequest(o.Endpoints).CheckCredentials(u)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (o *Options) connect(endpoints ...string) (*clientv3.Client, error) {
 	cfg := clientv3.Config{
 		Endpoints: endpoints, Logger: zap.NewNop(), TLS: o.TLS,
-		Username: o.Auth.Username, Password: o.Auth.Password, Token: o.Auth.Token,
 		DialKeepAliveTime: o.conn.KeepAliveTime, DialKeepAliveTimeout: o.conn.KeepAliveTimeout,
 		DialTimeout: o.conn.DialTimeout, MaxCallSendMsgSize: 16 << 20,
+	}
+	if o.withheld(endpoints...) == nil {
+		cfg.Username, cfg.Password, cfg.Token = o.Auth.Username, o.Auth.Password, o.Auth.Token
 	}
 	if strings.HasPrefix(endpoints[0], "https:") {
 		cfg.TLS = cmp.Or(o.TLS, new(tls.Config))

@@ -23,8 +23,9 @@ type Target struct {
 	User, Password, Token string
 	Flags                 []string
 
-	TLSOptional bool // TLS is for https URLs only, and does not rule out plain HTTP
-	Guessed     bool // nothing named a member, so Endpoints is the default
+	TLSRequest  connflags.TLSRequest // keeps the credentials from URLs without TLS
+	TLSOptional bool                 // TLS is for https URLs only, and does not rule out plain HTTP
+	Guessed     bool                 // nothing named a member, so Endpoints is the default
 	Dialer      net.Dialer
 }
 
@@ -122,7 +123,7 @@ func (c *Client) SocketRoute(address string, dial func(context.Context) (net.Con
 	}})
 }
 
-// URLRoute returns a route over a client URL, with the target's credentials.
+// URLRoute returns a route over a client URL, with the target's credentials if they may go there.
 func (c *Client) URLRoute(endpoint string) (*Route, error) {
 	u, err := connflags.ParseEndpoint(endpoint, c.Target.NeedsTLS())
 	if err != nil {
@@ -132,8 +133,14 @@ func (c *Client) URLRoute(endpoint string) (*Route, error) {
 	if secure != nil {
 		secure.NextProtos = nil // the transport speaks HTTP/1.1, whatever else the configuration is used for
 	}
+	auth, withheld := c.Target, error(nil)
+	if auth.User != "" || auth.Token != "" {
+		if withheld = c.Target.TLSRequest.CheckCredentials(u); withheld != nil {
+			auth = Target{}
+		}
+	}
 	return c.add(&Route{
-		address: endpoint, base: u.String(), Auth: c.Target,
+		address: endpoint, base: u.String(), Auth: auth, Withheld: withheld,
 		transport: &http.Transport{TLSClientConfig: secure, DialContext: c.Target.Dialer.DialContext},
 		probe:     connflags.Probe{URL: u, TLS: c.Target.TLS, Dial: c.Target.Dialer.DialContext},
 	}), nil

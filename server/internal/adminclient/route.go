@@ -30,6 +30,8 @@ type Route struct {
 	Socket   bool   // it leads to the admin socket
 	Instance string // the process that must respond, if any
 	Auth     Target // credentials
+	// Withheld says why Auth lacks the user's credentials, or is nil. The route still serves if the member needs none.
+	Withheld error
 
 	address   string // for messages
 	base      string // scheme and host
@@ -67,6 +69,8 @@ func Send[T any](ctx context.Context, r *Route, method, path string, body []byte
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
 		return nil, r.unsupported(ctx, path)
+	case resp.StatusCode == http.StatusUnauthorized && r.Withheld != nil:
+		return nil, r.Withheld
 	case json.Unmarshal(text, &failure) == nil && failure.Error != "":
 		return nil, errors.New(failure.Error)
 	case resp.StatusCode != http.StatusOK || json.Unmarshal(text, &out) != nil:

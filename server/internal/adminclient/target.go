@@ -3,6 +3,7 @@ package adminclient
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -118,6 +119,11 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 	given := f.conn
 	errVariables := f.conn.ReadVariables(f.getenv)
 	onlyVariablesAskForTLS := f.conn.Secure() && !given.Secure()
+	t.TLSRequest = f.conn.TLSRequest(t.Endpoints)
+	if t.TLSRequest == "" && len(t.Endpoints) == 0 &&
+		connflags.TLSRequestIn(strings.Split(f.getenv(endpointsVariable), ",")) != "" {
+		t.TLSRequest = endpointsVariable
+	}
 	config, err := f.conn.TLS()
 	if err = cmp.Or(errVariables, f.conn.Check(), err); err != nil {
 		if !named {
@@ -139,14 +145,16 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 	t.TLS, t.Flags = config, f.conn.TLSArgs()
 	if named && onlyVariablesAskForTLS {
 		t.TLSOptional = len(t.Endpoints) == 0
-		addSchemes(t.Endpoints, stderr)
+		addSchemes(t.Endpoints, config, stderr)
+	} else if config == nil && t.TLSRequest != "" && (f.conn.User != "" || f.conn.Token != "") {
+		addSchemes(t.Endpoints, nil, stderr)
 	}
 	return nil
 }
 
-// addSchemes completes the endpoints that have no scheme. Only one that responds without TLS gets http, so that no
-// password is sent in the clear to a TLS port.
-func addSchemes(endpoints []string, stderr io.Writer) {
+// addSchemes completes the endpoints that have no scheme. One gets http if it responds only without TLS. Nothing
+// authenticates that response, so it does not entitle the endpoint to credentials.
+func addSchemes(endpoints []string, config *tls.Config, stderr io.Writer) {
 	plain := make([]bool, len(endpoints))
 	var probes sync.WaitGroup
 	for i, endpoint := range endpoints {
@@ -155,7 +163,8 @@ func addSchemes(endpoints []string, stderr io.Writer) {
 			continue
 		}
 		probes.Go(func() {
-			if plain[i] = (connflags.Probe{URL: u}).ServesPlainHTTP(context.Background()); plain[i] {
+			ctx, probe := context.Background(), connflags.Probe{URL: u, TLS: config}
+			if plain[i] = probe.ServesPlainHTTP(ctx) && !probe.ServesTLS(ctx); plain[i] {
 				u.Scheme = "http"
 			}
 			endpoints[i] = u.String()

@@ -86,7 +86,7 @@ func connect(ctx context.Context, t adminclient.Target, timeout time.Duration, s
 }
 
 // localMember asks the admin socket, which serves no keys, for its member's client URLs. With TLS flags it returns
-// only https URLs, so that no password is sent in the clear.
+// only https URLs. If only variables ask for TLS, those come first, because no others get credentials.
 func localMember(ctx context.Context, t adminclient.Target, timeout time.Duration) (id string, urls []string, _ error) {
 	client, err := adminclient.New(t)
 	if err != nil {
@@ -105,6 +105,10 @@ func localMember(ctx context.Context, t adminclient.Target, timeout time.Duratio
 	})
 	if len(urls) == 0 {
 		return "", nil, fmt.Errorf("the member on %s advertises no suitable client URL: use --endpoint", t.DataDir)
+	}
+	if t.TLSRequest != "" && (t.User != "" || t.Token != "") {
+		scheme := func(url string) string { return url[:strings.Index(url, ":")] }
+		slices.SortStableFunc(urls, func(a, b string) int { return strings.Compare(scheme(b), scheme(a)) })
 	}
 	return id, urls, nil
 }
@@ -184,6 +188,13 @@ func plain(err error) error {
 func (c *cluster) attempt(ctx context.Context, method string, request, response proto.Message) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	if withheld := c.routes[c.conns[0]].Withheld; withheld != nil {
+		err := c.conns[0].Invoke(ctx, method, request, response)
+		if errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty) {
+			return status.Error(codes.Unavailable, withheld.Error()) // another endpoint may use TLS
+		}
+		return err
+	}
 	if c.loginDue {
 		login, err := pb.NewAuthClient(c.conns[0]).Authenticate(ctx,
 			&pb.AuthenticateRequest{Name: c.user, Password: c.password})
@@ -195,8 +206,9 @@ func (c *cluster) attempt(ctx context.Context, method string, request, response 
 	return c.conns[0].Invoke(c.authorized(ctx), method, request, response)
 }
 
+// authorized adds the token for a call on the connection in use.
 func (c *cluster) authorized(ctx context.Context) context.Context {
-	if c.token == "" {
+	if c.token == "" || c.routes[c.conns[0]].Withheld != nil {
 		return ctx
 	}
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, c.token)

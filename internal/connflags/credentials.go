@@ -1,0 +1,45 @@
+package connflags
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+)
+
+// TLSRequest names the flag, variable or endpoint by which the user has asked for TLS. It is empty if nothing has.
+type TLSRequest string
+
+// TLSRequest returns what asks for TLS among the values and the endpoints. A value counts even if it is unusable.
+func (f *Flags) TLSRequest(endpoints []string) TLSRequest {
+	for _, name := range []string{"cacert", "cert", "key"} {
+		if f.Value(name) != "" {
+			return TLSRequest(f.origin(name))
+		}
+	}
+	switch {
+	case f.SkipVerify:
+		return TLSRequest(f.origin("insecure-skip-tls-verify"))
+	case !f.InsecureTransport:
+		return TLSRequest(f.origin("insecure-transport") + "=false")
+	}
+	return TLSRequestIn(endpoints)
+}
+
+// TLSRequestIn returns the first of the endpoints that has the scheme https.
+func TLSRequestIn(endpoints []string) TLSRequest {
+	for _, endpoint := range endpoints {
+		if u, err := ParseEndpoint(endpoint, false); err == nil && u.Scheme == "https" {
+			return TLSRequest("the endpoint " + u.String())
+		}
+	}
+	return ""
+}
+
+// CheckCredentials decides whether a password or token may be sent to a URL, and returns the reason if not. Whatever
+// sends one asks here first, wherever the URL came from, and follows no redirect.
+func (r TLSRequest) CheckCredentials(to *url.URL) error {
+	if r == "" || strings.EqualFold(to.Scheme, "https") {
+		return nil
+	}
+	return fmt.Errorf("refusing to send credentials over plain HTTP to %s, because %s asks for TLS", to.Host, r)
+}
