@@ -7,7 +7,9 @@ import (
 	"slices"
 	"sync"
 
+	"sluice/internal/text"
 	"sluice/runtime/settings"
+	"sluice/server/internal/adminclient"
 )
 
 // apply carries out the command on members. It checks the arguments against all that respond before it changes any. A
@@ -22,6 +24,9 @@ func (o *options) apply(ctx context.Context, members []*Member) ([]result, error
 	}
 	each(members, func(i int, m *Member) {
 		results[i] = result{ID: m.ID, Name: m.Name}
+		if o.Output != adminclient.JSON {
+			results[i].Name = text.Printable(m.Name)
+		}
 		list, err := m.List(checkCtx)
 		if err == nil {
 			plans[i], err = o.newPlan(list)

@@ -150,3 +150,17 @@ func TestCommandHasTheFlagsAndNoSecret(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestMemberNamesCannotControlTheTerminal(t *testing.T) {
+	m := remotes(t, true, func(c *admin.Cluster) {
+		c.Cluster.Members[0].Name = "m\x1b[31m\n"
+		c.Cluster.Members[1].Reach, c.Cluster.Members[1].Why = pipeline.Late, "\x1b[2J"
+		delete(c.Tuning, "m2")
+	}, plain, plain)
+	for _, argument := range []string{"size", "size=4"} {
+		_, out := run(t, "--cluster", "--endpoint", m[0].URL, "--user=root:secret", argument)
+		if strings.Contains(out, "\x1b") || !strings.Contains(out, `m\x1b[31m\n`) {
+			t.Errorf("%s: %q", argument, out)
+		}
+	}
+}

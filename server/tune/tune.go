@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sluice/internal/help"
+	"sluice/internal/text"
 	"sluice/runtime/settings"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
@@ -76,15 +77,18 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		fmt.Fprintf(stderr, "%v; %v\n", err, errUsage)
 		return exitUsage
 	}
-	text, err := o.run(ctx, stderr)
-	if err == nil && o.save && o.Output != "json" {
-		text += "Saved: this lasts across restarts.\n"
+	out, err := o.run(ctx, stderr)
+	if o.Output != adminclient.JSON {
+		out = text.PrintableLines(out) // names, values and errors come from the members
 	}
-	if _, errWrite := io.WriteString(stdout, text); err == nil {
+	if err == nil && o.save && o.Output != "json" {
+		out += "Saved: this lasts across restarts.\n"
+	}
+	if _, errWrite := io.WriteString(stdout, out); err == nil {
 		err = errWrite
 	}
 	if err != nil {
-		fmt.Fprintln(stderr, err)
+		fmt.Fprintln(stderr, text.PrintableLines(err.Error()))
 		return adminclient.ExitStatus(err)
 	}
 	return 0

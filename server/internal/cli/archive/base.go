@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/internal/help"
+	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/redact"
@@ -110,7 +111,8 @@ func baseOutcome(members []pipeline.Member, index uint64) (done bool, failure er
 			uploaderWorks, anyWorks = uploaderWorks || a.Uploading, true
 		case !uploaderFails:
 			uploaderFails = a.Uploading
-			failure = fmt.Errorf("%s cannot upload it: %s; the request stays in force", m.Name, a.BaseError)
+			failure = fmt.Errorf("%s cannot upload it: %s; the request stays in force",
+				text.Printable(m.Name), text.Printable(a.BaseError))
 		}
 	}
 	if uploaderWorks || anyWorks && !uploaderFails {

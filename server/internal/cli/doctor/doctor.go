@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"sluice/internal/help"
+	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/server/internal/adminclient"
 )
@@ -58,6 +59,9 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		diagnose = runtime.DiagnoseJSON
 	}
 	report, sound, err := diagnose(ctx, o.dataDir, o.walDir)
+	if o.output != adminclient.JSON {
+		report = text.PrintableLines(report) // it names members
+	}
 	if err == nil {
 		_, err = io.WriteString(stdout, report)
 	}
