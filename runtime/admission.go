@@ -3,6 +3,7 @@ package runtime
 import (
 	"sluice/runtime/internal/quota"
 	"sluice/runtime/internal/system"
+	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 )
 
@@ -10,7 +11,8 @@ import (
 //
 //  1. Member.Propose refuses a compaction on a fenced member.
 //  2. system.Timed measures the request for etcd_server_request_duration_seconds.
-//  3. quota.Guard may wait, or refuse a write that would exceed a prefix quota.
+//  3. quota.Guard may wait, or refuse a write that would exceed a prefix quota. It exempts a write without
+//     permission from all rules for prefixes.
 //  4. space.Guard may wait, or refuse a write for which the volumes have no room.
 //  5. The propose stage applies the limits on size and backlog, and passes the write to replicate.
 func (m *Member) buildAdmission() {
@@ -18,6 +20,7 @@ func (m *Member) buildAdmission() {
 	m.quota = quota.NewGuard(m.env, quota.Config{
 		Propose: m.space.Propose, Barrier: m.propose.Barrier, Read: viewReader(m.apply),
 		Rules: func() *propose.Shares { return m.propose.Limits().Shares },
+		Auth:  func() *auth.Table { return m.Tables().Auth },
 	})
 	m.timed = system.NewTimed(m.quota, m.cfg.Metrics.RequestDuration)
 }

@@ -149,7 +149,7 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 	now := s.cfg.Clock()
 	req := request{waits: true}
 	if lane == Client {
-		rule, err := s.share(r, size, now, &req)
+		rule, err := s.share(ctx, r, size, now, &req)
 		if err != nil {
 			return wire.Result{}, err
 		}
@@ -178,13 +178,17 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 
 // share says in req who takes turns for r. It returns the rule that has let r through, whose place r has until it
 // ends, nil if there is none; or the rule's refusal.
-func (s *Stage) share(r *wire.Request, size, now int64, req *request) (*share, error) {
+func (s *Stage) share(ctx context.Context, r *wire.Request, size, now int64, req *request) (*share, error) {
 	req.from = clientOf(r.Username, r.From)
 	shares := s.limits.Load().Shares
 	if shares == nil {
 		return nil, nil
 	}
-	rule := shares.match(r.Username, r.From, keyOf(r))
+	key := keyOf(r)
+	if ctx.Value(deniedKey{}) != nil {
+		key = nil
+	}
+	rule := shares.match(r.Username, r.From, key)
 	if rule == nil {
 		return nil, nil
 	}
@@ -196,6 +200,11 @@ func (s *Stage) share(r *wire.Request, size, now int64, req *request) (*share, e
 	}
 	return rule, nil
 }
+
+type deniedKey struct{}
+
+// Denied marks the context of a write that apply will deny. No prefix's rule counts or refuses it; its user's rule does.
+func Denied(ctx context.Context) context.Context { return context.WithValue(ctx, deniedKey{}, true) }
 
 // clientOf is who takes turns with others: a user, or where nobody has a name, a connection. What the member asks
 // itself counts as one client.

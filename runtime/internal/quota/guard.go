@@ -41,6 +41,8 @@ const logInterval = time.Minute
 
 // Config connects a Guard to its member.
 type Config struct {
+	// Auth returns the published permissions. Without it, every write counts as permitted.
+	Auth    func() *auth.Table
 	Rules   func() *propose.Shares  // those in force
 	Read    func(func(*apply.View)) // holds the published view during the call
 	Barrier func(ctx context.Context, trip *tracing.Trip) error
@@ -119,8 +121,16 @@ func (g *Guard) rules() []rule {
 	return set.rules
 }
 
-// Propose passes r on, unless it would exceed a quota.
+// Propose passes r on, unless it would exceed a quota. A write without permission bypasses all rules for prefixes, so
+// that it neither uses them up nor learns of them, and gets its error from apply.
 func (g *Guard) Propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
+	if g.cfg.Rules() != nil {
+		if denied, err := g.denied(ctx, r); err != nil {
+			return wire.Result{}, err
+		} else if denied {
+			return g.cfg.Propose(propose.Denied(ctx), r, lane)
+		}
+	}
 	if r.Put == nil && r.Txn == nil || !g.cfg.Rules().HasQuota() {
 		return g.cfg.Propose(ctx, r, lane)
 	}
