@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,6 +16,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/runtime/settings"
+	"sluice/server/internal/caller"
 	"sluice/server/web/pipeline"
 )
 
@@ -93,13 +95,14 @@ func Remote(cfg Config) http.Handler {
 		}
 		by := "client " + r.RemoteAddr
 		if cfg.AuthEnabled() {
-			if err := cfg.root(r); err != nil {
+			ctx, identified := caller.Track(r.Context())
+			if err := cfg.root(r.WithContext(ctx)); err != nil {
 				cfg.Logger.Warn("refused a request for the settings", zap.String("remote-addr", r.RemoteAddr), zap.Error(err))
 				w.Header().Set("WWW-Authenticate", `Basic realm="sluice"`)
 				refuse(w, http.StatusUnauthorized, err)
 				return
 			}
-			by = "root from " + r.RemoteAddr
+			by = cmp.Or(identified().User, "root") + " from " + r.RemoteAddr
 		} else if r.Method == http.MethodPut && r.URL.Path == ArchiveBasePath {
 			refuse(w, http.StatusForbidden, errBaseSocketOnly)
 			return

@@ -16,7 +16,9 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+	"go.uber.org/zap"
 
+	"sluice/server/internal/caller"
 	"sluice/stages/apply/auth"
 )
 
@@ -42,6 +44,7 @@ type Tokens struct {
 	ttl    time.Duration
 	now    func() time.Time
 	parser *jwt.Parser
+	log    *zap.Logger
 
 	mu      sync.RWMutex // guards the rest: many look up, few add, SetKeys replaces
 	keys    *keys
@@ -66,7 +69,7 @@ type claims struct {
 
 // New reads the keys that o names: sign-method, pub-key, priv-key, ttl. now is the clock by which tokens expire.
 func New(o Options, now func() time.Time) (*Tokens, error) {
-	t := &Tokens{ttl: ttlDefault, now: now, checked: map[string]checked{}}
+	t := &Tokens{ttl: ttlDefault, now: now, log: zap.NewNop(), checked: map[string]checked{}}
 	if text, ok := o["ttl"]; ok {
 		var err error
 		if t.ttl, err = time.ParseDuration(text); err != nil {
@@ -95,10 +98,16 @@ func New(o Options, now func() time.Time) (*Tokens, error) {
 	return t, nil
 }
 
+// SetLogger makes Resolve log why it rejects a token. Call it before the first use.
+func (t *Tokens) SetLogger(log *zap.Logger) { t.log = log }
+
 // SetKeys replaces the keys with the given contents of the priv-key and pub-key files. Tokens that the new keys do not
 // verify become invalid at once. On error, the old keys stay in force.
 func (t *Tokens) SetKeys(private, public []byte) error {
 	loaded, err := load(t.method, private, public)
+	if err == nil {
+		err = loaded.checkFIPS()
+	}
 	if err != nil {
 		return fmt.Errorf("keys for %s: %w", t.method.Alg(), err)
 	}
@@ -149,15 +158,21 @@ func (t *Tokens) Resolve(_ *auth.Table, token string) (auth.Identity, bool) {
 	c, ok := t.checked[token]
 	keys := t.keys
 	t.mu.RUnlock()
-	if ok {
-		return c.who, c.expires.IsZero() || t.now().Before(c.expires)
+	if ok && (c.expires.IsZero() || t.now().Before(c.expires)) {
+		return c.who, true
 	}
 	var say claims
 	key := func(*jwt.Token) (any, error) { return keys.verify, nil }
 	if _, err := t.parser.ParseWithClaims(token, &say, key); err != nil {
+		t.log.Warn("failed to parse a JWT token", zap.String("error", caller.Clip(err.Error())))
 		return auth.Identity{}, false
 	}
-	if say.Username == nil || say.Revision == nil || *say.Revision < 0 || *say.Revision > math.MaxInt64 {
+	if say.Username == nil {
+		t.log.Warn("failed to obtain user claims from jwt token")
+		return auth.Identity{}, false
+	}
+	if say.Revision == nil || *say.Revision < 0 || *say.Revision > math.MaxInt64 {
+		t.log.Warn("failed to obtain revision claims from jwt token")
 		return auth.Identity{}, false
 	}
 	c = checked{who: auth.Identity{User: *say.Username, Revision: uint64(*say.Revision)}}

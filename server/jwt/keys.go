@@ -3,6 +3,8 @@ package jwt
 import (
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/fips140"
+	"crypto/rsa"
 	"errors"
 	"fmt"
 
@@ -16,6 +18,26 @@ var (
 
 // keys are what a signing method takes; sign is nil if there is only a public key.
 type keys struct{ sign, verify any }
+
+// The shortest keys that FIPS mode allows.
+const (
+	fipsSecretBytesMin = 14
+	fipsRSABitsMin     = 2048
+)
+
+// checkFIPS refuses keys with which, in FIPS mode, every login would panic or fail.
+func (k keys) checkFIPS() error {
+	if !fips140.Enforced() {
+		return nil
+	}
+	if secret, ok := k.verify.([]byte); ok && len(secret) < fipsSecretBytesMin {
+		return fmt.Errorf("FIPS mode needs a secret of at least %d bytes", fipsSecretBytesMin)
+	}
+	if key, ok := k.verify.(*rsa.PublicKey); ok && key.N.BitLen() < fipsRSABitsMin {
+		return fmt.Errorf("FIPS mode needs an RSA key of at least %d bits", fipsRSABitsMin)
+	}
+	return nil
+}
 
 // load makes the keys of a method from the contents of the files: PEM, or the secret itself for HMAC.
 func load(m jwt.SigningMethod, private, public []byte) (keys, error) {

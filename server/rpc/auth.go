@@ -8,6 +8,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/server/internal/caller"
 	"sluice/server/internal/calltrace"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
@@ -66,7 +67,14 @@ func (s *authServer) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*
 // Rule: contract/client-api.md section 9.5.
 func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if !s.isReady() {
-		return s.authenticateLocally(ctx, r)
+		out, err := s.authenticateLocally(ctx, r)
+		if err == nil {
+			err = s.checkLoginsEnabled(r.Name)
+		}
+		if err != nil {
+			return nil, err
+		}
+		return out, nil
 	}
 	if err := s.m.Barrier(ctx, calltrace.TripOf(ctx)); err != nil {
 		return nil, err
@@ -89,7 +97,9 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 		if s.authTable().Revision() == revision {
 			out := res.Message.(*pb.AuthenticateResponse)
 			out.Header = s.messageHeader(res.Revision)
-			out.Token, err = s.m.Tokens().Finish(r.Name, revision, out.Token)
+			if out.Token, err = s.m.Tokens().Finish(r.Name, revision, out.Token); err == nil {
+				caller.LogLogin(s.logger, r.Name, out.Token)
+			}
 			return out, err
 		}
 	}
@@ -98,10 +108,21 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 // checkPassword runs bcrypt, a few at a time.
 func (s *Server) checkPassword(ctx context.Context, name, password string) (revision uint64, err error) {
 	err = s.bcrypt(ctx, func() error {
-		revision, err = s.authTable().CheckPassword(name, password)
+		table := s.authTable()
+		revision, err = table.CheckPassword(name, password)
+		caller.LogPasswordCheck(s.logger, table, name, err)
 		return err
 	})
+	if err == nil {
+		caller.Identified(ctx, name, caller.Password)
+	}
 	return revision, err
+}
+
+// checkLoginsEnabled returns the error of a login if this member cannot issue tokens. It then accepts no password.
+func (s *Server) checkLoginsEnabled(name string) error {
+	_, err := s.m.Tokens().Finish(name, 0, "")
+	return err
 }
 
 // bcrypt runs fn, which takes long, when it is its turn.

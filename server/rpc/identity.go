@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/server/internal/caller"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
@@ -38,6 +39,7 @@ func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
 		who, err = s.resolve(ctx, table, strings.TrimPrefix(token, "Bearer "))
 	} else if name, ok := s.commonName(ctx, md); ok {
 		who = table.Known(name)
+		caller.Identified(ctx, name, caller.Certificate)
 	}
 	if who.User != "" {
 		if c := clientconn.FromContext(ctx); c != nil {
@@ -60,7 +62,18 @@ func first(md metadata.MD, key string) (string, bool) {
 	return "", false
 }
 
+// resolve returns the owner of a token.
 func (s *Server) resolve(ctx context.Context, table *auth.Table, token string) (auth.Identity, error) {
+	who, err := s.findToken(ctx, table, token)
+	if err != nil {
+		caller.LogInvalidToken(s.logger, token)
+		return who, err
+	}
+	caller.Identified(ctx, who.User, caller.Token)
+	return who, nil
+}
+
+func (s *Server) findToken(ctx context.Context, table *auth.Table, token string) (auth.Identity, error) {
 	if who, ok := s.m.Tokens().Resolve(table, token); ok {
 		return who, nil
 	}
@@ -81,19 +94,15 @@ func (s *Server) resolve(ctx context.Context, table *auth.Table, token string) (
 
 // commonName is the common name of the client's verified certificate, when that is how clients are known.
 func (s *Server) commonName(ctx context.Context, md metadata.MD) (string, bool) {
-	if !s.cfg.ClientCertAuth || len(md[gatewayKey]) > 0 {
+	if !s.cfg.ClientCertAuth {
 		return "", false
 	}
-	c := clientconn.FromContext(ctx)
-	if c == nil || c.TLS == nil {
+	name, ok := caller.CertificateName(ctx)
+	if ok && len(md[gatewayKey]) > 0 {
+		caller.LogIgnoredCertificate(s.logger, name, s.authTable().Revision())
 		return "", false
 	}
-	for _, chain := range c.TLS.VerifiedChains {
-		if len(chain) > 0 {
-			return chain[0].Subject.CommonName, true
-		}
-	}
-	return "", false
+	return name, ok
 }
 
 // admin refuses whoever may not do what only root may.

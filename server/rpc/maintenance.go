@@ -9,15 +9,15 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"sluice/runtime"
 	"sluice/server/internal/calltrace"
+	"sluice/server/rpc/internal/snapshotlog"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -155,6 +155,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 	defer calltrace.Wait(ctx, "send").End(nil, int(size))
 	progress := s.watchStall(ctx)
 	defer progress.Stop()
+	logged := snapshotlog.Begin(s.logger, size, version)
 	sum := sha256.New()
 	blob := make([]byte, snapshotBlobBytes)
 	pace := s.cfg.Requests.Pace()
@@ -173,7 +174,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 		progress.Reset(s.cfg.ReadStall)
 		pace.GiveWay()
 	}
-	return ss.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: version})
+	return logged.Finish(func() error { return ss.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: version}) })
 }
 
 // MoveLeader hands leadership over. Only the leader does.

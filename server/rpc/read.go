@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/server/internal/caller"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
@@ -94,6 +95,7 @@ func (s *Server) readAnswer(
 		return nil, err
 	}
 	if err := rd.check(v, who); err != nil {
+		caller.LogDenial(s.logger, v.Auth, who, rd.key(), err)
 		v.Release()
 		return nil, err
 	}
@@ -235,6 +237,7 @@ func (s *Server) streamRange(ss grpc.ServerStream, c *call) error {
 		st.trip.User, st.trip.Revision = who.User, st.revision
 	}
 	err = v.Auth.CheckRange(who, c.rng.Key, c.rng.RangeEnd)
+	caller.LogDenial(s.logger, v.Auth, who, c.rng.Key, err)
 	bound := v.KV.RangeBound(&c.rng)
 	v.Release()
 	if err != nil {

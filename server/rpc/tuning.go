@@ -54,6 +54,9 @@ func (s *Server) CheckRootPassword(ctx context.Context, name, password string) e
 	if _, err := s.checkPassword(ctx, name, password); err != nil {
 		return err
 	}
+	if err := s.checkLoginsEnabled(name); err != nil {
+		return err
+	}
 	table := s.authTable()
 	return table.CheckAdmin(table.Known(name))
 }

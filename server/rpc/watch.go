@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/mailbox"
+	"sluice/server/internal/caller"
 	"sluice/server/internal/calltrace"
 	"sluice/server/rpc/internal/watchsend"
 	"sluice/stages/apply/auth"
@@ -157,7 +158,9 @@ func (s *Server) mayWatch(ctx context.Context, req *watch.CreateRequest) (user s
 	if err != nil {
 		return "", err
 	}
-	return who.User, watchsend.Check(s.authTable(), who, req.Key, req.End)
+	err = watchsend.Check(s.authTable(), who, req.Key, req.End)
+	caller.LogDenial(s.logger, s.authTable(), who, req.Key, err)
+	return who.User, err
 }
 
 func (s *Server) streamFailed(direction, api string) {

@@ -66,7 +66,7 @@ func (s *Stage) apply(ctx context.Context, batches []Message, in int64, depth in
 
 // entry applies e and returns the time after it. Metrics and warnings cost the hot path one look at the clock.
 func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
-	before := s.store.Revision()
+	before, rights := s.store.Revision(), s.core.auth.Table()
 	kind, err := s.core.step(e, &s.req, &s.out)
 	if revision := s.store.Revision(); revision != before && wire.TraceOf(e.Data) != nil {
 		s.cfg.Revisions.Record(e.GetIndex(), revision)
@@ -80,6 +80,11 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	}
 	took := time.Duration(end - start)
 	s.observe(kind, err, took)
+	if err != nil || s.req.Other != nil && authKind(s.req.Other) != KindNone {
+		s.share() // the log may be slow
+		logAuth(s.log, &s.req, rights, s.core.auth.Table(), err)
+		end = tracing.Clock()
+	}
 	if err != nil || took > s.WarningDuration() {
 		s.share() // the log may be slow
 		s.warn(took, &s.req, &s.out.results[len(s.out.results)-1])

@@ -148,7 +148,7 @@ type NoTokens struct{}
 // Issue returns ErrFailed.
 func (NoTokens) Issue(string, uint64, string, uint64) (string, error) { return "", ErrFailed }
 
-// Finish is never reached.
+// Finish returns ErrFailed.
 func (NoTokens) Finish(string, uint64, string) (string, error) { return "", ErrFailed }
 
 // Resolve knows nobody.
