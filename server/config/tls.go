@@ -1,9 +1,12 @@
 package config
 
 import (
+	"crypto/fips140"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
 )
@@ -45,7 +48,18 @@ func (c *Config) Suites() ([]uint16, error) {
 	if len(c.CipherSuites) == 0 {
 		return nil, nil
 	}
-	return tlsutil.GetCipherSuites(c.CipherSuites)
+	suites, err := tlsutil.GetCipherSuites(c.CipherSuites)
+	if err == nil && fips140.Enforced() && !slices.ContainsFunc(suites, approvedSuite) {
+		return nil, errors.New("FIPS mode allows none of the cipher suites: add one with ECDHE and AES-GCM")
+	}
+	return suites, err
+}
+
+// approvedSuite reports whether Go uses a cipher suite in FIPS mode. It ignores the others.
+func approvedSuite(id uint16) bool {
+	name := tls.CipherSuiteName(id)
+	return strings.HasPrefix(name, "TLS_AES_") ||
+		strings.HasPrefix(name, "TLS_ECDHE_") && strings.Contains(name, "_AES_") && !strings.HasSuffix(name, "_SHA")
 }
 
 func (c *Config) checkSuites() error {

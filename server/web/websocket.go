@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"errors"
 	"io"
 	"net/http"
@@ -25,7 +26,10 @@ func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {
 	if bearer { // a browser must be told which of its protocols was chosen
 		header = http.Header{"Sec-WebSocket-Protocol": {"Bearer"}}
 	}
-	conn, err := upgrader.Upgrade(w, r, header)
+	var conn *websocket.Conn
+	var err error
+	// The handshake's SHA-1 only shows that the server knows the protocol.
+	fips140.WithoutEnforcement(func() { conn, err = upgrader.Upgrade(w, r, header) })
 	if err != nil {
 		g.cfg.Logger.Debug("websocket upgrade failed", zap.Error(err)) // the upgrader has answered
 		return

@@ -4,6 +4,7 @@ package replay
 
 import (
 	"context"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"os"
@@ -84,6 +85,10 @@ func (s Source) open(ctx context.Context) (a *archive, err error) {
 
 // readIdentities reads a key file as editors and secret stores leave it. Its errors quote no line.
 func readIdentities(file string) (identities []age.Identity, err error) {
+	if fips140.Enforced() {
+		return nil, errors.New("an archive cannot be decrypted in FIPS mode, because age's algorithms are not " +
+			"approved: run this command without GODEBUG=fips140=only")
+	}
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,6 +11,9 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
+
+// fipsSecretBytesMin gives HMAC the 112 bits below which it panics in FIPS mode. Signing adds four bytes to the secret.
+const fipsSecretBytesMin = 10
 
 // keySource provides the keys that Location.Credentials selects. Only MetadataCredentials leads to a metadata service.
 // credentials.Credentials serializes the calls of its Provider methods.
@@ -25,6 +29,11 @@ func (k *keySource) IsExpired() bool { return k.expiring != nil && k.expiring.Is
 
 func (k *keySource) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	keys, err := k.retrieve(cc)
+	if err == nil && fips140.Enforced() &&
+		!keys.SignerType.IsAnonymous() && len(keys.SecretAccessKey) < fipsSecretBytesMin {
+		return credentials.Value{}, setupError{fmt.Errorf("FIPS mode needs a secret access key of at least %d characters",
+			fipsSecretBytesMin)}
+	}
 	if err == nil {
 		k.latest.Store(&keys)
 	}
@@ -50,7 +59,9 @@ func (k *keySource) retrieve(cc *credentials.CredContext) (credentials.Value, er
 	}
 	if from := cmp.Or(p.values["credential_process"], p.values["sso_role_name"]); from.value != "" {
 		k.expiring = &credentials.FileAWSCredentials{Filename: p.keysFile, Profile: p.name}
-		keys, err := k.expiring.RetrieveWithCredContext(cc)
+		var keys credentials.Value
+		// The cache files of single sign-on are named by a SHA-1.
+		fips140.WithoutEnforcement(func() { keys, err = k.expiring.RetrieveWithCredContext(cc) })
 		if err != nil { // its text may quote the file or the program's output
 			return keys, fmt.Errorf("%s gave no keys", from.source)
 		}

@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"crypto/md5"
 	"encoding/base64"
 	"errors"
@@ -121,7 +122,8 @@ func (s *s3) explain(err error) error {
 
 // Put has the server check an MD5 digest, which buckets with Object Lock require.
 func (s *s3) Put(ctx context.Context, name string, data []byte) error {
-	digest := md5.Sum(data)
+	var digest [md5.Size]byte
+	fips140.WithoutEnforcement(func() { digest = md5.Sum(data) }) // it only detects accidents
 	return s.do(ctx, func(ctx context.Context, client *minio.Core) error {
 		_, err := client.PutObject(ctx, s.bucket, s.key(name), bytes.NewReader(data), int64(len(data)),
 			base64.StdEncoding.EncodeToString(digest[:]), "",

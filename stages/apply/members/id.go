@@ -1,10 +1,12 @@
 package members
 
 import (
+	"crypto/fips140"
 	"crypto/sha1"
 	"encoding/binary"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // MemberID is the id of a member of a statically bootstrapped cluster: the first eight bytes of the SHA-1 of
@@ -12,13 +14,14 @@ import (
 //
 // Rule: contract/disk-and-peer.md section 7.1.
 func MemberID(peerURLs []string, token string) uint64 {
-	sorted := slices.Sorted(slices.Values(peerURLs))
-	h := sha1.New()
-	for _, u := range sorted {
-		h.Write([]byte(u))
-	}
-	h.Write([]byte(token))
-	return binary.BigEndian.Uint64(h.Sum(nil))
+	return digest([]byte(strings.Join(slices.Sorted(slices.Values(peerURLs)), "") + token))
+}
+
+// digest returns the first eight bytes of a SHA-1. That names something and protects nothing, so FIPS mode allows it.
+func digest(data []byte) uint64 {
+	var sum [sha1.Size]byte
+	fips140.WithoutEnforcement(func() { sum = sha1.Sum(data) })
+	return binary.BigEndian.Uint64(sum[:])
 }
 
 // AddedID is the id of a member that the API adds at the given Unix time: the same members added twice get
@@ -30,12 +33,11 @@ func AddedID(peerURLs []string, unixSeconds int64) uint64 {
 // ClusterID is the id of the cluster that the members with these ids bootstrap: the first eight bytes of the
 // SHA-1 of the ids in ascending order.
 func ClusterID(ids []uint64) uint64 {
-	sorted := slices.Sorted(slices.Values(ids))
-	h := sha1.New()
-	for _, id := range sorted {
-		h.Write(binary.BigEndian.AppendUint64(nil, id))
+	var data []byte
+	for _, id := range slices.Sorted(slices.Values(ids)) {
+		data = binary.BigEndian.AppendUint64(data, id)
 	}
-	return binary.BigEndian.Uint64(h.Sum(nil))
+	return digest(data)
 }
 
 // Hex is an id as file names, URLs and bucket keys spell it: hexadecimal without leading zeros.

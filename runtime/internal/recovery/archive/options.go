@@ -2,6 +2,7 @@ package archive
 
 import (
 	"cmp"
+	"crypto/fips140"
 	"errors"
 	"path"
 	"strings"
@@ -40,6 +41,10 @@ func (o Options) keys() []string {
 // Open validates the options and returns what they name. It neither writes nor uses the network.
 func (o Options) Open() (s store.Store, recipients []age.Recipient, err error) {
 	if o.Recipients != "" && strings.TrimSpace(o.Recipients) != Unencrypted {
+		if fips140.Enforced() {
+			return nil, nil, errors.New("--archive-recipient cannot be used in FIPS mode, because age's algorithms are " +
+				"not approved: --archive-sse has the store encrypt")
+		}
 		recipients, err = age.ParseRecipients(strings.NewReader(strings.Join(o.keys(), "\n")))
 		if err == nil { // some kinds of keys cannot be combined
 			err = (&format.Encoder{Recipients: recipients}).Begin()
