@@ -42,6 +42,7 @@ const (
 	OtherCluster    Kind = "other-cluster"
 	Endpoint        Kind = "endpoint"
 	PeerCertificate Kind = "peer-certificate"
+	ArchivedTokens  Kind = "archived-tokens"
 )
 
 // Spec declares a kind.
@@ -139,6 +140,10 @@ var table = []Spec{
 		Kind: Archive, Runbook: "the-archive-needs-attention",
 		Alerts:  "SluiceArchiveBehind SluiceArchiveProblem SluiceArchiveBaseOld SluiceArchiveGap",
 		Meaning: "It has been behind or failing for a minute, got a gap within the hour, or has an old base.",
+	},
+	{
+		Kind: ArchivedTokens, Runbook: "the-archive-needs-attention",
+		Meaning: "An unencrypted archive receives valid tokens.",
 	},
 	{
 		Kind: Scrub, Runbook: "scrubs-are-overdue", Alerts: "SluiceScrubOverdue",

@@ -14,6 +14,10 @@ var operationSpecs = []Spec{
 			"need it.",
 	},
 	{
+		Name: "metrics-page", Type: Bool, Default: "true",
+		Help: "Serve /pipeline and its data on the metrics URLs too.",
+	},
+	{
 		Name: "tune", Type: ChangeList, Field: "Tune",
 		Help: "Tunable settings to apply at start-up: name=value,name=value. May be repeated. Overrides the " +
 			"flags of the same names.",

@@ -27,6 +27,7 @@ var safeValues = map[string]string{
 	"guard-member-add":     "true",
 	"learner-first":        "true",
 	"learner-role":         "replica", // never promoted automatically
+	"metrics-page":         "false",
 }
 
 var errShadowed = errors.New("its flag is set too")

@@ -45,6 +45,7 @@ func (d *Daemon) tokens() (auth.Tokens, error) {
 		if err != nil {
 			return nil, fmt.Errorf("auth: invalid auth options: %w", err)
 		}
+		t.SetLogger(d.log)
 		if unknown := jwt.Unknown(d.cfg.TokenOptions); len(unknown) > 0 {
 			d.log.Warn("unknown JWT options", zap.Strings("keys", unknown))
 		}
@@ -91,7 +92,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	pages := web.Config{
 		Admin:  admin.Remote(d.adminConfig()),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
-		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipeline.Handler(),
+		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipelinePage(),
 		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace,
 	}
 	if pages.Pprof {

@@ -45,7 +45,10 @@ async function ask() {
   try {
     const headers = state.token ? { Authorization: state.token } : {};
     const answer = await fetch("pipeline.json", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(5000) });
-    if (answer.status === 401) { logIn(state.token ? "This user does not have the root role, or the login has expired." : ""); return; }
+    if (answer.status === 401) {
+      logIn(state.token ? "This user does not have the root role, or the login has expired." : "", answer.headers.get("Sluice-No-Login"));
+      return;
+    }
     if (!answer.ok) throw new Error((await answer.text()).slice(0, 200));
     cluster = await answer.json();
   } catch (e) {
@@ -86,13 +89,15 @@ function next(wait) {
   if (!state.paused) state.timer = setTimeout(ask, wait);
 }
 
-function logIn(why) {
+// logIn shows the form, unless the member has said why no login can work here.
+function logIn(why, impossible) {
   state.token = "";
   byID("main").hidden = true;
   byID("login").hidden = false;
+  byID("login-form").hidden = Boolean(impossible);
   pulse("wait", "waiting for a login");
   document.title = "Log in · Sluice";
-  put(byID("login-error"), why);
+  put(byID("login-error"), impossible || why);
 }
 
 async function authenticate(event) {
