@@ -203,7 +203,7 @@ func (s *Stage) share(ctx context.Context, r *wire.Request, size, now int64, req
 
 type deniedKey struct{}
 
-// Denied marks the context of a write that apply will deny. No prefix's rule counts or refuses it; its user's rule does.
+// Denied marks the context of a write that apply will deny. Only its user's rule applies to it, no prefix's.
 func Denied(ctx context.Context) context.Context { return context.WithValue(ctx, deniedKey{}, true) }
 
 // clientOf is who takes turns with others: a user, or where nobody has a name, a connection. What the member asks

@@ -57,7 +57,8 @@ func TestAdminAcceptsAPasswordOnlyWhereALoginWould(t *testing.T) {
 	d := testkit.StartMember(t, "--bcrypt-cost=4", "--archive-url="+t.TempDir())
 	enableAuth(t, d)
 	check(t, errOf(connect(t, "root", d).UserGrantRole(bounded(t), "app", "root")))
-	s := terminal{t, []string{"ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_ENDPOINTS=" + d.Client, "ETCDCTL_USER=app:" + password}}
+	s := terminal{t, []string{"ETCDCTL_COMMAND_TIMEOUT=1m", "ETCDCTL_USER=app:" + password}}.
+		with("ETCDCTL_ENDPOINTS=" + d.Client)
 	s.run(0, "tune mailbox-watch=7", "by app from 127.0.0.1")
 	wantTokensFinding := func(want bool) {
 		t.Helper()
