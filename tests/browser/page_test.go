@@ -238,7 +238,8 @@ func TestLogin(t *testing.T) {
 	if _, err := browser(); err != nil {
 		process.SkipMissing(t, err)
 	}
-	d := testkit.StartMember(t)
+	metrics := "http://" + process.NeedAddress(t)
+	d := testkit.StartMember(t, "--listen-metrics-urls="+metrics)
 	cli, err := d.Connect()
 	if err != nil {
 		t.Fatal(err)
@@ -277,4 +278,6 @@ func TestLogin(t *testing.T) {
 			t.Error(fault)
 		}
 	}
+	b = open(t, metrics+"/pipeline")
+	mustAwait(t, b, `document.querySelector("#login-form").hidden && /on a client URL/.test(document.body.innerText)`)
 }
