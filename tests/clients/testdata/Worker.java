@@ -1,0 +1,177 @@
+import com.google.common.util.concurrent.Uninterruptibles;
+import com.google.protobuf.ByteString;
+import com.google.protobuf.UnknownFieldSet;
+import io.grpc.CallOptions;
+import io.grpc.ClientCall;
+import io.grpc.EquivalentAddressGroup;
+import io.grpc.ManagedChannel;
+import io.grpc.Metadata;
+import io.grpc.MethodDescriptor;
+import io.grpc.NameResolver;
+import io.grpc.Status;
+import io.grpc.StatusRuntimeException;
+import io.grpc.netty.NettyChannelBuilder;
+import io.grpc.stub.ClientCalls;
+import java.io.IOException;
+import java.io.InputStream;
+import java.io.UncheckedIOException;
+import java.net.InetSocketAddress;
+import java.net.URI;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+
+/**
+ * A worker on grpc-java. The package's Go comment describes its arguments and output. It needs no generated code,
+ * because it builds and reads messages by the field numbers of etcd's rpc.proto.
+ */
+public class Worker {
+  static ManagedChannel channel;
+  static String key;
+
+  public static void main(String[] args) throws Exception {
+    key = args[0];
+    channel = NettyChannelBuilder.forTarget("members")
+        .nameResolverFactory(resolver(args[1].split(",")))
+        .defaultLoadBalancingPolicy(args[2])
+        .usePlaintext()
+        // Without pings, the library waits forever for a member that completes no handshake.
+        .keepAliveTime(10, TimeUnit.SECONDS)
+        .keepAliveTimeout(10, TimeUnit.SECONDS)
+        .keepAliveWithoutCalls(true)
+        .build();
+    Thread.setDefaultUncaughtExceptionHandler((thread, error) -> {
+      error.printStackTrace();
+      System.exit(1);
+    });
+    watch(1);
+    new Thread(Worker::work).start();
+    System.in.readAllBytes();
+    System.exit(0);
+  }
+
+  static void work() {
+    long lease = number(call("Lease/LeaseGrant", field(1, 60)), 2);
+    call("KV/Put", field(1, "held/" + key), field(3, lease));
+    for (int turn = 0; ; turn++) {
+      try {
+        report("put", number(child(call("KV/Put", field(1, key), field(2, "v")), 1), 3));
+        report("got", number(child(call("KV/Range", field(1, key)), 2), 3));
+        if (turn % 4 == 0) {
+          report("renewed", number(call("Lease/LeaseKeepAlive", field(1, lease)), 3));
+        }
+      } catch (StatusRuntimeException error) {
+        report("failed", error.getStatus());
+      }
+      Uninterruptibles.sleepUninterruptibly(200, TimeUnit.MILLISECONDS);
+    }
+  }
+
+  /** Watches the key from a revision on, and resumes whenever the stream ends. */
+  static void watch(long start) {
+    var call = channel.newCall(method("Watch/Watch", MethodDescriptor.MethodType.BIDI_STREAMING), CallOptions.DEFAULT);
+    call.start(new ClientCall.Listener<ByteString>() {
+      long next = start;
+
+      @Override
+      public void onMessage(ByteString response) {
+        for (ByteString event : values(response, 11).getLengthDelimitedList()) {
+          report("event", number(child(event, 2), 4));
+          next = number(child(event, 2), 3) + 1;
+        }
+      }
+
+      @Override
+      public void onClose(Status status, Metadata trailers) {
+        report("failed", "watch: " + status);
+        CompletableFuture.delayedExecutor(100, TimeUnit.MILLISECONDS).execute(() -> watch(next));
+      }
+    }, new Metadata());
+    call.request(Integer.MAX_VALUE);
+    call.sendMessage(field(1, field(1, key).concat(field(3, start))));
+  }
+
+  static void report(String kind, Object value) {
+    System.out.println(kind + " " + value.toString().replace('\n', ' '));
+  }
+
+  static ByteString call(String name, ByteString... fields) {
+    return ClientCalls.blockingUnaryCall(channel, method(name, MethodDescriptor.MethodType.UNARY),
+        CallOptions.DEFAULT.withDeadlineAfter(60, TimeUnit.SECONDS), ByteString.copyFrom(List.of(fields)));
+  }
+
+  static MethodDescriptor<ByteString, ByteString> method(String name, MethodDescriptor.MethodType type) {
+    var bytes = new MethodDescriptor.Marshaller<ByteString>() {
+      public InputStream stream(ByteString message) {
+        return message.newInput();
+      }
+
+      public ByteString parse(InputStream stream) {
+        try {
+          return ByteString.readFrom(stream);
+        } catch (IOException error) {
+          throw new UncheckedIOException(error);
+        }
+      }
+    };
+    return MethodDescriptor.newBuilder(bytes, bytes).setType(type).setFullMethodName("etcdserverpb." + name).build();
+  }
+
+  static ByteString field(int tag, long value) {
+    return UnknownFieldSet.newBuilder()
+        .addField(tag, UnknownFieldSet.Field.newBuilder().addVarint(value).build()).build().toByteString();
+  }
+
+  static ByteString field(int tag, ByteString value) {
+    return UnknownFieldSet.newBuilder().mergeLengthDelimitedField(tag, value).build().toByteString();
+  }
+
+  static ByteString field(int tag, String value) {
+    return field(tag, ByteString.copyFromUtf8(value));
+  }
+
+  static UnknownFieldSet.Field values(ByteString message, int tag) {
+    try {
+      return UnknownFieldSet.parseFrom(message).getField(tag);
+    } catch (IOException error) {
+      throw new UncheckedIOException(error);
+    }
+  }
+
+  static long number(ByteString message, int tag) {
+    return values(message, tag).getVarintList().stream().findFirst().orElse(0L);
+  }
+
+  static ByteString child(ByteString message, int tag) {
+    return values(message, tag).getLengthDelimitedList().get(0);
+  }
+
+  /** Resolves every target to the given endpoints, in their order. */
+  static NameResolver.Factory resolver(String[] endpoints) {
+    var addresses = new ArrayList<EquivalentAddressGroup>();
+    for (String endpoint : endpoints) {
+      String[] parts = endpoint.split(":");
+      addresses.add(new EquivalentAddressGroup(new InetSocketAddress(parts[0], Integer.parseInt(parts[1]))));
+    }
+    return new NameResolver.Factory() {
+      public String getDefaultScheme() {
+        return "members";
+      }
+
+      public NameResolver newNameResolver(URI target, NameResolver.Args args) {
+        return new NameResolver() {
+          public String getServiceAuthority() {
+            return "members";
+          }
+
+          public void start(Listener2 listener) {
+            listener.onResult(ResolutionResult.newBuilder().setAddresses(addresses).build());
+          }
+
+          public void shutdown() {}
+        };
+      }
+    };
+  }
+}
