@@ -102,8 +102,8 @@ func TestImportsPointOneWay(t *testing.T) {
 				t.Errorf("%s imports %s: etcd's server is run as a program, never imported", path, name)
 			}
 			if strings.HasPrefix(name, "go.etcd.io/etcd/client/v3") && rank < 5 && from != "server/discovery" &&
-				from != "server/proxy" && !strings.HasSuffix(path, "_test.go") {
-				t.Errorf("%s imports %s: the client is for discovery, the proxy, tests and bench", path, name)
+				from != "server/proxy" && from != "server/embed" && !strings.HasSuffix(path, "_test.go") {
+				t.Errorf("%s imports %s: the client is for discovery, the proxy, embedding, tests and bench", path, name)
 			}
 			to, ok := strings.CutPrefix(name, "sluice/")
 			if !ok {

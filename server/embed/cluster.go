@@ -38,6 +38,9 @@ func listenCluster(ctx context.Context, configs []Config) (Cluster, error) {
 	var c Cluster
 	peers := make(map[string]config.URLs)
 	for i, cfg := range configs {
+		if cfg.File != "" {
+			return c, errors.New("use Start for Config.File")
+		}
 		cfg.Name = cmp.Or(cfg.Name, fmt.Sprintf("member-%d", i+1))
 		if _, taken := peers[cfg.Name]; taken {
 			return c, fmt.Errorf("duplicate member name %q", cfg.Name)

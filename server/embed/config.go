@@ -22,7 +22,7 @@ const (
 	defaultShutdownGrace = time.Second
 )
 
-// Config describes one member. Only DataDir is required.
+// Config describes one member. Only DataDir or File is required.
 type Config struct {
 	// Name identifies the member in its cluster. Start defaults it to "default", StartCluster to "member-1",
 	// "member-2" and so on.
@@ -43,6 +43,15 @@ type Config struct {
 	// when its context ends, and be safe for concurrent use if members share it. Close exports the remaining spans, but
 	// does not shut it down.
 	SpanExporter sdktrace.SpanExporter
+	// File is a configuration file in the format of --config-file. It is read at every start, and has the program's
+	// defaults, such as ports 2379 and 2380. Name, DataDir, ClientURLs, PeerURLs and Flags must then be empty. Its logging
+	// keys are ignored, and SpanExporter needs it to enable tracing.
+	File string
+}
+
+// loggingSettings are those that Config.Logger replaces.
+var loggingSettings = []string{
+	"log-level", "log-format", "log-outputs", "enable-log-rotation", "log-rotation-config-json",
 }
 
 func (c Config) clone() Config {
@@ -52,9 +61,12 @@ func (c Config) clone() Config {
 
 func (c Config) withDefaults() Config {
 	c = c.clone()
-	c.Name = cmp.Or(c.Name, config.DefaultName)
 	c.Logger = cmp.Or(c.Logger, zap.NewNop())
 	c.ShutdownGrace = cmp.Or(c.ShutdownGrace, defaultShutdownGrace)
+	if c.File != "" {
+		return c
+	}
+	c.Name = cmp.Or(c.Name, config.DefaultName)
 	if len(c.ClientURLs) == 0 {
 		c.ClientURLs = []string{defaultURL}
 	}
@@ -67,10 +79,12 @@ func (c Config) withDefaults() Config {
 // parse validates c with the program's flag parser and logs the parser's notices.
 func (c Config) parse() (*config.Config, error) {
 	switch {
-	case c.DataDir == "":
+	case c.DataDir == "" && c.File == "":
 		return nil, errors.New("Config.DataDir is required")
 	case c.ShutdownGrace < 0:
 		return nil, fmt.Errorf("Config.ShutdownGrace is negative: %v", c.ShutdownGrace)
+	case c.File != "":
+		return c.parseFile()
 	case strings.ContainsAny(c.Name, ",="):
 		return nil, fmt.Errorf("Config.Name %q contains a comma or an equals sign", c.Name)
 	}
@@ -89,7 +103,7 @@ func (c Config) parse() (*config.Config, error) {
 			"--listen-peer-urls=" + peers.String(), "--initial-advertise-peer-urls=" + peers.String(),
 		}, c.flags()...),
 		ReadFile: func(string) ([]byte, error) {
-			return nil, errors.New("--config-file is not supported by an embedded member")
+			return nil, errors.New("--config-file is not supported in Config.Flags: set Config.File")
 		},
 	})
 	parsed := out.Config
@@ -113,9 +127,7 @@ func (c Config) parse() (*config.Config, error) {
 			return nil, fmt.Errorf("set Config.%s instead of --%s", f.field, f.flag)
 		}
 	}
-	for _, flag := range []string{
-		"log-level", "log-format", "log-outputs", "enable-log-rotation", "log-rotation-config-json",
-	} {
+	for _, flag := range loggingSettings {
 		if parsed.Origin(flag) != settings.FromDefault {
 			return nil, fmt.Errorf("set Config.Logger instead of --%s", flag)
 		}
@@ -123,10 +135,14 @@ func (c Config) parse() (*config.Config, error) {
 	if c.SpanExporter != nil && parsed.Origin("distributed-tracing-address") != settings.FromDefault {
 		return nil, errors.New("set only one of Config.SpanExporter and --distributed-tracing-address")
 	}
-	for _, n := range slices.DeleteFunc(out.Notices, overridesDefault) {
+	c.logNotices(slices.DeleteFunc(out.Notices, overridesDefault))
+	return parsed, nil
+}
+
+func (c Config) logNotices(notices []config.Notice) {
+	for _, n := range notices {
 		c.Logger.Log(min(n.Level, zap.ErrorLevel), n.Message, n.Fields...) // higher levels exit or panic
 	}
-	return parsed, nil
 }
 
 // flags returns Flags, preceded by the flag that SpanExporter implies.

@@ -13,7 +13,8 @@
 //	}
 //	client, err := clientv3.New(clientv3.Config{Endpoints: member.ClientURLs()})
 //
-// Config.Flags takes the flags of sluice --help.
+// Config.Flags takes the flags of sluice --help, and Config.File a configuration file. [Member.NewClient] returns a
+// client that needs no socket. A program may also import etcd's package embed.
 //
 // The package reports failures as errors. It does not exit, handle signals, read ETCD_* variables, or configure the
 // garbage collector or any global logger, tracer or metrics registry. OTEL_* variables do not configure a member.

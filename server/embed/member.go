@@ -44,7 +44,7 @@ type Member struct {
 }
 
 // Start binds the member's URLs, opens its data directory and starts it. It does not wait for a quorum; see
-// [Member.WaitReady]. Unless cfg.Flags describes a cluster, a new member forms a cluster of one.
+// [Member.WaitReady]. Unless cfg describes a cluster, a new member forms a cluster of one.
 //
 // ctx applies to startup only. The member runs until it is closed, fails or is removed from its cluster.
 func Start(ctx context.Context, cfg Config) (*Member, error) {
@@ -74,7 +74,9 @@ func listen(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	d.AwaitReaders, d.SpanExporter = true, cfg.SpanExporter
 	clients, peers := d.BoundURLs()
-	cfg.ClientURLs, cfg.PeerURLs = clients.Strings(), peers.Strings()
+	if cfg.File == "" {
+		cfg.ClientURLs, cfg.PeerURLs = clients.Strings(), peers.Strings()
+	}
 	m := &Member{
 		cfg: cfg, parsed: parsed, daemon: d,
 		ephemeralPeer: slices.ContainsFunc(parsed.ListenPeerURLs, hasPortZero),
@@ -90,7 +92,7 @@ func listen(ctx context.Context, cfg Config) (*Member, error) {
 
 // start starts a bound member, or releases it and returns an error.
 func (m *Member) start(ctx context.Context) error {
-	if err := cmp.Or(context.Cause(ctx), checkUnlocked(m.cfg.DataDir)); err != nil {
+	if err := cmp.Or(context.Cause(ctx), checkUnlocked(m.parsed.DataDir)); err != nil {
 		m.daemon.Release()
 		return err
 	}
@@ -182,7 +184,7 @@ func (m *Member) ClientURLs() []string { return m.parsed.AdvertiseClientURLs.Str
 func (m *Member) PeerURLs() []string { return m.parsed.AdvertisePeerURLs.Strings() }
 
 // Config returns the configuration with defaults and bound ports filled in. After Close, pass it to Start to restart
-// the member at the same addresses.
+// the member at the same addresses. With Config.File, the addresses are again the file's, so port 0 selects a new port.
 func (m *Member) Config() Config { return m.cfg.clone() }
 
 // Done is closed when the member has stopped and released its ports and data directory. Close then returns the cause.

@@ -8,6 +8,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"sluice/server/rpc/electionpb"
+	"sluice/server/rpc/lockpb"
 )
 
 // meters are the proxy's own metrics, under etcd's names.
@@ -61,10 +64,9 @@ func (m *meters) begin(full string) (done func(codes.Code)) {
 // describe returns the labels of a method. Names that clients make up would be series without end: they have one.
 func describe(full string) (kind, service, method string) {
 	service, method, _ = strings.Cut(strings.TrimPrefix(full, "/"), "/")
-	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(service + "." + method))
-	known, ok := found.(protoreflect.MethodDescriptor)
+	known := findMethod(protoreflect.FullName(service), protoreflect.Name(method))
 	switch {
-	case !ok:
+	case known == nil:
 		return "unary", "unknown", "unknown"
 	case known.IsStreamingClient():
 		return "bidi_stream", service, method
@@ -72,4 +74,18 @@ func describe(full string) (kind, service, method string) {
 		return "server_stream", service, method
 	}
 	return "unary", service, method
+}
+
+// findMethod returns nil for an unknown method. The Lock and Election services are not in the global registry.
+func findMethod(service protoreflect.FullName, method protoreflect.Name) protoreflect.MethodDescriptor {
+	for _, file := range [...]protoreflect.FileDescriptor{
+		lockpb.File_server_rpc_lockpb_lock_proto, electionpb.File_server_rpc_electionpb_election_proto,
+	} {
+		if s := file.Services().Get(0); s.FullName() == service {
+			return s.Methods().ByName(method)
+		}
+	}
+	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(service.Append(method))
+	known, _ := found.(protoreflect.MethodDescriptor)
+	return known
 }

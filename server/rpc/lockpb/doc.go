@@ -8,4 +8,9 @@
 //	protoc -I . -I $INCLUDE --go_out=. --go-grpc_out=. --grpc-gateway_out=. \
 //	    --go_opt=paths=source_relative --go-grpc_opt=paths=source_relative \
 //	    --grpc-gateway_opt=paths=source_relative,omit_package_doc=true server/rpc/lockpb/lock.proto
+//
+// Then keep it out of the global protobuf registry, where it would conflict with etcd's server:
+//
+//	sed -i -f server/internal/protofile/unregister.sed server/rpc/lockpb/lock.pb.go
+//	gofmt -w server/rpc/lockpb/lock.pb.go
 package lockpb

@@ -13,8 +13,10 @@ import (
 	etcdserverpb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	_ "google.golang.org/genproto/googleapis/api/annotations"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
+	protoregistry "google.golang.org/protobuf/reflect/protoregistry"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
+	protofile "sluice/server/internal/protofile"
 	sync "sync"
 	unsafe "unsafe"
 )
@@ -284,6 +286,7 @@ func file_server_rpc_lockpb_lock_proto_init() {
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
+			FileRegistry:  protofile.Unregistered{},
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_server_rpc_lockpb_lock_proto_rawDesc), len(file_server_rpc_lockpb_lock_proto_rawDesc)),
 			NumEnums:      0,
@@ -291,6 +294,7 @@ func file_server_rpc_lockpb_lock_proto_init() {
 			NumExtensions: 0,
 			NumServices:   1,
 		},
+		TypeRegistry:      new(protoregistry.Types),
 		GoTypes:           file_server_rpc_lockpb_lock_proto_goTypes,
 		DependencyIndexes: file_server_rpc_lockpb_lock_proto_depIdxs,
 		MessageInfos:      file_server_rpc_lockpb_lock_proto_msgTypes,
