@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,14 +22,18 @@ const (
 	// burst is how long all connections of a diverted client are refused. It keeps one that connects by chance from
 	// taking the refusal that is meant for another.
 	burst = 100 * time.Millisecond
+	// holdOff is how long all connections of a diverted client are refused while other members serve. Processes that
+	// share a host and a library look like one client, so counting their connections would admit the wrong ones.
+	holdOff = 10 * time.Second
 	// recoveryPoll is how often a waiting connection checks whether the member serves again.
 	recoveryPoll = 20 * time.Millisecond
 )
 
 // Diverter implements h2.Diverter for a member. It is safe for concurrent use.
 //
-// Each diverted connection causes one failed handshake, which makes a pick_first balancer move on. A longer ban would
-// lock out diagnostic tools on the same host.
+// Each diverted connection causes at least one failed handshake, which makes a pick_first balancer move on. The client
+// is held off for longer only while other members serve, and never if it uses grpc-go: that would lock out etcdctl on
+// the same host.
 type Diverter struct {
 	// Impaired reports whether the member refuses any calls.
 	Impaired func() bool
@@ -45,6 +50,7 @@ type Diverter struct {
 type diverted struct {
 	at          time.Time // of the latest diversion
 	connections int       // that have not come back yet
+	usesGo      bool      // so its handshake looks like etcdctl's
 }
 
 // Active implements h2.Diverter.
@@ -64,13 +70,18 @@ func (d *Diverter) Divert(ctx context.Context, client, method string, request []
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if now.Sub(d.sweptAt) > reconnectWait {
-		maps.DeleteFunc(d.clients, func(_ string, c diverted) bool { return now.Sub(c.at) > reconnectWait })
+		maps.DeleteFunc(d.clients, func(_ string, c diverted) bool { return now.Sub(c.at) > holdOff })
 		d.sweptAt = now
 	}
 	if d.clients == nil {
 		d.clients = map[string]diverted{}
 	}
-	d.clients[client] = diverted{at: now, connections: d.clients[client].connections + 1}
+	c := d.clients[client]
+	if now.Sub(c.at) > reconnectWait {
+		c.connections = 0
+	}
+	agent, _ := h2.Incoming(ctx, "user-agent")
+	d.clients[client] = diverted{at: now, connections: c.connections + 1, usesGo: strings.Contains(agent, "grpc-go/")}
 	return status.Convert(err).Message()
 }
 
@@ -87,7 +98,7 @@ func (d *Diverter) Admit(client string) bool {
 	}
 	d.mu.Unlock()
 	if !refuse {
-		return true
+		return c.usesGo || age >= holdOff || !d.ServedElsewhere()
 	}
 	for d.Impaired() {
 		if d.ServedElsewhere() || time.Since(c.at) >= reconnectWait {

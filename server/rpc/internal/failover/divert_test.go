@@ -29,11 +29,12 @@ func impaired(elsewhere bool) (d *Diverter, recovered *atomic.Bool) {
 	}, recovered
 }
 
-func TestEachDivertedConnectionCostsOneHandshake(t *testing.T) {
+func TestEachDivertedGoConnectionCostsOneHandshake(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d, _ := impaired(true)
+		ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs("user-agent", "app grpc-go/1.85.0"))
 		for range 3 {
-			d.Divert(t.Context(), "a", put, nil)
+			d.Divert(ctx, "a", put, nil)
 		}
 		time.Sleep(600 * time.Millisecond) // a long link
 		if !d.Admit("b") {
@@ -44,13 +45,33 @@ func TestEachDivertedConnectionCostsOneHandshake(t *testing.T) {
 				t.Errorf("connection %d admitted: %t", i, got)
 			}
 		}
-		d.Divert(t.Context(), "a", put, nil)
+		d.Divert(ctx, "a", put, nil)
 		time.Sleep(reconnectWait + time.Millisecond)
 		if !d.Admit("a") {
 			t.Error("a refusal has not expired")
 		}
-		if d.Divert(t.Context(), "b", put, nil); len(d.clients) != 1 {
+		time.Sleep(holdOff)
+		if d.Divert(ctx, "b", put, nil); len(d.clients) != 1 {
 			t.Errorf("%d clients are remembered", len(d.clients))
+		}
+	})
+}
+
+func TestProcessesThatLookAlikeAreAllHeldOffWhileOthersServe(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for _, elsewhere := range []bool{true, false} {
+			d, _ := impaired(elsewhere)
+			d.Divert(t.Context(), "a", put, nil)
+			time.Sleep(time.Second)
+			d.Admit("a") // another process takes the one certain refusal
+			time.Sleep(reconnectWait)
+			if admitted := d.Admit("a"); admitted == elsewhere {
+				t.Errorf("others serve: %t; admitted: %t", elsewhere, admitted)
+			}
+			time.Sleep(holdOff)
+			if !d.Admit("a") {
+				t.Error("the hold-off has not expired")
+			}
 		}
 	})
 }
