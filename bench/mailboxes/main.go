@@ -25,7 +25,8 @@ import (
 
 func main() {
 	only := flag.String("only", "", "loads to run, separated by commas (default all)")
-	set := flag.String("set", "", "sizes to try instead of each load's own: name=value,...")
+	set := flag.String("set", "", "sizes to try instead of each load's own: name=value,...; "+
+		"program=PATH tries another program")
 	rounds := flag.Int("rounds", 5, "runs per size")
 	verbose := flag.Bool("v", false, "print every run with its advice")
 	flag.Parse()

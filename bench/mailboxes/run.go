@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"sluice/bench/internal/members"
@@ -29,11 +30,13 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	ctx, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
 	flags := l.flags
-	if size != defaults {
+	if other, ok := strings.CutPrefix(size, "program="); ok {
+		program = other
+	} else if size != defaults {
 		flags = append([]string{"--tune=" + size}, flags...)
 	}
 	c, err := members.New(members.Config{
-		Program: program, Count: 3, Flags: flags, Links: l.linkDelay > 0, Prefix: "sluice-mailboxes-",
+		Program: program, Count: 3, Flags: flags, RTT: 2 * l.linkDelay, Prefix: "sluice-mailboxes-",
 	})
 	if err != nil {
 		return r, err
@@ -66,7 +69,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	return r, err
 }
 
-// start starts the members with the load's slow disks and links. It returns their client URLs, the leader's first.
+// start starts the members with the load's slow disks. It returns their client URLs, the leader's first.
 func start(ctx context.Context, c *members.Cluster, l load) (urls []string, err error) {
 	var setDelays []func(time.Duration)
 	if l.syncDelay > 0 {
@@ -88,9 +91,6 @@ func start(ctx context.Context, c *members.Cluster, l load) (urls []string, err 
 	for _, d := range c.Members {
 		if d != leader {
 			urls = append(urls, d.Client)
-		}
-		if l.linkDelay > 0 {
-			c.Links.Delay("", d.Name, l.linkDelay) // the links know no member by name, so this is every connection to d
 		}
 	}
 	return urls, nil

@@ -18,7 +18,7 @@ import (
 // nobody and are cut only together with the member that they lead to.
 //
 // A cut way refuses nothing: bytes stop, as on a broken network. A member that is down is not refused either:
-// its front accepts, and closes at once.
+// its front accepts, and closes at once. Nobody can be told apart under TLS.
 type Links struct {
 	snapshots snapshotFaults
 
@@ -30,6 +30,9 @@ type Links struct {
 	conns  map[net.Conn]*way
 	fronts []net.Listener
 	closed bool
+
+	roundTrip time.Duration
+	refused   map[string]bool // by the name of the member that is dialled
 }
 
 // way is what a connection leads along, and its other half; guarded by Links.mu. id is empty until it is read.
@@ -41,6 +44,7 @@ type way struct {
 func newLinks() *Links {
 	l := &Links{
 		ids: map[string]string{}, cuts: map[[2]string]bool{}, delays: map[[2]string]time.Duration{}, conns: map[net.Conn]*way{},
+		refused: map[string]bool{},
 	}
 	l.cond = sync.NewCond(&l.mu)
 	return l
@@ -52,6 +56,28 @@ func (l *Links) Front(name, peer string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	return l.front(name, address, peer)
+}
+
+// Interpose puts links into a cluster that has none and has not started. The proxies take over the advertised peer
+// URLs and the members listen on free ports, so the same data directories work with and without links.
+func (c *Cluster) Interpose() error {
+	c.Links = newLinks()
+	for _, d := range c.Members {
+		hidden, err := freePort()
+		if err != nil {
+			return err
+		}
+		address := strings.TrimPrefix(d.Peer, "http://")
+		d.Peer = "http://" + hidden
+		if d.Advertised, err = c.Links.front(d.Name, address, d.Peer); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Links) front(name, address, peer string) (string, error) {
 	front, err := net.Listen("tcp", address)
 	if err != nil {
 		return "", fmt.Errorf("listen for %s: %w", name, err)
@@ -92,11 +118,27 @@ func (l *Links) Delay(from, to string, d time.Duration) {
 	l.mu.Unlock()
 }
 
-// Heal opens all ways, and delays nothing any more.
+// SetRoundTrip delays all bytes by half of d in each direction, in addition to Delay. Heal does not undo it. Opening a
+// connection takes no longer, and the bandwidth is not limited.
+func (l *Links) SetRoundTrip(d time.Duration) {
+	l.mu.Lock()
+	l.roundTrip = d
+	l.mu.Unlock()
+}
+
+// Refuse closes new connections to a member until Heal, as a host firewall does. The member can still dial.
+func (l *Links) Refuse(name string) {
+	l.mu.Lock()
+	l.refused[name] = true
+	l.mu.Unlock()
+}
+
+// Heal undoes Cut, Isolate, Refuse and Delay.
 func (l *Links) Heal() {
 	l.mu.Lock()
 	clear(l.cuts)
 	clear(l.delays)
+	clear(l.refused)
 	l.cond.Broadcast()
 	l.mu.Unlock()
 }
@@ -142,7 +184,7 @@ func (l *Links) accept(front net.Listener, to, target string) {
 func (l *Links) keep(c net.Conn, w *way) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.closed {
+	if l.closed || l.refused[w.to] {
 		c.Close()
 		return false
 	}
@@ -170,11 +212,10 @@ func (l *Links) serve(in net.Conn, to, target string) {
 	defer l.drop(out)
 	head := &strings.Builder{}
 	reader := bufio.NewReader(io.TeeReader(in, head))
-	if req, err := http.ReadRequest(reader); err == nil {
-		l.mu.Lock()
-		w.id = req.Header.Get("X-Server-From")
-		l.mu.Unlock()
-	}
+	id := dialler(reader)
+	l.mu.Lock()
+	w.id = id
+	l.mu.Unlock()
 	done := make(chan struct{}, 2)
 	go func() {
 		requests := io.MultiReader(strings.NewReader(head.String()), in)
@@ -185,11 +226,29 @@ func (l *Links) serve(in net.Conn, to, target string) {
 	<-done // one side has ended: both do
 }
 
+// dialler returns the member ID in the first request of a connection, if it can be read.
+func dialler(r *bufio.Reader) string {
+	const tlsHandshake = 0x16
+	if first, err := r.Peek(1); err != nil || first[0] == tlsHandshake {
+		return ""
+	}
+	req, err := http.ReadRequest(r)
+	if err != nil {
+		return ""
+	}
+	return req.Header.Get("X-Server-From")
+}
+
 // chunk is what was read at once, and when it arrives.
 type chunk struct {
-	due  time.Time
-	data []byte
+	due    time.Time
+	data   []byte
+	buffer *linkBuffer // holds data, unless that is a copy
 }
+
+type linkBuffer [64 << 10]byte
+
+var linkBuffers = sync.Pool{New: func() any { return new(linkBuffer) }}
 
 // copy moves bytes along a way, and waits while it is cut.
 func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
@@ -197,12 +256,18 @@ func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
 	defer close(stopped)
 	go func() {
 		defer close(chunks)
-		buf := make([]byte, 64<<10)
+		buf := linkBuffers.Get().(*linkBuffer)
 		for {
-			n, err := from.Read(buf)
+			n, err := from.Read(buf[:])
 			if n > 0 {
+				c := chunk{due: time.Now().Add(l.delay(w)), data: buf[:n]}
+				if n < len(buf)/8 { // a small read must not hold a whole buffer
+					c.data = bytes.Clone(c.data)
+				} else {
+					c.buffer, buf = buf, linkBuffers.Get().(*linkBuffer)
+				}
 				select {
-				case chunks <- chunk{time.Now().Add(l.delay(w)), bytes.Clone(buf[:n])}:
+				case chunks <- c:
 				case <-stopped:
 					return
 				}
@@ -220,13 +285,16 @@ func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
 		if _, err := to.Write(c.data); err != nil {
 			return
 		}
+		if c.buffer != nil {
+			linkBuffers.Put(c.buffer)
+		}
 	}
 }
 
 func (l *Links) delay(w *way) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.delays[[2]string{l.ids[w.id], w.to}]
+	return l.roundTrip/2 + l.delays[[2]string{l.ids[w.id], w.to}]
 }
 
 // open waits until the way is open, false once it is broken or the links are closed. The name of who dialled may have

@@ -14,6 +14,8 @@ type Settings struct {
 
 	// OpsPerClient ends a run of the stock client after so many calls for each concurrent one; 0 is no limit.
 	OpsPerClient int `json:",omitempty"`
+	// RTT is the round trip between the members of every cluster.
+	RTT time.Duration `json:",omitempty"`
 }
 
 // Size is the planned number n, made smaller as the settings say.
@@ -31,6 +33,7 @@ type Group struct {
 	Security Security
 	Members  int                                        // of one cluster; 0 and 1 are one alone
 	Delay    time.Duration                              // of every sync of the disk of one alone; 0 is none
+	RTT      time.Duration                              // between the members
 	Fill     func(ctx context.Context, m *Member) error // writes the data; nil for none
 	Cells    []Cell
 }
@@ -139,6 +142,6 @@ func All(s Settings) []Family {
 	return []Family{
 		putLatency(s), puts(s), putRates(s), txns(s), gets(s), mixes(s), lists(s), fanOut(s), catchUp(s), leases(s),
 		compactions(s), restarts(s), recoveries(s), clusters(s), secured(s), memory(s), securedClusters(s),
-		slowDisks(s), longWork(s),
+		connections(s), slowDisks(s), longWork(s),
 	}
 }

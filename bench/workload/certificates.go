@@ -59,6 +59,7 @@ func RequireCertificates(c *process.Cluster, dir string) error {
 	secure := strings.NewReplacer("http://", "https://")
 	for _, d := range c.Members {
 		d.Client, d.Peer, d.TLS, d.Extra = secure.Replace(d.Client), secure.Replace(d.Peer), config, slices.Clone(d.Extra)
+		d.Advertised = secure.Replace(d.Advertised)
 		for i, other := range d.Others {
 			d.Others[i] = secure.Replace(other)
 		}

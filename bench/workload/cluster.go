@@ -22,7 +22,7 @@ const settleTime = 6 * time.Second
 func (m *Member) beginCluster(ctx context.Context) error {
 	c, err := members.New(members.Config{
 		Program: m.program.Path, Count: m.size, Flags: m.program.Flags, Env: m.program.Env,
-		Parent: m.dir, Prefix: "cluster-",
+		Parent: m.dir, Prefix: "cluster-", RTT: m.rtt,
 	})
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"sluice/bench/internal/members"
 	"sluice/bench/lean"
@@ -47,6 +48,7 @@ type Member struct {
 	program Program          // of a cluster's members
 	size    int              // of the cluster at its beginning
 	secure  bool             // a cluster has mutual TLS on both ports
+	rtt     time.Duration    // between a cluster's members
 }
 
 // Start runs a fresh member for the group below dir and fills it.
@@ -58,7 +60,7 @@ func Start(ctx context.Context, p Program, dir string, g Group) (*Member, error)
 	}
 	m := &Member{Name: p.Name, dir: dir, fill: g.Fill}
 	if g.Members > 1 {
-		m.program, m.size, m.secure = p, g.Members, s != Plain
+		m.program, m.size, m.secure, m.rtt = p, g.Members, s != Plain, g.RTT
 		if err := m.beginCluster(ctx); err != nil {
 			m.Close()
 			return nil, err
@@ -138,6 +140,9 @@ func (m *Member) Close() {
 	for _, d := range m.daemons() {
 		d.Kill()
 		d.RemoveSocket()
+	}
+	if m.cluster != nil {
+		m.cluster.Kill() // closes the links
 	}
 	os.RemoveAll(m.dir)
 }

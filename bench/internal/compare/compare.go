@@ -192,6 +192,7 @@ func (c *comparison) group(ctx context.Context, dir string, family workload.Fami
 			members = members[:1]
 			break
 		}
+		g.RTT = c.settings.RTT
 		m, err := workload.Start(ctx, p, dir, g)
 		if errors.Is(err, process.ErrCannotDelay) {
 			for _, cell := range g.Cells {

@@ -28,6 +28,7 @@ func workloadNames() []workloadName {
 		{"W15", "tls", "requests over TLS and mutual TLS"},
 		{"W16", "memory", "memory of keys, connections and watchers"},
 		{"W17", "kubernetes-mix", "kube-apiserver's requests on three members, with mutual TLS on both ports"},
+		{"W18", "connections", "small and large puts on 1, 2 and 64 connections to a follower; try --rtt"},
 		{"FSYNC", "slow-disk", "puts with every fsync delayed (needs strace)"},
 		{workload.LongWork, "interference", "puts and gets during long operations"},
 	}

@@ -58,6 +58,7 @@ func (o *compareOptions) register(f *flags.Set) {
 	f.IntVar(&o.settings.Divide, "divide", 0,
 		"divide the numbers of keys, watchers and leases by this `factor` (default 1, or 5 with --quick)")
 	f.IntVar(&o.settings.Trials, "trials", 0, "`number` of failovers of each kind (default 20, or 3 with --quick)")
+	f.RTT(&o.settings.RTT)
 	f.BoolVar(&o.alone, "alone", false, "measure only Sluice")
 	f.BoolVar(&o.floor, "floor", false,
 		"instead of Sluice, measure a minimal program that logs and replicates one client's puts")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
@@ -75,6 +76,25 @@ func (s *Set) help(out io.Writer) error {
 		}
 	})
 	return help.Write(out, page)
+}
+
+// RTT adds --rtt, which sets *d.
+func (s *Set) RTT(d *time.Duration) {
+	s.Func("rtt", "delay the links between the members to a round trip of this `duration`, such as 70ms",
+		func(text string) (err error) {
+			if *d, err = time.ParseDuration(text); err != nil || *d < 0 {
+				return errors.New("expected a duration that is not negative, such as 70ms")
+			}
+			return nil
+		})
+}
+
+// CheckRTT rejects a round trip for a cluster that has no links.
+func CheckRTT(rtt time.Duration, members int) error {
+	if rtt > 0 && members == 1 {
+		return errors.New("--rtt delays the links between members, so it needs --members 2 or more")
+	}
+	return nil
 }
 
 // Member adds the flags that are passed on to the members. After parsing, the returned function gives them in the

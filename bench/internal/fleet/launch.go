@@ -32,6 +32,7 @@ type Launch struct {
 	Parent      string        // of the temporary directory
 	MemoryLimit int64         // bytes of anonymous memory that a member may use and still pass; 0 for any
 	Timeout     time.Duration // of one request
+	RTT         time.Duration // between the members
 }
 
 // Start starts members with a quota that fits the options' nodes. For a search, it fits the most nodes for which the
@@ -72,7 +73,9 @@ func (o Options) quota(nodes int) int64 {
 // start starts the members with an empty store. After an error, none is left.
 func (r *Runner) start(ctx context.Context) error {
 	l := r.launch
-	c, err := members.New(members.Config{Program: l.Program, Count: l.Count, Flags: l.Flags, Parent: l.Parent})
+	c, err := members.New(members.Config{
+		Program: l.Program, Count: l.Count, Flags: l.Flags, Parent: l.Parent, RTT: l.RTT,
+	})
 	if err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ type options struct {
 	dir     string
 	port    int
 	jaeger  string // HOST:PORT
+	rtt     time.Duration
 	extra   []string
 }
 
@@ -47,6 +48,7 @@ func parse(h host.Host, args []string) (options, error) {
 		"member's peer port is one higher")
 	f.StringVar(&o.jaeger, "jaeger", "", "trace every request to the OTLP collector at `HOST:PORT`, such as "+
 		"127.0.0.1:4317. Port 4318 uses HTTP, others gRPC")
+	f.RTT(&o.rtt)
 	extra := f.Member()
 	if err := f.Read(args, h.Stdout); err != nil {
 		return o, err
@@ -64,7 +66,7 @@ func parse(h host.Host, args []string) (options, error) {
 			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
 		}
 	}
-	return o, members.CheckPort(o.port, o.members)
+	return o, errors.Join(members.CheckPort(o.port, o.members), flags.CheckRTT(o.rtt, o.members))
 }
 
 func (o options) memberFlags(name string) []string {
@@ -94,7 +96,9 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		return err
 	}
 	warning := o.collectorWarning(ctx)
-	c, err := members.New(members.Config{Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true})
+	c, err := members.New(members.Config{
+		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt,
+	})
 	if err != nil {
 		return err
 	}
@@ -138,6 +142,9 @@ func (o options) describe(w *term.Writer, c *members.Cluster, warning string) {
 		w.Linef("\nThe data and the logs are in %s and are removed on exit.", c.Dir)
 	} else {
 		w.Linef("\nThe data and the logs are in %s and are kept.", c.Dir)
+	}
+	if o.rtt > 0 {
+		w.Linef("A round trip between members takes %v.", o.rtt)
 	}
 	if o.jaeger != "" {
 		w.Linef("Every request is traced to %s. Services in Jaeger: %s.", o.jaeger, strings.Join(services, ", "))

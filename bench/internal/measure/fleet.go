@@ -85,7 +85,7 @@ func (o *options) runFleet(ctx context.Context, memberFlags []string, each func(
 	}
 	r, err := fleet.Start(ctx, *o.fleet, fleet.Launch{
 		Program: program, Count: o.members, Flags: memberFlags, MemoryLimit: MemoryLimit(memberFlags),
-		Timeout: o.remote.CommandTimeout,
+		Timeout: o.remote.CommandTimeout, RTT: o.rtt,
 	})
 	if err != nil {
 		return nil, err

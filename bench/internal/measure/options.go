@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
@@ -31,6 +32,7 @@ type options struct {
 	fleet     *fleet.Options // set instead of workloads for the fleet workload
 	conns     int
 	members   int
+	rtt       time.Duration
 	extra     []string // flags of the members
 
 	save, against, report string // files
@@ -53,6 +55,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	f.StringVar(&o.save, "json", "", "save the results to this `file`")
 	f.StringVar(&o.against, "against", "", "compare with the results that --json saved in this `file`")
 	f.StringVar(&o.report, "report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
+	f.RTT(&o.rtt)
 	extra := f.Member()
 	finishFleet := o.registerFleet(f)
 	o.remote.Register(f)
@@ -79,7 +82,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 
 func (o *options) check(f *flags.Set) error {
 	if o.running() {
-		startOnly := []string{"members", "sluice-flags", "cpuprofile"}
+		startOnly := []string{"members", "rtt", "sluice-flags", "cpuprofile"}
 		for _, name := range process.Mailboxes() {
 			startOnly = append(startOnly, "mailbox-"+name)
 		}
@@ -104,7 +107,7 @@ func (o *options) check(f *flags.Set) error {
 	case o.spec.Size < 0 || o.spec.Size > valueBytesMax:
 		return fmt.Errorf("--size must be between 0 and %d", valueBytesMax)
 	}
-	return nil
+	return flags.CheckRTT(o.rtt, o.members)
 }
 
 // warnOfIgnoredEndpoints tells a user with ETCDCTL_ENDPOINTS that this cluster is not the one being measured.
@@ -133,6 +136,9 @@ func (o *options) describe() string {
 	target := term.Count(o.members, "member")
 	if o.running() {
 		target = term.Count(len(o.remote.Endpoints), "endpoint")
+	}
+	if o.rtt > 0 {
+		target += fmt.Sprintf(" with a round trip of %v", o.rtt)
 	}
 	if o.fleet != nil {
 		return o.fleet.String() + ", " + target

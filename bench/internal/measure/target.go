@@ -85,7 +85,7 @@ func (t *target) start(ctx context.Context, memberFlags []string) error {
 	if err != nil {
 		return err
 	}
-	c, err := members.New(members.Config{Program: program, Count: t.members, Flags: memberFlags})
+	c, err := members.New(members.Config{Program: program, Count: t.members, Flags: memberFlags, RTT: t.rtt})
 	if err != nil {
 		return err
 	}

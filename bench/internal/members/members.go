@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"sluice/bench/process"
 )
@@ -28,8 +29,10 @@ type Config struct {
 	Dir, Parent, Prefix string
 
 	Port  int  // the first member's client port; 0 picks free ports
-	Links bool // route peer connections through proxies that can delay and cut them; needs free ports
+	Links bool // route peer connections through proxies that can delay and cut them
 	Logs  bool // make StartWatched write a log file for each member into the directory; see LogName
+
+	RTT time.Duration // the round trip between members; above 0, it implies Links
 }
 
 // Cluster is a set of members, named m1, m2 and so on, and their directory. The caller must call Stop.
@@ -61,12 +64,18 @@ func New(cfg Config) (_ *Cluster, err error) {
 	}
 	if cfg.Port == 0 {
 		programs := slices.Repeat([]string{cfg.Program}, cfg.Count)
-		c.Cluster, err = process.NewCluster(programs, c.Dir, cfg.Links, cfg.Flags...)
+		c.Cluster, err = process.NewCluster(programs, c.Dir, false, cfg.Flags...)
 	} else {
 		c.Cluster, err = onFixedPorts(cfg, c.Dir)
 	}
 	if err != nil {
 		return nil, errors.Join(err, c.removeTemporary())
+	}
+	if cfg.Links || cfg.RTT > 0 {
+		if err := c.Interpose(); err != nil {
+			return nil, errors.Join(err, c.Stop())
+		}
+		c.Links.SetRoundTrip(cfg.RTT)
 	}
 	c.SetEnv(cfg.Env)
 	return c, nil
