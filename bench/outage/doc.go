@@ -9,7 +9,8 @@
 //
 // # Scenarios
 //
-// A scenario is named FAULT/TARGET/ENDING@SETTING. The faults are:
+// A scenario is named FAULT/TARGET/ENDING@SETTING, followed by its round trip and its descriptor limit if it has them.
+// The faults are:
 //
 //   - killed, frozen: SIGKILL or SIGSTOP.
 //   - sync-15ms, sync-40ms, sync-1200ms: every sync takes that much longer.
@@ -27,10 +28,31 @@
 //
 // The target is a follower, the leader, a learner, a majority or all. The fault ends, or the target restarts under it
 // or is removed. The setting is the default, a memory limit of 256 MiB, kubeadm's flags, or Sluice's automatic
-// recovery.
+// recovery. The settings, round trips of 0, 2 and 70 ms between the members, and a limit of 1,024 descriptors rotate
+// over the scenarios.
+//
+// Some faults run only under chosen conditions, and are not paired. -regressions selects the eight scenarios among
+// them that Sluice 0.4.0 is known to fail.
+//
+//   - cannot-join: the member restarts and reaches no peer. It is observed from 10 s later.
+//   - cannot-be-dialled: the member restarts behind a firewall, while another takes 100 puts and 100 reads a second.
+//   - links-recover: one member is down, and traffic between the others takes 1.2 s each way for 40 s.
+//   - leases, lease-queries: the leader is frozen for 3 s, while 2,000 leases of 10 s are renewed through the followers,
+//     each on its own stream. In the second, their TTLs are queried as often.
+//   - lease-soak: as leases, with 10,000 leases and 20 changes of leader. Only -soak runs it.
+//   - cancelled-call: a client with a watch resets a stream that it never opened, as gRPC's C core 1.51 does.
+//   - large-writers: two connections put 100 values of 300 KB at once.
+//   - monitor-leak: 200 connections to the metrics URL stay open, and a liveness probe needs another.
+//   - watchers-leave: a client with 200,000 watchers closes its connection.
+//
+// The scenarios with leases and large writers run two clusters at a time, and watchers-leave runs one.
 //
 // Each voter gets a write, a read of 80 KiB and a lease renewal every 400 ms, and has a watch. It gets one of each as
 // JSON when the faults begin. gRPC requests time out after 3 s. A member that exits is restarted after a second.
+//
+// Four more clients have all endpoints. Two do not retry: one uses round_robin, and the other uses pick_first on a new
+// connection for each call, with the faulty member first. Two are etcd's client: one uses WithRequireLeader, and the
+// other's serializable reads must see the writes that were acknowledged a second before.
 //
 // # Findings
 //
@@ -40,12 +62,14 @@
 //   - fails a request that starts over 5 s later than etcd's last failed one;
 //   - responds with ResourceExhausted to requests that etcd serves;
 //   - fails a quarter of the requests during the fault, after 3 s for a failover, and etcd at most a tenth;
-//   - delays a watch on a healthy or stopping member by over 5 s more than etcd;
+//   - delays a watch on a healthy or stopping member by over 5 s more than etcd, or 0.3 s in watchers-leave;
 //   - gives a JSON error another HTTP status than etcd;
-//   - loses the lease in paused, although etcd does too.
+//   - loses a lease that is being renewed, or the lease in paused, even if etcd does too.
 //
 // The faulty member itself may fail requests while the fault lasts if another voter serves them, and a fenced one at
-// any time. A busy machine can cause a finding, so it counts only if it recurs in a second run with longer phases. A
+// any time. That does not excuse the failures of a client with all endpoints.
+//
+// A busy machine can cause a finding, so it counts only if it recurs in a second run with longer phases. A
 // saturated machine makes etcd fail too, which can hide one: lower -parallel if the utilisation is often above 90 %.
 //
 // The runs last seconds and their data is in memory. They do not reach long timers, and do not check consistency.

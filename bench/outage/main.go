@@ -26,8 +26,9 @@ type options struct {
 	program, results, logs string
 	filter                 *regexp.Regexp
 	seed                   uint64
-	pairs, parallel        int
+	pairs, parallel, count int
 	everySetting, list     bool
+	regressions, soak      bool
 }
 
 func parseFlags() (o options, err error) {
@@ -40,13 +41,30 @@ func parseFlags() (o options, err error) {
 	flag.IntVar(&o.parallel, "parallel", min(4*runtime.NumCPU(), 16),
 		"number of clusters at a time; each takes up to 1 GiB of memory")
 	flag.BoolVar(&o.everySetting, "every-setting", false, "run each single fault under all four settings")
+	flag.BoolVar(&o.regressions, "regressions", false, "run only the eight scenarios that Sluice 0.4.0 is known to fail")
+	flag.BoolVar(&o.soak, "soak", false, "only renew 10,000 leases through 20 changes of leader, without etcd")
+	flag.IntVar(&o.count, "count", 1, "number of times to run each scenario")
 	flag.BoolVar(&o.list, "list", false, "print the names of the scenarios and exit")
 	flag.Parse()
-	if flag.NArg() > 0 || o.parallel < 1 || o.pairs < 0 {
-		return o, errors.New("expected only flags, with -parallel of at least 1 and -pairs of at least 0")
+	if flag.NArg() > 0 || o.parallel < 1 || o.count < 1 || o.pairs < 0 {
+		return o, errors.New("expected only flags, with -parallel and -count of at least 1 and -pairs of at least 0")
+	}
+	if o.regressions && o.soak {
+		return o, errors.New("-regressions and -soak exclude each other")
 	}
 	o.filter, err = regexp.Compile(*filter)
 	return o, err
+}
+
+func (o options) scenarios() []schedule.Scenario {
+	list := slices.Concat(schedule.Singles(o.everySetting), schedule.Recipes(), schedule.Pairs(o.seed, o.pairs))
+	if o.regressions {
+		list = schedule.Regressions()
+	} else if o.soak {
+		list = []schedule.Scenario{schedule.Soak()}
+	}
+	list = slices.DeleteFunc(list, func(s schedule.Scenario) bool { return !o.filter.MatchString(s.Name()) })
+	return schedule.Repeat(list, o.count)
 }
 
 func main() {
@@ -65,8 +83,7 @@ func run(ctx context.Context) (status int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	scenarios := slices.DeleteFunc(append(schedule.Singles(o.everySetting), schedule.Pairs(o.seed, o.pairs)...),
-		func(s schedule.Scenario) bool { return !o.filter.MatchString(s.Name()) })
+	scenarios := o.scenarios()
 	if len(scenarios) == 0 {
 		return 0, errors.New("no scenario matches -run; see -list")
 	}

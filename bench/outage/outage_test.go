@@ -58,7 +58,7 @@ func TestSafeguardsCauseNoOutageThatEtcdAvoids(t *testing.T) {
 }
 
 func TestBadArgumentsAreErrors(t *testing.T) {
-	for _, arg := range []string{"-run=no-such-fault", "-run=(", "-parallel=0", "-pairs=-1", "killed"} {
+	for _, arg := range []string{"-run=no-such-fault", "-run=(", "-parallel=0", "-pairs=-1", "-count=0", "killed"} {
 		var exit *exec.ExitError
 		if out, err := command(t, arg); !errors.As(err, &exit) || exit.ExitCode() != exitError {
 			t.Errorf("%s: %v\n%s", arg, err, out)

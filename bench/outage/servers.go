@@ -39,6 +39,11 @@ func newComparison(ctx context.Context, o options, host trial.Host, dir string) 
 	var sluiceErr, etcdErr error
 	c.Sluice, sluiceErr = newServer("sluice", trial.Server{Program: o.program, Sluice: true}, host, dir)
 	c.Etcd, etcdErr = newServer("etcd", trial.Server{Program: tools.Etcd}, host, dir)
+	if o.soak { // a lost lease is a finding whatever etcd does
+		c.Etcd.Run = func(context.Context, schedule.Scenario, string, bool) (verdict.Outcome, error) {
+			return verdict.Outcome{}, nil
+		}
+	}
 	return c, errors.Join(sluiceErr, etcdErr)
 }
 

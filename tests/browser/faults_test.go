@@ -43,6 +43,11 @@ var withoutRow = map[string]string{
 	"outage:stopped outage:rolling-restart outage:paused": "planned, and over in seconds",
 	"outage:sync-15ms outage:sync-40ms":                   "a working disk; the advice names it if it limits the load",
 	"outage:client-slow":                                  "it delays only that client; once it stalls, there is a row",
+
+	"outage:links-recover":                                 "a lost quorum while it lasts, which has a row",
+	"outage:leases outage:lease-queries outage:lease-soak": "a frozen member, which has a row, under a load",
+	"outage:cancelled-call outage:large-writers":           "clients that a member serves as usual",
+	"outage:monitor-leak outage:watchers-leave":            "clients that a member serves as usual",
 }
 
 func faults() []fault {
@@ -75,12 +80,12 @@ func slowFaults() []fault {
 	return []fault{
 		{name: "a member is frozen", covers: "outage:frozen", kind: "unreachable", alert: "SluiceMemberDown", inject: freeze},
 		{
-			name: "a member is cut off", covers: "outage:link-cut",
+			name: "a member is cut off", covers: "outage:link-cut outage:cannot-join",
 			kind: "unreachable", alert: "SluiceNoLeader",
 			inject: func(_ *testing.T, l *lab) func() { l.Links.Isolate(l.last.Name); return l.Links.Heal },
 		},
 		{
-			name: "a member cannot be dialled", covers: "outage:link-one-way",
+			name: "a member cannot be dialled", covers: "outage:link-one-way outage:cannot-be-dialled",
 			kind: "unreachable", alert: "SluicePeerUnreachable",
 			inject: func(_ *testing.T, l *lab) func() { l.Links.Cut("", l.last.Name); return l.Links.Heal },
 		},

@@ -49,10 +49,28 @@ type Result struct {
 // Run compares the scenarios, and calls report for each result, one at a time. If ctx ends, it returns the results
 // that are complete.
 func (c Comparison) Run(ctx context.Context, scenarios []schedule.Scenario, report func(Result)) (results []Result) {
-	c.running = make(chan struct{}, c.Parallel)
+	for _, weight := range []schedule.Weight{schedule.Light, schedule.Half, schedule.Whole} {
+		batch := slices.DeleteFunc(slices.Clone(scenarios), func(s schedule.Scenario) bool { return s.Weight() != weight })
+		atOnce, clusters := c.Parallel, c.Parallel
+		switch weight {
+		case schedule.Half:
+			atOnce, clusters = 1, min(2, c.Parallel)
+		case schedule.Whole:
+			atOnce, clusters = 1, 1
+		}
+		c.running = make(chan struct{}, clusters)
+		results = append(results, c.runBatch(ctx, batch, atOnce, report)...)
+	}
+	return results
+}
+
+// runBatch compares up to atOnce scenarios at a time.
+func (c Comparison) runBatch(
+	ctx context.Context, scenarios []schedule.Scenario, atOnce int, report func(Result),
+) (results []Result) {
 	var mu, bursting sync.Mutex
 	var group errgroup.Group
-	group.SetLimit(c.Parallel)
+	group.SetLimit(atOnce)
 	// Mixing the scenarios keeps the expensive ones from running together.
 	for _, i := range rand.New(rand.NewPCG(0, 0)).Perm(len(scenarios)) {
 		group.Go(func() error {

@@ -22,7 +22,10 @@ func (r Result) String() string {
 	if r.Rerun {
 		head += " (rerun)"
 	}
-	lines := []string{head, "Sluice " + describe(r.Sluice), "etcd   " + describe(r.Etcd)}
+	lines := []string{head, "Sluice " + describe(r.Sluice)}
+	if len(r.Etcd.Probes) > 0 {
+		lines = append(lines, "etcd   "+describe(r.Etcd))
+	}
 	for _, f := range r.Findings {
 		lines = append(lines, fmt.Sprintf("Sluice %s: %s", f.Class, f.Detail))
 	}
@@ -43,8 +46,11 @@ func describe(o verdict.Outcome) string {
 	if o.LeaseLost {
 		service += ", lost a lease"
 	}
+	if o.Leases != (verdict.Tally{}) {
+		service += fmt.Sprintf(", kept %d of %d leases", o.Leases.OK, o.Leases.OK+o.Leases.Failed)
+	}
 	requests := o.Requests()
-	return fmt.Sprintf("%4d of %4d requests failed, gap %4.1f s, watch delay %4.1f s, %2d elections, %2d exits, %s",
+	return fmt.Sprintf("%4d of %4d requests failed, gap %4.1f s, watch delay %5.2f s, %2d elections, %2d exits, %s",
 		requests.Failed, requests.Failed+requests.OK, o.Gap.Seconds(), o.WatchDelay().Seconds(), o.Elections, o.Exits,
 		service)
 }
@@ -68,7 +74,13 @@ func Table(results []Result) string {
 			"| Longest watch delay, s | Elections | Need an operator | Findings |",
 		"|---|--:|--:|--:|--:|--:|--:|--:|--:|",
 	}
-	for _, name := range append(schedule.Faults(), pairs) {
+	names := schedule.Faults()
+	for _, s := range append(schedule.Recipes(), schedule.Soak()) {
+		if fault := s.Events[0].Fault; !slices.Contains(names, fault) {
+			names = append(names, fault)
+		}
+	}
+	for _, name := range append(names, pairs) {
 		if len(rows[name]) == 0 {
 			continue
 		}

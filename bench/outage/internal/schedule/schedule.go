@@ -2,9 +2,11 @@
 package schedule
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Fault is something that goes wrong.
@@ -32,6 +34,17 @@ const (
 	Stopped         Fault = "stopped"
 	Rolling         Fault = "rolling-restart"
 	Paused          Fault = "paused"
+
+	CannotJoin    Fault = "cannot-join"
+	Undialable    Fault = "cannot-be-dialled"
+	LinksRecover  Fault = "links-recover"
+	Leases        Fault = "leases"
+	LeaseQueries  Fault = "lease-queries"
+	LeaseSoak     Fault = "lease-soak"
+	CancelledCall Fault = "cancelled-call"
+	LargeWriters  Fault = "large-writers"
+	MonitorLeak   Fault = "monitor-leak"
+	WatchersLeave Fault = "watchers-leave"
 )
 
 // families groups the faults that exclude each other. A pair is injected in this order: faults that need a working
@@ -44,7 +57,7 @@ var families = [][]Fault{
 // planned are the events that an operator causes on purpose. They assume a healthy cluster, so they are not paired.
 var planned = map[Fault][]Target{Stopped: {Follower, Leader}, Rolling: {All}, Paused: {All}}
 
-// Faults returns all faults.
+// Faults returns the faults that are combined with every target and ending. The others are in Recipes.
 func Faults() []Fault { return append(slices.Concat(families...), Stopped, Rolling, Paused) }
 
 // Planned reports whether an operator causes the fault on purpose.
@@ -55,7 +68,11 @@ func (f Fault) family() int {
 }
 
 // OfClient reports whether the fault is a client's behaviour. Its target is the member that the client talks to.
-func (f Fault) OfClient() bool { return f == ClientSlow || f == ClientStalled || f == Burst }
+func (f Fault) OfClient() bool {
+	return slices.Contains([]Fault{
+		ClientSlow, ClientStalled, Burst, CancelledCall, LargeWriters, MonitorLeak, WatchersLeave,
+	}, f)
+}
 
 // Target is whom a fault hits.
 type Target string
@@ -135,17 +152,40 @@ func events(fault Fault) (list []Event) {
 
 // Scenario is one or two overlapping events under one setting.
 type Scenario struct {
-	Events  []Event
-	Setting Setting
+	Events      []Event
+	Setting     Setting
+	RTT         time.Duration // between the members
+	Descriptors int           // the limit of each member; 0 is the machine's
+	Repetition  int           // 0 for the first run
 }
 
-// Name identifies the scenario, for example "sync-40ms/all/ends+killed/leader/ends@kubeadm".
+// rotated returns a scenario with the turn's round trip and descriptor limit. Their periods, 3 and 5, share no factor
+// with that of the settings.
+func rotated(turn int, setting Setting, events ...Event) Scenario {
+	s := Scenario{Events: events, Setting: setting, RTT: []time.Duration{0, zones, regions}[turn%3]}
+	if turn%5 == 0 {
+		s.Descriptors = 1024
+	}
+	return s
+}
+
+// Name identifies the scenario, for example "sync-40ms/all/ends+killed/leader/ends@kubeadm,70ms,1024fd".
 func (s Scenario) Name() string {
 	var parts []string
 	for _, e := range s.Events {
 		parts = append(parts, string(e.Fault)+"/"+string(e.Target)+"/"+string(e.Ending))
 	}
-	return strings.Join(parts, "+") + "@" + string(s.Setting)
+	name := strings.Join(parts, "+") + "@" + string(s.Setting)
+	if s.RTT > 0 {
+		name += "," + s.RTT.String()
+	}
+	if s.Descriptors > 0 {
+		name += fmt.Sprintf(",%dfd", s.Descriptors)
+	}
+	if s.Repetition > 0 {
+		name += fmt.Sprint("#", s.Repetition+1)
+	}
+	return name
 }
 
 // Singles returns every meaningful event once. The settings rotate, so that every unplanned fault meets every setting.
@@ -155,7 +195,7 @@ func Singles(everySetting bool) (list []Scenario) {
 		for j, e := range events(fault) {
 			for k, setting := range settings {
 				if everySetting || k == (i+j)%len(settings) {
-					list = append(list, Scenario{[]Event{e}, setting})
+					list = append(list, rotated(i+j, setting, e))
 				}
 			}
 		}
@@ -177,10 +217,10 @@ func Pairs(seed uint64, count int) (list []Scenario) {
 		if a.Fault.family() > b.Fault.family() {
 			a, b = b, a
 		}
-		s := Scenario{[]Event{a, b}, settings[rng.IntN(len(settings))]}
+		s := Scenario{Events: []Event{a, b}, Setting: settings[rng.IntN(len(settings))]}
 		if a.Fault.family() != b.Fault.family() && !seen[s.Name()] {
 			seen[s.Name()] = true
-			list = append(list, s)
+			list = append(list, rotated(len(list), s.Setting, a, b))
 		}
 	}
 	return list

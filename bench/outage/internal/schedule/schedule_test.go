@@ -3,6 +3,7 @@ package schedule
 import (
 	"slices"
 	"testing"
+	"time"
 )
 
 func names(list []Scenario) (names []string) {
@@ -73,5 +74,25 @@ func TestPairsAreDistinctAndInInjectionOrder(t *testing.T) {
 		if a.Fault.family() >= b.Fault.family() || !a.meaningful() || !b.meaningful() || a.Fault.Planned() {
 			t.Errorf("invalid pair %s", s.Name())
 		}
+	}
+}
+
+func TestEveryUnplannedFaultMeetsEveryRoundTrip(t *testing.T) {
+	for _, fault := range slices.DeleteFunc(Faults(), Fault.Planned) {
+		for _, rtt := range []time.Duration{0, zones, regions} {
+			if !slices.ContainsFunc(Singles(false), func(s Scenario) bool {
+				return s.Events[0].Fault == fault && s.RTT == rtt
+			}) {
+				t.Errorf("%s never runs at %v", fault, rtt)
+			}
+		}
+	}
+}
+
+// Saved results and logs are filed under the name.
+func TestRepeatedScenariosHaveDistinctNames(t *testing.T) {
+	once := slices.Concat(Singles(false), Recipes(), Pairs(1, 100))
+	if got := len(slices.Compact(slices.Sorted(slices.Values(names(Repeat(once, 3)))))); got != 3*len(once) {
+		t.Errorf("%d names for three times %d scenarios", got, len(once))
 	}
 }

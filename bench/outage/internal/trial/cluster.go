@@ -81,6 +81,16 @@ func (t *trial) launch(d *process.Daemon, learner bool) (err error) {
 	if t.scenario.Setting == schedule.Limited {
 		m.memoryBytes = memoryBytes
 	}
+	if limit := t.scenario.Descriptors; limit > 0 {
+		d.Under = []string{"sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, limit), "sh"}
+	}
+	if t.needs.metrics {
+		spare, err := process.New("", "") // for its free port
+		if err != nil {
+			return err
+		}
+		d.Pages, d.Extra = spare.Client, append(slices.Clone(d.Extra), "--listen-metrics-urls="+spare.Client)
+	}
 	if err := os.MkdirAll(m.volume(), 0o700); err != nil {
 		return err
 	}

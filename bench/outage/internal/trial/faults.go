@@ -25,21 +25,27 @@ var syncDelays = map[schedule.Fault]time.Duration{
 
 // needs is what a scenario requires of the cluster and the machine.
 type needs struct {
-	links, syncs, volumes, snapshots, bulk, canary bool
+	links, syncs, volumes, snapshots, bulk, canary, metrics bool
 
+	longer      time.Duration // is added to the observation and to the timeout of requests
 	syncDelay   time.Duration
 	storedBytes int // by the clients of the faults
 }
 
 func needsOf(s schedule.Scenario) (n needs) {
+	n.links = s.RTT > 0
 	for _, e := range s.Events {
 		switch e.Fault {
 		case schedule.Sync15, schedule.Sync40, schedule.Sync1200:
 			n.syncs, n.syncDelay = true, syncDelays[e.Fault]
 		case schedule.SnapshotBroken, schedule.SnapshotRefused:
 			n.links, n.snapshots = true, true
-		case schedule.LinkSlow, schedule.LinkOneWay, schedule.LinkCut:
+		case schedule.LinkSlow, schedule.LinkOneWay, schedule.LinkCut, schedule.CannotJoin, schedule.LinksRecover:
 			n.links = true
+		case schedule.Undialable: // etcd serves there, but takes seconds
+			n.links, n.longer = true, 7*time.Second
+		case schedule.MonitorLeak:
+			n.metrics = true
 		case schedule.NearlyFull, schedule.Full:
 			n.volumes = true
 		case schedule.Damaged:
@@ -111,6 +117,26 @@ func (t *trial) inject(ctx context.Context, f *fault) error {
 		return nil
 	case schedule.Paused:
 		return t.pause(ctx, f)
+	case schedule.CannotJoin:
+		return t.restartIsolated(ctx, f)
+	case schedule.Undialable:
+		return t.restartBehindFirewall(ctx, f)
+	case schedule.LinksRecover:
+		t.slowLinksOfMajority(ctx, f)
+		return nil
+	case schedule.Leases, schedule.LeaseQueries:
+		return t.changeLeaderUnderLeases(ctx, f, 2000, 1)
+	case schedule.LeaseSoak:
+		return t.changeLeaderUnderLeases(ctx, f, 10_000, 20)
+	case schedule.CancelledCall:
+		t.probeFault(ctx, "watch after a cancelled call", f.members[0], watchAcrossCancel)
+		return nil
+	case schedule.LargeWriters:
+		return t.startLargeWriters(ctx, f.members[0])
+	case schedule.MonitorLeak:
+		return t.leakConnections(ctx, f)
+	case schedule.WatchersLeave:
+		return t.leaveWithWatchers(ctx, f.members[0])
 	}
 	return fmt.Errorf("unknown fault %q", f.Fault)
 }

@@ -47,7 +47,7 @@ func (t *trial) startLoad(ctx context.Context) error {
 		t.repeat(ctx, "watch", m, offset, m.watcher.wait)
 		t.repeat(ctx, "lease", m, offset, func(ctx context.Context) error { return renew(ctx, m, t.lease) })
 	}
-	return nil
+	return t.startBalancedClients(ctx)
 }
 
 func (t *trial) grant(ctx context.Context, ttl int64) (lease clientv3.LeaseID, err error) {
@@ -116,9 +116,11 @@ func (t *trial) awaitTurn(ctx context.Context, m *member) bool {
 func (t *trial) write(ctx context.Context, m *member) error {
 	response, err := m.client.Put(ctx, writtenKey, strings.Repeat("w", 1<<10))
 	if err == nil {
-		t.revision.Store(response.Header.Revision)
+		revision := response.Header.Revision
+		t.revision.Store(revision)
+		time.AfterFunc(staleAfter, func() { t.settled.Store(revision) })
 		for _, voter := range t.members[:voters] {
-			voter.watcher.expect(response.Header.Revision)
+			voter.watcher.expect(revision)
 		}
 	}
 	return err

@@ -46,11 +46,17 @@ const restartPause = time.Second
 
 // connect returns a stock client that reconnects promptly, so that the client's backoff does not extend an outage.
 func (t *trial) connect(url string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	return t.connectAll([]string{url}, options...)
+}
+
+func reconnectPromptly() grpc.DialOption {
 	prompt := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, MaxDelay: 500 * time.Millisecond}
-	params := grpc.ConnectParams{Backoff: prompt, MinConnectTimeout: time.Minute}
-	options = append(options, grpc.WithConnectParams(params))
+	return grpc.WithConnectParams(grpc.ConnectParams{Backoff: prompt, MinConnectTimeout: time.Minute})
+}
+
+func (t *trial) connectAll(urls []string, options ...grpc.DialOption) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{url}, Logger: zap.NewNop(), DialOptions: options, MaxUnaryRetries: 10,
+		Endpoints: urls, Logger: zap.NewNop(), DialOptions: append(options, reconnectPromptly()), MaxUnaryRetries: 10,
 	})
 	if err == nil {
 		t.cleanups = append(t.cleanups, func() error {

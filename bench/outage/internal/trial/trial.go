@@ -61,6 +61,7 @@ type trial struct {
 	members  []*member // the leader, two followers and perhaps a learner
 	probes   []*probe
 	revision atomic.Int64 // of the write that was acknowledged last
+	settled  atomic.Int64 // what revision was staleAfter ago
 	// writePause is added to the period of writes while syncs are slow. Overload would hide the difference between
 	// a server that is slow and one that is down.
 	writePause atomic.Int64
@@ -69,6 +70,7 @@ type trial struct {
 
 	lease      clientv3.LeaseID // renewed by the load
 	leaseLost  atomic.Bool      // in a pause
+	leases     verdict.Tally    // of a fault; set when it ends
 	jsonErrors jsonErrors
 
 	background sync.WaitGroup // ends with the run
@@ -82,7 +84,7 @@ func Run(ctx context.Context, cfg Config) (outcome verdict.Outcome, err error) {
 		patience: patience,
 	}
 	// A write takes several syncs in sequence.
-	t.window, t.timeout = window+18*t.needs.syncDelay, timeout+2*t.needs.syncDelay
+	t.window, t.timeout = window+18*t.needs.syncDelay+t.needs.longer, timeout+2*t.needs.syncDelay+t.needs.longer
 	if cfg.Patient {
 		t.window, t.patience = 2*t.window, 2*t.patience
 	}
@@ -159,6 +161,9 @@ func (t *trial) prepare(ctx context.Context, abort context.CancelCauseFunc) erro
 	if err := errors.Join(t.appoint(ctx), t.startLoad(ctx)); err != nil {
 		return err
 	}
+	if t.needs.links { // only now, to shorten the setup
+		t.cluster.Links.SetRoundTrip(t.scenario.RTT)
+	}
 	if !t.awaitService(ctx, time.Time{}, 1, setupMax) {
 		return errors.New("the cluster did not serve the load before any fault")
 	}
@@ -188,9 +193,7 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	firstTerm := t.term(ctx)
 	ph := phases{injected: time.Now()}
 	t.writePause.Store(int64(8 * t.needs.syncDelay))
-	for _, m := range t.members[:voters] {
-		m.watcher.resetDelay()
-	}
+	t.resetWatchDelays()
 	var faults []*fault
 	for i, e := range t.scenario.Events {
 		sleep(ctx, time.Duration(i)*time.Second)
@@ -230,8 +233,15 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	}
 	o.Gap, o.Elections = longestGap(t.probes, ph), t.term(ctx)-firstTerm
 	o.LeaseLost, o.JSONErrors = t.leaseLost.Load(), t.jsonErrors.all()
+	o.Leases, o.Calm = t.leases, faults[0].Fault == schedule.WatchersLeave
 	t.describeMembers(&o, faults)
 	return o, nil
+}
+
+func (t *trial) resetWatchDelays() {
+	for _, m := range t.members[:voters] {
+		m.watcher.resetDelay()
+	}
 }
 
 // end carries out the endings. Removals come last, because they may need the other fault to be over. It returns why a
@@ -290,7 +300,7 @@ func (t *trial) describeMembers(o *verdict.Outcome, faults []*fault) {
 				o.Fenced = append(o.Fenced, m.Name)
 			}
 		}
-		if !f.Fault.OfClient() && !f.Fault.Planned() && f.Fault != schedule.Copied {
+		if !f.Fault.OfClient() && !f.Fault.Planned() && f.Fault != schedule.Copied && f.Fault != schedule.Undialable {
 			o.Hit = append(o.Hit, names)
 		}
 	}

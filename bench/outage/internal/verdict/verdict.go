@@ -19,7 +19,9 @@ type Outcome struct {
 
 	Watches    []Watch
 	JSONErrors []JSONError
-	LeaseLost  bool // a lease expired while all members were paused
+	LeaseLost  bool  // a lease expired while all members were paused
+	Leases     Tally // that their clients kept renewing: OK if they survived
+	Calm       bool  // no member had a fault, and the cluster had the machine to itself
 }
 
 // Watch sums up the watch on one member.
@@ -54,6 +56,9 @@ type Tally struct{ OK, Failed int }
 // Write is the kind of probe that every voter has.
 const Write = "write"
 
+// AnyMember is the member of a probe whose client has all endpoints.
+const AnyMember = "any member"
+
 // served reports that there were requests, and that at most a tenth failed.
 func (t Tally) served() bool { return t.OK > 0 && t.Failed*10 <= t.OK+t.Failed }
 
@@ -80,8 +85,14 @@ func (o Outcome) WatchDelay() (longest time.Duration) {
 // Recovered reports whether service returned without an operator. A fenced member with damaged data does not count.
 func (o Outcome) Recovered() bool {
 	return o.Stuck == "" && !slices.ContainsFunc(o.Probes, func(p Probe) bool {
-		return p.Down && !slices.Contains(o.Fenced, p.Member)
+		return p.Down && !o.fenced(p.Member)
 	})
+}
+
+// fenced reports whether a fence excuses the failures at member. A client with all endpoints has no excuse while a
+// majority is sound.
+func (o Outcome) fenced(member string) bool {
+	return slices.Contains(o.Fenced, member) || member == AnyMember && len(o.Fenced) > 1
 }
 
 // staysLocal reports whether member had a fault while a voter without that fault served all its requests. Such a
@@ -127,6 +138,9 @@ type Finding struct {
 // lateMargin covers a randomized election, a supervisor's pause and a client's reconnection.
 const lateMargin = 5 * time.Second
 
+// calmMargin takes its place for watches in a calm run. It covers a garbage collection.
+const calmMargin = 300 * time.Millisecond
+
 // Judge returns at most one finding of each class. Gaps and counts alone are never a finding.
 func Judge(sluice, etcd Outcome) (findings []Finding) {
 	add := func(class Class, detail string) {
@@ -145,7 +159,7 @@ func Judge(sluice, etcd Outcome) (findings []Finding) {
 	}
 	for _, s := range sluice.Probes {
 		i := slices.IndexFunc(etcd.Probes, func(e Probe) bool { return e.Kind == s.Kind && e.Member == s.Member })
-		if i < 0 || slices.Contains(sluice.Fenced, s.Member) {
+		if i < 0 || sluice.fenced(s.Member) {
 			continue
 		}
 		e := etcd.Probes[i]
@@ -172,15 +186,22 @@ func Judge(sluice, etcd Outcome) (findings []Finding) {
 	if sluice.LeaseLost { // etcd loses it too
 		add(LosesLease, "it expired while nobody could renew it")
 	}
+	if sluice.Leases.Failed > 0 {
+		add(LosesLease, fmt.Sprintf("%d expired although they were renewed, etcd %d",
+			sluice.Leases.Failed, etcd.Leases.Failed))
+	}
 	return slices.Concat(findings, judgeWatches(sluice, etcd), judgeStatuses(sluice, etcd))
 }
 
 // judgeWatches finds a member without a fault whose watch stayed open and delivered much later than etcd's.
 func judgeWatches(sluice, etcd Outcome) []Finding {
-	faulty := slices.Concat(sluice.Hit...)
+	faulty, margin := slices.Concat(sluice.Hit...), lateMargin
+	if sluice.Calm {
+		margin = calmMargin
+	}
 	for _, s := range sluice.Watches {
 		for _, e := range etcd.Watches {
-			if s.Member == e.Member && s.Delay > e.Delay+lateMargin && !slices.Contains(faulty, s.Member) {
+			if s.Member == e.Member && s.Delay > e.Delay+margin && !slices.Contains(faulty, s.Member) {
 				return []Finding{{SilentWatch, fmt.Sprintf("an event at %s was %.1f s late, etcd %.1f s",
 					s.Member, s.Delay.Seconds(), e.Delay.Seconds())}}
 			}

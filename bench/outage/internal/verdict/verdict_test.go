@@ -43,6 +43,16 @@ func stuck(o *Outcome)                { o.Stuck = "unhealthy cluster" }
 func unsettled(o *Outcome)            { o.Gap, o.Elections, o.Exits = time.Minute, 20, 3 }
 func leaseLost(o *Outcome)            { o.LeaseLost = true }
 
+func calm(o *Outcome)    { o.Calm = true }
+func expired(o *Outcome) { o.Leases = Tally{OK: 1999, Failed: 1} }
+
+// balanced adds a client with all endpoints.
+func balanced(failed int) change {
+	return func(o *Outcome) {
+		o.Probes = append(o.Probes, Probe{Member: AnyMember, During: Tally{OK: 9 - failed, Failed: failed}})
+	}
+}
+
 func silent(seconds time.Duration) change {
 	return func(o *Outcome) { o.Watches = []Watch{{"m1", seconds * time.Second}} }
 }
@@ -83,6 +93,15 @@ func TestJudge(t *testing.T) {
 		"recovery is a little later":        {sluice: changes{late(6)}, etcd: changes{late(2)}},
 		"recovery is much later":            {sluice: changes{late(8)}, etcd: changes{late(2)}, want: RecoversLate},
 
+		"a live lease expires":        {sluice: changes{expired}, want: LosesLease},
+		"a short stall":               {sluice: changes{silent(1)}, etcd: changes{silent(0)}},
+		"a short stall in a calm run": {sluice: changes{silent(1), calm}, etcd: changes{silent(0)}, want: SilentWatch},
+		"a faulty member attracts clients": {
+			sluice: changes{balanced(3), faulty("m1")}, etcd: changes{balanced(0)}, want: FailsDuring,
+		},
+		"a fenced member attracts clients": {
+			sluice: changes{balanced(3), fenced}, etcd: changes{balanced(0)}, want: FailsDuring,
+		},
 		"a lease is lost on both":      {sluice: changes{leaseLost}, etcd: changes{leaseLost}, want: LosesLease},
 		"only etcd loses a lease":      {etcd: changes{leaseLost}},
 		"a watch is silent":            {sluice: changes{silent(7)}, etcd: changes{silent(0)}, want: SilentWatch},
