@@ -125,7 +125,7 @@ func (t *trial) inject(ctx context.Context, f *fault) error {
 		t.slowLinksOfMajority(ctx, f)
 		return nil
 	case schedule.Leases, schedule.LeaseQueries:
-		return t.changeLeaderUnderLeases(ctx, f, 2000, 1)
+		return t.changeLeaderUnderLeases(ctx, f, 4000, 1)
 	case schedule.LeaseSoak:
 		return t.changeLeaderUnderLeases(ctx, f, 10_000, 20)
 	case schedule.CancelledCall:

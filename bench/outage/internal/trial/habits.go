@@ -152,7 +152,7 @@ func checkLiveness(ctx context.Context, m *member) error {
 // leaveWithWatchers opens very many watchers of distinct prefixes, and closes their connection. Only the delays from
 // then on count.
 func (t *trial) leaveWithWatchers(ctx context.Context, m *member) error {
-	const streams, watchersPerStream = 10, 20_000
+	const streams, watchersPerStream = 10, 50_000
 	client, err := t.connect(m.Client)
 	if err != nil {
 		return err

@@ -56,7 +56,7 @@ func (t *trial) freezeLeader(ctx context.Context) error {
 	return errors.Join(err, m.signal(syscall.SIGCONT))
 }
 
-// startLeases grants the leases with the IDs 1 to count.
+// startLeases grants the leases with the IDs 1 to count. Their renewals come in waves, as after a mass restart.
 func (t *trial) startLeases(ctx context.Context, count int, queried bool) (err error) {
 	followers := t.members[1:voters]
 	clients := make([]*clientv3.Client, crowdConnections)
@@ -72,7 +72,7 @@ func (t *trial) startLeases(ctx context.Context, count int, queried bool) (err e
 			return err
 		}
 		t.background.Go(func() {
-			for wait := rand.N(crowdTTL / 3); sleep(ctx, wait); wait = 500 * time.Millisecond {
+			for wait := crowdTTL / 3; sleep(ctx, wait); wait = 500 * time.Millisecond {
 				keepAlive(ctx, leases, id)
 			}
 		})

@@ -43,9 +43,13 @@ func (t *trial) slowLinksOfMajority(ctx context.Context, f *fault) {
 	links, a, b, down := t.cluster.Links, f.members[0], f.members[1], t.members[voters-1]
 	down.removed.Store(true) // it stays a voter, but nobody waits for its return
 	down.hold()
-	links.Delay(a.Name, b.Name, delay)
-	links.Delay(b.Name, a.Name, delay)
-	t.work.Go(func() { sleep(ctx, lasts-t.timeout) })
+	// The leader may outlast the first silence by luck, unless that is longer.
+	for _, d := range []time.Duration{2 * delay, delay} {
+		links.Delay(a.Name, b.Name, d)
+		links.Delay(b.Name, a.Name, d)
+		sleep(ctx, delay)
+	}
+	t.work.Go(func() { sleep(ctx, lasts-2*delay-t.timeout) })
 	f.lift = func() error {
 		var leader *member
 		if await(ctx, t.patience, func() bool { leader = t.leader(ctx); return leader != nil }) {

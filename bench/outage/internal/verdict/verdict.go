@@ -223,9 +223,12 @@ func judgeStatuses(sluice, etcd Outcome) []Finding {
 	return nil
 }
 
-// Confirmed returns the findings of a rerun whose class the first run had too.
+// Confirmed returns the findings of a rerun whose class the first run had too. A rerun waits longer, so it may see a
+// late recovery where the first run saw none.
 func Confirmed(first, rerun []Finding) []Finding {
 	return slices.DeleteFunc(slices.Clone(rerun), func(r Finding) bool {
-		return !slices.ContainsFunc(first, func(f Finding) bool { return f.Class == r.Class })
+		return !slices.ContainsFunc(first, func(f Finding) bool {
+			return f.Class == r.Class || f.Class == NeedsOperator && r.Class == RecoversLate
+		})
 	})
 }

@@ -138,3 +138,9 @@ func TestConfirmedKeepsTheClassesOfBothRuns(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestLateRecoveryConfirmsARunWithoutRecovery(t *testing.T) {
+	if got := Confirmed([]Finding{{Class: NeedsOperator}}, []Finding{{Class: RecoversLate}}); len(got) != 1 {
+		t.Errorf("got %v", got)
+	}
+}
