@@ -37,8 +37,8 @@
 //   - cannot-join: the member restarts and reaches no peer. It is observed from 10 s later.
 //   - cannot-be-dialled: the member restarts behind a firewall, while another takes 100 puts and 100 reads a second.
 //   - links-recover: one member is down, and traffic between the others takes 1.2 s each way for 40 s.
-//   - leases, lease-queries: the leader is frozen for 3 s, while 4,000 leases of 10 s are renewed through the followers,
-//     each on its own stream. In the second, their TTLs are queried as often.
+//   - leases, lease-queries: the leader is frozen for 3 s, while 4,000 leases of 10 s are renewed through the
+//     followers, each on its own stream. In the second, their TTLs are queried as often.
 //   - lease-soak: as leases, with 10,000 leases and 20 changes of leader. Only -soak runs it.
 //   - cancelled-call: a client with a watch resets a stream that it never opened, as gRPC's C core 1.51 does.
 //   - large-writers: two connections put 100 values of 300 KB at once.

@@ -50,7 +50,8 @@ type Result struct {
 // that are complete.
 func (c Comparison) Run(ctx context.Context, scenarios []schedule.Scenario, report func(Result)) (results []Result) {
 	for _, weight := range []schedule.Weight{schedule.Light, schedule.Half, schedule.Whole} {
-		batch := slices.DeleteFunc(slices.Clone(scenarios), func(s schedule.Scenario) bool { return s.Weight() != weight })
+		other := func(s schedule.Scenario) bool { return s.Weight() != weight }
+		batch := slices.DeleteFunc(slices.Clone(scenarios), other)
 		atOnce, clusters := c.Parallel, c.Parallel
 		switch weight {
 		case schedule.Half:

@@ -60,7 +60,7 @@ func (t *trial) startBalancedClients(ctx context.Context) error {
 		want := t.settled.Load()
 		response, err := stock.Get(ctx, writtenKey, clientv3.WithSerializable(), clientv3.WithKeysOnly())
 		if err == nil && response.Header.Revision < want {
-			return fmt.Errorf("at revision %d, but %d was acknowledged %v ago", response.Header.Revision, want, staleAfter)
+			return fmt.Errorf("at revision %d, want %d", response.Header.Revision, want)
 		}
 		return err
 	})

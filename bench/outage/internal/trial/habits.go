@@ -91,9 +91,10 @@ func openWatch(framer *http2.Framer, stream uint32) error {
 		return protowire.AppendBytes(protowire.AppendTag(nil, 1, protowire.BytesType), value)
 	}
 	request := firstField(firstField([]byte(writtenKey))) // WatchRequest.create_request.key
+	message := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(request))), request...)
 	return errors.Join(
 		framer.WriteHeaders(http2.HeadersFrameParam{StreamID: stream, BlockFragment: block.Bytes(), EndHeaders: true}),
-		framer.WriteData(stream, false, append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(request))), request...)))
+		framer.WriteData(stream, false, message))
 }
 
 // startLargeWriters puts many large values at once, on two connections.

@@ -68,7 +68,8 @@ func (t *trial) startLeases(ctx context.Context, count int, queried bool) (err e
 	queries := []*probe{t.newProbe("lease query", followers[0], false), t.newProbe("lease query", followers[1], false)}
 	return parallel.Parallel(ctx, 256, count, func(granting context.Context, i int) error {
 		leases, id := pb.NewLeaseClient(clients[i%len(clients)].ActiveConnection()), int64(i+1)
-		if _, err := leases.LeaseGrant(granting, &pb.LeaseGrantRequest{ID: id, TTL: int64(crowdTTL.Seconds())}); err != nil {
+		grant := &pb.LeaseGrantRequest{ID: id, TTL: int64(crowdTTL.Seconds())}
+		if _, err := leases.LeaseGrant(granting, grant); err != nil {
 			return err
 		}
 		t.background.Go(func() {
