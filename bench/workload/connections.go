@@ -14,7 +14,8 @@ func connections(s Settings) Family {
 	gate := Gate{Metric: Rate, Limit: 1}
 	for _, conns := range []int{1, 2, 64} {
 		small := putTraffic(conns, 8*inFlight, s.Size(keySpace), 256).cell(s, "put 256 B", "put", gate)
-		large := putTraffic(conns, inFlight, inFlight, s.Size(largeBytes)).cell(s, "put large values", "put", gate)
+		// The lean client cannot send a request that exceeds the window of its stream.
+		large := stockPutTraffic(conns, inFlight, inFlight, largeBytes).cell(s, "put 256 KiB", "put", gate)
 		cells = append(cells, small.at(false).long(), large.thenCompact().at(false).long())
 	}
 	return Family{ID: "W18", Title: "puts by number of connections", Asked: true, Groups: []Group{
