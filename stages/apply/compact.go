@@ -39,7 +39,6 @@ const (
 	sweepPerStep   = 2048             // keys of the index that one step of a sweep visits, for a millisecond at most
 	deletesPerStep = 128              // records that apply deletes before it looks for entries again
 	rewriteBytes   = 512 << 10        // that deletes make one commit write anew: a sync of the log may wait behind them
-	rewriteRateMin = 64 << 20         // of those, for each second that the compactor waits for commits
 	milliseconds   = time.Millisecond // the unit of the compaction histograms
 )
 
@@ -131,12 +130,11 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
 			return true, nil
 		}
-		if job.c.Disturbed() >= commitAt && pace.Wanted() {
-			portion, err := s.commitDeletes(ctx)
-			if err != nil {
+		if job.c.Disturbed() >= commitAt && pace.Wanted() && !s.overdue(job) {
+			if err := s.commitDeletes(ctx); err != nil {
 				return false, err
 			}
-			commitAt = job.c.Disturbed() + portion
+			commitAt = job.c.Disturbed() + rewriteBytes
 		}
 		if job.c.Scanned() > before && job.c.Scanned()%records == 0 {
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
@@ -159,22 +157,27 @@ func (s *Stage) scanStep(step *compacted, records int) bool {
 	return true
 }
 
-// commitDeletes waits until the deletes that apply has are durable, and returns how many bytes the next ones may have
-// written anew. Where commits take long, for a slow disk or for what else is in them, these are more: a compaction
-// that falls behind the writes would let the database grow to its quota.
-func (s *Stage) commitDeletes(ctx context.Context) (portion int64, err error) {
-	begun := s.cfg.Clock.Now()
+// overdue reports whether a compaction must no longer wait for commits: the next one is due, or the quota is near.
+func (s *Stage) overdue(job compaction) bool {
+	v := s.View()
+	defer v.Release()
+	_, inUse := s.Size()
+	return v.KV.CompactRevision() > job.c.Revision() || s.cfg.QuotaBytes > 0 && inUse > s.cfg.QuotaBytes/4*3
+}
+
+// commitDeletes waits until the deletes that apply has are durable.
+func (s *Stage) commitDeletes(ctx context.Context) error {
 	select {
 	case <-s.cfg.Backend.Demand():
 	case <-s.stopped:
-		return 0, mailbox.ErrClosed
+		return mailbox.ErrClosed
 	case <-ctx.Done():
-		return 0, context.Cause(ctx)
+		return context.Cause(ctx)
 	}
 	if err := s.cfg.Backend.Flushed(ctx); err != nil {
-		return 0, fmt.Errorf("flush the deletes of a compaction: %w", err)
+		return fmt.Errorf("flush the deletes of a compaction: %w", err)
 	}
-	return max(rewriteBytes, int64(s.cfg.Clock.Now().Sub(begun).Seconds()*rewriteRateMin)), nil
+	return nil
 }
 
 // parts cuts a step into such that apply is not busy with for long. The last one ends it.
