@@ -65,6 +65,9 @@ func (g *Guard) Filter(msgs []*raftpb.Message) []*raftpb.Message {
 		// A repeated append of applied entries is no sign that the member is falling behind.
 		fromLeader := msg.GetType() == raftpb.MsgApp && msg.GetIndex()+uint64(len(msg.GetEntries())) > g.cfg.Applied()
 		if logged && bytes > 0 && !g.accept(bytes, accepted, fromLeader) {
+			if fromLeader {
+				g.missed(msg.GetCommit())
+			}
 			if kept == nil {
 				kept = append(make([]*raftpb.Message, 0, len(msgs)), msgs[:i]...)
 			}

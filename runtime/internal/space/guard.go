@@ -55,6 +55,7 @@ type Guard struct {
 	shortage     *volume    // the volume that is low on space, or nil
 	refusedBytes int64      // the largest entry that did not fit during the shortage
 	droppedAt    uint64     // the applied index when an append was last dropped
+	missedCommit uint64     // the leader's commit index then
 
 	turnedLow  atomic.Bool                    // set with shortage, taken by RunAlarm
 	lastStatus atomic.Pointer[announce.Space] // written by Run
@@ -104,7 +105,7 @@ func (g *Guard) Shortage() error {
 }
 
 // KeepingUp returns a context that ends with ErrOutOfSpace when the member drops its leader's entries. Once the member
-// applies entries again, it returns a new one.
+// has applied what it missed, it returns a new one.
 func (g *Guard) KeepingUp() context.Context { return g.keepingUp.Load().ctx }
 
 func (g *Guard) behind() bool { return g.KeepingUp().Err() != nil }
@@ -162,7 +163,7 @@ func (g *Guard) observe(r reading) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.behind() && g.cfg.Applied() > g.droppedAt {
+	if g.behind() && g.cfg.Applied() >= max(g.droppedAt+1, g.missedCommit) {
 		g.keepingUp.Store(newService())
 		g.env.Log.Info("storing the leader's entries again")
 	}
@@ -191,6 +192,13 @@ func (g *Guard) markLow(v volume, bytes int64) {
 	g.shortage, g.refusedBytes = &v, max(g.refusedBytes, bytes)
 }
 
+// missed records the commit index of a dropped append. Until it is applied, clients are better served elsewhere.
+func (g *Guard) missed(commit uint64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.missedCommit = commit
+}
+
 // fallBehind records that an append was dropped because v has no room for it.
 func (g *Guard) fallBehind(v volume) {
 	g.mu.Lock()
@@ -199,6 +207,6 @@ func (g *Guard) fallBehind(v volume) {
 	if !g.behind() {
 		g.keepingUp.Load().end(ErrOutOfSpace)
 		g.env.Log.Warn("volume is too full for the leader's entries; until it has room, this member falls behind "+
-			"and serves only serializable reads", v.fields()...)
+			"and sends clients away", v.fields()...)
 	}
 }

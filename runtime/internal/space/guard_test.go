@@ -272,6 +272,23 @@ func TestLastStatusFollowsTheVolume(t *testing.T) {
 	})
 }
 
+func TestMemberStaysBehindUntilItHasAppliedWhatItMissed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := startCluster(t, 3, 0).members[2]
+		m.free.Store(testReserve / 3)
+		m.Filter([]*raftpb.Message{{
+			Type: raftpb.MsgApp.Enum(), Commit: new(uint64(100)), Entries: []*raftpb.Entry{{Data: make([]byte, mebibyte)}},
+		}})
+		m.free.Store(ampleBytes)
+		for _, applied := range []uint64{99, 100} {
+			m.applied.Store(applied)
+			if time.Sleep(time.Second); m.behind() != (applied < 100) {
+				t.Errorf("behind at index %d: %t", applied, m.behind())
+			}
+		}
+	})
+}
+
 func TestMemberIsBehindFromADroppedAppendUntilItAppliesAgain(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := startCluster(t, 3, 0).members[2]
