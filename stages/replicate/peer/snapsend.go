@@ -212,6 +212,16 @@ func (tr *outgoing) ask(ctx context.Context) (st progress, err error) {
 	return st, nil
 }
 
+// watchReceiver ends the wait for the response once the receiver is silent or a newer snapshot waits. There is no
+// deadline, because the receiver first syncs and verifies the whole database.
+func (tr *outgoing) watchReceiver(ctx context.Context, cancel context.CancelCauseFunc) {
+	for sleep(ctx, snapshotStall) {
+		if tr.p.since.Load().IsZero() || tr.p.snaps.Stats().Depth > 0 {
+			cancel(errors.New("no response from the receiver"))
+		}
+	}
+}
+
 // post sends the snapshot from the offset on.
 func (tr *outgoing) post(ctx context.Context, offset int64) error {
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -232,8 +242,8 @@ func (tr *outgoing) post(ctx context.Context, offset int64) error {
 	written := make(chan struct{})
 	go func() {
 		defer close(written)
-		// The response has no deadline, because the receiver first syncs and verifies the database.
 		writer.CloseWithError(tr.write(writer, r, offset)) // nil ends the body
+		go tr.watchReceiver(ctx, cancel)
 	}()
 	resp, err := tr.p.t.bulk.Do(r)
 	reader.CloseWithError(errStreamClosed) // an answer may come before the end of the body

@@ -40,7 +40,7 @@ func (c *core) checkSelf(s *situation) {
 		}
 	}
 	self.reading = true
-	c.out.selfCheck = &round{Start: self.next, Bytes: c.limits.SliceBytes}
+	c.out.selfCheck = &round{Start: self.next, Bytes: max(c.limits.SliceBytes>>(3*self.attempts), 1)} // for a slow disk
 }
 
 func (c *core) checkedSelf(s *situation, r *report) {
