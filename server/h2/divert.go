@@ -45,6 +45,7 @@ func (c *conn) handshake() error {
 		return err
 	}
 	if err == nil && !d.Admit(c.client) {
+		c.report("diverted", "refused the next connection of a diverted client")
 		return errNotAdmitted
 	}
 	c.mu.Lock()

@@ -50,6 +50,12 @@ func (s *Server) servedElsewhere() bool {
 	return s.cfg.ServedElsewhere != nil && s.cfg.ServedElsewhere()
 }
 
+// leftBehind reports whether other members serve, and this one is not merely about to get ready.
+func (s *Server) leftBehind() bool {
+	joining := !s.isReady() && s.m.Leader() != 0 && s.fence.Fenced() == nil && keepingUp(s.m, &method{}).Err() == nil
+	return s.servedElsewhere() && !joining
+}
+
 // serializable reports whether c is a serializable read. c is nil unless the call is hot.
 func serializable(c *call) bool {
 	if c != nil && c.kind == callTxn {
@@ -80,7 +86,7 @@ func (s *Server) diverter() h2.Diverter {
 	}
 	ordinary := &method{fence: fenceWrite}
 	return &failover.Diverter{
-		ServedElsewhere: s.cfg.ServedElsewhere,
+		ServedElsewhere: s.leftBehind,
 		Impaired:        func() bool { return s.diversion(ordinary, false) != nil },
 		Refusal:         func(name string, serializable bool) error { return s.diversion(s.methods[name], serializable) },
 	}
@@ -108,7 +114,7 @@ func (s *Server) awaitReady(ctx context.Context, m *method, c *call) error {
 	if s.isReady() || s.servesUnready(m, serializable(c)) || s.fence.blocks(m) {
 		return nil
 	}
-	if s.servedElsewhere() && s.m.Leader() == 0 {
+	if s.leftBehind() {
 		return failover.NoQuorum.Refusal(m.fence == fenceRetried)
 	}
 	bytes := int64(heldCallBytes)

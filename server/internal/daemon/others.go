@@ -9,7 +9,7 @@ import (
 
 // newOthersProbe returns the probe of the other members' client URLs.
 func (d *Daemon) newOthersProbe() *elsewhere.Probe {
-	return &elsewhere.Probe{Interval: d.cfg.Election, TLS: d.clientDialTLS, URLs: func() (urls []string) {
+	return &elsewhere.Probe{Interval: d.cfg.Election / 2, TLS: d.clientDialTLS, URLs: func() (urls []string) {
 		for _, m := range d.member.Tables().Members.List() {
 			if m.ID != d.member.MemberID() {
 				urls = append(urls, m.ClientURLs...)

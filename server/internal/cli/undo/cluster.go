@@ -15,6 +15,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/api/v3/version"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -75,7 +76,8 @@ func connect(ctx context.Context, t adminclient.Target, timeout time.Duration, s
 			security = credentials.NewTLS(t.TLS)
 		}
 		conn, err := grpc.NewClient("passthrough:///"+route.Host(), grpc.WithTransportCredentials(security),
-			grpc.WithContextDialer(dial), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+			grpc.WithContextDialer(dial), grpc.WithPerRPCCredentials(apiVersion{}),
+			grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 		if err != nil {
 			c.close()
 			return nil, err
@@ -84,6 +86,16 @@ func connect(ctx context.Context, t adminclient.Target, timeout time.Duration, s
 	}
 	return c, nil
 }
+
+// apiVersion adds the metadata of etcd's Go client to every call. A member that cannot serve then responds with the
+// cause instead of ending the connection.
+type apiVersion struct{}
+
+func (apiVersion) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return map[string]string{rpctypes.MetadataClientAPIVersionKey: version.APIVersion}, nil
+}
+
+func (apiVersion) RequireTransportSecurity() bool { return false }
 
 // localMember asks the admin socket, which serves no keys, for its member's client URLs. With TLS flags it returns
 // only https URLs. If only variables ask for TLS, those come first, because no others get credentials.

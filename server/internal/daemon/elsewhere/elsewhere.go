@@ -19,15 +19,16 @@ type Probe struct {
 	TLS      func() *tls.Config // for https URLs
 	Interval time.Duration
 
-	serving atomic.Bool
+	streak atomic.Int64 // polls in a row that found a ready member
 }
 
-// Serving reports whether a member was ready at the last poll.
-func (p *Probe) Serving() bool { return p.serving.Load() }
+// Serving reports whether a member was ready at the last two polls. One is not enough, because members that restart
+// together get ready a moment apart.
+func (p *Probe) Serving() bool { return p.streak.Load() >= 2 }
 
 // Run polls until ready is closed or ctx ends. A member that is ready within one interval sends nothing.
 func (p *Probe) Run(ctx context.Context, ready <-chan struct{}) {
-	defer p.serving.Store(false)
+	defer p.streak.Store(0)
 	for {
 		select {
 		case <-ctx.Done():
@@ -41,7 +42,7 @@ func (p *Probe) Run(ctx context.Context, ready <-chan struct{}) {
 }
 
 func (p *Probe) poll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*p.Interval+time.Second)
+	ctx, cancel := context.WithTimeout(ctx, 4*p.Interval+time.Second)
 	defer cancel()
 	transport := &http.Transport{TLSClientConfig: p.TLS().Clone(), DisableKeepAlives: true}
 	var found atomic.Bool
@@ -55,7 +56,11 @@ func (p *Probe) poll(ctx context.Context) {
 		})
 	}
 	requests.Wait()
-	p.serving.Store(found.Load())
+	if found.Load() {
+		p.streak.Add(1)
+	} else {
+		p.streak.Store(0)
+	}
 }
 
 func isReady(ctx context.Context, transport http.RoundTripper, url string) bool {

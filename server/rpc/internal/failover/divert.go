@@ -25,6 +25,8 @@ const (
 	// holdOff is how long all connections of a diverted client are refused while other members serve. Processes that
 	// share a host and a library look like one client, so counting their connections would admit the wrong ones.
 	holdOff = 10 * time.Second
+	// decodedBytesMax bounds the requests that are decoded before authentication. Decoding can multiply a size by 50.
+	decodedBytesMax = 32 << 10
 	// recoveryPoll is how often a waiting connection checks whether the member serves again.
 	recoveryPoll = 20 * time.Millisecond
 )
@@ -39,7 +41,7 @@ type Diverter struct {
 	Impaired func() bool
 	// Refusal returns the reason for which the member would refuse a call, or nil.
 	Refusal func(method string, serializable bool) error
-	// ServedElsewhere reports whether there is evidence that other members serve.
+	// ServedElsewhere reports whether there is evidence that other members serve, and this one is not about to.
 	ServedElsewhere func() bool
 
 	mu      sync.Mutex
@@ -112,6 +114,9 @@ func (d *Diverter) Admit(client string) bool {
 // serializable reports whether a request may be a serializable read. One that is not available counts as such, so
 // that its handler decides.
 func serializable(method string, request []byte) bool {
+	if len(request) > decodedBytesMax {
+		return false
+	}
 	switch method {
 	case pb.KV_Range_FullMethodName:
 		var r pb.RangeRequest
