@@ -54,6 +54,9 @@ x-environment: &environment
   #ETCD_AUTO_REPAIR: "true"
   # Hourly backups. Mount a directory on another disk here, writable by user 65532.
   #ETCD_BACKUP_DIR: /var/backups/sluice
+  # With authentication, these roles may see the status and take snapshots.
+  #ETCD_MONITOR_ROLE: monitor
+  #ETCD_BACKUP_ROLE: backup
   # A continuous archive on other machines, encrypted for the public key from age-keygen.
   #ETCD_ARCHIVE_URL: s3://BUCKET/PREFIX
   #ETCD_ARCHIVE_ENDPOINT: https://s3.example.com

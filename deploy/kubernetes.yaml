@@ -58,6 +58,9 @@ data:
   #ETCD_AUTO_REPAIR: "true"
   # Hourly backups. Add a second volume claim template, and mount it here.
   #ETCD_BACKUP_DIR: /var/backups/sluice
+  # With authentication, these roles may see the status and take snapshots.
+  #ETCD_MONITOR_ROLE: monitor
+  #ETCD_BACKUP_ROLE: backup
   # A continuous archive on other machines, encrypted for the public key from age-keygen.
   #ETCD_ARCHIVE_URL: s3://BUCKET/PREFIX
   #ETCD_ARCHIVE_ENDPOINT: https://s3.example.com

@@ -158,6 +158,7 @@ func TestProductionPageLeadsToAWorkingCluster(t *testing.T) {
 	// A member may lag behind the new users. A slow sync is a finding, which makes the status's exit code 1.
 	exports := strings.Join(exportLine.FindAllString(users, -1), "")
 	s.await(workstation, exports+strings.TrimSpace(use)+" | grep 'Live voters: 3 of 3'")
+	s.run(workstation, "grep /app/greeting first.db")
 	s.wantStrangersRefused(workstation)
 
 	for _, root := range members {

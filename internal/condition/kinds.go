@@ -43,6 +43,7 @@ const (
 	Endpoint        Kind = "endpoint"
 	PeerCertificate Kind = "peer-certificate"
 	ArchivedTokens  Kind = "archived-tokens"
+	AuditLog        Kind = "audit-log"
 )
 
 // Spec declares a kind.
@@ -191,6 +192,7 @@ var table = []Spec{
 		Kind: View, Runbook: "a-read-view-is-held", Alerts: "SluiceViewHeld",
 		Meaning: "A reader has held its view for five minutes.",
 	},
+	{Kind: AuditLog, Runbook: "audit-lines-are-lost", Meaning: "Audit lines were lost within a minute."},
 	{
 		Kind: Telemetry, Runbook: "log-lines-or-spans-are-dropped", Alerts: "SluiceBlind",
 		Meaning: "Spans or log lines were lost within a minute.",

@@ -17,6 +17,23 @@ var operationSpecs = []Spec{
 		Name: "metrics-page", Type: Bool, Default: "true",
 		Help: "Serve /pipeline and its data on the metrics URLs too.",
 	},
+	{Name: "audit-log", Type: Text, Help: "File that gets one JSON line per call."},
+	{
+		Name: "audit-level", Type: Text, Default: "admin", Choices: []string{"admin", "writes", "all"},
+		Help: "Calls to audit.",
+	},
+	{
+		Name: "monitor-role", Type: Text, Shared: true,
+		Help: "Role that may see the status, without key names.",
+	},
+	{
+		Name: "backup-role", Type: Text, Shared: true,
+		Help: "Role that may take snapshots.",
+	},
+	{
+		Name: "maintenance-role", Type: Text, Shared: true,
+		Help: "Role that may compact, defragment, hash and disarm alarms.",
+	},
 	{
 		Name: "tune", Type: ChangeList, Field: "Tune",
 		Help: "Tunable settings to apply at start-up: name=value,name=value. May be repeated. Overrides the " +

@@ -17,6 +17,7 @@ import (
 	"sluice/runtime"
 	"sluice/runtime/settings"
 	"sluice/server/internal/caller"
+	"sluice/server/internal/privilege"
 	"sluice/server/web/pipeline"
 )
 
@@ -174,7 +175,7 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 	}
 	switch {
 	case r.Method == http.MethodGet:
-		answer(w, http.StatusOK, Answer{Settings: cfg.described(cfg.Registry.List())})
+		answer(w, http.StatusOK, Answer{Settings: privilege.HideSettings(r.Context(), cfg.described(cfg.Registry.List()))})
 	case r.Method == http.MethodPut:
 		cfg.change(w, r, by)
 	case r.Method == http.MethodDelete && cfg.Forget != nil:
@@ -196,6 +197,11 @@ func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 		refuse(w, http.StatusBadRequest, err)
 		return
 	}
+	var names []string
+	for _, c := range changes {
+		names = append(names, c.Name)
+	}
+	cfg.auditSettings(r, names)
 	changed, err := cfg.Registry.ChangeIf(expectations(r), changes, by)
 	if err != nil {
 		refuse(w, http.StatusBadRequest, err)
@@ -206,7 +212,7 @@ func (cfg Config) change(w http.ResponseWriter, r *http.Request, by string) {
 	}
 	save := slices.Contains(strings.Split(r.URL.RawQuery, "&"), SaveQuery) && cfg.Save != nil
 	if save {
-		var names []string
+		names = nil
 		for _, v := range changed {
 			names = append(names, v.Name)
 		}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
 
 	"sluice/runtime/settings"
+	"sluice/server/internal/audit"
 )
 
 // Query parameters of Path. Both may be repeated. A member that reports no settings.Value.Restart supports neither.
@@ -44,6 +46,7 @@ func (cfg Config) forget(w http.ResponseWriter, r *http.Request, by string) {
 		refuse(w, http.StatusBadRequest, errors.New("name the saved values to forget with ?name=NAME"))
 		return
 	}
+	cfg.auditSettings(r, names)
 	for _, name := range names {
 		if _, found := cfg.Registry.Get(name); !found {
 			refuse(w, http.StatusBadRequest, settings.Unknown(name, nil))
@@ -56,4 +59,13 @@ func (cfg Config) forget(w http.ResponseWriter, r *http.Request, by string) {
 	}
 	cfg.Logger.Info("saved settings forgotten", zap.Strings("settings", names), zap.String("by", by))
 	answer(w, http.StatusOK, Answer{Settings: cfg.described(cfg.Registry.List())})
+}
+
+// auditSettings notes in the audit log which settings a request concerns. An unknown name could be any text.
+func (cfg Config) auditSettings(r *http.Request, names []string) {
+	known := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		_, found := cfg.Registry.Get(name)
+		return !found
+	})
+	audit.From(r.Context()).Note("settings", strings.Join(known, ","))
 }

@@ -3,8 +3,10 @@ package admin
 import (
 	"context"
 	"net"
+	"strings"
 
 	"sluice/server/internal/adminsocket"
+	"sluice/server/internal/audit"
 )
 
 // SocketName is the name of the link to the socket in the data directory.
@@ -20,7 +22,8 @@ type callerKey struct{}
 
 // WithCaller lets the requests on a connection say who makes them; it is an http.Server's ConnContext.
 func WithCaller(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, callerKey{}, peerOf(c))
+	peer := peerOf(c)
+	return context.WithValue(audit.WithSocket(ctx, strings.Trim(peer, "()")), callerKey{}, peer)
 }
 
 func callerOf(ctx context.Context) string {

@@ -23,6 +23,7 @@ type IgnoredSetting struct {
 
 // safeValues replace an unusable value where the default would drop a protection that the operator may have asked for.
 var safeValues = map[string]string{
+	"audit-level":          "all",
 	"auth-recheck-watches": "true",
 	"guard-member-add":     "true",
 	"learner-first":        "true",

@@ -6,6 +6,8 @@ import (
 	"net"
 
 	"golang.org/x/net/http2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // Diverter sends clients to their other endpoints while the server cannot serve them. gRPC clients repeat a call that
@@ -78,6 +80,9 @@ func (c *conn) diverted(s *stream) bool {
 	c.out = appendGoAway(c.out, c.lastID, http2.ErrCodeNo, reason)
 	for id, later := range c.streams {
 		if id > c.lastID {
+			if refused := c.srv.cfg.Refused; refused != nil && later.method != nil && !later.method.web {
+				refused(later, later.method.path, status.Error(codes.Unavailable, reason))
+			}
 			c.retire(later, endCancelled)
 		}
 	}

@@ -40,6 +40,9 @@ type Config struct {
 	// Ended is told why the server ends a connection, unless it is stopping. reason is "protocol", "keepalive",
 	// "stalled" or "diverted". It may be nil.
 	Ended func(client net.Addr, reason, detail string)
+	// Refused is told of a call that does not reach its handler, because it is too large or diverted. It must not block
+	// or keep ctx, and may be nil.
+	Refused func(ctx context.Context, method string, err error)
 }
 
 // KeepAlive is the policy for pings. Zero fields get grpc's defaults.

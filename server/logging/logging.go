@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
-	"gopkg.in/natefinch/lumberjack.v2"
 
 	"sluice/server/config"
+	"sluice/server/internal/logwriter"
 	"sluice/server/internal/redact"
 )
 
@@ -32,7 +32,7 @@ type Streams struct{ Stdout, Stderr io.Writer }
 // Log is a logger with its outputs.
 type Log struct {
 	*zap.Logger
-	writers []*writer
+	writers []*logwriter.Writer
 	files   []io.Closer
 }
 
@@ -53,7 +53,7 @@ func New(c *config.Config, std Streams) (*Log, error) {
 		if err != nil {
 			return nil, errors.Join(err, l.Close())
 		}
-		w := newWriter(redact.Writer(out), func(n uint64) []byte { return droppedLine(encoder.Clone(), n) })
+		w := logwriter.New(redact.Writer(out), 0, func(n uint64) []byte { return droppedLine(encoder.Clone(), n) })
 		l.writers = append(l.writers, w)
 		if output == config.JournalOutput {
 			journals = append(journals, w)
@@ -92,10 +92,7 @@ func (l *Log) open(c *config.Config, name string, std Streams) (io.Writer, error
 		if err != nil {
 			return nil, err
 		}
-		file := &lumberjack.Logger{
-			Filename: name, MaxSize: r.MaxSize, MaxAge: r.MaxAge, MaxBackups: r.MaxBackups,
-			LocalTime: r.LocalTime, Compress: r.Compress,
-		}
+		file := logwriter.Rotating(name, r)
 		l.files = append(l.files, file)
 		return file, nil
 	}
@@ -119,7 +116,7 @@ func FilePath(output string) string {
 func (l *Log) Dropped() uint64 {
 	n := uint64(0)
 	for _, w := range l.writers {
-		n += w.droppedTotal()
+		n += w.Dropped()
 	}
 	return n
 }

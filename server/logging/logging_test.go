@@ -23,6 +23,7 @@ import (
 
 	"sluice/runtime/bubble"
 	"sluice/server/config"
+	"sluice/server/internal/logwriter"
 )
 
 func TestMain(m *testing.M) {
@@ -210,10 +211,10 @@ func TestBlockedOutput(t *testing.T) {
 			synctest.Wait()
 		}
 		if got := l.Dropped(); got < 4 || got > 7 {
-			t.Errorf("%d lines of 1 MiB dropped, want those beyond one in work and %d bytes", got, queueBytesMax)
+			t.Errorf("%d lines of 1 MiB dropped, want those beyond one in work and %d bytes", got, logwriter.QueueBytesMax)
 		}
 		start := time.Now()
-		if err := l.Sync(); !errors.Is(err, errFlush) || time.Since(start) != flushMax {
+		if err := l.Sync(); !errors.Is(err, logwriter.ErrBlocked) || time.Since(start) != logwriter.FlushMax {
 			t.Errorf("sync of a blocked output: %v after %v", err, time.Since(start))
 		}
 		close(g.open)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"sluice/server/h2"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/response"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
@@ -78,6 +79,9 @@ type Config struct {
 	ConnState func(net.Conn, http.ConnState)
 	// RecheckWatches is --auth-recheck-watches: a watch ends when its user loses the permission to read its keys.
 	RecheckWatches bool
+	// BackupRole may take snapshots, and MaintenanceRole may compact, defragment, hash and disarm alarms.
+	BackupRole, MaintenanceRole string
+	Audit                       *audit.Log // nil audits nothing
 
 	Writes  *h2.WriteLimit // queues writes within IncomingBytesMax; nil: none wait
 	Metrics *tracing.Metrics

@@ -2,13 +2,12 @@ package rpc
 
 import (
 	"context"
-	"strings"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
 	"sluice/server/internal/caller"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/privilege"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/wire"
@@ -30,13 +29,10 @@ func (s *Server) identity(ctx context.Context) (auth.Identity, error) {
 		return table.Known(name), nil
 	}
 	md, _ := metadata.FromIncomingContext(ctx)
-	token, ok := first(md, rpctypes.TokenFieldNameGRPC)
-	if !ok {
-		token, ok = first(md, rpctypes.TokenFieldNameSwagger)
-	}
+	token, ok := tokenOf(md)
 	who, err := auth.Identity{}, error(nil)
 	if ok {
-		who, err = s.resolve(ctx, table, strings.TrimPrefix(token, "Bearer "))
+		who, err = s.resolve(ctx, table, token)
 	} else if name, ok := s.commonName(ctx, md); ok {
 		who = table.Known(name)
 		caller.Identified(ctx, name, caller.Certificate)
@@ -106,12 +102,15 @@ func (s *Server) commonName(ctx context.Context, md metadata.MD) (string, bool) 
 }
 
 // admin refuses whoever may not do what only root may.
-func (s *Server) admin(ctx context.Context) error {
+func (s *Server) admin(ctx context.Context) error { return s.adminOr(ctx, "") }
+
+// adminOr is like admin, but also admits the users who have role.
+func (s *Server) adminOr(ctx context.Context, role string) error {
 	who, err := s.identity(ctx)
 	if err != nil {
 		return err
 	}
-	return s.authTable().CheckAdmin(who)
+	return privilege.Check(s.authTable(), who, role)
 }
 
 // known refuses whoever is nobody.

@@ -73,11 +73,16 @@ func (s *maintenanceServer) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.
 	if _, known := etcdserverpb.AlarmRequest_AlarmAction_name[int32(r.Action)]; !known {
 		return nil, errUnknownAlarm
 	}
-	if r.Action == pb.AlarmRequest_GET {
-		if err := s.known(ctx); err != nil {
-			return nil, err
-		}
-	} else if err := s.admin(ctx); err != nil {
+	var err error
+	switch r.Action {
+	case pb.AlarmRequest_GET:
+		err = s.known(ctx)
+	case pb.AlarmRequest_DEACTIVATE:
+		err = s.adminOr(ctx, s.cfg.MaintenanceRole)
+	default:
+		err = s.admin(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
 	res, err := s.propose(ctx, &wire.Request{Other: &pb.InternalRaftRequest{Alarm: r}}, propose.System)
@@ -91,7 +96,7 @@ func (s *maintenanceServer) Alarm(ctx context.Context, r *pb.AlarmRequest) (*pb.
 
 // Defragment compacts the database file.
 func (s *maintenanceServer) Defragment(ctx context.Context, _ *pb.DefragmentRequest) (*pb.DefragmentResponse, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.adminOr(ctx, s.cfg.MaintenanceRole); err != nil {
 		return nil, err
 	}
 	if s.cfg.StopOnDefrag {
@@ -109,7 +114,7 @@ func (s *maintenanceServer) Defragment(ctx context.Context, _ *pb.DefragmentRequ
 
 // Hash hashes the whole backend of this member.
 func (s *maintenanceServer) Hash(ctx context.Context, _ *pb.HashRequest) (*pb.HashResponse, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.adminOr(ctx, s.cfg.MaintenanceRole); err != nil {
 		return nil, err
 	}
 	started := s.cfg.Now()
@@ -123,7 +128,7 @@ func (s *maintenanceServer) Hash(ctx context.Context, _ *pb.HashRequest) (*pb.Ha
 
 // HashKV hashes the keys of this member up to a revision.
 func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*pb.HashKVResponse, error) {
-	if err := s.admin(ctx); err != nil {
+	if err := s.adminOr(ctx, s.cfg.MaintenanceRole); err != nil {
 		return nil, err
 	}
 	v := s.m.View()
@@ -143,7 +148,7 @@ func (s *maintenanceServer) HashKV(ctx context.Context, r *pb.HashKVRequest) (*p
 // Rule: contract/client-api.md section 11.4.
 func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStreamingServer[pb.SnapshotResponse]) error {
 	ctx := ss.Context()
-	if err := s.admin(ctx); err != nil {
+	if err := s.adminOr(ctx, s.cfg.BackupRole); err != nil {
 		return err
 	}
 	version := s.m.Tables().StorageVersion

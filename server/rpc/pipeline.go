@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/server/h2"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
@@ -190,14 +191,15 @@ func (s *Server) hotUnary(
 func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	m, start := s.called(info.FullMethod), s.cfg.Now()
 	m.meters.Started.Add(1)
-	ctx, traced := calltrace.Long(ss.Context(), s.cfg.Tracer, m.name)
+	ctx, audited := s.audit.Begin(ss.Context(), m.name)
+	ctx, traced := calltrace.Long(ctx, s.cfg.Tracer, m.name)
 	hasLeader, err := s.admit(ctx, m, streamRequest, nil)
 	if err == errFenced || err == failover.OutOfSpace.Err() || err == failover.NoQuorum.Err() {
 		awaitRenewal(ss, m)
 	}
 	if err == nil {
 		counted := &countedStream{
-			ServerStream: ss, ctx: ctx, method: m, fence: s.fence, traced: traced,
+			ServerStream: ss, ctx: ctx, method: m, fence: s.fence, traced: traced, audited: audited,
 			conn: clientconn.FromContext(ss.Context()),
 		}
 		if m.fence != fenceDiagnostic {
@@ -222,6 +224,7 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	m.meters.Handled(status.Code(err))
 	m.meters.Handling.Observe(s.cfg.Now().Sub(start).Seconds())
 	traced.End(err, 0)
+	s.audit.End(audited, nil, err)
 	return err
 }
 
@@ -229,11 +232,12 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 // and there has been none for too long, and with errFenced when the member is fenced.
 type countedStream struct {
 	grpc.ServerStream
-	ctx    context.Context
-	method *method
-	fence  *fenceGuard
-	conn   *clientconn.Conn // nil for one that is not ours
-	traced *calltrace.Call  // nil without a tracer
+	ctx     context.Context
+	method  *method
+	fence   *fenceGuard
+	conn    *clientconn.Conn // nil for one that is not ours
+	traced  *calltrace.Call  // nil without a tracer
+	audited *audit.Call      // nil without an audit log
 }
 
 func (c *countedStream) Context() context.Context { return c.ctx }
@@ -241,6 +245,9 @@ func (c *countedStream) Context() context.Context { return c.ctx }
 func (c *countedStream) RecvMsg(m any) error {
 	err := c.ServerStream.RecvMsg(m)
 	c.method.meters.Received.Add(1) // etcd counts the end of the stream as a message
+	if err == nil {
+		c.audited.Received(m)
+	}
 	if err == nil && c.conn != nil {
 		c.conn.Meter.Count(1, messageBytes(m), 0)
 	}

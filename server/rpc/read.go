@@ -230,6 +230,7 @@ func (s *Server) streamRange(ss grpc.ServerStream, c *call) error {
 	st := &rangeStream{
 		req: &c.rng, who: who, revision: v.KV.Revision(), pinned: c.rng.Revision, keysMax: streamKeysMin, trip: c.told,
 	}
+	ss.(*countedStream).audited.SetRevision(st.revision)
 	if st.pinned <= 0 {
 		st.pinned = st.revision
 	}

@@ -19,7 +19,7 @@ import (
 func (s *Server) newTransport() *transport.Server {
 	cfg := &s.cfg
 	return transport.New(transport.Config{
-		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream,
+		Register: s.register, Codec: s.codec, Unary: s.unary, Stream: s.stream, Audit: s.audit,
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready, ConnState: cfg.ConnState,
 		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),

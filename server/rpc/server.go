@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/server/internal/transport"
@@ -48,6 +49,7 @@ type Server struct {
 	releases  release.Gate
 	watches   *watchsend.Senders
 	transport *transport.Server
+	audit     *audit.Calls // nil without an audit log
 
 	calls          sync.Pool // of *call
 	warnings       warnings
@@ -83,6 +85,7 @@ func New(cfg Config, m Member) *Server {
 		Open: m.OpenWatch, Header: s.header, Fenced: s.fence.streamError, Auth: s.authTable, Recheck: cfg.RecheckWatches,
 		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Now: cfg.Now,
 	})
+	s.audit = cfg.Audit.Calls(s.identifyForAudit)
 	s.transport = s.newTransport()
 	return s
 }

@@ -103,16 +103,16 @@ func (s *Server) receiveWatch(ctx context.Context, ss grpc.ServerStream, w *watc
 // watchTold gives a request of the client to the stage. The trip of a watcher ends there, as etcd's span of it does.
 func (s *Server) watchTold(ctx context.Context, ss grpc.ServerStream, w *watchsend.Stream, c *call) error {
 	if s.cfg.Tracer == nil || c.watch.kind != watchCreate {
-		return s.requestWatch(ctx, w, &c.watch)
+		return s.requestWatch(ctx, w, c)
 	}
 	ss.(*countedStream).traced.Request(&c.trip, c, tracing.Clock())
-	err := s.requestWatch(ctx, w, &c.watch)
+	err := s.requestWatch(ctx, w, c)
 	calltrace.End(ctx, s.cfg.Tracer, &c.trip, err, c.bytes)
 	return err
 }
 
-func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, r *watchRequest) error {
-	switch r.kind {
+func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, c *call) error {
+	switch r := &c.watch; r.kind {
 	case watchCreate:
 		req := r.create
 		// The stage keeps them, and the request's bytes are freed with the next message.
@@ -120,7 +120,7 @@ func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, r *watch
 		var user string
 		if req.Start >= 0 {
 			var err error
-			if user, req.Refuse, err = s.refusesWatch(ctx, &req); err != nil {
+			if user, req.Refuse, err = s.refusesWatch(ctx, c); err != nil {
 				return err
 			}
 		}
@@ -137,14 +137,15 @@ func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, r *watch
 // RecheckWatches, this is the only check of a watcher's permission.
 //
 // Rule: contract/client-api.md sections 7.2 and 7.5.
-func (s *Server) refusesWatch(ctx context.Context, req *watch.CreateRequest) (user, reason string, err error) {
-	user, err = s.mayWatch(ctx, req)
+func (s *Server) refusesWatch(ctx context.Context, c *call) (user, reason string, err error) {
+	user, err = s.mayWatch(ctx, &c.watch.create)
 	if err == nil {
 		return user, "", nil
 	}
 	if ctx.Err() != nil {
 		return "", "", ctx.Err()
 	}
+	s.audit.RefusedRequest(ctx, c, s.status(err))
 	switch {
 	case errors.Is(err, auth.ErrUserEmpty), errors.Is(err, auth.ErrInvalidToken), errors.Is(err, auth.ErrOldRevision):
 		return "", s.status(err).Error(), nil

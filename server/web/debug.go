@@ -8,6 +8,7 @@ import (
 	goruntime "runtime"
 	"syscall"
 
+	"sluice/server/internal/privilege"
 	"sluice/server/internal/redact"
 )
 
@@ -53,7 +54,8 @@ func (w *Web) vars(rw http.ResponseWriter, r *http.Request) {
 		name  string
 		value any
 	}{
-		{"cmdline", redact.Args(os.Args)}, {"file_descriptor_limit", limit.Cur}, {"memstats", memory},
+		{"cmdline", privilege.HideArgs(r.Context(), redact.Args(os.Args))},
+		{"file_descriptor_limit", limit.Cur}, {"memstats", memory},
 		{"raft.status", w.cfg.Member.RaftStatus()},
 	} {
 		text, err := json.Marshal(v.value)

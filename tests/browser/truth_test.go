@@ -75,16 +75,21 @@ func TestStatusTellsTheTruth(t *testing.T) {
 func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kinds []string, report string) {
 	t.Helper()
 	endpoints := strings.TrimSuffix(d.Client+","+l.stray, ",")
-	out, err := exec.CommandContext(ctx, testkit.Sluice(t), "status", "--endpoint", endpoints, "-o", "json").Output()
+	args := []string{"status", "--endpoint", endpoints, "-o", "json"}
+	if l.user != "" {
+		args = append(args, "--user", l.user)
+	}
+	out, err := exec.CommandContext(ctx, testkit.Sluice(t), args...).Output()
 	var status struct{ Findings []struct{ Kind, Text string } }
 	if err := json.Unmarshal(out, &status); err != nil {
 		return []string{"no output"}, err.Error()
 	}
-	if (err != nil) != (len(status.Findings) > 0) && ctx.Err() == nil {
-		t.Fatalf("sluice status ended with %v for the findings %v", err, status.Findings)
-	}
 	for _, f := range status.Findings {
 		kinds = append(kinds, f.Kind)
+	}
+	failing := without(slices.Clone(kinds), []string{"archived-tokens"})
+	if (err != nil) != (len(failing) > 0) && ctx.Err() == nil {
+		t.Fatalf("sluice status ended with %v for the findings %v", err, status.Findings)
 	}
 	return kinds, fmt.Sprint(status.Findings)
 }

@@ -63,8 +63,8 @@ func TestAdminAcceptsAPasswordOnlyWhereALoginWould(t *testing.T) {
 	wantTokensFinding := func(want bool) {
 		t.Helper()
 		eventually(t, func(ctx context.Context) error {
-			_, out, errs := s.try(ctx, "status -w json --data-dir "+d.Dir)
-			if !strings.Contains(out, `"live"`) || strings.Contains(out, `"archived-tokens"`) != want {
+			code, out, errs := s.try(ctx, "status -w json --data-dir "+d.Dir)
+			if want && code != 0 || !strings.Contains(out, `"live"`) || strings.Contains(out, `"archived-tokens"`) != want {
 				return fmt.Errorf("want a finding about archived tokens: %t\n%s%s", want, out, errs)
 			}
 			return nil

@@ -42,7 +42,7 @@ func record(t *testing.T, target string, passTLS bool) *recorder {
 			_, _ = io.Copy(server, io.TeeReader(in, r))
 			_ = server.Close()
 		}()
-		_, _ = io.Copy(client, server)
+		_, _ = io.Copy(client, io.TeeReader(server, r))
 	}
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {

@@ -53,7 +53,7 @@ var runbooksWithoutCommands = []string{
 	"A setting is ignored", "A prefix quota is full", "Settings differ between members",
 	"A peer URL matches no listener", "A member is behind", "History is compacted early",
 	"A value has changed", "Two members are not connected", "An endpoint fails or belongs to another cluster",
-	"Peers would reject a certificate",
+	"Peers would reject a certificate", "Audit lines are lost",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.

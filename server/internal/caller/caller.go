@@ -7,7 +7,7 @@ package caller
 import (
 	"context"
 	"crypto/tls"
-	"sync/atomic"
+	"sync"
 
 	"sluice/server/internal/clientconn"
 )
@@ -35,13 +35,47 @@ type (
 	tlsKey   struct{}
 )
 
-// Track returns the context for a call, and a function that returns what is known of its caller so far.
+// Tracker is a context that learns the user of a call.
+type Tracker struct {
+	context.Context
+	mu    sync.Mutex // guards the fields below
+	user  string
+	proof Proof
+}
+
+// Value implements context.Context.
+func (t *Tracker) Value(key any) any {
+	if key == (trackKey{}) {
+		return t
+	}
+	return t.Context.Value(key)
+}
+
+// AfterFunc uses the transport's implementation if there is one, which saves a goroutine for each derived context.
+func (t *Tracker) AfterFunc(f func()) (stop func() bool) {
+	if inner, ok := t.Context.(interface{ AfterFunc(func()) func() bool }); ok {
+		return inner.AfterFunc(f)
+	}
+	return context.AfterFunc(t.Context, f)
+}
+
+// User returns the user who was last identified.
+func (t *Tracker) User() (string, Proof) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.user, t.proof
+}
+
+// Track returns the context for a call, and a function that returns what is known of its caller so far. A call that is
+// tracked already keeps its Tracker.
 func Track(ctx context.Context) (context.Context, func() Caller) {
-	latest := new(atomic.Pointer[Caller])
-	return context.WithValue(ctx, trackKey{}, latest), func() (c Caller) {
-		if known := latest.Load(); known != nil {
-			c = *known
-		}
+	t, ok := ctx.Value(trackKey{}).(*Tracker)
+	if !ok {
+		t = &Tracker{Context: ctx}
+		ctx = t
+	}
+	return ctx, func() (c Caller) {
+		c.User, c.Proof = t.User()
 		c.CertificateName, _ = CertificateName(ctx)
 		return c
 	}
@@ -49,8 +83,10 @@ func Track(ctx context.Context) (context.Context, func() Caller) {
 
 // Identified records the user of a call, if the call is tracked.
 func Identified(ctx context.Context, user string, proof Proof) {
-	if latest, ok := ctx.Value(trackKey{}).(*atomic.Pointer[Caller]); ok {
-		latest.Store(&Caller{User: user, Proof: proof})
+	if t, ok := ctx.Value(trackKey{}).(*Tracker); ok {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.user, t.proof = user, proof
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/server/h2"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
 	"sluice/tracing"
 )
@@ -47,6 +48,9 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 		trip.Client = c.Remote()
 	}
 	tracer.Finish(trip)
+	if trip.Context.Trace != [16]byte{} {
+		audit.From(ctx).SetTrace(trip.Context.Trace)
+	}
 }
 
 // Call is the context of a traced call or step. Its steps must run on one goroutine.

@@ -37,7 +37,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 		d.log.Warn("no usable runtime directory; the admin socket is in the data directory, "+
 			"which some tools then cannot copy; set --admin-socket", zap.String("path", path))
 	}
-	server := newHTTPServer(admin.CheckDataDir(d.cfg.DataDir, admin.Local(d.adminConfig())))
+	server := newHTTPServer(d.audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, admin.Local(d.adminConfig()))))
 	server.ConnContext = admin.WithCaller
 	d.admin = &httpServer{url: url.URL{Scheme: "unix", Path: path}, listener: l, server: server}
 	return nil

@@ -59,6 +59,9 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 			add("log-outputs", checkLogFile(logging.FilePath(output), c.LogRotation))
 		}
 	}
+	if c.Text("audit-log") != "" {
+		add("audit-log", checkAuditLog(c))
+	}
 	if archive := archiveOptions(c); archive.URL != "" {
 		subject := "archive-url"
 		if archive.Credentials != "" {

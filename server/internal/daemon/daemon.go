@@ -25,6 +25,7 @@ import (
 	"sluice/runtime/settings"
 	"sluice/server/compactor"
 	"sluice/server/config"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/daemon/elsewhere"
 	"sluice/server/internal/daemon/savedsettings"
 	"sluice/server/internal/daemon/selfcheck"
@@ -78,6 +79,7 @@ type Daemon struct {
 
 	clientConnState func(net.Conn, http.ConnState)
 
+	audit      *audit.Log // nil without one
 	logDropped func() uint64
 	lossRises  selfcheck.Rises
 	quotaRises selfcheck.Rises
@@ -124,6 +126,9 @@ func Listen(ctx context.Context, cfg *config.Config, log *zap.Logger, logDropped
 
 // open opens the data directory and builds the member and its services without running them.
 func (d *Daemon) open(ctx context.Context) error {
+	if err := d.openAuditLog(); err != nil {
+		return err
+	}
 	if err := d.buildTracer(); err != nil {
 		return err
 	}
@@ -256,6 +261,7 @@ func (d *Daemon) Stop(grace time.Duration) error {
 		_ = e.Close() // not served if the member failed before it was ready
 	}
 	d.tasks.Wait()
+	d.closeAuditLog()
 	d.log.Info("closed etcd server", names...)
 	return err
 }
@@ -282,6 +288,7 @@ func (d *Daemon) Release() {
 		d.clients.Shutdown(context.Background())
 	}
 	d.tasks.Wait()
+	d.closeAuditLog()
 }
 
 // Member returns the member of a started daemon.

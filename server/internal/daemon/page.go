@@ -14,11 +14,16 @@ const noLoginHeader = "Sluice-No-Login"
 // pipelinePage serves the pipeline page.
 func (d *Daemon) pipelinePage() http.Handler {
 	page := d.pipeline.Handler()
+	data := d.audit.HTTP(page)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if reason := d.noLoginReason(r); reason != "" && w.Header().Get(noLoginHeader) == "" {
 			w.Header().Set(noLoginHeader, reason)
 		}
-		page.ServeHTTP(w, r)
+		if r.URL.Path == pipeline.JSONPath {
+			data.ServeHTTP(w, r)
+		} else {
+			page.ServeHTTP(w, r)
+		}
 	})
 }
 
@@ -39,7 +44,7 @@ func (d *Daemon) noLoginReason(r *http.Request) string {
 
 // metricsPages serves the metrics URLs, with the pipeline page unless --metrics-page is off.
 func (d *Daemon) metricsPages() http.Handler {
-	pages, withPage := d.web.Metrics(), d.cfg.Bool("metrics-page")
+	pages, withPage := d.roles().HTTP(d.web.Metrics()), d.cfg.Bool("metrics-page")
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path != "/" && !strings.HasPrefix(r.URL.Path, pipeline.PagePath):

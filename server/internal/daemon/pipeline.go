@@ -37,7 +37,7 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 			}
 			return response, err
 		},
-		Allowed: func(ctx context.Context, token string) error { return d.clients.CheckAdmin(ctx, token) },
+		Allowed: d.checkCaller,
 	})
 	d.transport.Handle(pipelineCall, http.HandlerFunc(p.ServePeer))
 	return p

@@ -83,6 +83,8 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	d.others = d.newOthersProbe()
 	services.Ready, services.ServedElsewhere = d.member.Ready(), d.servedElsewhere
 	services.ConnState = d.clientConnState
+	services.Audit, services.BackupRole = d.audit, c.Text("backup-role")
+	services.MaintenanceRole = c.Text("maintenance-role")
 	d.clients = rpc.New(services, d.member)
 	d.reportConditions()
 	d.pipeline = d.newPipeline()
@@ -90,7 +92,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 	d.metrics.Registry().MustRegister(memory.Collector(d.memoryUsage), ignoredGauge(d.cfg),
 		selfcheck.Collector{Shared: d.sharedSettings, PeerURLMismatch: d.peerURLMismatch, Alarms: m.Alarms})
 	pages := web.Config{
-		Admin:  admin.Remote(d.adminConfig()),
+		Admin:  d.audit.HTTP(admin.Remote(d.adminConfig())),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
 		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipelinePage(),
 		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace,
@@ -103,16 +105,18 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 			return fmt.Errorf("connect the gateway: %w", err)
 		}
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
-			Conn: d.local, Logger: d.log, BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
+			Conn: d.audit.GatewayConn(d.local), Logger: d.log,
+			BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
 			AuthEnabled: func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
 			TxnOpsMax:   int(c.TxnOpsMax),
 		})
 		if err != nil {
 			return err
 		}
+		pages.Gateway = d.audit.Gateway(pages.Gateway)
 	}
 	d.web = web.New(pages)
-	d.handler = d.web.Client()
+	d.handler = d.roles().HTTP(d.web.Client())
 	return nil
 }
 

@@ -57,8 +57,8 @@ func (d *Daemon) tunable() []settings.Setting {
 func (d *Daemon) adminConfig() admin.Config {
 	return admin.Config{
 		Registry: d.settings, Logger: d.log, AuthEnabled: memberAdapter{d.member}.AuthEnabled,
-		CheckToken: d.clients.CheckRootToken, CheckPassword: d.clients.CheckRootPassword,
-		CheckCertificate: func(ctx context.Context) error { return d.clients.CheckAdmin(ctx, "") },
+		CheckToken: d.checkToken, CheckPassword: d.checkPassword,
+		CheckCertificate: func(ctx context.Context) error { return d.checkCaller(ctx, "") },
 		Instance:         d.instance, Changed: d.pipeline.SettingsChanged, Cluster: d.adminCluster,
 		Save:     func(names []string) error { return d.saved.Save(names) }, // d.saved is set later
 		Forget:   func(names []string) error { return d.saved.Forget(names) },

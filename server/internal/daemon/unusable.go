@@ -14,6 +14,7 @@ import (
 func ignoreUnusable(c *config.Config) {
 	_ = c.Tolerate(func(c *config.Config) error { return archiveOptions(c).Check() })
 	_ = c.Tolerate(checkExporter)
+	_ = c.Tolerate(checkAuditLog)
 	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.AdminSocket) })
 }
 

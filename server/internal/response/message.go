@@ -28,6 +28,9 @@ func (m *Message) Set(buf mem.Buffer) { m.bufs, m.size = append(m.arr[:0], buf),
 // Bytes returns a copy of the content.
 func (m *Message) Bytes() []byte { return m.bufs.Materialize() }
 
+// CopyTo copies the start of the content to p, and returns its length.
+func (m *Message) CopyTo(p []byte) int { return m.bufs.CopyTo(p) }
+
 // Take transfers ownership of the buffers to the caller.
 func (m *Message) Take() mem.BufferSlice {
 	bufs := m.bufs

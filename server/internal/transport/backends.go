@@ -111,8 +111,11 @@ func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
 	if workers > 0 {
 		opts = append(opts, grpc.NumStreamWorkers(uint32(min(workers, grpcWorkersMax))))
 	}
+	if s.cfg.Audit != nil {
+		opts = append(opts, grpc.StatsHandler(s.cfg.Audit.Stats()))
+	}
 	g := grpc.NewServer(opts...)
-	s.cfg.Register(g)
+	s.cfg.Register(s.cfg.Audit.Registrar(g))
 	return g
 }
 
@@ -150,8 +153,8 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming, Diverter: s.cfg.Diverter,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests,
-		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record,
+		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record, Refused: s.cfg.Audit.Refused,
 	})
-	s.cfg.Register(g)
+	s.cfg.Register(s.cfg.Audit.Registrar(g))
 	return g
 }

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"sluice/server/h2"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/courtesy"
 )
@@ -33,6 +34,7 @@ type Config struct {
 	Codec    encoding.CodecV2
 	Unary    grpc.UnaryServerInterceptor
 	Stream   grpc.StreamServerInterceptor
+	Audit    *audit.Calls // is told of calls that reach no handler; may be nil
 
 	Native   bool               // serve HTTP/2 with package h2 instead of grpc-go
 	Settled  []string           // see h2.Config

@@ -2,9 +2,10 @@
 
 const USAGE_POLL = 5000; // ms between two requests
 let usageDue = 0;
+let usageDenied = null; // the token that may not see key names; every further request would be logged as a denial
 
 async function updateUsage(token) {
-  if (performance.now() < usageDue) return;
+  if (performance.now() < usageDue || usageDenied === token) return;
   usageDue = Infinity;
   let note;
   try {
@@ -12,6 +13,12 @@ async function updateUsage(token) {
     const response = await fetch("admin/usage", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(10000) });
     if (response.status === 404) {
       put(byID("usage-note"), "Key names are shown only on a client URL.");
+      return;
+    }
+    if (response.status === 401) {
+      put(byID("usage-note"), "Key names need the root role.");
+      usageDenied = token;
+      usageDue = 0;
       return;
     }
     const report = await response.json();

@@ -1,4 +1,5 @@
-package logging
+// Package logwriter writes lines to an output without ever making the caller wait.
+package logwriter
 
 import (
 	"bytes"
@@ -10,17 +11,20 @@ import (
 
 // Limits of one output.
 const (
-	queueBytesMax = 4 << 20 // lines that wait for the output
-	flushMax      = 2 * time.Second
+	QueueBytesMax = 4 << 20 // lines that wait for the output
+	FlushMax      = 2 * time.Second
 )
 
-var errFlush = errors.New("logging: log output is blocked")
+// ErrBlocked says that the output has not taken the queued lines within FlushMax.
+var ErrBlocked = errors.New("logging: log output is blocked")
 
-// writer hands lines to an output that may block, without ever blocking itself. It has two buffers: lines
+// Writer hands lines to an output that may block, without ever blocking itself. It has two buffers: lines
 // are appended to one while the other is being written.
-type writer struct {
+type Writer struct {
 	out     io.Writer             // fixed at New; used by run only
 	dropped func(n uint64) []byte // fixed at New; the line that tells of n dropped lines
+	pause   time.Duration         // fixed at New
+	torn    bool                  // the output ends within a line; used by run only
 	ended   chan struct{}         // closed when run has returned
 
 	mu      sync.Mutex // guards all below: loggers and run
@@ -33,18 +37,19 @@ type writer struct {
 	idle    chan struct{} // non-nil while somebody waits; closed when nothing is pending or being written
 }
 
-func newWriter(out io.Writer, dropped func(n uint64) []byte) *writer {
-	w := &writer{out: out, dropped: dropped, ended: make(chan struct{})}
+// New starts a writer. After each write it waits for pause, so that lines are written in batches.
+func New(out io.Writer, pause time.Duration, dropped func(n uint64) []byte) *Writer {
+	w := &Writer{out: out, pause: pause, dropped: dropped, ended: make(chan struct{})}
 	w.wake = sync.NewCond(&w.mu)
 	go w.run()
 	return w
 }
 
 // Write queues one line. It never fails: what finds no room, or comes after Close, is dropped and counted.
-func (w *writer) Write(line []byte) (int, error) {
+func (w *Writer) Write(line []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed || len(w.pending)+len(line) > queueBytesMax {
+	if w.closed || len(w.pending)+len(line) > QueueBytesMax {
 		w.lost++
 		w.drops++
 		return len(line), nil
@@ -54,8 +59,8 @@ func (w *writer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Sync waits until all that was queued is written, for flushMax at most.
-func (w *writer) Sync() error {
+// Sync waits until all that was queued is written, for FlushMax at most.
+func (w *Writer) Sync() error {
 	w.mu.Lock()
 	if len(w.pending) == 0 && !w.writing {
 		w.mu.Unlock()
@@ -66,18 +71,18 @@ func (w *writer) Sync() error {
 	}
 	idle := w.idle
 	w.mu.Unlock()
-	timer := time.NewTimer(flushMax)
+	timer := time.NewTimer(FlushMax)
 	defer timer.Stop()
 	select {
 	case <-idle:
 		return nil
 	case <-timer.C:
-		return errFlush
+		return ErrBlocked
 	}
 }
 
 // Close writes what waits and ends the goroutine. An output that stays blocked keeps it.
-func (w *writer) Close() error {
+func (w *Writer) Close() error {
 	err := w.Sync()
 	w.mu.Lock()
 	w.closed = true
@@ -89,14 +94,15 @@ func (w *writer) Close() error {
 	return err
 }
 
-func (w *writer) droppedTotal() uint64 {
+// Dropped returns the number of lines that the output has not taken.
+func (w *Writer) Dropped() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.drops
 }
 
 // run is the output's goroutine. An error of the output has nowhere to go: the lines count as dropped.
-func (w *writer) run() {
+func (w *Writer) run() {
 	defer close(w.ended)
 	var spare []byte
 	w.mu.Lock()
@@ -111,20 +117,37 @@ func (w *writer) run() {
 		batch, lost := w.pending, w.lost
 		w.pending, w.lost, w.writing = spare[:0], 0, true
 		w.mu.Unlock()
-		_, err := w.out.Write(batch)
-		if err == nil && lost > 0 {
-			_, err = w.out.Write(w.dropped(lost))
+		failed := w.send(batch)
+		if failed == 0 && lost > 0 && w.send(w.dropped(lost)) == 0 {
+			lost = 0
 		}
 		w.mu.Lock()
-		if err != nil {
-			lines := uint64(bytes.Count(batch, []byte("\n")))
-			w.lost += lost + lines
-			w.drops += lines
-		}
+		w.lost += lost + failed
+		w.drops += failed
 		spare, w.writing = batch, false
 		if len(w.pending) == 0 && w.idle != nil {
 			close(w.idle)
 			w.idle = nil
 		}
+		if w.pause > 0 {
+			w.mu.Unlock()
+			time.Sleep(w.pause)
+			w.mu.Lock()
+		}
 	}
+}
+
+// send writes lines, and returns how many were not written whole. It first ends a line that a full disk has cut off.
+func (w *Writer) send(lines []byte) (failed uint64) {
+	newline := []byte("\n")
+	if w.torn {
+		if _, err := w.out.Write(newline); err != nil {
+			return uint64(bytes.Count(lines, newline))
+		}
+	}
+	n, err := w.out.Write(lines)
+	if w.torn = err != nil && n > 0 && lines[n-1] != '\n'; err == nil {
+		return 0
+	}
+	return uint64(bytes.Count(lines[max(n, 0):], newline))
 }

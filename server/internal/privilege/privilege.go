@@ -1,0 +1,134 @@
+// Package privilege lets ordinary roles do some of what otherwise needs root.
+//
+// It relaxes only checks that the receiving member makes before it proposes anything. No member, including etcd, checks
+// the user of a compaction or an alarm when it applies the entry, so members with different roles cannot diverge.
+package privilege
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"slices"
+	"strings"
+
+	"sluice/runtime/settings"
+	"sluice/server/internal/caller"
+	"sluice/stages/apply/auth"
+)
+
+// Check is like table.CheckAdmin, but also admits a user who has role. An empty role admits nobody else.
+func Check(table *auth.Table, who auth.Identity, role string) error {
+	err := table.CheckAdmin(who)
+	if errors.Is(err, auth.ErrPermissionDenied) && holds(table, who.User, role) {
+		return nil
+	}
+	return err
+}
+
+func holds(table *auth.Table, user, role string) bool {
+	if role == "" {
+		return false
+	}
+	roles, _ := table.UserRoles(user) // a missing user has none
+	return slices.Contains(roles, role)
+}
+
+// Roles names the roles that may use HTTP routes. Either may be empty.
+type Roles struct{ Monitor, Backup string }
+
+// forRoute returns the roles that may make a request. A route that is not listed needs root.
+func (r Roles) forRoute(request *http.Request) []string {
+	switch request.Method + " " + request.URL.Path {
+	case "GET /pipeline.json", "GET /admin/settings":
+		return []string{r.Monitor}
+	case "GET /admin/cluster": // sluice archive base follows its progress here
+		return []string{r.Monitor, r.Backup}
+	case "PUT /admin/archive/base":
+		return []string{r.Backup}
+	}
+	return nil
+}
+
+// access is the state of one HTTP request.
+type access struct {
+	roles     []string
+	hidesKeys bool
+}
+
+type accessKey struct{}
+
+// HTTP prepares requests for Admit and HidesKeys.
+func (r Roles) HTTP(next http.Handler) http.Handler {
+	if r == (Roles{}) {
+		return next
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		// /debug/vars is open to anyone, and so to the monitor.
+		a := &access{roles: r.forRoute(request), hidesKeys: r.Monitor != "" && request.URL.Path == "/debug/vars"}
+		next.ServeHTTP(w, request.WithContext(context.WithValue(request.Context(), accessKey{}, a)))
+	})
+}
+
+// Admit runs a check for root on an HTTP request. If that denies a user whose role covers the route, Admit returns nil,
+// and the response must hide key names.
+func Admit(ctx context.Context, table func() *auth.Table, checkRoot func(context.Context) error) error {
+	a, ok := ctx.Value(accessKey{}).(*access)
+	if !ok {
+		return checkRoot(ctx)
+	}
+	ctx, identified := caller.Track(ctx)
+	err := checkRoot(ctx)
+	if errors.Is(err, auth.ErrPermissionDenied) &&
+		slices.ContainsFunc(a.roles, func(role string) bool { return holds(table(), identified().User, role) }) {
+		a.hidesKeys = true
+		return nil
+	}
+	return err
+}
+
+// HidesKeys reports whether the response to an HTTP request must not name keys.
+func HidesKeys(ctx context.Context) bool {
+	a, ok := ctx.Value(accessKey{}).(*access)
+	return ok && a.hidesKeys
+}
+
+const (
+	rulesSetting = "admission-shares" // the only setting that names keys
+	hidden       = "(hidden)"
+)
+
+// HideSettings removes key names from values, if the request must not see them.
+func HideSettings(ctx context.Context, values []settings.Value) []settings.Value {
+	i := slices.IndexFunc(values, func(v settings.Value) bool { return v.Name == rulesSetting })
+	if i < 0 || !HidesKeys(ctx) {
+		return values
+	}
+	v := &values[i]
+	texts := []*string{&v.Value, &v.Start, &v.Warning}
+	if v.Restart != nil {
+		v.Restart = new(*v.Restart)
+		texts = append(texts, &v.Restart.Value, &v.Restart.Configured)
+	}
+	for _, text := range texts {
+		if *text != "" {
+			*text = hidden
+		}
+	}
+	return values
+}
+
+// HideArgs does the same for a command line.
+func HideArgs(ctx context.Context, args []string) []string {
+	if !HidesKeys(ctx) {
+		return args
+	}
+	shown := slices.Clone(args)
+	for i, arg := range args {
+		if before, _, found := strings.Cut(arg, rulesSetting+"="); found { // also within --tune
+			shown[i] = before + rulesSetting + "=" + hidden
+		} else if i > 0 && strings.HasSuffix(args[i-1], "-"+rulesSetting) {
+			shown[i] = hidden
+		}
+	}
+	return shown
+}
