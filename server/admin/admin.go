@@ -17,7 +17,7 @@ import (
 	"sluice/runtime"
 	"sluice/runtime/settings"
 	"sluice/server/internal/caller"
-	"sluice/server/internal/privilege"
+	"sluice/server/internal/privilege/hide"
 	"sluice/server/web/pipeline"
 )
 
@@ -175,7 +175,7 @@ func (cfg Config) serve(w http.ResponseWriter, r *http.Request, by string) {
 	}
 	switch {
 	case r.Method == http.MethodGet:
-		answer(w, http.StatusOK, Answer{Settings: privilege.HideSettings(r.Context(), cfg.described(cfg.Registry.List()))})
+		answer(w, http.StatusOK, Answer{Settings: hide.Settings(r.Context(), cfg.described(cfg.Registry.List()))})
 	case r.Method == http.MethodPut:
 		cfg.change(w, r, by)
 	case r.Method == http.MethodDelete && cfg.Forget != nil:

@@ -8,7 +8,7 @@ import (
 	goruntime "runtime"
 	"syscall"
 
-	"sluice/server/internal/privilege"
+	"sluice/server/internal/privilege/hide"
 	"sluice/server/internal/redact"
 )
 
@@ -54,7 +54,7 @@ func (w *Web) vars(rw http.ResponseWriter, r *http.Request) {
 		name  string
 		value any
 	}{
-		{"cmdline", privilege.HideArgs(r.Context(), redact.Args(os.Args))},
+		{"cmdline", hide.Args(r.Context(), redact.Args(os.Args))},
 		{"file_descriptor_limit", limit.Cur}, {"memstats", memory},
 		{"raft.status", w.cfg.Member.RaftStatus()},
 	} {

@@ -9,10 +9,9 @@ import (
 	"errors"
 	"net/http"
 	"slices"
-	"strings"
 
-	"sluice/runtime/settings"
 	"sluice/server/internal/caller"
+	"sluice/server/internal/privilege/hide"
 	"sluice/stages/apply/auth"
 )
 
@@ -57,7 +56,7 @@ type access struct {
 
 type accessKey struct{}
 
-// HTTP prepares requests for Admit and HidesKeys.
+// HTTP prepares requests for Admit and package hide.
 func (r Roles) HTTP(next http.Handler) http.Handler {
 	if r == (Roles{}) {
 		return next
@@ -65,7 +64,8 @@ func (r Roles) HTTP(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		// /debug/vars is open to anyone, and so to the monitor.
 		a := &access{roles: r.forRoute(request), hidesKeys: r.Monitor != "" && request.URL.Path == "/debug/vars"}
-		next.ServeHTTP(w, request.WithContext(context.WithValue(request.Context(), accessKey{}, a)))
+		ctx := context.WithValue(hide.With(request.Context(), &a.hidesKeys), accessKey{}, a)
+		next.ServeHTTP(w, request.WithContext(ctx))
 	})
 }
 
@@ -84,51 +84,4 @@ func Admit(ctx context.Context, table func() *auth.Table, checkRoot func(context
 		return nil
 	}
 	return err
-}
-
-// HidesKeys reports whether the response to an HTTP request must not name keys.
-func HidesKeys(ctx context.Context) bool {
-	a, ok := ctx.Value(accessKey{}).(*access)
-	return ok && a.hidesKeys
-}
-
-const (
-	rulesSetting = "admission-shares" // the only setting that names keys
-	hidden       = "(hidden)"
-)
-
-// HideSettings removes key names from values, if the request must not see them.
-func HideSettings(ctx context.Context, values []settings.Value) []settings.Value {
-	i := slices.IndexFunc(values, func(v settings.Value) bool { return v.Name == rulesSetting })
-	if i < 0 || !HidesKeys(ctx) {
-		return values
-	}
-	v := &values[i]
-	texts := []*string{&v.Value, &v.Start, &v.Warning}
-	if v.Restart != nil {
-		v.Restart = new(*v.Restart)
-		texts = append(texts, &v.Restart.Value, &v.Restart.Configured)
-	}
-	for _, text := range texts {
-		if *text != "" {
-			*text = hidden
-		}
-	}
-	return values
-}
-
-// HideArgs does the same for a command line.
-func HideArgs(ctx context.Context, args []string) []string {
-	if !HidesKeys(ctx) {
-		return args
-	}
-	shown := slices.Clone(args)
-	for i, arg := range args {
-		if before, _, found := strings.Cut(arg, rulesSetting+"="); found { // also within --tune
-			shown[i] = before + rulesSetting + "=" + hidden
-		} else if i > 0 && strings.HasSuffix(args[i-1], "-"+rulesSetting) {
-			shown[i] = hidden
-		}
-	}
-	return shown
 }

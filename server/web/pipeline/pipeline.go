@@ -14,7 +14,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/runtime/settings"
 	"sluice/server/internal/findings"
-	"sluice/server/internal/privilege"
+	"sluice/server/internal/privilege/hide"
 	"sluice/tracing"
 )
 
@@ -232,7 +232,7 @@ func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
 // Report is like Cluster, but waits longer for the other members and never reuses their earlier responses. It also
 // names keys, in this member's quotas and conditions, unless ctx belongs to a request that may not see them.
 func (p *Pipeline) Report(ctx context.Context) Report {
-	if privilege.HidesKeys(ctx) {
+	if hide.Keys(ctx) {
 		return p.report(ctx, &p.forTune, p.Figures)
 	}
 	return p.report(ctx, &p.forTune, p.figuresWithKeys)

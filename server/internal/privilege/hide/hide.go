@@ -1,0 +1,64 @@
+// Package hide keeps key names out of the responses to callers who may not see them.
+package hide
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"sluice/runtime/settings"
+)
+
+type switchKey struct{}
+
+// With returns a context in which key names are hidden whenever *on is true.
+func With(ctx context.Context, on *bool) context.Context {
+	return context.WithValue(ctx, switchKey{}, on)
+}
+
+// Keys reports whether the response to a request must not name keys.
+func Keys(ctx context.Context) bool {
+	on, ok := ctx.Value(switchKey{}).(*bool)
+	return ok && *on
+}
+
+const (
+	rulesSetting = "admission-shares" // the only setting that names keys
+	hidden       = "(hidden)"
+)
+
+// Settings removes key names from values, if the request must not see them.
+func Settings(ctx context.Context, values []settings.Value) []settings.Value {
+	i := slices.IndexFunc(values, func(v settings.Value) bool { return v.Name == rulesSetting })
+	if i < 0 || !Keys(ctx) {
+		return values
+	}
+	v := &values[i]
+	texts := []*string{&v.Value, &v.Start, &v.Warning}
+	if v.Restart != nil {
+		v.Restart = new(*v.Restart)
+		texts = append(texts, &v.Restart.Value, &v.Restart.Configured)
+	}
+	for _, text := range texts {
+		if *text != "" {
+			*text = hidden
+		}
+	}
+	return values
+}
+
+// Args does the same for a command line.
+func Args(ctx context.Context, args []string) []string {
+	if !Keys(ctx) {
+		return args
+	}
+	shown := slices.Clone(args)
+	for i, arg := range args {
+		if before, _, found := strings.Cut(arg, rulesSetting+"="); found { // also within --tune
+			shown[i] = before + rulesSetting + "=" + hidden
+		} else if i > 0 && strings.HasSuffix(args[i-1], "-"+rulesSetting) {
+			shown[i] = hidden
+		}
+	}
+	return shown
+}
