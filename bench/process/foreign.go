@@ -17,6 +17,14 @@ type foreign struct {
 	unoptimized  bool // its speed does not matter, so it is compiled a quarter faster, without inlining
 }
 
+// VolumeModel returns the program that mounts modelled volumes, building it from tests/tools/volume the first time.
+// An environment variable SLUICE_VOLUME names a program to take instead.
+func VolumeModel() (string, error) {
+	return foreign{
+		env: "SLUICE_VOLUME", name: "volume", folder: "sluice-volume", version: "1", module: "volume", pkg: ".",
+	}.build()
+}
+
 // build returns the program, building it the first time, which takes minutes.
 func (f foreign) build() (string, error) {
 	if program := os.Getenv(f.env); program != "" {

@@ -23,6 +23,11 @@ type Options struct {
 	// Compact allows compactions. Start sets it.
 	Compact bool
 
+	// Extended, if set before Register, allows the optional phases and confirms the result of a search.
+	Extended bool
+	// History, if set, ages the store with two compactions of that much load, and is what the compaction removes.
+	History time.Duration
+
 	// Progress receives a line about once a second.
 	Progress func(line string)
 	// Profile, if set, is called with the first member when the load starts, and its result when the load has ended.
@@ -38,8 +43,12 @@ func (o *Options) Register(f *flags.Set) (finish func() error) {
 	start := f.Int("start-nodes", 1000, "fleet: `number` of nodes in the first trial of --nodes max")
 	f.DurationVar(&o.Period, "period", Period, "fleet: length of the steady phase, whose history is compacted. "+
 		"The burst takes two fifths of it")
+	known := PhaseNames()
+	if o.Extended {
+		known = append(known, optionalPhases()...)
+	}
 	phases := f.String("phases", "", "fleet: run only these comma-separated `phases` after fill and steady: "+
-		strings.Join(PhaseNames()[1:], ", "))
+		strings.Join(known[1:], ", "))
 	return func() (err error) {
 		if o.Phases = PhaseNames(); f.Given("phases") {
 			o.Phases = strings.Split(*phases, ",")
@@ -57,7 +66,7 @@ func (o *Options) Register(f *flags.Set) (finish func() error) {
 		case o.Period < periodMin || o.Period > Period:
 			return fmt.Errorf("--period must be between %v and %v", periodMin, Period)
 		}
-		return checkPhaseNames(o.Phases)
+		return checkPhaseNames(o.Phases, known)
 	}
 }
 

@@ -20,6 +20,11 @@ const (
 	NameCacheCheck    = "cache-check"
 	NameAPIRestart    = "apiserver-restart"
 	NameMemberRestart = "member-restart"
+
+	NameAfterCompaction = "after-compaction"
+	NameDefragmentation = "defragmentation"
+	NameBackup          = "backup"
+	NameMemberReturn    = "member-return"
 )
 
 // Phase is a part of a trial during which the model's requests are sent.
@@ -45,10 +50,15 @@ func PhaseNames() []string {
 	return []string{NameSteady, NameBurst, NameCompaction, NameCacheCheck, NameAPIRestart, NameMemberRestart}
 }
 
-func checkPhaseNames(names []string) error {
+// optionalPhases run only on request, and only on started members.
+func optionalPhases() []string {
+	return []string{NameAfterCompaction, NameDefragmentation, NameBackup, NameMemberReturn}
+}
+
+func checkPhaseNames(names, known []string) error {
 	for _, name := range names {
-		if !slices.Contains(PhaseNames(), name) {
-			return fmt.Errorf("unknown phase %q: choose from %s", name, strings.Join(PhaseNames(), ", "))
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("unknown phase %q: choose from %s", name, strings.Join(known, ", "))
 		}
 	}
 	return nil
@@ -59,7 +69,9 @@ func (o Options) phases() []Phase {
 	all := []Phase{
 		Steady(o.Period), timed(NameBurst, burstPace, o.Period*2/5),
 		{name: NameCompaction, work: (*trial).compactSteady},
+		timed(NameAfterCompaction, steadyPace, min(o.Period, time.Minute)),
 		{name: NameCacheCheck, work: (*trial).checkCache}, {name: NameAPIRestart, work: (*trial).restartAPIServer},
+		{name: NameBackup, work: (*trial).backUp}, {name: NameDefragmentation, work: (*trial).defragment},
 	}
 	return slices.DeleteFunc(all, func(p Phase) bool {
 		return p.name != NameSteady && !o.runs(p.name) || p.name == NameCompaction && !o.Compact

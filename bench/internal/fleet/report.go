@@ -30,6 +30,7 @@ func (t *Trial) Tables() []term.Table {
 	costs := term.Table{Keys: 1, Head: []string{
 		"phase", "time s", "writes", "CPU s", "cores", "anonymous MiB", "generator cores", "late p99 ms",
 	}}
+	device := term.Table{Keys: 1, Head: []string{"phase", "device operations", "per second", "device MiB", "per second"}}
 	for _, p := range t.Phases {
 		verdict := "pass"
 		switch {
@@ -46,6 +47,15 @@ func (t *Trial) Tables() []term.Table {
 			p.Name, figure(p.Seconds), fmt.Sprint(p.Writes), figure(p.CPU), figure(p.CPU / p.Seconds),
 			figure(p.Anonymous), figure(p.GeneratorCPU / p.Seconds), figure(p.LateP99),
 		})
+		if mebibytes := p.DeviceBytes / (1 << 20); mebibytes > 0 {
+			device.Rows = append(device.Rows, []string{
+				p.Name, figure(p.DeviceOperations), figure(p.DeviceOperations / p.Seconds),
+				figure(mebibytes), figure(mebibytes / p.Seconds),
+			})
+		}
+	}
+	if len(device.Rows) > 0 {
+		return []term.Table{clients, costs, device}
 	}
 	return []term.Table{clients, costs}
 }

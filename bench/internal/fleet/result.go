@@ -8,6 +8,8 @@ type Usage struct {
 	GeneratorCPU float64 // seconds
 	Anonymous    float64 // MiB: the peak of the sum over the members
 	Largest      float64 // MiB: the peak of a single member
+	// Of modelled volumes, summed over the members.
+	DeviceOperations, DeviceBytes float64 `json:",omitempty"`
 }
 
 // PhaseResult is the outcome of one phase. Latencies are in milliseconds, and 0 without such requests.
@@ -106,8 +108,10 @@ type Result struct {
 
 // Main returns the only trial, the largest one that passed, or else the last one. Without trials it is empty.
 func (r *Result) Main() *Trial {
-	if i := slices.IndexFunc(r.Trials, func(t *Trial) bool { return t.Nodes == r.Most }); i >= 0 {
-		return r.Trials[i]
+	for _, t := range slices.Backward(r.Trials) { // a confirmation comes last
+		if t.Nodes == r.Most {
+			return t
+		}
 	}
 	if len(r.Trials) == 0 {
 		return &Trial{}
@@ -141,4 +145,20 @@ func (r *Result) Figures() []Figure {
 		{"time of a member restart, s", t.Phase(NameMemberRestart).Seconds},
 		{"failed requests", float64(failed)},
 	}
+}
+
+// DiskFigures returns the figures of background jobs and of modelled volumes, which only a single trial has.
+func (r *Result) DiskFigures(phases []string) (figures []Figure) {
+	if r.Searched {
+		return nil
+	}
+	t := r.Main()
+	for _, name := range append([]string{NameCompaction}, optionalPhases()...) {
+		if slices.Contains(phases, name) {
+			figures = append(figures, Figure{"write p99 in " + name + ", ms", t.Phase(name).WriteP99})
+		}
+	}
+	steady := t.Phase(NameSteady)
+	return append(figures, Figure{"device operations in the steady load", steady.DeviceOperations},
+		Figure{"device MiB in the steady load", steady.DeviceBytes / (1 << 20)})
 }

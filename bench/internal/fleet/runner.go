@@ -62,7 +62,11 @@ func (r *Runner) now() time.Duration { return time.Since(r.epoch) }
 
 func (r *Runner) read(ctx context.Context) Usage {
 	if r.started != nil {
-		return r.meter.read(ctx, r.started.Members, true)
+		u := r.meter.read(ctx, r.started.Members, true)
+		if r.launch.Volumes != nil {
+			u.DeviceOperations, u.DeviceBytes = r.launch.Volumes.Served()
+		}
+		return u
 	}
 	return r.meter.read(ctx, r.daemons, false)
 }
@@ -84,6 +88,16 @@ func (r *Runner) Run(ctx context.Context, report func(*Trial)) (result *Result, 
 		result.Most, result.Ceiling, err = search(r.options.Nodes, r.nodesMax, func(nodes int) (bool, error) {
 			return try(nodes, atFirstFailure)
 		})
+		if err == nil && r.options.confirms() {
+			r.options.Period = Period
+			result.Most, err = confirm(result.Most, func(nodes int) (bool, error) {
+				passed, err := try(nodes, atFirstFailure)
+				if !passed {
+					result.Ceiling = ""
+				}
+				return passed, err
+			})
+		}
 	} else {
 		_, err = try(r.options.Nodes, afterLastPhase)
 	}

@@ -46,6 +46,18 @@ func search(first, limit int, try func(nodes int) (passed bool, err error)) (mos
 	}
 }
 
+// confirm returns nodes if try passes with them. Otherwise it goes down by a tenth at a time.
+func confirm(nodes int, try func(nodes int) (passed bool, err error)) (int, error) {
+	for ; nodes > 0; nodes = nodes * 9 / 10 {
+		if passed, err := try(nodes); err != nil {
+			return 0, err
+		} else if passed {
+			break
+		}
+	}
+	return nodes, nil
+}
+
 // between returns the geometric mean of two sizes that differ by at least 2, with two digits if that lies between.
 func between(low, high int) int {
 	mean := math.Sqrt(float64(low) * float64(high))

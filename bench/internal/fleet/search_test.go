@@ -48,3 +48,11 @@ func TestSearchSaysWhatElseEndedIt(t *testing.T) {
 		t.Errorf("after an error: %d, %v", most, err)
 	}
 }
+
+func TestConfirmationGoesDownUntilATrialPasses(t *testing.T) {
+	for capacity, want := range map[int]int{2000: 1000, 850: 810, 0: 0} {
+		if got, err := confirm(1000, func(nodes int) (bool, error) { return nodes <= capacity, nil }); got != want {
+			t.Errorf("capacity %d: confirmed %d, want %d: %v", capacity, got, want, err)
+		}
+	}
+}

@@ -52,9 +52,14 @@ type trial struct {
 // run takes the store through the phases. An error means that the trial could not be judged.
 func (t *trial) run(ctx context.Context, phases []Phase) (*Trial, error) {
 	t.began, t.changes = t.now(), t.store.changes(t.model)
-	err := t.observe(ctx, Phase{name: NameFill, work: (*trial).fill}, nil)
+	err := t.observe(ctx, Phase{name: NameFill, work: func(t *trial, ctx context.Context) error {
+		return t.withoutLimits(func() error { return t.fill(ctx) })
+	}}, nil)
 	if err == nil {
 		err = t.profiled(func() error { return t.underLoad(ctx, phases) })
+	}
+	if err == nil && t.options.runs(NameMemberReturn) {
+		err = t.returnMember(ctx)
 	}
 	if err == nil && t.started != nil && t.ending == afterLastPhase && t.options.runs(NameMemberRestart) {
 		err = t.restartMember(ctx)
@@ -79,6 +84,9 @@ func (t *trial) fill(ctx context.Context) error {
 	err := t.store.resize(ctx, t.model, &t.changed, t.recorder.filled)
 	if err == nil && used && t.store.mayCompact {
 		err = t.store.compact(ctx, t.store.revision())
+	}
+	if err == nil && t.options.History > 0 {
+		err = t.age(ctx)
 	}
 	return err
 }
@@ -150,6 +158,7 @@ func (t *trial) observe(ctx context.Context, p Phase, begin func()) error {
 		used = Usage{
 			max(0, u.CPU-first.CPU), u.GeneratorCPU - first.GeneratorCPU,
 			max(used.Anonymous, u.Anonymous), max(used.Largest, u.Largest),
+			u.DeviceOperations - first.DeviceOperations, u.DeviceBytes - first.DeviceBytes,
 		}
 		if at-lastAt >= sampleInterval/10 { // a shorter time gives no useful rate
 			t.sample(p, at-began, u, last, at-lastAt)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/flags"
@@ -13,16 +14,23 @@ import (
 	"sluice/bench/internal/term"
 )
 
+// searchPeriod is the default period of a search, whose result is then confirmed with a full one.
+const searchPeriod = 30 * time.Second
+
 const fleetUsage = `Usage: %s compare fleet [flags]
 
 Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints the ratios.`
 
-func (c *comparison) fleet(ctx context.Context, args []string) error {
-	var o fleet.Options
+func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
+	o := fleet.Options{Extended: true}
 	f := flags.New(c.Bench+" compare fleet", fmt.Sprintf(fleetUsage, c.Bench))
 	validate := o.Register(f)
 	count := f.Int("members", 1, "`number` of members")
 	etcdStart := f.Int("etcd-start-nodes", 0, "`number` of nodes in etcd's first trial (default --start-nodes)")
+	profile := f.String("volume", "", "give each member a modelled volume of this `profile`: "+profileNames+
+		". It needs root")
+	f.DurationVar(&o.History, "history", 0, "age the store with two compactions of this much load, and give the "+
+		"compaction phase as much (default 5m with --volume)")
 	page := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	if err := c.parse(f, args); err != nil {
 		return err
@@ -32,12 +40,27 @@ func (c *comparison) fleet(ctx context.Context, args []string) error {
 		return err
 	case *count < 1:
 		return errors.New("--members must be at least 1")
+	case o.History < 0 || o.History > fleet.Period:
+		return fmt.Errorf("--history must be between 0 and %v", fleet.Period)
 	case f.Given("etcd-start-nodes") && (!o.Search || *etcdStart < 1 || *etcdStart > fleet.NodesMax):
 		return fmt.Errorf("--etcd-start-nodes requires --nodes max, and a number from 1 to %d", fleet.NodesMax)
 	}
+	if o.Search && !f.Given("period") {
+		o.Period = searchPeriod
+	}
 	load := o.String() + ", " + term.Count(*count, "member")
+	if *profile != "" {
+		v, mountErr := mountVolumes(*profile, c.dir, *count)
+		if mountErr != nil {
+			return mountErr
+		}
+		defer func() { err = errors.Join(err, v.unmount()) }()
+		if c.volumes, load = v, load+", modelled "+*profile+" volumes"; !f.Given("history") {
+			o.History = fleet.Period
+		}
+	}
 	report := chart.Report{Title: "Sluice and etcd as the store of a Kubernetes cluster", Notes: []string{load}}
-	err := c.each(ctx, load, func(server probe.Server) (run, error) {
+	err = c.each(ctx, load, func(server probe.Server) (run, error) {
 		o := o
 		if server.Name == "etcd" && *etcdStart > 0 {
 			o.Nodes = *etcdStart
@@ -48,7 +71,7 @@ func (c *comparison) fleet(ctx context.Context, args []string) error {
 		}
 		result.Print(c.out)
 		result.Draw(&report, server.Name+": ")
-		return run{Figures: result.Figures(), Fleet: result}, nil
+		return run{Figures: append(result.Figures(), result.DiskFigures(o.Phases)...), Fleet: result}, nil
 	})
 	for _, r := range c.results.Runs {
 		c.out.Linef("%s: %s", r.Server, r.Fleet.Verdict())
@@ -82,5 +105,6 @@ func (c *comparison) start(ctx context.Context, o fleet.Options, count int, s pr
 	return fleet.Start(ctx, o, fleet.Launch{
 		Program: s.Program, Count: count, Flags: s.Flags, Parent: c.dir,
 		MemoryLimit: measure.MemoryLimit(s.Flags), Timeout: requestTimeout,
+		Volumes: c.volumes, OwnBackups: s.Name != "etcd",
 	})
 }

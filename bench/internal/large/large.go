@@ -49,6 +49,7 @@ type comparison struct {
 	out      *term.Writer
 	progress *term.Progress
 	results  results
+	volumes  fleet.Volumes // nil without --volume
 }
 
 // results is the saved form of a comparison.
