@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/runtime/settings"
 	"sluice/tracing/metrics"
@@ -64,6 +65,7 @@ func (m *Member) meterGates() {
 	m.persist.MeterGates(register)
 	m.backend.MeterGates(register)
 	m.expire.MeterGates(register)
+	register(pacer.Gate, m.pacing.gate.Stats)
 	for _, box := range m.mailboxes() {
 		limits, tunable := tunableMailboxes[box.Stats().Name]
 		if !tunable {

@@ -22,7 +22,7 @@ func (m *Member) answers() map[string]func([]byte) ([]byte, error) {
 // home shows the member to its Tracer.
 func (m *Member) home() tracing.Home {
 	return tracing.Home{
-		ID: m.boot.MemberID, Trails: m.meters.trails, Leader: m.Leader, Members: m.fellows,
+		ID: m.boot.MemberID, Trails: m.meters.trails, Leader: m.Leader, Members: m.fellows, Pacer: m.pacing.Pacer,
 		Ask: func(ctx context.Context, id uint64, question []byte) ([]byte, error) {
 			return m.net.Call(ctx, id, tracing.CallKeep, question)
 		},

@@ -98,10 +98,12 @@ type Member struct {
 	removed worker.Signal // this member was removed from the cluster
 	noSpace worker.Signal // a write exceeded the quota
 
-	loops    *supervisor
-	applied  *appliedIndex
-	backlog  atomic.Int64  // bytes appended but not applied; replicate writes it, the space guard reads it
-	overdue  atomic.Uint64 // see leases.Committed
+	loops   *supervisor
+	applied *appliedIndex
+	backlog atomic.Int64  // bytes appended but not applied; replicate writes it, the space guard reads it
+	overdue atomic.Uint64 // see leases.Committed
+	pacing  *pacing
+
 	ready    chan struct{} // closed when the member is published in its cluster
 	isolated chan struct{} // closed when a restarted member finds no quorum
 	stopping chan struct{} // closed when Stop begins or a stage has failed
@@ -205,6 +207,7 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	m.persist = persist.New(persist.Config{
 		In: m.persistIn.Receiver(), Back: m.rereading.Receiver(), Out: persistOut{m}, WAL: m.boot.WAL, Snap: m.boot.Snap, Log: m.log.Named("persist"),
 		MaxWALs: m.cfg.WALsMax, MaxSnapshots: m.cfg.SnapshotsMax, Meter: m.meters.persist, Metrics: persistMetrics(m.cfg.Metrics),
+		Pacer: m.pacing.Pacer,
 	})
 	m.buildRaftWorkers()
 	return nil
@@ -231,7 +234,7 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 		CheckpointIndex: m.boot.Index, CheckpointEntries: m.cfg.SnapshotCount, CheckpointBytes: m.cfg.SnapshotBytes,
 		LearnersMax: m.cfg.LearnersMax, LeaseTTLMin: m.cfg.leaseTTLMin(), QuotaBytes: m.cfg.QuotaBytes,
 		WarningDuration: m.cfg.WarningDuration, CompactionRecordsMax: m.cfg.CompactionRecordsMax,
-		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests,
+		CompactionPause: m.cfg.CompactionPause, Requests: m.meters.requests, Pacer: m.pacing.Pacer,
 		UnreadViews: m.cfg.UnreadViews, BcryptCost: m.cfg.BcryptCost, Marked: edges.marked,
 		Awaited: edges.awaited, Revisions: m.meters.trails.Revisions, CheckpointWanted: m.logSpace.CheckpointWanted,
 		CheckpointsConfirmed: true, Applied: edges.applied,

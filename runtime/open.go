@@ -96,21 +96,22 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	}
 	m.net.m = m // components may ask about connections while they are built
 	m.recovery = newRecovery(m)
+	m.pacing = newPacing(cfg.QuotaBytes, m.volumes)
 
 	storage := cfg.storageConfig(m.volumes)
 	storage.Backend.Meter, storage.Backend.Requests = m.meters.backend, m.meters.requests
-	storage.Backend.Volume = m.recovery
+	storage.Backend.Volume, storage.Backend.Pacer = m.recovery, m.pacing.Pacer
 	var err error
 	if m.boot, err = bootstrap.Open(ctx, storage); err != nil {
 		return nil, err
 	}
-	m.backend = m.boot.Backend
+	m.backend, m.pacing.database = m.boot.Backend, m.boot.Backend
 	m.logSpace = space.Log{
 		WAL: m.boot.WAL, Snap: m.boot.Snap, WALsMax: cfg.WALsMax, SnapshotsMax: cfg.SnapshotsMax,
 		Volumes: m.volumes, VoterDown: m.net.voterDown,
 	}
 	m.env = worker.Env{
-		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping, Conditions: cfg.Conditions,
+		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping, Conditions: cfg.Conditions, Pacer: m.pacing.Pacer,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
 	if err := m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing); err != nil {

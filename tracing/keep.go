@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"sluice/internal/pacer"
 )
 
 // A member that tells of a slow request asks the others for their part of it, all requests of a moment in one
@@ -89,6 +91,7 @@ type (
 		Pauses    []wireStamp `json:"pauses,omitempty"`
 		Felt      bool        `json:"felt,omitempty"`
 		Stalls    []stall     `json:"stalls,omitempty"` // older members neither send nor read it
+		Job       pacer.Kind  `json:"job,omitempty"`    // likewise
 	}
 	wireStamp struct {
 		In        int64  `json:"in,omitempty"`
@@ -130,6 +133,9 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 				t.counters.dropped(dropStamps, 1)
 			}
 			continue
+		}
+		if q.Took > 0 {
+			story.findJob(home.Pacer)
 		}
 		story.Pauses, story.Felt = t.pulse.since(cmp.Or(story.Append.In, story.lease.In) - int64(pausesBefore))
 		answers.List[i] = story.wire(wall)
@@ -311,7 +317,7 @@ func (s *Story) wire(wall int64) (w wireStory) {
 	return wireStory{
 		Append: one(s.Append), Persist: one(s.Persist), Commit: one(s.Commit), Apply: one(s.Apply), Round: one(s.Round),
 		Persisted: all(s.Persisted), Applied: all(s.Applied), Acks: all(s.Acks), Lease: one(s.lease),
-		Pauses: all(s.Pauses), Felt: s.Felt, Stalls: shiftStalls(s.stalls, wall),
+		Pauses: all(s.Pauses), Felt: s.Felt, Stalls: shiftStalls(s.stalls, wall), Job: s.job,
 	}
 }
 
@@ -335,6 +341,6 @@ func (w *wireStory) story() (s Story) {
 		Append: one(w.Append), Persist: one(w.Persist), Commit: one(w.Commit), Apply: one(w.Apply), Round: one(w.Round),
 		Persisted: all(w.Persisted, chainMax), Applied: all(w.Applied, chainMax), Acks: all(w.Acks, acksMax),
 		Pauses: all(w.Pauses, pausesMax), Felt: w.Felt, stalls: w.Stalls[:min(len(w.Stalls), storyStallsMax)],
-		lease: one(w.Lease),
+		lease: one(w.Lease), job: w.Job,
 	}
 }

@@ -20,7 +20,8 @@ type Record struct {
 	// Parts follow on each other without a gap: their sum is Took, within 5 %.
 	Parts []Part `json:"parts"`
 	// Blame is one of the words of a Part, or why another member was late: "network"; "follower" or "leader", which was
-	// paused or silent; or CPU starvation: "cpu", "throttled" or "gc".
+	// paused or silent; or CPU starvation: "cpu", "throttled" or "gc"; or the background job that kept the disk busy,
+	// such as "compaction".
 	// Where names the member that it is about, of a network the one at its other end.
 	Blame string `json:"blame"`
 	Where string `json:"where,omitempty"`

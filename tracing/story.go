@@ -1,5 +1,7 @@
 package tracing
 
+import "sluice/internal/pacer"
+
 // Story is what the trails of one member say about one request. A zero Stamp stands for what they do not know, or no
 // longer. Times are of that member's clock, whatever its origin: only differences between them mean something.
 type Story struct {
@@ -16,6 +18,8 @@ type Story struct {
 	Felt   bool
 	// stalls are the intervals about then in which the member was short of CPU; nil for none.
 	stalls []stall
+	// job is the background job that the entry waited behind on its way to the disk, if there was one.
+	job pacer.Kind
 
 	// Round is that of a linearizable read. Peer says who asked.
 	Round Stamp
@@ -48,6 +52,18 @@ func (s *Story) handedOver() int64 {
 		return min(s.Append.Out, s.Persist.In)
 	}
 	return s.Append.Out
+}
+
+// findJob notes the background job that delayed the entry's write to the log.
+func (s *Story) findJob(p *pacer.Pacer) {
+	if s.Persist.Out == 0 {
+		return
+	}
+	from := s.Persist.In
+	if s.Append.Out != 0 { // it may have waited for earlier batches
+		from = min(from, s.Append.Out)
+	}
+	s.job = p.Behind(from, s.Persist.Out)
 }
 
 // story looks up a request: its entry, 0 for none, and its read round, 0 for none, which peer has asked for; 0 is this

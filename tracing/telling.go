@@ -195,7 +195,9 @@ func (t *Tracer) conclude(home *Home, c *matter, wall int64) bool {
 func (t *Tracer) judge(home *Home, c *matter, pieces []piece) (blame, where string) {
 	if c.trip.Gap > 0 {
 		c.catch = home.Trails.Proposal(0, c.trip.ReadIndex)
+		c.catch.findJob(home.Pacer)
 	}
+	c.own.findJob(home.Pacer)
 	guilty, costs := c.verdict(pieces)
 	for of, cost := range costs {
 		t.cfg.Metrics.SlowSeconds.WithLabelValues(of.word, t.name(home, of.where)).Add(cost.Seconds())

@@ -12,6 +12,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 )
 
@@ -117,6 +118,8 @@ type Home struct {
 	Trails  *Trails
 	Leader  func() uint64   // 0 for none
 	Members func() []Fellow // this one among them
+	// Pacer knows which background job used the volume when. It may be nil.
+	Pacer *pacer.Pacer
 	// Ask puts a question to a member and returns its answer.
 	Ask func(ctx context.Context, id uint64, question []byte) ([]byte, error)
 }

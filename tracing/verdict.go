@@ -58,13 +58,26 @@ func (e *evidence) leading() *Story {
 func (e *evidence) verdict(pieces []piece) (most culprit, costs map[culprit]time.Duration) {
 	costs = make(map[culprit]time.Duration, len(pieces))
 	for _, p := range pieces {
-		c := e.unlessStarved(p, e.unlessPaused(p, e.blame(p)))
+		c := e.unlessBehindJob(p, e.unlessStarved(p, e.unlessPaused(p, e.blame(p))))
 		costs[c] += time.Duration(p.to - p.from)
 		if costs[c] > costs[most] || most == (culprit{}) {
 			most = c
 		}
 	}
 	return most, costs
+}
+
+// unlessBehindJob replaces a disk as the culprit with the background job that kept it busy.
+func (e *evidence) unlessBehindJob(p piece, c culprit) culprit {
+	s := e.other(c.where)
+	if p.name == partCatchup {
+		s = &e.catch
+	}
+	// A peer's word must not become a metric label.
+	if (c.word == partFsync || c.word == partWrite) && s != nil && s.job.Known() {
+		c.word = string(s.job)
+	}
+	return c
 }
 
 func (e *evidence) blame(p piece) culprit {

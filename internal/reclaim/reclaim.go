@@ -8,23 +8,23 @@ package reclaim
 import (
 	"os"
 	"path/filepath"
-	"time"
 
 	"sluice/internal/durable"
+	"sluice/internal/pacer"
 )
 
 const (
-	// StepBytes is the amount that is freed at once.
+	// StepBytes is the least amount that is freed at once.
 	StepBytes = 2 << 20
-	// stepPause limits the rate to 200 MiB/s.
-	stepPause = 10 * time.Millisecond
+	// fullSpeedBytes is the step of a job that is not paced.
+	fullSpeedBytes = 32 << 20
 )
 
-// Shrink truncates a removed file in steps for as long as pause, which precedes each step, returns true. Closing f
+// Shrink truncates a removed file in steps. permit precedes each step and returns its size, or 0 to stop. Closing f
 // frees the rest, so errors do not matter. f must be open for writing, under a name in the directory that held it.
 //
 // A file that has another name or another reader is left whole. So is one whose volume is remote or needs the space.
-func Shrink(f *os.File, pause func() bool) {
+func Shrink(f *os.File, permit func() (bytes int64)) {
 	dir := filepath.Dir(f.Name())
 	info, err := f.Stat()
 	if err != nil || info.Size() <= StepBytes || !suitable(dir, info.Size()) {
@@ -34,19 +34,29 @@ func Shrink(f *os.File, pause func() bool) {
 	if durable.SyncDir(dir) != nil || !lastReference(f) {
 		return
 	}
-	for size := info.Size() - StepBytes; size > 0; size -= StepBytes {
-		if !pause() || !suitable(dir, size) || f.Truncate(size) != nil {
+	for size := info.Size(); size > StepBytes; {
+		step := permit()
+		size = max(size-step, StepBytes)
+		// Without the sync, the file system would collect the steps and free them in one journal commit.
+		if step == 0 || !suitable(dir, size) || f.Truncate(size) != nil || f.Sync() != nil {
 			return
 		}
 	}
 }
 
-// Pause waits between two steps. It returns false once stop is closed.
-func Pause(stop <-chan struct{}) bool {
-	select {
-	case <-time.After(stepPause):
-		return true
-	case <-stop:
-		return false
+// Paced returns a permit function for Shrink that takes each step as a portion of job, until stop is closed.
+func Paced(job *pacer.Job, stop <-chan struct{}) func() (bytes int64) {
+	var step int64
+	return func() int64 {
+		job.Done(step)
+		step, _ = job.Permit(stop, fullSpeedBytes)
+		select {
+		case <-stop:
+			return 0
+		default:
+		}
+		job.Start()
+		step = max(step, StepBytes)
+		return step
 	}
 }

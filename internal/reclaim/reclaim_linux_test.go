@@ -47,7 +47,7 @@ func pretendVolume(t *testing.T, kind uint32, freeBytes uint64) {
 func shrinks(t *testing.T, f *os.File) bool {
 	t.Helper()
 	check(t, os.Remove(f.Name()))
-	Shrink(f, func() bool { return true })
+	Shrink(f, func() int64 { return StepBytes })
 	return sizeOf(t, f) < fileBytes
 }
 
@@ -56,9 +56,12 @@ func TestRemovedFileShrinksInStepsUntilStopped(t *testing.T) {
 	f := sparseFile(t, fileBytes)
 	check(t, os.Remove(f.Name()))
 	var steps []int64
-	Shrink(f, func() bool {
+	Shrink(f, func() int64 {
 		steps = append(steps, sizeOf(t, f)/StepBytes)
-		return len(steps) < 3
+		if len(steps) == 3 {
+			return 0
+		}
+		return StepBytes
 	})
 	if want := []int64{4, 3, 2}; !slices.Equal(steps, want) || sizeOf(t, f) != 2*StepBytes {
 		t.Errorf("sizes at the pauses: %v steps, want %v; %d bytes are left", steps, want, sizeOf(t, f))

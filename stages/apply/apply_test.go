@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"reflect"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,7 +19,6 @@ import (
 
 	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
-	"sluice/stages/courtesy"
 	"sluice/stages/wire"
 )
 
@@ -547,14 +546,13 @@ func TestNoSpaceIsAskedFor(t *testing.T) {
 func TestCompactionCommitsInPortions(t *testing.T) {
 	longtest.Only(t)
 	dir, paused := t.TempDir(), make(pausing)
-	var requests atomic.Uint64
 	m := start(t, dir, func(c *Config) {
-		c.Requests = courtesy.Watch(func() uint64 { return requests.Add(1) })
+		c.Pacer = busyPacer(math.MaxInt64)
 		c.Clock, c.CompactionRecordsMax, c.CompactionPause = paused, 20, time.Hour
 	})
 	m.cfg.Backend.SetBatch(time.Hour, 1<<20)
 	for i := range 12 {
-		m.do(put("small", "v"), put(fmt.Sprint("large", i), strings.Repeat("v", rewriteBytes/4)))
+		m.do(put("small", "v"), put(fmt.Sprint("large", i), strings.Repeat("v", 128<<10)))
 	}
 	m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: 25}})
 	<-paused

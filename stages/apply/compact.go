@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/stages/apply/mvcc"
 )
@@ -38,7 +39,7 @@ type compacted struct {
 const (
 	sweepPerStep   = 2048             // keys of the index that one step of a sweep visits, for a millisecond at most
 	deletesPerStep = 128              // records that apply deletes before it looks for entries again
-	rewriteBytes   = 512 << 10        // that deletes make one commit write anew: a sync of the log may wait behind them
+	recheckBytes   = 512 << 10        // that deletes rewrite at full speed before the pacer is asked again
 	milliseconds   = time.Millisecond // the unit of the compaction histograms
 )
 
@@ -111,8 +112,11 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 	send := s.work.Sender(mailbox.Wait)
 	pace := s.cfg.Requests.Pace()
 	step, records := compacted{compaction: job}, s.cfg.CompactionRecordsMax
-	commitAt := int64(rewriteBytes) // of Disturbed
-	var took time.Duration          // by the scans since the last pause
+	writes := s.cfg.Pacer.Begin(pacer.Compaction, func() bool { return s.overdue(job) })
+	defer writes.End()
+	portion, paced := writes.Permit(s.stopped, recheckBytes)
+	var committed int64    // of Disturbed
+	var took time.Duration // by the scans since the last pause
 	for {
 		begun, before := s.cfg.Clock.Now(), job.c.Scanned()
 		if !s.scanStep(&step, records-before%records) {
@@ -130,11 +134,14 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
 			return true, nil
 		}
-		if job.c.Disturbed() >= commitAt && pace.Wanted() && !s.overdue(job) {
-			if err := s.commitDeletes(ctx); err != nil {
-				return false, err
+		if rewritten := job.c.Disturbed() - committed; rewritten >= portion {
+			if paced { // otherwise the backend commits the deletes with its next batch
+				if err := writes.Write(rewritten, func() error { return s.commitDeletes(ctx) }); err != nil {
+					return false, err
+				}
 			}
-			commitAt = job.c.Disturbed() + rewriteBytes
+			committed += rewritten
+			portion, paced = writes.Permit(s.stopped, recheckBytes)
 		}
 		if job.c.Scanned() > before && job.c.Scanned()%records == 0 {
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
@@ -157,12 +164,11 @@ func (s *Stage) scanStep(step *compacted, records int) bool {
 	return true
 }
 
-// overdue reports whether a compaction must no longer wait for commits: the next one is due, or the quota is near.
+// overdue reports whether a compaction has fallen behind: the next one is due.
 func (s *Stage) overdue(job compaction) bool {
 	v := s.View()
 	defer v.Release()
-	_, inUse := s.Size()
-	return v.KV.CompactRevision() > job.c.Revision() || s.cfg.QuotaBytes > 0 && inUse > s.cfg.QuotaBytes/4*3
+	return v.KV.CompactRevision() > job.c.Revision()
 }
 
 // commitDeletes waits until the deletes that apply has are durable.

@@ -2,6 +2,7 @@ package apply
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -9,8 +10,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/pacer"
 	"sluice/stages/apply/backend"
-	"sluice/stages/courtesy"
 )
 
 // commitClock is a clock that advances by a second with each commit of the database.
@@ -20,16 +21,19 @@ func (c *commitClock) Observe(float64)                      { c.commits.Add(1) }
 func (c *commitClock) Now() time.Time                       { return time.Unix(c.commits.Load(), 0) }
 func (*commitClock) After(d time.Duration) <-chan time.Time { return time.After(d) }
 
+// busyPacer returns a pacer whose log is always in use.
+func busyPacer(roomBytes int64) *pacer.Pacer {
+	p := pacer.New(pacer.Config{Now: func() int64 { return 0 }, RoomBytes: func() int64 { return roomBytes }})
+	p.Synced(time.Millisecond, 100)
+	return p
+}
+
 // commitsOfCompaction returns the commits of a compaction that rewrites 6 MiB on a slow disk.
-func commitsOfCompaction(t *testing.T, quotaBytes int64) int64 {
+func commitsOfCompaction(t *testing.T, p *pacer.Pacer) int64 {
 	t.Helper()
 	clock := &commitClock{}
 	database := backend.Config{UnsafeNoFsync: true, Metrics: backend.Metrics{CommitSeconds: clock}}
-	m := startOn(t, t.TempDir(), database, func(c *Config) {
-		var requests atomic.Uint64
-		c.Requests = courtesy.Watch(func() uint64 { return requests.Add(1) })
-		c.Clock, c.QuotaBytes = clock, quotaBytes
-	})
+	m := startOn(t, t.TempDir(), database, func(c *Config) { c.Clock, c.Pacer = clock, p })
 	defer m.stop()
 	m.cfg.Backend.SetBatch(time.Hour, 1<<20)
 	for i := range 48 {
@@ -51,13 +55,13 @@ func commitsOfCompaction(t *testing.T, quotaBytes int64) int64 {
 }
 
 func TestSlowCommitsDoNotEnlargeThePortionsOfACompaction(t *testing.T) {
-	if commits := commitsOfCompaction(t, 0); commits < 8 {
+	if commits := commitsOfCompaction(t, busyPacer(math.MaxInt64)); commits < 8 {
 		t.Errorf("6 MiB were rewritten in %d commits", commits)
 	}
 }
 
 func TestCompactionNearTheQuotaDoesNotWaitForCommits(t *testing.T) {
-	if commits := commitsOfCompaction(t, 7<<20); commits != 1 {
+	if commits := commitsOfCompaction(t, busyPacer(0)); commits != 1 {
 		t.Errorf("%d commits, want only the final one", commits)
 	}
 }

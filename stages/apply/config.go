@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -83,6 +84,7 @@ type Config struct {
 	WarningDuration time.Duration // an entry that took longer is logged; 0: 100 ms
 
 	Requests             *courtesy.Requests // that compactions give way to; nil for none
+	Pacer                *pacer.Pacer       // of compactions; nil for full speed
 	CompactionRecordsMax int                // scanned per batch of deletes, --compaction-batch-limit; 0: 1000
 	CompactionPause      time.Duration      // between two batches, --compaction-sleep-interval; 0: 10 ms
 	WorkCapacity         int                // of the work mailbox; 0: 8

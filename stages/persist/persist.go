@@ -10,6 +10,8 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/pacer"
+	"sluice/internal/reclaim"
 	"sluice/mailbox"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
@@ -23,9 +25,7 @@ const (
 	SlowSync = time.Second
 	// PurgeInterval is the time between two passes of Purge.
 	PurgeInterval = 30 * time.Second
-	// purgePause is the longest time between two steps of freeing a segment.
-	purgePause = 20 * time.Millisecond
-	// purgeBacklog is the number of segments to remove from which the pauses get shorter.
+	// purgeBacklog is the number of segments to remove above which purging is urgent.
 	purgeBacklog = 12
 )
 
@@ -39,7 +39,7 @@ type Metrics struct {
 	Snap      snap.Metrics
 }
 
-// Config is what the stage needs. All fields but Meter, Metrics and Now are required.
+// Config is what the stage needs. All fields but Meter, Metrics, Now and Pacer are required.
 type Config struct {
 	In   mailbox.Receiver[Message]
 	Back mailbox.Receiver[Reread] // of Reread; at most one waits
@@ -53,6 +53,7 @@ type Config struct {
 	Meter        *tracing.Stage
 	Metrics      Metrics
 	Now          func() int64 // monotonic nanoseconds; nil is tracing.Clock
+	Pacer        *pacer.Pacer // is told of every sync, and paces Purge
 }
 
 // Stage is the stage; see the package comment.
@@ -256,6 +257,7 @@ func (s *Stage) flush(sync bool) error {
 		return nil
 	}
 	s.Metrics.WALFsync.Observe(t.Sync.Seconds())
+	s.Pacer.Synced(t.Write+t.Sync, int64(t.Bytes))
 	if t.Sync > SlowSync {
 		s.Log.Warn("slow fdatasync", zap.Duration("took", t.Sync), zap.Duration("expected-duration", SlowSync))
 	}
@@ -312,20 +314,19 @@ func (s *Stage) Reread(ctx context.Context) error {
 func (s *Stage) Purge(ctx context.Context) error {
 	tick := time.NewTicker(PurgeInterval)
 	defer tick.Stop()
-	pause := func(left int) bool { // shorter with a backlog, so that purging keeps up with any rate of writes
+	stop := make(chan struct{})
+	go func() {
+		defer close(stop)
 		select {
-		case <-time.After(min(purgePause, purgePause*purgeBacklog/time.Duration(left))):
-			return true
 		case <-ctx.Done():
 		case <-s.WAL.Closed():
 		}
-		return false
-	}
+	}()
 	for {
 		if err := s.Snap.Purge(s.MaxSnapshots); err != nil {
 			s.Log.Warn("failed to purge snapshot files", zap.Error(err))
 		}
-		if err := s.WAL.PurgeSlowly(s.MaxWALs, pause); err != nil {
+		if err := s.purgeSegments(stop); err != nil {
 			s.Log.Warn("failed to purge WAL files", zap.Error(err))
 		}
 		select {
@@ -336,4 +337,16 @@ func (s *Stage) Purge(ctx context.Context) error {
 		case <-tick.C:
 		}
 	}
+}
+
+// purgeSegments removes the released segments that are not kept, as one job of the pacer.
+func (s *Stage) purgeSegments(stop <-chan struct{}) error {
+	var backlog int
+	job := s.Pacer.Begin(pacer.Purge, func() bool { return backlog > purgeBacklog })
+	defer job.End()
+	permit := reclaim.Paced(job, stop)
+	return s.WAL.PurgeInSteps(s.MaxWALs, func(left int) int64 {
+		backlog = left
+		return permit()
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -21,6 +22,7 @@ import (
 	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest/observer"
 
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/stages/persist/snap"
@@ -374,15 +376,21 @@ func TestCheckpoint(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		purged := make(chan error, 1)
+		var rests atomic.Int64
+		r.stage.Pacer = pacer.New(pacer.Config{
+			Now: func() int64 { return time.Now().UnixNano() }, Waiting: func(int) { rests.Add(1) },
+		})
+		r.disk.Before(func(op fault.Op) error { // each call delays the log
+			time.Sleep(10 * time.Millisecond)
+			r.stage.Pacer.Synced(10*time.Millisecond, 1)
+			return nil
+		})
 		go func() { purged <- r.stage.Purge(ctx) }()
-		synctest.Wait()
-		names, _ := r.disk.List(walDir)
-		if len(names) == 1 {
-			t.Error("all segments were removed at once")
-		}
 		time.Sleep(PurgeInterval / 2)
-		if names, _ = r.disk.List(walDir); len(names) != 1 {
-			t.Fatalf("log files %v after a purge", names)
+		r.disk.Before(nil)
+		names, _ := r.disk.List(walDir)
+		if len(names) != 1 || rests.Load() == 0 {
+			t.Fatalf("log files %v after a purge that rested: %t", names, rests.Load() > 0)
 		}
 		names, _ = r.disk.List(snapDir)
 		if !slices.Equal(names, []string{"0000000000000001-0000000000000016.snap", "0000000000000fff.snap.db"}) {

@@ -30,6 +30,9 @@
 // sound member. The generated states follow faults, slow links, a slow disk or tight volumes. With -mutants, the tests
 // remove one safeguard at a time from a copy of the source, and must find a violation.
 //
+// The pacer's core runs in a model of its own: a log and jobs on a volume with generated limits. Every job must end,
+// compaction must keep up, and pacing must neither exhaust the quota nor delay a member that takes no entries.
+//
 // The model leaves out the propose, watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
 // transport. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic.
 package deterministic

@@ -9,6 +9,6 @@ import (
 
 func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
-		"TestSearchFindsRemovedSafeguardsOfScrubbing")
+		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing")
 	os.Exit(m.Run())
 }

@@ -53,6 +53,7 @@ func (w *Workers) BuildArchive(boot *bootstrap.Storage, leaseTTLMin int64) {
 	cfg.NewReader = func() archive.LogReader { return boot.WAL.ReaderWithReleased() }
 	applied, _ := boot.Backend.ConsistentIndex()
 	if o := w.cfg.Archive; !o.IsS3() && store.SameFileSystem(o.URL, w.cfg.SnapDir) {
+		cfg.SharesVolume = true
 		w.env.Log.Warn("the archive is on the data directory's file system, so it does not survive the loss of that",
 			zap.String("archive-url", o.URL))
 	}

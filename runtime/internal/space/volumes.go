@@ -71,6 +71,15 @@ func (s *Volumes) LogRoom() int64 {
 	return s.logRoom.Load()
 }
 
+// Room returns the bytes of entries that fit before some volume is down to its reserve, as of the last reading.
+func (s *Volumes) Room() int64 {
+	r, room := s.last(), int64(unlimited)
+	for _, v := range r.volumes {
+		room = min(room, v.expectedRoom(r.load)/v.weight())
+	}
+	return room
+}
+
 // read measures the volumes. It follows the direction of the data, so that moving bytes are counted at least once.
 func (s *Volumes) read() reading {
 	s.mu.Lock()

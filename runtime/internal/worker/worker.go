@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -19,6 +20,7 @@ type Env struct {
 	Stopping <-chan struct{} // closed when the member begins to stop
 
 	Conditions *condition.Set // takes what an operator must hear about; nil discards
+	Pacer      *pacer.Pacer   // of background I/O; nil for full speed
 
 	Heartbeat      time.Duration
 	Election       time.Duration // election timeout

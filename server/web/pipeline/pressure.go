@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/pacer"
 	"sluice/tracing"
 )
 
@@ -89,6 +90,9 @@ func limitsOf(m *tracing.Metrics, up time.Duration) (limits []limit) {
 		}
 	}
 	for name, gate := range m.Gates() {
+		if name == pacer.Gate { // jobs wait there by design
+			continue
+		}
 		saturated(gate.Closed.Seconds(), 0.5, "For ten minutes, work has mostly waited at the gate %s on {member}.", name)
 	}
 	for _, stage := range stages {

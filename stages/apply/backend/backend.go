@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/stages/courtesy"
 	"sluice/tracing"
@@ -33,6 +34,7 @@ type Config struct {
 	Metrics        Metrics
 	Meter          *tracing.Stage     // one stamp per commit
 	Requests       *courtesy.Requests // that commits and copies give way to; nil for none
+	Pacer          *pacer.Pacer       // of copies and of freeing files; nil for full speed
 
 	Volume Volume // nil means no limit
 }

@@ -7,6 +7,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/internal/pacer"
 	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/stages/courtesy"
 )
@@ -27,14 +28,16 @@ import (
 type copier struct {
 	dst    *file
 	pace   courtesy.Pace
-	bucket []byte // being copied; nil before the first
-	key    []byte // the last one copied in bucket; nil before the first
-	done   bool   // everything is copied
+	job    *pacer.Job      // nil for full speed
+	stop   <-chan struct{} // ends a wait for a permit
+	bucket []byte          // being copied; nil before the first
+	key    []byte          // the last one copied in bucket; nil before the first
+	done   bool            // everything is copied
 }
 
 const (
 	copyKeysMax  = 10000    // in one transaction
-	copyBytesMax = 4 << 20  // in one transaction, so that its sync holds up those of the log for a few ms at most
+	copyBytesMax = 4 << 20  // in one transaction at full speed
 	copyYield    = 64 << 10 // between two times that others are let in
 	copyFill     = 0.9
 )
@@ -71,13 +74,16 @@ func (c *copier) copy(src *txn, keys int, size int64) error {
 	}
 	for keys > 0 && size > 0 && !c.done {
 		var p portion
+		permitted, _ := c.job.Permit(c.stop, copyBytesMax)
+		c.job.Start()
 		_, err := c.dst.update(func(tx *bolt.Tx) (err error) {
-			p = portion{keys: min(keys, copyKeysMax), bytes: min(size, copyBytesMax)}
+			p = portion{keys: min(keys, copyKeysMax), bytes: min(size, permitted, copyBytesMax)}
 			return src.file.monitor.guard(func() error { return c.step(src.tree, tx, &p) })
 		})
 		if err != nil {
 			return cmp.Or(src.verify(), err) // either file may be the cause
 		}
+		c.job.Done(p.copiedBytes)
 		keys -= p.copied
 		size -= p.copiedBytes
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/pacer"
 )
 
 // ErrSuperseded is returned by Defragment when an Install has replaced the file that it was copying.
@@ -93,7 +95,7 @@ func (b *Backend) defragment(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("defragment %s: %w", b.cfg.Path, err)
 	}
-	c := &copier{dst: f, pace: b.cfg.Requests.Pace()}
+	c := &copier{dst: f, pace: b.cfg.Requests.Pace(), stop: b.ended}
 	if err = b.copyRounds(ctx, c); err == nil {
 		// Without ctx: as long as the writer may be at work on the copy, it must not be closed here.
 		done := make(chan error, 1)
@@ -113,7 +115,14 @@ func (b *Backend) defragment(ctx context.Context) error {
 
 // copyRounds runs c until it has copied everything.
 func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
+	// A round holds a read transaction, and a full journal holds apply back. Neither may wait for a rest.
+	var committed int64 // before the round
+	c.job = b.cfg.Pacer.Begin(pacer.Defragmentation, func() bool {
+		return b.Draining() || b.committed.Load()-committed > journalBytesMax/4
+	})
+	defer c.job.End()
 	for first := true; !c.done; first = false {
+		committed = b.committed.Load()
 		r, err := b.askRound(ctx, first)
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/pacer"
 	"sluice/tracing"
 )
 
@@ -21,7 +22,7 @@ const (
 	wasteBytesMax = 64 << 20
 	// spillMarginBytes must remain above the volume's reserve beside a stream's copy.
 	spillMarginBytes = 64 << 20
-	// spillSyncBytes bounds the unsynced part of a copy, which would otherwise delay the log's syncs on a shared disk.
+	// spillSyncBytes bounds the unsynced part of a copy at full speed.
 	spillSyncBytes = 8 << 20
 	// stallTimeout is how long a stream that cannot be copied may go unread while it is about to stop writes.
 	stallTimeout  = 2 * time.Second
@@ -158,6 +159,12 @@ func (e *evictor) spillPages() (*os.File, error) {
 func (e *evictor) copyPages(f *os.File) error {
 	b := e.backend
 	chunk, zeros := make([]byte, streamChunkBytes), make([]byte, streamChunkBytes)
+	job := b.cfg.Pacer.Begin(pacer.Snapshot, func() bool {
+		waste, left := e.cost()
+		return b.Draining() || 2*waste > left
+	})
+	defer job.End()
+	portion, _ := job.Permit(e.done, spillSyncBytes)
 	var written, synced int64
 	for offset := int64(0); offset < e.Size; offset += streamChunkBytes {
 		p := chunk[:min(streamChunkBytes, e.Size-offset)]
@@ -170,7 +177,7 @@ func (e *evictor) copyPages(f *os.File) error {
 		if _, err := f.WriteAt(p, offset); err != nil {
 			return err
 		}
-		if written += int64(len(p)); written-synced < spillSyncBytes {
+		if written += int64(len(p)); written-synced < portion {
 			continue
 		}
 		synced = written
@@ -178,10 +185,11 @@ func (e *evictor) copyPages(f *os.File) error {
 			return err
 		}
 		if !b.cfg.UnsafeNoFsync {
-			if err := f.Sync(); err != nil {
+			if err := job.Write(portion, f.Sync); err != nil {
 				return err
 			}
 		}
+		portion, _ = job.Permit(e.done, spillSyncBytes)
 	}
 	return f.Truncate(e.Size)
 }

@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"sluice/internal/pacer"
 	"sluice/internal/reclaim"
 )
 
@@ -19,6 +20,14 @@ func (b *Backend) closeReplaced(f *file) {
 
 // discard frees and closes a file that has no name. It stops pausing near the volume's reserve, and when Run ends.
 func (b *Backend) discard(h *os.File) {
-	reclaim.Shrink(h, func() bool { return b.cfg.checkReserve(b.inUse.Load()) == nil && reclaim.Pause(b.ended) })
+	job := b.cfg.Pacer.Begin(pacer.Purge, nil)
+	defer job.End()
+	permit := reclaim.Paced(job, b.ended)
+	reclaim.Shrink(h, func() int64 {
+		if b.cfg.checkReserve(b.inUse.Load()) != nil {
+			return 0
+		}
+		return permit()
+	})
 	_ = h.Close() // there is nothing to flush
 }

@@ -26,7 +26,17 @@ func (w *WAL) Purge(keep uint) error {
 // PurgeSlowly is like Purge, but frees each segment in steps, so that the log's syncs do not wait. Between two steps it
 // calls pause with the most segments that are left to remove, and stops if that returns false.
 func (w *WAL) PurgeSlowly(keep uint, pause func(left int) bool) error {
-	_, err := purge(w.disk, w.dir, suffixSegment, keep, true, w.log, pause)
+	return w.PurgeInSteps(keep, func(left int) int64 {
+		if !pause(left) {
+			return 0
+		}
+		return reclaim.StepBytes
+	})
+}
+
+// PurgeInSteps is like PurgeSlowly, but permit returns the bytes of the next step, or 0 to stop.
+func (w *WAL) PurgeInSteps(keep uint, permit func(left int) (bytes int64)) error {
+	_, err := purge(w.disk, w.dir, suffixSegment, keep, true, w.log, permit)
 	return err
 }
 
@@ -40,7 +50,7 @@ func Purge(disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger)
 }
 
 func purge(
-	disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger, pause func(left int) bool,
+	disk FS, dir, suffix string, keep uint, locked bool, log *zap.Logger, permit func(left int) int64,
 ) ([]string, error) {
 	if keep == 0 {
 		return nil, nil
@@ -57,10 +67,10 @@ func purge(
 	}
 	var removed []string
 	for ; uint(len(files)) > keep; files = files[1:] {
-		var step func() bool
-		if pause != nil {
-			step = func() bool { return pause(len(files) - int(keep)) }
-			if len(removed) > 0 && !step() {
+		var step func() int64
+		if permit != nil {
+			step = func() int64 { return permit(len(files) - int(keep)) }
+			if len(removed) > 0 && step() == 0 {
 				break
 			}
 		}
@@ -78,8 +88,8 @@ func purge(
 }
 
 // purgeOne removes a file. The lock is held until it is gone, so that nobody opens the log from it meanwhile.
-// With pause, a locked file is freed gradually.
-func purgeOne(disk FS, path string, locked bool, pause func() bool) error {
+// With permit, a locked file is freed gradually.
+func purgeOne(disk FS, path string, locked bool, permit func() int64) error {
 	if locked {
 		f, err := disk.Open(path, os.O_RDWR, fileMode)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -92,8 +102,8 @@ func purgeOne(disk FS, path string, locked bool, pause func() bool) error {
 		if err := f.Lock(); err != nil {
 			return err
 		}
-		if file, ok := f.(diskFile); ok && pause != nil {
-			defer reclaim.Shrink(file.File, pause) // it does nothing if the removal fails
+		if file, ok := f.(diskFile); ok && permit != nil {
+			defer reclaim.Shrink(file.File, permit) // it does nothing if the removal fails
 		}
 	}
 	err := disk.Remove(path)

@@ -55,11 +55,12 @@ type Config struct {
 	Keep, Interval time.Duration
 	Wall           func(now time.Time) time.Time // the wall clock's reading
 
-	ClusterID   uint64
-	SnapDir     string // holds the history's name and the saved state
-	LeaseTTLMin int64
-	Feed        *Feed
-	NewReader   func() LogReader
+	ClusterID    uint64
+	SnapDir      string // holds the history's name and the saved state
+	LeaseTTLMin  int64
+	SharesVolume bool // the store is on the data volume, so bases are paced
+	Feed         *Feed
+	NewReader    func() LogReader
 
 	Member    Member
 	Database  Database

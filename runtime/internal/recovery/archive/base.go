@@ -14,6 +14,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/store"
+	"sluice/internal/pacer"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/backend"
@@ -37,6 +38,7 @@ type baseWriter struct {
 	buffered int
 	size     int // of the next part
 	slow     bool
+	job      *pacer.Job  // nil unless the database is being copied to its own volume
 	stalled  *time.Timer // releases the database, even during a call that cannot be cancelled
 }
 
@@ -57,6 +59,10 @@ func (w *baseWriter) uploadParts(pinned func(root format.Position)) error {
 	// The first part is empty. It shows that the store accepts objects before the database is pinned and checked.
 	if err := w.flush(); err != nil {
 		return err
+	}
+	if w.stage.cfg.SharesVolume {
+		w.job = w.stage.env.Pacer.Begin(pacer.Archive, nil)
+		defer w.job.End()
 	}
 	err := w.copyDatabase(pinned)
 	if err == nil && w.buffered > 0 {
@@ -141,8 +147,9 @@ func (w *baseWriter) Write(p []byte) (written int, err error) {
 
 // flush uploads the current part and begins the next object. A part that is slow or fails makes later ones smaller.
 func (w *baseWriter) flush() error {
+	w.job.Permit(w.ctx.Done(), 0) // a part keeps its size, because each one is a file
 	began := time.Now()
-	err := w.put(w.partName(w.manifest.Parts))
+	err := w.job.Write(int64(w.buffered), func() error { return w.put(w.partName(w.manifest.Parts)) })
 	if w.buffered > 0 && (err != nil && w.ctx.Err() == nil || time.Since(began) >= slowUpload) {
 		w.size, w.slow = max(w.buffered/2, objectBytesMin), true
 	}

@@ -13,9 +13,10 @@ import (
 	"time"
 
 	"sluice/internal/dbcheck"
+	"sluice/internal/pacer"
 )
 
-// syncBytes bounds the unsynced part of a backup, which would otherwise delay the log's syncs on a shared disk.
+// syncBytes bounds the unsynced part of a backup at full speed.
 const syncBytes = 8 << 20
 
 var (
@@ -98,7 +99,7 @@ func (w *Worker) copyDatabase(ctx context.Context, dst *os.File) (time.Time, err
 		<-ctx.Done()
 		_ = database.Close() // it was only read
 	})
-	if err := w.write(dst, database, size); err != nil {
+	if err := w.write(ctx, dst, database, size); err != nil {
 		return time.Time{}, cmp.Or(context.Cause(ctx), err)
 	}
 	return taken, nil
@@ -123,21 +124,25 @@ func (w *Worker) watch(ctx context.Context) error {
 	}
 }
 
-func (w *Worker) write(dst *os.File, database io.Reader, size int64) error {
+func (w *Worker) write(ctx context.Context, dst *os.File, database io.Reader, size int64) error {
 	hash := sha256.New()
-	for left := size; left > 0; left -= syncBytes {
+	job := w.env.Pacer.Begin(pacer.Backup, nil)
+	defer job.End()
+	for left := size; left > 0; {
+		portion, _ := job.Permit(ctx.Done(), syncBytes)
+		portion = min(portion, left)
 		if err := w.cfg.CheckRoom(left); err != nil {
 			return noRoomError{err}
 		}
-		if _, err := io.CopyN(io.MultiWriter(dst, hash), database, min(left, syncBytes)); err != nil {
+		if _, err := io.CopyN(io.MultiWriter(dst, hash), database, portion); err != nil {
 			return fmt.Errorf("copy the database: %w", err)
 		}
-		if left <= syncBytes {
+		if left -= portion; left == 0 {
 			if _, err := dst.Write(hash.Sum(nil)); err != nil {
 				return err
 			}
 		}
-		if err := dst.Sync(); err != nil {
+		if err := job.Write(portion, dst.Sync); err != nil {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/pacer"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/courtesy"
@@ -15,8 +16,10 @@ import (
 
 const (
 	tickInterval = 100 * time.Millisecond
-	inboxMax     = 64 // received messages; more are refused
-	sendsMax     = 64 // messages in flight; more are dropped
+	// portionTime is how long a check reads between two permits.
+	portionTime = 10 * time.Millisecond
+	inboxMax    = 64 // received messages; more are refused
+	sendsMax    = 64 // messages in flight; more are dropped
 )
 
 var (
@@ -138,30 +141,40 @@ func (s *Scrubber) RunReader(ctx context.Context) error {
 			}
 		}
 		select {
-		case s.results <- job.Run(s.pacer(ctx, job)):
+		case s.results <- s.check(ctx, job):
 		case <-ctx.Done():
 			return nil
 		}
 	}
 }
 
-// pacer returns the function that interrupts a job or lets client requests go first.
-func (s *Scrubber) pacer(ctx context.Context, job queuedJob) func() error {
+// check runs a job. It lets client requests and the log go first, and gives up when it has taken too long.
+func (s *Scrubber) check(ctx context.Context, job queuedJob) Result {
 	if job.view == nil {
 		job.at = time.Now()
 	}
 	pace, timeout := s.ports.Requests.Pace(), s.node.cfg.ViewTimeout
-	return func() error {
-		switch held := time.Since(job.at); {
-		case held > timeout:
+	late := func() bool { return time.Since(job.at) >= timeout/4 } // then finishing matters more
+	reads := s.env.Pacer.Begin(pacer.Scrub, func() bool { return late() || s.ports.Draining() })
+	defer reads.End()
+	var began time.Time // of the portion
+	return job.Run(func() error {
+		switch {
+		case time.Since(job.at) > timeout:
 			return errTimeout
 		case s.ports.Draining():
 			return errDraining
-		case held < timeout/4: // later, finishing matters more
+		case !late():
 			pace.GiveWay()
 		}
+		if time.Since(began) >= portionTime {
+			reads.Done(SliceBytes) // the size matters only to jobs that must keep up with the log
+			reads.Permit(ctx.Done(), 0)
+			reads.Start()
+			began = time.Now()
+		}
 		return ctx.Err()
-	}
+	})
 }
 
 func (s *Scrubber) takeJob() (job queuedJob, ok bool) {

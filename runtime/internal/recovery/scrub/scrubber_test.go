@@ -33,7 +33,7 @@ func TestMemberAbstainsWhenItsViewIsOldOrInTheWay(t *testing.T) {
 		{age: -time.Hour, draining: true, want: errDraining.Error()},
 	} {
 		job := queuedJob{Job{store: s, round: round{Token: 1, Bytes: 1}, view: s.View()}, time.Now().Add(-c.age)}
-		r := job.Run(idleScrubber(s, c.draining).pacer(t.Context(), job)).report
+		r := idleScrubber(s, c.draining).check(t.Context(), job).report
 		if r.Abstained != c.want || r.Fault != "" || s.OldestView() != 0 {
 			t.Errorf("%+v: got %+v, oldest view %s", c, r, s.OldestView())
 		}

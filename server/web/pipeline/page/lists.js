@@ -33,7 +33,7 @@ function updateSlow(members) {
 // guiltyParts are those to blame. What was slow on another member shows here as the longest wait for it.
 function guiltyParts(record) {
   const longest = (parts) => [...parts].sort((a, b) => b.took_ns - a.took_ns).slice(0, 1);
-  if (record.blame in CPU_VERDICTS || record.blame in PAUSE_VERDICTS) return longest(record.parts);
+  if (record.blame in CPU_VERDICTS || record.blame in PAUSE_VERDICTS || JOB_VERDICTS.includes(record.blame)) return longest(record.parts);
   const elsewhere = record.where && record.where !== record.member || record.blame === "network";
   if (!elsewhere) return record.parts.filter((p) => p.name === record.blame);
   const waits = record.parts.filter((p) => [record.blame, "forward", "quorum", "barrier"].includes(p.name));

@@ -26,6 +26,9 @@ const CPU_VERDICTS = { cpu: "CPU starvation", throttled: "CPU throttling", gc: "
 // PAUSE_VERDICTS are those that blame a member that was stopped or silent.
 const PAUSE_VERDICTS = { leader: "paused leader", follower: "paused follower" };
 
+// JOB_VERDICTS name the background job that a write of the log waited behind.
+const JOB_VERDICTS = ["compaction", "defragmentation", "backup", "snapshot", "archive", "scrub", "purge"];
+
 // partLabel names a part. Parts are exclusive, so "persist" is the stage's time without its write and fsync.
 function partLabel(name) { return { persist: "persist (other)", password: "password hashing" }[name] || CPU_VERDICTS[name] || PAUSE_VERDICTS[name] || name; }
 

@@ -1,0 +1,117 @@
+package pacer
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"sluice/runtime/bubble"
+)
+
+const (
+	ms        = time.Millisecond
+	fullSpeed = 1 << 30
+)
+
+// member has a pacer in virtual time, whose log usually syncs in a millisecond.
+type member struct {
+	*Pacer
+	room, waiting atomic.Int64
+}
+
+func newMember() *member {
+	m, origin := &member{}, time.Now()
+	m.room.Store(1 << 40)
+	m.Pacer = New(Config{
+		Now: func() int64 { return int64(time.Since(origin)) }, RoomBytes: m.room.Load,
+		Waiting: func(delta int) { m.waiting.Add(int64(delta)) },
+	})
+	for range 200 {
+		m.Synced(ms, 10)
+	}
+	return m
+}
+
+// delayLog writes a portion behind which a sync of the log waits.
+func (m *member) delayLog(j *Job, took time.Duration) {
+	j.Start()
+	time.Sleep(took)
+	m.Synced(took, 10)
+	j.Done(portionFirst)
+}
+
+func TestJobRestsUntilSomethingMattersMore(t *testing.T) {
+	const portionTime = 400 * ms
+	for name, c := range map[string]struct {
+		event func(m *member, urgent *atomic.Bool, stop chan struct{})
+		rest  time.Duration
+		bytes int64
+	}{
+		"nothing": {func(*member, *atomic.Bool, chan struct{}) {}, portionTime, portionMin},
+		"urgency": {func(_ *member, u *atomic.Bool, _ chan struct{}) { u.Store(true) }, recheckInterval, fullSpeed},
+		"no room": {func(m *member, _ *atomic.Bool, _ chan struct{}) { m.room.Store(0) }, recheckInterval, fullSpeed},
+		"a stop":  {func(_ *member, _ *atomic.Bool, stop chan struct{}) { close(stop) }, ms, portionMin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				m, stop := newMember(), make(chan struct{})
+				var urgent atomic.Bool
+				j := m.Begin(Backup, urgent.Load)
+				defer j.End()
+				m.delayLog(j, portionTime)
+				time.AfterFunc(ms, func() {
+					if m.waiting.Load() != 1 {
+						t.Error("the gate does not count the waiting job")
+					}
+					c.event(m, &urgent, stop)
+				})
+				began := time.Now()
+				bytes, _ := j.Permit(stop, fullSpeed)
+				if rest := time.Since(began); rest != c.rest || bytes != c.bytes || m.waiting.Load() != 0 {
+					t.Errorf("%d bytes after %v, %d waiting; want %d after %v", bytes, rest, m.waiting.Load(), c.bytes, c.rest)
+				}
+			})
+		})
+	}
+}
+
+func TestJobsRunAtFullSpeedBesideAnIdleLog(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMember()
+		time.Sleep(idleAfter)
+		for _, p := range []*Pacer{m.Pacer, nil} {
+			j := p.Begin(Compaction, nil)
+			if bytes, paced := j.Permit(nil, fullSpeed); paced || bytes != fullSpeed {
+				t.Errorf("%d bytes, paced: %t", bytes, paced)
+			}
+			j.End()
+		}
+	})
+}
+
+func TestOnlyAnUnusualWaitDuringAPortionIsBlamedOnTheJob(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMember()
+		expect := func(what string, from, to time.Duration, want Kind) {
+			t.Helper()
+			if got := m.Behind(int64(from), int64(to)); got != want {
+				t.Errorf("%s: %q, want %q", what, got, want)
+			}
+		}
+		j := m.Begin(Defragmentation, nil)
+		m.delayLog(j, 100*ms)
+		time.Sleep(100 * ms)
+		expect("during the portion", 10*ms, 110*ms, Defragmentation)
+		expect("mostly during the rest", 80*ms, 200*ms, "")
+		expect("a usual sync", 10*ms, 12*ms, "")
+		j.Start()
+		time.Sleep(100 * ms)
+		expect("during an unfinished portion", 200*ms, 300*ms, Defragmentation)
+		j.End()
+		expect("after the job", 300*ms, 400*ms, "")
+		for range 200 {
+			m.Synced(100*ms, 10)
+		}
+		expect("on a disk that is always slow", 10*ms, 110*ms, "")
+	})
+}

@@ -1,0 +1,30 @@
+package runtime
+
+import (
+	"sluice/internal/pacer"
+	"sluice/mailbox"
+	"sluice/runtime/internal/space"
+	"sluice/stages/apply/backend"
+	"sluice/tracing"
+)
+
+// pacing is a member's pacer, with its gate.
+type pacing struct {
+	*pacer.Pacer
+	gate mailbox.Gate
+	// database is set before any job can begin.
+	database *backend.Backend
+}
+
+// newPacing returns a pacer that keeps an eighth of the quota and the volumes' reserves out of reach.
+func newPacing(quotaBytes int64, volumes *space.Volumes) *pacing {
+	p := &pacing{}
+	p.Pacer = pacer.New(pacer.Config{Now: tracing.Clock, Waiting: p.gate.Add, RoomBytes: func() int64 {
+		if quotaBytes <= 0 {
+			return volumes.Room()
+		}
+		_, inUse := p.database.Size()
+		return min(volumes.Room(), quotaBytes/8*7-inUse)
+	}})
+	return p
+}
