@@ -1,6 +1,7 @@
 package connflags
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"strings"
@@ -42,4 +43,20 @@ func (r TLSRequest) CheckCredentials(to *url.URL) error {
 		return nil
 	}
 	return fmt.Errorf("refusing to send credentials over plain HTTP to %s, because %s asks for TLS", to.Host, r)
+}
+
+// CheckEtcdClient is CheckCredentials for etcd's Go client, which decides on TLS for all endpoints by the first. setting
+// names what has given the client a TLS configuration, and is empty without one.
+func CheckEtcdClient(endpoints []string, setting TLSRequest) error {
+	if len(endpoints) == 0 {
+		return nil
+	}
+	first, err := ParseEndpoint(endpoints[0], setting != "")
+	if err != nil { // a Unix socket, or a mistake that the client reports
+		if setting != "" || strings.HasPrefix(endpoints[0], "unixs:") {
+			return nil
+		}
+		first = &url.URL{Scheme: "http", Host: strings.Join(endpoints, ",")}
+	}
+	return cmp.Or(setting, TLSRequestIn(endpoints)).CheckCredentials(first)
 }

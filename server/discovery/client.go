@@ -54,19 +54,14 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 	}
 }
 
-// checkCredentials refuses to log in without TLS if the settings ask for it. etcd's client decides on TLS by the first
-// endpoint alone.
+// checkCredentials refuses to log in without TLS if the settings ask for it.
 func checkCredentials(d config.Discovery, secure bool) error {
-	if d.User == "" && d.AuthToken == "" || len(d.Endpoints) == 0 {
+	if d.User == "" && d.AuthToken == "" {
 		return nil
 	}
-	first, err := connflags.ParseEndpoint(d.Endpoints[0], secure)
-	if err != nil {
-		return nil // a Unix socket, or a mistake that the client reports
-	}
-	request := connflags.TLSRequestIn(d.Endpoints)
+	var setting connflags.TLSRequest
 	if secure {
-		request = "a --discovery-* setting"
+		setting = "a --discovery-* setting"
 	}
-	return request.CheckCredentials(first)
+	return connflags.CheckEtcdClient(d.Endpoints, setting)
 }

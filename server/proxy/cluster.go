@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"sluice/internal/connflags"
 	"sluice/server/internal/tlsconfig"
 )
 
@@ -62,8 +63,14 @@ func (c *cluster) connect(
 		DialKeepAliveTime: c.pingEvery, DialKeepAliveTimeout: c.pingMax, PermitWithoutStream: c.pingIdle,
 		MaxCallSendMsgSize: requestMax, MaxCallRecvMsgSize: c.answerMax, DialOptions: dialOptions(requestMax, c.answerMax),
 	}
+	var setting connflags.TLSRequest
 	if secure != nil {
+		setting = "a TLS flag"
 		cfg.TLS, cfg.DialOptions = secure.Config(), append(cfg.DialOptions, secure.EtcdOptions(endpoints)...)
+	}
+	if err := connflags.CheckEtcdClient(endpoints, setting); err != nil {
+		log.Warn("calls with a password or token will fail", zap.Error(err))
+		cfg.DialOptions = append(cfg.DialOptions, withholdCredentials(err)...)
 	}
 	return clientv3.New(cfg)
 }

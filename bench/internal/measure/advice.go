@@ -16,6 +16,9 @@ func (t *target) connectTuner() (err error) {
 	for _, d := range t.daemons {
 		to.Endpoints = append(to.Endpoints, d.Client)
 	}
+	if t.remote.Withheld(to.Endpoints...) != nil {
+		to.User, to.Password, to.Token = "", "", ""
+	}
 	to.Flags = t.remote.TLSArgs()
 	t.tuner, err = tune.NewClient(to)
 	return err

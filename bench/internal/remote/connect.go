@@ -128,8 +128,8 @@ func (o *Options) identify(ctx context.Context, prefix string) (members []Member
 		cancel()
 		_ = c.Close() // nothing is in flight
 		switch {
-		case errors.Is(err, rpctypes.ErrUserEmpty) && o.withheld(endpoint) != nil:
-			return nil, o.withheld(endpoint)
+		case errors.Is(err, rpctypes.ErrUserEmpty) && o.Withheld(endpoint) != nil:
+			return nil, o.Withheld(endpoint)
 		case errors.Is(err, rpctypes.ErrUserEmpty):
 			return nil, fmt.Errorf("%s requires authentication: give --user or a client certificate", endpoint)
 		case errors.Is(err, rpctypes.ErrPermissionDenied):

@@ -90,8 +90,8 @@ func (o *Options) load(getenv func(string) string) (err error) {
 	return nil
 }
 
-// withheld says why the credentials may not go to one of the endpoints. It returns nil if they may, or there are none.
-func (o *Options) withheld(endpoints ...string) error {
+// Withheld says why the credentials may not go to one of the endpoints. It returns nil if they may, or there are none.
+func (o *Options) Withheld(endpoints ...string) error {
 	if o.Auth.Username == "" && o.Auth.Token == "" {
 		return nil
 	}
@@ -113,7 +113,7 @@ func (o *Options) connect(endpoints ...string) (*clientv3.Client, error) {
 		DialKeepAliveTime: o.conn.KeepAliveTime, DialKeepAliveTimeout: o.conn.KeepAliveTimeout,
 		DialTimeout: o.conn.DialTimeout, MaxCallSendMsgSize: 16 << 20,
 	}
-	if o.withheld(endpoints...) == nil {
+	if o.Withheld(endpoints...) == nil {
 		cfg.Username, cfg.Password, cfg.Token = o.Auth.Username, o.Auth.Password, o.Auth.Token
 	}
 	if strings.HasPrefix(endpoints[0], "https:") {
