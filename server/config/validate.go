@@ -118,6 +118,7 @@ func (o *Outcome) warnIneffective(c *Config) {
 	for s := range settings.All() {
 		switch {
 		case !c.given(s.Name) || c.Text(s.Name) == defaults.Text(s.Name):
+		case s.Name == "log-rotation-config-json" && c.Text("audit-log") != "":
 		case s.NoEffect != "":
 			o.noEffect(s.Name, s.NoEffect)
 		case s.Requires != "" && !c.enabled(s.Requires):

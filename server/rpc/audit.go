@@ -22,7 +22,7 @@ func (c *call) AuditedRequest() any {
 	}[c.kind]
 }
 
-// identifyForAudit finds the user of a call that has ended before any check. Unlike identity, it neither waits nor logs.
+// identifyForAudit finds the user of a call that has ended before any check. Unlike identity, it does not wait.
 func (s *Server) identifyForAudit(ctx context.Context) {
 	table := s.authTable()
 	if !table.Enabled() {

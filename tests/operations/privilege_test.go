@@ -193,7 +193,8 @@ func (s *recordedSite) wantRoutesByRole() {
 		for route, roles := range map[string]string{
 			"GET /pipeline.json": "monitor", "GET /admin/settings": "monitor", "GET /admin/cluster": "monitor backup",
 			"PUT /admin/archive/base": "backup", "GET /debug/vars": "monitor backup maintenance",
-			"GET /admin/usage": "", "PUT /admin/settings": "", "DELETE /admin/settings?name=mailbox-watch": "",
+			"GET /debug/pprof/cmdline": "monitor backup maintenance",
+			"GET /admin/usage":         "", "PUT /admin/settings": "", "DELETE /admin/settings?name=mailbox-watch": "",
 		} {
 			verb, path, _ := strings.Cut(route, " ")
 			proofs := [][2]string{{user, ""}, {"", token}}

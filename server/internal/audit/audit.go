@@ -36,6 +36,9 @@ const (
 // batchPause lets lines accumulate between two writes. A crash loses them.
 const batchPause = 50 * time.Millisecond
 
+// filesKept bounds the rotated files unless the policy does, because anyone who can connect can cause lines.
+const filesKept = 10
+
 // Log is an open audit log.
 type Log struct {
 	level   Level
@@ -54,6 +57,9 @@ func Open(c *config.Config) (*Log, error) {
 	rotation, err := c.Rotation()
 	if err != nil {
 		return nil, fmt.Errorf("--audit-log: %w", err)
+	}
+	if rotation.MaxBackups == 0 && rotation.MaxAge == 0 {
+		rotation.MaxBackups = filesKept
 	}
 	// Without O_NONBLOCK, opening a pipe would wait for its reader.
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600)

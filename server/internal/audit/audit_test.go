@@ -120,6 +120,18 @@ func TestALineIsBoundedAndListsWritesFirst(t *testing.T) {
 	}
 }
 
+func TestOneBranchCannotHideOrPassForAnother(t *testing.T) {
+	written := []wire.RequestOp{{Put: &wire.PutRequest{Key: []byte("written")}}}
+	txn := &wire.TxnRequest{
+		Success: slices.Repeat([]wire.RequestOp{{Put: &wire.PutRequest{Key: make([]byte, keyBytesMax)}}}, 8),
+		Failure: []wire.RequestOp{{Txn: &wire.TxnRequest{Success: written}}},
+	}
+	got := logged(t, Writes, func(l *Log) { call(l, pb.KV_Txn_FullMethodName, hot{txn}, nil) })
+	if !strings.Contains(got, `"branch":"else.then","key":"written"`) {
+		t.Errorf("the line ends with %s", got[len(got)-200:])
+	}
+}
+
 func TestAnErrorsTextIsLoggedOnlyIfItIsConstant(t *testing.T) {
 	got := logged(t, Admin, func(l *Log) {
 		call(l, pb.Auth_UserAdd_FullMethodName, nil, errors.New("cannot parse hunter2"))
@@ -144,7 +156,6 @@ func TestLostLinesAreCountedAndMarked(t *testing.T) {
 			continue
 		}
 		d.room = -1
-		put(l, "last")
 		if err := l.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -158,7 +169,7 @@ func TestLostLinesAreCountedAndMarked(t *testing.T) {
 			}
 			marked += line.Lost
 		}
-		if marked == 0 || marked != l.Lost() || written+marked != calls+1 {
+		if marked == 0 || marked != l.Lost() || written+marked != calls {
 			t.Errorf("a %s disk: %d lines written, %d marked and %d counted as lost", name, written, marked, l.Lost())
 		}
 	}

@@ -22,6 +22,7 @@ const (
 	keysMax      = 256
 	keyBytesMax  = 4 << 10
 	keysBytesMax = 16 << 10 // of all keys and range ends together
+	nestingMax   = 8        // of the transactions that a branch names
 	leasesMax    = 64
 	nameBytesMax = 1 << 10
 )
@@ -40,6 +41,7 @@ type Call struct {
 	keyBytes  []byte // backs the keys
 	details   []detail
 	truncated bool
+	halved    bool // only half of the limits of keys may be used now
 	revision  int64
 	branch    string // that a transaction took
 	trace     [16]byte
@@ -124,16 +126,20 @@ func (c *Call) note(name, value string) {
 }
 
 func (c *Call) addKey(op, branch string, name, end []byte) {
-	if len(c.keys) == keysMax || len(c.keyBytes) == keysBytesMax {
+	count, size := keysMax, keysBytesMax
+	if c.halved {
+		count, size = count/2, size/2
+	}
+	if len(c.keys) >= count || len(c.keyBytes) >= size {
 		c.truncated = true
 		return
 	}
-	c.keys = append(c.keys, key{op, branch, c.keep(name), c.keep(end)})
+	c.keys = append(c.keys, key{op, branch, c.keep(name, size), c.keep(end, size)})
 }
 
-// keep copies as much of b as fits, because a request's buffer is reused before the call ends.
-func (c *Call) keep(b []byte) []byte {
-	start, n := len(c.keyBytes), min(len(b), keyBytesMax, keysBytesMax-len(c.keyBytes))
+// keep copies as much of b as fits into size bytes of keys, because a request's buffer is reused before the call ends.
+func (c *Call) keep(b []byte, size int) []byte {
+	start, n := len(c.keyBytes), min(len(b), keyBytesMax, size-len(c.keyBytes))
 	c.truncated = c.truncated || n < len(b)
 	c.keyBytes = append(c.keyBytes, b[:n]...)
 	return c.keyBytes[start:]

@@ -3,6 +3,7 @@ package audit
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -58,12 +59,14 @@ func (c *Call) Received(message any) {
 	}
 }
 
-// eachOp visits the operations of a transaction. Those of a nested one belong to its outermost branch.
+// eachOp visits the operations of a transaction. The branch of a nested one is a path, such as then.else.
 func eachOp(r *wire.TxnRequest, outer string, visit func(op *wire.RequestOp, branch string)) {
 	for i, ops := range [...][]wire.RequestOp{r.Success, r.Failure} {
-		branch := outer
-		if branch == "" {
-			branch = [...]string{"then", "else"}[i]
+		branch := [...]string{"then", "else"}[i]
+		if strings.Count(outer, ".") >= nestingMax {
+			branch = outer
+		} else if outer != "" {
+			branch = outer + "." + branch
 		}
 		for j := range ops {
 			visit(&ops[j], branch)
@@ -73,6 +76,9 @@ func eachOp(r *wire.TxnRequest, outer string, visit func(op *wire.RequestOp, bra
 
 func (c *Call) addWrites(r *wire.TxnRequest, outer string) {
 	eachOp(r, outer, func(op *wire.RequestOp, branch string) {
+		if outer == "" { // a branch that is not taken must not crowd out the other
+			c.halved = branch == "then" && len(r.Failure) > 0
+		}
 		switch {
 		case op.Put != nil:
 			c.addKey("put", branch, op.Put.Key, nil)

@@ -89,7 +89,11 @@ func (w *Writer) Close() error {
 	w.wake.Signal()
 	w.mu.Unlock()
 	if err == nil {
-		<-w.ended
+		select {
+		case <-w.ended:
+		case <-time.After(FlushMax): // the line about lost ones is blocked
+			return ErrBlocked
+		}
 	}
 	return err
 }
@@ -112,6 +116,11 @@ func (w *Writer) run() {
 			w.wake.Wait()
 		}
 		if len(w.pending) == 0 {
+			if lost := w.lost; lost > 0 {
+				w.mu.Unlock()
+				w.send(w.dropped(lost))
+				w.mu.Lock()
+			}
 			return
 		}
 		batch, lost := w.pending, w.lost

@@ -62,8 +62,9 @@ func (r Roles) HTTP(next http.Handler) http.Handler {
 		return next
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
-		// /debug/vars is open to anyone, and so to the monitor.
-		a := &access{roles: r.forRoute(request), hidesKeys: r.Monitor != "" && request.URL.Path == "/debug/vars"}
+		// The command line is open to anyone, and so to the monitor.
+		commandLine := request.URL.Path == "/debug/vars" || request.URL.Path == "/debug/pprof/cmdline"
+		a := &access{roles: r.forRoute(request), hidesKeys: r.Monitor != "" && commandLine}
 		ctx := context.WithValue(hide.With(request.Context(), &a.hidesKeys), accessKey{}, a)
 		next.ServeHTTP(w, request.WithContext(ctx))
 	})
