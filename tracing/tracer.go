@@ -69,7 +69,8 @@ type Tracer struct {
 	closed atomic.Bool
 	home   atomic.Pointer[Home] // set by Settle, read by the worker and by Answer
 
-	counters counters
+	counters  counters
+	breakdown *breakdown
 
 	// Settings that change while it runs.
 	slow, queued atomic.Int64  // nanoseconds
@@ -106,6 +107,7 @@ func NewTracer(cfg Config) *Tracer {
 		records:   records{log: cfg.Logger, lines: newPace(recordLinesPerSecond, now)},
 		spared:    make(map[uint64]int64),
 	}
+	t.breakdown = newBreakdown(cfg.Metrics, &t.home)
 	t.SetSlow(cfg.Slow)
 	t.SetQueued(cfg.Queued)
 	t.SetSamples(cfg.Samples)
@@ -246,6 +248,7 @@ func (t *Tracer) Finish(trip *Trip) {
 	if t == nil {
 		return
 	}
+	t.breakdown.offer(trip)
 	why := t.why(trip)
 	if why == keepNot {
 		return

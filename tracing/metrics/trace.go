@@ -17,6 +17,7 @@ type TraceMetrics struct {
 	QueueSpans     prometheus.Gauge   // sluice_trace_queue_spans
 
 	member *Metrics // holds the histograms that receive exemplars
+	parts  *partSeconds
 }
 
 func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
@@ -28,6 +29,7 @@ func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
 	}
 	return &TraceMetrics{
 		member: member,
+		parts:  newPartSeconds(b),
 		Kept: preset(b.counterVec("sluice_trace_kept_total", "Requests traced, by reason.", "reason"),
 			"sampled", "slow", "failed", "queued", "noticed", "asked"),
 		Dropped: preset(b.counterVec("sluice_trace_dropped_total", "Traces dropped in whole or part.", "reason"),
