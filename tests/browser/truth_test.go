@@ -49,6 +49,7 @@ func TestStatusTellsTheTruth(t *testing.T) {
 	} else {
 		l.staysQuiet(t, time.Second)
 	}
+	t.Run("dashboard", l.checkDashboard)
 	for _, f := range faults() {
 		if f.slow && !*allFaults {
 			continue

@@ -1,0 +1,59 @@
+package browser
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// mayBeEmpty are the queries, by panel and letter, that filter out what a healthy and lightly loaded cluster reports.
+var mayBeEmpty = []string{
+	"Time to quota A", "Members by role and state B", "Members by role and state C", "Memory limit A",
+	"Time closed A", "Average queue A", "Held A",
+}
+
+// checkDashboard sends every panel's queries to Prometheus. Each must be valid, and return data unless it may be empty.
+func (l *lab) checkDashboard(t *testing.T) {
+	text, err := os.ReadFile(filepath.Join(process.Root(), "deploy/grafana/dashboards/sluice-stages.json"))
+	testkit.Check(t, err)
+	var dashboard struct {
+		Panels []struct {
+			Title   string
+			Targets []struct{ Expr, RefID string }
+		}
+	}
+	testkit.Check(t, json.Unmarshal(text, &dashboard))
+	variables := strings.NewReplacer(
+		"$job", "etcd", "$instance", ".*", "$mailbox", ".*", "$top", "5", "$__rate_interval", "1m", "$__range", "5m")
+	testkit.Wait{Limit: patience, Pause: time.Second, Attempt: patience}.Until(t, func(ctx context.Context) (wrong error) {
+		for _, p := range dashboard.Panels {
+			for _, target := range p.Targets {
+				var data struct {
+					ResultType string
+					Result     []json.RawMessage
+				}
+				name := p.Title + " " + target.RefID
+				if err := l.alerts.get(ctx, "query?query="+url.QueryEscape(variables.Replace(target.Expr)), &data); err != nil {
+					return err
+				}
+				if data.ResultType != "vector" {
+					wrong = errors.Join(wrong, fmt.Errorf("%s is rejected", name))
+				} else if len(data.Result) == 0 && !slices.Contains(mayBeEmpty, name) {
+					wrong = errors.Join(wrong, fmt.Errorf("%s has no data", name))
+				}
+			}
+		}
+		return wrong
+	})
+}
