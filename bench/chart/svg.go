@@ -126,10 +126,13 @@ func (c *canvas) legend(names []string) {
 	if len(names) < 2 {
 		return
 	}
-	x := marginLeft
+	x, y := marginLeft, 20.0
 	for i, name := range names {
-		c.box(fmt.Sprintf("mark s%d", i%seriesMax), x, 24, 10, 10, 1, name)
-		c.text(x+14, 33, "dim", "start", name)
+		if x+14+6.6*float64(len(name)) > width {
+			x, y = marginLeft, y+12
+		}
+		c.box(fmt.Sprintf("mark s%d", i%seriesMax), x, y, 10, 10, 1, name)
+		c.text(x+14, y+9, "dim", "start", name)
 		x += 26 + 6.6*float64(len(name))
 	}
 }

@@ -42,7 +42,7 @@ func TestFleetRunsEveryPhase(t *testing.T) {
 	}
 	data, err = os.ReadFile(page)
 	must(t, err)
-	wantAll(t, string(data), "watch delay, p99", "anonymous memory")
+	wantAll(t, string(data), "watch delay, p99", "anonymous memory", "Write p99: must be under 1 s")
 }
 
 func TestFleetCompactsARunningClusterOnlyOnRequest(t *testing.T) {

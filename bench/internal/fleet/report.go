@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math"
 	"strings"
+	"time"
 
 	"sluice/bench/chart"
+	htmlpage "sluice/bench/internal/page"
 	"sluice/bench/internal/term"
 )
 
@@ -126,16 +128,21 @@ func (r *Result) Print(w *term.Writer) {
 	w.Linef("\n%s", strings.Join(r.summary(), "\n"))
 }
 
-// Draw adds the main trial's charts over time, and its tables, to a report. label starts each title.
-func (r *Result) Draw(report *chart.Report, label string) {
-	t := r.Main()
-	for _, line := range r.summary() {
-		report.Notes = append(report.Notes, label+line)
+// Draw adds the verdict to a report, and the main trial's phases, charts over time and tables. label starts each title.
+func (r *Result) Draw(report *htmlpage.Page, label string) {
+	t, level, lines := r.Main(), htmlpage.OK, r.summary()
+	if t.Failure() != "" {
+		level = htmlpage.Bad
 	}
-	for _, table := range t.Tables() {
-		table.Head[0] = label + table.Head[0]
-		report.Tables = append(report.Tables, chart.Table{Head: table.Head, Rows: table.Rows})
+	report.Verdict(level, label+lines[len(lines)-1], lines[:len(lines)-1])
+	report.Section(label+"Phases at "+term.Count(t.Nodes, "node"), "The red line is the pass mark.")
+	report.Bars(t.against("Write p99", writeMark, func(p PhaseResult) float64 { return p.WriteP99 }))
+	report.Bars(t.against("Watch delay p99", watchMark, func(p PhaseResult) float64 { return p.WatchP99 }))
+	report.Bars(t.against("Slowest list page", listPageMark, func(p PhaseResult) float64 { return p.PageMax }))
+	for i, table := range t.Tables() {
+		report.Table([]string{"What the clients saw", "What the processes used", "Device use"}[min(i, 2)], table)
 	}
+	var panels []chart.Panel
 	var timeline chart.Timeline
 	for _, p := range t.Phases {
 		timeline.Spans = append(timeline.Spans, chart.Span{Name: p.Name, From: p.Began, To: p.Began + p.Seconds})
@@ -152,7 +159,7 @@ func (r *Result) Draw(report *chart.Report, label string) {
 	}
 	add := func(title, unit string, mark float64, all ...chart.Series) {
 		timeline.Title, timeline.Unit, timeline.Limit, timeline.Series = label+title, unit, mark, all
-		report.Panels = append(report.Panels, timeline)
+		panels = append(panels, timeline)
 	}
 	add("write latency, p99", "ms", writeMark.Seconds()*1000,
 		series("write p99", func(s Sample) float64 { return gapAtZero(s.WriteP99) }))
@@ -164,6 +171,24 @@ func (r *Result) Draw(report *chart.Report, label string) {
 	add("CPU", "cores", 0, series("members", func(s Sample) float64 { return s.Cores }),
 		series("load generator", func(s Sample) float64 { return s.GeneratorCores }))
 	add("anonymous memory", "MiB", 0, series("members", func(s Sample) float64 { return gapAtZero(s.Anonymous) }))
+	report.Section(label + "Over time")
+	report.Drawing(label+"Over time", panels...)
+}
+
+// against draws a latency of each phase under load, in milliseconds, against its pass mark.
+func (t *Trial) against(name string, mark time.Duration, of func(PhaseResult) float64) htmlpage.Bars {
+	b := htmlpage.Bars{Title: fmt.Sprintf("%s: must be under %g s", name, mark.Seconds()), Mark: float64(mark.Microseconds())}
+	for _, p := range t.Phases {
+		micros, level := 1000*of(p), htmlpage.OK
+		text := htmlpage.Duration(micros)
+		if micros >= b.Mark {
+			level, text = htmlpage.Bad, "FAIL "+text
+		}
+		if underLoad(p.Name) {
+			b.Rows = append(b.Rows, htmlpage.Solid(p.Name, text, micros, level))
+		}
+	}
+	return b
 }
 
 func gapAtZero(v float64) float64 {

@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"sluice/bench/chart"
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/measure"
+	"sluice/bench/internal/page"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/term"
 )
@@ -31,7 +31,7 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		". It needs root")
 	f.DurationVar(&o.History, "history", 0, "age the store with two compactions of this much load, and give the "+
 		"compaction phase as much (default 5m with --volume)")
-	page := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
+	file := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	if err := c.parse(f, args); err != nil {
 		return err
 	}
@@ -59,7 +59,8 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 			o.History = fleet.Period
 		}
 	}
-	report := chart.Report{Title: "Sluice and etcd as the store of a Kubernetes cluster", Notes: []string{load}}
+	report := page.Page{Title: "Sluice and etcd as the store of a Kubernetes cluster"}
+	report.Section("What was run", load, "Machine: "+measure.Hardware())
 	err = c.each(ctx, load, func(server probe.Server) (run, error) {
 		o := o
 		if server.Name == "etcd" && *etcdStart > 0 {
@@ -79,9 +80,9 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 	if len(c.results.Runs) == 0 {
 		return err
 	}
-	table := ratios(c.results.Runs)
-	report.Tables = append([]chart.Table{{Head: table.Head, Rows: table.Rows}}, report.Tables...)
-	return errors.Join(err, report.Store(*page))
+	report.Section("Comparison")
+	report.Table("Ratios", ratios(c.results.Runs))
+	return errors.Join(err, report.Store(*file))
 }
 
 func (c *comparison) runFleet(

@@ -30,6 +30,10 @@ type Result struct {
 	Ops     int
 	Elapsed time.Duration
 	Latency *stats.Histogram
+	// Mean is the mean time until a response.
+	Mean time.Duration
+	// Fifths are the responses per second in each fifth of the operations.
+	Fifths []float64
 	// Writes is set if Elapsed and Latency last until the events are delivered. It ends with the writers' responses.
 	Writes *Result
 }
@@ -48,8 +52,10 @@ type Job struct {
 	background sync.WaitGroup
 	dialed     []*clientv3.Client // the workload's own connections
 
-	mu                sync.Mutex // guards the histograms, which all clients or watchers write
+	mu                sync.Mutex // guards below, which all clients or watchers write
 	responses, events stats.Histogram
+	waited            time.Duration // the sum of responses
+	fifths            []time.Time   // when each fifth of the responses was complete
 }
 
 // Prepare does everything that should not be measured: it opens the connections, writes the keys to be read, and
@@ -103,11 +109,17 @@ func (j *Job) Run(seed uint64) (Result, error) {
 	}
 	clients.Wait()
 	result := Result{Ops: j.spec.Ops, Elapsed: time.Since(began), Latency: &j.responses}
+	result.Mean = j.waited / time.Duration(max(1, j.responses.Count()))
+	from := began
+	for _, to := range j.fifths {
+		result.Fifths, from = append(result.Fifths, float64(j.spec.Ops/5)/max(to.Sub(from), 1).Seconds()), to
+	}
 	if j.delivered != nil {
 		if err := j.delivered(j.running); err != nil {
 			j.stop(err)
 		}
-		result = Result{Ops: j.spec.Ops, Elapsed: time.Since(began), Latency: &j.events, Writes: new(result)}
+		writes := result
+		result.Elapsed, result.Latency, result.Fifths, result.Writes = time.Since(began), &j.events, nil, &writes
 	}
 	return result, context.Cause(j.running)
 }
@@ -143,6 +155,12 @@ func (j *Job) record(h *stats.Histogram, latency time.Duration) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	h.Record(latency.Nanoseconds())
+	if h == &j.responses {
+		j.waited += latency
+		if fifth := j.spec.Ops / 5; fifth > 0 && h.Count()%fifth == 0 {
+			j.fifths = append(j.fifths, time.Now())
+		}
+	}
 }
 
 // Close ends the job's watches, lease renewals and connections.

@@ -2,9 +2,11 @@ package measure
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
+	"sluice/bench/internal/page"
 	"sluice/bench/internal/term"
 	"sluice/server/tune"
 )
@@ -53,30 +55,58 @@ func (o *options) tuneCommand(line string) []string {
 	return append([]string{o.Sluice()}, term.Words(line)[1:]...)
 }
 
-// printAdvice shows the advice for the first workload, and for others if it names another setting.
-func (t *target) printAdvice(w *term.Writer, runs []Run) {
-	var shown []string
+// adviceOf returns the advice for the first workload, and for others if it names another setting.
+func adviceOf(runs []Run) (all []tune.Advice) {
 	for _, r := range runs {
-		if r.Advice == nil || len(shown) > 0 && (r.Advice.Setting == "" || slices.Contains(shown, r.Advice.Setting)) {
+		if r.Advice == nil || len(all) > 0 && (r.Advice.Setting == "" ||
+			slices.ContainsFunc(all, func(a tune.Advice) bool { return a.Setting == r.Advice.Setting })) {
 			continue
 		}
 		a := *r.Advice
-		shown = append(shown, a.Setting)
+		if len(runs) > 1 {
+			a.Summary = "(" + r.Workload + " workload) " + a.Summary
+		}
+		all = append(all, a)
+	}
+	return all
+}
+
+func (t *target) printAdvice(w *term.Writer, runs []Run) {
+	all := adviceOf(runs)
+	for _, a := range all {
+		command, keep := a.Command, a.Keep
 		runsHere := a.Command != "" && a.Steps == nil // then it needs this program's path
 		if runsHere {
 			a.Command, a.Keep = "", ""
 		}
-		if len(runs) > 1 {
-			a.Summary = "(" + r.Workload + " workload) " + a.Summary
-		}
 		w.Linef("\n%s", strings.TrimSuffix(a.Text(), "\n"))
 		if runsHere {
 			w.Linef("Run:")
-			w.Command(t.tuneCommand(r.Advice.Command)...)
-			w.Linef("%s", r.Advice.Keep)
+			w.Command(t.tuneCommand(command)...)
+			w.Linef("%s", keep)
 		}
 	}
-	if len(shown) == 0 && len(runs[0].Members) > 0 {
+	if len(all) == 0 && len(runs[0].Members) > 0 {
 		w.Linef("\nThere is no tuning advice: %v", t.unadvised)
+	}
+}
+
+func (t *target) drawAdvice(p *page.Page, runs []Run) {
+	all := adviceOf(runs)
+	for _, a := range all {
+		level, commands := page.Plain, []string{a.Command}
+		if a.Setting != "" {
+			level = page.Warn
+		}
+		if a.Steps != nil {
+			commands = nil
+		}
+		for _, s := range a.Steps {
+			commands = append(commands, s.Command+"   # on "+strings.Join(s.Members, ", "))
+		}
+		p.Verdict(level, "Advice: "+a.Summary, append(slices.Clone(a.Evidence), a.Keep), commands...)
+	}
+	if len(all) == 0 && len(runs[0].Members) > 0 {
+		p.Verdict(page.Warn, "There is no tuning advice", []string{fmt.Sprint(t.unadvised)})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sluice/bench/chart"
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
+	"sluice/bench/internal/page"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/process"
@@ -131,11 +132,16 @@ func (o *stageOptions) fleetCommand(ctx context.Context) error {
 	if before != nil {
 		now.printAgainst(w, before)
 	}
-	report := chart.Report{
-		Title: "The store of a Kubernetes cluster",
-		Notes: []string{now.Load, fmt.Sprintf("%s, %d CPUs", now.Began.Format(time.RFC1123), now.CPUs)},
+	report := &page.Page{Title: "The store of a Kubernetes cluster"}
+	o.describeRun(report, now.Began)
+	if before != nil {
+		report.Section("Against "+before.Began.Format(dateLayout), "Before: "+before.Load, "Single runs, so the noise is not known.")
+		earlier := before.Fleet.Figures()
+		for i, is := range now.Fleet.Figures() {
+			report.Bars(beforeAndNow(is.Name, earlier[i].Value, is.Value, chart.Number))
+		}
 	}
-	now.Fleet.Draw(&report, "")
+	now.Fleet.Draw(report, "")
 	return errors.Join(err, w.Err(), report.Store(o.report), saved.Write(o.save, now))
 }
 

@@ -1,13 +1,10 @@
 package measure
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
-	"sluice/bench/chart"
 	"sluice/runtime/settings"
 )
 
@@ -173,33 +170,17 @@ func (r Run) leader() Flow {
 	return Flow{}
 }
 
-// seriesShown is how many mailboxes a drawing tells apart at most; those with the longest waits.
-const seriesShown = 8
-
-// waits are the mean waits of mailboxes, flow by flow.
-func waits(flows []Flow) []chart.Series {
-	sums := map[string]float64{}
-	for _, f := range flows {
-		for _, m := range f.Mailboxes {
-			sums[m.Name] += m.Wait
-		}
+func (f Flow) role() string {
+	if f.Leading {
+		return "leader"
 	}
-	names := slices.SortedFunc(maps.Keys(sums), func(a, b string) int {
-		return cmp.Or(cmp.Compare(sums[b], sums[a]), cmp.Compare(a, b))
-	})
-	return series(names[:min(len(names), seriesShown)], flows, Flow.wait)
+	return "follower"
 }
 
-// services are the mean service times of the stages, flow by flow.
-func services(flows []Flow) []chart.Series { return series(stageNames(), flows, Flow.service) }
-
-func series(names []string, flows []Flow, of func(Flow, string) float64) (all []chart.Series) {
-	for _, name := range names {
-		s := chart.Series{Name: name}
-		for _, f := range flows {
-			s.Y = append(s.Y, of(f, name))
-		}
-		all = append(all, s)
+// server returns the version of the member that was scraped.
+func (r readings) server() string {
+	if builds := labelValues(r, "sluice_build_info{build=%q"); len(builds) > 0 {
+		return builds[0]
 	}
-	return all
+	return "etcd " + strings.Join(labelValues(r, "etcd_server_version{server_version=%q}"), "")
 }

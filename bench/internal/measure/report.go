@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"sluice/bench/chart"
 	"sluice/bench/internal/term"
 )
 
@@ -59,13 +58,3 @@ func flowTables(f Flow) []term.Table {
 	}
 	return []term.Table{stages, boxes, gates}
 }
-
-func memberTitle(f Flow) string {
-	role := "follower"
-	if f.Leading {
-		role = "leader"
-	}
-	return fmt.Sprintf("%s, %s: fsync %s us", f.Member, role, number0(f.Fsync))
-}
-
-func pageTable(t term.Table) chart.Table { return chart.Table{Head: t.Head, Rows: t.Rows} }

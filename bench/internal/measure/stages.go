@@ -60,6 +60,8 @@ type StageResults struct {
 	Flags  []string `json:",omitempty"`
 	Run    Run      // of the first workload
 	More   []Run    `json:",omitempty"` // of the other workloads
+
+	Names map[string]string `json:"-"` // of the members, by hexadecimal ID
 }
 
 func (r *StageResults) runs() []Run { return append([]Run{r.Run}, r.More...) }
@@ -122,12 +124,15 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 		return err
 	}
 	now.Run, now.More = runs[0], runs[1:]
+	if o.report != "" {
+		now.Names = t.memberNames(ctx)
+	}
 	now.print(w, t.unmetered)
 	if before != nil {
 		now.printAgainst(w, before)
 	}
 	t.printAdvice(w, runs)
-	return errors.Join(w.Err(), now.drawing().Store(o.report), saved.Write(o.save, now))
+	return errors.Join(w.Err(), now.page(t, before).Store(o.report), saved.Write(o.save, now))
 }
 
 func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err error) {
@@ -165,7 +170,7 @@ func (r *StageResults) print(w *term.Writer, unmetered error) {
 		w.Linef("\nStages during the %s workload. To see those of another, choose it with --workload.", r.Run.Workload)
 	}
 	for _, f := range r.Run.Members {
-		w.Linef("\n%s", memberTitle(f))
+		w.Linef("\n%s, %s: fsync %s us", f.Member, f.role(), number0(f.Fsync))
 		for _, table := range flowTables(f) {
 			w.Linef("")
 			w.Table(table)
@@ -176,19 +181,23 @@ func (r *StageResults) print(w *term.Writer, unmetered error) {
 	}
 }
 
-// printAgainst compares each run with the earlier one of the same workload. Single runs are always compared.
-func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
-	w.Linef("\nAgainst %s, %s", before.Began.Format("2006-01-02 15:04"), before.Load)
+// counterpart returns the earlier run of the same workload. Single runs are always compared.
+func (r *StageResults) counterpart(before *StageResults, is Run) (was Run, ok bool) {
 	earlier := before.runs()
 	earlier[0].Workload, _, _ = strings.Cut(before.Load, ",") // older files name it only there
+	i := slices.IndexFunc(earlier, func(was Run) bool { return was.Workload == is.Workload })
+	return earlier[max(i, 0)], i >= 0 || len(r.More)+len(before.More) == 0
+}
+
+func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
+	w.Linef("\nAgainst %s, %s", before.Began.Format("2006-01-02 15:04"), before.Load)
 	for _, is := range r.runs() {
-		i := slices.IndexFunc(earlier, func(was Run) bool { return was.Workload == is.Workload })
-		if i < 0 && len(r.More)+len(before.More) > 0 {
+		if was, ok := r.counterpart(before, is); ok {
+			w.Linef("")
+			w.Table(runsAgainst(was, is))
+		} else {
 			w.Linef("\nThe earlier results have no %s workload.", is.Workload)
-			continue
 		}
-		w.Linef("")
-		w.Table(runsAgainst(earlier[max(i, 0)], is))
 	}
 }
 
@@ -212,31 +221,4 @@ func runsAgainst(was, is Run) term.Table {
 		row(m.Name+" wait us", a.wait(m.Name), m.Wait)
 	}
 	return t
-}
-
-func (r *StageResults) drawing() chart.Report {
-	report := chart.Report{
-		Title:  "Sluice: time by stage",
-		Notes:  []string{r.Load, fmt.Sprintf("%s, %d CPUs", r.Began.Format(time.RFC1123), r.CPUs)},
-		Tables: []chart.Table{pageTable(runTable(r.runs()))},
-	}
-	flows := r.Run.Members
-	var members []string
-	for _, f := range flows {
-		members = append(members, f.Member)
-		for _, t := range flowTables(f) {
-			report.Tables = append(report.Tables, pageTable(t))
-		}
-	}
-	if len(flows) > 0 {
-		report.Panels = flowPanels("member", members, flows)
-	}
-	return report
-}
-
-func flowPanels(xTitle string, x []string, flows []Flow) []chart.Panel {
-	return []chart.Panel{
-		chart.Stacks{Title: "Mean wait in mailboxes", Unit: "us", XTitle: xTitle, X: x, Series: waits(flows)},
-		chart.Stacks{Title: "Mean service of a batch", Unit: "us", XTitle: xTitle, X: x, Series: services(flows)},
-	}
 }

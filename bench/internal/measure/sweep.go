@@ -155,7 +155,7 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		w.Linef("%s", line)
 	}
 	v.print(w)
-	return errors.Join(closeErr, w.Err(), now.drawing().Store(o.report), now.failed())
+	return errors.Join(closeErr, w.Err(), o.page(v, before).Store(o.report), now.failed())
 }
 
 // addBaseline adds the unchanged configuration if no point has it.

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"time"
+	"strings"
 
 	"sluice/bench/chart"
+	"sluice/bench/internal/page"
 	"sluice/bench/internal/term"
 )
 
@@ -56,50 +57,16 @@ func (r *SweepResults) measures() []measure {
 	return sweepMeasures()
 }
 
-// waits returns the mailboxes that the report shows. The fleet workload does not read them.
-func (r *SweepResults) waits() []string {
-	if r.ofFleet() {
-		return nil
-	}
-	return waitsShown()
-}
-
-// waitsShown are the mailboxes that a sweep's report shows, in the order of a write.
-func waitsShown() []string {
-	return []string{"propose", "replicate-intake", "persist", "apply", "watch", "backend"}
-}
-
-// table is the report page's table: each point's medians, and the waits on the leader.
-func (r *SweepResults) table() (t chart.Table) {
-	for _, a := range r.Axes {
-		t.Head = append(t.Head, a.Flag)
-	}
-	for _, m := range r.measures() {
-		t.Head = append(t.Head, m.name+" "+m.unit)
-	}
-	for _, box := range r.waits() {
-		t.Head = append(t.Head, box+" wait us")
-	}
-	for _, p := range r.Points {
-		row := slices.Clone(p.Values)
-		for _, m := range r.measures() {
-			mid, _, _ := p.median(m.of)
-			row = append(row, chart.Number(mid))
+// earlier returns the point of another sweep that has the same settings.
+func (r *SweepResults) earlier(before *SweepResults, p Point) *Point {
+	if before != nil {
+		for _, was := range before.all() {
+			if before.name(*was) == r.name(p) {
+				return was
+			}
 		}
-		for _, box := range r.waits() {
-			mid, _, _ := p.median(func(r Run) float64 { return r.leader().wait(box) })
-			row = append(row, chart.Number(mid))
-		}
-		t.Rows = append(t.Rows, row)
 	}
-	return t
-}
-
-func (r *SweepResults) rounds() (n int) {
-	for _, p := range r.Points {
-		n = max(n, len(p.Runs))
-	}
-	return n
+	return nil
 }
 
 // printAgainst shows how the points that both sweeps have moved.
@@ -107,12 +74,12 @@ func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
 	w.Linef("\nAgainst %s, %s\n", before.Began.Format("2006-01-02 15:04"), before.Load)
 	t := term.Table{Head: []string{"point", "measure", "before", "now", "change"}, Keys: 2}
 	for _, p := range r.Points {
-		i := slices.IndexFunc(before.Points, func(o Point) bool { return before.name(o) == r.name(p) })
-		if i < 0 {
+		earlier := r.earlier(before, p)
+		if earlier == nil {
 			continue
 		}
 		for _, m := range r.measures() {
-			was, _, _ := before.Points[i].median(m.of)
+			was, _, _ := earlier.median(m.of)
 			is, _, _ := p.median(m.of)
 			t.Rows = append(t.Rows, []string{
 				r.name(p), m.name + " " + m.unit, chart.Number(was), chart.Number(is), term.Change(was, is),
@@ -126,22 +93,56 @@ func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
 	w.Table(t)
 }
 
-// drawing shows one axis as lines, two as maps.
-func (r *SweepResults) drawing() chart.Report {
-	report := chart.Report{
-		Title: "Sluice: sweep of " + r.Axes[0].Flag,
-		Notes: []string{
-			r.Load, fmt.Sprintf("%s, %d CPUs, medians of %d runs", r.Began.Format(time.RFC1123), r.CPUs, r.rounds()),
-		},
+// page builds a sweep's report. before may be nil.
+func (o *sweepOptions) page(v verdict, before *SweepResults) *page.Page {
+	r, end, level := v.results, v.conclude(), page.Plain
+	p := &page.Page{Title: "Sluice: sweep of " + r.Axes[0].Flag}
+	if end.gain {
+		level = page.OK
 	}
+	p.Verdict(level, "Result: "+cmp.Or(end.result, "none"), append(end.notes, r.fleetWarnings()...),
+		term.Quote(end.command...))
+	if err := r.failed(); err != nil {
+		p.Verdict(page.Bad, "Some values could not be measured", strings.Split(err.Error(), "\n"))
+	}
+	var against page.Fact
+	if before != nil {
+		against = page.Fact{Name: "Before", Value: before.Began.Format(dateLayout) + ": " + before.Load}
+	}
+	o.describeRun(p, r.Began, page.Fact{Name: "Runs per value", Value: fmt.Sprint(o.rounds)}, against)
+	p.Section("Results", "Bars are medians, and whiskers span all runs. Steps are those of the run with the median throughput.")
+	var labels []string
+	var runs []Run
+	charts := make([]page.Bars, len(r.measures()))
+	add := func(label string, point *Point, level page.Level) {
+		labels, runs = append(labels, label), append(runs, point.typical())
+		for i, m := range r.measures() {
+			mid, low, high := point.median(m.of)
+			bar := page.Solid(label, chart.Number(mid), mid, level)
+			bar.Low, bar.High = low, high
+			charts[i].Title, charts[i].Rows = m.name+", "+m.unit, append(charts[i].Rows, bar)
+		}
+	}
+	for _, point := range r.all() {
+		label := strings.Join(point.Values, ", ")
+		if was := r.earlier(before, *point); was != nil {
+			add(label+" before", was, "c-outside")
+		}
+		add(label+" "+v.mark(point), point, page.Plain)
+	}
+	charts[0].Full = true
+	for _, c := range charts {
+		p.Bars(c)
+	}
+	drawBreakdowns(p, labels, runs)
+	p.Table("Medians", v.table())
 	if len(r.Axes) == 1 {
-		report.Panels = r.lines()
+		p.Panels = r.lines()
 	} else {
-		report.Title += " and " + r.Axes[1].Flag
-		report.Panels = r.maps()
+		p.Title += " and " + r.Axes[1].Flag
+		p.Drawing(p.Title, r.maps()...)
 	}
-	report.Tables = []chart.Table{r.table()}
-	return report
+	return p
 }
 
 func (r *SweepResults) lines() (panels []chart.Panel) {
@@ -159,43 +160,37 @@ func (r *SweepResults) lines() (panels []chart.Panel) {
 	if r.ofFleet() {
 		return panels
 	}
-	var flows []Flow
+	var runs []Run
 	for _, p := range r.Points {
-		flows = append(flows, p.typical())
+		runs = append(runs, p.typical())
 	}
-	return append(panels, flowPanels(x.Flag, x.Values, flows)...)
+	return append(panels, breakdownPanel(x.Flag, x.Values, runs))
 }
 
-// typical is the leader's flow in the run with the middle throughput.
-func (p Point) typical() Flow {
+// typical returns the run with the middle throughput.
+func (p Point) typical() Run {
 	if len(p.Runs) == 0 {
-		return Flow{}
+		return Run{}
 	}
 	sorted := slices.SortedFunc(slices.Values(p.Runs), func(a, b Run) int { return cmp.Compare(a.Rate, b.Rate) })
-	return sorted[len(sorted)/2].leader()
+	return sorted[len(sorted)/2]
 }
 
 func (r *SweepResults) maps() (panels []chart.Panel) {
 	down, across := r.Axes[0], r.Axes[1]
-	add := func(title, unit string, of func(Run) float64) {
+	for _, m := range r.measures() {
 		h := chart.Heat{
-			Title: title, Unit: unit, XTitle: across.Flag, YTitle: down.Flag, X: across.Values, Y: down.Values,
+			Title: m.name, Unit: m.unit, XTitle: across.Flag, YTitle: down.Flag, X: across.Values, Y: down.Values,
 		}
 		for i := range down.Values {
 			var row []float64
 			for j := range across.Values {
-				mid, _, _ := r.Points[i*len(across.Values)+j].median(of)
+				mid, _, _ := r.Points[i*len(across.Values)+j].median(m.of)
 				row = append(row, mid)
 			}
 			h.Values = append(h.Values, row)
 		}
 		panels = append(panels, h)
-	}
-	for _, m := range r.measures() {
-		add(m.name, m.unit, m.of)
-	}
-	for _, box := range r.waits() {
-		add("mean wait in "+box, "us", func(r Run) float64 { return r.leader().wait(box) })
 	}
 	return panels
 }

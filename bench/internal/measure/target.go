@@ -1,6 +1,7 @@
 package measure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,13 @@ type Run struct {
 	Resident       float64 // MiB
 	Members        []Flow  // where the time went; empty for etcd
 
+	P10, P90, Max float64   `json:",omitempty"` // microseconds
+	Fifths        []float64 `json:",omitempty"` // the throughput of each fifth of the operations
+	Mean          float64   `json:",omitempty"` // microseconds until a response
+	Parts         []Part    `json:",omitempty"` // of Mean, to which they add up
+	Others        float64   `json:",omitempty"` // requests in Parts that were not the run's, if over a twentieth
+	Server        string    `json:",omitempty"` // the first member's version
+
 	Writes *Speed        `json:",omitempty"` // in the watch workload, where the figures above are of the events
 	Advice *tune.Advice  `json:",omitempty"`
 	Fleet  *fleet.Result `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
@@ -35,9 +43,12 @@ type Run struct {
 // Speed is a throughput in operations per second, and latencies in microseconds.
 type Speed struct{ Rate, P50, P99, P999 float64 }
 
+func micros(r *load.Result, quantile float64) float64 {
+	return float64(r.Latency.Quantile(quantile)) / 1000
+}
+
 func speedOf(r *load.Result) Speed {
-	micros := func(q float64) float64 { return float64(r.Latency.Quantile(q)) / 1000 }
-	return Speed{float64(r.Ops) / r.Elapsed.Seconds(), micros(0.5), micros(0.99), micros(0.999)}
+	return Speed{float64(r.Ops) / r.Elapsed.Seconds(), micros(r, 0.5), micros(r, 0.99), micros(r, 0.999)}
 }
 
 // target is the cluster under load. The caller must call close.
@@ -166,6 +177,8 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	}
 	n, s := float64(result.Ops), speedOf(&result)
 	r := Run{Workload: w.Name, Rate: s.Rate, P50: s.P50, P99: s.P99, P999: s.P999, Advice: advice()}
+	r.P10, r.P90, r.Max = micros(&result, 0.1), micros(&result, 0.9), micros(&result, 1)
+	r.Mean, r.Fifths = float64(result.Mean)/1000, result.Fifths
 	if result.Writes != nil {
 		r.Writes = new(speedOf(result.Writes))
 	}
@@ -179,8 +192,12 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	} else if err != nil {
 		return r, err
 	}
+	gained := readings{}
 	for i, now := range after {
 		diff := now.since(before[i])
+		for name, v := range diff {
+			gained[name] += v
+		}
 		r.CPU += 1e6 * diff[cpuSeconds] / n
 		r.Fsyncs += diff[walFsyncs+"_count"] / n
 		r.Allocs += diff["go_memstats_mallocs_total"] / n
@@ -189,7 +206,25 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 			r.Members = append(r.Members, f)
 		}
 	}
+	r.Parts, r.Server = breakdown(r.Mean, gained), after[0].server()
+	if others := gained.requests() - n; others > n/20 {
+		r.Others = others
+	}
 	return r, nil
+}
+
+// memberNames returns the members' names by hexadecimal ID, or none if the cluster does not list them.
+func (t *target) memberNames(ctx context.Context) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, t.remote.CommandTimeout)
+	defer cancel()
+	names := map[string]string{}
+	if list, err := t.session.Cluster.MemberList(ctx); err == nil {
+		for _, m := range list.Members {
+			id := fmt.Sprintf("%x", m.ID)
+			names[id] = cmp.Or(m.Name, id)
+		}
+	}
+	return names
 }
 
 // read scrapes every member's metrics.

@@ -94,12 +94,31 @@ func (v verdict) difference(i int) string {
 	return "(" + text + ")"
 }
 
-// print ends a sweep's output with the command to run, or with "no difference beyond noise". One round or one point
-// gives no result.
+// conclusion is what a sweep has shown. One round or one point gives no result.
+type conclusion struct {
+	notes   []string
+	result  string
+	command []string
+	gain    bool // a value beats the baseline
+}
+
+// print ends a sweep's output with the command to run, or with "no difference beyond noise".
 func (v verdict) print(w *term.Writer) {
+	end := v.conclude()
+	w.Linef("\n%s", strings.Join(end.notes, "\n"))
+	if end.result != "" {
+		w.Linef("Result: %s", end.result)
+	}
+	if end.command != nil {
+		w.Command(end.command...)
+	}
+}
+
+func (v verdict) conclude() (end conclusion) {
+	note := func(format string, args ...any) { end.notes = append(end.notes, fmt.Sprintf(format, args...)) }
 	if v.baseline < 0 {
-		w.Linef("\nThe unchanged configuration failed, so there is nothing to compare with.")
-		return
+		note("The unchanged configuration failed, so there is nothing to compare with.")
+		return end
 	}
 	c, base := v.contrast, v.measured[v.baseline]
 	best, worst := slices.Index(c.means, slices.Max(c.means)), slices.Index(c.means, slices.Min(c.means))
@@ -109,32 +128,34 @@ func (v verdict) print(w *term.Writer) {
 	}
 	switch {
 	case len(v.measured) == 1:
-		w.Linef("\nOnly %s was measured. Give --vary more values.", baseName)
-		return
+		note("Only %s was measured. Give --vary more values.", baseName)
+		return end
 	case math.IsInf(c.margin, 1):
-		w.Linef("\nOne round cannot tell an effect from noise. Use --rounds 3 or more.")
-		return
+		note("One round cannot tell an effect from noise. Use --rounds 3 or more.")
+		return end
 	case c.margin > math.Log(2):
-		w.Linef("\nThe runs are too noisy to show a factor of two. Use more --rounds or --ops.")
+		note("The runs are too noisy to show a factor of two. Use more --rounds or --ops.")
 	default:
-		w.Linef("\nChanges in parentheses are within the noise, from %+.0f %% to %+.0f %%. More --rounds narrow it.",
+		note("Changes in parentheses are within the noise, from %+.0f %% to %+.0f %%. More --rounds narrow it.",
 			100*(math.Exp(-c.margin)-1), 100*(math.Exp(c.margin)-1))
 	}
 	if v.results.Score == scoreWrites {
-		w.Linef("The result considers only the writers. What slows them can shorten the latency of events.")
+		note("The result considers only the writers. What slows them can shorten the latency of events.")
 	}
 	switch {
 	case c.faster(best, v.baseline):
-		w.Linef("Result: %s gives %.0f %% more %s than %s. To use it, run:",
+		end.gain = true
+		end.result = fmt.Sprintf("%s gives %.0f %% more %s than %s. To use it, run:",
 			v.results.name(*v.measured[best]), 100*(c.ratio(best, v.baseline)-1), score, baseName)
-		w.Command(v.subject.command(changes(v.results.Axes, *v.measured[best]))...)
+		end.command = v.subject.command(changes(v.results.Axes, *v.measured[best]))
 	case c.faster(v.baseline, worst) && strings.Contains(v.results.name(*base), varies):
-		w.Linef("Result: no value beats the members' current values, so there is nothing to run.")
+		end.result = "no value beats the members' current values, so there is nothing to run."
 	case c.faster(v.baseline, worst):
-		w.Linef("Result: no value beats %s, and %s costs %.0f %% of the %s. To set %s, run:", baseName,
+		end.result = fmt.Sprintf("no value beats %s, and %s costs %.0f %% of the %s. To set %s, run:", baseName,
 			v.results.name(*v.measured[worst]), 100*(1-c.ratio(worst, v.baseline)), score, baseName)
-		w.Command(v.subject.command(changes(v.results.Axes, *base))...)
+		end.command = v.subject.command(changes(v.results.Axes, *base))
 	default:
-		w.Linef("Result: no difference beyond noise")
+		end.result = "no difference beyond noise"
 	}
+	return end
 }

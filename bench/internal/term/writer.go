@@ -114,6 +114,14 @@ func Words(command string) (words []string) {
 }
 
 // quote escapes shell metacharacters. Unlike quotation marks, backslashes allow a line break inside the word.
+// Quote returns a command line for a shell.
+func Quote(words ...string) (line string) {
+	for _, word := range words {
+		line += " " + quote(word)
+	}
+	return strings.TrimPrefix(line, " ")
+}
+
 func quote(word string) string {
 	if word == "" {
 		return "''"

@@ -1,0 +1,192 @@
+package measure
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice/bench/chart"
+	"sluice/bench/internal/page"
+)
+
+const (
+	partSeconds = "sluice_request_part_seconds_total"
+	// partOutside is what the clients measured beyond the members' time.
+	partOutside = "client and network"
+	// partMembers is the whole time of members that report no steps.
+	partMembers = "members"
+)
+
+// Part is the mean time of a request in one step, in microseconds.
+type Part struct {
+	Name             string
+	Waiting, Working float64
+	Unsplit          float64 `json:",omitempty"` // not known to be either
+}
+
+func (p Part) total() float64 { return p.Waiting + p.Working + p.Unsplit }
+
+// step is a span of a trace. Its group is its series in an SVG file, which has only eight colours.
+type step struct{ name, group, meaning string }
+
+// steps are in the order of a request.
+var steps = []step{
+	{"receive", "RPC", "validation and authentication"},
+	{"queue", "propose", "in the propose mailbox"},
+	{"propose", "propose", "joining a batch"},
+	{"forward", "peers", "a follower's round trip to the leader"},
+	{"replicate", "replicate", "appending to the Raft log"},
+	{"persist", "persist", "apart from write and fsync"},
+	{"write", "persist", "writing the WAL"},
+	{"fsync", "persist", "syncing the WAL"},
+	{"quorum", "peers", "until a majority has the entry"},
+	{"commit", "apply", "in the apply mailbox"},
+	{"apply", "apply", "updating the state"},
+	{"consensus", "peers", "steps without timestamps"},
+	{"barrier", "peers", "the leader confirms a read"},
+	{"catchup", "apply", "applying up to the read index"},
+	{"admission", "read", "memory for a large read"},
+	{"read", "read", "reading and encoding keys"},
+	{"reply", "RPC", "waking the handler, responding"},
+	{partMembers, "RPC", "this version reports no steps"},
+	{partOutside, partOutside, "the rest of the clients' mean"},
+}
+
+// stepOf returns a part's step and position. A rare one comes just before the reply.
+func stepOf(name string) (step, int) {
+	if i := slices.IndexFunc(steps, func(s step) bool { return s.name == name }); i >= 0 {
+		return steps[i], 2 * i
+	}
+	_, reply := stepOf("reply")
+	return step{name: name, group: "RPC"}, reply - 1
+}
+
+func byStep(a, b string) int {
+	_, i := stepOf(a)
+	_, j := stepOf(b)
+	return cmp.Or(cmp.Compare(i, j), cmp.Compare(a, b))
+}
+
+// breakdown divides the clients' mean latency, given what the members' metrics have gained in sum. The members time
+// every request, and the steps of a sample divide that time. It returns nil if they timed none, or if their mean
+// exceeds the clients', as it can when they serve other clients too.
+func breakdown(mean float64, gained readings) (parts []Part) {
+	inside, sampled := 1e6*gained.sum("sluice_request_seconds_sum")/gained.requests(), gained.sum(partSeconds)
+	if !(inside > 0 && inside <= mean) {
+		return nil
+	}
+	names := labelValues(gained, partSeconds+"{part=%q")
+	slices.SortFunc(names, byStep)
+	for _, name := range slices.Compact(names) {
+		in := func(state string) float64 {
+			return inside * gained[fmt.Sprintf("%s{part=%q,state=%q}", partSeconds, name, state)] / sampled
+		}
+		if p := (Part{Name: name, Waiting: in("waiting"), Working: in("working")}); p.total() > 0 {
+			parts = append(parts, p)
+		}
+	}
+	if parts == nil {
+		parts = []Part{{Name: partMembers, Unsplit: inside}}
+	}
+	return append(parts, Part{Name: partOutside, Unsplit: mean - inside})
+}
+
+// sum adds up the series of a family with labels.
+func (r readings) sum(family string) (sum float64) {
+	for name, v := range r {
+		if strings.HasPrefix(name, family+"{") {
+			sum += v
+		}
+	}
+	return sum
+}
+
+func (r readings) requests() float64 { return r.sum("sluice_request_seconds_count") }
+
+func (p Part) color() string { return "c-" + strings.Replace(p.Name, partOutside, "outside", 1) }
+
+func segments(parts ...Part) (all []page.Segment) {
+	for _, p := range parts {
+		add := func(state string, v float64) {
+			if name := p.Name + state + ": " + page.Duration(v); v > 0 {
+				all = append(all, page.Segment{Name: name, Color: p.color(), Value: v, Waiting: state == ", waiting"})
+			}
+		}
+		add(", waiting", p.Waiting)
+		add(", working", p.Working)
+		add("", p.Unsplit)
+	}
+	return all
+}
+
+const breakdownTitle = "Where one request's time went"
+
+var stateLegend = []page.Segment{
+	{Name: "waiting for a mailbox, an earlier batch or another member", Color: "quiet", Waiting: true},
+	{Name: "working on its batch", Color: "quiet"},
+}
+
+// waterfall has a row for the mean request, and one for each of its parts, which starts where the previous one ends.
+func (r Run) waterfall() page.Bars {
+	b := page.Bars{Title: breakdownTitle, Full: true, Legend: stateLegend, Note: "The members time every request, " +
+		"and the steps of a sample divide that time. The rest passed in the client, the network and sockets."}
+	b.Rows = []page.Bar{
+		{Columns: []string{"waiting", "working", "share"}, Text: "total"},
+		{Label: "mean request", Text: page.Duration(r.Mean), Segments: segments(r.Parts...)},
+	}
+	if r.Others > 0 {
+		b.Note += fmt.Sprintf(" The members' times include %.0f other requests.", r.Others)
+	}
+	before := page.Segment{Color: "track"}
+	for _, p := range r.Parts {
+		s, _ := stepOf(p.Name)
+		b.Rows = append(b.Rows, page.Bar{
+			Label: p.Name, Hint: s.meaning, Segments: append([]page.Segment{before}, segments(p)...),
+			Text: page.Duration(p.total()), Columns: []string{
+				page.Duration(p.Waiting), page.Duration(p.Working), fmt.Sprintf("%.0f %%", 100*p.total()/r.Mean),
+			},
+		})
+		before.Value += p.total()
+	}
+	return b
+}
+
+// drawBreakdowns puts the mean requests of several runs side by side, if any of them has parts.
+func drawBreakdowns(p *page.Page, labels []string, runs []Run) {
+	b := page.Bars{Title: breakdownTitle, Full: true}
+	var names []string
+	for i, r := range runs {
+		row := page.Bar{Label: labels[i], Text: "no steps", Segments: segments(r.Parts...)}
+		for _, part := range r.Parts {
+			if row.Text = page.Duration(r.Mean); part.total() >= r.Mean/200 { // a smaller one is not visible
+				names = append(names, part.Name)
+			}
+		}
+		b.Rows = append(b.Rows, row)
+	}
+	slices.SortFunc(names, byStep)
+	for _, name := range slices.Compact(names) {
+		b.Legend = append(b.Legend, page.Segment{Name: name, Color: Part{Name: name}.color()})
+	}
+	if b.Legend = append(b.Legend, stateLegend[0]); len(names) > 0 {
+		p.Bars(b)
+	}
+}
+
+// breakdownPanel is drawBreakdowns for an SVG file.
+func breakdownPanel(xTitle string, labels []string, runs []Run) chart.Panel {
+	panel := chart.Stacks{Title: breakdownTitle, Unit: "ms", XTitle: xTitle, X: labels}
+	for _, group := range []string{"RPC", "propose", "replicate", "persist", "peers", "apply", "read", partOutside} {
+		series := chart.Series{Name: group, Y: make([]float64, len(runs))}
+		for i, r := range runs {
+			for _, part := range r.Parts {
+				if s, _ := stepOf(part.Name); s.group == group {
+					series.Y[i] += part.total() / 1000
+				}
+			}
+		}
+		panel.Series = append(panel.Series, series)
+	}
+	return panel
+}
