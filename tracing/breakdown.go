@@ -29,9 +29,11 @@ type breakdown struct {
 	seconds *prometheus.CounterVec
 	skip    atomic.Uint32 // the mean number of requests between two samples
 
-	flushing sync.Mutex // makes a scrape wait for a flush in progress
-	mu       sync.Mutex // guards pending
-	pending  []weightedTrip
+	flushing sync.Mutex                       // guards series, and makes a scrape wait for a flush in progress
+	series   map[[2]string]prometheus.Counter // by part and state, because looking one up allocates
+
+	mu      sync.Mutex // guards pending
+	pending []weightedTrip
 }
 
 type weightedTrip struct {
@@ -40,7 +42,7 @@ type weightedTrip struct {
 }
 
 func newBreakdown(m *TraceMetrics, home *atomic.Pointer[Home]) *breakdown {
-	b := &breakdown{home: home, meters: (*metrics.TraceMetrics)(m)}
+	b := &breakdown{home: home, meters: (*metrics.TraceMetrics)(m), series: map[[2]string]prometheus.Counter{}}
 	b.seconds = b.meters.PartSeconds(b.flush)
 	return b
 }
@@ -91,9 +93,14 @@ func (b *breakdown) flush() {
 }
 
 func (b *breakdown) add(part, state string, nanos int64, weight float64) {
-	if nanos > 0 {
-		b.seconds.WithLabelValues(part, state).Add(weight * time.Duration(nanos).Seconds())
+	if nanos <= 0 {
+		return
 	}
+	key := [2]string{part, state}
+	if b.series[key] == nil {
+		b.series[key] = b.seconds.WithLabelValues(part, state)
+	}
+	b.series[key].Add(weight * time.Duration(nanos).Seconds())
 }
 
 // workBegan returns when this member began to work on the request in this piece. Until then the request waited for a
