@@ -96,6 +96,9 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 
 // run returns the text to print. With --cluster there can be both a text and an error.
 func (o *options) run(ctx context.Context, stderr io.Writer) (string, error) {
+	if err := o.resolveMailboxes(); err != nil {
+		return "", err
+	}
 	client, err := o.connect(stderr)
 	if err != nil {
 		return "", err
