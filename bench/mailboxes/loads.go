@@ -2,13 +2,12 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"sluice/bench/internal/puts"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/stats"
 )
 
@@ -17,7 +16,6 @@ const duration = time.Second
 
 // load is a situation in which some mailboxes could matter.
 type load struct {
-	name, summary        string
 	sizes                []string // name=value
 	flags                []string
 	syncDelay, linkDelay time.Duration
@@ -32,59 +30,33 @@ func extremes(mailboxes ...string) (sizes []string) {
 	return sizes
 }
 
-func loads() []load {
+func loads() []scenario.Scenario[load] {
 	steady := putLoad(puts.Load{Connections: 48, InFlight: 8, ValueBytes: 256, Duration: duration})
-	return []load{
-		{
-			name: "clients", summary: "4,000 clients put on 500 connections",
+	return []scenario.Scenario[load]{
+		{Name: "clients", About: "4,000 clients put on 500 connections", Load: load{
 			sizes: extremes("propose", "replicate", "persist", "apply"),
 			run:   putLoad(puts.Load{Connections: 500, InFlight: 8, ValueBytes: 256, Duration: duration}),
-		},
-		{
-			name: "flood", summary: "one connection keeps 4,000 puts in flight; latency is that of one other client",
+		}},
+		{Name: "flood", About: "4,000 puts in flight on one connection; latency is of one other client", Load: load{
 			sizes: []string{"mailbox-propose=64", "mailbox-propose=65536"}, syncDelay: 2 * time.Millisecond, run: flood,
-		},
-		{
-			name: "burst", summary: "1,000 puts of 64 KiB at once",
+		}},
+		{Name: "burst", About: "1,000 puts of 64 KiB at once", Load: load{
 			sizes: []string{"mailbox-propose-bytes=1MiB", "mailbox-propose-bytes=1GiB"},
 			run:   putLoad(puts.Load{Connections: 100, InFlight: 10, ValueBytes: 64 << 10, Ops: 10}),
-		},
-		{
-			name: "watchers", summary: "every put reaches 5,000 watchers",
+		}},
+		{Name: "watchers", About: "every put reaches 5,000 watchers", Load: load{
 			sizes: append(extremes("watch"), "mailbox-watch-bytes=1KiB"), run: watchers,
-		},
-		{
-			name: "expiry", summary: "10,000 leases expire at once; writes are revocations, latency is of other puts",
+		}},
+		{Name: "expiry", About: "10,000 leases expire; writes are revocations, latency is of other puts", Load: load{
 			sizes: extremes("expire", "system"), flags: []string{"--revoke-rate=1000000"}, run: expiry,
-		},
-		{
-			name: "disk", summary: "384 clients put, and every sync takes 10 ms longer",
+		}},
+		{Name: "disk", About: "384 clients put, and every sync takes 10 ms longer", Load: load{
 			sizes: extremes("persist", "backend"), syncDelay: 10 * time.Millisecond, run: steady,
-		},
-		{
-			name: "link", summary: "384 clients put, and a round trip between members takes 20 ms",
+		}},
+		{Name: "link", About: "384 clients put, and a round trip between members takes 20 ms", Load: load{
 			sizes: extremes("peer-log", "peer-control"), linkDelay: 10 * time.Millisecond, run: steady,
-		},
+		}},
 	}
-}
-
-func selectLoads(names []string) (chosen []load, err error) {
-	all := loads()
-	if len(names) == 0 {
-		return all, nil
-	}
-	for _, name := range names {
-		i := slices.IndexFunc(all, func(l load) bool { return l.name == name })
-		if i < 0 {
-			var known []string
-			for _, l := range all {
-				known = append(known, l.name)
-			}
-			return nil, fmt.Errorf("unknown load %q: choose from %q", name, known)
-		}
-		chosen = append(chosen, all[i])
-	}
-	return chosen, nil
 }
 
 func p99Millis(h *stats.Histogram) float64 { return float64(h.Quantile(0.99)) / 1e6 }

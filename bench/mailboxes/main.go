@@ -6,6 +6,13 @@
 //
 //	go run ./bench/mailboxes
 //	go run ./bench/mailboxes -only watchers -set mailbox-watch=1,mailbox-watch=16 -rounds 9
+//
+// The sweep instead tries every mailbox and batch limit under puts, at three round trips and two value sizes, in less
+// than ten minutes. It changes the sizes at run time, and says which defaults lose.
+//
+//	go run ./bench/mailboxes -sweep bench/mailboxes/sweep.json
+//	go run ./bench/mailboxes -sweep /tmp/one.json -only 2ms-small -set mailbox-apply
+//	go run ./bench/mailboxes -draw bench/mailboxes/sweep.json deploy/pictures/mailboxes.svg
 package main
 
 import (
@@ -14,84 +21,75 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"strings"
-	"syscall"
 
 	"sluice/bench/internal/paired"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
 
 func main() {
-	only := flag.String("only", "", "loads to run, separated by commas (default all)")
+	only := flag.String("only", "", "loads, or conditions of the sweep, separated by commas (default all)")
 	set := flag.String("set", "", "sizes to try instead of each load's own: name=value,...; "+
-		"program=PATH tries another program")
+		"program=PATH tries another program. With -sweep: the settings to try")
 	rounds := flag.Int("rounds", 5, "runs per size")
 	verbose := flag.Bool("v", false, "print every run with its advice")
+	save := flag.String("sweep", "", "run the sweep, and save its results in this `file`")
+	saved := flag.String("draw", "", "draw the sweep's results in this `file` as the SVG file that the argument names")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := run(ctx, split(*only), split(*set), *rounds, *verbose)
-	stop()
-	process.CleanUp()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "mailboxes:", err)
-		os.Exit(1)
-	}
+	scenario.Main("mailboxes", func(ctx context.Context) error {
+		if *saved != "" {
+			if flag.NArg() != 1 {
+				return errors.New("-draw needs the results and the picture's file name")
+			}
+			return draw(*saved, flag.Arg(0))
+		}
+		program, err := process.Sluice()
+		if err != nil {
+			return err
+		}
+		if *save != "" {
+			return sweep(ctx, program, *only, *set, *save)
+		}
+		return run(ctx, program, *only, strings.FieldsFunc(*set, func(r rune) bool { return r == ',' }), *rounds, *verbose)
+	})
 }
 
-func split(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' })
-}
-
-func run(ctx context.Context, only, sizes []string, rounds int, verbose bool) error {
+func run(ctx context.Context, program, only string, sizes []string, rounds int, verbose bool) error {
 	if rounds < 1 {
 		return errors.New("-rounds must be positive")
 	}
-	chosen, err := selectLoads(only)
+	chosen, err := scenario.Select(loads(), only, "load")
 	if err != nil {
 		return err
 	}
-	program, err := process.Sluice()
-	if err != nil {
-		return err
-	}
-	for _, l := range chosen {
+	for _, s := range chosen {
 		if len(sizes) > 0 {
-			l.sizes = sizes
+			s.Load.sizes = sizes
 		}
-		results, err := measure(ctx, program, l, rounds, verbose)
-		if err != nil {
-			return fmt.Errorf("%s: %w", l.name, err)
+		results := map[string][]result{}
+		for _, order := range paired.Rounds(rounds, append([]string{defaults}, s.Load.sizes...)...) {
+			for _, size := range order {
+				r, err := runOnce(ctx, program, s.Load, size)
+				if err != nil {
+					return fmt.Errorf("%s: %s: %w", s.Name, size, err)
+				}
+				if verbose {
+					fmt.Printf("%s %s: %.0f/s, p99 %.1f ms\n%s", s.Name, size, r.rate, r.p99Millis, r.advice.Text())
+				}
+				results[size] = append(results[size], r)
+			}
 		}
-		fmt.Print(report(l, results))
+		report(s, results)
 	}
 	return nil
 }
 
 // defaults is the size of the runs that change nothing.
-const defaults = ""
+const defaults = "defaults"
 
-// measure returns the rounds' results by size.
-func measure(ctx context.Context, program string, l load, rounds int, verbose bool) (map[string][]result, error) {
-	results := map[string][]result{}
-	for _, order := range paired.Rounds(rounds, append([]string{defaults}, l.sizes...)...) {
-		for _, size := range order {
-			r, err := runOnce(ctx, program, l, size)
-			if err != nil {
-				return nil, fmt.Errorf("%q: %w", size, err)
-			}
-			if verbose {
-				fmt.Printf("%s %s: %.0f/s, p99 %.1f ms\n%s", l.name, size, r.rate, r.p99Millis, r.advice.Text())
-			}
-			results[size] = append(results[size], r)
-		}
-	}
-	return results, nil
-}
-
-func report(l load, results map[string][]result) string {
-	const columns = "  %-28s %17s %17s %17s %17s %17s %7s %6s\n"
+func report(s scenario.Scenario[load], results map[string][]result) {
 	measures := []struct {
 		unit string
 		of   func(result) float64
@@ -102,19 +100,18 @@ func report(l load, results map[string][]result) string {
 		{" ms", func(r result) float64 { return r.eventMillis }},
 		{" MiB", func(r result) float64 { return r.peakMiB }},
 	}
-	text := fmt.Sprintf("\n%s: %s\n", l.name, l.summary) +
-		fmt.Sprintf(columns, "size", "writes", "p99 of writes", "delivered writes", "p99 of events", "peak memory",
-			"failed", "named")
-	for _, size := range append([]string{defaults}, l.sizes...) {
-		var cells []string
+	out := scenario.Report{Out: os.Stdout, Widths: []int{-28, 17, 17, 17, 17, 17, 7, 6}}
+	out.Linef("\n%s: %s", s.Name, s.About)
+	out.Row("size", "writes", "p99 of writes", "delivered writes", "p99 of events", "peak memory", "failed", "named")
+	for _, size := range append([]string{defaults}, s.Load.sizes...) {
+		cells := []string{size}
 		for _, m := range measures {
-			usual := column(results[defaults], m.of)
+			usual := scenario.Column(results[defaults], m.of)
 			cell := fmt.Sprintf("%.0f%s", stats.Median(usual), m.unit)
 			if stats.Median(usual) == 0 {
 				cell = "-"
 			} else if size != defaults {
-				r := stats.PairedRatio(column(results[size], m.of), usual)
-				cell = fmt.Sprintf("%.2f (%.2f-%.2f)", r.Median, r.Low, r.High)
+				cell = scenario.Ratio(scenario.Column(results[size], m.of), usual)
 			}
 			cells = append(cells, cell)
 		}
@@ -125,19 +122,6 @@ func report(l load, results map[string][]result) string {
 				named++
 			}
 		}
-		name := size
-		if size == defaults {
-			name = "defaults"
-		}
-		text += fmt.Sprintf(columns, name, cells[0], cells[1], cells[2], cells[3], cells[4],
-			fmt.Sprint(failed), fmt.Sprint(named))
+		out.Row(append(cells, fmt.Sprint(failed), fmt.Sprint(named))...)
 	}
-	return text
-}
-
-func column(results []result, of func(result) float64) (values []float64) {
-	for _, r := range results {
-		values = append(values, of(r))
-	}
-	return values
 }

@@ -9,6 +9,7 @@ import (
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
+	"sluice/bench/internal/scenario"
 	"sluice/server/tune"
 )
 
@@ -35,18 +36,25 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	} else if size != defaults {
 		flags = append([]string{"--tune=" + size}, flags...)
 	}
-	c, err := members.New(members.Config{
+	var setDelays []func(time.Duration)
+	c, err := scenario.Start(ctx, members.Config{
 		Program: program, Count: 3, Flags: flags, RTT: 2 * l.linkDelay, Prefix: "sluice-mailboxes-",
+	}, func(c *members.Cluster) error {
+		for _, d := range c.Members {
+			if l.syncDelay > 0 {
+				setDelays = append(setDelays, d.ControlSyncs())
+			}
+		}
+		return nil
 	})
 	if err != nil {
 		return r, err
 	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
-	urls, err := start(ctx, c, l)
-	if err != nil {
-		return r, err
+	defer func() { err = errors.Join(err, c.Close()) }()
+	for _, set := range setDelays {
+		set(l.syncDelay)
 	}
-	tuner, err := tune.NewClient(tune.Target{Endpoints: urls})
+	tuner, err := tune.NewClient(tune.Target{Endpoints: c.URLs})
 	if err != nil {
 		return r, err
 	}
@@ -55,7 +63,7 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	if err != nil {
 		return r, err
 	}
-	if r, err = l.run(ctx, urls); err != nil {
+	if r, err = l.run(ctx, c.URLs); err != nil {
 		return r, err
 	}
 	for _, d := range c.Members {
@@ -67,31 +75,4 @@ func runOnce(ctx context.Context, program string, l load, size string) (r result
 	}
 	r.advice, err = tuner.AdviseSince(ctx, mark)
 	return r, err
-}
-
-// start starts the members with the load's slow disks. It returns their client URLs, the leader's first.
-func start(ctx context.Context, c *members.Cluster, l load) (urls []string, err error) {
-	var setDelays []func(time.Duration)
-	if l.syncDelay > 0 {
-		for _, d := range c.Members {
-			setDelays = append(setDelays, d.ControlSyncs())
-		}
-	}
-	if err := c.Start(ctx); err != nil {
-		return nil, err
-	}
-	for _, set := range setDelays {
-		set(l.syncDelay)
-	}
-	leader, err := c.Leader(ctx)
-	if err != nil {
-		return nil, err
-	}
-	urls = []string{leader.Client}
-	for _, d := range c.Members {
-		if d != leader {
-			urls = append(urls, d.Client)
-		}
-	}
-	return urls, nil
 }

@@ -11,10 +11,10 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
 
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/runtime/settings"
 )
@@ -25,21 +25,16 @@ func main() {
 	rounds := flag.Int("rounds", 1, "number of runs of each shape")
 	flags := flag.String("sluice-flags", "", "extra flags for Sluice")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	err := run(ctx, *names, *limit, *rounds, strings.Fields(*flags))
-	stop()
-	process.CleanUp()
-	if err != nil {
-		_, _ = fmt.Fprintln(os.Stderr, "memory:", err)
-		os.Exit(1)
-	}
+	scenario.Main("memory", func(ctx context.Context) error {
+		return run(ctx, *names, *limit, *rounds, strings.Fields(*flags))
+	})
 }
 
 func run(ctx context.Context, names, limit string, rounds int, flags []string) error {
 	if names == "" && limit != "" {
 		names = "large-store"
 	}
-	chosen, err := selectShapes(names)
+	chosen, err := scenario.Select(shapes, names, "shape")
 	if err != nil {
 		return err
 	}
@@ -57,49 +52,53 @@ func run(ctx context.Context, names, limit string, rounds int, flags []string) e
 	return runBesideEtcd(ctx, chosen, sluice, append([]string{"--memory-limit=-1"}, flags...))
 }
 
-func runBesideEtcd(ctx context.Context, chosen []shape, sluice string, flags []string) error {
+func runBesideEtcd(ctx context.Context, chosen []scenario.Scenario[shape], sluice string, flags []string) error {
 	tools, err := process.Oracle()
 	if err != nil {
 		return err
 	}
-	fmt.Printf("%-14s %-8s %21s %18s %15s\n", "", "", "peak resident, MiB", "anonymous, MiB", "CPU, s")
-	fmt.Printf("%-14s %-8s %7s %6s %6s %11s %6s %8s %6s\n",
-		"shape", "phase", "Sluice", "etcd", "ratio", "Sluice", "etcd", "Sluice", "etcd")
+	out := scenario.Report{Out: os.Stdout, Widths: []int{-14, -8, 7, 6, 6, 11, 6, 8, 6}}
+	out.Linef("%45s %18s %15s", "peak resident, MiB", "anonymous, MiB", "CPU, s")
+	out.Row("shape", "phase", "Sluice", "etcd", "ratio", "Sluice", "etcd", "Sluice", "etcd")
 	for _, s := range chosen {
-		ours, err := measure(ctx, s, sluice, flags)
+		ours, err := measure(ctx, s.Load, sluice, flags)
 		if err != nil {
-			return fmt.Errorf("%s on Sluice: %w", s.name, err)
+			return fmt.Errorf("%s on Sluice: %w", s.Name, err)
 		}
-		theirs, err := measure(ctx, s, tools.Etcd, nil)
+		theirs, err := measure(ctx, s.Load, tools.Etcd, nil)
 		if err != nil {
-			return fmt.Errorf("%s on etcd: %w", s.name, err)
+			return fmt.Errorf("%s on etcd: %w", s.Name, err)
 		}
 		for i, a := range ours {
 			b := theirs[i]
-			fmt.Printf("%-14s %-8s %7d %6d %6.2f %11d %6d %8.2f %6.2f\n", s.name, a.phase,
-				a.resident>>20, b.resident>>20, float64(a.resident)/float64(b.resident),
-				a.anonymous>>20, b.anonymous>>20, a.cpu.Seconds(), b.cpu.Seconds())
+			out.Row(s.Name, a.phase, mib(a.resident), mib(b.resident), decimal(float64(a.resident)/float64(b.resident)),
+				mib(a.anonymous), mib(b.anonymous), decimal(a.cpu.Seconds()), decimal(b.cpu.Seconds()))
 		}
 	}
-	return nil
+	return out.Err
 }
 
-func runLimited(ctx context.Context, chosen []shape, sluice, limit string, flags []string) error {
+func mib(bytes int64) string { return fmt.Sprint(bytes >> 20) }
+
+func decimal(x float64) string { return fmt.Sprintf("%.2f", x) }
+
+func runLimited(ctx context.Context, chosen []scenario.Scenario[shape], sluice, limit string, flags []string) error {
 	bytesMax, err := settings.Bytes.Parse(limit)
 	if err != nil {
 		return fmt.Errorf("-limit: %w", err)
 	}
-	fmt.Printf("%-14s %-8s %20s %8s\n", "shape", "phase", "peak anonymous, MiB", "CPU, s")
+	out := scenario.Report{Out: os.Stdout, Widths: []int{-14, -8, 20, 8}}
+	out.Row("shape", "phase", "peak anonymous, MiB", "CPU, s")
 	var exceeded error
 	for _, s := range chosen {
-		peaks, err := measure(ctx, s, sluice, append([]string{"--memory-limit=" + limit}, flags...))
+		peaks, err := measure(ctx, s.Load, sluice, append([]string{"--memory-limit=" + limit}, flags...))
 		if err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
+			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 		for _, p := range peaks {
-			fmt.Printf("%-14s %-8s %20d %8.2f\n", s.name, p.phase, p.anonymous>>20, p.cpu.Seconds())
+			out.Row(s.Name, p.phase, mib(p.anonymous), decimal(p.cpu.Seconds()))
 			if p.anonymous > bytesMax {
-				exceeded = errors.Join(exceeded, fmt.Errorf("%s exceeded %s in phase %s", s.name, limit, p.phase))
+				exceeded = errors.Join(exceeded, fmt.Errorf("%s exceeded %s in phase %s", s.Name, limit, p.phase))
 			}
 		}
 	}

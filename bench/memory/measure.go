@@ -10,6 +10,7 @@ import (
 
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 )
 
@@ -29,7 +30,7 @@ type peak struct {
 
 // measure runs a shape on a new member and returns the peaks before and after the restart.
 func measure(ctx context.Context, s shape, program string, flags []string) (_ []peak, err error) {
-	flags = append([]string{"--quota-backend-bytes=8589934592"}, flags...)
+	flags = append([]string{scenario.LargeQuota}, flags...)
 	cluster, err := members.New(members.Config{Program: program, Count: 1, Flags: flags, Prefix: "sluice-memory-"})
 	if err != nil {
 		return nil, err

@@ -3,56 +3,39 @@ package main
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/scenario"
 )
 
 // shape is a load: puts go round the keys in a scattered order. Then the member restarts and all keys are read.
 type shape struct {
-	name                 string
 	puts, keys, clients  int
 	keyBytes, valueBytes int
 	watchStreams         int           // idle during the puts
 	rest                 time.Duration // without requests, after the puts
 }
 
-var shapes = []shape{
-	{name: "nearly-idle", puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256},
-	{name: "resting", puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256, rest: time.Minute},
-	{name: "one-client", puts: 5000, keys: 5000, clients: 1, keyBytes: 24, valueBytes: 256},
-	{name: "documents", puts: 300, keys: 300, clients: 8, keyBytes: 24, valueBytes: 100_000},
-	{name: "small-values", puts: 100_000, keys: 10_000, clients: 64, keyBytes: 24, valueBytes: 256},
-	{name: "hot-key", puts: 200_000, keys: 1, clients: 128, keyBytes: 24, valueBytes: 64},
-	{name: "idle-watches", puts: 12_000, keys: 1, clients: 16, keyBytes: 24, valueBytes: 1000, watchStreams: 2000},
-	{name: "objects", puts: 100_000, keys: 100_000, clients: 64, keyBytes: 48, valueBytes: 2000},
-	{name: "long-keys", puts: 20_000, keys: 20_000, clients: 64, keyBytes: 4000, valueBytes: 64},
-	{name: "huge-keys", puts: 1000, keys: 1000, clients: 8, keyBytes: 100_000, valueBytes: 64},
-	{name: "long-history", puts: 500_000, keys: 100, clients: 128, keyBytes: 200, valueBytes: 64},
-	{name: "large-values", puts: 250, keys: 250, clients: 4, keyBytes: 24, valueBytes: 1_000_000},
-	{name: "large-store", puts: 90_000, keys: 90_000, clients: 32, keyBytes: 24, valueBytes: 16_000},
-}
-
-func selectShapes(names string) (chosen []shape, err error) {
-	if names == "" {
-		return shapes, nil
-	}
-	for name := range strings.SplitSeq(names, ",") {
-		i := slices.IndexFunc(shapes, func(s shape) bool { return s.name == name })
-		if i < 0 {
-			var known []string
-			for _, s := range shapes {
-				known = append(known, s.name)
-			}
-			return nil, fmt.Errorf("unknown shape %q; choose from %s", name, strings.Join(known, ", "))
-		}
-		chosen = append(chosen, shapes[i])
-	}
-	return chosen, nil
+var shapes = []scenario.Scenario[shape]{
+	{Name: "nearly-idle", Load: shape{puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256}},
+	{Name: "resting", Load: shape{puts: 100, keys: 100, clients: 1, keyBytes: 24, valueBytes: 256, rest: time.Minute}},
+	{Name: "one-client", Load: shape{puts: 5000, keys: 5000, clients: 1, keyBytes: 24, valueBytes: 256}},
+	{Name: "documents", Load: shape{puts: 300, keys: 300, clients: 8, keyBytes: 24, valueBytes: 100_000}},
+	{Name: "small-values", Load: shape{puts: 100_000, keys: 10_000, clients: 64, keyBytes: 24, valueBytes: 256}},
+	{Name: "hot-key", Load: shape{puts: 200_000, keys: 1, clients: 128, keyBytes: 24, valueBytes: 64}},
+	{Name: "idle-watches", Load: shape{
+		puts: 12_000, keys: 1, clients: 16, keyBytes: 24, valueBytes: 1000, watchStreams: 2000,
+	}},
+	{Name: "objects", Load: shape{puts: 100_000, keys: 100_000, clients: 64, keyBytes: 48, valueBytes: 2000}},
+	{Name: "long-keys", Load: shape{puts: 20_000, keys: 20_000, clients: 64, keyBytes: 4000, valueBytes: 64}},
+	{Name: "huge-keys", Load: shape{puts: 1000, keys: 1000, clients: 8, keyBytes: 100_000, valueBytes: 64}},
+	{Name: "long-history", Load: shape{puts: 500_000, keys: 100, clients: 128, keyBytes: 200, valueBytes: 64}},
+	{Name: "large-values", Load: shape{puts: 250, keys: 250, clients: 4, keyBytes: 24, valueBytes: 1_000_000}},
+	{Name: "large-store", Load: shape{puts: 90_000, keys: 90_000, clients: 32, keyBytes: 24, valueBytes: 16_000}},
 }
 
 func (s shape) key(n int) string { return pad(fmt.Sprintf("/%08d", n), s.keyBytes) }
@@ -71,10 +54,9 @@ func (s shape) write(ctx context.Context, c *clientv3.Client) error {
 			return fmt.Errorf("watch %d was not created: %w", i, created.Err())
 		}
 	}
-	err := probe.Parallel(ctx, s.clients, s.puts, func(ctx context.Context, i int) error {
+	err := scenario.Fill(ctx, c, s.puts, s.clients, 1, func(i int) clientv3.Op {
 		n := probe.Scatter(i, s.keys)
-		_, err := c.Put(ctx, s.key(n), s.value(n))
-		return err
+		return clientv3.OpPut(s.key(n), s.value(n))
 	})
 	if err != nil {
 		return err

@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -21,16 +22,24 @@ const (
 
 // load is one client's puts to the leader, one at a time.
 type load struct {
-	name, summary string
-	members       int
-	idle          bool
-	interval      time.Duration // between the starts of two puts; 0 is no pause
+	members  int
+	idle     bool
+	interval time.Duration // between the starts of two puts; 0 is no pause
+	archive  bool          // it always needs one
+	// event, if set, replaces the puts. It runs only on Sluice, and returns the time to report.
+	event func(context.Context, *bed) (time.Duration, error)
 }
 
-var loads = []load{
-	{name: "idle", summary: "three members without requests", members: 3, idle: true},
-	{name: "steady", summary: "three members, 100 puts of 1.5 KB a second", members: 3, interval: 10 * time.Millisecond},
-	{name: "single", summary: "one member, one client's puts of 1.5 KB without a pause", members: 1},
+var loads = []scenario.Scenario[load]{
+	{Name: "idle", About: "three members without requests", Load: load{members: 3, idle: true}},
+	{Name: "steady", About: "three members, 100 puts of 1.5 KB a second", Load: load{
+		members: 3, interval: 10 * time.Millisecond,
+	}},
+	{Name: "single", About: "one member, one client's puts of 1.5 KB without a pause", Load: load{members: 1}},
+	{Name: "loss", About: "writes missing from the archive after three members lose their disks", Load: load{
+		members: 3, archive: true, event: loss,
+	}},
+	{Name: "revert", About: "10,000 deleted keys of 1.5 KB on three members", Load: load{members: 3, event: revert}},
 }
 
 // result is the figures of one run, summed over the members.
@@ -116,11 +125,11 @@ type cost struct {
 
 func readCosts(beds []*bed) (costs []cost, _ error) {
 	for _, b := range beds {
-		sum, err := readCost(b.cluster.Members)
+		sum, err := readCost(b.Members)
 		if err != nil {
 			return nil, err
 		}
-		memory, err := procfs.ReadMemory(b.leader.PID())
+		memory, err := procfs.ReadMemory(b.Leader.PID())
 		if err != nil {
 			return nil, err
 		}

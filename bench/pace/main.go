@@ -15,13 +15,12 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/signal"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"sluice/bench/internal/paired"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -47,19 +46,16 @@ func main() {
 	flag.BoolVar(&c.together, "together", false, "run both sides at once, so that noise affects them alike")
 	flag.Parse()
 	c.flags = strings.Fields(*flags)
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := c.run(ctx, strings.Split(*only, ","))
-	stop()
-	process.CleanUp()
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "pace:", err)
-		os.Exit(1)
-	}
+	scenario.Main("pace", func(ctx context.Context) error { return c.run(ctx, *only) })
 }
 
-func (c comparison) run(ctx context.Context, names []string) error {
+func (c comparison) run(ctx context.Context, names string) error {
 	if c.pairs < 1 || c.duration <= 0 {
 		return errors.New("-pairs and -duration must be positive")
+	}
+	chosen, err := scenario.Select(loads, names, "load")
+	if err != nil {
+		return err
 	}
 	sluice, err := process.Sluice()
 	if err != nil {
@@ -74,21 +70,14 @@ func (c comparison) run(ctx context.Context, names []string) error {
 		}
 		c.other = tools.Etcd
 	}
-	for _, name := range names {
-		switch i := slices.IndexFunc(loads, func(l load) bool { return l.name == name }); {
-		case i >= 0:
-			err = c.compare(ctx, loads[i], sluice)
-		case name == "loss":
-			err = c.repeat(ctx, "loss: writes missing from the archive after three members lose their disks",
-				server{sluice, c.flags, true}, loss)
-		case name == "revert":
-			err = c.repeat(ctx, "revert: 10,000 deleted keys of 1.5 KB on three members",
-				server{sluice, c.flags, c.archive}, revert)
-		default:
-			return fmt.Errorf("unknown load %q: choose from idle, steady, single, loss and revert", name)
+	for _, s := range chosen {
+		fmt.Printf("\n%s: %s\n", s.Name, s.About)
+		measure := c.compare
+		if s.Load.event != nil {
+			measure = c.repeat
 		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+		if err := measure(ctx, s.Load, sluice); err != nil {
+			return fmt.Errorf("%s: %w", s.Name, err)
 		}
 	}
 	return nil
@@ -116,17 +105,13 @@ func (c comparison) compare(ctx context.Context, l load, sluice string) error {
 			}
 		}
 	}
-	fmt.Printf("\n%s: %s\n  %-28s %8s %8s  %s\n", l.name, l.summary, "", "Sluice", "other", "ratio (95% CI)")
+	out := scenario.Report{Out: os.Stdout, Widths: []int{-28, 8, 8, 18}}
+	out.Row("", "Sluice", "other", "ratio (95% CI)")
 	for i, m := range results[0][0] {
-		var values [2][]float64
-		for side, runs := range results {
-			for _, r := range runs {
-				values[side] = append(values[side], r[i].value)
-			}
-		}
-		ratio := stats.PairedRatio(values[0], values[1])
-		fmt.Printf("  %-28s %8.2f %8.2f  %.2f (%.2f-%.2f)\n",
-			m.name, stats.Median(values[0]), stats.Median(values[1]), ratio.Median, ratio.Low, ratio.High)
+		value := func(r result) float64 { return r[i].value }
+		ours, theirs := scenario.Column(results[0], value), scenario.Column(results[1], value)
+		out.Row(m.name, fmt.Sprintf("%.2f", stats.Median(ours)), fmt.Sprintf("%.2f", stats.Median(theirs)),
+			scenario.Ratio(ours, theirs))
 	}
-	return nil
+	return out.Err
 }

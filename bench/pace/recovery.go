@@ -13,6 +13,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/bench/internal/members"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 )
@@ -23,16 +25,20 @@ const (
 	txnOpsMax  = 128
 )
 
-// startArchive starts an S3 server, and returns the flags for archiving to it.
-func (b *bed) startArchive(ctx context.Context) (flags []string, err error) {
+// startArchive starts an S3 server, and makes the members archive to it.
+func (b *bed) startArchive(ctx context.Context, c *members.Cluster) error {
 	rclone, err := process.Rclone()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if b.s3, err = process.StartS3(ctx, rclone, b.cluster.Dir); err != nil {
-		return nil, err
+	if b.s3, err = process.StartS3(ctx, rclone, c.Dir); err != nil {
+		return err
 	}
-	return []string{"--archive-url=" + archiveURL, "--archive-endpoint=" + b.s3.Endpoint}, nil
+	for _, d := range c.Members {
+		d.Extra = append([]string{"--archive-url=" + archiveURL, "--archive-endpoint=" + b.s3.Endpoint}, d.Extra...)
+	}
+	c.SetEnv(b.s3.Env())
+	return nil
 }
 
 // awaitBase returns when the leader has archived the first base, so that a run measures the steady state.
@@ -40,7 +46,7 @@ func (b *bed) awaitBase(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for ; ; time.Sleep(100 * time.Millisecond) {
-		samples, err := b.leader.Scrape(ctx)
+		samples, err := b.Leader.Scrape(ctx)
 		if err != nil {
 			return fmt.Errorf("wait for the archive's first base: %w", err)
 		}
@@ -50,24 +56,21 @@ func (b *bed) awaitBase(ctx context.Context) error {
 	}
 }
 
-// repeat runs measure on a new cluster of three for each run, and prints the median and the worst time.
-func (c comparison) repeat(
-	ctx context.Context, title string, s server, measure func(context.Context, *bed) (time.Duration, error),
-) error {
+// repeat times an event on a new cluster for each run, and prints the median and the worst time.
+func (c comparison) repeat(ctx context.Context, l load, sluice string) error {
 	var seconds []float64
 	for range c.pairs {
-		b, err := startBed(ctx, s, 3)
+		b, err := startBed(ctx, server{sluice, c.flags, c.archive || l.archive}, l.members)
 		if err != nil {
 			return err
 		}
-		took, err := measure(ctx, b)
+		took, err := l.event(ctx, b)
 		if err = errors.Join(err, b.close()); err != nil {
 			return err
 		}
 		seconds = append(seconds, took.Seconds())
 	}
-	fmt.Printf("\n%s\n  median %.2f s, worst %.2f s of %d runs\n",
-		title, stats.Median(seconds), slices.Max(seconds), c.pairs)
+	fmt.Printf("median %.2f s, worst %.2f s of %d runs\n", stats.Median(seconds), slices.Max(seconds), c.pairs)
 	return nil
 }
 
@@ -84,16 +87,16 @@ func loss(ctx context.Context, b *bed) (time.Duration, error) {
 		return 0, err
 	}
 	killed := time.Now()
-	for _, d := range b.cluster.Members {
+	for _, d := range b.Members {
 		d.Kill()
 	}
-	for _, d := range b.cluster.Members {
+	for _, d := range b.Members {
 		if err := os.RemoveAll(d.Dir); err != nil {
 			return 0, err
 		}
 	}
-	restore := exec.CommandContext(ctx, b.leader.Program,
-		"restore", archiveURL, "--archive-endpoint="+b.s3.Endpoint, "--data-dir", filepath.Join(b.cluster.Dir, "restored"))
+	restore := exec.CommandContext(ctx, b.Leader.Program,
+		"restore", archiveURL, "--archive-endpoint="+b.s3.Endpoint, "--data-dir", filepath.Join(b.Dir, "restored"))
 	restore.Env = append(os.Environ(), b.s3.Env()...)
 	out, err := output(restore)
 	if err != nil {
@@ -111,26 +114,21 @@ func loss(ctx context.Context, b *bed) (time.Duration, error) {
 
 // revert deletes a prefix, and returns how long sluice revert takes to put it back.
 func revert(ctx context.Context, b *bed) (time.Duration, error) {
-	var puts []clientv3.Op
-	for n := range revertKeys {
-		puts = append(puts, clientv3.OpPut(fmt.Sprint("revert/", n), randomValue()))
+	put := func(n int) clientv3.Op { return clientv3.OpPut(fmt.Sprint("revert/", n), randomValue()) }
+	if err := scenario.Fill(ctx, b.Client, revertKeys, 1, txnOpsMax, put); err != nil {
+		return 0, err
 	}
-	for batch := range slices.Chunk(puts, txnOpsMax) {
-		if _, err := b.client.Txn(ctx).Then(batch...).Commit(); err != nil {
-			return 0, err
-		}
-	}
-	deleted, err := b.client.Delete(ctx, "revert/", clientv3.WithPrefix())
+	deleted, err := b.Client.Delete(ctx, "revert/", clientv3.WithPrefix())
 	if err != nil {
 		return 0, err
 	}
 	began := time.Now()
-	if _, err := output(exec.CommandContext(ctx, b.leader.Program, "revert", "--endpoint", b.leader.Client,
+	if _, err := output(exec.CommandContext(ctx, b.Leader.Program, "revert", "--endpoint", b.Leader.Client,
 		"--prefix=revert/", fmt.Sprint("--to-revision=", deleted.Header.Revision-1), "--apply")); err != nil {
 		return 0, err
 	}
 	took := time.Since(began)
-	back, err := b.client.Get(ctx, "revert/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+	back, err := b.Client.Get(ctx, "revert/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err == nil && back.Count != revertKeys {
 		err = fmt.Errorf("%d of %d keys are back", back.Count, revertKeys)
 	}

@@ -20,10 +20,10 @@ const (
 
 func authShapes() []shape {
 	return []shape{
-		{name: "auth-roles", about: "put as a user with N roles", n: 60, run: manyRoles},
-		{name: "auth-users", about: "add N users", n: 80, run: addUsers},
-		{name: "auth-grants", about: "grant N ranges to one role", n: 150, grows: true, run: grantRanges},
-		{name: "auth-tokens", about: "get a key while N tokens are valid", n: 60, run: manyTokens},
+		constant("auth-roles", "put as a user with N roles", 60, manyRoles),
+		constant("auth-users", "add N users", 80, addUsers),
+		growing("auth-grants", "grant N ranges to one role", 150, grantRanges),
+		constant("auth-tokens", "get a key while N tokens are valid", 60, manyTokens),
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 
 func connectionShapes() []shape {
 	return []shape{
-		{name: "connections-open", about: "open N connections and get a key on each", n: 100, run: openConnections},
-		{name: "connections-busy", about: "get a key on one of N connections", n: 100, run: busyConnections},
+		constant("connections-open", "open N connections and get a key on each", 100, openConnections),
+		constant("connections-busy", "get a key on one of N connections", 100, busyConnections),
 	}
 }
 

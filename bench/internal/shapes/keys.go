@@ -12,20 +12,20 @@ import (
 
 func keyShapes() []shape {
 	return []shape{
-		{name: "keys-rising", about: "put N keys in rising order, 100 per transaction", n: 6000, run: ordered(rising)},
-		{name: "keys-falling", about: "the same in falling order, after 64 lower keys", n: 6000, run: ordered(falling)},
-		{name: "keys-random", about: "the same in random order", n: 6000, run: ordered(probe.Scatter)},
-		{name: "keys-long", about: "put a key with a shared prefix of N bytes", n: 1000, grows: true, run: longKeys},
-		{name: "keys-hot", about: "put one key N times", n: 1000, run: hotKey},
-		{name: "values-large", about: "put a value of N bytes", n: 100_000, grows: true, run: largeValues},
-		{name: "txn-wide", about: "one put in a guarded transaction of N puts", n: 12, run: wideTxn},
-		{name: "deleted-first", about: "get the first key after N deleted ones", n: 10_000, run: firstAfterDeleted},
-		{name: "deleted-count", about: "count a range with N deleted keys", n: 10_000, run: countDeleted},
-		{name: "deleted-again", about: "delete a range of N deleted keys", n: 10_000, run: deleteDeleted},
-		{name: "list-page", about: "get the first 10 of N keys", n: 10_000, run: firstPage},
-		{name: "list-last", about: "get the last of N keys", n: 3000, run: lastKey},
-		{name: "list-oldest", about: "get the oldest of N keys, as a lock does", n: 1000, grows: true, run: oldestKey},
-		{name: "compact-often", about: "put a key and compact, among N keys", n: 2000, grows: true, run: compactOften},
+		constant("keys-rising", "put N keys in rising order, 100 per transaction", 6000, ordered(rising)),
+		constant("keys-falling", "the same in falling order, after 64 lower keys", 6000, ordered(falling)),
+		constant("keys-random", "the same in random order", 6000, ordered(probe.Scatter)),
+		growing("keys-long", "put a key with a shared prefix of N bytes", 1000, longKeys),
+		constant("keys-hot", "put one key N times", 1000, hotKey),
+		growing("values-large", "put a value of N bytes", 100_000, largeValues),
+		constant("txn-wide", "one put in a guarded transaction of N puts", 12, wideTxn),
+		constant("deleted-first", "get the first key after N deleted ones", 10_000, firstAfterDeleted),
+		constant("deleted-count", "count a range with N deleted keys", 10_000, countDeleted),
+		constant("deleted-again", "delete a range of N deleted keys", 10_000, deleteDeleted),
+		constant("list-page", "get the first 10 of N keys", 10_000, firstPage),
+		constant("list-last", "get the last of N keys", 3000, lastKey),
+		growing("list-oldest", "get the oldest of N keys, as a lock does", 1000, oldestKey),
+		growing("compact-often", "put a key and compact, among N keys", 2000, compactOften),
 	}
 }
 

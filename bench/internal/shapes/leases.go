@@ -14,14 +14,14 @@ const longTTL = 3600
 
 func leaseShapes() []shape {
 	return []shape{
-		{name: "lease-grant", about: "grant N leases", n: 1000, run: grantLeases},
-		{name: "lease-renew", about: "renew one of N leases", n: 600, run: renewLeases},
-		{name: "lease-expiry", about: "N leases with a key each expire together", n: 200, run: expireLeases},
-		{name: "lease-revoke", about: "delete one of N keys by revoking their lease", n: 4000, run: revokeLease},
-		{name: "lease-root-put", about: "put as root, on a lease with N keys", n: 2000, run: putOnLease(root)},
-		{name: "lease-root-renew", about: "renew as root a lease with N keys", n: 2000, run: renewAs(root)},
-		{name: "lease-user-put", about: "put as a user, on a lease with N keys", n: 1000, run: putOnLease(user)},
-		{name: "lease-user-renew", about: "renew as a user a lease with N keys", n: 1000, run: renewAs(user)},
+		constant("lease-grant", "grant N leases", 1000, grantLeases),
+		constant("lease-renew", "renew one of N leases", 600, renewLeases),
+		constant("lease-expiry", "N leases with a key each expire together", 200, expireLeases),
+		constant("lease-revoke", "delete one of N keys by revoking their lease", 4000, revokeLease),
+		constant("lease-root-put", "put as root, on a lease with N keys", 2000, putOnLease(root)),
+		constant("lease-root-renew", "renew as root a lease with N keys", 2000, renewAs(root)),
+		constant("lease-user-put", "put as a user, on a lease with N keys", 1000, putOnLease(user)),
+		constant("lease-user-renew", "renew as a user a lease with N keys", 1000, renewAs(user)),
 	}
 }
 

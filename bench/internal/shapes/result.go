@@ -2,9 +2,10 @@ package shapes
 
 import (
 	"fmt"
+	"io"
 	"strings"
 
-	"sluice/bench/internal/term"
+	"sluice/bench/internal/scenario"
 )
 
 // The two sizes of a shape, N and 10 N, as indexes.
@@ -57,25 +58,25 @@ func (r result) marks() (marks []string) {
 	if r.ratio(small) < 1 || r.ratio(large) < 1 {
 		marks = append(marks, markCostlier)
 	}
-	if !r.shape.grows && growth(r.sluice) > growthMax {
+	if !r.shape.Load.grows && growth(r.sluice) > growthMax {
 		marks = append(marks, markGrows)
 	}
 	return marks
 }
 
-const rowFormat = "%-19s %7s %7s %6s %6s %6s %6s %6s %5s  %s"
-
-func printHeader(out *term.Writer) {
-	out.Linef("%-19s %15s %13s %13s %12s", "", "CPU µs at 10 N", "ratio", "growth", "peak MiB")
-	out.Linef(rowFormat, "shape", "Sluice", "etcd", "N", "10 N", "Sluice", "etcd", "Sluice", "etcd", "")
+func newReport(w io.Writer) *scenario.Report {
+	out := &scenario.Report{Out: w, Widths: []int{-19, 7, 7, 6, 6, 6, 6, 6, 5, -1}}
+	out.Linef("%35s %13s %13s %12s", "CPU µs at 10 N", "ratio", "growth", "peak MiB")
+	out.Row("shape", "Sluice", "etcd", "N", "10 N", "Sluice", "etcd", "Sluice", "etcd")
+	return out
 }
 
-func (r result) print(out *term.Writer) {
+func (r result) print(out *scenario.Report) {
 	growthFormat := "%.1f"
-	if r.shape.grows {
+	if r.shape.Load.grows {
 		growthFormat = "(%.1f)"
 	}
-	out.Linef(rowFormat, r.shape.name, number(r.sluice[large].micros), number(r.etcd[large].micros),
+	out.Row(r.shape.Name, number(r.sluice[large].micros), number(r.etcd[large].micros),
 		number(r.ratio(small)), number(r.ratio(large)),
 		fmt.Sprintf(growthFormat, growth(r.sluice)), fmt.Sprintf(growthFormat, growth(r.etcd)),
 		fmt.Sprint(r.sluice[large].peak>>20), fmt.Sprint(r.etcd[large].peak>>20), strings.Join(r.marks(), " "))

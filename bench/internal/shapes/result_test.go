@@ -3,6 +3,8 @@ package shapes
 import (
 	"slices"
 	"testing"
+
+	"sluice/bench/internal/scenario"
 )
 
 func TestMarksFollowTheRules(t *testing.T) {
@@ -15,8 +17,8 @@ func TestMarksFollowTheRules(t *testing.T) {
 		"costlier at N":        {result{sluice: costs(2, 1), etcd: costs(1.9, 5)}, []string{markCostlier}},
 		"costlier at 10 N":     {result{sluice: costs(1, 2), etcd: costs(5, 1.9)}, []string{markCostlier}},
 		"grows less than etcd": {result{sluice: costs(1, 2.1), etcd: costs(5, 50)}, []string{markGrows}},
-		"grows with its job":   {result{shape{grows: true}, costs(1, 10), costs(5, 50)}, nil},
-		"costlier, job grows":  {result{shape{grows: true}, costs(1, 10), costs(5, 9)}, []string{markCostlier}},
+		"grows with its job":   {result{shape{Load: load{grows: true}}, costs(1, 10), costs(5, 50)}, nil},
+		"costlier, job grows":  {result{shape{Load: load{grows: true}}, costs(1, 10), costs(5, 9)}, []string{markCostlier}},
 		"both":                 {result{sluice: costs(1, 9), etcd: costs(2, 2)}, []string{markCostlier, markGrows}},
 	} {
 		if got := c.marks(); !slices.Equal(got, c.want) {
@@ -32,10 +34,10 @@ func TestCheapestAttemptCounts(t *testing.T) {
 }
 
 func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
-	chosen, err := selectShapes("watch-resume,connections")
+	chosen, err := scenario.Select(allShapes(), "watch-resume,connections", "shape")
 	var names []string
 	for _, s := range chosen {
-		names = append(names, s.name)
+		names = append(names, s.Name)
 	}
 	want := []string{"watch-resume", "connections-open", "connections-busy"}
 	if err != nil || !slices.Equal(names, want) {
@@ -44,7 +46,7 @@ func TestShapesAreSelectedByNameOrFamily(t *testing.T) {
 }
 
 func TestShapeThatIsNamedTwiceRunsOnce(t *testing.T) {
-	chosen, err := selectShapes("connections-busy,connections,connections-busy")
+	chosen, err := scenario.Select(allShapes(), "connections-busy,connections,connections-busy", "shape")
 	if err != nil || len(chosen) != 2 {
 		t.Errorf("got %d shapes, %v; want 2", len(chosen), err)
 	}

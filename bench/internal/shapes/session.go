@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/process"
 )
 
@@ -46,30 +46,22 @@ type session struct {
 func runOnce(ctx context.Context, server probe.Server, sh shape, n int, factor float64) (_ cost, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(max(1, factor)*float64(runMax)))
 	defer cancel()
-	flags := slices.Concat([]string{"--quota-backend-bytes=8589934592", "--bcrypt-cost=4"}, server.Flags)
-	c, err := members.New(members.Config{Program: server.Program, Count: 1, Flags: flags, Prefix: "sluice-shapes-"})
+	flags := append([]string{scenario.LargeQuota, "--bcrypt-cost=4"}, server.Flags...)
+	cfg := members.Config{Program: server.Program, Count: 1, Flags: flags, Prefix: "sluice-shapes-"}
+	c, err := scenario.Start(ctx, cfg, nil)
 	if err != nil {
-		return cost{}, err
+		return cost{}, fmt.Errorf("start %s: %w", server.Name, err)
 	}
-	defer func() { err = errors.Join(err, c.Stop()) }()
-	d := c.Members[0]
-	if err := d.Spawn(); err != nil {
-		return cost{}, err
-	}
+	defer func() { err = errors.Join(err, c.Close()) }()
+	d := c.Leader
 	defer func() {
 		if err = probe.Explain(d, err); err != nil {
 			err = fmt.Errorf("%s at size %d: %w", server.Name, n, err)
 		}
 	}()
-	if err := probe.AwaitRevision(ctx, d, 1); err != nil {
-		return cost{}, err
-	}
-	s := &session{member: d, factor: factor}
-	if s.Client, err = d.Connect(); err != nil {
-		return cost{}, err
-	}
-	defer func() { _ = s.Close() }() // the measurement is over
-	if err := sh.run(ctx, s, n); err != nil {
+	s := &session{Client: c.Client, member: d, factor: factor}
+	defer func() { _ = s.Close() }() // a login replaces the client
+	if err := sh.Load.run(ctx, s, n); err != nil {
 		return cost{}, err
 	}
 	memory, err := procfs.ReadMemory(d.PID())
@@ -140,16 +132,8 @@ func key(i int) string { return fmt.Sprintf(prefix+"%09d", i) }
 
 // fill writes name(0) to name(n-1) in this order, in transactions.
 func (s *session) fill(ctx context.Context, n int, name func(int) string, opts ...clientv3.OpOption) error {
-	for from := 0; from < n; from += txnPuts {
-		var ops []clientv3.Op
-		for i := from; i < min(from+txnPuts, n); i++ {
-			ops = append(ops, clientv3.OpPut(name(i), smallValue, opts...))
-		}
-		if _, err := s.Txn(ctx).Then(ops...).Commit(); err != nil {
-			return err
-		}
-	}
-	return nil
+	put := func(i int) clientv3.Op { return clientv3.OpPut(name(i), smallValue, opts...) }
+	return scenario.Fill(ctx, s, n, 1, txnPuts, put)
 }
 
 // put returns the operation that writes name(i).

@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/scenario"
 	"sluice/bench/internal/term"
 )
 
@@ -21,42 +21,28 @@ Runs unusual loads at the sizes N and 10 N on one member of Sluice and one of et
 	`Sluice uses more CPU than etcd, or if its cost per operation more than doubles although the operation itself ` +
 	`does not grow. Needs Linux. --list describes the shapes.`
 
-// shape is a load whose size is one number.
-type shape struct {
-	name  string
-	about string // the operation, and what N counts
-	n     int
+type shape = scenario.Scenario[load]
+
+// load has a size of one number, N. Its shape describes the operation, and what N counts.
+type load struct {
+	n int
 	// grows is set if an operation has more to do at a larger N, so that its cost may grow.
 	grows bool
 	// run sets the member up and calls s.measure once.
 	run func(ctx context.Context, s *session, n int) error
 }
 
-func allShapes() []shape {
-	return slices.Concat(keyShapes(), leaseShapes(), authShapes(), watchShapes(), connectionShapes())
+// constant returns a shape whose operation has the same work to do at any N.
+func constant(name, about string, n int, run func(context.Context, *session, int) error) shape {
+	return shape{Name: name, About: about, Load: load{n: n, run: run}}
 }
 
-// selectShapes returns the shapes with the given comma-separated names. A name's first word selects all that share it.
-func selectShapes(names string) ([]shape, error) {
-	if names == "" {
-		return allShapes(), nil
-	}
-	var chosen []shape
-	for name := range strings.SplitSeq(names, ",") {
-		matches := slices.DeleteFunc(allShapes(), func(s shape) bool {
-			family, _, _ := strings.Cut(s.name, "-")
-			return name != s.name && name != family
-		})
-		if len(matches) == 0 {
-			return nil, fmt.Errorf("unknown shape %q; --list shows them", name)
-		}
-		for _, s := range matches {
-			if !slices.ContainsFunc(chosen, func(c shape) bool { return c.name == s.name }) {
-				chosen = append(chosen, s)
-			}
-		}
-	}
-	return chosen, nil
+func growing(name, about string, n int, run func(context.Context, *session, int) error) shape {
+	return shape{Name: name, About: about, Load: load{n: n, grows: true, run: run}}
+}
+
+func allShapes() []shape {
+	return slices.Concat(keyShapes(), leaseShapes(), authShapes(), watchShapes(), connectionShapes())
 }
 
 type options struct {
@@ -85,7 +71,7 @@ func parse(h host.Host, args []string) (o options, err error) {
 		return o, errors.New("--attempts must be at least 1")
 	}
 	o.sluiceFlags = extra()
-	o.shapes, err = selectShapes(*only)
+	o.shapes, err = scenario.Select(allShapes(), *only, "shape")
 	return o, err
 }
 
@@ -102,7 +88,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	if o.list {
 		t := term.Table{Head: []string{"shape", "N", "operation"}, Keys: 1, Text: []int{2}}
 		for _, s := range o.shapes {
-			t.Rows = append(t.Rows, []string{s.name, fmt.Sprint(scaled(s.n, o.factor)), s.about})
+			t.Rows = append(t.Rows, []string{s.Name, fmt.Sprint(scaled(s.Load.n, o.factor)), s.About})
 		}
 		out.Table(t)
 		return out.Err()
@@ -111,19 +97,19 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	if err != nil {
 		return err
 	}
-	printHeader(out)
+	table := newReport(h.Stdout)
 	var failures error
 	marked, failed := 0, 0
 	for _, s := range o.shapes {
 		r, err := o.compare(ctx, s, servers[0], servers[1])
 		if err != nil {
-			failures = errors.Join(failures, fmt.Errorf("%s: %w", s.name, err))
+			failures = errors.Join(failures, fmt.Errorf("%s: %w", s.Name, err))
 			failed++
-		} else if r.print(out); len(r.marks()) > 0 {
+		} else if r.print(table); len(r.marks()) > 0 {
 			marked++
 		}
-		if ctx.Err() != nil || out.Err() != nil {
-			return errors.Join(failures, out.Err())
+		if ctx.Err() != nil || table.Err != nil {
+			return errors.Join(failures, table.Err)
 		}
 	}
 	total := fmt.Sprintf("%d of %s marked", marked, term.Count(len(o.shapes)-failed, "shape"))
@@ -143,7 +129,7 @@ func (o options) compare(ctx context.Context, s shape, sluice, etcd probe.Server
 	r := result{shape: s}
 	for range o.attempts {
 		for size, times := range [sizes]int{1, sizeRatio} {
-			n := scaled(s.n, o.factor) * times
+			n := scaled(s.Load.n, o.factor) * times
 			ours, err := runOnce(ctx, sluice, s, n, o.factor)
 			if err != nil {
 				return r, err

@@ -14,15 +14,15 @@ const firstRevision = 2
 
 func watchShapes() []shape {
 	return []shape{
-		{name: "watch-keys", about: "put beside N watchers of other keys", n: 500, run: idleWatchers(watchKey)},
-		{name: "watch-ranges", about: "put beside N watchers of other ranges", n: 500, run: idleWatchers(watchPrefix)},
-		{name: "watch-streams", about: "open N streams with a watcher each", n: 300, run: manyStreams},
-		{name: "watch-fan-out", about: "deliver an event to one of N watchers of a key", n: 100, run: fanOut},
-		{name: "watch-churn", about: "create and cancel a watcher beside N of the same key", n: 500, run: churn},
-		{name: "watch-progress", about: "request progress on a stream with N watchers", n: 500, run: progress},
-		{name: "watch-resume", about: "resume a watcher of one key, N revisions back", n: 1000, run: resumeKeys},
-		{name: "watch-resume-range", about: "the same for a prefix of 5 N keys", n: 1000, run: resumeRange},
-		{name: "watch-replay", about: "replay one of N changes of a key, with previous values", n: 1000, run: replay},
+		constant("watch-keys", "put beside N watchers of other keys", 500, idleWatchers(watchKey)),
+		constant("watch-ranges", "put beside N watchers of other ranges", 500, idleWatchers(watchPrefix)),
+		constant("watch-streams", "open N streams with a watcher each", 300, manyStreams),
+		constant("watch-fan-out", "deliver an event to one of N watchers of a key", 100, fanOut),
+		constant("watch-churn", "create and cancel a watcher beside N of the same key", 500, churn),
+		constant("watch-progress", "request progress on a stream with N watchers", 500, progress),
+		constant("watch-resume", "resume a watcher of one key, N revisions back", 1000, resumeKeys),
+		constant("watch-resume-range", "the same for a prefix of 5 N keys", 1000, resumeRange),
+		constant("watch-replay", "replay one of N changes of a key, with previous values", 1000, replay),
 	}
 }
 

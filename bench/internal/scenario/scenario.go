@@ -1,0 +1,59 @@
+// Package scenario is what the benchmarks mailboxes, memory, pace and shapes have in common: named loads, the members
+// that they run on, a way to fill a store, and the table of results.
+package scenario
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+
+	"sluice/bench/process"
+)
+
+// Scenario is a load that can be chosen by name.
+type Scenario[Load any] struct {
+	Name, About string
+	Load        Load
+}
+
+// Select returns the scenarios with the given comma-separated names, each once, or all if there are no names. A name's
+// first word selects all that share it. noun is what the error calls a scenario.
+func Select[Load any](all []Scenario[Load], names, noun string) (chosen []Scenario[Load], _ error) {
+	if names == "" {
+		return all, nil
+	}
+	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return r == ',' }) {
+		var known []string
+		found := false
+		for _, s := range all {
+			known = append(known, s.Name)
+			if family, _, _ := strings.Cut(s.Name, "-"); name != s.Name && name != family {
+				continue
+			}
+			found = true
+			if !slices.ContainsFunc(chosen, func(c Scenario[Load]) bool { return c.Name == s.Name }) {
+				chosen = append(chosen, s)
+			}
+		}
+		if !found {
+			return nil, fmt.Errorf("unknown %s %q; choose from %s", noun, name, strings.Join(known, ", "))
+		}
+	}
+	return chosen, nil
+}
+
+// Main runs a program until it ends or is interrupted, and exits with status 1 if it fails.
+func Main(name string, run func(context.Context) error) {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	err := run(ctx)
+	stop()
+	process.CleanUp()
+	if err != nil {
+		_, _ = fmt.Fprintf(os.Stderr, "%s: %v\n", name, err)
+		os.Exit(1)
+	}
+}

@@ -1,0 +1,210 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/internal/members"
+	"sluice/bench/internal/paired"
+	"sluice/bench/internal/puts"
+	"sluice/bench/internal/scenario"
+	"sluice/bench/stats"
+	"sluice/runtime/settings"
+	"sluice/server/tune"
+)
+
+const (
+	// The sweep plans to take sweepTime, and is stopped at sweepTimeMax.
+	sweepTime, sweepTimeMax = 9 * time.Minute, 590 * time.Second
+	sizeStep                = 8
+	// A size beats its default if it gains gainMin in the median of new pairs of runs, and loses at most one pair. Chance
+	// does that once in 585 tries, and so in fewer than one sweep in twenty.
+	gainMin, pairs, candidatesMax = 1.05, 13, 4
+)
+
+// condition is a round trip and a load, under which the sweep tries every size.
+type condition struct {
+	rtt  time.Duration
+	puts puts.Load
+}
+
+func conditions() (all []scenario.Scenario[condition]) {
+	for _, ms := range []int{0, 2, 70} {
+		rtt := time.Duration(ms) * time.Millisecond
+		add := func(values string, bytes, inFlight int) {
+			l := puts.Load{Connections: 9, InFlight: inFlight, ValueBytes: bytes, Duration: 350*time.Millisecond + 5*rtt}
+			all = append(all, scenario.Scenario[condition]{Name: fmt.Sprintf("%dms-%s", ms, values), Load: condition{rtt, l}})
+		}
+		add("small", 256, 256)
+		add("large", 8<<10, 64)
+	}
+	return all
+}
+
+// runSeconds estimates the time of one run, with its last responses and the compaction.
+func (c condition) runSeconds() float64 { return (c.puts.Duration + 3*c.rtt).Seconds() + 0.15 }
+
+// sweptSettings returns every mailbox and batch limit, with the sizes to try in rising order: the smallest, and a step
+// below and above the default. A limit that is off by default gets two small ones.
+func sweptSettings() (all []scenario.Scenario[[]string]) {
+	for spec := range settings.All() {
+		if !spec.Tunable || !strings.HasPrefix(spec.Name, "mailbox-") && !strings.HasPrefix(spec.Name, "batch-") {
+			continue
+		}
+		usual, s := spec.DefaultNumber(), scenario.Scenario[[]string]{Name: spec.Name}
+		low, high := spec.Bounds()
+		sizes := []int64{low, usual / sizeStep, min(usual*sizeStep, high)}
+		if usual == 0 {
+			sizes = []int64{1, sizeStep}
+		}
+		for _, n := range slices.Compact(sizes) {
+			if n != usual {
+				s.Load = append(s.Load, spec.Type.Format(n))
+			}
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
+// sweep tries the chosen settings under the chosen conditions. It saves the results after each condition.
+func sweep(ctx context.Context, program, only, names, path string) error {
+	chosen, errOnly := scenario.Select(conditions(), only, "condition")
+	swept, errNames := scenario.Select(sweptSettings(), names, "setting")
+	if err := errors.Join(errOnly, errNames); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeMax)
+	defer cancel()
+	var total float64
+	for _, c := range chosen {
+		total += c.Load.runSeconds()
+	}
+	var all sweepResults
+	due := time.Now()
+	for _, c := range chosen {
+		due = due.Add(time.Duration(float64(sweepTime) * c.Load.runSeconds() / total))
+		r, err := c.Load.sweep(ctx, program, swept, due)
+		if err != nil {
+			return fmt.Errorf("%s: %w", c.Name, err)
+		}
+		r.Name = c.Name
+		all = append(all, r)
+		if err := errors.Join(r.print(), all.save(path)); err != nil {
+			return err
+		}
+	}
+	fmt.Println(all.verdict())
+	return nil
+}
+
+// sweep runs each size once, between two runs of the defaults. Until due, it then repeats the most promising ones.
+func (c condition) sweep(
+	ctx context.Context, program string, swept []scenario.Scenario[[]string], due time.Time,
+) (r conditionResult, err error) {
+	cluster, err := scenario.Start(ctx, members.Config{
+		Program: program, Count: 3, Flags: []string{scenario.LargeQuota}, RTT: c.rtt, Prefix: "sluice-mailboxes-",
+	}, nil)
+	if err != nil {
+		return r, err
+	}
+	defer func() { err = errors.Join(err, cluster.Close()) }()
+	tuner, err := tune.NewClient(tune.Target{Endpoints: cluster.URLs})
+	if err != nil {
+		return r, err
+	}
+	defer tuner.Close()
+	t := &trials{ctx: ctx, load: c.puts, cluster: cluster}
+	t.members, t.err = tuner.Members(ctx)
+	var usual []result
+	for range 4 { // the first three warm the members up
+		usual = []result{t.run(swept[0].Name, settings.Default)}
+	}
+	var steps []float64
+	for _, s := range swept {
+		var runs []result
+		for _, size := range s.Load {
+			runs = append(runs, t.run(s.Name, size))
+		}
+		before, after := usual[len(usual)-1], t.run(s.Name, settings.Default)
+		usual, steps = append(usual, after), append(steps, max(after.rate/before.rate, before.rate/after.rate)-1)
+		for i, run := range runs {
+			r.Points = append(r.Points, point{
+				Setting: s.Name, Size: s.Load[i], Failed: run.failed, Rate: round(2 * run.rate / (before.rate + after.rate)),
+				P99: round(2 * run.p99Millis / (before.p99Millis + after.p99Millis)),
+			})
+		}
+	}
+	r.Rate = round(stats.Median(scenario.Column(usual, func(r result) float64 { return r.rate })))
+	r.P99Millis = round(stats.Median(scenario.Column(usual, func(r result) float64 { return r.p99Millis })))
+	r.Noise = round(stats.Median(steps))
+	slices.SortStableFunc(r.Points, func(a, b point) int { return cmp.Compare(b.Rate, a.Rate) })
+	for i := range min(candidatesMax, len(r.Points)) {
+		if p := &r.Points[i]; p.Rate >= gainMin && p.Failed == 0 {
+			p.confirm(func(size string) result { return t.run(p.Setting, size) },
+				func() bool { return t.err == nil && time.Now().Before(due) })
+		}
+	}
+	return r, t.err
+}
+
+// confirm repeats p in pairs with its default, while there is time and it can still win.
+func (p *point) confirm(run func(size string) result, hasTime func() bool) {
+	var ratios []float64
+	p.Verdict = undecided
+	for _, order := range paired.Rounds(pairs, p.Size, settings.Default) {
+		if !hasTime() {
+			return
+		}
+		runs := map[string]result{order[0]: run(order[0]), order[1]: run(order[1])}
+		ratio := runs[p.Size].rate / runs[settings.Default].rate
+		ratios, p.Failed = append(ratios, ratio), p.Failed+runs[p.Size].failed
+		if p.Pairs, p.Gain = len(ratios), round(stats.Median(ratios)); ratio > 1 {
+			p.Won++
+		}
+		if p.Pairs-p.Won > 1 {
+			break
+		}
+	}
+	if p.Verdict = notConfirmed; p.Pairs-p.Won <= 1 && p.Gain >= gainMin && p.Failed == 0 {
+		p.Verdict = wins
+	}
+}
+
+// trials runs a load on one cluster again and again. After an error, it does nothing.
+type trials struct {
+	ctx     context.Context
+	load    puts.Load
+	cluster *scenario.Cluster
+	members []*tune.Member
+	err     error
+}
+
+// run measures one size. It restores the default, and compacts so that every run starts with the same database.
+func (t *trials) run(setting, size string) (r result) {
+	set := func(value string) {
+		for _, m := range t.members {
+			if t.err == nil {
+				_, t.err = m.Change(t.ctx, map[string]string{setting: value})
+			}
+		}
+	}
+	if set(size); t.err == nil {
+		r, t.err = putLoad(t.load)(t.ctx, t.cluster.URLs)
+	}
+	if set(settings.Default); t.err != nil {
+		return r
+	}
+	last, err := t.cluster.Client.Put(t.ctx, "last", "")
+	if t.err = err; err == nil {
+		_, t.err = t.cluster.Client.Compact(t.ctx, last.Header.Revision, clientv3.WithCompactPhysical())
+	}
+	return r
+}
