@@ -73,6 +73,11 @@ func TestReadmeUses(t *testing.T) {
 			wantText(t, "the pipeline page", get("http://127.0.0.1:2379/pipeline"), "<html")
 		case "Trace":
 			eventually(t, jaegerHasPutOnAllMembers, func() string { return "Jaeger has no put on three members" })
+		case "Tune":
+			for _, port := range []string{"2379", "12379", "22379"} {
+				wantText(t, "the metrics after tuning", get("http://127.0.0.1:"+port+"/metrics"),
+					`sluice_mailbox_capacity{mailbox="propose"} 4096`)
+			}
 		}
 	}
 	u.stopCluster()
@@ -137,6 +142,10 @@ func (u *user) enter(line string) {
 		if after := keys(); after != before {
 			t.Errorf("the benchmark changed the keys from %q to %.1000q", before, after)
 		}
+	case strings.Contains(line, "--advise"):
+		_, quoted, _ := strings.Cut(line, "# ")
+		next, _, _ := strings.Cut(readmeCommand(t, "Tune", "--cluster"), "  #")
+		wantText(t, "the advice", string(out), strings.Trim(quoted, `"`), strings.TrimSpace(next))
 	case strings.Contains(line, "--cluster"):
 		wantText(t, "the result for each member", string(out), "m1", "m2", "m3")
 	case len(out) == 0:
