@@ -161,7 +161,7 @@ var table = []Spec{
 	{
 		Kind: Credential, Runbook: "a-certificate-expires-or-does-not-load",
 		Alerts:  "SluiceCredentialExpiring SluiceCredentialReloadFailing",
-		Meaning: "A certificate or key file does not load, or is in both its last 14 days and its last fifth.",
+		Meaning: "A certificate or key file does not load, or has under 14 days and under a fifth of its lifetime left.",
 	},
 	{
 		Kind: Setting, Runbook: "a-setting-is-ignored", Alerts: "SluiceSettingIgnored",
