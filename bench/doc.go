@@ -6,4 +6,34 @@
 //	go run ./bench local            # three members on this machine
 //
 // docs/benchmarks.md describes the commands, the workloads and the method.
+//
+// # The output of compare
+//
+// The stock client is etcd's. The lean one costs a tenth of the CPU time, and shows what the server can do. 8x64 means
+// 64 requests on 8 connections. Disk bytes leave out the zeros that Sluice writes ahead of its log.
+//
+// --details adds the performance targets. One is PASS if the whole interval meets it, and UNSURE if only the median
+// does. There, ratios of CPU and allocations are etcd's value over Sluice's.
+//
+// The failover workload kills, stops, freezes or stalls the leader, reads back the last acknowledged writes, and checks
+// a lease for early expiry. The write gap is the longest time between two acknowledged writes, and includes up to
+// 135 ms of the clients' backoff.
+//
+// # Modelled volumes
+//
+// The --volume of compare fleet is standard (3,000 operations and 125 MiB a second), small (1,500 and 25) or starved
+// (150 and 125). Reads and the fill are not limited. --history first ages the store with two compactions. --phases can
+// add after-compaction, backup, defragmentation and member-return, which needs three members.
+//
+// # Shapes
+//
+// shapes takes the server's CPU time per operation at N and 10 N, with background work and without the setup. A shape
+// is COSTLIER if it costs more than on etcd, and GROWS if its cost more than doubles although the operation does not
+// grow. Ratios move by a third between runs, so one near 1 is a tie.
+//
+// # Sweeps
+//
+// A sweep reverses its order each round. A point differs from the baseline if the geometric mean of their ratios is at
+// least 1.05, and a t-test on log throughput agrees. The test pools the variance, treats rounds as blocks and has a
+// Bonferroni correction, so a setting without effect shows one at most one time in twenty.
 package main

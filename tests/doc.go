@@ -1,2 +1,26 @@
 // Package tests holds the suites that need whole members, one in each directory. docs/development.md describes them.
+//
+// # Soak tests
+//
+// Flags extend a test beyond its long form:
+//
+//	export SLUICE_LONG_TESTS=1
+//	go test ./tests/conformance -run Differential -ops 100000 -seed 0 -timeout 2h
+//	go test ./tests/conformance -run MixedClusterAppliesEntriesAlike -mixed-requests 200000 -mixed-batch 25 -timeout 2h
+//	go test ./tests/conformance -run Kill -rounds 50 -seed 0
+//	go test ./tests/conformance -tiny   # every mailbox at size 1
+//	go test ./tests/conformance -proxy  # watches and leases through grpc-proxy
+//	go test ./tests/conformance -run Flood -v -flood 5m -flood-clients 1000 -flood-leases 10000 -timeout 1h
+//	go test ./tests/simulation -seed 1 -seeds 1000 -timeout 12h
+//	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h  # longer runs outgrow the checker
+//	go test -C tests/browser ./... -slow-disk 200ms                         # -pictures DIR keeps screenshots
+//	go test -C tests/browser -run ReportHas -pictures $PWD/deploy/pictures  # the README's report
+//	go test -C tests/browser -run Truth -all-faults -timeout 30m            # each fault in status, page and alerts
+//	go test ./tests/kubeadm -run RevertsLeave -combinations 20 -timeout 30m  # undo under a real API server
+//	go test ./server/internal/cli/undo/kubernetes -seeds 1000                # the same against a model
+//	go test ./runtime/internal/recovery/autocompact -seeds 1000 -timeout 1h  # quota mode on real bbolt files
+//	go test ./runtime -run OnFewConnections -forwarded-leases 10000
+//	go test ./tests/observe -jaeger -puts 100000
+//	go test ./tests/damage -v -full -timeout 2h  # prints how much damage is refused or goes undetected
+//	go test ./stages/wire -run '^$' -fuzz '^FuzzRequest$' -fuzztime 3m  # git grep '^func Fuzz' lists the fuzzers
 package tests

@@ -4,6 +4,14 @@
 //
 //	go run ./bench/controlplane
 //	go run ./bench/controlplane -alone -duration 30s -profiles /tmp/profiles
+//
+// It runs Kubernetes 1.34.3 on three members with kubeadm's flags. With 50 simulated kubelets, it rolls out 24
+// deployments of five pods and changes 1,200 config maps in 70 s. The workload's ratios of CPU and memory must be
+// within 15 % of the real ones.
+//
+// The apiserver workload has that run's mix: conditional updates (42 %, 2.9 KB), creates (18 %, 1.4 KB), leased events
+// (15 %, 0.7 KB), gets (17 %) and deletes (7 %), with watches on 56 resources. Events expire after 30 s, and started
+// members are compacted every 20 s, so that a short run includes both.
 package main
 
 import (

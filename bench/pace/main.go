@@ -7,6 +7,10 @@
 // It also measures what the archive costs, what a total loss loses, and how long a revert takes.
 //
 //	go run ./bench/pace -archive -together -only steady,single,loss,revert
+//
+// -together runs both sides at once, for a noisy machine. A put on three members takes one sync on each, and three
+// messages per follower: holding back the commit index would delay watchers and reads there. This package's tests bound
+// those counts.
 package main
 
 import (
