@@ -7,7 +7,8 @@
 // Pacing never holds up what must go on:
 //
 //   - While the log is idle, jobs run at full speed. That includes a member that waits for a snapshot or a repair.
-//   - So does an urgent job, and every job once the quota or a volume's reserve is near.
+//   - So does an urgent job, such as a compaction once the next is due, and every job once the quota or a volume's
+//     reserve is near.
 //   - A job moves at least twice as many bytes as the log, if the volume can.
 //   - Jobs never wait for each other, so one that hangs stops no other.
 package pacer

@@ -35,4 +35,13 @@
 //
 // The model leaves out the propose, watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
 // transport. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic.
+//
+// # Longer runs
+//
+//	go test ./tests/deterministic -run StaysSafe -seeds 100000 -timeout 3h
+//	go test ./tests/deterministic -run MajorityServes -states 10000 -v
+//	go test ./tests/deterministic -run AutomaticMembership -role-seeds 1000
+//	go test ./tests/deterministic -run ScrubbingFences -scrub-seeds 5000 -timeout 1h
+//	go test ./tests/deterministic -run PacedJobs -pacer-seeds 10000
+//	go test ./tests/deterministic -run 'Safeguards|PlantedBugs' -mutants -v
 package deterministic

@@ -52,4 +52,9 @@
 //  5. An encrypted archive gets no plain object unless the operator asks for that.
 //  6. Without a loss, every revision within the retention is met, and every time away from a fault. Only one base is
 //     much older than the retention.
+//
+// A seed fixes the faults of the store, the clocks and the cluster, but not the order of goroutines:
+//
+//	go test ./runtime/internal/recovery/archive -run RestoresWhatItClaims -seeds 10000 -timeout 1h
+//	go test ./runtime/internal/recovery/archive -run RestoresWhatItClaims -seed 17 -seeds 1 -narrate
 package archive
