@@ -48,7 +48,7 @@ groups:
           description: The mailbox is often full. Run sluice tune --advise.
           runbook: docs/runbooks.md#requests-are-slow
       - alert: SluiceGateClosed
-        expr: rate(sluice_gate_closed_seconds_total[5m]) > 0.5
+        expr: rate(sluice_gate_closed_seconds_total{gate!="background-io"}[5m]) > 0.5
         for: 10m
         labels: {severity: info, finding: saturated}
         annotations:

@@ -19,12 +19,10 @@ type pacing struct {
 // newPacing returns a pacer that keeps an eighth of the quota and the volumes' reserves out of reach.
 func newPacing(quotaBytes int64, volumes *space.Volumes) *pacing {
 	p := &pacing{}
-	p.Pacer = pacer.New(pacer.Config{Now: tracing.Clock, Waiting: p.gate.Add, RoomBytes: func() int64 {
-		if quotaBytes <= 0 {
-			return volumes.Room()
-		}
-		_, inUse := p.database.Size()
-		return min(volumes.Room(), quotaBytes/8*7-inUse)
-	}})
+	cfg := pacer.Config{Now: tracing.Clock, Waiting: p.gate.Add, RoomBytes: volumes.Room}
+	if quotaBytes > 0 {
+		cfg.QuotaRoomBytes = func() int64 { return quotaBytes/8*7 - p.database.Occupied() }
+	}
+	p.Pacer = pacer.New(cfg)
 	return p
 }

@@ -10,8 +10,9 @@ const (
 	// portionMin is the largest write that cloud volumes count as one operation. Smaller portions would cost more
 	// operations and save no time.
 	portionMin, portionFirst, portionMax = 256 << 10, 512 << 10, 4 << 20
-	// portionLimit bounds a portion that has grown to keep up with the log.
-	portionLimit = 64 << 20
+	// portionLimit bounds a portion that has grown to keep up with the log. On a saturated volume a larger one gains
+	// nothing, and each would take longer than the last.
+	portionLimit = 8 << 20
 	// restRatioMax leaves a job a fifth of the time, however slow the log is.
 	restRatioMax = 4
 	// RestMax is the longest wait for a permit.

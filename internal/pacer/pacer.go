@@ -7,8 +7,8 @@
 // Pacing never holds up what must go on:
 //
 //   - While the log is idle, jobs run at full speed. That includes a member that waits for a snapshot or a repair.
-//   - So does an urgent job, such as a compaction once the next is due, and every job once the quota or a volume's
-//     reserve is near.
+//   - So does an urgent job, such as a compaction once the next is due, and one that frees or holds space once the quota
+//     or a volume's reserve is near.
 //   - A job moves at least twice as many bytes as the log, if the volume can.
 //   - Jobs never wait for each other, so one that hangs stops no other.
 package pacer
@@ -54,9 +54,10 @@ const (
 
 // Config connects a Pacer to its member. Only Now is required.
 type Config struct {
-	Now       func() int64    // monotonic nanoseconds
-	RoomBytes func() int64    // see Need
-	Waiting   func(delta int) // counts the jobs that wait for a permit
+	Now            func() int64    // monotonic nanoseconds
+	RoomBytes      func() int64    // above the volumes' reserves; see Need
+	QuotaRoomBytes func() int64    // likewise, below the database quota
+	Waiting        func(delta int) // counts the jobs that wait for a permit
 }
 
 // Pacer paces the jobs of one member. It is safe for concurrent use. The jobs of a nil Pacer run at full speed.
@@ -78,8 +79,12 @@ type span struct {
 
 // New returns a Pacer.
 func New(cfg Config) *Pacer {
+	unlimited := func() int64 { return math.MaxInt64 }
 	if cfg.RoomBytes == nil {
-		cfg.RoomBytes = func() int64 { return math.MaxInt64 }
+		cfg.RoomBytes = unlimited
+	}
+	if cfg.QuotaRoomBytes == nil {
+		cfg.QuotaRoomBytes = unlimited
 	}
 	if cfg.Waiting == nil {
 		cfg.Waiting = func(int) {}
@@ -186,9 +191,21 @@ func (j *Job) Permit(stop <-chan struct{}, fullSpeedBytes int64) (bytes int64, p
 	return permit.Bytes, true
 }
 
+// roomBytes returns the room that shrinks while the job is not done.
+func (j *Job) roomBytes() int64 {
+	switch cfg := &j.pacer.cfg; j.kind {
+	case Scrub: // it frees nothing, and its slices have a deadline of their own
+		return math.MaxInt64
+	case Purge:
+		return cfg.RoomBytes()
+	default:
+		return min(cfg.RoomBytes(), cfg.QuotaRoomBytes())
+	}
+}
+
 func (j *Job) ask() Permit {
 	p := j.pacer
-	need := Need{Urgent: j.urgent != nil && j.urgent(), RoomBytes: p.cfg.RoomBytes()}
+	need := Need{Urgent: j.urgent != nil && j.urgent(), RoomBytes: j.roomBytes()}
 	now := p.now()
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -115,3 +115,15 @@ func TestOnlyAnUnusualWaitDuringAPortionIsBlamedOnTheJob(t *testing.T) {
 		expect("on a disk that is always slow", 10*ms, 110*ms, "")
 	})
 }
+
+func TestNearQuotaHurriesOnlyJobsThatAffectTheDatabase(t *testing.T) {
+	p := New(Config{Now: func() int64 { return 0 }, QuotaRoomBytes: func() int64 { return 0 }})
+	p.Synced(ms, 10)
+	for kind, want := range map[Kind]bool{Compaction: false, Backup: false, Scrub: true, Purge: true} {
+		job := p.Begin(kind, nil)
+		if _, paced := job.Permit(nil, 1); paced != want {
+			t.Errorf("%s is paced: %t", kind, paced)
+		}
+		job.End()
+	}
+}

@@ -17,7 +17,7 @@ const (
 	// StepBytes is the least amount that is freed at once.
 	StepBytes = 2 << 20
 	// fullSpeedBytes is the step of a job that is not paced.
-	fullSpeedBytes = 32 << 20
+	fullSpeedBytes = 8 << 20
 )
 
 // Shrink truncates a removed file in steps. permit precedes each step and returns its size, or 0 to stop. Closing f

@@ -9,6 +9,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/archive/store"
 	"sluice/runtime/internal/recovery/backup"
 	"sluice/runtime/settings"
 )
@@ -25,7 +26,8 @@ func (w *Workers) Backups() func(context.Context) error {
 		Interval: cmp.Or(c.BackupInterval, time.Duration(settings.MustLookup("backup-interval").DefaultNumber())),
 		Board:    w.Board, Ready: s.Ready, Failures: failures,
 		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,
-		CheckRoom: func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
+		CheckRoom:    func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
+		SharesVolume: func() bool { return store.SameFileSystem(c.BackupDir, c.SnapDir) },
 		Revision: func() int64 {
 			view := s.Store.View()
 			defer view.Release()

@@ -3,6 +3,7 @@ package advice
 import (
 	"time"
 
+	"sluice/internal/pacer"
 	"sluice/tracing"
 )
 
@@ -131,8 +132,8 @@ func (m Meters) load() Timing {
 
 // held reports whether any gate was closed for more than a moment.
 func (m Meters) held() bool {
-	for _, g := range m.Gates {
-		if g.Closed > quietShare*m.Seconds {
+	for name, g := range m.Gates {
+		if name != pacer.Gate && g.Closed > quietShare*m.Seconds {
 			return true
 		}
 	}

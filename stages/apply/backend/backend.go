@@ -129,15 +129,15 @@ type Backend struct {
 	changed                   chan struct{} // closed and replaced with every change of base or sealed
 	started                   bool
 
-	openBytes    atomic.Int64 // published by apply: the size of current after the last entry
-	pending      atomic.Bool  // published by apply: current has changes
-	many         atomic.Bool  // published by apply: current has more than a few changes
-	active       atomic.Bool  // set by apply, cleared by Run: there was a change since the last tick
-	due          atomic.Bool  // published by Run: they have waited for a batch interval
-	draining     atomic.Bool  // published by Run: a flush waits for read transactions to end
-	demanded     atomic.Bool  // published by whoever demands a seal
-	total, inUse atomic.Int64 // published by Run
-	committed    atomic.Int64 // published by Run: bytes of pages written since Open
+	openBytes              atomic.Int64 // published by apply: the size of current after the last entry
+	pending                atomic.Bool  // published by apply: current has changes
+	many                   atomic.Bool  // published by apply: current has more than a few changes
+	active                 atomic.Bool  // set by apply, cleared by Run: there was a change since the last tick
+	due                    atomic.Bool  // published by Run: they have waited for a batch interval
+	draining               atomic.Bool  // published by Run: a flush waits for read transactions to end
+	demanded               atomic.Bool  // published by whoever demands a seal
+	total, inUse, occupied atomic.Int64 // published by Run
+	committed              atomic.Int64 // published by Run: bytes of pages written since Open
 
 	// Published by SetBatch: Run reads the interval, apply the limit.
 	batchInterval, batchLimit atomic.Int64
@@ -396,6 +396,9 @@ func (b *Backend) ConsistentIndex() (index, term uint64) { return b.index, b.ter
 // Size returns the bytes of the file as of the last commit, etcd's "db size", and how many of them are in
 // use. Any goroutine may call it.
 func (b *Backend) Size() (total, inUse int64) { return b.total.Load(), b.inUse.Load() }
+
+// Occupied returns the bytes that new data cannot use: the pages in use, and those that a reader pins.
+func (b *Backend) Occupied() int64 { return b.occupied.Load() }
 
 // ReadTransactions returns how many read transactions are open on the present file; 1 when idle. Any
 // goroutine may call it.

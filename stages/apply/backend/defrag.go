@@ -115,10 +115,12 @@ func (b *Backend) defragment(ctx context.Context) error {
 
 // copyRounds runs c until it has copied everything.
 func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
-	// A round holds a read transaction, and a full journal holds apply back. Neither may wait for a rest.
+	// A round holds a read transaction, and a full journal holds apply back. Neither may wait for a rest. Nor may
+	// a file near the quota, which can keep growing although it has free pages.
 	var committed int64 // before the round
 	c.job = b.cfg.Pacer.Begin(pacer.Defragmentation, func() bool {
-		return b.Draining() || b.committed.Load()-committed > journalBytesMax/4
+		nearQuota := b.cfg.QuotaBytes > 0 && b.total.Load() >= b.cfg.QuotaBytes/4*3
+		return nearQuota || b.Draining() || b.committed.Load()-committed > journalBytesMax/4
 	})
 	defer c.job.End()
 	for first := true; !c.done; first = false {

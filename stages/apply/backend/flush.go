@@ -297,6 +297,7 @@ func (b *Backend) publish(t *txn, n int) {
 	total, inUse := t.file.pages(t.tx)
 	b.total.Store(total)
 	b.inUse.Store(inUse)
+	b.occupied.Store(t.file.occupied.Load())
 	b.mu.Lock()
 	b.flushing = false
 	old := b.base

@@ -76,6 +76,7 @@ func Open(cfg Config) (*Backend, error) {
 	total, inUse := f.pages(t.tx)
 	b.total.Store(total)
 	b.inUse.Store(inUse)
+	b.occupied.Store(inUse)
 	return b, nil
 }
 

@@ -40,6 +40,8 @@ type Config struct {
 	Corrupt   func() bool             // a CORRUPT alarm is active
 	CheckRoom func(bytes int64) error // refuses further bytes in Dir that would endanger the member
 	Revision  func() int64            // of the store; if it is nil, no backup counts as ahead of the store
+
+	SharesVolume func() bool // Dir is on the data volume, so copies are paced; may be nil
 }
 
 // NewFailures registers the counter for Config.Failures.

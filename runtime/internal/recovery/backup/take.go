@@ -126,8 +126,11 @@ func (w *Worker) watch(ctx context.Context) error {
 
 func (w *Worker) write(ctx context.Context, dst *os.File, database io.Reader, size int64) error {
 	hash := sha256.New()
-	job := w.env.Pacer.Begin(pacer.Backup, nil)
-	defer job.End()
+	var job *pacer.Job
+	if w.cfg.SharesVolume != nil && w.cfg.SharesVolume() {
+		job = w.env.Pacer.Begin(pacer.Backup, nil)
+		defer job.End()
+	}
 	for left := size; left > 0; {
 		portion, _ := job.Permit(ctx.Done(), syncBytes)
 		portion = min(portion, left)
