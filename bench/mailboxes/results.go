@@ -67,7 +67,7 @@ func (all sweepResults) verdict() (text string) {
 			}
 		}
 	}
-	return cmp.Or(text, "\nNo default loses.")
+	return cmp.Or(text, "\nNo repeated size beats its default.")
 }
 
 func (all sweepResults) save(path string) error {

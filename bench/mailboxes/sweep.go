@@ -22,7 +22,7 @@ import (
 
 const (
 	// The sweep plans to take sweepTime, and is stopped at sweepTimeMax.
-	sweepTime, sweepTimeMax = 9 * time.Minute, 590 * time.Second
+	sweepTime, sweepTimeMax = 10 * time.Minute, 12 * time.Minute
 	sizeStep                = 8
 	// A size beats its default if it gains gainMin in the median of new pairs of runs, and loses at most one pair. Chance
 	// does that once in 585 tries, and so in fewer than one sweep in twenty.
@@ -44,6 +44,9 @@ func conditions() (all []scenario.Scenario[condition]) {
 		}
 		add("small", 256, 256)
 		add("large", 8<<10, 64)
+		if ms == 2 {
+			add("crowd", 256, 1536) // more requests on each member than mailbox-propose holds
+		}
 	}
 	return all
 }
@@ -55,13 +58,15 @@ func (c condition) runSeconds() float64 { return (c.puts.Duration + 3*c.rtt).Sec
 // below and above the default. A limit that is off by default gets two small ones.
 func sweptSettings() (all []scenario.Scenario[[]string]) {
 	for spec := range settings.All() {
-		if !spec.Tunable || !strings.HasPrefix(spec.Name, "mailbox-") && !strings.HasPrefix(spec.Name, "batch-") {
+		if !spec.Tunable || !strings.HasPrefix(spec.Name, "mailbox-") && !strings.Contains(spec.Name, "batch-") {
 			continue
 		}
 		usual, s := spec.DefaultNumber(), scenario.Scenario[[]string]{Name: spec.Name}
 		low, high := spec.Bounds()
 		sizes := []int64{low, usual / sizeStep, min(usual*sizeStep, high)}
-		if usual == 0 {
+		if spec.Name == "backend-batch-limit" {
+			sizes[0] = 1 // its lower bound, 0, means the default
+		} else if usual == 0 {
 			sizes = []int64{1, sizeStep}
 		}
 		for _, n := range slices.Compact(sizes) {

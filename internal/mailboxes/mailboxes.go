@@ -60,11 +60,12 @@ var table = map[string]Limits{
 	"tracer":           {Reason: fixed + "no request waits for it: when it is full, traces are dropped"},
 }
 
-var peerID = regexp.MustCompile(`^peer-[0-9a-f]{1,16}-`)
+var ofPeer = regexp.MustCompile(`^(?:peer-.+-|peers: ?)(log|control|snapshot)$`)
 
-// Lookup returns the limits of a mailbox. A peer's mailbox has the peer's hexadecimal ID in its name, or "ID".
+// Lookup returns the limits of a mailbox. A peer's mailbox has the peer's ID or name in its own, or begins with "peers:"
+// as on the page.
 func Lookup(name string) (_ Limits, found bool) {
-	limits, found := table[peerID.ReplaceAllLiteralString(name, "peer-ID-")]
+	limits, found := table[ofPeer.ReplaceAllString(name, "peer-ID-$1")]
 	return limits, found
 }
 

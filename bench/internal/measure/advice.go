@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/internal/page"
 	"sluice/bench/internal/term"
+	"sluice/internal/text"
 	"sluice/server/tune"
 )
 
@@ -102,7 +103,7 @@ func (t *target) drawAdvice(p *page.Page, runs []Run) {
 			commands = nil
 		}
 		for _, s := range a.Steps {
-			commands = append(commands, s.Command+"   # on "+strings.Join(s.Members, ", "))
+			commands = append(commands, s.Command+"   # on "+text.Printable(strings.Join(s.Members, ", ")))
 		}
 		p.Verdict(level, "Advice: "+a.Summary, append(slices.Clone(a.Evidence), a.Keep), commands...)
 	}

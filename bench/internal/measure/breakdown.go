@@ -124,7 +124,7 @@ const breakdownTitle = "Where one request's time went"
 
 var stateLegend = []page.Segment{
 	{Name: "waiting for a mailbox, an earlier batch or another member", Color: "quiet", Waiting: true},
-	{Name: "working on its batch", Color: "quiet"},
+	{Name: "working, or waiting for a CPU", Color: "quiet"},
 }
 
 // waterfall has a row for the mean request, and one for each of its parts, which starts where the previous one ends.

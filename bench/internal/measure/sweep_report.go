@@ -57,6 +57,17 @@ func (r *SweepResults) measures() []measure {
 	return sweepMeasures()
 }
 
+// waits returns the mean waits in the leader's mailboxes, in the order of a write.
+func (r *SweepResults) waits() (all []measure) {
+	if r.ofFleet() {
+		return nil
+	}
+	for _, box := range []string{"propose", "replicate-intake", "persist", "apply", "watch", "backend"} {
+		all = append(all, measure{box, "ms of waiting", func(r Run) float64 { return r.leader().wait(box) / 1000 }})
+	}
+	return all
+}
+
 // earlier returns the point of another sweep that has the same settings.
 func (r *SweepResults) earlier(before *SweepResults, p Point) *Point {
 	if before != nil {
@@ -136,6 +147,20 @@ func (o *sweepOptions) page(v verdict, before *SweepResults) *page.Page {
 	}
 	drawBreakdowns(p, labels, runs)
 	p.Table("Medians", v.table())
+	if waits := r.waits(); waits != nil {
+		t := term.Table{Head: []string{"value"}, Keys: 1}
+		for _, point := range r.Points {
+			t.Rows = append(t.Rows, []string{r.name(point)})
+		}
+		for _, m := range waits {
+			t.Head = append(t.Head, m.name)
+			for i, point := range r.Points {
+				mid, _, _ := point.median(m.of)
+				t.Rows[i] = append(t.Rows[i], chart.Number(mid))
+			}
+		}
+		p.Table("Mean wait in the leader's mailboxes, ms", t)
+	}
 	if len(r.Axes) == 1 {
 		p.Panels = r.lines()
 	} else {
@@ -178,7 +203,7 @@ func (p Point) typical() Run {
 
 func (r *SweepResults) maps() (panels []chart.Panel) {
 	down, across := r.Axes[0], r.Axes[1]
-	for _, m := range r.measures() {
+	for _, m := range append(r.measures(), r.waits()...) {
 		h := chart.Heat{
 			Title: m.name, Unit: m.unit, XTitle: across.Flag, YTitle: down.Flag, X: across.Values, Y: down.Values,
 		}

@@ -113,7 +113,6 @@ func Words(command string) (words []string) {
 	return words
 }
 
-// quote escapes shell metacharacters. Unlike quotation marks, backslashes allow a line break inside the word.
 // Quote returns a command line for a shell.
 func Quote(words ...string) (line string) {
 	for _, word := range words {
@@ -122,6 +121,7 @@ func Quote(words ...string) (line string) {
 	return strings.TrimPrefix(line, " ")
 }
 
+// quote escapes shell metacharacters. Unlike quotation marks, backslashes allow a line break inside the word.
 func quote(word string) string {
 	if word == "" {
 		return "''"
