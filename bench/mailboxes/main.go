@@ -7,8 +7,9 @@
 //	go run ./bench/mailboxes
 //	go run ./bench/mailboxes -only watchers -set mailbox-watch=1,mailbox-watch=16 -rounds 9
 //
-// The sweep instead tries every mailbox and batch limit under puts, at three round trips and two value sizes, in less
-// than ten minutes. It changes the sizes at run time, and says which defaults lose.
+// The sweep instead tries every mailbox and batch limit under puts, at three round trips and two value sizes, and
+// under a crowd of 13,824 requests. It takes about 15 minutes, changes the sizes at run time, and says which defaults
+// lose. It continues from the results in its file, so delete that to start again.
 //
 //	go run ./bench/mailboxes -sweep bench/mailboxes/sweep.json
 //	go run ./bench/mailboxes -sweep /tmp/one.json -only 2ms-small -set mailbox-apply

@@ -17,7 +17,7 @@ import (
 )
 
 // The verdicts on a size that was repeated.
-const wins, notConfirmed, undecided = "beats the default", "not confirmed", "undecided: out of time"
+const wins, notConfirmed = "beats the default", "not confirmed"
 
 // point is one size. Rate and P99 are from one run, as ratios to the defaults' runs before and after it.
 type point struct {
@@ -62,12 +62,23 @@ func (c conditionResult) print() error {
 func (all sweepResults) verdict() (text string) {
 	for _, c := range all {
 		for _, p := range c.Points {
-			if p.Verdict == wins || p.Verdict == undecided {
+			if p.Verdict == wins {
 				text += fmt.Sprintf("\n%s: %s=%s %s (%.2f)", c.Name, p.Setting, p.Size, p.Verdict, p.Gain)
 			}
 		}
 	}
 	return cmp.Or(text, "\nNo repeated size beats its default.")
+}
+
+func loadResults(path string) (all sweepResults, err error) {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	if err := json.Unmarshal(data, &all); err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return all, nil
 }
 
 func (all sweepResults) save(path string) error {
@@ -101,13 +112,9 @@ func (all sweepResults) curve(name string, of func(point) float64) chart.Series 
 
 // draw pictures the saved results of the four mailboxes that lose the most throughput at their smallest.
 func draw(results, picture string) error {
-	data, err := os.ReadFile(results)
+	all, err := loadResults(results)
 	if err != nil {
 		return err
-	}
-	var all sweepResults
-	if err := json.Unmarshal(data, &all); err != nil {
-		return fmt.Errorf("read %s: %w", results, err)
 	}
 	rates := chart.Lines{
 		Title: "Throughput", Unit: "% of the default's", XTitle: "Mailbox size",

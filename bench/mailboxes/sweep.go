@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -21,9 +22,7 @@ import (
 )
 
 const (
-	// The sweep plans to take sweepTime, and is stopped at sweepTimeMax.
-	sweepTime, sweepTimeMax = 10 * time.Minute, 12 * time.Minute
-	sizeStep                = 8
+	sizeStep = 8
 	// A size beats its default if it gains gainMin in the median of new pairs of runs, and loses at most one pair. Chance
 	// does that once in 585 tries, and so in fewer than one sweep in twenty.
 	gainMin, pairs, candidatesMax = 1.05, 13, 4
@@ -51,9 +50,6 @@ func conditions() (all []scenario.Scenario[condition]) {
 	return all
 }
 
-// runSeconds estimates the time of one run, with its last responses and the compaction.
-func (c condition) runSeconds() float64 { return (c.puts.Duration + 3*c.rtt).Seconds() + 0.15 }
-
 // sweptSettings returns every mailbox and batch limit, with the sizes to try in rising order: the smallest, and a step
 // below and above the default. A limit that is off by default gets two small ones.
 func sweptSettings() (all []scenario.Scenario[[]string]) {
@@ -79,30 +75,27 @@ func sweptSettings() (all []scenario.Scenario[[]string]) {
 	return all
 }
 
-// sweep tries the chosen settings under the chosen conditions. It saves the results after each condition.
+// sweep tries the chosen settings under the chosen conditions. It saves the results after each condition, and
+// continues from those that path already has.
 func sweep(ctx context.Context, program, only, names, path string) error {
 	chosen, errOnly := scenario.Select(conditions(), only, "condition")
 	swept, errNames := scenario.Select(sweptSettings(), names, "setting")
 	if err := errors.Join(errOnly, errNames); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, sweepTimeMax)
-	defer cancel()
-	var total float64
-	for _, c := range chosen {
-		total += c.Load.runSeconds()
+	all, err := loadResults(path)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
-	var all sweepResults
-	due := time.Now()
 	for _, c := range chosen {
-		due = due.Add(time.Duration(float64(sweepTime) * c.Load.runSeconds() / total))
-		r, err := c.Load.sweep(ctx, program, swept, due)
-		if err != nil {
+		i := slices.IndexFunc(all, func(r conditionResult) bool { return r.Name == c.Name })
+		if i < 0 {
+			i, all = len(all), append(all, conditionResult{Name: c.Name})
+		}
+		if err := c.Load.sweep(ctx, program, swept, &all[i]); err != nil {
 			return fmt.Errorf("%s: %w", c.Name, err)
 		}
-		r.Name = c.Name
-		all = append(all, r)
-		if err := errors.Join(r.print(), all.save(path)); err != nil {
+		if err := errors.Join(all[i].print(), all.save(path)); err != nil {
 			return err
 		}
 	}
@@ -110,28 +103,42 @@ func sweep(ctx context.Context, program, only, names, path string) error {
 	return nil
 }
 
-// sweep runs each size once, between two runs of the defaults. Until due, it then repeats the most promising ones.
+// sweep completes r: it tries each size, and then repeats the most promising ones.
 func (c condition) sweep(
-	ctx context.Context, program string, swept []scenario.Scenario[[]string], due time.Time,
-) (r conditionResult, err error) {
+	ctx context.Context, program string, swept []scenario.Scenario[[]string], r *conditionResult,
+) (err error) {
+	flags := []string{scenario.LargeQuota, "--commit-apply-gap=100000"} // the default would refuse part of a crowd
 	cluster, err := scenario.Start(ctx, members.Config{
-		Program: program, Count: 3, Flags: []string{scenario.LargeQuota}, RTT: c.rtt, Prefix: "sluice-mailboxes-",
+		Program: program, Count: 3, Flags: flags, RTT: c.rtt, Prefix: "sluice-mailboxes-",
 	}, nil)
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
 	tuner, err := tune.NewClient(tune.Target{Endpoints: cluster.URLs})
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer tuner.Close()
 	t := &trials{ctx: ctx, load: c.puts, cluster: cluster}
 	t.members, t.err = tuner.Members(ctx)
-	var usual []result
-	for range 4 { // the first three warm the members up
-		usual = []result{t.run(swept[0].Name, settings.Default)}
+	for range 3 { // to warm the members up
+		t.run(swept[0].Name, settings.Default)
 	}
+	if r.Points == nil {
+		r.screen(t, swept)
+	}
+	for i := range min(candidatesMax, len(r.Points)) {
+		if p := &r.Points[i]; p.Rate >= gainMin && p.Failed == 0 && p.Verdict == "" && t.err == nil {
+			p.confirm(func(size string) result { return t.run(p.Setting, size) })
+		}
+	}
+	return t.err
+}
+
+// screen runs each size once, between two runs of the defaults.
+func (r *conditionResult) screen(t *trials, swept []scenario.Scenario[[]string]) {
+	usual := []result{t.run(swept[0].Name, settings.Default)}
 	var steps []float64
 	for _, s := range swept {
 		var runs []result
@@ -151,23 +158,12 @@ func (c condition) sweep(
 	r.P99Millis = round(stats.Median(scenario.Column(usual, func(r result) float64 { return r.p99Millis })))
 	r.Noise = round(stats.Median(steps))
 	slices.SortStableFunc(r.Points, func(a, b point) int { return cmp.Compare(b.Rate, a.Rate) })
-	for i := range min(candidatesMax, len(r.Points)) {
-		if p := &r.Points[i]; p.Rate >= gainMin && p.Failed == 0 {
-			p.confirm(func(size string) result { return t.run(p.Setting, size) },
-				func() bool { return t.err == nil && time.Now().Before(due) })
-		}
-	}
-	return r, t.err
 }
 
-// confirm repeats p in pairs with its default, while there is time and it can still win.
-func (p *point) confirm(run func(size string) result, hasTime func() bool) {
+// confirm repeats p in pairs with its default, while it can still win.
+func (p *point) confirm(run func(size string) result) {
 	var ratios []float64
-	p.Verdict = undecided
 	for _, order := range paired.Rounds(pairs, p.Size, settings.Default) {
-		if !hasTime() {
-			return
-		}
 		runs := map[string]result{order[0]: run(order[0]), order[1]: run(order[1])}
 		ratio := runs[p.Size].rate / runs[settings.Default].rate
 		ratios, p.Failed = append(ratios, ratio), p.Failed+runs[p.Size].failed

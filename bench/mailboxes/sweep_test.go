@@ -14,16 +14,14 @@ func TestSizeWinsOnlyByARepeatedGain(t *testing.T) {
 	for name, c := range map[string]struct {
 		rates   []float64 // of the size, in a cycle; the default's is 100
 		failed  int
-		time    int // in pairs
 		verdict string
 		pairs   int
 	}{
-		"always faster":   {[]float64{110}, 0, 99, wins, pairs},
-		"one loss":        {append(slices.Repeat([]float64{110}, 7), 90), 0, 99, wins, pairs},
-		"noise":           {[]float64{130, 95}, 0, 99, notConfirmed, 4},
-		"tiny gain":       {[]float64{102}, 0, 99, notConfirmed, pairs},
-		"failed requests": {[]float64{110}, 1, 99, notConfirmed, pairs},
-		"out of time":     {[]float64{110}, 0, 5, undecided, 5},
+		"always faster":   {[]float64{110}, 0, wins, pairs},
+		"one loss":        {append(slices.Repeat([]float64{110}, 7), 90), 0, wins, pairs},
+		"noise":           {[]float64{130, 95}, 0, notConfirmed, 4},
+		"tiny gain":       {[]float64{102}, 0, notConfirmed, pairs},
+		"failed requests": {[]float64{110}, 1, notConfirmed, pairs},
 	} {
 		p := point{Size: "1"}
 		p.confirm(func(size string) result {
@@ -31,17 +29,15 @@ func TestSizeWinsOnlyByARepeatedGain(t *testing.T) {
 				return result{rate: 100}
 			}
 			return result{rate: c.rates[p.Pairs%len(c.rates)], failed: c.failed}
-		}, func() bool { return p.Pairs < c.time })
+		})
 		if p.Verdict != c.verdict || p.Pairs != c.pairs {
 			t.Errorf("%s: got %+v, want %q after %d pairs", name, p, c.verdict, c.pairs)
 		}
 	}
 }
 
-func TestSweptSizesAreValidAndLeaveTimeForRepeats(t *testing.T) {
-	runs, seconds := 4, 0.0
+func TestSweptSizesAreValid(t *testing.T) {
 	for _, s := range sweptSettings() {
-		runs += len(s.Load) + 1
 		spec := settings.MustLookup(s.Name)
 		low, high := spec.Bounds()
 		for _, size := range s.Load {
@@ -49,12 +45,6 @@ func TestSweptSizesAreValidAndLeaveTimeForRepeats(t *testing.T) {
 				t.Errorf("%s=%s is invalid: %v", s.Name, size, err)
 			}
 		}
-	}
-	for _, c := range conditions() {
-		seconds += float64(runs+2*pairs) * c.Load.runSeconds()
-	}
-	if seconds > sweepTime.Seconds() {
-		t.Errorf("%d runs per condition need about %.0f s", runs, seconds)
 	}
 }
 
