@@ -192,7 +192,7 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) error {
 			return nil
 		}
 	}
-	pages.load(h, mine.Size())
+	pages.load(h, dataBytes(h, mine.Size()))
 	return inspect(h, verify)
 }
 

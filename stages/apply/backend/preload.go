@@ -1,11 +1,15 @@
 package backend
 
 import (
+	"errors"
+	"io"
 	"math"
 	"os"
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // preloadTime is how long the writer leaves a file preloaded. An installed file is loaded while the writer runs.
@@ -17,6 +21,25 @@ type preloaded struct {
 	mu    sync.Mutex // the writer and whoever closes the file release it
 	data  []byte
 	since time.Time
+}
+
+// dataBytes returns the size of the file without the hole that bbolt leaves at its end. Reading that would waste page
+// cache, and on tmpfs it would take space from the volume.
+func dataBytes(h *os.File, size int64) (end int64) {
+	defer func() { _, _ = h.Seek(0, io.SeekStart) }()
+	for end < size {
+		data, err := h.Seek(end, unix.SEEK_DATA)
+		if errors.Is(err, unix.ENXIO) {
+			break
+		}
+		if err == nil {
+			end, err = h.Seek(data, unix.SEEK_HOLE)
+		}
+		if err != nil || end <= data {
+			return size
+		}
+	}
+	return end
 }
 
 // load reads the file in one sequential pass. Where the kernel cannot do that, it is only asked to read ahead.

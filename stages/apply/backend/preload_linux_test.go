@@ -48,3 +48,24 @@ func TestStartReadsTheFileFromTheDiskOnce(t *testing.T) {
 		t.Errorf("%.1f passes over the file, error %v", passes, err)
 	}
 }
+
+func TestStartDoesNotReadTheHoleAtTheEndOfTheFile(t *testing.T) {
+	path := dbPath(t)
+	b := start(t, Config{Path: path})
+	b.Writer().Put(Key, revKey(1, 0), []byte("v"))
+	b.commit(1)
+	b.shutInOrder()
+	const size = 16 << 20
+	h, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	pages := new(preloaded)
+	defer pages.release(0)
+	if err := errors.Join(os.Truncate(path, size), lockAndCheck(h, zap.NewNop(), pages), h.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if n := len(pages.data); n == 0 || n > size/2 {
+		t.Errorf("%d bytes were read", n)
+	}
+}
