@@ -67,7 +67,8 @@
 //   - loses a lease that is being renewed, or the lease in paused, even if etcd does too.
 //
 // The faulty member itself may fail requests while the fault lasts if another voter serves them, and a fenced one at
-// any time. That does not excuse the failures of a client with all endpoints.
+// any time. That does not excuse the failures of a client with all endpoints, unless one member is fenced and another
+// is faulty. A removal may then be refused too.
 //
 // A busy machine can cause a finding, so it counts only if it recurs in a second run with longer phases. A
 // saturated machine makes etcd fail too, which can hide one: lower -parallel if the utilisation is often above 90 %.

@@ -92,7 +92,13 @@ func (o Outcome) Recovered() bool {
 // fenced reports whether a fence excuses the failures at member. A client with all endpoints has no excuse while a
 // majority is sound.
 func (o Outcome) fenced(member string) bool {
-	return slices.Contains(o.Fenced, member) || member == AnyMember && len(o.Fenced) > 1
+	return slices.Contains(o.Fenced, member) || member == AnyMember && o.fencedBesideAFault()
+}
+
+// fencedBesideAFault reports whether a member is fenced, and another is fenced or has a fault too.
+func (o Outcome) fencedBesideAFault() bool {
+	return len(o.Fenced) > 1 || len(o.Fenced) == 1 &&
+		slices.ContainsFunc(slices.Concat(o.Hit...), func(m string) bool { return m != o.Fenced[0] })
 }
 
 // staysLocal reports whether member had a fault while a voter without that fault served all its requests. Such a
@@ -148,7 +154,8 @@ func Judge(sluice, etcd Outcome) (findings []Finding) {
 			findings = append(findings, Finding{class, detail})
 		}
 	}
-	if sluice.Stuck != "" && etcd.Stuck == "" {
+	// A removal is refused if the quorum would then depend on a member with damaged data.
+	if sluice.Stuck != "" && etcd.Stuck == "" && !sluice.fencedBesideAFault() {
 		add(NeedsOperator, sluice.Stuck)
 	}
 	var etcdLate time.Duration

@@ -79,6 +79,8 @@ func TestJudge(t *testing.T) {
 		"a removal fails on both":           {sluice: changes{stuck}, etcd: changes{stuck}},
 		"a damaged member is fenced":        {sluice: changes{down(1), fail(1, 20), fenced}},
 		"a fence excuses no other member":   {sluice: changes{down(2), fenced}, want: NeedsOperator},
+		"a fence alone excuses no removal":  {sluice: changes{stuck, fenced, faulty("m1")}, want: NeedsOperator},
+		"no majority is sound":              {sluice: changes{stuck, balanced(3), fenced, faulty("m2")}, etcd: changes{balanced(0)}},
 		"one refusal":                       {sluice: changes{refuse(1)}, want: Refuses},
 		"both refuse":                       {sluice: changes{refuse(1)}, etcd: changes{refuse(1)}},
 		"a refusal while etcd fails":        {sluice: changes{refuse(1)}, etcd: changes{fail(1, 10)}},
