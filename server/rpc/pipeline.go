@@ -61,6 +61,9 @@ func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call
 	}
 	s.clients.count(kind, version)
 	if v, _ := h2.Incoming(ctx, rpctypes.MetadataRequireLeaderKey); v == rpctypes.MetadataHasLeader {
+		if s.m.Leader() == 0 && !s.isReady() { // such as the login of a watch
+			return true, failover.NoQuorum.Refusal(m.fence == fenceRetried)
+		}
 		if s.m.Leader() == 0 {
 			return true, rpctypes.ErrGRPCNoLeader
 		}

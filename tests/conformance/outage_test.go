@@ -203,6 +203,11 @@ func checkNotReady(ctx context.Context, t *testing.T, d *process.Daemon, c *clie
 	if _, err := c.Put(brief, "k", "w"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a write that requires a leader was not repeated until its deadline: %v", err)
 	}
+	brief, cancel = context.WithTimeout(clientv3.WithRequireLeader(ctx), 300*time.Millisecond)
+	defer cancel()
+	if _, err := c.Authenticate(brief, "root", "any"); !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("the login of a watch was not repeated until its deadline: %v", err)
+	}
 	if strings.Contains(d.Log(), readyLine) {
 		t.Error("the log says that the member is ready")
 	}
