@@ -53,7 +53,8 @@ func CheckEtcdClient(endpoints []string, setting TLSRequest) error {
 	}
 	first, err := ParseEndpoint(endpoints[0], setting != "")
 	if err != nil { // a Unix socket, or a mistake that the client reports
-		if setting != "" || strings.HasPrefix(endpoints[0], "unixs:") {
+		plain := strings.HasPrefix(strings.ToLower(endpoints[0]), "http:")
+		if setting != "" && !plain || strings.HasPrefix(endpoints[0], "unixs:") {
 			return nil
 		}
 		first = &url.URL{Scheme: "http", Host: strings.Join(endpoints, ",")}

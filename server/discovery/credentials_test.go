@@ -14,6 +14,7 @@ func TestCredentialsNeedTLSOnceItIsAskedFor(t *testing.T) {
 	}{
 		{"http://a:1", false, false}, {"a:1", true, false}, {"https://a:1,b:1", false, false},
 		{"http://a:1", true, true}, {"a:1,https://b:1", false, true},
+		{"http://,b:1", true, true},
 		{"unix://s", false, false}, {"unix://s,https://b:1", false, true}, {"unix://s,https://b:1", true, false},
 	} {
 		d := config.Discovery{Endpoints: strings.Split(c.endpoints, ",")}

@@ -75,9 +75,10 @@ func eachOp(r *wire.TxnRequest, outer string, visit func(op *wire.RequestOp, bra
 }
 
 func (c *Call) addWrites(r *wire.TxnRequest, outer string) {
+	elseWrites := slices.ContainsFunc(r.Failure, func(op wire.RequestOp) bool { return op.Range == nil })
 	eachOp(r, outer, func(op *wire.RequestOp, branch string) {
 		if outer == "" { // a branch that is not taken must not crowd out the other
-			c.halved = branch == "then" && len(r.Failure) > 0
+			c.halved = branch == "then" && elseWrites
 		}
 		switch {
 		case op.Put != nil:

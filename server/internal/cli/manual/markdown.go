@@ -34,7 +34,8 @@ const connectionNotes = `
   member that "--endpoints" names and that serves only plain HTTP.
 - If any flag, variable or endpoint asks for TLS, no password or token is sent without it.
 - A data directory leads to the member's admin socket, which needs no credentials. With authentication, a client URL
-  needs root's. "history", "revert" and "bench" always use client URLs, and need only permission for their keys.
+  needs root's or [another role's](security.md#least-privilege). "history", "revert" and "bench" always use client URLs,
+  and need only permission for their keys.
 - "--user NAME" without a password prompts for it, except in "bench".
 - "bench" loads a running cluster only with "--endpoints". It has no "--data-dir", and waits 30s for a response.
 - If "ETCDCTL_ENDPOINTS" lists several members, "tune" shows them all, and changes them only with "--cluster".
