@@ -129,6 +129,8 @@ type Backend struct {
 	changed                   chan struct{} // closed and replaced with every change of base or sealed
 	started                   bool
 
+	discards sync.WaitGroup // of replaced files; the closer adds to it
+
 	openBytes              atomic.Int64 // published by apply: the size of current after the last entry
 	pending                atomic.Bool  // published by apply: current has changes
 	many                   atomic.Bool  // published by apply: current has more than a few changes

@@ -14,7 +14,8 @@ func (b *Backend) closeReplaced(f *file) {
 	fd, err := unix.FcntlInt(f.handle.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	f.close()
 	if err == nil {
-		go b.discard(os.NewFile(uintptr(fd), b.cfg.Path)) // the closer must be ready for the next file
+		// The closer must be ready for the next file.
+		b.discards.Go(func() { b.discard(os.NewFile(uintptr(fd), b.cfg.Path)) })
 	}
 }
 

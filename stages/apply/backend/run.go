@@ -59,6 +59,7 @@ func (b *Backend) Run(ctx context.Context) error {
 	defer func() { // also after a panic, or Close would wait for ever
 		b.stop(err)
 		workers.Wait()
+		b.discards.Wait()
 	}()
 	err = b.Guard(func() error { return b.loop(ctx) })
 	return err
