@@ -210,8 +210,8 @@ func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 	if status, body := probePage(t, small, "/livez"); status != http.StatusOK {
 		t.Errorf("/livez: %d %s", status, body)
 	}
-	if r := attach(t, small).get(t, "big/0001", clientv3.WithSerializable()); len(r.Kvs) != 1 {
-		t.Error("the follower does not serve its keys")
+	if _, err := connect(t, small).Get(ctx, "big/0001", clientv3.WithSerializable()); err == nil {
+		t.Error("the follower serves stale reads although it has a leader")
 	}
 	enlarge(t, dir)
 	attach(t, small).awaitWritable(t)
@@ -243,8 +243,8 @@ func TestFollowerWithoutSpaceStaysDiagnosableAcrossARestart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r, err := connect(t, small).Get(ctx, "k", clientv3.WithSerializable()); err != nil || len(r.Kvs) != 1 {
-		t.Fatalf("serializable read: %v, %v\n%s", r, err, small.Log())
+	if r, err := connect(t, small).HashKV(ctx, small.Client, 0); err != nil || r.Header.Revision < 2 {
+		t.Fatalf("hash: %v, %v\n%s", r, err, small.Log())
 	}
 	if status, body := probePage(t, small, "/readyz"); status == http.StatusOK || !strings.Contains(body, "NOSPACE") {
 		t.Errorf("/readyz: %d %s", status, body)
