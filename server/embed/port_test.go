@@ -54,8 +54,9 @@ func TestProgramRunsBothSluiceAndEtcd(t *testing.T) {
 		}
 		return string(out)
 	}
-	run("go", "work", "init", process.Root(), filepath.Join(process.Root(), "bench", "oracle"))
-	run("go", "build", "-ldflags=-s -w", "-o", dir, "./testdata/both")
+	oracle := filepath.Join(process.Root(), "bench", "oracle")
+	run("go", "work", "init", process.Root(), oracle)
+	run("go", "build", "-ldflags=-s -w", "-o", dir, filepath.Join(oracle, "testdata", "both"))
 	if got := run(filepath.Join(dir, "both"), dir); got != "sluice etcd\n" {
 		t.Errorf("the program took the locks %q, want sluice and etcd", got)
 	}
