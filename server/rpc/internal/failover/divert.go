@@ -111,8 +111,8 @@ func (d *Diverter) Admit(client string) bool {
 	return true
 }
 
-// serializable reports whether a request may be a serializable read. One that is not available counts as such, so
-// that its handler decides.
+// serializable reports whether a request may be a serializable read. A compressed or malformed one counts as such, so
+// that its handler decides. A large one is not decoded, and counts as an ordinary call.
 func serializable(method string, request []byte) bool {
 	if len(request) > decodedBytesMax {
 		return false
