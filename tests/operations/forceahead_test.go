@@ -35,8 +35,11 @@ type lastMember struct {
 
 func newLastMember(t *testing.T, receivesSnapshot bool) *lastMember {
 	c := newQuickCluster(t, slices.Repeat([]string{testkit.Sluice(t)}, 3))
-	for _, d := range c.Members[:2] {
-		d.Extra = append(d.Extra, "--snapshot-count=5", "--snapshot-catchup-entries=1")
+	// With so short a log, any member that starts late gets a snapshot, so only the test that wants one may have it.
+	if receivesSnapshot {
+		for _, d := range c.Members[:2] {
+			d.Extra = append(d.Extra, "--snapshot-count=5", "--snapshot-catchup-entries=1")
+		}
 	}
 	check(t, c.Start(t.Context()))
 	first, second, d := c.Members[0], c.Members[1], c.Members[2]
