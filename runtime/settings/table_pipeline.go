@@ -11,7 +11,7 @@ var operationSpecs = []Spec{
 	{
 		Name: "admin-socket-link", Type: Bool, Default: "true",
 		Help: "Keep admin.sock, a symbolic link to the admin socket, in the data directory. Sluice's commands do not " +
-			"need it.",
+			"need it. Off by default if the program is named etcd.",
 	},
 	{
 		Name: "metrics-page", Type: Bool, Default: "true",

@@ -86,6 +86,7 @@ func Parse(in Input) Outcome {
 	}
 	out.fromOTEL(in.Environ, c)
 	out.defaultHost(in, c)
+	c.standIn(in.Args[0])
 	out.Config = c
 	return out
 }
