@@ -41,6 +41,8 @@ add 0 .
 if $kubeadm; then
 	ln -s sluice "$root/usr/local/bin/etcd"
 	add 0 ./usr/local/bin/etcd
+	install -m 755 "$release/etcdutl" "$root/usr/local/bin"
+	add 0 ./usr/local/bin/etcdutl
 	set -- -c 'CMD ["/usr/local/bin/etcd"]'
 else
 	install -d -m 700 "$root/var/lib/sluice"

@@ -29,8 +29,8 @@ func TestKubeadmImageSetsNoUserOrVariable(t *testing.T) {
 }
 
 // checkImages runs the Containerfile's build commands in a clone and copies each image's files, in place of a
-// container engine.
-func checkImages(t *testing.T, clone string) {
+// container engine. It returns the root directory of the image that replaces etcd's.
+func checkImages(t *testing.T, clone string) (standInRoot string) {
 	t.Helper()
 	out := strings.NewReplacer("/out/", t.TempDir()+"/")
 	commands := regexp.MustCompile(`(?m)^RUN (.*/out/.*)`)
@@ -38,8 +38,11 @@ func checkImages(t *testing.T, clone string) {
 		run(t, clone, buildEnviron, "sh", "-ec", out.Replace(command[1]))
 	}
 	copies := regexp.MustCompile(`(?m)^COPY --from=build (/out/.*) (\S+)$`)
-	for stage, program := range map[string]string{"AS kubeadm": "etcd", "AS sluice": "sluice"} {
-		root := t.TempDir()
+	roots := map[string]string{"AS kubeadm": t.TempDir(), "AS sluice": t.TempDir()}
+	for stage, programs := range map[string][]string{
+		"AS kubeadm": {"etcd", "etcdctl", "etcdutl", "sluice"}, "AS sluice": {"sluice", "etcdctl"},
+	} {
+		root := roots[stage]
 		for _, c := range copies.FindAllStringSubmatch(imageStage(t, stage), -1) {
 			if err := os.MkdirAll(root+c[2], 0o755); err != nil {
 				t.Fatal(err)
@@ -49,9 +52,10 @@ func checkImages(t *testing.T, clone string) {
 			}
 		}
 		bin := filepath.Join(root, "usr/local/bin")
-		wantText(t, stage, run(t, bin, nil, "./"+program, "--version"), "Git SHA: sluice-")
-		wantPrograms(t, bin, filepath.Join(root, "usr/local/share/doc/sluice/THIRD-PARTY-NOTICES"))
+		wantText(t, stage, run(t, bin, nil, "./"+programs[0], "--version"), "Git SHA: sluice-")
+		wantPrograms(t, bin, filepath.Join(root, "usr/local/share/doc/sluice/THIRD-PARTY-NOTICES"), programs...)
 	}
+	return roots["AS kubeadm"]
 }
 
 // The programs and the engine are stand-ins. The engine prints its arguments and lists the image's files.
@@ -60,7 +64,8 @@ func TestImageFromAnArchiveMatchesTheContainerfile(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir+"/deploy/image.sh", string(read(t, "image.sh")))
 	for name, text := range map[string]string{
-		"sluice": "", "etcdctl": "#!/bin/sh\n", "THIRD-PARTY-NOTICES": "", "ca.pem": "-----BEGIN CERTIFICATE-----",
+		"sluice": "", "etcdctl": "#!/bin/sh\n", "etcdutl": "", "THIRD-PARTY-NOTICES": "",
+		"ca.pem": "-----BEGIN CERTIFICATE-----",
 		"engine": "#!/bin/bash\nprintf '%s\\n' \"$@\"\ntar -tvf \"${@: -2:1}\" | awk '{print $1, $2, $6}'\n",
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
@@ -69,7 +74,7 @@ func TestImageFromAnArchiveMatchesTheContainerfile(t *testing.T) {
 	settings := regexp.MustCompile(`(?m)^(ENV ETCD|USER|VOLUME|ENTRYPOINT|CMD).*`)
 	for _, c := range []struct{ stage, args, file string }{
 		{"AS sluice", "tag", "drwx------ 65532/65532 ./var/lib/sluice/"},
-		{"AS kubeadm", "--kubeadm tag", "lrwxrwxrwx 0/0 ./usr/local/bin/etcd"},
+		{"AS kubeadm", "--kubeadm tag", "lrwxrwxrwx 0/0 ./usr/local/bin/etcd\n-rwxr-xr-x 0/0 ./usr/local/bin/etcdutl"},
 	} {
 		out := run(t, dir, environ, "sh", "-c", "umask 077; sh deploy/image.sh "+c.args)
 		wantText(t, c.stage, out, c.file, "\ntag\n", "drwxr-xr-x 0/0 ./\n", "drwxrwxrwt 0/0 ./tmp/",

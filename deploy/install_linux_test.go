@@ -17,6 +17,7 @@ import (
 )
 
 // Installs Sluice from a clone and from a release archive, deletes the source, and follows the README with each.
+// The steps of etcd's installers share the release, which is slow to build.
 func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
@@ -34,7 +35,7 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 	dist := buildRelease(t, onlyMatch(t, source, "*"), "-arch", runtime.GOARCH, "-deb=false")
 	fromArchive := installArchive(t, onlyMatch(t, dist, "sluice-"+config.Own+"-linux-"+runtime.GOARCH+".tar.gz"))
 	wantSBOM(t, fromArchive, onlyMatch(t, dist, "*.cdx.json"))
-	checkImages(t, onlyMatch(t, source, "*"))
+	image := checkImages(t, onlyMatch(t, source, "*"))
 	if err := os.Symlink(etcdctl, filepath.Join(fromClone, "etcdctl")); err != nil {
 		t.Fatal(err)
 	}
@@ -42,6 +43,10 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	t.Run("installers", func(t *testing.T) {
+		t.Parallel()
+		followInstallers(t, standIn{dist: dist, image: image})
+	})
 	for name, bin := range map[string]string{"clone": fromClone, "archive": fromArchive} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -51,6 +56,8 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 		})
 	}
 }
+
+var archivePrograms = []string{"sluice", "etcdctl", "etcdutl"}
 
 // installArchive unpacks and checks an archive, and returns a directory that holds only its programs.
 func installArchive(t *testing.T, archive string) (bin string) {
@@ -65,21 +72,24 @@ func installArchive(t *testing.T, archive string) (bin string) {
 	} {
 		onlyMatch(t, top, name)
 	}
-	for _, name := range []string{"sluice", "etcdctl"} {
+	for _, name := range archivePrograms {
 		if err := os.Rename(filepath.Join(top, name), filepath.Join(bin, name)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	wantPrograms(t, bin, filepath.Join(top, "THIRD-PARTY-NOTICES"))
+	wantPrograms(t, bin, filepath.Join(top, "THIRD-PARTY-NOTICES"), archivePrograms...)
 	return bin
 }
 
-// wantPrograms checks that sluice and etcdctl are static, and that the notices cover every module in them.
-func wantPrograms(t *testing.T, bin, notices string) {
+// wantPrograms checks that the programs are static, and that the notices cover every module in them.
+func wantPrograms(t *testing.T, bin, notices string, programs ...string) {
 	t.Helper()
-	wantText(t, "etcdctl version", run(t, bin, nil, "./etcdctl", "version"), "etcdctl version: "+config.Version)
-	headings := []string{"\ngo.etcd.io/etcd/etcdctl/v3 v" + config.Version + ": LICENSE\n"}
-	for _, name := range []string{"sluice", "etcdctl"} {
+	var headings []string
+	for _, name := range programs {
+		if name == "etcdctl" || name == "etcdutl" {
+			wantText(t, name+" version", run(t, bin, nil, "./"+name, "version"), name+" version: "+config.Version)
+			headings = append(headings, "\ngo.etcd.io/etcd/"+name+"/v3 v"+config.Version+": LICENSE\n")
+		}
 		wantStatic(t, filepath.Join(bin, name))
 		info, err := buildinfo.ReadFile(filepath.Join(bin, name))
 		if err != nil {
@@ -111,7 +121,7 @@ func wantStatic(t *testing.T, program string) {
 func wantSBOM(t *testing.T, bin, path string) {
 	t.Helper()
 	text := string(read(t, path))
-	for _, name := range []string{"sluice", "etcdctl"} {
+	for _, name := range archivePrograms {
 		program := filepath.Join(bin, name)
 		info, err := buildinfo.ReadFile(program)
 		must(t, err)

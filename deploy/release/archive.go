@@ -10,17 +10,17 @@ import (
 	"path/filepath"
 )
 
-// archive writes the bundle to a tar.gz file beside it and returns the file's path.
-func (b *bundle) archive() (string, error) {
-	path := b.dir + ".tar.gz"
+// archive writes a directory to a tar.gz file beside it and returns the file's path.
+func archive(dir string) (string, error) {
+	path := dir + ".tar.gz"
 	file, err := os.Create(path)
 	if err != nil {
 		return "", err
 	}
 	compressor := gzip.NewWriter(file)
 	w := tar.NewWriter(compressor)
-	parent := os.DirFS(filepath.Dir(b.dir))
-	err = fs.WalkDir(parent, filepath.Base(b.dir), func(name string, entry fs.DirEntry, err error) error {
+	parent := os.DirFS(filepath.Dir(dir))
+	err = fs.WalkDir(parent, filepath.Base(dir), func(name string, entry fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}

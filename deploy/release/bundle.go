@@ -24,12 +24,13 @@ type program struct {
 var programs = []program{
 	{"sluice", ".", "./server/cmd/sluice"},
 	{"etcdctl", "bench/oracle", "go.etcd.io/etcd/etcdctl/v3"}, // the version that the tests use
+	{"etcdutl", "bench/oracle", "go.etcd.io/etcd/etcdutl/v3"},
 }
 
 const buildTags = "-tags=grpcnotrace"
 
 // bundle is a directory with the release files of one architecture: the programs, the manual, the deployment files and
-// the licence notices. The archive and the Debian package are both made from it.
+// the licence notices. The archives and the Debian package are all made from it.
 type bundle struct {
 	root string // of the clone
 	dir  string

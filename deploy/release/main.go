@@ -5,7 +5,7 @@
 //
 // It needs only Go and git. The same commit and Go version give the same files. The Debian packages are built with
 // nfpm, which needs Go 1.26.4; -deb=false skips them. THIRD-PARTY-NOTICES has the licences of Go and of every module in
-// the two programs. See docs/production.md.
+// the programs. Each architecture also gets an archive with the name and layout of etcd's. See docs/production.md.
 package main
 
 import (
@@ -97,7 +97,11 @@ func release(o options) error {
 		if err != nil {
 			return err
 		}
-		archive, err := b.archive()
+		own, err := archive(b.dir)
+		if err != nil {
+			return err
+		}
+		standIn, err := b.standInArchive()
 		if err != nil {
 			return err
 		}
@@ -105,7 +109,7 @@ func release(o options) error {
 		if err != nil {
 			return err
 		}
-		artifacts = append(artifacts, archive, sbom)
+		artifacts = append(artifacts, own, standIn, sbom)
 		if o.deb {
 			deb, err := b.debianPackage(o.maintainer)
 			if err != nil {

@@ -73,8 +73,9 @@ func (p program) addComponents(root, arch string, components map[string]componen
 
 // renderNotices fails if a component has no licence file, rather than leave it out.
 func renderNotices(components map[string]component) ([]byte, error) {
-	text := []byte("The sluice and etcdctl programs contain the following third-party software.\n" +
-		"etcdctl is the etcd project's client, built from its unmodified source.\n" +
+	text := []byte("The programs sluice (also installed as etcd), etcdctl and etcdutl contain the\n" +
+		"following third-party software.\n" +
+		"etcdctl and etcdutl are the etcd project's, built from its unmodified source.\n" +
 		"These notices apply to that software, not to Sluice's own code.\n")
 	rule := strings.Repeat("=", 80)
 	for _, name := range slices.Sorted(maps.Keys(components)) {

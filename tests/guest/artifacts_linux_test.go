@@ -84,7 +84,7 @@ var buildDir = sync.OnceValues(func() (_ string, err error) {
 		CGO_ENABLED=0 GOARCH=amd64 GOAMD64=v1 go build -o "$1/load" ./tests/guest/internal/load
 		cd "$1/dist"
 		sha256sum --check SHA256SUMS
-		for archive in *.tar.gz; do
+		for archive in sluice-*.tar.gz; do
 			arch=$(basename "${archive##*-}" .tar.gz)
 			mkdir ../$arch
 			tar -xzf "$archive" -C ../$arch --strip-components=1

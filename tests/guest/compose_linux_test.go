@@ -7,7 +7,7 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 	t.Parallel()
 	m := boot(t, withSystemd, filesDisk(t, map[string]string{
 		"release": need(t, buildDir, "amd64"), "rclone": needRclone(t),
-		"previous.tar.gz": need(t, previousDir, "*.tar.gz"),
+		"previous.tar.gz": need(t, previousDir, "sluice-*.tar.gz"),
 	}))
 	m.step(t, "start the previous release", `
 		echo 'members=$(echo sluice-m{1,2,3}-1) PATH=$PATH:/mnt/release
