@@ -85,7 +85,7 @@ func (o *Outcome) check(c *Config, explicit map[string]bool) error {
 }
 
 // checkLogging comes first: all other complaints need a logger. A bad level is a panic in etcd, with a
-// panic's text and exit code. --check-config reports it like any other invalid setting.
+// panic's text and exit code.
 func (o *Outcome) checkLogging(c *Config) error {
 	switch c.Logger {
 	case "zap":
@@ -112,7 +112,7 @@ func (o *Outcome) checkLogging(c *Config) error {
 		o.ExitCode = 2
 		severity := "panic"
 		if o.CheckOnly {
-			o.ExitCode, severity = 1, "error"
+			severity = "error"
 		}
 		o.Stderr = fmt.Sprintf("%s: unrecognized level: %q\n", severity, c.LogLevel) +
 			"--log-level must be debug, info, warn, error, panic or fatal\n"

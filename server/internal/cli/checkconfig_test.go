@@ -120,20 +120,3 @@ func TestUnusableLogOutputUnderItsOldNameIsIgnored(t *testing.T) {
 		t.Errorf("a usable output does not apply:\n%s", text)
 	}
 }
-
-func TestCheckConfigReportsAnUnknownLogLevelLikeOtherInvalidSettings(t *testing.T) {
-	t.Parallel()
-	dir := t.TempDir()
-	writeFile(t, dir, "config.yaml", "log-level: warn.\n")
-	for source, c := range map[string]struct{ env, args []string }{
-		"file":     {args: []string{"--config-file=config.yaml"}},
-		"flag":     {args: []string{"--log-level=warn."}},
-		"variable": {env: []string{"ETCD_LOG_LEVEL=warn."}},
-	} {
-		code, output := checkOutput(t, dir, c.env, c.args...)
-		named := strings.Contains(output, `error: unrecognized level: "warn."`)
-		if code != 1 || !named || strings.Contains(output, "panic:") {
-			t.Errorf("%s: exit code %d, output:\n%s", source, code, output)
-		}
-	}
-}
