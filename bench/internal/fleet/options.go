@@ -23,7 +23,8 @@ type Options struct {
 	// Compact allows compactions. Start sets it.
 	Compact bool
 
-	// Extended, if set before Register, allows the optional phases and confirms the result of a search.
+	// Extended, if set before Register, allows the optional phases, counts the writes of a local device, and confirms
+	// the result of a search.
 	Extended bool
 	// History, if set, ages the store with two compactions of that much load, and is what the compaction removes.
 	History time.Duration

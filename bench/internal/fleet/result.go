@@ -8,7 +8,7 @@ type Usage struct {
 	GeneratorCPU float64 // seconds
 	Anonymous    float64 // MiB: the peak of the sum over the members
 	Largest      float64 // MiB: the peak of a single member
-	// Of modelled volumes, summed over the members.
+	// Written to the members' modelled volumes, or to the local device by all its users.
 	DeviceOperations, DeviceBytes float64 `json:",omitempty"`
 }
 
@@ -147,7 +147,7 @@ func (r *Result) Figures() []Figure {
 	}
 }
 
-// DiskFigures returns the figures of background jobs and of modelled volumes, which only a single trial has.
+// DiskFigures returns the figures of background jobs and of the device, which only a single trial has.
 func (r *Result) DiskFigures(phases []string) (figures []Figure) {
 	if r.Searched {
 		return nil

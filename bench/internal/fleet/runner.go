@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/internal/load"
 	"sluice/bench/internal/members"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
 )
 
@@ -65,6 +66,9 @@ func (r *Runner) read(ctx context.Context) Usage {
 		u := r.meter.read(ctx, r.started.Members, true)
 		if r.launch.Volumes != nil {
 			u.DeviceOperations, u.DeviceBytes = r.launch.Volumes.Served()
+		} else if r.options.Extended {
+			w := procfs.ReadWrites(r.started.Dir)
+			u.DeviceOperations, u.DeviceBytes = float64(w.Operations), float64(w.Bytes)
 		}
 		return u
 	}
