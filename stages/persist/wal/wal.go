@@ -207,6 +207,7 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 	}
 	w.synced = true
 	t.Sync = time.Duration(w.clock() - written)
+	w.prep.active.synced(t.Sync)
 	w.noteSync()
 	return t, nil
 }

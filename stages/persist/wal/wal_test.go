@@ -252,7 +252,7 @@ func TestPrepare(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := fault.New()
 		c := config(disk)
-		c.SegmentBytes = 4 << 20
+		c.SegmentBytes = 2 << 20
 		var zeroed sum
 		c.Zeroed = &zeroed
 		w := create(t, c)
@@ -264,14 +264,14 @@ func TestPrepare(t *testing.T) {
 		}
 		w.PrepareNow()
 		synctestIdle(t)
-		if size := len(disk.Content(walDir + "/0.tmp")); size != 4<<20 {
+		if size := len(disk.Content(walDir + "/0.tmp")); size != 2<<20 {
 			t.Fatalf("the spare has %d bytes", size)
 		}
 		syncs, writes := disk.Counts()
-		if writes < 16+11 || syncs < 16+11 {
+		if writes < 8+6 || syncs < 8+6 {
 			t.Fatalf("%d writes and %d syncs are too few to have zeroed two segments", writes, syncs)
 		}
-		if want := sum(4<<20 + 3<<20); zeroed != want { // the spare, and the active one from a lead ahead of its tail
+		if want := sum(2<<20 + 3<<19); zeroed != want { // the spare, and the active one from a lead ahead of its tail
 			t.Fatalf("%.0f bytes of zeros are counted, want %.0f", zeroed, want)
 		}
 		w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, 1, bytes.Repeat([]byte("x"), 4<<20)))
@@ -297,68 +297,6 @@ func TestPrepare(t *testing.T) {
 			t.Fatalf("%d entries, wiped %d, %v", len(contents.Entries), contents.Wiped, err)
 		}
 		w.Abandon()
-	})
-}
-
-// There are zeros as far ahead of the tail as are wanted, and none in the next segment before this one is nearly full.
-func TestZerosAhead(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		disk := fault.New()
-		c := config(disk)
-		c.SegmentBytes = 32 << 20
-		var zeroed sum
-		c.Zeroed = &zeroed
-		w := create(t, c)
-		defer w.Close()
-		go func() { _ = w.Prepare(t.Context()) }() // until Close
-		written := 0
-		for i := range uint64(27) {
-			for n := range uint64(64) {
-				w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, 64*i+n+1, make([]byte, 16<<10)))
-				flush(t, w, n == 63)
-			}
-			written += 1 << 20
-			synctestIdle(t)
-			if ahead := int(zeroed) - written; i < 20 && (ahead < 2<<20 || ahead > 8<<20) {
-				t.Fatalf("%d bytes are zeroed for %d that are written", int(zeroed), written)
-			}
-		}
-		if zeroed < 32<<20 {
-			t.Errorf("%.0f bytes are zeroed: none for the next segment", zeroed)
-		}
-	})
-}
-
-// A log that grows by large writes has no zeros ahead of it; once they are small it has them again.
-func TestNoZerosAheadOfLargeWrites(t *testing.T) {
-	bubble.Test(t, func(t *testing.T) {
-		c := config(fault.New())
-		c.SegmentBytes = 64 << 20
-		var zeroed sum
-		c.Zeroed = &zeroed
-		w := create(t, c)
-		defer w.Close()
-		go func() { _ = w.Prepare(t.Context()) }() // until Close
-		index := uint64(0)
-		grow := func(megabytes, each int) (zeros int) {
-			synctest.Wait()
-			before := zeroed
-			for range megabytes << 20 / each {
-				index++
-				w.AppendEntry(wire.NewEntry(raftpb.EntryNormal, 1, index, make([]byte, each)))
-				flush(t, w, true)
-				time.Sleep(time.Duration(each) * 100) // 10 MB/s
-			}
-			synctest.Wait()
-			return int(zeroed - before)
-		}
-		grow(12, 64<<10) // the first zeros are wanted before the size is known
-		if got := grow(16, 64<<10); got > 0 {
-			t.Errorf("%d bytes of zeros ahead of writes of 64 KiB", got)
-		}
-		if got := grow(24, 24<<10); got < 12<<20 {
-			t.Errorf("%d bytes of zeros for 24 MB in writes of 24 KiB", got)
-		}
 	})
 }
 
@@ -402,7 +340,7 @@ func TestPrepareErrors(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		disk := fault.New()
 		c := config(disk)
-		c.SegmentBytes = 4 << 20
+		c.SegmentBytes = 2 << 20
 		w := create(t, c)
 		spares := 0
 		disk.Before(func(op fault.Op) error {

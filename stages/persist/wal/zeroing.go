@@ -5,6 +5,7 @@ import (
 	"os"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"sluice/tracing"
 )
@@ -12,14 +13,12 @@ import (
 const (
 	// zeroChunkBytes is written and synced at once: what a sync of the log may find dirty beside its own.
 	zeroChunkBytes = 256 << 10
-	// zeroAheadBytes is how far ahead of the tail there are to be zeros, and half of it when there are to be more.
-	zeroAheadBytes = 8 << 20
+	// zeroAheadBytes is how far ahead of the tail zeros are kept. They follow the log a chunk at a time, because a burst
+	// would use up what a volume allows.
+	zeroAheadBytes = 2 << 20
 	// zeroLeadBytes is how far ahead of the tail zeros begin, so that log and zeroing do not meet.
-	zeroLeadBytes = 1 << 20
-	// A log that takes less than zeroWrites writes for half of zeroAheadBytes (32 KiB each) gets no more zeros for the
-	// moment: they save each sync the same, and cost the disk as much again as the write.
-	zeroWrites = 128
-	pageBytes  = 4096
+	zeroLeadBytes = 512 << 10
+	pageBytes     = 4096
 )
 
 // zeroing writes zeros over the reserved part of a segment, from off as far as they are wanted. The log may write below off
@@ -34,9 +33,8 @@ type zeroing struct {
 
 	off  atomic.Int64 // the frontier, a multiple of pageBytes; moved under mu
 	want atomic.Int64 // how far there are to be zeros; the log moves it up as it grows
-	skip atomic.Int64 // up to where there need be none, a multiple of pageBytes; the log moves it up for large writes
 
-	writes int // since the log moved want up last; the log's own
+	choice zeroChoice // the log's own
 
 	mu  sync.Mutex // held by the zeroing while it writes and syncs a chunk, by the log while it claims
 	end int64      // guarded by mu; 0 once retired
@@ -50,6 +48,7 @@ func newZeroing(disk FS, path string, tail, size int64, count tracing.Counter) (
 		return nil, fmt.Errorf("open segment for zeroing: %w", err)
 	}
 	z := &zeroing{file: f, zeros: make([]byte, pageBytes), count: count, size: size, end: size}
+	z.choice.from = tail
 	z.off.Store(frontier(tail))
 	z.want.Store(tail + zeroAheadBytes)
 	return z, nil
@@ -73,17 +72,18 @@ func (z *zeroing) claim(end int64) (more bool) {
 		z.off.Store(max(z.off.Load(), frontier(end)))
 		z.mu.Unlock()
 	}
-	z.writes++
-	if z.ending() || end+zeroAheadBytes/2 <= z.want.Load() {
+	if z.ending() || !z.choice.wrote(end) {
 		return false
 	}
-	large := z.writes < zeroWrites
-	z.writes = 0
 	z.want.Store(end + zeroAheadBytes)
-	if large {
-		z.skip.Store((end + zeroAheadBytes) / pageBytes * pageBytes)
+	return true
+}
+
+// synced is called by the log after each of its syncs.
+func (z *zeroing) synced(took time.Duration) {
+	if z != nil {
+		z.choice.synced(took)
 	}
-	return !large
 }
 
 // ending says that the zeros are wanted to the end of the segment: the next one is not far.
@@ -96,7 +96,7 @@ func (z *zeroing) ending() bool { return z == nil || z.want.Load() >= z.size }
 func (z *zeroing) step() (more bool, err error) {
 	z.mu.Lock()
 	defer z.mu.Unlock()
-	off, end := max(z.off.Load(), z.skip.Load()), min(z.end, z.want.Load())
+	off, end := z.off.Load(), min(z.end, z.want.Load())
 	if off >= end {
 		return false, nil
 	}

@@ -1,0 +1,38 @@
+package wal
+
+import "time"
+
+const (
+	// fastSync is faster than a network volume can respond.
+	fastSync = 500 * time.Microsecond
+	// The mean size of a write up to which zeros are worth their bytes, on a fast disk and on any other.
+	zeroedWriteMaxFast, zeroedWriteMax = 2 << 10, 32 << 10
+)
+
+// zeroChoice decides, for each chunk by which the log grows, whether to keep zeros ahead of it.
+//
+// Zeros double the bytes of the log. In return, a sync does not have to update the file's metadata, which with a
+// journal takes two more operations in a row. That matters on a network volume. On a fast disk it saves little time, so
+// there the writes must be so small that their zeros cost next to nothing.
+type zeroChoice struct {
+	from   int64 // the offset at which the current chunk began
+	writes int64 // since then
+	fast   bool  // one of them had a fast sync
+}
+
+// synced records the duration of a sync.
+func (c *zeroChoice) synced(took time.Duration) { c.fast = c.fast || took < fastSync }
+
+// wrote records a write up to end. It reports true if that completes a chunk whose writes were worth zeros.
+func (c *zeroChoice) wrote(end int64) bool {
+	c.writes++
+	if end-c.from < zeroChunkBytes {
+		return false
+	}
+	mean, limit := (end-c.from)/c.writes, int64(zeroedWriteMax)
+	if c.fast {
+		limit = zeroedWriteMaxFast
+	}
+	*c = zeroChoice{from: end}
+	return mean <= limit
+}
