@@ -62,11 +62,12 @@ type Stage struct {
 	Config
 
 	// Owned by Run.
-	core   core
-	linger linger
-	plan   plan
-	batch  []Message
-	spent  spent // on the plan that is carried out
+	core    core
+	linger  linger
+	pairing pairing
+	plan    plan
+	batch   []Message
+	spent   spent // on the plan that is carried out
 
 	// Published: when the write that is going on began, by Now; 0 while there is none. Run alone writes it.
 	busy atomic.Int64
@@ -91,8 +92,7 @@ type spent struct{ write, sync time.Duration }
 // answer stay bounded when big entries queue up. A larger single message is written in parts. Any goroutine.
 func (s *Stage) SetBatchBytes(n int64) { s.batchBytes.Store(min(n, BatchBytesMax)) }
 
-// SetLinger sets for how long after a slow sync the next may wait for the clients that it has answered; 0 is never. Any
-// goroutine.
+// SetLinger sets how long a sync may wait for more entries; 0 is never. Any goroutine may call it.
 func (s *Stage) SetLinger(d time.Duration) { s.lingerMax.Store(int64(d)) }
 
 // Stalled returns for how long the write that is going on has taken; 0 while nothing is written. Any goroutine.
@@ -151,33 +151,6 @@ func (s *Stage) Run(ctx context.Context) error {
 	}
 }
 
-// receive waits for a message and takes all that wait; after a slow sync also those that are about to come, see linger.
-func (s *Stage) receive(ctx context.Context) ([]Message, error) {
-	want, until := s.linger.expect(time.Duration(s.lingerMax.Load()))
-	if want == 0 {
-		return s.In.Receive(ctx, s.batch[:0])
-	}
-	defer s.In.Begin()
-	batch, err := s.In.TryReceive(s.batch[:0])
-	early := entriesOf(batch) // these came during the sync
-	if len(batch) == 0 {
-		batch, err = s.In.Receive(ctx, batch)
-	}
-	left := time.Duration(until - s.Now())
-	if err != nil || entriesOf(batch)-early >= want || left <= 0 {
-		return batch, err
-	}
-	limit, cancel := context.WithTimeout(ctx, left)
-	defer cancel()
-	defer s.atLinger.Set(0)
-	for err == nil && entriesOf(batch)-early < want {
-		s.atLinger.Set(entriesOf(batch))
-		batch, err = s.In.Receive(limit, batch) // if it is closed, the next call tells so again
-	}
-	s.linger.gave(entriesOf(batch)-early, want)
-	return batch, ctx.Err()
-}
-
 // execute carries the plan out and acknowledges it.
 func (s *Stage) execute(in int64, depth int) error {
 	p := &s.plan
@@ -200,6 +173,7 @@ func (s *Stage) execute(in int64, depth int) error {
 	out := s.Now()
 	if p.entries > 0 {
 		s.linger.synced(p.entries, s.spent.sync, out)
+		s.pairing.synced(p.entries, out)
 	}
 	s.Meter.Record(tracing.Stamp{
 		Term: p.term, First: p.first, Last: p.last, In: in, Out: out,

@@ -1,0 +1,51 @@
+package persist
+
+import "time"
+
+const (
+	// pairingWaitMax is how long a lone entry waits for a second one.
+	pairingWaitMax = 2 * time.Millisecond
+	// crowdEntries in one sync show that at least as many writers are independent of each other.
+	crowdEntries = 8
+	// crowdMemory is how long that evidence holds.
+	crowdMemory = time.Minute
+)
+
+// pairing decides whether a lone entry waits for the next one. Every sync writes the log's last page again, so on a
+// disk that keeps up with each entry, pairs save half of the log's operations and a third of its bytes.
+//
+// Only a crowd of writers is made to wait. With a few that each wait for their response, holding one back would take a
+// large share of their throughput. If the next entry rarely comes in time, waiting is tried less and less often.
+type pairing struct {
+	crowdedUntil int64 // in nanoseconds
+	skip         int   // lone entries that pass before waiting is tried again
+	pause        int   // the skip after the next failure
+}
+
+// synced records a sync of so many entries that has ended now.
+func (p *pairing) synced(entries int, now int64) {
+	if entries >= crowdEntries {
+		p.crowdedUntil = now + int64(crowdMemory)
+	}
+}
+
+// wait returns how long a batch of so many entries should wait for another, which is at most limit.
+func (p *pairing) wait(entries int, now int64, limit time.Duration) time.Duration {
+	if entries != 1 || now >= p.crowdedUntil {
+		return 0
+	}
+	if p.skip > 0 {
+		p.skip--
+		return 0
+	}
+	return min(limit, pairingWaitMax)
+}
+
+// waited records whether the second entry came.
+func (p *pairing) waited(paired bool) {
+	if paired {
+		p.pause /= 2
+		return
+	}
+	p.skip, p.pause = p.pause, min(max(1, 4*p.pause), lingerPauseMax)
+}

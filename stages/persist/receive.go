@@ -1,0 +1,53 @@
+package persist
+
+import (
+	"context"
+	"time"
+)
+
+// receive waits for a message and takes all that are queued. It may wait briefly for more; see linger and pairing.
+func (s *Stage) receive(ctx context.Context) ([]Message, error) {
+	limit := time.Duration(s.lingerMax.Load())
+	want, until := s.linger.expect(limit)
+	if want == 0 {
+		return s.receivePair(ctx, limit)
+	}
+	defer s.In.Begin()
+	batch, err := s.In.TryReceive(s.batch[:0])
+	early := entriesOf(batch) // these came during the sync
+	if len(batch) == 0 {
+		batch, err = s.In.Receive(ctx, batch)
+	}
+	left := time.Duration(until - s.Now())
+	if err != nil || entriesOf(batch)-early >= want || left <= 0 {
+		return batch, err
+	}
+	batch = s.collect(ctx, batch, early+want, left)
+	s.linger.gave(entriesOf(batch)-early, want)
+	return batch, ctx.Err()
+}
+
+// receivePair receives a batch, and lets a lone entry wait for a second one if that is likely to come.
+func (s *Stage) receivePair(ctx context.Context, limit time.Duration) ([]Message, error) {
+	batch, err := s.In.Receive(ctx, s.batch[:0])
+	wait := s.pairing.wait(entriesOf(batch), s.Now(), limit)
+	if err != nil || wait == 0 {
+		return batch, err
+	}
+	defer s.In.Begin()
+	batch = s.collect(ctx, batch, 2, wait)
+	s.pairing.waited(entriesOf(batch) > 1)
+	return batch, ctx.Err()
+}
+
+// collect adds messages to batch until it has so many entries, for at most wait.
+func (s *Stage) collect(ctx context.Context, batch []Message, entries int, wait time.Duration) []Message {
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	defer s.atLinger.Set(0)
+	for err := error(nil); err == nil && entriesOf(batch) < entries; {
+		s.atLinger.Set(entriesOf(batch))
+		batch, err = s.In.Receive(ctx, batch) // if the mailbox is closed, the next call reports that again
+	}
+	return batch
+}
