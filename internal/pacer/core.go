@@ -9,7 +9,7 @@ import (
 const (
 	// portionMin is the largest write that cloud volumes count as one operation. Smaller portions would cost more
 	// operations and save no time.
-	portionMin, portionFirst, portionMax = 256 << 10, 512 << 10, 4 << 20
+	portionMin, portionMax = 256 << 10, 4 << 20
 	// portionLimit bounds a portion that has grown to keep up with the log. On a saturated volume a larger one gains
 	// nothing, and each would take longer than the last.
 	portionLimit = 8 << 20
@@ -69,7 +69,7 @@ type Permit struct {
 
 // Begin adds a job.
 func (c *Core) Begin() *Share {
-	s := &Share{portion: portionFirst}
+	s := &Share{portion: portionMin, restRatio: 1}
 	c.jobs = append(c.jobs, s)
 	return s
 }
@@ -112,16 +112,17 @@ func (c *Core) Permit(now time.Duration, s *Share, need Need) Permit {
 }
 
 // Done records a portion that kept the volume busy for took, until now. If the log was delayed, the next portion is
-// halved and the rest doubles. Otherwise the rest shrinks slowly, and once it is short, the portion grows.
+// halved and the rest doubles. Otherwise the rest shrinks slowly. The portion grows only once the rest is gone: a volume
+// that limits its rate shows that late, and then delays the log by a whole portion.
 func (c *Core) Done(now time.Duration, s *Share, took time.Duration, bytes int64) {
 	switch {
 	case s.syncs == 0: // no evidence
-	case s.delay > took/4:
+	case s.delay > took/8:
 		s.portion = max(s.portion/2, portionMin)
 		s.restRatio = min(max(2*s.restRatio, 1), restRatioMax)
 	default:
-		if s.restRatio *= 7.0 / 8; s.restRatio < 1 {
-			s.portion += s.portion / 8
+		if s.restRatio *= 7.0 / 8; s.restRatio < 1.0/16 {
+			s.portion += s.portion / 16
 		}
 	}
 	s.syncs, s.delay = 0, 0

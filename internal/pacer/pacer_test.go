@@ -37,7 +37,7 @@ func (m *member) delayLog(j *Job, took time.Duration) {
 	j.Start()
 	time.Sleep(took)
 	m.Synced(took, 10)
-	j.Done(portionFirst)
+	j.Done(portionMin)
 }
 
 func TestJobRestsUntilSomethingMattersMore(t *testing.T) {
@@ -47,7 +47,7 @@ func TestJobRestsUntilSomethingMattersMore(t *testing.T) {
 		rest  time.Duration
 		bytes int64
 	}{
-		"nothing": {func(*member, *atomic.Bool, chan struct{}) {}, portionTime, portionMin},
+		"nothing": {func(*member, *atomic.Bool, chan struct{}) {}, 2 * portionTime, portionMin},
 		"urgency": {func(_ *member, u *atomic.Bool, _ chan struct{}) { u.Store(true) }, recheckInterval, fullSpeed},
 		"no room": {func(m *member, _ *atomic.Bool, _ chan struct{}) { m.room.Store(0) }, recheckInterval, fullSpeed},
 		"a stop":  {func(_ *member, _ *atomic.Bool, stop chan struct{}) { close(stop) }, ms, portionMin},
