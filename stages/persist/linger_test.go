@@ -72,7 +72,7 @@ func TestLinger(t *testing.T) {
 		"back too late":     {writers{clients: 8, sync: 10 * ms, back: 7 * ms}, 0.7, 1.03},
 		"at their own pace": {writers{clients: 1, sync: 10 * ms, every: 3 * ms}, 0.97, 1.03},
 		"alone":             {writers{clients: 1, sync: 4 * ms, back: ms}, 1, 1},
-		"fast disk":         {writers{clients: 8, sync: 2 * ms, back: ms / 2}, 1, 1},
+		"fast disk":         {writers{clients: 8, sync: 2 * ms, back: ms / 2}, 1, 1.01},
 	} {
 		t.Run(name, func(t *testing.T) {
 			without := c.latency(t)

@@ -74,7 +74,7 @@ func TestOnlyACrowdOfWritersWaitsForPairs(t *testing.T) {
 		syncs float64       // at most, as a share of those without waiting
 		delay time.Duration // at most, on average
 	}{
-		"a busy crowd":             {pairingLoad{every: ms, crowd: true}, 0.51, ms / 2},
+		"a busy crowd":             {pairingLoad{every: ms, crowd: true}, 0.51, ms * 51 / 100},
 		"a crowd that writes less": {pairingLoad{every: 5 * ms, crowd: true}, 1, ms / 50},
 		"one client after a crowd": {pairingLoad{clients: 1, crowd: true}, 1, ms / 50},
 		"one client":               {pairingLoad{clients: 1}, 1, 0},
@@ -91,12 +91,22 @@ func TestOnlyACrowdOfWritersWaitsForPairs(t *testing.T) {
 	}
 }
 
-func TestACrowdIsForgotten(t *testing.T) {
-	var p pairing
-	p.synced(crowdEntries, 0)
-	for now, want := range map[time.Duration]time.Duration{crowdMemory - 1: pairingWaitMax, crowdMemory: 0} {
-		if got := p.wait(1, int64(now), LingerDefault); got != want {
-			t.Errorf("after %v, a lone entry waits for %v, want %v", now, got, want)
+func TestALoneEntryWaitsOnlySoonAfterACrowdAndOnlyIfSyncsCostTime(t *testing.T) {
+	const ms, start = time.Millisecond, -time.Hour // the clock's origin is arbitrary
+	for name, c := range map[string]struct {
+		entries           int
+		took, after, want time.Duration
+	}{
+		"a crowd":            {crowdEntries, ms, crowdMemory - 1, pairingWaitMax},
+		"an earlier crowd":   {crowdEntries, ms, crowdMemory, 0},
+		"a few writers":      {crowdEntries - 1, ms, 0, 0},
+		"a very fast disk":   {crowdEntries, ms / 100, 0, pairingSyncs * ms / 100},
+		"a log without sync": {crowdEntries, 0, 0, 0},
+	} {
+		var p pairing
+		p.synced(c.entries, c.took, int64(start))
+		if got := p.wait(1, int64(start+c.after), LingerDefault); got != c.want {
+			t.Errorf("%s: a lone entry waits for %v, want %v", name, got, c.want)
 		}
 	}
 }

@@ -130,10 +130,10 @@ func (m Meters) load() Timing {
 	return m.Requests().add(Timing{apply.Items, apply.Batches.Seconds}, 1)
 }
 
-// held reports whether any gate was closed for more than a moment.
+// held reports whether any gate was closed for more than a moment. Waiting by choice does not count.
 func (m Meters) held() bool {
 	for name, g := range m.Gates {
-		if name != pacer.Gate && g.Closed > quietShare*m.Seconds {
+		if name != pacer.Gate && name != "batch-persist-linger" && g.Closed > quietShare*m.Seconds {
 			return true
 		}
 	}
