@@ -116,7 +116,8 @@ func (c *Core) Permit(now time.Duration, s *Share, need Need) Permit {
 // that limits its rate shows that late, and then delays the log by a whole portion.
 func (c *Core) Done(now time.Duration, s *Share, took time.Duration, bytes int64) {
 	switch {
-	case s.syncs == 0: // no evidence
+	case s.syncs == 0: // nothing was delayed, but that is no evidence for a larger portion
+		s.restRatio *= 7.0 / 8
 	case s.delay > took/8:
 		s.portion = max(s.portion/2, portionMin)
 		s.restRatio = min(max(2*s.restRatio, 1), restRatioMax)

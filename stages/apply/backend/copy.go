@@ -61,8 +61,14 @@ func (c *copier) replay(set []*buffer) error {
 	if len(set) == 0 || c.bucket == nil {
 		return nil
 	}
-	_, err := c.dst.commit(set, c.covers, c.pace.GiveWay)
-	return err
+	var bytes int64
+	for _, b := range set {
+		bytes += b.bytes
+	}
+	return c.job.Write(bytes, func() error {
+		_, err := c.dst.commit(set, c.covers, c.pace.GiveWay)
+		return err
+	})
 }
 
 // copy copies from src until it has copied keys keys or size bytes, or all.

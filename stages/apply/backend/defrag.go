@@ -122,7 +122,10 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 		nearQuota := b.cfg.QuotaBytes > 0 && b.total.Load() >= b.cfg.QuotaBytes/4*3
 		return nearQuota || b.Draining() || b.committed.Load()-committed > journalBytesMax/4
 	})
-	defer c.job.End()
+	defer func() {
+		c.job.End()
+		c.job = nil // the writer replays the last changes, and does not wait
+	}()
 	for first := true; !c.done; first = false {
 		committed = b.committed.Load()
 		r, err := b.askRound(ctx, first)
