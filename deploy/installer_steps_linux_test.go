@@ -180,10 +180,11 @@ func (n *node) takeOwnership() {
 }
 
 func (n *node) clientFlags() []string {
+	const common = "--endpoints=$CLIENT --dial-timeout=30s --command-timeout=30s"
 	if n.plaintext {
-		return n.words("--endpoints=$CLIENT")
+		return n.words(common)
 	}
-	return n.words("--endpoints=$CLIENT --cacert=$PKI/ca --cert=$PKI/cert --key=$PKI/key")
+	return n.words(common + " --cacert=$PKI/ca --cert=$PKI/cert --key=$PKI/key")
 }
 
 func (n *node) etcdctl(args ...string) string {

@@ -26,6 +26,8 @@ type Options struct {
 	DataDir string // locked by this process
 	Path    string // of the socket; empty selects a private runtime directory
 	NoLink  bool   // keep nothing beside the member directory, unless Path says so
+	// Unreferenced, if set, is told why nothing in the data directory leads to the socket, which works all the same.
+	Unreferenced func(error)
 }
 
 // Listen creates a socket that only its owner can open. It replaces a socket that no process listens on. Without a
@@ -138,11 +140,12 @@ func (o Options) bindReferenced(ctx context.Context, path string, release func()
 	}
 	closeAll := sync.OnceValue(func() error { return errors.Join(o.removeReferences(path), l.Close(), release()) })
 	err = createPathFile(pathFile(o.DataDir), path)
-	if !o.NoLink {
-		err = os.Symlink(path, o.link()) // the link is enough, and needs no block on a full volume
-	}
-	if err != nil {
-		return nil, errors.Join(err, closeAll())
+	if !o.NoLink { // the link is enough, and needs no block on a full volume
+		if err := os.Symlink(path, o.link()); err != nil {
+			return nil, errors.Join(err, closeAll())
+		}
+	} else if err != nil && o.Unreferenced != nil {
+		o.Unreferenced(err)
 	}
 	return &referencedListener{Listener: l, close: closeAll}, nil
 }

@@ -178,6 +178,19 @@ func TestSocketWithoutLinkIsFoundThroughTheMemberDirectory(t *testing.T) {
 	}
 }
 
+func TestSocketWithoutLinkWorksIfItsPathCannotBeRecorded(t *testing.T) {
+	var cause error
+	// Without a member directory, the write fails as it does on a full volume.
+	o := Options{DataDir: shortDir(t), NoLink: true, Unreferenced: func(err error) { cause = err }}
+	l, err := o.listen(t.Context(), []string{shortDir(t)})
+	check(t, err)
+	conn, err := new(net.Dialer).DialContext(t.Context(), "unix", l.Addr().String())
+	check(t, err)
+	if check(t, errors.Join(conn.Close(), l.Close())); cause == nil {
+		t.Error("the failure is not reported")
+	}
+}
+
 func TestSocketWithoutLinkNeverFallsBackToDataDirectory(t *testing.T) {
 	data := dataDirWithMember(t)
 	if _, err := (Options{DataDir: data, NoLink: true}).listen(t.Context(), []string{"/missing/dir"}); err == nil {

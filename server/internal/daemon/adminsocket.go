@@ -18,6 +18,9 @@ import (
 func (d *Daemon) listenAdmin(ctx context.Context) error {
 	options := adminsocket.Options{
 		DataDir: d.cfg.DataDir, Path: d.cfg.AdminSocket, NoLink: !d.cfg.Bool("admin-socket-link"),
+		Unreferenced: func(err error) {
+			d.log.Warn("commands cannot find the admin socket by --data-dir; use --endpoints", zap.Error(err))
+		},
 	}
 	l, err := options.Listen(ctx)
 	if err != nil && options.Path != "" {
