@@ -1,6 +1,7 @@
 package fleet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -89,9 +90,13 @@ func (r *Runner) Run(ctx context.Context, report func(*Trial)) (result *Result, 
 		return t.Failure() == "", nil
 	}
 	if r.options.Search {
-		result.Most, result.Ceiling, err = search(r.options.Nodes, r.nodesMax, func(nodes int) (bool, error) {
+		limit := min(r.nodesMax, cmp.Or(r.options.StopNodes, NodesMax))
+		result.Most, result.Ceiling, err = search(r.options.Nodes, limit, func(nodes int) (bool, error) {
 			return try(nodes, atFirstFailure)
 		})
+		if result.Most > 0 && result.Most == r.options.StopNodes {
+			result.Ceiling = "that is --stop-nodes"
+		}
 		if err == nil && r.options.confirms() {
 			r.options.Period = Period
 			result.Most, err = confirm(result.Most, func(nodes int) (bool, error) {

@@ -27,6 +27,7 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 	validate := o.Register(f)
 	count := f.Int("members", 1, "`number` of members")
 	etcdStart := f.Int("etcd-start-nodes", 0, "`number` of nodes in etcd's first trial (default --start-nodes)")
+	f.IntVar(&o.StopNodes, "stop-nodes", 0, "end a search once this `number` of nodes passes")
 	profile := f.String("volume", "", "give each member a modelled volume of this `profile`: "+profileNames+
 		". It needs root")
 	f.DurationVar(&o.History, "history", 0, "age the store with two compactions of this much load, and give the "+
@@ -44,6 +45,8 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		return fmt.Errorf("--history must be between 0 and %v", fleet.Period)
 	case f.Given("etcd-start-nodes") && (!o.Search || *etcdStart < 1 || *etcdStart > fleet.NodesMax):
 		return fmt.Errorf("--etcd-start-nodes requires --nodes max, and a number from 1 to %d", fleet.NodesMax)
+	case f.Given("stop-nodes") && (!o.Search || o.StopNodes < 1):
+		return errors.New("--stop-nodes requires --nodes max, and a number above 0")
 	}
 	if o.Search && !f.Given("period") {
 		o.Period = searchPeriod

@@ -27,6 +27,7 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"dance":                       "choose from fleet",
 		"fleet --nodes many":          "invalid --nodes",
 		"fleet --etcd-start-nodes 10": "requires --nodes max",
+		"fleet --stop-nodes 10":       "requires --nodes max",
 		"fleet --volume huge":         "choose from standard",
 		"fleet --history 1h":          "--history must be",
 		"fleet --pairs 0":             "--pairs must be",
