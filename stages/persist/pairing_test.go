@@ -78,6 +78,7 @@ func TestOnlyACrowdOfWritersWaitsForPairs(t *testing.T) {
 		"a crowd that writes less": {pairingLoad{every: 5 * ms, crowd: true}, 1, ms / 50},
 		"one client after a crowd": {pairingLoad{clients: 1, crowd: true}, 1, ms / 50},
 		"one client":               {pairingLoad{clients: 1}, 1, 0},
+		"five clients":             {pairingLoad{clients: 5, crowd: true}, 1, ms / 3},
 		"three clients":            {pairingLoad{clients: 3}, 1, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

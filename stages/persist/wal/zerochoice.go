@@ -17,7 +17,7 @@ const (
 type zeroChoice struct {
 	from   int64 // the offset at which the current chunk began
 	writes int64 // since then
-	fast   bool  // one of them had a fast sync
+	fast   bool  // the segment has had a fast sync; a busy machine can hide that for a while
 }
 
 // synced records the duration of a sync.
@@ -33,6 +33,6 @@ func (c *zeroChoice) wrote(end int64) bool {
 	if c.fast {
 		limit = zeroedWriteMaxFast
 	}
-	*c = zeroChoice{from: end}
+	c.from, c.writes = end, 0
 	return mean <= limit
 }
