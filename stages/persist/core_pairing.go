@@ -4,7 +4,7 @@ import "time"
 
 const (
 	// A lone entry waits for a second one for at most pairingWaitMax, and for at most pairingSyncs times the last sync.
-	pairingWaitMax, pairingSyncs = 2 * time.Millisecond, 16
+	pairingWaitMax, pairingSyncs = 3 * time.Millisecond, 16
 	// crowdEntries in one sync show that at least as many writers are independent of each other.
 	crowdEntries = 4
 	// crowdMemory is how long that evidence holds.

@@ -75,8 +75,8 @@ func TestOnlyACrowdOfWritersWaitsForPairs(t *testing.T) {
 		delay time.Duration // at most, on average
 	}{
 		"a busy crowd":             {pairingLoad{every: ms, crowd: true}, 0.51, ms * 51 / 100},
-		"a crowd that writes less": {pairingLoad{every: 5 * ms, crowd: true}, 1, ms / 50},
-		"one client after a crowd": {pairingLoad{clients: 1, crowd: true}, 1, ms / 50},
+		"a crowd that writes less": {pairingLoad{every: 5 * ms, crowd: true}, 1, ms / 30},
+		"one client after a crowd": {pairingLoad{clients: 1, crowd: true}, 1, ms / 30},
 		"one client":               {pairingLoad{clients: 1}, 1, 0},
 		"five clients":             {pairingLoad{clients: 5, crowd: true}, 1, ms / 3},
 		"three clients":            {pairingLoad{clients: 3}, 1, 0},
