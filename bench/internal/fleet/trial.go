@@ -17,6 +17,8 @@ const (
 	// quotaInterval is how often the space in a running cluster is checked during a trial.
 	quotaInterval  = 10 * time.Second
 	restartTimeout = 30 * time.Minute
+	// settleTime lets the members commit the end of the fill, which would otherwise count as steady load.
+	settleTime = 2 * time.Second
 )
 
 // ending says when a trial ends.
@@ -87,6 +89,9 @@ func (t *trial) fill(ctx context.Context) error {
 	}
 	if err == nil && t.options.History > 0 {
 		err = t.age(ctx)
+	}
+	if err == nil && t.options.Extended {
+		err = probe.Sleep(ctx, settleTime)
 	}
 	return err
 }
