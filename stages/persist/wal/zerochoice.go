@@ -5,6 +5,8 @@ import "time"
 const (
 	// fastSync is faster than a network volume can respond.
 	fastSync = 500 * time.Microsecond
+	// fastChunks is for how long one fast sync counts. A busy machine can make the next ones look slow.
+	fastChunks = 4
 	// The mean size of a write up to which zeros are worth their bytes, on a fast disk and on any other.
 	zeroedWriteMaxFast, zeroedWriteMax = 2 << 10, 32 << 10
 )
@@ -17,11 +19,15 @@ const (
 type zeroChoice struct {
 	from   int64 // the offset at which the current chunk began
 	writes int64 // since then
-	fast   bool  // the segment has had a fast sync; a busy machine can hide that for a while
+	fast   int   // chunks for which the disk still counts as fast
 }
 
 // synced records the duration of a sync.
-func (c *zeroChoice) synced(took time.Duration) { c.fast = c.fast || took < fastSync }
+func (c *zeroChoice) synced(took time.Duration) {
+	if took < fastSync {
+		c.fast = fastChunks
+	}
+}
 
 // wrote records a write up to end. It reports true if that completes a chunk whose writes were worth zeros.
 func (c *zeroChoice) wrote(end int64) bool {
@@ -30,7 +36,8 @@ func (c *zeroChoice) wrote(end int64) bool {
 		return false
 	}
 	mean, limit := (end-c.from)/c.writes, int64(zeroedWriteMax)
-	if c.fast {
+	if c.fast > 0 {
+		c.fast--
 		limit = zeroedWriteMaxFast
 	}
 	c.from, c.writes = end, 0

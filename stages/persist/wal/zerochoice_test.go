@@ -18,14 +18,15 @@ type growingLog struct {
 	*wal.WAL
 	zeroed sum
 	index  uint64
+	// syncTime is how long the log takes each of its syncs to last.
+	syncTime time.Duration
 }
 
-// newGrowingLog returns a log that takes each of its syncs to last for syncTime.
 func newGrowingLog(t *testing.T, segmentBytes int64, syncTime time.Duration) *growingLog {
 	t.Helper()
-	g, c, now := &growingLog{}, config(fault.New()), int64(0)
+	g, c, now := &growingLog{syncTime: syncTime}, config(fault.New()), int64(0)
 	c.SegmentBytes, c.Zeroed = segmentBytes, &g.zeroed
-	c.Clock = func() int64 { now += int64(syncTime); return now }
+	c.Clock = func() int64 { now += int64(g.syncTime); return now }
 	g.WAL = create(t, c)
 	t.Cleanup(g.Abandon)
 	go func() { _ = g.Prepare(t.Context()) }() // ends with the test
@@ -82,6 +83,20 @@ func TestZerosResumeSoonAfterLargeWritesAndThenFollowTheLog(t *testing.T) {
 		const size = 4 << 20
 		if zeros, burst := g.grow(t, size, 16<<10); zeros < size*9/10 || burst > 300<<10 {
 			t.Errorf("%d bytes of zeros for %d bytes of entries, up to %d at once", zeros, size, burst)
+		}
+	})
+}
+
+func TestZerosResumeWhenAFastDiskStaysSlow(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		g := newGrowingLog(t, 16<<20, 200*time.Microsecond)
+		g.grow(t, 3<<20, 6<<10)
+		g.syncTime = time.Millisecond
+		if zeros, _ := g.grow(t, 512<<10, 6<<10); zeros > 0 {
+			t.Errorf("%d bytes of zeros after a few slow syncs", zeros)
+		}
+		if zeros, _ := g.grow(t, 1<<20, 6<<10); zeros == 0 {
+			t.Error("no zeros after many slow syncs")
 		}
 	})
 }
