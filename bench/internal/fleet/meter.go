@@ -47,6 +47,7 @@ func (m *meter) read(ctx context.Context, daemons []*process.Daemon, started boo
 	var own syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &own) // fails only for invalid arguments
 	u.GeneratorCPU = time.Duration(own.Utime.Nano() + own.Stime.Nano()).Seconds()
+	u.Stolen = float64(procfs.ReadTicks().Stolen) / 100 // ticks of 10 ms
 	return u
 }
 

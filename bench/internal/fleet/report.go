@@ -11,6 +11,9 @@ import (
 	"sluice/bench/internal/term"
 )
 
+// stolenCoresMin is the stolen CPU time, per second of a phase, that the summary mentions.
+const stolenCoresMin = 0.1
+
 // figure formats a measurement for which 0 means that there is none.
 func figure(v float64) string {
 	switch {
@@ -86,6 +89,12 @@ func (r *Result) summary() (lines []string) {
 			parts += ", three cache checks"
 		}
 		lines = append(lines, fmt.Sprintf("CPU time of one period: %s s (%s).", figure(cpu), parts))
+	}
+	for _, p := range t.Phases {
+		if cores := p.Stolen / p.Seconds; underLoad(p.Name) && cores >= stolenCoresMin {
+			lines = append(lines, fmt.Sprintf("In %s, the hypervisor took %.1f cores from this machine, "+
+				"which raises the latencies.", p.Name, cores))
+		}
 	}
 	lines = append(append(lines, r.Notes...), "Pass marks: "+marksText+".")
 	for _, p := range t.Phases {

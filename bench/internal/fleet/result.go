@@ -10,6 +10,8 @@ type Usage struct {
 	Largest      float64 // MiB: the peak of a single member
 	// Written to the members' modelled volumes, or to the local device by all its users.
 	DeviceOperations, DeviceBytes float64 `json:",omitempty"`
+	// Stolen is the CPU seconds that a hypervisor took from the generator's machine.
+	Stolen float64 `json:",omitempty"`
 }
 
 // PhaseResult is the outcome of one phase. Latencies are in milliseconds, and 0 without such requests.

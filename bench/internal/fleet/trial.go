@@ -163,7 +163,7 @@ func (t *trial) observe(ctx context.Context, p Phase, begin func()) error {
 		used = Usage{
 			max(0, u.CPU-first.CPU), u.GeneratorCPU - first.GeneratorCPU,
 			max(used.Anonymous, u.Anonymous), max(used.Largest, u.Largest),
-			u.DeviceOperations - first.DeviceOperations, u.DeviceBytes - first.DeviceBytes,
+			u.DeviceOperations - first.DeviceOperations, u.DeviceBytes - first.DeviceBytes, u.Stolen - first.Stolen,
 		}
 		if at-lastAt >= sampleInterval/10 { // a shorter time gives no useful rate
 			t.sample(p, at-began, u, last, at-lastAt)
