@@ -12,8 +12,8 @@ import (
 // to the original's socket, so reaching a socket does not prove that it belongs to the intended member.
 const dataDirHeader = "Sluice-Data-Dir"
 
-var errOtherDataDir = errors.New("no member is running on this data directory: its " + SocketName +
-	" links to the member of another directory")
+var errOtherDataDir = errors.New(
+	"no member is running on this data directory: it refers to the admin socket of another directory's member")
 
 // SetDataDir marks a request as meant only for the member that runs on dataDir.
 func SetDataDir(r *http.Request, dataDir string) error {
