@@ -120,8 +120,8 @@ func (r *Route) unsupported(ctx context.Context, path string) error {
 // unreachable explains a failure to connect.
 func (r *Route) unreachable(ctx context.Context, err error) error {
 	if r.dataDir != nil {
-		return fmt.Errorf("no member is running on the data directory %s, unless in a container "+
-			"(run this command there, or select a member with --data-dir or --endpoint): %w", *r.dataDir, err)
+		return fmt.Errorf("no member is running on %s, unless in a container "+
+			"(run this command there, or select a member with --data-dir or --endpoint): %w", r.address, err)
 	}
 	err = fmt.Errorf("cannot reach %s: %w", r.address, err)
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
