@@ -25,8 +25,7 @@ type linger struct {
 	ended   int64         // when it did, in nanoseconds
 	last    time.Duration // what it took
 	usual   time.Duration // the lesser of that and of the one before: a single stall says nothing
-	skip    int           // syncs that pass before waiting is tried again
-	pause   int           // syncs that the last failure had to pass
+	backoff
 }
 
 // synced takes a sync of so many entries that has ended now.
@@ -49,11 +48,22 @@ func (l *linger) expect(most time.Duration) (entries int, until int64) {
 // gave takes how many of the expected entries came. It has paid if they are three quarters: of writes that come at
 // their own pace, half a sync brings half.
 func (l *linger) gave(came, expected int) {
-	if 4*came >= 3*expected {
-		l.pause /= 2
+	l.record(4*came >= 3*expected)
+}
+
+// backoff makes a wait that does not pay less and less frequent.
+type backoff struct {
+	skip  int // chances that pass before waiting is tried again
+	pause int // the skip after the next failure
+}
+
+// record notes whether a wait has paid.
+func (b *backoff) record(paid bool) {
+	if paid {
+		b.pause /= 2
 		return
 	}
-	l.skip, l.pause = l.pause, min(max(1, 4*l.pause), lingerPauseMax)
+	b.skip, b.pause = b.pause, min(max(1, 4*b.pause), lingerPauseMax)
 }
 
 // entriesOf counts the entries in messages.

@@ -12,7 +12,7 @@ const (
 )
 
 // pairing decides whether a lone entry waits for the next one. Every sync writes the log's last page again, so on a
-// disk that keeps up with each entry, pairs save half of the log's operations and a third of its bytes.
+// disk that keeps up with each entry, pairs save half of the log's operations and a quarter of its bytes.
 //
 // Only a crowd of writers is made to wait. With a few that each wait for their response, holding one back would take a
 // large share of their throughput. If the next entry rarely comes in time, waiting is tried less and less often.
@@ -20,8 +20,7 @@ type pairing struct {
 	crowded   bool
 	crowdedAt int64         // in nanoseconds
 	took      time.Duration // by the last sync
-	skip      int           // lone entries that pass before waiting is tried again
-	pause     int           // the skip after the next failure
+	backoff
 }
 
 // synced records a sync of so many entries that has ended now.
@@ -41,13 +40,4 @@ func (p *pairing) wait(entries int, now int64, limit time.Duration) time.Duratio
 		return 0
 	}
 	return min(limit, pairingWaitMax, pairingSyncs*p.took)
-}
-
-// waited records whether the second entry came.
-func (p *pairing) waited(paired bool) {
-	if paired {
-		p.pause /= 2
-		return
-	}
-	p.skip, p.pause = p.pause, min(max(1, 4*p.pause), lingerPauseMax)
 }

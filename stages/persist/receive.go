@@ -36,7 +36,7 @@ func (s *Stage) receivePair(ctx context.Context, limit time.Duration) ([]Message
 	}
 	defer s.In.Begin()
 	batch = s.collect(ctx, batch, 2, wait)
-	s.pairing.waited(entriesOf(batch) > 1)
+	s.pairing.record(entriesOf(batch) > 1)
 	return batch, ctx.Err()
 }
 
