@@ -57,16 +57,12 @@ func (c *copier) covers(ch change) bool {
 }
 
 // replay repeats what was committed since the last round.
-func (c *copier) replay(set []*buffer) error {
-	if len(set) == 0 || c.bucket == nil {
+func (c *copier) replay(j journal) error {
+	if len(j.set) == 0 || c.bucket == nil {
 		return nil
 	}
-	var bytes int64
-	for _, b := range set {
-		bytes += b.bytes
-	}
-	return c.job.Write(bytes, func() error {
-		_, err := c.dst.commit(set, c.covers, c.pace.GiveWay)
+	return c.job.Write(j.bytes, func() error {
+		_, err := c.dst.commit(j.set, c.covers, c.pace.GiveWay)
 		return err
 	})
 }

@@ -135,7 +135,7 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 		keys, size := max(copyKeysMax, 2*r.journal.ops), max(copyBytesMax, 2*r.journal.bytes)
 		_, inUse := b.Size()
 		if err = b.cfg.checkRoom(r.journal.bytes + min(size, inUse)); err == nil {
-			err = c.replay(r.journal.set)
+			err = c.replay(r.journal)
 		}
 		if err == nil {
 			err = c.copy(r.base.wait(), keys, size)
@@ -200,7 +200,7 @@ func (b *Backend) finish(m finish) error {
 	}
 	rest := b.copying.take()
 	b.endCopying()
-	err := m.copy.replay(rest.set)
+	err := m.copy.replay(rest)
 	if err == nil {
 		err = os.Rename(m.copy.dst.path, b.cfg.Path)
 	}
