@@ -95,7 +95,7 @@ func (r *Runner) Run(ctx context.Context, report func(*Trial)) (result *Result, 
 			return try(nodes, atFirstFailure)
 		})
 		if result.Most > 0 && result.Most == r.options.StopNodes {
-			result.Ceiling = "that is --stop-nodes"
+			result.Ceiling = "it reached --stop-nodes"
 		}
 		if err == nil && r.options.confirms() {
 			r.options.Period = Period
