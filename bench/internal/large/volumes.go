@@ -57,7 +57,7 @@ func mountVolumes(profile, parent string, count int) (*volumes, error) {
 	}
 	v.commands, v.replies = commands, bufio.NewReader(replies)
 	if err := v.Limit(true); err != nil {
-		return nil, errors.Join(errors.New("--volume needs /dev/fuse, loop devices and mkfs.ext4 1.47"), v.unmount())
+		return nil, errors.Join(errors.New("--volume needs /dev/fuse, loop devices, fstrim and mkfs.ext4 1.47"), v.unmount())
 	}
 	return v, nil
 }

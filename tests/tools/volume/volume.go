@@ -71,6 +71,11 @@ func (v *volume) Read(_ context.Context, _ fs.FileHandle, p []byte, at int64) (f
 	return fuse.ReadResultData(v.data[min(at, volumeBytes):min(at+int64(len(p)), volumeBytes)]), 0
 }
 
+// Allocate returns a discarded range to the kernel. It reads as zeros afterwards, as the loop device expects.
+func (v *volume) Allocate(_ context.Context, _ fs.FileHandle, at, size uint64, _ uint32) syscall.Errno {
+	return fs.ToErrno(syscall.Madvise(v.data[at:at+size], syscall.MADV_DONTNEED))
+}
+
 func (v *volume) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
 	out.Mode, out.Size = 0o600, volumeBytes
 	return 0
@@ -103,6 +108,10 @@ trap 'losetup -d $device' EXIT
 mkfs.ext4 -q -E nodiscard,assume_storage_prezeroed=1 $device
 mount $device "$1"`
 
+// settle writes out the file system at $1 and discards its free blocks.
+const settle = `sync --file-system "$1"
+fstrim "$1"`
+
 func mount(path string, l limits) (_ *volume, err error) {
 	v, root, hour := &volume{limits: l, path: path}, &fs.Inode{}, time.Hour
 	v.data, err = syscall.Mmap(-1, 0, volumeBytes, syscall.PROT_READ|syscall.PROT_WRITE,
@@ -130,11 +139,12 @@ func mount(path string, l limits) (_ *volume, err error) {
 	return v, nil
 }
 
-// limit turns the limits on or off. What was written before is not charged.
+// limit turns the limits on or off. What was written before is not charged. It also releases the memory of deleted files:
+// ext4 prefers unused blocks, so a series of trials would otherwise grow the model to the size of its volumes.
 func (v *volume) limit(on bool) error {
 	v.limited.Store(false)
-	if out, err := exec.Command("sync", "--file-system", v.path).CombinedOutput(); err != nil {
-		return fmt.Errorf("sync %s: %w: %s", v.path, err, out)
+	if out, err := exec.Command("sh", "-ec", settle, "-", v.path).CombinedOutput(); err != nil {
+		return fmt.Errorf("sync and trim %s: %w: %s", v.path, err, out)
 	}
 	v.limited.Store(on)
 	return nil
