@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// receive waits for a message and takes all that are queued. It may wait briefly for more; see linger and pairing.
+// receive waits for a message and takes all that are queued. It may wait briefly for more; see linger and grouping.
 func (s *Stage) receive(ctx context.Context) ([]Message, error) {
 	limit := time.Duration(s.lingerMax.Load())
 	want, until := s.linger.expect(limit)
 	if want == 0 {
-		return s.receivePair(ctx, limit)
+		return s.receiveGroup(ctx, limit)
 	}
 	defer s.In.Begin()
 	batch, err := s.In.TryReceive(s.batch[:0])
@@ -27,16 +27,15 @@ func (s *Stage) receive(ctx context.Context) ([]Message, error) {
 	return batch, ctx.Err()
 }
 
-// receivePair receives a batch, and lets a lone entry wait for a second one if that is likely to come.
-func (s *Stage) receivePair(ctx context.Context, limit time.Duration) ([]Message, error) {
+// receiveGroup receives a batch, and lets a small one wait for more entries if they are likely to come.
+func (s *Stage) receiveGroup(ctx context.Context, limit time.Duration) ([]Message, error) {
 	batch, err := s.In.Receive(ctx, s.batch[:0])
-	wait := s.pairing.wait(entriesOf(batch), s.Now(), limit)
+	wait := s.grouping.wait(entriesOf(batch), s.Now(), limit)
 	if err != nil || wait == 0 {
 		return batch, err
 	}
 	defer s.In.Begin()
-	batch = s.collect(ctx, batch, 2, wait)
-	s.pairing.record(entriesOf(batch) > 1)
+	batch = s.collect(ctx, batch, groupEntries, wait)
 	return batch, ctx.Err()
 }
 
