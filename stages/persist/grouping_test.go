@@ -12,18 +12,24 @@ import (
 	"sluice/stages/persist/wal/fault"
 )
 
-func TestIndependentWritesShareSyncsUnlessLingerIsOff(t *testing.T) {
-	const writes = 2000 // in as many milliseconds
-	for linger, want := range map[time.Duration]struct{ least, most int64 }{
-		0: {writes, writes},
-		// Two periods measure the rate first.
-		LingerDefault: {writes / groupEntries, 1010 + (writes-1000)/groupEntries},
+func TestIndependentWritesShareSyncsWhileThatPays(t *testing.T) {
+	// A write comes every millisecond, and two periods measure that rate first.
+	const writes, measured = 5000, 1000
+	for name, c := range map[string]struct {
+		linger      time.Duration
+		commitLag   uint64 // entries
+		least, most int64  // syncs
+	}{
+		"by default":     {LingerDefault, groupEntries, writes / groupEntries, measured + 10 + (writes-measured)/groupEntries},
+		"without linger": {0, groupEntries, writes, writes},
+		// Three periods of trials save a quarter of the syncs.
+		"when other members commit first": {LingerDefault, 1, writes * 3 / 4, writes},
 	} {
 		var syncs atomic.Int64
 		bubble.Test(t, func(t *testing.T) {
 			begin := time.Now()
 			r := start(t, t.Context(), fault.New(), 100, func() int64 { return int64(time.Since(begin)) })
-			r.stage.SetLinger(linger)
+			r.stage.SetLinger(c.linger)
 			r.put(t, appendOf(1, groupEntries, 0, 0))
 			synctest.Wait()
 			r.disk.Before(func(op fault.Op) error {
@@ -34,18 +40,37 @@ func TestIndependentWritesShareSyncsUnlessLingerIsOff(t *testing.T) {
 				return nil
 			})
 			for index := uint64(groupEntries + 1); index <= groupEntries+writes; index++ {
-				r.put(t, appendOf(index, index, 0, 0))
+				r.put(t, appendOf(index, index, index-c.commitLag, 0))
 				time.Sleep(time.Millisecond)
 			}
 			time.Sleep(LingerDefault)
 			if last := r.acks.sum().LastIndex; last != groupEntries+writes {
-				t.Errorf("linger %v: entry %d is acknowledged, want all %d", linger, last, groupEntries+writes)
+				t.Errorf("%s: entry %d is acknowledged, want all %d", name, last, groupEntries+writes)
 			}
-			if n := syncs.Load(); n < want.least || n > want.most {
-				t.Errorf("linger %v: %d syncs, want %d to %d", linger, n, want.least, want.most)
+			if n := syncs.Load(); n < c.least || n > c.most {
+				t.Errorf("%s: %d syncs, want %d to %d", name, n, c.least, c.most)
 			}
 			r.stop(t)
 		})
+	}
+}
+
+func TestMembersMeasureTheRateAgainAtTheSameIndex(t *testing.T) {
+	const ms = time.Millisecond
+	for _, joined := range []uint64{1000, 7777} {
+		var g grouping
+		for last := joined; last < rateEntries+2000; last++ {
+			now := int64(last) * int64(ms)
+			g.synced(1, last, ms, now)
+			g.crowded, g.crowdedAt = true, now
+			waits, measuring := g.wait(now, LingerDefault) > 0, last >= rateEntries && last < rateEntries+500
+			if waits {
+				g.waited(true)
+			}
+			if last >= joined+1000 && waits == measuring {
+				t.Fatalf("a member that joined at %d: waiting after entry %d is %t", joined, last, waits)
+			}
+		}
 	}
 }
 
@@ -75,7 +100,8 @@ func (l groupLoad) run(limit time.Duration) (result groupResult) {
 	random := rand.New(rand.NewPCG(l.seed, 0))
 	var now, next time.Duration // next is the time of the last independent write in due
 	var g grouping
-	g.synced(groupEntries, l.sync, int64(origin))
+	last := uint64(groupEntries)
+	g.synced(groupEntries, last, l.sync, int64(origin))
 	for client := range l.clients {
 		add(l.join+time.Duration(client)*l.sync/2, client)
 	}
@@ -92,15 +118,18 @@ func (l groupLoad) run(limit time.Duration) (result groupResult) {
 	for now < l.join+20*time.Second {
 		arrived()
 		now = max(now, due[0].at)
-		wait := g.wait(arrived(), int64(origin+now), limit)
-		if len(due) >= groupEntries {
-			wait = min(wait, due[groupEntries-1].at-now)
+		wait, want := g.wait(int64(origin+now), limit), groupFrom(last+1)
+		if arrived(); len(due) >= want {
+			wait = min(wait, due[want-1].at-now)
 		}
-		now += max(wait, 0)
+		if wait > 0 {
+			now += wait
+			g.waited(arrived() >= want)
+		}
 		n := arrived()
 		batch := slices.Clone(due[:n])
-		due, now = due[n:], now+l.sync
-		g.synced(n, l.sync, int64(origin+now))
+		due, now, last = due[n:], now+l.sync, last+uint64(n)
+		g.synced(n, last, l.sync, int64(origin+now))
 		for _, w := range batch {
 			if w.client != independent {
 				add(now+l.clients[w.client], w.client)
@@ -116,7 +145,7 @@ func (l groupLoad) run(limit time.Duration) (result groupResult) {
 	return result
 }
 
-func TestWaitingForGroupsCostsLittleThroughputUnderAnyLoad(t *testing.T) {
+func TestWaitingForGroupsKeepsMostOfALogsThroughput(t *testing.T) {
 	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		upTo := func(most time.Duration) time.Duration { return most/50 + time.Duration(random.Int64N(int64(most))) }

@@ -173,7 +173,7 @@ func (s *Stage) execute(in int64, depth int) error {
 	out := s.Now()
 	if p.entries > 0 {
 		s.linger.synced(p.entries, s.spent.sync, out)
-		s.grouping.synced(p.entries, s.spent.sync, out)
+		s.grouping.synced(p.entries, p.last, s.spent.sync, out)
 	}
 	s.Meter.Record(tracing.Stamp{
 		Term: p.term, First: p.first, Last: p.last, In: in, Out: out,

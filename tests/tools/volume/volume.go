@@ -71,8 +71,13 @@ func (v *volume) Read(_ context.Context, _ fs.FileHandle, p []byte, at int64) (f
 	return fuse.ReadResultData(v.data[min(at, volumeBytes):min(at+int64(len(p)), volumeBytes)]), 0
 }
 
-// Allocate returns a discarded range to the kernel. It reads as zeros afterwards, as the loop device expects.
-func (v *volume) Allocate(_ context.Context, _ fs.FileHandle, at, size uint64, _ uint32) syscall.Errno {
+// Allocate returns the memory of a discarded range to the kernel. It refuses anything else, so the loop device writes
+// zeros as data, which is charged.
+func (v *volume) Allocate(_ context.Context, _ fs.FileHandle, at, size uint64, mode uint32) syscall.Errno {
+	const keepSize, punchHole = 1, 2
+	if page := uint64(os.Getpagesize()); mode != keepSize|punchHole || at%page != 0 || size%page != 0 {
+		return syscall.EOPNOTSUPP
+	}
 	return fs.ToErrno(syscall.Madvise(v.data[at:at+size], syscall.MADV_DONTNEED))
 }
 
