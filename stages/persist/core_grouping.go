@@ -20,7 +20,7 @@ const (
 
 // grouping decides whether a small batch waits for the rest of its group. Every sync writes the log's last page and
 // often the file's metadata again, so on a disk that keeps up with each entry, groups save most of the log's operations
-// and half of its bytes. Groups begin and measurements restart at fixed indexes, so that members wait together.
+// and much of its bytes. Groups begin and measurements restart at fixed indexes, so that members wait together.
 //
 // Writes that come at their own pace keep their rate, but a client that waits for each response slows down. So batches
 // wait only soon after a crowd, once two periods without waiting have shown the same rate, and while that rate holds: a

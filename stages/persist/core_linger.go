@@ -7,7 +7,7 @@ const (
 	LingerDefault = 5 * time.Millisecond
 	// lingerSyncMin is how long syncs must take for waiting to be tried: the runtime's timers are a millisecond coarse.
 	lingerSyncMin = 3 * time.Millisecond
-	// lingerPauseMax is after how many syncs waiting is tried again, at most, when it has not paid.
+	// lingerPauseMax bounds a backoff: in syncs for linger, and in periods for grouping.
 	lingerPauseMax = 256
 )
 

@@ -22,7 +22,7 @@ func TestIndependentWritesShareSyncsWhileThatPays(t *testing.T) {
 	}{
 		"by default":     {LingerDefault, groupEntries, writes / groupEntries, measured + 10 + (writes-measured)/groupEntries},
 		"without linger": {0, groupEntries, writes, writes},
-		// Three periods of trials save a quarter of the syncs.
+		// Three periods of trials save less than a quarter of the syncs.
 		"when other members commit first": {LingerDefault, 1, writes * 3 / 4, writes},
 	} {
 		var syncs atomic.Int64
