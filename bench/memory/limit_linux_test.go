@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/internal/procfs"
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/server/web/pipeline"
 )
@@ -112,9 +113,7 @@ func TestGoMemLimitSizesTheMemberButRefusesNothing(t *testing.T) {
 		t.Errorf("%v bytes are cached, want nearly 10 MiB", cached)
 	}
 	for _, line := range []string{`"limit":"64MiB","source":"GOMEMLIMIT"`, "triggering snapshot"} {
-		if !strings.Contains(d.Log(), line) {
-			t.Errorf("the log lacks %s:\n%s", line, d.Log())
-		}
+		testkit.AwaitLog(t, d, line)
 	}
 	page, err := d.Page(ctx, "/pipeline.json")
 	check(t, err)

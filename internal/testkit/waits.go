@@ -75,6 +75,13 @@ func (w Wait) Log(t testing.TB, d *process.Daemon, text string, count int) {
 	})
 }
 
+// AwaitLog waits until d has logged text. A member's log is asynchronous, so a line can arrive after the response or
+// the metric that it explains. Once it has arrived, so have all earlier lines.
+func AwaitLog(t testing.TB, d *process.Daemon, text string) {
+	t.Helper()
+	Wait{Limit: time.Minute, Pause: 20 * time.Millisecond}.Log(t, d, text, 1)
+}
+
 func logEnd(d *process.Daemon) string {
 	log := d.Log()
 	return log[max(len(log)-20000, 0):]

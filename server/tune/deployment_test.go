@@ -86,6 +86,7 @@ func TestSavedValuesSurviveACrashOfAllMembers(t *testing.T) {
 	wantEverywhere(t, c, "mailbox-apply", "3")
 	wantEverywhere(t, c, "flight-bytes", "512KiB")
 	wantEverywhere(t, c, "mailbox-persist", "64")
+	testkit.AwaitLog(t, c.Members[0], "ready to serve client requests")
 	if log := c.Members[0].Log(); strings.Contains(log, "invalid file") || !strings.Contains(log, "overrides") {
 		t.Errorf("want a warning about the overridden flag, and none about the file:\n%s", log)
 	}

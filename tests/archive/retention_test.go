@@ -4,9 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"sluice/internal/testkit"
 )
 
 func TestRetentionIsTheLongestOfAnyMember(t *testing.T) {
@@ -42,7 +43,5 @@ func TestRetentionIsTheLongestOfAnyMember(t *testing.T) {
 		}
 		return err
 	})
-	if log := short[0].Log(); !strings.Contains(log, "retention has become shorter") {
-		t.Errorf("no warning precedes the deletions:\n%s", log)
-	}
+	testkit.AwaitLog(t, short[0], "retention has become shorter")
 }

@@ -216,6 +216,7 @@ func TestBC47(t *testing.T) {
 	if _, err := kv.Put(as(ctx, "token", login.Token), &pb.PutRequest{Key: []byte("a/1")}); err != nil {
 		t.Errorf("put with the token: %v", err)
 	}
+	stopped(t, root.Daemon) // flushes the log
 	for _, secret := range []string{letters, "garbagegarbage", "eyJhbGciOiJub25lIn0"} {
 		if strings.Contains(root.Log(), secret) {
 			t.Errorf("the log has %q", secret)

@@ -47,11 +47,6 @@ func freeAgain(t *testing.T, dirs ...string) {
 	}
 }
 
-func awaitLogged(t *testing.T, d *process.Daemon, text string) {
-	t.Helper()
-	patiently.Log(t, d, text, 1)
-}
-
 // onVolumes starts three members, each on a volume of its own, and returns the volumes and a client of all members.
 func onVolumes(ctx context.Context, t *testing.T, mib int) (*process.Cluster, []string, *clientv3.Client) {
 	t.Helper()
@@ -102,7 +97,7 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 		}
 	}
 	leaveFree(t, dir, 13<<20)
-	awaitLogged(t, full, "volume is running out of space")
+	testkit.AwaitLog(t, full, "volume is running out of space")
 	putAndGet(ctx, t, connect(t, full), "the member itself takes writes")
 	if status, body := probePage(t, full, "/health"); status != http.StatusOK {
 		t.Errorf("/health: %d %s", status, body)
@@ -117,7 +112,7 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 		watches = append(watches, watch)
 	}
 	leaveFree(t, dir, 2<<20)
-	awaitLogged(t, full, "transferring leadership because this member's volume is nearly full")
+	testkit.AwaitLog(t, full, "transferring leadership because this member's volume is nearly full")
 	awaitSuccess(t, func(ctx context.Context) error {
 		if leader, err := c.Leader(ctx); err != nil || leader == full {
 			return fmt.Errorf("no other member leads: %v", err)
@@ -125,7 +120,7 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 		_, err := all.Put(ctx, "k", fillValue)
 		return err
 	})
-	awaitLogged(t, full, "volume is too full for the leader's entries")
+	testkit.AwaitLog(t, full, "volume is too full for the leader's entries")
 	putAndGet(ctx, t, all, fillValue)
 	if _, err := all.Put(ctx, "last", "v"); err != nil {
 		t.Fatal(err)

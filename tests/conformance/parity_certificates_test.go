@@ -26,6 +26,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -417,6 +418,7 @@ func (k *certificateKinds) compare(t *testing.T, set tlsFlagSet) {
 	}
 	k.run(t, got)
 	k.run(t, ref)
+	testkit.AwaitLog(t, got.Daemon, readyLine)
 	if warned := strings.Contains(got.Log(), "etcd ignores that CA"); warned != enforcesCA {
 		t.Errorf("warning about the clients' CA: %v, want %v", warned, enforcesCA)
 	}

@@ -64,9 +64,7 @@ func checkLowSpace(t *testing.T, d *process.Daemon, volume string) {
 	if status, body := probePage(t, d, "/readyz"); status != http.StatusOK || !strings.Contains(body, reason) {
 		t.Errorf("/readyz: %d %s", status, body)
 	}
-	if !strings.Contains(d.Log(), "volume is running out of space") {
-		t.Error("the log does not explain the alarm")
-	}
+	testkit.AwaitLog(t, d, "volume is running out of space")
 }
 
 // deleteAndCompact frees the pages of the large values.
@@ -206,7 +204,7 @@ func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 	for i := range 80 {
 		s.put(t, fmt.Sprintf("big/%04d", i), fillValue)
 	}
-	awaitLogged(t, small, "volume is too full for the leader's entries")
+	testkit.AwaitLog(t, small, "volume is too full for the leader's entries")
 	if status, body := probePage(t, small, "/livez"); status != http.StatusOK {
 		t.Errorf("/livez: %d %s", status, body)
 	}

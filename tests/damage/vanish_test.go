@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -59,8 +58,8 @@ func TestMemberSurvivesReplacingItsOwnFiles(t *testing.T) {
 		must(t, err)
 		time.Sleep(5 * time.Millisecond)
 	}
-	got, err := f.compare(t.Context(), d)
-	if err != nil || got.verdict != intact || !strings.Contains(d.Log(), "incoming-leader-snapshot") {
+	testkit.AwaitLog(t, d, "incoming-leader-snapshot")
+	if got, err := f.compare(t.Context(), d); err != nil || got.verdict != intact {
 		t.Errorf("want all data after a snapshot install: %+v, %v\n%s", got, err, d.Log())
 	}
 }

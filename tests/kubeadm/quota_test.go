@@ -37,7 +37,8 @@ func TestAPIServerWritesSeveralTimesTheQuotaInQuotaMode(t *testing.T) {
 	}
 	tr.awaitProgress()
 	tr.stop()
-	if early := strings.Count(member.Log(), "compacting early"); early == 0 || tr.lists != 1 {
-		t.Errorf("after %d early compactions, the watch has needed %d lists", early, tr.lists)
+	testkit.AwaitLog(t, member, "compacting early")
+	if tr.lists != 1 {
+		t.Errorf("the watch has needed %d lists", tr.lists)
 	}
 }

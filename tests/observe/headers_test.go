@@ -16,7 +16,8 @@ func TestMalformedExportHeadersStayOutOfTheLog(t *testing.T) {
 		p.Members[0].Env = append(p.Members[0].Env, "OTEL_EXPORTER_OTLP_HEADERS=Bearer s3cret,token=s3cret%zz")
 	})
 	r.await(t, "an export", func(string, []span) bool { return true })
-	if log := c.Members[0].Log(); strings.Contains(log, "s3cret") || !strings.Contains(log, "entry 2 is not") {
+	testkit.AwaitLog(t, c.Members[0], "entry 2 is not")
+	if log := c.Members[0].Log(); strings.Contains(log, "s3cret") {
 		t.Errorf("want a warning without the values:\n%s", log)
 	}
 }

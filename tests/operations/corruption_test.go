@@ -87,7 +87,5 @@ func TestInitialCheckRefusesOnlyCorruptMember(t *testing.T) {
 	check(t, intact.Stop())
 	intact.Extra = gates
 	check(t, intact.Start(t.Context()))
-	if !strings.Contains(intact.Log(), "differs from the majority") {
-		t.Errorf("the corrupt peer is not reported:\n%s", intact.Log())
-	}
+	testkit.AwaitLog(t, intact, "differs from the majority")
 }

@@ -129,9 +129,7 @@ func TestEachMemberEnforcesItsOwnPrefixQuotas(t *testing.T) {
 	if err != nil || !strings.Contains(table, "warn  k/\n") {
 		t.Errorf("sluice usage printed %v and\n%s", err, table)
 	}
-	if log := warning.Log(); !strings.Contains(log, `"rule":"`+rule+`","used":2,"refused":false`) {
-		t.Errorf("the log is\n%s", log)
-	}
+	testkit.AwaitLog(t, warning, `"rule":"`+rule+`","used":2,"refused":false`)
 
 	check(t, errOf(runSluice(t, "tune", "--data-dir", strict.Dir, "admission-shares=prefix=k/:keys-max=3")))
 	putRevision(t, client, "k/4")

@@ -241,9 +241,12 @@ func TestStandbyReplacesADeadVoter(t *testing.T) {
 
 	dead.Kill()
 	expectMembership(t, standby, []*process.Daemon{second, third, standby}, replica)
-	if log := second.Log() + third.Log(); !strings.Contains(log, "silent for --replace-dead-after") {
-		t.Errorf("the reason is not logged:\n%s", log)
-	}
+	eventually(t, func(context.Context) error {
+		if log := second.Log() + third.Log(); !strings.Contains(log, "silent for --replace-dead-after") {
+			return fmt.Errorf("the reason is not logged:\n%s", log)
+		}
+		return nil
+	})
 	awaitSeriesSum(t, `sluice_membership_changes_total{action="remove_dead"}`, func(n float64) bool { return n >= 1 },
 		second, third)
 	second.Kill()

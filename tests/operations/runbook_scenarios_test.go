@@ -245,7 +245,7 @@ func recoverLostQuorum(t *testing.T, o *operator) {
 		d, kept := survivor.Daemon, rank(survivor.Daemon)
 		o.run(1, d, nil)
 		wantKeyNames(t, survivor.keys, d)
-		o.want(d.Log(), fmt.Sprintf(`"commit-index":%d}`, kept+4)) // after the four removals
+		testkit.AwaitLog(t, d, fmt.Sprintf(`"commit-index":%d}`, kept+4)) // after the four removals
 		check(t, d.Stop())
 		copied := &process.Daemon{Dir: t.TempDir()}
 		check(t, os.Rename(filepath.Join(d.Dir, "member.copy"), filepath.Join(copied.Dir, "member")))
