@@ -48,11 +48,12 @@ func newSlabs(bytesMax int64) slabs {
 	}
 }
 
-// put copies record b into a slab and returns its place; slab 0 when the budget is spent. A rewrite may
-// go above the budget by one slab, because it frees one.
+// put copies record b into a slab and returns its location, or noSlab if the cache is full. A rewrite may exceed the
+// budget by one slab, because it frees one. Until it has, new values stay out: they would fill that slab, and the
+// rewrite would add another.
 func (sl *slabs) put(b []byte, rewrite bool) (slab, at uint32) {
 	n := len(b) + slabHeadBytes
-	if sl.bytesMax <= 0 {
+	if !rewrite && sl.bytes > sl.bytesMax {
 		return noSlab, 0
 	}
 	if n >= sl.block/slabSingle {
