@@ -54,3 +54,25 @@ func TestCacheStaysWithinItsLimitUnderGeneratedOverwrites(t *testing.T) {
 		}
 	}
 }
+
+func TestCacheOfOneSlabKeepsTakingNewValues(t *testing.T) {
+	const valueBytes = 100 << 10
+	mem := newMemory()
+	s, err := Load(mem.snapshot(), mem, Config{ValueCacheBytes: slabBytes}, newLeases())
+	if err != nil {
+		t.Fatal(err)
+	}
+	const puts = 10 * slabBytes / valueBytes
+	key, cached := []byte("k"), 0
+	for range puts {
+		mustPut(t, s, string(key), strings.Repeat("v", valueBytes))
+		s.Publish(mem.snapshot())
+		p := s.page(key)
+		if i, _ := p.find(key); p.entry(i).slab != noSlab {
+			cached++
+		}
+	}
+	if cached < puts/2 {
+		t.Errorf("%d of %d values were cached", cached, puts)
+	}
+}

@@ -49,7 +49,7 @@ func newSlabs(bytesMax int64) slabs {
 }
 
 // put copies record b into a slab and returns its location, or noSlab if the cache is full. A rewrite may exceed the
-// budget by one slab, because it frees one. Until it has, new values stay out: they would fill that slab, and the
+// budget by one slab, because it frees one. Meanwhile no new values are cached: they would fill the extra slab, and the
 // rewrite would add another.
 func (sl *slabs) put(b []byte, rewrite bool) (slab, at uint32) {
 	n := len(b) + slabHeadBytes
@@ -63,14 +63,11 @@ func (sl *slabs) put(b []byte, rewrite bool) (slab, at uint32) {
 		return slab, sl.fill(slab, b)
 	}
 	if sl.current == noSlab || int(sl.stats[sl.current].used)+n > sl.block {
-		next := sl.add(sl.block, rewrite)
-		if next == noSlab {
-			return noSlab, 0
+		if sl.current != noSlab {
+			sl.check(sl.current) // first, because it may hold the room for the next one
 		}
-		old := sl.current
-		sl.current = next
-		if old != noSlab {
-			sl.check(old)
+		if sl.current = sl.add(sl.block, rewrite); sl.current == noSlab {
+			return noSlab, 0
 		}
 	}
 	return sl.current, sl.fill(sl.current, b)
