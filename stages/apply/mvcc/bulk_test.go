@@ -2,6 +2,7 @@ package mvcc
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"sluice/stages/wire"
@@ -48,6 +49,38 @@ func TestBulkDeleteCopiesNoValues(t *testing.T) {
 		s.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("a")})
 		if events := s.TakeEvents(); events[1].PrevUnknown {
 			t.Error("a single deletion after a large one does not bring the record before")
+		}
+	}
+}
+
+func TestSmallDeletesOfLargeValuesCopyALimitedAmountPerBatch(t *testing.T) {
+	const valueBytes = 1 << 20
+	const copied = prevBytesMax / valueBytes
+	mem := newMemory()
+	s, err := Load(mem.snapshot(), mem, Config{}, newLeases())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i := range copied + 3 {
+		mustPut(t, s, fmt.Sprint(i), strings.Repeat("v", valueBytes))
+	}
+	s.TakeEvents()
+	deleted := 0
+	for _, batch := range []int{copied + 2, 1} {
+		for range batch {
+			if _, err := s.DeleteRange(&wire.DeleteRangeRequest{Key: fmt.Append(nil, deleted)}); err != nil {
+				t.Fatal(err)
+			}
+			deleted++
+		}
+		events := s.TakeEvents()
+		if len(events) != batch {
+			t.Fatalf("%d events, want %d", len(events), batch)
+		}
+		for i, ev := range events {
+			if want := i < copied; ev.PrevUnknown == want || (ev.Prev != nil) != want {
+				t.Errorf("event %d of %d has a previous record of %d bytes, unknown: %t", i, batch, len(ev.Prev), ev.PrevUnknown)
+			}
 		}
 	}
 }

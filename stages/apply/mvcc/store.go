@@ -32,6 +32,7 @@ type Store struct {
 	loadedFrom backend.Reader // that holds them
 	arena      arena
 	events     []wire.Event
+	prevBytes  int    // of the previous records in events
 	changes    uint32 // of the running transaction
 	bulk       bool   // it deletes many keys: see smallKeysMax
 	withheld   bool   // it copies a changed value, so it has no events: watchers read the store, which refuses it
@@ -99,7 +100,7 @@ func (s *Store) CompactRevision() int64 { return s.compactRev }
 // shared with the backend's buffer and never change.
 func (s *Store) TakeEvents() []wire.Event {
 	ev := s.events
-	s.events = nil
+	s.events, s.prevBytes = nil, 0
 	if len(ev) > 0 {
 		s.events = make([]wire.Event, 0, min(len(ev), eventsExpectedMax)) // batches resemble their predecessors
 	}

@@ -159,7 +159,7 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 // The error is that of fetch. A changed value is left out of ev.
 func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) (b []byte, err error) {
 	// prev_kv is the state at revision - 1, not what the same transaction wrote just before.
-	watched := old.main != ev.Rev && !s.bulk && s.prevWanted()
+	watched := old.main != ev.Rev && !s.bulk && s.prevBytes < prevBytesMax && s.prevWanted()
 	b = s.cached(old)
 	if b == nil && (needed || watched) {
 		s.preload(old.record())
@@ -170,8 +170,13 @@ func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) (b []b
 		return b, err
 	}
 	ev.Prev = append(s.arena.take(len(b)), b...)
+	s.prevBytes += len(b)
 	return b, nil
 }
+
+// prevBytesMax bounds the previous records in one batch of events. The size of the batch's entries does not, because a
+// small entry can delete a large value. Watchers read the rest from the store.
+const prevBytesMax = 32 << 20
 
 // delete executes the deletion of key and says whether it lived. With wanted its record before is
 // appended to *prevs.
