@@ -23,7 +23,7 @@ type Window struct {
 
 // Change is a put or delete of one key.
 type Change struct {
-	Event *mvccpb.Event // with the previous value
+	Event *mvccpb.Event // with the previous value, unless the revision replaced very many keys or bytes
 	Time  time.Time
 	Exact bool   // or else Time is only an estimate
 	User  string // empty without authentication
