@@ -26,6 +26,9 @@ func TestQuietClusterRestoresToATimeAfterItsLastWrite(t *testing.T) {
 			w := newWorld(t)
 			w.start(size, w.encrypt())
 			revision := w.put("first")
+			if size > 1 { // the uploader dates a change when it applies it, which can be after a peer has responded
+				w.awaitArchived(revision)
+			}
 			w.wantAt(time.Now(), revision)
 			w.wantAt(time.Now().Add(time.Hour), revision)
 			w.check(errOf(w.sluice("archive", "verify", archiveURL, "--max-age=1h")))
