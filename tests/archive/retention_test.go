@@ -18,7 +18,7 @@ func TestRetentionIsTheLongestOfAnyMember(t *testing.T) {
 		for _, d := range short {
 			w.check(d.Stop())
 			d.Extra = append(slices.Clone(d.Extra), "--archive-keep=1s")
-			w.check(d.Spawn())
+			w.check(d.Start(w.Context()))
 		}
 		w.put("ready")
 	}
