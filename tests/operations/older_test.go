@@ -177,6 +177,8 @@ func TestMemberOfAnOldClusterIsRefusedWithoutHarm(t *testing.T) {
 		c := olderCluster(t, release, 3)
 		writeForDoctor(t, c)
 		awaitClusterVersion(t, release, c.Members...)
+		// etcd reports the cluster version before its database has it. A defragmentation commits the database.
+		check(t, errOf(connect(t, "", c.Members[1]).Defragment(bounded(t), c.Members[1].Client)))
 		stopMembers(t, c.Members[0])
 		c.Members[1].Kill()
 		wantRefusal(t, c.Members[1], "a cluster of etcd "+release, "no v2 keys")
