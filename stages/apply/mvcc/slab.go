@@ -64,7 +64,7 @@ func (sl *slabs) put(b []byte, rewrite bool) (slab, at uint32) {
 	}
 	if sl.current == noSlab || int(sl.stats[sl.current].used)+n > sl.block {
 		if sl.current != noSlab {
-			sl.check(sl.current) // first, because it may hold the room for the next one
+			sl.check(sl.current) // retiring it can make room for the next one
 		}
 		if sl.current = sl.add(sl.block, rewrite); sl.current == noSlab {
 			return noSlab, 0
