@@ -39,8 +39,15 @@ type compacted struct {
 const (
 	sweepPerStep   = 2048             // keys of the index that one step of a sweep visits, for a millisecond at most
 	deletesPerStep = 128              // records that apply deletes before it looks for entries again
-	recheckBytes   = 512 << 10        // that deletes rewrite at full speed before the pacer is asked again
 	milliseconds   = time.Millisecond // the unit of the compaction histograms
+)
+
+// A portion is what the deletes of one commit make bbolt rewrite. bbolt holds it on the heap, and cannot reuse the old
+// pages until two commits later, so it bounds both the memory of a compaction and the growth of the file.
+const (
+	portionBytes, portionBytesMax = 1 << 20, 8 << 20
+	// portionLead is the ratio of a portion to the clients' uncommitted writes, so that a compaction outruns a burst.
+	portionLead = 4
 )
 
 // nextCompaction gives the compactor the oldest compaction that is due, if it has none. The published view must
@@ -114,9 +121,10 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 	step, records := compacted{compaction: job}, s.cfg.CompactionRecordsMax
 	writes := s.cfg.Pacer.Begin(pacer.Compaction, func() bool { return s.overdue(job) })
 	defer writes.End()
-	portion, paced := writes.Permit(s.stopped, recheckBytes)
-	var committed int64    // of Disturbed
-	var took time.Duration // by the scans since the last pause
+	portion := s.nextPortion(writes)
+	var committed int64      // of Disturbed
+	var took time.Duration   // by the scans since the last pause
+	var waited time.Duration // for commits and permits, which counts towards the pauses
 	for {
 		begun, before := s.cfg.Clock.Now(), job.c.Scanned()
 		if !s.scanStep(&step, records-before%records) {
@@ -135,22 +143,30 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 			return true, nil
 		}
 		if rewritten := job.c.Disturbed() - committed; rewritten >= portion {
-			if paced { // otherwise the backend commits the deletes with its next batch
-				if err := writes.Write(rewritten, func() error { return s.commitDeletes(ctx) }); err != nil {
-					return false, err
-				}
+			since := s.cfg.Clock.Now()
+			if err := writes.Write(rewritten, func() error { return s.commitDeletes(ctx) }); err != nil {
+				return false, err
 			}
 			committed += rewritten
-			portion, paced = writes.Permit(s.stopped, recheckBytes)
+			portion = s.nextPortion(writes)
+			waited += s.cfg.Clock.Now().Sub(since)
 		}
 		if job.c.Scanned() > before && job.c.Scanned()%records == 0 {
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
-			took = 0
-			if err := s.pause(ctx, s.cfg.CompactionPause); err != nil {
+			served := min(waited, s.cfg.CompactionPause)
+			took, waited = 0, waited-served
+			if err := s.pause(ctx, s.cfg.CompactionPause-served); err != nil {
 				return false, err
 			}
 		}
 	}
+}
+
+// nextPortion waits for a permit, and returns the size of the next portion. Pacing can only make it smaller.
+func (s *Stage) nextPortion(writes *pacer.Job) int64 {
+	bound := min(max(portionBytes, portionLead*s.cfg.Backend.UnflushedBytes()), portionBytesMax)
+	permitted, _ := writes.Permit(s.stopped, bound)
+	return min(permitted, bound)
 }
 
 // scanStep finds the deletes among the next records. It reports false if the database was replaced.
@@ -171,14 +187,17 @@ func (s *Stage) overdue(job compaction) bool {
 	return v.KV.CompactRevision() > job.c.Revision()
 }
 
-// commitDeletes waits until the deletes that apply has are durable.
+// commitDeletes waits until the deletes that were sent to apply are durable.
 func (s *Stage) commitDeletes(ctx context.Context) error {
-	select {
-	case <-s.cfg.Backend.Demand():
-	case <-s.stopped:
-		return mailbox.ErrClosed
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	reached := make(chan struct{}) // without it, the seal could overtake deletes that are still in the mailbox
+	if err := s.work.Sender(mailbox.Wait).Send(ctx, work{reached: reached}); err != nil {
+		return err
+	}
+	if err := s.await(ctx, reached); err != nil {
+		return err
+	}
+	if err := s.await(ctx, s.cfg.Backend.Demand()); err != nil {
+		return err
 	}
 	if err := s.cfg.Backend.Flushed(ctx); err != nil {
 		return fmt.Errorf("flush the deletes of a compaction: %w", err)
@@ -198,6 +217,18 @@ func (c compacted) parts() (parts []*compacted) {
 		if len(deletes) == 0 {
 			return parts
 		}
+	}
+}
+
+// await waits until done is closed.
+func (s *Stage) await(ctx context.Context, done <-chan struct{}) error {
+	select {
+	case <-done:
+		return nil
+	case <-s.stopped:
+		return mailbox.ErrClosed
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

@@ -3,6 +3,7 @@ package apply
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -60,8 +61,48 @@ func TestSlowCommitsDoNotEnlargeThePortionsOfACompaction(t *testing.T) {
 	}
 }
 
-func TestCompactionNearTheQuotaDoesNotWaitForCommits(t *testing.T) {
-	if commits := commitsOfCompaction(t, busyPacer(0)); commits != 1 {
-		t.Errorf("%d commits, want only the final one", commits)
+func TestCompactionGrowsTheFileByLittleAtAnyPace(t *testing.T) {
+	const growthMax = 5 * portionBytes // three portions, each of which can overshoot
+	// Each pattern of value sizes is repeated. 0 is a small value that is overwritten.
+	for shape, pattern := range map[string][]int{
+		"large neighbours":    {0, 100_000},
+		"large values nearby": {100_000, 10, 0, 10},
+		"unread neighbours":   append(slices.Repeat([]int{10}, 8), 100_000, 0, 100_000),
+		"small values":        append(slices.Repeat([]int{200}, 14), 0),
+	} {
+		for pace, p := range map[string]*pacer.Pacer{"idle": nil, "urgent": busyPacer(0), "paced": busyPacer(math.MaxInt64)} {
+			t.Run(shape+"/"+pace, func(t *testing.T) {
+				database := backend.Config{UnsafeNoFsync: true, BatchInterval: time.Hour}
+				m := startOn(t, t.TempDir(), database, func(c *Config) { c.Pacer, c.WorkCapacity = p, 8 })
+				defer m.stop()
+				m.fill(pattern, 7<<20)
+				before, _ := m.stage.Size()
+				request := &pb.CompactionRequest{Revision: m.stage.Revision(), Physical: true}
+				_, results := m.do(&pb.InternalRaftRequest{Compaction: request})
+				<-results[0].Physical
+				if after, _ := m.stage.Size(); after-before > growthMax {
+					t.Errorf("the file grew from %d to %d KiB", before>>10, after>>10)
+				}
+			})
+		}
+	}
+}
+
+// fill commits values whose sizes repeat a pattern. Those of size 0 share one key.
+func (m *member) fill(pattern []int, bytes int) {
+	for bytes > 0 {
+		txn := &pb.TxnRequest{}
+		for _, size := range pattern {
+			key := "overwritten"
+			if bytes -= size; size > 0 {
+				key = fmt.Sprint(bytes)
+			}
+			op := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: make([]byte, size)}}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: op})
+		}
+		m.do(&pb.InternalRaftRequest{Txn: txn})
+	}
+	if _, err := m.stage.Hash(m.t.Context()); err != nil { // commits the puts
+		m.t.Fatal(err)
 	}
 }

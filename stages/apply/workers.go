@@ -12,7 +12,8 @@ import (
 // work is what the workers send to apply. Exactly one field is set.
 type work struct {
 	compacted *compacted
-	swept     chan bool // a step of the index sweep is due; the answer is whether it was the last; capacity 1
+	swept     chan bool     // a step of the index sweep is due; the answer is whether it was the last; capacity 1
+	reached   chan struct{} // closed once all earlier work is done
 	flushed   *flush
 	recalled  *recalled
 }
@@ -31,6 +32,8 @@ func (s *Stage) takeWork(ctx context.Context) error {
 			err = s.compactionStep(ctx, t.compacted)
 		case t.swept != nil:
 			t.swept <- s.sweep()
+		case t.reached != nil:
+			close(t.reached)
 		case t.flushed != nil:
 			err = s.flushDone(ctx, t.flushed)
 		case t.recalled != nil:

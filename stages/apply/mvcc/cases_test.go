@@ -399,7 +399,7 @@ func TestReclaimedIndexChangesInPlace(t *testing.T) {
 func TestCompactionOfLargeValues(t *testing.T) {
 	s, mem := emptyStore(t)
 	const each = scanBytes / 2
-	for _, key := range "ab-c-def-" { // of "-" only the last stays: b, c and d are disturbed
+	for _, key := range "ab-c-def-" { // of "-" only the last stays: a to d are disturbed
 		mustPut(t, s, string(key), string(make([]byte, each)))
 	}
 	if err := s.Compact(s.Revision()); err != nil {
@@ -411,7 +411,7 @@ func TestCompactionOfLargeValues(t *testing.T) {
 	for done := false; !done; steps++ {
 		_, done = c.Next(v, 1000)
 	}
-	if steps != 5 || c.Scanned() != 9 || c.Disturbed()/each != 3 {
-		t.Errorf("%d steps, %d records, %d disturbed; want 5, 9, 3", steps, c.Scanned(), c.Disturbed()/each)
+	if steps != 5 || c.Scanned() != 9 || c.Disturbed()/each != 4 {
+		t.Errorf("%d steps, %d records, %d disturbed; want 5, 9, 4", steps, c.Scanned(), c.Disturbed()/each)
 	}
 }

@@ -100,17 +100,16 @@ func (s *Store) FinishCompaction(c *Compaction) {
 // last, calls FinishCompaction. The worker holds a view only during a call, so none pins the database.
 type Compaction struct {
 	compactionJob
-	tree      *tree // until the keep set is built
-	readAll   bool
-	keep      []survivor // the records that stay, in order
-	skipping  bool       // the walk is in a run of survivors that need not be read
-	met       int        // records of keep that the walk has passed
-	from      []byte     // the record to go on with
-	hash      uint32
-	scanned   int
-	disturbed int64
-	before    int // bytes of the last record if it stays and is not in disturbed, -1 if it is deleted
-	done      bool
+	tree     *tree // until the keep set is built
+	readAll  bool
+	keep     []survivor // the records that stay, in order
+	skipping bool       // the walk is in a run of survivors that need not be read
+	met      int        // records of keep that the walk has passed
+	from     []byte     // the record to go on with
+	hash     uint32
+	scanned  int
+	rewrites rewriteCost
+	done     bool
 }
 
 // Revision returns the revision up to which c compacts.
@@ -123,23 +122,9 @@ func (c *Compaction) Hash() uint32 { return c.hash }
 // Scanned returns how many records Next has read.
 func (c *Compaction) Scanned() int { return c.scanned }
 
-// Disturbed returns the bytes of those records so far that stay beside one that is deleted. The backend writes a leaf
-// anew for a delete, with all that stays in it: so this tells what the deletes cost the disk, and their number does not.
-func (c *Compaction) Disturbed() int64 { return c.disturbed }
-
-// pass counts a record of so many bytes.
-func (c *Compaction) pass(bytes int, kept bool) {
-	switch {
-	case !kept:
-		c.disturbed += int64(max(c.before, 0))
-		c.before = -1
-	case c.before < 0:
-		c.disturbed += int64(bytes)
-		c.before = 0
-	default:
-		c.before = bytes
-	}
-}
+// Disturbed estimates the bytes of those records so far that stay near one that is deleted. The backend rewrites a whole
+// leaf for a delete, so this is what the deletes cost in memory and on the disk.
+func (c *Compaction) Disturbed() int64 { return c.rewrites.bytes }
 
 // scanBytes is after how many bytes of records a call of Next ends: some tenths of a millisecond of hashing.
 const scanBytes = 256 << 10
@@ -163,12 +148,15 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 		c.hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 		c.from = revision{}.append(nil)
 	}
-	last, bytes := c.scanned+recordsMax, 0
+	last, bytes, disturbed := c.scanned+recordsMax, 0, c.Disturbed()
 	for skipped := 0; !c.done && c.scanned < last && bytes < scanBytes && skipped < skipMax; {
 		if c.skipping {
 			skipped += c.skip(skipMax - skipped)
 		} else {
 			deletes, bytes = c.read(v, last, bytes, deletes)
+		}
+		if c.Disturbed()-disturbed >= scanBytes { // skipped records are not read, but can be rewritten
+			break
 		}
 	}
 	if c.done {
@@ -191,8 +179,10 @@ func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte,
 		_, _, err = readRecord(key, value)
 		v.abort(err)
 		c.scanned++
-		c.pass(len(value), kept)
-		if !kept {
+		if kept {
+			c.rewrites.keep(len(value))
+		} else {
+			c.rewrites.remove()
 			deletes = append(deletes, slices.Clone(key))
 		}
 		if hashed(rev, c.prev, kept || len(c.keep) == 0) {
@@ -209,7 +199,7 @@ func (c *Compaction) read(v *View, last, bytes int, deletes [][]byte) ([][]byte,
 func (c *Compaction) skip(limit int) (n int) {
 	for ; c.skipping && n < limit; n++ {
 		s := c.keep[c.met]
-		c.pass(int(s.size), true)
+		c.rewrites.keep(int(s.size))
 		c.hash = appendSum(c.hash, s.sum, revisionBytes+s.size)
 		c.met++
 		c.skipping = c.met < len(c.keep) && c.keep[c.met].continuesRun()
