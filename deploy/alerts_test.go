@@ -11,12 +11,14 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/condition"
+	"sluice/internal/testkit/external"
 )
 
 // eachAlert has a quiet and a firing case for every alert.
 const eachAlert = "alerts_each_test.yaml"
 
 func TestAlertsFireOnlyWhenTheyShould(t *testing.T) {
+	external.Need(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		process.SkipMissing(t, err)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 )
 
 // run runs a program in dir, with further environment variables, and returns its stdout and stderr.
@@ -26,6 +27,7 @@ func run(t *testing.T, dir string, environ []string, name string, args ...string
 // need skips the test if a program is not installed.
 func need(t *testing.T, programs ...string) {
 	t.Helper()
+	external.Need(t)
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
 			process.SkipMissing(t, err)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 )
 
 var grafanaVariables = strings.NewReplacer(
@@ -40,6 +41,7 @@ func TestTilesWithTopkAreInstantQueries(t *testing.T) {
 }
 
 func TestDashboardQueriesEvaluate(t *testing.T) {
+	external.Need(t)
 	promtool, err := exec.LookPath("promtool")
 	if err != nil {
 		process.SkipMissing(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
@@ -209,7 +210,7 @@ func (p pod) passes(check probe) bool {
 // eventually polls until condition holds. It fails the test, with the result of describe, after a minute.
 func eventually(t *testing.T, condition func() bool, describe func() string) {
 	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !condition(); time.Sleep(50 * time.Millisecond) {
+	for deadline := time.Now().Add(wait.Limit); !condition(); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal(describe())
 		}

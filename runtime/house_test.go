@@ -111,7 +111,7 @@ func TestImportsPointOneWay(t *testing.T) {
 			}
 			toRank, toRoom := layer(to)
 			forTests := to == processRoom || to == bubbleRoom || to == "runtime/longtest" || toRoom == testkitRoom
-			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
+			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom || from == processRoom) {
 				continue // these are for the tests of all rooms
 			}
 			if to == "bench/command" && (path == "server/main.go" || path == "server/cmd/sluice/main.go") {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/testkit/external"
 	"sluice/runtime/longtest"
 )
 
@@ -31,6 +32,7 @@ func (f importerFunc) Import(path string) (*types.Package, error) { return f(pat
 // daemon and its dependencies takes minutes for each platform.
 func TestDaemonTypeChecksOnOtherPlatforms(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	for goos, goarch := range map[string]string{"darwin": "arm64", "linux": "386"} {
 		list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap",
 			"sluice/server")

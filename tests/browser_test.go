@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 	"sluice/runtime/longtest"
 )
 
 // TestPageInBrowser runs the tests of tests/browser, a module of its own, where there is a browser.
 func TestPageInBrowser(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	if _, err := exec.LookPath("chromium"); err != nil {
 		process.SkipMissing(t, err)
 	}

@@ -17,16 +17,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 // patience bounds every wait. It is far above what any step needs.
-const patience = 2 * time.Minute
+const patience = wait.Limit
 
-func TestMain(m *testing.M) {
-	code := m.Run()
-	process.CleanUp()
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { testkit.Main(m) }
 
 // output collects a process's output while the test reads it.
 type output struct {

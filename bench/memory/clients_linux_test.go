@@ -19,6 +19,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/process"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -182,7 +183,7 @@ func TestAutomaticCompactionRunsWhileClientsAreRefused(t *testing.T) {
 	if refused == 0 {
 		t.Error("no write was refused")
 	}
-	if n := strings.Count(d.Log(), "failed auto periodic compaction"); n > 0 {
+	if n := strings.Count(testkit.WholeLog(t, d), "failed auto periodic compaction"); n > 0 {
 		t.Errorf("%d compactions failed", n)
 	}
 }

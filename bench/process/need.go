@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"sync"
 	"testing"
+
+	"sluice/internal/testkit/external"
 )
 
 // NeedOracle returns the reference's programs to a test. If their modules cannot be downloaded, the test is skipped,
@@ -30,6 +32,7 @@ var h2spec = sync.OnceValues(foreign{
 
 func need[T any](t testing.TB, name string, build func() (T, error)) (made T) {
 	t.Helper()
+	external.Need(t)
 	made, err := build()
 	switch {
 	case err == nil:
@@ -64,6 +67,7 @@ func SkipMissing(t testing.TB, reason error) {
 // back to 127.0.0.1:2379, which the test does not own.
 func NeedSluice(t testing.TB) string {
 	t.Helper()
+	external.Need(t)
 	program, err := Sluice()
 	if err == nil {
 		err = os.Setenv("SLUICE_DEFAULT_ENDPOINT", "") //nolint:usetesting // t.Setenv rules out parallel tests

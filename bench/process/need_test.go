@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"sluice/internal/testkit/external"
 )
 
 // outcome records how a test would have ended.
@@ -23,6 +25,7 @@ func (o *outcome) Fatalf(string, ...any) { o.end("failed") }
 func (o *outcome) Skip(...any)           { o.end("skipped") }
 
 func TestBrokenBuildFailsAndOnlyMissingSourcesSkip(t *testing.T) {
+	external.Need(t)
 	t.Setenv("CI", "")
 	t.Setenv("GOPROXY", "off")
 	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -mod=mod")

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"sluice/internal/testkit/external"
 )
 
 // The bucket and the credentials of every S3 server that StartS3 runs.
@@ -52,6 +54,7 @@ type S3 struct {
 // NeedS3 starts an S3 server that is killed when the test ends.
 func NeedS3(t testing.TB) *S3 {
 	t.Helper()
+	external.Need(t)
 	program, err := Rclone()
 	if err != nil {
 		SkipMissing(t, err)

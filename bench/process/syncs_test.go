@@ -5,9 +5,12 @@ import (
 	"os"
 	"testing"
 	"time"
+
+	"sluice/internal/testkit/external"
 )
 
 func TestControlledSyncsAreDelayedAcrossRestarts(t *testing.T) {
+	external.Need(t)
 	d := &Daemon{Under: []string{"sh", "-c", "exec sync " + os.Args[0]}}
 	setDelay := d.ControlSyncs()
 	for _, delay := range []time.Duration{0, 200 * time.Millisecond} {

@@ -12,11 +12,13 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 )
 
 var (
 	tiny      = flag.Bool("tiny", false, "run every Sluice member with mailboxes of size 1")
 	transport = flag.String("transport", "", "run every Sluice member with this --transport")
+	slowLog   = flag.Bool("slow-log", false, "delay the log of every Sluice member, to find tests that read it too early")
 
 	program    = sync.OnceValues(buildProgram)
 	wrapperDir atomic.Pointer[string]
@@ -28,13 +30,14 @@ func Tiny() bool { return *tiny }
 // Transport returns the value of -transport, which is empty by default.
 func Transport() string { return *transport }
 
-// Sluice returns the path of this tree's program.
+// Sluice returns the path of this tree's program. In the default form, it skips the test.
 //
-// With -tiny or -transport, it is a script that adds the matching flags and then executes the program. The flags
+// With one of the kit's flags, it is a script that adds the matching flags and then executes the program. The flags
 // therefore follow the program: they reach members that join, restart, replace their flags or switch from etcd, and
 // never reach etcd or an older release. A test's own flags come later and take precedence.
 func Sluice(t testing.TB) string {
 	t.Helper()
+	external.Need(t)
 	path, err := program()
 	Check(t, err)
 	return path
@@ -43,8 +46,18 @@ func Sluice(t testing.TB) string {
 // Main runs a package's tests and removes the programs that were built for them. Call it last in TestMain.
 func Main(m *testing.M) {
 	defer CleanUp()
+	external.ClearSettings()
+	flag.Parse()
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
+	if !given {
+		_ = flag.Set("test.parallel", parallelTests) // the flag exists, and the value is valid
+	}
 	m.Run()
 }
+
+// parallelTests replaces go test's default, the number of cores. Clusters share one disk however many cores there are.
+const parallelTests = "3"
 
 // CleanUp removes the programs that were built. It is for a TestMain that cannot call [Main].
 func CleanUp() {
@@ -55,10 +68,16 @@ func CleanUp() {
 }
 
 // wrapper passes subcommands through unchanged. A member starts with a flag or with no argument.
-const wrapper = `#!/bin/sh
-case "$1" in ''|-*) set -- %s "$@" ;; esac
+const wrapper = `#!%s
+case "$1" in ''|-*) set -- %s "$@"; %s ;; esac
 exec %s "$@"
 `
+
+// delayLog is a bash command that holds back each burst of lines on standard error.
+const delayLog = `exec 2> >(while IFS= read -r line; do
+	sleep 0.7
+	while printf '%s\n' "$line" && read -t 0 && IFS= read -r line; do :; done
+done >&2)`
 
 func buildProgram() (string, error) {
 	daemon, err := process.Sluice()
@@ -69,7 +88,7 @@ func buildProgram() (string, error) {
 	if *transport != "" {
 		flags = append(flags, quote("--transport="+*transport))
 	}
-	if err != nil || len(flags) == 0 {
+	if err != nil || len(flags) == 0 && !*slowLog {
 		return daemon, err
 	}
 	dir, err := os.MkdirTemp("", "sluice-testkit-")
@@ -78,10 +97,14 @@ func buildProgram() (string, error) {
 	}
 	wrapperDir.Store(&dir)
 	path := filepath.Join(dir, "sluice")
+	shell, redirect := "/bin/sh", ":"
+	if *slowLog {
+		shell, redirect = "/bin/bash", delayLog
+	}
 	// A child forked while the script is open for writing would make it busy.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	return path, os.WriteFile(path, fmt.Appendf(nil, wrapper, strings.Join(flags, " "), quote(daemon)), 0o700)
+	return path, os.WriteFile(path, fmt.Appendf(nil, wrapper, shell, strings.Join(flags, " "), redirect, quote(daemon)), 0o700)
 }
 
 func quote(word string) string { return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'" }

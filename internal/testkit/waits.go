@@ -2,12 +2,14 @@ package testkit
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/wait"
 )
 
 // Check ends the test if err is not nil.
@@ -26,6 +28,7 @@ func Within(t testing.TB, limit time.Duration) context.Context {
 }
 
 // Wait is a policy for polling. Its methods end the test with the last error once Limit has passed.
+// It is for attempts that need a timeout of their own, and for emulated machines. Other tests use package wait.
 type Wait struct {
 	Limit   time.Duration // for all attempts
 	Attempt time.Duration // for one attempt; zero means the rest of Limit
@@ -79,7 +82,24 @@ func (w Wait) Log(t testing.TB, d *process.Daemon, text string, count int) {
 // the metric that it explains. Once it has arrived, so have all earlier lines.
 func AwaitLog(t testing.TB, d *process.Daemon, text string) {
 	t.Helper()
-	Wait{Limit: time.Minute, Pause: 20 * time.Millisecond}.Log(t, d, text, 1)
+	Wait{Limit: wait.Limit, Pause: 20 * time.Millisecond}.Log(t, d, text, 1)
+}
+
+// WholeLog returns the logs of running members, with every line that they have queued so far. A check that a line is
+// absent needs this, unless the member has exited or a later line has arrived.
+func WholeLog(t testing.TB, members ...*process.Daemon) (log string) {
+	t.Helper()
+	for _, d := range members {
+		marker, client := rand.Text(), d.HTTP()
+		client.Timeout = wait.Limit
+		response, err := client.Get(d.PagesURL() + "/livez?exclude=" + marker) // a member logs an unknown check's name
+		Check(t, err)
+		Check(t, response.Body.Close())
+		client.CloseIdleConnections()
+		AwaitLog(t, d, marker)
+		log += d.Log() + "\n"
+	}
+	return log
 }
 
 func logEnd(d *process.Daemon) string {

@@ -6,10 +6,11 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/zap"
 	"golang.org/x/net/dns/dnsmessage"
+
+	"sluice/internal/testkit/wait"
 )
 
 // zone is a name server of one process: SRV records by service and domain, addresses by host.
@@ -144,7 +145,7 @@ func TestSRV(t *testing.T) {
 				}
 				s.Advertised = append(s.Advertised, *u)
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 			defer cancel()
 			got, err := s.InitialCluster(ctx)
 			if got != c.want || (err == nil) != (c.err == nil) {

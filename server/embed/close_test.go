@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
 
@@ -24,7 +25,7 @@ func TestCloseWaitsForReadsWhoseClientsHaveLeft(t *testing.T) {
 		for i := range batchKeys {
 			puts = append(puts, clientv3.OpPut(fmt.Sprint("k", batch%batches, "-", i), "value"))
 		}
-		_, err := c.Txn(testContext(t)).Then(puts...).Commit()
+		_, err := c.Txn(wait.Context(t)).Then(puts...).Commit()
 		must(t, err)
 	}
 	var ranges []clientv3.Op
@@ -41,7 +42,7 @@ func TestCloseWaitsForReadsWhoseClientsHaveLeft(t *testing.T) {
 			}
 		})
 	}
-	eventually(t, func() error {
+	wait.Until(t, func(context.Context) error {
 		stacks := make([]byte, 1<<20)
 		if !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "mvcc.(*View)") {
 			return fmt.Errorf("none of %d reads has started", readers)

@@ -9,18 +9,19 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
 
 func TestWatchDeliversDuringTheGraceOfClose(t *testing.T) {
 	flags := []string{"--unsafe-no-fsync"}
-	c, err := embed.StartCluster(testContext(t),
+	c, err := embed.StartCluster(wait.Context(t),
 		embed.Config{DataDir: t.TempDir(), Flags: flags, ShutdownGrace: time.Hour},
 		embed.Config{DataDir: t.TempDir(), Flags: flags})
 	must(t, err)
 	t.Cleanup(func() { _ = c.Close() })
-	must(t, c.WaitReady(testContext(t)))
-	ctx, leave := context.WithCancel(testContext(t))
+	must(t, c.WaitReady(wait.Context(t)))
+	ctx, leave := context.WithCancel(wait.Context(t))
 	defer leave()
 	events := connect(t, c[0].ClientURLs()).Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 	<-events

@@ -23,6 +23,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
 
@@ -48,33 +49,15 @@ func wantError(t *testing.T, err error, text string) {
 	}
 }
 
-func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// eventually retries check until it succeeds.
-func eventually(t *testing.T, check func() error) {
-	t.Helper()
-	ctx := testContext(t)
-	for err := check(); err != nil; err = check() {
-		if ctx.Err() != nil {
-			t.Fatal(err)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-}
-
 // startReady returns a ready member whose startup context is already canceled.
 func startReady(t *testing.T, cfg embed.Config) *embed.Member {
 	t.Helper()
-	ctx, cancel := context.WithCancel(testContext(t))
+	ctx, cancel := context.WithCancel(wait.Context(t))
 	m, err := embed.Start(ctx, cfg)
 	cancel()
 	must(t, err)
 	t.Cleanup(func() { must(t, m.Close()) })
-	must(t, m.WaitReady(testContext(t)))
+	must(t, m.WaitReady(wait.Context(t)))
 	return m
 }
 
@@ -89,15 +72,15 @@ func connect(t *testing.T, urls []string) *clientv3.Client {
 func put(t *testing.T, m *embed.Member, value string) {
 	t.Helper()
 	c := connect(t, m.ClientURLs())
-	eventually(t, func() error { // a leader change can fail a put
-		_, err := c.Put(testContext(t), "key", value)
+	wait.Until(t, func(context.Context) error { // a leader change can fail a put
+		_, err := c.Put(wait.Context(t), "key", value)
 		return err
 	})
 }
 
 func wantValue(t *testing.T, url, value string) {
 	t.Helper()
-	got, err := connect(t, []string{url}).Get(testContext(t), "key")
+	got, err := connect(t, []string{url}).Get(wait.Context(t), "key")
 	must(t, err)
 	if len(got.Kvs) != 1 || string(got.Kvs[0].Value) != value {
 		t.Errorf("%s has %v, want %q", url, got.Kvs, value)
@@ -126,7 +109,7 @@ func TestAdvertisedURLsFollowBoundPorts(t *testing.T) {
 			for _, url := range m.ClientURLs() {
 				wantValue(t, url, name)
 			}
-			list, err := connect(t, m.ClientURLs()).MemberList(testContext(t))
+			list, err := connect(t, m.ClientURLs()).MemberList(wait.Context(t))
 			must(t, err)
 			got := list.Members[0]
 			if got.ID != m.ID() || !slices.Equal(got.ClientURLs, m.ClientURLs()) ||
@@ -140,19 +123,19 @@ func TestAdvertisedURLsFollowBoundPorts(t *testing.T) {
 func TestDataDirIsExclusiveUntilClose(t *testing.T) {
 	cfg := embed.Config{DataDir: t.TempDir()}
 	m := startReady(t, cfg)
-	if _, err := embed.Start(testContext(t), cfg); !errors.Is(err, embed.ErrDataDirInUse) {
+	if _, err := embed.Start(wait.Context(t), cfg); !errors.Is(err, embed.ErrDataDirInUse) {
 		t.Errorf("second start: %v", err)
 	}
 	put(t, m, "kept")
 	must(t, m.Close())
-	if err := m.WaitReady(testContext(t)); !errors.Is(err, embed.ErrClosed) {
+	if err := m.WaitReady(wait.Context(t)); !errors.Is(err, embed.ErrClosed) {
 		t.Errorf("WaitReady after Close: %v", err)
 	}
 	wantValue(t, startReady(t, cfg).ClientURLs()[0], "kept")
 }
 
 func TestClusterMemberRestartsAndStopsWhenRemoved(t *testing.T) {
-	ctx := testContext(t)
+	ctx := wait.Context(t)
 	configs := make([]embed.Config, 3)
 	for i := range configs {
 		configs[i] = embed.Config{
@@ -169,7 +152,7 @@ func TestClusterMemberRestartsAndStopsWhenRemoved(t *testing.T) {
 
 	_, err = embed.Start(ctx, configs[2])
 	wantError(t, err, "port 0: the cluster expects this member at ["+c[2].PeerURLs()[0])
-	eventually(t, func() error { // another connection may hold the port briefly
+	wait.Until(t, func(context.Context) error { // another connection may hold the port briefly
 		m, err := embed.Start(ctx, c[2].Config())
 		if err == nil {
 			c[2] = m
@@ -192,7 +175,7 @@ func TestClusterMemberRestartsAndStopsWhenRemoved(t *testing.T) {
 }
 
 func TestMemberWithoutQuorumCanBeClosed(t *testing.T) {
-	m, err := embed.Start(testContext(t), embed.Config{
+	m, err := embed.Start(wait.Context(t), embed.Config{
 		Name: "a", DataDir: t.TempDir(),
 		Flags: []string{"--initial-cluster=a=http://127.0.0.1:0,b=" + unavailablePeer(t)},
 	})
@@ -231,7 +214,7 @@ func TestInvalidConfigIsAnError(t *testing.T) {
 		"no https listener":     flag("--advertise-client-urls=https://127.0.0.1:0"),
 		"peer b has port 0":     flag("--initial-cluster=default=http://127.0.0.1:0,b=http://localhost:0"),
 	} {
-		_, err := embed.Start(testContext(t), cfg)
+		_, err := embed.Start(wait.Context(t), cfg)
 		wantError(t, err, want)
 	}
 	for want, configs := range map[string][]embed.Config{
@@ -240,7 +223,7 @@ func TestInvalidConfigIsAnError(t *testing.T) {
 		"use Start":             {flag("--initial-cluster=member-1=http://127.0.0.1:0")},
 		"token differs":         {{DataDir: dir}, flag("--initial-cluster-token=other")},
 	} {
-		_, err := embed.StartCluster(testContext(t), configs...)
+		_, err := embed.StartCluster(wait.Context(t), configs...)
 		wantError(t, err, want)
 	}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -1,6 +1,7 @@
 package embed_test
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"os"
@@ -17,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/embed"
 )
@@ -44,7 +46,7 @@ func runWithoutLeaks(t *testing.T, name, dir string, test func(*testing.T)) {
 	if !t.Run(name, test) {
 		t.FailNow()
 	}
-	eventually(t, func() error {
+	wait.Until(t, func(context.Context) error {
 		for fd := range descriptors(t) {
 			if !before[fd] {
 				return fmt.Errorf("%s leaked descriptor %s", name, fd)
@@ -84,7 +86,7 @@ func TestStartsAndStopsLeakNothing(t *testing.T) {
 			if i%2 == 1 {
 				cfg.Flags = append(cfg.Flags, "--transport=grpc-go")
 			}
-			m, err := embed.Start(testContext(t), cfg)
+			m, err := embed.Start(wait.Context(t), cfg)
 			must(t, err)
 			defer func() { must(t, m.Close()) }()
 			if i%3 != 2 { // the other rounds close during startup
@@ -93,7 +95,7 @@ func TestStartsAndStopsLeakNothing(t *testing.T) {
 		})
 	}
 	// The store's anonymous mappings are released by the collector, so closed members must become garbage.
-	eventually(t, func() error {
+	wait.Until(t, func(context.Context) error {
 		runtime.GC()
 		if n := live.Load(); n > 0 {
 			return fmt.Errorf("%d closed members are still reachable", n)
@@ -104,7 +106,7 @@ func TestStartsAndStopsLeakNothing(t *testing.T) {
 
 // exercise uses gRPC and the JSON gateway, and leaves a watch and a lease keep-alive open.
 func exercise(t *testing.T, m *embed.Member) {
-	ctx := testContext(t)
+	ctx := wait.Context(t)
 	must(t, m.WaitReady(ctx))
 	c := connect(t, m.ClientURLs())
 	<-c.Watch(ctx, "key", clientv3.WithCreatedNotify())
@@ -136,7 +138,7 @@ func TestFailedStartsLeakNothing(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		runWithoutLeaks(t, c.want, dir, func(t *testing.T) {
-			_, err := embed.Start(testContext(t), embed.Config{
+			_, err := embed.Start(wait.Context(t), embed.Config{
 				DataDir: dir, PeerURLs: []string{"https://127.0.0.1:0"}, Flags: []string{"--peer-auto-tls", c.flag},
 			})
 			wantError(t, err, c.want)
@@ -145,7 +147,7 @@ func TestFailedStartsLeakNothing(t *testing.T) {
 	dir := t.TempDir()
 	cfg := embed.Config{DataDir: dir}
 	runWithoutLeaks(t, "partly started cluster", dir, func(t *testing.T) {
-		_, err := embed.StartCluster(testContext(t), cfg, cfg, cfg)
+		_, err := embed.StartCluster(wait.Context(t), cfg, cfg, cfg)
 		wantError(t, err, embed.ErrDataDirInUse.Error())
 	})
 	for _, pattern := range []string{"wal/*.wal", "snap/db"} {
@@ -155,7 +157,7 @@ func TestFailedStartsLeakNothing(t *testing.T) {
 			files, err := filepath.Glob(filepath.Join(cfg.DataDir, "member", pattern))
 			must(t, err)
 			must(t, os.WriteFile(files[0], []byte(strings.Repeat("damage", 10_000)), 0o600))
-			_, err = embed.Start(testContext(t), cfg)
+			_, err = embed.Start(wait.Context(t), cfg)
 			wantError(t, err, filepath.Dir(pattern))
 		})
 	}

@@ -22,6 +22,8 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/embed"
 )
@@ -43,6 +45,7 @@ func TestNoDescriptorIsRegisteredGlobally(t *testing.T) {
 // A workspace with the oracle's module provides etcd's server, on which Sluice's module must not depend.
 func TestProgramRunsBothSluiceAndEtcd(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	dir, ctx := t.TempDir(), testkit.Within(t, 15*time.Minute)
 	run := func(args ...string) string {
 		var stderr bytes.Buffer
@@ -83,9 +86,9 @@ func TestMemberStartsAndRestartsFromAFile(t *testing.T) {
 	m := startReady(t, embed.Config{File: file, Logger: zap.New(core)})
 	put(t, m, "kept")
 	c := connect(t, m.ClientURLs())
-	status, err := c.Status(testContext(t), m.ClientURLs()[0])
+	status, err := c.Status(wait.Context(t), m.ClientURLs()[0])
 	must(t, err)
-	list, err := c.MemberList(testContext(t))
+	list, err := c.MemberList(wait.Context(t))
 	must(t, err)
 	if status.DbSizeQuota != 123456789 || list.Members[0].Name != "from-file" {
 		t.Errorf("%s has a quota of %d, want the file's name and quota", list.Members[0].Name, status.DbSizeQuota)
@@ -95,7 +98,7 @@ func TestMemberStartsAndRestartsFromAFile(t *testing.T) {
 			t.Errorf("the member did not log once that %s has no effect", key)
 		}
 	}
-	if _, err := embed.Start(testContext(t), m.Config()); !errors.Is(err, embed.ErrDataDirInUse) {
+	if _, err := embed.Start(wait.Context(t), m.Config()); !errors.Is(err, embed.ErrDataDirInUse) {
 		t.Errorf("second start: %v", err)
 	}
 	must(t, m.Close())
@@ -112,15 +115,15 @@ func TestInvalidUseOfAFileIsAnError(t *testing.T) {
 		"needs enable-distributed-tracing": {File: valid, SpanExporter: tracetest.NewNoopExporter()},
 		"ShutdownGrace is negative":        {File: valid, ShutdownGrace: -1},
 	} {
-		_, err := embed.Start(testContext(t), cfg)
+		_, err := embed.Start(wait.Context(t), cfg)
 		wantError(t, err, text)
 	}
-	_, err := embed.StartCluster(testContext(t), embed.Config{File: valid})
+	_, err := embed.StartCluster(wait.Context(t), embed.Config{File: valid})
 	wantError(t, err, "use Start for Config.File")
 }
 
 func TestInProcessClientNeedsNoCertificateButAUser(t *testing.T) {
-	ctx := testContext(t)
+	ctx := wait.Context(t)
 	m := startReady(t, embed.Config{
 		DataDir: t.TempDir(), ClientURLs: []string{"https://127.0.0.1:0"}, Flags: []string{"--auto-tls", "--bcrypt-cost=4"},
 	})

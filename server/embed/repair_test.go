@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/embed"
 )
@@ -18,17 +19,17 @@ func TestMemberStopsForARepairThatTheNextStartDoes(t *testing.T) {
 			DataDir: t.TempDir(), Flags: []string{"--auto-repair", "--heartbeat-interval=30", "--election-timeout=300"},
 		})
 	}
-	cluster, err := embed.StartCluster(testContext(t), configs...)
+	cluster, err := embed.StartCluster(wait.Context(t), configs...)
 	must(t, err)
 	for _, m := range cluster {
 		t.Cleanup(func() { _ = m.Close() }) // one of them fails on purpose
 	}
-	must(t, cluster.WaitReady(testContext(t)))
+	must(t, cluster.WaitReady(wait.Context(t)))
 	m := cluster[2]
 	must(t, os.Remove(filepath.Join(m.Config().DataDir, "member", "snap", "db")))
 	select {
 	case <-m.Done():
-	case <-testContext(t).Done():
+	case <-wait.Context(t).Done():
 	}
 	if err := m.Close(); !errors.Is(err, embed.ErrRestart) {
 		t.Fatalf("the member stopped with %v, want ErrRestart", err)

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
 
@@ -90,9 +91,9 @@ func startJoining(t *testing.T) *joining {
 	j.client = connect(t, j.leader.ClientURLs())
 	j.rewrite(t, 4)
 	url := "http://" + j.relay.listener.Addr().String()
-	_, err := j.client.MemberAddAsLearner(testContext(t), []string{url})
+	_, err := j.client.MemberAddAsLearner(wait.Context(t), []string{url})
 	must(t, err)
-	j.learner, err = embed.Start(testContext(t), embed.Config{
+	j.learner, err = embed.Start(wait.Context(t), embed.Config{
 		Name: "b", DataDir: t.TempDir(), Logger: zap.New(core),
 		Flags: append(flags, "--initial-cluster-state=existing", "--initial-advertise-peer-urls="+url,
 			"--initial-cluster=a="+j.leader.PeerURLs()[0]+",b="+url),
@@ -105,7 +106,7 @@ func startJoining(t *testing.T) *joining {
 	j.relay.target.Store(new(strings.TrimPrefix(j.learner.Config().PeerURLs[0], "http://")))
 	select {
 	case <-j.relay.halted:
-	case <-testContext(t).Done():
+	case <-wait.Context(t).Done():
 		t.Fatal("no snapshot was sent")
 	}
 	return j
@@ -117,11 +118,11 @@ func (j *joining) rewrite(t *testing.T, rounds int) {
 	for round := range rounds {
 		var revision int64
 		for i := range 40 {
-			r, err := j.client.Put(testContext(t), fmt.Sprint("k", i), strings.Repeat(string(rune('a'+round)), 100_000))
+			r, err := j.client.Put(wait.Context(t), fmt.Sprint("k", i), strings.Repeat(string(rune('a'+round)), 100_000))
 			must(t, err)
 			revision = r.Header.Revision
 		}
-		_, err := j.client.Compact(testContext(t), revision, clientv3.WithCompactPhysical())
+		_, err := j.client.Compact(wait.Context(t), revision, clientv3.WithCompactPhysical())
 		must(t, err)
 	}
 }
@@ -136,13 +137,13 @@ func TestLostSnapshotReceiverDoesNotFillTheLeader(t *testing.T) {
 				j.relay.breakHalted()
 			}
 			j.rewrite(t, 12) // more than the quota
-			status, err := j.client.Status(testContext(t), j.leader.ClientURLs()[0])
+			status, err := j.client.Status(wait.Context(t), j.leader.ClientURLs()[0])
 			must(t, err)
 			t.Logf("the database has %.1f MiB", float64(status.DbSize)/(1<<20))
 
 			j.relay.target.Store(target)
 			j.relay.breakHalted()
-			must(t, j.learner.WaitReady(testContext(t)))
+			must(t, j.learner.WaitReady(wait.Context(t)))
 		})
 	}
 }
@@ -151,7 +152,7 @@ func TestBrokenSnapshotTransferResumesWhileTheLeaderTakesWrites(t *testing.T) {
 	j := startJoining(t)
 	j.rewrite(t, 1) // reuses free pages in the part that was sent
 	j.relay.breakHalted()
-	must(t, j.learner.WaitReady(testContext(t)))
+	must(t, j.learner.WaitReady(wait.Context(t)))
 	sent := j.logs.FilterMessage("sending database snapshot").Len()
 	resumed := j.logs.FilterMessage("resuming the transfer of a database snapshot").Len()
 	if sent != 1 || resumed == 0 {

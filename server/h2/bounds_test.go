@@ -9,6 +9,7 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/grpc"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/h2"
 )
@@ -16,11 +17,7 @@ import (
 // until waits for a condition.
 func until(t *testing.T, holds func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !holds(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("it does not come about")
-		}
-	}
+	wait.For(t, "the condition", holds)
 }
 
 // A client whose windows are wide but that reads nothing does not make the server keep all that a stream of small
@@ -184,7 +181,7 @@ func TestDerivedFromSettled(t *testing.T) {
 			}
 			select {
 			case <-(<-derived).Done():
-			case <-time.After(patience / 4):
+			case <-time.After(patience):
 				t.Error("it has not ended")
 			}
 		})

@@ -29,6 +29,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/h2"
 	"sluice/server/rpc"
 )
@@ -36,7 +37,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	patience = 20 * time.Second
+	patience = wait.Limit
 	messages = 1 << 20 // of the tests' servers, in bytes
 )
 

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
@@ -26,7 +27,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience is how long a test waits for what must happen.
-const patience = time.Minute
+const patience = wait.Limit
 
 // startMember starts a cluster of one member, until the test ends, and returns its address.
 func startMember(t testing.TB) (address string) {

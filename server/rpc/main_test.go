@@ -17,6 +17,8 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"sluice/internal/testkit/wait"
 )
 
 // transportFlag is what serves the tests' gRPC connections.
@@ -28,7 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 // patience is how long a test waits for what must happen.
-const patience = 10 * time.Second
+const patience = wait.Limit
 
 // testServer is a served member.
 type testServer struct {

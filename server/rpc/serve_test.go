@@ -38,6 +38,8 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"sluice/internal/testkit/wait"
 )
 
 // authority signs the certificates of one test.
@@ -585,7 +587,7 @@ func TestClientCertificates(t *testing.T) {
 		t.Error("a certificate for another host was accepted")
 	}
 	// The client hears of the refusal before the server has written its line.
-	for deadline := time.After(20 * time.Second); ; {
+	for deadline := time.After(wait.Limit); ; {
 		for _, e := range logged.FilterMessage("rejected connection on client endpoint").All() {
 			if e.ContextMap()["error"] == "client certificate authentication failed" {
 				return

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/stages/apply/backend"
 )
 
@@ -19,18 +20,9 @@ func setClusterVersion(v string) *pb.InternalRaftRequest {
 	return &pb.InternalRaftRequest{ClusterVersionSet: &membershippb.ClusterVersionSetRequest{Ver: v}}
 }
 
-func (m *member) await(what string, done func() bool) {
-	m.t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			m.t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 func (m *member) awaitReadyToDowngrade() {
 	m.t.Helper()
-	m.await("readiness to downgrade", func() bool { return m.logs.FilterMessage(readyToDowngrade).Len() > 0 })
+	wait.For(m.t, "readiness to downgrade", func() bool { return m.logs.FilterMessage(readyToDowngrade).Len() > 0 })
 }
 
 // awaitCheckpoint returns the index of the next disk snapshot that apply requests.

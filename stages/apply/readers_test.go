@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/stages/apply/mvcc"
 )
 
@@ -45,7 +46,7 @@ func TestRecallerHoldsNoTransactionWhileItWaitsForApply(t *testing.T) {
 	release := m.holdInBatch(put("a", "2"))
 	defer release()
 	close(clock.open)
-	m.await("the recaller's slab", func() bool { return m.stage.work.Stats().Depth > 0 })
+	wait.For(m.t, "the recaller's slab", func() bool { return m.stage.work.Stats().Depth > 0 })
 	if n := m.disk.ReadTransactions(); n != 1 {
 		t.Errorf("%d read transactions are open, want only that of the published view", n)
 	}
@@ -75,13 +76,13 @@ func TestViewDoesNotWaitForARemap(t *testing.T) {
 	}
 	defer func() { _ = stream.Close() }()
 	m.do(put("large", strings.Repeat("v", 2<<20)))
-	m.await("the remap", m.disk.Draining)
-	m.await("a view without a transaction", func() bool { return m.stage.views.current.Load().reader.Promised() })
+	wait.For(m.t, "the remap", m.disk.Draining)
+	wait.For(m.t, "a view without a transaction", func() bool { return m.stage.views.current.Load().reader.Promised() })
 	m.do(put("a", "1"))
 	read := put("uncached", "2")
 	read.Put.PrevKv = true
 	m.send(Batch{Entries: m.entries(read)})
-	m.await("apply's read", func() bool {
+	wait.For(m.t, "apply's read", func() bool {
 		stacks := make([]byte, 1<<20)
 		return bytes.Contains(stacks[:runtime.Stack(stacks, true)], []byte("(*base).wait"))
 	})

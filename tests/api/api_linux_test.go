@@ -14,6 +14,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/external"
 )
 
 const addedFile = "testdata/added.txt"
@@ -90,6 +91,7 @@ func TestChangesAreFoundBehindAliasesAndAfterAMove(t *testing.T) {
 
 // export returns a directory with the source of a release, named after its version.
 func export(t *testing.T, r releases.Release) string {
+	external.Need(t)
 	if err := exec.Command("git", "-C", process.Root(), "cat-file", "-e", r.Commit).Run(); err != nil {
 		process.SkipMissing(t, fmt.Errorf("the git history lacks release %s: %w", r.Version, err))
 	}
@@ -111,6 +113,7 @@ type change struct {
 
 // compare returns how the first tree differs from each of the others.
 func compare(t *testing.T, trees ...string) (changes []change) {
+	external.Need(t)
 	tool := filepath.Join(process.Root(), "tests", "tools", "apidiff")
 	if out, err := exec.Command("go", "-C", tool, "list", "-deps").CombinedOutput(); offline.Match(out) {
 		process.SkipMissing(t, fmt.Errorf("download apidiff: %w\n%s", err, out))

@@ -18,13 +18,14 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
 
 const (
 	archiveURL  = "s3://" + process.S3Bucket + "/prod"
 	password    = "secret" // of every user
-	waitTimeout = 90 * time.Second
+	waitTimeout = wait.Limit
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

@@ -12,10 +12,11 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
 
-var patiently = testkit.Wait{Limit: 2 * time.Minute, Pause: 200 * time.Millisecond}
+var patiently = testkit.Wait{Limit: wait.Limit, Pause: 200 * time.Millisecond}
 
 func TestMain(m *testing.M) { testkit.Main(m) }
 

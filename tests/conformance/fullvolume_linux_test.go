@@ -158,7 +158,7 @@ func TestOneFullVolumeDoesNotStopTheCluster(t *testing.T) {
 	putAndGet(ctx, t, connect(t, full), fillValue)
 	sameHashes(ctx, t, c)
 	for _, d := range c.Members {
-		if strings.Contains(d.Log(), "raising the NOSPACE alarm") {
+		if strings.Contains(testkit.WholeLog(t, d), "raising the NOSPACE alarm") {
 			t.Errorf("%s raised the alarm", d.Name)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 func quickElections() []string { return []string{"--heartbeat-interval=20", "--election-timeout=200"} }
@@ -44,7 +45,7 @@ func probePage(t *testing.T, d *process.Daemon, path string) (int, string) {
 }
 
 var (
-	patiently    = testkit.Wait{Limit: time.Minute, Pause: 20 * time.Millisecond}
+	patiently    = testkit.Wait{Limit: wait.Limit, Pause: 20 * time.Millisecond}
 	awaitSuccess = patiently.Until
 )
 
@@ -208,7 +209,7 @@ func checkNotReady(ctx context.Context, t *testing.T, d *process.Daemon, c *clie
 	if _, err := c.Authenticate(brief, "root", "any"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("the login of a watch was not repeated until its deadline: %v", err)
 	}
-	if strings.Contains(d.Log(), readyLine) {
+	if strings.Contains(testkit.WholeLog(t, d), readyLine) {
 		t.Error("the log says that the member is ready")
 	}
 }

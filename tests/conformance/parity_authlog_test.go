@@ -135,7 +135,7 @@ func TestAuthEventsAreLoggedAsInEtcd(t *testing.T) {
 		}
 		return found
 	})
-	if log := sluice.Log(); strings.Contains(log, token) || strings.Contains(log, loggedPassword) {
+	if log := testkit.WholeLog(t, sluice); strings.Contains(log, token) || strings.Contains(log, loggedPassword) {
 		t.Errorf("the log contains a token or password:\n%s", log)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/external"
 	"sluice/runtime/longtest"
 )
 
@@ -306,6 +307,7 @@ func TestUnusableDirectoryIsNamed(t *testing.T) {
 // traced returns the command under which a daemon's system calls suffer an strace fault.
 func traced(t *testing.T, calls, fault string) []string {
 	t.Helper()
+	external.Need(t)
 	strace, err := exec.LookPath("strace")
 	if err == nil {
 		err = exec.Command(strace, "-o", os.DevNull, "true").Run()

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 )
 
 // volume mounts a small memory file system; the test is skipped where that is not allowed.
 func volume(t *testing.T, mib int) string {
 	t.Helper()
+	external.Need(t)
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm", mib)); err != nil {
 		process.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/server/rpc"
 	"sluice/stages/apply/members"
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 }
 
 // patience is how long a test waits for what must happen.
-const patience = time.Minute
+const patience = wait.Limit
 
 // sizes are the capacities that every trap is tried with.
 var sizes = map[string]runtime.Mailboxes{

@@ -129,10 +129,7 @@ func tells(t *testing.T, program string) (list []told) {
 // What etcd tells of a request in a span of its own, with the events on its way through consensus, Sluice tells too.
 func TestSpansAsEtcd(t *testing.T) {
 	longtest.Only(t)
-	tools, err := process.Oracle()
-	if err != nil {
-		t.Fatal(err)
-	}
+	tools := process.NeedOracle(t)
 	program := testkit.Sluice(t)
 	want, got := tells(t, tools.Etcd), tells(t, program)
 	for i, w := range want {

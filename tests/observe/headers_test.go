@@ -17,7 +17,7 @@ func TestMalformedExportHeadersStayOutOfTheLog(t *testing.T) {
 	})
 	r.await(t, "an export", func(string, []span) bool { return true })
 	testkit.AwaitLog(t, c.Members[0], "entry 2 is not")
-	if log := c.Members[0].Log(); strings.Contains(log, "s3cret") {
+	if log := testkit.WholeLog(t, c.Members[0]); strings.Contains(log, "s3cret") {
 		t.Errorf("want a warning without the values:\n%s", log)
 	}
 }

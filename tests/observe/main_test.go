@@ -28,6 +28,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/optional"
+	"sluice/internal/testkit/wait"
 )
 
 var puts = flag.Int("puts", 2000, "fast puts around the slow one; the long form is 100000")
@@ -39,7 +40,7 @@ func TestMain(m *testing.M) {
 }
 
 // patience is how long a test waits for what must come.
-const patience = 60 * time.Second
+const patience = wait.Limit
 
 // span is what the tests look at of a span.
 type span struct {

@@ -52,7 +52,7 @@ func TestCopiedDataDirectoryIsIndependent(t *testing.T) {
 		check(t, clone.Stop())
 	}
 	runCopy(copyMember(t, d))
-	if strings.Contains(d.Log(), "setting changed") {
+	if strings.Contains(testkit.WholeLog(t, d), "setting changed") {
 		t.Error("tuning the copy changed the original")
 	}
 	check(t, tune(program, d))

@@ -13,12 +13,13 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 const (
 	password       = "secret" // of every user
 	attemptTimeout = 3 * time.Second
-	waitTimeout    = time.Minute
+	waitTimeout    = wait.Limit
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }

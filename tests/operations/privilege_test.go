@@ -219,7 +219,7 @@ func (s *recordedSite) wantNoCredentialsRecorded() {
 	credential := regexp.MustCompile(sitePassword + `|\b[A-Za-z]{16}\.\d+\b|Basic [\w=]{16}|\$2a\$`)
 	var texts []string
 	for i, d := range s.Members {
-		d.Kill()
+		check(s.T, d.Stop()) // flushes both logs
 		texts = append(texts, d.Log(), s.logs[i].text(s.T))
 	}
 	traffic := 0

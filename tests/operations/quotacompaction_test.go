@@ -135,7 +135,7 @@ func TestQuotaModeCompactsOnlyOnceTheLiveDataIsDeleted(t *testing.T) {
 	for n := 0; err == nil; n++ {
 		err = putSlowly(t, client, fmt.Sprint("k", n), 30_000, 2_000_000)
 	}
-	if !errors.Is(err, rpctypes.ErrNoSpace) || strings.Contains(d.Log(), "compacting early") {
+	if !errors.Is(err, rpctypes.ErrNoSpace) || strings.Contains(testkit.WholeLog(t, d), "compacting early") {
 		t.Fatalf("got %v, want NOSPACE without a compaction:\n%s", err, d.Log())
 	}
 	check(t, errOf(client.Delete(bounded(t), "k", clientv3.WithPrefix())))

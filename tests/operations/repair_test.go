@@ -225,7 +225,7 @@ func TestDamageUnderLoadIsFencedAndRepaired(t *testing.T) {
 			}
 			stop()
 			c.verify()
-			if strings.Contains(c.Members[0].Log()+c.Members[1].Log(), "fenced this member") {
+			if strings.Contains(testkit.WholeLog(t, c.Members[:2]...), "fenced this member") {
 				t.Error("an intact member was fenced")
 			}
 			t.Logf("%d acknowledged writes", len(c.keys))

@@ -148,7 +148,7 @@ func TestScrubRaisesNoFalseAlarmWithOtherPrograms(t *testing.T) {
 			enableAuth(t, last)
 			awaitCleanScrub(t, first)
 			awaitCleanScrub(t, c.Members[1])
-			if strings.Contains(first.Log(), `"kind":"compared"`) {
+			if strings.Contains(testkit.WholeLog(t, first), `"kind":"compared"`) {
 				t.Errorf("a mixed cluster ran a periodic comparison:\n%s", first.Log())
 			}
 

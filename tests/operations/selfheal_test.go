@@ -141,7 +141,7 @@ func TestSoundMembersOutlastADamagedPeerInTheInitialCheck(t *testing.T) {
 	check(t, c.Members[2].Spawn())
 	c.awaitLog(damaged, repairedLine, 1)
 	c.verify()
-	if strings.Contains(c.Members[1].Log()+c.Members[2].Log(), repairedLine) {
+	if strings.Contains(testkit.WholeLog(t, c.Members[1:3]...), repairedLine) {
 		t.Error("a sound database was replaced")
 	}
 }

@@ -9,11 +9,13 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/external"
 	"sluice/runtime/longtest"
 )
 
 func TestFirstFailedWriteToTheLogStopsTheMember(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	t.Parallel()
 	strace, err := exec.LookPath("strace")
 	if err != nil {

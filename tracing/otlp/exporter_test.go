@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
@@ -164,7 +165,7 @@ func TestExport(t *testing.T) {
 			var got received
 			select {
 			case got = <-g.got:
-			case <-time.After(20 * time.Second):
+			case <-time.After(wait.Limit):
 				t.Fatal("nothing was exported within 20s")
 			}
 			verify(t, got)

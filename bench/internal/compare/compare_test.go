@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 )
 
 func TestMain(m *testing.M) {
@@ -34,6 +35,7 @@ func testHost(out io.Writer) host.Host {
 // the tables and in the saved results.
 func TestCompareAlone(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	const ops = 300
 	file := filepath.Join(t.TempDir(), "results.json")
 	o, err := parseCompare(testHost(io.Discard), "compare", []string{
@@ -224,6 +226,7 @@ func TestCommandLine(t *testing.T) {
 // The floor serves both clients, alone and as a cluster, and does not leave out the writes that it is about.
 func TestCompareFloor(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	file := filepath.Join(t.TempDir(), "results.json")
 	o, err := parseCompare(testHost(io.Discard), "compare", []string{
 		"-floor", "-quick", "-alone", "-pairs", "1", "-divide", "100", "-ops", "100", "-duration", "1m", "-json", file,

@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/internal/term"
 	"sluice/bench/workload"
+	"sluice/internal/testkit/external"
 	"sluice/runtime/longtest"
 )
 
@@ -55,6 +56,7 @@ func TestMatrix(t *testing.T) {
 // The matrix runs against Sluice alone, with work that ends by itself and work that loops.
 func TestInterferenceAlone(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	o, err := parseCompare(testHost(io.Discard), "compare", []string{
 		"-quick", "-alone", "-pairs", "1", "-divide", "100", "-duration", "200ms", "-only", workload.LongWork,
 		"-match", "of", "-dir", t.TempDir(),

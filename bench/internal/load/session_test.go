@@ -6,9 +6,11 @@ import (
 	"testing"
 
 	"sluice/bench/internal/term"
+	"sluice/internal/testkit/external"
 )
 
 func TestPrintedDeleteKeepsItsPrefixInAShell(t *testing.T) {
+	external.Need(t)
 	for _, prefix := range []string{"/team&bench/x/", "-a b;'$c'*/", "/" + strings.Repeat("long name/", 30)} {
 		s := Session{Prefix: prefix, Etcdctl: []string{"printf", `%s\n`}}
 		var printed strings.Builder

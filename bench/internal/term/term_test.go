@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice/internal/testkit/external"
 )
 
 func written(t *testing.T, write func(*Writer)) string {
@@ -20,6 +22,7 @@ func written(t *testing.T, write func(*Writer)) string {
 }
 
 func TestWrappedCommandsKeepTheirWordsInAShell(t *testing.T) {
+	external.Need(t)
 	words := []string{
 		"--endpoints", strings.Repeat("https://etcd.example.com:2379,", 8), "", "user=a b:weight=3;prefix='$x'",
 		strings.Repeat(`\`, 120), strings.Repeat("é", 250), "last",

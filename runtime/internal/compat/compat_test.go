@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/external"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
 )
@@ -27,6 +28,7 @@ func must(t *testing.T, err error) {
 // unpack returns a directory that a real etcd wrote; see testdata/make.sh.
 func unpack(t *testing.T, name string) Paths {
 	t.Helper()
+	external.Need(t)
 	dir := t.TempDir()
 	must(t, exec.Command("tar", "-xzf", filepath.Join("testdata", name+".tar.gz"), "-C", dir).Run())
 	member := filepath.Join(dir, "member")

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/external"
 )
 
 func check(t *testing.T, err error) {
@@ -144,6 +145,7 @@ func TestExplicitPathReplacesOnlyStaleSockets(t *testing.T) {
 }
 
 func TestDialRefusesSocketOfAnotherUser(t *testing.T) {
+	external.Need(t)
 	data := shortDir(t)
 	l, err := listenUnder(t.Context(), data, []string{shortDir(t)})
 	check(t, err)

@@ -31,6 +31,7 @@ import (
 
 	reference "sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 // asDaemon makes the test binary the daemon, so that exit codes and signals are those of a real process.
@@ -139,7 +140,7 @@ func (p *process) read(stderr io.Reader) {
 // await returns the first log entry with this message.
 func (p *process) await(message string) map[string]any {
 	p.t.Helper()
-	timer := time.AfterFunc(30*time.Second, func() { _ = p.cmd.Process.Kill() })
+	timer := time.AfterFunc(wait.Limit, func() { _ = p.cmd.Process.Kill() })
 	defer timer.Stop()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -169,7 +170,7 @@ func (p *process) status() syscall.WaitStatus {
 	p.t.Helper()
 	select {
 	case <-p.ended:
-	case <-time.After(40 * time.Second):
+	case <-time.After(wait.Limit):
 		_ = p.cmd.Process.Signal(syscall.SIGQUIT) // its goroutines join the log
 		<-p.ended
 		p.t.Fatal("the daemon does not end")
@@ -186,7 +187,7 @@ func (p *process) get(client *http.Client, method, path, body string) (int, stri
 // requests, etcd some seconds after startup.
 func awaitStorageVersion(t *testing.T, url string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	again := time.NewTicker(20 * time.Millisecond)
 	defer again.Stop()
@@ -205,7 +206,7 @@ func awaitStorageVersion(t *testing.T, url string) {
 
 func fetch(t *testing.T, client *http.Client, method, url, body string) (int, string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit/wait"
 )
 
 // httpResponse is an HTTP response without its member-specific parts.
@@ -29,7 +29,7 @@ var (
 
 func roundTrip(t *testing.T, url, method, path, body string, headers ...string) httpResponse {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, method, url+path, strings.NewReader(body))
 	if err != nil {

@@ -14,7 +14,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	goruntime "runtime"
 
@@ -23,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit/wait"
 )
 
 // breakOnSignal injects a disk fault at SIGUSR1. "file=device" replaces every descriptor of the file with the device,
@@ -161,7 +161,7 @@ func (l *load) write(ctx context.Context, w int) {
 // busy returns when every writer has been acknowledged some puts.
 func (l *load) busy() {
 	l.t.Helper()
-	ctx, cancel := context.WithTimeout(l.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(l.t.Context(), wait.Limit)
 	defer cancel()
 	for w := range l.sent {
 		for version := int64(0); version < 20; {

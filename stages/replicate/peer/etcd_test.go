@@ -19,13 +19,14 @@ import (
 
 	reference "sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/replicate/peer/ask"
 	"sluice/stages/wire"
 )
 
-const patience = 60 * time.Second
+const patience = wait.Limit
 
 // process is an etcd member with a client.
 type process struct {
@@ -231,15 +232,6 @@ func (s *stand) has(key, value string) bool {
 	return s.puts[key] == value
 }
 
-func poll(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("no %s", what)
-		}
-	}
-}
-
 // TestRealEtcd: a member with this Transport joins a running etcd: it is sent a snapshot and entries, votes once it
 // is promoted, takes over leadership, forwards and orders what the etcd members propose and read, and sends a
 // snapshot to an etcd that joins.
@@ -282,14 +274,14 @@ func TestRealEtcd(t *testing.T) {
 	s := newStand(t, added.Member.ID, added.Header.ClusterId, l, others...)
 
 	// A learner, from a snapshot on.
-	poll(t, "snapshot", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.installed != nil })
+	wait.For(t, "snapshot", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return s.installed != nil })
 	must(e1.cl.Put(ctx, "learner", "1"))
-	poll(t, "entry", func() bool { return s.has("learner", "1") })
+	wait.For(t, "entry", func() bool { return s.has("learner", "1") })
 	if s.Sluice(e1ID) || s.ActiveSince(e1ID).IsZero() {
 		t.Error("etcd is not connected, or taken for Sluice")
 	}
 
-	poll(t, "four streams", func() bool {
+	wait.For(t, "four streams", func() bool {
 		for _, st := range s.Transport.Status() {
 			if st.ID == e1ID && st.Reading == 2 && st.Writing == 2 {
 				return true
@@ -299,14 +291,14 @@ func TestRealEtcd(t *testing.T) {
 	})
 
 	// A voter: without its acknowledgements nothing is committed.
-	poll(t, "promotion", func() bool { _, err := e1.cl.MemberPromote(ctx, added.Member.ID); return err == nil })
+	wait.For(t, "promotion", func() bool { _, err := e1.cl.MemberPromote(ctx, added.Member.ID); return err == nil })
 	for i := range 100 {
 		must(e1.cl.Put(ctx, fmt.Sprintf("voter%d", i), strings.Repeat("v", i*1000)))
 	}
-	poll(t, "entry", func() bool { return s.has("voter99", strings.Repeat("v", 99000)) })
+	wait.For(t, "entry", func() bool { return s.has("voter99", strings.Repeat("v", 99000)) })
 
 	// The leader: etcd forwards to it, and is a follower like any other.
-	poll(t, "leadership", func() bool {
+	wait.For(t, "leadership", func() bool {
 		_, _ = e1.cl.MoveLeader(ctx, added.Member.ID)
 		return s.Standing().Leading
 	})
@@ -322,7 +314,7 @@ func TestRealEtcd(t *testing.T) {
 	// An etcd that joins gets the snapshot from here.
 	e2.Others, e2.Joining = []string{"e1=" + e1.Peer, "s=" + ours}, true
 	e2.start(t)
-	poll(t, "state of the joiner", func() bool {
+	wait.For(t, "state of the joiner", func() bool {
 		first, err1 := e2.cl.Get(ctx, "before000", clientv3.WithSerializable())
 		last, err2 := e2.cl.Get(ctx, "led49", clientv3.WithSerializable())
 		return err1 == nil && err2 == nil && len(first.Kvs) == 1 && len(last.Kvs) == 1

@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
 )
 
@@ -133,7 +134,7 @@ func TestDiallerAnswers(t *testing.T) {
 			}
 			know(n, e.member())
 			if c.up {
-				poll(t, "active peer", func() bool { return !n.ActiveSince(0xe).IsZero() })
+				wait.For(t, "active peer", func() bool { return !n.ActiveSince(0xe).IsZero() })
 				if n.Sluice(0xe) {
 					t.Error("etcd taken for Sluice")
 				}
@@ -142,7 +143,7 @@ func TestDiallerAnswers(t *testing.T) {
 			if c.removed {
 				n.inbox.event(t, "removal", func(in Input) bool { return in.Removed && in.To == 0xe })
 			}
-			poll(t, "second attempt", func() bool { return e.dials.Load() >= 6 })
+			wait.For(t, "second attempt", func() bool { return e.dials.Load() >= 6 })
 			if !n.ActiveSince(0xe).IsZero() || followed.Load() {
 				t.Error("took the stream")
 			}
@@ -316,7 +317,7 @@ func TestStreamBytes(t *testing.T) {
 	n, e := newNode(t, 0xa), newEtcd(t, 0xe)
 	know(n, e.member())
 	first, _ := request(t, n, "GET", "/raft/stream/msgapp/e", nil, nil)
-	poll(t, "attached stream", func() bool { return n.known.Load().peers[0xe].streams[app].Load() != nil })
+	wait.For(t, "attached stream", func() bool { return n.known.Load().peers[0xe].streams[app].Load() != nil })
 	m := msgApp(0xa, 0xe, 2, 7, 7, "one", "two")
 	n.Send(0xe, list(m))
 	d := decoder{r: bufio.NewReader(first.Body), kind: app, from: 0xa, to: 0xe}
@@ -340,9 +341,9 @@ func TestPipelineUntilStreams(t *testing.T) {
 	know(n, e.member())
 	n.Send(0xe, list(msgBeat(0xa, 0xe, 3)))
 	n.Send(0xe, list(msgApp(0xa, 0xe, 3, 1, 1, "x")))
-	poll(t, "posted messages", func() bool { e.mu.Lock(); defer e.mu.Unlock(); return len(e.posted) == 2 })
+	wait.For(t, "posted messages", func() bool { e.mu.Lock(); defer e.mu.Unlock(); return len(e.posted) == 2 })
 	resp, _ := request(t, n, "GET", "/raft/stream/message/e", nil, nil)
-	poll(t, "attached stream", func() bool { return n.known.Load().peers[0xe].streams[messages].Load() != nil })
+	wait.For(t, "attached stream", func() bool { return n.known.Load().peers[0xe].streams[messages].Load() != nil })
 	want := list(msgApp(0xa, 0xe, 3, 2, 2, "y"), msgBeat(0xa, 0xe, 3))
 	d := decoder{r: bufio.NewReader(resp.Body), kind: messages}
 	for _, m := range want {
@@ -388,7 +389,7 @@ func TestPostAnswers(t *testing.T) {
 			case c.unreachable:
 				n.inbox.event(t, "report", func(in Input) bool { return in.Unreachable == 0xe })
 			default:
-				poll(t, "post", func() bool { return posts.Load() == 1 })
+				wait.For(t, "post", func() bool { return posts.Load() == 1 })
 			}
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
 )
 
@@ -38,9 +39,9 @@ func TestBacklogMovesToAStreamAsSoonAsThereIsOne(t *testing.T) {
 				backlog = append(backlog, message(i+1))
 			}
 			n.Send(0xe, backlog)
-			poll(t, "the first request", func() bool { return posts.Load() == 1 })
+			wait.For(t, "the first request", func() bool { return posts.Load() == 1 })
 			stream, _ := request(t, n, http.MethodGet, "/raft/stream/message/e", nil, nil)
-			poll(t, "the stream", func() bool { return n.Status()[0].Writing == 1 })
+			wait.For(t, "the stream", func() bool { return n.Status()[0].Writing == 1 })
 			close(attached)
 
 			var got bytes.Buffer

@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap/zaptest"
 
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/stages/wire"
 )
@@ -26,7 +27,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	cluster  = 0xc1
-	patience = 20 * time.Second // nothing takes this long unless it is broken
+	patience = wait.Limit
 )
 
 // inbox collects what a Transport hands over. It can be full.
@@ -190,7 +191,7 @@ func join(nodes ...*node) {
 // connected waits until all streams between two nodes are up.
 func connected(t *testing.T, a, b *node) {
 	t.Helper()
-	poll(t, "streams", func() bool { return a.full(b.id) && b.full(a.id) })
+	wait.For(t, "streams", func() bool { return a.full(b.id) && b.full(a.id) })
 }
 
 func (n *node) full(id uint64) bool {
@@ -200,15 +201,6 @@ func (n *node) full(id uint64) bool {
 		}
 	}
 	return false
-}
-
-func poll(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("no %s", what)
-		}
-	}
 }
 
 // files keeps databases in memory.

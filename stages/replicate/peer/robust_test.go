@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 )
 
@@ -160,7 +161,7 @@ func TestReconnect(t *testing.T) {
 		connected(t, a, b)
 		before, sofar := way.cut(), heard()
 		// b may write to a stream that is cut without knowing it yet: what it says then is lost, as it may be.
-		poll(t, "message over a new connection", func() bool {
+		wait.For(t, "message over a new connection", func() bool {
 			index++
 			b.Send(0xa, list(msgBeat(0xb, 0xa, index)))
 			return way.connections() >= before+2 && heard() > sofar
@@ -236,11 +237,11 @@ func TestNotGone(t *testing.T) {
 	}
 	never.Close()
 	know(n, e.member(), Member{ID: 0xf, URLs: []string{"http://" + never.Addr().String()}})
-	poll(t, "active peer", func() bool { return !n.ActiveSince(0xe).IsZero() })
+	wait.For(t, "active peer", func() bool { return !n.ActiveSince(0xe).IsZero() })
 	close(end)
-	poll(t, "loss", func() bool { return n.ActiveSince(0xe).IsZero() })
+	wait.For(t, "loss", func() bool { return n.ActiveSince(0xe).IsZero() })
 	dials := e.dials.Load()
-	poll(t, "more attempts", func() bool { return e.dials.Load() > dials+6 })
+	wait.For(t, "more attempts", func() bool { return e.dials.Load() > dials+6 })
 	if count(n.inbox.await(t, "", func([]Input) bool { return true }), isGone) != 0 {
 		t.Error("gone")
 	}
@@ -258,10 +259,10 @@ func TestGoneNeedsAllURLs(t *testing.T) {
 	a.SetMembership(Membership{Members: []Member{{ID: 0xb, URLs: []string{"http://" + dead.Addr().String(), way.url()}}}})
 	b.SetMembership(Membership{Members: []Member{a.member()}})
 	for range 5 {
-		poll(t, "active peer", func() bool { return !a.ActiveSince(0xb).IsZero() })
+		wait.For(t, "active peer", func() bool { return !a.ActiveSince(0xb).IsZero() })
 		way.cut()
 	}
-	poll(t, "active peer", func() bool { return !a.ActiveSince(0xb).IsZero() })
+	wait.For(t, "active peer", func() bool { return !a.ActiveSince(0xb).IsZero() })
 	if count(a.inbox.await(t, "", func([]Input) bool { return true }), isGone) != 0 {
 		t.Error("gone, though its second address takes connections")
 	}
@@ -306,8 +307,8 @@ func TestUnreachableOnce(t *testing.T) {
 	a.Send(0xb, list(msgBeat(0xa, 0xb, 9)))
 	b.inbox.messages(t, 1)
 	b.stop()
-	poll(t, "loss", func() bool { return a.ActiveSince(0xb).IsZero() })
-	poll(t, "second report", func() bool {
+	wait.For(t, "loss", func() bool { return a.ActiveSince(0xb).IsZero() })
+	wait.For(t, "second report", func() bool {
 		a.Send(0xb, list(msgBeat(0xa, 0xb, 9)))
 		return count(a.inbox.await(t, "", func([]Input) bool { return true }),
 			func(in Input) bool { return in.Unreachable == 0xb }) == 2
@@ -479,9 +480,9 @@ func TestLyingPeer(t *testing.T) {
 func TestSilentPeer(t *testing.T) {
 	n, e := newNode(t, 0xa), newEtcd(t, 0xe)
 	know(n, e.member())
-	poll(t, "streams", func() bool { return e.dials.Load() == 2 })
+	wait.For(t, "streams", func() bool { return e.dials.Load() == 2 })
 	start := time.Now()
-	poll(t, "new streams", func() bool { return e.dials.Load() >= 4 })
+	wait.For(t, "new streams", func() bool { return e.dials.Load() >= 4 })
 	if took := time.Since(start); took < opTimeout/2 {
 		t.Errorf("dropped after %v", took)
 	}
@@ -585,7 +586,7 @@ func TestRestarts(t *testing.T) {
 		}
 		b.inbox.messages(t, n)
 		b.stop()
-		poll(t, "loss", func() bool { return a.ActiveSince(0xb).IsZero() })
+		wait.For(t, "loss", func() bool { return a.ActiveSince(0xb).IsZero() })
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/internal/testkit/wait"
 )
 
 func database(seed uint64, size int) []byte {
@@ -36,7 +38,7 @@ func TestSnapshotResumes(t *testing.T) {
 			way.cutAfter(1 + rng.Int64N(size/2))
 			a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
 			for cuts := 1; cuts < 3; cuts++ {
-				poll(t, "cut", func() bool { way.mu.Lock(); defer way.mu.Unlock(); return way.budget < 0 })
+				wait.For(t, "cut", func() bool { way.mu.Lock(); defer way.mu.Unlock(); return way.budget < 0 })
 				way.cutAfter(1 + rng.Int64N(size/4))
 			}
 			a.inbox.event(t, "delivered snapshot", func(in Input) bool { return in.Snapshot == SnapshotDelivered })
@@ -73,7 +75,7 @@ func TestSnapshotReceiverRestarts(t *testing.T) {
 	a.files.hold(9, data)
 	way.cutAfter(3 << 20)
 	a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
-	poll(t, "cut", func() bool { way.mu.Lock(); defer way.mu.Unlock(); return way.budget < 0 })
+	wait.For(t, "cut", func() bool { way.mu.Lock(); defer way.mu.Unlock(); return way.budget < 0 })
 	b.mu.Lock()
 	tr := b.transfers[0xa]
 	b.mu.Unlock()
@@ -215,10 +217,10 @@ func TestSnapshotGivenUp(t *testing.T) {
 	a.files.hold(9, database(1, 8<<20))
 	way.cutAfter(2 << 20)
 	a.Send(0xb, list(msgSnap(0xa, 0xb, 9)))
-	poll(t, "cut", func() bool { way.mu.Lock(); defer way.mu.Unlock(); return way.budget < 0 })
+	wait.For(t, "cut", func() bool { way.mu.Lock(); defer way.mu.Unlock(); return way.budget < 0 })
 	way.close()
 	a.inbox.event(t, "failure", func(in Input) bool { return in.Snapshot == SnapshotFailed })
-	poll(t, "end of the transfer", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.transfers) == 0 })
+	wait.For(t, "end of the transfer", func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.transfers) == 0 })
 }
 
 func TestTransferThatRanLongerThanSnapshotKeepIsResumed(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 )
@@ -47,7 +48,7 @@ func TestLongerReadTimeoutKeepsSilentStreamOpen(t *testing.T) {
 	silent := newEtcd(t, 0xe)
 	start := time.Now()
 	know(n, silent.member())
-	poll(t, "new streams", func() bool { return silent.dials.Load() >= 4 })
+	wait.For(t, "new streams", func() bool { return silent.dials.Load() >= 4 })
 	if took := time.Since(start); took < timeout {
 		t.Errorf("streams were dropped after %v, want at least %v", took, timeout)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
 )
 
@@ -44,7 +45,7 @@ func (c *postCounter) pass() {
 func (c *postCounter) queueBehind(t *testing.T, n *node, first *raftpb.Message, others []*raftpb.Message) {
 	t.Helper()
 	n.Send(0xb, list(first))
-	poll(t, "the first request", func() bool { return c.posts.Load() == 1 })
+	wait.For(t, "the first request", func() bool { return c.posts.Load() == 1 })
 	for _, m := range others {
 		if refused := n.Send(0xb, list(m)); len(refused) > 0 {
 			t.Fatalf("refused %v", m)

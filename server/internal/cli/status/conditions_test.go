@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
 
@@ -90,7 +91,7 @@ func TestAPeerCertificateIsJudgedBeforeAnyRestart(t *testing.T) {
 	must(t, os.WriteFile(filepath.Join(dir, "key"), wrong.KeyPEM, 0o600))
 	await(t, statusOf(d), 1, `Peers would reject .* unknown authority`)
 	must(t, os.WriteFile(filepath.Join(dir, "trusted-ca"), append(ca.CertPEM, other.CertPEM...), 0o600))
-	testkit.Wait{Limit: time.Minute, Pause: 100 * time.Millisecond, Attempt: time.Minute}.Until(t,
+	testkit.Wait{Limit: wait.Limit, Pause: 100 * time.Millisecond, Attempt: time.Minute}.Until(t,
 		func(ctx context.Context) error {
 			out, _ := exec.CommandContext(ctx, testkit.Sluice(t), statusOf(d)...).Output() // the learner is a finding
 			if !strings.Contains(string(out), "Live voters") || strings.Contains(string(out), "would reject") {

@@ -14,6 +14,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
 
@@ -131,7 +132,7 @@ func TestAnIgnoredVariableIsAFindingOnEveryMember(t *testing.T) {
 	for _, d := range c.Members {
 		await(t, statusOf(d), 1, `cannot use ETCD_BACKUP_KEEP, so --backup-dir is off`, `#a-setting-is-ignored`)
 	}
-	testkit.Wait{Limit: time.Minute, Pause: 50 * time.Millisecond}.Metric(t, c.Members[0], "sluice_ignored_settings", 1)
+	testkit.Wait{Limit: wait.Limit, Pause: 50 * time.Millisecond}.Metric(t, c.Members[0], "sluice_ignored_settings", 1)
 }
 
 func TestMissingMembersAreExplained(t *testing.T) {

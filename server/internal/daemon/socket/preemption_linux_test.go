@@ -11,6 +11,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/external"
 	"sluice/runtime/longtest"
 )
 
@@ -26,6 +27,7 @@ var timedWait = regexp.MustCompile(`FUTEX_WAIT_PRIVATE, \d+, \{tv_sec=(\d+), tv_
 // on the machine's load.
 func TestMemberNeverLetsTheRuntimeMonitorSleepLong(t *testing.T) {
 	longtest.Only(t)
+	external.Need(t)
 	strace, err := exec.LookPath("strace")
 	if err != nil {
 		process.SkipMissing(t, err)
