@@ -326,10 +326,19 @@ func (c *core) applied(a ApplyAck) {
 	}
 }
 
-// respond delivers the responses of an acknowledged write, in order: to raft, or to the peers.
+// respond delivers the responses of an acknowledged write to raft or to the peers. They keep their order, except that
+// vote requests go first: a pre-vote that this member granted before it became a candidate could otherwise make the
+// receiver a candidate too, and split the vote.
 func (c *core) respond(msgs []*raftpb.Message) {
 	for _, m := range msgs {
+		if m.GetType() == raftpb.MsgVote {
+			c.send(m)
+		}
+	}
+	for _, m := range msgs {
 		switch {
+		case m.GetType() == raftpb.MsgVote:
+			continue
 		case m.GetTo() != c.set.ID:
 			c.noteVote(m, m.GetTo())
 			c.send(m)

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"slices"
 	"testing"
 
 	"go.etcd.io/raft/v3"
@@ -147,6 +148,48 @@ func TestMinorityDoesNotBackOff(t *testing.T) {
 		term := m.c.standing.Term
 		if c.tick(2 * m.c.set.ElectionTicks); m.c.standing.Term == term {
 			t.Fatalf("no campaign for two election timeouts in term %d", term)
+		}
+	}
+}
+
+// The candidate grants its rival's pre-vote just before it wins its own, so the grant waits for the write of its vote.
+// Meanwhile the rival times out, and would take that grant for the response to its new pre-vote.
+func TestDelayedPreVoteGrantDoesNotSplitTheVote(t *testing.T) {
+	for _, sameTurn := range []bool{true, false} {
+		c := newCluster(t, 3, nil)
+		l := c.elect()
+		term, survivors := l.c.standing.Term, c.killLeader(l)
+		candidate, rival := survivors[0], survivors[1]
+		candidate.stalled = true
+		candidate.c.succeed(term)
+		rival.c.succeed(term)
+		candidate.turn(c)
+		for _, m := range c.net {
+			rival.c.receive(m)
+		}
+		c.net = nil
+		for rival.turn(c); rival.step(c); {
+		}
+		for _, m := range slices.Clone(c.net) { // the rival's request, then its grant
+			if candidate.c.receive(m); !sameTurn {
+				candidate.turn(c)
+			}
+		}
+		c.net = nil
+		for rival.c.node.BasicStatus().RaftState != raft.StatePreCandidate {
+			rival.c.tick(rival.c.lastTick+100, 100)
+		}
+		c.exchange()
+
+		batch := PersistAck{Appends: len(candidate.appends)}
+		for _, a := range candidate.appends {
+			batch.Responses = append(batch.Responses, a.Responses...)
+		}
+		candidate.appends, candidate.stalled = nil, false
+		candidate.c.persisted(batch)
+		c.exchange()
+		if st := candidate.c.standing; !st.Leading || st.Term != term+1 {
+			t.Errorf("both messages in one turn: %t: %+v after term %d", sameTurn, st, term)
 		}
 	}
 }
