@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 	"sluice/runtime/simnet"
@@ -244,7 +245,7 @@ func (c *cluster) kill(i int) {
 // leader waits until the running members agree on a leader, and returns its index.
 func (c *cluster) leader() int {
 	c.t.Helper()
-	for range 3000 {
+	for range wait.Limit / (10 * time.Millisecond) {
 		if at, ok := c.agreed(); ok {
 			return at
 		}

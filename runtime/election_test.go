@@ -74,7 +74,17 @@ func (c *slowCluster) write(m *Member) (stop func()) {
 	}
 }
 
-func TestFailoverTakesOneTermOnSlowDisksAndLinks(t *testing.T) {
+// wantFailover kills the leader, and requires that the others commit in a later term.
+func (c *slowCluster) wantFailover() {
+	term := c.term()
+	c.kill(c.leader())
+	if next := c.members[c.leader()].replicate.Standing(); next.CommittedTerm <= term {
+		c.t.Errorf("%+v after term %d", next, term)
+	}
+}
+
+// The number of terms and the time depend on raft's random timeouts, so stages/replicate asserts them under a seed.
+func TestFailoverEndsOnSlowDisksAndLinks(t *testing.T) {
 	const ms = time.Millisecond
 	for _, f := range []struct {
 		sync, link        time.Duration
@@ -89,39 +99,23 @@ func TestFailoverTakesOneTermOnSlowDisksAndLinks(t *testing.T) {
 				inSlowCluster(t, n, !f.noPreVote, func(t *testing.T, c *slowCluster) {
 					c.slowAll(f.sync)
 					c.net.Set(simnet.Faults{DelayMin: f.link + ms, DelayMax: f.link + 2*ms})
-					dead, term := c.leader(), c.term()
-					rounds := time.Duration(3) // the candidate's vote, the others' votes, the first entry
 					if f.loaded {
 						defer c.write(c.members[c.followers()[0]])()
-						rounds += 4 // two writes ahead of the pre-vote, and again ahead of the first entry
 					}
 					time.Sleep(5 * time.Second)
-					c.kill(dead)
-					died := time.Now()
-					terms := c.term() - term
-					if n > 3 && f.sync >= slowSync && terms > 1 && terms <= 5 {
-						return // the others can time out, and split the vote, while the candidate syncs
-					}
-					if took := time.Since(died); terms != 1 || took > rounds*f.sync+8*f.link+150*ms {
-						t.Errorf("%d terms in %v", terms, took)
-					}
+					c.wantFailover()
 				})
 			})
 		}
 	}
 }
 
-// The candidate's own syncs are quick, so it learns only from failed terms how long its voter needs.
 func TestFailoverEndsWhenOnlyOneDiskIsSlow(t *testing.T) {
 	for _, preVote := range []bool{true, false} {
 		for follower := range 2 {
 			inSlowCluster(t, 3, preVote, func(t *testing.T, c *slowCluster) {
-				dead, term := c.leader(), c.term()
 				c.slow(c.followers()[follower], 1800*time.Millisecond)
-				c.kill(dead)
-				if terms := c.term() - term; terms > 6 {
-					t.Errorf("follower %d slow, pre-vote %t: %d terms", follower, preVote, terms)
-				}
+				c.wantFailover()
 			})
 		}
 	}
