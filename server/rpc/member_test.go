@@ -39,6 +39,7 @@ const (
 // backend, and watched through the real watch stage. Raft's part is played by a counter.
 type testMember struct {
 	testFence
+	testSpace
 	apply   *apply.Stage
 	watch   *watch.Stage
 	watchIn *mailbox.Mailbox[watch.Inbound]
