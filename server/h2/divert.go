@@ -25,6 +25,9 @@ type Diverter interface {
 	Admit(client string) bool
 }
 
+// Drain gracefully ends the call's connection: calls in flight continue, and the client reconnects for new ones.
+func (c Call) Drain() { c.c.drain() }
+
 var errNotAdmitted = errors.New("the client was diverted")
 
 // identify derives c.client from the payload of the first SETTINGS frame.

@@ -87,7 +87,7 @@ func TestMaintenance(t *testing.T) {
 	}
 	during := healthpb.HealthCheckResponse_UNKNOWN
 	s.m.defrag = func() {
-		r, err := s.serves.health.Check(ctx, &healthpb.HealthCheckRequest{})
+		r, err := s.state.Health.Check(ctx, &healthpb.HealthCheckRequest{})
 		if err != nil {
 			t.Error(err)
 		}
@@ -96,7 +96,7 @@ func TestMaintenance(t *testing.T) {
 	if r, err := mt.Defragment(ctx, &pb.DefragmentRequest{}); err != nil || r.Header != nil {
 		t.Error(r, err)
 	}
-	after, err := s.serves.health.Check(ctx, &healthpb.HealthCheckRequest{})
+	after, err := s.state.Health.Check(ctx, &healthpb.HealthCheckRequest{})
 	if err != nil || during != healthpb.HealthCheckResponse_NOT_SERVING ||
 		after.Status != healthpb.HealthCheckResponse_SERVING {
 		t.Errorf("health during defragmentation %v, after %v", during, after)

@@ -10,6 +10,7 @@ import (
 
 	"sluice/server/internal/caller"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/serving"
 	"sluice/stages/apply/auth"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -66,7 +67,7 @@ func (s *authServer) AuthStatus(ctx context.Context, r *pb.AuthStatusRequest) (*
 //
 // Rule: contract/client-api.md section 9.5.
 func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
-	if !s.isReady() {
+	if s.state.Has(serving.NotReady) {
 		out, err := s.authenticateLocally(ctx, r)
 		if err == nil {
 			err = s.checkLoginsEnabled(r.Name)

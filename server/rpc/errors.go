@@ -11,7 +11,7 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/runtime"
-	"sluice/server/rpc/internal/failover"
+	"sluice/server/internal/serving"
 	"sluice/stages/apply"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
@@ -58,7 +58,7 @@ func errorTable() []errorRow {
 		{propose.ErrRequestTooLarge, rpctypes.ErrGRPCRequestTooLarge},
 
 		{apply.ErrNoSpace, rpctypes.ErrGRPCNoSpace},
-		{runtime.ErrOutOfSpace, failover.OutOfSpace.Refusal(false)},
+		{runtime.ErrOutOfSpace, serving.OutOfSpace.Refusal(serving.Write)},
 		{apply.ErrCorrupt, rpctypes.ErrGRPCCorrupt},
 		{backend.ErrDamaged, errDamaged},
 

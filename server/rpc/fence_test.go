@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -20,6 +21,15 @@ import (
 	"sluice/runtime"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+)
+
+const fencedText = "etcdserver: member is fenced because its data cannot be trusted"
+
+var (
+	errFenced         = status.Error(codes.Unavailable, fencedText)
+	errFencedNoEffect = status.Error(codes.Unavailable, "there is no connection available")
+	errFencedHere     = status.Error(codes.FailedPrecondition, fencedText)
+	errFencedInFlight = status.Error(codes.Unknown, fencedText+"; the request may have been applied")
 )
 
 // testFence makes a testMember fenceable.
@@ -133,7 +143,7 @@ func TestFencedMemberServesOnlyDiagnostics(t *testing.T) {
 		for method := range s.methods {
 			want, listed := responses[method]
 			if !listed {
-				t.Errorf("%s is new: give it a rule in fenceRuleOf and list it in fencedResponses", method)
+				t.Errorf("%s is new: give it a class in serving.ClassOf and list it in fencedResponses", method)
 			}
 			if method == pb.Maintenance_MoveLeader_FullMethodName {
 				toItself := &pb.MoveLeaderRequest{TargetID: testMemberID}

@@ -17,6 +17,7 @@ import (
 
 	"sluice/runtime"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/serving"
 	"sluice/server/rpc/internal/snapshotlog"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
@@ -59,7 +60,7 @@ func (s *maintenanceServer) Status(ctx context.Context, _ *pb.StatusRequest) (*p
 	if out.Leader == 0 {
 		out.Errors = append(out.Errors, rpctypes.ErrorDesc(rpctypes.ErrGRPCNoLeader))
 	}
-	if err := s.fence.Fenced(); err != nil {
+	if err := s.state.Err(serving.Fenced); err != nil {
 		out.Errors = append(out.Errors, err.Error())
 	}
 	for _, a := range v.Alarms {
@@ -100,8 +101,7 @@ func (s *maintenanceServer) Defragment(ctx context.Context, _ *pb.DefragmentRequ
 		return nil, err
 	}
 	if s.cfg.StopOnDefrag {
-		s.serves.defragmenting(1)
-		defer s.serves.defragmenting(-1)
+		defer s.state.Defragment()()
 	}
 	s.logger.Info("starting defragment")
 	if err := s.m.Defragment(ctx); err != nil {

@@ -21,8 +21,6 @@ import (
 var (
 	_ peerStatus     = (*runtime.Member)(nil)
 	_ peerIdentifier = (*runtime.Member)(nil)
-	_ spaceLimited   = (*runtime.Member)(nil)
-	_ fenceable      = (*runtime.Member)(nil)
 )
 
 // Member is what the services need of the member they speak for; *runtime.Member is one. Every method may

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"sluice/server/internal/serving"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 	"sluice/tracing"
@@ -15,7 +16,7 @@ import (
 type method struct {
 	name    string // "/service/method"
 	learner learnerRule
-	fence   fenceRule
+	class   serving.Class
 	waits   bool // for what other clients do: how long it takes says nothing of this member
 	meters  *tracing.RPC
 	late    func() *tracing.RPC // makes meters at the first call; nil if they are preset
@@ -118,7 +119,7 @@ func (s *Server) method(kind, service, name string) *method {
 	m := s.methods[full]
 	if m == nil {
 		m = &method{name: full, learner: learnerRules(s.cfg.LearnerServesReads)[full], waits: waitingMethods()[full]}
-		m.fence = fenceRuleOf(full)
+		m.class = serving.ClassOf(full)
 		meters := func() *tracing.RPC { return s.cfg.Metrics.RPC(kind, service, name) }
 		if lateServices()[service] {
 			m.late = meters

@@ -20,7 +20,7 @@ import (
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
-	"sluice/server/rpc/internal/failover"
+	"sluice/server/internal/serving"
 	"sluice/stages/apply/members"
 )
 
@@ -35,14 +35,14 @@ const (
 // admit makes the checks that every RPC passes, in the order of client-api.md 2.1. c is the request of a hot
 // call, else nil. hasLeader is whether the client insists on a leader.
 func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call) (hasLeader bool, err error) {
-	if keepingUp(s.m, m).Err() != nil && (!serializable(c) || s.servedElsewhere()) {
-		return false, failover.OutOfSpace.Refusal(m.fence == fenceRetried)
-	}
-	if err := s.awaitReady(ctx, m, c); err != nil {
-		return false, err
-	}
-	if s.fence.blocks(m) {
-		return false, s.fence.refuse(m)
+	if s.state.Impaired() {
+		var bytes int
+		if c != nil {
+			bytes = c.bytes
+		}
+		if err := s.state.Admit(ctx, m.classOf(c), bytes); err != nil {
+			return false, err
+		}
 	}
 	table := s.m.Tables().Members
 	version, learner := table.ClusterVersion(), table.IsLearner()
@@ -61,13 +61,7 @@ func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call
 	}
 	s.clients.count(kind, version)
 	if v, _ := h2.Incoming(ctx, rpctypes.MetadataRequireLeaderKey); v == rpctypes.MetadataHasLeader {
-		if s.m.Leader() == 0 && !s.isReady() { // such as the login of a watch
-			return true, failover.NoQuorum.Refusal(m.fence == fenceRetried)
-		}
-		if s.m.Leader() == 0 {
-			return true, rpctypes.ErrGRPCNoLeader
-		}
-		return true, nil
+		return true, s.state.RequireLeader(m.class)
 	}
 	return false, nil
 }
@@ -102,20 +96,21 @@ func (s *Server) unary(
 	}
 	_, err := s.admit(ctx, m, unaryRequest, nil)
 	var resp any
-	if err == nil {
-		if m.waits {
-			var done func()
-			ctx, done = failover.Follow(ctx, keepingUp(s.m, m))
-			defer done()
+	if err == nil && m.waits {
+		waiting, followed := s.state.Follow(ctx, m.class)
+		resp, err = handler(waiting, req)
+		err = s.status(followed.End(err))
+	} else if err == nil {
+		if resp, err = handler(ctx, req); s.state.Withheld(m.class) != nil {
+			resp, err = nil, s.state.Interrupt(m.class)
 		}
-		resp, err = s.fence.serveUnary(ctx, m, req, handler)
-		err = failover.Explain(ctx, err)
 		err = s.status(err)
 	}
 	received, sent := messageBytes(req), messageBytes(resp)
 	if conn := clientconn.FromContext(ctx); conn != nil {
 		conn.Meter.Count(1, received, sent)
 	}
+	s.sendAway(ctx, err)
 	s.finish(ctx, m, start, err, nil, nil)
 	traced.End(err, received+sent)
 	if err != nil {
@@ -168,17 +163,18 @@ func (s *Server) hotUnary(
 		var r *response.Message
 		if err == nil {
 			r, err = serve(ctx, c)
-			if s.fence.blocks(m) { // the result, or the error, comes from local state
+			if s.state.Withheld(m.class) != nil { // the result, or the error, comes from local state
 				if r != nil {
 					r.Free()
 				}
-				r, err = nil, s.fence.interrupt(m, c)
+				r, err = nil, s.state.Interrupt(m.classOf(c))
 			}
 			err = s.status(err)
 		}
 		if conn := clientconn.FromContext(ctx); conn != nil {
 			conn.Meter.Count(1, c.bytes, r.Len())
 		}
+		s.sendAway(ctx, err)
 		s.finish(ctx, m, start, err, c, r)
 		if c.told != nil {
 			calltrace.End(ctx, s.cfg.Tracer, c.told, err, c.bytes+r.Len())
@@ -197,33 +193,23 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	ctx, audited := s.audit.Begin(ss.Context(), m.name)
 	ctx, traced := calltrace.Long(ctx, s.cfg.Tracer, m.name)
 	hasLeader, err := s.admit(ctx, m, streamRequest, nil)
-	if err == errFenced || err == failover.OutOfSpace.Err() || err == failover.NoQuorum.Err() {
+	if serving.SendsAway(err) {
 		awaitRenewal(ss, m)
 	}
 	if err == nil {
 		counted := &countedStream{
-			ServerStream: ss, ctx: ctx, method: m, fence: s.fence, traced: traced, audited: audited,
+			ServerStream: ss, method: m, state: s.state, traced: traced, audited: audited,
 			conn: clientconn.FromContext(ss.Context()),
 		}
-		if m.fence != fenceDiagnostic {
-			var done func()
-			counted.ctx, done = s.fence.follow(counted.ctx)
-			defer done()
-			counted.ctx, done = failover.Follow(counted.ctx, keepingUp(s.m, m))
-			defer done()
-		}
+		class := m.class
 		if hasLeader {
-			var done func()
-			counted.ctx, done = s.leaders.follow(counted.ctx)
-			defer done()
+			class |= serving.NeedsLeader
 		}
-		err = failover.Explain(counted.ctx, s.status(handler(srv, counted)))
-		if s.fence.ended(counted.ctx, m) {
-			err = s.fence.interrupt(m, nil)
-		} else if err != nil && context.Cause(counted.ctx) == rpctypes.ErrGRPCNoLeader {
-			err = rpctypes.ErrGRPCNoLeader
-		}
+		var followed *serving.Call
+		counted.ctx, followed = s.state.Follow(ctx, class)
+		err = followed.End(s.status(handler(srv, counted)))
 	}
+	s.sendAway(ctx, err)
 	m.meters.Handled(status.Code(err))
 	m.meters.Handling.Observe(s.cfg.Now().Sub(start).Seconds())
 	traced.End(err, 0)
@@ -231,13 +217,12 @@ func (s *Server) stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	return err
 }
 
-// countedStream counts messages. Its context ends with ErrGRPCNoLeader when the client insisted on a leader
-// and there has been none for too long, and with errFenced when the member is fenced.
+// countedStream counts messages. Its context ends when the member can no longer serve it.
 type countedStream struct {
 	grpc.ServerStream
 	ctx     context.Context
 	method  *method
-	fence   *fenceGuard
+	state   *serving.State
 	conn    *clientconn.Conn // nil for one that is not ours
 	traced  *calltrace.Call  // nil without a tracer
 	audited *audit.Call      // nil without an audit log
@@ -261,11 +246,11 @@ func (c *countedStream) SendMsg(m any) error { return c.send(m, c.ServerStream.S
 
 // send sends m by a method of the transport's stream.
 func (c *countedStream) send(m any, by func(any) error) error {
-	if c.fence.blocks(c.method) {
+	if err := c.state.Withheld(c.method.class); err != nil {
 		if r, ok := m.(*response.Message); ok {
 			r.Free()
 		}
-		return errFenced
+		return err
 	}
 	n := messageBytes(m) // before it is sent: it may be used again after that
 	err := by(m)

@@ -45,6 +45,7 @@ func (s *testSpace) fillVolume() {
 func impairedServer(t *testing.T, cause string, othersServe bool) *testServer {
 	s := newServer(t, func(c *Config, _ *ListenConfig) {
 		c.ElectionTimeout, c.ServedElsewhere = time.Millisecond, func() bool { return othersServe }
+		c.Transport = TransportNative
 		if cause == "unready" {
 			c.Ready = make(chan struct{})
 		}
@@ -109,7 +110,7 @@ func TestRefusalsKeepTheirReleasedCodesAndTexts(t *testing.T) {
 		{"fenced", "is fenced because its data cannot be trusted", "", diagnostics + "MoveLeader", ""},
 		{"full", "is out of disk space", " sluice/OUT_OF_DISK_SPACE", diagnostics + local + "MoveLeader", stale},
 		{"unready", "has not reached a quorum since its restart", " sluice/NO_QUORUM",
-			diagnostics + local + "Authenticate", stale + "RangeStream MemberList"},
+			diagnostics + local, stale + "RangeStream MemberList Authenticate"},
 	} {
 		for _, othersServe := range []bool{false, true} {
 			for method, got := range refusals(t, impairedServer(t, row.cause, othersServe)) {

@@ -39,12 +39,7 @@ func (s *Server) newTransport() *transport.Server {
 func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.Handler) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s.reportReadiness(ctx)
-	s.fence.start(ctx, s.serves)
-	go s.leaders.run(ctx)
-	if s.cfg.HealthNeedsLeader {
-		go s.serves.watch(ctx, s.m, s.cfg.ElectionTimeout)
-	}
+	s.state.Start(ctx)
 	s.watches.Start(ctx)
 	go s.budget.Run(ctx, s.abortStalled)
 	go s.loads.Run(ctx)

@@ -17,6 +17,7 @@ import (
 	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
+	"sluice/server/internal/serving"
 	"sluice/server/internal/transport"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/internal/concurrency"
@@ -42,9 +43,7 @@ type Server struct {
 	meters    *meters
 	clients   clientVersions
 	loads     *clientconn.Tracker
-	serves    *serving
-	leaders   *leaderMonitor
-	fence     *fenceGuard
+	state     *serving.State
 	hashing   *hashing.Queue
 	releases  release.Gate
 	watches   *watchsend.Senders
@@ -53,7 +52,7 @@ type Server struct {
 
 	calls          sync.Pool // of *call
 	warnings       warnings
-	startup        startup
+	localTokens    *auth.SimpleTokens     // see authenticateLocally
 	capableVersion atomic.Pointer[string] // cluster version that was last found good: any call sets it
 }
 
@@ -61,14 +60,14 @@ type Server struct {
 func New(cfg Config, m Member) *Server {
 	cfg = cfg.withDefaults()
 	s := &Server{
-		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(), serves: newServing(),
+		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(),
 		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now).WithCeiling(cfg.ReadCeilingBytes),
 		hashing: hashing.NewQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
 		loads:   clientconn.NewTracker(),
 	}
 	s.codec = &codec{pool: cfg.Buffers, received: cfg.Metrics.ClientReceivedBytes, sent: cfg.Metrics.ClientSentBytes}
-	s.startup.tokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)
+	s.localTokens = auth.NewSimpleTokens(localTokenTTL, cfg.Now)
 	s.calls.New = func() any { return new(call) }
 	s.releases.Timeout = cfg.RequestTimeout
 	s.SetWarnings(cfg.WarnUnary, cfg.WarnApply)
@@ -79,10 +78,13 @@ func New(cfg Config, m Member) *Server {
 	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
 	cfg.Metrics.AddGate("read-budget-bytes", s.budget.GateStats)
 	s.clients.requests = cfg.Metrics.ClientRequests
-	s.leaders = newLeaderMonitor(m, cfg.ElectionTimeout)
-	s.fence = newFenceGuard(m, cfg.Metrics.Registry())
+	s.state = serving.New(serving.Config{
+		Member: m, Ready: cfg.Ready, OthersServe: cfg.ServedElsewhere, ElectionTimeout: cfg.ElectionTimeout,
+		HealthNeedsLeader: cfg.HealthNeedsLeader, Metrics: cfg.Metrics.Registry(),
+	})
+	fenced := func() error { return s.state.Withheld(serving.Read) }
 	s.watches = watchsend.New(watchsend.Config{
-		Open: m.OpenWatch, Header: s.header, Fenced: s.fence.streamError, Auth: s.authTable, Recheck: cfg.RecheckWatches,
+		Open: m.OpenWatch, Header: s.header, Fenced: fenced, Auth: s.authTable, Recheck: cfg.RecheckWatches,
 		Buffers: cfg.Buffers, Metrics: cfg.Metrics, Now: cfg.Now,
 	})
 	s.audit = cfg.Audit.Calls(s.identifyForAudit)
@@ -108,7 +110,7 @@ func (s *Server) register(g grpc.ServiceRegistrar) {
 		{&pb.Auth_ServiceDesc, &authServer{Server: s}},
 		{&lockpb.Lock_ServiceDesc, concurrency.NewLockServer(localStore{s}, s.logger)},
 		{&electionpb.Election_ServiceDesc, concurrency.NewElectionServer(localStore{s}, s.logger)},
-		{&healthpb.Health_ServiceDesc, s.serves.health},
+		{&healthpb.Health_ServiceDesc, s.state.Health},
 	} {
 		s.describe(r.desc)
 		g.RegisterService(r.desc, r.impl)

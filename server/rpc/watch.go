@@ -67,8 +67,6 @@ func (s *Server) serveWatch(ss grpc.ServerStream) error {
 func (s *Server) watchStatus(outer, inner context.Context, err error) error {
 	cause := context.Cause(inner)
 	switch {
-	case context.Cause(outer) == rpctypes.ErrGRPCNoLeader:
-		return rpctypes.ErrGRPCNoLeader
 	case outer.Err() != nil:
 		return rpctypes.ErrGRPCWatchCanceled
 	case errors.Is(err, watch.ErrStopped), errors.Is(err, mailbox.ErrClosed), errors.Is(cause, mailbox.ErrClosed):

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"sluice/server/internal/serving"
 )
 
 // health serves /health: alarms, then the leader, then a read.
@@ -41,7 +43,8 @@ func healthBody(healthy bool, reason string) string {
 
 // unhealthy returns why the member is not healthy, empty when it is.
 func (w *Web) unhealthy(ctx context.Context, serializable bool, exclude []string) string {
-	if err := w.fenced(); err != nil {
+	cause, err := w.facts.Failing(serving.Health)
+	if cause == serving.Fenced {
 		if serializable { // the form that liveness probes use; see liveRead
 			return ""
 		}
@@ -57,15 +60,18 @@ func (w *Web) unhealthy(ctx context.Context, serializable bool, exclude []string
 		}
 		return "ALARM " + alarm
 	}
-	if err := w.cfg.Member.Stalled(); err != nil && !serializable {
+	if !serializable && cause == serving.Stalled {
 		w.cfg.Logger.Warn("serving /health false; the disk is stalled")
 		return "DISK STALLED"
 	}
-	if !serializable && w.cfg.Member.Leader() == 0 {
+	if !serializable && cause == serving.NoLeader {
 		w.cfg.Logger.Warn("serving /health false; no leader")
 		return "RAFT NO LEADER"
 	}
-	if err := w.read(ctx, serializable); err != nil {
+	if serializable || err == nil {
+		err = w.read(ctx, serializable)
+	}
+	if err != nil {
 		w.cfg.Logger.Warn("serving /health false; Range fails", zap.Error(err))
 		return "RANGE ERROR:" + err.Error()
 	}
@@ -80,7 +86,11 @@ func (w *Web) lowSpace() error {
 }
 
 func (w *Web) read(ctx context.Context, serializable bool) error {
-	if err := w.fenced(); err != nil {
+	probe := serving.ReadyRead
+	if serializable {
+		probe = serving.ReadyData
+	}
+	if _, err := w.facts.Failing(probe); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, w.cfg.RequestTimeout)
@@ -112,12 +122,13 @@ var (
 		if slices.Contains(w.cfg.Member.Alarms(), "CORRUPT") {
 			return errCorrupt
 		}
-		return w.fenced()
+		_, err := w.facts.Failing(serving.ReadyData)
+		return err
 	}}
 	// liveRead spares a fenced member, whose database may be unreadable. A restart would not help it, and would cost
 	// the cluster its vote.
 	liveRead = check{"serializable_read", func(w *Web, ctx context.Context) error {
-		if w.fenced() != nil {
+		if w.facts.Has(serving.Fenced) {
 			return nil
 		}
 		return w.read(ctx, true)
@@ -126,9 +137,6 @@ var (
 		return w.read(ctx, true)
 	}}
 	linearizableRead = check{"linearizable_read", func(w *Web, ctx context.Context) error {
-		if err := w.cfg.Member.Stalled(); err != nil {
-			return err // the read would only fail later
-		}
 		return w.read(ctx, false)
 	}}
 	nonLearner = check{"non_learner", func(w *Web, _ context.Context) error {

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/server/internal/serving"
 	"sluice/server/web/pipeline"
 	"sluice/tracing"
 )
@@ -73,12 +74,13 @@ type Config struct {
 // Web makes the handlers of a member.
 type Web struct {
 	cfg     Config
+	facts   *serving.Facts
 	metrics http.Handler
 }
 
 // New registers the scrape handler's own families: once per Metrics.
 func New(cfg Config) *Web {
-	return &Web{cfg: cfg, metrics: metricsHandler(cfg.Metrics.Registry())}
+	return &Web{cfg: cfg, facts: serving.FactsOf(cfg.Member), metrics: metricsHandler(cfg.Metrics.Registry())}
 }
 
 // Client is the handler of the client URLs.
@@ -91,7 +93,7 @@ func (w *Web) Client() http.Handler {
 		profiles(mux)
 	}
 	if w.cfg.Gateway != nil {
-		mux.Handle("/v3/", w.cfg.Gateway)
+		mux.Handle("/v3/", w.closeWhileImpaired(w.cfg.Gateway))
 	}
 	if w.cfg.Admin != nil {
 		mux.Handle(adminPath, w.cfg.Admin)

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"time"
 
 	"golang.org/x/net/http2"
 )
@@ -14,7 +15,8 @@ import (
 // Conn is an accepted connection, below TLS.
 type Conn struct {
 	net.Conn
-	Meter Meter
+	Meter    Meter
+	Accepted time.Time
 
 	// Set by the TLS handshake, before the connection is served.
 	OffersHTTP1 bool                 // the ClientHello offered HTTP/1.1, or no protocol
@@ -37,7 +39,7 @@ type Resource interface{ Release() }
 
 // New wraps raw. The tracker accounts for its traffic until it is closed.
 func New(raw net.Conn, tracker *Tracker) *Conn {
-	c := &Conn{Conn: raw, remote: raw.RemoteAddr().String(), tracker: tracker}
+	c := &Conn{Conn: raw, Accepted: time.Now(), remote: raw.RemoteAddr().String(), tracker: tracker}
 	tracker.register(c)
 	return c
 }

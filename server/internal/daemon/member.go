@@ -9,14 +9,13 @@ import (
 
 	"sluice/internal/text"
 	"sluice/runtime"
+	"sluice/server/internal/serving"
 	"sluice/server/web"
 	"sluice/server/web/pipeline"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
-
-var errNoQuorum = errors.New("the member has not reached a quorum since its restart")
 
 // memberAdapter adapts a member to the HTTP endpoints and the auto-compactor.
 type memberAdapter struct{ *runtime.Member }
@@ -47,10 +46,7 @@ func (m memberAdapter) alarmMembers() (alarms []pipeline.Alarm) {
 // Read reads the first key, for health checks.
 func (m memberAdapter) Read(ctx context.Context, serializable bool) error {
 	if !serializable {
-		err := context.Cause(m.KeepingUp())
-		if err == nil {
-			err = m.awaitReady(ctx)
-		}
+		err := m.awaitReady(ctx)
 		if err == nil {
 			err = m.Barrier(ctx, nil)
 		}
@@ -81,7 +77,7 @@ func (m memberAdapter) awaitReady(ctx context.Context) error {
 	case <-m.Ready():
 		return nil
 	default:
-		return errNoQuorum
+		return serving.ErrNotReady
 	}
 }
 

@@ -58,10 +58,22 @@ type diverted struct {
 // Active implements h2.Diverter.
 func (d *Diverter) Active() bool { return d.Impaired() }
 
-// Divert implements h2.Diverter. etcd's Go client is left alone: it fails over after the errors of this package, which
-// name the cause, and etcdctl must be able to connect right after a failed command.
+// leftAlone reports whether a call is refused instead of diverted. That suits etcd's Go client: the errors name the
+// cause, and etcdctl can connect right after a failed command. But it logs in before each attempt to open a stream.
+// With two endpoints in rotation, the other member would get every login, and this one every stream.
+func (d *Diverter) leftAlone(ctx context.Context, method string) bool {
+	_, isClientV3 := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
+	_, hasToken := h2.Incoming(ctx, rpctypes.TokenFieldNameGRPC)
+	switch method {
+	case pb.Watch_Watch_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName, pb.KV_RangeStream_FullMethodName:
+		return isClientV3 && (!hasToken || !d.ServedElsewhere())
+	}
+	return isClientV3
+}
+
+// Divert implements h2.Diverter.
 func (d *Diverter) Divert(ctx context.Context, client, method string, request []byte) (reason string) {
-	if _, isClientV3 := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey); isClientV3 {
+	if d.leftAlone(ctx, method) {
 		return ""
 	}
 	err := d.Refusal(method, serializable(method, request))

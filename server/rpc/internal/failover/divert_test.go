@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/runtime/bubble"
+	"sluice/server/internal/serving"
 )
 
 const put = pb.KV_Put_FullMethodName
@@ -24,7 +25,7 @@ func impaired(elsewhere bool) (d *Diverter, recovered *atomic.Bool) {
 			if serializable {
 				return nil
 			}
-			return NoQuorum.Err()
+			return serving.NotReady.Refusal(serving.Read)
 		},
 	}, recovered
 }

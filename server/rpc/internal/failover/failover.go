@@ -1,77 +1,29 @@
-// Package failover sends clients to another member when this one is running but cannot serve them.
+// Package failover moves client connections to another member when package serving refuses their calls.
 //
-// An etcd member in such a state has exited or accepts no connections, so clients avoid it. A Sluice member stays
-// reachable for diagnosis. It therefore responds with errors after which clientv3 tries its next endpoint, and sends
-// other gRPC clients away with a Diverter.
+// etcd's Go client repeats a refused call by itself, so it only needs Release. Other gRPC clients need a Diverter.
 package failover
 
 import (
 	"context"
 	"time"
 
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"sluice/server/h2"
+	"sluice/server/internal/clientconn"
 )
 
-// NoEffectText is the only text after which clientv3 repeats a write. It promises that the request had no effect.
-const NoEffectText = "there is no connection available"
+// releaseAgeMin bounds how often a client reconnects while other members serve. etcd's Go client repeats a call for
+// ten times as long, so a balancer can lead it back to this member several times.
+const releaseAgeMin = 250 * time.Millisecond
 
-// Cause is a reason why the member cannot serve.
-type Cause struct{ descriptive, noEffect error }
-
-// The causes.
-var (
-	OutOfSpace = newCause("OUT_OF_DISK_SPACE", "etcdserver: member is out of disk space")
-	NoQuorum   = newCause("NO_QUORUM", "etcdserver: member has not reached a quorum since its restart")
-)
-
-func newCause(reason, text string) Cause {
-	unavailable := func(text string) error {
-		st, err := status.New(codes.Unavailable, text).WithDetails(&errdetails.ErrorInfo{Domain: "sluice", Reason: reason})
-		if err != nil {
-			panic(err) // only for the code OK
-		}
-		return st.Err()
+// Release gracefully ends the connection of a refused call, because its client may have one address for all members.
+// Without evidence that others serve, it does so less often.
+func Release(ctx context.Context, othersServe bool) {
+	ageMin := reconnectWait
+	if othersServe {
+		ageMin = releaseAgeMin
 	}
-	return Cause{descriptive: unavailable(text), noEffect: unavailable(NoEffectText)}
-}
-
-// Err returns the error that names the cause. After it, clientv3 repeats reads and reopens streams.
-func (c Cause) Err() error { return c.descriptive }
-
-// Refusal returns the error for a call that has had no effect. retried says that clientv3 repeats the call after Err.
-func (c Cause) Refusal(retried bool) error {
-	if retried {
-		return c.descriptive
+	call, native := h2.CallOf(ctx)
+	if conn := clientconn.FromContext(ctx); native && conn != nil && time.Since(conn.Accepted) >= ageMin {
+		call.Drain()
 	}
-	return c.noEffect
-}
-
-// Patience returns how long to hold a call before refusing it, if the member may recover at any moment. A client with
-// other endpoints loses only a small part of its deadline. One without them makes up to 100 attempts, so it keeps
-// waiting for 100 times limit, or for nearly all of its deadline.
-func Patience(ctx context.Context, limit time.Duration) time.Duration {
-	if deadline, ok := ctx.Deadline(); ok {
-		return min(time.Until(deadline)/20, limit)
-	}
-	return limit
-}
-
-// Follow returns a context for a long call that ends with OutOfSpace.Err when keepingUp ends. done must be called.
-func Follow(ctx, keepingUp context.Context) (followed context.Context, done func()) {
-	followed, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(keepingUp, func() { cancel(OutOfSpace.Err()) })
-	return followed, func() {
-		stop()
-		cancel(nil)
-	}
-}
-
-// Explain replaces the error of a call that Follow has ended.
-func Explain(followed context.Context, err error) error {
-	if cause := context.Cause(followed); err != nil && cause == OutOfSpace.Err() {
-		return cause
-	}
-	return err
 }

@@ -1,4 +1,4 @@
-package rpc
+package serving
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"sluice/runtime/bubble"
@@ -21,7 +22,7 @@ type standingNews struct {
 
 // standingMember is a member of which only the standing is asked.
 type standingMember struct {
-	Member
+	NotifyingMember
 	leader atomic.Uint64
 	news   atomic.Pointer[standingNews]
 }
@@ -41,15 +42,16 @@ func (m *standingMember) stand(leader uint64, stalled error) {
 // Health follows the leader with patience, the disk at once, and neither hides a defragmentation.
 func TestHealthNeedsLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		m, s := &standingMember{}, newServing()
+		m := &standingMember{}
+		s := New(Config{Member: m, ElectionTimeout: time.Second, HealthNeedsLeader: true, Metrics: prometheus.NewRegistry()})
 		m.stand(1, nil)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go s.watch(ctx, m, time.Second)
+		s.Start(ctx)
 		check := func(what string, serving bool) {
 			t.Helper()
 			synctest.Wait()
-			r, err := s.health.Check(ctx, &healthpb.HealthCheckRequest{})
+			r, err := s.Health.Check(ctx, &healthpb.HealthCheckRequest{})
 			if err != nil || (r.Status == healthpb.HealthCheckResponse_SERVING) != serving {
 				t.Errorf("%s: %v %v", what, r, err)
 			}
@@ -76,15 +78,14 @@ func TestHealthNeedsLeader(t *testing.T) {
 		}
 		m.stand(1, errors.New("stalled"))
 		check("with a stalled disk", false)
-		s.defragmenting(1)
+		done := s.Defragment()
 		m.stand(1, nil)
 		check("during a defragmentation", false)
-		s.defragmenting(1)
-		s.defragmenting(-1)
+		s.Defragment()()
 		check("with another one still running", false)
 		m.stand(0, nil)
 		time.Sleep(2 * time.Second)
-		s.defragmenting(-1)
+		done()
 		check("without a leader after it", false)
 		m.stand(1, nil)
 		check("when all is well again", true)

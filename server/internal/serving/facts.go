@@ -1,0 +1,118 @@
+package serving
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"sluice/runtime"
+)
+
+// Member is the source of the causes. It may also have the methods of the optional interfaces below.
+type Member interface {
+	Leader() uint64
+	Stalled() error
+}
+
+type (
+	fenceable     interface{ Fenced() error }
+	fenceNotifier interface{ FenceChanged() <-chan struct{} }
+	spaceLimited  interface{ KeepingUp() context.Context }
+	restartable   interface {
+		Ready() <-chan struct{}
+		Isolated() <-chan struct{}
+	}
+)
+
+// A changed signature would otherwise disable a cause silently.
+var _ interface {
+	fenceable
+	fenceNotifier
+	spaceLimited
+	restartable
+} = (*runtime.Member)(nil)
+
+// ErrNotReady describes NotReady in health checks.
+var ErrNotReady = errors.New("the member has not reached a quorum since its restart")
+
+var errDefragmenting = errors.New("the member is defragmenting")
+
+// Facts reads a member's present causes. It never blocks, and is safe for concurrent use.
+type Facts struct {
+	member    Member
+	fenced    func() error
+	keepingUp func() context.Context
+	notReady  func() bool
+	defrags   atomic.Int64 // written by State.Defragment
+}
+
+// FactsOf returns the facts of m. A starting member is NotReady only once it is isolated: until then, checks wait.
+func FactsOf(m Member) *Facts {
+	f := &Facts{
+		member: m, fenced: func() error { return nil }, keepingUp: context.Background,
+		notReady: func() bool { return false },
+	}
+	if m, ok := m.(fenceable); ok {
+		f.fenced = m.Fenced
+	}
+	if m, ok := m.(spaceLimited); ok {
+		f.keepingUp = m.KeepingUp
+	}
+	if m, ok := m.(restartable); ok {
+		f.notReady = func() bool { return closed(m.Isolated()) && !closed(m.Ready()) }
+	}
+	return f
+}
+
+func closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// Err describes c for an operator while it is present, and otherwise returns nil.
+func (f *Facts) Err(c Cause) error {
+	switch {
+	case c == Fenced:
+		return f.fenced()
+	case c == Stalled:
+		return f.member.Stalled()
+	case c == NoLeader && f.member.Leader() == 0:
+		return rpctypes.ErrNoLeader
+	case c == OutOfSpace && f.keepingUp().Err() != nil:
+		return runtime.ErrOutOfSpace
+	case c == NotReady && f.notReady():
+		return ErrNotReady
+	case c == Defragmenting && f.defrags.Load() > 0:
+		return errDefragmenting
+	}
+	return nil
+}
+
+// Has reports whether c is present.
+func (f *Facts) Has(c Cause) bool { return f.Err(c) != nil }
+
+// Impaired reports whether the member refuses any calls.
+func (f *Facts) Impaired() bool {
+	for c := range causeCount {
+		if table[c].refuses != 0 && f.Has(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// Failing returns the first cause that fails a health check, with its Err. The error is nil if there is none.
+func (f *Facts) Failing(p Probe) (Cause, error) {
+	for c := range causeCount {
+		if err := f.Err(c); err != nil && table[c].fails&p != 0 {
+			return c, err
+		}
+	}
+	return causeCount, nil
+}

@@ -1,0 +1,29 @@
+package web
+
+import (
+	"net/http"
+
+	"sluice/server/internal/serving"
+)
+
+// closeWhileImpaired makes HTTP/1 clients reconnect, because they may have one address for all members.
+func (w *Web) closeWhileImpaired(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor == 1 && w.facts.Impaired() {
+			rw.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(rw, r)
+	})
+}
+
+// unlessFenced guards a peer request that is answered from local state. Peers treat status 503 like no response: they
+// ask another member or wait for the next leader.
+func (w *Web) unlessFenced(next http.HandlerFunc) http.HandlerFunc {
+	return func(rw http.ResponseWriter, r *http.Request) {
+		if err := w.facts.Err(serving.Fenced); err != nil {
+			http.Error(rw, err.Error(), http.StatusServiceUnavailable)
+			return
+		}
+		next(rw, r)
+	}
+}
