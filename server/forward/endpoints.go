@@ -11,21 +11,19 @@ type endpoint struct {
 	address          string // fixed
 	priority, weight uint16 // fixed; a smaller priority comes first
 
-	failed bool   // at the last dial
-	open   int    // connections
-	turn   uint64 // of the last connection
+	failed bool    // at the last dial
+	credit float64 // of smooth weighted round robin
 }
 
 // endpoints chooses where a connection goes. Those who connect and the one who tries failed endpoints again use it.
 type endpoints struct {
-	mu    sync.Mutex // guards what follows, and the endpoints in it
-	list  []*endpoint
-	turns uint64
+	mu   sync.Mutex // guards what follows, and the endpoints in it
+	list []*endpoint
 }
 
-// order returns the endpoints in the order in which a new connection tries them: those that answered last time, by
-// priority, then the one with the fewest open connections for its weight, then the one that has waited longest. Those
-// that failed come last, for when no other answers: a cluster that is back is found at once.
+// order returns the endpoints in the order in which a new connection tries them: by priority, then in rotation by
+// weight. Those that failed come last, so that a cluster that is back is found at once. Open connections do not count,
+// because a member that cannot serve has the fewest.
 func (e *endpoints) order() []*endpoint {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -37,29 +35,26 @@ func (e *endpoints) order() []*endpoint {
 			}
 			return 1
 		}
-		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(a.load(), b.load()), cmp.Compare(a.turn, b.turn))
+		return cmp.Or(cmp.Compare(a.priority, b.priority), cmp.Compare(b.credit+b.share(), a.credit+a.share()))
 	})
+	for _, p := range sorted {
+		if first := sorted[0]; !p.failed && p.priority == first.priority {
+			p.credit += p.share()
+			first.credit -= p.share()
+		}
+	}
 	return sorted
 }
 
-// load is what the endpoint would have for its weight with one connection more. Weight 0 is next to none (RFC 2782).
-func (p *endpoint) load() float64 { return float64(p.open+1) / max(float64(p.weight), 0.01) }
+// share is the endpoint's weight. Weight 0 is next to none (RFC 2782).
+func (p *endpoint) share() float64 { return max(float64(p.weight), 0.01) }
 
 // connected notes a connection to p. It says whether p had failed before.
 func (e *endpoints) connected(p *endpoint) (back bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.turns++
-	p.turn = e.turns
-	p.open++
 	back, p.failed = p.failed, false
 	return back
-}
-
-func (e *endpoints) closed(p *endpoint) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	p.open--
 }
 
 // fail notes that p does not answer. It says whether that is news.

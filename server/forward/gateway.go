@@ -1,8 +1,8 @@
 // Package forward is the verb "gateway" of the daemon's program: it forwards TCP connections to the endpoints of an
 // etcd cluster, without a look at what they carry, so that clients need one address on their own machine.
 //
-// A connection goes to the endpoint with the fewest open ones; if that does not answer, to the next. When none answers
-// it is closed, and the client tries again. Endpoints that failed are tried again every --retry-delay, and by
+// Connections go to the endpoints in rotation, skipping any that does not respond. When none responds, a connection
+// is closed, and the client tries again. Endpoints that failed are tried again every --retry-delay, and by
 // connections that find no other.
 //
 // Rule: contract/operations.md section 1.8.
@@ -53,11 +53,10 @@ func (g *gateway) run(ctx context.Context) error {
 // forward connects client to an endpoint and carries bytes both ways until both sides have ended.
 func (g *gateway) forward(ctx context.Context, client net.Conn) {
 	defer client.Close()
-	server, p := g.connect(ctx)
+	server := g.connect(ctx)
 	if server == nil {
 		return
 	}
-	defer g.endpoints.closed(p)
 	defer server.Close()
 	stop := context.AfterFunc(ctx, func() {
 		client.Close()
@@ -71,24 +70,24 @@ func (g *gateway) forward(ctx context.Context, client net.Conn) {
 }
 
 // connect tries the endpoints in turn. It returns nil if none answers.
-func (g *gateway) connect(ctx context.Context) (net.Conn, *endpoint) {
+func (g *gateway) connect(ctx context.Context) net.Conn {
 	for _, p := range g.endpoints.order() {
 		c, err := dial(ctx, p.address)
 		if err == nil {
 			if g.endpoints.connected(p) {
 				g.log.Info("activated", zap.String("address", p.address))
 			}
-			return c, p
+			return c
 		}
 		if ctx.Err() != nil {
-			return nil, nil
+			return nil
 		}
 		if g.endpoints.fail(p) {
 			g.log.Warn("deactivated endpoint",
 				zap.String("address", p.address), zap.Duration("interval", g.retry), zap.Error(err))
 		}
 	}
-	return nil, nil
+	return nil
 }
 
 func dial(ctx context.Context, address string) (net.Conn, error) {

@@ -154,17 +154,27 @@ func TestOrder(t *testing.T) {
 		}
 	}
 	expect("by priority, then weight", "a b later")
-	e.connected(a)
-	e.connected(a)
-	e.connected(a)
-	expect("three connections at weight 3 are more than none at weight 1", "b a later")
+	expect("one turn in four at weight 1", "b a later")
+	expect("three in four at weight 3", "a b later")
+	expect("three in four at weight 3", "a b later")
 	e.fail(b)
 	expect("who failed comes last", "a later b")
 	if !e.connected(b) {
 		t.Error("b did not come back")
 	}
-	e.closed(b)
+	expect("who is back comes before a later priority", "a b later")
 	expect("who is back counts again", "b a later")
+}
+
+func TestEndpointThatKeepsNoConnectionIsNotPreferred(t *testing.T) {
+	busy, idle := &endpoint{address: answering(t, "A"), weight: 1}, &endpoint{address: answering(t, "B"), weight: 1}
+	for range 2 {
+		new(endpoints).connected(busy) // stands for a watch
+	}
+	address := start(t, time.Minute, busy, idle)
+	if got := talk(t, address, "") + talk(t, address, "") + talk(t, address, ""); got != "ABA" {
+		t.Errorf("connections reached %s, want ABA", got)
+	}
 }
 
 // A gateway that would connect to itself does not start.
