@@ -45,6 +45,19 @@ func (r TLSRequest) CheckCredentials(to *url.URL) error {
 	return fmt.Errorf("refusing to send credentials over plain HTTP to %s, because %s asks for TLS", to.Host, r)
 }
 
+// ChoosesPlainHTTP reports whether the endpoints explicitly turn TLS off for etcd's Go client. In the commands that
+// etcd has too, this overrides the TLS flags, so a failure of CheckEtcdClient is then only a warning.
+func ChoosesPlainHTTP(endpoints []string) bool {
+	if len(endpoints) == 0 {
+		return false
+	}
+	first, err := ParseEndpoint(endpoints[0], true)
+	return err == nil && first.Scheme == "http"
+}
+
+// PlainHTTPWarning is the log message for that case.
+const PlainHTTPWarning = "the first endpoint begins with http://, so passwords and tokens are sent without TLS"
+
 // CheckEtcdClient is CheckCredentials for etcd's Go client, which decides on TLS for all endpoints by the first. setting
 // names what has given the client a TLS configuration, and is empty without one.
 func CheckEtcdClient(endpoints []string, setting TLSRequest) error {

@@ -27,7 +27,7 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := checkCredentials(d, settings.TLS != nil); err != nil {
+		if err := checkCredentials(d, settings.TLS != nil, log); err != nil {
 			return nil, nil, err
 		}
 		if d.CertFile != "" || d.CAFile != "" { // the wait for the other members can outlast a rotation
@@ -54,8 +54,8 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 	}
 }
 
-// checkCredentials refuses to log in without TLS if the settings ask for it.
-func checkCredentials(d config.Discovery, secure bool) error {
+// checkCredentials refuses to log in without TLS if the settings ask for it, unless the endpoint says http://.
+func checkCredentials(d config.Discovery, secure bool, log *zap.Logger) error {
 	if d.User == "" && d.AuthToken == "" {
 		return nil
 	}
@@ -63,5 +63,10 @@ func checkCredentials(d config.Discovery, secure bool) error {
 	if secure {
 		setting = "a --discovery-* setting"
 	}
-	return connflags.CheckEtcdClient(d.Endpoints, setting)
+	err := connflags.CheckEtcdClient(d.Endpoints, setting)
+	if err != nil && connflags.ChoosesPlainHTTP(d.Endpoints) {
+		log.Warn(connflags.PlainHTTPWarning)
+		return nil
+	}
+	return err
 }

@@ -68,7 +68,9 @@ func (c *cluster) connect(
 		setting = "a TLS flag"
 		cfg.TLS, cfg.DialOptions = secure.Config(), append(cfg.DialOptions, secure.EtcdOptions(endpoints)...)
 	}
-	if err := connflags.CheckEtcdClient(endpoints, setting); err != nil {
+	if err := connflags.CheckEtcdClient(endpoints, setting); err != nil && connflags.ChoosesPlainHTTP(endpoints) {
+		log.Warn(connflags.PlainHTTPWarning)
+	} else if err != nil {
 		log.Warn("calls with a password or token will fail", zap.Error(err))
 		cfg.DialOptions = append(cfg.DialOptions, withholdCredentials(err)...)
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestCredentialsAreNotRelayedWithoutTheTLSThatWasAskedFor(t *testing.T) {
 	member := strings.TrimPrefix(startMember(t), "http://")
-	_, address := startProxy(t, "http://"+member, func(o *options) { o.cluster.anyServer = true })
+	_, address := startProxy(t, member, func(o *options) { o.discovery.List = []string{member, "https://" + member} })
 	conn, ctx := dial(t, address), patient(t)
 	get := &pb.RangeRequest{Key: []byte("k")}
 	if _, err := pb.NewKVClient(conn).Range(ctx, get); err != nil {

@@ -34,6 +34,18 @@ func (f Features) checksum(setting string) uint32 {
 	return 0
 }
 
+const differIn = "The members differ in "
+
+// NeedsAttention reports whether a finding makes sluice status fail. An unencrypted archive is a choice, and most
+// settings differ on purpose during a rolling change, whose script checks the status after each restart.
+func NeedsAttention(f Finding) bool {
+	if f.Kind == condition.SettingsDiffer {
+		setting, _, _ := strings.Cut(strings.TrimPrefix(f.Text, differIn), ":")
+		return slices.Contains([]string{SharesSetting, "archive-url", "max-learners"}, setting)
+	}
+	return f.Kind != condition.ArchivedTokens
+}
+
 // differences returns a finding for each shared setting on which the reporting members disagree.
 func (c Cluster) differences() (found []condition.Condition) {
 	values := map[string]map[uint32][]string{} // member names by setting and checksum
@@ -62,7 +74,7 @@ func (c Cluster) differences() (found []condition.Condition) {
 			which = "another"
 		}
 		found = append(found,
-			condition.SettingsDiffer.Warn("The members differ in %s: %s.", setting, strings.Join(groups, ", ")))
+			condition.SettingsDiffer.Warn(differIn+"%s: %s.", setting, strings.Join(groups, ", ")))
 	}
 	return found
 }

@@ -13,6 +13,7 @@ import (
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 )
@@ -64,13 +65,30 @@ func (s *source) fetch(ctx context.Context) *pipeline.Cluster {
 	return c
 }
 
+// grace is how long the other endpoints may take once one has reported a fault, and so has decided the exit status.
+const grace = time.Second
+
+var errTooLate = errors.New("no response within a second of another endpoint's")
+
 func (s *source) askAll(ctx context.Context) []response {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
 	responses := make([]response, len(s.clients))
 	var requests sync.WaitGroup
 	for i, client := range s.clients {
-		requests.Go(func() { responses[i] = ask(ctx, client) })
+		requests.Go(func() {
+			r := ask(ctx, client)
+			if r.err == nil {
+				if found, _ := r.report.Cluster.Assess(); slices.ContainsFunc(found, findings.NeedsAttention) {
+					time.AfterFunc(grace, func() { giveUp(errTooLate) })
+				}
+			} else if errors.Is(r.err, context.Canceled) && context.Cause(ctx) == errTooLate {
+				r.err = errTooLate
+			}
+			responses[i] = r
+		})
 	}
 	requests.Wait()
 	return responses

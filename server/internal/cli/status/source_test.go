@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"sluice/internal/testkit/wait"
 	"sluice/server/admin"
 	"sluice/server/web/pipeline"
 )
@@ -78,6 +79,17 @@ func TestAMembersOwnEndpointAddsItsKeyNames(t *testing.T) {
 	}
 	code, out := run(t.Context(), "--endpoint", told("1", "Damage.")+","+told("2", "Damage. Key k."))
 	if code != 1 || strings.Count(out, "Damage.") != 1 || !strings.Contains(out, "PROBLEM: Damage. Key k.") {
+		t.Errorf("exit status %d: %s", code, out)
+	}
+}
+
+func TestAHungEndpointDoesNotDelayTheReportOfAFault(t *testing.T) {
+	t.Parallel()
+	hung := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
+	c := view("1", "a", "b")
+	c.Cluster.Leader = ""
+	code, out := run(wait.Context(t), "--timeout=1h", "--endpoint", hung+","+reporter(t, func() admin.Cluster { return c }))
+	if out = strings.ReplaceAll(out, "\n  ", " "); code != 1 || !strings.Contains(out, errTooLate.Error()) {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }

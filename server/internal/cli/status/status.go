@@ -15,9 +15,9 @@ import (
 
 	"golang.org/x/term"
 
-	"sluice/internal/condition"
 	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 )
@@ -40,8 +40,8 @@ var helpPage = help.Page{
 	Text: `Usage: sluice status [flags]
 
 Shows what needs attention in a cluster, and each member's state and database, as one member sees
-them. Every endpoint must respond, and belong to the same cluster. The exit status is 0 if there is
-no finding except archived-tokens, 1 if there is one, and 2 for a usage error.
+them. Every endpoint must respond, and belong to the same cluster. The exit status is 1 if there is
+a finding, except for archived-tokens and most differing settings, and 2 for a usage error.
 
   sluice status --data-dir /var/lib/etcd
   sluice status --endpoint host1:2379,host2:2379,host3:2379 --watch`,
@@ -112,7 +112,7 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 		if o.watch && ctx.Err() != nil {
 			return healthy, nil
 		}
-		healthy = !slices.ContainsFunc(cluster.Findings, needsAttention)
+		healthy = !slices.ContainsFunc(cluster.Findings, findings.NeedsAttention)
 		if err := o.print(out, cluster); err != nil || !o.watch {
 			return healthy, err
 		}
@@ -141,6 +141,3 @@ func (o *options) print(out io.Writer, c *pipeline.Cluster) (err error) {
 	_, err = io.WriteString(out, text)
 	return err
 }
-
-// needsAttention reports whether a finding makes the exit status 1. An unencrypted archive is a choice, not a fault.
-func needsAttention(f pipeline.Finding) bool { return f.Kind != condition.ArchivedTokens }
