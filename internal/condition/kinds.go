@@ -192,7 +192,7 @@ var table = []Spec{
 		Kind: View, Runbook: "a-read-view-is-held", Alerts: "SluiceViewHeld",
 		Meaning: "A reader has held its view for five minutes.",
 	},
-	{Kind: AuditLog, Runbook: "audit-lines-are-lost", Meaning: "Audit lines were lost within a minute."},
+	{Kind: AuditLog, Runbook: "audit-lines-are-lost", Meaning: "The audit log fails, or has just lost lines."},
 	{
 		Kind: Telemetry, Runbook: "log-lines-or-spans-are-dropped", Alerts: "SluiceBlind",
 		Meaning: "Spans or log lines were lost within a minute.",

@@ -12,6 +12,7 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/runtime"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
@@ -162,9 +163,11 @@ func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane
 	case err != nil:
 		return res, err
 	case errors.Is(res.Err, mvcc.ErrAnswerTooLarge):
+		audit.From(ctx).SetRevision(res.Revision)
 		return res, s.appliedWithoutResponse(res.Revision)
 	}
 	if v, ok := errors.AsType[changed.Value](res.Err); ok {
+		audit.From(ctx).SetRevision(res.Revision)
 		return res, status.Errorf(codes.DataLoss, "%s; the request was applied at revision %d, but has no response",
 			describeChanged(v), res.Revision)
 	}

@@ -138,12 +138,13 @@ func (s *Server) requestWatch(ctx context.Context, w *watchsend.Stream, c *call)
 func (s *Server) refusesWatch(ctx context.Context, c *call) (user, reason string, err error) {
 	user, err = s.mayWatch(ctx, &c.watch.create)
 	if err == nil {
+		s.audit.Request(ctx, c, nil)
 		return user, "", nil
 	}
 	if ctx.Err() != nil {
 		return "", "", ctx.Err()
 	}
-	s.audit.RefusedRequest(ctx, c, s.status(err))
+	s.audit.Request(ctx, c, s.status(err))
 	switch {
 	case errors.Is(err, auth.ErrUserEmpty), errors.Is(err, auth.ErrInvalidToken), errors.Is(err, auth.ErrOldRevision):
 		return "", s.status(err).Error(), nil

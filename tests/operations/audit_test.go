@@ -219,7 +219,11 @@ func TestEveryMethodAndRouteLeavesOneAuditLine(t *testing.T) {
 			check(t, d.Stop())
 			text := log.text(t)
 			for id, pattern := range w.wants {
-				if n := strings.Count(text, id); n != 1 {
+				want := 1
+				if strings.Contains(pattern, pb.Watch_Watch_FullMethodName) {
+					want = 2 // its creation and its end
+				}
+				if n := strings.Count(text, id); n != want {
 					t.Errorf("%d lines for %s", n, pattern)
 				}
 			}
@@ -249,6 +253,8 @@ func wantAuditDetails(t *testing.T, log auditFile, app *clientv3.Client) {
 	check(t, err)
 	log.want(t, `"op":"put","branch":"then","key_base64":"a/8="},{"op":"delete","branch":"else","key":"l"}\],`+
 		fmt.Sprintf(`"branch":"then","result":"OK","revision":%d\b`, txn.Header.Revision))
+	app.Watch(t.Context(), "kept open")
+	log.want(t, `"user":"app".*"op":"watch","key":"kept open"}\],"result":"OK"`)
 	<-app.Watch(bounded(t), "z")
 	log.want(t, `"user":"app".*"op":"watch","key":"z"}\],"result":"PermissionDenied"`)
 	log.want(t, `"op":"watch","key":"k"}\],"result":"Canceled"`)

@@ -11,9 +11,7 @@ import (
 	"crypto/rand"
 	"fmt"
 	"io"
-	"os"
 	"strings"
-	"syscall"
 	"time"
 
 	"go.uber.org/zap"
@@ -49,7 +47,7 @@ type Log struct {
 }
 
 // Open opens the log that c names, or returns nil if there is none.
-func Open(c *config.Config) (*Log, error) {
+func Open(c *config.Config, log *zap.Logger) (*Log, error) {
 	path := c.Text("audit-log")
 	if path == "" {
 		return nil, nil
@@ -61,17 +59,13 @@ func Open(c *config.Config) (*Log, error) {
 	if rotation.MaxBackups == 0 && rotation.MaxAge == 0 {
 		rotation.MaxBackups = filesKept
 	}
-	// Without O_NONBLOCK, opening a pipe would wait for its reader.
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o600)
+	f, err := openFile(path, rotation, log)
 	if err != nil {
 		return nil, fmt.Errorf("--audit-log: %w", err)
 	}
-	var out io.WriteCloser = file
-	if info, err := os.Lstat(path); err == nil && info.Mode().IsRegular() { // never rename a device, pipe or link
-		_ = file.Close()
-		out = logwriter.Rotating(path, rotation)
-	}
-	return New(out, map[string]Level{"writes": Writes, "all": All}[c.Text("audit-level")]), nil
+	l := New(f, map[string]Level{"writes": Writes, "all": All}[c.Text("audit-level")])
+	f.lose = l.writer.Lose
+	return l, nil
 }
 
 // New returns a log that owns out.
@@ -91,6 +85,19 @@ func (l *Log) Lost() uint64 {
 		return 0
 	}
 	return l.writer.Dropped()
+}
+
+// LossCause returns the error behind the latest loss.
+func (l *Log) LossCause() error { return l.writer.DropCause() }
+
+// Problem returns why the last attempt to write or rotate the file has failed, or nil.
+func (l *Log) Problem() error {
+	if f, ok := l.out.(*file); ok {
+		if err := f.problem.Load(); err != nil {
+			return *err
+		}
+	}
+	return nil
 }
 
 // Close writes the queued lines, for a bounded time.

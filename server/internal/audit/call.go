@@ -94,7 +94,7 @@ func (c *Call) Note(name, value string) {
 	}
 }
 
-// SetRevision records the revision of a streamed response.
+// SetRevision records the revision of a streamed response, or of a write that has no response.
 func (c *Call) SetRevision(revision int64) {
 	if c != nil {
 		c.mu.Lock()

@@ -105,9 +105,9 @@ func (a *Calls) Refused(ctx context.Context, method string, err error) {
 	a.End(c, nil, err)
 }
 
-// RefusedRequest writes a line for one request of the stream in ctx, which itself continues.
-func (a *Calls) RefusedRequest(ctx context.Context, request Carrier, err error) {
-	if a == nil {
+// Request writes a line for one request of the stream in ctx, which itself continues.
+func (a *Calls) Request(ctx context.Context, request Carrier, err error) {
+	if a == nil || err == nil && a.log.level < All {
 		return
 	}
 	_, c := a.Begin(ctx, From(ctx).method)

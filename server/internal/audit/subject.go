@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/internal/text"
+	"sluice/server/internal/redact"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/electionpb"
 	"sluice/stages/watch"
@@ -83,6 +84,7 @@ func (c *Call) addWrites(r *wire.TxnRequest, outer string) {
 		switch {
 		case op.Put != nil:
 			c.addKey("put", branch, op.Put.Key, nil)
+			c.addLease(op.Put.Lease)
 		case op.Delete != nil:
 			c.addKey("delete", branch, op.Delete.Key, op.Delete.RangeEnd)
 		case op.Txn != nil:
@@ -158,6 +160,13 @@ func (c *Call) describeOther(message any) {
 	case *pb.AuthRoleRevokePermissionRequest:
 	case interface{ GetKey() []byte }: // Unlock
 		c.addKey("owner", "", r.GetKey(), nil)
+	}
+	if r, ok := message.(interface{ GetPeerURLs() []string }); ok {
+		var urls []string
+		for _, url := range r.GetPeerURLs()[:min(len(r.GetPeerURLs()), nameBytesMax)] {
+			urls = append(urls, redact.Text(url))
+		}
+		c.note("peer_urls", strings.Join(urls, ","))
 	}
 	if r, ok := message.(interface{ GetLease() int64 }); ok {
 		c.addLease(r.GetLease())

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -26,8 +27,11 @@ func checkAuditLog(c *config.Config) error {
 		return nil
 	}
 	_, err := c.Rotation()
-	if err == nil {
+	if err == nil && !audit.IsStandardStream(path) {
 		err = checkLogFile(path, false)
+		if info, bad := os.Stat(path); bad == nil && info.Mode()&os.ModeSocket != 0 {
+			err = fmt.Errorf("%s is a socket", path)
+		}
 	}
 	if slices.ContainsFunc(c.LogOutputs, func(output string) bool {
 		return isLogFile(output) && filepath.Clean(logging.FilePath(output)) == filepath.Clean(path)
@@ -45,7 +49,7 @@ func (d *Daemon) openAuditLog() (err error) {
 	if err := checkAuditLog(d.cfg); err != nil {
 		return err
 	}
-	if d.audit, err = audit.Open(d.cfg); err != nil {
+	if d.audit, err = audit.Open(d.cfg, d.log); err != nil && !d.ignoreFailed("audit-log", err) {
 		return err
 	}
 	lost := func() float64 { return float64(d.audit.Lost()) }
@@ -57,9 +61,12 @@ func (d *Daemon) openAuditLog() (err error) {
 	}
 	var rises selfcheck.Rises
 	d.conditions.Probe("audit-log", func() []condition.Condition {
-		rose := rises.Observe(time.Now(), map[string]float64{"lost": lost()})
-		return condition.If(len(rose) > 0, condition.AuditLog.Warn(
-			"{member} has lost %d lines of its audit log, because the file is slow or cannot be written.", d.audit.Lost()))
+		if rose := rises.Observe(time.Now(), map[string]float64{"lost": lost()}); len(rose) > 0 {
+			return condition.If(true, condition.AuditLog.Warn(
+				"{member} has lost %d lines of its audit log: %v.", d.audit.Lost(), d.audit.LossCause()))
+		}
+		err := d.audit.Problem()
+		return condition.If(err != nil, condition.AuditLog.Warn("{member} cannot write or rotate its audit log: %v.", err))
 	})
 	return nil
 }

@@ -9,7 +9,6 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/server/admin"
-	"sluice/server/config"
 	"sluice/server/internal/adminsocket"
 )
 
@@ -24,7 +23,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 	}
 	l, err := options.Listen(ctx)
 	if err != nil && options.Path != "" {
-		if !d.ignoreAdminSocket(err) {
+		if !d.ignoreFailed("admin-socket", err) {
 			return fmt.Errorf("--admin-socket: %w", err)
 		}
 		options.Path = ""
@@ -44,19 +43,6 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 	server.ConnContext = admin.WithCaller
 	d.admin = &httpServer{url: url.URL{Scheme: "unix", Path: path}, listener: l, server: server}
 	return nil
-}
-
-// ignoreAdminSocket ignores a path that has failed with err, unless it comes from the flag.
-func (d *Daemon) ignoreAdminSocket(err error) bool {
-	logged := len(d.cfg.Ignored)
-	remaining := d.cfg.Tolerate(func(c *config.Config) error {
-		if c.AdminSocket == "" {
-			return nil
-		}
-		return err
-	})
-	logIgnored(d.log, d.cfg.Ignored[logged:])
-	return remaining == nil
 }
 
 // instance identifies this process to sluice tune.

@@ -18,6 +18,19 @@ func ignoreUnusable(c *config.Config) {
 	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.AdminSocket) })
 }
 
+// ignoreFailed ignores a setting whose path has failed with err, unless it comes from a flag.
+func (d *Daemon) ignoreFailed(setting string, err error) bool {
+	logged := len(d.cfg.Ignored)
+	remaining := d.cfg.Tolerate(func(c *config.Config) error {
+		if c.Text(setting) == "" {
+			return nil
+		}
+		return err
+	})
+	logIgnored(d.log, d.cfg.Ignored[logged:])
+	return remaining == nil
+}
+
 func checkExporter(c *config.Config) error {
 	if !c.EnableTracing {
 		return nil

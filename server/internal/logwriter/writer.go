@@ -18,6 +18,8 @@ const (
 // ErrBlocked says that the output has not taken the queued lines within FlushMax.
 var ErrBlocked = errors.New("logging: log output is blocked")
 
+var errSlow = errors.New("the output is too slow")
+
 // Writer hands lines to an output that may block, without ever blocking itself. It has two buffers: lines
 // are appended to one while the other is being written.
 type Writer struct {
@@ -31,6 +33,7 @@ type Writer struct {
 	pending []byte
 	lost    uint64 // dropped since the last report
 	drops   uint64 // dropped ever
+	cause   error  // of the latest drop
 	writing bool
 	closed  bool
 	wake    *sync.Cond    // something for run
@@ -52,6 +55,7 @@ func (w *Writer) Write(line []byte) (int, error) {
 	if w.closed || len(w.pending)+len(line) > QueueBytesMax {
 		w.lost++
 		w.drops++
+		w.cause = errSlow
 		return len(line), nil
 	}
 	w.pending = append(w.pending, line...)
@@ -105,7 +109,23 @@ func (w *Writer) Dropped() uint64 {
 	return w.drops
 }
 
-// run is the output's goroutine. An error of the output has nowhere to go: the lines count as dropped.
+// DropCause returns the error behind the latest drop.
+func (w *Writer) DropCause() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.cause
+}
+
+// Lose counts lines as dropped. The output may call it for lines that it had taken.
+func (w *Writer) Lose(lines uint64, cause error) {
+	if lines > 0 {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.lost, w.drops, w.cause = w.lost+lines, w.drops+lines, cause
+	}
+}
+
+// run is the output's goroutine. Lines that the output fails to take count as dropped.
 func (w *Writer) run() {
 	defer close(w.ended)
 	var spare []byte
@@ -118,7 +138,7 @@ func (w *Writer) run() {
 		if len(w.pending) == 0 {
 			if lost := w.lost; lost > 0 {
 				w.mu.Unlock()
-				w.send(w.dropped(lost))
+				_, _ = w.send(w.dropped(lost))
 				w.mu.Lock()
 			}
 			return
@@ -126,13 +146,14 @@ func (w *Writer) run() {
 		batch, lost := w.pending, w.lost
 		w.pending, w.lost, w.writing = spare[:0], 0, true
 		w.mu.Unlock()
-		failed := w.send(batch)
-		if failed == 0 && lost > 0 && w.send(w.dropped(lost)) == 0 {
-			lost = 0
+		failed, err := w.send(batch)
+		if w.Lose(failed, err); err == nil && lost > 0 {
+			if _, err := w.send(w.dropped(lost)); err == nil {
+				lost = 0
+			}
 		}
 		w.mu.Lock()
-		w.lost += lost + failed
-		w.drops += failed
+		w.lost += lost
 		spare, w.writing = batch, false
 		if len(w.pending) == 0 && w.idle != nil {
 			close(w.idle)
@@ -147,16 +168,16 @@ func (w *Writer) run() {
 }
 
 // send writes lines, and returns how many were not written whole. It first ends a line that a full disk has cut off.
-func (w *Writer) send(lines []byte) (failed uint64) {
+func (w *Writer) send(lines []byte) (failed uint64, err error) {
 	newline := []byte("\n")
 	if w.torn {
 		if _, err := w.out.Write(newline); err != nil {
-			return uint64(bytes.Count(lines, newline))
+			return uint64(bytes.Count(lines, newline)), err
 		}
 	}
 	n, err := w.out.Write(lines)
 	if w.torn = err != nil && n > 0 && lines[n-1] != '\n'; err == nil {
-		return 0
+		return 0, nil
 	}
-	return uint64(bytes.Count(lines[max(n, 0):], newline))
+	return uint64(bytes.Count(lines[max(n, 0):], newline)), err
 }
