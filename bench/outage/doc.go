@@ -54,6 +54,11 @@
 // connection for each call, with the faulty member first. Two are etcd's client: one uses WithRequireLeader, and the
 // other's serializable reads must see the writes that were acknowledged a second before.
 //
+// The suffixes one-address and password replace those four with three applications on etcd's client, which each keep
+// a lease alive and repeat puts, gets and new watches. They reach the voters through a TCP balancer without a health
+// check, or log in, or both. These scenarios cover each cause for which a member cannot serve. For that, sync-stalled
+// delays syncs by 15 s, and the setting scrub fences a damaged member without repairing it.
+//
 // # Findings
 //
 // Each kind of request to each member is compared with the same on etcd. It is a finding if Sluice:
@@ -63,6 +68,7 @@
 //   - responds with ResourceExhausted to requests that etcd serves;
 //   - fails a quarter of the requests during the fault, after 3 s for a failover, and etcd at most a tenth;
 //   - delays a watch on a healthy or stopping member by over 5 s more than etcd, or 0.3 s in watchers-leave;
+//   - loses more leases of applications than etcd, or fails over a quarter more of their calls during the fault;
 //   - gives a JSON error another HTTP status than etcd;
 //   - loses a lease that is being renewed, or the lease in paused, even if etcd does too.
 //

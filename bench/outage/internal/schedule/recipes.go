@@ -28,7 +28,7 @@ func Regressions() []Scenario {
 
 // Recipes returns the scenarios whose faults need particular conditions: the regressions and their neighbours.
 func Recipes() []Scenario {
-	return append(Regressions(),
+	return append(append(Regressions(), access()...),
 		recipe(CannotJoin, Leader, regions, 1024),
 		recipe(CancelledCall, Follower, regions, 1024),
 		recipe(Leases, Leader, regions, 4096),
@@ -38,6 +38,24 @@ func Recipes() []Scenario {
 		recipe(LargeWriters, Leader, regions, 0),
 		recipe(MonitorLeak, Follower, zones, 1024),
 	)
+}
+
+// access returns each cause for which a member cannot serve, behind one address, with a password, and with both.
+func access() (list []Scenario) {
+	for _, e := range []Event{
+		{Full, Follower, Ends}, {Full, Leader, Ends}, {CannotJoin, Follower, Ends}, {Damaged, Follower, Ends},
+		{SyncStalled, Follower, Ends}, {LinkCut, Follower, Ends},
+	} {
+		s := Scenario{Events: []Event{e}, Setting: Default}
+		if e.Fault == Damaged {
+			s.Setting = Scrub
+		}
+		for _, axes := range [][2]bool{{true, false}, {false, true}, {true, true}} {
+			s.OneAddress, s.Password = axes[0], axes[1]
+			list = append(list, s)
+		}
+	}
+	return list
 }
 
 // Soak returns a scenario of five minutes, which is not part of the default run.

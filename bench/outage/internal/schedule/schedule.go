@@ -36,6 +36,7 @@ const (
 	Paused          Fault = "paused"
 
 	CannotJoin    Fault = "cannot-join"
+	SyncStalled   Fault = "sync-stalled"
 	Undialable    Fault = "cannot-be-dialled"
 	LinksRecover  Fault = "links-recover"
 	Leases        Fault = "leases"
@@ -105,6 +106,7 @@ const (
 	Limited  Setting = "256MiB"
 	Kubeadm  Setting = "kubeadm"
 	Recovery Setting = "recovery"
+	Scrub    Setting = "scrub" // a damaged member is fenced, and stays so
 )
 
 var (
@@ -157,7 +159,12 @@ type Scenario struct {
 	RTT         time.Duration // between the members
 	Descriptors int           // the limit of each member; 0 is the machine's
 	Repetition  int           // 0 for the first run
+	OneAddress  bool          // applications reach all members through one TCP address
+	Password    bool          // applications log in
 }
+
+// HasApplications reports whether the scenario compares what applications with etcd's Go client see.
+func (s Scenario) HasApplications() bool { return s.OneAddress || s.Password }
 
 // rotated returns a scenario with the turn's round trip and descriptor limit. Their periods, 3 and 5, share no factor
 // with that of the settings.
@@ -181,6 +188,12 @@ func (s Scenario) Name() string {
 	}
 	if s.Descriptors > 0 {
 		name += fmt.Sprintf(",%dfd", s.Descriptors)
+	}
+	if s.OneAddress {
+		name += ",one-address"
+	}
+	if s.Password {
+		name += ",password"
 	}
 	if s.Repetition > 0 {
 		name += fmt.Sprint("#", s.Repetition+1)

@@ -32,6 +32,8 @@ func (s Server) flags(setting schedule.Setting) []string {
 		}
 	case setting == schedule.Limited && s.Sluice: // in place of a cgroup's limit
 		return []string{fmt.Sprint("--memory-limit=", memoryBytes)}
+	case setting == schedule.Scrub && s.Sluice:
+		return []string{"--scrub-interval=1s"}
 	case setting == schedule.Recovery && s.Sluice:
 		return []string{"--auto-repair", "--auto-defrag", "--scrub-interval=2s"}
 	}
@@ -45,6 +47,13 @@ func (t *trial) start(ctx context.Context) (err error) {
 		// Both servers need a snapshot after a few entries, and have a quota that a short run can reach.
 		flags = append(flags, "--snapshot-count=20", "--snapshot-catchup-entries=10",
 			fmt.Sprint("--quota-backend-bytes=", quotaBytes+2*t.needs.storedBytes))
+	}
+	if t.scenario.Password {
+		auth, err := t.authFlags()
+		if err != nil {
+			return err
+		}
+		flags = append(flags, auth...)
 	}
 	t.cluster, err = members.New(members.Config{
 		Program: t.server.Program, Count: voters, Flags: flags, Links: t.needs.links, Dir: filepath.Join(t.dir, "members"),

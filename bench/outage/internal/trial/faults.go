@@ -20,7 +20,7 @@ const (
 
 var syncDelays = map[schedule.Fault]time.Duration{
 	schedule.Sync15: 15 * time.Millisecond, schedule.Sync40: 40 * time.Millisecond,
-	schedule.Sync1200: 1200 * time.Millisecond,
+	schedule.Sync1200: 1200 * time.Millisecond, schedule.SyncStalled: 15 * time.Second,
 }
 
 // needs is what a scenario requires of the cluster and the machine.
@@ -44,6 +44,8 @@ func needsOf(s schedule.Scenario) (n needs) {
 			n.links = true
 		case schedule.Undialable: // etcd serves there, but takes seconds
 			n.links, n.longer = true, 7*time.Second
+		case schedule.SyncStalled:
+			n.syncs = true
 		case schedule.MonitorLeak:
 			n.metrics = true
 		case schedule.NearlyFull, schedule.Full:
@@ -87,7 +89,7 @@ func (t *trial) inject(ctx context.Context, f *fault) error {
 	case schedule.Frozen:
 		return both(func(m *member) error { return m.signal(syscall.SIGSTOP) },
 			func(m *member) error { return m.signal(syscall.SIGCONT) })
-	case schedule.Sync15, schedule.Sync40, schedule.Sync1200:
+	case schedule.Sync15, schedule.Sync40, schedule.Sync1200, schedule.SyncStalled:
 		return both(func(m *member) error { m.delaySyncs(syncDelays[f.Fault]); return nil },
 			func(m *member) error { m.delaySyncs(-syncDelays[f.Fault]); return nil })
 	case schedule.NearlyFull:

@@ -47,6 +47,9 @@ func (t *trial) startLoad(ctx context.Context) error {
 		t.repeat(ctx, "watch", m, offset, m.watcher.wait)
 		t.repeat(ctx, "lease", m, offset, func(ctx context.Context) error { return renew(ctx, m, t.lease) })
 	}
+	if t.scenario.HasApplications() { // the balanced clients share their host, and would be mistaken for them
+		return t.startApplications(ctx)
+	}
 	return t.startBalancedClients(ctx)
 }
 

@@ -55,6 +55,7 @@ func reconnectPromptly() grpc.DialOption {
 }
 
 func (t *trial) connectAll(urls []string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	options = append(options, grpc.WithPerRPCCredentials(&t.token))
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, Logger: zap.NewNop(), DialOptions: append(options, reconnectPromptly()), MaxUnaryRetries: 10,
 	})

@@ -73,6 +73,9 @@ type trial struct {
 	leases     verdict.Tally    // of a fault; set when it ends
 	jsonErrors jsonErrors
 
+	token        rootToken
+	sessionsLost atomic.Int64 // leases of the applications
+
 	background sync.WaitGroup // ends with the run
 	work       sync.WaitGroup // requests that belong to a fault, and end by themselves
 }
@@ -85,6 +88,9 @@ func Run(ctx context.Context, cfg Config) (outcome verdict.Outcome, err error) {
 	}
 	// A write takes several syncs in sequence.
 	t.window, t.timeout = window+18*t.needs.syncDelay+t.needs.longer, timeout+2*t.needs.syncDelay+t.needs.longer
+	if t.scenario.HasApplications() {
+		t.window += sessionTTL
+	}
 	if cfg.Patient {
 		t.window, t.patience = 2*t.window, 2*t.patience
 	}
@@ -147,6 +153,11 @@ func (t *trial) prepare(ctx context.Context, abort context.CancelCauseFunc) erro
 				_, _ = m.poll(ctx) // the member may be down
 			}
 		})
+	}
+	if t.scenario.Password {
+		if err := t.enableAuth(ctx); err != nil {
+			return err
+		}
 	}
 	if t.needs.canary {
 		if err := t.put(ctx, "canary", canary); err != nil {
@@ -234,6 +245,7 @@ func (t *trial) run(ctx context.Context) (o verdict.Outcome, err error) {
 	o.Gap, o.Elections = longestGap(t.probes, ph), t.term(ctx)-firstTerm
 	o.LeaseLost, o.JSONErrors = t.leaseLost.Load(), t.jsonErrors.all()
 	o.Leases, o.Calm = t.leases, faults[0].Fault == schedule.WatchersLeave
+	o.SessionsLost = int(t.sessionsLost.Load())
 	t.describeMembers(&o, faults)
 	return o, nil
 }

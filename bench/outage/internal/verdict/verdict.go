@@ -4,6 +4,7 @@ package verdict
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -22,6 +23,8 @@ type Outcome struct {
 	LeaseLost  bool  // a lease expired while all members were paused
 	Leases     Tally // that their clients kept renewing: OK if they survived
 	Calm       bool  // no member had a fault, and the cluster had the machine to itself
+
+	SessionsLost int // leases that applications kept alive
 }
 
 // Watch sums up the watch on one member.
@@ -58,6 +61,9 @@ const Write = "write"
 
 // AnyMember is the member of a probe whose client has all endpoints.
 const AnyMember = "any member"
+
+// Application begins the kind of an application's probe.
+const Application = "application "
 
 // served reports that there were requests, and that at most a tenth failed.
 func (t Tally) served() bool { return t.OK > 0 && t.Failed*10 <= t.OK+t.Failed }
@@ -147,7 +153,7 @@ const lateMargin = 5 * time.Second
 // calmMargin takes its place for watches in a calm run. It covers a garbage collection.
 const calmMargin = 300 * time.Millisecond
 
-// Judge returns at most one finding of each class. Gaps and counts alone are never a finding.
+// Judge returns at most one finding of each class. Gaps alone are never a finding.
 func Judge(sluice, etcd Outcome) (findings []Finding) {
 	add := func(class Class, detail string) {
 		if !slices.ContainsFunc(findings, func(f Finding) bool { return f.Class == class }) {
@@ -190,6 +196,13 @@ func Judge(sluice, etcd Outcome) (findings []Finding) {
 				s.During.Failed, s.During.Failed+s.During.OK, e.During.Failed))
 		}
 	}
+	// Where etcd fails calls too, their number varies from run to run.
+	if s, e := sluice.applicationFailures(), etcd.applicationFailures(); s > e+e/4 {
+		add(FailsDuring, fmt.Sprintf("%d calls of applications failed, etcd %d", s, e))
+	}
+	if sluice.SessionsLost > etcd.SessionsLost {
+		add(LosesLease, fmt.Sprintf("applications lost %d, etcd %d", sluice.SessionsLost, etcd.SessionsLost))
+	}
 	if sluice.LeaseLost { // etcd loses it too
 		add(LosesLease, "it expired while nobody could renew it")
 	}
@@ -198,6 +211,16 @@ func Judge(sluice, etcd Outcome) (findings []Finding) {
 			sluice.Leases.Failed, etcd.Leases.Failed))
 	}
 	return slices.Concat(findings, judgeWatches(sluice, etcd), judgeStatuses(sluice, etcd))
+}
+
+// applicationFailures returns the number of calls of applications that failed during the fault.
+func (o Outcome) applicationFailures() (failed int) {
+	for _, p := range o.Probes {
+		if strings.HasPrefix(p.Kind, Application) {
+			failed += p.During.Failed
+		}
+	}
+	return failed
 }
 
 // judgeWatches finds a member without a fault whose watch stayed open and delivered much later than etcd's.
