@@ -42,8 +42,9 @@ func TestGoClientWithOneAddressLeavesAMemberThatCannotServe(t *testing.T) {
 			impaired, healthy := impairedServer(t, cause, true), newServer(t)
 			impaired.m.refuse.Store(&runtime.ErrOutOfSpace)
 			c, _ := behindOneAddress(t, impaired, healthy)
+			before := healthy.m.proposed.Load()
 			noError(c.Put(wait.Context(t), "k", "v"))(t)
-			if n := healthy.m.proposed.Load(); n != 1 {
+			if n := healthy.m.proposed.Load() - before; n != 1 {
 				t.Errorf("the healthy member got %d writes", n)
 			}
 		})

@@ -46,3 +46,30 @@ func TestFencedMemberRefusesPeerRequestsForItsData(t *testing.T) {
 		}
 	}
 }
+
+type fullMember struct{ fakeMember }
+
+func (*fullMember) KeepingUp() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	return ctx
+}
+
+func TestMemberWithAFullVolumeIsLiveButEndsJSONConnections(t *testing.T) {
+	gateway := func(c *Config) { c.Gateway = http.NotFoundHandler() }
+	full, sound := newWeb(&fullMember{fakeMember{leader: 1}}, gateway), newWeb(&fakeMember{leader: 1}, gateway)
+	for target, want := range map[string]string{
+		"/livez": "ok", "/readyz/serializable_read": "ok", "/health?serializable=true": `"health":"true"`,
+		"/health": "RANGE ERROR:etcdserver: member is out of disk space",
+		"/readyz": "[-]linearizable_read failed: etcdserver: member is out of disk space",
+	} {
+		if r := get(full.Client(), http.MethodGet, target); !strings.Contains(r.Body.String(), want) {
+			t.Errorf("%s: %d %s", target, r.Code, r.Body)
+		}
+	}
+	for w, want := range map[*Web]string{full: "close", sound: ""} {
+		if got := get(w.Client(), http.MethodPost, "/v3/kv/put").Header().Get("Connection"); got != want {
+			t.Errorf("the header Connection is %q, want %q", got, want)
+		}
+	}
+}

@@ -85,11 +85,13 @@ func (l *lab) status(ctx context.Context, t *testing.T, d *process.Daemon) (kind
 	if err := json.Unmarshal(out, &status); err != nil {
 		return []string{"no output"}, err.Error()
 	}
+	failing := false
+	mustAgree := regexp.MustCompile("admission-shares|archive-url|max-learners")
 	for _, f := range status.Findings {
 		kinds = append(kinds, f.Kind)
+		failing = failing || f.Kind != "archived-tokens" && (f.Kind != "settings-differ" || mustAgree.MatchString(f.Text))
 	}
-	failing := without(slices.Clone(kinds), []string{"archived-tokens"})
-	if (err != nil) != (len(failing) > 0) && ctx.Err() == nil {
+	if (err != nil) != failing && ctx.Err() == nil {
 		t.Fatalf("sluice status ended with %v for the findings %v", err, status.Findings)
 	}
 	return kinds, fmt.Sprint(status.Findings)

@@ -11,11 +11,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 // dialBalanced returns a plain gRPC client of all members, which repeats no call itself.
@@ -92,4 +94,42 @@ func TestMemberThatCannotJoinFailsNoCallOfClientsWithOtherEndpoints(t *testing.T
 		_, err := alone.Range(ctx, stale)
 		return err
 	})
+}
+
+func TestWatchesWithAPasswordAvoidAMemberThatCannotJoin(t *testing.T) {
+	t.Parallel()
+	c := testkit.StartCluster(t, testkit.Spec{Size: 3, Links: true, Flags: []string{"--bcrypt-cost=4"}})
+	cut := c.Members[0]
+	id, err := c.ID(wait.Context(t), cut)
+	testkit.Check(t, err)
+	enableAuth(t, cut)
+	testkit.Check(t, cut.Stop())
+	c.Links.Isolate(cut.Name)
+	c.Links.Name(id, cut.Name)
+	testkit.Check(t, cut.Spawn())
+	alone := pb.NewAuthClient(dialOnce(t, cut))
+	awaitLogin := func(refused bool) {
+		wait.Until(t, func(ctx context.Context) error {
+			ctx = metadata.AppendToOutgoingContext(ctx, "client-api-version", "3.7")
+			_, err := alone.Authenticate(ctx, &pb.AuthenticateRequest{Name: "root", Password: password})
+			if !refused {
+				return err
+			} else if !strings.Contains(fmt.Sprint(err), "no connection available") {
+				return fmt.Errorf("the login was not refused: %v", err)
+			}
+			return nil
+		})
+	}
+	awaitLogin(true)
+	client := connect(t, "root", cut, c.Members[1])
+	for i := range 8 {
+		watcher := clientv3.NewWatcher(client)
+		if r := <-watcher.Watch(wait.Context(t), "k", clientv3.WithCreatedNotify()); !r.Created || r.Err() != nil {
+			t.Fatalf("watch %d: %+v", i, r)
+		}
+		_ = watcher.Close()
+	}
+	c.Members[1].Kill()
+	c.Members[2].Kill()
+	awaitLogin(false) // for the rescue commands
 }

@@ -54,7 +54,7 @@ const (
 // scripts run in order. Those that change the member's keys or state come last.
 func scripts() []script {
 	return slices.Concat(memberScripts, tuneScripts, readingScripts, fileScripts, archiveScripts, wrongScripts,
-		serverScripts, benchScripts, revertScripts, restartScripts)
+		serverScripts, benchScripts, upgradeScripts, revertScripts, restartScripts)
 }
 
 var memberScripts = []script{
