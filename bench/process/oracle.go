@@ -1,6 +1,8 @@
 // Package process builds and runs daemons for measurements and end-to-end tests: Sluice from this tree,
 // and the reference (etcd, etcdctl, etcdutl 3.7.4) from the module in bench/oracle. Every process listens
 // on loopback only and is killed when its owner ends.
+//
+// In the default form of Sluice's own tests, the Need functions that provide a program skip the test.
 package process
 
 import (

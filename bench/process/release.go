@@ -50,7 +50,7 @@ func NeedLatestRelease(t testing.TB) string {
 	return releases[len(releases)-1].need(t)
 }
 
-// NeedReleases is like NeedRelease for all releases, oldest first.
+// NeedReleases is like NeedRelease for all releases, oldest first. Package internal/releases lists their variables.
 func NeedReleases(t testing.TB) (programs []string) {
 	t.Helper()
 	for _, r := range releases {

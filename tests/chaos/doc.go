@@ -2,7 +2,7 @@
 // the tests themselves), and both in one cluster, under traffic, while members are killed, frozen, cut off,
 // wiped, replaced. What clients saw is judged by bench/history.
 //
-// The short forms run with "go test ./..."; flags make the long ones, for instance
+// They run only with SLUICE_LONG_TESTS=1. Flags extend them, for instance
 //
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
 //	go test ./tests/chaos -run TestFaults -programs etcd,etcd,etcd

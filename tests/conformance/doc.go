@@ -1,7 +1,7 @@
 // Package conformance holds the end-to-end tests of the daemon: it runs Sluice and, as the oracle, real
 // etcd 3.7.4 as processes, and compares their answers, errors, revisions, events, hashes and files.
 //
-// The short forms run with "go test ./..."; flags make the long ones, for instance
+// They run only with SLUICE_LONG_TESTS=1. Flags extend them, for instance
 //
 //	go test ./tests/conformance -run Differential -ops 100000 -seed 7
 //
