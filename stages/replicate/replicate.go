@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -464,6 +465,7 @@ func (s *Stage) ackedBy(id uint64) tracing.Observer {
 		if s.ackTimes == nil {
 			s.ackTimes = make(map[uint64]tracing.Observer)
 		}
+		maps.DeleteFunc(s.ackTimes, func(id uint64, _ tracing.Observer) bool { return !s.core.within(id) })
 		o = s.cfg.Metrics.Acked(id)
 		s.ackTimes[id] = o
 	}

@@ -40,3 +40,17 @@ func newMeter(m *tracing.PeerMetrics, local, id uint64) meter {
 }
 
 func (x *meter) sendFailed(n int) { x.sendFail().Add(float64(n)) }
+
+// deleteSeries deletes the series of a member that has left the cluster.
+func deleteSeries(m *tracing.PeerMetrics, id uint64) {
+	for _, family := range []interface{ DeletePartialMatch(prometheus.Labels) int }{
+		m.Known, m.Active, m.Disconnected, m.SentBytes, m.ReceivedBytes, m.SentFailures, m.ReceivedFailures,
+		m.RoundTrip, m.Acked, m.SnapshotSent, m.SnapshotSendFailed, m.SnapshotSending, m.SnapshotSendTime,
+		m.SnapshotReceived, m.SnapshotReceiveFail, m.SnapshotReceiving, m.SnapshotReceiveTime,
+		m.SnapshotResumed, m.SnapshotResumedBytes,
+	} {
+		for _, label := range []string{"Remote", "To", "From"} {
+			family.DeletePartialMatch(prometheus.Labels{label: hex(id)})
+		}
+	}
+}

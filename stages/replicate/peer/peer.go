@@ -92,6 +92,12 @@ func (p *peer) run(ctx context.Context) {
 	cancel()
 	p.detachAll()
 	running.Wait()
+	// The goroutines count their own end, which brings back some series of a removed member.
+	p.t.mu.Lock()
+	defer p.t.mu.Unlock()
+	if p.t.known.Load().find(p.id) == nil {
+		deleteSeries(p.meter.m, p.id)
+	}
 }
 
 // stop ends the peer for good: it has left, or is a remote no longer.

@@ -338,7 +338,7 @@ func (t *Transport) SetMembership(ms Membership) {
 			continue
 		}
 		p.stop()
-		t.cfg.Metrics.Known.WithLabelValues(hex(t.cfg.Local), hex(id)).Set(0)
+		deleteSeries(t.cfg.Metrics, id)
 		t.log.Info("removed remote peer", zap.String("local-member-id", hex(t.cfg.Local)),
 			zap.String("removed-remote-peer-id", hex(id)))
 	}
