@@ -142,7 +142,7 @@ groups:
         for: 5m
         labels: {severity: warning, finding: saturated}
         annotations:
-          summary: "{{ $labels.instance }} drops the leader's appends because its disk backlog is full."
+          summary: "{{ $labels.instance }} drops the leader's appends because its backlog is full."
           description: It falls behind, and will be sent a snapshot if it stays there.
           runbook: docs/runbooks.md#a-disk-is-slow
       - alert: SluiceWatchersBehind

@@ -97,7 +97,7 @@ type Metrics struct {
 	PastBytes     tracing.Gauge   // sluice_raft_log_past_bytes: kept in segments for followers
 	RereadBytes   tracing.Counter // sluice_raft_log_reread_bytes_total: read back from segments
 	Backlog       tracing.Gauge   // sluice_raft_backlog_bytes: appended, not applied
-	MsgAppDropped tracing.Counter // sluice_raft_append_dropped_total: MsgApp refused for the disk's backlog
+	MsgAppDropped tracing.Counter // sluice_raft_append_dropped_total: MsgApp dropped for the disk's or apply's backlog
 	// On the leader, of each batch of entries: how long it waited for others once it was durable here, and the whole
 	// time from its append until it was known to be committed.
 	Quorum tracing.Observer // sluice_raft_quorum_seconds

@@ -169,6 +169,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c.bootTerm = st.GetTerm()
 	c.gate.append(b.Entries)
 	c.gate.synced(lg.hardState.GetCommit())
+	lg.committedTo(lg.hardState.GetCommit())
 	c.trails.committed = c.commit
 	c.loggedTerm, c.loggedVote, c.loggedCommit = lg.hardState.GetTerm(), lg.hardState.GetVote(), c.commit
 	c.standing.CommittedTerm, _ = lg.Term(c.commit)

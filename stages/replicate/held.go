@@ -12,6 +12,7 @@ import (
 // takes none. Or it is a conf change, forwarded by a member that has applied the one before sooner than this leader:
 // raft would make an empty entry of it. Or it did not get away to the leader, who may have died. It is in no log, so it
 // may be proposed when it is known who leads, or when the earlier one is applied, which is a round trip later as a rule.
+// A leader also holds forwarded proposals while its apply is behind; see delaysForwarded.
 type held struct {
 	entries []*raftpb.Entry
 	from    uint64 // who forwarded it; 0: this member
@@ -68,8 +69,9 @@ func (c *core) release() {
 	waiting := c.held
 	c.held, c.heldBytes = nil, 0
 	for _, h := range waiting {
+		delayed := c.delaysForwarded(heldElections*c.set.ElectionTicks - h.ticks)
 		switch {
-		case h.unsent == c.node.BasicStatus().GetTerm(), h.from != 0 && c.early(h.entries): // it keeps its ticks
+		case h.unsent == c.node.BasicStatus().GetTerm(), h.from != 0 && (delayed || c.early(h.entries)): // keeps its ticks
 			c.held, c.heldBytes = append(c.held, h), c.heldBytes+entriesBytes(h.entries)
 		case h.from == 0:
 			c.propose(h.entries)

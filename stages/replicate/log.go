@@ -38,6 +38,9 @@ type log struct {
 	unapplied int64 // bytes of the entries above applied
 	past      past  // what was cut and may still be read back
 
+	committed  uint64 // at least applied
+	applicable int64  // bytes of the entries in (applied, committed]
+
 	wanted bool             // raft asked for a snapshot since the last offer
 	offer  *raftpb.Snapshot // for any follower that asks, until it is spent or withdrawn
 }
@@ -53,6 +56,7 @@ func newLog(b Boot) (*log, error) {
 			return nil, fmt.Errorf("replicate: log has entry %d, expected %d", e.GetIndex(), want)
 		}
 	}
+	l.committed = b.Index
 	l.append(b.Entries)
 	l.past.begin(b.Index, b.Term)
 	if raft.IsEmptyHardState(b.HardState) {
@@ -100,8 +104,15 @@ func (l *log) restore(index, term uint64) {
 	clear(l.entries)
 	l.entries, l.bytes, l.unapplied = l.entries[:0], 0, 0
 	l.index, l.term = index, term
-	l.applied = index
+	l.applied, l.committed, l.applicable = index, index, 0
 	l.past.begin(index, term)
+}
+
+// committedTo records that the entries up to index are committed.
+func (l *log) committedTo(index uint64) {
+	for ; l.committed < index; l.committed++ {
+		l.applicable += entryBytes(l.entries[l.committed-l.index])
+	}
 }
 
 // appliedTo records that apply has finished the entries up to index. An index below the log is ignored: a
@@ -110,9 +121,10 @@ func (l *log) appliedTo(index uint64) {
 	if index > l.last() {
 		panic(fmt.Sprintf("replicate: applied %d above the last entry %d", index, l.last()))
 	}
-	for l.applied < index {
-		l.applied++
-		l.unapplied -= entryBytes(l.entries[l.applied-l.index-1])
+	for l.committedTo(index); l.applied < index; l.applied++ {
+		n := entryBytes(l.entries[l.applied-l.index])
+		l.unapplied -= n
+		l.applicable -= n
 	}
 }
 

@@ -130,6 +130,7 @@ func (c *core) stand(rd *raft.Ready) {
 			panic(fmt.Sprintf("replicate: no term for commit %d in a log of (%d, %d]", c.commit, c.log.index, c.log.last()))
 		}
 		c.standing.CommittedTerm = term
+		c.log.committedTo(c.commit)
 	}
 	if c.standing.Leading && (!was.Leading || was.Term != c.standing.Term) {
 		c.confAfter = c.log.last() // as raft: some conf change may be among these

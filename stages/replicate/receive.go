@@ -33,7 +33,7 @@ func (c *core) receive(m *raftpb.Message) {
 	}
 	switch m.GetType() {
 	case raftpb.MsgApp:
-		if len(m.GetEntries()) > 0 && c.appendBytes > c.set.AppendBytesMax {
+		if c.dropsAppend(m) {
 			c.out.dropped++
 			return
 		}
@@ -47,7 +47,9 @@ func (c *core) receive(m *raftpb.Message) {
 	case raftpb.MsgVoteResp:
 		c.noteVote(m, m.GetFrom())
 	case raftpb.MsgProp:
-		c.forwarded(m.GetEntries(), m.GetFrom())
+		if !c.delaysForwarded(0) || !c.hold(m.GetEntries(), m.GetFrom()) {
+			c.forwarded(m.GetEntries(), m.GetFrom())
+		}
 		return
 	case raftpb.MsgReadIndex:
 		// The rule of read, for the requests of learners: raft keeps those of voters until it can answer.

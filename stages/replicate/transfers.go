@@ -19,9 +19,12 @@ type transfer struct {
 
 // Limits, in election timeouts.
 const (
-	// transferElections is how long a transfer lasts after its delivery. A follower that takes longer to install the
-	// snapshot gets another one.
+	// transferElections is how long a transfer lasts after its delivery. A follower that takes longer to acknowledge
+	// the snapshot gets another one. After that time, a transfer keeps only the log, and no longer the offer.
 	transferElections = 60
+	// installElections replaces it for a follower that has acknowledged the snapshot. It takes few entries until it has
+	// installed that, and another snapshot would take it just as long.
+	installElections = 600
 	// silenceElections is how long the log is kept for a follower that has stopped responding during its transfer.
 	silenceElections = 30
 	// offerElections is how long a snapshot stays on offer if no follower takes it.
@@ -66,7 +69,7 @@ func (c *core) snapshotStatus(to uint64, status SnapshotStatus) {
 		return
 	}
 	delete(c.sending, to)
-	if len(c.sending) == 0 {
+	if !c.offerInUse() {
 		c.spend()
 	}
 	r := c.retries.followers[to]
@@ -114,10 +117,12 @@ func (c *core) watchRetries() {
 // with the last one the offer. Called once per tick.
 func (c *core) watchTransfers() {
 	c.watchRetries()
-	if len(c.sending) == 0 {
+	if !c.offerInUse() {
 		if c.retries.unused++; c.retries.unused > offerElections*c.set.ElectionTicks {
 			c.spend()
 		}
+	}
+	if len(c.sending) == 0 {
 		return
 	}
 	known := 0
@@ -138,15 +143,27 @@ func (c *core) watchTransfers() {
 	}
 }
 
+// offerInUse reports whether a transfer may still need the offered snapshot.
+func (c *core) offerInUse() bool {
+	for _, t := range c.sending {
+		if t.ticks <= transferElections*c.set.ElectionTicks {
+			return true
+		}
+	}
+	return false
+}
+
 // transferEnded advances t by one tick and reports whether the log is no longer kept for it.
 func (c *core) transferEnded(id uint64, t *transfer, pr tracker.Progress) bool {
+	silent := c.ticks-c.heardAt[id] > silenceElections*c.set.ElectionTicks
 	if !t.delivered && pr.State == tracker.StateSnapshot {
-		return c.ticks-c.heardAt[id] > silenceElections*c.set.ElectionTicks
+		return silent
 	}
 	// Also without news of the transfer, whose end may be lost with a connection: raft has heard of the follower.
 	t.ticks++
 	caughtUp := pr.Match >= t.index && pr.Match+c.set.CatchUpEntries/2 >= c.log.last()
-	return caughtUp || t.ticks > transferElections*c.set.ElectionTicks
+	installing := pr.Match >= t.index && !silent && t.ticks <= installElections*c.set.ElectionTicks
+	return caughtUp || !installing && t.ticks > transferElections*c.set.ElectionTicks
 }
 
 // spend ends the offer.

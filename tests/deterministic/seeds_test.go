@@ -73,8 +73,9 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 		}
 	}
 	c := r.counts
-	t.Logf("%+v", c)
-	rarest := min(c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs)
+	dropped := int(tracing.Value(r.metrics.Own.AppendsDropped))
+	t.Logf("%+v, dropped appends: %d", c, dropped)
+	rarest := min(dropped, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs)
 	if !t.Failed() && *seeds >= 100 && rarest == 0 {
 		t.Error("some kind of event never happened")
 	}

@@ -40,7 +40,7 @@ func newOwn(b builder) *Own {
 		RaftRereadBytes:  b.counter("sluice_raft_log_reread_bytes_total", "Bytes of the raft log read back from segments."),
 		RaftBacklogBytes: b.gauge("sluice_raft_backlog_bytes", "Bytes appended to the log and not yet applied."),
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
-			"Appends from the leader dropped because the disk backlog was full."),
+			"Appends from the leader dropped because the disk or apply lagged."),
 		RaftQuorum: b.durations("sluice_raft_quorum_seconds",
 			"On the leader: time that batches of entries waited for other members after they were durable here."),
 		RaftCommit: b.durations("sluice_raft_commit_seconds",

@@ -110,7 +110,7 @@ func limitsOf(m *tracing.Metrics, up time.Duration) (limits []limit) {
 	quorum := m.Own.RaftQuorum.Read()
 	slow(quorum.Counts[:], "the waits of {member} for a quorum", "the-leader-waits-for-its-followers")
 	return append(limits, limit{ratio{tracing.Value(m.Own.AppendsDropped), up.Seconds()}, 0, slowFor,
-		condition.Saturated.Warn("{member} drops the leader's appends, because its disk backlog is full.").
+		condition.Saturated.Warn("{member} drops the leader's appends, because its backlog is full.").
 			See("a-disk-is-slow")})
 }
 

@@ -1,0 +1,32 @@
+package replicate
+
+import "go.etcd.io/raft/v3/raftpb"
+
+// An entry stays in memory until it is applied. Propose holds back this member's own clients when apply is slow. This
+// file holds back the entries that come from other members.
+
+// applyBacklogFactor times AppendBytesMax may be committed but not applied. That keeps apply busy until the leader
+// resends what was dropped, which it does after its next heartbeat.
+const applyBacklogFactor = 4
+
+// applyBehind reports whether too many committed entries wait for apply. They need no further message, so this state
+// ends by itself. Uncommitted entries must not count: they may need a new leader's first entry to commit them.
+func (c *core) applyBehind() bool { return c.log.applicable/applyBacklogFactor > c.set.AppendBytesMax }
+
+// dropsAppend reports whether a MsgApp must be dropped because the disk or apply is too far behind.
+//
+// While apply is behind, that includes an empty MsgApp beyond the end of the log. Its rejection would make the leader
+// probe, and resend a full message after every heartbeat and read round.
+func (c *core) dropsAppend(m *raftpb.Message) bool {
+	if len(m.GetEntries()) == 0 {
+		return c.applyBehind() && m.GetIndex() > c.log.last()
+	}
+	return c.applyBehind() || c.appendBytes > c.set.AppendBytesMax
+}
+
+// delaysForwarded reports whether a forwarded proposal that has been held for so many ticks must wait for this leader's
+// apply. Followers limit their proposals in flight, so a delay slows them down. It ends after half an election timeout,
+// because a leader whose database has stalled must not stop the other members' writes.
+func (c *core) delaysForwarded(heldTicks int) bool {
+	return c.standing.Leading && c.applyBehind() && heldTicks < c.set.ElectionTicks/2
+}
