@@ -8,40 +8,40 @@ import (
 	"sluice/stages/wire"
 )
 
-// TestBulkDeleteCopiesNoValues: the events of a deletion of many keys leave the records before to be read, those of
-// a few bring them along; the caller that asks for them gets them either way.
-func TestBulkDeleteCopiesNoValues(t *testing.T) {
-	for _, c := range []struct {
-		keys    int
-		unknown bool
-	}{{smallKeysMax, false}, {smallKeysMax + 1, true}} {
-		mem := newMemory()
-		s, err := Load(mem.snapshot(), mem, Config{}, newLeases())
+// The caller that asks for the previous values gets them all, and watchers find the rest in the store.
+func TestLargeDeleteCopiesPreviousValuesUpToTheirCost(t *testing.T) {
+	const keys, responseBytes = 100, prevDivisor * 10 * prevReadBytes
+	for name, c := range map[string]struct {
+		cacheBytes         int64
+		valueBytes, copied int
+	}{"small": {0, 1, keys}, "large": {0, prevReadBytes, 10}, "small but not cached": {-1, 1, 10}} {
+		mem, value := newMemory(), strings.Repeat("v", c.valueBytes)
+		s, err := Load(mem.snapshot(), mem,
+			Config{ValueCacheBytes: c.cacheBytes, ResponseBytesMax: responseBytes}, newLeases())
 		if err != nil {
 			t.Fatal(err)
 		}
-		for i := range c.keys {
-			mustPut(t, s, fmt.Sprintf("k%05d", i), "v")
+		for i := range keys {
+			mustPut(t, s, fmt.Sprintf("k%05d", i), value)
 		}
 		s.TakeEvents()
 		before := s.Revision()
 		s.Publish(mem.snapshot())
 		res, err := s.DeleteRange(&wire.DeleteRangeRequest{Key: []byte("k"), RangeEnd: []byte("l"), PrevKV: true})
-		if err != nil || len(res.Body) < c.keys*10 {
-			t.Fatalf("%d keys: an answer of %d bytes, %v", c.keys, len(res.Body), err)
+		if err != nil || len(res.Body) < keys*(10+c.valueBytes) {
+			t.Fatalf("%s: a response of %d bytes, %v", name, len(res.Body), err)
 		}
 		events := s.TakeEvents()
 		v := s.Publish(mem.snapshot())
-		if len(events) != c.keys {
-			t.Fatalf("%d events, want %d", len(events), c.keys)
+		if len(events) != keys {
+			t.Fatalf("%s: %d events, want %d", name, len(events), keys)
 		}
-		for _, ev := range events {
-			if ev.PrevUnknown != c.unknown || (ev.Prev == nil) != c.unknown {
-				t.Fatalf("%d keys: event of %s has %d bytes of the record before, unknown %v",
-					c.keys, ev.Key, len(ev.Prev), ev.PrevUnknown)
+		for i, ev := range events {
+			if unknown := i >= c.copied; ev.PrevUnknown != unknown || (ev.Prev == nil) != unknown {
+				t.Fatalf("%s: event %d has a previous record of %d bytes, unknown: %t", name, i, len(ev.Prev), ev.PrevUnknown)
 			}
-			if kv, ok := v.Get(ev.Key, before); !ok || string(recordValue(kv)) != "v" {
-				t.Fatalf("the record of %s before is not found", ev.Key)
+			if kv, ok := v.Get(ev.Key, before); !ok || string(recordValue(kv)) != value {
+				t.Fatalf("%s: the previous record of %s is not found", name, ev.Key)
 			}
 		}
 		// The next deletion is a small one again.

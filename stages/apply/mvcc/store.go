@@ -32,9 +32,8 @@ type Store struct {
 	loadedFrom backend.Reader // that holds them
 	arena      arena
 	events     []wire.Event
-	prevBytes  int    // of the previous records in events
+	prevBytes  int    // the cost of the previous records in events; see prevBytesMax
 	changes    uint32 // of the running transaction
-	bulk       bool   // it deletes many keys: see smallKeysMax
 	withheld   bool   // it copies a changed value, so it has no events: watchers read the store, which refuses it
 
 	compactions compactions

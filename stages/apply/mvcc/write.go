@@ -52,7 +52,6 @@ func (s *Store) DeleteKeys(keys []string) Result {
 	for _, k := range keys {
 		s.delete([]byte(k), false, nil)
 	}
-	s.bulk = false
 	return s.end(nil)
 }
 
@@ -159,9 +158,10 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 // The error is that of fetch. A changed value is left out of ev.
 func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) (b []byte, err error) {
 	// prev_kv is the state at revision - 1, not what the same transaction wrote just before.
-	watched := old.main != ev.Rev && !s.bulk && s.prevBytes < prevBytesMax && s.prevWanted()
+	watched := old.main != ev.Rev && s.prevBytes < min(prevBytesMax, s.readMax/prevDivisor) && s.prevWanted()
 	b = s.cached(old)
 	if b == nil && (needed || watched) {
+		s.prevBytes += prevReadBytes
 		s.preload(old.record())
 		b, err = s.fetch(key, old.record(), old)
 	}
@@ -174,9 +174,17 @@ func (s *Store) prev(ev *wire.Event, key []byte, old *entry, needed bool) (b []b
 	return b, nil
 }
 
-// prevBytesMax bounds the previous records in one batch of events. The size of the batch's entries does not, because a
-// small entry can delete a large value. Watchers read the rest from the store.
-const prevBytesMax = 32 << 20
+const (
+	// prevBytesMax bounds the previous records in one batch of events. The size of the batch's entries does not,
+	// because a small entry can delete many large values. Watchers read the rest from the store.
+	prevBytesMax = 32 << 20
+	// prevDivisor lowers that bound to a part of the largest response. Under a memory limit, this is the size of the
+	// watch stage's mailbox.
+	prevDivisor = 16
+	// prevReadBytes is added for a record that is not cached, because it costs a page of the database however small it
+	// is. Otherwise a deletion of many small values would hold up apply.
+	prevReadBytes = 4 << 10
+)
 
 // delete executes the deletion of key and says whether it lived. With wanted its record before is
 // appended to *prevs.
@@ -260,19 +268,13 @@ func (s *Store) deleteRange(sp span, wanted bool) (n int64, prevs [][]byte) {
 			panic("mvcc: a key of the range to delete is gone: " + string(bytes.Clone(key)))
 		}
 	}
-	s.bulk = false
 	return int64(len(keys)), prevs
 }
 
 // beginDeleting prepares the deletion of n keys. Growing the lists step by step would allocate five times their size.
 func (s *Store) beginDeleting(n int) {
-	s.bulk = n > smallKeysMax
 	s.events, s.recent = slices.Grow(s.events, n), slices.Grow(s.recent, n)
 }
-
-// smallKeysMax is how many keys a deletion may have whose events bring the records before. Those of a larger one go
-// without: copying them all would hold up the applier and fill memory for watchers of which hardly any asks for them.
-const smallKeysMax = 1000
 
 func deletedSize(n int64, prevs [][]byte) int {
 	size := tailBytesMax
