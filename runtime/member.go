@@ -278,7 +278,7 @@ func (m *Member) buildReaders(view *apply.View) {
 		Revision: view.KV.Revision(), CompactRevision: view.KV.CompactRevision(),
 		ProgressInterval: m.cfg.ProgressInterval, Jitter: rand.Float64, RequestBytesMax: m.cfg.RequestBytesMax,
 		WindowBytes: m.cfg.WindowBytes, Now: time.Now, Metrics: watchMetrics(m.cfg.Metrics), Meter: m.meters.watch,
-		Sent: m.meters.trails.Sent, Requests: m.meters.requests,
+		Sent: m.meters.trails.Sent, Requests: m.meters.requests, ResponseBytesMax: m.cfg.ResponseBytesMax,
 	})
 	m.expire = expire.New(expire.Config{
 		In: m.expireIn.Receiver(), Self: m.expireIn.Sender(mailbox.Wait), Out: expireOut{m}, Standing: standing{m},
@@ -293,6 +293,7 @@ func (m *Member) buildReaders(view *apply.View) {
 func (m *Member) Start(ctx context.Context) {
 	m.loops = newSupervisor(ctx)
 	m.loops.db = m.backend
+	clear(m.boot.Entries) // Raft's log has its own references, which it drops as it is cut
 	loops := append(stageLoops(), workerLoops()...)
 	if m.net.outer != nil {
 		loops = append(loops, networkLoops()...)

@@ -99,6 +99,17 @@ func (ss *serverStream) Flush() {
 	(*stream)(ss).writeNow()
 }
 
+// AwaitSent waits until no message of the stream is queued for its client, or the call has ended.
+func (ss *serverStream) AwaitSent() {
+	s := (*stream)(ss)
+	s.c.mu.Lock()
+	defer s.c.mu.Unlock()
+	for s.queued > 0 && !s.closed && s.Err() == nil {
+		s.c.startWriter()
+		s.space.Wait()
+	}
+}
+
 func (s *stream) hold(v any) error {
 	bufs, compressed, err := s.encode(v)
 	if err != nil {

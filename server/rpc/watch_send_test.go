@@ -126,6 +126,8 @@ func (h *holdingStream) SendHeld(m any) error {
 	return h.SendMsg(m)
 }
 
+func (*holdingStream) AwaitSent() {}
+
 func (h *holdingStream) SendHeldEach(first []byte, parts [][]byte, last []byte) error {
 	*h.calls++
 	for _, part := range parts {

@@ -115,6 +115,7 @@ func (s *Stage) send(ctx context.Context) error {
 	s.cfg.Out.Published(s.core.index) // first, so that a client never sees an applied index below its own write
 	if len(o.results) > 0 {
 		s.cfg.Out.Complete(o.results)
+		clear(o.results) // an idle member must not keep a large response alive
 	}
 	if o.raiseNoSpace {
 		s.cfg.Out.RaiseNoSpace()

@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -62,6 +63,7 @@ type core struct {
 	fragmentBytes int
 	spotEvents    int
 	scanEvents    int
+	scanBytesMax  int // 0 is no limit
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
@@ -75,6 +77,9 @@ type core struct {
 	futures futures              // the watchers in state future
 	slow    map[*Stream]struct{} // streams with cursors that wait for room
 	closed  []*Stream            // that still have watchers, FIFO
+
+	budget     budget
+	scannedFor map[*Stream]int // ticks since the stream last got events from a scan, up to scannedTicks
 
 	total      int         // watchers
 	deserted   int         // events since the last watcher left
@@ -97,7 +102,9 @@ func newCore(cfg Config) *core {
 		rev: cfg.Revision, compact: cfg.CompactRevision, chunkBytes: int(cfg.ChunkBytes),
 		spotEvents: spotEvents, scanEvents: scanEvents, slow: make(map[*Stream]struct{}),
 		fragmentBytes: int(cfg.RequestBytesMax) + fragmentOverhead,
+		scanBytesMax:  int(min(cfg.ResponseBytesMax, math.MaxInt)), scannedFor: make(map[*Stream]int),
 	}
+	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes
 	c.window.reset(c.rev + 1)
 	return c
@@ -264,7 +271,7 @@ func (c *core) deliver(w *watcher, r *response, revision int64) bool {
 			First: r.first, Last: r.last, Queued: c.now,
 		}})
 	}
-	if !c.push(w.st, c.items) {
+	if !c.pushResponse(w.st, r) {
 		w.st.blocked = true
 		return false
 	}
@@ -280,6 +287,7 @@ const unsentMax = 128
 // push puts responses into a stream's outbox. False: no room.
 func (c *core) push(st *Stream, its []item) bool {
 	ok, unclaimed := st.out.push(its)
+	clear(its) // scratch, which must not keep the events alive
 	if unclaimed {
 		if c.unsent = append(c.unsent, st); len(c.unsent) == unsentMax {
 			c.handOver()

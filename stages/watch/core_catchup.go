@@ -12,7 +12,7 @@ import "fmt"
 // first chunk of events once and pushes it to the 1000 streams. Those with room stand at the same revision
 // again and go on together; a slow one waits until its client has read, and follows with scans of its own. No
 // stream is scanned for while more than a few chunks wait in its outbox: who reads slowly costs memory for
-// those, not for all that an outbox may hold.
+// those, not for all that an outbox may hold. Under a memory limit, the budget lowers both.
 
 const (
 	// spotEvents is how many events settle looks at on the spot before it leaves the rest to workers.
@@ -33,7 +33,8 @@ type cohort struct {
 	next    int64
 	members []*watcher // never touched by a worker
 	found   collector
-	damaged int64 // a revision in found whose value is damaged, or 0
+	failed  int64  // a revision that cannot be delivered, or 0
+	reason  string // why not: a format for that revision
 }
 
 type cohortKey struct {
@@ -129,7 +130,7 @@ func (c *core) block(w *watcher) {
 
 // replay catches a cohort up from the window, on the spot.
 func (c *core) replay(co *cohort) {
-	k := collector{class: co.class, compact: c.compact, bytes: c.chunkBytes}
+	k := collector{class: co.class, compact: c.compact, bytes: c.chunk()}
 	for i := c.window.from(co.next); i < c.window.n; i++ {
 		if e := c.window.at(i); co.span.holds(e.key) && !k.add(e) {
 			panic(fmt.Sprintf("watch: no previous value at %d in a window that has them from %d", e.rev, c.window.floorPV))
@@ -208,6 +209,7 @@ type job struct {
 	cohorts    []*cohort
 	eventsMax  int // to look at
 	chunkBytes int // to collect for one cohort
+	bytesMax   int // to collect at all, even within a revision; 0 is no limit
 }
 
 // result is what a scan found: everything up to upTo is in its cohorts' collectors.
@@ -217,8 +219,8 @@ type result struct {
 	compact int64 // the view's compaction revision; cohorts below it were left out
 }
 
-// nextJob makes the next scan, nil when none is waited for. The first cursor that waits decides where it
-// starts; all others that it comes by are taken along.
+// nextJob makes the next scan, nil when none is waited for or the budget is overdrawn. The first cursor that waits
+// decides where it starts; all others that it comes by are taken along.
 func (c *core) nextJob() *job {
 	for len(c.ready) > 0 && (c.ready[0].dead || c.ready[0].st.blocked) {
 		if w := c.ready[0]; !w.dead {
@@ -227,11 +229,14 @@ func (c *core) nextJob() *job {
 		c.ready[0] = nil
 		c.ready = c.ready[1:]
 	}
-	if len(c.ready) == 0 {
+	if len(c.ready) == 0 || c.scansWait() {
 		return nil
 	}
 	first := c.ready[0]
-	j := &job{from: first.next, to: c.rev, compact: c.compact, eventsMax: c.scanEvents, chunkBytes: c.chunkBytes}
+	j := &job{
+		from: first.next, to: c.rev, compact: c.compact,
+		eventsMax: c.scanEvents, chunkBytes: c.chunk(), bytesMax: c.scanBytesMax,
+	}
 	j.window = c.window.covers(first.next, first.class)
 	reach := first.next + int64(c.scanEvents)
 	if j.window {
@@ -267,12 +272,15 @@ func (c *core) scanned(r *result) {
 			}
 			switch {
 			case co.next < r.compact || co.next > r.upTo: // left out, or not reached
-			case co.damaged != 0:
-				c.cancelCompacted(w, damagedMessage(w, co.damaged))
+			case co.failed != 0:
+				c.cancelCompacted(w, failedMessage(w, co.failed, co.reason))
 				continue
 			case !c.deliverAll(w, co.found.out, r.job.to):
 			default:
 				w.next = r.upTo + 1
+			}
+			if co.found.total > 0 {
+				c.scannedFor[w.st] = 0
 			}
 			c.settled = append(c.settled, w)
 		}

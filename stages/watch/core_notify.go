@@ -64,6 +64,7 @@ func (h timers) down(i int) {
 // tick sends the progress notifications that are due at now. It also expires the window's old events, unless a
 // watcher is catching up and may need them.
 func (c *core) tick(now time.Time) {
+	c.ageScans()
 	if c.counts[late] == 0 {
 		c.window.expire(now)
 	}

@@ -19,7 +19,8 @@
 // When full:  senders wait; the stage itself waits for nobody. A stream whose outbox is full turns its
 //
 //	watchers into cursors, which hold no events, and is caught up again once its outbox is half empty. The
-//	outbox is bounded in responses, with room for at least one per watcher, and in bytes.
+//	outbox is bounded in responses, with room for at least one per watcher, and in bytes. Under a memory limit,
+//	all outboxes also share one budget, for which scans may wait.
 //	An answer to a request has its place reserved before the request is sent. A Tick is only a flag.
 //
 // Restart:    holds nothing durable; starts at the revision that runtime hands in.

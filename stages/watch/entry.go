@@ -160,6 +160,7 @@ type response struct {
 	bytes       int
 	first, last int64 // the revisions of its events
 	revs        int
+	paidBy      *Stream // the last one that was charged for it
 }
 
 // collector gathers the responses of watchers that want the same and stand at the same revision.

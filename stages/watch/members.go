@@ -70,7 +70,7 @@ func (c *core) deliverTogether(ws []*watcher, heads [][]byte, r *response, revis
 		Revision: revision, Heads: heads, Events: r.events, Count: len(heads) * r.count, Bytes: bytes,
 		First: r.first, Last: r.last, Queued: c.now,
 	}})
-	if !c.push(ws[0].st, c.items) {
+	if !c.pushResponse(ws[0].st, r) {
 		return false
 	}
 	for _, w := range ws {

@@ -34,7 +34,8 @@ func (m *Message) AppendTo(b []byte, header wire.Header) []byte {
 // item is a message that waits in an outbox.
 type item struct {
 	Message
-	control bool // an answer to a request: its place was reserved, and counts towards no limit
+	control bool  // an answer to a request: its place was reserved, and counts towards no limit
+	cost    int64 // charged to the budget
 }
 
 // outboxKept is the largest ring that an empty outbox keeps: an idle stream must stay small.
@@ -48,6 +49,7 @@ type outbox struct {
 	bytesMax int64         // fixed at Open
 	wake     chan struct{} // fixed at Open; capacity 1, a token means "look again"; nil with an outlet
 	pending  *atomic.Int64 // fixed at Open; events in all outboxes
+	budget   *budget       // fixed at Open
 
 	mu          sync.Mutex // guards all below; held for a few instructions only
 	ring        []item
@@ -56,6 +58,8 @@ type outbox struct {
 	messages    int   // waiting, without answers to requests
 	bytes       int64 // of those
 	events      int   // in those
+	held        int64 // the cost of the waiting messages and of the last take
+	sending     int64 // the cost of the last take, which counts as sent at the next one
 	refused     bool  // the stage waits for room; cleared by the take that makes it
 	low         int64 // the bytes that may be left then
 	claimed     bool  // stands in the outlet, or a sender has it; cleared by the take that finds nothing
@@ -74,13 +78,14 @@ func (o *outbox) widen(n int) {
 // One push larger than the limits passes when nothing waits. A closed outbox discards. unclaimed says that the
 // stream has nobody who sends this, and must be given to its outlet.
 func (o *outbox) push(its []item) (ok, unclaimed bool) {
-	var bytes int64
+	var bytes, cost int64
 	events, messages := 0, 0
 	for i := range its {
 		if !its[i].control {
 			messages += len(its[i].Heads)
 			bytes += int64(its[i].Bytes)
 			events += its[i].Count
+			cost += its[i].cost
 		}
 	}
 	o.mu.Lock()
@@ -88,10 +93,12 @@ func (o *outbox) push(its []item) (ok, unclaimed bool) {
 	if o.closed {
 		return true, false
 	}
-	if messages > 0 && o.messages > 0 && (o.messages+messages > o.messagesMax || o.bytes+bytes > o.bytesMax) {
+	full := messages > 0 && o.messages > 0 && (o.messages+messages > o.messagesMax || o.bytes+bytes > o.bytesMax)
+	if full || cost > 0 && o.held > o.budget.share() {
 		o.refused, o.low = true, o.bytesMax/2
 		return false, false
 	}
+	o.charge(cost)
 	o.messages += messages
 	o.bytes += bytes
 	o.events += events
@@ -115,16 +122,34 @@ func (o *outbox) push(its []item) (ok, unclaimed bool) {
 	return true, false
 }
 
-// holds says whether more than limit bytes wait. If so, the take that leaves half of that will say it.
+// charge changes what the stream holds of the budget. mu is held.
+func (o *outbox) charge(cost int64) {
+	if cost != 0 {
+		o.held += cost
+		o.budget.used.Add(cost)
+	}
+}
+
+// unsent returns what the stream holds of the budget.
+func (o *outbox) unsent() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.held
+}
+
+// holds says whether more than limit bytes wait, or more than half of the stream's share, so that another chunk may
+// not fit. If so, the take that makes room will say it.
 func (o *outbox) holds(limit int64) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.closed || o.bytes <= limit {
+	if o.closed || o.bytes <= limit && o.roomForChunk() {
 		return false
 	}
 	o.refused, o.low = true, limit/2
 	return true
 }
+
+func (o *outbox) roomForChunk() bool { return o.held <= o.budget.share()/chunksPerShare }
 
 func (o *outbox) grow() {
 	ring := make([]item, max(1, 2*len(o.ring)))
@@ -138,6 +163,7 @@ func (o *outbox) grow() {
 type taken struct {
 	answers int  // to requests, whose places are free again
 	drained bool // the stage waits for room and there is some again
+	repaid  bool // bytes were returned to an overdrawn budget, for which scans may be waiting
 }
 
 // take appends the first messages to to: at most about bytesMax bytes, but at least one message. When it finds
@@ -146,8 +172,12 @@ func (o *outbox) take(to []Message, bytesMax int64) ([]Message, taken) {
 	var t taken
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	t.repaid = o.sending > 0 && o.budget.overdrawn()
+	o.charge(-o.sending)
+	o.sending = 0
 	if o.n == 0 {
-		o.claimed = false
+		t.drained = o.refused && !o.closed
+		o.claimed, o.refused = false, false
 		return to, t
 	}
 	events := 0
@@ -160,6 +190,7 @@ func (o *outbox) take(to []Message, bytesMax int64) ([]Message, taken) {
 		} else {
 			o.messages -= len(it.Heads)
 			o.bytes -= int64(it.Bytes)
+			o.sending += it.cost
 			events += it.Count
 		}
 		*it = item{}
@@ -169,7 +200,7 @@ func (o *outbox) take(to []Message, bytesMax int64) ([]Message, taken) {
 	}
 	o.events -= events
 	o.pending.Add(-int64(events))
-	if o.refused && o.messages <= o.messagesMax/2 && o.bytes <= o.low {
+	if o.refused && o.messages <= o.messagesMax/2 && o.bytes <= o.low && o.roomForChunk() {
 		o.refused, t.drained = false, true
 	}
 	if o.n == 0 && len(o.ring) > outboxKept {
@@ -185,7 +216,8 @@ func (o *outbox) close() bool {
 	if o.closed {
 		return false
 	}
-	o.closed = true
+	o.closed, o.sending = true, 0
+	o.charge(-o.held)
 	o.pending.Add(-int64(o.events))
 	o.ring, o.head, o.n, o.messages, o.bytes, o.events = nil, 0, 0, 0, 0, 0
 	return true

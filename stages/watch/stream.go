@@ -69,7 +69,7 @@ func (s *Stage) Open(cfg StreamConfig) *Stream {
 		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax),
 		period: s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
 	}
-	st.out.pending = &s.pending
+	st.out.pending, st.out.budget = &s.pending, &s.core.budget
 	if st.outlet, st.sender, st.group = cfg.Outlet, cfg.Sender, cfg.Group; st.outlet == nil {
 		st.out.wake = make(chan struct{}, 1)
 	}
@@ -122,6 +122,7 @@ func (st *Stream) release() { <-st.answers }
 // Next waits for the stream's next response. The message is valid until the next call; its bytes for ever.
 func (st *Stream) Next(ctx context.Context) (*Message, error) {
 	for {
+		st.msg[0] = Message{} // an idle stream keeps no events alive
 		ms, err := st.Take(ctx, st.msg[:0], 1)
 		if err != nil {
 			return nil, err
@@ -138,10 +139,14 @@ func (st *Stream) Next(ctx context.Context) (*Message, error) {
 // Take appends the responses that wait to ms: about bytesMax bytes of them, but one at least. None: nothing
 // waits, and the stream is its outlet's again. Who has it from there calls this until then, or gives it back
 // with Again. It waits only while the stage's mailbox is full. The bytes of the messages are valid for ever.
+// They count as unsent until the next call.
 func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Message, error) {
 	ms, t := st.out.take(ms, bytesMax)
 	for range t.answers {
 		st.release()
+	}
+	if t.repaid {
+		st.stage.wake()
 	}
 	if t.drained {
 		err := st.stage.send(ctx, drainedMsg{st})

@@ -19,7 +19,7 @@ type Config struct {
 	Self mailbox.Sender[Inbound]   // its sending end, policy Wait
 
 	Views   Views
-	Workers int // catch-up workers; 0 means 2
+	Workers int // catch-up workers; 0 means 2, or 1 under a small memory limit
 
 	Revision        int64 // of the store when the stage starts
 	CompactRevision int64
@@ -33,6 +33,10 @@ type Config struct {
 	WindowRevisions   int   // recent revisions kept encoded; 0 means 10 000
 	WindowBytes       int64 // their bytes; 0 means 32 MiB
 	ChunkBytes        int64 // events of one catch-up response, and of one scan for one cohort; 0 means 512 KiB
+
+	// ResponseBytesMax comes from the memory limit; 0 means none. A watcher that would have to read more than this for
+	// one revision is cancelled as compacted. It also sizes the budget for the unsent events of all streams.
+	ResponseBytesMax int64
 
 	Now      func() time.Time
 	Metrics  Metrics
@@ -62,6 +66,9 @@ type Metrics struct {
 const (
 	progressIntervalMin = 100 * time.Millisecond
 	fragmentOverhead    = 512 * 1024 // what gRPC messages may hold beyond --max-request-bytes
+	budgetDivisor       = 4          // gives the budget from ResponseBytesMax
+	// parallelBytesMin is the least ResponseBytesMax for two workers. Each may collect that much for a large deletion.
+	parallelBytesMin = 1 << 30
 )
 
 // Stage is the watch stage. Streams are opened by the RPC layer, Events is apply's way in, and runtime runs
@@ -112,6 +119,9 @@ func (cfg Config) withDefaults() Config {
 		if *v == 0 {
 			*v = d
 		}
+	}
+	if cfg.ResponseBytesMax > 0 && cfg.ResponseBytesMax < parallelBytesMin {
+		defInt(&cfg.Workers, 1)
 	}
 	defInt(&cfg.Workers, 2)
 	defInt(&cfg.StreamMessagesMax, 256)

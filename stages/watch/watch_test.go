@@ -300,10 +300,12 @@ func randomRun(t *testing.T, rng *rand.Rand) {
 		c.ChunkBytes = int64(pick(1, 300, 1<<20))
 		c.StreamMessagesMax = pick(1, 2, 10, 256)
 		c.StreamBytesMax = int64(pick(1, 2000, 1<<20))
+		c.ResponseBytesMax = int64(pick(0, 8, 2000))
 		c.ProgressInterval = time.Duration(pick(100, 500)) * time.Millisecond
 	})
 	defer w.close()
 	core := w.stage.core
+	core.scanBytesMax = 0 // only the budget is small
 	core.fragmentBytes = pick(100, 1000, 1<<20)
 	core.spotEvents, core.scanEvents = pick(0, 1, 10, spotEvents), pick(1, 10, scanEvents)
 	var clients, senders sync.WaitGroup

@@ -2,6 +2,7 @@ package watchsend
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -40,6 +41,8 @@ type heldStream interface {
 	// last, which must not be modified afterwards.
 	SendHeldEach(first []byte, parts [][]byte, last []byte) error
 	Flush()
+	// AwaitSent waits until the transport queues no message of this stream.
+	AwaitSent()
 }
 
 // Open opens a stream of the watch stage whose responses go to ss, and are counted in meters. Sending stops when ctx
@@ -136,6 +139,10 @@ func (w *Stream) send(b *batch) error {
 		n += len(b.msgs[i].Heads)
 	}
 	w.st.Sent(b.msgs)
+	// The next Take returns these bytes to the stage's budget. Small live events are not worth a waiting goroutine.
+	if w.held != nil && (size >= takeBytesMax || slices.ContainsFunc(b.msgs, catchesUp)) {
+		defer w.held.AwaitSent()
+	}
 	if w.conn != nil {
 		w.conn.Meter.Count(0, 0, size)
 	}
@@ -163,6 +170,8 @@ func (w *Stream) send(b *batch) error {
 	}
 	return nil
 }
+
+func catchesUp(m watch.Message) bool { return m.Count > 0 && m.First < m.Revision }
 
 // sendMessage sends the responses of one message and returns their size.
 func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {

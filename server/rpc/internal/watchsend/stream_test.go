@@ -16,6 +16,7 @@ import (
 type nowhere struct{ grpc.ServerStream }
 
 func (nowhere) SendHeld(any) error                          { return errors.New("the response was assembled") }
+func (nowhere) AwaitSent()                                  {}
 func (nowhere) SendHeldEach([]byte, [][]byte, []byte) error { return nil }
 func (nowhere) Flush()                                      {}
 
