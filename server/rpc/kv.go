@@ -17,6 +17,7 @@ import (
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/release"
+	"sluice/server/rpc/internal/writebudget"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
@@ -116,21 +117,27 @@ func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, 
 			return nil, ctx.Err()
 		}
 	}
-	return s.encoded(&res), nil
+	return s.encoded(&res, writebudget.Reservation{}), nil
 }
 
 // write proposes a change and encodes its answer.
 func (s *Server) write(ctx context.Context, r *wire.Request) (*response.Message, error) {
-	res, err := s.propose(ctx, r, propose.Client)
+	memory, err := s.writes.Reserve(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	return s.encoded(&res), nil
+	res, err := s.propose(ctx, r, propose.Client)
+	if err != nil {
+		memory.Release()
+		return nil, err
+	}
+	return s.encoded(&res, memory), nil
 }
 
 // encoded is the answer to an applied hot request: a header and the body that apply encoded.
-func (s *Server) encoded(res *wire.Result) *response.Message {
+func (s *Server) encoded(res *wire.Result, memory writebudget.Reservation) *response.Message {
 	a := response.NewBuilder(s.cfg.Buffers, 0)
+	memory.Cover(a, res.Body)
 	a.AppendHeader(s.header(res.Revision))
 	a.AppendBody(res.Body)
 	return a.Finish()

@@ -134,15 +134,15 @@ func (s *Server) readAnswer(
 	return a.Finish(), nil
 }
 
-// acquire waits for n bytes of the read budget, queuing fairly by user, connection and key.
-func (s *Server) acquire(ctx context.Context, user string, key []byte, n int64) (*response.Grant, error) {
+// requester identifies a caller to a budget, which queues fairly by user, connection and key.
+func (s *Server) requester(ctx context.Context, user string, key []byte) response.Requester {
 	r := response.Requester{Caller: clientconn.CallerOf(ctx)}
 	from := ""
 	if c := r.Caller.Conn; c != nil {
 		from = c.Remote()
 	}
 	r.Name, r.Weight = s.m.Turn(user, from, key)
-	return s.budget.Acquire(ctx, r, n, s.cfg.Buffers)
+	return r
 }
 
 // boundedAnswer makes an answer of any size, and releases v. The answer is nil if it got no share of the budget.
@@ -154,7 +154,7 @@ func (s *Server) boundedAnswer(
 	a.Limit(s.cfg.ResponseBytesMax)
 	if bound > response.SmallBytesMax {
 		v.Release()
-		g, err := s.acquire(ctx, user, rd.key(), bound)
+		g, err := s.budget.Acquire(ctx, s.requester(ctx, user, rd.key()), bound, s.cfg.Buffers)
 		if err != nil {
 			return nil, err
 		}
@@ -287,7 +287,9 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 	share := min(bound+headerBytesMax, s.cfg.RequestBytesMax+streamValueMax)
 	a := response.NewBuilder(s.cfg.Buffers, 0)
 	if share > response.SmallBytesMax {
-		g, err := s.acquire(ctx, st.who.User, st.req.Key, share)
+		r := s.requester(ctx, st.who.User, st.req.Key)
+		r.Streamed = true
+		g, err := s.budget.Acquire(ctx, r, share, s.cfg.Buffers)
 		if err != nil {
 			return nil, false, err
 		}
@@ -298,7 +300,7 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 	}
 	v, start := s.m.View(), s.cfg.Now()
 	a.BorrowFrom(v.KV)
-	last, err := v.KV.RangeChunk(st.req, st.pinned, &st.cursor, st.keysMax, s.cfg.RequestBytesMax, a)
+	last, err := v.KV.RangeChunk(st.req, st.pinned, &st.cursor, st.keysMax, s.budget.ChunkBytes(s.cfg.RequestBytesMax), a)
 	v.Release()
 	s.meters.storeRanges.Observe(s.cfg.Now().Sub(start), err == nil)
 	if err != nil {

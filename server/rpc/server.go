@@ -24,6 +24,7 @@ import (
 	"sluice/server/rpc/internal/hashing"
 	"sluice/server/rpc/internal/release"
 	"sluice/server/rpc/internal/watchsend"
+	"sluice/server/rpc/internal/writebudget"
 	"sluice/server/rpc/lockpb"
 	"sluice/stages/apply/auth"
 	"sluice/stages/wire"
@@ -38,6 +39,7 @@ type Server struct {
 	logger    *zap.Logger
 	codec     *codec
 	budget    *response.Budget
+	writes    *writebudget.Budget
 	errors    []errorRow
 	methods   map[string]*method
 	meters    *meters
@@ -62,6 +64,7 @@ func New(cfg Config, m Member) *Server {
 	s := &Server{
 		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(),
 		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now).WithCeiling(cfg.ReadCeilingBytes),
+		writes:  writebudget.New(cfg.ResponseBytesMax, m.View, cfg.Buffers),
 		hashing: hashing.NewQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
 		loads:   clientconn.NewTracker(),
@@ -76,6 +79,7 @@ func New(cfg Config, m Member) *Server {
 		cfg.Metrics.Own.Refused.WithLabelValues(string(g))
 	}
 	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
+	cfg.Metrics.AddTurns("write-responses", s.writes.Queue)
 	cfg.Metrics.AddGate("read-budget-bytes", s.budget.GateStats)
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.state = serving.New(serving.Config{

@@ -5,6 +5,7 @@ import (
 	"container/list"
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +32,8 @@ const (
 	besideDivisor = 8
 	// ceilingFactor gives the ceiling without a memory limit, from the budget or the largest response.
 	ceilingFactor = 3
+	// chunkDivisor gives the part of the free budget that one chunk of a stream may take.
+	chunkDivisor = 8
 	// budgetQuantum is the number of bytes that a client may acquire per round of fair queuing.
 	budgetQuantum = 1 << 20
 )
@@ -93,15 +96,16 @@ func (b *Budget) WithCeiling(n int64) *Budget {
 
 // Requester identifies the client of a response. Requesters with the same Name share a queue.
 type Requester struct {
-	Name   string
-	Weight int64 // percent of an ordinary client's; 0 means 100
-	Caller clientconn.Caller
+	Name     string
+	Weight   int64 // percent of an ordinary client's; 0 means 100
+	Caller   clientconn.Caller
+	Streamed bool // the response is one chunk of a stream
 }
 
 // Acquire waits for a grant of n bytes, whose chunks come from pool. If the requester's connection closes, the grant
 // is released immediately, even if its chunks are never freed.
 func (b *Budget) Acquire(ctx context.Context, r Requester, n int64, pool mem.BufferPool) (*Grant, error) {
-	s := &share{budget: b, pool: pool, caller: r.Caller}
+	s := &share{budget: b, pool: pool, caller: r.Caller, streamed: r.Streamed}
 	b.mu.Lock()
 	if b.used == 0 && b.waiting.Len() == 0 {
 		b.largest = 0
@@ -236,19 +240,40 @@ func (b *Budget) grant(s *share) *Grant {
 	return g
 }
 
+// ChunkBytes returns the size of a stream's next chunk, at most bytesMax. Chunks shrink as the budget fills, so that
+// many slow streams hold little of it.
+func (b *Budget) ChunkBytes(bytesMax int64) int64 {
+	free, _, _ := b.Usage()
+	return min(bytesMax, max(free/chunkDivisor, SmallBytesMax/2))
+}
+
 // stalled returns the callers whose finished responses have made no progress for too long.
+//
+// A stream's client may work for minutes on the chunks that it has buffered, so chunks have no timeout. They are given
+// up only if a waiting response could never fit beside them, the oldest first.
 func (b *Budget) stalled() (callers []clientconn.Caller) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	stall := b.stall
-	for e := b.arrivals.Front(); e != nil && stall == b.stall; e = e.Next() {
-		if !b.fitsCeiling(e.Value.(*waiter).bytes) {
-			stall /= contendedDivisor
+	stall, needed := b.stall, int64(0)
+	for e := b.arrivals.Front(); e != nil; e = e.Next() {
+		if n := e.Value.(*waiter).bytes; !b.fitsCeiling(n) {
+			stall, needed = b.stall/contendedDivisor, max(needed, n)
 		}
 	}
 	limit := b.now().Add(-stall)
+	var chunks []*share
 	for s := range b.shares {
-		if s.slowTimer != nil && s.progress.Before(limit) && s.caller.Conn != nil {
+		switch {
+		case s.slowTimer == nil || !s.progress.Before(limit) || s.caller.Conn == nil:
+		case !s.streamed:
+			callers = append(callers, s.caller)
+		case needed > 0:
+			chunks = append(chunks, s)
+		}
+	}
+	slices.SortFunc(chunks, func(x, y *share) int { return y.progress.Compare(x.progress) })
+	for _, s := range chunks {
+		if needed += s.remaining; needed > b.ceiling(b.max, b.largest) {
 			callers = append(callers, s.caller)
 		}
 	}

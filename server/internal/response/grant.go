@@ -17,9 +17,10 @@ type Grant struct{ *share }
 // share is the part of the budget held by one response. The handler, the transport's writer and the connection's
 // Close may use it concurrently.
 type share struct {
-	budget *Budget
-	pool   mem.BufferPool
-	caller clientconn.Caller
+	budget   *Budget
+	pool     mem.BufferPool
+	caller   clientconn.Caller
+	streamed bool
 
 	// Guarded by budget.mu.
 	remaining    int64

@@ -36,3 +36,39 @@ func TestUnreadResponseStallsAtItsTimeout(t *testing.T) {
 		})
 	}
 }
+
+func TestUnreadChunksAreGivenUpOnlyForAResponseThatCannotFit(t *testing.T) {
+	for wanted, aborted := range map[int64]int{5: 0, 40: 0, 41: 1, 100: 3} {
+		bubble.Test(t, func(t *testing.T) {
+			b := NewBudget(100, StallDefault, time.Now)
+			var oldestFirst []*clientconn.Conn
+			for range 3 {
+				conn := &clientconn.Conn{}
+				conn.Conn, _ = net.Pipe()
+				g, err := b.Acquire(t.Context(), Requester{Caller: clientconn.Caller{Conn: conn}, Streamed: true}, 20, new(Pool))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer g.Release()
+				g.seal(20)
+				oldestFirst = append(oldestFirst, conn)
+				time.Sleep(time.Hour)
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer func() { cancel(); synctest.Wait() }()
+			for _, n := range []int64{30, wanted} { // the first is being built, and will free its bytes
+				go func() {
+					if g, err := b.Acquire(ctx, Requester{}, n, new(Pool)); err == nil {
+						<-ctx.Done()
+						g.Release()
+					}
+				}()
+				synctest.Wait()
+			}
+			got := b.stalled()
+			if len(got) != aborted || aborted > 0 && got[aborted-1].Conn != oldestFirst[0] {
+				t.Errorf("%d bytes are wanted: %d streams are aborted, want the oldest %d", wanted, len(got), aborted)
+			}
+		})
+	}
+}

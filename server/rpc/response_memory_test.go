@@ -1,0 +1,100 @@
+package rpc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"sluice/internal/testkit/wait"
+	"sluice/server/internal/response"
+	"sluice/stages/wire"
+)
+
+func awaitUsage(t *testing.T, b *response.Budget, ok func(waiting, grants int) bool) {
+	t.Helper()
+	wait.Until(t, func(context.Context) error {
+		if _, waiting, grants := b.Usage(); !ok(waiting, grants) {
+			return fmt.Errorf("%d responses wait, and %d are admitted", waiting, grants)
+		}
+		return nil
+	})
+}
+
+func TestPausedRangeStreamOutlastsTheStallTimeout(t *testing.T) {
+	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ReadStall = 100 * time.Millisecond })
+	fill(t, s, 30)
+	conn, err := grpc.NewClient(dialTCP(t, s).RemoteAddr().String(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithStaticStreamWindowSize(64<<10))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	stream, err := pb.NewKVClient(conn).RangeStream(wait.Context(t),
+		&pb.RangeRequest{Key: []byte("k"), RangeEnd: []byte("l")})
+	awaitUsage(t, s.budget, func(_, grants int) bool { return grants == 2 })
+	// A later response that is not streamed proves that the timeout has passed.
+	if later := stall(t, s); s.cfg.Transport == TransportNative {
+		onlyCallReset(t, later)
+	} else {
+		_, _ = io.Copy(io.Discard, later) // until the server closes it
+	}
+	keys := 0
+	for err == nil {
+		var chunk *pb.RangeStreamResponse
+		chunk, err = stream.Recv()
+		keys += len(chunk.GetRangeResponse().GetKvs())
+	}
+	if keys != 30 || !errors.Is(err, io.EOF) {
+		t.Errorf("the stream ended after %d keys: %v", keys, err)
+	}
+}
+
+func TestWritesWithLargeResponsesWaitForMemory(t *testing.T) {
+	key := []byte("k000")
+	get := []wire.RequestOp{{Range: &wire.RangeRequest{Key: key}}}
+	for name, r := range map[string]*wire.Request{
+		"put":              {Put: &wire.PutRequest{Key: key, PrevKV: true}},
+		"delete":           {DeleteRange: &wire.DeleteRangeRequest{Key: key, PrevKV: true}},
+		"branch not taken": {Txn: &wire.TxnRequest{Failure: get}},
+		"nested":           {Txn: &wire.TxnRequest{Success: []wire.RequestOp{{Txn: &wire.TxnRequest{Success: get}}}}},
+		"failing":          {Put: &wire.PutRequest{Key: key, PrevKV: true, Lease: 7}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax = 200 << 10 })
+			fill(t, s, 1)
+			ctx := wait.Context(t)
+			unsent, err := s.write(ctx, &wire.Request{Txn: &wire.TxnRequest{Success: get}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			done := make(chan error, 1)
+			go func() {
+				m, err := s.write(ctx, r)
+				if err == nil {
+					m.Free()
+				}
+				done <- err
+			}()
+			awaitUsage(t, s.writes.Budget, func(waiting, _ int) bool { return waiting == 1 })
+			_, putErr := s.kv(t).Put(ctx, &pb.PutRequest{Key: []byte("small"), PrevKv: true})
+			_, getErr := s.kv(t).Range(ctx, &pb.RangeRequest{Key: key})
+			if err := errors.Join(putErr, getErr); err != nil || len(done) > 0 {
+				t.Fatalf("small writes and reads must pass the waiting write: %v", err)
+			}
+			unsent.Free()
+			if err := <-done; (err != nil) != (name == "failing") {
+				t.Errorf("got error %v", err)
+			}
+			if _, _, grants := s.writes.Usage(); grants != 0 {
+				t.Errorf("%d reservations are left", grants)
+			}
+		})
+	}
+}
