@@ -109,15 +109,20 @@ func (d *Daemon) memoryUsage() memory.Usage {
 		s := box.Stats()
 		used[mailboxOwner(s.Name)] += s.Bytes
 	}
+	for _, queue := range d.metrics.Turns() {
+		if queue.Name == "client" {
+			used[memory.ProposeQueue] += queue.Bytes
+		}
+	}
 	used[memory.DatabaseBuffers] = d.member.BufferedBytes()
 	u := memory.Usage{Limit: p.Limit.Bytes, Source: p.Limit.Source}
 	u.Owners = append(u.Owners, memory.Use{Owner: memory.GoHeap, Used: memory.HeapBytes(), Budget: p.Heap})
 	for _, s := range p.Shares {
-		budget := s.Bytes * s.Copies
+		budget := s.Bytes
 		if text, tunable := d.settings.Get(s.Setting); tunable {
 			budget, _ = settings.Bytes.Parse(text) // the registry has formatted it
 		}
-		u.Owners = append(u.Owners, memory.Use{Owner: s.Owner, Used: used[s.Owner], Budget: budget})
+		u.Owners = append(u.Owners, memory.Use{Owner: s.Owner, Used: used[s.Owner], Budget: budget * s.Copies})
 	}
 	return u
 }

@@ -31,8 +31,9 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 		Inbox: cfg.Inbox, Images: cfg.Images, Databases: cfg.Databases, Expels: cfg.Expels,
 		ControlBatches: int(c.Number("mailbox-peer-control")), LogBatches: int(c.Number("mailbox-peer-log")),
 		// Raft keeps its in-flight appends within the share, but for the last one: 1 MiB of entries, or one request.
-		LogBytesMax: d.memory.Bytes(memory.PeerQueues) + 1<<20 + int64(c.RequestBytesMax),
-		ReadTimeout: c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout, SnapshotKeep: snapshotKeep(c),
+		LogBytesMax:     d.memory.Bytes(memory.PeerQueues) + 1<<20 + int64(c.RequestBytesMax),
+		ControlBytesMax: d.memory.ForwardedBytes(int64(c.RequestBytesMax)),
+		ReadTimeout:     c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout, SnapshotKeep: snapshotKeep(c),
 		Logger: d.log.Named("peer"), Metrics: d.metrics.Peers,
 	})
 	if err != nil {

@@ -34,7 +34,7 @@ var owners = []struct {
 	{WatchWindow, "watch-window-bytes", 32, 1},
 	{RaftLog, "raft-log-bytes", 32, 1},
 	{RaftUncommitted, "raft-uncommitted-bytes", 32, 1},
-	{ProposeQueue, "mailbox-propose-bytes", 32, 1},
+	{ProposeQueue, "mailbox-propose-bytes", 32, 5}, // the mailbox, and four times as much in the fair queue
 	{SystemQueue, "mailbox-system-bytes", 128, 1},
 	{WatchQueue, "mailbox-watch-bytes", 32, 1},
 	{PeerQueues, "", 32, 2},      // a leader's queues to two followers, or a follower's inbox and append backlog
@@ -44,6 +44,8 @@ var owners = []struct {
 const (
 	// bufferBytes is the default size of the owners without a setting.
 	bufferBytes = 64 << 20
+	// forwardedBytesMax is the default size of a follower's queue to its leader.
+	forwardedBytesMax = 80 << 20
 	// reserveBytes and one reserveDivisor-th of the limit are left for the program's code, the kernel, the page cache,
 	// and replaced cache blocks that wait for a collection.
 	reserveBytes, reserveDivisor = 16 << 20, 8
@@ -161,6 +163,12 @@ func (p *Plan) Bytes(owner string) int64 {
 		}
 	}
 	panic("memory: unknown owner " + owner)
+}
+
+// ForwardedBytes returns the size of a follower's queue to its leader. It has room for the running writes of both size
+// classes, so only writes whose callers have given up can fill it.
+func (p *Plan) ForwardedBytes(requestBytesMax int64) int64 {
+	return min(4*max(p.Bytes(PeerQueues), p.Bytes(RaftUncommitted))+requestBytesMax, forwardedBytesMax)
 }
 
 // Settings returns the names of the settings that a limit sizes.

@@ -97,6 +97,9 @@ func TestEveryLimitGivesValidSettingsThatFit(t *testing.T) {
 			if s.Bytes <= 0 {
 				t.Fatalf("limit %d: %s gets nothing", limit, s.Owner)
 			}
+			if s.Owner == ProposeQueue {
+				s.Copies = 1 // the fair queue holds the entries of running writes, which RunningWritesBytes pays for
+			}
 			if s.Owner != ValueCache {
 				inHeap += s.Bytes * s.Copies
 			}
