@@ -1,0 +1,143 @@
+package main
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/internal/probe"
+)
+
+// state is what happens to one member while the data is written.
+type state string
+
+const (
+	alone            state = "alone"
+	aloneKilled      state = "alone-killed" // right after the writes
+	healthy          state = "healthy"
+	throttled        state = "throttled"
+	throttledLeader  state = "throttled-leader"
+	catchingUp       state = "catching-up"
+	killedCatchingUp state = "killed-catching-up"
+)
+
+// job is the background work that follows the writes.
+type job string
+
+const (
+	compaction      job = "compaction"
+	defragmentation job = "defragmentation"
+	snapshot        job = "snapshot"
+	hash            job = "hash"
+)
+
+// reading is a way to read the data.
+type reading string
+
+const (
+	listing     reading = "list"
+	streaming   reading = "stream"
+	createOrGet reading = "create-or-get" // a small write with a large response
+)
+
+const (
+	// prefixes is the number of parts of the key space that can be watched separately.
+	prefixes = 32
+	// txnBytesMax keeps a transaction below --max-request-bytes.
+	txnBytesMax = 1 << 20
+	// putsMax keeps the key index small and the load cheap.
+	putsMax = 60_000
+)
+
+// load is one generated run. Some loads write more than the memory limit. In the others, it is the number of clients
+// that can exceed it.
+type load struct {
+	limitMiB int
+	state    state
+
+	valueBytes               []int // used in turn
+	txns, ops, keys, writers int
+	hotKey                   bool // every transaction also overwrites one small key, which scatters the history
+
+	liveWatchers, resumingWatchers int
+	prevKV, fragment               bool
+	readers                        int
+	reading                        reading
+	bytesPerSecond                 int // that each watcher and stream reads
+
+	job  job
+	busy bool // writes go on during the job
+}
+
+func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
+
+func generate(seed uint64) load {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	l := load{
+		limitMiB: 256 >> (seed % 2),
+		state:    pick(rng, alone, alone, aloneKilled),
+		valueBytes: pick(rng, []int{3000}, []int{200, 8000}, []int{10_000}, []int{100_000},
+			[]int{100, 3000, 100_000}, []int{500_000}),
+		writers: pick(rng, 4, 16), hotKey: rng.IntN(3) > 0,
+		liveWatchers: pick(rng, 0, 1, prefixes), resumingWatchers: pick(rng, 0, 10, 100),
+		prevKV: rng.IntN(2) == 0, fragment: rng.IntN(2) == 0,
+		readers: pick(rng, 0, 4, 48), reading: pick(rng, listing, streaming, createOrGet),
+		bytesPerSecond: pick(rng, 1<<20, 1<<20, 16<<20),
+		job:            pick(rng, compaction, compaction, compaction, defragmentation, snapshot, hash),
+		busy:           rng.IntN(3) == 0,
+	}
+	if rng.IntN(l.limitMiB) < 64 { // a cluster costs three times as much, so the larger limit gets fewer
+		l.state = pick(rng, healthy, throttled, throttledLeader, catchingUp, catchingUp, killedCatchingUp)
+	}
+	dataMiB := pick(rng, 24, 64, l.limitMiB*5/4)
+	if l.members() > 1 {
+		dataMiB = pick(rng, 24, 128)
+	}
+	puts := min(dataMiB<<20/l.meanBytes(), putsMax)
+	txnsMax := 1000
+	if l.state == catchingUp {
+		txnsMax = 6000 // beyond 5,000, it needs a snapshot
+	}
+	l.ops = max(min(pick(rng, 1, 30, 100), txnBytesMax/slices.Max(l.valueBytes)), puts/txnsMax)
+	l.txns = puts / l.ops
+	l.keys = max(l.txns*l.ops/pick(rng, 1, 1, 5, 50), l.ops)
+	return l
+}
+
+func (l load) members() int {
+	if l.state == alone || l.state == aloneKilled {
+		return 1
+	}
+	return 3
+}
+
+func (l load) meanBytes() int {
+	sum := 0
+	for _, n := range l.valueBytes {
+		sum += n
+	}
+	return sum / len(l.valueBytes)
+}
+
+// keysIn returns how many keys have about so many bytes.
+func (l load) keysIn(bytes int) int64 { return int64(min(max(bytes/l.meanBytes(), 1), l.keys)) }
+
+func prefix(n int) string { return fmt.Sprintf("/%02d/", n%prefixes) }
+
+var filler = strings.Repeat("v", txnBytesMax)
+
+// txn returns the i-th transaction.
+func (l load) txn(i int) clientv3.Op {
+	var ops []clientv3.Op
+	for put := i * l.ops; put < (i+1)*l.ops; put++ {
+		n := probe.Scatter(put, l.keys)
+		ops = append(ops, clientv3.OpPut(fmt.Sprint(prefix(n), n), filler[:l.valueBytes[n%len(l.valueBytes)]]))
+	}
+	if l.hotKey {
+		ops = append(ops, clientv3.OpPut("hot", "v"))
+	}
+	return clientv3.OpTxn(nil, ops, nil)
+}
