@@ -61,6 +61,7 @@ func TestMajorityServesFromGeneratedStates(t *testing.T) {
 		_, err := r.runWith(seed, func(s *simulation) (err error) {
 			defer s.finish(&err)
 			s.draw()
+			s.base.PeerBytes = backlogBytes(seed)
 			s.addFounders(3)
 			kind.generate(s)
 			longest[kind.name] = max(longest[kind.name], s.requireServiceWithin(kind.limit))

@@ -70,6 +70,9 @@ func (m *member) start() {
 		s.fail("%s does not start: %v", m.name, err)
 		return
 	}
+	for _, box := range p.stepped.Raft().Mailboxes() {
+		box.SetBytesMax(64 << 20) // PeerBytes also sizes the inbox, and the only goroutine cannot wait for room
+	}
 	p.checkRepair()
 	p.checkRecovery()
 	m.disk.synced = func(frames []byte) {

@@ -40,8 +40,14 @@ func newRunner(t *testing.T) *runner {
 }
 
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
-	return r.runWith(seed, (*simulation).run)
+	return r.runWith(seed, func(s *simulation) error {
+		s.base.PeerBytes = backlogBytes(seed)
+		return s.run()
+	})
 }
+
+// backlogBytes returns the limit from which members drop appends. With 16, one unapplied entry is too many.
+func backlogBytes(seed uint64) int64 { return []int64{0, 16, 0, 512}[seed%4] }
 
 func (r *runner) runWith(seed uint64, scenario func(*simulation) error) (traceHash uint64, err error) {
 	dir, err := os.MkdirTemp("/dev/shm", "sluice-simulation-") // syncs are free there

@@ -114,7 +114,6 @@ func (s *simulation) draw() {
 	c.SnapshotCount, c.CatchUpEntries = pick[uint64](rng, 4, 15, 1000), pick[uint64](rng, 1, 5, 1000)
 	c.SegmentBytes, c.LogBytes = pick[int64](rng, 2<<10, 16<<10), pick[int64](rng, 512, 0)
 	c.BatchLimit, c.BufferBytes = pick(rng, 2, 0, 0), pick[int64](rng, 1<<10, 0, 0)
-	c.PeerBytes = pick[int64](rng, 16, 512, 0) // with 16, one unapplied entry is too many
 	c.Mailboxes = runtime.Mailboxes{Replicate: 1 << 16, Persist: pick(rng, 1, 2, 64), Apply: pick(rng, 1, 8)}
 
 	s.links, s.leaders = map[[2]uint64]*link{}, map[uint64]*process{}
