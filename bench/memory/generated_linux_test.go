@@ -113,7 +113,7 @@ func (r *trial) run() {
 			after, err := uncachedHeap(ctx, d)
 			if err == nil && after > before+retainedBytesMax {
 				err = fmt.Errorf("the heap of %s has grown from %d to %d MiB", d.Name, before>>20, after>>20)
-				r.t.Log(err, d.Client)
+				r.t.Log(err, "at", d.Client)
 				return errors.Join(err, probe.Sleep(ctx, 500*time.Millisecond)) // collections are expensive
 			}
 			return err
@@ -180,7 +180,10 @@ func (r *trial) write(ctx context.Context) error {
 
 // throttle lets the first member run for a quarter of the time, as a CPU quota would.
 func (r *trial) throttle(ctx context.Context) (err error) {
-	for (r.state == throttled || r.state == throttledLeader) && err == nil && probe.Sleep(ctx, 20*time.Millisecond) == nil {
+	if r.state != throttled && r.state != throttledLeader {
+		return nil
+	}
+	for err == nil && probe.Sleep(ctx, 20*time.Millisecond) == nil {
 		err = r.daemons[0].Signal(syscall.SIGSTOP)
 		time.Sleep(60 * time.Millisecond)
 		err = errors.Join(err, r.daemons[0].Signal(syscall.SIGCONT))

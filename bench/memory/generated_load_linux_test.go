@@ -104,6 +104,11 @@ func generate(seed uint64) load {
 	l.ops = max(min(pick(rng, 1, 30, 100), txnBytesMax/slices.Max(l.valueBytes)), puts/txnsMax)
 	l.txns = puts / l.ops
 	l.keys = max(l.txns*l.ops/pick(rng, 1, 1, 5, 50), l.ops)
+	if l.job == compaction && l.members() == 1 && l.meanBytes() >= 100_000 && rng.IntN(2) == 0 {
+		// The most scattered history has one dead record beside each large live one. Independent choices rarely give it.
+		l.keys = l.limitMiB << 20 * 3 / 2 / l.meanBytes()
+		l.txns, l.ops, l.hotKey = l.keys, 1, true
+	}
 	return l
 }
 
