@@ -114,11 +114,11 @@ var limitTests = map[string][]string{
 	"`watch-window`": {
 		"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits",
 	},
-	"`raft-log`": {"stages/replicate.LogOfASingleMemberIsShort"},
-	"`raft-uncommitted`, `propose-queue`": {
+	"`raft-log`":      {"stages/replicate.LogOfASingleMemberIsShort"},
+	"`propose-queue`": {"stages/propose.WritesWaitInFrontOfAFullLane"},
+	"`raft-uncommitted`": {
 		"stages/propose.BacklogClosesTheLanes",
 		"runtime.StalledDiskIsBounded",
-		"stages/propose.WritesWaitInFrontOfAFullLane",
 	},
 	"`system-queue`": {"stages/propose.WritesWaitInFrontOfAFullLane"},
 	"`watch-queue`":  {"stages/watch.EventsWaitForRoomInTheMailbox"},
@@ -126,11 +126,13 @@ var limitTests = map[string][]string{
 		"stages/replicate/peer.FullLanes",
 		"bench/memory.LargestWritesReachEveryMemberUnderTheSmallestLimit",
 		"stages/replicate.EntriesHandedToApplyFollowTheQueueSize",
+		"stages/replicate.FollowerThatAppliesSlowlyHoldsFewEntries",
 	},
 	"`database-buffers`": {
 		"stages/apply/backend.SealWantedWhileTheWriterIsBehind",
 	},
-	"`go-heap`": {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
+	"`go-heap`":                         {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
+	"A larger revision for one watcher": {"stages/watch.OnlyWatchersOfARevisionAboveTheLimitAreCancelled"},
 	"A larger response": {
 		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
 		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",
