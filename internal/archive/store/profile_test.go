@@ -20,7 +20,7 @@ func TestCredentialsFileIsReadAsPeopleSaveIt(t *testing.T) {
 		"UTF-16":       "\xff\xfe" + strings.Join(strings.Split(plainKeys, ""), "\x00") + "\x00",
 		"spaces":       " [ default ] \n\taws_access_key_id=id\u00a0 \n \n  aws_secret_access_key = se/cr+et\t\n",
 		"quotes":       "#\n[profile default]\naws_access_key_id: \"id\"\naws_secret_access_key = 'se/cr+et' ; x",
-		"program": "[default]\ncredential_process = cat " +
+		"program": "[default]\ncredential_process = /bin/cat " +
 			writeFile(t, t.TempDir()+"/json", `{"Version":1,"AccessKeyId":"id","SecretAccessKey":"se/cr+et"}`),
 	} {
 		keys, err := (&keySource{flag: writeFile(t, t.TempDir()+"/keys", text)}).Retrieve()
