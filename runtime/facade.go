@@ -9,6 +9,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/pacer"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/courtesy"
@@ -57,7 +58,11 @@ func (m *Member) Propose(ctx context.Context, r *wire.Request, lane propose.Lane
 	if r.Compaction != nil && m.fence.Fenced() {
 		return wire.Result{}, ErrFenced
 	}
-	return m.timed.Propose(ctx, r, lane)
+	result, err := m.timed.Propose(ctx, r, lane)
+	if result.Physical != nil {
+		m.pacing.Expect(ctx, pacer.Compaction, result.Physical)
+	}
+	return result, err
 }
 
 // PendingBytesMax returns the current value of waiting-bytes-max.
@@ -147,6 +152,9 @@ func (m *Member) Defragment(ctx context.Context) error {
 	if err := m.Fenced(); err != nil {
 		return err
 	}
+	done := make(chan struct{})
+	defer close(done)
+	m.pacing.Expect(ctx, pacer.Defragmentation, done)
 	return m.apply.Defragment(ctx)
 }
 

@@ -19,6 +19,8 @@ const (
 	RestMax = time.Second
 	// idleAfter is the time without a sync after which the log needs no protection.
 	idleAfter = time.Second
+	// quietRatio is how many portions must fit into a gap between syncs for the next one to be doubled.
+	quietRatio = 4
 	// slackMin is the delay of a sync that is always tolerated.
 	slackMin = 5 * time.Millisecond
 	// lead is how many bytes a job moves, at least, for each byte of the log. Jobs clean up after the log or hold
@@ -34,6 +36,9 @@ const (
 type Core struct {
 	jobs []*Share
 
+	syncing      bool // a sync is in progress
+	syncingSince time.Duration
+
 	synced   bool // the log has had a sync
 	syncedAt time.Duration
 	rate     float64 // of the log, in bytes a second, at syncedAt
@@ -47,6 +52,7 @@ type Share struct {
 	portion   int64
 	restRatio float64 // of a rest to the portion before it
 	restUntil time.Duration
+	delayed   bool // the job has delayed the log at least once
 
 	// Since the previous portion ended.
 	syncs int
@@ -79,10 +85,13 @@ func (c *Core) End(s *Share) {
 	c.jobs = slices.DeleteFunc(c.jobs, func(other *Share) bool { return other == s })
 }
 
+// Syncing records a write and sync of the log that begins at now.
+func (c *Core) Syncing(now time.Duration) { c.syncing, c.syncingSince = true, now }
+
 // Synced records a write and sync of the log that ended at now.
 func (c *Core) Synced(now, took time.Duration, bytes int64) {
 	c.rate = c.rateAt(now) + float64(bytes)/rateWindow.Seconds()
-	c.synced, c.syncedAt = true, now
+	c.syncing, c.synced, c.syncedAt = false, true, now
 	for _, s := range c.jobs {
 		s.syncs++
 		s.delay += max(took-c.Usual(), 0)
@@ -102,7 +111,7 @@ func (c *Core) rateAt(now time.Duration) float64 {
 
 // Permit decides on a job's next portion. A job that must wait asks again meanwhile, because its need can change.
 func (c *Core) Permit(now time.Duration, s *Share, need Need) Permit {
-	if !c.synced || now-c.syncedAt >= idleAfter {
+	if !c.syncing && (!c.synced || now-c.syncedAt >= idleAfter) {
 		return Permit{}
 	}
 	if need.Urgent || float64(need.RoomBytes) < c.rateAt(now)*horizon.Seconds() {
@@ -113,14 +122,17 @@ func (c *Core) Permit(now time.Duration, s *Share, need Need) Permit {
 
 // Done records a portion that kept the volume busy for took, until now. If the log was delayed, the next portion is
 // halved and the rest doubles. Otherwise the rest shrinks slowly. The portion grows only once the rest is gone: a volume
-// that limits its rate shows that late, and then delays the log by a whole portion.
+// that limits its rate shows that late, and then delays the log by a whole portion. Beside a log that rarely syncs, a
+// job speeds up quickly until its first delay.
 func (c *Core) Done(now time.Duration, s *Share, took time.Duration, bytes int64) {
 	switch {
+	case s.delay > took/8 || c.syncing && now-c.syncingSince >= idleAfter:
+		s.portion, s.delayed = max(s.portion/2, portionMin), true
+		s.restRatio = min(max(2*s.restRatio, 1), restRatioMax)
+	case !s.delayed && !c.syncing && now-c.syncedAt > quietRatio*took:
+		s.portion, s.restRatio = 2*s.portion, s.restRatio/2
 	case s.syncs == 0: // nothing was delayed, but that is no evidence for a larger portion
 		s.restRatio *= 7.0 / 8
-	case s.delay > took/8:
-		s.portion = max(s.portion/2, portionMin)
-		s.restRatio = min(max(2*s.restRatio, 1), restRatioMax)
 	default:
 		if s.restRatio *= 7.0 / 8; s.restRatio < 1.0/16 {
 			s.portion += s.portion / 16

@@ -9,8 +9,11 @@
 //   - While the log is idle, jobs run at full speed. That includes a member that waits for a snapshot or a repair.
 //   - So does an urgent job, such as a compaction once the next is due, and one that frees or holds space once the quota
 //     or a volume's reserve is near.
+//   - A job whose caller has a deadline is urgent after a tenth of the timeout.
 //   - A job moves at least twice as many bytes as the log, if the volume can.
 //   - Jobs never wait for each other, so one that hangs stops no other.
+//
+// Full speed removes the rests. A job still writes in portions, because they also bound its memory and space.
 package pacer
 
 import (
@@ -69,6 +72,8 @@ type Pacer struct {
 	open  map[*Job]time.Duration // when each portion in progress began
 	spans [spansMax]span         // finished portions, as a ring
 	next  int
+
+	callers []caller
 }
 
 // span is a time in which a job used the volume.
@@ -93,6 +98,17 @@ func New(cfg Config) *Pacer {
 }
 
 func (p *Pacer) now() time.Duration { return time.Duration(p.cfg.Now()) }
+
+// Syncing records that a write and sync of the log begins.
+func (p *Pacer) Syncing() {
+	if p == nil {
+		return
+	}
+	now := p.now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.core.Syncing(now)
+}
 
 // Synced records a write and sync of the log that has just ended.
 func (p *Pacer) Synced(took time.Duration, bytes int64) {
@@ -210,8 +226,9 @@ func (j *Job) ask() Permit {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	j.closeSpan(now)
+	need.Urgent = need.Urgent || p.deadlineNear(now, j.kind)
 	permit := p.core.Permit(now, j.share, need)
-	if permit.Urgent { // the job need not write in portions now, so all of its time counts
+	if permit.Urgent { // the job does not rest now, so all of its time counts
 		p.open[j] = now
 	}
 	return permit

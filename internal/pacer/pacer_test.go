@@ -1,6 +1,7 @@
 package pacer
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -125,5 +126,71 @@ func TestNearQuotaHurriesOnlyJobsThatAffectTheDatabase(t *testing.T) {
 			t.Errorf("%s is paced: %t", kind, paced)
 		}
 		job.End()
+	}
+}
+
+func TestJobHurriesOnlyWhileItsCallersDeadlineIsNear(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMember()
+		expect := func(when string, kind Kind, want bool) {
+			t.Helper()
+			m.Synced(ms, 10)
+			j := m.Begin(kind, nil)
+			defer j.End()
+			if _, paced := j.Permit(nil, fullSpeed); paced != want {
+				t.Errorf("%s: the %s is paced: %t", when, kind, paced)
+			}
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		done := make(chan struct{})
+		m.Expect(ctx, Compaction, done)
+		m.Expect(ctx, Defragmentation, nil)
+		m.Expect(t.Context(), Backup, nil)
+		expect("at first", Compaction, true)
+		time.Sleep(500 * ms)
+		expect("after a tenth of the timeout", Compaction, false)
+		expect("without a deadline", Backup, true)
+		close(done)
+		expect("after the caller's job", Compaction, true)
+		expect("while another caller waits", Defragmentation, false)
+		<-ctx.Done()
+		expect("after the deadline", Defragmentation, true)
+	})
+}
+
+func TestStalledLogSlowsAJobDown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		m := newMember()
+		j := m.Begin(Backup, nil)
+		defer j.End()
+		m.Syncing()
+		time.Sleep(2 * idleAfter)
+		j.Start()
+		time.Sleep(100 * ms)
+		j.Done(portionMin)
+		began := time.Now()
+		if bytes, _ := j.Permit(nil, fullSpeed); bytes != portionMin || time.Since(began) != 200*ms {
+			t.Errorf("%d bytes after %v, want the smallest portion after a doubled rest", bytes, time.Since(began))
+		}
+	})
+}
+
+func TestJobThatDelaysNobodyIsNearlyAsFastAsAnUnpacedOne(t *testing.T) {
+	const size, syncEvery = 256 << 20, 500 * ms
+	cost := func(bytes int64) time.Duration { return 6*ms + time.Duration(bytes)*time.Second/(125<<20) }
+	var c Core
+	var now, syncAt time.Duration
+	for s, left := c.Begin(), int64(size); left > 0; {
+		for ; syncAt <= now; syncAt += syncEvery {
+			c.Synced(syncAt, ms, 10)
+		}
+		permit := c.Permit(now, s, Need{RoomBytes: 1 << 40})
+		now += permit.Wait + cost(permit.Bytes)
+		c.Done(now, s, cost(permit.Bytes), permit.Bytes)
+		left -= permit.Bytes
+	}
+	if unpaced := size / portionMax * cost(portionMax); now > unpaced*11/10 {
+		t.Errorf("the job took %v, and %v without pacing", now, unpaced)
 	}
 }

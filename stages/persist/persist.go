@@ -219,6 +219,9 @@ func (s *Stage) write(st *step) error {
 
 // flush hands the buffer to the disk.
 func (s *Stage) flush(sync bool) error {
+	if sync {
+		s.Pacer.Syncing()
+	}
 	t, err := s.WAL.Flush(sync)
 	if err != nil {
 		return fmt.Errorf("write log: %w", err)

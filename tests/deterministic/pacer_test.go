@@ -163,6 +163,7 @@ func (w pacedWorld) run() (out pacedOutcome) {
 		case now == logAt && w.logEnds > 0 && now >= w.logEnds:
 			logAt = math.MaxInt64
 		case now == logAt:
+			core.Syncing(now)
 			syncBytes, syncBegan = max(w.logRate*(now-syncBegan).Seconds(), 1), now
 			if logAt = w.volume.write(now, syncBytes, 256<<10); now > w.period {
 				logAt += w.slowdown
