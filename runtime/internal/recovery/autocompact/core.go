@@ -6,7 +6,9 @@
 //
 // The retention always limits a compaction. It is measured in running time, so a member that has restarted keeps
 // everything until the retention has passed. Watchers on any member limit it until 80% is occupied.
-// The rest is needed: a compaction rewrites the values beside those that it deletes, which can grow the file.
+//
+// A deletion turns live data into history without needing any space. So history also stays until later writes have
+// taken a quarter as much as is left, 90% is occupied, or NOSPACE is raised.
 package autocompact
 
 import (
@@ -17,8 +19,8 @@ import (
 )
 
 const (
-	start, urgent = 0.7, 0.8 // of the quota
-	strandedFor   = 5 * time.Minute
+	start, urgent, full = 0.7, 0.8, 0.9 // of the quota
+	strandedFor         = 5 * time.Minute
 	// agesPerRetention is the number of samples that span the retention.
 	agesPerRetention = 100
 )
@@ -28,12 +30,14 @@ type reading struct {
 	running             time.Duration // since the member started
 	total, inUse, quota int64         // bytes of the file
 	revision            int64
+	noSpace             bool // the alarm is raised
 }
 
 type core struct {
 	retention time.Duration
 	ages      []reading // oldest first; only the first can be older than the retention
 	last      reading
+	growth    growth
 	// stranded is the free space that the file had when it last grew. It was of no use, so it counts as occupied for a
 	// while. It may only have been pinned by a backup.
 	stranded int64
@@ -48,6 +52,7 @@ func (c *core) observe(r reading) bool {
 		c.stranded = 0
 	}
 	c.stranded, c.last = min(c.stranded, r.total-r.inUse), r
+	c.growth.observe(r.revision, r.inUse+c.stranded, r.quota)
 	if n := len(c.ages); n == 0 || r.running-c.ages[n-1].running >= c.retention/agesPerRetention {
 		c.ages = append(c.ages, r)
 	}
@@ -80,6 +85,9 @@ func (c *core) plan(store *mvcc.View, watched int64) (revision int64, limit stri
 		return 0, "retention"
 	} else if c.retention > 0 && oldest.revision < revision {
 		revision, limit = oldest.revision, "retention"
+	}
+	if settled := c.growth.before(int64(room / 4)); settled < revision && occupied < full*quota && !r.noSpace {
+		revision, limit = settled, "recent history"
 	}
 	gain, wanted := frees(revision), max(history/2, history-room)
 	switch {

@@ -29,6 +29,7 @@ type cluster struct {
 	now                   time.Duration
 	writtenAt             map[int64]time.Duration // by revision
 	watched               int64
+	noSpace               bool
 	finishIn              int // steps until the running compaction frees its pages
 	shrinkIn              int // steps until the running defragmentation ends
 	planned, defragmented int
@@ -57,7 +58,7 @@ func (c *cluster) step() (total int64, limit string) {
 	total, inUse := c.commit()
 	for i := range c.voters {
 		v := &c.voters[i]
-		r := reading{c.now, total, inUse, v.quota, c.Revision()}
+		r := reading{c.now, total, inUse, v.quota, c.Revision(), c.noSpace}
 		near := v.observe(r)
 		if c.shrinkIn <= 0 && autodefrag.Scattered(total, inUse, v.quota) {
 			c.shrinkIn = 15
@@ -152,6 +153,52 @@ func TestLiveDataIsCompactedOnlyOnceItIsDeleted(t *testing.T) {
 	}
 	if _, inUse := c.commit(); c.planned != 1 || inUse > quota/20 {
 		t.Errorf("%d compactions have left %d bytes in use", c.planned, inUse)
+	}
+}
+
+// The store is 72 to 85 % full when a large part of it is deleted, at once or in batches. Some members then restart.
+func TestDeletionStaysRevertibleUntilItsSpaceIsNeeded(t *testing.T) {
+	for seed := range uint64(max(*seeds, longtest.Pick(6, 30))) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 1))
+			c := newCluster(t, 0, quota)
+			size, keys := []int{1500, 4000, 10_000, 30_000}[random.IntN(4)], 0
+			key := func(i int) []byte { return fmt.Appendf(nil, "k%06d", i) }
+			for total, goal := int64(0), quota*(72+random.Int64N(14))/100; total < goal; total, _ = c.step() {
+				for range quota / 200 / size {
+					c.put(string(key(keys)), size)
+					keys++
+				}
+			}
+			before, deleted := c.Revision(), keys*(30+random.IntN(70))/100
+			for i, batch := 0, []int{deleted, 20}[random.IntN(2)]; i < deleted; i += batch {
+				_, err := c.DeleteRange(&wire.DeleteRangeRequest{Key: key(i), RangeEnd: key(i + batch)})
+				check(t, err)
+				c.step()
+			}
+			if random.IntN(2) == 0 {
+				c.voters[0].core = core{}
+			}
+			for range 50 {
+				c.put("heartbeat", 10)
+				c.step()
+			}
+			if c.planned > 0 {
+				t.Fatalf("revision %d is compacted; the deletion began after %d", c.CompactRevision(), before)
+			}
+			c.noSpace = random.IntN(3) == 0
+			for range 100 {
+				if !c.noSpace {
+					c.put("burst", quota/200)
+				}
+				if total, _ := c.step(); total >= quota {
+					t.Fatalf("the quota is reached after %d compactions", c.planned)
+				}
+			}
+			if c.CompactRevision() <= before {
+				t.Errorf("the deletion is not compacted; NOSPACE: %t", c.noSpace)
+			}
+		})
 	}
 }
 

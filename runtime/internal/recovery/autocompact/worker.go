@@ -2,9 +2,11 @@ package autocompact
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
 	"sluice/runtime/internal/worker"
@@ -60,6 +62,8 @@ func NewMetrics(registry prometheus.Registerer) Metrics {
 	return m
 }
 
+func isNoSpace(a *pb.AlarmMember) bool { return a.Alarm == pb.AlarmType_NOSPACE }
+
 // Run carries out the core's plans until the member stops.
 func Run(ctx context.Context, env worker.Env, cfg Config) error {
 	work, cancel := worker.UntilStop(ctx, env)
@@ -72,7 +76,7 @@ func Run(ctx context.Context, env worker.Env, cfg Config) error {
 			cfg.Announce(false)
 			compactedAt = time.Time{}
 		}
-		r := reading{revision: cfg.Store.Revision()}
+		r := reading{revision: cfg.Store.Revision(), noSpace: slices.ContainsFunc(cfg.Store.Tables().Alarms, isNoSpace)}
 		r.total, r.inUse, r.quota = cfg.Size()
 		now := time.Now() // after the revision, so that it never seems older than it is
 		r.running = now.Sub(started)
