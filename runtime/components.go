@@ -88,7 +88,8 @@ func (m *Member) buildMonitors() {
 	m.corruption = monitor.NewCorruption(m.env, monitor.CorruptionConfig{
 		Raft: m.recovery, Store: m.apply, Peers: peerClient{m.cfg.Neighbours},
 		Barrier: m.propose.Barrier, RaiseAlarm: m.recovery.RaiseCorrupt,
-		Interval: m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
+		RequestScrub: func() { m.recovery.Scrubber.RequestPass() }, // the scrubber is built later
+		Interval:     m.cfg.CorruptCheck, CompactionInterval: m.cfg.CompactHashCheck,
 	})
 	m.disk = monitor.NewDisk(m.env, monitor.DiskConfig{
 		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.recovery.Board,

@@ -39,6 +39,14 @@ type Observer interface {
 	Decided(Value)
 }
 
+// Auditor is an Observer that also learns the results of comparing the database with the state in memory.
+type Auditor interface {
+	// Differs reports a difference that is not a Value, such as a changed key or a missing record.
+	Differs(cause error)
+	// Matches reports that all records match the index.
+	Matches()
+}
+
 // Ignore is an Observer that keeps nothing.
 type Ignore struct{}
 

@@ -59,6 +59,9 @@ func (s *Stage) CheckSlice(v *View, from mvcc.Position, bytesMax int64, proceed 
 		d.SliceDigest, err = v.KV.CheckSlice(r, from, bytesMax)
 		return err
 	})
+	if damage, ok := errors.AsType[*backend.DamageError](err); ok {
+		s.audit(v.generation, damage.Err)
+	}
 	return d, err
 }
 

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/changed"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -40,7 +41,7 @@ const bytesPerView = 256 << 20
 
 // verifyValues compares a snapshot's records up to revision with the index, so that a changed key or value reaches
 // neither a backup nor another member. It reads only r: a view's own reader may wait for a remap, which waits for r.
-func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int64) (err error) {
+func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int64, generation int) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	check := func(from mvcc.Position) (mvcc.SliceDigest, error) {
 		view := s.View()
@@ -48,7 +49,11 @@ func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int
 		if view.reader == nil {
 			return mvcc.SliceDigest{}, mvcc.ErrEnded
 		}
-		return view.KV.CheckSlice(r, from, bytesPerView)
+		slice, err := view.KV.CheckSlice(r, from, bytesPerView)
+		if err != nil || slice.Next == (mvcc.Position{}) {
+			s.audit(generation, err)
+		}
+		return slice, err
 	}
 	for slice := (mvcc.SliceDigest{Next: mvcc.Position{Last: revision}}); slice.Next != (mvcc.Position{}); {
 		if slice, err = check(slice.Next); err != nil || ctx.Err() != nil {
@@ -56,6 +61,18 @@ func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int
 		}
 	}
 	return nil
+}
+
+// audit reports a difference between the database and the state in memory, or nil after a complete check without one.
+// Changed values have been reported already. A result is void if a snapshot has replaced that generation of the state.
+func (s *Stage) audit(generation int, difference error) {
+	switch auditor, ok := s.cfg.Store.Changed.(changed.Auditor); {
+	case !ok || generation != s.Installed() || errors.Is(difference, changed.Err):
+	case difference != nil:
+		auditor.Differs(difference)
+	default:
+		auditor.Matches()
+	}
 }
 
 type discardWrites struct{}

@@ -59,13 +59,13 @@ func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
 			return nil, known[0]
 		}
 	}
-	revision := s.Revision()
+	generation, revision := s.Installed(), s.Revision()
 	stream, err := s.cfg.Backend.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if err = verifyImage(ctx, stream.Reader()); err == nil {
-		err = s.verifyValues(ctx, stream.Reader(), revision)
+		err = s.verifyValues(ctx, stream.Reader(), revision, generation)
 	}
 	if err != nil {
 		_ = stream.Close() // it cannot fail

@@ -63,6 +63,10 @@ func TestSoleMemberRefusesOnlyItsChangedValue(t *testing.T) {
 		check(t, errOf(client.Get(bounded(t), "sound")))
 		check(t, errOf(client.Put(bounded(t), "other", "value")))
 		d.Kill()
+		out, err := exec.CommandContext(bounded(t), testkit.Sluice(t), "doctor", "--data-dir", d.Dir).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), `key "bad"`) {
+			t.Errorf("the doctor does not name the key: %v\n%s", err, out)
+		}
 		testkit.Start(t, d)
 		client = connect(t, "", d)
 	}

@@ -40,7 +40,7 @@ type Status struct {
 	DefragPostponed bool `json:"defragPostponed,omitempty"` // for lack of disk space
 	CompactedEarly  bool `json:"compactedEarly,omitempty"`  // recently, because the quota was near
 
-	ChangedValues int `json:"changedValues,omitempty"` // that the member has found in its database
+	ChangedValues int `json:"changedValues,omitempty"` // found in the database; other damage counts as one
 
 	SlowDisk bool   `json:"slowDisk,omitempty"` // a recent log write took more than half of --disk-stall-max
 	Space    *Space `json:"space,omitempty"`    // nil without a reserve, and in the local status

@@ -83,7 +83,7 @@ func (c *core) describeDatabases() {
 	case db.sound() && received != nil && received.missing:
 		c.damaged(fmt.Sprintf("database %s is too old: it ends at entry %d, the log begins after entry %d, "+
 			"and %s is missing", db.path, db.facts.Index, c.log.Snapshot.Index, received.path))
-	case db.sound() && c.outvoted():
+	case db.sound() && c.suspect():
 		c.note(fmt.Sprintf("database %s is well-formed: %s", db.path, summary(db.facts)))
 	default:
 		c.describeDatabase("database", db)
@@ -125,6 +125,12 @@ func (c *core) describeOtherFiles() {
 	for _, err := range c.badSnapshotFiles {
 		c.note("a start does not need this unreadable file: " + err.Error())
 	}
+	for _, v := range c.changedValues {
+		c.damaged(fmt.Sprintf("the value of key %.200q at revision %d has changed", v.Key, v.Revision))
+	}
+	if c.changedValuesErr != nil {
+		c.damaged("changed values may be served: " + c.changedValuesErr.Error())
+	}
 	if c.fence != nil {
 		out := "the member is fenced: " + c.fence.String()
 		if !c.fence.Time.IsZero() {
@@ -165,6 +171,11 @@ func (c *core) describeForcedStart() {
 // outvoted reports whether the member is fenced because its data is suspect.
 func (c *core) outvoted() bool { return c.fence != nil && c.fence.Reason != fence.Repaired }
 
+// suspect reports whether the database may be well-formed and still hold wrong data.
+func (c *core) suspect() bool {
+	return c.outvoted() || len(c.changedValues) > 0 || c.changedValuesErr != nil
+}
+
 func (c *core) logUsable() bool { return c.log.Recovery != nil && c.history == nil }
 
 // databaseUsable reports whether a start finds, installs or rebuilds a database that the log continues.
@@ -197,6 +208,9 @@ func (c *core) decide() {
 		}
 		c.adviseAutoRepair()
 		c.adviseReplacement()
+	case c.suspect() && c.db.sound():
+		r.verdict = recoverable
+		c.advise(`Start the member, and follow "A value has changed" in docs/runbooks.md:`, c.start())
 	default:
 		r.verdict = recoverable
 		c.adviseStart()

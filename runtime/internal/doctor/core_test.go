@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/changed"
 	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 	"sluice/stages/apply/members"
@@ -58,6 +59,10 @@ var diagnoses = map[string]struct {
 	"outvoted":      {changes{fenceFor(fence.DataDiffers)}, fenced, "/d --auto-repair", "snap/db: revision"},
 	"outvoted again": {changes{fenceFor(fence.DataDiffers), keepOld}, fenced,
 		"    rm /d/old\n    sluice --name a", "restore"},
+	"changed value": {changes{func(e *evidence) { e.changedValues = []changed.Value{{Key: []byte("k"), Revision: 7}} }},
+		recoverable, `key "k" at revision 7`, "snap/db: revision"},
+	"unreadable list of changed values": {changes{func(e *evidence) { e.changedValuesErr = errBroken }},
+		recoverable, "A value has changed", "segments"},
 	"other membership": {changes{fenceFor(fence.MembershipDiffers)}, refused, "member remove a", "restore"},
 	"interrupted repair": {changes{loseDatabase, keepOld, func(e *evidence) { e.repairing = true }}, repairing,
 		"--auto-repair", "rm /d/old"},

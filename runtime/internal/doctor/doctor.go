@@ -16,6 +16,7 @@ import (
 	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/recovery/integrity"
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/restore"
 	"sluice/stages/apply/backend"
@@ -180,6 +181,12 @@ func (e *examiner) readMarkers(c bootstrap.Config) {
 		}
 	}
 
+	known, err := integrity.Read(c.SnapDir)
+	if err != nil {
+		e.changedValuesErr = err
+	} else if e.fence == nil || e.fence.Reason != fence.Repaired { // otherwise the list describes the old database
+		e.changedValues = known
+	}
 	if path := repair.OldDatabase(c.SnapDir); exists(path) {
 		e.setAside = path
 	}

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"sluice/internal/changed"
 	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/fence"
 	"sluice/stages/apply/members"
@@ -26,6 +27,9 @@ type evidence struct {
 	fence            *fence.Marker // nil if not fenced
 	repairing        bool
 	setAside         string // the database that a repair replaced; empty if there is none
+
+	changedValues    []changed.Value // that the member has recorded
+	changedValuesErr error           // their list is unreadable
 
 	memberID, clusterID uint64           // zero if unknown
 	members             []members.Member // empty if unknown

@@ -38,8 +38,9 @@ type CorruptionConfig struct {
 	Peers interface {
 		HashKV(ctx context.Context, urls []string, rev int64) (remote.Hash, error)
 	}
-	Barrier    func(context.Context, *tracing.Trip) error // linearizable read barrier
-	RaiseAlarm func(ctx context.Context, member uint64) error
+	Barrier      func(context.Context, *tracing.Trip) error // linearizable read barrier
+	RaiseAlarm   func(ctx context.Context, member uint64) error
+	RequestScrub func()
 
 	Interval           time.Duration // between full hash checks; 0 disables them
 	CompactionInterval time.Duration // between checks of compaction hashes; 0 disables them
@@ -125,6 +126,12 @@ func (m *Corruption) CheckInitial(ctx context.Context) error {
 func (m *Corruption) judgeInitial(own remote.Hash, peers []peerHash) error {
 	local := remote.Hex(m.env.ID)
 	switch corrupt, complete := compareHashes(m.env.ID, own, peers); {
+	case len(peers) == 0:
+		m.env.Log.Info("initial corruption check has no peer to compare with", zap.String("local-member-id", local))
+	case countCompared(own, peers) == 0:
+		m.env.Log.Warn("initial corruption check could not compare with any peer; requesting a scrub pass",
+			zap.String("local-member-id", local))
+		m.cfg.RequestScrub()
 	case len(corrupt) == 0:
 		m.env.Log.Info("initial corruption checking passed; no corruption", zap.String("local-member-id", local))
 	case slices.Contains(corrupt, m.env.ID):
@@ -144,6 +151,16 @@ func (m *Corruption) judgeInitial(own remote.Hash, peers []peerHash) error {
 			zap.String("local-member-id", local))
 	}
 	return nil
+}
+
+// countCompared returns the number of peers whose hash is comparable with own.
+func countCompared(own remote.Hash, peers []peerHash) (n int) {
+	for _, p := range peers {
+		if p.err == nil && p.hash.CompactRevision == own.CompactRevision {
+			n++
+		}
+	}
+	return n
 }
 
 // mostCommon reports whether more members have this member's hash than any other.
@@ -228,7 +245,7 @@ func (m *Corruption) Check(ctx context.Context) error {
 	}
 	id, reason := differing(m.env.ID, before, after, peers)
 	if id == 0 {
-		m.env.Log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", len(peers)))
+		m.env.Log.Info("finished peer corruption check", zap.Int("number-of-peers-checked", countCompared(before, peers)))
 		return nil
 	}
 	for _, corrupt := range corruptMembers(m.env.ID, before, after, peers) {

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"time"
 
 	"sluice/internal/changed"
 	"sluice/runtime/internal/announce"
@@ -12,13 +13,14 @@ import (
 func (w *Workers) openIntegrity() {
 	w.Integrity = integrity.Open(w.env, integrity.Config{
 		SnapDir: w.cfg.SnapDir, Fence: w.Fence, Voters: w.otherVoters,
-		Announce: func(count int) { w.Board.Update(func(s *announce.Status) { s.ChangedValues = count }) },
+		Announce:   func(count int) { w.Board.Update(func(s *announce.Status) { s.ChangedValues = count }) },
+		CleanSince: func() time.Time { return w.Board.Local().CleanPassBegan },
 	})
 }
 
 func (w *Workers) otherVoters() (others []integrity.Peer, ok bool) {
 	table := w.cfg.Network.Members()
-	if table == nil { // apply is not built yet
+	if table == nil || w.stages.Raft == nil { // the stages are not built yet
 		return nil, false
 	}
 	for _, m := range remote.Others(table.Voters(), w.env.ID) {
@@ -27,7 +29,7 @@ func (w *Workers) otherVoters() (others []integrity.Peer, ok bool) {
 		case status.Fenced || status.ChangedValues > 0:
 			state = integrity.Damaged
 		case announced || w.connected(m.ID): // etcd announces nothing
-			state = integrity.Sound
+			state = integrity.Progress(w.stages.Raft.Status(), m.ID, w.connected)
 		}
 		others = append(others, state)
 	}

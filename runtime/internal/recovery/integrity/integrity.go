@@ -4,6 +4,9 @@
 // start computes the checksums from the file. It fences the member while another voter can serve in its place. A member
 // without one keeps serving its sound keys, so that the bad one can be overwritten or deleted. A value is forgotten
 // once no read can reach it, or it is sound again.
+//
+// Any other difference between the database and the index, such as a changed key, fences the member on the same
+// condition. It is forgotten after a complete check without one. Only its fence survives a restart.
 package integrity
 
 import (
@@ -19,6 +22,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -37,16 +41,8 @@ const (
 
 	// fenceDetail begins the detail of a fence that this package may lift itself.
 	fenceDetail = "found a changed value"
-)
-
-// Peer is the state of another voter.
-type Peer int
-
-// The states.
-const (
-	Down    Peer = iota
-	Sound        // it is connected, and announces no damage
-	Damaged      // it is fenced, or has changed values too
+	// differsDetail is the detail of a fence for any other difference.
+	differsDetail = "the database differs from the state in memory"
 )
 
 // Fence is the member's fence.
@@ -64,28 +60,42 @@ type Config struct {
 	Voters func() (others []Peer, ok bool)
 	// Announce tells the peers how many changed values the member has.
 	Announce func(count int)
+	// CleanSince returns when the latest clean scrub pass began.
+	CleanSince func() time.Time
 }
 
-// Guard implements changed.Observer.
+// Guard implements changed.Observer and changed.Auditor.
 type Guard struct {
 	env worker.Env
 	cfg Config
 
 	known atomic.Pointer[[]changed.Value] // replaced under mu, never modified
 
-	mu      sync.Mutex // serializes the changes of known and of its file; held during I/O
-	unsaved bool
+	mu        sync.Mutex // serializes the changes of known and of its file; held during I/O
+	unsaved   bool
+	differsAt time.Time // of the latest call of Differs; zero if there was none
+	differs   bool      // no complete check has passed since then
+}
+
+var _ changed.Auditor = (*Guard)(nil)
+
+// Read returns the changed values that a member has recorded in its snapshot directory.
+func Read(snapDir string) (known []changed.Value, err error) {
+	data, err := os.ReadFile(filepath.Join(snapDir, fileName))
+	if err == nil {
+		err = json.Unmarshal(data, &known)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return known, fmt.Errorf("read %s: %w", fileName, err)
+	}
+	return known, nil
 }
 
 // Open returns the Guard of the member env, with the values that earlier runs have found.
 func Open(env worker.Env, cfg Config) *Guard {
 	g := &Guard{env: env, cfg: cfg}
-	var known []changed.Value
-	data, err := os.ReadFile(g.path())
-	if err == nil {
-		err = json.Unmarshal(data, &known)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	known, err := Read(cfg.SnapDir)
+	if err != nil {
 		env.Log.Error("cannot read the list of changed values; they may be served", zap.Error(err),
 			zap.String("path", g.path()))
 	}
@@ -98,6 +108,11 @@ func Open(env worker.Env, cfg Config) *Guard {
 
 func (g *Guard) publish(known []changed.Value) {
 	g.known.Store(&known)
+	if g.differs && len(known) == 0 {
+		g.cfg.Announce(1)
+		g.env.Conditions.Report(fileName, condition.ChangedValue.Bad("{member} has a damaged record in its database."))
+		return
+	}
 	g.cfg.Announce(len(known))
 	if len(known) == 0 {
 		g.env.Conditions.Clear(fileName)
@@ -150,10 +165,31 @@ func sameRecord(v changed.Value) func(changed.Value) bool {
 
 // Decided implements changed.Observer. Any key may now differ from the other voters', so only they can lift this fence.
 func (g *Guard) Decided(v changed.Value) {
-	if others, _ := g.cfg.Voters(); slices.Contains(others, Sound) {
+	if others, _ := g.cfg.Voters(); slices.ContainsFunc(others, Peer.intact) {
 		g.cfg.Fence.Raise(fence.DataDiffers, fmt.Sprintf("a write depended on the changed value of revision %d",
 			v.Revision))
 	}
+}
+
+// Differs implements changed.Auditor.
+func (g *Guard) Differs(cause error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.differs {
+		g.env.Log.Error(differsDetail, zap.Error(cause),
+			zap.String("remedy", "repair or replace this member, or restore a backup; a restart would hide the damage"))
+	}
+	g.differs, g.differsAt = true, time.Now()
+	g.publish(g.Known())
+	g.adjustFence()
+}
+
+// Matches implements changed.Auditor.
+func (g *Guard) Matches() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.differs = false
+	g.publish(g.Known())
 }
 
 // set publishes and saves the list. The caller holds mu.
@@ -184,16 +220,20 @@ func (g *Guard) save(known []changed.Value) error {
 func (g *Guard) adjustFence() {
 	others, ok := g.cfg.Voters()
 	marker, fenced := g.cfg.Fence.Marker()
-	ours := fenced && marker.Reason == fence.Damaged && strings.HasPrefix(marker.Detail, fenceDetail)
+	// After a restart, the index agrees with a damaged file, so only a comparison with the peers can lift that fence.
+	ours := fenced && marker.Reason == fence.Damaged &&
+		(strings.HasPrefix(marker.Detail, fenceDetail) || marker.Detail == differsDetail && !g.differsAt.IsZero())
 	known, replaceable := g.Known(), slices.Contains(others, Sound)
 	var lift string
 	switch {
 	case !ok:
+	case !fenced && replaceable && g.differs:
+		g.cfg.Fence.Raise(fence.Damaged, differsDetail)
 	case !fenced && replaceable && len(known) > 0:
 		g.cfg.Fence.Raise(fence.Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
-	case ours && len(known) == 0:
+	case ours && len(known) == 0 && !g.differs:
 		lift = "no changed value is left"
-	case ours && !replaceable && (len(others) == 0 || slices.Contains(others, Damaged)):
+	case ours && indispensable(others):
 		lift = "no other voter can serve in this member's place"
 	}
 	if lift == "" {
@@ -229,7 +269,11 @@ func (g *Guard) review(check func(changed.Value) error) (healed bool) {
 	if healed = len(passed) > 0 && len(g.Known()) == 0; healed {
 		g.env.Log.Info("no changed value is left")
 	}
-	if _, fenced := g.cfg.Fence.Marker(); fenced || len(g.Known()) > 0 {
+	if g.differs && g.cfg.CleanSince().After(g.differsAt) {
+		g.differs = false
+		g.publish(g.Known())
+	}
+	if _, fenced := g.cfg.Fence.Marker(); fenced || g.differs || len(g.Known()) > 0 {
 		g.adjustFence()
 	}
 	return healed

@@ -1,0 +1,44 @@
+package integrity
+
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// Peer is the state of another voter.
+type Peer int
+
+// The states.
+const (
+	Down    Peer = iota
+	Sound        // it announces no damage, and has caught up
+	Behind       // it announces no damage, but may need a snapshot
+	Unknown      // it announces no damage, and there is no leader that could tell whether it has caught up
+	Damaged      // it is fenced, or has found damage too
+)
+
+// Progress returns the state of a connected voter that announces no damage. A follower can vouch only for its leader.
+// That is enough, because a damaged leader hands over if any sound voter has caught up.
+func Progress(local raft.Status, id uint64, connected func(id uint64) bool) Peer {
+	switch {
+	case id == local.Lead || local.Progress[id].State == tracker.StateReplicate:
+		return Sound
+	case local.Lead == local.ID || local.Lead != raft.None && connected(local.Lead):
+		return Behind
+	default:
+		return Unknown
+	}
+}
+
+func (p Peer) intact() bool { return p != Down && p != Damaged }
+
+// indispensable reports whether it is known that none of the other voters can serve. It is not while all are down, as
+// they seem to be after a restart.
+func indispensable(others []Peer) bool {
+	if slices.Contains(others, Sound) || slices.Contains(others, Unknown) {
+		return false
+	}
+	return len(others) == 0 || slices.Contains(others, Damaged) || slices.Contains(others, Behind)
+}
