@@ -29,7 +29,7 @@ func (w *Workers) otherVoters() (others []integrity.Peer, ok bool) {
 		case status.Fenced || status.ChangedValues > 0:
 			state = integrity.Damaged
 		case announced || w.connected(m.ID): // etcd announces nothing
-			state = integrity.Progress(w.stages.Raft.Status(), m.ID, w.connected)
+			state = integrity.Progress(w.stages.Raft.Status(), m.ID, w.PeerFenced)
 		}
 		others = append(others, state)
 	}

@@ -88,7 +88,7 @@ func peersOf(cluster []*member, self int) (others []Peer) {
 			status.Progress[id] = tracker.Progress{State: tracker.StateReplicate}
 		}
 		if state == Sound {
-			state = Progress(status, id, func(id uint64) bool { return cluster[id-1].up })
+			state = Progress(status, id, func(id uint64) bool { return cluster[id-1].fenced() })
 		}
 		if i != self {
 			others = append(others, state)
@@ -139,7 +139,7 @@ func (m *member) disturb(random *rand.Rand) {
 
 // Members find damage at any time, also all at once. They stop, restart, fall behind and hear of each other late.
 func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
-	for seed := range uint64(longtest.Pick(60, 600)) {
+	for seed := range uint64(longtest.Pick(60, 1000)) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		cluster := newCluster(t, 1+random.IntN(5))
 		for range random.IntN(25) {
@@ -157,7 +157,8 @@ func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
 		replaceable := slices.ContainsFunc(running, func(m *member) bool { return !m.damaged && !m.changedKey && !m.behind })
 		for _, m := range running {
 			damaged := m.damaged || m.changedKey
-			if m.fenced() != (damaged && replaceable) || m.fenced() && m.leads ||
+			// The leader has caught up, so somebody serves if it is not fenced.
+			if damaged && replaceable && !m.fenced() || m.fenced() && (m.leads || !damaged) ||
 				(m.announced > 0) != damaged || (len(m.Known()) == 1) != m.damaged {
 				t.Errorf("seed %d: a sound voter serves: %t; the member is %+v", seed, replaceable, *m)
 			}

@@ -15,17 +15,18 @@ const (
 	Down    Peer = iota
 	Sound        // it announces no damage, and has caught up
 	Behind       // it announces no damage, but may need a snapshot
-	Unknown      // it announces no damage, and there is no leader that could tell whether it has caught up
+	Unknown      // it announces no damage, and only a leader can tell whether it has caught up
 	Damaged      // it is fenced, or has found damage too
 )
 
 // Progress returns the state of a connected voter that announces no damage. A follower can vouch only for its leader.
-// That is enough, because a damaged leader hands over if any sound voter has caught up.
-func Progress(local raft.Status, id uint64, connected func(id uint64) bool) Peer {
+// That is enough, because a damaged leader hands over if any sound voter has caught up. So a leader that is fenced
+// has found no successor.
+func Progress(local raft.Status, id uint64, fenced func(id uint64) bool) Peer {
 	switch {
 	case id == local.Lead || local.Progress[id].State == tracker.StateReplicate:
 		return Sound
-	case local.Lead == local.ID || local.Lead != raft.None && connected(local.Lead):
+	case local.Lead == local.ID || local.Lead != raft.None && fenced(local.Lead):
 		return Behind
 	default:
 		return Unknown
