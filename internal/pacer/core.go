@@ -75,7 +75,7 @@ type Permit struct {
 
 // Begin adds a job.
 func (c *Core) Begin() *Share {
-	s := &Share{portion: portionMin, restRatio: 1}
+	s := &Share{portion: portionMin, restRatio: 1, restUntil: math.MinInt64} // a virtual clock can be negative
 	c.jobs = append(c.jobs, s)
 	return s
 }
@@ -117,7 +117,7 @@ func (c *Core) Permit(now time.Duration, s *Share, need Need) Permit {
 	if need.Urgent || float64(need.RoomBytes) < c.rateAt(now)*horizon.Seconds() {
 		return Permit{Urgent: true}
 	}
-	return Permit{Paced: true, Wait: max(s.restUntil-now, 0), Bytes: s.portion}
+	return Permit{Paced: true, Wait: max(s.restUntil, now) - now, Bytes: s.portion}
 }
 
 // Done records a portion that kept the volume busy for took, until now. If the log was delayed, the next portion is
