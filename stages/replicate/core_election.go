@@ -11,9 +11,10 @@ import (
 // This file only decides when raft campaigns. It drops no message, so safety and liveness remain raft's.
 
 const (
-	// backoffDoublings limits the backoff to 4 election timeouts.
-	backoffDoublings = 2
-	stretchMax       = 1 << backoffDoublings
+	// backoffDoublings limits the backoff to 16 election timeouts.
+	backoffDoublings = 4
+	// stretchMax limits the backoff that follows from one slow sync.
+	stretchMax = 4
 	// syncRounds is how many syncs in a row a voter may need: two of entries, and one for its vote.
 	syncRounds = 3
 )

@@ -183,3 +183,15 @@ func TestFailoverTakesFewTermsWhenOnlyOneDiskIsSlow(t *testing.T) {
 		}
 	}
 }
+
+func TestFailoverEndsWhenOneDiskSyncsForSeveralElectionTimeouts(t *testing.T) {
+	for follower := range 2 {
+		forEachSeed(t, 3, true, func(c *timedCluster) error {
+			c.sync[c.others(c.leader())[follower]] = 6 * electionAfter
+			if terms, _ := c.failOver(); terms > 6 {
+				return fmt.Errorf("follower %d slow: %d terms", follower, terms)
+			}
+			return nil
+		})
+	}
+}

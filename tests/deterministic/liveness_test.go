@@ -166,12 +166,12 @@ func (s *simulation) interruptElections(candidate *member) {
 	s.runFor(period)
 }
 
-// generateWithSlowDisk gives one running member syncs that can outlast the election timeout. An election may
-// need two of them and a timeout, and the backoff ends at four timeouts, so slower disks need a longer timeout.
+// generateWithSlowDisk gives one running member syncs that can outlast the election timeout. With syncs of four
+// timeouts, about one state in a hundred exceeds the limit.
 func (s *simulation) generateWithSlowDisk() {
 	s.generateByFaults()
 	slow := pick(s.rng, s.running()...)
-	slow.syncDelay = pick(s.rng, election/2, election*5/4, election*3/2)
+	slow.syncDelay = pick(s.rng, election/2, election*5/4, election*3/2, election*5/2)
 	s.trace(slow.name, "has slow syncs, in ms", uint64(slow.syncDelay.Milliseconds()))
 }
 
