@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice/bench/process"
@@ -44,7 +45,10 @@ func start(t *testing.T, size int, flags ...string) *process.Cluster {
 	check(t, c.Start(t.Context()))
 	t.Cleanup(func() {
 		for _, d := range c.Members {
-			if log := d.Log(); t.Failed() {
+			log := d.Log()
+			if _, report, raced := strings.Cut(log, "DATA RACE"); raced {
+				t.Errorf("%s has a data race:%s", d.Name, report)
+			} else if t.Failed() {
 				t.Logf("%s:\n%s", d.Name, log[max(len(log)-4000, 0):])
 			}
 		}

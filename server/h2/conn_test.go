@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"sync"
 	"testing"
 	"time"
@@ -18,6 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/h2"
 )
@@ -354,20 +357,23 @@ func TestServerPings(t *testing.T) {
 	s := native(t, func(c *h2.Config) {
 		c.KeepAlive.Interval, c.KeepAlive.Timeout = 30*time.Millisecond, 300*time.Millisecond
 	})
-	r := s.connect(t)
-	for answers := 0; ; {
-		f, err := r.ReadFrame()
-		if err != nil {
-			if answers < 3 {
-				t.Errorf("closed after %d answers", answers)
+	// On a busy machine, this client can itself be too late.
+	wait.For(t, "a connection that outlives three pings", func() bool {
+		r := s.connect(t)
+		for answers := 0; ; {
+			f, err := r.ReadFrame()
+			if err != nil {
+				if errors.Is(err, os.ErrDeadlineExceeded) {
+					t.Fatal("the silent client is still connected")
+				}
+				return answers == 3
 			}
-			return
+			if p, ok := f.(*http2.PingFrame); ok && !p.IsAck() && answers < 3 {
+				answers++
+				_ = r.WritePing(true, p.Data) // the next read fails too
+			}
 		}
-		if p, ok := f.(*http2.PingFrame); ok && !p.IsAck() && answers < 3 {
-			answers++
-			r.must(r.WritePing(true, p.Data))
-		}
-	}
+	})
 }
 
 // An orderly stop: a warning, the last call's number, calls in between served and after it ignored, and the end

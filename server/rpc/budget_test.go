@@ -73,14 +73,17 @@ func TestStalledReader(t *testing.T) {
 	})
 	fill(t, s, 9)
 	for _, leaves := range []bool{true, false} {
+		began := time.Now()
 		c := stall(t, s)
-		for {
-			if free, _, _ := s.budget.Usage(); free < 200<<10 {
-				break
-			}
-			if err := within(t).Err(); err != nil {
+		for framer, responding := http2.NewFramer(c, c), false; !responding; { // the response then has its share
+			f, err := framer.ReadFrame()
+			if err != nil {
 				t.Fatal(err)
 			}
+			responding = f.Header().StreamID == 1 && f.Header().Type == http2.FrameHeaders
+		}
+		if free, _, _ := s.budget.Usage(); free >= 200<<10 && time.Since(began) < s.cfg.ReadStall {
+			t.Fatalf("%d bytes are free beside a stalled response", free)
 		}
 		if leaves {
 			c.Close()

@@ -327,8 +327,13 @@ func TestLeasesWithoutLeader(t *testing.T) {
 	s.m.leader.Store(0)
 	_, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 5})
 	wantError(t, "no leader", err, rpctypes.ErrGRPCNoLeader)
-	time.AfterFunc(50*time.Millisecond, func() { s.m.leader.Store(testMemberID) })
-	if r, err := leases.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 5}); err != nil || r.TTL != -1 {
+	patient := newServer(t, func(c *Config, _ *ListenConfig) {
+		c.ElectionTimeout, c.RequestTimeout = 10*time.Millisecond, patience
+	})
+	patient.m.leader.Store(0)
+	time.AfterFunc(50*time.Millisecond, func() { patient.m.leader.Store(testMemberID) })
+	waiting := pb.NewLeaseClient(patient.dial(t))
+	if r, err := waiting.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: 5}); err != nil || r.TTL != -1 {
 		t.Error(r, err)
 	}
 	s.m.leader.Store(7)

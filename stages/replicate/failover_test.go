@@ -96,6 +96,12 @@ func (c *timedCluster) startWrite(m *member) {
 	}
 	c.writing[m] = true
 	c.at(done, m, func() {
+		var responses []*raftpb.Message // persist releases those of a batch together
+		for i := range batch {
+			responses = append(responses, m.appends[i].Responses...)
+			m.appends[i].Responses = nil
+		}
+		m.appends[batch-1].Responses = responses
 		for range batch {
 			m.persist(c.cluster)
 		}
