@@ -46,6 +46,9 @@ func controllerManager(t *testing.T, apiServer string) string {
 	if beside, err := exec.LookPath(filepath.Join(filepath.Dir(apiServer), name)); err == nil {
 		return beside
 	}
+	if built := os.Getenv("SLUICE_KUBE_CONTROLLER_MANAGER"); built != "" {
+		return built
+	}
 	build := exec.CommandContext(t.Context(), "go", "tool", "-n", name)
 	build.Dir, build.Stderr = "../tools/kube", os.Stderr
 	path, err := build.Output()
