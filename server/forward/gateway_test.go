@@ -33,9 +33,11 @@ func answering(t *testing.T, name string) (address string) {
 			if err != nil {
 				return
 			}
-			text, _ := io.ReadAll(c)
-			_, _ = c.Write(append(text, name...))
-			c.Close()
+			go func() {
+				text, _ := io.ReadAll(c)
+				_, _ = c.Write(append(text, name...))
+				c.Close()
+			}()
 		}
 	}()
 	return l.Addr().String()
@@ -167,13 +169,19 @@ func TestOrder(t *testing.T) {
 }
 
 func TestEndpointThatKeepsNoConnectionIsNotPreferred(t *testing.T) {
-	busy, idle := &endpoint{address: answering(t, "A"), weight: 1}, &endpoint{address: answering(t, "B"), weight: 1}
-	for range 2 {
-		new(endpoints).connected(busy) // stands for a watch
+	address := start(t, time.Minute,
+		&endpoint{address: answering(t, "A"), weight: 1}, &endpoint{address: answering(t, "B"), weight: 1})
+	held, err := net.Dial("tcp", address)
+	if err != nil {
+		t.Fatal(err)
 	}
-	address := start(t, time.Minute, busy, idle)
-	if got := talk(t, address, "") + talk(t, address, "") + talk(t, address, ""); got != "ABA" {
-		t.Errorf("connections reached %s, want ABA", got)
+	defer held.Close()
+	var got string
+	for range 20 {
+		got += talk(t, address, "")
+	}
+	if n := strings.Count(got, "A"); n < 9 || n > 11 {
+		t.Errorf("connections reached %s", got)
 	}
 }
 

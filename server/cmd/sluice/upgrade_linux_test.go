@@ -11,7 +11,7 @@ const (
 		"etcdctl put /registry/secrets/b/b k8s:enc:aescbc:v1:key2:x; etcdctl del /registry/secrets/a/a; "
 )
 
-// upgradeScripts are the uses that the changelog of 0.5.0 warns about. Those of ./default.etcd, of an endpoint in
+// upgradeScripts are uses that the changelog of 0.5.0 warns about. Those of ./default.etcd, of an endpoint in
 // another cluster and of an idle archive are with their commands.
 var upgradeScripts = []script{
 	{in: idle, match: "user name not found|refusing to send", want: "1 [user name not found]",
@@ -32,7 +32,8 @@ var upgradeScripts = []script{
 	{in: stopped, since: "0.3.0", want: "0", long: true,
 		run: "export ETCD_ARCHIVE_URL=$TMPDIR/a; mkdir $TMPDIR/a; member 1; member 2; " +
 			"member 3 --quota-backend-bytes 4000000000 --election-timeout 2000 --archive-keep 200h; formed; " +
-			"await sluice status --endpoint 127.0.0.1:5011",
+			`seen() { (($(sluice status --endpoint 127.0.0.1:5011 -o json | grep -c '"reach": "live"') >= 3)); }; ` +
+			"PATIENCE=120 await seen && await sluice status --endpoint 127.0.0.1:5011",
 		except: []difference{{"0.5.0", "1", "it failed during a rolling change"}}},
 	{in: stopped, since: "0.4.0", match: "differ in max-learners", want: "1 [differ in max-learners]", long: true,
 		run: "member 1; member 2; member 3 --max-learners 2; formed; cd $TMPDIR; " +

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -132,8 +133,11 @@ func (f *file) append(lines []byte) (int, error) {
 	if err := f.follow(); err != nil {
 		return 0, err
 	}
+	if f.opened == nil || !f.opened.Mode().IsRegular() {
+		return writeInPieces(f.out, lines)
+	}
 	n, err := f.out.Write(lines)
-	if n == 0 || f.opened == nil || !f.opened.Mode().IsRegular() {
+	if n == 0 {
 		return n, err
 	}
 	if end, err := f.out.Seek(0, io.SeekCurrent); err == nil {
@@ -144,6 +148,19 @@ func (f *file) append(lines []byte) (int, error) {
 		}
 	}
 	return n, err
+}
+
+// writeInPieces keeps other writers of a pipe, such as the member's log, out of the lines that fit an atomic write.
+func writeInPieces(out io.Writer, lines []byte) (written int, err error) {
+	const atomicBytesMax = 4096 // PIPE_BUF on Linux
+	for err == nil && written < len(lines) {
+		rest := lines[written:]
+		end := bytes.LastIndexByte(rest[:min(len(rest), atomicBytesMax)], '\n') + 1
+		var n int
+		n, err = out.Write(rest[:cmp.Or(end, bytes.IndexByte(rest, '\n')+1, len(rest))])
+		written += n
+	}
+	return written, err
 }
 
 func (f *file) pollSize() {

@@ -163,7 +163,12 @@ func (c *Call) describeOther(message any) {
 	}
 	if r, ok := message.(interface{ GetPeerURLs() []string }); ok {
 		var urls []string
-		for _, url := range r.GetPeerURLs()[:min(len(r.GetPeerURLs()), nameBytesMax)] {
+		room := nameBytesMax
+		for _, url := range r.GetPeerURLs() {
+			if room -= len(url) + len(","); room < 0 {
+				c.truncated = true
+				break
+			}
 			urls = append(urls, redact.Text(url))
 		}
 		c.note("peer_urls", strings.Join(urls, ","))

@@ -59,19 +59,22 @@ func copiedBytes(path string, since time.Time, sizeMax int64) (copied int64) {
 	dir, name := filepath.Dir(path), filepath.Base(path)
 	entries, _ := os.ReadDir(dir) // without a copy, the lines count as lost
 	for _, entry := range entries {
-		if entry.Name() == name || !strings.HasPrefix(entry.Name(), name) {
+		if !strings.HasPrefix(entry.Name(), name) {
 			continue
 		}
-		info, err := entry.Info()
-		if err != nil || !info.Mode().IsRegular() || !info.ModTime().After(since) {
+		// The plain copy is removed only once the compressed one is complete.
+		plain := filepath.Join(dir, strings.TrimSuffix(entry.Name(), ".gz"))
+		info, err := os.Stat(plain)
+		compressed := err != nil
+		if compressed {
+			info, err = os.Stat(plain + ".gz")
+		}
+		if err != nil || info.Name() == name || !info.Mode().IsRegular() || !info.ModTime().After(since) {
 			continue
 		}
 		size := info.Size()
-		if plain, compressed := strings.CutSuffix(entry.Name(), ".gz"); compressed {
-			if slices.ContainsFunc(entries, func(e os.DirEntry) bool { return e.Name() == plain }) {
-				continue // it is still being written
-			}
-			size = gzipContentBytes(filepath.Join(dir, entry.Name()), size)
+		if compressed {
+			size = gzipContentBytes(plain+".gz", size)
 		}
 		if size <= sizeMax {
 			copied, since = size, info.ModTime()

@@ -17,7 +17,7 @@ var rewrite = flag.Bool("rewrite", false, "write the table to the manual")
 func describeCalls(t *testing.T, classes Class) string {
 	text, ok := map[Class]string{
 		0:                               "",
-		data | local:                    "All but `move-leader`",
+		data | local:                    "All access to data",
 		data &^ stale:                   "Writes, reads, streams, logins",
 		stale:                           "Serializable reads",
 		Write | Read | query | transfer: "Writes, reads, streams, `move-leader`",

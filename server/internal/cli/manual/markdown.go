@@ -32,8 +32,8 @@ for their results, as their help says. As in etcd, "gateway" and "grpc-proxy" ex
 const connectionNotes = `
 - An endpoint without a scheme uses TLS if a TLS flag or variable is set. The variables alone do not force TLS on a
   member that "--endpoints" names and that serves only plain HTTP.
-- If any flag, variable or endpoint asks for TLS, no password or token is sent without it. For grpc-proxy,
-  an http:// endpoint overrides that.
+- If any flag, variable or endpoint asks for TLS, no password or token is sent without it. For grpc-proxy and
+  discovery, http:// in the first endpoint overrides that.
 - A data directory leads to the member's admin socket, which needs no credentials. With authentication, a client URL
   needs root's or [another role's](security.md#least-privilege). "history", "revert" and "bench" always use client URLs,
   and need only permission for their keys.

@@ -13,7 +13,6 @@ import (
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
-	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
 	"sluice/server/web/pipeline"
 )
@@ -65,25 +64,31 @@ func (s *source) fetch(ctx context.Context) *pipeline.Cluster {
 	return c
 }
 
-// grace is how long the other endpoints may take once one has reported a fault, and so has decided the exit status.
-const grace = time.Second
+// Once a member with a leader has reported another as unreachable, the exit status is decided. The other endpoints
+// then get grace, and at least waitMin in all, because a healthy member waits 3 s for a silent peer.
+const grace, waitMin = 500 * time.Millisecond, 3500 * time.Millisecond
 
-var errTooLate = errors.New("no response within a second of another endpoint's")
+var errTooLate = errors.New("it has not responded, although another endpoint has")
+
+func missesAMember(c *pipeline.Cluster) bool {
+	found, _ := c.Assess()
+	return c.Leader != "" &&
+		slices.ContainsFunc(found, func(f pipeline.Finding) bool { return f.Kind == condition.Unreachable })
+}
 
 func (s *source) askAll(ctx context.Context) []response {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
+	start := time.Now()
 	responses := make([]response, len(s.clients))
 	var requests sync.WaitGroup
 	for i, client := range s.clients {
 		requests.Go(func() {
 			r := ask(ctx, client)
-			if r.err == nil {
-				if found, _ := r.report.Cluster.Assess(); slices.ContainsFunc(found, findings.NeedsAttention) {
-					time.AfterFunc(grace, func() { giveUp(errTooLate) })
-				}
+			if r.err == nil && missesAMember(r.report.Cluster) {
+				time.AfterFunc(max(grace, waitMin-time.Since(start)), func() { giveUp(errTooLate) })
 			} else if errors.Is(r.err, context.Canceled) && context.Cause(ctx) == errTooLate {
 				r.err = errTooLate
 			}

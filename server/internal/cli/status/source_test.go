@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"sluice/internal/testkit/wait"
+	"sluice/runtime/longtest"
 	"sluice/server/admin"
 	"sluice/server/web/pipeline"
 )
@@ -84,10 +85,11 @@ func TestAMembersOwnEndpointAddsItsKeyNames(t *testing.T) {
 }
 
 func TestAHungEndpointDoesNotDelayTheReportOfAFault(t *testing.T) {
+	longtest.Only(t)
 	t.Parallel()
 	hung := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	c := view("1", "a", "b")
-	c.Cluster.Leader = ""
+	c.Cluster.Members[1] = pipeline.Member{ID: "2", Name: "m2", Reach: pipeline.Silent}
 	code, out := run(wait.Context(t), "--timeout=1h", "--endpoint", hung+","+reporter(t, func() admin.Cluster { return c }))
 	if out = strings.ReplaceAll(out, "\n  ", " "); code != 1 || !strings.Contains(out, errTooLate.Error()) {
 		t.Errorf("exit status %d: %s", code, out)

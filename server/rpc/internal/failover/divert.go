@@ -58,22 +58,21 @@ type diverted struct {
 // Active implements h2.Diverter.
 func (d *Diverter) Active() bool { return d.Impaired() }
 
-// leftAlone reports whether a call is refused instead of diverted. That suits etcd's Go client: the errors name the
-// cause, and etcdctl can connect right after a failed command. But it logs in before each attempt to open a stream.
-// With two endpoints in rotation, the other member would get every login, and this one every stream.
-func (d *Diverter) leftAlone(ctx context.Context, method string) bool {
-	_, isClientV3 := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
+// followsLogin reports whether etcd's Go client logs in before each attempt at this call. With two endpoints in
+// rotation, the other member would get every login, and this one every attempt.
+func followsLogin(ctx context.Context, method string) bool {
 	_, hasToken := h2.Incoming(ctx, rpctypes.TokenFieldNameGRPC)
-	switch method {
-	case pb.Watch_Watch_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName, pb.KV_RangeStream_FullMethodName:
-		return isClientV3 && (!hasToken || !d.ServedElsewhere())
-	}
-	return isClientV3
+	return hasToken && slices.Contains([]string{
+		pb.Watch_Watch_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName, pb.KV_RangeStream_FullMethodName,
+	}, method)
 }
 
-// Divert implements h2.Diverter.
+// Divert implements h2.Diverter. Calls of etcd's Go client are refused instead, because those errors name the cause
+// and make it repeat writes of any size. Its next handshake fails only after a call that follows a login: etcdctl must
+// be able to connect right after a failed command.
 func (d *Diverter) Divert(ctx context.Context, client, method string, request []byte) (reason string) {
-	if d.leftAlone(ctx, method) {
+	_, isClientV3 := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
+	if isClientV3 && (!followsLogin(ctx, method) || !d.ServedElsewhere()) {
 		return ""
 	}
 	err := d.Refusal(method, serializable(method, request))
@@ -93,6 +92,10 @@ func (d *Diverter) Divert(ctx context.Context, client, method string, request []
 	c := d.clients[client]
 	if now.Sub(c.at) > reconnectWait {
 		c.connections = 0
+	}
+	if isClientV3 { // Release ends the connection, perhaps only after further attempts
+		d.clients[client] = diverted{at: now, connections: max(c.connections, 1), usesGo: true}
+		return ""
 	}
 	agent, _ := h2.Incoming(ctx, "user-agent")
 	d.clients[client] = diverted{at: now, connections: c.connections + 1, usesGo: strings.Contains(agent, "grpc-go/")}
