@@ -76,11 +76,11 @@ func generateSpaceLoad(seed uint64) spaceLoad {
 // fill writes the store, and leaves it without free pages that could hide growth.
 func (l spaceLoad) fill(t *testing.T, d *process.Daemon) {
 	const storeBytes, keysMax, txnBytes = 32 << 20, 80_000, 1 << 20
-	ctx, client, random := wait.Context(t), testkit.Connect(t, d), rand.New(rand.NewPCG(l.seed, 1))
+	client, random := testkit.Connect(t, d), rand.New(rand.NewPCG(l.seed, 1))
 	var ops []clientv3.Op
 	var pending, written, keys int
 	commit := func() {
-		_, err := client.Txn(ctx).Then(ops...).Commit()
+		_, err := client.Txn(wait.Context(t)).Then(ops...).Commit()
 		testkit.Check(t, err)
 		ops, pending = nil, 0
 	}
@@ -106,7 +106,7 @@ func (l spaceLoad) fill(t *testing.T, d *process.Daemon) {
 		}
 	}
 	commit()
-	_, err := client.Defragment(ctx, d.Client)
+	_, err := client.Defragment(wait.Context(t), d.Client)
 	testkit.Check(t, errors.Join(err, client.Close()))
 }
 

@@ -43,7 +43,7 @@ type Observer interface {
 type Auditor interface {
 	// Differs reports a difference that is not a Value, such as a changed key or a missing record.
 	Differs(cause error)
-	// Matches reports that all records match the index.
+	// Matches reports that a snapshot has replaced both, so they match again.
 	Matches()
 }
 

@@ -39,6 +39,7 @@ func (s *Stage) install(ctx context.Context, m Install) error {
 	if s.core.index != index {
 		return fmt.Errorf("install snapshot %d: the consistent index of its database is %d", index, s.core.index)
 	}
+	s.audit(s.generation, nil)
 	s.core.ledTerm = led
 	s.cfg.Tokens.Clear() // which of them an entry in between has made invalid is unknown
 	s.checkpoint, s.forced, s.checkpoints, s.logBytes = nil, false, index, 0

@@ -50,7 +50,7 @@ func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int
 			return mvcc.SliceDigest{}, mvcc.ErrEnded
 		}
 		slice, err := view.KV.CheckSlice(r, from, bytesPerView)
-		if err != nil || slice.Next == (mvcc.Position{}) {
+		if err != nil {
 			s.audit(generation, err)
 		}
 		return slice, err
@@ -63,7 +63,7 @@ func (s *Stage) verifyValues(ctx context.Context, r backend.Reader, revision int
 	return nil
 }
 
-// audit reports a difference between the database and the state in memory, or nil after a complete check without one.
+// audit reports a difference between the database and the state in memory, or nil once a snapshot has replaced both.
 // Changed values have been reported already. A result is void if a snapshot has replaced that generation of the state.
 func (s *Stage) audit(generation int, difference error) {
 	switch auditor, ok := s.cfg.Store.Changed.(changed.Auditor); {

@@ -6,7 +6,7 @@
 // once no read can reach it, or it is sound again.
 //
 // Any other difference between the database and the index, such as a changed key, fences the member on the same
-// condition. It is forgotten after a complete check without one. Only its fence survives a restart.
+// condition. It is forgotten after a clean scrub pass or a received snapshot. Only its fence survives a restart.
 package integrity
 
 import (
@@ -38,6 +38,8 @@ const (
 	fileName = "changed-values"
 	// knownMax bounds the list. Further values are refused like the others, but only until a restart.
 	knownMax = 1000
+	// behindReviews is for how long voters must be behind to lift a fence. They briefly seem so at a change of leader.
+	behindReviews = 3
 
 	// fenceDetail begins the detail of a fence that this package may lift itself.
 	fenceDetail = "found a changed value"
@@ -74,7 +76,8 @@ type Guard struct {
 	mu        sync.Mutex // serializes the changes of known and of its file; held during I/O
 	unsaved   bool
 	differsAt time.Time // of the latest call of Differs; zero if there was none
-	differs   bool      // no complete check has passed since then
+	differs   bool      // that difference may still exist
+	needed    int       // consecutive reviews at which no other voter could serve
 }
 
 var _ changed.Auditor = (*Guard)(nil)
@@ -233,7 +236,7 @@ func (g *Guard) adjustFence() {
 		g.cfg.Fence.Raise(fence.Damaged, fmt.Sprintf("%s at revision %d", fenceDetail, known[0].Revision))
 	case ours && len(known) == 0 && !g.differs:
 		lift = "no changed value is left"
-	case ours && indispensable(others):
+	case ours && indispensable(others) && (g.needed >= behindReviews || !slices.Contains(others, Behind)):
 		lift = "no other voter can serve in this member's place"
 	}
 	if lift == "" {
@@ -272,6 +275,11 @@ func (g *Guard) review(check func(changed.Value) error) (healed bool) {
 	if g.differs && g.cfg.CleanSince().After(g.differsAt) {
 		g.differs = false
 		g.publish(g.Known())
+	}
+	if others, _ := g.cfg.Voters(); indispensable(others) {
+		g.needed++
+	} else {
+		g.needed = 0
 	}
 	if _, fenced := g.cfg.Fence.Marker(); fenced || g.differs || len(g.Known()) > 0 {
 		g.adjustFence()

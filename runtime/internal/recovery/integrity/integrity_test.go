@@ -129,7 +129,7 @@ func (m *member) disturb(random *rand.Rand) {
 		}
 	case 3:
 		m.behind = !m.behind && !m.leads
-	case 4: // the key is overwritten and compacted
+	case 4: // a snapshot replaces the database
 		m.damaged, m.changedKey = false, false
 		m.Matches()
 	default:
@@ -172,6 +172,18 @@ func TestFenceForAChangedKeyOutlastsARestart(t *testing.T) {
 	m.Guard = Open(m.env, m.cfg)
 	if m.tick(); !m.fenced() {
 		t.Error("the member serves the changed key")
+	}
+}
+
+func TestFenceOutlastsAVoterThatIsBrieflyBehind(t *testing.T) {
+	cluster := newCluster(t, 2)
+	m := cluster[0]
+	m.Differs(errChangedKey)
+	for i, behind := range []bool{true, true, false, true, true, true} {
+		cluster[1].behind = behind
+		if m.tick(); m.fenced() != (i < 5) {
+			t.Errorf("review %d leaves the fence %q", i, m.marker)
+		}
 	}
 }
 

@@ -7,6 +7,9 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
+// lagMax is how many committed entries a voter that has caught up may lack.
+const lagMax = 1000
+
 // Peer is the state of another voter.
 type Peer int
 
@@ -20,11 +23,11 @@ const (
 )
 
 // Progress returns the state of a connected voter that announces no damage. A follower can vouch only for its leader.
-// That is enough, because a damaged leader hands over if any sound voter has caught up. So a leader that is fenced
-// has found no successor.
+// That is enough, because a damaged leader hands over if any sound voter has caught up. So a leader that stays
+// fenced has found no successor.
 func Progress(local raft.Status, id uint64, fenced func(id uint64) bool) Peer {
-	switch {
-	case id == local.Lead || local.Progress[id].State == tracker.StateReplicate:
+	switch p := local.Progress[id]; {
+	case id == local.Lead || p.State == tracker.StateReplicate && p.Match+lagMax >= local.GetCommit():
 		return Sound
 	case local.Lead == local.ID || local.Lead != raft.None && fenced(local.Lead):
 		return Behind
