@@ -26,7 +26,7 @@ import (
 )
 
 var (
-	firstSpaceSeed = flag.Uint64("space-seed", 0, "first seed of the generated compactions")
+	firstSpaceSeed = flag.Uint64("space-seed", 5, "first seed of the generated compactions")
 	spaceSeeds     = flag.Uint64("space-seeds", 5, "number of generated compactions")
 )
 
