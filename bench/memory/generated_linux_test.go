@@ -31,7 +31,7 @@ var (
 // becomes ready again, and the heap returns to its size before the load, plus the caches.
 func TestGeneratedLoadsStayWithinTheLimit(t *testing.T) {
 	longtest.Only(t)
-	seeds := []uint64{1}
+	seeds := []uint64{3, 37, 47}
 	if *memorySeeds > 0 {
 		seeds = nil
 		for i := range *memorySeeds {
@@ -124,7 +124,9 @@ func (r *trial) run() {
 // phase runs work, and fails the test if that fails or a member exceeds its limit meanwhile.
 func (r *trial) phase(name string, work func(context.Context) error) {
 	peaks, began := make([]int64, len(r.pids)), time.Now()
-	err := beside(deadline(r.t), work, func(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(r.t.Context(), phaseMax)
+	defer cancel()
+	err := beside(ctx, work, func(ctx context.Context) error {
 		for probe.Sleep(ctx, 5*time.Millisecond) == nil {
 			for i := range r.pids {
 				if m, err := procfs.ReadMemory(int(r.pids[i].Load())); err == nil { // otherwise it is down

@@ -67,7 +67,7 @@ func TestWritesWithLargeResponsesWaitForMemory(t *testing.T) {
 		"failing":          {Put: &wire.PutRequest{Key: key, PrevKV: true, Lease: 7}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax = 200 << 10 })
+			s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax, c.ReadStall = 200<<10, time.Hour })
 			fill(t, s, 1)
 			ctx := wait.Context(t)
 			unsent, err := s.write(ctx, &wire.Request{Txn: &wire.TxnRequest{Success: get}})
@@ -96,5 +96,18 @@ func TestWritesWithLargeResponsesWaitForMemory(t *testing.T) {
 				t.Errorf("%d reservations are left", grants)
 			}
 		})
+	}
+}
+
+func TestUnreadWriteResponseDelaysOthersOnlyForAWhile(t *testing.T) {
+	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax, c.ReadStall = 200<<10, time.Second })
+	fill(t, s, 1)
+	get := []wire.RequestOp{{Range: &wire.RangeRequest{Key: []byte("k000")}}}
+	for range 2 {
+		unread, err := s.write(wait.Context(t), &wire.Request{Txn: &wire.TxnRequest{Success: get}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer unread.Free()
 	}
 }

@@ -42,7 +42,6 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 	s.state.Start(ctx)
 	s.watches.Start(ctx)
 	go s.budget.Run(ctx, s.abortStalled)
-	go s.writes.Run(ctx, s.abortStalled)
 	go s.loads.Run(ctx)
 	bound := make([]*transport.Endpoint, len(endpoints))
 	for i, e := range endpoints {

@@ -112,3 +112,19 @@ func TestSlowInstallationNeedsNoSecondSnapshot(t *testing.T) {
 		}
 	}
 }
+
+func TestNewLeaderCommitsInItsTermWhileEveryApplyIsBehind(t *testing.T) {
+	c := newCluster(t, 3, smallBacklog)
+	l := c.elect()
+	for _, f := range c.others(l) {
+		f.slow = true
+	}
+	l.proposeEach(c, 1, backlogEntries+1)
+	c.isolate(l.c.set.ID)
+	c.tick(30 * l.c.set.ElectionTicks)
+	for _, f := range c.others(l) {
+		if st := f.c.standing; !f.c.applyBehind() || st.CommittedTerm <= l.c.standing.CommittedTerm {
+			t.Errorf("member %d sees %+v", f.c.set.ID, st)
+		}
+	}
+}

@@ -1,6 +1,10 @@
 package replicate
 
-import "go.etcd.io/raft/v3/raftpb"
+import (
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
 
 // An entry stays in memory until it is applied. Propose holds back this member's own clients when apply is slow. This
 // file holds back the entries that come from other members.
@@ -16,17 +20,18 @@ func (c *core) applyBehind() bool { return c.log.applicable/applyBacklogFactor >
 // dropsAppend reports whether a MsgApp must be dropped because the disk or apply is too far behind.
 //
 // While apply is behind, that includes an empty MsgApp beyond the end of the log. Its rejection would make the leader
-// probe, and resend a full message after every heartbeat and read round.
+// probe, and resend a full message after every heartbeat and read round. A new leader's empty entry passes, because
+// reads wait for it.
 func (c *core) dropsAppend(m *raftpb.Message) bool {
-	if len(m.GetEntries()) == 0 {
-		return c.applyBehind() && m.GetIndex() > c.log.last()
-	}
-	return c.applyBehind() || c.appendBytes > c.set.AppendBytesMax
+	hasData := func(e *raftpb.Entry) bool { return len(e.GetData()) > 0 }
+	return len(m.GetEntries()) > 0 && c.appendBytes > c.set.AppendBytesMax ||
+		c.applyBehind() && (m.GetIndex() > c.log.last() || slices.ContainsFunc(m.GetEntries(), hasData))
 }
 
 // delaysForwarded reports whether a forwarded proposal that has been held for so many ticks must wait for this leader's
 // apply. Followers limit their proposals in flight, so a delay slows them down. It ends after half an election timeout,
-// because a leader whose database has stalled must not stop the other members' writes.
+// because a leader whose database has stalled must not stop the other members' writes. Half of the room for held
+// proposals is kept for a change of leader.
 func (c *core) delaysForwarded(heldTicks int) bool {
-	return c.standing.Leading && c.applyBehind() && heldTicks < c.set.ElectionTicks/2
+	return c.standing.Leading && c.applyBehind() && heldTicks < c.set.ElectionTicks/2 && c.heldBytes < heldBytesMax/2
 }

@@ -12,8 +12,10 @@ const (
 	chunksPerShare = 2
 	// shareBytesMin keeps scans large enough to be worth their fixed cost.
 	shareBytesMin = 128 << 10
-	// overdraftFactor times the budget may be unsent before scans wait.
+	// overdraftFactor times the budget may be unsent before all scans wait. Those of slow readers wait halfway there.
 	overdraftFactor = 2
+	// promptTicks is the time in which a stream must send the result of a scan, or else it is a slow reader.
+	promptTicks = 2
 	// scannedTicks is how long the unsent result of a scan can delay other scans: about five seconds. A client that has
 	// stopped reading must not block the others for good.
 	scannedTicks = 50
@@ -40,31 +42,51 @@ func (b *budget) share() int64 {
 	return max((b.bytesMax-b.used.Load())/shareDivisor, min(shareBytesMin, b.bytesMax))
 }
 
-// overdrawnBy reports whether so many unsent bytes make scans wait.
-func (b *budget) overdrawnBy(bytes int64) bool {
-	return b.bytesMax > 0 && bytes > overdraftFactor*b.bytesMax
+// overdrawn reports whether scans may be waiting.
+func (b *budget) overdrawn() bool { return b.bytesMax > 0 && b.used.Load() > b.bytesMax }
+
+// lastScan describes the last scan that gave events to a stream.
+type lastScan struct {
+	ticks   int   // since then, below scannedTicks
+	streams int64 // that share those events
 }
 
-func (b *budget) overdrawn() bool { return b.overdrawnBy(b.used.Load()) }
-
-// scansWait reports whether the streams that were recently scanned for have overdrawn the budget.
-func (c *core) scansWait() bool {
+// scansWait reports whose scans must wait for the unsent results of recent ones. Slow readers wait first, which leaves
+// room for the streams that keep up.
+func (c *core) scansWait() (slowReaders, all bool) {
 	if !c.budget.overdrawn() {
-		return false
+		return false, false
 	}
 	var held int64
-	for st := range c.scannedFor {
-		if held += st.out.unsent(); c.budget.overdrawnBy(held) {
-			return true
-		}
+	for st, last := range c.scannedFor {
+		held += st.out.unsent() / last.streams
 	}
-	return false
+	return 2*held > (1+overdraftFactor)*c.budget.bytesMax, held > overdraftFactor*c.budget.bytesMax
 }
 
-// ageScans forgets the streams whose last scan is scannedTicks old. It is called once per tick.
+// noteScan records that the members of a cohort get its events.
+func (c *core) noteScan(co *cohort) {
+	if c.budget.bytesMax == 0 || co.found.total == 0 {
+		return
+	}
+	streams := make(map[*Stream]struct{})
+	for _, w := range co.members {
+		streams[w.st] = struct{}{}
+	}
+	for st := range streams {
+		c.scannedFor[st] = lastScan{streams: int64(len(streams))}
+	}
+}
+
+// ageScans finds the slow readers, and forgets scans that are scannedTicks old. It is called once per tick.
 func (c *core) ageScans() {
-	for st := range c.scannedFor {
-		if c.scannedFor[st]++; c.scannedFor[st] >= scannedTicks {
+	for st, last := range c.scannedFor {
+		last.ticks++
+		c.scannedFor[st] = last
+		switch last.ticks {
+		case promptTicks:
+			st.slowReader = st.out.unsent() > 0
+		case scannedTicks:
 			delete(c.scannedFor, st)
 		}
 	}

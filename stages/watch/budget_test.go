@@ -150,3 +150,32 @@ func TestFragmentedResponseIsNotRetained(t *testing.T) {
 		}
 	})
 }
+
+func TestSlowReadersLeaveRoomForAFastOne(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const slow, events = 40, 30
+		w, value := limitedWorld(t), make([]byte, 100_000)
+		defer w.close()
+		for range slow + events {
+			w.change(op{"k", value})
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		var readers sync.WaitGroup
+		for i := range slow { // their ranges differ, so they are in different cohorts
+			st := w.watching(CreateRequest{Key: []byte("k"), End: fmt.Append(nil, "l", i), Start: int64(2 + i)})
+			readers.Go(func() {
+				for _, err := st.Next(ctx); err == nil && ctx.Err() == nil; _, err = st.Next(ctx) {
+					time.Sleep(time.Second)
+				}
+			})
+		}
+		time.Sleep(10*time.Second + time.Second/2)
+		began := time.Now()
+		w.readEvents(w.watching(CreateRequest{Key: []byte("k"), Start: 2}), events)
+		if time.Since(began) > events*time.Second/3 {
+			t.Errorf("the fast reader took %v", time.Since(began))
+		}
+		cancel()
+		readers.Wait()
+	})
+}

@@ -79,7 +79,7 @@ type core struct {
 	closed  []*Stream            // that still have watchers, FIFO
 
 	budget     budget
-	scannedFor map[*Stream]int // ticks since the stream last got events from a scan, up to scannedTicks
+	scannedFor map[*Stream]lastScan
 
 	total      int         // watchers
 	deserted   int         // events since the last watcher left
@@ -102,7 +102,7 @@ func newCore(cfg Config) *core {
 		rev: cfg.Revision, compact: cfg.CompactRevision, chunkBytes: int(cfg.ChunkBytes),
 		spotEvents: spotEvents, scanEvents: scanEvents, slow: make(map[*Stream]struct{}),
 		fragmentBytes: int(cfg.RequestBytesMax) + fragmentOverhead,
-		scanBytesMax:  int(min(cfg.ResponseBytesMax, math.MaxInt)), scannedFor: make(map[*Stream]int),
+		scanBytesMax:  int(min(cfg.ResponseBytesMax, math.MaxInt)), scannedFor: make(map[*Stream]lastScan),
 	}
 	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes

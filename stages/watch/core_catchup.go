@@ -1,6 +1,9 @@
 package watch
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // How a cursor becomes live again, in short: settle looks at every cursor that may move. If its stream has no
 // room it waits in Stream.behind; if little is missing and the window has it, it is caught up on the spot; else
@@ -229,10 +232,16 @@ func (c *core) nextJob() *job {
 		c.ready[0] = nil
 		c.ready = c.ready[1:]
 	}
-	if len(c.ready) == 0 || c.scansWait() {
+	if len(c.ready) == 0 {
 		return nil
 	}
-	first := c.ready[0]
+	slowWait, allWait := c.scansWait()
+	admitted := func(w *watcher) bool { return !w.dead && !w.st.blocked && (!slowWait || !w.st.slowReader) }
+	at := slices.IndexFunc(c.ready, admitted)
+	if allWait || at < 0 {
+		return nil
+	}
+	first := c.ready[at]
 	j := &job{
 		from: first.next, to: c.rev, compact: c.compact,
 		eventsMax: c.scanEvents, chunkBytes: c.chunk(), bytesMax: c.scanBytesMax,
@@ -250,7 +259,7 @@ func (c *core) nextJob() *job {
 		case w.dead:
 		case w.st.blocked:
 			c.block(w)
-		case w.next >= j.from && w.next <= reach && (!j.window || c.window.covers(w.next, w.class)):
+		case admitted(w) && w.next >= j.from && w.next <= reach && (!j.window || c.window.covers(w.next, w.class)):
 			taken = append(taken, w)
 		default:
 			kept = append(kept, w)
@@ -266,6 +275,7 @@ func (c *core) nextJob() *job {
 func (c *core) scanned(r *result) {
 	c.compact = max(c.compact, r.compact)
 	for _, co := range r.job.cohorts {
+		c.noteScan(co)
 		for _, w := range co.members {
 			if w.dead {
 				continue
@@ -278,9 +288,6 @@ func (c *core) scanned(r *result) {
 			case !c.deliverAll(w, co.found.out, r.job.to):
 			default:
 				w.next = r.upTo + 1
-			}
-			if co.found.total > 0 {
-				c.scannedFor[w.st] = 0
 			}
 			c.settled = append(c.settled, w)
 		}

@@ -61,6 +61,8 @@ type Stream struct {
 	timer    int         // place in the stage's heap of timers plus 1; 0 without a timer
 	notify   int         // watchers that asked for progress notifications
 	closed   bool
+
+	slowReader bool // see promptTicks; also owned by the loop
 }
 
 // Open starts a stream. Any goroutine; never waits.

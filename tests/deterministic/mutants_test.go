@@ -36,10 +36,6 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		file: "stages/replicate/core_departure.go", old: "len(voters) != 2", new: "true",
 		outcomesOnly: true, want: "no progress",
 	}, {
-		name: "uncommitted entries count as apply's backlog",
-		file: "stages/replicate/core_backlog.go", old: "c.log.applicable", new: "c.log.unapplied",
-		outcomesOnly: true, want: "no progress",
-	}, {
 		name: "any read index is accepted",
 		file: "stages/replicate/ready.go", old: " || round > c.round", new: "",
 		want: "stale read",

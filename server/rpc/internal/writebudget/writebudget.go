@@ -26,27 +26,31 @@ const (
 	smallBytesMax = 16 << 10
 	// budgetDivisor and ceilingDivisor give the two limits of a response.Budget from the largest response.
 	budgetDivisor, ceilingDivisor = 4, 2
+	// holdDivisor gives the time for which an unread response counts, from the stall timeout of reads.
+	holdDivisor = 12
 )
 
 // Budget admits writes by the size of their responses.
 type Budget struct {
 	*response.Budget
 	responseBytesMax int64
+	hold             time.Duration
 	view             func() *apply.View
 	pool             mem.BufferPool
 }
 
 // New returns the budget for a member whose largest response has responseBytesMax bytes. If no memory limit has
 // lowered that, the budget admits everything.
-func New(responseBytesMax int64, view func() *apply.View, pool mem.BufferPool) *Budget {
-	b := response.NewBudget(responseBytesMax/budgetDivisor, response.StallDefault, time.Now)
-	return &Budget{b.WithCeiling(responseBytesMax / ceilingDivisor), responseBytesMax, view, pool}
+func New(responseBytesMax int64, stall time.Duration, view func() *apply.View, pool mem.BufferPool) *Budget {
+	b := response.NewBudget(responseBytesMax/budgetDivisor, stall, time.Now)
+	return &Budget{b.WithCeiling(responseBytesMax / ceilingDivisor), responseBytesMax, stall / holdDivisor, view, pool}
 }
 
 // Reservation is the memory for one response. The zero value is for a small one. Call either Release or Cover.
 type Reservation struct {
 	grant *response.Grant
 	bytes int64
+	hold  time.Duration
 }
 
 // Reserve waits for the memory that the response to r may need. Connections queue fairly.
@@ -63,7 +67,7 @@ func (b *Budget) Reserve(ctx context.Context, r *wire.Request) (Reservation, err
 		who.Name = c.Remote()
 	}
 	grant, err := b.Acquire(ctx, who, n, b.pool)
-	return Reservation{grant, n}, err
+	return Reservation{grant, n, b.hold}, err
 }
 
 // Release returns the memory of a write that has no response.
@@ -74,12 +78,14 @@ func (r Reservation) Release() {
 }
 
 // Cover hands the memory to the empty builder of a response with this body. It is returned once that has been sent.
+// A response that is not read stops counting after a while. It is never aborted, because its write has taken effect.
 func (r Reservation) Cover(a *response.Builder, body []byte) {
 	if r.grant == nil || len(body) <= smallBytesMax {
 		r.Release()
 		return
 	}
 	r.grant.Charge(max(int64(len(body))-r.bytes, 0))
+	time.AfterFunc(r.hold, r.grant.Release)
 	a.UseGrant(r.grant, courtesy.Pace{})
 }
 
