@@ -32,7 +32,8 @@ var upgradeScripts = []script{
 	{in: stopped, since: "0.3.0", want: "0", long: true,
 		run: "export ETCD_ARCHIVE_URL=$TMPDIR/a; mkdir $TMPDIR/a; member 1; member 2; " +
 			"member 3 --quota-backend-bytes 4000000000 --election-timeout 2000 --archive-keep 200h; formed; " +
-			`seen() { (($(sluice status --endpoint 127.0.0.1:5011 -o json | grep -c '"reach": "live"') >= 3)); }; ` +
+			"seen() { sluice status --endpoint 127.0.0.1:5011 -o json >$TMPDIR/out.json; " +
+			`(($(grep -c '"reach": "live"' $TMPDIR/out.json) >= 3)); }; ` +
 			"PATIENCE=120 await seen && await sluice status --endpoint 127.0.0.1:5011",
 		except: []difference{{"0.5.0", "1", "it failed during a rolling change"}}},
 	{in: stopped, since: "0.4.0", match: "differ in max-learners", want: "1 [differ in max-learners]", long: true,
