@@ -17,7 +17,7 @@ var operationSpecs = []Spec{
 		Name: "metrics-page", Type: Bool, Default: "true",
 		Help: "Serve /pipeline and its data on the metrics URLs too.",
 	},
-	{Name: "audit-log", Type: Text, Help: "File that gets one JSON line per call."},
+	{Name: "audit-log", Type: Text, Help: "File, or stdout, that gets one JSON line per call."},
 	{
 		Name: "audit-level", Type: Text, Default: "admin", Choices: []string{"admin", "writes", "all"},
 		Help: "Calls to audit.",

@@ -18,9 +18,9 @@ func describeCalls(t *testing.T, classes Class) string {
 	text, ok := map[Class]string{
 		0:                               "",
 		data | local:                    "All access to data",
-		data &^ stale:                   "Writes, reads, streams, logins",
+		data &^ stale:                   "Writes, linearizable reads, streams, logins",
 		stale:                           "Serializable reads",
-		Write | Read | query | transfer: "Writes, reads, streams, `move-leader`",
+		Write | Read | query | transfer: "Writes, linearizable reads, streams, `move-leader`",
 		stale | listing | login:         "Serializable reads, logins",
 		NeedsLeader:                     "Calls that require one",
 	}[classes]
@@ -49,7 +49,7 @@ func describeChecks(c Cause) string {
 
 func TestManualHasTheTable(t *testing.T) {
 	const page = "../../../docs/clustering.md"
-	want := "| Cause | Refuses | Also, while others serve | Error | Failing checks |\n|---|---|---|---|---|\n"
+	want := "| Cause | Refuses | Also refuses while others serve | Error | Failing checks |\n|---|---|---|---|---|\n"
 	for c, name := range [causeCount]string{
 		Fenced: "[Fenced](damage.md#fencing)", Stalled: "Stalled disk", NoLeader: "No leader",
 		OutOfSpace: "[Full volume](capacity.md#the-reserve)", NotReady: "Cannot rejoin",
