@@ -47,7 +47,9 @@ func Sluice(t testing.TB) string {
 func Main(m *testing.M) {
 	defer CleanUp()
 	external.ClearSettings()
-	flag.Parse()
+	if !flag.Parsed() { // parsing again would undo what optional.Tests has added to -skip
+		flag.Parse()
+	}
 	given := false
 	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "test.parallel" })
 	if !given {
