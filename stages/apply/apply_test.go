@@ -562,13 +562,13 @@ func TestCompactionCommitsInPortions(t *testing.T) {
 	m.stop()
 }
 
-// pausing is a clock on which no wait ends, and that tells of each wait of an hour.
+// pausing is a clock on which no wait ends. It reports each pause of an hour, less the time spent in commits.
 type pausing chan struct{}
 
 func (pausing) Now() time.Time { return time.Now() }
 
 func (p pausing) After(d time.Duration) <-chan time.Time {
-	if d == time.Hour {
+	if d > time.Hour/2 {
 		p <- struct{}{}
 	}
 	return nil

@@ -96,7 +96,7 @@ func slowFaults() []fault {
 		},
 		{name: "the links are slow", covers: "outage:link-slow", kind: "slow", alert: "SluiceQuorumSlow", inject: delayLinks},
 		{
-			name: "a disk is slow", covers: "outage:sync-1200ms", kind: "slow", alert: "SluiceFsyncSlow",
+			name: "a disk is slow", covers: "outage:sync-1200ms outage:sync-stalled", kind: "slow", alert: "SluiceFsyncSlow",
 			inject: func(_ *testing.T, l *lab) func() {
 				l.delaySyncs(1200 * time.Millisecond)
 				return func() { l.delaySyncs(0) }
