@@ -115,6 +115,11 @@ func (a *Calls) Request(ctx context.Context, request Carrier, err error) {
 	a.End(c, nil, err)
 }
 
+// RefusedRequest is the released name of Request.
+func (a *Calls) RefusedRequest(ctx context.Context, request Carrier, err error) {
+	a.Request(ctx, request, err)
+}
+
 func (l *Log) originOf(ctx context.Context) origin {
 	if _, native := h2.CallOf(ctx); !native { // in-process connections always use grpc-go
 		if o, ok := l.forwardedOrigin(ctx); ok {
