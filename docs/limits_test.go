@@ -131,8 +131,7 @@ var limitTests = map[string][]string{
 	"`database-buffers`": {
 		"stages/apply/backend.SealWantedWhileTheWriterIsBehind",
 	},
-	"`go-heap`":                         {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
-	"A larger revision for one watcher": {"stages/watch.OnlyWatchersOfARevisionAboveTheLimitAreCancelled"},
+	"`go-heap`": {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
 	"A larger response": {
 		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
 		"stages/apply/mvcc.OversizedResponseIsRefusedBeforeItIsBuilt",

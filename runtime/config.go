@@ -102,7 +102,7 @@ type Config struct {
 	// Sizes that follow from a memory limit. 0 selects the default.
 	BufferBytes      int64 // of changes that apply collects while the database cannot take them
 	PeerBytes        int64 // of entries from the leader that are queued, and of those that wait for the disk
-	ResponseBytesMax int64 // of the response of a transaction, delete or watcher; a write takes effect regardless
+	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
 	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
 
 	Version members.Version // reported server version

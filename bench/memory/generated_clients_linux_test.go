@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -143,21 +142,16 @@ func (l load) stream(ctx context.Context, kv pb.KVClient, request *pb.RangeReque
 	return keys, err
 }
 
-// deleteAll deletes the data in one revision, under a watcher. That gets every event, unless their previous values
-// exceed the largest response, which is more than a third of the limit.
+// deleteAll deletes the data in one revision, under a watcher that must get every event.
 func (l load) deleteAll(ctx context.Context, conn *grpc.ClientConn, _ int) error {
 	stream, err := l.watch(ctx, conn, "/", 0)
 	if err != nil {
 		return err
 	}
-	deleted, err := pb.NewKVClient(conn).DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0")})
+	_, err = pb.NewKVClient(conn).DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0")})
 	for seen := 0; err == nil && seen < l.keys; {
 		var response *pb.WatchResponse
 		if response, err = stream.Recv(); response.GetCanceled() {
-			if l.prevKV && l.keys*l.meanBytes() > l.limitMiB<<20/3 &&
-				response.CompactRevision == deleted.Header.Revision+1 && strings.Contains(response.CancelReason, "memory") {
-				return nil
-			}
 			return fmt.Errorf("the watcher of the deletion was cancelled: %v", response)
 		}
 		seen += len(response.GetEvents())

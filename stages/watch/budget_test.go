@@ -105,7 +105,7 @@ func TestStalledLiveStreamsShareTheBudgetAndDelayNobody(t *testing.T) {
 	})
 }
 
-func TestOnlyWatchersOfARevisionAboveTheLimitAreCancelled(t *testing.T) {
+func TestRevisionAboveTheLargestResponseIsDelivered(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := limitedWorld(t)
 		defer w.close()
@@ -117,16 +117,10 @@ func TestOnlyWatchersOfARevisionAboveTheLimitAreCancelled(t *testing.T) {
 		watch := func(key, end string, prev bool) *Stream {
 			return w.watching(CreateRequest{Key: []byte(key), End: []byte(end), PrevKV: prev, Fragment: true})
 		}
-		all := watch("a", "c", true)
-		served := map[*Stream]int{watch("a", "b", true): 3, watch("b", "c", true): 3, watch("a", "c", false): 6}
+		served := map[*Stream]int{watch("a", "c", true): 6, watch("b", "c", true): 3, watch("a", "c", false): 6}
 		w.store.txn(deletes...)
 		if err := w.stage.Events(t.Context(), w.store.batch(nil)); err != nil { // every watcher must read the store
 			t.Fatal(err)
-		}
-		m, err := all.Next(t.Context())
-		want := failedMessage(&watcher{}, 8, reasonTooLarge)
-		if err != nil || string(m.Heads[0]) != string(want.Heads[0]) {
-			t.Fatalf("the watcher of all previous values was not cancelled: %v", err)
 		}
 		for st, events := range served {
 			w.readEvents(st, events)

@@ -3,7 +3,6 @@ package watch
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -63,7 +62,6 @@ type core struct {
 	fragmentBytes int
 	spotEvents    int
 	scanEvents    int
-	scanBytesMax  int // 0 is no limit
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
@@ -102,7 +100,7 @@ func newCore(cfg Config) *core {
 		rev: cfg.Revision, compact: cfg.CompactRevision, chunkBytes: int(cfg.ChunkBytes),
 		spotEvents: spotEvents, scanEvents: scanEvents, slow: make(map[*Stream]struct{}),
 		fragmentBytes: int(cfg.RequestBytesMax) + fragmentOverhead,
-		scanBytesMax:  int(min(cfg.ResponseBytesMax, math.MaxInt)), scannedFor: make(map[*Stream]lastScan),
+		scannedFor:    make(map[*Stream]lastScan),
 	}
 	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes

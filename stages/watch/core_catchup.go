@@ -36,8 +36,7 @@ type cohort struct {
 	next    int64
 	members []*watcher // never touched by a worker
 	found   collector
-	failed  int64  // a revision that cannot be delivered, or 0
-	reason  string // why not: a format for that revision
+	damaged int64 // a revision in found whose value is damaged, or 0
 }
 
 type cohortKey struct {
@@ -212,7 +211,6 @@ type job struct {
 	cohorts    []*cohort
 	eventsMax  int // to look at
 	chunkBytes int // to collect for one cohort
-	bytesMax   int // to collect at all, even within a revision; 0 is no limit
 }
 
 // result is what a scan found: everything up to upTo is in its cohorts' collectors.
@@ -242,10 +240,7 @@ func (c *core) nextJob() *job {
 		return nil
 	}
 	first := c.ready[at]
-	j := &job{
-		from: first.next, to: c.rev, compact: c.compact,
-		eventsMax: c.scanEvents, chunkBytes: c.chunk(), bytesMax: c.scanBytesMax,
-	}
+	j := &job{from: first.next, to: c.rev, compact: c.compact, eventsMax: c.scanEvents, chunkBytes: c.chunk()}
 	j.window = c.window.covers(first.next, first.class)
 	reach := first.next + int64(c.scanEvents)
 	if j.window {
@@ -282,8 +277,8 @@ func (c *core) scanned(r *result) {
 			}
 			switch {
 			case co.next < r.compact || co.next > r.upTo: // left out, or not reached
-			case co.failed != 0:
-				c.cancelCompacted(w, failedMessage(w, co.failed, co.reason))
+			case co.damaged != 0:
+				c.cancelCompacted(w, damagedMessage(w, co.damaged))
 				continue
 			case !c.deliverAll(w, co.found.out, r.job.to):
 			default:

@@ -65,12 +65,6 @@ const (
 	reasonDuplicate = "mvcc: duplicate watch ID provided on the WatchStream"
 )
 
-// Cancel reasons of watchers to which a revision cannot be delivered.
-const (
-	reasonDamaged  = "etcdserver: the value of revision %d is damaged on this member"
-	reasonTooLarge = "etcdserver: the events of revision %d exceed this member's memory limit"
-)
-
 // HistoryView is one immutable state of the store.
 type HistoryView interface {
 	Revision() int64

@@ -2,8 +2,6 @@ package watch
 
 import (
 	"fmt"
-	"math"
-	"slices"
 
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
@@ -85,26 +83,10 @@ func (s *scanner) history(v HistoryView) (*result, error) {
 			s.check(v, ev)
 			s.read(v, ev)
 		}
-		return j.bytesMax == 0 || s.bytes <= j.bytesMax || s.narrow()
+		return true
 	})
 	s.finish()
 	return r, err
-}
-
-// narrow handles a revision that is too large to collect for all cohorts. The largest cohort goes on, and the others
-// are left to later scans. If the revision is too large even for that one, it fails and narrow returns false.
-func (s *scanner) narrow() bool {
-	largest := slices.MaxFunc(s.job.cohorts, func(a, b *cohort) int { return a.found.total - b.found.total })
-	s.bytes = largest.found.total
-	for _, co := range s.job.cohorts {
-		switch {
-		case co.found.total > s.job.bytesMax:
-			co.found, co.failed, co.reason = collector{}, s.last, reasonTooLarge
-		case co != largest:
-			co.found, co.next = collector{}, math.MaxInt64
-		}
-	}
-	return s.bytes <= s.job.bytesMax
 }
 
 // changes calls fn for the events from revision from to the job's end. It may skip events that no cohort wants.
@@ -156,7 +138,7 @@ func (s *scanner) check(v HistoryView, ev *wire.Event) {
 	for _, list := range s.matched {
 		for _, co := range *list {
 			if co.next <= ev.Rev && co.class&noPut == 0 {
-				co.failed, co.reason = ev.Rev, reasonDamaged
+				co.damaged = ev.Rev
 			}
 		}
 	}
@@ -167,17 +149,12 @@ func (s *scanner) read(v HistoryView, ev *wire.Event) {
 	var want forms
 	for _, list := range s.matched {
 		for _, co := range *list {
-			switch {
-			case co.next > ev.Rev:
-			case co.class&withPrev != 0:
+			if co.class&withPrev != 0 {
 				want.full = true
-			default:
+			} else {
 				want.plain = true
 			}
 		}
-	}
-	if want == (forms{}) {
-		return
 	}
 	if want.full {
 		ev.Prev, ev.PrevUnknown = previous(v, ev), false
@@ -213,7 +190,7 @@ func (s *scanner) collect(e *entry) {
 	counted := false
 	for _, list := range s.matched {
 		for _, co := range *list {
-			if co.next > e.rev || !e.wanted(co.class) {
+			if co.next > e.rev {
 				continue
 			}
 			if !co.found.add(e) {

@@ -34,8 +34,7 @@ type Config struct {
 	WindowBytes       int64 // their bytes; 0 means 32 MiB
 	ChunkBytes        int64 // events of one catch-up response, and of one scan for one cohort; 0 means 512 KiB
 
-	// ResponseBytesMax comes from the memory limit; 0 means none. A watcher that would have to read more than this for
-	// one revision is cancelled as compacted. It also sizes the budget for the unsent events of all streams.
+	// ResponseBytesMax comes from the memory limit; 0 means none. It sizes the budget for all unsent events.
 	ResponseBytesMax int64
 
 	Now      func() time.Time
@@ -67,7 +66,7 @@ const (
 	progressIntervalMin = 100 * time.Millisecond
 	fragmentOverhead    = 512 * 1024 // what gRPC messages may hold beyond --max-request-bytes
 	budgetDivisor       = 4          // gives the budget from ResponseBytesMax
-	// parallelBytesMin is the least ResponseBytesMax for two workers. Each may collect that much for a large deletion.
+	// parallelBytesMin is the least ResponseBytesMax for two workers. Each may hold all events of a large deletion.
 	parallelBytesMin = 1 << 30
 )
 

@@ -305,7 +305,6 @@ func randomRun(t *testing.T, rng *rand.Rand) {
 	})
 	defer w.close()
 	core := w.stage.core
-	core.scanBytesMax = 0 // only the budget is small
 	core.fragmentBytes = pick(100, 1000, 1<<20)
 	core.spotEvents, core.scanEvents = pick(0, 1, 10, spotEvents), pick(1, 10, scanEvents)
 	var clients, senders sync.WaitGroup
