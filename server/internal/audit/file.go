@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"io"
@@ -16,6 +15,7 @@ import (
 	"gopkg.in/natefinch/lumberjack.v2"
 
 	"sluice/server/config"
+	"sluice/server/internal/logwriter"
 )
 
 const (
@@ -24,6 +24,8 @@ const (
 	// truncationPoll is how often a recently written file is checked for truncation.
 	truncationPoll   = time.Second
 	megabytesDefault = 100 // lumberjack's
+	// atomicBytesMax is PIPE_BUF on Linux. Other writers of a pipe cannot split a write of this size.
+	atomicBytesMax = 4096
 )
 
 var standardStreams = map[string]uintptr{"stdout": 1, "/dev/stdout": 1, "stderr": 2, "/dev/stderr": 2}
@@ -134,7 +136,7 @@ func (f *file) append(lines []byte) (int, error) {
 		return 0, err
 	}
 	if f.opened == nil || !f.opened.Mode().IsRegular() {
-		return writeInPieces(f.out, lines)
+		return logwriter.WriteInPieces(f.out, lines, atomicBytesMax)
 	}
 	n, err := f.out.Write(lines)
 	if n == 0 {
@@ -148,19 +150,6 @@ func (f *file) append(lines []byte) (int, error) {
 		}
 	}
 	return n, err
-}
-
-// writeInPieces keeps other writers of a pipe, such as the member's log, out of the lines that fit an atomic write.
-func writeInPieces(out io.Writer, lines []byte) (written int, err error) {
-	const atomicBytesMax = 4096 // PIPE_BUF on Linux
-	for err == nil && written < len(lines) {
-		rest := lines[written:]
-		end := bytes.LastIndexByte(rest[:min(len(rest), atomicBytesMax)], '\n') + 1
-		var n int
-		n, err = out.Write(rest[:cmp.Or(end, bytes.IndexByte(rest, '\n')+1, len(rest))])
-		written += n
-	}
-	return written, err
 }
 
 func (f *file) pollSize() {

@@ -2,6 +2,7 @@ package logwriter
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 
 	"gopkg.in/natefinch/lumberjack.v2"
@@ -23,16 +24,17 @@ func Rotating(path string, r config.Rotation) io.WriteCloser {
 type rotating struct{ *lumberjack.Logger }
 
 // Write splits a large batch between lines.
-func (r rotating) Write(lines []byte) (written int, err error) {
+func (r rotating) Write(lines []byte) (int, error) {
+	return WriteInPieces(r.Logger, lines, pieceBytesMax)
+}
+
+// WriteInPieces writes whole lines, at most bytesMax at a time. A longer line is written by itself.
+func WriteInPieces(out io.Writer, lines []byte, bytesMax int) (written int, err error) {
 	for err == nil && written < len(lines) {
-		piece := lines[written:]
-		if len(piece) > pieceBytesMax {
-			if end := bytes.LastIndexByte(piece[:pieceBytesMax], '\n'); end >= 0 {
-				piece = piece[:end+1]
-			}
-		}
+		rest := lines[written:]
+		end := bytes.LastIndexByte(rest[:min(len(rest), bytesMax)], '\n') + 1
 		var n int
-		n, err = r.Logger.Write(piece)
+		n, err = out.Write(rest[:cmp.Or(end, bytes.IndexByte(rest, '\n')+1, len(rest))])
 		written += n
 	}
 	return written, err
