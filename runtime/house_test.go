@@ -111,8 +111,11 @@ func TestImportsPointOneWay(t *testing.T) {
 			}
 			toRank, toRoom := layer(to)
 			forTests := to == processRoom || to == bubbleRoom || to == "runtime/longtest" || toRoom == testkitRoom
-			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom || from == processRoom) {
+			if forTests && (strings.HasSuffix(path, "_test.go") || room == testkitRoom) {
 				continue // these are for the tests of all rooms
+			}
+			if from == processRoom && to == testkitRoom+"/external" {
+				continue // its Need functions skip in the default form
 			}
 			if to == "bench/command" && (path == "server/main.go" || path == "server/cmd/sluice/main.go") {
 				continue // the program's subcommands local and bench; no library depends on them

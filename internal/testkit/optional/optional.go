@@ -11,7 +11,9 @@ import (
 
 // Tests keeps the named tests from running unless the flag is set. Call it in TestMain, before the tests run.
 func Tests(flagName string, names ...string) {
-	flag.Parse()
+	if !flag.Parsed() { // parsing again would undo what an earlier call has added to -skip
+		flag.Parse()
+	}
 	if f := flag.Lookup(flagName); f.Value.String() != f.DefValue {
 		_ = os.Setenv(external.Variable, "1") // the tests were asked for, so they must not skip
 		return
