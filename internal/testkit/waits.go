@@ -28,7 +28,7 @@ func Within(t testing.TB, limit time.Duration) context.Context {
 }
 
 // Wait is a policy for polling. Its methods end the test with the last error once Limit has passed.
-// It is for attempts that need a timeout of their own, and for emulated machines. Other tests use package wait.
+// It is for attempts that need a timeout of their own, and for emulated machines. Otherwise, use package wait.
 type Wait struct {
 	Limit   time.Duration // for all attempts
 	Attempt time.Duration // for one attempt; zero means the rest of Limit

@@ -166,7 +166,7 @@ func TestExport(t *testing.T) {
 			select {
 			case got = <-g.got:
 			case <-time.After(wait.Limit):
-				t.Fatal("nothing was exported within 20s")
+				t.Fatal("nothing was exported")
 			}
 			verify(t, got)
 		})

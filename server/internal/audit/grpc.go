@@ -115,7 +115,7 @@ func (a *Calls) Request(ctx context.Context, request Carrier, err error) {
 	a.End(c, nil, err)
 }
 
-// RefusedRequest is the released name of Request.
+// RefusedRequest is Request for one that has failed. The public API exposes it.
 func (a *Calls) RefusedRequest(ctx context.Context, request Carrier, err error) {
 	a.Request(ctx, request, err)
 }
