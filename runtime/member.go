@@ -263,8 +263,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		Metrics:  replicateMetrics(m.cfg.Metrics),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
-			Heartbeat: m.meters.trails.Heartbeat,
-			Append:    m.meters.trails.Append,
+			Heartbeat: m.meters.trails.Heartbeat, Append: m.meters.trails.Append, Entries: m.meters.trails.Entries,
 		},
 		Noticed: m.cfg.Tracer,
 	})

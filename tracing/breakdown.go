@@ -83,7 +83,10 @@ func (b *breakdown) flush() {
 	}
 	for i := range samples {
 		s := &samples[i]
-		story := home.Trails.Proposal(s.Term, s.Index)
+		story := home.Trails.entry(s.Term, s.Index)
+		if s.interrupted() {
+			home.Trails.extend(&story, s.Index, Clock())
+		}
 		for _, p := range way(&s.Trip, &story) {
 			began := min(max(p.workBegan(&story), p.from), p.to)
 			b.add(p.name, "waiting", began-p.from, s.weight)

@@ -15,6 +15,8 @@ type Context struct {
 	Sampled bool    // decided at the head: by the client, or by the ratio
 	// From is the parent of Span itself, the client's: zero if it named none. It stays on this member.
 	From [8]byte
+
+	shed drop // the limit that kept the request from being sampled
 }
 
 // ContextBytes is the size of an encoded Context.

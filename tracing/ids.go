@@ -21,12 +21,24 @@ func newSpan() (span [8]byte) {
 	return span
 }
 
-// part is the id of a span below the request c: what a member did for it under this name, the n-th time.
-func (c *Context) part(member uint64, name string, n int) [8]byte {
-	h := digest(0)
+// ForPeers returns the context that a sampled request's log entry carries. The other members put their spans below it.
+func (c Context) ForPeers() Context { return c.child(0, spanReplication, 0) }
+
+// child returns the context of the n-th span with this name that a member makes below c.
+func (c Context) child(member uint64, name string, n int) Context {
+	c.Span = c.digest(member).span(name, n)
+	return c
+}
+
+// digest hashes what the IDs of a member's spans below c have in common.
+func (c *Context) digest(member uint64) (h digest) {
 	h.bytes(c.Trace[:])
 	h.bytes(c.Span[:])
 	h.word(member)
+	return h
+}
+
+func (h digest) span(name string, n int) [8]byte {
 	for i := range len(name) {
 		h.step(name[i])
 	}

@@ -2,13 +2,14 @@ package tracing
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"sluice/internal/pacer"
+	"sluice/tracing/internal/sampling"
 )
 
 // A member that tells of a slow request asks the others for their part of it, all requests of a moment in one
@@ -31,9 +32,10 @@ const (
 	askSpare = 2 * time.Second
 	// pausesBefore is how long before an entry came a member's pauses may have to do with it.
 	pausesBefore = 10 * time.Second
-	// askedPerSecond bounds the requests that are asked for, and questionsPerSecond those that are answered.
-	askedPerSecond     = 500
-	questionsPerSecond = 2000
+	// queriesPerSecond bounds the calls that a member answers.
+	queriesPerSecond = 1000
+	// questionsMax bounds the questions of one call. Older members read only the first firstQuestionsMax.
+	questionsMax, firstQuestionsMax = 2048, 64
 )
 
 var (
@@ -43,40 +45,34 @@ var (
 	ErrBusy = errors.New("tracing: peer query rate limit exceeded")
 )
 
-// question asks for one request.
-type question struct {
-	Context   Context // invalid: no spans are wanted
-	Term      uint64
-	Index     uint64
-	Round     uint64
-	Heartbeat uint64 // of Term
-	Revision  int64
-	Took      int64 // nanoseconds, of a slow request; it asks for the stalls around it
-	Lease     int64 // of a forwarded lease request
-	Ended     int64 // when the response to it arrived, in nanoseconds of Unix time
-}
-
 // The wire forms. Times are nanoseconds of Unix time.
 type (
 	wireQuestions struct {
-		Version int            `json:"v"`
-		From    uint64         `json:"from"`
-		List    []wireQuestion `json:"ask"`
+		Version int        `json:"v"`
+		From    uint64     `json:"from"`
+		List    []question `json:"ask"`
+		More    []question `json:"more,omitempty"`
 	}
-	wireQuestion struct {
-		Context   []byte `json:"c,omitempty"` // as Context.Append has it
+	// question is about one request, or about all sampled reads of one round.
+	question struct {
+		Context   []byte `json:"c,omitempty"`  // the parent of the spans; empty if none are wanted
+		Contexts  []byte `json:"cs,omitempty"` // the same for the round's other reads
+		Sampled   bool   `json:"s,omitempty"`  // it is no outlier
 		Term      uint64 `json:"t,omitempty"`
 		Index     uint64 `json:"i,omitempty"`
 		Round     uint64 `json:"r,omitempty"`
-		Heartbeat uint64 `json:"h,omitempty"`
+		Heartbeat uint64 `json:"h,omitempty"` // its number in Term
 		Revision  int64  `json:"rev,omitempty"`
-		Took      int64  `json:"took,omitempty"`
-		Lease     int64  `json:"lease,omitempty"`
-		Ended     int64  `json:"ended,omitempty"`
+		Took      int64  `json:"took,omitempty"`  // by a slow request; it asks for the pauses and stalls around it
+		Lease     int64  `json:"lease,omitempty"` // of a forwarded lease request
+		Ended     int64  `json:"ended,omitempty"` // when the response to that arrived
+
+		parents []Context // Context and Contexts, decoded
 	}
 	wireAnswers struct {
 		Version int         `json:"v"`
-		List    []wireStory `json:"told"` // one for each question
+		List    []wireStory `json:"told"`              // one for each question
+		Batched bool        `json:"batched,omitempty"` // the member has read More and Contexts
 	}
 	wireStory struct {
 		Append    *wireStamp  `json:"append,omitempty"`
@@ -90,8 +86,9 @@ type (
 		Acks      []wireStamp `json:"acks,omitempty"`
 		Pauses    []wireStamp `json:"pauses,omitempty"`
 		Felt      bool        `json:"felt,omitempty"`
-		Stalls    []stall     `json:"stalls,omitempty"` // older members neither send nor read it
-		Job       pacer.Kind  `json:"job,omitempty"`    // likewise
+		Stalls    []stall     `json:"stalls,omitempty"`  // older members neither send nor read it
+		Job       pacer.Kind  `json:"job,omitempty"`     // likewise
+		NoSpans   bool        `json:"nospans,omitempty"` // spans were wanted, but none will be exported
 	}
 	wireStamp struct {
 		In        int64  `json:"in,omitempty"`
@@ -115,129 +112,58 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if !t.questions.take(Clock(), int64(len(list))) {
-		t.counters.dropped(dropAsk, len(list))
+	if !t.queries.Take(Clock(), 1) {
+		t.counters.drops[dropAsk].Add(float64(len(list)))
 		return nil, ErrBusy
 	}
-	wall := time.Now().UnixNano() - Clock()
-	answers := wireAnswers{Version: keepVersion, List: make([]wireStory, len(list))}
+	var b spanBuilder
+	b.refresh(t, home)
+	rounds := roundIndex{trail: home.Trails.Round, peer: asker}
+	answers := wireAnswers{Version: keepVersion, List: make([]wireStory, len(list)), Batched: true}
 	for i := range list {
 		q := &list[i]
-		story := home.Trails.story(q.Term, q.Index, q.Round, asker)
-		story.Heartbeat = home.Trails.heartbeat(q.Term, q.Heartbeat)
-		story.lease = home.Trails.Leases.find(q.Lease, q.Ended-wall)
+		story := home.Trails.Proposal(q.Term, q.Index)
+		story.Round, story.Heartbeat = rounds.find(q.Round), home.Trails.heartbeat(q.Term, q.Heartbeat)
+		story.lease = home.Trails.Leases.find(q.Lease, q.Ended-b.wall)
 		story.stalls = t.stalls.around(&story, q.Took)
-		if !story.Told() {
-			answers.List[i].Stalls = shiftStalls(story.stalls, wall)
-			if q.Took == 0 || q.Index != 0 { // followers are asked about a slow read only for their stalls
-				t.counters.dropped(dropStamps, 1)
-			}
-			continue
-		}
-		if q.Took > 0 {
+		if q.Took > 0 && story.Told() {
 			story.findJob(home.Pacer)
+			story.Pauses, story.Felt = t.pulse.since(cmp.Or(story.Append.In, story.lease.In) - int64(pausesBefore))
 		}
-		story.Pauses, story.Felt = t.pulse.since(cmp.Or(story.Append.In, story.lease.In) - int64(pausesBefore))
-		answers.List[i] = story.wire(wall)
-		if q.Context.Valid() && t.cfg.Exporter != nil && t.room() {
-			t.counters.kept[keepAsked].Inc()
-			s := spanning{t: t, home: home, wall: wall, context: &q.Context}
-			s.asked(&story, q)
-			t.cfg.Exporter.Export(s.spans)
-		}
+		answers.List[i] = story.wire(b.wall)
+		answers.List[i].NoSpans = len(q.parents) > 0 && !t.exportAsked(&b, q, &story)
 	}
 	return json.Marshal(answers)
 }
 
-// asked makes the spans that another member has asked for.
-func (s *spanning) asked(story *Story, q *question) {
-	if r := story.Round; r.Out != 0 {
-		s.add(q.Context.Span, partQuorum, 0, r.In, r.Out, Attr{Key: "member", Text: s.t.cfg.Name})
+// exportAsked exports the spans that a question asks for, and reports whether it could. A write waits until this member
+// has finished with it.
+func (t *Tracer) exportAsked(b *spanBuilder, q *question, story *Story) bool {
+	priority := sampling.Outlier
+	if q.Sampled {
+		priority = sampling.Started
 	}
-	s.heartbeat(q.Context.Span, story.Heartbeat)
-	s.leaseServed(story.lease)
-	if q.Index != 0 {
-		s.fellow(story, q.Term, q.Index)
+	switch {
+	case t.buffer == nil || !story.Told():
+		return false
+	case q.Index != 0:
+		p := pendingPart{context: q.parents[0], why: keepAsked, term: q.Term, index: q.Index, revision: q.Revision}
+		return t.admitEntry(p, priority)
+	case !t.admits(priority, &q.parents[0]):
+		t.counters.drops[dropQueue].Add(float64(len(q.parents)))
+		return false
 	}
-	s.watched(q.Context.Span, q.Revision, story.Apply)
+	for _, parent := range q.parents {
+		b.peerRead(parent, story)
+		t.buffer.Write(b.spans, false)
+	}
+	t.counters.kept[keepAsked].Add(float64(len(q.parents)))
+	return true
 }
 
-// ask puts the questions of all matters to the members that they are for, at the same time, and adds what they know.
-// Those beyond limit are not asked for.
-func (t *Tracer) ask(ctx context.Context, home *Home, cases []*matter, limit *pace) {
-	of := map[uint64][]*matter{}
-	for _, c := range cases {
-		if len(c.of) == 0 {
-			continue
-		}
-		if !limit.take(Clock(), 1) {
-			t.counters.dropped(dropAsk, 1)
-			continue
-		}
-		for _, id := range c.of {
-			of[id] = append(of[id], c)
-		}
-	}
-	if len(of) == 0 || home.Ask == nil {
-		return
-	}
-	type outcome struct {
-		id      uint64
-		list    []*matter
-		stories []Story
-		err     error
-	}
-	ctx, cancel := context.WithTimeout(ctx, askMax)
-	defer cancel()
-	outcomes, waiting := make(chan outcome, len(of)), 0
-	for _, f := range home.Members() {
-		until, spared := t.spared[f.ID]
-		if list := of[f.ID]; len(list) > 0 && f.Sluice && (!spared || Clock() >= until) {
-			waiting++
-			go func() { // as many as there are members, each for askMax at most
-				stories, err := askOne(ctx, home, f.ID, list)
-				outcomes <- outcome{f.ID, list, stories, err}
-			}()
-		}
-	}
-	for range waiting {
-		o := <-outcomes
-		t.counters.asked(len(o.list), o.err == nil)
-		if o.err != nil {
-			t.spared[o.id] = Clock() + int64(askSpare)
-			continue
-		}
-		delete(t.spared, o.id)
-		for i, c := range o.list {
-			if o.stories[i].Told() || len(o.stories[i].stalls) > 0 {
-				o.stories[i].Member = o.id
-				c.others = append(c.others, o.stories[i])
-			}
-		}
-	}
-}
-
-func askOne(ctx context.Context, home *Home, id uint64, list []*matter) ([]Story, error) {
-	q := wireQuestions{Version: keepVersion, From: home.ID}
-	for _, c := range list {
-		w := wireQuestion{
-			Term: c.ask.Term, Index: c.ask.Index, Round: c.ask.Round, Heartbeat: c.ask.Heartbeat, Revision: c.ask.Revision,
-			Took: c.ask.Took, Lease: c.ask.Lease, Ended: c.ask.Ended,
-		}
-		if c.ask.Context.Valid() {
-			w.Context = c.ask.Context.Append(nil)
-		}
-		q.List = append(q.List, w)
-	}
-	body, err := json.Marshal(q)
-	if err != nil {
-		return nil, err
-	}
-	answer, err := home.Ask(ctx, id, body)
-	if err != nil {
-		return nil, err
-	}
-	return decodeAnswers(answer, len(list))
+func encodeQuestions(from uint64, list []question) ([]byte, error) {
+	n := min(len(list), firstQuestionsMax)
+	return json.Marshal(wireQuestions{Version: keepVersion, From: from, List: list[:n], More: list[n:]})
 }
 
 func decodeQuestions(body []byte) (from uint64, list []question, err error) {
@@ -245,38 +171,34 @@ func decodeQuestions(body []byte) (from uint64, list []question, err error) {
 	if err := decodeKeep(body, &w, &w.Version); err != nil {
 		return 0, nil, err
 	}
-	if len(w.List) > tellingsAtOnce {
-		return 0, nil, fmt.Errorf("%w: query lists too many requests (%d)", ErrKeep, len(w.List))
+	if list = append(w.List, w.More...); len(w.List) > firstQuestionsMax || len(list) > questionsMax {
+		return 0, nil, fmt.Errorf("%w: query lists too many requests (%d)", ErrKeep, len(list))
 	}
-	for _, q := range w.List {
-		out := question{
-			Term: q.Term, Index: q.Index, Round: q.Round, Heartbeat: q.Heartbeat, Revision: q.Revision, Took: q.Took,
-			Lease: q.Lease, Ended: q.Ended,
-		}
-		if len(q.Context) > 0 {
-			var ok bool
-			if out.Context, ok = DecodeContext(q.Context); !ok {
+	for i := range list {
+		q := &list[i]
+		q.parents = make([]Context, 0, (len(q.Context)+len(q.Contexts))/ContextBytes)
+		for encoded := range slices.Chunk(append(q.Context, q.Contexts...), ContextBytes) {
+			c, ok := DecodeContext(encoded)
+			if !ok {
 				return 0, nil, fmt.Errorf("%w: invalid trace context", ErrKeep)
 			}
+			q.parents = append(q.parents, c)
 		}
-		list = append(list, out)
 	}
 	return w.From, list, nil
 }
 
-func decodeAnswers(body []byte, want int) ([]Story, error) {
-	var w wireAnswers
+func decodeAnswers(body []byte, want int) (w wireAnswers, err error) {
 	if err := decodeKeep(body, &w, &w.Version); err != nil {
-		return nil, err
+		return wireAnswers{}, err
+	}
+	if !w.Batched {
+		want = min(want, firstQuestionsMax)
 	}
 	if len(w.List) != want {
-		return nil, fmt.Errorf("%w: got %d results for %d requests", ErrKeep, len(w.List), want)
+		return wireAnswers{}, fmt.Errorf("%w: got %d results for %d requests", ErrKeep, len(w.List), want)
 	}
-	list := make([]Story, 0, want)
-	for i := range w.List {
-		list = append(list, w.List[i].story())
-	}
-	return list, nil
+	return w, nil
 }
 
 func decodeKeep(body []byte, into any, version *int) error {

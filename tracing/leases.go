@@ -90,7 +90,7 @@ func (c *course) phases(p *Phases) {
 	c.to(p.list[0].from, partReceive, Stamp{})
 	for _, x := range p.list[:p.n] {
 		if to := min(x.to, c.end); to > c.at {
-			c.pieces = append(c.pieces, piece{x.name, c.at, to, Stamp{In: x.taken, Peer: x.leader}})
+			c.pieces = append(c.pieces, piece{name: x.name, from: c.at, to: to, stamp: Stamp{In: x.taken, Peer: x.leader}})
 			c.at = to
 		}
 	}
@@ -137,27 +137,6 @@ func (l *Leases) find(lease, ended int64) (found Stamp) {
 		return st.Out > ended // older ones are further away
 	})
 	return found
-}
-
-// askAboutLease prepares the question for the leader's share of a forwarded lease request.
-func (c *matter) askAboutLease(last phase, wall int64) {
-	c.of, c.ask.Lease, c.ask.Ended = []uint64{last.leader}, last.lease, last.to+wall
-	if c.ask.Context.Valid() {
-		i := slices.IndexFunc(way(c.trip, &c.own), func(p piece) bool { return p.to == last.to })
-		c.ask.Context.Span = c.trip.Context.part(c.self, partForward, i)
-	}
-}
-
-// leaseServed makes the leader's spans of a forwarded lease request.
-func (s *spanning) leaseServed(st Stamp) {
-	if st.Out == 0 {
-		return
-	}
-	parent := s.add(s.context.Span, spanLeader, 0, st.In, st.Out, Attr{Key: "member", Text: s.t.cfg.Name})
-	c := course{at: st.In, end: st.Out}
-	c.to(st.Out-int64(st.Sync), partExpire, Stamp{In: st.In + int64(st.Write)})
-	c.rest(partCatchup)
-	s.stages(parent, c.pieces, nil)
 }
 
 // leaseForwarded says why the leader responded late to a lease request.

@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -9,7 +10,7 @@ import (
 )
 
 // keep is why a request is told of.
-type keep int
+type keep uint8
 
 const (
 	keepNot keep = iota
@@ -26,27 +27,35 @@ var keepNames = [keeps]string{"", "sampled", "slow", "failed", "queued", "notice
 
 func (k keep) String() string { return keepNames[k] }
 
-// drop is why something is not told of.
-type drop int
+// drop is the reason why a request or a part of its trace is not exported. Package metrics explains each.
+type drop uint8
 
 const (
-	dropBudget  drop = iota // more sampled at the head than --trace-spans-per-second
-	dropRate                // more slow, failed and queued ones than are told of in a second
-	dropMailbox             // no room
-	dropStamps              // the member that was asked has forgotten, or does not know yet who it is
-	dropQueue               // the exporter has no room
-	dropAsk                 // more questions than are put or answered in a second
-	dropFault               // a defect of the Tracer's own
+	dropNone drop = iota
+	dropBudget
+	dropRate
+	dropMailbox
+	dropStamps
+	dropQueue
+	dropAsk
+	dropFault
 	drops
 )
 
-var dropNames = [drops]string{"budget", "rate", "mailbox", "stamps", "span_queue", "ask", "fault"}
+var dropNames = [drops]string{
+	"", metrics.TraceBudget, metrics.TraceRate, "mailbox", "stamps", metrics.TraceQueue, "ask", "fault",
+}
+
+// blameUnexamined counts the slow requests that got no verdict, because slower ones used up the rate limit.
+const blameUnexamined = "unexamined"
 
 // counters holds the Tracer's series, resolved once because requests update them.
 type counters struct {
 	kept             [keeps]prometheus.Counter
-	drops            [drops]prometheus.Counter
+	drops, requests  [drops]prometheus.Counter
 	answered, failed prometheus.Counter
+	// unexaminedSeries creates its series on first use, like those of every other verdict.
+	unexaminedSeries func() (count, seconds prometheus.Counter)
 }
 
 func newCounters(m *TraceMetrics) counters {
@@ -54,13 +63,31 @@ func newCounters(m *TraceMetrics) counters {
 	for k := keepSampled; k < keeps; k++ {
 		c.kept[k] = m.Kept.WithLabelValues(k.String())
 	}
-	for d := range drops {
+	for d := dropBudget; d < drops; d++ {
 		c.drops[d] = m.Dropped.WithLabelValues(dropNames[d])
+		if d != dropStamps && d != dropAsk && m.Requests != nil { // these two affect only a peer's part
+			c.requests[d] = m.Requests.WithLabelValues(dropNames[d])
+		}
 	}
+	c.unexaminedSeries = sync.OnceValues(func() (count, seconds prometheus.Counter) {
+		return m.Slow.WithLabelValues(blameUnexamined, ""), m.SlowSeconds.WithLabelValues(blameUnexamined, "")
+	})
 	return c
 }
 
-func (c *counters) dropped(why drop, n int) { c.drops[why].Add(float64(n)) }
+// droppedPart counts one part of a trace. own says that it is a request of this member that was to be exported.
+func (c *counters) droppedPart(why drop, own bool) {
+	c.drops[why].Inc()
+	if own && c.requests[why] != nil {
+		c.requests[why].Inc()
+	}
+}
+
+func (c *counters) unexamined(took time.Duration) {
+	count, seconds := c.unexaminedSeries()
+	count.Inc()
+	seconds.Add(took.Seconds())
+}
 
 func (c *counters) asked(n int, answered bool) {
 	if answered {

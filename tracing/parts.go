@@ -14,7 +14,7 @@ const (
 	partCommit    = "commit" // committed and durable, waits for apply
 	partApply     = "apply"  // is applied, or waits for what is applied before
 	partReply     = "reply"
-	// partConsensus is all between propose and reply that cannot be told apart: stamps are gone, or it had no end.
+	// partConsensus is all between propose and reply that cannot be told apart: stamps are gone, or no leader took it.
 	partConsensus = "consensus"
 
 	partBarrier   = "barrier" // of a read: is it still the leader?
@@ -32,9 +32,10 @@ const (
 
 // piece is one part of a way, from one time of Clock to another.
 type piece struct {
-	name     string
-	from, to int64
-	stamp    Stamp // of the batch it was worked on in, if one did
+	name       string
+	from, to   int64
+	stamp      Stamp // of the batch it was worked on in, if one did
+	unfinished bool  // the request or the trace ended during it
 }
 
 // course cuts the time from a beginning to an end into pieces that follow on each other.
@@ -64,13 +65,23 @@ func (c *course) to(t int64, name string, st Stamp) {
 			c.pieces[n-1].stamp = st
 		}
 	} else {
-		c.pieces = append(c.pieces, piece{name, c.at, t, st})
+		c.pieces = append(c.pieces, piece{name: name, from: c.at, to: t, stamp: st})
 	}
 	c.at = t
 }
 
 // rest ends the way in the piece called name.
 func (c *course) rest(name string) { c.to(c.end, name, Stamp{}) }
+
+// interrupt marks the piece in which the request was stuck.
+func (c *course) interrupt() {
+	for i := len(c.pieces) - 1; i >= 0; i-- {
+		if p := &c.pieces[i]; p.name != partReply {
+			p.unfinished = true
+			return
+		}
+	}
+}
 
 // behind goes on to t, which st has had to wait for: what batches before it, the nearest first, did meanwhile from
 // begin to end is one piece, all else of it another.
@@ -127,11 +138,14 @@ func (c *course) replicated(s *Story) {
 }
 
 // way cuts the time of a trip into pieces: from Arrived to Ended, without a gap.
-func way(trip *Trip, own *Story) []piece {
+func way(trip *Trip, own *Story) []piece { return appendWay(make([]piece, 0, 12), trip, own) }
+
+// appendWay is way with an empty buffer for the result.
+func appendWay(buffer []piece, trip *Trip, own *Story) []piece {
 	if trip.Waits {
-		return nil
+		return buffer
 	}
-	c := course{at: trip.Arrived, end: max(trip.Ended, trip.Arrived), pieces: make([]piece, 0, 12)}
+	c := course{at: trip.Arrived, end: max(trip.Ended, trip.Arrived), pieces: buffer}
 	switch {
 	case trip.Phases != nil && trip.Phases.n > 0:
 		c.phases(trip.Phases)
@@ -159,6 +173,9 @@ func way(trip *Trip, own *Story) []piece {
 		c.rest(partHandler)
 	default:
 		c.rest(partReceive)
+	}
+	if trip.interrupted() {
+		c.interrupt()
 	}
 	return c.pieces
 }
@@ -192,6 +209,11 @@ func (c *course) proposal(trip *Trip, own *Story) {
 		return
 	}
 	c.to(trip.Handed, partPropose, Stamp{})
+	if trip.unappended && trip.leader != 0 {
+		c.to(trip.Done, partForward, Stamp{Peer: trip.leader})
+	} else if trip.unappended {
+		c.to(trip.Done, partReplicate, Stamp{})
+	}
 	if trip.Done == 0 || trip.Index == 0 { // no outcome, or none that came from the log
 		c.to(trip.Done, partConsensus, Stamp{})
 		c.hole = false

@@ -1,6 +1,9 @@
 package tracing
 
-import "time"
+import (
+	"strconv"
+	"time"
+)
 
 // Record is the verdict on one request that was slow: where its time went, and which stage is to blame. It is a log
 // line, and an element of /pipeline.json.
@@ -29,7 +32,7 @@ type Record struct {
 
 // Part is one phase of a request's way. The words, in order of a write: receive, queue, propose, forward, replicate,
 // persist, write, fsync, quorum, commit, apply, reply; of a read: receive, barrier, catchup, admission, read, reply.
-// consensus is all from forward to apply where stamps that would tell it apart are gone, or there is no outcome;
+// consensus is all from forward to apply where stamps that would tell it apart are gone, or there is no leader;
 // handler is a request that no stage has to do with. A name may come twice: fsync is of earlier batches too.
 // A lease request has forward or expire, catchup, and consensus while it waits for a leader.
 // password is the time to hash or check one. Parts do not overlap, so persist excludes write and fsync.
@@ -39,4 +42,40 @@ type Part struct {
 	Took  time.Duration `json:"took_ns"`
 	Depth int32         `json:"depth,omitempty"` // messages found waiting
 	Count int32         `json:"count,omitempty"` // requests in its batch
+}
+
+func (req *request) record(member string, pieces []piece, wall int64) Record {
+	trip := &req.trip
+	r := Record{
+		At: time.Unix(0, trip.Arrived+wall), Method: trip.Method, Member: member, Client: trip.Client, User: trip.User,
+		Took: time.Duration(trip.Ended - trip.Arrived), Code: codeName(trip.Code), Term: trip.Term, Index: trip.Index,
+		Revision: trip.Revision, Bytes: trip.Bytes, Blame: req.blame, Where: req.where,
+		Parts: make([]Part, 0, len(pieces)),
+	}
+	if trip.Context.Valid() {
+		r.Trace = trip.Context.TraceID()
+	}
+	for _, p := range pieces {
+		r.Parts = append(r.Parts, Part{
+			Name: p.name, Start: time.Duration(p.from - trip.Arrived), Took: time.Duration(p.to - p.from),
+			Depth: p.stamp.Depth, Count: p.stamp.Count,
+		})
+	}
+	return r
+}
+
+// codeNames are the gRPC status codes as traces and records show them.
+//
+// Rule: contract/operations.md section 5.
+var codeNames = [...]string{
+	"OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS",
+	"PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED",
+	"INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
+}
+
+func codeName(code uint32) string {
+	if int(code) < len(codeNames) {
+		return codeNames[code]
+	}
+	return "CODE(" + strconv.FormatUint(uint64(code), 10) + ")"
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/zap"
+
+	"sluice/tracing/internal/sampling"
 )
 
 const (
@@ -17,9 +19,9 @@ const (
 
 // records are the newest verdicts, and their log.
 type records struct {
-	log   *zap.Logger // fixed
-	lines *pace       // fixed
-	left  int         // lines left out since the last one; of the worker
+	log   *zap.Logger    // fixed
+	lines *sampling.Rate // fixed
+	left  int            // lines left out since the last one; of the worker
 
 	mu   sync.Mutex // guards what follows: written by the worker, read by who asks for them
 	ring []Record
@@ -35,7 +37,7 @@ func (r *records) add(now int64, rec Record) {
 		r.next = (r.next + 1) % recordsMax
 	}
 	r.mu.Unlock()
-	if !r.lines.take(now, 1) {
+	if !r.lines.Take(now, 1) {
 		r.left++
 		return
 	}

@@ -6,11 +6,24 @@ type Revisions Trail
 
 // Record notes that applying the entry at index created revision.
 func (r *Revisions) Record(index uint64, revision int64) {
-	(*Trail)(r).Record(Stamp{First: index, Last: index, Bytes: revision})
+	// One stamp stands for a run of consecutive entries and revisions. Its Bytes is the first revision.
+	extended := false
+	(*Trail)(r).backward(func(st *Stamp) bool {
+		if extended = index == st.Last+1 && revision == st.Bytes+int64(index-st.First); extended {
+			st.Last = index
+		}
+		return false
+	})
+	if !extended {
+		(*Trail)(r).Record(Stamp{First: index, Last: index, Bytes: revision})
+	}
 }
 
 // Find returns the revision that the entry at index created, or 0 if there is none or it is no longer known.
 func (r *Revisions) Find(index uint64) int64 {
-	st, _ := (*Trail)(r).Find(index)
-	return st.Bytes
+	st, ok := (*Trail)(r).Find(index)
+	if !ok {
+		return 0
+	}
+	return st.Bytes + int64(index-st.First)
 }

@@ -1,85 +1,106 @@
 package tracing
 
-// stages turns the consecutive pieces of a request into spans below parent. A span that is named after a stage covers
+// sentMax bounds the streams of one revision that get spans.
+const sentMax = 8
+
+// stages turns the current part's consecutive pieces into spans below parent. A span that is named after a stage covers
 // that stage's service time, as in the metrics. Time in the stage's mailbox gets a span of its own, and write and
-// fsync nest inside the span that contains them. It returns the ID of the barrier span, if there is one.
-func (s *spanning) stages(parent [8]byte, pieces []piece, story *Story) (barrier [8]byte) {
-	for i := 0; i < len(pieces); i++ {
-		switch p := pieces[i]; {
-		case onDisk(p):
+// fsync nest inside the span that contains them.
+func (b *spanBuilder) stages(parent [8]byte, story *Story) {
+	for i := 0; i < len(b.pieces); i++ {
+		p := &b.pieces[i]
+		if p.onDisk() {
 			first := i
-			for i+1 < len(pieces) && onDisk(pieces[i+1]) {
+			for i+1 < len(b.pieces) && b.pieces[i+1].onDisk() {
 				i++
 			}
-			s.persist(parent, first, pieces[first:i+1], story.Persist)
-		case (p.name == partReplicate || p.name == partExpire) && p.from < p.stamp.In:
-			taken := min(p.stamp.In, p.to)
+			b.persist(parent, first, b.pieces[first:i+1], &story.Persist)
+			continue
+		}
+		taken := p.from
+		if p.stamp.In != 0 && p.from < p.stamp.In && (p.name == partReplicate || p.name == partExpire) {
 			wait := spanReplicateWait
-			if p.name == partExpire {
+			if taken = min(p.stamp.In, p.to); p.name == partExpire {
 				wait = spanExpireWait
 			}
-			s.add(parent, wait, i, p.from, taken)
-			s.add(parent, p.name, i, taken, p.to, s.batch(p.stamp)...)
-		case p.name == partBarrier:
-			barrier = s.add(parent, p.name, i, p.from, p.to)
-		default:
-			s.add(parent, p.name, i, p.from, p.to, s.batch(p.stamp)...)
+			b.add(parent, wait, i, p.from, taken)
 		}
+		b.piece(parent, i, taken, p)
 	}
-	return barrier
 }
 
-func onDisk(p piece) bool { return p.name == partPersist || p.name == partWrite || p.name == partFsync }
+func (b *spanBuilder) piece(parent [8]byte, n int, from int64, p *piece) {
+	b.add(parent, p.name, n, from, p.to)
+	b.batch(&p.stamp)
+	b.markUnfinished(p.unfinished)
+}
+
+func (p *piece) onDisk() bool {
+	return p.name == partPersist || p.name == partWrite || p.name == partFsync
+}
 
 // persist makes the spans from the hand-over to the persist stage until the entry is durable. n is the position of the
 // first piece in the request, and batch is the stamp of the batch that held the entry.
-func (s *spanning) persist(parent [8]byte, n int, pieces []piece, batch Stamp) {
-	from, to := pieces[0].from, pieces[len(pieces)-1].to
-	taken := min(max(batch.In, from), to)
+func (b *spanBuilder) persist(parent [8]byte, n int, pieces []piece, batch *Stamp) {
+	from, last := pieces[0].from, &pieces[len(pieces)-1]
+	taken := min(max(batch.In, from), last.to)
 	var waiting, working [8]byte
 	if from < taken {
-		waiting = s.add(parent, spanPersistWait, n, from, taken)
+		waiting = b.add(parent, spanPersistWait, n, from, taken)
 	}
-	if taken < to {
-		working = s.add(parent, partPersist, n, taken, to, s.batch(batch)...)
+	if taken < last.to {
+		working = b.add(parent, partPersist, n, taken, last.to)
+		b.batch(batch)
 	}
-	for i, p := range pieces {
-		switch {
+	b.markUnfinished(last.unfinished)
+	for i := range pieces {
+		switch p := &pieces[i]; {
 		case p.name == partPersist:
 		case p.to <= taken: // the fsync of an earlier batch
-			s.add(waiting, p.name, n+i, p.from, p.to, s.batch(p.stamp)...)
+			b.piece(waiting, n+i, p.from, p)
 		default:
-			s.add(working, p.name, n+i, max(p.from, taken), p.to, s.batch(p.stamp)...)
+			b.piece(working, n+i, max(p.from, taken), p)
 		}
 	}
 }
 
-// watched makes the spans of a revision's delivery to this member's watchers. applied is the stamp of the batch that
-// held the request's entry.
+// watch makes the spans of a revision's delivery to this member's watchers.
 //
 // It makes none unless a watcher was waiting for the event. Without watchers the stage handles events at its next
 // tick, and a watcher that starts later reads them from history; neither is part of the request's latency.
-func (s *spanning) watched(parent [8]byte, revision int64, applied Stamp) {
-	if revision <= 0 || applied.Out == 0 {
+func (b *spanBuilder) watch(apply [8]byte, p *pendingPart, story *Story) {
+	trails, revision := b.home.Trails, b.revisionOf(p)
+	if revision <= 0 {
 		return
 	}
-	fan, ok := s.home.Trails.Watch.Find(uint64(revision))
-	if !ok || fan.Out < applied.In { // a request that changes nothing reports an earlier request's revision
+	if p.context.Sampled && b.now-story.Apply.Out > int64(waitMax/2) && int64(trails.Watch.newest().Last) < revision {
+		b.add(apply, spanWatch, 0, story.Apply.Out, b.now)
+		b.markUnfinished(true)
 		return
 	}
-	var sent []Stamp
-	s.home.Trails.Sent.Each(uint64(revision), func(st Stamp) bool {
-		if st.In <= fan.Out {
-			sent = append(sent, st)
-		}
+	sent := make([]Stamp, 0, sentMax)
+	trails.Sent.each(uint64(revision), story.Apply.In-slack, func(st Stamp) bool {
+		sent = append(sent, st)
 		return len(sent) < sentMax
 	})
 	if len(sent) == 0 {
 		return
 	}
-	at := Attr{Key: "mvcc.revision", Number: revision}
-	parent = s.add(parent, spanWatch, 0, fan.In, fan.Out, append(s.batch(fan), at)...)
-	for n, st := range sent {
-		s.add(parent, spanSent, n, max(st.In, fan.In), st.Out, append(s.batch(st), at)...)
+	fan, ok := trails.Watch.Find(uint64(revision))
+	if !ok || fan.Out < story.Apply.In { // a request that changes nothing reports an earlier request's revision
+		return
+	}
+	var parent [8]byte
+	for n := range sent {
+		if st := &sent[n]; st.In <= fan.Out {
+			if parent == [8]byte{} {
+				parent = b.add(apply, spanWatch, 0, fan.In, fan.Out)
+				b.batch(&fan)
+				b.number("mvcc.revision", revision)
+			}
+			b.add(parent, spanSent, n, max(st.In, fan.In), st.Out)
+			b.batch(st)
+			b.number("mvcc.revision", revision)
+		}
 	}
 }

@@ -9,15 +9,21 @@ import (
 	"testing"
 )
 
+// build returns the spans of a request on a single member, in the times of its stamps.
+func build(trip Trip, own Story, trails *Trails) *spanBuilder {
+	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: trails}}
+	b.request(new(b.t.partOf(&request{trip: trip})), &own)
+	return b
+}
+
 // spansOf returns the spans of a request whose stamps are in trails, as "parent/name from-to" in milliseconds.
 func spansOf(trip Trip, own Story, trails *Trails) (lines []string) {
 	trip.Context = newTrace(1)
-	s := spanning{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: trails}, context: &trip.Context}
-	s.request(&matter{evidence: evidence{trip: &trip, own: own}}, way(&trip, &own), "", "")
+	s := build(trip, own, trails)
 	names := map[[8]byte]string{}
 	for _, span := range s.spans[1:] {
 		names[span.ID] = span.Name
-		from, to := (span.Start-ms(0))/1e6, (span.End-ms(0))/1e6
+		from, to := (span.Start-ms(0))/1e6, (span.End+spanGap-ms(0))/1e6
 		lines = append(lines, fmt.Sprintf("%s/%s %d-%d", names[span.Parent], span.Name, from, to))
 	}
 	return lines
@@ -43,8 +49,8 @@ func TestOnlyAwaitedWatchEventsAreTraced(t *testing.T) {
 		watch, sent Stamp
 		want        []string
 	}{
-		"a watcher waits":        {stamp(8, 9), stamp(8, 12), []string{"/watch 8-9", "watch/sent 8-12"}},
-		"a slow watcher waits":   {stamp(50, 51), stamp(50, 90), []string{"/watch 50-51", "watch/sent 50-90"}},
+		"a watcher waits":        {stamp(8, 9), stamp(8, 12), []string{"apply/watch 8-9", "watch/sent 8-12"}},
+		"a slow watcher waits":   {stamp(50, 51), stamp(50, 90), []string{"apply/watch 50-51", "watch/sent 50-90"}},
 		"no watcher":             {stamp(95, 96), Stamp{}, nil},
 		"a watcher starts later": {stamp(95, 96), stamp(200, 201), nil},
 		"an earlier request's":   {stamp(-500, -499), stamp(-500, -498), nil},
@@ -63,8 +69,7 @@ func TestOnlyAwaitedWatchEventsAreTraced(t *testing.T) {
 func TestCallSpanFollowsTheConventions(t *testing.T) {
 	for header, want := range map[string]string{"v=1, w=2": "v=1,w=2", "not a tracestate": ""} {
 		trip := Trip{Method: "/etcdserverpb.KV/Put", Context: newTrace(1), State: header, Client: "[::1]:32940"}
-		s := spanning{t: NewTracer(Config{}), home: &Home{Trails: NewTrails(0)}, context: &trip.Context}
-		s.request(&matter{evidence: evidence{trip: &trip}}, nil, "", "")
+		s := build(trip, Story{}, NewTrails(0))
 		call := s.spans[0]
 		if call.State != want {
 			t.Errorf("tracestate %q became %q, want %q", header, call.State, want)

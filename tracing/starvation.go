@@ -122,7 +122,7 @@ func (m *stallMonitor) around(story *Story, took int64) []stall {
 		return m.during(seen-2*took, seen+took)
 	}
 	now := Clock()
-	return m.during(now-took-int64(settle+askMax), now)
+	return m.during(now-took-int64(3*tickerStep+askMax), now)
 }
 
 // shiftStalls returns a copy of the stalls with offset added to their times.

@@ -166,7 +166,7 @@ func TestStallsAreOptionalInThePeerExchange(t *testing.T) {
 		if err := json.Unmarshal(body, &old); err != nil || old.V != 1 || old.Told[0].Append.Out == 0 {
 			t.Errorf("an older member cannot read %s: %v", body, err)
 		}
-		if stories, err := decodeAnswers(body, 1); err != nil || len(stories[0].stalls) != want {
+		if stories, err := decodeAnswers(body, 1); err != nil || len(stories.List[0].story().stalls) != want {
 			t.Errorf("query with %q: got %s and %v, want %d stalls", extra, body, err, want)
 		}
 	}

@@ -1,6 +1,10 @@
 package tracing
 
-import "sluice/internal/pacer"
+import (
+	"time"
+
+	"sluice/internal/pacer"
+)
 
 // Story is what the trails of one member say about one request. A zero Stamp stands for what they do not know, or no
 // longer. Times are of that member's clock, whatever its origin: only differences between them mean something.
@@ -12,6 +16,10 @@ type Story struct {
 	// Persisted and Applied are the batches before its own that it had to wait for, the nearest first.
 	Persisted, Applied []Stamp
 	Acks               []Stamp // leader: when each follower had stored it
+	// unfinished says that the entry is not applied. The stamps that it lacked end at the time of the lookup.
+	unfinished bool
+	// replaced is when another leader's entry took its place in the log, or 0.
+	replaced int64
 
 	// Pauses are the times about then when the member did not run; Felt says that it would have noticed.
 	Pauses []Stamp
@@ -48,7 +56,7 @@ func (s *Story) Leads() bool { return s.Append.Out != 0 && s.Append.Peer == 0 }
 // handedOver returns when replicate passed the entry to persist. replicate stamps its turn only after that, so if it is
 // preempted, the fsync can end before Append.Out.
 func (s *Story) handedOver() int64 {
-	if s.Append.In < s.Persist.In {
+	if s.Persist.In != 0 && s.Append.In < s.Persist.In {
 		return min(s.Append.Out, s.Persist.In)
 	}
 	return s.Append.Out
@@ -66,40 +74,77 @@ func (s *Story) findJob(p *pacer.Pacer) {
 	s.job = p.Behind(from, s.Persist.Out)
 }
 
-// story looks up a request: its entry, 0 for none, and its read round, 0 for none, which peer has asked for; 0 is this
-// member.
-func (t *Trails) story(term, index, round, peer uint64) Story {
-	s := t.Proposal(term, index)
-	s.Round = t.ReadRound(round, peer)
-	return s
-}
-
 // Proposal looks up the entry at index. Stamps of an older term are about another entry, which it has replaced.
 func (t *Trails) Proposal(term, index uint64) (s Story) {
-	if t == nil || index == 0 {
-		return s
-	}
-	find := func(trail *Trail) Stamp {
-		st, ok := trail.Find(index)
-		if !ok || st.Term != 0 && st.Term < term {
-			return Stamp{}
-		}
-		return st
-	}
-	s.Append, s.Persist, s.Commit, s.Apply = find(t.Append), find(t.Persist), find(t.Commit), find(t.Apply)
-	if s.Append.Out != 0 {
-		s.Persisted = t.Persist.before(s.Persist, s.Append.Out)
-	}
-	if ready := max(s.Persist.Out, s.Commit.Out); s.Persist.Out != 0 && s.Commit.Out != 0 {
-		s.Applied = t.Apply.before(s.Apply, ready)
-	}
-	if s.Leads() {
+	if s = t.entry(term, index); s.Leads() {
 		t.Ack.each(index, s.Append.In, func(st Stamp) bool {
 			s.Acks = append(s.Acks, st)
 			return len(s.Acks) < acksMax
 		})
 	}
 	return s
+}
+
+// entry is Proposal without the acknowledgements, which only a verdict needs.
+func (t *Trails) entry(term, index uint64) (s Story) {
+	if t == nil || index == 0 {
+		return s
+	}
+	// find returns the entry's stamp, and the start of a later one if its index was used again.
+	find := func(trail *Trail) (found Stamp, reused int64) {
+		trail.Each(index, func(st Stamp) bool {
+			if st.Term == 0 || st.Term >= term {
+				found, reused = st, found.In
+			}
+			return term != 0 && st.Term > term
+		})
+		return found, reused
+	}
+	s.Append, s.replaced = find(t.Append)
+	s.Persist, _ = find(t.Persist)
+	if s.replaced == 0 {
+		s.Commit, _ = find(t.Commit)
+		s.Apply, _ = find(t.Apply)
+	}
+	t.findEarlier(&s)
+	return s
+}
+
+// findEarlier adds the batches that an entry waited behind.
+func (t *Trails) findEarlier(s *Story) {
+	if s.Append.Out != 0 {
+		s.Persisted = t.Persist.before(s.Persist, s.Append.Out)
+	}
+	if ready := max(s.Persist.Out, s.Commit.Out); s.Persist.Out != 0 && s.Commit.Out != 0 {
+		s.Applied = t.Apply.before(s.Apply, ready)
+	}
+}
+
+// extend completes the story of an entry that is not applied: the first stage without a stamp lasts until now. A stage
+// records a batch only at its end, so a write that is still in progress counts as part of the sync.
+func (t *Trails) extend(s *Story, index uint64, now int64) {
+	if s.Append.Out == 0 || s.Apply.Out != 0 {
+		return
+	}
+	if s.unfinished = true; s.replaced != 0 {
+		now = s.replaced
+	}
+	running := func(trail *Trail, ready int64) Stamp {
+		previous := trail.newest()
+		if previous.Out == 0 || previous.Last >= index {
+			return Stamp{In: ready, Out: now}
+		}
+		return Stamp{First: previous.Last + 1, In: min(max(ready, previous.Out), now), Out: now}
+	}
+	if s.Persist.Out == 0 {
+		s.Persist = running(t.Persist, s.Append.Out)
+		s.Persist.Sync = time.Duration(now - s.Persist.In)
+	}
+	if s.Commit.Out == 0 {
+		s.Commit.Out = now
+	}
+	s.Apply = running(t.Apply, max(s.Persist.Out, s.Commit.Out))
+	t.findEarlier(s)
 }
 
 // before returns the batches that were worked on after since and before st was taken, the nearest first.
@@ -127,6 +172,32 @@ func (t *Trails) ReadRound(round, peer uint64) (found Stamp) {
 		return found.Out == 0
 	})
 	return found
+}
+
+// roundIndex finds many read rounds of one member. A leader's trail mixes the rounds of all members, so each search
+// through it would be linear.
+type roundIndex struct {
+	trail  *Trail
+	peer   uint64 // 0 for this member
+	found  map[uint64]Stamp
+	oldest uint64 // found has all rounds from this one on
+}
+
+func (x *roundIndex) find(round uint64) Stamp {
+	if round != 0 && (x.found == nil || round < x.oldest) {
+		const margin = 16 // requests end nearly in the order of their rounds
+		x.found, x.oldest = map[uint64]Stamp{}, round-min(round, margin)
+		x.trail.backward(func(st *Stamp) bool {
+			if st.Peer != x.peer {
+				return true
+			}
+			if _, known := x.found[st.First]; !known {
+				x.found[st.First] = *st
+			}
+			return st.First > x.oldest
+		})
+	}
+	return x.found[round]
 }
 
 // heartbeat looks up this member's answer to a heartbeat, 0 for none. Every term numbers them anew.

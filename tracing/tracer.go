@@ -3,28 +3,30 @@ package tracing
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"math"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"go.uber.org/zap"
-	"google.golang.org/grpc/codes"
 
 	"sluice/internal/pacer"
 	"sluice/mailbox"
+	"sluice/tracing/internal/sampling"
 )
 
 const (
-	// spansPerRequest is what a sampled request takes of that: about what is made of a write on three members.
+	// spansPerRequest is what a sampled request counts towards Config.Spans, however many spans it has.
 	spansPerRequest = 20
-	// tailPerSecond bounds the requests that are told of although they were not sampled.
+	// tailPerSecond bounds the slow, queued and failed requests that are examined.
 	tailPerSecond = 100
-	// settle is how long after its end a request is told of: its flush and the followers' stamps come later.
-	settle = 300 * time.Millisecond
-	// tellingsMax is how many requests may wait to be told of.
-	tellingsMax = 4096
+	// mailboxDefault is how many parts may arrive between two passes of the worker.
+	mailboxDefault = 4096
+	// By default, sampling stops while the export queue holds queueSeconds of the span rate, or queueSpansMin if that is
+	// more.
+	queueSeconds, queueSpansMin = 8, 8192
+	queueBytesDefault           = 64 << 20
 )
 
 // Config is what a Tracer is made with. Zero values are not defaults unless said.
@@ -43,6 +45,24 @@ type Config struct {
 	Metrics  *TraceMetrics // nil discards
 	// IgnoreParent applies Samples to every request, whatever the client's traceparent says about sampling.
 	IgnoreParent bool
+	// Buffer, if set, receives the spans instead of Exporter.
+	Buffer SpanBuffer
+	// QueueSpans is the backlog of Buffer at which no more requests are sampled. 0 means eight seconds of Spans, and at
+	// least 8192.
+	QueueSpans int64
+	// QueueBytes bounds the memory of the requests that wait for their timestamps or for export. 0 means 64 MiB.
+	QueueBytes int64
+}
+
+// SpanBuffer queues spans for export. Unlike an Exporter it copies them, which spares the Tracer all allocations, and it
+// leaves the limits to the Tracer. Its methods never wait, and are safe for concurrent use.
+type SpanBuffer interface {
+	// Write copies one member's part of a trace. own says that this member served the request.
+	Write(spans []Span, own bool)
+	// Flush starts the export of what has been written.
+	Flush()
+	// Backlog returns how much has been written and not yet exported or dropped.
+	Backlog() (spans, bytes int64)
 }
 
 // Exporter takes spans. Any goroutine may call it; it never waits.
@@ -53,21 +73,21 @@ type Exporter interface {
 	Export(spans []Span)
 }
 
-// Tracer decides which requests are told of, and tells of them: of a slow one in a Record, of these and the sampled
-// ones in spans, if there is an exporter. A nil Tracer does neither. Start, Finish and Noticed never wait and may be
-// called by any goroutine; what finds no room is dropped and counted.
+// Tracer selects requests, makes a Record of the slow ones and, if it has an exporter, builds their spans. A nil Tracer
+// does nothing. Start, Finish and Noticed never wait, and any goroutine may call them.
 //
-// Owns:       what waits to be told of; the newest records.
-// Receives:   finished trips, contexts that came with entries; questions of other members.
-// Emits:      records and their log lines; spans to the exporter; questions to other members.
-// Invariants: nothing is made of what is dropped. A question is answered from stamps or not at all.
-// When full:  drops and counts. Other members are asked for at most askMax, all at once.
+//   - Owns: the requests that wait for their timestamps; the newest records.
+//   - Receives: finished trips, trace contexts from log entries, and queries from other members.
+//   - Emits: records and their log lines, spans, and queries to other members.
+//   - Invariants: every slow request is counted. Every selected request is counted once, as exported or as dropped.
+//   - When full: sheds requests in the order of sampling.Priority.
 type Tracer struct {
-	cfg    Config // fixed
-	in     *mailbox.Mailbox[telling]
+	cfg    Config     // fixed
+	buffer SpanBuffer // nil if nothing is exported
+	in     *mailbox.Mailbox[pendingPart]
 	hurry  chan struct{} // closed by Close
 	closed atomic.Bool
-	home   atomic.Pointer[Home] // set by Settle, read by the worker and by Answer
+	home   atomic.Pointer[Home] // set by Settle
 
 	counters  counters
 	breakdown *breakdown
@@ -75,18 +95,19 @@ type Tracer struct {
 	// Settings that change while it runs.
 	slow, queued atomic.Int64  // nanoseconds
 	bound        atomic.Uint64 // of the upper 63 bits of a trace id: below it a request is sampled
-	head, tail   *pace
+	head         *sampling.Rate
 
-	asked, questions *pace
-	askedAgain       *pace // of followers about reads, which adds spans only: it takes nothing from verdicts
-	records          records
-	pulse            pulse
-	stalls           stallMonitor
-	spared           map[uint64]int64 // of the worker: members that have not answered, and until when they are not asked
-	flushes          flushes          // of the worker
+	outliers     *sampling.Outliers[request]
+	requests     sync.Pool    // of *request
+	pendingBytes atomic.Int64 // charged for the parts that are not yet in buffer
+	queries      *sampling.Rate
+	records      records
+	pulse        pulse
+	stalls       stallMonitor
+	spared       map[uint64]int64 // of the running lookup: until when a peer that did not respond is not asked
 }
 
-// NewTracer makes a Tracer. It tells of nothing before Settle, and nothing is sent before its Run.
+// NewTracer makes a Tracer. It knows no stage timestamps before Settle, and sends nothing before Run.
 func NewTracer(cfg Config) *Tracer {
 	if cfg.Logger == nil {
 		cfg.Logger = zap.NewNop()
@@ -95,17 +116,23 @@ func NewTracer(cfg Config) *Tracer {
 		cfg.Metrics = NewMetrics(false).Trace
 	}
 	if cfg.Mailbox <= 0 {
-		cfg.Mailbox = tellingsMax
+		cfg.Mailbox = mailboxDefault
+	}
+	if cfg.QueueBytes <= 0 {
+		cfg.QueueBytes = queueBytesDefault
 	}
 	now := Clock()
 	t := &Tracer{
-		cfg: cfg, counters: newCounters(cfg.Metrics), hurry: make(chan struct{}),
-		in:   mailbox.New[telling](mailbox.Config{Name: "tracer", Capacity: cfg.Mailbox}),
-		head: newPace(int64(cfg.Spans), now), tail: newPace(tailPerSecond, now),
-		asked: newPace(askedPerSecond, now), askedAgain: newPace(askedPerSecond, now),
-		questions: newPace(questionsPerSecond, now),
-		records:   records{log: cfg.Logger, lines: newPace(recordLinesPerSecond, now)},
-		spared:    make(map[uint64]int64),
+		cfg: cfg, buffer: cfg.Buffer, counters: newCounters(cfg.Metrics), hurry: make(chan struct{}),
+		in:   mailbox.New[pendingPart](mailbox.Config{Name: "tracer", Capacity: cfg.Mailbox}),
+		head: sampling.NewRate(int64(cfg.Spans), now), queries: sampling.NewRate(queriesPerSecond, now),
+		outliers: sampling.NewOutliers[request](tailPerSecond, now),
+		requests: sync.Pool{New: func() any { return new(request) }},
+		records:  records{log: cfg.Logger, lines: sampling.NewRate(recordLinesPerSecond, now)},
+		spared:   make(map[uint64]int64),
+	}
+	if cfg.Buffer == nil && cfg.Exporter != nil {
+		t.buffer = exporterBuffer{cfg.Exporter}
 	}
 	t.breakdown = newBreakdown(cfg.Metrics, &t.home)
 	t.SetSlow(cfg.Slow)
@@ -136,6 +163,9 @@ type Fellow struct {
 // Settle says where the Tracer is at home. It may be called again.
 func (t *Tracer) Settle(h Home) {
 	if t != nil {
+		if h.Trails == nil {
+			h.Trails = &Trails{}
+		}
 		t.home.Store(&h)
 	}
 }
@@ -159,13 +189,13 @@ func (t *Tracer) SetSamples(million int) {
 }
 
 // SetSpansPerSecond sets what sampling at the head may cost; 0: nothing is sampled there.
-func (t *Tracer) SetSpansPerSecond(n int) { t.head.perSecond.Store(int64(n)) }
+func (t *Tracer) SetSpansPerSecond(n int) { t.head.PerSecond.Store(int64(n)) }
 
 // Settings are the ones in effect.
 func (t *Tracer) Settings() (slow, queued time.Duration, samples, spans int) {
 	share := float64(t.bound.Load()) / (1 << 63)
 	return time.Duration(t.slow.Load()), time.Duration(t.queued.Load()), int(math.Round(share * 1_000_000)),
-		int(t.head.perSecond.Load())
+		int(t.head.PerSecond.Load())
 }
 
 // Slow returns the records of the newest slow requests, at most 200, the newest first.
@@ -195,131 +225,69 @@ func (t *Tracer) Follow(parent Context) Context {
 	if t == nil {
 		return Context{}
 	}
+	bound := t.bound.Load()
 	if c := parent; c.Valid() {
-		c.From, c.Span = c.Span, newSpan()
+		c.From, c.Span, c.shed = c.Span, newSpan(), dropNone
+		priority := sampling.Requested
 		if t.cfg.IgnoreParent {
-			c.Sampled = binary.BigEndian.Uint64(c.Trace[8:])>>1 < t.bound.Load()
+			c.Sampled, priority = binary.BigEndian.Uint64(c.Trace[8:])>>1 < bound, sampling.Ratio
 		}
-		c.Sampled = c.Sampled && t.sample()
+		if c.Sampled = c.Sampled && t.buffer != nil; c.Sampled {
+			c.shed = t.limitReached(priority)
+			c.Sampled = c.shed == dropNone
+		}
 		return c
 	}
-	bound := t.bound.Load()
-	if bound == 0 || t.cfg.Exporter == nil {
+	if bound == 0 || t.buffer == nil {
 		return Context{}
 	}
 	low := rand.Uint64()
-	if low>>1 >= bound || !t.sample() {
+	if low>>1 >= bound {
 		return Context{}
+	}
+	if limit := t.limitReached(sampling.Ratio); limit != dropNone {
+		return Context{shed: limit}
 	}
 	c := newTrace(low)
 	c.Sampled = true
 	return c
 }
 
+// limitReached returns the limit that keeps a new request from being sampled, if any. Shedding it here decides for all
+// members, so that its trace is whole or absent.
+func (t *Tracer) limitReached(priority sampling.Priority) drop {
+	switch {
+	case !t.admits(priority, &Context{}):
+		return dropQueue
+	case priority == sampling.Ratio && t.head.Take(Clock(), spansPerRequest),
+		priority == sampling.Requested && t.head.Borrow(Clock(), spansPerRequest):
+		return dropNone
+	}
+	return dropBudget
+}
+
+// MemoryBytes returns the memory of the requests and spans that wait for export, and of the member's ring buffers.
+func (t *Tracer) MemoryBytes() (bytes int64) {
+	if t.buffer != nil {
+		_, bytes = t.buffer.Backlog()
+	}
+	if home := t.home.Load(); home != nil {
+		bytes += home.Trails.bytes()
+	}
+	return bytes + t.pendingBytes.Load()
+}
+
 // Step returns the context for a step of a long call: below the call's span if that is sampled, and otherwise in its
 // place. A sampled step uses up the span budget but is not dropped for it, so that traces stay complete.
 func (t *Tracer) Step(call Context) Context {
 	if call.Sampled {
-		t.head.take(Clock(), spansPerRequest)
+		t.head.Take(Clock(), spansPerRequest)
 		call.From = call.Span
 	}
-	if call.Valid() {
+	if call.shed = dropNone; call.Valid() {
 		call.Span = newSpan()
 	}
 	return call
-}
-
-// sample says whether one more request can be sampled. It is decided here, for all members, and not when its spans
-// are made: there are no halves of traces.
-func (t *Tracer) sample() bool {
-	if t.cfg.Exporter == nil {
-		return false
-	}
-	if !t.head.take(Clock(), spansPerRequest) {
-		t.counters.dropped(dropBudget, 1)
-		return false
-	}
-	return true
-}
-
-// Finish takes the trip of a request that has ended: it is told of when it was sampled, slow, failed or queued long.
-// trip is copied, and may be used again.
-func (t *Tracer) Finish(trip *Trip) {
-	if t == nil {
-		return
-	}
-	t.breakdown.offer(trip)
-	why := t.why(trip)
-	if why == keepNot {
-		return
-	}
-	if why != keepSampled && !t.tail.take(Clock(), 1) {
-		t.counters.dropped(dropRate, 1)
-		if !trip.Context.Sampled {
-			return
-		}
-		why = keepSampled
-	}
-	m := telling{why: why, due: trip.Ended + int64(settle), trip: *trip}
-	if m.trip.Asker = nil; trip.Asker != nil && t.cfg.Exporter != nil {
-		m.op = trip.Asker.Operation()
-	}
-	if trip.Phases != nil {
-		m.trip.Phases = new(*trip.Phases)
-	}
-	t.send(m)
-}
-
-// why says for what reason a request is told of.
-func (t *Tracer) why(trip *Trip) keep {
-	if slow := t.slow.Load(); slow > 0 && !trip.Waits && trip.Ended-trip.Arrived > slow {
-		return keepSlow
-	}
-	if t.cfg.Exporter == nil {
-		return keepNot
-	}
-	if trip.failed() {
-		return keepFailed
-	}
-	if long := t.queued.Load(); long > 0 && trip.Queued != 0 && trip.Taken-trip.Queued > long {
-		return keepQueued
-	}
-	if trip.Context.Sampled {
-		return keepSampled
-	}
-	return keepNot
-}
-
-// failed reports whether a request ended with a server error. A wait that reaches the client's deadline is none.
-func (t *Trip) failed() bool {
-	return serverFault(t.Code) && (!t.Waits || codes.Code(t.Code) != codes.DeadlineExceeded)
-}
-
-// serverFault says whether a gRPC status is not the client's own doing.
-func serverFault(code uint32) bool {
-	switch codes.Code(code) {
-	case codes.Unknown, codes.DeadlineExceeded, codes.ResourceExhausted, codes.Aborted, codes.Internal, codes.Unavailable,
-		codes.DataLoss:
-		return true
-	}
-	return false
-}
-
-// Noticed says that this member's log has got an entry with the context of a sampled request. replicate calls it for
-// entries that came from another member; those of this member's own requests are told of by Finish.
-func (t *Tracer) Noticed(c Context, term, index uint64) {
-	if t == nil || t.cfg.Exporter == nil || !c.Sampled {
-		return
-	}
-	t.send(telling{
-		why: keepNoticed, due: Clock() + int64(settle), trip: Trip{Context: c, Term: term, Index: index},
-	})
-}
-
-func (t *Tracer) send(m telling) {
-	if err := t.in.Sender(mailbox.Refuse).Send(context.Background(), m); errors.Is(err, mailbox.ErrFull) {
-		t.counters.dropped(dropMailbox, 1)
-	}
 }
 
 // Close begins the orderly end: what waits is told of at once, then Run ends.

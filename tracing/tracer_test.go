@@ -17,6 +17,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
+	"sluice/tracing/internal/sampling"
 )
 
 // kept is an exporter that keeps what it is given.
@@ -226,31 +227,32 @@ const wholeWrite = `etcdserverpb.KV/Put m1
  quorum m1
  commit m1
  apply m1
+  watch m1
+   sent m1
  reply m1
- watch m1
-  sent m1
- leader m2
-  replicate m2
-  persist-wait m2
-  persist m2
-   write m2
-   fsync m2
-  quorum m2
-  commit m2
-  apply m2
- watch m2
-  sent m2
- follower m3
-  replicate m3
-  persist-wait m3
-  persist m3
-   write m3
-   fsync m3
-  quorum m3
-  commit m3
-  apply m3
- watch m3
-  sent m3
+ replication m1
+  leader m2
+   replicate m2
+   persist-wait m2
+   persist m2
+    write m2
+    fsync m2
+   quorum m2
+   commit m2
+   apply m2
+    watch m2
+     sent m2
+  follower m3
+   replicate m3
+   persist-wait m3
+   persist m3
+    write m3
+    fsync m3
+   quorum m3
+   commit m3
+   apply m3
+    watch m3
+     sent m3
 `
 
 // A slow write that nobody sampled is told of whole: a record, and one tree of spans of three members.
@@ -305,7 +307,7 @@ func TestSampledWrite(t *testing.T) {
 				trails.Revisions.Record(7, trip.Revision)
 			}
 			for _, x := range ms.tracers[1:] {
-				x.Noticed(trip.Context, 3, 7)
+				x.Noticed(trip.Context.ForPeers(), 3, 7)
 			}
 			ms.tracers[0].Finish(&trip)
 			time.Sleep(time.Second)
@@ -340,7 +342,7 @@ func TestSampledRead(t *testing.T) {
 			ms.tracers[0].Finish(&trip)
 			time.Sleep(time.Second)
 		})
-		const want = "etcdserverpb.KV/Range m1\n receive m1\n barrier m1\n  round m1\n   quorum m2\n   heartbeat m3\n" +
+		const want = "etcdserverpb.KV/Range m1\n receive m1\n barrier m1\n  round m1\n   quorum m2\n    heartbeat m3\n" +
 			" catchup m1\n admission m1\n read m1\n reply m1\n"
 		if got := ms.tree(); got != want {
 			t.Errorf("got\n%swant\n%s", got, want)
@@ -436,32 +438,22 @@ func TestDrops(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Samples, c.Mailbox, c.Spans = 1_000_000, 2, 10*spansPerRequest })
 		x := ms.tracers[0]
-		sampled := 0
 		for range 25 {
-			if x.Start("").Sampled {
-				sampled++
-			}
+			x.Finish(&Trip{Context: x.Start(""), Arrived: Clock(), Ended: Clock()})
 		}
-		if n := ms.count(1, "sluice_trace_dropped_total", "budget"); sampled != 10 || n != 15 {
-			t.Errorf("%d sampled, %g over the budget, want 10 and 15", sampled, n)
-		}
+		ms.spans[0].full = true
 		slow := ms.write(7, time.Second)
 		for range tailPerSecond + 5 {
 			x.Finish(&slow)
 		}
-		if n := ms.count(1, "sluice_trace_dropped_total", "rate"); n != 5 {
-			t.Errorf("%g over the rate, want 5", n)
-		}
-		if n := ms.count(1, "sluice_trace_dropped_total", "mailbox"); n != tailPerSecond-2 {
-			t.Errorf("%g found no room, want %d", n, tailPerSecond-2)
-		}
-		ms.spans[0].full = true
 		ms.run(func() { time.Sleep(2 * time.Second) })
-		if n := ms.count(1, "sluice_trace_dropped_total", "span_queue"); n != 2 {
-			t.Errorf("%g without room in the span queue, want 2", n)
+		for reason, want := range map[string]float64{"budget": 15, "mailbox": 8, "rate": 5, "span_queue": tailPerSecond} {
+			if n := ms.count(1, "sluice_trace_dropped_total", reason); n != want {
+				t.Errorf("%g dropped for %s, want %g", n, reason, want)
+			}
 		}
-		if len(x.Slow()) != 2 || len(ms.spans[0].spans) != 0 {
-			t.Errorf("%d records, %d spans, want 2 and none", len(x.Slow()), len(ms.spans[0].spans))
+		if len(x.Slow()) != tailPerSecond || len(ms.spans[0].spans) != 2 {
+			t.Errorf("%d records and %d spans, want %d and 2", len(x.Slow()), len(ms.spans[0].spans), tailPerSecond)
 		}
 	})
 }
@@ -503,7 +495,7 @@ func TestSilentMember(t *testing.T) {
 
 // Only the newest records are kept.
 func TestRecordsAreBounded(t *testing.T) {
-	r := records{log: zap.NewNop(), lines: newPace(10, 0)}
+	r := records{log: zap.NewNop(), lines: sampling.NewRate(10, 0)}
 	for i := range recordsMax + 50 {
 		r.add(0, Record{Index: uint64(i)})
 	}
@@ -586,9 +578,9 @@ func TestRatio(t *testing.T) {
 // What costs more than a second's worth gets through as rarely as its rate says, not never.
 func TestPace(t *testing.T) {
 	for _, c := range []struct{ rate, cost, want int64 }{{10, 20, 30}, {20, 20, 60}, {100, 20, 300}, {19, 20, 57}, {0, 20, 0}} {
-		p, passed := newPace(c.rate, 0), int64(0)
+		p, passed := sampling.NewRate(c.rate, 0), int64(0)
 		for now := int64(0); now < int64(time.Minute); now += int64(10 * time.Millisecond) {
-			if p.take(now, c.cost) {
+			if p.Take(now, c.cost) {
 				passed++
 			}
 		}
@@ -601,7 +593,7 @@ func TestPace(t *testing.T) {
 // What other members send is bounded and checked.
 func TestKeepRefuses(t *testing.T) {
 	x := newMembers(t, nil).tracers[0]
-	many := `{"v":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, tellingsAtOnce+1), ",") + `]}`
+	many := `{"v":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, firstQuestionsMax+1), ",") + `]}`
 	for _, body := range []string{
 		"", "{", `{"v":2,"ask":[]}`, `{"v":1,"ask":[{"c":"AAAA"}]}`, `{"v":1,"ask":[{"i":-1}]}`, many, strings.Repeat(" ", keepBytesMax+1),
 	} {
@@ -609,9 +601,9 @@ func TestKeepRefuses(t *testing.T) {
 			t.Errorf("%.40s: %v", body, err)
 		}
 	}
-	full := `{"v":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, tellingsAtOnce), ",") + `]}`
+	full := `{"v":1,"ask":[` + strings.TrimSuffix(strings.Repeat(`{},`, 1), ",") + `]}`
 	busy := false
-	for range 2*questionsPerSecond/tellingsAtOnce + 1000 {
+	for range 10 * queriesPerSecond {
 		_, err := x.Answer([]byte(full))
 		busy = busy || errors.Is(err, ErrBusy)
 	}
@@ -627,15 +619,15 @@ func FuzzKeep(f *testing.F) {
 	f.Add([]byte(`{"v":1,"from":2,"ask":[{"c":"AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGAE=","t":3,"i":7,"r":1,"rev":9}]}`))
 	f.Add([]byte(`{"v":1,"told":[{"append":{"in":1,"out":2},"acks":[{"out":3,"p":2}]}]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		if _, list, err := decodeQuestions(body); err == nil && len(list) > tellingsAtOnce {
+		if _, list, err := decodeQuestions(body); err == nil && len(list) > questionsMax {
 			t.Errorf("%d questions", len(list))
 		}
-		list, err := decodeAnswers(body, 1)
+		answers, err := decodeAnswers(body, 1)
 		if err != nil {
 			return
 		}
 		trip := put(9, 10)
-		e := evidence{trip: &trip, own: Story{Append: from(2, 3, 4)}, others: list, self: 1, leader: 2}
+		e := evidence{trip: &trip, own: Story{Append: from(2, 3, 4)}, others: []Story{answers.List[0].story()}, self: 1, leader: 2}
 		e.verdict(way(&trip, &e.own))
 	})
 }
@@ -646,6 +638,7 @@ func TestFlushIsLinked(t *testing.T) {
 		ms := newMembers(t, func(c *Config) { c.Samples = 1_000_000 })
 		ms.run(func() {
 			now := Clock()
+			ms.trails[0].Apply.Record(Stamp{First: 1, Last: 3, In: now + 5, Out: now + 6})
 			ms.trails[0].Flush.Record(Stamp{First: 1, Last: 2, In: now + 50, Out: now + 60})
 			ms.trails[0].Flush.Record(Stamp{First: 1, Last: 3, In: now + 70, Out: now + 80})
 			for _, index := range []uint64{1, 3, 2} {
@@ -664,7 +657,7 @@ func TestFlushIsLinked(t *testing.T) {
 		for i, entry := range named[spanEntry] {
 			put, flush := named["put"][i], named[spanFlush][i%2]
 			if flush.Trace == put.Trace || entry.Trace != flush.Trace || entry.Parent != flush.ID ||
-				!links(put, flush) || !links(entry, put) {
+				put.Link != nil || !links(named[partHandler][i], flush) || !links(entry, put) {
 				t.Errorf("request %+v\nflush %+v\nentry %+v", put, flush, entry)
 			}
 		}

@@ -62,6 +62,29 @@ func (t *Trail) Find(key uint64) (found Stamp, ok bool) {
 	return found, ok
 }
 
+// newest returns the latest stamp, or a zero one.
+func (t *Trail) newest() (found Stamp) {
+	t.backward(func(st *Stamp) bool {
+		found = *st
+		return false
+	})
+	return found
+}
+
+// backward calls fn with every stamp, the newest first, until fn returns false. The recorder waits meanwhile.
+func (t *Trail) backward(fn func(*Stamp) bool) {
+	if t == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := len(t.ring) - 1; i >= 0; i-- {
+		if !fn(t.at(i)) {
+			return
+		}
+	}
+}
+
 // at is the i-th stamp, the oldest first. mu is held.
 func (t *Trail) at(i int) *Stamp {
 	if i += t.next; i >= len(t.ring) {
@@ -83,20 +106,14 @@ func (t *Trail) each(key uint64, since int64, fn func(Stamp) bool) {
 	defer t.mu.Unlock()
 	n := len(t.ring)
 	ordered := n - t.run // the first of the newest that are in order
-	begin := ordered + sort.Search(t.run, func(i int) bool { return t.at(ordered+i).Last >= key })
 	end := ordered + sort.Search(t.run, func(i int) bool { return t.at(ordered+i).First > key })
 	for i := end - 1; i >= 0; i-- {
-		if i == begin-1 {
-			i = ordered - 1 // what is between ends before key
-			if i < 0 {
-				return
-			}
-		}
-		st := t.at(i)
-		if st.Out < since {
+		switch st := t.at(i); {
+		case st.Out < since:
 			return
-		}
-		if st.First <= key && key <= st.Last && !fn(*st) {
+		case i >= ordered && st.Last < key:
+			i = ordered // the other ordered stamps also end before key
+		case st.First <= key && key <= st.Last && !fn(*st):
 			return
 		}
 	}
@@ -124,6 +141,8 @@ type Trails struct {
 	Revisions *Revisions
 	// Leases is recorded on the leader, for requests that followers forward.
 	Leases *Leases
+	// Entries is recorded by replicate, for this member's requests.
+	Entries *Entries
 }
 
 // NewTrails returns a full set, each of at most this many bytes; 0 means TrailBytes.
@@ -131,6 +150,21 @@ func NewTrails(bytes int) *Trails {
 	t := func() *Trail { return NewTrail(bytes) }
 	return &Trails{
 		Append: t(), Persist: t(), Commit: t(), Ack: t(), Apply: t(), Flush: t(), Round: t(), Watch: t(), Sent: t(), Expire: t(),
-		Heartbeat: t(), Revisions: (*Revisions)(t()), Leases: (*Leases)(t()),
+		Heartbeat: t(), Revisions: (*Revisions)(t()), Leases: (*Leases)(t()), Entries: &Entries{},
 	}
+}
+
+// bytes returns the memory that the ring buffers have taken so far.
+func (t *Trails) bytes() (sum int64) {
+	for _, trail := range [...]*Trail{
+		t.Append, t.Persist, t.Commit, t.Ack, t.Apply, t.Flush, t.Round, t.Watch, t.Sent, t.Expire, t.Heartbeat,
+		(*Trail)(t.Revisions), (*Trail)(t.Leases),
+	} {
+		if trail != nil {
+			trail.mu.Lock()
+			sum += int64(cap(trail.ring)) * int64(unsafe.Sizeof(Stamp{}))
+			trail.mu.Unlock()
+		}
+	}
+	return sum
 }

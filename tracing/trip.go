@@ -1,5 +1,7 @@
 package tracing
 
+import "google.golang.org/grpc/codes"
+
 // Trip is what the member that a client has called keeps of one request while it is on its way: a few times and
 // numbers in the handler's own memory, written as they come up. Times are Clock's, 0 where the request never came.
 // What happened on the way between them stands in the Trails, under Term and Index, Round and Revision.
@@ -26,6 +28,10 @@ type Trip struct {
 	Depth  int32  // requests that propose found waiting, this one included
 	Term   uint64 // of its entry, 0 when its outcome is not known
 	Index  uint64
+	// Proposal is the request ID. It finds the entry of a request that has no outcome.
+	Proposal   uint64
+	unappended bool   // it ended before it reached this member's log
+	leader     uint64 // to which it was then forwarded; 0 on the leader
 
 	// Of a linearizable read.
 	Joined    int64  // it joined a round
@@ -50,6 +56,28 @@ type Trip struct {
 
 	// Asker is asked what the request is when it is told of, before Finish returns; nil for those that etcd has no span of.
 	Asker Asker
+}
+
+// failed reports whether a request ended with a server error. A wait that reaches the client's deadline is none.
+func (t *Trip) failed() bool {
+	return serverFault(t.Code) && (!t.Waits || codes.Code(t.Code) != codes.DeadlineExceeded)
+}
+
+// serverFault says whether a gRPC status is not the client's own doing.
+func serverFault(code uint32) bool {
+	switch codes.Code(code) {
+	case codes.Unknown, codes.DeadlineExceeded, codes.ResourceExhausted, codes.Aborted, codes.Internal, codes.Unavailable,
+		codes.DataLoss:
+		return true
+	}
+	return false
+}
+
+// interrupted reports whether a request ended while it was still waiting: by a timeout, a cancellation or the loss of
+// the leader.
+func (t *Trip) interrupted() bool {
+	code := codes.Code(t.Code)
+	return code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable
 }
 
 // Operation is what a request asks for, as etcd's spans tell it: "put" and its key.

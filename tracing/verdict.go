@@ -113,6 +113,13 @@ func (e *evidence) forwarded(p piece) culprit {
 
 // quorum says why the entry, which was durable here, was committed late.
 func (e *evidence) quorum() culprit {
+	if e.own.unfinished && e.own.Commit.Last == 0 { // it is still not committed
+		for i := range e.others {
+			if s := &e.others[i]; s.Append.Out != 0 && s.Persist.Out == 0 {
+				return culprit{partFsync, s.Member}
+			}
+		}
+	}
 	leader := e.leading()
 	switch {
 	case leader == nil:

@@ -101,7 +101,7 @@ var requestTracingSpecs = []Spec{
 	{
 		Name: "trace-spans-per-second", Type: PerSecond, Default: "10000", Field: "Trace.SpansPerSecond",
 		Min: "0", Max: "10000000", Startup: AnyNonNegative, Tunable: true,
-		Help: "Maximum rate of spans from sampled requests. 0 disables sampling.",
+		Help: "Maximum rate of spans from sampled requests, counting 20 for each request. 0 disables sampling.",
 	},
 	{
 		Name: "trace-ring-bytes", Type: Bytes, Default: "0", Field: "Trace.RingBytes", Min: "0",
@@ -138,6 +138,7 @@ var requestTracingSpecs = []Spec{
 	{
 		Name: "trace-span-queue", Type: Count, Default: "8192", Field: "Trace.SpanQueue",
 		Min: "0", ZeroIsDefault: true, Requires: "enable-distributed-tracing",
-		Help: "Maximum number of spans queued for export.",
+		Help: "Sampling pauses while this many spans wait for export. Unless it is set, it grows to eight times " +
+			"--trace-spans-per-second.",
 	},
 }

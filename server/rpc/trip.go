@@ -9,7 +9,8 @@ import (
 // sampled lets the trace context of a sampled request ride along in its entry.
 func sampled(r *wire.Request, t *tracing.Trip) {
 	if t.Context.Sampled {
-		r.Trace = t.Context.Append(make([]byte, 0, tracing.ContextBytes))
+		c := t.Context.ForPeers()
+		r.Trace = c.Append(make([]byte, 0, tracing.ContextBytes))
 	}
 }
 

@@ -91,6 +91,9 @@ func (s *Stage) submit(ctx context.Context, c *cell, req request, lane Lane, tri
 	if trip != nil {
 		trip.Taken, trip.Handed, trip.Depth = c.passage.taken, c.passage.handed, c.passage.depth
 		trip.Term, trip.Index, trip.Done = c.result.Term, c.result.Index, s.cfg.Clock()
+		if c.handed {
+			trip.Proposal = req.id
+		}
 	}
 	if c.err != nil {
 		return wire.Result{}, s.failed(s.outlook.Load().ended(c.err, s.cfg.Clock(), c.started, c.handed))

@@ -30,6 +30,7 @@ type trails struct {
 type Trails struct {
 	Commit, Ack, Round, Heartbeat *tracing.Trail
 	Append                        *tracing.Trail // is only looked at: the stage's Meter records it
+	Entries                       *tracing.Entries
 }
 
 // hearing is what a leader knows of how a follower answers.
@@ -196,13 +197,14 @@ type noticed struct {
 	term, index uint64
 }
 
-// notice looks for the trace context of a sampled request that another member has made.
+// notice records where this member's requests enter the log, and finds the trace contexts of the other members'.
 func (c *core) notice(e *raftpb.Entry) {
-	trace := wire.TraceOf(e.GetData())
-	if trace == nil || e.GetType() != raftpb.EntryNormal || wire.MadeBy(c.set.ID, wire.IDOf(e.GetData())) {
+	if e.GetType() != raftpb.EntryNormal {
 		return
 	}
-	if context, ok := tracing.DecodeContext(trace); ok && context.Sampled {
+	if id := wire.IDOf(e.GetData()); wire.MadeBy(c.set.ID, id) {
+		c.trails.Entries.Record(id, e.GetTerm(), e.GetIndex())
+	} else if context, ok := tracing.DecodeContext(wire.TraceOf(e.GetData())); ok && context.Sampled {
 		c.out.noticed = append(c.out.noticed, noticed{context, e.GetTerm(), e.GetIndex()})
 	}
 }

@@ -34,21 +34,26 @@ func TraceOf(data []byte) []byte {
 	return data[at+len(traceHead):]
 }
 
-// IDOf reads the request id out of an encoded request, all of which but its header is checked for its form only; 0
-// when it has none.
-func IDOf(data []byte) uint64 {
-	var r Request
+// IDOf returns the ID of an encoded request, or 0 if it has none or is malformed. It does not allocate.
+func IDOf(data []byte) (id uint64) {
 	for len(data) > 0 {
 		f, rest, err := next(data)
 		if err != nil {
 			return 0
 		}
-		data = rest
-		if f.num == fieldHeader && f.typ == protowire.BytesType && r.decodeHeader(f.b) != nil {
-			return 0
+		if data = rest; f.num != fieldHeader || f.typ != protowire.BytesType {
+			continue
+		}
+		for header := f.b; len(header) > 0; {
+			if f, header, err = next(header); err != nil {
+				return 0
+			}
+			if f.num == 1 && f.typ == protowire.VarintType {
+				id = f.u
+			}
 		}
 	}
-	return r.ID
+	return id
 }
 
 // MadeBy says whether the member made the request id: it begins with the low 16 bits of the member's.

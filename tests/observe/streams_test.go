@@ -91,14 +91,15 @@ const keepAliveSpan, lockSpan = "etcdserverpb.Lease/LeaseKeepAlive", "v3lockpb.L
 
 func wholeRenewal(spans []span, follower, leader *process.Daemon) bool {
 	return below(spans, follower, "lease_renew", keepAliveSpan) &&
-		below(spans, leader, "expire", "leader", "forward", keepAliveSpan)
+		below(spans, leader, "expire", "leader", "forward", "lease_renew", keepAliveSpan)
 }
 
 func wholeLock(spans []span, asked *process.Daemon, members []*process.Daemon) bool {
 	return below(spans, asked, "wait", lockSpan) && below(spans, asked, "read", "range", lockSpan) &&
 		!slices.ContainsFunc(members, func(d *process.Daemon) bool {
-			return !below(spans, d, "apply", "txn", lockSpan) && !below(spans, d, "apply", "leader", "txn", lockSpan) &&
-				!below(spans, d, "apply", "follower", "txn", lockSpan)
+			return !below(spans, d, "apply", "txn", lockSpan) &&
+				!below(spans, d, "apply", "leader", "replication", "txn", lockSpan) &&
+				!below(spans, d, "apply", "follower", "replication", "txn", lockSpan)
 		})
 }
 
@@ -127,7 +128,7 @@ func TestRenewalsAndLocksAreTraced(t *testing.T) {
 
 	forwarded := func(spans []span) bool { return wholeRenewal(spans, asked, leader) }
 	await("1", "a forwarded renewal", forwarded)
-	await("2", "a local renewal", func(spans []span) bool { return below(spans, leader, "expire", keepAliveSpan) })
+	await("2", "a local renewal", func(spans []span) bool { return below(spans, leader, "expire", "lease_renew", keepAliveSpan) })
 	await("3", "a renewal through the gateway", forwarded)
 	await("4", "a lock through the gateway", func(spans []span) bool {
 		return below(spans, asked, "lease_grant", lockSpan) && below(spans, asked, "txn", lockSpan)

@@ -2,10 +2,22 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
+// Outcomes in sluice_trace_requests_total. All but the first are also reasons in sluice_trace_dropped_total. The rarer
+// reasons are "mailbox" (the tracer got no CPU), "stamps" (a ring buffer was overwritten), "ask" (too many queries from
+// peers) and "fault" (a defect).
+const (
+	TraceExported  = "exported"
+	TraceBudget    = "budget"     // --trace-spans-per-second was reached
+	TraceRate      = "rate"       // it was not sampled, and other slow or failed requests were slower
+	TraceQueue     = "span_queue" // the export queue was full
+	TraceCollector = "collector"  // the export failed, or the collector rejected it
+)
+
 // TraceMetrics counts traced requests and exported spans.
 type TraceMetrics struct {
 	Kept        *prometheus.CounterVec // sluice_trace_kept_total{reason}
 	Dropped     *prometheus.CounterVec // sluice_trace_dropped_total{reason}
+	Requests    *prometheus.CounterVec // sluice_trace_requests_total{outcome}
 	Asked       *prometheus.CounterVec // sluice_trace_asked_total{outcome}
 	Slow        *prometheus.CounterVec // sluice_slow_requests_total{blame,where}
 	SlowSeconds *prometheus.CounterVec // sluice_slow_request_seconds_total{blame,where}
@@ -33,7 +45,10 @@ func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
 		Kept: preset(b.counterVec("sluice_trace_kept_total", "Requests traced, by reason.", "reason"),
 			"sampled", "slow", "failed", "queued", "noticed", "asked"),
 		Dropped: preset(b.counterVec("sluice_trace_dropped_total", "Traces dropped in whole or part.", "reason"),
-			"budget", "rate", "mailbox", "stamps", "span_queue", "ask", "fault"),
+			TraceBudget, TraceRate, "mailbox", "stamps", TraceQueue, "ask", "fault", TraceCollector),
+		Requests: preset(b.counterVec("sluice_trace_requests_total",
+			"This member's sampled, slow and failed requests: exported, or why not.", "outcome"),
+			TraceExported, TraceCollector),
 		Asked: preset(b.counterVec("sluice_trace_asked_total", "Queries for a peer's part of a trace.", "outcome"),
 			"failed", "answered"),
 		Slow: b.counterVec("sluice_slow_requests_total",

@@ -69,7 +69,15 @@ func TestADelayBeyondTheTimeoutPostponesTheNextExport(t *testing.T) {
 	// On a busy machine, a short timeout can end before the collector's response.
 	for ms := 200; delay != time.Minute && ms < 20_000; ms *= 3 {
 		cfg, _ := withEnv(Config{Address: busyOnce(t, &gather{}, time.Minute)}, "TIMEOUT="+strconv.Itoa(ms))
-		_, delay = exportOnce(t, cfg)
+		e, err := New(cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := e.client.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		delay = e.upload(t.Context(), nil).Delay
+		e.stop()
 	}
 	if delay != time.Minute {
 		t.Errorf("the next export follows after %v", delay)
@@ -117,7 +125,7 @@ func TestTheClientsIgnoreTheProcessEnvironment(t *testing.T) {
 	}
 	for _, cfg := range []Config{{Address: serveGRPC(t, g)}, {HTTP: true, Address: server.URL}} {
 		cfg, log := withEnv(cfg)
-		if _, delay := exportOnce(t, cfg); delay != pause {
+		if _, ok := exportOnce(t, cfg); !ok {
 			t.Fatalf("%s: export failed: %s", cfg.Address, log())
 		}
 		if got := <-g.got; got.token != "" {
@@ -153,11 +161,9 @@ func TestASpanExporterGetsWhatACollectorWould(t *testing.T) {
 		SpanExporter: otlptrace.NewUnstarted(upload), Service: "etcd", Instance: "m1", Version: "1.2",
 		Defaults: map[string]string{"deployment.environment.name": "test"},
 	})
-	e, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	e.export(t.Context(), [][]tracing.Span{all("etcdserverpb.KV/Put")}, 3)
+	e := start(t, cfg)
+	e.Export(all("etcdserverpb.KV/Put"))
+	drain(t, e)
 	got, want := upload.spans[0], reference()
 	if !proto.Equal(got.Resource, want.Resource) || len(got.ScopeSpans) != len(want.ScopeSpans) {
 		t.Fatalf("got\n%v\nwant\n%v", got, want)
@@ -170,7 +176,7 @@ func TestASpanExporterGetsWhatACollectorWould(t *testing.T) {
 		span := scope.Spans[0]
 		span.Flags &= 0xff // the SDK adds whether the parent is remote
 		for _, link := range span.Links {
-			link.Flags = flags
+			link.Flags = 1
 		}
 		if span.Status.GetCode() == tracepb.Status_STATUS_CODE_UNSET {
 			span.Status = nil

@@ -41,12 +41,13 @@ func BenchmarkSampledPut(b *testing.B) {
 		trails.Flush.Record(tracing.Stamp{First: 1, Last: i + 1, In: now + 300*us, Out: now + 900*us})
 	}
 	c := marshalling{make(chan int, 1<<16)}
-	e, err := newExporter(Config{Queue: 1 << 30}, c)
+	e, err := newExporter(Config{}, c)
 	if err != nil {
 		b.Fatal(err)
 	}
 	x := tracing.NewTracer(tracing.Config{
-		Name: "m1", Address: "localhost", Port: 2379, Samples: 1_000_000, Spans: math.MaxInt, Exporter: e, Mailbox: b.N,
+		Name: "m1", Address: "localhost", Port: 2379, Samples: 1_000_000, Spans: math.MaxInt, Mailbox: b.N,
+		Buffer: e.Buffer(), QueueBytes: 1 << 40,
 	})
 	x.Settle(tracing.Home{
 		ID: 1, Trails: trails, Leader: func() uint64 { return 1 }, Members: func() []tracing.Fellow { return nil },

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"go.uber.org/zap"
 	"google.golang.org/grpc/resolver"
 )
 
@@ -185,8 +184,8 @@ func readCAs(file string) (*x509.CertPool, error) {
 // errorBytesMax bounds the text of an export error in the log.
 const errorBytesMax = 1024
 
-// errorField logs an export error without the header values, which a collector may quote in its response.
-func (d *destination) errorField(err error) zap.Field {
+// errorText returns an export error without the header values, which a collector may quote in its response.
+func (d *destination) errorText(err error) string {
 	var secrets []string
 	for _, value := range d.headers {
 		secrets = append(secrets, value)
@@ -201,5 +200,5 @@ func (d *destination) errorField(err error) zap.Field {
 			text = strings.ReplaceAll(text, secret, "***")
 		}
 	}
-	return zap.String("error", text[:min(len(text), errorBytesMax)])
+	return text[:min(len(text), errorBytesMax)]
 }

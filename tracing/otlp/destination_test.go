@@ -14,7 +14,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -24,7 +23,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/tracing"
+	"sluice/internal/testkit/wait"
 )
 
 // withEnv gives cfg an environment and a log. A name without the OTEL_ prefix is an option of the OTLP exporter.
@@ -113,18 +112,21 @@ func TestResourcePriorities(t *testing.T) {
 	}
 }
 
-// exportOnce sends two spans, and returns the exporter and the delay that it chose before the next export.
-func exportOnce(t *testing.T, cfg Config) (*Exporter, time.Duration) {
+// exportOnce sends two spans, and returns the exporter and whether the export succeeded.
+func exportOnce(t *testing.T, cfg Config) (*Exporter, bool) {
 	t.Helper()
-	e, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := e.client.Start(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	defer e.stop()
-	return e, e.export(t.Context(), [][]tracing.Span{some("put")}, 2)
+	e := start(t, cfg)
+	e.Export(some("put"))
+	drain(t, e)
+	return e, counted(t, e.metrics.ExportFailures) == 0
+}
+
+func drain(t *testing.T, e *Exporter) {
+	t.Helper()
+	wait.For(t, "an empty queue", func() bool {
+		spans, _ := e.queue.Backlog()
+		return spans == 0
+	})
 }
 
 func TestExportConfiguredByTheEnvironment(t *testing.T) {
@@ -149,7 +151,7 @@ func TestExportConfiguredByTheEnvironment(t *testing.T) {
 	} {
 		variables := append(endpoint, "COMPRESSION=gzip", "HEADERS=x-token=a%20b")
 		cfg, log := withEnv(Config{HTTP: len(endpoint) == 2}, variables...)
-		if _, delay := exportOnce(t, cfg); delay != pause {
+		if _, ok := exportOnce(t, cfg); !ok {
 			t.Fatalf("%v: export failed: %s", endpoint, log())
 		}
 		if got := <-g.got; got.token != "a b" {
@@ -171,8 +173,8 @@ func TestExportFailuresAreLoggedWithoutHeaderValues(t *testing.T) {
 		"deadline exceeded": {"TRACES_ENDPOINT=" + server.URL + "/hang", "TIMEOUT=20"},
 	} {
 		cfg, log := withEnv(Config{HTTP: true}, variables...)
-		if _, delay := exportOnce(t, cfg); delay != backoffMin || !strings.Contains(log(), want) {
-			t.Errorf("want %q: delay %v, logged %q", want, delay, log())
+		if _, ok := exportOnce(t, cfg); ok || !strings.Contains(log(), want) {
+			t.Errorf("want %q: success %v, logged %q", want, ok, log())
 		}
 	}
 }
@@ -220,11 +222,11 @@ func TestPartialSuccessDropsOnlyRejectedSpans(t *testing.T) {
 		t.Cleanup(overHTTP.Close)
 		for _, cfg := range []Config{{Address: listener.Addr().String()}, {HTTP: true, Address: overHTTP.URL}} {
 			cfg, log := withEnv(cfg)
-			e, delay := exportOnce(t, cfg)
+			e, ok := exportOnce(t, cfg)
 			lost, sent := counted(t, e.metrics.SpansDropped), counted(t, e.metrics.SpansExported)
-			if delay != pause || lost != dropped || sent != 2-dropped || !strings.Contains(log(), "old schema") {
-				t.Errorf("%s rejects %d: delay %v, %d dropped, %d exported, log %q",
-					cfg.Address, rejected, delay, lost, sent, log())
+			if !ok || lost != dropped || sent != 2-dropped || !strings.Contains(log(), "old schema") {
+				t.Errorf("%s rejects %d: success %v, %d dropped, %d exported, log %q",
+					cfg.Address, rejected, ok, lost, sent, log())
 			}
 		}
 	}

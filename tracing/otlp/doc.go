@@ -2,7 +2,7 @@
 //
 //   - Owns: the queue of spans and the connection to the collector.
 //   - Receives: spans from the Tracer.
-//   - Emits: exports of bounded size, one at a time.
+//   - Emits: exports of bounded size, up to four at a time.
 //   - Invariants: no request waits for the collector. An export is retried until its timeout, then dropped and counted.
 //   - When full: drops and counts. Room lets the Tracer skip building spans that would be dropped.
 //

@@ -9,27 +9,21 @@ import (
 
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
 	"sluice/tracing"
+	"sluice/tracing/internal/export"
 )
 
 const (
 	// queueMax is how many spans may wait by default.
 	queueMax = 8192
-	// batchMessages and batchBytes bound one export, well below the 4 MiB that collectors accept by default.
-	batchMessages, batchBytes = 128, 1 << 20
-	// pause is the least time between two exports: spans wait for company, nobody waits for them.
-	pause = 100 * time.Millisecond
-	// backoffMin and backoffMax are the rests after a failed export, which double.
-	backoffMin, backoffMax = time.Second, 30 * time.Second
-	// requestedDelayMax bounds the pause that a collector can ask for.
-	requestedDelayMax = 5 * time.Minute
+	// inFlightMax is how many exports a collector gets at once.
+	inFlightMax = 4
 	// stopMax bounds the export of what waits at the end.
 	stopMax = 2 * time.Second
-	// complainEvery is the least time between two log lines about the same outage.
-	complainEvery = time.Minute
 )
 
 // Config of an Exporter.
@@ -61,22 +55,13 @@ type Config struct {
 type Exporter struct {
 	log     *zap.Logger // fixed
 	metrics *tracing.TraceMetrics
-	client  otlptrace.Client // nil with a SpanExporter
+	client  otlptrace.Client
 	to      destination
-	send    func(context.Context, [][]tracing.Span) error
+	queue   *export.Queue
 	most    int64
 
-	in      *mailbox.Mailbox[[]tracing.Span]
-	waiting atomic.Int64 // spans in the mailbox
-	hurry   chan struct{}
-	closed  atomic.Bool
-	cancel  atomic.Pointer[context.CancelFunc] // ends what Run is waiting for; set by Run
-
-	// Of Run.
-	failures   int // exports since the last one that did not fail
-	lost       int // spans since the last line about it
-	complained time.Time
-	warned     time.Time // when a partial success was last logged
+	closed atomic.Bool
+	cancel atomic.Pointer[context.CancelFunc] // ends what Run is waiting for; set by Run
 }
 
 var _ tracing.Exporter = (*Exporter)(nil)
@@ -90,21 +75,12 @@ func newExporter(cfg Config, client otlptrace.Client) (*Exporter, error) {
 	if err != nil {
 		return nil, err
 	}
-	var send func(context.Context, [][]tracing.Span) error
+	concurrency := inFlightMax
 	if cfg.SpanExporter != nil {
-		form := newSDKForm(cfg)
-		send = func(ctx context.Context, batch [][]tracing.Span) error {
-			return cfg.SpanExporter.ExportSpans(ctx, form.spans(batch))
-		}
-	} else {
-		if client == nil {
-			if client, err = newClient(cfg, to); err != nil {
-				return nil, err
-			}
-		}
-		form := newForm(cfg)
-		send = func(ctx context.Context, batch [][]tracing.Span) error {
-			return client.UploadTraces(ctx, form.request(batch))
+		client, concurrency = export.SDKClient{Exporter: cfg.SpanExporter}, 1
+	} else if client == nil {
+		if client, err = newClient(cfg, to); err != nil {
+			return nil, err
 		}
 	}
 	if cfg.Logger == nil {
@@ -116,12 +92,11 @@ func newExporter(cfg Config, client otlptrace.Client) (*Exporter, error) {
 	if cfg.Queue <= 0 {
 		cfg.Queue = queueMax
 	}
-	e := &Exporter{
-		log: cfg.Logger, metrics: cfg.Metrics, client: client, to: to, send: send,
-		most: int64(cfg.Queue), hurry: make(chan struct{}),
-		in: mailbox.New[[]tracing.Span](mailbox.Config{Name: "exporter", Capacity: cfg.Queue}),
-	}
-	e.in.SetBatchMax(batchMessages)
+	e := &Exporter{log: cfg.Logger, metrics: cfg.Metrics, client: client, to: to, most: int64(cfg.Queue)}
+	e.queue = export.New(export.Config{
+		Resource: newEnvironment(cfg).resource(cfg), Version: cfg.Version, Upload: e.upload, InFlightMax: concurrency,
+		Logger: cfg.Logger, Metrics: cfg.Metrics,
+	})
 	return e, nil
 }
 
@@ -140,23 +115,27 @@ func newClient(cfg Config, to destination) (otlptrace.Client, error) {
 func (e *Exporter) Collector() (address string, secure bool) { return e.to.address, e.to.tls != nil }
 
 // Mailbox returns the queue of spans that wait for export, for its metrics.
-func (e *Exporter) Mailbox() mailbox.Metered { return e.in }
+func (e *Exporter) Mailbox() mailbox.Metered { return e.queue.Mailbox() }
+
+// Buffer returns the exporter's queue for tracing.Config. The Tracer's limits then apply instead of Config.Queue.
+func (e *Exporter) Buffer() tracing.SpanBuffer { return e.queue }
 
 // Room says whether spans would be taken now.
-func (e *Exporter) Room() bool { return e.waiting.Load() < e.most && !e.closed.Load() }
+func (e *Exporter) Room() bool { return e.fits(1) }
+
+func (e *Exporter) fits(spans int) bool {
+	waiting, _ := e.queue.Backlog()
+	return waiting+int64(spans) <= e.most && !e.closed.Load()
+}
 
 // Export takes the spans of one request, or drops and counts them. It never waits.
 func (e *Exporter) Export(spans []tracing.Span) {
-	if len(spans) == 0 {
+	if len(spans) == 0 || !e.fits(len(spans)) {
+		e.metrics.SpansDropped.Add(float64(len(spans)))
 		return
 	}
-	n := int64(len(spans))
-	if e.waiting.Add(n) > e.most || e.in.Sender(mailbox.Refuse).Send(context.Background(), spans) != nil {
-		e.waiting.Add(-n)
-		e.metrics.SpansDropped.Add(float64(n))
-		return
-	}
-	e.metrics.QueueSpans.Add(float64(n))
+	e.queue.Write(spans, false)
+	e.queue.Flush()
 }
 
 // Close begins the end: what waits is exported, for two seconds at most, then Run ends.
@@ -164,8 +143,7 @@ func (e *Exporter) Close() {
 	if e == nil || e.closed.Swap(true) {
 		return
 	}
-	e.in.Close()
-	close(e.hurry)
+	e.queue.Close()
 	time.AfterFunc(stopMax, func() {
 		if cancel := e.cancel.Load(); cancel != nil {
 			(*cancel)()
@@ -179,93 +157,25 @@ func (e *Exporter) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	e.cancel.Store(&cancel)
-	if e.client != nil {
-		if err := e.client.Start(ctx); err != nil {
-			e.log.Error("failed to start the trace exporter", zap.Error(err))
-			e.closed.Store(true) // there is room for nothing
-			return nil
-		}
-		defer e.stop()
+	if err := e.client.Start(ctx); err != nil {
+		e.log.Error("failed to start the trace exporter", zap.Error(err))
+		e.Close()
+		return nil
 	}
-	for ctx.Err() == nil {
-		received, err := e.in.Receiver().Receive(ctx, nil)
-		if err != nil {
-			return err
-		}
-		for len(received) > 0 && ctx.Err() == nil {
-			requests, n := nextBatch(received)
-			rest := e.export(ctx, received[:requests], n)
-			clear(received[:requests])
-			received = received[requests:]
-			e.waiting.Add(int64(-n)) // only now: what is being sent takes room too
-			e.metrics.QueueSpans.Sub(float64(n))
-			e.rest(ctx, rest)
-		}
-	}
-	return ctx.Err()
+	defer e.stop()
+	return e.queue.Run(ctx)
 }
 
-// nextBatch returns how many requests fit into one export, at least one, and how many spans they have.
-func nextBatch(waiting [][]tracing.Span) (requests, spans int) {
-	bytes := 0
-	for _, next := range waiting {
-		if bytes += sizeOf(next); bytes > batchBytes && requests > 0 {
-			break
-		}
-		requests, spans = requests+1, spans+len(next)
-	}
-	return requests, spans
-}
-
-// export sends a batch of n spans, and returns how long to rest after it.
-func (e *Exporter) export(ctx context.Context, batch [][]tracing.Span, n int) (rest time.Duration) {
-	limit, cancel := context.WithTimeout(ctx, e.to.timeout)
+// upload sends one export. The client retries it until the timeout.
+func (e *Exporter) upload(ctx context.Context, spans []*tracepb.ResourceSpans) export.Result {
+	ctx, cancel := context.WithTimeout(ctx, e.to.timeout)
 	defer cancel()
-	err := e.send(limit, batch)
-	if rejected, partial := rejectedSpans(err); partial {
-		n, err = n-e.countRejected(err, rejected, n), nil
-	}
+	err := e.client.UploadTraces(ctx, spans)
 	if err == nil {
-		e.metrics.SpansExported.Add(float64(n))
-		if e.failures > 0 {
-			e.log.Info("traces are exported again", zap.Int("spans-lost", e.lost))
-		}
-		e.failures, e.lost, e.complained = 0, 0, time.Time{}
-		return pause
+		return export.Result{}
 	}
-	e.failures++
-	e.lost += n
-	e.metrics.ExportFailures.Add(1)
-	e.metrics.SpansDropped.Add(float64(n))
-	if now := time.Now(); now.Sub(e.complained) >= complainEvery {
-		e.complained = now
-		e.log.Warn("export of traces failed", e.to.errorField(err), zap.Int("failures", e.failures),
-			zap.Int("spans-lost", e.lost))
-	}
-	backoff := min(backoffMin<<min(e.failures-1, 10), backoffMax)
-	return max(backoff, min(requestedDelay(err), requestedDelayMax))
-}
-
-// countRejected records a partial success for a batch of n spans, and returns how many of them were rejected.
-func (e *Exporter) countRejected(partial error, reported int64, n int) int {
-	rejected := int(min(max(reported, 0), int64(n)))
-	e.metrics.SpansDropped.Add(float64(rejected))
-	if now := time.Now(); now.Sub(e.warned) >= complainEvery {
-		e.warned = now
-		e.log.Warn("collector accepted traces with a warning", e.to.errorField(partial), zap.Int("spans-lost", rejected))
-	}
-	return rejected
-}
-
-// rest lasts for d, or until the end begins.
-func (e *Exporter) rest(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-e.hurry:
-	case <-ctx.Done():
-	}
+	rejected, partial := rejectedSpans(err)
+	return export.Result{Failed: !partial, Rejected: rejected, Delay: requestedDelay(err), Message: e.to.errorText(err)}
 }
 
 func (e *Exporter) stop() {

@@ -224,6 +224,7 @@ func pair[V any](key string, v V) *commonpb.KeyValue {
 
 // reference is the request of all, made of messages.
 func reference() *tracepb.ResourceSpans {
+	const schemaURL = "https://opentelemetry.io/schemas/1.40.0"
 	id := func(first byte, size int) []byte { return append([]byte{first}, make([]byte, size-1)...) }
 	in := func(name, version string, spans ...*tracepb.Span) *tracepb.ScopeSpans {
 		return &tracepb.ScopeSpans{
@@ -303,17 +304,11 @@ func (c *client) UploadTraces(ctx context.Context, list []*tracepb.ResourceSpans
 
 // Keys and errors of any bytes cost nobody a trace.
 func TestBytesThatAreNoText(t *testing.T) {
-	f := newForm(Config{})
-	data, err := proto.Marshal(f.request([][]tracing.Span{{
+	g := &gather{got: make(chan received, 1)}
+	start(t, Config{Address: serveGRPC(t, g)}).Export([]tracing.Span{
 		{Name: "put", Failed: "no \xff", Attrs: []tracing.Attr{{Key: "key", Text: "a\xfeb", Form: tracing.Words}}},
-	}})[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	var got tracepb.ResourceSpans
-	if err := proto.Unmarshal(data, &got); err != nil {
-		t.Fatal(err)
-	}
+	})
+	got := (<-g.got).request.GetResourceSpans()[0]
 	span := got.GetScopeSpans()[0].GetSpans()[0]
 	if text := span.GetAttributes()[0].GetValue().GetStringValue(); text != "a\ufffdb" {
 		t.Errorf("key %q", text)
@@ -348,8 +343,8 @@ func TestCollectorDown(t *testing.T) {
 			t.Errorf("room %d times of 60000", 60_000-full)
 		}
 		synctest.Wait()
-		if e.failures > 30 || e.failures < 10 {
-			t.Errorf("%d tries in ten minutes", e.failures)
+		if n := counted(t, e.metrics.ExportFailures); n > 30 || n < 10 {
+			t.Errorf("%d tries in ten minutes", n)
 		}
 		if n := lines.FilterMessage("export of traces failed").Len(); n > 11 || n < 5 {
 			t.Errorf("%d lines in ten minutes", n)

@@ -3,6 +3,7 @@ package otlp
 import (
 	"context"
 	"crypto/tls"
+	"sync"
 
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 )
@@ -14,6 +15,7 @@ type TLSFiles struct{ CA, Cert, Key string }
 type reloadingUploader struct {
 	*connection
 	current func() *tls.Config
+	mu      sync.RWMutex // exports share the connection; replacing it waits for them
 }
 
 func newReloadingUploader(to destination, current func() *tls.Config) *reloadingUploader {
@@ -22,15 +24,29 @@ func newReloadingUploader(to destination, current func() *tls.Config) *reloading
 }
 
 func (u *reloadingUploader) UploadTraces(ctx context.Context, spans []*tracepb.ResourceSpans) error {
-	if config := u.current(); config != u.to.tls {
-		to := u.to
-		to.tls = config
-		next := &connection{to: to}
-		if err := next.Start(ctx); err != nil {
+	u.mu.RLock()
+	if u.current() != u.to.tls {
+		u.mu.RUnlock()
+		if err := u.reconnect(ctx); err != nil {
 			return err
 		}
-		_ = u.Stop(ctx) // nothing is in flight on the old connection
-		u.connection = next
+		u.mu.RLock()
 	}
+	defer u.mu.RUnlock()
 	return u.connection.UploadTraces(ctx, spans)
+}
+
+func (u *reloadingUploader) reconnect(ctx context.Context) error {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	next := &connection{to: u.to}
+	if next.to.tls = u.current(); next.to.tls == u.to.tls {
+		return nil // another export has done it
+	}
+	if err := next.Start(ctx); err != nil {
+		return err
+	}
+	_ = u.Stop(ctx) // nothing is in flight on the old connection
+	u.connection = next
+	return nil
 }

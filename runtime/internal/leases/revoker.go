@@ -92,7 +92,8 @@ func (w *Revoker) startTrace(r *wire.Request, lease int64) {
 		Context: w.cfg.Tracer.Start(""),
 	}
 	if r.Trip.Context.Sampled {
-		r.Trace = r.Trip.Context.Append(nil)
+		c := r.Trip.Context.ForPeers()
+		r.Trace = c.Append(nil)
 	}
 }
 

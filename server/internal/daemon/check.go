@@ -100,7 +100,7 @@ func checkSockets(c *config.Config) (results []CheckResult) {
 
 // DerivedSettings returns the settings whose values a memory limit changes.
 func DerivedSettings(c *config.Config, limit memory.Limit) map[string]int64 {
-	return memory.Split(limit, givenSizes(c)).Derived
+	return memoryPlan(c, limit).Derived
 }
 
 func prepare(c *config.Config, initialized bool) error {

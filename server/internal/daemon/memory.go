@@ -16,7 +16,15 @@ import (
 )
 
 // LimitMemory sizes the member for a limit other than that of --memory-limit. Call it before Start.
-func (d *Daemon) LimitMemory(limit memory.Limit) { d.memory = memory.Split(limit, givenSizes(d.cfg)) }
+func (d *Daemon) LimitMemory(limit memory.Limit) { d.memory = memoryPlan(d.cfg, limit) }
+
+func memoryPlan(c *config.Config, limit memory.Limit) memory.Plan {
+	p := memory.Split(limit, givenSizes(c))
+	if c.EnableTracing {
+		p.AddTracing()
+	}
+	return p
+}
 
 // HeapLimit returns the part of the memory limit that is left for the Go runtime, or 0 without a limit.
 func (d *Daemon) HeapLimit() int64 { return d.memory.Heap }
@@ -115,6 +123,7 @@ func (d *Daemon) memoryUsage() memory.Usage {
 		}
 	}
 	used[memory.DatabaseBuffers] = d.member.BufferedBytes()
+	used[memory.Tracing] = d.tracer.MemoryBytes()
 	u := memory.Usage{Limit: p.Limit.Bytes, Source: p.Limit.Source}
 	u.Owners = append(u.Owners, memory.Use{Owner: memory.GoHeap, Used: memory.HeapBytes(), Budget: p.Heap})
 	for _, s := range p.Shares {

@@ -66,6 +66,9 @@ func (d *Daemon) memberConfig() runtime.Config {
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
 	cfg.Conditions = &d.conditions
 	sizeMember(&cfg, &d.memory)
+	if d.cfg.EnableTracing && d.cfg.Trace.RingBytes == 0 {
+		cfg.TrailBytes = min(cfg.TrailBytes, int(d.memory.Bytes(memory.Tracing)/trailsMax))
+	}
 	configureDiscovery(&cfg, d.cfg, net.DefaultResolver, d.log)
 	return cfg
 }

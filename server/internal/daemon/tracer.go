@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"math"
 	"net"
 	"os"
 	"strconv"
@@ -13,10 +14,19 @@ import (
 	"go.opentelemetry.io/otel"
 	"go.uber.org/zap"
 
+	"sluice/runtime/settings"
 	"sluice/server/config"
+	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
 	"sluice/tracing"
 	"sluice/tracing/otlp"
+)
+
+const (
+	// queueBytesPerSpan converts --trace-span-queue to memory. It leaves room for the traces that have already begun.
+	queueBytesPerSpan = 320
+	// trailsMax is an upper bound on the number of ring buffers.
+	trailsMax = 16
 )
 
 // buildTracer creates the tracer and, if tracing is enabled, the exporter. Both are idle until runTracer.
@@ -36,7 +46,12 @@ func (d *Daemon) buildTracer() (err error) {
 		if d.exporter, err = d.newExporter(); err != nil {
 			return fmt.Errorf("set up distributed tracing: %w", err)
 		}
-		options.Exporter = d.exporter
+		options.Buffer, options.QueueBytes = d.exporter.Buffer(), d.memory.Bytes(memory.Tracing)
+		if c.Origin("trace-span-queue") != settings.FromDefault && c.Trace.SpanQueue != 0 {
+			options.QueueSpans = min(c.Number("trace-span-queue"), math.MaxInt32)
+			options.QueueBytes = max(options.QueueBytes, options.QueueSpans*queueBytesPerSpan)
+		}
+		options.Mailbox = int(options.QueueBytes >> 10) // every part is charged more, so QueueBytes is reached first
 		d.metrics.AddMailbox(d.exporter.Mailbox())
 		address, secure := d.exporter.Collector()
 		exporter := c.Trace.Exporter
@@ -77,8 +92,7 @@ func (d *Daemon) newExporter() (*otlp.Exporter, error) {
 		TLS: secure, Headers: c.Trace.Headers, Getenv: func(name string) string { return c.Trace.Environment[name] },
 		Service: given("distributed-tracing-service-name", c.TracingServiceName), Instance: c.TracingInstanceID,
 		Defaults: defaultResource(c), Version: config.Own, FollowTLS: d.collectorTLS,
-		Queue: int(c.Number("trace-span-queue")), SpanExporter: d.SpanExporter,
-		Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
+		SpanExporter: d.SpanExporter, Logger: d.log.Named("trace"), Metrics: d.metrics.Trace,
 	})
 }
 
@@ -100,7 +114,9 @@ func (d *Daemon) collectorTLS(env otlp.TLSFiles) (current func() *tls.Config, er
 // A follower's spans may end after the response was sent. Jaeger reports that as clock skew unless it knows that both
 // members share a host. Jaeger 2 compares host.name, and Jaeger 1 compares ip.
 func defaultResource(c *config.Config) map[string]string {
-	attributes := map[string]string{"service.name": c.TracingServiceName, "service.instance.id": c.Name}
+	attributes := map[string]string{
+		"service.name": c.TracingServiceName, "service.instance.id": c.Name, "service.version": config.Own,
+	}
 	if host, err := os.Hostname(); err == nil {
 		attributes["host.name"] = host
 	}

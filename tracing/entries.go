@@ -1,0 +1,43 @@
+package tracing
+
+import "sync"
+
+// entrySlots is how many of a member's newest entries can be found by their request ID.
+const entrySlots = 4096
+
+// Entries remembers where this member's requests entered its log, so that a request that ends without an outcome still
+// has its stages. A nil Entries records nothing. It is safe for concurrent use.
+type Entries struct {
+	mu    sync.Mutex // guards slots
+	slots [entrySlots]struct{ id, term, index uint64 }
+}
+
+// Record notes that the request with this ID became an entry. A member's IDs are consecutive.
+func (e *Entries) Record(id, term, index uint64) {
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	slot := &e.slots[id%entrySlots]
+	slot.id, slot.term, slot.index = id, term, index
+	e.mu.Unlock()
+}
+
+// locate completes the trip of a proposal without an outcome. It sets the entry's position, or the stage in which the
+// proposal was stuck before it had one.
+func (t *Trails) locate(trip *Trip) {
+	if t == nil || t.Entries == nil {
+		return
+	}
+	t.Entries.mu.Lock()
+	slot := t.Entries.slots[trip.Proposal%entrySlots]
+	t.Entries.mu.Unlock()
+	if slot.id == trip.Proposal {
+		trip.Term, trip.Index = slot.term, slot.index
+	} else if slot.id < trip.Proposal && trip.interrupted() { // a later request may have replaced it otherwise
+		t.Append.backward(func(st *Stamp) bool {
+			trip.unappended, trip.leader = st.In <= trip.Handed, st.Peer
+			return !trip.unappended
+		})
+	}
+}

@@ -1,0 +1,281 @@
+package tracing
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+)
+
+// A lookup has a budget, which keeps each query and its response within keepBytesMax.
+const (
+	lookupBudget = 16 * questionsMax
+	readCost     = 4
+	questionCost = lookupBudget / questionsMax
+	outlierCost  = lookupBudget / firstQuestionsMax
+)
+
+// lookup asks the other members about a batch of requests. They return their timestamps and export their spans. A
+// sampled write needs no lookup, because its entry carries the trace context. Lookups run one at a time.
+type lookup struct {
+	*Tracer
+	home    *Home
+	parts   []pendingPart
+	cost    int
+	rounds  map[uint64]*subject // sampled reads share one question for each round
+	list    []*subject
+	members []Fellow
+	wall    int64
+}
+
+// subject is one question, and the requests that it is about.
+type subject struct {
+	requests []*request
+	question question
+	peers    []uint64  // to ask
+	evidence *evidence // of a slow request
+	round    Stamp     // the leader's
+	missing  []uint64
+}
+
+func (r *request) needsLookup() bool {
+	return !r.lookedUp && (r.outlier || r.trip.isRead() || r.trip.Phases.lastForward().lease != 0)
+}
+
+// isRead reports whether a request went through a read round and not through the log.
+func (t *Trip) isRead() bool {
+	return t.Round != 0 && t.Index == 0 && t.Phases.lastForward().lease == 0
+}
+
+// add reports whether the lookup had room for a part.
+func (l *lookup) add(p *pendingPart) bool {
+	if l.cost >= lookupBudget {
+		return false
+	}
+	r := p.request
+	r.lookedUp, l.parts = true, append(l.parts, *p)
+	shared := r.trip.isRead() && !r.outlier
+	if s := l.rounds[r.trip.Round]; shared && s != nil {
+		s.requests = append(s.requests, r)
+		l.cost += readCost
+		return true
+	}
+	s := &subject{requests: []*request{r}}
+	l.list, l.cost = append(l.list, s), l.cost+questionCost
+	switch {
+	case r.outlier:
+		l.cost += outlierCost - questionCost
+	case shared && l.rounds == nil:
+		l.rounds = map[uint64]*subject{r.trip.Round: s}
+	case shared:
+		l.rounds[r.trip.Round] = s
+	}
+	return true
+}
+
+func (l *lookup) run(ctx context.Context) {
+	defer l.recoverFault(false)
+	l.members, l.wall = l.home.Members(), wallOffset()
+	leader, rounds := l.home.Leader(), roundIndex{trail: l.home.Trails.Round}
+	for _, s := range l.list {
+		l.prepare(s, leader, rounds.find(s.requests[0].trip.Round))
+	}
+	l.askPeers(ctx, leader)
+	for _, s := range l.list {
+		if s.evidence != nil {
+			l.judge(s.requests[0], s.evidence)
+		}
+		l.prepareHeartbeats(s, leader)
+	}
+	l.askPeers(ctx, leader)
+	for _, s := range l.list {
+		for _, r := range s.requests {
+			r.leader, r.round, r.missing = leader, s.round, s.missing
+		}
+	}
+}
+
+// prepare sets the first question of a subject. round is this member's stamp of its read round.
+func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
+	r, q, self := s.requests[0], &s.question, l.home.ID
+	trip := &r.trip
+	*q = question{Term: trip.Term, Index: trip.Index, Round: trip.Round, Sampled: !r.outlier}
+	if r.outlier && r.why == keepSlow {
+		q.Took = trip.Ended - trip.Arrived
+		s.evidence = &evidence{trip: trip, self: self, leader: leader, beat: l.cfg.Beat, wall: l.wall}
+		own := &s.evidence.own
+		*own = l.home.Trails.Proposal(trip.Term, trip.Index)
+		l.home.Trails.extend(own, trip.Index, Clock())
+		own.Member, own.Round = self, round
+	}
+	switch last := trip.Phases.lastForward(); {
+	case last.lease != 0:
+		s.peers, q.Lease, q.Ended = []uint64{last.leader}, last.lease, last.to+l.wall
+		n := slices.IndexFunc(way(trip, &Story{}), func(p piece) bool { return p.to == last.to })
+		s.wantSpans(func(c Context) Context { return c.child(self, partForward, n) })
+	case trip.Index != 0:
+		s.peers = l.others(0)
+		if !trip.Context.Sampled { // otherwise they have the context from the entry
+			s.wantSpans(Context.ForPeers)
+		}
+		if trip.Code == 0 {
+			q.Revision = trip.Revision
+		}
+	case trip.Round != 0:
+		s.wantSpans(func(c Context) Context { return c.child(self, spanRound, 0) })
+		if leader == self {
+			s.round = round
+		} else {
+			s.peers = []uint64{leader}
+		}
+		if s.evidence != nil { // any member may have been short of CPU
+			s.peers = l.others(0)
+		}
+	}
+}
+
+// prepareHeartbeats sets the second question of a read. Only the leader knows which heartbeat confirmed the round.
+func (l *lookup) prepareHeartbeats(s *subject, leader uint64) {
+	r := s.requests[0]
+	s.peers, s.evidence = nil, nil
+	if !r.export || !r.trip.isRead() {
+		return
+	}
+	if s.round.Out == 0 || slices.Contains(s.missing, leader) {
+		s.round, s.missing = Stamp{}, l.others(0)
+	} else if s.missing = nil; s.round.Heartbeat != 0 {
+		s.peers = l.others(leader)
+		s.question = question{Term: s.round.Term, Heartbeat: s.round.Heartbeat, Sampled: !r.outlier}
+		s.wantSpans(func(c Context) Context { return c.child(l.home.ID, spanRound, 0).child(leader, partQuorum, 0) })
+	}
+}
+
+// wantSpans asks the peers to export their spans of each request, below the span that parent returns.
+func (s *subject) wantSpans(parent func(Context) Context) {
+	if !s.requests[0].export {
+		return
+	}
+	contexts := make([]byte, 0, len(s.requests)*ContextBytes)
+	for _, r := range s.requests {
+		c := parent(r.trip.Context)
+		contexts = c.Append(contexts)
+	}
+	s.question.Context, s.question.Contexts = contexts[:ContextBytes], contexts[ContextBytes:]
+}
+
+// others returns the IDs of the other members, without except.
+func (l *lookup) others(except uint64) (ids []uint64) {
+	for _, m := range l.members {
+		if m.ID != l.home.ID && m.ID != except {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+// peerQuery is the call to one peer.
+type peerQuery struct {
+	subjects []*subject
+	answers  wireAnswers
+}
+
+// askPeers sends each peer one query with all its questions, and waits for the responses.
+func (l *lookup) askPeers(ctx context.Context, leader uint64) {
+	ctx, cancel := context.WithTimeout(ctx, askMax)
+	defer cancel()
+	queries, failed := make([]peerQuery, len(l.members)), make([]bool, len(l.members))
+	var calls sync.WaitGroup
+	for i, m := range l.members {
+		q := &queries[i]
+		for _, s := range l.list {
+			if slices.Contains(s.peers, m.ID) {
+				q.subjects = append(q.subjects, s)
+			}
+		}
+		until, spared := l.spared[m.ID]
+		if len(q.subjects) == 0 || !m.Sluice || l.home.Ask == nil || spared && Clock() < until {
+			continue
+		}
+		delete(l.spared, m.ID)
+		calls.Go(func() {
+			failed[i] = q.send(ctx, l.home, m.ID) != nil
+			l.counters.asked(len(q.subjects), !failed[i])
+		})
+	}
+	calls.Wait()
+	for i, m := range l.members {
+		if failed[i] {
+			l.spared[m.ID] = Clock() + int64(askSpare)
+		}
+		queries[i].collect(m.ID, leader)
+	}
+}
+
+func (q *peerQuery) send(ctx context.Context, home *Home, peer uint64) error {
+	// An older member answers only the first questions, so those for verdicts go first.
+	slices.SortStableFunc(q.subjects, func(a, b *subject) int { return cmp.Compare(b.question.Took, a.question.Took) })
+	questions := make([]question, len(q.subjects))
+	for i, s := range q.subjects {
+		questions[i] = s.question
+	}
+	body, err := encodeQuestions(home.ID, questions)
+	if err != nil {
+		return err
+	}
+	if body, err = home.Ask(ctx, peer, body); err != nil {
+		return err
+	}
+	q.answers, err = decodeAnswers(body, len(questions))
+	return err
+}
+
+// collect adds a peer's answers to their subjects, and notes where its spans will be missing.
+func (q *peerQuery) collect(peer, leader uint64) {
+	for i, s := range q.subjects {
+		if i >= len(q.answers.List) {
+			s.missing = append(s.missing, peer)
+			continue
+		}
+		answer := &q.answers.List[i]
+		if answer.NoSpans || len(s.requests) > 1 && !q.answers.Batched {
+			s.missing = append(s.missing, peer)
+		}
+		if peer == leader && answer.Round != nil {
+			s.round = answer.story().Round
+		}
+		if s.evidence != nil {
+			if story := answer.story(); story.Told() || len(story.stalls) > 0 {
+				story.Member = peer
+				s.evidence.others = append(s.evidence.others, story)
+			}
+		}
+	}
+}
+
+// judge gives a slow request its verdict, counts it and logs it.
+func (l *lookup) judge(r *request, e *evidence) {
+	trip := &r.trip
+	e.own.stalls = l.stalls.during(trip.Arrived, trip.Ended)
+	e.own.Pauses, _ = l.pulse.since(trip.Arrived)
+	e.own.findJob(l.home.Pacer)
+	if trip.Gap > 0 {
+		e.catch = l.home.Trails.Proposal(0, trip.ReadIndex)
+		l.home.Trails.extend(&e.catch, trip.ReadIndex, Clock())
+		e.catch.findJob(l.home.Pacer)
+	}
+	pieces := way(trip, &e.own)
+	verdict, costs := e.verdict(pieces)
+	for c, cost := range costs {
+		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.name(l.home, l.members, c.where)).Add(cost.Seconds())
+	}
+	r.blame, r.where = verdict.word, l.name(l.home, l.members, verdict.where)
+	l.cfg.Metrics.Slow.WithLabelValues(r.blame, r.where).Inc()
+	l.records.add(Clock(), r.record(l.cfg.Name, pieces, l.wall))
+}
+
+// wallOffset returns what to add to a time of Clock to get Unix time.
+func wallOffset() int64 {
+	now := time.Now()
+	return now.UnixNano() - int64(now.Sub(base))
+}

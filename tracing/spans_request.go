@@ -1,0 +1,229 @@
+package tracing
+
+import (
+	"math/rand/v2"
+	"net"
+	"strconv"
+	"strings"
+)
+
+// This file builds the spans of a request on the member that served it.
+//
+// Their shape follows Jaeger's critical path. Within a span, that takes the child that ends last, then the last one
+// that ends before this one starts, and so on. Children are cut to their parent's duration. So the stages are
+// consecutive siblings, and whatever can outlast the response is a child of a span that cannot. The root has no link,
+// because Jaeger would take that for its parent.
+
+// request builds the serving member's part.
+func (b *spanBuilder) request(p *pendingPart, story *Story) {
+	r := p.request
+	trip := &r.trip
+	b.begin(trip.Context)
+	b.pieces = appendWay(b.pieces, trip, story)
+	b.call(r)
+	parent := b.operation(r)
+	first := len(b.spans)
+	b.stages(parent, story)
+	if trip.Asked != 0 {
+		b.round(r, b.find(partBarrier, first, parent))
+	}
+	if trip.Lease != 0 {
+		if st, ok := b.home.Trails.Expire.Find(uint64(trip.Lease)); ok {
+			b.add(parent, spanExpire, 0, st.In, st.Out)
+			b.number("lease", trip.Lease)
+		}
+	}
+	if trip.Handed != 0 && len(b.members) > 1 {
+		b.replication(parent, trip, story)
+	}
+	if trip.Index != 0 && story.Apply.Out != 0 && !story.unfinished {
+		apply := b.find(partApply, first, b.newest().ID)
+		b.watch(apply, p, story)
+		b.flush(apply, trip.Index)
+	}
+}
+
+// find returns the ID of the last span with this name from position first on, or else fallback.
+func (b *spanBuilder) find(name string, first int, fallback [8]byte) [8]byte {
+	for i := len(b.spans) - 1; i >= first; i-- {
+		if b.spans[i].Name == name {
+			return b.spans[i].ID
+		}
+	}
+	return fallback
+}
+
+// call adds the root span.
+func (b *spanBuilder) call(r *request) {
+	trip, cfg := &r.trip, &b.t.cfg
+	method, isRPC := strings.CutPrefix(trip.Method, "/")
+	b.add(b.context.From, "", 0, trip.Arrived, trip.Ended+spanGap)
+	s := b.newest()
+	s.ID, s.Name, s.State = b.context.Span, method, validTraceState(trip.State)
+	if r.failed() {
+		s.Failed = codeName(trip.Code)
+	}
+	if trip.Step {
+		s.End = max(s.Start, s.End-spanGap)
+	} else if isRPC {
+		s.Scope = ScopeCalls
+		b.text("rpc.system.name", "grpc")
+		b.text("rpc.method", method)
+		b.attr(Attr{Key: "server.address", Text: cfg.Address})
+		b.attr(Attr{Key: "server.port", Number: cfg.Port})
+		b.text("rpc.response.status_code", codeName(trip.Code))
+	}
+	b.text("member", cfg.Name)
+	b.verdict(r)
+	b.client(trip.Client)
+	b.text("user", trip.User)
+	b.number("raft.term", int64(trip.Term))
+	b.number("raft.index", int64(trip.Index))
+	b.number("raft.read_index", int64(trip.ReadIndex))
+	b.number("raft.gap", int64(trip.Gap))
+	b.number("mvcc.revision", trip.Revision)
+	b.number("bytes", trip.Bytes)
+	b.markMissing(r.missing)
+}
+
+func (b *spanBuilder) verdict(r *request) {
+	b.text("sluice.kept", r.why.String())
+	b.text("sluice.blame", r.blame)
+	b.text("sluice.where", r.where)
+}
+
+func (b *spanBuilder) client(address string) {
+	host, digits, _ := net.SplitHostPort(address)
+	port, err := strconv.Atoi(digits)
+	if err != nil { // a unix socket
+		host = address
+	}
+	b.text("client.address", host)
+	b.number("client.port", int64(port))
+}
+
+// operation adds the span with etcd's name and attributes, and returns the parent of the stages. A step of a long call
+// has only one span, which gets that name.
+func (b *spanBuilder) operation(r *request) [8]byte {
+	trip := &r.trip
+	if r.op.Name == "" {
+		return b.context.Span
+	}
+	if !trip.Step {
+		b.add(b.context.Span, r.op.Name, 0, trip.Arrived, trip.Ended)
+		if r.why != keepSampled { // a search in Jaeger matches the name and tags of one span
+			b.verdict(r)
+		}
+	}
+	for _, a := range r.op.Attrs {
+		b.attr(a)
+	}
+	s := b.newest()
+	s.Name, s.Events = r.op.Name, b.events[:0]
+	if !trip.Waits {
+		s.Scope = ScopeEtcd
+	}
+	if trip.Handed != 0 {
+		s.Events = append(s.Events, Event{trip.Handed + b.wall, "Send raft proposal"})
+	}
+	if trip.Done != 0 {
+		s.Events = append(s.Events, Event{trip.Done + b.wall, "Receive raft result"})
+	}
+	return s.ID
+}
+
+// replication adds the parent of the other members' parts. It runs beside this member's stages, from the proposal to
+// the commit. It is on the critical path only if the request spent most of that time waiting for the quorum, and so
+// ends just after or just before the stage beside it.
+func (b *spanBuilder) replication(parent [8]byte, trip *Trip, story *Story) {
+	end := trip.Ended
+	if trip.Done != 0 {
+		end = trip.Done
+	}
+	if story.Commit.Out != 0 {
+		end = min(end, story.Commit.Out)
+	}
+	lead := 2 * spanGap // Jaeger rounds the start and the duration down, which can add up to two microseconds
+	for i := range b.pieces {
+		if p := &b.pieces[i]; p.name == partQuorum && 2*(p.to-p.from) > end-trip.Handed {
+			for j := range b.spans {
+				if s := &b.spans[j]; s.Name == partQuorum && s.Parent == parent {
+					s.End = max(s.Start, s.End-2*spanGap)
+				}
+			}
+			lead = 0
+		}
+	}
+	b.add(parent, spanReplication, 0, trip.Handed, end-lead)
+	b.newest().ID = b.context.ForPeers().Span
+	b.number("peers", int64(len(b.members)-1))
+	if story.Leads() {
+		b.markMissing(b.unacknowledged(trip.Index))
+	}
+}
+
+// round adds a read's round. The leader's wait for a quorum belongs below it, and the followers' heartbeats below that.
+func (b *spanBuilder) round(r *request, barrier [8]byte) {
+	trip := &r.trip
+	end := trip.Confirmed
+	if end == 0 {
+		end = trip.Ended
+	}
+	round := b.context
+	round.Span = b.add(barrier, spanRound, 0, trip.Asked, end)
+	b.attr(Attr{Key: "raft.read_index", Number: int64(trip.ReadIndex)})
+	b.markUnfinished(trip.Confirmed == 0)
+	quorum := round.child(r.leader, partQuorum, 0).Span
+	if r.leader != b.home.ID {
+		b.heartbeat(quorum, b.home.Trails.heartbeat(r.round.Term, r.round.Heartbeat))
+	} else if r.round.Out != 0 {
+		b.quorum(round.Span, r.round)
+		b.newest().ID = quorum
+	}
+}
+
+// flush links the span from to the database commit that holds an entry, and links back from there. A commit has its own
+// trace, because it comes up to a second after the response and would pass for the request's duration.
+func (b *spanBuilder) flush(from [8]byte, index uint64) {
+	var st Stamp
+	b.home.Trails.Flush.Each(index, func(older Stamp) bool {
+		st = older
+		return true
+	})
+	if st.Out == 0 {
+		return
+	}
+	flush, known := b.flushes.trace(st.Last)
+	for i := 1; i < len(b.spans); i++ {
+		if b.spans[i].ID == from {
+			b.spans[i].Link = flush
+		}
+	}
+	if !known {
+		b.add([8]byte{}, spanFlush, 0, st.In, st.Out)
+		b.newest().Trace, b.newest().ID = flush.Trace, flush.Span
+		b.batch(&st)
+	}
+	b.add(flush.Span, spanEntry, 0, st.In, st.Out)
+	b.newest().Trace, b.newest().Link = flush.Trace, &b.context
+	b.number("raft.index", int64(index))
+}
+
+// flushes holds the traces of the latest database commits, the newest first. Requests are exported nearly in the order
+// of their entries. One that comes much later starts a second trace of its commit.
+type flushes [4]struct {
+	last  uint64 // index
+	trace *Context
+}
+
+// trace returns the trace of the commit that ends at an index, and whether it already existed.
+func (f *flushes) trace(last uint64) (_ *Context, known bool) {
+	for _, x := range f {
+		if x.last == last {
+			return x.trace, true
+		}
+	}
+	copy(f[1:], f[:])
+	f[0].last, f[0].trace = last, new(newTrace(rand.Uint64()))
+	return f[0].trace, false
+}
