@@ -78,6 +78,9 @@ func command(t *testing.T, dir string, env []string, args ...string) *exec.Cmd {
 	cmd := exec.Command(self, args...)
 	cmd.Dir = dir
 	cmd.Env = append([]string{asDaemon + "=1", "SLUICE_DEFAULT_ENDPOINT=", "PATH=" + os.Getenv("PATH")}, env...)
+	if testing.CoverMode() != "" { // it would log a warning otherwise
+		cmd.Env = append(cmd.Env, "GOCOVERDIR="+os.Getenv("GOCOVERDIR"))
+	}
 	return cmd
 }
 
