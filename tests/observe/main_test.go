@@ -35,7 +35,6 @@ var puts = flag.Int("puts", 2000, "fast puts around the slow one; the long form 
 
 func TestMain(m *testing.M) {
 	optional.Tests("noise", "TestNobodyReadsNoise")
-	optional.Tests("cost", "TestCost")
 	testkit.Main(m)
 }
 

@@ -32,6 +32,7 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		". It needs root")
 	f.DurationVar(&o.History, "history", 0, "age the store with two compactions of this much load, and give the "+
 		"compaction phase as much (default 5m with --volume)")
+	traced := f.Bool("traced", false, "let Sluice trace every request, and export to a collector that only counts")
 	file := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	if err := c.parse(f, args); err != nil {
 		return err
@@ -52,6 +53,14 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		o.Period = searchPeriod
 	}
 	load := o.String() + ", " + term.Count(*count, "member")
+	if *traced {
+		sink, err := startCollector()
+		if err != nil {
+			return err
+		}
+		defer sink.server.Stop()
+		c.sluiceFlags, load = append(sink.flags(), c.sluiceFlags...), load+", every request to Sluice traced"
+	}
 	if *profile != "" {
 		v, mountErr := mountVolumes(*profile, c.dir, *count)
 		if mountErr != nil {

@@ -32,13 +32,15 @@ func Compare(ctx context.Context, h host.Host, args []string) error {
 		return c.fleet(ctx, args[1:])
 	case "store":
 		return c.store(ctx, args[1:])
+	case "tracing":
+		return c.tracing(ctx, args[1:])
 	case "quota":
 		return c.quota(ctx, args[1:])
 	}
-	return fmt.Errorf("unknown comparison %q: choose from fleet, quota, store, or give only flags", args[0])
+	return fmt.Errorf("unknown comparison %q: choose from fleet, quota, store, tracing, or give only flags", args[0])
 }
 
-// comparison is what the three commands share.
+// comparison is what the commands share.
 type comparison struct {
 	host.Host
 	pairs                  int
@@ -59,6 +61,10 @@ type results struct {
 	Load   string
 	CPUs   int
 	Runs   []run
+}
+
+func newResults(load string) results {
+	return results{Format: saved.Format, Began: time.Now().UTC(), Load: load, CPUs: goruntime.NumCPU()}
 }
 
 // run is one server's outcome in one pair.
@@ -97,7 +103,7 @@ func (c *comparison) each(ctx context.Context, load string, measure func(probe.S
 	if !c.alone {
 		servers[1].Flags = c.etcdFlags
 	}
-	c.results = results{Format: saved.Format, Began: time.Now().UTC(), Load: load, CPUs: goruntime.NumCPU()}
+	c.results = newResults(load)
 	c.out.Linef("%s", load)
 	for pair, order := range paired.Rounds(c.pairs, servers...) {
 		for _, server := range order {

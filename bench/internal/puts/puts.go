@@ -27,6 +27,8 @@ type Load struct {
 	ValueBytes            int // at least 8: a value starts with the time of its put, which Sent reads
 	Duration              time.Duration
 	Ops                   int
+	Interval              time.Duration // if set, it is an open loop with this time between two requests
+	Reads                 bool          // get the keys instead, linearizably
 }
 
 // Result is what the clients saw.
@@ -68,11 +70,15 @@ func (l Load) runClient(ctx context.Context, client int, url string, began time.
 	value, sent := make([]byte, l.ValueBytes), 0
 	load := lean.Load{
 		InFlight: l.InFlight, Ops: l.Ops, Latency: &r.Latency, Failed: func(error) { r.Failed++ },
+		Start: began.Add(time.Duration(client) * l.Interval), Interval: time.Duration(l.Connections) * l.Interval,
 		Next: func(_ int, now time.Time, dst []byte) (string, []byte) {
 			sent++
 			key = fmt.Appendf(key[:0], "%s%d/%d", Prefix, client, sent%keysPerConnection)
 			binary.BigEndian.PutUint64(value, uint64(now.UnixNano()))
 			dst = protowire.AppendBytes(protowire.AppendTag(dst, 1, protowire.BytesType), key)
+			if l.Reads {
+				return "/etcdserverpb.KV/Range", dst
+			}
 			return "/etcdserverpb.KV/Put", protowire.AppendBytes(protowire.AppendTag(dst, 2, protowire.BytesType), value)
 		},
 	}
