@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -142,7 +143,8 @@ func (l load) stream(ctx context.Context, kv pb.KVClient, request *pb.RangeReque
 	return keys, err
 }
 
-// deleteAll deletes the data in one revision, under a watcher that must get every event.
+// deleteAll deletes the data in one revision, under a watcher that must get every event and previous value. It may
+// be cancelled only if it needs them in one response, and they alone take over nine tenths of the limit.
 func (l load) deleteAll(ctx context.Context, conn *grpc.ClientConn, _ int) error {
 	stream, err := l.watch(ctx, conn, "/", 0)
 	if err != nil {
@@ -152,9 +154,17 @@ func (l load) deleteAll(ctx context.Context, conn *grpc.ClientConn, _ int) error
 	for seen := 0; err == nil && seen < l.keys; {
 		var response *pb.WatchResponse
 		if response, err = stream.Recv(); response.GetCanceled() {
+			if l.prevKV && !l.fragment && l.keys*l.meanBytes() > l.limitMiB<<20/10*9 &&
+				strings.Contains(response.CancelReason, "memory limit") {
+				return nil
+			}
 			return fmt.Errorf("the watcher of the deletion was cancelled: %v", response)
 		}
-		seen += len(response.GetEvents())
+		for _, event := range response.GetEvents() {
+			if seen++; (event.PrevKv != nil) != l.prevKV {
+				return fmt.Errorf("the deletion of %s has the previous value %.50v", event.Kv.Key, event.PrevKv)
+			}
+		}
 	}
 	return err
 }

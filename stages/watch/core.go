@@ -62,6 +62,7 @@ type core struct {
 	fragmentBytes int
 	spotEvents    int
 	scanEvents    int
+	memoryBytes   int64 // above which a revision is oversized; 0 without a memory limit
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
@@ -78,6 +79,7 @@ type core struct {
 
 	budget     budget
 	scannedFor map[*Stream]lastScan
+	oversized  int64 // the last such revision; it stays so for the cohorts that were left to later scans
 
 	total      int         // watchers
 	deserted   int         // events since the last watcher left
@@ -103,6 +105,7 @@ func newCore(cfg Config) *core {
 		scannedFor:    make(map[*Stream]lastScan),
 	}
 	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
+	c.memoryBytes = cfg.ResponseBytesMax / responseSixteenths * 16
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes
 	c.window.reset(c.rev + 1)
 	return c
@@ -261,10 +264,10 @@ func (c *core) jump(rev int64) {
 // deliver pushes one response to w, cut into fragments if it asked for that. False: no room.
 func (c *core) deliver(w *watcher, r *response, revision int64) bool {
 	c.items = c.items[:0]
-	if w.fragment && r.bytes+headBytesMax >= c.fragmentBytes && r.count > 1 {
+	if w.fragment && !r.lazy && r.bytes+headBytesMax >= c.fragmentBytes && r.count > 1 {
 		c.fragments(w, r, revision)
 	} else {
-		c.items = append(c.items, item{Message: Message{
+		c.items = append(c.items, item{lazy: r.lazy, Message: Message{
 			Revision: revision, Heads: w.head[:], Events: r.events, Count: r.count, Bytes: len(w.head[0]) + r.bytes,
 			First: r.first, Last: r.last, Queued: c.now,
 		}})

@@ -3,6 +3,8 @@ package watch
 import (
 	"fmt"
 	"slices"
+
+	"sluice/stages/wire"
 )
 
 // How a cursor becomes live again, in short: settle looks at every cursor that may move. If its stream has no
@@ -36,13 +38,20 @@ type cohort struct {
 	next    int64
 	members []*watcher // never touched by a worker
 	found   collector
-	damaged int64 // a revision in found whose value is damaged, or 0
+	failed  int64  // a revision that cannot be delivered, or 0
+	reason  string // why not: a format for that revision
+
+	fragment bool // the members want previous values, and accept fragments
+	lazy     bool // found lacks those values; see lazyResponse
 }
 
+func (co *cohort) wants(ev *wire.Event) bool { return co.next <= ev.Rev && co.class.wants(ev.Type) }
+
 type cohortKey struct {
-	group *group
-	class class
-	next  int64
+	group    *group
+	class    class
+	next     int64
+	fragment bool
 }
 
 // cohorts groups ws, in order.
@@ -50,10 +59,10 @@ func cohorts(ws []*watcher) []*cohort {
 	var out []*cohort
 	var byKey map[cohortKey]*cohort
 	for _, w := range ws {
-		k := cohortKey{w.group, w.class, w.next}
+		k := cohortKey{w.group, w.class, w.next, w.fragment && w.class&withPrev != 0}
 		co := byKey[k]
 		if co == nil {
-			co = &cohort{span: w.group.span, class: w.class, next: w.next}
+			co = &cohort{span: w.group.span, class: w.class, next: w.next, fragment: k.fragment}
 			out = append(out, co)
 			if len(ws) > 1 {
 				if byKey == nil {
@@ -211,6 +220,8 @@ type job struct {
 	cohorts    []*cohort
 	eventsMax  int // to look at
 	chunkBytes int // to collect for one cohort
+
+	memoryBytes, oversized int64 // as in core; the scan may set oversized
 }
 
 // result is what a scan found: everything up to upTo is in its cohorts' collectors.
@@ -241,6 +252,7 @@ func (c *core) nextJob() *job {
 	}
 	first := c.ready[at]
 	j := &job{from: first.next, to: c.rev, compact: c.compact, eventsMax: c.scanEvents, chunkBytes: c.chunk()}
+	j.memoryBytes, j.oversized = c.memoryBytes, c.oversized
 	j.window = c.window.covers(first.next, first.class)
 	reach := first.next + int64(c.scanEvents)
 	if j.window {
@@ -269,6 +281,9 @@ func (c *core) nextJob() *job {
 // scanned takes a scan's result: the cohorts get what was found and stand behind it.
 func (c *core) scanned(r *result) {
 	c.compact = max(c.compact, r.compact)
+	if r.job.oversized == r.upTo {
+		c.oversized = r.upTo
+	}
 	for _, co := range r.job.cohorts {
 		c.noteScan(co)
 		for _, w := range co.members {
@@ -277,8 +292,8 @@ func (c *core) scanned(r *result) {
 			}
 			switch {
 			case co.next < r.compact || co.next > r.upTo: // left out, or not reached
-			case co.damaged != 0:
-				c.cancelCompacted(w, damagedMessage(w, co.damaged))
+			case co.failed != 0:
+				c.cancelCompacted(w, failedMessage(w, co.failed, co.reason))
 				continue
 			case !c.deliverAll(w, co.found.out, r.job.to):
 			default:

@@ -259,11 +259,10 @@ func compactedMessage(w *watcher, rev int64) Message {
 	return Message{Heads: [][]byte{head}, Bytes: len(head)}
 }
 
-// damagedMessage ends a watcher that needs the damaged value of rev. It reports a compaction just above rev, because
+// failedMessage ends a watcher to which rev cannot be delivered. It reports a compaction just above rev, because
 // that makes every client list again. After a plain cancellation, most would retry the same revision forever.
-func damagedMessage(w *watcher, rev int64) Message {
-	head := wire.AppendBytesField(compactedMessage(w, rev+1).Heads[0], fieldCancelReason,
-		fmt.Appendf(nil, "etcdserver: the value of revision %d is damaged on this member", rev))
+func failedMessage(w *watcher, rev int64, reason string) Message {
+	head := wire.AppendBytesField(compactedMessage(w, rev+1).Heads[0], fieldCancelReason, fmt.Appendf(nil, reason, rev))
 	return Message{Heads: [][]byte{head}, Bytes: len(head)}
 }
 

@@ -38,20 +38,29 @@ func (e *entry) form(prev bool) [][]byte {
 
 // derive cuts prev_kv, the last field, off the full form.
 func (e *entry) derive() []byte {
-	_, _, n := protowire.ConsumeTag(e.full[0])
-	body, _ := protowire.ConsumeBytes(e.full[0][n:])
-	ev := wire.Event{Type: e.typ}
+	ev := decodeEvent(e.full[0])
+	n := wire.EventSize(&ev, false)
+	b := wire.AppendBytesHead(make([]byte, 0, wire.SizeBytesField(fieldEvents, n)), fieldEvents, n)
+	return wire.AppendEvent(b, &ev, false)
+}
+
+// decodeEvent returns the Type and KV of the first event in encoded.
+func decodeEvent(encoded []byte) wire.Event {
+	_, _, n := protowire.ConsumeTag(encoded)
+	body, _ := protowire.ConsumeBytes(encoded[n:])
+	ev := wire.Event{Type: wire.EventPut}
 	for len(body) > 0 {
 		num, typ, n := protowire.ConsumeTag(body)
 		size := protowire.ConsumeFieldValue(num, typ, body[n:])
-		if num == 2 {
+		switch num {
+		case 1: // the type of a put is not encoded
+			ev.Type = wire.EventDelete
+		case 2:
 			ev.KV, _ = protowire.ConsumeBytes(body[n:])
 		}
 		body = body[n+size:]
 	}
-	n = wire.EventSize(&ev, false)
-	b := wire.AppendBytesHead(make([]byte, 0, wire.SizeBytesField(fieldEvents, n)), fieldEvents, n)
-	return wire.AppendEvent(b, &ev, false)
+	return ev
 }
 
 // size is what the entry costs in memory, roughly.
@@ -63,8 +72,10 @@ func (e *entry) size() int64 {
 	return n
 }
 
-func (e *entry) wanted(c class) bool {
-	if e.typ == wire.EventDelete {
+func (e *entry) wanted(c class) bool { return c.wants(e.typ) }
+
+func (c class) wants(typ wire.EventType) bool {
+	if typ == wire.EventDelete {
 		return c&noDelete == 0
 	}
 	return c&noPut == 0
@@ -161,6 +172,7 @@ type response struct {
 	first, last int64 // the revisions of its events
 	revs        int
 	paidBy      *Stream // the last one that was charged for it
+	lazy        bool    // see lazyResponse
 }
 
 // collector gathers the responses of watchers that want the same and stand at the same revision.

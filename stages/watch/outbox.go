@@ -35,6 +35,7 @@ func (m *Message) AppendTo(b []byte, header wire.Header) []byte {
 type item struct {
 	Message
 	control bool  // an answer to a request: its place was reserved, and counts towards no limit
+	lazy    bool  // see lazyResponse
 	cost    int64 // charged to the budget
 }
 
@@ -164,6 +165,7 @@ type taken struct {
 	answers int  // to requests, whose places are free again
 	drained bool // the stage waits for room and there is some again
 	repaid  bool // bytes were returned to an overdrawn budget, for which scans may be waiting
+	lazy    bool // the last message is a lazyResponse
 }
 
 // take appends the first messages to to: at most about bytesMax bytes, but at least one message. When it finds
@@ -181,9 +183,9 @@ func (o *outbox) take(to []Message, bytesMax int64) ([]Message, taken) {
 		return to, t
 	}
 	events := 0
-	for bytes := int64(0); o.n > 0 && bytes < bytesMax; o.n-- {
+	for bytes := int64(0); o.n > 0 && bytes < bytesMax && !t.lazy; o.n-- {
 		it := &o.ring[o.head]
-		to = append(to, it.Message)
+		to, t.lazy = append(to, it.Message), it.lazy
 		bytes += int64(messageOverhead*len(it.Heads) + it.Bytes)
 		if it.control {
 			t.answers++

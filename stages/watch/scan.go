@@ -11,17 +11,13 @@ import (
 // job's start until its end, its share of events, or the share of bytes of all or of one of its cohorts is
 // reached, at the end of a revision.
 func scan(j *job, views Views, pace *courtesy.Pace) (*result, error) {
-	s := scanner{job: j, pace: pace, encoder: encoder{slabBytes: slabBytesScan}}
-	for _, co := range j.cohorts {
-		co.found = collector{class: co.class, compact: j.compact, bytes: j.chunkBytes}
-		s.add(co)
-	}
+	s := newScanner(j, pace)
 	if j.window {
 		return s.entries(), nil
 	}
 	v := views.Acquire()
 	defer v.Release()
-	return s.history(v)
+	return s.history(v, j.to, j.memoryBytes/portionDivisor)
 }
 
 // scanner is one scan in progress.
@@ -35,7 +31,17 @@ type scanner struct {
 	events  int   // looked at
 	bytes   int   // collected, each event once
 	most    int   // collected by one cohort
+	prev    int64 // bytes of the previous values that were read
 	last    int64
+}
+
+func newScanner(j *job, pace *courtesy.Pace) *scanner {
+	s := &scanner{job: j, pace: pace, encoder: encoder{slabBytes: slabBytesScan}}
+	for _, co := range j.cohorts {
+		co.found = collector{class: co.class, compact: j.compact, bytes: j.chunkBytes}
+		s.add(co)
+	}
+	return s
 }
 
 func (s *scanner) add(co *cohort) {
@@ -64,14 +70,16 @@ func (s *scanner) entries() *result {
 	return r
 }
 
-// history reads a view. A view is published before its events are sent, so it is never behind the job.
-func (s *scanner) history(v HistoryView) (*result, error) {
+// history reads a view up to revision to. A view is published before its events are sent, so it is never behind the
+// job. If the previous values exceed prevBytesMax, and that is not 0, it measures their revision and starts again.
+func (s *scanner) history(v HistoryView, to, prevBytesMax int64) (*result, error) {
 	j := s.job
 	if v.Revision() < j.to {
 		return nil, fmt.Errorf("view is at revision %d, but the watch stage is at %d", v.Revision(), j.to)
 	}
-	r := &result{job: j, upTo: j.to, compact: v.CompactRevision()}
-	err := s.changes(v, max(j.from, r.compact), func(ev *wire.Event) bool {
+	r := &result{job: j, upTo: to, compact: v.CompactRevision()}
+	large := false
+	err := s.changes(v, max(j.from, r.compact), to, func(ev *wire.Event) bool {
 		if ev.Rev != s.last && s.enough() {
 			r.upTo = s.last
 			return false
@@ -83,20 +91,24 @@ func (s *scanner) history(v HistoryView) (*result, error) {
 			s.check(v, ev)
 			s.read(v, ev)
 		}
-		return true
+		large = prevBytesMax > 0 && s.prev > prevBytesMax
+		return !large
 	})
+	if large && err == nil {
+		return s.rescan(v, s.last)
+	}
 	s.finish()
 	return r, err
 }
 
-// changes calls fn for the events from revision from to the job's end. It may skip events that no cohort wants.
-func (s *scanner) changes(v HistoryView, from int64, fn func(ev *wire.Event) bool) error {
+// changes calls fn for the events of the revisions in [from, to]. It may skip events that no cohort wants.
+func (s *scanner) changes(v HistoryView, from, to int64, fn func(ev *wire.Event) bool) error {
 	if indexed, ok := v.(indexedView); ok {
-		if done, err := indexed.HistoryOf(s.ranges, from, s.job.to, s.job.eventsMax, fn); done || err != nil {
+		if done, err := indexed.HistoryOf(s.ranges, from, to, s.job.eventsMax, fn); done || err != nil {
 			return err
 		}
 	}
-	return v.History(from, s.job.to, fn)
+	return v.History(from, to, fn)
 }
 
 // ranges yields the key and range end of each cohort.
@@ -129,6 +141,8 @@ func (s *scanner) enough() bool {
 	return s.events >= j.eventsMax || s.most >= j.chunkBytes || s.bytes >= j.chunkBytes*scanChunks
 }
 
+const reasonDamaged = "etcdserver: the value of revision %d is damaged on this member"
+
 // check marks the cohorts that would get ev if its value is damaged.
 func (s *scanner) check(v HistoryView, ev *wire.Event) {
 	checked, ok := v.(checkedView)
@@ -137,8 +151,8 @@ func (s *scanner) check(v HistoryView, ev *wire.Event) {
 	}
 	for _, list := range s.matched {
 		for _, co := range *list {
-			if co.next <= ev.Rev && co.class&noPut == 0 {
-				co.damaged = ev.Rev
+			if co.wants(ev) {
+				co.failed, co.reason = ev.Rev, reasonDamaged
 			}
 		}
 	}
@@ -149,15 +163,21 @@ func (s *scanner) read(v HistoryView, ev *wire.Event) {
 	var want forms
 	for _, list := range s.matched {
 		for _, co := range *list {
-			if co.class&withPrev != 0 {
+			switch {
+			case !co.wants(ev):
+			case co.class&withPrev != 0:
 				want.full = true
-			} else {
+			default:
 				want.plain = true
 			}
 		}
 	}
+	if want == (forms{}) {
+		return
+	}
 	if want.full {
 		ev.Prev, ev.PrevUnknown = previous(v, ev), false
+		s.prev += int64(len(ev.Prev))
 	}
 	s.encoder.encodeInto(&s.entry, ev, want)
 	s.collect(&s.entry)
@@ -208,5 +228,8 @@ func (s *scanner) collect(e *entry) {
 func (s *scanner) finish() {
 	for _, co := range s.job.cohorts {
 		co.found.finish()
+		for i := range co.found.out {
+			co.found.out[i].lazy = co.lazy
+		}
 	}
 }

@@ -46,7 +46,8 @@ type Stream struct {
 	// Published: the stage pushes, Next and Take take.
 	out outbox
 
-	msg [1]Message // owned by Next's caller until its next call
+	msg  [1]Message    // owned by Next's caller until its next call
+	lazy *lazyResponse // owned by the caller of Take; nil unless one is being sent
 
 	// Owned by the stage's loop.
 	watchers map[int64]*watcher
@@ -140,9 +141,12 @@ func (st *Stream) Next(ctx context.Context) (*Message, error) {
 
 // Take appends the responses that wait to ms: about bytesMax bytes of them, but one at least. None: nothing
 // waits, and the stream is its outlet's again. Who has it from there calls this until then, or gives it back
-// with Again. It waits only while the stage's mailbox is full. The bytes of the messages are valid for ever.
-// They count as unsent until the next call.
+// with Again. It waits only for the stage's mailbox, or to read the previous values of an oversized revision.
+// The bytes of the messages are valid for ever. They count as unsent until the next call.
 func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Message, error) {
+	if st.lazy != nil {
+		return st.takeFragment(ms)
+	}
 	ms, t := st.out.take(ms, bytesMax)
 	for range t.answers {
 		st.release()
@@ -156,7 +160,23 @@ func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Mes
 			return nil, err
 		}
 	}
+	if t.lazy {
+		st.lazy = &lazyResponse{Message: ms[len(ms)-1]}
+		return st.takeFragment(ms[:len(ms)-1])
+	}
 	return ms, nil
+}
+
+// takeFragment appends the next fragment of the lazy response. After an error, the stream must be closed.
+func (st *Stream) takeFragment(ms []Message) ([]Message, error) {
+	m, err := st.lazy.next(st.stage.cfg.Views)
+	if err != nil {
+		return nil, err
+	}
+	if len(st.lazy.Events) == 0 {
+		st.lazy = nil
+	}
+	return append(ms, m), nil
 }
 
 // sent is the newest revision whose sending was recorded, and how long that took at most. Senders race for both: at

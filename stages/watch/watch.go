@@ -34,7 +34,8 @@ type Config struct {
 	WindowBytes       int64 // their bytes; 0 means 32 MiB
 	ChunkBytes        int64 // events of one catch-up response, and of one scan for one cohort; 0 means 512 KiB
 
-	// ResponseBytesMax comes from the memory limit; 0 means none. It sizes the budget for all unsent events.
+	// ResponseBytesMax comes from the memory limit; 0 means none. It sizes the budget for all unsent events, and
+	// the largest revision that is read at once.
 	ResponseBytesMax int64
 
 	Now      func() time.Time

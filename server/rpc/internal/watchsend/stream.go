@@ -95,8 +95,12 @@ func (w *Stream) Send() {
 	}
 	for range takesMax {
 		var err error
-		if b.msgs, err = w.st.Take(w.ctx, b.msgs[:0], takeBytesMax); err != nil || len(b.msgs) == 0 {
-			return // the stream has ended, or its queue is empty
+		if b.msgs, err = w.st.Take(w.ctx, b.msgs[:0], takeBytesMax); err != nil {
+			w.cancel(err)
+			return
+		}
+		if len(b.msgs) == 0 {
+			return
 		}
 		if err := w.s.cfg.Fenced(); err != nil {
 			clear(b.msgs)
