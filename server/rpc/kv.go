@@ -122,11 +122,14 @@ func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, 
 
 // write proposes a change and encodes its answer.
 func (s *Server) write(ctx context.Context, r *wire.Request) (*response.Message, error) {
+	if err := s.identify(ctx, r); err != nil {
+		return nil, err
+	}
 	memory, err := s.writes.Reserve(ctx, r)
 	if err != nil {
 		return nil, err
 	}
-	res, err := s.propose(ctx, r, propose.Client)
+	res, err := s.submit(ctx, r, propose.Client)
 	if err != nil {
 		memory.Release()
 		return nil, err
@@ -144,12 +147,22 @@ func (s *Server) encoded(res *wire.Result, memory writebudget.Reservation) *resp
 }
 
 // propose fills in who asks, and waits for the result. It returns the refusal of an applied request as error.
-func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane) (res wire.Result, err error) {
-	who, err := s.identity(ctx)
-	if err != nil {
+func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane) (wire.Result, error) {
+	if err := s.identify(ctx, r); err != nil {
 		return wire.Result{}, err
 	}
+	return s.submit(ctx, r, lane)
+}
+
+// identify records the caller in r.
+func (s *Server) identify(ctx context.Context, r *wire.Request) error {
+	who, err := s.identity(ctx)
 	r.Username, r.AuthRevision = who.User, who.Revision
+	return err
+}
+
+// submit is propose for a request that has been identified.
+func (s *Server) submit(ctx context.Context, r *wire.Request, lane propose.Lane) (res wire.Result, err error) {
 	if c := clientconn.FromContext(ctx); c != nil {
 		r.From = c.Remote()
 	}
@@ -157,7 +170,7 @@ func (s *Server) propose(ctx context.Context, r *wire.Request, lane propose.Lane
 		r.Trip = calltrace.TripOf(ctx)
 	}
 	if r.Trip != nil {
-		r.Trip.User = who.User
+		r.Trip.User = r.Username
 		sampled(r, r.Trip)
 	}
 	res, err = s.m.Propose(ctx, r, lane)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -109,5 +110,40 @@ func TestUnreadWriteResponseDelaysOthersOnlyForAWhile(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer unread.Free()
+	}
+}
+
+// fullWriteBudget returns a server in which a write that reads k000 must wait for memory.
+func fullWriteBudget(t *testing.T, requestTimeout time.Duration) *testServer {
+	s := newServer(t, func(c *Config, _ *ListenConfig) { c.ResponseBytesMax, c.RequestTimeout = 200<<10, requestTimeout })
+	fill(t, s, 1)
+	grant, err := s.writes.Acquire(t.Context(), response.Requester{}, 200<<10, s.cfg.Buffers)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { grant.Release() }) // a method value would not keep the grant from being collected
+	return s
+}
+
+func TestWriteWaitingForMemoryTimesOutIfNothingIsApplied(t *testing.T) {
+	s := fullWriteBudget(t, 50*time.Millisecond)
+	_, err := s.kv(t).Put(wait.Context(t), &pb.PutRequest{Key: []byte("k000"), PrevKv: true})
+	if !errors.Is(err, rpctypes.ErrGRPCTimeout) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestWriteWithoutPermissionReservesNoMemory(t *testing.T) {
+	s, ctx := fullWriteBudget(t, time.Hour), wait.Context(t)
+	_, alice := enableAuth(t, s.dial(t))
+	for want, ctx := range map[error]context.Context{
+		rpctypes.ErrGRPCUserEmpty:        ctx,
+		rpctypes.ErrGRPCInvalidAuthToken: as(ctx, "token", "unknown.1"),
+		rpctypes.ErrGRPCPermissionDenied: as(ctx, "token", alice),
+	} {
+		_, err := s.kv(t).DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("k000"), PrevKv: true})
+		if !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
 	}
 }

@@ -64,7 +64,7 @@ func New(cfg Config, m Member) *Server {
 	s := &Server{
 		cfg: cfg, m: m, logger: cfg.Logger, errors: errorTable(),
 		budget:  response.NewBudget(cfg.ReadBudgetBytes, cfg.ReadStall, cfg.Now).WithCeiling(cfg.ReadCeilingBytes),
-		writes:  writebudget.New(cfg.ResponseBytesMax, cfg.ReadStall, m.View, cfg.Buffers),
+		writes:  writebudget.New(cfg.ResponseBytesMax, cfg.ReadStall, cfg.RequestTimeout, m, cfg.Buffers),
 		hashing: hashing.NewQueue(max(1, runtime.GOMAXPROCS(0)/2)),
 		methods: make(map[string]*method),
 		loads:   clientconn.NewTracker(),

@@ -18,6 +18,7 @@ import (
 	"sluice/server/internal/response"
 	"sluice/stages/apply"
 	"sluice/stages/courtesy"
+	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
 
@@ -30,20 +31,26 @@ const (
 	holdDivisor = 12
 )
 
+// Member has the state from which responses are estimated.
+type Member interface {
+	View() *apply.View
+	AppliedIndex() uint64
+}
+
 // Budget admits writes by the size of their responses.
 type Budget struct {
 	*response.Budget
 	responseBytesMax int64
-	hold             time.Duration
-	view             func() *apply.View
+	hold, timeout    time.Duration
+	member           Member
 	pool             mem.BufferPool
 }
 
 // New returns the budget for a member whose largest response has responseBytesMax bytes. If no memory limit has
-// lowered that, the budget admits everything.
-func New(responseBytesMax int64, stall time.Duration, view func() *apply.View, pool mem.BufferPool) *Budget {
-	b := response.NewBudget(responseBytesMax/budgetDivisor, stall, time.Now)
-	return &Budget{b.WithCeiling(responseBytesMax / ceilingDivisor), responseBytesMax, stall / holdDivisor, view, pool}
+// lowered that, the budget admits everything. timeout is the member's request timeout.
+func New(responseBytesMax int64, stall, timeout time.Duration, m Member, pool mem.BufferPool) *Budget {
+	b := response.NewBudget(responseBytesMax/budgetDivisor, stall, time.Now).WithCeiling(responseBytesMax / ceilingDivisor)
+	return &Budget{b, responseBytesMax, stall / holdDivisor, timeout, m, pool}
 }
 
 // Reservation is the memory for one response. The zero value is for a small one. Call either Release or Cover.
@@ -53,7 +60,7 @@ type Reservation struct {
 	hold  time.Duration
 }
 
-// Reserve waits for the memory that the response to r may need. Connections queue fairly.
+// Reserve waits for the memory that the response to r may need. r must name its user. Connections queue fairly.
 func (b *Budget) Reserve(ctx context.Context, r *wire.Request) (Reservation, error) {
 	if b.responseBytesMax >= response.BytesMax {
 		return Reservation{}, nil
@@ -66,8 +73,29 @@ func (b *Budget) Reserve(ctx context.Context, r *wire.Request) (Reservation, err
 	if c := who.Caller.Conn; c != nil {
 		who.Name = c.Remote()
 	}
-	grant, err := b.Acquire(ctx, who, n, b.pool)
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go b.cancelIfStalled(waiting, cancel)
+	grant, err := b.Acquire(waiting, who, n, b.pool)
+	if err != nil && ctx.Err() == nil {
+		err = propose.ErrTimeout
+	}
 	return Reservation{grant, n, b.hold}, err
+}
+
+// cancelIfStalled calls cancel once the member has applied nothing for a request timeout. Without a quorum, the
+// waiting writes would otherwise time out a few at a time. A burst that makes progress may wait longer.
+func (b *Budget) cancelIfStalled(ctx context.Context, cancel context.CancelFunc) {
+	for ctx.Err() == nil {
+		applied := b.member.AppliedIndex()
+		select {
+		case <-ctx.Done():
+		case <-time.After(b.timeout):
+			if b.member.AppliedIndex() == applied {
+				cancel()
+			}
+		}
+	}
 }
 
 // Release returns the memory of a write that has no response.
@@ -92,9 +120,15 @@ func (r Reservation) Cover(a *response.Builder, body []byte) {
 // estimate returns the bytes that r would read now. It takes a view only if r reads at all.
 func (b *Budget) estimate(r *wire.Request) int64 {
 	var v *apply.View
+	user := r.Username
 	n := readBytes([]wire.RequestOp{{Put: r.Put, Delete: r.DeleteRange, Txn: r.Txn}}, func(r wire.RangeRequest) int64 {
 		if v == nil {
-			v = b.view()
+			v = b.member.View()
+		}
+		// Apply will refuse a read without permission. ignore_value needs only the permission to write its key.
+		if who := v.Auth.Known(user); v.Auth.CheckRange(who, r.Key, r.RangeEnd) != nil &&
+			(len(r.RangeEnd) > 0 || v.Auth.CheckPut(who, r.Key) != nil) {
+			return 0
 		}
 		return v.KV.RangeBound(&r)
 	})
