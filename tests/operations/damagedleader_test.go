@@ -3,6 +3,8 @@ package operations
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -101,5 +103,44 @@ func TestDamagedLeaderHandsOverWhicheverCheckFindsIt(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// Members that share a fault can all fence themselves before they hear of each other. That moment is too short to hit
+// reliably, so one member finds the fault, and the others restart with a copy of its fence.
+func TestMembersFencedForASharedFaultServeAfterARestart(t *testing.T) {
+	t.Parallel()
+	for _, repair := range []string{"--auto-repair=false", "--auto-repair=true"} {
+		t.Run(repair, func(t *testing.T) {
+			t.Parallel()
+			c, client := startWithShortLog(t, 3, "--scrub-interval=0")
+			for _, d := range c.Members {
+				reader := connect(t, "", d)
+				eventually(t, func(ctx context.Context) error { return errOf(reader.Get(ctx, "original key")) })
+			}
+			scrubReplace(t, c.Members[0], "original key", "modified key")
+			scrubReplace(t, c.Members[2], "original key", "modified key")
+			c.Members[2].Kill() // so that no majority outvotes the first
+			var marker []byte
+			eventually(t, func(ctx context.Context) (err error) {
+				_ = downloadSnapshot(ctx, client) // it finds the fault
+				marker, err = os.ReadFile(filepath.Join(c.Members[0].Dir, "member/snap/fence"))
+				return err
+			})
+			c.Members[0].Kill()
+			scrubReplace(t, c.Members[1], "original key", "modified key")
+			for _, d := range c.Members {
+				d.Kill()
+				d.Extra = append(d.Extra, repair)
+				check(t, os.WriteFile(filepath.Join(d.Dir, "member/snap/fence"), marker, 0o600))
+			}
+			for _, d := range c.Members {
+				check(t, d.Spawn())
+			}
+			for _, d := range c.Members {
+				writer := connect(t, "", d)
+				eventually(t, func(ctx context.Context) error { return errOf(writer.Put(ctx, "sound", "v")) })
+			}
+		})
 	}
 }

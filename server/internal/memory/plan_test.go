@@ -97,14 +97,13 @@ func TestEveryLimitGivesValidSettingsThatFit(t *testing.T) {
 			if s.Bytes <= 0 {
 				t.Fatalf("limit %d: %s gets nothing", limit, s.Owner)
 			}
-			if s.Owner == ProposeQueue {
-				s.Copies = 1 // the fair queue holds the entries of running writes, which RunningWritesBytes pays for
-			}
 			if s.Owner != ValueCache {
 				inHeap += s.Bytes * s.Copies
 			}
 		}
-		if p.Heap+p.Bytes(ValueCache) >= limit || inHeap > p.Heap/10*6 || len(p.Warnings) > 0 {
+		fairQueue := 4 * p.Bytes(ProposeQueue)
+		if p.Heap+p.Bytes(ValueCache) >= limit || inHeap-fairQueue > p.Heap/10*6 || inHeap > p.Heap/10*8 ||
+			len(p.Warnings) > 0 {
 			t.Fatalf("limit %d: the owners take %d of the heap: %+v", limit, inHeap, p)
 		}
 		for name, n := range p.Derived {

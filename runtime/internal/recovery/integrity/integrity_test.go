@@ -133,6 +133,7 @@ func (m *member) disturb(random *rand.Rand) {
 		m.damaged, m.changedKey = false, false
 		m.Matches()
 	default:
+		m.damaged = m.damaged && random.IntN(3) > 0 // the key is overwritten and compacted
 		m.tick()
 	}
 }
@@ -155,10 +156,12 @@ func TestDamagedMembersAreFencedUnlessNobodyElseServes(t *testing.T) {
 			continue
 		}
 		replaceable := slices.ContainsFunc(running, func(m *member) bool { return !m.damaged && !m.changedKey && !m.behind })
+		// Only the leader knows that a sound voter is behind. While it serves, a damaged follower may stay fenced.
+		undecided := !replaceable && slices.ContainsFunc(running, func(m *member) bool { return !m.damaged && !m.changedKey })
 		for _, m := range running {
 			damaged := m.damaged || m.changedKey
-			// The leader has caught up, so somebody serves if it is not fenced.
-			if damaged && replaceable && !m.fenced() || m.fenced() && (m.leads || !damaged) ||
+			want := damaged && (replaceable || undecided && m.fenced())
+			if m.fenced() != want || m.fenced() && m.leads ||
 				(m.announced > 0) != damaged || (len(m.Known()) == 1) != m.damaged {
 				t.Errorf("seed %d: a sound voter serves: %t; the member is %+v", seed, replaceable, *m)
 			}
