@@ -102,6 +102,7 @@ type Config struct {
 	// Sizes that follow from a memory limit. 0 selects the default.
 	BufferBytes      int64 // of changes that apply collects while the database cannot take them
 	PeerBytes        int64 // of entries from the leader that are queued, and of those that wait for the disk
+	ApplyBytes       int64 // of committed entries that wait for apply; by default, there is no limit
 	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
 	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
 

@@ -250,6 +250,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			CatchUpEntries: m.cfg.CatchUpEntries, LogBytesMax: m.cfg.LogBytes, PersistCredits: box.Persist, ApplyCredits: box.Apply,
 			BacklogBytes:        m.cfg.UncommittedBytes,
 			AppendBytesMax:      m.cfg.PeerBytes,
+			ApplyBytesMax:       m.cfg.ApplyBytes,
 			UncommittedBytesMax: m.cfg.backstop(),
 		},
 		Boot: replicate.Boot{

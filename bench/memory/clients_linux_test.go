@@ -200,10 +200,10 @@ func TestLargestWritesReachEveryMemberUnderTheSmallestLimit(t *testing.T) {
 	for _, m := range cluster.Members { // the leader stops probing a follower once it has acknowledged an entry
 		check(t, whenReady(ctx, m, shape{puts: 1, keys: 1, clients: 1, keyBytes: 24, valueBytes: 100}.write))
 	}
-	s := shape{puts: 4, keys: 4, clients: 4, keyBytes: 24, valueBytes: largestValue}
+	s := shape{puts: 6, keys: 6, clients: 4, keyBytes: 24, valueBytes: largestValue}
 	for _, m := range cluster.Members {
 		check(t, whenReady(ctx, m, s.write))
-		for _, reader := range cluster.Members { // a follower with four such entries to apply would drop the next
+		for _, reader := range cluster.Members { // a follower with six such entries to apply must drop the next
 			check(t, whenReady(ctx, reader, s.read))
 		}
 	}

@@ -7,9 +7,11 @@ import (
 )
 
 // backlogEntries of function entry may be committed and not applied under smallBacklog.
-const backlogEntries = 2 * applyBacklogFactor
+const backlogEntries = 8
 
-func smallBacklog(s *Settings) { s.AppendBytesMax = 2 * entryBytes(entry(0)) }
+func smallBacklog(s *Settings) {
+	s.AppendBytesMax, s.ApplyBytesMax = 2*entryBytes(entry(0)), backlogEntries*entryBytes(entry(0))
+}
 
 func (m *member) proposeEach(c *cluster, from, to uint64) {
 	for id := from; id <= to; id++ {
@@ -126,5 +128,15 @@ func TestNewLeaderCommitsInItsTermWhileEveryApplyIsBehind(t *testing.T) {
 		if st := f.c.standing; !f.c.applyBehind() || st.CommittedTerm <= l.c.standing.CommittedTerm {
 			t.Errorf("member %d sees %+v", f.c.set.ID, st)
 		}
+	}
+}
+
+func TestStalledApplyDelaysNoWriteWithoutAMemoryLimit(t *testing.T) {
+	c := newCluster(t, 3, func(s *Settings) { s.AppendBytesMax = 2 * entryBytes(entry(0)) })
+	l := c.elect()
+	c.isolate(c.others(l)[0].c.set.ID)
+	c.others(l)[1].slow = true
+	if l.proposeEach(c, 1, 100); len(l.values()) != 100 {
+		t.Errorf("%d of 100 writes have committed", len(l.values()))
 	}
 }

@@ -30,6 +30,7 @@ type Settings struct {
 	LogBytesMax         int64  // (64 MiB) of entries in memory, as far as they are applied, --raft-log-bytes
 	PastBytesMax        int64  // (4 GiB) of older entries that segments keep for followers
 	AppendBytesMax      int64  // (64 MiB) waiting for the disk, above which a follower drops MsgApp
+	ApplyBytesMax       int64  // (no limit) committed but not applied, above which it does so too
 	BacklogBytes        int64  // (64 MiB) --raft-uncommitted-bytes: from there on propose waits for apply
 	UncommittedBytesMax uint64 // (256 MiB) raft's own backstop above propose's --raft-uncommitted-bytes
 	PersistCredits      int    // (2) Appends handed over and not acknowledged

@@ -7,15 +7,13 @@ import (
 )
 
 // An entry stays in memory until it is applied. Propose holds back this member's own clients when apply is slow. This
-// file holds back the entries that come from other members.
-
-// applyBacklogFactor times AppendBytesMax may be committed but not applied. That keeps apply busy until the leader
-// resends what was dropped, which it does after its next heartbeat.
-const applyBacklogFactor = 4
+// file holds back the entries that come from other members, but only under a memory limit: the quorum may need them.
 
 // applyBehind reports whether too many committed entries wait for apply. They need no further message, so this state
 // ends by itself. Uncommitted entries must not count: they may need a new leader's first entry to commit them.
-func (c *core) applyBehind() bool { return c.log.applicable/applyBacklogFactor > c.set.AppendBytesMax }
+func (c *core) applyBehind() bool {
+	return c.set.ApplyBytesMax > 0 && c.log.applicable > c.set.ApplyBytesMax
+}
 
 // dropsAppend reports whether a MsgApp must be dropped because the disk or apply is too far behind.
 //

@@ -33,7 +33,7 @@
 //
 //	Append joins, in order and with all its responses, the one that waits here, and Batch likewise; what
 //	bounds both is propose, which stops handing over above its limit of bytes appended but not applied. A
-//	follower drops MsgApp while more than AppendBytesMax bytes wait for its disk, or four times as many are
+//	follower drops MsgApp while more than AppendBytesMax bytes wait for its disk, or more than ApplyBytesMax are
 //	committed but not applied; raft sends them again. A leader with such a backlog delays forwarded proposals.
 //
 // Turns:      whatever wakes it, a turn takes all that waits in every inbox and makes one Ready of it. What nobody

@@ -32,7 +32,7 @@ func TestRandomClusters(t *testing.T) {
 		}
 		r.c = newCluster(t, 3, func(s *Settings) {
 			s.PersistCredits, s.ApplyCredits = 1+int(seed%2), 1+int(seed/2%2)
-			s.AppendBytesMax = 200 * entryOverhead
+			s.AppendBytesMax, s.ApplyBytesMax = 200*entryOverhead, 800*entryOverhead
 			if seed%3 == 0 { // nearly nothing stays in memory
 				s.LogBytesMax, s.CatchUpEntries = 10*entryOverhead, 100
 			}

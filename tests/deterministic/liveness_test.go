@@ -61,7 +61,7 @@ func TestMajorityServesFromGeneratedStates(t *testing.T) {
 		_, err := r.runWith(seed, func(s *simulation) (err error) {
 			defer s.finish(&err)
 			s.draw()
-			s.base.PeerBytes = backlogBytes(seed)
+			s.base.PeerBytes, s.base.ApplyBytes = backlogBytes(seed), 4*backlogBytes(seed)
 			s.addFounders(3)
 			kind.generate(s)
 			longest[kind.name] = max(longest[kind.name], s.requireServiceWithin(kind.limit))

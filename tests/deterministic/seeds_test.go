@@ -41,7 +41,7 @@ func newRunner(t *testing.T) *runner {
 
 func (r *runner) run(seed uint64) (traceHash uint64, err error) {
 	return r.runWith(seed, func(s *simulation) error {
-		s.base.PeerBytes = backlogBytes(seed)
+		s.base.PeerBytes, s.base.ApplyBytes = backlogBytes(seed), 4*backlogBytes(seed)
 		return s.run()
 	})
 }

@@ -46,6 +46,8 @@ const (
 	bufferBytes = 64 << 20
 	// forwardedBytesMax is the default size of a follower's queue to its leader.
 	forwardedBytesMax = 80 << 20
+	// applyBytesMin keeps apply busy until the leader resends what was dropped, even with the largest entries.
+	applyBytesMin = 8 << 20
 	// reserveBytes and one reserveDivisor-th of the limit are left for the program's code, the kernel, the page cache,
 	// and replaced cache blocks that wait for a collection.
 	reserveBytes, reserveDivisor = 16 << 20, 8
@@ -79,6 +81,7 @@ type Plan struct {
 	Heap          int64 // soft limit of the Go runtime
 	ResponseBytes int64 // larger responses are refused; also the read budget's ceiling
 	SnapshotBytes int64 // of log entries between two snapshots; a restart holds those after the last one in memory
+	ApplyBytes    int64 // of committed entries that wait for apply; a follower with more takes no new ones
 	Warnings      []string
 
 	// RunningWritesBytes bounds the running writes of each size class. It admits twice the data of RaftUncommitted:
@@ -115,6 +118,7 @@ func Split(limit Limit, given map[string]int64) Plan {
 	if limit.Hard > 0 {
 		hard := usable(limit.Hard)
 		p.ResponseBytes = 4 * part(hard, 8) // etcd needs three times the size of a response
+		p.ApplyBytes = max(part(hard, 8), applyBytesMin)
 		// Only a running write has a goroutine, and a second copy as its log entry. Most of a burst waits without.
 		p.RunningWritesBytes = part(hard, 4)
 		p.limitPending(waitingBytesSetting, 3*part(hard, 8), given)
