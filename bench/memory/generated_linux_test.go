@@ -31,7 +31,7 @@ var (
 // becomes ready again, and the heap returns to its size before the load, plus the caches.
 func TestGeneratedLoadsStayWithinTheLimit(t *testing.T) {
 	longtest.Only(t)
-	seeds := []uint64{3, 37, 93} // many clients, a scattered history, and a follower that catches up
+	seeds := []uint64{3, 37, 89, 93} // many clients, a scattered history, a huge deletion, a follower that catches up
 	if *memorySeeds > 0 {
 		seeds = nil
 		for i := range *memorySeeds {

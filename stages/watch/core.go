@@ -62,7 +62,7 @@ type core struct {
 	fragmentBytes int
 	spotEvents    int
 	scanEvents    int
-	memoryBytes   int64 // above which a revision is oversized; 0 without a memory limit
+	memoryBytes   int64 // that one response can have at all; 0 without a memory limit
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
@@ -79,7 +79,7 @@ type core struct {
 
 	budget     budget
 	scannedFor map[*Stream]lastScan
-	oversized  int64 // the last such revision; it stays so for the cohorts that were left to later scans
+	oversized  int64 // the last oversized revision, which stays so for the cohorts left to later scans
 
 	total      int         // watchers
 	deserted   int         // events since the last watcher left

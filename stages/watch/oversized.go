@@ -7,12 +7,14 @@ import (
 )
 
 // One small request can delete more data than the member has memory. A revision is oversized if its events, with the
-// previous values that a scan's cohorts want, exceed the whole memory limit. Anything smaller is read from one view, so
-// that no compaction can remove previous values halfway through.
+// previous values that a scan's cohorts want, take nearly the whole memory limit. Anything smaller is read from one
+// view, so that no compaction can remove previous values halfway through.
 
 const (
 	// responseSixteenths is the part of the memory limit, less the program's own memory, that the largest response has.
 	responseSixteenths = 7
+	// slackDivisor gives the part of that limit which is left for the allocator's rounding and the other owners.
+	slackDivisor = 8
 	// portionDivisor gives the part of that limit which a scan reads without measuring first, and which it reads of an
 	// oversized revision.
 	portionDivisor = 16
@@ -28,7 +30,7 @@ func (s *scanner) rescan(v HistoryView, rev int64) (*result, error) {
 		return nil, err
 	}
 	switch {
-	case total <= j.memoryBytes && rev != j.oversized:
+	case total <= j.memoryBytes-j.memoryBytes/slackDivisor && rev != j.oversized:
 	case rev > j.from:
 		rev-- // deliver the earlier revisions first
 	default:

@@ -15,8 +15,8 @@ import (
 	"sluice/stages/wire"
 )
 
-// The previous values of so many keys fit the memory limit of limitedWorld, and exceed it.
-const fittingKeys, oversizedKeys = 150, 200
+// The previous values of so many keys fit the memory limit of limitedWorld, barely fit it, and exceed it.
+const fittingKeys, barelyFittingKeys, oversizedKeys = 135, 155, 200
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "%03d", i) }
 
@@ -151,4 +151,18 @@ func TestRevisionsBeforeAnOversizedOneAreDelivered(t *testing.T) {
 			t.Errorf("got %d events, want one and then the cancellation", len(r.Events))
 		}
 	})
+}
+
+func TestResponseThatBarelyFitsIsDelivered(t *testing.T) {
+	for _, fragment := range []bool{false, true} {
+		bubble.Test(t, func(t *testing.T) {
+			w := limitedWorld(t)
+			defer w.close()
+			streams := w.deleteUnder(barelyFittingKeys, prevWatcher(0, barelyFittingKeys, fragment))
+			if n := queuedBytes(streams); fragment && n > testBudgetBytes {
+				t.Errorf("%d bytes are queued", n)
+			}
+			w.expectDeletions(streams[0], 0, barelyFittingKeys, true)
+		})
+	}
 }
