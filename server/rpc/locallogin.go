@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +19,9 @@ const localTokenTTL = 5 * time.Minute
 // The token is therefore valid only on this member, and only until it is ready or its permissions change.
 func (s *Server) authenticateLocally(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	revision, err := s.checkPassword(ctx, r.Name, r.Password)
+	if errors.Is(err, auth.ErrFailed) && s.state.LeftBehind() { // the others may know a newer password
+		return nil, serving.NotReady.Refusal(serving.Write)
+	}
 	if err != nil {
 		return nil, err
 	}

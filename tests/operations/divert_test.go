@@ -10,10 +10,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
+	"google.golang.org/grpc/status"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -128,6 +130,16 @@ func TestWatchesWithAPasswordAvoidAMemberThatCannotJoin(t *testing.T) {
 			t.Fatalf("watch %d: %+v", i, r)
 		}
 		_ = watcher.Close()
+	}
+	_, err = client.UserAdd(wait.Context(t), "newcomer", password)
+	testkit.Check(t, err)
+	for range 4 { // long enough for these to look like the attempts of one client
+		ctx := metadata.AppendToOutgoingContext(wait.Context(t), "client-api-version", "3.7")
+		_, err := alone.Authenticate(ctx, &pb.AuthenticateRequest{Name: "newcomer", Password: password})
+		if status.Code(err) != codes.Unavailable {
+			t.Fatalf("a user that only the others know was not sent to them: %v", err)
+		}
+		time.Sleep(200 * time.Millisecond)
 	}
 	c.Members[1].Kill()
 	c.Members[2].Kill()

@@ -46,6 +46,7 @@ type State struct {
 	cfg         Config
 	fencedCalls prometheus.Counter
 	heldBytes   atomic.Int64 // written by the calls in awaitReady
+	logins      loginRetries
 
 	mu           sync.Mutex // guards the fields below: handlers and the monitor
 	calls        map[*Call]struct{}
@@ -98,7 +99,9 @@ func (s *State) Diversion(class Class) error {
 // Admit returns the error that refuses a call, or nil. A member that may get ready soon first holds the call.
 func (s *State) Admit(ctx context.Context, class Class, requestBytes int) error {
 	cause, refused := s.refusing(class)
-	if cause == NotReady && !s.LeftBehind() {
+	if cause == NotReady && class == login {
+		refused = !s.logins.lastResort(ctx)
+	} else if cause == NotReady && !s.LeftBehind() {
 		if err := s.awaitReady(ctx, int64(heldCallBytes+requestBytes)); err != nil {
 			return err
 		}
