@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"sluice/runtime/settings"
 	"sluice/server/config"
+	"sluice/server/internal/audit"
 	"sluice/server/internal/daemon"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/redact"
@@ -32,6 +34,12 @@ func checkConfig(out config.Outcome, std logging.Streams) (code int) {
 	if c := out.Config; c != nil {
 		results := daemon.Check(c, time.Now())
 		report.WriteString(settingsTable(c) + "\n")
+		// Opening the pipe to look for a reader would end that reader's input.
+		if path := c.Text("audit-log"); !audit.IsStandardStream(path) {
+			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
+				fmt.Fprintf(&problems, "warning: audit-log: %s is a pipe: lines are lost while it has no reader\n", path)
+			}
+		}
 		for _, r := range results {
 			if r.Err == nil {
 				fmt.Fprintf(&report, "ok: %s\n", r.Subject)

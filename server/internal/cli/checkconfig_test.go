@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -90,6 +91,20 @@ ClientTLSInfo: {CRLFile: text}
 	code, output = checkOutput(t, dir, nil, "--election-timeout=1")
 	if code != 1 || !strings.Contains(output, "error: ") {
 		t.Errorf("an invalid value gives exit code %d and %s", code, output)
+	}
+}
+
+func TestCheckConfigWarnsThatAnAuditPipeNeedsAReader(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	if err := syscall.Mkfifo(filepath.Join(dir, "pipe"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for path, warns := range map[string]bool{"pipe": true, "file": false, "/dev/stdout": false} {
+		code, output := checkOutput(t, dir, nil, "--audit-log", path)
+		if code != 0 || strings.Contains(output, "warning: audit-log") != warns {
+			t.Errorf("%s: exit status %d: %s", path, code, output)
+		}
 	}
 }
 
