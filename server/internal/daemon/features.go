@@ -10,6 +10,7 @@ import (
 	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
+	"sluice/server/internal/serving"
 	"sluice/tracing"
 )
 
@@ -17,6 +18,7 @@ import (
 func (d *Daemon) features() *findings.Features {
 	f := &findings.Features{
 		Shared: d.sharedSettings(), PeerURLMismatch: d.peerURLMismatch(), Credentials: d.credentialStates(),
+		Refusing: serving.FactsOf(d.member).Impairment(),
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
 	quotas, exceeded := runtime.Quotas(d.member), map[string]float64{}

@@ -17,6 +17,7 @@ type Features struct {
 	PeerURLMismatch string `json:"peer_url_mismatch,omitempty"`
 	ExportFailing   bool   `json:"export_failing,omitempty"` // the latest export of spans has failed, recently
 	LogDropping     bool   `json:"log_dropping,omitempty"`   // log lines were dropped recently
+	Refusing        string `json:"refusing,omitempty"`       // why the member refuses calls, such as "out of space"
 }
 
 // SharedSetting is a setting that must be the same on all members.
@@ -34,16 +35,30 @@ func (f Features) checksum(setting string) uint32 {
 	return 0
 }
 
-const differIn = "The members differ in "
+// NeedsAttention reports whether sluice status fails, given the features of the live members. An unencrypted archive
+// is a choice, and most settings differ on purpose during a rolling change, whose script checks the status after each
+// restart.
+func NeedsAttention(found []Finding, members []Features) bool {
+	return slices.ContainsFunc(found, func(f Finding) bool {
+		if f.Kind == condition.SettingsDiffer {
+			return differ(members, SharesSetting, "archive-url", "max-learners")
+		}
+		return f.Kind != condition.ArchivedTokens
+	})
+}
 
-// NeedsAttention reports whether a finding makes sluice status fail. An unencrypted archive is a choice, and most
-// settings differ on purpose during a rolling change, whose script checks the status after each restart.
-func NeedsAttention(f Finding) bool {
-	if f.Kind == condition.SettingsDiffer {
-		setting, _, _ := strings.Cut(strings.TrimPrefix(f.Text, differIn), ":")
-		return slices.Contains([]string{SharesSetting, "archive-url", "max-learners"}, setting)
+// differ reports whether the members that know one of these settings disagree on it.
+func differ(members []Features, settings ...string) bool {
+	seen := map[string]uint32{}
+	for _, m := range members {
+		for _, s := range m.Shared {
+			if sum, ok := seen[s.Name]; ok && sum != s.Checksum && slices.Contains(settings, s.Name) {
+				return true
+			}
+			seen[s.Name] = s.Checksum
+		}
 	}
-	return f.Kind != condition.ArchivedTokens
+	return false
 }
 
 // differences returns a finding for each shared setting on which the reporting members disagree.
@@ -74,7 +89,7 @@ func (c Cluster) differences() (found []condition.Condition) {
 			which = "another"
 		}
 		found = append(found,
-			condition.SettingsDiffer.Warn(differIn+"%s: %s.", setting, strings.Join(groups, ", ")))
+			condition.SettingsDiffer.Warn("The members differ in %s: %s.", setting, strings.Join(groups, ", ")))
 	}
 	return found
 }

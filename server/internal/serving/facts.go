@@ -98,13 +98,16 @@ func (f *Facts) Err(c Cause) error {
 func (f *Facts) Has(c Cause) bool { return f.Err(c) != nil }
 
 // Impaired reports whether the member refuses any calls.
-func (f *Facts) Impaired() bool {
+func (f *Facts) Impaired() bool { return f.Impairment() != "" }
+
+// Impairment names the first cause for which the member refuses calls, or returns "".
+func (f *Facts) Impairment() string {
 	for c := range causeCount {
 		if table[c].refuses != 0 && f.Has(c) {
-			return true
+			return table[c].label
 		}
 	}
-	return false
+	return ""
 }
 
 // Failing returns the first cause that fails a health check, with its Err. The error is nil if there is none.

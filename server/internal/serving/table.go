@@ -48,6 +48,7 @@ type effect struct {
 	leftToOthers Class // likewise, but only while other members serve
 	ends         Class // these streams and waiting calls end
 	fails        Probe
+	label        string // the state in sluice status; required if the cause refuses calls
 
 	named    error // after it, clientv3 repeats reads and reopens streams
 	noEffect error // after it, clientv3 repeats every unary call
@@ -61,6 +62,7 @@ const (
 
 var table = [causeCount]effect{
 	Fenced: {
+		label:   "fenced",
 		refuses: data | local, ends: data | local, fails: Health | ReadyRead | ReadyData | grpcHealth,
 		named: status.Error(codes.Unavailable, fencedText), noEffect: status.Error(codes.Unavailable, noEffectText),
 	},
@@ -68,12 +70,14 @@ var table = [causeCount]effect{
 	// As in etcd, the read of /readyz waits for a leader, and fails only by its timeout.
 	NoLeader: {ends: NeedsLeader, fails: Health | grpcStrict, named: rpctypes.ErrGRPCNoLeader},
 	OutOfSpace: {
+		label:   "out of space",
 		refuses: data &^ stale, leftToOthers: stale, ends: data, fails: Health | ReadyRead | grpcHealth,
 		named:    unavailable("OUT_OF_DISK_SPACE", "etcdserver: member is out of disk space"),
 		noEffect: unavailable("OUT_OF_DISK_SPACE", noEffectText),
 	},
-	// A token from this member would be valid nowhere else.
+	// A token from this member would be valid nowhere else, so it serves a login only as a last resort.
 	NotReady: {
+		label:   "not ready",
 		refuses: Write | Read | query | transfer, leftToOthers: stale | listing | login,
 		fails:    Health | ReadyRead | grpcHealth,
 		named:    unavailable("NO_QUORUM", "etcdserver: member has not reached a quorum since its restart"),

@@ -100,3 +100,14 @@ func TestAPeerCertificateIsJudgedBeforeAnyRestart(t *testing.T) {
 			return nil
 		})
 }
+
+func TestAMemberThatRefusesCallsIsNotShownAsHealthy(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, three(t))
+	must(t, c.Start(t.Context()))
+	c.Members[1].Kill()
+	c.Members[2].Kill()
+	c.Members[0].Kill()
+	must(t, c.Members[0].Spawn())
+	await(t, statusOf(c.Members[0]), 1, `m1 +\S+ +voter +not ready`)
+}

@@ -103,6 +103,8 @@ func state(m pipeline.Member) string {
 		return string(m.Reach)
 	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == pipeline.Late || m.Reach == pipeline.Silent):
 		return "not responding"
+	case h.State == "healthy" && m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
+		return m.Figures.Features.Refusing
 	case h.Defragmenting:
 		return "defragmenting"
 	default:

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"slices"
 	"syscall"
 	"time"
 
@@ -106,6 +105,15 @@ func (o *options) connect(prompt io.Writer) (*source, error) {
 	return newSource(target, o.Timeout)
 }
 
+func liveFeatures(c *pipeline.Cluster) (features []findings.Features) {
+	for _, m := range c.Members {
+		if m.Reach == pipeline.Live && m.Figures != nil && m.Figures.Features != nil {
+			features = append(features, *m.Figures.Features)
+		}
+	}
+	return features
+}
+
 // show prints the status once, or with --watch until ctx ends. healthy describes the last one printed.
 func (o *options) show(ctx context.Context, from *source, out io.Writer) (healthy bool, err error) {
 	for {
@@ -113,7 +121,7 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 		if o.watch && ctx.Err() != nil {
 			return healthy, nil
 		}
-		healthy = !slices.ContainsFunc(cluster.Findings, findings.NeedsAttention)
+		healthy = !findings.NeedsAttention(cluster.Findings, liveFeatures(cluster))
 		if err := o.print(out, cluster); err != nil || !o.watch {
 			return healthy, err
 		}

@@ -34,6 +34,8 @@ function stateCell(m, cluster) {
   if (h.state === "healthy" && alarms.length) return ["rejects writes", "bad"];
   if (h.state === "healthy" && m.figures && m.figures.stalled) return ["stalled", "bad"];
   if (h.state === "healthy" && !cluster.leader) return ["no leader", "bad"];
+  const refusing = m.figures && m.figures.features && m.figures.features.refusing;
+  if (h.state === "healthy" && refusing) return [refusing, "bad"];
   return [h.defragmenting ? "defragmenting" : h.state, STATE_LEVELS[h.state]];
 }
 
