@@ -57,7 +57,8 @@
 // The suffixes one-address and password replace those four with three applications on etcd's client, which each keep
 // a lease alive and repeat puts, gets and new watches. They reach the voters through a TCP balancer without a health
 // check, or log in, or both. These scenarios cover each cause for which a member cannot serve. For that, sync-stalled
-// delays syncs by 15 s, and the setting scrub fences a damaged member without repairing it.
+// delays syncs by 15 s, volume-full writes until the member refuses calls or exits, and the setting scrub
+// fences a damaged member without repairing it.
 //
 // # Findings
 //

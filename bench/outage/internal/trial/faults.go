@@ -96,6 +96,10 @@ func (t *trial) inject(ctx context.Context, f *fault) error {
 		return both(func(m *member) error { return fill(m.volume(), nearlyFullBytes) },
 			func(m *member) error { return unfill(m.volume()) })
 	case schedule.Full:
+		if t.scenario.HasApplications() {
+			return both(func(m *member) error { return t.exhaustVolume(ctx, m) },
+				func(m *member) error { return unfill(m.volume()) })
+		}
 		defer t.growDatabase(ctx)
 		return both(func(m *member) error { return fill(m.volume(), 0) },
 			func(m *member) error { return unfill(m.volume()) })
