@@ -5,6 +5,9 @@ const (
 	namedEtcd    = "cd $TMPDIR; ln -s $(command -v sluice) etcd; serve ./etcd --data-dir d $LISTEN"
 	oneMember    = "cd $TMPDIR; serve sluice --data-dir d $LISTEN"
 	useFree      = "; export ETCDCTL_ENDPOINTS=$FREE ETCDCTL_COMMAND_TIMEOUT=1m; "
+	// overwrite is followed by the number of times to put half a megabyte. smaller compares the file with megabytes.
+	overwrite = "smaller() { (($(metric etcd_mvcc_db_total_size_in_bytes) < $1 * 1000000)); }; " +
+		"printf %520000s v >value; puts() { for _ in $(seq $1); do await etcdctl put k <value; done; }; puts "
 	// lostKey leaves a deleted Secret whose encryption key no live one uses.
 	lostKey = "etcdctl put /registry/namespaces/kube-system '{\"apiVersion\":\"v1\"}'; " +
 		"etcdctl put /registry/secrets/a/a k8s:enc:aescbc:v1:key1:x; " +
@@ -56,4 +59,65 @@ var upgradeScripts = []script{
 		run: oneMember + " --auto-compaction-mode quota" + useFree +
 			"etcdctl put k first; etcdctl put k second; etcdctl defrag; etcdctl get k --rev 2"},
 	{in: idle, run: "sluice tune flight-bytes=1MiB && sluice tune flight-bytes=512KiB", want: "0"},
+
+	// A member that cannot rejoin while the others serve, with etcdctl's default timeouts.
+	{in: killed, since: "0.4.0", match: "refused|5013, |Snapshot saved|Finished", long: true,
+		want: "0 [5013,  Finished Snapshot saved refused]",
+		run: "for n in 1 2 3; do " +
+			"member $n --bcrypt-cost 4 --listen-peer-urls http://127.0.0.1:502$n,http://127.0.0.1:503$n; done; formed; " +
+			"etcdctl user add root:p --command-timeout 1m; etcdctl auth enable --command-timeout 1m; " +
+			"export ETCDCTL_USER=root:p; formed; strand; " +
+			"refused() { etcdctl get k --consistency s --command-timeout 2s 2>&1 | grep 'not reached a quorum'; }; " +
+			"await refused >&2 && echo refused; PATIENCE=120; " +
+			"await etcdctl endpoint status && await etcdctl snapshot save $TMPDIR/s && await etcdctl defrag",
+		except: []difference{{"0.4.0", `0 \[5013,  Finished Snapshot saved\]`, "it served arbitrarily old data"}}},
+
+	// Compaction, defragmentation and a backup under writes, with etcdctl's default timeouts.
+	{in: empty, since: "0.4.0", want: "0", long: true,
+		run: oneMember + "; export ETCDCTL_ENDPOINTS=$FREE; " + overwrite + "24; " +
+			"sluice bench --endpoints $FREE --workload put --keys 16 --size 8 --rate 200 --ops 30000 >&2 & " +
+			"trap 'kill -9 $(jobs -p); wait' EXIT; await etcdctl get k --rev 100 >&2; revision=60; " +
+			"until etcdctl compact --physical $((revision++)); do ((SECONDS < PATIENCE)) || exit; done; " +
+			"! smaller 12 && await etcdctl defrag && await smaller 8 && etcdctl snapshot save s"},
+
+	// Quota mode shrinks a file near the quota.
+	{in: empty, since: "0.4.0", want: "0", long: true,
+		run: oneMember + " --auto-compaction-mode quota --auto-compaction-retention 1h --quota-backend-bytes 24000000" +
+			useFree + overwrite + "16; while smaller 20; do etcdctl put k <value || break; done; " +
+			"await etcdctl compact --physical 17; SECONDS=0; await smaller 19",
+		except: []difference{{"0.4.0", "1", "it kept the file, in which large values then reached NOSPACE"}}},
+
+	// Writes wait to share a sync, unless that is turned off.
+	{in: empty, since: "0.4.0", match: "open|closed", want: "0 [closed open]", long: true,
+		run: "cd $TMPDIR; serve slowly 10ms sluice --data-dir d $LISTEN; " +
+			"await gate batch-persist-linger closed --clients 16 --ops 320 && " +
+			"sluice tune --data-dir d --timeout 1m batch-persist-linger=0s >&2 && " +
+			"gate batch-persist-linger open --clients 16 --ops 320"},
+
+	// A chosen flight-bytes is a fixed limit, and the default grows with the latency.
+	{in: empty, since: "0.4.0", match: "open|closed", want: "0 [closed open]", long: true,
+		run: "cd $TMPDIR; serve slowly 60ms sluice --data-dir d --flight-bytes 513KiB $LISTEN; " +
+			"burst() { load --clients 4 --ops 40; gate flight-bytes $1 --clients 16 --ops 48 --size 100000; }; " +
+			"PATIENCE=120 await burst closed && sluice tune --data-dir d --timeout 1m flight-bytes=512KiB >&2 && " +
+			"await burst open",
+		except: []difference{{"0.4.0", `1 \[closed\]`, "its fixed default made large puts time out between regions"}}},
+
+	// An election succeeds although each sync takes several election timeouts.
+	{in: killed, since: "0.4.0", match: "OK", want: "0 [OK]", long: true,
+		run: "for n in 1 2; do UNDER='slowly 250ms' member $n --unsafe-no-fsync=false " +
+			"--election-timeout 100 --heartbeat-interval 20; done; await etcdctl --endpoints 127.0.0.1:5011 put k v"},
+
+	// A retention that all members share prunes the archive. Differing ones are in tests/archive.
+	{in: stopped, since: "0.4.0", want: "0 +new{k=second}", long: true,
+		run: "a=$TMPDIR/a; mkdir $a; serve sluice --data-dir $TMPDIR/d $LISTEN --archive-url $a --archive-keep 1h" +
+			useFree + "restores() { rm -rf new; sluice restore $a --to-revision $1 --data-dir new; }; " +
+			"await sluice archive list $a; etcdctl put k first; await restores 2 || exit; etcdctl put k second; " +
+			"await sluice archive base --data-dir $TMPDIR/d; restores 2 || exit; sleep 2; kill $!; wait; " +
+			"unset ETCDCTL_ENDPOINTS; serve sluice --data-dir $TMPDIR/d $LISTEN --archive-url $a --archive-keep 1ms; " +
+			"pruned() { ! restores 2; }; await pruned && restores 3"},
+
+	// The JSON gateway needs the descriptors of locks and elections, which are not in protobuf's global registry.
+	{in: empty, match: `"key":"bG9j|"name":"dm90ZQ=="`, want: `0 ["key":"bG9j "name":"dm90ZQ=="]`, long: true,
+		run: oneMember + `; curl -sf $FREE/v3/lock/lock -d '{"name":"bG9jaw=="}' && ` +
+			`curl -sf $FREE/v3/election/campaign -d '{"name":"dm90ZQ=="}'`},
 }
