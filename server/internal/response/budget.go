@@ -236,7 +236,7 @@ func (b *Budget) grant(s *share) *Grant {
 		s.caller.Conn.Attach(s)
 	}
 	g := &Grant{s}
-	runtime.AddCleanup(g, (*share).Release, s)
+	runtime.AddCleanup(g, (*share).abandon, s)
 	return g
 }
 

@@ -85,6 +85,15 @@ func (s *share) Charge(n int64) {
 // Release refunds all remaining bytes.
 func (s *share) Release() { s.refund(math.MaxInt64) }
 
+// abandon is Release for a grant that the garbage collector has found. It leaves the timer to run out, because a
+// cleanup's goroutine may not stop a timer in virtual time.
+func (s *share) abandon() {
+	s.budget.mu.Lock()
+	s.slowTimer = nil
+	s.budget.mu.Unlock()
+	s.Release()
+}
+
 // refund returns n bytes to the budget, or all remaining bytes if there are fewer.
 func (s *share) refund(n int64) {
 	b := s.budget
