@@ -136,7 +136,7 @@ func (b *spanBuilder) revisionOf(p *pendingPart) int64 {
 	return p.revision
 }
 
-// unacknowledged returns the members that have not stored an entry of this leader, as far as it knows.
+// unacknowledged returns the members for which this leader cannot be sure that they will trace one of its entries.
 func (b *spanBuilder) unacknowledged(index uint64) (ids []uint64) {
 	if b.acked == nil {
 		b.acked = make([]uint64, len(b.members))
@@ -151,7 +151,7 @@ func (b *spanBuilder) unacknowledged(index uint64) (ids []uint64) {
 		})
 	}
 	for i, m := range b.members {
-		if m.ID != b.home.ID && (b.acked[i] < index || !m.Sluice) {
+		if m.ID != b.home.ID && (b.acked[i] < index || !m.Sluice || index <= b.home.Trails.Entries.skippedBy(m.ID)) {
 			ids = append(ids, m.ID)
 		}
 	}

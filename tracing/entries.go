@@ -8,8 +8,9 @@ const entrySlots = 4096
 // Entries remembers where this member's requests entered its log, so that a request that ends without an outcome still
 // has its stages. A nil Entries records nothing. It is safe for concurrent use.
 type Entries struct {
-	mu    sync.Mutex // guards slots
+	mu    sync.Mutex // guards the fields below
 	slots [entrySlots]struct{ id, term, index uint64 }
+	skipped map[uint64]uint64 // by peer, the index of the latest snapshot that it was sent
 }
 
 // Record notes that the request with this ID became an entry. A member's IDs are consecutive.
@@ -21,6 +22,28 @@ func (e *Entries) Record(id, term, index uint64) {
 	slot := &e.slots[id%entrySlots]
 	slot.id, slot.term, slot.index = id, term, index
 	e.mu.Unlock()
+}
+
+// Skip notes that a peer gets the entries up to index as a snapshot, and may therefore have no spans for them.
+func (e *Entries) Skip(peer, index uint64) {
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.skipped == nil {
+		e.skipped = map[uint64]uint64{}
+	}
+	e.skipped[peer] = index
+}
+
+func (e *Entries) skippedBy(peer uint64) uint64 {
+	if e == nil {
+		return 0
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.skipped[peer]
 }
 
 // locate completes the trip of a proposal without an outcome. It sets the entry's position, or the stage in which the

@@ -65,7 +65,7 @@ func newCounters(m *TraceMetrics) counters {
 	}
 	for d := dropBudget; d < drops; d++ {
 		c.drops[d] = m.Dropped.WithLabelValues(dropNames[d])
-		if d != dropStamps && d != dropAsk && m.Requests != nil { // these two affect only a peer's part
+		if m.Requests != nil { // a program may supply only the older counters
 			c.requests[d] = m.Requests.WithLabelValues(dropNames[d])
 		}
 	}

@@ -7,6 +7,13 @@ import "cmp"
 // peerWrite builds this member's part of a write.
 func (b *spanBuilder) peerWrite(p *pendingPart) {
 	story := b.storyOf(p.term, p.index)
+	if story.Append.Out == 0 && b.home.Trails.Append.newest().Last < p.index { // replicate is still at it
+		now := Stamp{In: b.now, Out: b.now}
+		story = &Story{Append: Stamp{In: p.since, Out: b.now}, Persist: now, Commit: now, Apply: now, unfinished: true}
+		if leader := b.home.Leader(); leader != b.home.ID {
+			story.Append.Peer = leader
+		}
+	}
 	b.begin(p.context)
 	first := cmp.Or(story.Append.In, story.Persist.In, story.Apply.In, p.since)
 	c := course{at: first, end: first, pieces: b.pieces}

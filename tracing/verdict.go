@@ -145,14 +145,14 @@ func (e *evidence) late(leader *Story) culprit {
 	}
 	var last Stamp
 	for _, ack := range leader.Acks {
-		if ack.Out <= leader.Commit.Out+slack && ack.Out > last.Out {
+		if ack.Out <= leader.Commit.Out+slack && (last.Out == 0 || ack.Out > last.Out) {
 			last = ack
 		}
 	}
 	switch {
 	case last.Out == 0 && own == 0:
 		return culprit{partQuorum, 0}
-	case own > last.Out:
+	case own != 0 && (last.Out == 0 || own > last.Out):
 		return culprit{leader.slowest(), leader.Member}
 	}
 	wait := last.Out - leader.Append.Out

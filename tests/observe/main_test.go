@@ -28,6 +28,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/optional"
+	"sluice/internal/testkit/traces"
 	"sluice/internal/testkit/wait"
 )
 
@@ -45,6 +46,7 @@ const patience = wait.Limit
 type span struct {
 	trace, id, parent, name, instance string
 	scope                             string
+	start                             int64
 	took                              time.Duration
 	attributes                        map[string]string
 	links, events                     []string // ids of spans, names
@@ -115,7 +117,7 @@ func (r *receiver) Export(
 				out := span{
 					trace: trace, id: fmt.Sprintf("%x", s.GetSpanId()), parent: fmt.Sprintf("%x", s.GetParentSpanId()), name: s.GetName(),
 					instance: instance, took: time.Duration(s.GetEndTimeUnixNano() - s.GetStartTimeUnixNano()),
-					attributes: map[string]string{}, scope: scope.GetScope().GetName(),
+					attributes: map[string]string{}, scope: scope.GetScope().GetName(), start: int64(s.GetStartTimeUnixNano()),
 				}
 				for _, a := range s.GetAttributes() {
 					out.attributes[a.GetKey()] = value(a.GetValue())
@@ -175,7 +177,8 @@ func instances(spans []span) (names []string) {
 	return slices.Compact(names)
 }
 
-// checkTree checks that the spans are one tree. remote is the parent of its root, empty for none.
+// checkTree checks that the spans are one tree with the right critical path.
+// remote is the parent of its root, empty for none.
 func checkTree(t *testing.T, spans []span, remote string) {
 	t.Helper()
 	ids, roots := map[string]bool{}, 0
@@ -195,6 +198,16 @@ func checkTree(t *testing.T, spans []span, remote string) {
 	}
 	if roots != 1 {
 		t.Errorf("%d roots", roots)
+	}
+	var shape traces.Trace
+	for _, s := range spans {
+		shape = append(shape, traces.Span{
+			ID: s.id, Parent: s.parent, Name: s.name, Member: s.instance, Start: s.start, End: s.start + int64(s.took),
+			Links: len(s.links),
+		})
+	}
+	if err := shape.Check(); err != nil {
+		t.Errorf("%v:\n%v", err, shape)
 	}
 }
 

@@ -125,6 +125,7 @@ func (c *cluster) try(m *member) error {
 	r.Start(ctx)
 	p.server = rpc.New(rpc.Config{
 		ServerVersion: "3.7.3", BcryptCost: 4, LearnersMax: 1, StrictReconfig: true, Logger: zap.NewNop(),
+		Tracer: m.cfg.Tracer, Metrics: m.cfg.Metrics,
 	}, r)
 	go func() { p.served <- p.server.Serve(context.Background(), nil, http.NotFoundHandler()) }()
 	m.mu.Lock()

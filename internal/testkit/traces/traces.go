@@ -1,0 +1,113 @@
+// Package traces checks the shape of exported traces.
+package traces
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Span is an exported span. Times are nanoseconds.
+type Span struct {
+	ID, Parent, Name, Member string
+	Start, End               int64
+	Attributes               map[string]string
+	Links                    int
+	Failed                   bool
+}
+
+// Took returns the span's duration.
+func (s Span) Took() time.Duration { return time.Duration(s.End - s.Start) }
+
+// Unfinished reports whether the span was cut short.
+func (s Span) Unfinished() bool { return s.Attributes["sluice.unfinished"] != "" }
+
+// Trace is all spans with one trace ID.
+type Trace []Span
+
+// Root returns the first of the spans whose parent is not in the trace, and their number.
+func (t Trace) Root() (root Span, n int) {
+	for _, s := range slices.Backward(t) {
+		if !slices.ContainsFunc(t, func(p Span) bool { return p.ID == s.Parent }) {
+			root, n = s, n+1
+		}
+	}
+	return root, n
+}
+
+// Longest returns a member's longest span with this name, or a zero Span.
+func (t Trace) Longest(member, name string) (found Span) {
+	for _, s := range t {
+		if s.Member == member && s.Name == name && s.Took() >= found.Took() {
+			found = s
+		}
+	}
+	return found
+}
+
+// CriticalPath returns the time that Jaeger's critical path spends in each span, by ID.
+//
+// Jaeger works in whole microseconds, and cuts children to their parent. Going backwards through a span, it enters the
+// child that ends last, then the last one that ends before that one starts.
+func (t Trace) CriticalPath() map[string]time.Duration {
+	path := map[string]time.Duration{}
+	micros := func(s Span) (start, end int64) { return s.Start / 1e3, s.Start/1e3 + (s.End-s.Start)/1e3 }
+	byEnd := slices.SortedStableFunc(slices.Values(t), func(a, b Span) int {
+		_, endA := micros(a)
+		_, endB := micros(b)
+		return cmp.Compare(endB, endA)
+	})
+	var visit func(id string, from, to int64)
+	visit = func(id string, from, to int64) {
+		own, before := to-from, to+1
+		for _, child := range byEnd {
+			if start, end := micros(child); child.Parent == id && start < to && end > from && min(end, to) < before {
+				before = max(start, from)
+				own -= min(end, to) - before
+				visit(child.ID, before, min(end, to))
+			}
+		}
+		path[id] = time.Duration(own) * time.Microsecond
+	}
+	root, _ := t.Root()
+	from, to := micros(root)
+	visit(root.ID, from, to)
+	return path
+}
+
+// Check verifies the rules that Jaeger's critical path needs. The trace is one tree, and its root has no link. Each
+// stage of the serving member that took most of the request's time is on the path, or else the other members are.
+func (t Trace) Check() error {
+	root, roots := t.Root()
+	if roots != 1 || root.Links > 0 {
+		return fmt.Errorf("%d roots, and %d links on the root", roots, root.Links)
+	}
+	path, ids := t.CriticalPath(), map[string]bool{}
+	_, throughPeers := path[t.Longest(root.Member, "replication").ID]
+	for _, s := range t {
+		if ids[s.ID] || s.End < s.Start {
+			return fmt.Errorf("%s on %s has a duplicate ID or a negative duration", s.Name, s.Member)
+		}
+		ids[s.ID] = true
+		concurrent := slices.Contains([]string{"replication", "watch", "sent", "heartbeat"}, s.Name)
+		within := s.Member == root.Member && s.Start >= root.Start && s.End <= root.End
+		slow := 2*s.Took() > root.Took() && s.Took() > 10*time.Microsecond
+		if _, on := path[s.ID]; within && slow && !on && !concurrent && (s.Name != "quorum" || !throughPeers) {
+			return fmt.Errorf("the critical path misses %s, which took %v of %v", s.Name, s.Took(), root.Took())
+		}
+	}
+	return nil
+}
+
+// String lists the spans, one on each line.
+func (t Trace) String() string {
+	var out strings.Builder
+	root, _ := t.Root()
+	for _, s := range t {
+		fmt.Fprintf(&out, "%s %s at %v for %v, %.4s below %.4s %v\n",
+			s.Member, s.Name, time.Duration(s.Start-root.Start), s.Took(), s.ID, s.Parent, s.Attributes)
+	}
+	return out.String()
+}

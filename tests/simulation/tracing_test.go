@@ -1,0 +1,250 @@
+package simulation
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"sluice/internal/testkit/traces"
+	"sluice/runtime/bubble"
+	"sluice/tracing"
+)
+
+const slowAbove = 100 * time.Millisecond
+
+// connect returns a connection to one member. Unlike etcd's client, it never repeats a call.
+func (c *tracedCluster) connect(m *member) *grpc.ClientConn {
+	conn, err := grpc.NewClient("passthrough:///"+m.at, grpc.WithContextDialer(c.dial),
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+// tracingFaults each last for up to three seconds. A member that is cut off with a stalled disk stands for a paused one.
+var tracingFaults = []func(c *tracedCluster, rng *rand.Rand){
+	func(c *tracedCluster, rng *rand.Rand) { c.any(rng).disk.delay(time.Duration(rng.IntN(500e6))) },
+	func(c *tracedCluster, rng *rand.Rand) { c.any(rng).disk.delay(time.Duration(rng.Int64N(7e9))) },
+	func(c *tracedCluster, _ *rand.Rand) { c.net.Isolate(c.leader().id()) },
+	func(c *tracedCluster, rng *rand.Rand) {
+		m := c.any(rng)
+		m.disk.delay(2 * time.Second)
+		c.net.Isolate(m.id())
+	},
+	func(c *tracedCluster, rng *rand.Rand) { c.collector.set(time.Duration(rng.Int64N(4e9)), false) },
+	func(c *tracedCluster, _ *rand.Rand) { c.collector.set(0, true) },
+}
+
+// tracedLoad is what the clients of a generated load have seen.
+type tracedLoad struct{ calls, slow atomic.Int64 }
+
+func (l *tracedLoad) run(ctx context.Context, conn *grpc.ClientConn, rng *rand.Rand) {
+	kv, key := pb.NewKVClient(conn), []byte("key")
+	for ctx.Err() == nil {
+		call, cancel := context.WithTimeout(context.Background(), time.Duration(300+rng.IntN(2000))*time.Millisecond)
+		began := time.Now()
+		switch rng.IntN(6) { // whatever the outcome, the call must be accounted for
+		case 0, 1:
+			_, _ = kv.Range(call, &pb.RangeRequest{Key: key, Serializable: rng.IntN(4) == 0})
+		case 2:
+			_, _ = kv.DeleteRange(call, &pb.DeleteRangeRequest{Key: key})
+		case 3:
+			_, _ = pb.NewLeaseClient(conn).LeaseGrant(call, &pb.LeaseGrantRequest{TTL: 3600})
+		default:
+			_, _ = kv.Put(call, &pb.PutRequest{Key: key, Value: make([]byte, rng.IntN(2000))})
+		}
+		if l.calls.Add(1); time.Since(began) > slowAbove {
+			l.slow.Add(1)
+		}
+		cancel()
+		pause(rng, 200*time.Millisecond)
+	}
+}
+
+// The seed chooses the members, mailboxes, clients, limits and faults. The collector fails only with even seeds.
+func TestTracesAreWholeOrMarkedAndCountedExactly(t *testing.T) {
+	for seed := *seedFlag; seed < *seedFlag+uint64(*seedsFlag); seed++ {
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			dir := t.TempDir()
+			bubble.Test(t, func(t *testing.T) { runTracedLoad(t, dir, newPlan(seed)) })
+		})
+	}
+}
+
+func runTracedLoad(t *testing.T, dir string, p plan) {
+	rng := p.rng
+	cfg := tracing.Config{
+		Slow: slowAbove, Samples: 1_000_000, Spans: []int{400, 10_000_000}[rng.IntN(2)],
+		QueueBytes: []int64{1 << 20, 64 << 20}[rng.IntN(2)], QueueSpans: []int64{0, 1000}[rng.IntN(2)],
+	}
+	c := startTraced(t, dir, p, cfg)
+	var load tracedLoad
+	var clients sync.WaitGroup
+	ctx, stop := context.WithCancel(t.Context())
+	for n := range 4 + rng.Uint64N(16) {
+		conn := c.connect(c.any(rng))
+		clients.Go(func() { load.run(ctx, conn, rand.New(rand.NewPCG(p.seed, n))) })
+	}
+	for range 4 {
+		tracingFaults[rng.IntN(len(tracingFaults)-int(p.seed%2))](c, rng)
+		pause(rng, 3*time.Second)
+		for _, m := range c.all() {
+			if used := m.cfg.Tracer.MemoryBytes(); used > cfg.QueueBytes+16*ringBytes {
+				t.Errorf("tracing holds %d bytes on %s", used, m.name)
+			}
+			m.disk.delay(time.Millisecond)
+		}
+		c.net.Heal()
+		c.collector.set(0, false)
+		pause(rng, time.Second)
+	}
+	stop()
+	clients.Wait()
+	time.Sleep(20 * time.Second)
+	c.checkTraces(&load)
+}
+
+func (c *tracedCluster) checkTraces(load *tracedLoad) {
+	const requests, dropped = "sluice_trace_requests_total", "sluice_trace_dropped_total"
+	// A failed export takes parts of traces with it, and a member whose queue is nearly full drops its parts. No other
+	// member can know that, so such traces are only counted.
+	lostParts := c.count(dropped, "collector") + c.count(dropped, "span_queue") - c.count(requests, "span_queue")
+	roots, broken := 0, 0
+	for _, trace := range c.collector.requests() {
+		if slices.ContainsFunc(trace, func(s traces.Span) bool { return s.Attributes["rpc.method"] != "" }) {
+			roots++
+		}
+		if err := c.wholeOrMarked(trace); err != nil {
+			if broken++; broken > lostParts {
+				c.t.Fatalf("%v, with %d parts counted as lost:\n%v", err, lostParts, trace)
+			}
+		}
+	}
+	c.t.Logf("%d calls, %d slow, %d exported, %d incomplete", load.calls.Load(), load.slow.Load(), roots, broken)
+	if all, exported := c.count(requests, ""), c.count(requests, "exported"); all != int(load.calls.Load()) ||
+		exported != roots || roots == 0 {
+		c.t.Errorf("the members counted %d calls, and %d as exported", all, exported)
+	}
+	if slow := c.count("sluice_slow_requests_total", ""); slow != int(load.slow.Load()) {
+		c.t.Errorf("the members counted %d slow calls", slow)
+	}
+	if n := c.count(dropped, "fault"); n > 0 {
+		c.t.Errorf("%d traces could not be built", n)
+	}
+}
+
+func (c *tracedCluster) wholeOrMarked(trace traces.Trace) error {
+	if err := trace.Check(); err != nil {
+		return err
+	}
+	root, _ := trace.Root()
+	switch a := root.Attributes; {
+	case a["rpc.method"] == "":
+		return fmt.Errorf("%s has no parent", root.Name)
+	case root.Failed && root.Took() > 0 && !slices.ContainsFunc(trace, traces.Span.Unfinished):
+		return fmt.Errorf("no span says where the request stuck")
+	case root.Failed || a["raft.index"] == "" && a["raft.read_index"] == "":
+		return nil // it may not have left this member
+	}
+	for _, m := range c.all() {
+		if !slices.ContainsFunc(trace, func(s traces.Span) bool {
+			return s.Member == m.name || strings.Contains(s.Attributes["sluice.missing"], m.name)
+		}) {
+			return fmt.Errorf("the part of %s is neither there nor marked", m.name)
+		}
+	}
+	return nil
+}
+
+func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
+	const leader, follower, other = 0, 1, 2
+	for name, c := range map[string]struct {
+		through  int
+		slow     []int
+		delay    time.Duration // the client waits for 900 ms
+		critical bool
+	}{
+		"the serving leader":           {leader, []int{leader}, 450 * time.Millisecond, true},
+		"both followers":               {leader, []int{follower, other}, 450 * time.Millisecond, true},
+		"all but the serving follower": {follower, []int{leader, other}, 450 * time.Millisecond, true},
+		"a follower outside a quorum":  {leader, []int{other}, 2 * time.Second, false},
+		"a stalled follower":           {leader, []int{other}, 20 * time.Second, false},
+		"a timeout on the leader":      {leader, []int{leader}, 1500 * time.Millisecond, true},
+		"a timeout in a stall":         {follower, []int{follower}, 20 * time.Second, true},
+		"a timeout of the quorum":      {leader, []int{follower, other}, 20 * time.Second, true},
+	} {
+		for _, samples := range []int{1_000_000, 0} {
+			if samples == 0 && !c.critical {
+				continue // the request is fast, and has no trace
+			}
+			t.Run(fmt.Sprint(name, "/", samples), func(t *testing.T) {
+				dir, p := t.TempDir(), newPlan(1)
+				p.members = 3
+				bubble.Test(t, func(t *testing.T) {
+					cluster := startTraced(t, dir, p, tracing.Config{Slow: slowAbove, Samples: samples, Spans: 1000})
+					members := cluster.all()
+					i := slices.Index(members, cluster.leader())
+					members[leader], members[i] = members[i], members[leader]
+					var slow []string
+					for _, i := range c.slow {
+						members[i].disk.delay(c.delay)
+						slow = append(slow, members[i].name)
+					}
+					checkSlowSync(t, cluster.tracePut(members[c.through]), slow, c.delay, c.critical)
+				})
+			})
+		}
+	}
+}
+
+// tracePut puts a key, ends the disks' delays and returns the only trace.
+func (c *tracedCluster) tracePut(through *member) traces.Trace {
+	ctx, cancel := context.WithCancel(c.t.Context())
+	time.AfterFunc(900*time.Millisecond, cancel)
+	_, _ = pb.NewKVClient(c.connect(through)).Put(ctx, &pb.PutRequest{Key: []byte("key")}) // the trace has the outcome
+	<-ctx.Done()
+	for _, m := range c.all() {
+		m.disk.delay(0)
+	}
+	time.Sleep(20 * time.Second)
+	all := c.collector.requests()
+	if len(all) != 1 {
+		c.t.Fatalf("%d traces: %v", len(all), all)
+	}
+	return all[0]
+}
+
+func checkSlowSync(t *testing.T, trace traces.Trace, slow []string, delay time.Duration, critical bool) {
+	root, _ := trace.Root()
+	path, onPath := trace.CriticalPath(), time.Duration(0)
+	for _, member := range slow {
+		sync, visible := trace.Longest(member, "fsync"), 5*time.Second
+		if member == root.Member {
+			visible = root.Took()
+		}
+		if sync.Took() < min(delay, visible)*9/10 || sync.Unfinished() != (delay > visible) {
+			t.Errorf("fsync on %s took %v, unfinished %t", member, sync.Took(), sync.Unfinished())
+		}
+		onPath += path[sync.ID]
+	}
+	verdict := trace.Longest(root.Member, "put").Attributes
+	blamed := verdict["sluice.blame"] == "fsync" && slices.Contains(slow, verdict["sluice.where"])
+	if critical && (!blamed || onPath < root.Took()*9/10 || root.Failed != (delay > time.Second)) {
+		t.Errorf("%v of the critical path are in the sync; failed %t, verdict %v", onPath, root.Failed, verdict)
+	}
+	if err := trace.Check(); err != nil || t.Failed() {
+		t.Errorf("shape: %v\n%v", err, trace)
+	}
+}

@@ -1,0 +1,78 @@
+package export
+
+import (
+	"context"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
+	"go.uber.org/zap"
+	"google.golang.org/protobuf/proto"
+
+	"sluice/runtime/bubble"
+	"sluice/tracing"
+)
+
+func run(t *testing.T, upload func() Result) *Queue {
+	q := New(Config{
+		InFlightMax: 4, Logger: zap.NewNop(), Metrics: tracing.NewMetrics(false).Trace,
+		Upload: func(context.Context, []*tracepb.ResourceSpans) Result { return upload() },
+	})
+	ended := make(chan error)
+	go func() { ended <- q.Run(t.Context()) }()
+	t.Cleanup(func() { <-ended })
+	return q
+}
+
+// write adds about 2 KiB, perSecond times a second.
+func write(q *Queue, perSecond, seconds int) {
+	spans := []tracing.Span{{Name: strings.Repeat("x", 2000)}}
+	for range perSecond * seconds {
+		q.Write(spans, true)
+		q.Flush()
+		time.Sleep(time.Second / time.Duration(perSecond))
+	}
+}
+
+func TestASlowCollectorGetsSeveralExportsAtOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		q := run(t, func() Result {
+			time.Sleep(800 * time.Millisecond)
+			return Result{}
+		})
+		write(q, 1500, 5)
+		time.Sleep(2 * time.Second)
+		spans, bytes := q.Backlog()
+		if n := tracing.Value(q.cfg.Metrics.Requests.WithLabelValues("exported")); n != 7500 || spans != 0 || bytes != 0 {
+			t.Errorf("%g exported, %d spans and %d bytes left", n, spans, bytes)
+		}
+	})
+}
+
+func TestExportsPauseAfterAFailure(t *testing.T) {
+	for requested, want := range map[time.Duration]int64{0: 6, 40 * time.Second: 2} {
+		bubble.Test(t, func(t *testing.T) {
+			var exports atomic.Int64
+			write(run(t, func() Result {
+				exports.Add(1)
+				return Result{Failed: true, Delay: requested}
+			}), 10, 60)
+			if exports.Load() != want {
+				t.Errorf("%d exports in a minute with a requested delay of %v, want %d", exports.Load(), requested, want)
+			}
+		})
+	}
+}
+
+func TestSpansOfEveryLengthDecode(t *testing.T) {
+	for n := range textBytesMax {
+		a := tracing.Attr{Key: "key", Text: strings.Repeat("k", n), Form: tracing.Words}
+		var got tracepb.ScopeSpans
+		err := proto.Unmarshal(appendSpan(nil, &tracing.Span{Attrs: []tracing.Attr{a, a, a, a, a}}), &got)
+		if err != nil || got.Spans[0].Attributes[4].Value.GetStringValue() != a.Text {
+			t.Fatalf("attributes of %d bytes: %v", n, err)
+		}
+	}
+}
