@@ -198,12 +198,14 @@ groups:
           description: The last good version stays in force, but a restart may fail. The log gives the cause.
           runbook: docs/runbooks.md#a-certificate-expires-or-does-not-load
       - alert: SluiceBlind
-        expr: rate(sluice_log_dropped_total[5m]) + rate(sluice_trace_spans_dropped_total[5m]) > 0
+        expr: >-
+          rate(sluice_log_dropped_total[5m]) + rate(sluice_trace_spans_dropped_total[5m]) > 0
+          or sum without (reason) (rate(sluice_trace_dropped_total{reason=~"span_queue|mailbox"}[5m])) > 0
         for: 10m
         labels: {severity: info, finding: telemetry}
         annotations:
           summary: "{{ $labels.instance }} drops log lines or spans."
-          description: An output is blocked, or the collector is not responding. Requests are not affected.
+          description: An output is blocked, or the collector is down or slow. Requests are not affected.
           runbook: docs/runbooks.md#log-lines-or-spans-are-dropped
   - name: sluice-recovery
     rules:

@@ -216,6 +216,14 @@ tests:
       - expr: &Blind count(ALERTS{alertname="SluiceBlind", alertstate="firing"})
         eval_time: 20m
       - {expr: *Blind, eval_time: 40m, exp_samples: [{value: 1}]}
+  - name: SluiceBlind for a full queue, but not for the span limit
+    interval: 1m
+    input_series:
+      - {series: 'sluice_trace_dropped_total{instance="a",reason="budget"}', values: 0+1x40}
+      - {series: 'sluice_trace_dropped_total{instance="a",reason="span_queue"}', values: 0+0x20 1+1x20}
+    promql_expr_test:
+      - {expr: *Blind, eval_time: 20m}
+      - {expr: *Blind, eval_time: 40m, exp_samples: [{value: 1}]}
   - name: SluiceNoFailureTolerated
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 	"sync"
 	"testing"
 
@@ -56,4 +57,22 @@ func TestLocalTracesTheFirstPutUnderEachMembersName(t *testing.T) {
 	}
 	must(t, p.cmd.Process.Signal(os.Interrupt))
 	wantAll(t, p.finish(0), "sluice-m1, sluice-m2, sluice-m3")
+}
+
+func TestLocalSaysWhenTracesAreLost(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	server := grpc.NewServer() // without a service, it rejects every export
+	go func() { _ = server.Serve(l) }()
+	defer server.Stop()
+
+	port := fmt.Sprint(freePort(t))
+	p, _ := startLocal(t, nil, "--port", port, "--members", "1", "--jaeger", l.Addr().String())
+	_, err = connect(t, &process.Daemon{Client: "http://127.0.0.1:" + port}).Put(t.Context(), "greeting", "hello")
+	must(t, err)
+	p.await("a warning", func() bool { return strings.Contains(p.output(), "traces did not reach Jaeger") })
+	must(t, p.cmd.Process.Signal(os.Interrupt))
+	p.finish(0)
 }

@@ -80,6 +80,7 @@ func (o options) memberFlags(name string) []string {
 	return slices.Concat([]string{
 		"--enable-distributed-tracing", "--distributed-tracing-address=" + o.jaeger, "--trace-exporter=" + exporter,
 		"--distributed-tracing-sampling-rate=1000000", "--distributed-tracing-service-name=" + service(name),
+		"--trace-spans-per-second=10000000",
 	}, o.extra)
 }
 
@@ -112,7 +113,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	o.describe(w, c, warning)
 	suggest(w, c, host.Typed(program))
 	if err = w.Err(); err == nil {
-		err = supervise(ctx, c, term.NewWriter(h.Stderr))
+		err = supervise(ctx, c, term.NewWriter(h.Stderr), o.jaeger != "")
 	}
 	return errors.Join(err, c.Stop())
 }

@@ -29,7 +29,13 @@ type supervisor struct {
 }
 
 // supervise returns when ctx ends, or if a member cannot be started again.
-func supervise(ctx context.Context, c *members.Cluster, out *term.Writer) error {
+func supervise(ctx context.Context, c *members.Cluster, out *term.Writer, traced bool) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	losses := make(chan string)
+	if traced {
+		go reportLostTraces(ctx, slices.Clone(c.Members), losses)
+	}
 	s := supervisor{cluster: c, out: out}
 	defer func() {
 		for _, d := range s.stopped {
@@ -45,6 +51,8 @@ func supervise(ctx context.Context, c *members.Cluster, out *term.Writer) error 
 		select {
 		case <-ctx.Done():
 			return nil
+		case loss := <-losses:
+			out.Linef("Warning: %s. 'sluice status' says why.", loss)
 		case <-poll:
 			err = s.restartOne()
 		case d := <-c.Exits:

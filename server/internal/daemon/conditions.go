@@ -22,11 +22,18 @@ func (d *Daemon) reportConditions() {
 	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", func() []condition.Condition { return findings.PeerURL(d.peerURLMismatch()) })
 	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
-	set.Probe("telemetry", func() []condition.Condition { return findings.Telemetry(d.telemetryLosses()) })
+	set.Probe("telemetry", d.checkTelemetry)
 	set.Probe("archived-tokens", d.checkArchivedTokens)
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
 		set.Probe("peer-certificate", func() []condition.Condition { return d.checkPeerCertificates(listener) })
 	}
+}
+
+func (d *Daemon) checkTelemetry() []condition.Condition {
+	exportFailing, logDropping := d.telemetryLosses()
+	report, lost := d.traceLoss.Report()
+	return append(findings.Telemetry(exportFailing, logDropping),
+		condition.If(lost && !exportFailing, condition.Telemetry.Warn("{member} %s", report))...)
 }
 
 // checkArchivedTokens warns that the archive gives away simple tokens, whose text is part of a login's entry. It cannot

@@ -31,6 +31,7 @@ import (
 	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/traceloss"
 	"sluice/server/rpc"
 	"sluice/server/web"
 	"sluice/server/web/pipeline"
@@ -82,6 +83,7 @@ type Daemon struct {
 	audit      *audit.Log // nil without one
 	logDropped func() uint64
 	lossRises  selfcheck.Rises
+	traceLoss  *traceloss.Window // nil unless tracing is enabled
 	quotaRises selfcheck.Rises
 	conditions condition.Set // of the daemon and its member
 

@@ -21,6 +21,7 @@ func (d *Daemon) features() *findings.Features {
 		Refusing: serving.FactsOf(d.member).Impairment(),
 	}
 	f.ExportFailing, f.LogDropping = d.telemetryLosses()
+	f.Traces, _ = d.traceLoss.Report()
 	quotas, exceeded := runtime.Quotas(d.member), map[string]float64{}
 	for _, q := range quotas {
 		exceeded[q.Prefix] = float64(q.Exceeded)

@@ -18,6 +18,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
+	"sluice/server/internal/traceloss"
 	"sluice/tracing"
 	"sluice/tracing/otlp"
 )
@@ -52,6 +53,7 @@ func (d *Daemon) buildTracer() (err error) {
 			options.QueueBytes = max(options.QueueBytes, options.QueueSpans*queueBytesPerSpan)
 		}
 		options.Mailbox = int(options.QueueBytes >> 10) // every part is charged more, so QueueBytes is reached first
+		d.traceLoss = &traceloss.Window{Metrics: d.metrics.Trace}
 		d.metrics.AddMailbox(d.exporter.Mailbox())
 		address, secure := d.exporter.Collector()
 		exporter := c.Trace.Exporter
@@ -139,6 +141,11 @@ func (d *Daemon) runTracer(ctx context.Context) {
 	})
 	d.tasks.Go(func() { d.tracer.Feel(ctx) })
 	if d.exporter != nil {
-		d.tasks.Go(func() { _ = d.exporter.Run(ctx) })
+		stopped := make(chan struct{})
+		d.tasks.Go(func() { d.traceLoss.Run(stopped) })
+		d.tasks.Go(func() {
+			defer close(stopped)
+			_ = d.exporter.Run(ctx)
+		})
 	}
 }

@@ -13,6 +13,8 @@ type Features struct {
 	Quotas      []PrefixQuota   `json:"quotas,omitempty"`
 	Shared      []SharedSetting `json:"shared,omitempty"`
 	Credentials []Credential    `json:"credentials,omitempty"`
+	// Traces continues the member's name with the share of its traces that it has exported recently.
+	Traces string `json:"traces,omitempty"`
 	// PeerURLMismatch describes stored peer URLs at which the member does not listen.
 	PeerURLMismatch string `json:"peer_url_mismatch,omitempty"`
 	ExportFailing   bool   `json:"export_failing,omitempty"` // the latest export of spans has failed, recently

@@ -48,8 +48,10 @@ func clusterText(c *pipeline.Cluster) string {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
-		if quotas := quotaTable(c); quotas != "" {
-			sections = append(sections, quotas)
+		for _, section := range []string{quotaTable(c), tracesText(members)} {
+			if section != "" {
+				sections = append(sections, section)
+			}
 		}
 	}
 	return strings.Join(append(sections, findingsText(c)), "\n")
@@ -151,6 +153,16 @@ func quotaTable(c *pipeline.Cluster) string {
 		rows = append(rows, []string{strconv.Itoa(q.Rule), q.Prefix, keys, size, effect})
 	}
 	return table(rows)
+}
+
+// tracesText says what share of its traces each member has exported. It is empty without tracing.
+func tracesText(members []pipeline.Member) (out string) {
+	for _, m := range members {
+		if m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Traces != "" {
+			out += paragraph("", "  ", name(m)+" "+m.Figures.Features.Traces)
+		}
+	}
+	return out
 }
 
 func findingsText(c *pipeline.Cluster) string {

@@ -111,3 +111,10 @@ function updateClients(members) {
     cells: [c.host, ...(named ? [c.user] : []), count(c.requests), bytes(c.received), bytes(c.sent)], texts: named ? 2 : 1, share: c.requests / most,
   })), "No requests in the last minute.");
 }
+
+function updateTraces(members) {
+  const lines = members.filter((m) => m.figures && m.figures.features && m.figures.features.traces)
+    .map((m) => m.name + " " + m.figures.features.traces);
+  byID("traces-panel").hidden = lines.length === 0;
+  put(byID("traces"), lines.join("\n"));
+}

@@ -21,6 +21,7 @@ function show(cluster) {
   updateHealth(cluster);
   updateCapacity(cluster.members);
   updateQuotas(cluster);
+  updateTraces(cluster.members);
   updateAdvice(cluster);
   updateMap(cluster.members);
   updateStages(cluster);

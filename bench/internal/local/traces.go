@@ -1,0 +1,49 @@
+package local
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"sluice/bench/internal/probe"
+	"sluice/bench/process"
+)
+
+// lossPoll is how often the members are asked for dropped traces.
+const lossPoll = 2 * time.Second
+
+// reportLostTraces sends a line whenever members have dropped traces, until ctx ends.
+func reportLostTraces(ctx context.Context, members []*process.Daemon, lines chan<- string) {
+	reported := make([]float64, len(members))
+	for probe.Sleep(ctx, lossPoll) == nil {
+		var losses []string
+		for i, d := range members {
+			if n, err := droppedTraces(ctx, d); err == nil { // a member may be down or paused
+				if n > reported[i] {
+					losses = append(losses, fmt.Sprintf("%.0f on %s", n-reported[i], d.Name))
+				}
+				reported[i] = n
+			}
+		}
+		if losses == nil {
+			continue
+		}
+		select {
+		case lines <- "traces did not reach Jaeger: " + strings.Join(losses, ", "):
+		case <-ctx.Done():
+		}
+	}
+}
+
+func droppedTraces(ctx context.Context, d *process.Daemon) (sum float64, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, lossPoll)
+	defer cancel()
+	metrics, err := d.Scrape(ctx)
+	for series, n := range metrics {
+		if strings.HasPrefix(series, "sluice_trace_dropped_total{") {
+			sum += n
+		}
+	}
+	return sum, err
+}

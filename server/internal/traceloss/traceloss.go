@@ -1,0 +1,101 @@
+// Package traceloss tells the operator what share of the selected requests reached the trace collector, and what
+// stopped the others.
+package traceloss
+
+import (
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"sluice/tracing"
+	"sluice/tracing/metrics"
+)
+
+// The window covers the last minute, and up to one step more.
+const step, steps = 10 * time.Second, 6
+
+// limits lists the reasons for a drop. A rate limit is a choice, so reaching one is no fault.
+var limits = [...]struct {
+	reason, advice string
+	fault          bool
+}{
+	{metrics.TraceBudget, "exceeded the span limit: raise --trace-spans-per-second", false},
+	{metrics.TraceRate, "were slow or failed, beyond 100 a second: raise --distributed-tracing-sampling-rate", false},
+	{metrics.TraceQueue, "found the export queue full: raise --trace-span-queue, or use a faster collector", true},
+	{metrics.TraceCollector, "were not accepted by the collector: see the log", true},
+	{"mailbox", "found the tracer's mailbox full: raise --trace-span-queue", true},
+	{"stamps", "had lost their timestamps: raise --trace-ring-bytes", true},
+	{"fault", "could not be built: see the log", true},
+}
+
+// reading is a copy of the counters.
+type reading struct {
+	exported float64
+	requests [len(limits)]float64 // this member's own
+	parts    [len(limits)]float64 // those, and its parts of the other members' traces
+}
+
+// Window watches one member's counters. A nil Window reports nothing. It is safe for concurrent use.
+type Window struct {
+	Metrics *tracing.TraceMetrics
+
+	mu   sync.Mutex         // guards past
+	past [steps + 1]reading // the oldest first
+}
+
+// Run moves the window until done is closed.
+func (w *Window) Run(done <-chan struct{}) {
+	ticker := tracing.NewTicker(step)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			w.mu.Lock()
+			copy(w.past[:], w.past[1:])
+			w.past[steps] = w.read()
+			w.mu.Unlock()
+		case <-done:
+			return
+		}
+	}
+}
+
+func (w *Window) read() (r reading) {
+	r.exported = tracing.Value(w.Metrics.Requests.WithLabelValues(metrics.TraceExported))
+	for i, l := range limits {
+		r.requests[i] = tracing.Value(w.Metrics.Requests.WithLabelValues(l.reason))
+		r.parts[i] = tracing.Value(w.Metrics.Dropped.WithLabelValues(l.reason))
+	}
+	return r
+}
+
+// Report returns a text that continues the member's name, or "" if it has traced nothing. fault says that traces were
+// lost for another reason than a rate limit.
+func (w *Window) Report() (text string, fault bool) {
+	if w == nil {
+		return "", false
+	}
+	w.mu.Lock()
+	then, now := w.past[0], w.read()
+	w.mu.Unlock()
+	exported := now.exported - then.exported
+	total := exported
+	for i, l := range limits {
+		requests, parts := now.requests[i]-then.requests[i], now.parts[i]-then.parts[i]
+		if requests > 0 {
+			text += fmt.Sprintf(" %.0f %s.", requests, l.advice)
+		} else if parts > 0 && l.fault {
+			text += fmt.Sprintf(" %.0f parts of other members' traces %s.", parts, l.advice)
+		}
+		total, fault = total+requests, fault || l.fault && parts > 0
+	}
+	if total > 0 {
+		return fmt.Sprintf("exported %.0f of %.0f traces (%g %%) in the last minute.%s",
+			exported, total, math.Floor(1000*exported/total)/10, text), fault
+	}
+	if fault {
+		text = "lost spans in the last minute." + text
+	}
+	return text, fault
+}

@@ -1,0 +1,40 @@
+package traceloss
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/runtime/bubble"
+	"sluice/tracing"
+)
+
+func TestReportNamesTheShareAndTheSettingForAMinute(t *testing.T) {
+	for _, c := range []struct {
+		reason, want string
+		own, fault   bool
+	}{
+		{"budget", "3 of 4 traces (75 %) in the last minute. 1 exceeded the span limit: raise --trace-spans-", true, false},
+		{"rate", "raise --distributed-tracing-sampling-rate", true, false},
+		{"span_queue", "(75 %) in the last minute. 1 found the export queue full: raise --trace-span-queue", true, true},
+		{"collector", "(100 %) in the last minute. 1 parts of other members' traces were not accepted", false, true},
+		{"stamps", "raise --trace-ring-bytes", false, true},
+	} {
+		bubble.Test(t, func(t *testing.T) {
+			w := &Window{Metrics: tracing.NewMetrics(false).Trace}
+			go w.Run(t.Context().Done())
+			w.Metrics.Requests.WithLabelValues("exported").Add(3)
+			if w.Metrics.Dropped.WithLabelValues(c.reason).Inc(); c.own {
+				w.Metrics.Requests.WithLabelValues(c.reason).Inc()
+			}
+			time.Sleep(time.Minute)
+			if text, fault := w.Report(); !strings.Contains(text, c.want) || fault != c.fault {
+				t.Errorf("%s: %q, fault %t", c.reason, text, fault)
+			}
+			time.Sleep(2 * step)
+			if text, fault := w.Report(); text != "" || fault {
+				t.Errorf("%s, later: %q, fault %t", c.reason, text, fault)
+			}
+		})
+	}
+}
