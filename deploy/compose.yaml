@@ -30,7 +30,7 @@ x-environment: &environment
   ETCD_INITIAL_CLUSTER_TOKEN: sluice-compose
   ETCD_ENABLE_DISTRIBUTED_TRACING: "true"
   ETCD_DISTRIBUTED_TRACING_ADDRESS: jaeger:4317
-  ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE: "1000000" # per million: every request. Lower it in production.
+  ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE: "1000000" # per million: every request, up to 500 a second
   # Tells Jaeger that the containers share a clock, so that it does not warn of clock skew.
   OTEL_RESOURCE_ATTRIBUTES: ip=127.0.0.1,host.id=compose
 
@@ -97,9 +97,12 @@ services:
 
   jaeger:
     image: docker.io/jaegertracing/jaeger:2.12.0
+    command: ["--config=/etc/jaeger/jaeger.yaml"]
     environment:
       JAEGER_LISTEN_HOST: 0.0.0.0 # reachable from the members' containers
+      PROMETHEUS_URL: http://prometheus:9090
     ports: ["127.0.0.1:16686:16686"]
+    volumes: ["./jaeger.yaml:/etc/jaeger/jaeger.yaml:ro"]
 
   prometheus:
     image: docker.io/prom/prometheus:v3.5.0

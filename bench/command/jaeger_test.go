@@ -72,7 +72,7 @@ func TestLocalSaysWhenTracesAreLost(t *testing.T) {
 	p, _ := startLocal(t, nil, "--port", port, "--members", "1", "--jaeger", l.Addr().String())
 	_, err = connect(t, &process.Daemon{Client: "http://127.0.0.1:" + port}).Put(t.Context(), "greeting", "hello")
 	must(t, err)
-	p.await("a warning", func() bool { return strings.Contains(p.output(), "traces did not reach Jaeger") })
+	p.await("a warning", func() bool { return strings.Contains(p.stderr.String(), "traces did not reach Jaeger") })
 	must(t, p.cmd.Process.Signal(os.Interrupt))
 	p.finish(0)
 }

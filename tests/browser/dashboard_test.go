@@ -20,7 +20,9 @@ import (
 // mayBeEmpty are the queries, by panel and letter, that filter out what a healthy and lightly loaded cluster reports.
 var mayBeEmpty = []string{
 	"Time to quota A", "Members by role and state B", "Members by role and state C", "Memory limit A",
-	"Time closed A", "Average queue A", "Held A",
+	"Time closed A", "Average queue A", "Held A", "Rejected requests A", "Slow requests by verdict A", "Findings A",
+	"Traces exported A", "Traces dropped, by limit A", "Traces dropped, by limit B", "Traces dropped, by limit C",
+	"Traces dropped, by limit D", "Traces dropped, by limit E",
 }
 
 // checkDashboard sends every panel's queries to Prometheus. Each must be valid, and return data unless it may be empty.
