@@ -24,6 +24,8 @@ func (s GateStats) Plus(other GateStats) GateStats {
 type gateMeter struct {
 	stats GateStats
 	since int64 // when stats was last brought up to date
+
+	observer func(closed bool) // may be nil
 }
 
 func (g *gateMeter) read(now int64) GateStats {
@@ -37,6 +39,9 @@ func (g *gateMeter) read(now int64) GateStats {
 }
 
 func (g *gateMeter) set(waiting int, now int64) {
+	if g.observer != nil && (waiting > 0) != (g.stats.Waiting > 0) {
+		g.observer(waiting > 0)
+	}
 	g.stats, g.since = g.read(now), now
 	g.stats.Held += uint64(max(waiting-g.stats.Waiting, 0))
 	g.stats.Waiting = waiting
@@ -70,6 +75,21 @@ func (g *Gate) Add(delta int) {
 	defer g.mu.Unlock()
 	g.meter.add(delta, g.now())
 	g.waiting.Add(int64(delta))
+}
+
+// Observe has fn called when the first item begins to wait, and when the last one stops. fn runs under the gate's lock
+// and must not block. It may be nil.
+func (g *Gate) Observe(fn func(closed bool)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.meter.observer = fn
+}
+
+// ObserveGates is Gate.Observe for the three limits of a mailbox.
+func (m *Mailbox[T]) ObserveGates(capacity, bytesMax, batchMax func(closed bool)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.atCapacity.observer, m.atBytesMax.observer, m.atBatchMax.observer = capacity, bytesMax, batchMax
 }
 
 // Stats reads the meter.

@@ -3,10 +3,12 @@ package runtime
 import (
 	"strings"
 
+	"sluice/internal/gates"
 	"sluice/internal/mailboxes"
 	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/runtime/settings"
+	"sluice/tracing"
 	"sluice/tracing/metrics"
 )
 
@@ -27,19 +29,25 @@ func (m *Member) mailboxSettingValues(mailbox string) (values []metrics.Setting)
 	return values
 }
 
-// meterGates registers every limit that can make work wait. Limits with the same name are added up.
-func (m *Member) meterGates() {
+// meterGates registers the member's gates with the metrics and the tracer. Those with the same name are added up.
+func (m *Member) meterGates(home *tracing.Home) {
 	parts := map[string][]func() mailbox.GateStats{}
 	register := func(name string, read func() mailbox.GateStats) {
 		if name != "" {
 			parts[name] = append(parts[name], read)
 		}
 	}
-	m.propose.MeterGates(register)
-	m.replicate.MeterGates(register)
-	m.persist.MeterGates(register)
-	m.backend.MeterGates(register)
-	m.expire.MeterGates(register)
+	observer := func(name string) func(bool) { return m.cfg.Tracer.GateObserver(home, name) }
+	for _, stage := range []map[string]*mailbox.Gate{
+		m.propose.Gates(), m.replicate.Gates(), m.persist.Gates(), m.backend.Gates(), m.expire.Gates(),
+	} {
+		for name, gate := range stage {
+			register(name, gate.Stats)
+			gate.Observe(observer(name))
+		}
+	}
+	register(gates.PrefixQuota, m.quota.Gate.Stats)
+	register(gates.VolumeReserve, m.space.Gate.Stats)
 	register(pacer.Gate, m.pacing.gate.Stats)
 	for _, box := range m.mailboxes() {
 		limits, _ := mailboxes.Lookup(box.Stats().Name)
@@ -52,6 +60,9 @@ func (m *Member) meterGates() {
 		register(limits.Capacity, func() mailbox.GateStats { return box.Stats().AtCapacity })
 		register(limits.Bytes, func() mailbox.GateStats { return box.Stats().AtBytesMax })
 		register(limits.Batch, func() mailbox.GateStats { return box.Stats().AtBatchMax })
+		if box, ok := box.(interface{ ObserveGates(_, _, _ func(bool)) }); ok {
+			box.ObserveGates(observer(limits.Capacity), observer(limits.Bytes), observer(limits.Batch))
+		}
 	}
 	for name, reads := range parts {
 		m.cfg.Metrics.AddGate(name, func() (sum mailbox.GateStats) {

@@ -47,12 +47,13 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Metrics.AddTurns("client", m.propose.Turns)
 	m.cfg.Settings.Add(m.settings()...)
 	m.cfg.Metrics.Registry().MustRegister(m.quota.Collector())
-	m.meterGates()
+	home := m.home()
+	m.meterGates(&home)
 	m.setLive()
 	m.recovery.PublishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
-	m.cfg.Tracer.Settle(m.home())
+	m.cfg.Tracer.Settle(home)
 	return m, nil
 }
 

@@ -109,6 +109,9 @@ func (b *breakdown) add(part, state string, nanos int64, weight float64) {
 // workBegan returns when this member began to work on the request in this piece. Until then the request waited for a
 // mailbox, an earlier batch or another member.
 func (p piece) workBegan(s *Story) int64 {
+	if p.gate {
+		return math.MaxInt64
+	}
 	switch p.name {
 	case partQueue, partForward, partQuorum, partCommit, partConsensus, partBarrier, partCatchup, partAdmission:
 		return math.MaxInt64

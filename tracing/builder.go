@@ -26,6 +26,7 @@ type spanBuilder struct {
 	members   []Fellow
 	now, wall int64
 	acked     []uint64 // for each member, the newest index that it has acknowledged; read on demand
+	histories []gateHistory
 
 	// story holds for all entries of a term from first to last, because they shared every batch.
 	story             Story
@@ -45,6 +46,7 @@ type spanBuilder struct {
 func (b *spanBuilder) refresh(t *Tracer, home *Home) {
 	b.t, b.home, b.members, b.now, b.wall = t, home, home.Members(), Clock(), wallOffset()
 	b.acked, b.first, b.last = nil, 1, 0
+	b.refreshGates()
 }
 
 // begin starts a part whose spans belong below c.

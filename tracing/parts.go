@@ -36,6 +36,7 @@ type piece struct {
 	from, to   int64
 	stamp      Stamp // of the batch it was worked on in, if one did
 	unfinished bool  // the request or the trace ended during it
+	gate       bool  // it is a wait at the gate of this name
 }
 
 // course cuts the time from a beginning to an end into pieces that follow on each other.
@@ -174,6 +175,7 @@ func appendWay(buffer []piece, trip *Trip, own *Story) []piece {
 	default:
 		c.rest(partReceive)
 	}
+	c.cutWaits(trip)
 	if trip.interrupted() {
 		c.interrupt()
 	}

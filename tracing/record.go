@@ -36,6 +36,7 @@ type Record struct {
 // handler is a request that no stage has to do with. A name may come twice: fsync is of earlier batches too.
 // A lease request has forward or expire, catchup, and consensus while it waits for a leader.
 // password is the time to hash or check one. Parts do not overlap, so persist excludes write and fsync.
+// A wait at a gate before the propose stage is a part with the name of that gate.
 type Part struct {
 	Name  string        `json:"name"`
 	Start time.Duration `json:"start_ns"` // since the request arrived

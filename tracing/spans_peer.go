@@ -44,6 +44,7 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 		b.markMissing([]uint64{b.home.ID})
 	}
 	b.stages(parent, story)
+	b.gates(nil)
 	if story.Apply.Out != 0 && !story.unfinished {
 		b.watch(b.find(partApply, 0, parent), p, story)
 	}
@@ -64,6 +65,7 @@ func (b *spanBuilder) peerRead(c Context, story *Story) {
 		served.rest(partCatchup)
 		b.pieces = served.pieces
 		b.stages(parent, story)
+		b.gates(nil)
 	}
 }
 

@@ -41,6 +41,7 @@ func (b *spanBuilder) request(p *pendingPart, story *Story) {
 		b.watch(apply, p, story)
 		b.flush(apply, trip.Index)
 	}
+	b.gates(trip.waited)
 }
 
 // find returns the ID of the last span with this name from position first on, or else fallback.

@@ -216,8 +216,11 @@ func (e *evidence) unlessPaused(p piece, c culprit) culprit {
 
 // unlessStarved replaces the culprit of a piece with CPU starvation if that explains the piece's duration better.
 func (e *evidence) unlessStarved(p piece, c culprit) culprit {
-	took := p.to - p.from
-	switch c.word {
+	took, kind := p.to-p.from, c.word
+	if p.gate {
+		kind = partAdmission
+	}
+	switch kind {
 	case partWrite, partFsync:
 		// The disk works without the CPU, so only a long delay in waking up can pass for a slow disk.
 		if s := e.starvedDuring(p, e.other(c.where)); 5*s.longest >= 4*took && s.lost > 0 {

@@ -151,6 +151,8 @@ type Home struct {
 	Pacer *pacer.Pacer
 	// Ask puts a question to a member and returns its answer.
 	Ask func(ctx context.Context, id uint64, question []byte) ([]byte, error)
+
+	gates []*gateLog // added by GateObserver
 }
 
 // Fellow is a member of the cluster.

@@ -13,8 +13,10 @@ type Trip struct {
 	User    string // empty without auth
 	Lease   int64  // that a "lease.revoke" ends: its Expire stamp says when that ran out; 0 for all others
 
-	Arrived int64 // the request is complete and its handler begins
+	Arrived int64 // its handler begins, or the transport first holds it back
 	Ended   int64 // its answer is given to the transport
+
+	waited *gateWait // nil unless it waited at a gate
 
 	// Of a request with a password.
 	Hashing int64 // it began to wait for its turn to hash

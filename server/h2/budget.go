@@ -8,9 +8,12 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"sluice/internal/gates"
+	"sluice/mailbox"
 )
 
-// RequestLimit configures a RequestBudget. All fields but Writes are required, and the functions must not block.
+// RequestLimit configures a RequestBudget. Only Writes and Unserved are optional. The functions must not block.
 type RequestLimit struct {
 	// BytesMax returns the current limit on the memory of requests, or 0 for none. A single request may exceed it.
 	BytesMax func() int64
@@ -23,6 +26,9 @@ type RequestLimit struct {
 	Stalled func(net.Addr)
 	// Writes limits the handlers of writes. With nil, every handler starts as soon as its request is complete.
 	Writes *WriteLimit
+	// Unserved is called for a request that has waited and ends without reaching its handler. err is a gRPC status.
+	// It must not keep ctx.
+	Unserved func(ctx context.Context, method string, bytes int, err error)
 }
 
 // WriteLimit bounds the memory of the writes whose handlers run. Each counts with four times its length, plus
@@ -49,6 +55,7 @@ type WriteLimit struct {
 // clients reserve little.
 type RequestBudget struct {
 	limit RequestLimit
+	gates map[string]*mailbox.Gate
 	// decompressing has one slot per CPU, because a message is not counted while it is decompressed.
 	decompressing chan struct{}
 
@@ -94,6 +101,7 @@ type claim struct {
 	sending  bool // counted in the connection's upload
 	queue    *fairQueue
 	place    *list.Element
+	wait     *gateWait // in queue; nil if it is admitted at once
 }
 
 const (
@@ -112,6 +120,7 @@ const (
 func NewRequestBudget(limit RequestLimit) *RequestBudget {
 	b := &RequestBudget{
 		limit: limit, decompressing: make(chan struct{}, runtime.GOMAXPROCS(0)), uploads: map[*conn]*upload{},
+		gates: map[string]*mailbox.Gate{gates.Uploads: {}, gates.RunningWrites: {}, gates.Decompression: {}},
 	}
 	if w := limit.Writes; w != nil {
 		b.small.max, b.large.max = w.BytesMax, w.BytesMax
@@ -136,6 +145,7 @@ func (b *RequestBudget) beginUpload(s *stream, n int) (*claim, error) {
 	cl.withheld.Store(true)
 	b.withheld.push(cl)
 	if b.extend(cl); cl.withheld.Load() {
+		cl.wait = s.beginWait(gates.Uploads)
 		b.startChecks()
 	}
 	return cl, nil

@@ -239,6 +239,7 @@ func (c *conn) received(s *stream, n, extra int, last bool) {
 	s.assembling = false
 	if s.closed {
 		s.freeBody()
+		s.reportUnserved(s.Err())
 		c.mu.Unlock()
 		return
 	}

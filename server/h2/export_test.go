@@ -1,5 +1,7 @@
 package h2
 
+import "context"
+
 // Stuck says whether data of the call is being written: for longer than a moment it is while the client takes
 // nothing.
 func (c Call) Stuck() bool {
@@ -59,4 +61,11 @@ func (b *RequestBudget) State() (used int64, withheld, parked int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.used + b.small.used + b.large.used, b.withheld.len, b.small.waiting.len + b.large.waiting.len
+}
+
+// SetUnserved sets RequestLimit.Unserved before the first request.
+func (b *RequestBudget) SetUnserved(fn func(context.Context, string, int, error)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.limit.Unserved = fn
 }

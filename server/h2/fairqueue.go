@@ -67,6 +67,9 @@ func (cl *claim) dequeue() {
 		q.order.Remove(own.place)
 		delete(q.byConn, cl.conn)
 	}
-	cl.queue, cl.place = nil, nil
+	if cl.wait != nil {
+		cl.wait.end()
+	}
+	cl.queue, cl.place, cl.wait = nil, nil, nil
 	q.len--
 }

@@ -1,6 +1,10 @@
 package h2
 
-import "google.golang.org/grpc/mem"
+import (
+	"google.golang.org/grpc/mem"
+
+	"sluice/internal/gates"
+)
 
 // budget returns the budget of the stream's large messages, or nil.
 func (s *stream) budget() *RequestBudget {
@@ -51,7 +55,13 @@ func (c *conn) openWindow(id uint32) {
 func (s *stream) expand(m *message) (mem.Buffer, error) {
 	b := s.budget()
 	if b != nil {
-		b.decompressing <- struct{}{}
+		select {
+		case b.decompressing <- struct{}{}:
+		default:
+			w := s.beginWait(gates.Decompression)
+			b.decompressing <- struct{}{}
+			w.end()
+		}
 		defer func() { <-b.decompressing }()
 	}
 	plain, err := s.decompress(m.buf)

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 
 	"google.golang.org/grpc/mem"
+
+	"sluice/internal/gates"
 )
 
 // This file enforces a WriteLimit. A handler takes more than ten times the memory of a small request, so a burst is
@@ -64,6 +66,7 @@ func (b *RequestBudget) admit(s *stream) bool {
 	if err == nil {
 		s.claim.need, s.parked = want.cost, true
 		l.waiting.push(s.claim)
+		s.claim.wait = s.beginWait(gates.RunningWrites)
 	}
 	b.mu.Unlock()
 	switch {

@@ -41,6 +41,8 @@ type stream struct {
 	skip     bool    // no message is wanted any more
 	got      int64   // bytes of data
 
+	waits []*gateWait // owned like the fields above, and then by the handler
+
 	// Guarded by c.mu.
 	first       message   // of a unary call
 	due         bool      // it is there
@@ -174,6 +176,7 @@ func (c *conn) retire(s *stream, why endKind) {
 		s.msgs[i].free()
 	}
 	s.msgs, s.waiting = nil, 0
+	unserved := !s.assembling && (s.body != nil || s.due) // within a frame, the reader reports it
 	if !s.assembling {
 		s.freeBody()
 	}
@@ -185,6 +188,9 @@ func (c *conn) retire(s *stream, why endKind) {
 	}
 	if why != endNot {
 		s.finishContext(why)
+	}
+	if unserved {
+		s.reportUnserved(s.Err())
 	}
 	s.quiet = s.deadline.IsZero() || s.timer.Stop()
 	if s.running {

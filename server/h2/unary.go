@@ -29,8 +29,11 @@ func (s *stream) serveUnary() {
 			bufs, compressed, err = s.encode(reply)
 		}
 		st = statusOf(err)
-	} else if refused := s.c.srv.cfg.Refused; refused != nil {
-		refused(s, s.method.path, st.Err())
+	} else {
+		s.reportUnserved(st.Err())
+		if refused := s.c.srv.cfg.Refused; refused != nil {
+			refused(s, s.method.path, st.Err())
+		}
 	}
 	s.first.free()
 	if s.slot.lane != nil {

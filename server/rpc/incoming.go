@@ -1,13 +1,16 @@
 package rpc
 
 import (
+	"context"
 	"net"
 	"time"
 
 	"go.uber.org/zap"
 
 	"sluice/server/h2"
+	"sluice/server/internal/calltrace"
 	"sluice/stages/propose"
+	"sluice/tracing"
 )
 
 const (
@@ -22,7 +25,7 @@ func (s *Server) requestBudget() *h2.RequestBudget {
 	if s.cfg.IncomingBytesMax == nil {
 		return nil
 	}
-	return h2.NewRequestBudget(h2.RequestLimit{
+	budget := h2.NewRequestBudget(h2.RequestLimit{
 		BytesMax: s.cfg.IncomingBytesMax, Writes: s.cfg.Writes,
 		Refuse: func(used, limit int64) error {
 			return s.status(&propose.Refused{
@@ -35,5 +38,15 @@ func (s *Server) requestBudget() *h2.RequestBudget {
 			s.logger.Warn("closing a connection whose stalled request holds memory that other requests need",
 				zap.Stringer("remote", client))
 		},
+		Unserved: func(ctx context.Context, method string, bytes int, err error) {
+			var trip tracing.Trip
+			held := calltrace.Begin(ctx, s.cfg.Tracer, method, &trip)
+			if took := s.called(method).meters.Took; took != nil {
+				took.Add(held)
+			}
+			calltrace.End(ctx, s.cfg.Tracer, &trip, err, bytes)
+		},
 	})
+	budget.MeterGates(s.cfg.Metrics.AddGate)
+	return budget
 }

@@ -36,11 +36,11 @@ const (
 // call, else nil. hasLeader is whether the client insists on a leader.
 func (s *Server) admit(ctx context.Context, m *method, kind requestKind, c *call) (hasLeader bool, err error) {
 	if s.state.Impaired() {
-		var bytes int
+		bytes, trip := 0, calltrace.TripOf(ctx)
 		if c != nil {
-			bytes = c.bytes
+			bytes, trip = c.bytes, c.told
 		}
-		if err := s.state.Admit(ctx, m.classOf(c), bytes); err != nil {
+		if err := s.state.Admit(ctx, m.classOf(c), bytes, trip); err != nil {
 			return false, err
 		}
 	}
@@ -92,7 +92,9 @@ func (s *Server) unary(
 		ctx, traced = calltrace.Long(ctx, s.cfg.Tracer, m.name)
 	} else {
 		request, _ := req.(proto.Message)
-		ctx, traced = calltrace.Unary(ctx, s.cfg.Tracer, m.name, request)
+		if ctx, traced = calltrace.Unary(ctx, s.cfg.Tracer, m.name, request); traced != nil {
+			start = start.Add(-traced.Held)
+		}
 	}
 	_, err := s.admit(ctx, m, unaryRequest, nil)
 	var resp any
@@ -156,7 +158,9 @@ func (s *Server) hotUnary(
 		m.meters.Received.Add(1)
 		if s.cfg.Tracer != nil {
 			c.told, c.trip.Asker = &c.trip, c
-			calltrace.Begin(ctx, s.cfg.Tracer, m.name, c.told)
+			if held := calltrace.Begin(ctx, s.cfg.Tracer, m.name, c.told); held > 0 {
+				start = start.Add(-held)
+			}
 			c.proposal.Trip = c.told
 		}
 		_, err := s.admit(ctx, m, unaryRequest, c)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/gates"
 	"sluice/server/internal/caller"
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
@@ -154,8 +155,14 @@ func (s *Server) boundedAnswer(
 	a.Limit(s.cfg.ResponseBytesMax)
 	if bound > response.SmallBytesMax {
 		v.Release()
-		g, err := s.budget.Acquire(ctx, s.requester(ctx, user, rd.key()), bound, s.cfg.Buffers)
+		r := s.requester(ctx, user, rd.key())
+		r.Trip, r.Gate = trip, gates.ReadBudget
+		g, err := s.budget.Acquire(ctx, r, bound, s.cfg.Buffers)
 		if err != nil {
+			if trip != nil { // its trace ends in the admission
+				trip.Admitted = tracing.Clock()
+				trip.Read = trip.Admitted
+			}
 			return nil, err
 		}
 		v = s.m.View()
@@ -289,6 +296,9 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 	if share > response.SmallBytesMax {
 		r := s.requester(ctx, st.who.User, st.req.Key)
 		r.Streamed = true
+		if st.trip != nil && st.trip.Read == 0 {
+			r.Trip, r.Gate = st.trip, gates.ReadBudget
+		}
 		g, err := s.budget.Acquire(ctx, r, share, s.cfg.Buffers)
 		if err != nil {
 			return nil, false, err

@@ -26,8 +26,10 @@ const (
 	gateAnswer propose.Gate = "answer-bytes"
 )
 
-// gates are all that may refuse a request.
-func gates() []propose.Gate { return append(propose.Gates(), gateQuota, gateVolume, gateAnswer) }
+// refusingGates are all that may refuse a request.
+func refusingGates() []propose.Gate {
+	return append(propose.Gates(), gateQuota, gateVolume, gateAnswer)
+}
 
 // refusal is the gate that has refused a request, nil if err is no refusal.
 func (s *Server) refusal(err error) *propose.Refused {

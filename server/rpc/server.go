@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"sluice/internal/gates"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
@@ -75,17 +76,20 @@ func New(cfg Config, m Member) *Server {
 	s.releases.Timeout = cfg.RequestTimeout
 	s.SetWarnings(cfg.WarnUnary, cfg.WarnApply)
 	s.meters = newMeters(cfg.Metrics)
-	for _, g := range gates() { // the series exist before the first refusal
+	for _, g := range refusingGates() { // the series exist before the first refusal
 		cfg.Metrics.Own.Refused.WithLabelValues(string(g))
 	}
 	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
 	cfg.Metrics.AddTurns("write-responses", s.writes.Queue)
-	cfg.Metrics.AddGate("read-budget-bytes", s.budget.GateStats)
+	cfg.Metrics.AddGate(gates.ReadBudget, s.budget.GateStats)
+	cfg.Metrics.AddGate(gates.WriteResponses, s.writes.GateStats)
+	cfg.Metrics.AddGate(gates.PasswordSlots, s.hashing.Gate.Stats)
 	s.clients.requests = cfg.Metrics.ClientRequests
 	s.state = serving.New(serving.Config{
 		Member: m, Ready: cfg.Ready, OthersServe: cfg.ServedElsewhere, ElectionTimeout: cfg.ElectionTimeout,
 		HealthNeedsLeader: cfg.HealthNeedsLeader, Metrics: cfg.Metrics.Registry(),
 	})
+	cfg.Metrics.AddGate(gates.NotReady, s.state.Gate.Stats)
 	fenced := func() error { return s.state.Withheld(serving.Read) }
 	s.watches = watchsend.New(watchsend.Config{
 		Open: m.OpenWatch, Header: s.header, Fenced: fenced, Auth: s.authTable, Recheck: cfg.RecheckWatches,

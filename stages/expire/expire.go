@@ -139,7 +139,14 @@ func (s *Stage) SetRevokeRate(ctx context.Context, perSecond int) error {
 
 // MeterGates calls register for the revocation rate, at which expired leases wait.
 func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	register("revoke-rate", s.atRate.Stats)
+	for name, gate := range s.Gates() {
+		register(name, gate.Stats)
+	}
+}
+
+// Gates returns the gates that MeterGates registers, by name.
+func (s *Stage) Gates() map[string]*mailbox.Gate {
+	return map[string]*mailbox.Gate{"revoke-rate": &s.atRate}
 }
 
 // Renew gives a lease its whole TTL again and returns it in seconds. ErrNotFound: it does not exist, or has

@@ -81,8 +81,14 @@ type Stage struct {
 
 // MeterGates calls register for each limit of this stage that can make entries wait.
 func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	register("batch-persist-linger", s.atLinger.Stats)
-	register("batch-persist-bytes", s.atBatchBytes.Stats)
+	for name, gate := range s.Gates() {
+		register(name, gate.Stats)
+	}
+}
+
+// Gates returns the gates that MeterGates registers, by name.
+func (s *Stage) Gates() map[string]*mailbox.Gate {
+	return map[string]*mailbox.Gate{"batch-persist-linger": &s.atLinger, "batch-persist-bytes": &s.atBatchBytes}
 }
 
 // spent is the time that the disk has taken.

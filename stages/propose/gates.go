@@ -24,13 +24,22 @@ type gateMeters struct {
 
 // MeterGates calls register for each limit of this stage that can make requests wait, apart from its mailboxes.
 func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	register("no-leader", s.gates.lanes[heldWithoutLeader].Stats)
-	register("raft-uncommitted-bytes", s.gates.lanes[heldByBacklog].Stats)
-	register("flight-bytes", s.gates.lanes[heldByFlight].Stats)
-	register("batch-propose", s.gates.lanes[heldByBatchCount].Stats)
-	register("batch-propose-bytes", s.gates.lanes[heldByBatchBytes].Stats)
-	register("membership-change", s.gates.conf.Stats)
-	register("pending-requests", s.gates.slots.Stats)
+	for name, gate := range s.Gates() {
+		register(name, gate.Stats)
+	}
+}
+
+// Gates returns the gates that MeterGates registers, by name.
+func (s *Stage) Gates() map[string]*mailbox.Gate {
+	return map[string]*mailbox.Gate{
+		"no-leader":              &s.gates.lanes[heldWithoutLeader],
+		"raft-uncommitted-bytes": &s.gates.lanes[heldByBacklog],
+		"flight-bytes":           &s.gates.lanes[heldByFlight],
+		"batch-propose":          &s.gates.lanes[heldByBatchCount],
+		"batch-propose-bytes":    &s.gates.lanes[heldByBatchBytes],
+		"membership-change":      &s.gates.conf,
+		"pending-requests":       &s.gates.slots,
+	}
 }
 
 // holding returns the reason why a lane is not being drained.

@@ -18,11 +18,20 @@ type gateMeters struct {
 
 // MeterGates calls register for each limit of this stage that can make entries wait, apart from its mailboxes.
 func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	register("mailbox-persist", s.gates.persist.Stats)
-	register("mailbox-apply", s.gates.apply.Stats)
-	register("membership-sync", s.gates.membership.Stats)
-	register("leader-change", s.gates.held.Stats)
-	register("follower-window", s.gates.window.Stats)
+	for name, gate := range s.Gates() {
+		register(name, gate.Stats)
+	}
+}
+
+// Gates returns the gates that MeterGates registers, by name.
+func (s *Stage) Gates() map[string]*mailbox.Gate {
+	return map[string]*mailbox.Gate{
+		"mailbox-persist": &s.gates.persist,
+		"mailbox-apply":   &s.gates.apply,
+		"membership-sync": &s.gates.membership,
+		"leader-change":   &s.gates.held,
+		"follower-window": &s.gates.window,
+	}
 }
 
 // set records what is left waiting at the end of a turn.

@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/page"
+	"sluice/internal/gates"
 )
 
 const (
@@ -32,7 +33,14 @@ type step struct{ name, group, meaning string }
 
 // steps are in the order of a request.
 var steps = []step{
+	{gates.Uploads, "RPC", "memory for a large request"},
+	{gates.RunningWrites, "RPC", "memory to run a write"},
+	{gates.Decompression, "RPC", "a core to decompress the request"},
 	{"receive", "RPC", "validation and authentication"},
+	{gates.NotReady, "RPC", "the member is starting"},
+	{gates.WriteResponses, "RPC", "memory for a large response"},
+	{gates.PrefixQuota, "RPC", "room in a prefix quota"},
+	{gates.VolumeReserve, "RPC", "room on the volume"},
 	{"queue", "propose", "in the propose mailbox"},
 	{"propose", "propose", "joining a batch"},
 	{"forward", "peers", "a follower's round trip to the leader"},
@@ -104,7 +112,12 @@ func (r readings) sum(family string) (sum float64) {
 
 func (r readings) requests() float64 { return r.sum("sluice_request_seconds_count") }
 
-func (p Part) color() string { return "c-" + strings.Replace(p.Name, partOutside, "outside", 1) }
+func (p Part) color() string {
+	if gates.Table[p.Name].Step {
+		return "c-admission"
+	}
+	return "c-" + strings.Replace(p.Name, partOutside, "outside", 1)
+}
 
 func segments(parts ...Part) (all []page.Segment) {
 	for _, p := range parts {

@@ -26,7 +26,9 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/gates"
 	"sluice/internal/usage"
+	"sluice/mailbox"
 	"sluice/runtime/internal/worker"
 	"sluice/runtime/settings"
 	"sluice/stages/apply"
@@ -51,6 +53,8 @@ type Config struct {
 
 // Guard admits writes as far as their prefixes have room. It is safe for concurrent use.
 type Guard struct {
+	Gate mailbox.Gate // writes that wait for room in a prefix
+
 	env     worker.Env
 	cfg     Config
 	current atomic.Pointer[ruleSet]
@@ -161,6 +165,12 @@ func mayStillApply(err error) bool {
 func (g *Guard) admit(ctx context.Context, r *wire.Request) ([]claim, error) {
 	op := wire.RequestOp{Put: r.Put, Txn: r.Txn}
 	var timeout <-chan time.Time
+	var endWait func()
+	defer func() {
+		if endWait != nil {
+			endWait()
+		}
+	}()
 	for upToDate := false; ; {
 		claims := g.claims(op)
 		if len(claims) == 0 {
@@ -168,6 +178,9 @@ func (g *Guard) admit(ctx context.Context, r *wire.Request) ([]claim, error) {
 		}
 		claims = g.measure(op, claims)
 		blocking, over := g.reserve(claims)
+		if blocking != nil && endWait == nil {
+			endWait = r.Trip.BeginWait(gates.PrefixQuota, &g.Gate)
+		}
 		switch {
 		case blocking == nil:
 			return claims, nil

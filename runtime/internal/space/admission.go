@@ -6,13 +6,15 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/gates"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/propose"
+	"sluice/tracing"
 )
 
 // Gate names the reserve in the details of a rejection.
-const Gate propose.Gate = "volume-reserve-bytes"
+const Gate propose.Gate = gates.VolumeReserve
 
 const (
 	pollInterval = 2 * time.Millisecond
@@ -23,13 +25,14 @@ const (
 // Admit waits until a client's write of this size fits on this member and on a quorum. If it does not fit even after
 // the earlier writes, Admit rejects it: with NOSPACE if too few voters have room, and otherwise with ErrOutOfSpace.
 // After a nil error, the caller calls Done when the write has ended.
-func (g *Guard) Admit(ctx context.Context, bytes int64) error {
+func (g *Guard) Admit(ctx context.Context, trip *tracing.Trip, bytes int64) error {
 	s := g.volumes
 	s.inFlight.Add(bytes)
 	if s.accepted.Add(bytes) <= s.limit.Load() {
 		return nil
 	}
 	s.inFlight.Add(-bytes)
+	defer trip.BeginWait(gates.VolumeReserve, &g.Gate)()
 	limited, cancel := context.WithTimeout(ctx, g.env.RequestTimeout)
 	defer cancel()
 	err := g.lock(limited)

@@ -35,7 +35,7 @@ func (g *Guard) Propose(ctx context.Context, r *wire.Request, lane propose.Lane)
 			return wire.Result{Err: apply.ErrNoSpace}, nil
 		}
 	}
-	if err := g.Admit(ctx, cost); err != nil {
+	if err := g.Admit(ctx, r.Trip, cost); err != nil {
 		return wire.Result{}, err
 	}
 	defer g.Done(cost)

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/internal/usage"
+	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
@@ -42,6 +43,8 @@ type GuardConfig struct {
 
 // Guard admits entries as far as the volumes have room, and maintains the alarm. It is safe for concurrent use.
 type Guard struct {
+	Gate mailbox.Gate // writes that wait for room on the volumes
+
 	env     worker.Env
 	cfg     GuardConfig
 	volumes *Volumes

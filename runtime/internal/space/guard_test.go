@@ -3,6 +3,7 @@ package space
 import (
 	"context"
 	"errors"
+	"reflect"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"sluice/runtime/bubble"
 	"sluice/stages/apply"
 	"sluice/stages/propose"
+	"sluice/tracing"
 )
 
 func startMember(t *testing.T, free int64) *member {
@@ -50,18 +52,24 @@ func TestWriteWaitsForEarlierWritesAndIsRejectedOnlyIfItCannotFit(t *testing.T) 
 	bubble.Test(t, func(t *testing.T) {
 		m := startMember(t, testReserve+3*mebibyte)
 		m.freePages.Store(testReserve) // scattered ones
-		if err := m.Admit(t.Context(), mebibyte); err != nil {
+		if err := m.Admit(t.Context(), nil, mebibyte); err != nil {
 			t.Fatal(err)
 		}
-		if err := m.Admit(t.Context(), 1); !errors.Is(err, propose.ErrTooManyRequests) || m.alarm.Load() {
+		if err := m.Admit(t.Context(), nil, 1); !errors.Is(err, propose.ErrTooManyRequests) || m.alarm.Load() {
 			t.Fatalf("behind a write that never ends: %v, alarm %t", err, m.alarm.Load())
 		}
 		time.AfterFunc(time.Second, func() { m.Done(mebibyte) })
-		if err := m.Admit(t.Context(), mebibyte); err != nil {
+		var got, want tracing.Trip
+		began := tracing.Clock()
+		if err := m.Admit(t.Context(), &got, mebibyte); err != nil {
 			t.Fatal(err)
 		}
+		want.Waited(string(Gate), began, tracing.Clock())
+		if stats := m.Gate.Stats(); !reflect.DeepEqual(got, want) || stats.Wait < time.Second || stats.Waiting != 0 {
+			t.Errorf("the wait is not recorded: gate %+v, trip %+v", stats, got)
+		}
 		m.Done(mebibyte)
-		if err := m.Admit(t.Context(), mebibyte+1); !errors.Is(err, apply.ErrNoSpace) {
+		if err := m.Admit(t.Context(), nil, mebibyte+1); !errors.Is(err, apply.ErrNoSpace) {
 			t.Fatalf("got %v, want ErrNoSpace", err)
 		}
 		m.expectAlarm(t, true)
@@ -223,15 +231,15 @@ func TestLowMemberTakesWritesAsFarAsItsFloor(t *testing.T) {
 		m, began := c.members[1], time.Now()
 		m.free.Store(testReserve/3 + 6*mebibyte)
 		for range 2 {
-			if err := m.Admit(t.Context(), mebibyte); err != nil || time.Since(began) > 0 {
+			if err := m.Admit(t.Context(), nil, mebibyte); err != nil || time.Since(began) > 0 {
 				t.Fatalf("after %v: %v", time.Since(began), err)
 			}
 		}
-		if err := m.Admit(t.Context(), mebibyte); !errors.Is(err, propose.ErrTooManyRequests) {
+		if err := m.Admit(t.Context(), nil, mebibyte); !errors.Is(err, propose.ErrTooManyRequests) {
 			t.Fatalf("behind writes that never end: %v", err)
 		}
 		m.Done(2 * mebibyte)
-		if err := m.Admit(t.Context(), 2*mebibyte+1); !errors.Is(err, ErrOutOfSpace) || c.raises.Load() > 0 {
+		if err := m.Admit(t.Context(), nil, 2*mebibyte+1); !errors.Is(err, ErrOutOfSpace) || c.raises.Load() > 0 {
 			t.Fatalf("into the floor: %v, after %d alarms", err, c.raises.Load())
 		}
 	})
@@ -244,7 +252,7 @@ func TestWritesStopNearTheReserveWhenAllVolumesFillTogether(t *testing.T) {
 		m := c.members[0]
 		var err error
 		for range 100 {
-			if err = m.Admit(t.Context(), mebibyte); err != nil {
+			if err = m.Admit(t.Context(), nil, mebibyte); err != nil {
 				break
 			}
 			for _, m := range c.members {

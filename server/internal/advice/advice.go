@@ -70,6 +70,7 @@ func Advise(members []Member, hasLeader bool) Advice {
 	a := c.judge(hasLeader)
 	a.Seconds = c.seconds
 	if n := c.requests.Count; n > 0 {
+		a.Evidence = append(a.Evidence, c.gateNotes()...)
 		a.Evidence = append(a.Evidence, fmt.Sprintf("Load: %.0f requests in %s, %s each on average, %.1f in flight.",
 			n, duration(c.seconds), duration(c.requests.mean()), c.inFlight()))
 	}
@@ -91,9 +92,10 @@ func (c *cluster) judge(hasLeader bool) Advice {
 		return Advice{Bottleneck: Leader, Summary: "The cluster has no leader. No setting will help: " +
 			"check that a majority of the members is running and connected."}
 	}
+	admitted := c.admitted()
 	rules := []func() *Advice{
-		c.elections, c.refusals, c.gates, c.smallBatches, c.backendCommits, c.linger, c.revocations, c.tracingCost,
-		c.resource,
+		admitted.elections, c.refusals, admitted.gates, admitted.smallBatches, c.backendCommits, admitted.linger,
+		c.revocations, c.tracingCost, admitted.resource, c.requestGate,
 	}
 	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin || c.inFlight() < inFlightMin {
 		rules = []func() *Advice{c.refusals, c.revocations, c.idle}

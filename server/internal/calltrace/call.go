@@ -12,6 +12,7 @@ package calltrace
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -31,14 +32,18 @@ const (
 // joinedMax is how many steps or requests of one call join its trace. A stream can last for weeks.
 const joinedMax = 256
 
-// Begin starts the trip of a unary call that needs no Call, because its handler passes the trip on by itself.
-func Begin(ctx context.Context, tracer *tracing.Tracer, method string, trip *tracing.Trip) {
-	trip.Method, trip.Arrived = method, tracing.Clock()
+// Begin starts the trip of a unary call that needs no Call, because its handler passes the trip on by itself. It
+// returns how long ago the transport first held the request back, or 0.
+func Begin(ctx context.Context, tracer *tracing.Tracer, method string, trip *tracing.Trip) (held time.Duration) {
+	now := tracing.Clock()
+	trip.Method, trip.Arrived = method, now
+	h2.RecordWaits(ctx, trip)
 	parent, _ := h2.Incoming(ctx, Traceparent)
 	trip.Context = tracer.Start(parent)
 	if trip.Context.From != [8]byte{} {
 		trip.State, _ = h2.Incoming(ctx, Tracestate)
 	}
+	return time.Duration(now - trip.Arrived)
 }
 
 // End hands a trip to the tracer. err is nil or a gRPC status, and bytes is the size of request and response.
@@ -59,6 +64,7 @@ type Call struct {
 	tracer  *tracing.Tracer
 	trip    tracing.Trip
 	request proto.Message // of a unary call
+	Held    time.Duration // of a unary call: the result of Begin
 
 	// Of a long call.
 	parent   tracing.Context // the client's span, if it named one
@@ -74,7 +80,7 @@ func Unary(ctx context.Context, tracer *tracing.Tracer, method string, request p
 	}
 	c := &Call{Context: ctx, tracer: tracer, request: request}
 	c.trip.Asker = c
-	Begin(ctx, tracer, method, &c.trip)
+	c.Held = Begin(ctx, tracer, method, &c.trip)
 	return c, c
 }
 

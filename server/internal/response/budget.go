@@ -100,6 +100,10 @@ type Requester struct {
 	Weight   int64 // percent of an ordinary client's; 0 means 100
 	Caller   clientconn.Caller
 	Streamed bool // the response is one chunk of a stream
+
+	// Trip, if set, records a wait under the name Gate.
+	Trip *tracing.Trip
+	Gate string
 }
 
 // Acquire waits for a grant of n bytes, whose chunks come from pool. If the requester's connection closes, the grant
@@ -121,8 +125,7 @@ func (b *Budget) Acquire(ctx context.Context, r Requester, n int64, pool mem.Buf
 	b.waiting.Push(r.Name, cmp.Or(r.Weight, mailbox.WeightOne), min(n, b.max), w)
 	b.admit() // fair queuing may put it first
 	b.mu.Unlock()
-	b.gate.Add(1)
-	defer b.gate.Add(-1)
+	defer r.Trip.BeginWait(r.Gate, &b.gate)()
 	select {
 	case <-w.ready:
 		return b.grant(s), nil

@@ -11,6 +11,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/status"
+
+	"sluice/internal/gates"
+	"sluice/mailbox"
+	"sluice/tracing"
 )
 
 const (
@@ -42,6 +46,7 @@ type Config struct {
 type State struct {
 	*Facts
 	Health *health.Server
+	Gate   mailbox.Gate // calls that wait for the member to get ready
 
 	cfg         Config
 	fencedCalls prometheus.Counter
@@ -97,12 +102,12 @@ func (s *State) Diversion(class Class) error {
 }
 
 // Admit returns the error that refuses a call, or nil. A member that may get ready soon first holds the call.
-func (s *State) Admit(ctx context.Context, class Class, requestBytes int) error {
+func (s *State) Admit(ctx context.Context, class Class, requestBytes int, trip *tracing.Trip) error {
 	cause, refused := s.refusing(class)
 	if cause == NotReady && class == login {
 		refused = !s.logins.lastResort(ctx)
 	} else if cause == NotReady && !s.LeftBehind() {
-		if err := s.awaitReady(ctx, int64(heldCallBytes+requestBytes)); err != nil {
+		if err := s.awaitReady(ctx, int64(heldCallBytes+requestBytes), trip); err != nil {
 			return err
 		}
 		cause, refused = s.refusing(class)
@@ -118,11 +123,12 @@ func (s *State) Admit(ctx context.Context, class Class, requestBytes int) error 
 
 // awaitReady waits for only a small part of the call's deadline, because its client may have other endpoints. A client
 // without them makes up to 100 attempts, so it keeps waiting for nearly all of its deadline.
-func (s *State) awaitReady(ctx context.Context, bytes int64) error {
+func (s *State) awaitReady(ctx context.Context, bytes int64, trip *tracing.Trip) error {
 	defer s.heldBytes.Add(-bytes)
 	if s.heldBytes.Add(bytes) > heldBytesMax {
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
+	defer trip.BeginWait(gates.NotReady, &s.Gate)()
 	limit := s.cfg.ElectionTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(time.Until(deadline)/20, limit)

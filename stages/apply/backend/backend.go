@@ -257,7 +257,14 @@ func (b *Backend) Seal(ctx context.Context, s Seal) error {
 
 // MeterGates calls register for the limit on sealed buffers, at which apply waits for the database writer.
 func (b *Backend) MeterGates(register func(name string, read func() mailbox.GateStats)) {
-	register("sealed-buffers", b.atSlots.Stats)
+	for name, gate := range b.Gates() {
+		register(name, gate.Stats)
+	}
+}
+
+// Gates returns the gates that MeterGates registers, by name.
+func (b *Backend) Gates() map[string]*mailbox.Gate {
+	return map[string]*mailbox.Gate{"sealed-buffers": &b.atSlots}
 }
 
 // takeSlot waits for a place among the sealed buffers.

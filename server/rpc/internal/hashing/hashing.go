@@ -7,13 +7,17 @@ import (
 	"time"
 
 	"golang.org/x/sync/semaphore"
+
+	"sluice/internal/gates"
+	"sluice/mailbox"
+	"sluice/server/internal/calltrace"
 )
 
 // Queue runs hashes in the order of their arrival. It is safe for concurrent use.
 type Queue struct {
-	slots   *semaphore.Weighted
-	took    atomic.Int64 // by the last successful hash, in nanoseconds
-	waiting atomic.Int64
+	slots *semaphore.Weighted
+	took  atomic.Int64 // by the last successful hash, in nanoseconds
+	Gate  mailbox.Gate // calls that wait for a slot
 }
 
 // NewQueue returns a Queue that runs up to n hashes at once.
@@ -26,9 +30,10 @@ func NewQueue(n int) *Queue { return &Queue{slots: semaphore.NewWeighted(int64(n
 func (q *Queue) Run(ctx context.Context, hash func() error) error {
 	contended := false
 	if !q.slots.TryAcquire(1) {
-		q.waiting.Add(1)
+		endWait := calltrace.TripOf(ctx).BeginWait(gates.PasswordSlots, &q.Gate)
 		err := q.slots.Acquire(ctx, 1)
-		if contended = q.waiting.Add(-1) > 0; err != nil {
+		endWait()
+		if contended = q.Gate.Stats().Waiting > 0; err != nil {
 			return err
 		}
 	}

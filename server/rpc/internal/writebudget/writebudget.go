@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"sluice/internal/gates"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/response"
 	"sluice/stages/apply"
@@ -69,7 +70,7 @@ func (b *Budget) Reserve(ctx context.Context, r *wire.Request) (Reservation, err
 	if n <= smallBytesMax {
 		return Reservation{}, nil
 	}
-	who := response.Requester{Caller: clientconn.CallerOf(ctx)}
+	who := response.Requester{Caller: clientconn.CallerOf(ctx), Trip: r.Trip, Gate: gates.WriteResponses}
 	if c := who.Caller.Conn; c != nil {
 		who.Name = c.Remote()
 	}

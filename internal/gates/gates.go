@@ -1,0 +1,58 @@
+// Package gates lists the limits at which work can wait, and where a trace shows each wait.
+package gates
+
+// The gates at which a request records its own wait.
+const (
+	Uploads        = "waiting-bytes-max"
+	RunningWrites  = "running-writes"
+	Decompression  = "decompression"
+	NotReady       = "not-ready"
+	WriteResponses = "write-responses"
+	PrefixQuota    = "prefix-quota"
+	VolumeReserve  = "volume-reserve-bytes"
+	ReadBudget     = "read-budget-bytes"
+	PasswordSlots  = "password-slots"
+)
+
+// Placement says where a gate's span belongs. The zero value is for a gate at which no request waits.
+type Placement struct {
+	Step   bool     // the wait is a step of the request, beside the stages, and can be its verdict
+	Within []string // otherwise, the spans that the gate prolongs
+}
+
+func within(spans ...string) Placement { return Placement{Within: spans} }
+
+var (
+	step      = Placement{Step: true}
+	queue     = within("queue")
+	propose   = within("queue", "propose")
+	replicate = within("replicate-wait", "replicate", "forward")
+	persist   = within("persist-wait")
+	apply     = within("commit", "apply", "catchup")
+)
+
+// Table has every gate that a member registers. It is read-only.
+var Table = map[string]Placement{
+	Uploads: step, RunningWrites: step, Decompression: step, NotReady: step, WriteResponses: step, PrefixQuota: step,
+	VolumeReserve: step,
+
+	ReadBudget: within("admission"), PasswordSlots: within("password"), "pending-requests": within("receive"),
+
+	"mailbox-propose": queue, "mailbox-propose-bytes": queue, "mailbox-system": queue, "mailbox-system-bytes": queue,
+	"no-leader": propose, "raft-uncommitted-bytes": propose, "flight-bytes": propose, "batch-propose": propose,
+	"batch-propose-bytes": propose, "membership-change": propose,
+
+	"mailbox-replicate": replicate, "replicate-intake-bytes": replicate, "batch-replicate": replicate,
+	"leader-change": replicate, "replicate-peers-bytes": within("forward", "quorum"), "follower-window": within("quorum"),
+
+	"mailbox-persist": persist, "batch-persist": persist, "batch-persist-bytes": persist, "batch-persist-linger": persist,
+
+	"mailbox-apply": apply, "batch-apply": apply, "membership-sync": apply, "sealed-buffers": apply,
+	"mailbox-backend": apply, "mailbox-watch": apply, "mailbox-watch-bytes": apply,
+
+	"mailbox-expire": within("commit", "apply", "catchup", "expire-wait"), "batch-expire": within("expire-wait"),
+	"revoke-rate": within("expire"),
+
+	// These delay a request only by closing one of the gates above.
+	"batch-watch": {}, "batch-backend": {}, "background-io": {},
+}

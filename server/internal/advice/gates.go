@@ -1,0 +1,74 @@
+package advice
+
+import (
+	"fmt"
+
+	"sluice/internal/gates"
+	"sluice/internal/pacer"
+)
+
+const (
+	moreMemory = "Give that member more memory and restart it."
+	moreCores  = "No setting will help: add cores, or "
+)
+
+// requestGates hold requests, and have no value to recommend.
+var requestGates = []struct {
+	name            string
+	bottleneck      Bottleneck
+	setting, remedy string
+}{
+	{gates.VolumeReserve, Disk, "", "Its volume is nearly full: free space, or compact and defragment."},
+	{gates.PrefixQuota, Setting, "admission-shares", "A prefix is close to its quota: delete keys, or relax the rule."},
+	{gates.NotReady, Leader, "", "No setting will help: the member was still joining the cluster."},
+	{gates.PasswordSlots, CPU, "", moreCores + "let clients reuse their tokens."},
+	{gates.Decompression, CPU, "", moreCores + "turn off compression in the clients."},
+	{gates.WriteResponses, Setting, "memory-limit", moreMemory},
+	{gates.RunningWrites, Setting, "memory-limit", moreMemory},
+	{gates.Uploads, Setting, gates.Uploads, "Raise that setting if the member has memory to spare."},
+}
+
+// notedGates are only evidence. They close by design, or because of a limit that another rule finds.
+var notedGates = []string{
+	"pending-requests", "membership-change", "membership-sync", "replicate-intake-bytes", "replicate-peers-bytes",
+	"follower-window", "batch-persist-linger", "mailbox-backend", "batch-backend", pacer.Gate,
+}
+
+// admitted returns the cluster without the time that requests queue in the transport. That queue grows behind any
+// bottleneck, and would make each look insignificant.
+func (c *cluster) admitted() *cluster {
+	const shareMax = 0.95 // the waits include those of unfinished requests
+	queued := min(c.total(gates.RunningWrites).Wait+c.total(gates.Uploads).Wait, shareMax*c.writes.Seconds)
+	rest := *c
+	rest.requests.Seconds -= queued
+	rest.writes.Seconds -= queued
+	return &rest
+}
+
+// requestGate reports the first of requestGates at which requests wait significantly.
+func (c *cluster) requestGate() *Advice {
+	for _, g := range requestGates {
+		if m, share := c.share(limit{setting: g.name}); share >= significant {
+			return &Advice{
+				Bottleneck: g.bottleneck, Setting: g.setting,
+				Summary: fmt.Sprintf("The gate %s on %s is the bottleneck. %s", g.name, m.Name, g.remedy),
+			}
+		}
+	}
+	return nil
+}
+
+// gateNotes describes the significant waits at requestGates and notedGates, whatever the bottleneck is.
+func (c *cluster) gateNotes() (notes []string) {
+	for _, g := range requestGates {
+		if _, share := c.share(limit{setting: g.name}); share >= significant {
+			notes = append(notes, fmt.Sprintf("Waiting at the gate %s takes %s of the request time.", g.name, percent(share)))
+		}
+	}
+	for _, name := range notedGates {
+		if m, share := c.share(limit{setting: name, unit: senders}); share >= 2*significant {
+			notes = append(notes, fmt.Sprintf("On %s, work waits at the gate %s %s of the time.", m.Name, name, percent(share)))
+		}
+	}
+	return notes
+}

@@ -1,0 +1,48 @@
+package advice
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"sluice/internal/gates"
+)
+
+func TestEveryGateShowsInTheAdvice(t *testing.T) {
+	described := map[string]string{
+		"no-leader": "waited for a leader", "leader-change": "waited for a leader", "sealed-buffers": "database writer",
+	}
+	for name := range gates.Table {
+		members := healthy()
+		hold(name, 0.8)(members)
+		set(name, "1")(members)
+		if strings.HasSuffix(name, "-bytes") {
+			set(name, "1MiB")(members)
+		}
+		for _, mailbox := range []string{"apply", "replicate-intake"} {
+			members[0].Meters.Mailboxes[mailbox] = Timing{Count: 10_000}
+		}
+		want, ok := described[name]
+		if !ok {
+			want = name
+		}
+		if a := Advise(members, true); !strings.Contains(fmt.Sprint(a.Summary, a.Evidence), want) {
+			t.Errorf("%s: %+v", name, a)
+		}
+	}
+}
+
+func TestQueuedWritesDoNotHideTheBottleneckBehindThem(t *testing.T) {
+	for want, cause := range map[string]change{
+		"setting memory-limit": func([]Member) {}, "setting flight-bytes": hold("flight-bytes", 0.5), "disk ": slowDisks,
+	} {
+		members := healthy()
+		cause(members)
+		members[0].Meters.Writes.Seconds *= 10
+		hold(gates.RunningWrites, 0.9)(members)
+		a := Advise(members, true)
+		if string(a.Bottleneck)+" "+a.Setting != want || !strings.Contains(fmt.Sprint(a.Evidence), gates.RunningWrites) {
+			t.Errorf("want %s: %+v", want, a)
+		}
+	}
+}

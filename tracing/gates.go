@@ -1,0 +1,155 @@
+package tracing
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"sync"
+	"time"
+
+	"sluice/internal/gates"
+	"sluice/mailbox"
+)
+
+// This file traces the waits at gates. Outside the stages, a request records its own waits. The stages work on batches,
+// so their gates keep the intervals in which they were closed, and a request gets a span for each overlap.
+
+const (
+	gateWaitMin      = int64(time.Millisecond) // a shorter wait gets no span
+	gateIntervalsMax = 4096                    // that a gate keeps
+	gateSpansMax     = 8                       // of one gate within one span
+)
+
+type gateInterval struct{ from, to int64 }
+
+// gateWait is a list of a request's waits. It is immutable, because copies of a Trip share it.
+type gateWait struct {
+	gateInterval
+	gate    string
+	earlier *gateWait
+}
+
+// Waited records a wait at a gate, in times of Clock, and moves Arrived back to include it. t may be nil.
+func (t *Trip) Waited(gate string, from, to int64) {
+	if t == nil {
+		return
+	}
+	if t.Arrived = min(t.Arrived, from); to-from >= gateWaitMin {
+		t.waited = &gateWait{gateInterval{from, to}, gate, t.waited}
+	}
+}
+
+// BeginWait counts the request as waiting in meter until end is called, which records the wait. t may be nil.
+func (t *Trip) BeginWait(gate string, meter *mailbox.Gate) (end func()) {
+	from := Clock()
+	meter.Add(1)
+	return func() {
+		meter.Add(-1)
+		t.Waited(gate, from, Clock())
+	}
+}
+
+// cutWaits cuts the waits that are steps out of the pieces that contain them.
+func (c *course) cutWaits(trip *Trip) {
+	for w := trip.waited; w != nil; w = w.earlier {
+		i := slices.IndexFunc(c.pieces, func(p piece) bool { return p.from <= w.from && w.to <= p.to })
+		if i < 0 || !gates.Table[w.gate].Step {
+			continue
+		}
+		before, after := c.pieces[i], c.pieces[i]
+		before.to, after.from = w.from, w.to
+		if after.name == partReceive && after.to == c.end && after.to-after.from < w.to-w.from {
+			after.name = partReply // the request failed at the gate
+		}
+		c.pieces = slices.Replace(c.pieces, i, i+1, before, piece{name: w.gate, from: w.from, to: w.to, gate: true}, after)
+		c.pieces = slices.DeleteFunc(c.pieces, func(p piece) bool { return p.from == p.to })
+	}
+}
+
+// gateHistory is when a gate was closed. A copy stays valid, because intervals are never overwritten.
+type gateHistory struct {
+	name    string
+	within  []string
+	past    []gateInterval
+	current gateInterval // zero while the gate is open
+}
+
+type gateLog struct {
+	mu      sync.Mutex // guards history: the gate writes it, and span builders copy it
+	history gateHistory
+}
+
+// GateObserver returns the observer that gives a stage's gate its spans, or nil if none are exported. Call it before
+// passing home to Settle.
+func (t *Tracer) GateObserver(home *Home, gate string) func(closed bool) {
+	within := gates.Table[gate].Within
+	if t == nil || t.buffer == nil || within == nil {
+		return nil
+	}
+	l := &gateLog{history: gateHistory{name: gate, within: within}}
+	home.gates = append(home.gates, l)
+	return func(closed bool) { l.record(closed, Clock()) }
+}
+
+func (l *gateLog) record(closed bool, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := &l.history
+	if closed {
+		h.current = gateInterval{now, math.MaxInt64}
+		return
+	}
+	if h.current.to != 0 && now-h.current.from >= gateWaitMin {
+		if len(h.past) == gateIntervalsMax {
+			h.past = slices.Clone(h.past[gateIntervalsMax/4:])
+		}
+		h.past = append(h.past, gateInterval{h.current.from, now})
+	}
+	h.current = gateInterval{}
+}
+
+// refreshGates copies the histories of the gates that have been closed.
+func (b *spanBuilder) refreshGates() {
+	b.histories = b.histories[:0]
+	for _, l := range b.home.gates {
+		l.mu.Lock()
+		if h := l.history; len(h.past) > 0 || h.current.to != 0 {
+			b.histories = append(b.histories, h)
+		}
+		l.mu.Unlock()
+	}
+}
+
+// gates adds a child to the part's spans for each wait within them. own is nil for another member's request.
+func (b *spanBuilder) gates(own *gateWait) {
+	for w := own; w != nil; w = w.earlier {
+		b.gate(&gateHistory{name: w.gate, within: gates.Table[w.gate].Within, current: w.gateInterval})
+	}
+	for i := range b.histories {
+		b.gate(&b.histories[i])
+	}
+}
+
+func (b *spanBuilder) gate(h *gateHistory) {
+	last := h.current
+	if last.to == 0 && len(h.past) > 0 {
+		last = h.past[len(h.past)-1]
+	}
+	for i := range b.spans {
+		s := &b.spans[i]
+		parent, from, to := s.ID, s.Start-b.wall, s.End-b.wall+spanGap
+		if min(to, last.to)-from < gateWaitMin || !slices.Contains(h.within, s.Name) {
+			continue
+		}
+		overlap := func(closed gateInterval) {
+			if start, end := max(from, closed.from), min(to, closed.to); closed.to != 0 && end-start >= gateWaitMin {
+				b.add(parent, h.name, len(b.spans), start, end)
+			}
+		}
+		first := sort.Search(len(h.past), func(j int) bool { return h.past[j].to > from })
+		for _, closed := range h.past[first:min(first+gateSpansMax, len(h.past))] {
+			overlap(closed)
+		}
+		overlap(h.current)
+	}
+}
