@@ -81,13 +81,15 @@ func (b *breakdown) flush() {
 	if home == nil {
 		return
 	}
+	var pieces []piece
 	for i := range samples {
 		s := &samples[i]
 		story := home.Trails.entry(s.Term, s.Index)
 		if s.interrupted() {
 			home.Trails.extend(&story, s.Index, Clock())
 		}
-		for _, p := range way(&s.Trip, &story) {
+		pieces = appendWay(pieces[:0], &s.Trip, &story)
+		for _, p := range pieces {
 			began := min(max(p.workBegan(&story), p.from), p.to)
 			b.add(p.name, "waiting", began-p.from, s.weight)
 			b.add(p.name, "working", p.to-began, s.weight)

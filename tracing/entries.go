@@ -8,8 +8,8 @@ const entrySlots = 4096
 // Entries remembers where this member's requests entered its log, so that a request that ends without an outcome still
 // has its stages. A nil Entries records nothing. It is safe for concurrent use.
 type Entries struct {
-	mu    sync.Mutex // guards the fields below
-	slots [entrySlots]struct{ id, term, index uint64 }
+	mu      sync.Mutex // guards the fields below
+	slots   [entrySlots]struct{ id, term, index uint64 }
 	skipped map[uint64]uint64 // by peer, the index of the latest snapshot that it was sent
 }
 

@@ -16,6 +16,10 @@ import (
 // batchesMax is the capacity of the mailbox. The writers' limits are reached long before it.
 const batchesMax = 8192
 
+// sparesMax is how many empty batches keep their buffers. A sync.Pool would lose them between two exports, because a
+// busy member collects garbage more often than it exports.
+const sparesMax = 3
+
 // Config describes a Queue.
 type Config struct {
 	Resource map[string]string // attributes
@@ -32,7 +36,7 @@ type Queue struct {
 	cfg      Config
 	envelope envelope
 	batches  *mailbox.Mailbox[*batch]
-	free     sync.Pool     // of *batch
+	spares   chan *batch
 	closing  chan struct{} // closed by Close
 
 	spans, bytes atomic.Int64 // queued or in flight
@@ -46,7 +50,7 @@ func New(cfg Config) *Queue {
 	q := &Queue{
 		cfg: cfg, envelope: newEnvelope(cfg.Resource, cfg.Version), closing: make(chan struct{}),
 		batches: mailbox.New[*batch](mailbox.Config{Name: "exporter", Capacity: batchesMax}),
-		free:    sync.Pool{New: func() any { return new(batch) }},
+		spares:  make(chan *batch, sparesMax),
 	}
 	q.batches.SetBatchMax(1)
 	return q
@@ -63,7 +67,11 @@ func (q *Queue) Write(spans []tracing.Span, own bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.open == nil {
-		q.open = q.free.Get().(*batch)
+		select {
+		case q.open = <-q.spares:
+		default:
+			q.open = new(batch)
+		}
 	}
 	q.account(len(spans), q.open.add(spans, own))
 	if q.open.bytes >= batchBytesMax {
@@ -127,7 +135,10 @@ func (q *Queue) release(b *batch, spansLost int) {
 	m.SpansDropped.Add(float64(spansLost))
 	q.account(-b.spans, -b.bytes)
 	b.reset()
-	q.free.Put(b)
+	select {
+	case q.spares <- b:
+	default:
+	}
 }
 
 func (q *Queue) account(spans, bytes int) {
