@@ -138,9 +138,10 @@ func (b *spanBuilder) revisionOf(p *pendingPart) int64 {
 	return p.revision
 }
 
-// unacknowledged returns the members for which this leader cannot be sure that they will trace one of its entries.
-func (b *spanBuilder) unacknowledged(index uint64) (ids []uint64) {
-	if b.acked == nil {
+// untraced returns the members that may never trace an entry: etcd members and, as far as its leader knows, those that
+// have not received it.
+func (b *spanBuilder) untraced(index uint64, leads bool) (ids []uint64) {
+	if leads && b.acked == nil {
 		b.acked = make([]uint64, len(b.members))
 		unknown := len(b.members) - 1
 		b.home.Trails.Ack.backward(func(st *Stamp) bool {
@@ -153,7 +154,8 @@ func (b *spanBuilder) unacknowledged(index uint64) (ids []uint64) {
 		})
 	}
 	for i, m := range b.members {
-		if m.ID != b.home.ID && (b.acked[i] < index || !m.Sluice || index <= b.home.Trails.Entries.skippedBy(m.ID)) {
+		lacks := leads && (b.acked[i] < index || index <= b.home.Trails.Entries.skippedBy(m.ID))
+		if m.ID != b.home.ID && (lacks || !m.Sluice) {
 			ids = append(ids, m.ID)
 		}
 	}

@@ -3,7 +3,7 @@ package tracing
 import "sync"
 
 // entrySlots is how many of a member's newest entries can be found by their request ID.
-const entrySlots = 4096
+const entrySlots = 8192
 
 // Entries remembers where this member's requests entered its log, so that a request that ends without an outcome still
 // has its stages. A nil Entries records nothing. It is safe for concurrent use.
@@ -24,8 +24,8 @@ func (e *Entries) Record(id, term, index uint64) {
 	e.mu.Unlock()
 }
 
-// Skip notes that a peer gets the entries up to index as a snapshot, and may therefore have no spans for them.
-func (e *Entries) Skip(peer, index uint64) {
+// SnapshotSent notes that a peer gets the entries up to index as a snapshot, and may therefore have no spans for them.
+func (e *Entries) SnapshotSent(peer, index uint64) {
 	if e == nil {
 		return
 	}

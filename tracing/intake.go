@@ -9,6 +9,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/tracing/internal/sampling"
+	"sluice/tracing/metrics"
 )
 
 // This file decides which requests enter the tracer. It runs on the callers' goroutines, and never waits.
@@ -149,7 +150,9 @@ func (t *Tracer) partOf(r *request) pendingPart {
 // Noticed says that an entry of another member's sampled request has entered this member's log.
 func (t *Tracer) Noticed(c Context, term, index uint64) {
 	if t != nil && t.buffer != nil && c.Sampled {
-		t.admitEntry(pendingPart{context: c, why: keepNoticed, term: term, index: index}, sampling.Started)
+		if !t.admitEntry(pendingPart{context: c, why: keepNoticed, term: term, index: index}, sampling.Started) {
+			t.shedEntries[index%entrySlots].Store(index)
+		}
 	}
 }
 
@@ -189,7 +192,7 @@ func (t *Tracer) recycle(r *request) {
 // admits reports whether the queue has room for a trace of this priority. The limit in spans only stops sampling, so
 // that the traces which have begun stay whole.
 func (t *Tracer) admits(priority sampling.Priority, c *Context) bool {
-	if t.cfg.Buffer == nil && !t.cfg.Exporter.Room() {
+	if t.cfg.Buffer == nil && priority >= sampling.Started && !t.cfg.Exporter.Room() {
 		return false
 	}
 	spans, bytes := t.buffer.Backlog()
@@ -204,13 +207,20 @@ func (t *Tracer) admits(priority sampling.Priority, c *Context) bool {
 	return priority.Admits(used, &c.Trace)
 }
 
-// exporterBuffer adapts an Exporter, which keeps the spans that it is given.
-type exporterBuffer struct{ Exporter }
+// exporterBuffer adapts an Exporter, which keeps the spans that it is given. A request counts as exported once the
+// Exporter has it.
+type exporterBuffer struct {
+	Exporter
+	metrics *TraceMetrics
+}
 
 func (exporterBuffer) Flush()                        {}
 func (exporterBuffer) Backlog() (spans, bytes int64) { return 0, 0 }
 
-func (e exporterBuffer) Write(spans []Span, _ bool) {
+func (e exporterBuffer) Write(spans []Span, own bool) {
+	if own && e.metrics.Requests != nil {
+		e.metrics.Requests.WithLabelValues(metrics.TraceExported).Inc()
+	}
 	spans = slices.Clone(spans)
 	for i := range spans {
 		s := &spans[i]

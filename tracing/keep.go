@@ -58,6 +58,7 @@ type (
 		Context   []byte `json:"c,omitempty"`  // the parent of the spans; empty if none are wanted
 		Contexts  []byte `json:"cs,omitempty"` // the same for the round's other reads
 		Sampled   bool   `json:"s,omitempty"`  // it is no outlier
+		InEntry   bool   `json:"e,omitempty"`  // the entry has already carried the context
 		Term      uint64 `json:"t,omitempty"`
 		Index     uint64 `json:"i,omitempty"`
 		Round     uint64 `json:"r,omitempty"`
@@ -146,6 +147,8 @@ func (t *Tracer) exportAsked(b *spanBuilder, q *question, story *Story) bool {
 	switch {
 	case t.buffer == nil || !story.Told():
 		return false
+	case q.InEntry && !t.shedEntries[q.Index%entrySlots].CompareAndSwap(q.Index, 0):
+		return true
 	case q.Index != 0:
 		p := pendingPart{context: q.parents[0], why: keepAsked, term: q.Term, index: q.Index, revision: q.Revision}
 		return t.admitEntry(p, priority)

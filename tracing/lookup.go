@@ -116,8 +116,8 @@ func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
 		s.wantSpans(func(c Context) Context { return c.child(self, partForward, n) })
 	case trip.Index != 0:
 		s.peers = l.others(0)
-		if !trip.Context.Sampled { // otherwise they have the context from the entry
-			s.wantSpans(Context.ForPeers)
+		if s.wantSpans(Context.ForPeers); trip.Context.Sampled {
+			q.InEntry, q.Context, q.Contexts = true, nil, q.Context // an older member would export its part twice
 		}
 		if trip.Code == 0 {
 			q.Revision = trip.Revision
@@ -144,8 +144,8 @@ func (l *lookup) prepareHeartbeats(s *subject, leader uint64) {
 	}
 	if s.round.Out == 0 || slices.Contains(s.missing, leader) {
 		s.round, s.missing = Stamp{}, l.others(0)
-	} else if s.missing = nil; s.round.Heartbeat != 0 {
-		s.peers = l.others(leader)
+	} else if s.missing = l.others(leader); s.round.Heartbeat != 0 { // otherwise it did not lead then, or votes alone
+		s.peers, s.missing = s.missing, nil
 		s.question = question{Term: s.round.Term, Heartbeat: s.round.Heartbeat, Sampled: !r.outlier}
 		s.wantSpans(func(c Context) Context { return c.child(l.home.ID, spanRound, 0).child(leader, partQuorum, 0) })
 	}

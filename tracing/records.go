@@ -51,6 +51,7 @@ func (r *records) newest() []Record {
 	defer r.mu.Unlock()
 	list := append(slices.Clone(r.ring[r.next:]), r.ring[:r.next]...)
 	slices.Reverse(list)
+	slices.SortStableFunc(list, func(a, b Record) int { return b.At.Add(b.Took).Compare(a.At.Add(a.Took)) })
 	return list
 }
 

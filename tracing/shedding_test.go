@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"context"
 	"encoding/json"
 	"math/rand/v2"
 	"slices"
@@ -143,4 +144,48 @@ func TestReadsThatAnOlderPeerLeavesOutAreMarked(t *testing.T) {
 			t.Errorf("question %d: missing %v", i, s.missing)
 		}
 	}
+}
+
+func TestASlowPeerDoesNotMakeOutliersPileUp(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ms := newMembers(t, func(c *Config) { c.Exporter = nil })
+		x := ms.tracers[0]
+		home := *x.home.Load()
+		home.Ask = func(ctx context.Context, id uint64, question []byte) ([]byte, error) {
+			time.Sleep(askMax * 9 / 10)
+			return ms.ask(ctx, id, question)
+		}
+		x.Settle(home)
+		ms.run(func() {
+			for i := range uint64(20 * tailPerSecond) {
+				x.Finish(new(ms.write(i+1, 101*time.Millisecond)))
+				time.Sleep(time.Second / tailPerSecond)
+			}
+			if waiting := x.pendingBytes.Load() / ownPartBytes; waiting > 2*tailPerSecond {
+				t.Errorf("%d requests wait for a verdict", waiting)
+			}
+		})
+	})
+}
+
+func TestAPeerExportsItsPartOfASlowWriteOnceEvenIfItHadShedIt(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		ms := newMembers(t, func(c *Config) { c.Samples = 1_000_000 })
+		trip := ms.write(7, 150*time.Millisecond)
+		trip.Context = ms.tracers[0].Start("")
+		ms.spans[2].full = true
+		for i, x := range ms.tracers {
+			if ms.trails[i].Revisions.Record(7, trip.Revision); i > 0 {
+				x.Noticed(trip.Context.ForPeers(), 3, 7)
+			}
+		}
+		ms.spans[2].full = false
+		ms.run(func() {
+			ms.tracers[0].Finish(&trip)
+			time.Sleep(time.Second)
+		})
+		if got := ms.tree(); got != wholeWrite {
+			t.Errorf("got\n%swant\n%s", got, wholeWrite)
+		}
+	})
 }

@@ -38,7 +38,7 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 	b.number("raft.index", int64(p.index))
 	b.markUnfinished(story.unfinished)
 	if story.Leads() {
-		b.markMissing(b.unacknowledged(p.index))
+		b.markMissing(b.untraced(p.index, true))
 	} else if story.Append.Out == 0 { // the ring buffers no longer reach back that far
 		b.t.counters.droppedPart(dropStamps, false)
 		b.markMissing([]uint64{b.home.ID})

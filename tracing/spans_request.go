@@ -158,9 +158,7 @@ func (b *spanBuilder) replication(parent [8]byte, trip *Trip, story *Story) {
 	b.add(parent, spanReplication, 0, trip.Handed, end-lead)
 	b.newest().ID = b.context.ForPeers().Span
 	b.number("peers", int64(len(b.members)-1))
-	if story.Leads() {
-		b.markMissing(b.unacknowledged(trip.Index))
-	}
+	b.markMissing(b.untraced(trip.Index, story.Leads()))
 }
 
 // round adds a read's round. The leader's wait for a quorum belongs below it, and the followers' heartbeats below that.

@@ -205,7 +205,7 @@ func (t *Trails) heartbeat(term, number uint64) (found Stamp) {
 	if t == nil || number == 0 {
 		return found
 	}
-	t.Heartbeat.Each(number, func(st Stamp) bool {
+	t.Heartbeat.each(number, t.Heartbeat.termBegan(term), func(st Stamp) bool {
 		if st.Term == term {
 			found = st // the oldest: a leader repeats it until a quorum has answered
 		}

@@ -98,8 +98,9 @@ type Tracer struct {
 	head         *sampling.Rate
 
 	outliers     *sampling.Outliers[request]
-	requests     sync.Pool    // of *request
-	pendingBytes atomic.Int64 // charged for the parts that are not yet in buffer
+	requests     sync.Pool                  // of *request
+	pendingBytes atomic.Int64               // charged for the parts that are not yet in buffer
+	shedEntries  *[entrySlots]atomic.Uint64 // indexes whose parts were dropped; an outlier gets a second chance
 	queries      *sampling.Rate
 	records      records
 	pulse        pulse
@@ -132,7 +133,10 @@ func NewTracer(cfg Config) *Tracer {
 		spared:   make(map[uint64]int64),
 	}
 	if cfg.Buffer == nil && cfg.Exporter != nil {
-		t.buffer = exporterBuffer{cfg.Exporter}
+		t.buffer = exporterBuffer{cfg.Exporter, cfg.Metrics}
+	}
+	if t.buffer != nil {
+		t.shedEntries = new([entrySlots]atomic.Uint64)
 	}
 	t.breakdown = newBreakdown(cfg.Metrics, &t.home)
 	t.SetSlow(cfg.Slow)

@@ -85,6 +85,18 @@ func (t *Trail) backward(fn func(*Stamp) bool) {
 	}
 }
 
+// termBegan returns the time of the first stamp of a term or a later one, which bounds a search for it.
+func (t *Trail) termBegan(term uint64) int64 {
+	if t != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if i := sort.Search(len(t.ring), func(i int) bool { return t.at(i).Term >= term }); i < len(t.ring) {
+			return t.at(i).Out
+		}
+	}
+	return math.MaxInt64
+}
+
 // at is the i-th stamp, the oldest first. mu is held.
 func (t *Trail) at(i int) *Stamp {
 	if i += t.next; i >= len(t.ring) {

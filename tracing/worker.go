@@ -1,10 +1,12 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
 	goruntime "runtime"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -35,8 +37,9 @@ type worker struct {
 	applied, flushed uint64 // log indexes at the start of this pass
 	exemplars        int    // added in this pass
 
-	lookingUp bool // one lookup is in flight
-	lookedUp  chan []pendingPart
+	unexamined int  // selected outliers that wait for a lookup
+	lookingUp  bool // one lookup is in flight
+	lookedUp   chan []pendingPart
 }
 
 // Run builds records and spans. It returns mailbox.ErrClosed after Close, or the error of ctx.
@@ -81,7 +84,9 @@ func (w *worker) tick() {
 }
 
 func (w *worker) selectOutliers() {
-	selected, rejected := w.outliers.Select(Clock(), w.closing)
+	selected, rejected := w.outliers.Select(Clock(), tailPerSecond-w.unexamined, w.closing)
+	w.unexamined += len(selected)
+	slices.SortStableFunc(selected, func(a, b *request) int { return cmp.Compare(a.trip.Ended, b.trip.Ended) })
 	for _, r := range selected {
 		r.outlier = true
 		if c := &r.trip.Context; w.buffer != nil {
@@ -114,6 +119,8 @@ func (w *worker) pass(ctx context.Context) {
 		case p.request != nil && p.request.needsLookup():
 			if w.lookingUp || !w.settled(p) || !next.add(p) {
 				kept = append(kept, *p)
+			} else if p.request.outlier {
+				w.unexamined--
 			}
 		case p.request != nil && !p.request.export:
 			w.counters.kept[p.why].Inc()
@@ -148,7 +155,11 @@ func (w *worker) settled(p *pendingPart) bool { return w.closing || p.since < w.
 func (w *worker) finished(p *pendingPart) bool {
 	crowded := w.pendingBytes.Load() > w.cfg.QueueBytes/4
 	switch {
-	case p.index == 0 || w.closing || w.builder.now-p.since > int64(waitMax):
+	case w.closing || w.builder.now-p.since > int64(waitMax):
+		return true
+	case w.cfg.Buffer == nil && !w.cfg.Exporter.Room():
+		return false
+	case p.index == 0:
 		return true
 	case p.index > w.applied:
 		return crowded && w.settled(p)

@@ -70,7 +70,7 @@ func (c *core) take(rd *raft.Ready) {
 			switch m.GetType() {
 			case raftpb.MsgSnap:
 				c.sent(m)
-				c.trails.Entries.Skip(m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex())
+				c.trails.Entries.SnapshotSent(m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex())
 			case raftpb.MsgHeartbeat:
 				c.trails.beat(m)
 			case raftpb.MsgHeartbeatResp:

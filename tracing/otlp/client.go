@@ -54,7 +54,9 @@ func (c *connection) useGRPC() error {
 	if c.to.tls != nil {
 		security = credentials.NewTLS(c.to.tls)
 	}
-	options := []grpc.DialOption{grpc.WithTransportCredentials(security)}
+	options := []grpc.DialOption{
+		grpc.WithTransportCredentials(security), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
+	}
 	if c.to.gzip {
 		options = append(options, grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name)))
 	}

@@ -21,7 +21,7 @@ func (d *Daemon) LimitMemory(limit memory.Limit) { d.memory = memoryPlan(d.cfg, 
 func memoryPlan(c *config.Config, limit memory.Limit) memory.Plan {
 	p := memory.Split(limit, givenSizes(c))
 	if c.EnableTracing {
-		p.AddTracing()
+		p.AddTracing(givenQueueSpans(c) * queueBytesPerSpan)
 	}
 	return p
 }

@@ -48,12 +48,9 @@ func (d *Daemon) buildTracer() (err error) {
 			return fmt.Errorf("set up distributed tracing: %w", err)
 		}
 		options.Buffer, options.QueueBytes = d.exporter.Buffer(), d.memory.Bytes(memory.Tracing)
-		if c.Origin("trace-span-queue") != settings.FromDefault && c.Trace.SpanQueue != 0 {
-			options.QueueSpans = min(c.Number("trace-span-queue"), math.MaxInt32)
-			options.QueueBytes = max(options.QueueBytes, options.QueueSpans*queueBytesPerSpan)
-		}
+		options.QueueSpans = givenQueueSpans(c)
 		options.Mailbox = int(options.QueueBytes >> 10) // every part is charged more, so QueueBytes is reached first
-		d.traceLoss = &traceloss.Window{Metrics: d.metrics.Trace}
+		d.traceLoss = &traceloss.Window{Metrics: d.metrics.Trace, QueueSpans: options.QueueBytes / queueBytesPerSpan}
 		d.metrics.AddMailbox(d.exporter.Mailbox())
 		address, secure := d.exporter.Collector()
 		exporter := c.Trace.Exporter
@@ -67,6 +64,14 @@ func (d *Daemon) buildTracer() (err error) {
 	d.tracer = tracing.NewTracer(options)
 	d.metrics.AddMailbox(d.tracer.Mailbox())
 	return nil
+}
+
+// givenQueueSpans returns --trace-span-queue, or 0 if it is not set.
+func givenQueueSpans(c *config.Config) int64 {
+	if c.Origin("trace-span-queue") == settings.FromDefault {
+		return 0
+	}
+	return min(int64(c.Trace.SpanQueue), math.MaxInt32)
 }
 
 func (d *Daemon) newExporter() (*otlp.Exporter, error) {

@@ -5,6 +5,7 @@ package traceloss
 import (
 	"fmt"
 	"math"
+	"strings"
 	"sync"
 	"time"
 
@@ -22,9 +23,9 @@ var limits = [...]struct {
 }{
 	{metrics.TraceBudget, "exceeded the span limit: raise --trace-spans-per-second", false},
 	{metrics.TraceRate, "were slow or failed, beyond 100 a second: raise --distributed-tracing-sampling-rate", false},
-	{metrics.TraceQueue, "found the export queue full: raise --trace-span-queue, or use a faster collector", true},
+	{metrics.TraceQueue, "found the export queue full: raise --trace-span-queue above {spans}, or sample less", true},
 	{metrics.TraceCollector, "were not accepted by the collector: see the log", true},
-	{"mailbox", "found the tracer's mailbox full: raise --trace-span-queue", true},
+	{"mailbox", "found the tracer's mailbox full: raise --trace-span-queue above {spans}", true},
 	{"stamps", "had lost their timestamps: raise --trace-ring-bytes", true},
 	{"fault", "could not be built: see the log", true},
 }
@@ -38,7 +39,8 @@ type reading struct {
 
 // Window watches one member's counters. A nil Window reports nothing. It is safe for concurrent use.
 type Window struct {
-	Metrics *tracing.TraceMetrics
+	Metrics    *tracing.TraceMetrics
+	QueueSpans int64 // the value of --trace-span-queue above which the queue gets more memory
 
 	mu   sync.Mutex         // guards past
 	past [steps + 1]reading // the oldest first
@@ -90,6 +92,7 @@ func (w *Window) Report() (text string, fault bool) {
 		}
 		total, fault = total+requests, fault || l.fault && parts > 0
 	}
+	text = strings.ReplaceAll(text, "{spans}", fmt.Sprint(w.QueueSpans))
 	if total > 0 {
 		return fmt.Sprintf("exported %.0f of %.0f traces (%g %%) in the last minute.%s",
 			exported, total, math.Floor(1000*exported/total)/10, text), fault

@@ -29,11 +29,11 @@ type batch struct {
 }
 
 // add encodes one part of a trace, and returns its size.
-func (b *batch) add(spans []tracing.Span, own bool) (bytes int) {
+func (b *batch) add(e *encoder, spans []tracing.Span, own bool) (bytes int) {
 	for i := range spans {
 		to := &b.encoded[spans[i].Scope]
 		bytes -= len(*to)
-		*to = appendSpan(*to, &spans[i])
+		*to = e.appendSpan(*to, &spans[i])
 		bytes += len(*to)
 	}
 	b.spans += len(spans)

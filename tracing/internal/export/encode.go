@@ -32,8 +32,14 @@ const (
 	textBytesMax = 4096
 )
 
+// encoder remembers the encoded attributes of recent spans. The requests of one batch have the same ones in each stage.
+type encoder [64]struct {
+	attrs   []tracing.Attr
+	encoded []byte
+}
+
 // appendSpan encodes a span as a field of ScopeSpans. Building the generated messages costs several times as much.
-func appendSpan(b []byte, s *tracing.Span) []byte {
+func (e *encoder) appendSpan(b []byte, s *tracing.Span) []byte {
 	b, span := beginMessage(b, scopeSpansSpans)
 	b = appendID(b, spanTrace, s.Trace[:])
 	b = appendID(b, spanID, s.ID[:])
@@ -51,14 +57,12 @@ func appendSpan(b []byte, s *tracing.Span) []byte {
 	b = appendNumber(b, spanKind, int64(kind))
 	b = appendTime(b, spanStart, s.Start)
 	b = appendTime(b, spanEnd, s.End)
-	for i := range s.Attrs {
-		b = appendAttribute(b, &s.Attrs[i])
-	}
+	b = e.appendAttributes(b, s)
 	var start int
-	for _, e := range s.Events {
+	for _, event := range s.Events {
 		b, start = beginMessage(b, spanEvents)
-		b = appendTime(b, eventAt, e.At)
-		b = endMessage(appendText(b, eventName, e.Name), start)
+		b = appendTime(b, eventAt, event.At)
+		b = endMessage(appendText(b, eventName, event.Name), start)
 	}
 	if s.Link != nil {
 		b, start = beginMessage(b, spanLinks)
@@ -72,6 +76,22 @@ func appendSpan(b []byte, s *tracing.Span) []byte {
 		b = endMessage(appendNumber(b, statusCode, int64(tracepb.Status_STATUS_CODE_ERROR)), start)
 	}
 	return endMessage(appendFlags(b, spanFlags), span)
+}
+
+func (e *encoder) appendAttributes(b []byte, s *tracing.Span) []byte {
+	shared := s.Scope == tracing.ScopeStages && len(s.Attrs) > 3 // shorter lists are those of a single request
+	cached := &e[uint64(s.End)*0x9e3779b97f4a7c15>>58]           // Fibonacci hashing
+	if shared && slices.Equal(cached.attrs, s.Attrs) {
+		return append(b, cached.encoded...)
+	}
+	start := len(b)
+	for i := range s.Attrs {
+		b = appendAttribute(b, &s.Attrs[i])
+	}
+	if shared {
+		cached.attrs, cached.encoded = append(cached.attrs[:0], s.Attrs...), append(cached.encoded[:0], b[start:]...)
+	}
+	return b
 }
 
 func appendAttribute(b []byte, a *tracing.Attr) []byte {

@@ -41,8 +41,9 @@ type Queue struct {
 
 	spans, bytes atomic.Int64 // queued or in flight
 
-	mu   sync.Mutex // guards open and its content
-	open *batch     // the newest batch while it accepts spans, or nil
+	mu      sync.Mutex // guards the fields below, and the content of open
+	encoder encoder
+	open    *batch // the newest batch while it accepts spans, or nil
 }
 
 // New returns an empty Queue.
@@ -73,7 +74,7 @@ func (q *Queue) Write(spans []tracing.Span, own bool) {
 			q.open = new(batch)
 		}
 	}
-	q.account(len(spans), q.open.add(spans, own))
+	q.account(len(spans), q.open.add(&q.encoder, spans, own))
 	if q.open.bytes >= batchBytesMax {
 		q.enqueue()
 		q.open = nil

@@ -67,10 +67,12 @@ func TestExportsPauseAfterAFailure(t *testing.T) {
 }
 
 func TestSpansOfEveryLengthDecode(t *testing.T) {
-	for n := range textBytesMax {
+	var e encoder
+	for i := range 2 * textBytesMax {
+		n := i / 2 // the second time, the attributes are cached
 		a := tracing.Attr{Key: "key", Text: strings.Repeat("k", n), Form: tracing.Words}
 		var got tracepb.ScopeSpans
-		err := proto.Unmarshal(appendSpan(nil, &tracing.Span{Attrs: []tracing.Attr{a, a, a, a, a}}), &got)
+		err := proto.Unmarshal(e.appendSpan(nil, &tracing.Span{Attrs: []tracing.Attr{a, a, a, a, a}}), &got)
 		if err != nil || got.Spans[0].Attributes[4].Value.GetStringValue() != a.Text {
 			t.Fatalf("attributes of %d bytes: %v", n, err)
 		}

@@ -47,12 +47,12 @@ func (o *Outliers[T]) Offer(item *T, failed bool, took, now int64) (rejected *T)
 	return rejected
 }
 
-// Select removes as many requests as the rate allows. It rejects those that have waited too long, or all others if
-// final is set.
-func (o *Outliers[T]) Select(now int64, final bool) (selected, rejected []*T) {
+// Select removes as many requests as the rate allows, up to room. It rejects those that have waited too long, or all
+// others if final is set.
+func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejected []*T) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for len(o.kinds[0])+len(o.kinds[1]) > 0 && o.rate.Take(now, 1) {
+	for len(selected) < room && len(o.kinds[0])+len(o.kinds[1]) > 0 && o.rate.Take(now, 1) {
 		if len(o.kinds[1-o.turn]) > 0 {
 			o.turn = 1 - o.turn
 		}
