@@ -69,8 +69,12 @@ func (b *spanBuilder) newest() *Span { return &b.spans[len(b.spans)-1] }
 // attr adds an attribute to the newest span.
 func (b *spanBuilder) attr(a Attr) {
 	s := b.newest()
-	b.attrs = append(b.attrs, a)
-	s.Attrs = b.attrs[len(b.attrs)-len(s.Attrs)-1:]
+	n := len(b.attrs)
+	b.attrs = slices.Grow(b.attrs, 1)[:n+1]
+	if b.attrs[n] != a { // the previous part often had the same, and a write costs more during a garbage collection
+		b.attrs[n] = a
+	}
+	s.Attrs = b.attrs[n-len(s.Attrs):]
 }
 
 // text adds an attribute unless it is empty.

@@ -171,3 +171,6 @@ func (r *Runner) profiled(work func() error) error {
 	}
 	return err
 }
+
+// Members returns the members that the Runner has started.
+func (r *Runner) Members() []*process.Daemon { return r.started.Members }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"sluice/bench/internal/flags"
@@ -109,6 +110,9 @@ func (c *comparison) runFleet(
 			c.out.Linef("%s", t.Verdict())
 		}
 	})
+	if err == nil && slices.Contains(server.Flags, "--enable-distributed-tracing") {
+		err = c.printTraceCounts(ctx, r.Members())
+	}
 	return result, errors.Join(err, r.Close())
 }
 

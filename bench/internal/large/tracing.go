@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice/bench/internal/flags"
@@ -180,4 +181,23 @@ func tracingTable(loads []scenario.Scenario[tracingLoad], runs map[[2]string][]t
 		t.Rows = append(t.Rows, row)
 	}
 	return t
+}
+
+// printTraceCounts shows whether a member has saved CPU time by dropping traces.
+func (c *comparison) printTraceCounts(ctx context.Context, daemons []*process.Daemon) error {
+	for _, d := range daemons {
+		metrics, err := d.Scrape(ctx)
+		if err != nil {
+			return err
+		}
+		dropped := 0.0
+		for series, n := range metrics {
+			if strings.HasPrefix(series, "sluice_trace_dropped_total{") {
+				dropped += n
+			}
+		}
+		c.out.Linef("Since its last start, %s has exported %.0f traces and dropped %.0f.",
+			d.Name, metrics[`sluice_trace_requests_total{outcome="exported"}`], dropped)
+	}
+	return nil
 }

@@ -8,8 +8,8 @@ import (
 const (
 	samplingRate = "distributed-tracing-sampling-rate"
 	perMillion   = 1_000_000
-	// A traced put costs about twice the CPU time of another, so tracing cheapRate of them is negligible, and tracing
-	// costlyRate is not.
+	// At saturation, a traced put costs a fifth more CPU time and a traced read two thirds more. So tracing cheapRate of
+	// them is negligible, and tracing costlyRate is not.
 	cheapRate, costlyRate = perMillion / 100, perMillion / 10
 )
 
@@ -48,6 +48,6 @@ func (c *cluster) tracingNote() string {
 		return ""
 	}
 	_, share := c.worst(sampled)
-	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced request costs about twice the CPU time.",
+	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced put costs up to a fifth more CPU time.",
 		percent(share), strings.Join(names, ", "))
 }
