@@ -131,6 +131,9 @@ var limitTests = map[string][]string{
 	"`database-buffers`": {
 		"stages/apply/backend.SealWantedWhileTheWriterIsBehind",
 	},
+	"`tracing`, if enabled": {
+		"tracing.AFillingQueueShedsTheCommonestFirst", "server/internal/memory.TracingTakesItsMemoryFromTheValueCache",
+	},
 	"`go-heap`": {"server/internal/cli.SoftLimitStaysAboveTheLiveHeap"},
 	"A larger response": {
 		"bench/memory.ResponseThatCannotFitIsRefusedButWritesTakeEffect",
@@ -173,7 +176,7 @@ var otherLimitTests = map[string][]string{
 	},
 	"One export of spans": {
 		"tracing/otlp.LongTextsDoNotExceedTheCollectorsLimit",
-		"tracing/otlp.ADelayBeyondTheTimeoutPostponesTheNextExport",
+		"tracing/otlp.ADelayBeyondTheTimeoutPostponesTheNextExport", "tracing/internal/export.ExportsPauseAfterAFailure",
 	},
 	"Requests or steps of one stream or lock in its trace": {
 		"server/internal/calltrace.AStreamAddsABoundedNumberOfSpansToItsTrace",

@@ -25,7 +25,7 @@ type gateMeter struct {
 	stats GateStats
 	since int64 // when stats was last brought up to date
 
-	observer func(closed bool) // may be nil
+	observer *func(closed bool) // may be nil or point to nil; a pointer keeps Gate comparable
 }
 
 func (g *gateMeter) read(now int64) GateStats {
@@ -39,8 +39,8 @@ func (g *gateMeter) read(now int64) GateStats {
 }
 
 func (g *gateMeter) set(waiting int, now int64) {
-	if g.observer != nil && (waiting > 0) != (g.stats.Waiting > 0) {
-		g.observer(waiting > 0)
+	if g.observer != nil && *g.observer != nil && (waiting > 0) != (g.stats.Waiting > 0) {
+		(*g.observer)(waiting > 0)
 	}
 	g.stats, g.since = g.read(now), now
 	g.stats.Held += uint64(max(waiting-g.stats.Waiting, 0))
@@ -82,14 +82,14 @@ func (g *Gate) Add(delta int) {
 func (g *Gate) Observe(fn func(closed bool)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.meter.observer = fn
+	g.meter.observer = &fn
 }
 
 // ObserveGates is Gate.Observe for the three limits of a mailbox.
 func (m *Mailbox[T]) ObserveGates(capacity, bytesMax, batchMax func(closed bool)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.atCapacity.observer, m.atBytesMax.observer, m.atBatchMax.observer = capacity, bytesMax, batchMax
+	m.atCapacity.observer, m.atBytesMax.observer, m.atBatchMax.observer = &capacity, &bytesMax, &batchMax
 }
 
 // Stats reads the meter.

@@ -141,15 +141,30 @@ func (b *spanBuilder) gate(h *gateHistory) {
 		if min(to, last.to)-from < gateWaitMin || !slices.Contains(h.within, s.Name) {
 			continue
 		}
-		overlap := func(closed gateInterval) {
-			if start, end := max(from, closed.from), min(to, closed.to); closed.to != 0 && end-start >= gateWaitMin {
-				b.add(parent, h.name, len(b.spans), start, end)
+		// A sibling of the same duration would take the critical path away from the sync of an earlier batch.
+		for j := i + 1; j < len(b.spans); j++ {
+			if sync := &b.spans[j]; sync.Name == partFsync && sync.Parent == parent {
+				id, start, end := sync.ID, sync.Start-b.wall, sync.End-b.wall+spanGap
+				b.gateSpans(h, parent, from, start)
+				b.gateSpans(h, id, start, end)
+				from = end
 			}
 		}
-		first := sort.Search(len(h.past), func(j int) bool { return h.past[j].to > from })
-		for _, closed := range h.past[first:min(first+gateSpansMax, len(h.past))] {
-			overlap(closed)
-		}
-		overlap(h.current)
+		b.gateSpans(h, parent, from, to)
 	}
+}
+
+// gateSpans adds a span for each interval between two times in which a gate was closed.
+func (b *spanBuilder) gateSpans(h *gateHistory, parent [8]byte, from, to int64) {
+	overlap := func(closed gateInterval) {
+		start, end := max(from, closed.from), min(to, closed.to)
+		if closed.to != 0 && start < end && end-start >= gateWaitMin && len(b.spans) <= math.MaxUint8 {
+			b.add(parent, h.name, len(b.spans), start, end) // an ID uses one byte of the number
+		}
+	}
+	first := sort.Search(len(h.past), func(j int) bool { return h.past[j].to > from })
+	for _, closed := range h.past[first:min(first+gateSpansMax, len(h.past))] {
+		overlap(closed)
+	}
+	overlap(h.current)
 }

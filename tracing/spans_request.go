@@ -3,6 +3,7 @@ package tracing
 import (
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -144,18 +145,23 @@ func (b *spanBuilder) replication(parent [8]byte, trip *Trip, story *Story) {
 	if story.Commit.Out != 0 {
 		end = min(end, story.Commit.Out)
 	}
-	lead := 2 * spanGap // Jaeger rounds the start and the duration down, which can add up to two microseconds
-	for i := range b.pieces {
-		if p := &b.pieces[i]; p.name == partQuorum && 2*(p.to-p.from) > end-trip.Handed {
-			for j := range b.spans {
-				if s := &b.spans[j]; s.Name == partQuorum && s.Parent == parent {
-					s.End = max(s.Start, s.End-2*spanGap)
-				}
-			}
-			lead = 0
+	critical := slices.ContainsFunc(b.pieces, func(p piece) bool {
+		return p.name == partQuorum && 2*(p.to-p.from) > end-trip.Handed
+	})
+	const margin = 3 * spanGap // Jaeger rounds both the start and the duration down
+	if !critical {
+		end -= margin
+	}
+	for i := len(b.spans) - 1; i >= 0; i-- {
+		switch s := &b.spans[i]; {
+		case s.Parent != parent:
+		case critical && s.Name == partQuorum:
+			s.End = max(s.Start, s.End-margin)
+		case !critical && s.Start-margin < end+b.wall && end+b.wall < s.Start+margin:
+			end = s.Start - b.wall - margin // it would pass for the stage before s
 		}
 	}
-	b.add(parent, spanReplication, 0, trip.Handed, end-lead)
+	b.add(parent, spanReplication, 0, trip.Handed, end)
 	b.newest().ID = b.context.ForPeers().Span
 	b.number("peers", int64(len(b.members)-1))
 	b.markMissing(b.untraced(trip.Index, story.Leads()))

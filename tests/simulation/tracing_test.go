@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -127,7 +128,7 @@ func (c *tracedCluster) checkTraces(load *tracedLoad) {
 			roots++
 		}
 		if err := c.wholeOrMarked(trace); err != nil {
-			if broken++; broken > lostParts {
+			if broken++; broken > lostParts || !errors.Is(err, errPartLost) {
 				c.t.Fatalf("%v, with %d parts counted as lost:\n%v", err, lostParts, trace)
 			}
 		}
@@ -145,16 +146,19 @@ func (c *tracedCluster) checkTraces(load *tracedLoad) {
 	}
 }
 
+var errPartLost = errors.New("a part is neither there nor marked")
+
 func (c *tracedCluster) wholeOrMarked(trace traces.Trace) error {
+	root, roots := trace.Root()
+	if roots != 1 || root.Attributes["rpc.method"] == "" {
+		return fmt.Errorf("%w: a span has no parent", errPartLost)
+	}
 	if err := trace.Check(); err != nil {
 		return err
 	}
-	root, _ := trace.Root()
 	switch a := root.Attributes; {
-	case a["rpc.method"] == "":
-		return fmt.Errorf("%s has no parent", root.Name)
 	case root.Failed && root.Took() > 0 && !slices.ContainsFunc(trace, traces.Span.Unfinished):
-		return fmt.Errorf("no span says where the request stuck")
+		return errors.New("no span says where the request stuck")
 	case root.Failed || a["raft.index"] == "" && a["raft.read_index"] == "":
 		return nil // it may not have left this member
 	}
@@ -162,7 +166,7 @@ func (c *tracedCluster) wholeOrMarked(trace traces.Trace) error {
 		if !slices.ContainsFunc(trace, func(s traces.Span) bool {
 			return s.Member == m.name || strings.Contains(s.Attributes["sluice.missing"], m.name)
 		}) {
-			return fmt.Errorf("the part of %s is neither there nor marked", m.name)
+			return fmt.Errorf("%w: that of %s", errPartLost, m.name)
 		}
 	}
 	return nil

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"sluice/internal/gates"
 )
 
 // Span is an exported span. Times are nanoseconds.
@@ -91,7 +93,8 @@ func (t Trace) Check() error {
 			return fmt.Errorf("%s on %s has a duplicate ID or a negative duration", s.Name, s.Member)
 		}
 		ids[s.ID] = true
-		concurrent := slices.Contains([]string{"replication", "watch", "sent", "heartbeat"}, s.Name)
+		concurrent := slices.Contains([]string{"replication", "watch", "sent", "heartbeat"}, s.Name) ||
+			gates.Table[s.Name].Within != nil // several gates can be closed at once
 		within := s.Member == root.Member && s.Start >= root.Start && s.End <= root.End
 		slow := 2*s.Took() > root.Took() && s.Took() > 10*time.Microsecond
 		if _, on := path[s.ID]; within && slow && !on && !concurrent && (s.Name != "quorum" || !throughPeers) {

@@ -1,0 +1,42 @@
+package tracing
+
+import (
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"sluice/internal/testkit/traces"
+)
+
+// The steps around the slow one take up to three microseconds, which is where Jaeger's rounding matters.
+func TestTheCriticalPathFindsTheSlowStageAtAnyTiming(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	b := &spanBuilder{t: NewTracer(Config{}), home: &Home{ID: 1, Trails: NewTrails(0)}, members: make([]Fellow, 3)}
+	for range 5000 {
+		var at [14]int64
+		now, slow := int64(time.Second), 1+rng.IntN(len(at)-1)
+		for i := range at {
+			if now += rng.Int64N(3000); i == slow {
+				now += int64(time.Millisecond)
+			}
+			at[i] = now
+		}
+		trip := Trip{
+			Context: newTrace(1), Arrived: at[0], Queued: at[1], Taken: at[2], Handed: at[3], Done: at[12], Ended: at[13],
+			Index: 7,
+		}
+		story := Story{
+			Append: Stamp{In: at[4], Out: at[5]}, Persist: Stamp{In: at[6], Out: at[8], Sync: time.Duration(at[8] - at[7])},
+			Commit: Stamp{Out: at[5+rng.IntN(5)]}, Apply: Stamp{In: at[10], Out: at[11]},
+		}
+		b.request(&pendingPart{request: &request{trip: trip, op: Operation{Name: "put"}}}, &story)
+		var trace traces.Trace
+		for _, s := range b.spans {
+			trace = append(trace,
+				traces.Span{ID: string(s.ID[:]), Parent: string(s.Parent[:]), Name: s.Name, Start: s.Start, End: s.End})
+		}
+		if err := trace.Check(); err != nil {
+			t.Fatalf("%v:\n%v", err, trace)
+		}
+	}
+}
