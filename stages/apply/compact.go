@@ -121,7 +121,8 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 	step, records := compacted{compaction: job}, s.cfg.CompactionRecordsMax
 	writes := s.cfg.Pacer.Begin(pacer.Compaction, func() bool { return s.overdue(job) })
 	defer writes.End()
-	portion := s.nextPortion(writes)
+	initialBytes, _ := s.cfg.Backend.Size()
+	portion := s.nextPortion(writes, initialBytes)
 	var committed int64      // of Disturbed
 	var took time.Duration   // by the scans since the last pause
 	var waited time.Duration // for commits and permits, which counts towards the pauses
@@ -148,7 +149,7 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 				return false, err
 			}
 			committed += rewritten
-			portion = s.nextPortion(writes)
+			portion = s.nextPortion(writes, initialBytes)
 			waited += s.cfg.Clock.Now().Sub(since)
 		}
 		if job.c.Scanned() > before && job.c.Scanned()%records == 0 {
@@ -163,10 +164,22 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 }
 
 // nextPortion waits for a permit, and returns the size of the next portion. Pacing can only make it smaller.
-func (s *Stage) nextPortion(writes *pacer.Job) int64 {
+// initialBytes is the size of the file before the compaction.
+func (s *Stage) nextPortion(writes *pacer.Job, initialBytes int64) int64 {
 	bound := min(max(portionBytes, portionLead*s.cfg.Backend.UnflushedBytes()), portionBytesMax)
-	permitted, _ := writes.Permit(s.stopped, bound)
-	return min(permitted, bound)
+	if permitted, paced := writes.Permit(s.stopped, bound); paced {
+		return min(permitted, bound)
+	}
+	total, inUse := s.cfg.Backend.Size()
+	return max(bound, portionBytes+reusableBytes(initialBytes, total, inUse))
+}
+
+// reusableBytes returns how much a portion can take from the free pages, which saves commits without growing the file.
+// Two successive portions share those pages. They may be too scattered for large values, or pinned by a reader, so the
+// growth so far counts against the largest portion.
+func reusableBytes(initial, total, inUse int64) int64 {
+	grown := max(total-initial, 0)
+	return max(min((total-grown-inUse)/2, portionBytesMax-portionBytes-grown), 0)
 }
 
 // scanStep finds the deletes among the next records. It reports false if the database was replaced.

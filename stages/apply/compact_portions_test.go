@@ -106,3 +106,47 @@ func (m *member) fill(pattern []int, bytes int) {
 		m.t.Fatal(err)
 	}
 }
+
+// Each commit costs two syncs, so their number decides whether a compaction on a slow disk meets a deadline.
+func TestCompactionAtFullSpeedCommitsLessOftenAsItFreesPages(t *testing.T) {
+	for pace, p := range map[string]*pacer.Pacer{"idle": nil, "urgent": busyPacer(0)} {
+		t.Run(pace, func(t *testing.T) {
+			clock := &commitClock{}
+			database := backend.Config{
+				UnsafeNoFsync: true, BatchInterval: time.Hour, Metrics: backend.Metrics{CommitSeconds: clock},
+			}
+			m := startOn(t, t.TempDir(), database, func(c *Config) { c.Pacer, c.WorkCapacity = p, 8 })
+			defer m.stop()
+			value := strings.Repeat("v", 64<<10)
+			for i := range 256 {
+				m.do(put("overwritten", value), put(fmt.Sprint(i), value))
+			}
+			m.fill(nil, 0) // commits the puts
+			before, _ := m.stage.Size()
+			clock.commits.Store(0)
+			request := &pb.CompactionRequest{Revision: m.stage.Revision(), Physical: true}
+			_, results := m.do(&pb.InternalRaftRequest{Compaction: request})
+			<-results[0].Physical
+			after, _ := m.stage.Size()
+			if commits := clock.commits.Load(); commits > 9 || after-before > 5*portionBytes {
+				t.Errorf("16 MiB were rewritten in %d commits, and the file grew by %d KiB", commits, (after-before)>>10)
+			}
+		})
+	}
+}
+
+func TestOnlyReusablePagesEnlargeAPortion(t *testing.T) {
+	for name, mib := range map[string]struct{ initial, total, inUse, want int64 }{
+		"no free pages":          {100, 100, 100, 0},
+		"some free pages":        {100, 100, 94, 3},
+		"many free pages":        {100, 100, 10, 7},
+		"freed only by growth":   {100, 104, 100, 0},
+		"free pages do not fit":  {100, 108, 10, 0},
+		"defragmented meanwhile": {100, 50, 50, 0},
+		"filled by clients":      {100, 103, 103, 0},
+	} {
+		if got := reusableBytes(mib.initial<<20, mib.total<<20, mib.inUse<<20); got != mib.want<<20 {
+			t.Errorf("%s: %d KiB, want %d MiB", name, got>>10, mib.want)
+		}
+	}
+}
