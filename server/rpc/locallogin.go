@@ -19,7 +19,8 @@ const localTokenTTL = 5 * time.Minute
 // The token is therefore valid only on this member, and only until it is ready or its permissions change.
 func (s *Server) authenticateLocally(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	revision, err := s.checkPassword(ctx, r.Name, r.Password)
-	if errors.Is(err, auth.ErrFailed) && s.state.LeftBehind() { // the others may know a newer password
+	// The others may know a newer password, so the client looks for them while it has time.
+	if errors.Is(err, auth.ErrFailed) && s.state.LeftBehind() && !serving.LastChance(ctx) {
 		return nil, serving.NotReady.Refusal(serving.Write)
 	}
 	if err != nil {

@@ -24,6 +24,8 @@ const (
 	// JWTs are equal, and fits the client's 100 attempts at intervals of 25 ms.
 	laterLoginWait     = 1500 * time.Millisecond
 	laterLoginAttempts = 10
+	// lastChanceTime is the end of a login's timeout, in which another wait and password check may not fit.
+	lastChanceTime = 2 * firstLoginWait
 	// loginGapMax separates two attempts at one login. It allows for a reconnection.
 	loginGapMax     = 2 * time.Second
 	loginClientsMax = 1024
@@ -56,6 +58,9 @@ func (l *loginRetries) lastResort(ctx context.Context) bool {
 	wait, attempts := laterLoginWait, laterLoginAttempts
 	if token == "" {
 		wait, attempts = firstLoginWait, firstLoginAttempts
+		if LastChance(ctx) { // concurrent clients on one host cannot all wait in turn
+			wait = 0
+		}
 	}
 	key, now := sha256.Sum256([]byte(host+" "+token)), time.Now()
 
@@ -73,6 +78,12 @@ func (l *loginRetries) lastResort(ctx context.Context) bool {
 	l.makeRoom(now)
 	l.clients[key] = a
 	return false
+}
+
+// LastChance reports whether a login would probably time out if it were refused again.
+func LastChance(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < lastChanceTime
 }
 
 // makeRoom first forgets the clients that have not come back. mu is held.

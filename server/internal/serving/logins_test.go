@@ -62,3 +62,21 @@ func TestClientThatLogsInElsewhereGetsNoLocalToken(t *testing.T) {
 		}
 	})
 }
+
+func TestConcurrentLoginsFromOneHostMeetTheDialTimeout(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		var l loginRetries
+		ctx, cancel := context.WithTimeout(goClient(t, ""), 2*time.Second)
+		defer cancel()
+		for waiting := 20; waiting > 0; time.Sleep(retryInterval) {
+			if ctx.Err() != nil {
+				t.Fatalf("%d clients timed out", waiting)
+			}
+			for range waiting {
+				if l.lastResort(ctx) {
+					waiting--
+				}
+			}
+		}
+	})
+}
