@@ -171,15 +171,15 @@ func (s *Stage) nextPortion(writes *pacer.Job, initialBytes int64) int64 {
 		return min(permitted, bound)
 	}
 	total, inUse := s.cfg.Backend.Size()
-	return max(bound, portionBytes+reusableBytes(initialBytes, total, inUse))
+	return max(bound, portionBytes+reusableBytes(initialBytes, total, inUse, s.cfg.Backend.Occupied()))
 }
 
 // reusableBytes returns how much a portion can take from the free pages, which saves commits without growing the file.
-// Two successive portions share those pages. They may be too scattered for large values, or pinned by a reader, so the
-// growth so far counts against the largest portion.
-func reusableBytes(initial, total, inUse int64) int64 {
+// Two successive portions share those pages, and the most recently freed ones are still occupied. The rest may be too
+// scattered for large values, so the growth so far counts against the largest portion.
+func reusableBytes(initial, total, inUse, occupied int64) int64 {
 	grown := max(total-initial, 0)
-	return max(min((total-grown-inUse)/2, portionBytesMax-portionBytes-grown), 0)
+	return max(min((total-grown-inUse)/2, total-occupied, portionBytesMax-portionBytes-grown), 0)
 }
 
 // scanStep finds the deletes among the next records. It reports false if the database was replaced.

@@ -128,7 +128,7 @@ func TestCompactionAtFullSpeedCommitsLessOftenAsItFreesPages(t *testing.T) {
 			_, results := m.do(&pb.InternalRaftRequest{Compaction: request})
 			<-results[0].Physical
 			after, _ := m.stage.Size()
-			if commits := clock.commits.Load(); commits > 9 || after-before > 5*portionBytes {
+			if commits := clock.commits.Load(); commits > 12 || after-before > 5*portionBytes {
 				t.Errorf("16 MiB were rewritten in %d commits, and the file grew by %d KiB", commits, (after-before)>>10)
 			}
 		})
@@ -136,16 +136,17 @@ func TestCompactionAtFullSpeedCommitsLessOftenAsItFreesPages(t *testing.T) {
 }
 
 func TestOnlyReusablePagesEnlargeAPortion(t *testing.T) {
-	for name, mib := range map[string]struct{ initial, total, inUse, want int64 }{
-		"no free pages":          {100, 100, 100, 0},
-		"some free pages":        {100, 100, 94, 3},
-		"many free pages":        {100, 100, 10, 7},
-		"freed only by growth":   {100, 104, 100, 0},
-		"free pages do not fit":  {100, 108, 10, 0},
-		"defragmented meanwhile": {100, 50, 50, 0},
-		"filled by clients":      {100, 103, 103, 0},
+	for name, mib := range map[string]struct{ initial, total, inUse, occupied, want int64 }{
+		"no free pages":          {100, 100, 100, 100, 0},
+		"some free pages":        {100, 100, 94, 94, 3},
+		"many free pages":        {100, 100, 10, 10, 7},
+		"freed too recently":     {100, 100, 90, 99, 1},
+		"freed only by growth":   {100, 104, 100, 100, 0},
+		"free pages do not fit":  {100, 108, 10, 10, 0},
+		"defragmented meanwhile": {100, 50, 50, 50, 0},
+		"filled by clients":      {100, 103, 103, 103, 0},
 	} {
-		if got := reusableBytes(mib.initial<<20, mib.total<<20, mib.inUse<<20); got != mib.want<<20 {
+		if got := reusableBytes(mib.initial<<20, mib.total<<20, mib.inUse<<20, mib.occupied<<20); got != mib.want<<20 {
 			t.Errorf("%s: %d KiB, want %d MiB", name, got>>10, mib.want)
 		}
 	}
