@@ -61,6 +61,12 @@ func (in *installation) follow() {
 		"etcd Version: "+config.Version+"\n", "Git SHA: sluice-")
 	first := in.newNode("m1")
 	first.start()
+	if in.auth {
+		first.etcdctl("user", "add", "root", "--no-password")
+		first.etcdctl("user", "add", "member", "--no-password") // the certificate's common name
+		first.etcdctl("user", "grant-role", "member", "root")
+		first.etcdctl("auth", "enable")
+	}
 	first.etcdctl("put", "key", "backed up")
 	backup := filepath.Join(t.TempDir(), "snapshot.db")
 	first.etcdctl("snapshot", "save", backup)
@@ -89,13 +95,16 @@ func (in *installation) join(first, added *node) *node {
 	out := first.etcdctl(added.words(fmt.Sprint("member add $NAME --peer-urls=$PEER --learner=", in.learner))...)
 	added.variables["CLUSTER"] += "," + first.variables["CLUSTER"]
 	added.variables["STATE"] = "existing"
+	if in.oneClientURL {
+		added.variables["ADVERTISED"] = first.variables["ADVERTISED"]
+	}
 	added.spawn()
 	if in.learner {
 		first.await("member", "promote", strings.Fields(out)[1]) // Member ID added ...
 	}
 	added.awaitHealth()
 	wantText(in.t, "the cluster's health", first.await("endpoint", "health", "--cluster"),
-		first.variables["CLIENT"]+" is healthy", added.variables["CLIENT"]+" is healthy")
+		first.variables["ADVERTISED"]+" is healthy", added.variables["ADVERTISED"]+" is healthy")
 	return added
 }
 
@@ -113,11 +122,11 @@ func (in *installation) newNode(name string) *node {
 		scheme = "http://"
 	}
 	address := func() string { return process.NeedAddress(in.t) }
-	peer := scheme + address()
+	client, peer := scheme+address(), scheme+address()
 	return &node{installation: in, run: testkit.ShortDir(in.t), variables: map[string]string{
 		"NAME": name, "DATA": filepath.Join(in.t.TempDir(), "etcd"), "PKI": in.pki,
-		"CLIENT": scheme + address(), "HTTP": scheme + address(), "METRICS": "http://" + address(), "PEER": peer,
-		"CLUSTER": name + "=" + peer, "STATE": "new",
+		"CLIENT": client, "HTTP": scheme + address(), "METRICS": "http://" + address(), "PEER": peer,
+		"CLUSTER": name + "=" + peer, "STATE": "new", "ADVERTISED": client,
 	}}
 }
 
@@ -138,7 +147,11 @@ func (n *node) spawn() {
 	if n.file != "" {
 		write(n.t, n.expand("$DATA/config"), n.expand(n.file))
 	}
-	d := process.Command(filepath.Join(n.bin, "etcd"), append([]string{}, n.words(n.flags)...), "")
+	flags := n.flags
+	if n.bareRestart && n.daemon != nil {
+		flags = strings.Replace(flags, "--initial-cluster=$CLUSTER", "", 1)
+	}
+	d := process.Command(filepath.Join(n.bin, "etcd"), append([]string{}, n.words(flags)...), "")
 	d.Env = append(n.words(n.environment), "RUNTIME_DIRECTORY="+n.run)
 	must(n.t, d.Spawn())
 	n.t.Cleanup(d.Kill)
@@ -158,7 +171,10 @@ func (n *node) awaitHealth() {
 	}, n.daemon.Log)
 	n.await("endpoint", "health")
 	for _, url := range n.probes {
-		eventually(n.t, func() bool { return strings.Contains(get(n.expand(url)), `"health":"true"`) }, n.daemon.Log)
+		eventually(n.t, func() bool {
+			body := get(n.expand(url))
+			return body == "ok\n" || strings.Contains(body, `"health":"true"`)
+		}, n.daemon.Log)
 	}
 }
 

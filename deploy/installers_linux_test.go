@@ -33,10 +33,14 @@ type installer struct {
 
 	learner bool // a new member joins as a learner, and is promoted
 	noJoin  bool // the settings cannot describe a joining member
+
+	auth         bool // authentication is enabled
+	bareRestart  bool // a restart passes no --initial-cluster
+	oneClientURL bool // all members advertise the same client URL
 }
 
 const (
-	addressFlags = ` --name=$NAME --listen-client-urls=$CLIENT --advertise-client-urls=$CLIENT
+	addressFlags = ` --name=$NAME --listen-client-urls=$CLIENT --advertise-client-urls=$ADVERTISED
 		--listen-peer-urls=$PEER --initial-advertise-peer-urls=$PEER `
 	tlsFlags = ` --client-cert-auth=true --trusted-ca-file=$PKI/ca --cert-file=$PKI/cert --key-file=$PKI/key
 		--peer-client-cert-auth=true --peer-trusted-ca-file=$PKI/ca --peer-cert-file=$PKI/cert --peer-key-file=$PKI/key `
@@ -84,13 +88,13 @@ experimental-watch-progress-notify-interval: 5000000000
 `,
 	},
 	{
-		name: "k0s", install: unpackEtcdArchive,
+		name: "k0s", install: unpackEtcdArchive, oneClientURL: true,
 		flags: addressFlags + tlsFlags + clusterFlags + `--log-level=info --enable-pprof=false --tls-min-version=TLS1.2
 			--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256
 			--auth-token=jwt,pub-key=$PKI/jwt.pub,priv-key=$PKI/jwt.key,sign-method=RS512,ttl=10m`,
 	},
 	{
-		name: "Talos", install: useImage, learner: true,
+		name: "Talos", install: useImage, bareRestart: true, learner: true,
 		flags: addressFlags + tlsFlags + clusterFlags + `--experimental-initial-corrupt-check=true
 			--experimental-compact-hash-check-enabled=true --experimental-watch-progress-notify-interval=5s`,
 	},
@@ -99,7 +103,8 @@ experimental-watch-progress-notify-interval: 5000000000
 		environment: "ETCD_DATA_DIR=$DATA ETCD_INITIAL_CLUSTER=$CLUSTER ETCD_INITIAL_CLUSTER_STATE=$STATE",
 	},
 	{
-		name: "Kamaji", install: useImage, noJoin: true, probes: []string{"$METRICS/health"},
+		name: "Kamaji", install: useImage, noJoin: true, auth: true,
+		probes: []string{"$METRICS/health", "$METRICS/livez"},
 		flags: addressFlags + tlsFlags + `--data-dir=$DATA --initial-cluster=$CLUSTER --initial-cluster-state=new
 			--initial-cluster-token=kamaji --listen-metrics-urls=$METRICS --snapshot-count=10000
 			--auto-compaction-mode=periodic --auto-compaction-retention=5m --quota-backend-bytes=8589934592`,

@@ -35,7 +35,8 @@ func needPrograms(t *testing.T) (p programs) {
 	p.kubeadm, p.apiServer = process.NeedKubeadm(t)
 	p.etcdImage, p.sluiceImage = filepath.Dir(process.NeedOlder(t, "3.6").Etcd), t.TempDir()
 	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(p.sluiceImage, "etcd")))
-	p.path = filepath.Dir(process.NeedOracle(t).Etcdctl) + ":" + os.Getenv("PATH")
+	check(t, os.Symlink(testkit.Sluice(t), filepath.Join(p.sluiceImage, "sluice")))
+	p.path = filepath.Dir(process.NeedOracle(t).Etcdctl) + ":" + p.sluiceImage + ":" + os.Getenv("PATH")
 	return p
 }
 
@@ -91,13 +92,17 @@ func wantSamePod(t *testing.T, what, got, want string) {
 	}
 }
 
-func startControlPlane(t *testing.T, p programs, nodes []*node) *process.APIServer {
-	var founders []string // in place of kubeadm join
+func initialCluster(nodes []*node) string {
+	var founders []string
 	for _, n := range nodes {
 		founders = append(founders, n.local.Replace(n.name+"=https://"+n.ip+":2380"))
 	}
+	return strings.Join(founders, ",")
+}
+
+func startControlPlane(t *testing.T, p programs, nodes []*node) *process.APIServer {
 	for _, n := range nodes {
-		n.restartPod(p, "--initial-cluster="+strings.Join(founders, ","))
+		n.restartPod(p, "--initial-cluster="+initialCluster(nodes)) // in place of kubeadm join
 	}
 	for _, n := range nodes {
 		n.awaitProbes()
@@ -152,25 +157,26 @@ func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	}
 	follow := func(n *node, heading string) { shell(n, block(heading)) }
 	nodes := newNodes(t, &p)
-	tr := startTraffic(t, startControlPlane(t, p, nodes))
+	api := startControlPlane(t, p, nodes)
+	tr := startTraffic(t, api)
 	tr.awaitProgress()
 
 	follow(nodes[0], "Prepare")
 	for _, n := range nodes {
 		follow(n, "Change one node")
-		n.write("/etc/kubernetes/patches/etcd.yaml", block("kubeadm upgrade"))
-		wantSamePod(t, "the patched manifest", n.generateManifest(p), n.read(manifestPath))
-		pod := strings.NewReplacer("cp1", n.name, "10.0.0.1", n.ip).Replace(block("The static pod"))
-		if strings.HasPrefix(p.version, "v1.34.") { // the version that the page shows
-			wantSamePod(t, "the edited manifest", n.read(manifestPath), pod)
+		n.clusterConfig = block("kubeadm upgrade")
+		if pod := n.generateManifest(p); !strings.Contains(pod, "image: "+n.container().Image+"\n") {
+			t.Errorf("without a patch, kubeadm does not keep Sluice:\n%s", pod)
 		}
-		n.write(manifestPath, pod)
+		n.write("/etc/kubernetes/patches/etcd.yaml", block("The static pod"))
+		wantSamePod(t, "the patched manifest", n.generateManifest(p), strings.ReplaceAll(n.read(manifestPath), n.root, ""))
 		n.restartPod(p)
 		follow(n, "Wait for Sluice")
 		n.awaitProbes()
 		tr.awaitProgress()
 	}
 
+	shell(nodes[0], crictl+"touch running\n"+block("Sluice's commands"))
 	changePod(nodes[1], p, block("Later changes"), shell)
 	tr.awaitProgress()
 
@@ -185,6 +191,14 @@ func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	}
 	tr.stop()
 	t.Logf("%d writes acknowledged, %d failed; the watch needed %d lists", len(tr.created), tr.failed, tr.lists)
+
+	api.Kill()
+	for _, n := range nodes {
+		follow(n, "Change one node")
+	}
+	r := recovery{t: t, programs: p, nodes: nodes, block: block, shell: shell}
+	r.restore()
+	r.replace()
 	for heading := range unused {
 		t.Errorf("the block under %q was not used", heading)
 	}

@@ -19,6 +19,7 @@ import (
 const (
 	manifestPath = "/etc/kubernetes/manifests/etcd.yaml"
 	pkiPath      = "/etc/kubernetes/pki"
+	backupPath   = "/var/backups/sluice"
 )
 
 // node is a control plane node: a directory in place of its file system, and loopback ports in place of its addresses.
@@ -27,11 +28,13 @@ type node struct {
 	name, ip, root string
 	local          *strings.Replacer // turns the node's paths and addresses into the test's
 	member         *process.Daemon
+	clusterConfig  string // further lines of kubeadm's ClusterConfiguration
 }
 
 func newNode(t *testing.T, number int) *node {
 	n := &node{t: t, name: fmt.Sprint("cp", number), ip: fmt.Sprint("10.0.0.", number), root: t.TempDir()}
 	pairs := []string{"/etc/kubernetes", n.root + "/etc/kubernetes", "/var/lib", n.root + "/var/lib"}
+	pairs = append(pairs, backupPath, n.root+backupPath)
 	for _, address := range []string{"127.0.0.1:2379", "127.0.0.1:2381", n.ip + ":2379", n.ip + ":2380"} {
 		pairs = append(pairs, address, process.NeedAddress(t))
 	}
@@ -96,7 +99,8 @@ func (n *node) kubeadm(p programs, phase string) {
 	patches, dry := n.local.Replace("/etc/kubernetes/patches"), n.local.Replace("/etc/kubernetes/dry")
 	check(n.t, os.MkdirAll(patches, 0o700))
 	const config = "/etc/kubernetes/kubeadm.yaml"
-	n.write(config, fmt.Sprintf(kubeadmConfig, n.ip, n.name, patches, p.version, n.local.Replace(pkiPath)))
+	n.write(config,
+		fmt.Sprintf(kubeadmConfig, n.ip, n.name, patches, p.version, n.local.Replace(pkiPath))+n.clusterConfig)
 	n.run([]string{"KUBEADM_INIT_DRYRUN_DIR=" + dry}, p.kubeadm,
 		append(strings.Fields("init phase "+phase), "--config="+n.local.Replace(config))...)
 }
@@ -112,6 +116,8 @@ type probe struct {
 	HTTPGet struct{ Host, Port, Path string }
 }
 
+type mount struct{ Name, MountPath string }
+
 type container struct {
 	Image   string
 	Command []string
@@ -120,6 +126,9 @@ type container struct {
 		ContainerPort int
 	}
 	StartupProbe, LivenessProbe, ReadinessProbe probe
+
+	VolumeMounts    []mount
+	SecurityContext struct{ ReadOnlyRootFilesystem bool }
 }
 
 func (n *node) container() container {
@@ -138,7 +147,7 @@ func (n *node) restartPod(p programs, extra ...string) {
 		check(n.t, n.member.Stop())
 	}
 	c, image := n.container(), p.etcdImage
-	if strings.Contains(c.Image, "/sluice:") {
+	if strings.Contains(c.Image, "/sluice/") {
 		image = p.sluiceImage
 	}
 	args := strings.Fields(n.local.Replace(strings.Join(c.Command[1:], " ")))
@@ -153,11 +162,17 @@ func (n *node) restartPod(p programs, extra ...string) {
 // awaitProbes waits until each probe of the manifest passes.
 func (n *node) awaitProbes() {
 	n.t.Helper()
+	c := n.container()
+	n.await(c.StartupProbe, c.LivenessProbe, c.ReadinessProbe)
+}
+
+func (n *node) await(probes ...probe) {
+	n.t.Helper()
 	c, ports := n.container(), map[string]int{}
 	for _, port := range c.Ports {
 		ports[port.Name] = port.ContainerPort
 	}
-	for _, p := range []probe{c.StartupProbe, c.LivenessProbe, c.ReadinessProbe} {
+	for _, p := range probes {
 		url := n.local.Replace(fmt.Sprintf("http://%s:%d%s", p.HTTPGet.Host, ports[p.HTTPGet.Port], p.HTTPGet.Path))
 		eventually(n.t, func(ctx context.Context) error {
 			response, err := request(ctx, http.DefaultClient, http.MethodGet, url, "")

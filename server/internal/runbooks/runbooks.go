@@ -63,10 +63,9 @@ func render(markdown string) string {
 func renderBlock(block string) string {
 	switch {
 	case strings.HasPrefix(block, "# "):
-		return "<h1>" + block[2:] + "</h1>"
+		return renderHeading("h1", block[2:])
 	case strings.HasPrefix(block, "## "):
-		title := block[3:]
-		return `<h2 id="` + strings.ReplaceAll(strings.ToLower(title), " ", "-") + `">` + title + "</h2>"
+		return renderHeading("h2", block[3:])
 	case strings.HasPrefix(block, "    "):
 		return "<pre>" + strings.ReplaceAll(block[4:], "\n    ", "\n") + "</pre>"
 	case strings.HasPrefix(block, "- "):
@@ -75,6 +74,10 @@ func renderBlock(block string) string {
 		return renderTable(block)
 	}
 	return "<p>" + block + "</p>"
+}
+
+func renderHeading(tag, title string) string {
+	return "<" + tag + ` id="` + strings.ReplaceAll(strings.ToLower(title), " ", "-") + `">` + title + "</" + tag + ">"
 }
 
 func renderTable(block string) string {

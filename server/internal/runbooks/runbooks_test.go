@@ -10,7 +10,7 @@ import (
 func TestMarkdownBecomesHTML(t *testing.T) {
 	got := render("# T\n\n## Lost quorum\n\n**Run** `a<b`, see [x](#y) and [z](z.md#w).\n\n    a > b\n      c\n\n" +
 		"- one\n- two\n\n| A | B |\n|---|---|\n| 1 | 2 |\n")
-	want := `<h1>T</h1>
+	want := `<h1 id="t">T</h1>
 <h2 id="lost-quorum">Lost quorum</h2>
 <p><strong>Run</strong> <code>a&lt;b</code>, see <a href="#y">x</a> and z <small>(docs/z.md#w)</small>.</p>
 <pre>a &gt; b
