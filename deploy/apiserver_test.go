@@ -21,7 +21,7 @@ const restrictedNamespace = `{apiVersion: v1, kind: Namespace, metadata: {name: 
 
 func TestKubeAPIServerAcceptsManifest(t *testing.T) {
 	longtest.Only(t)
-	api, m := startAPIServer(t), readManifest(t)
+	api, m := startAPIServer(t, t.TempDir()), readManifest(t)
 	if err := create(api, "/api/v1/namespaces", restrictedNamespace); err != nil {
 		t.Fatal(err)
 	}
@@ -43,14 +43,14 @@ func TestKubeAPIServerAcceptsManifest(t *testing.T) {
 	}
 }
 
-func startAPIServer(t *testing.T) *process.APIServer {
+func startAPIServer(t *testing.T, dir string) *process.APIServer {
 	t.Helper()
 	program, err := process.KubeAPIServer()
 	if err != nil {
 		process.SkipMissing(t, err)
 	}
 	store := testkit.StartMember(t)
-	api, err := process.NewAPIServer(program, t.TempDir(), store)
+	api, err := process.NewAPIServer(program, dir, store)
 	if err != nil {
 		t.Fatal(err)
 	}

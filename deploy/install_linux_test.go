@@ -43,6 +43,11 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 		t.Fatal(err)
 	}
 
+	t.Run("chart", func(t *testing.T) {
+		need(t, "helm")
+		out := run(t, dist, noCluster, "helm", "template", "./sluice-"+config.Own+".tgz", withImage)
+		wantText(t, "the packaged chart", out, "kind: StatefulSet", "helm.sh/chart: sluice-"+config.Own)
+	})
 	t.Run("installers", func(t *testing.T) {
 		t.Parallel()
 		followInstallers(t, standIn{dist: dist, image: image})

@@ -1,40 +1,27 @@
+# Generated from deploy/chart by go generate ./deploy.
 # A three-member cluster for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
-# Gives each member a stable DNS name, such as sluice-0.sluice.NAMESPACE.svc.
-apiVersion: v1
-kind: Service
+apiVersion: policy/v1
+kind: PodDisruptionBudget
 metadata:
   name: sluice
-  labels: {app.kubernetes.io/name: sluice}
+  labels:
+    app.kubernetes.io/name: "sluice"
 spec:
-  clusterIP: None
-  publishNotReadyAddresses: true # members must find each other before any of them can be ready
-  selector: {app.kubernetes.io/name: sluice}
-  ports:
-    - {name: client, port: 2379, targetPort: client}
-    - {name: peer, port: 2380, targetPort: peer}
-    - {name: metrics, port: 2381, targetPort: metrics}
----
-# Sends clients to ready members only.
-apiVersion: v1
-kind: Service
-metadata:
-  name: sluice-client
-  labels: {app.kubernetes.io/name: sluice}
-spec:
-  selector: {app.kubernetes.io/name: sluice}
-  ports:
-    - {name: client, port: 2379, targetPort: client}
+  maxUnavailable: 1 # a node drain never evicts the quorum
+  selector:
+    matchLabels: {app.kubernetes.io/name: "sluice"}
 ---
 # Further settings. A member reads them when it starts; editing them restarts nothing.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: sluice
-  labels: {app.kubernetes.io/name: sluice}
+  labels:
+    app.kubernetes.io/name: "sluice"
 data:
-  ETCD_INITIAL_CLUSTER_STATE: new # read only by a member with an empty volume
+  ETCD_INITIAL_CLUSTER_STATE: "new" # read only by a member with an empty volume
 
   # For production, uncomment these lines, and load deploy/alerts.yaml into Prometheus. See docs/production.md.
   # Mount a Secret at /etc/sluice/pki. Its certificates must name every member, such as
@@ -66,21 +53,40 @@ data:
   #ETCD_ARCHIVE_ENDPOINT: https://s3.example.com
   #ETCD_ARCHIVE_RECIPIENT: AGE_PUBLIC_KEY
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
+# Gives each member a stable DNS name, such as sluice-0.sluice.NAMESPACE.svc.
+apiVersion: v1
+kind: Service
 metadata:
   name: sluice
-  labels: {app.kubernetes.io/name: sluice}
+  labels:
+    app.kubernetes.io/name: "sluice"
 spec:
-  maxUnavailable: 1 # a node drain never evicts the quorum
-  selector:
-    matchLabels: {app.kubernetes.io/name: sluice}
+  clusterIP: None
+  publishNotReadyAddresses: true # members must find each other before any of them can be ready
+  selector: {app.kubernetes.io/name: "sluice"}
+  ports:
+    - {name: client, port: 2379, targetPort: client}
+    - {name: peer, port: 2380, targetPort: peer}
+    - {name: metrics, port: 2381, targetPort: metrics}
+---
+# Sends clients to ready members only.
+apiVersion: v1
+kind: Service
+metadata:
+  name: sluice-client
+  labels:
+    app.kubernetes.io/name: "sluice"
+spec:
+  selector: {app.kubernetes.io/name: "sluice"}
+  ports:
+    - {name: client, port: 2379, targetPort: client}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: sluice
-  labels: {app.kubernetes.io/name: sluice}
+  labels:
+    app.kubernetes.io/name: "sluice"
 spec:
   serviceName: sluice
   replicas: 3 # must match ETCD_INITIAL_CLUSTER; scaling does not change the membership
@@ -88,14 +94,14 @@ spec:
   # A rolling update would stop a member while another is down. docs/deployment.md has the commands for a change.
   updateStrategy: {type: OnDelete, rollingUpdate: null} # null clears the default of an existing StatefulSet
   selector:
-    matchLabels: {app.kubernetes.io/name: sluice}
+    matchLabels: {app.kubernetes.io/name: "sluice"}
   template:
     metadata:
-      labels: {app.kubernetes.io/name: sluice}
+      labels:
+        app.kubernetes.io/name: "sluice"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # a Service named etcd would add ETCD_* variables
-      terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -103,18 +109,23 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch # keeps the data files private across restarts
         seccompProfile: {type: RuntimeDefault}
-      # One member per node. With fewer than three nodes, members share them.
+      terminationGracePeriodSeconds: 30
+      # With fewer nodes than members, members share them.
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
           nodeTaintsPolicy: Honor
           labelSelector:
-            matchLabels: {app.kubernetes.io/name: sluice}
+            matchLabels: {app.kubernetes.io/name: "sluice"}
       containers:
         - name: sluice
-          image: localhost/sluice # built from deploy/Containerfile
+          image: "localhost/sluice"
           imagePullPolicy: IfNotPresent
+          securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/sluice}
+            - {name: tmp, mountPath: /tmp} # commands such as `sluice archive verify` rebuild a database there
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
@@ -133,14 +144,17 @@ spec:
             - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "http://$(ETCD_NAME).sluice.$(NAMESPACE).svc:2379"}
             - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "http://$(ETCD_NAME).sluice.$(NAMESPACE).svc:2380"}
             - name: ETCD_INITIAL_CLUSTER
-              value: "sluice-0=http://sluice-0.sluice.$(NAMESPACE).svc:2380,\
-                sluice-1=http://sluice-1.sluice.$(NAMESPACE).svc:2380,\
-                sluice-2=http://sluice-2.sluice.$(NAMESPACE).svc:2380"
+              value: "sluice-0=http://sluice-0.sluice.$(NAMESPACE).svc:2380,sluice-1=http://sluice-1.sluice.$(NAMESPACE).svc:2380,sluice-2=http://sluice-2.sluice.$(NAMESPACE).svc:2380"
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "sluice-$(NAMESPACE)"}
-          # Sluice sizes its caches, queues and garbage collector from the memory limit.
+          # Sluice sizes its caches, queues and garbage collector from the memory limit, which it reads at start-up.
           resources:
-            requests: {cpu: 500m, memory: 2Gi}
-            limits: {cpu: "2", memory: 2Gi}
+            limits:
+              cpu: "2"
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 2Gi
+          resizePolicy: [{resourceName: memory, restartPolicy: RestartContainer}]
           # /livez needs no quorum, so an outage restarts nothing. It is served once the data is loaded, which may
           # take up to an hour.
           startupProbe:
@@ -159,13 +173,6 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: data, mountPath: /var/lib/sluice}
-            - {name: tmp, mountPath: /tmp} # commands such as `sluice archive verify` rebuild a database there
       volumes:
         - {name: tmp, emptyDir: {}}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
@@ -175,4 +182,4 @@ spec:
       spec:
         accessModes: [ReadWriteOnce]
         resources:
-          requests: {storage: 10Gi} # the 2 GiB database, its copies for snapshots and defragmentation, and the WAL
+          requests: {storage: 10Gi}

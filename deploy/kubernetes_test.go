@@ -59,9 +59,14 @@ type probe struct {
 
 type manifest []kubeObject
 
-func readManifest(t *testing.T) (m manifest) {
+func readManifest(t *testing.T) manifest {
 	t.Helper()
-	for text := range strings.SplitSeq(string(read(t, "kubernetes.yaml")), "\n---\n") {
+	return parseManifest(t, string(read(t, "kubernetes.yaml")))
+}
+
+func parseManifest(t *testing.T, documents string) (m manifest) {
+	t.Helper()
+	for text := range strings.SplitSeq(documents, "\n---\n") {
 		o := kubeObject{text: text}
 		if err := yaml.Unmarshal([]byte(text), &o); err != nil {
 			t.Fatal(err)

@@ -1,5 +1,5 @@
-// Command release builds Sluice's static Linux archives and Debian packages, their SBOMs and a checksum file. Run it
-// in a git clone:
+// Command release builds Sluice's static Linux archives and Debian packages, their SBOMs, the Helm chart and a
+// checksum file. Run it in a git clone:
 //
 //	go run ./deploy/release
 //
@@ -91,7 +91,7 @@ func release(o options) error {
 	defer func() { _ = os.RemoveAll(work) }()
 
 	var artifacts []string
-	for _, arch := range o.arches {
+	for i, arch := range o.arches {
 		fmt.Fprintln(os.Stderr, "building linux/"+arch)
 		b, err := newBundle(root, work, arch)
 		if err != nil {
@@ -110,6 +110,13 @@ func release(o options) error {
 			return err
 		}
 		artifacts = append(artifacts, own, standIn, sbom)
+		if i == 0 { // it is the same for all architectures
+			chart, err := b.chartArchive()
+			if err != nil {
+				return err
+			}
+			artifacts = append(artifacts, chart)
+		}
 		if o.deb {
 			deb, err := b.debianPackage(o.maintainer)
 			if err != nil {

@@ -1,0 +1,12 @@
+# Further settings. A member reads them when it starts; editing them restarts nothing.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{- include "sluice.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/resource-policy: keep # like the claims, so that a later installation is checked against them
+    sluice/fixed: {{ include "sluice.fixed" . | fromYaml | toJson | quote }}
+data:
+  {{- include "sluice.settings" . | trim | nindent 2 }}

@@ -1,0 +1,144 @@
+package deploy
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"sigs.k8s.io/yaml"
+
+	"sluice/internal/testkit"
+	"sluice/server/config"
+)
+
+//go:generate env SLUICE_EXTERNAL_TESTS=1 go test -run TestGenerated -rewrite
+
+var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml and the chart's generated files")
+
+const (
+	releasedManifest = "testdata/kubernetes-0.5.0.yaml"
+	allValues        = "testdata/all-values.yaml"
+	withImage        = "--set=image.repository=localhost/sluice"
+
+	manifestHeader = `# Generated from deploy/chart by go generate ./deploy.
+# A three-member cluster for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
+# It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
+
+`
+)
+
+// noCluster keeps Helm away from the developer's cluster.
+var noCluster = []string{"KUBECONFIG=" + os.DevNull}
+
+func render(t *testing.T, args ...string) string {
+	t.Helper()
+	need(t, "helm")
+	args = append([]string{"template", "sluice", "chart", "-n", namespace, withImage}, args...)
+	return strings.TrimPrefix(run(t, ".", noCluster, "helm", args...), "---\n") + "\n"
+}
+
+func wantGenerated(t *testing.T, path, want string) {
+	t.Helper()
+	if *rewrite {
+		testkit.Check(t, os.WriteFile(path, []byte(want), 0o644))
+	}
+	if string(read(t, path)) != want {
+		t.Errorf("%s is out of date: run go generate ./deploy", path)
+	}
+}
+
+func TestGeneratedChartFilesAreCurrent(t *testing.T) {
+	var names strings.Builder
+	entry := regexp.MustCompile("(?m)^- `([a-z0-9-]+)`[†‡]*(?::| \\()")
+	for _, match := range entry.FindAllStringSubmatch(string(read(t, "../docs/configuration.md")), -1) {
+		names.WriteString(match[1] + "\n")
+	}
+	wantGenerated(t, "chart/generated/settings.txt", names.String())
+	wantGenerated(t, "chart/generated/alerts.yaml", string(read(t, "alerts.yaml")))
+	wantGenerated(t, "chart/Chart.yaml", regexp.MustCompile(`(?m)^(version|appVersion): .*`).
+		ReplaceAllString(string(read(t, "chart/Chart.yaml")), "$1: "+config.Own))
+}
+
+func TestGeneratedManifestIsCurrent(t *testing.T) {
+	text := render(t, "--no-hooks", "--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
+	helmOnly := regexp.MustCompile(
+		`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|app.kubernetes.io/(instance|version|managed-by)).*\n|^\n`)
+	const state = `ETCD_INITIAL_CLUSTER_STATE: "new"`
+	text = strings.Replace(helmOnly.ReplaceAllString(text, ""), state+"\n",
+		state+" # read only by a member with an empty volume\n\n"+string(read(t, "testdata/kubernetes-hints.txt")), 1)
+	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
+}
+
+func TestManifestAddsOnlyAResizePolicyToTheReleasedOne(t *testing.T) {
+	objects := func(path string) map[string]string {
+		found := map[string]string{}
+		for _, o := range parseManifest(t, string(read(t, path))) {
+			text, err := yaml.YAMLToJSON(regexp.MustCompile(`resizePolicy:.*`).ReplaceAll([]byte(o.text), nil))
+			testkit.Check(t, err)
+			found[o.Kind+"/"+o.Metadata.Name] = string(text)
+		}
+		return found
+	}
+	if got, want := objects("kubernetes.yaml"), objects(releasedManifest); !reflect.DeepEqual(got, want) {
+		t.Errorf("got\n%v\nwant\n%v", got, want)
+	}
+}
+
+func TestChartPassesLint(t *testing.T) {
+	need(t, "helm")
+	for _, values := range []string{"chart/values.yaml", allValues} {
+		run(t, ".", noCluster, "helm", "lint", "--strict", "chart", withImage, "-f", values)
+	}
+}
+
+func TestChartRefusesMistakenValues(t *testing.T) {
+	need(t, "helm")
+	for value, want := range map[string]string{
+		"replicas=3":                      "'replicas' not allowed",
+		"replicaCount=2":                  "one of 1, 3, 5",
+		"tls.secret=x":                    "'secret' not allowed",
+		"image.repository=":               "set image.repository",
+		"archive.url=/tmp":                "does not match",
+		"settings.mailbox-propse=1":       "is unknown",
+		"settings.force-new-cluster=true": "managed by the chart",
+		"settings.wal-dir=/tmp":           "managed by the chart",
+		"restore.from=/restore/db":        "restore.token",
+	} {
+		cmd := exec.CommandContext(t.Context(), "helm", "template", "chart", withImage, "--set", value)
+		cmd.Env = append(cmd.Environ(), noCluster...)
+		if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: got %v, want %q:\n%s", value, err, want, out)
+		}
+	}
+}
+
+func TestChartValuesBecomeSettings(t *testing.T) {
+	environ := parseManifest(t, render(t, "--no-hooks", "-f", allValues)).environ(4)
+	wantText(t, "the environment", strings.Join(environ, "\n"),
+		"ETCD_AUTO_COMPACTION_RETENTION=1h", "ETCD_AUTO_DEFRAG=true", "ETCD_QUOTA_BACKEND_BYTES=8589934592",
+		"ETCD_MAILBOX_PROPOSE=4096", "ETCD_PRE_VOTE=false", "ETCD_ARCHIVE_URL=s3://bucket/new",
+		"ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE=1000000", "ETCD_DISTRIBUTED_TRACING_SERVICE_NAME=sluice-4")
+	takes(t, allValues, nil, environ)
+}
+
+func TestChartAlertsFollowTheOperatorsJob(t *testing.T) {
+	need(t, "promtool")
+	var rule struct{ Spec json.RawMessage }
+	text := parseManifest(t, render(t, "-f", allValues)).object("PrometheusRule").text
+	testkit.Check(t, yaml.Unmarshal([]byte(text), &rule))
+	// The first alerts must fire once, although another release has the same series. promtool parses all of them.
+	cases, _, _ := strings.Cut(string(read(t, eachAlert)), "  - name: SluiceQuotaNearlyFull")
+	cases = strings.ReplaceAll(cases, `, job="etcd"`, "")
+	cases = regexp.MustCompile(`(?m)^( +- \{series: '\w+\{)(.*\n)`).
+		ReplaceAllString(cases, `${1}job="example/sluice", ${2}${1}job="example/other", ${2}`)
+	dir := t.TempDir()
+	testkit.Check(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), rule.Spec, 0o600))
+	testkit.Check(t, os.WriteFile(filepath.Join(dir, eachAlert), []byte(cases), 0o600))
+	run(t, dir, nil, "promtool", "test", "rules", eachAlert)
+}
