@@ -175,6 +175,11 @@ func (n *node) await(probes ...probe) {
 	for _, p := range probes {
 		url := n.local.Replace(fmt.Sprintf("http://%s:%d%s", p.HTTPGet.Host, ports[p.HTTPGet.Port], p.HTTPGet.Path))
 		eventually(n.t, func(ctx context.Context) error {
+			select {
+			case <-n.member.Exited():
+				n.t.Fatalf("%s has exited", n.name)
+			default:
+			}
 			response, err := request(ctx, http.DefaultClient, http.MethodGet, url, "")
 			if err != nil {
 				return err

@@ -86,9 +86,10 @@ func (r recovery) restore() {
 	steps := regexp.MustCompile(`(?s)mv DIR/member DIR/member.old.*?TOKEN\n`).FindString(string(runbooks))
 	for _, n := range r.nodes {
 		r.stop(n)
+		n.write("/var/lib/cluster", initialCluster(r.nodes))
 		r.shell(n, strings.NewReplacer(
 			"mv WAL_DIR", "#", "WAL_DIR", "/var/lib/etcd/member/wal", "DIR", "/var/lib/etcd", "NAME", n.name,
-			"FILE", first.root+"/backup", "INITIAL_CLUSTER", initialCluster(r.nodes), "TOKEN", "restored",
+			"FILE", first.root+"/backup", "INITIAL_CLUSTER", "$(cat /var/lib/cluster)", "TOKEN", "restored",
 		).Replace(steps))
 	}
 	for _, n := range r.nodes {
@@ -104,12 +105,14 @@ func (r recovery) restore() {
 func (r recovery) replace() {
 	n := r.nodes[0]
 	r.stop(n)
-	r.shell(r.nodes[1], n.local.Replace(`
+	r.nodes[1].write("/var/lib/url", n.local.Replace("https://10.0.0.1:2380"))
+	r.shell(r.nodes[1], `
 		until members=$(etcdctl member list); do sleep 1; done
 		until etcdctl member remove $(echo "$members" | grep ', cp1,' | cut -d, -f1); do sleep 0.5; done
-		until etcdctl member add cp1 --peer-urls https://10.0.0.1:2380; do sleep 0.5; done`))
+		until etcdctl member add cp1 --peer-urls $(cat /var/lib/url); do sleep 0.5; done`)
+	r.wantSavedState(r.nodes[2]) // so it has applied the change before the new member asks
 	r.shell(n, "mv /var/lib/etcd/member /var/lib/etcd/member.damaged\n"+
-		strings.ReplaceAll(r.block("Rejoin a member"), "INITIAL_CLUSTER", initialCluster(r.nodes)))
+		strings.ReplaceAll(r.block("Rejoin a member"), "INITIAL_CLUSTER", "'$(cat /var/lib/cluster)'"))
 	r.start(n)
 	r.wantSavedState(n)
 }
