@@ -55,9 +55,11 @@ func wantGenerated(t *testing.T, path, want string) {
 
 func TestGeneratedChartFilesAreCurrent(t *testing.T) {
 	var names strings.Builder
-	entry := regexp.MustCompile("(?m)^- `([a-z0-9-]+)`[†‡]*(?::| \\()")
+	entry := regexp.MustCompile("(?m)^- ((`[a-z0-9-]+`[†‡]*,? )+)\\(")
 	for _, match := range entry.FindAllStringSubmatch(string(read(t, "../docs/configuration.md")), -1) {
-		names.WriteString(match[1] + "\n")
+		for name := range strings.FieldsSeq(match[1]) {
+			names.WriteString(strings.Trim(name, "`†‡,") + "\n")
+		}
 	}
 	wantGenerated(t, "chart/generated/settings.txt", names.String())
 	wantGenerated(t, "chart/generated/alerts.yaml", string(read(t, "alerts.yaml")))

@@ -16,7 +16,7 @@ auth: {rootSecret: root}
 backups: {claim: backups}
 archive: {url: "s3://bucket/new", endpoint: "https://s3.example.com", credentialsSecret: s3}
 tracing: {collector: "jaeger:4317", samplingRate: 1000000}
-settings: {mailbox-propose: 4096, quota-backend-bytes: 8589934592, pre-vote: false}
+settings: {mailbox-propose: 4096, quota-backend-bytes: 8589934592, pre-vote: false, batch-apply: 64}
 restore: {from: "s3://bucket/old", token: second, claim: source, identitySecret: age, flags: [--to-revision=7]}
 podMonitor: {enabled: true, labels: {release: prometheus}}
 prometheusRule: {enabled: true}
