@@ -193,6 +193,9 @@ func TestPageUpgradesAndRollsBackUnderTheAPIServer(t *testing.T) {
 	t.Logf("%d writes acknowledged, %d failed; the watch needed %d lists", len(tr.created), tr.failed, tr.lists)
 
 	api.Kill()
+	// Until etcd has ended the downgrade, a backup would carry it, and no member of version 3.7 could join.
+	shell(nodes[0], `until status=$(etcdctl endpoint status -w fields) &&
+		echo "$status" | grep '"DowngradeEnabled" *: false'; do sleep 0.2; done`)
 	for _, n := range nodes {
 		follow(n, "Change one node")
 	}
