@@ -70,6 +70,10 @@ func (t *Tracer) Finish(trip *Trip) {
 	}
 	if why != keepSampled {
 		r = t.outliers.Offer(r, r.failed(), trip.Ended-trip.Arrived, Clock())
+		select {
+		case t.offered <- struct{}{}:
+		default:
+		}
 	}
 	if r == nil {
 		return
@@ -118,7 +122,7 @@ func (t *Tracer) admitOrdinary(r *request) (_ pendingPart, ok bool) {
 	switch c := &r.trip.Context; {
 	case c.shed != dropNone:
 		t.countShed(c)
-	case !c.Sampled:
+	case !c.Sampled || t.buffer == nil:
 		t.counters.droppedPart(dropRate, t.buffer != nil)
 	case t.admits(sampling.Started, c):
 		r.export = true

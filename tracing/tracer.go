@@ -98,6 +98,7 @@ type Tracer struct {
 	head         *sampling.Rate
 
 	outliers     *sampling.Outliers[request]
+	offered      chan struct{}              // capacity 1: outliers has a new request
 	requests     sync.Pool                  // of *request
 	pendingBytes atomic.Int64               // charged for the parts that are not yet in buffer
 	shedEntries  *[entrySlots]atomic.Uint64 // indexes whose parts were dropped; an outlier gets a second chance
@@ -127,7 +128,7 @@ func NewTracer(cfg Config) *Tracer {
 		cfg: cfg, buffer: cfg.Buffer, counters: newCounters(cfg.Metrics), hurry: make(chan struct{}),
 		in:   mailbox.New[pendingPart](mailbox.Config{Name: "tracer", Capacity: cfg.Mailbox}),
 		head: sampling.NewRate(int64(cfg.Spans), now), queries: sampling.NewRate(queriesPerSecond, now),
-		outliers: sampling.NewOutliers[request](tailPerSecond, now),
+		outliers: sampling.NewOutliers[request](tailPerSecond, now), offered: make(chan struct{}, 1),
 		requests: sync.Pool{New: func() any { return new(request) }},
 		records:  records{log: cfg.Logger, lines: sampling.NewRate(recordLinesPerSecond, now)},
 		spared:   make(map[uint64]int64),

@@ -50,6 +50,7 @@ func (t *Tracer) Run(ctx context.Context) error {
 	defer ticker.Stop()
 	ready := t.in.Receiver().Ready()
 	for {
+		w.sleepWhileIdle(ctx, ticker)
 		select {
 		case <-ticker.C:
 			w.tick()
@@ -73,6 +74,19 @@ func (t *Tracer) Run(ctx context.Context) error {
 		if w.closing && !w.lookingUp {
 			return err
 		}
+	}
+}
+
+// sleepWhileIdle spares a member without tracing all ticks until its next slow request.
+func (w *worker) sleepWhileIdle(ctx context.Context, ticker *time.Ticker) {
+	if w.buffer != nil || len(w.pending) > 0 || w.lookingUp || !w.outliers.Empty() {
+		return
+	}
+	select {
+	case <-w.offered:
+		ticker.Reset(tickerStep)
+	case <-w.hurry:
+	case <-ctx.Done():
 	}
 }
 

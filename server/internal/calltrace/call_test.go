@@ -58,7 +58,7 @@ var read = Describe(func() tracing.Operation { return tracing.Operation{Name: "r
 func TestOnlyTheStepsOfALongCallCanBeSlow(t *testing.T) {
 	for flags, want := range map[string][]string{
 		"01": {"range", "wait", "service/Method", "range"}, // the slow step waits for its verdict
-		"00": {"service/Method", "range"}, // the slow step, as a call of its own
+		"00": {"service/Method", "range"},                  // the slow step, as a call of its own
 	} {
 		bubble.Test(t, func(t *testing.T) {
 			r := newRecorder(time.Second)

@@ -70,3 +70,10 @@ func (o *Outliers[T]) Select(now int64, room int, final bool) (selected, rejecte
 	}
 	return selected, rejected
 }
+
+// Empty reports whether no request waits.
+func (o *Outliers[T]) Empty() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.kinds[0])+len(o.kinds[1]) == 0
+}
