@@ -20,7 +20,7 @@ func TestTheStatusShowsLostTracesAndFailsOnlyForAFault(t *testing.T) {
 		"the span limit": {[]string{"--trace-spans-per-second=20"}, "the span limit: raise --trace-spans-per-second", 0},
 		"a silent collector": {
 			[]string{"--trace-span-queue=1", "--distributed-tracing-address=" + silent(t)},
-			"queue full: raise --trace-span-queue", 1,
+			"queue full: check the collector, or raise --trace-span-queue", 1,
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

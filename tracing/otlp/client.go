@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracehttp"
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding/gzip"
@@ -54,7 +55,10 @@ func (c *connection) useGRPC() error {
 	if c.to.tls != nil {
 		security = credentials.NewTLS(c.to.tls)
 	}
+	reconnect := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
+	reconnect.Backoff.MaxDelay = retry.MaxInterval // by default, a collector that is back could wait for two minutes
 	options := []grpc.DialOption{
+		grpc.WithConnectParams(reconnect),
 		grpc.WithTransportCredentials(security), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
 	}
 	if c.to.gzip {

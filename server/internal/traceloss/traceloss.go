@@ -23,8 +23,11 @@ var limits = [...]struct {
 }{
 	{metrics.TraceBudget, "exceeded the span limit: raise --trace-spans-per-second", false},
 	{metrics.TraceRate, "were slow or failed, beyond 100 a second: raise --distributed-tracing-sampling-rate", false},
-	{metrics.TraceQueue, "found the export queue full: raise --trace-span-queue above {spans}, or sample less", true},
-	{metrics.TraceCollector, "were not accepted by the collector: see the log", true},
+	{
+		metrics.TraceQueue,
+		"found the export queue full: check the collector, or raise --trace-span-queue above {spans}", true,
+	},
+	{metrics.TraceCollector, "were lost in failed exports: see the log", true},
 	{"mailbox", "found the tracer's mailbox full: raise --trace-span-queue above {spans}", true},
 	{"stamps", "had lost their timestamps: raise --trace-ring-bytes", true},
 	{"fault", "could not be built: see the log", true},

@@ -16,8 +16,8 @@ func TestReportNamesTheShareAndTheSettingForAMinute(t *testing.T) {
 	}{
 		{"budget", "3 of 4 traces (75 %) in the last minute. 1 exceeded the span limit: raise --trace-spans-", true, false},
 		{"rate", "raise --distributed-tracing-sampling-rate", true, false},
-		{"span_queue", "(75 %) in the last minute. 1 found the export queue full: raise --trace-span-queue", true, true},
-		{"collector", "(100 %) in the last minute. 1 parts of other members' traces were not accepted", false, true},
+		{"span_queue", "1 found the export queue full: check the collector, or raise --trace-span-queue", true, true},
+		{"collector", "(100 %) in the last minute. 1 parts of other members' traces were lost", false, true},
 		{"stamps", "raise --trace-ring-bytes", false, true},
 	} {
 		bubble.Test(t, func(t *testing.T) {
