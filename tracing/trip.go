@@ -30,7 +30,7 @@ type Trip struct {
 	Depth  int32  // requests that propose found waiting, this one included
 	Term   uint64 // of its entry, 0 when its outcome is not known
 	Index  uint64
-	// Proposal is the request ID. It finds the entry of a request that has no outcome.
+	// Proposal is the ID of a request that has no outcome. It finds its entry.
 	Proposal   uint64
 	unappended bool   // it ended before it reached this member's log
 	leader     uint64 // to which it was then forwarded; 0 on the leader
