@@ -92,7 +92,7 @@ func (s *Stage) submit(ctx context.Context, c *cell, req request, lane Lane, tri
 		trip.Taken, trip.Handed, trip.Depth = c.passage.taken, c.passage.handed, c.passage.depth
 		trip.Term, trip.Index, trip.Done = c.result.Term, c.result.Index, s.cfg.Clock()
 		if c.handed && c.err != nil && !errors.Is(c.err, ErrNoLeader) {
-			trip.Proposal = req.id
+			trip.Proposal = c.id // req.id would keep the entry alive during the wait
 		}
 	}
 	if c.err != nil {
