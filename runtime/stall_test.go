@@ -193,6 +193,13 @@ func TestStalledDisk(t *testing.T) {
 	if bubble.Raced {
 		puts = 6000 // tenfold slower, and no more to see
 	}
+	// The runtime never frees a goroutine's descriptor. Without this, whichever case runs first would pay for them.
+	var started, ended sync.WaitGroup
+	started.Add(puts)
+	for range puts {
+		ended.Go(func() { started.Done(); started.Wait() })
+	}
+	ended.Wait()
 	inBubble(t, func(t *testing.T, cfg Config, disk *faultyDisk) {
 		cfg.UncommittedBytes = limit
 		m := run(t, cfg)
