@@ -1,7 +1,6 @@
 package tracing
 
 import (
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -54,8 +53,8 @@ type counters struct {
 	kept             [keeps]prometheus.Counter
 	drops, requests  [drops]prometheus.Counter
 	answered, failed prometheus.Counter
-	// unexaminedSeries creates its series on first use, like those of every other verdict.
-	unexaminedSeries func() (count, seconds prometheus.Counter)
+
+	unexaminedCount, unexaminedSeconds prometheus.Counter
 }
 
 func newCounters(m *TraceMetrics) counters {
@@ -69,9 +68,8 @@ func newCounters(m *TraceMetrics) counters {
 			c.requests[d] = m.Requests.WithLabelValues(dropNames[d])
 		}
 	}
-	c.unexaminedSeries = sync.OnceValues(func() (count, seconds prometheus.Counter) {
-		return m.Slow.WithLabelValues(blameUnexamined, ""), m.SlowSeconds.WithLabelValues(blameUnexamined, "")
-	})
+	c.unexaminedCount = m.Slow.WithLabelValues(blameUnexamined, "")
+	c.unexaminedSeconds = m.SlowSeconds.WithLabelValues(blameUnexamined, "")
 	return c
 }
 
@@ -84,9 +82,8 @@ func (c *counters) droppedPart(why drop, own bool) {
 }
 
 func (c *counters) unexamined(took time.Duration) {
-	count, seconds := c.unexaminedSeries()
-	count.Inc()
-	seconds.Add(took.Seconds())
+	c.unexaminedCount.Inc()
+	c.unexaminedSeconds.Add(took.Seconds())
 }
 
 func (c *counters) asked(n int, answered bool) {
