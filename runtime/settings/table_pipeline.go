@@ -227,8 +227,8 @@ var pipelineSpecs = []Spec{
 	},
 	{
 		Name: "batch-persist-linger", Type: Duration, Default: "5ms", Min: "0s", Max: "50ms", Tunable: true,
-		Help: "How long the WAL may wait for more requests to share a sync, on a slow disk or under many " +
-			"writers. 0 disables the wait.",
+		Help: "How long the WAL may wait for more requests to share a sync, while syncs take 3 ms or more. " +
+			"0 disables the wait.",
 	},
 	{
 		Name: "batch-replicate", Type: Messages, Min: "0", Max: countMax, Tunable: true,

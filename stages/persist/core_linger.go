@@ -7,7 +7,7 @@ const (
 	LingerDefault = 5 * time.Millisecond
 	// lingerSyncMin is how long syncs must take for waiting to be tried: the runtime's timers are a millisecond coarse.
 	lingerSyncMin = 3 * time.Millisecond
-	// lingerPauseMax bounds a backoff: in syncs for linger, and in periods for grouping.
+	// lingerPauseMax bounds the backoff, in syncs.
 	lingerPauseMax = 256
 )
 
@@ -23,14 +23,14 @@ const (
 type linger struct {
 	entries int           // of the last sync; 0 once nobody is waited for
 	ended   int64         // when it did, in nanoseconds
-	last    time.Duration // what it took
-	usual   time.Duration // the lesser of that and of the one before: a single stall says nothing
-	backoff
+	usual   time.Duration // the log's estimate of a sync
+	skip    int           // syncs that pass before waiting is tried again
+	pause   int           // the skip after the next wait that does not pay
 }
 
-// synced takes a sync of so many entries that has ended now.
-func (l *linger) synced(entries int, took time.Duration, now int64) {
-	l.entries, l.ended, l.last, l.usual = entries, now, took, min(took, l.last)
+// synced records a sync of so many entries that has ended now.
+func (l *linger) synced(entries int, usual time.Duration, now int64) {
+	l.entries, l.ended, l.usual = entries, now, usual
 	if l.skip > 0 || l.usual < lingerSyncMin {
 		l.entries, l.skip = 0, max(l.skip-1, 0)
 	}
@@ -48,22 +48,11 @@ func (l *linger) expect(most time.Duration) (entries int, until int64) {
 // gave takes how many of the expected entries came. It has paid if they are three quarters: of writes that come at
 // their own pace, half a sync brings half.
 func (l *linger) gave(came, expected int) {
-	l.record(4*came >= 3*expected)
-}
-
-// backoff makes a wait that does not pay less and less frequent.
-type backoff struct {
-	skip  int // chances that pass before waiting is tried again
-	pause int // the skip after the next failure
-}
-
-// record notes whether a wait has paid.
-func (b *backoff) record(paid bool) {
-	if paid {
-		b.pause /= 2
+	if 4*came >= 3*expected {
+		l.pause /= 2
 		return
 	}
-	b.skip, b.pause = b.pause, min(max(1, 4*b.pause), lingerPauseMax)
+	l.skip, l.pause = l.pause, min(max(1, 4*l.pause), lingerPauseMax)
 }
 
 // entriesOf counts the entries in messages.

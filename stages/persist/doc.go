@@ -14,8 +14,7 @@
 //	always before a later snapshot record. The log never says a lower commit index than it has said
 //	before. The first failed write or sync ends the stage; nothing is tried again. Segments stay as long as
 //	the newest Checkpoint says that an entry in them may be asked back. After a slow sync the next may wait a
-//	moment for the clients that it has answered (core_linger.go), and under many writers a small batch may wait for
-//	more entries (core_grouping.go).
+//	moment for the clients that it has answered (core_linger.go).
 //
 // When full:  replicate keeps what it has no credit for, in one pending batch of its own.
 // Restart:    wal.ValidSnapshots and wal.Open give back what was acknowledged; see runtime's boot.

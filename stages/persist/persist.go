@@ -62,12 +62,11 @@ type Stage struct {
 	Config
 
 	// Owned by Run.
-	core     core
-	linger   linger
-	grouping grouping
-	plan     plan
-	batch    []Message
-	spent    spent // on the plan that is carried out
+	core   core
+	linger linger
+	plan   plan
+	batch  []Message
+	spent  spent // on the plan that is carried out
 
 	// Published: when the write that is going on began, by Now; 0 while there is none. Run alone writes it.
 	busy atomic.Int64
@@ -178,8 +177,7 @@ func (s *Stage) execute(in int64, depth int) error {
 	}
 	out := s.Now()
 	if p.entries > 0 {
-		s.linger.synced(p.entries, s.spent.sync, out)
-		s.grouping.synced(p.entries, p.last, s.spent.sync, out)
+		s.linger.synced(p.entries, s.WAL.SyncTime(), out)
 	}
 	s.Meter.Record(tracing.Stamp{
 		Term: p.term, First: p.first, Last: p.last, In: in, Out: out,

@@ -5,12 +5,11 @@ import (
 	"time"
 )
 
-// receive waits for a message and takes all that are queued. It may wait briefly for more; see linger and grouping.
+// receive waits for a message and takes all that are queued. It may wait briefly for more; see linger.
 func (s *Stage) receive(ctx context.Context) ([]Message, error) {
-	limit := time.Duration(s.lingerMax.Load())
-	want, until := s.linger.expect(limit)
+	want, until := s.linger.expect(time.Duration(s.lingerMax.Load()))
 	if want == 0 {
-		return s.receiveGroup(ctx, limit)
+		return s.In.Receive(ctx, s.batch[:0])
 	}
 	defer s.In.Begin()
 	batch, err := s.In.TryReceive(s.batch[:0])
@@ -25,33 +24,6 @@ func (s *Stage) receive(ctx context.Context) ([]Message, error) {
 	batch = s.collect(ctx, batch, early+want, left)
 	s.linger.gave(entriesOf(batch)-early, want)
 	return batch, ctx.Err()
-}
-
-// receiveGroup receives a batch, and lets it wait for the rest of its group if that is likely to come.
-func (s *Stage) receiveGroup(ctx context.Context, limit time.Duration) ([]Message, error) {
-	batch, err := s.In.Receive(ctx, s.batch[:0])
-	first, _ := indexesOf(batch)
-	wait, want := s.grouping.wait(s.Now(), limit), groupFrom(first)
-	if err != nil || wait == 0 || first == 0 || entriesOf(batch) >= want {
-		return batch, err
-	}
-	defer s.In.Begin()
-	batch = s.collect(ctx, batch, want, wait)
-	_, commit := indexesOf(batch)
-	s.grouping.waited(entriesOf(batch) >= want && commit < first)
-	return batch, ctx.Err()
-}
-
-// indexesOf returns the index of the first entry in batch and the highest commit index, or 0 if there is none.
-func indexesOf(batch []Message) (first, commit uint64) {
-	for _, m := range batch {
-		if a, ok := m.(Append); ok {
-			if commit = max(commit, a.HardState.GetCommit()); first == 0 && len(a.Entries) > 0 {
-				first = a.Entries[0].GetIndex()
-			}
-		}
-	}
-	return first, commit
 }
 
 // collect adds messages to batch until it has so many entries, for at most wait.

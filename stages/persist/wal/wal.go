@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -95,6 +96,8 @@ type WAL struct {
 	markAt       int       // offset of the blank mark's data in the buffer; 0 if there is none
 	watermark    watermark
 
+	lastSync, syncTime time.Duration // see SyncTime
+
 	prep preparation
 
 	// Published: the segments in segs. The writing goroutine stores it, Readers load it.
@@ -156,6 +159,9 @@ func (w *WAL) State() HardState { return w.state }
 // LastIndex returns the index of the last entry, or of the last snapshot if higher.
 func (w *WAL) LastIndex() uint64 { return w.last }
 
+// SyncTime estimates the duration of a sync. It is the shorter of the last two, so a single stall does not count.
+func (w *WAL) SyncTime() time.Duration { return w.syncTime }
+
 // Flush writes the buffer, and with sync makes durable all that was ever appended. Once the segment has
 // reached its size the next one is begun.
 func (w *WAL) Flush(sync bool) (Timing, error) {
@@ -207,7 +213,8 @@ func (w *WAL) flush(sync bool) (Timing, error) {
 	}
 	w.synced = true
 	t.Sync = time.Duration(w.clock() - written)
-	w.prep.active.synced(t.Sync)
+	w.syncTime, w.lastSync = min(t.Sync, cmp.Or(w.lastSync, t.Sync)), t.Sync
+	w.prep.active.synced(w.syncTime)
 	w.noteSync()
 	return t, nil
 }

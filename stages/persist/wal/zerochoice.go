@@ -22,7 +22,7 @@ type zeroChoice struct {
 	fast   int   // chunks for which the disk still counts as fast
 }
 
-// synced records the duration of a sync.
+// synced records WAL.SyncTime after a sync.
 func (c *zeroChoice) synced(took time.Duration) {
 	if took < fastSync {
 		c.fast = fastChunks
