@@ -141,7 +141,7 @@ func proposeSettings(p *propose.Stage, priorityGap int64) []settings.Setting {
 	return []settings.Setting{
 		bindLimit("batch-propose", p, func(l *propose.Limits) *int { return &l.BatchCount }),
 		bindLimit("batch-propose-bytes", p, func(l *propose.Limits) *int64 { return &l.BatchBytes }),
-		bindLimit("flight-bytes", p, func(l *propose.Limits) *int64 { return &l.FlightBytes }),
+		bindLimit("flight-bytes", p, func(l *propose.Limits) *int64 { return &l.FlightBytes }).Adaptive(p.FlightBytes),
 		bindLimit("waiting-max", p, func(l *propose.Limits) *int64 { return &l.WaitingMax }),
 		bindLimit("waiting-bytes-max", p, func(l *propose.Limits) *int64 { return &l.WaitingBytesMax }),
 		settings.Bind("commit-apply-gap", func() int64 { return p.Limits().GapMax }, func(n int64) {

@@ -22,7 +22,7 @@ import (
 func startLocal(t *testing.T, env []string, args ...string) (p *program, pids []int) {
 	t.Helper()
 	p = start(t, env, append([]string{"local"}, args...)...)
-	p.await("the last suggestion", func() bool { return strings.Contains(p.stdout.String(), "flight-bytes=") })
+	p.await("the last suggestion", func() bool { return strings.Contains(p.stdout.String(), "mailbox-propose=") })
 	for _, row := range regexp.MustCompile(`/pipeline +(\d+)\n`).FindAllStringSubmatch(p.stdout.String(), -1) {
 		pid, err := strconv.Atoi(row[1])
 		must(t, err)

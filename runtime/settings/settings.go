@@ -50,6 +50,8 @@ type Value struct {
 	Warning string `json:"warning,omitempty"`
 	// Restart is nil if the member does not report it.
 	Restart *Restart `json:"restart,omitempty"`
+	// Effective is the value in effect, if the member has adapted it and it differs from Value.
+	Effective string `json:"effective,omitempty"`
 }
 
 // Restart is the value that a setting will have after a restart with the same flags, variables and file.
@@ -151,6 +153,11 @@ func (r *Registry) value(e *entry) Value {
 		Name: e.name, Value: e.get(), Unit: e.unit, Start: e.start, Origin: r.cfg.Origin(e.name), Help: e.help,
 	}
 	v.Warning = r.cfg.Warning(v.Name, v.Value)
+	if e.effective != nil {
+		if now := e.unit.Format(e.effective()); now != v.Value {
+			v.Effective = now
+		}
+	}
 	if e.saved {
 		v.Origin = FromSaved
 	}

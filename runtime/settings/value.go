@@ -170,8 +170,15 @@ type Setting struct {
 	unit       Unit
 	min, max   int64 // inclusive; of numbers
 	get        func() string
+	effective  func() int64 // nil unless the member adapts the value
 	// prepare checks a value and returns how to put it in force, which may wait for a stage to take it.
 	prepare func(s string) (apply func(), err error)
+}
+
+// Adaptive returns a numeric setting that also reports the value to which the member has adapted it.
+func (s Setting) Adaptive(effective func() int64) Setting {
+	s.effective = effective
+	return s
 }
 
 // Number describes a setting that is a number from least to most.

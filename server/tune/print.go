@@ -85,6 +85,9 @@ func settingsText(list []settings.Value, describe bool) string {
 			r.below += text.Wrap("    ", "    ",
 				fmt.Sprintf("changed from %s at %s by %s", shown(v.Start), v.At.Format("2006-01-02 15:04:05"), v.By))
 		}
+		if v.Effective != "" {
+			r.below += "    in effect: " + v.Effective + "\n"
+		}
 		if v.Warning != "" {
 			r.below += text.Wrap("    warning: ", "    ", v.Warning)
 		}
@@ -133,6 +136,7 @@ func clusterText(results []result) string {
 	var names []string
 	var failed []result
 	holders := map[string]map[string][]string{} // members by setting and value
+	adapted := ""
 	for _, r := range results {
 		if r.Error != "" {
 			failed = append(failed, r)
@@ -142,6 +146,9 @@ func clusterText(results []result) string {
 				names, holders[v.Name] = append(names, v.Name), map[string][]string{}
 			}
 			holders[v.Name][v.Value] = append(holders[v.Name][v.Value], r.Name)
+			if v.Effective != "" {
+				adapted += fmt.Sprintf("%s: %s=%s is in effect\n", r.Name, v.Name, v.Effective)
+			}
 		}
 	}
 	if len(names) == 0 {
@@ -164,7 +171,7 @@ func clusterText(results []result) string {
 			rows = append(rows, r)
 		}
 	}
-	return table(rows) + changesText(failed)
+	return table(rows) + adapted + changesText(failed)
 }
 
 func shown(value string) string {

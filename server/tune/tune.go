@@ -29,11 +29,11 @@ changes. The value "default" selects a setting's default. Without --save, a chan
 member stops.
 
   sluice tune                                   all settings, and what a restart would change
-  sluice tune --data-dir /var/lib/etcd flight-bytes=1MiB batch-propose-bytes=2MiB
+  sluice tune --data-dir /var/lib/etcd mailbox-propose=8192 batch-propose-bytes=2MiB
   sluice tune --endpoint https://host:2379 --user root:secret commit-apply-gap
   sluice tune --advise --endpoint 127.0.0.1:2379
-  sluice tune --cluster --endpoint 127.0.0.1:2379 --save flight-bytes=1MiB
-  sluice tune --cluster --endpoint 127.0.0.1:2379 --forget flight-bytes=default
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --save mailbox-propose=8192
+  sluice tune --cluster --endpoint 127.0.0.1:2379 --forget mailbox-propose=default
   sluice tune --cluster --endpoint 127.0.0.1:2379 --save --set-rule prefix=/jobs/:keys-max=100000`,
 	Flags: []help.Flag{
 		{Name: "advise", Help: "name the cluster's bottleneck in the last minute, and the command to run"},

@@ -54,6 +54,8 @@ type Stage struct {
 	outlook atomic.Pointer[outlook] // for callers
 	inTurn  inTurn
 	gates   gateMeters
+	// commitLatency is window.latency, in nanoseconds.
+	commitLatency atomic.Int64
 
 	// Published to the loop.
 	levels  levels

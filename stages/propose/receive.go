@@ -71,6 +71,7 @@ func (s *Stage) handleResult(m *resultMessage) {
 			if w.applied(s.cfg.Clock()); w.bytes(s.limits.Load()) > before {
 				s.resumeBelow = 0
 			}
+			s.commitLatency.Store(int64(w.latency))
 		}
 		s.registry.complete(m.id, m.result, nil)
 		s.confDone(m.id)

@@ -40,16 +40,26 @@ type window struct {
 	}
 }
 
-// bytes returns the limit on in-flight bytes. Any FlightBytes but the default was chosen by the operator, and is fixed.
-func (w *window) bytes(l *Limits) int64 {
-	if l.FlightBytes != flightBytes || w.latency <= windowLatency {
+// FlightBytes returns the limit on in-flight bytes that is in effect. Any goroutine may call it.
+func (s *Stage) FlightBytes() int64 {
+	return windowBytes(s.limits.Load(), time.Duration(s.commitLatency.Load()))
+}
+
+// windowBytes returns that limit for a commit latency. Any FlightBytes but the default is the operator's, and is fixed.
+func windowBytes(l *Limits, latency time.Duration) int64 {
+	if l.FlightBytes != flightBytes || latency <= windowLatency {
 		return l.FlightBytes
 	}
+	extra := int64((latency-windowLatency).Seconds()*windowRate) >> 10 << 10 // whole KiB are easier to read
+	return max(flightBytes, min(flightBytes+extra, windowBytesMax, l.UncommittedBytes))
+}
+
+// bytes returns how many bytes may be in flight now.
+func (w *window) bytes(l *Limits) int64 {
 	if w.draining(l) {
 		return 1
 	}
-	extra := int64((w.latency - windowLatency).Seconds() * windowRate)
-	return max(flightBytes, min(flightBytes+extra, windowBytesMax, l.UncommittedBytes))
+	return windowBytes(l, w.latency)
 }
 
 // draining reports whether the window is closed, so that one request can be timed alone.

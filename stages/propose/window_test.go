@@ -153,3 +153,16 @@ func TestInFlightLimitShrinksDuringAFloodWhenCommitsBecomeFast(t *testing.T) {
 		}
 	})
 }
+
+func TestReportedInFlightLimitIsTheOneInEffect(t *testing.T) {
+	overRoute(t, 140*time.Millisecond, 200e6, func(r *route) {
+		if r.burst(); r.stage.FlightBytes() < 8<<20 {
+			t.Errorf("the limit is reported as %d, and %d bytes were in flight", r.stage.FlightBytes(), r.peak.Load())
+		}
+		limits := *r.stage.Limits()
+		limits.FlightBytes = 1 << 20
+		if r.stage.SetLimits(limits); r.stage.FlightBytes() != 1<<20 {
+			t.Errorf("a fixed limit of 1 MiB is reported as %d", r.stage.FlightBytes())
+		}
+	})
+}

@@ -100,7 +100,7 @@ func CheckRTT(rtt time.Duration, members int) error {
 // Member adds the flags that are passed on to the members. After parsing, the returned function gives them in the
 // member's spelling.
 func (s *Set) Member() func() []string {
-	extra := s.String("sluice-flags", "", "space-separated `flags` for each member, such as \"--flight-bytes=1MiB\". "+
+	extra := s.String("sluice-flags", "", "space-separated `flags` for each member, such as \"--mailbox-propose=8192\". "+
 		"The --mailbox-NAME N flags can also be given directly")
 	var boxes []string
 	for _, name := range process.Mailboxes() {
