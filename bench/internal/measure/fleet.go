@@ -135,7 +135,8 @@ func (o *stageOptions) fleetCommand(ctx context.Context) error {
 	report := &page.Page{Title: "The store of a Kubernetes cluster"}
 	o.describeRun(report, now.Began)
 	if before != nil {
-		report.Section("Against "+before.Began.Format(dateLayout), "Before: "+before.Load, "Single runs, so the noise is not known.")
+		report.Section("Against "+before.Began.Format(dateLayout), "Before: "+describeEarlier(before.Load, now.Load),
+			"Single runs, so the noise is not known.")
 		earlier := before.Fleet.Figures()
 		for i, is := range now.Fleet.Figures() {
 			report.Bars(beforeAndNow(is.Name, earlier[i].Value, is.Value, chart.Number))
@@ -182,7 +183,8 @@ func (o *stageOptions) measureFleet(ctx context.Context, w *term.Writer) (*fleet
 }
 
 func (r *FleetResults) printAgainst(w *term.Writer, before *FleetResults) {
-	w.Linef("\nAgainst %s, %s\n", before.Began.Format("2006-01-02 15:04"), before.Load)
+	printAgainstHeading(w, before.Began, before.Load, r.Load)
+	w.Linef("")
 	t := term.Table{Head: []string{"measure", "before", "now", "change"}, Keys: 1}
 	earlier := before.Fleet.Figures()
 	for i, is := range r.Fleet.Figures() {

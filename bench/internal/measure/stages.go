@@ -190,7 +190,7 @@ func (r *StageResults) counterpart(before *StageResults, is Run) (was Run, ok bo
 }
 
 func (r *StageResults) printAgainst(w *term.Writer, before *StageResults) {
-	w.Linef("\nAgainst %s, %s", before.Began.Format("2006-01-02 15:04"), before.Load)
+	printAgainstHeading(w, before.Began, before.Load, r.Load)
 	for _, is := range r.runs() {
 		if was, ok := r.counterpart(before, is); ok {
 			w.Linef("")

@@ -125,7 +125,8 @@ func (r *StageResults) drawAgainst(p *page.Page, before *StageResults, is Run) {
 		p.Section(title, "The earlier results have no such workload.")
 		return
 	}
-	p.Section(title, "Before: "+strings.Join(append([]string{before.Load}, before.Flags...), " "),
+	flags := strings.Join(append([]string{""}, before.Flags...), " ") // they are meant to differ
+	p.Section(title, "Before: "+describeEarlier(before.Load+flags, r.Load+flags),
 		"Whiskers span the throughput of each fifth of a run. Separate runs can differ by more; a sweep measures that.")
 	rate := beforeAndNow("Throughput", was.Rate, is.Rate, func(v float64) string { return number0(v) + " ops/s" })
 	for i, run := range []Run{was, is} {

@@ -82,7 +82,8 @@ func (r *SweepResults) earlier(before *SweepResults, p Point) *Point {
 
 // printAgainst shows how the points that both sweeps have moved.
 func (r *SweepResults) printAgainst(w *term.Writer, before *SweepResults) {
-	w.Linef("\nAgainst %s, %s\n", before.Began.Format("2006-01-02 15:04"), before.Load)
+	printAgainstHeading(w, before.Began, before.Load, r.Load)
+	w.Linef("")
 	t := term.Table{Head: []string{"point", "measure", "before", "now", "change"}, Keys: 2}
 	for _, p := range r.Points {
 		earlier := r.earlier(before, p)
@@ -118,7 +119,9 @@ func (o *sweepOptions) page(v verdict, before *SweepResults) *page.Page {
 	}
 	var against page.Fact
 	if before != nil {
-		against = page.Fact{Name: "Before", Value: before.Began.Format(dateLayout) + ": " + before.Load}
+		against = page.Fact{
+			Name: "Before", Value: before.Began.Format(dateLayout) + ": " + describeEarlier(before.Load, r.Load),
+		}
 	}
 	o.describeRun(p, r.Began, page.Fact{Name: "Runs per value", Value: fmt.Sprint(o.rounds)}, against)
 	p.Section("Results", "Bars are medians, and whiskers span all runs. Steps are those of the run with the median throughput.")
