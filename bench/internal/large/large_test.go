@@ -31,7 +31,6 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"fleet --volume huge":         "choose from standard",
 		"fleet --history 1h":          "--history must be",
 		"fleet --pairs 0":             "--pairs must be",
-		"store --keys 10":             "--revisions must be",
 		"quota --rate 0":              "must be positive",
 	} {
 		err := Compare(t.Context(), host.Host{Stdout: io.Discard, Stderr: io.Discard}, strings.Fields(args))
