@@ -30,12 +30,14 @@ func Compare(ctx context.Context, h host.Host, args []string) error {
 	switch c := (&comparison{Host: h}); args[0] {
 	case "fleet":
 		return c.fleet(ctx, args[1:])
+	case "latency":
+		return c.latency(ctx, args[1:])
 	case "tracing":
 		return c.tracing(ctx, args[1:])
 	case "quota":
 		return c.quota(ctx, args[1:])
 	}
-	return fmt.Errorf("unknown comparison %q: choose from fleet, quota, tracing, or give only flags", args[0])
+	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, quota, tracing, or give only flags", args[0])
 }
 
 // comparison is what the commands share.
@@ -92,14 +94,20 @@ func (c *comparison) parse(f *flags.Set, args []string) error {
 	return nil
 }
 
+// servers returns Sluice and, without --alone, etcd.
+func (c *comparison) servers() ([]probe.Server, error) {
+	servers, err := probe.Servers(c.Host, c.sluiceFlags, c.alone)
+	if err == nil && !c.alone {
+		servers[1].Flags = c.etcdFlags
+	}
+	return servers, err
+}
+
 // each measures the servers in pairs, and prints the ratios. After a run that failed, the others still take place.
 func (c *comparison) each(ctx context.Context, load string, measure func(probe.Server) (run, error)) error {
-	servers, err := probe.Servers(c.Host, c.sluiceFlags, c.alone)
+	servers, err := c.servers()
 	if err != nil {
 		return err
-	}
-	if !c.alone {
-		servers[1].Flags = c.etcdFlags
 	}
 	c.results = newResults(load)
 	c.out.Linef("%s", load)

@@ -2,6 +2,7 @@ package large
 
 import (
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"testing"
@@ -31,11 +32,27 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"fleet --volume huge":         "choose from standard",
 		"fleet --history 1h":          "--history must be",
 		"fleet --pairs 0":             "--pairs must be",
+		"latency --rates 200,100":     "--rates must be ascending",
+		"latency --members 0":         "--members must be",
 		"quota --rate 0":              "must be positive",
 	} {
 		err := Compare(t.Context(), host.Host{Stdout: io.Discard, Stderr: io.Discard}, strings.Fields(args))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", args, err, want)
 		}
+	}
+}
+
+func TestServerThatSaturatesInMostRunsHasNoLatency(t *testing.T) {
+	saturated := point{math.Inf(1), math.Inf(1), 0}
+	got := curves{
+		"Sluice": {{{1, 2, 0}, {3, 4, 0}}, {{1, 2, 0.5}, saturated}, {{9, 9, 0}, {5, 6, 0}}},
+		"etcd":   {{{2, 8, 0}, saturated}, {{2, 8, 0}, saturated}, {{2, 8, 0}, {1, 1, 0}}},
+	}.table([]int{100, 200}).Rows
+	want := [][]string{
+		{"100", "1 / 2", "2 / 8", "-", "0.50 / 0.25", "0.5"}, {"200", "5 / 6", "saturated", "-", "-", "0.0"},
+	}
+	if !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

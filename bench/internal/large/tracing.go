@@ -60,23 +60,14 @@ func (c *comparison) tracing(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	servers, err := probe.Servers(c.Host, c.sluiceFlags, c.alone)
-	if err != nil {
-		return err
-	}
-	if !c.alone {
-		servers[1].Flags = c.etcdFlags
-	}
-	sink, err := startCollector()
+	servers, sink, err := c.serversWithTracing()
 	if err != nil {
 		return err
 	}
 	defer sink.server.Stop()
-	traced := servers[0]
-	traced.Name, traced.Flags = "traced", slices.Concat(sink.flags(), traced.Flags)
 	c.results = newResults("tracing")
 	runs := map[[2]string][]tracingRun{} // by load and server
-	for _, order := range paired.Rounds(c.pairs, slices.Insert(servers, 0, traced)...) {
+	for _, order := range paired.Rounds(c.pairs, servers...) {
 		for _, server := range order {
 			results, err := c.runTracing(ctx, server, sink, loads, *duration)
 			if c.progress.Clear(); err != nil {
@@ -99,6 +90,21 @@ func (c *comparison) tracing(ctx context.Context, args []string) error {
 	c.out.Linef("Every request traced; medians of %s, and the lowest share of whole traces\n", term.Count(c.pairs, "run"))
 	c.out.Table(tracingTable(loads, runs))
 	return c.out.Err()
+}
+
+// serversWithTracing adds a Sluice that traces every request to the servers. The caller must stop its collector.
+func (c *comparison) serversWithTracing() ([]probe.Server, *collector, error) {
+	servers, err := c.servers()
+	if err != nil {
+		return nil, nil, err
+	}
+	sink, err := startCollector()
+	if err != nil {
+		return nil, nil, err
+	}
+	traced := servers[0]
+	traced.Name, traced.Flags = "traced", slices.Concat(sink.flags(), traced.Flags)
+	return slices.Insert(servers, 0, traced), sink, nil
 }
 
 func (c *comparison) runTracing(

@@ -24,7 +24,7 @@ const keysPerConnection = 1000
 // Load is a closed loop of puts. It ends after Duration or after Ops puts per connection, whichever is set.
 type Load struct {
 	Connections, InFlight int // InFlight is per connection
-	ValueBytes            int // at least 8: a value starts with the time of its put, which Sent reads
+	ValueBytes            int // at least 8: a value starts with the time of its put, which sentAt reads
 	Duration              time.Duration
 	Ops                   int
 	Interval              time.Duration // if set, it is an open loop with this time between two requests
@@ -34,6 +34,7 @@ type Load struct {
 // Result is what the clients saw.
 type Result struct {
 	Succeeded, Failed int
+	Began             time.Time
 	Elapsed           time.Duration
 	Latency           stats.Histogram
 }
@@ -41,8 +42,8 @@ type Result struct {
 // Rate returns the successful puts per second.
 func (r *Result) Rate() float64 { return float64(r.Succeeded) / r.Elapsed.Seconds() }
 
-// Sent returns the time at which a value was put.
-func Sent(value []byte) time.Time { return time.Unix(0, int64(binary.BigEndian.Uint64(value))) }
+// sentAt returns the time at which a value was put.
+func sentAt(value []byte) time.Time { return time.Unix(0, int64(binary.BigEndian.Uint64(value))) }
 
 // Run spreads the connections over urls, which are plain HTTP.
 func (l Load) Run(ctx context.Context, urls []string) (*Result, error) {
@@ -52,7 +53,7 @@ func (l Load) Run(ctx context.Context, urls []string) (*Result, error) {
 		group.Go(func() error { return l.runClient(ctx, client, urls[client%len(urls)], began, &parts[client]) })
 	}
 	err := group.Wait()
-	sum := &Result{Elapsed: time.Since(began)}
+	sum := &Result{Began: began, Elapsed: time.Since(began)}
 	for i := range parts {
 		sum.Succeeded += parts[i].Succeeded
 		sum.Failed += parts[i].Failed
