@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -9,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -266,4 +268,32 @@ func TestOnlyTheHelpersSkipTests(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestDesignPlacesEveryInternalPackageWhereItsImportsAreChecked(t *testing.T) {
+	design, errDesign := os.ReadFile("../docs/design.md")
+	dirs, errDirs := os.ReadDir("../internal")
+	if err := errors.Join(errDesign, errDirs); err != nil {
+		t.Fatal(err)
+	}
+	stages, _ := layer("stages/apply")
+	want := map[string][]string{}
+	for _, dir := range dirs {
+		side := "Below the stages"
+		if rank, room := layer("internal/" + dir.Name()); room == testkitRoom {
+			side = "For tests only"
+		} else if rank > stages {
+			side = "Above the stages"
+		}
+		if dir.IsDir() {
+			want[side] = append(want[side], "`"+dir.Name()+"`")
+		}
+	}
+	for side, names := range want {
+		_, item, _ := strings.Cut(string(design), "\n- **"+side)
+		item, _, _ = strings.Cut(item, ".")
+		if listed := regexp.MustCompile("`\\w+`").FindAllString(item, -1); !slices.Equal(listed, names) {
+			t.Errorf("docs/design.md lists %v under %q, want %v", listed, side, names)
+		}
+	}
 }
