@@ -19,7 +19,7 @@ import (
 
 func TestManualSaysWhichInstallersStepsAreRun(t *testing.T) {
 	var documented, tested []string
-	rows := regexp.MustCompile(`(?m)^\| ([^ |']+).*\| Run[^|]*\|$`)
+	rows := regexp.MustCompile(`(?m)^\| ([^ |']+).*\| Imitated[^|]*\|$`)
 	for _, row := range rows.FindAllStringSubmatch(string(read(t, "../docs/upgrading.md")), -1) {
 		documented = append(documented, row[1])
 	}
