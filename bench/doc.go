@@ -24,7 +24,8 @@
 // The --volume of compare fleet is standard (3,000 operations and 125 MiB a second), small (1,500 and 25) or starved
 // (150 and 125). Reads and the fill are not limited. --history first ages the store with two compactions. --phases can
 // add after-compaction, backup, defragmentation and member-return, which needs three members. Without
-// --volume, the operations and bytes are those of the whole local device, whose flushes count as operations.
+// --volume, the operations and bytes are those of the whole local device, whose flushes count as operations. On Linux,
+// member-restart first evicts the data directory from the page cache.
 //
 // # Shapes
 //

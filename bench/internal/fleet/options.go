@@ -31,6 +31,8 @@ type Options struct {
 	// History, if set, ages the store with two compactions of that much load, and is what the compaction removes.
 	History time.Duration
 
+	// BeforeRestart, if set, is called with the data directory of the stopped member in the member-restart phase.
+	BeforeRestart func(dir string) error
 	// Progress receives a line about once a second.
 	Progress func(line string)
 	// Profile, if set, is called with the first member when the load starts, and its result when the load has ended.

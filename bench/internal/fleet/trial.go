@@ -246,6 +246,11 @@ func (t *trial) restartMember(ctx context.Context) error {
 		reason, _, _ := strings.Cut(err.Error(), "\n") // without the log
 		return stopped(NameMemberRestart + ": " + reason)
 	}
+	if before := t.options.BeforeRestart; before != nil {
+		if err := before(t.started.Members[0].Dir); err != nil {
+			return err
+		}
+	}
 	d, err := t.started.Restart(<-t.started.Exits)
 	if err != nil {
 		return err
