@@ -14,7 +14,7 @@ var rewrite = flag.Bool("rewrite", false, "update docs/commands.md")
 
 func TestCommandReferenceIsCurrent(t *testing.T) {
 	const page, wordsMax = "../../../docs/commands.md", 1800
-	want := cli.Describe(extra...).Markdown()
+	want := reference(cli.Describe(extra...))
 	if *rewrite {
 		if err := os.WriteFile(page, []byte(want), 0o600); err != nil {
 			t.Fatal(err)

@@ -10,6 +10,10 @@ import (
 	"sluice/server/internal/adminclient"
 )
 
+// ConnectionHelp introduces the connection flags.
+const ConnectionHelp = "Each of these flags except --data-dir has etcdctl's variable, which applies if the flag " +
+	"is not given: --cacert is ETCDCTL_CACERT.\n" + adminclient.OrderHelp
+
 // redundantParagraph matches a heading with the paragraph break that it implies.
 var redundantParagraph = regexp.MustCompile(`(?m)^(\.S[HS] .*\n)\.PP\n`)
 
@@ -21,8 +25,8 @@ func (c Command) Man(version string) string {
 	for _, cmd := range c.Commands {
 		fmt.Fprintf(&b, ".TP\n.B %s %s\n%s\n", c.Name, roff(cmd.Name), roff(cmd.Summary))
 	}
-	b.WriteString(".SH CONNECTION FLAGS\n" + roff(connectionVariables+"\n"+adminclient.OrderHelp) + "\n")
-	manFlags(&b, c.connection())
+	b.WriteString(".SH CONNECTION FLAGS\n" + roff(ConnectionHelp) + "\n")
+	manFlags(&b, c.ConnectionFlags())
 	for _, cmd := range c.Commands {
 		fmt.Fprintf(&b, ".SH %s\n", roff(strings.ToUpper(c.Name+" "+cmd.Name)))
 		cmd.manBody(&b)

@@ -1,4 +1,4 @@
-// Package manual turns the program's commands into shell completions, a man page and the command reference.
+// Package manual turns the program's commands into shell completions and a man page.
 //
 // Each command provides the help.Page that it prints for --help. No list of flags is kept here.
 package manual
@@ -26,8 +26,8 @@ func New(name, summary string, page help.Page) Command {
 	return Command{Name: name, Summary: summary, Text: text, Flags: page.Flags, Connection: page.Connection}
 }
 
-// connection returns the connection flags, which are the same in all commands that have them.
-func (c Command) connection() []help.Flag {
+// ConnectionFlags returns the connection flags, which are the same in all commands that have them.
+func (c Command) ConnectionFlags() []help.Flag {
 	for _, sub := range c.Commands {
 		if sub.Connection != nil {
 			return sub.Connection

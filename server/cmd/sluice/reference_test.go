@@ -1,4 +1,4 @@
-package manual
+package main
 
 import (
 	"fmt"
@@ -8,11 +8,8 @@ import (
 
 	"sluice/internal/connflags"
 	"sluice/internal/help"
-	"sluice/server/internal/adminclient"
+	"sluice/server/internal/cli/manual"
 )
-
-const connectionVariables = "Each of these flags except --data-dir has etcdctl's variable, which applies if the flag " +
-	"is not given: --cacert is ETCDCTL_CACERT."
 
 const introduction = `# Commands
 
@@ -49,24 +46,24 @@ func markdown(text string) string {
 	return strings.ReplaceAll(literal.ReplaceAllString(text, "`$0`"), "|", `\|`)
 }
 
-// Markdown returns the manual's command reference. Subcommands get only the names of their flags, to keep it short.
-func (c Command) Markdown() string {
+// reference returns the manual's command reference. Subcommands get only the names of their flags, to keep it short.
+func reference(c manual.Command) string {
 	var b strings.Builder
 	backquoted := strings.NewReplacer(`"`, "`")
-	b.WriteString(backquoted.Replace(introduction) + markdown(connectionVariables+"\n"+adminclient.OrderHelp) + "\n")
-	flagTable(&b, c.connection())
+	b.WriteString(backquoted.Replace(introduction) + markdown(manual.ConnectionHelp) + "\n")
+	flagTable(&b, c.ConnectionFlags())
 	b.WriteString(backquoted.Replace(connectionNotes))
 	described := map[help.Flag]string{}
 	for _, cmd := range c.Commands {
 		fmt.Fprintf(&b, "\n## %s %s\n\n%s", c.Name, cmd.Name, cmd.Summary)
-		b.WriteString("\n" + cmd.synopsis())
+		b.WriteString("\n" + synopsis(cmd))
 		if cmd.Commands == nil {
-			flagTable(&b, cmd.referBack(described))
+			flagTable(&b, referBack(cmd, described))
 			continue
 		}
 		b.WriteString("\n|Command|Purpose|Flags|\n|---|---|---|\n")
 		for _, sub := range cmd.Commands {
-			fmt.Fprintf(&b, "|`%s`|%s|%s|\n", sub.Name, markdown(sub.Summary), sub.flagNames())
+			fmt.Fprintf(&b, "|`%s`|%s|%s|\n", sub.Name, markdown(sub.Summary), flagNames(sub))
 		}
 	}
 	return b.String()
@@ -74,7 +71,7 @@ func (c Command) Markdown() string {
 
 // referBack returns c's flags, in which a description that an earlier command has too is replaced by its name.
 // described maps the flags so far to that name.
-func (c Command) referBack(described map[help.Flag]string) []help.Flag {
+func referBack(c manual.Command, described map[help.Flag]string) []help.Flag {
 	flags := slices.Clone(c.Flags)
 	for i, f := range flags {
 		f.Value = "" // flag packages differ in its case
@@ -93,7 +90,7 @@ const repeatedBytesMax = 40
 const connectionLink = "[connection flags](#connection-flags)"
 
 // synopsis returns the usage lines as a code block, or nothing if they show only that there are flags.
-func (c Command) synopsis() (block string) {
+func synopsis(c manual.Command) (block string) {
 	first, _, _ := strings.Cut(c.Text, "\n\n")
 	usage, ok := strings.CutPrefix(first, "Usage: ")
 	if !ok || strings.HasSuffix(usage, c.Name+" [flags]") {
@@ -105,7 +102,7 @@ func (c Command) synopsis() (block string) {
 	return block + "\n"
 }
 
-func (c Command) flagNames() string {
+func flagNames(c manual.Command) string {
 	var names []string
 	// The gRPC proxy has etcd's own flags for its cluster, of which some have the same names.
 	isToken := func(f help.Flag) bool { return f.Name == "auth-jwt-token" }
