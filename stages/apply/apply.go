@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/stages/apply/alarms"
 	"sluice/stages/apply/auth"
@@ -310,11 +311,7 @@ func (s *Stage) publish() {
 	s.views.set(v)
 	if s.members != v.Members {
 		s.members = v.Members
-		learner := 0.0
-		if v.Members.IsLearner() {
-			learner = 1
-		}
-		s.cfg.Metrics.Learner.Set(learner)
+		s.cfg.Metrics.Learner.Set(meter.Bool(v.Members.IsLearner()))
 		s.cfg.Membership(v.Members)
 	}
 }

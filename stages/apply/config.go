@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/stages/apply/auth"
@@ -161,21 +162,9 @@ func (m Metrics) withDefaults() Metrics {
 	if m.Alarm == nil {
 		m.Alarm = func(uint64, pb.AlarmType, bool) {}
 	}
-	for _, g := range []*tracing.Gauge{&m.Applied, &m.Learner, &m.Installing, &m.CompactionLast} {
-		if *g == nil {
-			*g = tracing.Nop
-		}
-	}
-	for _, c := range []*tracing.Counter{&m.SlowApplies, &m.LeasesGranted, &m.LeasesRevoked} {
-		if *c == nil {
-			*c = tracing.Nop
-		}
-	}
-	for _, o := range []*tracing.Observer{&m.LeaseTTL, &m.CompactionPause, &m.CompactionTotal, &m.IndexPause} {
-		if *o == nil {
-			*o = tracing.Nop
-		}
-	}
+	meter.Default[tracing.Gauge](tracing.Nop, &m.Applied, &m.Learner, &m.Installing, &m.CompactionLast)
+	meter.Default[tracing.Counter](tracing.Nop, &m.SlowApplies, &m.LeasesGranted, &m.LeasesRevoked)
+	meter.Default[tracing.Observer](tracing.Nop, &m.LeaseTTL, &m.CompactionPause, &m.CompactionTotal, &m.IndexPause)
 	return m
 }
 

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -99,11 +100,7 @@ func New(cfg Config) *Stage {
 	if cfg.Now == nil {
 		cfg.Now = tracing.Clock
 	}
-	for _, c := range []*tracing.Counter{&cfg.Metrics.Renewed, &cfg.Metrics.Expired} {
-		if *c == nil {
-			*c = tracing.Nop
-		}
-	}
+	meter.Default[tracing.Counter](tracing.Nop, &cfg.Metrics.Renewed, &cfg.Metrics.Expired)
 	if cfg.Metrics.Due == nil {
 		cfg.Metrics.Due = tracing.Nop
 	}

@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/tracing"
 )
 
@@ -109,21 +110,10 @@ type Metrics struct {
 }
 
 func (m Metrics) withDefaults() Metrics {
-	for _, g := range []*tracing.Gauge{&m.HasLeader, &m.IsLeader, &m.Committed, &m.LogEntries, &m.LogBytes, &m.PastBytes, &m.Backlog} {
-		if *g == nil {
-			*g = tracing.Nop
-		}
-	}
-	for _, c := range []*tracing.Counter{&m.LeaderChanges, &m.HeartbeatLate, &m.MsgAppDropped, &m.RereadBytes} {
-		if *c == nil {
-			*c = tracing.Nop
-		}
-	}
-	for _, o := range []*tracing.Observer{&m.Quorum, &m.Commit} {
-		if *o == nil {
-			*o = tracing.Nop
-		}
-	}
+	meter.Default[tracing.Gauge](tracing.Nop,
+		&m.HasLeader, &m.IsLeader, &m.Committed, &m.LogEntries, &m.LogBytes, &m.PastBytes, &m.Backlog)
+	meter.Default[tracing.Counter](tracing.Nop, &m.LeaderChanges, &m.HeartbeatLate, &m.MsgAppDropped, &m.RereadBytes)
+	meter.Default[tracing.Observer](tracing.Nop, &m.Quorum, &m.Commit)
 	if m.Acked == nil {
 		m.Acked = func(uint64) tracing.Observer { return tracing.Nop }
 	}

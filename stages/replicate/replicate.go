@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -598,16 +599,9 @@ func (s *Stage) stand(lost uint64) {
 	if st.Leader != 0 && st.Leader != s.sent.Leader {
 		s.cfg.Metrics.LeaderChanges.Add(1)
 	}
-	s.cfg.Metrics.HasLeader.Set(level(st.Leader != 0))
-	s.cfg.Metrics.IsLeader.Set(level(st.Leading))
+	s.cfg.Metrics.HasLeader.Set(meter.Bool(st.Leader != 0))
+	s.cfg.Metrics.IsLeader.Set(meter.Bool(st.Leading))
 	s.sent = st
-}
-
-func level(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // catch turns raft's panic about an impossible state into the stage's error. Other panics pass.

@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 	dto "github.com/prometheus/client_model/go"
 )
 
@@ -10,46 +11,34 @@ import (
 type builder struct{ registry *prometheus.Registry }
 
 func (b builder) counter(name, help string) prometheus.Counter {
-	c := prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	b.registry.MustRegister(c)
-	return c
+	return promauto.With(b.registry).NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 }
 
 func (b builder) gauge(name, help string) prometheus.Gauge {
-	g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-	b.registry.MustRegister(g)
-	return g
+	return promauto.With(b.registry).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 }
 
 // histogram has n buckets: start, start*factor ...
 func (b builder) histogram(name, help string, start, factor float64, n int) prometheus.Histogram {
-	h := prometheus.NewHistogram(prometheus.HistogramOpts{
+	return promauto.With(b.registry).NewHistogram(prometheus.HistogramOpts{
 		Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, factor, n),
 	})
-	b.registry.MustRegister(h)
-	return h
 }
 
 func (b builder) counterVec(name, help string, labels ...string) *prometheus.CounterVec {
-	v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-	b.registry.MustRegister(v)
-	return v
+	return promauto.With(b.registry).NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
 }
 
 func (b builder) gaugeVec(name, help string, labels ...string) *prometheus.GaugeVec {
-	v := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
-	b.registry.MustRegister(v)
-	return v
+	return promauto.With(b.registry).NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels)
 }
 
 func (b builder) histogramVec(
 	name, help string, start, factor float64, n int, labels ...string,
 ) *prometheus.HistogramVec {
-	v := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+	return promauto.With(b.registry).NewHistogramVec(prometheus.HistogramOpts{
 		Name: name, Help: help, Buckets: prometheus.ExponentialBuckets(start, factor, n),
 	}, labels)
-	b.registry.MustRegister(v)
-	return v
 }
 
 // unused registers the families that etcd shows at 0 although a plain server never touches them: those of

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/meter"
 	"sluice/internal/text"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/health"
@@ -37,9 +38,7 @@ func (w *Workers) PublishHealth() {
 			s.BackupInterval = w.cfg.BackupInterval
 		}
 	})
-	collector := &health.Collector{ID: w.env.ID, Cluster: w.Health, Local: w.Board.Local}
-	w.cfg.Metrics.Registry().Unregister(collector)
-	w.cfg.Metrics.Registry().MustRegister(collector)
+	meter.Replace(w.cfg.Metrics.Registry(), &health.Collector{ID: w.env.ID, Cluster: w.Health, Local: w.Board.Local})
 
 	w.env.Conditions.Probe("links", w.missingLinks)
 	started := time.Now()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/internal/meter"
 	"sluice/internal/usage"
 	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
@@ -80,16 +81,9 @@ func newService() *service {
 func NewGuard(env worker.Env, volumes *Volumes, cfg GuardConfig) *Guard {
 	g := &Guard{env: env, cfg: cfg, volumes: volumes, wake: worker.NewSignal(), turn: make(chan struct{}, 1)}
 	g.keepingUp.Store(newService())
-	low := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	meter.Replace(cfg.Metrics, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "sluice_volume_low", Help: "1 while the volume of the database or the log is down to its reserve.",
-	}, func() float64 {
-		if g.Shortage() != nil {
-			return 1
-		}
-		return 0
-	})
-	cfg.Metrics.Unregister(low)
-	cfg.Metrics.MustRegister(low)
+	}, func() float64 { return meter.Bool(g.Shortage() != nil) }))
 
 	volumes.mu.Lock()
 	defer volumes.mu.Unlock()

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
@@ -133,11 +134,7 @@ func (d *Daemon) setStaticMetrics() {
 	x.Peers.Known.WithLabelValues(id, id).Set(1)
 	x.QuotaBytes.Set(float64(d.cfg.QuotaBackendBytes))
 	for _, g := range d.cfg.FeatureGates.All() {
-		on := 0.0
-		if g.Enabled {
-			on = 1
-		}
-		x.FeatureEnabled.WithLabelValues(g.Name, g.Stage).Set(on)
+		x.FeatureEnabled.WithLabelValues(g.Name, g.Stage).Set(meter.Bool(g.Enabled))
 	}
 }
 

@@ -2,7 +2,6 @@ package serving
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/gates"
+	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -66,14 +66,10 @@ func New(cfg Config) *State {
 	}
 	s := &State{Facts: FactsOf(cfg.Member), Health: health.NewServer(), cfg: cfg, calls: map[*Call]struct{}{}}
 	s.notReady = func() bool { return cfg.Ready != nil && !closed(cfg.Ready) }
-	s.fencedCalls = prometheus.NewCounter(prometheus.CounterOpts{
+	s.fencedCalls = meter.Share(cfg.Metrics, prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "sluice_fence_refused_requests_total",
 		Help: "Client requests and streams that were refused or ended because this member is fenced.",
-	})
-	var shared prometheus.AlreadyRegisteredError // servers may share their metrics
-	if errors.As(cfg.Metrics.Register(s.fencedCalls), &shared) {
-		s.fencedCalls = shared.ExistingCollector.(prometheus.Counter)
-	}
+	}))
 	return s
 }
 

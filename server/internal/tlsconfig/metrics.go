@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"sluice/internal/meter"
 )
 
 // collector exports the state of a Set.
@@ -38,17 +40,13 @@ func (c *collector) Describe(out chan<- *prometheus.Desc) {
 
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for _, s := range c.set.States() {
-		gauge := func(desc *prometheus.Desc, value int64) {
-			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(value), s.Kind, s.File)
+		gauge := func(desc *prometheus.Desc, value float64) {
+			out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, s.Kind, s.File)
 		}
-		if s.Failing {
-			gauge(c.failing, 1)
-		} else {
-			gauge(c.failing, 0)
-		}
+		gauge(c.failing, meter.Bool(s.Failing))
 		if !s.Until.IsZero() {
-			gauge(c.start, s.From.Unix())
-			gauge(c.expiry, s.Until.Unix())
+			gauge(c.start, float64(s.From.Unix()))
+			gauge(c.expiry, float64(s.Until.Unix()))
 		}
 	}
 }

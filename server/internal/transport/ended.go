@@ -1,13 +1,14 @@
 package transport
 
 import (
-	"errors"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+
+	"sluice/internal/meter"
 )
 
 // endedLogInterval is the shortest time between two log lines with the same reason.
@@ -27,9 +28,7 @@ func newEndings(registry prometheus.Registerer, log *zap.Logger) *endings {
 		Name: "sluice_connections_ended_total", Help: "Client connections that the native transport has ended.",
 	}, []string{"reason"})
 	if registry != nil {
-		if earlier, ok := errors.AsType[prometheus.AlreadyRegisteredError](registry.Register(count)); ok {
-			count = earlier.ExistingCollector.(*prometheus.CounterVec)
-		}
+		count = meter.Share(registry, count)
 	}
 	count.WithLabelValues("protocol") // so that the metric exists from the start
 	return &endings{count: count, log: log, loggedAt: map[string]time.Time{}}

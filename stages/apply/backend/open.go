@@ -14,6 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/stages/apply/backend/internal/boltfile"
 	"sluice/tracing"
@@ -98,12 +99,8 @@ func (cfg *Config) fill() {
 		cfg.Logger = zap.NewNop()
 	}
 	m := &cfg.Metrics
-	for _, o := range []*tracing.Observer{&m.CommitSeconds, &m.RebalanceSeconds, &m.SpillSeconds,
-		&m.WriteSeconds, &m.DefragSeconds, &m.SnapshotSeconds} {
-		if *o == nil {
-			*o = tracing.Nop
-		}
-	}
+	meter.Default[tracing.Observer](tracing.Nop, &m.CommitSeconds, &m.RebalanceSeconds, &m.SpillSeconds,
+		&m.WriteSeconds, &m.DefragSeconds, &m.SnapshotSeconds)
 	if m.DefragInflight == nil {
 		m.DefragInflight = tracing.Nop
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"sluice/internal/changed"
+	"sluice/internal/meter"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -54,16 +55,8 @@ func newStore(r backend.Reader, w backend.Writer, cfg Config, l Leases) *Store {
 		budget = DefaultValueCacheBytes
 	}
 	m := cfg.Metrics
-	for _, c := range []*tracing.Counter{&m.Puts, &m.Deletes, &m.Txns, &m.Ranges, &m.CompactionKeys} {
-		if *c == nil {
-			*c = tracing.Nop
-		}
-	}
-	for _, g := range []*tracing.Gauge{&m.Keys, &m.PutBytes, &m.CachedBytes} {
-		if *g == nil {
-			*g = tracing.Nop
-		}
-	}
+	meter.Default[tracing.Counter](tracing.Nop, &m.Puts, &m.Deletes, &m.Txns, &m.Ranges, &m.CompactionKeys)
+	meter.Default[tracing.Gauge](tracing.Nop, &m.Keys, &m.PutBytes, &m.CachedBytes)
 	if cfg.PrevWanted == nil {
 		cfg.PrevWanted = func() bool { return true }
 	}

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 )
@@ -47,19 +48,12 @@ type Metrics struct {
 
 // NewMetrics registers the metrics. They replace those of an earlier member with the same registry.
 func NewMetrics(registry prometheus.Registerer) Metrics {
-	m := Metrics{
-		count: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "sluice_early_compactions_total", Help: "Compactions that this member began because the quota was near.",
-		}),
-		recent: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "sluice_early_compaction_recent", Help: "1 for 15 minutes after this member has compacted early.",
-		}),
+	return Metrics{
+		count: meter.Counter(registry, "sluice_early_compactions_total",
+			"Compactions that this member began because the quota was near."),
+		recent: meter.Gauge(registry, "sluice_early_compaction_recent",
+			"1 for 15 minutes after this member has compacted early."),
 	}
-	for _, c := range []prometheus.Collector{m.count, m.recent} {
-		registry.Unregister(c)
-		registry.MustRegister(c)
-	}
-	return m
 }
 
 func isNoSpace(a *pb.AlarmMember) bool { return a.Alarm == pb.AlarmType_NOSPACE }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
+	"sluice/internal/meter"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
 )
@@ -46,12 +47,8 @@ type Config struct {
 
 // NewFailures registers the counter for Config.Failures.
 func NewFailures(registry prometheus.Registerer) prometheus.Counter {
-	failures := prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "sluice_backup_failures_total", Help: "Failed attempts to take a backup or to prune old backups.",
-	})
-	registry.Unregister(failures) // of an earlier member
-	registry.MustRegister(failures)
-	return failures
+	return meter.Counter(registry, "sluice_backup_failures_total",
+		"Failed attempts to take a backup or to prune old backups.")
 }
 
 // Worker takes the backups of one member. A failure is logged, counted and retried; it never stops the member.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/internal/meter"
 	"sluice/runtime/internal/announce"
 )
 
@@ -59,22 +60,15 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		gauge(membersDesc, counts[state], string(state))
 	}
 	for _, role := range []string{"voter", "learner", "standby", "replica"} {
-		gauge(roleDesc, indicator(cluster.Members[c.ID].Role == role), role)
+		gauge(roleDesc, meter.Bool(cluster.Members[c.ID].Role == role), role)
 	}
-	gauge(fencedDesc, indicator(local.Fenced))
-	gauge(repairingDesc, indicator(local.Repairing))
-	gauge(mismatchDesc, indicator(local.Mismatch))
+	gauge(fencedDesc, meter.Bool(local.Fenced))
+	gauge(repairingDesc, meter.Bool(local.Repairing))
+	gauge(mismatchDesc, meter.Bool(local.Mismatch))
 	gauge(scrubIntervalDesc, local.ScrubInterval.Seconds())
 	gauge(scrubLastDesc, timestamp(local.LastCleanPass))
 	gauge(backupIntervalDesc, local.BackupInterval.Seconds())
 	gauge(backupLastDesc, timestamp(local.LastBackup))
-}
-
-func indicator(on bool) float64 {
-	if on {
-		return 1
-	}
-	return 0
 }
 
 func timestamp(t time.Time) float64 {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/internal/meter"
 	"sluice/server/internal/findings"
 )
 
@@ -37,11 +38,7 @@ func (c Collector) Collect(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(checksumDesc, prometheus.GaugeValue, float64(s.Checksum), s.Name)
 	}
 	flag := func(desc *prometheus.Desc, set bool, labels ...string) {
-		value := 0.0
-		if set {
-			value = 1
-		}
-		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value, labels...)
+		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, meter.Bool(set), labels...)
 	}
 	flag(mismatchDesc, c.PeerURLMismatch() != "")
 	raised := c.Alarms()
