@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/sleep"
 	"sluice/stages/apply"
 	"sluice/stages/apply/mvcc"
 )
@@ -75,9 +76,7 @@ func (m *Monitor) Report(ctx context.Context, q Query) (Report, error) {
 	if m.last.query == q && m.last.started.After(called) {
 		return m.last.report, nil
 	}
-	select {
-	case <-time.After(time.Until(m.resumeAt)):
-	case <-ctx.Done():
+	if !sleep.For(ctx, time.Until(m.resumeAt)) {
 		return Report{}, ctx.Err()
 	}
 	m.last.query, m.last.started = q, time.Now()

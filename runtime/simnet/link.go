@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/sleep"
 	"sluice/stages/replicate/peer"
 )
 
@@ -70,27 +71,13 @@ func (l *link) next(ctx context.Context) (item, bool) {
 		}
 		l.to.net.mu.Unlock()
 		if found {
-			return it, wait(ctx, time.Until(it.due))
+			return it, sleep.For(ctx, time.Until(it.due))
 		}
 		select {
 		case <-l.wake:
 		case <-ctx.Done():
 			return item{}, false
 		}
-	}
-}
-
-func wait(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/internal/sleep"
 	"sluice/server/config"
 	"sluice/server/internal/redact"
 )
@@ -117,15 +118,11 @@ func final(err error) bool {
 // back waits before the service is asked again.
 func (j *join) back(ctx context.Context, why error) error {
 	j.Logger.Warn("retry connecting to discovery service", zap.Duration("backoff", j.pause), zap.Error(why))
-	again := time.NewTimer(j.pause)
-	defer again.Stop()
-	j.pause = min(2*j.pause, retryMax)
-	select {
-	case <-again.C:
-		return nil
-	case <-ctx.Done():
+	if !sleep.For(ctx, j.pause) {
 		return context.Cause(ctx)
 	}
+	j.pause = min(2*j.pause, retryMax)
+	return nil
 }
 
 // step looks at the registry, and does what comes next: it registers this member, waits for the next change, or

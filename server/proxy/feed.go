@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/server/rpc"
 )
@@ -76,9 +77,7 @@ func (f *feed) run() {
 			f.hub.endFeed(f, err)
 			return
 		}
-		select {
-		case <-time.After(pause):
-		case <-f.ctx.Done():
+		if !sleep.For(f.ctx, pause) {
 			return
 		}
 	}

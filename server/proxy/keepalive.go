@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/sleep"
 	"sluice/mailbox"
 )
 
@@ -281,9 +282,7 @@ func (p *pulses) awaitSilence(ctx context.Context, b *pulse) error {
 		if left <= 0 {
 			return errSilent
 		}
-		select {
-		case <-time.After(min(left, silenceMin)):
-		case <-ctx.Done():
+		if !sleep.For(ctx, min(left, silenceMin)) {
 			return ctx.Err()
 		}
 	}

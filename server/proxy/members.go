@@ -13,6 +13,8 @@ import (
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 	"go.uber.org/zap"
+
+	"sluice/internal/sleep"
 )
 
 const (
@@ -75,10 +77,7 @@ func (p *proxy) register() {
 			if p.ctx.Err() == nil {
 				p.log.Warn("failed to register the proxy; will try again", zap.String("addr", p.advertise), zap.Error(err))
 			}
-			select {
-			case <-time.After(registerPause):
-			case <-p.ctx.Done():
-			}
+			sleep.For(p.ctx, registerPause)
 			continue
 		}
 		p.log.Info("registered session with lease", zap.String("addr", p.advertise), zap.Int("lease-ttl", p.ttl))

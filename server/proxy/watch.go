@@ -17,6 +17,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/sleep"
 	"sluice/mailbox"
 )
 
@@ -279,9 +280,7 @@ func (s *watchStream) ask(r *pb.TxnRequest) (resp *pb.TxnResponse, err error) {
 		if !passing(err) || time.Now().After(last) {
 			return resp, err
 		}
-		select {
-		case <-time.After(pause):
-		case <-s.ctx.Done():
+		if !sleep.For(s.ctx, pause) {
 			return nil, s.ctx.Err()
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/google/pprof/profile"
 
+	"sluice/internal/sleep"
 	"sluice/server/internal/privilege/hide"
 	"sluice/server/internal/redact"
 )
@@ -69,7 +70,7 @@ func recording(defaultDuration time.Duration, start func(io.Writer) error, stop 
 			return
 		}
 		defer stop()
-		sleep(r.Context(), cmp.Or(profileDuration(r), defaultDuration))
+		sleep.For(r.Context(), cmp.Or(profileDuration(r), defaultDuration))
 	}
 }
 
@@ -108,7 +109,7 @@ func deltaProfile(ctx context.Context, p *pprof.Profile, d time.Duration) (*prof
 	if err != nil {
 		return nil, err
 	}
-	sleep(ctx, d)
+	sleep.For(ctx, d)
 	after, err := collectProfile(p)
 	if err != nil {
 		return nil, err
@@ -158,13 +159,6 @@ func profileDuration(r *http.Request) time.Duration {
 	}
 	d, _ := time.ParseDuration(seconds + "s") // 0 on overflow
 	return max(d, 0)
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
 }
 
 func setAttachment(w http.ResponseWriter, r *http.Request) {

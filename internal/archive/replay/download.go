@@ -9,6 +9,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/store"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -53,9 +54,7 @@ func (a *archive) retry(ctx context.Context, request func() error) error {
 			return err
 		}
 		a.progress(fmt.Sprintf("Retrying: %v", err), 0, 0)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !sleep.For(ctx, delay) {
 			return ctx.Err()
 		}
 	}

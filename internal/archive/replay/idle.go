@@ -11,6 +11,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/store"
+	"sluice/internal/sleep"
 )
 
 const (
@@ -92,9 +93,7 @@ func (s *search) deadline(brief bool) time.Time {
 
 // poll pauses, and returns errGrown if a segment then follows end.
 func (s *search) poll(ctx context.Context, end format.Point) error {
-	select {
-	case <-time.After(pollPause):
-	case <-ctx.Done():
+	if !sleep.For(ctx, pollPause) {
 		return ctx.Err()
 	}
 	after := store.Span{After: format.IndexBound(end.Index + 1)}

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/sleep"
 	"sluice/runtime/address"
 )
 
@@ -77,12 +78,8 @@ func (c *Config) resolve(ctx context.Context, u *url.URL) error {
 		}
 		c.Logger.Warn("failed to resolve URL Host", zap.String("url", u.String()), zap.String("host", u.Host),
 			zap.Duration("retry-interval", resolveRetryInterval), zap.Error(err))
-		retry := time.NewTimer(resolveRetryInterval)
-		select {
-		case <-ctx.Done():
-			retry.Stop()
+		if !sleep.For(ctx, resolveRetryInterval) {
 			return fmt.Errorf("resolve %s: %w", u.Host, errors.Join(ctx.Err(), err))
-		case <-retry.C:
 		}
 	}
 }

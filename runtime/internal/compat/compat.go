@@ -19,6 +19,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/sleep"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
@@ -111,10 +112,8 @@ func lockShared(ctx context.Context, f *os.File, logger *zap.Logger) error {
 		if n%attemptsPerLogLine == 0 {
 			logger.Info("db file is flocked by another process, or taking too long", zap.String("path", f.Name()))
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, interval) {
 			return ctx.Err()
-		case <-time.After(interval):
 		}
 	}
 	return nil

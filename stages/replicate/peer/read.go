@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/stages/replicate/peer/dial"
 )
@@ -20,7 +21,7 @@ import (
 // read dials one stream from the peer again and again and hands over what comes on it.
 func (p *peer) read(ctx context.Context, k kind) {
 	refused, wait := 0, time.Duration(0)
-	for sleep(ctx, wait) {
+	for sleep.For(ctx, wait) {
 		body, at, err := p.dialStream(ctx, k)
 		switch {
 		case err == nil:
@@ -52,21 +53,6 @@ func (p *peer) read(ctx context.Context, k kind) {
 		if refused++; refused >= len(*p.urls.Load()) && p.gone(ctx) != nil {
 			return
 		}
-	}
-}
-
-// sleep waits; false means that ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	if d == 0 {
-		return ctx.Err() == nil
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 

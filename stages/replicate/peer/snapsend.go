@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/stages/wire"
 )
@@ -141,7 +142,7 @@ func (tr *outgoing) complete(ctx context.Context, log *zap.Logger) error {
 			deadline = time.Now().Add(tr.p.t.cfg.SnapshotKeep)
 		}
 		for {
-			if !sleep(ctx, snapshotRetry) {
+			if !sleep.For(ctx, snapshotRetry) {
 				return context.Cause(ctx)
 			}
 			if tr.p.snaps.Stats().Depth > 0 {
@@ -215,7 +216,7 @@ func (tr *outgoing) ask(ctx context.Context) (st progress, err error) {
 // watchReceiver ends the wait for the response once the receiver is silent or a newer snapshot waits. There is no
 // deadline, because the receiver first syncs and verifies the whole database.
 func (tr *outgoing) watchReceiver(ctx context.Context, cancel context.CancelCauseFunc) {
-	for sleep(ctx, snapshotStall) {
+	for sleep.For(ctx, snapshotStall) {
 		if tr.p.since.Load().IsZero() || tr.p.snaps.Stats().Depth > 0 {
 			cancel(errors.New("no response from the receiver"))
 		}

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/store"
 	"sluice/internal/pacer"
+	"sluice/internal/sleep"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/backend"
@@ -171,9 +172,7 @@ func (w *baseWriter) put(name string) error {
 		if err == nil || attempt == attemptsMax || w.manifest.Parts == 0 || errors.Is(err, store.ErrTooLarge) {
 			return err
 		}
-		select {
-		case <-time.After(time.Duration(attempt) * tick):
-		case <-w.ctx.Done():
+		if !sleep.For(w.ctx, time.Duration(attempt)*tick) {
 			return err
 		}
 	}

@@ -3,8 +3,8 @@ package repair
 import (
 	"context"
 	"sync"
-	"time"
 
+	"sluice/internal/sleep"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/worker"
@@ -32,10 +32,7 @@ func (c Config) announce(ctx context.Context, log *bootstrap.Log, peers []string
 				if err == nil {
 					_ = body.Close() // only the request matters
 				}
-				select {
-				case <-ctx.Done():
-				case <-time.After(c.Interval):
-				}
+				sleep.For(ctx, c.Interval)
 			}
 		})
 	}

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/sleep"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
@@ -169,10 +170,8 @@ func (c Config) run(ctx context.Context, marker fence.Marker, attempts int) erro
 			return err
 		}
 		waiting.report(err)
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, retryDelay(c.Interval, attempt)) {
 			return fmt.Errorf("repair the database: %w", context.Cause(ctx))
-		case <-time.After(retryDelay(c.Interval, attempt)):
 		}
 	}
 }

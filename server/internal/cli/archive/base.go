@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/internal/help"
+	"sluice/internal/sleep"
 	"sluice/internal/text"
 	"sluice/server/admin"
 	"sluice/server/internal/adminclient"
@@ -76,9 +77,7 @@ func takeBase(ctx context.Context, flags adminclient.Flags, stderr io.Writer) (i
 	}
 	_, _ = fmt.Fprintln(stderr, "Waiting for the upload")
 	for {
-		select {
-		case <-time.After(pollInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pollInterval) {
 			return 0, errors.New("interrupted; the cluster still takes the base snapshot")
 		}
 		if done, err := baseDone(ctx, client, flags.Timeout, requested.Index); done || err != nil {

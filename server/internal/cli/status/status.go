@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"sluice/internal/help"
+	"sluice/internal/sleep"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/redact"
@@ -125,10 +126,8 @@ func (o *options) show(ctx context.Context, from *source, out io.Writer) (health
 		if err := o.print(out, cluster); err != nil || !o.watch {
 			return healthy, err
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, refreshEvery) {
 			return healthy, nil
-		case <-time.After(refreshEvery):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/sleep"
 	"sluice/stages/propose"
 )
 
@@ -59,9 +60,7 @@ func (g *Gate) insist(ctx context.Context, attempt Attempt) error {
 		if !Refused(err) || time.Until(deadline) < pause {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, pause) {
 			return ctx.Err()
 		}
 	}
