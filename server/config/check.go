@@ -326,7 +326,7 @@ func (c *Config) Prepare() error {
 // PrepareRestart is Prepare for a member that has data. Like etcd, it does not check the initial cluster, which such a
 // member never reads.
 func (c *Config) PrepareRestart() error {
-	if err := c.checkSuites(); err != nil {
+	if _, err := c.Suites(); err != nil {
 		return err
 	}
 	if !c.SinglePort {

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"net"
@@ -11,21 +10,16 @@ import (
 
 // RouteHost returns the IPv4 address of the interface of the default route, as Linux's routing table says.
 func RouteHost() (string, error) {
-	file, err := os.Open("/proc/net/route")
+	table, err := os.ReadFile("/proc/net/route")
 	if err != nil {
 		return "", fmt.Errorf("read the routing table: %w", err)
 	}
-	defer file.Close()
-	lines := bufio.NewScanner(file)
-	for lines.Scan() {
-		fields := strings.Fields(lines.Text())
+	for line := range strings.Lines(string(table)) {
+		fields := strings.Fields(line)
 		if len(fields) < 8 || fields[1] != "00000000" || fields[7] != "00000000" {
 			continue
 		}
 		return interfaceHost(fields[0])
-	}
-	if err := lines.Err(); err != nil {
-		return "", fmt.Errorf("read the routing table: %w", err)
 	}
 	return "", errors.New("no default route")
 }

@@ -76,7 +76,7 @@ func (v numberValue) parse(text string) (int64, error) {
 
 type boolValue struct{ on *bool }
 
-func (v boolValue) String() string { return strconv.FormatBool(v.on != nil && *v.on) }
+func (v boolValue) String() string { return strconv.FormatBool(*v.on) }
 func (boolValue) IsBoolFlag() bool { return true }
 
 func (v boolValue) Set(text string) error {
@@ -90,12 +90,7 @@ func (v boolValue) Set(text string) error {
 
 type textValue struct{ text *string }
 
-func (v textValue) String() string {
-	if v.text == nil {
-		return ""
-	}
-	return *v.text
-}
+func (v textValue) String() string { return *v.text }
 
 func (v textValue) Set(text string) error {
 	*v.text = text

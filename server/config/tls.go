@@ -12,17 +12,7 @@ import (
 )
 
 // TLSVersion translates "TLS1.2" and "TLS1.3"; the empty text is 0, Go's default.
-func TLSVersion(text string) (uint16, error) {
-	switch text {
-	case "":
-		return 0, nil
-	case "TLS1.2":
-		return tls.VersionTLS12, nil
-	case "TLS1.3":
-		return tls.VersionTLS13, nil
-	}
-	return 0, fmt.Errorf("unexpected TLS version %q (must be one of: TLS1.2, TLS1.3)", text)
-}
+func TLSVersion(text string) (uint16, error) { return tlsutil.GetTLSVersion(text) }
 
 func checkTLSVersions(c *Config) error {
 	low, err := TLSVersion(c.TLSMinVersion)
@@ -60,9 +50,4 @@ func approvedSuite(id uint16) bool {
 	name := tls.CipherSuiteName(id)
 	return strings.HasPrefix(name, "TLS_AES_") ||
 		strings.HasPrefix(name, "TLS_ECDHE_") && strings.Contains(name, "_AES_") && !strings.HasSuffix(name, "_SHA")
-}
-
-func (c *Config) checkSuites() error {
-	_, err := c.Suites()
-	return err
 }

@@ -1,12 +1,10 @@
 package config
 
 import (
-	"errors"
-	"fmt"
-	"net"
 	"net/url"
-	"slices"
 	"strings"
+
+	"go.etcd.io/etcd/client/pkg/v3/types"
 
 	"sluice/runtime/address"
 )
@@ -18,42 +16,16 @@ type URLs []url.URL
 func (u URLs) String() string { return strings.Join(u.Strings(), ",") }
 
 // Strings returns the text of each URL.
-func (u URLs) Strings() []string {
-	out := make([]string, len(u))
-	for i := range u {
-		out[i] = u[i].String()
-	}
-	return out
-}
+func (u URLs) Strings() []string { return types.URLs(u).StringSlice() }
 
 // ParseURLs reads URLs under etcd's rules: a known scheme; host:port and no path for http and https.
 func ParseURLs(texts []string) (URLs, error) {
-	if len(texts) == 0 {
-		return nil, errors.New("no valid URLs given")
+	plain := make([]string, len(texts))
+	for i, text := range texts {
+		plain[i] = address.UnbracketIPv4(text)
 	}
-	urls := make(URLs, 0, len(texts))
-	for _, text := range texts {
-		text = strings.TrimSpace(text)
-		u, err := url.Parse(address.UnbracketIPv4(text))
-		if err != nil {
-			return nil, err
-		}
-		switch u.Scheme {
-		case "http", "https":
-			if _, _, err := net.SplitHostPort(u.Host); err != nil {
-				return nil, fmt.Errorf(`URL address does not have the form "host:port": %s`, text)
-			}
-			if u.Path != "" {
-				return nil, fmt.Errorf("URL must not contain a path: %s", text)
-			}
-		case "unix", "unixs":
-		default:
-			return nil, fmt.Errorf("URL scheme must be http, https, unix, or unixs: %s", text)
-		}
-		urls = append(urls, *u)
-	}
-	slices.SortFunc(urls, func(a, b url.URL) int { return strings.Compare(a.String(), b.String()) })
-	return urls, nil
+	urls, err := types.NewURLs(plain)
+	return URLs(urls), err
 }
 
 // unbracketIPv4 rewrites the URLs of the settings that are kept as text. ParseURLs does the same for the others.

@@ -14,12 +14,7 @@ import (
 // tuneValue collects settings, several to a flag or one to each.
 type tuneValue struct{ list *[]string }
 
-func (v tuneValue) String() string {
-	if v.list == nil {
-		return ""
-	}
-	return strings.Join(*v.list, ",")
-}
+func (v tuneValue) String() string { return strings.Join(*v.list, ",") }
 
 // Set adds the well-formed entries, even if it returns an error for others.
 func (v tuneValue) Set(text string) (err error) {
@@ -46,12 +41,7 @@ func (v tuneValue) Set(text string) (err error) {
 // that is already in the set.
 type urlsValue struct{ urls *URLs }
 
-func (v urlsValue) String() string {
-	if v.urls == nil {
-		return ""
-	}
-	return v.urls.String()
-}
+func (v urlsValue) String() string { return v.urls.String() }
 
 func (v urlsValue) Set(text string) error {
 	if text == "" || slices.Contains(v.urls.Strings(), text) {
@@ -69,12 +59,7 @@ func (v urlsValue) Set(text string) error {
 // whatever etcd's help says. As in etcd, "*" or a single URL that is already in the set does not replace the set.
 type originsValue struct{ set *[]string }
 
-func (v originsValue) String() string {
-	if v.set == nil {
-		return ""
-	}
-	return strings.Join(*v.set, ",")
-}
+func (v originsValue) String() string { return strings.Join(*v.set, ",") }
 
 func (v originsValue) Set(text string) error {
 	if slices.Contains(*v.set, text) {
@@ -98,12 +83,7 @@ type listValue struct {
 	unique bool // sorted, without duplicates
 }
 
-func (v listValue) String() string {
-	if v.list == nil {
-		return ""
-	}
-	return strings.Join(*v.list, ",")
-}
+func (v listValue) String() string { return strings.Join(*v.list, ",") }
 
 func (v listValue) Set(text string) error {
 	list := strings.Split(text, ",")
@@ -118,12 +98,7 @@ func (v listValue) Set(text string) error {
 // headersValue is a comma-separated list of name=value pairs. Its text hides the values, which may be secrets.
 type headersValue struct{ headers *map[string]string }
 
-func (v headersValue) String() string {
-	if v.headers == nil {
-		return ""
-	}
-	return strings.Join(slices.Sorted(maps.Keys(*v.headers)), ",")
-}
+func (v headersValue) String() string { return strings.Join(slices.Sorted(maps.Keys(*v.headers)), ",") }
 
 func (v headersValue) Set(text string) error {
 	headers := map[string]string{}
@@ -145,12 +120,7 @@ type enumValue struct {
 	list    bool // several values may be given, as to --v2-deprecation
 }
 
-func (v enumValue) String() string {
-	if v.text == nil {
-		return ""
-	}
-	return *v.text
-}
+func (v enumValue) String() string { return *v.text }
 
 func (v enumValue) Set(text string) error {
 	if v.list {
@@ -168,12 +138,7 @@ func (v enumValue) Set(text string) error {
 
 type gatesValue struct{ gates *FeatureGates }
 
-func (v gatesValue) String() string {
-	if v.gates == nil {
-		return ""
-	}
-	return v.gates.String()
-}
+func (v gatesValue) String() string { return v.gates.String() }
 
 func (v gatesValue) Set(text string) error {
 	gates, err := v.gates.with(text)
