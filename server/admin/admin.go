@@ -103,7 +103,7 @@ func Remote(cfg Config) http.Handler {
 				refuse(w, http.StatusUnauthorized, err)
 				return
 			}
-			by = cmp.Or(identified().User, "root") + " from " + r.RemoteAddr
+			by = cmp.Or(identified(), "root") + " from " + r.RemoteAddr
 		} else if r.Method == http.MethodPut && r.URL.Path == ArchiveBasePath {
 			refuse(w, http.StatusForbidden, errBaseSocketOnly)
 			return

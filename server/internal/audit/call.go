@@ -30,7 +30,6 @@ const (
 // Call is the context of an audited call, and collects its line. Its methods do nothing on a nil Call.
 type Call struct {
 	caller.Tracker
-	log    *Log
 	method string
 
 	mu    sync.Mutex // guards the fields below; the receiver of a stream may outlive its handler
@@ -80,7 +79,7 @@ func (c *Call) Value(k any) any {
 }
 
 func (l *Log) newCall(ctx context.Context, method string, level Level) *Call {
-	c := &Call{log: l, method: method, level: level}
+	c := &Call{method: method, level: level}
 	c.Context, c.keys, c.keyBytes = ctx, c.keyRoom[:0], c.byteRoom[:0]
 	return c
 }

@@ -22,14 +22,6 @@ const (
 	Certificate Proof = "certificate"
 )
 
-// Caller is who makes a call.
-type Caller struct {
-	User  string // empty if nobody was identified, as while authentication is off
-	Proof Proof
-	// CertificateName is the common name of the verified client certificate, whether or not it names the user.
-	CertificateName string
-}
-
 type (
 	trackKey struct{}
 	tlsKey   struct{}
@@ -66,18 +58,17 @@ func (t *Tracker) User() (string, Proof) {
 	return t.user, t.proof
 }
 
-// Track returns the context for a call, and a function that returns what is known of its caller so far. A call that is
+// Track returns the context for a call, and a function that returns its user so far, or "". A call that is
 // tracked already keeps its Tracker.
-func Track(ctx context.Context) (context.Context, func() Caller) {
+func Track(ctx context.Context) (context.Context, func() string) {
 	t, ok := ctx.Value(trackKey{}).(*Tracker)
 	if !ok {
 		t = &Tracker{Context: ctx}
 		ctx = t
 	}
-	return ctx, func() (c Caller) {
-		c.User, c.Proof = t.User()
-		c.CertificateName, _ = CertificateName(ctx)
-		return c
+	return ctx, func() string {
+		user, _ := t.User()
+		return user
 	}
 }
 

@@ -34,7 +34,6 @@ type Cluster struct {
 // Redundancy counts the voters.
 type Redundancy struct {
 	Voters, Live      int
-	Unknown           int // live voters that announce no status
 	FailuresTolerated int // negative without a quorum
 }
 

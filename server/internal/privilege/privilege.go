@@ -80,7 +80,7 @@ func Admit(ctx context.Context, table func() *auth.Table, checkRoot func(context
 	ctx, identified := caller.Track(ctx)
 	err := checkRoot(ctx)
 	if errors.Is(err, auth.ErrPermissionDenied) &&
-		slices.ContainsFunc(a.roles, func(role string) bool { return holds(table(), identified().User, role) }) {
+		slices.ContainsFunc(a.roles, func(role string) bool { return holds(table(), identified(), role) }) {
 		a.hidesKeys = true
 		return nil
 	}

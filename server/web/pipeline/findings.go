@@ -22,9 +22,7 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 	}
 	in := findings.Cluster{HasLeader: c.Leader != ""}
 	if h := c.Health; h != nil {
-		in.Redundancy = &findings.Redundancy{
-			Voters: h.Voters, Live: h.Live, Unknown: h.Unknown, FailuresTolerated: h.FailuresTolerated,
-		}
+		in.Redundancy = &findings.Redundancy{Voters: h.Voters, Live: h.Live, FailuresTolerated: h.FailuresTolerated}
 	}
 	for _, m := range c.Members {
 		in.Members = append(in.Members, m.assessable(c))
