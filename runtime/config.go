@@ -155,12 +155,7 @@ func (c *Config) memberDir() string { return filepath.Join(c.DataDir, "member") 
 func (c *Config) snapDir() string   { return filepath.Join(c.memberDir(), "snap") }
 func (c *Config) dbPath() string    { return filepath.Join(c.snapDir(), "db") }
 
-func (c *Config) walDir() string {
-	if c.WALDir != "" {
-		return c.WALDir
-	}
-	return filepath.Join(c.memberDir(), "wal")
-}
+func (c *Config) walDir() string { return cmp.Or(c.WALDir, filepath.Join(c.memberDir(), "wal")) }
 
 func (c *Config) segmentBytes() int64 { return cmp.Or(c.SegmentBytes, wal.SegmentBytes) }
 
@@ -185,15 +180,12 @@ func (c *Config) tokens() auth.Tokens {
 // withDefaults fills in the optional fields.
 func (c Config) withDefaults() Config {
 	c.Mailboxes = c.Mailboxes.withDefaults()
-	if c.Logger == nil {
-		c.Logger = zap.NewNop()
-	}
+	c.Logger = cmp.Or(c.Logger, zap.NewNop())
 	if c.Settings == nil {
 		c.Settings = settings.New(settings.Config{})
 	}
-	if c.Neighbours == nil {
-		c.Neighbours = nobody{}
-	}
+	c.Neighbours = cmp.Or[Neighbours](c.Neighbours, nobody{})
+	c.Resolver = cmp.Or[Resolver](c.Resolver, SystemResolver{})
 	if c.Metrics == nil {
 		c.Metrics = tracing.NewMetrics(false)
 	}

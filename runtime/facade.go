@@ -3,7 +3,6 @@ package runtime
 import (
 	"context"
 	"io"
-	"sync"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -160,11 +159,6 @@ func (m *Member) Defragment(ctx context.Context) error {
 
 // ActiveSince is when the connection to a member came up: for this member its start, zero for others.
 func (m *Member) ActiveSince(id uint64) time.Time { return m.net.ActiveSince(id) }
-
-// stopOnce closes a channel once.
-type stopOnce struct{ once sync.Once }
-
-func (s *stopOnce) begin(ch chan struct{}) { s.once.Do(func() { close(ch) }) }
 
 // WarningDuration is how long an entry may take to apply without being logged.
 func (m *Member) WarningDuration() time.Duration { return m.apply.WarningDuration() }

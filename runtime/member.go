@@ -104,13 +104,13 @@ type Member struct {
 	overdue atomic.Uint64 // see leases.Committed
 	pacing  *pacing
 
-	ready    chan struct{} // closed when the member is published in its cluster
-	isolated chan struct{} // closed when a restarted member finds no quorum
-	stopping chan struct{} // closed when Stop begins or a stage has failed
-	patience time.Duration // cutPatience
-	stop     stopOnce
-	ending   sync.Once // the first Stop ends the member
-	outcome  error     // of ending
+	ready     chan struct{} // closed when the member is published in its cluster
+	isolated  chan struct{} // closed when a restarted member finds no quorum
+	stopping  chan struct{} // closed when Stop begins or a stage has failed
+	patience  time.Duration // cutPatience
+	beginStop func()        // closes stopping, once
+	ending    sync.Once     // the first Stop ends the member
+	outcome   error         // of ending
 }
 
 // meters are the stages' histograms and trails.
@@ -308,7 +308,7 @@ func (m *Member) Start(ctx context.Context) {
 func (m *Member) failed() {
 	select {
 	case <-m.loops.ctx.Done():
-		m.stop.begin(m.stopping)
+		m.beginStop()
 		m.propose.Abandon()
 	case <-m.stopping:
 	}
@@ -324,7 +324,7 @@ func (m *Member) Stop(ctx context.Context) error {
 		if m.loops != nil {
 			m.leadership.HandOver(ctx)
 		}
-		m.stop.begin(m.stopping)
+		m.beginStop()
 		m.outcome = m.recovery.RepairAfter(m.end(ctx))
 	})
 	return m.outcome
@@ -413,7 +413,7 @@ func (m *Member) drain(ctx context.Context) error {
 
 // Abandon gives up a member that was never started.
 func (m *Member) Abandon() {
-	m.stop.begin(m.stopping)
+	m.beginStop()
 	m.propose.Abandon()
 	m.net.close()
 	m.apply.Close()

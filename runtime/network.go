@@ -166,19 +166,11 @@ var snapshotStatus = map[peer.SnapshotStatus]replicate.SnapshotStatus{
 
 // admitted drops what removed members have sent.
 func (n *network) admitted(msgs []*raftpb.Message) []*raftpb.Message {
-	for i, m := range msgs {
-		if !n.barred(m.GetFrom()) {
-			continue
-		}
-		kept := append([]*raftpb.Message(nil), msgs[:i]...)
-		for _, m := range msgs[i+1:] {
-			if !n.barred(m.GetFrom()) {
-				kept = append(kept, m)
-			}
-		}
-		return kept
+	barred := func(m *raftpb.Message) bool { return n.barred(m.GetFrom()) }
+	if !slices.ContainsFunc(msgs, barred) {
+		return msgs
 	}
-	return msgs
+	return slices.DeleteFunc(slices.Clone(msgs), barred)
 }
 
 // ActiveSince is when the connection to a member came up: for this member its start, zero for who is not

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/recovery/repair"
+	"sluice/runtime/internal/restore"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/worker"
 )
@@ -83,7 +85,7 @@ func open(ctx context.Context, cfg Config) (*Member, error) {
 
 // openStorage opens the data directory, creating or joining a cluster if it is empty. The member has no stages yet.
 func openStorage(ctx context.Context, cfg Config) (*Member, error) {
-	if err := cfg.checkRestoreFinished(); err != nil {
+	if err := restore.CheckFinished(cfg.DataDir); err != nil {
 		return nil, err
 	}
 	if err := cfg.Archive.Check(); err != nil {
@@ -95,6 +97,7 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		volumes: cfg.newVolumes(), applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
 	}
+	m.beginStop = sync.OnceFunc(func() { close(m.stopping) })
 	m.net.m = m // components may ask about connections while they are built
 	m.recovery = newRecovery(m)
 	m.pacing = newPacing(cfg.QuotaBytes, m.volumes)

@@ -33,26 +33,6 @@ func (SystemResolver) Resolve(ctx context.Context, hostPort string) (string, err
 	if len(addresses) == 0 {
 		return "", fmt.Errorf("look up %s: no address", host)
 	}
-	slices.SortStableFunc(addresses, func(a, b net.IPAddr) int {
-		return boolOrder(a.IP.To4() != nil, b.IP.To4() != nil)
-	})
-	return net.JoinHostPort(addresses[0].String(), fmt.Sprint(number)), nil
-}
-
-// boolOrder puts true before false.
-func boolOrder(a, b bool) int {
-	switch {
-	case a == b:
-		return 0
-	case a:
-		return -1
-	}
-	return 1
-}
-
-func (c *Config) resolver() Resolver {
-	if c.Resolver == nil {
-		return SystemResolver{}
-	}
-	return c.Resolver
+	first := max(slices.IndexFunc(addresses, func(a net.IPAddr) bool { return a.IP.To4() != nil }), 0)
+	return net.JoinHostPort(addresses[first].String(), fmt.Sprint(number)), nil
 }

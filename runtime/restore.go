@@ -17,5 +17,3 @@ type RestoreResult = restore.Result
 func Restore(ctx context.Context, cfg RestoreConfig) (RestoreResult, error) {
 	return restore.Run(ctx, cfg, SystemResolver{})
 }
-
-func (c *Config) checkRestoreFinished() error { return restore.CheckFinished(c.DataDir) }

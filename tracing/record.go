@@ -3,6 +3,8 @@ package tracing
 import (
 	"strconv"
 	"time"
+
+	codepb "google.golang.org/genproto/googleapis/rpc/code"
 )
 
 // Record is the verdict on one request that was slow: where its time went, and which stage is to blame. It is a log
@@ -65,18 +67,12 @@ func (req *request) record(member string, pieces []piece, wall int64) Record {
 	return r
 }
 
-// codeNames are the gRPC status codes as traces and records show them.
+// codeName returns a gRPC status code as traces and records show it.
 //
 // Rule: contract/operations.md section 5.
-var codeNames = [...]string{
-	"OK", "CANCELLED", "UNKNOWN", "INVALID_ARGUMENT", "DEADLINE_EXCEEDED", "NOT_FOUND", "ALREADY_EXISTS",
-	"PERMISSION_DENIED", "RESOURCE_EXHAUSTED", "FAILED_PRECONDITION", "ABORTED", "OUT_OF_RANGE", "UNIMPLEMENTED",
-	"INTERNAL", "UNAVAILABLE", "DATA_LOSS", "UNAUTHENTICATED",
-}
-
 func codeName(code uint32) string {
-	if int(code) < len(codeNames) {
-		return codeNames[code]
+	if name, ok := codepb.Code_name[int32(code)]; ok {
+		return name
 	}
 	return "CODE(" + strconv.FormatUint(uint64(code), 10) + ")"
 }

@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"math"
@@ -111,9 +112,7 @@ type Tracer struct {
 
 // NewTracer makes a Tracer. It knows no stage timestamps before Settle, and sends nothing before Run.
 func NewTracer(cfg Config) *Tracer {
-	if cfg.Logger == nil {
-		cfg.Logger = zap.NewNop()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	if cfg.Metrics == nil {
 		cfg.Metrics = NewMetrics(false).Trace
 	}

@@ -94,9 +94,7 @@ type entry struct {
 
 // New makes an empty registry.
 func New(cfg Config) *Registry {
-	if cfg.Logger == nil {
-		cfg.Logger = zap.NewNop()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}

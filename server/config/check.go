@@ -252,9 +252,7 @@ func checkShares(c *Config) error {
 
 // fillZeros replaces 0 by the default that it stands for.
 func (o *Outcome) fillZeros(c *Config) {
-	if c.DataDir == "" {
-		c.DataDir = c.Name + ".etcd"
-	}
+	c.DataDir = cmp.Or(c.DataDir, c.Name+".etcd")
 	if c.SnapshotCount == 0 {
 		o.note(zap.InfoLevel, "set snapshot count to default",
 			zap.Uint64("given-snapshot-count", 0), zap.Uint64("updated-snapshot-count", DefaultSnapshotCount))

@@ -97,9 +97,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		return fmt.Errorf("%q is not a valid flag", redact.Args(in.Args)[len(in.Args)-fs.NArg()])
 	}
 	env := environment(in.Environ)
-	if c.ConfigFile == "" {
-		c.ConfigFile = env["ETCD_CONFIG_FILE"]
-	}
+	c.ConfigFile = cmp.Or(c.ConfigFile, env["ETCD_CONFIG_FILE"])
 	explicit := map[string]bool{}
 	var legacy []legacyUse
 	if c.ConfigFile != "" {

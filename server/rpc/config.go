@@ -1,6 +1,7 @@
 package rpc
 
 import (
+	"cmp"
 	"net"
 	"net/http"
 	"time"
@@ -97,45 +98,22 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
-	if c.RequestBytesMax == 0 {
-		c.RequestBytesMax = 1536 << 10
-	}
-	if c.TxnOpsMax == 0 {
-		c.TxnOpsMax = 128
-	}
-	if c.StreamsMax == 0 {
-		c.StreamsMax = 1<<32 - 1
-	}
-	if c.ReadBudgetBytes == 0 {
-		c.ReadBudgetBytes = response.BudgetDefault
-	}
+	c.RequestBytesMax = cmp.Or(c.RequestBytesMax, 1536<<10)
+	c.TxnOpsMax = cmp.Or(c.TxnOpsMax, 128)
+	c.StreamsMax = cmp.Or(c.StreamsMax, 1<<32-1)
+	c.ReadBudgetBytes = cmp.Or(c.ReadBudgetBytes, response.BudgetDefault)
 	if c.ResponseBytesMax == 0 || c.ResponseBytesMax > response.BytesMax {
 		c.ResponseBytesMax = response.BytesMax
 	}
-	if c.Transport == "" {
-		c.Transport = TransportNative
-	}
-	if c.StreamWorkers == 0 {
-		c.StreamWorkers = streamWorkersDefault
-	}
-	for _, d := range []struct {
-		field     *time.Duration
-		otherwise time.Duration
-	}{
-		{&c.ElectionTimeout, time.Second},
-		{&c.RequestTimeout, 7 * time.Second},
-		{&c.ReadStall, response.StallDefault},
-		{&c.WarnUnary, 300 * time.Millisecond},
-		{&c.WarnApply, 100 * time.Millisecond},
-		{&c.HandshakeTimeout, handshakeDefault},
-	} {
-		if *d.field == 0 {
-			*d.field = d.otherwise
-		}
-	}
-	if c.Logger == nil {
-		c.Logger = zap.NewNop()
-	}
+	c.Transport = cmp.Or(c.Transport, TransportNative)
+	c.StreamWorkers = cmp.Or(c.StreamWorkers, streamWorkersDefault)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, time.Second)
+	c.RequestTimeout = cmp.Or(c.RequestTimeout, 7*time.Second)
+	c.ReadStall = cmp.Or(c.ReadStall, response.StallDefault)
+	c.WarnUnary = cmp.Or(c.WarnUnary, 300*time.Millisecond)
+	c.WarnApply = cmp.Or(c.WarnApply, 100*time.Millisecond)
+	c.HandshakeTimeout = cmp.Or(c.HandshakeTimeout, handshakeDefault)
+	c.Logger = cmp.Or(c.Logger, zap.NewNop())
 	if c.Metrics == nil {
 		c.Metrics = tracing.NewMetrics(false)
 	}

@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -75,10 +76,7 @@ func (c *Client) Members(ctx context.Context) ([]*Member, error) {
 	var members []*Member
 	for i := range cluster.Cluster.Members {
 		known := &cluster.Cluster.Members[i]
-		m := &Member{ID: known.ID, Name: known.Name, auth: cluster.Auth}
-		if m.Name == "" {
-			m.Name = m.ID
-		}
+		m := &Member{ID: known.ID, Name: cmp.Or(known.Name, known.ID), auth: cluster.Auth}
 		m.route, m.err = c.routeTo(known, cluster)
 		members = append(members, m)
 	}

@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -77,12 +78,7 @@ func (o *options) valueNotes(v settings.Value) (notes []string) {
 	return notes
 }
 
-func orNone(value string) string {
-	if value == "" {
-		return "none"
-	}
-	return value
-}
+func orNone(value string) string { return cmp.Or(value, "none") }
 
 // notes returns what the members' values do not show: removed rules, what the quotas cover, and the notes that
 // ofValue has on each value. Members with the same note share a line.

@@ -1,6 +1,7 @@
 package tune
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -174,9 +175,4 @@ func clusterText(results []result) string {
 	return table(rows) + adapted + changesText(failed)
 }
 
-func shown(value string) string {
-	if value == "" {
-		return "-"
-	}
-	return value
-}
+func shown(value string) string { return cmp.Or(value, "-") }

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -21,20 +22,16 @@ func (w *Web) version(rw http.ResponseWriter, r *http.Request) {
 		Server  string `json:"etcdserver"`
 		Cluster string `json:"etcdcluster"`
 		Storage string `json:"storage"`
-	}{w.cfg.Version, or(w.cfg.Member.ClusterVersion(), "not_decided"), or(w.cfg.Member.StorageVersion(), "unknown")}
+	}{
+		w.cfg.Version,
+		cmp.Or(w.cfg.Member.ClusterVersion(), "not_decided"), cmp.Or(w.cfg.Member.StorageVersion(), "unknown"),
+	}
 	text, err := json.Marshal(v)
 	if err != nil {
 		panic(err) // three strings always encode
 	}
 	rw.Header().Set("Content-Type", "application/json")
 	_, _ = rw.Write(text)
-}
-
-func or(text, otherwise string) string {
-	if text == "" {
-		return otherwise
-	}
-	return text
 }
 
 // vars serves /debug/vars in the form of package expvar, without its registry, which is the process's.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gorilla/websocket"
 	gwruntime "github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/etcdserverpb/gw"
@@ -100,7 +101,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !stream { // as with gRPC, a watch may wait for its client indefinitely
 		w = stallWriter{w}
 	}
-	if websocketRequest(r) {
+	if websocket.IsWebSocketUpgrade(r) {
 		g.serveWebsocket(w, r)
 		return
 	}

@@ -15,8 +15,6 @@ import (
 	"go.uber.org/zap"
 )
 
-func websocketRequest(r *http.Request) bool { return websocket.IsWebSocketUpgrade(r) }
-
 // serveWebsocket runs one gateway call over a websocket: each text message in is one JSON request of the
 // body, each line of the answer one text message out.
 func (g *gateway) serveWebsocket(w http.ResponseWriter, r *http.Request) {

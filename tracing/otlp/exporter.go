@@ -1,6 +1,7 @@
 package otlp
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -83,9 +84,7 @@ func newExporter(cfg Config, client otlptrace.Client) (*Exporter, error) {
 			return nil, err
 		}
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = zap.NewNop()
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, zap.NewNop())
 	if cfg.Metrics == nil {
 		cfg.Metrics = tracing.NewMetrics(false).Trace
 	}

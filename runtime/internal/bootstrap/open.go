@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,12 +71,7 @@ func checkDatabase(path string, index uint64) error {
 	return err
 }
 
-func (c *Config) disk() wal.FS {
-	if c.WAL.Disk == nil {
-		return wal.Disk{}
-	}
-	return c.WAL.Disk
-}
+func (c *Config) disk() wal.FS { return cmp.Or[wal.FS](c.WAL.Disk, wal.Disk{}) }
 
 // create creates the log of a new member.
 func (c *Config) create(ctx context.Context, s *Storage) error {

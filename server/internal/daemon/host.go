@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,10 +49,7 @@ func inspectDataDir(c *config.Config, log *zap.Logger) (initialized bool, err er
 	} else {
 		log.Info("server has already been initialized", zap.String("data-dir", c.DataDir), zap.String("dir-type", kind))
 	}
-	walDir := c.WALDir
-	if walDir == "" {
-		walDir = filepath.Join(c.DataDir, "member", "wal")
-	}
+	walDir := cmp.Or(c.WALDir, filepath.Join(c.DataDir, "member", "wal"))
 	return wal.Exists(wal.Disk{}, walDir), nil
 }
 

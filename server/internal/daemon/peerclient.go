@@ -16,8 +16,8 @@ import (
 
 // peerClient sends requests to peers and maps their errors to the stages' sentinels.
 type peerClient struct {
-	client *ask.Client                // fixed
-	hashes atomic.Pointer[ask.Client] // written once this member knows its cluster, read by HashKV
+	*ask.Client                            // fixed
+	hashes      atomic.Pointer[ask.Client] // written once this member knows its cluster, read by HashKV
 }
 
 var _ runtime.Neighbours = (*peerClient)(nil)
@@ -33,7 +33,7 @@ func (d *Daemon) askConfig(cluster uint64) ask.Config {
 const dialExtra = time.Second
 
 func (n *peerClient) close() {
-	n.client.Close()
+	n.Close()
 	if c := n.hashes.Load(); c != nil {
 		c.Close()
 	}
@@ -57,12 +57,8 @@ func withSentinel(err error) error {
 	return err
 }
 
-func (n *peerClient) Version(ctx context.Context, urls []string) (server, cluster string, err error) {
-	return n.client.Version(ctx, urls)
-}
-
 func (n *peerClient) Cluster(ctx context.Context, urls []string) (uint64, []runtime.NeighbourMember, error) {
-	id, list, err := n.client.Cluster(ctx, urls)
+	id, list, err := n.Client.Cluster(ctx, urls)
 	return id, runtimeMembers(list), err
 }
 
@@ -74,24 +70,20 @@ func runtimeMembers(list []ask.Member) []runtime.NeighbourMember {
 	return out
 }
 
-func (n *peerClient) DowngradeEnabled(ctx context.Context, urls []string) (bool, error) {
-	return n.client.DowngradeEnabled(ctx, urls)
-}
-
 func (n *peerClient) Renew(ctx context.Context, urls []string, id int64) (int64, error) {
-	ttl, err := n.client.Renew(ctx, urls, id)
+	ttl, err := n.Client.Renew(ctx, urls, id)
 	return ttl, withSentinel(err)
 }
 
 func (n *peerClient) TimeToLive(ctx context.Context, urls []string, id int64) (granted, remaining int64, err error) {
-	granted, remaining, err = n.client.TimeToLive(ctx, urls, id)
+	granted, remaining, err = n.Client.TimeToLive(ctx, urls, id)
 	return granted, remaining, withSentinel(err)
 }
 
 func (n *peerClient) Promote(
 	ctx context.Context, urls []string, id uint64, token string,
 ) ([]runtime.NeighbourMember, error) {
-	list, err := n.client.Promote(ctx, urls, id, token)
+	list, err := n.Client.Promote(ctx, urls, id, token)
 	return runtimeMembers(list), withSentinel(err)
 }
 

@@ -145,10 +145,7 @@ func raftStats(st raft.Status) pipeline.Raft {
 		if id == st.ID {
 			continue
 		}
-		lag := uint64(0)
-		if last > p.Match {
-			lag = last - p.Match
-		}
+		lag := last - min(p.Match, last)
 		out.Progress = append(out.Progress,
 			pipeline.Progress{ID: text.Hex(id), Match: p.Match, Lag: lag, State: p.State.String()})
 	}

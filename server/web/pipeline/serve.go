@@ -2,7 +2,7 @@ package pipeline
 
 import (
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -27,34 +27,8 @@ var (
 	pageHTML string
 	//go:embed page/page.css
 	pageCSS string
-	//go:embed page/words.js
-	wordsJS string
-	//go:embed page/findings.js
-	findingsJS string
-	//go:embed page/levels.js
-	levelsJS string
-	//go:embed page/capacity.js
-	capacityJS string
-	//go:embed page/map.js
-	mapJS string
-	//go:embed page/table.js
-	tableJS string
-	//go:embed page/lists.js
-	listsJS string
-	//go:embed page/memory.js
-	memoryJS string
-	//go:embed page/advice.js
-	adviceJS string
-	//go:embed page/health.js
-	healthJS string
-	//go:embed page/usage.js
-	usageJS string
-	//go:embed page/quotas.js
-	quotasJS string
-	//go:embed page/views.js
-	viewsJS string
-	//go:embed page/page.js
-	pageJS string
+	//go:embed page/*.js
+	scripts embed.FS
 )
 
 // page is the page in one piece, with the policy that lets nothing but this piece run.
@@ -69,12 +43,23 @@ func newPage() page {
 	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
 		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
 		findings.FullMailboxShare, findings.QuotaWarn)
-	script := wordsJS + thresholds + levelsJS + findingsJS + capacityJS
-	script += mapJS + tableJS + listsJS + adviceJS + memoryJS + healthJS + usageJS + quotasJS + viewsJS + pageJS
+	script := joinScripts("words") + thresholds + joinScripts("levels", "findings", "capacity", "map", "table", "lists",
+		"advice", "memory", "health", "usage", "quotas", "views", "page")
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +
 		"; script-src " + hash(script) + "; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"}
+}
+
+func joinScripts(names ...string) (joined string) {
+	for _, name := range names {
+		script, err := scripts.ReadFile("page/" + name + ".js")
+		if err != nil {
+			panic(err) // the files are embedded
+		}
+		joined += string(script)
+	}
+	return joined
 }
 
 func hash(text string) string {

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,12 +54,7 @@ type Config struct {
 
 func (c Config) database() string { return c.Storage.Backend.Path }
 
-func (c Config) disk() wal.FS {
-	if c.Storage.WAL.Disk == nil {
-		return wal.Disk{}
-	}
-	return c.Storage.WAL.Disk
-}
+func (c Config) disk() wal.FS { return cmp.Or[wal.FS](c.Storage.WAL.Disk, wal.Disk{}) }
 
 // Repairable reports whether a new database cures a member's failure. Locks, permissions, full disks, newer storage
 // versions and damage to the log do not qualify.
