@@ -17,6 +17,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/internal/httpmethod"
 	"sluice/server/internal/redact"
 )
 
@@ -64,9 +65,7 @@ func (w *pages) handler(withPprof bool) http.Handler {
 // health reads a key through c. A refusal for want of rights comes after the read round of a cluster that works: with
 // authentication enabled the proxy, which is nobody, could not tell otherwise.
 func (w *pages) health(rw http.ResponseWriter, r *http.Request, c *clientv3.Client) {
-	if r.Method != http.MethodGet {
-		rw.Header().Set("Allow", http.MethodGet)
-		http.Error(rw, "Method Not Allowed", http.StatusMethodNotAllowed)
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), probeMax)

@@ -9,13 +9,14 @@ import (
 	goruntime "runtime"
 	"syscall"
 
+	"sluice/internal/httpmethod"
 	"sluice/server/internal/privilege/hide"
 	"sluice/server/internal/redact"
 )
 
 // version serves /version.
 func (w *Web) version(rw http.ResponseWriter, r *http.Request) {
-	if !onlyGet(rw, r) {
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		return
 	}
 	v := struct {
@@ -36,7 +37,7 @@ func (w *Web) version(rw http.ResponseWriter, r *http.Request) {
 
 // vars serves /debug/vars in the form of package expvar, without its registry, which is the process's.
 func (w *Web) vars(rw http.ResponseWriter, r *http.Request) {
-	if !onlyGet(rw, r) {
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		return
 	}
 	var memory goruntime.MemStats

@@ -12,12 +12,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/httpmethod"
 	"sluice/server/internal/serving"
 )
 
 // health serves /health: alarms, then the leader, then a read.
 func (w *Web) health(rw http.ResponseWriter, r *http.Request) {
-	if !onlyGet(rw, r) {
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		w.cfg.Logger.Warn("/health error", zap.Int("status-code", http.StatusMethodNotAllowed))
 		return
 	}
@@ -164,7 +165,7 @@ func (w *Web) checkRoutes(mux *http.ServeMux, kind string, checks ...check) {
 }
 
 func (w *Web) serveChecks(rw http.ResponseWriter, r *http.Request, kind string, checks []check) {
-	if !onlyGet(rw, r) {
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		w.cfg.Logger.Warn("Health request error", zap.String("path", r.URL.Path),
 			zap.Int("status-code", http.StatusMethodNotAllowed))
 		return

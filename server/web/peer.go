@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"sluice/internal/httpmethod"
 	"sluice/stages/apply/members"
 )
 
@@ -93,7 +94,7 @@ func (w *Web) Peer(cfg PeerConfig) http.Handler {
 const promotePath = "/members/promote/"
 
 func (p *peer) members(rw http.ResponseWriter, r *http.Request) {
-	if onlyGet(rw, r) {
+	if httpmethod.Only(http.MethodGet, rw, r) {
 		p.list(rw, p.Side.PeerMembers())
 	}
 }
@@ -105,9 +106,7 @@ func (p *peer) list(rw http.ResponseWriter, list []PeerMember) {
 }
 
 func (p *peer) promote(rw http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodPost {
-		rw.Header().Set("Allow", http.MethodPost)
-		http.Error(rw, "Method Not Allowed", http.StatusMethodNotAllowed)
+	if !httpmethod.Only(http.MethodPost, rw, r) {
 		return
 	}
 	rw.Header().Set(clusterIDHeader, p.id)
@@ -133,7 +132,7 @@ func (p *peer) promote(rw http.ResponseWriter, r *http.Request) {
 }
 
 func (p *peer) downgrade(rw http.ResponseWriter, r *http.Request) {
-	if !onlyGet(rw, r) {
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		return
 	}
 	rw.Header().Set(clusterIDHeader, p.id)
@@ -157,7 +156,7 @@ type hashAnswer struct {
 }
 
 func (p *peer) hashKV(rw http.ResponseWriter, r *http.Request) {
-	if !onlyGet(rw, r) {
+	if !httpmethod.Only(http.MethodGet, rw, r) {
 		return
 	}
 	if id := r.Header.Get(clusterIDHeader); id != "" && id != p.id {

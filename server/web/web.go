@@ -147,13 +147,3 @@ func (w *Web) probes(mux *http.ServeMux) {
 	w.checkRoutes(mux, "livez", liveRead)
 	w.checkRoutes(mux, "readyz", dataCorruption, serializableRead, linearizableRead, nonLearner)
 }
-
-// onlyGet answers anything but GET, HEAD included.
-func onlyGet(w http.ResponseWriter, r *http.Request) bool {
-	if r.Method == http.MethodGet {
-		return true
-	}
-	w.Header().Set("Allow", http.MethodGet)
-	http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
-	return false
-}

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"sluice/internal/httpmethod"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/daemon/socket"
@@ -131,9 +132,7 @@ func peerCallHandler(handle func(request []byte) ([]byte, error)) http.Handler {
 
 // readPeerRequest returns the body of a peer's POST. Otherwise it responds with an error and returns false.
 func readPeerRequest(w http.ResponseWriter, r *http.Request) (body []byte, ok bool) {
-	if r.Method != http.MethodPost {
-		w.Header().Set("Allow", http.MethodPost)
-		http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+	if !httpmethod.Only(http.MethodPost, w, r) {
 		return nil, false
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, peerCallBytesMax))

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"sluice/internal/httpmethod"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/runbooks"
 )
@@ -81,9 +82,7 @@ func (p *Pipeline) Handler() http.Handler {
 		h.Set("Cross-Origin-Resource-Policy", "same-origin")
 		h.Set("Cross-Origin-Opener-Policy", "same-origin")
 		h.Set("Cache-Control", "no-store")
-		if r.Method != http.MethodGet {
-			h.Set("Allow", http.MethodGet)
-			http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
+		if !httpmethod.Only(http.MethodGet, w, r) {
 			return
 		}
 		mux.ServeHTTP(w, r)

@@ -14,6 +14,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
+
+	"sluice/internal/httpmethod"
 )
 
 // headerSluice is on every request and stream response of a Sluice member: its own version. etcd ignores it.
@@ -50,16 +52,6 @@ func (t *Transport) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 var errStopped = errors.New("peer: transport stopped")
-
-// only answers 405 to other methods.
-func only(method string, w http.ResponseWriter, r *http.Request) bool {
-	if r.Method == method {
-		return true
-	}
-	w.Header().Set("Allow", method)
-	http.Error(w, "Method Not Allowed", http.StatusMethodNotAllowed)
-	return false
-}
 
 // sender returns who sends r: a peer, a remote, or the stranger. One that is not known and says where it is
 // becomes a remote, so that it can be answered.
@@ -100,7 +92,7 @@ func (t *Transport) meet(id uint64, r *http.Request) {
 //
 // Rule: contract/disk-and-peer.md section 11.6.
 func (t *Transport) servePipeline(w http.ResponseWriter, r *http.Request) {
-	if !only(http.MethodPost, w, r) {
+	if !httpmethod.Only(http.MethodPost, w, r) {
 		return
 	}
 	w.Header().Set("X-Etcd-Cluster-Id", hex(t.cfg.Cluster))
@@ -173,7 +165,7 @@ type health struct {
 //
 // Rule: contract/disk-and-peer.md section 11.4.
 func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
-	if !only(http.MethodGet, w, r) {
+	if !httpmethod.Only(http.MethodGet, w, r) {
 		return
 	}
 	h := w.Header()

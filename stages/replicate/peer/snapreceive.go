@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/httpmethod"
 	"sluice/mailbox"
 )
 
@@ -55,7 +56,7 @@ type transfer struct {
 func (t *Transport) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	x := t.cfg.Metrics
 	unknown := func() { x.SnapshotReceiveFail.WithLabelValues("UNKNOWN_SNAPSHOT_SENDER").Inc() }
-	if !only(http.MethodPost, w, r) {
+	if !httpmethod.Only(http.MethodPost, w, r) {
 		unknown()
 		return
 	}
@@ -319,7 +320,7 @@ func (tr *transfer) abandon(why error) {
 // serveReceived tells a sender how much of its transfer has arrived, and stops the request that brought it: the
 // sender has given that one up.
 func (t *Transport) serveReceived(w http.ResponseWriter, r *http.Request) {
-	if !only(http.MethodPost, w, r) {
+	if !httpmethod.Only(http.MethodPost, w, r) {
 		return
 	}
 	id, err := readAll(r.Body, 1024)
