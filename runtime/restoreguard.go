@@ -11,11 +11,7 @@ func newRestoreGuard(m *Member) *restore.Guard {
 	return restore.NewGuard(m.env, restore.GuardConfig{
 		ClusterID: m.boot.ClusterID, Cluster: peerClient{m.cfg.Neighbours}.Cluster,
 		Members: func() []members.Member { return m.boot.KnownMembers(m.apply.Tables().Members) },
-		Empty: func() bool {
-			view := m.apply.View()
-			defer view.Release()
-			return view.KV.Revision() <= 1
-		},
+		Empty:   func() bool { return m.apply.Revision() <= 1 },
 	})
 }
 

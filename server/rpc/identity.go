@@ -152,17 +152,5 @@ func checkReadTxn(t *auth.Table, who auth.Identity, r *wire.TxnRequest) error {
 	if !t.Enabled() {
 		return nil
 	}
-	for i := range r.Compare {
-		if err := t.CheckRange(who, r.Compare[i].Key, r.Compare[i].RangeEnd); err != nil {
-			return err
-		}
-	}
-	for _, branch := range [...][]wire.RequestOp{r.Success, r.Failure} {
-		for i := range branch {
-			if err := t.CheckRange(who, branch[i].Range.Key, branch[i].Range.RangeEnd); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return apply.MayTxn(t, nil, r, who) // only a put needs the leases
 }

@@ -28,11 +28,7 @@ func (w *Workers) Backups() func(context.Context) error {
 		Snapshot: s.Member.Snapshot, Draining: s.Draining, Barrier: w.barrier,
 		CheckRoom:    func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
 		SharesVolume: func() bool { return store.SameFileSystem(c.BackupDir, c.SnapDir) },
-		Revision: func() int64 {
-			view := s.Store.View()
-			defer view.Release()
-			return view.KV.Revision()
-		},
+		Revision:     s.Store.Revision,
 		Corrupt: func() bool {
 			return slices.ContainsFunc(s.Store.Tables().Alarms, func(a *pb.AlarmMember) bool {
 				return a.Alarm == pb.AlarmType_CORRUPT

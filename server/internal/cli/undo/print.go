@@ -6,13 +6,13 @@ import (
 	"io"
 	"slices"
 	"strconv"
-	"strings"
 	"text/tabwriter"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"sluice/internal/archive/format"
+	"sluice/internal/usage"
 	"sluice/server/internal/cli/undo/kubernetes"
 )
 
@@ -271,13 +271,7 @@ func (p *tablePrinter) result(r *revertReport) {
 }
 
 // printable quotes text as a Go string if it is empty, or has a space, a quote or anything unprintable.
-func printable(text []byte) string {
-	quoted := strconv.Quote(string(text))
-	if len(text) == 0 || len(quoted) != len(text)+2 || strings.Contains(quoted, " ") {
-		return quoted
-	}
-	return string(text)
-}
+func printable(text []byte) string { return usage.Name(string(text)) }
 
 // describe shows the start of a value and its lease, or a dash for a key that does not exist.
 func describe(kv *mvccpb.KeyValue) string {
