@@ -3,7 +3,6 @@ package runtime
 import (
 	"context"
 	"fmt"
-	"iter"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -11,6 +10,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/internal/leases"
 	"sluice/stages/apply"
+	"sluice/stages/apply/mvcc"
 	"sluice/stages/expire"
 	"sluice/stages/persist"
 	"sluice/stages/propose"
@@ -136,28 +136,17 @@ func (p progress) Installed() int    { return p.m.apply.Installed() }
 // history is where watch reads what its window no longer holds.
 type history struct{ m *Member }
 
-func (h history) Acquire() watch.HistoryView { return historyView{h.m.apply.View()} }
-
-type historyView struct{ v *apply.View }
-
-func (h historyView) Revision() int64        { return h.v.KV.Revision() }
-func (h historyView) CompactRevision() int64 { return h.v.KV.CompactRevision() }
-func (h historyView) Release()               { h.v.Release() }
-func (h historyView) History(from, to int64, fn func(ev *wire.Event) bool) error {
-	return h.v.KV.History(from, to, fn)
+func (h history) Acquire() watch.HistoryView {
+	view := h.m.apply.View()
+	return historyView{view.KV, view}
 }
 
-func (h historyView) HistoryOf(
-	ranges iter.Seq2[[]byte, []byte], from, to int64, stepsMax int, fn func(ev *wire.Event) bool,
-) (bool, error) {
-	return h.v.KV.HistoryOf(ranges, from, to, stepsMax, fn)
+type historyView struct {
+	*mvcc.View
+	held *apply.View
 }
 
-func (h historyView) CheckValue(key []byte, rev int64, encoded []byte) error {
-	return h.v.KV.CheckValue(key, rev, encoded)
-}
-
-func (h historyView) Get(key []byte, rev int64) ([]byte, bool) { return h.v.KV.Get(key, rev) }
+func (h historyView) Release() { h.held.Release() }
 
 // expireOut is where expire's decisions go: the revoker, which may wait for propose in its place.
 type expireOut struct{ m *Member }
