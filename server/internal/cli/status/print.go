@@ -15,6 +15,7 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/internal/findings"
+	"sluice/server/internal/traceloss"
 	"sluice/server/web/pipeline"
 )
 
@@ -48,7 +49,7 @@ func clusterText(c *pipeline.Cluster) string {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
-		for _, section := range []string{quotaTable(c), tracesText(members)} {
+		for _, section := range []string{quotaTable(c), tracesText(members, c.Findings)} {
 			if section != "" {
 				sections = append(sections, section)
 			}
@@ -155,10 +156,14 @@ func quotaTable(c *pipeline.Cluster) string {
 	return table(rows)
 }
 
-// tracesText says what share of its traces each member has exported. It is empty without tracing.
-func tracesText(members []pipeline.Member) (out string) {
+// tracesText says what share of its traces each member has exported, unless a finding does. Their numbers can differ,
+// because the member reads its counters for each.
+func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string) {
 	for _, m := range members {
-		if m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Traces != "" {
+		reported := slices.ContainsFunc(found, func(f pipeline.Finding) bool {
+			return f.Kind == condition.Telemetry && f.Member == m.ID && strings.Contains(f.Text, traceloss.Period)
+		})
+		if !reported && m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Traces != "" {
 			out += paragraph("", "  ", name(m)+" "+m.Figures.Features.Traces)
 		}
 	}
