@@ -50,17 +50,17 @@ func (c *connection) Stop(ctx context.Context) error {
 	return errors.Join(c.Client.Stop(ctx), c.close())
 }
 
-func (c *connection) useGRPC() error {
+func (c *connection) useGRPC(options ...grpc.DialOption) error {
 	security := insecure.NewCredentials()
 	if c.to.tls != nil {
 		security = credentials.NewTLS(c.to.tls)
 	}
 	reconnect := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: 20 * time.Second}
 	reconnect.Backoff.MaxDelay = retry.MaxInterval // by default, a collector that is back could wait for two minutes
-	options := []grpc.DialOption{
+	options = append(options,
 		grpc.WithConnectParams(reconnect),
 		grpc.WithTransportCredentials(security), grpc.WithDefaultCallOptions(grpc.ForceCodecV2(newCodec())),
-	}
+	)
 	if c.to.gzip {
 		options = append(options, grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name)))
 	}
