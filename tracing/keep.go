@@ -12,11 +12,11 @@ import (
 	"sluice/tracing/internal/sampling"
 )
 
-// A member that tells of a slow request asks the others for their part of it, all requests of a moment in one
-// question: CallKeep, below the peers' own path for calls between members of this daemon. Who is asked answers from
-// its trails, in wall-clock times, and exports its own spans. Both are JSON and carry a version: an unknown one is
-// refused, unknown fields are not looked at. A read takes two questions: only the leader knows by which heartbeat it
-// asked the followers.
+// This file has the protocol of a lookup, and the side that responds to it. One call carries the questions about a
+// batch of requests: outliers, sampled reads and forwarded lease requests. The peer returns its timestamps in
+// wall-clock time and exports its own spans, for a write once it has finished with the entry. Both messages are JSON
+// with a version: an unknown version is refused, and unknown fields are ignored. A read takes two calls, because only
+// the leader knows which heartbeat confirmed its round.
 //
 // Rule: design.md section 6.
 

@@ -138,7 +138,7 @@ var requestTracingSpecs = []Spec{
 	{
 		Name: "trace-span-queue", Type: Count, Default: "8192", Field: "Trace.SpanQueue",
 		Min: "0", ZeroIsDefault: true, Requires: "enable-distributed-tracing",
-		Help: "Sampling pauses while this many spans wait for export. Unless it is set, it grows to eight times " +
-			"--trace-spans-per-second.",
+		Help: "Sampling pauses while this many spans wait for export. If unset, it grows to eight times " +
+			"--trace-spans-per-second, within --memory-limit.",
 	},
 }

@@ -48,6 +48,6 @@ func (c *cluster) tracingNote() string {
 		return ""
 	}
 	_, share := c.worst(sampled)
-	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced put costs up to a fifth more CPU time.",
+	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced put costs about a fifth more CPU time.",
 		percent(share), strings.Join(names, ", "))
 }
