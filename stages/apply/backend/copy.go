@@ -162,7 +162,9 @@ type journal struct {
 	bytes int64
 }
 
-const journalBytesMax = 64 << 20 // from here on apply is held back
+// journalBytesMax returns the size of a journal from which apply is held back. It follows the buffers, which a memory
+// limit sizes. One journal fills while the one before is replayed.
+func (cfg *Config) journalBytesMax() int64 { return 2 * min(cfg.BufferBytesMax, bufferBytesMax/2) }
 
 func (j *journal) add(set []*buffer) {
 	j.set = append(j.set, set...)

@@ -120,7 +120,7 @@ func (b *Backend) copyRounds(ctx context.Context, c *copier) error {
 	var committed int64 // before the round
 	c.job = b.cfg.Pacer.Begin(pacer.Defragmentation, func() bool {
 		nearQuota := b.cfg.QuotaBytes > 0 && b.total.Load() >= b.cfg.QuotaBytes/4*3
-		return nearQuota || b.Draining() || b.committed.Load()-committed > journalBytesMax/4
+		return nearQuota || b.Draining() || b.committed.Load()-committed > b.cfg.journalBytesMax()/4
 	})
 	defer func() {
 		c.job.End()
@@ -297,7 +297,7 @@ func (b *Backend) record(set []*buffer) {
 // else apply could outrun the copy for ever. Run calls it.
 func (b *Backend) free(n int) {
 	b.heldSlots += n
-	if b.copying == nil || b.copying.bytes < journalBytesMax {
+	if b.copying == nil || b.copying.bytes < b.cfg.journalBytesMax() {
 		b.freeHeld()
 	}
 }

@@ -264,8 +264,13 @@ func contentOf(t *testing.T, r *running, index uint64) {
 }
 
 // While the journal is full, apply is held back: it cannot outrun the copy for ever.
-func TestFullJournalHoldsSealsBack(t *testing.T) {
-	r := start(t, Config{Path: written(t)})
+func TestFullJournalHoldsSealsBack(t *testing.T) { fillJournal(t, 0, 64<<20) }
+
+func TestJournalShrinksWithTheBuffers(t *testing.T) { fillJournal(t, 3<<20, 6<<20) }
+
+// fillJournal checks that a backend with such buffers holds apply back once its journal has journalBytes.
+func fillJournal(t *testing.T, bufferBytes, journalBytes int64) {
+	r := start(t, Config{Path: written(t), BufferBytesMax: bufferBytes})
 	reply := make(chan roundReply, 1)
 	ask := func(first bool) roundReply {
 		t.Helper()
@@ -279,7 +284,7 @@ func TestFullJournalHoldsSealsBack(t *testing.T) {
 		return got
 	}
 	ask(true).base.release()
-	value := make([]byte, journalBytesMax/4)
+	value := make([]byte, journalBytes/4)
 	index := uint64(100)
 	for len(r.slots) < sealedMax {
 		if index++; index > 120 {
@@ -293,7 +298,7 @@ func TestFullJournalHoldsSealsBack(t *testing.T) {
 	}
 	got := ask(false)
 	got.base.release()
-	if got.journal.bytes < journalBytesMax || len(r.slots) != 0 {
+	if got.journal.bytes < journalBytes || len(r.slots) != 0 {
 		t.Errorf("journal of %d bytes, %d seals held back", got.journal.bytes, len(r.slots))
 	}
 	if err := r.send.Send(context.Background(), abandon{}); err != nil {
