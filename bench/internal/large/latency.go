@@ -135,7 +135,8 @@ func (c *comparison) runLatency(
 			if p, err = l.measure(ctx, cluster.URLs, rate); err != nil {
 				return nil, fmt.Errorf("%d puts a second: %w", rate, err)
 			}
-			done = p.stolenPercent < stolenPercentMax
+			// One stall at the end of a run looks like saturation, so that needs a second run.
+			done = p.stolenPercent < stolenPercentMax && (!p.saturated() || attempt > 0)
 		}
 		points = append(points, p)
 	}
@@ -156,7 +157,7 @@ func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (poin
 		latency = &writes.Latency
 	}
 	p := point{math.Inf(1), math.Inf(1), procfs.ReadTicks().StolenPercentSince(before)}
-	if time.Since(writes.Began).Seconds() <= overrunMax*l.duration.Seconds() {
+	if writes.Failed == 0 && time.Since(writes.Began).Seconds() <= overrunMax*l.duration.Seconds() {
 		p.p50, p.p99 = float64(latency.Quantile(0.5))/1e6, float64(latency.Quantile(0.99))/1e6
 	}
 	return p, nil

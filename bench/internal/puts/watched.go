@@ -37,7 +37,7 @@ func (l Load) RunWatched(ctx context.Context, urls []string, watchers int) (*Res
 				return ctx.Err()
 			}
 		}
-		if writes, err = l.Run(ctx, urls); err == nil && writes.Failed > 0 {
+		if writes, err = l.Run(ctx, urls); err == nil && writes.Failed > 0 && watchers > 0 {
 			err = fmt.Errorf("%d puts failed", writes.Failed) // the watchers would wait for them
 		}
 		return err
