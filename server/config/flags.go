@@ -20,6 +20,7 @@ var obsoleteFlags = []string{
 func flagSet(c *Config, version *bool) *flag.FlagSet {
 	fs := flag.NewFlagSet("etcd", flag.ContinueOnError)
 	fs.SetOutput(io.Discard)
+	fs.Usage = func() {} // the default calls String on zero values, which are bound to nothing
 	fs.BoolVar(version, "version", false, "")
 	fs.StringVar(&c.ConfigFile, configFileFlag, "", "")
 	for s := range settings.All() {
