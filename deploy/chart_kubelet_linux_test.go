@@ -18,11 +18,15 @@ import (
 )
 
 const (
-	corePath = "/api/v1/namespaces/" + namespace
-	setsPath = "/apis/apps/v1/namespaces/" + namespace + "/statefulsets/"
+	corePath   = "/api/v1/namespaces/" + namespace
+	claimsPath = corePath + "/persistentvolumeclaims/"
+	setsPath   = "/apis/apps/v1/namespaces/" + namespace + "/statefulsets/"
 )
 
-type reference struct{ Name, Key string }
+type reference struct {
+	Name, Key string
+	Optional  bool
+}
 
 type podObject struct {
 	Metadata struct{ Name string }
@@ -116,12 +120,13 @@ func (k *kubelet) local(p podObject, c podContainer) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// command returns a command in a container, or nil if one of its ConfigMaps is missing.
+// command returns a command in a container, or nil if a required ConfigMap is missing.
 func (k *kubelet) command(p podObject, c podContainer, words ...string) *exec.Cmd {
 	env := map[string]string{"ETCDCTL_ENDPOINTS": "http://0.0.0.0:2379"} // etcdctl's default is its own pod
 	for _, source := range c.EnvFrom {
 		var settings kubeObject
-		if !k.call(http.MethodGet, corePath+"/configmaps/"+source.ConfigMapRef.Name, "", &settings) {
+		if !k.call(http.MethodGet, corePath+"/configmaps/"+source.ConfigMapRef.Name, "", &settings) &&
+			!source.ConfigMapRef.Optional {
 			return nil
 		}
 		maps.Copy(env, settings.Data)
@@ -201,11 +206,21 @@ func (k *kubelet) sync() {
 	}
 }
 
+func (k *kubelet) createClaim(name, accessMode string) {
+	must(k.t, create(k.api, claimsPath, `{apiVersion: v1, kind: PersistentVolumeClaim,
+  metadata: {name: `+name+`, labels: {app.kubernetes.io/name: `+k.name+`}},
+  spec: {accessModes: [`+accessMode+`], resources: {requests: {storage: 1Gi}}}}`))
+}
+
+func (k *kubelet) deleteClaim(name string) {
+	k.call(http.MethodPatch, claimsPath+name, `{"metadata": {"finalizers": null}}`, nil)
+	k.call(http.MethodDelete, claimsPath+name, "", nil)
+	must(k.t, os.RemoveAll(filepath.Join(k.root, name)))
+}
+
 func (k *kubelet) startMember(p podObject) {
-	const claims = corePath + "/persistentvolumeclaims"
-	if claim := "data-" + p.Metadata.Name; !k.call(http.MethodGet, claims+"/"+claim, "", nil) {
-		must(k.t, create(k.api, claims, `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: `+claim+`},
-  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`))
+	if claim := "data-" + p.Metadata.Name; !k.call(http.MethodGet, claimsPath+claim, "", nil) {
+		k.createClaim(claim, "ReadWriteOnce")
 	}
 	if cmd := k.command(p, p.Spec.Containers[0], "sluice"); cmd != nil {
 		d := process.Command(cmd.Path, []string{}, "")

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,6 +35,7 @@ func TestChartReleases(t *testing.T) {
 	}{
 		{"moved", "", helmUser.restoreOnlyOnce},
 		{"sluice", "", helmUser.takeOverAndChange},
+		{"sole", "replicaCount: 1", helmUser.foundOnlyOnce},
 		{"archived", "replicaCount: 1", helmUser.startFromAnArchive},
 		{"secure", "tls: {clientSecret: client, peerSecret: peer}\nauth: {rootSecret: root}\n" +
 			"backups: {claim: backups, interval: 1s}\nsettings: {bcrypt-cost: 4}", helmUser.useSecrets},
@@ -111,12 +113,29 @@ func (u helmUser) restoreOnlyOnce() {
 	u.follow("Replace a member")
 	u.want("newer", 3, 3)
 
-	u.shell(`helm rollback $NAME 1
+	u.shell(`helm upgrade $NAME $CHART --reuse-values
+		helm rollback $NAME 1
 		helm uninstall $NAME
 		kubectl wait --for=delete
 		refused 'restore.token cannot change' helm install $NAME $CHART ` + withImage + `
 		refused 'replicaCount cannot change' ` + helmInstall + " --set replicaCount=1\n" + helmInstall)
 	u.want("newer", 3, 3)
+}
+
+func (u helmUser) foundOnlyOnce() {
+	u.createClaim("data-sole-0", "ReadWriteOnce")
+	u.shell("refused 'another StatefulSet' " + helmInstall + "\nkubectl delete pvc/data-sole-0\n" + helmInstall)
+	u.put("kept")
+
+	// An operator's shell does not stop at an error.
+	restore := u.commands("Set up your shell") + "set +e\n" + u.commands("Restore a cluster") + "set -e\n"
+	u.shell(restore)
+	u.want("kept", 1, 0) // there is no snapshot.db
+	u.shell("echo damaged > snapshot.db\n" + restore + u.commands("Undo a restore"))
+	u.want("kept", 1, 1)
+
+	u.loseVolume("sole-0", "cannot fetch cluster info")
+	u.shell("helm uninstall $NAME; kubectl delete pvc/data-sole-0; refused 'claims are gone' " + helmInstall)
 }
 
 func (u helmUser) startFromAnArchive() {
@@ -142,19 +161,24 @@ func (u helmUser) takeOverAndChange() {
 		must(u.t, create(u.api, collection(o), o.text))
 	}
 	u.shell("refused 'Move to another release' " + helmInstall + " --take-ownership --set replicaCount=5")
+	u.shell("refused 'storage must stay' " + helmInstall + " --take-ownership --set storage.size=20Gi")
 	u.put("kept")
 	u.follow("Take over kubernetes.yaml")
 	u.shell(`upgrade="helm upgrade $NAME $CHART -f $NAME.yaml --set"
-		for value in replicaCount=1 tls.peerSecret=peer tls.clientSecret=client storage.size=20Gi; do
+		for value in replicaCount=1 tls.peerSecret=peer tls.clientSecret=client storage.size=20Gi \
+			tls.clientCertAuth=false settings.peer-cert-allowed-cn=peer; do
 			refused 'Move to another release' $upgrade $value
 		done
+		refused 'does not exist' $upgrade backups.claim=mistyped
+		refused ReadWriteMany $upgrade backups.claim=data-sluice-0
 		refused 'Restore a cluster' $upgrade restore.from=/restore/db,restore.token=new
 		refused sluice-check $upgrade settings.heartbeat-interval=often
 		refused sluice-check helm rollback $NAME 2
 		helm rollback $NAME 1`)
-	// The manifest's creator still owns the first of these settings.
+	// This edit takes the field's ownership from Helm.
+	u.call(http.MethodPatch, corePath+"/configmaps/sluice", `{"data": {"ETCD_AUTO_DEFRAG": "false"}}`, nil)
 	u.shell(u.commands("Set up your shell") +
-		"echo 'settings: {initial-cluster-state: existing, quota-backend-bytes: 3000000000}' >> $NAME.yaml\n" +
+		"echo 'settings: {quota-backend-bytes: 3000000000}' >> $NAME.yaml\n" +
 		u.commands("Change a value"))
 	for pod := range u.members {
 		wantText(u.t, pod, get("http://"+u.address(pod, ":2381")+"/metrics"), "quota_backend_bytes 3e+09")
@@ -170,6 +194,8 @@ func (u helmUser) takeOverAndChange() {
 	wantText(u.t, "the doctor", u.follow("Stop the members", "A member does not start", "Start the members"),
 		"Survivor rank")
 	u.want("kept", 3, 0)
+	u.follow("Replace a member")
+	u.want("kept", 3, 0)
 }
 
 func (u helmUser) useSecrets() {
@@ -178,6 +204,7 @@ func (u helmUser) useSecrets() {
 		own := ca.Issue(u.t, "member")
 		u.secret(name, map[string][]byte{"ca.crt": ca.CertPEM, "tls.crt": own.CertPEM, "tls.key": own.KeyPEM})
 	}
+	u.createClaim("backups", "ReadWriteMany")
 	u.secret("root", map[string][]byte{"password": []byte("pass: word")})
 	u.shell("refused secure-check " + helmInstall + ` --set settings.mailbox-propose=many
 		refused 'helm uninstall' helm upgrade $NAME $CHART -f $NAME.yaml
@@ -189,10 +216,8 @@ func (u helmUser) useSecrets() {
 	u.put("secret")
 	u.want("secret", 3, 0)
 
-	u.follow("Stop the members")
-	must(u.t, os.RemoveAll(u.file("data-secure-0")))
-	must(u.t, os.RemoveAll(u.file("data-secure-2")))
-	u.follow("Lost quorum", "Restore a cluster")
+	u.shell("for POD in secure-0 secure-2; do\n" + u.commands("A node or volume is lost") + "done")
+	u.follow("Stop the members", "Lost quorum", "Restore a cluster")
 	u.want("secret", 3, 3)
 	wantText(u.t, "auth status", u.etcdctl("secure-0", "auth", "status"), "Status: true")
 }

@@ -19,7 +19,7 @@ import (
 // chartShell hands each kubectl command to the test through files. refused expects a command to fail with a message.
 const chartShell = `kubectl() {
   if [ $1 = apply ]; then cat > applied; fi
-  rm -f status; echo "$*" > next; mv next request
+  rm -f status; (IFS=$'\t'; echo -n "$*") > next; mv next request
   until [ -s status ]; do sleep 0.02; done
   cat response; return $(cat status)
 }
@@ -96,7 +96,7 @@ func (u helmUser) serve() {
 	}
 	must(u.t, os.Remove(u.file("request")))
 	// Commands see the pods' addresses, as in a real cluster.
-	out, status := u.kubectl(strings.Fields(string(request)))
+	out, status := u.kubectl(strings.Split(string(request), "\t"))
 	for host, address := range u.addresses {
 		out = strings.ReplaceAll(out, address+",", host+",")
 	}
@@ -123,14 +123,20 @@ func (u helmUser) kubectl(args []string) (out string, status int) {
 		if args[1] == "--for=delete" {
 			return "", len(u.members)
 		}
-		u.awaitReady()
+		if args[1] == "--for=condition=Ready" {
+			u.awaitReady()
+		}
+	case "get": // of a claim, or of a pod's node, which it does not have
+		if claim, ok := strings.CutPrefix(args[1], "pvc/"); ok && !u.call(http.MethodGet, claimsPath+claim, "", nil) {
+			return "not found", 1
+		}
 	case "delete":
 		for _, arg := range args {
 			u.deletePod(strings.TrimPrefix(arg, "pod/"))
 		}
 		for _, arg := range args {
 			if claim, ok := strings.CutPrefix(arg, "pvc/"); ok {
-				must(u.t, os.RemoveAll(u.file(claim)))
+				u.deleteClaim(claim)
 			}
 		}
 	default:

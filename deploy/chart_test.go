@@ -69,11 +69,11 @@ func TestGeneratedChartFilesAreCurrent(t *testing.T) {
 
 func TestGeneratedManifestIsCurrent(t *testing.T) {
 	text := render(t, "--no-hooks", "--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
-	helmOnly := regexp.MustCompile(
-		`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|app.kubernetes.io/(instance|version|managed-by)).*\n|^\n`)
-	const state = `ETCD_INITIAL_CLUSTER_STATE: "new"`
-	text = strings.Replace(helmOnly.ReplaceAllString(text, ""), state+"\n",
-		state+" # read only by a member with an empty volume\n\n"+string(read(t, "testdata/kubernetes-hints.txt")), 1)
+	helmOnly := regexp.MustCompile(`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|.*-founded|` +
+		`app.kubernetes.io/(instance|version|managed-by)).*\n|^ *\n`)
+	const state = `  ETCD_INITIAL_CLUSTER_STATE: "new" # read only by a member with an empty volume`
+	text = strings.Replace(helmOnly.ReplaceAllString(text, ""), "\ndata:\n",
+		"\ndata:\n"+state+"\n\n"+string(read(t, "testdata/kubernetes-hints.txt")), 1)
 	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
 }
 
@@ -102,15 +102,21 @@ func TestChartPassesLint(t *testing.T) {
 func TestChartRefusesMistakenValues(t *testing.T) {
 	need(t, "helm")
 	for value, want := range map[string]string{
-		"replicas=3":                      "'replicas' not allowed",
-		"replicaCount=2":                  "one of 1, 3, 5",
-		"tls.secret=x":                    "'secret' not allowed",
-		"image.repository=":               "set image.repository",
-		"archive.url=/tmp":                "does not match",
-		"settings.mailbox-propse=1":       "is unknown",
-		"settings.force-new-cluster=true": "managed by the chart",
-		"settings.wal-dir=/tmp":           "managed by the chart",
-		"restore.from=/restore/db":        "restore.token",
+		"replicas=3":                             "'replicas' not allowed",
+		"replicaCount=2":                         "one of 1, 3, 5",
+		"tls.secret=x":                           "'secret' not allowed",
+		"image.repository=":                      "set image.repository",
+		"archive.url=/tmp":                       "does not match",
+		"settings.mailbox-propse=1":              "is unknown",
+		"settings.force-new-cluster=true":        "managed by the chart",
+		"settings.wal-dir=/tmp":                  "managed by the chart",
+		"restore.from=/restore/db":               "restore.token",
+		"restore.claim=snapshot":                 "restore.from",
+		"archive.recipient=age1":                 "archive.url",
+		"resources.limits.memory=2m":             "does not match",
+		"settings.quota-backend-bytes=8":         "minimum",
+		"settings.initial-cluster-state=new":     "managed by the chart",
+		"settings.auto-compaction-mode=revision": "number of revisions",
 	} {
 		cmd := exec.CommandContext(t.Context(), "helm", "template", "chart", withImage, "--set", value)
 		cmd.Env = append(cmd.Environ(), noCluster...)

@@ -29,8 +29,8 @@ podAnnotations: {}
 # Secrets with tls.crt, tls.key and ca.crt. Both certificates must allow server and
 # client use, and list every member without a wildcard, as in NAME-0.NAME.NAMESPACE.svc.
 tls:
-  clientSecret: "" # Must also name NAME-client.NAMESPACE.svc. Fixed, except for the Secret's name.
-  clientCertAuth: true # Clients need a certificate from that Secret's CA.
+  clientSecret: "" # Must also name NAME-client.NAMESPACE.svc. You can rename it, but not add or remove it.
+  clientCertAuth: true # Clients need a certificate from that Secret's CA. Fixed.
   peerSecret: "" # Use a CA that issues no client certificates. Fixed: renew the contents instead.
 
 # Authentication is enabled once the members are up; until then the cluster is open. Neither clearing these values nor
@@ -56,10 +56,10 @@ tracing:
   samplingRate: 1000 # Requests per million.
 
 # Any other setting of docs/configuration.md by its flag's name, such as "mailbox-propose: 4096". null removes one.
+# peer-cert-allowed-cn and peer-cert-allowed-hostname are fixed.
 settings:
   auto-compaction-retention: 1h
   auto-defrag: true
-  initial-cluster-state: new # Read only by a member with an empty volume.
 
 # Makes `helm install` start from a snapshot or an archive. Do not pass --wait: the members wait for a later hook.
 restore:
@@ -79,4 +79,5 @@ networkPolicy: {enabled: false, clients: [], metrics: []}
 # For `helm template` only: a pod with a shell that mounts this claim.
 maintenance:
   claim: ""
+  node: ""
   image: docker.io/library/busybox:1.37

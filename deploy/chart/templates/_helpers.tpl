@@ -26,22 +26,16 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- end }}
 {{- end }}
 
-{{/* Non-empty if any member's claim exists. */}}
-{{- define "sluice.hasData" }}
-{{- range until 5 }}
-{{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $.Release.Name .) }}yes{{ end }}
-{{- end }}
+{{/* The name of the ConfigMap in founded.yaml. Each restore founds a new cluster. */}}
+{{- define "sluice.founded" -}}
+{{ .Release.Name }}-founded{{ with .Values.restore.token }}-{{ sha256sum . | trunc 10 }}{{ end }}
 {{- end }}
 
-{{/* The name of the ConfigMap that records a finished restore. */}}
-{{- define "sluice.restored" }}{{ .Release.Name }}-restored-{{ sha256sum .Values.restore.token | trunc 10 }}{{ end }}
+{{- define "sluice.isFounded" }}
+{{- if lookup "v1" "ConfigMap" .Release.Namespace (include "sluice.founded" .) }}yes{{ end }}
+{{- end }}
 
-{{/* Non-empty if this operation restores. */}}
-{{- define "sluice.restoring" }}
-{{- if and .Release.IsInstall .Values.restore.from }}
-{{- if not (lookup "v1" "ConfigMap" .Release.Namespace (include "sluice.restored" .)) }}yes{{ end }}
-{{- end }}
-{{- end }}
+{{- define "sluice.restoring" }}{{ if and .Values.restore.from (not (include "sluice.isFounded" .)) }}yes{{ end }}{{ end }}
 
 {{/* The variables of the ConfigMap. */}}
 {{- define "sluice.settings" }}

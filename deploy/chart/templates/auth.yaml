@@ -1,10 +1,9 @@
-{{- $name := print .Release.Name "-auth" }}
-{{- $sameData := and (include "sluice.hasData" .) (not (include "sluice.restoring" .)) }}
-{{- if and .Values.auth.rootSecret (not (and $sameData (lookup "v1" "ConfigMap" .Release.Namespace $name))) }}
+{{- $done := print (include "sluice.founded" .) "-auth" }}
+{{- if and .Values.auth.rootSecret (not (lookup "v1" "ConfigMap" .Release.Namespace $done)) }}
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ $name }}
+  name: {{ .Release.Name }}-auth
   labels: {{ include "sluice.toolLabels" . }}
   annotations:
     helm.sh/hook: post-install,post-upgrade
@@ -28,7 +27,7 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ $name }}
+  name: {{ $done }}
   labels: {{ include "sluice.toolLabels" . }}
   annotations: {helm.sh/hook: "post-install,post-upgrade", helm.sh/hook-weight: "3"}
 {{- end }}

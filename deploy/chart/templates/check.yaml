@@ -1,4 +1,4 @@
-# Tries the image, the Secrets and the settings before a member can restart with them.
+# Tries the image, the Secrets, the node labels and the settings before a member can restart with them.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -10,6 +10,10 @@ metadata:
 spec:
   restartPolicy: Never
   {{- include "sluice.toolPod" . | nindent 2 }}
+  topologySpreadConstraints:
+    {{- range .Values.spreadOver }}
+    - {topologyKey: {{ . }}, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, labelSelector: {}}
+    {{- end }}
   containers:
     - name: check
       command: [sluice, --check-config]

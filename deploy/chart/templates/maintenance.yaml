@@ -8,13 +8,7 @@ spec:
   restartPolicy: Never
   terminationGracePeriodSeconds: 1
   {{- include "sluice.pod" $ | nindent 2 }}
-  affinity:
-    podAffinity: # a running member's volume can be mounted only on its node
-      preferredDuringSchedulingIgnoredDuringExecution:
-        - weight: 100
-          podAffinityTerm:
-            topologyKey: kubernetes.io/hostname
-            labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ trimPrefix "data-" . | quote }}}}
+  nodeName: {{ quote $.Values.maintenance.node }} # a running member's volume can be mounted only on its node
   containers:
     - name: shell
       image: {{ $.Values.maintenance.image }}

@@ -1,6 +1,6 @@
 {{- /*
-The members' pods are scheduled and get their volumes, but cannot start without the ConfigMap below. Helm runs one
-restore beside each, and creates the ConfigMap only if all succeed. Nothing in a member's own pod restores.
+The members' pods are scheduled and get their volumes, but cannot start without the ConfigMap in founded.yaml. Helm runs
+one restore beside each, and creates the ConfigMap only if all succeed. Nothing in a member's own pod restores.
 */}}
 {{- if include "sluice.restoring" . }}
 {{- $restore := .Values.restore }}
@@ -61,12 +61,4 @@ spec:
     {{- end }}
 ---
 {{- end }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ include "sluice.restored" . }}
-  labels: {{ include "sluice.toolLabels" . }}
-  annotations: {helm.sh/hook: post-install, helm.sh/hook-weight: "1"}
-data:
-  ETCD_INITIAL_CLUSTER_STATE: existing # an empty volume never founds a cluster
 {{- end }}

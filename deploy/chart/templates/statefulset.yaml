@@ -1,11 +1,11 @@
-{{- include "sluice.validate" . -}}
+{{- include "sluice.validateValues" . }}
+{{- include "sluice.validateChange" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
-  annotations: {sluice/size: {{ .Values.storage.size }}}
 spec:
   serviceName: {{ .Release.Name }}
   replicas: {{ .Values.replicaCount }} # must match ETCD_INITIAL_CLUSTER; scaling does not change the membership
@@ -49,9 +49,7 @@ spec:
             {{- with .Values.archive.credentialsSecret }}
             - secretRef: {name: {{ quote . }}}
             {{- end }}
-            {{- if .Values.restore.from }}
-            - configMapRef: {name: {{ include "sluice.restored" . }}} # the container starts only once this exists
-            {{- end }}
+            - configMapRef: {name: {{ include "sluice.founded" . }}, optional: {{ empty .Values.restore.from }}}
           env:
             - name: ETCD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

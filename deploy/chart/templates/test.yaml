@@ -13,8 +13,3 @@ spec:
     - name: health
       args: [endpoint, health, --cluster]
       {{- include "sluice.etcdctl" . | nindent 6 }}
-    {{- if .Values.auth.rootSecret }}
-    - name: root
-      args: [user, get, root]
-      {{- include "sluice.etcdctl" . | nindent 6 }}
-    {{- end }}
