@@ -50,7 +50,7 @@ var installTools = sync.OnceValue(func() error {
 		[ "$(dpkg-query -Wf '${Status}\n' "$@" | grep -c 'ok installed')" != $# ] || exit 0
 		apt-get update
 		DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends "$@"`,
-		strings.Fields("mmdebstrap debian-archive-keyring e2fsprogs xz-utils qemu-system-x86 qemu-user")...)
+		strings.Fields("mmdebstrap debian-archive-keyring e2fsprogs xz-utils qemu-system-x86 qemu-user socat")...)
 })
 
 // imageDir holds the guest's kernel and root file system.

@@ -21,7 +21,9 @@ type bootMode string
 
 const (
 	withSystemd bootMode = "systemd"
-	agentOnly   bootMode = "agent" // boots several times faster
+	// asNode is withSystemd with coarse timers. The short sleeps of a dozen Go programs would keep the emulator busy.
+	asNode    bootMode = "systemd highres=off"
+	agentOnly bootMode = "agent" // boots several times faster
 )
 
 // kernelArgs make emulation cheaper. With norandmaps, QEMU translates a shared library once, not for every process.
@@ -63,7 +65,7 @@ func listen(t *testing.T) *net.UnixListener {
 func boot(t *testing.T, mode bootMode, files string, qemuArgs ...string) *machine {
 	t.Helper()
 	m, l := &machine{console: filepath.Join(t.TempDir(), "console")}, listen(t)
-	if mode == withSystemd {
+	if mode != agentOnly {
 		// While the guest computes, its clock counts instructions. A slow or busy host then causes no timeout in it.
 		qemuArgs = append(qemuArgs, "-icount", "shift=1")
 	}
@@ -93,7 +95,7 @@ func boot(t *testing.T, mode bootMode, files string, qemuArgs ...string) *machin
 // readUntil returns the output before the next line that starts with mark, and the rest of that line.
 func (m *machine) readUntil(t *testing.T, mark string) (before, rest string) {
 	t.Helper()
-	must(t, m.agent.SetDeadline(time.Now().Add(patience)))
+	must(t, m.agent.SetReadDeadline(time.Now().Add(patience)))
 	var out strings.Builder
 	for {
 		line, err := m.output.ReadString('\n')

@@ -11,6 +11,7 @@ import (
 
 var (
 	_          = flag.Bool("guest", false, "install QEMU, and run the release's files under emulation")
+	_          = flag.Bool("kubelet", false, "install QEMU, and run the static pod and the chart under a kubelet")
 	releaseDir = flag.String("release", "", "use the release in this `directory`, absolute or relative to the clone")
 )
 
@@ -21,6 +22,7 @@ var must = testkit.Check
 
 func TestMain(m *testing.M) {
 	optional.Tests("guest", "TestPackage.*", "TestCompose.*", "TestPowerCut.*", "TestArm64.*")
+	optional.Tests("kubelet", "TestKubelet.*")
 	defer removeBuilds()
 	defer testkit.CleanUp()
 	m.Run()

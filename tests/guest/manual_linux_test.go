@@ -25,14 +25,24 @@ var (
 	composeRollout   = section{"deployment.md", "Compose", 1}
 )
 
-// commands returns the section's blocks.
-func (s section) commands(t *testing.T) (blocks []string) {
+const chartPage = "../deploy/chart/README.md"
+
+// step is a part of a test: the manual's commands, and the checks around them.
+type step struct{ name, script string }
+
+func (s section) text(t *testing.T) string {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(process.Root(), "docs", s.page))
 	must(t, err)
 	_, text, _ := strings.Cut(string(page), "## "+s.heading+"\n")
 	text, _, _ = strings.Cut(text, "\n##")
-	for _, rest := range strings.Split(text, "```sh\n")[1:] {
+	return text
+}
+
+// commands returns the section's blocks.
+func (s section) commands(t *testing.T) (blocks []string) {
+	t.Helper()
+	for _, rest := range strings.Split(s.text(t), "```sh\n")[1:] {
 		block, _, _ := strings.Cut(rest, "```")
 		blocks = append(blocks, block)
 	}
@@ -42,6 +52,16 @@ func (s section) commands(t *testing.T) (blocks []string) {
 	return blocks
 }
 
+// blocksUnder joins the commands of sections that have one block each. The result starts and ends with a newline.
+func blocksUnder(t *testing.T, page string, headings ...string) string {
+	t.Helper()
+	script := "\n"
+	for _, heading := range headings {
+		script += section{page, heading, 1}.commands(t)[0]
+	}
+	return script
+}
+
 // This needs no guest, so CI notices an edit that would break the other tests.
 func TestManualHasTheSectionsThatTheGuestRuns(t *testing.T) {
 	for _, s := range []section{
@@ -49,4 +69,8 @@ func TestManualHasTheSectionsThatTheGuestRuns(t *testing.T) {
 	} {
 		s.commands(t)
 	}
+	staticPodSteps(t)
+	plainChartSteps(t)
+	secureChartSteps(t)
+	takeoverSteps(t)
 }

@@ -4,7 +4,7 @@
 set -euo pipefail
 packages=systemd,systemd-sysv,udev,dbus,kmod,linux-image-cloud-amd64,busybox-static,iproute2,procps,curl,jq,openssl,age
 packages+=,sudo,xfsprogs,e2fsprogs,ca-certificates,docker.io,docker-cli,docker-buildx,docker-compose,containerd,iptables
-packages+=,prometheus
+packages+=,prometheus,containernetworking-plugins
 unshare --mount --propagation private mmdebstrap --mode=root --variant=apt --include="$packages" \
   --dpkgopt=force-unsafe-io \
   --essential-hook='chroot "$1" dpkg-divert --local --rename --add /usr/sbin/update-initramfs' \
