@@ -27,8 +27,8 @@
 //
 // Each has one node. The images come from image.sh, with a stand-in for Docker and without a registry.
 //
-//   - StaticPod: kubeadm's pod with one member and no API server. It migrates from etcd 3.6, changes a setting, restores
-//     a periodic backup, and rolls back.
+//   - StaticPod: kubeadm's pod with one member and no API server. It migrates from etcd 3.6, changes a setting,
+//     restores a periodic backup, and rolls back.
 //   - Installs: the chart, with a put through its Service, helm test, a changed setting, a backup, a restore, a deleted
 //     pod, and the undoing of the restore.
 //   - Recovers: the chart with TLS and authentication, through a start from a snapshot, a replaced member, the doctor
