@@ -108,10 +108,11 @@ func takeoverSteps(t *testing.T) []step {
 			all_ready
 			await client sluice-0 put key kept
 			kubectl get pod $NAME-{0,1,2} -o jsonpath={..containerID} >containers
+			[ $(wc -w <containers) -ge 3 ]
 			cp small.yaml sluice.yaml` + blocksUnder(t, chartPage, "Take over kubernetes.yaml")},
 		{"an upgrade and a rollback restart no member", `
 			NAME=sluice
-			helm upgrade $NAME $CHART --reuse-values --set resources.limits.memory=1Gi
+			helm upgrade $NAME $CHART --force-conflicts --reuse-values --set resources.limits.memory=1Gi
 			helm rollback $NAME
 			all_have kept
 			kubectl get pod $NAME-{0,1,2} -o jsonpath={..containerID} | cmp containers -`},
