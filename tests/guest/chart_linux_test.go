@@ -87,13 +87,20 @@ func secureChartSteps(t *testing.T) []step {
 			helm test $NAME
 			await client $HEALTHY auth status | grep 'Status: true'
 			await client $HEALTHY put key moved`},
-		{"replace a member", manual("Replace a member") + "all_have moved"},
+		{"replace a member", manual() + `
+			await client $HEALTHY member list >members
+			old=$(grep "//$POD\." members | cut -d, -f1)` + manual("Replace a member") + `
+			all_have moved
+			await client $HEALTHY member list >members
+			grep "//$POD\." members | grep -v "^${old:?}"`},
 		{"stop, diagnose and start the members", manual("Stop the members") +
 			"{" + manual("A member does not start") + "} | grep 'Survivor rank'" + manual("Start the members") + `
 			all_have moved`},
 		{"recover from the loss of two volumes", manual() + "for POD in $NAME-{0,2}; do" +
 			blocksUnder(t, chartPage, "A node or volume is lost") + "done" +
 			manual("Stop the members", "Lost quorum", "Restore a cluster", "Clean up after a restore") + `
+			maintain data-$POD
+			kubectl exec $NAME-maintenance -- test ! -e /var/lib/sluice/before-$TOKEN -a -d /var/lib/sluice/data
 			all_have moved`},
 	}
 }
