@@ -2,6 +2,7 @@ package apply
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -48,6 +49,8 @@ const (
 	portionBytes, portionBytesMax = 1 << 20, 8 << 20
 	// portionLead is the ratio of a portion to the clients' uncommitted writes, so that a compaction outruns a burst.
 	portionLead = 4
+	// outrunInterval is how often that ratio is checked while a portion waits for its commit.
+	outrunInterval = 100 * time.Millisecond
 )
 
 // nextCompaction gives the compactor the oldest compaction that is due, if it has none. The published view must
@@ -145,10 +148,12 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 		}
 		if rewritten := job.c.Disturbed() - committed; rewritten >= portion {
 			since := s.cfg.Clock.Now()
-			if err := writes.Write(rewritten, func() error { return s.commitDeletes(ctx) }); err != nil {
+			err := writes.Write(rewritten, func() error { return s.commitUnlessOutrun(ctx, job, rewritten) })
+			if err == nil {
+				committed += rewritten
+			} else if !errors.Is(err, errOutrun) {
 				return false, err
 			}
-			committed += rewritten
 			portion = s.nextPortion(writes, initialBytes)
 			waited += s.cfg.Clock.Now().Sub(since)
 		}
@@ -166,12 +171,17 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 // nextPortion waits for a permit, and returns the size of the next portion. Pacing can only make it smaller.
 // initialBytes is the size of the file before the compaction.
 func (s *Stage) nextPortion(writes *pacer.Job, initialBytes int64) int64 {
-	bound := min(max(portionBytes, portionLead*s.cfg.Backend.UnflushedBytes()), portionBytesMax)
+	bound := s.portionBound()
 	if permitted, paced := writes.Permit(s.stopped, bound); paced {
 		return min(permitted, bound)
 	}
 	total, inUse := s.cfg.Backend.Size()
 	return max(bound, portionBytes+reusableBytes(initialBytes, total, inUse, s.cfg.Backend.Occupied()))
+}
+
+// portionBound returns the size of a portion that keeps ahead of the clients' writes.
+func (s *Stage) portionBound() int64 {
+	return min(max(portionBytes, portionLead*s.cfg.Backend.UnflushedBytes()), portionBytesMax)
 }
 
 // reusableBytes returns how much a portion can take from the free pages, which saves commits without growing the file.
@@ -198,6 +208,28 @@ func (s *Stage) overdue(job compaction) bool {
 	v := s.View()
 	defer v.Release()
 	return v.KV.CompactRevision() > job.c.Revision()
+}
+
+var errOutrun = errors.New("writes have outrun the compaction")
+
+// commitUnlessOutrun is commitDeletes for a portion of so many bytes. It returns errOutrun if the next compaction is
+// due, and the writes that arrive meanwhile allow a larger portion. On a stalled disk, those writes would otherwise
+// reach the file before the deletes that cancel them.
+func (s *Stage) commitUnlessOutrun(ctx context.Context, job compaction, bytes int64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	done := make(chan error, 1)
+	go func() { done <- s.commitDeletes(ctx) }()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(outrunInterval):
+			if s.portionBound() > bytes && s.overdue(job) {
+				return errOutrun
+			}
+		}
+	}
 }
 
 // commitDeletes waits until the deletes that were sent to apply are durable.

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -40,6 +41,37 @@ func TestCompactionKeepsUpWithWritesOnASlowDisk(t *testing.T) {
 		finished := m.logs.FilterMessage("finished scheduled compaction").Len()
 		if size, _ := m.stage.Size(); finished != rounds || size > rounds*valueBytes/4 {
 			t.Errorf("%d of %d compactions have finished, and the database has %d bytes", finished, rounds, size)
+		}
+	})
+}
+
+func TestWritesDoNotOutrunACompactionThatWaitsForAStalledCommit(t *testing.T) {
+	const rounds, keys, valueBytes = 20, 8, 200 << 10
+	dir := t.TempDir()
+	bubble.Test(t, func(t *testing.T) {
+		commits := &slowCommits{}
+		m := startOn(t, dir, backend.Config{MappingBytes: 1 << 30, Metrics: backend.Metrics{CommitSeconds: commits}}, nil)
+		defer m.stop()
+		rewrite := func() {
+			for key := range keys {
+				m.do(put(strconv.Itoa(key), strings.Repeat("v", valueBytes)))
+			}
+		}
+		m.fill([]int{0, 100_000}, 3<<20) // its compaction needs several portions
+		time.Sleep(5 * time.Second) // with nothing left to commit, the first portion is the smallest
+		commits.delay.Store(int64(10 * time.Second))
+		for range 2 { // sealed buffers that the portion must wait behind
+			m.do(put("small", "v"))
+			time.Sleep(2 * time.Second)
+		}
+		for range rounds {
+			m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: m.stage.Revision()}})
+			time.Sleep(200 * time.Millisecond)
+			rewrite()
+		}
+		time.Sleep(2 * time.Minute)
+		if size, _ := m.stage.Size(); size > rounds*keys*valueBytes/2 {
+			t.Errorf("the database has grown to %d KiB", size>>10)
 		}
 	})
 }
