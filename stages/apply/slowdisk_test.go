@@ -58,7 +58,7 @@ func TestWritesDoNotOutrunACompactionThatWaitsForAStalledCommit(t *testing.T) {
 			}
 		}
 		m.fill([]int{0, 100_000}, 3<<20) // its compaction needs several portions
-		time.Sleep(5 * time.Second) // with nothing left to commit, the first portion is the smallest
+		time.Sleep(5 * time.Second)      // with nothing left to commit, the first portion is the smallest
 		commits.delay.Store(int64(10 * time.Second))
 		for range 2 { // sealed buffers that the portion must wait behind
 			m.do(put("small", "v"))
