@@ -56,7 +56,7 @@ func (e *encoder) appendSpan(b []byte, s *tracing.Span) []byte {
 	}
 	b = appendNumber(b, spanKind, int64(kind))
 	b = appendTime(b, spanStart, s.Start)
-	b = appendTime(b, spanEnd, s.End)
+	b = appendTime(b, spanEnd, max(s.End, s.Start+1)) // Jaeger reports an empty span as having a negative duration
 	b = e.appendAttributes(b, s)
 	var start int
 	for _, event := range s.Events {
