@@ -51,13 +51,15 @@ func checkDescriptorLimit() (message string, fields []zap.Field) {
 	return "", nil
 }
 
-// configureLibraries silences gRPC's logger unless the level is debug, and enables mutex profiling with pprof.
+// configureLibraries silences gRPC's logger unless the level is debug, and profiles only if pprof is enabled.
 func configureLibraries(cfg *config.Config) {
 	if cfg.LogLevel != "debug" {
 		grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	}
 	if daemon.PprofEnabled(cfg) {
 		goruntime.SetMutexProfileFraction(5)
+	} else {
+		goruntime.MemProfileRate = 0 // nobody can read the samples, and their table takes over 1 MiB
 	}
 }
 
