@@ -1,6 +1,4 @@
-// Package pace tests the work that a put costs when there is nothing to batch. On three members, it takes one sync on
-// each, and three messages per follower: holding back the commit index would delay watchers and reads there.
-package pace
+package main
 
 import (
 	"encoding/json"

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/testkit"
 )
 
+// bench/pace measures how many seconds such a loss costs.
 func TestLosingEveryDiskUnderLoad(t *testing.T) {
 	t.Run("plain", func(t *testing.T) { loseEveryDisk(newWorld(t)) })
 	t.Run("encrypted", func(t *testing.T) {

@@ -34,10 +34,13 @@ func Compare(ctx context.Context, h host.Host, args []string) error {
 		return c.latency(ctx, args[1:])
 	case "tracing":
 		return c.tracing(ctx, args[1:])
+	case "store":
+		return c.store(ctx, args[1:])
 	case "quota":
 		return c.quota(ctx, args[1:])
 	}
-	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, quota, tracing, or give only flags", args[0])
+	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, quota, store, tracing, or give only flags",
+		args[0])
 }
 
 // comparison is what the commands share.

@@ -55,6 +55,20 @@ func Switches(pid int) (sum int64, err error) {
 	return sum, err
 }
 
+// Timeslices returns how often the scheduler has put a process's current threads on a CPU.
+func Timeslices(pid int) (sum int64, err error) {
+	err = eachThread(pid, func(dir string) error {
+		var running, waiting, timeslices int64
+		stat, err := os.ReadFile(dir + "/schedstat")
+		if err == nil {
+			_, err = fmt.Sscan(string(stat), &running, &waiting, &timeslices)
+		}
+		sum += timeslices
+		return err
+	})
+	return sum, err
+}
+
 // Tracer returns the ID of the process that traces a process's main thread, or 0 if there is none.
 func Tracer(pid int) (int, error) { return tracer(fmt.Sprintf("/proc/%d", pid)) }
 

@@ -24,6 +24,9 @@ func TestMissingProcessIsAnError(t *testing.T) {
 	if _, err := ReadMemory(pid); err == nil {
 		t.Error("ReadMemory succeeded")
 	}
+	if _, err := Timeslices(pid); err == nil {
+		t.Error("Timeslices succeeded")
+	}
 	if traced, err := Traced(pid); traced || err == nil {
 		t.Errorf("Traced returned %v, %v", traced, err)
 	}

@@ -36,6 +36,7 @@ type trial struct {
 	cluster  *members.Cluster
 	member   *process.Daemon // the first one
 	fillTime time.Duration
+	usage    map[string]probe.Usage // by reported step
 }
 
 func (t *trial) run(ctx context.Context, parent string) (err error) {
@@ -47,7 +48,7 @@ func (t *trial) run(ctx context.Context, parent string) (err error) {
 	if err != nil {
 		return err
 	}
-	t.member = t.cluster.Members[0]
+	t.member, t.usage = t.cluster.Members[0], map[string]probe.Usage{}
 	defer func() { err = errors.Join(err, t.cluster.Stop()) }()
 	for _, step := range []struct {
 		name string
@@ -81,6 +82,7 @@ func (t *trial) stepMax() time.Duration {
 }
 
 func (t *trial) report(step string, u probe.Usage, note string) {
+	t.usage[step] = u
 	t.out.Linef(rowFormat, t.server.Name, step, fmt.Sprintf("%.2f", u.Wall.Seconds()),
 		fmt.Sprintf("%.2f", u.CPU.Seconds()), fmt.Sprint(u.Resident>>20), fmt.Sprint(u.Anonymous>>20), note)
 }
