@@ -34,6 +34,7 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"fleet --pairs 0":             "--pairs must be",
 		"latency --rates 200,100":     "--rates must be ascending",
 		"latency --members 0":         "--members must be",
+		"store --keys 10":             "--revisions must be",
 		"quota --rate 0":              "must be positive",
 	} {
 		err := Compare(t.Context(), host.Host{Stdout: io.Discard, Stderr: io.Discard}, strings.Fields(args))
@@ -50,9 +51,33 @@ func TestServerThatSaturatesInMostRunsHasNoLatency(t *testing.T) {
 		"etcd":   {{{2, 8, 0}, saturated}, {{2, 8, 0}, saturated}, {{2, 8, 0}, {1, 1, 0}}},
 	}.table([]int{100, 200}).Rows
 	want := [][]string{
-		{"100", "1 / 2", "2 / 8", "-", "0.50 / 0.25", "0.5"}, {"200", "5 / 6", "saturated", "-", "-", "0.0"},
+		{"100", "1 / 2", "2 / 8", "-", "0.50 / 0.25"}, {"200", "5 / 6", "saturated", "-", "-"},
 	}
 	if !slices.EqualFunc(got, want, slices.Equal) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestDisturbedRunsAreDiscarded(t *testing.T) {
+	disturbed := point{50, 90, stolenPercentMax}
+	got := curves{"Sluice": {{disturbed}, {disturbed}, {{1, 2, 0}}}, "etcd": {{disturbed}}}.table([]int{100}).Rows[0]
+	if want := []string{"100", "1 / 2", "disturbed", "-", "-"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestSaturationNeedsTwoUndisturbedRuns(t *testing.T) {
+	good, disturbed, saturated := point{1, 2, 0}, point{1, 2, 5}, point{math.Inf(1), math.Inf(1), 0}
+	for _, runs := range [][]point{
+		{good}, {disturbed, saturated, good}, {saturated, disturbed, saturated}, {disturbed, disturbed, disturbed},
+	} {
+		made := 0
+		got, err := repeat(func() (point, error) {
+			made++
+			return runs[made-1], nil
+		})
+		if err != nil || made != len(runs) || got != runs[len(runs)-1] {
+			t.Errorf("%v: got %v, %v after %d runs; want the last", runs, got, err, made)
+		}
 	}
 }

@@ -23,12 +23,18 @@ import (
 const latencyUsage = `Usage: %s compare latency [flags]
 
 Sends puts of 256 bytes at fixed rates through all members, to etcd 3.7.4, Sluice, and Sluice with every request
-traced. Latency counts from when a put was due. A server's line ends at the first rate that it cannot keep up with.`
+traced. Latency counts from when a put was due. A server's line ends at the first rate that it cannot keep up with,
+or at which it drops traces. With --watchers, all watch the leader, and the last on each of ten connections is timed.
+
+Runs from which a hypervisor takes 1 %% of the CPU time are discarded. If a rate shows as "disturbed", none was left:
+use fewer cores, with taskset.`
 
 const (
 	latencyConnections, latencyInFlight, latencyValueBytes = 6, 256, 256
 	// A server has kept up with a rate if its run took at most overrunMax times as long as planned.
 	overrunMax = 1.05
+	// A server that traces must also deliver this share of its puts as whole traces.
+	wholeMin = 0.999
 	// A run is made up to attemptsMax times while a hypervisor takes stolenPercentMax of the CPU time or more.
 	attemptsMax, stolenPercentMax = 3, 1
 )
@@ -45,13 +51,15 @@ type point struct{ p50, p99, stolenPercent float64 }
 
 func (p point) saturated() bool { return math.IsInf(p.p50, 1) }
 
+func (p point) disturbed() bool { return p.stolenPercent >= stolenPercentMax }
+
 func (c *comparison) latency(ctx context.Context, args []string) error {
 	var l latencyLoad
 	f := flags.New(c.Bench+" compare latency", fmt.Sprintf(latencyUsage, c.Bench))
 	f.IntVar(&l.members, "members", 3, "`number` of members")
 	f.IntVar(&l.watchers, "watchers", 0, "measure the delay of events to this `number` of watchers of every put instead")
 	f.DurationVar(&l.duration, "duration", 2*time.Second, "length of a run")
-	rates := f.String("rates", "100,1000,2000,4000,8000,16000,32000", "ascending `list` of puts a second")
+	rates := f.String("rates", "100,500,1000,2000,4000,8000,16000", "ascending `list` of puts a second")
 	report := f.String("report", "", "draw the chart in this `file`: SVG if it ends in .svg, and otherwise HTML")
 	if err := c.parse(f, args); err != nil {
 		return err
@@ -102,7 +110,7 @@ func (l *latencyLoad) complete(rates string) error {
 
 func (l latencyLoad) figures(points []point) (figures []fleet.Figure) {
 	for i, p := range points {
-		if name := fmt.Sprintf("%d puts a second: ", l.rates[i]); !p.saturated() {
+		if name := fmt.Sprintf("%d puts a second: ", l.rates[i]); !p.saturated() && !p.disturbed() {
 			figures = append(figures, fleet.Figure{Name: name + "p50, ms", Value: p.p50},
 				fleet.Figure{Name: name + "p99, ms", Value: p.p99},
 				fleet.Figure{Name: name + "stolen, %", Value: p.stolenPercent})
@@ -127,26 +135,45 @@ func (c *comparison) runLatency(
 	if _, err := warmUp.Run(ctx, cluster.URLs); err != nil {
 		return nil, err
 	}
+	measure := l.measure
+	if server.Name == "traced" {
+		measure = tracedLoad{l, sink}.measure
+	}
 	var p point
 	for _, rate := range l.rates {
 		c.progress.Showf("%s, %d puts a second", server.Name, rate)
-		for attempt, done := 0, p.saturated(); !done && attempt < attemptsMax; attempt++ {
-			sink.reset(0)
-			if p, err = l.measure(ctx, cluster.URLs, rate); err != nil {
+		if !p.saturated() || p.disturbed() {
+			if p, err = repeat(func() (point, error) { return measure(ctx, cluster.URLs, rate) }); err != nil {
 				return nil, fmt.Errorf("%d puts a second: %w", rate, err)
 			}
-			// One stall at the end of a run looks like saturation, so that needs a second run.
-			done = p.stolenPercent < stolenPercentMax && (!p.saturated() || attempt > 0)
 		}
 		points = append(points, p)
 	}
 	return points, nil
 }
 
+// repeat returns the first undisturbed run, or a disturbed one if there is none. One stall at the end of a run looks
+// like saturation, so that needs a second run.
+func repeat(measure func() (point, error)) (p point, err error) {
+	for disturbed, saturated := 0, 0; disturbed < attemptsMax && saturated < 2; {
+		switch p, err = measure(); {
+		case err != nil:
+			return p, err
+		case p.disturbed():
+			disturbed++
+		case p.saturated():
+			saturated++
+		default:
+			return p, nil
+		}
+	}
+	return p, nil
+}
+
 func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (point, error) {
 	load := puts.Load{
 		Connections: latencyConnections, InFlight: latencyInFlight, ValueBytes: latencyValueBytes,
-		Interval: time.Second / time.Duration(rate), Ops: int(l.duration.Seconds()*float64(rate)) / latencyConnections,
+		Interval: time.Second / time.Duration(rate), Ops: l.putsPerConnection(rate),
 	}
 	before := procfs.ReadTicks()
 	writes, latency, err := load.RunWatched(ctx, urls, l.watchers)
@@ -161,4 +188,29 @@ func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (poin
 		p.p50, p.p99 = float64(latency.Quantile(0.5))/1e6, float64(latency.Quantile(0.99))/1e6
 	}
 	return p, nil
+}
+
+func (l latencyLoad) putsPerConnection(rate int) int {
+	return int(l.duration.Seconds()*float64(rate)) / latencyConnections
+}
+
+// tracedLoad is a load on members that export to sink.
+type tracedLoad struct {
+	latencyLoad
+	sink *collector
+}
+
+// measure counts members that shed traces as saturated, because that saves them the work that is being measured.
+func (l tracedLoad) measure(ctx context.Context, urls []string, rate int) (point, error) {
+	if err := l.sink.drain(ctx); err != nil { // the traces of the warm-up
+		return point{}, err
+	}
+	l.sink.reset(0)
+	p, err := l.latencyLoad.measure(ctx, urls, rate)
+	err = errors.Join(err, probe.Sleep(ctx, time.Second), l.sink.drain(ctx))
+	whole, _, _ := l.sink.totals(uint8(l.members))
+	if whole < wholeMin*float64(latencyConnections*l.putsPerConnection(rate)) {
+		p.p50, p.p99 = math.Inf(1), math.Inf(1)
+	}
+	return p, err
 }

@@ -3,6 +3,7 @@ package large
 import (
 	"cmp"
 	"fmt"
+	"math"
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/scenario"
@@ -25,36 +26,42 @@ func (l latencyLoad) String() string {
 	return "Put latency on " + term.Count(l.members, "member")
 }
 
-// median returns the medians of a server's runs at the i-th rate, with the most that was stolen from one of them.
-func (c curves) median(server string, i int) (p point) {
-	p.p50 = stats.Median(scenario.Column(c[server], func(run []point) float64 { return run[i].p50 }))
-	p.p99 = stats.Median(scenario.Column(c[server], func(run []point) float64 { return run[i].p99 }))
+// median returns the medians of a server's undisturbed runs at the i-th rate. They are NaN if there is none.
+func (c curves) median(server string, i int) point {
+	var runs []point
 	for _, run := range c[server] {
-		p.stolenPercent = max(p.stolenPercent, run[i].stolenPercent)
+		if !run[i].disturbed() {
+			runs = append(runs, run[i])
+		}
 	}
-	return p
+	return point{
+		p50: stats.Median(scenario.Column(runs, func(p point) float64 { return p.p50 })),
+		p99: stats.Median(scenario.Column(runs, func(p point) float64 { return p.p99 })),
+	}
 }
 
 func (c curves) table(rates []int) term.Table {
-	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice", "etcd", "traced", "over etcd", "stolen %"}}
+	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice", "etcd", "traced", "over etcd"}}
 	for i, rate := range rates {
-		row, stolen := []string{fmt.Sprint(rate)}, 0.0
+		row := []string{fmt.Sprint(rate)}
 		keptUp := map[string]point{}
 		for _, server := range curveOrder {
-			cell := "-"
-			if c[server] != nil {
-				p := c.median(server, i)
-				if cell, stolen = "saturated", max(stolen, p.stolenPercent); !p.saturated() {
-					cell, keptUp[server] = number(p.p50)+" / "+number(p.p99), p
-				}
+			switch p := c.median(server, i); {
+			case c[server] == nil:
+				row = append(row, "-")
+			case math.IsNaN(p.p50):
+				row = append(row, "disturbed")
+			case p.saturated():
+				row = append(row, "saturated")
+			default:
+				row, keptUp[server] = append(row, number(p.p50)+" / "+number(p.p99)), p
 			}
-			row = append(row, cell)
 		}
 		ratio := "-"
 		if sluice, etcd := keptUp["Sluice"], keptUp["etcd"]; sluice.p50 > 0 && etcd.p50 > 0 {
 			ratio = fmt.Sprintf("%.2f / %.2f", sluice.p50/etcd.p50, sluice.p99/etcd.p99)
 		}
-		t.Rows = append(t.Rows, append(row, ratio, fmt.Sprintf("%.1f", stolen)))
+		t.Rows = append(t.Rows, append(row, ratio))
 	}
 	return t
 }
@@ -62,7 +69,8 @@ func (c curves) table(rates []int) term.Table {
 func (c curves) chart(l latencyLoad) chart.Report {
 	panel := func(title string, of func(point) float64) chart.Panel {
 		lines := chart.Lines{
-			Title: l.String() + ": " + title, Unit: "ms", XTitle: "Puts a second. A line ends where its server saturates.",
+			Title: l.String() + ": " + title, Unit: "ms",
+			XTitle: "Puts a second. A line ends where its server falls behind or drops traces.",
 		}
 		for _, rate := range l.rates {
 			lines.X = append(lines.X, fmt.Sprint(rate))
