@@ -59,7 +59,7 @@ func configureLibraries(cfg *config.Config) {
 	if daemon.PprofEnabled(cfg) {
 		goruntime.SetMutexProfileFraction(5)
 	} else {
-		goruntime.MemProfileRate = 0 // nobody can read the samples, and their table takes over 1 MiB
+		goruntime.MemProfileRate = 0 // nobody can read the samples, which slowly fill a table of 1.4 MiB
 	}
 }
 

@@ -159,7 +159,8 @@ func (w *WAL) State() HardState { return w.state }
 // LastIndex returns the index of the last entry, or of the last snapshot if higher.
 func (w *WAL) LastIndex() uint64 { return w.last }
 
-// SyncTime estimates the duration of a sync. It is the shorter of the last two, so a single stall does not count.
+// SyncTime estimates the duration of a sync. It is the shorter of the last two, so a single stall does not count
+// unless it is the first sync.
 func (w *WAL) SyncTime() time.Duration { return w.syncTime }
 
 // Flush writes the buffer, and with sync makes durable all that was ever appended. Once the segment has

@@ -78,3 +78,14 @@ func TestSpansOfEveryLengthDecode(t *testing.T) {
 		}
 	}
 }
+
+func TestExportedSpanEndsAfterItStarts(t *testing.T) {
+	var e encoder
+	for end, want := range map[int64]uint64{99: 101, 100: 101, 150: 150} {
+		var got tracepb.ScopeSpans
+		err := proto.Unmarshal(e.appendSpan(nil, &tracing.Span{Start: 100, End: end}), &got)
+		if err != nil || got.Spans[0].EndTimeUnixNano != want {
+			t.Errorf("a span from 100 to %d: got %v, %v; want the end %d", end, got.Spans, err, want)
+		}
+	}
+}
