@@ -159,7 +159,7 @@ func (c *jaegerCluster) await(ctx context.Context, id string, complete func([]sp
 			}
 			spans = append(spans, span{trace: id, id: s.ID, parent: s.Parent, name: s.Name, instance: s.Instance})
 		}
-		if err != nil || !complete(spans) || !slices.ContainsFunc(spans, func(s span) bool { return s.parent == "" }) {
+		if err != nil || !complete(spans) || !connected(spans, "") {
 			continue
 		}
 		checkTree(c.t, spans, "")

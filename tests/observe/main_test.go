@@ -177,6 +177,16 @@ func instances(spans []span) (names []string) {
 	return slices.Compact(names)
 }
 
+// connected reports whether every span but the root has its parent. Members export independently, and a call with
+// several requests has several parts on each, so a span can arrive before its parent.
+func connected(spans []span, remote string) bool {
+	ids := map[string]bool{remote: true}
+	for _, s := range spans {
+		ids[s.id] = true
+	}
+	return !slices.ContainsFunc(spans, func(s span) bool { return !ids[s.parent] })
+}
+
 // checkTree checks that the spans are one tree with the right critical path.
 // remote is the parent of its root, empty for none.
 func checkTree(t *testing.T, spans []span, remote string) {

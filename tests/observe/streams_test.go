@@ -114,7 +114,7 @@ func TestRenewalsAndLocksAreTraced(t *testing.T) {
 	await := func(prefix, what string, whole func([]span) bool) []span {
 		t.Helper()
 		_, spans := r.await(t, what, func(trace string, spans []span) bool {
-			return trace == id(prefix) && whole(spans)
+			return trace == id(prefix) && whole(spans) && connected(spans, parent)
 		})
 		checkTree(t, spans, parent)
 		return spans
