@@ -16,5 +16,5 @@ func describeEarlier(earlier, current string) string {
 	if earlier == current {
 		return earlier
 	}
-	return earlier + ".\nWarning: that is a different load, so the changes may not be the server's."
+	return earlier + ".\nWarning: the loads differ, which may explain the changes."
 }

@@ -34,6 +34,7 @@ type options struct {
 	members   int
 	rtt       time.Duration
 	extra     []string // flags of the members
+	details   string   // describes --keys and --watchers, if they were given
 
 	save, against, report string // files
 }
@@ -96,6 +97,12 @@ func (o *options) check(f *flags.Set) error {
 			o.spec.Keys = min(o.spec.Ops, runningKeysMax)
 		}
 	}
+	if f.Given("keys") {
+		o.details += ", " + term.Count(o.spec.Keys, "key")
+	}
+	if f.Given("watchers") {
+		o.details += ", " + term.Count(o.spec.Watchers, "watcher")
+	}
 	if !f.Given("clients") || o.spec.Rate > 0 { // at a fixed rate, the clients are only an upper bound
 		o.spec.Clients = min(o.spec.Clients, o.spec.Ops)
 	}
@@ -150,7 +157,7 @@ func (o *options) describe() string {
 	if o.spec.Rate > 0 {
 		text += fmt.Sprintf(", %g ops/s", o.spec.Rate)
 	}
-	return text + ", " + target
+	return text + o.details + ", " + target
 }
 
 // workloadHelp lists the workloads for a usage text.

@@ -87,7 +87,7 @@ var upgradeScripts = []script{
 			"await etcdctl compact --physical 17; SECONDS=0; await smaller 19",
 		except: []difference{{"0.4.0", "1", "it kept the file, in which large values then reached NOSPACE"}}},
 
-	// Writes wait to share a sync, unless that is turned off.
+	// On a slow disk, writes wait to share a sync, unless that is turned off.
 	{in: empty, since: "0.4.0", match: "open|closed", want: "0 [closed open]", long: true,
 		run: "cd $TMPDIR; serve slowly 10ms sluice --data-dir d $LISTEN; " +
 			"await gate batch-persist-linger closed --clients 16 --ops 320 && " +
