@@ -72,7 +72,7 @@ func TestReportsFitTheScreen(t *testing.T) {
 
 // With -pictures, this test takes the README's picture.
 func TestReportHasTheColoursOfThePipelinePage(t *testing.T) {
-	args := "--members 3 --rtt 2ms --clients 3 --conns 3 --ops 3000" // few clients, so that no member waits for a core
+	args := "--members 3 --rtt 2ms --clients 1 --conns 1 --ops 1000" // one client, so that no member waits for a core
 	if *pictures == "" {
 		args = "--ops 64"
 	}
