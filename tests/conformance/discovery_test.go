@@ -37,7 +37,8 @@ func TestDiscovery(t *testing.T) {
 			}
 			flags := []string{"--discovery-endpoints=" + service.Client, "--discovery-token=" + token}
 			if programs[0] == own {
-				flags = append(flags, "--discovery-user=root", "--discovery-password=r")
+				// The dial timeout covers the login, whose password hash can take seconds on busy cores.
+				flags = append(flags, "--discovery-user=root", "--discovery-password=r", "--discovery-dial-timeout=15s")
 				enableAuth(ctx, t, registry)
 				registry = login(t, service, "root", "r")
 			}
