@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"math"
 	"slices"
 	"time"
 
@@ -11,9 +12,12 @@ import (
 //
 // Reads that wait join the newest round. A round is asked of raft with a number; numbers grow, and the
 // read index that raft confirms for a number is good for every round up to it, since those began earlier.
-// So one answer finishes all that wait, several rounds may be on their way at once, and asking again
-// needs no new number. Without a leader rounds pile up unasked, one per tick, so that each read has its
-// own whole timeout; the first leader is asked once for all of them.
+// So one answer finishes all that wait, and several rounds may be on their way at once. Without a leader
+// rounds pile up unasked, one per tick, so that each read has its own whole timeout; the first leader is
+// asked once for all of them.
+//
+// No number is sent twice, so a retry gets a new one. A leader on raft 3.6 matches heartbeat responses by
+// the number: a delayed response would confirm the retry, and every read that was queued before it.
 //
 // Example: reads A and B join round 1, which is asked; C joins round 2, asked while 1 is on its way. The
 // answer (2, index 40) comes first: A, B and C read once a view of at least 40 is published.
@@ -21,9 +25,10 @@ type barrier struct {
 	timeout   time.Duration
 	rounds    []*round // oldest first; only the last may still be joined
 	joinable  bool
-	onTheWay  int    // numbers asked and not confirmed
-	asked     uint64 // newest number asked
-	askedAt   int64  // when, or asked again
+	onTheWay  int      // numbers of unconfirmed rounds; retries do not count
+	sent      []uint64 // ascending: the numbers that would confirm a round, including retries
+	retry     bool     // the next ask sends a number even without a new round
+	askedAt   int64    // when the newest number was sent
 	published uint64
 	standing  Standing
 
@@ -78,27 +83,34 @@ func (b *barrier) join(now int64, done func() chan struct{}) (r *round, first bo
 	return r, true
 }
 
-// ask returns the number to ask raft for all rounds that were not asked yet, 0 for none, and how many reads
-// are in them. number makes it.
+// ask returns the next number to send to raft, or 0, and how many new reads it serves. number generates it. A new round
+// replaces a retry, because a read index also serves all earlier rounds.
 func (b *barrier) ask(now int64, number func() uint64) (round uint64, reads int) {
 	n := len(b.rounds)
-	if n == 0 || b.rounds[n-1].number != 0 || b.onTheWay >= roundsMax || b.standing.Leader == 0 {
+	fresh := n > 0 && b.rounds[n-1].number == 0 && b.onTheWay < roundsMax
+	retry := b.retry && b.onTheWay > 0
+	b.retry = false
+	if b.standing.Leader == 0 || !fresh && !retry {
 		return 0, 0
 	}
+	round, b.askedAt = number(), now
+	b.sent = append(b.sent, round)
+	if !fresh {
+		return round, 0
+	}
 	b.joinable = false
-	b.asked, b.askedAt = number(), now
 	b.onTheWay++
 	for i := n - 1; i >= 0 && b.rounds[i].number == 0; i-- {
-		b.rounds[i].number, b.rounds[i].leader, b.rounds[i].passage.asked = b.asked, b.standing.Leader, now
+		b.rounds[i].number, b.rounds[i].leader, b.rounds[i].passage.asked = round, b.standing.Leader, now
 		reads += b.rounds[i].reads
 	}
-	return b.asked, reads
+	return round, reads
 }
 
 // confirm takes raft's read index, which came at now, for all rounds up to number, and appends those that are
-// finished to out. A number that no waiting round has is ignored: it may be a response to the previous process.
+// finished to out. A number that was not sent is ignored: it may be a response to the previous process.
 func (b *barrier) confirm(number, index uint64, now int64, out []*round) []*round {
-	if !slices.ContainsFunc(b.rounds, func(r *round) bool { return r.number == number }) {
+	if !slices.Contains(b.sent, number) {
 		return out
 	}
 	for _, r := range b.rounds {
@@ -106,6 +118,7 @@ func (b *barrier) confirm(number, index uint64, now int64, out []*round) []*roun
 			break
 		}
 		if !r.confirmed {
+			r.number = number // the leader's timestamps are filed under this one
 			r.confirmed, r.index, r.passage.confirmed = true, index, now
 			r.passage.gap = index - min(index, b.published)
 		}
@@ -123,9 +136,9 @@ func (b *barrier) finished(out []*round) []*round {
 	return b.remove(out, func(r *round) bool { return r.confirmed && r.index <= b.published })
 }
 
-// stand takes a new standing. again: raft must be asked again, since the leader is only now able to answer.
+// stand takes a new standing. It schedules a retry if the leader is only now able to respond.
 // Rounds that another leader was asked for fail, as etcd's do: clients try again.
-func (b *barrier) stand(st Standing, out []*round) (failed []*round, again uint64) {
+func (b *barrier) stand(st Standing, out []*round) (failed []*round) {
 	was := b.standing
 	b.standing = st
 	if st.Leader != 0 {
@@ -134,12 +147,12 @@ func (b *barrier) stand(st Standing, out []*round) (failed []*round, again uint6
 		})
 	}
 	if st.CommittedTerm == st.Term && (was.CommittedTerm != st.Term || was.Leader != st.Leader) && b.onTheWay > 0 {
-		again = b.asked
+		b.retry = true
 	}
-	return out, again
+	return out
 }
 
-// tick fails the rounds that are out of time and says whether raft must be asked again.
+// tick fails the rounds that have timed out. If it schedules a retry, again is the number that got no response.
 func (b *barrier) tick(now int64, out []*round) (failed []*round, again uint64) {
 	before := len(out)
 	out = b.fail(out, ErrTimeout, func(r *round) bool { return r.deadline <= now })
@@ -150,7 +163,7 @@ func (b *barrier) tick(now int64, out []*round) (failed []*round, again uint64) 
 	if b.onTheWay > 0 && b.standing.Leader != 0 && now-b.askedAt >= int64(roundRetry) {
 		b.askedAt = now
 		b.slow++
-		again = b.asked
+		b.retry, again = true, b.sent[len(b.sent)-1]
 	}
 	return out, again
 }
@@ -178,7 +191,7 @@ func (b *barrier) remove(out []*round, which func(*round) bool) []*round {
 	open := b.rounds[len(b.rounds)-1]
 	rest := b.rounds[:0]
 	b.onTheWay = 0
-	last := uint64(0)
+	last, oldest := uint64(0), uint64(math.MaxUint64)
 	for _, r := range b.rounds {
 		if which(r) {
 			out = append(out, r)
@@ -188,12 +201,13 @@ func (b *barrier) remove(out []*round, which func(*round) bool) []*round {
 			continue
 		}
 		if r.number != 0 && r.number != last && !r.confirmed {
-			last = r.number
+			last, oldest = r.number, min(oldest, r.number)
 			b.onTheWay++
 		}
 		rest = append(rest, r)
 	}
 	clear(b.rounds[len(rest):])
 	b.rounds = rest
+	b.sent = slices.DeleteFunc(b.sent, func(number uint64) bool { return number < oldest })
 	return out
 }

@@ -117,7 +117,7 @@ func TestRoundsAreAskedAgain(t *testing.T) {
 		}
 		s.Standing(leading) // first commit of the term
 		synctest.Wait()
-		if len(f.rounds) != 2 || f.rounds[1] != f.rounds[0] {
+		if len(f.rounds) != 2 {
 			t.Fatalf("rounds %v after the first commit", f.rounds)
 		}
 		ticks(s, 6)

@@ -1,7 +1,6 @@
 package propose
 
 import (
-	"cmp"
 	"context"
 	"sync"
 
@@ -55,7 +54,6 @@ type sharedBarrier struct {
 
 	mu      sync.Mutex // guards all below
 	core    barrier
-	again   uint64 // round to request again; 0: none
 	stopped bool
 }
 
@@ -80,14 +78,11 @@ func (b *sharedBarrier) join(now int64) *round {
 	return r
 }
 
-// ask returns the number under which to request a read index, or 0, and how many new reads that serves. A new round
-// replaces a retry, because a read index also serves all earlier rounds.
+// ask returns the number under which to request a read index, or 0, and how many new reads that serves.
 func (b *sharedBarrier) ask(clock func() int64, number func() uint64) (round uint64, reads int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	round, reads = b.core.ask(clock(), number)
-	round, b.again = cmp.Or(round, b.again), 0
-	return round, reads
+	return b.core.ask(clock(), number)
 }
 
 func (b *sharedBarrier) confirm(number, index uint64, now int64) {
@@ -112,18 +107,16 @@ func (b *sharedBarrier) publish(index uint64, clock func() int64) {
 
 func (b *sharedBarrier) stand(st Standing) {
 	b.mu.Lock()
-	failed, again := b.core.stand(st, nil)
-	b.again = cmp.Or(again, b.again)
+	failed := b.core.stand(st, nil)
 	b.mu.Unlock()
 	release(failed, 0)
 	b.wakeForwarder()
 }
 
-// tick returns the round that is requested again, or 0, and the counts of slow and failed rounds since the last tick.
+// tick returns the number that is being retried, or 0, and the counts of slow and failed rounds since the last tick.
 func (b *sharedBarrier) tick(now int64) (again uint64, slow, failed int) {
 	b.mu.Lock()
 	expired, again := b.core.tick(now, nil)
-	b.again = cmp.Or(again, b.again)
 	slow, failed = b.core.slow, b.core.failed
 	b.core.slow, b.core.failed = 0, 0
 	b.mu.Unlock()
