@@ -59,6 +59,8 @@ type Stage struct {
 	views   published
 	slowest atomic.Int64 // nanoseconds that an entry may take unlogged: SetWarningDuration writes, Run reads
 
+	sealedRevision atomic.Int64 // later records are only in the open buffer: Run writes, the compactor reads
+
 	saved       atomic.Uint64 // index of the newest disk snapshot that CheckpointSaved has confirmed
 	downgrading atomic.Bool   // the storage version is lowered once the snapshot at checkpoints is saved
 }
@@ -113,6 +115,7 @@ func (s *Stage) load() error {
 	}
 	s.store, s.core = store, c
 	c.long = s.share
+	s.sealedRevision.Store(s.store.Revision())
 	s.publish()
 	s.recallValues()
 	return nil
@@ -327,6 +330,7 @@ func (s *Stage) seal(ctx context.Context) error {
 	if c.confState {
 		seal.ConfState = c.members.Table().ConfStateJSON()
 	}
+	s.sealedRevision.Store(s.store.Revision())
 	if err := s.fresh(func() error { return s.cfg.Backend.Seal(ctx, seal) }); err != nil {
 		return fmt.Errorf("seal the backend at entry %d: %w", c.index, err)
 	}

@@ -2,9 +2,10 @@ package apply
 
 import (
 	"context"
-	"errors"
+	"encoding/binary"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -53,6 +54,13 @@ const (
 	outrunInterval = 100 * time.Millisecond
 )
 
+// rewrites is what the compactor carries from one compaction to the next, so that the bounds of a portion also hold for
+// many small compactions.
+type rewrites struct {
+	uncommitted  int64 // bytes that the deletes since the last awaited commit rewrite
+	initialBytes int64 // the size of the file before the current backlog of compactions; 0 without a backlog
+}
+
 // nextCompaction gives the compactor the oldest compaction that is due, if it has none. The published view must
 // not be older than the compaction.
 func (s *Stage) nextCompaction() {
@@ -75,13 +83,14 @@ func (s *Stage) nextCompaction() {
 // and sends apply what to delete, in small steps with pauses, so that neither disk nor applier is busy with it
 // for long. It ends with mailbox.ErrClosed after Run.
 func (s *Stage) RunCompactor(ctx context.Context) error {
+	var r rewrites
 	for {
 		batch, err := s.jobs.Receiver().Receive(ctx, nil)
 		if err != nil {
 			return err
 		}
 		for _, job := range batch {
-			if err := s.compact(ctx, job); err != nil {
+			if err := s.compact(ctx, job, &r); err != nil {
 				return err
 			}
 		}
@@ -89,8 +98,15 @@ func (s *Stage) RunCompactor(ctx context.Context) error {
 }
 
 // compact carries out one compaction, then has the index swept.
-func (s *Stage) compact(ctx context.Context, job compaction) error {
-	if done, err := s.deleteAll(ctx, job); !done {
+func (s *Stage) compact(ctx context.Context, job compaction, r *rewrites) error {
+	if r.initialBytes == 0 {
+		r.initialBytes, _ = s.cfg.Backend.Size()
+	}
+	done, err := s.deleteAll(ctx, job, r)
+	if !done || !s.overdue(job) {
+		r.initialBytes = 0
+	}
+	if !done {
 		return err
 	}
 	send := s.work.Sender(mailbox.Wait)
@@ -118,19 +134,18 @@ func (s *Stage) compact(ctx context.Context, job compaction) error {
 // deleteAll sends apply the deletes of a compaction. It pauses after every CompactionRecordsMax records; these may be a
 // gigabyte, so it also gives way in between, to requests on the processor and to the log on the disk. False without an
 // error: the database was replaced by a snapshot, which knows nothing of the compaction.
-func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err error) {
+func (s *Stage) deleteAll(ctx context.Context, job compaction, r *rewrites) (done bool, err error) {
 	send := s.work.Sender(mailbox.Wait)
 	pace := s.cfg.Requests.Pace()
 	step, records := compacted{compaction: job}, s.cfg.CompactionRecordsMax
 	writes := s.cfg.Pacer.Begin(pacer.Compaction, func() bool { return s.overdue(job) })
 	defer writes.End()
-	initialBytes, _ := s.cfg.Backend.Size()
-	portion := s.nextPortion(writes, initialBytes)
-	var committed int64      // of Disturbed
+	portion := s.nextPortion(writes, r.initialBytes)
+	var buffered bool        // the latest deletes only cancel puts in memory, so they rewrite nothing
 	var took time.Duration   // by the scans since the last pause
 	var waited time.Duration // for commits and permits, which counts towards the pauses
 	for {
-		begun, before := s.cfg.Clock.Now(), job.c.Scanned()
+		begun, before, disturbed := s.cfg.Clock.Now(), job.c.Scanned(), job.c.Disturbed()
 		if !s.scanStep(&step, records-before%records) {
 			return false, nil
 		}
@@ -142,19 +157,25 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 			}
 			pace.GiveWay()
 		}
+		since := s.cfg.Clock.Now()
+		if len(step.deletes) > 0 {
+			buffered = s.inOpenBuffer(step.deletes[0])
+		}
+		if !buffered {
+			r.uncommitted += job.c.Disturbed() - disturbed
+		}
+		full := r.uncommitted >= portion
+		if full {
+			if err := writes.Write(r.uncommitted, func() error { return s.commitUnlessOutrun(ctx, job, r) }); err != nil {
+				return false, err
+			}
+		}
 		if step.done {
 			s.cfg.Metrics.CompactionPause.Observe(inMilliseconds(took))
 			return true, nil
 		}
-		if rewritten := job.c.Disturbed() - committed; rewritten >= portion {
-			since := s.cfg.Clock.Now()
-			err := writes.Write(rewritten, func() error { return s.commitUnlessOutrun(ctx, job, rewritten) })
-			if err == nil {
-				committed += rewritten
-			} else if !errors.Is(err, errOutrun) {
-				return false, err
-			}
-			portion = s.nextPortion(writes, initialBytes)
+		if full {
+			portion = s.nextPortion(writes, r.initialBytes)
 			waited += s.cfg.Clock.Now().Sub(since)
 		}
 		if job.c.Scanned() > before && job.c.Scanned()%records == 0 {
@@ -168,8 +189,13 @@ func (s *Stage) deleteAll(ctx context.Context, job compaction) (done bool, err e
 	}
 }
 
+// inOpenBuffer reports whether a record has not been sealed yet. Its key starts with its main revision.
+func (s *Stage) inOpenBuffer(key []byte) bool {
+	return int64(binary.BigEndian.Uint64(key)) > s.sealedRevision.Load()
+}
+
 // nextPortion waits for a permit, and returns the size of the next portion. Pacing can only make it smaller.
-// initialBytes is the size of the file before the compaction.
+// initialBytes is the size of the file before the compactions began.
 func (s *Stage) nextPortion(writes *pacer.Job, initialBytes int64) int64 {
 	bound := s.portionBound()
 	if permitted, paced := writes.Permit(s.stopped, bound); paced {
@@ -210,23 +236,24 @@ func (s *Stage) overdue(job compaction) bool {
 	return v.KV.CompactRevision() > job.c.Revision()
 }
 
-var errOutrun = errors.New("writes have outrun the compaction")
-
-// commitUnlessOutrun is commitDeletes for a portion of so many bytes. It returns errOutrun if the next compaction is
-// due, and the writes that arrive meanwhile allow a larger portion. On a stalled disk, those writes would otherwise
-// reach the file before the deletes that cancel them.
-func (s *Stage) commitUnlessOutrun(ctx context.Context, job compaction, bytes int64) error {
+// commitUnlessOutrun commits the uncommitted rewrites. It stops waiting if the next compaction is due, and the writes
+// that arrive meanwhile allow a larger portion. On a stalled disk, those writes would otherwise reach the file before
+// the deletes that cancel them.
+func (s *Stage) commitUnlessOutrun(ctx context.Context, job compaction, r *rewrites) error {
+	var commit sync.WaitGroup
+	defer commit.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	done := make(chan error, 1)
-	go func() { done <- s.commitDeletes(ctx) }()
+	commit.Go(func() { done <- s.commitDeletes(ctx) })
 	for {
 		select {
 		case err := <-done:
+			r.uncommitted = 0
 			return err
 		case <-time.After(outrunInterval):
-			if s.portionBound() > bytes && s.overdue(job) {
-				return errOutrun
+			if s.portionBound() > r.uncommitted && s.overdue(job) {
+				return nil
 			}
 		}
 	}
@@ -289,8 +316,8 @@ func (s *Stage) pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// compactionStep writes the deletes of one step. After the last one, the next compaction begins without waiting for
-// the disk. Otherwise a member with a slow disk would apply writes faster than it compacts, and reach its quota.
+// compactionStep writes the deletes of one step. After the last one, the next compaction continues the same portion.
+// If each waited for a commit, a member with a slow disk would apply writes faster than it compacts.
 func (s *Stage) compactionStep(ctx context.Context, step *compacted) error {
 	if step.generation != s.generation {
 		return nil
