@@ -91,7 +91,7 @@ func (s *Stage) submit(ctx context.Context, c *cell, req request, lane Lane, tri
 	if trip != nil {
 		trip.Taken, trip.Handed, trip.Depth = c.passage.taken, c.passage.handed, c.passage.depth
 		trip.Term, trip.Index, trip.Done = c.result.Term, c.result.Index, s.cfg.Clock()
-		if c.handed && c.err != nil && !errors.Is(c.err, ErrNoLeader) {
+		if c.handed && c.err != nil {
 			trip.Proposal = c.id // req.id would keep the entry alive during the wait
 		}
 	}

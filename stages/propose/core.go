@@ -14,6 +14,7 @@ import (
 type request struct {
 	id    uint64
 	entry *raftpb.Entry
+	lane  Lane   // set when it is taken
 	waits bool   // somebody waits for the result: propose it only as long as that is so
 	depth int32  // requests that were found waiting when it was taken, this one included
 	term  uint64 // propose it only as long as this member leads in term; 0: whoever leads
@@ -124,17 +125,21 @@ func (c *core) stand(st Standing, now int64) {
 // add queues what was taken from a lane's mailbox at now.
 func (c *core) add(l Lane, taken []request, now int64) {
 	for _, r := range taken {
-		r.taken, r.depth = now, int32(len(taken))
-		switch {
-		case r.conf():
-			c.conf.items = append(c.conf.items, r)
-		case l == System:
-			c.system.items = append(c.system.items, r)
-		default:
-			n := int64(r.bytes())
-			c.clients.Push(r.from, cmp.Or(r.weight, mailbox.WeightOne), n+requestCost, r)
-			c.clientBytes += n
-		}
+		r.lane, r.taken, r.depth = l, now, int32(len(taken))
+		c.push(r)
+	}
+}
+
+func (c *core) push(r request) {
+	switch {
+	case r.conf():
+		c.conf.items = append(c.conf.items, r)
+	case r.lane == System:
+		c.system.items = append(c.system.items, r)
+	default:
+		n := int64(r.bytes())
+		c.clients.Push(r.from, cmp.Or(r.weight, mailbox.WeightOne), n+requestCost, r)
+		c.clientBytes += n
 	}
 }
 
@@ -266,8 +271,12 @@ func (c *core) nextConf(now int64, hand func(request) bool) []*raftpb.Entry {
 	return nil
 }
 
-// again puts back a conf change that raft would not take yet, as the next one.
+// again puts back a request that raft did not take. A conf change keeps its place at the front.
 func (c *core) again(r request) {
+	if !r.conf() {
+		c.push(r)
+		return
+	}
 	if c.confID == r.id {
 		c.confID = 0
 	}

@@ -59,6 +59,12 @@ func (c *core) holding(l Lane) hold {
 // the mailbox and those that wait for room in it.
 func (s *Stage) meterGates() {
 	var waiting [holds]int
+	conf := s.core.conf.len()
+	if len(s.retries) == 1 && s.retries[0].conf() {
+		conf++
+	} else {
+		waiting[heldWithoutLeader] = len(s.retries)
+	}
 	for _, l := range [...]Lane{Client, System} {
 		if reason := s.core.holding(l); reason != notHeld {
 			waiting[reason] += s.core.waiting(l) + s.lanes[l].Backlog()
@@ -67,5 +73,5 @@ func (s *Stage) meterGates() {
 	for reason := notHeld + 1; reason < holds; reason++ {
 		s.gates.lanes[reason].Set(waiting[reason])
 	}
-	s.gates.conf.Set(s.core.conf.len())
+	s.gates.conf.Set(conf)
 }

@@ -35,7 +35,7 @@ type Stage struct {
 	orphans     orphans
 	covered     covered
 	pace        pace
-	confRetries []request // conf changes to propose again at the next tick
+	retries     []request // reached no log; see reject
 	next        output    // for the forwarder, once it is ready
 	cutAt       int64     // when the batches of next were cut
 	resumeBelow int64     // results alone resume the client lane only below this many in-flight bytes; 0: not paused
@@ -138,7 +138,7 @@ func (s *Stage) Pending() int64 { return int64(len(s.slots)) }
 //
 // A result with Err set was applied and refused. An error means that no result is known: ErrTimeout,
 // ErrTimeoutLeaderFail, ErrTimeoutConnectionLost, ErrCanceled and ErrStopped leave it open whether r takes
-// effect; ErrTooManyRequests, ErrRequestTooLarge, ErrNoLeader and a context error say that it does not.
+// effect; ErrTooManyRequests, ErrRequestTooLarge and a context error say that it does not.
 func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.Result, error) {
 	if err := s.admit(ctx, r, lane); err != nil {
 		return wire.Result{}, err

@@ -574,7 +574,7 @@ func TestRefusalsAnswerAtOnce(t *testing.T) {
 		for _, c := range []struct {
 			why  Refusal
 			want error
-		}{{NoLeader, ErrNoLeader}, {Overloaded, ErrTooManyRequests}} {
+		}{{Overloaded, ErrTooManyRequests}} {
 			f.onBatch = func(entries []*raftpb.Entry) { s.Refuse(entries, c.why) }
 			if _, err := s.Propose(t.Context(), put("k", ""), Client); !errors.Is(err, c.want) {
 				t.Errorf("got %v, want %v", err, c.want)

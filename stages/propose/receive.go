@@ -55,7 +55,9 @@ func (s *Stage) handleCaller(m *callerMessage) {
 	case blocked:
 		s.registry.abortOnOutcome(m.id, m.abort)
 	case withdrawn:
-		if !m.awaited || !s.registry.isHanded(m.id) {
+		if m.awaited && s.registry.isHanded(m.id) {
+			s.registry.byID[m.id].withdrawn = m.cause
+		} else {
 			s.registry.fail(m.id, m.cause)
 		}
 	default:
@@ -88,18 +90,34 @@ func (s *Stage) handleResult(m *resultMessage) {
 	}
 }
 
+// reject handles a request that reached no log. Unless raft is overloaded, the request is proposed again at the next
+// tick or change of leader. It thus waits for a leader as long as a request that arrives later.
 func (s *Stage) reject(id uint64, entry *raftpb.Entry, why Refusal) {
+	c := s.registry.unhand(id)
 	switch {
-	case why == Pending && entry.GetType() == raftpb.EntryConfChange:
-		s.registry.unhand(id)
-		s.confRetries = append(s.confRetries, request{id: id, entry: entry, waits: true})
-		return // it stays outstanding, so that no other conf change overtakes it
+	case c == nil:
 	case why == Overloaded:
 		s.registry.fail(id, s.overloaded(GateBackstop, 0, 0, 1))
+	case c.withdrawn != nil:
+		s.registry.fail(id, c.withdrawn)
+	case s.levels.closing.Load():
+		s.registry.fail(id, ErrStopped)
 	default:
-		s.registry.fail(id, ErrNoLeader)
+		s.retries = append(s.retries, request{
+			id: id, entry: entry, waits: true, lane: c.lane, from: c.from, weight: c.weight,
+			taken: c.passage.taken, depth: c.passage.depth,
+		})
+		return // a conf change stays outstanding, so that no other one overtakes it
 	}
 	s.confDone(id)
+}
+
+// retry queues the rejected requests again.
+func (s *Stage) retry() {
+	for _, r := range s.retries {
+		s.core.again(r)
+	}
+	s.retries, s.resumeBelow = nil, 0
 }
 
 // confDone lets the next conf change go, if id is the outstanding one.
@@ -111,6 +129,7 @@ func (s *Stage) confDone(id uint64) {
 
 func (s *Stage) stand(standing Standing, now int64) {
 	s.core.stand(standing, now)
+	s.retry()
 	if s.orphans.stand(standing) {
 		s.orphans.index = s.cfg.Progress.Committed()
 	}
@@ -120,7 +139,6 @@ func (s *Stage) stand(standing Standing, now int64) {
 }
 
 func (s *Stage) tick(now int64) {
-	s.resumeBelow = 0
 	s.pace.look(now, s.cfg.Progress.Applied())
 	s.registry.expire(now, s.outlook.Load())
 	if term := s.orphans.due(now, s.cfg.Progress.Applied(), s.cfg.ElectionTimeout); term != 0 {
@@ -129,10 +147,7 @@ func (s *Stage) tick(now int64) {
 	if before := s.covered.due(now, s.cfg.Progress, s.cfg.ElectionTimeout); before != 0 {
 		s.registry.failIf(ErrTimeout, func(c *cell) bool { return c.handed && c.passage.handed < before })
 	}
-	for _, r := range s.confRetries {
-		s.core.again(r)
-	}
-	s.confRetries = nil
+	s.retry()
 	s.core.confExpired(now, s.timeout)
 	s.cfg.Metrics.Pending.Set(float64(s.Pending()))
 	s.tickReads(now)

@@ -19,11 +19,17 @@ type cell struct {
 	position int                // in registry.cells
 	abort    context.CancelFunc // ends the caller's wait for room in a lane; may be nil
 	handed   bool               // given to raft: the request may take effect
-	term     uint64             // in which it was given to raft
+	term     uint64             // in which it was last given to raft; 0: never
 	inflight int64              // its part of registry.inflight
 	passage  passage
 	result   wire.Result
 	err      error
+
+	// Needed if replicate rejects the request.
+	lane      Lane
+	from      string
+	weight    int64
+	withdrawn error // why the caller left while the outcome was open; see AwaitOutcome
 }
 
 // passage holds the trace stamps of a request's latest pass through the loop.
@@ -95,6 +101,7 @@ func (r *registry) hand(req request, term uint64, now int64) bool {
 		return false
 	}
 	c.handed, c.term, c.inflight = true, term, int64(req.bytes())
+	c.lane, c.from, c.weight = req.lane, req.from, req.weight
 	c.passage = passage{taken: req.taken, handed: now, depth: req.depth}
 	r.inflight += c.inflight
 	return true
@@ -105,19 +112,22 @@ func (r *registry) isHanded(id uint64) bool {
 	return c != nil && c.handed
 }
 
-// unhand undoes hand for a request that reached no log and may be proposed again.
-func (r *registry) unhand(id uint64) {
-	if c := r.byID[id]; c != nil {
-		r.inflight -= c.inflight
-		c.handed, c.inflight = false, 0
+// unhand undoes hand for a request that reached no log. It returns nil unless the request was with raft.
+func (r *registry) unhand(id uint64) *cell {
+	if !r.isHanded(id) {
+		return nil
 	}
+	c := r.byID[id]
+	r.inflight -= c.inflight
+	c.handed, c.inflight = false, 0
+	return c
 }
 
 // expire fails the requests whose deadline has passed.
 func (r *registry) expire(now int64, o *outlook) {
 	r.each(func(c *cell) {
 		if c.deadline != 0 && c.deadline <= now {
-			r.fail(c.id, o.timeout(now, c.started, c.handed))
+			r.fail(c.id, o.timeout(now, c.started, c.term != 0))
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"errors"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -71,17 +72,17 @@ func TestTripOfAnUnknownOutcome(t *testing.T) {
 		begin := func(want error) {
 			go func() {
 				trip, err := propose()
-				if err != want {
+				if !errors.Is(err, want) {
 					t.Errorf("ended with %v, want %v", err, want)
 				}
 				ended <- trip
 			}()
 			synctest.Wait()
 		}
-		begin(ErrNoLeader) // handed, then given back
+		begin(ErrTooManyRequests) // handed, then given back
 		f.onBatch = func(entries []*raftpb.Entry) {
 			time.Sleep(time.Millisecond)
-			s.Refuse(entries, NoLeader)
+			s.Refuse(entries, Overloaded)
 		}
 		s.Standing(leading)
 		if got, want := <-ended, (tracing.Trip{Queued: 1, Taken: 1, Handed: 1, Done: ms + 1, Depth: 1}); got != want {
