@@ -18,6 +18,7 @@ import (
 type peerClient struct {
 	*ask.Client                            // fixed
 	hashes      atomic.Pointer[ask.Client] // written once this member knows its cluster, read by HashKV
+	receivers   receivers
 }
 
 var _ runtime.Neighbours = (*peerClient)(nil)
@@ -26,7 +27,10 @@ var _ runtime.Neighbours = (*peerClient)(nil)
 var errNoCluster = errors.New("the cluster ID is not known yet")
 
 func (d *Daemon) askConfig(cluster uint64) ask.Config {
-	return ask.Config{Cluster: cluster, TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election}
+	return ask.Config{
+		Cluster: cluster, TLSSource: d.dialTLS, Local: d.localAddr(), Timeout: dialExtra + d.cfg.Election,
+		Receiver: d.peerClient.receivers.at,
+	}
 }
 
 // dialExtra is added to the election timeout to give the peer dial timeout.

@@ -35,7 +35,7 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 		LogBytesMax:     d.memory.Bytes(memory.PeerQueues) + 1<<20 + int64(c.RequestBytesMax),
 		ControlBytesMax: d.memory.ForwardedBytes(int64(c.RequestBytesMax)),
 		ReadTimeout:     c.RaftReadTimeout, WriteTimeout: c.RaftWriteTimeout, SnapshotKeep: snapshotKeep(c),
-		Logger: d.log.Named("peer"), Metrics: d.metrics.Peers,
+		Logger: d.log.Named("peer"), Metrics: d.metrics.Peers, Connected: d.peerClient.close,
 	})
 	if err != nil {
 		return nil, err
@@ -48,7 +48,7 @@ func (d *Daemon) network(cfg runtime.NetworkConfig) (runtime.Network, error) {
 	}
 	d.transport = t
 	d.peerClient.hashes.Store(ask.New(d.askConfig(cfg.ClusterID)))
-	return t, nil
+	return trackedTransport{t, cfg.ClusterID, &d.peerClient.receivers}, nil
 }
 
 // snapshotKeep converts --snapshot-keep for the transport, where 0 selects the default and a negative value disables
@@ -87,10 +87,10 @@ func localAddress(c *config.Config) string {
 func (d *Daemon) peerHandler() *http.ServeMux {
 	raft := d.transport.Handler()
 	mux := http.NewServeMux()
-	mux.Handle("/", d.web.Peer(web.PeerConfig{
+	mux.Handle("/", refuseMisdirected(d.member.ClusterID(), d.member.MemberID(), d.web.Peer(web.PeerConfig{
 		ClusterID: d.member.ClusterID(),
 		Side:      peerService{memberAdapter{d.member}, d.clients, d.cfg.RequestTimeout()}, Raft: raft,
-	}))
+	})))
 	mux.Handle("/sluice/", raft)
 	return mux
 }

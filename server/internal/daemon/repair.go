@@ -73,6 +73,7 @@ func (t repairTransport) Serve(cluster uint64, calls map[string]func([]byte) ([]
 	for name, handle := range calls {
 		handler := peerCallHandler(handle)
 		peers.HandleFunc(sluicePath+name, func(w http.ResponseWriter, r *http.Request) {
+			w.Header().Set("Connection", "close") // the caller may have meant the address's previous owner
 			if r.Header.Get(clusterIDHeader) != text.Hex(cluster) {
 				http.Error(w, "cluster ID mismatch", http.StatusPreconditionFailed)
 				return
@@ -92,6 +93,7 @@ func (t repairTransport) Serve(cluster uint64, calls map[string]func([]byte) ([]
 func unavailableMux() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Connection", "close")
 		http.Error(w, "member is repairing its database", http.StatusServiceUnavailable)
 	})
 	return mux

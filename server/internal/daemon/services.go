@@ -59,7 +59,8 @@ func (d *Daemon) tokens() (auth.Tokens, error) {
 // memberConfig returns the member's settings, including its peer transport and discovery.
 func (d *Daemon) memberConfig() runtime.Config {
 	cfg := memberConfig(d.cfg, d.log, d.metrics)
-	d.peerClient = &peerClient{Client: ask.New(d.askConfig(0))}
+	d.peerClient = new(peerClient)
+	d.peerClient.Client = ask.New(d.askConfig(0))
 	cfg.Network, cfg.Neighbours, cfg.Tracer = d.network, d.peerClient, d.tracer
 	d.settings = settings.New(settings.Config{
 		Logger: d.log, Origin: d.origin, Ceilings: d.memory.Ceilings, Warning: d.settingWarning,

@@ -22,6 +22,10 @@ type Config struct {
 	// It may be nil.
 	Expels func(cluster uint64) bool
 
+	// Connected is called when a peer has accepted a stream, which shows that its URL leads to it now. Connections that
+	// were opened earlier may lead to another member. It may be nil, and must not block.
+	Connected func()
+
 	// Version is the etcd version that this member reports, as "3.7.3"; MinClusterVersion ("3.0.0") the oldest
 	// it works with.
 	Version, MinClusterVersion string

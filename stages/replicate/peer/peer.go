@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/mailbox"
+	"sluice/stages/replicate/peer/dial"
 )
 
 // peer is one other member: the goroutines, queues and limits that are its own.
@@ -25,6 +26,8 @@ type peer struct {
 	quit    chan struct{} // closed by stop
 	meter   meter
 	log     *zap.Logger
+
+	requests *dial.Client // for everything but streams and snapshots
 
 	// turn has one token: whoever holds it hands something to the inbox, so that what comes from one member,
 	// and about it, has one order.
@@ -57,6 +60,7 @@ func newPeer(t *Transport, m Member, remote bool) *peer {
 		meter: newMeter(t.cfg.Metrics, t.cfg.Local, m.ID),
 		log:   t.log.With(zap.String("local-member-id", hex(t.cfg.Local)), zap.String("remote-peer-id", name)),
 	}
+	p.requests = dial.New(t.requests)
 	p.turn <- struct{}{}
 	p.lanes[messages] = newLane("peer-"+name+"-control", int(t.controlRoom.Load()), t.cfg.ControlBytesMax)
 	p.lanes[app] = newLane("peer-"+name+"-log", int(t.logRoom.Load()), t.cfg.LogBytesMax)
@@ -92,6 +96,7 @@ func (p *peer) run(ctx context.Context) {
 	cancel()
 	p.detachAll()
 	running.Wait()
+	p.requests.Close()
 	// The goroutines count their own end, which brings back some series of a removed member.
 	p.t.mu.Lock()
 	defer p.t.mu.Unlock()

@@ -10,7 +10,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/stages/replicate/peer/dial"
 	"sluice/tracing"
 )
 
@@ -67,16 +66,12 @@ func (p *peer) report(st Status, err error) {
 func (p *peer) ask(ctx context.Context) (Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeEvery)
 	defer cancel()
-	base, at, ok := p.url()
-	if !ok {
-		return Status{}, fmt.Errorf("%w: member %x has no URL", errRefusal, p.id)
-	}
-	r, err := dial.Request(ctx, http.MethodGet, base, "/raft/probing")
+	r, at, err := p.request(ctx, http.MethodGet, "/raft/probing")
 	if err != nil {
 		return Status{}, err
 	}
 	start := time.Now()
-	resp, err := p.t.requests.Do(r)
+	resp, err := p.roundTrip(r, at)
 	if err != nil {
 		p.missed(at)
 		return Status{}, err

@@ -25,6 +25,7 @@ func (p *peer) read(ctx context.Context, k kind) {
 		body, at, err := p.dialStream(ctx, k)
 		switch {
 		case err == nil:
+			p.dropConnections()
 			p.linkUp(k)
 			err = p.receive(ctx, k, body)
 			if ctx.Err() != nil {
@@ -74,7 +75,6 @@ func (p *peer) dialStream(ctx context.Context, k kind) (body io.ReadCloser, at u
 	if err != nil {
 		return nil, at, err
 	}
-	r.Header.Set("X-Raft-To", hex(p.id))
 	resp, err := p.t.streams.Do(r)
 	if err != nil {
 		if dial.Refused(err) && dial.Direct(r) {

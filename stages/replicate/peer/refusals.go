@@ -13,8 +13,9 @@ import (
 
 // Bodies of a response with status 412.
 const (
-	textVersionMismatch = "incompatible version"
-	textClusterMismatch = "cluster ID mismatch"
+	textVersionMismatch  = "incompatible version"
+	textClusterMismatch  = "cluster ID mismatch"
+	textReceiverMismatch = "to field mismatch"
 )
 
 // logName is the name of the stream in the log.
@@ -44,6 +45,7 @@ func (t *Transport) compatible(w http.ResponseWriter, r *http.Request) bool {
 		return false
 	}
 	t.log.Warn("request cluster ID mismatch", append(fields, zap.String("remote-peer-cluster-id", cluster))...)
+	w.Header().Set("Connection", "close") // the sender must resolve this member's name again
 	http.Error(w, textClusterMismatch, http.StatusPreconditionFailed)
 	return false
 }

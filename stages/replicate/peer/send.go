@@ -209,6 +209,7 @@ func (p *peer) request(ctx context.Context, method, path string) (r *http.Reques
 	}
 	c := &p.t.cfg
 	r.Header.Set("X-Server-From", hex(c.Local))
+	r.Header.Set(headerTo, hex(p.id))
 	r.Header.Set("X-Server-Version", c.Version)
 	r.Header.Set("X-Min-Cluster-Version", c.MinClusterVersion)
 	r.Header.Set("X-Etcd-Cluster-Id", hex(c.Cluster))
@@ -219,7 +220,7 @@ func (p *peer) request(ctx context.Context, method, path string) (r *http.Reques
 
 // do sends a raft request, whose answer says only whether it was processed.
 func (p *peer) do(r *http.Request, at uint32) (http.Header, error) {
-	resp, err := p.t.requests.Do(r)
+	resp, err := p.roundTrip(r, at)
 	if err != nil {
 		p.missed(at)
 		return nil, err

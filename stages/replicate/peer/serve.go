@@ -150,7 +150,10 @@ func readAll(r io.Reader, limit int64) ([]byte, error) {
 }
 
 // serveProbing answers the question whether anybody is there, and what time it is here.
-func (t *Transport) serveProbing(w http.ResponseWriter, _ *http.Request) {
+func (t *Transport) serveProbing(w http.ResponseWriter, r *http.Request) {
+	if !t.addressed(w, r) {
+		return
+	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_ = json.NewEncoder(w).Encode(health{OK: true, Now: time.Now()}) // a prober that has left needs no answer
 }
@@ -197,10 +200,10 @@ func (t *Transport) serveStream(w http.ResponseWriter, r *http.Request) {
 		t.logRefusedStream("failed to find remote peer in cluster", from)
 		http.Error(w, "error sender not found", http.StatusNotFound)
 		return
-	case r.Header.Get("X-Raft-To") != hex(t.cfg.Local):
+	case r.Header.Get(headerTo) != hex(t.cfg.Local):
 		t.logRefusedStream("ignored streaming request; ID mismatch", from,
-			zap.String("remote-peer-id-header", r.Header.Get("X-Raft-To")))
-		http.Error(w, "to field mismatch", http.StatusPreconditionFailed)
+			zap.String("remote-peer-id-header", r.Header.Get(headerTo)))
+		http.Error(w, textReceiverMismatch, http.StatusPreconditionFailed)
 		return
 	}
 	p.sluice.Store(r.Header.Get(headerSluice) != "")

@@ -28,9 +28,9 @@ var (
 	ErrCall = errors.New("peer: call refused")
 )
 
-// Handle serves the calls of other Sluice members to /sluice/name. The cluster id of the request has been
-// compared, its body is bounded to 8 MiB, and its context ends with the Transport. A second handler of one name
-// replaces the first.
+// Handle serves the calls of other Sluice members to /sluice/name. The cluster and member IDs of the request
+// have been compared, its body is bounded to 8 MiB, and its context ends with the Transport. A second handler of one
+// name replaces the first.
 func (t *Transport) Handle(name string, h http.Handler) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -43,7 +43,7 @@ func (t *Transport) serveCall(w http.ResponseWriter, r *http.Request) {
 		http.NotFound(w, r)
 		return
 	}
-	if !t.compatible(w, r) {
+	if !t.compatible(w, r) || !t.addressed(w, r) {
 		return
 	}
 	// A member under repair opens no streams, so only its calls show that it runs Sluice.
@@ -100,7 +100,7 @@ func (p *peer) call(ctx context.Context, name string, body []byte) ([]byte, erro
 		return nil, err
 	}
 	r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
-	resp, err := t.requests.Do(r)
+	resp, err := p.roundTrip(r, at)
 	if err != nil {
 		if !errors.Is(ctx.Err(), context.Canceled) { // that the caller has left says nothing of the URL
 			p.missed(at)

@@ -27,7 +27,7 @@ type Transport struct {
 	local    version
 	minimum  version
 	streams  *dial.Client // for streams: every read and write is limited
-	requests *dial.Client // for all else
+	requests dial.Config  // for each peer's own client
 	bulk     *dial.Client // for snapshots
 	handler  http.Handler
 	changed  chan struct{} // capacity 1: the members have changed
@@ -100,7 +100,7 @@ func New(cfg Config) (*Transport, error) {
 	d.ReadTimeout, d.WriteTimeout, d.BufferBytes = cfg.ReadTimeout, cfg.WriteTimeout, bufferBytes
 	t.streams = dial.New(d)
 	d.ReadTimeout, d.WriteTimeout, d.KeepIdle = 0, 0, true
-	t.requests = dial.New(d)
+	t.requests = d
 	d.WriteTimeout, d.KeepIdle, d.BufferBytes = snapshotStall, false, snapshotBuffer
 	t.bulk = dial.New(d)
 	t.controlRoom.Store(int64(cfg.ControlBatches))
@@ -123,8 +123,10 @@ func (t *Transport) Run(ctx context.Context) error {
 		t.end()
 		running.Wait()
 		t.serving.Wait()
+		for _, p := range t.known.Load().peers {
+			p.requests.Close() // a call may have outlived the peer's goroutines
+		}
 		t.streams.Close()
-		t.requests.Close()
 		t.bulk.Close()
 	}()
 	drained := make(chan struct{})

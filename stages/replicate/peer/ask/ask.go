@@ -77,6 +77,10 @@ type Config struct {
 	Timeout time.Duration
 
 	TLSSource dial.TLSSource // if set, replaces TLS
+
+	// Receiver returns the IDs of the member that has a peer URL, or zeros. Requests name that member, and any other
+	// Sluice member refuses them. It may be nil.
+	Receiver func(url string) (cluster, member uint64)
 }
 
 // Client asks. Any number of goroutines may use it.
@@ -95,7 +99,7 @@ func New(cfg Config) *Client {
 	return &Client{cfg: cfg, http: dial.New(dialing), promoting: make(chan struct{}, promotionsMax)}
 }
 
-// Close closes idle connections.
+// Close drops the kept connections. Later requests open new ones.
 func (c *Client) Close() { c.http.Close() }
 
 // question is one request without its URL.
@@ -105,6 +109,7 @@ type question struct {
 	body         []byte
 	kind         string // of the body
 	once         bool   // it changes something or costs much: it is not under way on two URLs at a time
+	anyReceiver  bool   // it asks who is at the URL
 }
 
 // urlPatience is how long a URL may be silent before the member's next one is asked as well.
@@ -149,7 +154,12 @@ func (c *Client) ask(ctx context.Context, urls []string, q question) (body []byt
 		}
 		return nil, nil, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	case a.code != http.StatusOK:
-		return nil, nil, refusal(a.code, strings.TrimSpace(string(a.body)))
+		err = refusal(a.code, strings.TrimSpace(string(a.body)))
+		if errors.Is(err, ErrNotLeader) { // the only sign that an etcd member has taken over the leader's address
+			c.Close()
+			prefer(1)
+		}
+		return nil, nil, err
 	}
 	return a.body, a.header, nil
 }
@@ -167,6 +177,12 @@ func (c *Client) askOne(ctx context.Context, base string, q question) (answer, e
 	if q.header[0] != "" {
 		r.Header.Set(q.header[0], q.header[1])
 	}
+	if c.cfg.Receiver != nil && !q.anyReceiver {
+		if cluster, member := c.cfg.Receiver(base); member != 0 {
+			r.Header.Set("X-Etcd-Cluster-Id", strconv.FormatUint(cluster, 16))
+			r.Header.Set("X-Raft-To", strconv.FormatUint(member, 16))
+		}
+	}
 	resp, err := c.http.Do(r)
 	if err != nil {
 		return answer{}, err
@@ -178,6 +194,9 @@ func (c *Client) askOne(ctx context.Context, base string, q question) (answer, e
 	}
 	if len(body) > answerBytesMax {
 		return answer{}, fmt.Errorf("response exceeds %d bytes", answerBytesMax)
+	}
+	if resp.StatusCode == http.StatusPreconditionFailed && bytes.HasPrefix(body, []byte("to field mismatch")) {
+		return answer{}, errors.New("another member has this address")
 	}
 	return answer{resp.StatusCode, body, resp.Header}, nil
 }
@@ -243,7 +262,7 @@ type Member struct {
 
 // Cluster returns the cluster id and the members that a member knows, at least one.
 func (c *Client) Cluster(ctx context.Context, urls []string) (id uint64, members []Member, err error) {
-	body, header, err := c.ask(ctx, urls, question{method: http.MethodGet, path: "/members"})
+	body, header, err := c.ask(ctx, urls, question{method: http.MethodGet, path: "/members", anyReceiver: true})
 	if err != nil {
 		return 0, nil, err
 	}

@@ -18,6 +18,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -60,8 +61,7 @@ var ErrNoTLS = errors.New("dial: URL requires TLS, but TLS is not configured")
 type Client struct {
 	cfg    Config
 	dialer net.Dialer
-	http   http.Client
-	idle   *http.Transport
+	pool   atomic.Pointer[http.Client] // replaced by Close, read by Do
 }
 
 // New makes a client. Close it.
@@ -71,7 +71,14 @@ func New(cfg Config) *Client {
 	}
 	cfg.TLS = withoutALPN(cfg.TLS)
 	c := &Client{cfg: cfg, dialer: net.Dialer{Timeout: cfg.Timeout, KeepAlive: keepAlive, LocalAddr: cfg.Local}}
-	c.idle = &http.Transport{
+	c.pool.Store(c.newPool())
+	return c
+}
+
+// newPool returns an HTTP client without connections.
+func (c *Client) newPool() *http.Client {
+	cfg := &c.cfg
+	transport := &http.Transport{
 		Proxy:               proxy,
 		DialContext:         c.dial,
 		DialTLSContext:      c.dialTLS,
@@ -83,16 +90,16 @@ func New(cfg Config) *Client {
 		WriteBufferSize:     cfg.BufferBytes,
 	}
 	if !cfg.KeepIdle || cfg.ReadTimeout != 0 {
-		c.idle.MaxIdleConnsPerHost = -1
+		transport.MaxIdleConnsPerHost = -1
 	}
-	c.http = http.Client{
-		Transport:     c.idle,
+	pool := &http.Client{
+		Transport:     transport,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 	if cfg.TLSSource != nil {
-		c.http.Transport = &reloadingTransport{direct: c.idle, source: cfg.TLSSource}
+		pool.Transport = &reloadingTransport{direct: transport, source: cfg.TLSSource}
 	}
-	return c
+	return pool
 }
 
 // proxy is what the environment says, but never for a unix socket.
@@ -104,10 +111,11 @@ func proxy(r *http.Request) (*url.URL, error) {
 }
 
 // Do sends r and returns the response, whatever its status; its body is the caller's to close.
-func (c *Client) Do(r *http.Request) (*http.Response, error) { return c.http.Do(r) }
+func (c *Client) Do(r *http.Request) (*http.Response, error) { return c.pool.Load().Do(r) }
 
-// Close closes the connections that are idle.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+// Close closes the idle connections at once, and the others when their requests have finished. The client remains
+// usable: later requests resolve the host's name again.
+func (c *Client) Close() { c.pool.Swap(c.newPool()).CloseIdleConnections() }
 
 // Direct says that no proxy stands between this member and the one that r goes to.
 func Direct(r *http.Request) bool {
