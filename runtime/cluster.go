@@ -5,8 +5,10 @@ import (
 	"errors"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/reconfig"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/monitor"
@@ -15,6 +17,7 @@ import (
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tracing"
 )
 
 var (
@@ -52,9 +55,45 @@ func (m *Member) MoveLeader(ctx context.Context, target uint64) error {
 // Forgot is called by replicate when this follower has forgotten a dead leader.
 func (m *Member) Forgot(uint64) { m.leadership.LeaderLost() }
 
-// LearnerReady returns nil if the member id has at least 90% of this leader's log, and otherwise
+// ProposeConfChange sends a membership change through consensus and waits until raft knows it. If the change does not
+// pass the check, the result's Err says why. trip may be nil. A fenced member returns ErrFenced.
+//
+// A leader that is to be removed hands over first: afterwards nobody would listen to it, and its requests would be lost.
+func (m *Member) ProposeConfChange(
+	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
+) (wire.Result, error) {
+	if err := m.Fenced(); err != nil {
+		return wire.Result{}, err
+	}
+	// This learns whether the leader checks promotions, and brings the membership up to date. An etcd leader
+	// also drops a change that arrives before it has applied the previous term's entries. A failure does no harm.
+	catchUp := func() {
+		wait, cancel := context.WithTimeout(ctx, m.cfg.Election)
+		defer cancel()
+		if m.Leader() == 0 {
+			return
+		}
+		if reconfig.IsPromotion(cc) {
+			_, _ = m.recovery.Board.Fetch(wait, m.Leader())
+		}
+		_ = m.propose.Barrier(wait, nil)
+	}
+	catchUp()
+	if err := m.changes.Early(cc); err != nil {
+		return wire.Result{Err: err}, nil
+	}
+	if st := m.replicate.Standing(); cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == st.Leader {
+		m.leadership.ReplaceLeader(ctx, st.Term)
+		catchUp()
+	}
+	result, err := m.propose.ProposeConfChange(ctx, cc, trip)
+	result.Err = reconfig.Recognize(result.Err)
+	return result, err
+}
+
+// LearnerReady returns nil if the member id is connected and has at least 90% of this leader's log, and otherwise
 // members.ErrIDNotFound or members.ErrLearnerNotReady. It returns propose.ErrNoLeader if this member does not lead or
-// is stopping.
+// is stopping. A promotion does not need this call, because it is checked when it is proposed.
 func (m *Member) LearnerReady(ctx context.Context, id uint64) error {
 	return m.learners.CheckReady(ctx, id)
 }

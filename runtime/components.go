@@ -97,6 +97,7 @@ func (m *Member) buildMonitors() {
 	})
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
 		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours}, Fenced: m.PeerFenced,
+		Connected: func(id uint64) bool { return m.net.ConnectedFor(id, 0) },
 	})
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,

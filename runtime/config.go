@@ -43,6 +43,7 @@ type Config struct {
 	WALsMax        uint
 	SnapshotsMax   uint
 	LearnersMax    int
+	StrictReconfig bool // --strict-reconfig-check, for changes that do not come through a Sluice member's services
 	BcryptCost     int
 	UnsafeNoFsync  bool
 	Mlock          bool // keep the database's pages in memory

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3"
-	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/internal/pacer"
 	"sluice/stages/apply"
@@ -70,25 +69,6 @@ func (m *Member) PendingBytesMax() int64 { return m.propose.Limits().WaitingByte
 // Turn says who takes turns for a request of a user about a key, and with which weight; see propose.Shares.
 func (m *Member) Turn(user, from string, key []byte) (who string, weight int64) {
 	return m.propose.Limits().Shares.Turn(user, from, key)
-}
-
-// ProposeConfChange sends a membership change through consensus and waits until raft knows it. A leader that is to
-// be removed hands over first: afterwards nobody would listen to it, and what it was asked would be lost.
-// trip may be nil. A fenced member returns ErrFenced.
-func (m *Member) ProposeConfChange(
-	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
-) (wire.Result, error) {
-	if err := m.Fenced(); err != nil {
-		return wire.Result{}, err
-	}
-	if st := m.replicate.Standing(); cc.GetType() == raftpb.ConfChangeRemoveNode && cc.GetNodeId() == st.Leader {
-		m.leadership.ReplaceLeader(ctx, st.Term)
-		// An etcd leader silently drops a change that arrives before it has applied the previous term's entries.
-		settle, cancel := context.WithTimeout(ctx, m.cfg.Election)
-		_ = m.propose.Barrier(settle, nil) // best effort, like the transfer
-		cancel()
-	}
-	return m.propose.ProposeConfChange(ctx, cc, trip)
 }
 
 // Barrier returns once the published view is at least as new as the moment of the call. trip may be nil.

@@ -58,6 +58,8 @@ func layer(pkg string) (rank int, room string) {
 			return 5, testkitRoom
 		case "archive", "dbcheck", "usage": // they read stored data, for both the runtime and the commands
 			return 2, "stored data"
+		case "reconfig": // the runtime checks a change by the policy that the server has attached
+			return 2, "membership"
 		}
 		return -3, parts[0]
 	case "mailbox", "docs":

@@ -14,8 +14,10 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/reconfig"
 	"sluice/internal/usage"
 	"sluice/mailbox"
+	"sluice/runtime/address"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/leadership"
@@ -31,6 +33,7 @@ import (
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
+	"sluice/stages/apply/members"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/courtesy"
 	"sluice/stages/expire"
@@ -85,6 +88,7 @@ type Member struct {
 	corruption *monitor.Corruption
 	disk       *monitor.Disk
 	learners   *monitor.Learners
+	changes    *reconfig.Checker
 	volumes    *space.Volumes
 	space      *space.Guard
 	logSpace   space.Log
@@ -244,6 +248,13 @@ func (m *Member) buildApply(edges clientEdges) (err error) {
 
 func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err error) {
 	box := m.cfg.Mailboxes
+	m.changes = &reconfig.Checker{
+		Strict: m.cfg.StrictReconfig, Members: func() *members.Table { return m.apply.Tables().Members },
+		ActiveSince: m.net.ActiveSince, Fenced: m.recovery.PeerFenced,
+		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.recovery.PeerChecksChanges(id) },
+		SameURL: address.SameURL, LearnerLimit: m.recovery.CheckLearnerLimit, Log: m.log,
+		Promoted: m.cfg.Metrics.LearnerPromoteSuccesses, NotPromoted: m.cfg.Metrics.LearnerPromoteFailures,
+	}
 	m.replicate, err = replicate.New(replicate.Config{
 		Settings: replicate.Settings{
 			ID: m.boot.MemberID, PreVote: m.cfg.PreVote, ElectionTicks: m.cfg.electionTicks(),
@@ -260,8 +271,8 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		Tick: m.cfg.Heartbeat, Logger: m.log.Named("raft"), Meter: m.meters.replicate,
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate, PeerBytesMax: m.cfg.PeerBytes,
 		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
-		Failover: m,
-		Metrics:  replicateMetrics(m.cfg.Metrics),
+		Failover: m, Check: m.changes.Check,
+		Metrics: replicateMetrics(m.cfg.Metrics),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
 			Heartbeat: m.meters.trails.Heartbeat, Append: m.meters.trails.Append, Entries: m.meters.trails.Entries,

@@ -50,7 +50,13 @@ type Health = health.Cluster
 func (m *Member) Health() Health { return m.recovery.Health() }
 
 // CheckAdd returns members.ErrTooManyLearners if the addition of added must not be proposed, because it exceeds the
-// learner limit of some member.
+// learner limit of some member. An addition does not need this call, because it is checked when it is proposed.
 func (m *Member) CheckAdd(ctx context.Context, added members.Member) error {
-	return m.recovery.CheckAdd(ctx, added)
+	if m.recovery.CheckLearnerLimit(m.Tables().Members, added) == nil {
+		return nil
+	}
+	if err := m.Barrier(ctx, nil); err != nil { // the membership may be outdated
+		return err
+	}
+	return m.recovery.CheckLearnerLimit(m.Tables().Members, added)
 }

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/reconfig"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
@@ -492,13 +493,13 @@ func TestGuardMemberAdd(t *testing.T) {
 			t.Errorf("somebody of %x answers: %v", cluster, err)
 		}
 	}
-	forced := metadata.AppendToOutgoingContext(ctx, forceKey, "true")
+	forced := metadata.AppendToOutgoingContext(ctx, reconfig.ForceKey, "true")
 	if _, err := cl.MemberAdd(forced, &pb.MemberAddRequest{PeerURLs: []string{"http://b:1"}, IsLearner: true}); err != nil {
 		t.Errorf("forced: %v", err)
 	}
 }
 
-// A follower has the leader promote, with the caller's token, and passes on what the leader says.
+// If the leader does not check forwarded promotions, a follower asks it with the caller's token, and returns its response.
 func TestPromoteAtTheLeader(t *testing.T) {
 	m := newTestMember(t)
 	m.leader.Store(testMemberID + 1)

@@ -2,41 +2,26 @@ package rpc
 
 import (
 	"context"
-	"slices"
 	"strings"
-	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/reconfig"
 	"sluice/runtime/address"
 	"sluice/server/internal/calltrace"
-	"sluice/server/rpc/internal/reconfig"
 	"sluice/stages/apply/members"
 )
-
-// settledAfter is how long a connection must have been up to count for the health of the cluster.
-const settledAfter = 5 * time.Second
 
 // clusterServer has the Cluster RPCs.
 type clusterServer struct {
 	pb.UnimplementedClusterServer
 	*Server
-}
-
-// peerStatus is the optional part of a Member that knows what its peers announce.
-type peerStatus interface {
-	CheckAdd(ctx context.Context, added members.Member) error
-	PeerFenced(id uint64) bool
-}
-
-func (s *clusterServer) peerFenced(id uint64) bool {
-	peers, ok := s.m.(peerStatus)
-	return ok && peers.PeerFenced(id)
 }
 
 func (s *clusterServer) table() *members.Table {
@@ -73,7 +58,7 @@ func (s *clusterServer) MemberList(ctx context.Context, r *pb.MemberListRequest)
 //
 // Rule: contract/client-api.md section 10.1.
 func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
-	urls, err := reconfig.ParsePeerURLs(r.PeerURLs)
+	urls, err := parsePeerURLs(r.PeerURLs)
 	if err != nil {
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
@@ -81,21 +66,10 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 		return nil, err
 	}
 	learner := r.IsLearner || s.cfg.LearnerFirst
-	if err := s.mayAdd(learner); err != nil {
-		return nil, err
-	}
 	peers := urls.StringSlice()
-	if s.respellsPeerURL(peers, 0) {
-		return nil, rpctypes.ErrGRPCPeerURLExist
-	}
 	m := members.Member{ID: members.AddedID(peers, s.cfg.Now().Unix()), PeerURLs: peers, IsLearner: learner}
-	if err := s.guardAdd(ctx, peers, learner); err != nil {
+	if err := s.guardAdd(ctx, peers); err != nil {
 		return nil, err
-	}
-	if peers, ok := s.m.(peerStatus); ok {
-		if err := peers.CheckAdd(ctx, m); err != nil {
-			return nil, err
-		}
 	}
 	list, err := s.change(ctx, members.Add(m))
 	if err != nil {
@@ -107,23 +81,25 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	}, nil
 }
 
-// respellsPeerURL reports whether one of urls is another spelling of a peer URL of a member other than except. This
-// check must precede the proposal: applying the change compares only text, so that etcd members reach the same result.
-func (s *clusterServer) respellsPeerURL(urls []string, except uint64) bool {
-	for _, m := range s.table().List() {
-		for _, used := range m.PeerURLs {
-			respells := func(u string) bool { return u != used && address.SameURL(u, used) }
-			if m.ID != except && slices.ContainsFunc(urls, respells) {
-				return true
-			}
-		}
+// parsePeerURLs parses the URLs of an added or updated member. It drops brackets around an IPv4 address: older builds of
+// etcd accept them, but newer ones panic when they apply such a change.
+func parsePeerURLs(texts []string) (types.URLs, error) {
+	plain := make([]string, len(texts))
+	for i, text := range texts {
+		plain[i] = address.UnbracketIPv4(text)
 	}
-	return false
+	return types.NewURLs(plain)
 }
 
-// change proposes a membership change and returns the members after it.
+// policy returns the rules for the membership change of a call.
+func (s *clusterServer) policy(ctx context.Context) reconfig.Policy {
+	forced := len(metadata.ValueFromIncomingContext(ctx, reconfig.ForceKey)) > 0
+	return reconfig.Policy{Strict: s.cfg.StrictReconfig, Guard: s.cfg.GuardMemberAdd && !forced}
+}
+
+// change proposes a membership change and returns the members after it. Package reconfig checks it on the way.
 func (s *clusterServer) change(ctx context.Context, cc *raftpb.ConfChange) ([]members.Member, error) {
-	res, err := s.m.ProposeConfChange(ctx, cc, calltrace.TripOf(ctx))
+	res, err := s.m.ProposeConfChange(ctx, s.policy(ctx).Attach(cc), calltrace.TripOf(ctx))
 	if err == nil {
 		err = res.Err
 	}
@@ -133,33 +109,11 @@ func (s *clusterServer) change(ctx context.Context, cc *raftpb.ConfChange) ([]me
 	return s.table().List(), nil
 }
 
-// mayAdd is the strict check of an addition.
-func (s *clusterServer) mayAdd(learner bool) error {
-	if !s.cfg.StrictReconfig {
+// guardAdd refuses, under --guard-member-add, peer URLs at which a server is running. A member is normally started
+// after it has been added.
+func (s *clusterServer) guardAdd(ctx context.Context, urls []string) error {
+	if !s.policy(ctx).Guard {
 		return nil
-	}
-	voters := s.table().Voters()
-	if !learner && started(voters) < quorum(len(voters)+1) && !(len(voters) == 1 && voters[0].Started()) {
-		return errNotEnoughStarted
-	}
-	return s.connections(voters).CheckAdd(learner)
-}
-
-// forceKey is the metadata with which a client adds a member that --guard-member-add would refuse.
-const forceKey = "sluice-force"
-
-// guardAdd refuses the two mistakes that cost clusters: a voter that cannot run yet and takes the majority with
-// it, and the URL of a member that exists. Nobody answering at the URL is the normal case: the member is started
-// after it was added. It is beyond etcd, and off unless asked for.
-func (s *clusterServer) guardAdd(ctx context.Context, urls []string, learner bool) error {
-	md, _ := metadata.FromIncomingContext(ctx)
-	if !s.cfg.GuardMemberAdd || len(md[forceKey]) > 0 {
-		return nil
-	}
-	voters := s.table().Voters()
-	if !learner && s.connected(voters) < quorum(len(voters)+1) {
-		return status.Error(codes.FailedPrecondition, "etcdserver: adding this voter would lose quorum until it starts: "+
-			"add it as a learner and promote it, or send the gRPC metadata key "+forceKey)
 	}
 	cluster, ok := s.m.Answers(ctx, urls)
 	switch {
@@ -173,37 +127,6 @@ func (s *clusterServer) guardAdd(ctx context.Context, urls []string, learner boo
 		"remove its data directory first", cluster, strings.Join(urls, ","))
 }
 
-// connections describes the voters for the strict check.
-func (s *clusterServer) connections(voters []members.Member) reconfig.Cluster {
-	c := reconfig.Cluster{Log: s.logger}
-	for _, m := range voters {
-		since := s.m.ActiveSince(m.ID)
-		settled := !since.IsZero() && s.cfg.Now().Sub(since) >= settledAfter
-		c.Voters = append(c.Voters, reconfig.Voter{ID: m.ID, Settled: settled, Fenced: s.peerFenced(m.ID)})
-	}
-	return c
-}
-
-func (s *clusterServer) connected(voters []members.Member) (n int) {
-	for _, m := range voters {
-		if m.ID == s.m.MemberID() || !s.m.ActiveSince(m.ID).IsZero() {
-			n++
-		}
-	}
-	return n
-}
-
-func started(ms []members.Member) (n int) {
-	for _, m := range ms {
-		if m.Started() {
-			n++
-		}
-	}
-	return n
-}
-
-func quorum(voters int) int { return voters/2 + 1 }
-
 // MemberRemove removes a member for ever.
 //
 // Rule: contract/client-api.md section 10.2.
@@ -213,38 +136,11 @@ func (s *clusterServer) MemberRemove(
 	if err := s.admin(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.mayRemove(r.ID); err != nil {
-		return nil, err
-	}
 	list, err := s.change(ctx, members.Remove(r.ID))
 	if err != nil {
 		return nil, err
 	}
 	return &pb.MemberRemoveResponse{Header: s.clusterHeader(), Members: listed(list)}, nil
-}
-
-// mayRemove is the strict check of a removal. The last voter is never removed, strict or not: nobody would be
-// left to apply the change.
-func (s *clusterServer) mayRemove(id uint64) error {
-	t := s.table()
-	if m, ok := t.Get(id); ok && m.IsLearner {
-		return nil
-	}
-	voters := t.Voters()
-	left := slices.DeleteFunc(slices.Clone(voters), func(m members.Member) bool { return m.ID == id })
-	if len(left) == 0 {
-		return errNotEnoughStarted
-	}
-	if !s.cfg.StrictReconfig {
-		return nil
-	}
-	if started(left) < quorum(len(left)) {
-		return errNotEnoughStarted
-	}
-	if id != s.m.MemberID() && s.m.ActiveSince(id).IsZero() {
-		return nil // it takes no part already
-	}
-	return s.connections(voters).CheckRemove(id)
 }
 
 // MemberUpdate replaces the peer URLs of a member. The reference stores whatever it is sent; URLs that no
@@ -255,15 +151,12 @@ func (s *clusterServer) MemberUpdate(
 	if err := s.admin(ctx); err != nil {
 		return nil, err
 	}
-	urls, err := reconfig.ParsePeerURLs(r.PeerURLs)
+	urls, err := parsePeerURLs(r.PeerURLs)
 	if err != nil {
 		if _, ok := s.table().Get(r.ID); !ok {
 			return nil, rpctypes.ErrGRPCMemberNotFound
 		}
 		return nil, rpctypes.ErrGRPCMemberBadURLs
-	}
-	if _, ok := s.table().Get(r.ID); ok && s.respellsPeerURL(urls.StringSlice(), r.ID) {
-		return nil, rpctypes.ErrGRPCPeerURLExist
 	}
 	list, err := s.change(ctx, members.Update(r.ID, urls.StringSlice()))
 	if err != nil {

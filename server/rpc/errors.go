@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"sluice/internal/changed"
+	"sluice/internal/reconfig"
 	"sluice/runtime"
 	"sluice/server/internal/serving"
 	"sluice/stages/apply"
@@ -29,8 +30,7 @@ import (
 // Rule: contract/client-api.md section 3.1.
 var (
 	errTooManyRequests  = status.Error(codes.Unknown, "etcdserver: too many requests")
-	errNotEnoughStarted = status.Error(codes.Unknown,
-		"etcdserver: re-configuration failed due to not enough started members")
+	errNotEnoughStarted = status.Error(codes.Unknown, reconfig.ErrNotEnoughStarted.Error())
 	errNoPasswordUser   = status.Error(codes.Unknown, auth.ErrNoPasswordUser.Error())
 	errNotPrimary       = status.Error(codes.Unknown, "not a primary lessor")
 	errTransferTimeout  = status.Error(codes.Unknown, "etcdserver: request timed out, leader transfer took too long")
@@ -39,6 +39,9 @@ var (
 	errAnswerTooLarge   = status.Error(codes.ResourceExhausted, "grpc: trying to send message larger than max")
 	errDamaged          = status.Error(codes.DataLoss, "etcdserver: the database of this member is damaged")
 	errUnknownAlarm     = status.Error(codes.InvalidArgument, "etcdserver: unknown alarm action")
+
+	errPromoteNeedsToken = status.Error(codes.FailedPrecondition, "etcdserver: the leader does not accept a forwarded "+
+		"promotion from a user with only a certificate: send it to the leader, or log in with a password")
 )
 
 // errorRow is one sentinel of a stage and the error that clients get.
@@ -88,6 +91,9 @@ func errorTable() []errorRow {
 		{members.ErrTooManyLearners, rpctypes.ErrGRPCTooManyLearners},
 		{members.ErrLastVoter, errNotEnoughStarted},
 		{members.ErrLearnerNotReady, rpctypes.ErrGRPCLearnerNotReady},
+		{reconfig.ErrNotEnoughStarted, errNotEnoughStarted},
+		{reconfig.ErrUnhealthy, rpctypes.ErrGRPCUnhealthy},
+		{reconfig.ErrGuarded, status.Error(codes.FailedPrecondition, reconfig.ErrGuarded.Error())},
 
 		{auth.ErrUserEmpty, rpctypes.ErrGRPCUserEmpty},
 		{auth.ErrUserAlreadyExists, rpctypes.ErrGRPCUserAlreadyExist},

@@ -14,9 +14,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
+	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/reconfig"
 	"sluice/mailbox"
+	"sluice/runtime/address"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -217,6 +220,17 @@ func (m *testMember) Propose(ctx context.Context, r *wire.Request, lane propose.
 }
 
 func (m *testMember) ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, _ *tracing.Trip) (wire.Result, error) {
+	if m.promoting != nil && reconfig.IsPromotion(cc) {
+		return wire.Result{Err: reconfig.ErrAskLeader}, nil
+	}
+	checker := reconfig.Checker{
+		Members: func() *members.Table { return m.Tables().Members }, ActiveSince: m.ActiveSince,
+		Fenced: func(uint64) bool { return false }, SameURL: address.SameURL, Log: zap.NewNop(),
+		LearnerLimit: func(*members.Table, members.Member) error { return nil },
+	}
+	if err := checker.Early(cc); err != nil {
+		return wire.Result{Err: err}, nil
+	}
 	return m.submit(ctx, raftpb.EntryConfChange, func(id uint64) []byte {
 		cc.Id = &id
 		b, err := proto.Marshal(cc)

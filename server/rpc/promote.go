@@ -3,14 +3,17 @@ package rpc
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/internal/reconfig"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
+	"sluice/stages/replicate/peer/ask"
 )
 
 // MemberPromote makes a learner a voter.
@@ -34,9 +37,8 @@ func WithToken(ctx context.Context, token string) context.Context {
 	return metadata.NewIncomingContext(ctx, metadata.Pairs(rpctypes.TokenFieldNameGRPC, token))
 }
 
-// Promote makes the learner id a voter, and returns the members after it. Only the leader can tell whether the
-// learner is ready: any other member asks it, with the caller's token, until the request timeout. The error may
-// be a sentinel of members or a status.
+// Promote makes the learner id a voter, and returns the members after it. It follows changes of leader until the
+// request timeout. The error may be a sentinel or a status.
 func (s *Server) Promote(ctx context.Context, id uint64) ([]members.Member, error) {
 	if err := s.admin(ctx); err != nil {
 		return nil, err
@@ -45,7 +47,10 @@ func (s *Server) Promote(ctx context.Context, id uint64) ([]members.Member, erro
 	defer cancel()
 	for {
 		list, err := s.promoteOnce(ctx, id)
-		if !errors.Is(err, propose.ErrNoLeader) {
+		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		if !errors.Is(err, propose.ErrNoLeader) && !errors.Is(err, propose.ErrTimeoutLeaderFail) {
 			return list, err
 		}
 		again := time.NewTimer(s.cfg.ElectionTimeout / leaderPolls)
@@ -61,48 +66,19 @@ func (s *Server) Promote(ctx context.Context, id uint64) ([]members.Member, erro
 	}
 }
 
-// promoteOnce tries it here if this member leads, else at the leader. propose.ErrNoLeader: neither was possible.
+// promoteOnce proposes the promotion. A leader that runs etcd or an older release checks only promotions that it is
+// asked for over HTTP, and it identifies the caller only by a token.
 func (s *Server) promoteOnce(ctx context.Context, id uint64) ([]members.Member, error) {
-	if s.m.Leader() != s.m.MemberID() {
-		md, _ := metadata.FromIncomingContext(ctx)
-		token, ok := first(md, rpctypes.TokenFieldNameGRPC)
-		if !ok {
-			token, _ = first(md, rpctypes.TokenFieldNameSwagger)
-		}
-		return s.m.AskPromote(ctx, id, token)
+	list, err := (&clusterServer{Server: s}).change(ctx, members.Promote(id))
+	if !errors.Is(err, reconfig.ErrAskLeader) {
+		return list, err
 	}
-	if err := s.applied(ctx); err != nil {
-		return nil, err
+	md, _ := metadata.FromIncomingContext(ctx)
+	token, _ := tokenOf(md)
+	list, err = s.m.AskPromote(ctx, id, token)
+	refusal, refused := errors.AsType[*ask.StatusError](err)
+	if refused && refusal.Code == http.StatusInternalServerError && token == "" && s.authTable().Enabled() {
+		return nil, errPromoteNeedsToken
 	}
-	if err := s.m.LearnerReady(ctx, id); err != nil {
-		return nil, s.promotionFailed(err)
-	}
-	c := &clusterServer{Server: s}
-	if err := c.mayPromote(id); err != nil {
-		return nil, s.promotionFailed(err)
-	}
-	list, err := c.change(ctx, members.Promote(id))
-	if err != nil {
-		return nil, s.promotionFailed(err)
-	}
-	s.cfg.Metrics.LearnerPromoteSuccesses.Inc()
-	return list, nil
-}
-
-// mayPromote is the strict check of a promotion.
-func (s *clusterServer) mayPromote(id uint64) error {
-	t := s.table()
-	m, ok := t.Get(id)
-	if ok && m.IsLearner && s.cfg.StrictReconfig && started(t.Voters())+1 < quorum(len(t.Voters())+1) {
-		return errNotEnoughStarted
-	}
-	return nil
-}
-
-// promotionFailed counts a promotion that this leader has refused or could not carry out.
-func (s *Server) promotionFailed(err error) error {
-	if !errors.Is(err, propose.ErrNoLeader) {
-		s.cfg.Metrics.LearnerPromoteFailures.WithLabelValues(err.Error()).Inc()
-	}
-	return err
+	return list, err
 }

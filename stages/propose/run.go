@@ -159,7 +159,9 @@ func (s *Stage) hand(r request) bool {
 		if !s.registry.hand(r, s.core.standing.Term, s.cutAt) {
 			return false
 		}
-		s.core.window.handed(r.id, int64(r.bytes()), s.registry.inflight, s.cutAt)
+		if !r.conf() { // its latency includes the leader's check
+			s.core.window.handed(r.id, int64(r.bytes()), s.registry.inflight, s.cutAt)
+		}
 		return true
 	}
 	if r.trip != nil && s.cfg.Finisher != nil {

@@ -145,6 +145,9 @@ type Config struct {
 	Trails   Trails
 	// Noticed is nil where nobody wants to know of other members' sampled requests.
 	Noticed Noticed
+	// Check decides on each membership change, on every member that it passes through. An error refuses the change and
+	// becomes its result. After wait, Check is called again in every turn. It must not block. nil accepts every change.
+	Check func(Change) (wait bool, err error)
 }
 
 // Noticed is told, without waiting, that an entry with the trace context of a sampled request has come into this

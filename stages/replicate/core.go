@@ -2,7 +2,6 @@ package replicate
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,6 +77,10 @@ type core struct {
 	ticks   int            // since the start
 	heardAt map[uint64]int // by member: ticks at its last message to this member as leader
 
+	check       func(Change) (wait bool, err error) // see Config.Check
+	responses   uint64                              // counts the followers' responses to this member as leader
+	respondedAt map[uint64]uint64                   // by member: that count at its last response
+
 	trails trails
 }
 
@@ -89,6 +92,7 @@ type output struct {
 	sends        []send
 	refusals     []refusal
 	results      []wire.Result
+	guarded      []guardedOutcome
 	round, index uint64 // newest confirmed read round, 0 for none
 	standing     bool   // core.standing changed
 	lostLeader   uint64 // the leader before the change
@@ -141,6 +145,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	}
 	lg.past.pieceBytes = set.PastBytesMax / piecesMax
 	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer), heardAt: make(map[uint64]int)}
+	c.check, c.respondedAt = func(Change) (bool, error) { return false, nil }, make(map[uint64]uint64)
 	c.credits.persist, c.credits.apply = set.PersistCredits, set.ApplyCredits
 	c.node, err = raft.NewRawNode(&raft.Config{
 		ID: set.ID, ElectionTick: set.ElectionTicks, HeartbeatTick: heartbeatTicks, Storage: lg,
@@ -186,6 +191,7 @@ func (c *core) configured(conf *raftpb.ConfState) {
 	c.single = c.alone && len(conf.GetLearners())+len(conf.GetVotersOutgoing()) == 0
 	c.trails.forget(c.within)
 	maps.DeleteFunc(c.heardAt, func(id uint64, _ int) bool { return !c.within(id) })
+	maps.DeleteFunc(c.respondedAt, func(id, _ uint64) bool { return !c.within(id) })
 	c.checkOffer()
 }
 
@@ -196,26 +202,7 @@ func (c *core) within(id uint64) bool {
 }
 
 // propose steps one batch: normal entries, or one conf change alone.
-func (c *core) propose(entries []*raftpb.Entry) {
-	if c.early(entries) {
-		c.refuse(entries, Pending)
-		return
-	}
-	err := raft.ErrProposalDropped
-	if !c.leaderLeft {
-		err = c.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(c.set.ID), Entries: entries})
-	}
-	switch {
-	case err == nil:
-		c.confStepped = c.confStepped || changesConf(entries)
-	case !errors.Is(err, raft.ErrProposalDropped):
-		panic(fmt.Sprintf("replicate: raft refused %d entries: %v", len(entries), err))
-	case !c.unled():
-		c.refuse(entries, Overloaded)
-	case !c.hold(entries, 0):
-		c.refuse(entries, NoLeader)
-	}
-}
+func (c *core) propose(entries []*raftpb.Entry) { c.submit(c.newHeld(entries, 0)) }
 
 // proposeAs steps a batch only if this member leads in term. What raft drops is dropped: it is decided anew.
 func (c *core) proposeAs(term uint64, entries []*raftpb.Entry) {

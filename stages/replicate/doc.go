@@ -25,9 +25,10 @@
 //	A vote request is sent only after term and vote are durable. A membership change is applied, or announced
 //	as committed, only after a commit index that covers it is durable. See "Durability" below.
 //
-//	A proposal that raft will not take while leadership moves is held, for a while, and proposed once; so
-//	is a conf change of another member while an earlier one is pending;
-//	what a leader has decided itself (ProposeAs) is proposed by it in that term or not at all.
+//	A proposal that raft will not take while leadership moves is held, for a while, and proposed once.
+//	What a leader has decided itself (ProposeAs) is proposed by it in that term or not at all.
+//
+//	A membership change reaches raft only directly after it has passed Config.Check, with every earlier one applied.
 //
 // When full:  proposals, read rounds and peer messages wait in their mailboxes. Without a credit the next
 //

@@ -10,8 +10,8 @@ import (
 // gateMeters measure the limits that make entries wait in this stage. Run writes them.
 type gateMeters struct {
 	persist    mailbox.Gate // entries without a credit for persist
-	apply      mailbox.Gate // entries without a credit for apply
-	membership mailbox.Gate // committed entries behind a membership change whose commit index is not durable yet
+	apply      mailbox.Gate // entries without a credit for apply, and forwarded proposals that wait for it
+	membership mailbox.Gate // held membership changes, and entries behind one whose commit index is not durable
 	held       mailbox.Gate // proposals that raft does not take while leadership moves
 	window     mailbox.Gate // followers with the maximum of unacknowledged appends, sampled at each tick
 }
@@ -36,7 +36,7 @@ func (s *Stage) Gates() map[string]*mailbox.Gate {
 
 // set records what is left waiting at the end of a turn.
 func (g *gateMeters) set(c *core) {
-	var appends, work, held int
+	var appends, work, unled, delayed, changes int
 	for i := range c.appends {
 		appends += len(c.appends[i].Entries)
 	}
@@ -44,16 +44,23 @@ func (g *gateMeters) set(c *core) {
 		work += len(c.work[i].batch.Entries)
 	}
 	for i := range c.held {
-		held += len(c.held[i].entries)
+		switch h := &c.held[i]; {
+		case h.unsent != 0 || c.unled():
+			unled += len(h.entries)
+		case changesConf(h.entries):
+			changes++
+		default:
+			delayed += len(h.entries)
+		}
 	}
 	g.persist.Set(appends)
-	g.held.Set(held)
+	g.held.Set(unled)
 	if c.credits.apply > 0 {
-		g.apply.Set(0)
-		g.membership.Set(work)
+		g.apply.Set(delayed)
+		g.membership.Set(changes + work)
 	} else {
-		g.apply.Set(work)
-		g.membership.Set(0)
+		g.apply.Set(delayed + work)
+		g.membership.Set(changes)
 	}
 }
 

@@ -26,8 +26,8 @@ type guardedChange struct {
 	proposed chan bool // capacity 1
 }
 
-// ProposeGuarded proposes change if guard still holds when raft is stepped, and drops it otherwise. The returned
-// channel reports which, unless the stage stops first. A dropped change is never held, retried or forwarded.
+// ProposeGuarded proposes change if it passes Config.Check and guard still holds then, and drops it otherwise. The
+// returned channel reports which, unless the stage stops first. A dropped change is never retried or forwarded.
 //
 // Only this stage can check the guard. Raft forwards a deposed leader's proposal to its successor, accepts a change
 // once the previous one is applied, whatever that was, and replaces it with an empty entry before then.
@@ -43,20 +43,31 @@ func (s *Stage) ProposeGuarded(ctx context.Context, change *raftpb.ConfChange, g
 	return g.proposed, s.intake.Sender(mailbox.Wait).Send(ctx, intake{guarded: g})
 }
 
-// proposeGuarded steps g if its guard holds, and reports whether raft appended it.
-func (c *core) proposeGuarded(g *guardedChange) bool {
-	entries := []*raftpb.Entry{g.entry}
+// guardedOutcome says whether raft has appended a guarded change.
+type guardedOutcome struct {
+	change   *guardedChange
+	proposed bool
+}
+
+func (c *core) proposeGuarded(g *guardedChange) {
+	h := c.newHeld([]*raftpb.Entry{g.entry}, 0)
+	h.guard = g
+	c.change(h)
+}
+
+func (c *core) guardHolds(g *guardedChange) bool {
 	switch {
 	case !c.leads() || c.node.BasicStatus().GetTerm() != g.Term:
 		return false
-	case c.early(entries) || c.confAfter > g.Index:
+	case c.confAfter > g.Index:
 		return false
 	case c.ticks-c.heardAt[g.member] < g.SilentTicks:
 		return false
 	}
-	if c.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(c.set.ID), Entries: entries}) != nil {
-		return false
-	}
-	c.confStepped = true
 	return true
+}
+
+// report records the outcome of the guarded change h.
+func (c *core) report(h held, proposed bool) {
+	c.out.guarded = append(c.out.guarded, guardedOutcome{h.guard, proposed})
 }

@@ -20,6 +20,12 @@ func (m *member) removal(id uint64) *guardedChange {
 	}
 }
 
+// tryGuarded reports whether raft appends g.
+func (m *member) tryGuarded(g *guardedChange) bool {
+	m.c.proposeGuarded(g)
+	return m.c.out.guarded[len(m.c.out.guarded)-1].proposed
+}
+
 func TestGuardedChangeIsDroppedWhenItsBasisChanges(t *testing.T) {
 	addLearner := func(c *cluster, m *member) { m.change(c, confChange(50, raftpb.ConfChangeAddLearnerNode, 10)) }
 	transfer := func(c *cluster, from, to *member) {
@@ -43,7 +49,7 @@ func TestGuardedChangeIsDroppedWhenItsBasisChanges(t *testing.T) {
 			others := c.others(l)
 			change := l.removal(others[1].c.set.ID)
 			intervene(c, l, others[0])
-			if l.c.proposeGuarded(change) {
+			if l.tryGuarded(change) {
 				t.Error("the change was proposed")
 			}
 			l.turn(c)
@@ -64,14 +70,14 @@ func TestGuardedRemovalNeedsSilence(t *testing.T) {
 	change := l.removal(silent)
 	change.SilentTicks = 4
 	c.tick(3)
-	if l.c.proposeGuarded(change) {
+	if l.tryGuarded(change) {
 		t.Fatal("proposed after 3 silent ticks")
 	}
 	c.tick(1)
-	if !l.c.proposeGuarded(change) {
+	if !l.tryGuarded(change) {
 		t.Fatal("dropped after 4 silent ticks")
 	}
-	if l.c.proposeGuarded(change) {
+	if l.tryGuarded(change) {
 		t.Error("proposed twice in one turn")
 	}
 	l.turn(c)

@@ -1,23 +1,28 @@
 package replicate
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// held is a proposal that raft would not take just now, so that the member that forwarded it would never learn what
-// became of it. Leadership may be on its way to another member: a leader that hands over, or that has been removed,
-// takes none. Or it is a conf change, forwarded by a member that has applied the one before sooner than this leader:
-// raft would make an empty entry of it. Or it did not get away to the leader, who may have died. It is in no log, so it
-// may be proposed when it is known who leads, or when the earlier one is applied, which is a round trip later as a rule.
-// A leader also holds forwarded proposals while its apply is behind; see delaysForwarded.
+// held is a proposal that is in no log and cannot be proposed yet. It waits for one of these:
+//
+//   - A leader. There is none, it is handing over or was removed, or the proposal could not be sent to it.
+//   - This leader's apply stage, if another member has forwarded the proposal; see delaysForwarded.
+//   - The previous membership change, or the followers' responses; see change.
 type held struct {
 	entries []*raftpb.Entry
 	from    uint64 // who forwarded it; 0: this member
 	ticks   int    // until it is given up
 	unsent  uint64 // the term whose leader it did not get away to, until the next tick; 0: it may go
+
+	// Only for membership changes.
+	review review
+	guard  *guardedChange // nil unless it comes from ProposeGuarded
 }
 
 // heldBytesMax bounds the entries of held proposals. What finds no room is refused, or lost if it was forwarded.
@@ -26,29 +31,47 @@ const heldBytesMax = 16 << 20
 // heldElections is for how many election timeouts a proposal is held at most; raft gives a transfer up after one.
 const heldElections = 2
 
-// hold keeps a proposal that raft has dropped. It says false when there is no room for it.
-func (c *core) hold(entries []*raftpb.Entry, from uint64) bool {
-	n := entriesBytes(entries)
+// newHeld returns a proposal that the member from has made. One of this member's can come back from a deposed leader.
+func (c *core) newHeld(entries []*raftpb.Entry, from uint64) held {
+	if from == c.set.ID {
+		from = 0
+	}
+	return held{entries: entries, from: from, ticks: heldElections * c.set.ElectionTicks}
+}
+
+// hold keeps a proposal. It returns false if there is no room for it.
+func (c *core) hold(h held) bool {
+	n := entriesBytes(h.entries)
 	if c.heldBytes+n > heldBytesMax {
 		return false
 	}
 	c.heldBytes += n
-	c.held = append(c.held, held{entries: entries, from: from, ticks: heldElections * c.set.ElectionTicks})
+	c.held = append(c.held, h)
 	return true
+}
+
+func (c *core) holdOrDrop(h held) {
+	if !c.hold(h) {
+		c.drop(h)
+	}
+}
+
+// drop gives a proposal up. Only a proposer on this member learns of it.
+func (c *core) drop(h held) {
+	switch {
+	case h.guard != nil:
+		c.report(h, false)
+	case h.from == 0:
+		c.refuse(h.entries, NoLeader)
+	}
 }
 
 // holdUnsent keeps a proposal that did not get away to the leader, unless none has for as long as one is held.
 func (c *core) holdUnsent(m *raftpb.Message) bool {
 	c.mute = true
-	from := m.GetFrom()
-	if from == c.set.ID {
-		from = 0
-	}
-	if c.muteFor >= heldElections*c.set.ElectionTicks || !c.hold(m.GetEntries(), from) {
-		return false
-	}
-	c.held[len(c.held)-1].unsent = c.standing.Term
-	return true
+	h := c.newHeld(m.GetEntries(), m.GetFrom())
+	h.unsent = c.standing.Term
+	return c.muteFor < heldElections*c.set.ElectionTicks && c.hold(h)
 }
 
 // unled says whether nobody takes a proposal just now: no leader is known, it was removed, or it is this member and
@@ -69,14 +92,11 @@ func (c *core) release() {
 	waiting := c.held
 	c.held, c.heldBytes = nil, 0
 	for _, h := range waiting {
-		delayed := c.delaysForwarded(heldElections*c.set.ElectionTicks - h.ticks)
-		switch {
-		case h.unsent == c.node.BasicStatus().GetTerm(), h.from != 0 && (delayed || c.early(h.entries)): // keeps its ticks
-			c.held, c.heldBytes = append(c.held, h), c.heldBytes+entriesBytes(h.entries)
-		case h.from == 0:
-			c.propose(h.entries)
-		default:
-			c.forwarded(h.entries, h.from)
+		delayed := h.from != 0 && c.delaysForwarded(heldElections*c.set.ElectionTicks-h.ticks)
+		if delayed || h.unsent == c.node.BasicStatus().GetTerm() {
+			c.holdOrDrop(h)
+		} else {
+			c.submit(h)
 		}
 	}
 }
@@ -92,39 +112,43 @@ func (c *core) giveUp() {
 	kept := c.held[:0]
 	for _, h := range c.held {
 		h.unsent = 0
-		if h.ticks--; h.ticks > 0 {
+		if !c.underReview(h) {
+			h.ticks--
+		}
+		if h.ticks > 0 {
 			kept = append(kept, h)
 			continue
 		}
 		c.heldBytes -= entriesBytes(h.entries)
-		if h.from == 0 {
-			c.refuse(h.entries, NoLeader)
-		}
+		c.drop(h)
 	}
 	clear(c.held[len(kept):])
 	c.held = kept
 }
 
-// forwarded steps a proposal of another member. What a leader drops for its size is the sender's loss.
-func (c *core) forwarded(entries []*raftpb.Entry, from uint64) {
-	if c.early(entries) {
-		c.hold(entries, from)
+// submit gives a proposal to raft, or holds it. A forwarded one that exceeds raft's limit is lost.
+func (c *core) submit(h held) {
+	if changesConf(h.entries) {
+		c.change(h)
 		return
 	}
-	err := c.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &from, Entries: entries})
-	switch {
+	switch err := c.step(h.entries, h.from); {
 	case err == nil:
-		c.confStepped = c.confStepped || changesConf(entries)
-	case errors.Is(err, raft.ErrProposalDropped) && c.unled():
-		c.hold(entries, from)
+	case c.unled():
+		c.holdOrDrop(h)
+	case h.from == 0:
+		c.refuse(h.entries, Overloaded)
 	}
 }
 
-// early says whether this member leads and entries are a conf change that raft would make an empty entry of,
-// because an earlier one may be unapplied.
-func (c *core) early(entries []*raftpb.Entry) bool {
-	return changesConf(entries) && (c.confStepped || c.log.applied < c.confAfter || !c.stoodUp()) && c.leads()
+// step proposes entries that the member from has made, or this one if from is 0. The error is raft.ErrProposalDropped.
+func (c *core) step(entries []*raftpb.Entry, from uint64) error {
+	if c.leaderLeft {
+		return raft.ErrProposalDropped
+	}
+	err := c.node.Step(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: new(cmp.Or(from, c.set.ID)), Entries: entries})
+	if err != nil && !errors.Is(err, raft.ErrProposalDropped) {
+		panic(fmt.Sprintf("replicate: raft refused %d entries: %v", len(entries), err))
+	}
+	return err
 }
-
-// changesConf says whether entries are a conf change, which both kinds of members propose alone.
-func changesConf(entries []*raftpb.Entry) bool { return entries[0].GetType() == raftpb.EntryConfChange }

@@ -27,7 +27,12 @@ func (c *core) receive(m *raftpb.Message) {
 	if !admissible(m) || m.GetTo() != c.set.ID {
 		return
 	}
+	if isDenial(m) {
+		c.denied(m)
+		return
+	}
 	if c.standing.Leading && c.within(m.GetFrom()) {
+		c.noteResponse(m)
 		c.heardAt[m.GetFrom()] = c.ticks
 		c.out.acked = c.trails.hear(m, c.standing.Term, c.out.acked)
 	}
@@ -47,8 +52,8 @@ func (c *core) receive(m *raftpb.Message) {
 	case raftpb.MsgVoteResp:
 		c.noteVote(m, m.GetFrom())
 	case raftpb.MsgProp:
-		if !c.delaysForwarded(0) || !c.hold(m.GetEntries(), m.GetFrom()) {
-			c.forwarded(m.GetEntries(), m.GetFrom())
+		if h := c.newHeld(m.GetEntries(), m.GetFrom()); !c.delaysForwarded(0) || !c.hold(h) {
+			c.submit(h)
 		}
 		return
 	case raftpb.MsgReadIndex:
@@ -89,7 +94,7 @@ func admissible(m *raftpb.Message) bool {
 	case raftpb.MsgProp:
 		return len(m.GetEntries()) > 0 && proposable(m.GetEntries())
 	case raftpb.MsgReadIndex, raftpb.MsgReadIndexResp:
-		return len(m.GetEntries()) == 1 && m.GetEntries()[0] != nil
+		return isDenial(m) || len(m.GetEntries()) == 1 && m.GetEntries()[0] != nil
 	case raftpb.MsgHeartbeatResp:
 		return len(m.GetContext()) == 0 || len(m.GetContext()) == 8
 	case raftpb.MsgApp:
@@ -107,7 +112,7 @@ func proposable(entries []*raftpb.Entry) bool {
 		switch e.GetType() {
 		case raftpb.EntryNormal:
 		case raftpb.EntryConfChange:
-			if proto.Unmarshal(e.GetData(), &raftpb.ConfChange{}) != nil {
+			if len(entries) > 1 || proto.Unmarshal(e.GetData(), &raftpb.ConfChange{}) != nil { // see changesConf
 				return false
 			}
 		default:

@@ -101,6 +101,9 @@ func New(cfg Config) (_ *Stage, err error) {
 		return nil, err
 	}
 	s.core.trails.Trails = cfg.Trails
+	if cfg.Check != nil {
+		s.core.check = cfg.Check
+	}
 	s.acks = mailbox.New[ack](mailbox.Config{Name: "replicate-acks", Capacity: cfg.PersistCredits + cfg.ApplyCredits + ackExtra})
 	// An answer belongs to the one Reread that is out.
 	s.reread = mailbox.New[Rereadings](mailbox.Config{Name: "replicate-reread", Capacity: 1})
@@ -373,7 +376,7 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 		case in.entries != nil:
 			s.core.propose(in.entries)
 		case in.guarded != nil:
-			in.guarded.proposed <- s.core.proposeGuarded(in.guarded)
+			s.core.proposeGuarded(in.guarded)
 		case in.round != 0:
 			s.core.read(in.round)
 		case in.transferee != 0:
@@ -496,6 +499,9 @@ func (s *Stage) deliver(o *output) error {
 	}
 	for i := range o.refusals {
 		s.cfg.Propose.Refuse(o.refusals[i].entries, o.refusals[i].why)
+	}
+	for _, g := range o.guarded {
+		g.change.proposed <- g.proposed
 	}
 	if o.round != 0 {
 		s.cfg.Propose.ReadIndexed(o.round, o.index)

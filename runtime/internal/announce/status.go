@@ -30,6 +30,8 @@ type Status struct {
 	ApplyVersion int    `json:"applyVersion"`
 	Applied      uint64 `json:"applied"`     // index
 	LearnersMax  int    `json:"learnersMax"` // --max-learners
+	// ChecksChanges means that as the leader, the member checks forwarded membership changes, including promotions.
+	ChecksChanges bool `json:"checksChanges,omitempty"`
 
 	Watched int64 `json:"watched,omitempty"` // the oldest revision that a watcher needs; 0 without watchers
 

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"sluice/internal/reconfig"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/system"
 	"sluice/runtime/internal/worker"
@@ -32,10 +33,10 @@ type LearnersConfig struct {
 	Peers interface {
 		Promote(ctx context.Context, urls []string, id uint64, token string) ([]remote.Member, error)
 	}
-	Fenced func(id uint64) bool
+	Fenced, Connected func(id uint64) bool
 }
 
-// Learners decides when a learner can be promoted by hand. It is safe for concurrent use.
+// Learners reports on learners, and forwards promotions over HTTP. It is safe for concurrent use.
 type Learners struct {
 	env worker.Env
 	cfg LearnersConfig
@@ -46,9 +47,7 @@ func NewLearners(env worker.Env, cfg LearnersConfig) *Learners {
 	return &Learners{env: env, cfg: cfg}
 }
 
-// CheckReady returns nil if this member leads and the member id is unfenced and has at least 90% of its log.
-//
-// Rule: contract/disk-and-peer.md section 8.3.
+// CheckReady returns nil if this member leads and the member id is ready for a promotion.
 func (m *Learners) CheckReady(ctx context.Context, id uint64) error {
 	observed, err := m.cfg.Raft.Observe(ctx)
 	if err != nil {
@@ -67,15 +66,9 @@ func (m *Learners) CheckReady(ctx context.Context, id uint64) error {
 	if m.cfg.Raft.LeaderTerm() == 0 || !leading {
 		return propose.ErrNoLeader
 	}
-	_, known := m.cfg.Store.Tables().Members.Get(id)
-	if !known {
-		return members.ErrIDNotFound
-	}
-	// A member that raft has not learnt of yet is not in its status, and has no log.
-	if id != m.env.ID && (status.Progress[id].Match < own/10*9+own%10*9/10 || m.cfg.Fenced(id)) {
-		return members.ErrLearnerNotReady
-	}
-	return nil
+	learner := status.Progress[id] // zero for a member that raft does not know yet
+	sound := (learner.RecentActive || m.cfg.Connected(id)) && !m.cfg.Fenced(id)
+	return reconfig.Ready(m.cfg.Store.Tables().Members, id, learner.Match, own, sound)
 }
 
 // Forward asks the leader to promote id, with the caller's auth token, and returns the resulting members.

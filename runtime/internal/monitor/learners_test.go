@@ -53,6 +53,7 @@ func TestFencedLearnerIsNotReadyForPromotion(t *testing.T) {
 	for fenced, want := range map[bool]error{false: nil, true: members.ErrLearnerNotReady} {
 		m := NewLearners(worker.Env{ID: 1}, LearnersConfig{
 			Raft: caughtUpCluster{}, Store: caughtUpCluster{}, Fenced: func(uint64) bool { return fenced },
+			Connected: func(uint64) bool { return true },
 		})
 		if err := m.CheckReady(t.Context(), 2); !errors.Is(err, want) {
 			t.Errorf("fenced %t: got %v, want %v", fenced, err, want)

@@ -1,8 +1,6 @@
 package recovery
 
 import (
-	"context"
-
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/recovery/roles"
 	"sluice/stages/apply/members"
@@ -10,7 +8,7 @@ import (
 
 func (w *Workers) buildRoles() {
 	c := &w.cfg
-	w.Board.Update(func(s *announce.Status) { s.LearnersMax = c.LearnersMax })
+	w.Board.Update(func(s *announce.Status) { s.LearnersMax, s.ChecksChanges = c.LearnersMax, true })
 	w.Roles = roles.New(w.env, roles.Config{
 		Policy: roles.Policy{
 			LearnerFirst: c.LearnerFirst, LagMax: c.LearnerPromoteLag, ReplaceDeadAfter: c.ReplaceDeadAfter,
@@ -24,7 +22,13 @@ func (w *Workers) buildRoles() {
 	})
 }
 
-// CheckAdd returns members.ErrTooManyLearners if added would exceed the learner limit of some member.
-func (w *Workers) CheckAdd(ctx context.Context, added members.Member) error {
-	return w.Roles.CheckAdd(ctx, added, w.barrier)
+// PeerChecksChanges reports whether the member id has announced that it checks forwarded membership changes.
+func (w *Workers) PeerChecksChanges(id uint64) bool {
+	status, _ := w.Board.Peer(id)
+	return status.ChecksChanges
+}
+
+// CheckLearnerLimit returns members.ErrTooManyLearners if some member would refuse to add added to table.
+func (w *Workers) CheckLearnerLimit(table *members.Table, added members.Member) error {
+	return w.Roles.CheckLimit(table, added)
 }

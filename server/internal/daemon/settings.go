@@ -42,6 +42,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		ProgressInterval: c.WatchProgressNotifyInterval, WarningDuration: c.WarnApplyDuration, TokenTTL: c.AuthTokenTTL,
 		DowngradeCheck:      c.DowngradeCheckTime,
 		LearnerPromoteLag:   c.LearnerPromoteLag,
+		StrictReconfig:      c.StrictReconfigCheck,
 		DiskStallMax:        c.DiskStallMax,
 		InitialCorruptCheck: c.FeatureGates.Enabled(config.GateInitialCorruptCheck),
 		CorruptCheck:        c.CorruptCheckTime, CompactHashCheck: compactHashCheck(c),

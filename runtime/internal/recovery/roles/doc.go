@@ -3,7 +3,8 @@
 //   - Owns: how long each learner has kept up and each voter has been silent, in this leader's term; each peer's last
 //     announced learner limit.
 //   - Receives: the membership, raft's progress and the members' announced status, once per election timeout.
-//   - Emits: one membership change at a time, to replicate, which drops it if the term or the membership has changed.
+//   - Emits: one membership change at a time, to replicate, which drops it if the term or the membership has changed,
+//     or if it fails the strict check of package reconfig.
 //   - Invariants: a replacement never raises the quorum. At most one voter is removed per Policy.ReplaceDeadAfter.
 //     Replicas, fenced learners and learners of unknown role are never promoted. A fenced leader changes nothing.
 //   - When full: waits for replicate's intake. A dropped change is decided again from new observations.
@@ -15,5 +16,5 @@
 //
 // Each member applies its own --max-learners. Members therefore count peers with another value in
 // sluice_max_learners_mismatch, and refuse additions beyond the lowest value that they know. That check cannot see
-// etcd, or two additions at the same time.
+// the limit of etcd.
 package roles

@@ -1,7 +1,6 @@
 package roles
 
 import (
-	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -16,7 +15,7 @@ import (
 // limits holds each peer's last announced --max-learners. Every member checks its own limit when it applies the
 // addition of a learner, so an addition between two limits would leave the members with different memberships.
 //
-// A peer that is down keeps its entry, because it will apply the log when it returns. Run writes; CheckAdd reads.
+// A peer that is down keeps its entry, because it will apply the log when it returns. Run writes; CheckLimit reads.
 type limits struct {
 	differing atomic.Pointer[map[uint64]int] // the limits that differ from this member's, by peer
 }
@@ -52,24 +51,17 @@ func (c *Controller) compareLimits() {
 	c.cfg.Mismatch.Set(float64(len(differing)))
 }
 
-// CheckAdd returns members.ErrTooManyLearners if some member would reject the addition of m for that reason, and logs
-// the cause. It leaves the plain case of equal limits to apply, as etcd does. barrier brings the membership up to date.
-// CheckAdd is safe for concurrent use.
-func (c *Controller) CheckAdd(ctx context.Context, m members.Member, barrier func(context.Context) error) error {
+// CheckLimit returns members.ErrTooManyLearners if some member would reject the addition of m to table for that
+// reason, and logs the cause. It leaves the plain case of equal limits to apply, as etcd does. CheckLimit is safe for
+// concurrent use.
+func (c *Controller) CheckLimit(table *members.Table, m members.Member) error {
 	differing := c.limits.load()
 	if len(differing) == 0 && !c.cfg.LearnerFirst {
 		return nil
 	}
 	lowest := slices.Min(append(slices.Collect(maps.Values(differing)), c.cfg.Board.Local().LearnersMax))
-	exceeded := func() bool {
-		table, _ := c.cfg.Membership()
-		return errors.Is(table.Validate(members.Add(m), lowest), members.ErrTooManyLearners)
-	}
-	if !exceeded() {
+	if !errors.Is(table.Validate(members.Add(m), lowest), members.ErrTooManyLearners) {
 		return nil
-	}
-	if err := barrier(ctx); err != nil || !exceeded() {
-		return err
 	}
 	reason := "--learner-first adds every member as a learner: wait for the previous one's promotion, remove a " +
 		"learner, or raise --max-learners on all members"

@@ -1,7 +1,6 @@
 package roles
 
 import (
-	"context"
 	"errors"
 	"testing"
 
@@ -48,7 +47,7 @@ func TestPeerUnderRepairKeepsItsLastLearnerLimit(t *testing.T) {
 		}}
 		for _, board.status = range []announce.Status{{LearnersMax: limit}, {Repairing: true, Fenced: true}} {
 			c.compareLimits()
-			err := c.CheckAdd(t.Context(), learner, func(context.Context) error { return nil })
+			err := c.CheckLimit(set.Table(), learner)
 			if !errors.Is(err, want) {
 				t.Errorf("peer's limit %d, repairing %t: got %v, want %v", limit, board.status.Repairing, err, want)
 			}

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/reconfig"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
@@ -147,6 +148,7 @@ func (c *Controller) Decide(basis Basis, now time.Duration, peers []Peer) (Propo
 		c.wait(p.decision)
 		return Proposal{}, false
 	}
+	reconfig.Policy{Strict: true}.Attach(p.Change)
 	return p, true
 }
 
@@ -161,7 +163,10 @@ func (c *Controller) propose(ctx context.Context, p Proposal) {
 	case proposed := <-result:
 		d := p.decision
 		if !proposed {
-			c.wait(decision{member: d.member, reason: "leadership or membership changed, or the member sent a message"})
+			c.wait(decision{
+				member: d.member,
+				reason: "leadership or membership changed, the member sent a message, or the strict check refused the change",
+			})
 			return
 		}
 		c.waiting = decision{}
