@@ -160,14 +160,7 @@ func (m *Member) build() error {
 	}
 	view := m.apply.View()
 	defer view.Release()
-	m.propose = propose.New(propose.Config{
-		MemberID: m.boot.MemberID, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
-		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.cfg.priorityGap(),
-		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
-		Shares:    m.cfg.Shares,
-		Replicate: m.replicate, Progress: progress{m}, Links: &m.net, Finisher: m.cfg.Tracer, Meter: m.meters.propose,
-		Metrics: proposeMetrics(m.cfg.Metrics), Logger: m.log.Named("propose"),
-	})
+	m.propose = propose.New(m.proposeConfig())
 	m.buildReaders(view)
 	m.buildLeases()
 	m.buildMonitors()
@@ -175,6 +168,18 @@ func (m *Member) build() error {
 	m.buildSafeguards(m.propose)
 	m.recovery.BuildArchive(m.boot, m.cfg.leaseTTLMin())
 	return m.net.make(m)
+}
+
+func (m *Member) proposeConfig() propose.Config {
+	box := m.cfg.Mailboxes
+	return propose.Config{
+		MemberID: m.boot.MemberID, StartMillis: m.started.UnixMilli(), ElectionTimeout: m.cfg.Election,
+		RequestBytesMax: int(m.cfg.RequestBytesMax), PriorityGapMax: m.cfg.priorityGap(),
+		UncommittedBytes: m.cfg.UncommittedBytes, ClientMessages: box.Propose, SystemMessages: box.System,
+		Shares:    m.cfg.Shares,
+		Replicate: m.replicate, Progress: progress{m}, Links: &m.net, Finisher: m.cfg.Tracer, Meter: m.meters.propose,
+		Metrics: proposeMetrics(m.cfg.Metrics), Logger: m.log.Named("propose"),
+	}
 }
 
 // clientEdges connect apply and replicate to the stages that serve clients. The functions are optional.

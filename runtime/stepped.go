@@ -18,15 +18,17 @@ import (
 )
 
 // Stepped is a member for deterministic simulation. It boots like a Member and has the same replicate, persist and
-// apply stages and the same wiring, but no goroutines: the caller decides which task runs next. It has no propose,
-// watch or expire stage, and it does not compact or defragment. It is not safe for concurrent use.
+// apply stages and the same wiring, but no goroutines: the caller decides which task runs next. It has the propose
+// stage only after AddPropose. It has no watch or expire stage, and it does not compact or defragment. It is not safe
+// for concurrent use.
 type Stepped struct {
 	m        *Member
 	reader   *wal.Reader
 	scrubber *SteppedScrubber // nil until Scrub
+	propose  *propose.Stepper // nil until AddPropose
 }
 
-// Observer receives the output of a Stepped member in place of the propose stage.
+// Observer receives what the other stages of a Stepped member send to the propose stage, whether it has one or not.
 type Observer interface {
 	replicate.Propose
 	// Applied is called after each batch or snapshot, with the entries of the batch.
@@ -47,6 +49,8 @@ const (
 	TaskFlush                 // wait for the backend on behalf of a checkpoint
 	TaskCommit                // commit sealed buffers to the database
 	TaskSnapshot              // make a snapshot for a follower
+	TaskPropose               // one turn of propose's loop
+	TaskForward               // pass propose's batches and read rounds to replicate
 )
 
 // applyInput returns the input of the apply stage that t serves.
@@ -85,7 +89,10 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 	m.loops = newSupervisor(ctx) // the edges use its context
 	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
 	s := &Stepped{m: m, reader: m.boot.WAL.Reader()}
-	err = m.buildStorage(clientEdges{apply: observedApply{applyOut{m}, observer}, replicate: observer, marked: s.offerView})
+	err = m.buildStorage(clientEdges{
+		apply: observedApply{applyOut{m}, observer}, replicate: observedReplicate{replicatePropose{m}, observer},
+		marked: s.offerView,
+	})
 	if err == nil {
 		m.buildSafeguards(noProposals{})
 		err = m.net.make(m)
@@ -95,6 +102,17 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 		return nil, err
 	}
 	return s, nil
+}
+
+// AddPropose gives the member the propose stage, and returns it for clients' calls. Call it before Begin. clock returns
+// monotonic nanoseconds, and request IDs count from startMillis.
+func (s *Stepped) AddPropose(clock func() int64, startMillis int64) *propose.Stepper {
+	cfg := s.m.proposeConfig()
+	cfg.Clock, cfg.StartMillis, cfg.Links, cfg.CellsFirst = clock, startMillis, nil, 64 // Links reads the wall clock
+	s.m.propose = propose.New(cfg)
+	s.m.changes.Checks = func(uint64) bool { return true } // no status is polled, and all members run this code
+	s.propose = propose.NewStepper(s.m.propose)
+	return s.propose
 }
 
 // Recovered returns the log that the member started from.
@@ -130,6 +148,10 @@ func (s *Stepped) Runnable(task Task) bool {
 		return m.backend.Runnable()
 	case TaskSnapshot:
 		return len(m.snapshots.Requested()) > 0
+	case TaskPropose:
+		return s.propose != nil && s.propose.LoopRunnable()
+	case TaskForward:
+		return s.propose != nil && s.propose.ForwarderRunnable()
 	default:
 		return len(m.apply.Signal(task.applyInput())) > 0
 	}
@@ -152,6 +174,10 @@ func (s *Stepped) Step(ctx context.Context, task Task) error {
 		return err
 	case TaskCommit:
 		return m.backend.Step(ctx)
+	case TaskPropose:
+		return s.propose.StepLoop(ctx)
+	case TaskForward:
+		return s.propose.StepForwarder(ctx)
 	case TaskSnapshot:
 		<-m.snapshots.Requested()
 		snapshot, err := m.snapshots.Create(ctx)
@@ -206,26 +232,4 @@ type noProposals struct{}
 
 func (noProposals) Propose(context.Context, *wire.Request, propose.Lane) (wire.Result, error) {
 	return wire.Result{}, nil
-}
-
-// observedApply keeps apply's edge to replicate and replaces its edges to the stages that a Stepped member lacks.
-type observedApply struct {
-	applyOut
-	observer Observer
-}
-
-func (observedApply) Events(context.Context, wire.EventBatch) error     { return nil }
-func (observedApply) Leases(context.Context, []apply.LeaseChange) error { return nil }
-func (o observedApply) Published(index uint64)                          { o.m.applied.set(index) }
-func (o observedApply) Complete(results []wire.Result)                  { o.observer.Complete(results) }
-
-func (o observedApply) Acknowledge(ack apply.Ack) {
-	if ack.Batches > 0 {
-		var entries []*raftpb.Entry
-		for _, response := range ack.Responses {
-			entries = append(entries, response.GetEntries()...)
-		}
-		o.observer.Applied(entries)
-	}
-	o.applyOut.Acknowledge(ack)
 }

@@ -87,6 +87,11 @@ func (s *Stage) submit(ctx context.Context, c *cell, req request, lane Lane, tri
 	case <-ctx.Done():
 		c = s.withdraw(ctx, c, ctx.Err())
 	}
+	return s.outcome(c, trip)
+}
+
+// outcome returns what the completed cell c holds, and recycles it. trip may be nil.
+func (s *Stage) outcome(c *cell, trip *tracing.Trip) (wire.Result, error) {
 	defer s.recycle(c)
 	if trip != nil {
 		trip.Taken, trip.Handed, trip.Depth = c.passage.taken, c.passage.handed, c.passage.depth

@@ -159,23 +159,32 @@ func (s *Stage) Propose(ctx context.Context, r *wire.Request, lane Lane) (wire.R
 			defer rule.leave()
 		}
 	}
-	cl, err := s.register(ctx, now, now+int64(s.timeout))
+	cl, err := s.prepare(ctx, r, now, &req)
 	if err != nil {
 		return wire.Result{}, err
 	}
 	defer s.releaseSlot()
-	id := cl.id
-	r.ID = id
+	return s.submit(ctx, cl, req, lane, r.Trip)
+}
+
+// prepare registers r and encodes it into req. After a nil error the caller must call releaseSlot.
+func (s *Stage) prepare(ctx context.Context, r *wire.Request, now int64, req *request) (*cell, error) {
+	cl, err := s.register(ctx, now, now+int64(s.timeout))
+	if err != nil {
+		return nil, err
+	}
+	r.ID = cl.id
 	data, err := s.encode(r)
 	if err != nil {
 		s.withdraw(ctx, cl, err)
-		return wire.Result{}, err
+		s.releaseSlot()
+		return nil, err
 	}
 	if r.Trip != nil {
 		r.Trip.Queued = s.cfg.Clock()
 	}
-	req.id, req.entry = id, &raftpb.Entry{Data: data}
-	return s.submit(ctx, cl, req, lane, r.Trip)
+	req.id, req.entry = r.ID, &raftpb.Entry{Data: data}
+	return cl, nil
 }
 
 // share says in req who takes turns for r. It returns the rule that has let r through, whose place r has until it
@@ -237,24 +246,32 @@ func (s *Stage) SubmitAs(ctx context.Context, term uint64, r *wire.Request) erro
 func (s *Stage) ProposeConfChange(
 	ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip,
 ) (wire.Result, error) {
-	now := s.cfg.Clock()
-	cl, err := s.register(ctx, now, 0)
+	cl, req, err := s.prepareConfChange(ctx, cc)
 	if err != nil {
 		return wire.Result{}, err
 	}
 	defer s.releaseSlot()
+	if trip != nil {
+		trip.Queued = s.cfg.Clock()
+	}
+	return s.submit(ctx, cl, req, System, trip)
+}
+
+// prepareConfChange is like prepare.
+func (s *Stage) prepareConfChange(ctx context.Context, cc *raftpb.ConfChange) (*cell, request, error) {
+	cl, err := s.register(ctx, s.cfg.Clock(), 0)
+	if err != nil {
+		return nil, request{}, err
+	}
 	id := cl.id
 	cc.Id = &id
 	data, err := proto.Marshal(cc)
 	if err != nil {
 		s.withdraw(ctx, cl, err)
-		return wire.Result{}, fmt.Errorf("encode conf change: %w", err)
+		s.releaseSlot()
+		return nil, request{}, fmt.Errorf("encode conf change: %w", err)
 	}
-	entry := &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data}
-	if trip != nil {
-		trip.Queued = s.cfg.Clock()
-	}
-	return s.submit(ctx, cl, request{id: id, entry: entry, waits: true}, System, trip)
+	return cl, request{id: id, entry: &raftpb.Entry{Type: raftpb.EntryConfChange.Enum(), Data: data}, waits: true}, nil
 }
 
 // admit is the gates that need no encoding. Those that count what waits are for clients: a flood of theirs must not keep

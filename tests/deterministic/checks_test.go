@@ -2,6 +2,7 @@ package deterministic
 
 import (
 	"bytes"
+	"encoding/binary"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -50,7 +51,9 @@ func (s *simulation) commit(e *raftpb.Entry) {
 		if r.refused || r.index != 0 {
 			s.fail("entry %d is a request that was refused (%t) or applied before (%d)", index, r.refused, r.index)
 		}
-		r.index = index
+		if r.index = index; r.strict {
+			s.checkStrictChange(r, s.leaders[e.GetTerm()], before.membership, s.history[index].membership)
+		}
 	}
 	if op.change != nil {
 		s.followChange(op.change)
@@ -169,6 +172,9 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgApp {
 		p.checkLogMatching(m.GetLogTerm(), m.GetEntries())
 	}
+	if m.GetType() == raftpb.MsgReadIndex {
+		p.checkReadContext(m)
+	}
 	log := &p.durable
 	if *outcomesOnly || log.term > m.GetTerm() { // the member can never act in the message's term again
 		return
@@ -225,19 +231,52 @@ func (p *process) checkReply(r *request, result wire.Result) {
 	}
 }
 
-// checkRead requires that a read index covers every entry that any member had applied when the read began.
-func (p *process) checkRead(round, index uint64) {
-	p.sim.trace(p.name, "read index", index)
-	if round > p.round && !*outcomesOnly {
-		p.sim.fail("stale read: %s accepted a read index that it never requested", p.name)
+// checkRefusal requires that a request has no effect if its client is told so.
+func (p *process) checkRefusal(r *request) {
+	if r.refused = true; r.index != 0 {
+		p.sim.fail("%s refused the request that is entry %d", p.name, r.index)
 	}
-	for waiting, floor := range p.reads {
-		if waiting <= round {
-			if index < floor {
-				p.sim.fail("stale read: %s got read index %d", p.name, index)
-			}
-			p.sim.counts.reads++
-			delete(p.reads, waiting)
-		}
+}
+
+// checkRead requires that a read sees floor, the last entry that any member had applied when the read began.
+func (p *process) checkRead(floor uint64) {
+	view := p.stepped.View()
+	defer view.Release()
+	p.sim.trace(p.name, "read at index", view.Index)
+	p.sim.counts.reads++
+	if view.Index < floor {
+		p.sim.fail("stale read: %s read at entry %d, after entry %d was applied", p.name, view.Index, floor)
+	}
+}
+
+// checkReadContext requires that a process sends each of its read-index contexts once, because raft 3.6 takes an old
+// heartbeat response for the repetition's. It may forward a request that it has received, even one of its own.
+func (p *process) checkReadContext(m *raftpb.Message) {
+	context, allowed := readContext(m), 0
+	if context-p.firstID <= idsMax {
+		allowed = 1
+	}
+	if p.contexts[context]++; p.contexts[context] > allowed {
+		p.sim.fail("%s sent the read-index context %x twice", p.name, context)
+	}
+}
+
+func readContext(m *raftpb.Message) uint64 {
+	return binary.BigEndian.Uint64(m.GetEntries()[0].GetData())
+}
+
+// checkStrictChange requires that a change which passed the strict check leaves a live quorum. A voter is live if a
+// response of its has reached the leader since the client's call. As in etcd, a sole voter may add a second one.
+func (s *simulation) checkStrictChange(r *request, leader *process, before, after *membership) {
+	if slices.Equal(before.voters, after.voters) || len(before.voters) == 1 && len(after.all()) > len(before.all()) {
+		return
+	}
+	s.counts.strictChanges++
+	live := slices.DeleteFunc(slices.Clone(after.voters), func(id uint64) bool {
+		at, heard := leader.heard[id]
+		return id != leader.id && (!heard || at < r.began)
+	})
+	if len(live) < quorumOf(after.voters) {
+		s.fail("a strict change by %s left %d of %d voters live", leader.name, len(live), len(after.voters))
 	}
 }

@@ -1,8 +1,9 @@
 // Package deterministic simulates clusters on one goroutine, so that a seed always replays the same run.
 //
-// Each member is a runtime.Stepped: the shipped boot code and the replicate, persist and apply stages, with the real
-// WAL on the fault disk and a real bbolt file. The seed chooses the cluster's size and limits, a mix of faults, the
-// order of all steps, and raft's election timeouts. Safety is checked after every step, and progress after healing.
+// Each member is a runtime.Stepped: the shipped boot code and the propose, replicate, persist and apply stages, with
+// the real WAL on the fault disk and a real bbolt file. The seed chooses the cluster's size and limits, a mix of
+// faults, the order of all steps, and raft's election timeouts. Clients send concurrent reads, writes and membership
+// changes to any member, and may cancel them. Safety is checked after every step, and progress after healing.
 //
 // # Faults
 //
@@ -10,7 +11,7 @@
 //   - Partitions, one-way links, and lost, duplicated or delayed messages.
 //   - Kills and power losses: at random, in a write, a boot or a snapshot install, or right after a vote, an election,
 //     a response or a membership change.
-//   - Membership changes, learner promotions, leader transfers and snapshots.
+//   - Membership changes with and without the strict check, leader transfers and snapshots.
 //   - Repairs of any member at any time, with lagging donors, broken downloads and crashes.
 //
 // # Checks
@@ -21,19 +22,21 @@
 //     member.
 //   - Messages follow the durability rules of package replicate.
 //   - No read is stale, no request is applied twice, and no refused request is applied.
+//   - No member sends a read-index context twice.
+//   - A change that passed the strict check leaves a quorum of live voters, unless it adds the second voter.
 //   - Every crashed member starts by itself, with its term and vote. A repaired one has at least the term of the leader
 //     that committed its copy.
 //   - After the faults end, every member completes a write and a read.
 //
 // Three more scenarios check that a majority in a generated state commits a write without an operator, that automatic
 // membership changes keep the invariants of package roles, and that scrubbing finds a damaged minority and fences no
-// sound member. The generated states follow faults, slow links, a slow disk or tight volumes. With -mutants, the tests
-// remove one safeguard at a time from a copy of the source, and must find a violation.
+// sound member. The generated states follow faults, slow links, a slow disk, tight volumes or concurrent membership
+// changes. With -mutants, the tests remove one safeguard at a time from a copy of the source, and must find a violation.
 //
 // The pacer's core runs in a model of its own: a log and jobs on a volume with generated limits. Every job must end,
 // compaction must keep up, and pacing must neither exhaust the quota nor delay a member that takes no entries.
 //
-// The model leaves out the propose, watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
+// The model leaves out the watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
 // transport. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic.
 //
 // # Longer runs

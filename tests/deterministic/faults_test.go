@@ -12,6 +12,7 @@ type hazards struct {
 	loss, delay, duplicate float64 // of a message
 	powerLoss              float64 // of a crash; otherwise it is a kill
 	stallInElection        float64 // of the log disk, when a member is without a leader
+	cancel                 float64 // of a write, by its client
 
 	crashAfterElection, crashAfterVote, crashAfterReply, crashAfterChange float64
 	crashInBoot, crashInInstall, crashInCatchUp, crashInRead              float64
@@ -22,7 +23,7 @@ func drawHazards(rng *rand.Rand) hazards {
 	maybe := func(p float64) float64 { return pick(rng, 0, 0, p/4, p) }
 	return hazards{
 		loss: maybe(0.15), delay: maybe(0.1), duplicate: maybe(0.1), powerLoss: pick(rng, 0.2, 0.8, 1),
-		stallInElection:    maybe(0.3),
+		stallInElection: maybe(0.3), cancel: maybe(0.2),
 		crashAfterElection: maybe(0.7), crashAfterVote: maybe(0.3), crashAfterReply: maybe(0.05),
 		crashAfterChange: maybe(1), crashInBoot: maybe(0.3),
 		crashInInstall: maybe(0.7), crashInCatchUp: maybe(0.3), crashInRead: maybe(0.5),
@@ -53,6 +54,7 @@ var disruptions = []disruption{
 	{"changes membership", (*process).changeMembership},
 	{"removes a member", (*process).removeMember},
 	{"changes membership repeatedly", (*process).reconfigure},
+	{"gets concurrent membership changes", (*process).reconfigureAtOnce},
 	{"misses membership changes", func(p *process) { p.isolate(); pick(p.sim.rng, p.sim.running()...).reconfigure() }},
 }
 
@@ -132,5 +134,12 @@ func (p *process) campaign() {
 func (p *process) reconfigure() {
 	for range 3 {
 		p.sim.after(p.sim.upTo(min(election, p.sim.healAt-p.sim.now)), p.changeMembership)
+	}
+}
+
+// reconfigureAtOnce sends several changes at the same time, to this member and to others.
+func (p *process) reconfigureAtOnce() {
+	for range 2 + p.sim.rng.IntN(3) {
+		pick(p.sim.rng, p, pick(p.sim.rng, p.sim.running()...)).changeMembership()
 	}
 }

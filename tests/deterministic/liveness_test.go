@@ -4,6 +4,7 @@ import (
 	"flag"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,6 +51,7 @@ var situations = []situation{
 	{"after faults", (*simulation).generateByFaults, serviceMax},
 	{"tight volumes", (*simulation).generateOnTightVolumes, serviceMax},
 	{"after slow links", (*simulation).generateBySlowLinks, afterSlowLinksMax},
+	{"after concurrent changes", (*simulation).generateByStrictChanges, serviceMax},
 }
 
 // TestMajorityServesFromGeneratedStates stops a minority for good in a generated state, injects no further fault, and
@@ -106,10 +108,7 @@ func (s *simulation) leader() *process { return s.leaders[s.newestTerm] }
 
 // stateFaults leave the membership alone, so that it is clear which members are a minority.
 var stateFaults = slices.DeleteFunc(slices.Clone(disruptions), func(d disruption) bool {
-	return slices.Contains([]string{
-		"is outvoted", "is outvoted without a leader",
-		"changes membership", "removes a member", "changes membership repeatedly", "misses membership changes",
-	}, d.name)
+	return strings.Contains(d.name, "outvoted") || strings.Contains(d.name, "member")
 })
 
 // generateByFaults lets random faults produce differing terms, votes, logs, snapshots and purged segments.
@@ -228,6 +227,41 @@ func (s *simulation) generateOnTightVolumes() {
 		m.offUntil = 0
 		m.start()
 	}
+}
+
+// generateByStrictChanges stops some members for good, and then sends bursts of membership changes to the others. No
+// added member ever starts. Only the strict check keeps the running members a majority.
+func (s *simulation) generateByStrictChanges() {
+	s.base.StrictReconfig, s.origins = true, []origin{strictSluice, strictSluice, olderRelease}
+	s.form()
+	s.runFor(election) // the members publish their names
+	stopped := s.drawMinority()
+	for _, id := range s.history.membership().learners {
+		if s.chance(0.7) {
+			stopped = append(stopped, s.member(id))
+		}
+	}
+	s.stopForGood(stopped[s.rng.IntN(len(stopped)+1):])
+	s.runFor(heartbeat) // their last messages arrive
+	// Two voters stay, because a sole voter may add one that does not run.
+	kept := slices.DeleteFunc(slices.Clone(s.founders), func(id uint64) bool { return s.member(id).proc == nil })[:2]
+	for range 3 {
+		current := s.history.membership()
+		for range 2 + s.rng.IntN(4) {
+			id := pick(s.rng, current.all()...)
+			change := members.Remove(id)
+			if slices.Contains(current.learners, id) {
+				change = members.Promote(id)
+			} else if slices.Contains(kept, id) || s.chance(0.3) {
+				m := s.addMachine()
+				m.offUntil = forever
+				change = members.Add(members.Member{ID: m.id, PeerURLs: peerURLs(m.name)})
+			}
+			pick(s.rng, s.running()...).proposeChange(change)
+		}
+		s.runFor(s.upTo(3 * election))
+	}
+	s.runFor(changeWaitMax + 8*election) // the last change is decided, and removed members are switched off
 }
 
 // drawMinority returns fewer than half of the voters, with a bias towards the largest minority.

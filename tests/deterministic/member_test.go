@@ -6,12 +6,16 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime"
+	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
 	"sluice/stages/wire"
 )
 
-const tasks = runtime.TaskSnapshot + 1
+const (
+	tasks  = runtime.TaskForward + 1
+	idsMax = 1 << 20 // of one process
+)
 
 // member is a machine: its disk outlives its processes.
 type member struct {
@@ -34,14 +38,17 @@ type member struct {
 type process struct {
 	*member
 	stepped    *runtime.Stepped
+	propose    *propose.Stepper
 	ports      runtime.NetworkConfig
 	scheduled  [tasks]bool
 	stalled    [tasks]time.Duration // until when a task cannot run
 	applied    uint64
-	configured uint64            // the index of the membership that raft had after its last step
-	reads      map[uint64]uint64 // by round: the lowest read index that is not stale
-	round      uint64
-	muted      bool // messages in flight were lost with the process
+	configured uint64                   // the index of the membership that raft had after its last step
+	firstID    uint64                   // its request IDs and read-index contexts count from here
+	unread     []uint64                 // senders of the responses in replicate's inbox
+	heard      map[uint64]time.Duration // by member: when replicate last read a response from it
+	contexts   map[uint64]int           // by read-index context: how many more it has sent than received
+	muted      bool                     // messages in flight were lost with the process
 }
 
 func (p *process) alive() bool { return p.proc == p }
@@ -55,9 +62,7 @@ func (m *member) start() {
 	if s.chance(s.hazards.crashInBoot) {
 		m.disk.fuse = 1 + s.rng.IntN(14)
 	}
-	p := &process{member: m, reads: map[uint64]uint64{}}
-	// Round numbers come from the wall clock, which may have been set back since the last start.
-	p.round = s.rng.Uint64N(1<<40) << 16
+	p := &process{member: m, heard: map[uint64]time.Duration{}, contexts: map[uint64]int{}}
 	var err error
 	if p.stepped, err = runtime.NewStepped(s.ctx, s.config(p), p); err == nil {
 		m.proc = p
@@ -70,6 +75,10 @@ func (m *member) start() {
 		s.fail("%s does not start: %v", m.name, err)
 		return
 	}
+	// IDs come from the wall clock, which may have been set back since the last start.
+	startMillis := s.rng.Int64N(1 << 39)
+	p.propose = p.stepped.AddPropose(func() int64 { return 1 + int64(s.now) }, startMillis)
+	p.firstID = m.id<<48 | uint64(startMillis)<<8
 	for _, box := range p.stepped.Raft().Mailboxes() {
 		box.SetBytesMax(64 << 20) // PeerBytes also sizes the inbox, and the only goroutine cannot wait for room
 	}
@@ -87,8 +96,12 @@ func (m *member) start() {
 	p.read() // a late response to the previous process must not satisfy it
 	drift := s.upTo(heartbeat/5) - heartbeat/10
 	p.every(heartbeat+drift, func() error { p.stepped.Raft().Tick(); return nil })
+	p.every(heartbeat, func() error { p.propose.Tick(); return nil })
 	p.every(s.batchInterval, func() error { p.stepped.EndBatch(); return nil })
 	p.every(6*election, p.stepped.Purge)
+	if p.alive() {
+		p.publish()
+	}
 }
 
 func (p *process) every(period time.Duration, op func() error) {
@@ -114,6 +127,7 @@ func (p *process) do(op func() error) {
 	if err != nil {
 		p.sim.fail("%s stopped: %v", p.name, err)
 	}
+	p.propose.Deliver()
 	for task := range tasks {
 		if !p.scheduled[task] && p.stepped.Runnable(task) {
 			p.scheduled[task] = true
@@ -136,6 +150,10 @@ func (p *process) step(task runtime.Task) {
 		p.sim.counts.steps++
 		p.sim.hash = mix(p.sim.hash, uint64(task))
 		if task == runtime.TaskReplicate {
+			for _, id := range p.unread {
+				p.heard[id] = p.sim.now
+			}
+			p.unread = p.unread[:0]
 			defer p.checkLeaderCommit(p.stepped.Raft().Committed())
 		}
 		return p.stepped.Step(p.sim.ctx, task)
@@ -206,27 +224,22 @@ func (p *process) Applied(entries []*raftpb.Entry) {
 	p.checkState()
 }
 
-func (p *process) Complete(results []wire.Result) {
-	for _, result := range results {
-		if r := p.sim.requests[result.ID]; r != nil && r.via == p {
-			p.checkReply(r, result)
-			if r.membership {
-				p.crashSoon(p.sim.hazards.crashAfterChange)
-			} else {
-				p.crashSoon(p.sim.hazards.crashAfterReply)
-			}
-		}
-	}
-}
-
+// Refuse takes proposals that replicate gives back. Propose may repeat them, so they must be in no log.
 func (p *process) Refuse(entries []*raftpb.Entry, _ replicate.Refusal) {
 	for _, e := range entries {
-		r := p.sim.requests[decode(e).id]
-		if r.refused = true; r.index != 0 {
+		if r := p.sim.requests[decode(e).id]; r != nil && r.index != 0 {
 			p.sim.fail("%s refused the request that is entry %d", p.name, r.index)
 		}
+		p.sim.counts.retries++
 	}
 }
 
-func (p *process) ReadIndexed(round, index uint64) { p.checkRead(round, index) }
-func (p *process) Backlog(int64)                   {}
+func (p *process) ReadIndexed(round, index uint64) {
+	p.sim.trace(p.name, "read index", index)
+	if round > p.firstID+idsMax && !*outcomesOnly {
+		p.sim.fail("stale read: %s accepted a read index that it never requested", p.name)
+	}
+}
+
+func (p *process) Complete([]wire.Result) {}
+func (p *process) Backlog(int64)          {}

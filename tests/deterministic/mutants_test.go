@@ -40,6 +40,19 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		file: "stages/replicate/ready.go", old: " || round > c.round", new: "",
 		want: "stale read",
 	}, {
+		name: "a read is retried under the same number",
+		file: "stages/propose/barrier.go", old: "if !fresh {\n\t\treturn round, 0", new: "if !fresh {\nreturn b.sent[0], 0",
+		want: "read-index context .* twice",
+	}, {
+		name: "a change is checked only by the member that receives it",
+		file: "internal/reconfig/check.go", old: "r.kind, r.subject, err = decode(change.ConfChange); err != nil",
+		new:  "r.kind, r.subject, err = decode(change.ConfChange); r.Forwarded && r.kind != promote",
+		want: "a strict change",
+	}, {
+		name: "the leader does not wait for responses",
+		file: "internal/reconfig/check.go", old: "refused.err == nil && r.leads() {", new: "false {",
+		want: "a strict change",
+	}, {
 		name: "entries are not synced",
 		file: "stages/persist/core.go", old: "step{entries: entries})\n\tp.sync = true", new: "step{entries: entries})",
 		outcomesOnly: true, want: "before it was durable",

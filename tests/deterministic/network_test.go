@@ -137,6 +137,11 @@ func (p *process) receive(encoded []byte) error {
 	if err != nil {
 		return err
 	}
+	if t := m.GetType(); t == raftpb.MsgReadIndex {
+		p.contexts[readContext(m)]--
+	} else if t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {
+		p.unread = append(p.unread, m.GetFrom())
+	}
 	if len(m.GetEntries()) > 2 && p.sim.chance(p.sim.hazards.crashInCatchUp) {
 		p.disk.fuse = 1 + p.sim.rng.IntN(4)
 	}

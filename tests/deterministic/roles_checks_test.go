@@ -6,10 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
-	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/replicate"
 )
@@ -147,23 +144,6 @@ func (s *rolesSimulation) replacementPossible() bool {
 	return leader && standby && live >= quorumOf(current.voters) && (dead || len(current.voters)%2 == 0)
 }
 
-// publishName proposes the member's attributes.
-func (p *process) publishName() {
-	id, _ := p.newRequest()
-	p.do(func() error {
-		data, err := proto.Marshal(&etcdserverpb.InternalRaftRequest{
-			Header: &etcdserverpb.RequestHeader{ID: id},
-			ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-				Member_ID: p.id, MemberAttributes: &membershippb.Attributes{Name: p.name},
-			},
-		})
-		if err != nil {
-			return err
-		}
-		return p.stepped.Raft().Propose(p.sim.ctx, []*raftpb.Entry{{Data: data}})
-	})
-}
-
 func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
 	const core, guard = "runtime/internal/recovery/roles/core.go", "stages/replicate/guard.go"
 	for _, m := range []mutant{{
@@ -172,7 +152,7 @@ func TestSearchFindsPlantedBugsInRoles(t *testing.T) {
 		want: "another term",
 	}, {
 		name: "a change follows another one",
-		file: guard, old: " || c.confAfter > g.Index", new: "",
+		file: guard, old: "c.confAfter > g.Index", new: "false",
 		want: "another membership",
 	}, {
 		name: "a late message does not stop a removal",

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -112,8 +113,7 @@ func (s *rolesSimulation) run() (err error) {
 // faults returns some of the general disruptions, and outages around the limit.
 func (s *rolesSimulation) faults() []disruption {
 	general := slices.DeleteFunc(drawDisruptions(s.rng), func(d disruption) bool {
-		return d.name == "changes membership" || d.name == "changes membership repeatedly" ||
-			d.name == "misses membership changes" // these add machines without a role
+		return strings.Contains(d.name, "membership") // these add machines without a role
 	})
 	return append(general[:min(len(general), 3)],
 		disruption{"dies", s.kill},
@@ -171,7 +171,7 @@ func (s *rolesSimulation) observe() {
 				reached: map[uint64]time.Duration{}, received: map[uint64]time.Duration{},
 			}
 			p.ports.Inbox = s.pollers[p]
-			p.every(election, func() error { s.publish(p); s.poll(p); return nil })
+			p.every(election, func() error { s.poll(p); return nil })
 			s.after(s.upTo(election), func() { s.review(p) })
 		}
 	}
@@ -180,16 +180,6 @@ func (s *rolesSimulation) observe() {
 		if c := s.changes[decode(s.history[s.checkedUpTo+1].entry).id]; c != nil {
 			s.checkCommitted(c, s.checkedUpTo+1)
 		}
-	}
-}
-
-// publish proposes the member's name until it is applied, as the publisher does.
-func (s *rolesSimulation) publish(p *process) {
-	view := p.stepped.View()
-	self, known := view.Members.Get(p.id)
-	view.Release()
-	if known && !self.Started() && !s.paused(p) {
-		p.publishName()
 	}
 }
 
@@ -282,7 +272,8 @@ func (s *rolesSimulation) interfere(c *automaticChange) time.Duration {
 }
 
 func (s *rolesSimulation) propose(c *automaticChange) {
-	id, _ := c.leader.newRequest()
+	id := uint64(len(s.changes) + 1)
+	s.requests[id] = &request{began: s.now, membership: true, strict: true}
 	c.change.Id, s.changes[id] = &id, c
 	s.trace(c.leader.name, fmt.Sprint("decided ", c.change.GetType(), " of ", s.member(c.change.GetNodeId()).name), id)
 	c.leader.do(func() (err error) {

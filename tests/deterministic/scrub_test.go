@@ -193,7 +193,7 @@ func (s *scrubSimulation) checkProgress() {
 		c := s.condition(m)
 		c.damage, c.otherVersion = nil, false
 	}
-	s.runFor(4 * election) // verdicts and membership changes in flight
+	s.runFor(changeWaitMax + 4*election) // verdicts and membership changes in flight
 	current := s.history.membership()
 	if s.err != nil || len(current.voters) < 3 || len(s.fenced(current.voters)) > len(current.voters)/2 {
 		return // a resized cluster can be left with too few unfenced voters

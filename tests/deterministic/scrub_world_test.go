@@ -3,8 +3,6 @@ package deterministic
 import (
 	"time"
 
-	"go.etcd.io/raft/v3/raftpb"
-
 	"sluice/runtime"
 	"sluice/stages/wire"
 )
@@ -62,11 +60,7 @@ func (x *scrubber) Send(to uint64, message []byte) {
 
 func (x *scrubber) Propose(r *wire.Request) {
 	x.s.tally.rounds++
-	r.ID, _ = x.p.newRequest()
-	entries := []*raftpb.Entry{{Data: r.Append(nil)}}
-	x.s.after(x.s.upTo(heartbeat/10), func() {
-		x.run(func() error { return x.p.stepped.Raft().Propose(x.s.ctx, entries) })
-	})
+	x.s.after(x.s.upTo(heartbeat/10), func() { x.p.submit(r) })
 }
 
 func (x *scrubber) Later(task func()) {

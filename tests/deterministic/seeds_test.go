@@ -81,7 +81,8 @@ func TestClusterStaysSafeAndRecovers(t *testing.T) {
 	c := r.counts
 	dropped := int(tracing.Value(r.metrics.Own.AppendsDropped))
 	t.Logf("%+v, dropped appends: %d", c, dropped)
-	rarest := min(dropped, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs)
+	rarest := min(dropped, c.elections, c.crashes, c.changes, c.snapshots, c.replies, c.reads, c.repairs,
+		c.retries, c.strictChanges, c.denials)
 	if !t.Failed() && *seeds >= 100 && rarest == 0 {
 		t.Error("some kind of event never happened")
 	}

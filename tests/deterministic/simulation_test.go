@@ -19,6 +19,7 @@ const (
 	electionTicks = 4
 	election      = electionTicks * heartbeat
 	membersMax    = 5
+	changeWaitMax = 8 * election   // after which the client of a membership change has left
 	recoveryMax   = 200 * election // a healed cluster must make progress within this time
 )
 
@@ -38,7 +39,8 @@ type simulation struct {
 	taskDelay     [tasks]time.Duration
 	batchInterval time.Duration
 	valueBytesMax int
-	tight         bool // the volumes have room for the log, but not for a second copy of the database
+	origins       []origin // of membership changes
+	tight         bool     // the volumes have room for the log, but not for a second copy of the database
 
 	members  []*member // every machine, including those that never joined or were removed
 	founders []uint64
@@ -55,7 +57,11 @@ type simulation struct {
 }
 
 // counts shows what the runs exercised.
-type counts struct{ steps, elections, crashes, changes, snapshots, replies, reads, repairs int }
+type counts struct {
+	steps, elections, crashes, snapshots, repairs int
+	replies, reads, retries                       int
+	changes, strictChanges, denials               int
+}
 
 // run injects faults, heals them and waits for progress. It returns the first violation.
 func (s *simulation) run() (err error) {
@@ -105,6 +111,10 @@ func (s *simulation) draw() {
 		s.taskDelay[task] = pick(rng, heartbeat/100, heartbeat/10, heartbeat/2)
 	}
 	s.taskDelay[runtime.TaskReplicate] /= 4
+	s.taskDelay[runtime.TaskPropose] /= 8
+	s.taskDelay[runtime.TaskForward] /= 8
+	c.StrictReconfig = s.chance(0.5)
+	s.origins = pick(rng, []origin{strictSluice}, []origin{olderRelease}, []origin{strictSluice, looseSluice, olderRelease})
 	s.batchInterval = pick(rng, heartbeat, election, 5*election)
 	s.valueBytesMax = pick(rng, 8, 200, 1200)
 
@@ -114,7 +124,9 @@ func (s *simulation) draw() {
 	c.SnapshotCount, c.CatchUpEntries = pick[uint64](rng, 4, 15, 1000), pick[uint64](rng, 1, 5, 1000)
 	c.SegmentBytes, c.LogBytes = pick[int64](rng, 2<<10, 16<<10), pick[int64](rng, 512, 0)
 	c.BatchLimit, c.BufferBytes = pick(rng, 2, 0, 0), pick[int64](rng, 1<<10, 0, 0)
-	c.Mailboxes = runtime.Mailboxes{Replicate: 1 << 16, Persist: pick(rng, 1, 2, 64), Apply: pick(rng, 1, 8)}
+	c.Mailboxes = runtime.Mailboxes{
+		Propose: 1 << 16, System: 1 << 16, Replicate: 1 << 16, Persist: pick(rng, 1, 2, 64), Apply: pick(rng, 1, 8),
+	}
 
 	s.links, s.leaders = map[[2]uint64]*link{}, map[uint64]*process{}
 	s.sightings, s.requests = map[position]sighting{}, map[uint64]*request{}
@@ -200,7 +212,10 @@ func (s *simulation) heal() {
 	for _, m := range s.members {
 		m.disk.fuse = 0
 	}
-	writes := map[*process][]*request{}
+	writes, reads := map[*process][]*request{}, map[*process][]*request{}
+	served := func(list []*request) bool {
+		return slices.ContainsFunc(list, func(r *request) bool { return r.acknowledged })
+	}
 	for s.err == nil {
 		var waiting []string
 		ids := s.history.membership().all()
@@ -210,11 +225,9 @@ func (s *simulation) heal() {
 		for _, id := range ids {
 			m := s.member(id)
 			m.start()
-			if p := m.proc; p != nil &&
-				(len(p.reads) > 0 || !slices.ContainsFunc(writes[p], func(r *request) bool { return r.acknowledged })) {
+			if p := m.proc; p != nil && !(served(writes[p]) && served(reads[p])) {
 				waiting = append(waiting, m.name)
-				writes[p] = append(writes[p], p.write(1))
-				p.read()
+				writes[p], reads[p] = append(writes[p], p.write(1)), append(reads[p], p.read())
 			}
 		}
 		if len(waiting) == 0 {

@@ -1,0 +1,77 @@
+package runtime
+
+import (
+	"context"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/stages/apply"
+	"sluice/stages/replicate"
+	"sluice/stages/wire"
+)
+
+// observedApply has apply's edges in a Stepped member. It drops the output for the stages that the member lacks.
+type observedApply struct {
+	applyOut
+	observer Observer
+}
+
+func (observedApply) Events(context.Context, wire.EventBatch) error     { return nil }
+func (observedApply) Leases(context.Context, []apply.LeaseChange) error { return nil }
+
+func (o observedApply) Published(index uint64) {
+	if o.m.propose == nil {
+		o.m.applied.set(index)
+		return
+	}
+	o.applyOut.Published(index)
+}
+
+func (o observedApply) Complete(results []wire.Result) {
+	if o.observer.Complete(results); o.m.propose != nil {
+		o.applyOut.Complete(results)
+	}
+}
+
+func (o observedApply) Acknowledge(ack apply.Ack) {
+	if ack.Batches > 0 {
+		var entries []*raftpb.Entry
+		for _, response := range ack.Responses {
+			entries = append(entries, response.GetEntries()...)
+		}
+		o.observer.Applied(entries)
+	}
+	o.applyOut.Acknowledge(ack)
+}
+
+// observedReplicate is replicate's edge to propose in a Stepped member.
+type observedReplicate struct {
+	propose  replicatePropose
+	observer Observer
+}
+
+func (o observedReplicate) each(send func(to replicate.Propose)) {
+	if send(o.observer); o.propose.m.propose != nil {
+		send(o.propose)
+	}
+}
+
+func (o observedReplicate) Refuse(entries []*raftpb.Entry, why replicate.Refusal) {
+	o.each(func(to replicate.Propose) { to.Refuse(entries, why) })
+}
+
+func (o observedReplicate) ReadIndexed(round, index uint64) {
+	o.each(func(to replicate.Propose) { to.ReadIndexed(round, index) })
+}
+
+func (o observedReplicate) Standing(s replicate.Standing) {
+	o.each(func(to replicate.Propose) { to.Standing(s) })
+}
+
+func (o observedReplicate) Backlog(bytes int64) {
+	o.each(func(to replicate.Propose) { to.Backlog(bytes) })
+}
+
+func (o observedReplicate) Complete(results []wire.Result) {
+	o.each(func(to replicate.Propose) { to.Complete(results) })
+}
