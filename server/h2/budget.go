@@ -33,6 +33,7 @@ type RequestLimit struct {
 
 // WriteLimit bounds the memory of the writes whose handlers run. Each counts with four times its length, plus
 // 24 KiB. Further writes wait without a goroutine until their deadline, and their connections take turns.
+// One connection gets at most three quarters of the limit.
 type WriteLimit struct {
 	// IsWrite classifies a request. The request is nil if it is compressed.
 	IsWrite func(method string, request []byte) bool
@@ -70,10 +71,11 @@ type RequestBudget struct {
 	refusedLeft  int // those of them that follow a refusal
 }
 
-// account is one connection's use of the budget. It covers the requests whose handlers have not started.
+// account is one connection's use of the budget. Only running covers requests whose handlers have started.
 type account struct {
-	bytes    int64 // that the client may send unasked
-	extended int   // requests whose rest is reserved
+	bytes    int64    // that the client may send unasked
+	extended int      // requests whose rest is reserved
+	running  [2]int64 // the cost of its slots in each lane
 }
 
 // upload tracks a connection with incomplete requests that it is free to complete.
@@ -123,7 +125,7 @@ func NewRequestBudget(limit RequestLimit) *RequestBudget {
 		gates: map[string]*mailbox.Gate{gates.Uploads: {}, gates.RunningWrites: {}, gates.Decompression: {}},
 	}
 	if w := limit.Writes; w != nil {
-		b.small.max, b.large.max = w.BytesMax, w.BytesMax
+		b.small.max, b.large.max, b.large.class = w.BytesMax, w.BytesMax, 1
 	}
 	return b
 }

@@ -37,14 +37,6 @@ func (q *fairQueue) heads(yield func(*claim) bool) {
 	}
 }
 
-// first returns the claim that is served next, or nil.
-func (q *fairQueue) first() *claim {
-	for cl := range q.heads {
-		return cl
-	}
-	return nil
-}
-
 // take removes a claim that is being served, and moves its connection to the back.
 func (q *fairQueue) take(cl *claim) {
 	q.order.MoveToBack(q.byConn[cl.conn].place)

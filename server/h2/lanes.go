@@ -18,15 +18,47 @@ const (
 	writeCopies = 4
 	// queuedBytes is the same for a waiting write: a stream with its headers and timer, and a claim.
 	queuedBytes = 2 << 10
+	// shareFactor times the free part of a lane is the most that one connection may hold when it starts another write.
+	shareFactor = 3
 )
 
 // lane is the running and waiting writes of one size class. RequestBudget.mu guards it.
+//
+// A write can hold its slot for long, while it waits for its client to read earlier responses. A connection's share
+// therefore shrinks as the lane fills. One gets three quarters, and several still leave room for a newcomer.
 type lane struct {
+	class     int // indexes account.running
 	max, used int64
 	waiting   fairQueue
 }
 
 func (l *lane) fits(cost int64) bool { return l.used == 0 || l.used+cost <= l.max }
+
+func (l *lane) withinShare(c *conn, cost int64) bool {
+	held := c.account.running[l.class]
+	return held == 0 || held <= shareFactor*(l.max-l.used-cost)
+}
+
+// next returns the waiting write that is served next, or nil if every waiting connection has its share.
+func (l *lane) next() *claim {
+	for cl := range l.waiting.heads {
+		if l.withinShare(cl.conn, cl.need) {
+			return cl
+		}
+	}
+	return nil
+}
+
+// admits reports whether a new write of c may start before those that are waiting.
+func (l *lane) admits(c *conn, cost int64) bool {
+	return l.waiting.byConn[c] == nil && l.fits(cost) && l.withinShare(c, cost) && l.next() == nil
+}
+
+// charge changes what c holds of the lane.
+func (l *lane) charge(c *conn, cost int64) {
+	l.used += cost
+	c.account.running[l.class] += cost
+}
 
 // slot is a running write's part of a lane. The zero value is none.
 type slot struct {
@@ -47,9 +79,9 @@ func (b *RequestBudget) admit(s *stream) bool {
 	}
 	b.mu.Lock()
 	l := want.lane
-	if l == nil || l.waiting.len == 0 && l.fits(want.cost) || b.limit.BytesMax() == 0 {
+	if l == nil || l.admits(s.c, want.cost) || b.limit.BytesMax() == 0 {
 		if s.slot = want; l != nil {
-			l.used += want.cost
+			l.charge(s.c, want.cost)
 		}
 		if s.claim != nil {
 			s.claim.settle()
@@ -105,15 +137,15 @@ func (b *RequestBudget) slotFor(s *stream) slot {
 	return slot{lane: &b.large, cost: writeCopies*size + handlerBytes}
 }
 
-// vacate returns a slot, and resumes the writes that then fit.
-func (b *RequestBudget) vacate(held slot) {
+// vacate returns a slot of c, and resumes the writes that then fit.
+func (b *RequestBudget) vacate(c *conn, held slot) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	l := held.lane
-	l.used -= held.cost
-	for cl := l.waiting.first(); cl != nil && l.fits(cl.need); cl = l.waiting.first() {
+	l.charge(c, -held.cost)
+	for cl := l.next(); cl != nil && l.fits(cl.need); cl = l.next() {
 		l.waiting.take(cl)
-		l.used += cl.need
+		l.charge(cl.conn, cl.need)
 		cl.settle()
 		go cl.conn.resume(cl.id, slot{lane: l, cost: cl.need, waited: true})
 	}
@@ -126,7 +158,7 @@ func (c *conn) resume(id uint32, granted slot) {
 	s := c.streams[id]
 	if s == nil {
 		c.mu.Unlock()
-		c.srv.cfg.Incoming.vacate(granted)
+		c.srv.cfg.Incoming.vacate(c, granted)
 		return
 	}
 	s.unpark()

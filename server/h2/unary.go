@@ -37,7 +37,7 @@ func (s *stream) serveUnary() {
 	}
 	s.first.free()
 	if s.slot.lane != nil {
-		s.budget().vacate(s.slot)
+		s.budget().vacate(s.c, s.slot)
 	}
 	c := s.c
 	c.mu.Lock()
