@@ -44,6 +44,7 @@ type watcher struct {
 
 	fragment, notify bool
 	received         bool // events since the last progress tick
+	fromNewest       bool // it started at what was then the newest revision, and has not caught up yet
 }
 
 // group is all watchers of one span.
@@ -62,7 +63,8 @@ type core struct {
 	fragmentBytes int
 	spotEvents    int
 	scanEvents    int
-	memoryBytes   int64 // that one response can have at all; 0 without a memory limit
+
+	responseBytesMax int64 // of a response that is held in memory; 0 without a memory limit
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
@@ -79,7 +81,6 @@ type core struct {
 
 	budget     budget
 	scannedFor map[*Stream]lastScan
-	oversized  int64 // the last oversized revision, which stays so for the cohorts left to later scans
 
 	total      int         // watchers
 	deserted   int         // events since the last watcher left
@@ -105,7 +106,7 @@ func newCore(cfg Config) *core {
 		scannedFor:    make(map[*Stream]lastScan),
 	}
 	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
-	c.memoryBytes = cfg.ResponseBytesMax / responseSixteenths * 16
+	c.responseBytesMax = cfg.ResponseBytesMax
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes
 	c.window.reset(c.rev + 1)
 	return c
@@ -267,7 +268,7 @@ func (c *core) deliver(w *watcher, r *response, revision int64) bool {
 	if w.fragment && !r.lazy && r.bytes+headBytesMax >= c.fragmentBytes && r.count > 1 {
 		c.fragments(w, r, revision)
 	} else {
-		c.items = append(c.items, item{lazy: r.lazy, Message: Message{
+		c.items = append(c.items, item{laziness: r.laziness, Message: Message{
 			Revision: revision, Heads: w.head[:], Events: r.events, Count: r.count, Bytes: len(w.head[0]) + r.bytes,
 			First: r.first, Last: r.last, Queued: c.now,
 		}})

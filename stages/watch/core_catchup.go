@@ -41,8 +41,8 @@ type cohort struct {
 	failed  int64  // a revision that cannot be delivered, or 0
 	reason  string // why not: a format for that revision
 
-	fragment bool // the members want previous values, and accept fragments
-	lazy     bool // found lacks those values; see lazyResponse
+	division division
+	laziness
 }
 
 func (co *cohort) wants(ev *wire.Event) bool { return co.next <= ev.Rev && co.class.wants(ev.Type) }
@@ -51,7 +51,7 @@ type cohortKey struct {
 	group    *group
 	class    class
 	next     int64
-	fragment bool
+	division division
 }
 
 // cohorts groups ws, in order.
@@ -59,10 +59,10 @@ func cohorts(ws []*watcher) []*cohort {
 	var out []*cohort
 	var byKey map[cohortKey]*cohort
 	for _, w := range ws {
-		k := cohortKey{w.group, w.class, w.next, w.fragment && w.class&withPrev != 0}
+		k := cohortKey{w.group, w.class, w.next, w.division()}
 		co := byKey[k]
 		if co == nil {
-			co = &cohort{span: w.group.span, class: w.class, next: w.next, fragment: k.fragment}
+			co = &cohort{span: w.group.span, class: w.class, next: w.next, division: k.division}
 			out = append(out, co)
 			if len(ws) > 1 {
 				if byKey == nil {
@@ -129,6 +129,7 @@ func (c *core) settle() {
 // join makes a cursor live: it has seen everything up to the stage's revision.
 func (c *core) join(w *watcher) {
 	c.move(w, live)
+	w.fromNewest = false
 	w.group.add(w)
 	c.answerProgress(w.st)
 }
@@ -221,7 +222,7 @@ type job struct {
 	eventsMax  int // to look at
 	chunkBytes int // to collect for one cohort
 
-	memoryBytes, oversized int64 // as in core; the scan may set oversized
+	prevBytesMax, responseBytesMax int64 // as in core
 }
 
 // result is what a scan found: everything up to upTo is in its cohorts' collectors.
@@ -252,7 +253,7 @@ func (c *core) nextJob() *job {
 	}
 	first := c.ready[at]
 	j := &job{from: first.next, to: c.rev, compact: c.compact, eventsMax: c.scanEvents, chunkBytes: c.chunk()}
-	j.memoryBytes, j.oversized = c.memoryBytes, c.oversized
+	j.prevBytesMax, j.responseBytesMax = c.prevBytesMax(), c.responseBytesMax
 	j.window = c.window.covers(first.next, first.class)
 	reach := first.next + int64(c.scanEvents)
 	if j.window {
@@ -281,9 +282,6 @@ func (c *core) nextJob() *job {
 // scanned takes a scan's result: the cohorts get what was found and stand behind it.
 func (c *core) scanned(r *result) {
 	c.compact = max(c.compact, r.compact)
-	if r.job.oversized == r.upTo {
-		c.oversized = r.upTo
-	}
 	for _, co := range r.job.cohorts {
 		c.noteScan(co)
 		for _, w := range co.members {
@@ -293,7 +291,7 @@ func (c *core) scanned(r *result) {
 			switch {
 			case co.next < r.compact || co.next > r.upTo: // left out, or not reached
 			case co.failed != 0:
-				c.cancelCompacted(w, failedMessage(w, co.failed, co.reason))
+				c.cancelCompacted(w, c.failedMessage(w, co.failed, co.reason))
 				continue
 			case !c.deliverAll(w, co.found.out, r.job.to):
 			default:

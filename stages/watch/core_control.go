@@ -60,7 +60,7 @@ func (c *core) create(st *Stream, req *CreateRequest, now time.Time) {
 		w.next = req.Start
 		c.enter(w, future)
 	default:
-		w.next = req.Start
+		w.next, w.fromNewest = req.Start, req.Start == c.rev
 		c.count(w, 1, late)
 		c.settled = append(c.settled, w)
 		c.settle()
@@ -261,8 +261,15 @@ func compactedMessage(w *watcher, rev int64) Message {
 
 // failedMessage ends a watcher to which rev cannot be delivered. It reports a compaction just above rev, because
 // that makes every client list again. After a plain cancellation, most would retry the same revision forever.
-func failedMessage(w *watcher, rev int64, reason string) Message {
-	head := wire.AppendBytesField(compactedMessage(w, rev+1).Heads[0], fieldCancelReason, fmt.Appendf(nil, reason, rev))
+//
+// Some clients list at the revision that is reported, so it must exist. If rev is the newest, it is reported itself,
+// except to a watcher that started there: its client may resume at the reported revision, and would loop.
+func (c *core) failedMessage(w *watcher, rev int64, reason string) Message {
+	compact := rev + 1
+	if compact > c.rev && !w.fromNewest {
+		compact = rev
+	}
+	head := wire.AppendBytesField(compactedMessage(w, compact).Heads[0], fieldCancelReason, fmt.Appendf(nil, reason, rev))
 	return Message{Heads: [][]byte{head}, Bytes: len(head)}
 }
 

@@ -172,7 +172,7 @@ type response struct {
 	first, last int64 // the revisions of its events
 	revs        int
 	paidBy      *Stream // the last one that was charged for it
-	lazy        bool    // see lazyResponse
+	laziness
 }
 
 // collector gathers the responses of watchers that want the same and stand at the same revision.

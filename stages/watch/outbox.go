@@ -19,6 +19,10 @@ type Message struct {
 
 	First, Last int64 // the revisions of its events; 0 without
 	Queued      int64 // tracing.Clock when the stage's batch began that put it here; 0 without events
+
+	// Pieces replaces Events in a response that is too large to hold. It passes the rest of the response, after its only
+	// head, to write, which may keep the bytes. Call it once. It is set only with StreamConfig.Pieces.
+	Pieces func(write func([]byte) error) error
 }
 
 // AppendTo appends the whole WatchResponse with the first head, with header, to b.
@@ -34,8 +38,8 @@ func (m *Message) AppendTo(b []byte, header wire.Header) []byte {
 // item is a message that waits in an outbox.
 type item struct {
 	Message
+	laziness
 	control bool  // an answer to a request: its place was reserved, and counts towards no limit
-	lazy    bool  // see lazyResponse
 	cost    int64 // charged to the budget
 }
 
@@ -162,10 +166,10 @@ func (o *outbox) grow() {
 
 // taken is what a take has found.
 type taken struct {
-	answers int  // to requests, whose places are free again
-	drained bool // the stage waits for room and there is some again
-	repaid  bool // bytes were returned to an overdrawn budget, for which scans may be waiting
-	lazy    bool // the last message is a lazyResponse
+	answers  int  // to requests, whose places are free again
+	drained  bool // the stage waits for room and there is some again
+	repaid   bool // bytes were returned to an overdrawn budget, for which scans may be waiting
+	laziness      // of the last message
 }
 
 // take appends the first messages to to: at most about bytesMax bytes, but at least one message. When it finds
@@ -185,7 +189,7 @@ func (o *outbox) take(to []Message, bytesMax int64) ([]Message, taken) {
 	events := 0
 	for bytes := int64(0); o.n > 0 && bytes < bytesMax && !t.lazy; o.n-- {
 		it := &o.ring[o.head]
-		to, t.lazy = append(to, it.Message), it.lazy
+		to, t.laziness = append(to, it.Message), it.laziness
 		bytes += int64(messageOverhead*len(it.Heads) + it.Bytes)
 		if it.control {
 			t.answers++

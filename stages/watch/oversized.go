@@ -6,44 +6,41 @@ import (
 	"sluice/stages/wire"
 )
 
-// One small request can delete more data than the member has memory. A revision is oversized if its events, with the
-// previous values that a scan's cohorts want, take nearly the whole memory limit. Anything smaller is read from one
-// view, so that no compaction can remove previous values halfway through.
+// One small request can delete more data than the member has memory. A revision is oversized if its previous values
+// do not fit beside the events that are unsent already. It is then queued without them; see lazyResponse. A smaller
+// one is read from one view, so its watchers share the bytes, and a later compaction cannot remove any.
 
-const (
-	// responseSixteenths is the part of the memory limit, less the program's own memory, that the largest response has.
-	responseSixteenths = 7
-	// slackDivisor gives the part of that limit which is left for the allocator's rounding and the other owners.
-	slackDivisor = 8
-	// portionDivisor gives the part of that limit which a scan reads without measuring first, and which it reads of an
-	// oversized revision.
-	portionDivisor = 16
+// wholeBytesMax is the largest gRPC message, less room for the fields before the events.
+const wholeBytesMax = math.MaxInt32 - 1<<10
 
-	reasonOversized = "etcdserver: the events of revision %d exceed this member's memory limit; watch with fragment"
-)
+const reasonOversized = "etcdserver: the events of revision %d exceed this member's memory limit; watch with fragment"
+
+// prevBytesMax returns how many bytes of previous values the next scan may hold, or 0 for any number.
+func (c *core) prevBytesMax() int64 {
+	if c.responseBytesMax == 0 {
+		return 0
+	}
+	return max(overdraftFactor*c.budget.bytesMax-c.budget.used.Load(), int64(c.chunk())*scanChunks)
+}
 
 // rescan repeats a scan that has stopped at rev because of the size of the previous values.
 func (s *scanner) rescan(v HistoryView, rev int64) (*result, error) {
 	j := s.job
-	sizes, total, err := s.measure(v, rev)
+	if rev > j.from {
+		return newScanner(j, s.pace).history(v, rev-1, 0) // deliver the earlier revisions first
+	}
+	sizes, err := s.measure(v, rev)
 	if err != nil {
 		return nil, err
 	}
-	switch {
-	case total <= j.memoryBytes-j.memoryBytes/slackDivisor && rev != j.oversized:
-	case rev > j.from:
-		rev-- // deliver the earlier revisions first
-	default:
-		j.oversized = rev
-		j.divide(sizes)
-	}
+	j.divide(rev, sizes)
 	return newScanner(j, s.pace).history(v, rev, 0)
 }
 
-// measure returns the memory that rev takes for each cohort that wants previous values, and for all of them together.
-func (s *scanner) measure(v HistoryView, rev int64) (sizes map[*cohort]int64, total int64, err error) {
-	sizes = make(map[*cohort]int64)
-	err = v.History(rev, rev, func(ev *wire.Event) bool {
+// measure returns the exact size of the encoded events of rev, for each cohort that wants previous values.
+func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]int64, error) {
+	sizes := make(map[*cohort]int64)
+	err := v.History(rev, rev, func(ev *wire.Event) bool {
 		s.look()
 		var size int64
 		s.matched = s.spans.match(ev.Key, s.matched[:0])
@@ -53,31 +50,53 @@ func (s *scanner) measure(v HistoryView, rev int64) (sizes map[*cohort]int64, to
 					continue
 				}
 				if size == 0 {
-					size = int64(entryOverhead + len(ev.KV) + len(previous(v, ev)))
+					ev.Prev = previous(v, ev)
+					size = int64(wire.SizeBytesField(fieldEvents, wire.EventSize(ev, true)))
 				}
 				sizes[co] += size
 			}
 		}
-		total += size
 		return true
 	})
-	return sizes, total, err
+	return sizes, err
 }
 
-// divide decides how each cohort gets the oversized revision. Those that need it in one response take turns.
-func (j *job) divide(sizes map[*cohort]int64) {
+// divide decides how each cohort gets the oversized revision. Those that need it in memory take turns.
+func (j *job) divide(rev int64, sizes map[*cohort]int64) {
 	var taken int64
 	for _, co := range j.cohorts {
 		switch size := sizes[co]; {
 		case size == 0:
-		case co.fragment:
+		case co.division == inFragments:
 			co.class, co.lazy = co.class&^withPrev, true
-		case size > j.memoryBytes:
-			co.class, co.failed, co.reason = noPut|noDelete, j.oversized, reasonOversized
-		case taken > 0 && taken+size > j.memoryBytes/portionDivisor:
+		case co.division == inPieces && size <= wholeBytesMax:
+			co.class, co.lazy, co.wholeBytes = co.class&^withPrev, true, int32(size)
+		case size > min(j.responseBytesMax, wholeBytesMax):
+			co.class, co.failed, co.reason = noPut|noDelete, rev, reasonOversized
+		case taken > 0 && taken+size > j.prevBytesMax:
 			co.next = math.MaxInt64 // left to a later scan
 		default:
 			taken += size
 		}
 	}
+}
+
+// division is how a watcher can get an oversized revision without the member holding all of it.
+type division uint8
+
+const (
+	undivided   division = iota // it cannot, or wants no previous values
+	inFragments                 // as several responses
+	inPieces                    // as one response, which the transport writes piece by piece
+)
+
+func (w *watcher) division() division {
+	switch {
+	case w.class&withPrev == 0:
+	case w.fragment:
+		return inFragments
+	case w.st.pieces:
+		return inPieces
+	}
+	return undivided
 }

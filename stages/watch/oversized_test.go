@@ -15,8 +15,9 @@ import (
 	"sluice/stages/wire"
 )
 
-// The previous values of so many keys fit the memory limit of limitedWorld, barely fit it, and exceed it.
-const fittingKeys, barelyFittingKeys, oversizedKeys = 135, 155, 200
+// The previous values of so many keys fit one scan of limitedWorld, barely fit its largest response, barely exceed
+// that, and exceed it by far.
+const fittingKeys, barelyFittingKeys, barelyOversizedKeys, oversizedKeys = 30, 69, 70, 200
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "%03d", i) }
 
@@ -27,7 +28,11 @@ func prevWatcher(from, to int, fragment bool) CreateRequest {
 }
 
 // deleteUnder stores keys, opens a stream for each request, and deletes the keys in revision 3.
-func (w *world) deleteUnder(keys int, requests ...CreateRequest) (streams []*Stream) {
+func (w *world) deleteUnder(keys int, requests ...CreateRequest) []*Stream {
+	return w.deleteUnderStreams(keys, StreamConfig{}, requests...)
+}
+
+func (w *world) deleteUnderStreams(keys int, cfg StreamConfig, requests ...CreateRequest) (streams []*Stream) {
 	var puts, deletes []op
 	for i := range keys {
 		key := numberedKey(i)
@@ -35,7 +40,10 @@ func (w *world) deleteUnder(keys int, requests ...CreateRequest) (streams []*Str
 	}
 	w.change(puts...)
 	for _, r := range requests {
-		streams = append(streams, w.watching(r))
+		st := w.stage.Open(cfg)
+		w.create(st, r)
+		w.next(st)
+		streams = append(streams, st)
 	}
 	w.store.txn(deletes...)
 	w.change() // without the events, so every watcher must read the store
@@ -124,7 +132,7 @@ func TestOnlyAnIndivisibleResponseAboveTheLimitEndsItsWatcher(t *testing.T) {
 		if n := queuedBytes(streams); n > budgetDivisor*testBudgetBytes {
 			t.Fatalf("%d bytes are queued", n)
 		}
-		if r := w.decodeNext(streams[0]); r.CompactRevision != 4 || !strings.Contains(r.CancelReason, "memory limit") {
+		if r := w.decodeNext(streams[0]); r.CompactRevision != 3 || !strings.Contains(r.CancelReason, "memory limit") {
 			t.Errorf("the watcher of all previous values got %.100v", r)
 		}
 		w.expectDeletions(streams[1], 0, oversizedKeys, false)
@@ -147,7 +155,7 @@ func TestRevisionsBeforeAnOversizedOneAreDelivered(t *testing.T) {
 		w.store.txn(op{key: "a"})
 		w.change()
 		st := w.watching(CreateRequest{Key: []byte("a"), End: []byte("c"), PrevKV: true, Start: 3})
-		if r := w.decodeNext(st); len(r.Events) != 1 || w.decodeNext(st).CompactRevision != 5 {
+		if r := w.decodeNext(st); len(r.Events) != 1 || w.decodeNext(st).CompactRevision != 4 {
 			t.Errorf("got %d events, want one and then the cancellation", len(r.Events))
 		}
 	})
@@ -165,4 +173,63 @@ func TestResponseThatBarelyFitsIsDelivered(t *testing.T) {
 			w.expectDeletions(streams[0], 0, barelyFittingKeys, true)
 		})
 	}
+}
+
+func TestResponseThatBarelyExceedsTheLimitIsNotHeld(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := limitedWorld(t)
+		defer w.close()
+		streams := w.deleteUnder(barelyOversizedKeys,
+			prevWatcher(0, barelyOversizedKeys, true), prevWatcher(0, barelyOversizedKeys, false))
+		if n := queuedBytes(streams); n > testBudgetBytes {
+			t.Errorf("%d bytes are queued", n)
+		}
+		w.expectDeletions(streams[0], 0, barelyOversizedKeys, true)
+		if r := w.decodeNext(streams[1]); !r.Canceled {
+			t.Errorf("the watcher without fragments got %.100v", r)
+		}
+	})
+}
+
+func TestStalledWatchersDoNotEachHoldALargeRevision(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, resumed := limitedWorld(t), prevWatcher(0, fittingKeys, true)
+		defer w.close()
+		w.deleteUnder(fittingKeys)
+		resumed.Start = 3
+		var streams []*Stream
+		for range 10 {
+			streams = append(streams, w.watching(resumed))
+			for range scannedTicks {
+				w.stage.Tick()
+				synctest.Wait()
+			}
+		}
+		if n := queuedBytes(streams); n > overdraftFactor*testBudgetBytes {
+			t.Errorf("%d bytes are queued", n)
+		}
+		for _, st := range streams {
+			w.expectDeletions(st, 0, fittingKeys, true)
+		}
+	})
+}
+
+func TestCancelledWatcherCanListOrResumeAtTheReportedRevision(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, again := limitedWorld(t), prevWatcher(0, oversizedKeys, false)
+		defer w.close()
+		st := w.deleteUnder(oversizedKeys, again)[0]
+		if again.Start = w.decodeNext(st).CompactRevision; again.Start != 3 {
+			t.Fatalf("revision %d is reported, but the newest is 3", again.Start)
+		}
+		if got := w.decodeNext(w.watching(again)).CompactRevision; got != 4 {
+			t.Errorf("a watcher that resumes at revision 3 is sent to %d", got)
+		}
+		w.change(op{"other", []byte("v")})
+		again.Start = 2
+		st = w.watching(again)
+		if w.decodeNext(st); w.decodeNext(st).CompactRevision != 4 {
+			t.Error("a watcher is not sent past a revision that is no longer the newest")
+		}
+	})
 }

@@ -17,7 +17,7 @@ func scan(j *job, views Views, pace *courtesy.Pace) (*result, error) {
 	}
 	v := views.Acquire()
 	defer v.Release()
-	return s.history(v, j.to, j.memoryBytes/portionDivisor)
+	return s.history(v, j.to, j.prevBytesMax)
 }
 
 // scanner is one scan in progress.
@@ -71,7 +71,7 @@ func (s *scanner) entries() *result {
 }
 
 // history reads a view up to revision to. A view is published before its events are sent, so it is never behind the
-// job. If the previous values exceed prevBytesMax, and that is not 0, it measures their revision and starts again.
+// job. If the previous values exceed prevBytesMax, and that is not 0, it starts again; see rescan.
 func (s *scanner) history(v HistoryView, to, prevBytesMax int64) (*result, error) {
 	j := s.job
 	if v.Revision() < j.to {
@@ -229,7 +229,7 @@ func (s *scanner) finish() {
 	for _, co := range s.job.cohorts {
 		co.found.finish()
 		for i := range co.found.out {
-			co.found.out[i].lazy = co.lazy
+			co.found.out[i].laziness = co.laziness
 		}
 	}
 }

@@ -28,6 +28,9 @@ type StreamConfig struct {
 	Outlet *Outlet
 	Sender Sender
 	Group  uint64
+
+	// Pieces says that the sender can write a response piece by piece; see Message.Pieces.
+	Pieces bool
 }
 
 // Stream is one Watch RPC: any number of watchers and one outbox. One goroutine calls Create, Cancel and
@@ -42,6 +45,7 @@ type Stream struct {
 	outlet  *Outlet       // nil without one
 	sender  Sender
 	group   uint64
+	pieces  bool
 
 	// Published: the stage pushes, Next and Take take.
 	out outbox
@@ -69,7 +73,7 @@ type Stream struct {
 // Open starts a stream. Any goroutine; never waits.
 func (s *Stage) Open(cfg StreamConfig) *Stream {
 	st := &Stream{
-		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax),
+		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), pieces: cfg.Pieces,
 		period: s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
 	}
 	st.out.pending, st.out.budget = &s.pending, &s.core.budget
@@ -160,16 +164,20 @@ func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Mes
 			return nil, err
 		}
 	}
-	if t.lazy {
-		st.lazy = &lazyResponse{Message: ms[len(ms)-1]}
-		return st.takeFragment(ms[:len(ms)-1])
+	if !t.lazy {
+		return ms, nil
 	}
-	return ms, nil
+	ms, lazy := ms[:len(ms)-1], &lazyResponse{Message: ms[len(ms)-1]}
+	if t.wholeBytes > 0 {
+		return append(ms, lazy.whole(st.stage.cfg.Views, int(t.wholeBytes))), nil
+	}
+	st.lazy = lazy
+	return st.takeFragment(ms)
 }
 
 // takeFragment appends the next fragment of the lazy response. After an error, the stream must be closed.
 func (st *Stream) takeFragment(ms []Message) ([]Message, error) {
-	m, err := st.lazy.next(st.stage.cfg.Views)
+	m, err := st.lazy.fragment(st.stage.cfg.Views)
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,7 @@ type Config struct {
 	ChunkBytes        int64 // events of one catch-up response, and of one scan for one cohort; 0 means 512 KiB
 
 	// ResponseBytesMax comes from the memory limit; 0 means none. It sizes the budget for all unsent events, and
-	// the largest revision that is read at once.
+	// limits a response that can be sent neither in fragments nor in pieces.
 	ResponseBytesMax int64
 
 	Now      func() time.Time

@@ -305,7 +305,7 @@ func randomRun(t *testing.T, rng *rand.Rand) {
 	})
 	defer w.close()
 	core := w.stage.core
-	core.memoryBytes = 0 // the budget is tiny, but every revision fits the limit
+	core.responseBytesMax = 0 // the budget is tiny, but every revision fits the limit
 	core.fragmentBytes = pick(100, 1000, 1<<20)
 	core.spotEvents, core.scanEvents = pick(0, 1, 10, spotEvents), pick(1, 10, scanEvents)
 	var clients, senders sync.WaitGroup

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc/mem"
 
 	"sluice/stages/apply/auth"
@@ -34,6 +35,7 @@ type Config struct {
 	Recheck bool
 	Buffers mem.BufferPool
 	Metrics *tracing.Metrics
+	Logger  *zap.Logger
 	Now     func() time.Time
 }
 
@@ -42,12 +44,13 @@ type Config struct {
 // The pool is small, so that an event with thousands of watchers does not delay other requests. A client that does not
 // read blocks one goroutine, so another is started whenever the last idle one takes a stream.
 type Senders struct {
-	cfg     Config
-	outlet  *watch.Outlet // streams with queued responses
-	idleMax int32
-	idle    atomic.Int32 // goroutines that wait for a stream, or are about to
-	batches sync.Pool    // of *batch
-	guarded guardedStreams
+	cfg      Config
+	outlet   *watch.Outlet // streams with queued responses
+	idleMax  int32
+	idle     atomic.Int32 // goroutines that wait for a stream, or are about to
+	batches  sync.Pool    // of *batch
+	guarded  guardedStreams
+	failures loggedFailures
 
 	stageOnce sync.Once // sets stage
 	stage     context.Context

@@ -22,6 +22,7 @@ type Stream struct {
 	s      *Senders
 	ss     grpc.ServerStream
 	held   heldStream       // nil if ss does not implement it
+	pieces pieceStream      // nil if ss cannot send in pieces
 	conn   *clientconn.Conn // nil if the connection is not tracked
 	meters *tracing.RPC
 	st     *watch.Stream
@@ -45,6 +46,14 @@ type heldStream interface {
 	AwaitSent()
 }
 
+// pieceStream is another optional extension. It sends a message without holding all of it.
+type pieceStream interface {
+	// CanSendPieces reports whether SendPieces works on this stream.
+	CanSendPieces() bool
+	// SendPieces sends a message of size bytes: first, and then whatever rest writes.
+	SendPieces(size int, first []byte, rest func(write func([]byte) error) error) error
+}
+
 // Open opens a stream of the watch stage whose responses go to ss, and are counted in meters. Sending stops when ctx
 // ends. A failure to send calls cancel, which must end ctx. The caller must close the stream.
 func (s *Senders) Open(
@@ -52,7 +61,10 @@ func (s *Senders) Open(
 ) *Stream {
 	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
 	w.held, _ = ss.(heldStream)
-	w.st = s.cfg.Open(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID()})
+	if p, ok := ss.(pieceStream); ok && p.CanSendPieces() {
+		w.pieces = p
+	}
+	w.st = s.cfg.Open(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil})
 	if s.cfg.Recheck {
 		w.guard = &guard{watchers: make(map[int64]*grant)}
 		s.addGuarded(w)
@@ -135,6 +147,9 @@ func (w *Stream) send(b *batch) error {
 	b.begin(w.s)
 	size, n := 0, 0
 	for i := range b.msgs {
+		if m := &b.msgs[i]; m.Count == 0 {
+			w.s.reportFailure(parseHead(m.Heads[0]))
+		}
 		bytes, err := w.sendMessage(b, &b.msgs[i])
 		if err != nil {
 			return err
@@ -181,6 +196,10 @@ func catchesUp(m watch.Message) bool { return m.Count > 0 && m.First < m.Revisio
 func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {
 	header := b.encodedHeader(m.Revision)
 	size = len(m.Heads)*len(header) + m.Bytes
+	if m.Pieces != nil {
+		w.s.cfg.Metrics.ClientSentBytes.Add(float64(size))
+		return size, w.pieces.SendPieces(size, slices.Concat(header, m.Heads[0]), m.Pieces)
+	}
 	if w.held != nil && len(m.Events) <= 1 {
 		var events []byte
 		if len(m.Events) == 1 {
