@@ -28,23 +28,27 @@ type Links struct {
 	cuts   map[[2]string]bool // from, to: "" is everybody
 	delays map[[2]string]time.Duration
 	conns  map[net.Conn]*way
-	fronts []net.Listener
+	fronts []*front
 	closed bool
 
 	roundTrip time.Duration
 	refused   map[string]bool // by the name of the member that is dialled
+
+	holds        map[direction]time.Time
+	oneWayDelays map[direction]time.Duration
 }
 
 // way is what a connection leads along, and its other half; guarded by Links.mu. id is empty until it is read.
 type way struct {
 	id, to string
 	broken bool
+	stream bool // carries Raft messages to the dialler
 }
 
 func newLinks() *Links {
 	l := &Links{
 		ids: map[string]string{}, cuts: map[[2]string]bool{}, delays: map[[2]string]time.Duration{}, conns: map[net.Conn]*way{},
-		refused: map[string]bool{},
+		refused: map[string]bool{}, holds: map[direction]time.Time{}, oneWayDelays: map[direction]time.Duration{},
 	}
 	l.cond = sync.NewCond(&l.mu)
 	return l
@@ -78,14 +82,13 @@ func (c *Cluster) Interpose() error {
 }
 
 func (l *Links) front(name, address, peer string) (string, error) {
-	front, err := net.Listen("tcp", address)
-	if err != nil {
-		return "", fmt.Errorf("listen for %s: %w", name, err)
-	}
+	f := &front{name: name, address: address, target: strings.TrimPrefix(peer, "http://")}
 	l.mu.Lock()
-	l.fronts = append(l.fronts, front)
-	l.mu.Unlock()
-	go l.accept(front, name, strings.TrimPrefix(peer, "http://"))
+	defer l.mu.Unlock()
+	if err := l.listen(f); err != nil {
+		return "", err
+	}
+	l.fronts = append(l.fronts, f)
 	return "http://" + address, nil
 }
 
@@ -133,12 +136,14 @@ func (l *Links) Refuse(name string) {
 	l.mu.Unlock()
 }
 
-// Heal undoes Cut, Isolate, Refuse and Delay.
+// Heal undoes Cut, Isolate, Refuse, Delay, Hold and DelayOneWay.
 func (l *Links) Heal() {
 	l.mu.Lock()
 	clear(l.cuts)
 	clear(l.delays)
 	clear(l.refused)
+	clear(l.holds)
+	clear(l.oneWayDelays)
 	l.cond.Broadcast()
 	l.mu.Unlock()
 }
@@ -163,7 +168,7 @@ func (l *Links) Close() {
 	defer l.mu.Unlock()
 	l.closed = true
 	for _, f := range l.fronts {
-		f.Close()
+		f.listener.Close()
 	}
 	for c := range l.conns {
 		c.Close()
@@ -214,15 +219,15 @@ func (l *Links) serve(in net.Conn, to, target string) {
 	reader := bufio.NewReader(io.TeeReader(in, head))
 	id := dialler(reader)
 	l.mu.Lock()
-	w.id = id
+	w.id, w.stream = id, strings.HasPrefix(head.String(), "GET /raft/stream/")
 	l.mu.Unlock()
 	done := make(chan struct{}, 2)
 	go func() {
 		requests := io.MultiReader(strings.NewReader(head.String()), in)
-		l.copy(out, &snapshotFilter{requests: requests, responses: in, faults: &l.snapshots, to: to}, w)
+		l.copy(out, &snapshotFilter{requests: requests, responses: in, faults: &l.snapshots, to: to}, w, fromDialler)
 		done <- struct{}{}
 	}()
-	go func() { l.copy(in, out, w); done <- struct{}{} }()
+	go func() { l.copy(in, out, w, toDialler); done <- struct{}{} }()
 	<-done // one side has ended: both do
 }
 
@@ -241,6 +246,7 @@ func dialler(r *bufio.Reader) string {
 
 // chunk is what was read at once, and when it arrives.
 type chunk struct {
+	read   time.Time
 	due    time.Time
 	data   []byte
 	buffer *linkBuffer // holds data, unless that is a copy
@@ -251,7 +257,7 @@ type linkBuffer [64 << 10]byte
 var linkBuffers = sync.Pool{New: func() any { return new(linkBuffer) }}
 
 // copy moves bytes along a way, and waits while it is cut.
-func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
+func (l *Links) copy(to io.Writer, from io.Reader, w *way, f flow) {
 	chunks, stopped := make(chan chunk, 1024), make(chan struct{})
 	defer close(stopped)
 	go func() {
@@ -260,7 +266,8 @@ func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
 		for {
 			n, err := from.Read(buf[:])
 			if n > 0 {
-				c := chunk{due: time.Now().Add(l.delay(w)), data: buf[:n]}
+				now := time.Now()
+				c := chunk{read: now, due: now.Add(l.delay(w, f)), data: buf[:n]}
 				if n < len(buf)/8 { // a small read must not hold a whole buffer
 					c.data = bytes.Clone(c.data)
 				} else {
@@ -279,7 +286,7 @@ func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
 	}()
 	for c := range chunks {
 		time.Sleep(time.Until(c.due))
-		if !l.open(w) {
+		if !l.open(w, f, c.read) {
 			return
 		}
 		if _, err := to.Write(c.data); err != nil {
@@ -291,18 +298,18 @@ func (l *Links) copy(to io.Writer, from io.Reader, w *way) {
 	}
 }
 
-func (l *Links) delay(w *way) time.Duration {
+func (l *Links) delay(w *way, f flow) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.roundTrip/2 + l.delays[[2]string{l.ids[w.id], w.to}]
+	return l.roundTrip/2 + l.delays[[2]string{l.ids[w.id], w.to}] + l.oneWayDelays[l.direction(w, f)]
 }
 
 // open waits until the way is open, false once it is broken or the links are closed. The name of who dialled may have
 // been told after the connection was made.
-func (l *Links) open(w *way) bool {
+func (l *Links) open(w *way, f flow, read time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for l.isCut(l.ids[w.id], w.to) && !l.closed && !w.broken {
+	for (l.isCut(l.ids[w.id], w.to) || l.isHeld(l.direction(w, f), read)) && !l.closed && !w.broken {
 		l.cond.Wait()
 	}
 	return !l.closed && !w.broken

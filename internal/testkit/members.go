@@ -1,12 +1,14 @@
 package testkit
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/wait"
 )
 
 // Spec describes the members of a new cluster.
@@ -79,4 +81,18 @@ func ShortDir(t testing.TB) string {
 	Check(t, err)
 	t.Cleanup(func() { Check(t, os.RemoveAll(dir)) })
 	return dir
+}
+
+// NameLinks tells the links of a running cluster each member's ID. Faults between two given members need that.
+func NameLinks(t testing.TB, c *process.Cluster) {
+	t.Helper()
+	for _, d := range c.Members {
+		wait.Until(t, func(ctx context.Context) error {
+			status, err := d.Status(ctx)
+			if err == nil {
+				c.Links.Name(status.Header.MemberId, d.Name)
+			}
+			return err
+		})
+	}
 }
