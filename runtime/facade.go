@@ -104,22 +104,17 @@ func (m *Member) DBSize() (total, inUse, quota int64) {
 func (m *Member) BufferedBytes() int64 { return m.backend.SealedBytes() }
 
 // Snapshot returns the length and the content of a consistent image of the database. The caller closes it.
+// The image is checked while it is read: damage fails the call or a read, always before the end.
 // On a fenced member, the call or the next read returns ErrFenced.
 func (m *Member) Snapshot(ctx context.Context) (int64, io.ReadCloser, error) {
 	if err := m.Fenced(); err != nil {
 		return 0, nil, err
 	}
-	s, err := m.apply.Snapshot(ctx)
+	size, content, err := m.apply.Download(ctx)
 	if err != nil {
 		return 0, nil, err
 	}
-	read, write := io.Pipe()
-	go func() {
-		_, err := m.fence.Copy(write, s)
-		write.CloseWithError(err)
-		s.Close()
-	}()
-	return s.Size, read, nil
+	return size, m.fence.Reader(content), nil
 }
 
 // Hash is the checksum of the whole database.

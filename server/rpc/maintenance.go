@@ -165,6 +165,7 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 	blob := make([]byte, snapshotBlobBytes)
 	pace := s.cfg.Requests.Pace()
 	for left := size; left > 0; {
+		progress.Stop() // waiting for the member's checks is not the client's stall
 		n, err := io.ReadFull(data, blob[:min(left, snapshotBlobBytes)])
 		if err != nil {
 			return fmt.Errorf("read snapshot, %d of %d bytes left: %w", left, size, err)
@@ -173,12 +174,13 @@ func (s *maintenanceServer) Snapshot(_ *pb.SnapshotRequest, ss grpc.ServerStream
 		sum.Write(blob[:n])
 		// Send encodes the message before it returns, so that the blob may be used again.
 		m := &pb.SnapshotResponse{RemainingBytes: uint64(left), Blob: blob[:n], Version: version}
+		progress.Reset(s.cfg.ReadStall)
 		if err := ss.Send(m); err != nil {
 			return err
 		}
-		progress.Reset(s.cfg.ReadStall)
 		pace.GiveWay()
 	}
+	progress.Reset(s.cfg.ReadStall)
 	return logged.Finish(func() error { return ss.Send(&pb.SnapshotResponse{Blob: sum.Sum(nil), Version: version}) })
 }
 

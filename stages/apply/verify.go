@@ -22,8 +22,8 @@ import (
 	"sluice/stages/apply/mvcc"
 )
 
-// verifyImage decodes every bucket of a snapshot before it is sent, so that damage stops this member and not the
-// receiver or a later restore.
+// verifyImage decodes every bucket of a snapshot, so that damage stops this member and not the receiver or a later
+// restore.
 func verifyImage(ctx context.Context, r backend.Reader) (err error) {
 	defer backend.Catch(r, &err, debug.SetPanicOnFault(true))
 	_, membersErr := members.Load(r, discardWrites{}, 0, 0)

@@ -3,6 +3,7 @@ package apply
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 	"strconv"
 
@@ -54,24 +55,45 @@ func (s *Stage) takeWork(ctx context.Context) error {
 // Snapshot returns an image of the database: everything applied before the call is in it. The backend asks apply
 // for a seal at an entry boundary; see backend.SnapshotStream for the index that came of it. Any goroutine.
 func (s *Stage) Snapshot(ctx context.Context) (*backend.SnapshotStream, error) {
+	verify, err := s.snapshotVerifier()
+	if err != nil {
+		return nil, err
+	}
+	stream, err := s.cfg.Backend.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := verify(ctx, stream.Reader()); err != nil {
+		_ = stream.Close() // it cannot fail
+		return nil, err
+	}
+	return stream, nil
+}
+
+// Download is like Snapshot, but checks the image while it is read: see backend.Backend.Download. Any goroutine.
+func (s *Stage) Download(ctx context.Context) (size int64, content io.ReadCloser, err error) {
+	verify, err := s.snapshotVerifier()
+	if err != nil {
+		return 0, nil, err
+	}
+	return s.cfg.Backend.Download(ctx, verify)
+}
+
+// snapshotVerifier returns the checks for a snapshot that is taken after the call. It fails if a changed value is
+// already known.
+func (s *Stage) snapshotVerifier() (func(context.Context, backend.Reader) error, error) {
 	if observer := s.cfg.Store.Changed; observer != nil {
 		if known := observer.Known(); len(known) > 0 {
 			return nil, known[0]
 		}
 	}
 	generation, revision := s.Installed(), s.Revision()
-	stream, err := s.cfg.Backend.Snapshot(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err = verifyImage(ctx, stream.Reader()); err == nil {
-		err = s.verifyValues(ctx, stream.Reader(), revision, generation)
-	}
-	if err != nil {
-		_ = stream.Close() // it cannot fail
-		return nil, err
-	}
-	return stream, nil
+	return func(ctx context.Context, r backend.Reader) error {
+		if err := verifyImage(ctx, r); err != nil {
+			return err
+		}
+		return s.verifyValues(ctx, r, revision, generation)
+	}, nil
 }
 
 // Hash returns the checksum of the whole database, everything applied before the call included. Any goroutine.

@@ -18,6 +18,24 @@ func (f *Fence) Copy(w io.Writer, database io.WriterTo) (int64, error) {
 	return n, err
 }
 
+// Reader returns a reader of database that fails with ErrFenced while the member is fenced.
+func (f *Fence) Reader(database io.ReadCloser) io.ReadCloser { return reader{f, database} }
+
+type reader struct {
+	fence *Fence
+	io.ReadCloser
+}
+
+// Read checks the fence afterwards, because a read can wait for long.
+func (r reader) Read(p []byte) (int, error) {
+	n, err := r.ReadCloser.Read(p)
+	if fenced := r.fence.Err(); fenced != nil && err == nil {
+		_ = r.Close() // the copy must not continue if the fence is lifted
+		return 0, fenced
+	}
+	return n, err
+}
+
 type writer struct {
 	fence *Fence
 	to    io.Writer

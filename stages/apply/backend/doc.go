@@ -48,7 +48,7 @@
 //
 // # Damage
 //
-// bbolt trusts its file, so this package checks first: all pages before bbolt opens a file or a snapshot is sent, and
+// bbolt trusts its file, so this package checks first: all pages before bbolt opens a file or a snapshot completes, and
 // the affected pages before each commit. Reads do not use bbolt's cursors but package boltfile, which checks each
 // reference that it follows. The first damage that any goroutine finds ends Run with a *DamageError.
 //

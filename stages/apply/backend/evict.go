@@ -57,7 +57,7 @@ func (s *SnapshotStream) cost() (waste, left int64) {
 // usedBytes returns the disk space that a sparse copy of s needs.
 func (s *SnapshotStream) usedBytes() int64 {
 	pages := 0
-	for _, b := range s.used {
+	for _, b := range *s.used.Load() {
 		pages += bits.OnesCount8(b)
 	}
 	return int64(len(s.head)) + int64(pages)*s.pageBytes()

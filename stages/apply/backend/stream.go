@@ -37,7 +37,7 @@ type SnapshotStream struct {
 	watch     sync.Once
 	close     sync.Once
 	expensive atomic.Bool  // the backend wants the read transaction back
-	reads     atomic.Int64 // chunks that WriteTo has read
+	reads     atomic.Int64 // chunks that have been read
 
 	mu    sync.Mutex // guards the source of the pages, of which exactly one field is set; never held during I/O
 	base  *base
@@ -47,8 +47,8 @@ type SnapshotStream struct {
 
 // layout says what a stream's pages hold.
 type layout struct {
-	head []byte // the two meta pages
-	used boltfile.PageSet
+	head []byte                           // the two meta pages
+	used atomic.Pointer[boltfile.PageSet] // written by checkPages; until then, a download reads free pages as they are
 }
 
 // Snapshot has apply seal, waits until that is durable, and pins the state of that commit. Writes and reads go on.
@@ -56,6 +56,19 @@ type layout struct {
 // The seal is apply's: Snapshot demands one, Wanted and SealWanted tell apply, and the next Seal answers.
 // The stream's Index is that of the commit that holds it, or of a later one.
 func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
+	s, err := b.pinStream(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkPages(s.base); err != nil {
+		s.base.release()
+		return nil, err
+	}
+	return s, nil
+}
+
+// pinStream returns a stream whose pages are still unchecked.
+func (b *Backend) pinStream(ctx context.Context) (*SnapshotStream, error) {
 	start := time.Now()
 	if err := b.demand(ctx); err != nil {
 		return nil, err
@@ -65,23 +78,26 @@ func (b *Backend) Snapshot(ctx context.Context) (*SnapshotStream, error) {
 		return nil, err
 	}
 	t := base.wait()
-	s := &SnapshotStream{
+	return &SnapshotStream{
 		Index: t.index, Term: t.term, Size: t.tx.Size(),
 		backend: b, file: t.file, start: start, done: make(chan struct{}), base: base,
 		layout: &layout{head: t.metaPages()}, occupied: t.file.occupied.Load(), committed: b.committed.Load(),
-	}
-	readAhead(t.file.handle, 0, s.Size)             // in file order, which is faster than key order if the pages are scattered
-	err = t.file.monitor.check(func() (err error) { // damage must not spread to a backup or to another member
-		if s.used, err = t.tree.UsedPages(s.head); err != nil {
+	}, nil
+}
+
+// checkPages keeps damage from spreading to a backup or to another member, and records which pages are in use. The
+// caller holds pinned, the stream's transaction.
+func (s *SnapshotStream) checkPages(pinned *base) error {
+	readAhead(s.file.handle, 0, s.Size) // in file order, which is faster than key order if the pages are scattered
+	tree := pinned.wait().tree
+	return s.file.monitor.check(func() error {
+		used, err := tree.UsedPages(s.head)
+		if err != nil {
 			return err
 		}
-		return verifyContent(t.tree)
+		s.used.Store(&used)
+		return verifyContent(tree)
 	})
-	if err != nil {
-		base.release()
-		return nil, err
-	}
-	return s, nil
 }
 
 // metaPages returns the meta pages of a copy of t. bbolt generates them in memory, and writes each by itself.
@@ -143,9 +159,9 @@ func (s *SnapshotStream) readAt(p []byte, offset int64) error {
 		}
 		return err
 	}
-	page, end := s.pageBytes(), offset+int64(len(p))
-	for id := offset / page; id*page < end; id++ {
-		if !s.used.Has(id) {
+	page, end, used := s.pageBytes(), offset+int64(len(p)), s.used.Load()
+	for id := offset / page; used != nil && id*page < end; id++ {
+		if !used.Has(id) {
 			clear(p[max(id*page, offset)-offset : min((id+1)*page, end)-offset])
 		}
 	}
