@@ -28,6 +28,16 @@ type Diverter interface {
 // Drain gracefully ends the call's connection: calls in flight continue, and the client reconnects for new ones.
 func (c Call) Drain() { c.c.drain() }
 
+// Refuse resets the call with REFUSED_STREAM, which makes gRPC clients repeat it once by themselves. It must therefore
+// be safe to repeat. Refuse does nothing once the response has begun.
+func (c Call) Refuse() {
+	c.c.mu.Lock()
+	if s := c.c.streams[c.id]; s != nil && !s.headerSent {
+		c.c.resetStream(s, http2.ErrCodeRefusedStream, endCancelled)
+	}
+	c.c.writeSoon()
+}
+
 var errNotAdmitted = errors.New("the client was diverted")
 
 // identify derives c.client from the payload of the first SETTINGS frame.

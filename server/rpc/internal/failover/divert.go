@@ -58,21 +58,10 @@ type diverted struct {
 // Active implements h2.Diverter.
 func (d *Diverter) Active() bool { return d.Impaired() }
 
-// followsLogin reports whether etcd's Go client logs in before each attempt at this call. With two endpoints in
-// rotation, the other member would get every login, and this one every attempt.
-func followsLogin(ctx context.Context, method string) bool {
-	_, hasToken := h2.Incoming(ctx, rpctypes.TokenFieldNameGRPC)
-	return hasToken && slices.Contains([]string{
-		pb.Watch_Watch_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName, pb.KV_RangeStream_FullMethodName,
-	}, method)
-}
-
 // Divert implements h2.Diverter. Calls of etcd's Go client are refused instead, because those errors name the cause
-// and make it repeat writes of any size. Its next handshake fails only after a call that follows a login: etcdctl must
-// be able to connect right after a failed command.
+// and make it repeat writes of any size. They never cost a handshake, which would look like that of etcdctl.
 func (d *Diverter) Divert(ctx context.Context, client, method string, request []byte) (reason string) {
-	_, isClientV3 := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey)
-	if isClientV3 && (!followsLogin(ctx, method) || !d.ServedElsewhere()) {
+	if _, isClientV3 := h2.Incoming(ctx, rpctypes.MetadataClientAPIVersionKey); isClientV3 {
 		return ""
 	}
 	err := d.Refusal(method, serializable(method, request))
@@ -92,10 +81,6 @@ func (d *Diverter) Divert(ctx context.Context, client, method string, request []
 	c := d.clients[client]
 	if now.Sub(c.at) > reconnectWait {
 		c.connections = 0
-	}
-	if isClientV3 { // Release ends the connection, perhaps only after further attempts
-		d.clients[client] = diverted{at: now, connections: max(c.connections, 1), usesGo: true}
-		return ""
 	}
 	agent, _ := h2.Incoming(ctx, "user-agent")
 	d.clients[client] = diverted{at: now, connections: c.connections + 1, usesGo: strings.Contains(agent, "grpc-go/")}

@@ -5,7 +5,12 @@ package failover
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
 
 	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
@@ -25,5 +30,20 @@ func Release(ctx context.Context, othersServe bool) {
 	call, native := h2.CallOf(ctx)
 	if conn := clientconn.FromContext(ctx); native && conn != nil && time.Since(conn.Accepted) >= ageMin {
 		call.Drain()
+		if othersServe && followsLogin(ctx) {
+			call.Refuse()
+		}
 	}
+}
+
+// followsLogin reports whether etcd's Go client logs in before each attempt at this call. With two endpoints in
+// rotation, the other member would get every login, and this one every attempt. If the stream is reset instead, gRPC
+// repeats it without a login, on the next connection. A client without another endpoint then gets the usual error,
+// because its new connection is too young to be released.
+func followsLogin(ctx context.Context) bool {
+	method, _ := grpc.Method(ctx)
+	_, hasToken := h2.Incoming(ctx, rpctypes.TokenFieldNameGRPC)
+	return hasToken && slices.Contains([]string{
+		pb.Watch_Watch_FullMethodName, pb.Lease_LeaseKeepAlive_FullMethodName, pb.KV_RangeStream_FullMethodName,
+	}, method)
 }
