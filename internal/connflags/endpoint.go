@@ -76,6 +76,9 @@ func (p Probe) Mistake(ctx context.Context) string {
 	if err == nil && status != http.StatusBadRequest { // net/http's response to plain HTTP on a TLS port
 		return p.otherPort(ctx, body)
 	}
+	if p.servesGRPC(ctx) {
+		return "this port serves only gRPC: use a URL from the member's --listen-client-http-urls"
+	}
 	cause := p.otherSecurity(ctx, err)
 	if cause != "" && p.URL.Port() == usualPeerPort {
 		cause += "; but " + usualPeerPort + " is usually the peer port, and 2379 the client port"
@@ -103,12 +106,26 @@ func (p Probe) otherPort(ctx context.Context, members []byte) string {
 	return ""
 }
 
+// servesGRPC reports whether a gRPC server responds over HTTP/2, with p's scheme and certificates.
+func (p Probe) servesGRPC(ctx context.Context) bool {
+	var protocols http.Protocols
+	protocols.SetHTTP2(true)
+	protocols.SetUnencryptedHTTP2(true)
+	response, err := p.roundTrip(ctx, "/version", &protocols)
+	if err != nil {
+		return false
+	}
+	_ = response.Body.Close() // only the header matters
+	return strings.HasPrefix(response.Header.Get("Content-Type"), "application/grpc")
+}
+
 // otherSecurity recognizes the wrong scheme and missing certificates. err is the failure of a request.
 func (p Probe) otherSecurity(ctx context.Context, err error) string {
 	if p.URL.Scheme == "http" {
 		p.URL = &url.URL{Scheme: "https", Host: p.URL.Host}
 		_, _, err = p.get(ctx, "/version")
-		if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); err == nil || unverified || alert(err) {
+		if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); err == nil || unverified || alert(err) ||
+			p.servesGRPC(ctx) {
 			return "this port expects TLS: use " + p.URL.String()
 		}
 		return ""
@@ -162,18 +179,27 @@ func (p Probe) serves(ctx context.Context, scheme string) bool {
 }
 
 func (p Probe) get(ctx context.Context, path string) (status int, body []byte, err error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.URL.String()+path, nil)
-	if err != nil {
-		return 0, nil, err
-	}
-	transport := &http.Transport{TLSClientConfig: p.TLS.Clone(), DialContext: p.Dial, DisableKeepAlives: true}
-	if transport.TLSClientConfig != nil {
-		transport.TLSClientConfig.NextProtos = nil // the transport speaks HTTP/1.1
-	}
-	response, err := transport.RoundTrip(request)
+	var protocols http.Protocols
+	protocols.SetHTTP1(true)
+	response, err := p.roundTrip(ctx, path, &protocols)
 	if err != nil {
 		return 0, nil, err
 	}
 	body, err = io.ReadAll(io.LimitReader(response.Body, probeBytesMax))
 	return response.StatusCode, body, errors.Join(err, response.Body.Close())
+}
+
+// roundTrip sends a GET on a connection of its own.
+func (p Probe) roundTrip(ctx context.Context, path string, protocols *http.Protocols) (*http.Response, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, p.URL.String()+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	transport := &http.Transport{
+		TLSClientConfig: p.TLS.Clone(), DialContext: p.Dial, DisableKeepAlives: true, Protocols: protocols,
+	}
+	if transport.TLSClientConfig != nil {
+		transport.TLSClientConfig.NextProtos = nil // the transport sets them
+	}
+	return transport.RoundTrip(request)
 }

@@ -30,7 +30,7 @@ var securitySpecs = []Spec{
 	},
 	{
 		Name: "client-crl-file", Type: Text, Field: "ClientTLS.CRLFile", FileKeys: []string{"clienttlsinfo.crlfile"},
-		Help: "Revocation list for client certificates, in DER format.",
+		Help: "Revocation lists for client certificates, in PEM or DER format.",
 	},
 	{
 		Name: "client-cert-allowed-hostname", Type: TextList, Field: "ClientTLS.AllowedHostnames",
@@ -109,7 +109,7 @@ var securitySpecs = []Spec{
 	},
 	{
 		Name: "peer-crl-file", Type: Text, Field: "PeerTLS.CRLFile", FileKeys: []string{"peertlsinfo.crlfile"},
-		Help: "Revocation list for peer certificates, in DER format.",
+		Help: "Revocation lists for peer certificates, in PEM or DER format.",
 	},
 	{
 		Name: "self-signed-cert-validity", Type: Count, Default: "1", Field: "SelfSignedCertValid",

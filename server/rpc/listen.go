@@ -82,7 +82,7 @@ type TLSOptions struct {
 	CertFile, KeyFile string // --cert-file, --key-file: read again for every handshake
 	TrustedCAFile     string // --trusted-ca-file: makes client certificates mandatory by itself; read once
 	ClientCertAuth    bool   // --client-cert-auth
-	CRLFile           string // --client-crl-file, DER: read again for every handshake
+	CRLFile           string // --client-crl-file, PEM or DER: read again for every handshake
 	AllowedHostnames  []string
 	AllowedCNs        []string
 

@@ -3,7 +3,6 @@ package daemon
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -246,7 +245,7 @@ func checkTLSFiles(c *config.Config, now time.Time) (results []CheckResult) {
 	}
 	for _, setting := range []string{"client-crl-file", "peer-crl-file"} {
 		if path := file(setting); path != "" {
-			results = append(results, CheckResult{setting, checkRevocationList(path)})
+			results = append(results, CheckResult{setting, tlsconfig.CheckRevocations(path)})
 		}
 	}
 	return results
@@ -264,17 +263,6 @@ func checkKeyPair(certFile, keyFile string, now time.Time) error {
 		return fmt.Errorf("%s expired at %s", certFile, pair.Leaf.NotAfter.Format(time.RFC3339))
 	case now.Before(pair.Leaf.NotBefore):
 		return fmt.Errorf("%s is not valid before %s", certFile, pair.Leaf.NotBefore.Format(time.RFC3339))
-	}
-	return nil
-}
-
-func checkRevocationList(path string) error {
-	der, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	if _, err := x509.ParseRevocationList(der); err != nil {
-		return fmt.Errorf("%s is not a revocation list in DER format: %w", path, err)
 	}
 	return nil
 }

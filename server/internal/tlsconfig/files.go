@@ -26,7 +26,7 @@ const (
 // validity is the period in which a credential is valid. It is zero for one that does not expire.
 type validity struct {
 	from, until time.Time
-	subject     string // of the certificate that sets the period, if its file has several
+	subject     string // of the certificate or list that sets the period, if its file has several
 }
 
 func (v validity) includes(t time.Time) bool { return !t.Before(v.from) && !t.After(v.until) }

@@ -111,18 +111,3 @@ func firstToExpire(certs []*x509.Certificate) (v validity) {
 	}
 	return v
 }
-
-// revocations is the set of serial numbers in a revocation list.
-type revocations map[string]struct{}
-
-func parseRevocations(contents [][]byte, _ *revocations) (*revocations, validity, error) {
-	list, err := x509.ParseRevocationList(contents[0])
-	if err != nil {
-		return nil, validity{}, fmt.Errorf("parse DER revocation list: %w", err)
-	}
-	serials := make(revocations, len(list.RevokedCertificateEntries))
-	for _, entry := range list.RevokedCertificateEntries {
-		serials[entry.SerialNumber.String()] = struct{}{}
-	}
-	return &serials, validity{from: list.ThisUpdate, until: list.NextUpdate}, nil
-}

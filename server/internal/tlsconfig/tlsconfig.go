@@ -149,12 +149,12 @@ func (o *Options) checkAllowed(st tls.ConnectionState) error {
 
 // checkRevoked rejects revoked certificates. If the CRL has never been readable, it rejects every certificate.
 func checkRevoked(list *credential[revocations], certs []*x509.Certificate) error {
-	serials := list.current()
-	if serials == nil && len(certs) > 0 {
+	revoked := list.current()
+	if revoked == nil && len(certs) > 0 {
 		return fmt.Errorf("read revocation list %s: %w", list.paths[0], list.describe().err)
 	}
 	for _, c := range certs {
-		if _, revoked := (*serials)[c.SerialNumber.String()]; revoked {
+		if revoked.includes(c) {
 			return fmt.Errorf("transport: certificate serial %x revoked", c.SerialNumber.Bytes()) // etcd's text
 		}
 	}
