@@ -112,9 +112,12 @@ func (c *Config) match(
 	f := identity{cluster: cluster}
 	left := slices.Clone(initial.members)
 	for _, m := range existing {
-		var last error
+		last := errors.New("the remaining members have other members' URLs")
 		found := -1
 		for i, l := range left {
+			if !mayMatch(m, l, existing, initial.members) {
+				continue
+			}
 			same, mismatch := c.sameURLs(ctx, sorted(m.PeerURLs), l.PeerURLs)
 			if same {
 				found = i
@@ -139,6 +142,15 @@ func (c *Config) match(
 		return identity{}, fmt.Errorf("member %q has ID 0", c.Name)
 	}
 	return f, nil
+}
+
+// mayMatch reports whether the URLs of m and l are worth resolving: they share one as written, or neither shares one
+// with anybody else. A name that is not needed may have no record yet, such as that of a pod that is not ready.
+func mayMatch(m remote.Member, l members.Member, existing []remote.Member, initial []members.Member) bool {
+	share := func(a, b []string) bool { return len(unmatched(a, b)) < len(a) }
+	return share(m.PeerURLs, l.PeerURLs) ||
+		!slices.ContainsFunc(initial, func(other members.Member) bool { return share(m.PeerURLs, other.PeerURLs) }) &&
+			!slices.ContainsFunc(existing, func(other remote.Member) bool { return share(other.PeerURLs, l.PeerURLs) })
 }
 
 // formatCluster formats a cluster as etcd's errors do.

@@ -22,7 +22,8 @@ const (
 )
 
 // sameURLs reports whether two sorted lists name the same addresses, as written or after resolving their hosts.
-// Resolution is retried until ctx ends. mismatch describes the first difference.
+// Only the URLs that differ as written are resolved, with retries until ctx ends. mismatch describes the first
+// difference.
 //
 // Rule: contract/disk-and-peer.md section 7.2.
 func (c *Config) sameURLs(ctx context.Context, a, b []string) (same bool, mismatch error) {
@@ -32,11 +33,11 @@ func (c *Config) sameURLs(ctx context.Context, a, b []string) (same bool, mismat
 	if len(a) != len(b) {
 		return false, fmt.Errorf("len(%q) != len(%q)", a, b)
 	}
-	x, err := c.resolveAll(ctx, a)
+	x, err := c.resolveAll(ctx, unmatched(a, b))
 	if err != nil {
 		return false, err
 	}
-	y, err := c.resolveAll(ctx, b)
+	y, err := c.resolveAll(ctx, unmatched(b, a))
 	if err != nil {
 		return false, err
 	}
@@ -46,6 +47,17 @@ func (c *Config) sameURLs(ctx context.Context, a, b []string) (same bool, mismat
 		}
 	}
 	return true, nil
+}
+
+// unmatched returns what is left of a after each URL of b has removed one that is equal as written.
+func unmatched(a, b []string) []string {
+	left := slices.Clone(a)
+	for _, text := range b {
+		if i := slices.IndexFunc(left, func(other string) bool { return address.SameURL(text, other) }); i >= 0 {
+			left = slices.Delete(left, i, i+1)
+		}
+	}
+	return left
 }
 
 // resolveAll returns the URLs with their hosts replaced by addresses, sorted.
