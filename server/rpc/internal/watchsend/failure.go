@@ -1,8 +1,8 @@
 package watchsend
 
 import (
-	"bytes"
 	"slices"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -35,13 +35,13 @@ func (l *loggedFailures) add(reason string) bool {
 // reportFailure records a response that cancels a watcher because a revision cannot be delivered. Such a response
 // looks like a compaction, and etcd's Go client hides its reason.
 func (s *Senders) reportFailure(h responseHead) {
-	if !h.compacted || len(h.reason) == 0 {
+	if !h.compacted || h.reason == "" {
 		return
 	}
-	if bytes.Contains(h.reason, []byte("memory limit")) {
+	if strings.Contains(h.reason, "memory limit") {
 		s.cfg.Metrics.Own.Refused.WithLabelValues(gateResponse).Inc()
 	}
-	if s.failures.add(string(h.reason)) {
-		s.cfg.Logger.Warn("cancelled a watcher as compacted", zap.ByteString("reason", h.reason))
+	if s.failures.add(h.reason) {
+		s.cfg.Logger.Warn("cancelled a watcher as compacted", zap.String("reason", h.reason))
 	}
 }

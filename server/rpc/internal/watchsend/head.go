@@ -16,7 +16,7 @@ const (
 type responseHead struct {
 	id                                     int64
 	created, canceled, compacted, fragment bool
-	reason                                 []byte
+	reason                                 string // only if compacted
 }
 
 // parseHead decodes a head that the watch stage has encoded.
@@ -29,8 +29,8 @@ func parseHead(encoded []byte) (h responseHead) {
 		var v uint64
 		if typ == protowire.VarintType {
 			v, _ = protowire.ConsumeVarint(encoded[protowire.SizeTag(num):])
-		} else if num == fieldCancelReason {
-			h.reason, _ = protowire.ConsumeBytes(encoded[protowire.SizeTag(num):])
+		} else if num == fieldCancelReason && h.compacted {
+			h.reason, _ = protowire.ConsumeString(encoded[protowire.SizeTag(num):])
 		}
 		encoded = encoded[n:]
 		switch num {
