@@ -125,7 +125,7 @@ func (b *Budget) Acquire(ctx context.Context, r Requester, n int64, pool mem.Buf
 	b.waiting.Push(r.Name, cmp.Or(r.Weight, mailbox.WeightOne), min(n, b.max), w)
 	b.admit() // fair queuing may put it first
 	b.mu.Unlock()
-	defer r.Trip.BeginWait(r.Gate, &b.gate)()
+	defer b.BeginWait(r)()
 	select {
 	case <-w.ready:
 		return b.grant(s), nil
@@ -143,6 +143,9 @@ func (b *Budget) Acquire(ctx context.Context, r Requester, n int64, pool mem.Buf
 	b.admit()
 	return nil, ctx.Err()
 }
+
+// BeginWait records a wait of r at the budget's gate, until end is called.
+func (b *Budget) BeginWait(r Requester) (end func()) { return r.Trip.BeginWait(r.Gate, &b.gate) }
 
 // Resize changes the limit. Existing grants are unaffected.
 func (b *Budget) Resize(bytesMax int64) {

@@ -27,6 +27,8 @@ type share struct {
 	slow, passed bool        // it also counts in these totals of the budget
 	progress     time.Time   // when the last chunk was freed
 	slowTimer    *time.Timer // nil until the response is complete and only remains to be sent
+	exempt       bool        // it counts in no total of the budget any more
+	released     func()      // may be nil
 }
 
 // Get returns a chunk.
@@ -42,7 +44,9 @@ func (s *share) Put(b *[]byte) {
 // add changes the size of the share. The caller holds budget.mu.
 func (s *share) add(n int64) {
 	b := s.budget
-	s.remaining += n
+	if s.remaining += n; s.exempt {
+		return
+	}
 	b.used += n
 	if s.slow {
 		b.slow += n
@@ -67,9 +71,34 @@ func (s *share) markSlow() {
 	b := s.budget
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	s.slow = true
-	b.slow += s.remaining
+	if !s.exempt {
+		s.slow = true
+		b.slow += s.remaining
+		b.admit()
+	}
+}
+
+// Exempt returns the remaining bytes to the budget, although they are still to be sent.
+func (s *share) Exempt() {
+	b := s.budget
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	remaining := s.remaining
+	s.add(-remaining)
+	s.remaining, s.exempt = remaining, true
+	delete(b.shares, s)
 	b.admit()
+}
+
+// OnRelease calls f once no bytes remain, which may be at once. f must not retain the Grant.
+func (s *share) OnRelease(f func()) {
+	s.budget.mu.Lock()
+	s.released = f
+	ended := s.remaining == 0
+	s.budget.mu.Unlock()
+	if ended {
+		f()
+	}
 }
 
 // Charge adds n bytes without waiting, for a response that grew between admission and taking its view. Waiting while
@@ -104,7 +133,7 @@ func (s *share) refund(n int64) {
 	}
 	s.add(-n)
 	s.progress = b.now()
-	ended := s.remaining == 0
+	ended, released := s.remaining == 0, s.released
 	if ended {
 		delete(b.shares, s)
 		if s.slowTimer != nil {
@@ -115,6 +144,9 @@ func (s *share) refund(n int64) {
 	b.mu.Unlock()
 	if ended && s.caller.Conn != nil {
 		s.caller.Conn.Detach(s)
+	}
+	if ended && released != nil {
+		released()
 	}
 }
 

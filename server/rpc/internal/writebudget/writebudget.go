@@ -28,6 +28,8 @@ const (
 	smallBytesMax = 16 << 10
 	// budgetDivisor and ceilingDivisor give the two limits of a response.Budget from the largest response.
 	budgetDivisor, ceilingDivisor = 4, 2
+	// connectionDivisor gives the part of the largest response that one connection may reserve or have unsent.
+	connectionDivisor = 16
 	// holdDivisor gives the time for which an unread response counts, from the stall timeout of reads.
 	holdDivisor = 12
 )
@@ -45,20 +47,24 @@ type Budget struct {
 	hold, timeout    time.Duration
 	member           Member
 	pool             mem.BufferPool
+	accounts         accounts
 }
 
 // New returns the budget for a member whose largest response has responseBytesMax bytes. If no memory limit has
 // lowered that, the budget admits everything. timeout is the member's request timeout.
 func New(responseBytesMax int64, stall, timeout time.Duration, m Member, pool mem.BufferPool) *Budget {
 	b := response.NewBudget(responseBytesMax/budgetDivisor, stall, time.Now).WithCeiling(responseBytesMax / ceilingDivisor)
-	return &Budget{b, responseBytesMax, stall / holdDivisor, timeout, m, pool}
+	return &Budget{
+		Budget: b, responseBytesMax: responseBytesMax, hold: stall / holdDivisor, timeout: timeout, member: m, pool: pool,
+	}
 }
 
 // Reservation is the memory for one response. The zero value is for a small one. Call either Release or Cover.
 type Reservation struct {
-	grant *response.Grant
-	bytes int64
-	hold  time.Duration
+	grant  *response.Grant
+	bytes  int64
+	hold   time.Duration
+	charge *charge
 }
 
 // Reserve waits for the memory that the response to r may need. r must name its user. Connections queue fairly.
@@ -76,23 +82,33 @@ func (b *Budget) Reserve(ctx context.Context, r *wire.Request) (Reservation, err
 	}
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go b.cancelIfStalled(waiting, cancel)
-	grant, err := b.Acquire(waiting, who, n, b.pool)
-	if err != nil && ctx.Err() == nil {
-		err = propose.ErrTimeout
+	own := b.accounts.open(who.Caller, n, max(b.responseBytesMax/connectionDivisor, 1))
+	go b.cancelIfStalled(waiting, cancel, own)
+	var grant *response.Grant
+	err := own.acquire(waiting, func() func() { return b.BeginWait(who) })
+	if err == nil {
+		grant, err = b.Acquire(waiting, who, n, b.pool)
 	}
-	return Reservation{grant, n, b.hold}, err
+	if err != nil {
+		if own.close(); ctx.Err() == nil {
+			err = propose.ErrTimeout
+		}
+		return Reservation{}, err
+	}
+	grant.OnRelease(own.close)
+	return Reservation{grant, n, b.hold, own}, nil
 }
 
 // cancelIfStalled calls cancel once the member has applied nothing for a request timeout. Without a quorum, the
-// waiting writes would otherwise time out a few at a time. A burst that makes progress may wait longer.
-func (b *Budget) cancelIfStalled(ctx context.Context, cancel context.CancelFunc) {
+// waiting writes would otherwise time out a few at a time. A burst that makes progress may wait longer, and so may a
+// write whose client is still reading earlier responses.
+func (b *Budget) cancelIfStalled(ctx context.Context, cancel context.CancelFunc, own *charge) {
 	for ctx.Err() == nil {
-		applied := b.member.AppliedIndex()
+		applied, reading := b.member.AppliedIndex(), own.clientIsReading()
 		select {
 		case <-ctx.Done():
 		case <-time.After(b.timeout):
-			if b.member.AppliedIndex() == applied {
+			if b.member.AppliedIndex() == applied && !reading {
 				cancel()
 			}
 		}
@@ -107,14 +123,16 @@ func (r Reservation) Release() {
 }
 
 // Cover hands the memory to the empty builder of a response with this body. It is returned once that has been sent.
-// A response that is not read stops counting after a while. It is never aborted, because its write has taken effect.
+// A response that is not read is never aborted, because its write has taken effect. After a while, it counts only
+// against its own connection.
 func (r Reservation) Cover(a *response.Builder, body []byte) {
 	if r.grant == nil || len(body) <= smallBytesMax {
 		r.Release()
 		return
 	}
 	r.grant.Charge(max(int64(len(body))-r.bytes, 0))
-	time.AfterFunc(r.hold, r.grant.Release)
+	r.charge.beginSending()
+	time.AfterFunc(r.hold, r.grant.Exempt)
 	a.UseGrant(r.grant, courtesy.Pace{})
 }
 
