@@ -13,6 +13,8 @@ import (
 const (
 	// backoffDoublings limits the backoff to 16 election timeouts.
 	backoffDoublings = 4
+	// outrankedDoublings limits that of the worse candidate in a split vote to 4.
+	outrankedDoublings = 2
 	// stretchMax limits the backoff that follows from one slow sync.
 	stretchMax = 4
 	// syncRounds is how many syncs in a row a voter may need: two of entries, and one for its vote.
@@ -137,16 +139,23 @@ type backoff struct {
 	contested int      // terms in which those peers made a quorum, since a leader was last known
 	term      uint64   // the newest of them, or that leader's
 	split     uint64   // the newest term in which this member and another were both candidates
+	outranked uint64   // the newest of those in which the other was the better candidate
 }
 
 // stretch returns the factor for the election timeout.
 func (c *core) stretch() int {
 	b := &c.backoff
 	failed := b.contested
-	if b.split == c.standing.Term {
-		failed = 0 // waiting longer does not end a split vote
-	} else if failed > 0 && b.term == c.standing.Term {
+	if failed > 0 && b.term == c.standing.Term {
 		failed--
+	}
+	switch c.standing.Term {
+	case b.outranked:
+		// It lets the better candidate go first. Otherwise a slow voter, which sends its pre-votes to both after one sync,
+		// would cause the same split in every term.
+		failed = min(failed, outrankedDoublings)
+	case b.split:
+		failed = 0 // waiting longer does not end a split vote
 	}
 	slow := 1 + syncRounds*b.sync/c.set.ElectionTicks
 	return max(1<<min(failed, backoffDoublings), min(slow, stretchMax))
@@ -156,6 +165,9 @@ func (c *core) stretch() int {
 func (c *core) noteRival(m *raftpb.Message) {
 	if st := c.node.BasicStatus(); st.RaftState == raft.StateCandidate && st.GetTerm() == m.GetTerm() {
 		c.backoff.split = m.GetTerm()
+		if (candidacy{m.GetLogTerm(), m.GetIndex(), m.GetFrom()}).beats(c.candidacy()) {
+			c.backoff.outranked = m.GetTerm()
+		}
 	}
 }
 

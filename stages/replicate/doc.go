@@ -75,8 +75,8 @@
 //
 // Without a leader, the election timer pauses while the member writes its term, vote or entries. Once the member has
 // voted, its election timeout is longer: up to 4 times if its last sync was slow, and up to 16 times after terms that
-// elected nobody although a quorum was present. The latter does not apply in a split vote, and ends once a leader is
-// known. So a majority elects a leader even if one member's syncs take 2.5 election timeouts, but does not keep waiting
-// once slow links have recovered. Without the measured sync, and with syncs of 1.2 s, about half of the simulated
-// failovers took a second term.
+// elected nobody although a quorum was present. The latter ends once a leader is known. In a split vote it applies only
+// to the worse candidate, and up to 4 times. So a majority elects a leader even if one member's syncs take 2.5
+// election timeouts, but does not keep waiting once slow links have recovered. Without the measured sync, and with
+// syncs of 1.2 s, about half of the simulated failovers took a second term.
 package replicate

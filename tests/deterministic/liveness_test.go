@@ -81,6 +81,29 @@ func TestMajorityServesFromGeneratedStates(t *testing.T) {
 	}
 }
 
+// A slow voter sends the pre-votes of both other survivors after the same sync, so both become candidates at once.
+func TestSlowVoterDoesNotSplitEveryVote(t *testing.T) {
+	r := newRunner(t)
+	for seed := *firstSeed; seed < *firstSeed+*states/10; seed++ {
+		_, err := r.runWith(seed, func(s *simulation) (err error) {
+			defer s.finish(&err)
+			s.draw()
+			s.base.PreVote, s.latency = true, heartbeat/100
+			s.taskDelay = [tasks]time.Duration{runtime.TaskPersist: heartbeat / 10}
+			s.addFounders(5)
+			s.form()
+			voters := slices.DeleteFunc(slices.Clone(s.members[:5]), func(m *member) bool { return m == s.leader().member })
+			s.stopForGood([]*member{s.leader().member, voters[0]})
+			voters[1].syncDelay = election * 5 / 2
+			s.requireServiceWithin(0) // only the allowance for the slow disk
+			return nil
+		})
+		if err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+}
+
 // form starts a healthy cluster with up to two learners.
 func (s *simulation) form() {
 	s.hazards = hazards{}

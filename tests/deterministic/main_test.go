@@ -9,6 +9,7 @@ import (
 
 func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
-		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing")
+		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing",
+		"TestSearchFindsRemovedSafeguardsOfElections")
 	os.Exit(m.Run())
 }

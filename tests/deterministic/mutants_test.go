@@ -76,6 +76,14 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 	}
 }
 
+func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
+	m := mutant{
+		file: "stages/replicate/core_election.go", old: "min(failed, outrankedDoublings)", new: "0",
+		want: "no write was applied",
+	}
+	m.expectFound(t, "TestSlowVoterDoesNotSplitEveryVote", "-states=400")
+}
+
 // expectFound runs test with the change applied, and fails unless it reports the wanted violation.
 func (m mutant) expectFound(t *testing.T, test string, flags ...string) {
 	t.Helper()

@@ -185,7 +185,10 @@ func (s *rolesSimulation) observe() {
 
 func (s *rolesSimulation) paused(p *process) bool { return p.stalled[runtime.TaskReplicate] > s.now }
 
-func (s *rolesSimulation) fenced(m *member) bool { return s.machines[m].fencedUntil > s.now }
+// fenced is false for a release that announces nothing, because such a release has no fence.
+func (s *rolesSimulation) fenced(m *member) bool {
+	return s.machines[m].role != "" && s.machines[m].fencedUntil > s.now
+}
 
 func (s *rolesSimulation) reaches(p *process, m *member) bool {
 	return m == p.member || m.proc != nil && !s.paused(m.proc) &&
