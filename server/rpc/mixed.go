@@ -16,11 +16,15 @@ type peerIdentifier interface {
 }
 
 // checkSafeForEtcd refuses a transaction that could crash an etcd member, unless every member runs Sluice.
+// It first applies checkBeforeOlderEtcd.
 //
 // etcd's duplicate key check overlooks deletes without an upper bound. If a transaction deletes a key that way and
 // then puts it, etcd panics when the put needs the old value or lease. Otherwise it loses the key in a compaction
 // at that revision. The opposite order is harmless.
 func (s *Server) checkSafeForEtcd(ctx context.Context, r *wire.TxnRequest) error {
+	if err := s.checkBeforeOlderEtcd(ctx, r); err != nil {
+		return err
+	}
 	if _, found := putAfterOpenDelete(r, nil); !found {
 		return nil
 	}

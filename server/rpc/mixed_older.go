@@ -1,0 +1,76 @@
+package rpc
+
+import (
+	"context"
+	"slices"
+
+	"sluice/server/internal/caller"
+	"sluice/stages/apply"
+	"sluice/stages/apply/members"
+	"sluice/stages/wire"
+)
+
+// checkBeforeOlderEtcd fails a transaction before it is proposed if Sluice would reject it when applying it, but a
+// member of etcd 3.6 might not. That member would apply its writes, and so diverge:
+//
+//   - Every 3.6 skips the ranges of another member's transaction, and so checks neither their revisions nor their
+//     permissions.
+//   - Before 3.6.11, it can also miss the permissions for nested transactions, and for a put's lease and previous
+//     value.
+//
+// The check is a linearizable read, so its error is a correct result of the transaction. It cannot foresee a compaction
+// or another write that commits between that read and the transaction.
+//
+// Rule: contract/disk-and-peer.md section 18.
+func (s *Server) checkBeforeOlderEtcd(ctx context.Context, r *wire.TxnRequest) error {
+	tables := s.m.Tables()
+	if version := tables.Members.ClusterVersion(); version == "" || members.AtLeast(version, 3, 7) {
+		return nil
+	}
+	readsHistory := hasOp(r, func(op wire.RequestOp) bool { return op.Range != nil && op.Range.Revision > 0 })
+	if !readsHistory && (!tables.Auth.Enabled() || !hasOp(r, escapesOlderPermissionCheck)) {
+		return nil
+	}
+	if err := s.m.Barrier(ctx, nil); err != nil {
+		return err
+	}
+	v, who, err := s.readView(ctx)
+	if err != nil {
+		return err
+	}
+	defer v.Release()
+	if err := apply.MayTxn(v.Auth, v.Leases, r, who); err != nil {
+		caller.LogDenial(s.logger, v.Auth, who, nil, err)
+		return err
+	}
+	if readsHistory {
+		_, err = v.KV.Txn(revisionChecks(r))
+	}
+	return err
+}
+
+// hasOp reports whether an operation of either branch matches. It does not look into nested transactions, whose ranges
+// etcd 3.6 keeps.
+func hasOp(r *wire.TxnRequest, matches func(wire.RequestOp) bool) bool {
+	return slices.ContainsFunc(r.Success, matches) || slices.ContainsFunc(r.Failure, matches)
+}
+
+// escapesOlderPermissionCheck reports whether op needs a permission that etcd 3.6 may not check.
+func escapesOlderPermissionCheck(op wire.RequestOp) bool {
+	return op.Range != nil || op.Txn != nil || op.Put != nil && (op.Put.PrevKV || op.Put.Lease != 0)
+}
+
+// revisionChecks returns a read-only transaction that takes the same branch as r, and fails if a range of that branch
+// has a compacted or future revision.
+func revisionChecks(r *wire.TxnRequest) *wire.TxnRequest {
+	probes := func(branch []wire.RequestOp) (ops []wire.RequestOp) {
+		for _, op := range branch {
+			if op.Range != nil && op.Range.Revision > 0 {
+				probe := &wire.RangeRequest{Key: op.Range.Key, Revision: op.Range.Revision, CountOnly: true}
+				ops = append(ops, wire.RequestOp{Range: probe})
+			}
+		}
+		return ops
+	}
+	return &wire.TxnRequest{Compare: r.Compare, Success: probes(r.Success), Failure: probes(r.Failure)}
+}
