@@ -1,9 +1,10 @@
 // Package chaos holds the tests of whole clusters of real processes: Sluice alone, etcd alone (which proves
 // the tests themselves), and both in one cluster, under traffic, while members are killed, frozen, cut off,
-// wiped, replaced. What clients saw is judged by bench/history.
+// wiped or replaced, or their messages are delayed in one direction. What clients saw is judged by bench/history.
 //
 // They run only with SLUICE_LONG_TESTS=1. Flags extend them, for instance
 //
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h
 //	go test ./tests/chaos -run TestFaults -programs etcd,etcd,etcd
+//	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h
 package chaos

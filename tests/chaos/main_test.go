@@ -15,7 +15,7 @@ import (
 var (
 	roundsFlag   = flag.Int("rounds", longtest.Pick(1, 5), "rounds of faults")
 	seedFlag     = flag.Uint64("seed", 1, "seed of the faults and the traffic, 0 for a new one")
-	programsFlag = flag.String("programs", "sluice,sluice,sluice", "the members' programs in TestFaults: sluice or etcd")
+	programsFlag = flag.String("programs", "sluice,sluice,sluice", "the members in TestFaults: sluice, etcd or etcd3.6")
 )
 
 func TestMain(m *testing.M) { testkit.Main(m) }
@@ -30,7 +30,7 @@ func seed(t *testing.T) uint64 {
 	return s
 }
 
-// programs turns "sluice" and "etcd" into paths.
+// programs turns "sluice", "etcd" and "etcd3.6" into paths.
 func programs(t *testing.T, kinds ...string) []string {
 	t.Helper()
 	var paths []string
@@ -47,6 +47,8 @@ func program(t *testing.T, kind string) string {
 		return testkit.Sluice(t)
 	case "etcd":
 		return process.NeedOracle(t).Etcd
+	case "etcd3.6":
+		return process.NeedOlder(t, "3.6").Etcd
 	}
 	t.Fatalf("no program %q", kind)
 	return ""

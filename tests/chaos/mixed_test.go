@@ -87,26 +87,34 @@ func awaitOperations(t *testing.T, done func() int64, more int64) {
 // leadEverywhere has each member lead for a moment.
 func leadEverywhere(t *testing.T, c *process.Cluster) {
 	t.Helper()
+	for _, d := range c.Members {
+		lead(t, c, d)
+	}
+}
+
+// lead moves the leadership to d.
+func lead(t *testing.T, c *process.Cluster, d *process.Daemon) {
+	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	for _, d := range c.Members {
-		id, err := c.ID(ctx, d)
-		if err != nil {
-			t.Fatal(err)
+	id, err := c.ID(ctx, d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for {
+		leader, err := c.Leader(ctx)
+		if leader == d {
+			return
 		}
-		for {
-			leader, err := c.Leader(ctx)
-			if leader == d {
-				break
-			}
-			if err == nil {
-				_, err = testkit.Connect(t, leader).MoveLeader(ctx, id)
-			}
-			if ctx.Err() != nil {
-				t.Fatalf("%s does not become leader: %v\n%s", d.Name, err, logs(c))
-			}
-			time.Sleep(20 * time.Millisecond)
+		if err == nil {
+			attempt, cancel := context.WithTimeout(ctx, 3*time.Second) // etcd waits for ever if another member wins
+			_, err = testkit.Connect(t, leader).MoveLeader(attempt, id)
+			cancel()
 		}
+		if ctx.Err() != nil {
+			t.Fatalf("%s does not become leader: %v\n%s", d.Name, err, logs(c))
+		}
+		time.Sleep(20 * time.Millisecond)
 	}
 }
 

@@ -21,7 +21,7 @@ import (
 const comparedPass = `"kind":"compared"` // in the log line of a pass that agreed with a majority
 
 // scrubbing reports whether all members of TestFaults are Sluice, and so can compare their data.
-func scrubbing() bool { return !slices.Contains(kinds(), "etcd") }
+func scrubbing() bool { return !strings.Contains(*programsFlag, "etcd") }
 
 // faultFlags makes the members scrub continuously and send snapshots often.
 func faultFlags() []string {
