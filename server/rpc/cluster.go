@@ -158,7 +158,11 @@ func (s *clusterServer) MemberUpdate(
 		}
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
-	list, err := s.change(ctx, members.Update(r.ID, urls.StringSlice()))
+	update, err := s.updateChange(ctx, r.ID, urls.StringSlice())
+	if err != nil {
+		return nil, err
+	}
+	list, err := s.change(ctx, update)
 	if err != nil {
 		return nil, err
 	}

@@ -4,11 +4,38 @@ import (
 	"context"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"sluice/server/internal/caller"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
 )
+
+// admitsOlderEtcd reports whether the cluster version is low enough for a member of etcd 3.6.
+func admitsOlderEtcd(t *members.Table) bool {
+	return t.ClusterVersion() != "" && !members.AtLeast(t.ClusterVersion(), 3, 7)
+}
+
+// updateChange returns the change that replaces a member's peer URLs.
+//
+// Before 3.6.12, etcd also takes the member's role from that change. Unless the change says that a learner is one, etcd
+// lists it as a voter and rejects its later promotion, so the members disagree about the quorum.
+//
+// Rule: contract/disk-and-peer.md section 18.
+func (s *Server) updateChange(ctx context.Context, id uint64, peerURLs []string) (*raftpb.ConfChange, error) {
+	update := members.Update(id, peerURLs)
+	if !admitsOlderEtcd(s.m.Tables().Members) {
+		return update, nil
+	}
+	if err := s.m.Barrier(ctx, nil); err != nil { // this member may not have applied a promotion yet
+		return nil, err
+	}
+	if m, ok := s.m.Tables().Members.Get(id); ok && m.IsLearner {
+		update.Context = members.Add(members.Member{ID: id, PeerURLs: peerURLs, IsLearner: true}).GetContext()
+	}
+	return update, nil
+}
 
 // checkBeforeOlderEtcd fails a transaction before it is proposed if Sluice would reject it when applying it, but a
 // member of etcd 3.6 might not. That member would apply its writes, and so diverge:
@@ -24,7 +51,7 @@ import (
 // Rule: contract/disk-and-peer.md section 18.
 func (s *Server) checkBeforeOlderEtcd(ctx context.Context, r *wire.TxnRequest) error {
 	tables := s.m.Tables()
-	if version := tables.Members.ClusterVersion(); version == "" || members.AtLeast(version, 3, 7) {
+	if !admitsOlderEtcd(tables.Members) {
 		return nil
 	}
 	readsHistory := hasOp(r, func(op wire.RequestOp) bool { return op.Range != nil && op.Range.Revision > 0 })

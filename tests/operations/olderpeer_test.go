@@ -62,3 +62,17 @@ func TestFailedTransactionChangesNothingOnAnOlderEtcd(t *testing.T) {
 		}
 	}
 }
+
+// Early releases of etcd 3.6 take a member's role from the change that updates its peer URLs.
+func TestUpdatedLearnerStaysALearnerOnAnOlderEtcd(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	c := startCluster(t, testkit.Sluice(t), process.NeedOlder(t, "3.6").Etcd)
+	awaitClusterVersion(t, "3.6", c.Members...)
+	sluice, etcd := connect(t, "", c.Members[0]), connect(t, "", c.Members[1])
+	added, err := sluice.MemberAddAsLearner(bounded(t), []string{"http://" + process.NeedAddress(t)})
+	check(t, err)
+	check(t, errOf(sluice.MemberUpdate(bounded(t), added.Member.ID, []string{"http://" + process.NeedAddress(t)})))
+	wantLearners(t, sluice, 1)
+	wantLearners(t, etcd, 1)
+}
