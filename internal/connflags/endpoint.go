@@ -76,9 +76,6 @@ func (p Probe) Mistake(ctx context.Context) string {
 	if err == nil && status != http.StatusBadRequest { // net/http's response to plain HTTP on a TLS port
 		return p.otherPort(ctx, body)
 	}
-	if p.servesGRPC(ctx) {
-		return "this port serves only gRPC: use a URL from the member's --listen-client-http-urls"
-	}
 	cause := p.otherSecurity(ctx, err)
 	if cause != "" && p.URL.Port() == usualPeerPort {
 		cause += "; but " + usualPeerPort + " is usually the peer port, and 2379 the client port"
@@ -119,14 +116,20 @@ func (p Probe) servesGRPC(ctx context.Context) bool {
 	return strings.HasPrefix(response.Header.Get("Content-Type"), "application/grpc")
 }
 
-// otherSecurity recognizes the wrong scheme and missing certificates. err is the failure of a request.
+// otherSecurity recognizes the wrong scheme, missing certificates and a port without HTTP. err is the failure of a
+// request.
 func (p Probe) otherSecurity(ctx context.Context, err error) string {
+	const onlyGRPC = "this port serves only gRPC: use a URL from the member's --listen-client-http-urls"
 	if p.URL.Scheme == "http" {
-		p.URL = &url.URL{Scheme: "https", Host: p.URL.Host}
-		_, _, err = p.get(ctx, "/version")
-		if _, unverified := errors.AsType[*tls.CertificateVerificationError](err); err == nil || unverified || alert(err) ||
-			p.servesGRPC(ctx) {
-			return "this port expects TLS: use " + p.URL.String()
+		secure := p
+		secure.URL = &url.URL{Scheme: "https", Host: p.URL.Host}
+		_, _, err = secure.get(ctx, "/version")
+		_, unverified := errors.AsType[*tls.CertificateVerificationError](err)
+		switch {
+		case err == nil || unverified || alert(err) || secure.servesGRPC(ctx):
+			return "this port expects TLS: use " + secure.URL.String()
+		case p.servesGRPC(ctx):
+			return onlyGRPC
 		}
 		return ""
 	}
@@ -139,6 +142,9 @@ func (p Probe) otherSecurity(ctx context.Context, err error) string {
 	}
 	if p.ServesPlainHTTP(ctx) {
 		return "this port does not use TLS: use http://" + p.URL.Host
+	}
+	if p.servesGRPC(ctx) {
+		return onlyGRPC
 	}
 	if p.asksForCertificate(ctx) {
 		return "the member needs a client certificate that it trusts: check --cert and --key, or ETCDCTL_CERT and " +
