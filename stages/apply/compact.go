@@ -48,6 +48,9 @@ const (
 // pages until two commits later, so it bounds both the memory of a compaction and the growth of the file.
 const (
 	portionBytes, portionBytesMax = 1 << 20, 8 << 20
+	// portionSlackBytes is the free space that the smallest portions need. If it enlarged them, each compaction would
+	// grow the file a little more than the one before.
+	portionSlackBytes = 4 * portionBytes
 	// portionLead is the ratio of a portion to the clients' uncommitted writes, so that a compaction outruns a burst.
 	portionLead = 4
 	// outrunInterval is how often that ratio is checked while a portion waits for its commit.
@@ -215,7 +218,7 @@ func (s *Stage) portionBound() int64 {
 // scattered for large values, so the growth so far counts against the largest portion.
 func reusableBytes(initial, total, inUse, occupied int64) int64 {
 	grown := max(total-initial, 0)
-	return max(min((total-grown-inUse)/2, total-occupied, portionBytesMax-portionBytes-grown), 0)
+	return max(min((total-grown-inUse-portionSlackBytes)/2, total-occupied, portionBytesMax-portionBytes-grown), 0)
 }
 
 // scanStep finds the deletes among the next records. It reports false if the database was replaced.

@@ -138,7 +138,8 @@ func TestCompactionAtFullSpeedCommitsLessOftenAsItFreesPages(t *testing.T) {
 func TestOnlyReusablePagesEnlargeAPortion(t *testing.T) {
 	for name, mib := range map[string]struct{ initial, total, inUse, occupied, want int64 }{
 		"no free pages":          {100, 100, 100, 100, 0},
-		"some free pages":        {100, 100, 94, 94, 3},
+		"some free pages":        {100, 100, 90, 90, 3},
+		"only the slack":         {100, 100, 96, 96, 0},
 		"many free pages":        {100, 100, 10, 10, 7},
 		"freed too recently":     {100, 100, 90, 99, 1},
 		"freed only by growth":   {100, 104, 100, 100, 0},
