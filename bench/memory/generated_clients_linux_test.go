@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -77,7 +77,7 @@ func (l load) watchLive(ctx context.Context, conn *grpc.ClientConn, i int) error
 
 // resume reads about 1 MB of history, from a revision of its own, and checks that no event is missing.
 func (l load) resume(ctx context.Context, conn *grpc.ClientConn, i int) error {
-	from := 2 + i*(l.txns/2)/l.resumingWatchers
+	from := 2 + l.cacheTxns() + i*(l.txns/2)/l.resumingWatchers
 	stream, err := l.watch(ctx, conn, "/", int64(from))
 	for seen := 0; err == nil && seen*l.meanBytes() < 1_000_000; {
 		var response *pb.WatchResponse
@@ -143,28 +143,45 @@ func (l load) stream(ctx context.Context, kv pb.KVClient, request *pb.RangeReque
 	return keys, err
 }
 
-// deleteAll deletes the data in one revision, under a watcher that must get every event and previous value. It may
-// be cancelled only if it needs them in one response, and they alone take over nine tenths of the limit.
-func (l load) deleteAll(ctx context.Context, conn *grpc.ClientConn, _ int) error {
-	stream, err := l.watch(ctx, conn, "/", 0)
-	if err != nil {
+// listLargest reads as much as fits just below the largest response.
+func (l load) listLargest(ctx context.Context, conn *grpc.ClientConn, _ int) error {
+	keys := min(l.usableBytes()/2/100*97/(l.meanBytes()+50), l.keys)
+	_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("/"), RangeEnd: []byte("0"), Limit: int64(keys)})
+	return err
+}
+
+// deleteAll deletes the data in one revision, under watchers that must get every event and previous value.
+func (l load) deleteAll(ctx context.Context, d *process.Daemon) error {
+	var created atomic.Int64
+	return clients(ctx, d, l.deletionWatchers, func(ctx context.Context, conn *grpc.ClientConn, _ int) error {
+		stream, err := l.watch(ctx, conn, "/", 0)
+		if err == nil && created.Add(1) == int64(l.deletionWatchers) {
+			_, err = pb.NewKVClient(conn).DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0")})
+		}
+		for seen := 0; err == nil && seen < l.keys; {
+			var response *pb.WatchResponse
+			if response, err = stream.Recv(); response.GetCanceled() {
+				return fmt.Errorf("the watcher of the deletion was cancelled: %v", response)
+			}
+			for _, event := range response.GetEvents() {
+				if seen++; (event.PrevKv != nil) != l.prevKV {
+					return fmt.Errorf("the deletion of %s has the previous value %.50v", event.Kv.Key, event.PrevKv)
+				}
+			}
+		}
 		return err
+	})
+}
+
+// compactInSteps compacts the revisions after from and before to, in at most n even steps with a gap after each.
+func compactInSteps(ctx context.Context, c *clientv3.Client, from, to int64, n int, gap time.Duration) (err error) {
+	if n == 0 {
+		return nil
 	}
-	_, err = pb.NewKVClient(conn).DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("/"), RangeEnd: []byte("0")})
-	for seen := 0; err == nil && seen < l.keys; {
-		var response *pb.WatchResponse
-		if response, err = stream.Recv(); response.GetCanceled() {
-			if l.prevKV && !l.fragment && l.keys*l.meanBytes() > l.limitMiB<<20/10*9 &&
-				strings.Contains(response.CancelReason, "memory limit") {
-				return nil
-			}
-			return fmt.Errorf("the watcher of the deletion was cancelled: %v", response)
-		}
-		for _, event := range response.GetEvents() {
-			if seen++; (event.PrevKv != nil) != l.prevKV {
-				return fmt.Errorf("the deletion of %s has the previous value %.50v", event.Kv.Key, event.PrevKv)
-			}
-		}
+	step := (to-from)/int64(n+1) + 1
+	for revision := from + step; revision < to && err == nil; revision += step {
+		_, err = c.Compact(ctx, revision)
+		err = errors.Join(err, probe.Sleep(ctx, gap))
 	}
 	return err
 }

@@ -31,7 +31,8 @@ var (
 // becomes ready again, and the heap returns to its size before the load, plus the caches.
 func TestGeneratedLoadsStayWithinTheLimit(t *testing.T) {
 	longtest.Only(t)
-	seeds := []uint64{3, 37, 89, 93} // many clients, a scattered history, a huge deletion, a follower that catches up
+	// Many clients, a slow client and a deletion just below the usable memory, a huge one, a follower that catches up.
+	seeds := []uint64{37, 17, 89, 93}
 	if *memorySeeds > 0 {
 		seeds = nil
 		for i := range *memorySeeds {
@@ -96,6 +97,20 @@ func (r *trial) run() {
 		g.Go(func() error { return clients(ctx, subject, r.readers, r.read) })
 		return g.Wait()
 	})
+	if r.largestList {
+		r.phase("largest list", func(ctx context.Context) error { return clients(ctx, subject, 1, r.listLargest) })
+	}
+	if r.slowBurst.writes > 0 {
+		r.phase("slow client", func(ctx context.Context) error {
+			if err := r.slowBurst.run(ctx, subject); err != nil {
+				r.t.Error(err) // the later phases do not depend on it
+			}
+			return nil
+		})
+	}
+	if r.job == compaction && r.compactions > 0 {
+		r.phase("earlier compactions", r.compactEarlier)
+	}
 	c := connect(r.t, subject)
 	r.phase(string(r.job), func(ctx context.Context) error {
 		g, ctx := errgroup.WithContext(ctx)
@@ -106,7 +121,11 @@ func (r *trial) run() {
 		return g.Wait()
 	})
 	r.phase("delete", func(ctx context.Context) error {
-		return errors.Join(clients(ctx, subject, 1, r.deleteAll), compaction.run(ctx, c))
+		if err := r.deleteAll(ctx, subject); err != nil {
+			return err
+		}
+		_, err := c.Delete(ctx, "cached/", clientv3.WithPrefix())
+		return errors.Join(err, compaction.run(ctx, c))
 	})
 	for _, d := range r.daemons {
 		wait.Until(r.t, func(ctx context.Context) error {
@@ -176,8 +195,39 @@ func (r *trial) write(ctx context.Context) error {
 		watched.Kill()
 		watched = written
 	}
-	return beside(ctx, func(ctx context.Context) error { return r.commit(ctx, connect(r.t, written), r.txns) },
+	c := connect(r.t, written)
+	for i := range r.cacheTxns() {
+		if _, err := c.Do(ctx, megabyteTxn("cached/", i)); err != nil {
+			return err
+		}
+	}
+	return beside(ctx, func(ctx context.Context) error { return r.commit(ctx, c, r.txns) },
 		func(ctx context.Context) error { return clients(ctx, watched, r.liveWatchers, r.watchLive) }, r.throttle)
+}
+
+// compactEarlier compacts the data's history in steps, with the first member in the load's state.
+func (r *trial) compactEarlier(ctx context.Context) error {
+	d, c := r.daemons[0], connect(r.t, r.daemons[len(r.daemons)-1])
+	misses := r.state == catchingUp || r.state == killedCatchingUp
+	if misses {
+		d.Kill()
+		wait.Until(r.t, func(ctx context.Context) error { // it may have been the leader
+			_, err := c.Get(ctx, "job")
+			return err
+		})
+	}
+	first := int64(1 + r.cacheTxns())
+	err := beside(ctx, func(ctx context.Context) error {
+		return compactInSteps(ctx, c, first, first+int64(r.txns), r.compactions, r.compactionGap)
+	}, r.throttle)
+	if err != nil || !misses {
+		return err
+	}
+	if err := d.Spawn(); err != nil {
+		return err
+	}
+	r.pids[0].Store(int64(d.PID()))
+	return probe.AwaitRevision(ctx, d, first+int64(r.txns))
 }
 
 // throttle lets the first member run for a quarter of the time, as a CPU quota would.
@@ -195,7 +245,7 @@ func (r *trial) throttle(ctx context.Context) (err error) {
 
 // recover returns once the first member has all the data. It is killed when its backlog is largest.
 func (r *trial) recover(ctx context.Context) error {
-	d, last := r.daemons[0], int64(1+r.txns)
+	d, last := r.daemons[0], int64(1+r.cacheTxns()+r.txns)
 	restarts := map[state][]int64{aloneKilled: {last}, catchingUp: {last}, killedCatchingUp: {last / 2, last}}
 	for _, revision := range restarts[r.state] {
 		d.Kill()
@@ -214,8 +264,8 @@ func (r *trial) recover(ctx context.Context) error {
 	return probe.AwaitRevision(ctx, d, last)
 }
 
-// retainedBytesMax allows for the rings and scratch buffers that grow to a fixed size.
-const retainedBytesMax = 12 << 20
+// retainedBytesMax allows for the rings and scratch buffers that grow to a fixed size. The WAL's alone can have 8 MiB.
+const retainedBytesMax = 18 << 20
 
 // uncachedHeap returns the live heap without the Raft log. The store is empty, so the value cache is too.
 func uncachedHeap(ctx context.Context, d *process.Daemon) (int64, error) {

@@ -24,7 +24,7 @@ type slowLink struct {
 	ctx       context.Context
 	fastBytes int64
 	pause     time.Duration
-	read      atomic.Int64
+	read      *atomic.Int64
 }
 
 func (l *slowLink) Read(p []byte) (int, error) {
@@ -44,7 +44,7 @@ func listSlowly(t *testing.T, d *process.Daemon, prefix string, fastBytes int64,
 	ctx := deadline(t)
 	raw, err := net.Dial("tcp", probe.Address(d))
 	check(t, err)
-	link := &slowLink{Conn: raw, ctx: ctx, fastBytes: fastBytes, pause: pause}
+	link := &slowLink{Conn: raw, ctx: ctx, fastBytes: fastBytes, pause: pause, read: new(atomic.Int64)}
 	var dialed atomic.Bool
 	dial := grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
 		if dialed.Swap(true) {

@@ -26,8 +26,8 @@ import (
 )
 
 var (
-	firstSpaceSeed = flag.Uint64("space-seed", 5, "first seed of the generated compactions")
-	spaceSeeds     = flag.Uint64("space-seeds", 5, "number of generated compactions")
+	firstSpaceSeed = flag.Uint64("space-seed", 6, "first seed of the generated compactions")
+	spaceSeeds     = flag.Uint64("space-seeds", 6, "number of generated compactions")
 )
 
 // spaceAllowance is the largest portion that the pacer permits beside a light load.
@@ -42,6 +42,8 @@ const (
 	paceNearQuota compactionPace = "near the quota"
 	paceOverdue   compactionPace = "overdue"
 	paceRestarted compactionPace = "restarted"
+	// paceCatchingUp is a follower that was down during the earlier compactions.
+	paceCatchingUp compactionPace = "catching up"
 )
 
 // spaceLoad is a generated store, and the way in which it is compacted.
@@ -54,13 +56,17 @@ type spaceLoad struct {
 	obsolete   float64 // the share of the keys that are changed again
 	run        int     // how many adjacent keys are changed together
 	deletes    bool    // they are deleted, not overwritten
+	hotKey     bool    // every transaction also overwrites one small key, whose old records free no pages
+
+	earlier int           // compactions before the last, at even distances in the history
+	gap     time.Duration // between two of them
 }
 
 func generateSpaceLoad(seed uint64) spaceLoad {
 	random := rand.New(rand.NewPCG(seed, 0))
-	paces := []compactionPace{paceIdle, pacePaced, paceNearQuota, paceOverdue, paceRestarted}
+	paces := []compactionPace{paceIdle, pacePaced, paceNearQuota, paceOverdue, paceRestarted, paceCatchingUp}
 	l := spaceLoad{
-		seed: seed, pace: paces[seed%5], limitMiB: 128 << (seed % 2), txnOps: []int{1, 10, 128}[random.IntN(3)],
+		seed: seed, pace: paces[seed%6], limitMiB: 128 << (seed / 6 % 2), txnOps: []int{1, 10, 128}[random.IntN(3)],
 		obsolete: []float64{0.03, 0.15, 0.15, 0.4, 0.8}[random.IntN(5)], run: []int{1, 1, 3, 50}[random.IntN(4)],
 		deletes: random.IntN(3) == 0,
 	}
@@ -70,19 +76,32 @@ func generateSpaceLoad(seed uint64) spaceLoad {
 	if slices.Max(l.valueBytes) < 10_000 { // a store of small values would take too many requests
 		l.txnOps = 128
 	}
+	l.earlier, l.gap = pick(random, 0, 0, 5, 40, 200), pick(random, 0, 0, 5*time.Millisecond)
+	if l.pace == paceCatchingUp {
+		l.earlier = pick(random, 5, 40, 200)
+	}
+	l.hotKey = random.IntN(3) == 0
+	if l.earlier > 0 && random.IntN(3) == 0 { // each compaction rewrites just under one portion of 1 MiB
+		l.valueBytes, l.txnOps, l.obsolete, l.hotKey, l.earlier = []int{100_000}, 1, 0, true, 40
+	}
 	return l
 }
 
-// fill writes the store, and leaves it without free pages that could hide growth.
-func (l spaceLoad) fill(t *testing.T, d *process.Daemon) {
+// fill writes the store, and leaves it without free pages that could hide growth. It returns the revision after which
+// the first key is changed again.
+func (l spaceLoad) fill(t *testing.T, d *process.Daemon) (filled int64) {
 	const storeBytes, keysMax, txnBytes = 32 << 20, 80_000, 1 << 20
 	client, random := testkit.Connect(t, d), rand.New(rand.NewPCG(l.seed, 1))
 	var ops []clientv3.Op
 	var pending, written, keys int
-	commit := func() {
-		_, err := client.Txn(wait.Context(t)).Then(ops...).Commit()
+	commit := func() int64 {
+		if l.hotKey {
+			ops = append(ops, clientv3.OpPut("hot", "v"))
+		}
+		response, err := client.Txn(wait.Context(t)).Then(ops...).Commit()
 		testkit.Check(t, err)
 		ops, pending = nil, 0
+		return response.Header.Revision
 	}
 	change := func(key int, remove bool) {
 		op := clientv3.OpDelete(fmt.Sprint(key))
@@ -92,14 +111,16 @@ func (l spaceLoad) fill(t *testing.T, d *process.Daemon) {
 			op = clientv3.OpPut(fmt.Sprint(key), strings.Repeat("v", size))
 			pending, written = pending+size, written+size
 		}
-		if ops = append(ops, op); len(ops) == l.txnOps || pending > txnBytes {
+		if ops = append(ops, op); len(ops) == min(l.txnOps, 127) || pending > txnBytes {
 			commit()
 		}
 	}
 	for ; written < storeBytes && keys < keysMax; keys++ {
 		change(keys, false)
 	}
-	commit()
+	if filled = commit(); l.hotKey {
+		filled = 1
+	}
 	for first := 0; first < keys; first += l.run {
 		for key, chosen := first, random.Float64() < l.obsolete; chosen && key < first+l.run; key++ {
 			change(key, l.deletes)
@@ -108,6 +129,7 @@ func (l spaceLoad) fill(t *testing.T, d *process.Daemon) {
 	commit()
 	_, err := client.Defragment(wait.Context(t), d.Client)
 	testkit.Check(t, errors.Join(err, client.Close()))
+	return filled
 }
 
 // putUntilStopped keeps the log in use.
@@ -128,23 +150,35 @@ func putUntilStopped(t *testing.T, client *clientv3.Client) (stop func()) {
 // compactBesideIdleLog pauses d until the compaction's own entry no longer counts as use of the log. A store that took
 // so long to compact would be too expensive to generate.
 func compactBesideIdleLog(ctx context.Context, d *process.Daemon, client *clientv3.Client, revision int64) error {
-	const finished = "finished scheduled compaction"
-	before := strings.Count(d.Log(), finished)
+	finished := fmt.Sprintf(`"finished scheduled compaction","compact-revision":%d,`, revision)
 	_, err := client.Compact(ctx, revision)
 	err = errors.Join(err, d.Signal(syscall.SIGSTOP), probe.Sleep(ctx, time.Second), d.Signal(syscall.SIGCONT))
-	for err == nil && strings.Count(d.Log(), finished) == before {
+	for err == nil && !strings.Contains(d.Log(), finished) {
 		err = probe.Sleep(ctx, 10*time.Millisecond)
 	}
 	return err
 }
 
-// compact starts d and compacts up to revision. It returns the size of the file, and the peak of anonymous memory.
-func (l spaceLoad) compact(t *testing.T, d *process.Daemon, revision int64) (fileBytes, memoryBytes int64) {
+// compact starts the members and compacts the history from filled up to revision. It returns the size of the first
+// member's file, and the peak of its anonymous memory.
+func (l spaceLoad) compact(t *testing.T, c *process.Cluster, filled, revision int64) (fileBytes, memoryBytes int64) {
+	defer c.Kill()
+	ctx, d := wait.Context(t), c.Members[0]
+	earlier := func(client *clientv3.Client) {
+		testkit.Check(t, compactInSteps(ctx, client, filled, revision-1, l.earlier, l.gap))
+	}
+	if l.pace == paceCatchingUp {
+		testkit.Check(t, errors.Join(c.Members[1].Spawn(), c.Members[2].Spawn()))
+		testkit.Check(t, probe.AwaitRevision(ctx, c.Members[1], revision))
+		earlier(testkit.Connect(t, c.Members[1]))
+	}
 	testkit.Start(t, d)
-	defer d.Kill()
-	ctx, client := wait.Context(t), testkit.Connect(t, d)
+	client := testkit.Connect(t, d)
 	if l.pace != paceIdle && l.pace != paceRestarted {
 		defer putUntilStopped(t, client)()
+	}
+	if l.pace != paceCatchingUp {
+		earlier(client)
 	}
 	if l.pace == paceOverdue || l.pace == paceRestarted {
 		_, err := client.Compact(ctx, revision-1)
@@ -170,28 +204,40 @@ func (l spaceLoad) compact(t *testing.T, d *process.Daemon, revision int64) (fil
 	return status.DbSize, usage.Anonymous
 }
 
-// Both servers compact a copy of the same data directory.
+// Both servers compact copies of the same data directories.
 func TestCompactionGrowsTheFileNoMoreThanEtcds(t *testing.T) {
 	longtest.Only(t)
 	etcd, sluice := process.NeedOracle(t).Etcd, process.NeedSluice(t)
 	for i := range *spaceSeeds {
 		l := generateSpaceLoad(*firstSpaceSeed + i)
 		t.Run(fmt.Sprint("seed ", l.seed), func(t *testing.T) {
-			common := []string{"--heartbeat-interval=20", "--election-timeout=100"}
+			programs, common := []string{sluice}, []string{"--heartbeat-interval=20", "--election-timeout=100"}
+			if l.pace == paceCatchingUp {
+				programs, common = []string{sluice, sluice, sluice}, nil
+			}
 			limited := append(slices.Clone(common), fmt.Sprintf("--memory-limit=%dMiB", l.limitMiB))
-			d := testkit.Member(t, sluice, limited...)
-			testkit.Start(t, d)
-			l.fill(t, d)
+			cluster, err := process.NewCluster(programs, t.TempDir(), false, limited...)
+			testkit.Check(t, err)
+			defer cluster.Kill()
+			testkit.Check(t, cluster.Start(wait.Context(t)))
+			d := cluster.Members[0]
+			filled := l.fill(t, d)
 			before, err := d.Status(wait.Context(t))
-			copied := t.TempDir()
-			testkit.Check(t, errors.Join(err, d.Stop(), os.CopyFS(copied, os.DirFS(d.Dir))))
+			testkit.Check(t, err)
+			var copies []string
+			for i, m := range cluster.Members {
+				copies = append(copies, t.TempDir())
+				testkit.Check(t, errors.Join(m.Stop(), os.CopyFS(copies[i], os.DirFS(m.Dir))))
+			}
 
 			if l.pace == paceNearQuota {
 				d.Extra = append(d.Extra, fmt.Sprint("--quota-backend-bytes=", before.DbSize*10/9))
 			}
-			got, memory := l.compact(t, d, before.Header.Revision)
-			d.Program, d.Dir, d.Extra = etcd, copied, common
-			want, _ := l.compact(t, d, before.Header.Revision)
+			got, memory := l.compact(t, cluster, filled, before.Header.Revision)
+			for i, m := range cluster.Members {
+				m.Program, m.Dir, m.Extra = etcd, copies[i], common
+			}
+			want, _ := l.compact(t, cluster, filled, before.Header.Revision)
 			t.Logf("%d KiB grew by %d KiB, etcd's by %d KiB; %d MiB of memory; %+v",
 				before.DbSize>>10, (got-before.DbSize)>>10, (want-before.DbSize)>>10, memory>>20, l)
 			if got > want+spaceAllowance || memory > int64(l.limitMiB)<<20 {

@@ -1,0 +1,132 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+// startWithPrefix returns a member under the smallest limit, of which 40 MiB are usable. Its value cache is full, and
+// it has so many MB under "p/", in keys of cacheValueBytes.
+func startWithPrefix(t *testing.T, mb int, flags ...string) (*process.Daemon, *clientv3.Client) {
+	t.Helper()
+	d, c := start(t, nil, append(flags, smallestLimit, "--unsafe-no-fsync")...)
+	ctx := deadline(t)
+	write := func(prefix string, mb int) {
+		for i := range mb {
+			_, err := c.Do(ctx, megabyteTxn(prefix, i))
+			check(t, err)
+		}
+	}
+	write("cached/", 11)
+	write("p/", mb)
+	return d, c
+}
+
+func watchPrefix(ctx context.Context, c *clientv3.Client, opts ...clientv3.OpOption) clientv3.WatchChan {
+	events := c.Watch(ctx, "p/", append(opts, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())...)
+	<-events
+	return events
+}
+
+func TestDeletionOfAnySizeIsDeliveredWithinTheLimit(t *testing.T) {
+	for name, test := range map[string]struct {
+		mb   int
+		flag string
+	}{
+		"below the usable memory":          {40, "--auth-recheck-watches=false"},
+		"below the limit":                  {46, "--auth-recheck-watches"},
+		"above the limit":                  {70, "--auth-recheck-watches=false"},
+		"below grpc-go's largest response": {20, "--transport=grpc-go"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, c := startWithPrefix(t, test.mb, test.flag)
+			ctx := deadline(t)
+			whole := connect(t, d)
+			watchers := []clientv3.WatchChan{
+				watchPrefix(ctx, c, clientv3.WithFragment()), watchPrefix(ctx, whole), watchPrefix(ctx, whole),
+			}
+			used := peakDuring(t, d, func() error {
+				if _, err := c.Delete(ctx, "p/", clientv3.WithPrefix()); err != nil {
+					return err
+				}
+				for i, events := range watchers {
+					response, values := <-events, 0
+					for _, ev := range response.Events {
+						if string(ev.PrevKv.GetValue()) == filler[:cacheValueBytes] {
+							values++
+						}
+					}
+					if values != test.mb*cacheOps {
+						t.Errorf("watcher %d got %d of %d previous values: %v", i, values, test.mb*cacheOps, response.Err())
+					}
+				}
+				return nil
+			})
+			if t.Logf("%d MiB of anonymous memory", used>>20); used >= 64<<20 {
+				t.Error("the member has exceeded its limit of 64 MiB")
+			}
+		})
+	}
+}
+
+// grpc-go cannot send a message in pieces.
+func TestWatcherThatIsCancelledForSizeRecoversAndIsReported(t *testing.T) {
+	d, c := startWithPrefix(t, 50, "--transport=grpc-go")
+	ctx := deadline(t)
+	events := watchPrefix(ctx, c)
+	deletion, err := c.Delete(ctx, "p/", clientv3.WithPrefix())
+	check(t, err)
+	cancelled := <-events
+	if !errors.Is(cancelled.Err(), rpctypes.ErrCompacted) {
+		t.Fatalf("got %d events and the error %v", len(cancelled.Events), cancelled.Err())
+	}
+	wantKeys(ctx, t, c, 0, "p/", clientv3.WithPrefix(), clientv3.WithRev(cancelled.CompactRevision))
+	cancelled = <-watchPrefix(ctx, c, clientv3.WithRev(cancelled.CompactRevision))
+	if cancelled.CompactRevision != deletion.Header.Revision+1 {
+		t.Errorf("a watcher that resumes at revision %d is sent to %d", deletion.Header.Revision, cancelled.CompactRevision)
+	}
+	series, err := d.Scrape(ctx)
+	check(t, err)
+	if n := series[`sluice_admission_refused_total{gate="answer-bytes"}`]; n != 2 {
+		t.Errorf("%v cancellations are counted, want 2", n)
+	}
+	reason := fmt.Sprintf("the events of revision %d exceed", deletion.Header.Revision)
+	if n := strings.Count(testkit.WholeLog(t, d), reason); n != 1 {
+		t.Errorf("the reason is logged %d times", n)
+	}
+}
+
+func TestCompactionDuringALargeResponseLosesNoEvent(t *testing.T) {
+	const mb = 15
+	d, c := startWithPrefix(t, mb)
+	check(t, clients(deadline(t), d, 1, func(ctx context.Context, conn *grpc.ClientConn, _ int) error {
+		stream, err := load{prevKV: true}.watch(ctx, conn, "p/", 0)
+		if err != nil {
+			return err
+		}
+		_, err = c.Delete(ctx, "p/", clientv3.WithPrefix())
+		for sent := 0.0; err == nil && sent < mb*1e6; { // the whole response is counted when it begins
+			var series map[string]float64
+			series, err = d.Scrape(ctx)
+			sent = series["etcd_network_client_grpc_sent_bytes_total"]
+		}
+		if err := errors.Join(err, compaction.run(ctx, c)); err != nil {
+			return err
+		}
+		response, err := stream.Recv()
+		if events := response.GetEvents(); len(events) != mb*cacheOps || events[len(events)-1].PrevKv != nil {
+			return errors.Join(err, fmt.Errorf("got %d events, or a compacted value", len(events)))
+		}
+		return nil
+	}))
+}
