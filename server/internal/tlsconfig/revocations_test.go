@@ -48,7 +48,7 @@ func TestRevocationListsAreInForceAsPeopleSaveThem(t *testing.T) {
 		"after a certificate": string(ca.CertPEM) + list,
 	} {
 		if admits := admitsWith(t, ca, content); !admits(good.Leaf) || admits(revoked.Leaf) {
-			t.Errorf("%s: admits the good certificate: %t; the revoked one: %t", name, admits(good.Leaf), admits(revoked.Leaf))
+			t.Errorf("%s: admits the good one: %t; the revoked one: %t", name, admits(good.Leaf), admits(revoked.Leaf))
 		}
 	}
 	for name, content := range map[string]string{
