@@ -74,7 +74,7 @@ func (c *Checker) Check(change replicate.Change) (wait bool, err error) {
 }
 
 // Early checks a change on its arrival, and leaves to Check what only the leader knows. A member without a leader can
-// thus refuse at once, as etcd does, and no leader hands over for a removal that is going to be refused.
+// thus refuse at once, as etcd does, and a leader does not hand over for a removal that is certain to be refused.
 func (c *Checker) Early(change *raftpb.ConfChange) error {
 	if IsPromotion(change) {
 		return nil
@@ -142,11 +142,14 @@ func (c *Checker) judge(r request, voters []voter, subjectAlive bool) refusal {
 			return refusal{err: members.ErrNotLearner}
 		}
 		if err := Ready(r.table, id, r.Followers[id].Match, r.Last, subjectAlive && !c.Fenced(id)); err != nil {
-			return refusal{err: err}
+			return refusal{err: err} // counted but not logged, because installers poll
 		}
 	case r.kind == promote && c.Checks(r.Leader):
 		return refusal{}
 	case r.kind == promote:
+		if m, _ := r.table.Get(id); m.IsLearner && c.ActiveSince(id).IsZero() { // that leader would promote a dead one
+			return refusal{members.ErrLearnerNotReady, "the learner is not connected"}
+		}
 		return refusal{err: ErrAskLeader}
 	case r.kind == remove && len(voters) == 1 && voters[0].id == id: // apply would refuse it, but etcd's would crash
 		return refusal{ErrNotEnoughStarted, "it is the last voter"}

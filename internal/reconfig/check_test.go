@@ -182,6 +182,15 @@ func TestFollowerForwardsAPromotionOnlyToALeaderThatChecksIt(t *testing.T) {
 	}
 }
 
+func TestFollowerKeepsADeadLearnerFromALeaderThatWouldPromoteIt(t *testing.T) {
+	checker := cluster("hhD").checker(t, 2)
+	checker.Checks = func(uint64) bool { return false }
+	change := replicate.Change{ConfChange: Policy{}.Attach(members.Promote(3)), Leader: 1}
+	if _, err := checker.Check(change); !errors.Is(err, members.ErrLearnerNotReady) {
+		t.Errorf("got %v", err)
+	}
+}
+
 func TestLeaderCountsEachPromotionOnce(t *testing.T) {
 	const c = cluster("hHD")
 	checker := c.checker(t, 1)

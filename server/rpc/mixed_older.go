@@ -2,6 +2,7 @@ package rpc
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -9,12 +10,22 @@ import (
 	"sluice/server/internal/caller"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
+	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
 
 // admitsOlderEtcd reports whether the cluster version is low enough for a member of etcd 3.6.
 func admitsOlderEtcd(t *members.Table) bool {
 	return t.ClusterVersion() != "" && !members.AtLeast(t.ClusterVersion(), 3, 7)
+}
+
+// barrierForWrite waits for a linearizable view, also across a change of leader: clients do not retry a write.
+func (s *Server) barrierForWrite(ctx context.Context) error {
+	for {
+		if err := s.m.Barrier(ctx, nil); !errors.Is(err, propose.ErrLeaderChanged) {
+			return err
+		}
+	}
 }
 
 // updateChange returns the change that replaces a member's peer URLs.
@@ -28,7 +39,7 @@ func (s *Server) updateChange(ctx context.Context, id uint64, peerURLs []string)
 	if !admitsOlderEtcd(s.m.Tables().Members) {
 		return update, nil
 	}
-	if err := s.m.Barrier(ctx, nil); err != nil { // this member may not have applied a promotion yet
+	if err := s.barrierForWrite(ctx); err != nil { // this member may not have applied a promotion yet
 		return nil, err
 	}
 	if m, ok := s.m.Tables().Members.Get(id); ok && m.IsLearner {
@@ -58,7 +69,7 @@ func (s *Server) checkBeforeOlderEtcd(ctx context.Context, r *wire.TxnRequest) e
 	if !readsHistory && (!tables.Auth.Enabled() || !hasOp(r, escapesOlderPermissionCheck)) {
 		return nil
 	}
-	if err := s.m.Barrier(ctx, nil); err != nil {
+	if err := s.barrierForWrite(ctx); err != nil {
 		return err
 	}
 	v, who, err := s.readView(ctx)

@@ -45,12 +45,16 @@ func (s *Server) Promote(ctx context.Context, id uint64) ([]members.Member, erro
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, s.cfg.RequestTimeout, propose.ErrTimeout)
 	defer cancel()
-	for {
-		list, err := s.promoteOnce(ctx, id)
-		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil {
+	for lost := false; ; {
+		switch list, err := s.promoteOnce(ctx, id); {
+		case errors.Is(err, context.DeadlineExceeded) && ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		}
-		if !errors.Is(err, propose.ErrNoLeader) && !errors.Is(err, propose.ErrTimeoutLeaderFail) {
+		case errors.Is(err, propose.ErrTimeoutLeaderFail):
+			lost = true
+		case lost && errors.Is(err, members.ErrNotLearner): // the earlier attempt has taken effect
+			err = s.barrierForWrite(ctx)
+			return s.m.Tables().Members.List(), err
+		case !errors.Is(err, propose.ErrNoLeader):
 			return list, err
 		}
 		again := time.NewTimer(s.cfg.ElectionTimeout / leaderPolls)

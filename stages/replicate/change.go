@@ -32,6 +32,9 @@ type Follower struct {
 	Responded bool   // to a heartbeat or an append, since the change became due
 }
 
+// errNotInTime denies a forwarded change that was held for too long. The text is etcd's, and installers retry after it.
+var errNotInTime = errors.New("etcdserver: unhealthy cluster")
+
 // review is the period in which a leader waits for its followers' responses before it decides on a change.
 type review struct {
 	term      uint64 // 0 if none has begun
@@ -81,19 +84,24 @@ func (c *core) decide(h held) {
 	case wait:
 		panic("replicate: the check waits for an overdue membership change")
 	case err != nil:
-		c.deny(h, change.ConfChange, err)
+		c.deny(h, err)
 	default:
 		c.proposeChange(h)
 	}
 }
 
+func (h held) confChange() *raftpb.ConfChange {
+	change := &raftpb.ConfChange{}
+	if err := proto.Unmarshal(h.entries[0].GetData(), change); err != nil {
+		panic(fmt.Sprintf("replicate: decode a membership change: %v", err)) // admissible has decoded those of peers
+	}
+	return change
+}
+
 func (c *core) describe(h held) Change {
 	change := Change{
-		ConfChange: &raftpb.ConfChange{}, Leader: c.node.BasicStatus().Lead, Forwarded: h.from != 0,
+		ConfChange: h.confChange(), Leader: c.node.BasicStatus().Lead, Forwarded: h.from != 0,
 		Overdue: !c.underReview(h),
-	}
-	if err := proto.Unmarshal(h.entries[0].GetData(), change.ConfChange); err != nil {
-		panic(fmt.Sprintf("replicate: decode a membership change: %v", err)) // admissible has decoded those of peers
 	}
 	if !c.leads() {
 		return change
@@ -133,13 +141,13 @@ func (c *core) proposeChange(h held) {
 	}
 }
 
-// deny tells the proposer why its change did not pass the check.
+// deny tells the proposer why its change was not proposed.
 //
 // Raft has no response to a proposal, so another member gets a MsgReadIndexResp without entries, which raft ignores in
 // every state. It goes only to a member that has added fields of its own to the change. etcd and older releases add
 // none, and their request times out, as it does when raft drops it.
-func (c *core) deny(h held, change *raftpb.ConfChange, why error) {
-	switch {
+func (c *core) deny(h held, why error) {
+	switch change := h.confChange(); {
 	case h.guard != nil:
 		c.report(h, false)
 	case h.from == 0:

@@ -46,6 +46,20 @@ func TestLeaderChecksEachChangeAfterThePreviousOneIsApplied(t *testing.T) {
 	}
 }
 
+func TestForwardedChangeThatNeverBecomesDueIsDenied(t *testing.T) {
+	c := newCluster(t, 3, nil)
+	l := c.elect()
+	f := c.others(l)[0]
+	l.slow = true
+	l.change(c, confChange(50, raftpb.ConfChangeAddLearnerNode, 10))
+	f.change(c, withOwnField(confChange(51, raftpb.ConfChangeAddLearnerNode, 11)))
+	c.run()
+	c.tick(heldElections * l.c.set.ElectionTicks)
+	if r := f.results[len(f.results)-1]; r.ID != 51 || r.Err == nil || r.Err.Error() != errNotInTime.Error() {
+		t.Errorf("the follower got %+v, want a denial", r)
+	}
+}
+
 func TestOnlyResponsesAfterAChangeIsDueShowThatAFollowerIsAlive(t *testing.T) {
 	for _, dies := range []bool{false, true} {
 		c := newCluster(t, 3, nil)

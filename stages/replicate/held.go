@@ -56,13 +56,15 @@ func (c *core) holdOrDrop(h held) {
 	}
 }
 
-// drop gives a proposal up. Only a proposer on this member learns of it.
+// drop gives a proposal up. Another member learns of it only if it is a membership change, which has no timeout.
 func (c *core) drop(h held) {
 	switch {
 	case h.guard != nil:
 		c.report(h, false)
 	case h.from == 0:
 		c.refuse(h.entries, NoLeader)
+	case changesConf(h.entries):
+		c.deny(h, errNotInTime)
 	}
 }
 
