@@ -33,7 +33,7 @@ func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
 		if err != nil {
 			return n, fmt.Errorf("receive database of snapshot %d: %w", index, err)
 		}
-		return n, nil
+		return n, d.syncDBName(index) // the call that saved the copy may not have got that far
 	}
 	if sized, ok := r.(interface{ Size() int64 }); ok && sized.Size() > 0 {
 		if err := d.room(sized.Size()); err != nil {
@@ -56,13 +56,18 @@ func (d *Dir) SaveDB(index uint64, r io.Reader) (bytes int64, err error) {
 		d.disk.Remove(temp)
 		return bytes, fmt.Errorf("save database of snapshot %d: %w", index, err)
 	}
+	return bytes, d.syncDBName(index)
+}
+
+// syncDBName makes the directory entry of a received database durable.
+func (d *Dir) syncDBName(index uint64) error {
 	if d.noFsync {
-		return bytes, nil
+		return nil
 	}
 	if err := d.disk.SyncDir(d.path); err != nil {
-		return bytes, fmt.Errorf("save database of snapshot %d: sync %s: %w", index, d.path, err)
+		return fmt.Errorf("save database of snapshot %d: sync %s: %w", index, d.path, err)
 	}
-	return bytes, nil
+	return nil
 }
 
 func (d *Dir) exists(path string) (bool, error) {

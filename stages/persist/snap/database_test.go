@@ -188,3 +188,12 @@ func TestSaveDBChecks(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestRepeatedSaveDBSucceedsOnlyOnceTheNameIsDurable(t *testing.T) {
+	d := Open(Config{Path: t.TempDir(), Disk: &failingDisk{op: "syncdir", err: syscall.EIO}})
+	for attempt := range 2 {
+		if _, err := d.SaveDB(9, strings.NewReader("a whole database")); !errors.Is(err, syscall.EIO) {
+			t.Errorf("attempt %d: got %v, want %v", attempt, err, syscall.EIO)
+		}
+	}
+}
