@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 )
 
 const (
-	pemListBegin = "-----BEGIN X509 CRL-----"
-	pemListEnd   = "-----END X509 CRL-----"
-	derSequence  = 0x30 // the first byte of a list in DER
+	pemListBegin  = "-----BEGIN X509 CRL-----"
+	pemListEnd    = "-----END X509 CRL-----"
+	derSequence   = 0x30 // the first byte of a list in DER
+	derLongLength = 0x80 // the second is at least this, which tells it from text that begins with "0"
 )
 
 // revocations holds the revoked serial numbers of a file, by the encoded name of their list's issuer.
@@ -72,43 +72,51 @@ func parseRevocations(contents [][]byte, _ *revocations) (*revocations, validity
 	return &revoked, valid, nil
 }
 
-// parseLists parses one or more lists in DER or PEM. It fails if any is damaged, because skipping that one would admit
-// revoked certificates.
+// parseLists parses one or more lists, each in DER or PEM. It fails if any is damaged, because skipping that one would
+// admit revoked certificates.
 func parseLists(content []byte) (lists []*x509.RevocationList, err error) {
-	der, err := decodePEMLists(content)
-	if err != nil {
-		return nil, err
+	marked := func(b []byte) bool { return bytes.Contains(b, []byte(pemListBegin)) }
+	if text := bytes.ReplaceAll(content, []byte{0}, nil); !marked(content) && marked(text) {
+		content = text // PowerShell's redirection writes UTF-16
 	}
-	for len(lists) == 0 || len(der) > 0 && der[0] == derSequence {
-		list, err := x509.ParseRevocationList(der)
-		if err != nil {
-			return nil, fmt.Errorf("not a revocation list in PEM or DER format: %w", err)
+	for {
+		content = bytes.TrimLeft(content, " \t\r\n")
+		list, err := x509.ParseRevocationList(content)
+		switch {
+		case err == nil:
+			lists, content = append(lists, list), content[len(list.Raw):]
+			continue
+		case bytes.HasPrefix(content, []byte{derSequence}) && (len(content) == 1 || content[1] >= derLongLength):
+			return nil, fmt.Errorf("%w: %w", errNoList, err)
+		case !marked(content) && !bytes.Contains(content, []byte(pemListEnd)):
+			if len(lists) == 0 {
+				return nil, fmt.Errorf("%w: %w", errNoList, err)
+			}
+			return lists, nil
 		}
-		lists, der = append(lists, list), der[len(list.Raw):]
+		if list, content, err = cutPEMList(content); err != nil {
+			return nil, err
+		}
+		lists = append(lists, list)
 	}
-	return lists, nil
 }
 
-// decodePEMLists returns the lists of a PEM file as concatenated DER, and any other content unchanged. Package pem
-// would silently skip a block that is damaged, is indented or follows a byte order mark.
-func decodePEMLists(content []byte) (der []byte, err error) {
-	text := string(bytes.ReplaceAll(content, []byte{0}, nil)) // PowerShell's redirection writes UTF-16
-	blocks := strings.Split(text, pemListBegin)[1:]
-	if len(blocks) != strings.Count(text, pemListEnd) {
-		return nil, errTruncatedList
+// cutPEMList parses the first list in PEM. Package pem would silently skip a block that is damaged, is indented or
+// follows a byte order mark.
+func cutPEMList(content []byte) (list *x509.RevocationList, rest []byte, err error) {
+	block, rest, complete := bytes.Cut(content, []byte(pemListEnd))
+	_, body, begun := bytes.Cut(block, []byte(pemListBegin))
+	der, err := base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(body), nil)))
+	if !complete || !begun || err != nil {
+		return nil, nil, errTruncatedList
 	}
-	if len(blocks) == 0 {
-		return content, nil
+	if list, err = x509.ParseRevocationList(der); err != nil {
+		return nil, nil, fmt.Errorf("%w: %w", errNoList, err)
 	}
-	for _, block := range blocks {
-		body, _, complete := strings.Cut(block, pemListEnd)
-		list, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(body), ""))
-		if !complete || err != nil || len(list) == 0 || list[0] != derSequence {
-			return nil, errTruncatedList
-		}
-		der = append(der, list...)
-	}
-	return der, nil
+	return list, rest, nil
 }
 
-var errTruncatedList = errors.New("a revocation list in the PEM file is truncated or damaged")
+var (
+	errNoList        = errors.New("not a revocation list of version 2 in PEM or DER format")
+	errTruncatedList = errors.New("a revocation list in the PEM file is truncated or damaged")
+)
