@@ -42,9 +42,10 @@
 // Sluice members know each other by a header, which etcd ignores. Between them a snapshot whose connection broke
 // goes on where it stopped (snapsend.go), and /sluice/ holds calls that only they make (Handle, Call).
 //
-// Addresses are reused, so a kept connection can lead to another member than its URL names. Every request names its
-// receiver, and any other member refuses it and closes the connection. etcd and older Sluice members check that only
-// for streams, so the kept connections to a peer are also dropped whenever it accepts a stream.
+// Addresses are reused, so a kept connection can lead to another member than its URL names. A request for a
+// particular member names it, and any other member refuses the request and closes the connection. etcd, older releases
+// and a member under repair do not check that in calls, so the kept connections to a peer are also dropped whenever it
+// accepts a stream.
 //
 // Rule: contract/disk-and-peer.md section 11; design.md section 2, rule 5.
 package peer

@@ -19,6 +19,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -89,6 +90,8 @@ type Client struct {
 	http      *dial.Client
 	promoting chan struct{} // a semaphore: clients choose how many promotions are forwarded, and each takes a connection
 	begin     sync.Map      // of a member with several URLs, by its first: the place of the one to ask first
+
+	reconnected atomic.Pointer[time.Time] // see mayReconnect
 }
 
 // New makes a client. Config.Timeout limits the dial; 0 is the default of package dial.
@@ -101,6 +104,15 @@ func New(cfg Config) *Client {
 
 // Close drops the kept connections. Later requests open new ones.
 func (c *Client) Close() { c.http.Close() }
+
+// reconnectInterval limits how often a refusal drops the kept connections. After a change of leader, every renewal in
+// flight is refused, and each retry would otherwise make a new handshake.
+const reconnectInterval = time.Second
+
+func (c *Client) mayReconnect() bool {
+	last := c.reconnected.Load()
+	return (last == nil || time.Since(*last) >= reconnectInterval) && c.reconnected.CompareAndSwap(last, new(time.Now()))
+}
 
 // question is one request without its URL.
 type question struct {
@@ -155,7 +167,8 @@ func (c *Client) ask(ctx context.Context, urls []string, q question) (body []byt
 		return nil, nil, fmt.Errorf("%w: %w", ErrNoAnswer, err)
 	case a.code != http.StatusOK:
 		err = refusal(a.code, strings.TrimSpace(string(a.body)))
-		if errors.Is(err, ErrNotLeader) { // the only sign that an etcd member has taken over the leader's address
+		// This is the only sign that an etcd member has taken over the leader's address.
+		if errors.Is(err, ErrNotLeader) && c.mayReconnect() {
 			c.Close()
 			prefer(1)
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/http"
 	"testing"
+	"time"
 )
 
 func TestRequestNamesItsReceiverAndSkipsAURLThatAnotherMemberHas(t *testing.T) {
@@ -33,5 +34,24 @@ func TestConnectionToAMemberThatDoesNotLeadIsNotReused(t *testing.T) {
 	}
 	if first, second := <-sources, <-sources; first == second {
 		t.Errorf("both renewals came from %s", first)
+	}
+}
+
+func TestManyRefusalsDoNotOpenAConnectionEach(t *testing.T) {
+	sources := make(chan string, 50)
+	follower := member(t, http.StatusBadRequest, nil, []byte("not a primary lessor\n"), func(r *http.Request, _ []byte) {
+		sources <- r.RemoteAddr
+	})
+	c, ctx := client(t)
+	c.reconnected.Store(new(time.Now().Add(time.Hour))) // still recent on a slow machine
+	distinct := map[string]bool{}
+	for range cap(sources) {
+		if _, err := c.Renew(ctx, []string{follower}, 1); !errors.Is(err, ErrNotLeader) {
+			t.Fatal(err)
+		}
+		distinct[<-sources] = true
+	}
+	if len(distinct) > cap(sources)/2 {
+		t.Errorf("%d renewals used %d connections", cap(sources), len(distinct))
 	}
 }

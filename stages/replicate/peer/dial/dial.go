@@ -111,7 +111,14 @@ func proxy(r *http.Request) (*url.URL, error) {
 }
 
 // Do sends r and returns the response, whatever its status; its body is the caller's to close.
-func (c *Client) Do(r *http.Request) (*http.Response, error) { return c.pool.Load().Do(r) }
+func (c *Client) Do(r *http.Request) (*http.Response, error) {
+	pool := c.pool.Load()
+	response, err := pool.Do(r)
+	if pool != c.pool.Load() { // a request that races with Close makes the old pool keep its connections again
+		pool.CloseIdleConnections()
+	}
+	return response, err
+}
 
 // Close closes the idle connections at once, and the others when their requests have finished. The client remains
 // usable: later requests resolve the host's name again.
