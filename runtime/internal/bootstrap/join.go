@@ -112,7 +112,7 @@ func (c *Config) match(
 	f := identity{cluster: cluster}
 	left := slices.Clone(initial.members)
 	for _, m := range existing {
-		last := errors.New("the remaining members have other members' URLs")
+		last := fmt.Errorf("no remaining member of the initial cluster has the URLs %q", m.PeerURLs)
 		found := -1
 		for i, l := range left {
 			if !mayMatch(m, l, existing, initial.members) {

@@ -19,8 +19,8 @@ const streamChunkBytes = 32 << 10
 
 var errStreamClosed = errors.New("the snapshot is closed")
 
-// SnapshotStream is a whole database as of one commit. Its free pages are zeros: later commits reuse them, and every
-// reading of a stream must yield the same bytes.
+// SnapshotStream is a whole database as of one commit. Once its pages are checked, the free ones read as zeros: later
+// commits reuse them, and every reading of a stream must yield the same bytes. A download may read some before then.
 type SnapshotStream struct {
 	Index, Term uint64 // the consistent index in it, and its term
 	Size        int64  // in bytes
