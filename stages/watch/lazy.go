@@ -47,13 +47,15 @@ func (l *lazyResponse) whole(views Views, size int) Message {
 			if err != nil {
 				return err
 			}
-			if size -= r.bytes; size < 0 || size == 1 { // only a damaged value changes its length
+			if size -= r.bytes; r.count == 0 || size < 0 || size == 1 { // the store is damaged
 				return fmt.Errorf("the events of revision %d have changed their size", l.First)
 			}
-			for _, piece := range r.events {
-				if err := write(piece); err != nil {
-					return err
-				}
+			piece := r.events[0]
+			if len(r.events) > 1 { // each write costs a system call
+				piece = slices.Concat(r.events...)
+			}
+			if err := write(piece); err != nil {
+				return err
 			}
 		}
 		return pad(size, write)
