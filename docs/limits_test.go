@@ -160,6 +160,15 @@ var otherLimitTests = map[string][]string{
 		"runtime/internal/recovery/roles.DeadVotersAreRemovedOnePerLimitAndReplaced",
 	},
 	"Applied Raft entries in a cluster of one": {"stages/replicate.LogOfASingleMemberIsShort"},
+	"Previous values of one revision": {
+		"stages/watch.StalledWatchersDoNotEachHoldALargeRevision",
+		"bench/memory.DeletionOfAnySizeIsDeliveredWithinTheLimit",
+		"bench/memory.WatcherThatIsCancelledForSizeRecoversAndIsReported",
+	},
+	"Running writes and their responses, for one connection": {
+		"server/h2.BlockedWritesLeaveRoomForOtherConnections",
+		"server/rpc.UnreadWriteResponsesOfAConnectionDoNotPileUp",
+	},
 	"Recent watch events": {
 		"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits",
 	},
