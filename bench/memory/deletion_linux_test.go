@@ -33,7 +33,8 @@ func startWithPrefix(t *testing.T, mb int, flags ...string) (*process.Daemon, *c
 }
 
 func watchPrefix(ctx context.Context, c *clientv3.Client, opts ...clientv3.OpOption) clientv3.WatchChan {
-	events := c.Watch(ctx, "p/", append(opts, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())...)
+	opts = append(opts, clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithCreatedNotify())
+	events := c.Watch(ctx, "p/", opts...)
 	<-events
 	return events
 }

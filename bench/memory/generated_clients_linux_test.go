@@ -146,7 +146,8 @@ func (l load) stream(ctx context.Context, kv pb.KVClient, request *pb.RangeReque
 // listLargest reads as much as fits just below the largest response.
 func (l load) listLargest(ctx context.Context, conn *grpc.ClientConn, _ int) error {
 	keys := min(l.usableBytes()/2/100*97/(l.meanBytes()+50), l.keys)
-	_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("/"), RangeEnd: []byte("0"), Limit: int64(keys)})
+	request := &pb.RangeRequest{Key: []byte("/"), RangeEnd: []byte("0"), Limit: int64(keys)}
+	_, err := pb.NewKVClient(conn).Range(ctx, request)
 	return err
 }
 

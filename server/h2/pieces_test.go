@@ -47,7 +47,9 @@ func chatInPieces(t *testing.T, want *bytesValue, failAt int64, written *atomic.
 		}
 		return ss.SendMsg(numbered(7))
 	}
-	s := h2.New(h2.Config{Codec: encoding.GetCodecV2("proto"), Buffers: mem.DefaultBufferPool(), MessageBytesMax: messages})
+	s := h2.New(h2.Config{
+		Codec: encoding.GetCodecV2("proto"), Buffers: mem.DefaultBufferPool(), MessageBytesMax: messages,
+	})
 	t.Cleanup(s.Stop)
 	s.RegisterService(&grpc.ServiceDesc{ServiceName: "test.World", HandlerType: (*any)(nil), Streams: []grpc.StreamDesc{
 		{StreamName: "Chat", ServerStreams: true, ClientStreams: true, Handler: handler},
