@@ -101,7 +101,9 @@ func TestMixedClusterIsLinearizableUnderPausesAndDelays(t *testing.T) {
 					followers := slices.DeleteFunc(slices.Clone(c.Members), func(m *process.Daemon) bool {
 						return m == leader
 					})
-					d.rng.Shuffle(len(followers), func(i, j int) { followers[i], followers[j] = followers[j], followers[i] })
+					d.rng.Shuffle(len(followers), func(i, j int) {
+						followers[i], followers[j] = followers[j], followers[i]
+					})
 					t.Logf("round %d, led by %s: %s", round, leader.Name, f.name)
 					f.run(d, leader, followers)
 					c.Links.Heal()

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// deliveryTime is the time that a message gets to arrive and be answered. If it needs longer, the messages meet in a
-	// harmless order, and the test passes.
+	// deliveryTime is the time that a message gets to arrive and be answered. If it needs longer, the messages meet
+	// in a harmless order, and the test passes.
 	deliveryTime = 100 * time.Millisecond
 	// readRetryTime is when a member asks for a read index again.
 	readRetryTime = 500 * time.Millisecond
