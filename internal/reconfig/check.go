@@ -151,6 +151,8 @@ func (c *Checker) judge(r request, voters []voter, subjectAlive bool) refusal {
 			return refusal{members.ErrLearnerNotReady, "the learner is not connected"}
 		}
 		return refusal{err: ErrAskLeader}
+	case r.kind == update && r.subject.IsLearner && slices.ContainsFunc(voters, func(v voter) bool { return v.id == id }):
+		return refusal{ErrUnhealthy, "the learner was promoted after its update was requested"} // etcd 3.6 would demote it
 	case r.kind == remove && len(voters) == 1 && voters[0].id == id: // apply would refuse it, but etcd's would crash
 		return refusal{ErrNotEnoughStarted, "it is the last voter"}
 	}

@@ -85,6 +85,13 @@ func added(learner bool) *raftpb.ConfChange {
 	return members.Add(members.Member{ID: 99, PeerURLs: []string{"http://m:99"}, IsLearner: learner})
 }
 
+// learnerUpdate returns an update that also states the role, as one beside etcd 3.6 does.
+func learnerUpdate(id uint64) *raftpb.ConfChange {
+	change := members.Add(members.Member{ID: id, IsLearner: true})
+	change.Type = raftpb.ConfChangeUpdateNode.Enum()
+	return change
+}
+
 func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 	strict, guard, loose := Policy{Strict: true}, Policy{Guard: true}, Policy{}
 	for i, c := range []struct {
@@ -128,6 +135,8 @@ func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 
 		{cluster: "hhd", change: strict.Attach(members.Update(2, []string{"HTTP://m:2"}))},
 		{cluster: "hhd", change: loose.Attach(members.Update(2, []string{"HTTP://m:3"})), want: members.ErrPeerURLExists},
+		{cluster: "hH", change: loose.Attach(learnerUpdate(2))},
+		{cluster: "hh", change: loose.Attach(learnerUpdate(2)), want: ErrUnhealthy},
 		{cluster: "h", change: loose.Attach(&raftpb.ConfChange{Context: []byte("{")}), want: errMalformed},
 	} {
 		checker, change := c.cluster.checker(t, 1), c.cluster.atLeader(c.change)
