@@ -41,6 +41,7 @@ type cohort struct {
 	failed  int64  // a revision that cannot be delivered, or 0
 	reason  string // why not: a format for that revision
 
+	watchers int64 // len(members), for the worker
 	division division
 	laziness
 }
@@ -71,7 +72,7 @@ func cohorts(ws []*watcher) []*cohort {
 				byKey[k] = co
 			}
 		}
-		co.members = append(co.members, w)
+		co.members, co.watchers = append(co.members, w), co.watchers+1
 	}
 	return out
 }

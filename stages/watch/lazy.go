@@ -10,7 +10,8 @@ import (
 	"sluice/stages/wire"
 )
 
-// pieceBytes is the size of a piece of a lazy response. Each stream holds one outside the budget.
+// pieceBytes is the size of a piece of a lazy response, unless one event is larger. Each stream holds one piece
+// outside the budget.
 const pieceBytes = 32 << 10
 
 // laziness marks the events that become a lazyResponse.

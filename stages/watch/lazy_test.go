@@ -3,6 +3,7 @@ package watch
 import (
 	"bytes"
 	"math"
+	"slices"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -51,6 +52,21 @@ func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
 				if !bytes.Equal(ev.Kv.Key, key) || bytes.Equal(ev.PrevKv.GetValue(), valueOf(key)) != (i < compactAfter) {
 					t.Fatalf("with a compaction after %d pieces, the event of %s is %.100v", compactAfter, key, ev)
 				}
+			}
+		})
+	}
+}
+
+func TestManyWatchersShareAResponseThatIsSmallerThanOneEventForEach(t *testing.T) {
+	for watchers, shared := range map[int]bool{barelyFittingKeys - 1: false, barelyFittingKeys: true} {
+		bubble.Test(t, func(t *testing.T) {
+			w := limitedWorld(t)
+			defer w.close()
+			requests := slices.Repeat([]CreateRequest{prevWatcher(0, barelyFittingKeys, false)}, watchers)
+			streams := w.deleteUnderStreams(barelyFittingKeys, StreamConfig{Pieces: true}, requests...)
+			m, err := streams[0].Next(t.Context())
+			if err != nil || (m.Pieces == nil) != shared {
+				t.Errorf("%d watchers: the response is in pieces: %t: %v", watchers, m.Pieces != nil, err)
 			}
 		})
 	}

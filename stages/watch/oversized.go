@@ -37,9 +37,12 @@ func (s *scanner) rescan(v HistoryView, rev int64) (*result, error) {
 	return newScanner(j, s.pace).history(v, rev, 0)
 }
 
-// measure returns the exact size of the encoded events of rev, for each cohort that wants previous values.
-func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]int64, error) {
-	sizes := make(map[*cohort]int64)
+// eventSizes is the exact size of some encoded events, and that of the largest.
+type eventSizes struct{ total, largest int64 }
+
+// measure returns the sizes of the events of rev, for each cohort that wants previous values.
+func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]eventSizes, error) {
+	sizes := make(map[*cohort]eventSizes)
 	err := v.History(rev, rev, func(ev *wire.Event) bool {
 		s.look()
 		var size int64
@@ -53,7 +56,7 @@ func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]int64, error) {
 					ev.Prev = previous(v, ev)
 					size = int64(wire.SizeBytesField(fieldEvents, wire.EventSize(ev, true)))
 				}
-				sizes[co] += size
+				sizes[co] = eventSizes{sizes[co].total + size, max(sizes[co].largest, size)}
 			}
 		}
 		return true
@@ -62,10 +65,15 @@ func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]int64, error) {
 }
 
 // divide decides how each cohort gets the oversized revision. Those that need it in memory take turns.
-func (j *job) divide(rev int64, sizes map[*cohort]int64) {
+func (j *job) divide(rev int64, sizes map[*cohort]eventSizes) {
 	var taken int64
 	for _, co := range j.cohorts {
-		switch size := sizes[co]; {
+		size := sizes[co].total
+		// Each lazy watcher holds its own copy of one event, so many of them need more than one shared response.
+		if co.watchers > 1 && size <= min(co.watchers*sizes[co].largest, j.responseBytesMax, wholeBytesMax) {
+			co.division = undivided
+		}
+		switch {
 		case size == 0:
 		case co.division == inFragments:
 			co.class, co.lazy = co.class&^withPrev, true
