@@ -39,7 +39,8 @@ func (b slowBurst) run(ctx context.Context, d *process.Daemon) (err error) {
 			}
 		}
 		before := read.Load()
-		return probe.Parallel(ctx, 8, puts, func(ctx context.Context, i int) error {
+		writers := max(8, 4*b.connections) // more connections have more large writes in flight, which slows each put
+		return probe.Parallel(ctx, writers, puts, func(ctx context.Context, i int) error {
 			if slow := (read.Load() - before) / valueBytes; slow >= puts {
 				return fmt.Errorf("the slow client got %d responses, and the fast one only %d", slow, i)
 			}
