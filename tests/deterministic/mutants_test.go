@@ -81,7 +81,9 @@ func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
 		file: "stages/replicate/core_election.go", old: "min(failed, outrankedDoublings)", new: "0",
 		want: "no write was applied",
 	}
-	m.expectFound(t, "TestSlowVoterDoesNotSplitEveryVote", "-states=400")
+	t.Run("neither candidate of a split vote backs off", func(t *testing.T) {
+		m.expectFound(t, "TestSlowVoterDoesNotSplitEveryVote", "-states=400")
+	})
 }
 
 // expectFound runs test with the change applied, and fails unless it reports the wanted violation.

@@ -225,7 +225,7 @@ func (s *simulation) heal() {
 		for _, id := range ids {
 			m := s.member(id)
 			m.start()
-			if p := m.proc; p != nil && !(served(writes[p]) && served(reads[p])) {
+			if p := m.proc; p != nil && (!served(writes[p]) || !served(reads[p])) {
 				waiting = append(waiting, m.name)
 				writes[p], reads[p] = append(writes[p], p.write(1)), append(reads[p], p.read())
 			}

@@ -16,8 +16,8 @@ type receivers struct {
 
 type receiver struct{ cluster, member uint64 }
 
-// at returns zeros for an unknown URL.
-func (r *receivers) at(url string) (cluster, member uint64) {
+// At returns zeros for an unknown URL.
+func (r *receivers) At(url string) (cluster, member uint64) {
 	if byURL := r.byURL.Load(); byURL != nil {
 		found := (*byURL)[url]
 		return found.cluster, found.member

@@ -79,9 +79,11 @@ type Config struct {
 
 	TLSSource dial.TLSSource // if set, replaces TLS
 
-	// Receiver returns the IDs of the member that has a peer URL, or zeros. Requests name that member, and any other
-	// Sluice member refuses them. It may be nil.
-	Receiver func(url string) (cluster, member uint64)
+	// Receivers may be nil. With it, requests name their receiver, and any other Sluice member refuses them.
+	Receivers interface {
+		// At returns the IDs of the member that has a peer URL, or zeros.
+		At(url string) (cluster, member uint64)
+	}
 }
 
 // Client asks. Any number of goroutines may use it.
@@ -190,8 +192,8 @@ func (c *Client) askOne(ctx context.Context, base string, q question) (answer, e
 	if q.header[0] != "" {
 		r.Header.Set(q.header[0], q.header[1])
 	}
-	if c.cfg.Receiver != nil && !q.anyReceiver {
-		if cluster, member := c.cfg.Receiver(base); member != 0 {
+	if c.cfg.Receivers != nil && !q.anyReceiver {
+		if cluster, member := c.cfg.Receivers.At(base); member != 0 {
 			r.Header.Set("X-Etcd-Cluster-Id", strconv.FormatUint(cluster, 16))
 			r.Header.Set("X-Raft-To", strconv.FormatUint(member, 16))
 		}

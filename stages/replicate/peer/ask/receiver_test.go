@@ -7,6 +7,10 @@ import (
 	"time"
 )
 
+type oneReceiver struct{}
+
+func (oneReceiver) At(string) (cluster, member uint64) { return 0xc1, 0xa2 }
+
 func TestRequestNamesItsReceiverAndSkipsAURLThatAnotherMemberHas(t *testing.T) {
 	heir := member(t, http.StatusPreconditionFailed, nil, []byte("to field mismatch\n"), nil)
 	receiver := member(t, http.StatusOK, nil, []byte(`{"etcdserver":"3.7.4"}`), func(r *http.Request, _ []byte) {
@@ -14,7 +18,7 @@ func TestRequestNamesItsReceiverAndSkipsAURLThatAnotherMemberHas(t *testing.T) {
 			t.Errorf("headers: %v", r.Header)
 		}
 	})
-	c := New(Config{Receiver: func(string) (cluster, member uint64) { return 0xc1, 0xa2 }})
+	c := New(Config{Receivers: oneReceiver{}})
 	defer c.Close()
 	if server, _, err := c.Version(t.Context(), []string{heir, receiver}); err != nil || server != "3.7.4" {
 		t.Errorf("version %q: %v", server, err)
