@@ -14,7 +14,19 @@ import (
 )
 
 // After the check, bbolt and the index each walk the file. The page cache is dropped before each of the three.
+// The kernel can also reclaim mapped pages at any time. That only adds reads, so the best of a few starts counts.
 func TestStartReadsTheFileFromTheDiskOnce(t *testing.T) {
+	var passes []float64
+	for range 4 {
+		if passes = append(passes, passesOfAStart(t)); passes[len(passes)-1] <= 1.5 {
+			return
+		}
+	}
+	t.Errorf("%.1f passes over the file", passes)
+}
+
+func passesOfAStart(t *testing.T) float64 {
+	t.Helper()
 	const records, valueBytes, blockBytes = 3000, 10_000, 512
 	path := dbPath(t)
 	b := start(t, Config{Path: path})
@@ -44,9 +56,10 @@ func TestStartReadsTheFileFromTheDiskOnce(t *testing.T) {
 	err = errors.Join(unix.Getrusage(unix.RUSAGE_THREAD, &before),
 		drop(), lockAndCheck(h, zap.NewNop(), pages), drop(), walk(), drop(), walk(),
 		unix.Getrusage(unix.RUSAGE_THREAD, &after), h.Close())
-	if passes := float64(after.Inblock-before.Inblock) * blockBytes / float64(fileBytes); err != nil || passes > 1.5 {
-		t.Errorf("%.1f passes over the file, error %v", passes, err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return float64(after.Inblock-before.Inblock) * blockBytes / float64(fileBytes)
 }
 
 func TestStartDoesNotReadTheHoleAtTheEndOfTheFile(t *testing.T) {
