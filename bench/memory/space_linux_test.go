@@ -33,6 +33,10 @@ var (
 // spaceAllowance is the largest portion that the pacer permits beside a light load.
 const spaceAllowance = 4 << 20
 
+// seriesAllowance applies to a series of compactions. It is the compactor's largest portion, up to which it uses the
+// free pages that earlier compactions have left.
+const seriesAllowance = 8 << 20
+
 // compactionPace is the state of a member while it compacts.
 type compactionPace string
 
@@ -240,7 +244,11 @@ func TestCompactionGrowsTheFileNoMoreThanEtcds(t *testing.T) {
 			want, _ := l.compact(t, cluster, filled, before.Header.Revision)
 			t.Logf("%d KiB grew by %d KiB, etcd's by %d KiB; %d MiB of memory; %+v",
 				before.DbSize>>10, (got-before.DbSize)>>10, (want-before.DbSize)>>10, memory>>20, l)
-			if got > want+spaceAllowance || memory > int64(l.limitMiB)<<20 {
+			allowance := int64(spaceAllowance)
+			if l.earlier > 0 {
+				allowance = seriesAllowance
+			}
+			if got > want+allowance || memory > int64(l.limitMiB)<<20 {
 				t.Errorf("the compaction took too much; replay it with -space-seed %d -space-seeds 1", l.seed)
 			}
 		})
