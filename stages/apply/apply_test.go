@@ -554,6 +554,9 @@ func TestCompactionCommitsInPortions(t *testing.T) {
 	for i := range 12 {
 		m.do(put("small", "v"), put(fmt.Sprint("large", i), strings.Repeat("v", 128<<10)))
 	}
+	if _, err := m.stage.Hash(t.Context()); err != nil { // it commits: only deletes from the file count towards a portion
+		t.Fatal(err)
+	}
 	m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: 25}})
 	<-paused
 	if index, _ := m.cfg.Backend.Durable(); index != m.index {
