@@ -83,6 +83,7 @@ type Member interface {
 	Answers(ctx context.Context, urls []string) (cluster uint64, ok bool)
 	// LearnerReady says, on the leader, whether the member id has enough of the log to become a voter: nil,
 	// members.ErrIDNotFound or members.ErrLearnerNotReady. propose.ErrNoLeader: this member does not lead.
+	// The server does not call it: ProposeConfChange checks a promotion.
 	LearnerReady(ctx context.Context, id uint64) error
 	// AskPromote has the leader promote the learner id, with the rights of the caller's token, "" for none, and
 	// returns the members after it. propose.ErrNoLeader: no other member leads. What the leader refuses are
