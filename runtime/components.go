@@ -26,6 +26,7 @@ func newRecovery(m *Member) *recovery.Workers {
 	return recovery.New(recovery.Config{
 		Options: recovery.Options(c.Recovery), SnapDir: c.snapDir(), ForceNewCluster: c.ForceNewCluster,
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
+		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
 		SpaceStatus: func() *announce.Space { return m.space.Status() }, // the guard exists before the network
 		Watched: func() int64 {

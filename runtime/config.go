@@ -29,6 +29,12 @@ type Config struct {
 	NewCluster          bool // --initial-cluster-state=new
 	ForceNewCluster     bool // make the member of the data directory the only one of its cluster
 
+	// Auto, if set, lets a member without data decide whether to found or join a cluster, and New waits until it can.
+	// NewCluster, LookUp and Founders must then be unset.
+	Auto *AutoOptions
+	// Audit is told of each membership change that the member makes by itself. It must not block, and may be nil.
+	Audit func(action string, member uint64)
+
 	// Neighbours asks the other members. nil: they do not answer.
 	Neighbours Neighbours
 	Resolver   Resolver // of the hosts in peer URLs; nil is SystemResolver
@@ -187,6 +193,9 @@ func (c Config) withDefaults() Config {
 	}
 	c.Neighbours = cmp.Or[Neighbours](c.Neighbours, nobody{})
 	c.Resolver = cmp.Or[Resolver](c.Resolver, SystemResolver{})
+	if c.Audit == nil {
+		c.Audit = func(string, uint64) {}
+	}
 	if c.Metrics == nil {
 		c.Metrics = tracing.NewMetrics(false)
 	}

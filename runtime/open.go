@@ -105,6 +105,9 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	storage := cfg.storageConfig(m.volumes)
 	storage.Backend.Meter, storage.Backend.Requests = m.meters.backend, m.meters.requests
 	storage.Backend.Volume, storage.Backend.Pacer = m.recovery, m.pacing.Pacer
+	if cfg.Auto != nil {
+		storage.Seek = cfg.newSeeker(storage).Seek
+	}
 	var err error
 	if m.boot, err = bootstrap.Open(ctx, storage); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 )
 
 // ErrRestart is the failure of a member with AutoRepair that has stopped so that the next New can repair its database.
+// A member with Auto also stops with it if its cluster has lost its first state before passing it on.
 var ErrRestart = repair.ErrRestart
 
 // RepairTransport connects a member to its peers while New repairs its database, and it has no Network yet.

@@ -1,11 +1,13 @@
 package runtime
 
 import (
+	"context"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/recovery/roles"
 	"sluice/stages/replicate"
 )
@@ -17,11 +19,13 @@ type SteppedStatus struct {
 	Applied   uint64
 	Fenced    bool
 	Silence   map[uint64]time.Duration
+	Auto      bool // it has Config.Auto
 }
 
 // SteppedReview is a leader's review of the membership, between its start and its decision.
 type SteppedReview struct {
 	controller *roles.Controller
+	host       *join.Host
 	basis      roles.Basis
 }
 
@@ -31,8 +35,14 @@ func (s *Stepped) BeginReview() *SteppedReview {
 	if !due {
 		return nil
 	}
-	return &SteppedReview{s.m.recovery.Roles, basis}
+	return &SteppedReview{s.m.recovery.Roles, s.m.recovery.Host, basis}
 }
+
+// PollApplicants calls the members that have asked to join. A member with Config.Auto does that before Decide.
+func (r *SteppedReview) PollApplicants(ctx context.Context) { r.basis.Applicants = r.host.Poll(ctx) }
+
+// CheckCatchUp returns ErrRestart if the member waits for data that no member has. A running one checks periodically.
+func (s *Stepped) CheckCatchUp(ctx context.Context) error { return newCatchUp(s.m).Check(ctx) }
 
 // Decide returns the automatic change that is due at now, or nil. The caller passes it to Raft().ProposeGuarded.
 func (r *SteppedReview) Decide(
@@ -44,7 +54,7 @@ func (r *SteppedReview) Decide(
 		peer := roles.Peer{ID: m.ID, Learner: m.IsLearner, Connected: s.Connected}
 		if s.Role != "" {
 			peer.Status = &announce.Status{
-				Role: announce.Role(s.Role), Applied: s.Applied, Fenced: s.Fenced, Silence: s.Silence,
+				Role: announce.Role(s.Role), Applied: s.Applied, Fenced: s.Fenced, Silence: s.Silence, Auto: s.Auto,
 			}
 		}
 		peers = append(peers, peer)

@@ -244,7 +244,7 @@ func workerLoops() []loop {
 			blocking("replicate", "leadership transfers"),
 		}},
 		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{
-			blocking("replicate", "promotions, removals of dead voters"),
+			blocking("replicate", "automatic membership changes"),
 		}},
 	}
 }
@@ -266,6 +266,9 @@ func networkLoops() []loop {
 			run: func(m *Member) runFunc { return m.recovery.RunRepairRequester },
 		},
 		{name: "disk-watcher", finding: condition.Slow, run: func(m *Member) runFunc { return m.disk.Run }},
+		{name: "catch-up", finding: stops, run: func(m *Member) runFunc {
+			return func(ctx context.Context) error { return newCatchUp(m).Run(ctx, m.env) }
+		}},
 		{name: "restore-guard", finding: stops, run: func(m *Member) runFunc { return m.restoreGuard.Run }},
 		{
 			name: "failover", finding: stops,

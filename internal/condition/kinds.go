@@ -44,6 +44,8 @@ const (
 	PeerCertificate Kind = "peer-certificate"
 	ArchivedTokens  Kind = "archived-tokens"
 	AuditLog        Kind = "audit-log"
+	Joining         Kind = "joining"
+	Unlisted        Kind = "unlisted"
 )
 
 // Spec declares a kind.
@@ -83,6 +85,14 @@ var table = []Spec{
 	{
 		Kind: Repairing, Runbook: "a-repair-is-stuck", Alerts: "SluiceRepairStuck",
 		Meaning: "A member is replacing its database.",
+	},
+	{
+		Kind: Joining, Runbook: "a-member-waits-to-join",
+		Meaning: "A member without data waits to found or join a cluster, or is catching up.",
+	},
+	{
+		Kind: Unlisted, Runbook: "a-voter-was-left-behind",
+		Meaning: "With `--initial-cluster-state=auto`, a voter is down and not in `--initial-cluster`.",
 	},
 	{
 		Kind: Unreachable, Runbook: "a-member-is-down", Alerts: "SluiceMemberDown SluicePeerUnreachable",

@@ -17,8 +17,9 @@ var clusterSpecs = []Spec{
 	},
 	{
 		Name: "initial-cluster-state", Type: Enum, Default: "new", Field: "InitialClusterState",
-		Choices: []string{"new", "existing"},
-		Help:    "Whether the first start creates a cluster or joins one.",
+		Choices: []string{"new", "existing", "auto"},
+		Help: "Whether a member without data creates a cluster or joins one. With auto, which etcd lacks, it asks the " +
+			"other members, and replaces itself after the loss of its disk.",
 	},
 	{
 		Name: "initial-cluster-token", Type: Text, Default: "etcd-cluster", Field: "InitialClusterToken",

@@ -2,6 +2,20 @@ package settings
 
 var recoverySpecs = []Spec{
 	{
+		Name: "initial-restore", Type: Text,
+		Help: "Backup, etcd snapshot or archive from which --initial-cluster-state=auto founds a cluster. Only the " +
+			"first member by name reads it.",
+	},
+	{
+		Name: "initial-restore-flags", Type: Text,
+		Help: "Space-separated flags of sluice restore for --initial-restore, such as --to-time or --identity.",
+	},
+	{
+		Name: "initial-root-password-file", Type: Text,
+		Help: "File with root's password. A cluster that --initial-cluster-state=auto founds then starts with " +
+			"authentication. A restored root keeps its password.",
+	},
+	{
 		Name: "learner-first", Type: Bool, Shared: true,
 		Help: "Add every new member as a learner, and promote it once it is stable if its role is voter.",
 	},

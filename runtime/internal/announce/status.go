@@ -33,6 +33,9 @@ type Status struct {
 	// ChecksChanges means that as the leader, the member checks forwarded membership changes, including promotions.
 	ChecksChanges bool `json:"checksChanges,omitempty"`
 
+	Auto               bool `json:"auto,omitempty"`               // --initial-cluster-state=auto
+	ClientCertificates bool `json:"clientCertificates,omitempty"` // its clients need one; announced only with Auto
+
 	Watched int64 `json:"watched,omitempty"` // the oldest revision that a watcher needs; 0 without watchers
 
 	Fenced          bool `json:"fenced,omitempty"`

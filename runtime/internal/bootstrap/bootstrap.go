@@ -41,6 +41,8 @@ type Config struct {
 	Resolver       Resolver      // required
 	LookUp         func(ctx context.Context) (initialCluster string, err error)
 	Founders       Founders
+	// Seek, if set, decides in place of NewCluster where a member without data belongs. previous has the IDs of its log.
+	Seek func(ctx context.Context, previous Place) (Place, error)
 
 	discovered func() (identity, error) // the outcome of discoverEarly, if it has run
 }
@@ -80,6 +82,7 @@ type Storage struct {
 
 	// InitialMembers is the cluster that this start creates or joins. It is nil on later starts.
 	InitialMembers []members.Member
+	Place          Place // the result of Config.Seek, if this start has called it
 }
 
 // LastIndex returns the index of the last recovered entry.

@@ -45,7 +45,8 @@ func (c *Config) ReadForeign(ctx context.Context) (*compat.Directory, error) {
 // Any other outcome waits for discover, so that problems with the directory are reported first. A discovery service
 // would register the member, which must not happen before the directory is known to be usable.
 func (c *Config) discoverEarly(ctx context.Context) error {
-	if _, err := os.Lstat(c.Backend.Path); err == nil || c.Founders != nil || wal.Exists(c.disk(), c.WAL.Dir) {
+	_, err := os.Lstat(c.Backend.Path)
+	if err == nil || c.Founders != nil || c.Seek != nil || wal.Exists(c.disk(), c.WAL.Dir) {
 		return nil
 	}
 	found, err := c.discover(ctx)

@@ -79,6 +79,9 @@ func (c *Config) create(ctx context.Context, s *Storage) error {
 		return fmt.Errorf("database %s has applied entry %d, but there is no log in %s: "+
 			"put the log back or set --wal-dir to its location, or %s", c.Backend.Path, ci, c.WAL.Dir, replaceMember)
 	}
+	if c.Seek != nil {
+		return c.takePlace(ctx, s)
+	}
 	f, err := c.discover(ctx)
 	if err != nil {
 		return err
@@ -86,7 +89,14 @@ func (c *Config) create(ctx context.Context, s *Storage) error {
 	if err := c.makeLogDir(); err != nil {
 		return err
 	}
-	metadata := wal.Metadata{NodeID: f.local, ClusterID: f.cluster}
+	if err := c.createLog(s, f.local, f.cluster); err != nil {
+		return err
+	}
+	return c.writeInitialEntries(s, f)
+}
+
+func (c *Config) createLog(s *Storage, member, cluster uint64) error {
+	metadata := wal.Metadata{NodeID: member, ClusterID: cluster}
 	if err := wal.CheckNotLost(c.WAL, metadata); err != nil { // the member could vote twice in a term
 		return fmt.Errorf("%w: put the log back, or %s", err, replaceMember)
 	}
@@ -94,8 +104,8 @@ func (c *Config) create(ctx context.Context, s *Storage) error {
 	if err != nil {
 		return err
 	}
-	s.WAL, s.MemberID, s.ClusterID = w, f.local, f.cluster
-	return c.writeInitialEntries(s, f)
+	s.WAL, s.MemberID, s.ClusterID = w, member, cluster
+	return nil
 }
 
 // discover determines the identity of a member without a log, in a new or an existing cluster.
@@ -189,6 +199,9 @@ func (c *Config) reopen(ctx context.Context, s *Storage) error {
 			zap.Int64("cut-at", r.Offset), zap.NamedError("cause", r.Cause))
 	}
 	ci, _ := s.Backend.ConsistentIndex()
+	if c.Seek != nil && s.LastIndex() == 0 && ci == 0 {
+		return c.takePlace(ctx, s)
+	}
 	// A power loss during the founding write can keep some of its entries without the hard state that commits them.
 	tornFounding := c.NewCluster && s.HardState.IsZero() && ci == 0
 	if tornFounding || s.LastIndex() == 0 && (s.HardState.IsZero() || !c.NewCluster) {

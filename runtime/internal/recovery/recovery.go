@@ -17,6 +17,7 @@ import (
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/fence"
+	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/recovery/archive"
 	"sluice/runtime/internal/recovery/autodefrag"
 	"sluice/runtime/internal/recovery/integrity"
@@ -62,6 +63,10 @@ type Config struct {
 	RepairsItself     bool // AutoRepair is set, and the member can download a database at its next start
 	LearnersMax       int
 	LearnerPromoteLag uint64
+
+	Auto                                *join.Options // nil without --initial-cluster-state=auto
+	InitialCluster, InitialClusterToken string
+	Audit                               func(action string, member uint64)
 
 	Network     Network
 	Space       Space
@@ -118,6 +123,7 @@ type Workers struct {
 
 	// Set by Open.
 	env       worker.Env
+	clusterID uint64
 	Board     *announce.Board
 	Fence     *fence.Fence
 	Integrity *integrity.Guard
@@ -128,6 +134,7 @@ type Workers struct {
 	stages    Stages
 	Scrubber  *scrub.Scrubber
 	Roles     *roles.Controller
+	Host      *join.Host // nil without Config.Auto
 	donor     *repair.Donor
 	arbiter   *repair.Arbiter
 	requester *repair.Requester  // nil unless the member repairs itself
@@ -140,7 +147,7 @@ func New(cfg Config) *Workers { return &Workers{cfg: cfg} }
 
 // Open creates the board and restores the fence. existing says that the log existed before this start.
 func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
-	w.env = env
+	w.env, w.clusterID = env, clusterID
 	w.Board = announce.New(env, announce.Config{
 		Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied, Space: w.cfg.SpaceStatus,
 		Watched: w.cfg.Watched,

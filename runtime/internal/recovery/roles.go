@@ -1,15 +1,18 @@
 package recovery
 
 import (
+	"sluice/internal/condition"
 	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/recovery/roles"
+	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
 )
 
 func (w *Workers) buildRoles() {
 	c := &w.cfg
 	w.Board.Update(func(s *announce.Status) { s.LearnersMax, s.ChecksChanges = c.LearnersMax, true })
-	w.Roles = roles.New(w.env, roles.Config{
+	cfg := roles.Config{
 		Policy: roles.Policy{
 			LearnerFirst: c.LearnerFirst, LagMax: c.LearnerPromoteLag, ReplaceDeadAfter: c.ReplaceDeadAfter,
 		},
@@ -18,7 +21,33 @@ func (w *Workers) buildRoles() {
 			applied := c.Applied() // first, so that the table is at least as new
 			return w.stages.Store.Tables().Members, applied
 		},
-		Changes: c.Metrics.Own.MembershipChanges, Mismatch: c.Metrics.Own.MaxLearnersMismatch,
+		Changes: c.Metrics.Own.MembershipChanges, Mismatch: c.Metrics.Own.MaxLearnersMismatch, Audit: c.Audit,
+	}
+	if c.Auto != nil {
+		w.buildHost()
+		cfg.Auto, cfg.Applicants, cfg.Arrived, cfg.PeersVerified = true, w.Host, w.Host.Arrived, c.Network.PeersVerified()
+		cfg.AuthEnabled = func() bool { return w.stages.Store.Tables().Auth.Enabled() }
+	}
+	w.Roles = roles.New(w.env, cfg)
+}
+
+// buildHost makes the member respond to members without data.
+func (w *Workers) buildHost() {
+	c, store := &w.cfg, w.stages.Store
+	w.Board.Update(func(s *announce.Status) { s.Auto, s.ClientCertificates = true, c.Auto.ClientCertificates })
+	w.Host = &join.Host{
+		Transport: c.Auto.Transport, ClusterID: w.clusterID, Token: c.InitialClusterToken,
+		Members: func() *members.Table { return store.Tables().Members },
+		Bytes: func() int64 {
+			total, _ := store.Size()
+			return total
+		},
+		LeaderTerm: w.stages.Raft.LeaderTerm, Arrived: worker.NewSignal(),
+	}
+	c.Auto.Transport.Serve(w.Host.Serve)
+	w.env.Conditions.Probe("unlisted", func() []condition.Condition {
+		silence := w.Board.Local().Silence
+		return join.Unlisted(c.InitialCluster, w.Host.Members().Voters(), func(id uint64) bool { return silence[id] > 0 })
 	})
 }
 

@@ -29,7 +29,7 @@ func (c *Config) rewrite(path string, cluster bootstrap.Founding, revision int64
 			return err
 		}
 		b.Put(backend.Meta, []byte("confState"), table.ConfStateJSON())
-		b.Put(backend.Meta, []byte("consistent_index"), bigEndian(uint64(len(cluster.Entries))))
+		b.Put(backend.Meta, []byte("consistent_index"), bigEndian(uint64(len(cluster.Members))))
 		b.Put(backend.Meta, []byte("term"), bigEndian(foundingTerm))
 		if c.RevisionBump > 0 {
 			// The empty record shows the new revision to tools that read only this bucket, such as etcdutl.
@@ -37,7 +37,10 @@ func (c *Config) rewrite(path string, cluster bootstrap.Founding, revision int64
 			b.Put(backend.Key, key, []byte{})
 			b.Put(backend.Meta, []byte("scheduledCompactRev"), key)
 		}
-		return b.err
+		if c.rootHash != "" {
+			err = b.enableAuth(c.rootHash)
+		}
+		return errors.Join(err, b.err)
 	})
 	return table, errors.Join(err, db.Close())
 }

@@ -60,6 +60,7 @@ type Config struct {
 
 	archived replay.Result // what Run has rebuilt from Archive
 	unpacked bool          // File was compressed
+	rootHash string        // see First
 }
 
 // Result describes a restored member.
@@ -80,14 +81,11 @@ func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result
 	if err != nil {
 		return Result{}, err
 	}
-	var source *os.File
-	var size int64
-	if cfg.Archive.URL == "" {
-		if source, size, err = openBackup(cfg.File); err != nil {
-			return Result{}, err
-		}
-		defer func() { _ = source.Close() }() // it was only read
+	source, size, err := cfg.openSource()
+	if err != nil {
+		return Result{}, err
 	}
+	defer func() { _ = source.Close() }() // it was only read
 
 	t, err := newTarget(cfg.DataDir, cfg.WALDir)
 	if err != nil {
@@ -97,16 +95,11 @@ func Run(ctx context.Context, cfg Config, resolver bootstrap.Resolver) (_ Result
 	if err := t.open(source); err != nil {
 		return Result{}, err
 	}
-	if source != nil {
-		err = cfg.stageBackup(ctx, source, size, t.stagedDatabase())
-	} else {
-		cfg.File, cfg.SkipHashCheck, cfg.Archive.Progress = cfg.Archive.URL, true, cfg.Progress
-		cfg.archived, err = cfg.Archive.Rebuild(ctx, cfg.Target, t.stagedDatabase())
-	}
+	facts, err := cfg.stage(ctx, source, size, t.stagedDatabase())
 	if err != nil {
 		return Result{}, err
 	}
-	result, err := cfg.build(ctx, t, cluster)
+	result, err := cfg.build(ctx, t, cluster, facts)
 	if err != nil {
 		return Result{}, err
 	}
@@ -127,6 +120,31 @@ func (c *Config) found(ctx context.Context, resolver bootstrap.Resolver) (bootst
 			"choose a value that was never used before, and give the same one to every member", len(cluster.Members))
 	}
 	return cluster, err
+}
+
+// openSource opens the backup. It returns nil for an archive.
+func (c *Config) openSource() (_ *os.File, size int64, err error) {
+	if c.Archive.URL != "" {
+		return nil, 0, nil
+	}
+	return openBackup(c.File)
+}
+
+// stage writes the verified database of the backup or archive to path.
+func (c *Config) stage(ctx context.Context, backup *os.File, size int64, path string) (facts dbcheck.Facts, err error) {
+	if backup != nil {
+		err = c.stageBackup(ctx, backup, size, path)
+	} else {
+		c.File, c.SkipHashCheck, c.Archive.Progress = c.Archive.URL, true, c.Progress
+		c.archived, err = c.Archive.Rebuild(ctx, c.Target, path)
+	}
+	if err != nil {
+		return facts, err
+	}
+	if facts, err = c.verify(ctx, path); err != nil {
+		return facts, err
+	}
+	return facts, os.Truncate(path, facts.Bytes)
 }
 
 // openBackup opens a regular file that no member has open.
@@ -202,11 +220,7 @@ func (c *Config) verify(ctx context.Context, path string) (dbcheck.Facts, error)
 }
 
 // build turns the staged copy of the backup into the files of a member of cluster.
-func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Founding) (Result, error) {
-	facts, err := c.verify(ctx, t.stagedDatabase())
-	if err != nil {
-		return Result{}, err
-	}
+func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Founding, facts dbcheck.Facts) (Result, error) {
 	if err := checkNewIdentity(cluster.Members, facts.Members); err != nil {
 		return Result{}, err
 	}
@@ -220,9 +234,6 @@ func (c *Config) build(ctx context.Context, t *target, cluster bootstrap.Foundin
 		return Result{}, err
 	}
 	c.Progress("Writing the new cluster's membership and log", 0, 0)
-	if err := os.Truncate(t.stagedDatabase(), facts.Bytes); err != nil {
-		return Result{}, err
-	}
 	table, err := c.rewrite(t.stagedDatabase(), cluster, revision)
 	if err != nil {
 		return Result{}, fmt.Errorf("update %s: %w", t.stagedDatabase(), err)
@@ -263,13 +274,17 @@ func (c *Config) archivedClusterID(empty uint64) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
+// firstSnapshot covers the entries that would add the founding members.
+func firstSnapshot(table *members.Table) *raftpb.Snapshot {
+	return &raftpb.Snapshot{Data: snapshots.Data(table), Metadata: &raftpb.SnapshotMetadata{
+		Index: new(uint64(len(table.List()))), Term: new(uint64(foundingTerm)), ConfState: table.ConfState(),
+	}}
+}
+
 // writeLog writes the founding entries and a snapshot that covers them. Members added later then receive the database.
 func writeLog(t *target, cluster bootstrap.Founding, table *members.Table) error {
 	at := wal.Snapshot{Index: uint64(len(cluster.Entries)), Term: foundingTerm, ConfState: table.ConfState()}
-	if _, err := snap.Open(snap.Config{Path: t.stagedSnap}).Save(&raftpb.Snapshot{
-		Data:     snapshots.Data(table),
-		Metadata: &raftpb.SnapshotMetadata{Index: &at.Index, Term: &at.Term, ConfState: at.ConfState},
-	}); err != nil {
+	if _, err := snap.Open(snap.Config{Path: t.stagedSnap}).Save(firstSnapshot(table)); err != nil {
 		return err
 	}
 	identity := wal.Metadata{NodeID: cluster.MemberID, ClusterID: cluster.ClusterID}

@@ -20,6 +20,7 @@ type Policy struct {
 	LearnerFirst     bool          // promote stable learners whose role is voter
 	LagMax           uint64        // in entries; promote such learners as soon as they lag no more. 0 disables it.
 	ReplaceDeadAfter time.Duration // 0 disables replacement
+	Auto             bool          // admit applicants, and promote the learners that also have this policy
 }
 
 // observation is one review's view of the cluster from its leader.
@@ -29,12 +30,19 @@ type observation struct {
 	committed uint64
 	last      uint64 // index of the leader's last entry
 	members   []observed
+
+	applicants    []Applicant
+	learnersFull  bool // some member would refuse another learner
+	authEnabled   bool
+	peersVerified bool // every incoming peer connection has a verified certificate
 }
 
 type observed struct {
 	Peer           // Status is the response to this review's request
 	started bool   // it has published its name
 	match   uint64 // the last entry that it has acknowledged in this term
+	name    string
+	urls    []string
 }
 
 // action is a kind of automatic change. Its value is a metric label.
@@ -44,13 +52,20 @@ const (
 	promoteLearner action = "promote_learner"
 	promoteStandby action = "promote_standby"
 	removeDead     action = "remove_dead"
+	removeEmptied  action = "remove_emptied"
+	addLearner     action = "add_learner"
 )
 
 // decision is the result of a review. Without an action, a reason says why a change for member has to wait.
 type decision struct {
-	action action
-	member uint64
-	reason string
+	action  action
+	member  uint64
+	reason  string
+	command string // that would end the wait
+}
+
+func change(a action, member uint64, reason string) decision {
+	return decision{action: a, member: member, reason: reason}
 }
 
 // core decides the leader's automatic membership changes.
@@ -66,16 +81,20 @@ type core struct {
 	policy   Policy
 
 	// Reset in each term.
-	previous     observation
-	clock        time.Duration
-	removedAt    time.Duration            // when a voter last left; a term may begin just after a removal
-	silentSince  map[uint64]time.Duration // of voters
-	stableSince  map[uint64]time.Duration // of learners
-	unknownSince map[uint64]time.Duration // of voters that are connected and announce nothing
+	previous      observation
+	clock         time.Duration
+	removedAt     time.Duration            // when a voter last left; a term may begin just after a removal
+	reservedUntil time.Duration            // a vacancy is kept for a joining member
+	silentSince   map[uint64]time.Duration // of voters
+	stableSince   map[uint64]time.Duration // of learners
+	unknownSince  map[uint64]time.Duration // of voters that are connected and announce nothing
+
+	verdicts []decision // of the last step, in the order of its applicants; none without a live quorum
 }
 
 func (c *core) step(o observation) decision {
 	c.track(o)
+	c.verdicts = nil
 	if !slices.ContainsFunc(o.members, func(m observed) bool { return m.ID == c.id && m.confirmed() }) {
 		return decision{}
 	}
@@ -91,9 +110,12 @@ func (c *core) step(o observation) decision {
 		return decision{}
 	}
 	// A learner that is meant to vote goes first, so that it fills a vacancy and the standby stays in reserve.
-	promotion := c.promotion(o, health)
+	promotion, admission := c.promotion(o, health), c.admission(o, health)
 	if promotion.action != "" {
 		return promotion
+	}
+	if admission.action != "" {
+		return admission
 	}
 	if replacement := c.replacement(o, health); replacement.member != 0 {
 		return replacement
@@ -107,6 +129,10 @@ func (c *core) track(o observation) {
 		*c = core{id: c.id, election: c.election, policy: c.policy, previous: o}
 	}
 	c.clock += min(o.now-c.previous.now, c.election)
+	_, joining := o.find(observed.joining)
+	if c.policy.Auto && (joining || slices.ContainsFunc(c.verdicts, func(d decision) bool { return d.action != "" })) {
+		c.reservedUntil = c.clock + stableElections*c.election
+	}
 	for _, before := range c.previous.members {
 		if !before.Learner && !slices.ContainsFunc(o.members, func(m observed) bool { return m.ID == before.ID }) {
 			c.removedAt = c.clock
@@ -164,18 +190,21 @@ func (c *core) promotion(o observation, health Health) (waiting decision) {
 		if !m.Learner || !m.started || !m.confirmed() || m.Status.Role != announce.Voter {
 			continue
 		}
-		switch {
-		case m.Status.Space != nil && m.Status.Space.Low: // beside a sole voter, it would cause NOSPACE at once
-			if c.policy.LagMax > 0 || c.policy.LearnerFirst {
+		_, keepsUp := c.stableSince[m.ID]
+		switch auto := c.policy.Auto && m.Status.Auto; {
+		case m.lowOnSpace(): // beside a sole voter, it would cause NOSPACE at once
+			if c.policy.LagMax > 0 || c.policy.LearnerFirst || auto {
 				waiting = decision{member: m.ID, reason: "the learner is low on disk space"}
 			}
 		case c.policy.LagMax > 0 && m.match > 0 && o.last-min(m.match, o.last) <= c.policy.LagMax:
-			return decision{promoteLearner, m.ID, "the learner is within --learner-promote-lag"}
-		case !c.policy.LearnerFirst || !c.stable(m, announce.Voter):
+			return change(promoteLearner, m.ID, "the learner is within --learner-promote-lag")
+		case auto && keepsUp && health.Voters%2 == 0:
+			return change(promoteLearner, m.ID, "the learner has caught up, and the quorum stays the same")
+		case !c.policy.LearnerFirst && !auto || !c.stable(m, announce.Voter):
 		case health.Voters%2 == 1 && health.Live < health.Voters:
 			waiting = decision{member: m.ID, reason: "promotion would raise the quorum, and a voter is down or fenced"}
 		default:
-			return decision{promoteLearner, m.ID, "the learner is stable and its role is voter"}
+			return change(promoteLearner, m.ID, "the learner is stable and its role is voter")
 		}
 	}
 	return waiting
@@ -188,8 +217,9 @@ func (c *core) replacement(o observation, health Health) decision {
 		return decision{}
 	}
 	standby := slices.IndexFunc(o.members, func(m observed) bool { return c.stable(m, announce.Standby) })
-	if standby >= 0 && health.Voters%2 == 0 && health.Live-health.Unknown >= quorum(health.Voters) {
-		return decision{promoteStandby, o.members[standby].ID, "the number of voters is even and the standby is stable"}
+	vacant := health.Voters%2 == 0 && c.clock >= c.reservedUntil
+	if standby >= 0 && vacant && health.Live-health.Unknown >= quorum(health.Voters) {
+		return change(promoteStandby, o.members[standby].ID, "the number of voters is even and the standby is stable")
 	}
 	var waiting decision
 	for _, m := range o.members {
@@ -202,7 +232,7 @@ func (c *core) replacement(o observation, health Health) decision {
 		case c.clock-c.removedAt < limit:
 			waiting = decision{member: m.ID, reason: "another voter was removed within --replace-dead-after"}
 		case health.Voters%2 == 1:
-			return decision{removeDead, m.ID, "the voter was silent for --replace-dead-after and a standby is stable"}
+			return change(removeDead, m.ID, "the voter was silent for --replace-dead-after and a standby is stable")
 		}
 	}
 	return waiting

@@ -51,6 +51,10 @@ func (c *Controller) compareLimits() {
 	c.cfg.Mismatch.Set(float64(len(differing)))
 }
 
+func (c *Controller) lowestLimit() int {
+	return slices.Min(append(slices.Collect(maps.Values(c.limits.load())), c.cfg.Board.Local().LearnersMax))
+}
+
 // CheckLimit returns members.ErrTooManyLearners if some member would reject the addition of m to table for that
 // reason, and logs the cause. It leaves the plain case of equal limits to apply, as etcd does. CheckLimit is safe for
 // concurrent use.
@@ -59,7 +63,7 @@ func (c *Controller) CheckLimit(table *members.Table, m members.Member) error {
 	if len(differing) == 0 && !c.cfg.LearnerFirst {
 		return nil
 	}
-	lowest := slices.Min(append(slices.Collect(maps.Values(differing)), c.cfg.Board.Local().LearnersMax))
+	lowest := c.lowestLimit()
 	if !errors.Is(table.Validate(members.Add(m), lowest), members.ErrTooManyLearners) {
 		return nil
 	}

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -10,12 +11,16 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/condition"
 	"sluice/internal/reconfig"
+	"sluice/internal/sleep"
+	"sluice/mailbox"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
 	"sluice/stages/replicate"
+	"sluice/tracing"
 )
 
 // Raft is the member's replicate stage.
@@ -43,6 +48,13 @@ type Config struct {
 	NextID     func() uint64 // of a request
 	Changes    *prometheus.CounterVec
 	Mismatch   prometheus.Gauge
+	Audit      func(action string, member uint64)
+
+	// Only for Policy.Auto.
+	Applicants    Applicants
+	Arrived       worker.Signal // of an applicant; makes the next review early
+	AuthEnabled   func() bool
+	PeersVerified bool
 }
 
 // Controller makes the automatic membership changes while its member leads, and compares learner limits always.
@@ -58,7 +70,7 @@ type Controller struct {
 
 // New returns the Controller of the member env.
 func New(env worker.Env, cfg Config) *Controller {
-	for _, a := range []action{promoteLearner, promoteStandby, removeDead} {
+	for _, a := range []action{promoteLearner, promoteStandby, removeDead, removeEmptied, addLearner} {
 		cfg.Changes.WithLabelValues(string(a))
 	}
 	return &Controller{env: env, cfg: cfg, core: core{id: env.ID, election: env.Election, policy: cfg.Policy}}
@@ -68,26 +80,42 @@ func New(env worker.Env, cfg Config) *Controller {
 func (c *Controller) Run(ctx context.Context) error {
 	calls, cancel := worker.UntilStop(ctx, c.env)
 	defer cancel()
-	start := time.Now()
-	return worker.Every(ctx, c.env, c.env.Election, func(context.Context) error {
-		c.compareLimits()
-		basis, due := c.Begin()
-		if !due {
-			return nil
+	ticker := tracing.NewTicker(c.env.Election)
+	defer ticker.Stop()
+	for start := time.Now(); calls.Err() == nil; {
+		select {
+		case <-ticker.C:
+			c.review(calls, start)
+		case <-c.cfg.Arrived:
+			c.review(calls, start)
+		case <-calls.Done():
 		}
-		peers := c.poll(calls, basis.Members)
-		if proposal, ok := c.Decide(basis, time.Since(start), peers); ok {
-			c.propose(calls, proposal)
-		}
-		return nil
-	})
+	}
+	return cmp.Or(ctx.Err(), mailbox.ErrClosed)
+}
+
+func (c *Controller) review(ctx context.Context, start time.Time) {
+	c.compareLimits()
+	basis, due := c.Begin()
+	if !due {
+		c.explain(nil)
+		return
+	}
+	if c.cfg.Auto {
+		basis.Applicants = c.cfg.Applicants.Poll(ctx)
+	}
+	peers := c.poll(ctx, basis.Members)
+	if proposal, ok := c.Decide(basis, time.Since(start), peers); ok {
+		c.propose(ctx, proposal)
+	}
 }
 
 // Basis is the term and the membership that a review is about.
 type Basis struct {
-	Members   []members.Member
-	guard     replicate.Guard
-	committed uint64
+	Members    []members.Member
+	Applicants []Applicant // the caller adds them
+	guard      replicate.Guard
+	committed  uint64
 }
 
 // Begin starts a review. due is false if this member does not lead or its policy allows no change. Run calls Begin,
@@ -102,7 +130,7 @@ func (c *Controller) Begin() (basis Basis, due bool) {
 	basis = Basis{Members: table.List(), guard: replicate.Guard{Term: term, Index: applied}}
 	// Read before the poll: if that times out, the next review follows at once, and no learner could keep up.
 	basis.committed = c.cfg.Raft.Committed()
-	return basis, hasLearners || c.cfg.ReplaceDeadAfter > 0
+	return basis, hasLearners || c.cfg.ReplaceDeadAfter > 0 || c.cfg.Auto && c.cfg.Applicants.Pending()
 }
 
 // poll requests the status of each member. The board's copies can be three election timeouts old.
@@ -134,10 +162,22 @@ func (c *Controller) Decide(basis Basis, now time.Duration, peers []Peer) (Propo
 	o := observation{now: now, term: basis.guard.Term, committed: basis.committed}
 	o.last = max(progress[c.env.ID].Match, c.cfg.Raft.Committed())
 	for i, m := range basis.Members {
-		o.members = append(o.members, observed{Peer: peers[i], started: m.Started(), match: progress[m.ID].Match})
+		o.members = append(o.members, observed{
+			Peer: peers[i], started: m.Started(), match: progress[m.ID].Match, name: m.Name, urls: m.PeerURLs,
+		})
+	}
+	if o.applicants = basis.Applicants; len(o.applicants) > 0 {
+		o.learnersFull = len(peers)-Assess(peers).Voters >= c.lowestLimit()
+		o.authEnabled, o.peersVerified = c.cfg.AuthEnabled(), c.cfg.PeersVerified
 	}
 	p := Proposal{Guard: basis.guard, decision: c.core.step(o)}
+	c.explain(o.applicants)
 	switch p.decision.action {
+	case addLearner:
+		a := o.applicants[slices.IndexFunc(o.applicants, func(a Applicant) bool { return a.ID == p.decision.member })]
+		p.Change = members.Add(members.Member{ID: a.ID, Name: a.Name, PeerURLs: a.PeerURLs, IsLearner: true})
+	case removeEmptied:
+		p.Change = members.Remove(p.decision.member)
 	case promoteLearner, promoteStandby:
 		p.Change = members.Promote(p.decision.member)
 	case removeDead:
@@ -148,8 +188,31 @@ func (c *Controller) Decide(basis Basis, now time.Duration, peers []Peer) (Propo
 		c.wait(p.decision)
 		return Proposal{}, false
 	}
-	reconfig.Policy{Strict: true}.Attach(p.Change)
+	// A learner leaves the quorum as it is. The strict check would refuse it while a second voter awaits its replacement.
+	reconfig.Policy{Strict: p.decision.action != addLearner}.Attach(p.Change)
 	return p, true
+}
+
+// explain tells the applicants and the operator about the verdicts of a review.
+func (c *Controller) explain(applicants []Applicant) {
+	var waiting []condition.Condition
+	for i, a := range applicants {
+		d := decision{reason: "too few voters are alive and unfenced"}
+		if c.core.verdicts != nil {
+			d = c.core.verdicts[i]
+		}
+		if d.action != "" {
+			d = decision{}
+		}
+		if c.cfg.Applicants.Explain(a.ID, d.reason, d.command); d.reason != "" {
+			found := condition.Joining.Warn("%s has no data, and waits to join: %s.", a.Name, d.reason)
+			if d.command != "" {
+				found = found.Run(d.command)
+			}
+			waiting = append(waiting, found)
+		}
+	}
+	c.env.Conditions.Report("applicants", waiting...)
 }
 
 func (c *Controller) propose(ctx context.Context, p Proposal) {
@@ -171,8 +234,12 @@ func (c *Controller) propose(ctx context.Context, p Proposal) {
 		}
 		c.waiting = decision{}
 		c.cfg.Changes.WithLabelValues(string(d.action)).Inc()
+		c.cfg.Audit(string(d.action), d.member)
 		c.env.Log.Info("proposed an automatic membership change", zap.String("action", string(d.action)),
 			zap.String("member-id", remote.Hex(d.member)), zap.String("reason", d.reason))
+		if d.action == removeEmptied && sleep.For(ctx, c.env.Heartbeat) { // the addition need not wait for a whole period
+			c.cfg.Arrived.Notify()
+		}
 	}
 }
 

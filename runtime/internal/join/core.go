@@ -1,0 +1,210 @@
+package join
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice/runtime/address"
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/recovery/roles"
+	"sluice/stages/apply/members"
+)
+
+// unlistedMax bounds the contacts that are not in --initial-cluster.
+const unlistedMax = 32
+
+// core makes the decisions of a member without data.
+type core struct {
+	self     applicant
+	token    string
+	founder  string          // the first name in --initial-cluster
+	previous bootstrap.Place // that an earlier start took without receiving data; zero if there is none
+
+	contacts []members.Member // the other listed members, and then the unlisted ones
+	listed   int
+	founders []members.Member // of the previous round, if it was unanimous
+}
+
+// step is the result of a round. At most one of renew, founders and join is set.
+type step struct {
+	renew    bool // the ticket has been used before
+	founders []members.Member
+	join     *response
+	as       uint64 // the ID to join with
+	claimed  bool   // an operator has chosen that ID
+
+	reason  string // why the member waits, to follow "waits "
+	detail  string // may differ in each round
+	command string
+}
+
+func waits(format string, args ...any) step { return step{reason: fmt.Sprintf(format, args...)} }
+
+// meet adds a contact. It stays for the life of the process, because silence does not mean that its data is gone.
+func (c *core) meet(m members.Member) {
+	same := func(known members.Member) bool { return shareURL(known.PeerURLs, m.PeerURLs) }
+	if !shareURL(m.PeerURLs, c.self.PeerURLs) && !slices.ContainsFunc(c.contacts, same) &&
+		len(c.contacts) < c.listed+unlistedMax {
+		c.contacts = append(c.contacts, m)
+	}
+}
+
+// decide takes the responses of the contacts, in their order.
+func (c *core) decide(responses []response) step {
+	var views []response
+	for i, r := range responses {
+		// An unlisted address may have gone to an unrelated cluster.
+		_, listsSelf := r.memberAt(c.self.PeerURLs)
+		_, listsContact := r.member(c.contacts[i].ID)
+		if len(r.Members) > 0 && (i < c.listed || listsSelf || listsContact || r.Cluster == c.self.Cluster) {
+			views = append(views, r)
+		}
+	}
+	before := c.founders
+	c.founders = nil
+	if len(views) == 0 {
+		return c.found(responses, before)
+	}
+	for _, v := range views {
+		for _, m := range v.Members {
+			c.meet(m)
+		}
+	}
+	slices.SortStableFunc(views, func(a, b response) int { return cmp.Compare(b.Leads, a.Leads) })
+	if removed(views, c.self.ID) || served(views, c.self.ID) { // the disk was reset to an old copy
+		return step{renew: true}
+	}
+	best := views[0]
+	other, several := find(views, func(v response) bool {
+		return v.Cluster != best.Cluster && (v.Leads > 0 || best.Leads == 0)
+	})
+	for _, v := range views {
+		if _, ok := v.member(c.self.ID); ok {
+			return step{join: &v, as: c.self.ID}
+		}
+	}
+	if several {
+		c.self.Cluster = 0
+		return waits("because its peers belong to two clusters, %x and %x. Stop and empty the members of the obsolete one",
+			best.Cluster, other.Cluster)
+	}
+	return c.apply(slices.DeleteFunc(views, func(v response) bool { return v.Cluster != best.Cluster }))
+}
+
+func removed(views []response, id uint64) bool {
+	return slices.ContainsFunc(views, func(v response) bool { return slices.Contains(v.Removed, id) })
+}
+
+func served(views []response, id uint64) bool {
+	return slices.ContainsFunc(views, func(v response) bool {
+		m, _ := v.member(id)
+		return len(m.ClientURLs) > 0
+	})
+}
+
+// apply finds a way into the one cluster that views describe. The first view is the leader's, if that has responded.
+func (c *core) apply(views []response) step {
+	best := &views[0]
+	for _, v := range views {
+		id := c.previous.MemberID
+		if _, ok := v.member(id); ok && v.Cluster == c.previous.ClusterID && !removed(views, id) {
+			return step{join: &v, as: id}
+		}
+	}
+	manual := slices.ContainsFunc(views, func(v response) bool { return v.Member == 0 })
+	var absent []string
+	for _, m := range best.Members {
+		responded := slices.ContainsFunc(views, func(v response) bool { return v.Member == m.ID })
+		if !m.IsLearner && !responded && !shareURL(m.PeerURLs, c.self.PeerURLs) {
+			absent = append(absent, describe(m))
+		}
+	}
+	// Any other entry with a name was made for another disk's ticket.
+	entry, listed := best.memberAt(c.self.PeerURLs)
+	added := listed && (entry.Name == "" || entry.ID == members.MemberID(entry.PeerURLs, c.token))
+	current := manual || best.Leads > 0 || len(absent) == 0 // one follower alone may have missed the member's whole life
+	if added && current && !served(views, entry.ID) && !removed(views, entry.ID) {
+		return step{join: best, as: entry.ID, claimed: true}
+	}
+	c.self.Cluster = best.Cluster
+	switch {
+	case best.Reason != "":
+		return step{reason: fmt.Sprintf("to join cluster %x: %s", best.Cluster, best.Reason), command: best.Command}
+	case best.Leads > 0:
+		return waits("for the leader of cluster %x to add it", best.Cluster)
+	case manual:
+		return step{
+			reason:  fmt.Sprintf("to join cluster %x: %s", best.Cluster, roles.NotAllAuto),
+			command: roles.ManualCommand(entry.ID, c.self.Name, c.self.PeerURLs),
+		}
+	}
+	return waits("for cluster %x to elect a leader. Other voters that are down or have no data: %s. If a majority has "+
+		"lost its data for good, restart one survivor with --force-new-cluster",
+		best.Cluster, cmp.Or(strings.Join(absent, ", "), "none"))
+}
+
+// found decides in a round in which no contact has shown any data.
+func (c *core) found(responses []response, before []members.Member) step {
+	founders := []members.Member{{ID: c.self.ID, Name: c.self.Name, PeerURLs: c.self.PeerURLs}}
+	var silent, causes []string
+	var progress string
+	for i, r := range responses {
+		m := c.contacts[i]
+		switch {
+		case r.err != nil:
+			silent, causes = append(silent, describe(m)), append(causes, r.err.Error())
+		case i >= c.listed:
+		case r.Empty == nil:
+			return waits("for %s, which has joined cluster %x but has not received its data", describe(m), r.Cluster)
+		default:
+			if problem := c.disagreement(m, *r.Empty); problem != "" {
+				return waits("to found a cluster, but %s %s. Correct that, and restart the member that you changed",
+					describe(m), problem)
+			}
+			founders = append(founders, members.Member{ID: r.Empty.ID, Name: m.Name, PeerURLs: m.PeerURLs})
+			progress = cmp.Or(progress, r.Empty.Progress)
+		}
+	}
+	if len(silent) > 0 {
+		s := waits("for a response from %s. A cluster is founded only when every member says that it has no data. "+
+			"Start them with --initial-cluster-state=auto. If one is gone for good, restart the others without it in "+
+			"--initial-cluster", strings.Join(silent, ", "))
+		s.detail = strings.Join(causes, "; ")
+		return s
+	}
+	if c.self.Name != c.founder {
+		return step{reason: "for " + c.founder + " to found the cluster", detail: progress}
+	}
+	c.founders = founders
+	if !slices.EqualFunc(founders, before, func(a, b members.Member) bool { return a.ID == b.ID }) {
+		return step{}
+	}
+	return step{founders: founders}
+}
+
+// disagreement says why this member and the empty contact m cannot found a cluster together, or returns "".
+func (c *core) disagreement(m members.Member, a applicant) string {
+	lacks := func(own, theirs bool) bool { // the founder would ignore the wish of the other
+		return c.self.Name == c.founder && !own && theirs || a.Name == c.founder && own && !theirs
+	}
+	switch {
+	case a.Name != m.Name:
+		return fmt.Sprintf("has the --name %q", a.Name)
+	case a.List != c.self.List:
+		return "has another --initial-cluster, " + a.List
+	case a.Proof != a.proof(c.token):
+		return "has another --initial-cluster-token"
+	case lacks(c.self.Restores, a.Restores):
+		return "differs in --initial-restore, which " + c.founder + " needs as the first by name"
+	case lacks(c.self.SetsRoot, a.SetsRoot):
+		return "differs in --initial-root-password-file, which " + c.founder + " needs as the first by name"
+	}
+	return ""
+}
+
+// describe names a member. The canonical URLs have no password.
+func describe(m members.Member) string {
+	return fmt.Sprintf("%s (%s)", cmp.Or(m.Name, "a member"), strings.Join(address.URLs(m.PeerURLs), ","))
+}

@@ -1,0 +1,206 @@
+package join
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+
+	"sluice/internal/condition"
+	"sluice/internal/text"
+	"sluice/runtime/address"
+	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/restore"
+	"sluice/stages/apply/members"
+)
+
+const (
+	// listenMin is how long a member listens before it founds a cluster. A cluster that has outgrown the member's
+	// --initial-cluster dials it ten times a second.
+	listenMin = time.Second
+	// An unchanged wait is logged once per waitLogEvery, and progress once per progressLogEvery.
+	waitLogEvery, progressLogEvery = 30 * time.Second, 2 * time.Second
+
+	conditionSource = "joining"
+)
+
+// Options configures --initial-cluster-state=auto.
+type Options struct {
+	Transport Transport
+	// Restore returns the source of the first state, and RootPassword the password of its root. They are optional, and
+	// are called only when this member founds a cluster.
+	Restore      func() (restore.Config, error)
+	RootPassword func() (string, error)
+	// ClientCertificates says that this member's clients need a certificate.
+	ClientCertificates bool
+}
+
+// Seeker finds the place of a member without data.
+type Seeker struct {
+	Options
+	Storage    bootstrap.Config
+	Interval   time.Duration // between rounds
+	BcryptCost int
+	Conditions *condition.Set
+	Audit      func(action string, member uint64)
+
+	core   core
+	first  *restore.First // nil until the first state is prepared
+	dialed chan []string
+	record atomic.Pointer[applicant] // written by Seek, read by the peers' requests; nil once it has a place
+
+	logged   string
+	loggedAt time.Time
+}
+
+// Seek is bootstrap.Config.Seek. It returns an error only for a problem of this member's own settings or files.
+func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place bootstrap.Place, err error) {
+	defer func() {
+		if s.record.Store(nil); place.Database == "" {
+			err = errors.Join(err, os.RemoveAll(s.Storage.StagingDir()))
+		}
+	}()
+	if err := s.begin(ctx, previous); err != nil {
+		return place, err
+	}
+	for listened := time.Duration(0); ; listened += s.Interval {
+		for len(s.dialed) > 0 {
+			s.core.meet(members.Member{PeerURLs: <-s.dialed})
+		}
+		request, err := json.Marshal(s.core.self)
+		if err != nil {
+			return place, err
+		}
+		switch next := s.core.decide(survey(ctx, s.Transport, s.core.contacts, request)); {
+		case ctx.Err() != nil:
+		case next.renew:
+			err = s.drawTicket(true)
+		case next.join != nil:
+			if place, ok := s.join(ctx, next); ok {
+				return place, nil
+			}
+		case next.founders == nil:
+			s.wait(next)
+		case listened < listenMin || len(s.dialed) > 0:
+		case s.first == nil:
+			err = s.prepare(ctx) // this can take long, so another round follows
+		default:
+			return s.found(next.founders)
+		}
+		s.publish()
+		if err = cmp.Or(err, s.Transport.Pause(ctx, s.Interval)); err != nil {
+			return place, err
+		}
+	}
+}
+
+// begin checks the settings, and starts responding to peers and probes.
+func (s *Seeker) begin(ctx context.Context, previous bootstrap.Place) error {
+	initial, err := bootstrap.Found(ctx, s.Storage)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(initial.Members, func(a, b members.Member) int { return cmp.Compare(a.Name, b.Name) })
+	c := core{token: s.Storage.InitialClusterToken, founder: initial.Members[0].Name, previous: previous}
+	var list []string
+	for _, m := range initial.Members {
+		for _, u := range address.URLs(m.PeerURLs) {
+			list = append(list, m.Name+"="+u)
+		}
+		if m.ID == initial.MemberID {
+			c.self = applicant{Name: m.Name, PeerURLs: m.PeerURLs}
+		} else {
+			c.contacts = append(c.contacts, m)
+		}
+	}
+	c.self.List, c.self.Restores, c.self.SetsRoot = strings.Join(list, ","), s.Restore != nil, s.RootPassword != nil
+	c.listed = len(c.contacts)
+	s.core, s.dialed = c, make(chan []string, unlistedMax)
+	if err := s.drawTicket(false); err != nil {
+		return err
+	}
+	s.publish()
+	s.report("has no data, and is looking for its cluster")
+	s.Transport.Serve(s.serve)
+	return s.Transport.Waiting(ctx, func(urls []string) {
+		select {
+		case s.dialed <- urls:
+		default: // that member dials again
+		}
+	})
+}
+
+func (s *Seeker) drawTicket(renew bool) error {
+	ticket, err := s.Storage.Ticket(renew)
+	self := &s.core.self
+	self.ID = members.MemberID(self.PeerURLs, ticket) // copies of one disk image still differ
+	self.Proof = self.proof(s.core.token)
+	return err
+}
+
+func (s *Seeker) publish() { s.record.Store(new(s.core.self)) }
+
+func (s *Seeker) serve([]byte) ([]byte, error) {
+	record := s.record.Load()
+	if record == nil {
+		return nil, errors.New("member is starting")
+	}
+	return json.Marshal(response{Empty: record})
+}
+
+func (s *Seeker) join(ctx context.Context, next step) (bootstrap.Place, bool) {
+	v := next.join
+	place := bootstrap.Place{MemberID: next.as, ClusterID: v.Cluster, Members: v.Members, DatabaseBytes: v.Bytes}
+	if next.claimed {
+		if err := s.Storage.CheckJoinable(ctx, place); err != nil {
+			s.wait(waits("to join cluster %x, whose version is undecided or unsupported: %v. To found a cluster, "+
+				"all members need the same --initial-cluster-state", v.Cluster, err))
+			return bootstrap.Place{}, false
+		}
+	}
+	s.Storage.Logger.Info("joining a cluster; its data replaces any initial restore or root password of this member",
+		zap.String("cluster-id", text.Hex(v.Cluster)), zap.String("local-member-id", text.Hex(next.as)))
+	s.report(fmt.Sprintf("is joining cluster %x", v.Cluster))
+	return place, true
+}
+
+// wait shows why the member waits.
+func (s *Seeker) wait(next step) {
+	if next.reason == "" {
+		return
+	}
+	why := "waits " + next.reason
+	if next.detail != "" {
+		why += " (" + next.detail + ")"
+	}
+	c := condition.Joining.Bad("{member} has no data, and %s.", why)
+	fields := []zap.Field{zap.String("reason", why)}
+	if next.command != "" {
+		c, fields = c.Run(next.command), append(fields, zap.String("command", next.command))
+	}
+	s.Conditions.Report(conditionSource, c)
+	if s.due(next.reason+next.command, waitLogEvery) {
+		s.Storage.Logger.Warn("waiting to found or join a cluster", fields...)
+	}
+}
+
+func (s *Seeker) report(activity string) {
+	s.Conditions.Report(conditionSource, condition.Joining.Warn("{member} %s.", activity))
+}
+
+// due reports whether to log a line about subject.
+func (s *Seeker) due(subject string, every time.Duration) bool {
+	if subject == s.logged && time.Since(s.loggedAt) < every {
+		return false
+	}
+	s.logged, s.loggedAt = subject, time.Now()
+	return true
+}
