@@ -43,6 +43,17 @@ func (s *Set) Probe(source string, current func() []Condition) {
 	s.sources[source] = current
 }
 
+// From returns the current conditions of one source.
+func (s *Set) From(source string) []Condition {
+	s.mu.Lock()
+	current := s.sources[source]
+	s.mu.Unlock()
+	if current == nil {
+		return nil
+	}
+	return current()
+}
+
 // List returns the current conditions, in the order of their sources' names.
 func (s *Set) List() (list []Condition) {
 	if s == nil {

@@ -82,7 +82,7 @@ type Config struct {
 	AdvertisePeerURLs   URLs
 	AdvertiseClientURLs URLs
 	InitialCluster      string
-	InitialClusterState string // "new" or "existing"
+	InitialClusterState string // "new", "existing" or "auto"
 	InitialClusterToken string
 	DiscoverySRV        string
 	DiscoverySRVName    string

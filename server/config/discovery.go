@@ -3,8 +3,11 @@ package config
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
+
+	"sluice/runtime/settings"
 )
 
 // Discovery holds the settings of the discovery service and of its client.
@@ -48,7 +51,7 @@ func checkBootstrap(c *Config, explicit map[string]bool) error {
 			return errors.New("--discovery-endpoints must not contain empty endpoints")
 		}
 	}
-	if c.InitialClusterState != "new" && c.InitialClusterState != "existing" {
+	if !slices.Contains(settings.MustLookup("initial-cluster-state").Choices, c.InitialClusterState) {
 		return fmt.Errorf("unexpected clusterState %q", c.InitialClusterState)
 	}
 	return nil

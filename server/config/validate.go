@@ -119,6 +119,7 @@ func (o *Outcome) warnIneffective(c *Config) {
 		switch {
 		case !c.given(s.Name) || c.Text(s.Name) == defaults.Text(s.Name):
 		case s.Name == "log-rotation-config-json" && c.Text("audit-log") != "":
+		case (s.Name == "archive-endpoint" || s.Name == "archive-credentials") && c.Text("initial-restore") != "":
 		case s.NoEffect != "":
 			o.noEffect(s.Name, s.NoEffect)
 		case s.Requires != "" && !c.enabled(s.Requires):

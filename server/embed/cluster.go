@@ -5,8 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
 
 	"sluice/server/config"
+	"sluice/server/internal/daemon/joining"
 )
 
 // Cluster is a group of members in the order of their configurations. To restart one, close it and replace the element.
@@ -21,11 +25,32 @@ func StartCluster(ctx context.Context, configs ...Config) (Cluster, error) {
 		c.release()
 		return nil, err
 	}
+	if slices.ContainsFunc(c, func(m *Member) bool { return joining.Enabled(m.parsed) }) {
+		return c.startTogether(ctx)
+	}
 	for i, m := range c {
 		if err := m.start(ctx); err != nil {
 			c[i+1:].release()
 			return nil, errors.Join(memberError(m.cfg.Name, err), c[:i].Close())
 		}
+	}
+	return c, nil
+}
+
+// startTogether starts members that may wait for each other.
+func (c Cluster) startTogether(ctx context.Context) (Cluster, error) {
+	starting, ctx := errgroup.WithContext(ctx)
+	for i, m := range c {
+		starting.Go(func() error {
+			if err := m.start(ctx); err != nil {
+				c[i] = nil
+				return memberError(m.cfg.Name, err)
+			}
+			return nil
+		})
+	}
+	if err := starting.Wait(); err != nil {
+		return nil, errors.Join(err, slices.DeleteFunc(c, func(m *Member) bool { return m == nil }).Close())
 	}
 	return c, nil
 }

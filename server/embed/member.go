@@ -22,7 +22,8 @@ var (
 	// ErrRemoved means that the member stopped because it was removed from its cluster.
 	ErrRemoved = runtime.ErrRemoved
 	// ErrRestart means that a member with --auto-repair stopped to repair its database. Start it again with
-	// [Member.Config]; Start then returns once the repair is done or given up.
+	// [Member.Config]; Start then returns once the repair is done or given up. With --initial-cluster-state=auto, it
+	// also follows if the founding member loses its disk before it has passed on the first state.
 	ErrRestart = runtime.ErrRestart
 	// ErrDataDirInUse means that another member has the data directory open.
 	ErrDataDirInUse = errors.New("data directory is in use by another member")
@@ -45,6 +46,9 @@ type Member struct {
 
 // Start binds the member's URLs, opens its data directory and starts it. It does not wait for a quorum; see
 // [Member.WaitReady]. Unless cfg describes a cluster, a new member forms a cluster of one.
+//
+// With --initial-cluster-state=auto, Start waits until a member without data has founded or joined a cluster. Start the
+// members of a new cluster concurrently, or use [StartCluster].
 //
 // ctx applies to startup only. The member runs until it is closed, fails or is removed from its cluster.
 func Start(ctx context.Context, cfg Config) (*Member, error) {

@@ -52,6 +52,9 @@ func (e *Endpoint) Addr() net.Addr { return e.bound.Addr() }
 // Close closes the listener. A Server closes the endpoints that it serves.
 func (e *Endpoint) Close() error { return e.bound.Close() }
 
+// ServeEarly responds to HTTP/1.1 requests until a Server serves the endpoint. gRPC clients fail to connect meanwhile.
+func (e *Endpoint) ServeEarly(handler http.Handler) { e.bound.ServeEarly(handler) }
+
 // Listen binds all addresses. An address listed with both http and https is bound once and serves both.
 func Listen(ctx context.Context, cfg ListenConfig) (endpoints []*Endpoint, err error) {
 	bound, err := transport.Listen(ctx, cfg.internal())

@@ -171,7 +171,7 @@ func (c *core) found(responses []response, before []members.Member) step {
 		s := waits("for a response from %s. A cluster is founded only when every member says that it has no data. "+
 			"Start them with --initial-cluster-state=auto. If one is gone for good, restart the others without it in "+
 			"--initial-cluster", strings.Join(silent, ", "))
-		s.detail = strings.Join(causes, "; ")
+		s.detail = "Last errors: " + strings.Join(causes, "; ")
 		return s
 	}
 	if c.self.Name != c.founder {

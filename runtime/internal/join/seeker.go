@@ -29,7 +29,7 @@ const (
 	// An unchanged wait is logged once per waitLogEvery, and progress once per progressLogEvery.
 	waitLogEvery, progressLogEvery = 30 * time.Second, 2 * time.Second
 
-	conditionSource = "joining"
+	conditionSource = string(condition.Joining) // the daemon's pages read it
 )
 
 // Options configures --initial-cluster-state=auto.
@@ -166,7 +166,7 @@ func (s *Seeker) join(ctx context.Context, next step) (bootstrap.Place, bool) {
 			return bootstrap.Place{}, false
 		}
 	}
-	s.Storage.Logger.Info("joining a cluster; its data replaces any initial restore or root password of this member",
+	s.Storage.Logger.Info("joining a cluster",
 		zap.String("cluster-id", text.Hex(v.Cluster)), zap.String("local-member-id", text.Hex(next.as)))
 	s.report(fmt.Sprintf("is joining cluster %x", v.Cluster))
 	return place, true
@@ -179,7 +179,7 @@ func (s *Seeker) wait(next step) {
 	}
 	why := "waits " + next.reason
 	if next.detail != "" {
-		why += " (" + next.detail + ")"
+		why += ". " + next.detail
 	}
 	c := condition.Joining.Bad("{member} has no data, and %s.", why)
 	fields := []zap.Field{zap.String("reason", why)}

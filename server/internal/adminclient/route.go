@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"strings"
 
+	"sluice/internal/condition"
 	"sluice/internal/connflags"
 	"sluice/server/admin"
 )
@@ -24,6 +25,14 @@ const UnknownInstance = "unknown"
 
 // ErrUnsupported is wrapped by the errors for a member that is etcd, or a Sluice too old for the request.
 var ErrUnsupported = errors.New("not supported by this member, which may be etcd or an older Sluice")
+
+// JoiningError is the response of a member that has no data yet. Older commands read it as an admin.Answer.
+type JoiningError struct {
+	Text      string               `json:"error"`
+	Condition *condition.Condition `json:"joining"`
+}
+
+func (e JoiningError) Error() string { return e.Text }
 
 // Route is one way to one member.
 type Route struct {
@@ -64,15 +73,17 @@ func Send[T any](ctx context.Context, r *Route, method, path string, body []byte
 	if err = errors.Join(err, resp.Body.Close()); err != nil {
 		return nil, fmt.Errorf("read the response of %s: %w", r.address, err)
 	}
-	var failure admin.Answer
+	var failure JoiningError
 	var out T
 	switch {
 	case resp.StatusCode == http.StatusNotFound:
 		return nil, r.unsupported(ctx, path)
 	case resp.StatusCode == http.StatusUnauthorized && r.Withheld != nil:
 		return nil, r.Withheld
-	case json.Unmarshal(text, &failure) == nil && failure.Error != "":
-		return nil, errors.New(failure.Error)
+	case json.Unmarshal(text, &failure) == nil && failure.Condition != nil:
+		return nil, failure
+	case failure.Text != "":
+		return nil, errors.New(failure.Text)
 	case resp.StatusCode != http.StatusOK || json.Unmarshal(text, &out) != nil:
 		return nil, r.Explain(ctx, fmt.Errorf("%s: unexpected response to %s (%s)", r.address, req.URL.Path, resp.Status))
 	case r.Instance != "" && r.Instance != UnknownInstance && resp.Header.Get(admin.InstanceHeader) != r.Instance:

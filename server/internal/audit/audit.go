@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/internal/text"
 	"sluice/server/config"
 	"sluice/server/internal/logwriter"
 )
@@ -109,6 +110,16 @@ func (l *Log) Close() error {
 		return err // a blocked write still uses the file
 	}
 	return l.out.Close()
+}
+
+// Automatic records a membership change that this member has proposed without a client's request.
+func (l *Log) Automatic(action string, member uint64) {
+	if l != nil {
+		c := new(Call)
+		c.via, c.method, c.result = "automatic", action, "Proposed"
+		c.note("member", text.Hex(member))
+		l.write(c)
+	}
 }
 
 func (l *Log) write(c *Call) {

@@ -3,6 +3,7 @@ package daemon
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/url"
 	"path/filepath"
 
@@ -15,6 +16,9 @@ import (
 // listenAdmin binds the admin socket. The data directory must be locked. Only an unusable --admin-socket is an error:
 // otherwise the member runs without a socket, and root can still change settings over the client URLs.
 func (d *Daemon) listenAdmin(ctx context.Context) error {
+	if d.admin != nil { // the member has waited for its cluster
+		return nil
+	}
 	options := adminsocket.Options{
 		DataDir: d.cfg.DataDir, Path: d.cfg.AdminSocket, NoLink: !d.cfg.Bool("admin-socket-link"),
 		Unreferenced: func(err error) {
@@ -39,9 +43,7 @@ func (d *Daemon) listenAdmin(ctx context.Context) error {
 		d.log.Warn("no usable runtime directory; the admin socket is in the data directory, "+
 			"which some tools then cannot copy; set --admin-socket", zap.String("path", path))
 	}
-	server := newHTTPServer(d.audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, admin.Local(d.adminConfig()))))
-	server.ConnContext = admin.WithCaller
-	d.admin = &httpServer{url: url.URL{Scheme: "unix", Path: path}, listener: l, server: server}
+	d.admin = &httpServer{url: url.URL{Scheme: "unix", Path: path}, listener: l}
 	return nil
 }
 
@@ -53,11 +55,15 @@ func (d *Daemon) instance() string {
 	return admin.Instance(d.admin.url.Path)
 }
 
-// serveAdmin serves the admin socket, if there is one, until the daemon stops.
-func (d *Daemon) serveAdmin() {
-	if d.admin == nil {
+// serveAdmin serves the admin socket, if there is one, with handler in place of any earlier one.
+func (d *Daemon) serveAdmin(handler http.Handler) {
+	if d.adminHandler.Store(&handler); d.admin == nil || d.admin.server != nil {
 		return
 	}
+	d.admin.server = newHTTPServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		(*d.adminHandler.Load()).ServeHTTP(w, r)
+	}))
+	d.admin.server.ConnContext = admin.WithCaller
 	d.log.Info("serving settings", zap.String("path", d.admin.url.Path))
 	d.tasks.Go(func() {
 		_ = d.admin.server.Serve(d.admin.listener) // a failure here does not affect clients

@@ -20,6 +20,7 @@ import (
 	"sluice/runtime/address"
 	"sluice/server/config"
 	"sluice/server/internal/adminsocket"
+	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/tlsconfig"
 	"sluice/server/jwt"
@@ -52,6 +53,7 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 	add("settings", errors.Join(err, checkPeerCertificate(c), checkAutoTLS(c)))
 	if err == nil && !initialized && c.DiscoverySRV == "" {
 		add("initial-cluster", checkInitialCluster(c))
+		joining.CheckFiles(c, add)
 	}
 	for _, output := range c.LogOutputs {
 		if isLogFile(output) {
@@ -106,7 +108,7 @@ func prepare(c *config.Config, initialized bool) error {
 	if initialized {
 		return c.PrepareRestart()
 	}
-	return c.Prepare()
+	return cmp.Or(c.Prepare(), joining.CheckSettings(c))
 }
 
 func checkPeerCertificate(c *config.Config) error {
@@ -144,7 +146,7 @@ func checkInitialCluster(c *config.Config) error {
 		_, socket := config.Unix(u)
 		return err != nil && !socket && address.Host(u.Hostname()) != "localhost"
 	}
-	if !c.IsNewCluster() || slices.ContainsFunc(slices.Concat(listed, c.AdvertisePeerURLs), needsDNS) {
+	if c.InitialClusterState == "existing" || slices.ContainsFunc(slices.Concat(listed, c.AdvertisePeerURLs), needsDNS) {
 		return nil
 	}
 	if !slices.Equal(address.URLs(listed.Strings()), address.URLs(c.AdvertisePeerURLs.Strings())) {

@@ -23,10 +23,12 @@ import (
 	"sluice/internal/text"
 	"sluice/runtime"
 	"sluice/runtime/settings"
+	"sluice/server/admin"
 	"sluice/server/compactor"
 	"sluice/server/config"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/daemon/elsewhere"
+	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/daemon/savedsettings"
 	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/memory"
@@ -71,6 +73,7 @@ type Daemon struct {
 	dialTLS        *tlsconfig.Dialer // for connections to peers
 	transport      *peer.Transport   // the raft connections, served on the peer URLs
 	peerClient     *peerClient
+	joining        *joining.Transport // nil without --initial-cluster-state=auto
 	others         *elsewhere.Probe
 	metricsServers []*httpServer
 	settings       *settings.Registry
@@ -95,6 +98,7 @@ type Daemon struct {
 	cancel   context.CancelFunc // ends the tasks of Serve
 
 	metricsHandler atomic.Pointer[http.Handler] // written by Start, read by the metrics servers
+	adminHandler   atomic.Pointer[http.Handler] // likewise, for the admin socket
 
 	serving       chan struct{}      // closed by Serve
 	cancelClients context.CancelFunc // ends the task of startClients
@@ -176,7 +180,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	}
 	d.restoreSaved()
 	d.servePeersAndMetrics()
-	d.serveAdmin()
+	d.serveAdmin(d.audit.HTTP(admin.CheckDataDir(d.cfg.DataDir, d.whileJoining(admin.Local(d.adminConfig())))))
 	d.startClients(ctx)
 	return nil
 }
@@ -276,6 +280,9 @@ func (d *Daemon) Release() {
 	}
 	for _, s := range slices.Concat(d.peers, d.metricsServers) {
 		s.stop()
+	}
+	if d.admin != nil {
+		d.admin.stop()
 	}
 	for _, e := range d.endpoints {
 		_ = e.Close()

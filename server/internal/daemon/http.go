@@ -77,7 +77,7 @@ func (d *Daemon) servePeersAndMetrics() {
 		zap.Strings("listen-metrics-urls", d.cfg.ListenMetricsURLs.Strings()))
 	d.peerMux.Store(d.peerHandler())
 	d.AcceptPeers()
-	d.serveMetrics(d.metricsPages())
+	d.serveMetrics(d.whileJoining(d.metricsPages()))
 }
 
 // serveMetrics serves the metrics URLs with handler, in place of any earlier one.

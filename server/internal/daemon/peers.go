@@ -13,6 +13,7 @@ import (
 	"sluice/internal/httpmethod"
 	"sluice/runtime"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/daemon/socket"
 	"sluice/server/internal/memory"
 	"sluice/server/web"
@@ -92,6 +93,9 @@ func (d *Daemon) peerHandler() *http.ServeMux {
 		Side:      peerService{memberAdapter{d.member}, d.clients, d.cfg.RequestTimeout()}, Raft: raft,
 	})))
 	mux.Handle("/sluice/", raft)
+	if d.joining != nil {
+		mux.Handle(joining.Path, peerCallHandler(d.joining.Handle))
+	}
 	return mux
 }
 

@@ -66,7 +66,7 @@ func (d *Daemon) memberConfig() runtime.Config {
 		Logger: d.log, Origin: d.origin, Ceilings: d.memory.Ceilings, Warning: d.settingWarning,
 	})
 	cfg.Settings, cfg.RepairTransport = d.settings, d.newRepairTransport()
-	cfg.Conditions = &d.conditions
+	cfg.Conditions, cfg.Auto, cfg.Audit = &d.conditions, d.autoOptions(), d.audit.Automatic
 	sizeMember(&cfg, &d.memory)
 	if d.cfg.EnableTracing && d.cfg.Trace.RingBytes == 0 {
 		cfg.TrailBytes = min(cfg.TrailBytes, int(d.memory.Bytes(memory.Tracing)/trailsMax))

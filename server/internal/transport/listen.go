@@ -10,8 +10,10 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"sync/atomic"
 	"syscall"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"sluice/server/internal/clientconn"
@@ -53,6 +55,9 @@ type Endpoint struct {
 	listener      net.Listener
 	tls           *tls.Config // nil in plaintext
 	plain, secure traffic
+
+	handle    atomic.Pointer[func(net.Conn)] // written by accept, read by its loop
+	accepting errgroup.Group
 }
 
 // Addr returns the bound address.

@@ -123,11 +123,7 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 		run(func() error { return b.https.Serve(b.toHTTPS) })
 	}
 	for _, e := range endpoints {
-		run(func() error { // a goroutine per connection, because its first bytes may be slow to arrive
-			return AcceptAll(e.listener, func(c net.Conn) {
-				go s.dispatch(ctx, b, e, clientconn.New(c, s.cfg.Tracker))
-			})
-		})
+		run(e.accept(func(c net.Conn) { s.dispatch(ctx, b, e, clientconn.New(c, s.cfg.Tracker)) }))
 	}
 	stopped := make(chan error, 1)
 	go func() {

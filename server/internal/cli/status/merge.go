@@ -18,13 +18,15 @@ func merge(responses []response) *pipeline.Cluster {
 	i := slices.IndexFunc(responses, func(r response) bool { return r.err == nil })
 	if i < 0 {
 		var failures []string
+		var list []condition.Condition
 		for _, r := range responses {
-			failures = append(failures, r.failure())
+			if list = append(list, r.joining()...); r.joining() == nil {
+				failures = append(failures, r.failure())
+			}
 		}
-		f := condition.Unreachable.Bad("No member has reported the cluster's status: %s", strings.Join(failures, "; "))
-		return &pipeline.Cluster{
-			At: time.Now(), Members: []pipeline.Member{}, Findings: []pipeline.Finding{pipeline.Finding(f)},
-		}
+		list = append(list, condition.If(len(failures) > 0, condition.Unreachable.Bad(
+			"No member has reported the cluster's status: %s", strings.Join(failures, "; ")))...)
+		return &pipeline.Cluster{At: time.Now(), Members: []pipeline.Member{}, Findings: findings.From(list)}
 	}
 	first := responses[i]
 	c := first.report.Cluster
@@ -54,10 +56,20 @@ func merge(responses []response) *pipeline.Cluster {
 
 func (r response) failure() string { return redact.Text(strings.ReplaceAll(r.err.Error(), "\n", "; ")) }
 
+// joining returns the explanation of a member that has no data yet.
+func (r response) joining() []condition.Condition {
+	if e, ok := errors.AsType[adminclient.JoiningError](r.err); ok {
+		return []condition.Condition{*e.Condition}
+	}
+	return nil
+}
+
 // judge compares an endpoint with the one whose view is shown.
 func (r response) judge(first response) []condition.Condition {
 	const split = "Clients that use both write to separate stores."
 	switch {
+	case r.joining() != nil:
+		return r.joining()
 	case r.proxy && r.cluster == "":
 		return nil
 	case r.err != nil && r.cluster == "":

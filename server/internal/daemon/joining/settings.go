@@ -1,0 +1,105 @@
+package joining
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+
+	"sluice/runtime"
+	"sluice/server/config"
+	"sluice/server/internal/cli/restore"
+)
+
+const (
+	sourceSetting   = "initial-restore"
+	flagsSetting    = "initial-restore-flags"
+	passwordSetting = "initial-root-password-file"
+
+	passwordBytesMax = 72 // bcrypt's limit
+)
+
+// Enabled reports whether c has --initial-cluster-state=auto.
+func Enabled(c *config.Config) bool { return c.InitialClusterState == "auto" }
+
+// Options returns the runtime's options for c.
+func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
+	o := &runtime.AutoOptions{
+		Transport: t, ClientCertificates: c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != "",
+	}
+	if c.Text(sourceSetting) != "" {
+		o.Restore = func() (runtime.RestoreConfig, error) { return source(c) }
+	}
+	if path := c.Text(passwordSetting); path != "" {
+		o.RootPassword = func() (string, error) { return readPassword(path) }
+	}
+	return o
+}
+
+func source(c *config.Config) (runtime.RestoreConfig, error) {
+	return restore.ParseSource(c.Text(sourceSetting), c.Text(flagsSetting),
+		c.Text("archive-endpoint"), c.Text("archive-credentials"))
+}
+
+func readPassword(path string) (string, error) {
+	content, err := os.ReadFile(path)
+	password := strings.TrimPrefix(string(content), "\ufeff")
+	password = strings.TrimSuffix(strings.TrimSuffix(password, "\n"), "\r")
+	switch {
+	case err != nil:
+	case password == "":
+		err = fmt.Errorf("%s is empty", path)
+	case strings.ContainsAny(password, "\n\x00"):
+		err = fmt.Errorf("%s must be one line of UTF-8 text", path)
+	case len(password) > passwordBytesMax:
+		err = fmt.Errorf("the password in %s is longer than %d bytes", path, passwordBytesMax)
+	}
+	return password, err
+}
+
+// CheckSettings returns an error if a member without data would found another cluster than c asks for. Unlike Sluice's
+// other settings, these are therefore never ignored.
+func CheckSettings(c *config.Config) error {
+	for _, name := range []string{sourceSetting, flagsSetting, passwordSetting} {
+		if c.IsNewCluster() && c.Text(name) != "" {
+			return fmt.Errorf("--%s needs --initial-cluster-state=auto", name)
+		}
+	}
+	switch {
+	case !Enabled(c):
+	case c.DiscoverySRV != "" || len(c.Discovery.Endpoints) > 0:
+		return errors.New("--initial-cluster-state=auto needs all members in --initial-cluster, and cannot use discovery")
+	case c.Text(flagsSetting) != "" && c.Text(sourceSetting) == "":
+		return fmt.Errorf("--%s needs --%s", flagsSetting, sourceSetting)
+	}
+	return nil
+}
+
+// CheckFiles reports on the files that a member without data needs if it founds the cluster.
+func CheckFiles(c *config.Config, report func(setting string, err error)) {
+	peers, _ := c.InitialPeers() // reported by the caller
+	if !Enabled(c) || len(peers) == 0 || slices.Min(slices.Collect(maps.Keys(peers))) != c.Name {
+		return
+	}
+	if path := c.Text(passwordSetting); path != "" {
+		_, err := readPassword(path)
+		report(passwordSetting, err)
+	}
+	if c.Text(sourceSetting) != "" {
+		s, err := source(c)
+		report(sourceSetting, errors.Join(err, checkReadable(s.File), checkReadable(s.Archive.IdentityFile)))
+	}
+}
+
+func checkReadable(path string) error {
+	if path == "" {
+		return nil
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
