@@ -36,11 +36,13 @@ func Compare(ctx context.Context, h host.Host, args []string) error {
 		return c.tracing(ctx, args[1:])
 	case "store":
 		return c.store(ctx, args[1:])
+	case "lifecycle":
+		return c.lifecycle(ctx, args[1:])
 	case "quota":
 		return c.quota(ctx, args[1:])
 	}
-	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, quota, store, tracing, or give only flags",
-		args[0])
+	return fmt.Errorf("unknown comparison %q: choose from fleet, latency, lifecycle, quota, store, tracing, "+
+		"or give only flags", args[0])
 }
 
 // comparison is what the commands share.

@@ -105,6 +105,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	}
 	for _, d := range c.Members {
 		d.Dir, d.Extra = filepath.Join(c.Dir, d.Name), o.memberFlags(d.Name)
+		d.Extra = slices.Concat([]string{"--initial-cluster-state=auto"}, d.Extra)
 	}
 	if err := c.StartWatched(ctx); err != nil {
 		return err
