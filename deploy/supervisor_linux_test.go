@@ -47,7 +47,8 @@ type supervised struct {
 func startSupervised(t *testing.T) *supervised {
 	need(t, "bash", "curl")
 	c := &supervised{site: newSite(t)}
-	settings := regexp.MustCompile(`(?m)^#(.*10\.0\.0\.1.*)`).ReplaceAllString(string(read(t, "sluice.env")), "$1")
+	settings := regexp.MustCompile(`(?m)^#(.*10\.0\.0\.1.*|.*=auto)`).
+		ReplaceAllString(string(read(t, "sluice.env")), "$1")
 	for i := range c.members {
 		own := fmt.Sprintf("URLS=http://10.0.0.%d", i+1)
 		edit := strings.NewReplacer("NAME=m1", fmt.Sprint("NAME=m", i+1), ",http://127.0.0.1:2379", "",

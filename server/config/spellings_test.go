@@ -31,7 +31,7 @@ func TestMistakesGetAHint(t *testing.T) {
 		{env: "ETCD_MEMORY_LIMIT=512mb", want: "write 512MiB"},
 		{env: "ETCD_NAME=m1 # first", want: "a comment is part of the value"},
 		{arg: "--auto-compaction-mode=PERIODIC", want: "must be periodic or revision"},
-		{arg: "--initial-cluster-state=NEW", want: "must be new, existing or auto"},
+		{arg: "--initial-cluster-state=NEW", want: "must be new or existing"},
 		{env: "ETCD_LEARNER_ROLE=spare", want: "must be voter or standby or replica"},
 	} {
 		out := parse(t, []string{c.env}, strings.Fields(c.arg)...)

@@ -85,6 +85,9 @@ func listenCluster(ctx context.Context, configs []Config) (Cluster, error) {
 	}
 	for _, m := range c {
 		m.parsed.InitialCluster = initialCluster(peers)
+		if joining.Enabled(m.parsed) { // after the loss of its data, Start must still ask the others
+			m.cfg.initialCluster = m.parsed.InitialCluster
+		}
 	}
 	return c, nil
 }

@@ -47,6 +47,8 @@ type Config struct {
 	// defaults, such as ports 2379 and 2380. Name, DataDir, ClientURLs, PeerURLs and Flags must then be empty. Its logging
 	// keys are ignored, and SpanExporter needs it to enable tracing.
 	File string
+
+	initialCluster string // that StartCluster has derived
 }
 
 // loggingSettings are those that Config.Logger replaces.

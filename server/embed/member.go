@@ -90,6 +90,9 @@ func listen(ctx context.Context, cfg Config) (*Member, error) {
 		d.Release()
 		return nil, err
 	}
+	if cfg.initialCluster != "" && !hasInitialCluster(parsed) {
+		parsed.InitialCluster = cfg.initialCluster
+	}
 	d.AcceptPeers()
 	return m, nil
 }

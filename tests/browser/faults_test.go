@@ -40,6 +40,7 @@ type injection func(*testing.T, *lab) (end func())
 // withoutRow says why some subjects have no fault in the table.
 var withoutRow = map[string]string{
 	"--discovery-cert --discovery-key --discovery-cacert": "used only before a cluster exists; the start fails",
+	"--initial-root-password-file":                        "used only before a cluster exists; the start fails",
 	"outage:stopped outage:rolling-restart outage:paused": "planned, and over in seconds",
 	"outage:sync-15ms outage:sync-40ms":                   "a working disk; the advice names it if it limits the load",
 	"outage:client-slow":                                  "it delays only that client; once it stalls, there is a row",
@@ -182,6 +183,17 @@ func conditionFaults() []fault {
 		{
 			name: "a missing link uses up the tolerance", kind: "no-failure-tolerated", alert: "SluiceNoFailureTolerated",
 			inject: cutFollowers,
+		},
+		{name: "a member waits to join", kind: "joining", alert: "SluiceProblem", own: true, pageKind: "unreachable",
+			inject: func(t *testing.T, l *lab) func() {
+				return l.restart(t, "--initial-cluster-state=auto", "--data-dir="+t.TempDir(), "--wal-dir=")
+			},
+		},
+		{name: "a voter was left behind", kind: "unlisted", alert: "SluiceWarning",
+			inject: func(t *testing.T, l *lab) func() {
+				undo := l.restart(t, "--initial-cluster-state=auto", "--initial-cluster="+l.last.Name+"="+l.last.Peer)
+				return then(kill(1)(t, l), undo)
+			},
 		},
 		{name: "an endpoint is dead", kind: "endpoint", inject: stray(func(*testing.T, *lab, *process.Daemon) {})},
 		{

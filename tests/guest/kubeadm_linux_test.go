@@ -64,7 +64,7 @@ func staticPodSteps(t *testing.T) []step {
 func restoreCommands(t *testing.T) string {
 	t.Helper()
 	text := section{page: "runbooks.md", heading: "Restore a cluster"}.text(t)
-	commands := regexp.MustCompile(`(?s)mv DIR/member .*?TOKEN\n`).FindString(text)
+	commands := regexp.MustCompile(`(?s)mv DIR/member DIR/member.replaced.*?TOKEN\n`).FindString(text)
 	if commands == "" {
 		t.Fatal("the runbook has no commands for a restore")
 	}

@@ -83,7 +83,7 @@ func (r recovery) restore() {
 
 	runbooks, err := os.ReadFile("../../docs/runbooks.md")
 	check(r.t, err)
-	steps := regexp.MustCompile(`(?s)mv DIR/member DIR/member.old.*?TOKEN\n`).FindString(string(runbooks))
+	steps := regexp.MustCompile(`(?s)mv DIR/member DIR/member.replaced.*?TOKEN\n`).FindString(string(runbooks))
 	for _, n := range r.nodes {
 		r.stop(n)
 		n.write("/var/lib/cluster", initialCluster(r.nodes))

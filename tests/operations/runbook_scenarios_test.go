@@ -19,10 +19,7 @@ import (
 	"sluice/internal/testkit"
 )
 
-const (
-	replaceRunbook = "Replace a member"
-	addBackRunbook = "Add a removed member back"
-)
+const replaceRunbook = "Replace a member"
 
 // runbookScenarios bring a cluster into the state that a runbook describes, follow it, and check the outcome.
 var runbookScenarios = map[string]func(*testing.T, *operator){
@@ -31,7 +28,6 @@ var runbookScenarios = map[string]func(*testing.T, *operator){
 	"A member is fenced":      repairTwice,
 	replaceRunbook:            replaceDamagedMember,
 	"One voter is dead and another is fenced": shrinkAndGrow,
-	addBackRunbook:                  addRemovedMemberBack,
 	"Lost quorum":                   recoverLostQuorum,
 	"Restore a cluster":             restoreWholeCluster,
 	"A mismatch without a majority": resolveMismatch,
@@ -53,7 +49,8 @@ var runbooksWithoutCommands = []string{
 	"A setting is ignored", "A prefix quota is full", "Settings differ between members",
 	"A peer URL matches no listener", "A member is behind", "History is compacted early",
 	"A value has changed", "Two members are not connected", "An endpoint fails or belongs to another cluster",
-	"Peers would reject a certificate", "Audit lines are lost",
+	"Peers would reject a certificate", "Audit lines are lost", "Add a removed member back", "A member waits to join",
+	"A voter was left behind",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.
@@ -89,11 +86,25 @@ func wantRecovered(t *testing.T, keys string, members ...*process.Daemon) {
 	})
 }
 
+// replaceByHand follows the runbook for a cluster without auto. id is empty for a member that was removed.
+func (o *operator) replaceByHand(d *process.Daemon, id string) {
+	page, blocks := o.page, o.page[replaceRunbook]
+	defer func() { o.page = page }()
+	commands := slices.DeleteFunc(slices.Concat(blocks[0][:len(blocks[0])-1], blocks[1]), func(line string) bool {
+		return id == "" && strings.Contains(line, "unless it was removed")
+	})
+	o.page = map[string][]block{replaceRunbook: {1: commands}}
+	o.want(o.follow(replaceRunbook, 1, d, words{"ID": id}), id)
+}
+
 // addBack adds removed members to the healthy ones.
 func (o *operator) addBack(members ...*process.Daemon) {
 	for _, d := range members {
-		d.Kill()
-		o.follow(addBackRunbook, 0, d, nil)
+		if d.Kill(); slices.Contains(d.Extra, auto) {
+			o.follow(replaceRunbook, 0, d, nil)
+		} else {
+			o.replaceByHand(d, "")
+		}
 		o.healthy = append(slices.Clip(o.healthy), d)
 		keyNames(o.t, connect(o.t, "", d))
 	}
@@ -138,15 +149,21 @@ func repairTwice(t *testing.T, o *operator) {
 }
 
 func replaceDamagedMember(t *testing.T, o *operator) {
-	c := o.startCluster(3)
-	for i, d := range c.Members[:2] {
+	for i, state := range []string{"--initial-cluster-state=new", auto} {
+		c := o.startCluster(3, state)
+		d := c.Members[i]
 		id := o.memberID(d)
 		check(t, d.Stop())
 		zeroDataPages(t, d)
 		o.healthy = slices.Delete(slices.Clone(c.Members), i, i+1)
 		wantKeyNames(t, "kept", o.healthy...)
-		o.want(o.run(0, d, words{"ID": id}), id)
+		if state == auto {
+			o.run(0, d, nil)
+		} else {
+			o.replaceByHand(d, id)
+		}
 		wantRecovered(t, "kept", c.Members...)
+		c.Kill()
 	}
 }
 
@@ -164,15 +181,6 @@ func shrinkAndGrow(t *testing.T, o *operator) {
 	awaitValue(t, "exit of the fenced member", fenced.Exited())
 	o.addBack(dead, fenced)
 	wantRecovered(t, "kept later", c.Members...)
-}
-
-func addRemovedMemberBack(t *testing.T, o *operator) {
-	c := o.startCluster(2)
-	members := c.Members
-	check(t, c.Remove(bounded(t), members[0]))
-	o.healthy = c.Members
-	o.addBack(members[0])
-	wantRecovered(t, "kept", members...)
 }
 
 // deposeLeader stops a leader whose log ends with many entries that no other member has.
@@ -253,6 +261,7 @@ func recoverLostQuorum(t *testing.T, o *operator) {
 			t.Errorf("the copy of %s has rank %d, want %d", d.Name, rank(copied), kept)
 		}
 	}
+	addFlags(auto, c.Members...)
 	check(t, follower.Start(t.Context()))
 	o.healthy = []*process.Daemon{follower}
 	o.addBack(deposed, c.Members[2])
@@ -269,15 +278,22 @@ func restoreWholeCluster(t *testing.T, o *operator) {
 	}
 	putRevision(t, client, "lost")
 	c.Kill()
-	clusterID := regexp.MustCompile(`new cluster [0-9a-f]+\.`).FindString(o.run(0, first, given))
+	for _, d := range c.Members {
+		o.run(0, d, given)
+	}
+	wantRecovered(t, "kept", c.Members...)
+
+	putRevision(t, client, "lost")
+	c.Kill()
+	clusterID := regexp.MustCompile(`new cluster [0-9a-f]+\.`).FindString(o.run(1, first, given))
 	if clusterID == "" {
 		t.Fatal("the restore has printed no cluster ID")
 	}
 	for _, d := range c.Members[1:] {
-		o.want(o.run(0, d, given), clusterID)
+		o.want(o.run(1, d, given), clusterID)
 	}
 	for _, d := range c.Members {
-		o.run(1, d, nil)
+		o.run(2, d, nil)
 	}
 	wantRecovered(t, "kept", c.Members...)
 }
@@ -317,7 +333,7 @@ func resolveMismatch(t *testing.T, o *operator) {
 	o.healthy = c.Members[:1]
 	for _, d := range damaged {
 		check(t, d.Stop())
-		o.follow(replaceRunbook, 0, d, words{"ID": ids[d]})
+		o.replaceByHand(d, ids[d])
 		wantKeyNames(t, "kept", d)
 	}
 	wantRecovered(t, "kept", c.Members...)

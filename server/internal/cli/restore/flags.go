@@ -103,23 +103,23 @@ func parse(args []string) (runtime.RestoreConfig, error) {
 	case o.mappingBytes > math.MaxInt:
 		err = fmt.Errorf("--initial-memory-map-size %d is too large", o.mappingBytes)
 	default:
-		err = cmp.Or(o.resolveBump(f), o.resolveCluster(), o.resolveSource(f))
+		err = cmp.Or(o.resolveBump(f), o.resolveCluster(), o.resolveSource(f, f.Arg(0)))
 	}
 	o.DataDir, o.MappingBytes = cmp.Or(o.DataDir, o.Name+".etcd"), int(o.mappingBytes)
 	return o.RestoreConfig, err
 }
 
 // resolveSource tells a file from an archive, and validates the target.
-func (o *options) resolveSource(f *pflag.FlagSet) (err error) {
-	if !archive.IsURL(f.Arg(0)) {
+func (o *options) resolveSource(f *pflag.FlagSet, source string) (err error) {
+	if !archive.IsURL(source) {
 		if f.Changed("to-revision") || f.Changed("to-time") || o.Archive.History != "" {
 			return fmt.Errorf("%s is not a directory or URL: --to-revision, --to-time and --history need an archive",
-				f.Arg(0))
+				source)
 		}
-		o.File = f.Arg(0)
+		o.File = source
 		return nil
 	}
-	o.Archive.URL = f.Arg(0)
+	o.Archive.URL = source
 	switch {
 	case f.Changed("to-revision") && f.Changed("to-time"):
 		return errors.New("use only one of --to-revision and --to-time")

@@ -2,11 +2,10 @@ package restore
 
 import (
 	"cmp"
-	"encoding/csv"
 	"errors"
 	"fmt"
-	"io"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,7 +19,7 @@ var memberFlags = []string{
 	"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls", "initial-cluster-token",
 }
 
-// ParseSource reads --initial-restore and --initial-restore-flags. An argument in flags may be in double quotes.
+// ParseSource reads --initial-restore and --initial-restore-flags. Double quotes in flags protect spaces.
 // endpoint and credentials are the defaults for an archive.
 func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreConfig, error) {
 	if _, err := os.Stat(source); err != nil && !strings.Contains(source, "://") {
@@ -29,23 +28,32 @@ func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreCo
 	var o options
 	f := o.flags()
 	o.Archive.Endpoint, o.Archive.Credentials = endpoint, credentials
-	words := csv.NewReader(strings.NewReader(strings.NewReplacer("\n", " ", "\t", " ").Replace(flags)))
-	words.Comma = ' '
-	args, err := words.Read()
-	if err == nil || errors.Is(err, io.EOF) {
-		args = slices.DeleteFunc(args, func(arg string) bool { return arg == "" })
-		err = f.Parse(append(args, "--", source))
+	args, err := splitWords(flags)
+	if err == nil {
+		err = f.Parse(args)
 	}
 	f.Visit(func(given *pflag.Flag) {
 		if slices.Contains(memberFlags, given.Name) {
 			err = fmt.Errorf("--%s is a setting of the member", given.Name)
 		}
 	})
-	if err == nil && f.NArg() != 1 {
+	if err == nil && f.NArg() > 0 {
 		err = fmt.Errorf("unexpected argument %q", f.Arg(0))
 	}
-	if err = cmp.Or(err, o.resolveBump(f), o.resolveSource(f)); err != nil {
+	if err = cmp.Or(err, o.resolveBump(f), o.resolveSource(f, source)); err != nil {
 		return runtime.RestoreConfig{}, fmt.Errorf("--initial-restore-flags: %w", err)
 	}
 	return o.RestoreConfig, nil
+}
+
+var word = regexp.MustCompile(`([^\s"]|"[^"]*")+`)
+
+func splitWords(line string) (words []string, err error) {
+	if strings.Count(line, `"`)%2 == 1 {
+		return nil, errors.New("a double quote is not closed")
+	}
+	for _, w := range word.FindAllString(line, -1) {
+		words = append(words, strings.ReplaceAll(w, `"`, ""))
+	}
+	return words, nil
 }
