@@ -91,8 +91,8 @@ var table = []Spec{
 		Meaning: "A member without data waits to found or join a cluster, or is catching up.",
 	},
 	{
-		Kind: Unlisted, Runbook: "a-voter-was-left-behind",
-		Meaning: "With `--initial-cluster-state=auto`, a voter is down and not in `--initial-cluster`.",
+		Kind: Unlisted, Runbook: "a-voter-is-not-listed",
+		Meaning: "With `auto`, `--initial-cluster` lacks a voter that is down, or half of the voters.",
 	},
 	{
 		Kind: Unreachable, Runbook: "a-member-is-down", Alerts: "SluiceMemberDown SluicePeerUnreachable",

@@ -44,7 +44,8 @@ func (l *life) run() {
 	first, _ := awaitVoters(t, "root", one...)
 	addApp(t, all[0])
 	l.underLoad(one, func() { l.start(all[1:3], three, "add_learner", "promote_learner") })
-	l.underLoad(three, func() { // m1 lists only itself
+	listFirst(all, 3, one...)
+	l.underLoad(three, func() {
 		loseDisks(t, all[0])
 		l.start(one, three, "remove_emptied", "joining a cluster", "receiving database snapshot")
 	})
@@ -57,7 +58,6 @@ func (l *life) run() {
 		t.Fatalf("the cluster %x has become %x", first, cluster)
 	}
 
-	listFirst(all, 3, three...)
 	keys, backup := unleasedKeys(t, all[2]), saveSnapshot(t, connect(t, "root", all[2]))
 	loseDisks(t, all[0], all[1], all[3], all[4])
 	check(t, all[2].Stop())

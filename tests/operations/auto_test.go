@@ -140,7 +140,22 @@ func TestStatusNamesAVoterThatWasLeftBehind(t *testing.T) {
 	all[0].Kill()
 	listFirst(all, 2, all[0])
 	spawnAll(t, all[0])
-	awaitFinding(t, fmt.Sprintf("a-voter-was-left-behind etcdctl member remove %x", ids[2]), "--data-dir", all[0].Dir)
+	awaitFinding(t, fmt.Sprintf("a-voter-is-not-listed etcdctl member remove %x", ids[2]), "--data-dir", all[0].Dir)
+}
+
+func TestMemberFindsAClusterThatHasOutgrownItsList(t *testing.T) {
+	t.Parallel()
+	all := autoMembers(t, 3)
+	listFirst(all, 1, all[0])
+	spawnAll(t, all...)
+	awaitVoters(t, "", all...)
+	putRevision(t, connect(t, "", all[0]), "kept")
+	awaitFinding(t, "could found a second cluster", "--data-dir", all[0].Dir)
+	loseDisks(t, all[0])
+	all[0].Others = []string{"silent=http://" + process.NeedAddress(t)} // it then listens for as long as it takes
+	spawnAll(t, all[0])
+	awaitVoters(t, "", all...)
+	wantKeyNames(t, "kept", all[0])
 }
 
 func TestBadInitialSettingsNeverGiveAnEmptyCluster(t *testing.T) {
@@ -161,6 +176,7 @@ func TestBadInitialSettingsNeverGiveAnEmptyCluster(t *testing.T) {
 		{"--initial-restore: ", false, []string{from + t.TempDir()}},
 		{"need an archive", true, []string{from + backup, with + "--to-revision 2"}},
 		{"needs --initial-restore", true, []string{with + "--to-revision 2"}},
+		{"has no data to continue from", true, []string{"ETCD_FORCE_NEW_CLUSTER=true"}},
 		{"is empty", true, []string{"ETCD_INITIAL_ROOT_PASSWORD_FILE=" + writtenFile(t, "\n")}},
 	} {
 		d.Env = row.env
@@ -240,7 +256,7 @@ func TestSwitchToAutoAndBack(t *testing.T) {
 			roll(t, all[1:], testkit.Sluice(t), auto)
 			loseDisks(t, all[2])
 			spawnAll(t, all[2])
-			awaitReadyz(t, all[2], "not every voter runs with "+auto+". Run: etcdctl member remove")
+			awaitReadyz(t, all[2], "not every voter runs with "+auto)
 			roll(t, all[:1], testkit.Sluice(t), auto)
 			awaitVoters(t, "", all...)
 			wantKeyNames(t, "kept", all...)

@@ -50,7 +50,7 @@ var runbooksWithoutCommands = []string{
 	"A peer URL matches no listener", "A member is behind", "History is compacted early",
 	"A value has changed", "Two members are not connected", "An endpoint fails or belongs to another cluster",
 	"Peers would reject a certificate", "Audit lines are lost", "Add a removed member back", "A member waits to join",
-	"A voter was left behind",
+	"A voter is not listed",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.

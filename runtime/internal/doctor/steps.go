@@ -100,6 +100,10 @@ func (c *core) adviseLostLog() {
 	c.adviseReplacement()
 }
 
+// withAuto follows the commands of rejoin. A data directory does not show its member's settings.
+const withAuto = "If the members run with --initial-cluster-state=auto, only move the data aside, and start this one " +
+	"with its usual settings."
+
 // adviseReplacement gives the ways to continue without this directory.
 func (c *core) adviseReplacement() {
 	switch {
@@ -113,6 +117,7 @@ func (c *core) adviseReplacement() {
 		c.advise(fmt.Sprintf("The other members have no quorum without this one. Restart %s once with "+
 			"--force-new-cluster, which can lose the newest writes. Then add this member again:",
 			text.Quote(survivor[0].Name)), c.rejoin(survivor)...)
+		c.report.footer = withAuto
 	default:
 		id := "MEMBER_ID"
 		if c.memberID != 0 {
@@ -123,13 +128,14 @@ func (c *core) adviseReplacement() {
 		if len(c.members) == 0 {
 			c.adviseRestore("For a cluster of one only. ")
 		} else {
-			c.report.footer = `Without a quorum, follow "Lost quorum" in docs/runbooks.md.`
+			c.report.footer = withAuto + ` Without a quorum, follow "Lost quorum" in docs/runbooks.md.`
 		}
 	}
 }
 
 func (c *core) adviseRejoin() {
 	c.advise("Its ID can never rejoin. To use this machine again, add it as a new member:", c.rejoin(c.others())...)
+	c.report.footer = withAuto
 }
 
 // rejoin returns the commands that add this machine, with empty directories, to the cluster of others.

@@ -59,6 +59,7 @@ func (c *core) decide(responses []response) step {
 		_, listsSelf := r.memberAt(c.self.PeerURLs)
 		_, listsContact := r.member(c.contacts[i].ID)
 		if len(r.Members) > 0 && (i < c.listed || listsSelf || listsContact || r.Cluster == c.self.Cluster) {
+			r.from = describe(c.contacts[i])
 			views = append(views, r)
 		}
 	}
@@ -77,8 +78,11 @@ func (c *core) decide(responses []response) step {
 		return step{renew: true}
 	}
 	best := views[0]
+	// A leader outranks the survivors of another cluster, unless only they know this member.
+	_, known := best.memberAt(c.self.PeerURLs)
 	other, several := find(views, func(v response) bool {
-		return v.Cluster != best.Cluster && (v.Leads > 0 || best.Leads == 0)
+		_, rival := v.memberAt(c.self.PeerURLs)
+		return v.Cluster != best.Cluster && (v.Leads > 0 || best.Leads == 0 || rival && !known)
 	})
 	for _, v := range views {
 		if _, ok := v.member(c.self.ID); ok {
@@ -87,8 +91,8 @@ func (c *core) decide(responses []response) step {
 	}
 	if several {
 		c.self.Cluster = 0
-		return waits("because its peers belong to two clusters, %x and %x. Stop and empty the members of the obsolete one",
-			best.Cluster, other.Cluster)
+		return waits("because %s belongs to cluster %x, but %s to cluster %x. Stop the members of the obsolete one, "+
+			"and move their data aside", best.from, best.Cluster, other.from, other.Cluster)
 	}
 	return c.apply(slices.DeleteFunc(views, func(v response) bool { return v.Cluster != best.Cluster }))
 }
@@ -114,13 +118,7 @@ func (c *core) apply(views []response) step {
 		}
 	}
 	manual := slices.ContainsFunc(views, func(v response) bool { return v.Member == 0 })
-	var absent []string
-	for _, m := range best.Members {
-		responded := slices.ContainsFunc(views, func(v response) bool { return v.Member == m.ID })
-		if !m.IsLearner && !responded && !shareURL(m.PeerURLs, c.self.PeerURLs) {
-			absent = append(absent, describe(m))
-		}
-	}
+	voters, present, absent := c.countVoters(views)
 	// Any other entry with a name was made for another disk's ticket.
 	entry, listed := best.memberAt(c.self.PeerURLs)
 	added := listed && (entry.Name == "" || entry.ID == members.MemberID(entry.PeerURLs, c.token))
@@ -139,10 +137,28 @@ func (c *core) apply(views []response) step {
 			reason:  fmt.Sprintf("to join cluster %x: %s", best.Cluster, roles.NotAllAuto),
 			command: roles.ManualCommand(entry.ID, c.self.Name, c.self.PeerURLs),
 		}
+	case present > voters/2:
+		return waits("for a response from the leader of cluster %x", best.Cluster)
 	}
-	return waits("for cluster %x to elect a leader. Other voters that are down or have no data: %s. If a majority has "+
-		"lost its data for good, restart one survivor with --force-new-cluster",
-		best.Cluster, cmp.Or(strings.Join(absent, ", "), "none"))
+	return waits("for a quorum in cluster %x: %d of %d voters have responded with data. Others that are missing: %s. "+
+		"If too few can ever return, use --force-new-cluster as in docs/runbooks.md#lost-quorum",
+		best.Cluster, present, voters, cmp.Or(strings.Join(absent, ", "), "none"))
+}
+
+// countVoters also describes the other voters that are not among views.
+func (c *core) countVoters(views []response) (voters, present int, absent []string) {
+	for _, m := range views[0].Members {
+		switch {
+		case m.IsLearner:
+			continue
+		case slices.ContainsFunc(views, func(v response) bool { return v.Member == m.ID }):
+			present++
+		case !shareURL(m.PeerURLs, c.self.PeerURLs):
+			absent = append(absent, describe(m))
+		}
+		voters++
+	}
+	return voters, present, absent
 }
 
 // found decides in a round in which no contact has shown any data.
@@ -169,8 +185,9 @@ func (c *core) found(responses []response, before []members.Member) step {
 	}
 	if len(silent) > 0 {
 		s := waits("for a response from %s. A cluster is founded only when every member says that it has no data. "+
-			"Start them with --initial-cluster-state=auto. If one is gone for good, restart the others without it in "+
-			"--initial-cluster", strings.Join(silent, ", "))
+			"Start them with --initial-cluster-state=auto. If they have no data either, or if you take them out of "+
+			"--initial-cluster and restart, the new cluster is empty unless --initial-restore is set",
+			strings.Join(silent, ", "))
 		s.detail = "Last errors: " + strings.Join(causes, "; ")
 		return s
 	}

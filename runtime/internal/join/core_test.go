@@ -78,10 +78,12 @@ func TestWhatAnEmptyMemberDecides(t *testing.T) {
 		"its empty log was removed":  {view(clusterA, 2, 0, at(1, 7)), removal, "to add it"},
 		"another disk's unserved ID": {silent, view(clusterA, 3, 1, at(1, 5)), "to add it"},
 		"an operator has added it":   {silent, view(clusterA, 3, 1, added), "joins a as 5"},
-		"only a follower says so":    {silent, view(clusterA, 3, 0, added), "have no data: m2"},
+		"only a follower says so":    {silent, view(clusterA, 3, 0, added), "are missing: m2"},
 		"one has seen it run":        {view(clusterA, 2, 0, ran), view(clusterA, 3, 1, added), "to add it"},
 		"etcd has seen it run":       {silent, view(clusterA, 0, 0, ran), "member remove 5 && etcdctl member add m1"},
-		"two clusters":               {view(clusterA, 2, 0), view(clusterB, 3, 0), "two clusters, a and b"},
+		"two clusters":               {view(clusterA, 2, 0), view(clusterB, 3, 0), "cluster a, but m3"},
+		"only the old one knows it":  {view(clusterA, 2, 0, ran), view(clusterB, 3, 1), "cluster b, but m2"},
+		"an election":                {view(clusterA, 2, 0, ran), view(clusterA, 3, 0, ran), "from the leader"},
 		"a survivor of an old one":   {view(clusterA, 2, 0), view(clusterB, 3, 1), "leader of cluster b"},
 	} {
 		c, round := firstOfThree(), []response{row.m2, row.m3}

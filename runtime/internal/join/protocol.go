@@ -70,7 +70,8 @@ type response struct {
 	Reason  string `json:"reason,omitempty"`
 	Command string `json:"command,omitempty"`
 
-	err error // the member has not responded
+	from string // describes the member
+	err  error  // the member has not responded
 }
 
 func (r response) member(id uint64) (members.Member, bool) {

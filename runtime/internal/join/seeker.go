@@ -89,7 +89,9 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 			}
 		case next.founders == nil:
 			s.wait(next)
-		case listened < listenMin || len(s.dialed) > 0:
+		case listened < listenMin:
+			err, listened = s.Transport.Pause(ctx, max(listenMin-listened-s.Interval, 0)), listenMin
+		case len(s.dialed) > 0:
 		case s.first == nil:
 			err = s.prepare(ctx) // this can take long, so another round follows
 		default:
@@ -168,6 +170,11 @@ func (s *Seeker) join(ctx context.Context, next step) (bootstrap.Place, bool) {
 	}
 	s.Storage.Logger.Info("joining a cluster",
 		zap.String("cluster-id", text.Hex(v.Cluster)), zap.String("local-member-id", text.Hex(next.as)))
+	if s.Restore != nil && slices.ContainsFunc(v.Members, func(m members.Member) bool {
+		return m.ID == next.as && m.IsLearner
+	}) {
+		s.Storage.Logger.Warn("--initial-restore has no effect, because other members have data")
+	}
 	s.report(fmt.Sprintf("is joining cluster %x", v.Cluster))
 	return place, true
 }

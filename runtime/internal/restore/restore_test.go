@@ -111,8 +111,9 @@ func interrupt(t *testing.T, cfg Config, renames int) (_ *target, failed bool) {
 	target, err := newTarget(cfg.DataDir, cfg.WALDir)
 	check(t, err)
 	check(t, target.open(source))
-	check(t, cfg.copyBackup(t.Context(), source, size, target.stagedDatabase()))
-	_, err = cfg.build(t.Context(), target, cluster)
+	facts, err := cfg.stage(t.Context(), source, size, target.stagedDatabase())
+	check(t, err)
+	_, err = cfg.build(t.Context(), target, cluster, facts)
 	check(t, err)
 	err = target.commit(func(from, to string) error {
 		if renames--; renames < 0 {

@@ -128,7 +128,7 @@ func stopEnded(d *daemon.Daemon, log *zap.Logger) int {
 		return 0
 	}
 	if errors.Is(err, runtime.ErrRestart) {
-		log.Warn("restarting to repair the database", zap.Error(err))
+		log.Warn("restarting to repair the database or to join again", zap.Error(err))
 		return codeRestart
 	}
 	if err == nil {

@@ -67,7 +67,8 @@ func Value(name, value string) string {
 		}
 		return addresses(value)
 	case s.Type == settings.URLList, s.Type == settings.OriginList, name == "initial-cluster",
-		strings.HasSuffix(name, "endpoints"), name == "archive-url", name == "archive-endpoint":
+		strings.HasSuffix(name, "endpoints"), name == "archive-url", name == "archive-endpoint",
+		name == "initial-restore":
 		return addresses(value)
 	}
 	return Text(value)

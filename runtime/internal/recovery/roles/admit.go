@@ -69,7 +69,7 @@ func admit(o observation, health Health, a Applicant) decision {
 		return slices.ContainsFunc(address.URLs(m.urls), func(u string) bool { return slices.Contains(urls, u) })
 	})
 	namesake, taken := o.find(func(m observed) bool { return m.name == a.Name && m.ID != old.ID })
-	_, manual := o.find(func(m observed) bool {
+	other, manual := o.find(func(m observed) bool {
 		return !m.Learner && m.ID != old.ID && m.Live() && (m.Status == nil || !m.Status.Auto)
 	})
 	byHand := ManualCommand(old.ID, a.Name, a.PeerURLs)
@@ -84,7 +84,7 @@ func admit(o observation, health Health, a Applicant) decision {
 		return wait("a member at another address has its name. Rename this one, or remove the other if it is gone",
 			removeCommand(namesake.ID))
 	case manual:
-		return wait(NotAllAuto, byHand)
+		return wait(NotAllAuto+", such as "+other.name, byHand)
 	case !listed && !a.Replaces:
 		if reason := refuseGrowth(o, urls); reason != "" {
 			return wait(reason, byHand)

@@ -84,7 +84,7 @@ type core struct {
 	previous      observation
 	clock         time.Duration
 	removedAt     time.Duration            // when a voter last left; a term may begin just after a removal
-	reservedUntil time.Duration            // a vacancy is kept for a joining member
+	reservedUntil time.Duration            // an admitted member has this long to fill a vacancy before a standby
 	silentSince   map[uint64]time.Duration // of voters
 	stableSince   map[uint64]time.Duration // of learners
 	unknownSince  map[uint64]time.Duration // of voters that are connected and announce nothing
@@ -115,6 +115,7 @@ func (c *core) step(o observation) decision {
 		return promotion
 	}
 	if admission.action != "" {
+		c.reservedUntil = c.clock + c.policy.ReplaceDeadAfter
 		return admission
 	}
 	if replacement := c.replacement(o, health); replacement.member != 0 {
@@ -129,10 +130,6 @@ func (c *core) track(o observation) {
 		*c = core{id: c.id, election: c.election, policy: c.policy, previous: o}
 	}
 	c.clock += min(o.now-c.previous.now, c.election)
-	_, joining := o.find(observed.joining)
-	if c.policy.Auto && (joining || slices.ContainsFunc(c.verdicts, func(d decision) bool { return d.action != "" })) {
-		c.reservedUntil = c.clock + stableElections*c.election
-	}
 	for _, before := range c.previous.members {
 		if !before.Learner && !slices.ContainsFunc(o.members, func(m observed) bool { return m.ID == before.ID }) {
 			c.removedAt = c.clock

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -101,10 +102,8 @@ func (c *Controller) review(ctx context.Context, start time.Time) {
 		c.explain(nil)
 		return
 	}
-	if c.cfg.Auto {
-		basis.Applicants = c.cfg.Applicants.Poll(ctx)
-	}
-	peers := c.poll(ctx, basis.Members)
+	var peers []Peer
+	peers, basis.Applicants = c.poll(ctx, basis.Members)
 	if proposal, ok := c.Decide(basis, time.Since(start), peers); ok {
 		c.propose(ctx, proposal)
 	}
@@ -133,9 +132,15 @@ func (c *Controller) Begin() (basis Basis, due bool) {
 	return basis, hasLearners || c.cfg.ReplaceDeadAfter > 0 || c.cfg.Auto && c.cfg.Applicants.Pending()
 }
 
-// poll requests the status of each member. The board's copies can be three election timeouts old.
-func (c *Controller) poll(ctx context.Context, list []members.Member) []Peer {
-	peers := remote.FanOut(ctx, list, c.env.Election, func(ctx context.Context, m members.Member) Peer {
+// poll requests the status of each member and applicant. The board's copies can be three election timeouts old.
+func (c *Controller) poll(ctx context.Context, list []members.Member) (peers []Peer, applicants []Applicant) {
+	ctx, cancel := context.WithTimeout(ctx, c.env.Election)
+	defer cancel()
+	var calling sync.WaitGroup
+	if c.cfg.Auto {
+		calling.Go(func() { applicants = c.cfg.Applicants.Poll(ctx) })
+	}
+	peers = remote.FanOut(ctx, list, c.env.Election, func(ctx context.Context, m members.Member) Peer {
 		peer := Peer{ID: m.ID, Learner: m.IsLearner}
 		if status, err := c.cfg.Board.Fetch(ctx, m.ID); err == nil {
 			peer.Status = &status
@@ -143,10 +148,11 @@ func (c *Controller) poll(ctx context.Context, list []members.Member) []Peer {
 		peer.Connected = c.cfg.Connected(m.ID)
 		return peer
 	})
+	calling.Wait()
 	if i := slices.IndexFunc(peers, func(p Peer) bool { return p.ID == c.env.ID }); i >= 0 {
 		peers[i].Status = new(c.cfg.Board.Local()) // this member may have been fenced during the calls
 	}
-	return peers
+	return peers, applicants
 }
 
 // Proposal is an automatic change and the conditions under which it may be proposed.

@@ -69,6 +69,9 @@ func CheckSettings(c *config.Config) error {
 	}
 	switch {
 	case !Enabled(c):
+	case c.ForceNewCluster: // it would join now, and split off at its next start
+		return errors.New("--force-new-cluster is set, but this member has no data to continue from; " +
+			"set it on one survivor only")
 	case c.DiscoverySRV != "" || len(c.Discovery.Endpoints) > 0:
 		return errors.New("--initial-cluster-state=auto needs all members in --initial-cluster, and cannot use discovery")
 	case c.Text(flagsSetting) != "" && c.Text(sourceSetting) == "":
