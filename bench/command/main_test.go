@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +16,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/process"
+	"sluice/internal/ports"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/wait"
 )
@@ -130,23 +130,13 @@ func wantAll(t *testing.T, text string, parts ...string) {
 	}
 }
 
-// freePort returns a --port at which three members fit. Like package process, it reserves ports with UDP sockets.
+// freePort returns a --port at which three members fit.
 func freePort(t *testing.T) int {
 	t.Helper()
-	reserve := func(port int) bool {
-		address := fmt.Sprint("127.0.0.1:", port)
-		reservation, err := net.ListenPacket("udp", address)
-		if err != nil {
-			return false
-		}
-		t.Cleanup(func() { must(t, reservation.Close()) })
-		l, err := net.Listen("tcp", address)
-		return err == nil && l.Close() == nil
-	}
 	for range 100 {
 		port, free := 10000+rand.IntN(2000), true
 		for _, offset := range []int{0, 1, 10000, 10001, 20000, 20001} {
-			free = free && reserve(port+offset)
+			free = free && ports.Reserve(port+offset)
 		}
 		if free {
 			return port

@@ -7,8 +7,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -23,6 +21,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"sluice/internal/ports"
 )
 
 // Daemon is one running member, of either kind.
@@ -65,11 +65,11 @@ var ErrNotReady = errors.New("daemon is not ready")
 
 // New describes a member on free loopback ports with its data below dir.
 func New(program, dir string, extra ...string) (*Daemon, error) {
-	client, err := freePort()
+	client, err := ports.Free()
 	if err != nil {
 		return nil, err
 	}
-	peer, err := freePort()
+	peer, err := ports.Free()
 	if err != nil {
 		return nil, err
 	}
@@ -77,30 +77,6 @@ func New(program, dir string, extra ...string) (*Daemon, error) {
 		Program: program, Dir: filepath.Join(dir, "data"), Extra: extra,
 		Client: "http://" + client, Peer: "http://" + peer,
 	}, nil
-}
-
-// ports holds a UDP socket for each TCP port that was handed out. The socket reserves the number against this process
-// and against other test processes, even while the daemon is down.
-var ports sync.Map
-
-// freePort finds a port of loopback that nobody listens on now. It lies below those that the kernel gives to
-// outgoing connections, one of which would otherwise take it before the daemon does.
-func freePort() (string, error) {
-	for range 1000 {
-		port := 10000 + rand.IntN(22000)
-		reservation, err := net.ListenPacket("udp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		ports.Store(port, reservation)
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil {
-			continue
-		}
-		defer l.Close()
-		return l.Addr().String(), nil
-	}
-	return "", errors.New("no free port on loopback")
 }
 
 // Start runs the daemon and returns when /health says true, or ErrNotReady with the end of its log.

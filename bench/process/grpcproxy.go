@@ -2,12 +2,14 @@ package process
 
 import (
 	"strings"
+
+	"sluice/internal/ports"
 )
 
 // GRPCProxy describes a grpc-proxy in front of d, on a free loopback port. It runs d's program. With flags for TLS, the
 // caller must also set the scheme of Client and the TLS field.
 func (d *Daemon) GRPCProxy(flags ...string) (*Daemon, error) {
-	address, err := freePort()
+	address, err := ports.Free()
 	if err != nil {
 		return nil, err
 	}

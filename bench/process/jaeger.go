@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"sync"
 	"time"
+
+	"sluice/internal/ports"
 )
 
 var jaeger = sync.OnceValues(foreign{
@@ -57,7 +59,7 @@ func StartJaeger(ctx context.Context, program string, extra ...string) (*Jaeger,
 	var addresses [3]string
 	for i := range addresses {
 		var err error
-		if addresses[i], err = freePort(); err != nil {
+		if addresses[i], err = ports.Free(); err != nil {
 			return nil, err
 		}
 	}

@@ -17,6 +17,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"sluice/internal/ports"
 )
 
 // kubeVersion is what the program says it is.
@@ -48,7 +50,7 @@ type APIServer struct {
 
 // NewAPIServer describes a kube-apiserver on a free loopback port with its keys below dir.
 func NewAPIServer(program, dir string, store *Daemon, extra ...string) (*APIServer, error) {
-	address, err := freePort()
+	address, err := ports.Free()
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,8 @@ package process
 import (
 	"sync"
 	"testing"
+
+	"sluice/internal/ports"
 )
 
 var kubeadm = sync.OnceValues(foreign{
@@ -20,7 +22,7 @@ func NeedKubeadm(t testing.TB) (program, apiServer string) {
 
 // UseKubeadmFlags gives a member the flags of kubeadm's manifest, other than its addresses and certificates.
 func (d *Daemon) UseKubeadmFlags() error {
-	address, err := freePort()
+	address, err := ports.Free()
 	if err != nil {
 		return err
 	}

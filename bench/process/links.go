@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"sluice/internal/ports"
 )
 
 // Links stand in front of the members' peer URLs and can cut, or slow, the connections that one member dials to
@@ -56,7 +58,7 @@ func newLinks() *Links {
 
 // Front makes a proxy for the member name, which listens at the URL peer, and returns its URL.
 func (l *Links) Front(name, peer string) (string, error) {
-	address, err := freePort()
+	address, err := ports.Free()
 	if err != nil {
 		return "", err
 	}
@@ -68,7 +70,7 @@ func (l *Links) Front(name, peer string) (string, error) {
 func (c *Cluster) Interpose() error {
 	c.Links = newLinks()
 	for _, d := range c.Members {
-		hidden, err := freePort()
+		hidden, err := ports.Free()
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/ports"
 	"sluice/internal/testkit/external"
 )
 
@@ -69,7 +70,7 @@ func NeedS3(t testing.TB) *S3 {
 
 // StartS3 runs rclone with an empty bucket below dir, and returns when it listens. The caller kills it.
 func StartS3(ctx context.Context, rclone, dir string) (*S3, error) {
-	address, err := freePort()
+	address, err := ports.Free()
 	if err != nil {
 		return nil, err
 	}

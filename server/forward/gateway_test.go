@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/internal/ports"
 	"sluice/server/forward/subprogram"
 	"sluice/server/logging"
 )
@@ -46,12 +47,11 @@ func answering(t *testing.T, name string) (address string) {
 // closedPort is an address where nobody listens.
 func closedPort(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := ports.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer l.Close()
-	return l.Addr().String()
+	return address
 }
 
 func start(t *testing.T, retry time.Duration, list ...*endpoint) (address string) {

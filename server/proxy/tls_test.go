@@ -22,6 +22,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"sluice/internal/ports"
 	"sluice/server/forward/subprogram"
 	"sluice/server/internal/tlsconfig"
 )
@@ -73,12 +74,10 @@ func TestCommonName(t *testing.T) {
 // The whole program under TLS: gRPC and HTTP, in both versions, share the address; the proxy finds itself healthy.
 func TestRunWithTLS(t *testing.T) {
 	cert, key := certificate(t, "")
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := ports.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := free.Addr().String()
-	free.Close()
 	o := &options{settings: settings{advertise: address, requestMax: 1 << 20, streamsMax: 100}}
 	o.clients = clients{listen: address, monitor: "https://127.0.0.1:0", cert: cert, key: key, ca: cert}
 	o.discovery = subprogram.Discovery{List: []string{startMember(t)}}

@@ -39,6 +39,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/ports"
 	"sluice/internal/testkit/wait"
 )
 
@@ -276,12 +277,10 @@ func TestPlaintextPort(t *testing.T) {
 func TestSharedAndSplitPorts(t *testing.T) {
 	a := newAuthority(t)
 	a.issue("server", "127.0.0.1")
-	free, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := ports.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := free.Addr().String()
-	free.Close()
 	s := newServer(t, func(_ *Config, l *ListenConfig) {
 		l.TLS = a.server(a.options())
 		l.Client = []url.URL{{Scheme: "http", Host: address}, {Scheme: "https", Host: address}}

@@ -2,11 +2,11 @@ package members
 
 import (
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
 
 	"sluice/bench/process"
+	"sluice/internal/ports"
 )
 
 const (
@@ -51,13 +51,8 @@ func onFixedPorts(cfg Config, dir string) (*process.Cluster, error) {
 
 // unusedURL fails if the port is in use, because a server that already listens there would pass the health check.
 func unusedURL(port int) (string, error) {
-	address := fmt.Sprint("127.0.0.1:", port)
-	l, err := net.Listen("tcp", address)
-	if err == nil {
-		err = l.Close()
-	}
-	if err != nil {
+	if err := ports.Check(port); err != nil {
 		return "", fmt.Errorf("%w\nStop the program that uses this port, or choose others with --port", err)
 	}
-	return "http://" + address, nil
+	return fmt.Sprint("http://127.0.0.1:", port), nil
 }

@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/ports"
 	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 )
@@ -231,12 +232,11 @@ func TestNotGone(t *testing.T) {
 			<-end
 		}
 	}
-	never, err := net.Listen("tcp", "127.0.0.1:0")
+	never, err := ports.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	never.Close()
-	know(n, e.member(), Member{ID: 0xf, URLs: []string{"http://" + never.Addr().String()}})
+	know(n, e.member(), Member{ID: 0xf, URLs: []string{"http://" + never}})
 	wait.For(t, "active peer", func() bool { return !n.ActiveSince(0xe).IsZero() })
 	close(end)
 	wait.For(t, "loss", func() bool { return n.ActiveSince(0xe).IsZero() })
@@ -251,12 +251,11 @@ func TestNotGone(t *testing.T) {
 func TestGoneNeedsAllURLs(t *testing.T) {
 	a, b := newNode(t, 0xa), newNode(t, 0xb)
 	way := newDoor(t, b.server.Listener.Addr().String())
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
+	dead, err := ports.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead.Close()
-	a.SetMembership(Membership{Members: []Member{{ID: 0xb, URLs: []string{"http://" + dead.Addr().String(), way.url()}}}})
+	a.SetMembership(Membership{Members: []Member{{ID: 0xb, URLs: []string{"http://" + dead, way.url()}}}})
 	b.SetMembership(Membership{Members: []Member{a.member()}})
 	for range 5 {
 		wait.For(t, "active peer", func() bool { return !a.ActiveSince(0xb).IsZero() })
@@ -274,12 +273,11 @@ func TestGoneNeedsAllURLs(t *testing.T) {
 // certainly not sent; again only after something was sent.
 func TestUnreachableOnce(t *testing.T) {
 	a := newNode(t, 0xa)
-	dead, err := net.Listen("tcp", "127.0.0.1:0")
+	dead, err := ports.Free()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead.Close()
-	know(a, Member{ID: 0xb, URLs: []string{"http://" + dead.Addr().String()}})
+	know(a, Member{ID: 0xb, URLs: []string{"http://" + dead}})
 	var unsent int
 	for i := range 30 {
 		if refused := a.Send(0xb, list(msgBeat(0xa, 0xb, 1), msgProp(0xa, 0xb, fmt.Sprint(i)))); len(refused) > 0 {
