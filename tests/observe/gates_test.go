@@ -89,19 +89,21 @@ func TestWritesThatQueueUnderAMemoryLimitAreMeasured(t *testing.T) {
 		_, _ = client.Put(ctx, "k", value) // a failure has a latency too
 		latencies.Add(int64(time.Since(began)))
 	}
-	endBurst := repeat(t, leader, 1, func(ctx context.Context, client clientv3.KV) {
+	// All writes use one connection, because those of another would pass the queue.
+	shared := c.clients[leader.Name]
+	endBurst := repeat(t, leader, 1, func(ctx context.Context, _ clientv3.KV) {
 		var callers sync.WaitGroup
 		for range 250 {
-			callers.Go(func() { put(ctx, client) })
+			callers.Go(func() { put(ctx, shared) })
 		}
 		callers.Wait()
 	})
 	defer endBurst()
 	wait.For(t, "queued writes", func() bool { return samples(t, leader)["sluice_gate_waiting"+gate] > 0 })
-	end := repeat(t, leader, 1, func(ctx context.Context, client clientv3.KV) {
+	end := repeat(t, leader, 1, func(ctx context.Context, _ clientv3.KV) {
 		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
-		put(ctx, client)
+		put(ctx, shared)
 	})
 	defer end()
 	c.receiver.await(t, "a slow write that timed out in the queue", func(_ string, spans []span) bool {
