@@ -119,6 +119,9 @@ func (e applyOut) Published(index uint64) {
 func (e applyOut) Acknowledge(a apply.Ack) {
 	ack := replicate.ApplyAck{Batches: a.Batches, Index: a.Index, Responses: a.Responses, Checkpoint: a.Checkpoint}
 	for _, v := range a.Verdicts {
+		if v.Result.Term == e.m.replicate.LeaderTerm() {
+			e.m.changes.Count(v.Change, v.Result.Err)
+		}
 		ack.Verdicts = append(ack.Verdicts, replicate.Verdict(v))
 	}
 	e.m.replicate.Applied(ack)

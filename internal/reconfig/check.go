@@ -32,7 +32,7 @@ type Checker struct {
 	LearnerLimit func(*members.Table, members.Member) error
 
 	Log *zap.Logger
-	// Promotions that this member has proposed or refused as the leader.
+	// Promotions with Policy.Count that this member has applied or refused as the leader.
 	Promoted    prometheus.Counter
 	NotPromoted *prometheus.CounterVec
 }
@@ -81,6 +81,17 @@ func (c *Checker) Early(change *raftpb.ConfChange) error {
 	}
 	_, err := c.Check(replicate.Change{ConfChange: change})
 	return err
+}
+
+// ReadyPromotion checks the promotion of a learner that is known to be ready, on a leader that has no replicate stage
+// to run Check. It takes every voter for alive.
+func (c *Checker) ReadyPromotion(change *raftpb.ConfChange) error {
+	r := request{kind: promote, table: c.Members()}
+	if m, _ := r.table.Get(change.GetNodeId()); !m.IsLearner {
+		return nil // apply refuses it
+	}
+	policy, _ := policyOf(change)
+	return checkQuorum(policy, promote, change.GetNodeId(), c.voters(r)).err
 }
 
 // IsPromotion reports whether change promotes a learner.
@@ -198,14 +209,21 @@ func (c *Checker) respellsURL(r request) bool {
 	return false
 }
 
-// record counts and logs a decision.
-func (c *Checker) record(r request, voters []voter, refused refusal) {
-	switch {
-	case r.kind != promote || !r.leads():
-	case refused.err == nil:
+// Count records the outcome of a change that this member has decided on as the leader.
+func (c *Checker) Count(change *raftpb.ConfChange, outcome error) {
+	switch policy, _ := policyOf(change); {
+	case !policy.Count:
+	case outcome == nil:
 		c.Promoted.Inc()
 	default:
-		c.NotPromoted.WithLabelValues(refused.err.Error()).Inc()
+		c.NotPromoted.WithLabelValues(outcome.Error()).Inc()
+	}
+}
+
+// record counts and logs a refusal.
+func (c *Checker) record(r request, voters []voter, refused refusal) {
+	if r.leads() && refused.err != nil {
+		c.Count(r.ConfChange, refused.err)
 	}
 	if refused.reason == "" {
 		return

@@ -200,14 +200,20 @@ func TestFollowerKeepsADeadLearnerFromALeaderThatWouldPromoteIt(t *testing.T) {
 	}
 }
 
-func TestLeaderCountsEachPromotionOnce(t *testing.T) {
+func TestLeaderCountsEachForwardedPromotionOnceItHasAnOutcome(t *testing.T) {
 	const c = cluster("hHD")
 	checker := c.checker(t, 1)
-	dead := c.atLeader(Policy{}.Attach(members.Promote(3)))
-	overdue := dead
-	overdue.Overdue = true
-	for _, change := range []replicate.Change{dead, dead, overdue, c.atLeader(Policy{}.Attach(members.Promote(2)))} {
-		_, _ = checker.Check(change)
+	for _, policy := range []Policy{{}, {Count: true}} {
+		dead, ready := c.atLeader(policy.Attach(members.Promote(3))), c.atLeader(policy.Attach(members.Promote(2)))
+		overdue := dead
+		overdue.Overdue = true
+		for _, change := range []replicate.Change{dead, dead, overdue, ready} {
+			_, _ = checker.Check(change)
+		}
+		if n := tracing.Value(checker.Promoted); n != 0 {
+			t.Errorf("%v promotions are counted before they are applied", n)
+		}
+		checker.Count(ready.ConfChange, nil)
 	}
 	refused := checker.NotPromoted.WithLabelValues(members.ErrLearnerNotReady.Error())
 	if ok, failed := tracing.Value(checker.Promoted), tracing.Value(refused); ok != 1 || failed != 1 {

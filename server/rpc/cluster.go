@@ -71,6 +71,11 @@ func (s *clusterServer) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (
 	if err := s.guardAdd(ctx, peers); err != nil {
 		return nil, err
 	}
+	if own, ok := s.m.(peerStatus); ok && !s.memberChecks() {
+		if err := own.CheckAdd(ctx, m); err != nil {
+			return nil, err
+		}
+	}
 	list, err := s.change(ctx, members.Add(m))
 	if err != nil {
 		return nil, err
@@ -99,7 +104,16 @@ func (s *clusterServer) policy(ctx context.Context) reconfig.Policy {
 
 // change proposes a membership change and returns the members after it. Package reconfig checks it on the way.
 func (s *clusterServer) change(ctx context.Context, cc *raftpb.ConfChange) ([]members.Member, error) {
-	res, err := s.m.ProposeConfChange(ctx, s.policy(ctx).Attach(cc), calltrace.TripOf(ctx))
+	return s.changeBy(ctx, s.policy(ctx), cc)
+}
+
+func (s *clusterServer) changeBy(
+	ctx context.Context, policy reconfig.Policy, cc *raftpb.ConfChange,
+) ([]members.Member, error) {
+	if err := s.check(ctx, policy.Attach(cc)); err != nil {
+		return nil, err
+	}
+	res, err := s.m.ProposeConfChange(ctx, cc, calltrace.TripOf(ctx))
 	if err == nil {
 		err = res.Err
 	}

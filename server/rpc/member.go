@@ -17,8 +17,11 @@ import (
 	"sluice/tracing"
 )
 
-// An optional extension of Member is found by type assertion, so a changed signature would silently disable it.
-var _ peerIdentifier = (*runtime.Member)(nil)
+// The optional extensions of Member are found by type assertion, so a changed signature would silently disable them.
+var (
+	_ peerStatus     = (*runtime.Member)(nil)
+	_ peerIdentifier = (*runtime.Member)(nil)
+)
 
 // Member is what the services need of the member they speak for; *runtime.Member is one. Every method may
 // be called from any goroutine, and none blocks unless it takes a context.
@@ -48,8 +51,8 @@ type Member interface {
 	// Turn says who takes turns for a request of a user about a key that came from there, and with which weight, in
 	// percent; 0 is that of others.
 	Turn(user, from string, key []byte) (who string, weight int64)
-	// ProposeConfChange does the same for a membership change, and waits as long as ctx allows. It checks the change
-	// by the policy that the server has attached, and returns a refusal in the result.
+	// ProposeConfChange does the same for a membership change, and waits as long as ctx allows. The server checks the
+	// change first, except for a *runtime.Member, which does so itself and returns a refusal in the result.
 	ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, trip *tracing.Trip) (wire.Result, error)
 	// Barrier returns once the published view is at least as new as the moment of the call.
 	Barrier(ctx context.Context, trip *tracing.Trip) error
@@ -83,7 +86,6 @@ type Member interface {
 	Answers(ctx context.Context, urls []string) (cluster uint64, ok bool)
 	// LearnerReady says, on the leader, whether the member id has enough of the log to become a voter: nil,
 	// members.ErrIDNotFound or members.ErrLearnerNotReady. propose.ErrNoLeader: this member does not lead.
-	// The server does not call it: ProposeConfChange checks a promotion.
 	LearnerReady(ctx context.Context, id uint64) error
 	// AskPromote has the leader promote the learner id, with the rights of the caller's token, "" for none, and
 	// returns the members after it. propose.ErrNoLeader: no other member leads. What the leader refuses are

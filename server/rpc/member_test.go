@@ -14,12 +14,9 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/membershippb"
 	"go.etcd.io/raft/v3/raftpb"
-	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
-	"sluice/internal/reconfig"
 	"sluice/mailbox"
-	"sluice/runtime/address"
 	"sluice/stages/apply"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/backend"
@@ -55,9 +52,8 @@ type testMember struct {
 	quota  atomic.Int64
 	// answering is the cluster that answers at the URLs of a member to be, 0 for nobody.
 	answering uint64
-	// promoting is called by AskPromote; learner is LearnerReady's answer for learners.
+	// promoting is called by AskPromote.
 	promoting func(id uint64, token string) ([]members.Member, error)
-	learner   error
 	barriers  atomic.Int64
 	proposed  atomic.Int64
 	trace     atomic.Pointer[[]byte] // of the newest proposal
@@ -220,17 +216,6 @@ func (m *testMember) Propose(ctx context.Context, r *wire.Request, lane propose.
 }
 
 func (m *testMember) ProposeConfChange(ctx context.Context, cc *raftpb.ConfChange, _ *tracing.Trip) (wire.Result, error) {
-	if m.promoting != nil && reconfig.IsPromotion(cc) {
-		return wire.Result{Err: reconfig.ErrAskLeader}, nil
-	}
-	checker := reconfig.Checker{
-		Members: func() *members.Table { return m.Tables().Members }, ActiveSince: m.ActiveSince,
-		Fenced: func(uint64) bool { return false }, SameURL: address.SameURL, Log: zap.NewNop(),
-		LearnerLimit: func(*members.Table, members.Member) error { return nil },
-	}
-	if err := checker.Early(cc); err != nil {
-		return wire.Result{Err: err}, nil
-	}
 	return m.submit(ctx, raftpb.EntryConfChange, func(id uint64) []byte {
 		cc.Id = &id
 		b, err := proto.Marshal(cc)
@@ -424,16 +409,12 @@ func (v testHistoryView) History(from, to int64, fn func(ev *wire.Event) bool) e
 }
 func (v testHistoryView) Get(key []byte, rev int64) ([]byte, bool) { return v.KV.Get(key, rev) }
 
-// LearnerReady knows every member, and whether learners are ready from the test.
+// LearnerReady takes every member for ready.
 func (m *testMember) LearnerReady(_ context.Context, id uint64) error {
 	v := m.View()
 	defer v.Release()
-	x, ok := v.Members.Get(id)
-	switch {
-	case !ok:
+	if _, ok := v.Members.Get(id); !ok {
 		return members.ErrIDNotFound
-	case x.IsLearner:
-		return m.learner
 	}
 	return nil
 }

@@ -73,8 +73,16 @@ func (s *Server) Promote(ctx context.Context, id uint64) ([]members.Member, erro
 // promoteOnce proposes the promotion. A leader that runs etcd or an older release checks only promotions that it is
 // asked for over HTTP, and it identifies the caller only by a token.
 func (s *Server) promoteOnce(ctx context.Context, id uint64) ([]members.Member, error) {
-	list, err := (&clusterServer{Server: s}).change(ctx, members.Promote(id))
+	c, leads := &clusterServer{Server: s}, s.m.Leader() == s.m.MemberID()
+	policy := c.policy(ctx)
+	policy.Count = !leads
+	list, err := c.changeBy(ctx, policy, members.Promote(id))
 	if !errors.Is(err, reconfig.ErrAskLeader) {
+		if leads && err == nil {
+			s.cfg.Metrics.LearnerPromoteSuccesses.Inc()
+		} else if leads && !errors.Is(err, propose.ErrNoLeader) {
+			s.cfg.Metrics.LearnerPromoteFailures.WithLabelValues(err.Error()).Inc()
+		}
 		return list, err
 	}
 	md, _ := metadata.FromIncomingContext(ctx)

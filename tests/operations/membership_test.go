@@ -207,6 +207,33 @@ func TestLearnerIsPromotedOnlyWhileItRuns(t *testing.T) {
 	}
 }
 
+func TestRequestedPromotionIsCountedOnce(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, throughLeader := range []bool{true, false} {
+		cluster := testkit.StartCluster(t, testkit.Spec{Size: 2, Dir: testkit.ShortDir(t)})
+		learner, err := cluster.Add(bounded(t), cluster.Members[0].Program, true)
+		check(t, err)
+		through := cluster.Members[0]
+		status, err := through.Status(bounded(t))
+		check(t, err)
+		if leads := status.Leader == status.Header.MemberId; leads != throughLeader {
+			through = cluster.Members[1]
+		}
+		promoteUntilDecided(t, connect(t, "", through), memberIDOf(t, learner))
+		var counted float64
+		for _, d := range cluster.Members[:2] {
+			putRevision(t, connect(t, "", d), "k") // it has applied the promotion
+			series, err := d.Scrape(t.Context())
+			check(t, err)
+			counted += series["etcd_server_learner_promote_successes"]
+		}
+		if counted != 1 {
+			t.Errorf("the promotion is counted %v times", counted)
+		}
+	}
+}
+
 // A client that authenticates by its certificate has no token that a follower could pass on to the leader.
 func TestRootWithOnlyACertificatePromotesThroughAFollower(t *testing.T) {
 	longtest.Only(t)
