@@ -46,7 +46,8 @@ func serveOwnMember(t *testing.T, connected time.Duration, peers ...members.Memb
 		}
 	}
 	now := func() time.Time { return m.ActiveSince(0).Add(connected) }
-	return &clusterServer{Server: New(Config{StrictReconfig: true, Now: now}, m)}
+	cfg := Config{StrictReconfig: true, Now: now}.withDefaults()
+	return &clusterServer{Server: &Server{cfg: cfg, m: m, logger: cfg.Logger}}
 }
 
 func TestOwnMemberGetsTheStrictCheck(t *testing.T) {
