@@ -295,6 +295,7 @@ func (m *Member) buildReaders(view *apply.View) {
 		ProgressInterval: m.cfg.ProgressInterval, Jitter: rand.Float64, RequestBytesMax: m.cfg.RequestBytesMax,
 		WindowBytes: m.cfg.WindowBytes, Now: time.Now, Metrics: watchMetrics(m.cfg.Metrics), Meter: m.meters.watch,
 		Sent: m.meters.trails.Sent, Requests: m.meters.requests, ResponseBytesMax: m.cfg.ResponseBytesMax,
+		SpareBytes: m.cfg.spareBytes,
 	})
 	m.expire = expire.New(expire.Config{
 		In: m.expireIn.Receiver(), Self: m.expireIn.Sender(mailbox.Wait), Out: expireOut{m}, Standing: standing{m},

@@ -1,15 +1,20 @@
 package main
 
 import (
+	"bufio"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/encoding/gzip"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -75,6 +80,82 @@ func TestDeletionOfAnySizeIsDeliveredWithinTheLimit(t *testing.T) {
 			})
 			if t.Logf("%d MiB of anonymous memory", used>>20); used >= 64<<20 {
 				t.Error("the member has exceeded its limit of 64 MiB")
+			}
+		})
+	}
+}
+
+// watchWhole watches "p/" without fragments, and returns a function that counts the events of the next response.
+func watchWhole(t *testing.T, c *clientv3.Client, opts ...grpc.CallOption) (events func() int) {
+	t.Helper()
+	opts = append(opts, grpc.MaxCallRecvMsgSize(1<<30))
+	stream, err := pb.NewWatchClient(c.ActiveConnection()).Watch(deadline(t), opts...)
+	check(t, err)
+	create := &pb.WatchCreateRequest{Key: []byte("p/"), RangeEnd: []byte("p0"), PrevKv: true}
+	check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}))
+	return func() int {
+		response, err := stream.Recv()
+		check(t, err)
+		return len(response.Events)
+	}
+}
+
+// watchJSON is like watchWhole, through the gateway.
+func watchJSON(t *testing.T, d *process.Daemon) (events func() int) {
+	t.Helper()
+	create := strings.NewReader(`{"create_request":{"key":"cC8=","range_end":"cDA=","prev_kv":true}}`)
+	request, err := http.NewRequestWithContext(deadline(t), http.MethodPost, d.Client+"/v3/watch", create)
+	check(t, err)
+	response, err := http.DefaultClient.Do(request)
+	check(t, err)
+	t.Cleanup(func() { _ = response.Body.Close() })
+	lines := bufio.NewReader(response.Body)
+	return func() int {
+		line, err := lines.ReadString('\n')
+		check(t, err)
+		return strings.Count(line, "DELETE")
+	}
+}
+
+func TestWholeResponseAboveHalfOfTheMemoryIsDeliveredIfItFits(t *testing.T) {
+	grpcGo, packed := []string{"--transport=grpc-go"}, []grpc.CallOption{grpc.UseCompressor(gzip.Name)}
+	for name, test := range map[string]struct {
+		mb                      int
+		flags                   []string
+		options                 []grpc.CallOption
+		random, json, delivered bool
+	}{
+		"grpc-go":                    {mb: 23, flags: grpcGo, delivered: true},
+		"grpc-go beside a cache":     {mb: 46, flags: grpcGo},
+		"compressed":                 {mb: 23, options: packed, delivered: true},
+		"incompressible":             {mb: 28, options: packed, random: true},
+		"incompressible via grpc-go": {mb: 28, flags: grpcGo, options: packed, random: true},
+		"JSON":                       {mb: 22, json: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d, c := startWithPrefix(t, 0, test.flags...)
+			ctx, value := deadline(t), make([]byte, cacheValueBytes)
+			for i := range test.mb * cacheOps {
+				if test.random {
+					_, _ = rand.Read(value) // it cannot fail
+				}
+				_, err := c.Put(ctx, fmt.Sprint("p/", i), string(value))
+				check(t, err)
+			}
+			var next func() int
+			if test.json {
+				next = watchJSON(t, d)
+			} else {
+				next = watchWhole(t, c, test.options...)
+			}
+			events := next() // the watcher is created
+			used := peakDuring(t, d, func() error {
+				_, err := c.Delete(ctx, "p/", clientv3.WithPrefix())
+				events = next()
+				return err
+			})
+			if delivered := events == test.mb*cacheOps; delivered != test.delivered || used >= 64<<20 {
+				t.Errorf("got %d events, at %d of 64 MiB", events, used>>20)
 			}
 		})
 	}

@@ -17,8 +17,13 @@ import (
 const testBudgetBytes = 1 << 20
 
 // limitedWorld has a small budget and no window.
-func limitedWorld(t *testing.T) *world {
-	return newWorld(t, 1000, func(c *Config) { c.ResponseBytesMax, c.WindowBytes = budgetDivisor*testBudgetBytes, 1 })
+func limitedWorld(t *testing.T) *world { return worldWithSpare(t, 0) }
+
+func worldWithSpare(t *testing.T, spareBytes int64) *world {
+	return newWorld(t, 1000, func(c *Config) {
+		c.ResponseBytesMax, c.WindowBytes = budgetDivisor*testBudgetBytes, 1
+		c.SpareBytes = func() int64 { return spareBytes }
+	})
 }
 
 // watching opens a stream with one watcher, and lets the stage do all that it can for it.

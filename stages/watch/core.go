@@ -64,7 +64,8 @@ type core struct {
 	spotEvents    int
 	scanEvents    int
 
-	responseBytesMax int64 // of a response that is held in memory; 0 without a memory limit
+	responseBytesMax int64        // of a response that is held in memory; 0 without a memory limit
+	spare            *spareMemory // for larger ones; only the workers use it
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
@@ -106,7 +107,8 @@ func newCore(cfg Config) *core {
 		scannedFor:    make(map[*Stream]lastScan),
 	}
 	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
-	c.responseBytesMax = cfg.ResponseBytesMax
+	c.responseBytesMax = min(cfg.ResponseBytesMax, wholeBytesMax)
+	c.spare = &spareMemory{bytes: cfg.SpareBytes}
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes
 	c.window.reset(c.rev + 1)
 	return c

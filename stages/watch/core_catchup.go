@@ -224,6 +224,7 @@ type job struct {
 	chunkBytes int // to collect for one cohort
 
 	prevBytesMax, responseBytesMax int64 // as in core
+	spare                          *spareMemory
 }
 
 // result is what a scan found: everything up to upTo is in its cohorts' collectors.
@@ -254,7 +255,7 @@ func (c *core) nextJob() *job {
 	}
 	first := c.ready[at]
 	j := &job{from: first.next, to: c.rev, compact: c.compact, eventsMax: c.scanEvents, chunkBytes: c.chunk()}
-	j.prevBytesMax, j.responseBytesMax = c.prevBytesMax(), c.responseBytesMax
+	j.prevBytesMax, j.responseBytesMax, j.spare = c.prevBytesMax(), c.responseBytesMax, c.spare
 	j.window = c.window.covers(first.next, first.class)
 	reach := first.next + int64(c.scanEvents)
 	if j.window {

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"math"
+	"slices"
 
 	"sluice/stages/wire"
 )
@@ -33,7 +34,9 @@ func (s *scanner) rescan(v HistoryView, rev int64) (*result, error) {
 	if err != nil {
 		return nil, err
 	}
-	j.divide(rev, sizes)
+	j.spare.mu.Lock()
+	defer j.spare.mu.Unlock()
+	s.takeTurns(v, rev, j.divide(sizes))
 	return newScanner(j, s.pace).history(v, rev, 0)
 }
 
@@ -43,46 +46,68 @@ type eventSizes struct{ total, largest int64 }
 // measure returns the sizes of the events of rev, for each cohort that wants previous values.
 func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]eventSizes, error) {
 	sizes := make(map[*cohort]eventSizes)
-	err := v.History(rev, rev, func(ev *wire.Event) bool {
-		s.look()
-		var size int64
-		s.matched = s.spans.match(ev.Key, s.matched[:0])
-		for _, list := range s.matched {
-			for _, co := range *list {
-				if co.class&withPrev == 0 || !co.wants(ev) {
-					continue
-				}
-				if size == 0 {
-					ev.Prev = previous(v, ev)
-					size = int64(wire.SizeBytesField(fieldEvents, wire.EventSize(ev, true)))
-				}
-				sizes[co] = eventSizes{sizes[co].total + size, max(sizes[co].largest, size)}
-			}
+	err := s.wanted(v, rev, func(_ *wire.Event, size int, cohorts []*cohort) {
+		for _, co := range cohorts {
+			sizes[co] = eventSizes{sizes[co].total + int64(size), max(sizes[co].largest, int64(size))}
 		}
-		return true
 	})
 	return sizes, err
 }
 
-// divide decides how each cohort gets the oversized revision. Those that need it in memory take turns.
-func (j *job) divide(rev int64, sizes map[*cohort]eventSizes) {
+// wanted calls fn for each event of rev that some cohorts want with its previous value.
+func (s *scanner) wanted(v HistoryView, rev int64, fn func(ev *wire.Event, size int, cohorts []*cohort)) error {
+	var cohorts []*cohort
+	return v.History(rev, rev, func(ev *wire.Event) bool {
+		s.look()
+		s.matched, cohorts = s.spans.match(ev.Key, s.matched[:0]), cohorts[:0]
+		for _, list := range s.matched {
+			for _, co := range *list {
+				if co.class&withPrev != 0 && co.wants(ev) {
+					cohorts = append(cohorts, co)
+				}
+			}
+		}
+		if len(cohorts) > 0 {
+			ev.Prev = previous(v, ev)
+			fn(ev, wire.SizeBytesField(fieldEvents, wire.EventSize(ev, true)), cohorts)
+		}
+		return true
+	})
+}
+
+// divide marks the cohorts that get the oversized revision lazily, and returns those that need it in memory.
+func (j *job) divide(sizes map[*cohort]eventSizes) map[*cohort]eventSizes {
+	whole := make(map[*cohort]eventSizes)
+	for co, size := range sizes {
+		// Each lazy watcher holds its own copy of one event, so many of them need more than one shared response.
+		switch shared := co.watchers > 1 && size.total <= min(co.watchers*size.largest, j.responseBytesMax); {
+		case !shared && co.division == inFragments:
+			co.class, co.lazy = co.class&^withPrev, true
+		case !shared && co.division == inPieces && size.total <= wholeBytesMax:
+			co.class, co.lazy, co.wholeBytes = co.class&^withPrev, true, int32(size.total)
+		default:
+			whole[co] = size
+		}
+	}
+	return whole
+}
+
+// takeTurns decides which of the cohorts that need rev in memory get it now, later or never. A response above the usual
+// limit needs spare memory.
+func (s *scanner) takeTurns(v HistoryView, rev int64, whole map[*cohort]eventSizes) {
+	j := s.job
+	large := func(co *cohort) bool { return whole[co].total > j.responseBytesMax }
+	if len(whole) > 1 && slices.ContainsFunc(j.cohorts, large) && s.fits(v, rev, whole) {
+		return
+	}
 	var taken int64
 	for _, co := range j.cohorts {
-		size := sizes[co].total
-		// Each lazy watcher holds its own copy of one event, so many of them need more than one shared response.
-		if co.watchers > 1 && size <= min(co.watchers*sizes[co].largest, j.responseBytesMax, wholeBytesMax) {
-			co.division = undivided
-		}
-		switch {
+		switch size := whole[co].total; {
 		case size == 0:
-		case co.division == inFragments:
-			co.class, co.lazy = co.class&^withPrev, true
-		case co.division == inPieces && size <= wholeBytesMax:
-			co.class, co.lazy, co.wholeBytes = co.class&^withPrev, true, int32(size)
-		case size > min(j.responseBytesMax, wholeBytesMax):
-			co.class, co.failed, co.reason = noPut|noDelete, rev, reasonOversized
 		case taken > 0 && taken+size > j.prevBytesMax:
 			co.next = math.MaxInt64 // left to a later scan
+		case large(co) && !s.fits(v, rev, map[*cohort]eventSizes{co: whole[co]}):
+			co.class, co.failed, co.reason = noPut|noDelete, rev, reasonOversized
 		default:
 			taken += size
 		}
@@ -96,6 +121,8 @@ const (
 	undivided   division = iota // it cannot, or wants no previous values
 	inFragments                 // as several responses
 	inPieces                    // as one response, which the transport writes piece by piece
+	compressed                  // it cannot, and the transport makes a compressed copy
+	asJSON                      // it cannot, and the gateway makes several copies
 )
 
 func (w *watcher) division() division {
@@ -103,7 +130,20 @@ func (w *watcher) division() division {
 	case w.class&withPrev == 0:
 	case w.fragment:
 		return inFragments
-	case w.st.pieces:
+	default:
+		return w.st.division
+	}
+	return undivided
+}
+
+// division returns that of the stream's watchers without fragment.
+func (cfg StreamConfig) division() division {
+	switch {
+	case cfg.JSON:
+		return asJSON
+	case cfg.Compressed:
+		return compressed
+	case cfg.Pieces:
 		return inPieces
 	}
 	return undivided

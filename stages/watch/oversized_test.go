@@ -191,6 +191,25 @@ func TestResponseThatBarelyExceedsTheLimitIsNotHeld(t *testing.T) {
 	})
 }
 
+func TestOverlappingResponsesAboveTheLimitShareTheSpareMemory(t *testing.T) {
+	const keys, need = 100, 100 * 64 << 10 // each event takes whole pages
+	for spare, delivered := range map[int64]bool{need: true, need - 100_000: false} {
+		bubble.Test(t, func(t *testing.T) {
+			w := worldWithSpare(t, spare)
+			defer w.close()
+			streams := w.deleteUnder(keys, prevWatcher(0, keys, false), prevWatcher(1, keys, false))
+			w.store.compactAt(3) // a later scan would find no previous values
+			for from, st := range streams {
+				if delivered {
+					w.expectDeletions(st, from, keys, true)
+				} else if r := w.decodeNext(st); !r.Canceled {
+					t.Errorf("got %d events without the memory for them", len(r.Events))
+				}
+			}
+		})
+	}
+}
+
 func TestStalledWatchersDoNotEachHoldALargeRevision(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w, resumed := limitedWorld(t), prevWatcher(0, fittingKeys, true)

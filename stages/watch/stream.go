@@ -31,6 +31,8 @@ type StreamConfig struct {
 
 	// Pieces says that the sender can write a response piece by piece; see Message.Pieces.
 	Pieces bool
+	// Compressed and JSON say that each response is copied into that form, which takes more memory.
+	Compressed, JSON bool
 }
 
 // Stream is one Watch RPC: any number of watchers and one outbox. One goroutine calls Create, Cancel and
@@ -45,7 +47,8 @@ type Stream struct {
 	outlet  *Outlet       // nil without one
 	sender  Sender
 	group   uint64
-	pieces  bool
+
+	division division // of its watchers without fragment
 
 	// Published: the stage pushes, Next and Take take.
 	out outbox
@@ -73,7 +76,7 @@ type Stream struct {
 // Open starts a stream. Any goroutine; never waits.
 func (s *Stage) Open(cfg StreamConfig) *Stream {
 	st := &Stream{
-		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), pieces: cfg.Pieces,
+		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), division: cfg.division(),
 		period: s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
 	}
 	st.out.pending, st.out.budget = &s.pending, &s.core.budget

@@ -35,8 +35,11 @@ type Config struct {
 	ChunkBytes        int64 // events of one catch-up response, and of one scan for one cohort; 0 means 512 KiB
 
 	// ResponseBytesMax comes from the memory limit; 0 means none. It sizes the budget for all unsent events, and
-	// limits a response that can be sent neither in fragments nor in pieces.
+	// limits a response that can be sent neither in fragments nor in pieces, unless it fits SpareBytes.
 	ResponseBytesMax int64
+	// SpareBytes returns how much more memory the member can use now. Only workers call it, so it may be slow. nil means
+	// 5/2 of ResponseBytesMax, which is about the whole memory limit.
+	SpareBytes func() int64
 
 	Now      func() time.Time
 	Metrics  Metrics
@@ -122,6 +125,9 @@ func (cfg Config) withDefaults() Config {
 	}
 	if cfg.ResponseBytesMax > 0 && cfg.ResponseBytesMax < parallelBytesMin {
 		defInt(&cfg.Workers, 1)
+	}
+	if cfg.SpareBytes == nil {
+		cfg.SpareBytes = func() int64 { return cfg.ResponseBytesMax / 2 * 5 }
 	}
 	defInt(&cfg.Workers, 2)
 	defInt(&cfg.StreamMessagesMax, 256)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"sluice/server/internal/clientconn"
 	"sluice/stages/watch"
@@ -22,7 +23,7 @@ type Stream struct {
 	s      *Senders
 	ss     grpc.ServerStream
 	held   heldStream       // nil if ss does not implement it
-	pieces pieceStream      // nil if ss cannot send in pieces
+	pieces pieceStream      // likewise
 	conn   *clientconn.Conn // nil if the connection is not tracked
 	meters *tracing.RPC
 	st     *watch.Stream
@@ -54,6 +55,9 @@ type pieceStream interface {
 	SendPieces(size int, first []byte, rest func(write func([]byte) error) error) error
 }
 
+// JSONKey is the metadata key that marks the streams of the JSON gateway.
+const JSONKey = "sluice-json"
+
 // Open opens a stream of the watch stage whose responses go to ss, and are counted in meters. Sending stops when ctx
 // ends. A failure to send calls cancel, which must end ctx. The caller must close the stream.
 func (s *Senders) Open(
@@ -61,10 +65,15 @@ func (s *Senders) Open(
 ) *Stream {
 	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
 	w.held, _ = ss.(heldStream)
-	if p, ok := ss.(pieceStream); ok && p.CanSendPieces() {
-		w.pieces = p
+	cfg := watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID()}
+	cfg.JSON = len(metadata.ValueFromIncomingContext(ctx, JSONKey)) > 0
+	if w.pieces, _ = ss.(pieceStream); w.pieces != nil {
+		cfg.Pieces = w.pieces.CanSendPieces()
+		cfg.Compressed = !cfg.Pieces
+	} else if call, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ SendCompress() string }); ok {
+		cfg.Compressed = call.SendCompress() != ""
 	}
-	w.st = s.cfg.Open(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil})
+	w.st = s.cfg.Open(cfg)
 	if s.cfg.Recheck {
 		w.guard = &guard{watchers: make(map[int64]*grant)}
 		s.addGuarded(w)
