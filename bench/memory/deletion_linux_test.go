@@ -125,9 +125,9 @@ func TestWholeResponseAboveHalfOfTheMemoryIsDeliveredIfItFits(t *testing.T) {
 		options                 []grpc.CallOption
 		random, json, delivered bool
 	}{
-		"grpc-go":                    {mb: 23, flags: grpcGo, delivered: true},
+		"grpc-go":                    {mb: 28, flags: grpcGo, delivered: true},
 		"grpc-go beside a cache":     {mb: 46, flags: grpcGo},
-		"compressed":                 {mb: 23, options: packed, delivered: true},
+		"compressed":                 {mb: 28, options: packed, delivered: true},
 		"incompressible":             {mb: 28, options: packed, random: true},
 		"incompressible via grpc-go": {mb: 28, flags: grpcGo, options: packed, random: true},
 		"JSON":                       {mb: 22, json: true},

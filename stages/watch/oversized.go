@@ -30,6 +30,7 @@ func (s *scanner) rescan(v HistoryView, rev int64) (*result, error) {
 	if rev > j.from {
 		return newScanner(j, s.pace).history(v, rev-1, 0) // deliver the earlier revisions first
 	}
+	s = newScanner(j, s.pace) // drops the events that were collected, which would count as used memory
 	sizes, err := s.measure(v, rev)
 	if err != nil {
 		return nil, err
