@@ -36,6 +36,9 @@ func (p *process) checkApplied(e *raftpb.Entry) {
 // commit adds an entry to the history when the first member applies it.
 func (s *simulation) commit(e *raftpb.Entry) {
 	index, op, before := e.GetIndex(), decode(e), s.history[s.history.last()]
+	if op.change != nil && s.lacksRoom(op.change) {
+		op.change = nil
+	}
 	s.history = append(s.history, before.after(e, op))
 	s.history[index].committedBy = max(s.newestTerm, 1)
 	if e.GetTerm() == 1 {
@@ -58,6 +61,13 @@ func (s *simulation) commit(e *raftpb.Entry) {
 	if op.change != nil {
 		s.followChange(op.change)
 	}
+}
+
+// lacksRoom reports whether change adds a member at an address that is in use, or one learner too many.
+func (s *simulation) lacksRoom(change *raftpb.ConfChange) bool {
+	current, m := s.history.membership(), s.member(change.GetNodeId())
+	return slices.ContainsFunc(current.all(), func(id uint64) bool { return id != m.id && s.member(id).name == m.name }) ||
+		change.GetType() == raftpb.ConfChangeAddLearnerNode && len(current.learners) >= s.base.LearnersMax
 }
 
 // checkLeaderCommit requires that an entry is durable on a quorum when a leader commits it. A step of raft may apply a

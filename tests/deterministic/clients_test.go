@@ -107,13 +107,14 @@ func (p *process) publish() {
 	view := p.stepped.View()
 	self, known := view.Members.Get(p.id)
 	view.Release()
-	if known && self.Started() {
+	urls := p.sim.base.AdvertiseClientURLs
+	if known && self.Started() && slices.Equal(self.ClientURLs, urls) {
 		return
 	}
 	if known && p.stepped.Raft().Standing().Leader != 0 {
 		p.submit(&wire.Request{Other: &etcdserverpb.InternalRaftRequest{
 			ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
-				Member_ID: p.id, MemberAttributes: &membershippb.Attributes{Name: p.name},
+				Member_ID: p.id, MemberAttributes: &membershippb.Attributes{Name: p.name, ClientUrls: urls},
 			},
 		}})
 	}
@@ -202,6 +203,10 @@ func (s *simulation) followChange(change *raftpb.ConfChange) {
 	m := s.member(change.GetNodeId())
 	s.trace(m.name, change.GetType().String(), s.history.last())
 	s.counts.changes++
+	if m.host != nil { // it starts and stops by itself
+		m.host.followChange(m, change)
+		return
+	}
 	s.after(s.upTo(pick(s.rng, 0, heartbeat, 3*election)), func() {
 		if s.history.removed(m.id) {
 			s.trace(m.name, "switched off")

@@ -23,6 +23,7 @@ type member struct {
 	id       uint64
 	name     string
 	founder  bool
+	host     *host // with --initial-cluster-state=auto, the machine; the member is then one ID on one disk
 	disk     *disk
 	durable  durableLog
 	proc     *process      // nil while down
@@ -51,18 +52,26 @@ type process struct {
 	muted      bool                     // messages in flight were lost with the process
 }
 
+func newProcess(m *member) *process {
+	return &process{member: m, heard: map[uint64]time.Duration{}, contexts: map[uint64]int{}}
+}
+
 func (p *process) alive() bool { return p.proc == p }
 
 // start boots the member from its disk. The boot itself may crash.
 func (m *member) start() {
 	s := m.sim
+	if m.host != nil {
+		m.host.start()
+		return
+	}
 	if m.proc != nil || s.history.removed(m.id) || s.now < m.offUntil || m.awaitsDonor() {
 		return
 	}
 	if s.chance(s.hazards.crashInBoot) {
 		m.disk.fuse = 1 + s.rng.IntN(14)
 	}
-	p := &process{member: m, heard: map[uint64]time.Duration{}, contexts: map[uint64]int{}}
+	p := newProcess(m)
 	var err error
 	if p.stepped, err = runtime.NewStepped(s.ctx, s.config(p), p); err == nil {
 		m.proc = p
@@ -75,6 +84,12 @@ func (m *member) start() {
 		s.fail("%s does not start: %v", m.name, err)
 		return
 	}
+	p.begin()
+}
+
+// begin checks what the boot has recovered, and starts the stages and their clocks.
+func (p *process) begin() {
+	s, m := p.sim, p.member
 	// IDs come from the wall clock, which may have been set back since the last start.
 	startMillis := s.rng.Int64N(1 << 39)
 	p.propose = p.stepped.AddPropose(func() int64 { return 1 + int64(s.now) }, startMillis)

@@ -21,7 +21,7 @@ type link struct {
 }
 
 func (s *simulation) link(from, to *member) *link {
-	key := [2]uint64{from.id, to.id}
+	key := [2]string{from.name, to.name}
 	if s.links[key] == nil {
 		s.links[key] = &link{}
 	}
@@ -84,9 +84,12 @@ func (t transport) transmit(to *member, arrive func(*process)) {
 		delay += s.upTo(3 * election)
 	}
 	s.after(delay, func() {
-		if t.muted || s.now < l.cutUntil || s.chance(s.hazards.loss) {
+		switch {
+		case t.muted || s.now < l.cutUntil || s.chance(s.hazards.loss):
 			arrive(nil)
-		} else {
+		case to.host != nil:
+			arrive(to.host.accept(t.process, to.id))
+		default:
 			arrive(to.proc)
 		}
 	})

@@ -61,7 +61,7 @@ func (r *runner) runWith(seed uint64, scenario func(*simulation) error) (traceHa
 	}()
 	cryptotest.SetGlobalRandom(r.t, seed)
 	s := &simulation{ctx: r.t.Context(), dir: dir, counts: &r.counts, base: runtime.Config{Metrics: r.metrics}}
-	s.rng = rand.New(rand.NewPCG(seed, 0))
+	s.scheduler = &scheduler{rng: rand.New(rand.NewPCG(seed, 0))}
 	if *printTrace {
 		s.out = os.Stdout
 	}

@@ -25,7 +25,7 @@ const (
 
 // simulation is one run.
 type simulation struct {
-	scheduler
+	*scheduler
 	ctx    context.Context
 	dir    string
 	counts *counts
@@ -44,7 +44,7 @@ type simulation struct {
 
 	members  []*member // every machine, including those that never joined or were removed
 	founders []uint64
-	links    map[[2]uint64]*link
+	links    map[[2]string]*link // by the names of the machines
 
 	// The state of the checks.
 	history      history
@@ -128,14 +128,18 @@ func (s *simulation) draw() {
 		Propose: 1 << 16, System: 1 << 16, Replicate: 1 << 16, Persist: pick(rng, 1, 2, 64), Apply: pick(rng, 1, 8),
 	}
 
-	s.links, s.leaders = map[[2]uint64]*link{}, map[uint64]*process{}
-	s.sightings, s.requests = map[position]sighting{}, map[uint64]*request{}
-	s.history = history{{revision: 1, membership: &membership{}}}
+	s.links = map[[2]string]*link{}
+	s.resetChecks()
 	for range pick(rng, 2, 2, 3, 3, 3, 4, membersMax) {
 		m := s.addMachine()
 		m.founder, s.founders = true, append(s.founders, m.id)
 	}
 	slices.Sort(s.founders)
+}
+
+func (s *simulation) resetChecks() {
+	s.leaders, s.sightings, s.requests = map[uint64]*process{}, map[position]sighting{}, map[uint64]*request{}
+	s.history = history{{revision: 1, membership: &membership{}}}
 }
 
 // peerURLs only identify a member; nothing connects to them.

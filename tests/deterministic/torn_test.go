@@ -16,7 +16,7 @@ import (
 // Random search rarely tears a write exactly between two membership changes and the hard state that follows them.
 func TestTornWriteLeavesOneUncommittedMembershipChange(t *testing.T) {
 	s := &simulation{ctx: t.Context(), dir: t.TempDir(), counts: &counts{}}
-	s.rng = rand.New(rand.NewPCG(1, 0))
+	s.scheduler = &scheduler{rng: rand.New(rand.NewPCG(1, 0))}
 	s.draw()
 	s.hazards = hazards{}
 	m := s.members[0]
