@@ -134,7 +134,12 @@ var bracketedIPv4 = regexp.MustCompile(`(://(?:[^/\s]*@)?)\[(\d{1,3}(?:\.\d{1,3}
 
 // UnbracketIPv4 rewrites each http://[10.0.0.1]:2380 in a text as http://10.0.0.1:2380. net/url no longer accepts such
 // URLs, but an etcd that was built with an older Go may have stored them in the membership.
-func UnbracketIPv4(text string) string { return bracketedIPv4.ReplaceAllString(text, "$1$2") }
+func UnbracketIPv4(text string) string {
+	if !strings.Contains(text, "[") {
+		return text
+	}
+	return bracketedIPv4.ReplaceAllString(text, "$1$2")
+}
 
 // URL is base, a member's URL, with the path of a request, in the form in which Request wants it.
 func URL(base, path string) (u *url.URL, host string, err error) {
