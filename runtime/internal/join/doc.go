@@ -4,8 +4,9 @@
 //
 // An empty member draws a random ticket, stores it, and derives its member ID from it. Founders and leaders list the
 // member under that ID, and the ticket is deleted once the log exists. A member that loses its disk therefore returns
-// with another ID, however little the cluster has heard of it, and can neither vote twice nor disown an entry. Only an
-// ID that an operator has added is taken on trust, as with --initial-cluster-state=existing.
+// with another ID, however little the cluster has heard of it, and can neither vote twice nor disown an entry. A
+// learner that an operator has added is replaced too. The operator's ID is taken on trust, as with
+// --initial-cluster-state=existing, only for a voter or beside members without auto.
 //
 // # Rounds
 //

@@ -58,7 +58,7 @@ func (h *Host) Serve(request []byte) ([]byte, error) {
 	}
 	stored, _ := r.memberAt(a.PeerURLs)
 	switch listed := slices.Equal(address.URLs(stored.PeerURLs), address.URLs(a.PeerURLs)); {
-	case a.Proof != a.proof(h.Token):
+	case a.Proof != a.proof(h.Token) && (!listed || stored.Started()): // an operator's addition needs no token
 		r.Reason = "its --initial-cluster-token differs from the cluster's. Restart it with the cluster's token"
 	case a.Cluster == h.ClusterID:
 		if known := h.record(a, listed); r.Leads > 0 {

@@ -74,12 +74,14 @@ func admit(o observation, health Health, a Applicant) decision {
 	})
 	byHand := ManualCommand(old.ID, a.Name, a.PeerURLs)
 	switch {
-	case listed && (old.ID == a.ID || !old.started): // it can join as it is
+	case listed && (old.ID == a.ID || !old.started && !old.Learner): // it can join as it is
 		return decision{}
 	case listed && (old.Connected || old.Status != nil):
 		return wait(fmt.Sprintf("member %x at its address is still connected", old.ID), "")
 	case listed && !slices.Equal(address.URLs(old.urls), urls):
 		return wait(fmt.Sprintf("its peer URLs differ from those of member %x", old.ID), byHand)
+	case listed && !old.started && !a.Replaces: // the operator's consent must be on record before its entry is removed
+		return decision{}
 	case taken:
 		return wait("a member at another address has its name. Rename this one, or remove the other if it is gone",
 			removeCommand(namesake.ID))
