@@ -65,7 +65,7 @@ func (s *autoSimulation) identify(p *process, v *volume) {
 		v.member, v.rejected = &member{sim: c.simulation, id: id, name: p.name, host: p.host, disk: p.disk}, false
 		p.host.emptySoon(s.emptyAfterPlace)
 	}
-	p.member, c.members[c.indexOf(id)], s.owners[id] = v.member, v.member, v
+	p.member, c.members[c.indexOf(id)], v.appliesAs, v.logUnknown = v.member, v.member, 0, false
 }
 
 // addCluster starts the history of the cluster that p has founded.
@@ -102,7 +102,7 @@ func (s *autoSimulation) joinedCluster(p *process) *cluster {
 		switch added, requested := c.requested[id]; {
 		case !requested:
 			s.count(p.name, "joins", c.id, id)
-		case s.owners[id] == nil || added.IsLearner:
+		case c.member(id).disk == nil || added.IsLearner:
 			s.count(p.name, "takes an operator's ID", c.id, id)
 		default:
 			s.count(p.name, "takes an operator's ID again", c.id, id)
@@ -147,11 +147,19 @@ func (d *daemon) checkVote(term, candidate uint64) {
 func (s *autoSimulation) keepsMajority(c *cluster, m *membership) bool {
 	kept := 0
 	for _, id := range m.voters {
-		if v := c.member(id).host.volume; v == s.owners[id] && (v.id == id || !v.hasData()) {
+		if v := c.member(id).host.volume; v.appliesAs == id || v.id == id && v.sim == c.simulation && !v.logUnknown {
 			kept++
 		}
 	}
 	return kept >= quorumOf(m.voters)
+}
+
+// isNeeded reports whether a cluster would lose its majority with the disk of h.
+func (h *host) isNeeded() bool {
+	s, v := h.world, h.volume
+	defer func() { h.volume = v }()
+	h.volume = &volume{member: &member{}}
+	return len(s.clusters) > 0 && !slices.ContainsFunc(s.clusters, s.viable)
 }
 
 // survivors returns the mounted disks with data of c.

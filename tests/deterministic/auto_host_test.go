@@ -44,6 +44,9 @@ type volume struct {
 	*member
 	dir      string
 	rejected bool // its member has stopped as removed
+
+	appliesAs  uint64 // the ID from its unused ticket
+	logUnknown bool   // a boot has crashed, and may have discarded the member's empty log
 }
 
 func (v *volume) hasData() bool { return v.durable.commit > 0 }
@@ -55,6 +58,7 @@ type daemon struct {
 	flags    flags
 	bootDisk *disk // dies with the daemon
 
+	rounds   int
 	handle   func([]byte) ([]byte, error)
 	dialed   func([]string)
 	obstacle string // to a founding, when its last round began
@@ -96,6 +100,7 @@ func (h *host) start() {
 		switch {
 		case !d.up():
 			s.count(h.name, "crashes in its boot")
+			v.logUnknown = !v.hasData()
 			v.crash()
 		case errors.Is(err, runtime.ErrRemoved):
 			v.rejected = true
@@ -149,6 +154,12 @@ func (h *host) mount(v *volume) {
 	h.volume = v
 }
 
+func (h *host) loseDisk() {
+	if !h.world.sparesMajority || !h.isNeeded() {
+		h.empty()
+	}
+}
+
 func (h *host) empty() {
 	s := h.world
 	if p := h.volume.proc; p != nil && !p.published() {
@@ -171,7 +182,7 @@ func (p *process) published() bool {
 
 func (h *host) emptySoon(probability float64) {
 	if s := h.world; s.chance(probability) {
-		s.beforeHealing(pick(s.rng, 0, heartbeat, 2*election), h.empty)
+		s.beforeHealing(pick(s.rng, 0, heartbeat, 2*election), h.loseDisk)
 	}
 }
 
@@ -305,6 +316,8 @@ func (h *host) followChange(m *member, change *raftpb.ConfChange) {
 	switch kind, current := change.GetType(), c.history.membership(); {
 	case change.GetId() > c.decisions:
 		s.count(h.name, "is changed by request", m.id)
+	case kind == raftpb.ConfChangeRemoveNode && c.requested[m.id].IsLearner:
+		s.count(h.name, "has an operator's learner replaced", m.id)
 	case kind == raftpb.ConfChangeRemoveNode:
 		s.count(h.name, "is removed as emptied", m.id)
 	case kind == raftpb.ConfChangeAddNode && len(current.voters) == membersMax:

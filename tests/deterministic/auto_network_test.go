@@ -14,7 +14,10 @@ import (
 	"sluice/stages/replicate/peer"
 )
 
-const exchangeTimeout = 3 * election
+const (
+	exchangeTimeout = 3 * election
+	fastRounds      = 14 // after these, an empty member pauses for longer, because rounds are a large part of a run's cost
+)
 
 var errNoResponse = errors.New("no response")
 
@@ -63,6 +66,9 @@ func (d *daemon) Waiting(_ context.Context, dialed func([]string)) error {
 }
 
 func (d *daemon) Pause(ctx context.Context, period time.Duration) error {
+	if d.rounds++; d.stepped == nil && d.rounds > fastRounds {
+		period += d.world.upTo(2 * election)
+	}
 	if c := d.world.current; ctx.Err() == nil {
 		d.world.after(period, c.resume)
 		c.yield(struct{}{})
@@ -75,7 +81,7 @@ func (d *daemon) Exchange(_ context.Context, urls []string, request []byte) []ru
 	s, c := d.world, d.world.current
 	var applicant struct{ ID uint64 }
 	if json.Unmarshal(request, &applicant) == nil {
-		s.owners[applicant.ID], d.obstacle = d.host.volume, d.findObstacle()
+		d.host.volume.appliesAs, d.obstacle = applicant.ID, d.findObstacle()
 	}
 	replies, pending := slices.Repeat([]runtime.AutoReply{{Err: errNoResponse}}, len(urls)), len(urls)
 	for i, url := range urls {

@@ -24,7 +24,7 @@ var autoEvents = []string{
 	"founds", "founds again", "joins", "takes an operator's ID", "is removed as emptied", "is added again",
 	"is added as new", "is promoted", "is the fifth voter", "is changed by request", "is emptied", "is emptied unpublished",
 	"gets an old disk", "crashes in its boot", "stops as removed", "restarts for lack of data", "dials another cluster",
-	"has wrong flags", "has lost its majority", "recovers unaided",
+	"has wrong flags", "has an operator's learner replaced", "has lost its majority", "recovers unaided",
 }
 
 // autoSimulation is a run in which all members have --initial-cluster-state=auto. The embedded simulation has the
@@ -36,8 +36,8 @@ type autoSimulation struct {
 	hosts    []*host
 	size     int // the first size hosts are in use
 	clusters []*cluster
-	owners   map[uint64]*volume // by member ID: the last disk that has used it or applied with it
 
+	sparesMajority bool // or most runs would end in a new founding, and few in a replacement
 	// Probabilities of losing the disk.
 	emptyAfterPlace, emptyAfterVote, emptyAfterChange float64
 
@@ -94,7 +94,12 @@ func (s *autoSimulation) run() (err error) {
 		h.misconfigure(0.04)
 		s.after(s.upTo(pick(s.rng, 0, 2*election)), h.start)
 	}
-	all, mix := s.faults(), []hostFault(nil)
+	if s.sparesMajority {
+		s.healAt += 6 * election
+		s.runFor(6 * election) // a founding takes about as long
+	}
+	all := s.faults()
+	mix := []hostFault{all[0]}
 	for range 2 + s.rng.IntN(6) {
 		mix = append(mix, pick(s.rng, all...))
 	}
@@ -105,23 +110,23 @@ func (s *autoSimulation) run() (err error) {
 	})
 	s.repeatOnHosts(3*election, ifRunning((*process).serveClient))
 	for range pick(s.rng, 0, 0, 1, 2) {
-		s.after(s.upTo(s.healAt), s.grow)
+		s.after(s.upTo(s.healAt-s.now), s.grow)
 	}
-	s.runFor(s.healAt)
+	s.runFor(s.healAt - s.now)
 	s.awaitVoters()
 	return nil
 }
 
 func (s *autoSimulation) drawHosts() {
 	s.draw()
-	s.healAt, s.size = pick(s.rng, 8*election, 16*election, 32*election), pick(s.rng, 1, 1, 2, 3, 3, 3, 3, 4, 5)
+	s.healAt, s.size = pick(s.rng, 6*election, 12*election, 24*election), pick(s.rng, 1, 1, 2, 3, 3, 3, 3, 4, 5)
 	s.hazards.loss, s.hazards.delay = s.hazards.loss/4, s.hazards.delay/4 // or few rounds are unanimous
 	s.base.LearnersMax, s.base.AdvertiseClientURLs = pick(s.rng, 1, 1, 3), []string{"http://127.0.0.1:0"}
-	s.base.StrictReconfig, s.origins = true, []origin{strictSluice}
+	s.base.StrictReconfig, s.origins, s.sparesMajority = true, []origin{strictSluice}, s.chance(0.5)
 	for _, p := range []*float64{&s.emptyAfterPlace, &s.emptyAfterVote, &s.emptyAfterChange} {
 		*p = pick(s.rng, 0, 0, 0, 0.1, 0.3)
 	}
-	s.members, s.founders, s.owners = nil, nil, map[uint64]*volume{}
+	s.members, s.founders = nil, nil
 	for i := range membersMax {
 		h := &host{world: s, name: fmt.Sprint("m", i+1), flags: flags{last: s.size}}
 		h.volume = h.newVolume()
@@ -178,11 +183,14 @@ func (s *autoSimulation) faults() []hostFault {
 	all := func() int { return s.size }
 	minority, majority := func() int { return (s.size - 1) / 2 }, func() int { return s.size/2 + 1 }
 	return []hostFault{
-		{"one disk is emptied", (*host).empty},
-		{"a minority is emptied", several(minority, (*host).empty)},
-		{"a minority is emptied", several(minority, (*host).empty)},
-		{"a majority is emptied", several(majority, (*host).empty)},
-		{"all are emptied", several(all, (*host).empty)},
+		{"one disk is emptied", (*host).loseDisk},
+		{"a minority is emptied", several(minority, (*host).loseDisk)},
+		{"a majority is emptied", several(majority, (*host).loseDisk)},
+		{"all are emptied", several(all, (*host).loseDisk)},
+		{"all are emptied, and one returns at the end", func(h *host) {
+			several(all, (*host).loseDisk)(h)
+			s.after(s.healAt-s.now, h.remount)
+		}},
 		{"one disk returns", (*host).remount},
 		{"all disks return", several(all, (*host).remount)},
 		{"crashes", (*host).crash},

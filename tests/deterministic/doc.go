@@ -33,6 +33,25 @@
 // sound member. The generated states follow faults, slow links, a slow disk, tight volumes or concurrent membership
 // changes. With -mutants, the tests remove one safeguard at a time from a copy of the source, and must find a violation.
 //
+// # Founding and joining
+//
+// One scenario runs up to five machines with --initial-cluster-state=auto. Disks are emptied and return, lists and
+// tokens differ, the cluster grows, and an operator requests changes meanwhile. An empty member boots in a coroutine,
+// and each of its requests and replies can be late or lost. Each founded cluster has the checks above, and:
+//
+//   - No cluster is founded while a listed member has data or other flags, and two clusters never mix.
+//   - No ID votes for two candidates in a term, whichever disk it runs on.
+//   - A cluster with an emptied majority serves nothing.
+//   - After the faults end, all machines become voters of one cluster. The operator only empties the disks of removed
+//     members, of a cluster without a majority and of a second cluster, and makes the lists equal for that or a
+//     founding.
+//
+// A run ends early if two disks take the ID of a voter that an operator has added, because that ID is taken on trust.
+// Status requests, dials and the stop of a removed member are modelled. The scenario has no restore, authentication,
+// forced start, repair, standby, or member without auto.
+//
+// # Pacing and limits
+//
 // The pacer's core runs in a model of its own: a log and jobs on a volume with generated limits. Every job must end,
 // compaction must keep up, and pacing must neither exhaust the quota nor delay a member that takes no entries.
 //
@@ -44,6 +63,7 @@
 //	go test ./tests/deterministic -run StaysSafe -seeds 100000 -timeout 3h
 //	go test ./tests/deterministic -run MajorityServes -states 10000 -v
 //	go test ./tests/deterministic -run AutomaticMembership -role-seeds 1000
+//	go test ./tests/deterministic -run FindTheirPlace -auto-seeds 20000 -timeout 2h -v
 //	go test ./tests/deterministic -run ScrubbingFences -scrub-seeds 5000 -timeout 1h
 //	go test ./tests/deterministic -run PacedJobs -pacer-seeds 10000
 //	go test ./tests/deterministic -run 'Safeguards|PlantedBugs' -mutants -v

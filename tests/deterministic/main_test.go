@@ -10,6 +10,6 @@ import (
 func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
 		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing",
-		"TestSearchFindsRemovedSafeguardsOfElections")
+		"TestSearchFindsRemovedSafeguardsOfElections", "TestSearchFindsRemovedSafeguardsOfJoining")
 	os.Exit(m.Run())
 }

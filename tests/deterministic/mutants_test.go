@@ -18,8 +18,9 @@ var _ = flag.Bool("mutants", false, "check that the search finds removed safegua
 type mutant struct {
 	name           string
 	file, old, new string
-	outcomesOnly   bool   // the search must reach the harm itself
-	want           string // pattern of the violation
+	also           *mutant // a further change, in another file
+	outcomesOnly   bool    // the search must reach the harm itself
+	want           string  // pattern of the violation
 }
 
 func TestSearchFindsRemovedSafeguards(t *testing.T) {
@@ -98,7 +99,7 @@ func (m mutant) expectFound(t *testing.T, test string, flags ...string) {
 	t.Logf("%s", found)
 }
 
-// overlay writes the changed source file and returns the argument for the go command's -overlay flag.
+// overlay writes the changed source files and returns the argument for the go command's -overlay flag.
 func (m mutant) overlay(t *testing.T) string {
 	check := func(err error) {
 		t.Helper()
@@ -106,17 +107,20 @@ func (m mutant) overlay(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	original, err := filepath.Abs(filepath.Join("..", "..", m.file))
-	check(err)
-	source, err := os.ReadFile(original)
-	check(err)
-	if n := bytes.Count(source, []byte(m.old)); n != 1 {
-		t.Fatalf("%s contains %q %d times, want once: update the mutant", m.file, m.old, n)
+	replaced := map[string]string{}
+	for m := &m; m != nil; m = m.also {
+		original, err := filepath.Abs(filepath.Join("..", "..", m.file))
+		check(err)
+		source, err := os.ReadFile(original)
+		check(err)
+		if n := bytes.Count(source, []byte(m.old)); n != 1 {
+			t.Fatalf("%s contains %q %d times, want once: update the mutant", m.file, m.old, n)
+		}
+		replaced[original] = filepath.Join(t.TempDir(), "mutant.go")
+		check(os.WriteFile(replaced[original], bytes.Replace(source, []byte(m.old), []byte(m.new), 1), 0o600))
 	}
-	dir := t.TempDir()
-	changed, overlay := filepath.Join(dir, "mutant.go"), filepath.Join(dir, "overlay.json")
-	check(os.WriteFile(changed, bytes.Replace(source, []byte(m.old), []byte(m.new), 1), 0o600))
-	text, err := json.Marshal(map[string]map[string]string{"Replace": {original: changed}})
+	overlay := filepath.Join(t.TempDir(), "overlay.json")
+	text, err := json.Marshal(map[string]map[string]string{"Replace": replaced})
 	check(err)
 	check(os.WriteFile(overlay, text, 0o600))
 	return overlay

@@ -1,0 +1,41 @@
+package deterministic
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
+	const dir = "runtime/internal/join/"
+	for _, m := range []mutant{{
+		name: "a majority of empty members founds a cluster",
+		file: dir + "core.go", old: "len(silent) > 0", new: "len(silent) >= len(founders)",
+		want: "founded a cluster although m. has data",
+	}, {
+		// Random member IDs alone would keep the messages of two clusters apart.
+		name: "all IDs follow from the flags",
+		file: dir + "found.go", old: "rand.Text()", new: "rand.Text()[:0]",
+		also: &mutant{
+			file: "runtime/internal/bootstrap/place.go",
+			old:  "ticket := rand.Text()", new: "ticket := rand.Text()\nif !renew {\nticket = c.Name\n}",
+		},
+		want: "two clusters mix",
+	}, {
+		name: "an emptied member takes its unpublished ID",
+		file: dir + "core.go", old: `entry.Name == "" ||`, new: "true ||",
+		want: "voted twice|two leaders|log corrupted, truncated, or lost",
+	}, {
+		name: "a member waits for a first state that is lost",
+		file: dir + "catchup.go", old: "return lostError{}", new: "return nil",
+		want: "no progress",
+	}, {
+		name: "the cluster ID is fixed",
+		file: dir + "found.go", old: "rand.Text()", new: "rand.Text()[:0]",
+		want: "no progress",
+	}} {
+		t.Run(m.name, func(t *testing.T) {
+			m.expectFound(t, "TestMembersFindTheirPlace", fmt.Sprint("-auto-seeds=", max(*autoSeeds, 1000)),
+				"-violation="+m.want)
+		})
+	}
+}
