@@ -146,6 +146,12 @@ func (h *host) crash() {
 	}
 }
 
+func (h *host) switchOff(until time.Duration) {
+	h.offUntil = until
+	h.crash()
+	h.world.after(until-h.world.now, h.start)
+}
+
 // mount restarts the host on v.
 func (h *host) mount(v *volume) {
 	if h.crash(); h.volume.hasData() {

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	autoSeeds = flag.Uint64("auto-seeds", longtest.Pick[uint64](50, 400), "number of seeds for founding and joining")
+	autoSeeds = flag.Uint64("auto-seeds", longtest.Pick[uint64](40, 300), "number of seeds for founding and joining")
 	violation = flag.String("violation", "", "with -auto-seeds, report only the violations that match this pattern")
 )
 
@@ -94,7 +94,7 @@ func (s *autoSimulation) run() (err error) {
 		h.misconfigure(0.04)
 		s.after(s.upTo(pick(s.rng, 0, 2*election)), h.start)
 	}
-	if s.sparesMajority {
+	if s.sparesMajority || s.chance(0.5) {
 		s.healAt += 6 * election
 		s.runFor(6 * election) // a founding takes about as long
 	}
@@ -196,10 +196,14 @@ func (s *autoSimulation) faults() []hostFault {
 		{"crashes", (*host).crash},
 		{"all crash", several(all, (*host).crash)},
 		{"crashes in a write", func(h *host) { h.volume.disk.fuse = 1 + s.rng.IntN(16) }},
-		{"is switched off", func(h *host) {
-			h.offUntil = s.outageEnd()
-			h.crash()
-			s.after(h.offUntil-s.now, h.start)
+		{"is switched off", func(h *host) { h.switchOff(s.outageEnd()) }},
+		{"is off while the others are emptied", func(h *host) {
+			h.switchOff(s.healAt)
+			for _, other := range s.used() {
+				if other != h {
+					other.loseDisk()
+				}
+			}
 		}},
 		{"is isolated", func(h *host) { s.cut(func(from, to *member) bool { return from.host == h || to.host == h }) }},
 		{"network splits", func(*host) { newProcess(s.members[0]).split() }},
