@@ -263,8 +263,10 @@ func (d *daemon) review() {
 		return
 	}
 	d.spawn(func(ctx context.Context) error {
-		review.PollApplicants(ctx)
 		polled := d.requestStatus()
+		if review.PollApplicants(ctx); d.up() && s.chance(0.5) { // the two polls are concurrent
+			polled = d.requestStatus()
+		}
 		if err := d.Pause(ctx, s.upTo(2*s.latency)+s.holdUp()); err != nil {
 			return err
 		}
