@@ -1,5 +1,5 @@
 # Generated from deploy/chart by go generate ./deploy.
-# A three-member cluster for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
+# Three members on three nodes, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
 apiVersion: policy/v1
@@ -21,7 +21,7 @@ metadata:
   labels:
     app.kubernetes.io/name: "sluice"
 data:
-  ETCD_INITIAL_CLUSTER_STATE: "new" # read only by a member with an empty volume
+  ETCD_LOG_LEVEL: info
 
   # For production, uncomment these lines, and load deploy/alerts.yaml into Prometheus. See docs/production.md.
   # Mount a Secret at /etc/sluice/pki. Its certificates must name every member, such as
@@ -89,28 +89,42 @@ metadata:
     app.kubernetes.io/name: "sluice"
 spec:
   serviceName: sluice
-  replicas: 3 # must match ETCD_INITIAL_CLUSTER; scaling does not change the membership
+  replicas: 3 # must match ETCD_INITIAL_CLUSTER; lowering it removes no member
   podManagementPolicy: Parallel # the first member cannot become ready alone
   # A rolling update would stop a member while another is down. docs/deployment.md has the commands for a change.
   updateStrategy: {type: OnDelete, rollingUpdate: null} # null clears the default of an existing StatefulSet
   selector:
-    matchLabels: {app.kubernetes.io/name: "sluice"}
+    matchLabels: {app.kubernetes.io/name: "sluice"} # immutable; it adopts only pods with its name
   template:
     metadata:
       labels:
-        app.kubernetes.io/name: "sluice"
+        app.kubernetes.io/name: sluice
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false # a Service named etcd would add ETCD_* variables
       securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
         runAsNonRoot: true
         runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        fsGroupChangePolicy: OnRootMismatch # keeps the data files private across restarts
-        seccompProfile: {type: RuntimeDefault}
+        seccompProfile:
+          type: RuntimeDefault
       terminationGracePeriodSeconds: 30
-      # With fewer nodes than members, members share them.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+          - podAffinityTerm:
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: sluice
+              topologyKey: topology.kubernetes.io/zone
+            weight: 100
+          requiredDuringSchedulingIgnoredDuringExecution:
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: sluice
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -146,6 +160,7 @@ spec:
             - name: ETCD_INITIAL_CLUSTER
               value: "sluice-0=http://sluice-0.sluice.$(NAMESPACE).svc:2380,sluice-1=http://sluice-1.sluice.$(NAMESPACE).svc:2380,sluice-2=http://sluice-2.sluice.$(NAMESPACE).svc:2380"
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "sluice-$(NAMESPACE)"}
+            - {name: ETCD_INITIAL_CLUSTER_STATE, value: auto}
           # Sluice sizes its caches, queues and garbage collector from the memory limit, which it reads at start-up.
           resources:
             limits:

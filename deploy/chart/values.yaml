@@ -1,12 +1,20 @@
-# README.md has the procedures. An upgrade that changes a value marked "Fixed" is refused.
+# README.md has the procedures. A value marked "Fixed" must not change after the installation.
+
+enabled: true # For a parent chart's condition. This chart ignores it.
+fullnameOverride: "" # The objects' NAME. Empty means RELEASE, or RELEASE-sluice in a subchart. Another name is another cluster.
 
 image:
   repository: "" # Required: your build of deploy/Containerfile.
-  tag: "" # Empty means "latest". Set one, so that all members run the same version.
+  tag: "" # Empty means the chart's appVersion, unless the repository includes a tag or a digest.
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-replicaCount: 3 # 1, 3 or 5. Fixed.
+replicaCount: 3 # 1, 3 or 5. Remove members before you lower it.
+updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is safe.
+
+# With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
+# Empty means "auto", unless image.tag names a version that lacks it.
+initialClusterState: ""
 
 # Each member's volume holds the database, its copies for snapshots and defragmentation, and the WAL. Fixed.
 storage:
@@ -18,6 +26,8 @@ resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {cpu: "2", memory: 2Gi}
 
+# Members prefer different zones, and need different nodes unless this is true. Then one node can take the quorum down.
+shareNodes: false
 # The members are spread evenly over the values of each of these node labels.
 spreadOver: [kubernetes.io/hostname]
 nodeSelector: {}
@@ -25,6 +35,22 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 podAnnotations: {}
+podLabels: {}
+serviceAccountName: "" # An existing account.
+
+# On OpenShift, which assigns the IDs, set the first three to null.
+podSecurityContext:
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch # Keeps the data files private across restarts.
+  runAsNonRoot: true
+  seccompProfile: {type: RuntimeDefault}
+
+# Added to the members' pods, for example to give the archive a private CA with AWS_CA_BUNDLE.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 # Secrets with tls.crt, tls.key and ca.crt. Both certificates must allow server and
 # client use, and list every member without a wildcard, as in NAME-0.NAME.NAMESPACE.svc.
@@ -33,12 +59,13 @@ tls:
   clientCertAuth: true # Clients need a certificate from that Secret's CA. Fixed.
   peerSecret: "" # Use a CA that issues no client certificates. Fixed: renew the contents instead.
 
-# Authentication is enabled once the members are up; until then the cluster is open. Neither clearing these values nor
-# a rollback disables it. To change the password, run `etcdctl user passwd root`, and then update the Secret.
+# A new cluster has authentication before it serves a client. A root in restored data keeps its password, which the
+# Secret must match. These values neither enable nor disable authentication in an existing cluster: use etcdctl.
+# To change the password, run `etcdctl user passwd root`, and then update the Secret.
 auth:
-  rootSecret: "" # A Secret with root's password.
+  rootSecret: "" # A Secret with root's password, without a final newline.
   passwordKey: password
-  createRoot: true # Set it to false if the data, such as a snapshot, already has the user root.
+  createRoot: true # To add rootSecret to an existing cluster, enable authentication yourself and set this to false.
 
 backups:
   claim: "" # An existing claim, which must be ReadWriteMany for several members. Empty disables backups.
@@ -61,13 +88,15 @@ settings:
   auto-compaction-retention: 1h
   auto-defrag: true
 
-# Makes `helm install` start from a snapshot or an archive. Do not pass --wait: the members wait for a later hook.
+# The snapshot or archive from which a new cluster starts. It is ignored while any member has data.
 restore:
-  from: "" # A path below /restore, /var/backups/sluice or /var/lib/sluice, or an archive's URL.
-  token: "" # A value that no cluster has used before. Fixed.
-  claim: "" # Mounted at /restore, on one member's node after the other.
-  identitySecret: "" # A Secret whose key "identity" decrypts the archive.
-  flags: [] # For `sluice restore`, such as --to-revision=N. Name a target if the old cluster is still uploading.
+  from: "" # An archive's URL, or a path in the first member: below /var/lib/sluice, /var/backups/sluice or /restore.
+  # The claim at /restore. A Job copies the source from it to the first member's volume, so that member's node must be
+  # able to mount it. Clear this value before you delete the claim.
+  claim: ""
+  identitySecret: "" # A Secret whose key "identity" decrypts the archive. The members mount it, so delete it afterwards.
+  flags: [] # Those of `sluice restore` about the source, such as --to-revision=N.
+  token: "" # Obsolete. If it is set, an upgrade omits the Job.
 
 # For the Prometheus operator. The labels are those by which your Prometheus selects these objects.
 podMonitor: {enabled: false, labels: {}}
@@ -76,8 +105,9 @@ prometheusRule: {enabled: false, labels: {}}
 # Admits only this release's pods, and the NetworkPolicy peers that you list for the client and metrics ports.
 networkPolicy: {enabled: false, clients: [], metrics: []}
 
-# For `helm template` only: a pod with a shell that mounts this claim.
+# For `helm template` only: a pod with a shell that mounts a member's volume beside that member, or any claim.
 maintenance:
+  member: ""
   claim: ""
   node: ""
-  image: docker.io/library/busybox:1.37
+  image: docker.io/library/busybox:1.37 # The Job of restore.claim uses it too.

@@ -1,41 +1,57 @@
-{{/* The name label is the release's, because the immutable selector of kubernetes.yaml has no other label. */}}
-{{- define "sluice.selector" -}}
-app.kubernetes.io/name: {{ .Release.Name | quote }}
+{{/* The name of the cluster's objects. A subchart leaves the release's name to its parent. */}}
+{{- define "sluice.name" }}
+{{- .Values.fullnameOverride | default (ternary .Release.Name (print .Release.Name "-" .Chart.Name) .Chart.IsRoot) }}
+{{- end }}
+
+{{/*
+Selects the members. Other charts use a name label such as "etcd" too, so the instance must match as well. A new label
+would not do: running pods lack it, and would leave their Services in an upgrade. Those of kubernetes.yaml, which are
+named "sluice", have no instance label either.
+*/}}
+{{- define "sluice.selector" }}
+{{- $name := include "sluice.name" . -}}
+{app.kubernetes.io/name: {{ quote $name }}{{ if ne $name "sluice" }}, app.kubernetes.io/instance: {{ quote $name }}{{ end }}}
 {{- end }}
 
 {{- define "sluice.labels" -}}
-{{ include "sluice.selector" . }}
-app.kubernetes.io/instance: {{ .Release.Name | quote }}
+app.kubernetes.io/name: {{ include "sluice.name" . | quote }}
+app.kubernetes.io/instance: {{ include "sluice.name" . | quote }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
+helm.sh/chart: {{ print .Chart.Name "-" .Chart.Version | replace "+" "_" | trunc 63 | trimAll "-_." }}
 {{- end }}
 
 {{/* Pods other than members must not match the selector. */}}
 {{- define "sluice.toolLabels" -}}
-{app.kubernetes.io/instance: {{ .Release.Name | quote }}, app.kubernetes.io/component: tool}
+{app.kubernetes.io/instance: {{ include "sluice.name" . | quote }}, app.kubernetes.io/component: tool}
 {{- end }}
 
 {{- define "sluice.clientScheme" }}http{{ if .Values.tls.clientSecret }}s{{ end }}{{ end }}
 {{- define "sluice.peerScheme" }}http{{ if .Values.tls.peerSecret }}s{{ end }}{{ end }}
 
+{{- define "sluice.endpoint" -}}
+{{ include "sluice.clientScheme" . }}://{{ include "sluice.name" . }}-client.{{ .Release.Namespace }}.svc:2379
+{{- end }}
+
 {{- define "sluice.initialCluster" }}
+{{- $name := include "sluice.name" . }}
 {{- range $i := until (int .Values.replicaCount) }}
-{{- $pod := printf "%s-%d" $.Release.Name $i }}
-{{- if $i }},{{ end }}{{ $pod }}={{ include "sluice.peerScheme" $ }}://{{ $pod }}.{{ $.Release.Name }}.$(NAMESPACE).svc:2380
+{{- if $i }},{{ end }}{{ $name }}-{{ $i }}={{ include "sluice.peerScheme" $ }}://{{ $name }}-{{ $i }}.{{ $name }}.$(NAMESPACE).svc:2380
 {{- end }}
 {{- end }}
 
-{{/* The name of the ConfigMap in founded.yaml. Each restore founds a new cluster. */}}
-{{- define "sluice.founded" -}}
-{{ .Release.Name }}-founded{{ with .Values.restore.token }}-{{ sha256sum . | trunc 10 }}{{ end }}
+{{/* Versions up to 0.6 do not start with "auto". */}}
+{{- define "sluice.state" }}
+{{- $old := regexMatch `^v?0\.[1-6]\.0$` (toString .Values.image.tag) }}
+{{- .Values.initialClusterState | default (ternary "existing" "auto" $old) }}
 {{- end }}
 
-{{- define "sluice.isFounded" }}
-{{- if lookup "v1" "ConfigMap" .Release.Namespace (include "sluice.founded" .) }}yes{{ end }}
+{{/* Where restore.yaml puts a source from restore.claim, if there is one. */}}
+{{- define "sluice.copy" }}
+{{- if and .Values.restore.claim (hasPrefix "/restore" .Values.restore.from) -}}
+/var/lib/sluice/source-{{ print .Values.restore.claim .Values.restore.from | sha256sum | trunc 8 }}
 {{- end }}
-
-{{- define "sluice.restoring" }}{{ if and .Values.restore.from (not (include "sluice.isFounded" .)) }}yes{{ end }}{{ end }}
+{{- end }}
 
 {{/* The variables of the ConfigMap. */}}
 {{- define "sluice.settings" }}

@@ -1,16 +1,14 @@
-{{/* The parts that members share with the pods of the hooks. */}}
+{{/* The parts that members share with the chart's other pods. */}}
 
 {{- define "sluice.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false # a Service named etcd would add ETCD_* variables
 securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch # keeps the data files private across restarts
-  seccompProfile: {type: RuntimeDefault}
-{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+  {{- /* An upgrade with --reuse-values lacks the defaults of values that are newer than the installation. */}}
+  {{- $context := .Values.podSecurityContext | default (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532
+    "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault")) }}
+  {{- toYaml $context | nindent 2 }}
+{{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
 {{- if $value }}
 {{ $field }}: {{ toJson $value }}
 {{- end }}
@@ -21,16 +19,15 @@ securityContext:
 securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{- define "sluice.container" -}}
-image: "{{ required "set image.repository" .Values.image.repository }}{{ with .Values.image.tag }}:{{ . }}{{ end }}"
+{{- define "sluice.container" }}
+{{- $image := required "set image.repository" .Values.image.repository }}
+{{- $tag := .Values.image.tag | default (ternary "" .Chart.AppVersion (contains ":" (base $image))) -}}
+image: "{{ $image }}{{ with $tag }}:{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{ include "sluice.restricted" . }}
 volumeMounts:
   - {name: data, mountPath: /var/lib/sluice}
   - {name: tmp, mountPath: /tmp} # commands such as `sluice archive verify` rebuild a database there
-  {{- if .Values.backups.claim }}
-  - {name: backups, mountPath: /var/backups/sluice}
-  {{- end }}
   {{- if .Values.tls.clientSecret }}
   - {name: client-tls, mountPath: /etc/sluice/client, readOnly: true}
   {{- end }}
@@ -39,7 +36,7 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
-{{/* All volumes except data and backups. */}}
+{{/* The volumes of sluice.container, except data. */}}
 {{- define "sluice.volumes" -}}
 - {name: tmp, emptyDir: {}}
 {{- with .Values.tls.clientSecret }}
@@ -50,20 +47,47 @@ volumeMounts:
 {{- end }}
 {{- end }}
 
-{{/* A pod that mounts no claim. */}}
-{{- define "sluice.toolPod" -}}
-{{ include "sluice.pod" . }}
-volumes:
-  - {name: data, emptyDir: {}}
-  - {name: backups, emptyDir: {}}
-  {{- include "sluice.volumes" . | nindent 2 }}
+{{- define "sluice.toolMetadata" -}}
+labels: {{ merge (include "sluice.toolLabels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+annotations:
+  {{- with .Values.podAnnotations }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
-{{/* Follows ETCD_NAME. Paths are not in the ConfigMap, which a container that restarts in an old pod would read. */}}
+{{/* A ResourceQuota refuses a container without these. */}}
+{{- define "sluice.toolResources" -}}
+resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 500m, memory: 256Mi}}
+{{- end }}
+
+{{/* Places a pod on the node of a member, where that member's volume can be mounted. */}}
+{{- define "sluice.beside" -}}
+affinity:
+  podAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ . }}}}}
+{{- end }}
+
+{{/* The user's affinity, with the terms that keep members apart. */}}
+{{- define "sluice.affinity" }}
+{{- $affinity := deepCopy (.Values.affinity | default dict) }}
+{{- $apart := $affinity.podAntiAffinity | default dict }}
+{{- $members := dict "matchLabels" (include "sluice.selector" . | fromYaml) }}
+{{- $zone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members }}
+{{- $terms := dict "preferred" (dict "weight" 100 "podAffinityTerm" $zone) }}
+{{- if not .Values.shareNodes }}
+{{- $_ := set $terms "required" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members) }}
+{{- end }}
+{{- range $kind, $term := $terms }}
+{{- $key := print $kind "DuringSchedulingIgnoredDuringExecution" }}
+{{- $_ := set $apart $key (append (get $apart $key | default list) $term) }}
+{{- end }}
+{{- set $affinity "podAntiAffinity" $apart | toYaml }}
+{{- end }}
+
+{{/* Follows ETCD_NAME. These are not in the ConfigMap, which a container that restarts in an old pod would read. */}}
 {{- define "sluice.memberEnv" -}}
 {{- $client := include "sluice.clientScheme" . }}
 {{- $peer := include "sluice.peerScheme" . }}
-{{- $host := printf "$(ETCD_NAME).%s.$(NAMESPACE).svc" .Release.Name -}}
+{{- $host := printf "$(ETCD_NAME).%s.$(NAMESPACE).svc" (include "sluice.name" .) -}}
 - name: NAMESPACE
   valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
 - {name: ETCD_DATA_DIR, value: /var/lib/sluice/data}
@@ -74,7 +98,19 @@ volumes:
 - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "{{ $peer }}://{{ $host }}:2380"}
 - name: ETCD_INITIAL_CLUSTER
   value: {{ include "sluice.initialCluster" . | quote }}
-- {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "{{ .Release.Name }}-$(NAMESPACE)"}
+- {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "{{ include "sluice.name" . }}-$(NAMESPACE)"}
+- {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ include "sluice.state" . }}}
+{{- if .Values.restore.from }}
+- {name: ETCD_INITIAL_RESTORE, value: {{ include "sluice.copy" . | default .Values.restore.from | quote }}}
+{{- $flags := empty .Values.restore.identitySecret | ternary list (list "--identity=/etc/sluice/age/identity") }}
+{{- range .Values.restore.flags }}{{ $flags = append $flags (contains " " . | ternary (quote .) .) }}{{ end }}
+{{- with compact $flags }}
+- {name: ETCD_INITIAL_RESTORE_FLAGS, value: {{ join " " . | quote }}}
+{{- end }}
+{{- end }}
+{{- if .Values.auth.rootSecret }}
+- {name: ETCD_INITIAL_ROOT_PASSWORD_FILE, value: "/etc/sluice/root/{{ .Values.auth.passwordKey }}"}
+{{- end }}
 {{- if .Values.tls.clientSecret }}
 - {name: ETCD_CERT_FILE, value: /etc/sluice/client/tls.crt}
 - {name: ETCD_KEY_FILE, value: /etc/sluice/client/tls.key}
@@ -110,17 +146,4 @@ volumes:
 - name: ETCDCTL_PASSWORD
   valueFrom: {secretKeyRef: {name: {{ quote . }}, key: {{ quote $.Values.auth.passwordKey }}}}
 {{- end }}
-{{- end }}
-
-{{- define "sluice.endpoint" -}}
-{{ include "sluice.clientScheme" . }}://{{ .Release.Name }}-client.{{ .Release.Namespace }}.svc:2379
-{{- end }}
-
-{{/* A container that runs etcdctl through the client Service. */}}
-{{- define "sluice.etcdctl" -}}
-command: [etcdctl, --dial-timeout=30s, --command-timeout=30s]
-{{ include "sluice.container" . }}
-env:
-  - {name: ETCDCTL_ENDPOINTS, value: {{ include "sluice.endpoint" . | quote }}}
-  {{- include "sluice.credentials" . | indent 2 }}
 {{- end }}

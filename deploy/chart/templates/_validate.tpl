@@ -1,19 +1,17 @@
 {{/* The values that cannot change. They are equal in all revisions, so no rollback changes them either. */}}
 {{- define "sluice.fixed" -}}
-replicaCount: "{{ .Values.replicaCount }}"
 tls.clientSecret: {{ empty .Values.tls.clientSecret | ternary "unset" "set" }}
 tls.clientCertAuth: "{{ .Values.tls.clientCertAuth }}"
 tls.peerSecret: {{ quote .Values.tls.peerSecret }}
 settings.peer-cert-allowed-cn: "{{ get .Values.settings "peer-cert-allowed-cn" }}"
 settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed-hostname" }}"
-restore.token: {{ quote .Values.restore.token }}
 {{- end }}
 
 {{/* Refuses mistakes that the schema cannot describe. */}}
 {{- define "sluice.validateValues" }}
 {{- $v := .Values }}
 {{- $reserved := list "name" "(data|wal|backup)-dir" "backup-(interval|keep)" "archive-url" "config-file"
-  "force-new-cluster" "initial-cluster.*" ".*-urls" "discovery.*" "(peer-)?(cert|key|trusted-ca)-file"
+  "force-new-cluster" "initial-(cluster|restore|root).*" ".*-urls" "discovery.*" "(peer-)?(cert|key|trusted-ca)-file"
   "(peer-)?(client-cert-auth|auto-tls)" }}
 {{- range $name, $_ := $v.settings }}
   {{- if regexMatch (printf "^(%s)$" (join "|" $reserved)) $name }}
@@ -25,51 +23,60 @@ restore.token: {{ quote .Values.restore.token }}
 {{- $compaction := printf "%v %v" (get $v.settings "auto-compaction-mode") (get $v.settings "auto-compaction-retention") }}
 {{- if regexMatch "^revision .*[hms]$" $compaction }}
   {{- fail "set settings.auto-compaction-retention to a number of revisions" }}
-{{- else if and (values $v.restore | compact) (not (and $v.restore.from $v.restore.token)) }}
-  {{- fail "a restore needs both restore.from and restore.token" }}
+{{- else if and (values $v.restore | compact) (not $v.restore.from) }}
+  {{- fail "a restore needs restore.from" }}
 {{- else if and $v.archive.recipient (not $v.archive.url) }}
   {{- fail "archive.recipient needs archive.url" }}
 {{- else if and $v.prometheusRule.enabled (not $v.podMonitor.enabled) }}
   {{- fail "prometheusRule needs podMonitor.enabled" }}
-{{- else if not (regexMatch "^[a-z][^.]*$" .Release.Name) }}
-  {{- fail "the release's name must start with a letter and have no dot" }}
+{{- else if not (regexMatch "^[a-z][a-z0-9-]{0,51}$" (include "sluice.name" .)) }}
+  {{- fail "the name must start with a letter, and have no dot and at most 52 characters: set fullnameOverride" }}
 {{- end }}
 {{- end }}
 
-{{/* Refuses values that do not fit the objects in the namespace. */}}
+{{/* Refuses values that do not fit the objects in the namespace. Only this template uses lookup, and it renders nothing. */}}
 {{- define "sluice.validateChange" }}
 {{- $v := .Values }}
-{{- $name := .Release.Name }}
+{{- $name := include "sluice.name" . }}
 {{- $namespace := .Release.Namespace }}
-{{- $move := `follow "Move to another release" in the chart's README` }}
+{{- $move := `follow "Restore or move a cluster" in the chart's README` }}
 {{- $live := lookup "apps/v1" "StatefulSet" $namespace $name }}
-{{- $recorded := lookup "v1" "ConfigMap" $namespace $name | dig "metadata" "annotations" "sluice/fixed" "" | fromYaml }}
-{{- $resuming := and .Release.IsInstall (include "sluice.isFounded" .) }}
+{{- $record := lookup "v1" "ConfigMap" $namespace $name | dig "metadata" "annotations" dict }}
+{{- $fixed := get $record "sluice/fixed" | fromYaml }}
 {{- $claim := dict }}{{/* of any member */}}
+{{- $nodes := list }}
 {{- range until 5 }}
   {{- $claim = or $claim (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-%d" $name .)) }}
-{{- end }}
-
-{{- if include "sluice.restoring" . }}
-  {{- if or $live .Release.IsUpgrade }}
-    {{- fail `only a new installation restores: follow "Restore a cluster" in the chart's README` }}
+  {{- if lt . (int $v.replicaCount) }}
+    {{- $nodes = lookup "v1" "Pod" $namespace (printf "%s-%d" $name .) | dig "spec" "nodeName" "" | append $nodes | compact }}
   {{- end }}
-{{- else if and $resuming (not $claim) $v.restore.from }}
-  {{- fail "restore.token has been used before: choose a new one" }}
-{{- else if and $resuming (not $claim) }}
-  {{- fail (print "the cluster's claims are gone. To start empty: kubectl delete configmap -l app.kubernetes.io/instance=" $name) }}
-{{- else if and .Release.IsUpgrade (not $live) (lookup "v1" "Pod" $namespace (print $name "-check")) }}
-  {{- /* Otherwise a rollback could return to that revision, whose fixed values were never recorded. */}}
-  {{- fail "the installation failed its check: run helm uninstall, and install again" }}
-{{- else if and (not $live) (not $recorded) (dig "metadata" "labels" "app.kubernetes.io/name" "" $claim) }}
+{{- end }}
+{{- $env := dict }}
+{{- range dig "spec" "template" "spec" "containers" list $live }}{{ range .env }}{{ $_ := set $env .name .value }}{{ end }}{{ end }}
+
+{{- if and (not $live) (not $fixed) (dig "metadata" "labels" "app.kubernetes.io/name" "" $claim) }}
   {{- fail (printf "%s is from another StatefulSet: create that again, then take it over or %s" $claim.metadata.name $move) }}
-{{- else if and $recorded (or $live $claim) }}
+{{- else if and (not $live) (not $v.fullnameOverride) (not .Chart.IsRoot)
+  (lookup "v1" "ConfigMap" $namespace .Release.Name | dig "metadata" "annotations" "sluice/fixed" "") }}
+  {{- fail (printf "this release already has a cluster: keep it with fullnameOverride: %s" .Release.Name) }}
+{{- else if and (not $v.shareNodes) (ne (len $nodes) (len (uniq $nodes))) }}
+  {{- fail "members share a node, and might find none after a restart: move them apart, or set shareNodes" }}
+{{- else if and $fixed (or $live $claim) }}
   {{- range $key, $new := include "sluice.fixed" . | fromYaml }}
-    {{- /* "Undo a restore" resumes with an earlier token. */}}
-    {{- if and (ne (get $recorded $key) $new) (not (and $resuming (eq $key "restore.token"))) }}
-      {{- fail (printf "%s cannot change from %q to %q: keep it, or %s" $key (get $recorded $key) $new $move) }}
+    {{- if ne (get $fixed $key) $new }}
+      {{- fail (printf "%s cannot change from %q to %q: keep it, or %s" $key (get $fixed $key) $new $move) }}
     {{- end }}
   {{- end }}
+{{- end }}
+
+{{- /* Members with data ignore these values. A source can be corrected while no member is ready. */}}
+{{- $sameSource := or (eq (get $record "sluice/restore") (toString $v.restore.from))
+  (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
+{{- $open := empty $live | ternary (eq (get $record "sluice/auth") "false") (not (hasKey $env "ETCDCTL_USER")) }}
+{{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $claim $fixed (not $live))) }}
+  {{- fail (print "restore.from has no effect on a cluster's existing claims: " $move) }}
+{{- else if and $claim $open $v.auth.rootSecret $v.auth.createRoot }}
+  {{- fail "auth.rootSecret does not protect an existing cluster: add root and enable authentication with etcdctl, then set auth.createRoot=false" }}
 {{- end }}
 
 {{- with $v.backups.claim }}
@@ -81,22 +88,11 @@ restore.token: {{ quote .Values.restore.token }}
   {{- end }}
 {{- end }}
 
-{{- with $live }}
-  {{- /* A StatefulSet that is taken over has no record of the fixed values. */}}
-  {{- $wanted := dict "ETCD_INITIAL_CLUSTER" (include "sluice.initialCluster" $) "ETCD_DATA_DIR" "/var/lib/sluice/data"
-    "ETCD_LISTEN_CLIENT_URLS" (print (include "sluice.clientScheme" $) "://0.0.0.0:2379") }}
-  {{- range (first .spec.template.spec.containers).env }}
-    {{- if and (hasKey $wanted .name) (ne (get $wanted .name) .value) }}
-      {{- fail (printf "the members have %s=%s: choose values that match, or %s" .name .value $move) }}
-    {{- end }}
-  {{- end }}
-  {{- range .spec.volumeClaimTemplates }}
-    {{- $storage := dict "size" .spec.resources.requests.storage "className" (.spec.storageClassName | default "") }}
-    {{- if ne .metadata.name "data" }}
-      {{- fail (printf "the chart has no claim template %q: %s" .metadata.name $move) }}
-    {{- else if not (deepEqual $storage $v.storage) }}
-      {{- fail (printf "storage must stay %s: enlarge each claim with kubectl, or %s" (toJson $storage) $move) }}
-    {{- end }}
+{{- /* A StatefulSet that is taken over has no record of the fixed values. */}}
+{{- range $key, $wanted := dict "ETCD_INITIAL_CLUSTER" (include "sluice.initialCluster" .) "ETCD_DATA_DIR" "/var/lib/sluice/data"
+  "ETCD_LISTEN_CLIENT_URLS" (print (include "sluice.clientScheme" .) "://0.0.0.0:2379") }}
+  {{- if and (not $fixed) (hasKey $env $key) (ne (get $env $key) $wanted) }}
+    {{- fail (printf "the members have %s=%s: choose values that match, or %s" $key (get $env $key) $move) }}
   {{- end }}
 {{- end }}
 {{- end }}

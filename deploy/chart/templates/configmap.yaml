@@ -2,11 +2,13 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep # like the claims, so that a later installation is checked against them
     sluice/fixed: {{ include "sluice.fixed" . | fromYaml | toJson | quote }}
+    sluice/restore: {{ .Values.restore.from | default "" | quote }}
+    sluice/auth: "{{ not (empty .Values.auth.rootSecret) }}"
 data:
   {{- include "sluice.settings" . | trim | nindent 2 }}

@@ -2,16 +2,21 @@
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{ merge (include "sluice.labels" . | fromYaml) .Values.podMonitor.labels | toJson }}
 spec:
   selector:
-    matchLabels: { {{- include "sluice.selector" . -}} }
-  podMetricsEndpoints: [{port: metrics, interval: 15s}]
+    matchLabels: {{ include "sluice.selector" . }}
+  podMetricsEndpoints:
+    - port: metrics
+      interval: 15s
+      relabelings: # the alerts that compare members need them to differ only in the label instance
+        - {action: replace, sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
+        - {action: labeldrop, regex: pod}
 {{- end }}
 {{- if .Values.prometheusRule.enabled }}
 {{- /* The operator names the job NAMESPACE/NAME. Every rule is limited to it, so two releases do not alert twice. */}}
-{{- $job := printf `{job="%s/%s"}` .Release.Namespace .Release.Name }}
+{{- $job := printf `{job="%s/%s"}` .Release.Namespace (include "sluice.name" .) }}
 {{- $alerts := .Files.Get "generated/alerts.yaml" | fromYaml }}
 {{- range $alerts.groups }}
 {{- range .rules }}
@@ -23,7 +28,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels: {{ merge (include "sluice.labels" . | fromYaml) .Values.prometheusRule.labels | toJson }}
 spec:
   {{- toYaml $alerts | nindent 2 }}

@@ -2,15 +2,15 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
 spec:
   podSelector:
-    matchLabels: { {{- include "sluice.selector" . -}} }
+    matchLabels: {{ include "sluice.selector" . }}
   policyTypes: [Ingress]
   ingress:
-    - from: [{podSelector: {matchLabels: { {{- include "sluice.selector" . -}} }}}]
+    - from: [{podSelector: {matchLabels: {{ include "sluice.selector" . }}}}]
     - from: [{podSelector: {matchLabels: {{ include "sluice.toolLabels" . }}}}]
       ports: [{port: 2379}]
     {{- with .Values.networkPolicy.clients }}

@@ -1,64 +1,35 @@
 {{- /*
-The members' pods are scheduled and get their volumes, but cannot start without the ConfigMap in founded.yaml. Helm runs
-one restore beside each, and creates the ConfigMap only if all succeed. Nothing in a member's own pod restores.
+The members have one pod template, so they cannot mount a ReadWriteOnce claim. This Job copies the source to the first
+member, which restarts until it is there. A Job is immutable, so its name depends on its pod.
 */}}
-{{- if include "sluice.restoring" . }}
-{{- $restore := .Values.restore }}
-{{- range until (int .Values.replicaCount) }}
-{{- $member := printf "%s-%d" $.Release.Name . }}
-apiVersion: v1
-kind: Pod
+{{- define "sluice.copyPod" -}}
 metadata:
-  name: {{ $member }}-restore
-  labels: {{ include "sluice.toolLabels" $ }}
-  annotations:
-    helm.sh/hook: post-install
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- include "sluice.toolMetadata" . | nindent 2 }}
 spec:
-  restartPolicy: Never
-  {{- include "sluice.pod" $ | nindent 2 }}
-  affinity:
-    podAffinity:
-      requiredDuringSchedulingIgnoredDuringExecution:
-        - topologyKey: kubernetes.io/hostname
-          labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ $member }}}}
+  restartPolicy: OnFailure
+  {{- include "sluice.pod" . | nindent 2 }}
+  {{- include "sluice.beside" (print (include "sluice.name" .) "-0") | nindent 2 }}
   containers:
-    - name: restore
-      command:
-        - sluice
-        - restore
-        - {{ quote $restore.from }}
-        - --data-dir=/var/lib/sluice/data
-        - --name={{ $member }}
-        - --initial-cluster={{ include "sluice.initialCluster" $ | replace "$(NAMESPACE)" $.Release.Namespace }}
-        - {{ print "--initial-cluster-token=" $restore.token | quote }}
-        {{- if and $.Values.archive.endpoint (hasPrefix "s3://" $restore.from) }}
-        - --archive-endpoint={{ $.Values.archive.endpoint }}
-        {{- end }}
-        {{- if $restore.identitySecret }}
-        - --identity=/etc/sluice/age/identity
-        {{- end }}
-      args: {{ compact $restore.flags | toJson }}
-      {{- with $.Values.archive.credentialsSecret }}
-      envFrom: [{secretRef: {name: {{ quote . }}}}]
-      {{- end }}
-      {{- include "sluice.container" $ | nindent 6 }}
-        {{- if $restore.claim }}
-        - {name: source, mountPath: /restore, readOnly: true}
-        {{- end }}
-        {{- if $restore.identitySecret }}
-        - {name: identity, mountPath: /etc/sluice/age, readOnly: true}
-        {{- end }}
+    - name: copy
+      image: {{ .Values.maintenance.image }}
+      command: [sh, -ec, '[ -e "$2" ] || [ -e "$3" ] || { rm -rf "$2.part"; cp -RL "$1" "$2.part"; mv "$2.part" "$2"; }', sh]
+      args: [{{ quote .Values.restore.from }}, {{ include "sluice.copy" . }}, /var/lib/sluice/data/member/wal]
+      {{- include "sluice.restricted" . | nindent 6 }}
+      {{- include "sluice.toolResources" . | nindent 6 }}
+      volumeMounts: [{name: data, mountPath: /var/lib/sluice}, {name: source, mountPath: /restore, readOnly: true}]
   volumes:
-    {{- include "sluice.volumes" $ | nindent 4 }}
-    {{- range $name, $claim := dict "data" (print "data-" $member) "backups" $.Values.backups.claim "source" $restore.claim }}
-    {{- if $claim }}
-    - {name: {{ $name }}, persistentVolumeClaim: {claimName: {{ quote $claim }}}}
-    {{- end }}
-    {{- end }}
-    {{- with $restore.identitySecret }}
-    - {name: identity, secret: {secretName: {{ quote . }}}}
-    {{- end }}
----
+    - {name: data, persistentVolumeClaim: {claimName: data-{{ include "sluice.name" . }}-0}}
+    - {name: source, persistentVolumeClaim: {claimName: {{ quote .Values.restore.claim }}}}
 {{- end }}
+
+{{- /* Users of restore.token were told to keep their values, and may have deleted the claim. */}}
+{{- if and (include "sluice.copy" .) (not (and .Values.restore.token .Release.IsUpgrade)) }}
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ include "sluice.name" . }}-copy-{{ include "sluice.copyPod" . | sha256sum | trunc 5 }}
+  labels: {{ include "sluice.toolLabels" . }}
+spec:
+  template:
+    {{- include "sluice.copyPod" . | nindent 4 }}
 {{- end }}

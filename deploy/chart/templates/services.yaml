@@ -2,13 +2,13 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true # members must find each other before any of them can be ready
-  selector: { {{- include "sluice.selector" $ -}} }
+  selector: {{ include "sluice.selector" $ }}
   ports:
     - {name: client, port: 2379, targetPort: client}
     - {name: peer, port: 2380, targetPort: peer}
@@ -18,10 +18,10 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}-client
+  name: {{ include "sluice.name" . }}-client
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
 spec:
-  selector: { {{- include "sluice.selector" $ -}} }
+  selector: {{ include "sluice.selector" $ }}
   ports:
     - {name: client, port: 2379, targetPort: client}

@@ -1,33 +1,36 @@
 {{- include "sluice.validateValues" . }}
-{{- include "sluice.validateChange" . -}}
+{{- include "sluice.validateChange" . }}
+{{- $strategy := (.Values.updateStrategy).type | default "OnDelete" }}
+{{- $annotations := deepCopy (.Values.podAnnotations | default dict) }}
+{{- if eq $strategy "RollingUpdate" }}
+{{- $_ := set $annotations "sluice/settings" (include "sluice.settings" . | sha256sum) }}
+{{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
 spec:
-  serviceName: {{ .Release.Name }}
-  replicas: {{ .Values.replicaCount }} # must match ETCD_INITIAL_CLUSTER; scaling does not change the membership
+  serviceName: {{ include "sluice.name" . }}
+  replicas: {{ .Values.replicaCount }} # must match ETCD_INITIAL_CLUSTER; lowering it removes no member
   podManagementPolicy: Parallel # the first member cannot become ready alone
   # A rolling update would stop a member while another is down. docs/deployment.md has the commands for a change.
-  updateStrategy: {type: OnDelete, rollingUpdate: null} # null clears the default of an existing StatefulSet
+  updateStrategy: {type: {{ $strategy }}, rollingUpdate: null} # null clears the default of an existing StatefulSet
   selector:
-    matchLabels: { {{- include "sluice.selector" $ -}} }
+    matchLabels: {app.kubernetes.io/name: {{ include "sluice.name" . | quote }}} # immutable; it adopts only pods with its name
   template:
     metadata:
       labels:
-        {{- include "sluice.labels" . | nindent 8 }}
-      {{- with .Values.podAnnotations }}
+        {{- merge (include "sluice.labels" . | fromYaml) (.Values.podLabels | default dict) | toYaml | nindent 8 }}
+      {{- with $annotations }}
       annotations: {{ toJson . }}
       {{- end }}
     spec:
       {{- include "sluice.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: 30
-      {{- with .Values.affinity }}
-      affinity: {{ toJson . }}
-      {{- end }}
-      # With fewer nodes than members, members share them.
+      affinity:
+        {{- include "sluice.affinity" . | nindent 8 }}
       topologySpreadConstraints:
         {{- range .Values.spreadOver }}
         - topologyKey: {{ . }}
@@ -35,21 +38,30 @@ spec:
           whenUnsatisfiable: DoNotSchedule
           nodeTaintsPolicy: Honor
           labelSelector:
-            matchLabels: { {{- include "sluice.selector" $ -}} }
+            matchLabels: {{ include "sluice.selector" $ }}
         {{- end }}
       containers:
         - name: sluice
           {{- include "sluice.container" . | nindent 10 }}
+            {{- if .Values.backups.claim }}
+            - {name: backups, mountPath: /var/backups/sluice}
+            {{- end }}
+            {{- if .Values.auth.rootSecret }}
+            - {name: root, mountPath: /etc/sluice/root, readOnly: true}
+            {{- end }}
+            {{- if .Values.restore.identitySecret }}
+            - {name: identity, mountPath: /etc/sluice/age, readOnly: true}
+            {{- end }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
             - {name: metrics, containerPort: 2381}
           envFrom:
-            - configMapRef: {name: {{ .Release.Name }}}
+            - configMapRef: {name: {{ include "sluice.name" . }}}
             {{- with .Values.archive.credentialsSecret }}
             - secretRef: {name: {{ quote . }}}
             {{- end }}
-            - configMapRef: {name: {{ include "sluice.founded" . }}, optional: {{ empty .Values.restore.from }}}
           env:
             - name: ETCD_NAME
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
@@ -58,6 +70,7 @@ spec:
             - {name: ETCDCTL_ENDPOINTS, value: $(ETCD_ADVERTISE_CLIENT_URLS)} # for kubectl exec
             {{- indent 12 . }}
             {{- end }}
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           # Sluice sizes its caches, queues and garbage collector from the memory limit, which it reads at start-up.
           resources:
             {{- toYaml .Values.resources | nindent 12 }}
@@ -85,6 +98,13 @@ spec:
         {{- with .Values.backups.claim }}
         - {name: backups, persistentVolumeClaim: {claimName: {{ quote . }}}}
         {{- end }}
+        {{- with .Values.auth.rootSecret }}
+        - {name: root, secret: {secretName: {{ quote . }}}}
+        {{- end }}
+        {{- with .Values.restore.identitySecret }}
+        - {name: identity, secret: {secretName: {{ quote . }}, optional: true}} # it can be deleted after the restore
+        {{- end }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
     - metadata:
