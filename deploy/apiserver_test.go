@@ -43,14 +43,14 @@ func TestKubeAPIServerAcceptsManifest(t *testing.T) {
 	}
 }
 
-func startAPIServer(t *testing.T, dir string) *process.APIServer {
+func startAPIServer(t *testing.T, dir string, flags ...string) *process.APIServer {
 	t.Helper()
 	program, err := process.KubeAPIServer()
 	if err != nil {
 		process.SkipMissing(t, err)
 	}
 	store := testkit.StartMember(t)
-	api, err := process.NewAPIServer(program, dir, store)
+	api, err := process.NewAPIServer(program, dir, store, flags...)
 	if err != nil {
 		t.Fatal(err)
 	}

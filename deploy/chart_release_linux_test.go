@@ -1,50 +1,48 @@
 package deploy
 
 import (
-	"net/http"
-	"os"
+	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"filippo.io/age"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
 	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
-const helmInstall = "helm install $NAME $CHART -f $NAME.yaml"
+const (
+	authValues   = "auth: {rootSecret: root}\n"
+	secureValues = "tls: {clientSecret: client, peerSecret: peer}\n" + authValues
+	threeMembers = "pod/$NAME-{0,1,2} pvc/data-$NAME-{0,1,2}"
+)
 
-// The releases share one namespace.
 func TestChartReleases(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	need(t, "helm", "bash")
-	dir := t.TempDir()
-	api := startAPIServer(t, dir)
-	_, err := api.Component("helm") // writes the kubeconfig
-	must(t, err)
-	must(t, create(api, "/api/v1/namespaces", restrictedNamespace))
-	wantAccepted(t, api, "-f", allValues)
-	wantAccepted(t, api, "--set=replicaCount=1,tls.clientSecret=client,tls.clientCertAuth=false")
+	need(t, "helm", "kubectl", "bash", "git")
+	c := startControlPlane(t)
+	must(t, create(c.api, "/api/v1/namespaces", restrictedNamespace))
+	wantAccepted(t, c.api, "-f", allValues)
+	wantAccepted(t, c.api, "--set=replicaCount=1,tls.clientSecret=client,tls.clientCertAuth=false")
 
-	for _, c := range []struct {
-		name, values string
-		follow       func(helmUser)
-	}{
-		{"moved", "", helmUser.restoreOnlyOnce},
-		{"sluice", "", helmUser.takeOverAndChange},
-		{"sole", "replicaCount: 1", helmUser.foundOnlyOnce},
-		{"archived", "replicaCount: 1", helmUser.startFromAnArchive},
-		{"secure", "tls: {clientSecret: client, peerSecret: peer}\nauth: {rootSecret: root}\n" +
-			"backups: {claim: backups, interval: 1s}\nsettings: {bcrypt-cost: 4}", helmUser.useSecrets},
-	} {
-		t.Run(c.name, func(t *testing.T) {
+	scenario := func(name, deploy string, follow func(chartUser)) {
+		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c.follow(newHelmUser(t, api, filepath.Join(dir, "kubeconfig"), c.name, c.values))
+			follow(newChartUser(t, c, name, deploy))
 		})
 	}
+	for tool, deploy := range map[string]string{"helm": asHelm, "argo": asArgoCD} {
+		scenario(tool+"-failures", deploy, chartUser.surviveFailures)
+		scenario(tool+"-resize", deploy, chartUser.resize)
+		scenario(tool+"-upgrade", deploy, chartUser.upgradeTheFirstChart)
+	}
+	scenario("manifest", asHelm, chartUser.takeOverTheManifest)
+	scenario("subchart", asHelm, chartUser.restoreAnArchiveInASubchart)
 }
 
 // wantAccepted skips the kinds of the Prometheus operator, whose definitions are not installed.
@@ -60,164 +58,230 @@ func wantAccepted(t *testing.T, api *process.APIServer, values ...string) {
 	}
 }
 
-func (u helmUser) put(value string) { u.etcdctl(u.name+"-0", "put", "key", value) }
+func (u chartUser) surviveFailures() {
+	u.shell("kubectl create -f $CHART/../testdata/neighbour.yaml")
+	u = u.release("etcd", 3, secureValues+"storage: {size: 1024Gi, className: }")
+	u.shell(u.deploy)
+	u.createSecrets() // later, as an issuer would
+	u.wantAuthentication()
+	u.put("kept")
+	u.want("kept")
+	u.keeps(threeMembers, u.deploy)
+	u.await("kubectl get pdb/etcd -o jsonpath={.status.expectedPods} | grep -x 3")
+	u.shell("kubectl delete statefulset/apisix-etcd --cascade=foreground")
 
-func (u helmUser) want(value string, members, restores int) {
-	u.t.Helper()
-	if len(u.members) != members || u.restores != restores {
-		u.t.Fatalf("%d members after %d restores, want %d after %d", len(u.members), u.restores, members, restores)
+	u.drainEachNode("kept")
+	u.replace(0, "kept")
+	u.loseTwoClaims()
+	u.shell(u.commands("Lost quorum"))
+
+	const unchecked = "flags: [--skip-hash-check]"
+	if u.deploy == asHelm {
+		u = u.release("restored", 3, secureValues+"restore: {from: /var/lib/sluice/snapshot.db, "+unchecked+"}")
+		u.shell(u.commands("Restore or move a cluster"))
+	} else {
+		u.shell("cp snapshot.db " + u.claim("source", "ReadWriteOnce"))
+		u = u.release("restored", 3, secureValues+"restore: {claim: source, from: /restore/snapshot.db, "+unchecked+"}")
+		u.shell(u.deploy)
 	}
-	for pod := range u.members {
-		wantText(u.t, pod, u.etcdctl(pod, "get", "key"), "key\n"+value+"\n")
+	u.wantAuthentication()
+	u.want("kept")
+	u.put("newer")
+	u.keeps(threeMembers+" pvc/data-etcd-1", u.deploy)
+	u.replace(0, "newer")
+}
+
+// wantAuthentication checks the first answer to a client without the password.
+func (u chartUser) wantAuthentication() {
+	u.t.Helper()
+	anonymous := "kubectl exec $NAME-0 -- env -u ETCDCTL_USER -u ETCDCTL_PASSWORD " + u.programs["etcdctl"]
+	answer := u.await(anonymous + " get key 2>error || grep -E 'permission denied|user name is empty' error")
+	wantText(u.t, "the answer without a password", answer, "etcdserver:")
+}
+
+// drainEachNode adds the taint that the node controller would.
+func (u chartUser) drainEachNode(value string) {
+	for i := range 3 {
+		node := fmt.Sprint(u.namespace, "-", i)
+		u.shell("kubectl taint node " + node + " node.kubernetes.io/unschedulable:NoSchedule\n" +
+			"kubectl drain --delete-emptydir-data " + node)
+		u.await("kubectl get pods -o jsonpath={..message} | grep anti-affinity")
+		u.put(value)
+		u.shell("kubectl taint node " + node + " node.kubernetes.io/unschedulable-; kubectl uncordon " + node)
+		u.want(value)
 	}
 }
 
-// loseVolume checks that a member with an empty volume exits.
-func (u helmUser) loseVolume(pod, message string) {
+func (u chartUser) replace(ordinal int, value string) {
 	u.t.Helper()
-	u.shell("kubectl delete pod/" + pod + " pvc/data-" + pod)
-	d := u.members[pod]
-	eventually(u.t, func() bool {
-		select {
-		case <-d.Exited():
-			return true
-		default:
-			return false
-		}
-	}, d.Log)
-	wantText(u.t, "the log", d.Log(), message)
+	pod := fmt.Sprintf("POD=$NAME-%d\n", ordinal)
+	member := pod + `kubectl exec $POD -- etcdctl member list | grep ", $POD," | cut -d, -f1`
+	old := u.await(member)
+	u.shell(pod + u.commands("Replace a member"))
+	u.want(value)
+	if u.await(member) == old {
+		u.t.Fatalf("the emptied member still has the ID %s", old)
+	}
 }
 
-func (u helmUser) onOldCluster(old *process.Daemon, args ...string) {
-	run(u.t, u.root, nil, process.NeedOracle(u.t).Etcdctl,
+// loseTwoClaims lets two empty members start before the survivor. They must not found a cluster.
+func (u chartUser) loseTwoClaims() {
+	u.shell(`kill -STOP $(cat pods/$POD/sluice.pid)
+		kubectl delete pvc/data-$NAME-{0,2} pod/$NAME-{0,2}`)
+	u.await("for pod in $NAME-{0,2}; do kubectl logs $pod | grep -i waiting | grep $POD; done")
+	const put = "kubectl exec $NAME-0 -- etcdctl put key diverged --command-timeout=2s"
+	u.refused("Error", put)
+	u.shell("kill -CONT $(cat pods/$POD/sluice.pid)")
+	u.refused("Error", put)
+}
+
+func (u chartUser) resize() {
+	u.createSecrets()
+	scale := func(count int) {
+		u = u.release("store", count, secureValues+"shareNodes: true")
+		u.shell(u.deploy)
+	}
+	scale(1)
+	u.put("kept")
+	for _, count := range []int{3, 5} {
+		scale(count)
+		u.want("kept")
+	}
+	if u.deploy == asHelm {
+		u.refused("set shareNodes", asHelm+" --set shareNodes=false")
+	}
+	u.count = 3
+	u.await(u.commands("Shrink"))
+	scale(3)
+	u.want("kept")
+
+	scale(1) // without removing the members
+	u.shell("kubectl wait --for=delete --timeout=10m pod/$NAME-{1,2}")
+	scale(3)
+	u.want("kept")
+}
+
+// firstChartRelease returns an index of releases.All.
+func firstChartRelease() int {
+	return slices.IndexFunc(releases.All(), func(r releases.Release) bool { return r.Version == "0.6.0" })
+}
+
+func (u chartUser) onOldCluster(old *process.Daemon, args ...string) {
+	run(u.t, u.root, nil, u.programs["etcdctl"],
 		append(args, "--endpoints="+old.Client, "--dial-timeout=1m", "--command-timeout=1m")...)
 }
 
-func (u helmUser) secret(name string, files map[string][]byte) {
-	must(u.t, os.Mkdir(u.file(name), 0o700))
-	for key, value := range files {
-		write(u.t, filepath.Join(u.root, name, key), string(value))
+// Under Argo CD, that chart could neither restore nor enable authentication.
+func (u chartUser) upgradeTheFirstChart() {
+	u.shell("git -C $CHART/../.. -c safe.directory='*' archive " + releases.All()[firstChartRelease()].Commit +
+		" deploy/chart | tar -x")
+	const released = " $NAME deploy/chart -f $NAME.yaml --set image.tag=v0.6.0"
+	restart := u.commands("Change a value")
+	if u.deploy == asHelm {
+		old := testkit.StartMember(u.t)
+		u.onOldCluster(old, "snapshot", "save", u.claim("source", "ReadWriteOnce")+"/db")
+		u.createSecrets()
+		u = u.release("etcd", 3, authValues+"restore: {claim: source, from: /restore/db, token: first}")
+		u.shell("helm install" + released + "; kubectl delete pvc/source")
+		u.put("kept")
+		u.keeps(threeMembers, "helm upgrade $NAME $CHART --reuse-values --wait --wait-for-jobs")
+		u.shell("kubectl delete pod/$NAME-2") // the new chart with the old image
+	} else {
+		u = u.release("etcd", 3, "")
+		u.shell("helm template --no-hooks" + released + " | kubectl apply -f -")
+		u.put("kept")
+		restart = "helm() { :; }\n" + restart
+	}
+	u.want("kept")
+	u.shell("kubectl create -f $CHART/../testdata/neighbour.yaml")
+	u.keeps(threeMembers, u.deploy)
+	u.shell("kill -KILL $(cat pods/$POD/sluice.pid)") // the old pod reads the new ConfigMap
+	u.await("kubectl exec $POD -- etcdctl get key")
+	u.want("kept")
+
+	u.hastyStops.Store(0)
+	u.keeps("pvc/data-$NAME-{0,1,2}", restart)
+	if n := u.hastyStops.Load(); n > 0 {
+		u.t.Errorf("%d members were stopped while another was down", n)
+	}
+	u.want("kept")
+	u.replace(0, "kept")
+	if u.deploy == asHelm {
+		u.wantAuthentication()
 	}
 }
 
-func (u helmUser) restoreOnlyOnce() {
-	old := testkit.StartMember(u.t)
-	u.onOldCluster(old, "put", "key", "saved")
-	u.onOldCluster(old, "snapshot", "save", "snapshot.db")
-	u.follow("Move to another release")
-	u.want("saved", 3, 3)
-
-	u.put("newer")
-	u.want("newer", 3, 3)
-	u.loseVolume("moved-1", "already been bootstrapped")
-	u.follow("Replace a member")
-	u.want("newer", 3, 3)
-
-	u.shell(`helm upgrade $NAME $CHART --reuse-values
-		helm rollback $NAME 1
-		helm uninstall $NAME
-		kubectl wait --for=delete
-		refused 'restore.token cannot change' helm install $NAME $CHART ` + withImage + `
-		refused 'replicaCount cannot change' ` + helmInstall + " --set replicaCount=1\n" + helmInstall)
-	u.want("newer", 3, 3)
-}
-
-func (u helmUser) foundOnlyOnce() {
-	u.createClaim("data-sole-0", "ReadWriteOnce")
-	u.shell("refused 'another StatefulSet' " + helmInstall + "\nkubectl delete pvc/data-sole-0\n" + helmInstall)
+func (u chartUser) takeOverTheManifest() {
+	u = u.release("sluice", 3, "")
+	const apply = "kubectl apply -f $CHART/../"
+	u.shell(apply + releasedManifest)
 	u.put("kept")
+	u.want("kept")
+	u.keeps(threeMembers, apply+"kubernetes.yaml")
+	u.refused("choose values that match", asHelm+" --take-ownership --set replicaCount=5")
+	u.keeps(threeMembers, u.commands("Take over kubernetes.yaml"))
+	u.want("kept")
+	for value, message := range map[string]string{
+		"tls.peerSecret=peer":                "cannot change",
+		"tls.clientSecret=client":            "cannot change",
+		"tls.clientCertAuth=false":           "cannot change",
+		"settings.peer-cert-allowed-cn=peer": "cannot change",
+		"backups.claim=mistyped":             "does not exist",
+		"backups.claim=data-sluice-0":        "ReadWriteMany",
+		"restore.from=/var/lib/sluice/db":    "has no effect",
+		"auth.rootSecret=root":               "does not protect",
+	} {
+		u.refused(message, asHelm+" --set "+value)
+	}
 
-	// An operator's shell does not stop at an error.
-	restore := u.commands("Set up your shell") + "set +e\n" + u.commands("Restore a cluster") + "set -e\n"
-	u.shell(restore)
-	u.want("kept", 1, 0) // there is no snapshot.db
-	u.shell("echo damaged > snapshot.db\n" + restore + u.commands("Undo a restore"))
-	u.want("kept", 1, 1)
+	backups := u.claim("backups", "ReadWriteMany")
+	u.shell(asHelm + " --force-conflicts --set updateStrategy.type=RollingUpdate,backups.claim=backups,backups.interval=1s\n" +
+		"kubectl rollout status statefulset/$NAME")
+	u.await("ls " + backups + "/*.db")
+	u.want("kept")
 
-	u.loseVolume("sole-0", "cannot fetch cluster info")
-	u.shell("helm uninstall $NAME; kubectl delete pvc/data-sole-0; refused 'claims are gone' " + helmInstall)
+	u.shell("helm uninstall $NAME; kubectl wait --for=delete --timeout=10m pod/$NAME-{0,1,2}")
+	u.refused("has no effect", asHelm+" --set restore.from=/var/lib/sluice/db")
+	u.refused("does not protect", asHelm+" --set auth.rootSecret=root")
+	u.shell(asHelm)
+	u.want("kept")
+	u.shell("helm uninstall $NAME; kubectl delete configmap/$NAME")
+	u.refused("another StatefulSet", asHelm)
 }
 
-func (u helmUser) startFromAnArchive() {
+// The subchart has a version as Flux writes it, and the namespace a quota.
+func (u chartUser) restoreAnArchiveInASubchart() {
 	identity, err := age.GenerateX25519Identity()
 	must(u.t, err)
-	u.secret("age", map[string][]byte{"identity": []byte(identity.String())})
-	old := testkit.StartMember(u.t,
-		"--archive-url="+u.file("source"), "--archive-recipient="+identity.Recipient().String())
+	write(u.t, filepath.Join(u.root, "identity"), identity.String())
+	archive := u.claim("source", "ReadWriteOnce")
+	old := testkit.StartMember(u.t, "--archive-url="+archive, "--archive-recipient="+identity.Recipient().String())
 	u.onOldCluster(old, "put", "key", "archived")
-	u.shell("until " + testkit.Sluice(u.t) +
-		" restore $PWD/source --identity age/identity --to-revision 2; do sleep 0.2; done")
+	u.onOldCluster(old, "put", "key", "mistake")
+	u.await(u.programs["sluice"] + " restore " + archive + " --identity identity --to-revision 3")
+	old.Kill()
 
-	const restore = helmInstall + " --set restore.from=/restore,restore.claim=source,restore.token=new"
-	u.shell("refused archived-0-restore " + restore)
-	u.want("", 0, 1) // without the key, nothing starts
-	u.shell("helm uninstall $NAME\n" + restore + ",restore.identitySecret=age")
-	u.want("archived", 1, 2)
-	u.loseVolume("archived-0", "cannot fetch cluster info")
-}
-
-func (u helmUser) takeOverAndChange() {
-	for _, o := range parseManifest(u.t, string(read(u.t, releasedManifest))) {
-		must(u.t, create(u.api, collection(o), o.text))
+	u = u.release("app-sluice", 1, `enabled: true
+serviceAccountName: store
+podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
+restore: {claim: source, from: /restore, identitySecret: age, flags: [--to-revision=2]}`)
+	write(u.t, filepath.Join(u.root, "app/Chart.yaml"),
+		`{apiVersion: v2, name: app, version: 1.0.0, dependencies: [{name: sluice, version: "*", condition: sluice.enabled}]}`)
+	write(u.t, filepath.Join(u.root, "app/templates/own.yaml"), "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: app}")
+	u.shell(`helm package $CHART --version 1.0.0+4fda46fd8c4e -d app/charts
+		{ echo sluice:; sed 's/^/  /' $NAME.yaml; } >values.yaml
+		kubectl create quota all --hard=requests.cpu=9,limits.cpu=9,requests.memory=9Gi,limits.memory=9Gi
+		helm install app ./app --set sluice.enabled=false`)
+	u.refused("not found", "kubectl get statefulset/$NAME")
+	u.await("kubectl get quota/all -o jsonpath={.status.used} | grep cpu")
+	u.shell("helm upgrade app ./app -f values.yaml")
+	u.await("kubectl logs $NAME-0 | grep 'identity: no such file'")
+	u.shell("kubectl create secret generic age --from-file=identity; kubectl delete pod/$NAME-0")
+	u.want("archived")
+	u.await("helm test app")
+	const identities = "kubectl get pod/$NAME-0 -o 'jsonpath={..serviceAccountName}{..runAsUser}{..runAsGroup}{..fsGroup}'"
+	if got := u.shell(identities); got != "store" {
+		u.t.Errorf("the pod's account and IDs are %q, want only the account", got)
 	}
-	u.shell("refused 'Move to another release' " + helmInstall + " --take-ownership --set replicaCount=5")
-	u.shell("refused 'storage must stay' " + helmInstall + " --take-ownership --set storage.size=20Gi")
-	u.put("kept")
-	u.follow("Take over kubernetes.yaml")
-	u.shell(`upgrade="helm upgrade $NAME $CHART -f $NAME.yaml --set"
-		for value in replicaCount=1 tls.peerSecret=peer tls.clientSecret=client storage.size=20Gi \
-			tls.clientCertAuth=false settings.peer-cert-allowed-cn=peer; do
-			refused 'Move to another release' $upgrade $value
-		done
-		refused 'does not exist' $upgrade backups.claim=mistyped
-		refused ReadWriteMany $upgrade backups.claim=data-sluice-0
-		refused 'Restore a cluster' $upgrade restore.from=/restore/db,restore.token=new
-		refused sluice-check $upgrade settings.heartbeat-interval=often
-		refused sluice-check helm rollback $NAME 2
-		helm rollback $NAME 1`)
-	// This edit takes the field's ownership from Helm.
-	u.call(http.MethodPatch, corePath+"/configmaps/sluice", `{"data": {"ETCD_AUTO_DEFRAG": "false"}}`, nil)
-	u.shell(u.commands("Set up your shell") +
-		"echo 'settings: {quota-backend-bytes: 3000000000}' >> $NAME.yaml\n" +
-		u.commands("Change a value"))
-	for pod := range u.members {
-		wantText(u.t, pod, get("http://"+u.address(pod, ":2381")+"/metrics"), "quota_backend_bytes 3e+09")
-	}
-	u.want("kept", 3, 0)
-
-	repaired := u.file("data-sluice-1/data/member/snap/db.before-repair")
-	write(u.t, repaired, "old")
-	u.follow("A member is fenced")
-	if _, err := os.Stat(repaired); err == nil {
-		u.t.Error("the old database is still there")
-	}
-	wantText(u.t, "the doctor", u.follow("Stop the members", "A member does not start", "Start the members"),
-		"Survivor rank")
-	u.want("kept", 3, 0)
-	u.follow("Replace a member")
-	u.want("kept", 3, 0)
-}
-
-func (u helmUser) useSecrets() {
-	for _, name := range []string{"client", "peer"} {
-		ca := process.NewCA(u.t, name)
-		own := ca.Issue(u.t, "member")
-		u.secret(name, map[string][]byte{"ca.crt": ca.CertPEM, "tls.crt": own.CertPEM, "tls.key": own.KeyPEM})
-	}
-	u.createClaim("backups", "ReadWriteMany")
-	u.secret("root", map[string][]byte{"password": []byte("pass: word")})
-	u.shell("refused secure-check " + helmInstall + ` --set settings.mailbox-propose=many
-		refused 'helm uninstall' helm upgrade $NAME $CHART -f $NAME.yaml
-		helm uninstall $NAME`)
-	u.shell(helmInstall + `
-		helm upgrade $NAME $CHART --reuse-values
-		helm test $NAME
-		until ls backups/*.db; do sleep 0.1; done`)
-	u.put("secret")
-	u.want("secret", 3, 0)
-
-	u.shell("for POD in secure-0 secure-2; do\n" + u.commands("A node or volume is lost") + "done")
-	u.follow("Stop the members", "Lost quorum", "Restore a cluster")
-	u.want("secret", 3, 3)
-	wantText(u.t, "auth status", u.etcdctl("secure-0", "auth", "status"), "Status: true")
+	wantText(u.t, "the doctor", u.shell("POD=$NAME-0\n"+u.commands("Inspect a volume")), "in use")
 }

@@ -3,174 +3,166 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
-	"time"
-
-	"sigs.k8s.io/yaml"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
-// chartShell hands each kubectl command to the test through files. refused expects a command to fail with a message.
-const chartShell = `kubectl() {
-  if [ $1 = apply ]; then cat > applied; fi
-  rm -f status; (IFS=$'\t'; echo -n "$*") > next; mv next request
-  until [ -s status ]; do sleep 0.02; done
-  cat response; return $(cat status)
-}
-refused() { if out=$("${@:2}" 2>&1); then return 1; fi; grep -F "$1" <<<"$out"; }
+// These commands bring a release in line with its values. Argo CD renders without a cluster, and skips tests.
+const (
+	asHelm   = "helm upgrade --install $NAME $CHART -f $NAME.yaml"
+	asArgoCD = "helm template $NAME $CHART -f $NAME.yaml --skip-tests | kubectl apply -f -"
+
+	quickValues = `image: {repository: localhost/sluice}
+settings: {heartbeat-interval: 50, election-timeout: 500, bcrypt-cost: 4}
 `
+)
 
-// helmUser follows the chart's README for one release.
-type helmUser struct {
+// chartUser follows the chart's README for one release.
+type chartUser struct {
 	*kubelet
-	kubeconfig string
+	env    []string
+	deploy string // asHelm or asArgoCD
+	name   string
+	count  int
 }
 
-func newHelmUser(t *testing.T, api *process.APIServer, kubeconfig, name, values string) helmUser {
-	u := helmUser{kubeconfig: kubeconfig, kubelet: &kubelet{
-		t: t, api: api, name: name, root: t.TempDir(),
-		addresses: map[string]string{}, members: map[string]*process.Daemon{},
+func newChartUser(t *testing.T, c controlPlane, namespace, deploy string) chartUser {
+	c.addNamespace(t, namespace)
+	k := &kubelet{
+		controlPlane: c, t: t, namespace: namespace, root: t.TempDir(),
+		addresses: map[string]string{}, pods: map[string]*runningPod{},
+		programs: map[string]string{
+			"sluice": testkit.Sluice(t), "etcdctl": process.NeedOracle(t).Etcdctl,
+			"sluice localhost/sluice:v0.6.0": process.NeedReleases(t)[firstChartRelease()],
+		},
+	}
+	var running sync.WaitGroup
+	running.Go(k.run)
+	t.Cleanup(running.Wait)
+
+	kubectl, err := exec.LookPath("kubectl")
+	must(t, err)
+	here, err := os.Getwd()
+	must(t, err)
+	kubeconfig := filepath.Join(k.root, "kubeconfig")
+	text := strings.Replace(string(read(t, c.kubeconfig)), "context: {", "context: {namespace: "+namespace+", ", 1)
+	must(t, os.WriteFile(kubeconfig, []byte(text), 0o600))
+	return chartUser{kubelet: k, deploy: deploy, count: 3, env: []string{
+		"PATH=" + here + "/testdata:" + os.Getenv("PATH"), "REAL_KUBECTL=" + kubectl, "CHART=" + here + "/chart",
+		"HOME=" + k.root, "KUBECONFIG=" + kubeconfig,
 	}}
-	write(t, u.file(name+".yaml"), "image: {repository: localhost/sluice}\n"+values)
+}
+
+// release writes a release's values, and returns its user.
+func (u chartUser) release(name string, count int, values string) chartUser {
+	u.name, u.count = name, count
+	write(u.t, filepath.Join(u.root, name+".yaml"), fmt.Sprintf("%sreplicaCount: %d\n%s\n", quickValues, count, values))
 	return u
 }
 
-func (u helmUser) file(name string) string { return filepath.Join(u.root, name) }
+func (u chartUser) try(ctx context.Context, script string) (string, error) {
+	cmd := exec.CommandContext(ctx, "bash", "-eo", "pipefail", "-c", script)
+	cmd.Dir, cmd.SysProcAttr = u.root, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.Env = slices.Concat(u.env, []string{"NAME=" + u.name, "POD=" + u.name + "-1", fmt.Sprint("COUNT=", u.count)})
+	var out, errs strings.Builder
+	cmd.Stdout, cmd.Stderr = &out, &errs
+	if err := cmd.Run(); err != nil {
+		return errs.String(), fmt.Errorf("%s\n%w\n%s%s", script, err, &out, &errs)
+	}
+	return strings.TrimSpace(out.String()), nil
+}
 
-func (u helmUser) commands(heading string) string {
+// shell runs a script, which may wait for several things in turn.
+func (u chartUser) shell(script string) string {
+	u.t.Helper()
+	ctx, cancel := context.WithTimeout(u.t.Context(), 2*wait.Limit)
+	defer cancel()
+	out, err := u.try(ctx, script)
+	must(u.t, err)
+	return out
+}
+
+// await repeats a script until it succeeds.
+func (u chartUser) await(script string) (out string) {
+	u.t.Helper()
+	wait.Until(u.t, func(context.Context) (err error) {
+		out, err = u.try(wait.Context(u.t), "trap '[ $? = 0 ] || sleep 0.3' EXIT\n"+script)
+		return err
+	})
+	return out
+}
+
+func (u chartUser) refused(message, script string) {
+	u.t.Helper()
+	if out, err := u.try(wait.Context(u.t), script); err == nil || !strings.Contains(out, message) {
+		u.t.Fatalf("%s: want the error %q, got:\n%s", script, message, out)
+	}
+}
+
+// keeps checks that a script leaves the named objects in place.
+func (u chartUser) keeps(objects, script string) {
+	u.t.Helper()
+	list := "kubectl get " + objects + " -o 'jsonpath={..metadata.uid}{..deletionTimestamp}'"
+	before := u.shell(list)
+	u.shell(script)
+	if after := u.shell(list); before == "" || after != before {
+		u.t.Fatalf("%s: %s changed from %q to %q", script, objects, before, after)
+	}
+}
+
+func (u chartUser) commands(heading string) string {
 	return commandsUnder(u.t, "../deploy/chart/README.md", heading, 1)[0]
 }
 
-// follow runs sections of the README in one shell.
-func (u helmUser) follow(headings ...string) (output string) {
+func (u chartUser) put(value string) {
 	u.t.Helper()
-	var script strings.Builder
-	for _, heading := range append([]string{"Set up your shell"}, headings...) {
-		script.WriteString(u.commands(heading))
-	}
-	return u.shell(script.String())
+	u.await("kubectl exec $NAME-0 -- etcdctl put key " + value)
 }
 
-// shell runs a script, and meanwhile acts as the kubelet and as kubectl.
-func (u helmUser) shell(script string) (output string) {
+// want waits until the members are exactly the voters and the client Service's endpoints, and checks each one's key.
+func (u chartUser) want(value string) {
 	u.t.Helper()
-	chart, err := filepath.Abs("chart")
-	must(u.t, err)
-	ctx, cancel := context.WithTimeout(u.t.Context(), 4*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-ec", chartShell+"trap 'echo $BASH_COMMAND: $out' ERR; set -E\n"+script)
-	cmd.Dir, cmd.WaitDelay = u.root, time.Second
-	cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + u.root, "KUBECONFIG=" + u.kubeconfig, "HELM_NAMESPACE=" + namespace,
-		"CHART=" + chart, "NAME=" + u.name, "HEALTHY=" + u.name + "-0", "POD=" + u.name + "-1",
-	}
-	var out strings.Builder
-	cmd.Stdout, cmd.Stderr = &out, &out
-	done := make(chan error, 1)
-	go func() { done <- cmd.Run() }()
-	for {
-		select {
-		case err := <-done:
-			if err != nil {
-				u.t.Fatalf("%s\n%v\n%s", script, err, &out)
-			}
-			u.sync()
-			return out.String()
-		case <-time.After(50 * time.Millisecond):
-			u.serve()
+	u.await(`kubectl exec $NAME-0 -- etcdctl member list | cut -d, -f3,6 | sort |
+		diff - <(seq -f " $NAME-%g, false" 0 $((COUNT - 1)))`)
+	u.await(`kubectl get endpointslices -l kubernetes.io/service-name=$NAME-client \
+		-o 'jsonpath={range .items[*].endpoints[*]}{.targetRef.name} {.conditions.ready}{"\n"}{end}' | sort |
+		diff - <(seq -f "$NAME-%g true" 0 $((COUNT - 1)))`)
+	for i := range u.count {
+		if got := u.await(fmt.Sprintf("kubectl exec $NAME-%d -- etcdctl get key --print-value-only", i)); got != value {
+			u.t.Fatalf("%s-%d has %q, want %q", u.name, i, got, value)
 		}
 	}
 }
 
-func (u helmUser) serve() {
-	request, err := os.ReadFile(u.file("request"))
-	u.sync()
-	if err != nil {
-		return
-	}
-	must(u.t, os.Remove(u.file("request")))
-	// Commands see the pods' addresses, as in a real cluster.
-	out, status := u.kubectl(strings.Split(string(request), "\t"))
-	for host, address := range u.addresses {
-		out = strings.ReplaceAll(out, address+",", host+",")
-	}
-	write(u.t, u.file("response"), out)
-	write(u.t, u.file("status"), fmt.Sprint(status))
+// claim creates a claim, and returns its volume's directory.
+func (u chartUser) claim(name, accessMode string) string {
+	must(u.t, create(u.api, u.path("persistentvolumeclaims"), `{apiVersion: v1, kind: PersistentVolumeClaim,
+  metadata: {name: `+name+`}, spec: {accessModes: [`+accessMode+`], resources: {requests: {storage: 1Gi}}}}`))
+	dir := filepath.Join(u.root, "volumes", u.await("kubectl get pvc/"+name+" -o jsonpath={.spec.volumeName} | grep ."))
+	must(u.t, os.MkdirAll(dir, 0o700))
+	return dir
 }
 
-func (u helmUser) kubectl(args []string) (out string, status int) {
-	maintenance := u.name + "-maintenance"
-	switch args[0] {
-	case "apply":
-		must(u.t, create(u.api, corePath+"/pods?dryRun=All",
-			strings.TrimPrefix(string(read(u.t, u.file("applied"))), "---\n")))
-	case "exec":
-		return u.exec(args[1], 0, args[3:]...)
-	case "cp":
-		return u.exec(maintenance, 0, strings.Fields(strings.Replace(strings.Join(args, " "), maintenance+":", "", 1))...)
-	case "logs":
-		out, _ = u.exec(maintenance, 1, u.pod(maintenance).Spec.Containers[1].Command...)
-	case "scale":
-		replicas := strings.TrimPrefix(args[2], "--replicas=")
-		u.call(http.MethodPatch, setsPath+u.name+"/scale", `{"spec": {"replicas": `+replicas+"}}", nil)
-	case "wait":
-		if args[1] == "--for=delete" {
-			return "", len(u.members)
+// createSecrets creates those of secureValues.
+func (u chartUser) createSecrets() {
+	for _, name := range []string{"client", "peer"} {
+		ca := process.NewCA(u.t, name)
+		own := ca.Issue(u.t, "member")
+		for key, pem := range map[string][]byte{"ca.crt": ca.CertPEM, "tls.crt": own.CertPEM, "tls.key": own.KeyPEM} {
+			write(u.t, filepath.Join(u.root, name, key), string(pem))
 		}
-		if args[1] == "--for=condition=Ready" {
-			u.awaitReady()
-		}
-	case "get": // of a claim, or of a pod's node, which it does not have
-		if claim, ok := strings.CutPrefix(args[1], "pvc/"); ok && !u.call(http.MethodGet, claimsPath+claim, "", nil) {
-			return "not found", 1
-		}
-	case "delete":
-		for _, arg := range args {
-			u.deletePod(strings.TrimPrefix(arg, "pod/"))
-		}
-		for _, arg := range args {
-			if claim, ok := strings.CutPrefix(arg, "pvc/"); ok {
-				u.deleteClaim(claim)
-			}
-		}
-	default:
-		u.t.Fatalf("unexpected command: kubectl %s", args)
+		u.shell("kubectl create secret generic " + name + " --from-file=" + name)
 	}
-	return out, 0
-}
-
-func (u helmUser) pod(name string) podObject {
-	p, isMember := u.wanted()[name]
-	if !isMember {
-		must(u.t, yaml.Unmarshal(read(u.t, u.file("applied")), &p))
-	}
-	if p.Metadata.Name != name {
-		u.t.Fatalf("there is no pod %s", name)
-	}
-	return p
-}
-
-func (u helmUser) exec(name string, container int, words ...string) (out string, status int) {
-	p := u.pod(name)
-	cmd := u.command(p, p.Spec.Containers[container], words...)
-	text, _ := cmd.CombinedOutput() // a failure shows in the status
-	return string(text), cmd.ProcessState.ExitCode()
-}
-
-// etcdctl repeats a command in a member's pod until it succeeds.
-func (u helmUser) etcdctl(pod string, args ...string) (out string) {
-	u.t.Helper()
-	u.awaitReady()
-	eventually(u.t, func() bool {
-		var status int
-		out, status = u.exec(pod, 0, append([]string{"etcdctl"}, args...)...)
-		return status == 0
-	}, func() string { return out })
-	return out
+	u.shell("kubectl create secret generic root '--from-literal=password=pass: word'")
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/server/config"
 )
 
@@ -27,7 +27,7 @@ const (
 	withImage        = "--set=image.repository=localhost/sluice"
 
 	manifestHeader = `# Generated from deploy/chart by go generate ./deploy.
-# A three-member cluster for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
+# Three members on three nodes, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
 `
@@ -69,27 +69,45 @@ func TestGeneratedChartFilesAreCurrent(t *testing.T) {
 
 func TestGeneratedManifestIsCurrent(t *testing.T) {
 	text := render(t, "--no-hooks", "--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
-	helmOnly := regexp.MustCompile(`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|.*-founded|` +
+	helmOnly := regexp.MustCompile(`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|` +
 		`app.kubernetes.io/(instance|version|managed-by)).*\n|^ *\n`)
-	const state = `  ETCD_INITIAL_CLUSTER_STATE: "new" # read only by a member with an empty volume`
-	text = strings.Replace(helmOnly.ReplaceAllString(text, ""), "\ndata:\n",
-		"\ndata:\n"+state+"\n\n"+string(read(t, "testdata/kubernetes-hints.txt")), 1)
+	text = strings.NewReplacer("\ndata:\n", "\ndata:\n"+string(read(t, "testdata/kubernetes-hints.txt")),
+		"localhost/sluice:"+config.Own, "localhost/sluice").Replace(helmOnly.ReplaceAllString(text, ""))
 	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
 }
 
-func TestManifestAddsOnlyAResizePolicyToTheReleasedOne(t *testing.T) {
-	objects := func(path string) map[string]string {
-		found := map[string]string{}
-		for _, o := range parseManifest(t, string(read(t, path))) {
-			text, err := yaml.YAMLToJSON(regexp.MustCompile(`resizePolicy:.*`).ReplaceAll([]byte(o.text), nil))
-			testkit.Check(t, err)
-			found[o.Kind+"/"+o.Metadata.Name] = string(text)
+// Tools that only render the chart must get the same objects as Helm.
+func TestChartOnlyDescribes(t *testing.T) {
+	paths, err := filepath.Glob("chart/templates/*")
+	testkit.Check(t, err)
+	for _, path := range paths {
+		text := strings.ReplaceAll(string(read(t, path)), "helm.sh/hook: test\n", "")
+		if strings.Contains(text, "helm.sh/hook:") {
+			t.Errorf("%s has a hook", path)
 		}
-		return found
+		if strings.Contains(text, "lookup") && filepath.Base(path) != "_validate.tpl" {
+			t.Errorf("%s uses lookup", path)
+		}
 	}
-	if got, want := objects("kubernetes.yaml"), objects(releasedManifest); !reflect.DeepEqual(got, want) {
-		t.Errorf("got\n%v\nwant\n%v", got, want)
+	if words := len(strings.Fields(string(read(t, "chart/README.md")))); words > 900 {
+		t.Errorf("the README has %d words", words)
 	}
+}
+
+func TestChartRendersOrdinaryValues(t *testing.T) {
+	for value, want := range map[string]string{
+		"replicaCount=5":                    "replicas: 5",
+		"storage.size=1.5Ti":                "storage: 1.5Ti",
+		"image.repository=host:5000/a":      `"host:5000/a:` + config.Own + `"`,
+		"image.repository=a@sha256:1":       `"a@sha256:1"`,
+		"fullnameOverride=store":            "store-2=http://store-2.store.",
+		"initialClusterState=existing":      "STATE, value: existing",
+		"updateStrategy.type=RollingUpdate": "sluice/settings",
+	} {
+		wantText(t, value, render(t, "--set-string", value), want)
+	}
+	wantText(t, allValues, parseManifest(t, render(t, "-f", allValues)).object("StatefulSet").text,
+		"tier: store", "AWS_CA_BUNDLE", "mountPath: /etc/ca", "name: private-ca", "nodeAffinity:", "topologyKey: rack")
 }
 
 func TestChartPassesLint(t *testing.T) {
@@ -110,7 +128,9 @@ func TestChartRefusesMistakenValues(t *testing.T) {
 		"settings.mailbox-propse=1":              "is unknown",
 		"settings.force-new-cluster=true":        "managed by the chart",
 		"settings.wal-dir=/tmp":                  "managed by the chart",
-		"restore.from=/restore/db":               "restore.token",
+		"tls=null":                               "missing property 'tls'",
+		"fullnameOverride=a.b":                   "no dot",
+		"settings.initial-restore=/db":           "managed by the chart",
 		"restore.claim=snapshot":                 "restore.from",
 		"archive.recipient=age1":                 "archive.url",
 		"resources.limits.memory=2m":             "does not match",
@@ -131,7 +151,8 @@ func TestChartValuesBecomeSettings(t *testing.T) {
 	wantText(t, "the environment", strings.Join(environ, "\n"),
 		"ETCD_AUTO_COMPACTION_RETENTION=1h", "ETCD_AUTO_DEFRAG=true", "ETCD_QUOTA_BACKEND_BYTES=8589934592",
 		"ETCD_MAILBOX_PROPOSE=4096", "ETCD_PRE_VOTE=false", "ETCD_ARCHIVE_URL=s3://bucket/new",
-		"ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE=1000000", "ETCD_DISTRIBUTED_TRACING_SERVICE_NAME=sluice-4")
+		"ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE=1000000", "ETCD_DISTRIBUTED_TRACING_SERVICE_NAME=sluice-4",
+		`ETCD_INITIAL_RESTORE_FLAGS=--identity=/etc/sluice/age/identity --to-revision=7`)
 	takes(t, allValues, nil, environ)
 }
 
@@ -149,4 +170,29 @@ func TestChartAlertsFollowTheOperatorsJob(t *testing.T) {
 	testkit.Check(t, os.WriteFile(filepath.Join(dir, "alerts.yaml"), rule.Spec, 0o600))
 	testkit.Check(t, os.WriteFile(filepath.Join(dir, eachAlert), []byte(cases), 0o600))
 	run(t, dir, nil, "promtool", "test", "rules", eachAlert)
+}
+
+// The operator adds the label pod, with which the alerts would compare each member only with itself.
+func TestChartTargetsDifferOnlyInTheirInstance(t *testing.T) {
+	need(t, "promtool")
+	var monitor struct {
+		Spec struct {
+			PodMetricsEndpoints []struct{ Relabelings json.RawMessage }
+		}
+	}
+	testkit.Check(t, yaml.Unmarshal([]byte(parseManifest(t, render(t, "-f", allValues)).object("PodMonitor").text), &monitor))
+	rules := strings.NewReplacer("sourceLabels", "source_labels", "targetLabel", "target_label").
+		Replace(string(monitor.Spec.PodMetricsEndpoints[0].Relabelings))
+	dir := t.TempDir()
+	testkit.Check(t, os.WriteFile(filepath.Join(dir, "config"), []byte(`scrape_configs: [{job_name: a, relabel_configs: `+
+		rules+`, static_configs: [{targets: [unused], labels: {pod: a-0, __meta_kubernetes_pod_name: a-0}}]}]`), 0o600))
+	var targets []struct{ Labels map[string]string }
+	wait.For(t, "promtool to list the target", func() bool { // it scrapes nothing
+		out := run(t, dir, nil, "promtool", "check", "service-discovery", "--timeout=1s", "config", "a")
+		testkit.Check(t, json.Unmarshal([]byte(out), &targets))
+		return len(targets) > 0
+	})
+	if labels := targets[0].Labels; labels["instance"] != "a-0" || labels["pod"] != "" {
+		t.Errorf("the target has the labels %v", labels)
+	}
 }

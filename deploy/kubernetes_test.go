@@ -245,10 +245,12 @@ func TestStatefulSetProbesTolerateLostQuorum(t *testing.T) {
 
 	start(first, c.StartupProbe)
 	liveButNotReady("before its peers have started")
-	for _, p := range pods[1:] {
-		start(p, c.ReadinessProbe)
+	start(pods[1], c.StartupProbe)
+	liveButNotReady("while a member that may have data is silent")
+	start(pods[2], c.StartupProbe)
+	for _, p := range pods {
+		eventually(t, func() bool { return p.passes(c.ReadinessProbe) }, p.Log)
 	}
-	eventually(t, func() bool { return first.passes(c.ReadinessProbe) }, first.Log)
 	for _, p := range pods[1:] {
 		p.Kill()
 	}

@@ -10,6 +10,13 @@ affinity:
   nodeAffinity:
     requiredDuringSchedulingIgnoredDuringExecution:
       nodeSelectorTerms: [{matchExpressions: [{key: store, operator: Exists}]}]
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution: [{topologyKey: rack, labelSelector: {matchLabels: {tier: store}}}]
+podLabels: {tier: store}
+serviceAccountName: store
+extraEnv: [{name: AWS_CA_BUNDLE, value: /etc/ca/ca.crt}]
+extraVolumes: [{name: ca, configMap: {name: private-ca}}]
+extraVolumeMounts: [{name: ca, mountPath: /etc/ca}]
 podAnnotations: {team: platform}
 tls: {clientSecret: client, peerSecret: peer}
 auth: {rootSecret: root}

@@ -25,50 +25,46 @@ func TestKubeletKeepsTheMembersThroughATakeover(t *testing.T) {
 	startCluster(t).run(t, takeoverSteps(t)...)
 }
 
-// chartCommands returns sections of the chart's README, in a shell that is set up for a release.
+// chartCommands returns sections of the chart's README, with the variables of a release.
 func chartCommands(t *testing.T, release string, headings ...string) string {
 	t.Helper()
-	return "\nNAME=" + release + " HEALTHY=$NAME-0 POD=$NAME-1" +
-		blocksUnder(t, chartPage, append([]string{"Set up your shell"}, headings...)...)
+	return "\nNAME=" + release + " COUNT=3 POD=$NAME-1" + blocksUnder(t, chartPage, headings...)
 }
 
 func plainChartSteps(t *testing.T) []step {
 	t.Helper()
 	manual := func(headings ...string) string { return chartCommands(t, "sluice", headings...) }
 	return []step{
-		{"install, and put through the Service", `
-			NAME=sluice
-			helm install $NAME $CHART -f small.yaml --wait --timeout 15m
-			all_ready
-			await client sluice-0 --endpoints sluice-client.default.svc:2379 put key saved
-			helm test $NAME
-			all_have saved`},
+		{"install one member with IDs like OpenShift's, and put through the Service", manual() + `
+			echo 'podSecurityContext: {runAsUser: 1000680000, runAsGroup: null, fsGroup: 1000680000}' |
+				cat small.yaml - >$NAME.yaml
+			helm install $NAME $CHART -f $NAME.yaml --set replicaCount=1
+			await kubectl wait --for=condition=Ready pod/$NAME-0
+			await client $NAME-0 --endpoints sluice-client.default.svc:2379 put key saved`},
+		{"grow", manual() + `
+			helm upgrade $NAME $CHART -f $NAME.yaml
+			all_have saved
+			helm test $NAME`},
 		{"change a setting and turn on backups", manual() + `
-			refused 'Move to another release' helm upgrade $NAME $CHART --reuse-values --set replicaCount=5
-			refused sluice-check helm upgrade $NAME $CHART --reuse-values --set settings.mailbox-watch=many
-			kubectl logs sluice-check | grep many
-			refused sluice-check helm upgrade $NAME $CHART --reuse-values --set 'spreadOver={mistyped}' --timeout 10s
-			kubectl wait --for=condition=PodScheduled=false --timeout=5m pod/sluice-check
 			claim backups
-			sed -i '/^settings:/a\  mailbox-watch: 512' $NAME.yaml
-			echo 'backups: {claim: backups, interval: 10s}' >>$NAME.yaml` +
-			blocksUnder(t, chartPage, "Change a value") + `
-			for pod in $MEMBERS; do
+			sed -i 's/^settings: {/&mailbox-watch: 512, /' $NAME.yaml
+			echo 'backups: {claim: backups, interval: 10s}' >>$NAME.yaml` + manual("Change a value") + `
+			all_have saved
+			for pod in $PODS; do
 				kubectl exec $pod -- sluice tune --data-dir /var/lib/sluice/data mailbox-watch | grep -w 512
-			done
+			done`},
+		{"shrink", manual() + "COUNT=1; shrink() {" + blocksUnder(t, chartPage, "Shrink") + `}
+			until shrink && has_voters 1; do sleep 2; done
+			helm upgrade $NAME $CHART -f $NAME.yaml --set replicaCount=1
+			await client $NAME-0 get key | grep saved`},
+		{"restore a backup from a claim", manual() + `
+			helm template $NAME $CHART -f $NAME.yaml -s templates/maintenance.yaml --set maintenance.claim=backups |
+				kubectl create -f -
+			file=$(await kubectl exec $NAME-maintenance -- sh -c 'cd /var/lib/sluice && ls -t *.db' | head -1)
+			helm uninstall $NAME
+			NAME=restored
+			helm install $NAME $CHART -f sluice.yaml --set backups.claim=,restore.claim=backups,restore.from=/restore/$file
 			all_have saved`},
-		{"fetch a backup", manual() + `
-			maintain backups
-			await kubectl exec $NAME-maintenance -- sh -c 'ls /var/lib/sluice/*.db'` + manual("Fetch a backup") + `
-			await client $HEALTHY put key lost
-			all_have lost`},
-		{"restore the backup", manual("Restore a cluster") + "all_have saved; echo $TOKEN >token"},
-		{"a deleted pod does not restore again", manual() + `
-			await client $HEALTHY put key newer
-			kubectl delete pod/$POD
-			all_have newer`},
-		{"undo the restore", "TOKEN=$(cat token)" + manual("Undo a restore") + `
-			all_have lost`},
 	}
 }
 
@@ -80,28 +76,22 @@ func secureChartSteps(t *testing.T) []step {
 		{"move to a release with TLS and a password", `
 			for name in client peer; do kubectl create secret generic $name --from-file=$name; done
 			kubectl create secret generic root --from-literal=password=secret
-			claim snapshot
 			printf '%s\n' 'tls: {clientSecret: client, peerSecret: peer}' 'auth: {rootSecret: root}' |
-				cat small.yaml - >secure.yaml` + manual("Move to another release") + `
+				cat small.yaml - >secure.yaml` + manual("Restore or move a cluster") + `
 			all_have saved
 			helm test $NAME
-			await client $HEALTHY auth status | grep 'Status: true'
-			await client $HEALTHY put key moved`},
+			await client $POD auth status | grep 'Status: true'
+			await client $POD put key moved`},
+		{"inspect a volume", "{" + manual("Inspect a volume") + "} | grep 'in use'"},
 		{"replace a member", manual() + `
-			await client $HEALTHY member list >members
-			old=$(grep "//$POD\." members | cut -d, -f1)` + manual("Replace a member") + `
+			old=$(await client $POD member list | grep "//$POD\." | cut -d, -f1)` + manual("Replace a member") + `
 			all_have moved
-			await client $HEALTHY member list >members
-			grep "//$POD\." members | grep -v "^${old:?}"`},
-		{"stop, diagnose and start the members", manual("Stop the members") +
-			"{" + manual("A member does not start") + "} | grep 'Survivor rank'" + manual("Start the members") + `
-			all_have moved`},
-		{"recover from the loss of two volumes", manual() + "for POD in $NAME-{0,2}; do" +
-			blocksUnder(t, chartPage, "A node or volume is lost") + "done" +
-			manual("Stop the members", "Lost quorum", "Restore a cluster", "Clean up after a restore") + `
-			maintain data-$POD
-			kubectl exec $NAME-maintenance -- test ! -e /var/lib/sluice/before-$TOKEN -a -d /var/lib/sluice/data
-			all_have moved`},
+			await client $POD member list | grep "//$POD\." | grep -v "^${old:?}"`},
+		{"recover from the loss of two volumes", manual() + `
+			kubectl delete pvc/data-$NAME-{0,2} pod/$NAME-{0,2}` + manual("Lost quorum") + `
+			kubectl logs -f $NAME-maintenance -c doctor | grep 'Survivor rank'
+			echo 'restore: {flags: [--skip-hash-check]}' | cat secure.yaml - >restored.yaml` +
+			chartCommands(t, "restored", "Restore or move a cluster") + "all_have moved"},
 	}
 }
 

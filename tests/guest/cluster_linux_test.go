@@ -50,7 +50,7 @@ func startCluster(t *testing.T) *cluster {
 	t.Helper()
 	c := &cluster{dir: t.TempDir(), bin: need(t, kubernetesDir, "conda/bin")}
 	// The guest's clock falls behind the host's, so a later certificate would not be valid yet.
-	must(t, host(c.dir, `. "$1"; NAME=secure; certificate client; certificate peer`, helmPrelude()))
+	must(t, host(c.dir, `. "$1"; for dir in client peer; do certificate $dir secure restored; done`, helmPrelude()))
 	api := c.startControlPlane(t)
 	files := nodeFiles(t, "kube-proxy", "coredns")
 	for _, name := range []string{"kubeconfig", "cert.pem"} {
@@ -71,7 +71,7 @@ func startCluster(t *testing.T) *cluster {
 	c.run(t, step{"prepare the namespace", `
 		kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 		offer_volumes
-		printf '%s\n' 'image: {repository: localhost/sluice, tag: test}' \
+		printf '%s\n' 'image: {repository: localhost/sluice, tag: test}' 'shareNodes: true' \
 			'resources: {requests: {cpu: 100m, memory: 256Mi}}' \
 			'settings: {heartbeat-interval: 500, election-timeout: 3000, bcrypt-cost: 4}' >small.yaml
 		await kubectl wait --for=condition=Ready node/localhost`})
@@ -90,7 +90,7 @@ func (c *cluster) startControlPlane(t *testing.T) *process.APIServer {
 	for program, flags := range map[string][]string{
 		"kube-scheduler": nil,
 		"kube-controller-manager": {
-			"--controllers=statefulset,endpointslice,persistentvolume-binder,pvc-protection,garbagecollector,disruption",
+			"--controllers=statefulset,job,endpointslice,persistentvolume-binder,pvc-protection,garbagecollector,disruption",
 		},
 	} {
 		d, err := api.Component(filepath.Join(c.bin, program), append(flags, "--leader-elect=false")...)

@@ -29,8 +29,8 @@
 //
 //   - StaticPod: kubeadm's pod with one member and no API server. It migrates from etcd 3.6, changes a setting,
 //     restores a periodic backup, and rolls back.
-//   - Installs: the chart, with a put through its Service, helm test, a changed setting, a backup, a restore, a deleted
-//     pod, and the undoing of the restore.
+//   - Installs: the chart, with a put through its Service, growth, helm test, a changed setting, shrinking, and a
+//     restored backup.
 //   - Recovers: the chart with TLS and authentication, through a start from a snapshot, a replaced member, the doctor
 //     and a lost quorum.
 //   - Takeover: the released kubernetes.yaml, its takeover by the chart, an upgrade and a rollback.

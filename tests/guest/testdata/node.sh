@@ -53,7 +53,7 @@ join() {
   ip link set eth0 up
   sed 's|server: [^}]*|server: "https://10.0.2.100", tls-server-name: 127.0.0.1, certificate-authority: /mnt/cert.pem|' \
     /mnt/kubeconfig >kubeconfig
-  mkdir -p /etc/cni/net.d /srv/volume-{1..8}
+  mkdir -p /etc/cni/net.d /srv/volume-{1..12}
   echo '{"cniVersion": "1.0.0", "name": "pods", "plugins": [{"type": "bridge", "isDefaultGateway": true,
     "hairpinMode": true, "ipam": {"type": "host-local", "subnet": "10.244.0.0/24"}}]}' >/etc/cni/net.d/pods.conflist
   cat >Corefile <<END
