@@ -59,7 +59,7 @@ func wantAccepted(t *testing.T, api *process.APIServer, values ...string) {
 }
 
 func (u chartUser) surviveFailures() {
-	u.shell("kubectl create -f $CHART/../testdata/neighbour.yaml")
+	u.addNeighbour()
 	u = u.release("etcd", 3, secureValues+"storage: {size: 1024Gi, className: }")
 	u.shell(u.deploy)
 	u.createSecrets() // later, as an issuer would
@@ -89,6 +89,11 @@ func (u chartUser) surviveFailures() {
 	u.put("newer")
 	u.keeps(threeMembers+" pvc/data-etcd-1", u.deploy)
 	u.replace(0, "newer")
+}
+
+func (u chartUser) addNeighbour() {
+	u.shell("kubectl create -f $CHART/../testdata/neighbour.yaml")
+	u.await("kubectl get pod/apisix-etcd-0 -o jsonpath={.status.podIP} | grep .")
 }
 
 // wantAuthentication checks the first answer to a client without the password.
@@ -193,7 +198,7 @@ func (u chartUser) upgradeTheFirstChart() {
 		restart = "helm() { :; }\n" + restart
 	}
 	u.want("kept")
-	u.shell("kubectl create -f $CHART/../testdata/neighbour.yaml")
+	u.addNeighbour()
 	u.keeps(threeMembers, u.deploy)
 	u.shell("kill -KILL $(cat pods/$POD/sluice.pid)") // the old pod reads the new ConfigMap
 	u.await("kubectl exec $POD -- etcdctl get key")

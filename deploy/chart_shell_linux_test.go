@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -127,22 +128,49 @@ func (u chartUser) commands(heading string) string {
 
 func (u chartUser) put(value string) {
 	u.t.Helper()
-	u.await("kubectl exec $NAME-0 -- etcdctl put key " + value)
+	u.await(fmt.Sprintf("kubectl exec $NAME-0 -- %s || kubectl exec $NAME-1 -- %[1]s", "etcdctl put key "+value))
 }
 
 // want waits until the members are exactly the voters and the client Service's endpoints, and checks each one's key.
 func (u chartUser) want(value string) {
 	u.t.Helper()
+	var members []string
+	for i := range u.count {
+		members = append(members, fmt.Sprintf("%s-%d ready=true", u.name, i))
+	}
+	wait.Until(u.t, func(context.Context) error {
+		if got := u.endpoints(); !slices.Equal(got, members) {
+			return fmt.Errorf("the endpoints are %q, want %q", got, members)
+		}
+		return nil
+	})
 	u.await(`kubectl exec $NAME-0 -- etcdctl member list | cut -d, -f3,6 | sort |
 		diff - <(seq -f " $NAME-%g, false" 0 $((COUNT - 1)))`)
-	u.await(`kubectl get endpointslices -l kubernetes.io/service-name=$NAME-client \
-		-o 'jsonpath={range .items[*].endpoints[*]}{.targetRef.name} {.conditions.ready}{"\n"}{end}' | sort |
-		diff - <(seq -f "$NAME-%g true" 0 $((COUNT - 1)))`)
 	for i := range u.count {
 		if got := u.await(fmt.Sprintf("kubectl exec $NAME-%d -- etcdctl get key --print-value-only", i)); got != value {
 			u.t.Fatalf("%s-%d has %q, want %q", u.name, i, got, value)
 		}
 	}
+}
+
+func (u chartUser) endpoints() (pods []string) {
+	var list struct {
+		Items []struct {
+			Endpoints []struct {
+				TargetRef  reference
+				Conditions struct{ Ready bool }
+			}
+		}
+	}
+	must(u.t, u.call(http.MethodGet, "/apis/discovery.k8s.io/v1/namespaces/"+u.namespace+
+		"/endpointslices?labelSelector=kubernetes.io/service-name="+u.name+"-client", "", &list))
+	for _, slice := range list.Items {
+		for _, e := range slice.Endpoints {
+			pods = append(pods, fmt.Sprintf("%s ready=%t", e.TargetRef.Name, e.Conditions.Ready))
+		}
+	}
+	slices.Sort(pods)
+	return pods
 }
 
 // claim creates a claim, and returns its volume's directory.

@@ -12,8 +12,13 @@ spec:
   containers:
     - name: copy
       image: {{ .Values.maintenance.image }}
-      command: [sh, -ec, '[ -e "$2" ] || [ -e "$3" ] || { rm -rf "$2.part"; cp -RL "$1" "$2.part"; mv "$2.part" "$2"; }', sh]
-      args: [{{ quote .Values.restore.from }}, {{ include "sluice.copy" . }}, /var/lib/sluice/data/member/wal]
+      command:
+        - sh
+        - -ec
+        - |
+          for file in "$2" /var/lib/sluice/data/member/wal/*.wal; do [ ! -e "$file" ] || exit 0; done
+          rm -rf "$2.part"; cp -RL "$1" "$2.part"; mv "$2.part" "$2"
+      args: [sh, {{ quote .Values.restore.from }}, {{ include "sluice.copy" . }}]
       {{- include "sluice.restricted" . | nindent 6 }}
       {{- include "sluice.toolResources" . | nindent 6 }}
       volumeMounts: [{name: data, mountPath: /var/lib/sluice}, {name: source, mountPath: /restore, readOnly: true}]
