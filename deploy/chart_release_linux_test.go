@@ -133,7 +133,7 @@ func (u chartUser) replace(ordinal int, value string) {
 func (u chartUser) loseTwoClaims() {
 	u.shell(`kill -STOP $(cat pods/$POD/sluice.pid)
 		kubectl delete pvc/data-$NAME-{0,2} pod/$NAME-{0,2}`)
-	u.await("for pod in $NAME-{0,2}; do kubectl logs $pod | grep -i waiting | grep $POD; done")
+	u.await("for pod in $NAME-{0,2}; do kubectl logs $pod | grep 'waiting to found or join' | grep $POD; done")
 	const put = "kubectl exec $NAME-0 -- etcdctl put key diverged --command-timeout=2s"
 	u.refused("Error", put)
 	u.shell("kill -CONT $(cat pods/$POD/sluice.pid)")
@@ -156,7 +156,7 @@ func (u chartUser) resize() {
 		u.refused("set shareNodes", asHelm+" --set shareNodes=false")
 	}
 	u.count = 3
-	u.await(u.commands("Shrink"))
+	u.await(`[ -z "$(exec 2>&1; ` + u.commands("Shrink") + `)" ]`)
 	scale(3)
 	u.want("kept")
 
@@ -183,11 +183,12 @@ func (u chartUser) upgradeTheFirstChart() {
 	const released = " $NAME deploy/chart -f $NAME.yaml --set image.tag=v0.6.0"
 	restart := u.commands("Change a value")
 	if u.deploy == asHelm {
-		old := testkit.StartMember(u.t)
+		old := testkit.StartMember(u.t, "--bcrypt-cost=4")
+		u.onOldCluster(old, "user", "add", "root", "--new-user-password=pass: word") // the hook cannot retry this
 		u.onOldCluster(old, "snapshot", "save", u.claim("source", "ReadWriteOnce")+"/db")
 		u.createSecrets()
 		u = u.release("etcd", 3, authValues+"restore: {claim: source, from: /restore/db, token: first}")
-		u.shell("helm install" + released + "; kubectl delete pvc/source")
+		u.shell("helm install" + released + ",auth.createRoot=false; kubectl delete pvc/source")
 		u.put("kept")
 		u.keeps(threeMembers, "helm upgrade $NAME $CHART --reuse-values --wait --wait-for-jobs")
 		u.shell("kubectl delete pod/$NAME-2") // the new chart with the old image

@@ -54,7 +54,7 @@ func plainChartSteps(t *testing.T) []step {
 				kubectl exec $pod -- sluice tune --data-dir /var/lib/sluice/data mailbox-watch | grep -w 512
 			done`},
 		{"shrink", manual() + "COUNT=1; shrink() {" + blocksUnder(t, chartPage, "Shrink") + `}
-			until shrink && has_voters 1; do sleep 2; done
+			until shrink; has_voters 1; do sleep 2; done
 			helm upgrade $NAME $CHART -f $NAME.yaml --set replicaCount=1
 			await client $NAME-0 get key | grep saved`},
 		{"restore a backup from a claim", manual() + `
