@@ -266,7 +266,8 @@ func (s *autoSimulation) checkServesNothing(c *cluster) {
 	for _, p := range c.running() {
 		write, read := p.write(1), p.read()
 		s.after((operatorPatience-1)*election, func() {
-			if (write.acknowledged || read.acknowledged) && c.history.membership() == before && !s.keepsMajority(c, before) {
+			served := write.acknowledged || read.acknowledged
+			if served && c.history.membership() == before && !s.keepsMajority(c, before) {
 				s.fail("%s served a client after a majority was emptied", p.name)
 			}
 		})

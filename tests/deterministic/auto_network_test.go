@@ -16,7 +16,7 @@ import (
 
 const (
 	exchangeTimeout = 3 * election
-	fastRounds      = 14 // after these, an empty member pauses for longer, because rounds are a large part of a run's cost
+	fastRounds      = 14 // after these, an empty member pauses for longer, which makes a run cheaper
 )
 
 var errNoResponse = errors.New("no response")

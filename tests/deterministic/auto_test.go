@@ -22,9 +22,10 @@ var (
 // autoEvents must all occur in a long run.
 var autoEvents = []string{
 	"founds", "founds again", "joins", "takes an operator's ID", "is removed as emptied", "is added again",
-	"is added as new", "is promoted", "is the fifth voter", "is changed by request", "is emptied", "is emptied unpublished",
+	"is added as new", "is promoted", "is the fifth voter", "is changed by request", "is emptied",
 	"gets an old disk", "crashes in its boot", "stops as removed", "restarts for lack of data", "dials another cluster",
-	"has wrong flags", "has an operator's learner replaced", "has lost its majority", "recovers unaided",
+	"is emptied unpublished", "has wrong flags", "has an operator's learner replaced", "has lost its majority",
+	"recovers unaided",
 }
 
 // autoSimulation is a run in which all members have --initial-cluster-state=auto. The embedded simulation has the

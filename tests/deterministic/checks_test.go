@@ -66,7 +66,8 @@ func (s *simulation) commit(e *raftpb.Entry) {
 // lacksRoom reports whether change adds a member at an address that is in use, or one learner too many.
 func (s *simulation) lacksRoom(change *raftpb.ConfChange) bool {
 	current, m := s.history.membership(), s.member(change.GetNodeId())
-	return slices.ContainsFunc(current.all(), func(id uint64) bool { return id != m.id && s.member(id).name == m.name }) ||
+	hasAddress := func(id uint64) bool { return id != m.id && s.member(id).name == m.name }
+	return slices.ContainsFunc(current.all(), hasAddress) ||
 		change.GetType() == raftpb.ConfChangeAddLearnerNode && len(current.learners) >= s.base.LearnersMax
 }
 
