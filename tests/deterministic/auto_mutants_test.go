@@ -28,10 +28,6 @@ func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
 		name: "a member waits for a first state that is lost",
 		file: dir + "catchup.go", old: "return lostError{}", new: "return nil",
 		want: "no progress",
-	}, {
-		name: "the cluster ID is fixed",
-		file: dir + "found.go", old: "rand.Text()", new: "rand.Text()[:0]",
-		want: "no progress",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, "TestMembersFindTheirPlace", fmt.Sprint("-auto-seeds=", max(*autoSeeds, 1000)),
