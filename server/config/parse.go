@@ -131,6 +131,7 @@ func (o *Outcome) fill(in Input, fs *flag.FlagSet, c *Config) error {
 		c.note(fs, settings.FromEnvironment)
 		fs.Visit(func(f *flag.Flag) { explicit[f.Name] = true })
 	}
+	c.firstStateErr = o.checkFirstState(c)
 	o.acceptLegacyValues(c)
 	c.ignoreInvalid()
 	if err := o.applyLegacy(c, legacy, func(c *Config) error { return in.problem(c, explicit) }); err != nil {

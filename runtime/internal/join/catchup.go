@@ -15,6 +15,7 @@ import (
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
+	"sluice/stages/persist/snap"
 )
 
 // lostError stops a member whose cluster has lost its first state. Its next start finds it empty.
@@ -90,7 +91,7 @@ func (c CatchUp) progress() string {
 	files, _ := os.ReadDir(c.SnapDir) // without them, the text is only less exact
 	for _, f := range files {
 		incoming := strings.HasPrefix(f.Name(), "tmp") || strings.HasSuffix(f.Name(), ".snap.db")
-		if info, err := f.Info(); err == nil && incoming {
+		if info, err := f.Info(); err == nil && incoming && f.Name() != snap.BallastName {
 			received = max(received, info.Size())
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -21,25 +22,38 @@ import (
 func (c *Config) stageBackup(ctx context.Context, source *os.File, size int64, target string) error {
 	var content io.ReadCloser
 	var err error
+	packed := &countingReader{file: source}
 	switch dbcheck.PackingOf(source) {
 	case dbcheck.Gzip:
-		content, err = gzip.NewReader(source)
+		content, err = gzip.NewReader(io.NewSectionReader(packed, 0, size))
 	case dbcheck.Zstd:
-		content, err = openZstd(source)
+		content, err = openZstd(io.NewSectionReader(packed, 0, size))
 	case dbcheck.Zip:
-		content, err = openZip(source, size)
+		content, err = openZip(packed, size)
 	default: // the check of the copy names any other packing
 		return c.copyBackup(ctx, source, size, target)
 	}
 	if err == nil {
 		defer func() { _ = content.Close() }() // it was only read
 		c.unpacked = true
-		err = c.unpack(ctx, content, target)
+		err = unpack(ctx, content, target, func() { c.Progress("Unpacking", min(packed.read.Load(), size), size) })
 	}
 	if err != nil {
 		return fmt.Errorf("unpack %s: %w", c.File, err)
 	}
 	return nil
+}
+
+// countingReader measures progress in compressed bytes, because the unpacked size is unknown.
+type countingReader struct {
+	file io.ReaderAt
+	read atomic.Int64
+}
+
+func (r *countingReader) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := r.file.ReadAt(p, offset)
+	r.read.Add(int64(n))
+	return n, err
 }
 
 func openZstd(source io.Reader) (io.ReadCloser, error) {
@@ -68,14 +82,14 @@ func openZip(source io.ReaderAt, size int64) (io.ReadCloser, error) {
 	return files[0].Open()
 }
 
-func (c *Config) unpack(ctx context.Context, content io.Reader, target string) (err error) {
+func unpack(ctx context.Context, content io.Reader, target string, progress func()) (err error) {
 	dst, err := os.OpenFile(target, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dst.Close()) }()
-	c.Progress("Unpacking", 0, 0)
 	for ctx.Err() == nil {
+		progress()
 		if n, err := io.Copy(dst, io.LimitReader(content, stepBytes)); err != nil {
 			return err
 		} else if n < stepBytes {

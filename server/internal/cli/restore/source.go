@@ -38,7 +38,7 @@ func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreCo
 		}
 	})
 	if err == nil && f.NArg() > 0 {
-		err = fmt.Errorf("unexpected argument %q", f.Arg(0))
+		err = fmt.Errorf("unexpected argument %q; put a value with spaces in double quotes", f.Arg(0))
 	}
 	if err = cmp.Or(err, o.resolveBump(f), o.resolveSource(f, source)); err != nil {
 		return runtime.RestoreConfig{}, fmt.Errorf("--initial-restore-flags: %w", err)

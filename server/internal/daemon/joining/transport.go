@@ -20,6 +20,7 @@ import (
 
 	"sluice/internal/sleep"
 	"sluice/runtime"
+	"sluice/server/config"
 	"sluice/server/internal/redact"
 	"sluice/stages/replicate/peer/dial"
 )
@@ -114,6 +115,7 @@ func (t *Transport) Waiting(ctx context.Context, dialed func(urls []string)) err
 				dialed(urls.StringSlice())
 			}
 		}
+		w.Header().Set("X-Server-Version", config.Version) // or the peer would report an incompatible member
 		w.Header().Set("Connection", "close")
 		http.Error(w, "member has no data", http.StatusServiceUnavailable)
 	}))
