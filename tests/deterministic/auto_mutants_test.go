@@ -22,7 +22,7 @@ func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
 		want: "two clusters mix",
 	}, {
 		name: "an emptied member takes its unpublished ID",
-		file: dir + "core.go", old: `entry.Name == "" ||`, new: "true ||",
+		file: dir + "core.go", old: `irreplaceable && (entry.Name == "" ||`, new: "(irreplaceable || true ||",
 		want: "voted twice|two leaders|log corrupted, truncated, or lost",
 	}, {
 		name: "a member waits for a first state that is lost",

@@ -46,7 +46,7 @@
 //     members, of a cluster without a majority and of a second cluster, and makes the lists equal for that or a
 //     founding.
 //
-// A run ends early if two disks take the ID of a voter that an operator has added, because that ID is taken on trust.
+// A run ends early if two disks take the ID of a second voter that an operator has added, which is taken on trust.
 // Status requests, dials and the stop of a removed member are modelled. The scenario has no restore, authentication,
 // forced start, repair, standby, or member without auto.
 //

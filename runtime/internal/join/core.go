@@ -119,11 +119,11 @@ func (c *core) apply(views []response) step {
 	}
 	manual := slices.ContainsFunc(views, func(v response) bool { return v.Member == 0 })
 	voters, present, absent := c.countVoters(views)
-	// Any other entry with a name was made for another disk's ticket. The leader replaces a learner's entry if it can,
-	// because a lost disk may have used that ID without publishing its name.
+	// A lost disk may have used an operator's ID without publishing its name, so the leader replaces that ID if it can.
+	// Any other entry with a name was made for another disk's ticket.
 	entry, listed := best.memberAt(c.self.PeerURLs)
-	added := listed && (manual || !entry.IsLearner) &&
-		(entry.Name == "" || entry.ID == members.MemberID(entry.PeerURLs, c.token))
+	irreplaceable := manual || !entry.IsLearner && voters == 2
+	added := listed && irreplaceable && (entry.Name == "" || entry.ID == members.MemberID(entry.PeerURLs, c.token))
 	current := manual || best.Leads > 0 || len(absent) == 0 // one follower alone may have missed the member's whole life
 	if added && current && !served(views, entry.ID) && !removed(views, entry.ID) {
 		return step{join: best, as: entry.ID, claimed: true}

@@ -57,6 +57,7 @@ func (s step) String() string {
 func TestWhatAnEmptyMemberDecides(t *testing.T) {
 	added, ran, reused := at(1, 5), at(1, 5), at(1, 11)
 	added.Name, ran.ClientURLs, reused.ClientURLs = "", []string{"url"}, []string{"url"}
+	pair := response{Cluster: clusterA, Member: 3, Members: []members.Member{added, at(3, 3)}}
 	removal := view(clusterA, 3, 1)
 	removal.Removed = []uint64{7}
 	for name, row := range map[string]struct {
@@ -77,9 +78,11 @@ func TestWhatAnEmptyMemberDecides(t *testing.T) {
 		"its empty log is listed":    {silent, view(clusterA, 3, 0, at(1, 7)), "joins a as 7"},
 		"its empty log was removed":  {view(clusterA, 2, 0, at(1, 7)), removal, "to add it"},
 		"another disk's unserved ID": {silent, view(clusterA, 3, 1, at(1, 5)), "to add it"},
-		"an operator has added it":   {silent, view(clusterA, 3, 1, added), "joins a as 5"},
+		"an operator has added it":   {silent, view(clusterA, 3, 1, added), "to add it"},
+		"it was added beside etcd":   {silent, view(clusterA, 0, 0, added), "joins a as 5"},
+		"it is the second voter":     {silent, pair, "joins a as 5"},
 		"only a follower says so":    {silent, view(clusterA, 3, 0, added), "are missing: m2"},
-		"one has seen it run":        {view(clusterA, 2, 0, ran), view(clusterA, 3, 1, added), "to add it"},
+		"one has seen it run":        {view(clusterA, 2, 0, ran), view(clusterA, 0, 0, added), "member remove 5"},
 		"etcd has seen it run":       {silent, view(clusterA, 0, 0, ran), "member remove 5 && etcdctl member add m1"},
 		"two clusters":               {view(clusterA, 2, 0), view(clusterB, 3, 0), "cluster a, but m3"},
 		"only the old one knows it":  {view(clusterA, 2, 0, ran), view(clusterB, 3, 1), "cluster b, but m2"},

@@ -4,9 +4,9 @@
 //
 // An empty member draws a random ticket, stores it, and derives its member ID from it. Founders and leaders list the
 // member under that ID, and the ticket is deleted once the log exists. A member that loses its disk therefore returns
-// with another ID, however little the cluster has heard of it, and can neither vote twice nor disown an entry. A
-// learner that an operator has added is replaced too. The operator's ID is taken on trust, as with
-// --initial-cluster-state=existing, only for a voter or beside members without auto.
+// with another ID, however little the cluster has heard of it, and can neither vote twice nor disown an entry. An
+// entry that an operator has added is replaced too. Its ID is taken on trust, as with --initial-cluster-state=existing,
+// only beside members without auto, and for a second voter, without which nothing can commit.
 //
 // # Rounds
 //

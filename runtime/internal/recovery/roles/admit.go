@@ -74,7 +74,7 @@ func admit(o observation, health Health, a Applicant) decision {
 	})
 	byHand := ManualCommand(old.ID, a.Name, a.PeerURLs)
 	switch {
-	case listed && (old.ID == a.ID || !old.started && !old.Learner): // it can join as it is
+	case listed && old.ID == a.ID: // it can join as it is
 		return decision{}
 	case listed && (old.Connected || old.Status != nil):
 		return wait(fmt.Sprintf("member %x at its address is still connected", old.ID), "")
