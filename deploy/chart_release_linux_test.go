@@ -12,6 +12,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/releases"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
 
@@ -200,7 +201,7 @@ func (u chartUser) upgradeTheFirstChart() {
 	}
 	u.want("kept")
 	u.addNeighbour()
-	u.keeps(threeMembers, u.deploy)
+	u.keepsDuring(threeMembers, u.deploy, u.deployWithoutOutage)
 	u.shell("kill -KILL $(cat pods/$POD/sluice.pid)") // the old pod reads the new ConfigMap
 	u.await("kubectl exec $POD -- etcdctl get key")
 	u.want("kept")
@@ -215,6 +216,25 @@ func (u chartUser) upgradeTheFirstChart() {
 	if u.deploy == asHelm {
 		u.wantAuthentication()
 	}
+}
+
+// deployWithoutOutage checks that no member leaves the client Service while its selector drops the neighbour.
+func (u chartUser) deployWithoutOutage() {
+	done := make(chan error, 1)
+	go func() {
+		_, err := u.try(u.t.Context(), u.deploy)
+		done <- err
+	}()
+	wait.For(u.t, "the new selector", func() bool {
+		served := u.endpoints()
+		for i := range u.count {
+			if !slices.Contains(served, fmt.Sprintf("%s-%d ready=true", u.name, i)) {
+				u.t.Fatalf("during the upgrade, the Service has only %q", served)
+			}
+		}
+		return len(done) > 0 && len(served) == u.count
+	})
+	must(u.t, <-done)
 }
 
 func (u chartUser) takeOverTheManifest() {
@@ -263,6 +283,7 @@ func (u chartUser) restoreAnArchiveInASubchart() {
 	archive := u.claim("source", "ReadWriteOnce")
 	old := testkit.StartMember(u.t, "--archive-url="+archive, "--archive-recipient="+identity.Recipient().String())
 	u.onOldCluster(old, "put", "key", "archived")
+	u.await(u.programs["sluice"] + " restore " + archive + " --identity identity --to-revision 2 --data-dir first")
 	u.onOldCluster(old, "put", "key", "mistake")
 	u.await(u.programs["sluice"] + " restore " + archive + " --identity identity --to-revision 3")
 	old.Kill()

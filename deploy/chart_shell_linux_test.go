@@ -114,9 +114,14 @@ func (u chartUser) refused(message, script string) {
 // keeps checks that a script leaves the named objects in place.
 func (u chartUser) keeps(objects, script string) {
 	u.t.Helper()
+	u.keepsDuring(objects, script, func() { u.shell(script) })
+}
+
+func (u chartUser) keepsDuring(objects, script string, run func()) {
+	u.t.Helper()
 	list := "kubectl get " + objects + " -o 'jsonpath={..metadata.uid}{..deletionTimestamp}'"
 	before := u.shell(list)
-	u.shell(script)
+	run()
 	if after := u.shell(list); before == "" || after != before {
 		u.t.Fatalf("%s: %s changed from %q to %q", script, objects, before, after)
 	}

@@ -96,7 +96,7 @@ restore:
   claim: ""
   identitySecret: "" # A Secret whose key "identity" decrypts the archive. The members mount it, so delete it afterwards.
   flags: [] # Those of `sluice restore` about the source, such as --to-revision=N.
-  token: "" # Obsolete. If it is set, an upgrade omits the Job.
+  token: "" # Obsolete. If it is set, `helm upgrade` omits the Job.
 
 # For the Prometheus operator. The labels are those by which your Prometheus selects these objects.
 podMonitor: {enabled: false, labels: {}}

@@ -27,7 +27,10 @@ type life struct {
 func TestClusterChangesByItselfUnderLoad(t *testing.T) {
 	longtest.Only(t)
 	for name, kills := range map[string]bool{"undisturbed": false, "with a kill in each step": true} {
-		t.Run(name, func(t *testing.T) { (&life{t: t, kills: kills}).run() })
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			(&life{t: t, kills: kills}).run()
+		})
 	}
 }
 
