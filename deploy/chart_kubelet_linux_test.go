@@ -112,7 +112,8 @@ func (k *kubelet) remove(p *runningPod) error {
 	}
 	delete(k.pods, p.Metadata.UID)
 	options := fmt.Sprintf(`{"gracePeriodSeconds": 0, "preconditions": {"uid": %q}}`, p.Metadata.UID)
-	return errors.Join(os.RemoveAll(k.podFile(p, "")), k.call(http.MethodDelete, k.path("pods/"+p.Metadata.Name), options, nil))
+	return errors.Join(os.RemoveAll(k.podFile(p, "")),
+		k.call(http.MethodDelete, k.path("pods/"+p.Metadata.Name), options, nil))
 }
 
 // sync starts a pod's containers and reports its status. A member that was ready stays so until it exits, so that a

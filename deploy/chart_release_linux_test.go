@@ -261,7 +261,8 @@ func (u chartUser) takeOverTheManifest() {
 	}
 
 	backups := u.claim("backups", "ReadWriteMany")
-	u.shell(asHelm + " --force-conflicts --set updateStrategy.type=RollingUpdate,backups.claim=backups,backups.interval=1s\n" +
+	u.shell(asHelm + " --force-conflicts --set updateStrategy.type=RollingUpdate," +
+		"backups.claim=backups,backups.interval=1s\n" +
 		"kubectl rollout status statefulset/$NAME")
 	u.await("ls " + backups + "/*.db")
 	u.want("kept")
@@ -293,8 +294,10 @@ serviceAccountName: store
 podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
 restore: {claim: source, from: /restore, identitySecret: age, flags: [--to-revision=2]}`)
 	write(u.t, filepath.Join(u.root, "app/Chart.yaml"),
-		`{apiVersion: v2, name: app, version: 1.0.0, dependencies: [{name: sluice, version: "*", condition: sluice.enabled}]}`)
-	write(u.t, filepath.Join(u.root, "app/templates/own.yaml"), "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: app}")
+		`{apiVersion: v2, name: app, version: 1.0.0,
+  dependencies: [{name: sluice, version: "*", condition: sluice.enabled}]}`)
+	write(u.t, filepath.Join(u.root, "app/templates/own.yaml"),
+		"apiVersion: v1\nkind: ConfigMap\nmetadata: {name: app}")
 	u.shell(`helm package $CHART --version 1.0.0+4fda46fd8c4e -d app/charts
 		{ echo sluice:; sed 's/^/  /' $NAME.yaml; } >values.yaml
 		kubectl create quota all --hard=requests.cpu=9,limits.cpu=9,requests.memory=9Gi,limits.memory=9Gi
@@ -306,8 +309,8 @@ restore: {claim: source, from: /restore, identitySecret: age, flags: [--to-revis
 	u.shell("kubectl create secret generic age --from-file=identity; kubectl delete pod/$NAME-0")
 	u.want("archived")
 	u.await("helm test app")
-	const identities = "kubectl get pod/$NAME-0 -o 'jsonpath={..serviceAccountName}{..runAsUser}{..runAsGroup}{..fsGroup}'"
-	if got := u.shell(identities); got != "store" {
+	const query = "kubectl get pod/$NAME-0 -o 'jsonpath={..serviceAccountName}{..runAsUser}{..runAsGroup}{..fsGroup}'"
+	if got := u.shell(query); got != "store" {
 		u.t.Errorf("the pod's account and IDs are %q, want only the account", got)
 	}
 	wantText(u.t, "the doctor", u.shell("POD=$NAME-0\n"+u.commands("Inspect a volume")), "in use")

@@ -180,12 +180,14 @@ func TestChartTargetsDifferOnlyInTheirInstance(t *testing.T) {
 			PodMetricsEndpoints []struct{ Relabelings json.RawMessage }
 		}
 	}
-	testkit.Check(t, yaml.Unmarshal([]byte(parseManifest(t, render(t, "-f", allValues)).object("PodMonitor").text), &monitor))
+	text := parseManifest(t, render(t, "-f", allValues)).object("PodMonitor").text
+	testkit.Check(t, yaml.Unmarshal([]byte(text), &monitor))
 	rules := strings.NewReplacer("sourceLabels", "source_labels", "targetLabel", "target_label").
 		Replace(string(monitor.Spec.PodMetricsEndpoints[0].Relabelings))
 	dir := t.TempDir()
-	testkit.Check(t, os.WriteFile(filepath.Join(dir, "config"), []byte(`scrape_configs: [{job_name: a, relabel_configs: `+
-		rules+`, static_configs: [{targets: [unused], labels: {pod: a-0, __meta_kubernetes_pod_name: a-0}}]}]`), 0o600))
+	testkit.Check(t, os.WriteFile(filepath.Join(dir, "config"),
+		[]byte(`scrape_configs: [{job_name: a, relabel_configs: `+rules+
+			`, static_configs: [{targets: [unused], labels: {pod: a-0, __meta_kubernetes_pod_name: a-0}}]}]`), 0o600))
 	var targets []struct{ Labels map[string]string }
 	wait.For(t, "promtool to list the target", func() bool { // it scrapes nothing
 		out := run(t, dir, nil, "promtool", "check", "service-discovery", "--timeout=1s", "config", "a")
