@@ -76,8 +76,8 @@ func secureChartSteps(t *testing.T) []step {
 		{"move to a release with TLS and a password", `
 			for name in client peer; do kubectl create secret generic $name --from-file=$name; done
 			kubectl create secret generic root --from-literal=password=secret
-			printf '%s\n' 'tls: {clientSecret: client, peerSecret: peer}' 'auth: {rootSecret: root}' |
-				cat small.yaml - >secure.yaml` + manual("Restore or move a cluster") + `
+			printf '%s\n' 'tls: {clientSecret: client, peerSecret: peer}' 'auth: {rootSecret: root}' \
+				'restore: {from: /var/lib/sluice/snapshot.db}' | cat small.yaml - >secure.yaml` + manual("Restore or move a cluster") + `
 			all_have saved
 			helm test $NAME
 			await client $POD auth status | grep 'Status: true'
@@ -90,7 +90,7 @@ func secureChartSteps(t *testing.T) []step {
 		{"recover from the loss of two volumes", manual() + `
 			kubectl delete pvc/data-$NAME-{0,2} pod/$NAME-{0,2}` + manual("Lost quorum") + `
 			kubectl logs -f $NAME-maintenance -c doctor | grep 'Survivor rank'
-			echo 'restore: {flags: [--skip-hash-check]}' | cat secure.yaml - >restored.yaml` +
+			sed 's/^restore: {/&flags: [--skip-hash-check], /' secure.yaml >restored.yaml` +
 			chartCommands(t, "restored", "Restore or move a cluster") + "all_have moved"},
 	}
 }
