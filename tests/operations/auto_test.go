@@ -186,11 +186,11 @@ func TestBadInitialSettingsNeverGiveAnEmptyCluster(t *testing.T) {
 			t.Errorf("--check-config with %v: %v\n%s", row.env, err, out)
 		}
 	}
-	d.Env, d.Extra = []string{from + backup}, nil
+	d.Env, d.Extra = nil, []string{"--initial-restore=" + backup}
 	spawnAll(t, d)
 	awaitExitWith(t, "needs --initial-cluster-state=auto", d)
 
-	d.Extra = []string{auto}
+	d.Env, d.Extra = []string{from + backup}, []string{auto}
 	testkit.Start(t, d)
 	if revision := currentRevision(t, connect(t, "", d)); revision <= 1e9 {
 		t.Errorf("the revision is %d after a restore", revision)

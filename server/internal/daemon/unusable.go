@@ -6,6 +6,7 @@ import (
 
 	"sluice/server/config"
 	"sluice/server/internal/adminsocket"
+	"sluice/server/internal/daemon/joining"
 	"sluice/tracing"
 )
 
@@ -15,6 +16,7 @@ func ignoreUnusable(c *config.Config) {
 	_ = c.Tolerate(func(c *config.Config) error { return archiveOptions(c).Check() })
 	_ = c.Tolerate(checkExporter)
 	_ = c.Tolerate(checkAuditLog)
+	_ = c.Tolerate(joining.CheckState)
 	_ = c.Tolerate(func(c *config.Config) error { return adminsocket.CheckPath(c.AdminSocket) })
 }
 

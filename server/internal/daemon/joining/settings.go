@@ -59,16 +59,21 @@ func readPassword(path string) (string, error) {
 	return password, err
 }
 
-// CheckSettings returns an error if a member without data would found another cluster than c asks for. Unlike Sluice's
-// other settings, these are therefore never ignored.
-func CheckSettings(c *config.Config) error {
+// CheckState returns an error if c has a setting of the first state that --initial-cluster-state=new would not apply.
+func CheckState(c *config.Config) error {
 	for _, name := range []string{sourceSetting, flagsSetting, passwordSetting} {
 		if c.IsNewCluster() && c.Text(name) != "" {
 			return fmt.Errorf("--%s needs --initial-cluster-state=auto", name)
 		}
 	}
+	return nil
+}
+
+// CheckSettings returns an error if a member without data would found another cluster than c asks for.
+func CheckSettings(c *config.Config) error {
 	switch {
 	case !Enabled(c):
+		return CheckState(c)
 	case c.ForceNewCluster: // it would join now, and split off at its next start
 		return errors.New("--force-new-cluster is set, but this member has no data to continue from; " +
 			"set it on one survivor only")
