@@ -9,8 +9,8 @@ import (
 )
 
 // checkFirstState returns an error if a setting of a new cluster's first state was given, but is not in effect: it has
-// the wrong type, is misspelled, or stands beside a configuration file. A warning would not do, because the cluster would
-// start empty or without authentication, and a correction would come too late.
+// the wrong type, is misspelled, or stands beside a configuration file. A warning would not do, because the cluster
+// would start empty or without authentication, and a correction would come too late.
 func (o *Outcome) checkFirstState(c *Config) error {
 	var complaints []string
 	for _, ignored := range c.Ignored {
@@ -27,7 +27,7 @@ func (o *Outcome) checkFirstState(c *Config) error {
 		}
 		words := strings.FieldsFunc(complaint, func(r rune) bool { return strings.ContainsRune(" :?.", r) })
 		for _, name := range []string{"initial-restore", "initial-restore-flags", "initial-root-password-file"} {
-			if c.Text(name) == "" && (slices.Contains(words, name) || slices.Contains(words, EnvName(name))) {
+			if !c.given(name) && (slices.Contains(words, name) || slices.Contains(words, EnvName(name))) {
 				return fmt.Errorf("a member without data does not start while %s is ignored: %s", name, complaint)
 			}
 		}
