@@ -141,6 +141,9 @@ func lenientFlag(in parserInput, etcdError string) bool {
 	if strings.Contains(etcdError, `auto-compaction-mode "quota"`) { // a mode of Sluice's own
 		return true
 	}
+	if strings.Contains(strings.ToLower(in.String()), `state=auto"`) { // likewise
+		return true
+	}
 	return extendedNumber.MatchString(in.String()) || strings.Contains(etcdError, "binding (http://:") ||
 		strings.Contains(etcdError, "open sink") || legacyInput.MatchString(in.String())
 }
