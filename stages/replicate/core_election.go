@@ -15,6 +15,9 @@ const (
 	backoffDoublings = 4
 	// outrankedDoublings limits that of the worse candidate in a split vote to 4.
 	outrankedDoublings = 2
+	// yieldedMax is how many terms in a row a voter leaves to others at its slower pace. That covers a candidate's whole
+	// backoff. One that still fails may have missed a removal, and need more votes than exist.
+	yieldedMax = backoffDoublings + 2
 	// stretchMax limits the backoff that follows from one slow sync.
 	stretchMax = 4
 	// syncRounds is how many syncs in a row a voter may need: two of entries, and one for its vote.
@@ -140,6 +143,7 @@ type backoff struct {
 	term      uint64   // the newest of them, or that leader's
 	split     uint64   // the newest term in which this member and another were both candidates
 	outranked uint64   // the newest of those in which the other was the better candidate
+	yielded   int      // votes that this member has granted since it last campaigned or knew a leader
 }
 
 // stretch returns the factor for the election timeout.
@@ -174,6 +178,9 @@ func (c *core) noteRival(m *raftpb.Message) {
 // noteVote counts a vote response that this member sends to peer or receives from it.
 func (c *core) noteVote(m *raftpb.Message, peer uint64) {
 	b := &c.backoff
+	if m.GetType() == raftpb.MsgVoteResp && m.GetTo() == peer && !m.GetReject() {
+		b.yielded++
+	}
 	if m.GetType() != raftpb.MsgVoteResp || m.GetTerm() <= max(b.term, c.standing.CommittedTerm) ||
 		slices.Contains(b.peers, peer) {
 		return
@@ -190,8 +197,11 @@ func (c *core) tickRaft() {
 		b.contested, b.peers, b.term = 0, nil, c.standing.Term
 	}
 	st := c.node.BasicStatus()
+	if st.Lead != raft.None || st.RaftState != raft.StateFollower {
+		c.backoff.yielded = 0
+	}
 	voted := st.Lead == raft.None && st.GetVote() != raft.None && st.RaftState != raft.StatePreCandidate
-	if c.electionWaitsForDisk() || voted && c.ticks%c.stretch() != 0 {
+	if c.electionWaitsForDisk() || voted && c.backoff.yielded <= yieldedMax && c.ticks%c.stretch() != 0 {
 		return
 	}
 	c.node.Tick()

@@ -193,3 +193,29 @@ func TestDelayedPreVoteGrantDoesNotSplitTheVote(t *testing.T) {
 		}
 	}
 }
+
+// A candidate that has missed a removal needs more votes than exist. It does not back off, and without pre-votes each
+// of its terms restarts the clock of the voter that could win.
+func TestVoterGetsItsTurnBesideACandidateThatCannotWin(t *testing.T) {
+	c := newCluster(t, 3, func(s *Settings) { s.PreVote = false })
+	leader := c.elect()
+	voter := c.others(leader)[0]
+	c.isolate(voter.c.set.ID)
+	voter.c.forget()
+	for round := range 20 {
+		term, log := voter.c.standing.Term+1, voter.c.candidacy()
+		voter.c.receive(&raftpb.Message{
+			Type: raftpb.MsgVote.Enum(), From: new(leader.c.set.ID), To: new(log.id), Term: new(term),
+			LogTerm: new(log.logTerm), Index: new(log.index),
+		})
+		voter.turn(c)
+		c.run()
+		if round < backoffDoublings { // the candidate's first timeouts happen to be the shorter ones
+			continue
+		}
+		if c.tick(2 * voter.c.set.ElectionTicks); voter.c.standing.Term > term {
+			return
+		}
+	}
+	t.Error("the voter has not campaigned in 20 terms")
+}
