@@ -181,7 +181,7 @@ func (u chartUser) onOldCluster(old *process.Daemon, args ...string) {
 func (u chartUser) upgradeTheFirstChart() {
 	u.shell("git -C $CHART/../.. -c safe.directory='*' archive " + releases.All()[firstChartRelease()].Commit +
 		" deploy/chart | tar -x")
-	const released = " $NAME deploy/chart -f $NAME.yaml --set image.tag=v0.6.0"
+	const released = " $NAME deploy/chart -f $NAME.yaml --set image.tag=older"
 	restart := u.commands("Change a value")
 	if u.deploy == asHelm {
 		old := testkit.StartMember(u.t, "--bcrypt-cost=4")
@@ -290,6 +290,7 @@ func (u chartUser) restoreAnArchiveInASubchart() {
 	old.Kill()
 
 	u = u.release("app-sluice", 1, `enabled: true
+fullnameOverride: app-sluice
 serviceAccountName: store
 podSecurityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
 restore: {claim: source, from: /restore, identitySecret: age, flags: [--to-revision=2]}`)

@@ -44,7 +44,7 @@ func newChartUser(t *testing.T, c controlPlane, namespace, deploy string) chartU
 		addresses: map[string]string{}, pods: map[string]*runningPod{},
 		programs: map[string]string{
 			"sluice": testkit.Sluice(t), "etcdctl": process.NeedOracle(t).Etcdctl,
-			"sluice localhost/sluice:v0.6.0": process.NeedReleases(t)[firstChartRelease()],
+			"sluice localhost/sluice:older": process.NeedReleases(t)[firstChartRelease()],
 		},
 	}
 	var running sync.WaitGroup

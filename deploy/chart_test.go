@@ -68,11 +68,12 @@ func TestGeneratedChartFilesAreCurrent(t *testing.T) {
 }
 
 func TestGeneratedManifestIsCurrent(t *testing.T) {
-	text := render(t, "--no-hooks", "--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
+	text := render(t, "--no-hooks", "--set=initialClusterState=auto",
+		"--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
 	helmOnly := regexp.MustCompile(`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|` +
 		`app.kubernetes.io/(instance|version|managed-by)).*\n|^ *\n`)
-	text = strings.NewReplacer("\ndata:\n", "\ndata:\n"+string(read(t, "testdata/kubernetes-hints.txt")),
-		"localhost/sluice:"+config.Own, "localhost/sluice").Replace(helmOnly.ReplaceAllString(text, ""))
+	text = strings.ReplaceAll(helmOnly.ReplaceAllString(text, ""),
+		"\ndata:\n", "\ndata:\n"+string(read(t, "testdata/kubernetes-hints.txt")))
 	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
 }
 
@@ -98,7 +99,7 @@ func TestChartRendersOrdinaryValues(t *testing.T) {
 	for value, want := range map[string]string{
 		"replicaCount=5":                    "replicas: 5",
 		"storage.size=1.5Ti":                "storage: 1.5Ti",
-		"image.repository=host:5000/a":      `"host:5000/a:` + config.Own + `"`,
+		"image.repository=host:5000/a":      `"host:5000/a"`,
 		"image.repository=a@sha256:1":       `"a@sha256:1"`,
 		"fullnameOverride=store":            "store-2=http://store-2.store.",
 		"initialClusterState=existing":      "STATE, value: existing",
@@ -108,6 +109,25 @@ func TestChartRendersOrdinaryValues(t *testing.T) {
 	}
 	wantText(t, allValues, parseManifest(t, render(t, "-f", allValues)).object("StatefulSet").text,
 		"tier: store", "AWS_CA_BUNDLE", "mountPath: /etc/ca", "name: private-ca", "nodeAffinity:", "topologyKey: rack")
+}
+
+func TestChartLeavesAChosenStateAlone(t *testing.T) {
+	for state, want := range map[string]bool{"": true, "existing": false, "new": false} {
+		if got := strings.Contains(render(t, "--set=initialClusterState="+state), "SLUICE_PREFER_AUTO"); got != want {
+			t.Errorf("state %q: prefers auto: %v", state, got)
+		}
+	}
+}
+
+// Under another name, an upgraded subchart would start an empty cluster beside its old claims.
+func TestSubchartIsNamedAfterItsRelease(t *testing.T) {
+	need(t, "helm")
+	parent := t.TempDir()
+	testkit.Check(t, os.CopyFS(filepath.Join(parent, "charts/sluice"), os.DirFS("chart")))
+	testkit.Check(t, os.WriteFile(filepath.Join(parent, "Chart.yaml"),
+		[]byte("{apiVersion: v2, name: parent, version: 1.0.0}"), 0o600))
+	text := run(t, parent, noCluster, "helm", "template", "app", ".", "--set=sluice.image.repository=a")
+	wantText(t, "the subchart", text, "kind: StatefulSet\nmetadata:\n  name: app\n")
 }
 
 func TestChartPassesLint(t *testing.T) {
@@ -137,6 +157,8 @@ func TestChartRefusesMistakenValues(t *testing.T) {
 		"settings.quota-backend-bytes=8":         "minimum",
 		"settings.initial-cluster-state=new":     "managed by the chart",
 		"settings.auto-compaction-mode=revision": "number of revisions",
+
+		"initialClusterState=new,auth.rootSecret=root": "would ignore",
 	} {
 		cmd := exec.CommandContext(t.Context(), "helm", "template", "chart", withImage, "--set", value)
 		cmd.Env = append(cmd.Environ(), noCluster...)

@@ -1,11 +1,12 @@
 # README.md has the procedures. A value marked "Fixed" must not change after the installation.
 
 enabled: true # For a parent chart's condition. This chart ignores it.
-fullnameOverride: "" # The objects' NAME. Empty means RELEASE, or RELEASE-sluice in a subchart. Another name is another cluster.
+# The objects' NAME, by default the release's. Set it if a parent chart uses that name. Another name is another cluster.
+fullnameOverride: ""
 
 image:
   repository: "" # Required: your build of deploy/Containerfile.
-  tag: "" # Empty means the chart's appVersion, unless the repository includes a tag or a digest.
+  tag: "" # Empty means "latest". Set one, so that all members run the same version.
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -13,7 +14,7 @@ replicaCount: 3 # 1, 3 or 5. Remove members before you lower it.
 updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is safe.
 
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
-# Empty means "auto", unless image.tag names a version that lacks it.
+# Empty means "auto", or "existing" for an image up to 0.6.0. Such an image needs "new" for its first start only.
 initialClusterState: ""
 
 # Each member's volume holds the database, its copies for snapshots and defragmentation, and the WAL. Fixed.

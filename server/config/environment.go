@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strings"
 
 	"go.uber.org/zap"
@@ -77,6 +78,11 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet, c *Config)
 		case value == "":
 			o.unrecognized(name, "it is empty, so the default applies")
 		}
+	}
+	// The chart cannot know its image's version. Older ones refuse the state auto, but ignore this variable.
+	if env["ETCD_INITIAL_CLUSTER_STATE"] == "existing" && slices.Contains(environ, "SLUICE_PREFER_AUTO=true") {
+		c.InitialClusterState = "auto"
+		o.note(zap.InfoLevel, "the initial cluster state is auto", zap.String("variable-name", "SLUICE_PREFER_AUTO"))
 	}
 	return err
 }

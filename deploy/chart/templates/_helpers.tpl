@@ -1,7 +1,5 @@
-{{/* The name of the cluster's objects. A subchart leaves the release's name to its parent. */}}
-{{- define "sluice.name" }}
-{{- .Values.fullnameOverride | default (ternary .Release.Name (print .Release.Name "-" .Chart.Name) .Chart.IsRoot) }}
-{{- end }}
+{{/* The name of the cluster's objects. */}}
+{{- define "sluice.name" }}{{ .Values.fullnameOverride | default .Release.Name }}{{ end }}
 
 {{/*
 Selects the members. Other charts use a name label such as "etcd" too, so the instance must match as well. A new label
@@ -38,12 +36,6 @@ helm.sh/chart: {{ print .Chart.Name "-" .Chart.Version | replace "+" "_" | trunc
 {{- range $i := until (int .Values.replicaCount) }}
 {{- if $i }},{{ end }}{{ $name }}-{{ $i }}={{ include "sluice.peerScheme" $ }}://{{ $name }}-{{ $i }}.{{ $name }}.$(NAMESPACE).svc:2380
 {{- end }}
-{{- end }}
-
-{{/* Versions up to 0.6 do not start with "auto". */}}
-{{- define "sluice.state" }}
-{{- $old := regexMatch `^v?0\.[1-6]\.0$` (toString .Values.image.tag) }}
-{{- .Values.initialClusterState | default (ternary "existing" "auto" $old) }}
 {{- end }}
 
 {{/* Where restore.yaml puts a source from restore.claim, if there is one. */}}

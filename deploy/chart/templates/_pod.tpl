@@ -20,9 +20,8 @@ securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true,
 {{- end }}
 
 {{- define "sluice.container" }}
-{{- $image := required "set image.repository" .Values.image.repository }}
-{{- $tag := .Values.image.tag | default (ternary "" .Chart.AppVersion (contains ":" (base $image))) -}}
-image: "{{ $image }}{{ with $tag }}:{{ . }}{{ end }}"
+{{- $image := required "set image.repository" .Values.image.repository -}}
+image: "{{ $image }}{{ with .Values.image.tag }}:{{ . }}{{ end }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 {{ include "sluice.restricted" . }}
 volumeMounts:
@@ -99,7 +98,10 @@ affinity:
 - name: ETCD_INITIAL_CLUSTER
   value: {{ include "sluice.initialCluster" . | quote }}
 - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "{{ include "sluice.name" . }}-$(NAMESPACE)"}
-- {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ include "sluice.state" . }}}
+- {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ .Values.initialClusterState | default "existing" }}}
+{{- if not .Values.initialClusterState }}
+- {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto", with which an image up to 0.6.0 would not start
+{{- end }}
 {{- if .Values.restore.from }}
 - {name: ETCD_INITIAL_RESTORE, value: {{ include "sluice.copy" . | default .Values.restore.from | quote }}}
 {{- $flags := empty .Values.restore.identitySecret | ternary list (list "--identity=/etc/sluice/age/identity") }}

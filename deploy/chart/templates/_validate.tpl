@@ -25,6 +25,8 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
   {{- fail "set settings.auto-compaction-retention to a number of revisions" }}
 {{- else if and (values $v.restore | compact) (not $v.restore.from) }}
   {{- fail "a restore needs restore.from" }}
+{{- else if and (eq (toString $v.initialClusterState) "new") (or $v.restore.from $v.auth.rootSecret) }}
+  {{- fail "initialClusterState=new would ignore restore.from and auth.rootSecret: clear it, and use an image after 0.6.0" }}
 {{- else if and $v.archive.recipient (not $v.archive.url) }}
   {{- fail "archive.recipient needs archive.url" }}
 {{- else if and $v.prometheusRule.enabled (not $v.podMonitor.enabled) }}
@@ -56,9 +58,6 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 
 {{- if and (not $live) (not $fixed) (dig "metadata" "labels" "app.kubernetes.io/name" "" $claim) }}
   {{- fail (printf "%s is from another StatefulSet: create that again, then take it over or %s" $claim.metadata.name $move) }}
-{{- else if and (not $live) (not $v.fullnameOverride) (not .Chart.IsRoot)
-  (lookup "v1" "ConfigMap" $namespace .Release.Name | dig "metadata" "annotations" "sluice/fixed" "") }}
-  {{- fail (printf "this release already has a cluster: keep it with fullnameOverride: %s" .Release.Name) }}
 {{- else if and (not $v.shareNodes) (ne (len $nodes) (len (uniq $nodes))) }}
   {{- fail "members share a node, and might find none after a restart: move them apart, or set shareNodes" }}
 {{- else if and $fixed (or $live $claim) }}
