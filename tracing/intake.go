@@ -26,6 +26,7 @@ type pendingPart struct {
 	since       int64    // when the request ended, or this member heard of it
 	bytes       int64    // its share of Tracer.pendingBytes
 	request     *request // nil if another member served the request
+	quorum      *subject // the question who completed its quorum, if the leader was asked
 }
 
 // request is a finished request that this member served.

@@ -17,7 +17,8 @@ const (
 )
 
 // lookup asks the other members about a batch of requests. They return their timestamps and export their spans. A
-// sampled write needs no lookup, because its entry carries the trace context. Lookups run one at a time.
+// sampled write's entry carries the trace context, so it needs at most the question of quorum.go. Lookups run one at a
+// time.
 type lookup struct {
 	*Tracer
 	home    *Home
@@ -25,6 +26,7 @@ type lookup struct {
 	cost    int
 	rounds  map[uint64]*subject // sampled reads share one question for each round
 	list    []*subject
+	quorums []*subject // these have no requests
 	members []Fellow
 	wall    int64
 }
@@ -37,6 +39,8 @@ type subject struct {
 	evidence *evidence // of a slow request
 	round    Stamp     // the leader's
 	missing  []uint64
+
+	completers []uint64 // of its quorum
 }
 
 func (r *request) needsLookup() bool {
@@ -81,14 +85,14 @@ func (l *lookup) run(ctx context.Context) {
 	for _, s := range l.list {
 		l.prepare(s, leader, rounds.find(s.requests[0].trip.Round))
 	}
-	l.askPeers(ctx, leader)
+	l.askPeers(ctx, leader, slices.Concat(l.list, l.quorums))
 	for _, s := range l.list {
 		if s.evidence != nil {
 			l.judge(s.requests[0], s.evidence)
 		}
 		l.prepareHeartbeats(s, leader)
 	}
-	l.askPeers(ctx, leader)
+	l.askPeers(ctx, leader, l.list)
 	for _, s := range l.list {
 		for _, r := range s.requests {
 			r.leader, r.round, r.missing = leader, s.round, s.missing
@@ -181,14 +185,14 @@ type peerQuery struct {
 }
 
 // askPeers sends each peer one query with all its questions, and waits for the responses.
-func (l *lookup) askPeers(ctx context.Context, leader uint64) {
+func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subject) {
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
 	queries, failed := make([]peerQuery, len(l.members)), make([]bool, len(l.members))
 	var calls sync.WaitGroup
 	for i, m := range l.members {
 		q := &queries[i]
-		for _, s := range l.list {
+		for _, s := range subjects {
 			if slices.Contains(s.peers, m.ID) {
 				q.subjects = append(q.subjects, s)
 			}
@@ -238,6 +242,9 @@ func (q *peerQuery) collect(peer, leader uint64) {
 			continue
 		}
 		answer := &q.answers.List[i]
+		if s.requests == nil {
+			s.completers = answer.completers(peer)
+		}
 		if answer.NoSpans || len(s.requests) > 1 && !q.answers.Batched {
 			s.missing = append(s.missing, peer)
 		}

@@ -9,7 +9,7 @@ type Span struct {
 	Start, End int64
 	Attrs      []Attr
 	Events     []Event
-	Link       *Context // a span of another trace that this one has to do with; nil for none
+	Link       *Context // a related span of another trace, or the parent if that did not wait for this one; or nil
 	Failed     string   // why it failed, empty if it did not
 	State      string   // W3C tracestate, inherited from the client's span
 }

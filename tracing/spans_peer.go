@@ -33,6 +33,9 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 		name = spanLeader
 	}
 	parent := b.add(b.context.Span, name, 0, first, c.end)
+	if !b.completedQuorum(p, story) {
+		b.newest().Link = &b.context // Jaeger shows a link to the parent as FOLLOWS_FROM, which its critical path skips
+	}
 	b.text("member", b.t.cfg.Name)
 	b.number("raft.term", int64(p.term))
 	b.number("raft.index", int64(p.index))

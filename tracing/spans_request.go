@@ -35,7 +35,7 @@ func (b *spanBuilder) request(p *pendingPart, story *Story) {
 		}
 	}
 	if trip.Handed != 0 && len(b.members) > 1 {
-		b.replication(parent, trip, story)
+		b.replication(parent, trip, story, b.completedQuorum(p, story))
 	}
 	if trip.Index != 0 && story.Apply.Out != 0 && !story.unfinished {
 		apply := b.find(partApply, first, b.newest().ID)
@@ -135,9 +135,9 @@ func (b *spanBuilder) operation(r *request) [8]byte {
 }
 
 // replication adds the parent of the other members' parts. It runs beside this member's stages, from the proposal to
-// the commit. It is on the critical path only if the request spent most of that time waiting for the quorum, and so
-// ends just after or just before the stage beside it.
-func (b *spanBuilder) replication(parent [8]byte, trip *Trip, story *Story) {
+// the commit. It is on the critical path only if the request waited for another member to complete the quorum, and
+// had not lost most of that time before it reached the log. So it ends just after or just before the stage beside it.
+func (b *spanBuilder) replication(parent [8]byte, trip *Trip, story *Story, completedQuorum bool) {
 	end := trip.Ended
 	if trip.Done != 0 {
 		end = trip.Done
@@ -145,10 +145,9 @@ func (b *spanBuilder) replication(parent [8]byte, trip *Trip, story *Story) {
 	if story.Commit.Out != 0 {
 		end = min(end, story.Commit.Out)
 	}
-	critical := slices.ContainsFunc(b.pieces, func(p piece) bool {
-		return p.name == partQuorum && 2*(p.to-p.from) > end-trip.Handed
-	})
 	const margin = 3 * spanGap // Jaeger rounds both the start and the duration down
+	critical := !completedQuorum && 2*(end-story.handedOver()) > end-trip.Handed &&
+		slices.ContainsFunc(b.pieces, func(p piece) bool { return p.name == partQuorum && p.to-p.from > 2*margin })
 	if !critical {
 		end -= margin
 	}

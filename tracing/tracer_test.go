@@ -290,7 +290,7 @@ func TestSlowWrite(t *testing.T) {
 		if n := ms.count(1, "sluice_trace_kept_total", "slow"); n != 1 {
 			t.Errorf("%g slow ones counted", n)
 		}
-		if n := ms.count(1, "sluice_trace_asked_total", "answered"); n != 2 {
+		if n := ms.count(1, "sluice_trace_asked_total", "answered"); n != 3 { // both peers, then who completed the quorum
 			t.Errorf("%g answers counted", n)
 		}
 	})

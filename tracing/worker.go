@@ -139,14 +139,15 @@ func (w *worker) pass(ctx context.Context) {
 		case p.request != nil && !p.request.export:
 			w.counters.kept[p.why].Inc()
 			w.release(p)
-		case w.finished(p):
+		case !w.finished(p), w.needsLeader(p) && (w.lookingUp || !w.settled(p)):
+			kept = append(kept, *p)
+		case w.needsLeader(p) && next.addQuorum(p, w.builder.storyOf(p.term, p.index)):
+		default:
 			w.export(p)
 			w.release(p)
 			if (i+1-len(kept))%partsPerYield == 0 {
 				goruntime.Gosched()
 			}
-		default:
-			kept = append(kept, *p)
 		}
 	}
 	clear(w.pending[len(kept):])
@@ -163,11 +164,13 @@ func (w *worker) pass(ctx context.Context) {
 // settled reports whether a whole tick has passed. A stage records a batch only after it has released the responses.
 func (w *worker) settled(p *pendingPart) bool { return w.closing || p.since < w.ticks[1] }
 
+func (w *worker) crowded() bool { return w.pendingBytes.Load() > w.cfg.QueueBytes/4 }
+
 // finished reports whether a part has nothing left to wait for: its entry is applied, its watchers have had two ticks
 // to send the event, and the serving member has committed it to the database. When waiting parts crowd the queue, the
 // oldest are exported as they are.
 func (w *worker) finished(p *pendingPart) bool {
-	crowded := w.pendingBytes.Load() > w.cfg.QueueBytes/4
+	crowded := w.crowded()
 	switch {
 	case w.closing || w.builder.now-p.since > int64(waitMax):
 		return true

@@ -160,7 +160,7 @@ func (j *Jaeger) spans(ctx context.Context, path string) ([]JaegerDetails, error
 				TraceID, SpanID, OperationName, ProcessID string
 				StartTime, Duration                       int64 // microseconds
 				Warnings                                  []string
-				References                                []struct{ RefType, SpanID string }
+				References                                []struct{ RefType, TraceID, SpanID string }
 			}
 			Processes map[string]struct {
 				ServiceName string
@@ -180,7 +180,7 @@ func (j *Jaeger) spans(ctx context.Context, path string) ([]JaegerDetails, error
 			p := trace.Processes[s.ProcessID]
 			out := JaegerSpan{ID: s.SpanID, Name: s.OperationName, Service: p.ServiceName}
 			for _, r := range s.References {
-				if r.RefType == "CHILD_OF" {
+				if r.RefType == "CHILD_OF" || out.Parent == "" && r.TraceID == s.TraceID {
 					out.Parent = r.SpanID
 				}
 			}

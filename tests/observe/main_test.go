@@ -213,7 +213,7 @@ func checkTree(t *testing.T, spans []span, remote string) {
 	for _, s := range spans {
 		shape = append(shape, traces.Span{
 			ID: s.id, Parent: s.parent, Name: s.name, Member: s.instance, Start: s.start, End: s.start + int64(s.took),
-			Links: len(s.links),
+			Links: len(s.links), Follows: slices.Contains(s.links, s.parent),
 		})
 	}
 	if err := shape.Check(); err != nil {

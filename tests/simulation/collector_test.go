@@ -47,6 +47,7 @@ func (c *collector) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan
 			Member: member.AsString(), Start: s.StartTime().UnixNano(), End: s.EndTime().UnixNano(),
 			Attributes: map[string]string{}, Links: len(s.Links()), Failed: s.Status().Code == codes.Error,
 		}
+		span.Follows = span.Links > 0 && s.Links()[0].SpanContext.SpanID() == s.Parent().SpanID()
 		for _, a := range s.Attributes() {
 			span.Attributes[string(a.Key)] = a.Value.String()
 		}

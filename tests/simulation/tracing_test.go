@@ -198,9 +198,7 @@ func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
 				p.members = 3
 				bubble.Test(t, func(t *testing.T) {
 					cluster := startTraced(t, dir, p, tracing.Config{Slow: slowAbove, Samples: samples, Spans: 1000})
-					members := cluster.all()
-					i := slices.Index(members, cluster.leader())
-					members[leader], members[i] = members[i], members[leader]
+					members := cluster.leaderFirst()
 					var slow []string
 					for _, i := range c.slow {
 						members[i].disk.delay(c.delay)

@@ -17,6 +17,7 @@ type Span struct {
 	Start, End               int64
 	Attributes               map[string]string
 	Links                    int
+	Follows                  bool // it has a link to its own parent, which Jaeger shows as FOLLOWS_FROM
 	Failed                   bool
 }
 
@@ -51,21 +52,24 @@ func (t Trace) Longest(member, name string) (found Span) {
 
 // CriticalPath returns the time that Jaeger's critical path spends in each span, by ID.
 //
-// Jaeger works in whole microseconds, and cuts children to their parent. Going backwards through a span, it enters the
-// child that ends last, then the last one that ends before that one starts.
+// Jaeger 2.12 works in whole microseconds. It leaves out a span that follows from its parent, orders the other children
+// by their ends and then their starts, and only then cuts them to their parent. Going backwards through a span, it
+// enters the child that ends last, then the last one that ends before that one starts.
 func (t Trace) CriticalPath() map[string]time.Duration {
 	path := map[string]time.Duration{}
 	micros := func(s Span) (start, end int64) { return s.Start / 1e3, s.Start/1e3 + (s.End-s.Start)/1e3 }
 	byEnd := slices.SortedStableFunc(slices.Values(t), func(a, b Span) int {
-		_, endA := micros(a)
-		_, endB := micros(b)
-		return cmp.Compare(endB, endA)
+		startA, endA := micros(a)
+		startB, endB := micros(b)
+		return cmp.Or(cmp.Compare(endB, endA), cmp.Compare(startA, startB))
 	})
+	byEnd = slices.DeleteFunc(byEnd, func(s Span) bool { return s.Follows })
 	var visit func(id string, from, to int64)
 	visit = func(id string, from, to int64) {
 		own, before := to-from, to+1
 		for _, child := range byEnd {
-			if start, end := micros(child); child.Parent == id && start < to && end > from && min(end, to) < before {
+			start, end := micros(child)
+			if child.Parent == id && start < to && (start >= from || end > from) && min(end, to) < before {
 				before = max(start, from)
 				own -= min(end, to) - before
 				visit(child.ID, before, min(end, to))
@@ -95,9 +99,10 @@ func (t Trace) Check() error {
 		ids[s.ID] = true
 		concurrent := slices.Contains([]string{"replication", "watch", "sent", "heartbeat"}, s.Name) ||
 			gates.Table[s.Name].Within != nil // several gates can be closed at once
+		besidePeers := slices.Contains([]string{"persist-wait", "persist", "write", "fsync", "quorum"}, s.Name)
 		within := s.Member == root.Member && s.Start >= root.Start && s.End <= root.End
 		slow := 2*s.Took() > root.Took() && s.Took() > 10*time.Microsecond
-		if _, on := path[s.ID]; within && slow && !on && !concurrent && (s.Name != "quorum" || !throughPeers) {
+		if _, on := path[s.ID]; within && slow && !on && !concurrent && (!besidePeers || !throughPeers) {
 			return fmt.Errorf("the critical path misses %s, which took %v of %v", s.Name, s.Took(), root.Took())
 		}
 	}
