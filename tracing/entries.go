@@ -10,7 +10,7 @@ const entrySlots = 8192
 type Entries struct {
 	mu      sync.Mutex // guards the fields below
 	slots   [entrySlots]struct{ id, term, index uint64 }
-	skipped map[uint64]uint64 // by peer, the index of the latest snapshot that it was sent
+	skipped map[uint64]uint64 // by peer, the last index that it may not trace
 }
 
 // Record notes that the request with this ID became an entry. A member's IDs are consecutive.
@@ -24,7 +24,7 @@ func (e *Entries) Record(id, term, index uint64) {
 	e.mu.Unlock()
 }
 
-// SnapshotSent notes that a peer gets the entries up to index as a snapshot, and may therefore have no spans for them.
+// SnapshotSent notes that a peer gets the entries up to index as a snapshot or late, and may have no spans for them.
 func (e *Entries) SnapshotSent(peer, index uint64) {
 	if e == nil {
 		return
@@ -34,7 +34,7 @@ func (e *Entries) SnapshotSent(peer, index uint64) {
 	if e.skipped == nil {
 		e.skipped = map[uint64]uint64{}
 	}
-	e.skipped[peer] = index
+	e.skipped[peer] = max(e.skipped[peer], index)
 }
 
 func (e *Entries) skippedBy(peer uint64) uint64 {

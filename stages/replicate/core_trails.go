@@ -14,7 +14,10 @@ import (
 // whom. Its only clock is that of the turn: what came in a turn came when the turn began.
 type trails struct {
 	Trails
-	now int64 // when this turn began
+	now  int64 // when this turn began
+	tick int64 // the heartbeat interval
+
+	absence absence
 
 	committed   uint64 // the commit index as last told
 	committedAt int64  // when that was learned
@@ -39,6 +42,8 @@ type hearing struct {
 	last    int64  // when its newest message came; when this leadership began, before the first
 	silence int64  // the longest time without a message since acked
 	ended   int64  // when that ended
+
+	burstEnd int64 // see absence
 }
 
 // askedRound is a read round, of this member (from is 0) or of one that asked this member for it.
@@ -72,10 +77,16 @@ func (t *trails) hear(m *raftpb.Message, term uint64, acks []acked) []acked {
 		h = &hearing{acked: t.ledFrom, last: t.ledSince, ended: t.now}
 		t.heard[m.GetFrom()] = h
 	}
+	if t.now-h.last > leaderAbsenceTicks*t.tick {
+		h.burstEnd = t.now + leaderBurstTicks*t.tick
+	}
 	if s := t.now - h.last; s > h.silence {
 		h.silence, h.ended = s, t.now
 	}
 	if m.GetType() == raftpb.MsgAppResp && !m.GetReject() && m.GetTerm() == term && m.GetIndex() > h.acked {
+		if t.now < h.burstEnd {
+			t.markMissed(m.GetFrom(), m.GetIndex())
+		}
 		t.Ack.Record(tracing.Stamp{
 			Term: term, First: h.acked + 1, Last: m.GetIndex(), In: h.last, Out: t.now, Peer: m.GetFrom(), Count: 1,
 			Write: time.Duration(h.silence), Sync: time.Duration(t.now - h.ended),
@@ -205,6 +216,6 @@ func (c *core) notice(e *raftpb.Entry) {
 	if id := wire.IDOf(e.GetData()); wire.MadeBy(c.set.ID, id) {
 		c.trails.Entries.Record(id, e.GetTerm(), e.GetIndex())
 	} else if context, ok := tracing.DecodeContext(wire.TraceOf(e.GetData())); ok && context.Sampled {
-		c.out.noticed = append(c.out.noticed, noticed{context, e.GetTerm(), e.GetIndex()})
+		c.noticeUnlessMissed(noticed{context, e.GetTerm(), e.GetIndex()})
 	}
 }

@@ -23,6 +23,7 @@ func (c *core) ready() {
 	}
 	c.confStepped, c.asked = false, false
 	c.trails.commit(c.standing.Term, c.commit)
+	c.settleNoticed(0)
 	c.flush()
 	if c.log.wanted {
 		c.log.wanted = false
@@ -71,6 +72,8 @@ func (c *core) take(rd *raft.Ready) {
 			case raftpb.MsgSnap:
 				c.sent(m)
 				c.trails.Entries.SnapshotSent(m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex())
+			case raftpb.MsgApp:
+				c.trails.markMissed(m.GetTo(), lastCommitted(m))
 			case raftpb.MsgHeartbeat:
 				c.trails.beat(m)
 			case raftpb.MsgHeartbeatResp:
@@ -151,6 +154,9 @@ func (c *core) stand(rd *raft.Ready) {
 
 // send adds m to what leaves for its peer, all of one turn together.
 func (c *core) send(m *raftpb.Message) {
+	if m.GetType() == raftpb.MsgAppResp && !m.GetReject() {
+		c.settleNoticed(m.GetIndex())
+	}
 	c.gate.capCommit(m)
 	for i := range c.out.sends {
 		if c.out.sends[i].to == m.GetTo() {

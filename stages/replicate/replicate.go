@@ -100,7 +100,7 @@ func New(cfg Config) (_ *Stage, err error) {
 	if s.core, err = newCore(cfg.Settings, cfg.Boot, s.raft); err != nil {
 		return nil, err
 	}
-	s.core.trails.Trails = cfg.Trails
+	s.core.trails.Trails, s.core.trails.tick = cfg.Trails, int64(cfg.Tick)
 	if cfg.Check != nil {
 		s.core.check = cfg.Check
 	}
