@@ -46,6 +46,7 @@ const (
 	AuditLog        Kind = "audit-log"
 	Joining         Kind = "joining"
 	Unlisted        Kind = "unlisted"
+	Clock           Kind = "clock"
 )
 
 // Spec declares a kind.
@@ -164,6 +165,7 @@ var table = []Spec{
 		Kind: Defrag, Runbook: "a-volume-is-nearly-full", Alerts: "SluiceDefragPostponed",
 		Meaning: "A volume lacks room for `--auto-defrag`.",
 	},
+	{Kind: Clock, Runbook: "a-clock-is-wrong", Meaning: "A member's clock is over three seconds off most others'."},
 	{
 		Kind: PeerCertificate, Runbook: "peers-would-reject-a-certificate",
 		Meaning: "A member's peer certificate does not verify against its peer CA, or lacks its host.",

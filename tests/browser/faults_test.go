@@ -179,6 +179,7 @@ func conditionFaults() []fault {
 		{name: "few connections are left", kind: "connections", alert: "SluiceConnectionsNearLimit", inject: holdConnections},
 		{name: "leases expire late", kind: "leases", alert: "SluiceLeasesOverdue", inject: delayRevocations},
 		{name: "a view is leaked", kind: "view", alert: "SluiceViewHeld", after: 5 * time.Minute, inject: leakView},
+		{name: "a clock is wrong", kind: "clock", alert: "SluiceWarning", text: "10m0s ahead", inject: advanceClock},
 		{name: "the followers are not connected", kind: "link", alert: "SluiceWarning", inject: cutFollowers},
 		{
 			name: "a missing link uses up the tolerance", kind: "no-failure-tolerated", alert: "SluiceNoFailureTolerated",
@@ -513,27 +514,38 @@ func delayRevocations(t *testing.T, l *lab) func() {
 
 // leakView builds a program whose HashKV never releases its view, because no client can make a sound one hold it.
 func leakView(t *testing.T, l *lab) func() {
-	original := filepath.Join(process.Root(), "server", "rpc", "maintenance.go")
+	undo := l.restartPatched(t, "server/rpc/maintenance.go", "defer v.Release()\n\thash,", "hash,")
+	l.awaitApplied(t)
+	_, err := testkit.Connect(t, l.last).HashKV(testkit.Within(t, patience), l.last.Client, 0)
+	testkit.Check(t, err)
+	return undo
+}
+
+// advanceClock makes the last member's probes read a clock that is ten minutes ahead.
+func advanceClock(t *testing.T, l *lab) func() {
+	return l.restartPatched(t, "stages/replicate/peer/probe.go", "Add(took / 2)", "Add(took/2 + 10*time.Minute)")
+}
+
+// restartPatched restarts the last member with a program in which one piece of a source file is replaced.
+func (l *lab) restartPatched(t *testing.T, file, old, replacement string) func() {
+	original := filepath.Join(process.Root(), file)
 	source, err := os.ReadFile(original)
 	testkit.Check(t, err)
-	before, after, ok := strings.Cut(string(source), "defer v.Release()\n\thash,")
+	before, after, ok := strings.Cut(string(source), old)
 	if !ok {
-		t.Fatalf("HashKV has changed in %s", original)
+		t.Fatalf("%s no longer contains %q", original, old)
 	}
-	write(t, l.path("leak.go"), before+"hash,"+after)
-	write(t, l.path("overlay.json"), fmt.Sprintf(`{"Replace": {%q: %q}}`, original, l.path("leak.go")))
+	write(t, l.path("patched.go"), before+replacement+after)
+	write(t, l.path("overlay.json"), fmt.Sprintf(`{"Replace": {%q: %q}}`, original, l.path("patched.go")))
 	build := exec.CommandContext(t.Context(), "go", "build", "-C", process.Root(), "-overlay", l.path("overlay.json"),
-		"-o", l.path("leaky"), "./server/cmd/sluice")
+		"-o", l.path("patched"), "./server/cmd/sluice")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	usual := l.last.Program
-	l.last.Program = l.path("leaky")
+	l.last.Program = l.path("patched")
 	undo := l.restart(t)
 	l.last.Program = usual
-	l.awaitApplied(t)
-	_, err = testkit.Connect(t, l.last).HashKV(testkit.Within(t, patience), l.last.Client, 0)
-	testkit.Check(t, err)
 	return undo
 }
 

@@ -22,6 +22,7 @@ func (d *Daemon) reportConditions() {
 	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", func() []condition.Condition { return findings.PeerURL(d.peerURLMismatch()) })
 	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
+	set.Probe("clock", d.checkClock)
 	set.Probe("telemetry", d.checkTelemetry)
 	set.Probe("archived-tokens", d.checkArchivedTokens)
 	if listener, _ := tlsConfig(d.cfg, &d.credentials, d.cfg.PeerTLS); listener != nil { // Listen has checked the files
@@ -78,6 +79,20 @@ func (d *Daemon) checkPeerCertificates(listener *tls.Config) []condition.Conditi
 	}
 	return condition.If(err != nil, condition.PeerCertificate.Warn("Peers would reject %s of {member}: %v. "+
 		"Restart no member until this is corrected.", file, err))
+}
+
+// checkClock compares this member's clock with those of its connected peers, as of their last probes.
+func (d *Daemon) checkClock() []condition.Condition {
+	var peers []findings.PeerClock
+	members := d.member.Tables().Members.List()
+	for _, link := range d.transport.Status() {
+		for _, m := range members {
+			if m.ID == link.ID && m.Name != "" && !link.Active.IsZero() && link.RoundTrip > 0 {
+				peers = append(peers, findings.PeerClock{Name: m.Name, Ahead: link.ClockDrift, RoundTrip: link.RoundTrip})
+			}
+		}
+	}
+	return findings.Clock(peers)
 }
 
 // verifyChain ignores an expiry, which has a condition of its own.
