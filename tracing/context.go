@@ -3,6 +3,8 @@ package tracing
 import (
 	"context"
 	"encoding/hex"
+	"slices"
+	"strings"
 
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -49,13 +51,27 @@ func DecodeContext(b []byte) (c Context, ok bool) {
 	return c, c.Valid()
 }
 
+// W3C trace context lets a longer tracestate lose whole entries from its end, the long ones first.
+const traceStateBytesMax, traceStateEntryBytesMax = 512, 128
+
 // validTraceState returns a W3C tracestate header in normal form, or "" if it is invalid.
 func validTraceState(header string) string {
 	state, err := trace.ParseTraceState(header)
 	if err != nil {
 		return ""
 	}
-	return state.String()
+	header = state.String()
+	for len(header) > traceStateBytesMax {
+		entries := strings.Split(header, ",")
+		drop := len(entries) - 1
+		for i, entry := range entries {
+			if len(entry) > traceStateEntryBytesMax {
+				drop = i
+			}
+		}
+		header = strings.Join(slices.Delete(entries, drop, drop+1), ",")
+	}
+	return header
 }
 
 // ParseTraceparent parses a W3C traceparent header. It reports false if the header is invalid.

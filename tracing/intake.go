@@ -140,8 +140,9 @@ func (t *Tracer) partOf(r *request) pendingPart {
 	trip := &r.trip
 	p := pendingPart{
 		context: trip.Context, why: r.why, term: trip.Term, index: trip.Index, since: trip.Ended, request: r,
-		bytes: ownPartBytes + int64(len(trip.State)+len(trip.User)),
+		bytes: ownPartBytes + int64(len(trip.State)+len(trip.User)+len(trip.Error)),
 	}
+	p.bytes += spansPerRequest * int64(min(len(trip.State), traceStateBytesMax))
 	if trip.Code == 0 && !trip.Context.Sampled {
 		p.revision = trip.Revision
 	}

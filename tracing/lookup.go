@@ -44,7 +44,8 @@ type subject struct {
 }
 
 func (r *request) needsLookup() bool {
-	return !r.lookedUp && (r.outlier || r.trip.isRead() || r.trip.Phases.lastForward().lease != 0)
+	return !r.lookedUp &&
+		(r.outlier || r.trip.isRead() || r.trip.changesMembers() || r.trip.Phases.lastForward().lease != 0)
 }
 
 // isRead reports whether a request went through a read round and not through the log.
@@ -120,7 +121,7 @@ func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
 		s.wantSpans(func(c Context) Context { return c.child(self, partForward, n) })
 	case trip.Index != 0:
 		s.peers = l.others(0)
-		if s.wantSpans(Context.ForPeers); trip.Context.Sampled {
+		if s.wantSpans(Context.ForPeers); trip.Context.Sampled && !trip.changesMembers() {
 			q.InEntry, q.Context, q.Contexts = true, nil, q.Context // an older member would export its part twice
 		}
 		if trip.Code == 0 {

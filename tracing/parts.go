@@ -22,6 +22,8 @@ const (
 	partAdmission = "admission"
 	partRead      = "read"
 	partExpire    = "expire" // of a lease request: in the expire stage or its mailbox
+	// partCompaction is the wait of a physical compaction for the background job of that name.
+	partCompaction = "compaction"
 	// partHandler is a request that no stage has to do with.
 	partHandler = "handler"
 
@@ -234,5 +236,8 @@ func (c *course) proposal(trip *Trip, own *Story) {
 	c.replicated(own)
 	c.rest(partReply)
 	c.end = end
+	if trip.Compacted != 0 {
+		c.to(trip.Compacted, partCompaction, Stamp{})
+	}
 	c.rest(partReply)
 }

@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -43,6 +44,13 @@ func (b *spanBuilder) request(p *pendingPart, story *Story) {
 		b.flush(apply, trip.Index)
 	}
 	b.gates(trip.waited)
+	if state := validTraceState(trip.State); state != "" {
+		for i := range b.spans {
+			if s := &b.spans[i]; s.Trace == b.context.Trace {
+				s.State = state
+			}
+		}
+	}
 }
 
 // find returns the ID of the last span with this name from position first on, or else fallback.
@@ -61,9 +69,9 @@ func (b *spanBuilder) call(r *request) {
 	method, isRPC := strings.CutPrefix(trip.Method, "/")
 	b.add(b.context.From, "", 0, trip.Arrived, trip.Ended+spanGap)
 	s := b.newest()
-	s.ID, s.Name, s.State = b.context.Span, method, validTraceState(trip.State)
+	s.ID, s.Name = b.context.Span, method
 	if r.failed() {
-		s.Failed = codeName(trip.Code)
+		s.Failed = cmp.Or(trip.Error, codeName(trip.Code))
 	}
 	if trip.Step {
 		s.End = max(s.Start, s.End-spanGap)
@@ -177,6 +185,9 @@ func (b *spanBuilder) round(r *request, barrier [8]byte) {
 	round.Span = b.add(barrier, spanRound, 0, trip.Asked, end)
 	b.attr(Attr{Key: "raft.read_index", Number: int64(trip.ReadIndex)})
 	b.markUnfinished(trip.Confirmed == 0)
+	if !trip.isRead() { // the peers trace only the write of a login
+		return
+	}
 	quorum := round.child(r.leader, partQuorum, 0).Span
 	if r.leader != b.home.ID {
 		b.heartbeat(quorum, b.home.Trails.heartbeat(r.round.Term, r.round.Heartbeat))

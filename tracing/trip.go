@@ -1,6 +1,11 @@
 package tracing
 
-import "google.golang.org/grpc/codes"
+import (
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+)
 
 // Trip is what the member that a client has called keeps of one request while it is on its way: a few times and
 // numbers in the handler's own memory, written as they come up. Times are Clock's, 0 where the request never came.
@@ -35,6 +40,9 @@ type Trip struct {
 	unappended bool   // it ended before it reached this member's log
 	leader     uint64 // to which it was then forwarded; 0 on the leader
 
+	// Compacted is when a physical compaction stopped waiting for the removal of the history.
+	Compacted int64
+
 	// Of a linearizable read.
 	Joined    int64  // it joined a round
 	Asked     int64  // replicate was asked for the round's read index
@@ -50,7 +58,8 @@ type Trip struct {
 	Revision int64 // of the answer's header
 	Bytes    int64 // of the request and the answer
 
-	Code uint32 // of the gRPC status, 0 for OK
+	Code  uint32 // of the gRPC status, 0 for OK
+	Error string // the message of that status
 
 	Waits  bool    // its duration depends on clients, as that of a stream or a lock does: it is never slow
 	Step   bool    // it is a step of a sampled call, and its span is named after its Operation
@@ -76,10 +85,19 @@ func serverFault(code uint32) bool {
 }
 
 // interrupted reports whether a request ended while it was still waiting: by a timeout, a cancellation or the loss of
-// the leader.
+// the leader. A prompt refusal has the same code as the server's timeout.
 func (t *Trip) interrupted() bool {
 	code := codes.Code(t.Code)
-	return code == codes.Canceled || code == codes.DeadlineExceeded || code == codes.Unavailable
+	if code == codes.Unavailable {
+		const refusalMax = int64(100 * time.Millisecond)
+		return t.Queued != 0 || t.Joined != 0 || t.waited != nil || t.Ended-t.Arrived > refusalMax
+	}
+	return code == codes.Canceled || code == codes.DeadlineExceeded
+}
+
+// changesMembers reports whether the request became a membership entry, which cannot carry a trace context.
+func (t *Trip) changesMembers() bool {
+	return t.Index != 0 && strings.HasPrefix(t.Method, "/etcdserverpb.Cluster/")
 }
 
 // Operation is what a request asks for, as etcd's spans tell it: "put" and its key.

@@ -22,6 +22,7 @@ import (
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
+	"sluice/tracing"
 )
 
 // hotServices describes KV and Watch, whose methods are all hot.
@@ -109,6 +110,9 @@ func (s *Server) serveCompact(ctx context.Context, c *call) (*response.Message, 
 		return nil, err
 	}
 	if c.compact.Physical && res.Physical != nil {
+		if trip := c.told; trip != nil {
+			defer func() { trip.Compacted = tracing.Clock() }()
+		}
 		select {
 		case <-res.Physical:
 		case <-s.m.Done():
@@ -171,7 +175,6 @@ func (s *Server) submit(ctx context.Context, r *wire.Request, lane propose.Lane)
 	}
 	if r.Trip != nil {
 		r.Trip.User = r.Username
-		sampled(r, r.Trip)
 	}
 	res, err = s.m.Propose(ctx, r, lane)
 	if r.Trip != nil {

@@ -56,10 +56,10 @@ type testMember struct {
 	promoting func(id uint64, token string) ([]members.Member, error)
 	barriers  atomic.Int64
 	proposed  atomic.Int64
-	trace     atomic.Pointer[[]byte] // of the newest proposal
-	snapshot  string                 // what Snapshot returns
-	defrag    func()                 // called by Defragment
-	renewing  func()                 // called by Renew
+	trace     atomic.Pointer[tracing.Context] // of the newest proposal
+	snapshot  string                          // what Snapshot returns
+	defrag    func()                          // called by Defragment
+	renewing  func()                          // called by Renew
 	// proposing is called before each proposal, opening before each watch stream, reading before each barrier.
 	proposing, opening atomic.Pointer[func()]
 	reading            atomic.Pointer[func() error]
@@ -204,12 +204,10 @@ func (m *testMember) Propose(ctx context.Context, r *wire.Request, lane propose.
 	m.from.Store(new(r.From))
 	res, err := m.submit(ctx, raftpb.EntryNormal, func(id uint64) []byte {
 		r.ID = id
-		data := r.Append(nil)
-		trace := wire.TraceOf(data)
-		m.trace.Store(&trace)
-		return data
+		return r.Append(nil)
 	})
 	if r.Trip != nil {
+		m.trace.Store(new(r.Trip.Context))
 		r.Trip.Index, r.Trip.Term = res.Index, res.Term
 	}
 	return res, err

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/transport"
 	"sluice/server/rpc/internal/watchsend"
@@ -25,6 +26,7 @@ func (s *Server) newTransport() *transport.Server {
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready, ConnState: cfg.ConnState,
 		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
+		Refused: calltrace.Refused(cfg.Tracer),
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
 		StreamsMax:        cfg.StreamsMax,

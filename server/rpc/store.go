@@ -50,9 +50,6 @@ func (s localStore) RootTxn(ctx context.Context, r *wire.TxnRequest) error {
 	ctx, step := calltrace.Step(ctx, &call{kind: callTxn, txn: *r})
 	root := s.authTable().Root()
 	req := &wire.Request{Username: root.User, AuthRevision: root.Revision, Txn: r, Trip: calltrace.TripOf(ctx)}
-	if req.Trip != nil {
-		sampled(req, req.Trip)
-	}
 	// Propose at once and never again: a later attempt could delete a key that its owner has taken over meanwhile.
 	res, err := s.m.Propose(propose.Queued(ctx), req, propose.System)
 	err = cmp.Or(err, res.Err)

@@ -2,17 +2,8 @@ package rpc
 
 import (
 	"sluice/server/internal/calltrace"
-	"sluice/stages/wire"
 	"sluice/tracing"
 )
-
-// sampled lets the trace context of a sampled request ride along in its entry.
-func sampled(r *wire.Request, t *tracing.Trip) {
-	if t.Context.Sampled {
-		c := t.Context.ForPeers()
-		r.Trace = c.Append(make([]byte, 0, tracing.ContextBytes))
-	}
-}
 
 // Operation implements tracing.Asker.
 func (c *call) Operation() tracing.Operation {

@@ -154,8 +154,8 @@ func TestTripsOfCalls(t *testing.T) {
 	}
 }
 
-// A sampled request's context rides along in its entry, with the call's own span, and no other's does.
-func TestSampledEntriesCarryTheirContext(t *testing.T) {
+// A proposal has the client's sampling decision, and the call's own span.
+func TestProposalsCarryTheirContext(t *testing.T) {
 	parent := [8]byte{0x00, 0xf0, 0x67, 0xaa, 0x0b, 0xa9, 0x02, 0xb7}
 	s := serveTold(t, tracing.Config{Exporter: exporter{}, Spans: 1000})
 	kv, leases := pb.NewKVClient(s.conn), pb.NewLeaseClient(s.conn)
@@ -179,8 +179,9 @@ func TestSampledEntriesCarryTheirContext(t *testing.T) {
 			if err := call(); err != nil {
 				t.Fatal(err)
 			}
-			context, ok := tracing.DecodeContext(*s.m.trace.Load())
-			if ok != c.sampled || ok && (context.Trace[0] != 0x4b || context.Span == parent || !context.Sampled) {
+			context := s.m.trace.Swap(nil)
+			ok := context.Sampled
+			if ok != c.sampled || ok && (context.Trace[0] != 0x4b || context.Span == parent) {
 				t.Errorf("%s of %q carries %+v, %t", name, c.header, context, ok)
 			}
 		}

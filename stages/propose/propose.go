@@ -327,6 +327,10 @@ func (s *Stage) encode(r *wire.Request) ([]byte, error) {
 			Gate: GateRequestBytes, Limit: int64(s.cfg.RequestBytesMax), Value: int64(size), Reason: ErrRequestTooLarge,
 		}
 	}
+	if r.Trip != nil && r.Trip.Context.Sampled { // so that the other members add their spans
+		c := r.Trip.Context.ForPeers()
+		r.Trace = c.Append(make([]byte, 0, tracing.ContextBytes))
+	}
 	if len(r.Trace) > 0 {
 		size += wire.SizeBytesField(fieldTrace, len(r.Trace))
 	}

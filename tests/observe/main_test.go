@@ -49,6 +49,8 @@ type span struct {
 	start                             int64
 	took                              time.Duration
 	attributes                        map[string]string
+	flags                             uint32
+	message                           string   // of its status
 	links, events                     []string // ids of spans, names
 }
 
@@ -128,6 +130,7 @@ func (r *receiver) Export(
 				for _, e := range s.GetEvents() {
 					out.events = append(out.events, e.GetName())
 				}
+				out.message, out.flags = s.GetStatus().GetMessage(), s.GetFlags()
 				r.traces[trace] = append(r.traces[trace], out)
 			}
 		}

@@ -91,10 +91,6 @@ func (w *Revoker) startTrace(r *wire.Request, lease int64) {
 		Method: "lease.revoke", Lease: lease, User: r.Username, Arrived: w.cfg.Clock(),
 		Context: w.cfg.Tracer.Start(""),
 	}
-	if r.Trip.Context.Sampled {
-		c := r.Trip.Context.ForPeers()
-		r.Trace = c.Append(nil)
-	}
 }
 
 func (w *Revoker) submitOne(ctx context.Context, term uint64, r *wire.Request) error {

@@ -11,9 +11,11 @@ package calltrace
 
 import (
 	"context"
+	"math"
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
@@ -49,12 +51,31 @@ func Begin(ctx context.Context, tracer *tracing.Tracer, method string, trip *tra
 // End hands a trip to the tracer. err is nil or a gRPC status, and bytes is the size of request and response.
 func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err error, bytes int) {
 	trip.Ended, trip.Code, trip.Bytes = tracing.Clock(), uint32(status.Code(err)), int64(bytes)
+	if err != nil {
+		trip.Error = status.Convert(err).Message()
+	}
 	if c := clientconn.FromContext(ctx); c != nil {
 		trip.Client = c.Remote()
 	}
 	tracer.Finish(trip)
 	if trip.Context.Trace != [16]byte{} {
 		audit.From(ctx).SetTrace(trip.Context.Trace)
+	}
+}
+
+// Refused returns a function that traces a call which the transport refuses, such as an oversized one. It leaves out a
+// call that has waited at a gate, because the transport reports that as unserved too, and a diverted one, which the
+// client sends to another member.
+func Refused(tracer *tracing.Tracer) func(ctx context.Context, method string, err error) {
+	return func(ctx context.Context, method string, err error) {
+		if status.Code(err) == codes.Unavailable {
+			return
+		}
+		trip := tracing.Trip{Arrived: math.MaxInt64}
+		if h2.RecordWaits(ctx, &trip); trip.Arrived == math.MaxInt64 {
+			Begin(ctx, tracer, method, &trip)
+			End(ctx, tracer, &trip, err, 0)
+		}
 	}
 }
 

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"context"
 	"io"
 	"log"
 	"math"
@@ -153,7 +154,13 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming, Diverter: s.cfg.Diverter,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
 		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests,
-		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record, Refused: s.cfg.Audit.Refused,
+		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record,
+		Refused: func(ctx context.Context, method string, err error) {
+			s.cfg.Audit.Refused(ctx, method, err)
+			if s.cfg.Refused != nil {
+				s.cfg.Refused(ctx, method, err)
+			}
+		},
 	})
 	s.cfg.Register(s.cfg.Audit.Registrar(g))
 	return g

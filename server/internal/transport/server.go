@@ -35,6 +35,8 @@ type Config struct {
 	Unary    grpc.UnaryServerInterceptor
 	Stream   grpc.StreamServerInterceptor
 	Audit    *audit.Calls // is told of calls that reach no handler; may be nil
+	// Refused is also told of them, by the native transport only. It may be nil.
+	Refused func(ctx context.Context, method string, err error)
 
 	Native   bool               // serve HTTP/2 with package h2 instead of grpc-go
 	Settled  []string           // see h2.Config

@@ -26,8 +26,9 @@ const (
 )
 
 const (
-	// flags marks a span as sampled, and leaves open whether its parent is remote.
-	flags = 1
+	// flagSampled alone leaves open whether the parent is remote.
+	flagSampled       = 1
+	flagsRemoteParent = 0x300
 	// textBytesMax bounds a text in a span, such as a user name. The tracer's callers shorten keys further.
 	textBytesMax = 4096
 )
@@ -50,9 +51,12 @@ func (e *encoder) appendSpan(b []byte, s *tracing.Span) []byte {
 		b = appendText(b, spanState, valid(s.State))
 	}
 	b = appendText(b, spanName, s.Name)
-	kind := tracepb.Span_SPAN_KIND_INTERNAL
+	kind, flags := tracepb.Span_SPAN_KIND_INTERNAL, uint32(flagSampled)
 	if s.Scope == tracing.ScopeCalls {
 		kind = tracepb.Span_SPAN_KIND_SERVER
+		if s.Parent != [8]byte{} {
+			flags |= flagsRemoteParent
+		}
 	}
 	b = appendNumber(b, spanKind, int64(kind))
 	b = appendTime(b, spanStart, s.Start)
@@ -68,14 +72,14 @@ func (e *encoder) appendSpan(b []byte, s *tracing.Span) []byte {
 		b, start = beginMessage(b, spanLinks)
 		b = appendID(b, linkTrace, s.Link.Trace[:])
 		b = appendID(b, linkSpan, s.Link.Span[:])
-		b = endMessage(appendFlags(b, linkFlags), start)
+		b = endMessage(appendFlags(b, linkFlags, flagSampled), start)
 	}
 	if s.Failed != "" {
 		b, start = beginMessage(b, spanStatus)
 		b = appendText(b, statusMessage, valid(s.Failed))
 		b = endMessage(appendNumber(b, statusCode, int64(tracepb.Status_STATUS_CODE_ERROR)), start)
 	}
-	return endMessage(appendFlags(b, spanFlags), span)
+	return endMessage(appendFlags(b, spanFlags, flags), span)
 }
 
 func (e *encoder) appendAttributes(b []byte, s *tracing.Span) []byte {
@@ -165,6 +169,6 @@ func appendTime(b []byte, field byte, nanos int64) []byte {
 	return binary.LittleEndian.AppendUint64(append(b, tag(field, protowire.Fixed64Type)), uint64(nanos))
 }
 
-func appendFlags(b []byte, field protowire.Number) []byte {
-	return append(binary.AppendUvarint(b, protowire.EncodeTag(field, protowire.Fixed32Type)), flags, 0, 0, 0)
+func appendFlags(b []byte, field protowire.Number, flags uint32) []byte {
+	return protowire.AppendFixed32(protowire.AppendTag(b, field, protowire.Fixed32Type), flags)
 }

@@ -54,7 +54,7 @@ func sdkSpan(from *tracepb.Span) tracetest.SpanStub {
 		SpanKind: trace.SpanKind(from.Kind), Attributes: sdkAttributes(from.Attributes),
 	}
 	if from.ParentSpanId != nil {
-		s.Parent = sampledContext(from.TraceId, from.ParentSpanId)
+		s.Parent = sampledContext(from.TraceId, from.ParentSpanId).WithRemote(from.Flags&flagsRemoteParent != 0)
 	}
 	for _, e := range from.Events {
 		s.Events = append(s.Events, sdktrace.Event{Name: e.Name, Time: time.Unix(0, int64(e.TimeUnixNano))})
