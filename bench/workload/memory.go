@@ -8,7 +8,7 @@ import (
 
 // settle is how long a member is left alone before its memory is read: time for a collection and for pages
 // to go back to the kernel.
-const settle = 3 * time.Second
+const settle = 4 * time.Second
 
 // resident is the member's resident bytes once it has been left alone.
 func (m *Member) resident(ctx context.Context) (int64, error) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	goruntime "runtime"
@@ -24,9 +25,11 @@ const (
 	gcPercentMin = 10
 	// gcPercentDefault is Go's default, restored when pacing ends.
 	gcPercentDefault = 100
-	// A process that allocates at most idleBytes in idleInterval is idle.
-	idleInterval = time.Second
-	idleBytes    = 1 << 20
+	// A process is idle after idleIntervals in a row in which it allocated at most idleBytes and ran for at most idleCPU.
+	// A light load allocates less than that. On a 2 GHz core, a member without requests needs half of that CPU time,
+	// and one with 100 puts a second four times as much.
+	idleInterval, idleIntervals = time.Second, 2
+	idleBytes, idleCPU          = 1 << 20, 25 * time.Millisecond
 	// wasteMin is the smallest amount of memory worth returning to the kernel. For a small heap, which is cheap to
 	// collect, that amount is its live size divided by wasteDivisor.
 	wasteMin, wasteDivisor = 8 << 20, 4
@@ -77,11 +80,33 @@ func readHeap() heap {
 	return heap{at(0), at(1), at(2), at(3), at(4), at(5), at(6) - min(at(6), at(7)+at(2)+at(3)), at(8)}
 }
 
-// wasteful reports whether the process has been idle since before and holds unneeded memory: free spans, or garbage
-// that would otherwise stay for two minutes.
-func (h heap) wasteful(before heap) bool {
+// wasteful reports whether the process holds unneeded memory: free spans, or garbage that would otherwise stay for two
+// minutes.
+func (h heap) wasteful() bool {
 	waste := h.objects - min(h.live, h.objects) + h.free
-	return h.allocated-before.allocated <= idleBytes && waste >= min(wasteMin, max(h.live, heapMin)/wasteDivisor)
+	return waste >= min(wasteMin, max(h.live, heapMin)/wasteDivisor)
+}
+
+// idleness follows the process's totals from one interval to the next.
+type idleness struct {
+	allocated uint64
+	cpu       time.Duration
+	quiet     int // intervals in a row
+}
+
+// observe takes the totals at the end of an interval, and reports whether the process is idle.
+func (i *idleness) observe(allocated uint64, cpu time.Duration) bool {
+	if i.quiet++; allocated-i.allocated > idleBytes || cpu-i.cpu > idleCPU {
+		i.quiet = 0
+	}
+	i.allocated, i.cpu = allocated, cpu
+	return i.quiet >= idleIntervals
+}
+
+func cpuTime() time.Duration {
+	var usage syscall.Rusage
+	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // fails only for invalid arguments
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 // pacing recomputes the GC percentage after each collection. A fixed percentage that suits a small heap lets a large
@@ -125,19 +150,17 @@ func pace(environ []string, limit heapLimit) (stop func()) {
 func (p *pacing) releaseWhenIdle() {
 	tick := tracing.NewTicker(idleInterval)
 	defer tick.Stop()
-	before := readHeap()
+	var idle idleness
 	for {
 		select {
 		case <-tick.C:
 		case <-p.done:
 			return
 		}
-		now := readHeap()
-		if now.wasteful(before) {
+		if h := readHeap(); idle.observe(h.allocated, cpuTime()) && h.wasteful() {
 			debug.FreeOSMemory()
-			now = readHeap()
+			idle.cpu = cpuTime() // the collection is not load
 		}
-		before = now
 	}
 }
 

@@ -70,13 +70,31 @@ func TestWasteful(t *testing.T) {
 		{"small heap", heap{live: 8 << 20, objects: 10 << 20}, true},
 		{"small heap, just below", heap{live: 8 << 20, objects: 10<<20 - 1}, false},
 		{"before the first collection", heap{objects: 1<<20 - 1}, false},
-		{"hardly quiet", heap{live: 1 << 20, objects: 58 << 20, allocated: idleBytes}, true},
-		{"busy", heap{live: 1 << 20, objects: 58 << 20, allocated: idleBytes + 1}, false},
 	} {
-		before := heap{allocated: 7 << 30}
-		c.now.allocated += before.allocated
-		if got := c.now.wasteful(before); got != c.want {
+		if got := c.now.wasteful(); got != c.want {
 			t.Errorf("%s: %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestServingMemberIsNotIdle(t *testing.T) {
+	// Each letter is an interval: q is just quiet, a allocates too much, and c uses too much CPU time.
+	for intervals, want := range map[string]bool{
+		"q": false, "qq": true, "ccc": false, "aaa": false, "qcq": false, "qqc": false, "qqa": false, "acqq": true,
+	} {
+		var i idleness
+		allocated, cpu, got := uint64(0), time.Duration(0), false
+		for _, kind := range intervals {
+			switch allocated, cpu = allocated+idleBytes, cpu+idleCPU; kind {
+			case 'a':
+				allocated++
+			case 'c':
+				cpu++
+			}
+			got = i.observe(allocated, cpu)
+		}
+		if got != want {
+			t.Errorf("after %s: idle is %v, want %v", intervals, got, want)
 		}
 	}
 }
