@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/host"
+	"sluice/runtime/bubble"
 )
 
 func TestRatiosDivideSluicesMedianByEtcds(t *testing.T) {
@@ -64,6 +66,23 @@ func TestDisturbedRunsAreDiscarded(t *testing.T) {
 	if want := []string{"100", "1 / 2", "disturbed", "-", "-"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
+}
+
+func TestEveryServerGetsTheSamePause(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for _, c := range []struct{ expected, delivered int }{{0, 0}, {2, 2}, {2, 1}} {
+			sink, began := &collector{traces: map[[16]byte]traceCount{}}, time.Now()
+			p, err := latencyLoad{members: 3}.window(t.Context(), sink, c.expected, func() (point, error) {
+				for i := range c.delivered {
+					sink.traces[[16]byte{byte(i)}] = traceCount{root: true, syncs: 3}
+				}
+				return point{1, 2, 0}, nil
+			})
+			if err != nil || time.Since(began) != latencyPause || p.saturated() != (c.delivered < c.expected) {
+				t.Errorf("%+v: got %v, %v after %v", c, p, err, time.Since(began))
+			}
+		}
+	})
 }
 
 func TestSaturationNeedsTwoUndisturbedRuns(t *testing.T) {

@@ -35,6 +35,8 @@ const (
 	overrunMax = 1.05
 	// A server that traces must also deliver this share of its puts as whole traces.
 	wholeMin = 0.999
+	// latencyPause follows every load on every server. Traces have to arrive within it.
+	latencyPause = time.Second
 	// A run is made up to attemptsMax times while a hypervisor takes stolenPercentMax of the CPU time or more.
 	attemptsMax, stolenPercentMax = 3, 1
 )
@@ -58,7 +60,7 @@ func (c *comparison) latency(ctx context.Context, args []string) error {
 	f := flags.New(c.Bench+" compare latency", fmt.Sprintf(latencyUsage, c.Bench))
 	f.IntVar(&l.members, "members", 3, "`number` of members")
 	f.IntVar(&l.watchers, "watchers", 0, "measure the delay of events to this `number` of watchers of every put instead")
-	f.DurationVar(&l.duration, "duration", 2*time.Second, "length of a run")
+	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a run")
 	rates := f.String("rates", "100,500,1000,2000,4000,8000,16000", "ascending `list` of puts a second")
 	report := f.String("report", "", "draw the chart in this `file`: SVG if it ends in .svg, and otherwise HTML")
 	if err := c.parse(f, args); err != nil {
@@ -135,15 +137,21 @@ func (c *comparison) runLatency(
 	if _, err := warmUp.Run(ctx, cluster.URLs); err != nil {
 		return nil, err
 	}
-	measure := l.measure
-	if server.Name == "traced" {
-		measure = tracedLoad{l, sink}.measure
+	measure := func(rate int) (point, error) {
+		traces := 0
+		if server.Name == "traced" {
+			traces = latencyConnections * l.putsPerConnection(rate)
+		}
+		return l.window(ctx, sink, traces, func() (point, error) { return l.measure(ctx, cluster.URLs, rate) })
+	}
+	if err := probe.Sleep(ctx, latencyPause); err != nil {
+		return nil, err
 	}
 	var p point
 	for _, rate := range l.rates {
 		c.progress.Showf("%s, %d puts a second", server.Name, rate)
 		if !p.saturated() || p.disturbed() {
-			if p, err = repeat(func() (point, error) { return measure(ctx, cluster.URLs, rate) }); err != nil {
+			if p, err = repeat(func() (point, error) { return measure(rate) }); err != nil {
 				return nil, fmt.Errorf("%d puts a second: %w", rate, err)
 			}
 		}
@@ -194,23 +202,15 @@ func (l latencyLoad) putsPerConnection(rate int) int {
 	return int(l.duration.Seconds()*float64(rate)) / latencyConnections
 }
 
-// tracedLoad is a load on members that export to sink.
-type tracedLoad struct {
-	latencyLoad
-	sink *collector
-}
-
-// measure counts members that shed traces as saturated, because that saves them the work that is being measured.
-func (l tracedLoad) measure(ctx context.Context, urls []string, rate int) (point, error) {
-	if err := l.sink.drain(ctx); err != nil { // the traces of the warm-up
-		return point{}, err
-	}
-	l.sink.reset(0)
-	p, err := l.latencyLoad.measure(ctx, urls, rate)
-	err = errors.Join(err, probe.Sleep(ctx, time.Second), l.sink.drain(ctx))
-	whole, _, _ := l.sink.totals(uint8(l.members))
-	if whole < wholeMin*float64(latencyConnections*l.putsPerConnection(rate)) {
+// window makes one run and the pause after it, which is the same for all servers. Members that deliver fewer than the
+// expected traces count as saturated, because that saves them the work that is being measured.
+func (l latencyLoad) window(ctx context.Context, sink *collector, traces int, run func() (point, error)) (point, error) {
+	sink.reset(0)
+	p, err := run()
+	err = errors.Join(err, probe.Sleep(ctx, latencyPause))
+	if whole, _, _ := sink.totals(uint8(l.members)); whole < wholeMin*float64(traces) {
 		p.p50, p.p99 = math.Inf(1), math.Inf(1)
+		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next attempt
 	}
 	return p, err
 }
