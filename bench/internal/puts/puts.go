@@ -28,6 +28,7 @@ type Load struct {
 	Duration              time.Duration
 	Ops                   int
 	Interval              time.Duration // if set, it is an open loop with this time between two requests
+	Keys                  int           // per connection, in a scattered order; 0 means keysPerConnection, in turn
 	Reads                 bool          // get the keys instead, linearizably
 }
 
@@ -62,6 +63,15 @@ func (l Load) Run(ctx context.Context, urls []string) (*Result, error) {
 	return sum, err
 }
 
+// keyNumber returns the key of a connection's n-th request.
+func (l Load) keyNumber(n int) int64 {
+	if l.Keys == 0 {
+		return int64(n % keysPerConnection)
+	}
+	const stride = 2654435761 // a prime, so every key has its turn
+	return int64(n%l.Keys) * stride % int64(l.Keys)
+}
+
 func (l Load) runClient(ctx context.Context, client int, url string, began time.Time, r *Result) error {
 	conn, err := lean.Dial(ctx, strings.TrimPrefix(url, "http://"), nil, nil)
 	if err != nil {
@@ -74,7 +84,7 @@ func (l Load) runClient(ctx context.Context, client int, url string, began time.
 		Start: began.Add(time.Duration(client) * l.Interval), Interval: time.Duration(l.Connections) * l.Interval,
 		Next: func(_ int, now time.Time, dst []byte) (string, []byte) {
 			sent++
-			key = fmt.Appendf(key[:0], "%s%d/%d", Prefix, client, sent%keysPerConnection)
+			key = fmt.Appendf(key[:0], "%s%d/%d", Prefix, client, l.keyNumber(sent))
 			binary.BigEndian.PutUint64(value, uint64(now.UnixNano()))
 			dst = protowire.AppendBytes(protowire.AppendTag(dst, 1, protowire.BytesType), key)
 			if l.Reads {
