@@ -128,7 +128,7 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 	}
 	value := kv.Append(s.arena.take(kv.Size()))
 	ev.KV = value
-	ev.Key = recordKey(value)
+	ev.Key = leadingKey(value, len(r.Key))
 	stored := s.write(rev, value)
 	e := entry{
 		main: rev.main, sub: rev.sub, sum: sumOf(stored, value),
@@ -149,6 +149,15 @@ func (s *Store) put(r *wire.PutRequest) (prev []byte) {
 		s.live++
 	}
 	return prev
+}
+
+// leadingKey is recordKey without decoding, for a record that wire.KeyValue.Append has written: the key comes first.
+func leadingKey(record []byte, keyBytes int) []byte {
+	if keyBytes == 0 {
+		return nil
+	}
+	end := wire.SizeBytesField(1, keyBytes)
+	return record[end-keyBytes : end : end]
 }
 
 // prev returns the record that the change of ev replaces, and puts a copy of it into ev if that is wanted: slabs do
