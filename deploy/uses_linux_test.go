@@ -138,7 +138,7 @@ func (u *user) enter(line string) {
 	case err != nil:
 		t.Fatal(err)
 	case strings.HasPrefix(line, "sluice bench"):
-		wantText(t, "the benchmark's report", string(out), "put", "persist")
+		wantText(t, "the benchmark's report", string(out), "put", "fsync")
 		if after := keys(); after != before {
 			t.Errorf("the benchmark changed the keys from %q to %.1000q", before, after)
 		}

@@ -24,7 +24,7 @@ const defaultPrefix = "/sluice-bench/"
 func wantRates(t *testing.T, text string, workloads ...string) {
 	t.Helper()
 	for _, name := range workloads {
-		if !regexp.MustCompile(" " + name + ` [1-9]\d* [1-9]\d* [1-9]\d* `).MatchString(text) {
+		if !regexp.MustCompile(" " + name + ` [1-9]\d*( [1-9][\d.]*( [µm]?s)?){2} `).MatchString(text) {
 			t.Errorf("no throughput and latency for %s in:\n%s", name, text)
 		}
 	}
@@ -37,7 +37,7 @@ func TestBenchStartsItsOwnMemberDespiteEndpointsInTheEnvironment(t *testing.T) {
 	must(t, err)
 	out := start(t, []string{fmt.Sprint("ETCDCTL_ENDPOINTS=127.0.0.1:", freePort(t))},
 		"bench", "-ops", "101", "-mailbox-apply", "7", "-sluice-flags", "--flight-bytes=1KiB",
-		"-json", file, "-against", earlier).finish(0)
+		"-details", "-json", file, "-against", earlier).finish(0)
 	wantRates(t, out, "put")
 	wantAll(t, out, "Ignoring ETCDCTL_ENDPOINTS", "apply mailbox-apply=7", "closed s", " flight-bytes ",
 		"Against 20", "Advice:")
@@ -115,7 +115,7 @@ func TestBenchUsesEtcdctlsTLSAndAuthFlags(t *testing.T) {
 	}
 	out := bench(0, append(env, "ETCDCTL_PASSWORD=secret"), "--user", "app", "--prefix", "/app/")
 	wantRates(t, out, "put", "get", "kubernetes", "watch")
-	wantAll(t, out, "leader: fsync", "no tuning advice")
+	wantAll(t, out, "Mean fsync", "no tuning advice")
 	out = bench(0, nil, "--cacert", info.CertFile, "--cert", info.CertFile, "--key", info.KeyFile,
 		"--user", "root:secret", "--workload", "mixed")
 	if wantAll(t, out, "Advice:"); strings.Contains(out, "secret") {

@@ -45,6 +45,7 @@ func TestReportsFitTheScreen(t *testing.T) {
 	for _, c := range []struct{ name, args, want string }{
 		{"one", "--workload put,get,watch --ops 300 --keys 100 --against " + earlier, "put against 20"},
 		{"five", "--members 5 --ops 300", "peer-m2-"},
+		{"timed", "--duration 4s --rate 100", "Each second of put"},
 		{"sweep", "sweep --vary batch-propose=1,4096 --ops 200 --rounds 2", "client and network"},
 		{"fleet", "--workload fleet --nodes 20 --period 1s", "Write p99: must be under 1 s"},
 	} {

@@ -24,8 +24,7 @@ var errWatchClosed = errors.New("the server closed it")
 // prepareWatch starts the watchers. Each value carries its due time, from which they compute the delivery latency.
 func prepareWatch(ctx context.Context, j *Job) error {
 	epoch, rest := time.Now(), j.value[min(stampBytes, len(j.value)):]
-	var missing atomic.Int64
-	missing.Store(int64(j.spec.Ops) * int64(j.spec.Watchers))
+	var missing atomic.Int64 // negative until the number of writes is known
 	complete := make(chan struct{})
 	for i := range j.spec.Watchers {
 		err := j.watch(ctx, j.session.Conns[i%len(j.session.Conns)], watched, func(e *clientv3.Event) {
@@ -46,7 +45,10 @@ func prepareWatch(ctx context.Context, j *Job) error {
 		_, err := c.Put(ctx, j.session.key(watched, g.IntN(j.spec.Keys)), string(stamp)+rest)
 		return err
 	}
-	j.delivered = func(ctx context.Context) error {
+	j.delivered = func(ctx context.Context, writes int) error {
+		if missing.Add(int64(writes)*int64(j.spec.Watchers)) <= 0 {
+			return nil
+		}
 		for {
 			before := missing.Load()
 			select {

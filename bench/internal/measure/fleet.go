@@ -53,7 +53,8 @@ func (o *options) registerFleet(f *flags.Set) (finish func(workloads string) err
 			}
 			return nil
 		}
-		if name := firstGiven(f, []string{"clients", "conns", "ops", "size", "keys", "watchers", "rate"}); name != "" {
+		sizes := []string{"clients", "conns", "ops", "duration", "size", "keys", "watchers", "rate"}
+		if name := firstGiven(f, sizes); name != "" {
 			return fmt.Errorf("--%s does not apply to the fleet workload, whose load follows from --nodes", name)
 		}
 		if f.Given("compact") && !o.running() {

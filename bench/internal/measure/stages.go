@@ -13,6 +13,7 @@ import (
 	"sluice/bench/chart"
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/host"
+	"sluice/bench/internal/load"
 	"sluice/bench/internal/saved"
 	"sluice/bench/internal/term"
 	"sluice/bench/workload"
@@ -49,6 +50,7 @@ const (
 type stageOptions struct {
 	options
 	profile string // file for the first member's CPU profile
+	tables  bool   // print every member's tables instead of one screen
 }
 
 // StageResults is the saved form of the stages command's results.
@@ -74,6 +76,9 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	f.StringVar(&o.profile, "cpuprofile", "", "write the first member's CPU profile to this `file`")
 	f.Float64Var(&o.spec.Rate, "rate", 0, "send this `number` of operations per second, by default for 30 seconds. "+
 		"Latency then counts from when an operation was due")
+	f.DurationVar(&o.spec.Duration, "duration", 0, "run each workload for this `duration` instead of --ops, and print "+
+		"a line each second")
+	f.BoolVar(&o.tables, "details", false, "print every member's stages, mailboxes and gates")
 	if err := f.Read(args, h.Stdout); err != nil {
 		return nil, err
 	}
@@ -82,6 +87,9 @@ func parseStages(h host.Host, args []string) (*stageOptions, error) {
 	}
 	if o.spec.Rate > 0 && !f.Given("ops") {
 		o.spec.Ops = int(o.spec.Rate * pacedSeconds)
+	}
+	if err := o.checkDuration(f); err != nil {
+		return nil, err
 	}
 	if err := finish(); err != nil || o.profile == "" {
 		return o, err
@@ -124,14 +132,12 @@ func Stages(ctx context.Context, h host.Host, args []string) (err error) {
 		return err
 	}
 	now.Run, now.More = runs[0], runs[1:]
-	if o.report != "" {
-		now.Names = t.memberNames(ctx)
+	now.Names = t.memberNames(ctx)
+	if o.tables {
+		now.printDetails(w, t, before)
+	} else {
+		w.Linef("%s", strings.TrimSuffix(now.screen(t, before), "\n"))
 	}
-	now.print(w, t.unmetered)
-	if before != nil {
-		now.printAgainst(w, before)
-	}
-	t.printAdvice(w, runs)
 	return errors.Join(w.Err(), now.page(t, before).Store(o.report), saved.Write(o.save, now))
 }
 
@@ -148,7 +154,11 @@ func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err e
 	progress := term.NewProgress(o.Stderr)
 	defer progress.Clear()
 	for _, w := range o.workloads {
-		progress.Showf("%s: %d operations", w.Name, o.spec.Ops)
+		t.eachSecond = func(s load.Second) { term.NewWriter(o.Stderr).Linef("%s", secondLine(w.Name, s)) }
+		if o.spec.Duration == 0 {
+			progress.Showf("%s: %d operations", w.Name, o.spec.Ops)
+			t.eachSecond = func(s load.Second) { progress.Showf("%s", secondLine(w.Name, s)) }
+		}
 		run, err := t.run(ctx, w, 1)
 		if err != nil {
 			return nil, err
@@ -158,9 +168,15 @@ func (o *stageOptions) runAll(ctx context.Context, t *target) (runs []Run, err e
 	return runs, nil
 }
 
-func (r *StageResults) print(w *term.Writer, unmetered error) {
+// printRuns prints the table of the runs, and says what is missing from it.
+func (r *StageResults) printRuns(w *term.Writer, table term.Table, unmetered error) {
 	w.Linef("")
-	w.Table(runTable(r.runs()))
+	w.Table(table)
+	for _, run := range r.runs() {
+		for _, warning := range run.warnings() {
+			w.Linef("%s", warning)
+		}
+	}
 	switch {
 	case unmetered != nil:
 		w.Linef("\nServer costs and stages are missing, because the metrics could not be read: %v", unmetered)
@@ -169,6 +185,10 @@ func (r *StageResults) print(w *term.Writer, unmetered error) {
 	case len(r.More) > 0:
 		w.Linef("\nStages during the %s workload. To see those of another, choose it with --workload.", r.Run.Workload)
 	}
+}
+
+func (r *StageResults) printDetails(w *term.Writer, t *target, before *StageResults) {
+	r.printRuns(w, runTable(r.runs()), t.unmetered)
 	for _, f := range r.Run.Members {
 		w.Linef("\n%s, %s: fsync %s us", f.Member, f.role(), number0(f.Fsync))
 		for _, table := range flowTables(f) {
@@ -179,6 +199,10 @@ func (r *StageResults) print(w *term.Writer, unmetered error) {
 			w.Linef("\nNothing waited at a gate.")
 		}
 	}
+	if before != nil {
+		r.printAgainst(w, before)
+	}
+	t.printAdvice(w, r.runs())
 }
 
 // counterpart returns the earlier run of the same workload. Single runs are always compared.

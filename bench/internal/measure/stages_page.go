@@ -59,10 +59,14 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 	}
 	p.Verdict(page.Plain, strings.Join(results, "; "), nil)
 	t.drawAdvice(p, r.runs())
-	t.describeRun(p, r.Began, page.Fact{Name: "Operations per workload", Value: strconv.Itoa(t.spec.Ops)},
-		page.Fact{Name: "Server", Value: r.Run.Server})
+	length := page.Fact{Name: "Operations per workload", Value: strconv.Itoa(t.spec.Ops)}
+	if t.spec.Duration > 0 {
+		length = page.Fact{Name: "Time per workload", Value: t.spec.Duration.String()}
+	}
+	t.describeRun(p, r.Began, length, page.Fact{Name: "Server", Value: r.Run.Server})
 	for _, run := range r.runs() {
 		run.draw(p, t.unmetered)
+		run.drawSeconds(p)
 		if before != nil {
 			r.drawAgainst(p, before, run)
 		}
@@ -70,9 +74,8 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 	for _, run := range r.runs() {
 		run.drawMembers(p, r.Names)
 	}
-	p.Panels = []chart.Panel{
-		chart.Stacks{Title: "Throughput", Unit: "ops/s", XTitle: "workload", X: names, Series: []chart.Series{rates}},
-	}
+	p.Panels = append(p.Panels,
+		chart.Stacks{Title: "Throughput", Unit: "ops/s", XTitle: "workload", X: names, Series: []chart.Series{rates}})
 	if r.Run.Parts != nil {
 		p.Panels = append(p.Panels, breakdownPanel("workload", names, r.runs()))
 	}
@@ -81,7 +84,7 @@ func (r *StageResults) page(t *target, before *StageResults) *page.Page {
 
 // draw adds a workload's section.
 func (r Run) draw(p *page.Page, unmetered error) {
-	var notes []string
+	notes := r.warnings()
 	facts := []page.Fact{{Name: "Throughput", Value: number0(r.Rate) + " ops/s"}}
 	latency := page.Bars{Title: "Latency distribution", Full: true}
 	if r.Writes != nil {
@@ -154,28 +157,36 @@ func beforeAndNow(title string, was, is float64, format func(float64) string) pa
 func (r Run) drawMembers(p *page.Page, names map[string]string) {
 	for _, f := range r.Members {
 		p.Section(fmt.Sprintf("%s (%s) during %s", f.Member, f.role(), r.Workload))
-		f.Mailboxes = slices.Clone(f.Mailboxes)
-		for id, name := range names {
-			for i, m := range f.Mailboxes {
-				f.Mailboxes[i].Name = strings.Replace(m.Name, "-"+id, "-"+name, 1)
-			}
-		}
+		f = f.withPeerNames(names)
 		slices.SortFunc(f.Mailboxes, func(a, b MailboxFlow) int { return cmp.Compare(a.Name, b.Name) })
 		for i, table := range flowTables(f) {
-			p.Table([]string{"Stages", "Mailboxes", "Gates"}[i], readable(table))
+			p.Table([]string{"Stages", "Mailboxes", "Gates"}[i], readable(table, page.Duration))
 		}
 	}
 }
 
+// withPeerNames returns a copy whose mailboxes have the peers' names in place of their IDs.
+func (f Flow) withPeerNames(names map[string]string) Flow {
+	f.Mailboxes = slices.Clone(f.Mailboxes)
+	for id, name := range names {
+		for i, m := range f.Mailboxes {
+			f.Mailboxes[i].Name = strings.Replace(m.Name, "-"+id, "-"+name, 1)
+		}
+	}
+	return f
+}
+
 // readable moves the unit of a terminal table's times from its headings into its cells.
-func readable(t term.Table) term.Table {
+func readable(t term.Table, format func(micros float64) string) term.Table {
 	for i, head := range t.Head {
 		for unit, micros := range map[string]float64{"us": 1, "s": 1e6} {
 			if m := regexp.MustCompile(`^(.*) ` + unit + `(/.*)?$`).FindStringSubmatch(head); m != nil {
 				t.Head[i] = m[1] + m[2]
 				for _, row := range t.Rows {
-					v, _ := strconv.ParseFloat(row[i], 64) // flowTables formatted it
-					row[i] = page.Duration(v * micros)
+					if i < len(row) {
+						v, _ := strconv.ParseFloat(row[i], 64) // this package formatted it
+						row[i] = format(v * micros)
+					}
 				}
 			}
 		}

@@ -35,6 +35,10 @@ type Run struct {
 	Others        float64   `json:",omitempty"` // requests in Parts that were not the run's, if over a twentieth
 	Server        string    `json:",omitempty"` // the first member's version
 
+	Seconds    []load.Second `json:",omitempty"`
+	Failed     int           `json:",omitempty"` // operations of a timed run
+	EndedEarly bool          `json:",omitempty"` // a timed run, to stay within the database quota
+
 	Writes *Speed        `json:",omitempty"` // in the watch workload, where the figures above are of the events
 	Advice *tune.Advice  `json:",omitempty"`
 	Fleet  *fleet.Result `json:",omitempty"` // in a sweep of that workload; Rate is then the sweep's score
@@ -59,6 +63,8 @@ type target struct {
 	started *members.Cluster  // nil for a running cluster
 	tuner   *tune.Client
 	runner  *fleet.Runner // of the fleet workload on a running cluster
+
+	eachSecond func(load.Second) // may be nil
 
 	// The reasons why a running cluster's metrics could not be read, and why there is no advice.
 	unmetered, unadvised error
@@ -132,9 +138,6 @@ func (t *target) close(ctx context.Context) error {
 // run runs a workload once. If a member that the command started exits, the run ends with that error.
 func (t *target) run(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
 	if t.started == nil {
-		if err := t.remote.CheckQuota(ctx, t.session.Cluster, t.session.Growth(w, t.spec)); err != nil {
-			return Run{}, err
-		}
 		return t.measure(ctx, w, seed)
 	}
 	finished, watching := make(chan struct{}), make(chan struct{})
@@ -164,11 +167,16 @@ func (t *target) run(ctx context.Context, w load.Workload, seed uint64) (Run, er
 }
 
 func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run, error) {
-	job, err := t.session.Prepare(ctx, w, t.spec)
+	spec, err := t.fit(ctx, w)
+	if err != nil {
+		return Run{}, err
+	}
+	job, err := t.session.Prepare(ctx, w, spec)
 	if err != nil {
 		return Run{}, fmt.Errorf("%s: %w", w.Name, err)
 	}
 	defer job.Close()
+	job.EachSecond = t.eachSecond
 	before, errBefore := t.read(ctx)
 	advice := t.beginAdvice(ctx)
 	result, err := job.Run(seed)
@@ -179,6 +187,8 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	r := Run{Workload: w.Name, Rate: s.Rate, P50: s.P50, P99: s.P99, P999: s.P999, Advice: advice()}
 	r.P10, r.P90, r.Max = micros(&result, 0.1), micros(&result, 0.9), micros(&result, 1)
 	r.Mean, r.Fifths = float64(result.Mean)/1000, result.Fifths
+	r.Seconds, r.Failed = result.Seconds, result.Failed
+	r.EndedEarly = spec.Duration > 0 && result.Ops+result.Failed == spec.Ops
 	if result.Writes != nil {
 		r.Writes = new(speedOf(result.Writes))
 	}
@@ -195,6 +205,9 @@ func (t *target) measure(ctx context.Context, w load.Workload, seed uint64) (Run
 	gained := readings{}
 	for i, now := range after {
 		diff := now.since(before[i])
+		if diff["process_start_time_seconds"] > 1 { // the member has restarted, and so have its counters
+			diff = now
+		}
 		for name, v := range diff {
 			gained[name] += v
 		}

@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -154,17 +155,27 @@ func (o *Options) CheckQuota(ctx context.Context, c *clientv3.Client, growth flo
 	return o.CheckRoom(ctx, c, growth, "Reduce --ops, --keys or --size, or compact the cluster")
 }
 
+// Room returns the largest growth that CheckQuota allows on one member.
+func (o *Options) Room(ctx context.Context, c *clientv3.Client, endpoint string) float64 {
+	used, quota := o.usage(ctx, c, endpoint)
+	return quotaShareMax*quota - used
+}
+
+// usage returns the bytes in a member's database and its quota, which is infinite if it is disabled or not known.
+func (o *Options) usage(ctx context.Context, c *clientv3.Client, endpoint string) (used, quota float64) {
+	call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
+	defer cancel()
+	s, err := c.Status(call, endpoint)
+	if err != nil || s.DbSizeQuota < 0 {
+		return 0, math.Inf(1)
+	}
+	return float64(s.DbSizeInUse), float64(cmp.Or(s.DbSizeQuota, defaultQuota))
+}
+
 // CheckRoom is CheckQuota with another remedy in its error.
 func (o *Options) CheckRoom(ctx context.Context, c *clientv3.Client, growth float64, remedy string) error {
 	for _, endpoint := range o.Endpoints {
-		call, cancel := context.WithTimeout(ctx, o.conn.DialTimeout)
-		s, err := c.Status(call, endpoint)
-		cancel()
-		if err != nil || s.DbSizeQuota < 0 || growth == 0 {
-			continue
-		}
-		used, quota := float64(s.DbSizeInUse), float64(cmp.Or(s.DbSizeQuota, defaultQuota))
-		if used+growth > quotaShareMax*quota {
+		if used, quota := o.usage(ctx, c, endpoint); growth > 0 && used+growth > quotaShareMax*quota {
 			return fmt.Errorf("this run could add %.0f MiB to the database of %s, which uses %.0f MiB of its "+
 				"%.0f MiB quota\n%s", growth/(1<<20), endpoint, used/(1<<20), quota/(1<<20), remedy)
 		}
