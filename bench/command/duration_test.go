@@ -28,7 +28,8 @@ func TestTimedRunEndsBeforeTheDatabaseQuota(t *testing.T) {
 	d := startMember(t, process.NeedSluice(t), quota)
 	unchanged := plant(t, connect(t, d), defaultPrefix)
 	for _, target := range []string{"--endpoints=" + d.Client, "--sluice-flags=" + quota} {
-		wantAll(t, start(t, nil, "bench", target, "--workload=put", "--duration=1h", "--size=30000").finish(0), "ended early")
+		p := start(t, nil, "bench", target, "--workload=put", "--duration=1h", "--size=30000")
+		wantAll(t, p.finish(0), "ended early")
 	}
 	unchanged()
 }

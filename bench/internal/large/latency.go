@@ -204,7 +204,9 @@ func (l latencyLoad) putsPerConnection(rate int) int {
 
 // window makes one run and the pause after it, which is the same for all servers. Members that deliver fewer than the
 // expected traces count as saturated, because that saves them the work that is being measured.
-func (l latencyLoad) window(ctx context.Context, sink *collector, traces int, run func() (point, error)) (point, error) {
+func (l latencyLoad) window(
+	ctx context.Context, sink *collector, traces int, run func() (point, error),
+) (point, error) {
 	sink.reset(0)
 	p, err := run()
 	err = errors.Join(err, probe.Sleep(ctx, latencyPause))

@@ -59,7 +59,8 @@ func (r Run) printSteps(w *term.Writer, n int) {
 		return
 	}
 	longest := slices.SortedFunc(slices.Values(r.Parts), func(a, b Part) int { return cmp.Compare(b.total(), a.total()) })
-	t := term.Table{Keys: 1, Text: []int{3, 4}, Head: []string{"mean " + r.Workload + " request", span(r.Mean), "", "", ""}}
+	t := term.Table{Keys: 1, Text: []int{3, 4}}
+	t.Head = []string{"mean " + r.Workload + " request", span(r.Mean), "", "", ""}
 	add := func(name, meaning string, micros float64) {
 		share := micros / r.Mean
 		bar := strings.Repeat("#", int(math.Round(barColumns*share)))

@@ -79,7 +79,8 @@ func (r Run) drawSeconds(p *page.Page) {
 		return
 	}
 	var ends []float64
-	rates, latencies := []chart.Series{{Name: "succeeded"}, {Name: "failed"}}, []chart.Series{{Name: "p50"}, {Name: "p99"}}
+	rates := []chart.Series{{Name: "succeeded"}, {Name: "failed"}}
+	latencies := []chart.Series{{Name: "p50"}, {Name: "p99"}}
 	for _, s := range r.Seconds {
 		ends = append(ends, s.End)
 		rates[0].Y, rates[1].Y = append(rates[0].Y, s.Rate), append(rates[1].Y, float64(s.Failed))

@@ -4,8 +4,8 @@
 //	go run ./bench/internal/stagecost -cpuprofile cpu.pprof && go tool pprof -tagfocus 'stage=^apply$' cpu.pprof
 //
 // A stage is one goroutine, so its CPU time per put bounds the throughput on any number of cores. That rate is a
-// projection: it leaves out waits for the disk, and assumes batches of the same size. A stage's helper goroutines, such
-// as propose's forwarder, inherit its profiler label and count towards it.
+// projection: it leaves out waits for the disk, and assumes batches of the same size. A stage's helper goroutines,
+// such as propose's forwarder, inherit its profiler label and count towards it.
 package main
 
 import (
