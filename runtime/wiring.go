@@ -311,6 +311,7 @@ func callers() loop {
 		blocking("replicate", "leadership transfers, status requests, settings"),
 		blocking("apply", "requests to seal"),
 		blocking("watch", "create, cancel and progress requests"),
+		refusable("watch", "reads of the revision"),
 		blocking("expire", "renewals, lease queries"),
 		blocking("backend", "hash and snapshot requests"),
 		blocking("backend-defrag", "defragmentation requests"),

@@ -79,6 +79,7 @@ type core struct {
 	futures futures              // the watchers in state future
 	slow    map[*Stream]struct{} // streams with cursors that wait for room
 	closed  []*Stream            // that still have watchers, FIFO
+	ahead   []*cache             // whose clients have read a revision above rev
 
 	budget     budget
 	scannedFor map[*Stream]lastScan
@@ -125,6 +126,8 @@ func (c *core) step(m Inbound, now time.Time) {
 		c.cancel(m.st, m.id)
 	case progressMsg:
 		c.progress(m.st)
+	case readMsg:
+		c.revisionRead(m.cache)
 	case drainedMsg:
 		c.drained(m.st)
 	case *result:
@@ -162,6 +165,7 @@ func (c *core) events(b *wire.EventBatch) {
 		c.compactedAt(b.CompactRevision)
 	}
 	c.settle()
+	c.notifyAhead()
 }
 
 // desertedMax is the number of events for which the window is kept without watchers, because clients may reconnect.

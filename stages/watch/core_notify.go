@@ -80,12 +80,15 @@ func (c *core) tick(now time.Time) {
 			// A watcher that got events needs no notification. One that is not caught up gets none, and
 			// a stream without room finds out when its client has read what waits.
 			if w.state == live && !w.received {
-				c.items = append(c.items[:0], item{
-					Message: Message{Revision: c.rev, Heads: w.head[:], Bytes: len(w.head[0])},
-				})
-				c.push(st, c.items)
+				c.notify(w)
 			}
 			w.received = false
 		}
 	}
+}
+
+// notify sends a progress notification to a live watcher, and reports whether there was room.
+func (c *core) notify(w *watcher) bool {
+	c.items = append(c.items[:0], item{Message: Message{Revision: c.rev, Heads: w.head[:], Bytes: len(w.head[0])}})
+	return c.push(w.st, c.items)
 }

@@ -151,6 +151,9 @@ func (s *script) do(args []string) {
 		s.ask(args[1], cancelMsg{s.streams[args[1]], number(args[2])})
 	case "progress":
 		s.ask(args[1], progressMsg{s.streams[args[1]]})
+	case "read": // read stream key: its client reads the store's revision
+		s.streams[args[1]].outlet.NoteRead(0, []byte(args[2]), s.store.rev)
+		s.receive()
 	case "take":
 		n := 1 << 30
 		if len(args) > 2 {
@@ -228,6 +231,18 @@ func (s *script) change(args []string) {
 func (s *script) events(evs []wire.Event) { s.step(eventsMsg{batch: s.store.batch(evs)}) }
 
 func (s *script) step(m Inbound) { s.stage.core.step(m, s.now) }
+
+// receive processes the messages in the mailbox, and returns their number.
+func (s *script) receive() int {
+	batch, err := s.stage.cfg.In.TryReceive(nil)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, m := range batch {
+		s.step(m)
+	}
+	return len(batch)
+}
 
 func (s *script) ask(name string, m Inbound) {
 	s.streams[name].answers <- struct{}{}

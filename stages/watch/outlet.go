@@ -22,6 +22,8 @@ type Sender interface {
 // A stream stands in the outlet, or in the hands of one sender, exactly while its outbox holds something that
 // nobody has found empty since. So it is in here once at most, and its responses leave in order.
 type Outlet struct {
+	caches sync.Map // *cache by cacheKey: the stage writes, NoteRead reads
+
 	wake chan struct{} // capacity 1, a token means "look again"
 
 	mu      sync.Mutex // guards below: the stage adds, senders take; held for a few instructions only
