@@ -49,6 +49,7 @@ func TestKubeAPIServer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	api.Extra = append(api.Extra, compressionFlags(t)...)
 	t.Cleanup(api.Kill)
 	if err := api.Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -60,6 +61,7 @@ func TestKubeAPIServer(t *testing.T) {
 		run  func(*testing.T)
 	}{
 		{"objects", r.objects},
+		{"encoding", r.encoding},
 		{"pages", r.pages},
 		{"watch", r.watches},
 		{"conflicts", r.conflicts},

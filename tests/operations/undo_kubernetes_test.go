@@ -87,3 +87,18 @@ func TestATerminatingNamespacesVolumesAreNamedWithoutItsPast(t *testing.T) {
 	u.wantText(u.run(1, "revert", "--namespace=shop"), "save /registry/persistentvolumes/data: ",
 		"blocks /registry/example.com/carts/shop/a: it waits for the finalizer example.com/db", "use --from")
 }
+
+func TestRevertDoubtsAnUnknownEncodingOnlyUnderAnAPIServersPrefix(t *testing.T) {
+	onSluiceAndEtcd(t, []string{"--max-txn-ops=2"}, func(u undoTest) {
+		for _, prefix := range []string{"/registry/", "/clusters/a/"} {
+			target := u.put(prefix+"pods/shop/a", "an encoding of the future")
+			args := []string{"--prefix=" + prefix + "pods/", "--to-revision=" + target, "--apply"}
+			u.deletePrefix(prefix)
+			u.run(0, "revert", args...)
+			u.deletePrefix(prefix)
+			u.put(prefix+"namespaces/kube-system", "k8s\x00")
+			u.wantText(u.run(3, "revert", args...), "its encoding is unknown")
+			u.run(0, "revert", append(args, "--allow-unreadable")...)
+		}
+	})
+}

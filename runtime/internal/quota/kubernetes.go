@@ -40,7 +40,9 @@ func requiresKey(c *wire.Compare, key []byte) bool {
 		c.Operand == wire.OperandMod && c.Int > 0 && bytes.Equal(c.Key, key) && len(c.RangeEnd) == 0
 }
 
-// isKubernetesObject recognizes protobuf and encrypted values by their start, and JSON and CBOR by a field's name.
+// isKubernetesObject recognizes protobuf, encrypted and compressed values by their start, and JSON and CBOR by a
+// field's name.
 func isKubernetesObject(value []byte) bool {
-	return bytes.HasPrefix(value, []byte("k8s")) || bytes.Contains(value, []byte("apiVersion"))
+	return bytes.HasPrefix(value, []byte("k8s")) || bytes.HasPrefix(value, []byte("\x00k8s")) ||
+		bytes.Contains(value, []byte("apiVersion"))
 }

@@ -28,6 +28,7 @@ func TestKubernetesCanMarkObjectsForDeletionAboveAQuota(t *testing.T) {
 		admitted bool
 	}{
 		"protobuf":                {update("a/1", 2, protobuf, 200), true},
+		"compressed":              {update("a/1", 2, "\x00k8s\x01", 200), true},
 		"encrypted":               {update("a/1", 2, "k8s:enc:aescbc:v1:", 200), true},
 		"custom resource":         {update("a/1", 2, `{"apiVersion":"example.com/v1"`, 200), true},
 		"final status":            {update("a/1", 2, protobuf, 13<<10), true},

@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"sluice/server/internal/cli/undo/kubernetes"
 )
@@ -93,28 +95,48 @@ func fill(survey *kubernetes.Survey, all records) error {
 	return nil
 }
 
-// apiServerPrefixes finds the --etcd-prefix of each API server whose objects the changes write, innermost first.
+// apiServerPrefixes finds the --etcd-prefix of each API server under which the changes write, innermost first.
 func apiServerPrefixes(ctx context.Context, c *cluster, changes []*change) ([]string, error) {
 	const standard, slashesMax = kubernetes.DefaultPrefix + "/", 4
 	found := map[string]bool{}
 	for _, ch := range changes {
-		if !kubernetes.IsObject(ch.target.GetValue()) {
+		if ch.target == nil {
 			continue
 		}
 		parts := strings.SplitAfter(string(ch.key), "/")
 		for end := 1; end <= min(len(parts)-2, slashesMax); end++ { // a resource and a name follow the prefix
 			prefix := strings.Join(parts[:end], "")
-			if _, probed := found[prefix]; probed {
-				continue
-			}
-			marker := &change{key: []byte(kubernetes.Marker(prefix))}
-			present, err := c.present(ctx, []*change{marker})
-			if err != nil && !errors.Is(err, rpctypes.ErrPermissionDenied) {
-				return nil, err
-			}
-			found[prefix] = prefix == standard || err == nil && present[0] != nil
+			found[prefix] = found[prefix] || prefix == standard && kubernetes.IsObject(ch.target.Value)
+		}
+	}
+	for batch := range slices.Chunk(slices.Sorted(maps.Keys(found)), batchOpsMax) {
+		if err := findMarkers(ctx, c, batch, found); err != nil {
+			return nil, err
 		}
 	}
 	maps.DeleteFunc(found, func(_ string, exists bool) bool { return !exists })
 	return slices.SortedFunc(maps.Keys(found), func(a, b string) int { return strings.Compare(b, a) }), nil
+}
+
+// findMarkers sets found for each of the prefixes under which the user can see an API server's marker.
+func findMarkers(ctx context.Context, c *cluster, prefixes []string, found map[string]bool) error {
+	var markers []*change
+	for _, prefix := range prefixes {
+		markers = append(markers, &change{key: []byte(kubernetes.Marker(prefix))})
+	}
+	present, err := c.present(ctx, markers)
+	denied, half := errors.Is(err, rpctypes.ErrPermissionDenied), len(prefixes)/2
+	switch {
+	case half > 0 && (denied || errors.Is(err, rpctypes.ErrTooManyOps) || status.Code(err) == codes.ResourceExhausted):
+		if err := findMarkers(ctx, c, prefixes[:half], found); err != nil {
+			return err
+		}
+		return findMarkers(ctx, c, prefixes[half:], found)
+	case denied:
+		return nil
+	}
+	for i, marker := range present {
+		found[prefixes[i]] = found[prefixes[i]] || marker != nil
+	}
+	return err
 }

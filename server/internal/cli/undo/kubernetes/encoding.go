@@ -32,9 +32,11 @@ func keyName(value []byte) string {
 	return name
 }
 
-// apiVersion returns the group and version that a value is stored in. It is empty if the value is encrypted.
+// apiVersion returns the group and version that a value is stored in. It is empty if the value is encrypted, or
+// has an unknown encoding.
 func apiVersion(value []byte) string {
 	const fieldTypeMeta, fieldAPIVersion = 1, 1
+	value = unwrap(value)
 	if envelope, ok := bytes.CutPrefix(value, []byte(protobufMagic)); ok {
 		return string(decode(envelope).child(fieldTypeMeta).last(fieldAPIVersion))
 	}
@@ -47,12 +49,12 @@ func apiVersion(value []byte) string {
 
 // IsObject reports whether a value looks like one that an API server wrote.
 func IsObject(value []byte) bool {
-	return bytes.HasPrefix(value, []byte(encryptedMagic)) || apiVersion(value) != ""
+	return bytes.HasPrefix(value, []byte(encryptedMagic)) || isFrame(value) || apiVersion(value) != ""
 }
 
 // fromJSON returns the zero value if the text does not fit T.
 func fromJSON[T any](value []byte) (parsed T) {
-	if json.Unmarshal(value, &parsed) != nil {
+	if json.Unmarshal(unwrap(value), &parsed) != nil {
 		return *new(T)
 	}
 	return parsed
@@ -60,7 +62,7 @@ func fromJSON[T any](value []byte) (parsed T) {
 
 // fromProtobuf returns the fields of an object, if it is stored as protobuf.
 func fromProtobuf(value []byte) (_ message, ok bool) {
-	envelope, ok := bytes.CutPrefix(value, []byte(protobufMagic))
+	envelope, ok := bytes.CutPrefix(unwrap(value), []byte(protobufMagic))
 	if !ok {
 		return nil, false
 	}

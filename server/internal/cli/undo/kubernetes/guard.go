@@ -47,7 +47,23 @@ func worse(a, b doubt) doubt {
 }
 
 func (g *guard) judge(place location, value []byte) doubt {
-	return worse(g.judgeKey(place, keyName(value)), g.judgeVersion(place, apiVersion(value)))
+	return worse(g.judgeEncoding(place, value), g.judgeVersion(place, apiVersion(value)))
+}
+
+// judgeEncoding judges a value's format, encryption and compression.
+func (g *guard) judgeEncoding(place location, value []byte) doubt {
+	const compressed = "it is compressed, which needs Kubernetes 1.38, and no live object is"
+	key := keyName(value)
+	d := g.judgeKey(place, key)
+	switch {
+	case key == unencrypted && apiVersion(value) == "" && !readMetadata(value).readable():
+		return g.unreadable("its encoding is unknown or damaged")
+	case !isFrame(value) || g.now.compresses:
+		return d
+	case g.now.sameServers(g.past):
+		return worse(d, doubt{Check, compressed})
+	}
+	return worse(d, g.unreadable(compressed))
 }
 
 // judgeKey trusts a key that a live object of the same resource has. Without such an object, it looks for signs of a

@@ -44,7 +44,11 @@ func TestAnOldValueIsJudgedByTheLiveOnes(t *testing.T) {
 		"an old beta version":     {job, beta, keys{"cronjobs/a/a": stored("b")}, true, false, Check},
 		"an old alpha version":    {job, alpha, keys{"cronjobs/a/a": stored("b")}, false, false, Lost},
 		"an alpha version in use": {job, alpha, keys{"cronjobs/a/a": alpha}, true, false, ""},
-		"not an object":           {secret, "text", keys{"secrets/a/a": key2}, false, false, ""},
+		"not an object":           {secret, "text", keys{}, false, false, Lost},
+		"compressed like others":  {job, compressed(beta), keys{}.compressed(), true, false, ""},
+		"compressed alone":        {job, compressed(beta), keys{}, false, false, Check},
+		"compressed, restarted":   {job, compressed(beta), keys{}, true, false, Lost},
+		"compressed, wiped":       {job, compressed(beta), keys{}, true, true, Lost},
 	} {
 		past, now := keys{}.state(t).survey, c.now.state(t).survey
 		for survey, anew := range map[*Survey]map[bool]int64{past: {false: 1, true: 1}, now: {false: 1, true: 2}} {
@@ -74,6 +78,7 @@ func TestTheAPIServersFlagsClearAnUnencryptedSecretAfterARestart(t *testing.T) {
 		lost    bool
 	}{
 		"no server encrypts":     {keys{a: plain, b: plain}, 2, false},
+		"the pod is compressed":  {keys{a: compressed(plain)}, 1, false},
 		"one server encrypts":    {keys{a: plain, b: encrypting}, 1, true},
 		"one server has no pod":  {keys{a: plain}, 2, true},
 		"the flags are hidden":   {keys{a: mirror("--config=x")}, 1, true},

@@ -57,6 +57,7 @@ func (m metadata) controlled() bool {
 }
 
 func readMetadata(value []byte) metadata {
+	value = unwrap(value)
 	if envelope, ok := bytes.CutPrefix(value, []byte(protobufMagic)); ok {
 		return protobufMetadata(envelope)
 	}

@@ -9,7 +9,7 @@ import (
 
 // mentions searches a value without decoding it. An encrypted value mentions nothing.
 func (o *object) mentions(text string) bool {
-	return o.readable() && bytes.Contains(o.kv.Value, []byte(text))
+	return o.readable() && bytes.Contains(o.content, []byte(text))
 }
 
 // reservedFor reports whether an IPAddress object has a parent reference to service, in protobuf or JSON. Both names

@@ -86,10 +86,17 @@ func (k keys) state(t *testing.T) *State {
 	return s
 }
 
-// wantPlan adds the Namespace object to past. It expects a line for each stage, and the start of each note.
+// wantPlan adds the Namespace object to past. It expects a line for each stage, and the start of each note,
+// with and without compression.
 func wantPlan(t *testing.T, past, now keys, want ...string) {
 	t.Helper()
 	past["namespaces/shop"] = stored("shop")
+	checkPlan(t, past, now, want)
+	checkPlan(t, past.compressed(), now.compressed(), want)
+}
+
+func checkPlan(t *testing.T, past, now keys, want []string) {
+	t.Helper()
 	rescue, err := Plan(past.state(t), now.state(t), false)
 	if err != nil {
 		t.Fatal(err)

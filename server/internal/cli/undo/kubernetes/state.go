@@ -14,6 +14,7 @@ type object struct {
 	metadata
 	binding // of a volume
 	kv      *mvccpb.KeyValue
+	content []byte // its value, decompressed
 }
 
 // sameAs compares UIDs, or else the encrypted values.
@@ -52,9 +53,10 @@ func (n Namespace) Read(records iter.Seq2[*mvccpb.KeyValue, error]) (*State, err
 		if !ok || place.resource == events || foreign && place.resource != services {
 			continue
 		}
-		o := &object{location: place, metadata: readMetadata(kv.Value), kv: kv}
+		content := unwrap(kv.Value)
+		o := &object{location: place, metadata: readMetadata(content), kv: kv, content: content}
 		if place.resource == volumes {
-			o.binding = readBinding(kv.Value)
+			o.binding = readBinding(content)
 		}
 		if place.namespace == "" {
 			s.clusterScoped[place] = o.metadata

@@ -29,6 +29,7 @@ type Survey struct {
 	starts      []int64 // the revision at which each API server started
 	founded     int64   // the revision that created the system namespace
 	plainPods   []bool  // for each API server's pod, whether it shows that the server has no encryption
+	compresses  bool    // an object is in a valid frame
 }
 
 // encodings counts the objects of a resource.
@@ -56,13 +57,15 @@ func (s *Survey) Add(kv *mvccpb.KeyValue) {
 	case string(kv.Key) == Marker(s.root.prefix):
 		s.founded = kv.CreateRevision
 	case strings.HasPrefix(string(kv.Key), s.root.prefix+apiServerPods):
-		s.plainPods = append(s.plainPods, lacksEncryptionFlag(kv.Value))
+		s.plainPods = append(s.plainPods, lacksEncryptionFlag(unwrap(kv.Value)))
 	}
 	if s.resources[place.resource] == nil {
 		s.resources[place.resource] = &encodings{map[string]int{}, map[string]int{}}
 	}
 	s.resources[place.resource].byKey[keyName(kv.Value)]++
-	s.resources[place.resource].byVersion[apiVersion(kv.Value)]++
+	version := apiVersion(kv.Value)
+	s.resources[place.resource].byVersion[version]++
+	s.compresses = s.compresses || isFrame(kv.Value) && version != ""
 }
 
 // Context returns the prefixes that every survey needs, apart from those of the written resources.
@@ -85,7 +88,7 @@ func (s *Survey) Evidence(kv *mvccpb.KeyValue) (prefixes []string) {
 // NeedsAll reports whether only other resources can show that a write of kv is safe.
 func (s *Survey) NeedsAll(kv *mvccpb.KeyValue) bool {
 	place, ok := s.root.locate(kv.Key)
-	return ok && s.resources[place.resource] == nil
+	return ok && (s.resources[place.resource] == nil || isFrame(kv.Value) && !s.compresses)
 }
 
 // usesKey reports whether any object has a key for which match is true.
@@ -122,4 +125,9 @@ func (s *Survey) knownPlain() bool {
 func (s *Survey) startedSince(past *Survey) bool {
 	return s.founded == past.founded &&
 		slices.ContainsFunc(s.starts, func(start int64) bool { return !slices.Contains(past.starts, start) })
+}
+
+// sameServers reports whether the running API servers are known to have run at past already.
+func (s *Survey) sameServers(past *Survey) bool {
+	return len(s.starts) > 0 && s.founded == past.founded && !s.startedSince(past)
 }

@@ -16,7 +16,7 @@ func CheckWrites(past, now *Survey, writes []Write, insist bool) (notes []Note) 
 	replaced := map[string][]string{} // by resource, the versions of the live objects that are overwritten or deleted
 	for _, w := range writes {
 		place, ok := now.root.locate(w.Now.GetKey())
-		if ok && (w.Target == nil || g.judgeKey(place, keyName(w.Target.Value)).verdict != Lost) {
+		if ok && (w.Target == nil || g.judgeEncoding(place, w.Target.Value).verdict != Lost) {
 			replaced[place.resource] = append(replaced[place.resource], apiVersion(w.Now.Value))
 		}
 	}
@@ -24,7 +24,7 @@ func CheckWrites(past, now *Survey, writes []Write, insist bool) (notes []Note) 
 	for _, ofDefinitions := range []bool{true, false} {
 		for _, w := range writes {
 			place, ok := now.root.locate(w.Target.GetKey())
-			if !ok || (place.resource == definitions) != ofDefinitions || !IsObject(w.Target.Value) ||
+			if !ok || (place.resource == definitions) != ofDefinitions ||
 				place.resource == apiServers || place.resource == ranges {
 				continue
 			}
