@@ -12,9 +12,13 @@
 // The apiserver workload has that run's mix: conditional updates (42 %, 2.9 KB), creates (18 %, 1.4 KB), leased events
 // (15 %, 0.7 KB), gets (17 %) and deletes (7 %), with watches on 56 resources. Events expire after 30 s, and started
 // members are compacted every 20 s, so that a short run includes both.
+//
+// With -lists, it measures consistent lists instead: one client lists a config map every 20 to 40 ms, beside 50
+// updates of a secret per second. The API server uses one member, then a follower among three, then all three.
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -34,6 +38,7 @@ import (
 type options struct {
 	duration   time.Duration
 	pairs      int
+	lists      bool
 	alone      bool
 	kubernetes string // the directory of its programs
 	profiles   string
@@ -42,7 +47,8 @@ type options struct {
 
 func main() {
 	var o options
-	flag.DurationVar(&o.duration, "duration", 70*time.Second, "length of each run's load")
+	flag.DurationVar(&o.duration, "duration", 0, "length of each run's load (default 70s, or 15s with -lists)")
+	flag.BoolVar(&o.lists, "lists", false, "measure only the latency of consistent lists")
 	flag.IntVar(&o.pairs, "pairs", 1, "number of pairs of runs of each load")
 	flag.BoolVar(&o.alone, "alone", false, "run only the control plane on Sluice")
 	flag.StringVar(&o.kubernetes, "kubernetes", kubernetesDir(),
@@ -51,6 +57,10 @@ func main() {
 		"write the CPU and heap profiles of Sluice's members under the control plane to this `directory`")
 	flag.StringVar(&o.flags, "sluice-flags", "", "extra flags for Sluice")
 	flag.Parse()
+	if o.lists {
+		o.duration = cmp.Or(o.duration, listsDuration)
+	}
+	o.duration = cmp.Or(o.duration, 70*time.Second)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := o.run(ctx)
 	stop()
@@ -80,8 +90,11 @@ func (o *options) run(ctx context.Context) error {
 	}
 	sluice := server{probe.Server{Name: "Sluice", Program: program, Flags: strings.Fields(o.flags)}, o.profiles}
 	plane := controlPlane(o.kubernetes, o.duration)
-	printHead()
+	if o.alone && o.lists {
+		return o.compareLists(ctx, sluice)
+	}
 	if o.alone {
+		printHead()
 		_, err := measureAndPrint(ctx, sluice, plane)
 		return err
 	}
@@ -90,6 +103,10 @@ func (o *options) run(ctx context.Context) error {
 		return err
 	}
 	etcd := server{Server: probe.Server{Name: "etcd", Program: tools.Etcd}}
+	if o.lists {
+		return o.compareLists(ctx, sluice, etcd)
+	}
+	printHead()
 	actual, err := o.compare(ctx, sluice, etcd, plane)
 	if err != nil {
 		return err

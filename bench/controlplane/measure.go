@@ -27,7 +27,7 @@ type server struct {
 	profiles string // the directory for the members' profiles; empty for none
 }
 
-// store is three running members. Their directory also holds their certificates.
+// store is the running members. Their directory also holds their certificates.
 type store struct{ *members.Cluster }
 
 // driver is a kind of load. Its run function prepares the load, passes the part to be measured to timed, and cleans up.
@@ -47,14 +47,25 @@ type result struct {
 
 func (r result) rate() float64 { return r.requests / r.elapsed.Seconds() }
 
-// measure runs a load on new members that are configured as kubeadm would.
+// measure runs a load on three new members.
 func measure(ctx context.Context, s server, l driver) (r result, err error) {
 	if s.profiles != "" {
 		s.Flags = append(slices.Clone(s.Flags), "--enable-pprof")
 	}
-	c, err := members.New(members.Config{Program: s.Program, Count: 3, Flags: s.Flags, Prefix: "sluice-controlplane-"})
+	err = withStore(ctx, s, 3, func(st store) error {
+		return l.run(ctx, st, func(work func() error) (err error) {
+			r, err = st.observe(ctx, work, s.profiles)
+			return err
+		})
+	})
+	return r, err
+}
+
+// withStore calls use with n new members that are configured as kubeadm would.
+func withStore(ctx context.Context, s server, n int, use func(store) error) (err error) {
+	c, err := members.New(members.Config{Program: s.Program, Count: n, Flags: s.Flags, Prefix: "sluice-controlplane-"})
 	if err != nil {
-		return r, err
+		return err
 	}
 	defer func() { err = errors.Join(err, c.Stop()) }()
 	err = workload.RequireCertificates(c.Cluster, c.Dir)
@@ -65,14 +76,9 @@ func measure(ctx context.Context, s server, l driver) (r result, err error) {
 		err = c.Start(ctx)
 	}
 	if err != nil {
-		return r, err
-	}
-	st := store{c}
-	err = l.run(ctx, st, func(work func() error) (err error) {
-		r, err = st.observe(ctx, work, s.profiles)
 		return err
-	})
-	return r, err
+	}
+	return use(store{c})
 }
 
 // observe returns what the members used during work.

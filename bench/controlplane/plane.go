@@ -43,32 +43,43 @@ type plane struct {
 // controlPlane starts Kubernetes from the programs in dir, and keeps it busy for the given time.
 func controlPlane(dir string, duration time.Duration) driver {
 	return driver{planeName, func(ctx context.Context, s store, timed func(func() error) error) error {
-		api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), s.Dir, s.Members[0],
-			"--etcd-servers="+strings.Join(s.Endpoints()[1:], ","), // adds to the first member
-			"--etcd-cafile="+filepath.Join(s.Dir, "ca.pem"), "--etcd-certfile="+filepath.Join(s.Dir, "member.pem"),
-			"--etcd-keyfile="+filepath.Join(s.Dir, "member.key"),
-			"--event-ttl="+load.EventTTL.String(), "--etcd-compaction-interval="+load.CompactionInterval.String())
-		if err != nil {
-			return err
-		}
-		defer api.Kill()
-		if err := api.Start(ctx); err != nil {
-			return err
-		}
-		p := &plane{api: api}
-		ctx, p.fail = context.WithCancelCause(ctx)
-		defer p.tasks.Wait()
-		defer p.fail(nil)
-		p.spawn(func() error { return p.supervise(ctx, filepath.Join(dir, "kube-controller-manager")) })
-		p.spawn(func() error { return p.supervise(ctx, filepath.Join(dir, "kube-scheduler")) })
-		if err := p.startNodes(ctx); err != nil {
-			return err
-		}
-		if err := p.warmUp(ctx); err != nil {
-			return err
-		}
-		return timed(func() error { return p.churn(ctx, duration) })
+		return withPlane(ctx, dir, s, s.Members, func(ctx context.Context, p *plane) error {
+			p.spawn(func() error { return p.supervise(ctx, filepath.Join(dir, "kube-controller-manager")) })
+			p.spawn(func() error { return p.supervise(ctx, filepath.Join(dir, "kube-scheduler")) })
+			if err := p.startNodes(ctx); err != nil {
+				return err
+			}
+			if err := p.warmUp(ctx); err != nil {
+				return err
+			}
+			return timed(func() error { return p.churn(ctx, duration) })
+		})
 	}}
+}
+
+// withPlane calls use with a running API server that uses the given members.
+func withPlane(
+	ctx context.Context, dir string, s store, endpoints []*process.Daemon, use func(context.Context, *plane) error,
+) error {
+	api, err := process.NewAPIServer(filepath.Join(dir, "kube-apiserver"), s.Dir, endpoints[0],
+		"--etcd-cafile="+filepath.Join(s.Dir, "ca.pem"), "--etcd-certfile="+filepath.Join(s.Dir, "member.pem"),
+		"--etcd-keyfile="+filepath.Join(s.Dir, "member.key"),
+		"--event-ttl="+load.EventTTL.String(), "--etcd-compaction-interval="+load.CompactionInterval.String())
+	if err != nil {
+		return err
+	}
+	for _, d := range endpoints[1:] {
+		api.Extra = append(api.Extra, "--etcd-servers="+d.Client) // adds to the first
+	}
+	defer api.Kill()
+	if err := api.Start(ctx); err != nil {
+		return err
+	}
+	p := &plane{api: api}
+	ctx, p.fail = context.WithCancelCause(ctx)
+	defer p.tasks.Wait()
+	defer p.fail(nil)
+	return use(ctx, p)
 }
 
 // spawn runs a task in the background. Its error ends the run.

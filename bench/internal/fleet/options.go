@@ -26,6 +26,8 @@ type Options struct {
 	// Extended, if set before Register, allows the optional phases, counts the writes of a local device, and confirms
 	// the result of a search.
 	Extended bool
+	// CachedGets selects the reads and watches of Kubernetes 1.38.
+	CachedGets bool
 	// StopNodes, if set, is the largest size that a search tries.
 	StopNodes int
 	// History, if set, ages the store with two compactions of that much load, and is what the compaction removes.

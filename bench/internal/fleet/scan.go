@@ -151,6 +151,8 @@ func (s *chunks) scan(c *cursor, size uint64) {
 
 // delivery is what a watcher needs of a WatchResponse.
 type delivery struct {
+	header    int64 // its revision
+	created   bool
 	canceled  bool
 	compacted int64
 	reason    []byte
@@ -158,11 +160,28 @@ type delivery struct {
 	stamps    []stamp
 }
 
+// reached returns the revision up to which the watcher now has all events, or 0 if the response does not tell.
+func (d *delivery) reached() int64 {
+	if d.created || d.revision > 0 {
+		return d.revision
+	}
+	return d.header
+}
+
 func (d *delivery) scan(c *cursor, size uint64) {
+	const header, headerRevision, created = 1, 3, 3
 	const canceled, compactRevision, cancelReason, events, kv = 4, 5, 6, 11, 2
 	*d = delivery{stamps: d.stamps[:0]}
 	for field, v := range c.fields(size) {
 		switch field {
+		case header:
+			for field, v := range c.fields(v) {
+				if field == headerRevision {
+					d.header = int64(v)
+				}
+			}
+		case created:
+			d.created = v != 0
 		case canceled:
 			d.canceled = v != 0
 		case compactRevision:

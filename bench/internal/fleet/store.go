@@ -49,6 +49,8 @@ type store struct {
 	events  atomic.Int64      // the number created
 	// written is the highest acknowledged revision of each resource.
 	written [resourceCount]atomic.Int64
+	// caches has the open watches, with Options.CachedGets.
+	caches [apiServers][Events]atomic.Pointer[watchCache]
 
 	leaseMu   sync.Mutex // guards the lease for new events, and the session's leases
 	lease     int64
@@ -132,6 +134,9 @@ func (s *sender) send(ctx context.Context, q request) error {
 	}
 	o := s.objects[q.resource][q.object]
 	if q.verb == Get {
+		if served, err := s.getFromCache(ctx, q); served || err != nil {
+			return err
+		}
 		s.key = s.appendKey(s.key[:0], q.resource, q.object, o.generation.Load())
 		return conn.Invoke(ctx, pb.KV_Range_FullMethodName, &pb.RangeRequest{Key: s.key}, new(page), s.options...)
 	}

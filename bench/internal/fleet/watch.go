@@ -54,9 +54,16 @@ func (t *trial) receive(ctx context.Context, w *watcher) error {
 	from, end := t.store.keyRange(w.resource)
 	err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{
 		CreateRequest: &pb.WatchCreateRequest{
-			Key: from, RangeEnd: end, StartRevision: w.seen.Load() + 1, PrevKv: true, ProgressNotify: true,
+			Key: from, RangeEnd: end, StartRevision: w.seen.Load() + 1, ProgressNotify: true,
+			PrevKv: !t.options.CachedGets,
 		},
 	}})
+	cache := &watchCache{ended: ctx.Done(), wake: make(chan struct{}, 1), revision: w.seen.Load()}
+	if t.options.CachedGets {
+		t.store.caches[w.apiServer][w.resource].Store(cache)
+		defer t.store.caches[w.apiServer][w.resource].Store(nil)
+		go cache.requestProgress(ctx, stream)
+	}
 	for d := new(delivery); err == nil; {
 		switch err = stream.RecvMsg(d); {
 		case err != nil:
@@ -68,6 +75,7 @@ func (t *trial) receive(ctx context.Context, w *watcher) error {
 		default:
 			t.recorder.deliver(d.stamps, w.opened, t.now())
 			raise(&w.seen, d.revision)
+			cache.advance(d.reached())
 		}
 	}
 	return err

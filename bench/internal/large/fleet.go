@@ -33,6 +33,8 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		". It needs root")
 	f.DurationVar(&o.History, "history", 0, "age the store with two compactions of this much load, and give the "+
 		"compaction phase as much (default 5m with --volume)")
+	f.BoolVar(&o.CachedGets, "cached-gets", false, "read and watch as Kubernetes 1.38 does: a get reads the "+
+		"revision and waits for its watch, which has no previous values")
 	traced := f.Bool("traced", false, "let Sluice trace every request, and export to a collector that only counts")
 	file := f.String("report", "", "write charts to this `file`, as HTML, or as SVG if it ends in .svg")
 	if err := c.parse(f, args); err != nil {
@@ -54,6 +56,9 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		o.Period = searchPeriod
 	}
 	load := o.String() + ", " + term.Count(*count, "member")
+	if o.CachedGets {
+		load += ", the reads and watches of Kubernetes 1.38"
+	}
 	if *traced {
 		sink, err := startCollector()
 		if err != nil {
