@@ -207,7 +207,7 @@ func inEtcdSpelling(c *Config, s settings.Spec) string {
 	case settings.GateList:
 		var enabled []string
 		for _, g := range c.FeatureGates.All() {
-			if g.Enabled {
+			if g.Enabled && g.Name != "NonBlockingDefrag" { // etcd 3.7 lacks it
 				enabled = append(enabled, g.Name)
 			}
 		}

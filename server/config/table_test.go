@@ -164,7 +164,9 @@ func TestAcceptedValues(t *testing.T) {
 
 func TestIneffectiveAndSuspiciousSettingsWarn(t *testing.T) {
 	for _, c := range []struct{ args, file, want string }{
-		{args: "--feature-gates=AllBeta=false", want: "FastLeaseKeepAlive TxnModeWriteWithSharedBuffer"},
+		{args: "--feature-gates=AllBeta=false",
+			want: "FastLeaseKeepAlive NonBlockingDefrag TxnModeWriteWithSharedBuffer"},
+		{args: "--feature-gates=NonBlockingDefrag=true"},
 		{args: "--feature-gates=AllAlpha=true --compact-hash-check-time=1s", want: "LeaseCheckpointPersist"},
 		{args: "--compact-hash-check-time=1s", want: "compact-hash-check-time"},
 		{args: "--client-cert-file=a --client-key-file=b", want: "client-cert-file client-key-file"},

@@ -165,7 +165,7 @@ func (c *meteredCluster) samples(d *process.Daemon) map[string]float64 {
 	noError(c.t, err)
 	samples := map[string]float64{}
 	for series, value := range all {
-		if seriesName.MatchString(series) {
+		if seriesName.MatchString(series) && !strings.Contains(series, "NonBlockingDefrag") { // a gate of etcd 3.8
 			samples[memberLabel.ReplaceAllString(series, `$1="*"`)] += value
 		}
 	}

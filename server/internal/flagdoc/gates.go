@@ -38,6 +38,10 @@ var Gates = []Gate{
 		NoEffect: "checkpoints are always persisted in clusters of version 3.6 or later",
 	},
 	{
+		Name: "NonBlockingDefrag", Stage: "BETA", Enabled: true, // from etcd 3.8
+		NoEffect: "Sluice always defragments in the background",
+	},
+	{
 		Name: "PriorityRequest", Stage: "ALPHA",
 		Help: "Lease revocations are admitted at a larger apply backlog than other requests.",
 	},
