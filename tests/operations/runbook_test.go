@@ -38,9 +38,11 @@ var (
 // block is the commands of one code block.
 type block []string
 
-// readRunbooks returns the page's command blocks for every heading.
-func readRunbooks(t *testing.T) map[string][]block {
-	text, err := os.ReadFile(runbooksPage)
+func readRunbooks(t *testing.T) map[string][]block { return readCommands(t, runbooksPage) }
+
+// readCommands returns a page's command blocks for every heading.
+func readCommands(t *testing.T, page string) map[string][]block {
+	text, err := os.ReadFile(page)
 	check(t, err)
 	sections, heading := map[string][]block{}, ""
 	inBlock, continued := false, false
