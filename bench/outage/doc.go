@@ -1,8 +1,13 @@
 // Outage runs the same faults on real Sluice and etcd clusters, and fails if Sluice is less available than etcd.
 //
-//	go run ./bench/outage
+//	go run ./bench/outage # every single fault and 100 pairs
+//	go run ./bench/outage -regressions -count 3
+//	go run ./bench/outage -run '^volume-full/leader' -logs logs
 //
 // The exit status is 1 if there is a finding, and 2 if a scenario could not be carried out or the run was interrupted.
+// Two scenarios can give a finding for known differences. In volume-full/majority/restart, Sluice refuses writes, while
+// etcd sometimes keeps serving by restarting. In database-damaged/all/restart, timing decides on both servers whether
+// the initial corruption check stops a majority.
 //
 // Small volumes need Linux with root or user namespaces, and slow syncs and bursts need Linux 5.19. Scenarios that the
 // machine cannot run are listed as NOT RUN. Each cluster takes up to 1 GiB of memory.

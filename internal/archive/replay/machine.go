@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"sluice/internal/archive/format"
+	"sluice/internal/etcdversion"
 	"sluice/stages/apply"
 	"sluice/stages/apply/backend"
 	"sluice/stages/apply/members"
@@ -41,8 +42,9 @@ func openMachine(
 	if err != nil {
 		return nil, err
 	}
+	version := members.Version{Major: etcdversion.Major, Minor: etcdversion.Minor}
 	stage, err := apply.New(apply.Config{
-		Backend: db, ServerVersion: members.Version{Major: 3, Minor: 7}, LearnersMax: math.MaxInt32,
+		Backend: db, ServerVersion: version, LearnersMax: math.MaxInt32,
 		LeaseTTLMin: leaseTTLMin, Awaited: func(uint64) bool { return false },
 		Store: mvcc.Config{ValueCacheBytes: valueCacheBytes, PrevWanted: func() bool { return visit != nil }},
 	})

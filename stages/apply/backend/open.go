@@ -14,6 +14,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
+	"sluice/internal/etcdversion"
 	"sluice/internal/meter"
 	"sluice/mailbox"
 	"sluice/stages/apply/backend/internal/boltfile"
@@ -21,7 +22,7 @@ import (
 )
 
 // The newest storage version that this program reads (contract/disk-and-peer.md 6.3).
-const storageMajor, storageMinor = 3, 7
+const storageMajor, storageMinor = etcdversion.Major, etcdversion.Minor
 
 var metaStorageVersion = []byte("storageVersion")
 
