@@ -363,16 +363,15 @@ type taker struct {
 }
 
 func (s *taker) Send() {
-	if s.busy.Swap(true) {
-		panic("two senders have one stream")
-	}
 	var ms []Message
 	for range 2 {
 		var err error
 		ms, err = s.st.Take(s.ctx, ms[:0], s.bytes)
 		if err != nil || len(ms) == 0 {
-			s.busy.Store(false)
-			return
+			return // another sender may have the stream already
+		}
+		if s.busy.Swap(true) {
+			panic("two senders have one stream")
 		}
 		for i := range ms {
 			if !s.receiveAll(&ms[i]) {
@@ -380,8 +379,8 @@ func (s *taker) Send() {
 				return
 			}
 		}
+		s.busy.Store(false)
 	}
-	s.busy.Store(false)
 	s.outlet.Again(s.st)
 }
 
