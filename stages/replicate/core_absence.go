@@ -6,7 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// A follower does not trace the writes that were committed in its absence, because its spans would stretch those traces
+// A follower does not trace the writes committed in its absence, because its spans would stretch those traces
 // to the time of its return. The leader names it as missing instead. Nothing in this file affects replication.
 
 // In heartbeat intervals. The leader's limits are wider, so that it marks every entry that the follower skips.
@@ -27,6 +27,9 @@ type absence struct {
 	held     []noticed
 }
 
+// before reports whether a deadline is set and has not passed. The clock can be negative in virtual time.
+func (t *trails) before(deadline int64) bool { return deadline != 0 && t.now < deadline }
+
 // hearLeader notes a message, if it is one that leaders send. last is the end of this member's log.
 func (t *trails) hearLeader(m *raftpb.Message, last uint64) {
 	a, kind := &t.absence, m.GetType()
@@ -43,7 +46,7 @@ func (t *trails) hearLeader(m *raftpb.Message, last uint64) {
 	}
 	if n := uint64(len(m.GetEntries())); !a.caughtUp && n > 0 {
 		a.missed = max(a.missed, lastCommitted(m))
-		a.caughtUp = t.now >= a.burstEnd && m.GetIndex() <= last && m.GetIndex()+n > m.GetCommit()
+		a.caughtUp = !t.before(a.burstEnd) && m.GetIndex() <= last && m.GetIndex()+n > m.GetCommit()
 	}
 }
 
@@ -66,7 +69,7 @@ func (t *trails) markMissed(peer, index uint64) {
 func (c *core) noticeUnlessMissed(n noticed) {
 	switch a := &c.trails.absence; {
 	case n.index <= a.missed:
-	case c.trails.now < a.burstEnd && !c.standing.Leading:
+	case c.trails.before(a.burstEnd) && !c.standing.Leading:
 		a.held = append(a.held, n)
 	default:
 		c.out.noticed = append(c.out.noticed, n)
@@ -77,7 +80,7 @@ func (c *core) noticeUnlessMissed(n noticed) {
 func (c *core) settleNoticed(acked uint64) {
 	a := &c.trails.absence
 	a.held = slices.DeleteFunc(a.held, func(n noticed) bool {
-		traced := n.index > c.commit && (n.index <= acked || c.trails.now >= a.burstEnd)
+		traced := n.index > c.commit && (n.index <= acked || !c.trails.before(a.burstEnd))
 		if traced {
 			c.out.noticed = append(c.out.noticed, n)
 		}

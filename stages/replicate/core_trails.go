@@ -84,7 +84,7 @@ func (t *trails) hear(m *raftpb.Message, term uint64, acks []acked) []acked {
 		h.silence, h.ended = s, t.now
 	}
 	if m.GetType() == raftpb.MsgAppResp && !m.GetReject() && m.GetTerm() == term && m.GetIndex() > h.acked {
-		if t.now < h.burstEnd {
+		if t.before(h.burstEnd) {
 			t.markMissed(m.GetFrom(), m.GetIndex())
 		}
 		t.Ack.Record(tracing.Stamp{

@@ -52,7 +52,7 @@ func (t Trace) Longest(member, name string) (found Span) {
 
 // CriticalPath returns the time that Jaeger's critical path spends in each span, by ID.
 //
-// Jaeger 2.12 works in whole microseconds. It leaves out a span that follows from its parent, orders the other children
+// Jaeger 2.12 works in whole microseconds. It skips a span that follows from its parent, orders the other children
 // by their ends and then their starts, and only then cuts them to their parent. Going backwards through a span, it
 // enters the child that ends last, then the last one that ends before that one starts.
 func (t Trace) CriticalPath() map[string]time.Duration {

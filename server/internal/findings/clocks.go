@@ -17,7 +17,7 @@ type PeerClock struct {
 	RoundTrip time.Duration // bounds the error, also if either member was paused meanwhile
 }
 
-// Clock reports this member's clock, unless a majority of the compared members agrees with it. So one wrong clock among
+// Clock reports this member's clock, unless a majority of the compared members agrees with it. One wrong clock among
 // three is reported by its own member only, and two members that disagree name each other.
 func Clock(peers []PeerClock) []condition.Condition {
 	var offsets []string
