@@ -17,7 +17,7 @@ import (
 	"sluice/runtime/longtest"
 )
 
-var seed = flag.Uint64("seed", 1, "of the random test; 0 chooses one")
+var seed = flag.Uint64("seed", 1, "the first of the random test; 0 chooses them")
 
 // world is a stage that runs, with its workers and its ticker.
 type world struct {
@@ -274,13 +274,13 @@ func TestFailedScanEndsTheWorker(t *testing.T) {
 // Random writers, watchers, readers, compactions and installs against the model: order, uniqueness, no gap,
 // atomic revisions, progress, previous values, cancels; with every mailbox at one place as well.
 func TestRandomAgainstModel(t *testing.T) {
-	rounds := 40
+	rounds := 12
 	if !longtest.Enabled() {
 		rounds = 6
 	}
 	for i := range rounds {
-		n := *seed
-		if n == 0 {
+		n := *seed + uint64(i)
+		if *seed == 0 {
 			n = rand.Uint64()
 		}
 		t.Run(fmt.Sprintf("seed %d", n), func(t *testing.T) {
@@ -288,9 +288,6 @@ func TestRandomAgainstModel(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) { randomRun(t, rand.New(rand.NewPCG(n, 0)), periodic) })
 			}
 		})
-		if *seed != 0 && i == 0 {
-			return
-		}
 	}
 }
 
