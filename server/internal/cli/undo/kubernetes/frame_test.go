@@ -98,3 +98,29 @@ func TestACompressedCustomResourceMustFitItsDefinition(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherApplicationsTextPassesBesideAnAPIServerAtTheRoot(t *testing.T) {
+	live := NewSurvey("/")
+	for key, value := range map[string]string{
+		"/pods/shop/a": stored("a"), "/secrets/shop/a": encryptedMagic + "aescbc:v1:a:", "/service/db/leader": "a",
+	} {
+		live.Add(&mvccpb.KeyValue{Key: []byte(key), Value: []byte(value)})
+	}
+	for key, c := range map[string]struct {
+		value string
+		lost  bool
+	}{
+		"/service/db/config":   {`{"ttl":30}`, false},
+		"/deleted/a":           {"text", false},
+		"/pods/shop/b":         {"text", true},
+		"/secrets/shop/b":      {"text", true},
+		"/example.com/carts/a": {"\xd9\xd9\xf7\xa0", true},
+		"/example.com/carts/b": {"\x00new", true},
+	} {
+		write := Write{Target: &mvccpb.KeyValue{Key: []byte(key), Value: []byte(c.value)}}
+		notes := CheckWrites(live, live, []Write{write}, false)
+		if lost := len(notes) > 0 && notes[0].Verdict == Lost; lost != c.lost {
+			t.Errorf("%s: got %v", key, notes)
+		}
+	}
+}

@@ -1,7 +1,9 @@
 package kubernetes
 
 import (
+	"bytes"
 	"maps"
+	"unicode/utf8"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 )
@@ -24,7 +26,7 @@ func CheckWrites(past, now *Survey, writes []Write, insist bool) (notes []Note) 
 	for _, ofDefinitions := range []bool{true, false} {
 		for _, w := range writes {
 			place, ok := now.root.locate(w.Target.GetKey())
-			if !ok || (place.resource == definitions) != ofDefinitions ||
+			if !ok || (place.resource == definitions) != ofDefinitions || now.isForeign(place, w.Target.Value) ||
 				place.resource == apiServers || place.resource == ranges {
 				continue
 			}
@@ -44,6 +46,16 @@ func CheckWrites(past, now *Survey, writes []Write, insist bool) (notes []Note) 
 		}
 	}
 	return sorted(notes)
+}
+
+// isForeign recognizes another application's text. Only the prefix "/" is taken to be shared with others, and only
+// where it has no live object.
+func (s *Survey) isForeign(place location, value []byte) bool {
+	if s.root.prefix != "/" || IsObject(value) || !utf8.Valid(value) || bytes.ContainsRune(value, 0) {
+		return false
+	}
+	live := s.resources[place.resource]
+	return live == nil || len(live.byVersion) == 1 && live.byVersion[""] == live.byKey[unencrypted]
 }
 
 // versionsWithout counts the objects of a resource by version, apart from the replaced ones.
