@@ -14,7 +14,8 @@ replicaCount: 3 # 1, 3 or 5. Remove members before you lower it.
 updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is safe.
 
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
-# Empty means "auto", or "existing" for an image up to 0.6.0. Such an image needs "new" for its first start only.
+# Empty means "auto", or "existing" for an image up to 0.6.0. Such an image needs "new" for its first start only,
+# without restore or auth values. If empty, pods show "existing" with SLUICE_PREFER_AUTO=true, which older images ignore.
 initialClusterState: ""
 
 # Each member's volume holds the database, its copies for snapshots and defragmentation, and the WAL. Fixed.

@@ -99,7 +99,7 @@ affinity:
   value: {{ include "sluice.initialCluster" . | quote }}
 - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "{{ include "sluice.name" . }}-$(NAMESPACE)"}
 - {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ .Values.initialClusterState | default "existing" }}}
-{{- if not .Values.initialClusterState }}
+{{- if not (or .Values.initialClusterState (contains "ETCD_INITIAL_CLUSTER_STATE" (toJson .Values.extraEnv))) }}
 - {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto", with which an image up to 0.6.0 would not start
 {{- end }}
 {{- if .Values.restore.from }}
