@@ -43,6 +43,7 @@ type request struct {
 	round        Stamp    // the leader's stamp of its read round
 	missing      []uint64 // members that will not export their part
 	blame, where string
+	cause        string
 }
 
 // Finish takes the trip of a request that has ended. The request is traced if it was sampled, or if it is selected
@@ -56,6 +57,7 @@ func (t *Tracer) Finish(trip *Trip) {
 		home.Trails.locate(trip)
 	}
 	t.breakdown.offer(trip)
+	t.survey.offer(trip)
 	why := t.why(trip)
 	if why == keepNot {
 		t.countShed(&trip.Context)

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"sluice/internal/pacer"
+	"sluice/tracing/internal/flood"
 	"sluice/tracing/internal/sampling"
 )
 
@@ -89,6 +91,8 @@ type (
 		Felt      bool        `json:"felt,omitempty"`
 		Stalls    []stall     `json:"stalls,omitempty"`  // older members neither send nor read it
 		Job       pacer.Kind  `json:"job,omitempty"`     // likewise
+		Load      *flood.Load `json:"load,omitempty"`    // likewise
+		Floors    *floors     `json:"floors,omitempty"`  // likewise
 		NoSpans   bool        `json:"nospans,omitempty"` // spans were wanted, but none will be exported
 	}
 	wireStamp struct {
@@ -120,6 +124,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 	var b spanBuilder
 	b.refresh(t, home)
 	rounds := roundIndex{trail: home.Trails.Round, peer: asker}
+	floors := sync.OnceValue(home.Trails.floors)
 	answers := wireAnswers{Version: keepVersion, List: make([]wireStory, len(list)), Batched: true}
 	for i := range list {
 		q := &list[i]
@@ -127,9 +132,10 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		story.Round, story.Heartbeat = rounds.find(q.Round), home.Trails.heartbeat(q.Term, q.Heartbeat)
 		story.lease = home.Trails.Leases.find(q.Lease, q.Ended-b.wall)
 		story.stalls = t.stalls.around(&story, q.Took)
-		if q.Took > 0 && story.Told() {
+		if q.Took > 0 {
+			story.load, story.floors = t.survey.load.Load(), floors()
 			story.findJob(home.Pacer)
-			story.Pauses, story.Felt = t.pulse.since(cmp.Or(story.Append.In, story.lease.In) - int64(pausesBefore))
+			story.Pauses, story.Felt = t.pulse.since(cmp.Or(story.Append.In, story.lease.In, Clock()) - int64(pausesBefore))
 		}
 		answers.List[i] = story.wire(b.wall)
 		answers.List[i].NoSpans = len(q.parents) > 0 && !t.exportAsked(&b, q, &story)
@@ -243,6 +249,7 @@ func (s *Story) wire(wall int64) (w wireStory) {
 		Append: one(s.Append), Persist: one(s.Persist), Commit: one(s.Commit), Apply: one(s.Apply), Round: one(s.Round),
 		Persisted: all(s.Persisted), Applied: all(s.Applied), Acks: all(s.Acks), Lease: one(s.lease),
 		Pauses: all(s.Pauses), Felt: s.Felt, Stalls: shiftStalls(s.stalls, wall), Job: s.job,
+		Load: s.load, Floors: s.floors,
 	}
 }
 
@@ -266,6 +273,6 @@ func (w *wireStory) story() (s Story) {
 		Append: one(w.Append), Persist: one(w.Persist), Commit: one(w.Commit), Apply: one(w.Apply), Round: one(w.Round),
 		Persisted: all(w.Persisted, chainMax), Applied: all(w.Applied, chainMax), Acks: all(w.Acks, acksMax),
 		Pauses: all(w.Pauses, pausesMax), Felt: w.Felt, stalls: w.Stalls[:min(len(w.Stalls), storyStallsMax)],
-		lease: one(w.Lease), job: w.Job,
+		lease: one(w.Lease), job: w.Job, load: w.Load, floors: w.Floors,
 	}
 }

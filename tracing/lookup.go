@@ -29,6 +29,8 @@ type lookup struct {
 	quorums []*subject // these have no requests
 	members []Fellow
 	wall    int64
+	spared  map[uint64]int64 // until when a peer that did not respond is not asked
+	floors  *floors          // this member's, once a verdict has needed them
 }
 
 // subject is one question, and the requests that it is about.
@@ -253,7 +255,7 @@ func (q *peerQuery) collect(peer, leader uint64) {
 			s.round = answer.story().Round
 		}
 		if s.evidence != nil {
-			if story := answer.story(); story.Told() || len(story.stalls) > 0 {
+			if story := answer.story(); story.Told() || story.Felt || len(story.stalls) > 0 {
 				story.Member = peer
 				s.evidence.others = append(s.evidence.others, story)
 			}
@@ -261,23 +263,34 @@ func (q *peerQuery) collect(peer, leader uint64) {
 	}
 }
 
-// judge gives a slow request its verdict, counts it and logs it.
-func (l *lookup) judge(r *request, e *evidence) {
-	trip := &r.trip
-	e.own.stalls = l.stalls.during(trip.Arrived, trip.Ended)
-	e.own.Pauses, _ = l.pulse.since(trip.Arrived)
+// completeEvidence adds what this member knows about the time of the request.
+func (l *lookup) completeEvidence(e *evidence) {
+	trip := e.trip
+	if l.floors == nil {
+		l.floors = l.home.Trails.floors()
+	}
+	e.own.load, e.own.floors, e.peers = l.survey.load.Load(), l.floors, len(l.members)-1
+	e.starved = l.starved.update(e.others, Clock())
+	e.own.stalls = l.stalls.during(trip.Arrived-backlogMax-int64(pulseLate), trip.Ended)
+	e.own.Pauses, _ = l.pulse.since(trip.Arrived - backlogMax)
 	e.own.findJob(l.home.Pacer)
 	if trip.Gap > 0 {
 		e.catch = l.home.Trails.Proposal(0, trip.ReadIndex)
 		l.home.Trails.extend(&e.catch, trip.ReadIndex, Clock())
 		e.catch.findJob(l.home.Pacer)
 	}
-	pieces := way(trip, &e.own)
+}
+
+// judge gives a slow request its verdict, counts it and logs it.
+func (l *lookup) judge(r *request, e *evidence) {
+	l.completeEvidence(e)
+	pieces := way(&r.trip, &e.own)
 	verdict, costs := e.verdict(pieces)
 	for c, cost := range costs {
 		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.name(l.home, l.members, c.where)).Add(cost.Seconds())
 	}
 	r.blame, r.where = verdict.word, l.name(l.home, l.members, verdict.where)
+	r.cause = e.causeOf(verdict, costs)
 	l.cfg.Metrics.Slow.WithLabelValues(r.blame, r.where).Inc()
 	l.records.add(Clock(), r.record(l.cfg.Name, pieces, l.wall))
 }

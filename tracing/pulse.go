@@ -14,6 +14,8 @@ const (
 	pulseEvery = tickerStep
 	// pulseLate is how long after the one before a beat may come before the time between is told of.
 	pulseLate = 2 * pulseEvery
+	// pulseSuspect is the same for verdicts, which have other evidence too.
+	pulseSuspect = 3 * pulseEvery / 2
 	// pausesMax bounds the pauses that are remembered.
 	pausesMax = 32
 )
@@ -30,8 +32,10 @@ type pulse struct {
 func (p *pulse) beat(now int64) (paused time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.beats && now-p.last > int64(pulseLate) {
-		paused = time.Duration(now - p.last)
+	if gap := time.Duration(now - p.last); p.beats && gap > pulseSuspect {
+		if gap > pulseLate {
+			paused = gap
+		}
 		if len(p.pauses) == pausesMax {
 			p.pauses = append(p.pauses[:0], p.pauses[1:]...)
 		}
@@ -53,8 +57,14 @@ func (p *pulse) since(then int64) (pauses []Stamp, felt bool) {
 	return pauses, p.beats
 }
 
-// Feel notices when the process is paused or short of CPU, until ctx or the Tracer ends.
+// Feel notices when the process is paused or short of CPU, and surveys what its clients wait for, until ctx or the
+// Tracer ends.
 func (t *Tracer) Feel(ctx context.Context) {
+	var surveying sync.WaitGroup
+	defer surveying.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	surveying.Go(func() { t.runSurvey(ctx) })
 	ticker := NewTicker(pulseEvery)
 	defer ticker.Stop()
 	for {

@@ -26,10 +26,13 @@ type Record struct {
 	Parts []Part `json:"parts"`
 	// Blame is one of the words of a Part, or why another member was late: "network"; "follower" or "leader", which was
 	// paused or silent; or CPU starvation: "cpu", "throttled" or "gc"; or the background job that kept the disk busy,
-	// such as "compaction".
+	// such as "compaction"; or "flood", if one client's writes crowded it out.
 	// Where names the member that it is about, of a network the one at its other end.
 	Blame string `json:"blame"`
 	Where string `json:"where,omitempty"`
+	// Cause is the kind of Blame, under the name that the advice uses, such as "disk" for "fsync". It is "unknown"
+	// if Blame names only a step, or is in doubt.
+	Cause string `json:"cause,omitempty"`
 }
 
 // Part is one phase of a request's way. The words, in order of a write: receive, queue, propose, forward, replicate,
@@ -52,7 +55,7 @@ func (req *request) record(member string, pieces []piece, wall int64) Record {
 	r := Record{
 		At: time.Unix(0, trip.Arrived+wall), Method: trip.Method, Member: member, Client: trip.Client, User: trip.User,
 		Took: time.Duration(trip.Ended - trip.Arrived), Code: codeName(trip.Code), Term: trip.Term, Index: trip.Index,
-		Revision: trip.Revision, Bytes: trip.Bytes, Blame: req.blame, Where: req.where,
+		Revision: trip.Revision, Bytes: trip.Bytes, Blame: req.blame, Where: req.where, Cause: req.cause,
 		Parts: make([]Part, 0, len(pieces)),
 	}
 	if trip.Context.Valid() {

@@ -60,7 +60,8 @@ func (r *Record) fields(left int) []zap.Field {
 	list := make([]zap.Field, 0, 16)
 	list = append(list,
 		zap.Time("at", r.At), zap.String("method", r.Method), zap.Duration("took", r.Took), zap.String("blame", r.Blame),
-		zap.String("where", r.Where), zap.String("client", r.Client), zap.String("code", r.Code))
+		zap.String("where", r.Where), zap.String("cause", r.Cause), zap.String("client", r.Client),
+		zap.String("code", r.Code))
 	if r.User != "" {
 		list = append(list, zap.String("user", r.User))
 	}

@@ -100,6 +100,7 @@ func (b *spanBuilder) verdict(r *request) {
 	b.text("sluice.kept", r.why.String())
 	b.text("sluice.blame", r.blame)
 	b.text("sluice.where", r.where)
+	b.text("sluice.cause", r.cause)
 }
 
 func (b *spanBuilder) client(address string) {

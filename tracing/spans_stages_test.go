@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"sluice/internal/cause"
 )
 
 // build returns the spans of a request on a single member, in the times of its stamps.
@@ -121,8 +123,11 @@ func TestManualListsEverySpanAndVerdict(t *testing.T) {
 		for _, match := range constants.FindAllStringSubmatch(read(file.Name()), -1) {
 			found++
 			kind, name := match[1], match[2]
-			if kind != "span" {
-				listed("Slow requests", name)
+			if kind != "span" && (kind != "part" || cause.Of(name) != cause.Unknown) {
+				row := "(?m)^\\|[^|]*\\| `" + cause.Of(name) + "` \\|[^|]*`" + name + "`|as `" + name + "`"
+				if !regexp.MustCompile(row).MatchString(read("../docs/slow.md")) {
+					t.Errorf("docs/slow.md does not list the verdict %q with the cause %q", name, cause.Of(name))
+				}
 			}
 			if kind == "span" || kind == "part" || name == VerdictPassword {
 				listed("Spans", name)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"sync"
 	"time"
+
+	"sluice/internal/cause"
 )
 
 const (
@@ -45,12 +47,13 @@ func newStall(interval CPU, now int64, longest time.Duration) (stall, bool) {
 
 // stallMonitor keeps the latest intervals in which the process was short of CPU. It is safe for concurrent use.
 type stallMonitor struct {
-	mu     sync.Mutex    // guards all fields
-	meter  *CPUMeter     // nil until the first tick
-	last   CPU           // the latest reading
-	ticked int64         // when tick was last called
-	late   time.Duration // the longest delay of a tick since the latest reading
-	stalls []stall       // the newest last
+	mu       sync.Mutex    // guards all fields
+	meter    *CPUMeter     // nil until the first tick
+	last     CPU           // the latest reading
+	ticked   int64         // when tick was last called
+	late     time.Duration // the longest delay of a tick since the latest reading
+	stalls   []stall       // the newest last
+	starving bool          // the latest interval had a long delay
 }
 
 // tick must be called every pulseEvery.
@@ -73,14 +76,20 @@ func (m *stallMonitor) update(now int64) {
 	}
 	// A starved process uses little CPU too, but its ticks are late.
 	threadsAt := m.meter.kernelAt
-	reading, longest := m.meter.read(m.late < tickLateMin)
+	reading, longest := m.meter.read(m.late < tickLateMin && !m.starving)
+	if delay := time.Duration(Clock()) - reading.Wall; delay > cpuEvery/2 {
+		// The counters may include this delay. The next interval would then have it without its cause.
+		reading, _ = m.meter.read(false)
+		longest = max(longest, delay)
+	}
 	interval := reading.Sub(m.last)
 	if covered := reading.Wall - threadsAt; covered > interval.Wall { // earlier intervals have their part of the waits
 		part := time.Duration(float64(interval.RunQueue) * float64(interval.Wall) / float64(covered))
 		interval.RunQueue = min(interval.RunQueue, part+m.late)
 	}
 	interval.RunQueue = waitsAroundPause(interval, m.late, m.meter.kernel.longestWait)
-	if s, ok := newStall(interval, int64(reading.Wall), max(m.late, longest)); ok {
+	s, ok := newStall(interval, int64(reading.Wall), max(m.late, longest))
+	if m.starving = s.Longest > int64(cpuEvery/4); ok {
 		if len(m.stalls) == stallsMax {
 			m.stalls = append(m.stalls[:0], m.stalls[1:]...)
 		}
@@ -139,7 +148,14 @@ func shiftStalls(stalls []stall, offset int64) []stall {
 type starvation struct {
 	culprit
 	lost    int64 // an upper bound: a stall that overlaps the window counts as far as it fits
+	likely  int64 // the same if each stall's loss is spread evenly
 	longest int64
+}
+
+// explainsPause reports whether a member that did not run was waiting for a CPU. On a busy machine, a member that is
+// stopped also waits for one before and after.
+func (s starvation) explainsPause(took int64) bool {
+	return s.lost > 0 && 2*s.lost >= took && (s.word != VerdictCPU || 6*s.likely >= 5*took)
 }
 
 // starved sums the member's stalls between two times of its own clock. A nil Story has none.
@@ -159,6 +175,7 @@ func (s *Story) starved(from, to int64) (sum starvation) {
 		}
 		lost := min(st.Lost, overlap)
 		sum.lost, sum.longest = sum.lost+lost, max(sum.longest, min(st.Longest, overlap))
+		sum.likely += int64(float64(overlap) * float64(st.Lost) / float64(st.To-st.From))
 		if byCause[cause] += lost; byCause[cause] > byCause[sum.word] {
 			sum.culprit = culprit{cause, s.Member}
 		}
@@ -192,8 +209,9 @@ func (e *evidence) starvedDuring(p piece, s *Story) starvation {
 // was doing when it stopped is a coincidence.
 func (e *evidence) unlessPaused(p piece, c culprit) culprit {
 	path := []*Story{&e.own, e.other(c.where)}
-	if p.name == partQuorum || p.name == partForward || p.name == partBarrier {
-		path = append(path, e.leading())
+	if p.name == partQuorum || p.name == partForward || p.name == partBarrier || p.name == partCatchup ||
+		p.name == partQueue {
+		path = append(path, cmp.Or(e.leading(), e.other(e.leader)))
 	}
 	for _, s := range path {
 		if s == nil {
@@ -202,7 +220,8 @@ func (e *evidence) unlessPaused(p piece, c culprit) culprit {
 		offset := e.offset(s)
 		for _, pause := range s.Pauses {
 			overlap := min(pause.Out, p.to+offset) - max(pause.In, p.from+offset)
-			if overlap <= 0 || 5*overlap < 4*(p.to-p.from) {
+			// The member may have run until its next tick was due.
+			if overlap <= 0 || 5*overlap < 4*(p.to-p.from) || p.to+offset < pause.In+int64(pulseEvery) {
 				continue
 			}
 			if s.Leads() || s.Member == e.leader {
@@ -214,16 +233,41 @@ func (e *evidence) unlessPaused(p piece, c culprit) culprit {
 	return c
 }
 
+// backlogMax is how long a member may take after a pause to read the requests that have waited in its sockets.
+const backlogMax = int64(30 * time.Millisecond)
+
+// unlessBacklog blames a pause for the lack of CPU time right after it, when all requests of that time start at once.
+func (e *evidence) unlessBacklog(c culprit) culprit {
+	if kind := cause.Of(c.word); kind != cause.CPU && kind != cause.Unknown && kind != cause.Network {
+		return c
+	}
+	for _, pause := range e.own.Pauses {
+		stopped := !e.own.starved(pause.In, pause.Out).explainsPause(pause.Out - pause.In)
+		if !stopped || max(e.trip.Arrived-pause.Out, pause.Out-e.trip.Arrived) > backlogMax {
+			continue
+		}
+		if e.self == e.leader {
+			return culprit{blameLeader, e.self}
+		}
+		return culprit{blameFollower, e.self}
+	}
+	return c
+}
+
 // unlessStarved replaces the culprit of a piece with CPU starvation if that explains the piece's duration better.
 func (e *evidence) unlessStarved(p piece, c culprit) culprit {
+	if peer, starved := e.starved[c.where]; starved && e.other(c.where) == nil {
+		return peer.culprit
+	}
 	took, kind := p.to-p.from, c.word
 	if p.gate {
 		kind = partAdmission
 	}
 	switch kind {
 	case partWrite, partFsync:
-		// The disk works without the CPU, so only a long delay in waking up can pass for a slow disk.
-		if s := e.starvedDuring(p, e.other(c.where)); 5*s.longest >= 4*took && s.lost > 0 {
+		// The disk works without the CPU, so only long delays in waking up can pass for a slow disk.
+		s := e.starvedDuring(p, e.other(c.where))
+		if s.lost > 0 && (5*s.longest >= 4*took || e.floor(p, c) > 0 && 3*s.longest >= took && 5*s.lost >= 4*took) {
 			return s.culprit
 		}
 	case VerdictPassword: // bcrypt is itself a cause of starvation
@@ -232,12 +276,24 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 		if s := e.starvedDuring(p, e.other(c.where)); 5*s.lost >= 4*took && s.lost > 0 {
 			return s.culprit
 		}
+	case blameLeader, blameFollower: // that member did not run, whatever the others did
+		if s := e.starvedDuring(p, e.other(c.where)); s.explainsPause(took) {
+			return s.culprit
+		}
+	case partQueue, partPropose, partPersist:
+		// Behind a limit, these last much longer than any wait for a CPU.
+		if s := e.starvedDuring(p, e.other(c.where)); 2*s.lost >= took && 3*s.longest >= took && s.lost > 0 {
+			return s.culprit
+		}
 	case partAdmission, partConsensus:
 		// These wait for other requests or for an election, and starvation alone rarely accounts for them.
 		if s := e.starvedDuring(p, &e.own); 5*s.longest >= 4*took && s.lost > 0 {
 			return s.culprit
 		}
 	default:
+		if c.where != 0 && e.other(c.where) == nil && 5*e.starvedDuring(p, &e.own).longest < took {
+			break // the member that it waited for has not even responded
+		}
 		if worst, lost := e.starvedOnPath(p, c); 2*lost >= took && lost > 0 {
 			return worst
 		}
@@ -249,11 +305,10 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 func (e *evidence) starvedOnPath(p piece, c culprit) (worst culprit, lost int64) {
 	path := []*Story{e.other(c.where)}
 	switch {
-	case c.word == blameFollower || c.word == blameLeader: // that member did not run, whatever the others did
-	case c.word == partQuorum || p.name == partQuorum && c.word == blameNetwork:
+	case c.word == partQuorum || p.name != partForward && c.word == blameNetwork:
 		path = []*Story{&e.own}
 		for i := range e.others {
-			if s := &e.others[i]; c.word == partQuorum || s.Member == c.where || s.Leads() {
+			if s := &e.others[i]; c.word == partQuorum || c.where == e.self || s.Member == c.where || s.Leads() {
 				path = append(path, s)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"sluice/internal/pacer"
+	"sluice/tracing/internal/flood"
 )
 
 // Story is what the trails of one member say about one request. A zero Stamp stands for what they do not know, or no
@@ -28,6 +29,9 @@ type Story struct {
 	stalls []stall
 	// job is the background job that the entry waited behind on its way to the disk, if there was one.
 	job pacer.Kind
+	// load and floors describe the member at the time of the lookup. Either may be nil.
+	load   *flood.Load
+	floors *floors
 
 	// Round is that of a linearizable read. Peer says who asked.
 	Round Stamp

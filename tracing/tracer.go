@@ -107,7 +107,8 @@ type Tracer struct {
 	records      records
 	pulse        pulse
 	stalls       stallMonitor
-	spared       map[uint64]int64 // of the running lookup: until when a peer that did not respond is not asked
+	starved      starvedPeers
+	survey       survey
 }
 
 // NewTracer makes a Tracer. It knows no stage timestamps before Settle, and sends nothing before Run.
@@ -130,7 +131,7 @@ func NewTracer(cfg Config) *Tracer {
 		outliers: sampling.NewOutliers[request](tailPerSecond, now), offered: make(chan struct{}, 1),
 		requests: sync.Pool{New: func() any { return new(request) }},
 		records:  records{log: cfg.Logger, lines: sampling.NewRate(recordLinesPerSecond, now)},
-		spared:   make(map[uint64]int64),
+		survey:   survey{spared: map[uint64]int64{}},
 	}
 	if cfg.Buffer == nil && cfg.Exporter != nil {
 		t.buffer = exporterBuffer{cfg.Exporter, cfg.Metrics}

@@ -1,6 +1,9 @@
 package tracing
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Values of Record.Blame for a request that was slow because of password hashing or CPU starvation.
 const (
@@ -16,10 +19,13 @@ type evidence struct {
 	own    Story   // of this member
 	others []Story // of those members that have answered
 	self   uint64
+	peers  int           // the number of other members
 	leader uint64        // as this member knows it now, 0 for none
 	beat   time.Duration // between a leader's heartbeats, which followers answer
 	wall   int64         // what to add to a time of Clock to get wall-clock time
 	catch  Story         // of this member, about the entry at the read index; its Append.Out is 0 if there was no wait
+
+	starved map[uint64]starvedPeer // by their latest responses
 }
 
 // culprit is a stage, or a reason why another member was late, and the member that it is about; 0: it is not known.
@@ -57,14 +63,38 @@ func (e *evidence) leading() *Story {
 // verdict weighs the pieces of a request's way, and says who has cost it the most, and what each has.
 func (e *evidence) verdict(pieces []piece) (most culprit, costs map[culprit]time.Duration) {
 	costs = make(map[culprit]time.Duration, len(pieces))
-	for _, p := range pieces {
-		c := e.unlessBehindJob(p, e.unlessStarved(p, e.unlessPaused(p, e.blame(p))))
+	floodRate, flooded := e.flood(pieces)
+	for _, p := range e.withoutOverlappedSync(pieces) {
+		c := e.blame(p)
+		if !e.alwaysSlow(p, c) {
+			c = e.unlessBacklog(e.unlessStarved(p, e.unlessPaused(p, c)))
+		}
+		c = unlessFlooded(e.unlessBehindJob(p, c), floodRate, flooded)
 		costs[c] += time.Duration(p.to - p.from)
 		if costs[c] > costs[most] || most == (culprit{}) {
 			most = c
 		}
 	}
 	return most, costs
+}
+
+// withoutOverlappedSync counts this member's sync as a wait for the quorum if that came clearly later. A faster disk
+// here would not have helped.
+func (e *evidence) withoutOverlappedSync(pieces []piece) []piece {
+	last := slices.IndexFunc(pieces, func(p piece) bool { return p.name == partQuorum })
+	first := last
+	for first > 0 && slices.Contains([]string{partPersist, partWrite, partFsync}, pieces[first-1].name) {
+		first--
+	}
+	if first == last || e.quorum().word == partQuorum {
+		return pieces
+	}
+	quorum, synced := pieces[last], pieces[last].from
+	quorum.from = pieces[first].from
+	if whole := quorum.to - quorum.from; 5*(quorum.to-synced) < whole || 5*(synced-quorum.from) < whole {
+		return pieces
+	}
+	return slices.Concat(pieces[:first], []piece{quorum}, pieces[last+1:])
 }
 
 // unlessBehindJob replaces a disk as the culprit with the background job that kept it busy.
@@ -216,23 +246,41 @@ func longest(pieces []piece, none string) string {
 // barrier says why it took long to learn that the leader leads.
 func (e *evidence) barrier(p piece) culprit {
 	whole, round := p.to-p.from, e.own.Round
-	if round.Out != 0 && 2*(round.Out-round.In) < whole {
+	if round.Out != 0 && 3*(round.Out-round.In) < whole { // a read also waits for the round before its own
 		return culprit{partBarrier, e.self} // it waited here to take part in a round
 	}
 	if e.leader == e.self {
 		if round.Out == 0 {
 			return culprit{partBarrier, e.self}
 		}
-		return culprit{partQuorum, e.self}
+		return e.heartbeats(p)
 	}
 	leader := e.other(e.leader)
 	switch {
 	case leader == nil || leader.Round.Out == 0:
 		return culprit{partBarrier, e.leader}
 	case 2*(leader.Round.Out-leader.Round.In) >= whole:
-		return culprit{partQuorum, e.leader}
+		return e.heartbeats(p)
 	}
 	return culprit{blameNetwork, e.leader}
+}
+
+// heartbeats says why the followers confirmed a read round late. That needs no disk, so if enough of them were running,
+// the time passed on the leader's links.
+func (e *evidence) heartbeats(p piece) culprit {
+	running, c := 1, culprit{partQuorum, e.leader}
+	for i := range e.others {
+		s := &e.others[i]
+		if offset := e.offset(s); 2*s.paused(p.from+offset, p.to+offset) >= p.to-p.from {
+			c = culprit{blameFollower, s.Member}
+		} else if s.Felt {
+			running++
+		}
+	}
+	if e.peers > 0 && running > (e.peers+1)/2 {
+		return culprit{blameNetwork, e.leader}
+	}
+	return c
 }
 
 // catchup says what this member was doing while its view was behind the read index.

@@ -40,12 +40,13 @@ type worker struct {
 	unexamined int  // selected outliers that wait for a lookup
 	lookingUp  bool // one lookup is in flight
 	lookedUp   chan []pendingPart
+	spared     map[uint64]int64 // owned by the lookup in flight
 }
 
 // Run builds records and spans. It returns mailbox.ErrClosed after Close, or the error of ctx.
 func (t *Tracer) Run(ctx context.Context) error {
 	now := Clock()
-	w := worker{Tracer: t, ticks: [2]int64{now, now}, lookedUp: make(chan []pendingPart, 1)}
+	w := worker{Tracer: t, ticks: [2]int64{now, now}, lookedUp: make(chan []pendingPart, 1), spared: map[uint64]int64{}}
 	ticker := NewTicker(tickerStep)
 	defer ticker.Stop()
 	ready := t.in.Receiver().Ready()
@@ -127,7 +128,7 @@ func (w *worker) pass(ctx context.Context) {
 	}
 	w.applied, w.flushed, w.exemplars = home.Trails.Apply.newest().Last, home.Trails.Flush.newest().Last, 0
 	w.builder.refresh(w.Tracer, home)
-	next, kept := lookup{Tracer: w.Tracer, home: home}, w.pending[:0]
+	next, kept := lookup{Tracer: w.Tracer, home: home, spared: w.spared}, w.pending[:0]
 	for i := range w.pending {
 		switch p := &w.pending[i]; {
 		case p.request != nil && p.request.needsLookup():

@@ -30,6 +30,7 @@ type TraceMetrics struct {
 
 	member *Metrics // holds the histograms that receive exemplars
 	parts  *partSeconds
+	blame  *blameSeconds
 }
 
 func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
@@ -42,6 +43,7 @@ func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
 	return &TraceMetrics{
 		member: member,
 		parts:  newPartSeconds(b),
+		blame:  newBlameSeconds(b),
 		Kept: preset(b.counterVec("sluice_trace_kept_total", "Requests traced, by reason.", "reason"),
 			"sampled", "slow", "failed", "queued", "noticed", "asked"),
 		Dropped: preset(b.counterVec("sluice_trace_dropped_total", "Traces dropped in whole or part.", "reason"),

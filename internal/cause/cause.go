@@ -1,0 +1,46 @@
+// Package cause names the reasons why requests are slow. The advice, the verdicts and the traces share these names.
+package cause
+
+import (
+	"sluice/internal/gates"
+	"sluice/internal/pacer"
+)
+
+// The causes.
+const (
+	Disk     = "disk"
+	Job      = "job" // a background job keeps the disk busy
+	CPU      = "cpu"
+	Pause    = "pause" // a member did not run
+	Network  = "network"
+	Setting  = "setting" // requests wait at a limit
+	Flood    = "flood"   // one client's writes crowd out the others
+	Watchers = "watchers"
+	Leader   = "leader" // there is none
+	Unknown  = "unknown"
+)
+
+// Of returns the cause behind a verdict, which names a step of a request or the reason why a step was slow.
+func Of(verdict string) string {
+	switch verdict {
+	case "fsync", "write", gates.VolumeReserve:
+		return Disk
+	case CPU, "throttled", "gc", "password", "read", gates.Decompression:
+		return CPU
+	case "leader", "follower":
+		return Pause
+	case Network, Flood, Watchers:
+		return verdict
+	case gates.NotReady:
+		return Leader
+	case "queue", "propose", "persist", "admission":
+		return Setting
+	}
+	switch {
+	case pacer.Kind(verdict).Known():
+		return Job
+	case gates.Table[verdict].Step:
+		return Setting
+	}
+	return Unknown
+}

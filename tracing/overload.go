@@ -1,0 +1,42 @@
+package tracing
+
+import (
+	"slices"
+
+	"sluice/internal/cause"
+	"sluice/tracing/internal/flood"
+)
+
+// From these rates in bytes per second, a flood explains queues and a lack of CPU time, and also a busy disk.
+const floodsCPU, floodsDisk = 1 << 20, 16 << 20
+
+// flood returns the rate of a client that floods the cluster, or 0, and the member that it writes to.
+func (e *evidence) flood(pieces []piece) (rate float64, member uint64) {
+	loads := map[uint64]flood.Load{}
+	if e.own.load != nil {
+		loads[e.self] = *e.own.load
+	}
+	for i := range e.others {
+		if s := &e.others[i]; s.load != nil {
+			loads[s.Member] = *s.load
+		}
+	}
+	rate, member = flood.Find(loads)
+	if rate > 0 && rate < floodsDisk && slices.ContainsFunc(pieces, func(p piece) bool {
+		c := e.blame(p)
+		return cause.Of(c.word) == cause.Disk && e.alwaysSlow(p, c)
+	}) {
+		return 0, 0 // a healthy disk would keep up
+	}
+	return rate, member
+}
+
+// unlessFlooded replaces a busy resource as the culprit with the flood that keeps it busy.
+func unlessFlooded(c culprit, rate float64, member uint64) culprit {
+	switch kind := cause.Of(c.word); {
+	case rate >= floodsCPU && (kind == cause.CPU || kind == cause.Unknown || kind == cause.Setting),
+		rate >= floodsDisk && kind == cause.Disk:
+		return culprit{cause.Flood, member}
+	}
+	return c
+}

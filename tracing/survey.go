@@ -1,0 +1,135 @@
+package tracing
+
+import (
+	"context"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"sluice/tracing/internal/flood"
+	"sluice/tracing/metrics"
+)
+
+const (
+	surveyEvery   = 5 * tickerStep
+	surveySamples = 12
+	// surveyDelay lets the stages stamp the newest sample's batch, which they do after releasing its response.
+	surveyDelay = 20 * time.Millisecond
+	// surveyAskMin is the mean latency from which a survey asks the other members. A faster cluster is spared that cost.
+	surveyAskMin = 2 * time.Millisecond
+)
+
+// survey estimates what the clients wait for, by giving verdicts to a sample of their requests. The advice ranks the
+// results. A request is chosen in proportion to its duration, so each sample stands for an equal share of the waiting.
+type survey struct {
+	// Requests write these, and each round resets them.
+	requests, waited atomic.Int64
+	samples          [surveySamples]atomic.Pointer[request]
+	clients          flood.Meter
+
+	load   atomic.Pointer[flood.Load] // written by each round, read for verdicts
+	spared map[uint64]int64           // see lookup
+}
+
+// surveyed reports whether a method's duration says something about the cluster. That of a compaction does not.
+func surveyed(method string) bool {
+	switch method[strings.LastIndexByte(method, '/')+1:] {
+	case "Range", "Put", "DeleteRange", "Txn", "LeaseGrant", "LeaseRevoke":
+		return true
+	}
+	return false
+}
+
+// offer may keep a copy of a finished trip.
+func (s *survey) offer(trip *Trip) {
+	took := trip.Ended - trip.Arrived
+	if took <= 0 || trip.Waits || trip.Step || !surveyed(trip.Method) {
+		return
+	}
+	written := trip.Bytes
+	if trip.Index == 0 {
+		written = 0
+	}
+	s.clients.Add(trip.Client, trip.User, written, trip.Arrived, trip.Ended)
+	s.requests.Add(1)
+	// The request takes each slot with a probability that is its share of the waiting so far.
+	slots := int(surveySamples*float64(took)/float64(s.waited.Add(took)) + rand.Float64())
+	if slots == 0 {
+		return
+	}
+	r := &request{trip: *trip, why: keepSlow, outlier: true}
+	r.trip.Asker, r.trip.Phases = nil, nil
+	for i, first := 0, rand.IntN(surveySamples); i < slots; i++ {
+		s.samples[(first+i)%surveySamples].Store(r)
+	}
+}
+
+// take ends a round. It returns the waiting that each sample stands for, and the mean latency.
+func (s *survey) take(elapsed time.Duration) (samples map[*request]time.Duration, mean time.Duration) {
+	s.load.Store(new(s.clients.Take(elapsed)))
+	samples = map[*request]time.Duration{}
+	waited := time.Duration(s.waited.Load())
+	for i := range s.samples {
+		if r := s.samples[i].Swap(nil); r != nil {
+			samples[r] += waited / surveySamples
+		}
+	}
+	return samples, time.Duration(s.waited.Swap(0) / max(s.requests.Swap(0), 1))
+}
+
+// runSurvey runs a round at every tick until ctx ends.
+func (t *Tracer) runSurvey(ctx context.Context) {
+	ticker := NewTicker(surveyEvery)
+	defer ticker.Stop()
+	for last := Clock(); ; {
+		select {
+		case <-ticker.C:
+		case <-ctx.Done():
+			return
+		}
+		now := Clock()
+		if now-last < int64(surveyEvery/2) { // the previous tick was late
+			continue
+		}
+		samples, mean := t.survey.take(time.Duration(now - last))
+		if last = now; len(samples) == 0 {
+			continue
+		}
+		select {
+		case <-time.After(surveyDelay):
+			t.judgeSamples(ctx, samples, mean >= surveyAskMin)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// judgeSamples divides the waiting that each sample stands for among its culprits.
+func (t *Tracer) judgeSamples(ctx context.Context, samples map[*request]time.Duration, ask bool) {
+	defer t.recoverFault(false)
+	home := t.home.Load()
+	if home == nil {
+		return
+	}
+	l := lookup{Tracer: t, home: home, members: home.Members(), wall: wallOffset(), spared: t.survey.spared}
+	leader, rounds := home.Leader(), roundIndex{trail: home.Trails.Round}
+	for r := range samples {
+		s := &subject{requests: []*request{r}}
+		l.prepare(s, leader, rounds.find(r.trip.Round))
+		l.list = append(l.list, s)
+	}
+	if ask {
+		l.askPeers(ctx, leader, l.list)
+	}
+	for _, s := range l.list {
+		r, e := s.requests[0], s.evidence
+		l.completeEvidence(e)
+		_, costs := e.verdict(way(&r.trip, &e.own))
+		for c, cost := range costs {
+			share := float64(cost) / float64(r.trip.Ended-r.trip.Arrived)
+			(*metrics.TraceMetrics)(t.cfg.Metrics).AddBlame(c.word, l.name(home, l.members, c.where),
+				share*samples[r].Seconds())
+		}
+	}
+}
