@@ -46,10 +46,16 @@ func (t *target) beginAdvice(ctx context.Context) (end func() *tune.Advice) {
 		}
 		if t.started != nil {
 			a = a.WithCommand(nil) // the temporary members' endpoints will be gone
+			if !tunes(a) {
+				a.Command, a.Keep = "", ""
+			}
 		}
 		return &a
 	}
 }
+
+// tunes reports whether the advice's command is sluice tune, and not etcdctl.
+func tunes(a tune.Advice) bool { return strings.HasPrefix(a.Command, "sluice ") }
 
 // tuneCommand splits a command line of sluice tune, and names the program so that the shell finds it.
 func (o *options) tuneCommand(line string) []string {
@@ -76,7 +82,7 @@ func (t *target) printAdvice(w *term.Writer, runs []Run) {
 	all := adviceOf(runs)
 	for _, a := range all {
 		command, keep := a.Command, a.Keep
-		runsHere := a.Command != "" && a.Steps == nil // then it needs this program's path
+		runsHere := tunes(a) && a.Steps == nil // then it needs this program's path
 		if runsHere {
 			a.Command, a.Keep = "", ""
 		}

@@ -1,5 +1,8 @@
-// Package advice names the bottleneck of a cluster from its members' meters and settings, and the setting to change
-// if one would help. It does no I/O and reads no clock.
+// Package advice names the bottleneck of a cluster from its members' meters and settings, and the command that would
+// help. It does no I/O and reads no clock.
+//
+// Each member gives verdicts to a sample of its requests. The advice ranks their causes by their share of the clients'
+// waiting, and names the largest with its members. It says that it is not sure if the next one is close.
 //
 // A setting is recommended only if work measurably waits at its limit. A limit also makes work wait when the disk or
 // the CPU behind it is saturated. Raising it then only moves the queue, so the resource is reported instead. The
@@ -13,20 +16,26 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"sluice/internal/cause"
 )
 
 // Bottleneck is the kind of limit that a cluster has reached.
 type Bottleneck string
 
-// The kinds of bottleneck. Only Setting comes with a change to make.
+// The kinds of bottleneck.
 const (
-	Setting Bottleneck = "setting"
-	Disk    Bottleneck = "disk"
-	CPU     Bottleneck = "cpu"
-	Network Bottleneck = "network"
-	Clients Bottleneck = "clients" // the cluster could serve more than it is asked for
-	Leader  Bottleneck = "leader"  // there is none, or requests have waited for one
-	Idle    Bottleneck = "idle"    // too little load to judge
+	Setting  Bottleneck = cause.Setting
+	Disk     Bottleneck = cause.Disk
+	Job      Bottleneck = cause.Job
+	CPU      Bottleneck = cause.CPU
+	Pause    Bottleneck = cause.Pause
+	Network  Bottleneck = cause.Network
+	Flood    Bottleneck = cause.Flood
+	Watchers Bottleneck = cause.Watchers
+	Leader   Bottleneck = cause.Leader // there is none, or requests have waited for one
+	Clients  Bottleneck = "clients"    // the cluster could serve more than it is asked for
+	Idle     Bottleneck = "idle"       // too little load to judge
 )
 
 // Advice is the result of Advise.
@@ -40,6 +49,11 @@ type Advice struct {
 	Steps       []Step     `json:"steps,omitempty"`       // if Command cannot reach all members; see WithSteps
 	Keep        string     `json:"keep,omitempty"`        // how to keep the change across restarts
 	Seconds     float64    `json:"window_s"`              // length of the measured load
+	Members     []string   `json:"members,omitempty"`     // where the cause is; for a network, the ends of the link
+	Unsure      bool       `json:"unsure,omitempty"`      // another cause is about as likely
+
+	rule             string // an admission rule to set
+	moveFrom, moveTo string // the leader's client URL, and the ID of a better leader
 }
 
 // Member is one member's part of the input.
@@ -50,6 +64,10 @@ type Member struct {
 	Settings map[string]string // current values, spelled as in sluice tune
 	Ceilings map[string]int64  // the largest values that fit the member's memory limit
 	Tracing  bool              // it exports spans
+
+	ID, ClientURL string
+	Learner       bool
+	Host, User    string // of the client that has sent it nearly all bytes, if one has
 }
 
 const (
@@ -57,7 +75,7 @@ const (
 	requestsMin = 50
 	inFlightMin = 0.05
 	// requestSecondsMin is the total request time from which fewer requests are judged too, because they are slow.
-	requestSecondsMin = 10
+	requestSecondsMin = 2
 	// significant is the share of the request time from which a wait matters. At a limit that is tighter than its
 	// default, less counts: such a limit also shrinks batches, which costs more than the wait shows.
 	significant      = 0.15
@@ -67,10 +85,14 @@ const (
 // Advise judges a cluster. hasLeader says whether a leader is known now.
 func Advise(members []Member, hasLeader bool) Advice {
 	c := newCluster(members)
+	c.rank()
 	a := c.judge(hasLeader)
 	a.Seconds = c.seconds
 	if n := c.requests.Count; n > 0 {
-		a.Evidence = append(a.Evidence, c.gateNotes()...)
+		a.Evidence = append(a.Evidence, c.gateNotes(a.Setting)...)
+		if w := c.watchers(); w != nil && a.Bottleneck != Watchers {
+			a.Evidence = append(a.Evidence, w.Evidence...)
+		}
 		a.Evidence = append(a.Evidence, fmt.Sprintf("Load: %.0f requests in %s, %s each on average, %.1f in flight.",
 			n, duration(c.seconds), duration(c.requests.mean()), c.inFlight()))
 	}
@@ -94,11 +116,12 @@ func (c *cluster) judge(hasLeader bool) Advice {
 	}
 	admitted := c.admitted()
 	rules := []func() *Advice{
-		admitted.elections, c.refusals, admitted.gates, admitted.smallBatches, c.backendCommits, admitted.linger,
-		c.revocations, c.tracingCost, admitted.resource, c.requestGate,
+		c.refusals, admitted.gates, admitted.smallBatches, c.backendCommits, admitted.linger, c.revocations,
+		c.tracingCost, c.largest, c.requestGate,
 	}
-	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin || c.inFlight() < inFlightMin {
-		rules = []func() *Advice{c.refusals, c.revocations, c.idle}
+	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin ||
+		c.inFlight() < inFlightMin && c.resource() == "" {
+		rules = []func() *Advice{c.refusals, c.revocations, c.watchers, c.idle}
 	}
 	for _, rule := range rules {
 		if a := rule(); a != nil {
@@ -121,15 +144,21 @@ func (c *cluster) idle() *Advice {
 // cluster is the input with its totals.
 type cluster struct {
 	members          []Member // those with meters
+	leader           string
 	unmetered        []string
 	seconds          float64
 	requests, writes Timing
+	judged           []Member  // those whose clients' waiting is ranked
+	suspects         []suspect // the largest first
 }
 
 func newCluster(members []Member) *cluster {
 	c := &cluster{}
 	var longest, weighted float64
 	for _, m := range members {
+		if m.Leader {
+			c.leader = m.Name
+		}
 		if m.Meters == nil {
 			c.unmetered = append(c.unmetered, m.Name)
 			continue

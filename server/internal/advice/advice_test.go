@@ -140,7 +140,8 @@ func tracingCases() []adviceCase {
 	all, few := set(samplingRate, "1000000"), set(samplingRate, "10000")
 	on := func(m []Member) { m[0].Tracing = true }
 	return []adviceCase{
-		{"tracing on a busy machine", []change{all, on, starve}, samplingRate + "=10000", "100% of the requests on m1"},
+		{"tracing beside other programs", []change{all, on, starve}, "cpu", "move other work"},
+		{"tracing at saturation", []change{all, on, starve, ownLoad}, samplingRate + "=10000", "100% of the requests on m1"},
 		{"tracing beside a slow disk", []change{all, on, slowDisks}, "disk", "100% of the requests on m1"},
 		{"little tracing on a busy machine", []change{few, on, starve}, "cpu", ""},
 		{"a sampling rate without tracing", []change{all, starve}, "cpu", ""},
@@ -155,11 +156,6 @@ func resourceCases() []adviceCase {
 		{"slow disk", []change{slowDisks}, "disk", "20.0 ms"},
 		{"default mailbox in front of a slow disk", []change{slowDisks, hold("mailbox-persist", 0.5)}, "disk", ""},
 		{"slow disk on a busy machine", []change{slowDisks, starve}, "disk", ""},
-		{"syncs inflated by starvation", []change{slowDisks, starve, func(members []Member) {
-			for _, m := range members {
-				m.Meters.Mailboxes["replicate-peers"] = Timing{1000, 8}
-			}
-		}}, "cpu", ""},
 		{"large writes saturate the disk", []change{slowDisks, set("flight-bytes", "400KiB"), hold("flight-bytes", 0.8),
 			func(m []Member) { m[0].Meters.Stages["persist"] = Stage{Disk: Timing{490, 9.8}, Bytes: 490 * 400e3} },
 		}, "disk", ""},
@@ -182,7 +178,7 @@ func resourceCases() []adviceCase {
 }
 
 func TestAdvise(t *testing.T) {
-	for _, c := range slices.Concat(settingCases(), mailboxCases(), tracingCases(), resourceCases()) {
+	for _, c := range slices.Concat(settingCases(), mailboxCases(), tracingCases(), resourceCases(), rankingCases()) {
 		members := healthy()
 		for _, change := range c.changes {
 			change(members)

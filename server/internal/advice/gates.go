@@ -50,7 +50,7 @@ func (c *cluster) requestGate() *Advice {
 	for _, g := range requestGates {
 		if m, share := c.share(limit{setting: g.name}); share >= significant {
 			return &Advice{
-				Bottleneck: g.bottleneck, Setting: g.setting,
+				Bottleneck: g.bottleneck, Setting: g.setting, Members: []string{m.Name},
 				Summary: fmt.Sprintf("The gate %s on %s is the bottleneck. %s", g.name, m.Name, g.remedy),
 			}
 		}
@@ -58,8 +58,13 @@ func (c *cluster) requestGate() *Advice {
 	return nil
 }
 
-// gateNotes describes the significant waits at requestGates and notedGates, whatever the bottleneck is.
-func (c *cluster) gateNotes() (notes []string) {
+// gateNotes describes the significant waits at gates other than the recommended one, whatever the bottleneck is.
+func (c *cluster) gateNotes(recommended string) (notes []string) {
+	for _, l := range limits {
+		if _, share := c.share(l); l.unit == requests && share >= 2*significant && l.setting != recommended {
+			notes = append(notes, fmt.Sprintf("Requests queue at the gate %s for %s of their time.", l.setting, percent(share)))
+		}
+	}
 	for _, g := range requestGates {
 		if _, share := c.share(limit{setting: g.name}); share >= significant {
 			notes = append(notes, fmt.Sprintf("Waiting at the gate %s takes %s of the request time.", g.name, percent(share)))

@@ -17,6 +17,12 @@ type Meters struct {
 	Stages    map[string]Stage  `json:"stages"`
 	Gates     map[string]Gate   `json:"gates"` // only those that have held or refused anything
 	CPU       tracing.CPU       `json:"cpu"`
+
+	// Members before 0.7.0 do not report these.
+	Blame  map[string]float64 `json:"blame,omitempty"` // the requests' seconds, by "VERDICT MEMBER"
+	Paused Timing             `json:"paused,omitzero"`
+	Behind float64            `json:"behind_s,omitempty"` // time during which a watcher was not up to date
+	Lag    float64            `json:"lag,omitempty"`      // the revisions that the slowest lacked, times that time
 }
 
 // Timing is a number of events and the sum of their durations.
@@ -56,6 +62,8 @@ func (m Meters) add(o Meters, sign float64) Meters {
 		Stages:    addMaps(m.Stages, o.Stages, sign, Stage.add),
 		Gates:     addMaps(m.Gates, o.Gates, sign, Gate.add),
 		CPU:       addCPU(m.CPU, o.CPU, time.Duration(sign)),
+		Blame:     addMaps(m.Blame, o.Blame, sign, add), Paused: m.Paused.add(o.Paused, sign),
+		Behind: add(m.Behind, o.Behind, sign), Lag: add(m.Lag, o.Lag, sign),
 	}
 }
 
@@ -119,6 +127,8 @@ func UnderLoad(readings []Meters) Meters {
 	for _, d := range intervals {
 		if load := d.load(); load.Count >= quietShare*peak.Count || load.Seconds >= quietShare*peak.Seconds || d.held() {
 			sum = sum.add(d, 1)
+		} else { // a verdict comes after its request
+			sum.Blame = addMaps(sum.Blame, d.Blame, 1, add)
 		}
 	}
 	return sum

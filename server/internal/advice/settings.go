@@ -99,6 +99,9 @@ func (c *cluster) gates() (best *Advice) {
 		if belowDefault(l.setting, m) {
 			least = significantTight
 		}
+		if r := c.resource(); r != "" && r != CPU { // small batches cost CPU time, but explain no other cause
+			least = max(least, c.suspects[0].share/3)
+		}
 		if share < least || share < 1.5*bestShare || c.onlyMovesQueue(l, m) || c.hasGrown(l, m) {
 			continue
 		}
@@ -129,10 +132,9 @@ func (c *cluster) gates() (best *Advice) {
 // probably a lower one.
 func (c *cluster) hasGrown(l limit, m Member) bool {
 	const longLinkSeconds = 0.02
-	_, wait := c.worst(func(m Member) float64 { return m.Meters.Quorum.mean() })
 	current, _ := value(l.setting, m)
 	return l.setting == "flight-bytes" && current == settings.MustLookup(l.setting).DefaultNumber() &&
-		wait >= longLinkSeconds
+		c.quorumWait() >= longLinkSeconds
 }
 
 // efficientSyncBytes is the size of a WAL write from which larger batches save next to nothing.
@@ -142,11 +144,11 @@ const efficientSyncBytes = 256 << 10
 // batches small saturates them too, by the fixed cost of each batch, and raising such a limit does help. A
 // mailbox of batches makes them larger instead.
 func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
-	if r := c.resource(); r == nil || r.Bottleneck == Network || l.throttles(m) {
+	if r := c.resource(); r == "" || r == Network || l.throttles(m) {
 		return false
 	}
 	wal := m.Meters.Stages["persist"]
-	return l.stage != "" || !belowDefault(l.setting, m) ||
+	return l.stage != "" || c.resource() == Leader || !belowDefault(l.setting, m) ||
 		l.setting != "read-budget-bytes" && ratio(wal.Bytes, wal.Disk.Count) >= efficientSyncBytes
 }
 
@@ -156,7 +158,7 @@ const efficientBatch = 32
 // smallBatches recommends larger proposal batches when a limit splits many of them and no disk or network is
 // saturated. Requests wait only briefly at such a limit, but every batch costs CPU time on every member.
 func (c *cluster) smallBatches() *Advice {
-	if r := c.resource(); r != nil && r.Bottleneck != CPU {
+	if r := c.resource(); r != "" && r != CPU {
 		return nil
 	}
 	for _, name := range []string{"batch-propose", "batch-propose-bytes", "mailbox-propose", "mailbox-propose-bytes"} {
@@ -255,7 +257,7 @@ func (c *cluster) backendCommits() *Advice {
 func (c *cluster) linger() *Advice {
 	const name, syncMin = "batch-persist-linger", 3e-3 // persist does not linger after faster syncs
 	for _, m := range c.members {
-		sync := m.Meters.Stages["persist"].Disk.mean()
+		sync := m.Meters.sync()
 		if v, known := value(name, m); !known || v != 0 || !m.Leader || sync < syncMin || c.writes.mean() < 1.7*sync {
 			continue
 		}
@@ -297,7 +299,7 @@ func (c *cluster) raise(name string, m Member) *Advice {
 		}
 		if ceiling <= current {
 			return &Advice{
-				Bottleneck: Setting, Setting: "memory-limit",
+				Bottleneck: Setting, Setting: "memory-limit", Members: []string{other.Name},
 				Summary: fmt.Sprintf("%s=%s is the bottleneck, and the memory limit of %s leaves no room to raise it. "+
 					"Give that member more memory and restart it.", name, m.Settings[name], other.Name),
 			}
@@ -306,7 +308,7 @@ func (c *cluster) raise(name string, m Member) *Advice {
 	}
 	text := spec.Type.Format(next)
 	return &Advice{
-		Bottleneck: Setting, Setting: name, Recommended: text,
+		Bottleneck: Setting, Setting: name, Recommended: text, Members: []string{m.Name},
 		Summary: fmt.Sprintf("%s=%s is the bottleneck. Set it to %s%s.", name, m.Settings[name], text, why),
 	}
 }

@@ -12,12 +12,29 @@ import (
 // WithCommand returns a with the command that makes its change, if it has one. flags select the members.
 func (a Advice) WithCommand(flags []string) Advice {
 	a.Command, a.Steps, a.Keep = "", nil, ""
-	if a.Recommended != "" {
+	switch {
+	case a.moveTo != "":
+		a.Command = etcdctlVariables(a.moveFrom, flags) + " etcdctl move-leader " + text.Quote(a.moveTo)
+		a.Keep = "Add etcdctl's certificates or root's password if it needs them. An election can move the leader again."
+	case a.rule != "":
+		a.Command, a.Keep = Command(flags, "--set-rule", a.rule), "To keep the rule across restarts, add --save."
+	case a.Recommended != "":
 		a.Command = Command(flags, a.Setting+"="+a.Recommended)
 		a.Keep = fmt.Sprintf("To keep the value across restarts, add --save, or set ETCD_%s=%s.",
 			strings.ToUpper(strings.ReplaceAll(a.Setting, "-", "_")), a.Recommended)
 	}
 	return a
+}
+
+// etcdctlVariables passes sluice tune's credentials to etcdctl, which refuses a flag whose variable is set.
+func etcdctlVariables(endpoint string, flags []string) string {
+	line := "ETCDCTL_ENDPOINTS=" + text.Quote(endpoint)
+	for i, flag := range flags {
+		if slices.Contains([]string{"--user", "--cacert", "--cert", "--key"}, flag) && i+1 < len(flags) {
+			line += " ETCDCTL_" + strings.ToUpper(flag[2:]) + "=" + text.Quote(flags[i+1])
+		}
+	}
+	return line
 }
 
 // Location says where a member keeps its data. DataDir is empty if that is unknown.
@@ -31,11 +48,14 @@ type Step struct {
 
 // WithSteps is WithCommand for members that can be changed only from their own machines. Command is the first step's.
 func (a Advice) WithSteps(members []Location) Advice {
+	if a.moveTo != "" && a.Command != "" { // it works from any machine
+		return a
+	}
 	if a = a.WithCommand(nil); a.Command == "" {
 		return a
 	}
 	for _, m := range members {
-		command := Command([]string{"--data-dir", cmp.Or(m.DataDir, "DIR")}, a.Setting+"="+a.Recommended)
+		command := a.WithCommand([]string{"--data-dir", cmp.Or(m.DataDir, "DIR")}).Command
 		i := slices.IndexFunc(a.Steps, func(s Step) bool { return s.Command == command })
 		if i < 0 {
 			i, a.Steps = len(a.Steps), append(a.Steps, Step{Command: command})
@@ -47,11 +67,9 @@ func (a Advice) WithSteps(members []Location) Advice {
 
 // Command returns a sluice tune command line, quoted for a POSIX shell.
 func Command(flags []string, changes ...string) string {
-	words := []string{"sluice", "tune"}
-	for _, list := range [][]string{flags, changes} {
-		for _, word := range list {
-			words = append(words, text.Quote(word))
-		}
+	words := slices.Concat([]string{"sluice", "tune"}, flags, changes)
+	for i, word := range words {
+		words[i] = text.Quote(word)
 	}
 	return strings.Join(words, " ")
 }

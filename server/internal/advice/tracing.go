@@ -8,8 +8,8 @@ import (
 const (
 	samplingRate = "distributed-tracing-sampling-rate"
 	perMillion   = 1_000_000
-	// At saturation, a traced put costs a fifth more CPU time and a traced read two thirds more. So tracing cheapRate of
-	// them is negligible, and tracing costlyRate is not.
+	// At saturation, a traced put costs a quarter more CPU time and a traced read two thirds more. So tracing cheapRate
+	// of them is negligible, and tracing costlyRate is not.
 	cheapRate, costlyRate = perMillion / 100, perMillion / 10
 )
 
@@ -21,16 +21,15 @@ func sampled(m Member) float64 {
 	return 0
 }
 
-// tracingCost recommends a lower sampling rate when the CPU is the limit. Every member records spans for a sampled
-// write, so the member that samples need not be the one that is short of CPU time.
+// tracingCost recommends a lower sampling rate when the members themselves use up the CPU. Every member records spans
+// for a sampled write, so the member that samples need not be the one that is short of CPU time.
 func (c *cluster) tracingCost() *Advice {
 	m, share := c.worst(sampled)
-	cpu := c.resource()
-	if share*perMillion < costlyRate || cpu == nil || cpu.Bottleneck != CPU {
+	if share*perMillion < costlyRate || c.resource() != CPU || !c.usesItsCPU() {
 		return nil
 	}
 	return &Advice{
-		Bottleneck: Setting, Setting: samplingRate, Recommended: fmt.Sprint(cheapRate), Evidence: cpu.Evidence,
+		Bottleneck: Setting, Setting: samplingRate, Recommended: fmt.Sprint(cheapRate), Evidence: c.largest().Evidence,
 		Summary: fmt.Sprintf("The CPU is the limit, and %s=%s adds to the load. Set it to %d, or one request in %d.",
 			samplingRate, m.Settings[samplingRate], cheapRate, perMillion/cheapRate),
 	}
@@ -48,6 +47,6 @@ func (c *cluster) tracingNote() string {
 		return ""
 	}
 	_, share := c.worst(sampled)
-	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced put costs about a fifth more CPU time.",
+	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced put costs about a quarter more CPU time.",
 		percent(share), strings.Join(names, ", "))
 }

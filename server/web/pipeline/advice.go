@@ -63,7 +63,12 @@ type Report struct {
 func (r Report) Advise(since Report) Advice {
 	members := make([]advice.Member, len(r.Cluster.Members))
 	for i, m := range r.Cluster.Members {
-		members[i] = advice.Member{Name: cmp.Or(m.Name, m.ID), Leader: m.ID == r.Cluster.Leader}
+		members[i] = advice.Member{
+			Name: cmp.Or(m.Name, m.ID), Leader: m.ID == r.Cluster.Leader, ID: m.ID, ClientURL: m.ClientURL, Learner: m.Learner,
+		}
+		if m.Figures != nil {
+			members[i].Host, members[i].User = mainSender(m.Figures.Clients)
+		}
 		t := r.Tuning[m.ID]
 		if t == nil {
 			continue
@@ -78,6 +83,20 @@ func (r Report) Advise(since Report) Advice {
 	return advice.Advise(members, r.Cluster.Leader != "").WithCapacity(found)
 }
 
+// mainSender returns the client that has sent two thirds of the bytes, if there is one.
+func mainSender(clients []Client) (host, user string) {
+	var all uint64
+	for _, c := range clients {
+		all += c.Received
+	}
+	for _, c := range clients {
+		if 3*c.Received > 2*all {
+			return c.Host, c.User
+		}
+	}
+	return "", ""
+}
+
 // WithCommands returns a with the commands that make its change. If sluice tune with clusterFlags reaches every member,
 // that is one command. Otherwise each member gets a command to run on its own machine.
 func (r Report) WithCommands(a Advice, clusterFlags []string, reaches func(*Tuning) bool) Advice {
@@ -89,8 +108,8 @@ func (r Report) WithCommands(a Advice, clusterFlags []string, reaches func(*Tuni
 			all = all && reaches(t)
 		}
 	}
-	if all {
-		return a.WithCommand(clusterFlags)
+	if a = a.WithCommand(clusterFlags); all {
+		return a
 	}
 	return a.WithSteps(members)
 }

@@ -13,24 +13,39 @@ import (
 // historyMax is the number of readings, one per sampleEvery, that the advice is based on.
 const historyMax = 60
 
+// electionSeconds is longer than requests lack a leader during a transfer.
+const electionSeconds = 0.5
+
 // history keeps the last minute's readings of the meters that the advice needs.
 type history struct {
 	metrics *tracing.Metrics
 	cpu     *tracing.CPUMeter
 	uptime  func() time.Duration
 
-	mu       sync.Mutex      // guards readings: Run and SettingsChanged write, requests read
-	readings []advice.Meters // oldest first
+	mu          sync.Mutex      // guards the fields below: Run and SettingsChanged write, requests read
+	readings    []advice.Meters // oldest first
+	behind, lag float64         // see advice.Meters
+	leaders     float64         // changes of the leader up to the newest reading
 }
 
 // sample adds a reading and drops the oldest.
 func (h *history) sample() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	lagOf := func(class string) float64 { return tracing.Value(h.metrics.Own.WatchLag.WithLabelValues(class)) }
+	if lag := max(lagOf("blocked"), lagOf("scanning")); lag > 0 {
+		h.behind, h.lag = h.behind+sampleEvery.Seconds(), h.lag+lag*sampleEvery.Seconds()
+	}
 	if len(h.readings) == historyMax {
 		h.readings = slices.Delete(h.readings, 0, 1)
 	}
 	h.readings = append(h.readings, h.read(h.cpu.Sample()))
+	// After a transfer, the waits under the old leader would be blamed on the new one. Those for an election stay.
+	leaders, latest := tracing.Value(h.metrics.LeaderChanges), h.readings[max(len(h.readings)-2, 0):]
+	if leaders != h.leaders && latest[len(latest)-1].Sub(h.readings[0]).Gates["no-leader"].Closed < electionSeconds {
+		h.readings = slices.Clone(latest)
+	}
+	h.leaders = leaders
 }
 
 // restart forgets everything before now.
@@ -53,6 +68,8 @@ func (h *history) read(cpu tracing.CPU) advice.Meters {
 	m := advice.Meters{
 		Seconds: h.uptime().Seconds(), CPU: cpu, Quorum: timing(h.metrics.Own.RaftQuorum.Read()),
 		Mailboxes: map[string]advice.Timing{}, Stages: map[string]advice.Stage{}, Gates: map[string]advice.Gate{},
+		Blame: h.metrics.Metrics.Trace.Blame(), Paused: timing(tracing.DurationsReading(h.metrics.Trace.Paused.Read())),
+		Behind: h.behind, Lag: h.lag,
 	}
 	for _, r := range h.metrics.Requests() {
 		switch t := timing(r.Took); r.Method {

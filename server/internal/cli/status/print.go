@@ -49,7 +49,7 @@ func clusterText(c *pipeline.Cluster) string {
 			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 		})
 		sections = []string{heading(c), memberTable(c, members), databaseTable(members)}
-		for _, section := range []string{quotaTable(c), tracesText(members, c.Findings)} {
+		for _, section := range []string{latencyTable(members), quotaTable(c), tracesText(members, c.Findings)} {
 			if section != "" {
 				sections = append(sections, section)
 			}
@@ -129,6 +129,40 @@ func databaseTable(members []pipeline.Member) string {
 			name(m), findings.Bytes(store.Size), findings.Bytes(store.InUse), quota, share,
 			capacity.TimeLeft(), string(capacity.Compaction),
 		})
+	}
+	return table(rows)
+}
+
+// latencyTable shows the slowest kind of write and the WAL's syncs over the last ten seconds. It is empty without any.
+func latencyTable(members []pipeline.Member) string {
+	millis := func(micros float64) string {
+		if micros == 0 {
+			return ""
+		}
+		return fmt.Sprintf("%.1f ms", micros/1000)
+	}
+	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC P50", "SYNC P99"}}, false
+	for _, m := range members {
+		if m.Figures == nil || m.Reach != pipeline.Live {
+			continue
+		}
+		var write float64
+		var sync pipeline.Spread
+		for _, r := range m.Figures.Requests {
+			if slices.Contains([]string{"Put", "DeleteRange", "Txn", "LeaseGrant", "LeaseRevoke"}, r.Method) {
+				write = max(write, r.Took.P99)
+			}
+		}
+		for _, s := range m.Figures.Stages {
+			if s.Name == "persist" && s.Fsync != nil {
+				sync = *s.Fsync
+			}
+		}
+		measured = measured || write > 0 || sync.Count > 0
+		rows = append(rows, []string{name(m), millis(write), millis(sync.P50), millis(sync.P99)})
+	}
+	if !measured {
+		return ""
 	}
 	return table(rows)
 }

@@ -1,0 +1,93 @@
+package advice
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// serves gives a member n writes, whose time the verdicts divide.
+func serves(member int, n float64, blame tally) change {
+	return func(m []Member) {
+		m[member].Meters.Writes, m[member].Meters.Blame = Timing{Count: n}, blame
+		for _, seconds := range blame {
+			m[member].Meters.Writes.Seconds += seconds
+		}
+	}
+}
+
+func syncs(member int, seconds float64) change {
+	return func(m []Member) { m[member].Meters.Stages["persist"] = Stage{Disk: Timing{100, 100 * seconds}} }
+}
+
+// ownLoad makes the members use most of one machine.
+func ownLoad(members []Member) {
+	for _, m := range members {
+		m.Meters.CPU.Used = 10 * time.Second
+	}
+}
+
+func rankingCases() []adviceCase {
+	idleLeader, slowThird := serves(0, 0, nil), serves(2, 200, tally{"fsync m3": 24})
+	far := serves(1, 500, tally{"network m1": 35, "network m3": 35})
+	lagging := func(m []Member) {
+		m[1].Meters.Behind, m[1].Meters.Lag, m[1].Meters.Stages["apply"] = 10, 4000, Stage{Items: 1000}
+	}
+	return []adviceCase{
+		{"one slow disk of three", []change{serves(0, 400, tally{"cpu m1": 1}), syncs(2, 0.08), slowThird},
+			"disk", "Requests through m3 wait for its disk"},
+		{"the same beside saturated members", []change{
+			starve, ownLoad, serves(0, 50_000, tally{"cpu m1": 100}), syncs(2, 0.08), slowThird,
+		}, "disk", "through m3"},
+		{"the disk that completes the quorum", []change{
+			syncs(1, 0.03), syncs(2, 0.09), serves(0, 500, tally{"fsync m2": 20}),
+		}, "disk", "The disk of m2 is"},
+		{"syncs inflated by starvation", []change{slowDisks, starve, serves(0, 16_000, tally{"cpu m2": 600, "fsync m1": 40})},
+			"cpu", "CPU time on m2"},
+		{"light load on a busy machine", []change{starve, serves(0, 2000, tally{"cpu m2": 4})}, "clients", ""},
+		{"light load on a cloud disk", []change{syncs(0, 0.003), serves(0, 500, tally{"fsync m1": 1.6})}, "clients", ""},
+		{"one hiccup", []change{serves(0, 500, tally{"cpu m1": 1}), func(m []Member) {
+			m[0].Meters.Paused = Timing{1, 0.23}
+		}}, "clients", ""},
+		{"two causes", []change{serves(0, 500, tally{"fsync m1": 10, "network m2": 9})},
+			"disk", "Not sure: disk and network"},
+		{"distant follower", []change{idleLeader, far}, "network", "from m2 to the leader m1"},
+		{"job", []change{serves(0, 500, tally{"backup m1": 20, "fsync m1": 1})}, "job", "(backup) keeps the disk of m1"},
+		{"paused leader", []change{idleLeader, serves(1, 500, tally{"leader m1": 20})}, "pause", "m1 is paused"},
+		{"paused endpoint", []change{serves(0, 200, tally{"fsync m1": 0.2}), func(m []Member) {
+			m[0].Meters.Paused = Timing{10, 4}
+		}}, "pause", "m1 is paused"},
+		{"flood without a user", []change{serves(0, 500, tally{"flood m1": 20})}, "flood", "prefix=KEY"},
+		{"lagging watchers", []change{lagging}, "watchers", "m2 is 400 revisions behind"},
+		{"the same beside a slow disk", []change{lagging, slowDisks}, "disk", "400 revisions"},
+		{"queue before a slow disk", []change{slowDisks, hold("flight-bytes", 0.7)}, "disk", "gate flight-bytes for 70%"},
+	}
+}
+
+func TestAdviceGivesTheCommandThatHelps(t *testing.T) {
+	for want, changes := range map[string][]change{
+		"ETCDCTL_ENDPOINTS=https://m1:2379 ETCDCTL_CACERT=ca.pem etcdctl move-leader b2": {
+			serves(0, 0, nil), serves(1, 500, tally{"network m1": 70}),
+			func(m []Member) {
+				m[0].Meters.Quorum, m[0].ClientURL, m[1].ID = Timing{100, 7}, "https://m1:2379", "b2"
+			},
+		},
+		`sluice tune --cluster --cacert ca.pem --set-rule 'user="a:b":bytes-per-second=1024KiB'`: {
+			serves(0, 500, tally{"flood m1": 70}),
+			func(m []Member) { m[0].User, m[0].Meters.Stages["propose"] = "a:b", Stage{Bytes: 100 << 20} },
+		},
+	} {
+		members := healthy()
+		for _, change := range changes {
+			change(members)
+		}
+		a := Advise(members, true).WithCommand([]string{"--cluster", "--cacert", "ca.pem"})
+		if a.Command != want || !slices.Equal(a.Members, []string{"m1"}) {
+			t.Errorf("want %s:\n%s", want, a.Text())
+		}
+		if steps := a.WithSteps([]Location{{"m1", "/data"}}).Steps; (steps == nil) != strings.Contains(want, "etcdctl") {
+			t.Errorf("%s has the steps %v", want, steps)
+		}
+	}
+}
