@@ -1,8 +1,14 @@
-// Command advice checks sluice tune --advise against a three-member cluster on loopback.
+// Command advice checks Sluice's diagnoses against clusters on loopback.
 //
-// Each case sets one setting badly. It passes if that costs at least 20% of the throughput, the advice names the
-// setting in every round, and the printed command restores 90% of the throughput with defaults. Harmless values pass if
-// the advice names no setting. On a slow disk, with defaults and with the harmless values, it must name the disk.
+// With -trials, it scores the advice, the verdicts and the critical path on generated faults. That needs Linux, and
+// takes about six seconds a trial. Package sluice/bench/internal/trial has the method. SLUICE_PROGRAM selects a build.
+//
+//	go run ./bench/advice -trials 100
+//
+// Otherwise, each case sets one setting badly. It passes if that costs at least 20% of the throughput,
+// the advice names the setting in every round, and the printed command restores 90% of the throughput with defaults.
+// Harmless values pass if the advice names no setting. On a slow disk, with defaults and with the harmless values,
+// it must name the disk.
 //
 // What a setting costs depends on the disk. To make results comparable between machines, strace delays every sync by
 // as much as a network disk takes; -sync-delay 0 turns that off.
@@ -19,11 +25,13 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
 	"sluice/bench/internal/paired"
+	"sluice/bench/internal/trial"
 	"sluice/bench/process"
 	"sluice/bench/stats"
 	"sluice/server/tune"
@@ -57,17 +65,37 @@ func main() {
 	flag.DurationVar(&c.duration, "duration", 800*time.Millisecond, "length of a run")
 	flag.DurationVar(&c.delay, "sync-delay", 2*time.Millisecond, "added to every sync while settings are tried")
 	flag.BoolVar(&c.verbose, "v", false, "print every advice")
+	blind := trial.Config{Out: os.Stdout}
+	flag.IntVar(&blind.Trials, "trials", 0, "run this many blind trials instead")
+	flag.Uint64Var(&blind.Seed, "seed", 1, "seed of the first blind trial")
+	flag.Uint64Var(&blind.Step, "step", 1, "distance between the seeds; 10 repeats one kind of fault")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	comma := func(r rune) bool { return r == ',' }
 	c.harmless = strings.FieldsFunc(*harmless, comma)
-	err := c.run(ctx, strings.FieldsFunc(*cases, comma), *slow)
+	var err error
+	if blind.Verbose = c.verbose; blind.Trials > 0 {
+		err = runBlind(ctx, blind)
+	} else {
+		err = c.run(ctx, strings.FieldsFunc(*cases, comma), *slow)
+	}
 	stop()
 	process.CleanUp()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "advice:", err)
 		os.Exit(1)
 	}
+}
+
+func runBlind(ctx context.Context, cfg trial.Config) error {
+	program, errSluice := process.Sluice()
+	tools, errTools := process.Oracle()
+	program, errPath := filepath.Abs(program)
+	if err := errors.Join(errSluice, errTools, errPath); err != nil {
+		return err
+	}
+	cfg.Program, cfg.Etcdctl = program, tools.Etcdctl
+	return trial.Run(ctx, cfg)
 }
 
 func (c *check) printf(format string, args ...any) {

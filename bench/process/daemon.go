@@ -15,7 +15,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -57,7 +56,7 @@ type Daemon struct {
 	exited chan struct{}
 	state  error // of Wait; read after exited
 
-	syncDelay *atomic.Int64 // see ControlSyncs
+	holdSync func(file string) // see HoldSyncs
 }
 
 // ErrNotReady is returned by Start when the daemon ended or did not answer in time.
@@ -104,8 +103,8 @@ func (d *Daemon) Spawn() error {
 		// The kernel takes the end of the thread that has started a process for the death of its parent.
 		runtime.LockOSThread()
 		var err error
-		if d.syncDelay != nil {
-			err = interceptSyncs(d.syncDelay, d.exited) // the thread stays locked, so its filter ends with it
+		if d.holdSync != nil {
+			err = interceptSyncs(d.holdSync, d.exited) // the thread stays locked, so its filter ends with it
 		} else {
 			defer runtime.UnlockOSThread()
 		}

@@ -12,6 +12,9 @@ import (
 // system calls cost nothing.
 func (d *Daemon) ControlSyncs() (setDelay func(time.Duration)) {
 	delay := new(atomic.Int64)
-	d.syncDelay = delay
+	d.HoldSyncs(func(string) { time.Sleep(time.Duration(delay.Load())) })
 	return func(to time.Duration) { delay.Store(int64(to)) }
 }
+
+// HoldSyncs is like ControlSyncs, but each sync waits for a call of hold. file is a symbolic link to the synced file.
+func (d *Daemon) HoldSyncs(hold func(file string)) { d.holdSync = hold }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"sync/atomic"
-	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -13,7 +11,7 @@ import (
 
 // interceptSyncs installs a seccomp filter on the calling thread, which the processes that it starts inherit. The
 // kernel then holds each of their syncs until this process lets it continue. That goes on until exited is closed.
-func interceptSyncs(delay *atomic.Int64, exited <-chan struct{}) error {
+func interceptSyncs(hold func(file string), exited <-chan struct{}) error {
 	const equals = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
@@ -33,15 +31,17 @@ func interceptSyncs(delay *atomic.Int64, exited <-chan struct{}) error {
 	if errno != 0 {
 		return fmt.Errorf("%w: seccomp notifications need Linux 5.19: %w", ErrCannotDelay, errno)
 	}
-	go serveSyncs(listener, delay, exited)
+	go serveSyncs(listener, hold, exited)
 	return nil
 }
 
 // syncRequest and syncResponse are the kernel's seccomp_notif and seccomp_notif_resp.
 type (
 	syncRequest struct {
-		id uint64
-		_  [72]byte
+		id     uint64
+		thread uint32
+		_      [20]byte
+		args   [6]uint64
 	}
 	syncResponse struct {
 		id    uint64
@@ -50,7 +50,7 @@ type (
 	}
 )
 
-func serveSyncs(listener uintptr, delay *atomic.Int64, exited <-chan struct{}) {
+func serveSyncs(listener uintptr, hold func(file string), exited <-chan struct{}) {
 	var held sync.WaitGroup
 	defer func() {
 		held.Wait()
@@ -77,7 +77,7 @@ func serveSyncs(listener uintptr, delay *atomic.Int64, exited <-chan struct{}) {
 			continue
 		}
 		held.Go(func() {
-			time.Sleep(time.Duration(delay.Load()))
+			hold(fmt.Sprintf("/proc/%d/fd/%d", request.thread, request.args[0]))
 			response := syncResponse{id: request.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
 			_, _, _ = unix.Syscall(unix.SYS_IOCTL, listener, unix.SECCOMP_IOCTL_NOTIF_SEND,
 				uintptr(unsafe.Pointer(&response)))

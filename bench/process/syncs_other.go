@@ -2,6 +2,4 @@
 
 package process
 
-import "sync/atomic"
-
-func interceptSyncs(*atomic.Int64, <-chan struct{}) error { return ErrCannotDelay }
+func interceptSyncs(func(string), <-chan struct{}) error { return ErrCannotDelay }

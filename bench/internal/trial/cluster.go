@@ -1,0 +1,152 @@
+package trial
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"sluice/bench/internal/members"
+	"sluice/internal/cause"
+	"sluice/internal/text"
+)
+
+// password is that of both users of a trial with authentication.
+const password = "trial"
+
+// cluster is the members of one trial.
+type cluster struct {
+	*members.Cluster
+	plan
+	collector  *collector
+	logs       []*os.File
+	delaySyncs []func(time.Duration)
+	opened     []*clientv3.Client
+}
+
+// start starts the members and gives them the plan's leader. The caller must call stop, even after an error.
+func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
+	if c.collector, err = startCollector(); err != nil {
+		return err
+	}
+	flags := []string{"--enable-distributed-tracing", "--distributed-tracing-address=" + c.collector.address,
+		"--bcrypt-cost=4", "--trace-slow=0", "--trace-queued=0"}
+	if !c.saturating && c.fault != flood { // otherwise only the slow requests are traced
+		flags = append(flags, "--distributed-tracing-sampling-rate=1000000")
+	}
+	c.Cluster, err = members.New(members.Config{
+		Program: cfg.Program, Count: c.members, Flags: flags, Parent: "/dev/shm", Prefix: "sluice-trial-",
+		Links: causes[c.fault] == cause.Network,
+	})
+	if err != nil {
+		return err
+	}
+	for _, d := range c.Members {
+		if d.Output, err = os.Create(filepath.Join(c.Dir, members.LogName(d))); err != nil {
+			return err
+		}
+		c.logs = append(c.logs, d.Output)
+		d.Extra = append([]string{"--distributed-tracing-service-name=" + d.Name}, d.Extra...)
+		switch c.fault {
+		case slowDisk, smallLimit:
+			c.delaySyncs = append(c.delaySyncs, d.ControlSyncs())
+		case job:
+			d.HoldSyncs(volume(c.delay))
+		}
+	}
+	err = errors.Join(os.Symlink(cfg.Program, filepath.Join(c.Dir, "sluice")),
+		os.Symlink(cfg.Etcdctl, filepath.Join(c.Dir, "etcdctl")), c.Start(ctx))
+	if err != nil {
+		return err
+	}
+	if err := c.moveLeader(ctx); err != nil || !c.auth {
+		return err
+	}
+	_, err = c.shell(ctx, fmt.Sprintf(`export ETCDCTL_ENDPOINTS=%s
+		for user in root batch; do etcdctl user add $user:%s; etcdctl user grant-role $user root; done
+		etcdctl auth enable`, c.Members[c.leader].Client, password))
+	return err
+}
+
+func (c *cluster) moveLeader(ctx context.Context) error {
+	var ids []uint64
+	for _, d := range c.Members {
+		status, err := d.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if ids = append(ids, status.Header.MemberId); c.Links != nil {
+			c.Links.Name(status.Header.MemberId, d.Name)
+		}
+	}
+	leader, err := c.Leader(ctx)
+	if err != nil {
+		return err
+	}
+	client, err := leader.Connect()
+	if err != nil {
+		return err
+	}
+	c.opened = append(c.opened, client)
+	_, err = client.MoveLeader(ctx, ids[c.leader])
+	return err
+}
+
+func (c *cluster) stop() (err error) {
+	for _, client := range c.opened {
+		_ = client.Close() // its members are about to be killed
+	}
+	for _, log := range c.logs {
+		_ = log.Close() // only the member writes to it
+	}
+	if c.Cluster != nil {
+		err = c.Stop()
+	}
+	if c.collector != nil {
+		c.collector.server.Stop()
+	}
+	return err
+}
+
+// connect returns a client that takes turns among some members. It logs in only if the plan has authentication.
+func (c *cluster) connect(user string, to ...int) (*clientv3.Client, error) {
+	cfg := clientv3.Config{Logger: zap.NewNop(), DialTimeout: 10 * time.Second}
+	for _, i := range to {
+		cfg.Endpoints = append(cfg.Endpoints, c.Members[i].Client)
+	}
+	if c.auth {
+		cfg.Username, cfg.Password = user, password
+	}
+	client, err := clientv3.New(cfg)
+	if err == nil {
+		c.opened = append(c.opened, client)
+	}
+	return client, err
+}
+
+// tune runs sluice tune on a member's machine, or for everyone.
+func (c *cluster) tune(ctx context.Context, member int, args string) ([]byte, error) {
+	if member == everyone {
+		member, args = 0, "--cluster "+args
+	}
+	return c.shell(ctx, "sluice tune --data-dir "+text.Quote(c.Members[member].Dir)+" "+args)
+}
+
+// shell runs commands as a user would paste them.
+func (c *cluster) shell(ctx context.Context, script string) ([]byte, error) {
+	cmd := exec.CommandContext(ctx, "sh", "-ec", script)
+	var stderr bytes.Buffer
+	cmd.Env, cmd.Stderr = []string{"PATH=" + c.Dir}, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w: %s%s", script, err, out, &stderr)
+	}
+	return out, nil
+}

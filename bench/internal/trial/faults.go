@@ -1,0 +1,164 @@
+package trial
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"sluice/bench/internal/probe"
+)
+
+// injection is a fault at work. It lasts until its context ends.
+type injection struct {
+	*cluster
+	running errgroup.Group
+	lag     atomic.Int64 // of the newest event of the lagging watchers
+}
+
+func (f *injection) begin(ctx context.Context) (err error) {
+	switch f.fault {
+	case slowDisk:
+		for i, delay := range f.syncs {
+			f.delaySyncs[i](delay)
+		}
+	case longLink, distantLeader:
+		for from := range f.members {
+			for to := range f.members {
+				if f.hits(from) || f.hits(to) {
+					f.Links.DelayOneWay(name(from), name(to), f.delay/2)
+				}
+			}
+		}
+	case starvation:
+		f.running.Go(func() error { return starve(ctx, f.Members[f.target].PID()) })
+	case pauses:
+		f.repeat(ctx, func() error { return f.pause(ctx) })
+	case smallLimit:
+		_, err = f.tune(ctx, f.target, f.limit)
+	case flood:
+		err = f.flood(ctx)
+	case slowWatchers:
+		err = f.watch(ctx)
+	case job:
+		err = f.defragment(ctx)
+	}
+	return err
+}
+
+func (f *injection) repeat(ctx context.Context, step func() error) {
+	f.running.Go(func() error {
+		for {
+			if err := step(); ctx.Err() != nil {
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
+	})
+}
+
+func (f *injection) pause(ctx context.Context) error {
+	d := f.Members[f.target]
+	if err := probe.Sleep(ctx, f.delay/2+rand.N(f.delay)); err != nil {
+		return err
+	}
+	if err := d.Signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	time.Sleep(f.delay)
+	return d.Signal(syscall.SIGCONT)
+}
+
+func (f *injection) flood(ctx context.Context) error {
+	const writers = 256
+	value := strings.Repeat("x", f.size)
+	for range f.conns {
+		client, err := f.connect("batch", f.target)
+		if err != nil {
+			return err
+		}
+		for key := range writers / f.conns {
+			f.repeat(ctx, func() error {
+				if _, err := client.Put(ctx, fmt.Sprint("/flood/", key), value); err != nil {
+					return probe.Sleep(ctx, 5*backoff)
+				}
+				return nil
+			})
+		}
+	}
+	return nil
+}
+
+// watch opens watchers of all keys. It avoids etcd's client, which would buffer their events without limit.
+func (f *injection) watch(ctx context.Context) error {
+	conn, err := grpc.NewClient(probe.Address(f.Members[f.target]), grpc.WithInitialWindowSize(1<<16),
+		grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	f.repeat(ctx, func() error {
+		response, err := stream.Recv()
+		if err != nil || len(response.Events) == 0 {
+			return err
+		}
+		written, err := strconv.ParseInt(string(response.Events[0].Kv.Value), 10, 64)
+		f.lag.Store(time.Now().UnixNano() - written)
+		time.Sleep(f.delay)
+		return err
+	})
+	create := &pb.WatchCreateRequest{Key: []byte(prefix), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(prefix))}
+	for i := 0; i < f.size && err == nil; i++ {
+		err = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+	}
+	return err
+}
+
+// defragment runs one defragmentation after the other. Their short timeout keeps the member from pacing them.
+func (f *injection) defragment(ctx context.Context) error {
+	client, err := f.connect("root", f.target)
+	if err != nil {
+		return err
+	}
+	f.repeat(ctx, func() error {
+		ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		if _, err := client.Defragment(ctx, client.Endpoints()[0]); ctx.Err() == nil {
+			return err
+		}
+		return nil
+	})
+	return nil
+}
+
+// volume makes all syncs of a member wait while a defragmentation's copy is written, at perMiB for each MiB.
+func volume(perMiB time.Duration) func(file string) {
+	var busy sync.Mutex
+	written := map[string]int64{}
+	return func(file string) {
+		busy.Lock()
+		defer busy.Unlock()
+		var info syscall.Stat_t
+		if path, _ := os.Readlink(file); strings.Contains(path, "db.tmp") && syscall.Stat(file, &info) == nil {
+			time.Sleep(perMiB * time.Duration(512*(info.Blocks-written[path])) / (1 << 20))
+			written[path] = info.Blocks
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package trial
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+)
+
+// Config describes a series of trials.
+type Config struct {
+	Program, Etcdctl string // absolute paths
+	Seed             uint64 // of the first trial
+	Step             uint64 // between seeds; a multiple of ten repeats one fault
+	Trials           int    // that each tool must have been scored on
+	Verbose          bool   // print the details of right answers too
+	Out              io.Writer
+}
+
+// The shares of the answers that are required to be right, and allowed to be wrong without doubt.
+const rightMin, wrongMax = 0.9, 0.02
+
+// Run runs trials and prints their scores. It returns an error if a tool misses the requirement.
+func Run(ctx context.Context, cfg Config) error {
+	counts, scored := map[string]map[score]int{byAdvice: {}, byVerdicts: {}, byPath: {}}, map[string]int{}
+	shares := map[string][]float64{}
+	for seed := cfg.Seed; scored[byPath] < cfg.Trials; seed += cfg.Step {
+		p := newPlan(seed)
+		o, err := p.try(ctx, cfg)
+		if err != nil {
+			return fmt.Errorf("seed %d, %v: %w", seed, p, err)
+		}
+		for tool, s := range o.scores {
+			counts[tool][s]++
+			scored[tool]++
+			if len(o.votes[tool]) > 0 {
+				shares[tool] = append(shares[tool], p.rightShare(tool, o.votes[tool]))
+			}
+		}
+		if _, err := fmt.Fprintf(cfg.Out, "%d: %v\n%s", seed, p, o.text(cfg.Verbose)); err != nil {
+			return err
+		}
+	}
+	table := fmt.Sprintf("\n%-14s %6s %6s %10s %6s\n", "", "trials", "right", "undecided", "wrong")
+	var missed []string
+	for _, tool := range tools {
+		n, c := scored[tool], counts[tool]
+		table += fmt.Sprintf("%-14s %6d %6d %10d %6d\n", tool, n, c[right], c[undecided], c[wrong])
+		if float64(c[right]) < rightMin*float64(n) || float64(c[wrong]) > wrongMax*float64(n) {
+			missed = append(missed, tool)
+		}
+	}
+	for _, tool := range tools[1:] {
+		var sum float64
+		for _, share := range shares[tool] {
+			sum += share
+		}
+		table += fmt.Sprintf("Request by request, %.0f%% of an average trial's slow time is right in the %s.\n",
+			100*sum/float64(max(len(shares[tool]), 1)), tool)
+	}
+	if _, err := io.WriteString(cfg.Out, table); err != nil || missed == nil {
+		return err
+	}
+	return fmt.Errorf("too few right or too many wrong answers: %s", strings.Join(missed, ", "))
+}
+
+func (o outcome) text(verbose bool) string {
+	line, details := fmt.Sprintf("  %v, then %v", o.before, o.during), ""
+	if o.advice.Command != "" {
+		line += fmt.Sprintf(", after the command %v", o.cured)
+	}
+	if o.disturbed {
+		line += "; disturbed by the hypervisor"
+	} else if o.scores == nil {
+		line += "; not felt"
+	}
+	for _, tool := range tools {
+		s, scored := o.scores[tool]
+		if !scored {
+			continue
+		}
+		line += fmt.Sprintf("; %s %s", tool, s)
+		switch {
+		case s == right && !verbose:
+		case tool == byAdvice:
+			details += o.advice.Text()
+		default:
+			details += fmt.Sprintf("  %s: %v\n", tool, o.votes[tool])
+		}
+	}
+	return line + "\n" + details
+}

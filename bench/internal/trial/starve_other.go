@@ -1,0 +1,10 @@
+//go:build !linux
+
+package trial
+
+import (
+	"context"
+	"errors"
+)
+
+func starve(context.Context, int) error { return errors.New("starving a member needs Linux") }

@@ -1,0 +1,64 @@
+package trial
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"sluice/bench/process"
+	"sluice/internal/cause"
+	"sluice/internal/testkit"
+	"sluice/runtime/longtest"
+)
+
+func TestMain(m *testing.M) { testkit.Main(m) }
+
+func TestOnlyTheDiskThatRequestsWaitForIsRight(t *testing.T) {
+	p := plan{fault: slowDisk, members: 3, syncs: []time.Duration{0, 150, 300}}
+	for called, want := range []string{"m2", "m2", "m3"} {
+		if p.endpoints = []int{called}; !slices.Equal(p.culprits(), []string{want}) {
+			t.Errorf("through %s: got %v, want %s", name(called), p.culprits(), want)
+		}
+	}
+	for a, want := range map[answer]score{
+		{cause: cause.Disk, member: "m3"}:               right,
+		{cause: cause.Disk, member: "m2"}:               wrong,
+		{cause: cause.CPU, member: "m3"}:                wrong,
+		{cause: "clients"}:                              wrong,
+		{cause: cause.Disk, member: "m3", unsure: true}: undecided,
+		{}: undecided,
+	} {
+		if got := p.score(byAdvice, a); got != want {
+			t.Errorf("%#v is %s, want %s", a, got, want)
+		}
+	}
+}
+
+// The delay is long enough to stand out on a busy machine.
+func TestOneSlowDiskAmongThreeIsNamed(t *testing.T) {
+	longtest.Only(t)
+	p := plan{
+		fault: slowDisk, members: 3, endpoints: []int{0, 1, 2}, clients: 1, workload: "writes",
+		syncs: []time.Duration{0, 0, 700 * time.Millisecond},
+	}
+	c, ctx := &cluster{plan: p}, t.Context()
+	defer func() { testkit.Check(t, c.stop()) }()
+	testkit.Check(t, c.start(ctx, Config{Program: testkit.Sluice(t), Etcdctl: process.NeedOracle(t).Etcdctl}))
+	client, err := c.connect("", p.endpoints...)
+	testkit.Check(t, err)
+	_, err = c.tune(ctx, everyone, "trace-slow=600ms")
+	testkit.Check(t, err)
+	testkit.Check(t, (&injection{cluster: c}).begin(ctx))
+	var o outcome
+	for range 20 { // until the traces have arrived
+		for range 2 * p.members {
+			_, err := client.Do(ctx, put(0))
+			testkit.Check(t, err)
+		}
+		testkit.Check(t, c.diagnose(ctx, &o, true))
+		if !slices.ContainsFunc(tools, func(tool string) bool { return o.scores[tool] != right }) {
+			return
+		}
+	}
+	t.Error(o.text(true))
+}
