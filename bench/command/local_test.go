@@ -64,7 +64,8 @@ func TestLocalPrintsCommandsThatWorkAndIgnoresTheUsersEnvironment(t *testing.T) 
 	if err != nil {
 		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
-	wantAll(t, string(out), "OK\n", "Live voters", "m3, ", "leader: fsync", "mailbox-persist=64", "Advice:", "m3: ok: mailbox-propose=8192")
+	wantAll(t, string(out), "OK\n", "Live voters", "mean put request", "Mean fsync:", "Advice:",
+		"m3: ok: mailbox-propose=8192")
 
 	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	p.finish(0)
