@@ -13,6 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"filippo.io/age"
@@ -144,9 +145,16 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 			prepare(r)
 		}
 		close(ready)
-		time.Sleep(2 * time.Second)
+		settle()
 		test(t, r)
 	})
+}
+
+// settle lets the stage upload. The stage can wake at the same instant as the test, so settle also waits until it is
+// idle again. Only then may the test change the store's files.
+func settle() {
+	time.Sleep(2 * time.Second)
+	synctest.Wait()
 }
 
 func must(t *testing.T, err error) {
@@ -231,7 +239,7 @@ func (r *rig) put(bytes int) int64 {
 func (r *rig) write(n int) (revision int64) {
 	for range n {
 		revision = r.put(10)
-		time.Sleep(2 * time.Second)
+		settle()
 	}
 	return revision
 }

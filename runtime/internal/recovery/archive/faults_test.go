@@ -54,7 +54,7 @@ func (r *rig) observe() *observed {
 func (r *rig) requestBase() {
 	r.put(1)
 	must(r.t, r.stage.RequestBase(r.t.Context(), r.applied.Load()))
-	time.Sleep(2 * time.Second)
+	settle()
 	if s := r.status(); s.Base != r.applied.Load() {
 		r.t.Fatalf("no base was taken: %+v", s)
 	}
