@@ -17,7 +17,7 @@ func (e *evidence) causeOf(verdict culprit, costs map[culprit]time.Duration) str
 			return cause.Unknown
 		}
 	}
-	if kind == cause.CPU || kind == cause.Flood || kind == cause.Pause {
+	if kind == cause.CPU || kind == cause.Flood || kind == cause.Watchers || kind == cause.Pause {
 		return kind
 	}
 	// A starved member takes its timestamps late, so any of its steps can look slow.

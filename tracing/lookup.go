@@ -271,7 +271,7 @@ func (l *lookup) completeEvidence(e *evidence) {
 	}
 	e.own.load, e.own.floors, e.peers = l.survey.load.Load(), l.floors, len(l.members)-1
 	e.starved = l.starved.update(e.others, Clock())
-	e.own.stalls = l.stalls.during(trip.Arrived-backlogMax-int64(pulseLate), trip.Ended)
+	e.own.stalls = l.stalls.during(trip.Arrived-creditLag, trip.Ended+creditLag)
 	e.own.Pauses, _ = l.pulse.since(trip.Arrived - backlogMax)
 	e.own.findJob(l.home.Pacer)
 	if trip.Gap > 0 {

@@ -40,3 +40,14 @@ func unlessFlooded(c culprit, rate float64, member uint64) culprit {
 	}
 	return c
 }
+
+// fanOutMin is the rate of watch events per second that explains a lack of CPU time.
+const fanOutMin = 200_000
+
+// unlessFanningOut blames a member's watchers for the CPU time that their events take.
+func (e *evidence) unlessFanningOut(c culprit) culprit {
+	if s := e.other(c.where); c.word == VerdictCPU && s != nil && s.load != nil && s.load.Events >= fanOutMin {
+		c.word = cause.Watchers
+	}
+	return c
+}

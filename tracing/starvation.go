@@ -77,17 +77,18 @@ func (m *stallMonitor) update(now int64) {
 	// A starved process uses little CPU too, but its ticks are late.
 	threadsAt := m.meter.kernelAt
 	reading, longest := m.meter.read(m.late < tickLateMin && !m.starving)
+	longestWait := m.meter.kernel.longestWait
 	if delay := time.Duration(Clock()) - reading.Wall; delay > cpuEvery/2 {
 		// The counters may include this delay. The next interval would then have it without its cause.
 		reading, _ = m.meter.read(false)
-		longest = max(longest, delay)
+		longest, longestWait = max(longest, delay), longestWait+m.meter.kernel.longestWait
 	}
 	interval := reading.Sub(m.last)
 	if covered := reading.Wall - threadsAt; covered > interval.Wall { // earlier intervals have their part of the waits
 		part := time.Duration(float64(interval.RunQueue) * float64(interval.Wall) / float64(covered))
 		interval.RunQueue = min(interval.RunQueue, part+m.late)
 	}
-	interval.RunQueue = waitsAroundPause(interval, m.late, m.meter.kernel.longestWait)
+	interval.RunQueue = waitsAroundPause(interval, m.late, longestWait)
 	s, ok := newStall(interval, int64(reading.Wall), max(m.late, longest))
 	if m.starving = s.Longest > int64(cpuEvery/4); ok {
 		if len(m.stalls) == stallsMax {
@@ -296,6 +297,30 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 		}
 		if worst, lost := e.starvedOnPath(p, c); 2*lost >= took && lost > 0 {
 			return worst
+		}
+	}
+	return c
+}
+
+// creditLag is how far from a delay its wait for a CPU may be counted. The kernel counts a wait only when it ends.
+const creditLag = int64(time.Second)
+
+// unlessBarelyRunning blames a member whose waits for a CPU were as long as pauses around the time of a piece. Such a
+// member's timestamps and counters are too late to show more.
+func (e *evidence) unlessBarelyRunning(p piece, c culprit) culprit {
+	for _, s := range []*Story{e.other(c.where), &e.own} {
+		if s == nil {
+			continue
+		}
+		severe := Story{Member: s.Member}
+		for _, st := range s.stalls {
+			if st.Longest >= int64(pulseSuspect) && 6*st.Lost >= 5*(st.To-st.From) {
+				severe.stalls = append(severe.stalls, st)
+			}
+		}
+		offset := e.offset(s)
+		if sum := severe.starved(p.from+offset-creditLag, p.to+offset+creditLag); 2*sum.lost >= max(creditLag, p.to-p.from) {
+			return sum.culprit
 		}
 	}
 	return c

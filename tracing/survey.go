@@ -30,6 +30,7 @@ type survey struct {
 
 	load   atomic.Pointer[flood.Load] // written by each round, read for verdicts
 	spared map[uint64]int64           // see lookup
+	events float64                    // delivered until the previous round
 }
 
 // surveyed reports whether a method's duration says something about the cluster. That of a compaction does not.
@@ -65,9 +66,15 @@ func (s *survey) offer(trip *Trip) {
 	}
 }
 
+// measureLoad records the load of a round. events counts all watch events so far.
+func (s *survey) measureLoad(elapsed time.Duration, events float64) {
+	load := s.clients.Take(elapsed)
+	load.Events, s.events = (events-s.events)/elapsed.Seconds(), events
+	s.load.Store(&load)
+}
+
 // take ends a round. It returns the waiting that each sample stands for, and the mean latency.
-func (s *survey) take(elapsed time.Duration) (samples map[*request]time.Duration, mean time.Duration) {
-	s.load.Store(new(s.clients.Take(elapsed)))
+func (s *survey) take() (samples map[*request]time.Duration, mean time.Duration) {
 	samples = map[*request]time.Duration{}
 	waited := time.Duration(s.waited.Load())
 	for i := range s.samples {
@@ -92,7 +99,8 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 		if now-last < int64(surveyEvery/2) { // the previous tick was late
 			continue
 		}
-		samples, mean := t.survey.take(time.Duration(now - last))
+		t.survey.measureLoad(time.Duration(now-last), (*metrics.TraceMetrics)(t.cfg.Metrics).WatchEvents())
+		samples, mean := t.survey.take()
 		if last = now; len(samples) == 0 {
 			continue
 		}

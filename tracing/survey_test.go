@@ -21,7 +21,7 @@ func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
 				s.offer(&Trip{Method: "/etcdserverpb.KV/Compact", Arrived: ms(0), Ended: ms(9000)})
 			}
 		}
-		samples, _ := s.take(time.Second)
+		samples, _ := s.take()
 		for r, waited := range samples {
 			if all += waited; r.trip.Ended == ms(100) {
 				slow += waited
@@ -60,6 +60,18 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 			peers.update([]Story{{Member: 2, stalls: stalled(VerdictCPU, -900, -700, 195, 90)}}, ms(-600))
 			e.others, e.starved = nil, peers.update(nil, ms(1200))
 		}, culprit{VerdictCPU, 2}},
+		"watchers that take the CPU": {func(e *evidence) {
+			e.own.stalls, e.own.load = busy, &flood.Load{Events: fanOutMin}
+		}, culprit{cause.Watchers, 1}},
+		"fewer watchers": {func(e *evidence) {
+			e.own.stalls, e.own.load = busy, &flood.Load{Events: fanOutMin - 1}
+		}, culprit{VerdictCPU, 1}},
+		"pause whose wait for a CPU is counted later": {func(e *evidence) {
+			e.own.Pauses, e.own.stalls = []Stamp{stamp(-10, 205)}, stalled(VerdictCPU, 205, 805, 590, 400)
+		}, culprit{VerdictCPU, 1}},
+		"pause on a busy machine": {func(e *evidence) {
+			e.own.Pauses, e.own.stalls = []Stamp{stamp(-10, 205)}, stalled(VerdictCPU, 205, 805, 590, 60)
+		}, culprit{blameLeader, 1}},
 		"flood over a long link": {flooded, culprit{blameNetwork, 2}},
 		"backlog of a pause": {func(e *evidence) {
 			e.own.stalls, e.own.Pauses = busy, []Stamp{stamp(-900, -2)}

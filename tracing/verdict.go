@@ -67,9 +67,9 @@ func (e *evidence) verdict(pieces []piece) (most culprit, costs map[culprit]time
 	for _, p := range e.withoutOverlappedSync(pieces) {
 		c := e.blame(p)
 		if !e.alwaysSlow(p, c) {
-			c = e.unlessBacklog(e.unlessStarved(p, e.unlessPaused(p, c)))
+			c = e.unlessBarelyRunning(p, e.unlessBacklog(e.unlessStarved(p, e.unlessPaused(p, c))))
 		}
-		c = unlessFlooded(e.unlessBehindJob(p, c), floodRate, flooded)
+		c = e.unlessFanningOut(unlessFlooded(e.unlessBehindJob(p, c), floodRate, flooded))
 		costs[c] += time.Duration(p.to - p.from)
 		if costs[c] > costs[most] || most == (culprit{}) {
 			most = c

@@ -57,3 +57,11 @@ func (m *TraceMetrics) Blame() map[string]float64 {
 	}
 	return m.blame.read()
 }
+
+// WatchEvents returns the number of events that the member has delivered to watchers.
+func (m *TraceMetrics) WatchEvents() float64 {
+	if m.member == nil {
+		return 0
+	}
+	return Value(m.member.Events)
+}

@@ -50,6 +50,8 @@ func (c *cluster) describe(s suspect) *Advice {
 		c.describeNetwork(a, s)
 	case Flood:
 		describeFlood(a, m)
+	case Watchers:
+		a.Summary = "Events for the watchers of " + m.Name + " take its CPU time. " + spreadWatchers
 	case Job:
 		a.Summary = fmt.Sprintf("A background job (%s) keeps the disk of %s busy. Run it at a quieter time or with a "+
 			"longer timeout, or give the WAL its own disk with --wal-dir.", s.verdicts.leading()[0], and(a.Members))
@@ -163,6 +165,8 @@ func describeFlood(a *Advice, m Member) {
 	a.rule = "user=" + strconv.Quote(m.User) + ":" + limit
 }
 
+const spreadWatchers = "Spread the watchers over more members, or let them watch fewer keys."
+
 // watchers reports events that reach their watchers late.
 func (c *cluster) watchers() *Advice {
 	const lateSeconds = 0.1
@@ -178,7 +182,7 @@ func (c *cluster) watchers() *Advice {
 	}
 	a := &Advice{Bottleneck: Watchers, Members: []string{m.Name}, Summary: "Watchers of " + m.Name + " lag. "}
 	if 2*queued(m) > late {
-		a.Summary += "Spread them over more members, or let them watch fewer keys."
+		a.Summary += spreadWatchers
 		a.note("On %s, events wait %s for the watch stage.", m.Name, duration(queued(m)))
 	} else {
 		a.Summary += "Unless they are replaying history, let their clients read faster or watch fewer keys."

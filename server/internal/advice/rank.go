@@ -163,7 +163,7 @@ func (c *cluster) explain(w wait) wait {
 			w.kind, w.verdict = CPU, why
 		}
 	}
-	if w.kind == Flood && c.meters(w.where).crowdedOut() { // any load is too much for that member
+	if (w.kind == Flood || w.kind == Watchers) && c.meters(w.where).crowdedOut() { // any load is too much for that member
 		w.kind = CPU
 	}
 	if w.kind != cause.Unknown {

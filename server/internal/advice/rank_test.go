@@ -59,6 +59,7 @@ func rankingCases() []adviceCase {
 			m[0].Meters.Paused = Timing{10, 4}
 		}}, "pause", "m1 is paused"},
 		{"flood without a user", []change{serves(0, 500, tally{"flood m1": 20})}, "flood", "prefix=KEY"},
+		{"watchers that keep up", []change{serves(0, 500, tally{"watchers m1": 20})}, "watchers", "take its CPU time"},
 		{"lagging watchers", []change{lagging}, "watchers", "m2 is 400 revisions behind"},
 		{"the same beside a slow disk", []change{lagging, slowDisks}, "disk", "400 revisions"},
 		{"queue before a slow disk", []change{slowDisks, hold("flight-bytes", 0.7)}, "disk", "gate flight-bytes for 70%"},

@@ -74,6 +74,8 @@ type Load struct {
 	// Busiest and Lightest are connections, with their reads.
 	Busiest  Flow `json:"busiest"`
 	Lightest Flow `json:"lightest"`
+	// Events is the number of watch events delivered per second. A Meter leaves it to its caller.
+	Events float64 `json:"events,omitempty"`
 }
 
 // Take returns the load since the previous call, which was elapsed ago.

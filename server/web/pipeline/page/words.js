@@ -21,7 +21,10 @@ function partColor(name) {
 }
 
 // CPU_VERDICTS are the labels of the verdicts that blame a lack of CPU time and not one part of a request.
-const CPU_VERDICTS = { cpu: "CPU starvation", throttled: "CPU throttling", gc: "garbage collection", flood: "flooding client" };
+const CPU_VERDICTS = {
+  cpu: "CPU starvation", throttled: "CPU throttling", gc: "garbage collection", flood: "flooding client",
+  watchers: "busy watchers",
+};
 
 // PAUSE_VERDICTS are those that blame a member that was stopped or silent.
 const PAUSE_VERDICTS = { leader: "paused leader", follower: "paused follower" };
