@@ -117,6 +117,10 @@ func TestChartLeavesAChosenStateAlone(t *testing.T) {
 			t.Errorf("state %q: prefers auto: %v", state, got)
 		}
 	}
+	text := render(t, "--set=extraEnv[0].name=ETCD_INITIAL_CLUSTER_STATE,extraEnv[0].value=existing")
+	if strings.Contains(text, "SLUICE_PREFER_AUTO") {
+		t.Error("auto overrides the state in extraEnv")
+	}
 }
 
 // Under another name, an upgraded subchart would start an empty cluster beside its old claims.
