@@ -174,7 +174,8 @@ func (s Source) openOne(ctx context.Context) (*history, error) {
 		}
 		text += fmt.Sprintf("\n  %s %s", h.Name, state)
 	}
-	return nil, fmt.Errorf("the archive has %d histories; choose one with --history:%s", len(a.histories), text)
+	return nil, fmt.Errorf("the archive has %d histories; choose one with --timeline or --history:%s",
+		len(a.histories), text)
 }
 
 func (h *history) listBases(ctx context.Context) (bases []format.Base, err error) {

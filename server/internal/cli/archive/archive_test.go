@@ -24,6 +24,7 @@ func TestMistakesAreExplained(t *testing.T) {
 		{[]string{"base", empty}, exitUsage, "not to the store"},
 		{[]string{"base", "--data-dir", empty}, exitFailed, empty},
 		{[]string{"list", empty}, exitFailed, "holds no archive"},
+		{[]string{"verify", empty, "--timeline", "other"}, exitFailed, `no history "other"`},
 		{[]string{"verify", empty, "--history", "other"}, exitFailed, `no history "other"`},
 		{[]string{"verify", empty, "--identity", filepath.Join(empty, "key")}, exitFailed, "--identity"},
 		{[]string{"list", "gs://bucket"}, exitFailed, "s3://bucket/prefix"},

@@ -15,7 +15,9 @@ func AddFlags(f *pflag.FlagSet, source *replay.Source) {
 	f.StringVar(&source.Credentials, "archive-credentials", "",
 		"AWS credentials `file`, or 'metadata' for the cloud's metadata service (default: the AWS_* variables)")
 	f.StringVar(&source.IdentityFile, "identity", "", "The `file` with the age private key of an encrypted archive")
-	f.StringVar(&source.History, "history", "", "The `name` of the timeline to use if the archive has several; see sluice archive list")
+	f.StringVar(&source.History, "timeline", "",
+		"The `name` of the timeline to use if the archive has several; see sluice archive list")
+	f.StringVar(&source.History, "history", "", "Another `name` for --timeline")
 	f.Int64Var(&source.BaseBefore, "base-before", 0,
 		"Start only from a base snapshot below this `revision`; see sluice archive verify")
 }

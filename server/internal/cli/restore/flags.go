@@ -113,7 +113,7 @@ func parse(args []string) (runtime.RestoreConfig, error) {
 func (o *options) resolveSource(f *pflag.FlagSet, source string) (err error) {
 	if !archive.IsURL(source) {
 		if f.Changed("to-revision") || f.Changed("to-time") || o.Archive.History != "" {
-			return fmt.Errorf("%s is not a directory or URL: --to-revision, --to-time and --history need an archive",
+			return fmt.Errorf("%s is not a directory or URL: --to-revision, --to-time and --timeline need an archive",
 				source)
 		}
 		o.File = source

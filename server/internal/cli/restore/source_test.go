@@ -22,3 +22,11 @@ func TestInitialRestoreTakesTheFlagsOfTheSource(t *testing.T) {
 		}
 	}
 }
+
+func TestTimelineHasTwoFlags(t *testing.T) {
+	for _, flags := range []string{"--timeline t", "--history t"} {
+		if got, err := ParseSource("s3://bucket/prefix", flags, "", ""); err != nil || got.Archive.History != "t" {
+			t.Errorf("%s: got the timeline %q, %v", flags, got.Archive.History, err)
+		}
+	}
+}

@@ -209,6 +209,7 @@ func TestInvalidArgumentsAreRefusedBeforeConnecting(t *testing.T) {
 		"revert --prefix=a --to-revision=0":      "from 1 up",
 		"revert --prefix=a --from=":              "it is empty",
 		"revert --prefix=a --to-time=noon":       "not an RFC 3339 time",
+		"history k --timeline=h":                 "need --from with an archive",
 		"revert --prefix=a --from=f --history=h": "need --from with an archive",
 		"revert --prefix=a --from=. --to-revision=2 --to-time=2030-01-01T00:00:00Z": "only one of",
 		"history a --since=1h":                           "need --from with an archive",

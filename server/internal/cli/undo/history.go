@@ -79,7 +79,7 @@ func (h *history) parse(f *adminclient.Flags, args, environ []string) error {
 	case h.source.file != "":
 		return fmt.Errorf("--from needs an archive, but %s is neither a URL nor a directory", h.source.file)
 	case !h.offline() && (!h.since.IsZero() || !h.until.IsZero() || h.source.archive.History != ""):
-		return errors.New("--since, --until and --history need --from with an archive")
+		return errors.New("--since, --until and --timeline need --from with an archive")
 	case !h.until.IsZero() && h.until.Before(h.since):
 		return errors.New("--until is before --since")
 	case h.span.key != nil && len(keys) == 0:

@@ -53,7 +53,7 @@ func (p *past) targetFlag() targetFlag {
 func (p *past) check() error {
 	switch {
 	case !p.archived() && (!p.time.IsZero() || p.archive.History != ""):
-		return errors.New("--to-time and --history need --from with an archive")
+		return errors.New("--to-time and --timeline need --from with an archive")
 	case p.revision != 0 && !p.time.IsZero():
 		return errors.New("use only one of --to-revision and --to-time")
 	}
