@@ -41,7 +41,7 @@ func TestEveryAlertHasARunbook(t *testing.T) {
 			continue
 		}
 		anchor, ok := strings.CutPrefix(runbook, "docs/runbooks.md#")
-		if !ok || !strings.Contains(headings, "\n##-"+anchor+"\n") {
+		if !ok || !strings.Contains(headings, "\n###-"+anchor+"\n") {
 			t.Errorf("%s: its annotation runbook is %q, want a section of docs/runbooks.md", a.Alert, runbook)
 		}
 	}

@@ -7,7 +7,7 @@
 #   http://localhost:3000             Grafana: dashboard "Sluice stages"
 #   http://localhost:9090/alerts      Prometheus
 #
-# After a change, `up` restarts all members at once. docs/deployment.md restarts one at a time.
+# After a change, `up` restarts all members at once. docs/upgrading.md restarts one at a time.
 name: sluice
 
 x-member: &member

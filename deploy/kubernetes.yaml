@@ -91,7 +91,7 @@ spec:
   serviceName: sluice
   replicas: 3 # must match ETCD_INITIAL_CLUSTER; lowering it removes no member
   podManagementPolicy: Parallel # the first member cannot become ready alone
-  # A rolling update would stop a member while another is down. docs/deployment.md has the commands for a change.
+  # A rolling update would stop a member while another is down. docs/upgrading.md has the commands for a change.
   updateStrategy: {type: OnDelete, rollingUpdate: null} # null clears the default of an existing StatefulSet
   selector:
     matchLabels: {app.kubernetes.io/name: "sluice"} # immutable; it adopts only pods with its name

@@ -29,7 +29,7 @@ func TestChangesRestartOneMemberAtATime(t *testing.T) {
 	for deployment, machines := range map[string]int{"systemd": 3, "Compose": 1, "StatefulSet": 1} {
 		t.Run(deployment, func(t *testing.T) {
 			t.Parallel()
-			c, procedure := startSupervised(t), commandsUnder(t, "deployment.md", deployment, 1)[0]
+			c, procedure := startSupervised(t), commandsUnder(t, "upgrading.md", deployment, 1)[0]
 			c.members[2].Kill()
 			c.on(0, "sleep() { exit 0; }\n"+procedure+"exit 1") // succeeds only if the procedure waits
 			if len(c.restarted) > 0 {
@@ -60,7 +60,7 @@ func loadCertificates(t *testing.T, c *supervised) string {
 	c.run(c.home, issue)
 	steps := commandsUnder(t, "security.md", "Turning on TLS", 2)
 	for i := range c.members {
-		c.on(i, steps[0]+commandsUnder(t, "deployment.md", "systemd", 1)[0])
+		c.on(i, steps[0]+commandsUnder(t, "upgrading.md", "systemd", 1)[0])
 	}
 	return steps[1]
 }

@@ -54,7 +54,7 @@ func TestEveryRunbookExists(t *testing.T) {
 		anchors = append(anchors, match[1])
 	}
 	for _, anchor := range anchors {
-		if !strings.Contains(headings, "\n##-"+anchor+"\n") {
+		if !strings.Contains(headings, "\n###-"+anchor+"\n") {
 			t.Errorf("docs/runbooks.md has no section %q", anchor)
 		}
 	}

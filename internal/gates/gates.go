@@ -1,4 +1,19 @@
 // Package gates lists the limits at which work can wait, and where a trace shows each wait.
+//
+// Most gates are named after their setting. At the others:
+//
+//   - running-writes, write-responses: writes wait for memory.
+//   - prefix-quota: writes near a quota wait for earlier ones.
+//   - decompression, password-slots: requests wait for a core.
+//   - not-ready: requests wait while the member joins.
+//   - no-leader, leader-change: writes wait while no leader is known, or leadership is moving.
+//   - membership-change: a change waits for the previous one, or for its check.
+//   - membership-sync: entries wait until a membership change is durable.
+//   - replicate-intake-bytes, replicate-peers-bytes: senders wait for room in a mailbox.
+//   - sealed-buffers: apply waits while the database writer is two buffers behind.
+//   - background-io: background jobs wait while they would delay the log.
+//   - follower-window: appends wait for a follower that has the maximum of unacknowledged ones.
+//   - pending-requests: writes wait beyond 1,048,576 pending ones.
 package gates
 
 // The gates at which a request records its own wait.

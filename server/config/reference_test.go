@@ -42,25 +42,49 @@ var flagMention = regexp.MustCompile(`--[a-z][\w*=-]+`)
 // zeroIsDefault is a sentence of the help that the page replaces with a mark.
 const zeroIsDefault = " At start-up, 0 selects the default."
 
-// usualRange is a sentence of the help that the page's introduction gives once.
-const usualRange = " Values: 1 to 1048576."
+// sameOnAll is a sentence of the help that the page replaces with one list of such settings.
+const sameOnAll = " Same on all members."
+
+// numericRange matches a sentence that the page leaves to the help.
+var numericRange = regexp.MustCompile(` Values: (>=\w+|\d\w* to \w+)\.`)
+
+// discoveryClient describes all settings of the connection to the discovery service.
+const discoveryClient = " (see `--help`): Timeouts, TLS and credentials for the discovery service. " +
+	"Their file keys are [etcd's](contract/operations.md#13-config-file-rules).\n"
 
 var requiresFlag = regexp.MustCompile(" Requires `[^`]+`\\.")
 
 func referenceTables() string {
 	var b strings.Builder
+	fmt.Fprintf(&b, "\n## Settings that must agree\n\nGive all members the same `%s`.\n",
+		strings.Join(sharedSettings(), "`, `"))
 	for _, group := range settings.Table() {
 		items := referenceItems(group.Specs)
 		fmt.Fprintf(&b, "\n## %s\n\n%s", flagdoc.GroupTitle(group), withSharedRequirement(items, len(group.Specs)))
 	}
 	b.WriteString("\n## Feature gates\n\n| Gate | Stage | Default | Description |\n|---|---|---|---|\n")
+	var ineffective []string
 	for _, g := range flagdoc.Gates {
+		if strings.HasPrefix(g.Describe(), "No effect") {
+			ineffective = append(ineffective, g.Name)
+			continue
+		}
 		fmt.Fprintf(&b, "| `%s` | %s | `%t` | %s |\n", g.Name, g.Stage, g.Enabled, g.Describe())
 	}
+	fmt.Fprintf(&b, "\nThese gates have no effect: `%s`.\n", strings.Join(ineffective, "`, `"))
 	b.WriteString("\n## Renamed and removed settings\n\nSee [the rules](#settings-of-etcd-34-to-36). " + legacyList())
 	fmt.Fprintf(&b, "\n## Obsolete flags\n\nAs in etcd, these are accepted and have no effect: `--%s`.\n",
 		strings.Join(obsoleteFlags, "`, `--"))
 	return b.String()
+}
+
+func sharedSettings() (names []string) {
+	for s := range settings.All() {
+		if s.Shared {
+			names = append(names, s.Name)
+		}
+	}
+	return names
 }
 
 var namedStage = regexp.MustCompile(`that the \w+ stage`)
@@ -70,6 +94,12 @@ func referenceItems(specs []settings.Spec) (items string) {
 	var previous string
 	for _, s := range specs {
 		name, text := referenceItem(s)
+		if strings.Contains(name+text, "`discovery-config.client.") && s.Name != "discovery-endpoints" {
+			if s.FileOnly {
+				continue
+			}
+			text = discoveryClient
+		}
 		text = namedStage.ReplaceAllString(text, "that the stage")
 		if text == previous {
 			items = strings.TrimSuffix(items, text) + ", " + name + text
@@ -90,7 +120,7 @@ func withSharedRequirement(items string, settings int) string {
 	var except []string
 	for item := range strings.Lines(items) {
 		if !strings.Contains(item, shared) {
-			except = append(except, strings.TrimRight(strings.Fields(item)[1], "†‡"))
+			except = append(except, strings.TrimRight(strings.Fields(item)[1], "‡"))
 		}
 	}
 	subject := "Each of these"
@@ -136,7 +166,7 @@ func legacyItem(l legacySetting) (name, now string) {
 		now = map[removedKind]string{
 			tuning: "No effect", boolTuning: "No effect",
 			boolSwitch: "Must be false", textSwitch: "Must be empty", modeSwitch: "Must be `off`",
-		}[l.kind] + ": " + flagMention.ReplaceAllString(l.removed, "`$0`")
+		}[l.kind] // the member's warning or error gives the reason
 	}
 	return name, now
 }
@@ -152,19 +182,18 @@ func referenceItem(s settings.Spec) (name, text string) {
 	case s.FileKeys != nil:
 		text += " File key: `" + strings.Join(s.FileKeys, "` or `") + "`."
 	}
-	if s.Startup != settings.Strict {
-		name += "†"
-	}
 	if strings.Contains(text, zeroIsDefault) {
 		name, text = name+"‡", strings.Replace(text, zeroIsDefault, "", 1)
 	}
 	kind := fmt.Sprint(s.Type)
 	switch {
 	case value == "":
-	case value == "true" || value == "false" || s.Type == settings.Duration || len(s.Choices) > 0:
+	case value == "true" || value == "false" || s.Type == settings.Duration || len(s.Choices) > 0,
+		kind == "number" || kind == "text" || strings.HasSuffix(value, "iB"):
 		kind = "`" + value + "`" // the default shows the type
 	default:
 		kind += ", `" + value + "`"
 	}
-	return name, fmt.Sprintf(" (%s): %s\n", kind, strings.Replace(text, usualRange, "", 1))
+	text = numericRange.ReplaceAllString(strings.Replace(text, sameOnAll, "", 1), "")
+	return name, fmt.Sprintf(" (%s): %s\n", kind, text)
 }

@@ -27,6 +27,18 @@
 // Peer URLs are stored at the first start. Restart a member with its [Member.Config], which has the bound ports, and
 // use fixed peer ports for data that outlives the process.
 //
+// # Porting from etcd's package embed
+//
+//   - StartEtcd is [Start], and ConfigFromFile is Config.File.
+//   - Without a file, Dir, ListenClientUrls and ListenPeerUrls are DataDir, ClientURLs and PeerURLs in [Config]. Name
+//     stays, and other settings go into Flags.
+//   - ZapLoggerBuilder is Config.Logger.
+//   - Server.ReadyNotify is [Member.WaitReady]. Err and Server.StopNotify are [Member.Done].
+//   - v3client.New is [Member.NewClient]. Use it for the rest of Etcd.Server too.
+//   - UserHandlers and ServiceRegister have no counterpart: serve your handlers on another port.
+//
+// If a library embeds Sluice, each of its users must repeat its replace directive for the module sluice.
+//
 // # The host process
 //
 //   - A member runs under the host's GOGC, and ignores the cgroup's limit and GOMEMLIMIT. Pass --memory-limit to size

@@ -21,8 +21,8 @@ var (
 	userSteps        = section{"production.md", "Add users", 2}
 	alertSteps       = section{"production.md", "Load the alerts", 1}
 	restoreSteps     = section{"production.md", "Try a restore", 1}
-	unitRollout      = section{"deployment.md", "systemd", 1}
-	composeRollout   = section{"deployment.md", "Compose", 1}
+	unitRollout      = section{"upgrading.md", "systemd", 1}
+	composeRollout   = section{"upgrading.md", "Compose", 1}
 )
 
 const chartPage = "../deploy/chart/README.md"

@@ -18,7 +18,14 @@ import (
 	"sluice/internal/testkit"
 )
 
-// docs/security.md names these tests.
+// These tests, here and in other packages, cover the advisories for etcd that docs/security.md names:
+//
+//   - CVE-2026-33413, calls without authorization: TestClusterAndLeaseCallsNeedAUser
+//   - CVE-2026-33343, nested transactions bypass permissions: TestBC44
+//   - CVE-2026-44283, so do their previous values and leases: TestNestedPutNeedsAllItsPermissions
+//   - CVE-2026-73499, a watch exceeds its permission: TestBC45
+//   - CVE-2026-73500, TLS handshakes never time out: TestSilentConnections
+//   - GHSA-3wh4-j44w-pg92, a gRPC-only port ignores revocations: TestRevocationAppliesToAGRPCOnlyPort
 
 // memberWithWriter returns a member whose user "writer" may only write the key "inbox", and the lease of another key.
 func memberWithWriter(t *testing.T) (*process.Daemon, clientv3.LeaseID) {

@@ -51,6 +51,8 @@ var runbooksWithoutCommands = []string{
 	"A value has changed", "Two members are not connected", "An endpoint fails or belongs to another cluster",
 	"Peers would reject a certificate", "Audit lines are lost", "Add a removed member back", "A member waits to join",
 	"A voter is not listed",
+	// The groups:
+	"Members and quorum", "Space and alarms", "Load", "Backups and damage", "Configuration and logs",
 }
 
 // startCluster starts members that hold the key kept. All but the first have a --wal-dir.

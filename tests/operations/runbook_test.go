@@ -40,7 +40,7 @@ type block []string
 
 func readRunbooks(t *testing.T) map[string][]block { return readCommands(t, runbooksPage) }
 
-// readCommands returns a page's command blocks for every heading.
+// readCommands returns a page's indented command blocks for every heading.
 func readCommands(t *testing.T, page string) map[string][]block {
 	text, err := os.ReadFile(page)
 	check(t, err)
@@ -49,7 +49,7 @@ func readCommands(t *testing.T, page string) map[string][]block {
 	for line := range strings.SplitSeq(string(text), "\n") {
 		command, indented := strings.CutPrefix(line, "    ")
 		switch {
-		case strings.HasPrefix(strings.TrimSpace(line), "```") || strings.HasPrefix(line, "\t"):
+		case page == runbooksPage && strings.HasPrefix(strings.TrimSpace(line), "```"), strings.HasPrefix(line, "\t"):
 			t.Fatalf("indent the commands in %q by four spaces", heading)
 		case strings.HasPrefix(line, "#"):
 			heading = strings.TrimLeft(line, "# ")

@@ -6,8 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"sluice/internal/connflags"
+	"github.com/spf13/pflag"
+
+	"sluice/internal/archive/replay"
 	"sluice/internal/help"
+	"sluice/server/internal/cli/archive"
 	"sluice/server/internal/cli/manual"
 )
 
@@ -20,6 +23,8 @@ const introduction = `# Commands
 
 The exit status is 0 on success, 1 on failure and 2 for invalid arguments. "status", "doctor" and "revert" also use it
 for their results, as their help says. As in etcd, "gateway" and "grpc-proxy" exit with 1 for invalid arguments.
+
+"tune", "status", "usage", "history", "revert", "doctor" and "archive" print JSON with "-w json" or "-o json".
 
 ## Connection flags
 
@@ -34,9 +39,14 @@ const connectionNotes = `
 - A data directory leads to the member's admin socket, which needs no credentials. With authentication, a client URL
   needs root's or [another role's](security.md#least-privilege). "history", "revert" and "bench" always use client URLs,
   and need only permission for their keys.
-- "--user NAME" without a password prompts for it, except in "bench".
 - "bench" loads a running cluster only with "--endpoints". It has no "--data-dir", and waits 30s for a response.
 - If "ETCDCTL_ENDPOINTS" lists several members, "tune" shows them all, and changes them only with "--cluster".
+`
+
+const archiveIntroduction = `
+## Archive flags
+
+"archive list", "archive verify", "restore", "history" and "revert" take them to read an archive.
 `
 
 // literal matches the flags, variables and addresses in a help text.
@@ -46,48 +56,42 @@ func markdown(text string) string {
 	return strings.ReplaceAll(literal.ReplaceAllString(text, "`$0`"), "|", `\|`)
 }
 
-// reference returns the manual's command reference. Subcommands get only the names of their flags, to keep it short.
+// reference returns the manual's command reference. It describes shared flags once.
 func reference(c manual.Command) string {
 	var b strings.Builder
 	backquoted := strings.NewReplacer(`"`, "`")
 	b.WriteString(backquoted.Replace(introduction) + markdown(manual.ConnectionHelp) + "\n")
 	flagTable(&b, c.ConnectionFlags())
-	b.WriteString(backquoted.Replace(connectionNotes))
-	described := map[help.Flag]string{}
+	b.WriteString(backquoted.Replace(connectionNotes + archiveIntroduction))
+	var archiveFlags pflag.FlagSet
+	archive.AddFlags(&archiveFlags, new(replay.Source))
+	flagTable(&b, help.OfPFlags(&archiveFlags))
+	shared := func(f help.Flag) bool { return f.Name == "write-out" || archiveFlags.Lookup(f.Name) != nil }
 	for _, cmd := range c.Commands {
-		fmt.Fprintf(&b, "\n## %s %s\n\n%s", c.Name, cmd.Name, cmd.Summary)
-		b.WriteString("\n" + synopsis(cmd))
+		fmt.Fprintf(&b, "\n## %s %s\n\n%s\n%s", c.Name, cmd.Name, cmd.Summary, synopsis(cmd))
 		if cmd.Commands == nil {
-			flagTable(&b, referBack(cmd, described))
-			continue
-		}
-		b.WriteString("\n|Command|Purpose|Flags|\n|---|---|---|\n")
-		for _, sub := range cmd.Commands {
-			fmt.Fprintf(&b, "|`%s`|%s|%s|\n", sub.Name, markdown(sub.Summary), flagNames(sub))
+			flagTable(&b, slices.DeleteFunc(slices.Clone(cmd.Flags), shared))
+		} else {
+			subcommands(&b, cmd)
 		}
 	}
 	return b.String()
 }
 
-// referBack returns c's flags, in which a description that an earlier command has too is replaced by its name.
-// described maps the flags so far to that name.
-func referBack(c manual.Command, described map[help.Flag]string) []help.Flag {
-	flags := slices.Clone(c.Flags)
-	for i, f := range flags {
-		f.Value = "" // flag packages differ in its case
-		if first, seen := described[f]; !seen {
-			described[f] = c.Name
-		} else if len(f.Help) > repeatedBytesMax {
-			flags[i].Help = "as in " + first
+// subcommands lists c's subcommands, except those for developers, which need Sluice's source to build etcd.
+func subcommands(b *strings.Builder, c manual.Command) {
+	name := c.Commands[0].Name
+	if len(c.Commands) > 1 {
+		name = "COMMAND"
+		b.WriteString("\n|Command|Purpose|\n|---|---|\n")
+		for _, sub := range c.Commands {
+			if !strings.HasSuffix(sub.Summary, "(builds etcd)") {
+				fmt.Fprintf(b, "|`%s`|%s|\n", sub.Name, markdown(sub.Summary))
+			}
 		}
 	}
-	return flags
+	fmt.Fprintf(b, "\n`sluice %s %s --help` describes the flags.\n", c.Name, name)
 }
-
-// repeatedBytesMax is the length up to which a description is repeated.
-const repeatedBytesMax = 40
-
-const connectionLink = "[connection flags](#connection-flags)"
 
 // synopsis returns the usage lines as a code block, or nothing if they show only that there are flags.
 func synopsis(c manual.Command) (block string) {
@@ -100,22 +104,6 @@ func synopsis(c manual.Command) (block string) {
 		block += "\n    " + strings.TrimSpace(line)
 	}
 	return block + "\n"
-}
-
-func flagNames(c manual.Command) string {
-	var names []string
-	// The gRPC proxy has etcd's own flags for its cluster, of which some have the same names.
-	isToken := func(f help.Flag) bool { return f.Name == "auth-jwt-token" }
-	connects := c.Connection != nil || slices.ContainsFunc(c.Flags, isToken)
-	for _, f := range c.Flags {
-		if !connects || !connflags.Has(f.Name) {
-			names = append(names, "`--"+f.Name+"`")
-		}
-	}
-	if connects {
-		names = append(names, connectionLink)
-	}
-	return strings.Join(names, ", ")
 }
 
 func flagTable(b *strings.Builder, flags []help.Flag) {

@@ -101,7 +101,14 @@ func metricRows(t *testing.T, registry *prometheus.Registry) map[string]string {
 		if labels != "" {
 			labels = "{" + labels + "}"
 		}
-		rows[name] = fmt.Sprintf("| `%s%s` | %s | %s |\n", name, labels, types[name], help)
+		switch kind := types[name]; { // the page says that the name tells counters from gauges
+		case (kind == "counter") != strings.HasSuffix(name, "_total"):
+			t.Errorf("%s is a %s, but counters, and only they, end in _total", name, kind)
+		case kind == "counter" || kind == "gauge":
+			rows[name] = fmt.Sprintf("| `%s%s` | %s |\n", name, labels, help)
+		default:
+			rows[name] = fmt.Sprintf("| `%s%s` (%s) | %s |\n", name, labels, kind, help)
+		}
 	}
 	return rows
 }
@@ -137,7 +144,7 @@ func TestManualListsEveryMetric(t *testing.T) {
 	page, err := os.ReadFile(path)
 	must(t, err)
 	want, _, _ := strings.Cut(string(page), listStart)
-	want += listStart + "\n| Metric | Type | Meaning |\n|---|---|---|\n"
+	want += listStart + "\n| Metric | Meaning |\n|---|---|\n"
 	for _, name := range names {
 		want += rows[name]
 	}

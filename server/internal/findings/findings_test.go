@@ -350,7 +350,7 @@ func TestEveryFindingHasARunbook(t *testing.T) {
 	for _, s := range scenarios {
 		for _, f := range assess(s.change) {
 			anchor, ok := strings.CutPrefix(f.Runbook, condition.Runbooks)
-			if !ok || !slices.Contains(headings, "##-"+anchor) {
+			if !ok || !slices.Contains(headings, "###-"+anchor) {
 				t.Errorf("%s: the runbook of %q is %q, want a section of docs/runbooks.md", s.name, f.Text, f.Runbook)
 			}
 		}

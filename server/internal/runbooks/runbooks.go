@@ -66,6 +66,8 @@ func renderBlock(block string) string {
 		return renderHeading("h1", block[2:])
 	case strings.HasPrefix(block, "## "):
 		return renderHeading("h2", block[3:])
+	case strings.HasPrefix(block, "### "):
+		return renderHeading("h3", block[4:])
 	case strings.HasPrefix(block, "    "):
 		return "<pre>" + strings.ReplaceAll(block[4:], "\n    ", "\n") + "</pre>"
 	case strings.HasPrefix(block, "- "):
