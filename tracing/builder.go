@@ -47,6 +47,7 @@ func (b *spanBuilder) refresh(t *Tracer, home *Home) {
 	b.t, b.home, b.members, b.now, b.wall = t, home, home.Members(), Clock(), wallOffset()
 	b.acked, b.first, b.last = nil, 1, 0
 	b.refreshGates()
+	home.Trails.Entries.keepOnly(b.members)
 }
 
 // begin starts a part whose spans belong below c.

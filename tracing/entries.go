@@ -1,6 +1,10 @@
 package tracing
 
-import "sync"
+import (
+	"maps"
+	"slices"
+	"sync"
+)
 
 // entrySlots is how many of a member's newest entries can be found by their request ID.
 const entrySlots = 8192
@@ -35,6 +39,18 @@ func (e *Entries) SnapshotSent(peer, index uint64) {
 		e.skipped = map[uint64]uint64{}
 	}
 	e.skipped[peer] = max(e.skipped[peer], index)
+}
+
+// keepOnly forgets the peers that have left the cluster.
+func (e *Entries) keepOnly(members []Fellow) {
+	if e == nil {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	maps.DeleteFunc(e.skipped, func(peer, _ uint64) bool {
+		return !slices.ContainsFunc(members, func(m Fellow) bool { return m.ID == peer })
+	})
 }
 
 func (e *Entries) skippedBy(peer uint64) uint64 {

@@ -3,6 +3,7 @@ package tracing
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -192,6 +193,7 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
 	queries, failed := make([]peerQuery, len(l.members)), make([]bool, len(l.members))
+	maps.DeleteFunc(l.spared, func(_ uint64, until int64) bool { return Clock() >= until })
 	var calls sync.WaitGroup
 	for i, m := range l.members {
 		q := &queries[i]
@@ -200,11 +202,10 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 				q.subjects = append(q.subjects, s)
 			}
 		}
-		until, spared := l.spared[m.ID]
-		if len(q.subjects) == 0 || !m.Sluice || l.home.Ask == nil || spared && Clock() < until {
+		_, spared := l.spared[m.ID]
+		if len(q.subjects) == 0 || !m.Sluice || l.home.Ask == nil || spared {
 			continue
 		}
-		delete(l.spared, m.ID)
 		calls.Go(func() {
 			failed[i] = q.send(ctx, l.home, m.ID) != nil
 			l.counters.asked(len(q.subjects), !failed[i])
@@ -287,12 +288,22 @@ func (l *lookup) judge(r *request, e *evidence) {
 	pieces := way(&r.trip, &e.own)
 	verdict, costs := e.verdict(pieces)
 	for c, cost := range costs {
-		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.name(l.home, l.members, c.where)).Add(cost.Seconds())
+		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.label(c.where)).Add(cost.Seconds())
 	}
 	r.blame, r.where = verdict.word, l.name(l.home, l.members, verdict.where)
 	r.cause = e.causeOf(verdict, costs)
-	l.cfg.Metrics.Slow.WithLabelValues(r.blame, r.where).Inc()
+	l.cfg.Metrics.Slow.WithLabelValues(r.blame, l.label(verdict.where)).Inc()
 	l.records.add(Clock(), r.record(l.cfg.Name, pieces, l.wall))
+}
+
+// label names a member in a metric. Removed and unstarted members share one label, because a label with an ID would
+// leave more series behind with each replacement.
+func (l *lookup) label(id uint64) string {
+	named := func(m Fellow) bool { return m.ID == id && m.Name != "" }
+	if id != 0 && id != l.home.ID && !slices.ContainsFunc(l.members, named) {
+		return "unknown"
+	}
+	return l.name(l.home, l.members, id)
 }
 
 // wallOffset returns what to add to a time of Clock to get Unix time.

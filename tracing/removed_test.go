@@ -1,0 +1,72 @@
+package tracing
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+)
+
+// homeAmong returns member 1's view of a cluster with a given leader, in which only members 1 and 2 remain.
+func homeAmong(leader uint64) *Home {
+	return &Home{
+		ID: 1, Trails: &Trails{Entries: &Entries{}}, Leader: func() uint64 { return leader },
+		Members: func() []Fellow { return []Fellow{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}} },
+	}
+}
+
+func TestVerdictsAboutRemovedMembersShareTheirSeries(t *testing.T) {
+	metrics := NewMetrics(false)
+	tracer := NewTracer(Config{Name: "m1", Metrics: metrics.Trace})
+	for _, leader := range []uint64{2, 0xa, 0xb} {
+		home := homeAmong(leader)
+		tracer.home.Store(home)
+		r := &request{outlier: true, why: keepSlow, trip: Trip{
+			Method: "/etcdserverpb.KV/Put", Arrived: ms(0), Queued: ms(1), Taken: ms(2), Handed: ms(3), Done: ms(899),
+			Ended: ms(900), unappended: true, leader: leader,
+		}}
+		l := lookup{Tracer: tracer, home: home, members: home.Members()}
+		l.judge(r, &evidence{trip: &r.trip, self: 1, leader: leader})
+		tracer.judgeSamples(t.Context(), map[*request]time.Duration{r: time.Second}, false)
+		if want := map[uint64]string{2: "m2", 0xa: "a", 0xb: "b"}[leader]; r.where != want {
+			t.Errorf("the trace blames %s on %q, want %q", r.blame, r.where, want)
+		}
+	}
+	families, err := metrics.Registry().Gather()
+	if err != nil {
+		t.Fatal(err)
+	}
+	blamed := map[string][]string{}
+	for _, family := range families {
+		for _, series := range family.GetMetric() {
+			for _, label := range series.GetLabel() {
+				if where := label.GetValue(); label.GetName() == "where" && where != "" && where != "m1" {
+					blamed[family.GetName()] = append(blamed[family.GetName()], where)
+				}
+			}
+		}
+	}
+	for _, name := range []string{"slow_requests", "slow_request_seconds", "request_blame_seconds"} {
+		if got, want := blamed["sluice_"+name+"_total"], []string{"m2", "unknown"}; !slices.Equal(got, want) {
+			t.Errorf("%s blames %v, want %v", name, got, want)
+		}
+	}
+}
+
+func TestTracerForgetsRemovedMembers(t *testing.T) {
+	tracer, home := NewTracer(Config{}), homeAmong(1)
+	spared := map[uint64]int64{2: Clock() + int64(time.Hour), 3: Clock()}
+	l := lookup{Tracer: tracer, home: home, members: home.Members(), spared: spared}
+	l.askPeers(t.Context(), 1, nil)
+	if len(spared) != 1 || spared[2] == 0 {
+		t.Errorf("the spared members are %v, want only 2", spared)
+	}
+
+	entries := home.Trails.Entries
+	entries.SnapshotSent(2, 7)
+	entries.SnapshotSent(3, 8)
+	new(spanBuilder).refresh(tracer, home)
+	if want := map[uint64]uint64{2: 7}; !maps.Equal(entries.skipped, want) {
+		t.Errorf("the skipped entries are %v, want %v", entries.skipped, want)
+	}
+}
