@@ -14,6 +14,7 @@
 //	go test ./tests/simulation -seed 1 -seeds 1000 -timeout 12h
 //	go test ./tests/chaos -run TestFaults -rounds 50 -count 4 -seed 0 -timeout 2h  # longer runs outgrow the checker
 //	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h      # beside etcd 3.6 and 3.7
+//	go test ./tests/soak -v -soak 2h -timeout 3h -artifacts -outputdir /tmp        # the production checklist
 //	go test -C tests/browser ./... -slow-disk 200ms                         # -pictures DIR keeps screenshots
 //	go test -C tests/browser -run ReportHas -pictures $PWD/deploy/pictures  # the README's report
 //	go test -C tests/browser -run Truth -all-faults -timeout 30m            # each fault in status, page and alerts

@@ -1,0 +1,106 @@
+package soak
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"sluice/bench/process"
+)
+
+// sampler measures the survivor.
+type sampler struct {
+	*site
+	ids     map[uint64]bool // of all members so far; true once removed
+	samples []sample
+}
+
+// sample logs and records the use of each resource. It fails if a removed member has left a series behind.
+func (s *sampler) sample(elapsed time.Duration) error {
+	anonymous, err := anonymousMiB(s.survivor.PID())
+	if err != nil {
+		return err
+	}
+	var metrics map[string]float64
+	if err := s.retry(func(ctx context.Context) (err error) {
+		if err = errors.Join(s.noteMembers(ctx), s.saveProfiles(ctx)); err == nil {
+			metrics, err = s.survivor.Scrape(ctx)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	series := slices.Sorted(maps.Keys(metrics))
+	var text []byte
+	for _, name := range series {
+		text = fmt.Appendln(text, name, metrics[name])
+	}
+	s.save("metrics", text)
+
+	now := sample{
+		"anonymous MiB": anonymous, "heap MiB": metrics["go_memstats_heap_alloc_bytes"] / (1 << 20),
+		"descriptors": metrics["process_open_fds"], "goroutines": metrics["go_goroutines"],
+		"series": float64(len(series)),
+	}
+	line := fmt.Sprintf("sample %d at %v:", len(s.samples), elapsed.Round(time.Second))
+	for _, r := range resources {
+		line += fmt.Sprintf(" %.4g %s,", now[r.name], r.name)
+	}
+	s.t.Logf("%s revisions %.0f to %.0f in %.1f MiB", line, metrics["etcd_debugging_mvcc_compact_revision"],
+		metrics["etcd_debugging_mvcc_current_revision"], metrics["etcd_mvcc_db_total_size_in_bytes"]/(1<<20))
+	s.samples = append(s.samples, now)
+
+	for id, removed := range s.ids {
+		if left := seriesOf(id, series); removed && len(left) > 0 {
+			err = errors.Join(err, fmt.Errorf("a removed member has %d series, such as %s", len(left), left[0]))
+		}
+	}
+	return err
+}
+
+func (s *sampler) noteMembers(ctx context.Context) error {
+	list, err := s.root[s.survivor].MemberList(ctx)
+	if err != nil {
+		return err
+	}
+	for id := range s.ids {
+		s.ids[id] = true
+	}
+	for _, m := range list.Members {
+		s.ids[m.ID] = false
+	}
+	return nil
+}
+
+// saveProfiles ends with a garbage collection, so that the next scrape shows the live heap.
+func (s *sampler) saveProfiles(ctx context.Context) error {
+	clientPort := &process.Daemon{Client: s.survivor.Client, TLS: s.survivor.TLS}
+	for _, name := range []string{"goroutine", "heap"} {
+		profile, err := page(ctx, clientPort, "/debug/pprof/"+name+"?gc=1")
+		if err != nil {
+			return err
+		}
+		s.save(name, profile)
+	}
+	return nil
+}
+
+func (s *sampler) save(kind string, content []byte) {
+	s.write(fmt.Sprintf("sample-%03d.%s", len(s.samples), kind), content)
+}
+
+func anonymousMiB(pid int) (float64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	if err != nil {
+		return 0, err
+	}
+	var kib float64
+	_, rest, _ := strings.Cut(string(status), "RssAnon:")
+	_, err = fmt.Sscan(rest, &kib)
+	return kib / 1024, err
+}
