@@ -24,9 +24,6 @@ var (
 	wrapperDir atomic.Pointer[string]
 )
 
-// Tiny reports whether -tiny is set.
-func Tiny() bool { return *tiny }
-
 // Transport returns the value of -transport, which is empty by default.
 func Transport() string { return *transport }
 

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"go.uber.org/zap"
 
 	"sluice/internal/pacer"
@@ -362,9 +363,9 @@ func (s *Stage) compactionDurable(f finished) {
 		zap.Int("number-of-keys-compacted", f.deleted),
 		zap.Uint32("hash", f.hash),
 		zap.Int64("current-db-size-bytes", total),
-		zap.String("current-db-size", humanBytes(total)),
+		zap.String("current-db-size", humanize.Bytes(uint64(total))),
 		zap.Int64("current-db-size-in-use-bytes", inUse),
-		zap.String("current-db-size-in-use", humanBytes(inUse)),
+		zap.String("current-db-size-in-use", humanize.Bytes(uint64(inUse))),
 	)
 	s.cfg.Metrics.CompactionLast.Set(float64(now.Unix()))
 	s.cfg.Metrics.CompactionTotal.Observe(inMilliseconds(now.Sub(f.begun)))

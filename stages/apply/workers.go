@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"math"
-	"strconv"
 
 	"sluice/stages/apply/backend"
 )
@@ -101,17 +99,3 @@ func (s *Stage) Hash(ctx context.Context) (uint32, error) { return s.cfg.Backend
 
 // Defragment rewrites the database without its free pages. Reads and writes go on meanwhile. Any goroutine.
 func (s *Stage) Defragment(ctx context.Context) error { return s.cfg.Backend.Defragment(ctx) }
-
-// humanBytes writes n as etcd's logs do: two digits below ten, powers of ten.
-func humanBytes(n int64) string {
-	units := []string{"B", "kB", "MB", "GB", "TB", "PB", "EB"}
-	if n < 10 {
-		return strconv.FormatInt(n, 10) + " B"
-	}
-	e := min(int(math.Floor(math.Log(float64(n))/math.Log(1000))), len(units)-1)
-	v := math.Floor(float64(n)/math.Pow(1000, float64(e))*10+0.5) / 10
-	if v < 10 {
-		return strconv.FormatFloat(v, 'f', 1, 64) + " " + units[e]
-	}
-	return strconv.FormatFloat(v, 'f', 0, 64) + " " + units[e]
-}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"go.uber.org/zap"
 
 	"sluice/internal/pacer"
@@ -245,25 +246,10 @@ func (b *Backend) finished(total, inUse int64, took time.Duration) {
 func sizeFields(path string, total, inUse int64) []zap.Field {
 	return []zap.Field{
 		zap.String("path", path),
-		zap.Int64("current-db-size-bytes", total), zap.String("current-db-size", humanBytes(total)),
-		zap.Int64("current-db-size-in-use-bytes", inUse), zap.String("current-db-size-in-use", humanBytes(inUse)),
+		zap.Int64("current-db-size-bytes", total), zap.String("current-db-size", humanize.Bytes(uint64(total))),
+		zap.Int64("current-db-size-in-use-bytes", inUse),
+		zap.String("current-db-size-in-use", humanize.Bytes(uint64(inUse))),
 	}
-}
-
-// humanBytes writes n as etcd's logs do: 20 kB, 2.1 GB.
-func humanBytes(n int64) string {
-	const units = "kMGTPE"
-	if n < 1000 {
-		return fmt.Sprintf("%d B", n)
-	}
-	f, i := float64(n)/1000, 0
-	for f >= 999.5 && i < len(units)-1 {
-		f, i = f/1000, i+1
-	}
-	if f < 9.95 {
-		return fmt.Sprintf("%.1f %cB", f, units[i])
-	}
-	return fmt.Sprintf("%.0f %cB", f, units[i])
 }
 
 // openTemp opens a new empty file beside the database, for a copy of a file of size bytes.

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
 
@@ -239,7 +240,7 @@ func defragmentAtOpen(cfg *Config, f *file) (*file, error) {
 	if err == nil && total-inUse < cfg.DefragBytes {
 		cfg.Logger.Info("Skipping defragmentation", append(sizeFields(cfg.Path, total, inUse),
 			zap.Int64("bootstrap-defrag-threshold-bytes", cfg.DefragBytes),
-			zap.String("bootstrap-defrag-threshold", humanBytes(cfg.DefragBytes)))...)
+			zap.String("bootstrap-defrag-threshold", humanize.Bytes(uint64(cfg.DefragBytes))))...)
 		return f, nil
 	}
 	if full := cfg.checkRoom(inUse + inUse/4); err == nil && full != nil { // the copy's pages can be emptier
