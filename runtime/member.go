@@ -141,7 +141,19 @@ func (m meters) all() []*tracing.Stage {
 	return []*tracing.Stage{m.propose, m.replicate, m.persist, m.apply, m.backend, m.watch, m.expire}
 }
 
-// build makes the stages from the far end. Edges into stages that do not exist yet go through m.
+// build makes the stages and their workers, in this order:
+//
+//  1. Before it, openStorage: the fence, the backend and the WAL.
+//  2. buildStorage: apply, replicate and persist, then leadership and snapshots.
+//  3. propose, watch and expire, then the lease workers, the monitors and the restore guard.
+//  4. buildSafeguards: admission, with the space and quota guards, and the recovery workers.
+//  5. The archive, and last the network.
+//
+// A part is given the earlier ones directly. It reaches a later one through m, in an adapter or a closure, which its
+// constructor must not call.
+//
+// Two callers build less, and the closures that they run must allow for the missing parts. A Stepped member has steps
+// 1, 2 and 4, and the network. forceNewCluster has step 1 and apply.
 func (m *Member) build() error {
 	box := m.cfg.Mailboxes
 	m.watchIn = mailbox.NewSized[watch.Inbound](mailbox.Config{Name: "watch", Capacity: box.Watch, BytesMax: 64 << 20}, watch.InboundBytes)

@@ -24,7 +24,7 @@ var (
 )
 
 // Member is what the services need of the member they speak for; *runtime.Member is one. Every method may
-// be called from any goroutine, and none blocks unless it takes a context.
+// be called from any goroutine, and none blocks unless it takes a context, except that View may wait for one entry.
 type Member interface {
 	// ClusterID and MemberID never change.
 	ClusterID() uint64

@@ -161,8 +161,8 @@ func loadCore(cfg Config, r backend.Reader, w backend.Writer, index, term uint64
 	return c, store, nil
 }
 
-// View acquires the published view; the caller releases it. Any goroutine. After Close, the view refuses
-// reads of keys with mvcc.ErrEnded.
+// View acquires the published view; the caller releases it. It may wait for the entry that is being applied, so the
+// callbacks in Config must not call it. After Close, the view refuses reads of keys with mvcc.ErrEnded.
 func (s *Stage) View() *View { return s.views.acquire() }
 
 // Tables are those of the published view. Any goroutine.
@@ -291,7 +291,8 @@ func (s *Stage) reclaim() {
 	}
 }
 
-// share ends a time in which readers would have to wait: they get what has been applied so far.
+// share ends a time in which readers would have to wait: they get what has been applied so far. Within a batch, call
+// it before anything that may be slow or may wait.
 func (s *Stage) share() {
 	if s.views.reclaimed {
 		s.publish()

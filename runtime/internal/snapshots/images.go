@@ -42,6 +42,9 @@ type imageUse struct {
 	once   sync.Once
 }
 
+// The transport finds this method by a type assertion; see peer.Image.
+var _ interface{ Outdated() bool } = (*imageUse)(nil)
+
 func (u *imageUse) Size() int64 { return u.stream.Size }
 
 func (u *imageUse) Outdated() bool { return u.stream.Outdated() }
