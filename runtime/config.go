@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/clientapi"
 	"sluice/internal/condition"
 	"sluice/runtime/settings"
 	"sluice/stages/apply/auth"
@@ -103,7 +104,7 @@ type Config struct {
 	LogBytes         int64           // of applied raft entries in memory; 0: the replicate stage's default
 	ValueCacheBytes  int64           // 0: the store's default
 	WindowBytes      int64           // of recent events; 0: the watch stage's default
-	RevokesPerSecond int             // 0: the expire stage's default
+	RevokesPerSecond int             // 0: the default in the settings table
 	Shares           []propose.Share // of the client lane
 
 	// Sizes that follow from a memory limit. 0 selects the default.
@@ -169,8 +170,7 @@ func (c *Config) segmentBytes() int64 { return cmp.Or(c.SegmentBytes, wal.Segmen
 
 func (c *Config) electionTicks() int { return int(c.Election / c.Heartbeat) }
 
-// requestTimeout bounds a request that has no nearer deadline (contract/client-api.md section 2.2).
-func (c *Config) requestTimeout() time.Duration { return 5*time.Second + 2*c.Election }
+func (c *Config) requestTimeout() time.Duration { return clientapi.RequestTimeout(c.Election) }
 
 // leaseTTLMin is the smallest TTL in seconds: one and a half election timeouts in whole ticks, rounded up.
 func (c *Config) leaseTTLMin() int64 {
@@ -188,6 +188,9 @@ func (c *Config) tokens() auth.Tokens {
 // withDefaults fills in the optional fields.
 func (c Config) withDefaults() Config {
 	c.Mailboxes = c.Mailboxes.withDefaults()
+	if c.RevokesPerSecond <= 0 {
+		c.RevokesPerSecond = int(settings.MustLookup("revoke-rate").DefaultNumber())
+	}
 	c.Logger = cmp.Or(c.Logger, zap.NewNop())
 	if c.Settings == nil {
 		c.Settings = settings.New(settings.Config{})

@@ -1,8 +1,6 @@
 package runtime
 
 import (
-	"strings"
-
 	"sluice/internal/gates"
 	"sluice/internal/mailboxes"
 	"sluice/internal/pacer"
@@ -15,8 +13,8 @@ import (
 // MailboxSettings returns the names of the settings that size a mailbox, the one for its capacity first. A mailbox of
 // fixed size has none.
 func MailboxSettings(name string) []string {
-	limits, _ := mailboxes.Lookup(name)
-	return limits.Settings()
+	spec, _ := mailboxes.Lookup(name)
+	return spec.Settings()
 }
 
 func (m *Member) mailboxSettingValues(mailbox string) (values []metrics.Setting) {
@@ -28,6 +26,13 @@ func (m *Member) mailboxSettingValues(mailbox string) (values []metrics.Setting)
 	}
 	return values
 }
+
+// observableGates is a mailbox whose gates can have spans.
+type observableGates interface {
+	ObserveGates(capacity, bytesMax, batchMax func(closed bool))
+}
+
+var _, _ observableGates = (*mailbox.Mailbox[int])(nil), (*credited[int])(nil)
 
 // meterGates registers the member's gates with the metrics and the tracer. Those with the same name are added up.
 func (m *Member) meterGates(home *tracing.Home) {
@@ -50,18 +55,13 @@ func (m *Member) meterGates(home *tracing.Home) {
 	register(gates.VolumeReserve, m.space.Gate.Stats)
 	register(pacer.Gate, m.pacing.gate.Stats)
 	for _, box := range m.mailboxes() {
-		limits, _ := mailboxes.Lookup(box.Stats().Name)
-		if limits.Capacity == "" || strings.HasPrefix(box.Stats().Name, "peer-") { // peers come and go
-			continue
-		}
-		if box.Stats().BytesMax > 0 && limits.Bytes == "" {
-			limits.Bytes = box.Stats().Name + "-bytes"
-		}
-		register(limits.Capacity, func() mailbox.GateStats { return box.Stats().AtCapacity })
-		register(limits.Bytes, func() mailbox.GateStats { return box.Stats().AtBytesMax })
-		register(limits.Batch, func() mailbox.GateStats { return box.Stats().AtBatchMax })
-		if box, ok := box.(interface{ ObserveGates(_, _, _ func(bool)) }); ok {
-			box.ObserveGates(observer(limits.Capacity), observer(limits.Bytes), observer(limits.Batch))
+		spec, _ := mailboxes.Lookup(box.Stats().Name)
+		capacity, bytes, batch := spec.Gates()
+		register(capacity, func() mailbox.GateStats { return box.Stats().AtCapacity })
+		register(bytes, func() mailbox.GateStats { return box.Stats().AtBytesMax })
+		register(batch, func() mailbox.GateStats { return box.Stats().AtBatchMax })
+		if box, ok := box.(observableGates); ok && capacity != "" {
+			box.ObserveGates(observer(capacity), observer(bytes), observer(batch))
 		}
 	}
 	for name, reads := range parts {

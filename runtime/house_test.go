@@ -85,13 +85,13 @@ func layer(pkg string) (rank int, room string) {
 // oracleModule is the reference's daemon.
 const oracleModule = "go.etcd.io/etcd/" + "server"
 
-// processRoom starts programs; it imports nothing of the daemon's.
+// processRoom starts programs; of the daemon's code, it imports only tables.
 const processRoom = "bench/process"
 
 // testkitRoom starts members for tests.
 const testkitRoom = "internal/testkit"
 
-// bubbleRoom gives tests virtual time; it imports nothing of the daemon's either.
+// bubbleRoom gives tests virtual time; it imports nothing of the daemon's.
 const bubbleRoom = "runtime/bubble"
 
 // design.md section 1: server -> runtime -> stages -> mailbox, tracing; a stage never imports another one.
@@ -136,8 +136,15 @@ func TestImportsPointOneWay(t *testing.T) {
 
 // style.md: every stage's package comment has the same headings in the same order.
 func TestStageDocs(t *testing.T) {
-	for _, stage := range []string{"propose", "replicate", "persist", "apply", "watch", "expire"} {
-		path := filepath.Join("..", "stages", stage, "doc.go")
+	dirs, err := os.ReadDir("../stages")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, dir := range dirs {
+		if rank, _ := layer("stages/" + dir.Name()); rank == 0 || !dir.IsDir() {
+			continue // shared by the stages
+		}
+		path := filepath.Join("..", "stages", dir.Name(), "doc.go")
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 		if err != nil {
 			t.Error(err)

@@ -1,11 +1,11 @@
 package runtime
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/mailboxes"
 	"sluice/mailbox"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
@@ -25,58 +25,77 @@ func (m *Member) settings() []settings.Setting {
 		mailboxSettings(m.mailboxes()), creditSettings(m), proposeSettings(m.propose, m.cfg.priorityGap()),
 		backendSettings(m.backend),
 		[]settings.Setting{
-			bindSetter("batch-persist-bytes", 0, m.persist.SetBatchBytes),
-			bindSetter("batch-persist-linger", 0, m.persist.SetLinger),
-			bindSetter("revoke-rate", m.cfg.RevokesPerSecond, func(n int) {
+			bindSetter("batch-persist-bytes", m.persist.SetBatchBytes),
+			bindSetter("batch-persist-linger", m.persist.SetLinger),
+			bindCopy("revoke-rate", m.cfg.RevokesPerSecond, func(n int) {
 				_ = m.expire.SetRevokeRate(m.loops.ctx, n) // fails only when the member is stopping
 			}),
 		},
 	)
 }
 
-// bindSetter binds a number whose stage has no getter. An initial value of 0 means the table's default.
-func bindSetter[N ~int | ~int64](name string, initial N, set func(N)) settings.Setting {
-	current := cmp.Or(initial, N(settings.MustLookup(name).DefaultNumber()))
+// bindSetter binds a number whose stage has no getter, and sets it to the table's default.
+func bindSetter[N ~int | ~int64](name string, set func(N)) settings.Setting {
+	initial := N(settings.MustLookup(name).DefaultNumber())
+	set(initial)
+	return bindCopy(name, initial, set)
+}
+
+// bindCopy reports the last value that was set. The stage must already have the value current.
+func bindCopy[N ~int | ~int64](name string, current N, set func(N)) settings.Setting {
 	return settings.Bind(name, func() N { return current }, func(n N) {
 		set(n)
 		current = n
 	})
 }
 
+// mailboxSettings binds the settings in the table of mailboxes, but for the credits and the peers' queues.
 func mailboxSettings(all []mailbox.Metered) []settings.Setting {
-	boxes := map[string]mailbox.Metered{}
-	for _, b := range all {
-		boxes[b.Stats().Name] = b
-	}
-	return []settings.Setting{
-		bindCapacity("mailbox-propose", boxes["propose"]),
-		bindCapacity("mailbox-system", boxes["propose-system"]),
-		bindCapacity("mailbox-replicate", boxes["replicate-intake"], boxes["replicate-peers"]),
-		bindCapacity("mailbox-watch", boxes["watch"]),
-		bindCapacity("mailbox-expire", boxes["expire"], boxes["revoker"]),
-		bindCapacity("mailbox-backend", boxes["backend"]),
-		bindBytes("mailbox-propose-bytes", boxes["propose"]),
-		bindBytes("mailbox-system-bytes", boxes["propose-system"]),
-		bindBytes("mailbox-watch-bytes", boxes["watch"]),
-		bindSetter("batch-replicate", 0, boxes["replicate-intake"].SetBatchMax),
-		bindSetter("batch-persist", 0, boxes["persist"].SetBatchMax),
-		bindSetter("batch-apply", 0, boxes["apply"].SetBatchMax),
-		bindSetter("batch-watch", 0, boxes["watch"].SetBatchMax),
-		bindSetter("batch-expire", 0, boxes["expire"].SetBatchMax),
-		bindSetter("batch-backend", 0, boxes["backend"].SetBatchMax),
-	}
-}
-
-func bindCapacity(name string, boxes ...mailbox.Metered) settings.Setting {
-	return settings.Bind(name, func() int { return boxes[0].Stats().Capacity }, func(n int) {
-		for _, b := range boxes {
-			b.SetCapacity(n)
+	capacities, bytes, batches := boxesBySetting{}, boxesBySetting{}, boxesBySetting{}
+	for spec := range mailboxes.All() {
+		if spec.PerPeer() {
+			continue
 		}
-	})
+		boxes := slices.DeleteFunc(slices.Clone(all), func(b mailbox.Metered) bool { return b.Stats().Name != spec.Name })
+		if !spec.Credits {
+			capacities.add(spec.Capacity, boxes)
+		}
+		bytes.add(spec.Bytes, boxes)
+		batches.add(spec.Batch, boxes)
+	}
+	return slices.Concat(
+		bindMailboxes(capacities, func(s mailbox.Stats) int { return s.Capacity }, mailbox.Metered.SetCapacity),
+		bindMailboxes(bytes, func(s mailbox.Stats) int64 { return s.BytesMax }, mailbox.Metered.SetBytesMax),
+		bindMailboxes(batches, nil, mailbox.Metered.SetBatchMax),
+	)
 }
 
-func bindBytes(name string, box mailbox.Metered) settings.Setting {
-	return settings.Bind(name, func() int64 { return box.Stats().BytesMax }, box.SetBytesMax)
+// boxesBySetting lists the mailboxes that each setting limits. A feature that is turned off has none.
+type boxesBySetting map[string][]mailbox.Metered
+
+func (b boxesBySetting) add(setting string, boxes []mailbox.Metered) {
+	if setting != "" {
+		b[setting] = append(b[setting], boxes...)
+	}
+}
+
+// bindMailboxes binds one kind of limit. get is nil if a mailbox does not report it.
+func bindMailboxes[N int | int64](
+	limited boxesBySetting, get func(mailbox.Stats) N, set func(mailbox.Metered, N),
+) (bound []settings.Setting) {
+	for name, boxes := range limited {
+		setAll := func(n N) {
+			for _, b := range boxes {
+				set(b, n)
+			}
+		}
+		if get == nil || len(boxes) == 0 {
+			bound = append(bound, bindSetter(name, setAll))
+		} else {
+			bound = append(bound, settings.Bind(name, func() N { return get(boxes[0].Stats()) }, setAll))
+		}
+	}
+	return bound
 }
 
 // credited is an inbox that credits keep room in. Its limit, as meters see it, is the credits'; the room that it

@@ -1,6 +1,7 @@
 package runtime
 
 import (
+	"cmp"
 	"context"
 	"reflect"
 	goruntime "runtime"
@@ -11,6 +12,7 @@ import (
 	"testing"
 
 	"sluice/internal/condition"
+	"sluice/internal/mailboxes"
 	"sluice/mailbox"
 )
 
@@ -57,11 +59,14 @@ func findMailboxes(m *Member) map[string]observableMailbox {
 
 func startedLoops() []loop { return slices.Concat(stageLoops(), workerLoops(), networkLoops()) }
 
-// loopOf returns the loop that a mailbox or goroutine belongs to: the longest loop name that is a prefix of its name.
+// receiverOf returns the loop that receives from a mailbox, or "" if the mailbox is not in the table.
+func receiverOf(box string) string {
+	spec, _ := mailboxes.Lookup(box)
+	return cmp.Or(spec.Loop, spec.Stage)
+}
+
+// loopOf returns the loop that a goroutine belongs to: the longest loop name that is a prefix of its name.
 func loopOf(loops []loop, name string) (owner string) {
-	if name == "reader" {
-		return "persist-reader"
-	}
 	for _, l := range loops {
 		if strings.HasPrefix(name, l.name) && len(l.name) > len(owner) {
 			owner = l.name
@@ -83,7 +88,7 @@ func supervised() bool {
 func checkBlockingSends(m *Member, edges []Edge, report func(from, to string)) {
 	loops := startedLoops()
 	for name, box := range findMailboxes(m) {
-		to := loopOf(loops, name)
+		to := receiverOf(name)
 		var checked sync.Map
 		box.ObserveBlocking(func(ctx context.Context) {
 			from := "rpc"
@@ -125,9 +130,10 @@ func TestEveryMailboxHasMetricsAndAReceiver(t *testing.T) {
 			t.Errorf("mailbox %s is metered twice, or findMailboxes misses it", name)
 		}
 		delete(unmetered, name)
-		to := loopOf(startedLoops(), name)
-		if !slices.ContainsFunc(Edges(), func(e Edge) bool { return e.To == to }) {
-			t.Errorf("no edge leads to mailbox %s", name)
+		if to := receiverOf(name); to == "" {
+			t.Errorf("add the mailbox %s to internal/mailboxes/table.go", name)
+		} else if !slices.ContainsFunc(Edges(), func(e Edge) bool { return e.To == to }) {
+			t.Errorf("mailbox %s: no edge in wiring.go leads to its Loop, %q", name, to)
 		}
 	}
 	for name := range unmetered {

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"sluice/internal/clientapi"
 	"sluice/tracing/internal/flood"
 	"sluice/tracing/metrics"
 )
@@ -35,11 +36,8 @@ type survey struct {
 
 // surveyed reports whether a method's duration says something about the cluster. That of a compaction does not.
 func surveyed(method string) bool {
-	switch method[strings.LastIndexByte(method, '/')+1:] {
-	case "Range", "Put", "DeleteRange", "Txn", "LeaseGrant", "LeaseRevoke":
-		return true
-	}
-	return false
+	name := method[strings.LastIndexByte(method, '/')+1:]
+	return name == "Range" || clientapi.IsWrite(name)
 }
 
 // offer may keep a copy of a finished trip.

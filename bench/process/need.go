@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 	"testing"
 
+	"sluice/internal/mailboxes"
 	"sluice/internal/testkit/external"
 )
 
@@ -80,9 +83,13 @@ func NeedSluice(t testing.TB) string {
 
 // Mailboxes are the names of the daemon's mailboxes, as in --mailbox-NAME.
 func Mailboxes() []string {
-	return []string{
-		"propose", "system", "replicate", "persist", "apply", "watch", "expire", "backend", "peer-control", "peer-log",
+	var names []string
+	for box := range mailboxes.All() {
+		if name, ok := strings.CutPrefix(box.Capacity, "mailbox-"); ok && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
+	return names
 }
 
 // TinyMailboxes are the flags that make every mailbox of a daemon hold one message.

@@ -16,6 +16,8 @@
 //   - pending-requests: writes wait beyond 1,048,576 pending ones.
 package gates
 
+import "sluice/internal/mailboxes"
+
 // The gates at which a request records its own wait.
 const (
 	Uploads        = "waiting-bytes-max"
@@ -38,36 +40,39 @@ type Placement struct {
 func within(spans ...string) Placement { return Placement{Within: spans} }
 
 var (
-	step      = Placement{Step: true}
-	queue     = within("queue")
-	propose   = within("queue", "propose")
-	replicate = within("replicate-wait", "replicate", "forward")
-	persist   = within("persist-wait")
-	apply     = within("commit", "apply", "catchup")
+	step    = Placement{Step: true}
+	propose = within("queue", "propose")
+	persist = within(mailboxes.PersistSpans...)
+	apply   = within(mailboxes.ApplySpans...)
 )
 
 // Table has every gate that a member registers. It is read-only.
-var Table = map[string]Placement{
+var Table = withMailboxes(map[string]Placement{
 	Uploads: step, RunningWrites: step, Decompression: step, NotReady: step, WriteResponses: step, PrefixQuota: step,
 	VolumeReserve: step,
 
 	ReadBudget: within("admission"), PasswordSlots: within("password"), "pending-requests": within("receive"),
 
-	"mailbox-propose": queue, "mailbox-propose-bytes": queue, "mailbox-system": queue, "mailbox-system-bytes": queue,
 	"no-leader": propose, "raft-uncommitted-bytes": propose, "flight-bytes": propose, "batch-propose": propose,
 	"batch-propose-bytes": propose, "membership-change": propose,
 
-	"mailbox-replicate": replicate, "replicate-intake-bytes": replicate, "batch-replicate": replicate,
-	"leader-change": replicate, "replicate-peers-bytes": within("forward", "quorum"), "follower-window": within("quorum"),
-
-	"mailbox-persist": persist, "batch-persist": persist, "batch-persist-bytes": persist, "batch-persist-linger": persist,
-
-	"mailbox-apply": apply, "batch-apply": apply, "membership-sync": apply, "sealed-buffers": apply,
-	"mailbox-backend": apply, "mailbox-watch": apply, "mailbox-watch-bytes": apply,
-
-	"mailbox-expire": within("commit", "apply", "catchup", "expire-wait"), "batch-expire": within("expire-wait"),
+	"leader-change": within(mailboxes.ReplicateSpans...), "follower-window": within("quorum"),
+	"batch-persist-bytes": persist, "batch-persist-linger": persist,
+	"membership-sync": apply, "sealed-buffers": apply,
 	"revoke-rate": within("expire"),
 
-	// These delay a request only by closing one of the gates above.
-	"batch-watch": {}, "batch-backend": {}, "background-io": {},
+	"background-io": {}, // it delays a request only by closing another gate
+})
+
+// withMailboxes adds the gates at the mailboxes' limits.
+func withMailboxes(table map[string]Placement) map[string]Placement {
+	for box := range mailboxes.All() {
+		capacity, bytes, batch := box.Gates()
+		for name, spans := range map[string][]string{capacity: box.Delays, bytes: box.Delays, batch: box.BatchDelays} {
+			if _, placed := table[name]; name != "" && !placed {
+				table[name] = within(spans...)
+			}
+		}
+	}
+	return table
 }

@@ -1,75 +1,86 @@
-// Package mailboxes is the table of a member's mailboxes: the settings that size each one, or why it has none.
+// Package mailboxes declares a member's mailboxes. The bindings of their settings, their gates, their places on the
+// pipeline page and the tests' flag -tiny all derive from its table. See "Adding a mailbox" in docs/development.md.
 package mailboxes
 
 import (
+	"iter"
 	"regexp"
 	"slices"
+	"strings"
 )
 
-// Limits describes one mailbox.
-type Limits struct {
-	// Capacity, Bytes and Batch name the tunable settings for its limits. A limit without one is empty.
+// Spec declares one mailbox.
+type Spec struct {
+	// Name is the name in its mailbox.Config, with "ID" in place of a peer's member ID.
+	Name string
+	// Stage is the stage under which the page shows it, or NoStage.
+	Stage string
+	// Loop names its receiver in runtime/wiring.go, if that is not Stage.
+	Loop string
+	// Background shows it only in /metrics. Long waits are normal there, and the page would report a stuck stage.
+	Background bool
+
+	// Capacity, Bytes and Batch name the tunable settings for its limits, each of which is also a gate. Mailboxes may
+	// share a setting. Bytes and Batch need a Capacity.
 	Capacity, Bytes, Batch string
-	// Follows names the tunable settings from which its capacity is derived.
-	Follows []string
+	// FixedBytes says that it has a Capacity, and a byte limit without a setting.
+	FixedBytes bool
+	// Credits says that Capacity counts its sender's credits, so that resizing the mailbox is not enough.
+	Credits bool
 	// Reason says why it has no Capacity. It completes a sentence that begins with the mailbox's name.
 	Reason string
+	// Follows names the tunable settings from which its capacity is derived.
+	Follows []string
+
+	// Delays lists the spans of a request that grow while it is full, and BatchDelays those that grow at its batch
+	// limit. They are empty if no request waits. The first mailbox that names a setting decides for that gate.
+	Delays, BatchDelays []string
 }
 
-const (
-	wakeUp = "has a fixed size, because it holds only a wake-up signal"
-	fixed  = "has a fixed size, because "
+// NoStage is the Stage of a mailbox whose receiver's time counts towards no stage.
+const NoStage = "none"
+
+// The spans in which a request waits for a stage. They are read-only.
+var (
+	QueueSpans     = []string{"queue"}
+	ReplicateSpans = []string{"replicate-wait", "replicate", "forward"}
+	PersistSpans   = []string{"persist-wait"}
+	ApplySpans     = []string{"commit", "apply", "catchup"}
 )
 
-// table has "ID" in place of a peer's member ID.
-var table = map[string]Limits{
-	"propose":          {Capacity: "mailbox-propose", Bytes: "mailbox-propose-bytes"},
-	"propose-system":   {Capacity: "mailbox-system", Bytes: "mailbox-system-bytes"},
-	"replicate-intake": {Capacity: "mailbox-replicate", Batch: "batch-replicate"},
-	"replicate-peers":  {Capacity: "mailbox-replicate"},
-	"persist":          {Capacity: "mailbox-persist", Batch: "batch-persist"},
-	"apply":            {Capacity: "mailbox-apply", Batch: "batch-apply"},
-	"watch":            {Capacity: "mailbox-watch", Bytes: "mailbox-watch-bytes", Batch: "batch-watch"},
-	"expire":           {Capacity: "mailbox-expire", Batch: "batch-expire"},
-	"revoker":          {Capacity: "mailbox-expire"},
-	"backend":          {Capacity: "mailbox-backend", Batch: "batch-backend"},
-	"peer-ID-control":  {Capacity: "mailbox-peer-control"},
-	"peer-ID-log":      {Capacity: "mailbox-peer-log"},
+// All iterates over the table.
+func All() iter.Seq[Spec] { return slices.Values(table) }
 
-	"replicate-acks": {
-		Follows: []string{"mailbox-persist", "mailbox-apply"},
-		Reason:  "is sized by mailbox-persist and mailbox-apply, so that it has room for every acknowledgement",
-	},
-	"exporter": {Reason: "is sized by trace-span-queue; set --trace-span-queue and restart the member"},
+var ofPeer = regexp.MustCompile(`^(?:peer-.+-|peers: ?)(\w+)$`)
 
-	"propose-events":   {Reason: wakeUp},
-	"propose-reads":    {Reason: wakeUp},
-	"replicate-ticks":  {Reason: wakeUp},
-	"propose-callers":  {Reason: fixed + "it carries only notices about requests that mailbox-propose has admitted"},
-	"propose-results":  {Reason: fixed + "it has room for the result of every pending request"},
-	"propose-out":      {Reason: fixed + "it hands over one batch at a time, which batch-propose limits"},
-	"reader":           {Reason: fixed + "one read of old log entries runs at a time"},
-	"replicate-reread": {Reason: fixed + "one read of old log entries runs at a time"},
-	"peer-ID-snapshot": {Reason: fixed + "a peer receives one snapshot at a time"},
-	"apply-compactor":  {Reason: fixed + "one compaction runs at a time"},
-	"apply-work":       {Reason: fixed + "it holds only background work for the apply stage"},
-	"apply-flusher":    {Reason: fixed + "it holds only requests that wait for a database commit"},
-	"apply-recaller":   {Reason: fixed + "it holds only background reads from the database"},
-	"backend-sealed":   {Reason: fixed + "each message is a whole write buffer, which backend-batch-limit limits"},
-	"archive":          {Reason: fixed + "no request waits for it"},
-	"tracer":           {Reason: fixed + "no request waits for it: when it is full, traces are dropped"},
+// Lookup finds a mailbox. A peer's mailbox has the peer's ID or name in its own, or begins with "peers:" as on the
+// page.
+func Lookup(name string) (_ Spec, found bool) {
+	if strings.HasPrefix(name, "peer") {
+		name = ofPeer.ReplaceAllString(name, "peer-ID-$1")
+	}
+	if i := slices.IndexFunc(table, func(s Spec) bool { return s.Name == name }); i >= 0 {
+		return table[i], true
+	}
+	return Spec{}, false
 }
 
-var ofPeer = regexp.MustCompile(`^(?:peer-.+-|peers: ?)(log|control|snapshot)$`)
-
-// Lookup returns the limits of a mailbox. A peer's mailbox has the peer's ID or name in its own, or begins with "peers:"
-// as on the page.
-func Lookup(name string) (_ Limits, found bool) {
-	limits, found := table[ofPeer.ReplaceAllString(name, "peer-ID-$1")]
-	return limits, found
-}
+// PerPeer reports whether there is one for each peer. These come and go, so the transport sizes them and they have no
+// gates.
+func (s Spec) PerPeer() bool { return s.Stage == "peer" }
 
 // Settings returns the tunable settings that size the mailbox, the one for its capacity first.
-func (l Limits) Settings() []string {
-	return slices.DeleteFunc(append([]string{l.Capacity, l.Bytes}, l.Follows...), func(s string) bool { return s == "" })
+func (s Spec) Settings() []string {
+	return slices.DeleteFunc(append([]string{s.Capacity, s.Bytes}, s.Follows...), func(s string) bool { return s == "" })
+}
+
+// Gates returns the names of the gates at its three limits. A limit without a gate has an empty name.
+func (s Spec) Gates() (capacity, bytes, batch string) {
+	switch {
+	case s.PerPeer():
+		return "", "", ""
+	case s.FixedBytes:
+		return s.Capacity, s.Name + "-bytes", s.Batch
+	}
+	return s.Capacity, s.Bytes, s.Batch
 }

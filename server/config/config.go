@@ -3,6 +3,7 @@ package config
 import (
 	"time"
 
+	"sluice/internal/clientapi"
 	"sluice/runtime/settings"
 )
 
@@ -202,7 +203,7 @@ func (t TLS) Empty() bool { return t.CertFile == "" && t.KeyFile == "" }
 func (c *Config) ElectionTicks() int { return int(c.Election / c.Heartbeat) }
 
 // RequestTimeout bounds a request that has no nearer deadline of its own, and each step of a shutdown.
-func (c *Config) RequestTimeout() time.Duration { return 5*time.Second + 2*c.Election }
+func (c *Config) RequestTimeout() time.Duration { return clientapi.RequestTimeout(c.Election) }
 
 // LeaseTTLMin is the smallest TTL that a lease is given, in seconds: one and a half election timeouts,
 // rounded up.

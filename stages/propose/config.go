@@ -47,9 +47,6 @@ type Config struct {
 	Logger    *zap.Logger // nil: nothing is logged
 }
 
-// requestTimeoutBase is the fixed part of the request timeout (contract/client-api.md 2.2).
-const requestTimeoutBase = 5 * time.Second
-
 func (c Config) withDefaults() Config {
 	set := func(p *int64, v int64) {
 		if *p == 0 {

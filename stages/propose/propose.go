@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/clientapi"
 	"sluice/mailbox"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -72,7 +73,7 @@ type Stage struct {
 func New(cfg Config) *Stage {
 	cfg = cfg.withDefaults()
 	s := &Stage{
-		cfg: cfg, timeout: requestTimeoutBase + 2*cfg.ElectionTimeout,
+		cfg: cfg, timeout: clientapi.RequestTimeout(cfg.ElectionTimeout),
 		ids: newIDGenerator(cfg.MemberID, cfg.StartMillis),
 	}
 	s.core.clients = mailbox.NewTurns[string, request](turnQuantum)

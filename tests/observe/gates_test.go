@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -16,7 +15,6 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/gates"
-	"sluice/internal/testkit"
 	"sluice/internal/testkit/wait"
 )
 
@@ -58,21 +56,6 @@ func (r *receiver) awaitSpans(t *testing.T, d *process.Daemon, names ...string) 
 	t.Helper()
 	for _, name := range names {
 		r.await(t, "the span "+name, func(_ string, spans []span) bool { return has(spans, d.Name, name) })
-	}
-}
-
-// The tests of packages tracing and advice check that each gate of the table has a span and shows in the advice.
-func TestRegisteredGatesAreThoseOfTheTable(t *testing.T) {
-	c := startOf(t, []string{testkit.Sluice(t)}, false, []string{"--memory-limit=300MiB"}, nil)
-	var got []string
-	for series := range samples(t, c.Members[0]) {
-		if name, ok := strings.CutPrefix(series, `sluice_gate_waiting{gate="`); ok {
-			got = append(got, strings.TrimSuffix(name, `"}`))
-		}
-	}
-	slices.Sort(got)
-	if want := slices.Sorted(maps.Keys(gates.Table)); !slices.Equal(got, want) {
-		t.Errorf("registered: %q\nin the table: %q", got, want)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice/internal/gates"
+	"sluice/internal/mailboxes"
 )
 
 func TestEveryGateShowsInTheAdvice(t *testing.T) {
@@ -19,15 +20,15 @@ func TestEveryGateShowsInTheAdvice(t *testing.T) {
 		if strings.HasSuffix(name, "-bytes") {
 			set(name, "1MiB")(members)
 		}
-		for _, mailbox := range []string{"apply", "replicate-intake"} {
-			members[0].Meters.Mailboxes[mailbox] = Timing{Count: 10_000}
+		for box := range mailboxes.All() {
+			members[0].Meters.Mailboxes[box.Name] = Timing{Count: 10_000}
 		}
 		want, ok := described[name]
 		if !ok {
 			want = name
 		}
 		if a := Advise(members, true); !strings.Contains(fmt.Sprint(a.Summary, a.Evidence), want) {
-			t.Errorf("%s: %+v", name, a)
+			t.Errorf("add the gate %s to limits in settings.go, or to a list in gates.go; the advice is %+v", name, a)
 		}
 	}
 }

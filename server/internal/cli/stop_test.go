@@ -227,19 +227,10 @@ func (p *process) severe() (messages []string) {
 	return messages
 }
 
-func tinyMailboxes() (args []string) {
-	for _, name := range []string{
-		"propose", "system", "replicate", "persist", "apply", "watch", "expire", "backend", "peer-control", "peer-log",
-	} {
-		args = append(args, "--mailbox-"+name+"=1")
-	}
-	return args
-}
-
 // SIGTERM stops the process despite in-flight puts and open streams. A second signal has no effect, acknowledged
 // writes survive, and the next start is clean.
 func TestSignalUnderLoad(t *testing.T) {
-	for name, args := range map[string][]string{"default": nil, "size 1": tinyMailboxes()} {
+	for name, args := range map[string][]string{"default": nil, "size 1": reference.TinyMailboxes()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			dir := t.TempDir()

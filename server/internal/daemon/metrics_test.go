@@ -44,14 +44,14 @@ func must(t *testing.T, err error) {
 }
 
 // startWithEveryMetric starts a member that has registered every metric. All but the counters also have a series.
-func startWithEveryMetric(t *testing.T) *Daemon {
+func startWithEveryMetric(t *testing.T, flags ...string) *Daemon {
 	parsed := config.Parse(config.Input{
-		Args: []string{
+		Args: append([]string{
 			"sluice", "--data-dir=" + t.TempDir(), "--unsafe-no-fsync", "--listen-peer-urls=https://127.0.0.1:0",
 			"--listen-client-urls=http://127.0.0.1:0", "--advertise-client-urls=http://127.0.0.1:0",
 			"--initial-advertise-peer-urls=https://127.0.0.1:0", "--name=m1", "--peer-auto-tls",
 			"--auto-defrag", "--auto-repair", "--backup-dir=" + t.TempDir(), "--admission-shares=prefix=a:keys-max=9",
-		},
+		}, flags...),
 		DefaultHost: func() (string, error) { return "127.0.0.1", nil },
 	})
 	if parsed.Config == nil {

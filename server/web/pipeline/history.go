@@ -2,10 +2,11 @@ package pipeline
 
 import (
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
+	"sluice/internal/clientapi"
+	"sluice/internal/mailboxes"
 	"sluice/server/internal/advice"
 	"sluice/tracing"
 )
@@ -72,16 +73,17 @@ func (h *history) read(cpu tracing.CPU) advice.Meters {
 		Behind: h.behind, Lag: h.lag,
 	}
 	for _, r := range h.metrics.Requests() {
-		switch t := timing(r.Took); r.Method {
-		case "Range":
+		switch t := timing(r.Took); {
+		case r.Method == "Range":
 			m.Reads = t
-		case "Put", "DeleteRange", "Txn", "LeaseGrant", "LeaseRevoke":
+		case clientapi.IsWrite(r.Method):
 			m.Writes.Count, m.Writes.Seconds = m.Writes.Count+t.Count, m.Writes.Seconds+t.Seconds
 		}
 	}
 	boxes, stages := h.metrics.Flow()
 	for _, box := range boxes {
-		if s := box.Stats(); !background(s.Name) && !strings.HasPrefix(s.Name, "peer-") {
+		s := box.Stats()
+		if spec, _ := mailboxes.Lookup(s.Name); !spec.Background && !spec.PerPeer() {
 			m.Mailboxes[s.Name] = advice.Timing{Count: float64(s.Received), Seconds: s.WaitTotal.Seconds()}
 		}
 	}

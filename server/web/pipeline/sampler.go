@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/mailboxes"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -98,7 +99,8 @@ func (s *sampler) read(r *reading) {
 	boxes, stages := s.metrics.Flow()
 	r.at, r.boxes, r.stages = s.now(), r.boxes[:0], r.stages[:0]
 	for _, b := range boxes {
-		if stats := b.Stats(); !background(stats.Name) {
+		stats := b.Stats()
+		if spec, _ := mailboxes.Lookup(stats.Name); !spec.Background {
 			r.boxes = append(r.boxes, stats)
 		}
 	}
@@ -181,12 +183,6 @@ func (s *sampler) ago(now time.Time, d time.Duration) (found *reading) {
 	return found
 }
 
-// background reports whether a mailbox carries background work such as a compaction. Long waits are normal there, and
-// the page would report them as a stuck stage, so these mailboxes appear only in /metrics.
-func background(name string) bool {
-	return strings.HasPrefix(name, "apply-") || name == "backend-sealed" || strings.HasSuffix(name, "-snapshot")
-}
-
 func mailboxOf(now *mailbox.Stats, long, short *reading, rate func(float64) float64) Mailbox {
 	before, late := long.box(now.Name), short.box(now.Name)
 	b := Mailbox{
@@ -233,10 +229,10 @@ func grown(now, before uint64) float64 {
 	return float64(now - before)
 }
 
-// owner is the stage that takes from a mailbox: its name's first word, with the exceptions that the wiring has.
+// owner returns the stage of a mailbox, or the mailbox's own name if it has none.
 func owner(box string) string {
-	if box == "revoker" {
-		return "expire"
+	if spec, found := mailboxes.Lookup(box); found && spec.Stage != mailboxes.NoStage {
+		return spec.Stage
 	}
-	return strings.FieldsFunc(box, func(r rune) bool { return r == '-' || r == ' ' })[0]
+	return box
 }

@@ -12,6 +12,7 @@ import (
 	"unicode"
 	"unicode/utf16"
 
+	"sluice/internal/clientapi"
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/server/internal/findings"
@@ -149,7 +150,7 @@ func latencyTable(members []pipeline.Member) string {
 		var write float64
 		var sync pipeline.Spread
 		for _, r := range m.Figures.Requests {
-			if slices.Contains([]string{"Put", "DeleteRange", "Txn", "LeaseGrant", "LeaseRevoke"}, r.Method) {
+			if clientapi.IsWrite(r.Method) {
 				write = max(write, r.Took.P99)
 			}
 		}
