@@ -1,4 +1,4 @@
-// Package tests holds the suites that need whole members, one in each directory. docs/development.md describes them.
+// Package tests holds the suites that need whole members, one in each directory. Their package comments describe them.
 //
 // # Soak tests
 //
