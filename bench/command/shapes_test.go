@@ -1,6 +1,8 @@
 package command_test
 
 import (
+	"io/fs"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -42,6 +44,25 @@ func TestScaleTakesBothServersThroughEveryStep(t *testing.T) {
 		wantAll(t, out, server+"fill", server+"restart", server+"idle", server+"defragment", server+"join",
 			server+"put", server+"compact")
 	}
+	wantAll(t, out, "Sluice replace", "until it votes")
+}
+
+func TestScaleProfilesTheStepsThatItDoesNotSkip(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	tools, profiles := t.TempDir(), filepath.Join(t.TempDir(), "new")
+	// Like perf, the stand-in needs a live process, and writes its file until its input ends.
+	script := "#!/bin/sh\ntest -d /proc/$5 && cat >\"$3\"\n"
+	if err := os.WriteFile(filepath.Join(tools, "perf"), []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	args := strings.Fields("bench scale --alone --keys 100 --leases 0 --skip defragment,replace --profiles")
+	start(t, []string{"PATH=" + tools + ":" + os.Getenv("PATH")}, append(args, profiles)...).finish(0)
+	got, err := fs.Glob(os.DirFS(profiles), "*")
+	want := "Sluice-compact-m1.perf Sluice-join-m1.perf Sluice-join-m2.perf Sluice-put-m1.perf Sluice-restart-m1.perf"
+	if err != nil || strings.Join(got, " ") != want {
+		t.Errorf("profiles are %v, want %s; error %v", got, want, err)
+	}
 }
 
 // The command fails if a key is missing after the restart, on the new member or after the compaction. Half of these
@@ -60,6 +81,7 @@ func TestShapesAndScaleExplainThemselves(t *testing.T) {
 		"bench shapes --only square": `unknown shape "square"`,
 		"bench shapes --factor 0":    "--factor must be above 0",
 		"bench scale --history 101":  "--history must be between 0 and 100",
+		"bench scale --skip fill":    "choose from defragment, join",
 		"bench scale --keys 0":       "--keys must be between 1 and",
 	} {
 		wantAll(t, start(t, nil, strings.Fields(args)...).finish(2), want)

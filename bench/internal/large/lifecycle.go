@@ -59,7 +59,7 @@ func measureLifecycle(ctx context.Context, server probe.Server, dir string, keys
 		Program: server.Program, Count: 3, Parent: dir, Flags: slices.Concat([]string{scenario.LargeQuota}, server.Flags),
 	}
 	if auto {
-		cfg.Flags = append(cfg.Flags, "--initial-cluster-state=auto")
+		cfg.Flags = append(cfg.Flags, probe.AutoState)
 	}
 	began := time.Now()
 	c, err := scenario.Start(ctx, cfg, nil)
@@ -112,7 +112,10 @@ func replaceFollower(
 	defer func() { _ = client.Close() }() // all its calls have returned
 	done := make(chan error, 1)
 	go func(began time.Time) {
-		err := errors.Join(replace(d), awaitVoter(ctx, d))
+		err := replace(d)
+		if err == nil {
+			err = probe.AwaitVoter(ctx, d)
+		}
 		r.took = time.Since(began)
 		done <- err
 	}(time.Now())
@@ -125,15 +128,6 @@ func replaceFollower(
 	}
 	err = <-done
 	return r, err
-}
-
-func awaitVoter(ctx context.Context, d *process.Daemon) error {
-	for {
-		if status, err := d.Status(ctx); err != nil || !status.IsLearner {
-			return err
-		}
-		sleep.For(ctx, writePause)
-	}
 }
 
 func replaceByHand(ctx context.Context, c *scenario.Cluster, d *process.Daemon) error {

@@ -15,7 +15,8 @@ import (
 // baselineMax is how long the puts are measured without a compaction.
 const baselineMax = 5 * time.Second
 
-// compact overwrites some keys, and compares one client's puts before and during the compaction of that history.
+// compact overwrites some keys, and compares one client's puts before and during the compaction of that history. The
+// CPU time includes those puts.
 func (t *trial) compact(ctx context.Context) error {
 	if t.history == 0 {
 		return nil
@@ -60,7 +61,7 @@ func (t *trial) measurePuts(
 		latencies, err = putUntil(ctx, c, string(make([]byte, t.valueBytes)), finished)
 		failed <- err
 	}()
-	u, err := probe.Measure(ctx, t.member, work)
+	u, err := t.measure(ctx, step, t.member, work)
 	close(finished)
 	if err = cmp.Or(err, <-failed); err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package scale has the command that measures a large store: filling, restart, defragmentation, a joining member and
-// compaction.
+// Package scale has the command that measures a large store: filling, restart, defragmentation, a joining member,
+// compaction and the replacement of a member.
 package scale
 
 import (
@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -19,8 +21,9 @@ import (
 const usage = `Usage: %s scale [flags]
 
 Fills one member of Sluice, then one of etcd 3.7.4, and measures the filling, a restart, a defragmentation, a ` +
-	`joining member and a compaction. The defaults give a database of about 8 GB, and need about 27 GB of disk and ` +
-	`12 GB of memory. All data is removed afterwards. Needs Linux.`
+	`joining member and a compaction. Sluice then replaces a member under --initial-cluster-state=auto. The defaults ` +
+	`give a database of about 8 GB, and need about 22 GB of disk and 12 GB of memory. All data is removed afterwards. ` +
+	`Needs Linux.`
 
 const (
 	keysMax       = 1_000_000_000
@@ -34,6 +37,21 @@ type options struct {
 	direct         bool
 	historyPercent int
 	sluiceFlags    []string
+	skip           []string
+	profiles       string
+}
+
+// optionalSteps are those that no later step needs.
+var optionalSteps = []string{"defragment", "join", "compact", "replace"}
+
+func (o *options) addSkipped(steps string) error {
+	for step := range strings.SplitSeq(steps, ",") {
+		if !slices.Contains(optionalSteps, step) {
+			return fmt.Errorf("choose from %s", strings.Join(optionalSteps, ", "))
+		}
+		o.skip = append(o.skip, step)
+	}
+	return nil
 }
 
 func parse(h host.Host, args []string) (o options, err error) {
@@ -46,6 +64,8 @@ func parse(h host.Host, args []string) (o options, err error) {
 		"is not measured")
 	f.StringVar(&o.dir, "dir", "", "create the temporary data directories in this `directory`")
 	f.BoolVar(&o.alone, "alone", false, "measure only Sluice")
+	f.Func("skip", "leave out these comma-separated `steps`: "+strings.Join(optionalSteps, ", "), o.addSkipped)
+	f.StringVar(&o.profiles, "profiles", "", "save CPU profiles of the steps in this `directory`; needs perf")
 	extra := f.Member()
 	if err := f.Read(args, h.Stdout); err != nil {
 		return o, err
@@ -70,13 +90,16 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	if err != nil {
 		return flags.Invalid(err)
 	}
+	if err := prepareProfiles(o.profiles); err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp(o.dir, "sluice-scale-")
 	if err != nil {
 		return fmt.Errorf("create a data directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	// The database, its copy during defragmentation or on the joining member, and the log.
-	if err := checkDisk(dir, 3*o.databaseBytes()+512<<20); err != nil {
+	// The database, its copy during defragmentation or on a new member, a quarter of each to spare, and the log.
+	if err := checkDisk(dir, 5*o.databaseBytes()/2+512<<20); err != nil {
 		return err
 	}
 	servers, err := probe.Servers(h, o.sluiceFlags, o.alone)
@@ -90,7 +113,10 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	var failures error
 	history := int((int64(o.keys)*int64(o.historyPercent) + 99) / 100)
 	for _, server := range servers {
-		t := trial{store: o.store, direct: o.direct, history: history, server: server, out: out}
+		t := trial{
+			store: o.store, direct: o.direct, history: history, server: server, out: out,
+			skip: o.skip, profiles: o.profiles,
+		}
 		if err := t.run(ctx, dir); err != nil { // the other server's results are still of use
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", server.Name, err))
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -27,11 +26,12 @@ const (
 // trial takes one server through all steps.
 type trial struct {
 	store
-	direct  bool
-	history int // keys that are overwritten before the compaction
-	server  probe.Server
-	out     *term.Writer
-	skip    []string // names of steps
+	direct   bool
+	history  int // keys that are overwritten before the compaction
+	server   probe.Server
+	out      *term.Writer
+	skip     []string // names of steps
+	profiles string   // the directory for CPU profiles, or "" for none
 
 	cluster  *members.Cluster
 	member   *process.Daemon // the first one
@@ -50,17 +50,20 @@ func (t *trial) run(ctx context.Context, parent string) (err error) {
 	}
 	t.member, t.usage = t.cluster.Members[0], map[string]probe.Usage{}
 	defer func() { err = errors.Join(err, t.cluster.Stop()) }()
+	if !t.skips("replace") {
+		useAutoState(t.member)
+	}
 	for _, step := range []struct {
 		name string
 		run  func(context.Context) error
 	}{
 		{"fill", t.fillMember}, {"restart", t.restart}, {"defragment", t.defragment}, {"join", t.join},
-		{"compact", t.compact},
+		{"compact", t.compact}, {"replace", t.replace},
 	} {
-		if slices.Contains(t.skip, step.name) {
+		if t.skips(step.name) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, t.stepMax())
+		ctx, cancel := context.WithTimeout(ctx, t.stepMax(step.name))
 		err := probe.Explain(t.member, step.run(ctx))
 		cancel()
 		if err != nil {
@@ -70,11 +73,17 @@ func (t *trial) run(ctx context.Context, parent string) (err error) {
 	return nil
 }
 
-// stepMax is the time limit of the next step.
-func (t *trial) stepMax() time.Duration {
+func (t *trial) skips(step string) bool {
+	return slices.Contains(t.skip, step) || step == "replace" && t.server.Name == "etcd"
+}
+
+// stepMax is the time limit of a step. For most, it allows 2 ms for each key or lease, and a disk of 5 MB a second.
+// Sluice paces a defragmentation and a compaction by their deadlines, so changing those limits changes the results.
+func (t *trial) stepMax(step string) time.Duration {
 	switch {
-	case t.fillTime == 0:
-		return time.Minute + time.Duration(t.keys+t.leases)*2*time.Millisecond
+	case step != "defragment" && step != "compact":
+		return time.Minute + time.Duration(t.keys+t.leases)*2*time.Millisecond +
+			time.Duration(t.databaseBytes()/5e6)*time.Second
 	case t.direct:
 		return time.Minute + 20*t.fillTime
 	}
@@ -140,7 +149,7 @@ func (t *trial) restart(ctx context.Context) error {
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}
-	u, err := probe.Measure(ctx, t.member, func(ctx context.Context) error {
+	u, err := t.measure(ctx, "restart", t.member, func(ctx context.Context) error {
 		return probe.AwaitRevision(ctx, t.member, 1)
 	})
 	if err != nil {
@@ -181,7 +190,7 @@ func (t *trial) defragment(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // all calls have returned
-	u, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) error {
+	u, pause, err := t.measureWithWrites(ctx, "defragment", func(ctx context.Context) error {
 		_, err := c.Defragment(ctx, t.member.Client)
 		return err
 	})
@@ -193,7 +202,7 @@ func (t *trial) defragment(ctx context.Context) error {
 
 // measureWithWrites measures the first member during work, and also returns the longest pause of a light writer.
 func (t *trial) measureWithWrites(
-	ctx context.Context, work func(context.Context) error,
+	ctx context.Context, step string, work func(context.Context) error,
 ) (probe.Usage, time.Duration, error) {
 	c, err := t.member.Connect()
 	if err != nil {
@@ -204,7 +213,7 @@ func (t *trial) measureWithWrites(
 	defer cancel()
 	finished, pause := make(chan struct{}), make(chan time.Duration, 1)
 	go func() { pause <- longestPause(ctx, c, finished) }()
-	u, err := probe.Measure(ctx, t.member, work)
+	u, err := t.measure(ctx, step, t.member, work)
 	close(finished)
 	if err != nil {
 		cancel()
@@ -228,39 +237,4 @@ func longestPause(ctx context.Context, c *clientv3.Client, finished <-chan struc
 		time.Sleep(writeInterval)
 	}
 	return longest
-}
-
-// join adds a learner, and measures from its start until it serves the first member's revision. The writes are
-// necessary: etcd does not become ready after a snapshot until another entry follows.
-func (t *trial) join(ctx context.Context) error {
-	revision, err := t.verify(ctx, t.member)
-	if err != nil {
-		return err
-	}
-	learner, err := t.cluster.Announce(ctx, t.server.Program, true)
-	if err != nil {
-		return err
-	}
-	if err := learner.Spawn(); err != nil {
-		return err
-	}
-	var received probe.Usage
-	sent, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) (err error) {
-		received, err = probe.Measure(ctx, learner, func(ctx context.Context) error {
-			return probe.AwaitRevision(ctx, learner, revision, clientv3.WithSerializable())
-		})
-		return probe.Explain(learner, err)
-	})
-	if err != nil {
-		return err
-	}
-	t.report("join", received, "the new member, until it has caught up")
-	t.report("join", sent, fmt.Sprintf("the leader; longest write pause %.3f s", pause.Seconds()))
-	if _, err = t.verify(ctx, learner); err != nil {
-		return err
-	}
-	err = t.cluster.Remove(ctx, learner)
-	learner.Kill() // the cluster forgets it even if Remove fails
-	learner.RemoveSocket()
-	return errors.Join(err, os.RemoveAll(learner.Dir)) // the compaction step needs the space
 }

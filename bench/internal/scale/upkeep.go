@@ -39,7 +39,7 @@ func (u Upkeep) Measure(
 ) (restart, compaction probe.Usage, err error) {
 	t := trial{
 		store:  store{keys: u.Keys, valueBytes: u.ValueBytes, leases: u.Keys / keysPerLease},
-		direct: true, history: u.Revisions, server: server, out: out, skip: []string{"defragment", "join"},
+		direct: true, history: u.Revisions, server: server, out: out, skip: []string{"defragment", "join", "replace"},
 	}
 	if err = checkDisk(cmp.Or(parent, os.TempDir()), 3*t.databaseBytes()/2+512<<20); err == nil {
 		printHead(out)
