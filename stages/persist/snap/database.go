@@ -15,6 +15,9 @@ const (
 	prefixTemp   = "tmp" // of a copy that is still being received; CleanUp removes what a crash leaves
 	databaseMode = 0o600
 	copyBytes    = 1 << 20 // written at once
+	// unsyncedBytesMax bounds the dirty pages of a copy. The kernel would collect gigabytes, and every other sync on the
+	// volume would wait while it writes them.
+	unsyncedBytesMax = 16 << 20
 )
 
 // SaveDB reads the database copy of the snapshot at index to its end, makes it durable under DBPath(index) and
@@ -88,7 +91,11 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	w := bufio.NewWriterSize(checkedWriter{io.NewOffsetWriter(f, 0), d.room}, copyBytes)
+	var out io.Writer = io.NewOffsetWriter(f, 0)
+	if !d.noFsync {
+		out = &syncingWriter{to: out, sync: f.Sync}
+	}
+	w := bufio.NewWriterSize(checkedWriter{out, d.room}, copyBytes)
 	// ReadFrom ends at io.EOF alone: a body that was cut off gives io.ErrUnexpectedEOF, and is no whole database.
 	if bytes, err = w.ReadFrom(r); err == nil {
 		err = w.Flush()
@@ -101,4 +108,19 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 	}
 	defer observeSince(d.metrics.DBFsync, time.Now())
 	return bytes, f.Sync()
+}
+
+// syncingWriter syncs after every unsyncedBytesMax.
+type syncingWriter struct {
+	to       io.Writer
+	sync     func() error
+	unsynced int
+}
+
+func (w *syncingWriter) Write(p []byte) (int, error) {
+	n, err := w.to.Write(p)
+	if w.unsynced += n; err == nil && w.unsynced >= unsyncedBytesMax {
+		w.unsynced, err = 0, w.sync()
+	}
+	return n, err
 }
