@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -192,7 +193,9 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) error {
 			return nil
 		}
 	}
-	pages.load(h, dataBytes(h, mine.Size()))
+	var loading sync.WaitGroup // the check uses the time in which the load waits for the disk
+	defer loading.Wait()
+	loading.Go(func() { pages.load(h, dataBytes(h, mine.Size())) })
 	return inspect(h, verify)
 }
 

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"hash/crc32"
 	"os"
-	"runtime"
 	"testing"
 
 	"go.uber.org/zap"
@@ -50,12 +49,10 @@ func passesOfAStart(t *testing.T) float64 {
 	}
 	pages := new(preloaded)
 	defer pages.release(0)
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	var before, after unix.Rusage
-	err = errors.Join(unix.Getrusage(unix.RUSAGE_THREAD, &before),
+	err = errors.Join(unix.Getrusage(unix.RUSAGE_SELF, &before),
 		drop(), lockAndCheck(h, zap.NewNop(), pages), drop(), walk(), drop(), walk(),
-		unix.Getrusage(unix.RUSAGE_THREAD, &after), h.Close())
+		unix.Getrusage(unix.RUSAGE_SELF, &after), h.Close())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -80,5 +77,23 @@ func TestStartDoesNotReadTheHoleAtTheEndOfTheFile(t *testing.T) {
 	}
 	if n := len(pages.data); n == 0 || n > size/2 {
 		t.Errorf("%d bytes were read", n)
+	}
+}
+
+// The check fails at once, while the file is still being loaded. A mapping that outlived it would hold the lock.
+func TestRefusedStartLeavesTheFileUnmappedAndUnlocked(t *testing.T) {
+	path := dbPath(t)
+	if err := os.WriteFile(path, make([]byte, 16<<20), fileMode); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Open(Config{Path: path}); !errors.Is(err, ErrDamaged) {
+		t.Fatalf("Open returned %v, want damage", err)
+	}
+	h, err := os.Open(path)
+	if err == nil {
+		err = errors.Join(unix.Flock(int(h.Fd()), unix.LOCK_EX|unix.LOCK_NB), h.Close())
+	}
+	if mapped := mappedKiB(t, path); err != nil || mapped > 0 {
+		t.Errorf("%d KiB are mapped; lock: %v", mapped, err)
 	}
 }
