@@ -16,21 +16,28 @@ func (s *Snapshot) Preload(key []byte, valueBytes int) {
 	}
 }
 
+// PrefetchDelete starts to read the pages that are needed to find and delete the record after key in bucket Key.
+func (s *Snapshot) PrefetchDelete(key []byte) {
+	if t := s.base.txn.Load(); t != nil && t.err == nil {
+		s.bucket(Key).pages.RequestAround(key, t.keyHeight, t.cached)
+	}
+}
+
 // request returns the part of the mapping that it has asked the kernel to read, or nil.
 func (s *Snapshot) request(key []byte, valueBytes int) []byte {
 	t := s.base.txn.Load()
 	if t == nil || t.err != nil {
 		return nil
 	}
-	offset, size := s.bucket(Key).pages.UncachedLeaf(key, valueBytes, t.keyHeight, func(offset, size int64) bool {
-		return inPageCache(t.aligned(offset, size))
-	})
+	offset, size := s.bucket(Key).pages.UncachedLeaf(key, valueBytes, t.keyHeight, t.cached)
 	if size == 0 {
 		return nil
 	}
 	readAhead(t.file.handle, offset, size)
 	return t.aligned(offset, size)
 }
+
+func (t *txn) cached(offset, size int64) bool { return inPageCache(t.aligned(offset, size)) }
 
 // aligned returns a part of the mapping, from the start of the kernel's page. The file's pages can be smaller.
 func (t *txn) aligned(offset, size int64) []byte {

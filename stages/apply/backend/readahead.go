@@ -11,3 +11,25 @@ func readAhead(h *os.File, offset, size int64) {
 		willNeed(h, offset, min(readAheadStep, end-offset))
 	}
 }
+
+// readWindowBytes is half of what readInOrder has in flight.
+const readWindowBytes = 2 << 20
+
+// readInOrder reads and maps all pages of t. Requesting them at once would fill the disk's queue, in which the log's
+// syncs wait too. It would also leave them unmapped, and the kernel drops such pages first.
+func (t *txn) readInOrder() {
+	inWindows(int64(len(t.data)),
+		func(offset, size int64) { readAhead(t.file.handle, offset, size) },
+		func(offset, size int64) { mapPages(t.aligned(offset, size)) })
+}
+
+// inWindows requests and awaits total bytes. It stays one window ahead, so that the disk is never idle.
+func inWindows(total int64, request, await func(offset, size int64)) {
+	request(0, min(readWindowBytes, total))
+	for offset := int64(0); offset < total; offset += readWindowBytes {
+		if next := offset + readWindowBytes; next < total {
+			request(next, min(readWindowBytes, total-next))
+		}
+		await(offset, min(readWindowBytes, total-offset))
+	}
+}

@@ -119,3 +119,44 @@ func TestVerifyRequestsItsPagesAheadAndLookupsDoNot(t *testing.T) {
 		}
 	}
 }
+
+func TestReadOfAWholeFileHasAtMostTwoWindowsInFlight(t *testing.T) {
+	for _, total := range []int64{1, readWindowBytes, 2 * readWindowBytes, 9*readWindowBytes + 1} {
+		var requested, awaited int64
+		advance := func(position *int64) func(offset, size int64) {
+			return func(offset, size int64) {
+				*position += size
+				if *position != offset+size || requested < awaited || requested-awaited > 2*readWindowBytes {
+					t.Fatalf("at %d of %d bytes: %d are requested and %d awaited", offset, total, requested, awaited)
+				}
+			}
+		}
+		inWindows(total, advance(&requested), advance(&awaited))
+		if requested != total || awaited != total {
+			t.Errorf("requested %d and awaited %d of %d bytes", requested, awaited, total)
+		}
+	}
+}
+
+func TestPagesOfADeleteAreRequestedUnlessTheyAreCached(t *testing.T) {
+	l := logRequests(t, 150, newPageBytes/4, 40) // all leaves have one parent
+	for c := l.records.Seek(nil); c.Key != nil; {
+		before := c.Key
+		if c.Next(); c.Key == nil {
+			break
+		}
+		clear(l.pages)
+		if l.records.RequestAround(before, 1, func(_, _ int64) bool { return true }); len(l.pages) > 0 {
+			t.Fatalf("requested %d cached pages", len(l.pages))
+		}
+		l.records.RequestAround(before, 1, func(_, _ int64) bool { return false })
+		check := boltfile.WriteCheck{Bucket: l.records, Pages: map[uint64]int{}}
+		err := check.Key(c.Key)
+		for id := range l.pages {
+			delete(check.Pages, uint64(id))
+		}
+		if err != nil || len(check.Pages) > 1 {
+			t.Fatalf("a delete of %x reads %v without a request, want only the parent; error %v", c.Key, check.Pages, err)
+		}
+	}
+}

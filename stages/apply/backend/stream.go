@@ -88,8 +88,9 @@ func (b *Backend) pinStream(ctx context.Context) (*SnapshotStream, error) {
 // checkPages keeps damage from spreading to a backup or to another member, and records which pages are in use. The
 // caller holds pinned, the stream's transaction.
 func (s *SnapshotStream) checkPages(pinned *base) error {
-	readAhead(s.file.handle, 0, s.Size) // in file order, which is faster than key order if the pages are scattered
-	tree := pinned.wait().tree
+	t := pinned.wait()
+	t.readInOrder() // faster than key order if the pages are scattered
+	tree := t.tree
 	return s.file.monitor.check(func() error {
 		used, err := tree.UsedPages(s.head)
 		if err != nil {

@@ -158,6 +158,6 @@ func (f *file) diagnose(panicked any) error {
 
 // verify checks the whole file as of t. Any goroutine that holds t may call it.
 func (t *txn) verify() error {
-	readAhead(t.file.handle, 0, t.tx.Size())
+	t.readInOrder()
 	return t.file.monitor.check(func() error { return verify(t.tree) })
 }

@@ -105,6 +105,7 @@ type Compaction struct {
 	keep     []survivor // the records that stay, in order
 	skipping bool       // the walk is in a run of survivors that need not be read
 	met      int        // records of keep that the walk has passed
+	fetched  int        // records of keep that prefetch has passed
 	from     []byte     // the record to go on with
 	hash     uint32
 	scanned  int
@@ -148,6 +149,7 @@ func (c *Compaction) Next(v *View, recordsMax int) (deletes [][]byte, done bool)
 		c.hash = crc32.Update(0, castagnoli, []byte(backend.Key.String()))
 		c.from = revision{}.append(nil)
 	}
+	c.prefetch(v)
 	last, bytes, disturbed := c.scanned+recordsMax, 0, c.Disturbed()
 	for skipped := 0; !c.done && c.scanned < last && bytes < scanBytes && skipped < skipMax; {
 		if c.skipping {

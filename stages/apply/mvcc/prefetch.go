@@ -12,6 +12,8 @@ const (
 	groupRowsMax, groupBytesMax = 256, 2 << 20
 	// sampleEvery is the distance between the records that tell whether a group is in the page cache.
 	sampleEvery = 16
+	// aheadSurvivors and aheadGapsMax bound how far a compaction requests pages ahead of its walk.
+	aheadSurvivors, aheadGapsMax = 2 * skipMax, 64
 )
 
 // preload reads a large record from the disk in one request.
@@ -75,4 +77,24 @@ func (w *rows) prefetch(s *backend.Snapshot, n int) (last *found) {
 		seen++
 	}
 	return last
+}
+
+// prefetch requests the pages around the next gaps between survivors. The walk seeks to each, so a scan's read-ahead
+// misses them, and the walk and the commit would wait for each page in turn.
+func (c *Compaction) prefetch(v *View) {
+	s, ok := v.reader.(*backend.Snapshot)
+	if !ok {
+		return
+	}
+	var key [tombstoneBytes]byte
+	end := min(c.met+aheadSurvivors, len(c.keep))
+	for i, gaps := c.met+1, 0; i < end && gaps < aheadGapsMax; i++ {
+		if !c.keep[i-1].continuesRun() || c.keep[i].continuesRun() {
+			continue
+		}
+		if gaps++; i > c.fetched {
+			s.PrefetchDelete(c.keep[i-1].revision().append(key[:0]))
+			c.fetched = i
+		}
+	}
 }

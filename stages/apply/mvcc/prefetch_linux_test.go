@@ -56,6 +56,12 @@ func majorFaults(t *testing.T, work func()) int {
 // withColdStore calls use with a view of scattered keys whose values are only on the disk.
 func withColdStore(t *testing.T, valueBytes int, use func(*View)) {
 	t.Helper()
+	withChangedColdStore(t, valueBytes, func(*Store) {}, func(_ *Store, v *View) { use(v) })
+}
+
+// withChangedColdStore is like withColdStore, and calls change after the keys are written.
+func withChangedColdStore(t *testing.T, valueBytes int, change func(*Store), use func(*Store, *View)) {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "db")
 	b, err := backend.Open(backend.Config{Path: path, UnsafeNoFsync: true})
 	noErrors(t, err)
@@ -68,11 +74,12 @@ func withColdStore(t *testing.T, valueBytes int, use func(*View)) {
 		_, err := s.Put(&wire.PutRequest{Key: key, Value: bytes.Repeat(key, valueBytes/len(key))})
 		noErrors(t, err)
 	}
+	change(s)
 	empty.Release()
 	noErrors(t, b.Seal(t.Context(), backend.Seal{Index: 1, Term: 1}), b.Flush(t.Context()))
 	dropCache(t, path)
 	r := b.Acquire()
-	use(s.Publish(r))
+	use(s, s.Publish(r))
 	r.Release()
 	noErrors(t, b.Close())
 }
@@ -113,4 +120,27 @@ func TestUncachedValuesAreNotFaultedInPageByPage(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestSparseCompactionDoesNotFaultItsPagesInOneByOne(t *testing.T) {
+	const distance = 20
+	overwrite := func(s *Store) {
+		for i := 0; i < coldKeys; i += distance {
+			_, err := s.Put(&wire.PutRequest{Key: coldKey(i * 1009 % coldKeys)})
+			noErrors(t, err)
+		}
+		noErrors(t, s.Compact(s.rev))
+	}
+	withChangedColdStore(t, 2500, overwrite, func(s *Store, v *View) {
+		c, deleted := s.NextCompaction(), 0
+		faults := majorFaults(t, func() {
+			for !c.done {
+				deletes, _ := c.Next(v, 1000)
+				deleted += len(deletes)
+			}
+		})
+		if deleted != coldKeys/distance || faults > deleted {
+			t.Errorf("%d major faults for %d deletes, want at most one for each of %d", faults, deleted, coldKeys/distance)
+		}
+	})
 }

@@ -22,10 +22,10 @@ func (f *File) readAhead(parent *node, i int) {
 		return
 	}
 	if i == 0 {
-		f.requestChildren(parent, 0)
+		f.requestChildren(&parent.page, 0, aheadChildren)
 	}
 	if i%aheadChildren == 0 {
-		f.requestChildren(parent, i+aheadChildren)
+		f.requestChildren(&parent.page, i+aheadChildren, i+2*aheadChildren)
 	}
 	id := parent.child(i)
 	if data, err := f.extent(id); err == nil && uint64(len(data)) > max(aheadBytes, f.pageBytes) {
@@ -33,10 +33,10 @@ func (f *File) readAhead(parent *node, i int) {
 	}
 }
 
-// requestChildren requests the group of children that starts at first.
-func (f *File) requestChildren(parent *node, first int) {
+// requestChildren requests the children from first to before limit, as far as they exist.
+func (f *File) requestChildren(parent *page, first, limit int) {
 	offsets := make([]uint64, 0, aheadChildren)
-	for i := first; i < min(first+aheadChildren, parent.count); i++ {
+	for i := max(first, 0); i < min(limit, parent.count); i++ {
 		if id := parent.child(i); id < f.pages { // the walk reports an invalid reference when it gets there
 			offsets = append(offsets, id*f.pageBytes)
 		}
@@ -49,6 +49,36 @@ func (f *File) requestChildren(parent *node, first int) {
 		}
 		f.request(int64(start), int64(end-start))
 	}
+}
+
+// RequestAround requests the leaves that a delete of the key after key reads, unless cached is true of all of them.
+// That key is in the same leaf or the next, and a commit also reads both siblings. Damage is left for those to report.
+func (b Bucket) RequestAround(key []byte, height int, cached func(offset, size int64) bool) {
+	f := b.file
+	parent, at, ok := b.leafParent(key, height)
+	if !ok || f.request == nil {
+		return
+	}
+	for i := max(at-1, 0); i < min(at+3, parent.count); i++ {
+		if id := parent.child(i); id < f.pages && !cached(int64(id*f.pageBytes), headerBytes) {
+			f.requestChildren(&parent, i, at+3)
+			return
+		}
+	}
+}
+
+// leafParent returns the branch above the leaf of key, and that leaf's position in it. It reads no leaf.
+func (b Bucket) leafParent(key []byte, height int) (parent page, at int, ok bool) {
+	id := b.root
+	for depth := range height {
+		var err error
+		if parent, err = b.file.page(id, depth); err != nil || parent.leaf {
+			return parent, 0, false
+		}
+		at = parent.search(key)
+		id = parent.child(at)
+	}
+	return parent, at, height > 0 && id < b.file.pages
 }
 
 // Height returns the number of branch pages above each leaf, or 0 if the bucket is damaged. It reads the last leaf.
@@ -68,17 +98,11 @@ func (b Bucket) Height() (height int) {
 func (b Bucket) UncachedLeaf(
 	key []byte, valueBytes, height int, cached func(offset, size int64) bool,
 ) (offset, size int64) {
-	f, id := b.file, b.root
-	for depth := range height {
-		p, err := f.page(id, depth)
-		if err != nil || p.leaf {
-			return 0, 0
-		}
-		id = p.child(p.search(key))
-	}
-	if height == 0 || id >= f.pages {
+	parent, at, ok := b.leafParent(key, height)
+	if !ok {
 		return 0, 0
 	}
+	f, id := b.file, parent.child(at)
 	offset = int64(id * f.pageBytes)
 	if !cached(offset, headerBytes) { // the size is unknown, but bbolt usually puts large values in pairs
 		return offset, min(max(aheadBytes, 2*int64(valueBytes)+int64(f.pageBytes)), int64(len(f.data))-offset)
