@@ -77,7 +77,10 @@ func (m *stallMonitor) update(now int64) {
 	// A starved process uses little CPU too, but its ticks are late.
 	threadsAt := m.meter.kernelAt
 	reading, longest := m.meter.read(m.late < tickLateMin && !m.starving)
-	longestWait := m.meter.kernel.longestWait
+	var longestWait time.Duration
+	if m.meter.kernelAt != threadsAt {
+		longestWait = m.meter.kernel.longestWait
+	}
 	if delay := time.Duration(Clock()) - reading.Wall; delay > cpuEvery/2 {
 		// The counters may include this delay. The next interval would then have it without its cause.
 		reading, _ = m.meter.read(false)
@@ -308,7 +311,14 @@ const creditLag = int64(time.Second)
 // unlessBarelyRunning blames a member whose waits for a CPU were as long as pauses around the time of a piece. Such a
 // member's timestamps and counters are too late to show more.
 func (e *evidence) unlessBarelyRunning(p piece, c culprit) culprit {
-	for _, s := range []*Story{e.other(c.where), &e.own} {
+	suspects := []*Story{e.other(c.where), &e.own}
+	switch kind := cause.Of(c.word); {
+	case c.word == VerdictPassword || c.word == partConsensus:
+		return c
+	case kind == cause.Disk || kind == cause.Pause: // the member has timed that itself
+		suspects = suspects[:1]
+	}
+	for _, s := range suspects {
 		if s == nil {
 			continue
 		}
@@ -318,8 +328,9 @@ func (e *evidence) unlessBarelyRunning(p piece, c culprit) culprit {
 				severe.stalls = append(severe.stalls, st)
 			}
 		}
-		offset := e.offset(s)
-		if sum := severe.starved(p.from+offset-creditLag, p.to+offset+creditLag); 2*sum.lost >= max(creditLag, p.to-p.from) {
+		from, to := p.from+e.offset(s), p.to+e.offset(s)+creditLag
+		ongoing := severe.starved(from-int64(pulseLate), to).lost > 0
+		if sum := severe.starved(from-creditLag, to); ongoing && 2*sum.lost >= max(creditLag, p.to-p.from) {
 			return sum.culprit
 		}
 	}

@@ -69,6 +69,13 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 		"pause whose wait for a CPU is counted later": {func(e *evidence) {
 			e.own.Pauses, e.own.stalls = []Stamp{stamp(-10, 205)}, stalled(VerdictCPU, 205, 805, 590, 400)
 		}, culprit{VerdictCPU, 1}},
+		"starvation that has ended": {func(e *evidence) {
+			e.own.stalls = stalled(VerdictCPU, -950, -400, 540, 400)
+		}, culprit{blameNetwork, 2}},
+		"peer's slow sync beside a starved member": {func(e *evidence) {
+			e.own.stalls = stalled(VerdictCPU, 205, 805, 590, 400)
+			e.others[0].Append, e.others[0].Persist = from(1, 4, 5), disk(5, 205, 1, 198)
+		}, culprit{partFsync, 2}},
 		"pause on a busy machine": {func(e *evidence) {
 			e.own.Pauses, e.own.stalls = []Stamp{stamp(-10, 205)}, stalled(VerdictCPU, 205, 805, 590, 60)
 		}, culprit{blameLeader, 1}},

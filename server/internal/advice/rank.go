@@ -133,6 +133,9 @@ func (c *cluster) waits(m Member) []wait {
 	blame, sampled := c.blame(m)
 	for key, seconds := range blame {
 		verdict, where, _ := strings.Cut(key, " ")
+		if where == "unknown" { // a member that has been removed needs no cure
+			continue
+		}
 		seconds *= ratio(m.Meters.Requests().Seconds, sampled)
 		waits = append(waits, c.explain(wait{Bottleneck(cause.Of(verdict)), verdict, cmp.Or(where, m.Name), m.Name, seconds}))
 	}
