@@ -92,8 +92,9 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	var out io.Writer = io.NewOffsetWriter(f, 0)
+	syncing := &syncingWriter{to: out, sync: f.Sync}
 	if !d.noFsync {
-		out = &syncingWriter{to: out, sync: f.Sync}
+		out = syncing
 	}
 	w := bufio.NewWriterSize(checkedWriter{out, d.room}, copyBytes)
 	// ReadFrom ends at io.EOF alone: a body that was cut off gives io.ErrUnexpectedEOF, and is no whole database.
@@ -106,7 +107,7 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 	if d.noFsync {
 		return bytes, nil
 	}
-	defer observeSince(d.metrics.DBFsync, time.Now())
+	defer observeSince(d.metrics.DBFsync, time.Now().Add(-syncing.took))
 	return bytes, f.Sync()
 }
 
@@ -115,12 +116,15 @@ type syncingWriter struct {
 	to       io.Writer
 	sync     func() error
 	unsynced int
+	took     time.Duration // all syncs so far
 }
 
 func (w *syncingWriter) Write(p []byte) (int, error) {
 	n, err := w.to.Write(p)
 	if w.unsynced += n; err == nil && w.unsynced >= unsyncedBytesMax {
+		began := time.Now()
 		w.unsynced, err = 0, w.sync()
+		w.took += time.Since(began)
 	}
 	return n, err
 }
