@@ -40,6 +40,8 @@ type disturber struct {
 	*site
 	rng     *rand.Rand
 	pending []int // indexes of faults
+
+	emptied, damaged int // disks and databases so far
 }
 
 // next transfers the leadership to the next fault's target or to the survivor, and runs the fault.
@@ -93,12 +95,14 @@ func (d *disturber) kill(members ...*process.Daemon) (err error) {
 func (d *disturber) emptyDisk(m *process.Daemon) error {
 	m.Kill()
 	d.pause()
+	d.emptied++
 	return errors.Join(os.RemoveAll(m.Dir), m.Spawn())
 }
 
 // damage zeroes the ledger's pages. After the repair, it deletes the old database, as an operator must.
 func (d *disturber) damage(m *process.Daemon) error {
 	m.Kill()
+	d.damaged++
 	path := filepath.Join(m.Dir, "member", "snap", "db")
 	data, err := os.ReadFile(path)
 	if err != nil {
@@ -133,4 +137,22 @@ func (d *disturber) block(members ...*process.Daemon) error {
 
 func (d *disturber) defragment(m *process.Daemon) error {
 	return d.retry(func(ctx context.Context) error { return errOf(d.root[m].Defragment(ctx, m.Client)) })
+}
+
+// verifyRecoveries requires a fault behind each repair and each new member ID. Otherwise they could hide lost data.
+func (d *disturber) verifyRecoveries(ids int) error {
+	var repairs, mismatches int
+	for _, m := range d.Members {
+		log, err := os.ReadFile(m.Output.Name())
+		if err != nil {
+			return err
+		}
+		repairs += bytes.Count(log, []byte("repaired the database"))
+		mismatches += bytes.Count(log, []byte("scrub found a mismatch"))
+	}
+	if repairs != d.damaged || ids != len(d.Members)+d.emptied || mismatches > 0 {
+		return fmt.Errorf("%d repairs for %d damaged databases, %d IDs for %d emptied disks, and %d scrub mismatches",
+			repairs, d.damaged, ids, d.emptied, mismatches)
+	}
+	return nil
 }

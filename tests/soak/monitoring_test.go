@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
@@ -90,19 +91,21 @@ func (s *site) verifyMonitoring() error {
 	})
 }
 
-// verifyMaintenance requires that the survivor's background work has run, and that it was never taken to be damaged.
+// verifyMaintenance requires that the survivor's background work goes on, and that it was never taken to be damaged.
 func (s *site) verifyMaintenance() error {
 	var metrics map[string]float64
 	err := s.retry(func(ctx context.Context) (err error) {
 		metrics, err = s.survivor.Scrape(ctx)
 		return err
 	})
-	for _, name := range []string{
-		"etcd_debugging_mvcc_compact_revision",
-		"sluice_backup_last_success_timestamp_seconds", "sluice_scrub_last_clean_timestamp_seconds",
+	recently := float64(time.Now().Add(-max(*duration/4, 10**interval)).Unix())
+	for name, least := range map[string]float64{
+		"etcd_debugging_mvcc_compact_revision":         metrics["etcd_debugging_mvcc_current_revision"] / 2,
+		"sluice_backup_last_success_timestamp_seconds": recently,
+		"sluice_scrub_last_clean_timestamp_seconds":    recently,
 	} {
-		if metrics[name] <= 0 {
-			err = errors.Join(err, fmt.Errorf("%s is %v", name, metrics[name]))
+		if metrics[name] <= least {
+			err = errors.Join(err, fmt.Errorf("%s is %.0f, want more than %.0f", name, metrics[name], least))
 		}
 	}
 	// Any member will do, because a manual defragmentation can forestall the survivor's.

@@ -50,6 +50,7 @@ func TestProductionClusterLosesAndLeaksNothing(t *testing.T) {
 		s.check("leak", err)
 	}
 	s.check("long watch", load.awaitWatch())
+	s.check("recoveries", faults.verifyRecoveries(len(usage.ids)))
 	s.check("maintenance", s.verifyMaintenance())
 	s.check("monitoring", s.verifyMonitoring())
 	s.check("restore", s.verifyRestore(load.advance()))
