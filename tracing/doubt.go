@@ -17,11 +17,17 @@ func (e *evidence) causeOf(verdict culprit, costs map[culprit]time.Duration) str
 			return cause.Unknown
 		}
 	}
+	around := piece{from: e.trip.Arrived - int64(pulseLate), to: e.trip.Ended}
+	// The counters do not say which requests waited for a CPU. A member that mostly had one is only a suspect.
+	if member := e.other(verdict.where); verdict.word == VerdictCPU && member != nil {
+		if s := e.starvedDuring(around, member); s.longest < severeDelay && 2*s.likely < around.to-around.from {
+			return cause.Unknown
+		}
+	}
 	if kind == cause.CPU || kind == cause.Flood || kind == cause.Watchers || kind == cause.Pause {
 		return kind
 	}
 	// A starved member takes its timestamps late, so any of its steps can look slow.
-	around := piece{from: e.trip.Arrived - int64(pulseLate), to: e.trip.Ended}
 	for _, member := range []*Story{&e.own, e.other(verdict.where)} {
 		s := e.starvedDuring(around, member)
 		if s.longest >= max(severeDelay, int64(costs[verdict])/8) && 3*s.likely >= 2*(around.to-around.from) {

@@ -118,3 +118,25 @@ func TestAVerdictInDoubtNamesNoCause(t *testing.T) {
 		}
 	}
 }
+
+func TestOccasionalWaitsForACPULeaveADoubt(t *testing.T) {
+	cpu := culprit{VerdictCPU, 1}
+	for _, c := range []struct {
+		lost, longest float64
+		want          string
+	}{{200, 20, cause.Unknown}, {210, 20, cause.CPU}, {120, 100, cause.CPU}} {
+		e := evidence{trip: new(put(209, 210)), self: 1}
+		e.own.stalls = stalled(VerdictCPU, -200, 210, c.lost, c.longest)
+		if got := e.causeOf(cpu, map[culprit]time.Duration{cpu: 200 * time.Millisecond}); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestFollowerThatCompletesTheQuorumNamesTheLinkToTheLeader(t *testing.T) {
+	leader := Story{Member: 2, Append: stamp(0, 1), Commit: stamp(1, 200), Acks: []Stamp{from(1, 190, 200)}}
+	e := evidence{self: 1, own: Story{Member: 1, Append: from(2, 100, 101), Persist: disk(101, 104, 1, 1), Felt: true}}
+	if got, want := e.late(&leader), (culprit{blameNetwork, 2}); got != want {
+		t.Errorf("blamed %v, want %v", got, want)
+	}
+}

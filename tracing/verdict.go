@@ -207,6 +207,9 @@ func (e *evidence) late(leader *Story) culprit {
 	if 2*(follower.Persist.Out-began) >= wait {
 		return culprit{follower.slowest(), last.Peer}
 	}
+	if last.Peer == e.self { // name the link's other end
+		return culprit{blameNetwork, leader.Member}
+	}
 	return culprit{blameNetwork, last.Peer}
 }
 
