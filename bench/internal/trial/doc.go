@@ -17,6 +17,7 @@
 //     between members, for a read's catch-up, and for a flood. So the two scores are not independent.
 //
 // An answer that says "not sure" or names no cause, and a trace tagged so, is neither right nor certainly wrong.
+// Slow requests give no answer unless one named cause has over a quarter of their time, and over 50 ms.
 // Without a cause, the shared CPU is a right answer for a slow request, and for the advice under a saturating load.
 //
 // A trial stands for a fault that lasts: the advice's window begins with the fault, and slow requests count from 0.7 s

@@ -76,14 +76,17 @@ func (p plan) adviceAnswer(advice tune.Advice) answer {
 // votes is the time of the slow requests, by their answers.
 type votes map[answer]time.Duration
 
-// winner returns the commonest cause with its commonest member. Less than least is taken for noise.
+// winner returns the commonest named cause with its commonest member. There is none if its time is at most least, or a
+// quarter of the total.
 func (v votes) winner(least time.Duration) answer {
-	byCause, total := map[string]time.Duration{}, time.Duration(0)
+	byCause, total, most := map[string]time.Duration{}, time.Duration(0), time.Duration(0)
 	for a, took := range v {
-		byCause[a.cause] += took
-		total += took
+		if total += took; a.cause != cause.Unknown {
+			byCause[a.cause] += took
+			most = max(most, byCause[a.cause])
+		}
 	}
-	if total <= least {
+	if most <= max(least, total/4) {
 		return answer{}
 	}
 	return slices.MaxFunc(slices.Collect(maps.Keys(v)), func(a, b answer) int {
