@@ -102,6 +102,7 @@ type (
 		Write     int64  `json:"w,omitempty"`
 		Sync      int64  `json:"s,omitempty"`
 		Peer      uint64 `json:"p,omitempty"`
+		Bytes     int64  `json:"b,omitempty"`
 		Heartbeat uint64 `json:"h,omitempty"`
 	}
 )
@@ -230,7 +231,7 @@ func (s *Story) wire(wall int64) (w wireStory) {
 		}
 		out := wireStamp{
 			In: st.In + wall, Out: st.Out + wall, Term: st.Term, Write: int64(st.Write), Sync: int64(st.Sync), Peer: st.Peer,
-			Heartbeat: st.Heartbeat,
+			Heartbeat: st.Heartbeat, Bytes: st.Bytes,
 		}
 		if st.In == 0 {
 			out.In = 0
@@ -260,7 +261,7 @@ func (w *wireStory) story() (s Story) {
 		}
 		return Stamp{
 			In: w.In, Out: w.Out, Term: w.Term, Write: time.Duration(w.Write), Sync: time.Duration(w.Sync), Peer: w.Peer,
-			Heartbeat: w.Heartbeat,
+			Heartbeat: w.Heartbeat, Bytes: w.Bytes,
 		}
 	}
 	all := func(list []wireStamp, most int) (out []Stamp) {

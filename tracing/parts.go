@@ -119,7 +119,7 @@ func (c *course) stored(s *Story) {
 		c.to(0, partPersist, p)
 		return
 	}
-	c.behind(p.In, s.Persisted, partFsync, partPersist, p, syncing)
+	c.behind(p.In, s.unavoidableSyncs(), partFsync, partPersist, p, syncing)
 	begin, _ := syncing(p)
 	c.to(begin-min(max(int64(p.Write), 0), begin-p.In), partPersist, p)
 	c.to(begin, partWrite, p)

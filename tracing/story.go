@@ -217,3 +217,20 @@ func (t *Trails) heartbeat(term, number uint64) (found Stamp) {
 	})
 	return found
 }
+
+// unavoidableSyncs returns the earlier batches whose syncs count against the disk. An entry can just miss one batch. If
+// several small ones began without it, a limit on their size made it wait for them.
+func (s *Story) unavoidableSyncs() []Stamp {
+	const smallBytes = 256 << 10
+	missed := 0
+	for _, batch := range s.Persisted {
+		if batch.In <= s.Append.Out || batch.Bytes > smallBytes || batch.Sync > 4*s.Persist.Sync {
+			break
+		}
+		missed++
+	}
+	if missed < 2 {
+		return s.Persisted
+	}
+	return s.Persisted[missed:]
+}

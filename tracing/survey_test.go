@@ -45,6 +45,11 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 		e.others[0].load = &flood.Load{Written: heavy.Rate, Heaviest: heavy, Busiest: heavy}
 		e.own.load = &flood.Load{Lightest: flood.Flow{Rate: 1000, InFlight: 1}}
 	}
+	behind := func(batches ...Stamp) func(*evidence) {
+		return func(e *evidence) { e.own.Persist, e.own.Persisted = disk(166, 206, 0, 40), batches }
+	}
+	large := disk(106, 166, 0, 60)
+	large.Bytes = 1 << 20
 	for name, c := range map[string]struct {
 		change func(*evidence)
 		want   culprit
@@ -79,7 +84,11 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 		"pause on a busy machine": {func(e *evidence) {
 			e.own.Pauses, e.own.stalls = []Stamp{stamp(-10, 205)}, stalled(VerdictCPU, 205, 805, 590, 60)
 		}, culprit{blameLeader, 1}},
-		"flood over a long link": {flooded, culprit{blameNetwork, 2}},
+		"one missed batch": {behind(disk(46, 166, 0, 120), disk(0, 46, 0, 46)), culprit{partFsync, 1}},
+		"two missed batches": {behind(disk(106, 166, 0, 60), disk(46, 106, 0, 60), disk(0, 46, 0, 46)),
+			culprit{partPersist, 1}},
+		"backlog of large batches": {behind(large, disk(46, 106, 0, 60), disk(0, 46, 0, 46)), culprit{partFsync, 1}},
+		"flood over a long link":   {flooded, culprit{blameNetwork, 2}},
 		"backlog of a pause": {func(e *evidence) {
 			e.own.stalls, e.own.Pauses = busy, []Stamp{stamp(-900, -2)}
 		}, culprit{blameLeader, 1}},
