@@ -7,15 +7,15 @@ type Revisions Trail
 // Record notes that applying the entry at index created revision.
 func (r *Revisions) Record(index uint64, revision int64) {
 	// One stamp stands for a run of consecutive entries and revisions. Its Bytes is the first revision.
-	extended := false
+	extended, now := false, Clock()
 	(*Trail)(r).backward(func(st *Stamp) bool {
 		if extended = index == st.Last+1 && revision == st.Bytes+int64(index-st.First); extended {
-			st.Last = index
+			st.Last, st.Out = index, now
 		}
 		return false
 	})
 	if !extended {
-		(*Trail)(r).Record(Stamp{First: index, Last: index, Bytes: revision})
+		(*Trail)(r).Record(Stamp{First: index, Last: index, Out: now, Bytes: revision})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"math"
 	"sort"
 	"sync"
+	"time"
 	"unsafe"
 )
 
@@ -11,8 +12,8 @@ import (
 // a read round that lies in their First to Last. Any goroutine may record and look, but mostly one records. A nil Trail
 // records and finds nothing.
 //
-// It is bounded in bytes, not in time: at some thousand batches a second the default of 1 MiB lasts for seconds, at
-// a hundred for minutes. Memory is taken as stamps come.
+// It is bounded in bytes: the default of 1 MiB lasts for seconds at thousands of batches a second, and for minutes at
+// a hundred. It grows as stamps arrive, but only until it reaches back 15 minutes.
 type Trail struct {
 	mu   sync.Mutex // guards all below: written by who records, read by who looks
 	most int
@@ -23,6 +24,9 @@ type Trail struct {
 
 // TrailBytes is what a Trail holds by default.
 const TrailBytes = 1 << 20
+
+// trailReach is the age at which a stamp is no reason to grow a Trail. Otherwise, a quiet one would grow for days.
+const trailReach = 15 * time.Minute
 
 // NewTrail returns a Trail of at most this many bytes, at least of one stamp; 0 means TrailBytes.
 func NewTrail(bytes int) *Trail {
@@ -43,12 +47,16 @@ func (t *Trail) Record(st Stamp) {
 			t.run = 0
 		}
 	}
-	t.run = min(t.run+1, t.most)
-	if len(t.ring) < t.most {
+	if n := len(t.ring); n == cap(t.ring) && n < t.most && (n == 0 || st.Out-t.at(0).Out < int64(trailReach)) {
+		larger := make([]Stamp, 0, min(n+n/4+256, t.most))
+		t.ring, t.next = append(append(larger, t.ring[t.next:]...), t.ring[:t.next]...), 0
+	}
+	t.run = min(t.run+1, cap(t.ring))
+	if len(t.ring) < cap(t.ring) {
 		t.ring = append(t.ring, st)
 	} else {
 		t.ring[t.next] = st
-		t.next = (t.next + 1) % t.most
+		t.next = (t.next + 1) % len(t.ring)
 	}
 	t.mu.Unlock()
 }

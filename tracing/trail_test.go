@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 )
 
 // A trail forgets the oldest stamps first, and gives back the newest that covers the key.
@@ -67,5 +68,31 @@ func TestTrailFindsAll(t *testing.T) {
 				t.Fatalf("key %d since %d of %+v\n got %+v\nwant %+v", key, since, all, got, want)
 			}
 		}
+	}
+}
+
+func TestTrailGrowsOnlyToKeepRecentStamps(t *testing.T) {
+	trails := NewTrails(0)
+	var all []Stamp
+	var now int64
+	record := func(length, interval time.Duration) (bytes int64) {
+		for range length / interval {
+			now += int64(interval)
+			all = append(all, Stamp{First: uint64(len(all) + 1), Last: uint64(len(all) + 1), Out: now})
+			trails.Flush.Record(all[len(all)-1])
+		}
+		for _, want := range all[max(len(all)-trails.Flush.most, 0):] {
+			if got, _ := trails.Flush.Find(want.First); got != want && now-want.Out < int64(trailReach) {
+				t.Fatalf("found %+v, want %+v", got, want)
+			}
+		}
+		return trails.bytes()
+	}
+	if early, late := record(30*time.Minute, time.Second), record(2*time.Hour, time.Second); late != early {
+		t.Errorf("a steady load grew the trail from %d to %d bytes", early, late)
+	}
+	record(time.Second, time.Millisecond) // the ring has wrapped when this burst makes it grow
+	if bytes := record(time.Minute, time.Millisecond); bytes > TrailBytes {
+		t.Errorf("the trail takes %d bytes, want at most %d", bytes, TrailBytes)
 	}
 }
