@@ -288,22 +288,12 @@ func (l *lookup) judge(r *request, e *evidence) {
 	pieces := way(&r.trip, &e.own)
 	verdict, costs := e.verdict(pieces)
 	for c, cost := range costs {
-		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.label(c.where)).Add(cost.Seconds())
+		l.cfg.Metrics.SlowSeconds.WithLabelValues(c.word, l.slowLabel(c.where)).Add(cost.Seconds())
 	}
 	r.blame, r.where = verdict.word, l.name(l.home, l.members, verdict.where)
 	r.cause = e.causeOf(verdict, costs)
-	l.cfg.Metrics.Slow.WithLabelValues(r.blame, l.label(verdict.where)).Inc()
+	l.cfg.Metrics.Slow.WithLabelValues(r.blame, l.slowLabel(verdict.where)).Inc()
 	l.records.add(Clock(), r.record(l.cfg.Name, pieces, l.wall))
-}
-
-// label names a member in a metric. Removed and unstarted members share one label, because a label with an ID would
-// leave more series behind with each replacement.
-func (l *lookup) label(id uint64) string {
-	named := func(m Fellow) bool { return m.ID == id && m.Name != "" }
-	if id != 0 && id != l.home.ID && !slices.ContainsFunc(l.members, named) {
-		return "unknown"
-	}
-	return l.name(l.home, l.members, id)
 }
 
 // wallOffset returns what to add to a time of Clock to get Unix time.

@@ -15,10 +15,10 @@ func homeAmong(leader uint64) *Home {
 	}
 }
 
-func TestVerdictsAboutRemovedMembersShareTheirSeries(t *testing.T) {
+func TestSeriesAboutRemovedMembersAreBounded(t *testing.T) {
 	metrics := NewMetrics(false)
 	tracer := NewTracer(Config{Name: "m1", Metrics: metrics.Trace})
-	for _, leader := range []uint64{2, 0xa, 0xb} {
+	for _, leader := range []uint64{2, 0xa, 0xb, 0xc} {
 		home := homeAmong(leader)
 		tracer.home.Store(home)
 		r := &request{outlier: true, why: keepSlow, trip: Trip{
@@ -28,7 +28,7 @@ func TestVerdictsAboutRemovedMembersShareTheirSeries(t *testing.T) {
 		l := lookup{Tracer: tracer, home: home, members: home.Members()}
 		l.judge(r, &evidence{trip: &r.trip, self: 1, leader: leader})
 		tracer.judgeSamples(t.Context(), map[*request]time.Duration{r: time.Second}, false)
-		if want := map[uint64]string{2: "m2", 0xa: "a", 0xb: "b"}[leader]; r.where != want {
+		if want := map[uint64]string{2: "m2", 0xa: "a", 0xb: "b", 0xc: "c"}[leader]; r.where != want {
 			t.Errorf("the trace blames %s on %q, want %q", r.blame, r.where, want)
 		}
 	}
@@ -46,8 +46,11 @@ func TestVerdictsAboutRemovedMembersShareTheirSeries(t *testing.T) {
 			}
 		}
 	}
-	for _, name := range []string{"slow_requests", "slow_request_seconds", "request_blame_seconds"} {
-		if got, want := blamed["sluice_"+name+"_total"], []string{"m2", "unknown"}; !slices.Equal(got, want) {
+	for name, want := range map[string][]string{
+		"slow_requests": {"b", "c", "m2"}, "slow_request_seconds": {"b", "c", "m2"},
+		"request_blame_seconds": {"m2", "unknown"},
+	} {
+		if got := blamed["sluice_"+name+"_total"]; !slices.Equal(got, want) {
 			t.Errorf("%s blames %v, want %v", name, got, want)
 		}
 	}

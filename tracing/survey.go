@@ -134,7 +134,7 @@ func (t *Tracer) judgeSamples(ctx context.Context, samples map[*request]time.Dur
 		_, costs := e.verdict(way(&r.trip, &e.own))
 		for c, cost := range costs {
 			share := float64(cost) / float64(r.trip.Ended-r.trip.Arrived)
-			(*metrics.TraceMetrics)(t.cfg.Metrics).AddBlame(c.word, l.label(c.where), share*samples[r].Seconds())
+			(*metrics.TraceMetrics)(t.cfg.Metrics).AddBlame(c.word, l.surveyLabel(c.where), share*samples[r].Seconds())
 		}
 	}
 }

@@ -109,6 +109,7 @@ type Tracer struct {
 	stalls       stallMonitor
 	starved      starvedPeers
 	survey       survey
+	idLabels     []uint64 // see slowLabel; owned by the lookup in flight
 }
 
 // NewTracer makes a Tracer. It knows no stage timestamps before Settle, and sends nothing before Run.

@@ -50,10 +50,12 @@ func (r resource) flat(samples []sample) (summary string, _ error) {
 	return summary, nil
 }
 
-// seriesOf returns the series that mention a member's ID.
+// seriesOf returns the series that mention a member's ID. Those of slow requests keep a bounded number of IDs.
 func seriesOf(id uint64, series []string) []string {
 	hex := fmt.Sprintf("%x", id)
-	return slices.DeleteFunc(slices.Clone(series), func(name string) bool { return !strings.Contains(name, hex) })
+	return slices.DeleteFunc(slices.Clone(series), func(name string) bool {
+		return !strings.Contains(name, hex) || strings.HasPrefix(name, "sluice_slow_request")
+	})
 }
 
 func TestOnlyLastingGrowthIsALeak(t *testing.T) {

@@ -133,7 +133,7 @@ func (c *cluster) waits(m Member) []wait {
 	blame, sampled := c.blame(m)
 	for key, seconds := range blame {
 		verdict, where, _ := strings.Cut(key, " ")
-		if where == "unknown" { // a member that has been removed needs no cure
+		if where == cause.Unknown { // a member that has been removed needs no cure
 			continue
 		}
 		seconds *= ratio(m.Meters.Requests().Seconds, sampled)
