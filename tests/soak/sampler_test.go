@@ -20,9 +20,9 @@ type sampler struct {
 	samples []sample
 }
 
-// sample logs and records the use of each resource. It fails if a removed member has left a series behind.
-func (s *sampler) sample(elapsed time.Duration) error {
-	anonymous, err := anonymousMiB(s.survivor.PID())
+// sample logs and records the use of each resource at end. It fails if a removed member has left a series behind.
+func (s *sampler) sample(began, end time.Time) error {
+	anonymous, err := s.meanAnonymousMiB(end)
 	if err != nil {
 		return err
 	}
@@ -47,7 +47,7 @@ func (s *sampler) sample(elapsed time.Duration) error {
 		"descriptors": metrics["process_open_fds"], "goroutines": metrics["go_goroutines"],
 		"series": float64(len(series)),
 	}
-	line := fmt.Sprintf("sample %d at %v:", len(s.samples), elapsed.Round(time.Second))
+	line := fmt.Sprintf("sample %d at %v:", len(s.samples), end.Sub(began).Round(time.Second))
 	for _, r := range resources {
 		line += fmt.Sprintf(" %.4g %s,", now[r.name], r.name)
 	}
@@ -92,6 +92,17 @@ func (s *sampler) saveProfiles(ctx context.Context) error {
 
 func (s *sampler) save(kind string, content []byte) {
 	s.write(fmt.Sprintf("sample-%03d.%s", len(s.samples), kind), content)
+}
+
+// meanAnonymousMiB reads every second until end, because one reading depends on the garbage collector's phase.
+func (s *sampler) meanAnonymousMiB(end time.Time) (float64, error) {
+	for sum, n := 0.0, 1.0; ; n++ {
+		mib, err := anonymousMiB(s.survivor.PID())
+		if sum += mib; err != nil || !time.Now().Before(end) {
+			return sum / n, err
+		}
+		time.Sleep(min(time.Second, time.Until(end)))
+	}
 }
 
 func anonymousMiB(pid int) (float64, error) {

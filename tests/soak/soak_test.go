@@ -26,9 +26,9 @@ func TestProductionClusterLosesAndLeaksNothing(t *testing.T) {
 	load := startLoad(s)
 	faults := &disturber{site: s, rng: rand.New(rand.NewPCG(*seed, 0))}
 	usage := &sampler{site: s, ids: map[uint64]bool{}}
-	s.check("sample", usage.sample(0))
 
 	began, windows := time.Now(), 0
+	s.check("sample", usage.sample(began, began))
 	for time.Since(began) < *duration {
 		windows++
 		end := began.Add(time.Duration(windows) * *interval)
@@ -36,8 +36,7 @@ func TestProductionClusterLosesAndLeaksNothing(t *testing.T) {
 		time.Sleep(*interval / 8)
 		s.check("fault", faults.next())
 		s.check("recovery", s.awaitVoters())
-		time.Sleep(max(time.Until(end), *interval/8))
-		s.check("sample", usage.sample(time.Since(began)))
+		s.check("sample", usage.sample(began, time.Now().Add(max(time.Until(end), *interval/8))))
 		s.check("history", load.closeWindow(window))
 		s.check("data", load.verifyMembers())
 	}
