@@ -24,14 +24,11 @@ func (d directory) path(name string) string {
 
 // Put writes a temporary file that sorts next to the object, so pruning also removes what a crash leaves.
 func (d directory) Put(ctx context.Context, name string, data []byte) error {
-	if err := d.checkRoot(); err != nil {
-		return err
-	}
 	path := d.path(name)
 	dir := filepath.Dir(path)
-	_, err := durable.MakeDir(dir, 0o700)
+	err := durable.MakeDirBelow(string(d), dir, 0o700)
 	if err := errors.Join(ctx.Err(), err); err != nil {
-		return err
+		return cmp.Or(d.checkRoot(), err)
 	}
 	f, err := os.CreateTemp(dir, filepath.Base(path)+".*.tmp")
 	if err != nil {
