@@ -15,9 +15,6 @@ const (
 	prefixTemp   = "tmp" // of a copy that is still being received; CleanUp removes what a crash leaves
 	databaseMode = 0o600
 	copyBytes    = 1 << 20 // written at once
-	// unsyncedBytesMax bounds the dirty pages of a copy. The kernel would collect gigabytes, and every other sync on the
-	// volume would wait while it writes them.
-	unsyncedBytesMax = 16 << 20
 )
 
 // SaveDB reads the database copy of the snapshot at index to its end, makes it durable under DBPath(index) and
@@ -101,7 +98,7 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 	if bytes, err = w.ReadFrom(r); err == nil {
 		err = w.Flush()
 	}
-	if err != nil {
+	if err = errors.Join(err, syncing.await(nil)); err != nil {
 		return bytes, err
 	}
 	if d.noFsync {
@@ -109,22 +106,4 @@ func (d *Dir) saveTemp(temp string, r io.Reader) (bytes int64, err error) {
 	}
 	defer observeSince(d.metrics.DBFsync, time.Now().Add(-syncing.took))
 	return bytes, f.Sync()
-}
-
-// syncingWriter syncs after every unsyncedBytesMax.
-type syncingWriter struct {
-	to       io.Writer
-	sync     func() error
-	unsynced int
-	took     time.Duration // all syncs so far
-}
-
-func (w *syncingWriter) Write(p []byte) (int, error) {
-	n, err := w.to.Write(p)
-	if w.unsynced += n; err == nil && w.unsynced >= unsyncedBytesMax {
-		began := time.Now()
-		w.unsynced, err = 0, w.sync()
-		w.took += time.Since(began)
-	}
-	return n, err
 }

@@ -3,9 +3,12 @@ package snap
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"sluice/stages/persist/wal"
 )
@@ -27,4 +30,20 @@ func TestReceivedDatabaseIsSyncedWhileItArrives(t *testing.T) {
 			t.Errorf("UnsafeNoFsync %t: saved %d of %d bytes: %v", cfg.UnsafeNoFsync, len(saved), len(data), err)
 		}
 	}
+}
+
+func TestSlowSyncNeitherStallsTheSenderNorLosesItsError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &syncingWriter{to: io.Discard, sync: func() error { time.Sleep(time.Minute); return syscall.EIO }}
+		data := make([]byte, unsyncedBytesMax)
+		for range 3 {
+			began := time.Now()
+			if _, err := w.Write(data); err != nil || time.Since(began) != syncWaitMax {
+				t.Errorf("a write took %v: %v", time.Since(began), err)
+			}
+		}
+		if err := w.await(nil); !errors.Is(err, syscall.EIO) || w.took != time.Minute {
+			t.Errorf("the syncs took %v: %v", w.took, err)
+		}
+	})
 }
