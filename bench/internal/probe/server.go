@@ -50,13 +50,21 @@ func Address(d *process.Daemon) string {
 
 // AwaitRevision returns once the member serves a read at or after revision. Only ctx limits the wait.
 func AwaitRevision(ctx context.Context, d *process.Daemon, revision int64, opts ...clientv3.OpOption) error {
-	for {
+	return poll(ctx, d, 20*time.Millisecond, func() (bool, error) {
 		current, err := readRevision(ctx, d, opts)
-		if err == nil && current >= revision {
+		return current >= revision, err
+	})
+}
+
+// poll repeats check until it reports true without an error, the member exits or ctx ends.
+func poll(ctx context.Context, d *process.Daemon, interval time.Duration, check func() (bool, error)) error {
+	for {
+		done, err := check()
+		if err == nil && done {
 			return nil
 		}
 		select {
-		case <-time.After(20 * time.Millisecond):
+		case <-time.After(interval):
 		case <-d.Exited():
 			return members.ExitError(d)
 		case <-ctx.Done():

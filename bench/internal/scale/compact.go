@@ -61,7 +61,7 @@ func (t *trial) measurePuts(
 		latencies, err = putUntil(ctx, c, string(make([]byte, t.valueBytes)), finished)
 		failed <- err
 	}()
-	u, err := t.measure(ctx, step, t.member, work)
+	u, err := probe.Measure(ctx, t.member, work)
 	close(finished)
 	if err = cmp.Or(err, <-failed); err != nil {
 		return err

@@ -66,8 +66,8 @@ func (t *trial) catchUp(ctx context.Context, step string, d *process.Daemon, vot
 		return err
 	}
 	var received probe.Usage
-	sent, pause, err := t.measureWithWrites(ctx, step, func(ctx context.Context) (err error) {
-		received, err = t.measure(ctx, step, d, func(ctx context.Context) error {
+	sent, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) (err error) {
+		received, err = probe.Measure(ctx, d, func(ctx context.Context) error {
 			if err := probe.AwaitRevision(ctx, d, revision, clientv3.WithSerializable()); err != nil || !voter {
 				return err
 			}

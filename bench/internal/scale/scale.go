@@ -38,7 +38,6 @@ type options struct {
 	historyPercent int
 	sluiceFlags    []string
 	skip           []string
-	profiles       string
 }
 
 // optionalSteps are those that no later step needs.
@@ -65,7 +64,6 @@ func parse(h host.Host, args []string) (o options, err error) {
 	f.StringVar(&o.dir, "dir", "", "create the temporary data directories in this `directory`")
 	f.BoolVar(&o.alone, "alone", false, "measure only Sluice")
 	f.Func("skip", "leave out these comma-separated `steps`: "+strings.Join(optionalSteps, ", "), o.addSkipped)
-	f.StringVar(&o.profiles, "profiles", "", "save CPU profiles of the steps in this `directory`; needs perf")
 	extra := f.Member()
 	if err := f.Read(args, h.Stdout); err != nil {
 		return o, err
@@ -90,9 +88,6 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	if err != nil {
 		return flags.Invalid(err)
 	}
-	if err := prepareProfiles(o.profiles); err != nil {
-		return err
-	}
 	dir, err := os.MkdirTemp(o.dir, "sluice-scale-")
 	if err != nil {
 		return fmt.Errorf("create a data directory: %w", err)
@@ -113,10 +108,7 @@ func Run(ctx context.Context, h host.Host, args []string) (err error) {
 	var failures error
 	history := int((int64(o.keys)*int64(o.historyPercent) + 99) / 100)
 	for _, server := range servers {
-		t := trial{
-			store: o.store, direct: o.direct, history: history, server: server, out: out,
-			skip: o.skip, profiles: o.profiles,
-		}
+		t := trial{store: o.store, direct: o.direct, history: history, server: server, out: out, skip: o.skip}
 		if err := t.run(ctx, dir); err != nil { // the other server's results are still of use
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", server.Name, err))
 		}

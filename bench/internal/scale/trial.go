@@ -26,12 +26,11 @@ const (
 // trial takes one server through all steps.
 type trial struct {
 	store
-	direct   bool
-	history  int // keys that are overwritten before the compaction
-	server   probe.Server
-	out      *term.Writer
-	skip     []string // names of steps
-	profiles string   // the directory for CPU profiles, or "" for none
+	direct  bool
+	history int // keys that are overwritten before the compaction
+	server  probe.Server
+	out     *term.Writer
+	skip    []string // names of steps
 
 	cluster  *members.Cluster
 	member   *process.Daemon // the first one
@@ -149,7 +148,7 @@ func (t *trial) restart(ctx context.Context) error {
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}
-	u, err := t.measure(ctx, "restart", t.member, func(ctx context.Context) error {
+	u, err := probe.Measure(ctx, t.member, func(ctx context.Context) error {
 		return probe.AwaitRevision(ctx, t.member, 1)
 	})
 	if err != nil {
@@ -190,7 +189,7 @@ func (t *trial) defragment(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // all calls have returned
-	u, pause, err := t.measureWithWrites(ctx, "defragment", func(ctx context.Context) error {
+	u, pause, err := t.measureWithWrites(ctx, func(ctx context.Context) error {
 		_, err := c.Defragment(ctx, t.member.Client)
 		return err
 	})
@@ -202,7 +201,7 @@ func (t *trial) defragment(ctx context.Context) error {
 
 // measureWithWrites measures the first member during work, and also returns the longest pause of a light writer.
 func (t *trial) measureWithWrites(
-	ctx context.Context, step string, work func(context.Context) error,
+	ctx context.Context, work func(context.Context) error,
 ) (probe.Usage, time.Duration, error) {
 	c, err := t.member.Connect()
 	if err != nil {
@@ -213,7 +212,7 @@ func (t *trial) measureWithWrites(
 	defer cancel()
 	finished, pause := make(chan struct{}), make(chan time.Duration, 1)
 	go func() { pause <- longestPause(ctx, c, finished) }()
-	u, err := t.measure(ctx, step, t.member, work)
+	u, err := probe.Measure(ctx, t.member, work)
 	close(finished)
 	if err != nil {
 		cancel()
