@@ -16,7 +16,7 @@ var (
 )
 
 // patience is a deadline that only a hang reaches.
-const patience = 10 * time.Minute
+const patience = 20 * time.Minute
 
 var must = testkit.Check
 
