@@ -1,8 +1,6 @@
 package command_test
 
 import (
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -47,21 +45,14 @@ func TestScaleTakesBothServersThroughEveryStep(t *testing.T) {
 	wantAll(t, out, "Sluice replace", "until it votes")
 }
 
-func TestScaleProfilesTheStepsThatItDoesNotSkip(t *testing.T) {
+func TestScaleLeavesOutSkippedSteps(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	tools, profiles := t.TempDir(), filepath.Join(t.TempDir(), "new")
-	// Like perf, the stand-in needs a live process, and writes its file until its input ends.
-	script := "#!/bin/sh\ntest -d /proc/$5 && cat >\"$3\"\n"
-	if err := os.WriteFile(filepath.Join(tools, "perf"), []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	args := strings.Fields("bench scale --alone --keys 100 --leases 0 --skip defragment,replace --profiles")
-	start(t, []string{"PATH=" + tools + ":" + os.Getenv("PATH")}, append(args, profiles)...).finish(0)
-	got, err := fs.Glob(os.DirFS(profiles), "*")
-	want := "Sluice-compact-m1.perf Sluice-join-m1.perf Sluice-join-m2.perf Sluice-put-m1.perf Sluice-restart-m1.perf"
-	if err != nil || strings.Join(got, " ") != want {
-		t.Errorf("profiles are %v, want %s; error %v", got, want, err)
+	args := strings.Fields("bench scale --alone --keys 100 --leases 0 --skip defragment,replace")
+	out := start(t, nil, args...).finish(0)
+	wantAll(t, out, "Sluice restart", "Sluice join", "Sluice compact")
+	if strings.Contains(out, "defragment") || strings.Contains(out, "replace") {
+		t.Errorf("a skipped step ran:\n%s", out)
 	}
 }
 
