@@ -7,9 +7,9 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal"
 )
 
@@ -33,7 +33,7 @@ func TestReceivedDatabaseIsSyncedWhileItArrives(t *testing.T) {
 }
 
 func TestSlowSyncNeitherStallsTheSenderNorLosesItsError(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		w := &syncingWriter{to: io.Discard, sync: func() error { time.Sleep(time.Minute); return syscall.EIO }}
 		data := make([]byte, unsyncedBytesMax)
 		for range 3 {
