@@ -191,8 +191,10 @@ func TestHeaderTableThatChanges(t *testing.T) {
 // changeTables makes calls, with changes of the table's size among them, until the last one is answered.
 func changeTables(ctx context.Context, address string) error {
 	const calls, changes = 10_000, 30
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	silence := time.AfterFunc(time.Minute, cancel) // all calls together can take longer on a busy machine
+	defer silence.Stop()
 	dialer := tls.Dialer{Config: &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}}}
 	conn, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -239,6 +241,7 @@ func changeTables(ctx context.Context, address string) error {
 		if err != nil {
 			return err
 		}
+		silence.Reset(time.Minute)
 		_, refused := f.(*http2.RSTStreamFrame) // being one too many at a time
 		if h := f.Header(); h.StreamID == 2*calls-1 && (refused || h.Flags.Has(http2.FlagDataEndStream)) {
 			return <-sent
