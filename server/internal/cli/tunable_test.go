@@ -104,7 +104,7 @@ func TestTune(t *testing.T) {
 
 // With authentication root may change settings over a client URL, and nobody else.
 func TestTuneAsRoot(t *testing.T) {
-	p := launch(t, t.TempDir(), nil, "http")
+	p := launch(t, t.TempDir(), nil, "http", "--bcrypt-cost=4") // the default takes seconds under the race detector
 	p.await("successfully notified init daemon")
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{p.client}, Logger: zap.NewNop()})
 	if err != nil {
