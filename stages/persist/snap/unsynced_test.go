@@ -18,10 +18,12 @@ func TestReceivedDatabaseIsSyncedWhileItArrives(t *testing.T) {
 	dir, data := t.TempDir(), make([]byte, 2*unsyncedBytesMax+1)
 	data[len(data)-1] = 1
 	failing := &failingDisk{op: "sync", err: syscall.EIO}
-	n, err := Open(Config{Path: dir, Disk: failing}).SaveDB(1, bytes.NewReader(data))
-	if left, _ := os.ReadDir(dir); !errors.Is(err, syscall.EIO) || n != unsyncedBytesMax || len(left) > 0 {
-		t.Errorf("received %d bytes before the first sync, and left %v: %v", n, left, err)
-	}
+	bubble.Test(t, func(t *testing.T) { // a busy machine could otherwise reach syncWaitMax
+		n, err := Open(Config{Path: dir, Disk: failing}).SaveDB(1, bytes.NewReader(data))
+		if left, _ := os.ReadDir(dir); !errors.Is(err, syscall.EIO) || n != unsyncedBytesMax || len(left) > 0 {
+			t.Errorf("received %d bytes before the first sync, and left %v: %v", n, left, err)
+		}
+	})
 	for _, cfg := range []Config{{Disk: wal.Disk{}}, {Disk: failing, UnsafeNoFsync: true}} {
 		cfg.Path = t.TempDir()
 		d := Open(cfg)
