@@ -50,6 +50,7 @@ type feed struct {
 	watchers   map[*watcher]struct{}
 	next       int64  // events before this revision were handed over
 	live       bool   // next is the present; else history may be to come, or a future that was asked for, or nothing
+	present    int64  // the cluster's revision when the feed began or last waited; until there, it is catching up
 	waits      bool   // for its only watcher
 	owner      string // credentials with which the upstream watch is made
 	public     bool   // the member checks permissions only at creation, so other credentials may share the feed
@@ -175,7 +176,8 @@ func (f *feed) pass(parts []*pb.WatchResponse) error {
 	}
 	err := slow.stream.out.Sender(mailbox.Wait).Send(f.ctx, left)
 	h.mu.Lock()
-	f.waits = false
+	f.waits, f.present = false, max(f.present, h.header.Revision)
+	f.live = f.live && f.next > f.present
 	h.mu.Unlock()
 	return err
 }
@@ -214,7 +216,7 @@ func (f *feed) take(parts []*pb.WatchResponse, encoded [][]byte) (slow *watcher,
 		}
 	}
 	f.next = max(f.next, last+1)
-	f.live = r.Header.Revision == f.next-1
+	f.live = r.Header.Revision == f.next-1 && f.next > f.present
 	h.merge(f)
 	return slow, left
 }

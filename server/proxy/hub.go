@@ -194,7 +194,7 @@ func (h *hub) begun(f *feed, header *pb.ResponseHeader, public bool) {
 	default:
 		close(f.established)
 	}
-	f.public = public
+	f.public, f.present = public, header.Revision
 	for w := range f.watchers {
 		if !f.serves(w.stream.credentials) {
 			h.part(w)

@@ -209,10 +209,10 @@ func (c *checker) events(w *watched, r *pb.WatchResponse) error {
 	if last > r.Header.Revision {
 		return fmt.Errorf("event at %d in a response of revision %d", last, r.Header.Revision)
 	}
-	want := c.matching(w, w.next, last)
+	want := c.matching(w, w.next, r.Header.Revision) // a client may resume after the header
 	if len(want) != len(evs) {
 		return fmt.Errorf("watcher %d at %d: %d events up to %d, want %d: %s",
-			r.WatchId, w.next, len(evs), last, len(want), list(evs))
+			r.WatchId, w.next, len(evs), r.Header.Revision, len(want), list(evs))
 	}
 	revs := map[int64]bool{}
 	for i, ev := range evs {

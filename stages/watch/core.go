@@ -276,7 +276,7 @@ func (c *core) deliver(w *watcher, r *response, revision int64) bool {
 	} else {
 		c.items = append(c.items, item{laziness: r.laziness, Message: Message{
 			Revision: revision, Heads: w.head[:], Events: r.events, Count: r.count, Bytes: len(w.head[0]) + r.bytes,
-			First: r.first, Last: r.last, Queued: c.now,
+			First: r.first, Last: r.last, Queued: c.now, CatchUp: r.first < c.rev,
 		}})
 	}
 	if !c.pushResponse(w.st, r) {
@@ -340,7 +340,7 @@ func (c *core) fragments(w *watcher, r *response, revision int64) {
 		}
 		c.items = append(c.items, item{Message: Message{
 			Revision: revision, Heads: heads, Events: evs[:n:n], Count: n, Bytes: len(heads[0]) + bytes,
-			First: r.first, Last: r.last, Queued: c.now,
+			First: r.first, Last: r.last, Queued: c.now, CatchUp: r.first < c.rev,
 		}})
 		evs = evs[n:]
 	}

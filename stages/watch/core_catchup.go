@@ -163,9 +163,15 @@ func (c *core) replay(co *cohort) {
 	}
 }
 
-// deliverAll pushes responses until one finds no room; w's cursor follows.
-func (c *core) deliverAll(w *watcher, rs []response, revision int64) bool {
+// deliverAll pushes responses until one finds no room; w's cursor follows. rs has all of w's events up to upTo.
+//
+// Each header has the revision up to which the watcher is then complete, because proxies and clients resume after it.
+func (c *core) deliverAll(w *watcher, rs []response, upTo int64) bool {
 	for i := range rs {
+		revision := rs[i].last
+		if i == len(rs)-1 {
+			revision = upTo
+		}
 		if !c.deliver(w, &rs[i], revision) {
 			w.next = rs[i].first
 			return false
@@ -298,7 +304,7 @@ func (c *core) scanned(r *result) {
 			case co.failed != 0:
 				c.cancelCompacted(w, c.failedMessage(w, co.failed, co.reason))
 				continue
-			case !c.deliverAll(w, co.found.out, r.job.to):
+			case !c.deliverAll(w, co.found.out, r.upTo):
 			default:
 				w.next = r.upTo + 1
 			}

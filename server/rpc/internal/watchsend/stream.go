@@ -204,7 +204,7 @@ func (w *Stream) send(b *batch) error {
 	return nil
 }
 
-func catchesUp(m watch.Message) bool { return m.Count > 0 && m.First < m.Revision }
+func catchesUp(m watch.Message) bool { return m.CatchUp }
 
 // sendMessage sends the responses of one message and returns their size.
 func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {

@@ -1,0 +1,25 @@
+package proxy
+
+import (
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+)
+
+// Live watchers that joined such a feed would get no event until it had read all of its history.
+func TestFeedThatCatchesUpTakesNoOtherWatchers(t *testing.T) {
+	const present = 10
+	p, _ := startProxy(t, startMember(t), nil)
+	f := &feed{hub: p.hub, ctx: t.Context(), established: make(chan struct{}), next: 2}
+	p.hub.begun(f, &pb.ResponseHeader{Revision: present}, true)
+	for revision := f.next; revision <= present; revision++ {
+		err := f.pass([]*pb.WatchResponse{{
+			Header: &pb.ResponseHeader{Revision: revision},
+			Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("k"), ModRevision: revision}}},
+		}})
+		if err != nil || f.open() != (revision == present) {
+			t.Fatalf("at revision %d of %d: open is %t, error %v", revision, present, f.open(), err)
+		}
+	}
+}
