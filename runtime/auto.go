@@ -26,6 +26,7 @@ func newCatchUp(m *Member) join.CatchUp {
 	}
 	return join.CatchUp{
 		Transport: m.cfg.Auto.Transport, Place: m.boot.Place, SnapDir: m.cfg.snapDir(), Ready: m.ready,
-		Indexes: func() (applied, committed uint64) { return m.applied.get(), m.replicate.Committed() },
+		Indexes:   func() (applied, committed uint64) { return m.applied.get(), m.replicate.Committed() },
+		Promotion: m.recovery.Promotion,
 	}
 }

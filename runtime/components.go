@@ -103,6 +103,7 @@ func (m *Member) buildMonitors() {
 	m.publisher = system.NewPublisher(m.env, system.PublisherConfig{
 		Name: m.cfg.Name, ClientURLs: m.cfg.AdvertiseClientURLs, ClusterID: m.boot.ClusterID,
 		Store: m.apply, Proposer: proposer, DecideVersion: m.versions.Decide, Ready: m.ready,
+		AwaitRole: func(ctx context.Context) error { return m.recovery.Promotion.Await(ctx, m.env) }, // built later
 	})
 }
 

@@ -34,15 +34,16 @@ type CatchUp struct {
 	SnapDir   string
 	Ready     <-chan struct{}
 	Indexes   func() (applied, committed uint64)
+	Promotion *Promotion
 }
 
 // Run shows the member's progress, and returns the error of Check.
 func (c CatchUp) Run(ctx context.Context, env worker.Env) error {
-	if c.Place.MemberID == 0 { // the member had data
+	if c.Place.MemberID == 0 && c.Promotion == nil {
 		return nil
 	}
 	env.Conditions.Probe(conditionSource, func() []condition.Condition {
-		if c.ready() {
+		if !c.joining() {
 			return nil
 		}
 		return []condition.Condition{condition.Joining.Warn("{member} %s.", c.progress())}
@@ -53,7 +54,7 @@ func (c CatchUp) Run(ctx context.Context, env worker.Env) error {
 		if err := worker.Sleep(ctx, env, progressLogEvery); err != nil || c.ready() {
 			return err
 		}
-		if progress := c.progress(); progress != logged {
+		if progress := c.progress(); c.joining() && progress != logged {
 			env.Log.Info("catching up with the cluster", zap.String("progress", progress))
 			logged = progress
 		}
@@ -61,6 +62,11 @@ func (c CatchUp) Run(ctx context.Context, env worker.Env) error {
 			return err
 		}
 	}
+}
+
+// joining is true for a member that started with data only while it waits for its promotion.
+func (c CatchUp) joining() bool {
+	return !c.ready() && (c.Place.MemberID != 0 || c.Promotion.awaited())
 }
 
 func (c CatchUp) ready() bool {
@@ -96,6 +102,8 @@ func (c CatchUp) progress() string {
 		}
 	}
 	switch applied, committed := c.Indexes(); {
+	case received == 0 && c.Promotion.awaited():
+		return "is a learner, and waits for the leader to promote it. That needs healthy voters and free disk space"
 	case received > 0 && c.Place.DatabaseBytes > 0:
 		return fmt.Sprintf("has received %s of a database of about %s",
 			text.Bytes(received), text.Bytes(max(received, c.Place.DatabaseBytes)))

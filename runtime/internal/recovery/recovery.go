@@ -134,7 +134,8 @@ type Workers struct {
 	stages    Stages
 	Scrubber  *scrub.Scrubber
 	Roles     *roles.Controller
-	Host      *join.Host // nil without Config.Auto
+	Host      *join.Host      // nil without Config.Auto
+	Promotion *join.Promotion // nil without Config.Auto, and for a standby or replica
 	donor     *repair.Donor
 	arbiter   *repair.Arbiter
 	requester *repair.Requester  // nil unless the member repairs itself

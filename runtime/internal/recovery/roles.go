@@ -28,6 +28,15 @@ func (w *Workers) buildRoles() {
 		cfg.Auto, cfg.Applicants, cfg.Arrived, cfg.PeersVerified = true, w.Host, w.Host.Arrived, c.Network.PeersVerified()
 		cfg.AuthEnabled = func() bool { return w.stages.Store.Tables().Auth.Enabled() }
 	}
+	if c.Auto != nil && c.Role() == announce.Voter {
+		w.Promotion = &join.Promotion{
+			Leader: w.stages.Member.Leader, Connected: w.connected, Status: w.Board.Fetch,
+			Learner: func() bool {
+				self, listed := w.stages.Store.Tables().Members.Get(w.env.ID)
+				return self.IsLearner || !listed // a removal is no promotion
+			},
+		}
+	}
 	w.Roles = roles.New(w.env, cfg)
 }
 

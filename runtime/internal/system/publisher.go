@@ -30,7 +30,8 @@ type PublisherConfig struct {
 		Installed() int // number of snapshots installed
 	}
 	DecideVersion func(context.Context) error // sets the cluster version
-	Ready         chan<- struct{}             // closed once the member is published
+	AwaitRole     func(context.Context) error // returns once the member has its intended role
+	Ready         chan<- struct{}             // closed once the member is published and has that role
 }
 
 // Publisher records the member's name and client URLs in the cluster at every start.
@@ -44,7 +45,7 @@ func NewPublisher(env worker.Env, cfg PublisherConfig) *Publisher {
 	return &Publisher{env: env, cfg: cfg}
 }
 
-// Run proposes the attributes until they are applied, then closes Ready.
+// Run proposes the attributes until they are applied, waits for the member's role, then closes Ready.
 //
 // Rule: contract/disk-and-peer.md section 7.3.
 func (p *Publisher) Run(ctx context.Context) error {
@@ -68,6 +69,9 @@ func (p *Publisher) Run(ctx context.Context) error {
 				if err := p.cfg.DecideVersion(ctx); err != nil {
 					return err
 				}
+			}
+			if err := p.cfg.AwaitRole(ctx); err != nil {
+				return err
 			}
 			close(p.cfg.Ready)
 			return nil

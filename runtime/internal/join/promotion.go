@@ -1,0 +1,54 @@
+package join
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/replicate/peer"
+)
+
+// Promotion delays the readiness of a learner that its leader is going to promote. An operator stops the next member
+// as soon as this one is ready, and the quorum then needs its vote.
+//
+// A nil Promotion, for a member without auto or with another role, delays nothing.
+type Promotion struct {
+	Learner   func() bool
+	Leader    func() uint64
+	Connected func(id uint64) bool
+	Status    func(ctx context.Context, id uint64) (announce.Status, error)
+
+	waiting atomic.Bool // written by Await, read by CatchUp
+}
+
+// Await returns once the member votes, or has a leader that leaves the promotion to an operator.
+func (p *Promotion) Await(ctx context.Context, env worker.Env) error {
+	if p == nil {
+		return nil
+	}
+	calls, cancel := worker.UntilStop(ctx, env)
+	defer cancel()
+	for p.Learner() && !p.manual(calls, env) {
+		p.waiting.Store(true)
+		if err := worker.Sleep(ctx, env, env.Heartbeat); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// manual reports whether the leader is known to run without auto. A leader that does not respond proves nothing.
+func (p *Promotion) manual(ctx context.Context, env worker.Env) bool {
+	ctx, cancel := context.WithTimeout(ctx, env.Election)
+	defer cancel()
+	leader := p.Leader()
+	status, err := p.Status(ctx, leader)
+	if err != nil { // etcd and the first release have no status, but neither has a former leader that was emptied
+		return (errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrCall)) && p.Connected(leader)
+	}
+	return !status.Auto
+}
+
+func (p *Promotion) awaited() bool { return p != nil && p.waiting.Load() }
