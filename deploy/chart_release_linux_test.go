@@ -43,6 +43,7 @@ func TestChartReleases(t *testing.T) {
 		scenario(tool+"-upgrade", deploy, chartUser.upgradeTheFirstChart)
 	}
 	scenario("manifest", asHelm, chartUser.takeOverTheManifest)
+	scenario("first-runbook", asHelm, chartUser.restoreAsTheFirstChartSays)
 	scenario("subchart", asHelm, chartUser.restoreAnArchiveInASubchart)
 }
 
@@ -216,6 +217,25 @@ func (u chartUser) upgradeTheFirstChart() {
 	if u.deploy == asHelm {
 		u.wantAuthentication()
 	}
+}
+
+// restoreAsTheFirstChartSays runs that chart's scripts, unchanged, against the current chart.
+func (u chartUser) restoreAsTheFirstChartSays() {
+	readme := u.shell("git -C $CHART -c safe.directory='*' show " + releases.All()[firstChartRelease()].Commit +
+		":deploy/chart/README.md")
+	script := func(heading string) string { return commandsIn(u.t, readme, heading, 1)[0] }
+	u = u.release("etcd", 3, "")
+	u.shell(u.deploy)
+	u.put("saved")
+	u.want("saved")
+	u.shell("kubectl exec $NAME-0 -- etcdctl snapshot save $PWD/snapshot.db")
+	u.put("later")
+
+	setUp := script("Set up your shell")
+	u.shell(setUp + script("Restore a cluster") + "echo $TOKEN >token")
+	u.want("saved")
+	u.shell(setUp + "TOKEN=$(cat token)\n" + script("Undo a restore"))
+	u.want("later")
 }
 
 // deployWithoutOutage checks that no member leaves the client Service while its selector drops the neighbour.

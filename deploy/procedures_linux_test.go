@@ -10,15 +10,21 @@ import (
 )
 
 // commandsUnder returns the sh blocks of one section of a page.
-func commandsUnder(t *testing.T, page, heading string, count int) (blocks []string) {
+func commandsUnder(t *testing.T, page, heading string, count int) []string {
 	t.Helper()
-	_, section, _ := strings.Cut(string(read(t, "../docs/"+page)), "# "+heading+"\n")
+	return commandsIn(t, string(read(t, "../docs/"+page)), heading, count)
+}
+
+// commandsIn is commandsUnder for the text of a page.
+func commandsIn(t *testing.T, text, heading string, count int) (blocks []string) {
+	t.Helper()
+	_, section, _ := strings.Cut(text, "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n##")
 	for _, match := range shellBlock.FindAllStringSubmatch(section, -1) {
 		blocks = append(blocks, match[1])
 	}
 	if len(blocks) != count {
-		t.Fatalf("%s has %d blocks under %q, want %d", page, len(blocks), heading, count)
+		t.Fatalf("the page has %d blocks under %q, want %d", len(blocks), heading, count)
 	}
 	return blocks
 }

@@ -68,13 +68,18 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
   {{- end }}
 {{- end }}
 
-{{- /* Members with data ignore these values. A source can be corrected while no member is ready. */}}
+{{- /*
+Members with data ignore these values. A source can be corrected while no member is ready. The scripts that set
+restore.token uninstall the release and move its data aside first, so their claims are empty.
+*/}}
+{{- $hasData := and $claim (or $live (not $v.restore.token)) }}
 {{- $sameSource := or (eq (get $record "sluice/restore") (toString $v.restore.from))
   (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
+{{- $restoring := and (not $hasData) (not $sameSource) }}
 {{- $open := empty $live | ternary (eq (get $record "sluice/auth") "false") (not (hasKey $env "ETCDCTL_USER")) }}
-{{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $claim $fixed (not $live))) }}
+{{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $hasData $fixed (not $live))) }}
   {{- fail (print "restore.from has no effect on a cluster's existing claims: " $move) }}
-{{- else if and $claim $open $v.auth.rootSecret $v.auth.createRoot }}
+{{- else if and $claim (not $restoring) $open $v.auth.rootSecret $v.auth.createRoot }}
   {{- fail "auth.rootSecret does not protect an existing cluster: add root and enable authentication with etcdctl, then set auth.createRoot=false" }}
 {{- end }}
 
