@@ -87,9 +87,7 @@ func (g *Gate) Observe(fn func(closed bool)) {
 
 // ObserveGates is Gate.Observe for the three limits of a mailbox.
 func (m *Mailbox[T]) ObserveGates(capacity, bytesMax, batchMax func(closed bool)) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.atCapacity.observer, m.atBytesMax.observer, m.atBatchMax.observer = &capacity, &bytesMax, &batchMax
+	m.queue.observeGates(capacity, bytesMax, batchMax)
 }
 
 // Stats reads the meter.

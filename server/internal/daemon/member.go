@@ -20,6 +20,8 @@ import (
 // memberAdapter adapts a member to the HTTP endpoints and the auto-compactor.
 type memberAdapter struct{ *runtime.Member }
 
+var _ serving.FullMember = (*runtime.Member)(nil)
+
 // Alarms are the names of the raised alarms.
 func (m memberAdapter) Alarms() []string {
 	names := []string{}

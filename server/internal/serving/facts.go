@@ -26,13 +26,15 @@ type (
 	}
 )
 
-// A changed signature would otherwise disable a cause silently.
-var _ interface {
+// FullMember has every optional method. The daemon asserts that runtime.Member is one, because a changed signature
+// would otherwise disable a cause silently. Naming that type here would compile all of its mailboxes again.
+type FullMember interface {
+	Member
 	fenceable
 	fenceNotifier
 	spaceLimited
 	restartable
-} = (*runtime.Member)(nil)
+}
 
 // ErrNotReady describes NotReady in health checks.
 var ErrNotReady = errors.New("the member has not reached a quorum since its restart")

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/stages/apply/backend"
+	"sluice/stages/apply/internal/ordered"
 )
 
 var (
@@ -82,7 +83,7 @@ func (s *Store) Table() *Table { return s.table }
 // next returns a copy of the table to change; commit makes it the table.
 func (s *Store) next() *Table {
 	t := *s.table
-	t.users, t.roles = s.table.users.Clone(), s.table.roles.Clone()
+	t.users, t.roles = ordered.Clone(s.table.users), ordered.Clone(s.table.roles)
 	t.cache = &permissionCache{}
 	return &t
 }

@@ -3,8 +3,9 @@ package auth
 import (
 	"slices"
 
-	"github.com/google/btree"
 	"go.etcd.io/etcd/api/v3/authpb"
+
+	"sluice/stages/apply/internal/ordered"
 )
 
 const (
@@ -65,8 +66,8 @@ type Identity struct {
 type Table struct {
 	enabled  bool
 	revision uint64
-	users    *btree.BTreeG[*user]
-	roles    *btree.BTreeG[*role]
+	users    ordered.Tree[*user]
+	roles    ordered.Tree[*role]
 	cache    *permissionCache
 }
 

@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/google/btree"
+
+	"sluice/stages/apply/internal/ordered"
 )
 
 // A buffer holds the changes between two seals. Bucket key is nearly all of the traffic and arrives in
@@ -17,12 +19,12 @@ import (
 // when its key is above every key of the run and above every key of bucket key in rest.
 type buffer struct {
 	run     []pair
-	rest    *btree.BTreeG[change] // nil until needed
-	shown   *btree.BTreeG[change] // a clone of rest as readers see it; nil when rest has changed since
-	restMax []byte                // the largest key of bucket key in rest
-	ops     int                   // changes taken, overwritten ones included
-	bytes   int64                 // their keys and values and changeBytes each
-	seal    Seal                  // set when sealed
+	rest    ordered.Tree[change] // nil until needed
+	shown   ordered.Tree[change] // a clone of rest as readers see it; nil when rest has changed since
+	restMax []byte               // the largest key of bucket key in rest
+	ops     int                  // changes taken, overwritten ones included
+	bytes   int64                // their keys and values and changeBytes each
+	seal    Seal                 // set when sealed
 }
 
 type pair struct{ key, value []byte }
@@ -76,7 +78,7 @@ func (b *buffer) extends(key []byte) bool {
 // layer returns what has been added so far. It does not change when the buffer does.
 func (b *buffer) layer() layer {
 	if b.rest != nil && b.shown == nil {
-		b.shown = b.rest.Clone()
+		b.shown = ordered.Clone(b.rest)
 	}
 	return layer{run: b.run[:len(b.run):len(b.run)], rest: b.shown}
 }
@@ -123,7 +125,7 @@ func (b *Backend) UnflushedBytes() int64 { return b.openBytes.Load() + b.SealedB
 // layer is an immutable prefix of a buffer. Any number of goroutines may read it.
 type layer struct {
 	run  []pair
-	rest *btree.BTreeG[change]
+	rest ordered.Tree[change]
 }
 
 func (l layer) empty() bool { return len(l.run) == 0 && l.rest == nil }

@@ -3,9 +3,8 @@ package backend
 import (
 	"bytes"
 
-	"github.com/google/btree"
-
 	"sluice/stages/apply/backend/internal/boltfile"
+	"sluice/stages/apply/internal/ordered"
 )
 
 // A Scan merges the file with the layers above it. Every source yields its keys in ascending order; where
@@ -85,7 +84,7 @@ func (s *runSource) next() { s.run = s.run[1:] }
 // restSource walks one bucket of a tree. The tree only iterates by callback, so a few changes are taken
 // at a time.
 type restSource struct {
-	tree   *btree.BTreeG[change]
+	tree   ordered.Tree[change]
 	bucket Bucket
 	chunk  []change
 	at     int
@@ -94,7 +93,7 @@ type restSource struct {
 
 const restChunk = 32
 
-func newRestSource(tree *btree.BTreeG[change], bucket Bucket, from []byte) *restSource {
+func newRestSource(tree ordered.Tree[change], bucket Bucket, from []byte) *restSource {
 	s := &restSource{tree: tree, bucket: bucket}
 	s.fill(from, nil)
 	return s

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"sluice/stages/apply/backend"
+	"sluice/stages/apply/internal/ordered"
 	"sluice/stages/wire"
 )
 
@@ -27,8 +28,8 @@ const degree = 16 // of the trees: 31 keys a page keep the copy of a path near a
 // record is one lease. Once published it is immutable: the next change is made to a copy.
 type record struct {
 	id, ttl, remaining int64
-	keys               *btree.BTreeG[string] // nil while no key was ever attached
-	epoch              uint64                // of the Set when the record was made
+	keys               ordered.Tree[string] // nil while no key was ever attached
+	epoch              uint64               // of the Set when the record was made
 }
 
 func recordLess(a, b *record) bool { return a.id < b.id }
@@ -36,8 +37,8 @@ func keyLess(a, b string) bool     { return a < b }
 
 // Set is the live state. Apply's goroutine alone uses it; what others see is its Table.
 type Set struct {
-	leases *btree.BTreeG[*record]
-	free   *btree.FreeListG[string] // shared by all key trees: one of its own for each lease would outweigh it
+	leases ordered.Tree[*record]
+	noKeys ordered.Tree[string] // empty; all key trees are its clones, so that they share one free list
 	w      backend.Writer
 	ttlMin int64
 	epoch  uint64 // counts publications; a record of an older epoch may be in a reader's hands
@@ -49,7 +50,7 @@ type Set struct {
 // The keys come afterwards, through Attach, from the store that reads them.
 func Load(r backend.Reader, w backend.Writer, ttlMin int64) (*Set, error) {
 	s := &Set{
-		leases: btree.NewG(degree, recordLess), free: btree.NewFreeListG[string](32), w: w, ttlMin: ttlMin,
+		leases: btree.NewG(degree, recordLess), noKeys: btree.NewG(degree, keyLess), w: w, ttlMin: ttlMin,
 	}
 	var err error
 	r.Scan(backend.Lease, nil, nil, func(k, v []byte) bool {
@@ -133,7 +134,7 @@ func (s *Set) Attach(id int64, key string) {
 		return
 	}
 	if rec.keys == nil {
-		rec.keys = btree.NewWithFreeListG(degree, keyLess, s.free)
+		rec.keys = ordered.Clone(s.noKeys)
 	}
 	rec.keys.ReplaceOrInsert(key)
 }
@@ -160,7 +161,7 @@ func (s *Set) Orphans() int { return s.orphan }
 // Publish returns the immutable state of now.
 func (s *Set) Publish() *Table {
 	if s.table == nil {
-		s.table = &Table{leases: s.leases.Clone()}
+		s.table = &Table{leases: ordered.Clone(s.leases)}
 		s.epoch++
 	}
 	return s.table
@@ -181,7 +182,7 @@ func (s *Set) own(id int64) *record {
 	c := *rec
 	c.epoch = s.epoch
 	if rec.keys != nil {
-		c.keys = rec.keys.Clone()
+		c.keys = ordered.Clone(rec.keys)
 	}
 	s.leases.ReplaceOrInsert(&c)
 	return &c

@@ -1,6 +1,6 @@
 package lease
 
-import "github.com/google/btree"
+import "sluice/stages/apply/internal/ordered"
 
 // Info is what a Table says of one lease. Seconds throughout.
 type Info struct {
@@ -11,7 +11,7 @@ type Info struct {
 }
 
 // Table is one immutable state of all leases. Any goroutine may read it.
-type Table struct{ leases *btree.BTreeG[*record] }
+type Table struct{ leases ordered.Tree[*record] }
 
 // Len is the number of leases.
 func (t *Table) Len() int { return t.leases.Len() }
@@ -36,7 +36,7 @@ func (t *Table) Keys(id int64, fn func(key string) bool) { ascendKeys(t.leases, 
 // NextKey returns the first key of the lease id that is not below from, or false if there is none.
 func (t *Table) NextKey(id int64, from string) (string, bool) { return nextKey(t.leases, id, from) }
 
-func nextKey(leases *btree.BTreeG[*record], id int64, from string) (key string, found bool) {
+func nextKey(leases ordered.Tree[*record], id int64, from string) (key string, found bool) {
 	if rec, ok := leases.Get(&record{id: id}); ok && rec.keys != nil {
 		rec.keys.AscendGreaterOrEqual(from, func(k string) bool {
 			key, found = k, true
@@ -46,7 +46,7 @@ func nextKey(leases *btree.BTreeG[*record], id int64, from string) (key string, 
 	return key, found
 }
 
-func ascendKeys(leases *btree.BTreeG[*record], id int64, fn func(key string) bool) {
+func ascendKeys(leases ordered.Tree[*record], id int64, fn func(key string) bool) {
 	if rec, ok := leases.Get(&record{id: id}); ok && rec.keys != nil {
 		rec.keys.Ascend(fn)
 	}
