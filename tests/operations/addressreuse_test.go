@@ -82,7 +82,7 @@ func TestRenewalsReachTheLeaderOnceItsNameIsCorrectAgain(t *testing.T) {
 	t.Parallel()
 	for name, program := range map[string]func(testing.TB) string{
 		"sluice":  testkit.Sluice,
-		"release": process.NeedLatestRelease,
+		"release": func(t testing.TB) string { return process.NeedReleases(t)[5] }, // 0.6.0
 		"etcd":    func(t testing.TB) string { return process.NeedOracle(t).Etcd },
 	} {
 		t.Run(name, func(t *testing.T) {

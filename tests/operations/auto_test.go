@@ -235,7 +235,8 @@ func TestClusterIsFoundedFromAPointOfAnArchive(t *testing.T) {
 }
 
 func TestSwitchToAutoAndBack(t *testing.T) {
-	for name, older := range map[string]string{"etcd": process.NeedOracle(t).Etcd, "release": process.NeedLatestRelease(t)} {
+	release := process.NeedReleases(t)[5] // the last one without auto
+	for name, older := range map[string]string{"etcd": process.NeedOracle(t).Etcd, "release": release} {
 		roll := func(t *testing.T, members []*process.Daemon, program, state string) {
 			for _, d := range members {
 				check(t, d.Stop())

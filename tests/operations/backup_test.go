@@ -151,7 +151,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	t.Parallel()
 	sluice, tools, release, dir := testkit.Sluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
 	second, third, latest := process.NeedReleases(t)[1], process.NeedReleases(t)[2], process.NeedLatestRelease(t)
-	fourth, fifth := process.NeedReleases(t)[3], process.NeedReleases(t)[4]
+	fourth, fifth, sixth := process.NeedReleases(t)[3], process.NeedReleases(t)[4], process.NeedReleases(t)[5]
 	source := newQuickCluster(t, []string{sluice, sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
 	check(t, source.Start(t.Context()))
@@ -178,6 +178,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 		"third release":  {[]string{third, "restore"}, []string{third}, nil},
 		"fourth release": {[]string{fourth, "restore"}, []string{fourth}, nil},
 		"fifth release":  {[]string{fifth, "restore"}, []string{fifth}, nil},
+		"sixth release":  {[]string{sixth, "restore"}, []string{sixth}, nil},
 		"rollback":       {[]string{latest, "restore"}, []string{latest}, nil},
 		"etcd, no bump":  {sluiceRestore(t), []string{tools.Etcd}, []string{"--bump-revision=0"}},
 		"etcdutl":        {[]string{tools.Etcdutl, "snapshot", "restore"}, []string{sluice}, nil},

@@ -92,3 +92,39 @@ func TestFenceSurvivesUpgradeAndRollback(t *testing.T) {
 		})
 	}
 }
+
+// The logs have a release's membership changes, and a waiting member has its joining ticket.
+func TestUpgradeDuringAReplacementKeepsTheTicketAndTheData(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, release := range process.NeedReleases(t)[6:] { // those with auto
+		cluster := newQuickCluster(t, []string{release, release, release}, auto, "--strict-reconfig-check")
+		all, emptied := cluster.Members, cluster.Members[2]
+		spawnAll(t, all...)
+		awaitVoters(t, "", all...)
+		putRevision(t, connect(t, "", all[0]), "kept")
+		loseDisks(t, all[1])
+		spawnAll(t, all[1])
+		awaitVoters(t, "", all...)
+		cluster.Kill()
+
+		loseDisks(t, emptied)
+		ticketOf := func(program string) string {
+			emptied.Kill()
+			emptied.Program = program
+			spawnAll(t, emptied)
+			awaitReadyz(t, emptied, "waits for a response")
+			ticket, err := os.ReadFile(filepath.Join(emptied.Dir, "member", "snap", ".ticket"))
+			check(t, err)
+			return string(ticket)
+		}
+		current := testkit.Sluice(t)
+		if before, after := ticketOf(release), ticketOf(current); before != after {
+			t.Errorf("the ticket %q has become %q", before, after)
+		}
+		all[0].Program, all[1].Program = current, current
+		spawnAll(t, all[:2]...)
+		awaitVoters(t, "", all...)
+		wantKeyNames(t, "kept", all...)
+	}
+}
