@@ -209,7 +209,7 @@ func (l spaceLoad) compact(t *testing.T, c *process.Cluster, filled, revision in
 }
 
 // Both servers compact copies of the same data directories.
-func TestCompactionGrowsTheFileNoMoreThanEtcds(t *testing.T) {
+func TestCompactionGrowsTheFileAtMost8MiBMoreThanEtcds(t *testing.T) {
 	longtest.Only(t)
 	etcd, sluice := process.NeedOracle(t).Etcd, process.NeedSluice(t)
 	for i := range *spaceSeeds {
