@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -21,14 +22,14 @@ func TestGateAddsUpWaits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var g Gate
 		g.Set(3)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		g.Add(-2)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if got, want := g.Stats(), (GateStats{1, 3, 2 * time.Second, 4 * time.Second}); got != want {
 			t.Errorf("during a wait: %+v, want %+v", got, want)
 		}
 		g.Set(0)
-		time.Sleep(time.Hour)
+		wait.Advance(time.Hour)
 		if got, want := g.Stats(), (GateStats{0, 3, 2 * time.Second, 4 * time.Second}); got != want {
 			t.Errorf("after it: %+v, want %+v", got, want)
 		}
@@ -40,7 +41,7 @@ func TestLeftMessagesWaitOnlyAfterANudge(t *testing.T) {
 		m := New[int](Config{Capacity: 100})
 		s := m.Sender(Wait)
 		noError(t, s.Leave(t.Context(), 1))
-		time.Sleep(time.Minute)
+		wait.Advance(time.Minute)
 		if oldest := m.Stats().Oldest; oldest != 0 {
 			t.Errorf("a left message has waited for %v", oldest)
 		}
@@ -52,9 +53,9 @@ func TestLeftMessagesWaitOnlyAfterANudge(t *testing.T) {
 		noError(t, s.Leave(t.Context(), 2)) // never awaited: only the next one is
 		noError(t, s.Send(t.Context(), 3))
 		noError(t, s.Leave(t.Context(), 4))
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		s.Nudge()
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if oldest := m.Stats().Oldest; oldest != 2*time.Second {
 			t.Errorf("the oldest has waited for %v, want 2s", oldest)
 		}
@@ -100,10 +101,10 @@ func TestBlockedSendersAreChargedToTheLimitThatHoldsThem(t *testing.T) {
 			defer cancel()
 			noError(t, m.Sender(Wait).Send(ctx, 8))
 			go func() { _ = m.Sender(Wait).Send(ctx, 8) }()
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 			c.release(m, cancel)
 			synctest.Wait()
-			time.Sleep(time.Hour)
+			wait.Advance(time.Hour)
 			if st := m.Stats(); st.AtCapacity != c.capacity || st.AtBytesMax != c.bytes {
 				t.Errorf("%s: at capacity %+v, at bytes %+v", name, st.AtCapacity, st.AtBytesMax)
 			}
@@ -120,7 +121,7 @@ func TestBatchLimitMeasuresWhatItLeavesBehind(t *testing.T) {
 		}
 		for range 3 {
 			receive(t, m.Receiver())
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 		}
 		if got, want := m.Stats().AtBatchMax, (GateStats{0, 2, 2 * time.Second, 3 * time.Second}); got != want {
 			t.Errorf("%+v, want %+v", got, want)

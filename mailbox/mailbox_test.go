@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -421,19 +422,39 @@ func TestMetersOfWhatGoesOn(t *testing.T) {
 		if err := s.Send(t.Context(), 1); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second) // of the bubble
+		wait.Advance(time.Second) // of the bubble
 		look("waiting", time.Second, 0)
 		if _, err := r.Receive(t.Context(), nil); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(2 * time.Second)
+		wait.Advance(2 * time.Second)
 		if err := s.Send(t.Context(), 2); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		look("at work", time.Second, 3*time.Second)
 		receive(t, r)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		look("taken without waiting", 0, 0)
 	})
+}
+
+func TestOrderAndSizesSurviveGrowthAtAnyPosition(t *testing.T) {
+	for offset := range 20 {
+		m := NewSized(Config{Capacity: 100}, func(n int) int { return n })
+		m.SetBatchMax(1)
+		for range offset {
+			_ = m.Sender(Refuse).TrySend(0)
+			_, _ = m.Receiver().TryReceive(nil)
+		}
+		for n := 70; n > 0; n-- {
+			_ = m.Sender(Refuse).TrySend(n)
+		}
+		for n := 70; n > 0; n-- {
+			got, err := m.Receiver().TryReceive(nil)
+			if left := m.Stats().Bytes; len(got) != 1 || got[0] != n || left != int64(n*(n-1)/2) {
+				t.Fatalf("offset %d: got %v, %v with %d bytes left, want %d", offset, got, err, left, n)
+			}
+		}
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -15,7 +16,7 @@ func TestABriefReaderOfAnIdleMemberHoldsNoView(t *testing.T) {
 			age  time.Duration
 			want int
 		}{{time.Hour, 0}, {0, 0}, {time.Hour, 0}, {time.Hour, 1}, {viewAgeMax, 0}} {
-			time.Sleep(30 * time.Second)
+			wait.Advance(30 * time.Second)
 			if age = step.age; len(probe()) != step.want {
 				t.Errorf("step %d: got %+v", i, probe())
 			}

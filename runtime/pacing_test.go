@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/internal/pacer"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -33,7 +34,7 @@ func TestPhysicalCompactionBecomesUrgentBeforeItsDeadline(t *testing.T) {
 			if _, paced := job.Permit(nil, 1); paced != want {
 				t.Errorf("after %d s, compactions are paced: %t", second, paced)
 			}
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 		}
 	})
 }

@@ -14,6 +14,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
@@ -309,6 +311,7 @@ func runReplication(t *testing.T, capacity int, seed uint64) {
 // A stalled disk with 20,000 proposals: what is appended stays bounded, time goes on, reads are answered;
 // when the disk comes back, whoever still waits is served.
 func TestStalledDiskIsBounded(t *testing.T) {
+	slow.Test(t)
 	for _, capacity := range []int{1, 1000} {
 		t.Run(fmt.Sprint(capacity), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -341,7 +344,7 @@ func TestStalledDiskIsBounded(t *testing.T) {
 					})
 				}
 				for range 10 {
-					time.Sleep(300 * time.Millisecond)
+					wait.Advance(300 * time.Millisecond)
 					if err := p.propose.Barrier(t.Context(), nil); err != nil {
 						t.Errorf("a read during the stall: %v", err)
 					}
@@ -356,7 +359,7 @@ func TestStalledDiskIsBounded(t *testing.T) {
 				if st := p.raft.Standing(); !st.Leading {
 					t.Errorf("leadership lost: %+v", st)
 				}
-				time.Sleep(2 * time.Second)
+				wait.Advance(2 * time.Second)
 				stalled.Store(false)
 				close(release)
 				clients.Wait()
@@ -383,7 +386,7 @@ func TestConfChangeIsAnsweredOnceRaftKnows(t *testing.T) {
 			})
 		}
 		changes.Wait()
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if n := len(p.raft.Status().Config.Learners); n != 5 {
 			t.Errorf("%d learners", n)
 		}

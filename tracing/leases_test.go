@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -31,7 +32,7 @@ func TestVerdictsOnForwardedRenewals(t *testing.T) {
 
 func TestManyAttemptsKeepTheLongestPhase(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		p := new(Phases)
 		trip := &Trip{Arrived: Clock(), Phases: p}
 		after := func(d time.Duration) (began int64) {
@@ -60,12 +61,12 @@ func TestTheLeaderFindsTheRightOneOfSeveralRenewals(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		leases, ctx := NewTrails(0).Leases, context.Background()
 		var ended []int64
-		for _, wait := range []time.Duration{0, time.Second, 0} {
-			time.Sleep(10 * time.Millisecond)
+		for _, delay := range []time.Duration{0, time.Second, 0} {
+			wait.Advance(10 * time.Millisecond)
 			leases.Served(ctx, 7, Clock(), Clock())
 			leases.Served(ctx, 3, Clock(), Clock())
-			if began := Clock(); wait > 0 {
-				time.Sleep(wait)
+			if began := Clock(); delay > 0 {
+				wait.Advance(delay)
 				leases.CaughtUp(ctx, 7, began)
 			}
 			ended = append(ended, Clock())

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -58,7 +59,7 @@ func TestTheRatioUsesOnlyWhatClientsLeave(t *testing.T) {
 		x := NewTracer(Config{Samples: 1_000_000, Spans: perSecond * spansPerRequest, Exporter: &kept{}})
 		sampled := 0
 		for i := range seconds * 1000 {
-			if time.Sleep(time.Millisecond); x.Start("").Sampled {
+			if wait.Advance(time.Millisecond); x.Start("").Sampled {
 				sampled++
 			}
 			if i%50 == 0 {

@@ -21,6 +21,8 @@ type Cluster struct {
 	Members []*Daemon // those that are not removed
 	// Links stand between the members' peer connections when the cluster was made with faulty links.
 	Links *Links
+	// AfterChange, if set, is called before a successful start or membership change returns.
+	AfterChange func(context.Context)
 
 	dir    string
 	extra  []string
@@ -120,7 +122,15 @@ func (c *Cluster) Await(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return c.changed(ctx, nil)
+}
+
+// changed calls AfterChange unless the change has failed with err, which it returns.
+func (c *Cluster) changed(ctx context.Context, err error) error {
+	if err == nil && c.AfterChange != nil {
+		c.AfterChange(ctx)
+	}
+	return err
 }
 
 // Kill ends all members at once, and the links.
@@ -186,7 +196,7 @@ func (c *Cluster) Add(ctx context.Context, program string, learner bool) (*Daemo
 	if err != nil {
 		return d, err
 	}
-	return d, d.appear(ctx)
+	return d, c.changed(ctx, d.appear(ctx))
 }
 
 // Announce adds a member as Add does, and leaves it to the caller to start it.
@@ -218,7 +228,7 @@ func (c *Cluster) announce(ctx context.Context, d *Daemon, learner bool) error {
 	}
 	d.Others = c.others(d)
 	c.Members = append(c.Members, d)
-	return nil
+	return c.changed(ctx, nil)
 }
 
 // appear starts the daemon and returns when it answers a status request: a learner's /health is false for ever.
@@ -265,7 +275,7 @@ func (c *Cluster) Promote(ctx context.Context, d *Daemon) error {
 	defer cli.Close()
 	for {
 		if _, err = cli.MemberPromote(ctx, id); err == nil {
-			return d.awaitReady(ctx)
+			return c.changed(ctx, d.awaitReady(ctx))
 		}
 		select {
 		case <-ctx.Done():
@@ -319,7 +329,7 @@ func (c *Cluster) Remove(ctx context.Context, d *Daemon) error {
 		return fmt.Errorf("remove %s: %w", d.Name, err)
 	}
 	d.Kill()
-	return nil
+	return c.changed(ctx, nil)
 }
 
 // settled calls change again while the members have not been connected for long enough to allow it, and when

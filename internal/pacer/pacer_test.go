@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -79,7 +80,7 @@ func TestJobRestsUntilSomethingMattersMore(t *testing.T) {
 func TestJobsRunAtFullSpeedBesideAnIdleLog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		m := newMember()
-		time.Sleep(idleAfter)
+		wait.Advance(idleAfter)
 		for _, p := range []*Pacer{m.Pacer, nil} {
 			j := p.Begin(Compaction, nil)
 			if bytes, paced := j.Permit(nil, fullSpeed); paced || bytes != fullSpeed {
@@ -101,12 +102,12 @@ func TestOnlyAnUnusualWaitDuringAPortionIsBlamedOnTheJob(t *testing.T) {
 		}
 		j := m.Begin(Defragmentation, nil)
 		m.delayLog(j, 100*ms)
-		time.Sleep(100 * ms)
+		wait.Advance(100 * ms)
 		expect("during the portion", 10*ms, 110*ms, Defragmentation)
 		expect("mostly during the rest", 80*ms, 200*ms, "")
 		expect("a usual sync", 10*ms, 12*ms, "")
 		j.Start()
-		time.Sleep(100 * ms)
+		wait.Advance(100 * ms)
 		expect("during an unfinished portion", 200*ms, 300*ms, Defragmentation)
 		j.End()
 		expect("after the job", 300*ms, 400*ms, "")
@@ -148,7 +149,7 @@ func TestJobHurriesOnlyWhileItsCallersDeadlineIsNear(t *testing.T) {
 		m.Expect(ctx, Defragmentation, nil)
 		m.Expect(t.Context(), Backup, nil)
 		expect("at first", Compaction, true)
-		time.Sleep(500 * ms)
+		wait.Advance(500 * ms)
 		expect("after a tenth of the timeout", Compaction, false)
 		expect("without a deadline", Backup, true)
 		close(done)
@@ -165,9 +166,9 @@ func TestStalledLogSlowsAJobDown(t *testing.T) {
 		j := m.Begin(Backup, nil)
 		defer j.End()
 		m.Syncing()
-		time.Sleep(2 * idleAfter)
+		wait.Advance(2 * idleAfter)
 		j.Start()
-		time.Sleep(100 * ms)
+		wait.Advance(100 * ms)
 		j.Done(portionMin)
 		began := time.Now()
 		if bytes, _ := j.Permit(nil, fullSpeed); bytes != portionMin || time.Since(began) != 200*ms {

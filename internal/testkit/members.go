@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"sluice/bench/process"
 	"sluice/internal/testkit/wait"
@@ -20,8 +22,12 @@ type Spec struct {
 	Dir      string   // holds the data directories; a new temporary directory by default
 }
 
+// cheapPasswords keeps a login on busy cores within a client's dial timeout. A test's own flag takes precedence.
+const cheapPasswords = "--bcrypt-cost=4"
+
 // Describe returns a cluster on free loopback ports without starting it, so that the test can still change its
-// members. They are killed when the test ends.
+// members. They are killed when the test ends. Its starts and membership changes return once all members that can
+// have applied them.
 func Describe(t testing.TB, spec Spec) *process.Cluster {
 	t.Helper()
 	if spec.Programs == nil {
@@ -31,10 +37,31 @@ func Describe(t testing.TB, spec Spec) *process.Cluster {
 		spec.Dir = t.TempDir()
 	}
 	// Clipping keeps a flag that is appended for one member from reaching the others.
-	c, err := process.NewCluster(spec.Programs, spec.Dir, spec.Links, slices.Clip(spec.Flags)...)
+	flags := slices.Clip(append([]string{cheapPasswords}, spec.Flags...))
+	c, err := process.NewCluster(spec.Programs, spec.Dir, spec.Links, flags...)
 	Check(t, err)
+	c.AfterChange = func(ctx context.Context) { catchUp(ctx, c.Members) }
 	t.Cleanup(c.Kill)
 	return c
+}
+
+// catchUpMax is above the default request timeout, so only a member that is paused or not ready reaches it.
+const catchUpMax = 10 * time.Second
+
+// catchUp makes a linearizable read on each member, through /health, which needs no login. It ignores failures, because
+// a test may have stopped or cut off any member.
+func catchUp(ctx context.Context, members []*process.Daemon) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpMax)
+	defer cancel()
+	var reads sync.WaitGroup
+	for _, d := range members {
+		reads.Go(func() {
+			if page, err := d.Page(ctx, "/health?exclude=NOSPACE&exclude=CORRUPT"); err == nil {
+				_ = page.Close()
+			}
+		})
+	}
+	reads.Wait()
 }
 
 // StartCluster describes a cluster, starts it and waits until every member is healthy.

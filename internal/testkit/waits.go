@@ -20,8 +20,14 @@ func Check(t testing.TB, err error) {
 	}
 }
 
-// Within returns a context that ends after limit, so that a hang fails the test that caused it.
+// Within returns a context that makes a hang fail the test that caused it. It ends after limit, but never before
+// wait.Limit, because busy cores can reach any shorter one.
 func Within(t testing.TB, limit time.Duration) context.Context {
+	return Timeout(t, max(limit, wait.Limit))
+}
+
+// Timeout returns a context that ends after exactly limit. It is for a call that may time out in a passing test.
+func Timeout(t testing.TB, limit time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
 	return ctx
@@ -30,7 +36,7 @@ func Within(t testing.TB, limit time.Duration) context.Context {
 // Wait is a policy for polling. Its methods end the test with the last error once Limit has passed.
 // It is for attempts that need a timeout of their own, and for emulated machines. Otherwise, use package wait.
 type Wait struct {
-	Limit   time.Duration // for all attempts
+	Limit   time.Duration // for all attempts; at least wait.Limit applies
 	Attempt time.Duration // for one attempt; zero means the rest of Limit
 	Pause   time.Duration // between attempts
 }
@@ -38,7 +44,7 @@ type Wait struct {
 // Until repeats attempt until it succeeds.
 func (w Wait) Until(t testing.TB, attempt func(context.Context) error) {
 	t.Helper()
-	for deadline := time.Now().Add(w.Limit); ; time.Sleep(w.Pause) {
+	for deadline := time.Now().Add(max(w.Limit, wait.Limit)); ; time.Sleep(w.Pause) {
 		end := deadline
 		if w.Attempt != 0 {
 			end = time.Now().Add(w.Attempt)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/apply"
 )
@@ -99,7 +100,7 @@ func TestWritesThatMeetAFullStoreShareOneReport(t *testing.T) {
 		for range 100 {
 			m.Largest()
 		}
-		time.Sleep(largestMaxAge + 1)
+		wait.Advance(largestMaxAge + 1)
 		if m.Largest(); *reads != 2 {
 			t.Errorf("%d reports, want 2", *reads)
 		}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/config"
 )
@@ -39,7 +40,7 @@ func script(t *testing.T, mode string, retention, length time.Duration, fail fun
 				},
 			})
 		}()
-		time.Sleep(length)
+		wait.Advance(length)
 		cancel()
 		<-ended
 	})

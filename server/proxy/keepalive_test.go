@@ -12,6 +12,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"sluice/internal/testkit/wait"
 )
 
 func openKeepAlive(t *testing.T, address string) pb.Lease_LeaseKeepAliveClient {
@@ -152,7 +153,7 @@ func TestKeepAliveLeavesSilentMember(t *testing.T) {
 			if r, err := k.answers.Receiver().Receive(ctx, nil); err != nil || time.Since(began) != want {
 				t.Errorf("%v, %v after %v, want %v", r, err, time.Since(began), want)
 			}
-			time.Sleep(time.Minute)
+			wait.Advance(time.Minute)
 		}
 		p.leave(b)
 		p.running.Wait()

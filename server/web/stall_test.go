@@ -21,6 +21,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -91,7 +92,7 @@ func TestUnreadJSONResponseIsAbandoned(t *testing.T) {
 					}
 					var text strings.Builder
 					for err == nil {
-						time.Sleep(pause)
+						wait.Advance(pause)
 						_, err = io.CopyN(&text, body, responsePieceBytes+8<<10)
 					}
 					if strings.HasSuffix(text.String(), "}") != complete {

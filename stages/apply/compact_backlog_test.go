@@ -7,12 +7,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/testkit/slow"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/apply/backend"
 )
 
 // A follower that catches up gets compactions faster than it commits. Each may be smaller than a portion.
 func TestBacklogOfCompactionsGrowsTheFileByLittle(t *testing.T) {
+	slow.Test(t)
 	for _, step := range []int64{1, 3, 9, 14} {
 		t.Run(fmt.Sprint(step, " revisions each"), func(t *testing.T) {
 			dir := t.TempDir()
@@ -28,7 +31,7 @@ func TestBacklogOfCompactionsGrowsTheFileByLittle(t *testing.T) {
 				for revision := 1 + step; revision <= m.stage.Revision(); revision += step {
 					m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: revision}})
 				}
-				time.Sleep(10 * time.Minute)
+				wait.Advance(10 * time.Minute)
 				if after, _ := m.stage.Size(); after-before > 6*portionBytes {
 					t.Errorf("the file grew from %d to %d KiB", before>>10, after>>10)
 				}

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/apply/backend"
 )
@@ -34,10 +34,9 @@ func TestCompactionKeepsUpWithWritesOnASlowDisk(t *testing.T) {
 			if waited := time.Since(began); waited > time.Second {
 				t.Fatalf("round %d waited %v for the database", round, waited)
 			}
-			time.Sleep(200 * time.Millisecond)
+			wait.Advance(200 * time.Millisecond)
 		}
-		time.Sleep(20 * time.Second)
-		synctest.Wait()
+		wait.Advance(20 * time.Second)
 		finished := m.logs.FilterMessage("finished scheduled compaction").Len()
 		if size, _ := m.stage.Size(); finished != rounds || size > rounds*valueBytes/4 {
 			t.Errorf("%d of %d compactions have finished, and the database has %d bytes", finished, rounds, size)
@@ -58,18 +57,18 @@ func TestWritesDoNotOutrunACompactionThatWaitsForAStalledCommit(t *testing.T) {
 			}
 		}
 		m.fill([]int{0, 100_000}, 3<<20) // its compaction needs several portions
-		time.Sleep(5 * time.Second)      // with nothing left to commit, the first portion is the smallest
+		wait.Advance(5 * time.Second)    // with nothing left to commit, the first portion is the smallest
 		commits.delay.Store(int64(10 * time.Second))
 		for range 2 { // sealed buffers that the portion must wait behind
 			m.do(put("small", "v"))
-			time.Sleep(2 * time.Second)
+			wait.Advance(2 * time.Second)
 		}
 		for range rounds {
 			m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: m.stage.Revision()}})
-			time.Sleep(200 * time.Millisecond)
+			wait.Advance(200 * time.Millisecond)
 			rewrite()
 		}
-		time.Sleep(2 * time.Minute)
+		wait.Advance(2 * time.Minute)
 		if size, _ := m.stage.Size(); size > rounds*keys*valueBytes/2 {
 			t.Errorf("the database has grown to %d KiB", size>>10)
 		}

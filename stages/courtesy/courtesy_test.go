@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -24,14 +25,14 @@ func TestWorkRestsWhileRequestsCome(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var n atomic.Uint64
 		p := Watch(n.Load).Pace()
-		time.Sleep(recent) // its start counts as a request
+		wait.Advance(recent) // its start counts as a request
 		if got := worked(&p, func() {}); got != time.Second {
 			t.Errorf("worked for %v of a second without requests", got)
 		}
 		if got := worked(&p, func() { n.Add(1) }); got < 400*time.Millisecond || got > 600*time.Millisecond {
 			t.Errorf("worked for %v of a second while requests came, want about half of it", got)
 		}
-		time.Sleep(recent)
+		wait.Advance(recent)
 		if got := worked(&p, func() {}); got != time.Second {
 			t.Errorf("worked for %v of a second after the requests", got)
 		}

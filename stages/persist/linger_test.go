@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal/fault"
 )
@@ -35,7 +36,7 @@ func (w writers) latency(t *testing.T) (mean time.Duration) {
 		for n := range w.clients {
 			due = append(due, time.Duration(n)*step)
 		}
-		for answered := 0; answered < writes; time.Sleep(step) {
+		for answered := 0; answered < writes; wait.Advance(step) {
 			synctest.Wait()
 			now := time.Since(begin)
 			if stalled, inHand := r.stage.Stalled(), r.box.Stats().InHand; inHand < stalled {

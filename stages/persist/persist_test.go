@@ -23,6 +23,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/internal/pacer"
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/stages/persist/snap"
@@ -336,13 +337,13 @@ func TestSlowSync(t *testing.T) {
 		})
 		r.put(t, appendOf(1, 1, 0, 0))
 		synctest.Wait()
-		time.Sleep(time.Minute)
+		wait.Advance(time.Minute)
 		if n := r.logs.FilterMessage("slow fdatasync").Len(); n != 0 {
 			t.Fatalf("%d warnings for a sync of exactly a second", n)
 		}
 		delay = 1500 * time.Millisecond
 		r.put(t, appendOf(2, 2, 0, 0))
-		time.Sleep(time.Minute)
+		wait.Advance(time.Minute)
 		warnings := r.logs.FilterMessage("slow fdatasync").All()
 		if len(warnings) != 1 || warnings[0].ContextMap()["took"] != 1500*time.Millisecond ||
 			warnings[0].ContextMap()["expected-duration"] != time.Second {
@@ -386,7 +387,7 @@ func TestCheckpoint(t *testing.T) {
 			return nil
 		})
 		go func() { purged <- r.stage.Purge(ctx) }()
-		time.Sleep(PurgeInterval / 2)
+		wait.Advance(PurgeInterval / 2)
 		r.disk.Before(nil)
 		names, _ := r.disk.List(walDir)
 		if len(names) != 1 || rests.Load() == 0 {
@@ -400,8 +401,7 @@ func TestCheckpoint(t *testing.T) {
 			r.put(t, appendOf(i, i, i-1, 0), Checkpoint{Snapshot: snapshotAt(t, fmt.Sprintf("%d@1", i))})
 		}
 		synctest.Wait()
-		time.Sleep(PurgeInterval)
-		synctest.Wait()
+		wait.Advance(PurgeInterval)
 		names, _ = r.disk.List(snapDir)
 		if len(names) != 3 || names[1] != "0000000000000001-0000000000000019.snap" {
 			t.Fatalf("snapshot files %v after the second pass", names)

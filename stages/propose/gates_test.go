@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 )
@@ -48,7 +49,7 @@ func TestWaitsAreChargedToTheGateThatHoldsThem(t *testing.T) {
 			c.shut(s)
 			ctx, cancel := context.WithCancel(t.Context())
 			callers := proposeFromClients(ctx, s, 10, func(error) {})
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 			s.MeterGates(func(name string, read func() mailbox.GateStats) {
 				want := time.Duration(0)
 				if name == gate {

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 )
@@ -110,7 +111,7 @@ func TestShareRates(t *testing.T) {
 				t.Errorf("the refusal: %+v", got)
 			}
 		}
-		time.Sleep(100 * time.Millisecond)
+		wait.Advance(100 * time.Millisecond)
 		if got := one(); got != nil {
 			t.Errorf("a tenth of a second later: %+v", got)
 		}
@@ -129,7 +130,7 @@ func TestShareRates(t *testing.T) {
 			got.Retry < 9*time.Second || got.Retry > 10*time.Second {
 			t.Fatalf("behind ten seconds' bytes: %+v", got)
 		}
-		time.Sleep(got.Retry)
+		wait.Advance(got.Retry)
 		if got := one(); got != nil {
 			t.Errorf("after the time that the refusal said: %+v", got)
 		}

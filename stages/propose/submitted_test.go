@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -32,10 +33,10 @@ func TestTripsOfSubmittedRequests(t *testing.T) {
 			return r.ID
 		}
 		lost, kept := submit(1), submit(2)
-		time.Sleep(10 * time.Millisecond)
+		wait.Advance(10 * time.Millisecond)
 		s.Standing(leading)
 		synctest.Wait()
-		time.Sleep(5 * time.Millisecond)
+		wait.Advance(5 * time.Millisecond)
 		s.Complete([]wire.Result{{ID: kept, Term: 2, Index: 7, Revision: 3}, {ID: kept, Index: 8}, {ID: 99}})
 		synctest.Wait()
 		want := tracing.Trip{

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 	"sluice/tracing"
@@ -28,7 +29,7 @@ func TestTripOfAProposal(t *testing.T) {
 				s.Complete([]wire.Result{{ID: entryID(e), Term: 2, Index: uint64(40 + i)}})
 			}
 		}
-		time.Sleep(time.Millisecond)
+		wait.Advance(time.Millisecond)
 		trips := make([]tracing.Trip, 3)
 		var waiting sync.WaitGroup
 		for i := range trips {
@@ -41,7 +42,7 @@ func TestTripOfAProposal(t *testing.T) {
 			})
 			synctest.Wait()
 		}
-		time.Sleep(100 * time.Millisecond) // no leader is known: they wait in the mailbox
+		wait.Advance(100 * time.Millisecond) // no leader is known: they wait in the mailbox
 		s.Standing(leading)
 		waiting.Wait()
 		for i, got := range trips {
@@ -109,13 +110,12 @@ func TestTripOfARead(t *testing.T) {
 		var trip tracing.Trip
 		read := make(chan error, 1)
 		go func() { read <- s.Barrier(t.Context(), &trip) }()
-		time.Sleep(10 * time.Millisecond) // nobody to ask
+		wait.Advance(10 * time.Millisecond) // nobody to ask
 		s.Standing(leading)
-		time.Sleep(20 * time.Millisecond)
-		synctest.Wait()
+		wait.Advance(20 * time.Millisecond)
 		round := f.rounds[0]
 		s.ReadIndexed(round, 100)
-		time.Sleep(30 * time.Millisecond)
+		wait.Advance(30 * time.Millisecond)
 		s.Published(100)
 		if err := <-read; err != nil {
 			t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"time"
 	"weak"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -168,7 +169,7 @@ func TestSlowReadersLeaveRoomForAFastOne(t *testing.T) {
 				}
 			})
 		}
-		time.Sleep(10*time.Second + time.Second/2)
+		wait.Advance(10*time.Second + time.Second/2)
 		began := time.Now()
 		w.readEvents(w.watching(CreateRequest{Key: []byte("k"), Start: 2}), events)
 		if time.Since(began) > events*time.Second/3 {

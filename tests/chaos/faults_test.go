@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/wait"
 )
 
 // disturber does one fault after the other to a cluster.
@@ -109,7 +110,7 @@ func (d *disturber) cut(m *process.Daemon) {
 
 // replace takes a member whose disk is lost out of the cluster and adds a new one at the same client URL.
 func (d *disturber) replace(m *process.Daemon) {
-	ctx, cancel := context.WithTimeout(d.t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(d.t.Context(), wait.Limit)
 	defer cancel()
 	m.Kill()
 	audit(d.t, m)

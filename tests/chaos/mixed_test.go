@@ -8,6 +8,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 )
 
@@ -95,7 +96,7 @@ func leadEverywhere(t *testing.T, c *process.Cluster) {
 // lead moves the leadership to d.
 func lead(t *testing.T, c *process.Cluster, d *process.Daemon) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	id, err := c.ID(ctx, d)
 	if err != nil {

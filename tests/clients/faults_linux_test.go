@@ -138,7 +138,7 @@ func (s *suite) memberThatCannotServe(t *testing.T) {
 // healthStatus returns the status of a starting member's /health, or 0 if it does not respond. Sluice responds once it
 // has given up waiting for a quorum, and etcd never does.
 func healthStatus(t *testing.T, d *process.Daemon) int {
-	ctx := testkit.Within(t, 20*time.Second)
+	ctx := testkit.Timeout(t, 20*time.Second)
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, d.Client+"/health", nil)
 	testkit.Check(t, err)
 	request.Close = true

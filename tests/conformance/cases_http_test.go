@@ -19,12 +19,13 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/wait"
 )
 
 // http sends one request over HTTP/1.1 and returns status and body.
 func (s *server) http(t *testing.T, method, path, body string, headers ...string) (int, string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, method, s.Client+path, strings.NewReader(body))
 	if err != nil {

@@ -332,7 +332,7 @@ func removeLeader(t *testing.T, delay time.Duration) {
 	for _, d := range rest {
 		c := g.client(d)
 		g.until("a write through "+d.Name, func() error {
-			_, err := c.Put(within(t, 5*time.Second), "after", "v")
+			_, err := c.Put(testkit.Timeout(t, 5*time.Second), "after", "v")
 			return err
 		})
 	}

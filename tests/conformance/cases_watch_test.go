@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"sluice/internal/testkit/wait"
 )
 
 // watchStream is a raw watch stream.
@@ -116,7 +117,7 @@ func TestBC17(t *testing.T) {
 			for _, prefix := range []clientv3.OpOption{clientv3.WithRev(rev), clientv3.WithPrefix()} {
 				key := "a"
 				opts := []clientv3.OpOption{clientv3.WithRev(rev), prefix}
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 				w := <-s.c.Watch(ctx, key, opts...)
 				cancel()
 				if len(w.Events) != 1 || w.Events[0].Type != clientv3.EventTypeDelete || w.Events[0].Kv.ModRevision != rev {
@@ -126,7 +127,7 @@ func TestBC17(t *testing.T) {
 			if r := s.get(t, "a", clientv3.WithRange("e"), clientv3.WithRev(rev)); keys(r) != "b,c,d" {
 				t.Errorf("read at the compaction revision: %s", keys(r))
 			}
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 			if w := <-s.c.Watch(ctx, "a", clientv3.WithRev(rev-1)); w.CompactRevision != rev {
 				t.Errorf("watch from %d: %+v", rev-1, w)
 			}

@@ -12,6 +12,7 @@ import (
 	"sluice/bench/process"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"sluice/internal/testkit/wait"
 )
 
 // acknowledged is what one writer knows: the highest number that the server said it keeps, and the highest
@@ -118,7 +119,7 @@ func churn(ctx context.Context, c *clientv3.Client, revisions *revisionLog) {
 
 func verify(t *testing.T, c *clientv3.Client, known []acknowledged, revisions *revisionLog) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	for w, a := range known {
 		r, err := c.Get(ctx, fmt.Sprintf("writer/%d", w))

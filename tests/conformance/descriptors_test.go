@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 // Connections to any port can exceed the descriptor limit. The member must still write snapshots and serve the clients
@@ -17,7 +18,7 @@ import (
 func TestIdleConnectionsLeaveDescriptorsForStorage(t *testing.T) {
 	t.Parallel()
 	d := testkit.Member(t, testkit.Sluice(t), "--snapshot-count=10")
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	d.Under = []string{"sh", "-c", `ulimit -n 256 && exec "$@"`, "sh"}
 	if err := d.Start(ctx); err != nil {

@@ -71,6 +71,9 @@ func (e *compactedError) Error() string { return fmt.Sprintf("compacted at %d", 
 // fill reads the whole prefix as one stream, which carries its revision in the last chunk only.
 func (k *kubeTraffic) fill(ctx context.Context, c *kubeCache) error {
 	l, _, err := k.stream(ctx, c.prefix, 0, 0)
+	for errors.Is(err, rpctypes.ErrCompacted) { // a compaction overtook the stream; an API server lists again too
+		l, _, err = k.stream(ctx, c.prefix, 0, 0)
+	}
 	if err != nil {
 		return fmt.Errorf("fill the cache of %s: %w", c.prefix, err)
 	}

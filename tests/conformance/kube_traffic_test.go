@@ -16,6 +16,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/kubernetes"
+
+	"sluice/internal/testkit/wait"
 )
 
 const (
@@ -128,7 +130,7 @@ func (k *kubeTraffic) exercised(all []*kubeCache) bool {
 // load runs all clients for three seconds, or longer if a slow machine needs that to exercise everything. It returns
 // when they have stopped.
 func (k *kubeTraffic) load(ctx context.Context, t *testing.T, all []*kubeCache) {
-	load, stop := context.WithTimeout(ctx, 20*time.Second)
+	load, stop := context.WithTimeout(ctx, wait.Limit)
 	defer stop()
 	var clients sync.WaitGroup
 	clients.Go(func() {
@@ -445,6 +447,10 @@ func (k *kubeTraffic) conclude(t *testing.T, all []*kubeCache) {
 // sawAll fails unless the watch of everything gave each acknowledged write once and nothing else.
 func (k *kubeTraffic) sawAll(t *testing.T, c *kubeCache) {
 	t.Helper()
+	if len(c.events) == 0 {
+		t.Error("the watch of everything has no events")
+		return
+	}
 	first := c.events[0].revision
 	leased := func(w kubeWrite) bool { return strings.HasPrefix(w.key, kubeEvents) }
 	seen := slices.DeleteFunc(slices.Clone(c.events), leased)

@@ -26,6 +26,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+	"sluice/internal/testkit/wait"
 )
 
 // lockSide is one of two servers that are given the same calls of the Lock and Election services, and the
@@ -128,7 +129,7 @@ func (s *lockSide) grant(ids ...int64) {
 // await returns when n keys are below prefix.
 func (s *lockSide) await(prefix string, n int64) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.ctx, 15*time.Second)
+	ctx, cancel := context.WithTimeout(s.ctx, wait.Limit)
 	defer cancel()
 	for {
 		r, err := s.c.Get(ctx, prefix, clientv3.WithPrefix(), clientv3.WithCountOnly())

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
 // h2Answer is what a plain HTTP/2 client sees of a gRPC call.
@@ -327,7 +328,7 @@ func TestParityHealth(t *testing.T) {
 			}
 		}
 		ref, got := both(p, func(s *party) string {
-			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 			defer cancel()
 			w, err := healthpb.NewHealthClient(s.conn).Watch(ctx, &healthpb.HealthCheckRequest{Service: name})
 			if err != nil {

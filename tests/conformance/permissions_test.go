@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"sluice/internal/testkit"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
 )
@@ -210,7 +211,7 @@ func TestWatchWithoutUserEndsWhenAuthIsEnabled(t *testing.T) {
 	<-events
 	enableAuth(t.Context(), t, s.c)
 	succeeds(t)(login(t, s.Daemon, "root", "r").Put(t.Context(), "k", "forbidden"))
-	began := within(t, 30*time.Second)
+	began := testkit.Timeout(t, 30*time.Second)
 	if r, open := <-events; open || began.Err() != nil {
 		t.Errorf("got %+v, want the watch to end", r)
 	}

@@ -21,6 +21,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
@@ -93,7 +94,7 @@ func newFixture(t *testing.T, how shutdown) *fixture {
 }
 
 func writeFixture(dir string, how shutdown) error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), wait.Limit)
 	defer cancel()
 	const url = "http://127.0.0.1:2" // never dialed: this member has no network
 	m, err := runtime.New(ctx, runtime.Config{
@@ -254,7 +255,7 @@ func (f *fixture) start(t *testing.T, d *process.Daemon) (got outcome) {
 	t.Helper()
 	before := digests(t, filepath.Join(d.Dir, "member"))
 	defer diagnose(t, d).wantAgreement(t, &got)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Limit)
 	defer cancel()
 	defer d.Kill()
 	err := d.Start(ctx)

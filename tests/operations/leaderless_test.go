@@ -39,7 +39,7 @@ func TestWriteWithoutALeaderWaitsOrTimesOut(t *testing.T) {
 
 			end := c.begin(t, cluster)
 			// Like etcd, a member that knows no leader responds with a code that makes the client try again.
-			ctx, errs := testkit.Within(t, 12*time.Second), make([]error, 70)
+			ctx, errs := testkit.Timeout(t, 12*time.Second), make([]error, 70)
 			var writes sync.WaitGroup
 			for i := range errs {
 				writes.Go(func() { errs[i] = errOf(client.Put(ctx, fmt.Sprint("k", i), "v")) })

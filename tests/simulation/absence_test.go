@@ -9,6 +9,7 @@ import (
 
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/traces"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
@@ -40,7 +41,7 @@ func TestAReturningMemberDoesNotStretchTheTracesOfItsAbsence(t *testing.T) {
 				put("away")
 				back()
 				put("back")
-				time.Sleep(10 * time.Second)
+				wait.Advance(10 * time.Second)
 				all := c.collector.requests()
 				if len(all) != 8 {
 					t.Errorf("%d traces", len(all))

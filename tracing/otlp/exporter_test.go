@@ -337,7 +337,7 @@ func TestCollectorDown(t *testing.T) {
 			} else {
 				full++
 			}
-			time.Sleep(10 * time.Millisecond)
+			wait.Advance(10 * time.Millisecond)
 		}
 		if full < 50_000 {
 			t.Errorf("room %d times of 60000", 60_000-full)
@@ -350,8 +350,7 @@ func TestCollectorDown(t *testing.T) {
 			t.Errorf("%d lines in ten minutes", n)
 		}
 		c.set(nil)
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		wait.Advance(time.Minute)
 		if c.got() == 0 || !e.Room() || lines.FilterMessage("traces are exported again").Len() != 1 {
 			t.Errorf("%d spans after it came back, room %t", c.got(), e.Room())
 		}
@@ -376,7 +375,7 @@ func TestEnd(t *testing.T) {
 			for range 300 {
 				e.Export(some("put"))
 			}
-			time.Sleep(time.Millisecond)
+			wait.Advance(time.Millisecond)
 			began := time.Now()
 			e.Close()
 			e.Close()

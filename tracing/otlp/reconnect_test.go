@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -28,7 +29,7 @@ func TestExportsResumeSoonAfterALongOutageOfTheCollector(t *testing.T) {
 			e := &Exporter{client: c, to: destination{timeout: defaultTimeout}}
 			defer func() { _ = c.Stop(t.Context()) }()
 			for e.upload(t.Context(), nil).Failed && time.Since(back) < time.Hour {
-				time.Sleep(time.Second)
+				wait.Advance(time.Second)
 			}
 			if late := time.Since(back); late < 0 || late > 15*time.Second {
 				t.Errorf("exports resumed %v after the collector's return", late)

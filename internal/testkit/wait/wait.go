@@ -1,4 +1,4 @@
-// Package wait is how tests wait in real time. It imports only the standard library, so any test can use it.
+// Package wait is how tests wait. It imports only the standard library, so any test can use it.
 //
 // There is one limit, and only a hang reaches it. A test that needs a bound on time asserts it in virtual time.
 package wait
@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -51,4 +52,11 @@ func For(t testing.TB, what string, holds func() bool) {
 		}
 		return nil
 	})
+}
+
+// Advance lets d pass in a bubble, and then lets the goroutines that woke at the same instant finish their work.
+// Only the test's own goroutine may call it.
+func Advance(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }

@@ -49,3 +49,15 @@ func TestHangFailsAtTheLimitWithTheLastError(t *testing.T) {
 		})
 	}
 }
+
+func TestAdvanceReturnsAfterTheWorkOfTheSameInstant(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for range 100 {
+			done := false
+			time.AfterFunc(time.Second, func() { done = true })
+			if wait.Advance(time.Second); !done {
+				t.Fatal("the timer's function has not run")
+			}
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply/members"
@@ -46,11 +47,11 @@ func TestPeerStatusExpires(t *testing.T) {
 		if _, err := b.Fetch(t.Context(), 2); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(freshPolls * time.Second)
+		wait.Advance(freshPolls * time.Second)
 		if s, ok := b.Peer(2); !ok || !s.Fenced || s.Role != Standby || s.Applied != 7 || s.ApplyVersion != ApplyVersion {
 			t.Errorf("got %+v, %t", s, ok)
 		}
-		time.Sleep(time.Nanosecond)
+		wait.Advance(time.Nanosecond)
 		if s, ok := b.Peer(2); ok {
 			t.Errorf("a stale status is still valid: %+v", s)
 		}
@@ -74,7 +75,7 @@ func TestSilenceCountsPollsAndNotPauses(t *testing.T) {
 			if got, ok := b.Local().Silence[2]; !ok || got != want {
 				t.Errorf("silence is %v, %t, want %v", got, ok, want)
 			}
-			time.Sleep(time.Hour)
+			wait.Advance(time.Hour)
 		}
 		network.connected = true // like etcd, which announces nothing
 		b.poll(t.Context(), others)

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/worker"
 )
@@ -111,7 +112,7 @@ func TestFenceHoldsWhileMarkerCannotBeWritten(t *testing.T) {
 			t.Fatalf("fenced %t, published %t, marker %v", f.Fenced(), *published, m)
 		}
 		check(t, os.Remove(obstacle))
-		time.Sleep(1500 * time.Millisecond)
+		wait.Advance(1500 * time.Millisecond)
 		if m, _ := Read(dir); m.Reason != DataDiffers {
 			t.Errorf("after the retry, the marker is %v", m)
 		}

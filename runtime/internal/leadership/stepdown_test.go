@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
@@ -139,7 +140,7 @@ func (l *leader) run(t *testing.T, d time.Duration) (c *Controller) {
 			Space:  func() *announce.Space { return l.own.status().Space },
 		})
 		s := stepDown{Controller: c, commit: 1}
-		for ; time.Since(l.began) <= d; time.Sleep(testHeartbeat) {
+		for ; time.Since(l.began) <= d; wait.Advance(testHeartbeat) {
 			s.check(t.Context())
 		}
 	})

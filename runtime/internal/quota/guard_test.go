@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/worker"
 	"sluice/runtime/shares"
@@ -299,7 +300,7 @@ func TestAWriteThatTimesOutKeepsItsRoomForOneRequestTimeout(t *testing.T) {
 		_ = m.write(t.Context(), put("a/1", 1))
 		m.cfg.Propose = c.propose
 		m.tune("prefix=b/:keys-max=1;prefix=a/:keys-max=1") // a change of the rules forgets nothing
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if !m.admits(put("a/2", 1)) || time.Since(began) != requestTimeout {
 			t.Errorf("the room came back after %v", time.Since(began))
 		}
@@ -319,7 +320,7 @@ func TestWritesToOtherPrefixesDoNotWakeAWaitingWrite(t *testing.T) {
 			return wire.Result{}, nil
 		}
 		_ = m.write(t.Context(), put("a/lost", 1))
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		var waiting sync.WaitGroup
 		waiting.Go(func() { m.admits(put("a/k", 1)) })
 		synctest.Wait()

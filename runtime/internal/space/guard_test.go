@@ -10,6 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/apply"
 	"sluice/stages/propose"
@@ -97,7 +98,7 @@ func TestVoterThatIsNeededForTheAlarmUsesItsFloor(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3, 0)
 		c.setFree(ampleBytes, 4*mebibyte, 4*mebibyte)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if m := c.members[1]; !m.accept(mebibyte, 0, true) || m.behind() || m.accept(2*mebibyte, 0, true) {
 			t.Error("a needed voter must accept exactly the entries that fit its volume")
 		}
@@ -131,7 +132,7 @@ func TestBrokenLinkOfACriticalMemberRaisesNoAlarm(t *testing.T) {
 		c.members[1].cutFrom.Store(3)
 		c.members[2].cutFrom.Store(2)
 		c.setFree(ampleBytes, ampleBytes, criticalBytes)
-		time.Sleep(time.Minute)
+		wait.Advance(time.Minute)
 		if raises := c.raises.Load(); raises > 0 {
 			t.Errorf("%d alarms, although the leader and a follower have room", raises)
 		}
@@ -173,7 +174,7 @@ func TestAlarmIsRaisedOnlyIfTooFewVotersHaveRoom(t *testing.T) {
 						m.free.Store(c.free[i])
 					}
 				}
-				time.Sleep(time.Minute)
+				wait.Advance(time.Minute)
 				if raises := cluster.raises.Load(); cluster.alarm.Load() != c.want || raises > 1 || raises > 0 != c.want {
 					t.Errorf("alarm %t after %d raises, want %t", cluster.alarm.Load(), raises, c.want)
 				}
@@ -271,7 +272,7 @@ func TestLastStatusFollowsTheVolume(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startCluster(t, 3, 0)
 		c.setFree(criticalBytes, lowBytes, ampleBytes)
-		time.Sleep(2 * time.Second)
+		wait.Advance(2 * time.Second)
 		for i, m := range c.members {
 			if got := m.LastStatus(); got.Critical != (i == 0) || got.Low != (i < 2) {
 				t.Errorf("member %d: %+v", m.id, got)
@@ -290,7 +291,7 @@ func TestMemberStaysBehindUntilItHasAppliedWhatItMissed(t *testing.T) {
 		m.free.Store(ampleBytes)
 		for _, applied := range []uint64{99, 100} {
 			m.applied.Store(applied)
-			if time.Sleep(time.Second); m.behind() != (applied < 100) {
+			if wait.Advance(time.Second); m.behind() != (applied < 100) {
 				t.Errorf("behind at index %d: %t", applied, m.behind())
 			}
 		}
@@ -313,17 +314,17 @@ func TestMemberIsBehindFromADroppedAppendUntilItAppliesAgain(t *testing.T) {
 			t.Fatalf("an append must be dropped and end the service: %v", context.Cause(serving))
 		}
 		m.free.Store(ampleBytes)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if !passes(raftpb.MsgApp) || !m.behind() {
 			t.Fatal("with room, the member must take entries, and stay behind until it has applied one")
 		}
 		m.applied.Add(1)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if m.behind() || m.Shortage() != nil {
 			t.Fatalf("behind: %t, shortage: %v", m.behind(), m.Shortage())
 		}
 		m.free.Store(testReserve / 3)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if passes(raftpb.MsgApp) || m.behind() {
 			t.Fatal("a repeated append must be dropped without ending the service")
 		}

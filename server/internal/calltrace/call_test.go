@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
@@ -65,11 +66,11 @@ func TestOnlyTheStepsOfALongCallCanBeSlow(t *testing.T) {
 			ctx, call := Long(withParent(t.Context(), flags), r.Tracer, method)
 			_, step := Step(ctx, read)
 			step.End(nil, 0)
-			wait := Wait(ctx, "wait")
-			time.Sleep(time.Hour)
-			wait.End(nil, 0)
+			span := Wait(ctx, "wait")
+			wait.Advance(time.Hour)
+			span.End(nil, 0)
 			_, step = Step(ctx, read)
-			time.Sleep(2 * time.Second)
+			wait.Advance(2 * time.Second)
 			step.End(nil, 0)
 			call.End(status.Error(codes.DeadlineExceeded, "the client gave up"), 0)
 			if got := r.names(); !slices.Equal(got, want) {

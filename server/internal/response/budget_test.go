@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/courtesy"
@@ -217,7 +218,7 @@ func TestStallIsShorterWhenOthersWait(t *testing.T) {
 			t.Fatal(err)
 		}
 		g.seal(80)
-		time.Sleep(30 * time.Second)
+		wait.Advance(30 * time.Second)
 		if stalled := b.stalled(); len(stalled) != 0 {
 			t.Fatal("stalled although the queue is empty")
 		}

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 )
@@ -116,7 +117,7 @@ func TestOversizedResponseIsChargedAndTimedUntilItIsSent(t *testing.T) {
 		if free, _, grants := b.Usage(); free != 100-150 || grants != 1 {
 			t.Errorf("%d bytes are free and %d grants held after half was sent", free, grants)
 		}
-		time.Sleep(30 * time.Second)
+		wait.Advance(30 * time.Second)
 		busy := startRead(t, b, "busy", 100)
 		queued := startRead(t, b, "queued", 100)
 		if n := len(b.stalled()); n != 0 {
@@ -124,7 +125,7 @@ func TestOversizedResponseIsChargedAndTimedUntilItIsSent(t *testing.T) {
 		}
 		busy.admitted(t).Release()
 		queued.admitted(t).Release()
-		if time.Sleep(31 * time.Second); len(b.stalled()) != 1 {
+		if wait.Advance(31 * time.Second); len(b.stalled()) != 1 {
 			t.Error("the response is not stalled after a minute")
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/clientconn"
 )
@@ -27,10 +28,10 @@ func TestUnreadResponseStallsAtItsTimeout(t *testing.T) {
 				defer func() { cancel(); synctest.Wait() }()
 				go func() { _, _ = b.Acquire(ctx, Requester{}, 80, new(Pool)) }()
 			}
-			if time.Sleep(timeout); len(b.stalled()) != 0 {
+			if wait.Advance(timeout); len(b.stalled()) != 0 {
 				t.Errorf("stalled within %v", timeout)
 			}
-			if time.Sleep(time.Millisecond); len(b.stalled()) != 1 {
+			if wait.Advance(time.Millisecond); len(b.stalled()) != 1 {
 				t.Errorf("not stalled after %v", timeout)
 			}
 		})
@@ -52,7 +53,7 @@ func TestUnreadChunksAreGivenUpOnlyForAResponseThatCannotFit(t *testing.T) {
 				defer g.Release()
 				g.seal(20)
 				oldestFirst = append(oldestFirst, conn)
-				time.Sleep(time.Hour)
+				wait.Advance(time.Hour)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			defer func() { cancel(); synctest.Wait() }()

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -59,10 +60,10 @@ func TestHealthNeedsLeader(t *testing.T) {
 		const short = 600 * time.Millisecond
 		check("with a leader", true)
 		m.stand(0, nil)
-		time.Sleep(short)
+		wait.Advance(short)
 		check("shortly without one", true)
 		m.stand(0, nil) // a new term, as elections fail: the wait is not begun anew
-		time.Sleep(short)
+		wait.Advance(short)
 		check("without one for long", false)
 		m.stand(0, nil)
 		check("in the next term", false)
@@ -70,10 +71,10 @@ func TestHealthNeedsLeader(t *testing.T) {
 		check("with the next one", true)
 		for range 5 {
 			m.stand(0, nil)
-			time.Sleep(short)
+			wait.Advance(short)
 			check("between two leaders", true)
 			m.stand(2, nil)
-			time.Sleep(short)
+			wait.Advance(short)
 			check("with a leader", true)
 		}
 		m.stand(1, errors.New("stalled"))
@@ -84,7 +85,7 @@ func TestHealthNeedsLeader(t *testing.T) {
 		s.Defragment()()
 		check("with another one still running", false)
 		m.stand(0, nil)
-		time.Sleep(2 * time.Second)
+		wait.Advance(2 * time.Second)
 		done()
 		check("without a leader after it", false)
 		m.stand(1, nil)

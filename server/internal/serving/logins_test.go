@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -33,7 +34,7 @@ func TestRepeatedLoginIsServedBeforeItsClientGivesUp(t *testing.T) {
 				for other := range 100 {
 					l.lastResort(goClient(t, fmt.Sprint(attempt, other)))
 				}
-				time.Sleep(row.interval)
+				wait.Advance(row.interval)
 			}
 			if took := time.Since(start); took != row.want || len(l.clients) > loginClientsMax {
 				t.Errorf("%+v: served after %v, with %d clients remembered", row, took, len(l.clients))
@@ -52,13 +53,13 @@ func TestClientThatLogsInElsewhereGetsNoLocalToken(t *testing.T) {
 			if jwt := fmt.Sprint(time.Now().Unix()); l.lastResort(goClient(t, jwt)) {
 				t.Fatal("a busy client was served")
 			}
-			time.Sleep(retryInterval)
+			wait.Advance(retryInterval)
 		}
 		for range 20 {
 			if l.lastResort(goClient(t, "")) {
 				t.Fatal("an occasional new client was served")
 			}
-			time.Sleep(loginGapMax + time.Millisecond)
+			wait.Advance(loginGapMax + time.Millisecond)
 		}
 	})
 }
@@ -68,7 +69,7 @@ func TestConcurrentLoginsFromOneHostMeetTheDialTimeout(t *testing.T) {
 		var l loginRetries
 		ctx, cancel := context.WithTimeout(goClient(t, ""), 2*time.Second)
 		defer cancel()
-		for waiting := 20; waiting > 0; time.Sleep(retryInterval) {
+		for waiting := 20; waiting > 0; wait.Advance(retryInterval) {
 			if ctx.Err() != nil {
 				t.Fatalf("%d clients timed out", waiting)
 			}

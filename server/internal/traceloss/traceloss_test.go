@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
@@ -27,11 +28,11 @@ func TestReportNamesTheShareAndTheSettingForAMinute(t *testing.T) {
 			if w.Metrics.Dropped.WithLabelValues(c.reason).Inc(); c.own {
 				w.Metrics.Requests.WithLabelValues(c.reason).Inc()
 			}
-			time.Sleep(time.Minute)
+			wait.Advance(time.Minute)
 			if text, fault := w.Report(); !strings.Contains(text, c.want) || fault != c.fault {
 				t.Errorf("%s: %q, fault %t", c.reason, text, fault)
 			}
-			time.Sleep(2 * step)
+			wait.Advance(2 * step)
 			if text, fault := w.Report(); text != "" || fault {
 				t.Errorf("%s, later: %q, fault %t", c.reason, text, fault)
 			}

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/advice"
 )
@@ -24,11 +25,11 @@ func TestGrowthIsForecastWithoutAnOpenPage(t *testing.T) {
 		defer synctest.Wait()
 		defer cancel()
 		go p.Run(ctx)
-		time.Sleep(5 * time.Minute)
+		wait.Advance(5 * time.Minute)
 		if c := p.Cluster(ctx); len(c.Findings) > 0 || c.Members[0].Figures.Capacity.FullIn != 900 {
 			t.Errorf("at a quarter of the quota: %+v, %+v", c.Findings, c.Members[0].Figures.Capacity)
 		}
-		time.Sleep(5 * time.Minute)
+		wait.Advance(5 * time.Minute)
 		c := p.Cluster(ctx)
 		if len(c.Findings) != 1 || !strings.Contains(c.Findings[0].Text, "60 MiB a minute, which leaves 10 min") ||
 			c.Advice.Bottleneck != advice.Capacity {

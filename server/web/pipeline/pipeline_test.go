@@ -16,6 +16,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
@@ -79,11 +80,11 @@ func TestWindows(t *testing.T) {
 		}
 		for range 30 { // what is older than ten seconds does not count
 			work(100, 50*time.Millisecond)
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 		}
 		for range 12 {
 			work(100, 3*time.Millisecond)
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 		}
 		f := p.Figures()
 		if f.Window < 9.5 || f.Window > 11.5 {
@@ -103,7 +104,7 @@ func TestWindows(t *testing.T) {
 		if got := p.Figures().Stages[0].Service; got.Worst < 262144 || got.P99 > 4096 {
 			t.Errorf("one long batch among a thousand: %+v", got)
 		}
-		time.Sleep(4 * time.Second)
+		wait.Advance(4 * time.Second)
 		if got := p.Figures().Stages[0].Service.Worst; got != 0 {
 			t.Errorf("the worst of two idle seconds is %g", got)
 		}
@@ -174,14 +175,14 @@ func TestMembersThatDoNotAnswer(t *testing.T) {
 			t.Errorf("asked %d times at once", asked)
 		}
 		hang = true
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if m := look(Late, true); m.Age < 1000 || m.Age > 2000 || m.Why != "no answer" {
 			t.Errorf("late: %+v", m)
 		}
-		time.Sleep(lateMax)
+		wait.Advance(lateMax)
 		look(Silent, false)
 		hang = false
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		look(Live, true)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -69,7 +70,7 @@ func TestDownloadFlowsDuringItsCheckAndCompletesAfterIt(t *testing.T) {
 			if synctest.Wait(); d.read.Load() != chunks*streamChunkBytes {
 				t.Fatalf("read %d bytes, want %d chunks", d.read.Load(), chunks)
 			}
-			time.Sleep(uncheckedInterval)
+			wait.Advance(uncheckedInterval)
 		}
 		c.churn(2)
 		d.verdict <- nil
@@ -84,7 +85,7 @@ func TestDownloadWithholdsItsEndHoweverLongTheCheckTakes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		d := startChurner(t, Config{}, 1<<40).downloadWithSlowCheck()
 		ended := d.copyTo(io.Discard)
-		time.Sleep(time.Duration(d.size/streamChunkBytes) * uncheckedInterval)
+		wait.Advance(time.Duration(d.size/streamChunkBytes) * uncheckedInterval)
 		damage := errors.New("damage")
 		d.verdict <- damage
 		if err := <-ended; !errors.Is(err, damage) || d.size-d.read.Load() <= withheldBytes-streamChunkBytes {

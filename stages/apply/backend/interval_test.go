@@ -2,9 +2,9 @@ package backend
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -36,8 +36,7 @@ func TestOnlyAFewChangesWaitBeyondTheDefaultInterval(t *testing.T) {
 				if waited < c.trickle {
 					r.Writer().Put(Key, revKey(int64(waited), 1), nil)
 				}
-				time.Sleep(100 * ms)
-				synctest.Wait()
+				wait.Advance(100 * ms)
 			}
 			if waited != c.want {
 				t.Errorf("%s: a commit is due after %v, want %v", c.name, waited, c.want)

@@ -7,10 +7,10 @@ import (
 	"fmt"
 	"os"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 )
@@ -206,8 +206,7 @@ func mappedBytes(t *testing.T, path string) int64 {
 func TestTick(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		r := start(t, Config{Path: dbPath(t), BatchInterval: 100 * time.Millisecond, BatchLimit: 3})
-		time.Sleep(time.Second)
-		synctest.Wait()
+		wait.Advance(time.Second)
 		if r.SealWanted() {
 			t.Error("a seal is wanted of nothing")
 		}

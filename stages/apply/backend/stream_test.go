@@ -12,6 +12,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -167,7 +168,7 @@ func TestStalledStreamCompletesWithoutFillingTheDatabase(t *testing.T) {
 					t.Error("outdated before any write")
 				}
 				c.churn(25)
-				time.Sleep(time.Hour)
+				wait.Advance(time.Hour)
 				if total, _ := c.Size(); total > churnQuota*2/3 || !s.Outdated() {
 					t.Errorf("the database has %d bytes; outdated: %t", total, s.Outdated())
 				}
@@ -209,7 +210,7 @@ func TestWithoutRoomForACopyOnlyAStalledStreamEnds(t *testing.T) {
 		var got bytes.Buffer
 		for range 20 {
 			c.churn(1)
-			time.Sleep(stallTimeout / 2)
+			wait.Advance(stallTimeout / 2)
 			if _, err := io.CopyN(&got, slow, streamChunkBytes); err != nil {
 				t.Fatal(err)
 			}
@@ -229,7 +230,7 @@ func TestCopyOfAStreamIsDroppedWhenTheVolumeFills(t *testing.T) {
 		s, _ := c.snapshot()
 		c.churn(10)
 		c.volume.free.Store(0)
-		time.Sleep(time.Second)
+		wait.Advance(time.Second)
 		if _, err := s.WriteTo(io.Discard); !errors.Is(err, errTestVolumeFull) {
 			t.Errorf("got %v", err)
 		}

@@ -11,6 +11,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/tracing"
 )
@@ -43,7 +44,7 @@ func TestASlowCollectorGetsSeveralExportsAtOnce(t *testing.T) {
 			return Result{}
 		})
 		write(q, 1500, 5)
-		time.Sleep(2 * time.Second)
+		wait.Advance(2 * time.Second)
 		spans, bytes := q.Backlog()
 		if n := tracing.Value(q.cfg.Metrics.Requests.WithLabelValues("exported")); n != 7500 || spans != 0 || bytes != 0 {
 			t.Errorf("%g exported, %d spans and %d bytes left", n, spans, bytes)

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"filippo.io/age"
@@ -26,6 +25,8 @@ import (
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/replay"
 	"sluice/internal/archive/store"
+	"sluice/internal/testkit/slow"
+	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/announce"
@@ -152,10 +153,7 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 
 // settle lets the stage upload. The stage can wake at the same instant as the test, so settle also waits until it is
 // idle again. Only then may the test change the store's files.
-func settle() {
-	time.Sleep(2 * time.Second)
-	synctest.Wait()
-}
+func settle() { wait.Advance(2 * time.Second) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -482,6 +480,7 @@ func TestLargeBaseAndBacklogAreSplit(t *testing.T) {
 }
 
 func TestPruningKeepsEveryPointWithinKeep(t *testing.T) {
+	slow.Test(t)
 	const keep = 20 * time.Second
 	withRig(t, Options{Keep: keep}, nil, func(t *testing.T, r *rig) {
 		revisions := map[time.Time]int64{}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 )
 
@@ -19,7 +20,7 @@ func TestAnOldBaseIsAConditionOnlyWhileTheLogGrows(t *testing.T) {
 			uploads float64
 			want    int
 		}{{47 * time.Hour, 1, 0}, {2 * time.Hour, 0, 0}, {time.Minute, 1, 1}, {2 * time.Hour, 0, 0}} {
-			time.Sleep(step.after)
+			wait.Advance(step.after)
 			m.objects.Add(step.uploads)
 			if got := probe(); len(got) != step.want {
 				t.Errorf("%+v: got %+v", step, got)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/server/internal/serving"
 )
@@ -37,7 +38,7 @@ func TestEachDivertedGoConnectionCostsOneHandshake(t *testing.T) {
 		for range 3 {
 			d.Divert(ctx, "a", put, nil)
 		}
-		time.Sleep(600 * time.Millisecond) // a long link
+		wait.Advance(600 * time.Millisecond) // a long link
 		if !d.Admit("b") {
 			t.Error("another client was refused")
 		}
@@ -47,11 +48,11 @@ func TestEachDivertedGoConnectionCostsOneHandshake(t *testing.T) {
 			}
 		}
 		d.Divert(ctx, "a", put, nil)
-		time.Sleep(reconnectWait + time.Millisecond)
+		wait.Advance(reconnectWait + time.Millisecond)
 		if !d.Admit("a") {
 			t.Error("a refusal has not expired")
 		}
-		time.Sleep(holdOff)
+		wait.Advance(holdOff)
 		if d.Divert(ctx, "b", put, nil); len(d.clients) != 1 {
 			t.Errorf("%d clients are remembered", len(d.clients))
 		}
@@ -63,13 +64,13 @@ func TestProcessesThatLookAlikeAreAllHeldOffWhileOthersServe(t *testing.T) {
 		for _, elsewhere := range []bool{true, false} {
 			d, _ := impaired(elsewhere)
 			d.Divert(t.Context(), "a", put, nil)
-			time.Sleep(time.Second)
+			wait.Advance(time.Second)
 			d.Admit("a") // another process takes the one certain refusal
-			time.Sleep(reconnectWait)
+			wait.Advance(reconnectWait)
 			if admitted := d.Admit("a"); admitted == elsewhere {
 				t.Errorf("others serve: %t; admitted: %t", elsewhere, admitted)
 			}
-			time.Sleep(holdOff)
+			wait.Advance(holdOff)
 			if !d.Admit("a") {
 				t.Error("the hold-off has not expired")
 			}

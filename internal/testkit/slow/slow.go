@@ -1,0 +1,19 @@
+// Package slow keeps tests that take over a second out of the default form, so that go test ./... stays quick.
+package slow
+
+import (
+	"os"
+	"testing"
+
+	"sluice/internal/testkit/external"
+	"sluice/runtime/longtest"
+)
+
+// Test skips the test in the default form. Unlike after longtest.Only, it still runs in the medium form, and therefore
+// under the race detector.
+func Test(t testing.TB) {
+	t.Helper()
+	if os.Getenv(external.Variable) != "1" {
+		longtest.Only(t)
+	}
+}
