@@ -83,3 +83,20 @@ require (
 	golang.org/x/text v0.44.0 // indirect
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261202194610-22e8acf14972
 )
+
+// These suites are slow or need more than Go, so ./... leaves them out. Name one to test it; .ci/packages lists all.
+ignore (
+	./tests/api
+	./tests/archive
+	./tests/chaos
+	./tests/clients
+	./tests/conformance
+	./tests/damage
+	./tests/faults
+	./tests/guest
+	./tests/kubeadm
+	./tests/observe
+	./tests/operations
+	./tests/simulation
+	./tests/soak
+)

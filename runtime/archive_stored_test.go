@@ -5,6 +5,7 @@ import (
 	"path"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 )
 
@@ -12,6 +13,7 @@ import (
 // wrote them. Every later release must restore them, so never write them again. Each has a base with keys and a user,
 // and segments with a lease, a transaction, a compaction, a new member, users, roles and a login.
 func TestStoredArchivesAreRestored(t *testing.T) {
+	slow.Test(t)
 	for name, hashes := range map[string][]kvHash{
 		"v1/plain":        {{911290485, 5}, {2296726446, 6}},
 		"v1/encrypted":    {{1658889461, 5}, {2910822153, 6}},

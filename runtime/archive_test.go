@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/fence"
 	"sluice/stages/propose"
@@ -117,6 +118,7 @@ func uploaders(c *cluster) (list []int) {
 }
 
 func TestArchiveHasNoGapAcrossLeaderKills(t *testing.T) {
+	slow.Test(t)
 	smallSegments := func(cfg *Config) { cfg.SegmentBytes = 64 << 10 }
 	inArchiveCluster(t, smallSegments, func(t *testing.T, c *cluster, s ArchiveSource) {
 		var states []kvHash
@@ -306,6 +308,7 @@ func writeAndStop(t *testing.T, cfg Config, value string, n int) kvHash {
 }
 
 func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
+	slow.Test(t)
 	for name, next := range map[string]func(t *testing.T, cfg Config, earlierCopy string) Config{
 		"a new cluster with the same ID": func(t *testing.T, cfg Config, _ string) Config {
 			cfg.DataDir += "-new"

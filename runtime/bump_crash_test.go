@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -162,6 +163,7 @@ func wantBumpedIfAlone(t *testing.T, cfg Config, keys int) {
 }
 
 func TestNoCrashOfAForcedStartSkipsTheBump(t *testing.T) {
+	slow.Test(t)
 	voter := members.Add(members.Member{ID: 98, PeerURLs: []string{"http://127.0.0.1:8"}})
 	learner := members.Add(members.Member{ID: 99, PeerURLs: []string{"http://127.0.0.1:9"}, IsLearner: true})
 	for name, survivor := range map[string]struct {

@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
 )
@@ -30,6 +31,7 @@ func (c *cluster) left(id int64) (seconds []int64) {
 // A lease whose rest was checkpointed has no more than that, and two election timeouts, after changes of leader and
 // restarts of everybody; a renewal brings the whole back.
 func TestBC37(t *testing.T) {
+	slow.Test(t)
 	checkpoints := func(c *Config) { c.LeaseCheckpoint, c.LeaseCheckpointPersist = true, true }
 	inClusterSized(t, costlySizes(), 3, checkpoints, func(t *testing.T, c *cluster) {
 		const ttl, interval, extra = 600, 300, 2

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
@@ -513,6 +514,7 @@ func (c *cluster) admitAs(x members.Member, boxes Mailboxes, through *Member) in
 // A learner joins, is promoted through a follower once it has the log, and takes part; the leader is removed, ends
 // by itself and leaves the others a leader; the removed one is not let in again.
 func TestMembersComeAndGo(t *testing.T) {
+	slow.Test(t)
 	inCluster(t, 3, nil, func(t *testing.T, c *cluster) {
 		for i := range 50 {
 			put(t, c.members[i%3], fmt.Sprint("k", i), "v")
@@ -627,6 +629,7 @@ func TestOneBecomesTwo(t *testing.T) {
 // A new member that begins with a snapshot is ready as soon as it has it, though its name and URLs may stand in the
 // snapshot already, and no entry follows that would say so.
 func TestJoinedBySnapshotIsReadySoon(t *testing.T) {
+	slow.Test(t)
 	small := func(c *Config) { c.CatchUpEntries, c.SnapshotCount = 20, 50 }
 	inClusterSized(t, costlySizes(), 3, small, func(t *testing.T, c *cluster) {
 		for i := range 200 {
@@ -652,6 +655,7 @@ func TestJoinedBySnapshotIsReadySoon(t *testing.T) {
 // A follower that is behind the leader's log gets a snapshot while writes go on: it ends with the same state, its
 // watchers see no revision twice and none below what they have seen, and leases are there.
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
+	slow.Test(t)
 	small := func(c *Config) { c.CatchUpEntries, c.SnapshotCount = 20, 50 }
 	inClusterSized(t, costlySizes(), 3, small, func(t *testing.T, c *cluster) {
 		grant(t, c.members[0], 77, 600)

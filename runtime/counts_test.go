@@ -10,6 +10,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/propose"
 	"sluice/stages/wire"
@@ -88,6 +89,7 @@ func TestTurnsPerPut(t *testing.T) {
 
 // What a put allocates from the intake to the database, without a transport, at 64 callers.
 func TestAllocationsPerPut(t *testing.T) {
+	slow.Test(t)
 	longtest.OnlyWithoutRace(t) // the race detector allocates too
 	m := run(t, defaults(t))
 	defer stop(t, m)

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/runtime/simnet"
 	"sluice/stages/propose"
@@ -85,6 +86,7 @@ func (c *slowCluster) wantFailover() {
 
 // The number of terms and the time depend on raft's random timeouts, so stages/replicate asserts them under a seed.
 func TestFailoverEndsOnSlowDisksAndLinks(t *testing.T) {
+	slow.Test(t)
 	const ms = time.Millisecond
 	for _, f := range []struct {
 		sync, link        time.Duration

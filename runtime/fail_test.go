@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/slow"
 	"sluice/mailbox"
 	"sluice/stages/persist"
 	"sluice/stages/propose"
@@ -126,6 +127,7 @@ func failOn(op, part string, n int64, err error) func(string, string) error {
 // A disk that fails ends the member with the stage's name and the operation, is not tried again, and has not
 // taken away what was acknowledged.
 func TestDiskFails(t *testing.T) {
+	slow.Test(t)
 	everySize(t, func(t *testing.T, cfg Config, disk *faultyDisk) {
 		cfg.SegmentBytes = 64 << 10
 		for name, c := range map[string]struct {
@@ -162,6 +164,7 @@ func TestDiskFails(t *testing.T) {
 // A broken invariant in any stage stops the member: its name, the numbers and the stack are in the error,
 // every goroutine ends, and the next life has what was acknowledged.
 func TestStagePanics(t *testing.T) {
+	slow.Test(t)
 	for stage, breakIt := range map[string]func(m *Member) error{
 		"watch": func(m *Member) error { return m.watch.Events(context.Background(), wire.EventBatch{Revision: -1}) },
 		"expire": func(m *Member) error {

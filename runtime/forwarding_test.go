@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/internal/leases"
 	"sluice/stages/expire"
 	"sluice/stages/replicate/peer"
@@ -129,6 +130,7 @@ func grantLeases(t *testing.T, m *Member, n, ttl int64) {
 }
 
 func TestLeasesSurviveAChangeOfLeaderOnFewConnections(t *testing.T) {
+	slow.Test(t)
 	const ttl = 10
 	overLongLinks(t, func(t *testing.T, c *cluster, _ leaderKind) {
 		n, leader, followers := *forwardedLeases, c.members[c.leader()], c.followers()

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 	"sluice/stages/wire"
@@ -40,6 +41,7 @@ func rewriteLog(t *testing.T, cfg Config, edit func(*wal.Contents)) {
 // etcd can apply entries that are not in its log yet. The log then ends early or still holds the entries that they
 // replace. The catch-up must also survive a power loss at any of its own disk operations.
 func TestLogCatchesUpWithADatabaseThatEtcdLeftAhead(t *testing.T) {
+	slow.Test(t)
 	for _, stale := range []uint64{0, 20} {
 		t.Run(fmt.Sprint(stale, " stale entries"), func(t *testing.T) {
 			cfg := testConfig(t, t.TempDir(), Mailboxes{})

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 	"sluice/stages/persist/snap"
@@ -104,6 +105,7 @@ func newDeath(n int) *death {
 // A member that dies at any point of the reception and installation of a snapshot starts again, with the old state or
 // with the new one, and comes to what the others have.
 func TestInstallSurvivesDeath(t *testing.T) {
+	slow.Test(t)
 	for name, boxes := range costlySizes() {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

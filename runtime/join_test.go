@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
 )
@@ -212,6 +213,7 @@ func TestJoin(t *testing.T) {
 
 // Whatever stands against joining is told in the reference's words, and leaves no log behind.
 func TestJoinRefused(t *testing.T) {
+	slow.Test(t)
 	shown := "{ClusterID:abc Members:[" +
 		"&{ID:a RaftAttributes:{PeerURLs:[" + url1 + "] IsLearner:true} Attributes:{Name: ClientURLs:[]}} " +
 		"&{ID:14 RaftAttributes:{PeerURLs:[" + url2 + "] IsLearner:false} Attributes:{Name:b ClientURLs:[http://b:1]}} " +

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/apply/members"
 	"sluice/stages/propose"
@@ -137,6 +138,7 @@ func TestMember(t *testing.T) {
 
 // A lease that runs out takes its keys with it.
 func TestLeaseRunsOut(t *testing.T) {
+	slow.Test(t)
 	m := run(t, testConfig(t, filepath.Join(t.TempDir(), "data"), Mailboxes{}))
 	defer stop(t, m)
 	grant := &pb.InternalRaftRequest{LeaseGrant: &pb.LeaseGrantRequest{ID: -7, TTL: 1}}

@@ -9,6 +9,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/replicate/peer"
 	"sluice/tracing"
@@ -42,6 +43,7 @@ func gauge(t *testing.T, g interface{ Write(*dto.Metric) error }) float64 {
 // was written while that was on its way and being installed comes from the leader's segments, and the leader's memory
 // stays bounded all along.
 func TestJoinerGetsOneSnapshot(t *testing.T) {
+	slow.Test(t)
 	const bound, value = 64 << 10, 4 << 10
 	bases := map[string]*slowDatabases{}
 	change := func(c *Config) {

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 	"sluice/stages/propose"
@@ -188,6 +189,7 @@ func renewing(t *testing.T, m *Member, id, ttl int64) (end func()) {
 // A disk that does not answer while thousands of puts come: what waits is bounded, heartbeats and reads go on,
 // leases neither run out wrongly nor live on; when it answers again everybody is served, each once.
 func TestStalledDisk(t *testing.T) {
+	slow.Test(t)
 	const valueBytes, limit = 1000, 4 << 20
 	puts := longtest.Pick(6000, 30_000)
 	if bubble.Raced {
@@ -392,6 +394,7 @@ func TestSlowApply(t *testing.T) {
 // goes on in memory up to its limit, then the pipeline fills up to its limits and waits; raft's time goes on,
 // serializable reads are answered. When the reader is gone everything is applied, once, and becomes durable.
 func TestStalledDatabase(t *testing.T) {
+	slow.Test(t)
 	const puts, valueBytes, buffer = 3000, 10_000, 2 << 20
 	inBubble(t, func(t *testing.T, cfg Config, _ *faultyDisk) {
 		cfg.MappingBytes, cfg.UncommittedBytes, cfg.BufferBytes = 1<<20, 4<<20, buffer

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
 )
 
@@ -136,6 +137,7 @@ func TestOldAndNewSettingsTogether(t *testing.T) {
 }
 
 func TestOldVariablesAndKeysNeverStopAStart(t *testing.T) {
+	slow.Test(t)
 	for _, l := range legacySettings {
 		for _, value := range []string{"true", "on", "0", "-1", "x", "[a, b]", "{a: b}", "default,a", "9999999999"} {
 			sources := inEverySource(l.name, value)

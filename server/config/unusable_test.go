@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
 )
 
@@ -44,6 +45,7 @@ func TestOwnSettingsAreThoseThatEtcdLacks(t *testing.T) {
 }
 
 func TestValueThatAFlagRefusesIsIgnoredAsVariableOrKey(t *testing.T) {
+	slow.Test(t)
 	values := []string{
 		"60", "7d", "x/30", "-1", "-1s", "0", "1ns", "4000000000000000000", "a,b", "flight-bytes=0",
 	}

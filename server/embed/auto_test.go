@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
@@ -24,6 +25,7 @@ func autoConfig(t *testing.T, name string, flags ...string) embed.Config {
 }
 
 func TestEmbeddedClusterFoundsItselfAndReplacesAMember(t *testing.T) {
+	slow.Test(t)
 	c, err := embed.StartCluster(wait.Context(t), autoConfig(t, "a"), autoConfig(t, "b"), autoConfig(t, "c"))
 	must(t, err)
 	defer func() { must(t, c.Close()) }()
@@ -43,6 +45,7 @@ func TestEmbeddedClusterFoundsItselfAndReplacesAMember(t *testing.T) {
 }
 
 func TestCancellingAWaitingMemberReleasesItsPortsAndDirectory(t *testing.T) {
+	slow.Test(t)
 	alone := autoConfig(t, "a")
 	paired := alone
 	paired.Flags = []string{auto, "--initial-cluster=a=" + alone.PeerURLs[0] + ",b=" + unavailablePeer(t)}

@@ -11,11 +11,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
 
 func TestCloseWaitsForReadsWhoseClientsHaveLeft(t *testing.T) {
+	slow.Test(t)
 	const batches, batchKeys, readers = 32, 128, 4
 	cfg := embed.Config{DataDir: t.TempDir(), Flags: []string{"--unsafe-no-fsync"}, ShutdownGrace: time.Millisecond}
 	m := startReady(t, cfg)

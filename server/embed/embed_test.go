@@ -23,6 +23,7 @@ import (
 	"go.uber.org/goleak"
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
@@ -135,6 +136,7 @@ func TestDataDirIsExclusiveUntilClose(t *testing.T) {
 }
 
 func TestClusterMemberRestartsAndStopsWhenRemoved(t *testing.T) {
+	slow.Test(t)
 	ctx := wait.Context(t)
 	configs := make([]embed.Config, 3)
 	for i := range configs {

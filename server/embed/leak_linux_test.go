@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/embed"
@@ -72,6 +73,7 @@ func trackedLogger(live *atomic.Int64) *zap.Logger {
 }
 
 func TestStartsAndStopsLeakNothing(t *testing.T) {
+	slow.Test(t)
 	dir := t.TempDir()
 	var live atomic.Int64
 	for i := range longtest.Pick(12, 200) {

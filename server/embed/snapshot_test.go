@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/server/embed"
 )
@@ -128,6 +129,7 @@ func (j *joining) rewrite(t *testing.T, rounds int) {
 }
 
 func TestLostSnapshotReceiverDoesNotFillTheLeader(t *testing.T) {
+	slow.Test(t)
 	for name, dies := range map[string]bool{"stalled": false, "dead": true} {
 		t.Run(name, func(t *testing.T) {
 			j := startJoining(t)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/server/h2"
 )
 
@@ -95,6 +96,7 @@ func TestWindowOpensForAWholeAwaitedMessage(t *testing.T) {
 }
 
 func TestRequestedPingAcksAreNotAbuse(t *testing.T) {
+	slow.Test(t)
 	r := native(t, func(c *h2.Config) {
 		c.KeepAlive.Interval, c.KeepAlive.Timeout = 20*time.Millisecond, 500*time.Millisecond
 	}).connect(t)

@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/h2"
@@ -353,6 +354,7 @@ func TestPingPolicy(t *testing.T) {
 
 // A silent client is pinged, and one that does not answer is given up.
 func TestServerPings(t *testing.T) {
+	slow.Test(t)
 	t.Parallel() // mostly waits for timers
 	s := native(t, func(c *h2.Config) {
 		c.KeepAlive.Interval, c.KeepAlive.Timeout = 30*time.Millisecond, 300*time.Millisecond

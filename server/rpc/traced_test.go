@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/emptypb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/server/internal/calltrace"
 	"sluice/tracing"
 )
@@ -42,6 +43,7 @@ func (l *methodList) RegisterService(d *grpc.ServiceDesc, _ any) {
 }
 
 func TestEveryMethodIsTraced(t *testing.T) {
+	slow.Test(t)
 	for _, route := range []string{"native", "grpc-go", "gateway"} {
 		t.Run(route, func(t *testing.T) {
 			t.Parallel()

@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/pacer"
+	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/backend"
 )
 
@@ -62,6 +63,7 @@ func TestSlowCommitsDoNotEnlargeThePortionsOfACompaction(t *testing.T) {
 }
 
 func TestCompactionGrowsTheFileByLittleAtAnyPace(t *testing.T) {
+	slow.Test(t)
 	const growthMax = 5 * portionBytes // three portions, each of which can overshoot
 	// Each pattern of value sizes is repeated. 0 is a small value that is overwritten.
 	for shape, pattern := range map[string][]int{

@@ -11,12 +11,14 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
 )
 
 // Few cells, contexts that end at any moment, deadlines, results that come late, twice and for nobody:
 // everybody gets the result of its own id or none, and afterwards every cell is free and without a token.
 func TestCellsUnderStress(t *testing.T) {
+	slow.Test(t)
 	for _, cells := range []int{1, 2, 8, 64} {
 		f := &fakeRaft{}
 		var clock atomic.Int64

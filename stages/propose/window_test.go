@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 )
@@ -143,6 +144,7 @@ func TestFloodOnASlowDiskDoesNotWidenTheInFlightLimit(t *testing.T) {
 }
 
 func TestInFlightLimitShrinksDuringAFloodWhenCommitsBecomeFast(t *testing.T) {
+	slow.Test(t)
 	overRoute(t, 40*time.Millisecond, 25<<20, func(r *route) {
 		defer r.flood(40, 100<<10)()
 		time.Sleep(time.Second)

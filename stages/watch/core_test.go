@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/mailbox"
 	"sluice/stages/courtesy"
 	"sluice/stages/wire"
@@ -383,6 +384,7 @@ func describe(t testing.TB, m *Message) string {
 
 // The index finds the same spans as a walk over all of them, whatever was put in and taken out.
 func TestIndexAgainstWalk(t *testing.T) {
+	slow.Test(t)
 	rng := newRand(t)
 	for range 200 {
 		var x index[int]

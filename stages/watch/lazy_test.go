@@ -9,12 +9,14 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/stages/wire"
 )
 
 // A compaction between two pieces takes the remaining previous values, but the response keeps its announced length.
 func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
+	slow.Test(t)
 	for _, compactAfter := range []int{0, 1, 2, oversizedKeys - 1, math.MaxInt} {
 		bubble.Test(t, func(t *testing.T) {
 			w := limitedWorld(t)

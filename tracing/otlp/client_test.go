@@ -23,6 +23,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/tracing"
 )
 
@@ -44,6 +45,7 @@ func busyOnce(t *testing.T, g *gather, delay time.Duration) string {
 }
 
 func TestARejectedExportIsRepeatedAfterTheRequestedDelay(t *testing.T) {
+	slow.Test(t)
 	g := &gather{got: make(chan received, 2)}
 	var calls atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -135,6 +137,7 @@ func TestTheClientsIgnoreTheProcessEnvironment(t *testing.T) {
 }
 
 func TestRetriesEndWithTheExporter(t *testing.T) {
+	slow.Test(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

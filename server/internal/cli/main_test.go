@@ -31,6 +31,7 @@ import (
 
 	reference "sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 )
 
@@ -554,6 +555,7 @@ func TestCapacityOne(t *testing.T) {
 
 // Periodic compaction removes old revisions and keeps the current one. (Revision mode runs only every five minutes.)
 func TestAutoCompaction(t *testing.T) {
+	slow.Test(t)
 	p := launch(t, t.TempDir(), nil, "http", "--auto-compaction-retention=1s")
 	p.await("successfully notified init daemon")
 	p.get(http.DefaultClient, "POST", "/v3/kv/put", `{"key":"YQ==","value":"Yg=="}`)

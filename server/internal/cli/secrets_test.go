@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
 )
 
@@ -168,6 +169,7 @@ func secretSources(t *testing.T, client, registry, traces string) (flags, env []
 }
 
 func TestRunningMemberShowsNoSecret(t *testing.T) {
+	slow.Test(t)
 	for _, source := range []string{"flags", "variables", "file"} {
 		t.Run(source, func(t *testing.T) {
 			t.Parallel()
@@ -221,6 +223,7 @@ func TestRunningMemberShowsNoSecret(t *testing.T) {
 
 // Errors tend to quote their input, and an invalid secret is still a secret.
 func TestStartupOutputShowsNoSecret(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	const urls = "listen-peer-urls: http://127.0.0.1:0\nlisten-client-urls: http://127.0.0.1:0\n"
 	const auth = "discovery-config:\n client:\n  auth:\n   "

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit/slow"
 )
 
 // specialFiles returns the names of everything in dir that is neither a regular file nor a directory.
@@ -29,6 +30,7 @@ func specialFiles(t *testing.T, dir string) (names []string) {
 
 // The cases share a data directory, so each starts on what the one before it left after SIGKILL.
 func TestMemberNamedEtcdKeepsOnlyPlainFilesInItsDataDirectory(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	const etcd = "/usr/local/bin/etcd"
 	dir, client, peer := t.TempDir(), "http://"+reference.NeedAddress(t), "http://"+reference.NeedAddress(t)

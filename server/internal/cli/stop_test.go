@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	reference "sluice/bench/process"
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 )
 
@@ -230,6 +231,7 @@ func (p *process) severe() (messages []string) {
 // SIGTERM stops the process despite in-flight puts and open streams. A second signal has no effect, acknowledged
 // writes survive, and the next start is clean.
 func TestSignalUnderLoad(t *testing.T) {
+	slow.Test(t)
 	for name, args := range map[string][]string{"default": nil, "size 1": reference.TinyMailboxes()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -259,6 +261,7 @@ func TestSignalUnderLoad(t *testing.T) {
 // A disk failure ends the process with exit code 1 and one log line, even with open streams. Acknowledged
 // writes survive.
 func TestBrokenDiskEndsTheProcess(t *testing.T) {
+	slow.Test(t)
 	if goruntime.GOOS != "linux" {
 		reference.SkipMissing(t, errors.New("a disk is broken by way of /proc/self/fd"))
 	}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/settings"
 	"sluice/server/config"
 )
@@ -14,6 +15,7 @@ import (
 const ignoredMessage = "setting is unusable and ignored"
 
 func TestValueThatFailsAtSetUpStopsOnlyItsFeature(t *testing.T) {
+	slow.Test(t)
 	const tracingOn = "--enable-distributed-tracing"
 	for _, c := range []struct {
 		name, value string

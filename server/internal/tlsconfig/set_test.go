@@ -15,6 +15,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/slow"
 )
 
 func check(t *testing.T, err error) {
@@ -85,6 +86,7 @@ func TestBadFileLeavesLastGoodVersionAndWarnsOnce(t *testing.T) {
 }
 
 func TestCertificateIsUsedOnceItBecomesValid(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	ca, set := process.NewCA(t, "ca"), new(Set)
 	o := newFiles(t, ca, ca.Issue(t, "old"))

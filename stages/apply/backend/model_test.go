@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+
+	"sluice/internal/testkit/slow"
 )
 
 // model is the naive version: a map per bucket, copied at every Acquire.
@@ -280,6 +282,7 @@ func runScript(t *testing.T, seed uint64, steps int, cfg Config, tiny bool) {
 // A snapshot shows what was written before its Acquire, whatever is sealed, committed or defragmented
 // meanwhile.
 func TestSnapshotsMatchModel(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			runScript(t, seed, 1500, Config{Capacity: 1, UnsafeNoFsync: true}, false)
@@ -289,6 +292,7 @@ func TestSnapshotsMatchModel(t *testing.T) {
 
 // The same while the file outgrows its mapping again and again.
 func TestSnapshotsMatchModelThroughRemaps(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(6) {
 		t.Run(fmt.Sprint("seed", seed), func(t *testing.T) {
 			runScript(t, seed, 1500, Config{Capacity: 1, UnsafeNoFsync: true, MappingBytes: 1}, true)

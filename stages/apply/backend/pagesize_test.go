@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"strconv"
 	"testing"
+
+	"sluice/internal/testkit/slow"
 )
 
 const pageSizeVariable = "SLUICE_TEST_PAGE_BYTES"
@@ -17,6 +19,7 @@ func setPageSizeFromEnv() {
 
 // bbolt takes its page size from the kernel, and the size travels with backups and snapshots.
 func TestWithOtherPageSizes(t *testing.T) {
+	slow.Test(t)
 	for _, size := range []int{4 << 10, 16 << 10, 64 << 10} {
 		if size == newPageBytes {
 			continue
@@ -24,7 +27,8 @@ func TestWithOtherPageSizes(t *testing.T) {
 		t.Run(strconv.Itoa(size), func(t *testing.T) {
 			t.Parallel()
 			cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.timeout=5m", "-test.skip=^TestWithOtherPageSizes$")
-			cmd.Env = append(os.Environ(), pageSizeVariable+"="+strconv.Itoa(size), "SLUICE_LONG_TESTS=0")
+			cmd.Env = append(os.Environ(), pageSizeVariable+"="+strconv.Itoa(size), "SLUICE_LONG_TESTS=0",
+				"SLUICE_EXTERNAL_TESTS=1")
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Errorf("%v\n%s", err, out)
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
 )
 
@@ -31,6 +32,7 @@ func TestValuesBeyondTheCacheLimitAreReadFromTheFile(t *testing.T) {
 
 // A sparse slab is rewritten over many batches, whose puts must not fill the slab that the rewrite has added.
 func TestCacheStaysWithinItsLimitUnderGeneratedOverwrites(t *testing.T) {
+	slow.Test(t)
 	const limit = 4 * slabBytes
 	for seed := range uint64(8) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"sluice/internal/changed"
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
@@ -129,6 +130,7 @@ func (w *twins) read() {
 }
 
 func TestChangedValuesAreNeverServedAndWritesKeepTheirEffect(t *testing.T) {
+	slow.Test(t)
 	refused := 0
 	for seed := range uint64(longtest.Pick(100, 1000)) {
 		w := &twins{random: newRandom(t, seed, Config{}, 0, 12), file: newMemory()}

@@ -10,6 +10,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
@@ -17,6 +18,7 @@ import (
 
 // TestLoadRebuildsTheStore: keys, history and leases are those that were written.
 func TestLoadRebuildsTheStore(t *testing.T) {
+	slow.Test(t)
 	rnd := rand.New(rand.NewPCG(3, 4))
 	mem, l := newMemory(), newLeases(7)
 	s, err := Load(mem.snapshot(), mem, Config{}, l)

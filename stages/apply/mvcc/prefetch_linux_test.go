@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/backend"
 	"sluice/stages/wire"
 )
@@ -85,6 +86,7 @@ func withChangedColdStore(t *testing.T, valueBytes int, change func(*Store), use
 }
 
 func TestUncachedValuesAreNotFaultedInPageByPage(t *testing.T) {
+	slow.Test(t)
 	all := wire.RangeRequest{Key: []byte{0}, RangeEnd: []byte{0}}
 	for name, c := range map[string]struct {
 		valueBytes int

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/longtest"
 	"sluice/stages/wire"
 )
@@ -449,6 +450,7 @@ func (r *random) steps(n int) {
 // TestRandom compares the store with the slow obvious model under random operations, with reads of views
 // that are held across batches, views that are reclaimed, compactions in steps, and restarts.
 func TestRandom(t *testing.T) {
+	slow.Test(t)
 	seed := *seedFlag
 	if seed == 0 {
 		seed = uint64(time.Now().UnixNano())

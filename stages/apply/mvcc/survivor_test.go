@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
 )
 
@@ -58,6 +59,7 @@ func TestCompactionReadsOnlyAroundWhatHasChanged(t *testing.T) {
 }
 
 func TestSkippingRecordsChangesNeitherTheHashNorTheDeletions(t *testing.T) {
+	slow.Test(t)
 	skipped := 0
 	for seed := range uint64(60) {
 		random := rand.New(rand.NewPCG(seed, 0))

@@ -15,6 +15,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/stages/wire"
 )
@@ -87,6 +88,7 @@ func know(n *node, ms ...Member) { n.SetMembership(Membership{Members: append(ms
 // TestDiallerAnswers: what the answers to a dialled stream do. Only 410 of our own cluster, with a version that
 // supports streams, means that this member was removed; nothing else ends it, also not what ends etcd.
 func TestDiallerAnswers(t *testing.T) {
+	slow.Test(t)
 	for _, c := range []struct {
 		name, version, cluster string
 		status                 int
@@ -314,6 +316,7 @@ func TestHandlerRefusals(t *testing.T) {
 // TestStreamBytes: what a dialling etcd reads from a stream: version and cluster at once, then frames and a link
 // heartbeat. A second stream of the kind replaces the first.
 func TestStreamBytes(t *testing.T) {
+	slow.Test(t)
 	n, e := newNode(t, 0xa), newEtcd(t, 0xe)
 	know(n, e.member())
 	first, _ := request(t, n, "GET", "/raft/stream/msgapp/e", nil, nil)

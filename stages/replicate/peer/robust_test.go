@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/internal/ports"
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/mailbox"
 )
@@ -476,6 +477,7 @@ func TestLyingPeer(t *testing.T) {
 
 // TestSilentPeer: a stream on which nothing comes, not even heartbeats, is dropped after 5 s and dialled again.
 func TestSilentPeer(t *testing.T) {
+	slow.Test(t)
 	n, e := newNode(t, 0xa), newEtcd(t, 0xe)
 	know(n, e.member())
 	wait.For(t, "streams", func() bool { return e.dials.Load() == 2 })

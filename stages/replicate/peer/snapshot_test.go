@@ -12,6 +12,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 )
 
@@ -24,6 +25,7 @@ func database(seed uint64, size int) []byte {
 // TestSnapshotResumes: a transfer between Sluice members whose connection breaks, again and again, goes on where
 // it stopped: raft hears of one delivered snapshot, the database arrives whole, and its bytes travel about once.
 func TestSnapshotResumes(t *testing.T) {
+	slow.Test(t)
 	rng := rand.New(rand.NewPCG(7, 7))
 	for round := range 4 {
 		t.Run(fmt.Sprint(round), func(t *testing.T) {
@@ -224,6 +226,7 @@ func TestSnapshotGivenUp(t *testing.T) {
 }
 
 func TestTransferThatRanLongerThanSnapshotKeepIsResumed(t *testing.T) {
+	slow.Test(t)
 	const keep = 2 * time.Second
 	short := func(c *Config, _ *httptest.Server) { c.SnapshotKeep = keep }
 	a, b := newNode(t, 0xa, short), newNode(t, 0xb, short)

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/replay"
 	"sluice/internal/archive/store"
+	"sluice/internal/testkit/slow"
 )
 
 // observed is a reader's store that records its listings and can spoil downloads.
@@ -117,6 +118,7 @@ func TestVerifyPassesWhileTheClusterPrunes(t *testing.T) {
 }
 
 func TestLastingFailuresBesideAWorkingLogAreReported(t *testing.T) {
+	slow.Test(t)
 	for want, fails := range map[string]func(op, name string) bool{
 		"cannot upload a base":     func(op, name string) bool { return op == "put" && strings.Contains(name, "/part/") },
 		"cannot prune":             func(op, _ string) bool { return op == "delete" },
@@ -192,6 +194,7 @@ func TestVanishedDirectoryIsNotCreatedAgain(t *testing.T) {
 }
 
 func TestVeryLargeEntryDoesNotBreakTheChain(t *testing.T) {
+	slow.Test(t)
 	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
 		r.put(segmentBytesMax + 1<<20)
 		for range 9 {
@@ -214,6 +217,7 @@ func TestIntervalSpacesTheUploads(t *testing.T) {
 }
 
 func TestOnePassPrunesOnlyAFewBases(t *testing.T) {
+	slow.Test(t)
 	withRig(t, Options{Keep: time.Hour}, nil, func(t *testing.T, r *rig) {
 		for range 2 * prunedBasesMax {
 			r.requestBase()
@@ -236,6 +240,7 @@ func TestOnePassPrunesOnlyAFewBases(t *testing.T) {
 }
 
 func TestPartsWithoutABaseAreDeletedOnlyAfterADay(t *testing.T) {
+	slow.Test(t)
 	withRig(t, Options{Keep: time.Minute}, nil, func(t *testing.T, r *rig) {
 		r.store.set(func(_, name string) error {
 			if strings.HasSuffix(name, format.IdleDir) && r.status().Index != 0 {

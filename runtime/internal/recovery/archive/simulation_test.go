@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/bubble"
 	"sluice/runtime/longtest"
 )
@@ -66,6 +67,7 @@ type tally struct{ met, refused, deleted, healthy, named, demanded, assumed atom
 
 // TestArchiveRestoresWhatItClaims checks the properties in simulation_checks_test.go under generated faults.
 func TestArchiveRestoresWhatItClaims(t *testing.T) {
+	slow.Test(t)
 	count := *seeds
 	if count == 0 {
 		count = longtest.Pick(30, 200)

@@ -8,6 +8,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/replay"
+	"sluice/internal/testkit/slow"
 )
 
 // moment writes once, and returns a target that lies between that write and the next, with its revision.
@@ -64,6 +65,7 @@ func TestTimeThatIsKnownWithinTheToleranceIsMet(t *testing.T) {
 }
 
 func TestTimeThatOccursTwiceIsRefused(t *testing.T) {
+	slow.Test(t)
 	withRig(t, Options{}, nil, func(t *testing.T, r *rig) {
 		time.Sleep(settleAfter)
 		early, revision := r.moment()

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"sluice/internal/testkit/slow"
 	"sluice/runtime/internal/recovery/autodefrag"
 	"sluice/runtime/longtest"
 	"sluice/stages/wire"
@@ -95,6 +96,7 @@ type load struct {
 // Phases differ in their sizes and rates. Watchers lag, clients compact, and members have different quotas. Live data
 // and the retention together take up to half of the smallest quota, counted with the space that bbolt wastes.
 func TestQuotaIsNeverReachedAndEveryCompactionFreesSpace(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(max(*seeds, longtest.Pick(10, 40))) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 0))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"unicode"
 
+	"sluice/internal/testkit/slow"
 	"sluice/server/admin"
 	"sluice/server/web/pipeline"
 )
@@ -68,6 +69,7 @@ func TestNamesCannotControlTheTerminal(t *testing.T) {
 }
 
 func TestAnEndpointThatHangsIsAFindingAndEtcdIsNot(t *testing.T) {
+	slow.Test(t)
 	hanging := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 	etcd := serve(t, http.NotFound)
 	good := member(t, func() *pipeline.Cluster {
@@ -113,6 +115,7 @@ func (l *lines) Write(p []byte) (int, error) {
 }
 
 func TestWatchOutlastsAFailure(t *testing.T) {
+	slow.Test(t)
 	t.Parallel()
 	var requests atomic.Int32
 	url := member(t, func() *pipeline.Cluster {

@@ -1,4 +1,4 @@
-package runtime
+package rules
 
 import (
 	"errors"
@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -14,39 +13,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"sluice/runtime/longtest"
 )
-
-// sources calls fn for every Go file of the module, by its slash path from the module's top.
-func sources(t *testing.T, mode parser.Mode, fn func(path string, fset *token.FileSet, file *ast.File)) {
-	t.Helper()
-	longtest.OnlyWithoutRace(t) // it reads only the source
-	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		if d.IsDir() {
-			if name := d.Name(); name == "testdata" || name == ".git" || name == "oracle" {
-				return filepath.SkipDir
-			}
-			return nil
-		}
-		if !strings.HasSuffix(path, ".go") {
-			return nil
-		}
-		fset := token.NewFileSet()
-		file, err := parser.ParseFile(fset, path, nil, mode)
-		if err != nil {
-			return err
-		}
-		fn(filepath.ToSlash(strings.TrimPrefix(path, ".."+string(filepath.Separator))), fset, file)
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // layer orders the rooms: imports point to a lower layer, or stay inside one room.
 func layer(pkg string) (rank int, room string) {
@@ -97,7 +64,7 @@ const bubbleRoom = "runtime/bubble"
 // design.md section 1: server -> runtime -> stages -> mailbox, tracing; a stage never imports another one.
 // Nothing imports etcd's server.
 func TestImportsPointOneWay(t *testing.T) {
-	sources(t, parser.ImportsOnly, func(path string, _ *token.FileSet, file *ast.File) {
+	sources(t, func(path string, _ *token.FileSet, file *ast.File) {
 		from := filepath.ToSlash(filepath.Dir(path))
 		rank, room := layer(from)
 		for _, spec := range file.Imports {
@@ -136,7 +103,7 @@ func TestImportsPointOneWay(t *testing.T) {
 
 // style.md: every stage's package comment has the same headings in the same order.
 func TestStageDocs(t *testing.T) {
-	dirs, err := os.ReadDir("../stages")
+	dirs, err := os.ReadDir("../../stages")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,7 +111,7 @@ func TestStageDocs(t *testing.T) {
 		if rank, _ := layer("stages/" + dir.Name()); rank == 0 || !dir.IsDir() {
 			continue // shared by the stages
 		}
-		path := filepath.Join("..", "stages", dir.Name(), "doc.go")
+		path := filepath.Join(top, "stages", dir.Name(), "doc.go")
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ParseComments)
 		if err != nil {
 			t.Error(err)
@@ -167,7 +134,7 @@ func TestStageDocs(t *testing.T) {
 
 // No function hides in an init, and no file grows beyond what one sitting reads.
 func TestFileShape(t *testing.T) {
-	sources(t, parser.ParseComments, func(path string, fset *token.FileSet, file *ast.File) {
+	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
 		if strings.HasSuffix(path, "_test.go") || ast.IsGenerated(file) {
 			return
 		}
@@ -176,7 +143,7 @@ func TestFileShape(t *testing.T) {
 				t.Errorf("%s: no init: build it where it is used", fset.Position(fn.Pos()))
 			}
 		}
-		data, err := os.ReadFile(filepath.Join("..", filepath.FromSlash(path)))
+		data, err := os.ReadFile(filepath.Join(top, filepath.FromSlash(path)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +155,7 @@ func TestFileShape(t *testing.T) {
 
 // Bubbles that are made in any other way end the race detector now and then: see package bubble.
 func TestBubblesAreMadeInOnePlace(t *testing.T) {
-	sources(t, 0, func(path string, fset *token.FileSet, file *ast.File) {
+	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
 		if strings.HasPrefix(path, bubbleRoom) {
 			return
 		}
@@ -203,7 +170,7 @@ func TestBubblesAreMadeInOnePlace(t *testing.T) {
 // shipped calls fn for every file of the package in dir, except its tests.
 func shipped(t *testing.T, dir string, fn func(name string, fset *token.FileSet, file *ast.File)) {
 	t.Helper()
-	sources(t, parser.SkipObjectResolution, func(name string, fset *token.FileSet, file *ast.File) {
+	sources(t, func(name string, fset *token.FileSet, file *ast.File) {
 		if path.Dir(name) == dir && !strings.HasSuffix(name, "_test.go") {
 			fn(name, fset, file)
 		}
@@ -258,7 +225,7 @@ func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
 func TestBenchGetsNoNewDirectory(t *testing.T) {
 	known := strings.Fields("advice chart command controlplane floor history internal lean mailboxes memory oracle " +
 		"outage pace process stats traffic workload")
-	sources(t, parser.PackageClauseOnly, func(path string, _ *token.FileSet, _ *ast.File) {
+	sources(t, func(path string, _ *token.FileSet, _ *ast.File) {
 		if parts := strings.Split(path, "/"); len(parts) > 2 && parts[0] == "bench" && !slices.Contains(known, parts[1]) {
 			t.Errorf("%s: put a new benchmark in bench/internal, and a new suite in tests/", path)
 		}
@@ -267,7 +234,7 @@ func TestBenchGetsNoNewDirectory(t *testing.T) {
 
 // A bare skip would let a test drop out of CI unnoticed.
 func TestOnlyTheHelpersSkipTests(t *testing.T) {
-	sources(t, 0, func(path string, fset *token.FileSet, file *ast.File) {
+	sources(t, func(path string, fset *token.FileSet, file *ast.File) {
 		if path == "runtime/longtest/longtest.go" || path == processRoom+"/need.go" {
 			return
 		}
@@ -283,8 +250,8 @@ func TestOnlyTheHelpersSkipTests(t *testing.T) {
 }
 
 func TestDesignPlacesEveryInternalPackageWhereItsImportsAreChecked(t *testing.T) {
-	design, errDesign := os.ReadFile("../docs/design.md")
-	dirs, errDirs := os.ReadDir("../internal")
+	design, errDesign := os.ReadFile("../../docs/design.md")
+	dirs, errDirs := os.ReadDir("../../internal")
 	if err := errors.Join(errDesign, errDirs); err != nil {
 		t.Fatal(err)
 	}

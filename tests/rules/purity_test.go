@@ -1,4 +1,4 @@
-package runtime
+package rules
 
 import (
 	"go/ast"
@@ -130,7 +130,7 @@ func importedPackage(expr ast.Expr, file *ast.File) string {
 // A type named core is a function of its inputs, whichever files hold its methods.
 func TestCoresArePure(t *testing.T) {
 	packages := map[string]declarations{}
-	sources(t, 0, func(name string, fset *token.FileSet, file *ast.File) {
+	sources(t, func(name string, fset *token.FileSet, file *ast.File) {
 		dir := path.Dir(name)
 		if packages[dir] == nil {
 			packages[dir] = declarations{}

@@ -1,0 +1,2 @@
+// Package rules checks the house rules of docs/development.md. It only reads the source, so it builds in seconds.
+package rules
