@@ -63,7 +63,7 @@ func (c *Checker) Check(change replicate.Change) (wait bool, err error) {
 	refused := c.judge(r, voters, true)
 	if refused.err == nil && r.leads() {
 		for i, v := range voters {
-			voters[i].alive = v.alive && (v.id == r.table.Local() || r.Followers[v.id].Responded)
+			voters[i].alive = v.alive && (v.id == r.table.Local() || r.live(v.id))
 		}
 		if refused = c.judge(r, voters, r.Followers[r.subject.ID].Responded); refused.err != nil && !r.Overdue {
 			return true, nil
@@ -101,6 +101,13 @@ func IsPromotion(change *raftpb.ConfChange) bool {
 }
 
 func (r request) leads() bool { return r.Followers != nil }
+
+// live reports whether the quorum can rely on a follower. A response to a heartbeat needs no disk, so the follower must
+// also have stored what was committed. A new learner leaves the quorum as it is, so a slow voter does not keep it out.
+func (r request) live(id uint64) bool {
+	f := r.Followers[id]
+	return f.Responded && (f.Match >= r.Committed || r.kind == addLearner)
+}
 
 func decode(change *raftpb.ConfChange) (kind, members.Member, error) {
 	if change.GetType() == raftpb.ConfChangeRemoveNode {

@@ -28,7 +28,8 @@ func (noRecords) Put(backend.Bucket, []byte, []byte)                          {}
 func (noRecords) Delete(backend.Bucket, []byte)                               {}
 
 // cluster has one member per letter, with IDs from 1. A voter is healthy (h), fenced (f), dead (d), paused but connected
-// (p), newly connected (n) or unstarted (u). A learner is healthy (H), fenced (F), dead (D) or behind (B).
+// (p), newly connected (n), responding but storing nothing (s) or unstarted (u). A learner is healthy (H),
+// fenced (F), dead (D) or behind (B).
 type cluster string
 
 func (c cluster) is(id uint64, letters string) bool {
@@ -55,7 +56,7 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 			switch {
 			case c.is(id, "n"):
 				return time.Now().Add(time.Hour) // still new on a slow machine
-			case c.is(id, "hfpHFB"):
+			case c.is(id, "hfpsHFB"):
 				return time.Now().Add(-settledAfter)
 			}
 			return time.Time{}
@@ -72,13 +73,13 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 func (c cluster) atLeader(change *raftpb.ConfChange) replicate.Change {
 	followers := map[uint64]replicate.Follower{}
 	for id := uint64(1); id <= uint64(len(c)); id++ {
-		f := replicate.Follower{Match: 90, Responded: c.is(id, "hfnHFB")}
-		if c.is(id, "Bu") {
+		f := replicate.Follower{Match: 90, Responded: c.is(id, "hfnsHFB")}
+		if c.is(id, "Bus") {
 			f.Match--
 		}
 		followers[id] = f
 	}
-	return replicate.Change{ConfChange: change, Followers: followers, Last: 100}
+	return replicate.Change{ConfChange: change, Followers: followers, Last: 100, Committed: 90}
 }
 
 func added(learner bool) *raftpb.ConfChange {
@@ -123,6 +124,11 @@ func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 		{cluster: "hhu", change: strict.Attach(members.Remove(2)), want: ErrNotEnoughStarted},
 		{cluster: "hhdH", change: strict.Attach(members.Remove(4))},
 		{cluster: "hhd", change: strict.Attach(members.Remove(99))}, // apply refuses it
+
+		{cluster: "hhs", change: strict.Attach(members.Remove(2)), waits: true, want: ErrUnhealthy},
+		{cluster: "hhs", change: strict.Attach(members.Remove(3))},
+		{cluster: "hhs", change: strict.Attach(added(false)), waits: true, want: ErrUnhealthy},
+		{cluster: "hhs", change: strict.Attach(added(true))},
 
 		{cluster: "hH", change: strict.Attach(members.Promote(2))},
 		{cluster: "hndH", change: strict.Attach(members.Promote(4))},

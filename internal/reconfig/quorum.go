@@ -28,7 +28,7 @@ type refusal struct {
 
 var (
 	tooFewStarted = refusal{ErrNotEnoughStarted, "too few voters have ever started; start or remove the added ones"}
-	tooFewAlive   = refusal{ErrUnhealthy, "too few voters respond, or have been connected for five seconds; " +
+	tooFewAlive   = refusal{ErrUnhealthy, "too few voters respond and keep up, or have been connected for five seconds; " +
 		"retry, or remove the dead voters first"}
 	needsFenced = refusal{ErrUnhealthy, "the quorum would need a fenced voter; repair or remove the fenced voters first"}
 	guarded     = refusal{ErrGuarded, "too few voters are alive for a quorum without the new one"}

@@ -22,6 +22,7 @@ type Change struct {
 	// Followers is nil unless this member leads. It includes the learners.
 	Followers map[uint64]Follower
 	Last      uint64 // index of the leader's last entry that is durable or committed
+	Committed uint64 // the leader's commit index when the change became due
 	// Overdue means that the followers have had an election timeout to respond. The check must not wait any longer.
 	Overdue bool
 }
@@ -40,6 +41,7 @@ type review struct {
 	term      uint64 // 0 if none has begun
 	began     int    // in ticks
 	responses uint64 // core.responses at that time
+	committed uint64 // core.commit at that time
 }
 
 // change is the only way for a membership change to reach raft, whoever has asked for it. The change is proposed,
@@ -74,7 +76,7 @@ func (c *core) early(entries []*raftpb.Entry) bool {
 // decide checks a change that is due.
 func (c *core) decide(h held) {
 	if term := c.node.BasicStatus().GetTerm(); h.review.term != term {
-		h.review = review{term: term, began: c.ticks, responses: c.responses}
+		h.review = review{term: term, began: c.ticks, responses: c.responses, committed: c.commit}
 	}
 	change := c.describe(h)
 	wait, err := c.check(change)
@@ -106,7 +108,7 @@ func (c *core) describe(h held) Change {
 	if !c.leads() {
 		return change
 	}
-	change.Followers = map[uint64]Follower{}
+	change.Followers, change.Committed = map[uint64]Follower{}, h.review.committed
 	c.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id == c.set.ID {
 			change.Last = max(p.Match, c.commit)

@@ -314,7 +314,8 @@ func (d *daemon) register(change *raftpb.ConfChange) {
 		c.expect(added.ID, d.world.hostAt(added.PeerURLs[0]))
 	}
 	c.decisions++
-	change.Id, c.requests[c.decisions] = new(c.decisions), &request{began: c.now, membership: true, strict: true}
+	change.Id = new(c.decisions)
+	c.requests[c.decisions] = &request{began: c.now, committed: c.history.last(), membership: true, strict: true}
 	c.trace(d.name, fmt.Sprint("decided ", change.GetType(), " of ", c.member(change.GetNodeId()).name))
 }
 

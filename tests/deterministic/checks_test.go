@@ -277,7 +277,8 @@ func readContext(m *raftpb.Message) uint64 {
 }
 
 // checkStrictChange requires that a change which passed the strict check leaves a live quorum. A voter is live if a
-// response of its has reached the leader since the client's call. As in etcd, a sole voter may add a second one.
+// response of its has reached the leader since the client's call, and it has stored what was committed by then.
+// As in etcd, a promoted learner needs only most of the log, and a sole voter may add a second one.
 func (s *simulation) checkStrictChange(r *request, leader *process, before, after *membership) {
 	if slices.Equal(before.voters, after.voters) || len(before.voters) == 1 && len(after.all()) > len(before.all()) {
 		return
@@ -285,7 +286,8 @@ func (s *simulation) checkStrictChange(r *request, leader *process, before, afte
 	s.counts.strictChanges++
 	live := slices.DeleteFunc(slices.Clone(after.voters), func(id uint64) bool {
 		at, heard := leader.heard[id]
-		return id != leader.id && (!heard || at < r.began)
+		behind := leader.stored[id] < r.committed && slices.Contains(before.voters, id)
+		return id != leader.id && (!heard || at < r.began || behind)
 	})
 	if len(live) < quorumOf(after.voters) {
 		s.fail("a strict change by %s left %d of %d voters live", leader.name, len(live), len(after.voters))

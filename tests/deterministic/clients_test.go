@@ -21,6 +21,7 @@ import (
 // request is a client's call and its outcome so far.
 type request struct {
 	began        time.Duration
+	committed    uint64 // the last entry that was applied anywhere when a membership change began
 	membership   bool
 	strict       bool   // a membership change that must pass the strict check
 	index        uint64 // of its entry, once applied anywhere
@@ -179,7 +180,7 @@ const (
 
 func (p *process) proposeChange(change *raftpb.ConfChange) {
 	s := p.sim
-	r := &request{began: s.now, membership: true, strict: s.base.StrictReconfig}
+	r := &request{began: s.now, committed: s.history.last(), membership: true, strict: s.base.StrictReconfig}
 	if from := pick(s.rng, s.origins...); from != olderRelease {
 		r.strict = from == strictSluice
 		reconfig.Policy{Strict: r.strict}.Attach(change)

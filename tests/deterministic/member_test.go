@@ -48,12 +48,15 @@ type process struct {
 	firstID    uint64                   // its request IDs and read-index contexts count from here
 	unread     []uint64                 // senders of the responses in replicate's inbox
 	heard      map[uint64]time.Duration // by member: when replicate last read a response from it
+	stored     map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
 	contexts   map[uint64]int           // by read-index context: how many more it has sent than received
 	muted      bool                     // messages in flight were lost with the process
 }
 
 func newProcess(m *member) *process {
-	return &process{member: m, heard: map[uint64]time.Duration{}, contexts: map[uint64]int{}}
+	return &process{
+		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[uint64]int{},
+	}
 }
 
 func (p *process) alive() bool { return p.proc == p }

@@ -54,6 +54,10 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		file: "internal/reconfig/check.go", old: "refused.err == nil && r.leads() {", new: "false {",
 		want: "a strict change",
 	}, {
+		name: "a voter that stores nothing counts as live",
+		file: "internal/reconfig/check.go", old: "f.Match >= r.Committed", new: "true",
+		want: "a strict change",
+	}, {
 		name: "entries are not synced",
 		file: "stages/persist/core.go", old: "step{entries: entries})\n\tp.sync = true", new: "step{entries: entries})",
 		outcomesOnly: true, want: "before it was durable",

@@ -144,6 +144,9 @@ func (p *process) receive(encoded []byte) error {
 		p.contexts[readContext(m)]--
 	} else if t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {
 		p.unread = append(p.unread, m.GetFrom())
+		if t == raftpb.MsgAppResp && !m.GetReject() {
+			p.stored[m.GetFrom()] = max(p.stored[m.GetFrom()], m.GetIndex())
+		}
 	}
 	if len(m.GetEntries()) > 2 && p.sim.chance(p.sim.hazards.crashInCatchUp) {
 		p.disk.fuse = 1 + p.sim.rng.IntN(4)

@@ -276,7 +276,7 @@ func (s *rolesSimulation) interfere(c *automaticChange) time.Duration {
 
 func (s *rolesSimulation) propose(c *automaticChange) {
 	id := uint64(len(s.changes) + 1)
-	s.requests[id] = &request{began: s.now, membership: true, strict: true}
+	s.requests[id] = &request{began: s.now, committed: s.history.last(), membership: true, strict: true}
 	c.change.Id, s.changes[id] = &id, c
 	s.trace(c.leader.name, fmt.Sprint("decided ", c.change.GetType(), " of ", s.member(c.change.GetNodeId()).name), id)
 	c.leader.do(func() (err error) {
