@@ -7,9 +7,13 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/condition"
 	"sluice/mailbox"
+	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/internal/remote"
 	"sluice/stages/apply"
+	"sluice/stages/apply/members"
 	"sluice/stages/wire"
 	"sluice/tracing"
 )
@@ -27,6 +31,14 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	table := m.apply.Tables().Members
 	if table.Removed(m.boot.MemberID) {
 		return ErrRemoved
+	}
+	if auto := m.cfg.Auto; auto != nil && !m.boot.BumpPending() &&
+		join.ServesWithout(ctx, auto.Transport, m.boot.ClusterID, remote.Others(table.List(), m.boot.MemberID)) {
+		m.log.Warn("ignoring --force-new-cluster, because the other members have a quorum; remove the flag")
+		return nil
+	}
+	if err := ctx.Err(); err != nil { // the peers may have had no time to respond
+		return err
 	}
 	if err := archive.ForgetHistory(m.cfg.snapDir()); err != nil {
 		return err
@@ -56,6 +68,15 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	loops.cancel(errors.New("the forced start has ended"))
 	loops.loops.Wait()
 	return err
+}
+
+// forgottenForce warns of --force-new-cluster on a member that has peers again.
+func forgottenForce(set bool, table func() *members.Table) func() []condition.Condition {
+	return func() []condition.Condition {
+		return condition.If(set && len(table().List()) > 1, condition.Setting.Warn("{member} still has "+
+			"--force-new-cluster, so its next start can remove the others and lose writes. Restart it without that flag.",
+		).See("lost-quorum"))
+	}
 }
 
 // replayAlone applies committed entries and makes their effect durable. It ends the apply stage.

@@ -55,6 +55,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.recovery.PublishHealth()
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
+	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.net.Members))
 	m.cfg.Tracer.Settle(home)
 	return m, nil
 }

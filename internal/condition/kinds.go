@@ -177,7 +177,7 @@ var table = []Spec{
 	},
 	{
 		Kind: Setting, Runbook: "a-setting-is-ignored", Alerts: "SluiceSettingIgnored",
-		Meaning: "A member ignores a setting.",
+		Meaning: "A member ignores a setting, or still has `--force-new-cluster`.",
 	},
 	{
 		Kind: SettingsDiffer, Runbook: "settings-differ-between-members", Compared: true,

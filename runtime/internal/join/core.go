@@ -118,7 +118,7 @@ func (c *core) apply(views []response) step {
 		}
 	}
 	manual := slices.ContainsFunc(views, func(v response) bool { return v.Member == 0 })
-	voters, present, absent := c.countVoters(views)
+	voters, present, absent := countVoters(views, c.self.PeerURLs)
 	// A lost disk may have used an operator's ID without publishing its name, so the leader replaces that ID if it can.
 	// Any other entry with a name was made for another disk's ticket.
 	entry, listed := best.memberAt(c.self.PeerURLs)
@@ -147,15 +147,15 @@ func (c *core) apply(views []response) step {
 		best.Cluster, present, voters, cmp.Or(strings.Join(absent, ", "), "none"))
 }
 
-// countVoters also describes the other voters that are not among views.
-func (c *core) countVoters(views []response) (voters, present int, absent []string) {
+// countVoters also describes the voters that are neither among views nor at ownURLs.
+func countVoters(views []response, ownURLs []string) (voters, present int, absent []string) {
 	for _, m := range views[0].Members {
 		switch {
 		case m.IsLearner:
 			continue
 		case slices.ContainsFunc(views, func(v response) bool { return v.Member == m.ID }):
 			present++
-		case !shareURL(m.PeerURLs, c.self.PeerURLs):
+		case !shareURL(m.PeerURLs, ownURLs):
 			absent = append(absent, describe(m))
 		}
 		voters++
