@@ -94,7 +94,18 @@ func (c *core) decide(responses []response) step {
 		return waits("because %s belongs to cluster %x, but %s to cluster %x. Stop the members of the obsolete one, "+
 			"and move their data aside", best.from, best.Cluster, other.from, other.Cluster)
 	}
+	if !known && c.self.Cluster != best.Cluster && c.foreign(best) {
+		return waits("because %s belongs to cluster %x, in which no member has a name from --initial-cluster; "+
+			"one is %s. Correct the list, and restart", best.from, best.Cluster, describe(best.Members[0]))
+	}
 	return c.apply(slices.DeleteFunc(views, func(v response) bool { return v.Cluster != best.Cluster }))
+}
+
+// foreign reports whether the cluster of v has none of the listed members, as after a copied file or a reused address.
+func (c *core) foreign(v response) bool {
+	return c.listed > 0 && !slices.ContainsFunc(c.contacts[:c.listed], func(listed members.Member) bool {
+		return slices.ContainsFunc(v.Members, func(m members.Member) bool { return m.Name == listed.Name })
+	})
 }
 
 func removed(views []response, id uint64) bool {

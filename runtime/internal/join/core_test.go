@@ -121,3 +121,17 @@ func TestAnUnlistedMemberThatDialsPreventsAFounding(t *testing.T) {
 		}
 	}
 }
+
+func TestAWrongAddressInTheListJoinsNoForeignCluster(t *testing.T) {
+	stranger := at(2, 9)
+	stranger.Name = "stranger"
+	c := firstOfThree()
+	round := []response{{Cluster: clusterB, Member: 9, Leads: 1, Members: []members.Member{stranger}}, empty(3)}
+	if got := c.decide(round).String(); !strings.Contains(got, "one is stranger") || c.self.Cluster != 0 {
+		t.Errorf("it %s, and applies to cluster %x", got, c.self.Cluster)
+	}
+	round[0].Members = append(round[0].Members, members.Member{ID: 5, PeerURLs: c.self.PeerURLs, IsLearner: true})
+	if got := c.decide(round); c.self.Cluster != clusterB {
+		t.Errorf("after an operator has added it, it %s", got)
+	}
+}
