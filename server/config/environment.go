@@ -89,6 +89,9 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet, c *Config)
 
 func (o *Outcome) setFromVariable(fs *flag.FlagSet, c *Config, flagName, value string) error {
 	name, shown := EnvName(flagName), redact.Value(flagName, value)
+	if flagName == "initial-cluster-state" && strings.TrimSpace(value) == "auto" { // Docker's env files keep spaces
+		value = "auto"
+	}
 	err := fs.Set(flagName, value)
 	if err == nil {
 		o.note(zap.InfoLevel, "recognized and used environment variable",

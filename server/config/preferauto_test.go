@@ -15,3 +15,10 @@ func TestTheChartsVariableTurnsOnlyExistingIntoAuto(t *testing.T) {
 		}
 	}
 }
+
+func TestSpacesAfterAutoAreAccepted(t *testing.T) {
+	out := Parse(Input{Args: []string{"sluice"}, Environ: []string{"ETCD_INITIAL_CLUSTER_STATE=auto \t"}})
+	if out.Config == nil || out.Config.InitialClusterState != "auto" {
+		t.Errorf("got %+v", out)
+	}
+}

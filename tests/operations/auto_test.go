@@ -129,6 +129,13 @@ func TestReplacementNeedsTheTokenButNoPeerCertificate(t *testing.T) {
 	awaitExitWith(t, "removed", d)
 }
 
+func TestPasswordFileMayEndInBlankLinesAndWarnsOfSpaces(t *testing.T) {
+	t.Parallel()
+	d := testkit.StartMember(t, auto, rootPasswordFlag(t, password+" \r\n\r\n"))
+	testkit.AwaitLog(t, d, "which is part of the password")
+	check(t, errOf(connect(t, "", d).Authenticate(bounded(t), "root", password+" ")))
+}
+
 func TestStatusNamesAVoterThatWasLeftBehind(t *testing.T) {
 	t.Parallel()
 	all := autoMembers(t, 3)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"strings"
 	"sync"
 
 	"go.uber.org/zap"
@@ -28,6 +29,9 @@ func (s *Seeker) prepare(ctx context.Context) (err error) {
 		}
 		if err != nil {
 			return fmt.Errorf("--initial-root-password-file: %w", err)
+		}
+		if strings.TrimSpace(password) != password {
+			s.Storage.Logger.Warn("--initial-root-password-file begins or ends with a space, which is part of the password")
 		}
 	}
 	if s.Restore == nil {

@@ -46,7 +46,7 @@ func source(c *config.Config) (runtime.RestoreConfig, error) {
 func readPassword(path string) (string, error) {
 	content, err := os.ReadFile(path)
 	password := strings.TrimPrefix(string(content), "\ufeff")
-	password = strings.TrimSuffix(strings.TrimSuffix(password, "\n"), "\r")
+	password = strings.TrimRight(password, "\r\n")
 	switch {
 	case err != nil:
 	case password == "":
