@@ -23,6 +23,9 @@ const (
 	retryMax = time.Second
 	// establishMax bounds how long a created response waits for the upstream watch.
 	establishMax = time.Second
+	// mergeLagMax is how many revisions behind a feed may be to take over another's watchers. The headers of a Sluice
+	// member do not show that a feed has fallen behind.
+	mergeLagMax = 100
 )
 
 // feed is a watch on the cluster, for all watchers that want the same of the same keys.

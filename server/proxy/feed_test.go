@@ -23,3 +23,15 @@ func TestFeedThatCatchesUpTakesNoOtherWatchers(t *testing.T) {
 		}
 	}
 }
+
+func TestWatchersDoNotMoveToAFeedThatIsFarBehind(t *testing.T) {
+	for lag, want := range map[int64]int{mergeLagMax: 1, mergeLagMax + 1: 2} {
+		h := &hub{groups: map[string][]*feed{}}
+		for _, next := range []int64{2 + lag, 2} {
+			h.groups[""] = append(h.groups[""], &feed{hub: h, ctx: t.Context(), cancel: func() {}, next: next, live: true})
+		}
+		if h.merge(h.groups[""][0]); h.feeds() != want {
+			t.Errorf("%d revisions apart: %d feeds are left, want %d", lag, h.feeds(), want)
+		}
+	}
+}

@@ -142,7 +142,8 @@ func (h *hub) merge(f *feed) {
 		return
 	}
 	for _, o := range h.groups[f.group] {
-		if o == f || !o.open() || o.next > f.next || !o.public && (f.public || f.owner != o.owner) {
+		if o == f || !o.open() || o.next > f.next || f.next-o.next > mergeLagMax ||
+			!o.public && (f.public || f.owner != o.owner) {
 			continue
 		}
 		for w := range f.watchers {
