@@ -69,9 +69,16 @@ func TestRestartedLearnerSaysThatItWaitsForItsPromotion(t *testing.T) {
 	check(t, learner.Stop())
 	check(t, voters[2].Stop()) // a promotion would now raise the quorum to all live voters
 
-	giveFlags(all[3:], "--learner-role=voter")
+	metrics := "http://" + process.NeedAddress(t)
+	giveFlags(all[3:], "--learner-role=voter", "--listen-metrics-urls="+metrics)
 	spawnAll(t, learner)
-	awaitFinding(t, "waits for the leader to promote it", "--data-dir", learner.Dir)
+	const why = "waits for the leader to promote it"
+	awaitFinding(t, why, "--data-dir", learner.Dir)
+	for _, port := range []string{learner.Client, metrics} {
+		awaitFencePage(t, port+"/livez", "", http.StatusOK, "ok")
+		awaitFencePage(t, port+"/readyz", "", http.StatusServiceUnavailable, why)
+		awaitFencePage(t, port+"/health", "", http.StatusServiceUnavailable, why)
+	}
 	spawnAll(t, voters[2])
 	awaitVoters(t, "", all...)
 }

@@ -42,6 +42,16 @@ func (d *Daemon) serveWhileEmpty(ctx context.Context, fallback http.Handler) err
 	return nil
 }
 
+// serveWhileLearner makes the client ports of a restarted learner respond to probes, because its promotion can take any
+// time.
+func (d *Daemon) serveWhileLearner() {
+	if joining.Enabled(d.cfg) && d.member.Learner() && d.cfg.Text("learner-role") == "voter" {
+		for _, e := range d.endpoints {
+			e.ServeEarly(d.whileJoining(nil))
+		}
+	}
+}
+
 // whileJoining lets next serve, except for the pages that explain a member that is still joining.
 func (d *Daemon) whileJoining(next http.Handler) http.Handler {
 	return joining.Pages(d.cfg.Name, &d.conditions, next)

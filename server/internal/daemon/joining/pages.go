@@ -18,7 +18,9 @@ func Pages(name string, conditions *condition.Set, next http.Handler) http.Handl
 		path := r.URL.Path
 		list := condition.About("", name, conditions.From(string(condition.Joining))...)
 		command := strings.HasPrefix(path, "/admin/")
-		if next != nil && (len(list) == 0 || !command && path != "/readyz") {
+		// Liveness probes use the serializable form of /health.
+		readiness := path == "/readyz" || path == "/health" && r.URL.Query().Get("serializable") != "true"
+		if next != nil && (len(list) == 0 || !command && !readiness) {
 			next.ServeHTTP(w, r)
 			return
 		}
