@@ -234,6 +234,9 @@ func (u chartUser) restoreAsTheFirstChartSays() {
 	setUp := script("Set up your shell")
 	u.shell(setUp + script("Restore a cluster") + "echo $TOKEN >token")
 	u.want("saved")
+	u.shell(setUp + "helm uninstall $NAME") // the saved values now have a used token
+	u.refused("has no effect", asHelm+" --set restore.from=/var/lib/sluice/other.db")
+	u.refused("does not protect", asHelm+" --set auth.rootSecret=root,auth.createRoot=true")
 	u.shell(setUp + "TOKEN=$(cat token)\n" + script("Undo a restore"))
 	u.want("later")
 }

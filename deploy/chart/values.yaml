@@ -98,7 +98,7 @@ restore:
   claim: ""
   identitySecret: "" # A Secret whose key "identity" decrypts the archive. The members mount it, so delete it afterwards.
   flags: [] # Those of `sluice restore` about the source, such as --to-revision=N.
-  token: "" # Obsolete. If it is set, `helm upgrade` omits the Job, and `helm install` takes old claims for empty.
+  token: "" # Obsolete. If it is set, `helm upgrade` omits the Job. A new one declares the old claims empty.
 
 # For the Prometheus operator. The labels are those by which your Prometheus selects these objects.
 podMonitor: {enabled: false, labels: {}}

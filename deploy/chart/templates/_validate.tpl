@@ -69,17 +69,17 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- end }}
 
 {{- /*
-Members with data ignore these values. A source can be corrected while no member is ready. The scripts that set
+Members with data ignore these values. A source can be corrected while no member is ready. The scripts that set a new
 restore.token uninstall the release and move its data aside first, so their claims are empty.
 */}}
-{{- $hasData := and $claim (or $live (not $v.restore.token)) }}
+{{- $tokens := list "" (get $record "sluice/restore-token") (get $fixed "restore.token") }}
+{{- $hasData := and $claim (or $live (has ($v.restore.token | default "") $tokens)) }}
 {{- $sameSource := or (eq (get $record "sluice/restore") (toString $v.restore.from))
   (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
-{{- $restoring := and (not $hasData) (not $sameSource) }}
 {{- $open := empty $live | ternary (eq (get $record "sluice/auth") "false") (not (hasKey $env "ETCDCTL_USER")) }}
 {{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $hasData $fixed (not $live))) }}
   {{- fail (print "restore.from has no effect on a cluster's existing claims: " $move) }}
-{{- else if and $claim (not $restoring) $open $v.auth.rootSecret $v.auth.createRoot }}
+{{- else if and $hasData $open $v.auth.rootSecret $v.auth.createRoot }}
   {{- fail "auth.rootSecret does not protect an existing cluster: add root and enable authentication with etcdctl, then set auth.createRoot=false" }}
 {{- end }}
 

@@ -9,6 +9,9 @@ metadata:
     helm.sh/resource-policy: keep # like the claims, so that a later installation is checked against them
     sluice/fixed: {{ include "sluice.fixed" . | fromYaml | toJson | quote }}
     sluice/restore: {{ .Values.restore.from | default "" | quote }}
+    {{- with .Values.restore.token }}
+    sluice/restore-token: {{ quote . }}
+    {{- end }}
     sluice/auth: "{{ not (empty .Values.auth.rootSecret) }}"
 data:
   {{- include "sluice.settings" . | trim | nindent 2 }}
