@@ -49,7 +49,7 @@ func Describe(t testing.TB, spec Spec) *process.Cluster {
 const catchUpMax = 10 * time.Second
 
 // catchUp makes a linearizable read on each member, through /health, which needs no login. It ignores failures, because
-// a test may have stopped or cut off any member.
+// a test may have stopped or cut off any member. Daemon.Start makes the same read on a restarted one.
 func catchUp(ctx context.Context, members []*process.Daemon) {
 	ctx, cancel := context.WithTimeout(ctx, catchUpMax)
 	defer cancel()

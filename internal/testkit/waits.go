@@ -26,7 +26,8 @@ func Within(t testing.TB, limit time.Duration) context.Context {
 	return Timeout(t, max(limit, wait.Limit))
 }
 
-// Timeout returns a context that ends after exactly limit. It is for a call that may time out in a passing test.
+// Timeout returns a context that ends after exactly limit. It is for a call that may time out in a passing test,
+// or whose duration is the subject of the test.
 func Timeout(t testing.TB, limit time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
@@ -36,7 +37,7 @@ func Timeout(t testing.TB, limit time.Duration) context.Context {
 // Wait is a policy for polling. Its methods end the test with the last error once Limit has passed.
 // It is for attempts that need a timeout of their own, and for emulated machines. Otherwise, use package wait.
 type Wait struct {
-	Limit   time.Duration // for all attempts; at least wait.Limit applies
+	Limit   time.Duration // for all attempts
 	Attempt time.Duration // for one attempt; zero means the rest of Limit
 	Pause   time.Duration // between attempts
 }
@@ -44,7 +45,7 @@ type Wait struct {
 // Until repeats attempt until it succeeds.
 func (w Wait) Until(t testing.TB, attempt func(context.Context) error) {
 	t.Helper()
-	for deadline := time.Now().Add(max(w.Limit, wait.Limit)); ; time.Sleep(w.Pause) {
+	for deadline := time.Now().Add(w.Limit); ; time.Sleep(w.Pause) {
 		end := deadline
 		if w.Attempt != 0 {
 			end = time.Now().Add(w.Attempt)

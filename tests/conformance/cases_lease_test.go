@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/codes"
 
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
 
@@ -105,7 +106,7 @@ func TestBC33(t *testing.T) {
 	s := serve(t)
 	s.grant(t, 1, 300)
 	s.grant(t, 2, 2)
-	w := s.c.Watch(within(t, 30*time.Second), "expires")
+	w := s.c.Watch(testkit.Timeout(t, 30*time.Second), "expires")
 	s.put(t, "expires", "v", clientv3.WithLease(2))
 	for deleted := false; !deleted; {
 		for _, ev := range (<-w).Events {
