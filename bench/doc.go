@@ -7,6 +7,12 @@
 //
 // docs/benchmarks.md describes the commands, the workloads and the method.
 //
+// # Setup
+//
+// SLUICE_ETCD can name a directory with etcd, etcdctl and etcdutl, which are otherwise built on first use. Started
+// members ignore ETCD_* variables; use --sluice-flags. On a virtual machine with stolen time, measure tail latency with
+// --dir /dev/shm, or on fewer cores with taskset.
+//
 // # The output of compare
 //
 // The stock client is etcd's. The lean one costs a tenth of the CPU time, and shows what the server can do. 8x64 means

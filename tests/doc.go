@@ -1,5 +1,7 @@
 // Package tests holds the suites that need whole members, one in each directory. Their package comments describe them.
 //
+// go doc -all ./bench/process names the variables that select other builds of the programs that they run.
+//
 // # Soak tests
 //
 // Flags extend a test beyond its long form:
