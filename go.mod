@@ -84,19 +84,17 @@ require (
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20261202194610-22e8acf14972
 )
 
-// These suites are slow or need more than Go, so ./... leaves them out. Name one to test it; .ci/packages lists all.
+// ./... leaves out the suites with whole clusters and most of the benchmarks, whose tests are slow to build or need more
+// than Go. Name a package to test it; .ci/packages lists them all.
 ignore (
-	./tests/api
-	./tests/archive
-	./tests/chaos
-	./tests/clients
-	./tests/conformance
-	./tests/damage
-	./tests/faults
-	./tests/guest
-	./tests/kubeadm
-	./tests/observe
-	./tests/operations
-	./tests/simulation
-	./tests/soak
+	./bench/command
+	./bench/controlplane
+	./bench/internal
+	./bench/lean
+	./bench/mailboxes
+	./bench/memory
+	./bench/outage
+	./bench/pace
+	./bench/workload
+	./tests
 )

@@ -707,6 +707,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 // A follower that hears nothing forwards a write, whose entry then comes to it within a snapshot. Its caller is told that
 // the outcome is unknown, and does not wait for the whole request timeout.
 func TestForwardedWriteWithinSnapshot(t *testing.T) {
+	slow.Test(t)
 	small := func(c *Config) { c.CatchUpEntries, c.SnapshotCount = 20, 50 }
 	inClusterSized(t, costlySizes(), 3, small, func(t *testing.T, c *cluster) {
 		f := c.followers()[0]

@@ -235,6 +235,7 @@ func (w *wrongOnce) SaveDB(index uint64, r io.Reader) (int64, error) {
 // A received database that is not as of the entry of its snapshot is refused before the log speaks of it: the member
 // lives, and takes the next one.
 func TestWrongDatabaseIsRefused(t *testing.T) {
+	slow.Test(t)
 	var wrong *wrongOnce
 	inCluster(t, 3, func(c *Config) {
 		c.CatchUpEntries, c.SnapshotCount = 10, 30

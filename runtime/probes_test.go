@@ -3,9 +3,12 @@ package runtime
 import (
 	"testing"
 	"time"
+
+	"sluice/internal/testkit/slow"
 )
 
 func TestSlowDiskFailsProbesOnlyIfClientsAreBetterOffElsewhere(t *testing.T) {
+	slow.Test(t)
 	for name, test := range map[string]struct {
 		members, slow int
 		sync          time.Duration

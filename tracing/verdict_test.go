@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"sluice/internal/testkit/slow"
 )
 
 // ms makes stamps readable: the tables below count in milliseconds, and begin long after zero.
@@ -413,6 +415,7 @@ func TestVerdictOfReads(t *testing.T) {
 
 // Whatever the stamps say, and whichever are missing, the parts follow on each other from the arrival to the end.
 func TestPartsAddUp(t *testing.T) {
+	slow.Test(t)
 	r := rand.New(rand.NewPCG(5, 7))
 	at := func() int64 {
 		if r.IntN(4) == 0 {

@@ -65,6 +65,7 @@ func TestCancellingAWaitingMemberReleasesItsPortsAndDirectory(t *testing.T) {
 }
 
 func TestClusterWithABadSourceDoesNotStart(t *testing.T) {
+	slow.Test(t)
 	_, err := embed.StartCluster(wait.Context(t), autoConfig(t, "a", "--initial-restore=missing.db"), autoConfig(t, "b"))
 	wantError(t, err, "missing.db: no such file")
 }

@@ -23,6 +23,7 @@ import (
 	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/external"
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/longtest"
 	"sluice/server/embed"
@@ -123,6 +124,7 @@ func TestInvalidUseOfAFileIsAnError(t *testing.T) {
 }
 
 func TestInProcessClientNeedsNoCertificateButAUser(t *testing.T) {
+	slow.Test(t)
 	ctx := wait.Context(t)
 	m := startReady(t, embed.Config{
 		DataDir: t.TempDir(), ClientURLs: []string{"https://127.0.0.1:0"}, Flags: []string{"--auto-tls", "--bcrypt-cost=4"},

@@ -151,6 +151,7 @@ func TestLostSnapshotReceiverDoesNotFillTheLeader(t *testing.T) {
 }
 
 func TestBrokenSnapshotTransferResumesWhileTheLeaderTakesWrites(t *testing.T) {
+	slow.Test(t)
 	j := startJoining(t)
 	j.rewrite(t, 1) // reuses free pages in the part that was sent
 	j.relay.breakHalted()

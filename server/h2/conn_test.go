@@ -381,6 +381,7 @@ func TestServerPings(t *testing.T) {
 // An orderly stop: a warning, the last call's number, calls in between served and after it ignored, and the end
 // when the last one has ended.
 func TestGracefulStop(t *testing.T) {
+	slow.Test(t)
 	t.Parallel() // mostly waits for a timer
 	s := native(t)
 	r := s.connect(t)

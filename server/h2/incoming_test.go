@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/testkit/slow"
 	"sluice/server/h2"
 )
 
@@ -199,6 +200,7 @@ func TestOneConnectionLeavesAQuarterOfTheBudget(t *testing.T) {
 }
 
 func TestStalledUploadIsClosedAfterARefusal(t *testing.T) {
+	slow.Test(t)
 	budget := newBudget(time.Second) // long enough that no other upload stalls on a busy machine
 	s := native(t, budget.option)
 	stalled, idle, other := newUploader(t, s), newUploader(t, s), newUploader(t, s)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/net/http2"
 
+	"sluice/internal/testkit/slow"
 	"sluice/server/h2"
 )
 
@@ -177,6 +178,7 @@ func TestWebBothWays(t *testing.T) {
 
 // A body that comes byte by byte takes no more memory than one that comes in pieces.
 func TestWebSmallFrames(t *testing.T) {
+	slow.Test(t)
 	arrived, read := make(chan struct{}), make(chan string, 1)
 	s := nativeWeb(t, http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		<-arrived

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"sluice/internal/testkit/slow"
 	"sluice/server/logging"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
@@ -216,6 +217,7 @@ func TestPages(t *testing.T) {
 
 // A cluster that does not answer is unhealthy.
 func TestUnhealthy(t *testing.T) {
+	slow.Test(t)
 	_, address := startProxy(t, "127.0.0.1:1", nil)
 	r, err := (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Get("http://" + address + "/health")
 	if err != nil {

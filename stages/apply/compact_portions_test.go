@@ -111,6 +111,7 @@ func (m *member) fill(pattern []int, bytes int) {
 
 // Each commit costs two syncs, so their number decides whether a compaction on a slow disk meets a deadline.
 func TestCompactionAtFullSpeedCommitsLessOftenAsItFreesPages(t *testing.T) {
+	slow.Test(t)
 	for pace, p := range map[string]*pacer.Pacer{"idle": nil, "urgent": busyPacer(0)} {
 		t.Run(pace, func(t *testing.T) {
 			clock := &commitClock{}

@@ -9,6 +9,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/mvcc"
 	"sluice/stages/wire"
 )
@@ -53,6 +54,7 @@ func values(t *testing.T, v *View) (all []string) {
 // TestReadersOfReclaimedViews: readers who come now and then, while views are reclaimed, see all that was acknowledged
 // before they came, some prefix of the log, and nothing that changes under their hands.
 func TestReadersOfReclaimedViews(t *testing.T) {
+	slow.Test(t)
 	m := unread(t)
 	m.do(same("0")...)
 	const rounds = 40

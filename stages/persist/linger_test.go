@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/stages/persist/wal/fault"
@@ -64,6 +65,7 @@ func (w writers) latency(t *testing.T) (mean time.Duration) {
 
 // On a slow disk clients that write again at once come to share one sync. Nobody else loses by it.
 func TestLinger(t *testing.T) {
+	slow.Test(t)
 	const ms = time.Millisecond
 	for name, c := range map[string]struct {
 		writers

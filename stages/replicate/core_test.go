@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"sluice/internal/testkit/slow"
 )
 
 func confChange(id uint64, what raftpb.ConfChangeType, node uint64) *raftpb.ConfChange {
@@ -355,6 +357,7 @@ func TestReadInTheTurnOfTheElection(t *testing.T) {
 // A stalled disk: everything joins one pending append, memory is what was proposed, and time, votes and
 // reads go on. Afterwards all is there, in order.
 func TestStalledDisk(t *testing.T) {
+	slow.Test(t)
 	for _, n := range []int{1, 3} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			c := newCluster(t, n, nil)

@@ -11,6 +11,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"sluice/internal/testkit/slow"
 )
 
 // TestEncoders: random messages are encoded to the generated code's bytes, and come back the same.
@@ -27,6 +29,7 @@ func TestEncoders(t *testing.T) {
 
 // TestDecodersOnDamage: damaged messages are taken or refused as the generated code does.
 func TestDecodersOnDamage(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(3000) {
 		g := newGen(seed)
 		keyValues.check(t, g.damage(g.keyValue().Append(nil)))

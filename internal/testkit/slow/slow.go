@@ -1,4 +1,4 @@
-// Package slow keeps tests that take over a second out of the default form, so that go test ./... stays quick.
+// Package slow keeps tests that take about a second or more out of the default form.
 package slow
 
 import (

@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 	"go.uber.org/zap"
 
+	"sluice/internal/testkit/slow"
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/announce"
@@ -186,6 +187,7 @@ func TestStalledLeaderNeedsAQuorumOfFasterVoters(t *testing.T) {
 // For every condition of a leader and its two peers, the successor is the better peer, unless that one would have to
 // hand over itself. It makes no difference if the peers' announcements are out of date.
 func TestUnfitLeaderChoosesTheFittestSuccessor(t *testing.T) {
+	slow.Test(t)
 	worstSuccessor := map[condition]condition{
 		healthy: -1, lowSpace: -1, slowDisk: criticalSpace, criticalSpace: slowDisk, fenced: criticalSpace,
 	}

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"sluice/internal/dbcheck"
+	"sluice/internal/testkit/slow"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/wal"
 )
@@ -125,6 +126,7 @@ func interrupt(t *testing.T, cfg Config, renames int) (_ *target, failed bool) {
 }
 
 func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
+	slow.Test(t)
 	for name, layout := range map[string]struct {
 		walDir   string
 		prepared []string

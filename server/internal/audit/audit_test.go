@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/wire"
 )
 
@@ -66,6 +67,7 @@ func logged(t *testing.T, level Level, calls func(*Log)) string {
 }
 
 func TestEachLevelIncludesTheLowerOnesAndEveryDenial(t *testing.T) {
+	slow.Test(t)
 	get := &wire.RangeRequest{Key: []byte("k")}
 	nested := &wire.TxnRequest{Failure: []wire.RequestOp{{Put: &wire.PutRequest{Key: []byte("k")}}}}
 	for _, row := range []struct {

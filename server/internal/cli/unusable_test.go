@@ -82,6 +82,7 @@ func TestUnusableFlagOfAFeatureThatAVariableEnablesIsAnError(t *testing.T) {
 }
 
 func TestMemberStartsWhateverTheVariablesOfItsOwnSettingsHold(t *testing.T) {
+	slow.Test(t)
 	for _, value := range []string{"*/30", "-1", "0", "1", "7d", "4000000000000000000"} {
 		t.Run(value, func(t *testing.T) {
 			var env []string

@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	bolt "go.etcd.io/bbolt"
+
+	"sluice/internal/testkit/slow"
 )
 
 func noError(t testing.TB, err error) {
@@ -184,6 +186,7 @@ func TestBugsAreNotReportedAsDamage(t *testing.T) {
 
 // The checks rely on how bbolt lays out pages. Long keys make deep trees, and deleted ranges make them collapse.
 func TestHealthyFilesAlwaysVerify(t *testing.T) {
+	slow.Test(t)
 	for seed, pageSize := range []int{1024, 4096, 16384, 65536} {
 		random := rand.New(rand.NewPCG(uint64(seed), 0))
 		path := dbPath(t)

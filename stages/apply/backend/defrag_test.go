@@ -18,6 +18,7 @@ import (
 	"go.uber.org/zap/zaptest/observer"
 
 	"sluice/bench/process"
+	"sluice/internal/testkit/slow"
 )
 
 // busy writes while something runs, and checks afterwards what must be there.
@@ -121,6 +122,7 @@ func fragmented(t *testing.T, cfg Config) (b *busy, left int) {
 // Defragmentation under writes and reads: nothing is lost, old views go on reading the old file until they
 // are released, and the file shrinks.
 func TestDefragmentUnderWritesAndReads(t *testing.T) {
+	slow.Test(t)
 	path := dbPath(t)
 	core, logs := observer.New(zap.InfoLevel)
 	b, left := fragmented(t, Config{Path: path, Capacity: 1, Logger: zap.New(core)})

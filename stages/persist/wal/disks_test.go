@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"sluice/internal/testkit/slow"
 	"sluice/stages/persist/wal"
 	"sluice/stages/persist/wal/fault"
 )
@@ -131,6 +132,7 @@ func diskOperations() map[string]diskOperation {
 
 // Every operation, on every kind of path, has the same error and the same effect on both disks.
 func TestFaultDiskBehavesLikeTheRealOne(t *testing.T) {
+	slow.Test(t)
 	paths := []string{"file", "empty", "full", "full/sub", "full/file", "missing", "missing/x", "file/x", "empty/x"}
 	root := t.TempDir()
 	outcome := func(disk wal.FS, op diskOperation, a, b string) string {

@@ -329,6 +329,7 @@ func TestUnknown(t *testing.T) {
 // bound and are then handed back, MsgApp is dropped and reported, not every time; another peer is served all along; when the
 // peer reads again, what was queued arrives in order.
 func TestFullLanes(t *testing.T) {
+	slow.Test(t)
 	for _, capacity := range []int{1, 100} {
 		t.Run(fmt.Sprint(capacity), func(t *testing.T) {
 			a := newNode(t, 0xa, func(c *Config, _ *httptest.Server) {

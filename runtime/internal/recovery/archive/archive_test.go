@@ -465,6 +465,7 @@ func TestStoreThatRejectsObjectsNeverPinsTheDatabase(t *testing.T) {
 }
 
 func TestLargeBaseAndBacklogAreSplit(t *testing.T) {
+	slow.Test(t)
 	withRig(t, Options{}, func(r *rig) { r.put(2 * objectBytes) }, func(t *testing.T, r *rig) {
 		for range 12 {
 			r.put(groupBytesMax)

@@ -18,6 +18,7 @@ func (r *rig) moment() (replay.Target, int64) {
 }
 
 func TestBriefStepOfTheClockChangesNoRestore(t *testing.T) {
+	slow.Test(t)
 	for _, step := range []time.Duration{time.Hour, year, -10 * time.Minute, -30 * year} {
 		t.Run(step.String(), func(t *testing.T) {
 			withRig(t, Options{Keep: time.Hour}, nil, func(t *testing.T, r *rig) {

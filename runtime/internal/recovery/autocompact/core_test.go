@@ -160,6 +160,7 @@ func TestLiveDataIsCompactedOnlyOnceItIsDeleted(t *testing.T) {
 
 // The store is 72 to 85 % full when a large part of it is deleted, at once or in batches. Some members then restart.
 func TestDeletionStaysRevertibleUntilItsSpaceIsNeeded(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(max(*seeds, longtest.Pick(4, 20))) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 1))

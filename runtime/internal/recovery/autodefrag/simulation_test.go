@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"sluice/internal/testkit/slow"
 )
 
 const simulationStep = 250 * time.Millisecond
@@ -239,6 +241,7 @@ func (s *simulation) story() error {
 }
 
 func TestSimulatedClustersTakeTurnsAndRecover(t *testing.T) {
+	slow.Test(t)
 	for seed := range uint64(100) {
 		if err := newSimulation(seed).story(); err != nil {
 			t.Errorf("seed %d: %v", seed, err)

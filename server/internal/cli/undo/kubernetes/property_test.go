@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"sluice/internal/testkit/slow"
 )
 
 var seeds = flag.Uint64("seeds", 1000, "how many generated incidents to revert")
@@ -104,6 +106,7 @@ func (w *world) happened(events ...string) bool {
 }
 
 func TestARevertedNamespaceIsReadableAndWhatStaysBehindIsNamed(t *testing.T) {
+	slow.Test(t)
 	forSeeds(t, func(w *world, past map[string]thing, fail func(string)) rows {
 		rescue, err := Plan(stateOf(t, w.records(past)), stateOf(t, w.records(w.things)), false)
 		if err != nil {
@@ -167,6 +170,7 @@ func (w *world) checkNamed(past map[string]thing, notes rows, fail func(string))
 }
 
 func TestARevertOfChosenKeysLeavesEveryObjectReadable(t *testing.T) {
+	slow.Test(t)
 	forSeeds(t, func(w *world, past map[string]thing, _ func(string)) rows {
 		before, now := w.records(past), w.records(w.things)
 		prefixes := []string{"", secrets, password, carts, carts + "/shop/", definitions, devices, claims}
