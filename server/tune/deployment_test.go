@@ -112,6 +112,18 @@ func TestEtcdAndOlderReleasesStartOnADirectoryWithSavedValues(t *testing.T) {
 	}
 }
 
+func TestValuesThatAReleaseSavedApplyAfterAnUpgrade(t *testing.T) {
+	for _, release := range process.NeedReleases(t)[2:] { // those that save values
+		c := startCluster(t, release)
+		d := c.Members[0]
+		mustRun(t, "--data-dir", d.Dir, "--save", "mailbox-apply=3")
+		testkit.Check(t, d.Stop())
+		d.Program = testkit.Sluice(t)
+		testkit.Start(t, d)
+		wantEverywhere(t, c, "mailbox-apply", "3")
+	}
+}
+
 func TestTuneExplainsValuesThatDoNothing(t *testing.T) {
 	d := startCluster(t, testkit.Sluice(t)).Members[0]
 	for _, c := range []struct {

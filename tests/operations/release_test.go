@@ -128,3 +128,17 @@ func TestUpgradeDuringAReplacementKeepsTheTicketAndTheData(t *testing.T) {
 		wantKeyNames(t, "kept", all...)
 	}
 }
+
+func TestChangedValueThatAReleaseFoundStaysRefused(t *testing.T) {
+	t.Parallel()
+	for _, release := range process.NeedReleases(t)[4:] { // those that record changed values
+		d := testkit.Member(t, release, noValueCache)
+		testkit.Start(t, d)
+		check(t, errOf(connect(t, "", d).Put(bounded(t), "bad", scrubbedValue)))
+		scrubReplace(t, d, "original value", "modified value")
+		wantDataLoss(t, errOf(connect(t, "", d).Get(bounded(t), "bad")), "bad")
+		check(t, d.Stop())
+		startAs(t, d, testkit.Sluice(t))
+		wantDataLoss(t, errOf(connect(t, "", d).Get(bounded(t), "bad")), "bad")
+	}
+}

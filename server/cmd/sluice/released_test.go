@@ -37,6 +37,8 @@ func flagsWithValues(help string) (args []string) {
 				value = "batch-apply=1"
 			case name == "trace-headers":
 				value = "a=b"
+			case name == "skip":
+				value = "join"
 			case name == "to-time":
 				value = "2030-01-01T12:00:00Z"
 			case strings.HasPrefix(value, "'"): // a member's default
