@@ -49,10 +49,10 @@ func TestDeletionOfAnySizeIsDeliveredWithinTheLimit(t *testing.T) {
 		mb   int
 		flag string
 	}{
-		"below the usable memory":          {40, "--auth-recheck-watches=false"},
-		"below the limit":                  {46, "--auth-recheck-watches"},
-		"above the limit":                  {70, "--auth-recheck-watches=false"},
-		"below grpc-go's largest response": {20, "--transport=grpc-go"},
+		"below the usable memory": {40, "--auth-recheck-watches=false"},
+		"below the limit":         {46, "--auth-recheck-watches"},
+		"above the limit":         {70, "--auth-recheck-watches=false"},
+		"held whole by grpc-go":   {15, "--transport=grpc-go"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, c := startWithPrefix(t, test.mb, test.flag)
