@@ -67,4 +67,6 @@
 //	go test ./tests/deterministic -run ScrubbingFences -scrub-seeds 5000 -timeout 1h
 //	go test ./tests/deterministic -run PacedJobs -pacer-seeds 10000
 //	go test ./tests/deterministic -run 'Safeguards|PlantedBugs' -mutants -v
+//
+// The archive has its own simulation, in runtime/internal/recovery/archive.
 package deterministic
