@@ -1,0 +1,21 @@
+// Package operator tests Sluice's signals with an operator who believes them.
+//
+// A seed chooses a cluster of real processes, one signal, three of the manual's procedures, and up to two slips. The
+// operator waits for that signal after each start, and goes on at once. Meanwhile, clients write, read, watch and renew
+// leases through every ready member. The checks know nothing of the findings' kinds:
+//
+//  1. Whenever N failures are said to be tolerated, writes go on without N voters.
+//  2. Through a ready member, a write, a read, a new watch and a lease renewal work.
+//  3. If calls keep failing, or acknowledged writes are missing, no affected member reports a plain OK.
+//  4. Every procedure ends, loses no more than its runbook states, and leaves the status OK.
+//  5. The commands that Sluice prints never destroy the only copy of an acknowledged write.
+//
+// A slip stays in place during the next procedure, until a signal holds the operator up. It is corrected before a
+// procedure that stops the whole cluster, and before the next slip. A sole voter's disk is never rolled back, because
+// nobody could notice that. A full volume needs the right to mount.
+//
+//	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 1000 -seeds 100 -parallel 6 -timeout 1h
+//	SLUICE_LONG_TESTS=1 go test ./tests/operator -seed 17 -seeds 1 -v -logs /tmp/members
+//
+// A seed fixes the plan, but not the timing. SLUICE_PROGRAM selects another release.
+package operator
