@@ -26,6 +26,7 @@ type Checker struct {
 	Members     func() *members.Table
 	ActiveSince func(id uint64) time.Time // of the connection to a peer; zero without one
 	Fenced      func(id uint64) bool
+	LowOnSpace  func(id uint64) bool // optional
 	Checks      func(id uint64) bool // whether that member is known to run this check
 	SameURL     func(a, b string) bool
 	// LearnerLimit returns members.ErrTooManyLearners if some member would refuse to add a learner to the table.
@@ -63,7 +64,7 @@ func (c *Checker) Check(change replicate.Change) (wait bool, err error) {
 	refused := c.judge(r, voters, true)
 	if refused.err == nil && r.leads() {
 		for i, v := range voters {
-			voters[i].alive = v.alive && (v.id == r.table.Local() || r.live(v.id))
+			voters[i].alive = v.alive && r.live(v.id)
 		}
 		if refused = c.judge(r, voters, r.Followers[r.subject.ID].Responded); refused.err != nil && !r.Overdue {
 			return true, nil
@@ -102,11 +103,13 @@ func IsPromotion(change *raftpb.ConfChange) bool {
 
 func (r request) leads() bool { return r.Followers != nil }
 
-// live reports whether the quorum can rely on a follower. A response to a heartbeat needs no disk, so the follower must
-// also have stored what was committed. A new learner leaves the quorum as it is, so a slow voter does not keep it out.
+// live judges a voter on the leader. A new learner leaves the quorum as it is, so a slow voter does not keep it out.
 func (r request) live(id uint64) bool {
-	f := r.Followers[id]
-	return f.Responded && (f.Match >= r.Committed || r.kind == addLearner)
+	e := Evidence{Responds: r.Followers[id].Responded, Stored: r.Followers[id].Match, Due: r.Committed}
+	if id == r.table.Local() {
+		e.Responds, e.Stored = true, r.Stored
+	}
+	return e.Live() || e.Responds && r.kind == addLearner
 }
 
 func decode(change *raftpb.ConfChange) (kind, members.Member, error) {
@@ -136,6 +139,7 @@ func (c *Checker) voters(r request) (voters []voter) {
 	removesAbsent := r.kind == remove && r.subject.ID != local && c.ActiveSince(r.subject.ID).IsZero()
 	for _, m := range r.table.Voters() {
 		v := voter{id: m.ID, started: m.Started(), alive: true, fenced: c.Fenced(m.ID)}
+		v.full = r.kind == remove && c.LowOnSpace != nil && c.LowOnSpace(m.ID)
 		switch since := c.ActiveSince(m.ID); {
 		case m.ID == local:
 		case r.kind == remove && m.ID == r.subject.ID:

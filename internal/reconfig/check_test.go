@@ -28,8 +28,8 @@ func (noRecords) Put(backend.Bucket, []byte, []byte)                          {}
 func (noRecords) Delete(backend.Bucket, []byte)                               {}
 
 // cluster has one member per letter, with IDs from 1. A voter is healthy (h), fenced (f), dead (d), paused but connected
-// (p), newly connected (n), responding but storing nothing (s) or unstarted (u). A learner is healthy (H),
-// fenced (F), dead (D) or behind (B).
+// (p), newly connected (n), responding but storing nothing (s), low on space (l) or unstarted (u).
+// A learner is healthy (H), fenced (F), dead (D) or behind (B).
 type cluster string
 
 func (c cluster) is(id uint64, letters string) bool {
@@ -56,12 +56,13 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 			switch {
 			case c.is(id, "n"):
 				return time.Now().Add(time.Hour) // still new on a slow machine
-			case c.is(id, "hfpsHFB"):
+			case c.is(id, "hfpslHFB"):
 				return time.Now().Add(-settledAfter)
 			}
 			return time.Time{}
 		},
 		Fenced:       func(id uint64) bool { return c.is(id, "fF") },
+		LowOnSpace:   func(id uint64) bool { return c.is(id, "l") },
 		Checks:       func(uint64) bool { return true },
 		LearnerLimit: func(*members.Table, members.Member) error { return nil },
 		Promoted:     prometheus.NewCounter(prometheus.CounterOpts{Name: "promoted"}),
@@ -73,13 +74,13 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 func (c cluster) atLeader(change *raftpb.ConfChange) replicate.Change {
 	followers := map[uint64]replicate.Follower{}
 	for id := uint64(1); id <= uint64(len(c)); id++ {
-		f := replicate.Follower{Match: 90, Responded: c.is(id, "hfnsHFB")}
+		f := replicate.Follower{Match: 90, Responded: c.is(id, "hfnslHFB")}
 		if c.is(id, "Bus") {
 			f.Match--
 		}
 		followers[id] = f
 	}
-	return replicate.Change{ConfChange: change, Followers: followers, Last: 100, Committed: 90}
+	return replicate.Change{ConfChange: change, Followers: followers, Last: 100, Stored: followers[1].Match, Committed: 90}
 }
 
 func added(learner bool) *raftpb.ConfChange {
@@ -105,6 +106,12 @@ func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 		{cluster: "h", change: strict.Attach(added(false))},
 		{cluster: "h", change: guard.Attach(added(false)), want: ErrGuarded},
 		{cluster: "h", change: guard.Attach(added(true))},
+		{cluster: "shh", change: strict.Attach(members.Remove(2)), waits: true, want: ErrUnhealthy},
+		{cluster: "hhl", change: strict.Attach(members.Remove(2)), want: ErrUnhealthy},
+		{cluster: "hhl", change: strict.Attach(members.Remove(3))},
+		{cluster: "lll", change: strict.Attach(members.Remove(3))},
+		{cluster: "hld", change: strict.Attach(members.Remove(3))},
+		{cluster: "hhhhl", change: strict.Attach(members.Remove(2))},
 		{cluster: "hhp", change: guard.Attach(added(false)), waits: true, want: ErrGuarded},
 		{cluster: "hhhu", change: strict.Attach(added(false))},
 		{cluster: "hhhuu", change: strict.Attach(added(false)), want: ErrNotEnoughStarted},

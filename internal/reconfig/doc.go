@@ -4,7 +4,7 @@
 // The replicate stage runs the check just before it gives a change to raft, when every earlier change is applied. A
 // follower does so before it forwards the change, because the leader may be etcd or an older release. Only the
 // leader's check is final. It sees the membership on which the change takes effect, and counts a member as alive only
-// if that member responds after the change has become due.
+// if that member responds after the change has become due, and has stored what was committed by then.
 //
 // The member that receives a request decides on its [Policy], as in etcd, so the policy travels in the change.
 //
@@ -16,7 +16,8 @@
 //
 // A fenced voter still votes and appends, so it counts as any voter does in etcd. But it may stop at a damaged page,
 // and it cannot be repaired while the quorum needs it. A change that makes the quorum rely more on fenced voters is
-// therefore refused. The operator can remove those voters first.
+// therefore refused. The operator can remove those voters first. The same holds for a removal after which too few
+// voters would have disk space.
 //
 // A new peer URL needs no quorum check: a member that nobody can dial still dials its peers, and keeps replicating.
 //

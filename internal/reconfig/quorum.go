@@ -17,6 +17,7 @@ const (
 type voter struct {
 	id                     uint64
 	started, alive, fenced bool
+	full                   bool // its volume is down to its reserve
 }
 
 // refusal is an error for the client and a reason for the log. Clients match on the error's text, so it cannot carry
@@ -31,6 +32,7 @@ var (
 	tooFewAlive   = refusal{ErrUnhealthy, "too few voters respond and keep up, or have been connected for five seconds; " +
 		"retry, or remove the dead voters first"}
 	needsFenced = refusal{ErrUnhealthy, "the quorum would need a fenced voter; repair or remove the fenced voters first"}
+	needsFull   = refusal{ErrUnhealthy, "the quorum would need a voter that is low on space; make room, or remove it first"}
 	guarded     = refusal{ErrGuarded, "too few voters are alive for a quorum without the new one"}
 )
 
@@ -70,12 +72,14 @@ func checkStrict(k kind, id uint64, voters []voter) refusal {
 		return tooFewAlive
 	case sparesFenced && after.sound < need:
 		return needsFenced
+	case after.roomy < before.roomy && after.roomy < need && k == remove:
+		return needsFull
 	}
 	return refusal{}
 }
 
-// tally counts voters. A sound one is alive and not fenced.
-type tally struct{ started, alive, sound int }
+// tally counts voters. A sound one is alive and not fenced, and a roomy one alive and not full.
+type tally struct{ started, alive, sound, roomy int }
 
 func count(voters []voter) (t tally) {
 	for _, v := range voters {
@@ -87,6 +91,9 @@ func count(voters []voter) (t tally) {
 		}
 		if v.alive && !v.fenced {
 			t.sound++
+		}
+		if v.alive && !v.full {
+			t.roomy++
 		}
 	}
 	return t

@@ -22,6 +22,7 @@ type Change struct {
 	// Followers is nil unless this member leads. It includes the learners.
 	Followers map[uint64]Follower
 	Last      uint64 // index of the leader's last entry that is durable or committed
+	Stored    uint64 // index of its last entry that is durable
 	Committed uint64 // the leader's commit index when the change became due
 	// Overdue means that the followers have had an election timeout to respond. The check must not wait any longer.
 	Overdue bool
@@ -111,7 +112,7 @@ func (c *core) describe(h held) Change {
 	change.Followers, change.Committed = map[uint64]Follower{}, h.review.committed
 	c.node.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
 		if id == c.set.ID {
-			change.Last = max(p.Match, c.commit)
+			change.Last, change.Stored = max(p.Match, c.commit), p.Match
 		} else {
 			change.Followers[id] = Follower{Match: p.Match, Responded: c.respondedAt[id] > h.review.responses}
 		}

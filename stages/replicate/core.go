@@ -44,7 +44,8 @@ type core struct {
 
 	gate     confGate
 	promised promise
-	asked    bool // since the last Ready a MsgApp has come whose answer may be news to the leader
+	stored   uint64 // the highest index that this member has acknowledged as durable
+	asked    bool   // since the last Ready a MsgApp has come whose answer may be news to the leader
 
 	checkpoint  *raftpb.Snapshot // asked for, not yet handed over
 	checkpoints int              // handed over, not acknowledged: 0 or 1
@@ -288,6 +289,11 @@ func (c *core) persisted(a PersistAck) {
 	if a.CheckpointIndex != 0 {
 		c.checkpoints = 0
 		c.cut()
+	}
+	for _, m := range a.Responses {
+		if m.GetType() == raftpb.MsgAppResp && !m.GetReject() {
+			c.stored = max(c.stored, m.GetIndex())
+		}
 	}
 	c.respond(a.Responses)
 }

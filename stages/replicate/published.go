@@ -11,6 +11,7 @@ import (
 // published is what anybody may read at any time. Run alone writes it.
 type published struct {
 	committed atomic.Uint64
+	stored    atomic.Uint64
 	standing  atomic.Pointer[Standing]
 	changed   atomic.Pointer[chan struct{}] // closed when the leader or the term changes
 	status    atomic.Pointer[raft.Status]   // as of the last tick, change of leader or Observe
@@ -32,6 +33,7 @@ func (p *published) init(c *core) {
 // update brings everything but status to the state of c.
 func (p *published) update(c *core) {
 	p.committed.Store(c.commit)
+	p.stored.Store(min(c.stored, c.commit))
 	p.tick.Store(c.lastTick)
 	p.fresh.Store(!c.frozen)
 	p.index.Store(c.log.index + 1)
@@ -57,6 +59,9 @@ func (p *published) tickAge(now int64) time.Duration {
 
 // Committed returns the commit index.
 func (s *Stage) Committed() uint64 { return s.published.committed.Load() }
+
+// Stored returns the last committed entry that this member has acknowledged as durable since its start.
+func (s *Stage) Stored() uint64 { return s.published.stored.Load() }
 
 // Log returns the first and last index of the in-memory log.
 func (s *Stage) Log() (first, last uint64) { return s.published.index.Load(), s.published.last.Load() }
