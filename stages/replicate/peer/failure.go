@@ -4,8 +4,11 @@ import (
 	"errors"
 	"io"
 	"net"
+	"net/http"
 	"net/url"
 	"strings"
+
+	"sluice/stages/replicate/peer/dial"
 )
 
 // failureBytesMax bounds the text of a Failure's error, which can quote the peer.
@@ -17,6 +20,28 @@ type Failure struct {
 	Error string // the last one; empty during the first attempt
 }
 
+var (
+	errNoMember = errors.New("the response is not from a member")
+	errNoData   = errors.New("member has no data") // the response of one that waits to join
+)
+
+// proxiedError is the failure of a request that the environment has sent through a proxy.
+type proxiedError struct {
+	error
+	host string
+}
+
+func (e proxiedError) Unwrap() error { return e.error }
+func (e proxiedError) Error() string { return e.error.Error() + " (through the proxy " + e.host + ")" }
+
+// withProxy adds the proxy of r, if there is one, to its error.
+func withProxy(r *http.Request, err error) error {
+	if proxy, _ := http.ProxyFromEnvironment(r); proxy != nil && !dial.Direct(r) {
+		return proxiedError{err, proxy.Host}
+	}
+	return err
+}
+
 // describeFailure classifies the last error of a stream, which is nil during the first attempt.
 func describeFailure(err error) Failure {
 	if err == nil {
@@ -26,7 +51,11 @@ func describeFailure(err error) Failure {
 	if request, ok := errors.AsType[*url.Error](err); ok {
 		text = request.Err.Error() // without the stream's path
 	}
-	return Failure{Cause: failureCause(err, text), Error: strings.ToValidUTF8(text[:min(len(text), failureBytesMax)], "")}
+	cause := failureCause(err, text)
+	if proxied, ok := errors.AsType[proxiedError](err); ok {
+		cause += ", through the proxy " + proxied.host + " (see NO_PROXY)"
+	}
+	return Failure{Cause: cause, Error: strings.ToValidUTF8(text[:min(len(text), failureBytesMax)], "")}
 }
 
 func failureCause(err error, text string) string {
@@ -45,6 +74,10 @@ func failureCause(err error, text string) string {
 		return "it belongs to another cluster"
 	case errors.Is(err, errMismatch):
 		return "its version is incompatible"
+	case errors.Is(err, errNoMember):
+		return "another server responds"
+	case errors.Is(err, errNoData):
+		return "it has no data"
 	case errors.Is(err, errRefusal):
 		return "it rejects the connection"
 	case strings.Contains(text, "certificate"), strings.Contains(text, "x509: "): // TLS alerts have no exported type

@@ -80,11 +80,11 @@ func (p *peer) dialStream(ctx context.Context, k kind) (body io.ReadCloser, at u
 		if dial.Refused(err) && dial.Direct(r) {
 			err = refusedError{err}
 		}
-		return nil, at, err
+		return nil, at, withProxy(r, err)
 	}
 	if err := p.accepted(resp); err != nil {
 		resp.Body.Close()
-		return nil, at, err
+		return nil, at, withProxy(r, err)
 	}
 	p.sluice.Store(resp.Header.Get(headerSluice) != "")
 	p.version.Store(new(resp.Header.Get("X-Server-Version")))
@@ -96,7 +96,7 @@ func (p *peer) dialStream(ctx context.Context, k kind) (body io.ReadCloser, at u
 func (p *peer) accepted(resp *http.Response) error {
 	text := resp.Header.Get("X-Server-Version")
 	if text == "" {
-		text = versionMissing
+		return fmt.Errorf("%w: %s", errNoMember, resp.Status)
 	}
 	v, err := parseVersion(text)
 	if err != nil {
@@ -114,6 +114,10 @@ func (p *peer) accepted(resp *http.Response) error {
 	case http.StatusGone:
 		if p.t.ours(resp.Header) {
 			return errBarred
+		}
+	case http.StatusServiceUnavailable:
+		if why, _ := io.ReadAll(io.LimitReader(resp.Body, 64)); strings.TrimSpace(string(why)) == errNoData.Error() {
+			return fmt.Errorf("%w: %w", errRefusal, errNoData)
 		}
 	case http.StatusPreconditionFailed:
 		why, err := io.ReadAll(io.LimitReader(resp.Body, 4096))
