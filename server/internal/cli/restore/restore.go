@@ -64,7 +64,11 @@ func summary(cfg runtime.RestoreConfig, r runtime.RestoreResult) string {
 	source := "file"
 	if a := r.Archived; a.History != "" {
 		source = "target"
-		out += fmt.Sprintf("This is the state of history %s at %s.\n", a.History, a.Stamp())
+		point := a.Stamp()
+		if cfg.Target.Revision > 0 { // the archive's time can be one at which a later revision was current
+			point = fmt.Sprint("revision ", r.BackupRevision)
+		}
+		out += fmt.Sprintf("This is the state of history %s at %s.\n", a.History, point)
 	}
 	if r.Revision > r.BackupRevision {
 		out += fmt.Sprintf("The revision is now %d, and all earlier revisions are compacted.\n", r.Revision)
