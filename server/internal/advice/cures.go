@@ -34,6 +34,10 @@ func (c *cluster) largest() *Advice {
 		a.Unsure = true
 		a.Summary = fmt.Sprintf("Not sure: %s and %s cost about as much. %s", s.kind, c.suspects[1].kind, a.Summary)
 	}
+	if slices.Contains(c.unmetered, c.leader) && !a.Unsure {
+		a.Unsure = true
+		a.Summary = fmt.Sprintf("Not sure: the leader, %s, sends no meters. %s", c.leader, a.Summary)
+	}
 	return a
 }
 
