@@ -29,6 +29,7 @@ func (w *Workers) Backups() func(context.Context) error {
 		CheckRoom:    func(bytes int64) error { return c.Space.CheckBackup(c.BackupDir, bytes) },
 		SharesVolume: func() bool { return store.SameFileSystem(c.BackupDir, c.SnapDir) },
 		Revision:     s.Store.Revision,
+		Removed:      func(id uint64) bool { return c.Auto != nil && s.Store.Tables().Members.Removed(id) },
 		Corrupt: func() bool {
 			return slices.ContainsFunc(s.Store.Tables().Alarms, func(a *pb.AlarmMember) bool {
 				return a.Alarm == pb.AlarmType_CORRUPT

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -42,7 +43,8 @@ type Config struct {
 	CheckRoom func(bytes int64) error // refuses further bytes in Dir that would endanger the member
 	Revision  func() int64            // of the store; if it is nil, no backup counts as ahead of the store
 
-	SharesVolume func() bool // Dir is on the data volume, so copies are paced; may be nil
+	Removed      func(member uint64) bool // the backups of such members count towards Keep; may be nil
+	SharesVolume func() bool              // Dir is on the data volume, so copies are paced; may be nil
 }
 
 // NewFailures registers the counter for Config.Failures.
@@ -247,7 +249,7 @@ func (w *Worker) deleteExpired(latest file) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range w.core.expired(files, latest) {
+	for _, f := range w.core.expired(append(w.inherited(), files...), latest) {
 		path := w.dir.join(f.name())
 		if failure := os.Remove(path); failure == nil {
 			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.cfg.Keep))
@@ -257,4 +259,17 @@ func (w *Worker) deleteExpired(latest file) error {
 		}
 	}
 	return err
+}
+
+// inherited returns the backups of removed members that are older than one for which a scrub has vouched. They expire
+// before any of this member's own.
+func (w *Worker) inherited() []file {
+	vouched, ok := parseName(w.core.vouched)
+	if !ok || w.cfg.Removed == nil {
+		return nil
+	}
+	files, _ := listAll(w.dir.path) // the caller has just listed the directory
+	return slices.DeleteFunc(files, func(f file) bool {
+		return f.member == w.env.ID || !w.cfg.Removed(f.member) || !f.before(vouched.taken) || f.revision > vouched.revision
+	})
 }

@@ -191,3 +191,22 @@ func TestMismatchSuspendsPruningAcrossARestart(t *testing.T) {
 		}
 	}
 }
+
+func TestBackupsOfARemovedMemberExpireOnceANewerOneIsVouchedFor(t *testing.T) {
+	const removed, other = 1, 2
+	w := start(t, t.TempDir())
+	w.cfg.Removed = func(id uint64) bool { return id == removed }
+	earlier := time.Now().Add(-time.Hour)
+	expiring, ahead, foreign := newFile(earlier, removed, 0), newFile(earlier, removed, 99), newFile(earlier, other, 0)
+	for _, f := range []file{expiring, ahead, foreign} {
+		check(t, os.WriteFile(w.dir.join(f.name()), nil, 0o600))
+	}
+	has := func(f file) bool { return slices.Contains(names(t, w), f.name()) }
+	if stepWhenDue(t, w); !has(expiring) {
+		t.Error("it was deleted before any scrub")
+	}
+	w.cfg.Board.Update(func(s *announce.Status) { s.CleanPassBegan = time.Now() })
+	if stepWhenDue(t, w); has(expiring) || !has(ahead) || !has(foreign) {
+		t.Errorf("the directory has %q", names(t, w))
+	}
+}

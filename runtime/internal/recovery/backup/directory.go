@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 
 	"sluice/internal/durable"
 )
@@ -40,10 +41,23 @@ func (d directory) create() error {
 
 // list returns the member's backups, oldest first.
 func (d directory) list() ([]file, error) {
-	entries, err := os.ReadDir(d.path)
-	var files []file
+	files, err := listAll(d.path)
+	return slices.DeleteFunc(files, func(f file) bool { return f.member != d.member || !d.own.owns(f) }), err
+}
+
+// Each visits the backups of all members in dir, oldest first.
+func Each(dir string, visit func(name string, taken time.Time, revision int64)) error {
+	files, err := listAll(dir)
+	for _, f := range files {
+		visit(f.name(), f.taken, f.revision)
+	}
+	return err
+}
+
+func listAll(dir string) (files []file, err error) {
+	entries, err := os.ReadDir(dir)
 	for _, e := range entries {
-		if f, ok := parseName(e.Name()); ok && f.member == d.member && e.Type().IsRegular() && d.own.owns(f) {
+		if f, ok := parseName(e.Name()); ok && e.Type().IsRegular() {
 			files = append(files, f)
 		}
 	}
