@@ -1,0 +1,56 @@
+package saved
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func second(n int64) time.Time { return time.Unix(1e9+n, 0) }
+
+func timeline(name string, began, ended, first, last int64) State {
+	return State{Path: "archive", Timeline: name, Began: second(began), Time: second(ended), FirstRevision: first, Revision: last}
+}
+
+func file(name, holder string, taken, revision int64) State {
+	return State{Path: name, Holder: holder, Time: second(taken), Revision: revision}
+}
+
+func TestLatestIsChosenOnlyWithoutDoubt(t *testing.T) {
+	const doubtful = "either of two"
+	old := timeline("old", 0, 100, 1, 200)
+	for name, row := range map[string]struct {
+		states []State
+		want   string
+	}{
+		"after a restore":                {[]State{old, timeline("new", 110, 120, 1e9, 1e9+5)}, "restores archive new"},
+		"with a clock slightly behind":   {[]State{old, timeline("new", 95, 99, 1e9, 1e9)}, "restores archive new"},
+		"after the directories moved":    {[]State{old, timeline("new", 110, 110, 200, 200)}, "restores archive new"},
+		"after an empty start":           {[]State{old, timeline("new", 101, 102, 1, 3)}, doubtful},
+		"after a busy empty start":       {[]State{old, timeline("new", 110, 120, 1, 900)}, doubtful},
+		"beside a running copy":          {[]State{old, timeline("new", 50, 120, 1e9, 1e9+5)}, doubtful},
+		"the newest has no base":         {[]State{old, timeline("new", 110, 0, 0, 0)}, "new, has no complete base"},
+		"an older one has no base":       {[]State{old, timeline("older", -50, 0, 0, 0)}, "restores archive old"},
+		"the only one has no base":       {[]State{timeline("new", 0, 0, 0, 0)}, "To start empty"},
+		"a backup of the archived state": {[]State{old, file("f", "m2", 900, 200)}, "restores archive old"},
+		"the archive was behind":         {[]State{old, file("f", "", 900, 201)}, "restores f"},
+		"a backup before an empty start": {[]State{old, file("f", "", -50, 150)}, doubtful},
+		"a shared directory":             {[]State{file("f", "", 9, 5), file("g", "m2", 9, 5)}, "restores f"},
+		"a newer backup elsewhere":       {[]State{file("f", "", 9, 5), file("g", "m2", 19, 6)}, "backup g on m2"},
+		"empty backups since":            {[]State{file("f", "", 9, 5), file("g", "", 19, 1)}, doubtful},
+	} {
+		for range 2 {
+			slices.Reverse(row.states)
+			best, err := Latest(row.states)
+			got := fmt.Sprintln("restores", best.Path, best.Timeline)
+			if err != nil {
+				got = err.Error()
+			}
+			if !strings.Contains(got, row.want) {
+				t.Errorf("%s: got %q, want %q", name, got, row.want)
+			}
+		}
+	}
+}
