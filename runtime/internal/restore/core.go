@@ -2,6 +2,7 @@ package restore
 
 import (
 	"fmt"
+	"time"
 
 	"sluice/stages/apply/members"
 )
@@ -15,6 +16,17 @@ func bump(revision int64, by uint64) (int64, error) {
 		return 0, fmt.Errorf("--bump-revision %d would raise revision %d above %d", by, revision, int64(revisionMax))
 	}
 	return revision + int64(by), nil
+}
+
+// byClock returns a revision of at least least, which grows with the time of the restore. A second restore from one
+// source thus starts above whatever the first has reached.
+//
+// It is usually the time in microseconds. A source that is near that, because it was itself restored recently, leads the
+// clock by up to a day, and the revision then grows by 125,000 a second.
+func byClock(least int64, now time.Time) int64 {
+	const lead, clockMax = 100_000_000_000, 1 << 52 // JavaScript's numbers are exact below 1 << 53
+	clock := min(now.UnixMicro(), clockMax)
+	return max(least, clock, least+(clock+lead-least)/8)
 }
 
 // checkNewIdentity refuses member IDs of the backup's cluster. They result from reusing its token, so an empty member

@@ -37,8 +37,8 @@ func (c *Config) rewrite(path string, cluster bootstrap.Founding, revision int64
 			b.Put(backend.Key, key, []byte{})
 			b.Put(backend.Meta, []byte("scheduledCompactRev"), key)
 		}
-		if c.rootHash != "" {
-			err = b.enableAuth(c.rootHash)
+		if c.root != nil {
+			err = c.root.enableAuth(b)
 		}
 		return errors.Join(err, b.err)
 	})
@@ -71,7 +71,7 @@ func (b *buckets) reset(names ...backend.Bucket) error {
 }
 
 func (b *buckets) addMembers(cluster bootstrap.Founding) (*members.Table, error) {
-	set, err := members.Load(b, b, cluster.MemberID, 0)
+	set, err := members.Load(b, b, cluster.MemberID, len(cluster.Members))
 	if err != nil {
 		return nil, err
 	}

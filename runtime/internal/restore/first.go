@@ -8,17 +8,18 @@ import (
 	"path/filepath"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-
 	"sluice/runtime/internal/bootstrap"
-	"sluice/stages/apply/auth"
+	"sluice/stages/apply/members"
 )
 
 // First is the database with which one member founds a cluster. It is empty unless Load fills it.
 type First struct {
 	// RootHash, if set, enables authentication. It is root's hashed password, unless the loaded data has a root.
-	RootHash string
-	Restored int64 // the revision that Load has found
+	RootHash     string
+	Restored     int64            // the revision that Load has found
+	Members      []members.Member // of the loaded data
+	Used         int64            // a revision that clients may have seen, if one is known
+	KeptPassword bool             // Finish has left the password of a restored root
 
 	path     string
 	source   Config
@@ -41,41 +42,25 @@ func (f *First) Load(ctx context.Context, source Config) error {
 	if err != nil {
 		return err
 	}
-	f.source, f.Restored = source, facts.Revision
+	f.source, f.Restored, f.Members = source, facts.Revision, facts.Members.List()
 	f.revision, err = bump(facts.Revision, source.RevisionBump)
 	return err
 }
 
 // Finish writes the membership of p, and returns p with its first state.
 func (f *First) Finish(p bootstrap.Place) (bootstrap.Place, error) {
-	f.source.rootHash = f.RootHash
+	if f.RootHash != "" {
+		f.source.root = &rootUser{hash: f.RootHash, reset: f.source.ResetRootPassword}
+	}
+	if f.source.BumpByClock {
+		above, _ := bump(f.Used, f.source.RevisionBump) // 0 for an absurd one
+		f.revision = byClock(max(f.revision, above), time.Now())
+	}
 	table, err := f.source.rewrite(f.path, bootstrap.Founding{MemberID: p.MemberID, Members: p.Members}, f.revision)
 	if err != nil {
 		return p, fmt.Errorf("update %s: %w", f.path, err)
 	}
+	f.KeptPassword = f.source.root != nil && f.source.root.kept
 	p.Database, p.Snapshot = f.path, firstSnapshot(table)
 	return p, nil
-}
-
-// enableAuth does what etcdctl user add root and etcdctl auth enable would.
-func (b *buckets) enableAuth(rootHash string) error {
-	const root = "root"
-	store, err := auth.Load(b, b, auth.NewSimpleTokens(time.Minute, time.Now))
-	if err != nil || store.Table().Enabled() {
-		return err
-	}
-	if !store.Table().HasUser(root) {
-		if _, err := store.UserAdd(&pb.AuthUserAddRequest{Name: root, HashedPassword: rootHash}); err != nil {
-			return err
-		}
-	}
-	_, err = store.RoleAdd(&pb.AuthRoleAddRequest{Name: root})
-	if err != nil && !errors.Is(err, auth.ErrRoleAlreadyExists) {
-		return err
-	}
-	if _, err := store.UserGrantRole(&pb.AuthUserGrantRoleRequest{User: root, Role: root}); err != nil {
-		return err
-	}
-	_, err = store.Enable()
-	return err
 }

@@ -58,9 +58,13 @@ type Config struct {
 	// Progress, if not nil, is called repeatedly during each step. total is 0 for a step of unknown length.
 	Progress func(step string, done, total int64)
 
+	// These apply only to the first state of a cluster with auto.
+	BumpByClock       bool // RevisionBump is only the minimum
+	ResetRootPassword bool // a restored root gets the initial password
+
 	archived replay.Result // what Run has rebuilt from Archive
 	unpacked bool          // File was compressed
-	rootHash string        // see First
+	root     *rootUser     // see First
 }
 
 // Result describes a restored member.

@@ -19,14 +19,22 @@ var memberFlags = []string{
 	"data-dir", "wal-dir", "name", "initial-cluster", "initial-advertise-peer-urls", "initial-cluster-token",
 }
 
+// IsLatest reports whether --initial-restore asks for the cluster's own newest state. A file of that name goes first.
+func IsLatest(source string) bool {
+	_, err := os.Lstat(source)
+	return strings.TrimSpace(source) == "latest" && err != nil
+}
+
 // ParseSource reads --initial-restore and --initial-restore-flags. Double quotes in flags protect spaces.
-// endpoint and credentials are the defaults for an archive.
+// endpoint and credentials are the defaults for an archive. For latest, the result has neither a file nor a URL.
 func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreConfig, error) {
-	if _, err := os.Stat(source); err != nil && !strings.Contains(source, "://") {
+	latest := IsLatest(source)
+	if _, err := os.Stat(source); err != nil && !latest && !strings.Contains(source, "://") {
 		return runtime.RestoreConfig{}, err
 	}
 	var o options
 	f := o.flags()
+	f.BoolVar(&o.ResetRootPassword, "reset-root-password", false, "") // on several members, the salts would differ
 	o.Archive.Endpoint, o.Archive.Credentials = endpoint, credentials
 	args, err := splitWords(flags)
 	if err == nil {
@@ -35,6 +43,8 @@ func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreCo
 	f.Visit(func(given *pflag.Flag) {
 		if slices.Contains(memberFlags, given.Name) {
 			err = fmt.Errorf("--%s is a setting of the member", given.Name)
+		} else if latest && slices.Contains([]string{"to-revision", "to-time", "timeline", "history"}, given.Name) {
+			err = fmt.Errorf("--%s needs the archive's URL in place of latest", given.Name)
 		}
 	})
 	if err == nil && f.NArg() > 0 {
@@ -42,6 +52,9 @@ func ParseSource(source, flags, endpoint, credentials string) (runtime.RestoreCo
 	}
 	if err = cmp.Or(err, o.resolveBump(f), o.resolveSource(f, source)); err != nil {
 		return runtime.RestoreConfig{}, fmt.Errorf("--initial-restore-flags: %w", err)
+	}
+	if o.BumpByClock = o.RevisionBump > 0 && !f.Changed("bump-revision"); latest {
+		o.File = ""
 	}
 	return o.RestoreConfig, nil
 }
