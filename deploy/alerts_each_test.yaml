@@ -351,6 +351,15 @@ tests:
       - expr: &ArchiveGap count(ALERTS{alertname="SluiceArchiveGap", alertstate="firing"})
         eval_time: 10m
       - {expr: *ArchiveGap, eval_time: 20m, exp_samples: [{value: 1}]}
+  - name: SluiceNotice
+    interval: 1m
+    input_series:
+      - {series: 'sluice_notice_timestamp_seconds{instance="a"}', values: 0x10 660x80}
+    promql_expr_test:
+      - expr: &Notice count(ALERTS{alertname="SluiceNotice", alertstate="firing"})
+        eval_time: 10m
+      - {expr: *Notice, eval_time: 20m, exp_samples: [{value: 1}]}
+      - {expr: *Notice, eval_time: 80m}
   - name: SluiceRepairStuck
     interval: 1m
     input_series:

@@ -21,6 +21,8 @@ type Level string
 const (
 	Warn Level = "warn"
 	Bad  Level = "bad"
+	// Info is the level of a notice, which is kept apart from the findings.
+	Info Level = "notice"
 )
 
 // Runbooks precedes the anchor of a runbook.

@@ -47,6 +47,7 @@ const (
 	Joining         Kind = "joining"
 	Unlisted        Kind = "unlisted"
 	Clock           Kind = "clock"
+	Notice          Kind = "notice"
 )
 
 // Spec declares a kind.
@@ -64,12 +65,12 @@ type Spec struct {
 // table is in the order in which conditions of one level are shown: causes come before their symptoms.
 var table = []Spec{
 	{
-		Kind: OtherCluster, Runbook: "an-endpoint-fails-or-belongs-to-another-cluster", Compared: true,
-		Meaning: "An endpoint of `sluice status` belongs to another cluster, or to a copy of this one.",
+		Kind: OtherCluster, Runbook: "an-endpoint-fails-or-belongs-to-another-cluster",
+		Meaning: "A member of `--initial-cluster`, or an endpoint of `sluice status`, is in another cluster.",
 	},
 	{
 		Kind: PeerURL, Runbook: "a-peer-url-matches-no-listener", Alerts: "SluicePeerURLMismatch",
-		Meaning: "A member listens at none of its stored peer URLs. Only the scheme and port are compared.",
+		Meaning: "A member listens at none of its stored peer URLs.",
 	},
 	{
 		Kind: NoLeader, Runbook: "there-is-no-leader", Alerts: "SluiceNoLeader",
@@ -89,7 +90,7 @@ var table = []Spec{
 	},
 	{
 		Kind: Joining, Runbook: "a-member-waits-to-join",
-		Meaning: "A member without data waits to found or join a cluster, or is catching up.",
+		Meaning: "A new member waits to found a cluster, to join one or to vote.",
 	},
 	{
 		Kind: Unlisted, Runbook: "a-voter-is-not-listed",
@@ -117,7 +118,7 @@ var table = []Spec{
 	},
 	{
 		Kind: Stalled, Runbook: "a-disk-is-slow",
-		Meaning: "A member's disk does not respond.",
+		Meaning: "A member's disk does not respond, or writes do not commit.",
 	},
 	{
 		Kind: NoTolerance, Runbook: "no-failure-tolerated", Alerts: "SluiceNoFailureTolerated",
@@ -221,6 +222,10 @@ var table = []Spec{
 		Kind: Saturated, Runbook: "requests-are-slow",
 		Alerts:  "SluiceStageBusy SluiceGateClosed SluiceSendersWait SluiceAppendsDropped",
 		Meaning: "A stage, gate or mailbox has been at its limit for minutes.",
+	},
+	{
+		Kind: Notice, Runbook: "there-is-a-notice", Alerts: "SluiceNotice",
+		Meaning: "The cluster was founded, restored or forced, or a member was replaced.",
 	},
 }
 

@@ -47,6 +47,7 @@ type Alarm struct {
 type Member struct {
 	ID, Name          string
 	Leader, Learner   bool
+	Promotable        bool // a healthy learner that is neither a standby nor a replica
 	Fenced, Repairing bool
 	Absence           *Absence              // nil if the member responds, or is a connected etcd
 	Figures           *Figures              // nil unless they are current

@@ -27,7 +27,12 @@ func (c Cluster) quorum() (found []condition.Condition) {
 		found = append(found, f)
 	}
 	if r != nil && r.Voters > 1 && r.FailuresTolerated == 0 {
-		found = append(found, condition.NoTolerance.Warn("One more failure would lose the quorum."))
+		f := condition.NoTolerance.Warn("One more failure would lose the quorum.")
+		if i := slices.IndexFunc(c.Members, func(m Member) bool { return m.Promotable }); i >= 0 && r.Voters%2 == 0 {
+			f.Text += " Unless the leader promotes the learner " + c.Members[i].name() + " by itself, " +
+				"run etcdctl member promote " + c.Members[i].ID + "."
+		}
+		found = append(found, f)
 	}
 	return found
 }
@@ -66,6 +71,9 @@ func (a Absence) finding() condition.Condition {
 		f.Text += ": " + a.Cause
 	}
 	f.Text += "."
+	if !a.Disconnected && f.Level == condition.Bad {
+		f.Text += " It is still connected, so it may be paused, or the network may drop large packets."
+	}
 	if a.PeerURL != "" {
 		f.Text += " Its peer URL is " + a.PeerURL + "."
 	}

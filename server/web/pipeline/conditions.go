@@ -4,13 +4,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/internal/condition"
-	"sluice/server/internal/findings"
 )
 
-// conditions returns this member's list: what its components report, and what the meters in f show.
-func (p *Pipeline) conditions(f *Figures) []Finding {
+// conditions returns this member's lists: what its components report, and what the meters in f show.
+func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
 	if p.cfg.Conditions == nil {
-		return nil
+		return nil, nil
 	}
 	name := ""
 	for _, k := range p.cfg.Members() {
@@ -20,7 +19,15 @@ func (p *Pipeline) conditions(f *Figures) []Finding {
 	}
 	leader, _ := p.cfg.Standing()
 	list := append(p.cfg.Conditions.List(), f.assessable().Conditions(leader == p.cfg.Self)...)
-	return findings.From(condition.About(hex(p.cfg.Self), name, list...))
+	found = []Finding{}
+	for _, c := range condition.About(hex(p.cfg.Self), name, list...) {
+		if c.Kind == condition.Notice {
+			notices = append(notices, Finding(c))
+		} else {
+			found = append(found, Finding(c))
+		}
+	}
+	return found, notices
 }
 
 // localFindings returns the findings that this member has without asking its peers, so that no scrape waits for them.
@@ -56,7 +63,7 @@ func (g gauge) Collect(out chan<- prometheus.Metric) {
 		levels[f.Kind] = max(levels[f.Kind], values[f.Level])
 	}
 	for _, spec := range condition.Kinds() {
-		if !spec.Compared {
+		if !spec.Compared && spec.Kind != condition.Notice {
 			out <- prometheus.MustNewConstMetric(conditionDesc, prometheus.GaugeValue, levels[spec.Kind],
 				string(spec.Kind), spec.Runbook)
 		}

@@ -21,6 +21,8 @@ type Cluster struct {
 
 	Findings []Finding `json:"findings"`          // the most serious first; nil from an older member, see Assess
 	Summary  string    `json:"summary,omitempty"` // of the load, if there are no findings
+	// Notices are events of the last day that need no repair, such as the replacement of a member.
+	Notices []Finding `json:"notices,omitempty"`
 }
 
 // Reach says how a member's figures came.
@@ -91,6 +93,8 @@ type Figures struct {
 
 	// Conditions are what the member has found about itself. They are nil from an older member.
 	Conditions []Finding `json:"conditions"`
+	// Notices are apart, because older members and commands would take them for faults.
+	Notices []Finding `json:"notices,omitempty"`
 }
 
 // Memory is a member's memory limit and its use by owner.

@@ -58,6 +58,7 @@ func (m Member) assessable(c *Cluster) findings.Member {
 	disconnected := m.Failure != ""
 	if h := m.Health; h != nil {
 		out.Fenced, out.Repairing = h.State == "fenced", h.State == "repairing"
+		out.Promotable = h.Role == "learner" && h.State == "healthy"
 		if h.Archive != nil {
 			out.ArchiveLag, out.ArchiveError = fromSeconds(h.Archive.Lag), h.Archive.Error
 		}

@@ -5,7 +5,7 @@ import "time"
 // Health is the redundancy of a cluster, as the responding member sees it.
 type Health struct {
 	Voters  int `json:"voters"`
-	Live    int `json:"live"`    // voters that are connected, and not known to be fenced or under repair
+	Live    int `json:"live"`    // voters that are connected, and not known to be behind, fenced or under repair
 	Unknown int `json:"unknown"` // live voters that announce no status, such as etcd members
 	// FailuresTolerated is the number of further voters that can fail. It is negative without a quorum.
 	FailuresTolerated int `json:"failures_tolerated"`
@@ -14,7 +14,7 @@ type Health struct {
 // MemberHealth is a member's role and condition.
 type MemberHealth struct {
 	Role            string `json:"role"`  // "voter", "learner", "standby" or "replica"
-	State           string `json:"state"` // "healthy", "fenced", "repairing", "unknown" or "unreachable"
+	State           string `json:"state"` // "healthy", "behind", "fenced", "repairing", "unknown" or "unreachable"
 	Mismatch        bool   `json:"mismatch,omitempty"`
 	Defragmenting   bool   `json:"defragmenting,omitempty"`    // automatically
 	DefragPostponed bool   `json:"defrag_postponed,omitempty"` // for lack of disk space

@@ -166,7 +166,7 @@ func (p *Pipeline) Run(ctx context.Context) {
 // Figures are those of this member now.
 func (p *Pipeline) Figures() *Figures {
 	f := p.measure()
-	f.Conditions = p.conditions(f)
+	f.Conditions, f.Notices = p.conditions(f)
 	if f.Features != nil {
 		for i := range f.Features.Quotas {
 			f.Features.Quotas[i].Prefix = ""
@@ -178,7 +178,7 @@ func (p *Pipeline) Figures() *Figures {
 // figuresWithKeys also names keys, in the quotas and the conditions. They must not reach a metrics URL.
 func (p *Pipeline) figuresWithKeys() *Figures {
 	f := p.measure()
-	f.Conditions = p.conditions(f)
+	f.Conditions, f.Notices = p.conditions(f)
 	for i, c := range f.Conditions {
 		f.Conditions[i] = Finding(condition.Condition(c).Reveal())
 	}
@@ -269,6 +269,7 @@ func (p *Pipeline) report(ctx context.Context, others *peers, own func() *Figure
 		}
 		if m.Figures != nil {
 			m.Version = cmp.Or(m.Figures.Build, VersionPrefix+m.Figures.Version)
+			c.Notices = append(c.Notices, m.Figures.Notices...)
 		}
 		c.Members = slices.Insert(c.Members, at, m)
 	}

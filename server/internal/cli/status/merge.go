@@ -83,7 +83,7 @@ func (r response) judge(first response) []condition.Condition {
 			r.endpoint, r.cluster, first.endpoint, first.cluster, split))
 	case r.separateFrom(first) || first.separateFrom(r):
 		return condition.If(true, condition.OtherCluster.Bad("%s and %s have the same cluster ID, but belong to "+
-			"separate clusters: one is a restored copy. %s", r.endpoint, first.endpoint, split))
+			"separate clusters: one is a restored copy, or each was first started alone. %s", r.endpoint, first.endpoint, split))
 	}
 	return condition.If(r.err == nil && r.report.Cluster.Leader == "" && first.report.Cluster.Leader != "",
 		condition.Endpoint.Bad("The endpoint %s knows no leader.", r.endpoint).See("there-is-no-leader"))

@@ -107,7 +107,8 @@ func state(m pipeline.Member) string {
 		return string(m.Reach)
 	case (h.State == "healthy" || h.State == "unknown") && (m.Reach == pipeline.Late || m.Reach == pipeline.Silent):
 		return "not responding"
-	case h.State == "healthy" && m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
+	case (h.State == "healthy" || h.State == "behind") &&
+		m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Refusing != "":
 		return m.Figures.Features.Refusing
 	case h.Defragmenting:
 		return "defragmenting"
@@ -206,16 +207,10 @@ func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string
 }
 
 func findingsText(c *pipeline.Cluster) string {
-	if len(c.Findings) == 0 {
-		return paragraph("OK: ", "  ", c.Summary)
-	}
+	labels := map[condition.Level]string{condition.Info: "NOTICE: ", condition.Warn: "WARNING: "}
 	var blocks []string
-	for _, f := range c.Findings {
-		label := "PROBLEM: "
-		if f.Level == condition.Warn {
-			label = "WARNING: "
-		}
-		out := paragraph(label, "  ", f.Text)
+	for _, f := range slices.Concat(c.Notices, c.Findings) {
+		out := paragraph(cmp.Or(labels[f.Level], "PROBLEM: "), "  ", f.Text)
 		if f.Runbook != "" {
 			out += paragraph("  See ", "  ", f.Runbook)
 		}
@@ -223,6 +218,9 @@ func findingsText(c *pipeline.Cluster) string {
 			out += "    " + text.Printable(command) + "\n"
 		}
 		blocks = append(blocks, out)
+	}
+	if len(c.Findings) == 0 {
+		blocks = append(blocks, paragraph("OK: ", "  ", c.Summary))
 	}
 	return strings.Join(blocks, "\n")
 }

@@ -12,8 +12,10 @@ function drawFinding(f) {
 function updateFindings(cluster) {
   const found = cluster.findings.filter((f, i) => f.kind !== "slow" || i < SLOW_SHOWN), level = found.length ? found[0].level : "ok";
   const selection = getSelection(), copying = !selection.isCollapsed && byID("findings").contains(selection.anchorNode);
-  if (found.length && copying && byID("verdict").dataset.level === level && byID("main").dataset.figures === "live") return;
-  showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level], found.length ? found.map(drawFinding) : [make("li", {}, cluster.summary)]);
+  const notices = (cluster.notices || []).map(drawFinding);
+  if ((found.length || notices.length) && copying && byID("verdict").dataset.level === level && byID("main").dataset.figures === "live") return;
+  showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level],
+    [...found.length ? found.map(drawFinding) : [make("li", {}, cluster.summary)], ...notices]);
 }
 
 function clockTime(date) { return date.toLocaleTimeString([], { hour12: false }); }

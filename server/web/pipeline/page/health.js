@@ -1,6 +1,6 @@
 // Redundancy, and each member's version, role, state, last clean scrub and last backup.
 
-const STATE_LEVELS = { healthy: "ok", unknown: "none", fenced: "bad", repairing: "warn", unreachable: "bad" };
+const STATE_LEVELS = { healthy: "ok", behind: "warn", unknown: "none", fenced: "bad", repairing: "warn", unreachable: "bad" };
 
 function plural(n, noun) { return n + " " + noun + (n === 1 ? "" : "s"); }
 
@@ -27,15 +27,15 @@ function backupCell(job) {
 }
 
 function stateCell(m, cluster) {
-  const h = m.health;
+  const h = m.health, up = ["healthy", "behind"].includes(h.state);
   if (["healthy", "unknown"].includes(h.state) && ["late", "silent"].includes(m.reach)) return ["not responding", "warn"]; // its last status is still valid
-  if (h.state === "healthy" && h.mismatch) return ["sees a mismatch", "warn"];
+  if (up && h.mismatch) return ["sees a mismatch", "warn"];
   const alarms = (m.figures && m.figures.alarms || []).filter((a) => a !== "UNKNOWN");
-  if (h.state === "healthy" && alarms.length) return ["rejects writes", "bad"];
-  if (h.state === "healthy" && m.figures && m.figures.stalled) return ["stalled", "bad"];
-  if (h.state === "healthy" && !cluster.leader) return ["no leader", "bad"];
+  if (up && alarms.length) return ["rejects writes", "bad"];
+  if (up && m.figures && m.figures.stalled) return ["stalled", "bad"];
+  if (up && !cluster.leader) return ["no leader", "bad"];
   const refusing = m.figures && m.figures.features && m.figures.features.refusing;
-  if (h.state === "healthy" && refusing) return [refusing, "bad"];
+  if (up && refusing) return [refusing, "bad"];
   return [h.defragmenting ? "defragmenting" : h.state, STATE_LEVELS[h.state]];
 }
 

@@ -1,0 +1,57 @@
+// Package notice tells the operator how a member has come by its data: by a founding, a restore, a forced start or a
+// replacement. These need no repair, but may mean that a volume is lost or not mounted.
+//
+// A member has at most one notice. It is kept in a file, so that it stands for a day across restarts.
+package notice
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"sluice/internal/condition"
+	"sluice/internal/durable"
+	"sluice/internal/meter"
+)
+
+const (
+	fileName  = "notice"
+	standsFor = 24 * time.Hour
+)
+
+type record struct {
+	Cluster uint64    `json:"cluster"`
+	Time    time.Time `json:"time"`
+	Text    string    `json:"text"`
+}
+
+// Post logs and stores a notice about a cluster. text continues the member's name. A failure is only logged.
+func Post(log *zap.Logger, snapDir string, cluster uint64, text string) {
+	content, err := json.Marshal(record{cluster, time.Now().UTC(), text})
+	if path := filepath.Join(snapDir, fileName); err == nil {
+		err = durable.WriteFile(path, path+".tmp", content, 0o600)
+	}
+	log.Warn("notice", zap.String("text", "This member "+text), zap.Error(err))
+}
+
+// Show reports the stored notice, if it is about this cluster.
+func Show(snapDir string, cluster uint64, conditions *condition.Set, metrics prometheus.Registerer) {
+	posted := meter.Share(metrics, prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "sluice_notice_timestamp_seconds",
+		Help: "When this member founded, restored or forced its cluster, or replaced a member; otherwise 0.",
+	}))
+	var r record
+	content, _ := os.ReadFile(filepath.Join(snapDir, fileName))
+	if json.Unmarshal(content, &r) != nil || r.Cluster != cluster {
+		return
+	}
+	posted.Set(float64(r.Time.Unix()))
+	c := condition.Notice.At(condition.Info, "At %s, {member} %s", r.Time.Format(time.RFC3339), r.Text)
+	conditions.Probe(fileName, func() []condition.Condition {
+		return condition.If(time.Since(r.Time).Abs() < standsFor, c)
+	})
+}

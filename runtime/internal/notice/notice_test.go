@@ -1,0 +1,30 @@
+package notice
+
+import (
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"sluice/internal/condition"
+	"sluice/internal/testkit/wait"
+	"sluice/runtime/bubble"
+)
+
+func TestANoticeStandsForADayInItsOwnCluster(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		Post(zap.NewNop(), dir, 1, "was restored.")
+		wait.Advance(standsFor - time.Second)
+		var own, other condition.Set
+		Show(dir, 1, &own, prometheus.NewRegistry())
+		Show(dir, 2, &other, prometheus.NewRegistry())
+		if len(own.List()) != 1 || len(other.List()) != 0 {
+			t.Errorf("its cluster shows %v, and another %v", own.List(), other.List())
+		}
+		if wait.Advance(time.Second); len(own.List()) != 0 {
+			t.Errorf("after a day, it shows %v", own.List())
+		}
+	})
+}
