@@ -3,6 +3,9 @@ package runtime
 import (
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/join"
+	"sluice/runtime/internal/recovery"
+	"sluice/runtime/internal/saved"
+	"sluice/runtime/internal/space"
 )
 
 // The types of --initial-cluster-state=auto; see docs/clustering.md.
@@ -13,12 +16,25 @@ type (
 	AutoReply = join.Reply
 )
 
-func (c *Config) newSeeker(storage bootstrap.Config) *join.Seeker {
+func (c *Config) newSeeker(storage bootstrap.Config, volumes *space.Volumes) *join.Seeker {
 	return &join.Seeker{
 		Options: *c.Auto, Storage: storage, Interval: c.Heartbeat, BcryptCost: c.BcryptCost,
-		Conditions: c.Conditions, Audit: c.Audit,
+		Conditions: c.Conditions, Audit: c.Audit, CheckRoom: volumes.CheckCopy,
+		Role: recovery.Options(c.Recovery).Role(), LearnersMax: c.LearnersMax,
+		Saved: saved.Places{Archive: c.Archive.Location, BackupDir: c.BackupDir},
 	}
 }
+
+func (m *Member) self() join.Self {
+	return join.Self{
+		Transport: m.cfg.Auto.Transport, ClusterID: m.boot.ClusterID, Stored: m.apply.Tables().Members,
+		Name: m.cfg.Name, PeerURLs: m.cfg.AdvertisePeerURLs,
+	}
+}
+
+// Joining reports whether a member with Auto may take long to get ready: it has never served beside its peers, or it
+// waits for its promotion.
+func (m *Member) Joining() bool { return m.cfg.Auto != nil && newCatchUp(m).Pending() }
 
 func newCatchUp(m *Member) join.CatchUp {
 	if m.cfg.Auto == nil {
@@ -27,6 +43,6 @@ func newCatchUp(m *Member) join.CatchUp {
 	return join.CatchUp{
 		Transport: m.cfg.Auto.Transport, Place: m.boot.Place, SnapDir: m.cfg.snapDir(), Ready: m.ready,
 		Indexes:   func() (applied, committed uint64) { return m.applied.get(), m.replicate.Committed() },
-		Promotion: m.recovery.Promotion,
+		Promotion: m.recovery.Promotion, Members: m.net.Members, ClusterID: m.boot.ClusterID,
 	}
 }

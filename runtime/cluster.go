@@ -12,6 +12,7 @@ import (
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/leadership"
 	"sluice/runtime/internal/monitor"
+	"sluice/runtime/internal/retired"
 	"sluice/runtime/internal/system"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
@@ -35,6 +36,8 @@ var (
 	ErrUnhealthy = leadership.ErrUnhealthy
 	// ErrRemoved stops a member that was removed from its cluster.
 	ErrRemoved = leadership.ErrRemoved
+	// ErrSuperseded accompanies ErrRemoved if the member was replaced while its data directory was missing.
+	ErrSuperseded = retired.ErrSuperseded
 	// ErrDiskStalled means that a WAL write has been in progress for longer than Config.DiskStallMax.
 	ErrDiskStalled = errors.New("a WAL write is stalled")
 )
@@ -130,6 +133,12 @@ func (m *Member) Stalled() error {
 	}
 	return nil
 }
+
+// CutOff returns an error while this voter cannot dial its leader. It may still replicate, but cannot renew leases.
+func (m *Member) CutOff() error { return m.service.CutOff() }
+
+// Uncommitted returns an error while writes time out, although there is a leader.
+func (m *Member) Uncommitted() error { return m.service.Uncommitted() }
 
 // StallChanged returns a channel that is closed at the next change of Stalled.
 func (m *Member) StallChanged() <-chan struct{} { return m.disk.Changed() }

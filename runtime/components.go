@@ -29,6 +29,13 @@ func newRecovery(m *Member) *recovery.Workers {
 		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
 		SpaceStatus: func() *announce.Space { return m.space.Status() }, // the guard exists before the network
+		LastSpace:   func() *announce.Space { return m.space.LastStatus() },
+		RaftStatus: func() (stored uint64, cutOff bool) {
+			if m.service == nil { // the stages are not built yet
+				return 0, false
+			}
+			return m.replicate.Stored(), m.service.Undialled()
+		},
 		Watched: func() int64 {
 			if m.watch == nil { // a Stepped member has none
 				return 0
@@ -96,6 +103,7 @@ func (m *Member) buildMonitors() {
 		WriteDuration: m.persist.Stalled, StallMax: m.cfg.diskStallMax(), Board: m.recovery.Board,
 		Voters: func() []members.Member { return m.net.Members().Voters() },
 	})
+	m.service = monitor.NewService(m.env, m.replicate, &m.net)
 	m.learners = monitor.NewLearners(m.env, monitor.LearnersConfig{
 		Raft: m.replicate, Store: m.apply, Peers: peerClient{m.cfg.Neighbours}, Fenced: m.PeerFenced,
 		Connected: func(id uint64) bool { return m.net.ConnectedFor(id, 0) },

@@ -9,9 +9,8 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/mailbox"
-	"sluice/runtime/internal/join"
+	"sluice/runtime/internal/notice"
 	"sluice/runtime/internal/recovery/archive"
-	"sluice/runtime/internal/remote"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -32,9 +31,9 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	if table.Removed(m.boot.MemberID) {
 		return ErrRemoved
 	}
-	if auto := m.cfg.Auto; auto != nil && !m.boot.BumpPending() &&
-		join.ServesWithout(ctx, auto.Transport, m.boot.ClusterID, remote.Others(table.List(), m.boot.MemberID)) {
-		m.log.Warn("ignoring --force-new-cluster, because the other members have a quorum; remove the flag")
+	if m.cfg.Auto != nil && !m.boot.BumpPending() && m.self().Dispensable(ctx) {
+		m.log.Warn("ignoring --force-new-cluster, because the other members have a quorum; " +
+			"remove the flag, or stop them to force anyway")
 		return nil
 	}
 	if err := ctx.Err(); err != nil { // the peers may have had no time to respond
@@ -51,6 +50,8 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 			return err
 		}
 	}
+	notice.Post(m.log, m.cfg.snapDir(), m.boot.ClusterID, "forced a new cluster, and removed all other members. "+
+		"Their data directories may hold newer writes.")
 	loops := newSupervisor(ctx)
 	loops.db = m.backend
 	loops.run("backend", m.backend.Run)
@@ -74,7 +75,8 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 func forgottenForce(set bool, table func() *members.Table) func() []condition.Condition {
 	return func() []condition.Condition {
 		return condition.If(set && len(table().List()) > 1, condition.Setting.Warn("{member} still has "+
-			"--force-new-cluster, so its next start can remove the others and lose writes. Restart it without that flag.",
+			"--force-new-cluster, so its next start can remove the others and lose writes, and it cannot repair itself. "+
+			"Restart it without that flag.",
 		).See("lost-quorum"))
 	}
 }

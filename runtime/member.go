@@ -26,6 +26,7 @@ import (
 	"sluice/runtime/internal/quota"
 	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/restore"
+	"sluice/runtime/internal/retired"
 	"sluice/runtime/internal/snapshots"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/system"
@@ -87,6 +88,8 @@ type Member struct {
 	versions   *monitor.Versions
 	corruption *monitor.Corruption
 	disk       *monitor.Disk
+	service    *monitor.Service
+	directory  retired.Directory
 	learners   *monitor.Learners
 	changes    *reconfig.Checker
 	volumes    *space.Volumes
@@ -108,7 +111,7 @@ type Member struct {
 	overdue atomic.Uint64 // see leases.Committed
 	pacing  *pacing
 
-	ready     chan struct{} // closed when the member is published in its cluster
+	ready     chan struct{} // closed when the member is published, and has its intended role
 	isolated  chan struct{} // closed when a restarted member finds no quorum
 	stopping  chan struct{} // closed when Stop begins or a stage has failed
 	patience  time.Duration // cutPatience
@@ -267,7 +270,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 	box := m.cfg.Mailboxes
 	m.changes = &reconfig.Checker{
 		Strict: m.cfg.StrictReconfig, Members: func() *members.Table { return m.apply.Tables().Members },
-		ActiveSince: m.net.ActiveSince, Fenced: m.recovery.PeerFenced,
+		ActiveSince: m.net.ActiveSince, Fenced: m.recovery.PeerFenced, LowOnSpace: m.recovery.LowOnSpace,
 		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.recovery.PeerChecksChanges(id) },
 		SameURL: address.SameURL, LearnerLimit: m.recovery.CheckLearnerLimit, Log: m.log,
 		Promoted: m.cfg.Metrics.LearnerPromoteSuccesses, NotPromoted: m.cfg.Metrics.LearnerPromoteFailures,

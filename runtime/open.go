@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/notice"
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/restore"
+	"sluice/runtime/internal/retired"
 	"sluice/runtime/internal/space"
 	"sluice/runtime/internal/worker"
 )
@@ -56,6 +58,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
 	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.net.Members))
+	notice.Show(m.cfg.snapDir(), m.boot.ClusterID, m.cfg.Conditions, m.cfg.Metrics.Registry())
 	m.cfg.Tracer.Settle(home)
 	return m, nil
 }
@@ -77,7 +80,10 @@ func open(ctx context.Context, cfg Config) (*Member, error) {
 			return nil, err
 		}
 	}
-	if err := m.build(); err != nil {
+	if err = m.build(); err == nil && cfg.Auto != nil {
+		err = m.self().CheckNotCloned(ctx)
+	}
+	if err != nil {
 		m.closeStorage()
 		return nil, err
 	}
@@ -107,7 +113,7 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 	storage.Backend.Meter, storage.Backend.Requests = m.meters.backend, m.meters.requests
 	storage.Backend.Volume, storage.Backend.Pacer = m.recovery, m.pacing.Pacer
 	if cfg.Auto != nil {
-		storage.Seek = cfg.newSeeker(storage).Seek
+		storage.Seek = cfg.newSeeker(storage, m.volumes).Seek
 	}
 	var err error
 	if m.boot, err = bootstrap.Open(ctx, storage); err != nil {
@@ -122,7 +128,11 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		ID: m.boot.MemberID, Log: m.log, Stopping: m.stopping, Conditions: cfg.Conditions, Pacer: m.pacing.Pacer,
 		Heartbeat: cfg.Heartbeat, Election: cfg.Election, RequestTimeout: cfg.requestTimeout(),
 	}
-	if err := m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing); err != nil {
+	m.directory = retired.Directory{SnapDir: cfg.snapDir(), MemberID: m.boot.MemberID, ClusterID: m.boot.ClusterID}
+	if err = m.directory.Check(); err == nil {
+		err = m.recovery.Open(m.env, m.boot.ClusterID, m.boot.Existing)
+	}
+	if err != nil {
 		m.closeStorage()
 		return nil, err
 	}

@@ -49,6 +49,9 @@ type Health = health.Cluster
 // Health describes the cluster as this member sees it. It does not wait for peers.
 func (m *Member) Health() Health { return m.recovery.Health() }
 
+// RefreshHealth brings Health up to date for the peer id, if that has just connected or was not live.
+func (m *Member) RefreshHealth(ctx context.Context, id uint64) { m.recovery.Refresh(ctx, id) }
+
 // CheckAdd returns members.ErrTooManyLearners if the addition of added must not be proposed, because it exceeds the
 // learner limit of some member. An addition does not need this call, because it is checked when it is proposed.
 func (m *Member) CheckAdd(ctx context.Context, added members.Member) error {

@@ -5,6 +5,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/mailbox"
+	"sluice/runtime/internal/join"
 	"sluice/stages/watch"
 )
 
@@ -121,7 +122,7 @@ func stageLoops() []loop {
 			reserved("replicate", "reread entries"),
 		}},
 		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
-		{name: "replicate", run: func(m *Member) runFunc { return m.replicate.Run }, sends: []Edge{
+		{name: "replicate", run: replicator, sends: []Edge{
 			reserved("persist", "appends, checkpoints"),
 			reserved("persist-reader", "rereads, one at a time"),
 			reserved("apply", "committed batches, snapshots"),
@@ -240,7 +241,7 @@ func workerLoops() []loop {
 				blocking("scrubber", "digests"),
 			},
 		},
-		{name: "leaver", finding: stops, run: func(m *Member) runFunc { return m.leadership.RunRemoval }, sends: []Edge{
+		{name: "leaver", finding: stops, run: leaver, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
 		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{
@@ -266,6 +267,13 @@ func networkLoops() []loop {
 			run: func(m *Member) runFunc { return m.recovery.RunRepairRequester },
 		},
 		{name: "disk-watcher", finding: condition.Slow, run: func(m *Member) runFunc { return m.disk.Run }},
+		{name: "service-watcher", finding: condition.Stalled, run: func(m *Member) runFunc { return m.service.Run }},
+		{name: "list-watcher", finding: condition.OtherCluster, run: func(m *Member) runFunc {
+			return join.Rivals{
+				Env: m.env, Name: m.cfg.Name, InitialCluster: m.cfg.InitialCluster, ClusterID: m.boot.ClusterID,
+				Members: m.net.Members, Cluster: peerClient{m.cfg.Neighbours}.Cluster,
+			}.Run
+		}},
 		{name: "catch-up", finding: stops, run: func(m *Member) runFunc {
 			return func(ctx context.Context) error { return newCatchUp(m).Run(ctx, m.env) }
 		}},

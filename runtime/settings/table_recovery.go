@@ -4,11 +4,12 @@ var recoverySpecs = []Spec{
 	{
 		Name: "initial-restore", Type: Text,
 		Help: "Backup, etcd snapshot or archive from which --initial-cluster-state=auto founds a cluster. Only the " +
-			"first member by name reads it.",
+			"first voter by name reads it. latest selects the cluster's own newest state, if there is one.",
 	},
 	{
 		Name: "initial-restore-flags", Type: Text,
-		Help: "Space-separated flags of sluice restore for --initial-restore, such as --to-time or --identity.",
+		Help: "Space-separated flags of sluice restore for --initial-restore, such as --to-time or --identity. " +
+			"It also takes --reset-root-password.",
 	},
 	{
 		Name: "initial-root-password-file", Type: Text,

@@ -26,7 +26,7 @@ func (s *Server) newTransport() *transport.Server {
 		Native: cfg.Transport == TransportNative, Settled: settledMethods(), Requests: cfg.Requests,
 		Buffers: cfg.Buffers, Tracker: s.loads, Logger: s.logger, Ready: cfg.Ready, ConnState: cfg.ConnState,
 		Incoming: s.requestBudget(), Diverter: s.diverter(), Registry: cfg.Metrics.Registry(),
-		Refused: calltrace.Refused(cfg.Tracer),
+		Refused: calltrace.Refused(cfg.Tracer), AwaitLeader: s.state.AwaitLeader,
 
 		MessageBytesMax:   int(cfg.RequestBytesMax) + requestOverhead,
 		StreamsMax:        cfg.StreamsMax,

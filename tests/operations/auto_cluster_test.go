@@ -126,3 +126,15 @@ func awaitFinding(t *testing.T, text string, args ...string) {
 		return nil
 	})
 }
+
+// awaitNotice waits until sluice status succeeds with text, which may be wrapped.
+func awaitNotice(t *testing.T, d *process.Daemon, text string) {
+	t.Helper()
+	eventually(t, func(context.Context) error {
+		out, err := exec.CommandContext(bounded(t), testkit.Sluice(t), "status", "--data-dir", d.Dir).Output()
+		if err != nil || !strings.Contains(strings.Join(strings.Fields(string(out)), " "), text) {
+			return fmt.Errorf("the status fails or lacks %q: %v\n%s", text, err, out)
+		}
+		return nil
+	})
+}

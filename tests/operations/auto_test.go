@@ -40,6 +40,7 @@ func TestEmptiedMajorityWaitsAndSaysWhy(t *testing.T) {
 
 	spawnAll(t, all[2])
 	awaitReadyz(t, all[0], "--force-new-cluster")
+	awaitFinding(t, "m1 is not connected: it has no data", "--data-dir", all[2].Dir)
 	all[2].Kill()
 	giveFlags(all[2:], "--force-new-cluster")
 	spawnAll(t, all[2])

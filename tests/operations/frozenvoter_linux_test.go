@@ -36,6 +36,7 @@ func TestRemovalIsRefusedWhileTheQuorumWouldNeedAVoterThatStoresNothing(t *testi
 		t.Fatalf("the removal of the healthy follower: got %v, want %v", err, rpctypes.ErrUnhealthy)
 	}
 	putRevision(t, client, "still served")
+	awaitFinding(t, "Live voters: 2 of 3. Further failures tolerated: 0.", "--endpoint", healthy.Client)
 
 	thaw()
 	eventually(t, func(context.Context) error { return errOf(client.MemberRemove(bounded(t), id)) })

@@ -178,7 +178,7 @@ func (o *operator) settle() {
 			return s.ok && o.load.use(o.ctx, m) == nil
 		})
 		if m.role != "standby" && s.votes(m) != (m.role == "voter") {
-			o.fail("check 4: %s is not a %s", m.Name, m.role)
+			o.t.Errorf("check 4: %s is not a %s", m.Name, m.role)
 		}
 		if err := soon(func() error { return o.hasEveryWrite(m) }); err != nil {
 			o.fail("check 4: %s says OK, but %v", m.Name, err)

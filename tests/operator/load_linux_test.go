@@ -19,7 +19,7 @@ import (
 	"sluice/internal/text"
 )
 
-const loadInterval = 300 * time.Millisecond
+const loadInterval = 500 * time.Millisecond
 
 // write is an acknowledged put. Each key is written once, with itself as its value.
 type write struct {

@@ -90,7 +90,7 @@ func newOperator(t *testing.T, rng *rand.Rand, p plan) *operator {
 
 func (o *operator) chooseFlags() {
 	o.flags = []string{
-		"--initial-cluster-state=auto", "--heartbeat-interval=50", "--election-timeout=500", "--bcrypt-cost=4",
+		"--initial-cluster-state=auto", "--election-timeout=500", "--bcrypt-cost=4",
 		"--max-learners=3", "--health-needs-leader",
 	}
 	if o.plan.replica || o.plan.standby {
@@ -200,7 +200,7 @@ func (o *operator) stop(list ...*machine) {
 // restart leaves the member down for long enough to miss some writes.
 func (o *operator) restart(m *machine) {
 	o.stop(m)
-	time.Sleep(2 * loadInterval)
+	time.Sleep(loadInterval)
 	o.start(m)
 }
 

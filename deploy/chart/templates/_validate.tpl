@@ -27,6 +27,8 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
   {{- fail "a restore needs restore.from" }}
 {{- else if and (eq (toString $v.initialClusterState) "new") (or $v.restore.from $v.auth.rootSecret) }}
   {{- fail "initialClusterState=new would ignore restore.from and auth.rootSecret: clear it, and use an image after 0.6.0" }}
+{{- else if and (eq (toString $v.restore.from) "latest") (not $v.archive.url) (not $v.backups.claim) }}
+  {{- fail "restore.from=latest needs archive.url or backups.claim" }}
 {{- else if and $v.archive.recipient (not $v.archive.url) }}
   {{- fail "archive.recipient needs archive.url" }}
 {{- else if and $v.prometheusRule.enabled (not $v.podMonitor.enabled) }}
@@ -74,7 +76,7 @@ restore.token uninstall the release and move its data aside first, so their clai
 */}}
 {{- $tokens := list "" (get $record "sluice/restore-token") (get $fixed "restore.token") }}
 {{- $hasData := and $claim (or $live (has ($v.restore.token | default "") $tokens)) }}
-{{- $sameSource := or (eq (get $record "sluice/restore") (toString $v.restore.from))
+{{- $sameSource := or (has (toString $v.restore.from) (list "latest" (get $record "sluice/restore")))
   (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
 {{- $open := empty $live | ternary (eq (get $record "sluice/auth") "false") (not (hasKey $env "ETCDCTL_USER")) }}
 {{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $hasData $fixed (not $live))) }}

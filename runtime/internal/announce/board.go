@@ -32,8 +32,9 @@ type Config struct {
 	Network Network
 	Role    Role
 	Applied func() uint64
-	Space   func() *Space // measures the volumes for a peer; optional
-	Watched func() int64  // optional
+	Space   func() *Space                       // measures the volumes for a peer; optional
+	Watched func() int64                        // optional
+	Raft    func() (stored uint64, cutOff bool) // optional
 }
 
 // Board holds this member's status and the latest status of each peer. It is safe for concurrent use.
@@ -41,10 +42,11 @@ type Board struct {
 	env worker.Env
 	cfg Config
 
-	mu    sync.Mutex // the recovery workers write local, Fetch writes peers, and anyone reads them
-	local Status
-	peers map[uint64]received
-	lost  []uint64 // the members without a connection at the last poll
+	mu      sync.Mutex // the recovery workers write local, Fetch writes peers, and anyone reads them
+	local   Status
+	peers   map[uint64]received
+	lost    []uint64           // the members without a connection at the last poll
+	applied [freshPolls]uint64 // the highest index that any member had applied at each recent poll, oldest first
 }
 
 type received struct {
@@ -75,6 +77,10 @@ func (b *Board) Local() Status {
 	if b.cfg.Watched != nil {
 		status.Watched = b.cfg.Watched()
 	}
+	if b.cfg.Raft != nil {
+		status.Stored, status.CutOff = b.cfg.Raft()
+	}
+	status.Due = b.applied[0]
 	return status
 }
 
@@ -98,7 +104,7 @@ func (b *Board) Fetch(ctx context.Context, id uint64) (Status, error) {
 	if id == b.env.ID {
 		return b.Local(), nil
 	}
-	got := received{at: time.Now()}
+	got, due := received{at: time.Now()}, b.Local().Due
 	body, err := b.cfg.Network.Call(ctx, id, Call, nil)
 	if err != nil {
 		return Status{}, fmt.Errorf("request status of %s: %w", remote.Hex(id), err)
@@ -111,6 +117,7 @@ func (b *Board) Fetch(ctx context.Context, id uint64) (Status, error) {
 		return Status{}, fmt.Errorf("request status of %s: %s responded", remote.Hex(id), remote.Hex(response.ID))
 	}
 	got.status = response.Status
+	got.status.Due = due
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if !got.at.Before(b.peers[id].at) {
@@ -160,6 +167,11 @@ func (b *Board) poll(ctx context.Context, others []members.Member) {
 	defer b.mu.Unlock()
 	b.local.Lacks = slices.DeleteFunc(b.lost, func(id uint64) bool { return !slices.Contains(lost, id) })
 	b.lost = lost
+	highest := b.cfg.Applied()
+	for _, peer := range b.peers {
+		highest = max(highest, peer.status.Applied)
+	}
+	b.applied[copy(b.applied[:], b.applied[1:])] = highest
 	// Silence is counted in polls, so a pause of this member adds at most one interval. It begins at the first
 	// unanswered poll, because the peer may have been alive until just before it.
 	silence := map[uint64]time.Duration{}

@@ -36,6 +36,11 @@ type Status struct {
 	Auto               bool `json:"auto,omitempty"`               // --initial-cluster-state=auto
 	ClientCertificates bool `json:"clientCertificates,omitempty"` // its clients need one; announced only with Auto
 
+	Stored  uint64 `json:"stored,omitempty"`  // the last committed entry on its disk; older releases have only Applied
+	Due     uint64 `json:"-"`                 // an entry that some member had applied two polls before this status
+	Stalled bool   `json:"stalled,omitempty"` // its disk does not respond
+	CutOff  bool   `json:"cutOff,omitempty"`  // it cannot dial its leader
+
 	Watched int64 `json:"watched,omitempty"` // the oldest revision that a watcher needs; 0 without watchers
 
 	Fenced          bool `json:"fenced,omitempty"`

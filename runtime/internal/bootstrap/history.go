@@ -18,7 +18,8 @@ import (
 
 // replaceMember is the operator's next step when a member has lost durable state.
 const replaceMember = "remove this member from the cluster and add it again with an empty data directory, " +
-	"or restore a backup (sluice doctor prints the commands)"
+	"or restore a backup (sluice doctor prints the commands); with --initial-cluster-state=auto and a quorum of other " +
+	"members, it is enough to empty both --data-dir and --wal-dir"
 
 // withNextStep adds the operator's next step to an error about a damaged log.
 func withNextStep(err error) error {

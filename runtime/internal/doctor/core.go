@@ -145,6 +145,9 @@ func (c *core) describeOtherFiles() {
 	if c.repairing {
 		c.damaged("an automatic repair has not finished")
 	}
+	if c.retired != nil {
+		c.damaged(c.retired.Error())
+	}
 	if c.removed {
 		c.damaged("the member was removed from its cluster")
 	}
@@ -192,6 +195,8 @@ func (c *core) decide() {
 		r.verdict = sound
 	case c.location != nil:
 		c.adviseOtherLog()
+	case c.retired != nil:
+		c.adviseRetired()
 	case c.removed:
 		c.adviseRejoin()
 	case !c.logUsable():

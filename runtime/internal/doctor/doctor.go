@@ -19,6 +19,7 @@ import (
 	"sluice/runtime/internal/recovery/integrity"
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/restore"
+	"sluice/runtime/internal/retired"
 	"sluice/stages/apply/backend"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
@@ -170,7 +171,7 @@ func opensBefore(path string, index uint64) bool {
 	return err == nil && last < index
 }
 
-// readMarkers reads what fencing and repair have left in the directory.
+// readMarkers reads what fencing, repair and earlier starts have left in the directory.
 func (e *examiner) readMarkers(c bootstrap.Config) {
 	marker, fenced := fence.Read(c.SnapDir)
 	differ := func(a, b uint64) bool { return a != 0 && b != 0 && a != b }
@@ -180,6 +181,8 @@ func (e *examiner) readMarkers(c bootstrap.Config) {
 			e.memberID, e.clusterID = marker.MemberID, marker.ClusterID
 		}
 	}
+	mark := retired.Directory{SnapDir: c.SnapDir, MemberID: e.memberID, ClusterID: e.clusterID}
+	e.retired, e.retiredPath = mark.Reason(), mark.Path()
 
 	known, err := integrity.Read(c.SnapDir)
 	if err != nil {

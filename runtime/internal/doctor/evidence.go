@@ -34,6 +34,8 @@ type evidence struct {
 	memberID, clusterID uint64           // zero if unknown
 	members             []members.Member // empty if unknown
 	removed             bool
+	retired             error // why the directory is marked as out of date
+	retiredPath         string
 }
 
 // paths holds the locations of a member's files.

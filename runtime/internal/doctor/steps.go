@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"sluice/internal/dbcheck"
 	"sluice/internal/text"
+	"sluice/runtime/internal/retired"
 	"sluice/stages/apply/members"
 )
 
@@ -131,6 +133,18 @@ func (c *core) adviseReplacement() {
 			c.report.footer = withAuto + ` Without a quorum, follow "Lost quorum" in docs/runbooks.md.`
 		}
 	}
+}
+
+func (c *core) adviseRetired() {
+	c.report.warning = "Do not force a new cluster from this directory. Only if no newer data is left anywhere, delete " +
+		text.Quote(c.retiredPath) + " to accept this older state."
+	if !errors.Is(c.retired, retired.ErrSuperseded) {
+		c.adviseReplacement()
+		return
+	}
+	c.advise("If the other members have a quorum, move this data aside. The member then replaces itself again:",
+		append(c.moveAll(), c.start("--initial-cluster-state auto"))...)
+	c.report.footer = "Without a quorum, start every member with the directory that it used last."
 }
 
 func (c *core) adviseRejoin() {

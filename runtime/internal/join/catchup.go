@@ -1,11 +1,13 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"go.uber.org/zap"
 
@@ -15,6 +17,7 @@ import (
 	"sluice/runtime/internal/recovery/repair"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
 	"sluice/stages/persist/snap"
 )
 
@@ -35,18 +38,56 @@ type CatchUp struct {
 	Ready     <-chan struct{}
 	Indexes   func() (applied, committed uint64)
 	Promotion *Promotion
+	ClusterID uint64
+	Members   func() *members.Table
+}
+
+// Pending reports whether the member has data, but has yet to found its cluster or to be promoted.
+func (c CatchUp) Pending() bool { return c.Place.MemberID == 0 && (c.founding() || c.Promotion.due()) }
+
+// founding reports whether this member has the first state of a cluster in which nobody has served yet.
+func (c CatchUp) founding() bool {
+	list := c.Members().List()
+	return len(list) > 1 && !slices.ContainsFunc(list, func(m members.Member) bool { return len(m.ClientURLs) > 0 })
+}
+
+// transfers describes the peers that are receiving the first state, or returns "".
+func (c CatchUp) transfers(ctx context.Context) string {
+	if !c.founding() {
+		return ""
+	}
+	var receivers []string
+	peers := remote.Others(c.Members().List(), c.Members().Local())
+	for i, r := range survey(ctx, c.Transport, peers, nil) {
+		if r.Cluster == c.ClusterID && len(r.Members) == 0 {
+			receivers = append(receivers, fmt.Sprintf("%s has received %s", peers[i].Name, text.Bytes(r.Received)))
+		}
+	}
+	if len(receivers) == 0 {
+		return ""
+	}
+	return "waits for the others to receive the first database: " + strings.Join(receivers, ", ")
 }
 
 // Run shows the member's progress, and returns the error of Check.
 func (c CatchUp) Run(ctx context.Context, env worker.Env) error {
-	if c.Place.MemberID == 0 && c.Promotion == nil {
+	if c.Transport == nil {
 		return nil
 	}
-	env.Conditions.Probe(conditionSource, func() []condition.Condition {
-		if !c.joining() {
-			return nil
+	var transfers atomic.Pointer[string]
+	transfers.Store(new(""))
+	activity := func() string { // "" for an ordinary restart
+		switch {
+		case c.ready():
+			return ""
+		case c.Place.MemberID != 0 || c.Promotion.awaited():
+			return cmp.Or(*transfers.Load(), c.progress())
 		}
-		return []condition.Condition{condition.Joining.Warn("{member} %s.", c.progress())}
+		return *transfers.Load()
+	}
+	env.Conditions.Probe(conditionSource, func() []condition.Condition {
+		now := activity()
+		return condition.If(now != "", condition.Joining.Warn("{member} %s.", now))
 	})
 	calls, cancel := worker.UntilStop(ctx, env)
 	defer cancel()
@@ -54,7 +95,8 @@ func (c CatchUp) Run(ctx context.Context, env worker.Env) error {
 		if err := worker.Sleep(ctx, env, progressLogEvery); err != nil || c.ready() {
 			return err
 		}
-		if progress := c.progress(); c.joining() && progress != logged {
+		transfers.Store(new(c.transfers(calls)))
+		if progress := activity(); progress != "" && progress != logged {
 			env.Log.Info("catching up with the cluster", zap.String("progress", progress))
 			logged = progress
 		}
@@ -62,11 +104,6 @@ func (c CatchUp) Run(ctx context.Context, env worker.Env) error {
 			return err
 		}
 	}
-}
-
-// joining is true for a member that started with data only while it waits for its promotion.
-func (c CatchUp) joining() bool {
-	return !c.ready() && (c.Place.MemberID != 0 || c.Promotion.awaited())
 }
 
 func (c CatchUp) ready() bool {
@@ -92,17 +129,25 @@ func (c CatchUp) Check(ctx context.Context) error {
 	return lostError{}
 }
 
-func (c CatchUp) progress() string {
-	var received int64
-	files, _ := os.ReadDir(c.SnapDir) // without them, the text is only less exact
+// receivedBytes returns the size of the database that is arriving in snapDir.
+func receivedBytes(snapDir string) (received int64) {
+	files, _ := os.ReadDir(snapDir) // without them, the text is only less exact
 	for _, f := range files {
 		incoming := strings.HasPrefix(f.Name(), "tmp") || strings.HasSuffix(f.Name(), ".snap.db")
 		if info, err := f.Info(); err == nil && incoming && f.Name() != snap.BallastName {
 			received = max(received, info.Size())
 		}
 	}
+	return received
+}
+
+func (c CatchUp) progress() string {
+	received := receivedBytes(c.SnapDir)
 	switch applied, committed := c.Indexes(); {
 	case received == 0 && c.Promotion.awaited():
+		if leader, ok := c.Members().Get(c.Promotion.Leader()); ok && !c.Promotion.Connected(leader.ID) {
+			return "is a learner, and is not promoted while it cannot dial the leader, " + describe(leader)
+		}
 		return "is a learner, and waits for the leader to promote it. That needs healthy voters and free disk space"
 	case received > 0 && c.Place.DatabaseBytes > 0:
 		return fmt.Sprintf("has received %s of a database of about %s",

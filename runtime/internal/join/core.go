@@ -17,20 +17,22 @@ const unlistedMax = 32
 
 // core makes the decisions of a member without data.
 type core struct {
-	self     applicant
-	token    string
-	founder  string          // the first name in --initial-cluster
-	previous bootstrap.Place // that an earlier start took without receiving data; zero if there is none
+	self      applicant
+	token     string
+	checkRoom func(databaseBytes int64) error
+	previous  bootstrap.Place // that an earlier start took without receiving data; zero if there is none
 
 	contacts []members.Member // the other listed members, and then the unlisted ones
 	listed   int
 	founders []members.Member // of the previous round, if it was unanimous
+	replaces uint64           // the cluster in which a member has served at this address, once this one has applied there
 }
 
 // step is the result of a round. At most one of renew, founders and join is set.
 type step struct {
 	renew    bool // the ticket has been used before
 	founders []members.Member
+	peers    []applicant // the other listed members, with founders
 	join     *response
 	as       uint64 // the ID to join with
 	claimed  bool   // an operator has chosen that ID
@@ -54,7 +56,11 @@ func (c *core) meet(m members.Member) {
 // decide takes the responses of the contacts, in their order.
 func (c *core) decide(responses []response) step {
 	var views []response
+	var empty []string
 	for i, r := range responses {
+		if r.Empty != nil {
+			empty = append(empty, r.Empty.Name)
+		}
 		// An unlisted address may have gone to an unrelated cluster.
 		_, listsSelf := r.memberAt(c.self.PeerURLs)
 		_, listsContact := r.member(c.contacts[i].ID)
@@ -98,7 +104,7 @@ func (c *core) decide(responses []response) step {
 		return waits("because %s belongs to cluster %x, in which no member has a name from --initial-cluster; "+
 			"one is %s. Correct the list, and restart", best.from, best.Cluster, describe(best.Members[0]))
 	}
-	return c.apply(slices.DeleteFunc(views, func(v response) bool { return v.Cluster != best.Cluster }))
+	return c.apply(slices.DeleteFunc(views, func(v response) bool { return v.Cluster != best.Cluster }), empty)
 }
 
 // foreign reports whether the cluster of v has none of the listed members, as after a copied file or a reused address.
@@ -120,7 +126,8 @@ func served(views []response, id uint64) bool {
 }
 
 // apply finds a way into the one cluster that views describe. The first view is the leader's, if that has responded.
-func (c *core) apply(views []response) step {
+// empty names the contacts without data.
+func (c *core) apply(views []response, empty []string) step {
 	best := &views[0]
 	for _, v := range views {
 		id := c.previous.MemberID
@@ -139,7 +146,15 @@ func (c *core) apply(views []response) step {
 	if added && current && !served(views, entry.ID) && !removed(views, entry.ID) {
 		return step{join: best, as: entry.ID, claimed: true}
 	}
-	c.self.Cluster = best.Cluster
+	if err := c.checkRoom(best.Bytes); err != nil { // its old ID stays, in case the right volume is merely unmounted
+		c.self.Cluster = 0
+		wait := waits("for disk space before it joins cluster %x. Check that its volume is mounted", best.Cluster)
+		wait.detail = "There is " + err.Error()
+		return wait
+	}
+	if c.self.Cluster = best.Cluster; len(entry.ClientURLs) > 0 {
+		c.replaces = best.Cluster
+	}
 	switch {
 	case best.Reason != "":
 		return step{reason: fmt.Sprintf("to join cluster %x: %s", best.Cluster, best.Reason), command: best.Command}
@@ -148,18 +163,29 @@ func (c *core) apply(views []response) step {
 	case manual:
 		return step{
 			reason:  fmt.Sprintf("to join cluster %x: %s", best.Cluster, roles.NotAllAuto),
+			detail:  "Once it has joined, it needs etcdctl member promote to vote",
 			command: roles.ManualCommand(entry.ID, c.self.Name, c.self.PeerURLs),
 		}
 	case present > voters/2:
 		return waits("for a response from the leader of cluster %x", best.Cluster)
 	}
-	return waits("for a quorum in cluster %x: %d of %d voters have responded with data. Others that are missing: %s. "+
-		"If too few can ever return, use --force-new-cluster as in docs/runbooks.md#lost-quorum",
-		best.Cluster, present, voters, cmp.Or(strings.Join(absent, ", "), "none"))
+	var holders []string
+	for _, v := range views {
+		holders = append(holders, v.from)
+	}
+	absent = slices.DeleteFunc(absent, func(m members.Member) bool { return slices.Contains(empty, m.Name) })
+	wait := waits("for a quorum in cluster %x: %d of %d voters have responded with data. With data: %s. Not responding: %s. ",
+		best.Cluster, present, voters, strings.Join(holders, ", "), describeAll(absent))
+	if c.self.Restores {
+		wait.reason += "That data blocks --initial-restore. To restore anyway, stop its members and move it aside. "
+	}
+	wait.reason += "To continue from that data if too few voters can ever return, use --force-new-cluster as in " +
+		"docs/runbooks.md#lost-quorum"
+	return wait
 }
 
-// countVoters also describes the voters that are neither among views nor at ownURLs.
-func countVoters(views []response, ownURLs []string) (voters, present int, absent []string) {
+// countVoters also returns the voters that are neither among views nor at ownURLs.
+func countVoters(views []response, ownURLs []string) (voters, present int, absent []members.Member) {
 	for _, m := range views[0].Members {
 		switch {
 		case m.IsLearner:
@@ -167,74 +193,22 @@ func countVoters(views []response, ownURLs []string) (voters, present int, absen
 		case slices.ContainsFunc(views, func(v response) bool { return v.Member == m.ID }):
 			present++
 		case !shareURL(m.PeerURLs, ownURLs):
-			absent = append(absent, describe(m))
+			absent = append(absent, m)
 		}
 		voters++
 	}
 	return voters, present, absent
 }
 
-// found decides in a round in which no contact has shown any data.
-func (c *core) found(responses []response, before []members.Member) step {
-	founders := []members.Member{{ID: c.self.ID, Name: c.self.Name, PeerURLs: c.self.PeerURLs}}
-	var silent, causes []string
-	var progress string
-	for i, r := range responses {
-		m := c.contacts[i]
-		switch {
-		case r.err != nil:
-			silent, causes = append(silent, describe(m)), append(causes, r.err.Error())
-		case i >= c.listed:
-		case r.Empty == nil:
-			return waits("for %s, which has joined cluster %x but has not received its data", describe(m), r.Cluster)
-		default:
-			if problem := c.disagreement(m, *r.Empty); problem != "" {
-				return waits("to found a cluster, but %s %s. Correct that, and restart the member that you changed",
-					describe(m), problem)
-			}
-			founders = append(founders, members.Member{ID: r.Empty.ID, Name: m.Name, PeerURLs: m.PeerURLs})
-			progress = cmp.Or(progress, r.Empty.Progress)
-		}
-	}
-	if len(silent) > 0 {
-		s := waits("for a response from %s. A cluster is founded only when every member says that it has no data. "+
-			"Start them with --initial-cluster-state=auto. If they have no data either, or if you take them out of "+
-			"--initial-cluster and restart, the new cluster is empty unless --initial-restore is set",
-			strings.Join(silent, ", "))
-		s.detail = "Last errors: " + strings.Join(causes, "; ")
-		return s
-	}
-	if c.self.Name != c.founder {
-		return step{reason: "for " + c.founder + " to found the cluster", detail: progress}
-	}
-	c.founders = founders
-	if !slices.EqualFunc(founders, before, func(a, b members.Member) bool { return a.ID == b.ID }) {
-		return step{}
-	}
-	return step{founders: founders}
-}
-
-// disagreement says why this member and the empty contact m cannot found a cluster together, or returns "".
-func (c *core) disagreement(m members.Member, a applicant) string {
-	lacks := func(own, theirs bool) bool { // the founder would ignore the wish of the other
-		return c.self.Name == c.founder && !own && theirs || a.Name == c.founder && own && !theirs
-	}
-	switch {
-	case a.Name != m.Name:
-		return fmt.Sprintf("has the --name %q", a.Name)
-	case a.List != c.self.List:
-		return "has another --initial-cluster, " + a.List
-	case a.Proof != a.proof(c.token):
-		return "has another --initial-cluster-token"
-	case lacks(c.self.Restores, a.Restores):
-		return "differs in --initial-restore, which " + c.founder + " needs as the first by name"
-	case lacks(c.self.SetsRoot, a.SetsRoot):
-		return "differs in --initial-root-password-file, which " + c.founder + " needs as the first by name"
-	}
-	return ""
-}
-
 // describe names a member. The canonical URLs have no password.
 func describe(m members.Member) string {
 	return fmt.Sprintf("%s (%s)", cmp.Or(m.Name, "a member"), strings.Join(address.URLs(m.PeerURLs), ","))
+}
+
+func describeAll(list []members.Member) string {
+	var names []string
+	for _, m := range list {
+		names = append(names, describe(m))
+	}
+	return cmp.Or(strings.Join(names, ", "), "none")
 }

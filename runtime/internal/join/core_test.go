@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/stages/apply/members"
 )
@@ -37,7 +38,8 @@ func view(cluster, member, leads uint64, others ...members.Member) response {
 // firstOfThree has the ticket of ID 11, and the empty log of ID 7 in cluster A.
 func firstOfThree() *core {
 	return &core{
-		self: *empty(1).Empty, token: token, founder: "m1", contacts: []members.Member{at(2, 0), at(3, 0)}, listed: 2,
+		self: *empty(1).Empty, token: token, checkRoom: func(int64) error { return nil },
+		contacts: []members.Member{at(2, 0), at(3, 0)}, listed: 2,
 		previous: bootstrap.Place{MemberID: 7, ClusterID: clusterA},
 	}
 }
@@ -81,7 +83,7 @@ func TestWhatAnEmptyMemberDecides(t *testing.T) {
 		"an operator has added it":   {silent, view(clusterA, 3, 1, added), "to add it"},
 		"it was added beside etcd":   {silent, view(clusterA, 0, 0, added), "joins a as 5"},
 		"it is the second voter":     {silent, pair, "joins a as 5"},
-		"only a follower says so":    {silent, view(clusterA, 3, 0, added), "are missing: m2"},
+		"only a follower says so":    {silent, view(clusterA, 3, 0, added), "Not responding: m2"},
 		"one has seen it run":        {view(clusterA, 2, 0, ran), view(clusterA, 0, 0, added), "member remove 5"},
 		"etcd has seen it run":       {silent, view(clusterA, 0, 0, ran), "member remove 5 && etcdctl member add m1"},
 		"two clusters":               {view(clusterA, 2, 0), view(clusterB, 3, 0), "cluster a, but m3"},
@@ -133,5 +135,61 @@ func TestAWrongAddressInTheListJoinsNoForeignCluster(t *testing.T) {
 	round[0].Members = append(round[0].Members, members.Member{ID: 5, PeerURLs: c.self.PeerURLs, IsLearner: true})
 	if got := c.decide(round); c.self.Cluster != clusterB {
 		t.Errorf("after an operator has added it, it %s", got)
+	}
+}
+
+func TestOnlyVotersVoteInANewCluster(t *testing.T) {
+	const voter, replica, standby = announce.Role(""), announce.Replica, announce.Standby
+	for want, roles := range map[string][3]announce.Role{
+		"m1 m2 (m3)":                  {voter, voter, replica},
+		"m1 (m2)":                     {voter, standby, replica}, // one learner is allowed
+		"m1 m2 m3":                    {standby, standby, standby},
+		"for m3 to found the cluster": {replica, standby, voter},
+	} {
+		var round []response
+		for i, role := range roles {
+			round = append(round, empty(i+1, func(a *applicant) { a.Role, a.LearnersMax = role, 3-i }))
+		}
+		c := firstOfThree()
+		c.self = *round[0].Empty
+		c.decide(round[1:])
+		next := c.decide(round[1:])
+		got := next.reason
+		for _, m := range next.founders {
+			got += fmt.Sprintf(map[bool]string{false: " %s", true: " (%s)"}[m.IsLearner], m.Name)
+		}
+		if strings.TrimSpace(got) != want {
+			t.Errorf("%q: got %q, want %q", roles, got, want)
+		}
+	}
+}
+
+func TestAMemberWithoutRoomLeavesItsOldIDInPlace(t *testing.T) {
+	c, round := firstOfThree(), []response{silent, view(clusterA, 3, 1, at(1, 5))}
+	c.checkRoom = func(int64) error { return errors.New("not enough space") }
+	if got := c.decide(round); !strings.Contains(got.reason, "disk space") || c.self.Cluster != 0 {
+		t.Errorf("it %s, and applies to cluster %x", got, c.self.Cluster)
+	}
+}
+
+func TestABlockedRestoreNamesTheMemberWithData(t *testing.T) {
+	c := firstOfThree()
+	c.self.Restores = true
+	const want = "With data: m3 (http://m3:2380). Not responding: none. That data blocks --initial-restore"
+	if got := c.decide([]response{empty(2), view(clusterA, 3, 0, at(1, 5))}); !strings.Contains(got.reason, want) {
+		t.Errorf("it %s", got)
+	}
+}
+
+func TestLatestWaitsForAPeerThatNamesAnotherSource(t *testing.T) {
+	for want, change := range map[string]func(*applicant){
+		"differs in --initial-restore": func(a *applicant) { a.Restores, a.Source = true, "file" },
+		"differs in --archive-url":     func(a *applicant) { a.Archive = "s3://other" },
+	} {
+		c := firstOfThree()
+		c.self.Restores, c.self.Latest = true, true
+		if got := c.decide([]response{empty(2), empty(3, change)}); !strings.Contains(got.reason, want) {
+			t.Errorf("it %s, want %q", got, want)
+		}
 	}
 }

@@ -16,7 +16,7 @@
 //   - If a cluster lists its ID, it joins.
 //   - If there is a cluster, it names that cluster in its record, which asks for admission. The leader calls back,
 //     and package roles removes the member's old ID and adds the new one.
-//   - If all contacts are empty, the first member by name founds a cluster with a random ID. The responses of one round
+//   - If all contacts are empty, the first voter by name founds a cluster with a random ID. The responses of one round
 //     are not simultaneous, so it needs the same tickets in two rounds in a row.
 //
 // The first state is a snapshot, which Raft sends to the others. If it is lost before any of them has it, they restart

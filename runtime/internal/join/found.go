@@ -7,50 +7,83 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
 	"sluice/internal/text"
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/notice"
 	"sluice/runtime/internal/restore"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
 )
 
-// prepare stages the first state, apart from its membership.
-func (s *Seeker) prepare(ctx context.Context) (err error) {
-	if s.first, err = restore.NewFirst(s.Storage.StagingDir()); err != nil {
-		return err
-	}
-	if s.RootPassword != nil {
-		password, err := s.RootPassword()
-		if err == nil {
-			s.first.RootHash, err = auth.HashPassword(password, s.BcryptCost)
-		}
-		if err != nil {
-			return fmt.Errorf("--initial-root-password-file: %w", err)
-		}
-		if strings.TrimSpace(password) != password {
-			s.Storage.Logger.Warn("--initial-root-password-file begins or ends with a space, which is part of the password")
-		}
-	}
-	if s.Restore == nil {
+const foundedEmpty = "founded an empty cluster, because no member had data."
+
+// prepare stages the first state, apart from its membership. s.first stays nil if the member has to wait.
+func (s *Seeker) prepare(ctx context.Context, peers []applicant) error {
+	if time.Now().Before(s.retryAt) {
 		return nil
 	}
-	source, err := s.Restore()
-	if err == nil {
-		var mu sync.Mutex // a step may report from several goroutines
-		source.Progress = func(step string, done, total int64) {
-			mu.Lock()
-			defer mu.Unlock()
-			s.progress(step, done, total)
+	first, err := restore.NewFirst(s.Storage.StagingDir())
+	if err != nil {
+		return err
+	}
+	if first.RootHash, err = s.rootHash(); err != nil {
+		return fmt.Errorf("--initial-root-password-file: %w", err)
+	}
+	s.origin = foundedEmpty
+	var source restore.Config
+	if s.Restore != nil {
+		if source, err = s.Restore(); err == nil && !s.Latest {
+			err = s.load(ctx, first, source)
 		}
-		err = s.first.Load(ctx, source)
 	}
 	if err != nil { // not wrapped, so that nobody takes a damaged source for this member's own database
 		return cmp.Or(ctx.Err(), fmt.Errorf("--initial-restore: %s", err.Error()))
 	}
+	if began := time.Now(); !s.Latest {
+		s.notePassedOver(ctx, first, peers)
+	} else if err := s.loadLatest(ctx, first, source, peers); err != nil {
+		s.retryAt = time.Now().Add(time.Second + 2*time.Since(began)) // an attempt may download the whole archive
+		next := waits("to restore the latest state: %v", err)
+		s.core.self.Progress = "That member waits " + next.reason
+		s.wait(next)
+		return nil
+	}
+	s.first = first
 	return nil
+}
+
+func (s *Seeker) rootHash() (string, error) {
+	if s.RootPassword == nil {
+		return "", nil
+	}
+	password, err := s.RootPassword()
+	if err != nil {
+		return "", err
+	}
+	if strings.TrimSpace(password) != password && s.retryAt.IsZero() {
+		s.Storage.Logger.Warn("--initial-root-password-file begins or ends with a space, which is part of the password")
+	}
+	return auth.HashPassword(password, s.BcryptCost)
+}
+
+func (s *Seeker) load(ctx context.Context, first *restore.First, source restore.Config) error {
+	var mu sync.Mutex // a step may report from several goroutines
+	began := time.Now()
+	source.Progress = func(step string, done, total int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		if s.retryAt.IsZero() || time.Since(began) > progressLogEvery { // a quick retry leaves the last error in view
+			s.progress(step, done, total)
+		}
+	}
+	err := first.Load(ctx, source)
+	s.origin = fmt.Sprintf("restored the cluster from revision %d of %s, because no member had data.",
+		first.Restored, cmp.Or(source.Archive.URL, source.File))
+	return err
 }
 
 func (s *Seeker) progress(step string, done, total int64) {
@@ -76,7 +109,13 @@ func (s *Seeker) found(founders []members.Member) (bootstrap.Place, error) {
 	}
 	s.Storage.Logger.Info("founding a cluster, because no member has data",
 		zap.String("cluster-id", text.Hex(place.ClusterID)), zap.String("initial-cluster", s.core.self.List),
-		zap.Int64("restored-revision", s.first.Restored), zap.Bool("initial-root", s.first.RootHash != ""))
+		zap.Int64("restored-revision", s.first.Restored),
+		zap.Bool("initial-root", s.first.RootHash != "" && !s.first.KeptPassword))
+	if s.first.KeptPassword {
+		s.Storage.Logger.Warn("the restored root keeps its password, so --initial-root-password-file was not applied; " +
+			"see docs/runbooks.md#the-root-password-is-lost")
+	}
+	notice.Post(s.Storage.Logger, s.Storage.SnapDir, place.ClusterID, s.origin)
 	s.Audit("found_cluster", place.MemberID)
 	s.report(fmt.Sprintf("is founding cluster %x", place.ClusterID))
 	return place, nil

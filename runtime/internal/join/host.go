@@ -24,6 +24,7 @@ type Host struct {
 	Transport  Transport
 	ClusterID  uint64
 	Token      string
+	SnapDir    string
 	Members    func() *members.Table
 	LeaderTerm func() uint64
 	Bytes      func() int64  // of the database
@@ -45,6 +46,9 @@ func (h *Host) Serve(request []byte) ([]byte, error) {
 	r := response{
 		Cluster: h.ClusterID, Member: table.Local(), Members: table.List(), Removed: table.RemovedIDs(),
 		Leads: h.LeaderTerm(), Bytes: h.Bytes(),
+	}
+	if len(r.Members) == 0 {
+		r.Received = receivedBytes(h.SnapDir)
 	}
 	if len(request) == 0 {
 		return json.Marshal(r)
@@ -82,7 +86,7 @@ func (h *Host) record(a applicant, listed bool) application {
 		h.applications = append(others[max(len(others)+1-applicationsMax, 0):], known)
 		h.Arrived.Notify()
 	}
-	known.active, known.Replaces = true, known.Replaces || listed
+	known.active, known.Replaces, known.Role = true, known.Replaces || listed, a.Role
 	return *known
 }
 

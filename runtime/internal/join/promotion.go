@@ -3,7 +3,10 @@ package join
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
+
+	"go.uber.org/zap"
 
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
@@ -13,9 +16,9 @@ import (
 // Promotion delays the readiness of a learner that its leader is going to promote. An operator stops the next member
 // as soon as this one is ready, and the quorum then needs its vote.
 //
-// A nil Promotion, for a member without auto or with another role, delays nothing.
+// A nil Promotion, for a member without auto or a replica, delays nothing.
 type Promotion struct {
-	Learner   func() bool
+	Due       func() bool // the member is a learner, and should vote
 	Leader    func() uint64
 	Connected func(id uint64) bool
 	Status    func(ctx context.Context, id uint64) (announce.Status, error)
@@ -30,7 +33,12 @@ func (p *Promotion) Await(ctx context.Context, env worker.Env) error {
 	}
 	calls, cancel := worker.UntilStop(ctx, env)
 	defer cancel()
-	for p.Learner() && !p.manual(calls, env) {
+	for p.Due() {
+		if p.manual(calls, env) {
+			env.Log.Warn("the leader does not run with auto, so it may leave this member a learner",
+				zap.String("command", fmt.Sprintf("etcdctl member promote %x", env.ID)))
+			break
+		}
 		p.waiting.Store(true)
 		if err := worker.Sleep(ctx, env, env.Heartbeat); err != nil {
 			return err
@@ -52,3 +60,5 @@ func (p *Promotion) manual(ctx context.Context, env worker.Env) bool {
 }
 
 func (p *Promotion) awaited() bool { return p != nil && p.waiting.Load() }
+
+func (p *Promotion) due() bool { return p != nil && p.Due() }

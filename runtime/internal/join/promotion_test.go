@@ -28,7 +28,7 @@ func TestLearnerWaitsUnlessItsLeaderIsKnownNotToPromoteIt(t *testing.T) {
 		bubble.Test(t, func(t *testing.T) {
 			start := time.Now()
 			p := Promotion{
-				Learner:   func() bool { return time.Since(start) < time.Minute },
+				Due:       func() bool { return time.Since(start) < time.Minute },
 				Leader:    func() uint64 { return 1 },
 				Connected: func(uint64) bool { return leader.connected },
 				Status: func(context.Context, uint64) (announce.Status, error) {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"sluice/runtime/address"
+	"sluice/runtime/internal/announce"
+	"sluice/runtime/internal/saved"
 	"sluice/stages/apply/members"
 )
 
@@ -48,6 +50,20 @@ type applicant struct {
 	Restores bool   `json:"restores,omitempty"`
 	SetsRoot bool   `json:"setsRoot,omitempty"`
 	Progress string `json:"progress,omitempty"` // of the founder's restore
+
+	// Release 0.7.0 has none of these.
+	Role        announce.Role `json:"role,omitempty"` // empty for a voter
+	LearnersMax int           `json:"learnersMax,omitempty"`
+	Source      string        `json:"source,omitempty"` // --initial-restore, unless that is latest
+	Latest      bool          `json:"latest,omitempty"`
+	Archive     string        `json:"archive,omitempty"` // --archive-url
+	Backups     *backups      `json:"backups,omitempty"` // nil until it has looked
+}
+
+// backups is what a member has found in its --backup-dir.
+type backups struct {
+	Newest []saved.State `json:"newest,omitempty"`
+	Error  string        `json:"error,omitempty"`
 }
 
 // proof is of no use with another ID or address.
@@ -59,12 +75,13 @@ func (a applicant) proof(token string) string {
 type response struct {
 	Empty *applicant `json:"empty,omitempty"`
 
-	Cluster uint64           `json:"cluster,omitempty"`
-	Member  uint64           `json:"member,omitempty"`  // 0 if it does not run with auto
-	Members []members.Member `json:"members,omitempty"` // none until it has received its first data
-	Removed []uint64         `json:"removed,omitempty"`
-	Leads   uint64           `json:"leads,omitempty"` // the term, if it is the leader
-	Bytes   int64            `json:"bytes,omitempty"` // of its database
+	Cluster  uint64           `json:"cluster,omitempty"`
+	Member   uint64           `json:"member,omitempty"`  // 0 if it does not run with auto
+	Members  []members.Member `json:"members,omitempty"` // none until it has received its first data
+	Removed  []uint64         `json:"removed,omitempty"`
+	Leads    uint64           `json:"leads,omitempty"`    // the term, if it is the leader
+	Bytes    int64            `json:"bytes,omitempty"`    // of its database
+	Received int64            `json:"received,omitempty"` // bytes of its first data
 
 	// Why the leader does not admit the sender yet, and what an operator can do.
 	Reason  string `json:"reason,omitempty"`

@@ -17,8 +17,11 @@ import (
 	"sluice/internal/condition"
 	"sluice/internal/text"
 	"sluice/runtime/address"
+	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
+	"sluice/runtime/internal/notice"
 	"sluice/runtime/internal/restore"
+	"sluice/runtime/internal/saved"
 	"sluice/stages/apply/members"
 )
 
@@ -39,6 +42,10 @@ type Options struct {
 	// are called only when this member founds a cluster.
 	Restore      func() (restore.Config, error)
 	RootPassword func() (string, error)
+	// Source names what Restore returns, for comparison with the other members.
+	Source string
+	// Latest selects the newest state in the cluster's archive and backups. Restore then gives only the options.
+	Latest bool
 	// ClientCertificates says that this member's clients need a certificate.
 	ClientCertificates bool
 }
@@ -46,16 +53,23 @@ type Options struct {
 // Seeker finds the place of a member without data.
 type Seeker struct {
 	Options
-	Storage    bootstrap.Config
-	Interval   time.Duration // between rounds
-	BcryptCost int
-	Conditions *condition.Set
-	Audit      func(action string, member uint64)
+	Storage     bootstrap.Config
+	Interval    time.Duration // between rounds
+	BcryptCost  int
+	Conditions  *condition.Set
+	Audit       func(action string, member uint64)
+	CheckRoom   func(databaseBytes int64) error
+	Role        announce.Role
+	LearnersMax int
+	Saved       saved.Places
 
-	core   core
-	first  *restore.First // nil until the first state is prepared
-	dialed chan []string
-	record atomic.Pointer[applicant] // written by Seek, read by the peers' requests; nil once it has a place
+	core    core
+	first   *restore.First          // nil until the first state is prepared
+	origin  string                  // of the first state, for the notice
+	retryAt time.Time               // of a restore of the latest state that has failed
+	backups atomic.Pointer[backups] // written by watchBackups, read by Seek
+	dialed  chan []string
+	record  atomic.Pointer[applicant] // written by Seek, read by the peers' requests; nil once it has a place
 
 	logged   string
 	loggedAt time.Time
@@ -68,6 +82,9 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 			err = errors.Join(err, os.RemoveAll(s.Storage.StagingDir()))
 		}
 	}()
+	seeking, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.watchBackups(seeking)
 	if err := s.begin(ctx, previous); err != nil {
 		return place, err
 	}
@@ -79,7 +96,13 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 		if err != nil {
 			return place, err
 		}
-		switch next := s.core.decide(survey(ctx, s.Transport, s.core.contacts, request)); {
+		replaces := s.core.replaces
+		next := s.core.decide(survey(ctx, s.Transport, s.core.contacts, request))
+		if s.core.replaces != replaces { // now, because a restart after the removal would find no trace of the old ID
+			notice.Post(s.Storage.Logger, s.Storage.SnapDir, s.core.replaces,
+				"started without its data, and so replaced itself. If its disk is not new, check that its volume is mounted.")
+		}
+		switch {
 		case ctx.Err() != nil:
 		case next.renew:
 			err = s.drawTicket(true)
@@ -88,12 +111,14 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 				return place, nil
 			}
 		case next.founders == nil:
-			s.wait(next)
+			if s.wait(next); s.Latest && s.core.self.Cluster != 0 { // that cluster may have saved more since
+				s.first = nil
+			}
 		case listened < listenMin:
 			err, listened = s.Transport.Pause(ctx, max(listenMin-listened-s.Interval, 0)), listenMin
 		case len(s.dialed) > 0:
 		case s.first == nil:
-			err = s.prepare(ctx) // this can take long, so another round follows
+			err = s.prepare(ctx, next.peers) // this can take long, so another round follows
 		default:
 			return s.found(next.founders)
 		}
@@ -111,7 +136,7 @@ func (s *Seeker) begin(ctx context.Context, previous bootstrap.Place) error {
 		return err
 	}
 	slices.SortFunc(initial.Members, func(a, b members.Member) int { return cmp.Compare(a.Name, b.Name) })
-	c := core{token: s.Storage.InitialClusterToken, founder: initial.Members[0].Name, previous: previous}
+	c := core{token: s.Storage.InitialClusterToken, checkRoom: s.CheckRoom, previous: previous}
 	var list []string
 	for _, m := range initial.Members {
 		for _, u := range address.URLs(m.PeerURLs) {
@@ -124,6 +149,14 @@ func (s *Seeker) begin(ctx context.Context, previous bootstrap.Place) error {
 		}
 	}
 	c.self.List, c.self.Restores, c.self.SetsRoot = strings.Join(list, ","), s.Restore != nil, s.RootPassword != nil
+	c.self.LearnersMax, c.self.Latest = s.LearnersMax, s.Latest
+	c.self.Archive = strings.TrimRight(s.Saved.Archive.URL, "/")
+	if s.Role != announce.Voter {
+		c.self.Role = s.Role
+	}
+	if !s.Latest {
+		c.self.Source = s.Source
+	}
 	c.listed = len(c.contacts)
 	s.core, s.dialed = c, make(chan []string, unlistedMax)
 	if err := s.drawTicket(false); err != nil {
@@ -148,7 +181,10 @@ func (s *Seeker) drawTicket(renew bool) error {
 	return err
 }
 
-func (s *Seeker) publish() { s.record.Store(new(s.core.self)) }
+func (s *Seeker) publish() {
+	s.core.self.Backups = s.backups.Load()
+	s.record.Store(new(s.core.self))
+}
 
 func (s *Seeker) serve([]byte) ([]byte, error) {
 	record := s.record.Load()
@@ -170,9 +206,7 @@ func (s *Seeker) join(ctx context.Context, next step) (bootstrap.Place, bool) {
 	}
 	s.Storage.Logger.Info("joining a cluster",
 		zap.String("cluster-id", text.Hex(v.Cluster)), zap.String("local-member-id", text.Hex(next.as)))
-	if s.Restore != nil && slices.ContainsFunc(v.Members, func(m members.Member) bool {
-		return m.ID == next.as && m.IsLearner
-	}) {
+	if s.Restore != nil && !s.Latest && s.core.self.Cluster == v.Cluster {
 		s.Storage.Logger.Warn("--initial-restore has no effect, because other members have data")
 	}
 	s.report(fmt.Sprintf("is joining cluster %x", v.Cluster))

@@ -84,6 +84,9 @@ func (m *Disk) check(context.Context) error {
 	m.report(observed)
 	avoid := observed > m.cfg.StallMax && (m.Stalled() || observed > m.env.RequestTimeout || m.peersFaster())
 	if m.stalled.Swap(avoid) != avoid {
+		if m.cfg.Board != nil {
+			m.cfg.Board.Update(func(s *announce.Status) { s.Stalled = avoid })
+		}
 		close(*m.changed.Swap(new(make(chan struct{}))))
 	}
 	return nil

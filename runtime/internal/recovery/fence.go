@@ -19,7 +19,7 @@ func (w *Workers) openFence(clusterID uint64, existing bool) (err error) {
 		return err
 	}
 	if marker, fenced := w.Fence.Marker(); fenced { // no majority would be left to check or replace its data
-		return fmt.Errorf("cannot force a new cluster: %w (%s); use an unfenced member or a backup, "+
+		return fmt.Errorf("cannot force a new cluster: %w (%s); remove the flag, use an unfenced member or a backup, "+
 			"or delete %s to accept this member's data", fence.ErrFenced, marker, fence.Path(w.cfg.SnapDir))
 	}
 	return nil

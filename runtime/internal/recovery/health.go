@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"time"
 
 	"sluice/internal/condition"
@@ -21,7 +22,29 @@ func (w *Workers) Health() health.Cluster {
 }
 
 func (w *Workers) peers() []roles.Peer {
-	return roles.Peers(w.stages.Store.Tables().Members.List(), w.Board.Peer, w.connected)
+	return roles.Peers(w.stages.Store.Tables().Members.List(), w.status, w.connected)
+}
+
+// status is Board.Peer, with this member's own volumes as they were last measured.
+func (w *Workers) status(id uint64) (announce.Status, bool) {
+	s, ok := w.Board.Peer(id)
+	if id == w.env.ID {
+		s.Space = w.cfg.LastSpace()
+	}
+	return s, ok
+}
+
+// LowOnSpace reports whether a volume of the member id is known to be down to its reserve.
+func (w *Workers) LowOnSpace(id uint64) bool {
+	s, _ := w.status(id)
+	return s.Space != nil && s.Space.Low
+}
+
+// Refresh requests the status of a peer that has just connected or was not live, because Health would be outdated.
+func (w *Workers) Refresh(ctx context.Context, id uint64) {
+	if s, ok := w.Board.Peer(id); !ok || !w.settled(id) || !(roles.Peer{Connected: true, Status: &s}).Live() {
+		_, _ = w.Board.Fetch(ctx, id) // the old status expires by itself
+	}
 }
 
 // settled reports whether the peers have had the time to notice that a connected member is there, and to announce it.

@@ -71,8 +71,10 @@ type Config struct {
 	Network     Network
 	Space       Space
 	SpaceStatus func() *announce.Space
-	Applied     func() uint64 // the published index
-	Watched     func() int64  // see announce.Status
+	LastSpace   func() *announce.Space              // does not measure
+	RaftStatus  func() (stored uint64, cutOff bool) // see announce.Status
+	Applied     func() uint64                       // the published index
+	Watched     func() int64                        // see announce.Status
 	Metrics     *tracing.Metrics
 }
 
@@ -135,7 +137,7 @@ type Workers struct {
 	Scrubber  *scrub.Scrubber
 	Roles     *roles.Controller
 	Host      *join.Host      // nil without Config.Auto
-	Promotion *join.Promotion // nil without Config.Auto, and for a standby or replica
+	Promotion *join.Promotion // nil without Config.Auto, and for a replica
 	donor     *repair.Donor
 	arbiter   *repair.Arbiter
 	requester *repair.Requester  // nil unless the member repairs itself
@@ -151,7 +153,7 @@ func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 	w.env, w.clusterID = env, clusterID
 	w.Board = announce.New(env, announce.Config{
 		Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied, Space: w.cfg.SpaceStatus,
-		Watched: w.cfg.Watched,
+		Watched: w.cfg.Watched, Raft: w.cfg.RaftStatus,
 	})
 	if err := w.openArchive(clusterID); err != nil {
 		return err

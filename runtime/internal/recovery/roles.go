@@ -28,12 +28,14 @@ func (w *Workers) buildRoles() {
 		cfg.Auto, cfg.Applicants, cfg.Arrived, cfg.PeersVerified = true, w.Host, w.Host.Arrived, c.Network.PeersVerified()
 		cfg.AuthEnabled = func() bool { return w.stages.Store.Tables().Auth.Enabled() }
 	}
-	if c.Auto != nil && c.Role() == announce.Voter {
+	if c.Auto != nil && c.Role() != announce.Replica {
 		w.Promotion = &join.Promotion{
 			Leader: w.stages.Member.Leader, Connected: w.connected, Status: w.Board.Fetch,
-			Learner: func() bool {
-				self, listed := w.stages.Store.Tables().Members.Get(w.env.ID)
-				return self.IsLearner || !listed // a removal is no promotion
+			Due: func() bool {
+				table := w.stages.Store.Tables().Members
+				self, listed := table.Get(w.env.ID)
+				vacant := c.ReplaceDeadAfter > 0 && len(table.Voters())%2 == 0
+				return self.IsLearner && (c.Role() == announce.Voter || vacant) || !listed // a removal is no promotion
 			},
 		}
 	}
@@ -45,7 +47,7 @@ func (w *Workers) buildHost() {
 	c, store := &w.cfg, w.stages.Store
 	w.Board.Update(func(s *announce.Status) { s.Auto, s.ClientCertificates = true, c.Auto.ClientCertificates })
 	w.Host = &join.Host{
-		Transport: c.Auto.Transport, ClusterID: w.clusterID, Token: c.InitialClusterToken,
+		Transport: c.Auto.Transport, ClusterID: w.clusterID, Token: c.InitialClusterToken, SnapDir: c.SnapDir,
 		Members: func() *members.Table { return store.Tables().Members },
 		Bytes: func() int64 {
 			total, _ := store.Size()

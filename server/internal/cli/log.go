@@ -64,7 +64,7 @@ func logFailure(log *zap.Logger, err error) int {
 	var stage *runtime.StageError
 	var listener *daemon.ListenerError
 	switch {
-	case errors.Is(err, runtime.ErrRemoved):
+	case errors.Is(err, runtime.ErrRemoved) && !errors.Is(err, runtime.ErrSuperseded):
 		log.Warn("server error", zap.Error(runtime.ErrRemoved))
 		log.Warn("data-dir used by this member must be removed")
 		return 1

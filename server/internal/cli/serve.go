@@ -15,6 +15,7 @@ import (
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/daemon"
+	"sluice/server/internal/serving"
 	"sluice/server/logging"
 )
 
@@ -96,7 +97,11 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGTERM, syscall.SIGINT)
 	d.Serve(ctx)
-	notifyReady(log.Logger)
+	go func() {
+		if serving.FactsOf(d.Member()).AwaitLeader(ctx) {
+			notifyReady(log.Logger)
+		}
+	}()
 	select {
 	case received = <-signals:
 		log.Info("received signal; shutting down", zap.String("signal", received.String()))
@@ -120,10 +125,10 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 	}
 }
 
-// stopEnded cleans up after a member that stopped by itself. Removal from the cluster is not a failure.
+// stopEnded cleans up after a member that stopped by itself. Its removal by an operator is not a failure.
 func stopEnded(d *daemon.Daemon, log *zap.Logger) int {
 	err := d.Stop(failedGrace)
-	if errors.Is(err, runtime.ErrRemoved) {
+	if errors.Is(err, runtime.ErrRemoved) && !errors.Is(err, runtime.ErrSuperseded) {
 		log.Warn("server error", zap.Error(runtime.ErrRemoved))
 		return 0
 	}

@@ -42,10 +42,9 @@ func (d *Daemon) serveWhileEmpty(ctx context.Context, fallback http.Handler) err
 	return nil
 }
 
-// serveWhileLearner makes the client ports of a restarted learner respond to probes, because its promotion can take any
-// time.
-func (d *Daemon) serveWhileLearner() {
-	if joining.Enabled(d.cfg) && d.member.Learner() && d.cfg.Text("learner-role") == "voter" {
+// serveWhileJoining makes the client ports respond to probes if the member has restarted before it had joined.
+func (d *Daemon) serveWhileJoining() {
+	if d.member.Joining() {
 		for _, e := range d.endpoints {
 			e.ServeEarly(d.whileJoining(nil))
 		}

@@ -106,9 +106,9 @@ func DerivedSettings(c *config.Config, limit memory.Limit) map[string]int64 {
 
 func prepare(c *config.Config, initialized bool) error {
 	if initialized {
-		return c.PrepareRestart()
+		return cmp.Or(c.PrepareRestart(), joining.CheckLatest(c, true))
 	}
-	return cmp.Or(c.Prepare(), joining.CheckSettings(c))
+	return cmp.Or(c.Prepare(), joining.CheckSettings(c), joining.CheckLatest(c, false))
 }
 
 func checkPeerCertificate(c *config.Config) error {

@@ -20,7 +20,7 @@ func (d *Daemon) reportConditions() {
 	set.Probe("ignored", func() []condition.Condition { return findings.Ignored(d.ignoredSettings()) })
 	set.Probe("disk", func() []condition.Condition { return findings.Stalled(errorText(d.member.Stalled())) })
 	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
-	set.Probe("peer-url", func() []condition.Condition { return findings.PeerURL(d.peerURLMismatch()) })
+	set.Probe("peer-url", d.checkPeerURL)
 	set.Probe("credentials", func() []condition.Condition { return findings.Credentials(d.credentialStates()) })
 	set.Probe("clock", d.checkClock)
 	set.Probe("telemetry", d.checkTelemetry)

@@ -174,7 +174,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 		zap.String("cluster-id", text.Hex(d.member.ClusterID())), zap.Uint64("commit-index", d.member.CommitIndex()))
 	d.warnPeerURLMismatch()
 	d.runTracer(ctx)
-	d.serveWhileLearner()
+	d.serveWhileJoining()
 	d.member.Start(ctx)
 	if err := d.settings.Begin(d.tuned()); err != nil {
 		return errors.Join(fmt.Errorf("--tune: %w", err), d.Stop(0))

@@ -3,13 +3,8 @@ package daemon
 import (
 	"time"
 
-	"go.uber.org/zap"
-
 	"sluice/runtime"
-	"sluice/runtime/settings"
-	"sluice/server/internal/daemon/selfcheck"
 	"sluice/server/internal/findings"
-	"sluice/server/internal/redact"
 	"sluice/server/internal/serving"
 	"sluice/tracing"
 )
@@ -61,28 +56,4 @@ func (d *Daemon) ignoredSettings() (list []findings.IgnoredSetting) {
 		list = append(list, findings.IgnoredSetting{Source: s.Source, Effect: s.Effect})
 	}
 	return list
-}
-
-// peerURLMismatch describes stored peer URLs at which this member does not listen, or returns "".
-func (d *Daemon) peerURLMismatch() string {
-	var urls selfcheck.PeerURLs
-	for _, s := range d.peers {
-		urls.Listen = append(urls.Listen, withBoundPort(s.url, s.listener.Addr()))
-	}
-	if d.cfg.Origin("initial-advertise-peer-urls") != settings.FromDefault {
-		urls.Advertised = d.cfg.AdvertisePeerURLs
-	}
-	for _, m := range d.member.Tables().Members.List() {
-		if m.ID == d.member.MemberID() {
-			urls.Stored = m.PeerURLs
-		}
-	}
-	return redact.Text(urls.Mismatch())
-}
-
-func (d *Daemon) warnPeerURLMismatch() {
-	if mismatch := d.peerURLMismatch(); mismatch != "" {
-		d.log.Warn("this member does not listen at its stored peer URL; correct it with etcdctl member update "+
-			"before you restart another member", zap.String("mismatch", mismatch))
-	}
 }

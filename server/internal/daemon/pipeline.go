@@ -34,6 +34,8 @@ func (d *Daemon) newPipeline() *pipeline.Pipeline {
 			response, err := d.transport.Call(ctx, id, pipelineCall, nil)
 			if errors.Is(err, peer.ErrNotSluice) {
 				return nil, pipeline.ErrForeign
+			} else if err == nil {
+				d.member.RefreshHealth(ctx, id)
 			}
 			return response, err
 		},

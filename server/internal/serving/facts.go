@@ -7,6 +7,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"sluice/internal/sleep"
 	"sluice/runtime"
 )
 
@@ -20,7 +21,11 @@ type (
 	fenceable     interface{ Fenced() error }
 	fenceNotifier interface{ FenceChanged() <-chan struct{} }
 	spaceLimited  interface{ KeepingUp() context.Context }
-	restartable   interface {
+	monitored     interface {
+		CutOff() error
+		Uncommitted() error
+	}
+	restartable interface {
 		Ready() <-chan struct{}
 		Isolated() <-chan struct{}
 	}
@@ -33,6 +38,7 @@ type FullMember interface {
 	fenceable
 	fenceNotifier
 	spaceLimited
+	monitored
 	restartable
 }
 
@@ -41,9 +47,10 @@ var ErrNotReady = errors.New("the member has not reached a quorum since its rest
 
 var errDefragmenting = errors.New("the member is defragmenting")
 
-// Facts reads a member's present causes. It never blocks, and is safe for concurrent use.
+// Facts reads a member's present causes. It is safe for concurrent use.
 type Facts struct {
 	member    Member
+	monitor   monitored // may be nil
 	fenced    func() error
 	keepingUp func() context.Context
 	notReady  func() bool
@@ -56,6 +63,7 @@ func FactsOf(m Member) *Facts {
 		member: m, fenced: func() error { return nil }, keepingUp: context.Background,
 		notReady: func() bool { return false },
 	}
+	f.monitor, _ = m.(monitored)
 	if m, ok := m.(fenceable); ok {
 		f.fenced = m.Fenced
 	}
@@ -90,6 +98,10 @@ func (f *Facts) Err(c Cause) error {
 		return runtime.ErrOutOfSpace
 	case c == NotReady && f.notReady():
 		return ErrNotReady
+	case c == CutOff && f.monitor != nil:
+		return f.monitor.CutOff()
+	case c == Uncommitted && f.monitor != nil:
+		return f.monitor.Uncommitted()
 	case c == Defragmenting && f.defrags.Load() > 0:
 		return errDefragmenting
 	}
@@ -120,4 +132,15 @@ func (f *Facts) Failing(p Probe) (Cause, error) {
 		}
 	}
 	return causeCount, nil
+}
+
+// AwaitLeader returns once the member can dial its leader, or false if ctx ends first. The signals of readiness that
+// are given only once, such as the log line, wait for that.
+func (f *Facts) AwaitLeader(ctx context.Context) bool {
+	for cutOff := f.Has(CutOff); cutOff; cutOff = f.Has(CutOff) || f.Has(NoLeader) {
+		if !sleep.For(ctx, pollInterval) {
+			return false
+		}
+	}
+	return true
 }

@@ -53,7 +53,7 @@ func TestManualHasTheTable(t *testing.T) {
 	for c, name := range [causeCount]string{
 		Fenced: "[Fenced](damage.md#fencing)", Stalled: "Stalled disk", NoLeader: "No leader",
 		OutOfSpace: "[Full volume](capacity.md#the-reserve)", NotReady: "Cannot rejoin",
-		Defragmenting: "`StopGRPCServiceOnDefrag`",
+		CutOff: "Cannot dial the leader", Uncommitted: "Nothing commits", Defragmenting: "`StopGRPCServiceOnDefrag`",
 	} {
 		e, text := table[c], ""
 		if e.named != nil {

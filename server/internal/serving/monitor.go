@@ -104,7 +104,7 @@ func (s *State) enforce(ctx context.Context, tick <-chan time.Time) {
 		space = keepingUp.Done()
 	}
 	var poll <-chan time.Time
-	if behind || s.cfg.HealthNeedsLeader && s.Has(NoLeader) {
+	if behind || s.Has(CutOff) || s.cfg.HealthNeedsLeader && s.Has(NoLeader) {
 		poll = time.After(pollInterval)
 	}
 	s.updateHealth()

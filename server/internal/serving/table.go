@@ -26,6 +26,8 @@ const (
 	NoLeader
 	OutOfSpace
 	NotReady      // the member has not published itself through a quorum since its start
+	CutOff        // the member cannot dial its leader
+	Uncommitted   // too few voters store entries
 	Defragmenting // only with the feature gate StopGRPCServiceOnDefrag
 	causeCount
 )
@@ -83,6 +85,9 @@ var table = [causeCount]effect{
 		named:    unavailable("NO_QUORUM", "etcdserver: member has not reached a quorum since its restart"),
 		noEffect: unavailable("NO_QUORUM", noEffectText),
 	},
+	// These two refuse nothing, because some calls still work.
+	CutOff:        {fails: Health | ReadyRead | grpcHealth},
+	Uncommitted:   {fails: Health | ReadyRead | grpcStrict},
 	Defragmenting: {fails: grpcHealth},
 }
 

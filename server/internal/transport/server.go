@@ -55,6 +55,8 @@ type Config struct {
 
 	// Ready delays the readiness messages in the log until it is closed. nil means no delay.
 	Ready <-chan struct{}
+	// AwaitLeader, if set, delays them further, and cancels them by returning false.
+	AwaitLeader func(context.Context) bool
 
 	ConnState func(net.Conn, http.ConnState) // of the HTTP servers; may be nil
 
@@ -139,8 +141,10 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 			return err
 		}
 	}
-	for _, e := range endpoints {
-		s.announce(e)
+	if s.cfg.AwaitLeader == nil || s.cfg.AwaitLeader(ctx) {
+		for _, e := range endpoints {
+			s.announce(e)
+		}
 	}
 	return <-stopped
 }

@@ -14,6 +14,7 @@ type State string
 // The states.
 const (
 	Healthy     State = "healthy"
+	Behind      State = "behind" // has not stored the recently committed entries
 	Fenced      State = "fenced"
 	Repairing   State = "repairing"
 	Unknown     State = "unknown" // connected, but announces nothing, like etcd and older releases
@@ -50,7 +51,7 @@ func Describe(peers []roles.Peer) Cluster {
 	c := Cluster{Health: roles.Assess(peers), Members: make(map[uint64]Member, len(peers))}
 	for _, p := range peers {
 		m := Member{Role: p.Role(), State: stateOf(p)}
-		if m.State == Healthy || m.State == Fenced { // during a repair, a member announces only that
+		if m.State == Healthy || m.State == Behind || m.State == Fenced { // during a repair, a member announces only that
 			s := p.Status
 			m.Mismatch, m.Defragmenting, m.Archive = s.Mismatch, s.Defragmenting, s.Archive
 			m.DefragPostponed, m.CompactedEarly = s.DefragPostponed, s.CompactedEarly
@@ -72,6 +73,8 @@ func stateOf(p roles.Peer) State {
 		return Unknown
 	case p.Status.Fenced:
 		return Fenced
+	case !p.Live():
+		return Behind
 	}
 	return Healthy
 }

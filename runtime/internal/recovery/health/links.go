@@ -13,7 +13,7 @@ type Link struct{ From, To uint64 }
 // MissingLinks returns the links that peers announce to be down, between members that this one reaches. settled must
 // be false for a member that has only just connected, because the announcements about it are outdated.
 func MissingLinks(peers []roles.Peer, settled func(id uint64) bool) (missing []Link) {
-	peers = slices.DeleteFunc(slices.Clone(peers), func(p roles.Peer) bool { return !p.Live() || !settled(p.ID) })
+	peers = slices.DeleteFunc(slices.Clone(peers), func(p roles.Peer) bool { return !p.Up() || !settled(p.ID) })
 	for _, from := range peers {
 		for _, to := range peers {
 			// An older member announces only its silent peers.
@@ -25,8 +25,20 @@ func MissingLinks(peers []roles.Peer, settled func(id uint64) bool) (missing []L
 	return missing
 }
 
-// Tolerated returns how many voters can fail, whichever they are, so that one of the others still reaches a quorum.
+// Tolerated returns how many voters can fail, whichever they are, so that one of the others still reaches a quorum,
+// and that quorum has room for writes.
 func Tolerated(peers []roles.Peer, missing []Link) int {
+	roomy := slices.Clone(peers)
+	for i, p := range roomy {
+		if p.Status != nil && p.Status.Space != nil && p.Status.Space.Critical {
+			roomy[i].Connected = false
+		}
+	}
+	// Full voters still elect a leader and commit deletes, so they do not make the number negative.
+	return min(roles.Assess(peers).FailuresTolerated, max(toleratedOver(roomy, missing), 0))
+}
+
+func toleratedOver(peers []roles.Peer, missing []Link) int {
 	const votersMax = 12 // bounds the search
 	h := roles.Assess(peers)
 	if len(missing) == 0 || h.FailuresTolerated <= 0 {

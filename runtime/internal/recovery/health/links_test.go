@@ -38,3 +38,26 @@ func TestMissingLinksReduceTheFailuresTolerated(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyVotersThatCanStoreWritesAddToTheTolerance(t *testing.T) {
+	sound, full := announce.Status{Stored: 9, Due: 9}, announce.Status{Space: &announce.Space{Critical: true}}
+	for name, row := range map[string]struct {
+		second, third announce.Status
+		want          int
+	}{
+		"a slow apply":     {sound, announce.Status{Stored: 9, Applied: 2, Due: 9}, 1},
+		"an older release": {sound, announce.Status{Applied: 9, Due: 9}, 1},
+		"one entry behind": {sound, announce.Status{Stored: 8, Due: 9}, 0},
+		"two stalled":      {announce.Status{Stalled: true}, announce.Status{Stalled: true}, -1},
+		"one full":         {sound, full, 0},
+		"two full":         {full, full, 0},
+	} {
+		var peers []roles.Peer
+		for i, s := range []announce.Status{sound, row.second, row.third} {
+			peers = append(peers, roles.Peer{ID: uint64(i + 1), Connected: true, Status: &s})
+		}
+		if got := Tolerated(peers, nil); got != row.want {
+			t.Errorf("%s: %d failures are tolerated, want %d", name, got, row.want)
+		}
+	}
+}

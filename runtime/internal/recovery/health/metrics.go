@@ -56,7 +56,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	for _, m := range cluster.Members {
 		counts[m.State]++
 	}
-	for _, state := range []State{Healthy, Fenced, Repairing, Unknown, Unreachable} {
+	for _, state := range []State{Healthy, Behind, Fenced, Repairing, Unknown, Unreachable} {
 		gauge(membersDesc, counts[state], string(state))
 	}
 	for _, role := range []string{"voter", "learner", "standby", "replica"} {

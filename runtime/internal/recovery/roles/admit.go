@@ -19,7 +19,8 @@ type Applicant struct {
 	ID       uint64
 	Name     string
 	PeerURLs []string
-	Replaces bool // its peer URLs were a member's while it asked
+	Role     announce.Role // empty for a voter
+	Replaces bool          // its peer URLs were a member's while it asked
 }
 
 // Applicants is the source of applications; see package join.
@@ -45,7 +46,7 @@ func removeCommand(id uint64) string { return "etcdctl member remove " + text.He
 
 // admission records a verdict for each applicant, and returns the most urgent change: the end of a replacement, then
 // the start of one, then growth.
-func (c *core) admission(o observation, health Health) (best decision) {
+func (c *core) admission(o observation, health Health) (best decision, admitted Applicant) {
 	urgency := 0
 	for _, a := range o.applicants {
 		d, rank := admit(o, health, a), 1
@@ -56,9 +57,10 @@ func (c *core) admission(o observation, health Health) (best decision) {
 		}
 		if c.verdicts = append(c.verdicts, d); d.action != "" && rank > urgency {
 			best, urgency = d, rank
+			admitted = a
 		}
 	}
-	return best
+	return best, admitted
 }
 
 // admit returns the next step for one applicant.
@@ -70,7 +72,7 @@ func admit(o observation, health Health, a Applicant) decision {
 	})
 	namesake, taken := o.find(func(m observed) bool { return m.name == a.Name && m.ID != old.ID })
 	other, manual := o.find(func(m observed) bool {
-		return !m.Learner && m.ID != old.ID && m.Live() && (m.Status == nil || !m.Status.Auto)
+		return !m.Learner && m.ID != old.ID && m.Up() && (m.Status == nil || !m.Status.Auto)
 	})
 	byHand := ManualCommand(old.ID, a.Name, a.PeerURLs)
 	switch {
@@ -82,6 +84,8 @@ func admit(o observation, health Health, a Applicant) decision {
 		return wait(fmt.Sprintf("its peer URLs differ from those of member %x", old.ID), byHand)
 	case listed && !old.started && !a.Replaces: // the operator's consent must be on record before its entry is removed
 		return decision{}
+	case taken && namesake.Connected:
+		return wait("a running member at another address has its name. Rename this one", "")
 	case taken:
 		return wait("a member at another address has its name. Rename this one, or remove the other if it is gone",
 			removeCommand(namesake.ID))
@@ -110,7 +114,7 @@ func admit(o observation, health Health, a Applicant) decision {
 
 // refuseGrowth says why the data must not go to the new address urls, or returns "".
 func refuseGrowth(o observation, urls []string) string {
-	if down, ok := o.find(func(m observed) bool { return !m.Learner && !m.confirmed() }); ok {
+	if down, ok := o.find(func(m observed) bool { return !m.Learner && (m.Status == nil || !m.Live()) }); ok {
 		return fmt.Sprintf("a cluster grows only while all voters are healthy, and %s (%x) is not", down.name, down.ID)
 	}
 	_, certificates := o.find(func(m observed) bool { return m.Status != nil && m.Status.ClientCertificates })
@@ -126,7 +130,8 @@ func refuseGrowth(o observation, urls []string) string {
 
 // joining reports whether m is a learner on its way to being promoted under --initial-cluster-state=auto.
 func (m observed) joining() bool {
-	return m.Learner && m.confirmed() && m.Status.Auto && m.Status.Role == announce.Voter && !m.lowOnSpace()
+	return m.Learner && m.confirmed() && m.Status.Auto && m.Status.Role == announce.Voter && !m.lowOnSpace() &&
+		!m.Status.CutOff
 }
 
 func (m observed) lowOnSpace() bool { return m.Status.Space != nil && m.Status.Space.Low }

@@ -84,7 +84,8 @@ type core struct {
 	previous      observation
 	clock         time.Duration
 	removedAt     time.Duration            // when a voter last left; a term may begin just after a removal
-	reservedUntil time.Duration            // an admitted member has this long to fill a vacancy before a standby
+	reservedUntil time.Duration            // an admitted voter has this long to fill a vacancy before a standby
+	returned      uint64                   // a standby that has lost its disk, and may have been a voter
 	silentSince   map[uint64]time.Duration // of voters
 	stableSince   map[uint64]time.Duration // of learners
 	unknownSince  map[uint64]time.Duration // of voters that are connected and announce nothing
@@ -110,12 +111,17 @@ func (c *core) step(o observation) decision {
 		return decision{}
 	}
 	// A learner that is meant to vote goes first, so that it fills a vacancy and the standby stays in reserve.
-	promotion, admission := c.promotion(o, health), c.admission(o, health)
+	promotion := c.promotion(o, health)
+	admission, admitted := c.admission(o, health)
 	if promotion.action != "" {
 		return promotion
 	}
 	if admission.action != "" {
-		c.reservedUntil = c.clock + c.policy.ReplaceDeadAfter
+		if admitted.Role == "" {
+			c.reservedUntil = c.clock + c.policy.ReplaceDeadAfter
+		} else if admitted.Role == announce.Standby && admitted.Replaces {
+			c.returned, c.reservedUntil = admitted.ID, 0
+		}
 		return admission
 	}
 	if replacement := c.replacement(o, health); replacement.member != 0 {
@@ -163,7 +169,7 @@ func (c *core) lasted(timers map[uint64]time.Duration, id uint64, period time.Du
 
 // keepsUp reports whether a learner has acknowledged and applied all that was committed at the previous review.
 func (c *core) keepsUp(m observed) bool {
-	return m.started && m.confirmed() && min(m.match, m.Status.Applied) >= c.previous.committed
+	return m.started && m.confirmed() && !m.Status.CutOff && min(m.match, m.Status.Applied) >= c.previous.committed
 }
 
 // heard reports whether the leader or any other voter is in contact with m.
@@ -193,6 +199,7 @@ func (c *core) promotion(o observation, health Health) (waiting decision) {
 			if c.policy.LagMax > 0 || c.policy.LearnerFirst || auto {
 				waiting = decision{member: m.ID, reason: "the learner is low on disk space"}
 			}
+		case m.Status.CutOff: // it could not renew its clients' leases
 		case c.policy.LagMax > 0 && m.match > 0 && o.last-min(m.match, o.last) <= c.policy.LagMax:
 			return change(promoteLearner, m.ID, "the learner is within --learner-promote-lag")
 		case auto && keepsUp && health.Voters%2 == 0:
@@ -215,6 +222,9 @@ func (c *core) replacement(o observation, health Health) decision {
 	}
 	standby := slices.IndexFunc(o.members, func(m observed) bool { return c.stable(m, announce.Standby) })
 	vacant := health.Voters%2 == 0 && c.clock >= c.reservedUntil
+	if _, keepsUp := c.stableSince[c.returned]; keepsUp && vacant {
+		standby = slices.IndexFunc(o.members, func(m observed) bool { return m.ID == c.returned })
+	}
 	if standby >= 0 && vacant && health.Live-health.Unknown >= quorum(health.Voters) {
 		return change(promoteStandby, o.members[standby].ID, "the number of voters is even and the standby is stable")
 	}

@@ -1,6 +1,7 @@
 package roles
 
 import (
+	"sluice/internal/reconfig"
 	"sluice/runtime/internal/announce"
 	"sluice/stages/apply/members"
 )
@@ -39,13 +40,22 @@ func (p Peer) Role() string {
 	return "learner"
 }
 
-// Live reports whether p is connected and not known to be fenced or under repair.
+// Live reports whether a quorum can rely on p. Of a member that announces nothing, only the connection is known.
 func (p Peer) Live() bool {
+	s := p.Status
+	if s == nil {
+		return p.Connected
+	}
+	return reconfig.Evidence{Responds: p.Up() && !s.Stalled, Stored: max(s.Stored, s.Applied), Due: s.Due}.Live()
+}
+
+// Up reports whether p is connected and not known to be fenced or under repair.
+func (p Peer) Up() bool {
 	return p.Connected && (p.Status == nil || !p.Status.Fenced && !p.Status.Repairing)
 }
 
-// confirmed reports whether p is live by its own announcement.
-func (p Peer) confirmed() bool { return p.Live() && p.Status != nil }
+// confirmed reports whether p is up by its own announcement.
+func (p Peer) confirmed() bool { return p.Up() && p.Status != nil }
 
 // Health summarizes the voters of a cluster.
 type Health struct {

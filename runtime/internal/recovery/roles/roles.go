@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"sluice/internal/reconfig"
 	"sluice/internal/sleep"
 	"sluice/mailbox"
+	"sluice/runtime/address"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/remote"
 	"sluice/runtime/internal/worker"
@@ -211,7 +213,8 @@ func (c *Controller) explain(applicants []Applicant) {
 			d = decision{}
 		}
 		if c.cfg.Applicants.Explain(a.ID, d.reason, d.command); d.reason != "" {
-			found := condition.Joining.Warn("%s has no data, and waits to join: %s.", a.Name, d.reason)
+			found := condition.Joining.Warn("%s (%s) has no data, and waits to join: %s.",
+				a.Name, strings.Join(address.URLs(a.PeerURLs), ","), d.reason)
 			if d.command != "" {
 				found = found.Run(d.command)
 			}

@@ -11,6 +11,7 @@ import (
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/cli/restore"
+	"sluice/server/internal/redact"
 )
 
 const (
@@ -31,6 +32,7 @@ func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
 	}
 	if c.Text(sourceSetting) != "" {
 		o.Restore = func() (runtime.RestoreConfig, error) { return source(c) }
+		o.Source, o.Latest = redact.Text(c.Text(sourceSetting)), restore.IsLatest(c.Text(sourceSetting))
 	}
 	if path := c.Text(passwordSetting); path != "" {
 		o.RootPassword = func() (string, error) { return readPassword(path) }
@@ -39,8 +41,34 @@ func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
 }
 
 func source(c *config.Config) (runtime.RestoreConfig, error) {
-	return restore.ParseSource(c.Text(sourceSetting), c.Text(flagsSetting),
+	s, err := restore.ParseSource(c.Text(sourceSetting), c.Text(flagsSetting),
 		c.Text("archive-endpoint"), c.Text("archive-credentials"))
+	if s.ResetRootPassword && c.Text(passwordSetting) == "" {
+		err = fmt.Errorf("--reset-root-password needs --%s", passwordSetting)
+	}
+	return s, err
+}
+
+// CheckLatest returns an error if --initial-restore=latest could not bring the cluster back. It applies to a member with
+// data too, because the mistake would otherwise show only after the loss.
+func CheckLatest(c *config.Config, hasData bool) error {
+	if !Enabled(c) || !restore.IsLatest(c.Text(sourceSetting)) {
+		return nil
+	}
+	for _, ignored := range c.Ignored {
+		if name := strings.ToLower(ignored.Source); !strings.Contains(name, "archive") && !strings.Contains(name, "backup") {
+			continue
+		}
+		if hasData { // the status reports it
+			return nil
+		}
+		return fmt.Errorf("--%s=latest could miss the newest state, because %s is unusable", sourceSetting, ignored.Source)
+	}
+	if c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
+		return fmt.Errorf("--%s=latest needs --archive-url or --backup-dir", sourceSetting)
+	}
+	_, err := source(c)
+	return err
 }
 
 func readPassword(path string) (string, error) {
@@ -88,14 +116,15 @@ func CheckSettings(c *config.Config) error {
 // CheckFiles reports on the files that a member without data needs if it founds the cluster.
 func CheckFiles(c *config.Config, report func(setting string, err error)) {
 	peers, _ := c.InitialPeers() // reported by the caller
-	if !Enabled(c) || len(peers) == 0 || slices.Min(slices.Collect(maps.Keys(peers))) != c.Name {
+	if !Enabled(c) || len(peers) == 0 || c.Text("learner-role") != "voter" ||
+		slices.Min(slices.Collect(maps.Keys(peers))) != c.Name {
 		return
 	}
 	if path := c.Text(passwordSetting); path != "" {
 		_, err := readPassword(path)
 		report(passwordSetting, err)
 	}
-	if c.Text(sourceSetting) != "" {
+	if from := c.Text(sourceSetting); from != "" && !restore.IsLatest(from) { // latest waits for its key
 		s, err := source(c)
 		report(sourceSetting, errors.Join(err, checkReadable(s.File), checkReadable(s.Archive.IdentityFile)))
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"sluice/runtime/address"
 	"sluice/server/config"
 )
 
@@ -27,6 +28,18 @@ func (p PeerURLs) Mismatch() string {
 		return ""
 	}
 	return fmt.Sprintf("the cluster has stored %s, but --listen-peer-urls is %s", strings.Join(p.Stored, ","), p.Listen)
+}
+
+// Stale describes stored URLs of which the member advertises none, or returns "". That alone is no fault, because the
+// flag counts only at the first start.
+func (p PeerURLs) Stale() string {
+	advertised := address.URLs(p.Advertised.Strings())
+	if len(p.Stored) == 0 || len(advertised) == 0 ||
+		slices.ContainsFunc(address.URLs(p.Stored), func(u string) bool { return slices.Contains(advertised, u) }) {
+		return ""
+	}
+	return fmt.Sprintf("the cluster has stored %s, but --initial-advertise-peer-urls is %s",
+		strings.Join(p.Stored, ","), p.Advertised)
 }
 
 // served ignores hosts, which only DNS and the routing table could compare. A proxy may change the port and end TLS, so

@@ -1,6 +1,10 @@
 package join
 
-import "testing"
+import (
+	"testing"
+
+	"sluice/stages/apply/members"
+)
 
 func TestOnlyALeaderOrAMajorityOfTheSameClusterPreventsForcing(t *testing.T) {
 	self := at(1, 1)
@@ -13,9 +17,10 @@ func TestOnlyALeaderOrAMajorityOfTheSameClusterPreventsForcing(t *testing.T) {
 		"one other survivor": {empty(2), view(clusterA, 3, 0, self), false},
 		"one lacks its data": {response{Cluster: clusterA, Member: 2}, view(clusterA, 3, 0, self), false},
 		"another cluster":    {view(clusterB, 2, 0), view(clusterB, 3, 1), false},
+		"peers without auto": {view(clusterA, 0, 0, self), view(clusterA, 0, 0, self), true},
 		"nobody":             {silent, silent, false},
 	} {
-		if got := hasQuorum([]response{row.m2, row.m3}, clusterA); got != row.want {
+		if got := hasQuorum(viewsOf(clusterA, []members.Member{at(2, 2), at(3, 3)}, []response{row.m2, row.m3})); got != row.want {
 			t.Errorf("%s: got %t", name, got)
 		}
 	}

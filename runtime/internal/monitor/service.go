@@ -1,0 +1,108 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"sluice/internal/condition"
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
+	"sluice/stages/replicate"
+)
+
+// cutOffElections exceeds the time for which a follower remembers a dead leader.
+const cutOffElections = 3
+
+var (
+	errCutOff      = errors.New("the member cannot dial its leader, so it cannot renew leases")
+	errUncommitted = errors.New("writes do not commit, because too few voters store them")
+)
+
+// RaftLog is what a Service monitor reads of the replicate stage.
+type RaftLog interface {
+	Standing() replicate.Standing
+	Committed() uint64
+	Log() (first, last uint64)
+}
+
+// Links is what it reads of the network.
+type Links interface {
+	Members() *members.Table
+	ActiveSince(id uint64) time.Time
+}
+
+// Service finds the faults that a linearizable read does not reveal. That read needs only heartbeats, which take no
+// disk and travel over connections in either direction.
+//
+// It counts time in checks, so a pause of the process is no fault. It is safe for concurrent use.
+type Service struct {
+	env   worker.Env
+	raft  RaftLog
+	links Links
+
+	committed uint64 // at the last check; owned by Run
+
+	// In nanoseconds. Run writes them, and health probes read them.
+	grace atomic.Int64 // left for dialling the leader; none at the start
+	stuck atomic.Int64 // for which entries have waited without any commit
+}
+
+// NewService returns a Service monitor for the member env.
+func NewService(env worker.Env, raft RaftLog, links Links) *Service {
+	return &Service{env: env, raft: raft, links: links}
+}
+
+// Run checks once per heartbeat.
+func (s *Service) Run(ctx context.Context) error {
+	s.env.Conditions.Probe("commits", func() []condition.Condition {
+		return condition.If(s.Uncommitted() != nil,
+			condition.Stalled.Bad("Writes do not commit, because too few voters store them."))
+	})
+	return worker.Every(ctx, s.env, s.env.Heartbeat, func(context.Context) error {
+		s.check()
+		return nil
+	})
+}
+
+func (s *Service) check() {
+	led := s.raft.Standing().Leader != 0
+	if s.Undialled() {
+		s.grace.Add(-int64(s.env.Heartbeat))
+	} else if led {
+		s.grace.Store(int64(cutOffElections * s.env.Election))
+	}
+	_, last := s.raft.Log()
+	if committed := s.raft.Committed(); !led || committed != s.committed || last <= committed {
+		s.committed = committed
+		s.stuck.Store(0)
+	} else {
+		s.stuck.Add(int64(s.env.Heartbeat))
+	}
+}
+
+// Undialled reports whether this member knows a leader to which it has no connection of its own.
+func (s *Service) Undialled() bool {
+	leader := s.raft.Standing().Leader
+	return leader != 0 && s.links.ActiveSince(leader).IsZero()
+}
+
+// CutOff returns an error while this voter cannot dial its leader. The leader itself is never cut off.
+func (s *Service) CutOff() error {
+	if s.grace.Load() > 0 || !s.Undialled() {
+		return nil
+	}
+	if self, _ := s.links.Members().Get(s.env.ID); self.IsLearner { // it renews no leases
+		return nil
+	}
+	return errCutOff
+}
+
+// Uncommitted returns an error once entries have waited for the request timeout without any commit.
+func (s *Service) Uncommitted() error {
+	if s.stuck.Load() > int64(s.env.RequestTimeout) {
+		return errUncommitted
+	}
+	return nil
+}

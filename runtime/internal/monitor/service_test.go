@@ -1,0 +1,51 @@
+package monitor
+
+import (
+	"testing"
+	"time"
+
+	"sluice/runtime/internal/worker"
+	"sluice/stages/apply/members"
+	"sluice/stages/replicate"
+)
+
+// follower is the state that a Service reads.
+type follower struct {
+	leader, committed, last uint64
+	dialled                 time.Time
+}
+
+func (f *follower) Standing() replicate.Standing { return replicate.Standing{Leader: f.leader} }
+func (f *follower) Committed() uint64            { return f.committed }
+func (f *follower) Log() (first, last uint64)    { return 1, f.last }
+func (f *follower) Members() *members.Table      { return &members.Table{} }
+func (f *follower) ActiveSince(uint64) time.Time { return f.dialled }
+
+func TestServiceFailsOnlyForLastingFaults(t *testing.T) {
+	f, up := &follower{}, time.Now()
+	s := NewService(worker.Env{ID: 1, Heartbeat: 1, Election: 10, RequestTimeout: 70}, f, f)
+	for _, step := range []struct {
+		name                string
+		state               follower
+		checks              int
+		cutOff, uncommitted bool
+	}{
+		{"no leader yet", follower{last: 5}, 100, false, false},
+		{"a leader that it has never dialled", follower{leader: 2}, 0, true, false},
+		{"idle", follower{2, 5, 5, up}, 100, false, false},
+		{"the leader may have died", follower{leader: 2}, 29, false, false},
+		{"it still leads", follower{leader: 2}, 1, true, false},
+		{"a slow commit", follower{2, 5, 9, up}, 71, false, false},
+		{"another slow commit", follower{2, 6, 9, up}, 71, false, false},
+		{"writes time out", follower{2, 6, 9, up}, 1, false, true},
+		{"a commit", follower{2, 7, 9, up}, 1, false, false},
+	} {
+		*f = step.state
+		for range step.checks {
+			s.check()
+		}
+		if (s.CutOff() != nil) != step.cutOff || (s.Uncommitted() != nil) != step.uncommitted {
+			t.Errorf("%s: got %v and %v", step.name, s.CutOff(), s.Uncommitted())
+		}
+	}
+}

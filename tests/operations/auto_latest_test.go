@@ -1,0 +1,212 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"filippo.io/age"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+const latest = "--initial-restore=latest"
+
+// awaitArchiveEnd waits until a timeline ends at revision.
+func awaitArchiveEnd(t *testing.T, d *process.Daemon, revision int64, archive ...string) {
+	t.Helper()
+	eventually(t, func(context.Context) error {
+		list := exec.CommandContext(bounded(t), d.Program, append([]string{"archive", "list"}, archive...)...)
+		list.Env = d.Env
+		if out, _ := list.CombinedOutput(); !regexp.MustCompile(fmt.Sprintf(`(?m)^ *\d+\D+%d\s`, revision)).Match(out) {
+			return fmt.Errorf("revision %d is not archived:\n%s", revision, out)
+		}
+		return nil
+	})
+}
+
+// archiveKey returns the flags that encrypt and decrypt an archive.
+func archiveKey(t *testing.T) (recipient, identity string) {
+	key, err := age.GenerateX25519Identity()
+	check(t, err)
+	return "--archive-recipient=" + key.Recipient().String(), "--initial-restore-flags=--identity=" + writtenFile(t, key.String())
+}
+
+func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
+	t.Parallel()
+	s3, ca := process.NeedS3(t), process.NewCA(t, "ca")
+	url, endpoint := "s3://"+process.S3Bucket+"/cluster", "--archive-endpoint="+s3.Endpoint
+	recipient, identity := archiveKey(t)
+	all := autoMembers(t, 3, latest, "--archive-url="+url, endpoint, recipient, identity)
+	requireClientCertificates(t, ca, all)
+	requirePeerCertificates(t, ca, all)
+	for _, d := range all {
+		d.Env = s3.Env()
+	}
+	spawnAll(t, all...)
+	awaitVoters(t, "", all...)
+	enableAuth(t, all[0])
+
+	for loss := range 3 {
+		client := connect(t, "root", all...)
+		watch := client.Watch(bounded(t), "k", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
+		awaitValue(t, "the watch", watch)
+		var revision int64
+		for i := range 20 {
+			revision = putRevision(t, client, fmt.Sprint("k", loss, "/", i))
+		}
+		keys := keyNames(t, client)
+		awaitArchiveEnd(t, all[0], revision, url, endpoint)
+		loseDisks(t, all...)
+		if loss == 1 {
+			s3.Kill()
+		}
+		if spawnAll(t, all...); loss == 1 {
+			awaitReadyz(t, all[2], "waits to restore the latest state: list "+url)
+			check(t, s3.Start(t.Context()))
+		}
+
+		awaitVoters(t, "root", all...)
+		for _, d := range all {
+			c := connect(t, "root", d)
+			if got, now := keyNames(t, c), currentRevision(t, c); got != keys || now <= revision || now >= 1<<53 {
+				t.Fatalf("%s has %q at revision %d, want %q above %d", d.Name, got, now, keys, revision)
+			}
+		}
+		if _, err := connect(t, "", all[1]).Get(bounded(t), "k"); err == nil {
+			t.Error("a client without a user can read")
+		}
+		var ended error
+		for response := range watch {
+			ended = response.Err()
+		}
+		if !errors.Is(ended, rpctypes.ErrCompacted) {
+			t.Errorf("after loss %d, the watch has ended with %v", loss+1, ended)
+		}
+		awaitNotice(t, all[1], fmt.Sprint("m1 restored the cluster from revision ", revision))
+	}
+}
+
+func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {
+	t.Parallel()
+	archive := filepath.Join(t.TempDir(), "archive")
+	recipient, identity := archiveKey(t)
+	all := autoMembers(t, 1, latest)
+	d := all[0]
+	restartEmpty := func(flags ...string) {
+		loseDisks(t, d)
+		giveFlags(all, flags...)
+		spawnAll(t, d)
+	}
+	restartEmpty()
+	awaitExitWith(t, "needs --archive-url or --backup-dir", d)
+	restartEmpty("--archive-url="+archive, recipient)
+	awaitReadyz(t, d, "run mkdir "+archive)
+	check(t, os.Mkdir(archive, 0o700))
+	awaitNotice(t, d, "founded an empty cluster")
+	putRevision(t, connect(t, "", d), "kept")
+	awaitArchiveEnd(t, d, putRevision(t, connect(t, "", d), "kept"), archive)
+
+	restartEmpty()
+	awaitReadyz(t, d, "--identity")
+	restartEmpty("--initial-restore=")
+	awaitNotice(t, d, "It passed over revision 3")
+	awaitArchiveEnd(t, d, putRevision(t, connect(t, "", d), "stray"), archive)
+	restartEmpty(latest, identity)
+	page := awaitReadyz(t, d, "either of two states")
+
+	settings := regexp.MustCompile(`revision 3 of \S+ \((\S+) --initial-restore-flags=(\S+)\)`).FindStringSubmatch(page)
+	if settings == nil {
+		t.Fatalf("no settings in %s", page)
+	}
+	restartEmpty(settings[1], identity+" "+settings[2])
+	wantKeyNames(t, "kept", d)
+}
+
+func TestLatestWaitsForABackupOnAnotherMachineAndRefusesAForeignOne(t *testing.T) {
+	t.Parallel()
+	all, first, second := autoMembers(t, 2, latest), t.TempDir(), t.TempDir()
+	giveFlags(all[:1], "--backup-dir="+first)
+	giveFlags(all[1:], "--backup-dir="+second, "--backup-interval=200ms", "--backup-keep=0")
+	spawnAll(t, all...)
+	awaitBackup(t, first, 1)
+	backup, _ := awaitBackup(t, second, putRevision(t, connect(t, "", all...), "kept"))
+	loseDisks(t, all...)
+	spawnAll(t, all...)
+	awaitReadyz(t, all[0], "on m2. Copy it")
+	check(t, os.Link(backup, filepath.Join(first, filepath.Base(backup))))
+	awaitVoters(t, "", all...)
+	wantKeyNames(t, "kept", all...)
+
+	stranger := autoMembers(t, 1, latest, "--backup-dir="+first)[0]
+	spawnAll(t, stranger)
+	awaitReadyz(t, stranger, "is from a cluster at other addresses")
+}
+
+func TestRestoreThatStaysInPlaceReusesNoRevision(t *testing.T) {
+	t.Parallel()
+	older, newer := twoBackups(t)
+	all := autoMembers(t, 2, "--initial-restore="+newer)
+	giveFlags(all[:1], "--initial-restore="+older)
+	restore := func(flags ...string) int64 {
+		loseDisks(t, all...)
+		giveFlags(all, flags...)
+		spawnAll(t, all...)
+		awaitVoters(t, "", all...)
+		return putRevision(t, connect(t, "", all...), "k")
+	}
+	if first, second := restore(), restore(); second <= first {
+		t.Errorf("the revision has gone from %d to %d", first, second)
+	}
+	awaitNotice(t, all[1], "It ignored the --initial-restore of m2")
+	if exact := restore("--initial-restore-flags=--bump-revision=1000"); exact/1000 != 1 {
+		t.Errorf("an explicit bump of 1000 gives revision %d", exact)
+	}
+}
+
+func TestWhichPasswordARestoredRootHas(t *testing.T) {
+	const initial, reset = "from the file", "--initial-restore-flags=--reset-root-password"
+	for name, row := range map[string]struct {
+		old, want      string
+		enabled, reset bool
+	}{
+		"enabled":         {old: password, enabled: true, want: password},
+		"an unused root":  {old: password, want: password},
+		"no password":     {want: initial},
+		"a lost password": {old: password, enabled: true, reset: true, want: initial},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			d := testkit.StartMember(t, auto)
+			client := connect(t, "", d)
+			putRevision(t, client, "kept")
+			if row.enabled {
+				enableAuth(t, d)
+				client = connect(t, "root", d)
+			} else {
+				options := &clientv3.UserAddOptions{NoPassword: row.old == ""}
+				check(t, errOf(client.UserAddWithOptions(bounded(t), "root", row.old, options)))
+			}
+			if d.Extra = append(d.Extra, "--initial-restore="+saveSnapshot(t, client), rootPasswordFlag(t, initial)); row.reset {
+				d.Extra = append(d.Extra, reset)
+			}
+			loseDisks(t, d)
+			testkit.Start(t, d)
+			check(t, errOf(d.Etcdctl(bounded(t), "", "--dial-timeout=1m", "--user=root:"+row.want, "user", "list")))
+			if _, err := connect(t, "", d).Get(bounded(t), "kept"); err == nil {
+				t.Error("a client without a user can read")
+			}
+			if testkit.AwaitLog(t, d, fmt.Sprint(`"initial-root":`, row.want == initial)); row.want != initial {
+				testkit.AwaitLog(t, d, "keeps its password")
+			}
+		})
+	}
+}
