@@ -7,6 +7,28 @@
 //
 // docs/benchmarks.md describes the commands, the workloads and the method.
 //
+// # Comparisons with etcd
+//
+// Each has --help, and needs a quiet machine.
+//
+//   - compare, or compare --quick: every workload: two hours, or five minutes. --only and --match choose; --alone
+//     --cpuprofile FILE profiles.
+//   - compare fleet --nodes max: the most nodes that pass the fleet workload, confirmed with a full period.
+//   - compare fleet --volume small: the same on modelled volumes, with their operations and bytes; needs root.
+//   - compare --headline: throughput at saturation with etcd's Go client.
+//   - compare --only connections --rtt 70ms: throughput between regions.
+//   - compare latency: put latency at fixed rates, or with --watchers the delay of events.
+//   - compare tracing, compare fleet --traced: the cost of tracing every request.
+//   - compare lifecycle: founding a cluster, and replacing a member by itself and by hand.
+//   - compare store: compaction and restart of 5 million keys.
+//   - compare quota --sluice-flags=--auto-compaction-mode=quota: refused writes: 10,000 pods, 1,000 updates a second,
+//     a quota of 2 GiB, 15 minutes.
+//   - scale: fill, restart, defragmentation, a new member, a compaction and a replacement in a large store, without
+//     dropping the page cache.
+//   - shapes: operations whose cost might depend on a size N, such as a put beside N watchers.
+//   - interference: puts and gets at 40 % of the server's peak rate, alone and during a long operation. The target is
+//     a p99 ratio of 1.5.
+//
 // # Setup
 //
 // SLUICE_ETCD can name a directory with etcd, etcdctl and etcdutl, which are otherwise built on first use. Started

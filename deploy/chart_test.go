@@ -156,6 +156,7 @@ func TestChartRefusesMistakenValues(t *testing.T) {
 		"fullnameOverride=a.b":                   "no dot",
 		"settings.initial-restore=/db":           "managed by the chart",
 		"restore.claim=snapshot":                 "restore.from",
+		"restore.from=latest":                    "archive.url or backups.claim",
 		"archive.recipient=age1":                 "archive.url",
 		"resources.limits.memory=2m":             "does not match",
 		"settings.quota-backend-bytes=8":         "minimum",

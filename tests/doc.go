@@ -2,6 +2,21 @@
 //
 // go doc -all ./bench/process names the variables that select other builds of the programs that they run.
 //
+// # Optional tests
+//
+// Each runs only with its flag:
+//
+//   - tests/conformance -kube: objects, watches and kills under kube-apiserver 1.37, which takes minutes to build, or
+//     SLUICE_KUBE_APISERVER. -kube-compression needs 1.38, which has not been run.
+//   - deploy -deb: the Debian package, as root.
+//   - tests/guest -guest: the release under systemd and Docker, power cuts and arm64.
+//   - tests/guest -kubelet: kubeadm's pod and the chart.
+//   - tests/soak -soak 2h: lost writes and leaks under faults.
+//   - tests/deterministic -mutants: that the simulator finds removed safeguards; full checks one.
+//   - bench/internal/compare -check-perf s: etcdctl check perf, on a quiet machine.
+//   - tests/observe -noise 10: the cost of a blocked log or collector.
+//   - tests/browser -slow-disk 200ms: that the page names a slow disk.
+//
 // # Soak tests
 //
 // Flags extend a test beyond its long form:

@@ -336,6 +336,14 @@ groups:
           summary: The archive of {{ $labels.job }} has a gap.
           description: Some recent revisions cannot be restored, or objects were lost. The newest state is archived.
           runbook: docs/runbooks.md#the-archive-needs-attention
+      - alert: SluiceNotice
+        expr: sluice_notice_timestamp_seconds > 0 and time() - sluice_notice_timestamp_seconds < 3600
+        for: 1m
+        labels: {severity: warning, finding: notice}
+        annotations:
+          summary: "{{ $labels.instance }} has founded, restored or forced its cluster, or has replaced a member."
+          description: If nobody intended that, a volume is lost or not mounted. sluice status describes it for a day.
+          runbook: docs/runbooks.md#there-is-a-notice
       - alert: SluiceRepairStuck
         # The peers report it too, because a member under repair serves metrics only on its metrics URLs.
         expr: max without (instance, state) (sluice_member_repairing or sluice_cluster_members{state="repairing"}) > 0

@@ -10,7 +10,7 @@ import (
 )
 
 // Test skips the test in the default form. Unlike after longtest.Only, it still runs in the medium form, and therefore
-// under the race detector.
+// under the race detector in .ci/run full.
 func Test(t testing.TB) {
 	t.Helper()
 	if os.Getenv(external.Variable) != "1" {
