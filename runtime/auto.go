@@ -6,6 +6,7 @@ import (
 	"sluice/runtime/internal/recovery"
 	"sluice/runtime/internal/saved"
 	"sluice/runtime/internal/space"
+	"sluice/stages/apply/members"
 )
 
 // The types of --initial-cluster-state=auto; see docs/clustering.md.
@@ -25,11 +26,13 @@ func (c *Config) newSeeker(storage bootstrap.Config, volumes *space.Volumes) *jo
 	}
 }
 
-func (m *Member) self() join.Self {
-	return join.Self{
-		Transport: m.cfg.Auto.Transport, ClusterID: m.boot.ClusterID, Stored: m.apply.Tables().Members,
-		Name: m.cfg.Name, PeerURLs: m.cfg.AdvertisePeerURLs,
+// self describes the member with that data. Its Transport is nil without Auto.
+func (c *Config) self(cluster uint64, stored *members.Table) join.Self {
+	s := join.Self{ClusterID: cluster, Stored: stored, Name: c.Name, PeerURLs: c.AdvertisePeerURLs}
+	if c.Auto != nil {
+		s.Transport = c.Auto.Transport
 	}
+	return s
 }
 
 // Joining reports whether a member with Auto may take long to get ready: it has never served beside its peers, or it

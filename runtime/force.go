@@ -31,7 +31,7 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 	if table.Removed(m.boot.MemberID) {
 		return ErrRemoved
 	}
-	if m.cfg.Auto != nil && !m.boot.BumpPending() && m.self().Dispensable(ctx) {
+	if !m.boot.BumpPending() && m.cfg.self(m.boot.ClusterID, table).Dispensable(ctx) {
 		m.log.Warn("ignoring --force-new-cluster, because the other members have a quorum; " +
 			"remove the flag, or stop them to force anyway")
 		return nil

@@ -58,7 +58,7 @@ func New(ctx context.Context, cfg Config) (*Member, error) {
 	m.cfg.Conditions.Probe("leases", overdueLeases(m.cfg.Metrics))
 	m.cfg.Conditions.Probe("views", heldView(m.apply.OldestView))
 	m.cfg.Conditions.Probe("force", forgottenForce(cfg.ForceNewCluster, m.net.Members))
-	notice.Show(m.cfg.snapDir(), m.boot.ClusterID, m.cfg.Conditions, m.cfg.Metrics.Registry())
+	notice.Show(m.log, m.cfg.snapDir(), m.boot.ClusterID, m.cfg.Conditions, m.cfg.Metrics.Registry())
 	m.cfg.Tracer.Settle(home)
 	return m, nil
 }
@@ -81,7 +81,7 @@ func open(ctx context.Context, cfg Config) (*Member, error) {
 		}
 	}
 	if err = m.build(); err == nil && cfg.Auto != nil {
-		err = m.self().CheckNotCloned(ctx)
+		err = m.cfg.self(m.boot.ClusterID, m.Tables().Members).CheckNotCloned(ctx)
 	}
 	if err != nil {
 		m.closeStorage()

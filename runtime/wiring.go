@@ -122,7 +122,10 @@ func stageLoops() []loop {
 			reserved("replicate", "reread entries"),
 		}},
 		{name: "persist-purge", run: func(m *Member) runFunc { return m.persist.Purge }},
-		{name: "replicate", run: replicator, sends: []Edge{
+		{name: "replicate", run: func(m *Member) runFunc {
+			_, appliedTerm := m.backend.Durable()
+			return m.directory.IfRolledBack(m.replicate.Run, min(appliedTerm, m.boot.HardState.Term))
+		}, sends: []Edge{
 			reserved("persist", "appends, checkpoints"),
 			reserved("persist-reader", "rereads, one at a time"),
 			reserved("apply", "committed batches, snapshots"),
@@ -241,7 +244,10 @@ func workerLoops() []loop {
 				blocking("scrubber", "digests"),
 			},
 		},
-		{name: "leaver", finding: stops, run: leaver, sends: []Edge{
+		{name: "leaver", finding: stops, run: func(m *Member) runFunc {
+			self := m.cfg.self(m.boot.ClusterID, m.Tables().Members)
+			return m.directory.IfSuperseded(m.leadership.RunRemoval, m.ready, self.Superseded)
+		}, sends: []Edge{
 			blocking("replicate", "leadership transfers"),
 		}},
 		{name: "promoter", finding: stops, run: func(m *Member) runFunc { return m.recovery.Roles.Run }, sends: []Edge{

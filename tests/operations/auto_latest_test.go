@@ -109,7 +109,7 @@ func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {
 	restartEmpty()
 	awaitExitWith(t, "needs --archive-url or --backup-dir", d)
 	restartEmpty("--archive-url="+archive, recipient)
-	awaitReadyz(t, d, "run mkdir "+archive)
+	awaitReadyz(t, d, "run mkdir -p "+archive)
 	check(t, os.Mkdir(archive, 0o700))
 	awaitNotice(t, d, "founded an empty cluster")
 	putRevision(t, connect(t, "", d), "kept")
@@ -117,6 +117,10 @@ func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {
 
 	restartEmpty()
 	awaitReadyz(t, d, "--identity")
+	stranger := autoMembers(t, 1, latest, "--archive-url="+archive, identity)[0]
+	spawnAll(t, stranger)
+	awaitReadyz(t, stranger, "is from a cluster at other addresses")
+	stranger.Kill()
 	restartEmpty("--initial-restore=")
 	awaitNotice(t, d, "It passed over revision 3")
 	awaitArchiveEnd(t, d, putRevision(t, connect(t, "", d), "stray"), archive)
@@ -129,6 +133,11 @@ func TestLatestWaitsWhileTheArchiveIsInDoubt(t *testing.T) {
 	}
 	restartEmpty(settings[1], identity+" "+settings[2])
 	wantKeyNames(t, "kept", d)
+
+	check(t, d.Stop())
+	giveFlags(all, latest)
+	testkit.Start(t, d)
+	awaitFinding(t, "--timeline needs the archive's URL", "--data-dir", d.Dir)
 }
 
 func TestLatestWaitsForABackupOnAnotherMachineAndRefusesAForeignOne(t *testing.T) {
@@ -140,7 +149,10 @@ func TestLatestWaitsForABackupOnAnotherMachineAndRefusesAForeignOne(t *testing.T
 	awaitBackup(t, first, 1)
 	backup, _ := awaitBackup(t, second, putRevision(t, connect(t, "", all...), "kept"))
 	loseDisks(t, all...)
+	check(t, os.Rename(second, second+"-unmounted"))
 	spawnAll(t, all...)
+	awaitReadyz(t, all[0], "a directory is missing on m2")
+	check(t, os.Rename(second+"-unmounted", second))
 	awaitReadyz(t, all[0], "on m2. Copy it")
 	check(t, os.Link(backup, filepath.Join(first, filepath.Base(backup))))
 	awaitVoters(t, "", all...)

@@ -11,7 +11,7 @@ import (
 	"sluice/internal/testkit"
 )
 
-func wantExit(t *testing.T, d *process.Daemon, code int, text string) {
+func wantExitCode(t *testing.T, d *process.Daemon, code int, text string) {
 	t.Helper()
 	if awaitExitWith(t, text, d); d.State().ExitCode() != code {
 		t.Errorf("%s has ended with %v, want %d", d.Name, d.State(), code)
@@ -37,7 +37,7 @@ func TestStartWithoutTheVolumeLeavesANoticeAndASupersededDirectory(t *testing.T)
 	usual := d.Extra
 	for range 2 {
 		spawnAll(t, d)
-		wantExit(t, d, 1, "below the mount point")
+		wantExitCode(t, d, 1, "below the mount point")
 		giveFlags(all[1:2], "--force-new-cluster")
 	}
 	if report := examine(t, d, 1, "superseded", "mv "); strings.Contains(report, "Survivor rank") {
@@ -51,7 +51,7 @@ func TestStartWithoutTheVolumeLeavesANoticeAndASupersededDirectory(t *testing.T)
 	client := connect(t, "", all[0])
 	eventually(t, func(context.Context) error { return errOf(client.MemberRemove(bounded(t), ids[1])) })
 	spawnAll(t, d)
-	wantExit(t, d, 0, "permanently removed")
+	wantExitCode(t, d, 0, "permanently removed")
 }
 
 func TestRolledBackOrClonedDirectoryNeverVotes(t *testing.T) {
@@ -65,14 +65,14 @@ func TestRolledBackOrClonedDirectoryNeverVotes(t *testing.T) {
 	check(t, os.CopyFS(filepath.Join(clone.Dir, "member"), os.DirFS(filepath.Join(d.Dir, "member"))))
 	testkit.Start(t, d)
 	spawnAll(t, clone)
-	wantExit(t, clone, 1, "the data directory belongs to m3")
+	wantExitCode(t, clone, 1, "the data directory belongs to m3")
 
 	putRevision(t, connect(t, "", d), "kept")
 	check(t, d.Stop())
 	d.Dir = clone.Dir
 	for range 2 { // the second time, no leader can tell it
 		spawnAll(t, d)
-		wantExit(t, d, 1, "lacks log entries that the member had acknowledged")
+		wantExitCode(t, d, 1, "lacks log entries that the member had acknowledged")
 		voters[0].Kill()
 		voters[1].Kill()
 	}

@@ -34,6 +34,7 @@ type Status struct {
 	ChecksChanges bool `json:"checksChanges,omitempty"`
 
 	Auto               bool `json:"auto,omitempty"`               // --initial-cluster-state=auto
+	PromotesStandbys   bool `json:"promotesStandbys,omitempty"`   // announced only with Auto
 	ClientCertificates bool `json:"clientCertificates,omitempty"` // its clients need one; announced only with Auto
 
 	Stored  uint64 `json:"stored,omitempty"`  // the last committed entry on its disk; older releases have only Applied

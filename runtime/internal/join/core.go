@@ -176,7 +176,7 @@ func (c *core) apply(views []response, empty []string) step {
 	absent = slices.DeleteFunc(absent, func(m members.Member) bool { return slices.Contains(empty, m.Name) })
 	wait := waits("for a quorum in cluster %x: %d of %d voters have responded with data. With data: %s. Not responding: %s. ",
 		best.Cluster, present, voters, strings.Join(holders, ", "), describeAll(absent))
-	if c.self.Restores {
+	if c.self.Restores && !c.self.Latest { // latest is no wish to restore
 		wait.reason += "That data blocks --initial-restore. To restore anyway, stop its members and move it aside. "
 	}
 	wait.reason += "To continue from that data if too few voters can ever return, use --force-new-cluster as in " +

@@ -28,7 +28,10 @@ func (s *Seeker) watchBackups(ctx context.Context) {
 		for ok := true; ok; ok = sleep.For(ctx, time.Second) {
 			found, err := s.Saved.Backups()
 			b := &backups{Newest: found}
-			if err != nil {
+			switch {
+			case os.IsNotExist(err): // the first backup creates it, so this matters only if nothing else shows a cluster
+				b.Missing = s.Saved.BackupDir
+			case err != nil:
 				b.Error = err.Error()
 			}
 			s.backups.Store(b)
@@ -46,8 +49,7 @@ func (s *Seeker) savedStates(ctx context.Context, peers []applicant) (states []s
 	go func() { // a directory does not observe ctx
 		states, err := s.Saved.Timelines(ctx)
 		if _, missing := os.Stat(s.Saved.Archive.URL); err != nil && !s.Saved.Archive.IsS3() && os.IsNotExist(missing) {
-			err = fmt.Errorf("%w. Mount its share, or for a first start, run mkdir %s",
-				errNoDirectory, text.Quote(s.Saved.Archive.URL))
+			err = noDirectory(s.core.self.Name, s.Saved.Archive.URL)
 		}
 		listed <- listing{states, err}
 	}()
@@ -59,11 +61,13 @@ func (s *Seeker) savedStates(ctx context.Context, peers []applicant) (states []s
 	}
 	for i, a := range append([]applicant{s.core.self}, peers...) {
 		if a.Backups == nil {
-			err = fmt.Errorf("%s has not listed its --backup-dir", a.Name)
+			err = fmt.Errorf("%s has not listed its --backup-dir, or runs an older release", a.Name)
 			continue
 		}
 		if a.Backups.Error != "" {
 			err = fmt.Errorf("%s cannot list its --backup-dir: %s", a.Name, a.Backups.Error)
+		} else if a.Backups.Missing != "" && s.Saved.Archive.URL == "" {
+			err = noDirectory(a.Name, a.Backups.Missing)
 		}
 		for _, state := range a.Backups.Newest {
 			if i > 0 {
@@ -75,7 +79,11 @@ func (s *Seeker) savedStates(ctx context.Context, peers []applicant) (states []s
 	return states, err
 }
 
-var errNoDirectory = errors.New("the archive's directory does not exist")
+var errNoDirectory = errors.New("a directory is missing")
+
+func noDirectory(member, path string) error {
+	return fmt.Errorf("%w on %s. Mount its volume, or if it is new, run mkdir -p %s", errNoDirectory, member, text.Quote(path))
+}
 
 // loadLatest fills first with the newest saved state, if there is one. Its error says why the member must wait.
 func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source restore.Config, peers []applicant) error {
@@ -96,15 +104,15 @@ func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source re
 		source.Archive.Location, source.Archive.History = s.Saved.Archive, latest.Timeline
 	}
 	if err := s.load(ctx, first, source); err != nil {
-		return fmt.Errorf("cannot read %s: %w. Restart this member with the options that it needs in "+
-			"--initial-restore-flags, or with another source", latest, err)
+		return fmt.Errorf("cannot read %s: %w. Restart this member with those settings, and add any "+
+			"--identity or an earlier --to-revision to the flags", latest, err)
 	}
-	// Several clusters may share a backup directory.
-	if latest.Timeline == "" && !slices.ContainsFunc(first.Members, func(old members.Member) bool {
+	// Several clusters may share an archive or a backup directory.
+	if !slices.ContainsFunc(first.Members, func(old members.Member) bool {
 		return slices.ContainsFunc(s.core.founders, func(m members.Member) bool { return shareURL(old.PeerURLs, m.PeerURLs) })
 	}) {
-		return fmt.Errorf("%s is from a cluster at other addresses. Restart this member with that setting, or give it "+
-			"a --backup-dir of its own", latest)
+		return fmt.Errorf("%s is from a cluster at other addresses. To restore it, restart this member with those settings. "+
+			"Otherwise give this cluster an --archive-url and a --backup-dir of its own", latest)
 	}
 	return nil
 }

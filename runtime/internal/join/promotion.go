@@ -19,6 +19,7 @@ import (
 // A nil Promotion, for a member without auto or a replica, delays nothing.
 type Promotion struct {
 	Due       func() bool // the member is a learner, and should vote
+	Standby   bool
 	Leader    func() uint64
 	Connected func(id uint64) bool
 	Status    func(ctx context.Context, id uint64) (announce.Status, error)
@@ -35,7 +36,7 @@ func (p *Promotion) Await(ctx context.Context, env worker.Env) error {
 	defer cancel()
 	for p.Due() {
 		if p.manual(calls, env) {
-			env.Log.Warn("the leader does not run with auto, so it may leave this member a learner",
+			env.Log.Warn("the leader may not promote this learner by itself",
 				zap.String("command", fmt.Sprintf("etcdctl member promote %x", env.ID)))
 			break
 		}
@@ -47,7 +48,7 @@ func (p *Promotion) Await(ctx context.Context, env worker.Env) error {
 	return nil
 }
 
-// manual reports whether the leader is known to run without auto. A leader that does not respond proves nothing.
+// manual reports whether the leader is known not to promote it. A leader that does not respond proves nothing.
 func (p *Promotion) manual(ctx context.Context, env worker.Env) bool {
 	ctx, cancel := context.WithTimeout(ctx, env.Election)
 	defer cancel()
@@ -56,7 +57,7 @@ func (p *Promotion) manual(ctx context.Context, env worker.Env) bool {
 	if err != nil { // etcd and the first release have no status, but neither has a former leader that was emptied
 		return (errors.Is(err, peer.ErrNotSluice) || errors.Is(err, peer.ErrCall)) && p.Connected(leader)
 	}
-	return !status.Auto
+	return !status.Auto || p.Standby && !status.PromotesStandbys
 }
 
 func (p *Promotion) awaited() bool { return p != nil && p.waiting.Load() }

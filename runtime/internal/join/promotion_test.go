@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"go.uber.org/zap"
+
 	"sluice/runtime/bubble"
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/worker"
@@ -35,7 +37,7 @@ func TestLearnerWaitsUnlessItsLeaderIsKnownNotToPromoteIt(t *testing.T) {
 					return announce.Status{Auto: leader.auto}, leader.err
 				},
 			}
-			err := p.Await(t.Context(), worker.Env{Heartbeat: time.Second, Election: 10 * time.Second})
+			err := p.Await(t.Context(), worker.Env{Log: zap.NewNop(), Heartbeat: time.Second, Election: 10 * time.Second})
 			if waited := time.Since(start); err != nil || waited != leader.wait {
 				t.Errorf("leader %s: waited %v, want %v; error %v", name, waited, leader.wait, err)
 			}

@@ -62,8 +62,9 @@ type applicant struct {
 
 // backups is what a member has found in its --backup-dir.
 type backups struct {
-	Newest []saved.State `json:"newest,omitempty"`
-	Error  string        `json:"error,omitempty"`
+	Newest  []saved.State `json:"newest,omitempty"`
+	Error   string        `json:"error,omitempty"`
+	Missing string        `json:"missing,omitempty"` // the directory, if it does not exist
 }
 
 // proof is of no use with another ID or address.

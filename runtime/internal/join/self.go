@@ -12,7 +12,7 @@ import (
 
 // Self compares a member's data directory with what its stored peers know now.
 type Self struct {
-	Transport Transport
+	Transport Transport // nil without auto; no peer is asked then
 	ClusterID uint64
 	Stored    *members.Table
 	Name      string   // from the settings
@@ -21,6 +21,9 @@ type Self struct {
 
 // views returns the responses of the stored peers that have data of this cluster.
 func (s Self) views(ctx context.Context) []response {
+	if s.Transport == nil {
+		return nil
+	}
 	peers := remote.Others(s.Stored.List(), s.Stored.Local())
 	return viewsOf(s.ClusterID, peers, survey(ctx, s.Transport, peers, nil))
 }

@@ -17,7 +17,7 @@ const cutOffElections = 3
 
 var (
 	errCutOff      = errors.New("the member cannot dial its leader, so it cannot renew leases")
-	errUncommitted = errors.New("writes do not commit, because too few voters store them")
+	errUncommitted = errors.New("no write has committed on this member within the request timeout")
 )
 
 // RaftLog is what a Service monitor reads of the replicate stage.
@@ -57,7 +57,7 @@ func NewService(env worker.Env, raft RaftLog, links Links) *Service {
 // Run checks once per heartbeat.
 func (s *Service) Run(ctx context.Context) error {
 	s.env.Conditions.Probe("commits", func() []condition.Condition {
-		return condition.If(s.Uncommitted() != nil,
+		return condition.If(s.Uncommitted() != nil && s.raft.Standing().Leading, // a follower may merely be behind
 			condition.Stalled.Bad("Writes do not commit, because too few voters store them."))
 	})
 	return worker.Every(ctx, s.env, s.env.Heartbeat, func(context.Context) error {

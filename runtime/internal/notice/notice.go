@@ -29,17 +29,19 @@ type record struct {
 	Text    string    `json:"text"`
 }
 
-// Post logs and stores a notice about a cluster. text continues the member's name. A failure is only logged.
+// Post stores a notice about a cluster. text continues the member's name. A failure is only logged.
 func Post(log *zap.Logger, snapDir string, cluster uint64, text string) {
 	content, err := json.Marshal(record{cluster, time.Now().UTC(), text})
 	if path := filepath.Join(snapDir, fileName); err == nil {
 		err = durable.WriteFile(path, path+".tmp", content, 0o600)
 	}
-	log.Warn("notice", zap.String("text", "This member "+text), zap.Error(err))
+	if err != nil {
+		log.Warn("cannot store a notice", zap.String("text", text), zap.Error(err))
+	}
 }
 
-// Show reports the stored notice, if it is about this cluster.
-func Show(snapDir string, cluster uint64, conditions *condition.Set, metrics prometheus.Registerer) {
+// Show logs and reports the stored notice, if it is about this cluster.
+func Show(log *zap.Logger, snapDir string, cluster uint64, conditions *condition.Set, metrics prometheus.Registerer) {
 	posted := meter.Share(metrics, prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "sluice_notice_timestamp_seconds",
 		Help: "When this member founded, restored or forced its cluster, or replaced a member; otherwise 0.",
@@ -51,7 +53,9 @@ func Show(snapDir string, cluster uint64, conditions *condition.Set, metrics pro
 	}
 	posted.Set(float64(r.Time.Unix()))
 	c := condition.Notice.At(condition.Info, "At %s, {member} %s", r.Time.Format(time.RFC3339), r.Text)
-	conditions.Probe(fileName, func() []condition.Condition {
-		return condition.If(time.Since(r.Time).Abs() < standsFor, c)
-	})
+	stands := func() bool { return time.Since(r.Time).Abs() < standsFor }
+	conditions.Probe(fileName, func() []condition.Condition { return condition.If(stands(), c) })
+	if stands() {
+		log.Warn("notice", zap.Time("since", r.Time), zap.String("text", "This member "+r.Text))
+	}
 }

@@ -18,8 +18,8 @@ func TestANoticeStandsForADayInItsOwnCluster(t *testing.T) {
 		Post(zap.NewNop(), dir, 1, "was restored.")
 		wait.Advance(standsFor - time.Second)
 		var own, other condition.Set
-		Show(dir, 1, &own, prometheus.NewRegistry())
-		Show(dir, 2, &other, prometheus.NewRegistry())
+		Show(zap.NewNop(), dir, 1, &own, prometheus.NewRegistry())
+		Show(zap.NewNop(), dir, 2, &other, prometheus.NewRegistry())
 		if len(own.List()) != 1 || len(other.List()) != 0 {
 			t.Errorf("its cluster shows %v, and another %v", own.List(), other.List())
 		}

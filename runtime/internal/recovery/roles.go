@@ -31,10 +31,11 @@ func (w *Workers) buildRoles() {
 	if c.Auto != nil && c.Role() != announce.Replica {
 		w.Promotion = &join.Promotion{
 			Leader: w.stages.Member.Leader, Connected: w.connected, Status: w.Board.Fetch,
+			Standby: c.Role() == announce.Standby,
 			Due: func() bool {
 				table := w.stages.Store.Tables().Members
 				self, listed := table.Get(w.env.ID)
-				vacant := c.ReplaceDeadAfter > 0 && len(table.Voters())%2 == 0
+				vacant := len(table.Voters())%2 == 0
 				return self.IsLearner && (c.Role() == announce.Voter || vacant) || !listed // a removal is no promotion
 			},
 		}
@@ -45,7 +46,9 @@ func (w *Workers) buildRoles() {
 // buildHost makes the member respond to members without data.
 func (w *Workers) buildHost() {
 	c, store := &w.cfg, w.stages.Store
-	w.Board.Update(func(s *announce.Status) { s.Auto, s.ClientCertificates = true, c.Auto.ClientCertificates })
+	w.Board.Update(func(s *announce.Status) {
+		s.Auto, s.ClientCertificates, s.PromotesStandbys = true, c.Auto.ClientCertificates, c.ReplaceDeadAfter > 0
+	})
 	w.Host = &join.Host{
 		Transport: c.Auto.Transport, ClusterID: w.clusterID, Token: c.InitialClusterToken, SnapDir: c.SnapDir,
 		Members: func() *members.Table { return store.Tables().Members },

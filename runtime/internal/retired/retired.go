@@ -3,6 +3,7 @@
 package retired
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"strings"
 
 	"sluice/internal/durable"
+	"sluice/runtime/internal/leadership"
 )
 
 // The reasons for a mark.
@@ -36,9 +38,9 @@ type mark struct {
 // Path returns the mark's file.
 func (d Directory) Path() string { return filepath.Join(d.SnapDir, "retired") }
 
-// Retire marks the directory for one of the reasons above. It returns failure, which has stopped the member, with an
+// retire marks the directory for one of the reasons above. It returns failure, which has stopped the member, with an
 // explanation.
-func (d Directory) Retire(reason, failure error) error {
+func (d Directory) retire(reason, failure error) error {
 	content, err := json.Marshal(mark{d, errors.Is(reason, ErrSuperseded)})
 	if err == nil {
 		err = durable.WriteFile(d.Path(), d.Path()+".tmp", content, 0o600)
@@ -72,8 +74,35 @@ func (d Directory) explain(reason error) error {
 		reason, d.Path())
 }
 
-// LostEntries reports whether failure is raft's verdict on a log that ends before what its leader knows it to have.
-// Raft gives that only as text.
-func LostEntries(failure error) bool {
-	return failure != nil && strings.Contains(failure.Error(), "Was the raft log corrupted, truncated, or lost?")
+type loop = func(context.Context) error
+
+// IfRolledBack wraps the replicate stage. It retires the directory if the log ends before what the leader knows it to
+// have, which raft says only in text. term is that of the last applied entry.
+//
+// It spares a member that has never applied a leader's entry. When a cluster is restored or reset under its old IDs, one
+// member at a time, the old leader stops the first ones in the same way.
+func (d Directory) IfRolledBack(replicate loop, term uint64) loop {
+	return func(ctx context.Context) error {
+		err := replicate(ctx)
+		if err != nil && term > 1 && strings.Contains(err.Error(), "Was the raft log corrupted, truncated, or lost?") {
+			return d.retire(ErrRolledBack, err)
+		}
+		return err
+	}
+}
+
+// IfSuperseded wraps the worker that ends with the member's removal. It retires the directory if the member was replaced
+// before this start.
+func (d Directory) IfSuperseded(removal loop, ready <-chan struct{}, replaced func(context.Context) bool) loop {
+	return func(ctx context.Context) error {
+		err := removal(ctx)
+		select {
+		case <-ready: // an operator has removed it
+		default:
+			if errors.Is(err, leadership.ErrRemoved) && replaced(ctx) {
+				return d.retire(ErrSuperseded, err)
+			}
+		}
+		return err
+	}
 }

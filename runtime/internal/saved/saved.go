@@ -6,8 +6,6 @@ package saved
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"path/filepath"
 	"slices"
 	"time"
@@ -38,16 +36,13 @@ func (p Places) Timelines(ctx context.Context) (states []State, err error) {
 	return states, err
 }
 
-// Backups returns the backup with the highest revision, and the most recent one if that is another. A missing directory
-// has none, because the first backup creates it.
+// Backups returns the backup with the highest revision, and the most recent one if that is another.
 func (p Places) Backups() ([]State, error) {
 	var all []State
 	err := backup.Each(p.BackupDir, func(name string, taken time.Time, revision int64) {
 		all = append(all, State{Path: filepath.Join(p.BackupDir, name), Revision: revision, Time: taken})
 	})
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil || len(all) == 0 {
+	if err != nil || len(all) == 0 {
 		return nil, err
 	}
 	return slices.Compact([]State{Highest(all), all[len(all)-1]}), nil

@@ -55,6 +55,9 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 		add("initial-cluster", checkInitialCluster(c))
 		joining.CheckFiles(c, add)
 	}
+	if err := joining.CheckLatest(c); err != nil {
+		add("initial-restore", err)
+	}
 	for _, output := range c.LogOutputs {
 		if isLogFile(output) {
 			add("log-outputs", checkLogFile(logging.FilePath(output), c.LogRotation))
@@ -106,9 +109,9 @@ func DerivedSettings(c *config.Config, limit memory.Limit) map[string]int64 {
 
 func prepare(c *config.Config, initialized bool) error {
 	if initialized {
-		return cmp.Or(c.PrepareRestart(), joining.CheckLatest(c, true))
+		return c.PrepareRestart()
 	}
-	return cmp.Or(c.Prepare(), joining.CheckSettings(c), joining.CheckLatest(c, false))
+	return cmp.Or(c.Prepare(), joining.CheckSettings(c))
 }
 
 func checkPeerCertificate(c *config.Config) error {

@@ -11,6 +11,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/server/config"
+	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/findings"
 )
 
@@ -18,6 +19,9 @@ import (
 func (d *Daemon) reportConditions() {
 	set := &d.conditions
 	set.Probe("ignored", func() []condition.Condition { return findings.Ignored(d.ignoredSettings()) })
+	if err := joining.CheckLatest(d.cfg); err != nil {
+		set.Report("latest", condition.Setting.Warn("{member} could not use its --initial-restore: %v.", err))
+	}
 	set.Probe("disk", func() []condition.Condition { return findings.Stalled(errorText(d.member.Stalled())) })
 	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", d.checkPeerURL)

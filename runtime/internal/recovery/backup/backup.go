@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -249,7 +248,7 @@ func (w *Worker) deleteExpired(latest file) error {
 	if err != nil {
 		return err
 	}
-	for _, f := range w.core.expired(append(w.inherited(), files...), latest) {
+	for _, f := range w.core.expired(append(w.inherited(files), files...), latest) {
 		path := w.dir.join(f.name())
 		if failure := os.Remove(path); failure == nil {
 			w.env.Log.Info("deleted an old backup", zap.String("path", path), zap.Int("backup-keep", w.cfg.Keep))
@@ -259,17 +258,4 @@ func (w *Worker) deleteExpired(latest file) error {
 		}
 	}
 	return err
-}
-
-// inherited returns the backups of removed members that are older than one for which a scrub has vouched. They expire
-// before any of this member's own.
-func (w *Worker) inherited() []file {
-	vouched, ok := parseName(w.core.vouched)
-	if !ok || w.cfg.Removed == nil {
-		return nil
-	}
-	files, _ := listAll(w.dir.path) // the caller has just listed the directory
-	return slices.DeleteFunc(files, func(f file) bool {
-		return f.member == w.env.ID || !w.cfg.Removed(f.member) || !f.before(vouched.taken) || f.revision > vouched.revision
-	})
 }

@@ -210,3 +210,20 @@ func TestBackupsOfARemovedMemberExpireOnceANewerOneIsVouchedFor(t *testing.T) {
 		t.Errorf("the directory has %q", names(t, w))
 	}
 }
+
+func TestBackupsFromBeforeAForcedStartOrOfATwinAreNotInherited(t *testing.T) {
+	const bumped = 1_000_000_005
+	w := start(t, t.TempDir())
+	w.cfg.Removed = func(uint64) bool { return true }
+	at := func(second int64, member uint64, revision int64) file {
+		return newFile(time.Unix(second, 0), member, revision)
+	}
+	own, replaced := []file{at(10, w.env.ID, bumped), at(20, w.env.ID, bumped)}, at(3, 3, bumped)
+	for _, f := range []file{at(1, 1, 9), at(2, 2, bumped), at(15, 2, bumped), replaced} {
+		check(t, os.WriteFile(w.dir.join(f.name()), nil, 0o600))
+	}
+	w.core.vouched = own[1].name()
+	if got := w.inherited(own); len(got) != 1 || got[0].name() != replaced.name() {
+		t.Errorf("it inherits %v", got)
+	}
+}

@@ -85,13 +85,13 @@ func TestApplicantIsToldWhyNothingChanges(t *testing.T) {
 		at     uint64
 		change func(*scene)
 	}{
-		"member 3 at its address":  {3, func(s *scene) { s.member(3).Connected = true }},
-		"its peer URLs differ":     {3, func(s *scene) { s.member(3).urls = append(s.member(3).urls, "https://b:1") }},
-		"the cluster has as many":  {3, func(s *scene) { s.o.learnersFull = true }},
-		"not every voter":          {3, func(s *scene) { s.member(2).Status = nil }},
-		"a member at another":      {4, func(s *scene) { s.member(2).name = "m4" }},
-		"a cluster grows only":     {4, func(s *scene) { s.member(2).Status.Fenced = true }},
-		"clients need a password ": {4, func(s *scene) { s.member(2).Status.ClientCertificates = true }},
+		"member 3 at its address":     {3, func(s *scene) { s.member(3).Connected = true }},
+		"its peer URLs differ":        {3, func(s *scene) { s.member(3).urls = append(s.member(3).urls, "https://b:1") }},
+		"the cluster has as many":     {3, func(s *scene) { s.o.learnersFull = true }},
+		"not every voter":             {3, func(s *scene) { s.member(2).Status = nil }},
+		"a running member at another": {4, func(s *scene) { s.member(2).name = "m4" }},
+		"a cluster grows only":        {4, func(s *scene) { s.member(2).Status.Fenced = true }},
+		"clients need a password ":    {4, func(s *scene) { s.member(2).Status.ClientCertificates = true }},
 		"clients need a password": {4, func(s *scene) {
 			s.o.authEnabled, s.o.peersVerified, s.o.applicants[0].PeerURLs = true, true, []string{"http://m4:2380"}
 		}},

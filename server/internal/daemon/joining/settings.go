@@ -46,29 +46,39 @@ func source(c *config.Config) (runtime.RestoreConfig, error) {
 	if s.ResetRootPassword && c.Text(passwordSetting) == "" {
 		err = fmt.Errorf("--reset-root-password needs --%s", passwordSetting)
 	}
+	if err == nil && restore.IsLatest(c.Text(sourceSetting)) {
+		err = checkPlaces(c)
+	}
 	return s, err
 }
 
-// CheckLatest returns an error if --initial-restore=latest could not bring the cluster back. It applies to a member with
-// data too, because the mistake would otherwise show only after the loss.
-func CheckLatest(c *config.Config, hasData bool) error {
-	if !Enabled(c) || !restore.IsLatest(c.Text(sourceSetting)) {
-		return nil
-	}
+// checkPlaces returns an error if latest has nowhere to look, or would not look everywhere.
+func checkPlaces(c *config.Config) error {
 	for _, ignored := range c.Ignored {
-		if name := strings.ToLower(ignored.Source); !strings.Contains(name, "archive") && !strings.Contains(name, "backup") {
-			continue
+		if name := strings.ToLower(ignored.Source); strings.Contains(name, "archive") || strings.Contains(name, "backup") {
+			return fmt.Errorf("latest could miss the newest state, because %s is unusable", ignored.Source)
 		}
-		if hasData { // the status reports it
-			return nil
-		}
-		return fmt.Errorf("--%s=latest could miss the newest state, because %s is unusable", sourceSetting, ignored.Source)
 	}
 	if c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
-		return fmt.Errorf("--%s=latest needs --archive-url or --backup-dir", sourceSetting)
+		return errors.New("latest needs --archive-url or --backup-dir")
 	}
-	_, err := source(c)
+	return nil
+}
+
+// CheckLatest returns an error if this member could not bring the cluster back with --initial-restore=latest. It is
+// for a member with data too, because the mistake would otherwise show only after the loss.
+func CheckLatest(c *config.Config) (err error) {
+	if founds(c) && restore.IsLatest(c.Text(sourceSetting)) {
+		_, err = source(c)
+	}
 	return err
+}
+
+// founds reports whether this member is certain to be the one that founds its cluster.
+func founds(c *config.Config) bool {
+	peers, _ := c.InitialPeers() // an error is reported elsewhere
+	return Enabled(c) && len(peers) > 0 && c.Text("learner-role") == "voter" &&
+		slices.Min(slices.Collect(maps.Keys(peers))) == c.Name
 }
 
 func readPassword(path string) (string, error) {
@@ -115,9 +125,7 @@ func CheckSettings(c *config.Config) error {
 
 // CheckFiles reports on the files that a member without data needs if it founds the cluster.
 func CheckFiles(c *config.Config, report func(setting string, err error)) {
-	peers, _ := c.InitialPeers() // reported by the caller
-	if !Enabled(c) || len(peers) == 0 || c.Text("learner-role") != "voter" ||
-		slices.Min(slices.Collect(maps.Keys(peers))) != c.Name {
+	if !founds(c) {
 		return
 	}
 	if path := c.Text(passwordSetting); path != "" {
