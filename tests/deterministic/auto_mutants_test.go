@@ -9,7 +9,7 @@ func TestSearchFindsRemovedSafeguardsOfJoining(t *testing.T) {
 	const dir = "runtime/internal/join/"
 	for _, m := range []mutant{{
 		name: "a majority of empty members founds a cluster",
-		file: dir + "core.go", old: "len(silent) > 0", new: "len(silent) >= len(founders)",
+		file: dir + "core_found.go", old: "len(causes) > 0", new: "len(causes) >= len(all)",
 		want: "founded a cluster although m. has data",
 	}, {
 		// Random member IDs alone would keep the messages of two clusters apart.

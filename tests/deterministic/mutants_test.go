@@ -55,7 +55,7 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		want: "a strict change",
 	}, {
 		name: "a voter that stores nothing counts as live",
-		file: "internal/reconfig/check.go", old: "f.Match >= r.Committed", new: "true",
+		file: "internal/reconfig/live.go", old: "e.Stored >= e.Due", new: "true",
 		want: "a strict change",
 	}, {
 		name: "entries are not synced",

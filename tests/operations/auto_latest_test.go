@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"filippo.io/age"
@@ -147,13 +148,14 @@ func TestLatestWaitsForABackupOnAnotherMachineAndRefusesAForeignOne(t *testing.T
 	giveFlags(all[1:], "--backup-dir="+second, "--backup-interval=200ms", "--backup-keep=0")
 	spawnAll(t, all...)
 	awaitBackup(t, first, 1)
-	backup, _ := awaitBackup(t, second, putRevision(t, connect(t, "", all...), "kept"))
+	awaitBackup(t, second, putRevision(t, connect(t, "", all...), "kept"))
 	loseDisks(t, all...)
 	check(t, os.Rename(second, second+"-unmounted"))
 	spawnAll(t, all...)
 	awaitReadyz(t, all[0], "a directory is missing on m2")
 	check(t, os.Rename(second+"-unmounted", second))
 	awaitReadyz(t, all[0], "on m2. Copy it")
+	backup := slices.Max(backupsIn(t, second, ""))
 	check(t, os.Link(backup, filepath.Join(first, filepath.Base(backup))))
 	awaitVoters(t, "", all...)
 	wantKeyNames(t, "kept", all...)
@@ -166,7 +168,7 @@ func TestLatestWaitsForABackupOnAnotherMachineAndRefusesAForeignOne(t *testing.T
 func TestRestoreThatStaysInPlaceReusesNoRevision(t *testing.T) {
 	t.Parallel()
 	older, newer := twoBackups(t)
-	all := autoMembers(t, 2, "--initial-restore="+newer)
+	all := autoMembers(t, 3, "--initial-restore="+newer)
 	giveFlags(all[:1], "--initial-restore="+older)
 	restore := func(flags ...string) int64 {
 		loseDisks(t, all...)

@@ -76,8 +76,8 @@ func Latest(states []State) (State, error) {
 		}
 	}
 	if best.Holder != "" {
-		return best, fmt.Errorf("the newest state is the backup %s on %s. Copy it to this member's --backup-dir, "+
-			"or name a copy in --initial-restore", best.Path, best.Holder)
+		return best, fmt.Errorf("the newest state is the backup %s on %s. Copy it under that name to this member's "+
+			"--backup-dir, or name a copy in --initial-restore", best.Path, best.Holder)
 	}
 	return best, nil
 }
