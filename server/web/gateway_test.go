@@ -71,6 +71,11 @@ func (fakeServer) Watch(s pb.Watch_WatchServer) error {
 		if err := s.Send(&pb.WatchResponse{WatchId: c.WatchId, Created: true}); err != nil {
 			return err
 		}
+		if c.PrevKv {
+			if err := sendFragments(s, c); err != nil {
+				return err
+			}
+		}
 		if c.StartRevision == 1 {
 			if err := s.Send(&pb.WatchResponse{WatchId: c.WatchId, Canceled: true, CompactRevision: 5}); err != nil {
 				return err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	gwruntime "github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -37,8 +38,7 @@ const (
 // registerStreams serves the two calls that stream both ways. The generated handlers wait for the server's
 // first answer whatever the body holds, so that a body that is empty or no JSON gets no answer at all.
 func (g *gateway) registerStreams() error {
-	watch := streamCall(g, "/etcdserverpb.Watch/Watch", pathWatch, endsWithClient,
-		pb.NewWatchClient(g.cfg.Conn).Watch)
+	watch := streamCall(g, "/etcdserverpb.Watch/Watch", pathWatch, endsWithClient, g.openWatch)
 	keepAlive := streamCall(g, "/etcdserverpb.Lease/LeaseKeepAlive", pathKeepAlive, endsWithRequests,
 		pb.NewLeaseClient(g.cfg.Conn).LeaseKeepAlive)
 	return errors.Join(
@@ -97,6 +97,7 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 			}
 			_ = stream.CloseSend() // never fails
 		}()
+		out.watch, _ = grpc.ClientStream(stream).(*fragmentedWatch)
 		out.forward(ctx, receive(ctx, stream))
 		cancel(nil)
 		out.awaitSender(r.Body)
@@ -210,6 +211,9 @@ type lines struct {
 	bodyEnded bool            // the whole body was read; valid once bodyRead is closed
 	started   bool
 	bodyOpen  bool // when the answer started
+
+	watch    *fragmentedWatch // nil for another call
+	lineOpen bool             // the last line lacks further fragments
 }
 
 // awaitSender returns when nobody reads the body any more. The sender may be waiting for the rest of a body
@@ -293,18 +297,30 @@ func markStream(_ context.Context, w http.ResponseWriter, m proto.Message) error
 	return nil
 }
 
-func (l *lines) result(m proto.Message) error {
+const resultBegin, resultEnd = `{"result":`, "}\n"
+
+func compactJSON(m proto.Message) ([]byte, error) {
+	var compact bytes.Buffer
 	text, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
+	if err == nil {
+		err = json.Compact(&compact, text)
+	}
+	return compact.Bytes(), err
+}
+
+func (l *lines) result(m proto.Message) (err error) {
+	r, isWatch := m.(*pb.WatchResponse)
+	continues := l.lineOpen
+	var text []byte
+	if l.lineOpen = isWatch && l.watch.joins(r); continues || l.lineOpen {
+		text, err = joinedPart(r, !continues, !l.lineOpen)
+	} else if text, err = compactJSON(m); err == nil {
+		text = slices.Concat([]byte(resultBegin), text, []byte(resultEnd))
+	}
 	if err != nil {
 		return fmt.Errorf("encode response: %w", err)
 	}
-	var line bytes.Buffer
-	line.WriteString(`{"result":`)
-	if err := json.Compact(&line, text); err != nil {
-		return fmt.Errorf("encode response: %w", err)
-	}
-	line.WriteString("}\n")
-	if _, err := l.w.Write(line.Bytes()); err != nil {
+	if _, err := l.w.Write(text); err != nil {
 		return err
 	}
 	return l.rc.Flush()
@@ -324,5 +340,8 @@ func (l *lines) fail(err error) {
 		panic(err) // a number and a string always encode
 	}
 	l.start(gwruntime.HTTPStatusFromCode(s.Code()), nil)
+	if l.lineOpen { // it stays invalid, so that nobody takes it for a whole response
+		text = slices.Insert(text, 0, '\n')
+	}
 	_, _ = l.w.Write(append(text, '\n')) // a client that has left needs no answer
 }

@@ -100,14 +100,26 @@ func (g *gateway) originAllowed(r *http.Request) bool {
 
 // messageWriter is the answer of a call over a websocket.
 type messageWriter struct {
-	conn   *websocket.Conn
-	header http.Header // nobody sees it
-	rest   bytes.Buffer
+	conn    *websocket.Conn
+	header  http.Header // nobody sees it
+	rest    bytes.Buffer
+	partial io.WriteCloser // the message of a line that was flushed before its end
 }
 
 func (m *messageWriter) Header() http.Header { return m.header }
 func (m *messageWriter) WriteHeader(int)     {}
 func (m *messageWriter) Flush()              {}
+
+// FlushError sends the beginning of a line, which may be too long to hold.
+func (m *messageWriter) FlushError() (err error) {
+	if m.partial == nil && m.rest.Len() > 0 {
+		m.partial, err = m.conn.NextWriter(websocket.TextMessage)
+	}
+	if m.partial != nil {
+		_, err = m.rest.WriteTo(m.partial)
+	}
+	return err
+}
 
 // Write sends each complete line.
 func (m *messageWriter) Write(p []byte) (int, error) {
@@ -125,6 +137,11 @@ func (m *messageWriter) Write(p []byte) (int, error) {
 }
 
 func (m *messageWriter) send(line []byte) error {
+	if partial := m.partial; partial != nil {
+		m.partial = nil
+		_, err := partial.Write(line)
+		return errors.Join(err, partial.Close())
+	}
 	if len(line) == 0 {
 		return nil
 	}

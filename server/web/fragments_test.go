@@ -1,0 +1,69 @@
+package web
+
+import (
+	"encoding/json"
+	"io"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// sendFragments is fakeServer's response to a watcher of previous values. Its ID selects how the response ends.
+func sendFragments(s pb.Watch_WatchServer, c *pb.WatchCreateRequest) error {
+	for i := range int64(3) {
+		r := &pb.WatchResponse{WatchId: c.WatchId, Fragment: i < 2, Events: []*mvccpb.Event{{Type: mvccpb.Event_DELETE}}}
+		switch {
+		case !c.Fragment || i == 2 && c.WatchId == 4:
+			return status.Error(codes.Unavailable, "stopped")
+		case i == 2 && c.WatchId == 3:
+			r.Events, r.Canceled, r.CompactRevision = nil, true, 5
+		}
+		if err := s.Send(r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestGatewayJoinsTheFragmentsThatItsClientDidNotAskFor(t *testing.T) {
+	const requests = `{"create_request":{"watch_id":1,"prev_kv":true,"fragment":true}}
+		{"create_request":{"watch_id":2,"prev_kv":true}}
+		{"create_request":{"watch_id":3,"prev_kv":true}}
+		{"create_request":{"watch_id":4,"prev_kv":true}}`
+	want := strings.ReplaceAll(`{"result":{"watch_id":"1","created":true}}
+{"result":{"watch_id":"1","fragment":true,"events":[E]}}
+{"result":{"watch_id":"1","fragment":true,"events":[E]}}
+{"result":{"watch_id":"1","events":[E]}}
+{"result":{"watch_id":"2","created":true}}
+{"result":{"watch_id":"2","events":[E,E,E]}}
+{"result":{"watch_id":"3","created":true}}
+{"result":{"watch_id":"3","events":[E,E],"canceled":true,"compact_revision":"5"}}
+{"result":{"watch_id":"4","created":true}}
+{"result":{"watch_id":"4","events":[E,E
+{"error":{"code":14,"message":"stopped"}}
+`, "E", `{"type":"DELETE"}`)
+	s := serveGateway(t, false, nil)
+	response, err := s.Client().Post(s.URL+pathWatch, "application/json", strings.NewReader(requests))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = response.Body.Close() }()
+	if got, err := io.ReadAll(response.Body); string(got) != want {
+		t.Errorf("got\n%s\nwant\n%s\n%v", got, want, err)
+	}
+	conn := dialWebsocket(t, s, pathWatch, nil)
+	for request := range strings.Lines(requests) {
+		if err := conn.WriteJSON(json.RawMessage(request)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for line := range strings.Lines(want) {
+		if _, got, err := conn.ReadMessage(); string(got)+"\n" != line {
+			t.Fatalf("the websocket got %s, want %s%v", got, line, err)
+		}
+	}
+}
