@@ -64,3 +64,34 @@ func (s *Stage) Step(ctx context.Context, in Input) error {
 		panic(fmt.Sprintf("apply: unknown input %d", in))
 	}
 }
+
+// Compactor takes the place of RunCompactor in a simulator. It finds and deletes the same records, without pacing.
+type Compactor struct {
+	Stage *Stage
+	step  *compacted // nil between compactions
+}
+
+// Runnable reports whether a compaction is due or unfinished.
+func (c *Compactor) Runnable() bool { return c.step != nil || len(c.Stage.jobs.Receiver().Ready()) > 0 }
+
+// Step compacts the next records, or sweeps the index after the last one.
+func (c *Compactor) Step(ctx context.Context) error {
+	s := c.Stage
+	switch {
+	case c.step == nil:
+		jobs, err := s.jobs.Receiver().TryReceive(nil)
+		if len(jobs) > 0 {
+			c.step = &compacted{compaction: jobs[0]}
+		}
+		return err
+	case c.step.done:
+		if s.sweep() {
+			c.step = nil
+		}
+	case s.scanStep(c.step, s.cfg.CompactionRecordsMax):
+		return s.compactionStep(ctx, c.step)
+	default:
+		c.step = nil
+	}
+	return nil
+}

@@ -237,14 +237,22 @@ func (s *Stage) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		batch, err := s.cfg.In.TryReceive(s.batch[:0])
-		if err != nil {
+		if err := s.turn(); err != nil {
 			return err
 		}
-		s.step(batch)
-		clear(batch)
-		s.batch = batch
 	}
+}
+
+// turn processes whatever is in the mailbox.
+func (s *Stage) turn() error {
+	batch, err := s.cfg.In.TryReceive(s.batch[:0])
+	if err != nil {
+		return err
+	}
+	s.step(batch)
+	clear(batch)
+	s.batch = batch
+	return nil
 }
 
 // step works on one batch of messages and on a flagged Tick, then hands over what the core has decided.

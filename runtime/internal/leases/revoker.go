@@ -63,6 +63,15 @@ func (w *Revoker) Run(ctx context.Context) error {
 	}
 }
 
+// Step proposes the queued revocations, in place of Run in a simulator.
+func (w *Revoker) Step(ctx context.Context) error {
+	batch, err := w.cfg.In.TryReceive(nil)
+	for _, r := range batch {
+		err = errors.Join(err, w.submit(ctx, r))
+	}
+	return err
+}
+
 // submit proposes one Revocation. A rejected lease stays due in the expire stage, which sends it again.
 func (w *Revoker) submit(ctx context.Context, r Revocation) error {
 	for _, id := range r.Leases {
