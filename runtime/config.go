@@ -113,7 +113,8 @@ type Config struct {
 	ApplyBytes       int64 // of committed entries that wait for apply; by default, there is no limit
 	ResponseBytesMax int64 // of the response of a transaction or delete; a write takes effect regardless
 	SnapshotBytes    int64 // of applied entries that trigger a snapshot before SnapshotCount does
-	MemoryBytes      int64 // the limit itself; by default, it is estimated from ResponseBytesMax
+	// Deprecated: it has no effect; ResponseBytesMax alone limits watch responses.
+	MemoryBytes int64
 
 	Version members.Version // reported server version
 	Logger  *zap.Logger

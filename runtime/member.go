@@ -158,11 +158,6 @@ func (m meters) all() []*tracing.Stage {
 // Two callers build less, and the closures that they run must allow for the missing parts. A Stepped member has steps
 // 1, 2 and 4, and the network. forceNewCluster has step 1 and apply.
 func (m *Member) build() error {
-	box := m.cfg.Mailboxes
-	m.watchIn = mailbox.NewSized[watch.Inbound](mailbox.Config{Name: "watch", Capacity: box.Watch, BytesMax: 64 << 20}, watch.InboundBytes)
-	m.expireIn = mailbox.New[expire.Inbound](mailbox.Config{Name: "expire", Capacity: box.Expire})
-	m.revoking = mailbox.New[leases.Revocation](mailbox.Config{Name: "revoker", Capacity: box.Expire})
-
 	err := m.buildStorage(clientEdges{
 		apply: applyOut{m}, replicate: replicatePropose{m},
 		prevWanted: func() bool { return m.watch.WantsPrev() }, // watch and propose exist before the first entry
@@ -176,7 +171,7 @@ func (m *Member) build() error {
 	view := m.apply.View()
 	defer view.Release()
 	m.propose = propose.New(m.proposeConfig())
-	m.buildReaders(view)
+	m.buildReaders(view, nil)
 	m.buildLeases()
 	m.buildMonitors()
 	m.restoreGuard = newRestoreGuard(m)
@@ -297,26 +292,34 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
 			Heartbeat: m.meters.trails.Heartbeat, Append: m.meters.trails.Append, Entries: m.meters.trails.Entries,
 		},
-		Noticed: m.cfg.Tracer,
+		Noticed: m.cfg.Tracer, Clock: m.meters.clock,
 	})
 	return err
 }
 
-// buildReaders makes the stages that serve watches and leases.
-func (m *Member) buildReaders(view *apply.View) {
-	m.watch = watch.New(watch.Config{
+// buildReaders makes the stages that serve watches and leases. A simulator passes adjust.
+func (m *Member) buildReaders(view *apply.View, adjust func(*watch.Config)) {
+	box := m.cfg.Mailboxes
+	m.watchIn = mailbox.NewSized[watch.Inbound](mailbox.Config{Name: "watch", Capacity: box.Watch, BytesMax: 64 << 20}, watch.InboundBytes)
+	m.expireIn = mailbox.New[expire.Inbound](mailbox.Config{Name: "expire", Capacity: box.Expire})
+	m.revoking = mailbox.New[leases.Revocation](mailbox.Config{Name: "revoker", Capacity: box.Expire})
+
+	cfg := watch.Config{
 		In: m.watchIn.Receiver(), Self: m.watchIn.Sender(mailbox.Wait), Views: history{m},
 		Revision: view.KV.Revision(), CompactRevision: view.KV.CompactRevision(),
 		ProgressInterval: m.cfg.ProgressInterval, Jitter: rand.Float64, RequestBytesMax: m.cfg.RequestBytesMax,
 		WindowBytes: m.cfg.WindowBytes, Now: time.Now, Metrics: watchMetrics(m.cfg.Metrics), Meter: m.meters.watch,
 		Sent: m.meters.trails.Sent, Requests: m.meters.requests, ResponseBytesMax: m.cfg.ResponseBytesMax,
-		SpareBytes: m.cfg.spareBytes,
-	})
+	}
+	if adjust != nil {
+		adjust(&cfg)
+	}
+	m.watch = watch.New(cfg)
 	m.expire = expire.New(expire.Config{
 		In: m.expireIn.Receiver(), Self: m.expireIn.Sender(mailbox.Wait), Out: expireOut{m}, Standing: standing{m},
 		ElectionTimeout: m.cfg.Election, RequestTimeout: m.cfg.requestTimeout(), RevokeRate: m.cfg.RevokesPerSecond,
 		Checkpoint: m.cfg.LeaseCheckpoint, Metrics: expireMetrics(m.cfg.Metrics), Meter: m.meters.expire,
-		Trail: m.meters.trails.Expire, Leases: m.meters.trails.Leases,
+		Trail: m.meters.trails.Expire, Leases: m.meters.trails.Leases, Now: m.meters.clock,
 	})
 }
 

@@ -110,6 +110,7 @@ func watchMetrics(x *tracing.Metrics) watch.Metrics {
 		Future: watchers("future"), Scanning: watchers("scanning"), Blocked: watchers("blocked"),
 		Compacted: watchers("compacted"), LagScanning: lag("scanning"), LagBlocked: lag("blocked"),
 		WindowBytes: x.Own.WatchWindowBytes, Scans: x.Own.WatchScans,
+		Overtaken: x.Own.Refused.WithLabelValues("answer-bytes"),
 	}
 }
 

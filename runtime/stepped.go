@@ -19,13 +19,15 @@ import (
 
 // Stepped is a member for deterministic simulation. It boots like a Member and has the same replicate, persist and
 // apply stages and the same wiring, but no goroutines: the caller decides which task runs next. It has the propose
-// stage only after AddPropose. It has no watch or expire stage, and it does not compact or defragment. It is not safe
-// for concurrent use.
+// stage only after AddPropose, and watch, expire and compaction only after AddReaders. It does not defragment. It is
+// not safe for concurrent use.
 type Stepped struct {
 	m        *Member
 	reader   *wal.Reader
 	scrubber *SteppedScrubber // nil until Scrub
 	propose  *propose.Stepper // nil until AddPropose
+	readers  *steppedReaders  // nil until AddReaders
+	clock    func() int64
 }
 
 // Observer receives what the other stages of a Stepped member send to the propose stage, whether it has one or not.
@@ -51,6 +53,11 @@ const (
 	TaskSnapshot              // make a snapshot for a follower
 	TaskPropose               // one turn of propose's loop
 	TaskForward               // pass propose's batches and read rounds to replicate
+	TaskWatch                 // one turn of watch's loop
+	TaskScan                  // read history for watchers that are behind
+	TaskExpire                // one turn of expire's loop
+	TaskRevoke                // propose expire's revocations
+	TaskCompact               // one step of a compaction
 )
 
 // applyInput returns the input of the apply stage that t serves.
@@ -88,10 +95,11 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 	}
 	m.loops = newSupervisor(ctx) // the edges use its context
 	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
-	s := &Stepped{m: m, reader: m.boot.WAL.Reader()}
+	s := &Stepped{m: m, reader: m.boot.WAL.Reader(), clock: m.meters.clock}
+	m.meters.clock = func() int64 { return s.clock() } // until AddPropose replaces it
 	err = m.buildStorage(clientEdges{
 		apply: observedApply{applyOut{m}, observer}, replicate: observedReplicate{replicatePropose{m}, observer},
-		marked: s.offerView,
+		marked: s.offerView, prevWanted: func() bool { return m.watch == nil || m.watch.WantsPrev() },
 	})
 	if err == nil {
 		m.buildSafeguards(noProposals{})
@@ -107,6 +115,7 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 // AddPropose gives the member the propose stage, and returns it for clients' calls. Call it before Begin. clock returns
 // monotonic nanoseconds, and request IDs count from startMillis.
 func (s *Stepped) AddPropose(clock func() int64, startMillis int64) *propose.Stepper {
+	s.clock = clock
 	cfg := s.m.proposeConfig()
 	cfg.Clock, cfg.StartMillis, cfg.Links, cfg.CellsFirst = clock, startMillis, nil, 64 // Links reads the wall clock
 	s.m.propose = propose.New(cfg)
@@ -152,6 +161,8 @@ func (s *Stepped) Runnable(task Task) bool {
 		return s.propose != nil && s.propose.LoopRunnable()
 	case TaskForward:
 		return s.propose != nil && s.propose.ForwarderRunnable()
+	case TaskWatch, TaskScan, TaskExpire, TaskRevoke, TaskCompact:
+		return s.readers != nil && s.readers[task].runnable()
 	default:
 		return len(m.apply.Signal(task.applyInput())) > 0
 	}
@@ -178,6 +189,8 @@ func (s *Stepped) Step(ctx context.Context, task Task) error {
 		return s.propose.StepLoop(ctx)
 	case TaskForward:
 		return s.propose.StepForwarder(ctx)
+	case TaskWatch, TaskScan, TaskExpire, TaskRevoke, TaskCompact:
+		return s.readers[task].step(ctx)
 	case TaskSnapshot:
 		<-m.snapshots.Requested()
 		snapshot, err := m.snapshots.Create(ctx)

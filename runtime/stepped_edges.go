@@ -16,8 +16,19 @@ type observedApply struct {
 	observer Observer
 }
 
-func (observedApply) Events(context.Context, wire.EventBatch) error     { return nil }
-func (observedApply) Leases(context.Context, []apply.LeaseChange) error { return nil }
+func (o observedApply) Events(ctx context.Context, batch wire.EventBatch) error {
+	if o.m.watch == nil {
+		return nil
+	}
+	return o.applyOut.Events(ctx, batch)
+}
+
+func (o observedApply) Leases(ctx context.Context, changes []apply.LeaseChange) error {
+	if o.m.expire == nil {
+		return nil
+	}
+	return o.applyOut.Leases(ctx, changes)
+}
 
 func (o observedApply) Published(index uint64) {
 	if o.m.propose == nil {

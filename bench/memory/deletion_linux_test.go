@@ -7,10 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
@@ -117,20 +120,21 @@ func watchJSON(t *testing.T, d *process.Daemon) (events func() int) {
 	}
 }
 
-func TestWholeResponseAboveHalfOfTheMemoryIsDeliveredIfItFits(t *testing.T) {
+func TestLargeResponseIsDeliveredInEveryEncoding(t *testing.T) {
 	grpcGo, packed := []string{"--transport=grpc-go"}, []grpc.CallOption{grpc.UseCompressor(gzip.Name)}
 	for name, test := range map[string]struct {
-		mb                      int
-		flags                   []string
-		options                 []grpc.CallOption
-		random, json, delivered bool
+		mb           int
+		flags        []string
+		options      []grpc.CallOption
+		random, json bool
 	}{
-		"grpc-go":                    {mb: 28, flags: grpcGo, delivered: true},
-		"grpc-go beside a cache":     {mb: 46, flags: grpcGo},
-		"compressed":                 {mb: 28, options: packed, delivered: true},
-		"incompressible":             {mb: 28, options: packed, random: true},
-		"incompressible via grpc-go": {mb: 28, flags: grpcGo, options: packed, random: true},
-		"JSON":                       {mb: 22, json: true},
+		"grpc-go":                      {mb: 46, flags: grpcGo},
+		"incompressible via grpc-go":   {mb: 28, flags: grpcGo, options: packed, random: true},
+		"compressed":                   {mb: 70, options: packed},
+		"incompressible":               {mb: 28, options: packed, random: true},
+		"incompressible from one view": {mb: 19, options: packed, random: true},
+		"JSON":                         {mb: 46, json: true},
+		"JSON from one view":           {mb: 19, json: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, c := startWithPrefix(t, 0, test.flags...)
@@ -154,7 +158,9 @@ func TestWholeResponseAboveHalfOfTheMemoryIsDeliveredIfItFits(t *testing.T) {
 				events = next()
 				return err
 			})
-			if delivered := events == test.mb*cacheOps; delivered != test.delivered || used >= 64<<20 {
+			t.Logf("%d MiB of anonymous memory", used>>20)
+			// grpc-go needs the whole message in memory, so the limit does not hold for it.
+			if events != test.mb*cacheOps || used >= 64<<20 && test.flags == nil {
 				t.Errorf("got %d events, at %d of 64 MiB", events, used>>20)
 			}
 		})
@@ -163,7 +169,7 @@ func TestWholeResponseAboveHalfOfTheMemoryIsDeliveredIfItFits(t *testing.T) {
 
 // grpc-go cannot send a message in pieces.
 func TestWatcherThatIsCancelledForSizeRecoversAndIsReported(t *testing.T) {
-	d, c := startWithPrefix(t, 50, "--transport=grpc-go")
+	d, c := startWithPrefix(t, 56, "--transport=grpc-go")
 	ctx := deadline(t)
 	events := watchPrefix(ctx, c)
 	deletion, err := c.Delete(ctx, "p/", clientv3.WithPrefix())
@@ -188,8 +194,12 @@ func TestWatcherThatIsCancelledForSizeRecoversAndIsReported(t *testing.T) {
 	}
 }
 
-func TestCompactionDuringALargeResponseLosesNoEvent(t *testing.T) {
-	const mb = 15
+func TestCompactionDuringALargeResponseNeverStripsPreviousValues(t *testing.T) {
+	t.Run("from one view", func(t *testing.T) { compactDuringResponse(t, 15, false) })
+	t.Run("in pieces", func(t *testing.T) { compactDuringResponse(t, 30, true) })
+}
+
+func compactDuringResponse(t *testing.T, mb int, cancelled bool) {
 	d, c := startWithPrefix(t, mb)
 	check(t, clients(deadline(t), d, 1, func(ctx context.Context, conn *grpc.ClientConn, _ int) error {
 		stream, err := load{prevKV: true}.watch(ctx, conn, "p/", 0)
@@ -197,18 +207,44 @@ func TestCompactionDuringALargeResponseLosesNoEvent(t *testing.T) {
 			return err
 		}
 		_, err = c.Delete(ctx, "p/", clientv3.WithPrefix())
-		for sent := 0.0; err == nil && sent < mb*1e6; { // the whole response is counted when it begins
-			var series map[string]float64
-			series, err = d.Scrape(ctx)
-			sent = series["etcd_network_client_grpc_sent_bytes_total"]
-		}
-		if err := errors.Join(err, compaction.run(ctx, c)); err != nil {
+		if err := errors.Join(err, compactOnceSent(ctx, d, c, float64(mb)*1e6)); err != nil {
 			return err
 		}
 		response, err := stream.Recv()
-		if events := response.GetEvents(); len(events) != mb*cacheOps || events[len(events)-1].PrevKv != nil {
-			return errors.Join(err, fmt.Errorf("got %d events, or a compacted value", len(events)))
+		events := response.GetEvents()
+		if slices.ContainsFunc(events, func(ev *mvccpb.Event) bool { return ev.PrevKv == nil }) {
+			return errors.New("an event lacks its previous value")
+		}
+		if compacted := response.GetCompactRevision(); compacted > 0 != cancelled || len(events) < mb*cacheOps != cancelled {
+			return errors.Join(err, fmt.Errorf("got %d events and the compacted revision %d", len(events), compacted))
 		}
 		return nil
 	}))
+}
+
+// compactOnceSent compacts when the member has begun to send so many bytes to its clients.
+func compactOnceSent(ctx context.Context, d *process.Daemon, c *clientv3.Client, bytes float64) error {
+	for {
+		series, err := d.Scrape(ctx)
+		if err != nil || series["etcd_network_client_grpc_sent_bytes_total"] >= bytes {
+			return errors.Join(err, compaction.run(ctx, c))
+		}
+	}
+}
+
+func TestProxyPassesOnACompactionDuringALargeResponse(t *testing.T) {
+	d, c := startWithPrefix(t, 40)
+	proxy, err := d.GRPCProxy()
+	check(t, err)
+	testkit.Start(t, proxy)
+	ctx, client := deadline(t), connect(t, proxy)
+	events := watchPrefix(ctx, client)
+	check(t, client.RequestProgress(ctx))
+	<-events // the proxy is watching
+	check(t, proxy.Signal(syscall.SIGSTOP))
+	_, err = c.Delete(ctx, "p/", clientv3.WithPrefix())
+	check(t, errors.Join(err, compactOnceSent(ctx, d, c, 30e6), proxy.Signal(syscall.SIGCONT)))
+	if r := <-events; !errors.Is(r.Err(), rpctypes.ErrCompacted) || len(r.Events) > 0 {
+		t.Errorf("got %d events and the error %v", len(r.Events), r.Err())
+	}
 }

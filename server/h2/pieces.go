@@ -2,12 +2,10 @@ package h2
 
 import "google.golang.org/grpc/mem"
 
-// CanSendPieces reports whether SendPieces works. It does not with compression, which makes the length unknown.
-func (ss *serverStream) CanSendPieces() bool { return ss.sendEnc == "" }
-
 // SendPieces sends a message of size bytes without holding all of it: first, and then whatever rest writes. Together
 // they must have that size, and must not be modified afterwards. Each write waits until its piece has left the queue.
-// An error ends the call, and the client sees a truncated message.
+// An error ends the call, and the client sees a truncated message. The message is never compressed: gRPC marks
+// that for each one.
 func (ss *serverStream) SendPieces(size int, first []byte, rest func(write func([]byte) error) error) error {
 	s := (*stream)(ss)
 	prefix := messagePrefix(size, 0)

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/server/rpc"
+	"sluice/stages/watch"
 )
 
 const (
@@ -139,12 +140,14 @@ func (f *feed) follow() (heard bool, err error) {
 			f.hub.begun(f, r.Header, len(header.Get(rpc.RecheckWatchesHeader)) == 0)
 			continue
 		}
-		if early && r.Canceled && r.CompactRevision == request.StartRevision+1 {
+		// After a compaction has cut a response short, another watch would get the events without previous values.
+		overtaken := len(r.Events) > 0 || r.CancelReason == watch.ReasonOvertaken
+		if early && r.Canceled && r.CompactRevision == request.StartRevision+1 && !overtaken {
 			f.exact = true
 			return heard, status.Error(codes.Aborted, "the extra revision is compacted")
 		}
 		if r.Canceled {
-			parts = nil
+			parts, r.Events = nil, nil
 		}
 		if parts = append(parts, r); r.Fragment {
 			continue

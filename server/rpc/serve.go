@@ -10,12 +10,10 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/metadata"
 
 	"sluice/server/internal/calltrace"
 	"sluice/server/internal/clientconn"
 	"sluice/server/internal/transport"
-	"sluice/server/rpc/internal/watchsend"
 )
 
 // newTransport creates the server that carries the services.
@@ -68,18 +66,10 @@ func (s *Server) DialLocal() (*grpc.ClientConn, error) {
 	return grpc.NewClient("passthrough:///local",
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return s.DialMemory(ctx) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithUnaryInterceptor(nameFence), grpc.WithStreamInterceptor(markJSON),
+		grpc.WithUnaryInterceptor(nameFence),
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
 	)
-}
-
-// markJSON tells a watch stream that its responses will be converted, which takes more memory.
-func markJSON(
-	ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
-	opts ...grpc.CallOption,
-) (grpc.ClientStream, error) {
-	return open(metadata.AppendToOutgoingContext(ctx, watchsend.JSONKey, "true"), desc, conn, method, opts...)
 }
 
 // abortStalled aborts the call of a client that has stopped reading.

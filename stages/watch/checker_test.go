@@ -30,8 +30,8 @@ type checker struct {
 	progress int64 // the last stream-wide one
 	fragment int64 // id of a response that goes on, -2 for none
 
-	untimed bool   // there are no periodic notifications, so each needs a read
-	group   uint64 // of the stream
+	untimed bool // there are no periodic notifications, so each needs a request and a new revision
+	asked   bool // the client has requested progress
 }
 
 // watched is what the checker knows of one watcher.
@@ -42,7 +42,6 @@ type watched struct {
 	parts    []*mvccpb.Event
 	canceled bool // by the stage
 	notified int64
-	notices  int // the number of notifications
 }
 
 func newChecker(m *model) *checker {
@@ -153,11 +152,8 @@ func (c *checker) notified(w *watched, r *pb.WatchResponse) error {
 	if r.Header.Revision < w.notified {
 		return fmt.Errorf("notification %d after %d", r.Header.Revision, w.notified)
 	}
-	c.store.mu.Lock()
-	reads := c.store.reads[cacheKey{c.group, strings.TrimSuffix(w.span.key, "/")}]
-	c.store.mu.Unlock()
-	if w.notices++; c.untimed && (w.notices > reads || r.Header.Revision == w.notified) {
-		return fmt.Errorf("notification %d of watcher %d after %d reads is needless", w.notices, r.WatchId, reads)
+	if c.untimed && (!c.asked || r.Header.Revision == w.notified) {
+		return fmt.Errorf("notification %d of watcher %d is needless", r.Header.Revision, r.WatchId)
 	}
 	w.notified = r.Header.Revision
 	return c.reached(r.WatchId, w, r.Header.Revision)

@@ -65,21 +65,21 @@ type core struct {
 	scanEvents    int
 
 	responseBytesMax int64        // of a response that is held in memory; 0 without a memory limit
-	spare            *spareMemory // for larger ones; only the workers use it
+	spareBytes       func() int64 // for larger ones; only the workers call it
 
 	now     int64 // tracing.Clock when the batch that is worked on was taken
 	rev     int64 // of the last event batch processed
 	compact int64 // the highest compaction revision known
 
-	spans   index[*group]
-	window  window
-	encoder encoder
-	timers  timers
-	ready   []*watcher           // cursors that wait for a scan, FIFO; may hold dead ones
-	futures futures              // the watchers in state future
-	slow    map[*Stream]struct{} // streams with cursors that wait for room
-	closed  []*Stream            // that still have watchers, FIFO
-	ahead   []*cache             // whose clients have read a revision above rev
+	spans     index[*group]
+	window    window
+	encoder   encoder
+	timers    timers
+	ready     []*watcher           // cursors that wait for a scan, FIFO; may hold dead ones
+	futures   futures              // the watchers in state future
+	slow      map[*Stream]struct{} // streams with cursors that wait for room
+	closed    []*Stream            // that still have watchers, FIFO
+	followers []*Stream            // that have recently requested progress
 
 	budget     budget
 	scannedFor map[*Stream]lastScan
@@ -109,7 +109,7 @@ func newCore(cfg Config) *core {
 	}
 	c.budget.bytesMax = cfg.ResponseBytesMax / budgetDivisor
 	c.responseBytesMax = min(cfg.ResponseBytesMax, wholeBytesMax)
-	c.spare = &spareMemory{bytes: cfg.SpareBytes}
+	c.spareBytes = cfg.SpareBytes
 	c.window.revsMax, c.window.bytesMax = cfg.WindowRevisions, cfg.WindowBytes
 	c.window.reset(c.rev + 1)
 	return c
@@ -126,8 +126,7 @@ func (c *core) step(m Inbound, now time.Time) {
 		c.cancel(m.st, m.id)
 	case progressMsg:
 		c.progress(m.st)
-	case readMsg:
-		c.revisionRead(m.cache)
+		c.follow(m.st, now)
 	case drainedMsg:
 		c.drained(m.st)
 	case *result:
@@ -165,7 +164,6 @@ func (c *core) events(b *wire.EventBatch) {
 		c.compactedAt(b.CompactRevision)
 	}
 	c.settle()
-	c.notifyAhead()
 }
 
 // desertedMax is the number of events for which the window is kept without watchers, because clients may reconnect.
@@ -274,9 +272,9 @@ func (c *core) deliver(w *watcher, r *response, revision int64) bool {
 	if w.fragment && !r.lazy && r.bytes+headBytesMax >= c.fragmentBytes && r.count > 1 {
 		c.fragments(w, r, revision)
 	} else {
-		c.items = append(c.items, item{laziness: r.laziness, Message: Message{
+		c.items = append(c.items, item{laziness: r.of(w), Message: Message{
 			Revision: revision, Heads: w.head[:], Events: r.events, Count: r.count, Bytes: len(w.head[0]) + r.bytes,
-			First: r.first, Last: r.last, Queued: c.now, CatchUp: r.first < c.rev,
+			First: r.first, Last: r.last, Queued: c.now, CatchUp: r.first < c.rev, Large: !r.lazy && c.large(r),
 		}})
 	}
 	if !c.pushResponse(w.st, r) {
@@ -328,9 +326,13 @@ const headBytesMax = 40
 // fragments cuts r between events so that each part stays below the limit, if it holds more than one.
 func (c *core) fragments(w *watcher, r *response, revision int64) {
 	more := [][]byte{wire.AppendBoolField(w.headOnly(), fieldFragment, true)}
+	bytesMax := c.fragmentBytes
+	if c.large(r) { // the gateway and compression copy each fragment
+		bytesMax = min(bytesMax, shareBytesMin)
+	}
 	for evs := separate(r); len(evs) > 0; {
 		n, bytes := 1, len(evs[0])
-		for n < len(evs) && headBytesMax+bytes+len(evs[n]) < c.fragmentBytes {
+		for n < len(evs) && headBytesMax+bytes+len(evs[n]) < bytesMax {
 			bytes += len(evs[n])
 			n++
 		}

@@ -132,9 +132,6 @@ func (c *core) join(w *watcher) {
 	c.move(w, live)
 	w.fromNewest = false
 	w.group.add(w)
-	if k := w.cache(); k != nil {
-		c.notifyCache(k)
-	}
 	c.answerProgress(w.st)
 }
 
@@ -233,7 +230,7 @@ type job struct {
 	chunkBytes int // to collect for one cohort
 
 	prevBytesMax, responseBytesMax int64 // as in core
-	spare                          *spareMemory
+	spareBytes                     func() int64
 }
 
 // result is what a scan found: everything up to upTo is in its cohorts' collectors.
@@ -264,7 +261,7 @@ func (c *core) nextJob() *job {
 	}
 	first := c.ready[at]
 	j := &job{from: first.next, to: c.rev, compact: c.compact, eventsMax: c.scanEvents, chunkBytes: c.chunk()}
-	j.prevBytesMax, j.responseBytesMax, j.spare = c.prevBytesMax(), c.responseBytesMax, c.spare
+	j.prevBytesMax, j.responseBytesMax, j.spareBytes = c.prevBytesMax(), c.responseBytesMax, c.spareBytes
 	j.window = c.window.covers(first.next, first.class)
 	reach := first.next + int64(c.scanEvents)
 	if j.window {

@@ -107,7 +107,6 @@ func (c *core) newWatcher(st *Stream, req *CreateRequest, s span) *watcher {
 	}
 	g.watched++
 	w.group = g
-	w.enterCache()
 	c.wants(w.class, 1)
 	return w
 }
@@ -213,7 +212,6 @@ func (c *core) leave(w *watcher) {
 	if g.watched--; g.watched == 0 {
 		c.spans.remove(g.span)
 	}
-	w.leaveCache()
 	w.group = nil
 	c.wants(w.class, -1)
 }

@@ -17,19 +17,33 @@ const pieceBytes = 32 << 10
 // laziness marks the events that become a lazyResponse.
 type laziness struct {
 	lazy       bool
-	wholeBytes int32 // of the events with their previous values, if they are sent in pieces; 0 for fragments
+	wholeBytes int32    // of the events with their previous values, if they are sent in pieces; 0 for fragments
+	watcher    *watcher // set once they are queued
+}
+
+func (l laziness) of(w *watcher) laziness {
+	if l.lazy {
+		l.watcher = w
+	}
+	return l
 }
 
 // lazyResponse is the unsent part of an oversized revision. It is queued without previous values, and the stream's
 // sender adds them to one fragment or piece at a time. Nothing may come in between, so the outbox waits meanwhile.
+//
+// If a compaction removes those values first, the response ends with the watcher's cancellation.
 type lazyResponse struct {
 	Message
-	offset int // of the next event in Events[0]
+	watcher *watcher // only its stream and head may be read
+	offset  int      // of the next event in Events[0]
 }
 
 // fragment returns the next fragment.
-func (l *lazyResponse) fragment(views Views) (Message, error) {
-	r, err := l.next(views, shareBytesMin)
+func (l *lazyResponse) fragment() (Message, error) {
+	r, compact, err := l.next(shareBytesMin)
+	if compact > 0 {
+		return l.cancel(compact, ReasonOvertaken), nil
+	}
 	m := l.Message
 	if len(l.Events) > 0 {
 		m.Heads = [][]byte{wire.AppendBoolField(slices.Clip(m.Heads[0]), fieldFragment, true)}
@@ -39,15 +53,15 @@ func (l *lazyResponse) fragment(views Views) (Message, error) {
 }
 
 // whole returns the response as one message, whose events were measured at size bytes.
-func (l *lazyResponse) whole(views Views, size int) Message {
+func (l *lazyResponse) whole(size int) (Message, error) {
+	r, compact, err := l.next(pieceBytes)
+	if compact > 0 {
+		return l.cancel(compact, ReasonOvertaken), nil
+	}
 	m := l.Message
 	m.Events, m.Bytes = nil, len(m.Heads[0])+size
-	m.Pieces = func(write func([]byte) error) error {
-		for len(l.Events) > 0 {
-			r, err := l.next(views, pieceBytes)
-			if err != nil {
-				return err
-			}
+	m.Pieces = func(write func([]byte) error) (err error) {
+		for {
 			if size -= r.bytes; r.count == 0 || size < 0 || size == 1 { // the store is damaged
 				return fmt.Errorf("the events of revision %d have changed their size", l.First)
 			}
@@ -58,13 +72,33 @@ func (l *lazyResponse) whole(views Views, size int) Message {
 			if err := write(piece); err != nil {
 				return err
 			}
+			if len(l.Events) == 0 {
+				return pad(size, write)
+			}
+			if r, compact, err = l.next(pieceBytes); err != nil {
+				return err
+			}
+			if compact > 0 { // without a reason, these fields are shorter than any event
+				r.append(l.cancel(compact, "").Heads[0][len(l.watcher.head[0]):])
+			}
 		}
-		return pad(size, write)
 	}
-	return m
+	return m, err
 }
 
-// pad writes n bytes, which must not be 1, in place of previous values that were compacted after the length of the
+// cancel drops the remaining events, and returns the message that tells the client of the compaction.
+func (l *lazyResponse) cancel(compact int64, reason string) Message {
+	st := l.watcher.st
+	st.stage.cfg.Metrics.Overtaken.Add(1)
+	if st.overtaken == nil {
+		st.overtaken = overtaken{}
+	}
+	l.Events, st.overtaken[string(l.watcher.head[0])] = nil, true
+	head := wire.AppendBytesField(compactedMessage(l.watcher, compact).Heads[0], fieldCancelReason, []byte(reason))
+	return Message{Heads: [][]byte{head}, Bytes: len(head)}
+}
+
+// pad writes n bytes, which must not be 1, in place of events that were dropped after the length of the
 // response was sent. They repeat the field "fragment: false", which a protobuf decoder accepts and does not keep.
 func pad(n int, write func([]byte) error) error {
 	tag := byte(protowire.EncodeTag(fieldFragment, protowire.VarintType))
@@ -83,19 +117,19 @@ func pad(n int, write func([]byte) error) error {
 	return nil
 }
 
-// next removes the next events. As in etcd, they lack the previous values if those have been compacted by now.
-func (l *lazyResponse) next(views Views, bytesMax int) (r response, err error) {
-	v := views.Acquire()
+// next removes the next events, or returns the revision of a compaction that has taken their previous values.
+func (l *lazyResponse) next(bytesMax int) (r response, compact int64, err error) {
+	v := l.watcher.st.stage.cfg.Views.Acquire()
 	defer v.Release()
 	if l.First <= v.CompactRevision() {
-		return l.cut(v, bytesMax), nil
+		return r, v.CompactRevision(), nil
 	}
 	// Get cannot report a closed or damaged store, but a History around it does.
 	err = v.History(l.First, l.First, func(*wire.Event) bool {
 		r = l.cut(v, bytesMax)
 		return false
 	})
-	return r, err
+	return r, 0, err
 }
 
 // cut removes one event, or as many as fit bytesMax.

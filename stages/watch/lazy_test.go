@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
@@ -14,10 +15,10 @@ import (
 	"sluice/stages/wire"
 )
 
-// A compaction between two pieces takes the remaining previous values, but the response keeps its announced length.
+// A compaction between two pieces cancels the watcher, and the response keeps its announced length.
 func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
 	slow.Test(t)
-	for _, compactAfter := range []int{0, 1, 2, oversizedKeys - 1, math.MaxInt} {
+	for _, compactAfter := range []int{1, 2, oversizedKeys - 1, math.MaxInt} {
 		bubble.Test(t, func(t *testing.T) {
 			w := limitedWorld(t)
 			defer w.close()
@@ -30,9 +31,6 @@ func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
 				t.Fatal(err)
 			}
 			var events []byte
-			if compactAfter == 0 {
-				w.store.compactAt(3)
-			}
 			pieces := 0
 			err = m.Pieces(func(piece []byte) error {
 				if pieces++; pieces == compactAfter { // each has one event
@@ -46,12 +44,19 @@ func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
 			}
 			var r pb.WatchResponse
 			err = proto.Unmarshal(append(m.AppendTo(nil, wire.Header{}), events...), &r)
-			if err != nil || r.Fragment || len(r.Events) != oversizedKeys {
+			if err != nil || r.Fragment || len(r.Events) != min(compactAfter, oversizedKeys) {
 				t.Fatalf("%d events: %v", len(r.Events), err)
+			}
+			cut := len(r.Events) < oversizedKeys
+			w.change(op{"000", []byte("again")})
+			synctest.Wait()
+			later, _ := streams[0].Take(t.Context(), nil, 1)
+			if r.Canceled != cut || (r.CompactRevision == 3) != cut || (len(later) == 0) != cut {
+				t.Errorf("after %d events, cancelled is %t, and %d responses follow", len(r.Events), r.Canceled, len(later))
 			}
 			for i, ev := range r.Events {
 				key := numberedKey(i)
-				if !bytes.Equal(ev.Kv.Key, key) || bytes.Equal(ev.PrevKv.GetValue(), valueOf(key)) != (i < compactAfter) {
+				if !bytes.Equal(ev.Kv.Key, key) || !bytes.Equal(ev.PrevKv.GetValue(), valueOf(key)) {
 					t.Fatalf("with a compaction after %d pieces, the event of %s is %.100v", compactAfter, key, ev)
 				}
 			}
@@ -59,11 +64,36 @@ func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
 	}
 }
 
+func TestOvertakenWatcherGetsNothingMoreAndKeepsItsID(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, all := limitedWorld(t), prevWatcher(0, oversizedKeys, false)
+		defer w.close()
+		all.ID = 7
+		st := w.deleteUnderStreams(oversizedKeys, StreamConfig{Pieces: true}, all)[0]
+		w.change(op{"000", []byte("queued")})
+		synctest.Wait()
+		w.store.compactAt(3)
+		if r := w.decodeNext(st); r.CompactRevision != 3 || r.CancelReason != ReasonOvertaken {
+			t.Errorf("got %.100v", r)
+		}
+		w.expectRevisions(st)
+		if err := st.Cancel(t.Context(), all.ID); err != nil || !w.decodeNext(st).Canceled {
+			t.Errorf("the client's cancellation gets no response: %v", err)
+		}
+		w.create(st, all)
+		w.next(st)
+		w.change(op{"000", []byte("for the new watcher")})
+		w.expectRevisions(st, 5)
+	})
+}
+
 func TestManyWatchersShareAResponseThatIsSmallerThanOneEventForEach(t *testing.T) {
 	for watchers, shared := range map[int]bool{barelyFittingKeys - 1: false, barelyFittingKeys: true} {
 		bubble.Test(t, func(t *testing.T) {
 			w := limitedWorld(t)
 			defer w.close()
+			w.watching(CreateRequest{Key: []byte("unread")}) // its event leaves too little room for the response
+			w.change(op{"unread", make([]byte, 200_000)})
 			requests := slices.Repeat([]CreateRequest{prevWatcher(0, barelyFittingKeys, false)}, watchers)
 			streams := w.deleteUnderStreams(barelyFittingKeys, StreamConfig{Pieces: true}, requests...)
 			m, err := streams[0].Next(t.Context())

@@ -20,6 +20,8 @@ type Message struct {
 	First, Last int64 // the revisions of its events; 0 without
 	Queued      int64 // tracing.Clock when the stage's batch began that put it here; 0 without events
 	CatchUp     bool  // its first event was older than the stage's revision then
+	// Large says that a copy of the events, compressed or not, could exceed the memory limit.
+	Large bool
 
 	// Pieces replaces Events in a response that is too large to hold. It passes the rest of the response, after its only
 	// head, to write, which may keep the bytes. Call it once. It is set only with StreamConfig.Pieces.

@@ -21,7 +21,12 @@ func (c *core) prevBytesMax() int64 {
 	if c.responseBytesMax == 0 {
 		return 0
 	}
-	return max(overdraftFactor*c.budget.bytesMax-c.budget.used.Load(), int64(c.chunk())*scanChunks)
+	return max(c.responseBytesMax-c.budget.used.Load(), int64(c.chunk())*scanChunks)
+}
+
+// large reports whether r alone exceeds the budget for unsent events.
+func (c *core) large(r *response) bool {
+	return c.budget.bytesMax > 0 && int64(r.bytes) > c.budget.bytesMax
 }
 
 // rescan repeats a scan that has stopped at rev because of the size of the previous values.
@@ -30,50 +35,41 @@ func (s *scanner) rescan(v HistoryView, rev int64) (*result, error) {
 	if rev > j.from {
 		return newScanner(j, s.pace).history(v, rev-1, 0) // deliver the earlier revisions first
 	}
-	s = newScanner(j, s.pace) // drops the events that were collected, which would count as used memory
-	sizes, err := s.measure(v, rev)
+	s = newScanner(j, s.pace) // drops the events that were collected, which take memory
+	sizes, union, err := s.measure(v, rev)
 	if err != nil {
 		return nil, err
 	}
-	j.spare.mu.Lock()
-	defer j.spare.mu.Unlock()
-	s.takeTurns(v, rev, j.divide(sizes))
+	j.takeTurns(rev, j.divide(sizes), union)
 	return newScanner(j, s.pace).history(v, rev, 0)
 }
 
 // eventSizes is the exact size of some encoded events, and that of the largest.
 type eventSizes struct{ total, largest int64 }
 
-// measure returns the sizes of the events of rev, for each cohort that wants previous values.
-func (s *scanner) measure(v HistoryView, rev int64) (map[*cohort]eventSizes, error) {
-	sizes := make(map[*cohort]eventSizes)
-	err := s.wanted(v, rev, func(_ *wire.Event, size int, cohorts []*cohort) {
-		for _, co := range cohorts {
-			sizes[co] = eventSizes{sizes[co].total + int64(size), max(sizes[co].largest, int64(size))}
-		}
-	})
-	return sizes, err
-}
-
-// wanted calls fn for each event of rev that some cohorts want with its previous value.
-func (s *scanner) wanted(v HistoryView, rev int64, fn func(ev *wire.Event, size int, cohorts []*cohort)) error {
-	var cohorts []*cohort
-	return v.History(rev, rev, func(ev *wire.Event) bool {
+// measure returns the sizes of the events of rev for each cohort that wants previous values, and for all together.
+func (s *scanner) measure(v HistoryView, rev int64) (sizes map[*cohort]eventSizes, union int64, err error) {
+	sizes = make(map[*cohort]eventSizes)
+	err = v.History(rev, rev, func(ev *wire.Event) bool {
 		s.look()
-		s.matched, cohorts = s.spans.match(ev.Key, s.matched[:0]), cohorts[:0]
+		var size int64
+		s.matched = s.spans.match(ev.Key, s.matched[:0])
 		for _, list := range s.matched {
 			for _, co := range *list {
-				if co.class&withPrev != 0 && co.wants(ev) {
-					cohorts = append(cohorts, co)
+				if co.class&withPrev == 0 || !co.wants(ev) {
+					continue
 				}
+				if size == 0 {
+					ev.Prev = previous(v, ev)
+					size = int64(wire.SizeBytesField(fieldEvents, wire.EventSize(ev, true)))
+				}
+				sizes[co] = eventSizes{sizes[co].total + size, max(sizes[co].largest, size)}
 			}
 		}
-		if len(cohorts) > 0 {
-			ev.Prev = previous(v, ev)
-			fn(ev, wire.SizeBytesField(fieldEvents, wire.EventSize(ev, true)), cohorts)
-		}
+		union += size
 		return true
 	})
+	return sizes, union, err
 }
 
 // divide marks the cohorts that get the oversized revision lazily, and returns those that need it in memory.
@@ -93,12 +89,12 @@ func (j *job) divide(sizes map[*cohort]eventSizes) map[*cohort]eventSizes {
 	return whole
 }
 
-// takeTurns decides which of the cohorts that need rev in memory get it now, later or never. A response above the usual
-// limit needs spare memory.
-func (s *scanner) takeTurns(v HistoryView, rev int64, whole map[*cohort]eventSizes) {
-	j := s.job
+// takeTurns decides which of the cohorts that need rev in memory get it now, later or never. They share the events,
+// which together have at most union bytes.
+func (j *job) takeTurns(rev int64, whole map[*cohort]eventSizes, union int64) {
+	bytesMax := min(max(j.spareBytes(), j.responseBytesMax), wholeBytesMax)
 	large := func(co *cohort) bool { return whole[co].total > j.responseBytesMax }
-	if len(whole) > 1 && slices.ContainsFunc(j.cohorts, large) && s.fits(v, rev, whole) {
+	if union <= bytesMax && slices.ContainsFunc(j.cohorts, large) { // turns would save little
 		return
 	}
 	var taken int64
@@ -107,7 +103,7 @@ func (s *scanner) takeTurns(v HistoryView, rev int64, whole map[*cohort]eventSiz
 		case size == 0:
 		case taken > 0 && taken+size > j.prevBytesMax:
 			co.next = math.MaxInt64 // left to a later scan
-		case large(co) && !s.fits(v, rev, map[*cohort]eventSizes{co: whole[co]}):
+		case size > bytesMax:
 			co.class, co.failed, co.reason = noPut|noDelete, rev, reasonOversized
 		default:
 			taken += size
@@ -122,8 +118,6 @@ const (
 	undivided   division = iota // it cannot, or wants no previous values
 	inFragments                 // as several responses
 	inPieces                    // as one response, which the transport writes piece by piece
-	compressed                  // it cannot, and the transport makes a compressed copy
-	asJSON                      // it cannot, and the gateway makes several copies
 )
 
 func (w *watcher) division() division {
@@ -131,20 +125,7 @@ func (w *watcher) division() division {
 	case w.class&withPrev == 0:
 	case w.fragment:
 		return inFragments
-	default:
-		return w.st.division
-	}
-	return undivided
-}
-
-// division returns that of the stream's watchers without fragment.
-func (cfg StreamConfig) division() division {
-	switch {
-	case cfg.JSON:
-		return asJSON
-	case cfg.Compressed:
-		return compressed
-	case cfg.Pieces:
+	case w.st.pieces:
 		return inPieces
 	}
 	return undivided

@@ -15,8 +15,8 @@ import (
 	"sluice/stages/wire"
 )
 
-// The previous values of so many keys fit one scan of limitedWorld, barely fit its largest response, barely exceed
-// that, and exceed it by far.
+// The previous values of so many keys easily fit the largest response of limitedWorld, barely fit it, barely exceed
+// it, and exceed it by far.
 const fittingKeys, barelyFittingKeys, barelyOversizedKeys, oversizedKeys = 30, 69, 70, 200
 
 func numberedKey(i int) []byte { return fmt.Appendf(nil, "%03d", i) }
@@ -86,10 +86,12 @@ func TestRevisionThatFitsKeepsItsPreviousValuesAcrossACompaction(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := limitedWorld(t)
 		defer w.close()
-		streams := w.deleteUnder(fittingKeys, prevWatcher(0, fittingKeys, true), prevWatcher(0, fittingKeys, false))
+		const keys = barelyFittingKeys
+		streams := w.deleteUnderStreams(keys, StreamConfig{Pieces: true},
+			prevWatcher(0, keys, true), prevWatcher(0, keys, false))
 		w.store.compactAt(3)
 		for _, st := range streams {
-			w.expectDeletions(st, 0, fittingKeys, true)
+			w.expectDeletions(st, 0, keys, true)
 		}
 	})
 }
@@ -106,10 +108,14 @@ func TestOversizedRevisionIsReadOneFragmentAtATime(t *testing.T) {
 			first := w.decodeNext(st)
 			w.create(st, CreateRequest{Key: []byte("other")}) // its response must not come between the fragments
 			synctest.Wait()
-			if i == 1 {
+			if i == 0 {
+				w.expectDeletions(st, len(first.Events), oversizedKeys, true)
+			} else {
 				w.store.compactAt(3)
+				if r := w.decodeNext(st); !r.Canceled || r.CompactRevision != 3 || len(r.Events) > 0 {
+					t.Errorf("after a compaction, the response continues with %.100v", r)
+				}
 			}
-			w.expectDeletions(st, len(first.Events), oversizedKeys, i == 0)
 			if !first.Fragment || proto.Size(first) > shareBytesMin || !w.decodeNext(st).Created {
 				t.Errorf("the first fragment has %d bytes, or the next response is missing", proto.Size(first))
 			}
@@ -161,20 +167,6 @@ func TestRevisionsBeforeAnOversizedOneAreDelivered(t *testing.T) {
 	})
 }
 
-func TestResponseThatBarelyFitsIsDelivered(t *testing.T) {
-	for _, fragment := range []bool{false, true} {
-		bubble.Test(t, func(t *testing.T) {
-			w := limitedWorld(t)
-			defer w.close()
-			streams := w.deleteUnder(barelyFittingKeys, prevWatcher(0, barelyFittingKeys, fragment))
-			if n := queuedBytes(streams); fragment && n > testBudgetBytes {
-				t.Errorf("%d bytes are queued", n)
-			}
-			w.expectDeletions(streams[0], 0, barelyFittingKeys, true)
-		})
-	}
-}
-
 func TestResponseThatBarelyExceedsTheLimitIsNotHeld(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := limitedWorld(t)
@@ -192,8 +184,8 @@ func TestResponseThatBarelyExceedsTheLimitIsNotHeld(t *testing.T) {
 }
 
 func TestOverlappingResponsesAboveTheLimitShareTheSpareMemory(t *testing.T) {
-	const keys, need = 100, 100 * 64 << 10 // each event takes whole pages
-	for spare, delivered := range map[int64]bool{need: true, need - 100_000: false} {
+	const keys, need = 100, 100 * 60_100
+	for spare, delivered := range map[int64]bool{need: true, need - 150_000: false} {
 		bubble.Test(t, func(t *testing.T) {
 			w := worldWithSpare(t, spare)
 			defer w.close()
@@ -224,7 +216,7 @@ func TestStalledWatchersDoNotEachHoldALargeRevision(t *testing.T) {
 				synctest.Wait()
 			}
 		}
-		if n := queuedBytes(streams); n > overdraftFactor*testBudgetBytes {
+		if n := queuedBytes(streams); n > budgetDivisor*testBudgetBytes {
 			t.Errorf("%d bytes are queued", n)
 		}
 		for _, st := range streams {

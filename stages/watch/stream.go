@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,7 +32,7 @@ type StreamConfig struct {
 
 	// Pieces says that the sender can write a response piece by piece; see Message.Pieces.
 	Pieces bool
-	// Compressed and JSON say that each response is copied into that form, which takes more memory.
+	// Deprecated: these have no effect, because such streams need no more memory than others.
 	Compressed, JSON bool
 }
 
@@ -48,27 +49,29 @@ type Stream struct {
 	sender  Sender
 	group   uint64
 
-	division division // of its watchers without fragment
+	pieces bool // see StreamConfig
 
 	// Published: the stage pushes, Next and Take take.
 	out outbox
 
-	msg  [1]Message    // owned by Next's caller until its next call
-	lazy *lazyResponse // owned by the caller of Take; nil unless one is being sent
+	msg       [1]Message    // owned by Next's caller until its next call
+	lazy      *lazyResponse // owned by the caller of Take; nil unless one is being sent
+	overtaken overtaken     // also owned by the sender
 
 	// Owned by the stage's loop.
-	watchers map[int64]*watcher
-	list     []*watcher // the same, in an order that does not depend on a map
-	number   uint64     // by the time of its first watcher
-	nextID   int64
-	counts   [states]int // watchers by state
-	behind   []*watcher  // cursors that wait for room in the outbox; may hold dead ones
-	blocked  bool        // the outbox has refused something since it was last drained
-	asked    bool        // a progress request waits until no watcher is catching up
-	due      time.Time   // of the next progress notification
-	timer    int         // place in the stage's heap of timers plus 1; 0 without a timer
-	notify   int         // watchers that asked for progress notifications
-	closed   bool
+	watchers  map[int64]*watcher
+	list      []*watcher // the same, in an order that does not depend on a map
+	number    uint64     // by the time of its first watcher
+	nextID    int64
+	counts    [states]int // watchers by state
+	behind    []*watcher  // cursors that wait for room in the outbox; may hold dead ones
+	blocked   bool        // the outbox has refused something since it was last drained
+	asked     bool        // a progress request waits until no watcher is catching up
+	due       time.Time   // of the next progress notification
+	timer     int         // place in the stage's heap of timers plus 1; 0 without a timer
+	notify    int         // watchers that asked for progress notifications
+	closed    bool
+	following following
 
 	slowReader bool // see promptTicks; also owned by the loop
 }
@@ -76,7 +79,7 @@ type Stream struct {
 // Open starts a stream. Any goroutine; never waits.
 func (s *Stage) Open(cfg StreamConfig) *Stream {
 	st := &Stream{
-		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), division: cfg.division(),
+		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), pieces: cfg.Pieces,
 		period: s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
 	}
 	st.out.pending, st.out.budget = &s.pending, &s.core.budget
@@ -154,6 +157,7 @@ func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Mes
 	if st.lazy != nil {
 		return st.takeFragment(ms)
 	}
+	before := len(ms)
 	ms, t := st.out.take(ms, bytesMax)
 	for range t.answers {
 		st.release()
@@ -167,12 +171,26 @@ func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Mes
 			return nil, err
 		}
 	}
+	if taken := ms[before:]; len(st.overtaken) > 0 && len(taken) > 0 {
+		for i := range taken {
+			st.overtaken.filter(&taken[i])
+		}
+		empty := func(m Message) bool { return len(m.Heads) == 0 }
+		t.lazy = t.lazy && !empty(taken[len(taken)-1])
+		if ms = ms[:before+len(slices.DeleteFunc(taken, empty))]; len(ms) == before {
+			return st.Take(ctx, ms, bytesMax) // only an empty outbox gives the stream back
+		}
+	}
 	if !t.lazy {
 		return ms, nil
 	}
-	ms, lazy := ms[:len(ms)-1], &lazyResponse{Message: ms[len(ms)-1]}
+	ms, lazy := ms[:len(ms)-1], &lazyResponse{Message: ms[len(ms)-1], watcher: t.watcher}
 	if t.wholeBytes > 0 {
-		return append(ms, lazy.whole(st.stage.cfg.Views, int(t.wholeBytes))), nil
+		m, err := lazy.whole(int(t.wholeBytes))
+		if err != nil {
+			return nil, err
+		}
+		return append(ms, m), nil
 	}
 	st.lazy = lazy
 	return st.takeFragment(ms)
@@ -180,7 +198,7 @@ func (st *Stream) Take(ctx context.Context, ms []Message, bytesMax int64) ([]Mes
 
 // takeFragment appends the next fragment of the lazy response. After an error, the stream must be closed.
 func (st *Stream) takeFragment(ms []Message) ([]Message, error) {
-	m, err := st.lazy.fragment(st.stage.cfg.Views)
+	m, err := st.lazy.fragment()
 	if err != nil {
 		return nil, err
 	}

@@ -37,8 +37,8 @@ type Config struct {
 	// ResponseBytesMax comes from the memory limit; 0 means none. It sizes the budget for all unsent events, and
 	// limits a response that can be sent neither in fragments nor in pieces, unless it fits SpareBytes.
 	ResponseBytesMax int64
-	// SpareBytes returns how much more memory the member can use now. Only workers call it, so it may be slow. nil means
-	// 5/2 of ResponseBytesMax, which is about the whole memory limit.
+	// SpareBytes returns the size of the largest such response. Only workers call it. nil means 5/2 of
+	// ResponseBytesMax, which is about the whole memory limit.
 	SpareBytes func() int64
 
 	Now      func() time.Time
@@ -64,6 +64,7 @@ type Metrics struct {
 	LagBlocked    tracing.Gauge   // revisions: the farthest behind of those that wait for their client
 	WindowBytes   tracing.Gauge   // bytes of the window of recent events
 	Scans         tracing.Counter // catch-up scans of history
+	Overtaken     tracing.Counter // watchers cancelled by a compaction in the middle of an oversized revision
 }
 
 const (
@@ -86,6 +87,7 @@ type Stage struct {
 	// Owned by Run.
 	core  *core
 	batch []Inbound
+	pause time.Duration // until a follower's next notification; 0 if none waits
 
 	// Published.
 	streams atomic.Int64 // open streams: Open and Close write
@@ -153,7 +155,7 @@ func (cfg Config) withDefaults() Config {
 			*g = tracing.Nop
 		}
 	}
-	for _, c := range []*tracing.Counter{&m.Events, &m.Scans} {
+	for _, c := range []*tracing.Counter{&m.Events, &m.Scans, &m.Overtaken} {
 		if *c == nil {
 			*c = tracing.Nop
 		}
@@ -218,20 +220,33 @@ func (s *Stage) Workers() []*Worker { return s.workers }
 func (s *Stage) Run(ctx context.Context) error {
 	defer close(s.stopped)
 	for {
+		var paused <-chan time.Time
+		if s.pause > 0 {
+			paused = time.After(s.pause)
+		}
 		select {
 		case <-s.cfg.In.Ready():
 		case <-s.flagged:
+		case <-paused:
 		case <-ctx.Done():
 			return ctx.Err()
 		}
-		batch, err := s.cfg.In.TryReceive(s.batch[:0])
-		if err != nil {
+		if err := s.turn(); err != nil {
 			return err
 		}
-		s.step(batch)
-		clear(batch)
-		s.batch = batch
 	}
+}
+
+// turn processes whatever is in the mailbox.
+func (s *Stage) turn() error {
+	batch, err := s.cfg.In.TryReceive(s.batch[:0])
+	if err != nil {
+		return err
+	}
+	s.step(batch)
+	clear(batch)
+	s.batch = batch
+	return nil
 }
 
 // step works on one batch of messages and on what is flagged.
@@ -252,6 +267,9 @@ func (s *Stage) step(batch []Inbound) {
 	}
 	for _, st := range s.takeRetired() {
 		s.core.closeStream(st)
+	}
+	if s.pause = 0; len(s.core.followers) > 0 {
+		s.pause = s.core.notifyFollowers(s.cfg.Now())
 	}
 	s.core.handOver()
 	if s.core.removeClosed(removalsMax + len(batch)) { // never slower than watchers are created
@@ -347,11 +365,7 @@ func (w *Worker) Run(ctx context.Context) error {
 	for {
 		select {
 		case j := <-w.jobs:
-			r, err := scan(j, w.stage.cfg.Views, &pace)
-			if err != nil {
-				return fmt.Errorf("scan history from revision %d: %w", j.from, err)
-			}
-			if err := w.stage.send(ctx, r); err != nil {
+			if err := w.serve(ctx, j, &pace); err != nil {
 				return err
 			}
 		case <-w.stage.stopped:
@@ -360,4 +374,12 @@ func (w *Worker) Run(ctx context.Context) error {
 			return ctx.Err()
 		}
 	}
+}
+
+func (w *Worker) serve(ctx context.Context, j *job, pace *courtesy.Pace) error {
+	r, err := scan(j, w.stage.cfg.Views, pace)
+	if err != nil {
+		return fmt.Errorf("scan history from revision %d: %w", j.from, err)
+	}
+	return w.stage.send(ctx, r)
 }

@@ -61,7 +61,6 @@ func sizeMember(cfg *runtime.Config, p *memory.Plan) {
 	}
 	cfg.BufferBytes, cfg.PeerBytes = p.Bytes(memory.DatabaseBuffers), p.Bytes(memory.PeerQueues)
 	cfg.ResponseBytesMax, cfg.SnapshotBytes, cfg.ApplyBytes = p.ResponseBytes, p.SnapshotBytes, p.ApplyBytes
-	cfg.MemoryBytes = p.Limit.Hard
 }
 
 // derivedChanges returns the tunable settings that the memory limit has changed.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"sluice/server/internal/clientconn"
 	"sluice/stages/watch"
@@ -49,14 +48,9 @@ type heldStream interface {
 
 // pieceStream is another optional extension. It sends a message without holding all of it.
 type pieceStream interface {
-	// CanSendPieces reports whether SendPieces works on this stream.
-	CanSendPieces() bool
 	// SendPieces sends a message of size bytes: first, and then whatever rest writes.
 	SendPieces(size int, first []byte, rest func(write func([]byte) error) error) error
 }
-
-// JSONKey is the metadata key that marks the streams of the JSON gateway.
-const JSONKey = "sluice-json"
 
 // Open opens a stream of the watch stage whose responses go to ss, and are counted in meters. Sending stops when ctx
 // ends. A failure to send calls cancel, which must end ctx. The caller must close the stream.
@@ -65,25 +59,13 @@ func (s *Senders) Open(
 ) *Stream {
 	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
 	w.held, _ = ss.(heldStream)
-	cfg := watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID()}
-	cfg.JSON = len(metadata.ValueFromIncomingContext(ctx, JSONKey)) > 0
-	if w.pieces, _ = ss.(pieceStream); w.pieces != nil {
-		cfg.Pieces = w.pieces.CanSendPieces()
-		cfg.Compressed = !cfg.Pieces
-	} else if call, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ SendCompress() string }); ok {
-		cfg.Compressed = call.SendCompress() != ""
-	}
-	w.st = s.cfg.Open(cfg)
+	w.pieces, _ = ss.(pieceStream)
+	w.st = s.cfg.Open(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil})
 	if s.cfg.Recheck {
 		w.guard = &guard{watchers: make(map[int64]*grant)}
 		s.addGuarded(w)
 	}
 	return w
-}
-
-// NoteRead is [watch.Outlet.NoteRead] for the streams of conn.
-func (s *Senders) NoteRead(conn *clientconn.Conn, key []byte, revision int64) {
-	s.outlet.NoteRead(conn.ID(), key, revision)
 }
 
 // Close removes the stream's watchers. It does not wait for a send in progress.
@@ -214,7 +196,7 @@ func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {
 		w.s.cfg.Metrics.ClientSentBytes.Add(float64(size))
 		return size, w.pieces.SendPieces(size, slices.Concat(header, m.Heads[0]), m.Pieces)
 	}
-	if w.held != nil && len(m.Events) <= 1 {
+	if w.held != nil && len(m.Events) <= 1 && !m.Large {
 		var events []byte
 		if len(m.Events) == 1 {
 			events = m.Events[0]
@@ -224,6 +206,8 @@ func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {
 	}
 	for _, head := range m.Heads {
 		switch {
+		case m.Large && w.pieces != nil:
+			err = w.sendUncompressed(slices.Concat(header, head), m.Events)
 		case w.held != nil:
 			err = w.held.SendHeld(b.pieces(m, head))
 		case m.Bytes/len(m.Heads) < sharedEventBytes:
@@ -236,4 +220,24 @@ func (w *Stream) sendMessage(b *batch, m *watch.Message) (size int, err error) {
 		}
 	}
 	return size, nil
+}
+
+// sendUncompressed sends one response, and copies only a small part of its events at a time.
+func (w *Stream) sendUncompressed(first []byte, events [][]byte) error {
+	const pieceBytes = 32 << 10
+	size := len(first)
+	for _, ev := range events {
+		size += len(ev)
+	}
+	w.s.cfg.Metrics.ClientSentBytes.Add(float64(size))
+	return w.pieces.SendPieces(size, first, func(write func([]byte) error) (err error) {
+		for len(events) > 0 && err == nil {
+			piece := slices.Clip(events[0])
+			for events = events[1:]; len(events) > 0 && len(piece)+len(events[0]) <= pieceBytes; events = events[1:] {
+				piece = append(piece, events[0]...)
+			}
+			err = write(piece)
+		}
+		return err
+	})
 }
