@@ -58,6 +58,9 @@ func (s *simulation) commit(e *raftpb.Entry) {
 			s.checkStrictChange(r, s.leaders[e.GetTerm()], before.membership, s.history[index].membership)
 		}
 	}
+	if s.readers != nil {
+		s.readers.follow(before, s.history[index], op)
+	}
 	if op.change != nil {
 		s.followChange(op.change)
 	}

@@ -1,13 +1,14 @@
 // Package deterministic simulates clusters on one goroutine, so that a seed always replays the same run.
 //
-// Each member is a runtime.Stepped: the shipped boot code and the propose, replicate, persist and apply stages, with
-// the real WAL on the fault disk and a real bbolt file. The seed chooses the cluster's size and limits, a mix of
-// faults, the order of all steps, and raft's election timeouts. Clients send concurrent reads, writes and membership
-// changes to any member, and may cancel them. Safety is checked after every step, and progress after healing.
+// Each member is a runtime.Stepped: the shipped boot code, all six stages and compaction, with the real WAL on the
+// fault disk and a real bbolt file. The seed chooses the cluster's size and limits, a mix of faults, the order of all
+// steps, and raft's election timeouts. Clients send concurrent reads, writes and membership changes to any member, and
+// may cancel them. They grant, renew and drop leases. Watchers start in the past or the future, read slowly, and resume
+// on any member after their last event or header. Safety is checked after every step, and progress after healing.
 //
 // # Faults
 //
-//   - Stalls of the log disk, the database disk, apply or the whole process.
+//   - Stalls of the log disk, the database disk, a stage or the whole process.
 //   - Partitions, one-way links, and lost, duplicated or delayed messages.
 //   - Kills and power losses: at random, in a write, a boot or a snapshot install, or right after a vote, an election,
 //     a response or a membership change.
@@ -22,11 +23,14 @@
 //     member.
 //   - Messages follow the durability rules of package replicate.
 //   - No read is stale, no request is applied twice, and no refused request is applied.
+//   - A watch response has exactly the model's events up to the revision in its header, with their previous values.
+//   - No lease ends within its TTL of an acknowledged renewal, and its keys are deleted in one revision.
 //   - No member sends a read-index context twice.
 //   - A change that passed the strict check leaves a quorum of live voters, unless it adds the second voter.
 //   - Every crashed member starts by itself, with its term and vote. A repaired one has at least the term of the leader
 //     that committed its copy.
-//   - After the faults end, every member completes a write and a read.
+//   - After the faults end, every member completes a write and a read, every watcher catches up, and every dropped
+//     lease ends.
 //
 // Three more scenarios check that a majority in a generated state commits a write without an operator, that automatic
 // membership changes keep the invariants of package roles, and that scrubbing finds a damaged minority and fences no
@@ -55,8 +59,9 @@
 // The pacer's core runs in a model of its own: a log and jobs on a volume with generated limits. Every job must end,
 // compaction must keep up, and pacing must neither exhaust the quota nor delay a member that takes no entries.
 //
-// The model leaves out the watch and expire stages, compaction, defragmentation, orderly stops and the HTTP
-// transport. Only the WAL loses unsynced data: database and snapshot files are real, and a database commit is atomic.
+// The model leaves out defragmentation, orderly stops, the HTTP transport, lease checkpoints and the forwarding of
+// renewals. Only the main scenario has watches and leases. Only the WAL loses unsynced data: database and snapshot
+// files are real, and a database commit is atomic.
 //
 // # Longer runs
 //

@@ -21,6 +21,9 @@ type state struct {
 	revision    int64
 	values      [keys][]byte
 	membership  *membership
+	compacted   int64
+	leases      []int64
+	leaseOf     [keys]int64
 }
 
 type membership struct {
@@ -61,14 +64,35 @@ func (s state) after(e *raftpb.Entry, op operation) state {
 	switch r := op.request; {
 	case op.change != nil:
 		s.membership = s.membership.after(op.change)
-	case r.Put != nil:
-		s.values[r.Put.Key[0]] = r.Put.Value
+	case r.Put != nil && (r.Put.Lease == 0 || slices.Contains(s.leases, r.Put.Lease)):
+		s.values[r.Put.Key[0]], s.leaseOf[r.Put.Key[0]] = r.Put.Value, r.Put.Lease
 		s.revision++
-	case r.DeleteRange != nil && s.values[r.DeleteRange.Key[0]] != nil:
-		s.values[r.DeleteRange.Key[0]] = nil
-		s.revision++
+	case r.DeleteRange != nil:
+		s.remove(func(key byte) bool { return inRange(key, r.DeleteRange.Key, r.DeleteRange.RangeEnd) })
+	case r.Compaction != nil && r.Compaction.Revision <= s.revision:
+		s.compacted = max(s.compacted, r.Compaction.Revision)
+	case r.Other.GetLeaseGrant() != nil:
+		s.leases = append(slices.Clip(s.leases), r.Other.LeaseGrant.ID)
+	case r.Other.GetLeaseRevoke() != nil:
+		id := r.Other.LeaseRevoke.ID
+		s.leases = slices.DeleteFunc(slices.Clone(s.leases), func(other int64) bool { return other == id })
+		s.remove(func(key byte) bool { return s.leaseOf[key] == id })
 	}
 	return s
+}
+
+func inRange(key byte, from, end []byte) bool {
+	return key == from[0] || len(end) > 0 && from[0] < key && key < end[0]
+}
+
+// remove deletes keys in one revision.
+func (s *state) remove(selected func(key byte) bool) {
+	revision := s.revision + 1
+	for key := range byte(keys) {
+		if s.values[key] != nil && selected(key) {
+			s.values[key], s.leaseOf[key], s.revision = nil, 0, revision
+		}
+	}
 }
 
 func (m *membership) after(change *raftpb.ConfChange) *membership {

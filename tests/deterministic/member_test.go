@@ -6,14 +6,16 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"sluice/runtime"
+	"sluice/stages/expire"
 	"sluice/stages/propose"
 	"sluice/stages/replicate"
 	"sluice/stages/replicate/peer"
+	"sluice/stages/watch"
 	"sluice/stages/wire"
 )
 
 const (
-	tasks  = runtime.TaskForward + 1
+	tasks  = runtime.TaskCompact + 1
 	idsMax = 1 << 20 // of one process
 )
 
@@ -40,6 +42,8 @@ type process struct {
 	*member
 	stepped    *runtime.Stepped
 	propose    *propose.Stepper
+	watch      *watch.Stage // nil without readers, like expire
+	expire     *expire.Stepper
 	ports      runtime.NetworkConfig
 	scheduled  [tasks]bool
 	stalled    [tasks]time.Duration // until when a task cannot run
@@ -96,6 +100,9 @@ func (p *process) begin() {
 	// IDs come from the wall clock, which may have been set back since the last start.
 	startMillis := s.rng.Int64N(1 << 39)
 	p.propose = p.stepped.AddPropose(func() int64 { return 1 + int64(s.now) }, startMillis)
+	if s.readers != nil {
+		p.addReaders()
+	}
 	p.firstID = m.id<<48 | uint64(startMillis)<<8
 	for _, box := range p.stepped.Raft().Mailboxes() {
 		box.SetBytesMax(64 << 20) // PeerBytes also sizes the inbox, and the only goroutine cannot wait for room

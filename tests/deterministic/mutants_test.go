@@ -73,6 +73,14 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		name: "a repair keeps an old term",
 		file: "runtime/internal/recovery/repair/core.go", old: "donorTerm > old.Term", new: "false",
 		want: "committed it",
+	}, {
+		name: "a chunk of events has the store's revision",
+		file: "stages/watch/core_catchup.go", old: "revision = upTo", new: "revision = c.rev",
+		want: "runs ahead",
+	}, {
+		name: "a new leader does not extend leases",
+		file: "stages/expire/core.go", old: ") + 2*c.electionTimeout", new: ")",
+		want: "ended early",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
 			m.expectFound(t, "TestClusterStaysSafeAndRecovers", fmt.Sprint("-seeds=", max(*seeds, 1000)),

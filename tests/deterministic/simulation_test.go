@@ -44,6 +44,7 @@ type simulation struct {
 
 	members  []*member // every machine, including those that never joined or were removed
 	founders []uint64
+	readers  *readers            // nil in the scenarios without watches and leases
 	links    map[[2]string]*link // by the names of the machines
 
 	// The state of the checks.
@@ -61,12 +62,15 @@ type counts struct {
 	steps, elections, crashes, snapshots, repairs int
 	replies, reads, retries                       int
 	changes, strictChanges, denials               int
+	events, notifications, resumptions, compacted int
+	renewals, expiries                            int
 }
 
 // run injects faults, heals them and waits for progress. It returns the first violation.
 func (s *simulation) run() (err error) {
 	defer s.finish(&err)
 	s.draw()
+	s.drawReaders()
 	for _, m := range s.members {
 		m.start()
 	}
@@ -79,6 +83,7 @@ func (s *simulation) run() (err error) {
 	s.repeat(pick(s.rng, 2*heartbeat, election, 3*election), (*process).serveClient)
 	s.runFor(s.healAt)
 	s.heal()
+	s.awaitReaders()
 	return nil
 }
 
@@ -107,7 +112,7 @@ func (s *simulation) draw() {
 	s.hazards = drawHazards(rng)
 	s.healAt = pick(rng, 8*election, 12*election, 24*election)
 	s.latency = pick(rng, heartbeat/100, heartbeat/10, heartbeat/3)
-	for task := range tasks {
+	for task := range runtime.TaskWatch { // drawReaders has the others
 		s.taskDelay[task] = pick(rng, heartbeat/100, heartbeat/10, heartbeat/2)
 	}
 	s.taskDelay[runtime.TaskReplicate] /= 4
