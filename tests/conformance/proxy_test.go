@@ -15,14 +15,25 @@ import (
 
 var proxyFlag = flag.Bool("proxy", false, "go through grpc-proxy; without -run, run the watch and lease tests")
 
+var etcdProxyFlag = flag.Bool("etcd-proxy", false, "like -proxy, with etcd's grpc-proxy")
+
 // proxyTests matches the watch and lease tests. TestLeaseCallsWithOutdatedTokens is left out: it compares what the
 // members of a mixed cluster apply, over their own connections.
 const proxyTests = `^Test(BC(1[678]|2[1-9]|3[0-468]|4[126]|52|81)(Fragments|Cluster)?|Lease(Expiry|Order|Renewal.*)|` +
 	`MassExpiry|RenewalsOfMixedClusters|RandomWatchStream|Watch.*|Waiter.*|ConcurrencyRecipes)$`
 
+// etcdProxyTests is those that etcd's proxy can pass. In front of etcd too, it ignores progress requests, fragments and
+// chosen watch IDs, ends slow streams, responds differently to renewals, and is never healthy under authentication.
+const etcdProxyTests = `^Test(BC(1[67]|2[346-9]|3[0-268]|41)|BC3[46]Cluster|Lease(Expiry|Order)|MassExpiry|` +
+	`WatchAfterPut|ConcurrencyRecipes)$`
+
 func selectProxyTests() {
+	tests := proxyTests
+	if *etcdProxyFlag {
+		*proxyFlag, tests = true, etcdProxyTests
+	}
 	if run := flag.Lookup("test.run").Value; *proxyFlag && run.String() == "" {
-		if err := run.Set(proxyTests); err != nil {
+		if err := run.Set(tests); err != nil {
 			panic(err)
 		}
 	}
@@ -57,7 +68,9 @@ func startProxy(t *testing.T, d *process.Daemon) *process.Daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	proxy.Program = testkit.Sluice(t)
+	if proxy.Program = testkit.Sluice(t); *etcdProxyFlag {
+		proxy.Program = process.NeedOracle(t).Etcd
+	}
 	if d.TLS != nil {
 		proxy.Extra = append(proxy.Extra, "--insecure-skip-tls-verify", "--auto-tls", "--data-dir="+t.TempDir())
 		proxy.Client, proxy.TLS = strings.Replace(proxy.Client, "http:", "https:", 1), d.TLS
