@@ -45,9 +45,10 @@ func (c *core) found(responses []response, before []members.Member) step {
 	founder := slices.MinFunc(all, votersFirst)
 	for i, a := range all[1:] {
 		setting := ""
-		if founder.Name == c.self.Name {
+		switch founder.Name {
+		case c.self.Name:
 			setting = founder.ignores(a)
-		} else if founder.Name == a.Name {
+		case a.Name:
 			setting = founder.ignores(c.self)
 		}
 		if setting != "" {

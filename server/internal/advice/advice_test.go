@@ -171,6 +171,8 @@ func resourceCases() []adviceCase {
 		{"starved peers", []change{quorum, starve}, "cpu", ""},
 		{"slow peers without meters", []change{quorum, func(m []Member) { m[1].Meters, m[2].Meters = nil, nil }},
 			"network", "No meters from m2, m3"},
+		{"leader without meters", []change{starve, func(m []Member) { m[2].Meters, m[0].Meters = m[0].Meters, nil }},
+			"cpu", "Not sure: the leader, m1, sends no meters"},
 		{"no meters at all", []change{func(m []Member) { m[0].Meters, m[1].Meters, m[2].Meters = nil, nil, nil }},
 			"idle", ""},
 		{"election", []change{hold("no-leader", 0.7)}, "leader", "70%"},

@@ -1,0 +1,22 @@
+package restore
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/internal/archive/replay"
+	"sluice/runtime"
+)
+
+func TestOnlyAStateThatWasNotChosenByRevisionHasATime(t *testing.T) {
+	archived := replay.Result{History: "h"}
+	archived.Time = time.Unix(1e9, 0)
+	for revision, want := range map[int64]string{0: archived.Stamp(), 4: "revision 4"} {
+		cfg := runtime.RestoreConfig{Target: replay.Target{Revision: revision}}
+		got := summary(cfg, runtime.RestoreResult{BackupRevision: 4, Archived: archived})
+		if !strings.Contains(got, "history h at "+want+".") {
+			t.Errorf("with --to-revision=%d: %s", revision, got)
+		}
+	}
+}
