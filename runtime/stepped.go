@@ -27,7 +27,7 @@ type Stepped struct {
 	scrubber *SteppedScrubber // nil until Scrub
 	propose  *propose.Stepper // nil until AddPropose
 	readers  *steppedReaders  // nil until AddReaders
-	clock    func() int64
+	clock    *func() int64    // AddPropose replaces it; a pointer keeps Stepped comparable
 }
 
 // Observer receives what the other stages of a Stepped member send to the propose stage, whether it has one or not.
@@ -95,8 +95,8 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 	}
 	m.loops = newSupervisor(ctx) // the edges use its context
 	m.backend.SetManual(func(ctx context.Context) error { return m.apply.Step(ctx, apply.InputBackend) })
-	s := &Stepped{m: m, reader: m.boot.WAL.Reader(), clock: m.meters.clock}
-	m.meters.clock = func() int64 { return s.clock() } // until AddPropose replaces it
+	s := &Stepped{m: m, reader: m.boot.WAL.Reader(), clock: new(m.meters.clock)}
+	m.meters.clock = func() int64 { return (*s.clock)() }
 	err = m.buildStorage(clientEdges{
 		apply: observedApply{applyOut{m}, observer}, replicate: observedReplicate{replicatePropose{m}, observer},
 		marked: s.offerView, prevWanted: func() bool { return m.watch == nil || m.watch.WantsPrev() },
@@ -115,7 +115,7 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 // AddPropose gives the member the propose stage, and returns it for clients' calls. Call it before Begin. clock returns
 // monotonic nanoseconds, and request IDs count from startMillis.
 func (s *Stepped) AddPropose(clock func() int64, startMillis int64) *propose.Stepper {
-	s.clock = clock
+	*s.clock = clock
 	cfg := s.m.proposeConfig()
 	cfg.Clock, cfg.StartMillis, cfg.Links, cfg.CellsFirst = clock, startMillis, nil, 64 // Links reads the wall clock
 	s.m.propose = propose.New(cfg)

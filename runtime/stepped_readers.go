@@ -23,7 +23,7 @@ func (s *Stepped) AddReaders(adjust func(*watch.Config)) (*watch.Stage, *expire.
 	m.buildReaders(view, func(c *watch.Config) {
 		adjust(c)
 		c.Workers, c.Jitter, c.Requests = 1, nil, nil
-		c.Now = func() time.Time { return time.Unix(0, s.clock()) }
+		c.Now = func() time.Time { return time.Unix(0, m.meters.clock()) }
 	})
 	m.buildLeases()
 	leases, scanner := expire.NewStepper(m.expire, s.propose.Barrier), m.watch.Workers()[0]
