@@ -69,6 +69,9 @@ func (s *Server) serveRange(ctx context.Context, c *call) (*response.Message, er
 	}
 	start := s.cfg.Now()
 	r, err := s.readAnswer(ctx, (*rangeReader)(&c.rng), c.rng.Serializable, c.told)
+	if err == nil {
+		noteRevisionRead(ctx, &c.rng, s.m, s.watches)
+	}
 	s.rangeDone(&c.rng, start, r, err)
 	return r, err
 }

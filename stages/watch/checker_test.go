@@ -30,8 +30,9 @@ type checker struct {
 	progress int64 // the last stream-wide one
 	fragment int64 // id of a response that goes on, -2 for none
 
-	untimed bool // there are no periodic notifications, so each needs a request and a new revision
-	asked   bool // the client has requested progress
+	untimed  bool   // there are no periodic notifications, so each needs a read or a request
+	requests int    // for progress
+	group    uint64 // of the stream
 }
 
 // watched is what the checker knows of one watcher.
@@ -42,6 +43,7 @@ type watched struct {
 	parts    []*mvccpb.Event
 	canceled bool // by the stage
 	notified int64
+	notices  int // the number of notifications
 }
 
 func newChecker(m *model) *checker {
@@ -152,8 +154,12 @@ func (c *checker) notified(w *watched, r *pb.WatchResponse) error {
 	if r.Header.Revision < w.notified {
 		return fmt.Errorf("notification %d after %d", r.Header.Revision, w.notified)
 	}
-	if c.untimed && (!c.asked || r.Header.Revision == w.notified) {
-		return fmt.Errorf("notification %d of watcher %d is needless", r.Header.Revision, r.WatchId)
+	c.store.mu.Lock()
+	reads := c.store.reads[cacheKey{c.group, strings.TrimSuffix(w.span.key, "/")}]
+	c.store.mu.Unlock()
+	allowed := reads + c.requests*int(followFor/followPause+1)
+	if w.notices++; c.untimed && (w.notices > allowed || r.Header.Revision == w.notified) {
+		return fmt.Errorf("notification %d of watcher %d after %d reads is needless", w.notices, r.WatchId, reads)
 	}
 	w.notified = r.Header.Revision
 	return c.reached(r.WatchId, w, r.Header.Revision)

@@ -30,6 +30,8 @@ const (
 
 // watcher is one watcher, live or a cursor.
 type watcher struct {
+	notified int64 // the revision of its last notification for a read
+
 	st    *Stream
 	id    int64
 	head  [1][]byte // the encoded field watch_id, as the heads of a message
@@ -79,6 +81,7 @@ type core struct {
 	futures   futures              // the watchers in state future
 	slow      map[*Stream]struct{} // streams with cursors that wait for room
 	closed    []*Stream            // that still have watchers, FIFO
+	ahead     []*cache             // whose clients have read a revision above rev
 	followers []*Stream            // that have recently requested progress
 
 	budget     budget
@@ -127,6 +130,8 @@ func (c *core) step(m Inbound, now time.Time) {
 	case progressMsg:
 		c.progress(m.st)
 		c.follow(m.st, now)
+	case readMsg:
+		c.revisionRead(m.cache, now)
 	case drainedMsg:
 		c.drained(m.st)
 	case *result:
@@ -164,6 +169,7 @@ func (c *core) events(b *wire.EventBatch) {
 		c.compactedAt(b.CompactRevision)
 	}
 	c.settle()
+	c.notifyAhead()
 }
 
 // desertedMax is the number of events for which the window is kept without watchers, because clients may reconnect.

@@ -132,6 +132,9 @@ func (c *core) join(w *watcher) {
 	c.move(w, live)
 	w.fromNewest = false
 	w.group.add(w)
+	if k := w.cache(); k != nil {
+		c.notifyCache(k)
+	}
 	c.answerProgress(w.st)
 }
 

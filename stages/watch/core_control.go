@@ -107,6 +107,7 @@ func (c *core) newWatcher(st *Stream, req *CreateRequest, s span) *watcher {
 	}
 	g.watched++
 	w.group = g
+	w.enterCache()
 	c.wants(w.class, 1)
 	return w
 }
@@ -212,6 +213,7 @@ func (c *core) leave(w *watcher) {
 	if g.watched--; g.watched == 0 {
 		c.spans.remove(g.span)
 	}
+	w.leaveCache()
 	w.group = nil
 	c.wants(w.class, -1)
 }

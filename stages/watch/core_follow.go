@@ -13,24 +13,35 @@ const (
 	followPause = 2 * time.Millisecond // between two notifications
 	// watcherPause lengthens that pause for a stream with many watchers, which bounds the work for one request.
 	watcherPause = followPause / 16
+
+	// NoteRead serves a client that reads only on this member with far fewer notifications. A request that comes within
+	// readDelayMax of such a read is put down to it. Any other shows, for elsewhereFor, that the client reads elsewhere.
+	readDelayMax = 10 * time.Millisecond
+	elsewhereFor = 5 * time.Second
 )
 
-// following is the state of a stream in core.followers.
+// following is a stream's state for that.
 type following struct {
-	until    time.Time // zero for any other stream
+	until    time.Time // zero unless it is in core.followers
 	next     time.Time // the earliest next notification
 	revision int64     // of the last one
+
+	readHere, readElsewhere time.Time // the latest of each
 }
 
 // follow begins or extends the period in which st follows the revision.
 func (c *core) follow(st *Stream, now time.Time) {
-	if st.closed || st.notify == 0 {
+	f := &st.following
+	if now.Sub(f.readHere) > readDelayMax {
+		f.readElsewhere = now
+	}
+	if st.closed || st.notify == 0 || now.Sub(f.readElsewhere) > elsewhereFor {
 		return
 	}
-	if st.following.until.IsZero() {
-		c.followers, st.following.revision = append(c.followers, st), c.rev
+	if f.until.IsZero() {
+		c.followers, f.revision = append(c.followers, st), c.rev
 	}
-	st.following.until = now.Add(followFor)
+	f.until = now.Add(followFor)
 }
 
 // notifyFollowers sends the notifications that are due. It returns the time until the next one, or 0 if none waits.
@@ -49,8 +60,8 @@ func (c *core) notifyFollowers(now time.Time) (wait time.Duration) {
 		default:
 			f.revision, f.next = c.rev, now.Add(max(followPause, time.Duration(len(st.list))*watcherPause))
 			for _, w := range st.list {
-				if w.notify && w.state == live {
-					c.notify(w)
+				if w.notify && w.state == live && w.notified < c.rev && c.notify(w) {
+					w.notified = c.rev
 				}
 			}
 		}

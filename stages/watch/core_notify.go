@@ -87,8 +87,8 @@ func (c *core) tick(now time.Time) {
 	}
 }
 
-// notify sends a progress notification to a live watcher, if there is room.
-func (c *core) notify(w *watcher) {
+// notify sends a progress notification to a live watcher, and reports whether there was room.
+func (c *core) notify(w *watcher) bool {
 	c.items = append(c.items[:0], item{Message: Message{Revision: c.rev, Heads: w.head[:], Bytes: len(w.head[0])}})
-	c.push(w.st, c.items)
+	return c.push(w.st, c.items)
 }

@@ -152,6 +152,9 @@ func (s *script) do(args []string) {
 		s.ask(args[1], cancelMsg{s.streams[args[1]], number(args[2])})
 	case "progress":
 		s.ask(args[1], progressMsg{s.streams[args[1]]})
+	case "read": // read stream key: its client reads the store's revision
+		s.streams[args[1]].outlet.NoteRead(0, []byte(args[2]), s.store.rev)
+		s.receive()
 	case "take":
 		n := 1 << 30
 		if len(args) > 2 {

@@ -29,7 +29,8 @@
 // and answered once all have caught up, instead of being dropped as etcd does; it is still met with silence
 // when the stream has no watcher, or one that waits for a future revision. Unlike in etcd, a watcher that was
 // cancelled for compaction does not suppress the response.
-// For 110 ms after a request, watchers that set ProgressNotify are notified whenever the revision advances.
+// A read of the store's revision can cause a progress notification; see [Outlet.NoteRead].
+// For 110 ms after a request, watchers that set ProgressNotify can also be notified whenever the revision advances.
 // Catch-up reads the window when it reaches back far enough, else published views, one fresh view per chunk.
 //
 // Rule: design.md section 5; contract/client-api.md section 7.

@@ -80,3 +80,28 @@ func TestStreamWithManyWatchersFollowsInFewerSteps(t *testing.T) {
 		w.expectRevisions(st, 1, 2)
 	})
 }
+
+func TestStreamDoesNotFollowWhileItsClientReadsOnlyHere(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w, outlet := newWorld(t, 1000, func(c *Config) { c.ProgressInterval = never }), NewOutlet()
+		defer w.close()
+		st := w.stage.Open(StreamConfig{Outlet: outlet})
+		w.create(st, CreateRequest{Key: []byte("p/"), End: []byte("p0"), ProgressNotify: true})
+		w.expectRevisions(st, 1)
+		readAndRequest := func(delay time.Duration) {
+			w.readRevision(outlet, cacheKey{name: "p"})
+			wait.Advance(delay)
+			w.requestProgress(st)
+			w.advance(time.Second)
+		}
+		readAndRequest(readDelayMax)
+		w.expectRevisions(st, 1, 1)
+		readAndRequest(readDelayMax + 1)
+		w.expectRevisions(st, 2, 2, 3)
+		readAndRequest(readDelayMax) // the next read may go elsewhere again
+		w.expectRevisions(st, 3, 4)
+		wait.Advance(elsewhereFor)
+		readAndRequest(readDelayMax)
+		w.expectRevisions(st, 4)
+	})
+}

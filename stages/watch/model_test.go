@@ -48,11 +48,12 @@ type model struct {
 	all     []record // complete
 	kept    []record // replaced by compactions, appended to by changes
 	live    map[string]*wire.KeyValue
-	views   int // held
+	views   int              // held
+	reads   map[cacheKey]int // of the revision
 }
 
 func newModel() *model {
-	return &model{rev: 1, live: map[string]*wire.KeyValue{}}
+	return &model{rev: 1, live: map[string]*wire.KeyValue{}, reads: map[cacheKey]int{}}
 }
 
 // txn makes the changes of one revision, one per key at most, and returns their events; none when nothing changed.

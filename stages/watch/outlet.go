@@ -22,6 +22,8 @@ type Sender interface {
 // A stream stands in the outlet, or in the hands of one sender, exactly while its outbox holds something that
 // nobody has found empty since. So it is in here once at most, and its responses leave in order.
 type Outlet struct {
+	caches sync.Map // *cache by cacheKey: the stage writes, NoteRead reads
+
 	wake chan struct{} // capacity 1, a token means "look again"
 
 	mu      sync.Mutex // guards below: the stage adds, senders take; held for a few instructions only
@@ -31,11 +33,6 @@ type Outlet struct {
 
 // NewOutlet makes an outlet. One serves the streams of any number of stages.
 func NewOutlet() *Outlet { return &Outlet{wake: make(chan struct{}, 1)} }
-
-// NoteRead does nothing. It was a hint that the client of a group of streams waits for a revision.
-//
-// Deprecated: a progress request now has that effect, on whichever member the client reads.
-func (*Outlet) NoteRead(_ uint64, _ []byte, _ int64) {}
 
 // Next waits for a stream with something to send. The caller calls its Send, in its own time; others that wait
 // in Next get the streams behind it meanwhile.

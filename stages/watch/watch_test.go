@@ -27,10 +27,11 @@ type world struct {
 	stage *Stage
 	wg    sync.WaitGroup
 	stop  context.CancelFunc
+	quiet chan struct{} // a token, held by the only client that may read the revision
 }
 
 func newWorld(t testing.TB, capacity int, change func(*Config)) *world {
-	w := &world{t: t, store: newModel()}
+	w := &world{t: t, store: newModel(), quiet: make(chan struct{}, 1)}
 	w.box = mailbox.NewSized(mailbox.Config{Name: "watch", Capacity: capacity, BytesMax: 1 << 20}, InboundBytes)
 	cfg := Config{
 		In: w.box.Receiver(), Self: w.box.Sender(mailbox.Wait), Views: w.store, Revision: 1,
@@ -324,7 +325,7 @@ func randomRun(t *testing.T, rng *rand.Rand, periodic bool) {
 		r := rand.New(rand.NewPCG(rng.Uint64(), 0))
 		clients.Go(func() { client(w, outlet, r, done) })
 	}
-	writer(w, rand.New(rand.NewPCG(rng.Uint64(), 0)))
+	writer(w, outlet, rand.New(rand.NewPCG(rng.Uint64(), 0)))
 	close(done)
 	clients.Wait()
 	stop()
@@ -402,8 +403,38 @@ func randomKey(rng *rand.Rand) string {
 	return string("abcdefgh"[rng.IntN(8)]) + "/" + string("xyz"[rng.IntN(3)])
 }
 
+// readRevision reads the store's revision as a cache's client does.
+func (w *world) readRevision(outlet *Outlet, key cacheKey) int64 {
+	w.store.mu.Lock()
+	defer w.store.mu.Unlock()
+	w.store.reads[key]++
+	outlet.NoteRead(key.group, []byte(key.name), w.store.rev)
+	return w.store.rev
+}
+
+// checkReadsNotify checks that on an idle stream, a read brings a prefix's watchers to its revision.
+func checkReadsNotify(w *world, st *Stream, c *checker, mu *sync.Mutex) error {
+	var rev int64
+	for range cacheWatchersMax { // the mailbox and the outbox may have only one place
+		for _, name := range "abcdefgh" {
+			w.quiet <- struct{}{}
+			rev = w.readRevision(st.outlet, cacheKey{st.group, string(name)})
+			time.Sleep(time.Millisecond)
+			<-w.quiet
+		}
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	for id, x := range c.watchers {
+		if x.req.ProgressNotify && len(x.req.Key) == len("a/") && !x.canceled && x.notified < rev {
+			return fmt.Errorf("watcher %d was notified of revision %d after a read of %d", id, x.notified, rev)
+		}
+	}
+	return nil
+}
+
 // writer applies random batches, and sometimes compacts or installs a snapshot.
-func writer(w *world, rng *rand.Rand) {
+func writer(w *world, outlet *Outlet, rng *rand.Rand) {
 	for range 300 {
 		b := w.store.batch(nil).Events
 		for range 1 + rng.IntN(4) {
@@ -437,6 +468,7 @@ func writer(w *world, rng *rand.Rand) {
 		case 2:
 			b = nil // an install: only views tell
 		}
+		w.readRevision(outlet, cacheKey{rng.Uint64N(2), randomKey(rng)[:1]}) // it overtakes the events
 		if err := w.stage.Events(w.t.Context(), w.store.batch(b)); err != nil {
 			w.t.Error(err)
 			return
@@ -491,7 +523,7 @@ func client(w *world, outlet *Outlet, rng *rand.Rand, done <-chan struct{}) {
 		})
 	}
 	defer st.Close()
-	c.untimed = w.stage.cfg.ProgressInterval == never
+	c.untimed, c.group = w.stage.cfg.ProgressInterval == never, st.group
 	for range 60 {
 		if err := act(ctx, w, st, c, &mu, rng); err != nil {
 			break
@@ -509,6 +541,9 @@ func client(w *world, outlet *Outlet, rng *rand.Rand, done <-chan struct{}) {
 		err = errors.Join(err, st.Cancel(ctx, id))
 	}
 	time.Sleep(enough)
+	if st.outlet != nil {
+		err = errors.Join(err, checkReadsNotify(w, st, c, &mu))
+	}
 	err = errors.Join(err, st.Progress(ctx))
 	time.Sleep(enough)
 	cancel()
@@ -523,12 +558,15 @@ func client(w *world, outlet *Outlet, rng *rand.Rand, done <-chan struct{}) {
 // act sends one random request.
 func act(ctx context.Context, w *world, st *Stream, c *checker, mu *sync.Mutex, rng *rand.Rand) error {
 	rev := w.store.batch(nil).Revision
+	if st.outlet != nil {
+		w.readRevision(st.outlet, cacheKey{st.group, randomKey(rng)[:1]})
+	}
 	switch rng.IntN(6) {
 	case 0:
 		return st.Cancel(ctx, int64(rng.IntN(12)))
 	case 1, 2:
 		mu.Lock()
-		c.asked = true
+		c.requests++
 		mu.Unlock()
 		return st.Progress(ctx)
 	}

@@ -68,6 +68,11 @@ func (s *Senders) Open(
 	return w
 }
 
+// NoteRead is [watch.Outlet.NoteRead] for the streams of conn.
+func (s *Senders) NoteRead(conn *clientconn.Conn, key []byte, revision int64) {
+	s.outlet.NoteRead(conn.ID(), key, revision)
+}
+
 // Close removes the stream's watchers. It does not wait for a send in progress.
 func (w *Stream) Close() {
 	w.st.Close()
