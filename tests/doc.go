@@ -7,7 +7,7 @@
 // Each runs only with its flag:
 //
 //   - tests/conformance -kube: objects, watches and kills under kube-apiserver 1.37, which takes minutes to build, or
-//     SLUICE_KUBE_APISERVER. -kube-compression needs 1.38, which has not been run.
+//     SLUICE_KUBE_APISERVER. -kube-compression needs 1.38.
 //   - deploy -deb: the Debian package, as root.
 //   - tests/guest -guest: the release under systemd and Docker, power cuts and arm64.
 //   - tests/guest -kubelet: kubeadm's pod and the chart.

@@ -427,6 +427,8 @@ func (r *kubeRun) events(t *testing.T) {
 func (r *kubeRun) metrics(t *testing.T) {
 	streamed := r.metric(t, "etcd_requests_total", `operation="listStream"`)
 	failed := r.metric(t, "etcd_request_errors_total", "")
+	// From 1.38, that includes the failed comparisons which this test provokes.
+	failed -= r.metric(t, "etcd_request_errors_total", `reason="Conflict"`)
 	size := r.metric(t, "apiserver_storage_size_bytes", "")
 	if streamed == 0 || failed != 0 || size == 0 {
 		t.Errorf("%.0f streamed lists, %.0f errors, %.0f bytes", streamed, failed, size)

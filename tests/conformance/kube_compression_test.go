@@ -23,7 +23,7 @@ func compressionFlags(t *testing.T) []string {
 	}
 	file := filepath.Join(t.TempDir(), "compression.yaml")
 	noError(t, os.WriteFile(file, []byte(compressEverything), 0o600))
-	return []string{"--storage-compression-config=" + file}
+	return []string{"--storage-compression-config=" + file, "--min-compatibility-version=1.38"}
 }
 
 // encoding checks that the later steps run on objects of the intended encoding.

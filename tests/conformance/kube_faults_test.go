@@ -137,7 +137,10 @@ func (r *kubeRun) holds(t *testing.T, path string, known *sync.Map) {
 // cache and without streamed lists, so that from then on each list, page and watch is one of the store.
 func (r *kubeRun) serverKilled(t *testing.T) {
 	flags := r.Extra
-	bare := []string{"--watch-cache=false", "--feature-gates=EtcdRangeStream=false,WatchList=false"}
+	bare := []string{"--watch-cache=false", "--feature-gates=EtcdRangeStream=false"}
+	if r.metric(t, "kubernetes_feature_enabled", `name="WatchList",stage="BETA"`) > 0 { // 1.38 cannot turn it off
+		bare[1] += ",WatchList=false"
+	}
 	for _, extra := range [][]string{nil, bare} {
 		r.APIServer.Kill()
 		r.Extra = append(flags[:len(flags):len(flags)], extra...)
