@@ -60,6 +60,14 @@ func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 		client := connect(t, "root", all...)
 		watch := client.Watch(bounded(t), "k", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		awaitValue(t, "the watch", watch)
+		end := make(chan error, 1)
+		go func() { // the client drops most errors unless they are read at once
+			var last error
+			for response := range watch {
+				last = response.Err()
+			}
+			end <- last
+		}()
 		var revision int64
 		for i := range 20 {
 			revision = putRevision(t, client, fmt.Sprint("k", loss, "/", i))
@@ -85,9 +93,10 @@ func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 		if _, err := connect(t, "", all[1]).Get(bounded(t), "k"); err == nil {
 			t.Error("a client without a user can read")
 		}
-		var ended error
-		for response := range watch {
-			ended = response.Err()
+		ended := <-end
+		if errors.Is(ended, rpctypes.ErrLeaderChanged) { // etcd's client gives up if an election interrupts its login
+			resumed := <-connect(t, "root", all...).Watch(bounded(t), "k", clientv3.WithPrefix(), clientv3.WithRev(revision+1))
+			ended = resumed.Err()
 		}
 		if !errors.Is(ended, rpctypes.ErrCompacted) {
 			t.Errorf("after loss %d, the watch has ended with %v", loss+1, ended)
