@@ -14,13 +14,13 @@ const (
 	// watcherPause lengthens that pause for a stream with many watchers, which bounds the work for one request.
 	watcherPause = followPause / 16
 
-	// NoteRead serves a client that reads only on this member with far fewer notifications. A request that comes within
-	// readDelayMax of such a read is put down to it. Any other shows, for elsewhereFor, that the client reads elsewhere.
+	// A client that reads only on this member needs no following, because NoteRead serves it with fewer notifications.
+	// A progress request without a local read in the last readDelayMax turns following on for elsewhereFor.
 	readDelayMax = 10 * time.Millisecond
 	elsewhereFor = 5 * time.Second
 )
 
-// following is a stream's state for that.
+// following is what decides when a stream gets these notifications.
 type following struct {
 	until    time.Time // zero unless it is in core.followers
 	next     time.Time // the earliest next notification

@@ -87,7 +87,7 @@ type Stage struct {
 	// Owned by Run.
 	core  *core
 	batch []Inbound
-	pause time.Duration // until a follower's next notification; 0 if none waits
+	pause time.Duration // until a following stream's next notification; 0 if none waits
 
 	// Published.
 	streams atomic.Int64 // open streams: Open and Close write
