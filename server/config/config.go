@@ -151,11 +151,16 @@ type Config struct {
 	ConfigFile           string
 	Origins              map[string]settings.Origin // of what was given, by the flag's name
 	Ignored              []IgnoredSetting           // unusable variables and file keys
-	SinglePort           bool                       // no listen-client-http-urls were given: gRPC and HTTP share the client URLs
-	QuotaIsDefault       bool                       // quota-backend-bytes was 0
-	explicitCluster      bool                       // initial-cluster is not the default
-	firstStateErr        error                      // see checkFirstState
-	scalars              map[string]*scalar         // the settings without a field; read-only after Parse
+
+	// The Helm chart sets these through variables that older images ignore.
+	Founded           bool // the cluster has existed, so the state auto may join it but not found it again
+	ExactRootPassword bool // the password file's final newline is part of the password
+
+	SinglePort      bool               // no listen-client-http-urls were given: gRPC and HTTP share the client URLs
+	QuotaIsDefault  bool               // quota-backend-bytes was 0
+	explicitCluster bool               // initial-cluster is not the default
+	firstStateErr   error              // see checkFirstState
+	scalars         map[string]*scalar // the settings without a field; read-only after Parse
 }
 
 // Trace are Sluice's own settings of tracing.

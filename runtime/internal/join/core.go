@@ -19,6 +19,7 @@ const unlistedMax = 32
 type core struct {
 	self      applicant
 	token     string
+	founded   bool // Options.Founded
 	checkRoom func(databaseBytes int64) error
 	previous  bootstrap.Place // that an earlier start took without receiving data; zero if there is none
 

@@ -46,6 +46,8 @@ type Options struct {
 	Source string
 	// Latest selects the newest state in the cluster's archive and backups. Restore then gives only the options.
 	Latest bool
+	// Founded says that the cluster has existed. The member may join it, but does not found another.
+	Founded bool
 	// ClientCertificates says that this member's clients need a certificate.
 	ClientCertificates bool
 }
@@ -136,7 +138,7 @@ func (s *Seeker) begin(ctx context.Context, previous bootstrap.Place) error {
 		return err
 	}
 	slices.SortFunc(initial.Members, func(a, b members.Member) int { return cmp.Compare(a.Name, b.Name) })
-	c := core{token: s.Storage.InitialClusterToken, checkRoom: s.CheckRoom, previous: previous}
+	c := core{token: s.Storage.InitialClusterToken, checkRoom: s.CheckRoom, previous: previous, founded: s.Founded}
 	var list []string
 	for _, m := range initial.Members {
 		for _, u := range address.URLs(m.PeerURLs) {

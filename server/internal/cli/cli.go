@@ -17,6 +17,7 @@ import (
 	"sluice/server/forward"
 	"sluice/server/internal/adminclient"
 	"sluice/server/internal/cli/archive"
+	"sluice/server/internal/cli/charthook"
 	"sluice/server/internal/cli/doctor"
 	"sluice/server/internal/cli/restore"
 	"sluice/server/internal/cli/status"
@@ -89,6 +90,9 @@ func builtinCommands() []Command {
 // Main runs the program with the built-in and the extra subcommands. It does not return.
 func Main(extra ...Command) {
 	std := logging.Streams{Stdout: os.Stdout, Stderr: os.Stderr}
+	if os.Getenv(charthook.Variable) != "" {
+		os.Exit(charthook.Run(context.Background(), os.Getenv, os.Stdout))
+	}
 	environ := os.Environ()
 	if _, set := os.LookupEnv(adminclient.DefaultVariable); !set {
 		environ = append(environ, adminclient.DefaultVariable+"="+adminclient.DefaultEndpoint)

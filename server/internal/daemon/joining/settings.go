@@ -29,13 +29,14 @@ func Enabled(c *config.Config) bool { return c.InitialClusterState == "auto" }
 func Options(c *config.Config, t *Transport) *runtime.AutoOptions {
 	o := &runtime.AutoOptions{
 		Transport: t, ClientCertificates: c.ClientTLS.ClientCertAuth || c.ClientTLS.TrustedCAFile != "",
+		Founded: c.Founded,
 	}
 	if c.Text(sourceSetting) != "" {
 		o.Restore = func() (runtime.RestoreConfig, error) { return source(c) }
 		o.Source, o.Latest = redact.Text(c.Text(sourceSetting)), restore.IsLatest(c.Text(sourceSetting))
 	}
-	if path := c.Text(passwordSetting); path != "" {
-		o.RootPassword = func() (string, error) { return readPassword(path) }
+	if c.Text(passwordSetting) != "" {
+		o.RootPassword = func() (string, error) { return readPassword(c) }
 	}
 	return o
 }
@@ -81,15 +82,19 @@ func founds(c *config.Config) bool {
 		slices.Min(slices.Collect(maps.Keys(peers))) == c.Name
 }
 
-func readPassword(path string) (string, error) {
+func readPassword(c *config.Config) (string, error) {
+	path := c.Text(passwordSetting)
 	content, err := os.ReadFile(path)
 	password := strings.TrimPrefix(string(content), "\ufeff")
 	password = strings.TrimRight(password, "\r\n")
+	if c.ExactRootPassword && password != "" {
+		password = string(content)
+	}
 	switch {
 	case err != nil:
 	case password == "":
 		err = fmt.Errorf("%s is empty", path)
-	case strings.ContainsAny(password, "\n\x00"):
+	case !c.ExactRootPassword && strings.ContainsAny(password, "\n\x00"):
 		err = fmt.Errorf("%s must be one line of UTF-8 text", path)
 	case len(password) > passwordBytesMax:
 		err = fmt.Errorf("the password in %s is longer than %d bytes", path, passwordBytesMax)
@@ -128,8 +133,8 @@ func CheckFiles(c *config.Config, report func(setting string, err error)) {
 	if !founds(c) {
 		return
 	}
-	if path := c.Text(passwordSetting); path != "" {
-		_, err := readPassword(path)
+	if c.Text(passwordSetting) != "" {
+		_, err := readPassword(c)
 		report(passwordSetting, err)
 	}
 	if from := c.Text(sourceSetting); from != "" && !restore.IsLatest(from) { // latest waits for its key
