@@ -24,12 +24,16 @@ const (
 // screen returns the summary of the results. If it is too long, the shortest steps and waits are left out, and then
 // the advice for all workloads but the first. before may be nil.
 func (r *StageResults) screen(t *target, before *StageResults) string {
+	totals := runTable(r.runs())
+	if term.IsTerminal(t.Stdout) { // a unit in each cell would shift the columns that scripts read
+		totals = readable(totals, span)
+	}
 	var out strings.Builder
 	for _, advised := range [][]Run{r.runs(), {r.Run}} {
 		for rows := stepsMax; rows >= stepsMin; rows-- {
 			out.Reset()
 			w := term.NewWriter(&out)
-			r.printRuns(w, readable(runTable(r.runs()), span), t.unmetered)
+			r.printRuns(w, totals, t.unmetered)
 			r.Run.printSteps(w, rows)
 			r.Run.printWaits(w, r.Names, rows/2)
 			if before != nil {

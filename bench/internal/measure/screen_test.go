@@ -51,3 +51,13 @@ func TestSummaryFitsOneScreenAndKeepsTheLargestCauses(t *testing.T) {
 		}
 	}
 }
+
+func TestTotalsInAPipeArePlainMicroseconds(t *testing.T) {
+	r := StageResults{Run: Run{Workload: "put"}}
+	r.Run.Rate, r.Run.P50, r.Run.P99, r.Run.P999 = 70, 923, 923000, 2500000
+	out := r.screen(&target{options: &options{}}, nil)
+	const want = "workload ops/s p50 us p99 us p99.9 us put 70 923 923000 2500000"
+	if !strings.Contains(strings.Join(strings.Fields(out), " "), want) {
+		t.Errorf("want %q in:\n%s", want, out)
+	}
+}

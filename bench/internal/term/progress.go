@@ -26,10 +26,11 @@ type Progress struct {
 // NewProgress returns a Progress that writes to out.
 func NewProgress(out io.Writer) *Progress {
 	now := time.Now()
-	return &Progress{out: out, terminal: isTerminal(out), began: now, logged: now}
+	return &Progress{out: out, terminal: IsTerminal(out), began: now, logged: now}
 }
 
-func isTerminal(out io.Writer) bool {
+// IsTerminal reports whether a person reads out.
+func IsTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok || os.Getenv("TERM") == "dumb" {
 		return false
