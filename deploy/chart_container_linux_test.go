@@ -77,7 +77,7 @@ func (k *kubelet) start(p *runningPod, c podContainer) error {
 	local := func(text string) string { return k.resolve(p, strings.NewReplacer(mounts...).Replace(text)) }
 	script := fmt.Sprintf("cd %q\n", k.podFile(p, ""))
 	for name, value := range env {
-		script += fmt.Sprintf("export %s=%q\n", name, local(value))
+		script += fmt.Sprintf("export %s='%s'\n", name, strings.ReplaceAll(local(value), "'", `'\''`))
 	}
 	for _, name := range []string{"sluice", "etcdctl"} {
 		script += fmt.Sprintf("[ $1 != %s ] || set -- %q \"${@:2}\"\n",
@@ -108,7 +108,7 @@ func (k *kubelet) start(p *runningPod, c podContainer) error {
 		return err
 	}
 	p.containers[c.Name] = d
-	return os.WriteFile(file+".pid", fmt.Append(nil, d.PID()), 0o600)
+	return os.WriteFile(file+".pid", fmt.Appendln(nil, d.PID()), 0o600)
 }
 
 func expandVariables(text string, env map[string]string) string {

@@ -154,6 +154,8 @@ func (k *kubelet) advance(p *runningPod) (phase string, _ error) {
 		switch {
 		case exited && policy != "Always" && d.State().Success():
 			continue
+		case exited && policy == "Never" && i < len(p.Spec.InitContainers):
+			return "Failed", nil
 		case exited && policy == "Never":
 			if phase != "Running" {
 				phase = "Failed"

@@ -31,20 +31,43 @@ func TestChartReleases(t *testing.T) {
 	wantAccepted(t, c.api, "-f", allValues)
 	wantAccepted(t, c.api, "--set=replicaCount=1,tls.clientSecret=client,tls.clientCertAuth=false")
 
-	scenario := func(name, deploy string, follow func(chartUser)) {
+	scenario := func(name, deploy string, manual chartManual, follow func(chartUser)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			follow(newChartUser(t, c, name, deploy))
+			u := newChartUser(t, c, name, deploy, manual)
+			defer u.shell("rm -rf syncs; flock syncs.lock true") // ends the syncs in the background
+			follow(u)
 		})
 	}
-	for tool, deploy := range map[string]string{"helm": asHelm, "argo": asArgoCD} {
-		scenario(tool+"-failures", deploy, chartUser.surviveFailures)
-		scenario(tool+"-resize", deploy, chartUser.resize)
-		scenario(tool+"-upgrade", deploy, chartUser.upgradeTheFirstChart)
+	current := chartManual{readme: string(read(t, "chart/README.md"))}
+	released := releases.All()[firstChartRelease():]
+	first := releasedChartManual(t, released[0])
+	later := map[string]chartManual{"": current}
+	for _, r := range released[1:] {
+		later["-"+strings.ReplaceAll(r.Version, ".", "-")] = releasedChartManual(t, r)
 	}
-	scenario("manifest", asHelm, chartUser.takeOverTheManifest)
-	scenario("first-runbook", asHelm, chartUser.restoreAsTheFirstChartSays)
-	scenario("subchart", asHelm, chartUser.restoreAnArchiveInASubchart)
+	for tool, deploy := range map[string]string{"helm": asHelm, "argo": asArgoCD} {
+		scenario(tool+"-first-readme", deploy, first, chartUser.followTheFirstReadme)
+		for version, manual := range later {
+			manual.wantBlocks(t, 7)
+			scenario(tool+"-failures"+version, deploy, manual, chartUser.surviveFailures)
+			scenario(tool+"-resize"+version, deploy, manual, chartUser.resize)
+			scenario(tool+"-blocks"+version, deploy, manual, chartUser.runTheRemainingBlocks)
+		}
+		scenario(tool+"-upgrade", deploy, current, chartUser.upgradeTheFirstChart)
+		scenario(tool+"-one-node", deploy, current, chartUser.installOnOneNode)
+		scenario(tool+"-auth", deploy, current, chartUser.protectAnOpenCluster)
+		scenario(tool+"-repair", deploy, current, chartUser.refuseAndRepairSettings)
+		scenario(tool+"-latest", deploy, current, chartUser.returnFromTheLatestBackup)
+		scenario(tool+"-pinned", deploy, current, chartUser.foundWithReleasedImages)
+	}
+	scenario("manifest", asHelm, current, chartUser.takeOverTheManifest)
+	scenario("subchart", asHelm, current, chartUser.restoreAnArchiveInASubchart)
+	scenario("causes", asHelm, current, chartUser.learnWhyAnInstallationFails)
+	scenario("apply", asHelm, current, chartUser.applyRenderedHooks)
+	scenario("first-runbook", asHelm, first, chartUser.restoreAsTheFirstChartSays)
+	first.tag = released[0].Version
+	scenario("first-readme-and-image", asHelm, first, chartUser.followTheFirstReadme)
 }
 
 // wantAccepted skips the kinds of the Prometheus operator, whose definitions are not installed.
@@ -63,9 +86,11 @@ func wantAccepted(t *testing.T, api *process.APIServer, values ...string) {
 func (u chartUser) surviveFailures() {
 	u.addNeighbour()
 	u = u.release("etcd", 3, secureValues+"storage: {size: 1024Gi, className: }")
-	u.shell(u.deploy)
+	deployed := u.begin(u.deploy)
+	u.await("kubectl get pod/$NAME-0")
 	u.createSecrets() // later, as an issuer would
 	u.wantAuthentication()
+	deployed()
 	u.put("kept")
 	u.want("kept")
 	u.keeps(threeMembers, u.deploy)
@@ -112,7 +137,7 @@ func (u chartUser) drainEachNode(value string) {
 		node := fmt.Sprint(u.namespace, "-", i)
 		u.shell("kubectl taint node " + node + " node.kubernetes.io/unschedulable:NoSchedule\n" +
 			"kubectl drain --delete-emptydir-data " + node)
-		u.await("kubectl get pods -o jsonpath={..message} | grep anti-affinity")
+		u.await("kubectl get pods -o jsonpath={..message} | grep -E 'anti-affinity|topology spread'")
 		u.put(value)
 		u.shell("kubectl taint node " + node + " node.kubernetes.io/unschedulable-; kubectl uncordon " + node)
 		u.want(value)
@@ -162,7 +187,7 @@ func (u chartUser) resize() {
 	scale(3)
 	u.want("kept")
 
-	scale(1) // without removing the members
+	u.shell(asHelm + " --set replicaCount=1,hooks=false") // without removing the members
 	u.shell("kubectl wait --for=delete --timeout=10m pod/$NAME-{1,2}")
 	scale(3)
 	u.want("kept")
@@ -186,7 +211,7 @@ func (u chartUser) upgradeTheFirstChart() {
 	restart := u.commands("Change a value")
 	if u.deploy == asHelm {
 		old := testkit.StartMember(u.t, "--bcrypt-cost=4")
-		u.onOldCluster(old, "user", "add", "root", "--new-user-password=pass: word") // the hook cannot retry this
+		u.onOldCluster(old, "user", "add", "root", "--new-user-password=pass: word\n") // the hook cannot retry this
 		u.onOldCluster(old, "snapshot", "save", u.claim("source", "ReadWriteOnce")+"/db")
 		u.createSecrets()
 		u = u.release("etcd", 3, authValues+"restore: {claim: source, from: /restore/db, token: first}")
@@ -198,7 +223,7 @@ func (u chartUser) upgradeTheFirstChart() {
 		u = u.release("etcd", 3, "")
 		u.shell("helm template --no-hooks" + released + " | kubectl apply -f -")
 		u.put("kept")
-		restart = "helm() { :; }\n" + restart
+		u.shell("kubectl create configmap $NAME-founded --from-literal=ETCD_INITIAL_CLUSTER_STATE=existing")
 	}
 	u.want("kept")
 	u.addNeighbour()
@@ -217,13 +242,28 @@ func (u chartUser) upgradeTheFirstChart() {
 	if u.deploy == asHelm {
 		u.wantAuthentication()
 	}
+	u.wantNoSecondFounding()
+	if u.deploy == asArgoCD { // the other release would need its source again
+		u.shell("kubectl delete configmap/$NAME-founded pod/$NAME-{0,1,2}")
+		u.want("")
+	}
+}
+
+// loseEveryClaim stops all members first, because a survivor would replace the others.
+func (u chartUser) loseEveryClaim() {
+	u.shell(`kubectl scale statefulset/$NAME --replicas=0
+		kubectl delete $(seq -f pvc/data-$NAME-%g 0 $((COUNT - 1)))
+		kubectl scale statefulset/$NAME --replicas=$COUNT`)
+}
+
+func (u chartUser) wantNoSecondFounding() {
+	u.loseEveryClaim()
+	u.await("for pod in $NAME-{0,1,2}; do kubectl logs $pod | grep 'says that the cluster exists'; done")
+	u.refused("Error", "kubectl exec $NAME-0 -- etcdctl put key diverged --command-timeout=3s")
 }
 
 // restoreAsTheFirstChartSays runs that chart's scripts, unchanged, against the current chart.
 func (u chartUser) restoreAsTheFirstChartSays() {
-	readme := u.shell("git -C $CHART -c safe.directory='*' show " + releases.All()[firstChartRelease()].Commit +
-		":deploy/chart/README.md")
-	script := func(heading string) string { return commandsIn(u.t, readme, heading, 1)[0] }
 	u = u.release("etcd", 3, "")
 	u.shell(u.deploy)
 	u.put("saved")
@@ -231,13 +271,12 @@ func (u chartUser) restoreAsTheFirstChartSays() {
 	u.shell("kubectl exec $NAME-0 -- etcdctl snapshot save $PWD/snapshot.db")
 	u.put("later")
 
-	setUp := script("Set up your shell")
-	u.shell(setUp + script("Restore a cluster") + "echo $TOKEN >token")
+	setUp := u.commands("Set up your shell")
+	u.shell(setUp + u.commands("Restore a cluster") + "echo $TOKEN >token")
 	u.want("saved")
 	u.shell(setUp + "helm uninstall $NAME") // the saved values now have a used token
 	u.refused("has no effect", asHelm+" --set restore.from=/var/lib/sluice/other.db")
-	u.refused("does not protect", asHelm+" --set auth.rootSecret=root,auth.createRoot=true")
-	u.shell(setUp + "TOKEN=$(cat token)\n" + script("Undo a restore"))
+	u.shell(setUp + "TOKEN=$(cat token)\n" + u.commands("Undo a restore"))
 	u.want("later")
 }
 
@@ -278,7 +317,6 @@ func (u chartUser) takeOverTheManifest() {
 		"backups.claim=mistyped":             "does not exist",
 		"backups.claim=data-sluice-0":        "ReadWriteMany",
 		"restore.from=/var/lib/sluice/db":    "has no effect",
-		"auth.rootSecret=root":               "does not protect",
 	} {
 		u.refused(message, asHelm+" --set "+value)
 	}
@@ -292,7 +330,6 @@ func (u chartUser) takeOverTheManifest() {
 
 	u.shell("helm uninstall $NAME; kubectl wait --for=delete --timeout=10m pod/$NAME-{0,1,2}")
 	u.refused("has no effect", asHelm+" --set restore.from=/var/lib/sluice/db")
-	u.refused("does not protect", asHelm+" --set auth.rootSecret=root")
 	u.shell(asHelm)
 	u.want("kept")
 	u.shell("helm uninstall $NAME; kubectl delete configmap/$NAME")
@@ -328,9 +365,10 @@ restore: {claim: source, from: /restore, identitySecret: age, flags: [--to-revis
 		helm install app ./app --set sluice.enabled=false`)
 	u.refused("not found", "kubectl get statefulset/$NAME")
 	u.await("kubectl get quota/all -o jsonpath={.status.used} | grep cpu")
-	u.shell("helm upgrade app ./app -f values.yaml")
+	upgraded := u.begin("helm upgrade app ./app -f values.yaml")
 	u.await("kubectl logs $NAME-0 | grep 'identity: no such file'")
 	u.shell("kubectl create secret generic age --from-file=identity; kubectl delete pod/$NAME-0")
+	upgraded()
 	u.want("archived")
 	u.await("helm test app")
 	const query = "kubectl get pod/$NAME-0 -o 'jsonpath={..serviceAccountName}{..runAsUser}{..runAsGroup}{..fsGroup}'"

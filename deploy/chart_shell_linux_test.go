@@ -14,14 +14,15 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/wait"
 )
 
-// These commands bring a release in line with its values. Argo CD renders without a cluster, and skips tests.
+// These commands bring a release in line with its values. For Argo CD, helm is testdata/argo/helm.
 const (
 	asHelm   = "helm upgrade --install $NAME $CHART -f $NAME.yaml"
-	asArgoCD = "helm template $NAME $CHART -f $NAME.yaml --skip-tests | kubectl apply -f -"
+	asArgoCD = asHelm + "; helm synced $NAME"
 
 	quickValues = `image: {repository: localhost/sluice}
 settings: {heartbeat-interval: 50, election-timeout: 500, bcrypt-cost: 4}
@@ -32,12 +33,13 @@ settings: {heartbeat-interval: 50, election-timeout: 500, bcrypt-cost: 4}
 type chartUser struct {
 	*kubelet
 	env    []string
+	manual chartManual
 	deploy string // asHelm or asArgoCD
 	name   string
 	count  int
 }
 
-func newChartUser(t *testing.T, c controlPlane, namespace, deploy string) chartUser {
+func newChartUser(t *testing.T, c controlPlane, namespace, deploy string, manual chartManual) chartUser {
 	c.addNamespace(t, namespace)
 	k := &kubelet{
 		controlPlane: c, t: t, namespace: namespace, root: t.TempDir(),
@@ -46,6 +48,9 @@ func newChartUser(t *testing.T, c controlPlane, namespace, deploy string) chartU
 			"sluice": testkit.Sluice(t), "etcdctl": process.NeedOracle(t).Etcdctl,
 			"sluice localhost/sluice:older": process.NeedReleases(t)[firstChartRelease()],
 		},
+	}
+	for i, program := range process.NeedReleases(t) {
+		k.programs["sluice localhost/sluice:"+releases.All()[i].Version] = program
 	}
 	var running sync.WaitGroup
 	running.Go(k.run)
@@ -58,8 +63,14 @@ func newChartUser(t *testing.T, c controlPlane, namespace, deploy string) chartU
 	kubeconfig := filepath.Join(k.root, "kubeconfig")
 	text := strings.Replace(string(read(t, c.kubeconfig)), "context: {", "context: {namespace: "+namespace+", ", 1)
 	must(t, os.WriteFile(kubeconfig, []byte(text), 0o600))
-	return chartUser{kubelet: k, deploy: deploy, count: 3, env: []string{
-		"PATH=" + here + "/testdata:" + os.Getenv("PATH"), "REAL_KUBECTL=" + kubectl, "CHART=" + here + "/chart",
+	helm, err := exec.LookPath("helm")
+	must(t, err)
+	path := here + "/testdata:" + os.Getenv("PATH")
+	if deploy == asArgoCD {
+		path = here + "/testdata/argo:" + path
+	}
+	return chartUser{kubelet: k, manual: manual, deploy: deploy, count: 3, env: []string{
+		"PATH=" + path, "REAL_KUBECTL=" + kubectl, "REAL_HELM=" + helm, "CHART=" + here + "/chart",
 		"HOME=" + k.root, "KUBECONFIG=" + kubeconfig,
 	}}
 }
@@ -67,7 +78,9 @@ func newChartUser(t *testing.T, c controlPlane, namespace, deploy string) chartU
 // release writes a release's values, and returns its user.
 func (u chartUser) release(name string, count int, values string) chartUser {
 	u.name, u.count = name, count
-	write(u.t, filepath.Join(u.root, name+".yaml"), fmt.Sprintf("%sreplicaCount: %d\n%s\n", quickValues, count, values))
+	write(u.t, filepath.Join(u.root, name+".yaml"),
+		mergeValues(u.t, u.manual.values, quickValues,
+			fmt.Sprintf("{replicaCount: %d, image: {tag: %q}}", count, u.manual.tag), values))
 	return u
 }
 
@@ -92,6 +105,18 @@ func (u chartUser) shell(script string) string {
 	out, err := u.try(ctx, script)
 	must(u.t, err)
 	return out
+}
+
+// begin runs a script in the background. end waits for its success.
+func (u chartUser) begin(script string) (end func()) {
+	done := make(chan error, 1)
+	go func() {
+		ctx, cancel := context.WithTimeout(u.t.Context(), 2*wait.Limit)
+		defer cancel()
+		_, err := u.try(ctx, script)
+		done <- err
+	}()
+	return func() { must(u.t, <-done) }
 }
 
 // await repeats a script until it succeeds.
@@ -128,7 +153,7 @@ func (u chartUser) keepsDuring(objects, script string, run func()) {
 }
 
 func (u chartUser) commands(heading string) string {
-	return commandsUnder(u.t, "../deploy/chart/README.md", heading, 1)[0]
+	return commandsIn(u.t, u.manual.readme, heading, 1)[0]
 }
 
 func (u chartUser) put(value string) {
@@ -197,5 +222,5 @@ func (u chartUser) createSecrets() {
 		}
 		u.shell("kubectl create secret generic " + name + " --from-file=" + name)
 	}
-	u.shell("kubectl create secret generic root '--from-literal=password=pass: word'")
+	u.shell("echo 'pass: word' >password; kubectl create secret generic root --from-file=password")
 }

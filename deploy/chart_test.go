@@ -27,7 +27,7 @@ const (
 	withImage        = "--set=image.repository=localhost/sluice"
 
 	manifestHeader = `# Generated from deploy/chart by go generate ./deploy.
-# Three members on three nodes, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
+# Three members, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
 `
@@ -68,29 +68,44 @@ func TestGeneratedChartFilesAreCurrent(t *testing.T) {
 }
 
 func TestGeneratedManifestIsCurrent(t *testing.T) {
-	text := render(t, "--no-hooks", "--set=initialClusterState=auto",
-		"--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
+	text := render(t, "--no-hooks", "--set=settings.auto-compaction-retention=null,settings.auto-defrag=null")
 	helmOnly := regexp.MustCompile(`(?m)^ *(# Source:|annotations:|helm.sh/|sluice/|` +
-		`app.kubernetes.io/(instance|version|managed-by)).*\n|^ *\n`)
+		`app.kubernetes.io/(instance|version|managed-by)).*\n|^ *\n|^.*sluice-founded.*\n`)
 	text = strings.ReplaceAll(helmOnly.ReplaceAllString(text, ""),
 		"\ndata:\n", "\ndata:\n"+string(read(t, "testdata/kubernetes-hints.txt")))
 	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
 }
 
-// Tools that only render the chart must get the same objects as Helm.
-func TestChartOnlyDescribes(t *testing.T) {
-	paths, err := filepath.Glob("chart/templates/*")
-	testkit.Check(t, err)
-	for _, path := range paths {
-		text := strings.ReplaceAll(string(read(t, path)), "helm.sh/hook: test\n", "")
-		if strings.Contains(text, "helm.sh/hook:") {
-			t.Errorf("%s has a hook", path)
+func TestChartHooksAreBoundedPodsThatCanBeRepeated(t *testing.T) {
+	hooks := 0
+	for _, o := range parseManifest(t, render(t, "-f", allValues)) {
+		if !strings.Contains(o.text, "helm.sh/hook:") {
+			continue
 		}
-		if strings.Contains(text, "lookup") && filepath.Base(path) != "_validate.tpl" {
-			t.Errorf("%s uses lookup", path)
+		hooks++
+		wantText(t, o.Metadata.Name, o.text, "kind: Pod\n", "activeDeadlineSeconds", "before-hook-creation")
+		if strings.Contains(o.text, "claimName") || strings.Contains(o.text, "tier") {
+			t.Errorf("%s holds a claim, or has a label that the members repel", o.Metadata.Name)
 		}
 	}
-	if words := len(strings.Fields(string(read(t, "chart/README.md")))); words > 900 {
+	if hooks != 3 {
+		t.Errorf("the chart has %d hooks, want the check, the wait and the test", hooks)
+	}
+}
+
+// Argo CD runs such a hook before it creates any other object of the application.
+func TestChartHookBeforeAChangeNeedsNoOtherObject(t *testing.T) {
+	check := []string{"-f", allValues, "-s", "templates/check.yaml"}
+	wantText(t, "with an account", render(t, check...), "post-upgrade")
+	text := render(t, append(check, "--set=serviceAccountName=,imagePullSecrets=null")...)
+	wantText(t, "without an account", text, "pre-upgrade", "ETCD_MAILBOX_PROPOSE")
+	if other := regexp.MustCompile(`secret|configMap|/etc/`).FindString(text); other != "" {
+		t.Errorf("it needs %s:\n%s", other, text)
+	}
+}
+
+func TestChartReadmeIsShort(t *testing.T) {
+	if words := len(strings.Fields(string(read(t, "chart/README.md")))); words > 1100 {
 		t.Errorf("the README has %d words", words)
 	}
 }
@@ -123,15 +138,30 @@ func TestChartLeavesAChosenStateAlone(t *testing.T) {
 	}
 }
 
-// Under another name, an upgraded subchart would start an empty cluster beside its old claims.
-func TestSubchartIsNamedAfterItsRelease(t *testing.T) {
+// renderSubchart renders the release app of a parent chart with these values of its own.
+func renderSubchart(t *testing.T, values string) string {
 	need(t, "helm")
 	parent := t.TempDir()
 	testkit.Check(t, os.CopyFS(filepath.Join(parent, "charts/sluice"), os.DirFS("chart")))
 	testkit.Check(t, os.WriteFile(filepath.Join(parent, "Chart.yaml"),
 		[]byte("{apiVersion: v2, name: parent, version: 1.0.0}"), 0o600))
-	text := run(t, parent, noCluster, "helm", "template", "app", ".", "--set=sluice.image.repository=a")
-	wantText(t, "the subchart", text, "kind: StatefulSet\nmetadata:\n  name: app\n")
+	testkit.Check(t, os.WriteFile(filepath.Join(parent, "values.yaml"),
+		[]byte("sluice: {image: {repository: a}, "+values+"}"), 0o600))
+	return run(t, parent, noCluster, "helm", "template", "app", ".")
+}
+
+// Under another name, an upgraded subchart would start an empty cluster beside its old claims.
+func TestSubchartIsNamedAfterItsRelease(t *testing.T) {
+	wantText(t, "the subchart", renderSubchart(t, ""), "kind: StatefulSet\nmetadata:\n  name: app\n")
+}
+
+// Helm ignores a null in the parent's own values.
+func TestParentChartRemovesDefaultsWithEmptyValues(t *testing.T) {
+	text := renderSubchart(t, `settings: {auto-compaction-retention: ""},
+  podSecurityContext: {runAsUser: "", runAsGroup: "", fsGroup: ""}`)
+	if left := regexp.MustCompile(`RETENTION|runAsUser|runAsGroup|fsGroup:`).FindString(text); left != "" {
+		t.Errorf("%s is still set", left)
+	}
 }
 
 func TestChartPassesLint(t *testing.T) {

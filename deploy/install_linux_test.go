@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
+	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 	"sluice/server/config"
 )
@@ -57,9 +59,26 @@ func TestInstalledProgramRunsTheReadme(t *testing.T) {
 			t.Parallel()
 			wantText(t, "--version", run(t, bin, nil, "./sluice", "--version"),
 				"etcd Version: "+config.Version+"\nGit SHA: sluice-"+config.Own+"+"+commit+"\n")
-			followReadme(t, bin, jaeger)
+			followReadme(t, bin, jaeger, "../README.md")
 		})
 	}
+}
+
+func TestReleasedReadmeStillWorks(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	need(t, "bash")
+	jaeger, err := process.JaegerProgram()
+	if err != nil {
+		process.SkipMissing(t, err)
+	}
+	readme := testkit.ReleasedFile(t, releases.Latest(), "README.md")
+	url, _ := publishWorkingTree(t)
+	home, bin := t.TempDir(), t.TempDir()
+	install := strings.Replace(shellBlock.FindStringSubmatch(readme)[1], "URL", url, 1)
+	run(t, home, append([]string{"GOBIN=" + bin}, buildEnviron...), "bash", "-ec", install)
+	write(t, filepath.Join(home, "README.md"), readme)
+	followReadme(t, bin, jaeger, filepath.Join(home, "README.md"))
 }
 
 var archivePrograms = []string{"sluice", "etcdctl", "etcdutl"}

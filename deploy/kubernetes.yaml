@@ -1,5 +1,5 @@
 # Generated from deploy/chart by go generate ./deploy.
-# Three members on three nodes, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
+# Three members, for any namespace. Set the image, then: kubectl apply -f deploy/kubernetes.yaml
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
 apiVersion: policy/v1
@@ -22,6 +22,8 @@ metadata:
     app.kubernetes.io/name: "sluice"
 data:
   ETCD_LOG_LEVEL: info
+  # Once the cluster runs, this keeps it from starting again empty if every volume is lost.
+  #ETCD_INITIAL_CLUSTER_STATE: existing
 
   # For production, uncomment these lines, and load deploy/alerts.yaml into Prometheus. See docs/production.md.
   # Mount a Secret at /etc/sluice/pki. Its certificates must name every member, such as
@@ -120,16 +122,11 @@ spec:
                   app.kubernetes.io/name: sluice
               topologyKey: topology.kubernetes.io/zone
             weight: 100
-          requiredDuringSchedulingIgnoredDuringExecution:
-          - labelSelector:
-              matchLabels:
-                app.kubernetes.io/name: sluice
-            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
+          nodeTaintsPolicy: Ignore # a drained node's member waits for it; with Honor, it would join another member
           labelSelector:
             matchLabels: {app.kubernetes.io/name: "sluice"}
       containers:
@@ -160,7 +157,9 @@ spec:
             - name: ETCD_INITIAL_CLUSTER
               value: "sluice-0=http://sluice-0.sluice.$(NAMESPACE).svc:2380,sluice-1=http://sluice-1.sluice.$(NAMESPACE).svc:2380,sluice-2=http://sluice-2.sluice.$(NAMESPACE).svc:2380"
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "sluice-$(NAMESPACE)"}
-            - {name: ETCD_INITIAL_CLUSTER_STATE, value: auto}
+            - {name: SLUICE_RECORDED_STATE, value: $(ETCD_INITIAL_CLUSTER_STATE)} # "existing" in a ConfigMap forbids founding
+            - {name: ETCD_INITIAL_CLUSTER_STATE, value: existing}
+            - {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto", with which an image up to 0.6.0 would not start
           # Sluice sizes its caches, queues and garbage collector from the memory limit, which it reads at start-up.
           resources:
             limits:
@@ -192,7 +191,9 @@ spec:
         - {name: tmp, emptyDir: {}}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

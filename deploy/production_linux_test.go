@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
 	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
@@ -135,8 +136,18 @@ func (s *site) startPrometheus(setup string) string {
 func TestProductionPageLeadsToAWorkingCluster(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
+	followProduction(t, string(read(t, productionPage)))
+}
+
+func TestReleasedProductionPageStillWorks(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	followProduction(t, testkit.ReleasedFile(t, releases.Latest(), "docs/production.md"))
+}
+
+func followProduction(t *testing.T, page string) {
 	var blocks []string
-	for _, match := range shellBlock.FindAllStringSubmatch(string(read(t, productionPage)), -1) {
+	for _, match := range shellBlock.FindAllStringSubmatch(page, -1) {
 		blocks = append(blocks, match[1])
 	}
 	if len(blocks) != 7 {

@@ -1,6 +1,8 @@
 package deploy
 
 import (
+	"cmp"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -9,12 +11,15 @@ import (
 // uses are the first words of the README's headings for the four uses, in order.
 var uses = []string{"Deploy", "Trace", "Tune", "Benchmark"}
 
+// readmeVariable names another README than the current one, for TestReadmeUses.
+const readmeVariable = "SLUICE_README"
+
 // readmeCommands returns the lines of the README's sh blocks, by the first word of their heading.
 func readmeCommands(t *testing.T) map[string][]string {
 	t.Helper()
 	commands := map[string][]string{}
 	var heading, fence string
-	for line := range strings.Lines(string(read(t, "../README.md"))) {
+	for line := range strings.Lines(string(read(t, cmp.Or(os.Getenv(readmeVariable), "../README.md")))) {
 		switch line = strings.TrimSpace(line); {
 		case line == "":
 		case fence != "" && line == "```":

@@ -27,10 +27,10 @@ const binVariable, jaegerVariable = "SLUICE_README_BIN", "SLUICE_README_JAEGER"
 
 // followReadme runs TestReadmeUses in a new network namespace, where the README's default ports cannot reach a real
 // cluster. The commands' PATH is bin.
-func followReadme(t *testing.T, bin, jaeger string) {
+func followReadme(t *testing.T, bin, jaeger, readme string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReadmeUses$", "-test.v", "-test.timeout=5m")
-	cmd.Env = append(os.Environ(), binVariable+"="+bin, jaegerVariable+"="+jaeger)
+	cmd.Env = append(os.Environ(), binVariable+"="+bin, jaegerVariable+"="+jaeger, readmeVariable+"="+readme)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if os.Geteuid() != 0 {
 		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER

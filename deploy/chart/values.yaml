@@ -13,9 +13,14 @@ imagePullSecrets: []
 replicaCount: 3 # 1, 3 or 5. Remove members before you lower it.
 updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is safe.
 
+# The hooks check the settings, wait until the cluster serves, and enable authentication. Turn them off only if their
+# pods cannot run, for example because an injected sidecar never exits.
+hooks: true
+
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
-# Empty means "auto", or "existing" for an image up to 0.6.0. Such an image needs "new" for its first start only,
-# without restore or auth values. If empty, pods show "existing" with SLUICE_PREFER_AUTO=true, which older images ignore.
+# Empty means "auto", except that no cluster is founded while a ConfigMap NAME-founded* exists. The pods then show
+# "existing" with SLUICE_PREFER_AUTO=true, so that an image up to 0.6.0 starts too. To found a cluster with such an image,
+# give it its version as image.tag, or set "new" for the first start only.
 initialClusterState: ""
 
 # Each member's volume holds the database, its copies for snapshots and defragmentation, and the WAL. Fixed.
@@ -28,8 +33,11 @@ resources:
   requests: {cpu: 500m, memory: 2Gi}
   limits: {cpu: "2", memory: 2Gi}
 
-# Members prefer different zones, and need different nodes unless this is true. Then one node can take the quorum down.
-shareNodes: false
+# Members prefer different zones. If two share a node, that node's failure can cost the quorum.
+#   null:  they share only if there are fewer nodes than members. Tainted and drained nodes count as nodes.
+#   true:  they also share if the other nodes are tainted or drained.
+#   false: they never share.
+shareNodes: null
 # The members are spread evenly over the values of each of these node labels.
 spreadOver: [kubernetes.io/hostname]
 nodeSelector: {}
@@ -40,7 +48,7 @@ podAnnotations: {}
 podLabels: {}
 serviceAccountName: "" # An existing account.
 
-# On OpenShift, which assigns the IDs, set the first three to null.
+# On OpenShift, which assigns the IDs, set the first three to "".
 podSecurityContext:
   runAsUser: 65532
   runAsGroup: 65532
@@ -62,12 +70,12 @@ tls:
   peerSecret: "" # Use a CA that issues no client certificates. Fixed: renew the contents instead.
 
 # A new cluster has authentication before it serves a client. A root in restored data keeps its password, which the
-# Secret must match. These values neither enable nor disable authentication in an existing cluster: use etcdctl.
+# Secret must match. An upgrade enables authentication in an existing cluster, but nothing here disables it.
 # To change the password, run `etcdctl user passwd root`, and then update the Secret.
 auth:
-  rootSecret: "" # A Secret with root's password, without a final newline.
+  rootSecret: "" # A Secret with root's password. A final newline is part of the password.
   passwordKey: password
-  createRoot: true # To add rootSecret to an existing cluster, enable authentication yourself and set this to false.
+  createRoot: true # Adds the user root to an existing cluster, unless it has one.
 
 backups:
   claim: "" # An existing claim, which must be ReadWriteMany for several members. Empty disables backups.
@@ -84,7 +92,7 @@ tracing:
   collector: "" # An OTLP address, such as jaeger:4317. Empty disables the export.
   samplingRate: 1000 # Requests per million.
 
-# Any other setting of docs/configuration.md by its flag's name, such as "mailbox-propose: 4096". null removes one.
+# Any other setting of docs/configuration.md by its flag's name, such as "mailbox-propose: 4096". "" removes one.
 # peer-cert-allowed-cn and peer-cert-allowed-hostname are fixed.
 settings:
   auto-compaction-retention: 1h

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"sluice/bench/process"
+	"sluice/internal/releases"
 	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
@@ -223,8 +224,24 @@ func TestEveryRunbookHasAScenario(t *testing.T) {
 func TestRunbooksWorkAsPrinted(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	page := readRunbooks(t)
-	for heading, scenario := range runbookScenarios {
+	followRunbooks(t, readRunbooks(t))
+}
+
+func TestReleasedRunbooksStillWork(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	followRunbooks(t, readCommands(t, writtenFile(t, testkit.ReleasedFile(t, releases.Latest(), "docs/runbooks.md"))))
+}
+
+func followRunbooks(t *testing.T, page map[string][]block) {
+	for heading, blocks := range page {
+		scenario := runbookScenarios[heading]
+		if scenario == nil {
+			if len(blocks) > 0 {
+				t.Errorf("no scenario executes %q", blocks)
+			}
+			continue
+		}
 		t.Run(heading, func(t *testing.T) {
 			t.Parallel()
 			o := newOperator(t, page, heading)

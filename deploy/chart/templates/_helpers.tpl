@@ -67,3 +67,24 @@ ETCD_{{ upper $name | replace "-" "_" }}: {{ kindIs "string" $value | ternary $v
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{/*
+The ConfigMap that says that the cluster exists, with ETCD_INITIAL_CLUSTER_STATE=existing. A release has one if chart
+0.6.0 installed it, or if it has had an image that old. Each restore.token stands for another cluster.
+*/}}
+{{- define "sluice.founded" -}}
+{{ include "sluice.name" . }}-founded{{ with .Values.restore.token }}-{{ sha256sum . | trunc 10 }}{{ end }}
+{{- end }}
+
+{{/* Nonempty unless the values themselves say what happens when every volume is lost. */}}
+{{- define "sluice.obeysRecord" }}
+{{- $restore := .Values.restore }}
+{{- if not (or .Values.initialClusterState (eq (toString $restore.from) "latest") (and $restore.from (not $restore.token))) }}yes{{ end }}
+{{- end }}
+
+{{/* Nonempty if old-image.yaml founds the cluster, because the tag is that of a release without the state "auto". */}}
+{{- define "sluice.oldImage" }}
+{{- if regexMatch `^v?0\.[1-6]\.0($|[-_@])` (toString .Values.image.tag) }}{{ include "sluice.obeysRecord" . }}{{ end }}
+{{- end }}
+
+{{- define "sluice.valuesHash" }}{{ toJson .Values | print .Chart.Version | sha256sum | trunc 8 }}{{ end }}

@@ -7,6 +7,8 @@ securityContext:
   {{- /* An upgrade with --reuse-values lacks the defaults of values that are newer than the installation. */}}
   {{- $context := .Values.podSecurityContext | default (dict "runAsUser" 65532 "runAsGroup" 65532 "fsGroup" 65532
     "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch" "seccompProfile" (dict "type" "RuntimeDefault")) }}
+  {{- $context = deepCopy $context }}
+  {{- range $field, $value := $context }}{{ if has (toJson $value) (list `""` "null") }}{{ $_ := unset $context $field }}{{ end }}{{ end }}
   {{- toYaml $context | nindent 2 }}
 {{- range $field, $value := pick .Values "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" "serviceAccountName" }}
 {{- if $value }}
@@ -46,8 +48,13 @@ volumeMounts:
 {{- end }}
 {{- end }}
 
-{{- define "sluice.toolMetadata" -}}
-labels: {{ merge (include "sluice.toolLabels" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
+{{/* A label that keeps the members apart would also keep these pods off the members' nodes. */}}
+{{- define "sluice.toolMetadata" }}
+{{- $labels := include "sluice.toolLabels" . | fromYaml }}
+{{- range $key, $value := .Values.podLabels }}
+{{- if not (contains (quote $key) (toJson ($.Values.affinity).podAntiAffinity)) }}{{ $_ := merge $labels (dict $key $value) }}{{ end }}
+{{- end -}}
+labels: {{ toJson $labels }}
 annotations:
   {{- with .Values.podAnnotations }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
@@ -72,7 +79,7 @@ affinity:
 {{- $members := dict "matchLabels" (include "sluice.selector" . | fromYaml) }}
 {{- $zone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members }}
 {{- $terms := dict "preferred" (dict "weight" 100 "podAffinityTerm" $zone) }}
-{{- if not .Values.shareNodes }}
+{{- if eq (toString .Values.shareNodes) "false" }}
 {{- $_ := set $terms "required" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members) }}
 {{- end }}
 {{- range $kind, $term := $terms }}
@@ -98,7 +105,12 @@ affinity:
 - name: ETCD_INITIAL_CLUSTER
   value: {{ include "sluice.initialCluster" . | quote }}
 - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "{{ include "sluice.name" . }}-$(NAMESPACE)"}
+{{- if include "sluice.obeysRecord" . }}
+- {name: SLUICE_RECORDED_STATE, value: $(ETCD_INITIAL_CLUSTER_STATE)} # "existing" in a ConfigMap forbids founding
+{{- end }}
+{{- if or (not (include "sluice.oldImage" .)) .Values.restore.from (eq (toString .Values.hooks) "false") }}
 - {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ .Values.initialClusterState | default "existing" }}}
+{{- end }}
 {{- if not (or .Values.initialClusterState (contains "ETCD_INITIAL_CLUSTER_STATE" (toJson .Values.extraEnv))) }}
 - {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto", with which an image up to 0.6.0 would not start
 {{- end }}
@@ -110,7 +122,8 @@ affinity:
 - {name: ETCD_INITIAL_RESTORE_FLAGS, value: {{ join " " . | quote }}}
 {{- end }}
 {{- end }}
-{{- if .Values.auth.rootSecret }}
+{{- if and .Values.auth.rootSecret (not (include "sluice.oldImage" .)) }}
+- {name: SLUICE_EXACT_PASSWORD, value: "true"} # clients that read the Secret keep its final newline too
 - {name: ETCD_INITIAL_ROOT_PASSWORD_FILE, value: "/etc/sluice/root/{{ .Values.auth.passwordKey }}"}
 {{- end }}
 {{- if .Values.tls.clientSecret }}

@@ -38,7 +38,17 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- end }}
 {{- end }}
 
-{{/* Refuses values that do not fit the objects in the namespace. Only this template uses lookup, and it renders nothing. */}}
+{{/* Nonempty if two members run on one node. */}}
+{{- define "sluice.sharesNodes" }}
+{{- $nodes := list }}
+{{- range until (int .Values.replicaCount) }}
+  {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" (include "sluice.name" $) .) }}
+  {{- $nodes = dig "spec" "nodeName" "" $pod | append $nodes | compact }}
+{{- end }}
+{{- if ne (len $nodes) (len (uniq $nodes)) }}yes{{ end }}
+{{- end }}
+
+{{/* Refuses values that do not fit the objects in the namespace. */}}
 {{- define "sluice.validateChange" }}
 {{- $v := .Values }}
 {{- $name := include "sluice.name" . }}
@@ -48,19 +58,15 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- $record := lookup "v1" "ConfigMap" $namespace $name | dig "metadata" "annotations" dict }}
 {{- $fixed := get $record "sluice/fixed" | fromYaml }}
 {{- $claim := dict }}{{/* of any member */}}
-{{- $nodes := list }}
 {{- range until 5 }}
   {{- $claim = or $claim (lookup "v1" "PersistentVolumeClaim" $namespace (printf "data-%s-%d" $name .)) }}
-  {{- if lt . (int $v.replicaCount) }}
-    {{- $nodes = lookup "v1" "Pod" $namespace (printf "%s-%d" $name .) | dig "spec" "nodeName" "" | append $nodes | compact }}
-  {{- end }}
 {{- end }}
 {{- $env := dict }}
 {{- range dig "spec" "template" "spec" "containers" list $live }}{{ range .env }}{{ $_ := set $env .name .value }}{{ end }}{{ end }}
 
 {{- if and (not $live) (not $fixed) (dig "metadata" "labels" "app.kubernetes.io/name" "" $claim) }}
   {{- fail (printf "%s is from another StatefulSet: create that again, then take it over or %s" $claim.metadata.name $move) }}
-{{- else if and (not $v.shareNodes) (ne (len $nodes) (len (uniq $nodes))) }}
+{{- else if and (eq (toString $v.shareNodes) "false") (include "sluice.sharesNodes" .) }}
   {{- fail "members share a node, and might find none after a restart: move them apart, or set shareNodes" }}
 {{- else if and $fixed (or $live $claim) }}
   {{- range $key, $new := include "sluice.fixed" . | fromYaml }}
@@ -71,18 +77,17 @@ settings.peer-cert-allowed-hostname: "{{ get .Values.settings "peer-cert-allowed
 {{- end }}
 
 {{- /*
-Members with data ignore these values. A source can be corrected while no member is ready. The scripts that set a new
+Members with data ignore the restore values. A source can be corrected while no member is ready. The scripts that set a new
 restore.token uninstall the release and move its data aside first, so their claims are empty.
 */}}
 {{- $tokens := list "" (get $record "sluice/restore-token") (get $fixed "restore.token") }}
 {{- $hasData := and $claim (or $live (has ($v.restore.token | default "") $tokens)) }}
 {{- $sameSource := or (has (toString $v.restore.from) (list "latest" (get $record "sluice/restore")))
   (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
-{{- $open := empty $live | ternary (eq (get $record "sluice/auth") "false") (not (hasKey $env "ETCDCTL_USER")) }}
 {{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $hasData $fixed (not $live))) }}
   {{- fail (print "restore.from has no effect on a cluster's existing claims: " $move) }}
-{{- else if and $hasData $open $v.auth.rootSecret $v.auth.createRoot }}
-  {{- fail "auth.rootSecret does not protect an existing cluster: add root and enable authentication with etcdctl, then set auth.createRoot=false" }}
+{{- else if and (not $live) (not $claim) (include "sluice.obeysRecord" .) (lookup "v1" "ConfigMap" $namespace (include "sluice.founded" .)) }}
+  {{- fail (print "the cluster's claims are gone. To start afresh: kubectl delete configmap " (include "sluice.founded" .)) }}
 {{- end }}
 
 {{- with $v.backups.claim }}

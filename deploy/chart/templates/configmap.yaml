@@ -12,6 +12,5 @@ metadata:
     {{- with .Values.restore.token }}
     sluice/restore-token: {{ quote . }}
     {{- end }}
-    sluice/auth: "{{ not (empty .Values.auth.rootSecret) }}"
 data:
   {{- include "sluice.settings" . | trim | nindent 2 }}

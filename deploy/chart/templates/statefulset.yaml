@@ -11,6 +11,8 @@ metadata:
   name: {{ include "sluice.name" . }}
   labels:
     {{- include "sluice.labels" . | nindent 4 }}
+  annotations:
+    sluice/values: {{ include "sluice.valuesHash" . | quote }}
 spec:
   serviceName: {{ include "sluice.name" . }}
   replicas: {{ .Values.replicaCount }} # must match ETCD_INITIAL_CLUSTER; lowering it removes no member
@@ -32,11 +34,16 @@ spec:
       affinity:
         {{- include "sluice.affinity" . | nindent 8 }}
       topologySpreadConstraints:
-        {{- range .Values.spreadOver }}
+        {{- $strict := kindIs "bool" .Values.shareNodes | ternary list (list "kubernetes.io/hostname") }}
+        {{- range concat (.Values.spreadOver | default list) $strict | uniq }}
         - topologyKey: {{ . }}
           maxSkew: 1
           whenUnsatisfiable: DoNotSchedule
+          {{- if has . $strict }}
+          nodeTaintsPolicy: Ignore # a drained node's member waits for it; with Honor, it would join another member
+          {{- else }}
           nodeTaintsPolicy: Honor
+          {{- end }}
           labelSelector:
             matchLabels: {{ include "sluice.selector" $ }}
         {{- end }}
@@ -61,6 +68,9 @@ spec:
             - configMapRef: {name: {{ include "sluice.name" . }}}
             {{- with .Values.archive.credentialsSecret }}
             - secretRef: {name: {{ quote . }}}
+            {{- end }}
+            {{- if include "sluice.obeysRecord" . }}
+            - configMapRef: {name: {{ include "sluice.founded" . }}, optional: {{ include "sluice.oldImageRestores" . | empty }}}
             {{- end }}
           env:
             - name: ETCD_NAME
@@ -107,7 +117,9 @@ spec:
         {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   persistentVolumeClaimRetentionPolicy: {whenDeleted: Retain, whenScaled: Retain}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

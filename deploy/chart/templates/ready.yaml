@@ -1,0 +1,25 @@
+{{- /*
+Helm succeeds once this pod has seen the cluster commit an entry, with the authentication that the values ask for. An
+installation may have to restore a large store. An upgrade's pod must end before Helm gives up and rolls back.
+*/}}
+{{- if not (include "sluice.whyNoWait" .) }}
+{{- $auth := .Values.auth }}
+{{- $seconds := include "sluice.live" . | fromJson | empty | ternary 3600 240 }}
+{{- $oldAddsRoot := include "sluice.oldImageAddsRoot" . }}
+{{- include "sluice.hook" (list . (empty $auth.rootSecret | ternary "quorum" "auth") "post-install,post-upgrade" 2 $seconds) }}
+  restartPolicy: OnFailure
+  containers:
+    {{- if $oldAddsRoot }}
+    - name: add-root
+      command: [etcdctl, --dial-timeout=1m, --command-timeout=1m, user, add, root, --new-user-password=$(ETCDCTL_PASSWORD)]
+      {{- include "sluice.client" . | nindent 6 }}
+    {{- else }}
+    {{- include "sluice.task" (list . (empty $auth.createRoot | ternary "wait" "add-root")) | nindent 4 }}
+    {{- end }}
+    - name: etcdctl
+      command: [etcdctl, --dial-timeout=1m, --command-timeout=1m, auth, {{ empty $auth.rootSecret | ternary "status" "enable" }}]
+      {{- include "sluice.client" . | nindent 6 }}
+  volumes:
+    - {name: data, emptyDir: {}}
+    {{- include "sluice.volumes" . | nindent 4 }}
+{{- end }}
