@@ -1,7 +1,8 @@
 // Command advice checks Sluice's diagnoses against clusters on loopback.
 //
-// With -trials, it scores the advice, the verdicts and the critical path on generated faults. That needs Linux, and
-// takes about six seconds a trial. Package sluice/bench/internal/trial has the method. SLUICE_PROGRAM selects a build.
+// With -trials, it scores the advice, the status, the verdicts and the critical path on generated faults. That needs
+// Linux, and takes about eight seconds a trial.
+// Package sluice/bench/internal/trial has the method. SLUICE_PROGRAM selects a build.
 //
 //	go run ./bench/advice -trials 100
 //
@@ -68,7 +69,7 @@ func main() {
 	blind := trial.Config{Out: os.Stdout}
 	flag.IntVar(&blind.Trials, "trials", 0, "run this many blind trials instead")
 	flag.Uint64Var(&blind.Seed, "seed", 1, "seed of the first blind trial")
-	flag.Uint64Var(&blind.Step, "step", 1, "distance between the seeds; 10 repeats one kind of fault")
+	flag.Uint64Var(&blind.Step, "step", 1, "distance between the seeds; 15 repeats one kind of fault")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	comma := func(r rune) bool { return r == ',' }
@@ -94,7 +95,7 @@ func runBlind(ctx context.Context, cfg trial.Config) error {
 	if err := errors.Join(errSluice, errTools, errPath); err != nil {
 		return err
 	}
-	cfg.Program, cfg.Etcdctl = program, tools.Etcdctl
+	cfg.Program, cfg.Etcd, cfg.Etcdctl = program, tools.Etcd, tools.Etcdctl
 	return trial.Run(ctx, cfg)
 }
 

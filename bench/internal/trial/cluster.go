@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -26,6 +27,7 @@ type cluster struct {
 	*members.Cluster
 	plan
 	collector  *collector
+	journal    journal
 	logs       []*os.File
 	delaySyncs []func(time.Duration)
 	opened     []*clientv3.Client
@@ -36,28 +38,37 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 	if c.collector, err = startCollector(); err != nil {
 		return err
 	}
-	flags := []string{"--enable-distributed-tracing", "--distributed-tracing-address=" + c.collector.address,
-		"--bcrypt-cost=4", "--trace-slow=0", "--trace-queued=0"}
+	flags := []string{"--enable-distributed-tracing", "--distributed-tracing-address=" + c.collector.address, "--trace-queued=0"}
+	if c.fault != logins {
+		flags = append(flags, "--bcrypt-cost=4")
+	}
+	if c.fault == memoryLimit {
+		flags = append(flags, "--"+c.limit)
+	}
 	if !c.saturating && c.fault != flood { // otherwise only the slow requests are traced
 		flags = append(flags, "--distributed-tracing-sampling-rate=1000000")
 	}
 	c.Cluster, err = members.New(members.Config{
-		Program: cfg.Program, Count: c.members, Flags: flags, Parent: "/dev/shm", Prefix: "sluice-trial-",
+		Program: cfg.Program, Count: c.members, Parent: "/dev/shm", Prefix: "sluice-trial-",
 		Links: causes[c.fault] == cause.Network,
 	})
 	if err != nil {
 		return err
 	}
-	for _, d := range c.Members {
+	for i, d := range c.Members {
 		if d.Output, err = os.Create(filepath.Join(c.Dir, members.LogName(d))); err != nil {
 			return err
 		}
 		c.logs = append(c.logs, d.Output)
-		d.Extra = append([]string{"--distributed-tracing-service-name=" + d.Name}, d.Extra...)
-		switch c.fault {
-		case slowDisk, smallLimit:
+		if slices.Contains(c.etcd, i) {
+			d.Program, d.Extra = cfg.Etcd, append(slices.Clone(d.Extra), "--bcrypt-cost=4")
+		} else {
+			d.Extra = slices.Concat(d.Extra, flags, []string{"--distributed-tracing-service-name=" + d.Name})
+		}
+		switch {
+		case c.syncs != nil || c.second != nil || c.fault == smallLimit:
 			c.delaySyncs = append(c.delaySyncs, d.ControlSyncs())
-		case job:
+		case c.fault == job:
 			d.HoldSyncs(volume(c.delay))
 		}
 	}

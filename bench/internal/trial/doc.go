@@ -1,28 +1,31 @@
-// Package trial scores Sluice's diagnoses in blind trials. A generator chooses a cluster, a load and a cause, and the
-// members are told nothing of them.
+// Package trial scores Sluice's diagnoses in blind trials. A generator chooses a cluster, a load and up to two causes,
+// and the members are told nothing of them.
 //
-// A trial measures the load, adds the cause, and measures again. It counts only if the clients feel the cause: their
-// mean latency grows by half (under a light load, also by 5 ms),
-// a tenth of their requests fail, or their events come 200 ms late. The verdicts
-// and the critical path explain only a request's duration, so they are scored where the latency has grown. A trial
-// without a cause always counts. --trace-slow is set to that same latency.
+// The load is a common workload, or two methods drawn from the gRPC service descriptors. A cause lasts, comes and goes,
+// or has ended five seconds ago. The tools are asked at a random moment while the load runs. The members have their
+// default --trace-slow, and their window includes the setup and up to two seconds without the cause.
 //
-// An answer is right if it names the cause and the member:
+// The advice is scored if the clients feel the cause: their mean latency grows by half (under a light load, also by
+// 5 ms), calls fail or are slow, or events come 200 ms late. The other tools are scored if calls of over 150 ms add up
+// to a second, and the status also if calls fail. A trial without a cause always counts.
 //
-//   - The advice must also be cured by its command, if it prints one. A distant leader requires a command.
+// An answer is right if it names a cause and its member:
+//
+//   - The advice must give the age of a cause that has ended, and none for one that lasts. Its command must help, and a
+//     distant leader requires one. It must name an expensive client's method, address and prefix.
+//   - The status is read as text: its advice if it has one, and otherwise its first finding. Without a cause, it must
+//     have no finding.
 //   - The verdicts' answer is the one with the most time in the "slow request" lines.
-//   - The critical path's answer is the span in which it spends the most time, summed over the slow requests. That
-//     alone decides for a write's disk and for a limit. No span is named after a pause, a job or a lack of CPU time, so
-//     the trace's verdict supplies the name if it is about that span's member. The verdict also decides for a wait
-//     between members, for a read's catch-up, and for a flood. So the two scores are not independent.
+//   - The critical path's answer is the kind of span in which it spends the most time, without any tag. It must be the
+//     span that docs/slow.md gives for the cause. For a paused or starved member that is a weak test: any of its spans,
+//     or a wait between members. Floods and watchers have no such span, so they are not scored.
 //
-// An answer that says "not sure" or names no cause, and a trace tagged so, is neither right nor certainly wrong.
-// Slow requests give no answer unless one named cause has over a quarter of their time, and over 50 ms.
-// Without a cause, the shared CPU is a right answer for a slow request, and for the advice under a saturating load.
+// For an etcd member, the right answer is that member and no cause. Any other answer that names no cause, or says "not
+// sure", is undecided. Without a cause, the shared CPU is a right answer for a slow call, and for a saturating load.
 //
-// A trial stands for a fault that lasts: the advice's window begins with the fault, and slow requests count from 0.7 s
-// later. It is discarded, before any tool is asked, if a hypervisor takes 5% of the CPU time.
+// An answer is silent if it is OK, idle or clients, with no word about a call that failed or took over 250 ms.
 //
 // All faults are simulated on one machine. The data is in memory, and a slow disk is a delay of every sync. The
-// background job is a real defragmentation, on a simulated volume with a limited bandwidth.
+// background job is a real defragmentation, on a simulated volume with a limited bandwidth. A trial is discarded,
+// before any tool is asked, if a hypervisor takes 5% of the CPU time.
 package trial

@@ -29,19 +29,17 @@ type injection struct {
 }
 
 func (f *injection) begin(ctx context.Context) (err error) {
+	if f.second != nil {
+		f.setSyncs(f.second.syncs)
+	}
 	switch f.fault {
-	case slowDisk:
-		for i, delay := range f.syncs {
-			f.delaySyncs[i](delay)
-		}
+	case slowDisk, etcdDisk:
+		f.repeat(ctx, func() error { return f.slowSyncs(ctx) })
 	case longLink, distantLeader:
-		for from := range f.members {
-			for to := range f.members {
-				if f.hits(from) || f.hits(to) {
-					f.Links.DelayOneWay(name(from), name(to), f.delay/2)
-				}
-			}
-		}
+		f.setRoundTrip(f.delay)
+		context.AfterFunc(ctx, func() { f.setRoundTrip(0) })
+	case none, memoryLimit, expensive, logins:
+		err = f.addClients(ctx)
 	case starvation:
 		f.running.Go(func() error { return starve(ctx, f.Members[f.target].PID()) })
 	case pauses:
@@ -56,6 +54,33 @@ func (f *injection) begin(ctx context.Context) (err error) {
 		err = f.defragment(ctx)
 	}
 	return err
+}
+
+func (f *injection) setSyncs(delays []time.Duration) {
+	for i, delay := range delays {
+		f.delaySyncs[i](delay)
+	}
+}
+
+// slowSyncs delays the syncs until ctx ends, or causes one stall.
+func (f *injection) slowSyncs(ctx context.Context) error {
+	if f.setSyncs(f.syncs); f.course == intermittent {
+		time.Sleep(100 * time.Millisecond)
+	} else {
+		<-ctx.Done()
+	}
+	f.setSyncs(make([]time.Duration, f.members))
+	return probe.Sleep(ctx, 2*time.Second+rand.N(time.Second))
+}
+
+func (f *injection) setRoundTrip(d time.Duration) {
+	for from := range f.members {
+		for to := range f.members {
+			if f.hits(from) || f.hits(to) {
+				f.Links.DelayOneWay(name(from), name(to), d/2)
+			}
+		}
+	}
 }
 
 func (f *injection) repeat(ctx context.Context, step func() error) {

@@ -2,13 +2,18 @@ package trial
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"sluice/bench/internal/probe"
 )
@@ -20,6 +25,9 @@ const (
 	inFlight     = 48 // of a saturating load
 	// backoff is how long a client waits after a rejection.
 	backoff = 100 * time.Millisecond
+	// slowAbove leaves a margin above --trace-slow, for the time that a call spends outside the member.
+	slowAbove = 150 * time.Millisecond
+	bulk      = "/bulk/"
 )
 
 // experience is what the clients felt during one phase.
@@ -27,10 +35,14 @@ type experience struct {
 	mean   time.Duration
 	rate   float64 // successful requests per second
 	failed float64 // as a share of the clients' time
+
+	failures      int
+	longest, slow time.Duration // slow is the total of the calls above slowAbove
 }
 
 func (e experience) String() string {
-	return fmt.Sprintf("%.0f/s at %v", e.rate, e.mean.Round(100*time.Microsecond))
+	return fmt.Sprintf("%.0f/s at %v (up to %v, %d failed)",
+		e.rate, e.mean.Round(100*time.Microsecond), e.longest.Round(time.Millisecond), e.failures)
 }
 
 // put writes the present time, from which a watcher can tell its lag.
@@ -51,8 +63,17 @@ func (p plan) prepare(ctx context.Context, client *clientv3.Client) error {
 		}
 	}
 	_, err := client.Txn(ctx).Then(puts...).Commit()
-	for i := 0; p.fault == job && i < 24 && err == nil; i++ { // a job needs data
-		_, err = client.Put(ctx, fmt.Sprint("/bulk/", i), strings.Repeat("x", 1<<20))
+	for id := int64(1); id <= 2 && err == nil; id++ {
+		_, err = pb.NewLeaseClient(client.ActiveConnection()).LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id, TTL: 600})
+	}
+	for i := 0; (p.fault == job || p.fault == memoryLimit) && i < 24 && err == nil; i++ {
+		_, err = client.Put(ctx, fmt.Sprint(bulk, i), strings.Repeat("x", 1<<20))
+	}
+	for i := 0; p.fault == expensive && i < 300 && err == nil; i++ {
+		for key := range puts {
+			puts[key] = clientv3.OpPut(fmt.Sprint(bulk, i, "-", key), fmt.Sprintf("%0*d", valueBytes, rand.Int()))
+		}
+		_, err = client.Txn(ctx).Then(puts...).Commit()
 	}
 	return err
 }
@@ -69,45 +90,93 @@ func (p plan) next() clientv3.Op {
 	}
 }
 
-// run sends requests for a time, and waits for their responses.
-func (p plan) run(ctx context.Context, clients []*clientv3.Client, duration time.Duration) (e experience) {
-	var (
-		running      sync.WaitGroup
-		mu           sync.Mutex // guards the three below
-		n            int
-		served, lost time.Duration
-	)
-	began := time.Now()
-	more := func() bool { return time.Since(began) < duration && ctx.Err() == nil }
-	request := func() {
-		sent := time.Now()
-		_, err := clients[rand.IntN(len(clients))].Do(ctx, p.next())
-		if err != nil {
-			_ = probe.Sleep(ctx, backoff) // more notices a cancellation
+// run sends the load until ctx ends.
+func (c *cluster) run(ctx context.Context, clients []*clientv3.Client) {
+	var running sync.WaitGroup
+	var calls []func(*clientv3.Client) error
+	for _, m := range c.methods {
+		if m.timed() {
+			calls = append(calls, func(client *clientv3.Client) error { return m.call(ctx, client.ActiveConnection()) })
+			continue
 		}
-		took := time.Since(sent)
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil {
-			lost += took
-		} else {
-			n, served = n+1, served+took
-		}
-	}
-	for i := 0; p.saturating && i < inFlight; i++ {
 		running.Go(func() {
-			for more() {
+			for probe.Sleep(ctx, time.Second) == nil {
+				_ = m.call(ctx, clients[0].ActiveConnection()) // it only must not pass for slowness
+			}
+		})
+	}
+	if calls == nil {
+		calls = append(calls, func(client *clientv3.Client) error {
+			_, err := client.Do(ctx, c.next())
+			return err
+		})
+	}
+	request := func() {
+		c.journal.time(ctx, func() error { return calls[rand.IntN(len(calls))](clients[rand.IntN(len(clients))]) })
+	}
+	for i := 0; c.saturating && i < inFlight; i++ {
+		running.Go(func() {
+			for ctx.Err() == nil {
 				request()
 			}
 		})
 	}
-	for ticks := time.Tick(lightEvery); !p.saturating && more(); <-ticks {
+	for ticks := time.Tick(lightEvery); !c.saturating && ctx.Err() == nil; <-ticks {
 		running.Go(request)
 	}
 	running.Wait()
-	if e.failed = lost.Seconds() / (lost + served).Seconds(); n > 0 {
-		e.mean = served / time.Duration(n)
-		e.rate = float64(n) / time.Since(began).Seconds()
+}
+
+// journal has the calls that have ended. It is safe for concurrent use.
+type journal struct {
+	mu    sync.Mutex // guards calls
+	calls []finishedCall
+}
+
+type finishedCall struct {
+	ended  time.Time
+	took   time.Duration
+	failed bool
+}
+
+// time records a call, and backs off if it has failed. An error that is the client's own mistake is a response too.
+func (j *journal) time(ctx context.Context, call func() error) {
+	sent := time.Now()
+	err := call()
+	code := status.Code(err)
+	if known, ok := errors.AsType[rpctypes.EtcdError](err); ok {
+		code = known.Code()
 	}
+	failed := code == codes.ResourceExhausted || code == codes.Unavailable || code == codes.DeadlineExceeded ||
+		err != nil && strings.Contains(err.Error(), "too many requests")
+	j.mu.Lock()
+	j.calls = append(j.calls, finishedCall{time.Now(), time.Since(sent), failed})
+	j.mu.Unlock()
+	if failed {
+		_ = probe.Sleep(ctx, backoff) // the caller notices a cancellation
+	}
+}
+
+// between sums up the calls that ended in an interval.
+func (j *journal) between(from time.Time, duration time.Duration) (e experience) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	var n int
+	var served, lost time.Duration
+	for _, c := range j.calls {
+		if at := c.ended.Sub(from); at < 0 || at > duration {
+			continue
+		}
+		if e.longest = max(e.longest, c.took); c.took > slowAbove {
+			e.slow += c.took
+		}
+		if c.failed {
+			e.failures, lost = e.failures+1, lost+c.took+backoff
+		} else {
+			n, served = n+1, served+c.took
+		}
+	}
+	e.failed = lost.Seconds() / max(lost+served, 1).Seconds()
+	e.mean, e.rate = served/time.Duration(max(n, 1)), float64(n)/duration.Seconds()
 	return e
 }

@@ -23,14 +23,35 @@ const (
 	flood         fault = "flood"
 	slowWatchers  fault = "lagging watchers"
 	job           fault = "background job"
+	etcdDisk      fault = "slow disk of etcd"
+	memoryLimit   fault = "memory limit"
+	expensive     fault = "expensive client"
+	logins        fault = "logins"
 	none          fault = "none"
 )
 
-var faults = []fault{slowDisk, longLink, distantLeader, starvation, pauses, smallLimit, flood, slowWatchers, job, none}
+// The disk comes twice, because it is the usual trouble.
+var faults = []fault{
+	slowDisk, longLink, distantLeader, starvation, pauses, smallLimit, flood, slowWatchers, job, none,
+	slowDisk, etcdDisk, memoryLimit, expensive, logins,
+}
+
+// course is how a fault goes on.
+type course string
+
+const (
+	lasting      course = ""
+	intermittent course = "intermittent "
+	finished     course = "finished "
+)
+
+// silentMember stands for the answer that a member which reports nothing is at fault.
+const silentMember = "etcd"
 
 var causes = map[fault]string{
 	slowDisk: cause.Disk, longLink: cause.Network, distantLeader: cause.Network, starvation: cause.CPU,
 	pauses: cause.Pause, smallLimit: cause.Setting, flood: cause.Flood, slowWatchers: cause.Watchers, job: cause.Job,
+	etcdDisk: silentMember, memoryLimit: cause.Setting, expensive: cause.CPU, logins: cause.CPU,
 }
 
 // plan is one trial. Members are indexes.
@@ -40,7 +61,14 @@ type plan struct {
 	endpoints       []int
 	clients         int
 	workload        string
+	methods         []method // replace the workload
 	saturating      bool
+	etcd            []int // the members that run it
+
+	course          course
+	second          *plan         // another fault at the same time
+	quiet, askAfter time.Duration // the load before the fault, and from its start until the tools are asked
+	asked           int
 
 	target int             // of the fault, or everyone
 	delay  time.Duration   // a round trip, a pause, the time of a job for a MiB, or a watcher's time for a response
@@ -49,40 +77,94 @@ type plan struct {
 	size   int             // a flood's values, or the number of watchers
 	conns  int             // of a flood
 	auth   bool
+	costly string // the expensive client's method
 }
 
 const everyone = -1
 
 func pick[T any](rng *rand.Rand, from ...T) T { return from[rng.IntN(len(from))] }
 
+func millis(rng *rand.Rand, low, high float64) time.Duration {
+	return time.Duration(low*math.Pow(high/low, rng.Float64())) * time.Millisecond
+}
+
 // newPlan draws a trial. Consecutive seeds go through the faults in turn.
 func newPlan(seed uint64) plan {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	millis := func(low, high float64) time.Duration {
-		return time.Duration(low*math.Pow(high/low, rng.Float64())) * time.Millisecond
-	}
 	p := plan{
 		fault: faults[seed%uint64(len(faults))], members: pick(rng, 1, 3, 3, 3, 5),
 		workload: pick(rng, "writes", "writes", "reads", "lists", "watches"), saturating: pick(rng, false, true),
 	}
-	if causes[p.fault] == cause.Network {
+	if causes[p.fault] == cause.Network || p.fault == etcdDisk {
 		p.members = max(p.members, 3)
 	}
 	p.leader, p.endpoints = rng.IntN(p.members), rng.Perm(p.members)[:pick(rng, 1, 1+rng.IntN(p.members), p.members)]
+	p.drawCourse(rng)
+	p.drawFault(rng)
+	if p.clients = pick(rng, 1, 4); p.fault == smallLimit {
+		p.clients = inFlight
+	}
+	for p.asked = rng.IntN(p.members); slices.Contains(p.etcd, p.asked); {
+		p.asked = rng.IntN(p.members)
+	}
+	if p.fault != smallLimit && p.fault != slowWatchers && !p.auth && pick(rng, false, true) {
+		for !slices.ContainsFunc(p.methods, method.timed) {
+			p.methods = []method{drawMethod(rng), drawMethod(rng)}
+		}
+		p.workload = fmt.Sprint(p.methods[0].Name(), "+", p.methods[1].Name())
+	}
+	if (p.fault == longLink || p.fault == pauses) && p.course == lasting && pick(rng, false, true) {
+		p.second = new(p)
+		p.second.fault = slowDisk
+		p.second.drawFault(rng)
+	}
+	return p
+}
+
+func (p *plan) drawCourse(rng *rand.Rand) {
+	switch p.fault {
+	case slowDisk:
+		p.course = pick(rng, lasting, intermittent, finished)
+	case longLink, pauses, expensive, etcdDisk:
+		p.course = pick(rng, lasting, lasting, finished)
+	}
+	p.quiet, p.askAfter = millis(rng, 500, 2000), millis(rng, 2500, 4000)
+	switch p.course {
+	case intermittent:
+		p.askAfter += time.Second
+	case finished:
+		p.askAfter = finishedAfter + millis(rng, 5000, 6000)
+	}
+}
+
+func (p *plan) drawFault(rng *rand.Rand) {
 	p.target = pick(rng, rng.IntN(p.members), p.leader, p.endpoints[0])
 	switch p.fault {
 	case slowDisk:
 		p.syncs = make([]time.Duration, p.members)
 		for _, i := range append(rng.Perm(p.members)[:rng.IntN(p.members+1)], p.target) {
-			p.syncs[i] = millis(10, 200)
+			if p.syncs[i] = millis(rng, 10, 200); p.course == intermittent {
+				p.syncs[i] = millis(rng, 300, 800)
+			}
 		}
+	case etcdDisk:
+		p.syncs, p.etcd = make([]time.Duration, p.members), rng.Perm(p.members)[:1+rng.IntN(p.members-1)]
+		for _, i := range p.etcd {
+			p.syncs[i] = millis(rng, 50, 300)
+		}
+	case memoryLimit:
+		p.limit = "memory-limit=64MiB"
+	case expensive:
+		p.costly = pick(rng, "Txn", "Range", "RangeStream")
+	case logins:
+		p.auth = true
 	case longLink:
-		p.target, p.delay = pick(rng, everyone, p.target), millis(20, 150)
+		p.target, p.delay = pick(rng, everyone, p.target), millis(rng, 20, 150)
 	case distantLeader:
 		p.endpoints = []int{(p.leader + 1 + rng.IntN(p.members-1)) % p.members}
-		p.target, p.delay = pick(rng, everyone, p.leader), millis(20, 150)
+		p.target, p.delay = pick(rng, everyone, p.leader), millis(rng, 20, 150)
 	case pauses:
-		p.delay = millis(150, 500)
+		p.delay = millis(rng, 150, 500)
 	case smallLimit: // a limit is small only for a load that reaches it
 		p.target, p.saturating = pick(rng, everyone, p.endpoints[0]), true
 		p.limit = pick(rng, "flight-bytes=1KiB", "batch-persist=1", "batch-persist-bytes=1", "waiting-max=4")
@@ -96,15 +178,11 @@ func newPlan(seed uint64) plan {
 		p.size, p.conns, p.auth = pick(rng, 256, 8<<10, 32<<10), pick(rng, 1, 4), pick(rng, false, true)
 	case slowWatchers:
 		if p.size = pick(rng, 200, 5000); p.size == 200 {
-			p.delay = millis(1, 10)
+			p.delay = millis(rng, 1, 10)
 		}
 	case job:
-		p.delay = millis(15, 80)
+		p.delay = millis(rng, 15, 80)
 	}
-	if p.clients = pick(rng, 1, 4); p.fault == smallLimit {
-		p.clients = inFlight
-	}
-	return p
 }
 
 func name(member int) string {
@@ -114,12 +192,29 @@ func name(member int) string {
 	return fmt.Sprint("m", member+1)
 }
 
+// all returns the plan of each fault.
+func (p plan) all() []plan {
+	if p.second == nil {
+		return []plan{p}
+	}
+	return []plan{p, *p.second}
+}
+
 func (p plan) hits(member int) bool { return p.target == everyone || p.target == member }
 
 // culprits returns the members that a right answer may name.
 func (p plan) culprits() (names []string) {
 	for i := range p.members {
-		if p.fault == slowDisk && p.waitsForDisk(i) || p.fault != slowDisk && p.hits(i) {
+		culprit := p.hits(i)
+		switch p.fault {
+		case slowDisk:
+			culprit = p.waitsForDisk(i)
+		case etcdDisk:
+			culprit = slices.Contains(p.etcd, i)
+		case expensive, logins: // they take the cores that all members share
+			culprit = true
+		}
+		if culprit {
 			names = append(names, name(i))
 		}
 	}
@@ -154,8 +249,10 @@ func (p plan) String() string {
 		load = "saturating"
 	}
 	switch p.fault {
-	case slowDisk:
+	case slowDisk, etcdDisk:
 		detail = fmt.Sprint(p.syncs)
+	case expensive:
+		detail += ", " + p.costly
 	case smallLimit:
 		detail += ", " + p.limit
 	case flood:
@@ -165,6 +262,9 @@ func (p plan) String() string {
 	case longLink, distantLeader, pauses, job:
 		detail += ", " + p.delay.String()
 	}
-	return fmt.Sprintf("%s %s; %s leads %d; %s %s to %v", p.fault, detail, name(p.leader), p.members, load, p.workload,
-		endpoints)
+	if p.second != nil {
+		detail += fmt.Sprint(", and slow disk ", p.second.syncs)
+	}
+	return fmt.Sprintf("%s%s %s; %s leads %d; %s %s to %v", p.course, p.fault, detail, name(p.leader), p.members, load,
+		p.workload, endpoints)
 }

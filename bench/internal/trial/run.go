@@ -4,17 +4,18 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 )
 
 // Config describes a series of trials.
 type Config struct {
-	Program, Etcdctl string // absolute paths
-	Seed             uint64 // of the first trial
-	Step             uint64 // between seeds; a multiple of ten repeats one fault
-	Trials           int    // that each tool must have been scored on
-	Verbose          bool   // print the details of right answers too
-	Out              io.Writer
+	Program, Etcd, Etcdctl string // absolute paths
+	Seed                   uint64 // of the first trial
+	Step                   uint64 // between seeds; a multiple of 15 repeats one fault
+	Trials                 int    // in which the clients must have felt the cause
+	Verbose                bool   // print the details of right answers too
+	Out                    io.Writer
 }
 
 // The shares of the answers that are required to be right, and allowed to be wrong without doubt.
@@ -22,13 +23,17 @@ const rightMin, wrongMax = 0.9, 0.02
 
 // Run runs trials and prints their scores. It returns an error if a tool misses the requirement.
 func Run(ctx context.Context, cfg Config) error {
-	counts, scored := map[string]map[score]int{byAdvice: {}, byVerdicts: {}, byPath: {}}, map[string]int{}
+	counts := map[string]map[score]int{byAdvice: {}, byStatus: {}, byVerdicts: {}, byPath: {}}
+	scored, silent := map[string]int{}, map[string]int{}
 	shares := map[string][]float64{}
-	for seed := cfg.Seed; scored[byPath] < cfg.Trials; seed += cfg.Step {
+	for seed := cfg.Seed; scored[byAdvice] < cfg.Trials; seed += cfg.Step {
 		p := newPlan(seed)
 		o, err := p.try(ctx, cfg)
 		if err != nil {
 			return fmt.Errorf("seed %d, %v: %w", seed, p, err)
+		}
+		for _, tool := range o.silent {
+			silent[tool]++
 		}
 		for tool, s := range o.scores {
 			counts[tool][s]++
@@ -41,16 +46,16 @@ func Run(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
-	table := fmt.Sprintf("\n%-14s %6s %6s %10s %6s\n", "", "trials", "right", "undecided", "wrong")
+	table := fmt.Sprintf("\n%-14s %6s %6s %10s %6s %6s\n", "", "trials", "right", "undecided", "wrong", "silent")
 	var missed []string
 	for _, tool := range tools {
 		n, c := scored[tool], counts[tool]
-		table += fmt.Sprintf("%-14s %6d %6d %10d %6d\n", tool, n, c[right], c[undecided], c[wrong])
-		if float64(c[right]) < rightMin*float64(n) || float64(c[wrong]) > wrongMax*float64(n) {
+		table += fmt.Sprintf("%-14s %6d %6d %10d %6d %6d\n", tool, n, c[right], c[undecided], c[wrong], silent[tool])
+		if float64(c[right]) < rightMin*float64(n) || float64(c[wrong]) > wrongMax*float64(n) || silent[tool] > 0 {
 			missed = append(missed, tool)
 		}
 	}
-	for _, tool := range tools[1:] {
+	for _, tool := range []string{byVerdicts, byPath} {
 		var sum float64
 		for _, share := range shares[tool] {
 			sum += share
@@ -80,10 +85,15 @@ func (o outcome) text(verbose bool) string {
 			continue
 		}
 		line += fmt.Sprintf("; %s %s", tool, s)
+		if slices.Contains(o.silent, tool) {
+			line += " and SILENT"
+		}
 		switch {
 		case s == right && !verbose:
 		case tool == byAdvice:
 			details += o.advice.Text()
+		case tool == byStatus:
+			details += o.status
 		default:
 			details += fmt.Sprintf("  %s: %v\n", tool, o.votes[tool])
 		}

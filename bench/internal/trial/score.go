@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,7 +12,6 @@ import (
 	"sluice/internal/cause"
 	"sluice/internal/gates"
 	"sluice/internal/testkit/traces"
-	"sluice/server/tune"
 )
 
 // answer is a tool's diagnosis. The zero value says that it has found nothing.
@@ -36,14 +34,28 @@ const (
 	wrong     score = "WRONG" // and stated without doubt
 )
 
-func (p plan) score(tool string, a answer) score {
+// score returns the better result of a trial's faults.
+func (p plan) score(tool string, a answer) (s score) {
+	for _, one := range p.all() {
+		next := one.scoreCause(a)
+		if tool == byPath {
+			next = one.scorePath(a)
+		}
+		if s == "" || s == wrong || next == right {
+			s = next
+		}
+	}
+	return s
+}
+
+func (p plan) scoreCause(a answer) score {
 	culprits := p.culprits()
 	switch {
 	case p.fault == none && (a.cause == "" || a.cause == "clients" || a.cause == "idle"):
 		return right
 	case a.unsure || a.cause == "" || a.cause == cause.Unknown:
 		return undecided
-	case p.fault == none && a.cause == cause.CPU && (p.saturating || tool != byAdvice):
+	case p.fault == none && a.cause == cause.CPU:
 		return right // the members and the load share the cores, and nothing else can delay a request
 	case a.cause != causes[p.fault]:
 		return wrong
@@ -54,23 +66,6 @@ func (p plan) score(tool string, a answer) score {
 		return undecided
 	}
 	return wrong
-}
-
-var memberName = regexp.MustCompile(`\bm\d\b`)
-
-// adviceAnswer reads the members from the text, as a person does and as older versions require.
-func (p plan) adviceAnswer(advice tune.Advice) answer {
-	a, words := answer{cause: string(advice.Bottleneck), unsure: advice.Unsure}, advice.Summary
-	if a.cause == cause.Setting {
-		if words += " " + strings.Join(advice.Evidence, " "); !strings.HasPrefix(p.limit, advice.Setting+"=") {
-			a.cause += " " + advice.Setting
-		}
-	}
-	names := append(memberName.FindAllString(words, 2), "", "")
-	if a.member = names[0]; a.cause == cause.Network {
-		a.otherEnd = names[1]
-	}
-	return a
 }
 
 // votes is the time of the slow requests, by their answers.
@@ -105,22 +100,18 @@ func (p plan) rightShare(tool string, v votes) float64 {
 	return float64(good) / float64(max(all, 1))
 }
 
-// verdict derives the cause from the blame for a version that names none.
-func verdict(named, blame, where, called string) answer {
-	a := answer{cause: cmp.Or(named, cause.Of(blame)), member: where}
-	if a.cause == cause.Network {
-		a.otherEnd = called
-	}
-	return a
+// isEtcd reports whether the member with this name runs etcd.
+func (p plan) isEtcd(member string) bool {
+	return slices.ContainsFunc(p.etcd, func(i int) bool { return name(i) == member })
 }
 
-// ofLoad reports whether a method is the load's or a flood's, and not that of a job.
+// ofLoad reports whether clients expect a prompt response from a method.
 func ofLoad(method string) bool {
-	return strings.HasSuffix(method, "/Put") || strings.HasSuffix(method, "/Range")
+	return strings.Contains(method, "/") && !strings.Contains(method, ".Maintenance/") && !strings.HasSuffix(method, "/Observe")
 }
 
 // addVerdicts counts the slow requests in a member's log.
-func (v votes) addVerdicts(member string, log []byte, since time.Time) {
+func (p plan) addVerdicts(v votes, member string, log []byte, since time.Time) {
 	for line := range bytes.Lines(log) {
 		var r struct {
 			Msg, Method, Took, Cause, Blame, Where string
@@ -128,12 +119,22 @@ func (v votes) addVerdicts(member string, log []byte, since time.Time) {
 		}
 		if json.Unmarshal(line, &r) == nil && r.Msg == "slow request" && ofLoad(r.Method) && r.TS.After(since) {
 			took, _ := time.ParseDuration(r.Took) // a line without one counts for nothing
-			v[verdict(r.Cause, r.Blame, r.Where, member)] += took
+			a := answer{cause: cmp.Or(r.Cause, cause.Of(r.Blame)), member: r.Where}
+			switch {
+			case a.cause == cause.Network:
+				a.otherEnd = member
+			case a.cause == cause.Unknown && p.isEtcd(a.member):
+				a.cause = silentMember
+			case r.Blame == "apply": // the manual reads that as an expensive request
+				a.cause = cause.CPU
+			}
+			v[a] += took
 		}
 	}
 }
 
-// pathAnswer reads a trace as the manual says: it follows the critical path to its longest part.
+// pathAnswer reads a trace as the manual says: it follows the critical path to its longest part. The answer's
+// cause is the kind of that span.
 func pathAnswer(t traces.Trace) answer {
 	type place struct{ member, span string }
 	path, times := t.CriticalPath(), map[place]time.Duration{}
@@ -144,23 +145,39 @@ func pathAnswer(t traces.Trace) answer {
 			at = p
 		}
 	}
-	root, _ := t.Root()
-	tags := root.Attributes
-	tag := verdict(tags["sluice.cause"], tags["sluice.blame"], tags["sluice.where"], root.Member)
-	spanless := slices.Contains([]string{cause.Pause, cause.CPU, cause.Job, cause.Watchers}, tag.cause)
-	_, atGate := gates.Table[at.span]
-	switch {
-	case tags["sluice.cause"] == cause.Unknown, tag.cause == cause.Flood, spanless && tag.member == at.member:
-		return tag
-	case slices.Contains([]string{"forward", "replication", "quorum", "barrier", "round"}, at.span):
-		if tag.cause == cause.Disk || tag.cause == cause.Job { // the path has missed that sync
-			return answer{cause: cause.Network, member: at.member}
-		}
-		return tag
-	case at.span == "catchup" && tag.member == at.member: // the write that a read waits for has its own trace
-		return tag
-	case atGate, at.span == "persist-wait":
-		return answer{cause: cause.Setting, member: at.member}
+	kind := at.span
+	switch _, atGate := gates.Table[kind]; {
+	case slices.Contains([]string{"forward", "replication", "quorum", "barrier", "round"}, kind):
+		kind = cause.Network
+	case slices.Contains([]string{"read", "reply", "apply", "commit", "password", gates.PasswordSlots}, kind):
+		kind = cause.CPU
+	case atGate, kind == "persist-wait":
+		kind = cause.Setting
+	case cause.Of(kind) != cause.Unknown:
+		kind = cause.Of(kind)
 	}
-	return answer{cause: cause.Of(at.span), member: at.member}
+	return answer{cause: kind, member: at.member}
+}
+
+// scorePath judges a result of pathAnswer.
+func (p plan) scorePath(a answer) score {
+	onCulprit, between := slices.Contains(p.culprits(), a.member), a.cause == cause.Network
+	matches := false
+	switch p.fault {
+	case longLink, distantLeader, etcdDisk:
+		matches = between
+	case pauses, starvation:
+		matches = onCulprit || between
+	case slowDisk, job: // a read's catch-up is its wait for the member's writes
+		matches = onCulprit && (a.cause == cause.Disk || a.cause == "catchup")
+	default:
+		matches = onCulprit && a.cause == causes[p.fault]
+	}
+	switch {
+	case matches:
+		return right
+	case slices.Contains([]string{cause.Network, cause.Disk, cause.CPU, cause.Setting}, a.cause):
+		return wrong
+	}
+	return undecided
 }

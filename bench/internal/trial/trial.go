@@ -4,21 +4,22 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
+	"slices"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
+	"sluice/internal/text"
 	"sluice/server/tune"
 )
 
 const (
-	beforeFor, faultFor, curedFor = 400 * time.Millisecond, 3 * time.Second, 800 * time.Millisecond
-	// onset is how long the members have to notice a fault before their verdicts count.
-	onset = 700 * time.Millisecond
+	warmUp, finishedAfter, curedFor = 200 * time.Millisecond, 2 * time.Second, 800 * time.Millisecond
+	// stallMin is the duration of a call about which no tool may be silent.
+	stallMin = 250 * time.Millisecond
 	// stolenPercentMax is the CPU time that a hypervisor may take. More is a second cause, which the plan does not know.
 	stolenPercentMax = 5
 	// exportDelay is how long the members may take to export all parts of a trace.
@@ -30,20 +31,22 @@ const (
 // The tools that are scored.
 const (
 	byAdvice   = "advice"
+	byStatus   = "status"
 	byVerdicts = "verdicts"
 	byPath     = "critical path"
 )
 
-var tools = []string{byAdvice, byVerdicts, byPath}
+var tools = []string{byAdvice, byStatus, byVerdicts, byPath}
 
 // outcome is the result of one trial. It has no score for a tool where the clients have felt nothing.
 type outcome struct {
 	before, during, cured experience
-	since                 time.Time // from which slow requests count
+	since                 time.Time // when the fault began
 	disturbed             bool      // by the hypervisor
 	advice                tune.Advice
 	votes                 map[string]votes
-	answers               map[string]answer
+	status                string
+	silent                []string // the tools that were
 	scores                map[string]score
 }
 
@@ -70,85 +73,124 @@ func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
 	for i := 0; p.fault == smallLimit && i < p.members; i++ {
 		c.delaySyncs[i](networkDisk)
 	}
-	p.run(ctx, clients, beforeFor/2) // to open the connections
-	o.before = p.run(ctx, clients, beforeFor)
-	slow := 3 * o.before.mean / 2
-	if !p.saturating {
-		slow = max(slow, o.before.mean+5*time.Millisecond)
-	}
-	// A change also starts the advice's window.
-	if _, err := c.tune(ctx, everyone, fmt.Sprint("trace-slow=", slow)); err != nil {
+	fault.running.Go(func() error {
+		c.run(ctx, clients)
+		return nil
+	})
+	if err := fault.measure(ctx, &o); err != nil || o.disturbed {
 		return o, err
 	}
-	if err := fault.begin(ctx); err != nil {
-		return o, err
-	}
-	o.since = time.Now().Add(onset)
-	ticks := procfs.ReadTicks()
-	o.during = p.run(ctx, clients, faultFor)
-	if o.disturbed = procfs.ReadTicks().StolenPercentSince(ticks) > stolenPercentMax; o.disturbed {
+	slower := 2*o.during.mean >= 3*o.before.mean && (p.saturating || o.during.mean >= o.before.mean+5*time.Millisecond)
+	if p.fault != none && !slower && !o.wasSlow() && !o.hasFailed() && fault.lag.Load() < int64(200*time.Millisecond) {
 		return o, nil
 	}
-	slower := p.fault == none || o.during.mean >= slow
-	if !slower && o.during.failed < 0.1 && time.Duration(fault.lag.Load()) < 200*time.Millisecond {
-		return o, nil
-	}
-	if err := c.diagnose(ctx, &o, slower); err != nil {
+	if err := c.diagnose(ctx, &o); err != nil || p.course != lasting || p.second != nil {
 		return o, err
 	}
+	return o, c.followAdvice(ctx, &o)
+}
+
+func (o *outcome) wasSlow() bool   { return o.during.slow >= time.Second }
+func (o *outcome) hasFailed() bool { return o.during.failures >= 5 }
+
+// measure begins the fault, and returns when the tools are to be asked.
+func (f *injection) measure(ctx context.Context, o *outcome) error {
+	if err := probe.Sleep(ctx, warmUp+f.quiet); err != nil {
+		return err
+	}
+	o.since = time.Now()
+	o.before = f.journal.between(o.since.Add(-f.quiet), f.quiet)
+	ticks, lasts, acting := procfs.ReadTicks(), f.askAfter, ctx
+	if f.course == finished {
+		var cancel context.CancelFunc
+		lasts = finishedAfter
+		acting, cancel = context.WithTimeout(ctx, lasts)
+		defer cancel()
+	}
+	if err := f.begin(acting); err != nil {
+		return err
+	}
+	err := probe.Sleep(ctx, f.askAfter)
+	o.during = f.journal.between(o.since, lasts)
+	o.disturbed = procfs.ReadTicks().StolenPercentSince(ticks) > stolenPercentMax
+	return err
+}
+
+// followAdvice runs the advice's command, which must help.
+func (c *cluster) followAdvice(ctx context.Context, o *outcome) error {
 	if o.advice.Command == "" {
-		if p.fault == distantLeader && o.scores[byAdvice] == right {
+		if c.fault == distantLeader && o.scores[byAdvice] == right {
 			o.scores[byAdvice] = undecided
 		}
-		return o, nil
+		return nil
 	}
 	if _, err := c.shell(ctx, o.advice.Command); err != nil {
-		return o, err
+		return err
 	}
-	if err := probe.Sleep(ctx, 300*time.Millisecond); err != nil { // for the requests in flight
-		return o, err
-	}
-	o.cured = p.run(ctx, clients, curedFor)
+	err := probe.Sleep(ctx, 500*time.Millisecond+curedFor) // first for the requests in flight
+	o.cured = c.journal.between(time.Now().Add(-curedFor), curedFor)
 	if o.cured.rate < 1.1*o.during.rate && 10*o.cured.mean > 9*o.during.mean || o.cured.failed > o.during.failed+0.01 {
 		o.scores[byAdvice] = wrong
 	}
-	return o, nil
+	return err
 }
 
-// diagnose asks for the advice, and the other tools if requests have become slower.
-func (c *cluster) diagnose(ctx context.Context, o *outcome, slower bool) error {
-	o.votes = map[string]votes{}
-	if slower {
-		o.votes[byVerdicts], o.votes[byPath] = votes{}, votes{}
-		for i, file := range c.logs {
-			log, err := os.ReadFile(file.Name())
-			if err != nil {
-				return err
-			}
-			o.votes[byVerdicts].addVerdicts(name(i), log, o.since)
-		}
+// diagnose asks the tools, and scores those that have something to explain.
+func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
+	asked := c.asked
+	if c.fault == expensive { // only the member that was called shows key names
+		asked = c.target
 	}
-	out, err := c.tune(ctx, 0, "--advise -o json")
+	out, err := c.tune(ctx, asked, "--advise -o json")
 	if err != nil {
 		return err
 	}
 	if err := json.Unmarshal(out, &o.advice); err != nil {
 		return err
 	}
+	if out, err = c.shell(ctx, "sluice status --data-dir "+text.Quote(c.Members[c.asked].Dir)+" || [ $? = 1 ]"); err != nil {
+		return err
+	}
+	o.status = conclusions.FindString(string(out))
+	o.scores = map[string]score{byAdvice: c.scoreAdvice(o)}
+	if c.fault == none || o.wasSlow() || o.hasFailed() {
+		o.scores[byStatus] = c.scoreStatus(o.status)
+	}
+	if o.findSilence(); !o.wasSlow() {
+		return nil
+	}
+	if err := c.collectVotes(o); err != nil {
+		return err
+	}
+	for tool, v := range o.votes {
+		o.scores[tool] = c.score(tool, v.winner(50*time.Millisecond))
+	}
+	return nil
+}
+
+func (c *cluster) collectVotes(o *outcome) error {
+	o.votes = map[string]votes{byVerdicts: {}}
+	for i, file := range c.logs {
+		log, err := os.ReadFile(file.Name())
+		if err != nil {
+			return err
+		}
+		c.addVerdicts(o.votes[byVerdicts], name(i), log, o.since)
+	}
+	if !slices.ContainsFunc(c.endpoints, func(i int) bool { return !slices.Contains(c.etcd, i) }) {
+		o.votes = nil // no Sluice member has served a call
+		return nil
+	}
+	if slices.Contains([]fault{none, flood, slowWatchers, memoryLimit}, c.fault) {
+		return nil
+	}
+	o.votes[byPath] = votes{}
 	whole := time.Now().Add(-exportDelay).UnixNano()
 	for _, t := range c.collector.traces() {
 		root, _ := t.Root()
-		counts := time.Unix(0, root.End).After(o.since) && root.End < whole
-		if slower && counts && root.Attributes["sluice.blame"] != "" && ofLoad(root.Name) {
+		if root.End > o.since.UnixNano() && root.End < whole && root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
 			o.votes[byPath][pathAnswer(t)] += root.Took()
 		}
-	}
-	o.answers, o.scores = map[string]answer{byAdvice: c.adviceAnswer(o.advice)}, map[string]score{}
-	for tool, v := range o.votes {
-		o.answers[tool] = v.winner(50 * time.Millisecond)
-	}
-	for tool, a := range o.answers {
-		o.scores[tool] = c.score(tool, a)
 	}
 	return nil
 }

@@ -48,17 +48,47 @@ func TestOneSlowDiskAmongThreeIsNamed(t *testing.T) {
 	testkit.Check(t, err)
 	_, err = c.tune(ctx, everyone, "trace-slow=600ms")
 	testkit.Check(t, err)
-	testkit.Check(t, (&injection{cluster: c}).begin(ctx))
-	var o outcome
+	(&injection{cluster: c}).setSyncs(p.syncs)
+	o := outcome{since: time.Now(), during: experience{slow: time.Second}}
 	for range 20 { // until the traces have arrived
 		for range 2 * p.members {
 			_, err := client.Do(ctx, put(0))
 			testkit.Check(t, err)
 		}
-		testkit.Check(t, c.diagnose(ctx, &o, true))
+		testkit.Check(t, c.diagnose(ctx, &o))
 		if !slices.ContainsFunc(tools, func(tool string) bool { return o.scores[tool] != right }) {
 			return
 		}
 	}
 	t.Error(o.text(true))
+}
+
+func TestGeneratorDrawsEveryMethod(t *testing.T) {
+	drawn := map[string]bool{}
+	for seed := range uint64(3000) {
+		for _, m := range newPlan(seed).methods {
+			drawn[string(m.Name())] = true
+		}
+	}
+	for _, service := range services() {
+		for i := range service.Methods().Len() {
+			if name := string(service.Methods().Get(i).Name()); !drawn[name] {
+				t.Errorf("%s is never called", name)
+			}
+		}
+	}
+}
+
+func TestAllClearBesideAStallIsWrongAndSilent(t *testing.T) {
+	p := plan{fault: pauses, members: 1}
+	for status, want := range map[string]score{
+		"OK: No stalls.\n": wrong, "OK: 3 were slow.\n": undecided,
+		"OK: 3 were slow.\nAdvice: m1 is paused.\n": right, "OK: 3 were slow.\nAdvice: The disk of m1.\n": wrong,
+	} {
+		o := outcome{status: status, during: experience{longest: time.Second}}
+		o.findSilence()
+		if got := p.scoreStatus(status); got != want || (o.silent != nil) != (status == "OK: No stalls.\n") {
+			t.Errorf("%q is %s, want %s; silent: %v", status, got, want, o.silent)
+		}
+	}
 }
