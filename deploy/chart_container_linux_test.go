@@ -192,6 +192,8 @@ func (k *kubelet) resolve(p *runningPod, text string) string {
 func (k *kubelet) address(podAndPort string) string {
 	if k.addresses[podAndPort] == "" {
 		k.addresses[podAndPort] = process.NeedAddress(k.t)
+		entry := strings.Replace(podAndPort, ":", ".svc:", 1) + " " + k.addresses[podAndPort] + "\n"
+		write(k.t, filepath.Join(k.root, "hosts", podAndPort), entry) // for testdata/kubectl
 	}
 	return k.addresses[podAndPort]
 }

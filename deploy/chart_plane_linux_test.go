@@ -37,7 +37,7 @@ func startControlPlane(t *testing.T) controlPlane {
 	// A pod that the scheduler saw before its claim is otherwise retried only after five minutes.
 	start("kube-scheduler", "SLUICE_KUBE_SCHEDULER", "--pod-max-in-unschedulable-pods-duration=5s")
 	start("kube-controller-manager", "SLUICE_KUBE_CONTROLLER_MANAGER", "--kube-api-qps=200",
-		"--controllers=statefulset,job,endpointslice,"+
+		"--controllers=statefulset,job,ttl-after-finished,endpointslice,"+
 			"persistentvolume-binder,pvc-protection,garbagecollector,disruption,resourcequota")
 	return controlPlane{api, filepath.Join(dir, "kubeconfig")}
 }

@@ -307,6 +307,7 @@ func (u chartUser) takeOverTheManifest() {
 	u.want("kept")
 	u.keeps(threeMembers, apply+"kubernetes.yaml")
 	u.refused("choose values that match", asHelm+" --take-ownership --set replicaCount=5")
+	u.refused("pre-install", asHelm+" --take-ownership --set settings.election-timeout=100")
 	u.keeps(threeMembers, u.commands("Take over kubernetes.yaml"))
 	u.want("kept")
 	for value, message := range map[string]string{
@@ -316,6 +317,7 @@ func (u chartUser) takeOverTheManifest() {
 		"settings.peer-cert-allowed-cn=peer": "cannot change",
 		"backups.claim=mistyped":             "does not exist",
 		"backups.claim=data-sluice-0":        "ReadWriteMany",
+		"auth.rootSecret=root,hooks=false":   "does not protect",
 		"restore.from=/var/lib/sluice/db":    "has no effect",
 	} {
 		u.refused(message, asHelm+" --set "+value)

@@ -14,13 +14,14 @@ replicaCount: 3 # 1, 3 or 5. Remove members before you lower it.
 updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is safe.
 
 # The hooks check the settings, wait until the cluster serves, and enable authentication. Turn them off only if their
-# pods cannot run, for example because an injected sidecar never exits.
+# pods cannot run, for example because an injected sidecar never exits. The check skips settings that name files on the
+# members' volumes.
 hooks: true
 
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
 # Empty means "auto", except that no cluster is founded while a ConfigMap NAME-founded* exists. The pods then show
 # "existing" with SLUICE_PREFER_AUTO=true, so that an image up to 0.6.0 starts too. To found a cluster with such an image,
-# give it its version as image.tag, or set "new" for the first start only.
+# give it its version as image.tag, or set "new" for the first start only. If the hooks do not run, set "existing" afterwards.
 initialClusterState: ""
 
 # Each member's volume holds the database, its copies for snapshots and defragmentation, and the WAL. Fixed.
@@ -107,7 +108,7 @@ restore:
   claim: ""
   identitySecret: "" # A Secret whose key "identity" decrypts the archive. The members mount it, so delete it afterwards.
   flags: [] # Those of `sluice restore` about the source, such as --to-revision=N.
-  token: "" # Obsolete. If it is set, `helm upgrade` omits the Job. A new one declares the old claims empty.
+  token: "" # For the scripts of chart 0.6.0. Keep it if it is set. A new one declares the old claims empty.
 
 # For the Prometheus operator. The labels are those by which your Prometheus selects these objects.
 podMonitor: {enabled: false, labels: {}}

@@ -28,7 +28,10 @@ const (
 const usage = `Usage: %s [flags]
 
 Runs a cluster on 127.0.0.1 until you press Ctrl-C, and prints commands to try on it. The members ignore ETCD_* ` +
-	`variables. If you kill a member, the others keep running, and the command that starts it again is printed.`
+	`variables. If you kill a member, the others keep running, and the command that starts it again is printed.
+
+A new cluster gets random member IDs. For fixed ones, or for --force-new-cluster, add ` +
+	`--sluice-flags=--initial-cluster-state=new.`
 
 type options struct {
 	members int

@@ -25,7 +25,8 @@ needs no exception, because it starts such hooks only once the pods are ready.
 the hooks are off
 {{- else if or $quorum (include "sluice.addsAuth" .) (not (include "sluice.seesCluster" .)) }}
 {{- else if and $live (ne (dig "metadata" "annotations" "sluice/values" "" $live) (include "sluice.valuesHash" .)) -}}
-it had no quorum. Delete the pods that need the new values, and then repeat this upgrade
+it had no quorum. Delete the pods that need the new values, and then repeat this upgrade.
+If pods stay pending for lack of nodes, set shareNodes=true
 {{- else if and (not $live) (hasPrefix "/var/lib/sluice" (toString .Values.restore.from)) (not .Values.restore.token) -}}
 you may still have to copy restore.from to the first member
 {{- end }}

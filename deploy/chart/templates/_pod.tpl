@@ -108,7 +108,7 @@ affinity:
 {{- if include "sluice.obeysRecord" . }}
 - {name: SLUICE_RECORDED_STATE, value: $(ETCD_INITIAL_CLUSTER_STATE)} # "existing" in a ConfigMap forbids founding
 {{- end }}
-{{- if or (not (include "sluice.oldImage" .)) .Values.restore.from (eq (toString .Values.hooks) "false") }}
+{{- if or (not (include "sluice.oldImage" .)) .Values.restore.from (eq (toString .Values.hooks) "false") (include "sluice.hasState" .) }}
 - {name: ETCD_INITIAL_CLUSTER_STATE, value: {{ .Values.initialClusterState | default "existing" }}}
 {{- end }}
 {{- if not (or .Values.initialClusterState (contains "ETCD_INITIAL_CLUSTER_STATE" (toJson .Values.extraEnv))) }}

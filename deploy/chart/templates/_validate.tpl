@@ -86,6 +86,8 @@ restore.token uninstall the release and move its data aside first, so their clai
   (and $v.restore.token (eq (get $fixed "restore.token") $v.restore.token)) }}
 {{- if and $v.restore.from (not $sameSource) (or (dig "status" "readyReplicas" 0 $live) (and $hasData $fixed (not $live))) }}
   {{- fail (print "restore.from has no effect on a cluster's existing claims: " $move) }}
+{{- else if and (eq (toString $v.hooks) "false") $v.auth.createRoot (include "sluice.addsAuth" .) }}
+  {{- fail "without hooks, auth.rootSecret does not protect an existing cluster: enable authentication with etcdctl, then set auth.createRoot=false" }}
 {{- else if and (not $live) (not $claim) (include "sluice.obeysRecord" .) (lookup "v1" "ConfigMap" $namespace (include "sluice.founded" .)) }}
   {{- fail (print "the cluster's claims are gone. To start afresh: kubectl delete configmap " (include "sluice.founded" .)) }}
 {{- end }}

@@ -10,11 +10,16 @@ members start in the state "new" until the ConfigMap sluice.founded exists. Newe
 {{- end }}
 {{- end }}
 
+{{- /* Nonempty if the StatefulSet already fixes the members' state. They must not fall back to "new". */}}
+{{- define "sluice.hasState" }}
+{{- if contains `"ETCD_INITIAL_CLUSTER_STATE"` (include "sluice.live" . | fromJson | dig "spec" dict | toJson) }}yes{{ end }}
+{{- end }}
+
 {{- /* etcdctl fails if root exists, so it adds root only to a cluster that is new or was open. */}}
 {{- define "sluice.oldImageAddsRoot" }}
 {{- if and (include "sluice.oldImage" .) .Values.auth.rootSecret .Values.auth.createRoot (include "sluice.seesCluster" .) }}
-{{- $claim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" (include "sluice.name" .)) }}
-{{- if or (not $claim) (include "sluice.addsAuth" .) (include "sluice.oldImageRestores" .) }}yes{{ end }}
+{{- $founded := lookup "v1" "ConfigMap" .Release.Namespace (include "sluice.founded" .) }}
+{{- if or (not (or $founded (include "sluice.hasState" .))) (include "sluice.addsAuth" .) }}yes{{ end }}
 {{- end }}
 {{- end }}
 
@@ -23,7 +28,7 @@ members start in the state "new" until the ConfigMap sluice.founded exists. Newe
 {{- if $restoring }}
 {{- range until (int .Values.replicaCount) }}
 {{- $member := printf "%s-%d" (include "sluice.name" $) . }}
-{{ include "sluice.hook" (list $ (print . "-restore") "post-install" 0 3600) }}
+{{ include "sluice.hook" (list $ (print . "-restore") "post-install" 0 86400) }}
   restartPolicy: Never
   {{- include "sluice.beside" $member | nindent 2 }}
   containers:
@@ -73,8 +78,7 @@ members start in the state "new" until the ConfigMap sluice.founded exists. Newe
 {{- if and (include "sluice.oldImage" .) (not (lookup "v1" "ConfigMap" .Release.Namespace (include "sluice.founded" .))) }}
 {{- /* A StatefulSet that this file has not set up, as in a takeover, belongs to a cluster that exists. */}}
 {{- $live := include "sluice.live" . | fromJson }}
-{{- $adopted := and $live (or (not (dig "metadata" "labels" "helm.sh/chart" "" $live))
-  (contains `"ETCD_INITIAL_CLUSTER_STATE"` (toJson $live.spec))) }}
+{{- $adopted := and $live (or (not (dig "metadata" "labels" "helm.sh/chart" "" $live)) (include "sluice.hasState" .)) }}
 {{- if or $restoring (and (not $restore.from) (or $adopted (not (include "sluice.whyNoWait" .)))) }}
 apiVersion: v1
 kind: ConfigMap

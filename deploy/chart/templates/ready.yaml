@@ -4,9 +4,11 @@ installation may have to restore a large store. An upgrade's pod must end before
 */}}
 {{- if not (include "sluice.whyNoWait" .) }}
 {{- $auth := .Values.auth }}
-{{- $seconds := include "sluice.live" . | fromJson | empty | ternary 3600 240 }}
+{{- $seconds := include "sluice.live" . | fromJson | empty | ternary (empty .Values.restore.from | ternary 3600 86400) 240 }}
+{{- /* A pod that a failed attempt has left must be replaced, or it could still enable authentication. */}}
+{{- $name := or $auth.rootSecret (lookup "v1" "Pod" .Release.Namespace (print (include "sluice.name" .) "-auth")) | empty | ternary "quorum" "auth" }}
 {{- $oldAddsRoot := include "sluice.oldImageAddsRoot" . }}
-{{- include "sluice.hook" (list . (empty $auth.rootSecret | ternary "quorum" "auth") "post-install,post-upgrade" 2 $seconds) }}
+{{- include "sluice.hook" (list . $name "post-install,post-upgrade" 2 $seconds) }}
   restartPolicy: OnFailure
   containers:
     {{- if $oldAddsRoot }}

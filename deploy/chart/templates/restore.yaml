@@ -35,6 +35,9 @@ metadata:
   name: {{ include "sluice.name" . }}-copy-{{ include "sluice.copyPod" . | sha256sum | trunc 5 }}
   labels: {{ include "sluice.toolLabels" . }}
 spec:
+  {{- if and .Values.restore.token (include "sluice.seesCluster" .) }}
+  ttlSecondsAfterFinished: 10 # its pod would block the scripts of chart 0.6.0 that delete the first member's claim
+  {{- end }}
   template:
     {{- include "sluice.copyPod" . | nindent 4 }}
 {{- end }}

@@ -17,9 +17,11 @@ import (
 	"sync"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
 
 	"sluice/internal/connflags"
 	"sluice/internal/text"
@@ -85,28 +87,40 @@ func Run(ctx context.Context, getenv func(string) string, out io.Writer) int {
 
 // attempt uses a new connection, so that gRPC's backoff does not grow.
 func (h *hook) attempt(ctx context.Context) error {
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{h.Endpoints}, TLS: h.tls, Logger: zap.NewNop()})
+	security := insecure.NewCredentials()
+	if h.tls != nil {
+		security = credentials.NewTLS(h.tls)
+	}
+	_, address, _ := strings.Cut(h.Endpoints, "://")
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(security))
 	if err != nil {
 		return err
 	}
-	defer func() { _ = client.Close() }()
+	defer func() { _ = conn.Close() }()
+	client := pb.NewAuthClient(conn)
 	first, cancel := context.WithTimeout(ctx, h.Timeout)
 	defer cancel()
-	status, err := client.AuthStatus(first) // commits an entry, needs no user, and works under an alarm
+	// This call commits an entry, needs no user, and works under an alarm.
+	status, err := client.AuthStatus(first, &pb.AuthStatusRequest{}, grpc.WaitForReady(true))
 	if err != nil || h.User == "" {
 		return err
 	}
 	ctx, cancel = context.WithTimeout(ctx, testTimeout) // hashing a password can be slow
 	defer cancel()
 	if status.Enabled {
-		if _, err := client.Authenticate(ctx, h.User, h.Password); err != nil {
-			return fmt.Errorf("log in with the password in auth.rootSecret, including any final newline: %w", err)
+		if _, err := client.Authenticate(ctx, &pb.AuthenticateRequest{Name: h.User, Password: h.Password}); err != nil {
+			return fmt.Errorf("authentication is on, and no rollback turns it off, but root cannot log in: %w. "+
+				"Put its exact password into auth.rootSecret; a final newline counts", err)
 		}
 		return nil
 	}
 	if h.addRoot {
-		_, err := client.UserAdd(ctx, h.User, h.Password)
-		if err != nil && !errors.Is(err, rpctypes.ErrUserAlreadyExist) {
+		_, err := client.UserAdd(ctx, &pb.AuthUserAddRequest{Name: h.User, Password: h.Password})
+		if err == nil || errors.Is(err, rpctypes.ErrGRPCUserAlreadyExist) {
+			// etcdctl would fail if the role existed already.
+			_, err = client.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: h.User, Role: "root"})
+		}
+		if err != nil {
 			return fmt.Errorf("add root: %w", err)
 		}
 		h.addRoot = false
