@@ -15,10 +15,11 @@
 //     distant leader requires one. It must name an expensive client's method, address and prefix.
 //   - The status is read as text: its advice if it has one, and otherwise its first finding. Without a cause, it must
 //     have no finding.
-//   - The verdicts' answer is the one with the most time in the "slow request" lines.
+//   - The verdicts' answer is the one with the most time in the "slow request" lines. `apply` counts as CPU time.
 //   - The critical path's answer is the kind of span in which it spends the most time, without any tag. It must be the
 //     span that docs/slow.md gives for the cause. For a paused or starved member that is a weak test: any of its spans,
-//     or a wait between members. Floods and watchers have no such span, so they are not scored.
+//     or a wait between members. Floods and watchers have no such span, so they are not scored. No span shows
+//     which link is slow.
 //
 // For an etcd member, the right answer is that member and no cause. Any other answer that names no cause, or says "not
 // sure", is undecided. Without a cause, the shared CPU is a right answer for a slow call, and for a saturating load.

@@ -71,7 +71,7 @@ func Run(ctx context.Context, cfg Config) error {
 
 func (o outcome) text(verbose bool) string {
 	line, details := fmt.Sprintf("  %v, then %v", o.before, o.during), ""
-	if o.advice.Command != "" {
+	if o.cured != (experience{}) {
 		line += fmt.Sprintf(", after the command %v", o.cured)
 	}
 	if o.disturbed {

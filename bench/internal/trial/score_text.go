@@ -2,6 +2,7 @@ package trial
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"sluice/internal/cause"
@@ -11,7 +12,7 @@ import (
 var (
 	memberName  = regexp.MustCompile(`\bm\d\b`)
 	conclusions = regexp.MustCompile(`(?ms)^(OK|WARNING|PROBLEM):.*`)
-	trouble     = regexp.MustCompile(`\d (was|were) (slow|refused)|\d failed|was paused|not counted`)
+	trouble     = regexp.MustCompile(`\d (was|were) (slow|refused)|\d failed|was paused`)
 )
 
 // keywords gives the cause that a sentence names. The first match counts.
@@ -73,7 +74,7 @@ func (p plan) scoreStatus(status string) score {
 	switch _, advice, advises := strings.Cut(status, "\nAdvice: "); {
 	case p.fault == none && ok:
 		return right
-	case p.fault == none, ok && !trouble.MatchString(oneLine(status)):
+	case p.fault == none, ok && !p.admitsTrouble(status):
 		return wrong
 	case advises:
 		sentence = advice
@@ -90,18 +91,28 @@ func (p plan) scoreStatus(status string) score {
 	if setting, _, _ := strings.Cut(p.limit, "="); p.limit != "" && strings.Contains(sentence, setting) {
 		return right
 	}
-	return p.score(byStatus, p.withMembers(a, sentence))
+	s := p.score(byStatus, p.withMembers(a, sentence))
+	if s == right && p.course != intermittent && strings.Contains(sentence, " ago") != (p.course == finished) {
+		return wrong
+	}
+	return s
+}
+
+// admitsTrouble reports whether a text mentions such calls. If clients call etcd, it may say that it cannot see them.
+func (p plan) admitsTrouble(text string) bool {
+	callsEtcd := slices.ContainsFunc(p.endpoints, func(i int) bool { return slices.Contains(p.etcd, i) })
+	return trouble.MatchString(oneLine(text)) || callsEtcd && strings.Contains(oneLine(text), "not counted")
 }
 
 // findSilence notes the tools that give the all-clear although calls have failed or stalled.
-func (o *outcome) findSilence() {
+func (p plan) findSilence(o *outcome) {
 	if o.during.longest < stallMin && o.during.failures == 0 {
 		return
 	}
-	if b := o.advice.Bottleneck; (b == "idle" || b == "clients") && !trouble.MatchString(oneLine(o.advice.Text())) {
+	if b := o.advice.Bottleneck; (b == "idle" || b == "clients") && !p.admitsTrouble(o.advice.Text()) {
 		o.silent = append(o.silent, byAdvice)
 	}
-	if strings.HasPrefix(o.status, "OK:") && !trouble.MatchString(oneLine(o.status)) {
+	if strings.HasPrefix(o.status, "OK:") && !p.admitsTrouble(o.status) {
 		o.silent = append(o.silent, byStatus)
 	}
 }

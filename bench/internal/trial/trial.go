@@ -22,8 +22,9 @@ const (
 	stallMin = 250 * time.Millisecond
 	// stolenPercentMax is the CPU time that a hypervisor may take. More is a second cause, which the plan does not know.
 	stolenPercentMax = 5
-	// exportDelay is how long the members may take to export all parts of a trace.
-	exportDelay = 600 * time.Millisecond
+	// The members usually export all parts of a trace within exportDelay. A part that waits for a database commit
+	// can take exportDelayMax.
+	exportDelay, exportDelayMax = 600 * time.Millisecond, 5500 * time.Millisecond
 	// networkDisk is the delay of syncs in a trial of a limit. With syncs that cost nothing, few limits matter.
 	networkDisk = 8 * time.Millisecond
 )
@@ -156,7 +157,7 @@ func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
 	if c.fault == none || o.wasSlow() || o.hasFailed() {
 		o.scores[byStatus] = c.scoreStatus(o.status)
 	}
-	if o.findSilence(); !o.wasSlow() {
+	if c.findSilence(o); !o.wasSlow() {
 		return nil
 	}
 	if err := c.collectVotes(o); err != nil {
@@ -184,13 +185,22 @@ func (c *cluster) collectVotes(o *outcome) error {
 	if slices.Contains([]fault{none, flood, slowWatchers, memoryLimit}, c.fault) {
 		return nil
 	}
-	o.votes[byPath] = votes{}
-	whole := time.Now().Add(-exportDelay).UnixNano()
-	for _, t := range c.collector.traces() {
-		root, _ := t.Root()
-		if root.End > o.since.UnixNano() && root.End < whole && root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
-			o.votes[byPath][pathAnswer(t)] += root.Took()
-		}
+	whole := time.Now().Add(-exportDelay)
+	if o.votes[byPath] = c.pathVotes(o.since, whole); c.score(byPath, o.votes[byPath].winner(0)) == undecided {
+		time.Sleep(exportDelayMax)
+		o.votes[byPath] = c.pathVotes(o.since, whole.Add(exportDelay))
 	}
 	return nil
+}
+
+// pathVotes reads the traces of the slow calls that ended in an interval.
+func (c *cluster) pathVotes(from, to time.Time) votes {
+	v := votes{}
+	for _, t := range c.collector.traces() {
+		root, _ := t.Root()
+		if root.End > from.UnixNano() && root.End < to.UnixNano() && root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
+			v[pathAnswer(t)] += root.Took()
+		}
+	}
+	return v
 }

@@ -86,7 +86,7 @@ func TestAllClearBesideAStallIsWrongAndSilent(t *testing.T) {
 		"OK: 3 were slow.\nAdvice: m1 is paused.\n": right, "OK: 3 were slow.\nAdvice: The disk of m1.\n": wrong,
 	} {
 		o := outcome{status: status, during: experience{longest: time.Second}}
-		o.findSilence()
+		p.findSilence(&o)
 		if got := p.scoreStatus(status); got != want || (o.silent != nil) != (status == "OK: No stalls.\n") {
 			t.Errorf("%q is %s, want %s; silent: %v", status, got, want, o.silent)
 		}
