@@ -47,6 +47,16 @@
 // a lease for early expiry. The write gap is the longest time between two acknowledged writes, and includes up to
 // 135 ms of the clients' backoff.
 //
+// # The phases of the fleet workload
+//
+//   - fill: transactions create the objects.
+//   - steady: the load alone, for one --period (five minutes).
+//   - burst: five times the churn, for two fifths of a period.
+//   - compaction: the steady phase's history is removed.
+//   - cache-check: an API server lists each resource, 10,000 keys a page.
+//   - apiserver-restart: an API server streams all resources at once, and then watches again.
+//   - member-restart: a started member restarts, without load. A search skips this.
+//
 // # Modelled volumes
 //
 // The --volume of compare fleet is standard (3,000 operations and 125 MiB a second), small (1,500 and 25) or starved

@@ -56,12 +56,12 @@ groups:
           description: Run sluice tune --advise to see whether raising the limit would help.
           runbook: docs/runbooks.md#requests-are-slow
       - alert: SluiceRequestsRefused
-        expr: rate(sluice_admission_refused_total{gate!~"max-request-bytes|answer-bytes|share-.*"}[5m]) > 0
+        expr: rate(sluice_admission_refused_total{gate!~"max-request-bytes|share-.*"}[5m]) > 0
         for: 5m
         labels: {severity: warning, finding: rejecting}
         annotations:
           summary: "{{ $labels.instance }} rejects requests at the gate {{ $labels.gate }}."
-          description: Requests arrive faster than they are applied. Run sluice tune --advise.
+          description: Requests arrive faster than they are applied, or exceed the memory limit. Run sluice tune --advise.
           runbook: docs/runbooks.md#requests-are-rejected
       - alert: SluicePrefixQuotaNearlyFull
         expr: max without (instance) (sluice_prefix_quota_used / sluice_prefix_quota_limit) >= 0.8

@@ -3,6 +3,7 @@ package deploy
 import (
 	"fmt"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"sluice/bench/process"
 	"sluice/internal/condition"
+	"sluice/internal/gates"
 	"sluice/internal/testkit/external"
 )
 
@@ -94,5 +96,15 @@ func TestEveryAlertHasAFinding(t *testing.T) {
 	}
 	if len(kinds) > 0 {
 		t.Errorf("internal/condition/kinds.go names alerts that do not exist: %v", kinds)
+	}
+}
+
+func TestAlertOnRefusalsLeavesOutOnlyTheIntendedOnes(t *testing.T) {
+	match := regexp.MustCompile(`sluice_admission_refused_total\{gate!~"(.*)"`).FindSubmatch(read(t, "alerts.yaml"))
+	ignored := regexp.MustCompile("^(" + string(match[1]) + ")$")
+	for _, r := range gates.Refusals {
+		if ignored.MatchString(r.Gate) != r.Intended {
+			t.Errorf("the alert and the table of gates disagree on %s", r.Gate)
+		}
 	}
 }

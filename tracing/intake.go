@@ -56,6 +56,7 @@ func (t *Tracer) Finish(trip *Trip) {
 		trip = new(*trip)
 		home.Trails.locate(trip)
 	}
+	t.Count(trip)
 	t.breakdown.offer(trip)
 	t.survey.offer(trip)
 	why := t.why(trip)

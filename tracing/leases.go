@@ -148,10 +148,18 @@ func (e *evidence) leaseForwarded(p piece) culprit {
 	switch st := leader.lease; {
 	case 2*leader.paused(st.Out-took, st.Out) >= took:
 		return culprit{blameLeader, leader.Member}
+	case leader.syncsExplain(took):
+		return culprit{partFsync, leader.Member}
 	case 2*(st.Out-st.In) < took:
 		return culprit{blameNetwork, leader.Member}
 	case 2*int64(st.Sync) > st.Out-st.In:
 		return culprit{partCatchup, leader.Member}
 	}
 	return culprit{partExpire, leader.Member}
+}
+
+// syncsExplain reports whether a member's disk accounts for the time of a lease request. Such a request waits until the
+// member has stored and applied the committed entries, and can queue behind others that do.
+func (s *Story) syncsExplain(took int64) bool {
+	return s.floors != nil && s.floors.Sync >= int64(tickLateMin) && 4*s.floors.Sync >= took
 }

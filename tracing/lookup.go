@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"sluice/internal/calls"
 )
 
 // A lookup has a budget, which keeps each query and its response within keepBytesMax.
@@ -194,7 +196,7 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 	defer cancel()
 	queries, failed := make([]peerQuery, len(l.members)), make([]bool, len(l.members))
 	maps.DeleteFunc(l.spared, func(_ uint64, until int64) bool { return Clock() >= until })
-	var calls sync.WaitGroup
+	var asking sync.WaitGroup
 	for i, m := range l.members {
 		q := &queries[i]
 		for _, s := range subjects {
@@ -206,12 +208,12 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 		if len(q.subjects) == 0 || !m.Sluice || l.home.Ask == nil || spared {
 			continue
 		}
-		calls.Go(func() {
+		asking.Go(func() {
 			failed[i] = q.send(ctx, l.home, m.ID) != nil
 			l.counters.asked(len(q.subjects), !failed[i])
 		})
 	}
-	calls.Wait()
+	asking.Wait()
 	for i, m := range l.members {
 		if failed[i] {
 			l.spared[m.ID] = Clock() + int64(askSpare)
@@ -271,6 +273,11 @@ func (l *lookup) completeEvidence(e *evidence) {
 		l.floors = l.home.Trails.floors()
 	}
 	e.own.load, e.own.floors, e.peers = l.survey.load.Load(), l.floors, len(l.members)-1
+	for _, m := range l.members {
+		if !m.Sluice && m.ID != e.self {
+			e.foreign = append(e.foreign, m.ID)
+		}
+	}
 	e.starved = l.starved.update(e.others, Clock())
 	e.own.stalls = l.stalls.during(trip.Arrived-creditLag, trip.Ended+creditLag)
 	e.own.Pauses, _ = l.pulse.since(trip.Arrived - backlogMax)
@@ -293,6 +300,10 @@ func (l *lookup) judge(r *request, e *evidence) {
 	r.blame, r.where = verdict.word, l.name(l.home, l.members, verdict.where)
 	r.cause = e.causeOf(verdict, costs)
 	l.cfg.Metrics.Slow.WithLabelValues(r.blame, l.slowLabel(verdict.where)).Inc()
+	if r.trip.timed() {
+		label := calls.Label{Outcome: calls.Judged, Name: verdict.word, Where: l.surveyLabel(verdict.where)}
+		l.calls.Add(label, r.trip.Arrived, r.trip.Ended)
+	}
 	l.records.add(Clock(), r.record(l.cfg.Name, pieces, l.wall))
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"sluice/internal/calls"
 )
 
 // A process that is stopped, or gets no share of the machine, looks to others like a slow network. It notices that
@@ -67,9 +69,12 @@ func (t *Tracer) Feel(ctx context.Context) {
 	surveying.Go(func() { t.runSurvey(ctx) })
 	ticker := NewTicker(pulseEvery)
 	defer ticker.Stop()
-	for {
+	for hadClients := false; ; hadClients = t.survey.busy.Load() || t.survey.requests.Load() > 0 {
 		if paused := t.pulse.beat(Clock()); paused > 0 {
 			t.cfg.Metrics.Paused.Add(paused)
+			if now := Clock(); hadClients {
+				t.calls.Add(calls.Label{Outcome: calls.Paused, Where: t.cfg.Name}, now-int64(paused), now)
+			}
 		}
 		t.stalls.tick(Clock())
 		select {

@@ -3,11 +3,10 @@ package tracing
 import (
 	"context"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"sluice/internal/clientapi"
+	"sluice/internal/calls"
 	"sluice/tracing/internal/flood"
 	"sluice/tracing/metrics"
 )
@@ -30,27 +29,24 @@ type survey struct {
 	clients          flood.Meter
 
 	load   atomic.Pointer[flood.Load] // written by each round, read for verdicts
+	busy   atomic.Bool                // the last round had requests
 	spared map[uint64]int64           // see lookup
 	events float64                    // delivered until the previous round
-}
-
-// surveyed reports whether a method's duration says something about the cluster. That of a compaction does not.
-func surveyed(method string) bool {
-	name := method[strings.LastIndexByte(method, '/')+1:]
-	return name == "Range" || clientapi.IsWrite(name)
 }
 
 // offer may keep a copy of a finished trip.
 func (s *survey) offer(trip *Trip) {
 	took := trip.Ended - trip.Arrived
-	if took <= 0 || trip.Waits || trip.Step || !surveyed(trip.Method) {
+	if took <= 0 || !trip.timed() {
 		return
 	}
 	written := trip.Bytes
 	if trip.Index == 0 {
 		written = 0
 	}
-	s.clients.Add(trip.Client, trip.User, written, trip.Arrived, trip.Ended)
+	if trip.Hashing == 0 && (trip.Work < calls.WorkMin || written > 64<<10) { // few bytes would make it pass for a victim
+		s.clients.Add(trip.Client, trip.User, written, trip.Arrived, trip.Ended)
+	}
 	s.requests.Add(1)
 	// The request takes each slot with a probability that is its share of the waiting so far.
 	slots := int(surveySamples*float64(took)/float64(s.waited.Add(took)) + rand.Float64())
@@ -99,6 +95,7 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 		}
 		t.survey.measureLoad(time.Duration(now-last), (*metrics.TraceMetrics)(t.cfg.Metrics).WatchEvents())
 		samples, mean := t.survey.take()
+		t.survey.busy.Store(len(samples) > 0)
 		if last = now; len(samples) == 0 {
 			continue
 		}

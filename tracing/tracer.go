@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/calls"
 	"sluice/internal/pacer"
 	"sluice/mailbox"
 	"sluice/tracing/internal/sampling"
@@ -109,6 +110,7 @@ type Tracer struct {
 	stalls       stallMonitor
 	starved      starvedPeers
 	survey       survey
+	calls        calls.Recorder
 	idLabels     []uint64 // see slowLabel; owned by the lookup in flight
 }
 

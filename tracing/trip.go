@@ -58,6 +58,9 @@ type Trip struct {
 	Revision int64 // of the answer's header
 	Bytes    int64 // of the request and the answer
 
+	// Work is the time that the member spent reading or applying this request itself.
+	Work time.Duration
+
 	Code  uint32 // of the gRPC status, 0 for OK
 	Error string // the message of that status
 

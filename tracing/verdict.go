@@ -1,6 +1,8 @@
 package tracing
 
 import (
+	"cmp"
+	"math"
 	"slices"
 	"time"
 )
@@ -26,6 +28,7 @@ type evidence struct {
 	catch  Story         // of this member, about the entry at the read index; its Append.Out is 0 if there was no wait
 
 	starved map[uint64]starvedPeer // by their latest responses
+	foreign []uint64               // the members that are not known to run Sluice
 }
 
 // culprit is a stage, or a reason why another member was late, and the member that it is about; 0: it is not known.
@@ -188,7 +191,9 @@ func (e *evidence) late(leader *Story) culprit {
 	wait := last.Out - leader.Append.Out
 	follower := e.other(last.Peer)
 	if follower == nil || follower.Persist.Out == 0 {
-		if s := silence(last, leader.Append.Out); 2*s >= wait && s >= 2*int64(e.beat) {
+		// etcd is also silent while it syncs.
+		s := silence(last, leader.Append.Out)
+		if 2*s >= wait && s >= 2*int64(e.beat) && !slices.Contains(e.foreign, last.Peer) {
 			return culprit{blameFollower, last.Peer}
 		}
 		return culprit{partQuorum, last.Peer}
@@ -283,12 +288,20 @@ func (e *evidence) heartbeats(p piece) culprit {
 	if e.peers > 0 && running > (e.peers+1)/2 {
 		return culprit{blameNetwork, e.leader}
 	}
+	if c.word == partQuorum && len(e.foreign) > e.peers/2 { // the quorum needs one of these
+		ack := func(id uint64) int64 { return cmp.Or(e.floor(piece{}, culprit{blameNetwork, id}), math.MaxInt64) }
+		byAck := slices.SortedStableFunc(slices.Values(e.foreign), func(a, b uint64) int { return cmp.Compare(ack(a), ack(b)) })
+		c.where = byAck[len(byAck)-e.peers/2-1]
+	}
 	return c
 }
 
 // catchup says what this member was doing while its view was behind the read index.
 func (e *evidence) catchup(p piece) culprit {
 	s := &e.catch
+	if e.trip.Phases != nil && e.own.syncsExplain(p.to-p.from) {
+		return culprit{partFsync, e.self}
+	}
 	if s.Append.Out == 0 || s.Apply.Out == 0 {
 		return culprit{partCatchup, e.self}
 	}

@@ -33,7 +33,7 @@ var table = []Spec{
 	{Name: "reader", Stage: NoStage, Loop: "persist-reader", Reason: oneReread},
 
 	{Name: "apply", Stage: "apply", Capacity: "mailbox-apply", Credits: true, Batch: "batch-apply",
-		Delays: ApplySpans, BatchDelays: ApplySpans},
+		Delays: []string{"commit"}, BatchDelays: ApplySpans}, // while apply works, its full mailbox is only a symptom
 	{Name: "apply-work", Stage: "apply", Background: true,
 		Reason: fixed + "it holds only background work for the apply stage"},
 	{Name: "apply-compactor", Stage: "apply", Loop: "apply-compactor", Background: true,

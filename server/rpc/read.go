@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -179,8 +180,12 @@ func (s *Server) boundedAnswer(
 		a.BorrowFrom(v.KV)
 	}
 	a.AppendHeader(s.header(v.KV.Revision()))
+	start := tracing.Clock()
 	err := rd.read(v, a)
 	v.Release()
+	if trip != nil {
+		trip.Work += time.Duration(tracing.Clock() - start)
+	}
 	return a, err
 }
 
@@ -326,6 +331,7 @@ func (s *Server) streamChunk(ctx context.Context, st *rangeStream, bound int64) 
 	}
 	a.Prepend(append(wire.AppendBytesHead(nil, 1, len(head)+a.Len()), head...))
 	if st.trip != nil {
+		st.trip.Work += s.cfg.Now().Sub(start)
 		st.trip.Bytes += int64(a.Len())
 		if st.trip.Read == 0 {
 			st.trip.Read = tracing.Clock()

@@ -22,14 +22,8 @@ const errorDomain = "sluice"
 // Gates that are not propose's.
 const (
 	gateQuota  propose.Gate = "quota-backend-bytes"
-	gateVolume propose.Gate = "volume-reserve-bytes"
 	gateAnswer propose.Gate = "answer-bytes"
 )
-
-// refusingGates are all that may refuse a request.
-func refusingGates() []propose.Gate {
-	return append(propose.Gates(), gateQuota, gateVolume, gateAnswer)
-}
 
 // refusal is the gate that has refused a request, nil if err is no refusal.
 func (s *Server) refusal(err error) *propose.Refused {

@@ -76,8 +76,8 @@ func New(cfg Config, m Member) *Server {
 	s.releases.Timeout = cfg.RequestTimeout
 	s.SetWarnings(cfg.WarnUnary, cfg.WarnApply)
 	s.meters = newMeters(cfg.Metrics)
-	for _, g := range refusingGates() { // the series exist before the first refusal
-		cfg.Metrics.Own.Refused.WithLabelValues(string(g))
+	for _, r := range gates.Refusals { // the series exist before the first refusal
+		cfg.Metrics.Own.Refused.WithLabelValues(r.Gate)
 	}
 	cfg.Metrics.AddTurns("read-budget", s.budget.Queue)
 	cfg.Metrics.AddTurns("write-responses", s.writes.Queue)

@@ -80,6 +80,9 @@ func (s *Stage) entry(e *raftpb.Entry, start int64) (end int64) {
 	}
 	took := time.Duration(end - start)
 	s.observe(kind, err, took)
+	if n := len(s.out.results); n > 0 && s.out.results[n-1].Index == e.GetIndex() {
+		s.out.results[n-1].Work = took
+	}
 	if err != nil || s.req.Other != nil && authKind(s.req.Other) != KindNone {
 		s.share() // the log may be slow
 		logAuth(s.log, &s.req, rights, s.core.auth.Table(), err)

@@ -96,6 +96,7 @@ func (s *Stage) outcome(c *cell, trip *tracing.Trip) (wire.Result, error) {
 	if trip != nil {
 		trip.Taken, trip.Handed, trip.Depth = c.passage.taken, c.passage.handed, c.passage.depth
 		trip.Term, trip.Index, trip.Done = c.result.Term, c.result.Index, s.cfg.Clock()
+		trip.Work += c.result.Work
 		if c.handed && c.err != nil {
 			trip.Proposal = c.id // req.id would keep the entry alive during the wait
 		}

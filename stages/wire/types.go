@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"time"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/proto"
 
@@ -107,6 +109,7 @@ type Result struct {
 	Body     []byte        // hot kinds: the encoded response without its header field
 	Message  proto.Message // other kinds: the response without its header; may be nil
 	Err      error         // why the request had no effect; a sentinel of the package that found it
+	Work     time.Duration // that this member took to apply it
 
 	// Physical is set by a compaction: closed once the deletions are committed on this member.
 	Physical <-chan struct{}

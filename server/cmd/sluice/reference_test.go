@@ -25,6 +25,7 @@ The exit status is 0 on success, 1 on failure and 2 for invalid arguments. "stat
 for their results, as their help says. As in etcd, "gateway" and "grpc-proxy" exit with 1 for invalid arguments.
 
 "tune", "status", "usage", "history", "revert", "doctor" and "archive" print JSON with "-w json" or "-o json".
+Scripts should read JSON, because the tables can change.
 
 ## Connection flags
 

@@ -2,7 +2,9 @@
 // help. It does no I/O and reads no clock.
 //
 // Each member gives verdicts to a sample of its requests. The advice ranks their causes by their share of the clients'
-// waiting, and names the largest with its members. It says that it is not sure if the next one is close.
+// waiting, and names the largest with its members. It says that it is not sure if the next one is close. Slow calls
+// count for more, because operators ask about the tail. Beside a slow, refused or failed call, the answer is never
+// "clients" or "idle".
 //
 // A setting is recommended only if work measurably waits at its limit. A limit also makes work wait when the disk or
 // the CPU behind it is saturated. Raising it then only moves the queue, so the resource is reported instead. The
@@ -17,6 +19,7 @@ import (
 	"fmt"
 	"strings"
 
+	"sluice/internal/calls"
 	"sluice/internal/cause"
 )
 
@@ -34,8 +37,9 @@ const (
 	Flood    Bottleneck = cause.Flood
 	Watchers Bottleneck = cause.Watchers
 	Leader   Bottleneck = cause.Leader // there is none, or requests have waited for one
-	Clients  Bottleneck = "clients"    // the cluster could serve more than it is asked for
-	Idle     Bottleneck = "idle"       // too little load to judge
+	Unknown  Bottleneck = cause.Unknown
+	Clients  Bottleneck = "clients" // the cluster could serve more than it is asked for
+	Idle     Bottleneck = "idle"    // too little load to judge
 )
 
 // Advice is the result of Advise.
@@ -51,6 +55,8 @@ type Advice struct {
 	Seconds     float64    `json:"window_s"`              // length of the measured load
 	Members     []string   `json:"members,omitempty"`     // where the cause is; for a network, the ends of the link
 	Unsure      bool       `json:"unsure,omitempty"`      // another cause is about as likely
+	Ended       float64    `json:"ended_s,omitempty"`     // the time since the cause has ended; 0 while it lasts
+	Culprit     string     `json:"culprit,omitempty"`     // the line of Evidence about the most expensive calls
 
 	rule             string // an admission rule to set
 	moveFrom, moveTo string // the leader's client URL, and the ID of a better leader
@@ -68,6 +74,11 @@ type Member struct {
 	ID, ClientURL string
 	Learner       bool
 	Host, User    string // of the client that has sent it nearly all bytes, if one has
+
+	Calls *calls.Record // which can reach back further than Meters; nil for a member that keeps none
+	Work  calls.Work
+	Etcd  bool
+	Ack   float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
 }
 
 const (
@@ -88,6 +99,9 @@ func Advise(members []Member, hasLeader bool) Advice {
 	c.rank()
 	a := c.judge(hasLeader)
 	a.Seconds = c.seconds
+	if c.record.Count > 0 || c.record.Troubled() {
+		a.Evidence = append(a.Evidence, c.record.String())
+	}
 	if n := c.requests.Count; n > 0 {
 		a.Evidence = append(a.Evidence, c.gateNotes(a.Setting)...)
 		if w := c.watchers(); w != nil && a.Bottleneck != Watchers {
@@ -101,7 +115,7 @@ func Advise(members []Member, hasLeader bool) Advice {
 	}
 	if len(c.unmetered) > 0 {
 		a.Evidence = append(a.Evidence, "No meters from "+strings.Join(c.unmetered, ", ")+
-			" (unreachable, etcd, or an older Sluice).")
+			" (unreachable, etcd, or an older Sluice), so calls to these members are not counted.")
 	}
 	if a.Evidence == nil {
 		a.Evidence = []string{}
@@ -117,11 +131,11 @@ func (c *cluster) judge(hasLeader bool) Advice {
 	admitted := c.admitted()
 	rules := []func() *Advice{
 		c.refusals, admitted.gates, admitted.smallBatches, c.backendCommits, admitted.linger, c.revocations,
-		c.tracingCost, c.largest, c.requestGate,
+		c.tracingCost, c.largest, c.requestGate, c.silentMember, c.remainder,
 	}
 	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin ||
 		c.inFlight() < inFlightMin && c.resource() == "" {
-		rules = []func() *Advice{c.refusals, c.revocations, c.watchers, c.idle}
+		rules = []func() *Advice{c.refusals, c.revocations, c.watchers, c.silentMember, c.remainder, c.idle}
 	}
 	for _, rule := range rules {
 		if a := rule(); a != nil {
@@ -143,7 +157,9 @@ func (c *cluster) idle() *Advice {
 
 // cluster is the input with its totals.
 type cluster struct {
+	all              []Member
 	members          []Member // those with meters
+	record           calls.Record
 	leader           string
 	unmetered        []string
 	seconds          float64
@@ -153,7 +169,8 @@ type cluster struct {
 }
 
 func newCluster(members []Member) *cluster {
-	c := &cluster{}
+	c := &cluster{all: members}
+	c.record, _ = Experience(members)
 	var longest, weighted float64
 	for _, m := range members {
 		if m.Leader {

@@ -180,7 +180,8 @@ func resourceCases() []adviceCase {
 }
 
 func TestAdvise(t *testing.T) {
-	for _, c := range slices.Concat(settingCases(), mailboxCases(), tracingCases(), resourceCases(), rankingCases()) {
+	all := slices.Concat(settingCases(), mailboxCases(), tracingCases(), resourceCases(), rankingCases(), recordCases())
+	for _, c := range all {
 		members := healthy()
 		for _, change := range c.changes {
 			change(members)

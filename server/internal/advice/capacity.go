@@ -15,10 +15,12 @@ const (
 )
 
 // WithCapacity returns a with the findings about alarms and space. An alarm replaces any advice but that on a missing
-// leader. A lack of space replaces advice that has found no limit, and is otherwise added to the evidence.
+// leader. A lack of space replaces advice that has found no limit, and is otherwise added to the evidence. So
+// does a stage that hangs, because the record has no call that has not ended.
 func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	found = slices.DeleteFunc(slices.Clone(found), func(f findings.Finding) bool {
-		return f.Kind != condition.Alarm && f.Kind != condition.Quota && f.Kind != condition.Volume
+		return f.Kind != condition.Alarm && f.Kind != condition.Quota && f.Kind != condition.Volume &&
+			(f.Kind != condition.Slow || f.Level != condition.Bad)
 	})
 	if len(found) == 0 {
 		return a
@@ -33,7 +35,10 @@ func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	switch {
 	case alarm >= 0 && a.Bottleneck != Leader:
 		lead(Alarm, alarm)
-	case a.Bottleneck == Idle || a.Bottleneck == Clients:
+	case a.Bottleneck != Idle && a.Bottleneck != Clients && (a.Bottleneck != Unknown || !a.Unsure):
+	case found[0].Kind == condition.Slow:
+		lead(Unknown, 0)
+	default:
 		lead(Capacity, 0)
 	}
 	a.Evidence = slices.Clone(a.Evidence)

@@ -22,7 +22,7 @@ func TestAlarmsAndLackOfSpaceAreNamed(t *testing.T) {
 		{Leader, Leader, alarm, "- NOSPACE"},
 		{Idle, Capacity, quota, "Advice: nearly full"},
 		{Disk, Disk, quota, "- nearly full"},
-		{Idle, Idle, slow, "Advice: before"},
+		{Idle, Unknown, slow, "Advice: slow"},
 	} {
 		a := Advice{Bottleneck: c.before, Summary: "before"}.WithCapacity([]findings.Finding{c.found})
 		if a.Bottleneck != c.after || !strings.Contains(a.Text(), c.want) {

@@ -70,6 +70,11 @@ func (c *cluster) gateNotes(recommended string) (notes []string) {
 			notes = append(notes, fmt.Sprintf("Waiting at the gate %s takes %s of the request time.", g.name, percent(share)))
 		}
 	}
+	for _, r := range gates.Refusals {
+		if n := c.total(r.Gate).Refused; n > 0 && (recommended == "" || r.Setting != recommended) {
+			notes = append(notes, fmt.Sprintf("Requests rejected at the gate %s: %.0f.", r.Gate, n))
+		}
+	}
 	for _, name := range notedGates {
 		if m, share := c.share(limit{setting: name, unit: senders}); share >= 2*significant {
 			notes = append(notes, fmt.Sprintf("On %s, work waits at the gate %s %s of the time.", m.Name, name, percent(share)))

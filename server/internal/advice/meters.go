@@ -1,8 +1,11 @@
 package advice
 
 import (
+	"strings"
 	"time"
 
+	"sluice/internal/calls"
+	"sluice/internal/cause"
 	"sluice/internal/pacer"
 	"sluice/tracing"
 )
@@ -10,7 +13,7 @@ import (
 // Meters are a member's counters, either since its start or over an interval.
 type Meters struct {
 	Seconds   float64           `json:"seconds"`
-	Writes    Timing            `json:"writes"` // unary requests that may write, from arrival to response
+	Writes    Timing            `json:"writes"` // requests that go through the log, from arrival to response
 	Reads     Timing            `json:"reads"`
 	Quorum    Timing            `json:"quorum"`    // on the leader: batches waiting for others after its own sync
 	Mailboxes map[string]Timing `json:"mailboxes"` // received messages and their waits
@@ -23,6 +26,13 @@ type Meters struct {
 	Paused Timing             `json:"paused,omitzero"`
 	Behind float64            `json:"behind_s,omitempty"` // time during which a watcher was not up to date
 	Lag    float64            `json:"lag,omitempty"`      // the revisions that the slowest lacked, times that time
+
+	// Members before 0.8.0 do not report these.
+	Calls calls.Record       `json:"calls,omitzero"`
+	Ages  map[string]float64 `json:"ages_s,omitempty"` // by the keys of Blame: the time since it was last substantial
+	// The means of a minute hide a cause that took a part of it, so these two are summed up second by second.
+	Felt    map[string]float64 `json:"felt_s,omitempty"`    // by cause: the time in which it clearly slowed the requests
+	Crowded float64            `json:"crowded_s,omitempty"` // the time in which other programs took the CPU
 }
 
 // Timing is a number of events and the sum of their durations.
@@ -51,7 +61,11 @@ type Gate struct {
 func (m Meters) Requests() Timing { return m.Writes.add(m.Reads, 1) }
 
 // Sub returns the meters of the interval from an earlier reading to m.
-func (m Meters) Sub(earlier Meters) Meters { return m.add(earlier, -1) }
+func (m Meters) Sub(earlier Meters) Meters {
+	d := m.add(earlier, -1)
+	d.Calls = m.Calls.Since(earlier.Calls)
+	return d
+}
 
 // add returns m + sign*o. No counter falls below zero: the mailboxes of a removed peer take their counts with them.
 func (m Meters) add(o Meters, sign float64) Meters {
@@ -119,7 +133,7 @@ func UnderLoad(readings []Meters) Meters {
 	var intervals []Meters
 	var peak Timing
 	for i := 1; i < len(readings); i++ {
-		d := readings[i].Sub(readings[i-1])
+		d := readings[i].add(readings[i-1], -1)
 		intervals = append(intervals, d)
 		peak = Timing{max(peak.Count, d.load().Count), max(peak.Seconds, d.load().Seconds)}
 	}
@@ -131,7 +145,36 @@ func UnderLoad(readings []Meters) Meters {
 			sum.Blame = addMaps(sum.Blame, d.Blame, 1, add)
 		}
 	}
+	sum.Calls = readings[len(readings)-1].Calls.Since(readings[0].Calls)
+	sum.followCauses(intervals)
 	return sum
+}
+
+// followCauses sets Ages, Felt and Crowded.
+func (m *Meters) followCauses(intervals []Meters) {
+	m.Ages, m.Felt = tally{}, tally{}
+	peaks := tally{}
+	for _, d := range intervals {
+		for key := range m.Ages {
+			m.Ages[key] += d.Seconds
+		}
+		byCause := tally{}
+		for key, seconds := range d.Blame {
+			if peaks[key] = max(peaks[key], seconds); seconds >= 2*quietShare*peaks[key] {
+				m.Ages[key] = 0
+			}
+			verdict, _, _ := strings.Cut(key, " ")
+			byCause[cause.Of(verdict)] += seconds
+		}
+		for kind, seconds := range byCause {
+			if n := d.Requests().Count; n >= requestsMin && seconds >= 2*feltSeconds*n {
+				m.Felt[kind] += d.Seconds
+			}
+		}
+		if d.crowdedOut() && d.CPU.RunQueue > d.CPU.Wall {
+			m.Crowded += d.Seconds
+		}
+	}
 }
 
 // load is the member's requests and the entries that it applies for other members.

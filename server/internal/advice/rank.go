@@ -3,17 +3,25 @@ package advice
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
+	"sluice/internal/calls"
 	"sluice/internal/cause"
 )
 
 const (
 	// feltSeconds is the cost per request from which a cause matters even though nothing is saturated.
 	feltSeconds = 5e-3
-	// slowSync and slowQuorum are the mean times from which a disk and a link matter under load.
-	slowSync, slowQuorum = 2e-3, 1e-3
+	// slowQuorum is the mean time from which a link matters under load.
+	slowQuorum = 1e-3
+	// slowWeight is how much more the time of a slow call counts.
+	slowWeight = 4
+	// slowSecondsMin is the total time of slow calls from which their cause deserves a cure.
+	slowSecondsMin = 1
+	// endedAfter is the time in seconds without a cause after which it has ended.
+	endedAfter = 3
 	// queueMin is the number of requests in flight from which the cluster is under load.
 	queueMin = 3
 	// rankedShareMin is the least share of the explained waiting that a cause must have.
@@ -28,7 +36,8 @@ const (
 type wait struct {
 	kind                   Bottleneck
 	verdict, where, called string
-	seconds                float64
+	seconds, age           float64
+	slow                   calls.Group // if it comes from the record, and not from the survey
 }
 
 // tally is seconds by name.
@@ -49,6 +58,8 @@ func (t tally) leading() []string {
 type suspect struct {
 	kind                    Bottleneck
 	seconds, share          float64
+	weight, age             float64
+	slow                    calls.Group
 	verdicts, where, called tally
 }
 
@@ -60,41 +71,91 @@ func (c *cluster) resource() Bottleneck {
 	return c.suspects[0].kind
 }
 
-// rank sets the suspects. Waits at limits are left to the rules that know which setting to raise.
+// rank sets the suspects.
 func (c *cluster) rank() {
 	c.judged = c.slowest()
-	byKind := map[Bottleneck]*suspect{}
-	var total, explained float64
+	var waits []wait
+	var total float64
 	for _, m := range c.judged {
-		total += waited(m)
-		for _, w := range c.waits(m) {
-			if w.kind == Setting || w.kind == cause.Unknown || w.seconds <= 0 {
-				continue
-			}
-			s := cmp.Or(byKind[w.kind], &suspect{kind: w.kind, verdicts: tally{}, where: tally{}, called: tally{}})
-			byKind[w.kind], s.seconds, explained = s, s.seconds+w.seconds, explained+w.seconds
-			s.verdicts[w.verdict] += w.seconds
-			s.where[w.where] += w.seconds
-			s.called[w.called] += w.seconds
-		}
+		waits, total = append(waits, c.waits(m)...), total+waited(m)
 	}
-	for _, s := range byKind {
-		if s.share = min(ratio(s.seconds, total), 1); s.seconds >= rankedShareMin*explained && c.matters(s) {
-			c.suspects = append(c.suspects, *s)
-		}
+	for _, m := range c.members {
+		waits = append(waits, c.slowWaits(m, m.Meters.Calls)...)
 	}
-	slices.SortFunc(c.suspects, func(a, b suspect) int {
-		return cmp.Or(cmp.Compare(c.weight(b), c.weight(a)), cmp.Compare(a.kind, b.kind))
-	})
+	c.suspects = slices.DeleteFunc(c.suspect(waits), func(s suspect) bool { return !c.matters(s) })
+	for i, s := range c.suspects {
+		c.suspects[i].share = min(ratio(max(s.seconds, s.slow.Seconds), total), 1)
+	}
 }
 
-// weight halves the waiting for CPUs that the load itself keeps busy. Clients that send as fast as they can spend all
-// the time there that no fault takes.
-func (c *cluster) weight(s suspect) float64 {
-	if s.kind == CPU && !c.crowdedOut(s) {
-		return s.seconds / 2
+// suspect returns the main causes, the largest first. Waits at limits are left to the rules that know which
+// setting to raise. A wait without a cause counts if it is for a member that reports nothing.
+func (c *cluster) suspect(waits []wait) (ranked []suspect) {
+	byKind := map[Bottleneck][]wait{}
+	for _, w := range waits {
+		if w.kind != Setting && (w.kind != Unknown || slices.Contains(c.unmetered, w.where)) && w.weight() > 0 &&
+			w.where != cause.Unknown { // a member that has been removed needs no cure
+			byKind[w.kind] = append(byKind[w.kind], w)
+		}
 	}
-	return s.seconds
+	for _, list := range byKind {
+		ranked = append(ranked, sumUp(list))
+	}
+	// Clients that send as fast as they can wait for a CPU whenever no fault holds them up, and so ever since it ended.
+	discount, explained := 0.5, 0.0
+	if slices.ContainsFunc(ranked, func(s suspect) bool { return s.kind != CPU && s.age > endedAfter && c.matters(s) }) {
+		discount = 0.9
+	}
+	for i, s := range ranked {
+		if s.kind == CPU && !c.crowdedOut(s) {
+			ranked[i].weight -= discount*s.seconds + (s.weight-s.seconds)/2
+		}
+		explained += ranked[i].weight
+	}
+	ranked = slices.DeleteFunc(ranked, func(s suspect) bool { return s.weight < rankedShareMin*explained })
+	slices.SortFunc(ranked, func(a, b suspect) int {
+		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.kind, b.kind))
+	})
+	return ranked
+}
+
+func (w wait) weight() float64 { return w.seconds + slowWeight*w.slow.Seconds }
+
+// sumUp adds waits of one kind. Its age is that of the newest wait that is not negligible. If slow calls
+// have most of the weight, only they count.
+func sumUp(waits []wait) suspect {
+	s := suspect{kind: waits[0].kind, age: math.Inf(1), verdicts: tally{}, where: tally{}, called: tally{}}
+	for _, w := range waits {
+		s.seconds, s.weight = s.seconds+w.seconds, s.weight+w.weight()
+		s.verdicts[w.verdict] += w.weight()
+		s.where[w.where] += w.weight()
+		s.called[w.called] += w.weight()
+		if w.slow.Count > 0 {
+			s.slow = s.slow.Add(w.slow)
+		}
+	}
+	for _, w := range waits {
+		if w.weight() >= s.weight/float64(2*len(waits)) && (w.slow.Count > 0 || 2*s.seconds > s.weight) {
+			s.age = min(s.age, w.age)
+		}
+	}
+	return s
+}
+
+// slowWaits returns the verdicts of a member's slow calls, and its pauses.
+func (c *cluster) slowWaits(m Member, r calls.Record) (waits []wait) {
+	for _, g := range r.Groups {
+		w := wait{verdict: g.Name, where: cmp.Or(g.Where, m.Name), called: m.Name, age: g.Age, slow: g}
+		switch g.Outcome {
+		case calls.Paused:
+			w.verdict, w.slow.Seconds = "follower", max(unseen(m.Meters), g.Seconds)
+		case calls.Judged:
+		default:
+			continue
+		}
+		waits = append(waits, c.explain(w))
+	}
+	return waits
 }
 
 // slowest returns the members whose requests take the longest. Clients with a fixed number of requests in flight wait
@@ -127,17 +188,22 @@ func unseen(m *Meters) float64 {
 // waits divides the time of a member's requests among its causes.
 func (c *cluster) waits(m Member) []wait {
 	waits := []wait{
-		c.explain(wait{Pause, "follower", m.Name, m.Name, unseen(m.Meters)}),
-		{Leader, "", m.Name, m.Name, m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait},
+		c.explain(wait{
+			verdict: "follower", where: m.Name, called: m.Name, seconds: unseen(m.Meters),
+			age: m.Meters.Calls.Total(calls.Paused).Age,
+		}),
+		{
+			kind: Leader, where: m.Name, called: m.Name, age: m.Meters.Calls.Total(calls.Slow).Age,
+			seconds: m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait,
+		},
 	}
 	blame, sampled := c.blame(m)
 	for key, seconds := range blame {
 		verdict, where, _ := strings.Cut(key, " ")
-		if where == cause.Unknown { // a member that has been removed needs no cure
-			continue
-		}
-		seconds *= ratio(m.Meters.Requests().Seconds, sampled)
-		waits = append(waits, c.explain(wait{Bottleneck(cause.Of(verdict)), verdict, cmp.Or(where, m.Name), m.Name, seconds}))
+		waits = append(waits, c.explain(wait{
+			verdict: verdict, where: cmp.Or(where, m.Name), called: m.Name, age: m.Meters.Ages[key],
+			seconds: seconds * ratio(m.Meters.Requests().Seconds, sampled),
+		}))
 	}
 	return waits
 }
@@ -159,29 +225,25 @@ func (c *cluster) blame(m Member) (blame tally, sum float64) {
 
 // explain uses the meters to find the cause of a wait whose verdict names only a step.
 func (c *cluster) explain(w wait) wait {
+	w.kind = Bottleneck(cause.Of(w.verdict))
 	if m := c.meters(w.where); w.kind == Pause {
 		// A stopped process does not wait for a CPU, so it can have starved only for the rest of the time.
 		share, why := m.CPU.Starved()
-		if share >= 1-ratio(m.Paused.Seconds, m.Seconds)/4 && m.crowdedOut() || why != cause.CPU && share >= significant {
+		if share >= 1-ratio(m.Paused.Seconds, m.Seconds)/4 && m.crowdedOut() || why != cause.CPU && share >= significant ||
+			m.Crowded > 0 && c.slowSeconds(CPU, w.where) > c.slowSeconds(Pause, w.where) {
 			w.kind, w.verdict = CPU, why
 		}
 	}
 	if (w.kind == Flood || w.kind == Watchers) && c.meters(w.where).crowdedOut() { // any load is too much for that member
 		w.kind = CPU
 	}
-	if w.kind != cause.Unknown {
+	if w.kind != Unknown || w.where == cause.Unknown || slices.Contains(c.unmetered, w.where) {
 		return w
 	}
 	remote := w.verdict == "forward" || w.verdict == "quorum" || w.verdict == "barrier"
-	bySync := slices.SortedFunc(slices.Values(c.members), func(a, b Member) int {
-		return cmp.Compare(a.Meters.sync(), b.Meters.sync())
-	})
-	deciding := bySync[len(bySync)/2] // its sync completes a quorum
 	switch busiest, pressure := c.worst(cpuPressure); {
 	case !remote && c.meters(w.where).databaseBehind() >= 2*significant:
 		w.kind = Disk
-	case w.verdict == "quorum" && !deciding.Leader && deciding.Meters.sync() >= max(slowSync, c.quorumWait()/3):
-		w.kind, w.where = Disk, deciding.Name
 	case pressure >= 1:
 		w.kind, w.where = CPU, busiest.Name
 	case remote:
@@ -192,39 +254,46 @@ func (c *cluster) explain(w wait) wait {
 	return w
 }
 
-// matters reports whether clients feel a cause, or it is a saturated resource.
-func (c *cluster) matters(s *suspect) bool {
-	var requests float64
+// slowSeconds returns the time of the slow calls whose verdicts name a cause on a member.
+func (c *cluster) slowSeconds(kind Bottleneck, where string) (sum float64) {
+	for _, g := range c.record.Groups {
+		if g.Outcome == calls.Judged && g.Where == where && cause.Of(g.Name) == string(kind) {
+			sum += g.Seconds
+		}
+	}
+	return sum
+}
+
+// matters reports whether a cause has made calls slow, or clients feel it, or it is a saturated resource.
+func (c *cluster) matters(s suspect) bool {
+	var requests Timing
 	for _, m := range c.judged {
-		requests += m.Meters.Requests().Count
+		requests = requests.add(m.Meters.Requests(), 1)
 	}
-	m := c.meters(s.where.leading()[0])
-	switch _, pressure := c.worst(cpuPressure); s.kind {
-	case Disk:
-		return m.diskBusy() >= saturated || m.databaseBehind() >= 2*significant || m.sync() >= feltSeconds ||
-			s.seconds >= 2*feltSeconds*requests || m.sync() >= slowSync && c.inFlight() >= queueMin
-	case CPU:
-		if pressure >= 1 && c.inFlight() >= queueMin {
-			return true
-		}
-	case Network:
-		if c.quorumWait() >= slowQuorum && c.inFlight() >= queueMin {
-			return true
-		}
-	default:
-		if s.share >= 2*significant && (s.kind != Pause || m.Paused.Count > 1) {
-			return true
-		}
+	m, loaded := c.meters(s.where.leading()[0]), c.inFlight() >= queueMin
+	switch _, pressure := c.worst(cpuPressure); {
+	case s.slow.Seconds >= slowSecondsMin || s.seconds >= feltSeconds*requests.Count,
+		slices.ContainsFunc(c.members, func(m Member) bool { return m.Meters.Felt[string(s.kind)] > 0.9 }):
+		return true
+	case s.kind == Disk:
+		return m.diskBusy() >= saturated || m.databaseBehind() >= 2*significant ||
+			loaded && 2*s.seconds >= requests.Seconds
+	case s.kind == CPU:
+		return loaded && pressure >= 1
+	case s.kind == Network || s.kind == Unknown:
+		return loaded && c.quorumWait() >= slowQuorum
 	}
-	return s.seconds >= feltSeconds*requests
+	return s.seconds >= 2*significant*requests.Seconds && (s.kind != Pause || m.Paused.Count > 1)
 }
 
 // member returns the named member, with empty meters if it has reported none.
 func (c *cluster) member(name string) Member {
-	if i := slices.IndexFunc(c.members, func(m Member) bool { return m.Name == name }); i >= 0 {
-		return c.members[i]
+	m := Member{Name: name}
+	if i := slices.IndexFunc(c.all, func(m Member) bool { return m.Name == name }); i >= 0 {
+		m = c.all[i]
 	}
-	return Member{Name: name, Meters: &Meters{}}
+	m.Meters = cmp.Or(m.Meters, &Meters{})
+	return m
 }
 
 func (c *cluster) meters(name string) *Meters { return c.member(name).Meters }

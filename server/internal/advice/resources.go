@@ -1,5 +1,7 @@
 package advice
 
+import "slices"
+
 const (
 	// saturated is the utilization from which a disk, a stage or the CPUs count as fully used.
 	saturated = 0.8
@@ -22,7 +24,7 @@ func (m *Meters) cpuUsed() float64 {
 }
 
 // crowdedOut reports whether a member waits for a CPU far longer than it runs.
-func (m *Meters) crowdedOut() bool { return m.CPU.RunQueue > 15*m.CPU.Used }
+func (m *Meters) crowdedOut() bool { return m.CPU.RunQueue > 15*m.CPU.Used || m.Crowded > 1.5 }
 
 // busiestStage considers the stages that only compute.
 func (m *Meters) busiestStage() string {
@@ -54,4 +56,18 @@ func (c *cluster) usesItsCPU() bool {
 func (c *cluster) quorumWait() float64 {
 	_, wait := c.worst(func(m Member) float64 { return m.Meters.Quorum.mean() })
 	return wait
+}
+
+// quorumAck returns the least time in which enough voters have lately acknowledged an entry, or 0 if that is unknown.
+func (c *cluster) quorumAck() float64 {
+	var acks []float64
+	for _, m := range c.all {
+		if !m.Learner && !m.Leader && m.Ack > 0 {
+			acks = append(acks, m.Ack)
+		}
+	}
+	if slices.Sort(acks); len(acks) == 0 {
+		return 0
+	}
+	return acks[(len(acks)-1)/2]
 }

@@ -2,7 +2,10 @@ package advice
 
 import (
 	"fmt"
+	"slices"
 
+	"sluice/internal/calls"
+	"sluice/internal/gates"
 	"sluice/runtime/settings"
 )
 
@@ -181,37 +184,38 @@ func (c *cluster) smallBatches() *Advice {
 // refusedShare is the part of the requests from which refusals matter.
 const refusedShare = 0.02
 
-// refusals recommends raising a limit that rejects requests, or that drops messages to peers.
+// refusals names a limit that rejects many requests, or that drops messages to peers.
 func (c *cluster) refusals() *Advice {
-	for _, name := range []string{"waiting-max", "waiting-bytes-max", "commit-apply-gap", "mailbox-peer-log"} {
-		refused := c.total(name).Refused
-		if refused < requestsMin || refused < refusedShare*c.writes.Count {
+	return c.refusalsFrom(max(requestsMin, refusedShare*c.writes.Count))
+}
+
+func (c *cluster) refusalsFrom(least float64) *Advice {
+	const peerLog = "mailbox-peer-log"
+	for _, r := range append(slices.Clone(gates.Refusals), gates.Refusal{Gate: peerLog, Setting: peerLog}) {
+		m, _ := c.worst(func(m Member) float64 { return m.Meters.Gates[r.Gate].Refused })
+		refused, what := c.total(r.Gate).Refused, "requests were rejected"
+		a := &Advice{Bottleneck: Setting, Setting: r.Setting, Members: []string{m.Name}}
+		a.setAge(c.record.Total(calls.Refused).Age, 0)
+		switch {
+		case r.Setting == "memory-limit" && refused >= min(least, 3): // such a request fails however often it is tried
+			a.Summary = fmt.Sprintf("The memory limit of %s %s large responses. Read fewer keys at a time, or give that "+
+				"member more memory and restart it.", m.Name, a.tense("rejects", "rejected"))
+		case refused < least || r.Setting == "":
 			continue
-		}
-		m, _ := c.worst(func(m Member) float64 { return m.Meters.Gates[name].Refused })
-		// At their defaults these two signal a member that has fallen behind, which a longer queue does not cure.
-		if (name == "commit-apply-gap" || name == "mailbox-peer-log") && !belowDefault(name, m) {
-			continue
-		}
-		if a := c.raise(name, m); a != nil {
-			what := "requests were rejected"
-			if name == "mailbox-peer-log" {
-				what = "batches of entries for peers were dropped"
-			}
-			a.Evidence = []string{fmt.Sprintf("%.0f %s at this limit, most of them on %s.", refused, what, m.Name)}
-			return a
-		}
-	}
-	for _, gate := range []string{
-		"share-requests-per-second", "share-bytes-per-second", "share-waiting-max", "share-keys-max", "share-bytes-max",
-	} {
-		if refused := c.total(gate).Refused; refused >= requestsMin && refused >= refusedShare*c.writes.Count {
-			return &Advice{
-				Bottleneck: Setting, Setting: "admission-shares",
-				Summary:  "A rule of admission-shares is the bottleneck. If that is not intended, relax the rule.",
-				Evidence: []string{fmt.Sprintf("%.0f requests were rejected at the gate %s.", refused, gate)},
+		case r.Intended:
+			a.Summary = "A rule of admission-shares " + a.is() + " the bottleneck. If that is not intended, relax the rule."
+		case (r.Gate == "commit-apply-gap" || r.Gate == peerLog) && !belowDefault(r.Gate, m):
+			continue // at their defaults, these signal a member that has fallen behind, which a longer queue does not cure
+		default:
+			if a = c.raise(r.Gate, m); a == nil {
+				continue
 			}
 		}
+		if r.Gate == peerLog {
+			what = "batches of entries for peers were dropped"
+		}
+		a.note("%.0f %s at the gate %s, most of them on %s.", refused, what, r.Gate, m.Name)
+		return a.withAge()
 	}
 	return nil
 }

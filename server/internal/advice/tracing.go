@@ -25,7 +25,8 @@ func sampled(m Member) float64 {
 // for a sampled write, so the member that samples need not be the one that is short of CPU time.
 func (c *cluster) tracingCost() *Advice {
 	m, share := c.worst(sampled)
-	if share*perMillion < costlyRate || c.resource() != CPU || !c.usesItsCPU() {
+	if share*perMillion < costlyRate || c.resource() != CPU || !c.usesItsCPU() ||
+		!strings.HasPrefix(c.describe(c.suspects[0]).Summary, "CPU time") { // otherwise certain calls use it up
 		return nil
 	}
 	return &Advice{

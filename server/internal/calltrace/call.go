@@ -121,7 +121,16 @@ func Long(ctx context.Context, tracer *tracing.Tracer, method string) (context.C
 
 // End ends a call or step, like the function End. c may be nil.
 func (c *Call) End(err error, bytes int) {
-	if c == nil || c.requests.Load() > 0 {
+	if c == nil {
+		return
+	}
+	if c.requests.Load() > 0 {
+		if s := status.Convert(err); s.Code() == codes.Unavailable { // as when the member loses its leader
+			now := tracing.Clock()
+			c.tracer.Count(&tracing.Trip{
+				Method: c.trip.Method, Arrived: now, Ended: now, Waits: true, Code: uint32(s.Code()), Error: s.Message(),
+			})
+		}
 		return
 	}
 	if c.trip.Waits && !c.trip.Step {

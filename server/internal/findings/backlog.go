@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"sluice/internal/condition"
+	"sluice/internal/gates"
 	"sluice/internal/text"
 )
 
@@ -14,10 +15,6 @@ const (
 	// watchLagMax is the number of revisions by which a watcher may be behind.
 	watchLagMax = 10000
 )
-
-// overloadGates reject requests because the member cannot keep up. The other gates have findings of their own, or
-// reject what a client or an operator has asked for.
-var overloadGates = []string{"waiting-max", "waiting-bytes-max", "commit-apply-gap", "raft-uncommitted-bytes"}
 
 // behind reports a member that lacks entries which the leader had applied before its window began.
 func (c Cluster) behind(m Member) []condition.Condition {
@@ -35,8 +32,12 @@ func (c Cluster) behind(m Member) []condition.Condition {
 
 // backlog returns the conditions about work that a member rejects or has fallen behind with.
 func (f *Figures) backlog() (found []condition.Condition) {
-	for _, gate := range overloadGates {
-		if rate := f.Rejected[gate]; rate > 0 {
+	for _, r := range gates.Refusals {
+		if rate := f.Rejected[r.Gate]; rate > 0 && !r.Intended && !r.Reported {
+			gate := r.Gate
+			if r.Setting != "" && r.Setting != gate {
+				gate += ", because of its " + r.Setting
+			}
 			found = append(found,
 				condition.Rejecting.Warn("{member} rejects %.1f requests a second at the gate %s.", rate, gate))
 		}

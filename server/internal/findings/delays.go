@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/internal/condition"
 	"sluice/internal/text"
 )
@@ -65,20 +66,30 @@ func stuckLevel(d time.Duration) condition.Level {
 	return condition.Warn
 }
 
+// SlowCalls reports a member whose clients keep waiting. r covers the last seconds.
+func SlowCalls(r calls.Record) []condition.Condition {
+	const countMin, shareMin, ageMax = 10, 0.1, 2.0
+	slow := r.Total(calls.Slow)
+	mean := slow.Seconds / max(slow.Count, 1)
+	return condition.If(slow.Count >= max(countMin, shareMin*r.Count) && mean > 2*StuckAbove.Seconds() &&
+		slow.Age < ageMax,
+		condition.Slow.Warn("%s of the calls to {member} are slow, and take %s on average.",
+			Percent(min(slow.Count/max(r.Count, 1), 1)), calls.Duration(mean)))
+}
+
+// Idle is the Summary of a cluster without load.
+const Idle = "The cluster is idle."
+
 // Summary describes the load of a cluster without findings.
 func Summary(c Cluster) string {
 	const busyMin = 0.3
 	var reads, writes, busy float64
-	var wait time.Duration
 	var busiest string
 	for _, m := range c.Members {
 		if m.Figures == nil {
 			continue
 		}
 		reads, writes = reads+m.Figures.Reads, max(writes, m.Figures.Writes) // every member applies every write
-		for _, b := range m.Figures.Mailboxes {
-			wait = max(wait, b.WaitP99)
-		}
 		for _, s := range m.Figures.Stages {
 			if s.Busy >= busyMin && s.Busy > busy {
 				busy, busiest = s.Busy, fmt.Sprintf(" The busiest stage is %s on %s, at %s.", s.Name, m.name(), Percent(s.Busy))
@@ -86,8 +97,7 @@ func Summary(c Cluster) string {
 		}
 	}
 	if reads+writes < 1 {
-		return "The cluster is idle."
+		return Idle
 	}
-	return fmt.Sprintf("No stalls: %s and %s per second. The p99 wait is at most %s in every mailbox.%s",
-		counted(writes, "write"), counted(reads, "read"), text.Duration(wait), busiest)
+	return fmt.Sprintf("%s and %s per second.%s", counted(writes, "write"), counted(reads, "read"), busiest)
 }

@@ -92,10 +92,10 @@ type Stage struct {
 
 // Mailbox is the state of a queue.
 type Mailbox struct {
-	Name            string
-	Capacity        int
-	Fill            float64 // 0 to 1, by messages or bytes
-	Oldest, WaitP99 time.Duration
+	Name     string
+	Capacity int
+	Fill     float64 // 0 to 1, by messages or bytes
+	Oldest   time.Duration
 }
 
 // Assess returns the members' own conditions and those that follow from comparing the members, the most serious first.

@@ -366,9 +366,7 @@ func TestSummaryDescribesTheLoad(t *testing.T) {
 		m.Figures.Reads, m.Figures.Writes = 10, 500
 	}
 	c.Members[1].Figures.Stages = []Stage{{Name: "persist", Busy: 0.6}}
-	c.Members[2].Figures.Mailboxes = []Mailbox{{WaitP99: 1500 * time.Microsecond}}
-	want := "No stalls: 500 writes and 30 reads per second. The p99 wait is at most 1.5 ms in every mailbox. " +
-		"The busiest stage is persist on m2, at 60 %."
+	want := "500 writes and 30 reads per second. The busiest stage is persist on m2, at 60 %."
 	if got := Summary(c); got != want {
 		t.Error(got)
 	}

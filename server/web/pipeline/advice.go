@@ -2,7 +2,9 @@ package pipeline
 
 import (
 	"cmp"
+	"time"
 
+	"sluice/internal/calls"
 	"sluice/server/internal/advice"
 )
 
@@ -17,6 +19,10 @@ type Tuning struct {
 	Totals   advice.Meters     `json:"totals"`             // since the member's start
 	// Recent covers the seconds under load in the last minute, or since the last change of a setting.
 	Recent advice.Meters `json:"recent"`
+	// Calls covers the whole last minute. Members before 0.8.0 report neither it nor the next two.
+	Calls *calls.Record      `json:"calls,omitempty"`
+	Work  calls.Work         `json:"work,omitzero"`
+	Acks  map[string]float64 `json:"acks_s,omitempty"` // by ID: see tracing.Tracer.FastestAcks
 	Process
 }
 
@@ -30,9 +36,18 @@ type Process struct {
 // SettingsChanged makes the advice disregard what was measured under the previous settings.
 func (p *Pipeline) SettingsChanged() { p.history.restart() }
 
-func (p *Pipeline) tuning() *Tuning {
+func (p *Pipeline) tuning(withKeys bool) *Tuning {
 	t := &Tuning{Settings: map[string]string{}}
 	t.Totals, t.Recent = p.history.report()
+	if tracer := p.cfg.Tracer; tracer != nil {
+		t.Calls, t.Work, t.Acks = new(p.history.calls(historyMax)), tracer.HeaviestWork(), map[string]float64{}
+		if !withKeys {
+			t.Work.Prefix = ""
+		}
+		for id, took := range tracer.FastestAcks() {
+			t.Acks[hex(id)] = time.Duration(took).Seconds()
+		}
+	}
 	if p.cfg.Instance != nil {
 		t.Instance = p.cfg.Instance()
 	}
@@ -61,10 +76,19 @@ type Report struct {
 // Advise judges the interval since an earlier report of the same cluster, or the last minute if since is the zero
 // Report. The result has no command.
 func (r Report) Advise(since Report) Advice {
+	found, _ := r.Cluster.Assess()
+	return advice.Advise(r.members(since), r.Cluster.Leader != "").WithCapacity(found)
+}
+
+func (r Report) members(since Report) []advice.Member {
 	members := make([]advice.Member, len(r.Cluster.Members))
 	for i, m := range r.Cluster.Members {
 		members[i] = advice.Member{
 			Name: cmp.Or(m.Name, m.ID), Leader: m.ID == r.Cluster.Leader, ID: m.ID, ClientURL: m.ClientURL, Learner: m.Learner,
+			Etcd: m.Reach == Foreign,
+		}
+		if leader := r.Tuning[r.Cluster.Leader]; leader != nil {
+			members[i].Ack = leader.Acks[m.ID]
 		}
 		if m.Figures != nil {
 			members[i].Host, members[i].User = mainSender(m.Figures.Clients)
@@ -74,13 +98,15 @@ func (r Report) Advise(since Report) Advice {
 			continue
 		}
 		members[i].Settings, members[i].Ceilings, members[i].Meters = t.Settings, t.Ceilings, &t.Recent
-		members[i].Tracing = t.Tracing
+		members[i].Tracing, members[i].Calls, members[i].Work = t.Tracing, t.Calls, t.Work
 		if before := since.Tuning[m.ID]; before != nil && before.Instance == t.Instance { // else it has restarted
 			members[i].Meters = new(t.Totals.Sub(before.Totals))
+			if t.Calls != nil {
+				members[i].Calls = &members[i].Meters.Calls
+			}
 		}
 	}
-	found, _ := r.Cluster.Assess()
-	return advice.Advise(members, r.Cluster.Leader != "").WithCapacity(found)
+	return members
 }
 
 // mainSender returns the client that has sent two thirds of the bytes, if there is one.

@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"sluice/internal/condition"
+	"sluice/server/internal/findings"
 )
 
 // conditions returns this member's lists: what its components report, and what the meters in f show.
@@ -19,6 +20,7 @@ func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
 	}
 	leader, _ := p.cfg.Standing()
 	list := append(p.cfg.Conditions.List(), f.assessable().Conditions(leader == p.cfg.Self)...)
+	list = append(list, findings.SlowCalls(p.history.calls(int(longWindow/sampleEvery)))...)
 	found = []Finding{}
 	for _, c := range condition.About(hex(p.cfg.Self), name, list...) {
 		if c.Kind == condition.Notice {

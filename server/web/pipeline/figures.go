@@ -3,6 +3,7 @@ package pipeline
 import (
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/memory"
 	"sluice/tracing"
@@ -23,6 +24,13 @@ type Cluster struct {
 	Summary  string    `json:"summary,omitempty"` // of the load, if there are no findings
 	// Notices are events of the last day that need no repair, such as the replacement of a member.
 	Notices []Finding `json:"notices,omitempty"`
+	Calls   *Calls    `json:"calls,omitempty"` // nil from an older member
+}
+
+// Calls is what the clients of all members have experienced in the last minute.
+type Calls struct {
+	Record calls.Record `json:"record"`
+	Text   string       `json:"text"`
 }
 
 // Reach says how a member's figures came.

@@ -36,7 +36,9 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 		}
 	}
 	if found = findings.Assess(in); len(found) == 0 {
-		summary = findings.Summary(in)
+		if summary = findings.Summary(in); c.Calls != nil && (summary != findings.Idle || c.Calls.Record.Troubled()) {
+			summary += " " + c.Calls.Text
+		}
 	}
 	return found, summary
 }
@@ -118,7 +120,7 @@ func (f *Figures) assessable() *findings.Figures {
 		}
 		// Members of the first release count events as waiting even if nobody watches.
 		if b.Name != "watch" || f.Watch.Streams > 0 {
-			box.Oldest, box.WaitP99 = fromMicros(b.Oldest), fromMicros(b.Wait.P99)
+			box.Oldest = fromMicros(b.Oldest)
 		}
 		out.Mailboxes = append(out.Mailboxes, box)
 	}

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"sluice/internal/calls"
 	"sluice/internal/clientapi"
 	"sluice/internal/mailboxes"
 	"sluice/server/internal/advice"
@@ -20,11 +21,13 @@ const electionSeconds = 0.5
 // history keeps the last minute's readings of the meters that the advice needs.
 type history struct {
 	metrics *tracing.Metrics
+	tracer  *tracing.Tracer // may be nil
 	cpu     *tracing.CPUMeter
 	uptime  func() time.Duration
 
 	mu          sync.Mutex      // guards the fields below: Run and SettingsChanged write, requests read
 	readings    []advice.Meters // oldest first
+	records     []calls.Record  // likewise; no change of a setting or the leader clears them
 	behind, lag float64         // see advice.Meters
 	leaders     float64         // changes of the leader up to the newest reading
 }
@@ -41,12 +44,23 @@ func (h *history) sample() {
 		h.readings = slices.Delete(h.readings, 0, 1)
 	}
 	h.readings = append(h.readings, h.read(h.cpu.Sample()))
+	h.records = append(h.records[max(len(h.records)+1-historyMax, 0):], h.readings[len(h.readings)-1].Calls)
 	// After a transfer, the waits under the old leader would be blamed on the new one. Those for an election stay.
 	leaders, latest := tracing.Value(h.metrics.LeaderChanges), h.readings[max(len(h.readings)-2, 0):]
 	if leaders != h.leaders && latest[len(latest)-1].Sub(h.readings[0]).Gates["no-leader"].Closed < electionSeconds {
 		h.readings = slices.Clone(latest)
 	}
 	h.leaders = leaders
+}
+
+// calls returns the record of about the last n samples.
+func (h *history) calls(n int) calls.Record {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.tracer == nil || len(h.records) == 0 {
+		return calls.Record{}
+	}
+	return h.tracer.Calls().Record.Since(h.records[max(len(h.records)-n, 0)])
 }
 
 // restart forgets everything before now.
@@ -72,14 +86,7 @@ func (h *history) read(cpu tracing.CPU) advice.Meters {
 		Blame: h.metrics.Metrics.Trace.Blame(), Paused: timing(tracing.DurationsReading(h.metrics.Trace.Paused.Read())),
 		Behind: h.behind, Lag: h.lag,
 	}
-	for _, r := range h.metrics.Requests() {
-		switch t := timing(r.Took); {
-		case r.Method == "Range":
-			m.Reads = t
-		case clientapi.IsWrite(r.Method):
-			m.Writes.Count, m.Writes.Seconds = m.Writes.Count+t.Count, m.Writes.Seconds+t.Seconds
-		}
-	}
+	h.readCalls(&m)
 	boxes, stages := h.metrics.Flow()
 	for _, box := range boxes {
 		s := box.Stats()
@@ -103,6 +110,22 @@ func (h *history) read(cpu tracing.CPU) advice.Meters {
 		}
 	}
 	return m
+}
+
+func (h *history) readCalls(m *advice.Meters) {
+	if h.tracer != nil {
+		c := h.tracer.Calls()
+		m.Calls, m.Reads = c.Record, advice.Timing{Count: c.Reads, Seconds: c.ReadSeconds}
+		m.Writes = advice.Timing{Count: c.Writes, Seconds: c.WriteSeconds}
+		return
+	}
+	for _, r := range h.metrics.Requests() {
+		t, sum := timing(r.Took), &m.Reads
+		if clientapi.IsWrite(r.Method) {
+			sum = &m.Writes
+		}
+		sum.Count, sum.Seconds = sum.Count+t.Count, sum.Seconds+t.Seconds
+	}
 }
 
 func timing(r tracing.DurationsReading) advice.Timing {

@@ -13,6 +13,7 @@ import (
 
 	"sluice/internal/condition"
 	"sluice/runtime/settings"
+	"sluice/server/internal/advice"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/privilege/hide"
 	"sluice/tracing"
@@ -97,6 +98,8 @@ type Config struct {
 	Health func() (Health, map[uint64]MemberHealth)
 	// Conditions has those of the member's components. Without it, State and Health are judged as an older member's.
 	Conditions *condition.Set
+	// Tracer has the record of the clients' calls. Without it, the advice sees only the mean times of unary calls.
+	Tracer *tracing.Tracer
 }
 
 // Pipeline is the page of one member. New makes it, Run keeps its readings.
@@ -145,7 +148,7 @@ func New(cfg Config) *Pipeline {
 		cfg: cfg, started: cfg.Now(), page: sync.OnceValue(newPage),
 		forPage: peers{timeout: askMax, ageMax: freshMax}, forTune: peers{timeout: reportAskMax},
 		sampler: sampler{metrics: cfg.Metrics, now: cfg.Now},
-		history: history{metrics: cfg.Metrics, cpu: tracing.NewCPUMeter()},
+		history: history{metrics: cfg.Metrics, tracer: cfg.Tracer, cpu: tracing.NewCPUMeter()},
 	}
 	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
 	if cfg.Conditions != nil {
@@ -220,22 +223,19 @@ func (p *Pipeline) watch() Watch {
 
 // ServePeer answers another member with this one's figures.
 func (p *Pipeline) ServePeer(w http.ResponseWriter, _ *http.Request) {
-	writeJSON(w, peerResponse{*p.Figures(), p.tuning()})
+	writeJSON(w, peerResponse{*p.Figures(), p.tuning(false)})
 }
 
 // Cluster are the figures of all members. It asks the others, and returns after askMax at the latest: who has not
 // answered by then is shown by what it has told last.
 func (p *Pipeline) Cluster(ctx context.Context) *Cluster {
-	return p.report(ctx, &p.forPage, p.Figures).Cluster
+	return p.report(ctx, &p.forPage, false).Cluster
 }
 
 // Report is like Cluster, but waits longer for the other members and never reuses their earlier responses. It also
 // names keys, in this member's quotas and conditions, unless ctx belongs to a request that may not see them.
 func (p *Pipeline) Report(ctx context.Context) Report {
-	if hide.Keys(ctx) {
-		return p.report(ctx, &p.forTune, p.Figures)
-	}
-	return p.report(ctx, &p.forTune, p.figuresWithKeys)
+	return p.report(ctx, &p.forTune, !hide.Keys(ctx))
 }
 
 // outline returns the cluster without its members.
@@ -255,10 +255,14 @@ func (k Known) member(reach Reach) Member {
 	}
 }
 
-func (p *Pipeline) report(ctx context.Context, others *peers, own func() *Figures) Report {
+func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Report {
+	own := p.Figures
+	if withKeys {
+		own = p.figuresWithKeys
+	}
 	c, known := p.outline(), p.cfg.Members()
 	p.ask(ctx, known, others)
-	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning()}}
+	r := Report{Cluster: c, Tuning: map[string]*Tuning{hex(p.cfg.Self): p.tuning(withKeys)}}
 	for _, k := range known {
 		m := k.member(Live)
 		at := len(c.Members)
@@ -274,6 +278,10 @@ func (p *Pipeline) report(ctx context.Context, others *peers, own func() *Figure
 		c.Members = slices.Insert(c.Members, at, m)
 	}
 	p.addHealth(c)
+	if p.cfg.Tracer != nil {
+		c.Calls = new(Calls)
+		c.Calls.Record, c.Calls.Text = advice.Experience(r.members(Report{}))
+	}
 	c.Findings, c.Summary = c.Assess()
 	c.Advice = new(p.pageAdvice(r))
 	return r

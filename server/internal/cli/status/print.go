@@ -15,6 +15,7 @@ import (
 	"sluice/internal/clientapi"
 	"sluice/internal/condition"
 	"sluice/internal/text"
+	"sluice/server/internal/advice"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/traceloss"
 	"sluice/server/web/pipeline"
@@ -222,7 +223,14 @@ func findingsText(c *pipeline.Cluster) string {
 	if len(c.Findings) == 0 {
 		blocks = append(blocks, paragraph("OK: ", "  ", c.Summary))
 	}
-	return strings.Join(blocks, "\n")
+	// The advice can know of slow calls to an etcd member, which the record lacks.
+	if c.Calls == nil || c.Advice == nil || !c.Calls.Record.Troubled() && c.Advice.Bottleneck != advice.Unknown {
+		return strings.Join(blocks, "\n")
+	}
+	if len(c.Findings) > 0 { // otherwise the summary has it
+		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
+	}
+	return strings.Join(blocks, "\n") + paragraph("Advice: ", "  ", advice.Headline(*c.Advice))
 }
 
 func name(m pipeline.Member) string { return cmp.Or(m.Name, m.ID) }

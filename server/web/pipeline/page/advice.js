@@ -1,10 +1,30 @@
 // The advice and the gates.
 
-function updateAdvice({ advice, findings }) {
+// pipeline.json names no key, so the culprit's prefix needs a request of its own, like the usage table.
+const culprit = { text: "", token: null, due: 0 };
+
+async function revealCulprit(token) {
+  if (performance.now() < culprit.due || usageDenied === token) return;
+  culprit.due = Infinity;
+  try {
+    const headers = token ? { Authorization: token } : {};
+    const response = await fetch("admin/cluster", { headers, cache: "no-store", credentials: "omit", signal: AbortSignal.timeout(10000) });
+    if (response.status === 404) return;
+    Object.assign(culprit, { text: (await response.json()).pipeline.advice.culprit, token });
+  } catch {
+    culprit.text = ""; // the line without the prefix stays
+  }
+  culprit.due = performance.now() + USAGE_POLL;
+}
+
+function updateAdvice({ advice, findings }, token) {
   const panel = byID("advice");
   panel.hidden = !advice || ["alarm", "capacity"].includes(advice.bottleneck); // these repeat a finding
   if (panel.hidden) return;
-  const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text));
+  if (advice.culprit) revealCulprit(token);
+  if (!advice.culprit || culprit.token !== token) culprit.text = "";
+  const evidence = advice.evidence.filter((text) => !findings.some((f) => f.text === text))
+    .map((text) => (text === advice.culprit && culprit.text) || text);
   mark(panel, "data-bottleneck", advice.bottleneck);
   put(byID("advice-summary"), advice.summary);
   byID("advice-evidence").replaceChildren(...evidence.map((text) => make("li", {}, text)));

@@ -22,7 +22,7 @@ function show(cluster) {
   updateCapacity(cluster.members);
   updateQuotas(cluster);
   updateTraces(cluster.members);
-  updateAdvice(cluster);
+  updateAdvice(cluster, state.token);
   updateMap(cluster.members);
   updateStages(cluster);
   updateSlow(cluster.members);

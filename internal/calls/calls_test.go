@@ -1,0 +1,84 @@
+package calls
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"testing"
+	"time"
+)
+
+const second = int64(time.Second)
+
+func TestRecordDescribesOnlyItsInterval(t *testing.T) {
+	var r Recorder
+	stall := func(from, to int64) {
+		r.Writes.Add(to - from)
+		r.Add(Label{Outcome: Slow}, from, to)
+		r.Add(Label{Judged, "fsync", "m1"}, from, to)
+	}
+	stall(0, 9*second)
+	earlier := r.Read(10*second, time.Second)
+	const quiet = "Calls in the last 1 s: 0; none failed or took over 1 s."
+	if got := r.Read(11*second, time.Second).Since(earlier); got.String() != quiet || got.Troubled() {
+		t.Errorf("got %q", got)
+	}
+	stall(20*second, 24*second)
+	stall(30*second, 32*second)
+	r.Reads.Add(0)
+	r.Add(Label{Outcome: Refused}, 35*second, 35*second)
+	got := r.Read(40*second, time.Second).Since(earlier)
+	const want = "Calls in the last 30 s: 3; 2 were slow (up to 4 s, mostly fsync on m1, most recently 8 s ago); " +
+		"1 was refused (most recently 5 s ago)."
+	if got.String() != want || got.Total(Slow).Bursts != 2 {
+		t.Errorf("got %q in %v bursts", got, got.Total(Slow).Bursts)
+	}
+}
+
+// The longest call may be overstated where peaks were merged, but is never understated.
+func TestRecordAgreesWithAListOfAllCalls(t *testing.T) {
+	for seed := range uint64(200) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		var r Recorder
+		var earlier Record
+		var now int64
+		var longest, sum float64
+		first := rng.IntN(100)
+		for i := range 100 {
+			if i == first {
+				earlier, longest, sum = r.Read(now+1, 0), 0, 0
+			}
+			took := rng.Int64N(second) + int64(seed%2)*int64(100-i)*second/10
+			now += 2*second + rng.Int64N(second)
+			r.Add(Label{Outcome: Slow}, now-took, now)
+			longest, sum = max(longest, time.Duration(took).Seconds()), sum+time.Duration(took).Seconds()
+		}
+		g := r.Read(now+second, 0).Since(earlier).Total(Slow)
+		if g.Count != float64(100-first) || math.Abs(g.Seconds-sum) > 1e-6 || math.Abs(g.Age-1) > 1e-6 ||
+			g.Longest() < longest || g.Longest() > 2*longest || len(g.Peaks) > peaksMax {
+			t.Fatalf("seed %d: got %+v, want %d calls of up to %v", seed, g, 100-first, longest)
+		}
+	}
+}
+
+func TestHeaviestWorkSurvivesManyLightClientsAndThenExpires(t *testing.T) {
+	var l WorkLog
+	for i := range int64(1000) {
+		l.Add(Work{Method: "Txn", Client: fmt.Sprint("heavy:", i), Seconds: 1}, i*second/50)
+		l.Add(Work{Method: "Txn", Client: fmt.Sprint(i, ":1"), Seconds: 0.5}, i*second/50)
+	}
+	if w := l.Heaviest(21 * second); w.Client != "heavy:999" || w.Count != 1000 || len(l.slots[0].list) != workersMax {
+		t.Errorf("got %+v among %d", w, len(l.slots[0].list))
+	}
+	if w := l.Heaviest(81 * second); w != (Work{}) {
+		t.Errorf("a minute later: %+v", w)
+	}
+}
+
+func TestPrefixHasAtMostTwoLevels(t *testing.T) {
+	for key, want := range map[string]string{"/registry/pods/a/b": "/registry/pods/", "a/b": "a/", "/a": "/a", "": ""} {
+		if got := Prefix(key); got != want {
+			t.Errorf("%q has the prefix %q, want %q", key, got, want)
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package calls
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+const (
+	// WorkMin is the time in read or apply from which a call is worth noting.
+	WorkMin = 2 * time.Millisecond
+
+	// The log has workSlots intervals, with up to workersMax entries each.
+	workSlots, workInterval, workersMax = 7, int64(10 * time.Second), 32
+	prefixBytesMax                      = 64
+)
+
+// Work is the time that a member has spent reading or applying one client's calls of a method below a prefix.
+type Work struct {
+	Method  string  `json:"method"`
+	Client  string  `json:"client"` // the address of its last call
+	User    string  `json:"user,omitempty"`
+	Prefix  string  `json:"prefix,omitempty"` // quoted; empty if key names may not be shown
+	Count   float64 `json:"n"`
+	Seconds float64 `json:"seconds"`
+	Age     float64 `json:"age_s"` // of the last call
+	First   float64 `json:"first_age_s"`
+}
+
+func (w Work) sameSource(o Work) bool {
+	host := func(address string) string { return address[:strings.LastIndexByte(address, ':')+1] }
+	return w.Method == o.Method && w.User == o.User && w.Prefix == o.Prefix && host(w.Client) == host(o.Client)
+}
+
+func lessWork(a, b Work) int { return cmp.Compare(a.Seconds, b.Seconds) }
+
+// Prefix returns a key's directory, with at most two levels, such as /registry/pods/. A key without one is only cut.
+func Prefix(key string) string {
+	key = key[:min(len(key), prefixBytesMax)]
+	end := len(key)
+	for i, levels := 1, 0; i < len(key) && levels < 2; i++ {
+		if key[i] == '/' {
+			end, levels = i+1, levels+1
+		}
+	}
+	return key[:end]
+}
+
+// WorkLog keeps the heaviest work of about a minute. It is safe for concurrent use.
+type WorkLog struct {
+	mu    sync.Mutex // guards slots
+	slots [workSlots]struct {
+		interval int64
+		list     []Work // with the ages that they would have at the time 0
+	}
+}
+
+// Add notes a call. In a full interval, it displaces the lightest entry.
+func (l *WorkLog) Add(w Work, now int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	slot := &l.slots[uint64(now/workInterval)%workSlots]
+	if slot.interval != now/workInterval {
+		slot.interval, slot.list = now/workInterval, nil
+	}
+	w.Count, w.Age = 1, -time.Duration(now).Seconds()
+	w.First = w.Age + w.Seconds
+	if slot.list = addWork(slot.list, w); len(slot.list) > workersMax {
+		slot.list = slices.DeleteFunc(slot.list, slices.MinFunc(slot.list[:workersMax], lessWork).sameSource)
+	}
+}
+
+func addWork(list []Work, w Work) []Work {
+	i := slices.IndexFunc(list, w.sameSource)
+	if i < 0 {
+		return append(list, w)
+	}
+	sum := &list[i]
+	sum.First = max(sum.First, w.First)
+	if sum.Count, sum.Seconds = sum.Count+w.Count, sum.Seconds+w.Seconds; w.Age < sum.Age {
+		sum.Client, sum.Age = w.Client, w.Age
+	}
+	return list
+}
+
+// Heaviest returns the entry with the most time, or a zero Work.
+func (l *WorkLog) Heaviest(now int64) Work {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	all := []Work{{}}
+	for _, slot := range l.slots {
+		for _, w := range slot.list {
+			w.First += time.Duration(now).Seconds()
+			if w.Age += time.Duration(now).Seconds(); w.Age <= time.Minute.Seconds() {
+				all = addWork(all, w)
+			}
+		}
+	}
+	return slices.MaxFunc(all, lessWork)
+}

@@ -1,0 +1,41 @@
+package findings
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/internal/calls"
+	"sluice/internal/gates"
+	"sluice/stages/propose"
+)
+
+func TestOnlyManyVerySlowCallsThatGoOnAreAFinding(t *testing.T) {
+	for name, c := range map[string]struct {
+		all, slow, mean, age float64
+		want                 bool
+	}{
+		"every write": {100, 20, 0.6, 0, true}, "a few": {9, 9, 4, 0, false}, "a small share": {1000, 99, 4, 0, false},
+		"a long link": {100, 100, 0.45, 0, false}, "over": {100, 100, 4, 2, false},
+	} {
+		g := calls.Group{Label: calls.Label{Outcome: calls.Slow}, Count: c.slow, Seconds: c.slow * c.mean, Age: c.age}
+		if got := SlowCalls(calls.Record{Count: c.all, Groups: []calls.Group{g}}); (len(got) > 0) != c.want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}
+
+func TestRefusedListsNameTheMemoryLimit(t *testing.T) {
+	f := Figures{Rejected: map[string]float64{"answer-bytes": 2, "max-request-bytes": 9, "share-keys-max": 9}}
+	if got := f.backlog(); len(got) != 1 || !strings.Contains(got[0].Text, "memory-limit") {
+		t.Errorf("got %v", got)
+	}
+}
+
+func TestEveryGateThatRefusesIsInTheTable(t *testing.T) {
+	for _, g := range propose.Gates() {
+		if !slices.ContainsFunc(gates.Refusals, func(r gates.Refusal) bool { return r.Gate == string(g) }) {
+			t.Errorf("add %s to gates.Refusals", g)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package browser
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
+	if _, err := browser(); err != nil {
+		process.SkipMissing(t, err)
+	}
+	const prefix = "<img src=private>/"
+	metricsURL := "http://" + process.NeedAddress(t)
+	c := cluster(t, func(c *process.Cluster) { c.Members[0].Extra = []string{"--listen-metrics-urls=" + metricsURL} })
+	client, err := c.Members[0].Connect()
+	testkit.Check(t, err)
+	t.Cleanup(func() { _ = client.Close() })
+	for i := range 200 {
+		var puts []clientv3.Op
+		for key := range 100 {
+			puts = append(puts, clientv3.OpPut(fmt.Sprint(prefix, i, "-", key), "value"))
+		}
+		_, err := client.Txn(t.Context()).Then(puts...).Commit()
+		testkit.Check(t, err)
+	}
+	var load sync.WaitGroup
+	t.Cleanup(load.Wait)
+	load.Go(func() {
+		all := slices.Repeat([]clientv3.Cmp{clientv3.Compare(clientv3.Value(prefix), "!=", "x").WithPrefix()}, 100)
+		for t.Context().Err() == nil {
+			_, _ = client.Txn(t.Context()).If(all...).Commit() // only its cost matters
+		}
+	})
+
+	b := open(t, c.Members[0].Client+"/pipeline")
+	awaitText(t, b, "#advice-evidence", `Txn calls from 127.0.0.1:\d+ for the prefix "`+prefix+`"`)
+	if n := eval[int](t, b, `document.querySelectorAll("#advice img").length`); n != 0 {
+		t.Error("a key name became an element")
+	}
+	for _, url := range []string{metricsURL, c.Members[1].Client} {
+		b = open(t, url+"/pipeline")
+		awaitText(t, b, "#advice-evidence", `Txn calls from .* ask m1 itself`)
+		if text := eval[string](t, b, `document.querySelector("#advice").textContent`); strings.Contains(text, "private") {
+			t.Errorf("%s shows a key name:\n%s", url, text)
+		}
+	}
+}

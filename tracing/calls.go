@@ -1,0 +1,106 @@
+package tracing
+
+import (
+	"cmp"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"sluice/internal/calls"
+)
+
+// This file enters requests into the record of package calls.
+
+// slowDefault applies to the record while no request is traced as slow.
+const slowDefault = int64(100 * time.Millisecond)
+
+// Calls is what a member's clients have experienced since its start.
+type Calls struct {
+	Record                    calls.Record
+	Reads, Writes             float64 // the calls that can be slow; a write goes through the log
+	ReadSeconds, WriteSeconds float64
+}
+
+// Calls returns the record of the clients' calls.
+func (t *Tracer) Calls() Calls {
+	c := Calls{Record: t.calls.Read(Clock(), time.Duration(cmp.Or(t.slow.Load(), slowDefault)))}
+	c.Reads, c.ReadSeconds = t.calls.Reads.Read()
+	c.Writes, c.WriteSeconds = t.calls.Writes.Read()
+	return c
+}
+
+// HeaviestWork returns the calls that took the most time to read or apply in the last minute. It names a key prefix.
+func (t *Tracer) HeaviestWork() calls.Work { return t.calls.Work.Heaviest(Clock()) }
+
+// FastestAcks returns, on a leader, the least time in nanoseconds that each follower has lately taken to store an entry.
+func (t *Tracer) FastestAcks() map[uint64]int64 {
+	if home := t.home.Load(); home != nil && Clock()-home.Trails.Ack.newest().Out < int64(time.Minute) {
+		return home.Trails.floors().Acks
+	}
+	return nil
+}
+
+// fromClient is false for the revocations that a member makes itself.
+func (t *Trip) fromClient() bool { return strings.HasPrefix(t.Method, "/") }
+
+// timed reports whether a client expects a prompt response.
+func (t *Trip) timed() bool {
+	return t.fromClient() && !t.Waits && t.Compacted == 0 && !strings.HasPrefix(t.Method, "/etcdserverpb.Maintenance/")
+}
+
+// outcome returns calls.Refused, calls.Failed, or "" for a success and for the client's own doing.
+func (t *Trip) outcome(slow bool) calls.Outcome {
+	code, ofServer := codes.Code(t.Code), strings.HasPrefix(t.Error, "etcdserver:")
+	switch {
+	case code == codes.Canceled && slow: // how a client's timeout usually arrives
+		return calls.Failed
+	case !t.failed(), t.Waits && (!ofServer || code != codes.Unavailable): // a step has its own outcome
+		return ""
+	case code == codes.ResourceExhausted, strings.HasSuffix(t.Error, "too many requests"):
+		return calls.Refused
+	case code == codes.Unknown && !slow && !strings.Contains(t.Error, "deadline"): // such as "election: no leader"
+		return ""
+	}
+	return calls.Failed
+}
+
+// Count enters a request that has ended into the record, without tracing it. Finish calls it.
+func (t *Tracer) Count(trip *Trip) {
+	took, timed := trip.Ended-trip.Arrived, trip.timed()
+	switch {
+	case !trip.fromClient() || trip.Waits && trip.Step:
+		return
+	case !timed:
+		t.calls.Untimed.Add(0)
+	case trip.Queued != 0:
+		t.calls.Writes.Add(took)
+	default:
+		t.calls.Reads.Add(took)
+	}
+	slow := timed && took > cmp.Or(t.slow.Load(), slowDefault)
+	if slow {
+		t.calls.Add(calls.Label{Outcome: calls.Slow}, trip.Arrived, trip.Ended)
+	}
+	if o := trip.outcome(slow); o != "" {
+		t.calls.Add(calls.Label{Outcome: o, Name: codeName(trip.Code)}, trip.Arrived, trip.Ended)
+	}
+	if timed && trip.Work >= calls.WorkMin {
+		t.calls.Work.Add(calls.Work{
+			Method: path.Base(trip.Method), Client: trip.Client, User: trip.User, Seconds: trip.Work.Seconds(),
+			Prefix: strconv.Quote(calls.Prefix(trip.firstKey())),
+		}, trip.Ended)
+	}
+}
+
+// firstKey relies on the keys being the first attributes of an operation.
+func (t *Trip) firstKey() string {
+	if t.Asker != nil {
+		if attrs := t.Asker.Operation().Attrs; len(attrs) > 0 {
+			return cmp.Or(attrs[0].Text, attrs[min(1, len(attrs)-1)].Text)
+		}
+	}
+	return ""
+}

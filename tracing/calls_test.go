@@ -1,0 +1,73 @@
+package tracing
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"sluice/internal/calls"
+)
+
+func TestRecordCountsWhatAClientWouldComplainOf(t *testing.T) {
+	const lock, stream, long = "/v3lockpb.Lock/Lock", "/etcdserverpb.KV/RangeStream", slowDefault + 1
+	fails := func(code codes.Code, text string, waits bool) Trip {
+		return Trip{Method: lock, Code: uint32(code), Error: text, Waits: waits}
+	}
+	for name, c := range map[string]struct {
+		trip Trip
+		want []calls.Outcome
+	}{
+		"streamed list":          {Trip{Method: stream, Ended: long}, []calls.Outcome{calls.Slow}},
+		"at the threshold":       {Trip{Method: stream, Ended: slowDefault}, nil},
+		"step of a sampled lock": {Trip{Method: lock, Ended: long, Step: true}, []calls.Outcome{calls.Slow}},
+		"wait for a lock":        {Trip{Method: lock, Ended: long, Waits: true}, nil},
+		"defragmentation":        {Trip{Method: "/etcdserverpb.Maintenance/Defragment", Ended: long}, nil},
+		"expiry of a lease":      {Trip{Method: "lease.revoke", Ended: long}, nil},
+		"client gives up": {
+			Trip{Method: stream, Ended: long, Code: uint32(codes.Canceled)}, []calls.Outcome{calls.Failed, calls.Slow},
+		},
+		"lock is not granted": {fails(codes.Unknown, "context deadline exceeded", true), nil},
+		"no candidate":        {fails(codes.Unknown, "election: no leader", false), nil},
+		"client's mistake":    {fails(codes.InvalidArgument, "etcdserver: key is not provided", false), nil},
+		"overload":            {fails(codes.Unknown, "etcdserver: too many requests", false), []calls.Outcome{calls.Refused}},
+		"stream is cut":       {fails(codes.Unavailable, "etcdserver: no leader", true), []calls.Outcome{calls.Failed}},
+	} {
+		tracer := NewTracer(Config{})
+		tracer.Finish(&c.trip)
+		var got []calls.Outcome
+		for _, g := range tracer.Calls().Record.Groups {
+			got = append(got, g.Outcome)
+		}
+		if slices.Sort(got); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestSilenceOfAnEtcdMemberIsNoPause(t *testing.T) {
+	e := evidence{self: 1, beat: 50 * time.Millisecond, own: Story{
+		Member: 1, Append: stamp(3, 4), Commit: stamp(1, 306), Acks: []Stamp{from(2, 5, 306)},
+	}}
+	if got := e.late(&e.own); got != (culprit{blameFollower, 2}) {
+		t.Errorf("a Sluice member: %v", got)
+	}
+	if e.foreign = []uint64{2}; e.late(&e.own) != (culprit{partQuorum, 2}) {
+		t.Errorf("an etcd member: %v", e.late(&e.own))
+	}
+}
+
+func TestForwardedLeaseRequestWaitsForTheLeadersDiskNotItsLink(t *testing.T) {
+	phases := &Phases{n: 1}
+	phases.list[0] = phase{name: partForward, from: ms(0), to: ms(300), leader: 2, lease: 7}
+	for sync, want := range map[time.Duration]string{150 * time.Millisecond: partFsync, time.Millisecond: blameNetwork} {
+		e := evidence{
+			self: 1, trip: &Trip{Phases: phases},
+			others: []Story{{Member: 2, lease: stamp(298, 299), floors: &floors{Sync: int64(sync)}}},
+		}
+		if got := e.leaseForwarded(piece{from: ms(0), to: ms(300), stamp: Stamp{Peer: 2}}); got != (culprit{want, 2}) {
+			t.Errorf("with syncs of %v: blamed %v, want %s", sync, got, want)
+		}
+	}
+}
