@@ -77,7 +77,7 @@ func (m *Member) buildRaftWorkers() {
 func (m *Member) buildLeases() {
 	m.leases = leases.NewRouter(m.env, leases.RouterConfig{
 		Local: m.localLeases(), Peers: peerClient{m.cfg.Neighbours}, Network: &m.net, Raft: m.replicate,
-		Progress: m,
+		Progress: m, Trail: m.meters.trails.Leases,
 	})
 	m.revoker = leases.NewRevoker(m.env, leases.RevokerConfig{
 		In: m.revoking.Receiver(), Store: m.apply, Proposer: m.propose, Tracer: m.cfg.Tracer, Clock: m.meters.clock,

@@ -146,7 +146,12 @@ func (b *spanBuilder) gate(h *gateHistory) {
 			if sync := &b.spans[j]; sync.Name == partFsync && sync.Parent == parent {
 				id, start, end := sync.ID, sync.Start-b.wall, sync.End-b.wall+spanGap
 				b.gateSpans(h, parent, from, start)
+				first := len(b.spans)
 				b.gateSpans(h, id, start, end)
+				// During a sync, a full mailbox is only a symptom. A link to the parent keeps it off the critical path.
+				for k := first; k < len(b.spans) && h.name == "mailbox-persist"; k++ {
+					b.spans[k].Link = &Context{Trace: b.context.Trace, Span: id}
+				}
 				from = end
 			}
 		}

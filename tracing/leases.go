@@ -118,7 +118,7 @@ func (l *Leases) CaughtUp(ctx context.Context, lease, began int64) {
 	if p := PhasesOf(ctx); p != nil {
 		p.CaughtUp(began)
 	} else if st, ok := (*Trail)(l).Find(uint64(lease)); ok {
-		st.Out = Clock()
+		st.In, st.Out = min(st.In, began), Clock() // a query waits before it is served
 		st.Sync = time.Duration(st.Out - began)
 		(*Trail)(l).Record(st)
 	}

@@ -48,6 +48,7 @@ type RouterConfig struct {
 	Peers    Peers
 	Network  Network
 	Progress Progress
+	Trail    *tracing.Leases // may be nil
 	Raft     interface {
 		Standing() replicate.Standing
 		Changed() <-chan struct{}

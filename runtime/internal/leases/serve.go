@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/stages/expire"
+	"sluice/tracing"
 )
 
 // The peer calls that a leader serves. Each request is a list of lease IDs, and all numbers are big-endian 64-bit
@@ -84,7 +85,11 @@ func (r *Router) renewAll(ctx context.Context, ids []int64) (results []result) {
 }
 
 func (r *Router) queryAll(ctx context.Context, ids []int64) []result {
+	began := tracing.Clock()
 	current := r.catchUp(ctx, r.env.Election/2)
+	if current && len(ids) > 0 && tracing.Clock()-began > int64(time.Millisecond) {
+		defer r.cfg.Trail.CaughtUp(ctx, ids[0], began)
+	}
 	return concurrently(ids, func(id int64) result {
 		if !current {
 			return result{status: undecided}

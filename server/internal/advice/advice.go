@@ -75,10 +75,11 @@ type Member struct {
 	Learner       bool
 	Host, User    string // of the client that has sent it nearly all bytes, if one has
 
-	Calls *calls.Record // which can reach back further than Meters; nil for a member that keeps none
-	Work  calls.Work
-	Etcd  bool
-	Ack   float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
+	Calls  *calls.Record // which can reach back further than Meters; nil for a member that keeps none
+	Work   calls.Work
+	Etcd   bool
+	Silent bool    // it is connected, but has not responded
+	Ack    float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
 }
 
 const (

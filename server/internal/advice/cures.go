@@ -19,6 +19,9 @@ func (c *cluster) largest() *Advice {
 		return w
 	}
 	s := c.suspects[0]
+	if s.share < significantTight && 10*s.slow.Seconds < c.record.Total(calls.Judged).Seconds {
+		return nil // the time went elsewhere, such as to a limit that no setting raises
+	}
 	a := c.describe(s)
 	var shares []string
 	for _, s := range c.suspects {

@@ -76,9 +76,16 @@ func (c *cluster) remainder() *Advice {
 	return a
 }
 
-// silentMember reports an etcd member that is slow to store entries. The quorum may not need it, but its clients do.
+// silentMember reports a member that does not respond, or runs etcd and is slow to store entries. The quorum may not
+// need it, but its clients do.
 func (c *cluster) silentMember() *Advice {
 	for _, m := range c.all {
+		if m.Silent {
+			return &Advice{
+				Bottleneck: Unknown, Unsure: true, Members: []string{m.Name},
+				Summary: "Not sure: " + m.Name + " does not respond, so its clients probably wait too. Check its machine.",
+			}
+		}
 		if m.Etcd && m.Ack >= 4*feltSeconds {
 			a := &Advice{Bottleneck: Unknown, Members: []string{m.Name}}
 			a.Summary = "Writes through " + m.Name + ", which runs etcd and reports nothing, are slow. " + checkSilent

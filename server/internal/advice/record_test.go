@@ -45,6 +45,8 @@ func recordCases() []adviceCase {
 			"unknown", "wait for m2, which runs etcd"},
 		{"etcd outside the quorum", []change{light, etcd, func(m []Member) { m[1].Ack = 0.3 }},
 			"unknown", "through m2, which runs etcd"},
+		{"member that does not respond", []change{light, func(m []Member) { m[1].Meters, m[1].Silent = nil, true }},
+			"unknown", "m2 does not respond"},
 		{"healthy etcd", []change{light, etcd, func(m []Member) { m[1].Ack = 0.004 }}, "clients", "not counted"},
 		{"lists above the memory limit", []change{refuse("answer-bytes", 3)}, "memory-limit=", "memory limit of m1 rejects"},
 		{"expensive client", []change{light, starve, slow("apply", "m1", 0), work(`"/a/"`)},

@@ -85,7 +85,7 @@ func (r Report) members(since Report) []advice.Member {
 	for i, m := range r.Cluster.Members {
 		members[i] = advice.Member{
 			Name: cmp.Or(m.Name, m.ID), Leader: m.ID == r.Cluster.Leader, ID: m.ID, ClientURL: m.ClientURL, Learner: m.Learner,
-			Etcd: m.Reach == Foreign,
+			Etcd: m.Reach == Foreign, Silent: (m.Reach == Late || m.Reach == Silent) && m.Failure == "" && m.Name != "",
 		}
 		if leader := r.Tuning[r.Cluster.Leader]; leader != nil {
 			members[i].Ack = leader.Acks[m.ID]
