@@ -3,7 +3,8 @@
 //
 // The load is a common workload, or two methods drawn from the gRPC service descriptors. A cause lasts, comes and goes,
 // or has ended five seconds ago. The tools are asked at a random moment while the load runs. The members have their
-// default --trace-slow, and their window includes the setup and up to two seconds without the cause.
+// default --trace-slow, and their window includes the setup and up to two seconds without the cause. Maintenance
+// calls and membership changes are sent one at a time.
 //
 // The advice is scored if the clients feel the cause: their mean latency grows by half (under a light load, also by
 // 5 ms), calls fail or are slow, or events come 200 ms late. The other tools are scored if calls of over 150 ms add up

@@ -95,11 +95,14 @@ func (c *cluster) run(ctx context.Context, clients []*clientv3.Client) {
 	var running sync.WaitGroup
 	var calls []func(*clientv3.Client) error
 	for _, m := range c.methods {
-		if m.timed() {
+		if m.concurrent() {
 			calls = append(calls, func(client *clientv3.Client) error { return m.call(ctx, client.ActiveConnection()) })
 			continue
 		}
 		running.Go(func() {
+			for m.timed() && probe.Sleep(ctx, backoff) == nil {
+				c.journal.time(ctx, func() error { return m.call(ctx, clients[0].ActiveConnection()) })
+			}
 			for probe.Sleep(ctx, time.Second) == nil {
 				_ = m.call(ctx, clients[0].ActiveConnection()) // it only must not pass for slowness
 			}

@@ -64,6 +64,12 @@ func drawMethod(rng *rand.Rand) method {
 // timed reports whether a client expects a prompt response.
 func (m method) timed() bool { return m.Parent().Name() != "Maintenance" && m.Name() != "Observe" }
 
+// concurrent reports whether clients make many such calls at once. Raft takes one membership change at a time, so a
+// queue of them would be a cause that the plan does not know.
+func (m method) concurrent() bool {
+	return m.timed() && (m.Parent().Name() != "Cluster" || m.Name() == "MemberList")
+}
+
 // call sends one request. It waits for the first response on a bidirectional stream, and otherwise for all.
 func (m method) call(ctx context.Context, conn *grpc.ClientConn) error {
 	ctx, cancel := context.WithCancel(ctx)

@@ -108,7 +108,7 @@ func newPlan(seed uint64) plan {
 		p.asked = rng.IntN(p.members)
 	}
 	if p.fault != smallLimit && p.fault != slowWatchers && !p.auth && pick(rng, false, true) {
-		for !slices.ContainsFunc(p.methods, method.timed) {
+		for !slices.ContainsFunc(p.methods, method.concurrent) {
 			p.methods = []method{drawMethod(rng), drawMethod(rng)}
 		}
 		p.workload = fmt.Sprint(p.methods[0].Name(), "+", p.methods[1].Name())
