@@ -71,3 +71,18 @@ func TestForwardedLeaseRequestWaitsForTheLeadersDiskNotItsLink(t *testing.T) {
 		}
 	}
 }
+
+func TestLocksWatchersAndExpensiveReadsAreNoVictimsOfAFlood(t *testing.T) {
+	for trip, victim := range map[*Trip]bool{
+		{Method: "/etcdserverpb.KV/Range"}: true, {Method: "/etcdserverpb.KV/Range", Work: time.Second}: false,
+		{Method: "/v3lockpb.Lock/Lock", Index: 1}: false, {Method: "/etcdserverpb.Watch/Watch"}: false,
+	} {
+		var s survey
+		trip.Arrived, trip.Ended = ms(0), ms(5)
+		s.offer(trip)
+		s.offer(trip)
+		if got := s.clients.Take(time.Second).Lightest.Rate > 0; got != victim {
+			t.Errorf("%s with %v of work: a victim: %v", trip.Method, trip.Work, got)
+		}
+	}
+}

@@ -3,6 +3,7 @@ package tracing
 import (
 	"context"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -44,7 +45,10 @@ func (s *survey) offer(trip *Trip) {
 	if trip.Index == 0 {
 		written = 0
 	}
-	if trip.Hashing == 0 && (trip.Work < calls.WorkMin || written > 64<<10) { // few bytes would make it pass for a victim
+	// A login, a lock, a watcher or an expensive read sends little, and would pass for the victim of any ordinary load.
+	ofStore := strings.HasPrefix(trip.Method, "/etcdserverpb.KV/") ||
+		written > 0 && strings.HasPrefix(trip.Method, "/etcdserverpb.Lease/")
+	if ofStore && (trip.Work < calls.WorkMin || written > 64<<10) {
 		s.clients.Add(trip.Client, trip.User, written, trip.Arrived, trip.Ended)
 	}
 	s.requests.Add(1)

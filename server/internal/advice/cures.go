@@ -13,16 +13,21 @@ import (
 	"sluice/tracing"
 )
 
-// largest reports the first suspect. Lagging watchers go before a lack of CPU time that the members cause themselves.
+// largest reports the first suspect. Lagging watchers and a silent member go before a lack of CPU time that the members
+// cause themselves, and before a cause that has ended.
 func (c *cluster) largest() *Advice {
-	if w := c.watchers(); c.resource() == "" || w != nil && c.resource() == CPU && !c.crowdedOut(c.suspects[0]) {
-		return w
+	if c.resource() == "" {
+		return c.watchers()
 	}
-	s := c.suspects[0]
-	if s.share < significantTight && 10*s.slow.Seconds < c.record.Total(calls.Judged).Seconds {
+	s, judged := c.suspects[0], c.record.Total(calls.Judged)
+	a := c.describe(s)
+	if other := cmp.Or(c.watchers(), c.silentMember()); other != nil && !other.Unsure &&
+		(a.Ended > 0 || s.kind == CPU && !c.crowdedOut(s)) {
+		return other
+	}
+	if 10*s.slow.Seconds < judged.Seconds && judged.Seconds > s.seconds && (s.share < significantTight || a.Ended > 0) {
 		return nil // the time went elsewhere, such as to a limit that no setting raises
 	}
-	a := c.describe(s)
 	var shares []string
 	for _, s := range c.suspects {
 		where := strings.Join(c.describe(s).Members, ", ")

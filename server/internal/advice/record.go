@@ -86,7 +86,7 @@ func (c *cluster) silentMember() *Advice {
 				Summary: "Not sure: " + m.Name + " does not respond, so its clients probably wait too. Check its machine.",
 			}
 		}
-		if m.Etcd && m.Ack >= 4*feltSeconds {
+		if m.Etcd && m.Ack >= max(4*feltSeconds, c.requests.mean()) {
 			a := &Advice{Bottleneck: Unknown, Members: []string{m.Name}}
 			a.Summary = "Writes through " + m.Name + ", which runs etcd and reports nothing, are slow. " + checkSilent
 			a.note("It takes at least %s to acknowledge an entry.", duration(m.Ack))

@@ -2,6 +2,7 @@ package advice
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,6 +48,9 @@ func recordCases() []adviceCase {
 			"unknown", "through m2, which runs etcd"},
 		{"member that does not respond", []change{light, func(m []Member) { m[1].Meters, m[1].Silent = nil, true }},
 			"unknown", "m2 does not respond"},
+		{"slow etcd beside busy cores", []change{
+			etcd, serves(0, 50_000, tally{"cpu m1": 300}), func(m []Member) { m[1].Ack = 0.05 },
+		}, "unknown", "through m2, which runs etcd"},
 		{"healthy etcd", []change{light, etcd, func(m []Member) { m[1].Ack = 0.004 }}, "clients", "not counted"},
 		{"lists above the memory limit", []change{refuse("answer-bytes", 3)}, "memory-limit=", "memory limit of m1 rejects"},
 		{"expensive client", []change{light, starve, slow("apply", "m1", 0), work(`"/a/"`)},
@@ -58,7 +62,7 @@ func recordCases() []adviceCase {
 func TestTroubleIsNeverAnsweredWithClientsOrIdle(t *testing.T) {
 	outcomes := []calls.Outcome{calls.Slow, calls.Refused, calls.Failed, calls.Judged, calls.Judged, calls.Paused}
 	verdicts := strings.Fields("fsync queue apply reply quorum network cpu leader flood watchers backup consensus not-ready")
-	places, others := []string{"", "m1", "m3", "unknown", "gone"}, append(resourceCases(), rankingCases()...)
+	places, others := []string{"", "m1", "m3", "unknown", "gone"}, slices.Concat(resourceCases(), rankingCases(), tracingCases())
 	for seed := range uint64(2000) {
 		rng, members := rand.New(rand.NewPCG(seed, 0)), healthy()
 		for range 1 + rng.IntN(3) {

@@ -25,12 +25,15 @@ func sampled(m Member) float64 {
 // for a sampled write, so the member that samples need not be the one that is short of CPU time.
 func (c *cluster) tracingCost() *Advice {
 	m, share := c.worst(sampled)
-	if share*perMillion < costlyRate || c.resource() != CPU || !c.usesItsCPU() ||
-		!strings.HasPrefix(c.describe(c.suspects[0]).Summary, "CPU time") { // otherwise certain calls use it up
+	if share*perMillion < costlyRate || c.resource() != CPU || !c.usesItsCPU() {
+		return nil
+	}
+	cpu := c.largest()
+	if cpu == nil || !strings.Contains(cpu.Summary, "CPU time on") { // otherwise certain calls use it up
 		return nil
 	}
 	return &Advice{
-		Bottleneck: Setting, Setting: samplingRate, Recommended: fmt.Sprint(cheapRate), Evidence: c.largest().Evidence,
+		Bottleneck: Setting, Setting: samplingRate, Recommended: fmt.Sprint(cheapRate), Evidence: cpu.Evidence,
 		Summary: fmt.Sprintf("The CPU is the limit, and %s=%s adds to the load. Set it to %d, or one request in %d.",
 			samplingRate, m.Settings[samplingRate], cheapRate, perMillion/cheapRate),
 	}
