@@ -93,7 +93,10 @@ func TestAdviceCanBeFollowedOnALocalCluster(t *testing.T) {
 			if out := mustRun(t, strings.Fields(a.Command)[2:]...); strings.Count(out, "ok: flight-bytes=512KiB") != 3 {
 				t.Errorf("%s: %s", a.Command, out)
 			}
-			if after := advise(t, "--endpoint", first.Client); after.Bottleneck != "idle" {
+			// Slow calls stay in the record for a minute, but must lead to no further change.
+			after := advise(t, "--endpoint", first.Client)
+			remembered := strings.Contains(strings.Join(after.Evidence, " "), "most recently")
+			if after.Setting != "" || after.Command != "" || after.Bottleneck != "idle" && !remembered {
 				t.Errorf("waits from before the change still count:\n%s", after.Text())
 			}
 		}()
