@@ -35,7 +35,7 @@ func (t *Tracer) Calls() Calls {
 // HeaviestWork returns the calls that took the most time to read or apply in the last minute. It names a key prefix.
 func (t *Tracer) HeaviestWork() calls.Work { return t.calls.Work.Heaviest(Clock()) }
 
-// FastestAcks returns, on a leader, the least time in nanoseconds that each follower has lately taken to store an entry.
+// FastestAcks returns, on a leader, the fewest nanoseconds that each follower has lately taken to store an entry.
 func (t *Tracer) FastestAcks() map[uint64]int64 {
 	if home := t.home.Load(); home != nil && Clock()-home.Trails.Ack.newest().Out < int64(time.Minute) {
 		return home.Trails.floors().Acks

@@ -31,8 +31,10 @@ func TestRecordCountsWhatAClientWouldComplainOf(t *testing.T) {
 		"lock is not granted": {fails(codes.Unknown, "context deadline exceeded", true), nil},
 		"no candidate":        {fails(codes.Unknown, "election: no leader", false), nil},
 		"client's mistake":    {fails(codes.InvalidArgument, "etcdserver: key is not provided", false), nil},
-		"overload":            {fails(codes.Unknown, "etcdserver: too many requests", false), []calls.Outcome{calls.Refused}},
-		"stream is cut":       {fails(codes.Unavailable, "etcdserver: no leader", true), []calls.Outcome{calls.Failed}},
+		"overload": {
+			fails(codes.Unknown, "etcdserver: too many requests", false), []calls.Outcome{calls.Refused},
+		},
+		"stream is cut": {fails(codes.Unavailable, "etcdserver: no leader", true), []calls.Outcome{calls.Failed}},
 	} {
 		tracer := NewTracer(Config{})
 		tracer.Finish(&c.trip)

@@ -290,7 +290,8 @@ func (e *evidence) heartbeats(p piece) culprit {
 	}
 	if c.word == partQuorum && len(e.foreign) > e.peers/2 { // the quorum needs one of these
 		ack := func(id uint64) int64 { return cmp.Or(e.floor(piece{}, culprit{blameNetwork, id}), math.MaxInt64) }
-		byAck := slices.SortedStableFunc(slices.Values(e.foreign), func(a, b uint64) int { return cmp.Compare(ack(a), ack(b)) })
+		byAck := slices.SortedStableFunc(slices.Values(e.foreign),
+			func(a, b uint64) int { return cmp.Compare(ack(a), ack(b)) })
 		c.where = byAck[len(byAck)-e.peers/2-1]
 	}
 	return c

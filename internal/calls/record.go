@@ -100,7 +100,8 @@ func (r Record) Since(earlier Record) Record {
 
 // Merge adds the record of another member.
 func (r *Record) Merge(other Record) {
-	r.Seconds, r.Count, r.SlowAbove = max(r.Seconds, other.Seconds), r.Count+other.Count, max(r.SlowAbove, other.SlowAbove)
+	r.Count += other.Count
+	r.Seconds, r.SlowAbove = max(r.Seconds, other.Seconds), max(r.SlowAbove, other.SlowAbove)
 	for _, g := range other.Groups {
 		if i := r.index(g.Label); i >= 0 {
 			r.Groups[i] = r.Groups[i].Add(g)

@@ -48,7 +48,8 @@ func TestPageNamesAnExpensiveClientAndItsKeysOnlyWhereItMay(t *testing.T) {
 	for _, url := range []string{metricsURL, c.Members[1].Client} {
 		b = open(t, url+"/pipeline")
 		awaitText(t, b, "#advice-evidence", `Txn calls from .* ask m1 itself`)
-		if text := eval[string](t, b, `document.querySelector("#advice").textContent`); strings.Contains(text, "private") {
+		text := eval[string](t, b, `document.querySelector("#advice").textContent`)
+		if strings.Contains(text, "private") {
 			t.Errorf("%s shows a key name:\n%s", url, text)
 		}
 	}

@@ -38,7 +38,9 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 	if c.collector, err = startCollector(); err != nil {
 		return err
 	}
-	flags := []string{"--enable-distributed-tracing", "--distributed-tracing-address=" + c.collector.address, "--trace-queued=0"}
+	flags := []string{
+		"--enable-distributed-tracing", "--distributed-tracing-address=" + c.collector.address, "--trace-queued=0",
+	}
 	if c.fault != logins {
 		flags = append(flags, "--bcrypt-cost=4")
 	}

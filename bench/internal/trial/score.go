@@ -107,7 +107,8 @@ func (p plan) isEtcd(member string) bool {
 
 // ofLoad reports whether clients expect a prompt response from a method.
 func ofLoad(method string) bool {
-	return strings.Contains(method, "/") && !strings.Contains(method, ".Maintenance/") && !strings.HasSuffix(method, "/Observe")
+	return strings.Contains(method, "/") && !strings.Contains(method, ".Maintenance/") &&
+		!strings.HasSuffix(method, "/Observe")
 }
 
 // addVerdicts counts the slow requests in a member's log.

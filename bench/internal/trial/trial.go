@@ -149,7 +149,8 @@ func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
 	if err := json.Unmarshal(out, &o.advice); err != nil {
 		return err
 	}
-	if out, err = c.shell(ctx, "sluice status --data-dir "+text.Quote(c.Members[c.asked].Dir)+" || [ $? = 1 ]"); err != nil {
+	out, err = c.shell(ctx, "sluice status --data-dir "+text.Quote(c.Members[c.asked].Dir)+" || [ $? = 1 ]")
+	if err != nil {
 		return err
 	}
 	o.status = conclusions.FindString(string(out))
@@ -198,7 +199,8 @@ func (c *cluster) pathVotes(from, to time.Time) votes {
 	v := votes{}
 	for _, t := range c.collector.traces() {
 		root, _ := t.Root()
-		if root.End > from.UnixNano() && root.End < to.UnixNano() && root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
+		if root.End > from.UnixNano() && root.End < to.UnixNano() &&
+			root.Took() > 100*time.Millisecond && ofLoad(root.Name) {
 			v[pathAnswer(t)] += root.Took()
 		}
 	}

@@ -67,7 +67,8 @@ func (c *cluster) describe(s suspect) *Advice {
 	case Flood:
 		describeFlood(a, m)
 	case Watchers:
-		a.Summary = "Events for the watchers of " + m.Name + a.tense(" take", " took") + " its CPU time. " + spreadWatchers
+		a.Summary = "Events for the watchers of " + m.Name + a.tense(" take", " took") + " its CPU time. " +
+			spreadWatchers
 	case Job:
 		a.Summary = fmt.Sprintf("A background job (%s) %s the disk of %s busy. Run it at a quieter time or with a "+
 			"longer timeout, or give the WAL its own disk with --wal-dir.",
@@ -84,7 +85,8 @@ func (c *cluster) describe(s suspect) *Advice {
 		if m.Etcd {
 			which = "runs etcd and reports nothing"
 		}
-		a.Summary = fmt.Sprintf("Requests %s for %s, which %s. %s", a.tense("wait", "waited"), m.Name, which, checkSilent)
+		a.Summary = fmt.Sprintf("Requests %s for %s, which %s. %s",
+			a.tense("wait", "waited"), m.Name, which, checkSilent)
 	default:
 		a.Summary = "Requests have waited for a leader. See the members' logs for the cause."
 	}
@@ -140,7 +142,8 @@ func (c *cluster) describeDisk(a *Advice, s suspect, m Member) {
 	}
 	switch longest := s.slow.Longest(); {
 	case 2*s.slow.Seconds > s.seconds && longest > 20*m.Meters.sync() && (s.slow.Bursts > 1 || a.Ended > 0):
-		times := cmp.Or(map[float64]string{1: "once", 2: "twice"}[s.slow.Bursts], fmt.Sprintf("%.0f times", s.slow.Bursts))
+		times := cmp.Or(map[float64]string{1: "once", 2: "twice"}[s.slow.Bursts],
+			fmt.Sprintf("%.0f times", s.slow.Bursts))
 		a.Summary = fmt.Sprintf("%s stalled %s, and delayed calls by up to %s. If that recurs, %s",
 			disks, times, calls.Duration(longest), lowerFirst(cure))
 		return // the mean times would mislead

@@ -229,7 +229,8 @@ func (c *cluster) explain(w wait) wait {
 	if m := c.meters(w.where); w.kind == Pause {
 		// A stopped process does not wait for a CPU, so it can have starved only for the rest of the time.
 		share, why := m.CPU.Starved()
-		if share >= 1-ratio(m.Paused.Seconds, m.Seconds)/4 && m.crowdedOut() || why != cause.CPU && share >= significant ||
+		if share >= 1-ratio(m.Paused.Seconds, m.Seconds)/4 && m.crowdedOut() ||
+			why != cause.CPU && share >= significant ||
 			m.Crowded > 0 && c.slowSeconds(CPU, w.where) > c.slowSeconds(Pause, w.where) {
 			w.kind, w.verdict = CPU, why
 		}

@@ -63,7 +63,8 @@ func (c *cluster) remainder() *Advice {
 	case judged.Count == 0 && slow.Count > 0:
 		a.Summary = "Not sure: the slow calls have no verdict. Check that --trace-slow is not 0, and ask again."
 	case judged.Count == 0 && refused.Count > 0:
-		a.Summary, a.Unsure = "Calls were refused, "+calls.Ago(refused.Age)+". The clients' errors name the limit.", false
+		a.Unsure = false
+		a.Summary = "Calls were refused, " + calls.Ago(refused.Age) + ". The clients' errors name the limit."
 	case judged.Count == 0:
 		a.Summary = "Not sure why calls failed. See the clients' errors and the members' logs."
 	case cause.Of(judged.Name) == cause.Setting:
@@ -83,7 +84,8 @@ func (c *cluster) silentMember() *Advice {
 		if m.Silent {
 			return &Advice{
 				Bottleneck: Unknown, Unsure: true, Members: []string{m.Name},
-				Summary: "Not sure: " + m.Name + " does not respond, so its clients probably wait too. Check its machine.",
+				Summary: "Not sure: " + m.Name + " does not respond, so its clients probably wait too. " +
+					"Check its machine.",
 			}
 		}
 		if m.Etcd && m.Ack >= max(4*feltSeconds, c.requests.mean()) {

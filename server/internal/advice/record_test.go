@@ -26,7 +26,9 @@ func recordCases() []adviceCase {
 	etcd := func(m []Member) { m[1].Meters, m[1].Etcd = nil, true }
 	work := func(prefix string) change {
 		return func(m []Member) {
-			m[0].Work = calls.Work{Method: "Txn", Client: "10.0.0.7:4", User: "a\x1b", Prefix: prefix, Count: 9, Seconds: 8}
+			m[0].Work = calls.Work{
+				Method: "Txn", Client: "10.0.0.7:4", User: "a\x1b", Prefix: prefix, Count: 9, Seconds: 8,
+			}
 		}
 	}
 	return []adviceCase{
@@ -52,7 +54,8 @@ func recordCases() []adviceCase {
 			etcd, serves(0, 50_000, tally{"cpu m1": 300}), func(m []Member) { m[1].Ack = 0.05 },
 		}, "unknown", "through m2, which runs etcd"},
 		{"healthy etcd", []change{light, etcd, func(m []Member) { m[1].Ack = 0.004 }}, "clients", "not counted"},
-		{"lists above the memory limit", []change{refuse("answer-bytes", 3)}, "memory-limit=", "memory limit of m1 rejects"},
+		{"lists above the memory limit", []change{refuse("answer-bytes", 3)},
+			"memory-limit=", "memory limit of m1 rejects"},
 		{"expensive client", []change{light, starve, slow("apply", "m1", 0), work(`"/a/"`)},
 			"cpu", `Txn calls from the user a\x1b at 10.0.0.7:4 for the prefix "/a/"`},
 		{"the same without keys", []change{light, slow("apply", "m1", 0), work("")}, "cpu", "ask m1 itself"},
@@ -61,8 +64,10 @@ func recordCases() []adviceCase {
 
 func TestTroubleIsNeverAnsweredWithClientsOrIdle(t *testing.T) {
 	outcomes := []calls.Outcome{calls.Slow, calls.Refused, calls.Failed, calls.Judged, calls.Judged, calls.Paused}
-	verdicts := strings.Fields("fsync queue apply reply quorum network cpu leader flood watchers backup consensus not-ready")
-	places, others := []string{"", "m1", "m3", "unknown", "gone"}, slices.Concat(resourceCases(), rankingCases(), tracingCases())
+	verdicts := strings.Fields(
+		"fsync queue apply reply quorum network cpu leader flood watchers backup consensus not-ready")
+	places := []string{"", "m1", "m3", "unknown", "gone"}
+	others := slices.Concat(resourceCases(), rankingCases(), tracingCases())
 	for seed := range uint64(2000) {
 		rng, members := rand.New(rand.NewPCG(seed, 0)), healthy()
 		for range 1 + rng.IntN(3) {
@@ -73,7 +78,8 @@ func TestTroubleIsNeverAnsweredWithClientsOrIdle(t *testing.T) {
 			change(members)
 		}
 		a := Advise(members, true)
-		if text := a.Text(); a.Bottleneck == Clients || a.Bottleneck == Idle || !strings.Contains(text, "Calls in the last") ||
+		text := a.Text()
+		if a.Bottleneck == Clients || a.Bottleneck == Idle || !strings.Contains(text, "Calls in the last") ||
 			strings.Contains(text, "Inf") || strings.Contains(text, "NaN") {
 			t.Fatalf("seed %d:\n%s", seed, text)
 		}

@@ -198,14 +198,16 @@ func (c *cluster) refusalsFrom(least float64) *Advice {
 		a.setAge(c.record.Total(calls.Refused).Age, 0)
 		switch {
 		case r.Setting == "memory-limit" && refused >= min(least, 3): // such a request fails however often it is tried
-			a.Summary = fmt.Sprintf("The memory limit of %s %s large responses. Read fewer keys at a time, or give that "+
-				"member more memory and restart it.", m.Name, a.tense("rejects", "rejected"))
+			a.Summary = fmt.Sprintf("The memory limit of %s %s large responses. Read fewer keys at a time, or give "+
+				"that member more memory and restart it.", m.Name, a.tense("rejects", "rejected"))
 		case refused < least || r.Setting == "":
 			continue
 		case r.Intended:
-			a.Summary = "A rule of admission-shares " + a.is() + " the bottleneck. If that is not intended, relax the rule."
+			a.Summary = "A rule of admission-shares " + a.is() + " the bottleneck. " +
+				"If that is not intended, relax the rule."
 		case (r.Gate == "commit-apply-gap" || r.Gate == peerLog) && !belowDefault(r.Gate, m):
-			continue // at their defaults, these signal a member that has fallen behind, which a longer queue does not cure
+			// At their defaults, these signal a member that has fallen behind, which a longer queue does not cure.
+			continue
 		default:
 			if a = c.raise(r.Gate, m); a == nil {
 				continue
