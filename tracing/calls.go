@@ -26,6 +26,9 @@ type Calls struct {
 
 // Calls returns the record of the clients' calls.
 func (t *Tracer) Calls() Calls {
+	if t == nil {
+		return Calls{}
+	}
 	c := Calls{Record: t.calls.Read(Clock(), time.Duration(cmp.Or(t.slow.Load(), slowDefault)))}
 	c.Reads, c.ReadSeconds = t.calls.Reads.Read()
 	c.Writes, c.WriteSeconds = t.calls.Writes.Read()
@@ -33,10 +36,18 @@ func (t *Tracer) Calls() Calls {
 }
 
 // HeaviestWork returns the calls that took the most time to read or apply in the last minute. It names a key prefix.
-func (t *Tracer) HeaviestWork() calls.Work { return t.calls.Work.Heaviest(Clock()) }
+func (t *Tracer) HeaviestWork() calls.Work {
+	if t == nil {
+		return calls.Work{}
+	}
+	return t.calls.Work.Heaviest(Clock())
+}
 
 // FastestAcks returns, on a leader, the fewest nanoseconds that each follower has lately taken to store an entry.
 func (t *Tracer) FastestAcks() map[uint64]int64 {
+	if t == nil {
+		return nil
+	}
 	if home := t.home.Load(); home != nil && Clock()-home.Trails.Ack.newest().Out < int64(time.Minute) {
 		return home.Trails.floors().Acks
 	}
@@ -71,7 +82,7 @@ func (t *Trip) outcome(slow bool) calls.Outcome {
 func (t *Tracer) Count(trip *Trip) {
 	took, timed := trip.Ended-trip.Arrived, trip.timed()
 	switch {
-	case !trip.fromClient() || trip.Waits && trip.Step:
+	case t == nil || !trip.fromClient() || trip.Waits && trip.Step:
 		return
 	case !timed:
 		t.calls.Untimed.Add(0)

@@ -88,3 +88,11 @@ func TestLocksWatchersAndExpensiveReadsAreNoVictimsOfAFlood(t *testing.T) {
 		}
 	}
 }
+
+func TestNilTracerRecordsNoCalls(t *testing.T) {
+	var tracer *Tracer
+	tracer.Count(&Trip{Method: "/etcdserverpb.KV/Range"})
+	if tracer.Calls().Reads != 0 || tracer.HeaviestWork().Method != "" || tracer.FastestAcks() != nil {
+		t.Error("a nil Tracer reports calls")
+	}
+}
