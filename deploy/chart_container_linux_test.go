@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"sluice/bench/process"
+	"sluice/internal/text"
 )
 
 type reference struct {
@@ -77,7 +78,7 @@ func (k *kubelet) start(p *runningPod, c podContainer) error {
 	local := func(text string) string { return k.resolve(p, strings.NewReplacer(mounts...).Replace(text)) }
 	script := fmt.Sprintf("cd %q\n", k.podFile(p, ""))
 	for name, value := range env {
-		script += fmt.Sprintf("export %s='%s'\n", name, strings.ReplaceAll(local(value), "'", `'\''`))
+		script += fmt.Sprintf("export %s=%s\n", name, text.Quote(local(value)))
 	}
 	for _, name := range []string{"sluice", "etcdctl"} {
 		script += fmt.Sprintf("[ $1 != %s ] || set -- %q \"${@:2}\"\n",
