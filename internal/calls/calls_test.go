@@ -35,7 +35,7 @@ func TestRecordDescribesOnlyItsInterval(t *testing.T) {
 	}
 }
 
-// The longest call may be overstated where peaks were merged, but is never understated.
+// For calls that end seconds apart, merging peaks may overstate the longest, but never understates it.
 func TestRecordAgreesWithAListOfAllCalls(t *testing.T) {
 	for seed := range uint64(200) {
 		rng := rand.New(rand.NewPCG(seed, 0))

@@ -29,7 +29,7 @@ func NewProgress(out io.Writer) *Progress {
 	return &Progress{out: out, terminal: IsTerminal(out), began: now, logged: now}
 }
 
-// IsTerminal reports whether a person reads out.
+// IsTerminal reports whether out is a terminal that can redraw a line.
 func IsTerminal(out io.Writer) bool {
 	f, ok := out.(*os.File)
 	if !ok || os.Getenv("TERM") == "dumb" {

@@ -25,6 +25,9 @@
 // For an etcd member, the right answer is that member and no cause. Any other answer that names no cause, or says "not
 // sure", is undecided. Without a cause, the shared CPU is a right answer for a slow call, and for a saturating load.
 //
+// The verdicts and the critical path give no answer unless one cause has over a quarter of the slow time, and over
+// 50 ms.
+//
 // An answer is silent if it is OK, idle or clients, with no word about a call that failed or took over 250 ms.
 //
 // All faults are simulated on one machine. The data is in memory, and a slow disk is a delay of every sync. The

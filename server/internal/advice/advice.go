@@ -54,7 +54,7 @@ type Advice struct {
 	Keep        string     `json:"keep,omitempty"`        // how to keep the change across restarts
 	Seconds     float64    `json:"window_s"`              // length of the measured load
 	Members     []string   `json:"members,omitempty"`     // where the cause is; for a network, the ends of the link
-	Unsure      bool       `json:"unsure,omitempty"`      // another cause is about as likely
+	Unsure      bool       `json:"unsure,omitempty"`      // evidence is missing, or another cause is as likely
 	Ended       float64    `json:"ended_s,omitempty"`     // the time since the cause has ended; 0 while it lasts
 	Culprit     string     `json:"culprit,omitempty"`     // the line of Evidence about the most expensive calls
 

@@ -15,8 +15,8 @@ const (
 )
 
 // WithCapacity returns a with the findings about alarms and space. An alarm replaces any advice but that on a missing
-// leader. A lack of space replaces advice that has found no limit, and is otherwise added to the evidence. So
-// does a stage that hangs, because the record has no call that has not ended.
+// leader. A lack of space replaces advice that has found no limit, and is otherwise added to the evidence. A stage
+// that hangs is treated likewise, because the record does not count in-flight calls.
 func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	found = slices.DeleteFunc(slices.Clone(found), func(f findings.Finding) bool {
 		return f.Kind != condition.Alarm && f.Kind != condition.Quota && f.Kind != condition.Volume &&

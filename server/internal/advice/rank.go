@@ -101,7 +101,8 @@ func (c *cluster) suspect(waits []wait) (ranked []suspect) {
 	for _, list := range byKind {
 		ranked = append(ranked, sumUp(list))
 	}
-	// Clients that send as fast as they can wait for a CPU whenever no fault holds them up, and so ever since it ended.
+	// A saturating load is CPU-bound whenever no fault delays it, so waits for a CPU are discounted. The discount is
+	// larger once a fault has ended, because those waits keep growing and would soon hide it.
 	discount, explained := 0.5, 0.0
 	if slices.ContainsFunc(ranked, func(s suspect) bool { return s.kind != CPU && s.age > endedAfter && c.matters(s) }) {
 		discount = 0.9
