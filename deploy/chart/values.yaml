@@ -70,8 +70,9 @@ tls:
   clientCertAuth: true # Clients need a certificate from that Secret's CA. Fixed.
   peerSecret: "" # Use a CA that issues no client certificates. Fixed: renew the contents instead.
 
-# A new cluster has authentication before it serves a client. A root in restored data keeps its password, which the
-# Secret must match. An upgrade enables authentication in an existing cluster, but nothing here disables it.
+# A new cluster has authentication before it serves a client; with an image up to 0.6.0, only once Helm returns.
+# A root in restored data keeps its password, which the Secret must match.
+# An upgrade enables authentication in an existing cluster, but nothing here disables it.
 # To change the password, run `etcdctl user passwd root`, and then update the Secret.
 auth:
   rootSecret: "" # A Secret with root's password. A final newline is part of the password.

@@ -1,5 +1,6 @@
 {{/*
-The hooks keep no state, and can run any number of times. They use only commands that every released image has.
+The hooks can run any number of times, and use only commands that every released image has. They keep no state, except
+those of old-image.yaml.
 */}}
 
 {{/* Nonempty under Helm and Flux, which can read the namespace. Empty under Argo CD and `helm template`. */}}
@@ -15,8 +16,8 @@ The hooks keep no state, and can run any number of times. They use only commands
 {{- end }}
 
 {{/*
-Says why Helm must not wait for the cluster, or is empty. In both cases, the user has to act after Helm has ended. Argo CD
-needs no exception, because it starts such hooks only once the pods are ready.
+Says why Helm must not wait for the cluster, or is empty. A repair and a restore from a copied file both need the user
+to act after Helm has ended. Argo CD needs no exception, because it starts such hooks only once the pods are ready.
 */}}
 {{- define "sluice.whyNoWait" }}
 {{- $live := include "sluice.live" . | fromJson }}
