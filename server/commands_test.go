@@ -35,7 +35,7 @@ func TestBenchmarkReportsItsPutsAndRemovesTheirKeys(t *testing.T) {
 	client := testkit.Connect(t, d)
 	create(t, client, "k", clientv3.NoLease)
 	out := sluice(t, "bench", "--endpoints", d.Client, "--workload=put", "--clients=4", "--ops=100")
-	if !regexp.MustCompile(`\bput +[1-9]\d*( +[1-9][\d.]* [µm]?s){2} `).MatchString(out) {
+	if !regexp.MustCompile(`\bput( +[1-9]\d*){3} `).MatchString(out) {
 		t.Errorf("the report has no rate of puts:\n%s", out)
 	}
 	after := retry(t, func(ctx context.Context) (*clientv3.GetResponse, error) { return client.Get(ctx, "k") })
