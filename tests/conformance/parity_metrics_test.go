@@ -165,6 +165,10 @@ func (c *meteredCluster) samples(d *process.Daemon) map[string]float64 {
 	noError(c.t, err)
 	samples := map[string]float64{}
 	for series, value := range all {
+		// A joining etcd member has two senders for each peer, and counts the peer twice if it has used both.
+		if strings.HasPrefix(series, "etcd_network_active_peers") && d.Program == process.NeedOracle(c.t).Etcd {
+			value = min(value, 1)
+		}
 		if seriesName.MatchString(series) && !strings.Contains(series, "NonBlockingDefrag") { // a gate of etcd 3.8
 			samples[memberLabel.ReplaceAllString(series, `$1="*"`)] += value
 		}
