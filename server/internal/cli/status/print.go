@@ -230,6 +230,9 @@ func findingsText(c *pipeline.Cluster) string {
 	if len(c.Findings) > 0 { // otherwise the summary has it
 		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
 	}
+	if b := c.Advice.Bottleneck; b == advice.Alarm || b == advice.Capacity { // it would repeat a finding
+		return strings.Join(blocks, "\n")
+	}
 	return strings.Join(blocks, "\n") + paragraph("Advice: ", "  ", advice.Headline(*c.Advice))
 }
 
