@@ -164,6 +164,7 @@ func appendWay(buffer []piece, trip *Trip, own *Story) []piece {
 	case trip.Queued != 0:
 		c.proposal(trip, own)
 	case trip.Admitted != 0 || trip.Read != 0 || trip.Published != 0:
+		c.unnoticed(trip)
 		c.to(trip.Admitted, partAdmission, Stamp{})
 		c.hole = false // small answers need no admission
 		if trip.Read != 0 {
@@ -173,6 +174,7 @@ func appendWay(buffer []piece, trip *Trip, own *Story) []piece {
 			c.rest(partRead)
 		}
 	case trip.Code == 0:
+		c.unnoticed(trip)
 		c.rest(partHandler)
 	default:
 		c.rest(partReceive)
@@ -182,6 +184,13 @@ func appendWay(buffer []piece, trip *Trip, own *Story) []piece {
 		c.interrupt()
 	}
 	return c.pieces
+}
+
+// unnoticed adds the time before the member read a request that otherwise has no receive step.
+func (c *course) unnoticed(trip *Trip) {
+	if trip.noticed != 0 {
+		c.to(trip.noticed, partReceive, Stamp{})
+	}
 }
 
 // barrier goes on until the read may look at a view; false is a request that came no further.

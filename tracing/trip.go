@@ -21,7 +21,8 @@ type Trip struct {
 	Arrived int64 // its handler begins, or the transport first holds it back
 	Ended   int64 // its answer is given to the transport
 
-	waited *gateWait // nil unless it waited at a gate
+	waited  *gateWait // nil unless it waited at a gate
+	noticed int64     // the value of Arrived before Received changed it, or 0
 
 	// Of a request with a password.
 	Hashing int64 // it began to wait for its turn to hash
@@ -70,6 +71,15 @@ type Trip struct {
 
 	// Asker is asked what the request is when it is told of, before Finish returns; nil for those that etcd has no span of.
 	Asker Asker
+}
+
+// Received moves Arrived back to when the request had reached the machine, if the member was clearly late to read it.
+// A time of 0 is unknown.
+func (t *Trip) Received(at int64) {
+	const lateMin = int64(20 * time.Millisecond)
+	if at > 0 && t.Arrived-at >= lateMin {
+		t.noticed, t.Arrived = t.Arrived, at
+	}
 }
 
 // failed reports whether a request ended with a server error. A wait that reaches the client's deadline is none.

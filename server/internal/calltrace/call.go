@@ -45,7 +45,9 @@ func Begin(ctx context.Context, tracer *tracing.Tracer, method string, trip *tra
 	if trip.Context.From != [8]byte{} {
 		trip.State, _ = h2.Incoming(ctx, Tracestate)
 	}
-	return time.Duration(now - trip.Arrived)
+	held = time.Duration(now - trip.Arrived)
+	trip.Received(clientconn.FromContext(ctx).Received())
+	return held
 }
 
 // End hands a trip to the tracer. err is nil or a gRPC status, and bytes is the size of request and response.
@@ -149,11 +151,15 @@ func (c *Call) decide() {
 // Request starts the trip of one request on a stream. The caller ends it with the function End.
 func (c *Call) Request(trip *tracing.Trip, asker tracing.Asker, arrived int64) {
 	parent, state := c.parent, c.trip.State
-	if c.requests.Add(1) > joinedMax && parent.Sampled {
+	n := c.requests.Add(1)
+	if n > joinedMax && parent.Sampled {
 		parent, state = tracing.Context{}, ""
 	}
 	*trip = tracing.Trip{
 		Method: c.trip.Method, Context: c.tracer.Follow(parent), State: state, Arrived: arrived, Asker: asker,
+	}
+	if n == 1 { // a later request can wait because its client does not read the responses
+		trip.Received(clientconn.FromContext(c.Context).Received())
 	}
 }
 
@@ -167,6 +173,10 @@ func Step(ctx context.Context, asker tracing.Asker) (context.Context, *Call) {
 	c.decide()
 	step := &Call{Context: ctx, tracer: c.tracer}
 	step.trip = tracing.Trip{Method: c.trip.Method, Arrived: tracing.Clock(), Asker: asker}
+	if c.steps == 0 {
+		step.trip.Received(clientconn.FromContext(ctx).Received())
+		c.trip.Arrived = min(c.trip.Arrived, step.trip.Arrived)
+	}
 	if c.steps++; c.steps <= joinedMax {
 		step.trip.Context, step.trip.State = c.tracer.Step(c.trip.Context), c.trip.State
 		step.trip.Step = c.trip.Context.Sampled

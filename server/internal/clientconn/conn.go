@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http2"
@@ -26,6 +27,8 @@ type Conn struct {
 	tracker *Tracker // may be nil
 	peeked  []byte   // read by Peek and not yet returned by Read
 	records records  // of the TLS write in progress
+
+	received atomic.Int64 // written by the reader, read by handlers
 
 	mu        sync.Mutex // guards the fields below; taken by handlers, transport writers and Close
 	id        uint64     // 0 until ID is first called
@@ -63,7 +66,11 @@ func (c *Conn) ID() uint64 {
 // Read returns any peeked bytes first.
 func (c *Conn) Read(p []byte) (int, error) {
 	if len(c.peeked) == 0 {
-		return c.Conn.Read(p)
+		n, err := c.Conn.Read(p)
+		if n > 0 {
+			c.noteRead()
+		}
+		return n, err
 	}
 	n := copy(p, c.peeked)
 	c.peeked = c.peeked[n:]

@@ -6,7 +6,10 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"time"
 	"unsafe"
+
+	"golang.org/x/sys/unix"
 )
 
 // smallBytes is the largest transfer that bypasses the scheduler. Other goroutines, and the garbage collector's
@@ -94,6 +97,18 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return t.n + n, err
 	}
 	return t.n, nil
+}
+
+// SinceReceived returns at most the time since the kernel last received data, or 0 if that is unknown.
+func (c *Conn) SinceReceived() time.Duration {
+	const kernelTickMax = 10 * time.Millisecond
+	var info unix.TCPInfo
+	_ = c.raw.Control(func(fd uintptr) { // after an error, info is still zero
+		if got, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			info = *got
+		}
+	})
+	return max(time.Duration(info.Last_data_recv)*time.Millisecond-kernelTickMax, 0)
 }
 
 func (c *Conn) failure(op string, errno syscall.Errno) error {
