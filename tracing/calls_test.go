@@ -74,10 +74,11 @@ func TestForwardedLeaseRequestWaitsForTheLeadersDiskNotItsLink(t *testing.T) {
 	}
 }
 
-func TestLocksWatchersAndExpensiveReadsAreNoVictimsOfAFlood(t *testing.T) {
+func TestAnyCallButALoginOrAnExpensiveReadCanBeTheVictimOfAFlood(t *testing.T) {
 	for trip, victim := range map[*Trip]bool{
 		{Method: "/etcdserverpb.KV/Range"}: true, {Method: "/etcdserverpb.KV/Range", Work: time.Second}: false,
-		{Method: "/v3lockpb.Lock/Lock", Index: 1}: false, {Method: "/etcdserverpb.Watch/Watch"}: false,
+		{Method: "/v3lockpb.Lock/Lock", Index: 1}: true, {Method: "/etcdserverpb.Watch/Watch"}: true,
+		{Method: "/etcdserverpb.Auth/Authenticate", Hashing: 1}: false,
 	} {
 		var s survey
 		trip.Arrived, trip.Ended = ms(0), ms(5)
@@ -94,5 +95,17 @@ func TestNilTracerRecordsNoCalls(t *testing.T) {
 	tracer.Count(&Trip{Method: "/etcdserverpb.KV/Range"})
 	if tracer.Calls().Reads != 0 || tracer.HeaviestWork().Method != "" || tracer.FastestAcks() != nil {
 		t.Error("a nil Tracer reports calls")
+	}
+}
+
+func TestALeaseRequestBehindOneSlowSyncBlamesTheDisk(t *testing.T) {
+	for sync, want := range map[time.Duration]string{250 * time.Millisecond: partFsync, time.Millisecond: partCatchup} {
+		home := &Home{Trails: NewTrails(1 << 20)}
+		home.Trails.Persist.Record(Stamp{First: 1, Last: 1, In: ms(10), Out: ms(10) + int64(sync), Sync: sync})
+		e := evidence{self: 1, trip: &Trip{Phases: &Phases{}}}
+		e.catch.findStall(home, ms(0), ms(300))
+		if got := e.catchup(piece{from: ms(0), to: ms(300)}); got.word != want {
+			t.Errorf("with a sync of %v: blamed %v, want %s", sync, got, want)
+		}
 	}
 }

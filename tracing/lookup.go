@@ -286,6 +286,8 @@ func (l *lookup) completeEvidence(e *evidence) {
 		e.catch = l.home.Trails.Proposal(0, trip.ReadIndex)
 		l.home.Trails.extend(&e.catch, trip.ReadIndex, Clock())
 		e.catch.findJob(l.home.Pacer)
+	} else if trip.Phases != nil {
+		e.catch.findStall(l.home, trip.Arrived, trip.Ended)
 	}
 }
 

@@ -3,7 +3,6 @@ package tracing
 import (
 	"context"
 	"math/rand/v2"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -45,10 +44,8 @@ func (s *survey) offer(trip *Trip) {
 	if trip.Index == 0 {
 		written = 0
 	}
-	// A login, a lock, a watcher or an expensive read sends little, and would pass for the victim of any ordinary load.
-	ofStore := strings.HasPrefix(trip.Method, "/etcdserverpb.KV/") ||
-		written > 0 && strings.HasPrefix(trip.Method, "/etcdserverpb.Lease/")
-	if ofStore && (trip.Work < calls.WorkMin || written > 64<<10) {
+	// A login or an expensive read sends little, but it is slow by itself and nobody's victim.
+	if trip.Hashing == 0 && (trip.Work < calls.WorkMin || written > 64<<10) {
 		s.clients.Add(trip.Client, trip.User, written, trip.Arrived, trip.Ended)
 	}
 	s.requests.Add(1)
@@ -58,7 +55,9 @@ func (s *survey) offer(trip *Trip) {
 		return
 	}
 	r := &request{trip: *trip, why: keepSlow, outlier: true}
-	r.trip.Asker, r.trip.Phases = nil, nil
+	if r.trip.Asker = nil; trip.Phases != nil {
+		r.trip.Phases = new(*trip.Phases)
+	}
 	for i, first := 0, rand.IntN(surveySamples); i < slots; i++ {
 		s.samples[(first+i)%surveySamples].Store(r)
 	}

@@ -41,7 +41,7 @@ func TestVerdictLooksBehindTheLongestStep(t *testing.T) {
 		}
 	}
 	flooded := func(e *evidence) {
-		heavy := flood.Flow{Rate: 30 << 20, InFlight: 100}
+		heavy := flood.Flow{Rate: 30 << 20, InFlight: 100, Size: 32 << 10}
 		e.others[0].load = &flood.Load{Written: heavy.Rate, Heaviest: heavy, Busiest: heavy}
 		e.own.load = &flood.Load{Lightest: flood.Flow{Rate: 1000, InFlight: 1}}
 	}

@@ -16,6 +16,9 @@ const (
 	writeBytes, readBytes = 512, 128
 	// A flood is at least dominantShare of the cluster's writes, with inFlightMin of them at a time.
 	dominantShare, inFlightMin = 0.67, 8
+	// queuedBytesMin is the least cost of a flood's in-flight writes, behind which the others wait. A few dozen small
+	// writes are an ordinary load.
+	queuedBytesMin = 40 << 10
 	// A victim is a connection with at most victimShare of the busiest one's load. On another member, it must also have
 	// fewer requests in flight, or smaller ones: otherwise it is an equal whose member is slow.
 	victimShare, fewerShare, smallerShare = 0.33, 0.8, 0.5
@@ -57,13 +60,15 @@ type Flow struct {
 	Client   uint32  `json:"client"` // a hash
 	Rate     float64 `json:"rate"`   // bytes per second
 	InFlight float64 `json:"inflight"`
-	Size     float64 `json:"size,omitempty"` // of a connection's requests
+	Size     float64 `json:"size,omitempty"` // the mean cost of a request
 }
 
 // suffersFrom reports whether f is a victim of another connection. A user is never its own victim, because a rule for
 // that user would limit both connections.
 func (f Flow) suffersFrom(busy Flow, sameMember bool) bool {
-	return f.Rate > 0 && f.Rate <= victimShare*busy.Rate && (f.Client != busy.Client || f.Client&isUser == 0) &&
+	lighter := f.Rate <= victimShare*busy.Rate ||
+		f.Rate <= 2*victimShare*busy.Rate && f.InFlight <= victimShare*busy.InFlight
+	return f.Rate > 0 && lighter && (f.Client != busy.Client || f.Client&isUser == 0) &&
 		(sameMember || f.InFlight <= fewerShare*busy.InFlight || f.Size <= smallerShare*busy.Size)
 }
 
@@ -99,6 +104,7 @@ func (m *Meter) Take(elapsed time.Duration) (l Load) {
 		}
 		l.Written += written / seconds
 		client := Flow{Client: id, Rate: clients[id].Rate + written/seconds, InFlight: clients[id].InFlight + waited/seconds}
+		client.Size = (clients[id].Size*clients[id].InFlight + written/requests*waited/seconds) / max(client.InFlight, 1e-9)
 		if clients[id] = client; client.Rate >= l.Heaviest.Rate {
 			l.Heaviest = client
 		}
@@ -116,15 +122,16 @@ func Find(members map[uint64]Load) (rate float64, member uint64) {
 			top, member = l, id
 		}
 	}
-	var written, inFlight float64
+	var written, inFlight, queuedBytes float64
 	hasVictim := false
 	for id, l := range members {
 		if written += l.Written; l.Heaviest.Client == top.Heaviest.Client {
 			rate, inFlight = rate+l.Heaviest.Rate, inFlight+l.Heaviest.InFlight
+			queuedBytes += l.Heaviest.InFlight * cmp.Or(l.Heaviest.Size, l.Busiest.Size) // 0.7.0 sends only the latter
 		}
 		hasVictim = hasVictim || l.Lightest.suffersFrom(top.Busiest, id == member)
 	}
-	if !hasVictim || rate < dominantShare*written || inFlight < inFlightMin {
+	if !hasVictim || rate < dominantShare*written || inFlight < inFlightMin || queuedBytes < queuedBytesMin {
 		return 0, 0
 	}
 	return rate, member
