@@ -100,6 +100,11 @@ func Advise(members []Member, hasLeader bool) Advice {
 	c.rank()
 	a := c.judge(hasLeader)
 	a.Seconds = c.seconds
+	if (a.Bottleneck == Idle || a.Bottleneck == Clients) && len(c.unmetered) > 0 {
+		a.Unsure = true
+		a.Summary = fmt.Sprintf("Not sure: calls to %s are not counted. Elsewhere, %s",
+			and(c.unmetered), lowerFirst(a.Summary))
+	}
 	if c.record.Count > 0 || c.record.Troubled() {
 		a.Evidence = append(a.Evidence, c.record.String())
 	}

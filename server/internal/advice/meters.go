@@ -160,7 +160,7 @@ func (m *Meters) followCauses(intervals []Meters) {
 		}
 		byCause := tally{}
 		for key, seconds := range d.Blame {
-			if peaks[key] = max(peaks[key], seconds); seconds >= 2*quietShare*peaks[key] {
+			if peaks[key] = max(peaks[key], seconds); 3*seconds >= peaks[key] {
 				m.Ages[key] = 0
 			}
 			verdict, _, _ := strings.Cut(key, " ")

@@ -83,8 +83,12 @@ func (c *cluster) rank() {
 		waits = append(waits, c.slowWaits(m, m.Meters.Calls)...)
 	}
 	c.suspects = slices.DeleteFunc(c.suspect(waits), func(s suspect) bool { return !c.matters(s) })
+	var explained float64
+	for _, s := range c.suspects {
+		explained += max(s.seconds, s.slow.Seconds)
+	}
 	for i, s := range c.suspects {
-		c.suspects[i].share = min(ratio(max(s.seconds, s.slow.Seconds), total), 1)
+		c.suspects[i].share = ratio(max(s.seconds, s.slow.Seconds), max(total, explained))
 	}
 }
 
@@ -108,7 +112,7 @@ func (c *cluster) suspect(waits []wait) (ranked []suspect) {
 		discount = 0.9
 	}
 	for i, s := range ranked {
-		if s.kind == CPU && !c.crowdedOut(s) {
+		if s.kind == CPU && !c.crowdedOut(s) && !c.endedWork(s) {
 			ranked[i].weight -= discount*s.seconds + (s.weight-s.seconds)/2
 		}
 		explained += ranked[i].weight

@@ -109,6 +109,13 @@ func explains(w calls.Work, s suspect) bool {
 	return heavy && (w.Age <= endedAfter || s.age > endedAfter || s.slow.Seconds >= slowSecondsMin)
 }
 
+// endedWork reports whether a lack of CPU time has ended together with a client's expensive calls.
+func (c *cluster) endedWork(s suspect) bool {
+	m, expensive := c.noteWork(&Advice{})
+	return expensive && min(s.age, m.Work.Age) > endedAfter && m.Work.Seconds > m.Meters.Paused.Seconds &&
+		explains(m.Work, s)
+}
+
 // noteWork adds the calls with the most working time to the evidence. It returns their member, and whether each is
 // expensive.
 func (c *cluster) noteWork(a *Advice) (_ Member, expensive bool) {

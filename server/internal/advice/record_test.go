@@ -53,7 +53,8 @@ func recordCases() []adviceCase {
 		{"slow etcd beside busy cores", []change{
 			etcd, serves(0, 50_000, tally{"cpu m1": 300}), func(m []Member) { m[1].Ack = 0.05 },
 		}, "unknown", "through m2, which runs etcd"},
-		{"healthy etcd", []change{light, etcd, func(m []Member) { m[1].Ack = 0.004 }}, "clients", "not counted"},
+		{"healthy etcd", []change{light, etcd, func(m []Member) { m[1].Ack = 0.004 }},
+			"clients", "Not sure: calls to m2 are not counted"},
 		{"lists above the memory limit", []change{refuse("answer-bytes", 3)},
 			"memory-limit=", "memory limit of m1 rejects"},
 		{"expensive client", []change{light, starve, slow("apply", "m1", 0), work(`"/a/"`)},

@@ -51,6 +51,6 @@ func (c *cluster) tracingNote() string {
 		return ""
 	}
 	_, share := c.worst(sampled)
-	return fmt.Sprintf("Tracing is on for %s of the requests on %s. A traced put costs about a quarter more CPU time.",
+	return fmt.Sprintf("Tracing is on for %s of the requests on %s, which costs CPU time.",
 		percent(share), strings.Join(names, ", "))
 }
