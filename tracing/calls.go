@@ -109,8 +109,8 @@ func (t *Tracer) Count(trip *Trip) {
 // firstKey relies on the keys being the first attributes of an operation.
 func (t *Trip) firstKey() string {
 	if t.Asker != nil {
-		if attrs := t.Asker.Operation().Attrs; len(attrs) > 0 {
-			return cmp.Or(attrs[0].Text, attrs[min(1, len(attrs)-1)].Text)
+		if op := t.Asker.Operation(); len(op.Attrs) > 0 {
+			return cmp.Or(op.RangeKey, op.Attrs[0].Text, op.Attrs[min(1, len(op.Attrs)-1)].Text)
 		}
 	}
 	return ""

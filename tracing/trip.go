@@ -119,6 +119,8 @@ func (t *Trip) changesMembers() bool {
 type Operation struct {
 	Name  string // empty for none
 	Attrs []Attr
+	// RangeKey starts the first key range of a transaction, which is where its work probably is. No span shows it.
+	RangeKey string
 }
 
 // Asker knows the request that a Trip is of.

@@ -67,7 +67,8 @@ func TestHeaviestWorkSurvivesManyLightClientsAndThenExpires(t *testing.T) {
 		l.Add(Work{Method: "Txn", Client: fmt.Sprint("heavy:", i), Seconds: 1}, i*second/50)
 		l.Add(Work{Method: "Txn", Client: fmt.Sprint(i, ":1"), Seconds: 0.5}, i*second/50)
 	}
-	if w := l.Heaviest(21 * second); w.Client != "heavy:999" || w.Count != 1000 || len(l.slots[0].list) != workersMax {
+	l.Add(Work{Method: "Txn", Client: "heavy:1", Seconds: 0.01}, 20*second)
+	if w := l.Heaviest(21 * second); w.Client != "heavy:999" || w.Count != 1001 || len(l.slots[0].list) != workersMax {
 		t.Errorf("got %+v among %d", w, len(l.slots[0].list))
 	}
 	if w := l.Heaviest(81 * second); w != (Work{}) {
@@ -76,7 +77,9 @@ func TestHeaviestWorkSurvivesManyLightClientsAndThenExpires(t *testing.T) {
 }
 
 func TestPrefixHasAtMostTwoLevels(t *testing.T) {
-	for key, want := range map[string]string{"/registry/pods/a/b": "/registry/pods/", "a/b": "a/", "/a": "/a", "": ""} {
+	for key, want := range map[string]string{
+		"user:1": "user:", "/registry/pods/a/b": "/registry/pods/", "a/b": "a/", "/a": "/a", "": "",
+	} {
 		if got := Prefix(key); got != want {
 			t.Errorf("%q has the prefix %q, want %q", key, got, want)
 		}

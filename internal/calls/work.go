@@ -20,7 +20,7 @@ const (
 // Work is the time that a member has spent reading or applying one client's calls of a method below a prefix.
 type Work struct {
 	Method  string  `json:"method"`
-	Client  string  `json:"client"` // the address of its last call
+	Client  string  `json:"client"` // the address of its last heavy call
 	User    string  `json:"user,omitempty"`
 	Prefix  string  `json:"prefix,omitempty"` // quoted; empty if key names may not be shown
 	Count   float64 `json:"n"`
@@ -36,10 +36,11 @@ func (w Work) sameSource(o Work) bool {
 
 func lessWork(a, b Work) int { return cmp.Compare(a.Seconds, b.Seconds) }
 
-// Prefix returns a key's directory, with at most two levels, such as /registry/pods/. A key without one is only cut.
+// Prefix returns a key's directory, with at most two levels, such as /registry/pods/. A key without one ends at its
+// first colon, if it has one.
 func Prefix(key string) string {
 	key = key[:min(len(key), prefixBytesMax)]
-	end := len(key)
+	end := cmp.Or(strings.IndexByte(key, ':')+1, len(key))
 	for i, levels := 1, 0; i < len(key) && levels < 2; i++ {
 		if key[i] == '/' {
 			end, levels = i+1, levels+1
@@ -79,9 +80,10 @@ func addWork(list []Work, w Work) []Work {
 	}
 	sum := &list[i]
 	sum.First = max(sum.First, w.First)
-	if sum.Count, sum.Seconds = sum.Count+w.Count, sum.Seconds+w.Seconds; w.Age < sum.Age {
-		sum.Client, sum.Age = w.Client, w.Age
+	if w.Age < sum.Age && 2*w.Seconds/w.Count >= sum.Seconds/sum.Count { // a lighter call may be another process's
+		sum.Client = w.Client
 	}
+	sum.Count, sum.Seconds, sum.Age = sum.Count+w.Count, sum.Seconds+w.Seconds, min(sum.Age, w.Age)
 	return list
 }
 

@@ -173,7 +173,8 @@ func (c *cluster) describeCPU(a *Advice, s suspect, m Member) {
 	subject, is := "CPU time on "+and(a.Members), a.is()
 	worker, expensive := c.noteWork(a)
 	switch stage := m.Meters.busiestStage(); {
-	case s.verdicts[tracing.VerdictPassword] >= significant*s.weight && !m.Meters.crowdedOut():
+	case s.verdicts[tracing.VerdictPassword] >= max(significant*s.weight, s.verdicts["read"]+s.verdicts["apply"]) &&
+		!m.Meters.crowdedOut():
 		subject, cure = "Password hashing on "+and(a.Members), "Let the clients reuse their tokens, or add cores."
 	case expensive && explains(worker.Work, s) &&
 		!worker.Meters.crowdedOut() && !m.Meters.crowdedOut() && why != tracing.VerdictThrottled:

@@ -61,7 +61,8 @@ func (c *cluster) remainder() *Advice {
 	a := &Advice{Bottleneck: Unknown, Unsure: true}
 	switch age := calls.Ago(judged.Age); {
 	case judged.Count == 0 && slow.Count > 0:
-		a.Summary = "Not sure: the slow calls have no verdict. Check that --trace-slow is not 0, and ask again."
+		a.Summary = "Not sure: the slow calls have no verdict yet. Ask again in a moment. With --trace-slow=0, " +
+			"they get none."
 	case judged.Count == 0 && refused.Count > 0:
 		a.Unsure = false
 		a.Summary = "Calls were refused, " + calls.Ago(refused.Age) + ". The clients' errors name the limit."

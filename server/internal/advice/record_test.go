@@ -59,7 +59,10 @@ func recordCases() []adviceCase {
 			"memory-limit=", "memory limit of m1 rejects"},
 		{"expensive client", []change{light, starve, slow("apply", "m1", 0), work(`"/a/"`)},
 			"cpu", `Txn calls from the user a\x1b at 10.0.0.7:4 for the prefix "/a/"`},
-		{"the same without keys", []change{light, slow("apply", "m1", 0), work("")}, "cpu", "ask m1 itself"},
+		{"expensive client beside a few logins", []change{
+			light, slow("password", "m1", 0), slow("apply", "m1", 0), slow("apply", "m1", 0), work(""),
+		}, "cpu", "Expensive Txn calls"},
+		{"expensive client without keys", []change{light, slow("apply", "m1", 0), work("")}, "cpu", "ask m1 itself"},
 	}
 }
 
