@@ -69,12 +69,18 @@ func (t *Tracer) Feel(ctx context.Context) {
 	surveying.Go(func() { t.runSurvey(ctx) })
 	ticker := NewTicker(pulseEvery)
 	defer ticker.Stop()
-	for hadClients := false; ; hadClients = t.survey.busy.Load() || t.survey.requests.Load() > 0 {
-		if paused := t.pulse.beat(Clock()); paused > 0 {
+	var unclaimed Stamp // a pause that has met no client so far
+	for {
+		now := Clock()
+		if paused := t.pulse.beat(now); paused > 0 {
 			t.cfg.Metrics.Paused.Add(paused)
-			if now := Clock(); hadClients {
-				t.calls.Add(calls.Label{Outcome: calls.Paused, Where: t.cfg.Name}, now-int64(paused), now)
-			}
+			unclaimed = Stamp{In: now - int64(paused), Out: now}
+		}
+		// A client that connected during the pause makes its call only afterwards.
+		hasClients := t.survey.busy.Load() || t.survey.requests.Load() > 0
+		if hasClients && unclaimed.In != unclaimed.Out && now-unclaimed.Out < int64(2*surveyEvery) {
+			t.calls.Add(calls.Label{Outcome: calls.Paused, Where: t.cfg.Name}, unclaimed.In, unclaimed.Out)
+			unclaimed = Stamp{}
 		}
 		t.stalls.tick(Clock())
 		select {

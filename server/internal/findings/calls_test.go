@@ -19,7 +19,11 @@ func TestOnlyManyVerySlowCallsThatGoOnAreAFinding(t *testing.T) {
 		"a long link": {100, 100, 0.45, 0, false}, "over": {100, 100, 4, 2, false},
 	} {
 		g := calls.Group{Label: calls.Label{Outcome: calls.Slow}, Count: c.slow, Seconds: c.slow * c.mean, Age: c.age}
-		if got := SlowCalls(calls.Record{Count: c.all, Groups: []calls.Group{g}}); (len(got) > 0) != c.want {
+		r := calls.Record{Count: c.all, Groups: []calls.Group{g}}
+		if got := SlowCalls(r, r); len(got) > 0 {
+			t.Errorf("%s in one burst: got %v", name, got)
+		}
+		if got := SlowCalls(r, calls.Record{}); (len(got) > 0) != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}

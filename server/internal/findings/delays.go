@@ -66,13 +66,14 @@ func stuckLevel(d time.Duration) condition.Level {
 	return condition.Warn
 }
 
-// SlowCalls reports a member whose clients keep waiting. r covers the last seconds.
-func SlowCalls(r calls.Record) []condition.Condition {
+// SlowCalls reports a member whose clients keep waiting. r covers the last seconds, and latest the end of that
+// time. One burst is not enough.
+func SlowCalls(r, latest calls.Record) []condition.Condition {
 	const countMin, shareMin, ageMax = 10, 0.1, 2.0
 	slow := r.Total(calls.Slow)
 	mean := slow.Seconds / max(slow.Count, 1)
 	return condition.If(slow.Count >= max(countMin, shareMin*r.Count) && mean > 2*StuckAbove.Seconds() &&
-		slow.Age < ageMax,
+		slow.Age < ageMax && slow.Count > latest.Total(calls.Slow).Count,
 		condition.Slow.Warn("%s of the calls to {member} are slow, and take %s on average.",
 			Percent(min(slow.Count/max(r.Count, 1), 1)), calls.Duration(mean)))
 }

@@ -20,7 +20,8 @@ func (p *Pipeline) conditions(f *Figures) (found, notices []Finding) {
 	}
 	leader, _ := p.cfg.Standing()
 	list := append(p.cfg.Conditions.List(), f.assessable().Conditions(leader == p.cfg.Self)...)
-	list = append(list, findings.SlowCalls(p.history.calls(int(longWindow/sampleEvery)))...)
+	const samples = int(longWindow / sampleEvery)
+	list = append(list, findings.SlowCalls(p.history.calls(samples), p.history.calls(samples/2))...)
 	found = []Finding{}
 	for _, c := range condition.About(hex(p.cfg.Self), name, list...) {
 		if c.Kind == condition.Notice {

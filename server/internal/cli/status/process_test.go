@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -201,4 +202,16 @@ func TestStatusNeedsRootWithAuthentication(t *testing.T) {
 		}
 	}
 	await(t, []string{"status", "--data-dir", first.Dir}, 0, `m3`)
+}
+
+func TestAPauseIsReportedIfAClientConnectedDuringIt(t *testing.T) {
+	c := newCluster(t, []string{testkit.Sluice(t)})
+	must(t, c.Start(t.Context()))
+	d := c.Members[0]
+	await(t, statusOf(d), 0, `\nOK: `)
+	must(t, d.Signal(syscall.SIGSTOP))
+	defer time.AfterFunc(time.Second, func() { _ = d.Signal(syscall.SIGCONT) }).Stop()
+	_, err := testkit.Connect(t, d).Put(t.Context(), "k", "v")
+	must(t, err)
+	await(t, statusOf(d), 0, `while m1 was paused`)
 }
