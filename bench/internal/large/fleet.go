@@ -12,6 +12,7 @@ import (
 	"sluice/bench/internal/measure"
 	"sluice/bench/internal/page"
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/term"
 )
 
@@ -23,7 +24,7 @@ const fleetUsage = `Usage: %s compare fleet [flags]
 Runs the fleet workload, the load of a Kubernetes cluster, on Sluice and on etcd 3.7.4, and prints the ratios.`
 
 func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
-	o := fleet.Options{Extended: true, BeforeRestart: evictFromPageCache}
+	o := fleet.Options{Extended: true, BeforeRestart: procfs.Evict}
 	f := flags.New(c.Bench+" compare fleet", fmt.Sprintf(fleetUsage, c.Bench))
 	validate := o.Register(f)
 	count := f.Int("members", 1, "`number` of members")

@@ -2,7 +2,7 @@ package large
 
 import (
 	"io"
-	"math"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +10,7 @@ import (
 
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/host"
+	"sluice/bench/stats"
 	"sluice/runtime/bubble"
 )
 
@@ -37,6 +38,7 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 		"latency --rates 200,100":     "--rates must be ascending",
 		"latency --members 0":         "--members must be",
 		"store --keys 10":             "--revisions must be",
+		"store --cgroup /absent":      "--cgroup: cannot write",
 		"quota --rate 0":              "must be positive",
 	} {
 		err := Compare(t.Context(), host.Host{Stdout: io.Discard, Stderr: io.Discard}, strings.Fields(args))
@@ -46,57 +48,78 @@ func TestBadArgumentsAreNamed(t *testing.T) {
 	}
 }
 
-func TestServerThatSaturatesInMostRunsHasNoLatency(t *testing.T) {
-	saturated := point{math.Inf(1), math.Inf(1), 0}
-	got := curves{
-		"Sluice": {{{1, 2, 0}, {3, 4, 0}}, {{1, 2, 0.5}, saturated}, {{9, 9, 0}, {5, 6, 0}}},
-		"etcd":   {{{2, 8, 0}, saturated}, {{2, 8, 0}, saturated}, {{2, 8, 0}, {1, 1, 0}}},
-	}.table([]int{100, 200}).Rows
-	want := [][]string{
-		{"100", "1 / 2", "2 / 8", "-", "0.50 / 0.25"}, {"200", "5 / 6", "saturated", "-", "-"},
-	}
-	if !slices.EqualFunc(got, want, slices.Equal) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
-func TestDisturbedRunsAreDiscarded(t *testing.T) {
-	disturbed := point{50, 90, stolenPercentMax}
-	got := curves{"Sluice": {{disturbed}, {disturbed}, {{1, 2, 0}}}, "etcd": {{disturbed}}}.table([]int{100}).Rows[0]
-	if want := []string{"100", "1 / 2", "disturbed", "-", "-"}; !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}
-
 func TestEveryServerGetsTheSamePause(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for _, c := range []struct{ expected, delivered int }{{0, 0}, {2, 2}, {2, 1}} {
 			sink, began := &collector{traces: map[[16]byte]traceCount{}}, time.Now()
-			p, err := latencyLoad{members: 3}.window(t.Context(), sink, c.expected, func() (point, error) {
+			p, err := latencyLoad{members: 3}.window(t.Context(), sink, c.expected, func() (slice, error) {
 				for i := range c.delivered {
 					sink.traces[[16]byte{byte(i)}] = traceCount{root: true, syncs: 3}
 				}
-				return point{1, 2, 0}, nil
+				return slice{}, nil
 			})
-			if err != nil || time.Since(began) != latencyPause || p.saturated() != (c.delivered < c.expected) {
+			if err != nil || time.Since(began) != latencyPause || p.saturated != (c.delivered < c.expected) {
 				t.Errorf("%+v: got %v, %v after %v", c, p, err, time.Since(began))
 			}
 		}
 	})
 }
 
-func TestSaturationNeedsTwoUndisturbedRuns(t *testing.T) {
-	good, disturbed, saturated := point{1, 2, 0}, point{1, 2, 5}, point{math.Inf(1), math.Inf(1), 0}
-	for _, runs := range [][]point{
-		{good}, {disturbed, saturated, good}, {saturated, disturbed, saturated}, {disturbed, disturbed, disturbed},
-	} {
-		made := 0
-		got, err := repeat(func() (point, error) {
-			made++
-			return runs[made-1], nil
-		})
-		if err != nil || made != len(runs) || got != runs[len(runs)-1] {
-			t.Errorf("%v: got %v, %v after %d runs; want the last", runs, got, err, made)
+// sliceOf returns a slice with 100 requests of each duration.
+func sliceOf(durations ...time.Duration) slice {
+	s := slice{latency: &stats.Histogram{}}
+	for i := range 100 * len(durations) {
+		s.latency.Record(int64(durations[i%len(durations)]))
+	}
+	return s
+}
+
+func TestServersTakeTurnsUntilTheyHaveTheirRequestsOrSaturate(t *testing.T) {
+	l, made := latencyLoad{rates: []int{60, 120, 240}, duration: time.Second, requests: 600}, map[string]int{}
+	got, err := l.alternate([]string{"Sluice", "etcd"}, 1, func(server string, rate int) (slice, error) {
+		made[server]++
+		s := sliceOf(2 * time.Millisecond)
+		if server == "Sluice" && (made[server] == 3 || rate == 240) {
+			s = sliceOf(time.Second)
+			s.stolenPercent = stolenPercentMax
 		}
+		s.saturated = made[server] == 1 || server == "etcd" && rate == 120
+		return s, nil
+	})
+	want := [][]string{
+		{"60", "2 / 2", "2 / 2", "-", "1.00 / 1.00"}, {"120", "2 / 2", "saturated", "-", "-"},
+		{"240", "disturbed", "saturated", "-", "-"},
+	}
+	if rows := got.table(l.rates).Rows; err != nil || !slices.EqualFunc(rows, want, slices.Equal) {
+		t.Errorf("got %q, %v; want %q", rows, err, want)
+	}
+	n := []int{len(got["Sluice"][60]), len(got["etcd"][60]), len(got["etcd"][120])}
+	if !slices.Equal(n, []int{10, 10, 2}) {
+		t.Errorf("got %v slices", n)
+	}
+}
+
+func TestTheIntervalOfTheTailUsuallyIncludesTheTrueRatio(t *testing.T) {
+	rng, misses := rand.New(rand.NewPCG(1, 2)), 0
+	draw := func(scale float64) (s series) {
+		for range 20 {
+			one, pace := sliceOf(), scale*(1+rng.Float64()) // a whole slice can be slow
+			for range 500 {
+				one.latency.Record(int64(pace * rng.ExpFloat64()))
+			}
+			s = append(s, one)
+		}
+		return s
+	}
+	for range 10 {
+		_, low, high := tailRatio(draw(1e6), draw(2e6))
+		if high > 0.7 || low < 0.35 {
+			t.Errorf("the interval from %.2f to %.2f is too wide", low, high)
+		} else if low > 0.5 || high < 0.5 {
+			misses++
+		}
+	}
+	if misses > 2 {
+		t.Errorf("%d of 10 intervals miss the ratio", misses)
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
+	"maps"
+	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -12,7 +14,6 @@ import (
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/members"
-	"sluice/bench/internal/paired"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/puts"
@@ -26,8 +27,9 @@ Sends puts of 256 bytes at fixed rates through all members, to etcd 3.7.4, Sluic
 traced. Latency counts from when a put was due. A server's line ends at the first rate that it cannot keep up with,
 or at which it drops traces. With --watchers, all watch the leader, and the last on each of ten connections is timed.
 
-Runs from which a hypervisor takes 1 %% of the CPU time are discarded. If a rate shows as "disturbed", none was left:
-use fewer cores, with taskset.`
+All clusters keep running, and take turns with slices of the load until each has had --requests, in at least --pairs
+rounds. A round is repeated if a hypervisor takes 1 %% of the CPU time of a slice. If a rate shows as "disturbed", that
+kept happening: use fewer cores, with taskset.`
 
 const (
 	latencyConnections, latencyInFlight, latencyValueBytes = 6, 256, 256
@@ -37,30 +39,28 @@ const (
 	wholeMin = 0.999
 	// latencyPause follows every load on every server. Traces have to arrive within it.
 	latencyPause = time.Second
-	// A run is made up to attemptsMax times while a hypervisor takes stolenPercentMax of the CPU time or more.
+	// A round is discarded if a hypervisor takes stolenPercentMax of the CPU time or more. A rate may take attemptsMax
+	// times its rounds.
 	attemptsMax, stolenPercentMax = 3, 1
+	roundsMin                     = 3
 )
 
 // latencyLoad is the load of one comparison.
 type latencyLoad struct {
 	members, watchers int
-	rates             []int // ascending, in puts a second
-	duration          time.Duration
+	rates             []int         // ascending, in puts a second
+	duration          time.Duration // of a slice
+	requests          int           // for each server and rate
 }
 
-// point is one rate on one server. The latencies are in milliseconds, and infinite if the server did not keep up.
-type point struct{ p50, p99, stolenPercent float64 }
-
-func (p point) saturated() bool { return math.IsInf(p.p50, 1) }
-
-func (p point) disturbed() bool { return p.stolenPercent >= stolenPercentMax }
-
-func (c *comparison) latency(ctx context.Context, args []string) error {
+func (c *comparison) latency(ctx context.Context, args []string) (err error) {
 	var l latencyLoad
 	f := flags.New(c.Bench+" compare latency", fmt.Sprintf(latencyUsage, c.Bench))
 	f.IntVar(&l.members, "members", 3, "`number` of members")
 	f.IntVar(&l.watchers, "watchers", 0, "measure the delay of events to this `number` of watchers of every put instead")
-	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a run")
+	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a slice")
+	f.IntVar(&l.requests, "requests", 10_000, "least `number` of puts for each server and rate")
+	control := f.String("control", "", "also measure this `program`: another build, or \"self\" to see the noise")
 	rates := f.String("rates", "100,500,1000,2000,4000,8000,16000", "ascending `list` of puts a second")
 	report := f.String("report", "", "draw the chart in this `file`: SVG if it ends in .svg, and otherwise HTML")
 	if err := c.parse(f, args); err != nil {
@@ -74,24 +74,39 @@ func (c *comparison) latency(ctx context.Context, args []string) error {
 		return err
 	}
 	defer sink.server.Stop()
-	c.results = newResults(l.String())
-	measured := curves{}
-	for _, order := range paired.Rounds(c.pairs, servers...) {
-		for _, server := range order {
-			points, err := c.runLatency(ctx, l, server, sink)
-			if c.progress.Clear(); err != nil {
-				return fmt.Errorf("%s: %w", server.Name, err)
-			}
-			measured[server.Name] = append(measured[server.Name], points)
-			c.results.Runs = append(c.results.Runs, run{Server: server.Name, Flags: server.Flags, Figures: l.figures(points)})
-			if err := saved.Write(c.save, &c.results); err != nil {
-				return err
-			}
-		}
+	if *control == "self" {
+		*control = servers[0].Program
 	}
-	c.out.Linef("%s; median p50 / p99 in ms\n", l)
+	if *control != "" {
+		servers = append(servers, probe.Server{Name: "control", Program: *control, Flags: c.sluiceFlags})
+	}
+	urls := map[string][]string{}
+	for _, server := range servers {
+		cluster, startErr := c.startWarm(ctx, server, l.members)
+		if startErr != nil {
+			return fmt.Errorf("%s: %w", server.Name, startErr)
+		}
+		defer func() { err = errors.Join(err, cluster.Close()) }()
+		urls[server.Name] = cluster.URLs
+	}
+	measured, err := l.alternate(slices.Sorted(maps.Keys(urls)), c.pairs, func(server string, rate int) (slice, error) {
+		c.progress.Showf("%s, %d puts a second", server, rate)
+		traces := 0
+		if server == "traced" {
+			traces = latencyConnections * l.putsPerConnection(rate)
+		}
+		return l.window(ctx, sink, traces, func() (slice, error) { return l.measure(ctx, urls[server], rate) })
+	})
+	c.progress.Clear()
+	c.results = newResults(l.String())
+	for _, s := range servers {
+		c.results.Runs = append(c.results.Runs, run{Server: s.Name, Flags: s.Flags, Figures: l.figures(measured[s.Name])})
+	}
+	c.out.Linef("%s; p50 / p99 in ms\n", l)
 	c.out.Table(measured.table(l.rates))
-	return errors.Join(c.out.Err(), measured.chart(l).Store(*report))
+	c.out.Linef("\nRatios of the p99, with their 95 %% intervals\n")
+	c.out.Table(measured.tails(l.rates))
+	return errors.Join(err, c.out.Err(), saved.Write(c.save, &c.results), measured.chart(l).Store(*report))
 }
 
 // complete reads the value of --rates, and checks the other flags.
@@ -110,75 +125,78 @@ func (l *latencyLoad) complete(rates string) error {
 	return nil
 }
 
-func (l latencyLoad) figures(points []point) (figures []fleet.Figure) {
-	for i, p := range points {
-		if name := fmt.Sprintf("%d puts a second: ", l.rates[i]); !p.saturated() && !p.disturbed() {
-			figures = append(figures, fleet.Figure{Name: name + "p50, ms", Value: p.p50},
-				fleet.Figure{Name: name + "p99, ms", Value: p.p99},
-				fleet.Figure{Name: name + "stolen, %", Value: p.stolenPercent})
+func (l latencyLoad) figures(byRate map[int]series) (figures []fleet.Figure) {
+	for _, rate := range l.rates {
+		if s := byRate[rate]; len(s) > 0 && !s.saturated() {
+			name := fmt.Sprintf("%d puts a second: ", rate)
+			stolen := slices.Max(scenario.Column(s, func(s slice) float64 { return s.stolenPercent }))
+			figures = append(figures, fleet.Figure{Name: name + "p50, ms", Value: s.quantile(0.5)},
+				fleet.Figure{Name: name + "p99, ms", Value: s.quantile(0.99)},
+				fleet.Figure{Name: name + "stolen, %", Value: stolen})
 		}
 	}
 	return figures
 }
 
-// runLatency returns a point for each rate.
-func (c *comparison) runLatency(
-	ctx context.Context, l latencyLoad, server probe.Server, sink *collector,
-) (points []point, err error) {
+// startWarm starts a cluster and sends it some puts.
+func (c *comparison) startWarm(ctx context.Context, server probe.Server, count int) (*scenario.Cluster, error) {
 	cluster, err := scenario.Start(ctx, members.Config{
-		Program: server.Program, Count: l.members, Parent: c.dir,
+		Program: server.Program, Count: count, Parent: c.dir,
 		Flags: append([]string{scenario.LargeQuota}, server.Flags...),
 	}, nil)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, cluster.Close()) }()
 	warmUp := puts.Load{Connections: latencyConnections, InFlight: 1, ValueBytes: latencyValueBytes, Ops: 300}
-	if _, err := warmUp.Run(ctx, cluster.URLs); err != nil {
-		return nil, err
+	_, err = warmUp.Run(ctx, cluster.URLs)
+	if err = errors.Join(err, probe.Sleep(ctx, latencyPause)); err != nil {
+		return nil, errors.Join(err, cluster.Close())
 	}
-	measure := func(rate int) (point, error) {
-		traces := 0
-		if server.Name == "traced" {
-			traces = latencyConnections * l.putsPerConnection(rate)
-		}
-		return l.window(ctx, sink, traces, func() (point, error) { return l.measure(ctx, cluster.URLs, rate) })
+	return cluster, nil
+}
+
+// alternate gives the servers slices of each rate in turn. A saturated server gets no more. After an error, it returns
+// the complete rounds.
+func (l latencyLoad) alternate(
+	servers []string, pairs int, measure func(server string, rate int) (slice, error),
+) (curves, error) {
+	all := curves{}
+	for _, server := range servers {
+		all[server] = map[int]series{}
 	}
-	if err := probe.Sleep(ctx, latencyPause); err != nil {
-		return nil, err
-	}
-	var p point
 	for _, rate := range l.rates {
-		c.progress.Showf("%s, %d puts a second", server.Name, rate)
-		if !p.saturated() || p.disturbed() {
-			if p, err = repeat(func() (point, error) { return measure(rate) }); err != nil {
-				return nil, fmt.Errorf("%d puts a second: %w", rate, err)
+		perSlice := latencyConnections * l.putsPerConnection(rate)
+		missing := max(pairs, roundsMin, (l.requests+perSlice-1)/perSlice)
+		for attempts := attemptsMax * missing; missing > 0 && attempts > 0; attempts-- {
+			rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
+			var round []slice
+			for _, server := range servers {
+				s, err := measure(server, rate)
+				if err != nil {
+					return all, fmt.Errorf("%s, %d puts a second: %w", server, rate, err)
+				}
+				if s.stolenPercent >= stolenPercentMax {
+					break
+				}
+				round = append(round, s)
 			}
+			if len(round) < len(servers) {
+				continue
+			}
+			missing--
+			for i, server := range servers {
+				all[server][rate] = append(all[server][rate], round[i])
+			}
+			servers = slices.DeleteFunc(servers, func(server string) bool { return all[server][rate].saturated() })
 		}
-		points = append(points, p)
-	}
-	return points, nil
-}
-
-// repeat returns the first undisturbed run, or a disturbed one if there is none. One stall at the end of a run looks
-// like saturation, so that needs a second run.
-func repeat(measure func() (point, error)) (p point, err error) {
-	for disturbed, saturated := 0, 0; disturbed < attemptsMax && saturated < 2; {
-		switch p, err = measure(); {
-		case err != nil:
-			return p, err
-		case p.disturbed():
-			disturbed++
-		case p.saturated():
-			saturated++
-		default:
-			return p, nil
+		for i := 0; missing > 0 && i < len(servers); i++ {
+			delete(all[servers[i]], rate)
 		}
 	}
-	return p, nil
+	return all, nil
 }
 
-func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (point, error) {
+func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (slice, error) {
 	load := puts.Load{
 		Connections: latencyConnections, InFlight: latencyInFlight, ValueBytes: latencyValueBytes,
 		Interval: time.Second / time.Duration(rate), Ops: l.putsPerConnection(rate),
@@ -186,16 +204,13 @@ func (l latencyLoad) measure(ctx context.Context, urls []string, rate int) (poin
 	before := procfs.ReadTicks()
 	writes, latency, err := load.RunWatched(ctx, urls, l.watchers)
 	if err != nil {
-		return point{}, err
+		return slice{}, err
 	}
 	if l.watchers == 0 {
 		latency = &writes.Latency
 	}
-	p := point{math.Inf(1), math.Inf(1), procfs.ReadTicks().StolenPercentSince(before)}
-	if writes.Failed == 0 && time.Since(writes.Began).Seconds() <= overrunMax*l.duration.Seconds() {
-		p.p50, p.p99 = float64(latency.Quantile(0.5))/1e6, float64(latency.Quantile(0.99))/1e6
-	}
-	return p, nil
+	behind := writes.Failed > 0 || time.Since(writes.Began).Seconds() > overrunMax*l.duration.Seconds()
+	return slice{latency, behind, procfs.ReadTicks().StolenPercentSince(before)}, nil
 }
 
 func (l latencyLoad) putsPerConnection(rate int) int {
@@ -205,13 +220,13 @@ func (l latencyLoad) putsPerConnection(rate int) int {
 // window makes one run and the pause after it, which is the same for all servers. Members that deliver fewer than the
 // expected traces count as saturated, because that saves them the work that is being measured.
 func (l latencyLoad) window(
-	ctx context.Context, sink *collector, traces int, run func() (point, error),
-) (point, error) {
+	ctx context.Context, sink *collector, traces int, run func() (slice, error),
+) (slice, error) {
 	sink.reset(0)
 	p, err := run()
 	err = errors.Join(err, probe.Sleep(ctx, latencyPause))
 	if whole, _, _ := sink.totals(uint8(l.members)); whole < wholeMin*float64(traces) {
-		p.p50, p.p99 = math.Inf(1), math.Inf(1)
+		p.saturated = true
 		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next attempt
 	}
 	return p, err

@@ -6,13 +6,11 @@ import (
 	"math"
 
 	"sluice/bench/chart"
-	"sluice/bench/internal/scenario"
 	"sluice/bench/internal/term"
-	"sluice/bench/stats"
 )
 
-// curves holds the points of a latency comparison by server, run and rate.
-type curves map[string][][]point
+// curves holds the results of a latency comparison by server and rate.
+type curves map[string]map[int]series
 
 var (
 	curveOrder  = []string{"Sluice", "etcd", "traced"}
@@ -26,48 +24,45 @@ func (l latencyLoad) String() string {
 	return "Put latency on " + term.Count(l.members, "member")
 }
 
-// median returns the medians of a server's undisturbed runs at the i-th rate. They are NaN if there is none.
-func (c curves) median(server string, i int) point {
-	var runs []point
-	for _, run := range c[server] {
-		if !run[i].disturbed() {
-			runs = append(runs, run[i])
-		}
-	}
-	return point{
-		p50: stats.Median(scenario.Column(runs, func(p point) float64 { return p.p50 })),
-		p99: stats.Median(scenario.Column(runs, func(p point) float64 { return p.p99 })),
-	}
-}
-
 func (c curves) table(rates []int) term.Table {
 	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice", "etcd", "traced", "over etcd"}}
-	for i, rate := range rates {
+	saturated := map[string]bool{}
+	for _, rate := range rates {
 		row := []string{fmt.Sprint(rate)}
-		keptUp := map[string]point{}
 		for _, server := range curveOrder {
-			switch p := c.median(server, i); {
+			switch s := c[server][rate]; {
 			case c[server] == nil:
 				row = append(row, "-")
-			case math.IsNaN(p.p50):
+			case s.saturated() || saturated[server]:
+				row, saturated[server] = append(row, "saturated"), true
+			case len(s) == 0:
 				row = append(row, "disturbed")
-			case p.saturated():
-				row = append(row, "saturated")
 			default:
-				row, keptUp[server] = append(row, number(p.p50)+" / "+number(p.p99)), p
+				row = append(row, number(s.quantile(0.5))+" / "+number(s.quantile(0.99)))
 			}
 		}
+		over := func(q float64) float64 { return c["Sluice"][rate].quantile(q) / c["etcd"][rate].quantile(q) }
 		ratio := "-"
-		if sluice, etcd := keptUp["Sluice"], keptUp["etcd"]; sluice.p50 > 0 && etcd.p50 > 0 {
-			ratio = fmt.Sprintf("%.2f / %.2f", sluice.p50/etcd.p50, sluice.p99/etcd.p99)
+		if !math.IsNaN(over(0.5)) {
+			ratio = fmt.Sprintf("%.2f / %.2f", over(0.5), over(0.99))
 		}
 		t.Rows = append(t.Rows, append(row, ratio))
 	}
 	return t
 }
 
+func (c curves) tails(rates []int) term.Table {
+	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice / etcd", "traced / Sluice", "Sluice / control"}}
+	for _, rate := range rates {
+		of := func(over, under string) string { return tailRatioText(c[over][rate], c[under][rate]) }
+		t.Rows = append(t.Rows,
+			[]string{fmt.Sprint(rate), of("Sluice", "etcd"), of("traced", "Sluice"), of("Sluice", "control")})
+	}
+	return t
+}
+
 func (c curves) chart(l latencyLoad) chart.Report {
-	panel := func(title string, of func(point) float64) chart.Panel {
+	panel := func(title string, q float64) chart.Panel {
 		lines := chart.Lines{
 			Title: l.String() + ": " + title, Unit: "ms",
 			XTitle: "Puts a second. A line ends where its server falls behind or drops traces.",
@@ -80,14 +75,12 @@ func (c curves) chart(l latencyLoad) chart.Report {
 				continue
 			}
 			series := chart.Series{Name: cmp.Or(curveLabels[server], server)}
-			for i := range l.rates {
-				series.Y = append(series.Y, of(c.median(server, i)))
+			for _, rate := range l.rates {
+				series.Y = append(series.Y, c[server][rate].quantile(q))
 			}
 			lines.Series = append(lines.Series, series)
 		}
 		return lines
 	}
-	return chart.Report{Title: l.String(), Panels: []chart.Panel{
-		panel("median", func(p point) float64 { return p.p50 }), panel("p99", func(p point) float64 { return p.p99 }),
-	}}
+	return chart.Report{Title: l.String(), Panels: []chart.Panel{panel("median", 0.5), panel("p99", 0.99)}}
 }

@@ -2,18 +2,26 @@ package large
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path/filepath"
+	"runtime"
+
+	"golang.org/x/sys/unix"
 
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/probe"
+	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/scale"
+	"sluice/bench/process"
 )
 
 const storeUsage = `Usage: %s compare store [flags]
 
 Runs the restart and the compaction of the scale command on Sluice and on etcd 3.7.4, and prints the ratios. The ` +
-	`keys are written directly into the database. The defaults give about 8 GB. Needs Linux.`
+	`keys are written directly into the database. The defaults give about 8 GB. Needs Linux. ` +
+	`The reads are those of the whole device.`
 
 func (c *comparison) store(ctx context.Context, args []string) error {
 	var u scale.Upkeep
@@ -21,11 +29,31 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	f.IntVar(&u.Keys, "keys", 5_000_000, "`number` of keys")
 	f.IntVar(&u.ValueBytes, "value-bytes", 1100, "mean size of a value in `bytes`")
 	f.IntVar(&u.Revisions, "revisions", 100_000, "`number` of old revisions to compact")
+	cold := f.Bool("cold", false, "evict the data from the page cache before the restart")
+	cgroup := f.String("cgroup", "", "restart in this cgroup `directory`, which has a memory limit; implies --cold")
 	if err := c.parse(f, args); err != nil {
 		return err
 	}
 	if err := u.Check(); err != nil {
 		return err
+	}
+	if (*cold || *cgroup != "") && runtime.GOOS != "linux" {
+		return errors.New("--cold and --cgroup need Linux")
+	}
+	procs := filepath.Join(*cgroup, "cgroup.procs")
+	if err := unix.Access(procs, unix.W_OK); *cgroup != "" && err != nil {
+		return fmt.Errorf("--cgroup: cannot write to %s: %w", procs, err)
+	}
+	var before, after procfs.Reads
+	u.AroundRestart = func(d *process.Daemon) (served func(), err error) {
+		if *cgroup != "" {
+			d.Under = []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, procs}
+		}
+		if *cold || *cgroup != "" { // pages that another cgroup has cached would not count against the limit
+			err = procfs.Evict(d.Dir)
+		}
+		before = procfs.DeviceReads(d.Dir)
+		return func() { after = procfs.DeviceReads(d.Dir) }, err
 	}
 	load := fmt.Sprintf("%d keys with values of about %d bytes", u.Keys, u.ValueBytes)
 	return c.each(ctx, load, func(server probe.Server) (run, error) {
@@ -33,6 +61,8 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 		return run{Figures: []fleet.Figure{
 			{Name: fmt.Sprintf("compaction of %d revisions, s", u.Revisions), Value: compaction.Wall.Seconds()},
 			{Name: "restart, s", Value: restart.Wall.Seconds()},
+			{Name: "restart, reads", Value: float64(after.Operations - before.Operations)},
+			{Name: "restart, MB read", Value: float64(after.Bytes-before.Bytes) / 1e6},
 		}}, err
 	})
 }

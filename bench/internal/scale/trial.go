@@ -31,6 +31,8 @@ type trial struct {
 	server  probe.Server
 	out     *term.Writer
 	skip    []string // names of steps
+	// aroundRestart, if set, is called before the restart, and its result when the member serves again.
+	aroundRestart func(*process.Daemon) (served func(), err error)
 
 	cluster  *members.Cluster
 	member   *process.Daemon // the first one
@@ -144,7 +146,13 @@ func (t *trial) fillDirectly(ctx context.Context) error {
 	return nil
 }
 
-func (t *trial) restart(ctx context.Context) error {
+func (t *trial) restart(ctx context.Context) (err error) {
+	served := func() {}
+	if t.aroundRestart != nil {
+		if served, err = t.aroundRestart(t.member); err != nil {
+			return err
+		}
+	}
 	if err := t.member.Spawn(); err != nil {
 		return err
 	}
@@ -154,6 +162,7 @@ func (t *trial) restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	served()
 	t.report("restart", u, "until the first linearizable read")
 	u, err = probe.Measure(ctx, t.member, func(ctx context.Context) error {
 		return probe.Sleep(ctx, min(t.fillTime, idleMax))

@@ -9,6 +9,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/term"
+	"sluice/bench/process"
 )
 
 // keysPerLease is the proportion in the scale command's defaults.
@@ -18,6 +19,8 @@ const keysPerLease = 50
 type Upkeep struct {
 	Keys, ValueBytes int
 	Revisions        int // that the compaction removes
+	// AroundRestart is called with the stopped member, and its result when the member serves again.
+	AroundRestart func(*process.Daemon) (served func(), err error)
 }
 
 // Check validates the sizes, which come from flags.
@@ -40,6 +43,7 @@ func (u Upkeep) Measure(
 	t := trial{
 		store:  store{keys: u.Keys, valueBytes: u.ValueBytes, leases: u.Keys / keysPerLease},
 		direct: true, history: u.Revisions, server: server, out: out, skip: []string{"defragment", "join", "replace"},
+		aroundRestart: u.AroundRestart,
 	}
 	if err = checkDisk(cmp.Or(parent, os.TempDir()), 3*t.databaseBytes()/2+512<<20); err == nil {
 		printHead(out)

@@ -1,4 +1,4 @@
-package large
+package procfs
 
 import (
 	"errors"
@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// evictFromPageCache makes the next reads of the files under dir come from the disk, as they do after a reboot.
-func evictFromPageCache(dir string) error {
+// Evict makes the next reads of the files under dir come from the disk, as they do after a reboot.
+func Evict(dir string) error {
 	return filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {
 			return err

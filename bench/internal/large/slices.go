@@ -1,0 +1,73 @@
+package large
+
+import (
+	"fmt"
+	"math"
+	"math/rand/v2"
+	"slices"
+
+	"sluice/bench/stats"
+)
+
+// slice is a few seconds of load on one server.
+type slice struct {
+	latency       *stats.Histogram
+	saturated     bool // the server did not keep up
+	stolenPercent float64
+}
+
+// series is the slices of one server at one rate, one for each round.
+type series []slice
+
+// saturated reports whether the server fell behind in most slices. One stall at the end of a slice looks the same, so
+// a single slice is not enough.
+func (s series) saturated() bool {
+	behind := 0
+	for _, one := range s {
+		if one.saturated {
+			behind++
+		}
+	}
+	return behind > 1 && 2*behind > len(s)
+}
+
+// quantile returns a quantile of all requests in milliseconds, or NaN if there are none or the server is saturated.
+func (s series) quantile(q float64) float64 {
+	if len(s) == 0 || s.saturated() {
+		return math.NaN()
+	}
+	var all stats.Histogram
+	for _, one := range s {
+		all.Add(one.latency)
+	}
+	return float64(all.Quantile(q)) / 1e6
+}
+
+// tailRatio returns the ratio of two servers' p99, with its 95% bootstrap interval. It resamples whole rounds, because
+// one stall delays many requests.
+func tailRatio(over, under series) (ratio, low, high float64) {
+	const resamples = 1000
+	if ratio = over.quantile(0.99) / under.quantile(0.99); math.IsNaN(ratio) {
+		return ratio, ratio, ratio
+	}
+	rng, ratios := rand.New(rand.NewPCG(1, 1)), make([]float64, resamples)
+	for i := range ratios {
+		var a, b stats.Histogram
+		for range over {
+			round := rng.IntN(len(over))
+			a.Add(over[round].latency)
+			b.Add(under[round].latency)
+		}
+		ratios[i] = float64(a.Quantile(0.99)) / float64(b.Quantile(0.99))
+	}
+	slices.Sort(ratios)
+	return ratio, ratios[resamples/40], ratios[resamples-1-resamples/40]
+}
+
+func tailRatioText(over, under series) string {
+	ratio, low, high := tailRatio(over, under)
+	if math.IsNaN(ratio) {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f (%.2f to %.2f)", ratio, low, high)
+}
