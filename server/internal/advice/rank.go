@@ -3,7 +3,6 @@ package advice
 import (
 	"cmp"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -126,10 +125,10 @@ func (c *cluster) suspect(waits []wait) (ranked []suspect) {
 
 func (w wait) weight() float64 { return w.seconds + slowWeight*w.slow.Seconds }
 
-// sumUp adds waits of one kind. Its age is that of the newest wait that is not negligible. If slow calls
+// sumUp adds waits of one kind. Its age covers the newest quarter of their weight. If slow calls
 // have most of the weight, only they count.
 func sumUp(waits []wait) suspect {
-	s := suspect{kind: waits[0].kind, age: math.Inf(1), verdicts: tally{}, where: tally{}, called: tally{}}
+	s := suspect{kind: waits[0].kind, verdicts: tally{}, where: tally{}, called: tally{}}
 	for _, w := range waits {
 		s.seconds, s.weight = s.seconds+w.seconds, s.weight+w.weight()
 		s.verdicts[w.verdict] += w.weight()
@@ -139,9 +138,13 @@ func sumUp(waits []wait) suspect {
 			s.slow = s.slow.Add(w.slow)
 		}
 	}
-	for _, w := range waits {
-		if w.weight() >= s.weight/float64(2*len(waits)) && (w.slow.Count > 0 || 2*s.seconds > s.weight) {
-			s.age = min(s.age, w.age)
+	timed := slices.DeleteFunc(slices.Clone(waits),
+		func(w wait) bool { return w.slow.Count == 0 && 2*s.seconds <= s.weight })
+	slices.SortFunc(timed, func(a, b wait) int { return cmp.Compare(a.age, b.age) })
+	var newer float64
+	for _, w := range timed {
+		if s.age, newer = w.age, newer+w.weight(); 4*newer >= s.weight {
+			break
 		}
 	}
 	return s
