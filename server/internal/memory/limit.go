@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+
+	"sluice/internal/cgroup"
 )
 
 // Setting is the name of the setting that gives the limit.
@@ -47,7 +49,7 @@ func Choose(setting int64, detected Limit) Limit {
 
 // Detect returns the smaller of this process's cgroup limit and GOMEMLIMIT. An error means that the cgroup could not
 // be read; the result then still reflects GOMEMLIMIT.
-func Detect() (Limit, error) { return detect(cgroupLimit, debug.SetMemoryLimit(-1)) }
+func Detect() (Limit, error) { return detect(cgroup.MemoryLimit, debug.SetMemoryLimit(-1)) }
 
 func detect(cgroup func() (uint64, error), goLimit int64) (l Limit, err error) {
 	switch n, failure := cgroup(); {

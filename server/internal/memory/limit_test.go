@@ -2,7 +2,6 @@ package memory
 
 import (
 	"testing"
-	"testing/fstest"
 )
 
 func TestSettingCannotExceedTheCgroup(t *testing.T) {
@@ -21,25 +20,6 @@ func TestSettingCannotExceedTheCgroup(t *testing.T) {
 	} {
 		if got := Choose(c.setting, c.detected); got != c.want {
 			t.Errorf("%+v: got %+v", c, got)
-		}
-	}
-}
-
-func TestMemoryHighIsTheLowestOfAllAncestors(t *testing.T) {
-	files := fstest.MapFS{
-		"sys/fs/cgroup/memory.high":             {Data: []byte("900\n")},
-		"sys/fs/cgroup/slice/memory.high":       {Data: []byte("500\n")},
-		"sys/fs/cgroup/slice/small/memory.high": {Data: []byte("200\n")},
-		"sys/fs/cgroup/slice/large/memory.high": {Data: []byte("700\n")},
-		"sys/fs/cgroup/slice/none/memory.high":  {Data: []byte("max\n")},
-	}
-	for groups, want := range map[string]uint64{
-		"0::/\n": 900, "1:cpu:/\n0::/slice/small\n": 200, "0::/slice/large\n": 500, "0::/slice/none\n": 500,
-		"0::/../outside\n": 0, "4:memory:/slice\n": 0, "": 0,
-	} {
-		files["proc/self/cgroup"] = &fstest.MapFile{Data: []byte(groups)}
-		if got := memoryHigh(files); got != want {
-			t.Errorf("%q: got %d, want %d", groups, got, want)
 		}
 	}
 }

@@ -39,3 +39,6 @@ func populate(data []byte) bool {
 	return unix.Madvise(data, unix.MADV_SEQUENTIAL) == nil && unix.Madvise(data, unix.MADV_POPULATE_READ) == nil &&
 		unix.Madvise(data, unix.MADV_NORMAL) == nil
 }
+
+// adviseRandom makes a fault in a file's mapping read only its own page. The kernel may decline.
+func adviseRandom(data []byte) { _ = unix.Madvise(data, unix.MADV_RANDOM) }

@@ -14,3 +14,5 @@ func inPageCache([]byte) bool { return true }
 func mapPages([]byte) {}
 
 func populate([]byte) bool { return false }
+
+func adviseRandom([]byte) {}

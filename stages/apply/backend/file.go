@@ -8,13 +8,14 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
 	"go.uber.org/zap"
+
+	"sluice/stages/apply/backend/internal/boltfile"
 )
 
 const (
@@ -127,15 +128,18 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 			pages.release(0)
 		}
 	}()
+	stopWalk := func() {}
+	defer func() { stopWalk() }()
 	hook := func(name string, _ int, mode os.FileMode) (*os.File, error) {
 		h, err := os.OpenFile(name, os.O_RDWR, mode)
 		if err != nil {
 			return nil, err
 		}
-		if err := lockAndCheck(h, cfg.Logger, pages); err != nil {
+		var walk walkOrder
+		if err := lockAndCheck(h, cfg.Logger, pages, &walk); err != nil {
 			return nil, errors.Join(err, h.Close())
 		}
-		held = h
+		held, stopWalk = h, walk.start(h)
 		return h, nil
 	}
 	defer func() {
@@ -163,8 +167,8 @@ func openLocked(cfg *Config, path string, like int64) (f *file, err error) {
 }
 
 // lockAndCheck takes the lock of the file. It passes a whole database, and an empty file only if it is a
-// temporary one, ours to fill.
-func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) error {
+// temporary one, ours to fill. It loads pages if the file fits in the page cache, and otherwise fills walk.
+func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder) error {
 	start := time.Now()
 	slow := time.AfterFunc(flockPatience, func() {
 		log.Info("db file is flocked by another process, or taking too long",
@@ -193,10 +197,17 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded) error {
 			return nil
 		}
 	}
-	var loading sync.WaitGroup // the check uses the time in which the load waits for the disk
-	defer loading.Wait()
-	loading.Go(func() { pages.load(h, dataBytes(h, mine.Size())) })
-	return inspect(h, verify)
+	if size := dataBytes(h, mine.Size()); fitsInCache(size) {
+		pages.load(h, size)
+		return inspect(h, verify)
+	}
+	loadFront(h)
+	return inspect(h, func(tree *boltfile.File) error {
+		if records, err := tree.Bucket([]byte(Key.String())); err == nil { // verify reports the error
+			tree.ListNodes(records, walk.add)
+		}
+		return verify(tree)
+	})
 }
 
 // boltOptions returns the options of contract 4.5 for a file of size bytes.

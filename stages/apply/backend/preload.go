@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sluice/internal/cgroup"
 )
 
 // preloadTime is how long the writer leaves a file preloaded. An installed file is loaded while the writer runs.
@@ -40,6 +42,29 @@ func dataBytes(h *os.File, size int64) (end int64) {
 		}
 	}
 	return end
+}
+
+// fitsInCache reports whether a file of this size can stay in the page cache, which counts against a cgroup's limit.
+// Reading a larger one in advance only evicts its beginning again.
+func fitsInCache(size int64) bool {
+	const alwaysBytes = 32 << 20 // less than a member needs to run
+	if size <= alwaysBytes {
+		return true
+	}
+	limit, err := cgroup.MemoryLimit()
+	return err != nil || uint64(size) < limit
+}
+
+// loadFront reads the start of a file that does not fit in the page cache. Repeated walks would evict every page
+// before its next use, but the kernel protects pages that were read twice, up to about half of the cache.
+func loadFront(h *os.File) {
+	limit, _ := cgroup.MemoryLimit() // 0 after an error
+	buf := make([]byte, 1<<20)
+	for range 2 {
+		for offset := int64(0); offset < int64(limit/5*2); offset += int64(len(buf)) {
+			_, _ = h.ReadAt(buf, offset) // the check reports a page that cannot be read
+		}
+	}
 }
 
 // load reads the file in one sequential pass. Where the kernel cannot do that, it is only asked to read ahead.

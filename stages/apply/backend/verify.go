@@ -39,6 +39,10 @@ func inspect(h *os.File, fn func(*boltfile.File) error) (err error) {
 		if err != nil {
 			return err
 		}
+		if !fitsInCache(info.Size()) { // what the kernel reads around a fault would be evicted before its turn
+			adviseRandom(data)
+			tree.ReadAhead(func(offset, size int64) { readAhead(h, offset, size) })
+		}
 		return fn(tree)
 	})
 }

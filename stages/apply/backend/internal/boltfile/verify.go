@@ -16,6 +16,9 @@ func (f *File) Verify() error {
 	return v.freelist()
 }
 
+// ListNodes makes Verify call fn with each node of b: in key order, and a branch before its children.
+func (f *File) ListNodes(b Bucket, fn func(offset, size int64)) { f.listedRoot, f.list = b.root, fn }
+
 // PageSet is a bit set of page numbers.
 type PageSet []byte
 
@@ -67,6 +70,9 @@ func (v *verifier) bucket(b Bucket) error {
 func (v *verifier) subtree(n node, of Bucket) (err error) {
 	if n.id != 0 {
 		err = v.claim(n.id, len(n.data))
+		if f := v.file; f.list != nil && of.root == f.listedRoot {
+			f.list(int64(n.id*f.pageBytes), int64(len(n.data)))
+		}
 	}
 	if err == nil {
 		err = of.checkKinds(&n)

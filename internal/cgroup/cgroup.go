@@ -1,4 +1,5 @@
-package memory
+// Package cgroup reads the limits of this process's control group.
+package cgroup
 
 import (
 	"io/fs"
@@ -10,9 +11,9 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// cgroupLimit returns the use at which the kernel kills or throttles this process, whichever is lower. Both count as
+// MemoryLimit returns the use at which the kernel kills or throttles this process, whichever is lower. Both count as
 // hard limits, because a throttled member stalls its clients and peers.
-func cgroupLimit() (uint64, error) {
+func MemoryLimit() (uint64, error) {
 	limit, err := memlimit.FromCgroup() // reads only memory.max
 	if high := memoryHigh(os.DirFS("/")); high > 0 && (err != nil || high < limit) {
 		return high, nil
