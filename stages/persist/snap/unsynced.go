@@ -13,7 +13,7 @@ const (
 	syncWaitMax = time.Second
 )
 
-// syncingWriter syncs after every unsyncedBytesMax, unless the previous sync is still running.
+// syncingWriter syncs one half of unsyncedBytesMax while the other half arrives.
 type syncingWriter struct {
 	to       io.Writer
 	sync     func() error
@@ -24,10 +24,11 @@ type syncingWriter struct {
 
 func (w *syncingWriter) Write(p []byte) (int, error) {
 	n, err := w.to.Write(p)
-	if w.unsynced += n; err != nil || w.unsynced < unsyncedBytesMax {
+	if w.unsynced += n; err != nil || w.unsynced < unsyncedBytesMax/2 {
 		return n, err
 	}
-	if w.unsynced = 0; w.result == nil {
+	w.unsynced = 0
+	if err = w.await(time.After(syncWaitMax)); err == nil && w.result == nil {
 		w.result = make(chan error, 1)
 		go func() {
 			began := time.Now()
@@ -36,7 +37,7 @@ func (w *syncingWriter) Write(p []byte) (int, error) {
 			w.result <- err
 		}()
 	}
-	return n, w.await(time.After(syncWaitMax))
+	return n, err
 }
 
 // await returns the result of the sync in flight, or nil at the timeout. The last call must have no timeout, because

@@ -37,10 +37,10 @@ func TestReceivedDatabaseIsSyncedWhileItArrives(t *testing.T) {
 func TestSlowSyncNeitherStallsTheSenderNorLosesItsError(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := &syncingWriter{to: io.Discard, sync: func() error { time.Sleep(time.Minute); return syscall.EIO }}
-		data := make([]byte, unsyncedBytesMax)
-		for range 3 {
+		data := make([]byte, unsyncedBytesMax/2)
+		for _, wait := range []time.Duration{0, syncWaitMax, syncWaitMax} {
 			began := time.Now()
-			if _, err := w.Write(data); err != nil || time.Since(began) != syncWaitMax {
+			if _, err := w.Write(data); err != nil || time.Since(began) != wait {
 				t.Errorf("a write took %v: %v", time.Since(began), err)
 			}
 		}
