@@ -36,6 +36,10 @@ func (l Lines) draw(c *canvas) {
 		}
 	}
 	at, column := c.axes(l.Title, l.Unit, l.XTitle, l.X, most)
+	l.plot(c, at, column)
+}
+
+func (l Lines) plot(c *canvas, at func(float64) float64, column func(int) float64) {
 	c.legend(names(l.Series))
 	for i, s := range l.Series {
 		class, path, pen := fmt.Sprintf("s%d", i%seriesMax), "", "M"

@@ -139,12 +139,19 @@ func (c *canvas) legend(names []string) {
 
 // axes draws title, rules with numbers, and the names along x; it returns where a value and a column stand.
 func (c *canvas) axes(title, unit, xTitle string, x []string, most float64) (at func(float64) float64, column func(int) float64) {
-	c.text(marginLeft, 14, "title", "start", title)
-	c.text(width-20, 14, "dim", "end", unit)
 	t := ticks(most)
 	top := t[len(t)-1]
 	at = func(v float64) float64 { return marginTop + plotHeight*(1-v/top) }
-	for _, v := range t {
+	return at, c.frame(title, unit, xTitle, x, t, at)
+}
+
+// frame draws the axes for any scale, and returns the position of a column.
+func (c *canvas) frame(
+	title, unit, xTitle string, x []string, ticks []float64, at func(float64) float64,
+) (column func(int) float64) {
+	c.text(marginLeft, 14, "title", "start", title)
+	c.text(width-20, 14, "dim", "end", unit)
+	for _, v := range ticks {
 		c.line("rule", marginLeft, at(v), marginLeft+plotWidth, at(v))
 		c.text(marginLeft-8, at(v)+4, "dim", "end", Number(v))
 	}
@@ -153,5 +160,5 @@ func (c *canvas) axes(title, unit, xTitle string, x []string, most float64) (at 
 		c.text(column(i), marginTop+plotHeight+18, "dim", "middle", name)
 	}
 	c.text(marginLeft+plotWidth/2, marginTop+plotHeight+36, "dim", "middle", xTitle)
-	return at, column
+	return column
 }

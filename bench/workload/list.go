@@ -163,6 +163,8 @@ func largeValues(s Settings, security Security) Group {
 	pages := traffic{conns: 1, clients: 1, beside: putsBeside(s, 1000, all), lean: func(int, *rand.Rand) caller {
 		return &pager{keys: all, limit: 500}
 	}}
+	eight := stockListTraffic(q(some), false)
+	eight.conns, eight.clients = 8, 8
 	limited := Gate{Metric: CPU, Limit: 15, Goal: 40}
 	return Group{Fill: filled(all, 1024), Cells: []Cell{
 		listTraffic(1, q(few), false, few).cell(s, name(few, "unary"), "list"),
@@ -170,6 +172,7 @@ func largeValues(s Settings, security Security) Group {
 		listTraffic(1, q(some), true, some).cell(s, name(some, "stream"), "list", cpu),
 		listTraffic(8, q(some), false, some).cell(s, name(some, "unary"), "list", cpu).long(),
 		stockListTraffic(q(some), false).cell(s, name(some, "unary"), "list", cpu),
+		eight.cell(s, name(some, "unary"), "list").long(),
 		stockListTraffic(q(some), true).cell(s, name(some, "stream"), "list", cpu).long(),
 		listTraffic(1, bare, false, some).cell(s, "LIST "+thousands(some)+" keys only", "list"),
 		listTraffic(1, q(all), false, all).cell(s, name(all, "unary"), "list").long(),

@@ -79,16 +79,12 @@ func TestServersTakeTurnsUntilTheyHaveTheirRequestsOrSaturate(t *testing.T) {
 	got, err := l.alternate([]string{"Sluice", "etcd"}, 1, func(server string, rate int) (slice, error) {
 		made[server]++
 		s := sliceOf(2 * time.Millisecond)
-		if server == "Sluice" && (made[server] == 3 || rate == 240) {
-			s = sliceOf(time.Second)
-			s.stolenPercent = stolenPercentMax
-		}
 		s.saturated = made[server] == 1 || server == "etcd" && rate == 120
 		return s, nil
 	})
 	want := [][]string{
 		{"60", "2 / 2", "2 / 2", "-", "1.00 / 1.00"}, {"120", "2 / 2", "saturated", "-", "-"},
-		{"240", "disturbed", "saturated", "-", "-"},
+		{"240", "2 / 2", "saturated", "-", "-"},
 	}
 	if rows := got.table(l.rates).Rows; err != nil || !slices.EqualFunc(rows, want, slices.Equal) {
 		t.Errorf("got %q, %v; want %q", rows, err, want)

@@ -28,8 +28,7 @@ traced. Latency counts from when a put was due. A server's line ends at the firs
 or at which it drops traces. With --watchers, all watch the leader, and the last on each of ten connections is timed.
 
 All clusters keep running, and take turns with slices of the load until each has had --requests, in at least --pairs
-rounds. A round is repeated if a hypervisor takes 1 %% of the CPU time of a slice. If a rate shows as "disturbed", that
-kept happening: use fewer cores, with taskset.`
+rounds. "stolen" is the CPU time that a hypervisor took. It lengthens all tails; fewer cores, with taskset, reduce it.`
 
 const (
 	latencyConnections, latencyInFlight, latencyValueBytes = 6, 256, 256
@@ -39,10 +38,7 @@ const (
 	wholeMin = 0.999
 	// latencyPause follows every load on every server. Traces have to arrive within it.
 	latencyPause = time.Second
-	// A round is discarded if a hypervisor takes stolenPercentMax of the CPU time or more. A rate may take attemptsMax
-	// times its rounds.
-	attemptsMax, stolenPercentMax = 3, 1
-	roundsMin                     = 3
+	roundsMin    = 3
 )
 
 // latencyLoad is the load of one comparison.
@@ -129,10 +125,9 @@ func (l latencyLoad) figures(byRate map[int]series) (figures []fleet.Figure) {
 	for _, rate := range l.rates {
 		if s := byRate[rate]; len(s) > 0 && !s.saturated() {
 			name := fmt.Sprintf("%d puts a second: ", rate)
-			stolen := slices.Max(scenario.Column(s, func(s slice) float64 { return s.stolenPercent }))
 			figures = append(figures, fleet.Figure{Name: name + "p50, ms", Value: s.quantile(0.5)},
 				fleet.Figure{Name: name + "p99, ms", Value: s.quantile(0.99)},
-				fleet.Figure{Name: name + "stolen, %", Value: stolen})
+				fleet.Figure{Name: name + "stolen, %", Value: s.stolenPercent()})
 		}
 	}
 	return figures
@@ -166,8 +161,7 @@ func (l latencyLoad) alternate(
 	}
 	for _, rate := range l.rates {
 		perSlice := latencyConnections * l.putsPerConnection(rate)
-		missing := max(pairs, roundsMin, (l.requests+perSlice-1)/perSlice)
-		for attempts := attemptsMax * missing; missing > 0 && attempts > 0; attempts-- {
+		for range max(pairs, roundsMin, (l.requests+perSlice-1)/perSlice) {
 			rand.Shuffle(len(servers), func(i, j int) { servers[i], servers[j] = servers[j], servers[i] })
 			var round []slice
 			for _, server := range servers {
@@ -175,22 +169,12 @@ func (l latencyLoad) alternate(
 				if err != nil {
 					return all, fmt.Errorf("%s, %d puts a second: %w", server, rate, err)
 				}
-				if s.stolenPercent >= stolenPercentMax {
-					break
-				}
 				round = append(round, s)
 			}
-			if len(round) < len(servers) {
-				continue
-			}
-			missing--
 			for i, server := range servers {
 				all[server][rate] = append(all[server][rate], round[i])
 			}
 			servers = slices.DeleteFunc(servers, func(server string) bool { return all[server][rate].saturated() })
-		}
-		for i := 0; missing > 0 && i < len(servers); i++ {
-			delete(all[servers[i]], rate)
 		}
 	}
 	return all, nil

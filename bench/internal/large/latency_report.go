@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"sluice/bench/chart"
 	"sluice/bench/internal/term"
@@ -31,12 +32,10 @@ func (c curves) table(rates []int) term.Table {
 		row := []string{fmt.Sprint(rate)}
 		for _, server := range curveOrder {
 			switch s := c[server][rate]; {
-			case c[server] == nil:
-				row = append(row, "-")
 			case s.saturated() || saturated[server]:
 				row, saturated[server] = append(row, "saturated"), true
 			case len(s) == 0:
-				row = append(row, "disturbed")
+				row = append(row, "-")
 			default:
 				row = append(row, number(s.quantile(0.5))+" / "+number(s.quantile(0.99)))
 			}
@@ -52,18 +51,20 @@ func (c curves) table(rates []int) term.Table {
 }
 
 func (c curves) tails(rates []int) term.Table {
-	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice / etcd", "traced / Sluice", "Sluice / control"}}
+	t := term.Table{Keys: 1, Head: []string{"puts/s", "Sluice / etcd", "traced / Sluice", "Sluice / control", "stolen"}}
 	for _, rate := range rates {
 		of := func(over, under string) string { return tailRatioText(c[over][rate], c[under][rate]) }
-		t.Rows = append(t.Rows,
-			[]string{fmt.Sprint(rate), of("Sluice", "etcd"), of("traced", "Sluice"), of("Sluice", "control")})
+		t.Rows = append(t.Rows, []string{
+			fmt.Sprint(rate), of("Sluice", "etcd"), of("traced", "Sluice"), of("Sluice", "control"),
+			fmt.Sprintf("%.1f %%", slices.Concat(c["Sluice"][rate], c["etcd"][rate]).stolenPercent()),
+		})
 	}
 	return t
 }
 
 func (c curves) chart(l latencyLoad) chart.Report {
 	panel := func(title string, q float64) chart.Panel {
-		lines := chart.Lines{
+		lines := chart.LogLines{
 			Title: l.String() + ": " + title, Unit: "ms",
 			XTitle: "Puts a second. A line ends where its server falls behind or drops traces.",
 		}

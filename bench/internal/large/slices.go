@@ -31,6 +31,13 @@ func (s series) saturated() bool {
 	return behind > 1 && 2*behind > len(s)
 }
 
+func (s series) stolenPercent() (mean float64) {
+	for _, one := range s {
+		mean += one.stolenPercent / float64(len(s))
+	}
+	return mean
+}
+
 // quantile returns a quantile of all requests in milliseconds, or NaN if there are none or the server is saturated.
 func (s series) quantile(q float64) float64 {
 	if len(s) == 0 || s.saturated() {
