@@ -45,7 +45,11 @@ func TestHelpBeginsWithTheCommands(t *testing.T) {
 	for _, arg := range []string{"--help", "-h", "help"} {
 		var out strings.Builder
 		run(Invocation{Args: []string{"sluice", arg}, Streams: logging.Streams{Stdout: &out, Stderr: &out}}, nil)
-		if !strings.HasPrefix(out.String(), "Commands") {
+		text := out.String()
+		if first, rest, _ := strings.Cut(text, "\n\n"); strings.HasPrefix(first, "Sluice is") {
+			text = rest
+		}
+		if !strings.HasPrefix(text, "Commands") {
 			t.Errorf("%s begins with %.80q", arg, &out)
 		}
 	}

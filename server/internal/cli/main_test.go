@@ -344,7 +344,7 @@ func TestExitCodes(t *testing.T) {
 		err  string // part of stderr
 	}{
 		{"version", []string{"--version"}, nil, 0, "etcd Version: 3.7.4\n", ""},
-		{"help", []string{"--help"}, nil, 0, "Commands", "Usage:\n"},
+		{"help", []string{"--help"}, nil, 0, "Sluice is", "Usage:\n"},
 		{"unknown flag", []string{"--nope"}, nil, 2, "", "flag provided but not defined: -nope\nUsage:\n"},
 		{"bad level", []string{"--log-level=trace"}, nil, 2, "", "panic: unrecognized level: \"trace\"\n"},
 		{"bad value", []string{"--heartbeat-interval=0"}, nil, 1, "",
