@@ -12,7 +12,7 @@ import (
 	"sluice/stages/wire"
 )
 
-// Cases of cases/bug-cases.md that take minutes, in virtual time.
+// Cases of tests/CASES.md that take minutes, in virtual time.
 
 // left asks every member for the remaining seconds of a lease.
 func (c *cluster) left(id int64) (seconds []int64) {

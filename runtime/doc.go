@@ -7,9 +7,12 @@
 // Edges read that table. The logic lives in internal packages:
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
+//   - join: founding, joining or waiting under --initial-cluster-state=auto.
+//   - compat: recognizing the data and peers of an etcd that is too old.
+//   - quota: the prefix quotas.
 //   - leadership: transfers, failover and the exit of a removed member.
 //   - snapshots: snapshots for lagging followers.
-//   - monitor: cluster version, corruption, disk stalls and learner promotion.
+//   - monitor: cluster version, corruption, disk stalls and the learners' progress.
 //   - leases: forwarding to the leader, and revocation.
 //   - system: alarms and member attributes.
 //   - space: every decision about disk space.

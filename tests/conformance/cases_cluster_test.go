@@ -22,7 +22,7 @@ import (
 	"sluice/internal/testkit"
 )
 
-// Cases of cases/bug-cases.md that need several members: watch, lease, disk and kv. Membership is in
+// Cases of tests/CASES.md that need several members: watch, lease, disk and kv. Membership is in
 // cases_membership_test.go; what takes minutes is in runtime, in virtual time.
 
 // group is a running cluster of Sluice with a client of each member.

@@ -18,7 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// The public bug reports of cases/bug-cases.md, each a test named by its id.
+// The public bug reports of tests/CASES.md, each a test named by its id.
 
 // server is one running Sluice with its client and raw stubs.
 type server struct {

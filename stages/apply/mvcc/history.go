@@ -15,7 +15,7 @@ import (
 // ErrCompacted: from is below the last compaction. At the compaction revision itself what the compaction
 // leaves is delivered, deletions included.
 //
-// Rule: contract/client-api.md 7.3 and 7.4; cases/bug-cases BC-17.
+// Rule: contract/client-api.md 7.3 and 7.4; tests/CASES.md BC-17.
 func (v *View) History(from, to int64, fn func(ev *wire.Event) bool) (err error) {
 	defer backend.Catch(v.reader, &err, debug.SetPanicOnFault(true))
 	switch {
