@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/pprof/profile"
+
 	"sluice/bench/process"
 )
 
@@ -27,8 +29,10 @@ func (s *sampler) sample(began, end time.Time) error {
 		return err
 	}
 	var metrics map[string]float64
+	var heapBytes int64
 	if err := s.retry(func(ctx context.Context) (err error) {
-		if err = errors.Join(s.noteMembers(ctx), s.saveProfiles(ctx)); err == nil {
+		heapBytes, err = s.saveProfiles(ctx)
+		if err = errors.Join(err, s.noteMembers(ctx)); err == nil {
 			metrics, err = s.survivor.Scrape(ctx)
 		}
 		return err
@@ -43,7 +47,7 @@ func (s *sampler) sample(began, end time.Time) error {
 	s.save("metrics", text)
 
 	now := sample{
-		"anonymous MiB": anonymous, "heap MiB": metrics["go_memstats_heap_alloc_bytes"] / (1 << 20),
+		"anonymous MiB": anonymous, "heap MiB": float64(heapBytes) / (1 << 20),
 		"descriptors": metrics["process_open_fds"], "goroutines": metrics["go_goroutines"],
 		"series": float64(len(series)),
 	}
@@ -77,17 +81,28 @@ func (s *sampler) noteMembers(ctx context.Context) error {
 	return nil
 }
 
-// saveProfiles ends with a garbage collection, so that the next scrape shows the live heap.
-func (s *sampler) saveProfiles(ctx context.Context) error {
+// saveProfiles returns the live bytes in the heap profile. The metrics would include the garbage from building it.
+func (s *sampler) saveProfiles(ctx context.Context) (heapBytes int64, err error) {
 	clientPort := &process.Daemon{Client: s.survivor.Client, TLS: s.survivor.TLS}
+	var raw []byte
 	for _, name := range []string{"goroutine", "heap"} {
-		profile, err := page(ctx, clientPort, "/debug/pprof/"+name+"?gc=1")
-		if err != nil {
-			return err
+		if raw, err = page(ctx, clientPort, "/debug/pprof/"+name+"?gc=1"); err != nil {
+			return 0, err
 		}
-		s.save(name, profile)
+		s.save(name, raw)
 	}
-	return nil
+	heap, err := profile.ParseData(raw)
+	if err != nil {
+		return 0, err
+	}
+	inUse, err := heap.SampleIndexByName("inuse_space")
+	if err != nil {
+		return 0, err
+	}
+	for _, sample := range heap.Sample {
+		heapBytes += sample.Value[inUse]
+	}
+	return heapBytes, nil
 }
 
 func (s *sampler) save(kind string, content []byte) {

@@ -50,7 +50,7 @@ func startSite(t *testing.T) *site {
 			fmt.Sprint("--scrub-interval=", *interval),
 		}),
 	})
-	s.SetEnv(s.s3.Env())
+	s.SetEnv(append(s.s3.Env(), "GODEBUG=memprofilerate=8192")) // the default is too coarse for a heap of a few MiB
 	s.survivor = s.Members[0]
 	peerCA := s.issue(nil, "peer-ca")
 	for _, d := range s.Members {
