@@ -2,7 +2,9 @@
 package cgroup
 
 import (
+	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path"
 	"strconv"
@@ -40,4 +42,21 @@ func memoryHigh(root fs.FS) (lowest uint64) {
 		}
 	}
 	return lowest
+}
+
+// CacheBytes estimates how much page cache the memory limit leaves. It is math.MaxInt64 if no limit is known.
+func CacheBytes() int64 {
+	limit, err := MemoryLimit()
+	if err != nil || limit >= math.MaxInt64 {
+		return math.MaxInt64
+	}
+	statm, _ := os.ReadFile("/proc/self/statm") // without it, only the margin is subtracted
+	return cacheBytes(int64(limit), string(statm))
+}
+
+// cacheBytes subtracts the anonymous memory, and an eighth for the kernel, the program's file and a growing heap.
+func cacheBytes(limit int64, statm string) int64 {
+	var size, resident, shared int64
+	_, _ = fmt.Sscan(statm, &size, &resident, &shared)
+	return max(limit-limit/8-(resident-shared)*int64(os.Getpagesize()), 0)
 }

@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"os"
 	"testing"
 	"testing/fstest"
 )
@@ -20,6 +21,15 @@ func TestMemoryHighIsTheLowestOfAllAncestors(t *testing.T) {
 		files["proc/self/cgroup"] = &fstest.MapFile{Data: []byte(groups)}
 		if got := memoryHigh(files); got != want {
 			t.Errorf("%q: got %d, want %d", groups, got, want)
+		}
+	}
+}
+
+func TestAnonymousMemoryAndAMarginAreNotAvailableAsCache(t *testing.T) {
+	page := int64(os.Getpagesize())
+	for statm, want := range map[string]int64{"9000 500 400 1 0 1 0": 600, "9000 790 10 1 0 1 0": 0, "": 700} {
+		if got := cacheBytes(800*page, statm); got != want*page {
+			t.Errorf("%q: got %d pages, want %d", statm, got/page, want)
 		}
 	}
 }

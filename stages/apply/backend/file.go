@@ -197,11 +197,12 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder
 			return nil
 		}
 	}
-	if size := dataBytes(h, mine.Size()); fitsInCache(size) {
+	size := dataBytes(h, mine.Size())
+	if fitsInCache(size) {
 		pages.load(h, size)
 		return inspect(h, verify)
 	}
-	loadFront(h)
+	loadFront(h, size)
 	return inspect(h, func(tree *boltfile.File) error {
 		if records, err := tree.Bucket([]byte(Key.String())); err == nil { // verify reports the error
 			tree.ListNodes(records, walk.add)

@@ -17,6 +17,9 @@ import (
 // preloadTime is how long the writer leaves a file preloaded. An installed file is loaded while the writer runs.
 const preloadTime = 10 * time.Second
 
+// secondMappingMax is in bytes. A 32-bit process needs its addresses for bbolt's mapping.
+const secondMappingMax = math.MaxInt / 8
+
 // preloaded is a second mapping of a file that has just been opened. The check, bbolt and the index each walk all
 // pages, and a kernel that reclaims idle cache would drop them in between unless they are mapped.
 type preloaded struct {
@@ -48,20 +51,15 @@ func dataBytes(h *os.File, size int64) (end int64) {
 // Reading a larger one in advance only evicts its beginning again.
 func fitsInCache(size int64) bool {
 	const alwaysBytes = 32 << 20 // less than a member needs to run
-	if size <= alwaysBytes {
-		return true
-	}
-	limit, err := cgroup.MemoryLimit()
-	return err != nil || uint64(size) < limit
+	return size <= alwaysBytes || size <= cgroup.CacheBytes()
 }
 
 // loadFront reads the start of a file that does not fit in the page cache. Repeated walks would evict every page
 // before its next use, but the kernel protects pages that were read twice, up to about half of the cache.
-func loadFront(h *os.File) {
-	limit, _ := cgroup.MemoryLimit() // 0 after an error
-	buf := make([]byte, 1<<20)
+func loadFront(h *os.File, size int64) {
+	front, buf := min(cgroup.CacheBytes()/2, size), make([]byte, 1<<20)
 	for range 2 {
-		for offset := int64(0); offset < int64(limit/5*2); offset += int64(len(buf)) {
+		for offset := int64(0); offset < front; offset += int64(len(buf)) {
 			_, _ = h.ReadAt(buf, offset) // the check reports a page that cannot be read
 		}
 	}
@@ -69,7 +67,7 @@ func loadFront(h *os.File) {
 
 // load reads the file in one sequential pass. Where the kernel cannot do that, it is only asked to read ahead.
 func (p *preloaded) load(h *os.File, size int64) {
-	if size > 0 && size <= math.MaxInt/8 { // a 32-bit process needs its addresses for bbolt
+	if size > 0 && size <= secondMappingMax {
 		p.data, _ = syscall.Mmap(int(h.Fd()), 0, int(size), syscall.PROT_READ, syscall.MAP_PRIVATE) // nil on failure
 	}
 	if p.data == nil || !populate(p.data) {

@@ -51,7 +51,7 @@ func passesOfAStart(t *testing.T) float64 {
 	defer pages.release(0)
 	var before, after unix.Rusage
 	err = errors.Join(unix.Getrusage(unix.RUSAGE_SELF, &before),
-		drop(), lockAndCheck(h, zap.NewNop(), pages), drop(), walk(), drop(), walk(),
+		drop(), lockAndCheck(h, zap.NewNop(), pages, new(walkOrder)), drop(), walk(), drop(), walk(),
 		unix.Getrusage(unix.RUSAGE_SELF, &after), h.Close())
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestStartDoesNotReadTheHoleAtTheEndOfTheFile(t *testing.T) {
 	}
 	pages := new(preloaded)
 	defer pages.release(0)
-	if err := errors.Join(os.Truncate(path, size), lockAndCheck(h, zap.NewNop(), pages), h.Close()); err != nil {
+	if err := errors.Join(os.Truncate(path, size), lockAndCheck(h, zap.NewNop(), pages, new(walkOrder)), h.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if n := len(pages.data); n == 0 || n > size/2 {

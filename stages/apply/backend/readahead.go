@@ -18,7 +18,7 @@ const readWindowBytes = 2 << 20
 // readInOrder reads and maps all pages of t. Requesting them at once would fill the disk's queue, in which the log's
 // syncs wait too. It would also leave them unmapped, and the kernel drops such pages first.
 func (t *txn) readInOrder() {
-	if !fitsInCache(int64(len(t.data))) {
+	if !fitsInCache(t.file.occupied.Load()) {
 		return
 	}
 	inWindows(int64(len(t.data)),

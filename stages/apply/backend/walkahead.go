@@ -67,12 +67,12 @@ func (w walkOrder) lead(cached func(extent) bool, request func(extent), wait fun
 // start runs lead on the file until stop is called.
 func (w walkOrder) start(h *os.File) (stop func()) {
 	info, err := h.Stat()
-	if err != nil || len(w) == 0 {
+	raw, rawErr := h.SyscallConn()
+	if err != nil || rawErr != nil || len(w) == 0 || info.Size() > secondMappingMax {
 		return func() {}
 	}
 	data, err := syscall.Mmap(int(h.Fd()), 0, int(info.Size()), syscall.PROT_READ, syscall.MAP_PRIVATE)
-	raw, rawErr := h.SyscallConn()
-	if err != nil || rawErr != nil {
+	if err != nil {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(context.Background())
