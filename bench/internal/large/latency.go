@@ -94,15 +94,27 @@ func (c *comparison) latency(ctx context.Context, args []string) (err error) {
 		return l.window(ctx, sink, traces, func() (slice, error) { return l.measure(ctx, urls[server], rate) })
 	})
 	c.progress.Clear()
+	return errors.Join(err, c.reportLatency(l, servers, measured), measured.chart(l).Store(*report))
+}
+
+func (c *comparison) reportLatency(l latencyLoad, servers []probe.Server, measured curves) error {
 	c.results = newResults(l.String())
 	for _, s := range servers {
 		c.results.Runs = append(c.results.Runs, run{Server: s.Name, Flags: s.Flags, Figures: l.figures(measured[s.Name])})
 	}
 	c.out.Linef("%s; p50 / p99 in ms\n", l)
 	c.out.Table(measured.table(l.rates))
-	c.out.Linef("\nRatios of the p99, with their 95 %% intervals\n")
+	c.out.Linef("\nRatios of the p99, with a 95 %% interval from --pairs %d\n", intervalRoundsMin)
 	c.out.Table(measured.tails(l.rates))
-	return errors.Join(err, c.out.Err(), saved.Write(c.save, &c.results), measured.chart(l).Store(*report))
+	for _, server := range servers {
+		for _, rate := range l.rates {
+			if s := measured[server.Name][rate]; s.behind() > 0 {
+				c.out.Linef("At %d puts a second, %s fell behind, failed puts or dropped traces in %d of %d slices.",
+					rate, server.Name, s.behind(), len(s))
+			}
+		}
+	}
+	return errors.Join(c.out.Err(), saved.Write(c.save, &c.results))
 }
 
 // complete reads the value of --rates, and checks the other flags.

@@ -9,6 +9,9 @@ import (
 	"sluice/bench/stats"
 )
 
+// intervalRoundsMin is the fewest rounds that give an interval. With fewer, the bootstrap makes it too narrow.
+const intervalRoundsMin = 20
+
 // slice is a few seconds of load on one server.
 type slice struct {
 	latency       *stats.Histogram
@@ -21,14 +24,15 @@ type series []slice
 
 // saturated reports whether the server fell behind in most slices. One stall at the end of a slice looks the same, so
 // a single slice is not enough.
-func (s series) saturated() bool {
-	behind := 0
+func (s series) saturated() bool { return s.behind() > 1 && 2*s.behind() > len(s) }
+
+func (s series) behind() (behind int) {
 	for _, one := range s {
 		if one.saturated {
 			behind++
 		}
 	}
-	return behind > 1 && 2*behind > len(s)
+	return behind
 }
 
 func (s series) stolenPercent() (mean float64) {
@@ -75,6 +79,9 @@ func tailRatioText(over, under series) string {
 	ratio, low, high := tailRatio(over, under)
 	if math.IsNaN(ratio) {
 		return "-"
+	}
+	if len(over) < intervalRoundsMin {
+		return fmt.Sprintf("%.2f", ratio)
 	}
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", ratio, low, high)
 }

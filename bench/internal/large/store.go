@@ -21,7 +21,7 @@ const storeUsage = `Usage: %s compare store [flags]
 
 Runs the restart and the compaction of the scale command on Sluice and on etcd 3.7.4, and prints the ratios. The ` +
 	`keys are written directly into the database. The defaults give about 8 GB. Needs Linux. ` +
-	`The reads are those of the whole device.`
+	`The reads are those of the whole block device, and 0 on a file system without one.`
 
 func (c *comparison) store(ctx context.Context, args []string) error {
 	var u scale.Upkeep
