@@ -72,7 +72,8 @@ func TestStartDoesNotReadTheHoleAtTheEndOfTheFile(t *testing.T) {
 	}
 	pages := new(preloaded)
 	defer pages.release(0)
-	if err := errors.Join(os.Truncate(path, size), lockAndCheck(h, zap.NewNop(), pages, new(walkOrder)), h.Close()); err != nil {
+	err = errors.Join(os.Truncate(path, size), lockAndCheck(h, zap.NewNop(), pages, new(walkOrder)), h.Close())
+	if err != nil {
 		t.Fatal(err)
 	}
 	if n := len(pages.data); n == 0 || n > size/2 {
