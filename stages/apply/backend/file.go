@@ -202,7 +202,7 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder
 		pages.load(h, size)
 		return inspect(h, verify)
 	}
-	loadFront(h, size)
+	pages.loadFront(h, size)
 	return inspect(h, func(tree *boltfile.File) error {
 		if records, err := tree.Bucket([]byte(Key.String())); err == nil { // verify reports the error
 			tree.ListNodes(records, walk.add)

@@ -56,8 +56,9 @@ func fitsInCache(size int64) bool {
 
 // loadFront reads the start of a file that does not fit in the page cache. Repeated walks would evict every page
 // before its next use, but the kernel protects pages that were read twice, up to about half of the cache.
-func loadFront(h *os.File, size int64) {
-	front, buf := min(cgroup.CacheBytes()/2, size), make([]byte, 1<<20)
+func (p *preloaded) loadFront(h *os.File, size int64) {
+	front, buf := min(cgroup.CacheBytes()/5*2, size), make([]byte, 1<<20)
+	p.load(h, front)
 	for range 2 {
 		for offset := int64(0); offset < front; offset += int64(len(buf)) {
 			_, _ = h.ReadAt(buf, offset) // the check reports a page that cannot be read
