@@ -102,7 +102,7 @@ func Advise(members []Member, hasLeader bool) Advice {
 	a.Seconds = c.seconds
 	if (a.Bottleneck == Idle || a.Bottleneck == Clients) && len(c.unmetered) > 0 {
 		a.Unsure = true
-		a.Summary = fmt.Sprintf("Not sure: calls to %s are not counted. Elsewhere, %s",
+		a.Summary = fmt.Sprintf("Not sure: calls to %s are not counted. On the other members, %s",
 			and(c.unmetered), lowerFirst(a.Summary))
 	}
 	if c.record.Count > 0 || c.record.Troubled() {

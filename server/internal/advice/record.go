@@ -112,14 +112,14 @@ func explains(w calls.Work, s suspect) bool {
 
 // endedWork reports whether a lack of CPU time has ended together with a client's expensive calls.
 func (c *cluster) endedWork(s suspect) bool {
-	m, expensive := c.noteWork(&Advice{})
+	m, expensive := c.heaviestWork()
 	return expensive && min(s.age, m.Work.Age) > endedAfter && m.Work.Seconds > m.Meters.Paused.Seconds &&
 		explains(m.Work, s)
 }
 
-// noteWork adds the calls with the most working time to the evidence. It returns their member, and whether each is
-// expensive.
-func (c *cluster) noteWork(a *Advice) (_ Member, expensive bool) {
+// heaviestWork returns the member whose calls took the most working time, and whether each call is expensive. The
+// member's Work is zero if that time is negligible.
+func (c *cluster) heaviestWork() (_ Member, expensive bool) {
 	m, seconds := c.worst(func(m Member) float64 {
 		if m.Calls == nil || m.Work.Age > m.Calls.Seconds {
 			return 0
@@ -127,7 +127,17 @@ func (c *cluster) noteWork(a *Advice) (_ Member, expensive bool) {
 		return m.Work.Seconds
 	})
 	if seconds < 20*feltSeconds {
+		m.Work = calls.Work{}
 		return m, false
+	}
+	return m, seconds >= 2*feltSeconds*m.Work.Count
+}
+
+// noteWork adds the result of heaviestWork to the evidence, and returns it.
+func (c *cluster) noteWork(a *Advice) (Member, bool) {
+	m, expensive := c.heaviestWork()
+	if m.Work.Count == 0 {
+		return m, expensive
 	}
 	w, keys := m.Work, ""
 	if w.Prefix != "" && w.Prefix != `""` {
@@ -139,7 +149,7 @@ func (c *cluster) noteWork(a *Advice) (_ Member, expensive bool) {
 		a.Culprit += " For their keys, ask " + m.Name + " itself, as root."
 	}
 	a.Evidence = append(a.Evidence, a.Culprit)
-	return m, w.Seconds >= 2*feltSeconds*w.Count
+	return m, expensive
 }
 
 func describeWork(w calls.Work) string {
