@@ -27,8 +27,8 @@ Sends puts of 256 bytes at fixed rates through all members, to etcd 3.7.4, Sluic
 traced. Latency counts from when a put was due. A server's line ends at the first rate that it cannot keep up with,
 or at which it drops traces. With --watchers, all watch the leader, and the last on each of ten connections is timed.
 
-All clusters keep running, and take turns with slices of the load until each has had --requests, in at least --pairs
-rounds. "stolen" is the CPU time that a hypervisor took. It lengthens all tails; fewer cores, with taskset, reduce it.`
+All clusters keep running. They take turns for --duration until each has had --requests puts and at least --pairs
+turns. "stolen" is the CPU time that a hypervisor took, which lengthens all tails. To reduce it, use fewer cores.`
 
 const (
 	latencyConnections, latencyInFlight, latencyValueBytes = 6, 256, 256
@@ -54,7 +54,7 @@ func (c *comparison) latency(ctx context.Context, args []string) (err error) {
 	f := flags.New(c.Bench+" compare latency", fmt.Sprintf(latencyUsage, c.Bench))
 	f.IntVar(&l.members, "members", 3, "`number` of members")
 	f.IntVar(&l.watchers, "watchers", 0, "measure the delay of events to this `number` of watchers of every put instead")
-	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a slice")
+	f.DurationVar(&l.duration, "duration", 5*time.Second, "length of a turn")
 	f.IntVar(&l.requests, "requests", 10_000, "least `number` of puts for each server and rate")
 	control := f.String("control", "", "also measure this `program`: another build, or \"self\" to see the noise")
 	rates := f.String("rates", "100,500,1000,2000,4000,8000,16000", "ascending `list` of puts a second")
@@ -104,12 +104,12 @@ func (c *comparison) reportLatency(l latencyLoad, servers []probe.Server, measur
 	}
 	c.out.Linef("%s; p50 / p99 in ms\n", l)
 	c.out.Table(measured.table(l.rates))
-	c.out.Linef("\nRatios of the p99, with a 95 %% interval from --pairs %d\n", intervalRoundsMin)
+	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", intervalRoundsMin)
 	c.out.Table(measured.tails(l.rates))
 	for _, server := range servers {
 		for _, rate := range l.rates {
 			if s := measured[server.Name][rate]; s.behind() > 0 {
-				c.out.Linef("At %d puts a second, %s fell behind, failed puts or dropped traces in %d of %d slices.",
+				c.out.Linef("At %d puts a second, %s fell behind, failed puts or dropped traces in %d of %d turns.",
 					rate, server.Name, s.behind(), len(s))
 			}
 		}
@@ -223,7 +223,7 @@ func (l latencyLoad) window(
 	err = errors.Join(err, probe.Sleep(ctx, latencyPause))
 	if whole, _, _ := sink.totals(uint8(l.members)); whole < wholeMin*float64(traces) {
 		p.saturated = true
-		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next attempt
+		err = errors.Join(err, sink.drain(ctx)) // late traces must not count for the next slice
 	}
 	return p, err
 }

@@ -2,10 +2,8 @@ package large
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
-	"runtime"
 
 	"golang.org/x/sys/unix"
 
@@ -29,16 +27,12 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	f.IntVar(&u.Keys, "keys", 5_000_000, "`number` of keys")
 	f.IntVar(&u.ValueBytes, "value-bytes", 1100, "mean size of a value in `bytes`")
 	f.IntVar(&u.Revisions, "revisions", 100_000, "`number` of old revisions to compact")
-	cold := f.Bool("cold", false, "evict the data from the page cache before the restart")
-	cgroup := f.String("cgroup", "", "restart in this cgroup `directory`, which has a memory limit; implies --cold")
+	cgroup := f.String("cgroup", "", "restart with a cold page cache in the cgroup with this `directory`")
 	if err := c.parse(f, args); err != nil {
 		return err
 	}
 	if err := u.Check(); err != nil {
 		return err
-	}
-	if (*cold || *cgroup != "") && runtime.GOOS != "linux" {
-		return errors.New("--cold and --cgroup need Linux")
 	}
 	procs := filepath.Join(*cgroup, "cgroup.procs")
 	if err := unix.Access(procs, unix.W_OK); *cgroup != "" && err != nil {
@@ -48,9 +42,7 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	u.AroundRestart = func(d *process.Daemon) (served func(), err error) {
 		if *cgroup != "" {
 			d.Under = []string{"sh", "-c", `echo $$ >"$0" && exec "$@"`, procs}
-		}
-		if *cold || *cgroup != "" { // pages that another cgroup has cached would not count against the limit
-			err = procfs.Evict(d.Dir)
+			err = procfs.Evict(d.Dir) // pages that another cgroup has cached would not count against the limit
 		}
 		before = procfs.DeviceReads(d.Dir)
 		return func() { after = procfs.DeviceReads(d.Dir) }, err
