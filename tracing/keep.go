@@ -89,7 +89,7 @@ type (
 		Acks      []wireStamp `json:"acks,omitempty"`
 		Pauses    []wireStamp `json:"pauses,omitempty"`
 		Felt      bool        `json:"felt,omitempty"`
-		Stalled   bool        `json:"stalled,omitempty"`
+		DiskBound bool        `json:"disk_bound,omitempty"`
 		Stalls    []stall     `json:"stalls,omitempty"`  // older members neither send nor read it
 		Job       pacer.Kind  `json:"job,omitempty"`     // likewise
 		Load      *flood.Load `json:"load,omitempty"`    // likewise
@@ -137,7 +137,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		if q.Took > 0 {
 			story.load, story.floors = t.survey.load.Load(), floors()
 			story.findJob(home.Pacer)
-			story.findStall(home, story.lease.In, story.lease.Out)
+			story.findDiskWait(home, story.lease.In, story.lease.Out)
 			story.Pauses, story.Felt = t.pulse.since(cmp.Or(story.Append.In, story.lease.In, Clock()) - int64(pausesBefore))
 		}
 		answers.List[i] = story.wire(b.wall)
@@ -252,7 +252,7 @@ func (s *Story) wire(wall int64) (w wireStory) {
 		Append: one(s.Append), Persist: one(s.Persist), Commit: one(s.Commit), Apply: one(s.Apply), Round: one(s.Round),
 		Persisted: all(s.Persisted), Applied: all(s.Applied), Acks: all(s.Acks), Lease: one(s.lease),
 		Pauses: all(s.Pauses), Felt: s.Felt, Stalls: shiftStalls(s.stalls, wall), Job: s.job,
-		Stalled: s.stalled, Load: s.load, Floors: s.floors,
+		DiskBound: s.diskBound, Load: s.load, Floors: s.floors,
 	}
 }
 
@@ -275,7 +275,7 @@ func (w *wireStory) story() (s Story) {
 	return Story{
 		Append: one(w.Append), Persist: one(w.Persist), Commit: one(w.Commit), Apply: one(w.Apply), Round: one(w.Round),
 		Persisted: all(w.Persisted, chainMax), Applied: all(w.Applied, chainMax), Acks: all(w.Acks, acksMax),
-		Pauses: all(w.Pauses, pausesMax), Felt: w.Felt, stalled: w.Stalled,
+		Pauses: all(w.Pauses, pausesMax), Felt: w.Felt, diskBound: w.DiskBound,
 		stalls: w.Stalls[:min(len(w.Stalls), storyStallsMax)],
 		lease:  one(w.Lease), job: w.Job, load: w.Load, floors: w.Floors,
 	}

@@ -148,7 +148,7 @@ func (e *evidence) leaseForwarded(p piece) culprit {
 	switch st := leader.lease; {
 	case 2*leader.paused(st.Out-took, st.Out) >= took:
 		return culprit{blameLeader, leader.Member}
-	case leader.syncsExplain(took), leader.stalled && 3*int64(st.Sync) > took:
+	case leader.syncsExplain(took), leader.diskBound && 3*int64(st.Sync) > took:
 		return culprit{partFsync, leader.Member}
 	case 2*(st.Out-st.In) < took:
 		return culprit{blameNetwork, leader.Member}
@@ -164,8 +164,8 @@ func (s *Story) syncsExplain(took int64) bool {
 	return s.floors != nil && s.floors.Sync >= int64(tickLateMin) && 4*s.floors.Sync >= took
 }
 
-// findStall notes whether writes to the log took most of an interval, and the background job that delayed them.
-func (s *Story) findStall(home *Home, from, to int64) {
+// findDiskWait notes whether writes to the log took most of an interval, and the background job that delayed them.
+func (s *Story) findDiskWait(home *Home, from, to int64) {
 	if from == to {
 		return
 	}
@@ -176,7 +176,7 @@ func (s *Story) findStall(home *Home, from, to int64) {
 		}
 		return st.Out > from
 	})
-	if s.stalled = 2*busy > to-from; s.stalled {
+	if s.diskBound = 2*busy > to-from; s.diskBound {
 		s.job = home.Pacer.Behind(from, to)
 	}
 }

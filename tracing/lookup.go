@@ -287,7 +287,7 @@ func (l *lookup) completeEvidence(e *evidence) {
 		l.home.Trails.extend(&e.catch, trip.ReadIndex, Clock())
 		e.catch.findJob(l.home.Pacer)
 	} else if trip.Phases != nil {
-		e.catch.findStall(l.home, trip.Arrived, trip.Ended)
+		e.catch.findDiskWait(l.home, trip.Arrived, trip.Ended)
 	}
 }
 

@@ -69,7 +69,7 @@ func (t *Tracer) Feel(ctx context.Context) {
 	surveying.Go(func() { t.runSurvey(ctx) })
 	ticker := NewTicker(pulseEvery)
 	defer ticker.Stop()
-	var unclaimed Stamp // a pause that has met no client so far
+	var unclaimed Stamp // the latest pause, until a call shows that it had clients
 	for {
 		now := Clock()
 		if paused := t.pulse.beat(now); paused > 0 {

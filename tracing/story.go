@@ -29,8 +29,8 @@ type Story struct {
 	stalls []stall
 	// job is the background job that the entry waited behind on its way to the disk, if there was one.
 	job pacer.Kind
-	// stalled says that the member's disk took most of the time of a lease request.
-	stalled bool
+	// diskBound says that the member's disk took most of the time of a lease request.
+	diskBound bool
 	// load and floors describe the member at the time of the lookup. Either may be nil.
 	load   *flood.Load
 	floors *floors

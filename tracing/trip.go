@@ -18,7 +18,7 @@ type Trip struct {
 	User    string // empty without auth
 	Lease   int64  // that a "lease.revoke" ends: its Expire stamp says when that ran out; 0 for all others
 
-	Arrived int64 // its handler begins, or the transport first holds it back
+	Arrived int64 // its handler begins, or the transport first holds it back; see also Received
 	Ended   int64 // its answer is given to the transport
 
 	waited  *gateWait // nil unless it waited at a gate

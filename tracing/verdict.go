@@ -300,7 +300,7 @@ func (e *evidence) heartbeats(p piece) culprit {
 // catchup says what this member was doing while its view was behind the read index.
 func (e *evidence) catchup(p piece) culprit {
 	s := &e.catch
-	if e.trip.Phases != nil && (s.stalled || e.own.syncsExplain(p.to-p.from)) {
+	if e.trip.Phases != nil && (s.diskBound || e.own.syncsExplain(p.to-p.from)) {
 		return culprit{partFsync, e.self}
 	}
 	if s.Append.Out == 0 || s.Apply.Out == 0 {

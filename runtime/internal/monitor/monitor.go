@@ -3,7 +3,7 @@
 //   - Versions maintains the cluster version and ends completed downgrades.
 //   - Corruption compares the members' key-value hashes.
 //   - Disk detects a stalled WAL write.
-//   - Learners reports on learners and forwards promotions. Package roles decides on them.
+//   - Learners reports on learners and forwards promotions. Package roles decides when to promote.
 package monitor
 
 // Leader reports whether this member leads.

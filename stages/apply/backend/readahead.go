@@ -16,7 +16,8 @@ func readAhead(h *os.File, offset, size int64) {
 const readWindowBytes = 2 << 20
 
 // readInOrder reads and maps all pages of t. Requesting them at once would fill the disk's queue, in which the log's
-// syncs wait too. It would also leave them unmapped, and the kernel drops such pages first.
+// syncs wait too. It would also leave them unmapped, and the kernel drops such pages first. It does nothing
+// if the pages in use do not fit in the page cache.
 func (t *txn) readInOrder() {
 	if !fitsInCache(t.file.occupied.Load()) {
 		return

@@ -19,8 +19,9 @@ const (
 	// queuedBytesMin is the least cost of a flood's in-flight writes, behind which the others wait. A few dozen small
 	// writes are an ordinary load.
 	queuedBytesMin = 40 << 10
-	// A victim is a connection with at most victimShare of the busiest one's load. On another member, it must also have
-	// fewer requests in flight, or smaller ones: otherwise it is an equal whose member is slow.
+	// A victim is a connection with at most victimShare of the busiest one's rate, or of its in-flight requests at up to
+	// twice that rate. On another member, it must also have fewer requests in flight, or smaller ones: otherwise it is
+	// an equal whose member is slow.
 	victimShare, fewerShare, smallerShare = 0.33, 0.8, 0.5
 )
 

@@ -99,7 +99,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	return t.n, nil
 }
 
-// SinceReceived returns at most the time since the kernel last received data, or 0 if that is unknown.
+// SinceReceived returns a lower bound on the time since the kernel last received data.
 func (c *Conn) SinceReceived() time.Duration {
 	const kernelTickMax = 10 * time.Millisecond
 	var info unix.TCPInfo
