@@ -112,6 +112,10 @@ func (t *Trails) entry(term, index uint64) (s Story) {
 		s.Commit, _ = find(t.Commit)
 		s.Apply, _ = find(t.Apply)
 	}
+	// The commit of a membership change needs a second sync, for which the entries after it wait too.
+	if wait := time.Duration(s.Commit.Out - s.Persist.Out); s.Persist.Out != 0 && wait > 0 && 2*s.Commit.Sync >= wait {
+		s.Persist.Out, s.Persist.Sync = s.Commit.Out, s.Persist.Sync+wait
+	}
 	t.findEarlier(&s)
 	return s
 }

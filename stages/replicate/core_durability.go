@@ -66,6 +66,14 @@ func (g *confGate) truncate(last uint64) {
 // hides reports whether the log up to index contains a change whose commit is not durable.
 func (g *confGate) hides(index uint64) bool { return len(g.pending) > 0 && g.pending[0] <= index }
 
+// visible returns the highest index up to commit that is not hidden.
+func (g *confGate) visible(commit uint64) uint64 {
+	if g.hides(commit) {
+		return g.pending[0] - 1
+	}
+	return commit
+}
+
 // holds reports whether w must not be applied yet.
 func (g *confGate) holds(w pendingWork) bool {
 	n := len(w.batch.Entries)
@@ -88,7 +96,7 @@ func (g *confGate) capCommit(m *raftpb.Message) {
 		g.resend = slices.DeleteFunc(g.resend, func(old *raftpb.Message) bool { return old.GetTo() == m.GetTo() })
 		g.resend = append(g.resend, notice)
 	}
-	m.Commit = new(g.pending[0] - 1)
+	m.Commit = new(g.visible(m.GetCommit()))
 }
 
 // synced records that commit is durable and returns the messages that announce it.

@@ -1,6 +1,7 @@
 package replicate
 
 import (
+	"cmp"
 	"encoding/binary"
 	"time"
 
@@ -21,6 +22,7 @@ type trails struct {
 
 	committed   uint64 // the commit index as last told
 	committedAt int64  // when that was learned
+	hiddenSince int64  // when confGate began to hide a higher one, or 0
 
 	ledFrom  uint64              // commit index when this leadership began
 	ledSince int64               // when that was
@@ -109,15 +111,18 @@ func (t *trails) forget(within func(id uint64) bool) {
 	}
 }
 
-// commit notes the commit index after a turn.
-func (t *trails) commit(term, index uint64) {
-	if index <= t.committed {
-		return
+// commit records the commit index that confGate shows after a turn. hidden says that raft's is higher.
+func (t *trails) commit(term, index uint64, hidden bool) {
+	if index > t.committed {
+		t.Commit.Record(tracing.Stamp{
+			Term: term, First: t.committed + 1, Last: index, In: t.committedAt, Out: t.now,
+			Count: int32(index - t.committed), Sync: time.Duration(t.now - cmp.Or(t.hiddenSince, t.now)),
+		})
+		t.committed, t.committedAt, t.hiddenSince = index, t.now, 0
 	}
-	t.Commit.Record(tracing.Stamp{
-		Term: term, First: t.committed + 1, Last: index, In: t.committedAt, Out: t.now, Count: int32(index - t.committed),
-	})
-	t.committed, t.committedAt = index, t.now
+	if hidden && t.hiddenSince == 0 {
+		t.hiddenSince = t.now
+	}
 }
 
 // ask notes that raft is asked for a read index, by this member if from is 0.

@@ -22,7 +22,7 @@ func (c *core) ready() {
 		c.take(&rd)
 	}
 	c.confStepped, c.asked = false, false
-	c.trails.commit(c.standing.Term, c.commit)
+	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit))
 	c.settleNoticed(0)
 	c.flush()
 	if c.log.wanted {

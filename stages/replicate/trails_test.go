@@ -190,3 +190,24 @@ func TestAckTimes(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitForTheDurableCommitOfAMembershipChangeCountsAsTheLeadersSync(t *testing.T) {
+	const ms = int64(time.Millisecond)
+	s := newStamped(t)
+	s.tick(1)
+	trails, term := s.trails[s.leader.c.set.ID], s.leader.c.standing.Term
+	s.at(1000)
+	s.leader.change(s.cluster, confChange(7, raftpb.ConfChangeUpdateNode, s.first.c.set.ID))
+	index := s.leader.c.log.last()
+	s.leader.persist(s.cluster)
+	trails.Persist.Record(tracing.Stamp{Term: term, First: index, Last: index, In: 1000 * ms, Out: 1001 * ms})
+	s.leader.stalled = true
+	s.at(1002)
+	s.run()
+	s.at(1300)
+	s.leader.stalled = false
+	s.run()
+	if got := trails.Proposal(term, index); got.Commit.Out != 1300*ms || got.Persist.Sync != 299*time.Millisecond {
+		t.Errorf("commit %+v, persist %+v; want a sync of 299 ms that ends with the commit", got.Commit, got.Persist)
+	}
+}
