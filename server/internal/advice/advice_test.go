@@ -139,9 +139,11 @@ func mailboxCases() []adviceCase {
 func tracingCases() []adviceCase {
 	all, few := set(samplingRate, "1000000"), set(samplingRate, "10000")
 	on := func(m []Member) { m[0].Tracing = true }
+	rare := func(m []Member) { m[0].Meters.Writes.Count = 2000 }
 	return []adviceCase{
 		{"tracing beside other programs", []change{all, on, starve}, "cpu", "move other work"},
 		{"tracing at saturation", []change{all, on, starve, ownLoad}, samplingRate + "=10000", "100% of the requests on m1"},
+		{"tracing of few, expensive requests", []change{all, on, starve, ownLoad, rare}, "cpu", "Add cores"},
 		{"tracing beside a slow disk", []change{all, on, slowDisks}, "disk", "100% of the requests on m1"},
 		{"little tracing on a busy machine", []change{few, on, starve}, "cpu", ""},
 		{"a sampling rate without tracing", []change{all, starve}, "cpu", ""},

@@ -8,9 +8,10 @@ import (
 const (
 	samplingRate = "distributed-tracing-sampling-rate"
 	perMillion   = 1_000_000
-	// At saturation, a traced put costs a quarter more CPU time and a traced read two thirds more. So tracing cheapRate
-	// of them is negligible, and tracing costlyRate is not.
+	// At saturation, tracing cheapRate of the requests takes a negligible share of the CPU time, and costlyRate does not.
 	cheapRate, costlyRate = perMillion / 100, perMillion / 10
+	// A trace has a fixed cost. If fewer requests a second use up the CPU, tracing is a small part of their work.
+	costlyRequestsMin = 500
 )
 
 // sampled returns the share of its requests that a member traces.
@@ -25,7 +26,8 @@ func sampled(m Member) float64 {
 // for a sampled write, so the member that samples need not be the one that is short of CPU time.
 func (c *cluster) tracingCost() *Advice {
 	m, share := c.worst(sampled)
-	if share*perMillion < costlyRate || c.resource() != CPU || !c.usesItsCPU() {
+	if share*perMillion < costlyRate || c.requests.Count < costlyRequestsMin*c.seconds ||
+		c.resource() != CPU || !c.usesItsCPU() {
 		return nil
 	}
 	cpu := c.largest()
