@@ -3,6 +3,7 @@ package deploy
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -22,7 +23,10 @@ import (
 	"sluice/server/config"
 )
 
+var pictures = flag.String("pictures", "", "take the screenshots of the README's cluster into this directory")
+
 func TestMain(m *testing.M) {
+	optional.Tests("pictures", "TestReadmeYieldsItsPictures")
 	optional.Tests("deb", "TestDebianPackageKeepsDataAndSettings")
 	testkit.Main(m)
 }

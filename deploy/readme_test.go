@@ -14,18 +14,27 @@ var uses = []string{"Deploy", "Trace", "Tune", "Benchmark"}
 // readmeVariable names another README than the current one, for TestReadmeUses.
 const readmeVariable = "SLUICE_README"
 
-// readmeCommands returns the lines of the README's sh blocks, by the first word of their heading.
-func readmeCommands(t *testing.T) map[string][]string {
+// readmeStep is a command, with the lines that the README shows of its output.
+type readmeStep struct {
+	command string
+	output  []string
+}
+
+// readmeSteps returns the commands of the README's sh and console blocks, by the first word of their heading.
+func readmeSteps(t *testing.T) map[string][]readmeStep {
 	t.Helper()
-	commands := map[string][]string{}
+	steps := map[string][]readmeStep{}
 	var heading, fence string
 	for line := range strings.Lines(string(read(t, cmp.Or(os.Getenv(readmeVariable), "../README.md")))) {
 		switch line = strings.TrimSpace(line); {
 		case line == "":
 		case fence != "" && line == "```":
 			fence = ""
-		case fence == "```sh" && !strings.HasPrefix(line, "#"):
-			commands[heading] = append(commands[heading], line)
+		case fence == "```sh" && !strings.HasPrefix(line, "#"), fence == "```console" && strings.HasPrefix(line, "$ "):
+			steps[heading] = append(steps[heading], readmeStep{command: strings.TrimPrefix(line, "$ ")})
+		case fence == "```console":
+			last := &steps[heading][len(steps[heading])-1]
+			last.output = append(last.output, strings.TrimSuffix(line, " ..."))
 		case fence == "" && strings.HasPrefix(line, "```"):
 			fence = line
 		case fence == "" && strings.HasPrefix(line, "#"):
@@ -33,27 +42,27 @@ func readmeCommands(t *testing.T) map[string][]string {
 			heading = strings.TrimRight(heading, ",:")
 		}
 	}
-	return commands
+	return steps
 }
 
 // readmeCommand returns the first command under a heading that contains part.
 func readmeCommand(t *testing.T, heading, part string) string {
 	t.Helper()
-	lines := readmeCommands(t)[heading]
-	i := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, part) })
+	steps := readmeSteps(t)[heading]
+	i := slices.IndexFunc(steps, func(s readmeStep) bool { return strings.Contains(s.command, part) })
 	if i < 0 {
-		t.Fatalf("README.md has no sh block with %q under the heading %s, only %q", part, heading, lines)
+		t.Fatalf("README.md has no command with %q under the heading %s, only %q", part, heading, steps)
 	}
-	return lines[i]
+	return steps[i].command
 }
 
 // The installation test runs whatever the README says. This test makes sure that it says enough.
 func TestReadmeShowsInstallationAndFourUses(t *testing.T) {
 	for heading, parts := range map[string][]string{
 		"Install":   {"git clone URL ", "go install"},
-		"Deploy":    {"sluice local", "etcdctl put"},
-		"Trace":     {"sluice local --jaeger", "etcdctl put"},
-		"Tune":      {"--advise", "--cluster"},
+		"Deploy":    {"sluice local --jaeger", "sluice bench"},
+		"Trace":     {"etcdctl put"},
+		"Tune":      {"move-leader", "--advise", "--cluster"},
 		"Benchmark": {"sluice bench --endpoints"},
 	} {
 		for _, part := range parts {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -29,7 +30,8 @@ const binVariable, jaegerVariable = "SLUICE_README_BIN", "SLUICE_README_JAEGER"
 // cluster. The commands' PATH is bin.
 func followReadme(t *testing.T, bin, jaeger, readme string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReadmeUses$", "-test.v", "-test.timeout=5m")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReadmeUses$", "-test.v", "-test.timeout=5m",
+		"-pictures="+*pictures)
 	cmd.Env = append(os.Environ(), binVariable+"="+bin, jaegerVariable+"="+jaeger, readmeVariable+"="+readme)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if os.Geteuid() != 0 {
@@ -63,10 +65,12 @@ func TestReadmeUses(t *testing.T) {
 	jaegerLog, _ := u.background(exec.Command(os.Getenv(jaegerVariable)))
 	eventually(t, func() bool { return get("http://localhost:16686/api/services") != "" }, jaegerLog)
 
-	commands := readmeCommands(t)
+	steps := readmeSteps(t)
 	for _, use := range uses {
-		for _, line := range commands[use] {
-			u.enter(line)
+		for _, step := range steps[use] {
+			taken := takePictures(t, use, step.command)
+			u.follow(step)
+			taken()
 		}
 		switch use {
 		case "Deploy":
@@ -103,6 +107,7 @@ type user struct {
 	t           *testing.T
 	home        string
 	stopCluster func()
+	screen      string // all output so far
 }
 
 func (u *user) shell(line string) *exec.Cmd {
@@ -112,8 +117,25 @@ func (u *user) shell(line string) *exec.Cmd {
 	return cmd
 }
 
+var moveLeader, resultRow = regexp.MustCompile(`ETCDCTL_\S+ etcdctl move-leader \w+`), regexp.MustCompile(`^put +\d`)
+
+// follow enters a step, and expects the output that the README shows, except for measured figures.
+func (u *user) follow(step readmeStep) {
+	u.t.Helper()
+	if moveLeader.MatchString(step.command) { // the member's ID is random
+		wantText(u.t, "the advice", u.screen, strings.TrimRight(step.command, "0123456789abcdef"))
+		step.command = moveLeader.FindString(u.screen)
+	}
+	out := u.enter(step.command)
+	u.screen += out
+	words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
+	for _, line := range slices.DeleteFunc(step.output, resultRow.MatchString) {
+		wantText(u.t, "the output of "+step.command, words(out), words(line))
+	}
+}
+
 // enter runs one command, which must succeed. "sluice local" replaces the running cluster and stays in the background.
-func (u *user) enter(line string) {
+func (u *user) enter(line string) string {
 	t := u.t
 	t.Helper()
 	if strings.HasPrefix(line, "sluice local") {
@@ -122,7 +144,7 @@ func (u *user) enter(line string) {
 		output, u.stopCluster = u.background(u.shell("exec " + line))
 		eventually(t, func() bool { return strings.Contains(output(), "/pipeline") }, output)
 		t.Logf("$ %s\n%s", line, output())
-		return
+		return output()
 	}
 	keys := func() string {
 		out, err := u.shell("etcdctl get '' --from-key").CombinedOutput()
@@ -143,7 +165,7 @@ func (u *user) enter(line string) {
 			t.Errorf("the benchmark changed the keys from %q to %.1000q", before, after)
 		}
 	case strings.Contains(line, "--advise"):
-		_, quoted, _ := strings.Cut(line, "# ")
+		_, quoted, _ := strings.Cut(line, `# "`)
 		next, _, _ := strings.Cut(readmeCommand(t, "Tune", "--cluster"), "  #")
 		wantText(t, "the advice", string(out), strings.Trim(quoted, `"`), strings.TrimSpace(next))
 	case strings.Contains(line, "--cluster"):
@@ -151,6 +173,7 @@ func (u *user) enter(line string) {
 	case len(out) == 0:
 		t.Error("the command printed nothing")
 	}
+	return string(out)
 }
 
 // background starts cmd as a job. output returns what it has printed so far. interrupt acts like Ctrl-C and waits for

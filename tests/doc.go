@@ -33,7 +33,6 @@
 //	go test ./tests/chaos -run PausesAndDelays -rounds 30 -seed 0 -timeout 1h      # beside etcd 3.6 and 3.7
 //	go test ./tests/soak -v -soak 2h -timeout 3h -artifacts -outputdir /tmp        # the production checklist
 //	go test -C tests/browser ./... -slow-disk 200ms                         # -pictures DIR keeps screenshots
-//	go test -C tests/browser -run ReportHas -pictures $PWD/deploy/pictures  # the README's report
 //	go test -C tests/browser -run Truth -all-faults -timeout 30m            # each fault in status, page and alerts
 //	go test ./tests/kubeadm -run RevertsLeave -combinations 20 -timeout 30m  # undo under a real API server
 //	go test ./server/internal/cli/undo/kubernetes -seeds 1000                # the same against a model

@@ -1,5 +1,5 @@
-// Command mailboxes measures what each mailbox size trades, under the loads where it should matter. The figures
-// of docs/tuning.md come from it. A steady load lasts one second.
+// Command mailboxes measures what each mailbox size trades, under the loads where it should matter. A steady
+// load lasts one second.
 //
 // Every run starts three members on loopback. A round runs a load once with the defaults and once with each size, and
 // the results are ratios within a round. The last column counts the runs after which the advice named a mailbox.
@@ -11,9 +11,9 @@
 // under a crowd of 13,824 requests. It takes about 15 minutes, changes the sizes at run time, and says which defaults
 // lose. It continues from the results in its file, so delete that to start again.
 //
-//	go run ./bench/mailboxes -sweep bench/mailboxes/sweep.json
+//	go run ./bench/mailboxes -sweep sweep.json
 //	go run ./bench/mailboxes -sweep /tmp/one.json -only 2ms-small -set mailbox-apply
-//	go run ./bench/mailboxes -draw bench/mailboxes/sweep.json deploy/pictures/mailboxes.svg
+//	go run ./bench/mailboxes -draw sweep.json mailboxes.svg
 package main
 
 import (

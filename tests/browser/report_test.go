@@ -1,14 +1,12 @@
 package browser
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
 	"sluice/bench/process"
@@ -71,13 +69,8 @@ func TestReportsFitTheScreen(t *testing.T) {
 	}
 }
 
-// With -pictures, this test takes the README's picture.
 func TestReportHasTheColoursOfThePipelinePage(t *testing.T) {
-	args := "--members 3 --rtt 2ms --clients 1 --conns 1 --ops 1000" // one client, so that no member waits for a core
-	if *pictures == "" {
-		args = "--ops 64"
-	}
-	b := open(t, benchReport(t, args))
+	b := open(t, benchReport(t, "--ops 64"))
 	style := eval[string](t, b, `document.querySelector("style").textContent`)
 	pipeline, err := os.ReadFile(filepath.Join(process.Root(), "server/web/pipeline/page/page.css"))
 	testkit.Check(t, err)
@@ -88,17 +81,4 @@ func TestReportHasTheColoursOfThePipelinePage(t *testing.T) {
 			t.Errorf("the report lacks %s", rule)
 		}
 	}
-	if *pictures == "" {
-		return
-	}
-	testkit.Check(t, chromedp.Run(b.ctx, chromedp.EmulateViewport(1000, 900)))
-	height := eval[float64](t, b, `document.querySelectorAll("section")[1].getBoundingClientRect().bottom + 10`)
-	testkit.Check(t, chromedp.Run(b.ctx, chromedp.ActionFunc(func(ctx context.Context) error {
-		picture, err := page.CaptureScreenshot().WithCaptureBeyondViewport(true).
-			WithClip(&page.Viewport{Width: 1000, Height: height, Scale: 1}).Do(ctx)
-		if err != nil {
-			return err
-		}
-		return os.WriteFile(filepath.Join(*pictures, "report.png"), picture, 0o644)
-	})))
 }
