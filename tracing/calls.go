@@ -98,12 +98,29 @@ func (t *Tracer) Count(trip *Trip) {
 	if o := trip.outcome(slow); o != "" {
 		t.calls.Add(calls.Label{Outcome: o, Name: codeName(trip.Code)}, trip.Arrived, trip.Ended)
 	}
-	if timed && trip.Work >= calls.WorkMin {
+	if timed && trip.Work >= calls.WorkMin && !trip.small() {
 		t.calls.Work.Add(calls.Work{
 			Method: path.Base(trip.Method), Client: trip.Client, User: trip.User, Seconds: trip.Work.Seconds(),
 			Prefix: strconv.Quote(calls.Prefix(trip.firstKey())),
 		}, trip.Ended)
 	}
+}
+
+const smallRequestBytes = 32 << 10 // with the response
+
+// small reports whether a request can only have touched little data. Work is elapsed time, so if such a request has
+// much of it, the member was preempted.
+func (t *Trip) small() bool {
+	if t.Asker == nil || t.Bytes > smallRequestBytes {
+		return false
+	}
+	switch op := t.Asker.Operation(); op.Name {
+	case "put", "txn", "lease_grant":
+		return op.RangeKey == ""
+	case "range", "range_streaming", "delete_range":
+		return len(op.Attrs) > 1 && op.Attrs[1].Text == "" // the end of the range
+	}
+	return false
 }
 
 // firstKey relies on the keys being the first attributes of an operation.

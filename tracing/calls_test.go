@@ -109,3 +109,32 @@ func TestALeaseRequestBehindOneSlowSyncBlamesTheDisk(t *testing.T) {
 		}
 	}
 }
+
+type fixedOperation Operation
+
+func (o fixedOperation) Operation() Operation { return Operation(o) }
+
+func TestPreemptedSmallRequestIsNotHeavyWork(t *testing.T) {
+	single, keys := []Attr{{Text: "/a/"}, {}}, []Attr{{Text: "/a/"}, {Text: "/a0"}}
+	for _, c := range []struct {
+		op    fixedOperation
+		bytes int64
+		heavy bool
+	}{
+		{fixedOperation{Name: "put", Attrs: single[:1]}, smallRequestBytes, false},
+		{fixedOperation{Name: "put", Attrs: single[:1]}, smallRequestBytes + 1, true},
+		{fixedOperation{Name: "txn", Attrs: keys}, 100, false},
+		{fixedOperation{Name: "txn", Attrs: keys, RangeKey: "/a/"}, 100, true},
+		{fixedOperation{Name: "range", Attrs: single}, 100, false},
+		{fixedOperation{Name: "range_streaming", Attrs: keys}, 100, true},
+		{fixedOperation{Name: "delete_range", Attrs: keys}, 100, true},
+		{fixedOperation{Name: "lease_grant"}, 100, false},
+		{fixedOperation{Name: "lease_revoke"}, 100, true},
+	} {
+		tracer := NewTracer(Config{})
+		tracer.Count(&Trip{Method: "/KV/Call", Ended: Clock(), Work: time.Second, Bytes: c.bytes, Asker: c.op})
+		if got := tracer.HeaviestWork(); (got.Count > 0) != c.heavy {
+			t.Errorf("%+v: the heaviest work is %+v", c, got)
+		}
+	}
+}

@@ -124,6 +124,10 @@ func rangeKey(r *wire.TxnRequest) []byte {
 				return op.Range.Key
 			case op.Delete != nil && len(op.Delete.RangeEnd) > 0:
 				return op.Delete.Key
+			case op.Txn != nil:
+				if key := rangeKey(op.Txn); key != nil {
+					return key
+				}
 			}
 		}
 	}
