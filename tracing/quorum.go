@@ -24,6 +24,8 @@ func (s *Story) completedQuorum() (completed, askLeader bool) {
 	switch {
 	case s.Append.Out == 0 || s.Persist.Out == 0 || s.Commit.Out == 0 || wait < 0:
 		return false, false
+	case s.Commit.Sync > 0 && !s.Leads(): // the quorum does not wait for a follower's second sync
+		return false, true
 	case 16*wait <= total:
 		return true, false
 	case wait < quorumWaitMin:

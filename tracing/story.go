@@ -112,12 +112,21 @@ func (t *Trails) entry(term, index uint64) (s Story) {
 		s.Commit, _ = find(t.Commit)
 		s.Apply, _ = find(t.Apply)
 	}
-	// The commit of a membership change needs a second sync, for which the entries after it wait too.
-	if wait := time.Duration(s.Commit.Out - s.Persist.Out); s.Persist.Out != 0 && wait > 0 && 2*s.Commit.Sync >= wait {
-		s.Persist.Out, s.Persist.Sync = s.Commit.Out, s.Persist.Sync+wait
-	}
+	s.placeSecondSync()
 	t.findEarlier(&s)
 	return s
+}
+
+// placeSecondSync accounts for the sync that the commit of a membership change needs, and for which the entries after
+// it wait too. A story has room for one sync, so it joins the first one if it took longer than the quorum.
+func (s *Story) placeSecondSync() {
+	switch wait := time.Duration(s.Commit.Out - s.Persist.Out); {
+	case s.Persist.Out == 0 || wait <= 0:
+	case 2*s.Commit.Sync >= wait:
+		s.Persist.Out, s.Persist.Sync = s.Commit.Out, s.Persist.Sync+wait
+	default:
+		s.Commit.Out, s.Commit.Sync = s.Commit.Out-int64(s.Commit.Sync), 0
+	}
 }
 
 // findEarlier adds the batches that an entry waited behind.
