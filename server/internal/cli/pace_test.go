@@ -3,6 +3,7 @@ package cli
 import (
 	"math"
 	"runtime/debug"
+	"runtime/metrics"
 	"testing"
 	"time"
 
@@ -105,10 +106,10 @@ func TestPaceFollowsTheHeap(t *testing.T) {
 	defer debug.SetGCPercent(was)
 	stop := pace(nil, heapLimit{})
 	defer stop()
-	percent := func() int {
-		p := debug.SetGCPercent(100)
-		debug.SetGCPercent(p)
-		return p
+	percent := func() int { // reading it with SetGCPercent could overwrite the finalizer's value
+		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
+		metrics.Read(sample)
+		return int(sample[0].Value.Uint64())
 	}
 	pointers := make([]*int, 1<<19) // a scannable heap of the size of an idle member's
 	defer goruntime.KeepAlive(pointers)
