@@ -16,7 +16,7 @@ import (
 
 func awaitText(t *testing.T, b *tab, selector, pattern string) {
 	t.Helper()
-	mustAwait(t, b, fmt.Sprintf(`/%s/.test(document.querySelector(%q)?.innerText)`, pattern, selector))
+	mustAwait(t, b, fmt.Sprintf(`new RegExp(%q).test(document.querySelector(%q)?.innerText)`, pattern, selector))
 }
 
 func TestPageExplainsAFullDatabase(t *testing.T) {
