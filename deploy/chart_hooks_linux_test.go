@@ -139,6 +139,7 @@ func (u chartUser) applyRenderedHooks() {
 	u.shell("kubectl apply -f $CHART/../kubernetes.yaml")
 	u.put("kept")
 	u.want("kept")
+	u.shell("kubectl set env statefulset/$NAME ETCD_INITIAL_CLUSTER_STATE=existing") // as "Rolling back" says
 	u.shell("kubectl set image statefulset/$NAME sluice=localhost/sluice:older; kubectl delete pod/$POD")
 	u.want("kept")
 	u.shell("sed s/#ETCD_INITIAL/ETCD_INITIAL/ $CHART/../kubernetes.yaml | kubectl apply -f -")

@@ -73,6 +73,9 @@ func TestGeneratedManifestIsCurrent(t *testing.T) {
 		`app.kubernetes.io/(instance|version|managed-by)).*\n|^ *\n|^.*sluice-founded.*\n`)
 	text = strings.ReplaceAll(helmOnly.ReplaceAllString(text, ""),
 		"\ndata:\n", "\ndata:\n"+string(read(t, "testdata/kubernetes-hints.txt")))
+	// The manifest is customized with patches, and SLUICE_PREFER_AUTO would silently undo one that sets "existing".
+	text = regexp.MustCompile(`existing}\n.*SLUICE_PREFER_AUTO.*`).ReplaceAllString(text,
+		`auto} # an image up to 0.6.0 needs "existing", or "new" for the first start`)
 	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
 }
 

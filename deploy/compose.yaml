@@ -28,8 +28,7 @@ x-environment: &environment
   ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
   ETCD_INITIAL_CLUSTER: m1=http://m1:2380,m2=http://m2:2380,m3=http://m3:2380
   ETCD_INITIAL_CLUSTER_TOKEN: sluice-compose
-  ETCD_INITIAL_CLUSTER_STATE: existing
-  SLUICE_PREFER_AUTO: "true" # makes it "auto", with which an image up to 0.6.0 would not start
+  ETCD_INITIAL_CLUSTER_STATE: auto # an image up to 0.6.0 needs "existing", or "new" for the first start
   ETCD_ENABLE_DISTRIBUTED_TRACING: "true"
   ETCD_DISTRIBUTED_TRACING_ADDRESS: jaeger:4317
   ETCD_DISTRIBUTED_TRACING_SAMPLING_RATE: "1000000" # per million: every request, up to 500 a second

@@ -158,8 +158,7 @@ spec:
               value: "sluice-0=http://sluice-0.sluice.$(NAMESPACE).svc:2380,sluice-1=http://sluice-1.sluice.$(NAMESPACE).svc:2380,sluice-2=http://sluice-2.sluice.$(NAMESPACE).svc:2380"
             - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "sluice-$(NAMESPACE)"}
             - {name: SLUICE_RECORDED_STATE, value: $(ETCD_INITIAL_CLUSTER_STATE)} # "existing" in a ConfigMap forbids founding
-            - {name: ETCD_INITIAL_CLUSTER_STATE, value: existing}
-            - {name: SLUICE_PREFER_AUTO, value: "true"} # makes it "auto", with which an image up to 0.6.0 would not start
+            - {name: ETCD_INITIAL_CLUSTER_STATE, value: auto} # an image up to 0.6.0 needs "existing", or "new" for the first start
           # Sluice sizes its caches, queues and garbage collector from the memory limit, which it reads at start-up.
           resources:
             limits:

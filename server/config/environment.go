@@ -83,8 +83,8 @@ func (o *Outcome) fromEnvironment(environ []string, fs *flag.FlagSet, c *Config)
 	if env["ETCD_INITIAL_CLUSTER_STATE"] == "existing" && slices.Contains(environ, "SLUICE_PREFER_AUTO=true") {
 		c.InitialClusterState = "auto"
 		o.note(zap.InfoLevel, "the initial cluster state is auto", zap.String("variable-name", "SLUICE_PREFER_AUTO"))
-		c.Founded = slices.Contains(environ, "SLUICE_RECORDED_STATE=existing")
 	}
+	c.Founded = slices.Contains(environ, "SLUICE_RECORDED_STATE=existing")
 	c.ExactRootPassword = slices.Contains(environ, "SLUICE_EXACT_PASSWORD=true")
 	return err
 }

@@ -16,7 +16,6 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 		systemctl start docker
 		tar -xzf /mnt/previous.tar.gz --strip-components=1
 		cp -r /mnt/release/deploy .
-		sed -i 's/CLUSTER_STATE: existing/CLUSTER_STATE: new/' deploy/compose.yaml
 		sh deploy/image.sh localhost/sluice
 		sed -i '/^x-environment/a\  ETCD_HEARTBEAT_INTERVAL: "500"\n  ETCD_ELECTION_TIMEOUT: "3000"' deploy/compose.yaml
 		docker compose -f deploy/compose.yaml up -d --no-deps m1 m2 m3
@@ -26,7 +25,7 @@ func TestComposeClusterSurvivesAnUpgradeABurstAndAnEngineRestart(t *testing.T) {
 		serve_s3 172.17.0.1
 		sh /mnt/release/deploy/image.sh localhost/sluice`)
 	m.step(t, "roll out the image and a memory limit", `
-		sed -i 's/#mem_limit: 2g/mem_limit: 128m/; s/CLUSTER_STATE: new/CLUSTER_STATE: existing/' deploy/compose.yaml
+		sed -i 's/#mem_limit: 2g/mem_limit: 128m/' deploy/compose.yaml
 		`+composeRollout.commands(t)[0]+`
 		image=$(docker image inspect -f '{{.Id}}' localhost/sluice)
 		for member in $members; do prints "$image" docker inspect -f '{{.Image}}' $member; done
