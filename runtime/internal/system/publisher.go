@@ -55,6 +55,7 @@ func (p *Publisher) Run(ctx context.Context) error {
 			Name: p.cfg.Name, ClientUrls: p.cfg.ClientURLs,
 		},
 	}}
+	var warned time.Time
 	for {
 		result, err := p.proposeAttributes(ctx, req)
 		switch {
@@ -80,8 +81,11 @@ func (p *Publisher) Run(ctx context.Context) error {
 		case ctx.Err() != nil || errors.Is(err, propose.ErrStopped):
 			return mailbox.ErrClosed
 		}
-		p.env.Log.Warn("failed to publish local member to cluster through raft",
-			zap.String("local-member-id", remote.Hex(p.env.ID)), zap.Error(err))
+		if time.Since(warned) >= p.env.RequestTimeout {
+			warned = time.Now()
+			p.env.Log.Warn("failed to publish local member to cluster through raft",
+				zap.String("local-member-id", remote.Hex(p.env.ID)), zap.Error(err))
+		}
 		if worker.Sleep(ctx, p.env, p.env.Heartbeat) != nil { // proposals fail at once if the leader is unreachable
 			return ctx.Err()
 		}
