@@ -9,6 +9,7 @@
 //   - tests/conformance -kube: objects, watches and kills under kube-apiserver 1.37, which takes minutes to build, or
 //     SLUICE_KUBE_APISERVER. -kube-compression needs 1.38.
 //   - deploy -deb: the Debian package, as root.
+//   - deploy -pictures DIR: the README's screenshots; .ci/pictures runs it.
 //   - tests/guest -guest: the release under systemd and Docker, power cuts and arm64.
 //   - tests/guest -kubelet: kubeadm's pod and the chart.
 //   - tests/soak -soak 2h: lost writes and leaks under faults.
