@@ -10,7 +10,7 @@ import (
 func TestEachMembersWriteAndSyncTimesAreShown(t *testing.T) {
 	busy := &pipeline.Figures{
 		Requests: []pipeline.Request{
-			{Method: "Txn", Took: pipeline.Spread{P99: 170_000}}, {Method: "Compact", Took: pipeline.Spread{P99: 9e6}},
+			{Method: "Txn", Took: pipeline.Spread{P99: 167_840}}, {Method: "Compact", Took: pipeline.Spread{P99: 9e6}},
 		},
 		Stages: []pipeline.Stage{{Name: "persist", Fsync: &pipeline.Spread{Count: 9, P50: 80_000, P99: 90_000}}},
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -142,7 +143,8 @@ func latencyTable(members []pipeline.Member) string {
 		if micros == 0 {
 			return ""
 		}
-		return fmt.Sprintf("%.1f ms", micros/1000)
+		unit := math.Pow10(int(math.Log10(micros)) - 1) // keeps two digits, because the histogram's buckets are coarse
+		return fmt.Sprintf("%.1f ms", math.Round(micros/unit)*unit/1000)
 	}
 	rows, measured := [][]string{{"MEMBER", "WRITE P99", "SYNC P50", "SYNC P99"}}, false
 	for _, m := range members {
