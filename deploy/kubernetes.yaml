@@ -22,7 +22,7 @@ metadata:
     app.kubernetes.io/name: "sluice"
 data:
   ETCD_LOG_LEVEL: info
-  # Once the cluster runs, this keeps it from starting again empty if every volume is lost.
+  # Once the cluster runs, this keeps it from starting again empty if every volume is lost. Remove it to restore.
   #ETCD_INITIAL_CLUSTER_STATE: existing
 
   # For production, uncomment these lines, and load deploy/alerts.yaml into Prometheus. See docs/production.md.

@@ -13,8 +13,8 @@ import (
 func (c *core) found(responses []response, before []members.Member) step {
 	if c.founded {
 		return waits("for a member with data, because a ConfigMap says that the cluster exists. If all data is lost, " +
-			"restore it. To start afresh, delete the ConfigMap whose name contains -founded (for kubernetes.yaml, " +
-			"the key ETCD_INITIAL_CLUSTER_STATE), and then the pods")
+			"set --initial-restore, unless you want an empty cluster. Then delete the ConfigMap whose name contains " +
+			"-founded (for kubernetes.yaml, the key ETCD_INITIAL_CLUSTER_STATE), and the pods")
 	}
 	all := []applicant{c.self}
 	var silent, unlisted []members.Member
