@@ -3,12 +3,12 @@ package system
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"sluice/runtime/bubble"
 	"sluice/runtime/internal/worker"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
@@ -28,7 +28,7 @@ func (*cutOff) Tables() apply.Tables { return apply.Tables{Members: &members.Tab
 func (*cutOff) Installed() int       { return 0 }
 
 func TestPublisherRetriesEveryHeartbeatButWarnsOncePerRequestTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		core, warnings := observer.New(zap.WarnLevel)
 		env := worker.Env{Log: zap.New(core), Heartbeat: 100 * time.Millisecond, RequestTimeout: 7 * time.Second}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second-time.Millisecond)
