@@ -45,8 +45,8 @@ func TestWalksOfAFileAboveTheCacheRarelyWaitAndReadNothingInVain(t *testing.T) {
 
 func TestVerifyListsTheNodesOfTheRecordsInKeyOrder(t *testing.T) {
 	l := logRequests(t, 3000, newPageBytes/4, 500)
-	var order walkOrder
-	l.tree.ListNodes(l.records, order.add)
+	var order []extent
+	l.tree.ListNodes(l.records, func(offset, size int64) { order = append(order, extent{offset, size}) })
 	if err := l.tree.Verify(); err != nil {
 		t.Fatal(err)
 	}
