@@ -1,0 +1,94 @@
+package outside
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// failure is an entry of testdata/failures.txt.
+type failure struct {
+	hangs      bool   // the test waits forever, so it gets a short timeout
+	difference string // text of its row in docs/differences.md
+}
+
+// expectations are the results other than a pass that do not fail a run.
+type expectations struct {
+	failures map[string]failure // by test or case
+	skips    map[string]int     // number of skipped cases, by test
+}
+
+// parseExpectations reads the contents of testdata/failures.txt and testdata/skips.txt.
+func parseExpectations(failures, skips string) (expectations, error) {
+	e := expectations{map[string]failure{}, map[string]int{}}
+	for _, row := range rows(failures) {
+		if len(row) != 4 || slices.Contains(row, "") || row[1] != "fails" && row[1] != "hangs" {
+			return e, fmt.Errorf("failure %q: expected NAME | fails or hangs | REASON | DIFFERENCE", row[0])
+		}
+		e.failures[row[0]] = failure{hangs: row[1] == "hangs", difference: row[3]}
+	}
+	for _, row := range rows(skips) {
+		if len(row) != 3 || slices.Contains(row, "") {
+			return e, fmt.Errorf("skip %q: expected NAME | CASES | REASON", row[0])
+		}
+		cases, err := strconv.Atoi(row[1])
+		if err != nil || cases < 1 {
+			return e, fmt.Errorf("skip %q: %q is not a positive number of cases", row[0], row[1])
+		}
+		e.skips[row[0]] = cases
+	}
+	return e, nil
+}
+
+// rows splits each line at "|", and ignores comments and empty lines.
+func rows(text string) (all [][]string) {
+	for line := range strings.Lines(text) {
+		if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
+			continue
+		}
+		row := strings.Split(line, "|")
+		for i := range row {
+			row[i] = strings.TrimSpace(row[i])
+		}
+		all = append(all, row)
+	}
+	return all
+}
+
+// surprises describes each way in which the result of a test differs from the lists.
+func (e expectations) surprises(test string, r result) (found []string) {
+	for _, name := range r.failed {
+		if _, listed := e.failures[name]; !listed {
+			found = append(found, name+" failed or did not finish")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.failures)) {
+		if within(name, test) && !slices.Contains(r.failed, name) {
+			found = append(found, name+" is listed in failures.txt, but did not fail")
+		}
+	}
+	if _, aborted := e.failures[test]; !aborted && len(found) == 0 && len(r.skipped) != e.skips[test] {
+		found = append(found, fmt.Sprintf("skips.txt expects %d skipped cases, found %d: %s",
+			e.skips[test], len(r.skipped), strings.Join(r.skipped, " ")))
+	}
+	return found
+}
+
+// stale returns the listed names in suite that belong to none of its tests.
+func (e expectations) stale(suite string, tests []string) []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(e.failures)), maps.Keys(e.skips))
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return !within(name, suite) || slices.ContainsFunc(tests, func(test string) bool { return within(name, test) })
+	})
+}
+
+// undocumented returns the failures whose text is missing from the page of differences.
+func (e expectations) undocumented(page string) []string {
+	page = strings.Join(strings.Fields(page), " ")
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.failures)), func(name string) bool {
+		return strings.Contains(page, e.failures[name].difference)
+	})
+}

@@ -1,0 +1,169 @@
+package outside
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/internal/testkit"
+)
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	testkit.Check(t, err)
+	return string(text)
+}
+
+func readExpectations(t *testing.T) expectations {
+	t.Helper()
+	e, err := parseExpectations(readFile(t, "testdata/failures.txt"), readFile(t, "testdata/skips.txt"))
+	testkit.Check(t, err)
+	return e
+}
+
+func TestListsAreWellFormed(t *testing.T) { readExpectations(t) }
+
+func exampleLists(t *testing.T) expectations {
+	t.Helper()
+	e, err := parseExpectations(
+		"# comment\n\ns/TestKnown | hangs | reason | first row\ns/TestPart/bad | fails | reason | second row\n",
+		"s/TestSkips | 1 | reason\n")
+	testkit.Check(t, err)
+	return e
+}
+
+// verbose turns "FAIL TestA, PASS TestA/b" into the output of a test binary.
+func verbose(results string) (output string) {
+	for item := range strings.SplitSeq(results, ", ") {
+		if status, name, ok := strings.Cut(item, " "); ok && status != "panic:" {
+			item = strings.Repeat("    ", strings.Count(name, "/")) + "--- " + status + ": " + name + " (0.01s)"
+		}
+		output += item + "\n"
+	}
+	return output
+}
+
+func TestOnlyListedResultsAreAccepted(t *testing.T) {
+	const failed, stale, skips = "failed or did not finish", "is listed in failures.txt, but", "skips.txt expects"
+	for name, c := range map[string]struct {
+		test, results string
+		exitedCleanly bool
+		want          string
+	}{
+		"pass":                    {"TestA", "PASS TestA, PASS TestA/b", true, ""},
+		"failure":                 {"TestA", "FAIL TestA", false, "s/TestA " + failed},
+		"never ran":               {"TestA", "", true, failed},
+		"only another test ran":   {"TestA", "PASS TestAB", true, failed},
+		"timeout":                 {"TestA", "panic: test timed out", false, failed},
+		"bad exit after a pass":   {"TestA", "PASS TestA", false, failed},
+		"skip":                    {"TestA", "SKIP TestA", true, skips},
+		"skipped case":            {"TestA", "PASS TestA, PASS TestA/b, SKIP TestA/c", true, "found 1: s/TestA/c"},
+		"scenario":                {"TestA/b/c", "PASS TestA, PASS TestA/b/c", true, ""},
+		"scenario never ran":      {"TestA/b/c", "PASS TestA", true, failed},
+		"listed skip":             {"TestSkips", "PASS TestSkips, PASS TestSkips/a, SKIP TestSkips/b", true, ""},
+		"one more skip":           {"TestSkips", "PASS TestSkips, SKIP TestSkips/a, SKIP TestSkips/b", true, skips},
+		"listed skip passes":      {"TestSkips", "PASS TestSkips", true, skips},
+		"listed failure":          {"TestKnown", "panic: test timed out", false, ""},
+		"listed failure passes":   {"TestKnown", "PASS TestKnown", true, stale},
+		"listed failure skips":    {"TestKnown", "SKIP TestKnown", true, stale},
+		"longer name":             {"TestKnownToo", "FAIL TestKnownToo", false, failed},
+		"listed case":             {"TestPart", "FAIL TestPart, FAIL TestPart/bad, PASS TestPart/ok", false, ""},
+		"listed case passes":      {"TestPart", "PASS TestPart, PASS TestPart/bad", true, stale},
+		"its sibling fails":       {"TestPart", "FAIL TestPart, FAIL TestPart/bad, FAIL TestPart/ok", false, "/ok " + failed},
+		"its sibling skips":       {"TestPart", "FAIL TestPart, FAIL TestPart/bad, SKIP TestPart/ok", false, skips},
+		"listed case panics":      {"TestPart", "FAIL TestPart, FAIL TestPart/bad, panic: nil", false, failed},
+		"only the parent fails":   {"TestA", "FAIL TestA, PASS TestA/b", false, "s/TestA " + failed},
+		"parent of a listed case": {"TestPart", "FAIL TestPart, PASS TestPart/bad", false, stale},
+	} {
+		r := parseResult("s", "s/"+c.test, verbose(c.results), c.exitedCleanly)
+		got := strings.Join(exampleLists(t).surprises("s/"+c.test, r), "\n")
+		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestEntriesNeedATestAndADifference(t *testing.T) {
+	e := exampleLists(t)
+	if got := e.stale("s", []string{"s/TestPart", "s/TestKnownToo"}); !slices.Equal(got,
+		[]string{"s/TestKnown", "s/TestSkips"}) {
+		t.Errorf("stale entries: %v", got)
+	}
+	if got := e.stale("other", nil); len(got) > 0 {
+		t.Errorf("stale entries of another suite: %v", got)
+	}
+	if got := e.undocumented("| The first\n  row |"); !slices.Equal(got, []string{"s/TestPart/bad"}) {
+		t.Errorf("undocumented entries: %v", got)
+	}
+}
+
+func TestMalformedEntriesAreRefused(t *testing.T) {
+	for _, lists := range [][2]string{
+		{"s/TestA", ""},
+		{"s/TestA | fails | reason |", ""},
+		{"s/TestA | flaky | reason | row", ""},
+		{"", "s/TestA | 1"},
+		{"", "s/TestA | 0 | reason"},
+		{"", "s/TestA | some | reason"},
+	} {
+		if _, err := parseExpectations(lists[0], lists[1]); err == nil || !strings.Contains(err.Error(), "s/TestA") {
+			t.Errorf("%q: got error %v", lists, err)
+		}
+	}
+}
+
+func TestArgumentsSelectByNameOrPattern(t *testing.T) {
+	tests := []string{"e2e/TestWatch", "e2e/TestWatchTLS", "proxy/TestWatch", "k/cacher/TestProxy", "k/etcd3/TestGet"}
+	for args, want := range map[string]string{
+		"":                  strings.Join(tests, " "),
+		"proxy":             "proxy/TestWatch",
+		"k":                 "k/cacher/TestProxy k/etcd3/TestGet",
+		"e2e/TestWatch":     "e2e/TestWatch",
+		"Watch$":            "e2e/TestWatch proxy/TestWatch",
+		"TLS e2e k/etcd3":   "e2e/TestWatch e2e/TestWatchTLS k/etcd3/TestGet",
+		"e2e Lease":         `"Lease" selects no test; -list prints their names`,
+		"e2e/TestWatch/sub": `"e2e/TestWatch/sub" selects no test; -list prints their names`,
+		"(":                 `"(" is neither a test nor a regular expression`,
+	} {
+		selected, err := selectTests(tests, strings.Fields(args))
+		got := strings.Join(selected, " ")
+		if err != nil {
+			got, _, _ = strings.Cut(err.Error(), ":")
+		}
+		if got != want {
+			t.Errorf("%q: got %q, want %q", args, got, want)
+		}
+	}
+}
+
+func TestOnlyTheNamedSuitesAreBuilt(t *testing.T) {
+	suites := []string{"e2e", "k/cacher", "k/etcd3"}
+	for args, want := range map[string]string{
+		"":                    "e2e k/cacher k/etcd3",
+		"Watch":               "e2e k/cacher k/etcd3",
+		"e2e/TestA|TestB":     "e2e k/cacher k/etcd3",
+		"k":                   "k/cacher k/etcd3",
+		"e2e k/etcd3/TestGet": "e2e k/etcd3",
+	} {
+		got := slices.DeleteFunc(slices.Clone(suites), func(s string) bool {
+			return !needsSuite(s, suites, strings.Fields(args))
+		})
+		if strings.Join(got, " ") != want {
+			t.Errorf("%q: got %v, want %s", args, got, want)
+		}
+	}
+}
+
+func TestRobustnessIsRepeatedOnlyForALowRate(t *testing.T) {
+	const rate = "    traffic.go:179: Requiring minimal 100.000000 qps before failpoint injection\n"
+	const violation = "    " + upstreamFile + ":119: linearization: illegal\n"
+	for output, want := range map[string]bool{
+		rate: true, "": false, violation: false, rate + violation: false, rate + "panic: nil\n": false,
+	} {
+		if got := onlyRateWasTooLow(output); got != want {
+			t.Errorf("%q: got %t", output, got)
+		}
+	}
+}

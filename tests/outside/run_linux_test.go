@@ -1,0 +1,195 @@
+package outside
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/optional"
+)
+
+var (
+	_        = flag.Bool("outside", false, "run the outside tests that the arguments select, or all")
+	listOnly = flag.Bool("list", false, "print the names of the selected tests instead of running them")
+	jobs     = flag.Int("jobs", 4, "number of tests that run at once")
+)
+
+const (
+	timeout     = 6 * time.Minute  // the slowest test needs a little over two
+	hangTimeout = 30 * time.Second // for the tests that are listed as hanging
+)
+
+// timed matches the tests that assert a latency, or that need both cores to meet a deadline.
+var timed = regexp.MustCompile(`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation)$`)
+
+func TestMain(m *testing.M) {
+	optional.Tests("outside", "TestOutsideSuites")
+	code := m.Run()
+	process.CleanUp()
+	os.Exit(code)
+}
+
+// job is one test. The goroutine that runs it owns it until its pool has finished.
+type job struct {
+	suite *builtSuite
+	name  string
+
+	result    result
+	surprises []string
+	repeat    bool // it failed in a way that busy cores explain
+}
+
+// runner runs jobs and reports their results.
+type runner struct {
+	t        *testing.T
+	expected expectations
+	logs     string
+}
+
+func TestOutsideSuites(t *testing.T) {
+	if *jobs < 1 {
+		t.Fatalf("-jobs must be at least 1, got %d", *jobs)
+	}
+	r := runner{t: t, expected: readExpectations(t), logs: os.Getenv("CI_LOGS")}
+	all := r.selectJobs(flag.Args())
+	if *listOnly {
+		for _, j := range all {
+			fmt.Println(j.name)
+		}
+		return
+	}
+	if r.logs == "" {
+		dir, err := os.MkdirTemp("", "sluice-outside-") //nolint:usetesting // the logs outlive the test
+		testkit.Check(t, err)
+		defer func() { _ = os.Remove(dir) }() // only if it is empty
+		r.logs = dir
+	}
+	testkit.Check(t, os.MkdirAll(r.logs, 0o755))
+	fmt.Printf("running %d tests against %s\n", len(all), process.NeedSluice(t))
+	for width := *jobs; width > 0; width-- {
+		r.runAll(filter(all, func(j *job) bool { return j.width() == width }), width, "")
+	}
+	repeated := filter(all, func(j *job) bool { return j.repeat })
+	r.runAll(repeated, 1, "repeated alone")
+	r.summarize(all, repeated)
+}
+
+// selectJobs builds the suites that the arguments need, and returns the selected tests.
+func (r runner) selectJobs(args []string) (all []*job) {
+	var suiteNames, tests []string
+	for _, s := range suites {
+		suiteNames = append(suiteNames, s.name)
+	}
+	for _, s := range suites {
+		if !needsSuite(s.name, suiteNames, args) {
+			continue
+		}
+		fmt.Fprintln(os.Stderr, "building", s.name)
+		built := s.build(r.t)
+		for _, name := range built.list(r.t) {
+			tests, all = append(tests, name), append(all, &job{suite: built, name: name})
+		}
+		for _, name := range r.expected.stale(s.name, tests) {
+			r.t.Errorf("%s is listed in testdata, but is not a test", name)
+		}
+	}
+	tests, err := selectTests(tests, args)
+	testkit.Check(r.t, err)
+	return filter(all, func(j *job) bool { return slices.Contains(tests, j.name) })
+}
+
+func filter(all []*job, keep func(*job) bool) []*job {
+	return slices.DeleteFunc(slices.Clone(all), func(j *job) bool { return !keep(j) })
+}
+
+// width is the number of tests that run at once while this one does.
+func (j *job) width() int {
+	switch {
+	case timed.MatchString(j.name):
+		return 1
+	case j.suite.name == "robust":
+		return min(2, *jobs)
+	}
+	return *jobs
+}
+
+func (r runner) runAll(all []*job, width int, note string) {
+	var pool errgroup.Group
+	pool.SetLimit(width)
+	for _, j := range all {
+		pool.Go(func() error { return r.run(j, note) })
+	}
+	testkit.Check(r.t, pool.Wait())
+}
+
+// run runs one test and prints its line. It returns an error only if the log cannot be kept.
+func (r runner) run(j *job, note string) error {
+	limit := timeout
+	if r.expected.failures[j.name].hangs {
+		limit = hangTimeout
+	}
+	start := time.Now()
+	output, err := j.suite.execute(r.t.Context(), limit, j.suite.flags(j.name)...)
+	j.result = parseResult(j.suite.name, j.name, output, err == nil)
+	j.surprises = r.expected.surprises(j.name, j.result)
+	j.repeat = len(j.surprises) > 0 && (timed.MatchString(j.name) || onlyRateWasTooLow(output))
+	line := strings.TrimSpace(fmt.Sprintf("%-7s %s %.1fs %s", j.status(), j.name, time.Since(start).Seconds(), note))
+	if len(j.surprises) == 0 {
+		fmt.Println(line)
+		return nil
+	}
+	file := strings.NewReplacer("/", ".", " ", "-").Replace(strings.TrimSpace(j.name + " " + note))
+	log := filepath.Join(r.logs, file+".log")
+	fmt.Printf("%s, log: %s\n", line, log)
+	return os.WriteFile(log, fmt.Appendf(nil, "%s\nerror of the process: %v\n", output, err), 0o644)
+}
+
+func (j *job) status() string {
+	switch {
+	case len(j.surprises) > 0:
+		return "FAILED"
+	case len(j.result.failed) > 0:
+		return "listed"
+	case len(j.result.passed) == 0:
+		return "skipped"
+	}
+	return "passed"
+}
+
+func (r runner) summarize(all, repeated []*job) {
+	fmt.Println()
+	for _, s := range suites {
+		counts := map[string]int{}
+		for _, j := range filter(all, func(j *job) bool { return j.suite.name == s.name }) {
+			counts[j.status()]++
+		}
+		if len(counts) > 0 {
+			fmt.Printf("%-20s %3d passed, %2d skipped, %d listed as failing, %d FAILED\n",
+				s.name, counts["passed"], counts["skipped"], counts["listed"], counts["FAILED"])
+		}
+	}
+	for _, j := range repeated {
+		fmt.Printf("repeated alone after a failure: %s (%s)\n", j.name, j.status())
+	}
+	undocumented := r.expected.undocumented(readFile(r.t, "../../docs/differences.md"))
+	for _, j := range all {
+		for _, surprise := range j.surprises {
+			r.t.Errorf("%s: %s", j.name, surprise)
+		}
+		for _, name := range j.result.failed {
+			if slices.Contains(undocumented, name) {
+				r.t.Errorf("%s: docs/differences.md does not say %q", name, r.expected.failures[name].difference)
+			}
+		}
+	}
+}
