@@ -283,7 +283,8 @@ func (c *conn) checkFinished() {
 	}
 }
 
-// keep runs when the client may have said nothing for the keepalive interval.
+// keep runs when the client may have said nothing for the keepalive interval. It also runs in every interval while
+// a ping is outstanding, because an early response makes the next ping due before the timeout.
 func (c *conn) keep() {
 	k := &c.srv.cfg.KeepAlive
 	c.mu.Lock()
@@ -293,6 +294,11 @@ func (c *conn) keep() {
 	}
 	now, read := time.Since(c.opened), time.Duration(c.lastRead.Load())
 	if c.pingAt > 0 && read < c.pingAt {
+		if left := k.Timeout - (now - c.pingAt); left > 0 {
+			c.keepAlive.Reset(min(k.Interval, left))
+			c.mu.Unlock()
+			return
+		}
 		c.mu.Unlock()
 		c.report("keepalive", "the client did not respond to a ping")
 		c.abort()
@@ -306,7 +312,7 @@ func (c *conn) keep() {
 	}
 	c.pingAt, c.ackDue = now, true
 	c.out = appendPing(c.out, 0, [8]byte{})
-	c.keepAlive.Reset(k.Timeout)
+	c.keepAlive.Reset(min(k.Interval, k.Timeout))
 	c.writeSoon()
 }
 
