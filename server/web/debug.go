@@ -14,8 +14,20 @@ import (
 	"sluice/server/internal/redact"
 )
 
-// version serves /version.
-func (w *Web) version(rw http.ResponseWriter, r *http.Request) {
+// version serves /version on the peer URLs.
+func (w *Web) version(rw http.ResponseWriter, r *http.Request) { w.writeVersion(rw, r, http.StatusOK) }
+
+// clientVersion serves /version on the client URLs. Load balancers use it as a health check, because etcd responds only
+// once it has joined.
+func (w *Web) clientVersion(rw http.ResponseWriter, r *http.Request) {
+	status := http.StatusOK
+	if w.leavesCallsToOthers() {
+		status = http.StatusServiceUnavailable
+	}
+	w.writeVersion(rw, r, status)
+}
+
+func (w *Web) writeVersion(rw http.ResponseWriter, r *http.Request, status int) {
 	if !httpmethod.Only(http.MethodGet, rw, r) {
 		return
 	}
@@ -32,6 +44,7 @@ func (w *Web) version(rw http.ResponseWriter, r *http.Request) {
 		panic(err) // three strings always encode
 	}
 	rw.Header().Set("Content-Type", "application/json")
+	rw.WriteHeader(status)
 	_, _ = rw.Write(text)
 }
 

@@ -16,6 +16,11 @@ func (w *Web) closeWhileImpaired(next http.Handler) http.Handler {
 	})
 }
 
+// leavesCallsToOthers reports whether this member refuses calls while other members serve.
+func (w *Web) leavesCallsToOthers() bool {
+	return w.facts.Impaired() && w.cfg.ServedElsewhere != nil && w.cfg.ServedElsewhere()
+}
+
 // unlessFenced guards a peer request that is answered from local state. Peers treat status 503 like no response: they
 // ask another member or wait for the next leader.
 func (w *Web) unlessFenced(next http.HandlerFunc) http.HandlerFunc {

@@ -69,6 +69,8 @@ type Config struct {
 	LearnerServesReads bool
 	// LowSpace describes the volume that is down to its reserve, if there is one. It may be nil.
 	LowSpace func() error
+	// ServedElsewhere reports evidence that other members serve clients. It may be nil.
+	ServedElsewhere func() bool
 }
 
 // Web makes the handlers of a member.
@@ -87,7 +89,7 @@ func New(cfg Config) *Web {
 func (w *Web) Client() http.Handler {
 	mux := http.NewServeMux()
 	w.probes(mux)
-	mux.HandleFunc("/version", w.version)
+	mux.HandleFunc("/version", w.clientVersion)
 	mux.HandleFunc("/debug/vars", w.vars)
 	if w.cfg.Pprof {
 		profiles(mux)

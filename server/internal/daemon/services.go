@@ -100,7 +100,7 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		Admin:  d.audit.HTTP(admin.Remote(d.adminConfig())),
 		Member: m, Metrics: d.metrics, Logger: d.log, Version: config.Version, RequestTimeout: c.RequestTimeout(),
 		Pprof: PprofEnabled(c), CORS: c.CORS, HostWhitelist: c.HostWhitelist, Pipeline: d.pipelinePage(),
-		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace,
+		LearnerServesReads: c.LearnerServesReads, LowSpace: d.member.LowSpace, ServedElsewhere: d.servedElsewhere,
 	}
 	if pages.Pprof {
 		d.log.Info("pprof is enabled", zap.String("path", "/debug/pprof"))
