@@ -3,8 +3,11 @@ package connflags
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
-	"os"
+	"io/fs"
+
+	"sluice/internal/keyfile"
 )
 
 // Secure reports whether the values ask for TLS.
@@ -19,17 +22,16 @@ func (f *Flags) TLS() (config *tls.Config, err error) {
 	}
 	config = &tls.Config{InsecureSkipVerify: f.SkipVerify} //nolint:gosec // the user asked for it
 	if f.CACert != "" {
-		pem, err := os.ReadFile(f.CACert)
-		if err != nil {
-			return nil, fmt.Errorf("read %s: %w", f.origin("cacert"), err)
-		}
 		config.RootCAs = x509.NewCertPool()
-		if !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s %s contains no certificate", f.origin("cacert"), f.CACert)
+		err := keyfile.AddCAs(config.RootCAs, f.CACert)
+		if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
+			return nil, fmt.Errorf("read %s: %w", f.origin("cacert"), err)
+		} else if err != nil {
+			return nil, fmt.Errorf("%s %w", f.origin("cacert"), err)
 		}
 	}
 	if f.Cert != "" {
-		cert, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+		cert, err := keyfile.ReadKeyPair(f.Cert, f.Key)
 		if err != nil {
 			return nil, fmt.Errorf("read %s and %s: %w", f.origin("cert"), f.origin("key"), err)
 		}

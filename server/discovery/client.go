@@ -19,18 +19,14 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 			KeepAliveTime: d.KeepAliveTime, KeepAliveTimeout: d.KeepAliveTimeout,
 			MaxCallSendMsgSize: d.RequestBytesMax, MaxCallRecvMsgSize: d.RecvBytesMax,
 			Secure: &clientv3.SecureConfig{
-				Cert: d.CertFile, Key: d.KeyFile, Cacert: d.CAFile, ServerName: d.ServerName,
-				InsecureTransport: d.InsecureTransport, InsecureSkipVerify: d.InsecureSkipTLSVerify,
+				ServerName: d.ServerName, InsecureTransport: d.InsecureTransport, InsecureSkipVerify: d.InsecureSkipTLSVerify,
 			},
 			Auth: &clientv3.AuthConfig{Username: d.User, Password: d.Password, Token: d.AuthToken},
 		}, log)
 		if err != nil {
 			return nil, nil, err
 		}
-		if err := checkCredentials(d, settings.TLS != nil, log); err != nil {
-			return nil, nil, err
-		}
-		if d.CertFile != "" || d.CAFile != "" { // the wait for the other members can outlast a rotation
+		if d.CertFile != "" || d.KeyFile != "" || d.CAFile != "" { // the wait for the other members can outlast a rotation
 			files := &tlsconfig.Set{Logger: log}
 			dialer, err := files.Dialer(tlsconfig.Options{
 				CertFile: d.CertFile, KeyFile: d.KeyFile, TrustedCAFile: d.CAFile,
@@ -39,7 +35,11 @@ func Client(d config.Discovery, log *zap.Logger) func(ctx context.Context) (Serv
 				return nil, nil, err
 			}
 			dialer.ServerName = d.ServerName
+			settings.TLS = dialer.Config()
 			settings.DialOptions = append(settings.DialOptions, dialer.EtcdOptions(d.Endpoints)...)
+		}
+		if err := checkCredentials(d, settings.TLS != nil, log); err != nil {
+			return nil, nil, err
 		}
 		settings.Context, settings.Logger = ctx, log.Named("etcd-client")
 		client, err := clientv3.New(*settings)

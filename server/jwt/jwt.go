@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	"go.uber.org/zap"
 
+	"sluice/internal/keyfile"
 	"sluice/server/internal/caller"
 	"sluice/stages/apply/auth"
 )
@@ -45,6 +45,8 @@ type Tokens struct {
 	now    func() time.Time
 	parser *jwt.Parser
 	log    *zap.Logger
+
+	privatePath, publicPath string // for errors
 
 	mu      sync.RWMutex // guards the rest: many look up, few add, SetKeys replaces
 	keys    *keys
@@ -83,15 +85,16 @@ func New(o Options, now func() time.Time) (*Tokens, error) {
 	if t.method = jwt.GetSigningMethod(name); t.method == nil || t.method == jwt.SigningMethodNone {
 		return nil, fmt.Errorf("invalid sign-method %q", name)
 	}
-	private, err := read(o["priv-key"])
+	t.privatePath, t.publicPath = o["priv-key"], o["pub-key"]
+	private, err := keyfile.Read(t.privatePath)
 	if err != nil {
 		return nil, err
 	}
-	public, err := read(o["pub-key"])
+	public, err := keyfile.Read(t.publicPath)
 	if err != nil {
 		return nil, err
 	}
-	if err := t.SetKeys(private, public); err != nil {
+	if err := t.SetKeys(private.Data, public.Data); err != nil {
 		return nil, err
 	}
 	t.parser = jwt.NewParser(jwt.WithValidMethods([]string{name}), jwt.WithTimeFunc(now))
@@ -104,7 +107,8 @@ func (t *Tokens) SetLogger(log *zap.Logger) { t.log = log }
 // SetKeys replaces the keys with the given contents of the priv-key and pub-key files. Tokens that the new keys do not
 // verify become invalid at once. On error, the old keys stay in force.
 func (t *Tokens) SetKeys(private, public []byte) error {
-	loaded, err := load(t.method, private, public)
+	loaded, err := load(t.method,
+		keyfile.File{Name: t.privatePath, Data: private}, keyfile.File{Name: t.publicPath, Data: public})
 	if err == nil {
 		err = loaded.checkFIPS()
 	}
@@ -119,14 +123,6 @@ func (t *Tokens) SetKeys(private, public []byte) error {
 	t.keys = &loaded
 	clear(t.checked)
 	return nil
-}
-
-// read returns the contents of a file, nil without a name.
-func read(name string) ([]byte, error) {
-	if name == "" {
-		return nil, nil
-	}
-	return os.ReadFile(name)
 }
 
 // Issue has nothing to do when a login is applied: Finish signs, on the one member that was asked.

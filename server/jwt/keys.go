@@ -9,6 +9,8 @@ import (
 	"fmt"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"sluice/internal/keyfile"
 )
 
 var (
@@ -40,13 +42,13 @@ func (k keys) checkFIPS() error {
 }
 
 // load makes the keys of a method from the contents of the files: PEM, or the secret itself for HMAC.
-func load(m jwt.SigningMethod, private, public []byte) (keys, error) {
+func load(m jwt.SigningMethod, private, public keyfile.File) (keys, error) {
 	switch m := m.(type) {
 	case *jwt.SigningMethodHMAC:
-		if len(private) == 0 {
+		if len(private.Data) == 0 {
 			return keys{}, errNoKey
 		}
-		return keys{private, private}, nil
+		return keys{private.Data, private.Data}, nil
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS:
 		return pair(private, public, jwt.ParseRSAPrivateKeyFromPEM, jwt.ParseRSAPublicKeyFromPEM)
 	case *jwt.SigningMethodECDSA:
@@ -64,23 +66,32 @@ func load(m jwt.SigningMethod, private, public []byte) (keys, error) {
 	return keys{}, fmt.Errorf("unsupported key type for %s", m.Alg())
 }
 
-// pair reads a private key, from which the public one follows, or the public one alone.
+// pair reads a private key, from which the public one follows, or the public one alone. It skips the unusable parts
+// of a file, which the member reports when it follows the file.
 func pair[S crypto.PrivateKey, V crypto.PublicKey](
-	private, public []byte, readPrivate func([]byte) (S, error), readPublic func([]byte) (V, error),
+	privateFile, publicFile keyfile.File, readPrivate func([]byte) (S, error), readPublic func([]byte) (V, error),
 ) (k keys, err error) {
+	_, public, err := keyfile.SigningKeys(keyfile.File{}, publicFile)
+	if keyfile.Fatal(err) {
+		return keys{}, fmt.Errorf("pub-key: %w", err)
+	}
+	private, _, err := keyfile.SigningKeys(privateFile, keyfile.File{})
+	if keyfile.Fatal(err) {
+		return keys{}, fmt.Errorf("priv-key: %w", err)
+	}
 	if len(private)+len(public) == 0 {
 		return keys{}, errNoKey
 	}
 	if len(public) > 0 {
 		if k.verify, err = readPublic(public); err != nil {
-			return keys{}, fmt.Errorf("pub-key: %w", err)
+			return keys{}, fmt.Errorf("pub-key: %s: %w", publicFile.Name, err)
 		}
 	}
 	if len(private) == 0 {
 		return k, nil
 	}
 	if k.sign, err = readPrivate(private); err != nil {
-		return keys{}, fmt.Errorf("priv-key: %w", err)
+		return keys{}, fmt.Errorf("priv-key: %s: %w", privateFile.Name, err)
 	}
 	own := k.sign.(crypto.Signer).Public()
 	if k.verify != nil && !k.verify.(interface{ Equal(crypto.PublicKey) bool }).Equal(own) {

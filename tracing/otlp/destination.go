@@ -7,13 +7,15 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc/resolver"
+
+	"sluice/internal/keyfile"
 )
 
 const (
@@ -149,19 +151,14 @@ func chooseTLS(configured *tls.Config, scheme string, env environment) (_ *tls.C
 	}
 	config := cmp.Or(configured.Clone(), &tls.Config{MinVersion: tls.VersionTLS12})
 	if caFile != "" && config.RootCAs == nil {
-		var err error
-		if config.RootCAs, err = readCAs(caFile); err != nil {
-			env.ignore(caName, err.Error())
-		} else {
-			used.CA = caFile
+		if pool := x509.NewCertPool(); env.usable(caName, keyfile.AddCAs(pool, caFile)) {
+			config.RootCAs, used.CA = pool, caFile
 		}
 	}
 	if (certFile != "" || keyFile != "") && len(config.Certificates) == 0 && config.GetClientCertificate == nil {
 		if certFile == "" || keyFile == "" {
 			env.ignore(cmp.Or(certName, keyName), "the client certificate and its key must be set together")
-		} else if pair, err := tls.LoadX509KeyPair(certFile, keyFile); err != nil {
-			env.ignore(certName, err.Error())
-		} else {
+		} else if pair, err := keyfile.ReadKeyPair(certFile, keyFile); env.usable(certName, err) {
 			config.Certificates = []tls.Certificate{pair}
 			used.Cert, used.Key = certFile, keyFile
 		}
@@ -169,16 +166,17 @@ func chooseTLS(configured *tls.Config, scheme string, env environment) (_ *tls.C
 	return config, used
 }
 
-func readCAs(file string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(file)
+// usable reports whether the file that a variable names has given a result, and warns of err.
+func (e environment) usable(name string, err error) bool {
+	if keyfile.Fatal(err) {
+		e.ignore(name, err.Error())
+		return false
+	}
 	if err != nil {
-		return nil, err
+		e.log.Warn("ignoring a part of the file in an OpenTelemetry environment variable",
+			zap.String("name", name), zap.Error(err))
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("%s contains no PEM certificate", file)
-	}
-	return pool, nil
+	return true
 }
 
 // errorBytesMax bounds the text of an export error in the log.

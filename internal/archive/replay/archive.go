@@ -7,7 +7,6 @@ import (
 	"crypto/fips140"
 	"errors"
 	"fmt"
-	"os"
 	"path"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/store"
+	"sluice/internal/keyfile"
 )
 
 // Source says how to read an archive.
@@ -89,11 +89,11 @@ func readIdentities(file string) (identities []age.Identity, err error) {
 		return nil, errors.New("an archive cannot be decrypted in FIPS mode, because age's algorithms are not " +
 			"approved: run this command without GODEBUG=fips140=only")
 	}
-	text, err := os.ReadFile(file)
+	text, err := keyfile.ReadText(file)
 	if err != nil {
 		return nil, err
 	}
-	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
+	for i, line := range strings.Split(text, "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue
 		}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"sluice/internal/keyfile"
 )
 
 // unsentBytesMax limits what a socket buffers beyond the bytes in flight, so that writes show an upload's progress.
@@ -49,12 +51,10 @@ func loadRoots(files []setting) (roots *x509.CertPool, advice string) {
 	}
 	advice = "the CAs in " + files[0].source + " were used"
 	for _, file := range files {
-		pem, err := readText(file.value)
-		if err == nil && !roots.AppendCertsFromPEM(pem) {
-			err = fmt.Errorf("%s holds no PEM certificate", file.value)
-		}
-		if err != nil {
+		if err := keyfile.AddCAs(roots, file.value); keyfile.Fatal(err) {
 			advice = fmt.Sprintf("%s is unusable: %v", file.source, err)
+		} else if err != nil {
+			advice = fmt.Sprintf("a part of %s is unusable: %v", file.source, err)
 		}
 	}
 	return roots, advice

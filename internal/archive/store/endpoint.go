@@ -71,8 +71,10 @@ func endpointOf(flag string, p profile) (url.URL, error) {
 	return *u, nil
 }
 
+func caBundle(p profile) setting { return cmp.Or(variable("AWS_CA_BUNDLE"), p.values["ca_bundle"]) }
+
 // caFiles returns the files of additional CAs.
 func caFiles(p profile) []setting {
-	files := []setting{cmp.Or(variable("AWS_CA_BUNDLE"), p.values["ca_bundle"]), variable("SSL_CERT_FILE")}
+	files := []setting{caBundle(p), variable("SSL_CERT_FILE")}
 	return slices.DeleteFunc(files, func(s setting) bool { return s.value == "" })
 }

@@ -1,18 +1,17 @@
 package store
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 
 	"gopkg.in/ini.v1"
+
+	"sluice/internal/keyfile"
 )
 
 // setting is a value with the flag, variable or key that gave it. The zero setting is an unset one.
@@ -34,20 +33,6 @@ func trim(value string) string {
 		return strings.TrimSpace(value[1:last])
 	}
 	return value
-}
-
-// readText returns a file as UTF-8 without a byte order mark. Windows PowerShell writes UTF-16.
-func readText(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	rest, wide := bytes.CutPrefix(data, []byte{0xff, 0xfe})
-	if !wide {
-		return bytes.TrimPrefix(data, []byte("\ufeff")), err
-	}
-	units := make([]uint16, len(rest)/2)
-	for i := range units {
-		units[i] = binary.LittleEndian.Uint16(rest[2*i:])
-	}
-	return []byte(string(utf16.Decode(units))), err
 }
 
 // profile is the selected profile of AWS's config and credentials files.
@@ -106,12 +91,11 @@ func (p *profile) forgetKeys() {
 
 // merge adds the profile's values in one file. It hides the parser's errors, which quote lines.
 func (p *profile) merge(path string) error {
-	text, err := readText(path)
+	text, err := keyfile.ReadText(path)
 	if err != nil {
 		return err
 	}
-	text = []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)))
-	file, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true, AllowNestedValues: true}, text)
+	file, err := ini.LoadSources(ini.LoadOptions{InsensitiveKeys: true, AllowNestedValues: true}, []byte(text))
 	if err != nil {
 		return fmt.Errorf("%s is malformed: expected lines of [profile] and key = value", path)
 	}

@@ -187,7 +187,7 @@ func TestPrivateCAIsTrustedOrTheCauseIsNamed(t *testing.T) {
 	config := writeFile(t, dir+"/config", "[default]\nca_bundle = "+ca)
 	for _, c := range []struct{ variable, value, want string }{
 		{"AWS_CA_BUNDLE", "", "set AWS_CA_BUNDLE or SSL_CERT_FILE"},
-		{"AWS_CA_BUNDLE", config, "holds no PEM certificate"},
+		{"AWS_CA_BUNDLE", config, "contains no certificate"},
 		{"SSL_CERT_FILE", filepath.Join(dir, "missing"), "SSL_CERT_FILE is unusable: open "},
 		{"AWS_CA_BUNDLE", ca + "\n", ""}, {"SSL_CERT_FILE", ca, ""}, {"AWS_CONFIG_FILE", config, ""},
 	} {

@@ -1,6 +1,8 @@
 package subprogram
 
 import (
+	"crypto/x509"
+	"errors"
 	"slices"
 	"strings"
 
@@ -8,6 +10,8 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/srv"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.uber.org/zap"
+
+	"sluice/internal/keyfile"
 )
 
 // Discovery says where the endpoints come from: a list, or the SRV records of a domain.
@@ -33,8 +37,8 @@ type Target struct {
 	Priority, Weight uint16 // of the record; 0 and 1 of the list
 }
 
-// Targets returns the endpoints. Those of a domain are dialled first unless that is switched off: one that has no TLS,
-// or whose certificate caFile does not vouch for, is left out. When none is left the list counts, as it does in etcd.
+// Targets returns the endpoints. Those of a domain are dialled first unless that is switched off: one that has no TLS
+// or accepts no connection is left out. When none is left the list counts, as it does in etcd.
 func (d *Discovery) Targets(caFile string, log *zap.Logger) ([]Target, error) {
 	if d.Domain == "" {
 		return d.listed(), nil
@@ -47,8 +51,7 @@ func (d *Discovery) Targets(caFile string, log *zap.Logger) ([]Target, error) {
 		zap.String("srv-server", d.Domain), zap.Strings("endpoints", found.Endpoints))
 	good := found.Endpoints
 	if !d.Insecure {
-		good, err = transport.ValidateSecureEndpoints(
-			transport.TLSInfo{TrustedCAFile: caFile, ServerName: d.Domain}, found.Endpoints)
+		good, err = d.validate(found.Endpoints, caFile)
 		if err != nil {
 			log.Warn("failed to validate discovered endpoints", zap.String("srv-server", d.Domain),
 				zap.Strings("endpoints", good), zap.Error(err))
@@ -65,6 +68,19 @@ func (d *Discovery) Targets(caFile string, log *zap.Logger) ([]Target, error) {
 		return d.listed(), nil
 	}
 	return targets, nil
+}
+
+// validate returns the https endpoints that accept a connection. etcd's check makes no TLS handshake, so all that it
+// does with the CA file is to read it.
+func (d *Discovery) validate(endpoints []string, caFile string) (good []string, err error) {
+	var unusable error
+	if caFile != "" {
+		if unusable = keyfile.AddCAs(x509.NewCertPool(), caFile); keyfile.Fatal(unusable) {
+			return nil, unusable
+		}
+	}
+	good, err = transport.ValidateSecureEndpoints(transport.TLSInfo{ServerName: d.Domain}, endpoints)
+	return good, errors.Join(unusable, err)
 }
 
 func (d *Discovery) listed() (targets []Target) {

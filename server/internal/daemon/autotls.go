@@ -5,7 +5,6 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
-	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
@@ -20,6 +19,7 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/durable"
+	"sluice/internal/keyfile"
 	"sluice/runtime"
 	"sluice/server/config"
 	"sluice/server/internal/tlsconfig"
@@ -94,14 +94,11 @@ func SelfSignedCertificate(
 		return writePEM(certFile, 0o644, "CERTIFICATE", cert)
 	}
 	if hasContent(certFile) && hasContent(keyFile) {
-		old, err := tls.LoadX509KeyPair(certFile, keyFile)
-		if err != nil {
+		old, err := keyfile.ReadKeyPair(certFile, keyFile)
+		if keyfile.Fatal(err) {
 			return "", "", fmt.Errorf("load certificate %s, key %s: %w", certFile, keyFile, err)
 		}
-		leaf, err := x509.ParseCertificate(old.Certificate[0])
-		if err != nil {
-			return "", "", fmt.Errorf("load certificate %s: %w", certFile, err)
-		}
+		leaf := old.Leaf
 		key, _ := old.PrivateKey.(*ecdsa.PrivateKey) // kept on renewal, so that one rename completes it
 		generated := key != nil && bytes.Equal(leaf.RawIssuer, leaf.RawSubject)
 		if generated && tlsconfig.DueForRenewal(leaf, now) {

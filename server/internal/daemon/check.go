@@ -2,7 +2,7 @@ package daemon
 
 import (
 	"cmp"
-	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 
+	"sluice/internal/keyfile"
 	"sluice/runtime/address"
 	"sluice/server/config"
 	"sluice/server/internal/adminsocket"
@@ -80,8 +81,7 @@ func Check(c *config.Config, now time.Time) (results []CheckResult) {
 		add("admin-socket", cmp.Or(adminsocket.CheckPath(c.AdminSocket), checkDirectory(filepath.Dir(c.AdminSocket))))
 	}
 	if c.TokenKind == "jwt" {
-		_, err := jwt.New(c.TokenOptions, time.Now)
-		add("auth-token", err)
+		add("auth-token", checkTokenKeys(c))
 	}
 	return slices.Concat(results, checkSockets(c), checkTLSFiles(c, now))
 }
@@ -244,23 +244,40 @@ func checkTLSFiles(c *config.Config, now time.Time) (results []CheckResult) {
 		"trusted-ca-file", "peer-trusted-ca-file", "discovery-cacert", "trace-trusted-ca-file",
 	} {
 		if path := file(setting); path != "" {
-			_, err := tlsconfig.Client(tlsconfig.Options{TrustedCAFile: path}, false)
-			results = append(results, CheckResult{setting, err})
+			results = append(results, CheckResult{setting, keyfile.AddCAs(x509.NewCertPool(), path)})
 		}
 	}
 	for _, setting := range []string{"client-crl-file", "peer-crl-file"} {
 		if path := file(setting); path != "" {
-			results = append(results, CheckResult{setting, tlsconfig.CheckRevocations(path)})
+			results = append(results, CheckResult{setting, checkRevocations(path)})
 		}
 	}
 	return results
 }
 
-func checkKeyPair(certFile, keyFile string, now time.Time) error {
-	if certFile == "" || keyFile == "" {
-		return errors.New("a certificate and its key must be set together")
+func checkRevocations(path string) error {
+	file, err := keyfile.Read(path)
+	if err == nil {
+		_, err = file.RevocationLists()
 	}
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	return err
+}
+
+// checkTokenKeys is stricter than a start, which skips the unusable parts of a file.
+func checkTokenKeys(c *config.Config) error {
+	privatePath, publicPath := c.TokenOptions["priv-key"], c.TokenOptions["pub-key"]
+	_, err := jwt.New(c.TokenOptions, time.Now)
+	if err != nil || !usesPEMKeys(c) || !tlsconfig.Rereadable(privatePath, publicPath) {
+		return err
+	}
+	private, errPrivate := keyfile.Read(privatePath)
+	public, errPublic := keyfile.Read(publicPath)
+	_, _, err = keyfile.SigningKeys(private, public)
+	return cmp.Or(errPrivate, errPublic, err)
+}
+
+func checkKeyPair(certFile, keyFile string, now time.Time) error {
+	pair, err := keyfile.ReadKeyPair(certFile, keyFile)
 	switch {
 	case err != nil:
 		return err

@@ -42,7 +42,7 @@ func (d *Daemon) telemetryLosses() (exportFailing, logDropping bool) {
 
 func (d *Daemon) credentialStates() (list []findings.Credential) {
 	for _, s := range d.credentials.States() {
-		c := findings.Credential{File: s.File, Subject: s.Subject, Failing: s.Failing, Until: s.Until}
+		c := findings.Credential{File: s.File, Subject: s.Subject, Failing: s.Failing, Partial: s.Partial, Until: s.Until}
 		if !s.Until.IsZero() {
 			c.Left, c.Lifetime = time.Until(s.Until).Round(time.Second).Seconds(), s.Until.Sub(s.From).Seconds()
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	goruntime "runtime"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -32,6 +33,11 @@ const (
 	jsonBodyExtraBytes = 1 << 20
 )
 
+// usesPEMKeys reports whether the JWT keys are in PEM format. An HMAC secret is the file's bytes, whatever they are.
+func usesPEMKeys(c *config.Config) bool {
+	return !strings.HasPrefix(c.TokenOptions["sign-method"], "HS")
+}
+
 // tokens returns the provider selected by --auth-token, or nil for simple tokens.
 func (d *Daemon) tokens() (auth.Tokens, error) {
 	switch d.cfg.TokenKind {
@@ -41,7 +47,7 @@ func (d *Daemon) tokens() (auth.Tokens, error) {
 		t, err := jwt.New(d.cfg.TokenOptions, time.Now)
 		private, public := d.cfg.TokenOptions["priv-key"], d.cfg.TokenOptions["pub-key"]
 		if err == nil && tlsconfig.Rereadable(private, public) {
-			err = d.credentials.FollowKeys(private, public, t.SetKeys)
+			err = d.credentials.FollowKeys(private, public, usesPEMKeys(d.cfg), t.SetKeys)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("auth: invalid auth options: %w", err)

@@ -56,7 +56,8 @@ func Ignored(list []IgnoredSetting) (found []condition.Condition) {
 type Credential struct {
 	File    string    `json:"file"`
 	Subject string    `json:"subject,omitempty"` // of the certificate that expires at Until, if the file has several
-	Failing bool      `json:"failing,omitempty"` // the file's content is not in force
+	Failing bool      `json:"failing,omitempty"` // the file's content is not in force, or not all of it
+	Partial bool      `json:"partial,omitempty"` // the content is in force, except for unusable parts
 	Until   time.Time `json:"until,omitzero"`
 	// Left and Lifetime are in seconds, by the member's clock. Both are 0 if the credential does not expire.
 	Left     float64 `json:"left_s,omitempty"`
@@ -80,7 +81,10 @@ func Credentials(list []Credential) (found []condition.Condition) {
 		switch {
 		case c.expiring() && left <= 0:
 			found = append(found, condition.Credential.Bad("%s of {member} expired %s ago.", what, text.Duration(-left)))
-		case c.Failing:
+		case c.Partial && !c.expiring():
+			found = append(found,
+				condition.Credential.Warn("{member} cannot load a part of %s, and uses the rest. Its log has the line.", c.File))
+		case c.Failing && !c.Partial:
 			found = append(found,
 				condition.Credential.Warn("{member} cannot load %s, so a restart may fail. Its log has the reason.", c.File))
 		case c.expiring():

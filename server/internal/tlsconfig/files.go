@@ -3,12 +3,15 @@ package tlsconfig
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/keyfile"
 )
 
 // settleDelay is how long changed files must stay the same before they are used. It hides a write in progress, such
@@ -36,6 +39,25 @@ type status struct {
 	kind, file string
 	validity   validity // of the version in force
 	err        error    // why the files are not in force; nil if they are
+	skipped    error    // lists the parts that the version in force lacks; nil if it is whole
+}
+
+// version is the content of a credential's files at one time.
+type version struct {
+	files      []keyfile.File // in the order of the paths
+	skippedMax int
+	skipped    error
+}
+
+// tolerate returns nil instead of an error that only lists unusable parts, unless there are too many. The first version
+// may have any number, so that a member which has been running with such a file still starts. A later one may have no
+// more than the version in force, or it could drop a CA.
+func (v *version) tolerate(err error) error {
+	if keyfile.Fatal(err) || keyfile.Skipped(err) > v.skippedMax {
+		return err
+	}
+	v.skipped = err
+	return nil
 }
 
 // credential is the last good value parsed from a group of files. Files are compared by content, so it does not matter
@@ -43,14 +65,14 @@ type status struct {
 type credential[T any] struct {
 	// Fixed.
 	paths []string // an empty path stands for empty content
-	// parse gets the contents in the order of paths, and the value in force, which is nil at first.
-	parse  func(contents [][]byte, old *T) (*T, validity, error)
+	// parse also gets the value in force, which is nil at first.
+	parse  func(v *version, old *T) (*T, validity, error)
 	log    *zap.Logger
 	static bool // a path is a pipe or device, which can be read only once
 
-	mu       sync.Mutex // guards the rest; handshakes and the poller read and write
-	contents [][]byte   // last read, whether good or bad
-	value    *T         // nil if no version was good yet
+	mu       sync.Mutex     // guards the rest; handshakes and the poller read and write
+	contents []keyfile.File // last read, whether good or bad
+	value    *T             // nil if no version was good yet
 	status   status
 }
 
@@ -60,10 +82,28 @@ func (c *credential[T]) load() error {
 	contents, err := readFiles(c.paths)
 	if err == nil {
 		c.contents = contents
-		c.value, c.status.validity, err = c.parse(contents, nil)
+		err = c.use(contents)
 	}
 	c.status.err = err
 	return err
+}
+
+// use puts contents in force, unless it returns an error.
+func (c *credential[T]) use(contents []keyfile.File) error {
+	v := version{files: contents, skippedMax: math.MaxInt}
+	if c.value != nil {
+		v.skippedMax = keyfile.Skipped(c.status.skipped)
+	}
+	value, valid, err := c.parse(&v, c.value)
+	if err != nil {
+		return err
+	}
+	c.value, c.status.validity, c.status.err, c.status.skipped = value, valid, nil, v.skipped
+	if v.skipped != nil {
+		c.log.Warn("cannot load a part of the credentials; the rest is in force",
+			append(c.fields(), zap.Error(v.skipped))...)
+	}
+	return nil
 }
 
 // current checks the files and returns the value in force. The pointer changes only when the value does.
@@ -113,15 +153,13 @@ func (c *credential[T]) refresh(retry bool) {
 		return
 	}
 	c.contents = contents
-	value, valid, err := c.parse(contents, c.value)
-	if err != nil {
+	if err := c.use(contents); err != nil {
 		c.reject(err)
 		return
 	}
-	c.value, c.status.validity, c.status.err = value, valid, nil
 	fields := c.fields()
-	if !valid.until.IsZero() {
-		fields = append(fields, zap.Time("expires", valid.until))
+	if until := c.status.validity.until; !until.IsZero() {
+		fields = append(fields, zap.Time("expires", until))
 	}
 	c.log.Info("reloaded credentials", fields...)
 }
@@ -139,7 +177,9 @@ func (c *credential[T]) fields() []zap.Field {
 	return []zap.Field{zap.String("kind", c.status.kind), zap.String("path", c.status.file)}
 }
 
-func sameContents(a, b [][]byte) bool { return slices.EqualFunc(a, b, bytes.Equal) }
+func sameContents(a, b []keyfile.File) bool {
+	return slices.EqualFunc(a, b, func(a, b keyfile.File) bool { return bytes.Equal(a.Data, b.Data) })
+}
 
 // Rereadable reports whether none of the paths is a pipe, socket or device.
 func Rereadable(paths ...string) bool {
@@ -150,7 +190,7 @@ func Rereadable(paths ...string) bool {
 }
 
 // rereadFiles is readFiles for a running process, which must not block on a pipe.
-func rereadFiles(paths []string) ([][]byte, error) {
+func rereadFiles(paths []string) ([]keyfile.File, error) {
 	for _, path := range paths {
 		if !Rereadable(path) {
 			return nil, fmt.Errorf("%s is not a regular file", path)
@@ -159,13 +199,10 @@ func rereadFiles(paths []string) ([][]byte, error) {
 	return readFiles(paths)
 }
 
-func readFiles(paths []string) (contents [][]byte, err error) {
-	contents = make([][]byte, len(paths))
+func readFiles(paths []string) (contents []keyfile.File, err error) {
+	contents = make([]keyfile.File, len(paths))
 	for i, path := range paths {
-		if path == "" {
-			continue
-		}
-		if contents[i], err = os.ReadFile(path); err != nil {
+		if contents[i], err = keyfile.Read(path); err != nil {
 			return nil, err
 		}
 	}

@@ -55,7 +55,8 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 type State struct {
 	Kind, File  string
 	From, Until time.Time // the validity of the version in force; zero if it has none
-	Failing     bool      // the file's content is not in force
+	Failing     bool      // the file's content is not in force, or not all of it
+	Partial     bool      // the content is in force, except for unusable parts
 	Subject     string    // of the certificate that sets the validity, if the file has several
 }
 
@@ -70,7 +71,10 @@ func (s *Set) States() []State {
 		}
 		file := strings.ToValidUTF8(st.file, "?")
 		if key := [2]string{st.kind, file}; !states[key].Failing { // a file with several uses fails if one of them does
-			states[key] = State{st.kind, file, st.validity.from, st.validity.until, st.err != nil, st.validity.subject}
+			states[key] = State{
+				Kind: st.kind, File: file, From: st.validity.from, Until: st.validity.until, Subject: st.validity.subject,
+				Failing: st.err != nil || st.skipped != nil, Partial: st.err == nil && st.skipped != nil,
+			}
 		}
 	}
 	return slices.SortedFunc(maps.Values(states), func(a, b State) int {

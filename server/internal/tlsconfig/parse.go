@@ -1,16 +1,13 @@
 package tlsconfig
 
 import (
-	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
 	"time"
-)
 
-var errNoCertificate = errors.New("contains no certificate")
+	"sluice/internal/keyfile"
+)
 
 // keyPair is a certificate chain with its key.
 type keyPair struct {
@@ -19,23 +16,22 @@ type keyPair struct {
 	validity validity
 }
 
-// parseKeyPair parses a certificate file and a key file. It does not replace a working chain with one that is
-// truncated, expired or not valid yet.
-func parseKeyPair(contents [][]byte, old *keyPair) (*keyPair, validity, error) {
-	cert, err := tls.X509KeyPair(contents[0], contents[1])
-	if err != nil {
+// parseKeyPair parses a certificate file and a key file. It does not replace a working chain with one that is expired
+// or not valid yet.
+func parseKeyPair(v *version, old *keyPair) (*keyPair, validity, error) {
+	cert, err := keyfile.KeyPair(v.files[0], v.files[1])
+	if err = v.tolerate(err); err != nil {
 		return nil, validity{}, err
 	}
-	chain, damaged := parseCertificates(contents[0])
-	if cert.Leaf, err = x509.ParseCertificate(cert.Certificate[0]); err != nil { // GODEBUG can leave Leaf unset
-		return nil, validity{}, err
+	pair := &keyPair{Certificate: cert}
+	for _, der := range cert.Certificate {
+		if parsed, err := x509.ParseCertificate(der); err == nil { // KeyPair has reported the others
+			pair.chain = append(pair.chain, parsed)
+		}
 	}
-	pair := &keyPair{Certificate: cert, chain: chain, validity: firstToExpire(chain)}
+	pair.validity = firstToExpire(pair.chain)
 	if old == nil {
 		return pair, pair.validity, nil
-	}
-	if damaged > 0 {
-		return nil, validity{}, damageError(damaged)
 	}
 	leaf := validity{from: cert.Leaf.NotBefore, until: cert.Leaf.NotAfter}
 	if now := time.Now(); !leaf.includes(now) && old.validity.includes(now) {
@@ -46,8 +42,8 @@ func parseKeyPair(contents [][]byte, old *keyPair) (*keyPair, validity, error) {
 }
 
 // parseAnonymousKeyPair is parseKeyPair for a certificate that must not name a user.
-func parseAnonymousKeyPair(contents [][]byte, old *keyPair) (*keyPair, validity, error) {
-	pair, valid, err := parseKeyPair(contents, old)
+func parseAnonymousKeyPair(v *version, old *keyPair) (*keyPair, validity, error) {
+	pair, valid, err := parseKeyPair(v, old)
 	if err == nil && pair.Leaf.Subject.CommonName != "" {
 		return nil, validity{}, fmt.Errorf("cert has non empty Common Name (%s)", pair.Leaf.Subject.CommonName)
 	}
@@ -56,48 +52,20 @@ func parseAnonymousKeyPair(contents [][]byte, old *keyPair) (*keyPair, validity,
 
 // bundle is the content of a CA file.
 type bundle struct {
-	pool    *x509.CertPool
-	certs   []*x509.Certificate
-	damaged int // certificates that were skipped
+	pool  *x509.CertPool
+	certs []*x509.Certificate
 }
 
-// parseBundle parses a CA file. At startup it skips damaged certificates. Later it rejects a file that has more of
-// them, because that would silently drop a CA.
-func parseBundle(contents [][]byte, old *bundle) (*bundle, validity, error) {
-	certs, damaged := parseCertificates(contents[0])
-	if len(certs) == 0 {
-		return nil, validity{}, errNoCertificate
+func parseBundle(v *version, _ *bundle) (*bundle, validity, error) {
+	certs, err := v.files[0].Certificates()
+	if err = v.tolerate(err); err != nil {
+		return nil, validity{}, err
 	}
-	if old != nil && damaged > old.damaged {
-		return nil, validity{}, damageError(damaged)
-	}
-	b := &bundle{pool: x509.NewCertPool(), certs: certs, damaged: damaged}
+	b := &bundle{pool: x509.NewCertPool(), certs: certs}
 	for _, cert := range certs {
 		b.pool.AddCert(cert)
 	}
 	return b, firstToExpire(certs), nil
-}
-
-func damageError(n int) error {
-	return fmt.Errorf("%d of the certificates in the file are truncated or damaged", n)
-}
-
-// parseCertificates returns the certificates of a PEM file, and the number of those that it could not parse.
-func parseCertificates(text []byte) (certs []*x509.Certificate, damaged int) {
-	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type != "CERTIFICATE" || len(block.Headers) > 0 {
-			continue
-		}
-		if cert, err := x509.ParseCertificate(block.Bytes); err == nil {
-			certs = append(certs, cert)
-		}
-	}
-	for line := range bytes.Lines(text) {
-		if bytes.HasPrefix(line, []byte("-----BEGIN CERTIFICATE-----")) {
-			damaged++
-		}
-	}
-	return certs, max(0, damaged-len(certs))
 }
 
 func firstToExpire(certs []*x509.Certificate) (v validity) {

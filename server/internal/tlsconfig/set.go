@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/keyfile"
 	"sluice/tracing"
 )
 
@@ -56,7 +58,7 @@ func (s *Set) logger() *zap.Logger { return cmp.Or(s.Logger, zap.NewNop()) }
 // follow loads a credential, or returns the one that was loaded from the same paths for the same use. A credential
 // that fails to load is followed too, in case the caller can do without it for now.
 func follow[T any](
-	s *Set, kind, use string, parse func([][]byte, *T) (*T, validity, error), paths ...string,
+	s *Set, kind, use string, parse func(*version, *T) (*T, validity, error), paths ...string,
 ) (*credential[T], error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -87,11 +89,11 @@ func (s *Set) keyPair(certFile, keyFile string, anonymous bool) (*credential[key
 
 func (s *Set) bundle(file string) (*credential[bundle], error) {
 	cas, err := follow(s, kindCA, "", parseBundle, file)
-	switch {
-	case errors.Is(err, errNoCertificate):
-		return nil, fmt.Errorf("trusted CA file %s %w", file, err)
-	case err != nil:
+	switch _, unreadable := errors.AsType[*fs.PathError](err); {
+	case unreadable:
 		return nil, fmt.Errorf("read trusted CA file: %w", err)
+	case err != nil:
+		return nil, fmt.Errorf("trusted CA file %w", err)
 	}
 	return cas, nil
 }
@@ -107,10 +109,15 @@ func (s *Set) revocations(file string) *credential[revocations] {
 }
 
 // FollowKeys calls apply with the contents of two key files, now and after every change. Either name may be empty. If
-// apply fails, it must leave its previous keys in force.
-func (s *Set) FollowKeys(privateFile, publicFile string, apply func(private, public []byte) error) error {
-	parse := func(contents [][]byte, _ *struct{}) (*struct{}, validity, error) {
-		return &struct{}{}, validity{}, apply(contents[0], contents[1])
+// apply fails, it must leave its previous keys in force. isPEM is false for a raw secret.
+func (s *Set) FollowKeys(privateFile, publicFile string, isPEM bool, apply func(private, public []byte) error) error {
+	parse := func(v *version, _ *struct{}) (*struct{}, validity, error) {
+		if isPEM {
+			if _, _, err := keyfile.SigningKeys(v.files[0], v.files[1]); v.tolerate(err) != nil {
+				return nil, validity{}, err
+			}
+		}
+		return &struct{}{}, validity{}, apply(v.files[0].Data, v.files[1].Data)
 	}
 	_, err := follow(s, kindKey, "", parse, privateFile, publicFile)
 	return err

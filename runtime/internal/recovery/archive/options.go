@@ -13,6 +13,7 @@ import (
 
 	"sluice/internal/archive/format"
 	"sluice/internal/archive/store"
+	"sluice/internal/keyfile"
 )
 
 // Unencrypted as the recipients allows plain objects in an archive that was encrypted.
@@ -31,7 +32,7 @@ func (o Options) keys() []string {
 		return nil
 	}
 	var keys []string
-	for line := range strings.Lines(o.Recipients) {
+	for line := range strings.Lines(keyfile.Text([]byte(o.Recipients))) {
 		line, _, _ = strings.Cut(line, "#")
 		keys = append(keys, strings.FieldsFunc(line, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })...)
 	}

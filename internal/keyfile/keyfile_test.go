@@ -1,0 +1,199 @@
+package keyfile_test
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/pem"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"sluice/bench/process"
+	"sluice/internal/keyfile"
+)
+
+func file(content string) keyfile.File { return keyfile.File{Name: "f.pem", Data: []byte(content)} }
+
+func wide(order binary.AppendByteOrder, text string) string {
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		b = order.AppendUint16(b, unit)
+	}
+	return string(b)
+}
+
+func windows(text string) string {
+	return wide(binary.LittleEndian, "\ufeff"+strings.ReplaceAll(text, "\n", "\r\n"))
+}
+
+func prefixed(prefix, text string) string {
+	return prefix + strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n"+prefix) + "\n"
+}
+
+func block(label string, der []byte) string {
+	return string(pem.EncodeToMemory(&pem.Block{Type: label, Bytes: der}))
+}
+
+func names(certs []*x509.Certificate) (names string) {
+	for _, cert := range certs {
+		names += cert.Subject.CommonName
+	}
+	return names
+}
+
+// harmless returns the forms in which people save two blocks. other is a block that is not meant to be used.
+func harmless(a, b, other string) map[string]string {
+	const title = "NetLock Főtanúsítvány 上海\n=======\n"
+	return map[string]string{
+		"plain":                  a + b,
+		"BOMs":                   "\ufeff" + a + "\ufeff" + b,
+		"CRLF":                   strings.ReplaceAll(a+b, "\n", "\r\n"),
+		"CR":                     strings.ReplaceAll(a+b, "\n", "\r"),
+		"spaces for line breaks": strings.ReplaceAll(a+b, "\n", " "),
+		"no line break between":  strings.TrimSpace(a) + strings.TrimSpace(b),
+		"blank lines":            strings.ReplaceAll(a+b, "\n", " \n\n"),
+		"indented":               "ca.crt: |\n" + prefixed("  ", a) + prefixed("\t\u00a0", b),
+		"UTF-16":                 windows(title + a + "上海\n" + b),
+		"UTF-16, big-endian":     wide(binary.BigEndian, "\ufeff"+title+a+b),
+		"UTF-16 appended":        a + wide(binary.LittleEndian, b),
+		"UTF-16 appended at END": strings.TrimSpace(a) + windows(b),
+		"UTF-8 appended":         windows(a) + b,
+		"UTF-16 around a line":   windows(a) + "\n" + windows(b),
+		"openssl's text": "Bag Attributes\n    localKeyID: 01 00\nsubject=CN = a\n" + a + "---\n" + title +
+			strings.Repeat("0123456789ABCDEF", 4) + "\n" + b + "the end\n",
+		"Latin-1 comment": "# caf\xe9\n" + a + b,
+		"commented out":   a + prefixed("# ", other) + prefixed("//", other) + b,
+		"parameters":      block("EC PARAMETERS", []byte{6, 1, 1}) + a + b,
+		"terminators":     a + b + "\x1a\n\x00",
+	}
+}
+
+// damaged returns the forms in which a block is lost.
+func damaged(text string) map[string]string {
+	decoded, _ := pem.Decode([]byte(text))
+	lines := strings.SplitAfter(strings.TrimSpace(text), "\n")
+	return map[string]string{
+		"no last line":      strings.Join(lines[:len(lines)-1], ""),
+		"no first line":     strings.Join(lines[1:], "") + "\n",
+		"only the data":     strings.Join(lines[1:len(lines)-1], ""),
+		"cut in the marker": text[:13] + "\n",
+		"bad character":     text[:40] + "!" + text[41:],
+		"word processor":    strings.ReplaceAll(text, "-----", "—–"),
+		"escaped newlines":  strings.ReplaceAll(text, "\n", `\n`) + "\n",
+		"quoted":            prefixed("> ", text),
+		"disabled":          "OFF" + text,
+		"BEGIN commented":   "#" + text,
+		"base64 twice":      base64.StdEncoding.EncodeToString([]byte(text)) + "\n",
+		"DER":               string(decoded.Bytes),
+		"half of DER":       string(decoded.Bytes[:60]),
+		"zeroed":            strings.Repeat("\x00", 512) + "\n",
+		"PKCS7":             block("PKCS7", []byte("content")),
+		"mismatched END":    strings.Replace(text, "END ", "END X", 1),
+	}
+}
+
+func TestHarmlessFormsGiveEveryCertificate(t *testing.T) {
+	a, b, other := process.NewCA(t, "a"), process.NewCA(t, "b"), process.NewCA(t, "other")
+	forms := harmless(string(a.CertPEM), string(b.CertPEM), string(other.CertPEM))
+	forms["a key and a list"] = string(a.KeyPEM) + forms["plain"] + block("X509 CRL", a.Revoke(t))
+	forms["etcd's labels"] = block("X509 CERTIFICATE", a.Leaf.Raw) + block("CA", b.Leaf.Raw)
+	for name, content := range forms {
+		if certs, err := file(content).Certificates(); err != nil || names(certs) != "ab" {
+			t.Errorf("%s: got %q, %v", name, names(certs), err)
+		}
+	}
+}
+
+func TestHarmlessFormsGiveAKeyPairFromOneFile(t *testing.T) {
+	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
+	for name, content := range harmless(string(id.KeyPEM), string(id.CertPEM), string(other.KeyPEM)) {
+		if pair, err := keyfile.KeyPair(file(content), file(content)); err != nil || !pair.Leaf.Equal(id.Leaf) {
+			t.Errorf("%s: %v", name, err)
+		}
+		private, public, err := keyfile.SigningKeys(file(content), file(content))
+		if err != nil || !bytes.HasPrefix(private, []byte("-----BEGIN PRIVATE KEY")) || len(public) == 0 {
+			t.Errorf("%s, as signing keys: %v", name, err)
+		}
+	}
+}
+
+func TestSkippedPartIsAnErrorThatComesWithTheRest(t *testing.T) {
+	a, b, lost := process.NewCA(t, "a"), process.NewCA(t, "b"), process.NewCA(t, "lost")
+	forms := damaged(string(lost.CertPEM))
+	forms["a line is missing"] = block("CERTIFICATE", slices.Delete(slices.Clone(lost.Leaf.Raw), 48, 96))
+	for name, part := range forms {
+		for want, content := range map[string]string{
+			"a": string(a.CertPEM) + part, "b": part + string(b.CertPEM), "ab": string(a.CertPEM) + part + string(b.CertPEM),
+		} {
+			certs, err := file(content).Certificates()
+			if names(certs) != want || keyfile.Skipped(err) == 0 || !strings.HasPrefix(err.Error(), "f.pem, line ") {
+				t.Errorf("%s: got %q, %v; want %q and an error", name, names(certs), err, want)
+			}
+		}
+		if _, err := file(part).Certificates(); !keyfile.Fatal(err) {
+			t.Errorf("%s, alone: %v", name, err)
+		}
+	}
+}
+
+func TestKeyErrorsNameTheFileAndQuoteNoKey(t *testing.T) {
+	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
+	key, secret := string(id.KeyPEM), strings.Split(string(id.KeyPEM), "\n")[2][:20]
+	forms := damaged(key)
+	forms["two keys"] = key + string(other.KeyPEM)
+	forms["another key"] = string(other.KeyPEM)
+	forms["encrypted"] = strings.Replace(key, "\n", "\nProc-Type: 4,ENCRYPTED\nDEK-Info: AES-128-CBC,00\n\n", 1)
+	for name, content := range forms {
+		_, err := keyfile.KeyPair(keyfile.File{Name: "cert", Data: id.CertPEM}, file(content))
+		if err == nil || !strings.Contains(err.Error(), "f.pem") || strings.Contains(err.Error(), secret) ||
+			keyfile.Fatal(err) == (name == "two keys") || strings.Contains(err.Error(), "encrypted") != (name == "encrypted") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// Whatever a member trusted with package pem, it still trusts.
+func TestRandomDamageLosesNoCertificateThatPackagePEMFinds(t *testing.T) {
+	var good []byte
+	for _, name := range []string{"a", "b", "c"} {
+		good = append(good, process.NewCA(t, name).CertPEM...)
+	}
+	noise := []string{"\n", "\x00", "\xff\xfe", "\xfe\xff", "0\x82", "0\x82\x00\x40", "#", ":", "-----", "a\x00b\x00", "\r"}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 3000 {
+		data := slices.Clone(good)
+		for range 1 + random.IntN(3) {
+			at := random.IntN(len(data))
+			if random.IntN(2) == 0 {
+				at = bytes.LastIndex(data[:at], []byte("\n-----BEGIN")) + 1
+			}
+			insert := noise[random.IntN(len(noise))] + strings.Repeat("\n", random.IntN(2))
+			data = slices.Replace(data, at, min(at+random.IntN(2)*random.IntN(80), len(data)), []byte(insert)...)
+		}
+		certs, err := file(string(data)).Certificates()
+		for b, rest := pem.Decode(data); b != nil; b, rest = pem.Decode(rest) {
+			if cert, bad := x509.ParseCertificate(b.Bytes); bad == nil && !slices.ContainsFunc(certs, cert.Equal) {
+				t.Fatalf("%s is lost from %q: %v", cert.Subject, data, err)
+			}
+		}
+		if len(certs) < 3 && err == nil {
+			t.Fatalf("only %q, and no error, from %q", names(certs), data)
+		}
+	}
+}
+
+func TestTextIsDecodedWhateverWroteIt(t *testing.T) {
+	const text = "# créé 上\nAGE-SECRET-KEY-1\n"
+	for _, content := range []string{
+		text, "\ufeff" + text, wide(binary.LittleEndian, "\ufeff"+text), wide(binary.BigEndian, "\ufeff"+text),
+		wide(binary.LittleEndian, text),
+	} {
+		if got := keyfile.Text([]byte(content)); got != text {
+			t.Errorf("%q gives %q", content, got)
+		}
+	}
+}
