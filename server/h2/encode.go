@@ -30,14 +30,14 @@ const (
 	contentTypeGRPC = "application/grpc"
 )
 
-// encoder writes the header blocks of one connection. It puts two fields into the table, the content type and
-// the status OK, so that the blocks of an ordinary answer are three bytes in all; everything else goes as it is.
+// encoder writes the header blocks of one connection. It puts the content type, the status OK and its empty message
+// into the table, so that the blocks of an ordinary response are four bytes in all; everything else goes as it is.
 // A client that wants a table smaller than the default gets none.
 type encoder struct {
 	tableless   bool
 	announce    bool // the table's end is to be said in the next block
 	contentType bool // is in the table
-	statusOK    bool // is in the table, after the content type
+	statusOK    bool // is in the table with its message, after the content type
 }
 
 // limit takes the client's bound of the table in bytes.
@@ -71,7 +71,7 @@ func (e *encoder) response(dst []byte, code int, subtype string) []byte {
 		dst = appendInt(dst, hpackIncremental, 6, staticContentType)
 		return appendString(dst, contentTypeGRPC)
 	case e.statusOK:
-		return append(dst, hpackIndexed|staticEntries+2)
+		return append(dst, hpackIndexed|staticEntries+3)
 	default:
 		return append(dst, hpackIndexed|staticEntries+1)
 	}
@@ -85,24 +85,18 @@ func (e *encoder) code(dst []byte, code int) []byte {
 	return appendString(appendInt(dst, hpackLiteral, 4, staticStatus), strconv.Itoa(code))
 }
 
-// status appends the status of a call.
+// status appends the status of a call. Like grpc-go, it also sends an empty message.
 func (e *encoder) status(dst []byte, st *status.Status) []byte {
-	code := st.Code()
 	switch {
-	case code != codes.OK || e.tableless || !e.contentType:
-		dst = appendField(dst, "grpc-status", strconv.Itoa(int(code)))
+	case st.Code() != codes.OK || st.Message() != "" || e.tableless || !e.contentType:
+		dst = appendField(dst, "grpc-status", strconv.Itoa(int(st.Code())))
+		return appendField(dst, "grpc-message", percentEncoded(st.Message()))
 	case !e.statusOK:
 		e.statusOK = true
-		dst = append(dst, hpackIncremental)
-		dst = appendString(dst, "grpc-status")
-		dst = appendString(dst, "0")
-	default:
-		dst = append(dst, hpackIndexed|staticEntries+1)
+		dst = appendString(appendString(append(dst, hpackIncremental), "grpc-status"), "0")
+		return appendString(appendString(append(dst, hpackIncremental), "grpc-message"), "")
 	}
-	if m := st.Message(); m != "" {
-		dst = appendField(dst, "grpc-message", percentEncoded(m))
-	}
-	return dst
+	return append(dst, hpackIndexed|staticEntries+2, hpackIndexed|staticEntries+1)
 }
 
 // appendInt appends an integer with a prefix of n bits (RFC 7541 section 5.1).
