@@ -86,7 +86,7 @@ func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 		awaitVoters(t, "root", all...)
 		for _, d := range all {
 			c := connect(t, "root", d)
-			if got, now := keyNames(t, c), currentRevision(t, c); got != keys || now <= revision || now >= 1<<53 {
+			if got, now := keyNames(t, c), currentRevision(t, c); got != keys || now <= revision || now >= 1e14 {
 				t.Fatalf("%s has %q at revision %d, want %q above %d", d.Name, got, now, keys, revision)
 			}
 		}

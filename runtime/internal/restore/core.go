@@ -18,12 +18,28 @@ func bump(revision int64, by uint64) (int64, error) {
 	return revision + int64(by), nil
 }
 
+// plainMax is the highest revision that every known client handles. Lua prints a larger number with an exponent and
+// drops its last digits, so APISIX's client would watch and compare at the wrong revision.
+const plainMax = 1e14 - 1
+
 // byClock returns a revision of at least least, which grows with the time of the restore. A second restore from one
 // source thus starts above whatever the first has reached.
 //
-// It is usually the time in microseconds. A source that is near that, because it was itself restored recently, leads the
-// clock by up to a day, and the revision then grows by 125,000 a second.
+// The clock counts 100,000 a second from 2026, and stops in 2057 to stay below plainMax. A source that is near the clock,
+// because it was itself restored recently, moves a third of the way to a point that leads the clock by four months. The
+// revision then grows by 33,000 a second.
 func byClock(least int64, now time.Time) int64 {
+	if least > plainMax {
+		return byMicroseconds(least, now)
+	}
+	const lead, clockMax = 1e12, 98e12
+	epoch := time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)
+	clock := min(int64(now.Sub(epoch)/(10*time.Microsecond)), clockMax)
+	return max(least, clock, least+(clock+lead-least)/3)
+}
+
+// byMicroseconds is byClock for a source that is already above plainMax, as after a restore by 0.8.0.
+func byMicroseconds(least int64, now time.Time) int64 {
 	const lead, clockMax = 100_000_000_000, 1 << 52 // JavaScript's numbers are exact below 1 << 53
 	clock := min(now.UnixMicro(), clockMax)
 	return max(least, clock, least+(clock+lead-least)/8)
