@@ -9,12 +9,15 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"sluice/internal/clientapi"
 )
 
-// Converting a watch response to JSON takes about four times its size. The gateway therefore requests fragments for
-// every watcher. For a client that has not asked for them, it writes them as one line.
+// Converting a watch response to JSON takes about four times its size. The gateway therefore has the member send small
+// fragments, and converts one at a time. For a client that has not asked for fragments, it joins them into one line.
 
-// fragmentedWatch is a watch stream that requests fragments.
+// fragmentedWatch is a watch stream on which every watcher can get fragments.
 type fragmentedWatch struct {
 	pb.Watch_WatchClient
 
@@ -25,6 +28,7 @@ type fragmentedWatch struct {
 }
 
 func (g *gateway) openWatch(ctx context.Context, options ...grpc.CallOption) (pb.Watch_WatchClient, error) {
+	ctx = metadata.AppendToOutgoingContext(ctx, clientapi.JoinsFragmentsKey, "true")
 	stream, err := pb.NewWatchClient(g.cfg.Conn).Watch(ctx, options...)
 	return &fragmentedWatch{Watch_WatchClient: stream, wanted: map[int64]bool{}}, err
 }
@@ -35,7 +39,6 @@ func (w *fragmentedWatch) Send(r *pb.WatchRequest) error {
 		w.mu.Lock()
 		w.pending = append(w.pending, create.Fragment)
 		w.mu.Unlock()
-		create.Fragment = true
 	}
 	return w.Watch_WatchClient.Send(r)
 }
@@ -56,7 +59,8 @@ func (w *fragmentedWatch) joins(r *pb.WatchResponse) bool {
 // joinedPart returns the part of a line that r stands for. It relies on the events being a response's last field.
 func joinedPart(r *pb.WatchResponse, first, last bool) ([]byte, error) {
 	const eventsBegin, eventsEnd = `{"events":[`, `]}`
-	if r.Fragment = false; !first { // a cancellation can take the place of the remaining fragments
+	r.Fragment = false
+	if !first { // a cancellation can take the place of the remaining fragments
 		r.Header, r.WatchId = nil, 0
 	}
 	text, err := compactJSON(r)

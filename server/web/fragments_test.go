@@ -9,15 +9,19 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+
+	"sluice/internal/clientapi"
 )
 
 // sendFragments is fakeServer's response to a watcher of previous values. Its ID selects how the response ends.
 func sendFragments(s pb.Watch_WatchServer, c *pb.WatchCreateRequest) error {
+	joins := len(metadata.ValueFromIncomingContext(s.Context(), clientapi.JoinsFragmentsKey)) > 0
 	for i := range int64(3) {
 		r := &pb.WatchResponse{WatchId: c.WatchId, Fragment: i < 2, Events: []*mvccpb.Event{{Type: mvccpb.Event_DELETE}}}
 		switch {
-		case !c.Fragment || i == 2 && c.WatchId == 4:
+		case !joins || i == 2 && c.WatchId == 4:
 			return status.Error(codes.Unavailable, "stopped")
 		case i == 2 && c.WatchId == 3:
 			r.Events, r.Canceled, r.CompactRevision = nil, true, 5
@@ -30,6 +34,13 @@ func sendFragments(s pb.Watch_WatchServer, c *pb.WatchCreateRequest) error {
 }
 
 func TestGatewayJoinsTheFragmentsThatItsClientDidNotAskFor(t *testing.T) {
+	t.Run("whole", func(t *testing.T) { checkJoinedLines(t, 0, "") })
+	// An unfinished line must stay invalid, so that nobody takes it for a whole response.
+	t.Run("split", func(t *testing.T) { checkJoinedLines(t, 1, `{"result":{"watch_id":"4","events":[E,E`+"\n") })
+}
+
+// checkJoinedLines takes what is written of the response that an error interrupts.
+func checkJoinedLines(t *testing.T, streamBytesMax int64, interrupted string) {
 	const requests = `{"create_request":{"watch_id":1,"prev_kv":true,"fragment":true}}
 		{"create_request":{"watch_id":2,"prev_kv":true}}
 		{"create_request":{"watch_id":3,"prev_kv":true}}
@@ -43,10 +54,9 @@ func TestGatewayJoinsTheFragmentsThatItsClientDidNotAskFor(t *testing.T) {
 {"result":{"watch_id":"3","created":true}}
 {"result":{"watch_id":"3","events":[E,E],"canceled":true,"compact_revision":"5"}}
 {"result":{"watch_id":"4","created":true}}
-{"result":{"watch_id":"4","events":[E,E
-{"error":{"code":14,"message":"stopped"}}
+`+interrupted+`{"error":{"code":14,"message":"stopped"}}
 `, "E", `{"type":"DELETE"}`)
-	s := serveGateway(t, false, nil)
+	s := serveGateway(t, false, func(c *GatewayConfig) { c.StreamBytesMax = streamBytesMax })
 	response, err := s.Client().Post(s.URL+pathWatch, "application/json", strings.NewReader(requests))
 	if err != nil {
 		t.Fatal(err)

@@ -21,6 +21,7 @@ import (
 	"sluice/server/internal/calltrace"
 	"sluice/server/rpc/electionpb"
 	"sluice/server/rpc/lockpb"
+	"sluice/server/web/internal/wholeline"
 )
 
 // GatewayConfig of the JSON gateway. Conn and Logger are needed.
@@ -34,6 +35,9 @@ type GatewayConfig struct {
 	// AuthEnabled reports whether gRPC takes a client certificate's common name for the user. The gateway cannot, so it
 	// then refuses certificates that have one.
 	AuthEnabled func() bool
+	// StreamBytesMax bounds the JSON of the large watch responses that are held at once; 0 is no limit. A response that
+	// does not fit is sent in several chunks, which not every client can read.
+	StreamBytesMax int64
 }
 
 // gateway serves /v3/ by translating JSON to gRPC calls.
@@ -41,13 +45,15 @@ type gateway struct {
 	cfg   GatewayConfig
 	codec *requestCodec
 	mux   *gwruntime.ServeMux
+
+	lineMemory *wholeline.Budget
 }
 
 // NewGateway returns the handler of /v3/. ctx bounds its registration only.
 func NewGateway(ctx context.Context, cfg GatewayConfig) (http.Handler, error) {
 	codec := newRequestCodec(cfg.Logger)
 	codec.opsMax = cfg.TxnOpsMax
-	g := &gateway{cfg: cfg, codec: codec}
+	g := &gateway{cfg: cfg, codec: codec, lineMemory: wholeline.NewBudget(cfg.StreamBytesMax, cfg.Logger)}
 	g.mux = gwruntime.NewServeMux(
 		gwruntime.WithMarshalerOption(gwruntime.MIMEWildcard, codec), gwruntime.WithErrorHandler(refuse),
 		gwruntime.WithIncomingHeaderMatcher(forwardedHeader), gwruntime.WithForwardResponseOption(markStream),

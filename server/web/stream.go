@@ -2,10 +2,10 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -15,9 +15,12 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
+
+	"sluice/server/web/internal/wholeline"
 )
 
 const (
@@ -98,7 +101,8 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 			_ = stream.CloseSend() // never fails
 		}()
 		out.watch, _ = grpc.ClientStream(stream).(*fragmentedWatch)
-		out.forward(ctx, receive(ctx, stream))
+		out.line = g.lineMemory.NewWriter(out.writeChunk)
+		out.forward(ctx, func() (proto.Message, metadata.MD, error) { return receive(stream) })
 		cancel(nil)
 		out.awaitSender(r.Body)
 	}
@@ -167,38 +171,11 @@ func sendAll[Req, Resp any](stream grpc.BidiStreamingClient[Req, Resp], body *me
 	}
 }
 
-// answer is a message of a stream, or how it ended: io.EOF is the orderly end.
-type answer struct {
-	header  map[string][]string
-	message proto.Message
-	err     error
-}
-
-// receive returns the answers of stream in a channel, the end last. Its goroutine ends with ctx.
-func receive[Req, Resp any](ctx context.Context, stream grpc.BidiStreamingClient[Req, Resp]) <-chan answer {
-	answers := make(chan answer)
-	go func() {
-		defer close(answers)
-		for {
-			m, err := stream.Recv()
-			a := answer{err: err}
-			if err == nil {
-				a.message = any(m).(proto.Message)
-			}
-			if header, headerErr := stream.Header(); headerErr == nil {
-				a.header = header
-			}
-			select {
-			case answers <- a:
-			case <-ctx.Done():
-				return
-			}
-			if err != nil {
-				return
-			}
-		}
-	}()
-	return answers
+// receive returns the next response of stream and the stream's header. io.EOF is the orderly end.
+func receive[Req, Resp any](stream grpc.BidiStreamingClient[Req, Resp]) (proto.Message, metadata.MD, error) {
+	m, err := stream.Recv()
+	header, _ := stream.Header() // a failure is also that of Recv
+	return any(m).(proto.Message), header, err
 }
 
 // lines writes the answer of a stream: {"result":...} and at the end perhaps {"error":...}.
@@ -212,8 +189,9 @@ type lines struct {
 	started   bool
 	bodyOpen  bool // when the answer started
 
-	watch    *fragmentedWatch // nil for another call
-	lineOpen bool             // the last line lacks further fragments
+	watch    *fragmentedWatch  // nil for another call
+	lineOpen bool              // the last line lacks further fragments
+	line     *wholeline.Writer // nil until the call is open
 }
 
 // awaitSender returns when nobody reads the body any more. The sender may be waiting for the rest of a body
@@ -228,37 +206,32 @@ func (l *lines) awaitSender(body io.Closer) {
 	<-l.bodyRead
 }
 
-// forward writes answers until their end. The header waits for the first one, so that an error can choose the status.
-func (l *lines) forward(ctx context.Context, answers <-chan answer) {
+// forward writes responses until their end. The header waits for the first one, so that an error can choose the status.
+// It reads none ahead, because a response may have to wait for memory.
+func (l *lines) forward(ctx context.Context, next func() (proto.Message, metadata.MD, error)) {
+	defer l.line.Discard()
 	for {
-		select {
-		case <-ctx.Done():
-			l.fail(context.Cause(ctx))
+		message, header, err := next()
+		if cause := context.Cause(ctx); cause != nil {
+			err = cause // a broken body, not the cancellation that it led to
+		}
+		switch {
+		case errors.Is(err, io.EOF):
+			select {
+			case err := <-l.broken:
+				l.fail(err)
+			default:
+				l.start(http.StatusOK, header)
+			}
 			return
-		case a, ok := <-answers:
-			switch {
-			case !ok:
-				l.fail(context.Cause(ctx))
-				return
-			case errors.Is(a.err, io.EOF):
-				select {
-				case err := <-l.broken:
-					l.fail(err)
-				default:
-					l.start(http.StatusOK, a.header)
-				}
-				return
-			case a.err != nil:
-				if cause := context.Cause(ctx); cause != nil {
-					a.err = cause // a broken body, not the cancellation that it led to
-				}
-				l.fail(a.err)
-				return
-			}
-			l.start(http.StatusOK, a.header)
-			if err := l.result(a.message); err != nil {
-				return // the client has left
-			}
+		case err != nil:
+			l.fail(err)
+			return
+		}
+		l.start(http.StatusOK, header)
+		if err := l.result(ctx, message); err != nil {
+			l.fail(cmp.Or(context.Cause(ctx), err))
+			return
 		}
 	}
 }
@@ -308,18 +281,23 @@ func compactJSON(m proto.Message) ([]byte, error) {
 	return compact.Bytes(), err
 }
 
-func (l *lines) result(m proto.Message) (err error) {
+// result writes a response, or adds it to the line that further fragments complete.
+func (l *lines) result(ctx context.Context, m proto.Message) error {
 	r, isWatch := m.(*pb.WatchResponse)
-	continues := l.lineOpen
-	var text []byte
-	if l.lineOpen = isWatch && l.watch.joins(r); continues || l.lineOpen {
-		text, err = joinedPart(r, !continues, !l.lineOpen)
-	} else if text, err = compactJSON(m); err == nil {
-		text = slices.Concat([]byte(resultBegin), text, []byte(resultEnd))
-	}
-	if err != nil {
-		return fmt.Errorf("encode response: %w", err)
-	}
+	first := !l.lineOpen
+	last := !isWatch || !l.watch.joins(r)
+	l.lineOpen = !last
+	return l.line.Add(ctx, proto.Size(m), last, func() ([]byte, error) {
+		if !first || !last {
+			return joinedPart(r, first, last)
+		}
+		text, err := compactJSON(m)
+		return slices.Concat([]byte(resultBegin), text, []byte(resultEnd)), err
+	})
+}
+
+// writeChunk sends text at once. Over HTTP/1.1, it is one chunk.
+func (l *lines) writeChunk(text []byte) error {
 	if _, err := l.w.Write(text); err != nil {
 		return err
 	}
@@ -340,7 +318,7 @@ func (l *lines) fail(err error) {
 		panic(err) // a number and a string always encode
 	}
 	l.start(gwruntime.HTTPStatusFromCode(s.Code()), nil)
-	if l.lineOpen { // it stays invalid, so that nobody takes it for a whole response
+	if l.line != nil && l.line.Torn() { // it stays invalid, so that nobody takes it for a whole response
 		text = slices.Insert(text, 0, '\n')
 	}
 	_, _ = l.w.Write(append(text, '\n')) // a client that has left needs no answer

@@ -121,19 +121,23 @@ func (m *messageWriter) FlushError() (err error) {
 	return err
 }
 
-// Write sends each complete line.
+// Write sends each complete line. It copies only what it must keep for a later call.
 func (m *messageWriter) Write(p []byte) (int, error) {
-	m.rest.Write(p)
-	for {
-		i := bytes.IndexByte(m.rest.Bytes(), '\n')
-		if i < 0 {
-			return len(p), nil
+	for line := range bytes.Lines(p) {
+		text, complete := bytes.CutSuffix(line, []byte("\n"))
+		if !complete || m.rest.Len() > 0 {
+			m.rest.Write(text)
+			text = m.rest.Bytes()
 		}
-		line := m.rest.Next(i + 1)
-		if err := m.send(line[:i]); err != nil {
+		if !complete {
+			break
+		}
+		m.rest = bytes.Buffer{} // an idle stream must not keep the memory of its longest line
+		if err := m.send(text); err != nil {
 			return 0, err
 		}
 	}
+	return len(p), nil
 }
 
 func (m *messageWriter) send(line []byte) error {

@@ -45,6 +45,7 @@ type watcher struct {
 	next  int64 // no event below it was or will be delivered; for a cursor the next revision that it needs
 
 	fragment, notify bool
+	joined           bool // its client has not asked for the fragments; see StreamConfig.JoinsFragments
 	received         bool // events since the last progress tick
 	fromNewest       bool // it started at what was then the newest revision, and has not caught up yet
 }
@@ -275,7 +276,7 @@ func (c *core) jump(rev int64) {
 // deliver pushes one response to w, cut into fragments if it asked for that. False: no room.
 func (c *core) deliver(w *watcher, r *response, revision int64) bool {
 	c.items = c.items[:0]
-	if w.fragment && !r.lazy && r.bytes+headBytesMax >= c.fragmentBytes && r.count > 1 {
+	if w.fragment && !r.lazy && r.bytes+headBytesMax >= w.fragmentBytes(c.fragmentBytes) && r.count > 1 {
 		c.fragments(w, r, revision)
 	} else {
 		c.items = append(c.items, item{laziness: r.of(w), Message: Message{
@@ -329,11 +330,23 @@ func (c *core) handOver() {
 // headBytesMax bounds header, watch_id and fragment flag of a response, ids that clients choose aside.
 const headBytesMax = 40
 
+// joinedFragmentBytes is the size of the fragments that a receiver joins. Small events take twenty times that once they
+// are decoded.
+const joinedFragmentBytes = 16 << 10
+
+// fragmentBytes returns the size of w's fragments, which is at most usual.
+func (w *watcher) fragmentBytes(usual int) int {
+	if w.joined {
+		return min(usual, joinedFragmentBytes)
+	}
+	return usual
+}
+
 // fragments cuts r between events so that each part stays below the limit, if it holds more than one.
 func (c *core) fragments(w *watcher, r *response, revision int64) {
 	more := [][]byte{wire.AppendBoolField(w.headOnly(), fieldFragment, true)}
-	bytesMax := c.fragmentBytes
-	if c.large(r) { // the gateway and compression copy each fragment
+	bytesMax := w.fragmentBytes(c.fragmentBytes)
+	if c.large(r) { // compression copies each fragment
 		bytesMax = min(bytesMax, shareBytesMin)
 	}
 	for evs := separate(r); len(evs) > 0; {

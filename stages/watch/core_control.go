@@ -78,7 +78,8 @@ func (c *core) newWatcher(st *Stream, req *CreateRequest, s span) *watcher {
 	}
 	w := &watcher{
 		st: st, id: id, head: [1][]byte{wire.AppendIntField(nil, fieldWatchID, id)},
-		fragment: req.Fragment, notify: req.ProgressNotify,
+		fragment: req.Fragment || st.joinsFragments, joined: st.joinsFragments && !req.Fragment,
+		notify: req.ProgressNotify,
 	}
 	if req.PrevKV {
 		w.class |= withPrev

@@ -171,7 +171,8 @@ type response struct {
 	bytes       int
 	first, last int64 // the revisions of its events
 	revs        int
-	paidBy      *Stream // the last one that was charged for it
+	paidBy      *Stream  // the last one that was charged for it
+	separated   [][]byte // see separate
 	laziness
 }
 
@@ -228,8 +229,11 @@ func (r *response) append(ev []byte) {
 	r.events = append(r.events, ev)
 }
 
-// separate returns the events of a response one by one.
+// separate returns the events of a response one by one. All its watchers share the result.
 func separate(r *response) [][]byte {
+	if r.separated != nil {
+		return r.separated
+	}
 	evs := make([][]byte, 0, r.count)
 	for _, piece := range r.events {
 		for len(piece) > 0 {
@@ -238,6 +242,7 @@ func separate(r *response) [][]byte {
 			piece = piece[n:]
 		}
 	}
+	r.separated = evs
 	return evs
 }
 

@@ -34,13 +34,13 @@ func (l laziness) of(w *watcher) laziness {
 // If a compaction removes those values first, the response ends with the watcher's cancellation.
 type lazyResponse struct {
 	Message
-	watcher *watcher // only its stream and head may be read
+	watcher *watcher // only the fields that never change may be read
 	offset  int      // of the next event in Events[0]
 }
 
 // fragment returns the next fragment.
 func (l *lazyResponse) fragment() (Message, error) {
-	r, compact, err := l.next(shareBytesMin)
+	r, compact, err := l.next(l.watcher.fragmentBytes(shareBytesMin))
 	if compact > 0 {
 		return l.cancel(compact, ReasonOvertaken), nil
 	}

@@ -32,6 +32,9 @@ type StreamConfig struct {
 
 	// Pieces says that the sender can write a response piece by piece; see Message.Pieces.
 	Pieces bool
+	// JoinsFragments says that the receiver joins the fragments of watchers that have not asked for any. These get small
+	// ones, so that the receiver holds little of a response until it has room for it.
+	JoinsFragments bool
 	// Deprecated: these have no effect, because such streams need no more memory than others.
 	Compressed, JSON bool
 }
@@ -49,7 +52,7 @@ type Stream struct {
 	sender  Sender
 	group   uint64
 
-	pieces bool // see StreamConfig
+	pieces, joinsFragments bool // see StreamConfig
 
 	// Published: the stage pushes, Next and Take take.
 	out outbox
@@ -80,7 +83,8 @@ type Stream struct {
 func (s *Stage) Open(cfg StreamConfig) *Stream {
 	st := &Stream{
 		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), pieces: cfg.Pieces,
-		period: s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
+		joinsFragments: cfg.JoinsFragments,
+		period:         s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
 	}
 	st.out.pending, st.out.budget = &s.pending, &s.core.budget
 	if st.outlet, st.sender, st.group = cfg.Outlet, cfg.Sender, cfg.Group; st.outlet == nil {

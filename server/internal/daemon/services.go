@@ -118,8 +118,9 @@ func (d *Daemon) buildServices(ctx context.Context) (err error) {
 		pages.Gateway, err = web.NewGateway(ctx, web.GatewayConfig{
 			Conn: d.audit.GatewayConn(d.local), Logger: d.log,
 			BodyBytesMax: jsonBodyFactor*int64(c.RequestBytesMax) + jsonBodyExtraBytes, CORS: c.CORS,
-			AuthEnabled: func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
-			TxnOpsMax:   int(c.TxnOpsMax),
+			AuthEnabled:    func() bool { return c.ClientTLS.ClientCertAuth && m.AuthEnabled() },
+			TxnOpsMax:      int(c.TxnOpsMax),
+			StreamBytesMax: d.memory.ResponseBytes / 2, // joining a line's parts copies it
 		})
 		if err != nil {
 			return err

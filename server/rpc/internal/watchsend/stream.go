@@ -6,6 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"sluice/internal/clientapi"
+	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
 	"sluice/stages/watch"
 	"sluice/tracing"
@@ -60,7 +62,9 @@ func (s *Senders) Open(
 	w := &Stream{s: s, ss: ss, conn: clientconn.FromContext(ctx), meters: meters, ctx: ctx, cancel: cancel}
 	w.held, _ = ss.(heldStream)
 	w.pieces, _ = ss.(pieceStream)
-	w.st = s.cfg.Open(watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil})
+	cfg := watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil}
+	_, cfg.JoinsFragments = h2.Incoming(ctx, clientapi.JoinsFragmentsKey)
+	w.st = s.cfg.Open(cfg)
 	if s.cfg.Recheck {
 		w.guard = &guard{watchers: make(map[int64]*grant)}
 		s.addGuarded(w)
