@@ -82,6 +82,12 @@ func (m *Member) ProposeConfChange(
 		_ = m.propose.Barrier(wait, nil)
 	}
 	catchUp()
+	if reconfig.IsPromotion(cc) && !m.net.ActiveSince(cc.GetNodeId()).IsZero() {
+		// The learner may have just started, or its volume may have filled since the last poll.
+		wait, cancel := context.WithTimeout(ctx, m.cfg.Election/4)
+		_, _ = m.recovery.Board.Fetch(wait, cc.GetNodeId()) // etcd has no status to give
+		cancel()
+	}
 	if err := m.changes.Early(cc); err != nil {
 		return wire.Result{Err: err}, nil
 	}

@@ -66,7 +66,8 @@ func (c *Checker) Check(change replicate.Change) (wait bool, err error) {
 		for i, v := range voters {
 			voters[i].alive = v.alive && r.live(v.id)
 		}
-		if refused = c.judge(r, voters, r.Followers[r.subject.ID].Responded); refused.err != nil && !r.Overdue {
+		refused = c.judge(r, voters, r.live(r.subject.ID))
+		if refused.err != nil && !r.Overdue {
 			return true, nil
 		}
 	}
@@ -103,7 +104,7 @@ func IsPromotion(change *raftpb.ConfChange) bool {
 
 func (r request) leads() bool { return r.Followers != nil }
 
-// live judges a voter on the leader. A new learner leaves the quorum as it is, so a slow voter does not keep it out.
+// live judges a member on the leader. A new learner leaves the quorum as it is, so a slow voter does not keep it out.
 func (r request) live(id uint64) bool {
 	e := Evidence{Responds: r.Followers[id].Responded, Stored: r.Followers[id].Match, Due: r.Committed}
 	if id == r.table.Local() {
@@ -138,8 +139,7 @@ func (c *Checker) voters(r request) (voters []voter) {
 	local := r.table.Local()
 	removesAbsent := r.kind == remove && r.subject.ID != local && c.ActiveSince(r.subject.ID).IsZero()
 	for _, m := range r.table.Voters() {
-		v := voter{id: m.ID, started: m.Started(), alive: true, fenced: c.Fenced(m.ID)}
-		v.full = r.kind == remove && c.LowOnSpace != nil && c.LowOnSpace(m.ID)
+		v := voter{id: m.ID, started: m.Started(), alive: true, fenced: c.Fenced(m.ID), full: c.full(m.ID)}
 		switch since := c.ActiveSince(m.ID); {
 		case m.ID == local:
 		case r.kind == remove && m.ID == r.subject.ID:
@@ -155,10 +155,15 @@ func (c *Checker) voters(r request) (voters []voter) {
 	return voters
 }
 
+func (c *Checker) full(id uint64) bool { return c.LowOnSpace != nil && c.LowOnSpace(id) }
+
 // judge applies all rules. subjectAlive is about the learner of a promotion.
 func (c *Checker) judge(r request, voters []voter, subjectAlive bool) refusal {
 	id := r.subject.ID
+	stored, _ := r.table.Get(id)
 	switch {
+	case r.kind == promote && stored.IsLearner && c.full(id): // in an idle cluster, it has not fallen behind yet
+		return refusal{members.ErrLearnerNotReady, "the learner is low on space; make room"}
 	case r.kind == promote && r.leads():
 		if m, ok := r.table.Get(id); ok && !m.IsLearner {
 			return refusal{err: members.ErrNotLearner}
@@ -169,7 +174,7 @@ func (c *Checker) judge(r request, voters []voter, subjectAlive bool) refusal {
 	case r.kind == promote && c.Checks(r.Leader):
 		return refusal{}
 	case r.kind == promote:
-		if m, _ := r.table.Get(id); m.IsLearner && c.ActiveSince(id).IsZero() { // that leader would promote a dead one
+		if stored.IsLearner && c.ActiveSince(id).IsZero() { // that leader would promote a dead one
 			return refusal{members.ErrLearnerNotReady, "the learner is not connected"}
 		}
 		return refusal{err: ErrAskLeader}

@@ -29,7 +29,8 @@ func (noRecords) Delete(backend.Bucket, []byte)                               {}
 
 // cluster has one member per letter, with IDs from 1. A voter is healthy (h), fenced (f), dead (d), paused but connected
 // (p), newly connected (n), responding but storing nothing (s), low on space (l) or unstarted (u).
-// A learner is healthy (H), fenced (F), dead (D) or behind (B).
+// A learner is healthy (H), fenced (F), dead (D), behind (B), low on space (L), or has 90 % of the log and stores no
+// more (S).
 type cluster string
 
 func (c cluster) is(id uint64, letters string) bool {
@@ -41,7 +42,7 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 	t.Helper()
 	set, err := members.Load(noRecords{}, noRecords{}, local, len(c))
 	for id := uint64(1); id <= uint64(len(c)) && err == nil; id++ {
-		m := members.Member{ID: id, PeerURLs: []string{fmt.Sprint("http://m:", id)}, IsLearner: c.is(id, "HFDB")}
+		m := members.Member{ID: id, PeerURLs: []string{fmt.Sprint("http://m:", id)}, IsLearner: c.is(id, "HFDBLS")}
 		if !c.is(id, "u") {
 			m.Name = "started"
 		}
@@ -56,13 +57,13 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 			switch {
 			case c.is(id, "n"):
 				return time.Now().Add(time.Hour) // still new on a slow machine
-			case c.is(id, "hfpslHFB"):
+			case c.is(id, "hfpslHFBLS"):
 				return time.Now().Add(-settledAfter)
 			}
 			return time.Time{}
 		},
 		Fenced:       func(id uint64) bool { return c.is(id, "fF") },
-		LowOnSpace:   func(id uint64) bool { return c.is(id, "l") },
+		LowOnSpace:   func(id uint64) bool { return c.is(id, "lL") },
 		Checks:       func(uint64) bool { return true },
 		LearnerLimit: func(*members.Table, members.Member) error { return nil },
 		Promoted:     prometheus.NewCounter(prometheus.CounterOpts{Name: "promoted"}),
@@ -74,13 +75,16 @@ func (c cluster) checker(t *testing.T, local uint64) *Checker {
 func (c cluster) atLeader(change *raftpb.ConfChange) replicate.Change {
 	followers := map[uint64]replicate.Follower{}
 	for id := uint64(1); id <= uint64(len(c)); id++ {
-		f := replicate.Follower{Match: 90, Responded: c.is(id, "hfnslHFB")}
-		if c.is(id, "Bus") {
-			f.Match--
+		f := replicate.Follower{Match: 95, Responded: c.is(id, "hfnslHFBLS")}
+		switch {
+		case c.is(id, "Bu"):
+			f.Match = 89
+		case c.is(id, "sS"):
+			f.Match = 94
 		}
 		followers[id] = f
 	}
-	return replicate.Change{ConfChange: change, Followers: followers, Last: 100, Stored: followers[1].Match, Committed: 90}
+	return replicate.Change{ConfChange: change, Followers: followers, Last: 100, Stored: followers[1].Match, Committed: 95}
 }
 
 func added(learner bool) *raftpb.ConfChange {
@@ -111,6 +115,10 @@ func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 		{cluster: "hhl", change: strict.Attach(members.Remove(3))},
 		{cluster: "lll", change: strict.Attach(members.Remove(3))},
 		{cluster: "hld", change: strict.Attach(members.Remove(3))},
+		{cluster: "hhl", change: strict.Attach(added(false)), want: ErrUnhealthy},
+		{cluster: "hhl", change: strict.Attach(added(true))},
+		{cluster: "hhhl", change: strict.Attach(added(false))},
+		{cluster: "lll", change: strict.Attach(added(false))},
 		{cluster: "hhhhl", change: strict.Attach(members.Remove(2))},
 		{cluster: "hhp", change: guard.Attach(added(false)), waits: true, want: ErrGuarded},
 		{cluster: "hhhu", change: strict.Attach(added(false))},
@@ -142,6 +150,12 @@ func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 		{cluster: "hD", change: loose.Attach(members.Promote(2)), waits: true, want: members.ErrLearnerNotReady},
 		{cluster: "hB", change: strict.Attach(members.Promote(2)), want: members.ErrLearnerNotReady},
 		{cluster: "hF", change: strict.Attach(members.Promote(2)), want: members.ErrLearnerNotReady},
+		{cluster: "hS", change: strict.Attach(members.Promote(2)), waits: true, want: members.ErrLearnerNotReady},
+		{cluster: "hS", change: loose.Attach(members.Promote(2)), waits: true, want: members.ErrLearnerNotReady},
+		{cluster: "hL", change: strict.Attach(members.Promote(2)), want: members.ErrLearnerNotReady},
+		{cluster: "lH", change: strict.Attach(members.Promote(2))}, // the way to a larger volume
+		{cluster: "hhlH", change: strict.Attach(members.Promote(4))},
+		{cluster: "hl", change: strict.Attach(members.Promote(2)), want: members.ErrNotLearner},
 		{cluster: "hppH", change: strict.Attach(members.Promote(4)), waits: true, want: ErrUnhealthy},
 		{cluster: "hh", change: strict.Attach(members.Promote(2)), want: members.ErrNotLearner},
 		{cluster: "hh", change: strict.Attach(members.Promote(99)), want: members.ErrIDNotFound},
@@ -210,6 +224,17 @@ func TestFollowerKeepsADeadLearnerFromALeaderThatWouldPromoteIt(t *testing.T) {
 	change := replicate.Change{ConfChange: Policy{}.Attach(members.Promote(3)), Leader: 1}
 	if _, err := checker.Check(change); !errors.Is(err, members.ErrLearnerNotReady) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestFollowerKeepsALearnerThatIsLowOnSpaceFromAnyLeader(t *testing.T) {
+	for _, checks := range []bool{false, true} {
+		checker := cluster("hhL").checker(t, 2)
+		checker.Checks = func(uint64) bool { return checks }
+		change := replicate.Change{ConfChange: Policy{}.Attach(members.Promote(3)), Leader: 1}
+		if _, err := checker.Check(change); !errors.Is(err, members.ErrLearnerNotReady) {
+			t.Errorf("the leader checks: %t; got %v", checks, err)
+		}
 	}
 }
 

@@ -16,8 +16,11 @@
 //
 // A fenced voter still votes and appends, so it counts as any voter does in etcd. But it may stop at a damaged page,
 // and it cannot be repaired while the quorum needs it. A change that makes the quorum rely more on fenced voters is
-// therefore refused. The operator can remove those voters first. The same holds for a removal after which too few
-// voters would have disk space.
+// therefore refused. The operator can remove those voters first. The same holds for voters that are low on disk
+// space.
+//
+// A learner is promoted only if it is alive by the same rule as a voter, and is neither fenced nor low on space. As with
+// etcd's rule that it has 90 % of the log, no policy turns that off.
 //
 // A new peer URL needs no quorum check: a member that nobody can dial still dials its peers, and keeps replicating.
 //

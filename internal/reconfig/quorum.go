@@ -51,19 +51,22 @@ func checkQuorum(p Policy, k kind, id uint64, voters []voter) refusal {
 
 func checkStrict(k kind, id uint64, voters []voter) refusal {
 	before := count(voters)
-	after, need, sparesFenced := before, quorum(len(voters)+1), false
+	after, need := before, quorum(len(voters)+1)
+	var sparesFenced, sparesFull bool // whether the quorum must be able to do without such voters
 	switch i := slices.IndexFunc(voters, func(v voter) bool { return v.id == id }); {
 	case k == update, k == remove && i < 0:
 		return refusal{}
 	case k == remove:
 		after, need = count(slices.Concat(voters[:i], voters[i+1:])), quorum(len(voters)-1)
 		sparesFenced = after.sound < before.sound
+		sparesFull = after.roomy < before.roomy
 	case k == promote:
 		after.started, after.alive = after.started+1, after.alive+1
 	case len(voters) == 1 && (voters[0].started || k == addLearner):
 		return refusal{}
 	case k == addVoter:
 		sparesFenced = before.sound >= quorum(len(voters))
+		sparesFull = before.roomy >= quorum(len(voters))
 	}
 	switch {
 	case k != addLearner && after.started < need:
@@ -72,7 +75,7 @@ func checkStrict(k kind, id uint64, voters []voter) refusal {
 		return tooFewAlive
 	case sparesFenced && after.sound < need:
 		return needsFenced
-	case after.roomy < before.roomy && after.roomy < need && k == remove:
+	case sparesFull && after.roomy < need:
 		return needsFull
 	}
 	return refusal{}
