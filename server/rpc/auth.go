@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/crypto/bcrypt"
@@ -77,6 +78,19 @@ func (s *authServer) Authenticate(ctx context.Context, r *pb.AuthenticateRequest
 		}
 		return out, nil
 	}
+	// etcd's Go client logs in before it reopens a watch, and ends the watch for good if that fails. Unlike a write, a
+	// login can be repeated when an election has interrupted it.
+	for deadline := time.Now().Add(s.cfg.RequestTimeout); ; {
+		out, err := s.login(ctx, r)
+		interrupted := errors.Is(err, propose.ErrLeaderChanged) || errors.Is(err, propose.ErrTimeoutLeaderFail)
+		if !interrupted || time.Now().After(deadline) {
+			return out, err
+		}
+	}
+}
+
+// login is one attempt of Authenticate, through the log.
+func (s *authServer) login(ctx context.Context, r *pb.AuthenticateRequest) (*pb.AuthenticateResponse, error) {
 	if err := s.m.Barrier(ctx, calltrace.TripOf(ctx)); err != nil {
 		return nil, err
 	}

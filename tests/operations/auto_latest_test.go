@@ -94,10 +94,6 @@ func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 			t.Error("a client without a user can read")
 		}
 		ended := <-end
-		if errors.Is(ended, rpctypes.ErrLeaderChanged) { // etcd's client gives up if an election interrupts its login
-			resumed := <-connect(t, "root", all...).Watch(bounded(t), "k", clientv3.WithPrefix(), clientv3.WithRev(revision+1))
-			ended = resumed.Err()
-		}
 		if !errors.Is(ended, rpctypes.ErrCompacted) {
 			t.Errorf("after loss %d, the watch has ended with %v", loss+1, ended)
 		}
