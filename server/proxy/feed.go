@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/clientapi"
 	"sluice/internal/sleep"
 	"sluice/mailbox"
 	"sluice/server/rpc"
@@ -111,7 +112,7 @@ func (f *feed) follow() (heard bool, err error) {
 	}
 	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(f.ctx, md))
 	defer cancel()
-	up, err := f.hub.client.Watch(ctx)
+	up, err := f.hub.client.Watch(metadata.AppendToOutgoingContext(ctx, clientapi.SharedWatchKey, "true"))
 	if err != nil {
 		return false, err
 	}

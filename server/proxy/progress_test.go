@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 func TestCancelledWatchersDoNotSuppressProgress(t *testing.T) {
@@ -42,5 +43,31 @@ func TestCancelledWatchersDoNotSuppressProgress(t *testing.T) {
 				expectProgress()
 			}
 		})
+	}
+}
+
+func TestOneClientsPollingAndReadsNotifyNoOtherWatcher(t *testing.T) {
+	member := startMember(t)
+	_, proxy := startProxy(t, member, nil)
+	c, polling, quiet := connect(t, proxy), openWatch(t, proxy), openWatch(t, proxy)
+	create := &pb.WatchCreateRequest{Key: []byte("p/"), RangeEnd: []byte("p0"), ProgressNotify: true}
+	polling.create(create)
+	quiet.create(create)
+	request := &pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+	}
+	for range 30 {
+		polling.send(request)
+		if r := polling.next(); r.WatchId != -1 {
+			t.Fatalf("got %v, want the response to the request", r)
+		}
+		put(t, c, "other", "v")
+		if _, err := c.Get(patient(t), "p", clientv3.WithLimit(1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	put(t, c, "p/a", "v")
+	if r := quiet.next(); len(r.Events) != 1 {
+		t.Errorf("got %v before the event", r)
 	}
 }

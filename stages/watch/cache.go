@@ -65,7 +65,7 @@ func (o *Outlet) cache(key cacheKey) *cache {
 
 // cacheKey reports whether w belongs in a cache, and in which.
 func (w *watcher) cacheKey() (_ cacheKey, ok bool) {
-	if !w.notify || w.st.outlet == nil {
+	if !w.notify || w.st.outlet == nil || w.st.shared {
 		return cacheKey{}, false
 	}
 	name, ok := strings.CutSuffix(w.group.span.key, "/")

@@ -30,7 +30,8 @@
 // when the stream has no watcher, or one that waits for a future revision. Unlike in etcd, a watcher that was
 // cancelled for compaction does not suppress the response.
 // A read of the store's revision can cause a progress notification; see [Outlet.NoteRead].
-// For 110 ms after a request, watchers that set ProgressNotify can also be notified whenever the revision advances.
+// While a client polls for progress, its watchers that set ProgressNotify can also be notified whenever the revision
+// advances.
 // Catch-up reads the window when it reaches back far enough, else published views, one fresh view per chunk.
 //
 // Rule: design.md section 5; contract/client-api.md section 7.

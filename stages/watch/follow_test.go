@@ -37,16 +37,25 @@ func (w *world) requestProgress(st *Stream) {
 	}
 }
 
+// poll turns following on, and takes the responses.
+func (w *world) poll(st *Stream, revision int64) {
+	w.t.Helper()
+	for range pollsMin {
+		w.requestProgress(st)
+		w.expectRevisions(st, revision)
+	}
+}
+
+var notified = CreateRequest{Key: []byte("k"), ProgressNotify: true}
+
 func TestStreamFollowsTheRevisionOnlyAfterAProgressRequest(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1000, func(c *Config) { c.ProgressInterval = never })
 		defer w.close()
-		notified := CreateRequest{Key: []byte("k"), ProgressNotify: true}
 		asking, silent, plain := w.watching(notified), w.watching(notified), w.watching(CreateRequest{Key: []byte("k")})
 		w.advance(followPause)
-		w.requestProgress(asking)
-		w.requestProgress(plain)
-		w.expectRevisions(asking, 2)
+		w.poll(asking, 2)
+		w.poll(plain, 2)
 
 		for range 3 {
 			w.advance(0)
@@ -60,24 +69,78 @@ func TestStreamFollowsTheRevisionOnlyAfterAProgressRequest(t *testing.T) {
 		w.advance(time.Second)
 		w.expectRevisions(asking, 6)
 		w.expectRevisions(silent)
-		w.expectRevisions(plain, 2)
+		w.expectRevisions(plain)
 	})
+}
+
+func TestOnlyAClientThatKeepsPollingGetsUnrequestedNotifications(t *testing.T) {
+	const quick, slow = pollGapMax, pollGapMax + 1
+	for name, c := range map[string]struct {
+		gaps    []time.Duration // between the requests
+		follows bool            // after the last one
+	}{
+		"one request":        {},
+		"two reads":          {gaps: []time.Duration{quick}},
+		"a heartbeat":        {gaps: []time.Duration{slow, slow, slow, slow}},
+		"pairs of reads":     {gaps: []time.Duration{quick, slow, quick, slow, quick}},
+		"polling":            {gaps: []time.Duration{quick, quick}, follows: true},
+		"soon after polling": {gaps: []time.Duration{quick, quick, pollingFor}, follows: true},
+		"long after polling": {gaps: []time.Duration{quick, quick, pollingFor + 1}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				w := newWorld(t, 1000, func(c *Config) { c.ProgressInterval = never })
+				defer w.close()
+				st := w.watching(notified)
+				for _, gap := range append([]time.Duration{0}, c.gaps...) {
+					wait.Advance(gap)
+					w.requestProgress(st)
+					w.expectRevisions(st, 1)
+				}
+				w.advance(followPause)
+				if c.follows {
+					w.expectRevisions(st, 2)
+				}
+				w.expectRevisions(st)
+			})
+		})
+	}
 }
 
 func TestStreamWithManyWatchersFollowsInFewerSteps(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1000, func(c *Config) { c.ProgressInterval = never })
 		defer w.close()
-		st := w.watching(CreateRequest{Key: []byte("k"), ProgressNotify: true})
+		st, other := w.watching(notified), w.watching(notified)
 		for range followFor / watcherPause {
 			w.create(st, CreateRequest{Key: []byte("k")})
 			w.next(st)
 		}
-		w.requestProgress(st)
-		for range followFor / followPause {
+		w.poll(st, 1)
+		w.poll(other, 1)
+		for i := range int64(followFor / followPause) {
+			w.advance(followPause)
+			w.expectRevisions(other, 2+i)
+		}
+		w.expectRevisions(st, 2)
+	})
+}
+
+func TestFollowingStreamsShareOneRateOfNotifications(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1000, func(c *Config) { c.ProgressInterval = never })
+		defer w.close()
+		streams := make([]*Stream, followFor/watcherPause)
+		for i := range streams {
+			streams[i] = w.watching(notified)
+			w.poll(streams[i], 1)
+		}
+		for range followFor/followPause - 1 {
 			w.advance(followPause)
 		}
-		w.expectRevisions(st, 1, 2)
+		for _, st := range streams {
+			w.expectRevisions(st, 2)
+		}
 	})
 }
 
@@ -88,20 +151,23 @@ func TestStreamDoesNotFollowWhileItsClientReadsOnlyHere(t *testing.T) {
 		st := w.stage.Open(StreamConfig{Outlet: outlet})
 		w.create(st, CreateRequest{Key: []byte("p/"), End: []byte("p0"), ProgressNotify: true})
 		w.expectRevisions(st, 1)
-		readAndRequest := func(delay time.Duration) {
+		readAndPoll := func(delay time.Duration) {
 			w.readRevision(outlet, cacheKey{name: "p"})
 			wait.Advance(delay)
-			w.requestProgress(st)
+			for range pollsMin {
+				w.requestProgress(st)
+			}
+			synctest.Wait()
 			w.advance(time.Second)
 		}
-		readAndRequest(readDelayMax)
-		w.expectRevisions(st, 1, 1)
-		readAndRequest(readDelayMax + 1)
-		w.expectRevisions(st, 2, 2, 3)
-		readAndRequest(readDelayMax) // the next read may go elsewhere again
-		w.expectRevisions(st, 3, 4)
-		wait.Advance(elsewhereFor)
-		readAndRequest(readDelayMax)
-		w.expectRevisions(st, 4)
+		readAndPoll(readDelayMax)
+		w.expectRevisions(st, 1, 1, 1, 1)
+		readAndPoll(readDelayMax + 1)
+		w.expectRevisions(st, 2, 2, 2, 2, 3)
+		readAndPoll(readDelayMax) // the next read may go elsewhere again
+		w.expectRevisions(st, 3, 3, 3, 4)
+		wait.Advance(pollingFor)
+		readAndPoll(readDelayMax)
+		w.expectRevisions(st, 4, 4, 4)
 	})
 }

@@ -35,6 +35,9 @@ type StreamConfig struct {
 	// JoinsFragments says that the receiver joins the fragments of watchers that have not asked for any. These get small
 	// ones, so that the receiver holds little of a response until it has room for it.
 	JoinsFragments bool
+	// Shared says that the receiver passes each response on to many clients. The stream then gets no notifications that
+	// etcd would not send, because one client could cause them for all.
+	Shared bool
 	// Deprecated: these have no effect, because such streams need no more memory than others.
 	Compressed, JSON bool
 }
@@ -52,7 +55,7 @@ type Stream struct {
 	sender  Sender
 	group   uint64
 
-	pieces, joinsFragments bool // see StreamConfig
+	pieces, joinsFragments, shared bool // see StreamConfig
 
 	// Published: the stage pushes, Next and Take take.
 	out outbox
@@ -83,8 +86,8 @@ type Stream struct {
 func (s *Stage) Open(cfg StreamConfig) *Stream {
 	st := &Stream{
 		stage: s, opened: s.cfg.Now(), answers: make(chan struct{}, answersMax), pieces: cfg.Pieces,
-		joinsFragments: cfg.JoinsFragments,
-		period:         s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
+		joinsFragments: cfg.JoinsFragments, shared: cfg.Shared,
+		period: s.cfg.ProgressInterval + time.Duration(s.cfg.Jitter()*0.1*float64(s.cfg.ProgressInterval)),
 	}
 	st.out.pending, st.out.budget = &s.pending, &s.core.budget
 	if st.outlet, st.sender, st.group = cfg.Outlet, cfg.Sender, cfg.Group; st.outlet == nil {

@@ -64,6 +64,7 @@ func (s *Senders) Open(
 	w.pieces, _ = ss.(pieceStream)
 	cfg := watch.StreamConfig{Outlet: s.outlet, Sender: w, Group: w.conn.ID(), Pieces: w.pieces != nil}
 	_, cfg.JoinsFragments = h2.Incoming(ctx, clientapi.JoinsFragmentsKey)
+	_, cfg.Shared = h2.Incoming(ctx, clientapi.SharedWatchKey)
 	w.st = s.cfg.Open(cfg)
 	if s.cfg.Recheck {
 		w.guard = &guard{watchers: make(map[int64]*grant)}
