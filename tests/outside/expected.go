@@ -11,6 +11,7 @@ import (
 // failure is an entry of testdata/failures.txt.
 type failure struct {
 	hangs      bool   // the test waits forever, so it gets a short timeout
+	setting    string // the test fails only at times, so it runs with this variable, and must then pass
 	difference string // text of its row in docs/differences.md
 }
 
@@ -24,10 +25,16 @@ type expectations struct {
 func parseExpectations(failures, skips string) (expectations, error) {
 	e := expectations{map[string]failure{}, map[string]int{}}
 	for _, row := range rows(failures) {
-		if len(row) != 4 || slices.Contains(row, "") || row[1] != "fails" && row[1] != "hangs" {
-			return e, fmt.Errorf("failure %q: expected NAME | fails or hangs | REASON | DIFFERENCE", row[0])
+		if len(row) != 4 || slices.Contains(row, "") {
+			return e, fmt.Errorf("failure %q: expected NAME | RESULT | REASON | DIFFERENCE", row[0])
 		}
-		e.failures[row[0]] = failure{hangs: row[1] == "hangs", difference: row[3]}
+		f := failure{hangs: row[1] == "hangs", difference: row[3]}
+		if setting, ok := strings.CutPrefix(row[1], "needs "); ok {
+			f.setting = setting
+		} else if !f.hangs && row[1] != "fails" {
+			return e, fmt.Errorf("failure %q: expected the result fails, hangs or needs NAME=VALUE", row[0])
+		}
+		e.failures[row[0]] = f
 	}
 	for _, row := range rows(skips) {
 		if len(row) != 3 || slices.Contains(row, "") {
@@ -57,19 +64,24 @@ func rows(text string) (all [][]string) {
 	return all
 }
 
+func (e expectations) mustFail(name string) bool {
+	f, listed := e.failures[name]
+	return listed && f.setting == ""
+}
+
 // surprises describes each way in which the result of a test differs from the lists.
 func (e expectations) surprises(test string, r result) (found []string) {
 	for _, name := range r.failed {
-		if _, listed := e.failures[name]; !listed {
+		if !e.mustFail(name) {
 			found = append(found, name+" failed or did not finish")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(e.failures)) {
-		if within(name, test) && !slices.Contains(r.failed, name) {
+		if within(name, test) && e.mustFail(name) && !slices.Contains(r.failed, name) {
 			found = append(found, name+" is listed in failures.txt, but did not fail")
 		}
 	}
-	if _, aborted := e.failures[test]; !aborted && len(found) == 0 && len(r.skipped) != e.skips[test] {
+	if !e.mustFail(test) && len(found) == 0 && len(r.skipped) != e.skips[test] {
 		found = append(found, fmt.Sprintf("skips.txt expects %d skipped cases, found %d: %s",
 			e.skips[test], len(r.skipped), strings.Join(r.skipped, " ")))
 	}

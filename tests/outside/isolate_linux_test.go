@@ -23,7 +23,7 @@ ip route add 8.8.8.8/32 dev lo src 192.0.2.1
 exit`
 
 // execute runs the test binary in its own namespaces and directory, and returns its output.
-func (s *builtSuite) execute(ctx context.Context, limit time.Duration, flags ...string) (output string, err error) {
+func (s *builtSuite) execute(ctx context.Context, limit time.Duration, flags, env []string) (out string, err error) {
 	root, err := os.MkdirTemp("", "o") // a short name, because the tests put Unix sockets there
 	if err != nil {
 		return "", err
@@ -44,6 +44,7 @@ func (s *builtSuite) execute(ctx context.Context, limit time.Duration, flags ...
 	cmd.Dir = filepath.Join(root, "tests", "suite")
 	tmp := filepath.Join(root, "t")
 	cmd.Env = append(cmd.Environ(), "TMPDIR="+tmp, "RESULTS_DIR="+tmp, "SLUICE_PROGRAM="+s.server)
+	cmd.Env = append(cmd.Env, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	text, err := cmd.CombinedOutput()
 	return string(text), err

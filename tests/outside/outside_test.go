@@ -28,7 +28,8 @@ func TestListsAreWellFormed(t *testing.T) { readExpectations(t) }
 func exampleLists(t *testing.T) expectations {
 	t.Helper()
 	e, err := parseExpectations(
-		"# comment\n\ns/TestKnown | hangs | reason | first row\ns/TestPart/bad | fails | reason | second row\n",
+		"# comment\n\ns/TestKnown | hangs | reason | first row\ns/TestPart/bad | fails | reason | second row\n"+
+			"s/TestRace | needs A=1 | reason | first row\n",
 		"s/TestSkips | 1 | reason\n")
 	testkit.Check(t, err)
 	return e
@@ -37,7 +38,7 @@ func exampleLists(t *testing.T) expectations {
 // verbose turns "FAIL TestA, PASS TestA/b" into the output of a test binary.
 func verbose(results string) (output string) {
 	for item := range strings.SplitSeq(results, ", ") {
-		if status, name, ok := strings.Cut(item, " "); ok && status != "panic:" {
+		if status, name, ok := strings.Cut(item, " "); ok && strings.HasPrefix(name, "Test") {
 			item = strings.Repeat("    ", strings.Count(name, "/")) + "--- " + status + ": " + name + " (0.01s)"
 		}
 		output += item + "\n"
@@ -47,6 +48,7 @@ func verbose(results string) (output string) {
 
 func TestOnlyListedResultsAreAccepted(t *testing.T) {
 	const failed, stale, skips = "failed or did not finish", "is listed in failures.txt, but", "skips.txt expects"
+	const leak = "Unexpected goroutines running after all test(s)."
 	for name, c := range map[string]struct {
 		test, results string
 		exitedCleanly bool
@@ -68,10 +70,14 @@ func TestOnlyListedResultsAreAccepted(t *testing.T) {
 		"listed failure":          {"TestKnown", "panic: test timed out", false, ""},
 		"listed failure passes":   {"TestKnown", "PASS TestKnown", true, stale},
 		"listed failure skips":    {"TestKnown", "SKIP TestKnown", true, stale},
+		"passes with its setting": {"TestRace", "PASS TestRace", true, ""},
+		"fails with its setting":  {"TestRace", "FAIL TestRace", false, failed},
+		"skips with its setting":  {"TestRace", "SKIP TestRace", true, skips},
+		"leak in the test binary": {"TestA", "PASS TestA, PASS, " + leak, false, ""},
 		"longer name":             {"TestKnownToo", "FAIL TestKnownToo", false, failed},
 		"listed case":             {"TestPart", "FAIL TestPart, FAIL TestPart/bad, PASS TestPart/ok", false, ""},
 		"listed case passes":      {"TestPart", "PASS TestPart, PASS TestPart/bad", true, stale},
-		"its sibling fails":       {"TestPart", "FAIL TestPart, FAIL TestPart/bad, FAIL TestPart/ok", false, "/ok " + failed},
+		"its sibling fails":       {"TestPart", "FAIL TestPart, FAIL TestPart/bad, FAIL TestPart/ok", false, failed},
 		"its sibling skips":       {"TestPart", "FAIL TestPart, FAIL TestPart/bad, SKIP TestPart/ok", false, skips},
 		"listed case panics":      {"TestPart", "FAIL TestPart, FAIL TestPart/bad, panic: nil", false, failed},
 		"only the parent fails":   {"TestA", "FAIL TestA, PASS TestA/b", false, "s/TestA " + failed},
@@ -87,8 +93,8 @@ func TestOnlyListedResultsAreAccepted(t *testing.T) {
 
 func TestEntriesNeedATestAndADifference(t *testing.T) {
 	e := exampleLists(t)
-	if got := e.stale("s", []string{"s/TestPart", "s/TestKnownToo"}); !slices.Equal(got,
-		[]string{"s/TestKnown", "s/TestSkips"}) {
+	tests := []string{"s/TestPart", "s/TestKnownToo", "s/TestRace"}
+	if got := e.stale("s", tests); !slices.Equal(got, []string{"s/TestKnown", "s/TestSkips"}) {
 		t.Errorf("stale entries: %v", got)
 	}
 	if got := e.stale("other", nil); len(got) > 0 {

@@ -15,6 +15,10 @@ type result struct {
 
 var resultLine = regexp.MustCompile(`(?m)^ *--- (PASS|FAIL|SKIP): (\S+) \([0-9.]+s\)$`)
 
+// leakAfterPass comes from etcd's check for goroutines that remain in the test binary. It fails with any server if the
+// last test stops one without waiting for it.
+const leakAfterPass = "\nPASS\nUnexpected goroutines running after all test(s)."
+
 // parseResult reads the verbose output of a process that ran one test of suite.
 func parseResult(suite, test, output string, exitedCleanly bool) result {
 	statuses := map[string]string{}
@@ -42,6 +46,7 @@ func parseResult(suite, test, output string, exitedCleanly bool) result {
 			r.failed = append(r.failed, name)
 		}
 	}
+	exitedCleanly = exitedCleanly || strings.Contains(output, leakAfterPass)
 	crashed := strings.Contains(output, "\npanic: ") && statuses[test] == "FAIL" // later subtests did not run
 	if (statuses[test] == "" || crashed || !exitedCleanly && len(r.failed) == 0) && !slices.Contains(r.failed, test) {
 		r.failed = append(r.failed, test)

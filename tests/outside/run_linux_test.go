@@ -46,6 +46,7 @@ type job struct {
 
 	result    result
 	surprises []string
+	listed    bool // it failed, or needed a setting
 	repeat    bool // it failed in a way that busy cores explain
 }
 
@@ -134,13 +135,14 @@ func (r runner) runAll(all []*job, width int, note string) {
 
 // run runs one test and prints its line. It returns an error only if the log cannot be kept.
 func (r runner) run(j *job, note string) error {
-	limit := timeout
-	if r.expected.failures[j.name].hangs {
+	limit, listed := timeout, r.expected.failures[j.name]
+	if listed.hangs {
 		limit = hangTimeout
 	}
 	start := time.Now()
-	output, err := j.suite.execute(r.t.Context(), limit, j.suite.flags(j.name)...)
+	output, err := j.suite.execute(r.t.Context(), limit, j.suite.flags(j.name), strings.Fields(listed.setting))
 	j.result = parseResult(j.suite.name, j.name, output, err == nil)
+	j.listed = len(j.result.failed) > 0 || listed.setting != ""
 	j.surprises = r.expected.surprises(j.name, j.result)
 	j.repeat = len(j.surprises) > 0 && (timed.MatchString(j.name) || onlyRateWasTooLow(output))
 	line := strings.TrimSpace(fmt.Sprintf("%-7s %s %.1fs %s", j.status(), j.name, time.Since(start).Seconds(), note))
@@ -158,7 +160,7 @@ func (j *job) status() string {
 	switch {
 	case len(j.surprises) > 0:
 		return "FAILED"
-	case len(j.result.failed) > 0:
+	case j.listed:
 		return "listed"
 	case len(j.result.passed) == 0:
 		return "skipped"
@@ -186,8 +188,8 @@ func (r runner) summarize(all, repeated []*job) {
 		for _, surprise := range j.surprises {
 			r.t.Errorf("%s: %s", j.name, surprise)
 		}
-		for _, name := range j.result.failed {
-			if slices.Contains(undocumented, name) {
+		for _, name := range undocumented {
+			if within(name, j.name) {
 				r.t.Errorf("%s: docs/differences.md does not say %q", name, r.expected.failures[name].difference)
 			}
 		}

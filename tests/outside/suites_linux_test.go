@@ -124,7 +124,7 @@ func (s *builtSuite) list(t *testing.T) (tests []string) {
 	if s.name == "robust" {
 		flags = []string{"-list-scenarios", "-test.skip=^TestRobustness"} // etcd's own two need failpoints
 	}
-	output, err := s.execute(t.Context(), timeout, flags...)
+	output, err := s.execute(t.Context(), timeout, flags, nil)
 	only := regexp.MustCompile(s.only)
 	for _, name := range regexp.MustCompile(`(?m)^Test\S*$`).FindAllString(output, -1) {
 		if only.MatchString(name) {
