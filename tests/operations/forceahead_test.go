@@ -174,6 +174,7 @@ func TestForcedStartKeepsADatabaseThatIsAheadOfItsLog(t *testing.T) {
 			}
 			t.Run("synced entries lost", func(t *testing.T) {
 				m.wantRefusal(t, "but the database has applied entry", m.force(t, early, m.early, true))
+				awaitExitWith(t, "adjusted commit index is ahead of the last WAL entry", m.Daemon) // etcd's message
 			})
 			t.Run("own removal not yet applied", func(t *testing.T) {
 				data, err := proto.Marshal(members.Remove(m.log.Metadata.NodeID))

@@ -27,6 +27,7 @@ type Config struct {
 	InitialCluster      string
 	InitialClusterToken string
 	NewCluster          bool
+	Forced              bool // by --force-new-cluster
 	Version             members.Version
 	Logger              *zap.Logger
 

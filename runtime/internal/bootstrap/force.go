@@ -84,6 +84,15 @@ func (s *Storage) ForceNewCluster(t *members.Table) error {
 	return nil
 }
 
+// reportDatabaseAhead logs etcd's message for a forced start that is refused with a database that is ahead of its log.
+func (c *Config) reportDatabaseAhead(s *Storage, log *wal.Recovery) {
+	applied, _ := s.Backend.ConsistentIndex()
+	if last := log.Snapshot.Index + uint64(len(log.Contents.Entries)); c.Forced && applied > last {
+		c.Logger.Error("adjusted commit index is ahead of the last WAL entry",
+			zap.Uint64("adjusted-commit-index", applied), zap.Uint64("last-wal-entry-index", last))
+	}
+}
+
 // leaveAlone returns the changes that make this member the only one of list, and a voter.
 func (s *Storage) leaveAlone(list []members.Member) (changes []*raftpb.ConfChange) {
 	switch i := slices.IndexFunc(list, func(m members.Member) bool { return m.ID == s.MemberID }); {

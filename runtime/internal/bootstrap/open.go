@@ -174,6 +174,7 @@ func (c *Config) reopen(ctx context.Context, s *Storage) error {
 		return err
 	}
 	if err := c.checkHistory(s, log); err != nil {
+		c.reportDatabaseAhead(s, log)
 		log.Abandon()
 		return err
 	}
