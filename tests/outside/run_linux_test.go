@@ -1,13 +1,16 @@
 package outside
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -77,11 +80,13 @@ func TestOutsideSuites(t *testing.T) {
 	}
 	testkit.Check(t, os.MkdirAll(r.logs, 0o755))
 	fmt.Printf("running %d tests against %s\n", len(all), process.NeedSluice(t))
+	ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGINT, syscall.SIGTERM)
+	defer stop()
 	for width := *jobs; width > 0; width-- {
-		r.runAll(filter(all, func(j *job) bool { return j.width() == width }), width, "")
+		r.runAll(ctx, filter(all, func(j *job) bool { return j.width() == width }), width, "")
 	}
 	repeated := filter(all, func(j *job) bool { return j.repeat })
-	r.runAll(repeated, 1, "repeated alone")
+	r.runAll(ctx, repeated, 1, "repeated alone")
 	r.summarize(all, repeated)
 }
 
@@ -124,23 +129,26 @@ func (j *job) width() int {
 	return *jobs
 }
 
-func (r runner) runAll(all []*job, width int, note string) {
+func (r runner) runAll(ctx context.Context, all []*job, width int, note string) {
 	var pool errgroup.Group
 	pool.SetLimit(width)
 	for _, j := range all {
-		pool.Go(func() error { return r.run(j, note) })
+		pool.Go(func() error { return r.run(ctx, j, note) })
 	}
 	testkit.Check(r.t, pool.Wait())
 }
 
-// run runs one test and prints its line. It returns an error only if the log cannot be kept.
-func (r runner) run(j *job, note string) error {
+// run runs one test and prints its line. It returns an error only after an interrupt, or if the log cannot be kept.
+func (r runner) run(ctx context.Context, j *job, note string) error {
 	limit, listed := timeout, r.expected.failures[j.name]
 	if listed.hangs {
 		limit = hangTimeout
 	}
 	start := time.Now()
-	output, err := j.suite.execute(r.t.Context(), limit, j.suite.flags(j.name), strings.Fields(listed.setting))
+	output, err := j.suite.execute(ctx, limit, j.suite.flags(j.name), strings.Fields(listed.setting))
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	j.result = parseResult(j.suite.name, j.name, output, err == nil)
 	j.listed = len(j.result.failed) > 0 || listed.setting != ""
 	j.surprises = r.expected.surprises(j.name, j.result)
