@@ -105,7 +105,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	stream := slices.Contains(streamPaths(), r.URL.Path)
 	if !stream { // as with gRPC, a watch may wait for its client indefinitely
-		w = stallWriter{w}
+		w = newStallWriter(w, r)
 	}
 	if websocket.IsWebSocketUpgrade(r) {
 		g.serveWebsocket(w, r)

@@ -5,6 +5,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"sluice/server/internal/clientconn"
 )
 
 // A JSON response is outside the read budget, so a client that stops reading would retain it until it disconnects.
@@ -36,10 +38,27 @@ func writePieces(conn writeDeadliner, write func([]byte) (int, error), p []byte)
 }
 
 // stallWriter fails a write that the client does not read.
-type stallWriter struct{ http.ResponseWriter }
+type stallWriter struct {
+	http.ResponseWriter
+	conn *clientconn.Conn // nil unless the response has the connection to itself
+}
 
+func newStallWriter(w http.ResponseWriter, r *http.Request) stallWriter {
+	if r.ProtoMajor != 1 {
+		return stallWriter{ResponseWriter: w}
+	}
+	return stallWriter{w, clientconn.FromContext(r.Context())}
+}
+
+// Write leaves the pieces to the connection if it can, because over HTTP/1.1 each write is a chunk. As from etcd, a
+// message is then one chunk.
 func (w stallWriter) Write(p []byte) (int, error) {
-	return writePieces(http.NewResponseController(w.ResponseWriter), w.ResponseWriter.Write, p)
+	if w.conn == nil {
+		return writePieces(http.NewResponseController(w.ResponseWriter), w.ResponseWriter.Write, p)
+	}
+	w.conn.LimitStalls(responseStall)
+	defer w.conn.LimitStalls(0)
+	return w.ResponseWriter.Write(p)
 }
 
 // FlushError supports http.ResponseController.

@@ -23,6 +23,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
+	"sluice/server/internal/clientconn"
 )
 
 const largeRangeBytes = 4 * responsePieceBytes
@@ -80,12 +81,12 @@ func (l pipeListener) Close() error {
 
 func TestUnreadJSONResponseIsAbandoned(t *testing.T) {
 	for name, request := range map[string]func(net.Conn) (io.Reader, error){
-		"POST": rangeByPost, "websocket": rangeByWebsocket,
+		"POST": rangeByPost, "POST to a member": rangeByPost, "websocket": rangeByWebsocket,
 	} {
 		for pause, complete := range map[time.Duration]bool{29 * time.Second: true, 31 * time.Second: false} {
 			t.Run(fmt.Sprint(name, " ", pause), func(t *testing.T) {
 				bubble.Test(t, func(t *testing.T) {
-					conn := dialGateway(t)
+					conn := dialGateway(t, name == "POST to a member")
 					body, err := request(conn)
 					if err != nil {
 						t.Fatal(err)
@@ -135,14 +136,18 @@ func TestLargeRequestsThatWaitHoldUpNoOthers(t *testing.T) {
 }
 
 // dialGateway returns an unbuffered connection to a gateway in front of largeRanges.
-func dialGateway(t *testing.T) net.Conn {
+// dialGateway connects to a gateway. With tracked, its server is set up like a member's.
+func dialGateway(t *testing.T, tracked bool) net.Conn {
 	g, err := NewGateway(t.Context(), GatewayConfig{Conn: largeRanges{}, Logger: zap.NewNop(), BodyBytesMax: 1 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, server := pipeListener{conns: make(chan net.Conn)}, &http.Server{Handler: g}
+	l, server := pipeListener{conns: make(chan net.Conn)}, &http.Server{Handler: g, ConnContext: clientconn.NewContext}
 	go func() { _ = server.Serve(l) }()
 	client, accepted := net.Pipe()
+	if tracked {
+		accepted = clientconn.New(accepted, clientconn.NewTracker())
+	}
 	l.conns <- accepted
 	t.Cleanup(func() { _, _ = client.Close(), server.Close() })
 	return client

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	gwruntime "github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
@@ -58,8 +59,10 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 ) gwruntime.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request, _ map[string]string) {
 		sent := make(chan struct{})
+		requests := newMessages(r.Body, g.cfg.BodyBytesMax, g.codec)
 		out := &lines{
 			w: w, rc: http.NewResponseController(w), http1: r.ProtoMajor == 1, bodyRead: sent, broken: make(chan error, 1),
+			bodyEnded: &requests.ended,
 		}
 		// Requests may come while answers go; over HTTP/2 that needs no asking.
 		if err := out.rc.EnableFullDuplex(); err != nil && !errors.Is(err, http.ErrNotSupported) {
@@ -73,7 +76,6 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 			out.fail(err)
 			return
 		}
-		requests := newMessages(r.Body, g.cfg.BodyBytesMax, g.codec)
 		first := new(Req)
 		if err := requests.next(first); errors.Is(err, io.EOF) {
 			out.fail(status.Error(codes.InvalidArgument, "request body is empty"))
@@ -90,7 +92,6 @@ func streamCall[Req, Resp any](g *gateway, method, path string, end streamEnd,
 		go func() {
 			defer close(sent)
 			err := sendAll(stream, requests, first)
-			out.bodyEnded = requests.ended
 			if err != nil && end == endsWithClient {
 				cancel(err)
 				return
@@ -118,7 +119,7 @@ type messages struct {
 	codec          *requestCodec
 	decoder        *json.Decoder // of this
 	left, bytesMax int64         // that may be read until the next message
-	ended          bool          // the body has returned io.EOF
+	ended          atomic.Bool   // the body has returned io.EOF
 }
 
 func newMessages(body io.Reader, bytesMax int64, codec *requestCodec) *messages {
@@ -134,7 +135,7 @@ func (m *messages) Read(p []byte) (int, error) {
 	}
 	n, err := m.body.Read(p[:min(int64(len(p)), m.left)])
 	m.left -= int64(n)
-	m.ended = errors.Is(err, io.EOF)
+	m.ended.Store(errors.Is(err, io.EOF))
 	return n, err
 }
 
@@ -185,7 +186,7 @@ type lines struct {
 	http1     bool
 	bodyRead  <-chan struct{} // closed when nobody reads the body any more
 	broken    chan error      // has how the body was broken, before the requests end
-	bodyEnded bool            // the whole body was read; valid once bodyRead is closed
+	bodyEnded *atomic.Bool    // the whole body was read
 	started   bool
 	bodyOpen  bool // when the answer started
 
@@ -241,13 +242,9 @@ func (l *lines) start(code int, header map[string][]string) {
 		return
 	}
 	l.started = true
-	select {
-	case <-l.bodyRead:
-	default:
-		l.bodyOpen = true
-	}
+	l.bodyOpen = !l.bodyEnded.Load()
 	// In full-duplex mode, net/http cannot reuse a connection whose body the handler has not read to its end.
-	if l.http1 && (l.bodyOpen || !l.bodyEnded) {
+	if l.http1 && l.bodyOpen {
 		l.w.Header().Set("Connection", "close")
 	}
 	for _, v := range header["content-type"] {
@@ -321,5 +318,5 @@ func (l *lines) fail(err error) {
 	if l.line != nil && l.line.Torn() { // it stays invalid, so that nobody takes it for a whole response
 		text = slices.Insert(text, 0, '\n')
 	}
-	_, _ = l.w.Write(append(text, '\n')) // a client that has left needs no answer
+	_ = l.writeChunk(append(text, '\n')) // a client that has left needs no answer
 }

@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"time"
 
 	"go.uber.org/zap"
@@ -84,4 +85,32 @@ func TestOnlyStreamsAskProxiesNotToBuffer(t *testing.T) {
 	if got := w.Result().Header.Get("X-Accel-Buffering"); w.Code != http.StatusOK || got != "" {
 		t.Errorf("a range: status %d, X-Accel-Buffering %q", w.Code, got)
 	}
+}
+
+// slowSender has not finished sending when the first response arrives.
+type slowSender struct{ scriptedStream }
+
+func (s *slowSender) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+	return s, nil
+}
+
+func (*slowSender) SendMsg(any) error {
+	time.Sleep(time.Second)
+	return nil
+}
+
+func TestStreamKeepsItsConnectionOnceTheBodyIsRead(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		conn := &slowSender{scriptedStream{results: 1, end: io.EOF}}
+		gateway, err := NewGateway(t.Context(), GatewayConfig{Conn: conn, Logger: zap.NewNop(), BodyBytesMax: 1 << 20})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w := httptest.NewRecorder()
+		body := iotest.DataErrReader(strings.NewReader("{}")) // like net/http's, if the length is known
+		gateway.ServeHTTP(w, httptest.NewRequest(http.MethodPost, pathKeepAlive, body))
+		if got := w.Result().Header.Get("Connection"); w.Code != http.StatusOK || got != "" {
+			t.Errorf("status %d, Connection %q", w.Code, got)
+		}
+	})
 }

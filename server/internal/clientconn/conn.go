@@ -28,7 +28,8 @@ type Conn struct {
 	peeked  []byte   // read by Peek and not yet returned by Read
 	records records  // of the TLS write in progress
 
-	received atomic.Int64 // written by the reader, read by handlers
+	received   atomic.Int64 // written by the reader, read by handlers
+	stallLimit atomic.Int64 // a time.Duration; written by a handler, read by the writer
 
 	mu        sync.Mutex // guards the fields below; taken by handlers, transport writers and Close
 	id        uint64     // 0 until ID is first called

@@ -42,7 +42,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	r := &c.records
 	want := r.want.Load()
 	if want == 0 {
-		return c.Conn.Write(p)
+		return c.write(p)
 	}
 	if r.pending == nil {
 		r.pending = recordBuffers.Get().(*[]byte)
@@ -51,7 +51,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	if *r.pending = append(*r.pending, p...); int64(len(*r.pending)) < want {
 		return len(p), nil
 	}
-	_, err := c.Conn.Write(*r.pending)
+	_, err := c.write(*r.pending)
 	recordBuffers.Put(r.pending)
 	r.pending = nil
 	r.want.Store(0)
