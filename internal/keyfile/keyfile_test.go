@@ -162,7 +162,9 @@ func TestRandomDamageLosesNoCertificateThatPackagePEMFinds(t *testing.T) {
 	for _, name := range []string{"a", "b", "c"} {
 		good = append(good, process.NewCA(t, name).CertPEM...)
 	}
-	noise := []string{"\n", "\x00", "\xff\xfe", "\xfe\xff", "0\x82", "0\x82\x00\x40", "#", ":", "-----", "a\x00b\x00", "\r"}
+	noise := []string{
+		"\n", "\x00", "\xff\xfe", "\xfe\xff", "0\x82", "0\x82\x00\x40", "#", ":", "-----", "a\x00b\x00", "\r",
+	}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {
 		data := slices.Clone(good)

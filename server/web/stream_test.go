@@ -90,7 +90,9 @@ func TestOnlyStreamsAskProxiesNotToBuffer(t *testing.T) {
 // slowSender has not finished sending when the first response arrives.
 type slowSender struct{ scriptedStream }
 
-func (s *slowSender) NewStream(context.Context, *grpc.StreamDesc, string, ...grpc.CallOption) (grpc.ClientStream, error) {
+func (s *slowSender) NewStream(
+	context.Context, *grpc.StreamDesc, string, ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	return s, nil
 }
 

@@ -82,8 +82,8 @@ func Credentials(list []Credential) (found []condition.Condition) {
 		case c.expiring() && left <= 0:
 			found = append(found, condition.Credential.Bad("%s of {member} expired %s ago.", what, text.Duration(-left)))
 		case c.Partial && !c.expiring():
-			found = append(found,
-				condition.Credential.Warn("{member} cannot load a part of %s, and uses the rest. Its log has the line.", c.File))
+			found = append(found, condition.Credential.Warn(
+				"{member} cannot load a part of %s, and uses the rest. Its log has the line.", c.File))
 		case c.Failing && !c.Partial:
 			found = append(found,
 				condition.Credential.Warn("{member} cannot load %s, so a restart may fail. Its log has the reason.", c.File))
