@@ -1,24 +1,57 @@
-// Package clients runs third-party clients against three members: gRPC's C core through Python, grpc-java, etcd3 for
-// Node.js, and Patroni with PostgreSQL. They share one cluster and one sequence of faults: a rolling restart, a killed
-// leader, and a member that cannot serve because its peers reject its certificate.
-//
-// The test belongs to the long form, and needs Debian with the programs that .ci/tools installs:
+// Package clients runs third-party programs against three members, as their users do. Its tests belong to the long
+// form, and need Debian with the programs that .ci/tools installs:
 //
 //	bash .ci/tools
 //	SLUICE_LONG_TESTS=1 go test ./tests/clients
 //
-// To run it against etcd, set SLUICE_PROGRAM to etcd's path. GRPC_TRACE and GRPC_VERBOSITY reach the clients, and a
-// failed test prints the end of their logs.
+// GRPC_TRACE and GRPC_VERBOSITY reach the clients, and a failed test prints the end of their logs.
+//
+// # Clients in every state
+//
+// TestClientsWorkInEveryState covers each pair of these values that a client supports. Its subtests are named
+// STATE/CLIENT/PATH.
+//
+//	States    fresh, restored (twice), reverted, memory-limit, password (while the leader dies), beside-etcd
+//	Clients   lua, etcd3gw, websocket, patroni, c-core, java, node, vault, coredns
+//	Paths     direct, grpc-proxy, haproxy-tcp, haproxy-http
+//
+// The client lua is an imitation of lua-resty-etcd, which runs in nginx. The others are real. Each receives a response
+// of 3 MB. The libraries run a worker. Patroni swaps its configuration by revision, watches it, and holds its lock.
+// Vault stores secrets, holds its lock and hands it to a second server. CoreDNS only reads.
+//
+// # Other tests
+//
+// In TestThirdPartyClientsWorkThroughFaults, gRPC's libraries and Patroni share one cluster and one sequence of faults:
+// a rolling restart, a killed leader, and a member that cannot serve because its peers reject its certificate. The
+// remaining tests use etcd's Go client, or check how HAProxy treats a member.
+//
+// # Comparing with etcd
+//
+// Set SLUICE_PROGRAM to etcd's path, and skip the states that it lacks:
+//
+//	go test ./tests/clients -skip 'EveryState/(restored|reverted|memory-limit)'
+//
+// etcd 3.7.4 fails these tests:
+//
+//   - TestLeadersDeathEndsNoWatchOfAClientWithAPassword, because an election fails its logins.
+//   - etcd3gw. etcd sends the newline after a large response as a chunk of its own, which Debian 12's release of the
+//     library cannot parse. Later ones skip it.
+//   - c-core and java behind etcd's gRPC proxy, which cancels a lease renewal once the client has finished sending.
 //
 // # Workers
 //
-// Each program in testdata is a worker. Its arguments are a key, the endpoints and a balancing policy. It watches the
-// key, holds a lease on held/KEY, and puts and gets the key five times a second until its standard input closes. It
-// repeats no call beyond what its library does, and prints one line for each result, which the test checks:
+// A worker is a program in testdata. Its variables are WORKER (its name), ENDPOINTS, POLICY (for gRPC's balancer) and
+// PASSWORD (of the user app, or empty). It lists the prefix /NAME/, and watches it from the next revision with previous
+// values. It holds a lease on /held/NAME, and the lock /locks/NAME if its library has locks. Five times a second, it
+// reads /NAME/key and swaps it by revision. It repeats no call beyond what its library does, and prints one line for
+// each result, which the test checks:
 //
-//	put REVISION     a put succeeded
-//	got REVISION     a get returned the key, last modified at this revision
-//	event VERSION    the watch delivered this version of the key
-//	renewed TTL      the lease was renewed
-//	failed TEXT      a call or the watch failed
+//	listed BYTES       the values under the prefix had this size
+//	got REVISION       the key was last modified at this revision, or is absent if that is 0
+//	put REVISION       a swap succeeded
+//	refused REVISION   a swap failed its comparison with this revision
+//	event VERSION      the watch delivered this version of the key
+//	deleted BYTES      the watch delivered a deletion, with a previous value of this size
+//	renewed TTL        the lease was renewed
+//	failed TEXT        a call or the watch failed
 package clients

@@ -2,8 +2,8 @@ package clients
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -12,19 +12,27 @@ import (
 	"syscall"
 	"testing"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"sluice/bench/process"
 	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
-// patroniConfig takes the node's name, the endpoints, the addresses of its API and of PostgreSQL, and two directories.
+// patroniTiming is valid in both YAML and JSON.
+const patroniTiming = `"ttl": 60, "loop_wait": 1, "retry_timeout": 27`
+
+// patroniConfig takes the node's name, the settings for etcd, the addresses of its API and of PostgreSQL, and two
+// directories.
 const patroniConfig = `
-scope: test
+namespace: /
+scope: patroni
 name: %[1]s
-etcd3: {hosts: "%[2]s"}
+etcd3: {%[2]s}
 restapi: {listen: "%[3]s", connect_address: "%[3]s"}
 watchdog: {mode: "off"}
 bootstrap:
-  dcs: {ttl: 60, loop_wait: 1, retry_timeout: 27}
+  dcs: {` + patroniTiming + `}
   initdb: [no-sync, {auth: trust}]
 postgresql:
   listen: "%[4]s"
@@ -49,7 +57,16 @@ type patroniNode struct {
 type patroni struct{ primary, replica patroniNode }
 
 // startPatroni returns once the replica follows the primary.
-func startPatroni(t *testing.T, endpoints string) patroni {
+func startPatroni(t *testing.T, a access) patroni {
+	t.Helper()
+	return patroni{
+		primary: startPatroniNode(t, "patroni-1", "primary", a),
+		replica: startPatroniNode(t, "patroni-2", "replica", a),
+	}
+}
+
+// startPatroniNode returns once the node has the role.
+func startPatroniNode(t *testing.T, name, role string, a access) patroniNode {
 	t.Helper()
 	dir := testkit.ShortDir(t)
 	installed := needCached(t, "patroni/usr")
@@ -64,41 +81,30 @@ func startPatroni(t *testing.T, endpoints string) patroni {
 		installed = filepath.Join(dir, "usr")
 	}
 	bin := need(t, filepath.Join(installed, "lib/postgresql/*/bin"))
-	start := func(name, role string) patroniNode {
-		home, api := filepath.Join(dir, name), process.NeedAddress(t)
-		cmd := exec.Command(python, filepath.Join(installed, "bin/patroni"))
-		cmd.Dir = dir
-		cmd.Env = []string{
-			"PYTHONPATH=" + filepath.Join(installed, "lib/python3/dist-packages"),
-			"PATRONI_CONFIGURATION=" + fmt.Sprintf(patroniConfig, name, endpoints, api, process.NeedAddress(t), bin, home),
-		}
-		t.Cleanup(func() { // fails if Patroni has stopped its server, as it should
-			stop := exec.Command(filepath.Join(bin, "pg_ctl"), "stop", "--mode=immediate", "--pgdata="+home+"/data")
-			stop.Dir, stop.SysProcAttr = dir, &syscall.SysProcAttr{Credential: user}
-			_ = stop.Run()
-		})
-		node := patroniNode{startProgram(t, name, cmd, user), api}
-		node.awaitRole(t, role)
-		return node
+	etcd := fmt.Sprintf("hosts: %q, use_proxies: %t", strings.Join(a.endpoints, ","), a.proxied)
+	if a.password != "" {
+		etcd += fmt.Sprintf(", username: %s, password: %s", appUser, a.password)
 	}
-	return patroni{primary: start("patroni-1", "primary"), replica: start("patroni-2", "replica")}
+	home, api := filepath.Join(dir, name), process.NeedAddress(t)
+	cmd := exec.Command(python, filepath.Join(installed, "bin/patroni"))
+	cmd.Dir = dir
+	cmd.Env = []string{
+		"PYTHONPATH=" + filepath.Join(installed, "lib/python3/dist-packages"),
+		"PATRONI_CONFIGURATION=" + fmt.Sprintf(patroniConfig, name, etcd, api, process.NeedAddress(t), bin, home),
+	}
+	t.Cleanup(func() { // fails if Patroni has stopped its server, as it should
+		stop := exec.Command(filepath.Join(bin, "pg_ctl"), "stop", "--mode=immediate", "--pgdata="+home+"/data")
+		stop.Dir, stop.SysProcAttr = dir, &syscall.SysProcAttr{Credential: user}
+		_ = stop.Run()
+	})
+	node := patroniNode{startProgram(t, name, cmd, user), api}
+	node.awaitRole(t, role)
+	return node
 }
 
-// request calls the node's REST API, and returns an error unless it responds with 200.
+// request calls the node's REST API.
 func (n patroniNode) request(ctx context.Context, method, path, body string) error {
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+n.api+path, strings.NewReader(body))
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = response.Body.Close() }()
-	text, err := io.ReadAll(response.Body)
-	if response.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s of %s: %s: %s", path, n.name, response.Status, text)
-	}
+	_, err := request(ctx, method, "http://"+n.api+path, body, nil)
 	return err
 }
 
@@ -110,24 +116,29 @@ func (n patroniNode) awaitRole(t *testing.T, role string) {
 	})
 }
 
-// awaitRenewal waits until the primary has renewed its lock again. It ends the test if the primary has ever stepped
-// down.
+// awaitRenewal waits until the primary has renewed its lock again, and the replica is well.
 func (p patroni) awaitRenewal(t *testing.T) {
 	t.Helper()
+	p.primary.awaitRenewal(t)
+	p.replica.awaitRole(t, "replica")
+}
+
+// awaitRenewal waits until a primary has renewed its lock again. It ends the test if it has ever stepped down.
+func (n patroniNode) awaitRenewal(t *testing.T) {
+	t.Helper()
 	const renewal = "the leader with the lock"
-	before := strings.Count(p.primary.read(t, "stderr"), renewal)
+	before := strings.Count(n.read(t, "stderr"), renewal)
 	patiently.Until(t, func(context.Context) error {
-		log := p.primary.read(t, "stderr")
+		log := n.read(t, "stderr")
 		if lower := strings.ToLower(log); strings.Contains(lower, "demoting self") ||
 			strings.Contains(lower, "demoted self") {
 			t.Fatal("Patroni demoted its primary")
 		}
 		if strings.Count(log, renewal) == before {
-			return fmt.Errorf("%s does not renew its lock", p.primary.name)
+			return fmt.Errorf("%s does not renew its lock", n.name)
 		}
 		return nil
 	})
-	p.replica.awaitRole(t, "replica")
 }
 
 // switchOver asks Patroni to exchange the roles, and waits until it has.
@@ -143,4 +154,60 @@ func (p patroni) switchOver(t *testing.T) {
 	})
 	p.replica.awaitRole(t, "primary")
 	p.primary.awaitRole(t, "replica")
+}
+
+// solePatroni is a primary without replicas.
+type solePatroni struct {
+	patroniNode
+	access access
+	editor *clientv3.Client // edits the configuration, as patronictl does
+}
+
+func startSolePatroni(t *testing.T, a access) session {
+	return solePatroni{startPatroniNode(t, "patroni", "primary", a), a, connect(t, a)}
+}
+
+// work edits the cluster's configuration, which Patroni sees through its watch. Patroni then swaps it by revision.
+func (p solePatroni) work(t *testing.T) {
+	t.Helper()
+	edited, patched := rand.Text(), rand.Text()
+	p.awaitRenewal(t) // it has then stored its first configuration
+	p.access.must(t, func(ctx context.Context) error {
+		_, err := p.editor.Put(ctx, "/patroni/config", fmt.Sprintf(`{%s, "marker": %q}`, patroniTiming, edited))
+		return err
+	})
+	p.awaitConfig(t, edited)
+	p.access.must(t, func(ctx context.Context) error {
+		return p.request(ctx, http.MethodPatch, "/config", fmt.Sprintf(`{"marker": %q}`, patched))
+	})
+	p.awaitConfig(t, patched)
+}
+
+func (p solePatroni) awaitConfig(t *testing.T, marker string) {
+	t.Helper()
+	patiently.Until(t, func(ctx context.Context) error {
+		config, err := request(ctx, http.MethodGet, "http://"+p.api+"/config", "", nil)
+		if err == nil && !strings.Contains(string(config), marker) {
+			err = fmt.Errorf("the configuration is %s, want the marker %s", config, marker)
+		}
+		return err
+	})
+}
+
+// receiveLarge checks that Patroni has had to read the large keys, as it lists its whole prefix before it takes the
+// lock.
+func (p solePatroni) receiveLarge(t *testing.T, admin *clientv3.Client) {
+	t.Helper()
+	wantLeased(t, admin, "/patroni/leader")
+	got, err := admin.Get(wait.Context(t), largePrefix("patroni"), clientv3.WithPrefix(), clientv3.WithCountOnly())
+	testkit.Check(t, err)
+	if got.Count != largeKeys {
+		t.Fatalf("Patroni's prefix has %d large keys, want %d", got.Count, largeKeys)
+	}
+}
+
+func (p solePatroni) wantHeld(t *testing.T, admin *clientv3.Client) {
+	t.Helper()
+	p.awaitRenewal(t)
+	wantLeased(t, admin, "/patroni/leader")
 }

@@ -1,7 +1,11 @@
 package clients
 
 import (
+	"context"
 	"fmt"
+	"io"
+	"maps"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -34,40 +38,6 @@ func needCached(t *testing.T, pattern string) string {
 	cache, err := os.UserCacheDir()
 	testkit.Check(t, err)
 	return need(t, filepath.Join(cache, "sluice-clients", pattern))
-}
-
-// library is a client library with the command that runs its worker.
-type library struct {
-	name     string
-	command  []string
-	env      []string
-	policies []string // gRPC's balancing policies; none if the library balances by itself
-}
-
-// needLibraries finds the libraries and compiles the Java worker.
-func needLibraries(t *testing.T) []library {
-	t.Helper()
-	need(t, "/usr/lib/python3/dist-packages/etcd3")
-	modules := needCached(t, "node/node_modules")
-	classes := t.TempDir()
-	classPath := classes
-	for _, jar := range strings.Fields(`grpc-api grpc-context grpc-core grpc-netty grpc-stub gson guava jctools-core
-		netty-buffer netty-codec netty-codec-http netty-codec-http2 netty-codec-socks netty-common netty-handler
-		netty-handler-proxy netty-resolver netty-transport perfmark-api protobuf`) {
-		classPath += ":" + need(t, "/usr/share/java/"+jar+".jar")
-	}
-	const lightJIT = "-XX:TieredStopAtLevel=1" // saves CPU time in a short run
-	javac := exec.CommandContext(t.Context(), "javac", "-J"+lightJIT, "-cp", classPath, "-d", classes,
-		"testdata/Worker.java")
-	if out, err := javac.CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
-	policies := []string{"round_robin", "pick_first"}
-	return []library{
-		{name: "c-core", command: []string{python, "testdata/worker.py"}, policies: policies},
-		{name: "java", command: []string{"java", lightJIT, "-cp", classPath, "Worker"}, policies: policies},
-		{name: "node", command: []string{"node", "testdata/worker.js"}, env: []string{"NODE_PATH=" + modules}},
-	}
 }
 
 // program is a running client whose standard output and standard error go to files.
@@ -130,6 +100,26 @@ func (p *program) mustRun(t *testing.T) {
 		t.Fatalf("%s has exited:\n%s", p.name, tail(p.read(t, "stderr"), 2000))
 	default:
 	}
+}
+
+// request calls a program's REST API. It returns the body, and an error unless the status is 200 or 204.
+func request(ctx context.Context, method, url, body string, header http.Header) ([]byte, error) {
+	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	r.Close = true
+	maps.Copy(r.Header, header)
+	response, err := http.DefaultClient.Do(r)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = response.Body.Close() }()
+	text, err := io.ReadAll(response.Body)
+	if response.StatusCode != http.StatusOK && response.StatusCode != http.StatusNoContent {
+		return nil, fmt.Errorf("%s %s: %s: %s", method, url, response.Status, text)
+	}
+	return text, err
 }
 
 func tail(text string, bytes int) string { return text[max(len(text)-bytes, 0):] }

@@ -3,33 +3,42 @@ package clients
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/wait"
 )
 
-// worker is a running program from testdata. Its name is also its key.
+// worker is a running program from testdata.
 type worker struct {
 	*program
-	balanced bool // by one of gRPC's policies
+	library library
+	faults  bool // calls may fail
+}
+
+// startWorker starts a worker whose keys are under /name/.
+func startWorker(t *testing.T, name string, l library, policy string, a access) worker {
+	t.Helper()
+	cmd := l.command(t)
+	cmd.Env = append(cmd.Env,
+		"WORKER="+name, "ENDPOINTS="+strings.Join(a.endpoints, ","), "POLICY="+policy, "PASSWORD="+a.password)
+	return worker{program: startProgram(t, name, cmd, nil), library: l, faults: a.faults}
 }
 
 // startWorkers starts one worker for each library and policy.
-func startWorkers(t *testing.T, prefix string, libraries []library, endpoints string) (workers []worker) {
+func startWorkers(t *testing.T, prefix string, a access, libraries ...library) (workers []worker) {
 	t.Helper()
 	for _, l := range libraries {
-		start := func(name string, policy ...string) {
-			cmd := exec.Command(l.command[0], slices.Concat(l.command[1:], []string{name, endpoints}, policy)...)
-			cmd.Env = slices.Clone(l.env)
-			workers = append(workers, worker{startProgram(t, name, cmd, nil), policy != nil})
-		}
 		for _, policy := range l.policies {
-			start(prefix+l.name+"/"+policy, policy)
+			workers = append(workers, startWorker(t, prefix+l.name+"/"+policy, l, policy, a))
 		}
 		if l.policies == nil {
-			start(prefix + l.name)
+			workers = append(workers, startWorker(t, prefix+l.name, l, "", a))
 		}
 	}
 	return workers
@@ -38,22 +47,34 @@ func startWorkers(t *testing.T, prefix string, libraries []library, endpoints st
 // results counts what a worker has reported.
 type results struct {
 	puts, gets, events, renewals int
+	listedBytes, deletedBytes    int
 	failures                     []string
 }
 
-// results parses the worker's output. It ends the test at a stale read, a lost lease, or a missed or repeated event.
+// results parses the worker's output. It ends the test at a stale read, a swap that was wrongly refused, a lost lease,
+// a missed or repeated event, or a failure that no fault explains.
 func (w worker) results(t *testing.T) (r results) {
 	t.Helper()
 	w.mustRun(t)
-	written := 0
+	written, refused := 0, -1
 	for line := range strings.Lines(w.read(t, "stdout")) {
 		kind, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		number, _ := strconv.Atoi(value) // 0 is valid in no line that has a number
+		number, err := strconv.Atoi(value)
 		switch {
-		case kind == "failed":
+		case kind == "failed" && w.faults:
 			r.failures = append(r.failures, value)
+		case err != nil:
+			t.Fatalf("%s reported %q after %d puts and %d events", w.name, line, r.puts, r.events)
+		case kind == "listed":
+			r.listedBytes = number
+		case kind == "deleted":
+			r.deletedBytes += number
 		case kind == "put" && number > written:
 			r.puts, written = r.puts+1, number
+		case kind == "refused": // a swap that had failed can still take effect
+			refused = number
+		case kind == "got" && number == refused:
+			t.Fatalf("%s cannot swap at revision %d, although its key still has that revision", w.name, number)
 		case kind == "got" && number >= written:
 			r.gets++
 		case kind == "event" && number == r.events+1:
@@ -65,6 +86,36 @@ func (w worker) results(t *testing.T) (r results) {
 		}
 	}
 	return r
+}
+
+func (w worker) work(t *testing.T) {
+	t.Helper()
+	awaitWork(t, []worker{w})
+}
+
+// receiveLarge checks the worker's first read. It then deletes the large keys, whose values the watch must deliver.
+func (w worker) receiveLarge(t *testing.T, admin *clientv3.Client) {
+	t.Helper()
+	if listed := w.results(t).listedBytes; listed != largeBytes {
+		t.Fatalf("%s has listed %d bytes, want %d", w.name, listed, largeBytes)
+	}
+	_, err := admin.Delete(wait.Context(t), largePrefix(w.name), clientv3.WithPrefix())
+	testkit.Check(t, err)
+	patiently.Until(t, func(context.Context) error {
+		if deleted := w.results(t).deletedBytes; deleted != largeBytes {
+			return fmt.Errorf("the watch of %s has delivered %d deleted bytes, want %d", w.name, deleted, largeBytes)
+		}
+		return nil
+	})
+}
+
+// wantHeld checks the keys that the worker attached to its leases, once, at the start.
+func (w worker) wantHeld(t *testing.T, admin *clientv3.Client) {
+	t.Helper()
+	wantLeased(t, admin, "/held/"+w.name)
+	if !w.library.noLock {
+		wantLeased(t, admin, "/locks/"+w.name)
+	}
 }
 
 // awaitWork waits until each worker has made a few more gets and renewed its lease, and its watch has caught up.

@@ -2,9 +2,10 @@ import com.google.common.util.concurrent.Uninterruptibles;
 import com.google.protobuf.ByteString;
 import com.google.protobuf.UnknownFieldSet;
 import io.grpc.CallOptions;
+import io.grpc.Channel;
 import io.grpc.ClientCall;
+import io.grpc.ClientInterceptors;
 import io.grpc.EquivalentAddressGroup;
-import io.grpc.ManagedChannel;
 import io.grpc.Metadata;
 import io.grpc.MethodDescriptor;
 import io.grpc.NameResolver;
@@ -12,6 +13,7 @@ import io.grpc.Status;
 import io.grpc.StatusRuntimeException;
 import io.grpc.netty.NettyChannelBuilder;
 import io.grpc.stub.ClientCalls;
+import io.grpc.stub.MetadataUtils;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
@@ -23,18 +25,20 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 
 /**
- * A worker on grpc-java. The package's Go comment describes its arguments and output. It needs no generated code,
+ * A worker on grpc-java. The package's Go comment describes its variables and output. It needs no generated code,
  * because it builds and reads messages by the field numbers of etcd's rpc.proto.
  */
 public class Worker {
-  static ManagedChannel channel;
-  static String key;
+  static final String NAME = System.getenv("WORKER");
+  static final String KEY = "/" + NAME + "/key";
+  /** The range of the worker's prefix, which has the same fields in a read and in a watch. */
+  static final ByteString PREFIX = field(1, "/" + NAME + "/").concat(field(2, "/" + NAME + "0"));
+  static Channel channel;
 
   public static void main(String[] args) throws Exception {
-    key = args[0];
     channel = NettyChannelBuilder.forTarget("members")
-        .nameResolverFactory(resolver(args[1].split(",")))
-        .defaultLoadBalancingPolicy(args[2])
+        .nameResolverFactory(resolver(System.getenv("ENDPOINTS").split(",")))
+        .defaultLoadBalancingPolicy(System.getenv("POLICY"))
         .usePlaintext()
         // Without pings, the library waits forever for a member that completes no handshake.
         .keepAliveTime(10, TimeUnit.SECONDS)
@@ -45,19 +49,22 @@ public class Worker {
       error.printStackTrace();
       System.exit(1);
     });
-    watch(1);
     new Thread(Worker::work).start();
     System.in.readAllBytes();
     System.exit(0);
   }
 
   static void work() {
+    logIn(System.getenv("PASSWORD"));
+    ByteString listing = call("KV/Range", PREFIX);
+    report("listed", values(listing, 2).getLengthDelimitedList().stream().mapToInt(kv -> child(kv, 5).size()).sum());
+    watch(number(child(listing, 1), 3) + 1);
     long lease = number(call("Lease/LeaseGrant", field(1, 60)), 2);
-    call("KV/Put", field(1, "held/" + key), field(3, lease));
+    call("KV/Put", field(1, "/held/" + NAME), field(3, lease));
+    call("v3lockpb.Lock/Lock", field(1, "/locks/" + NAME), field(2, lease));
     for (int turn = 0; ; turn++) {
       try {
-        report("put", number(child(call("KV/Put", field(1, key), field(2, "v")), 1), 3));
-        report("got", number(child(call("KV/Range", field(1, key)), 2), 3));
+        swap();
         if (turn % 4 == 0) {
           report("renewed", number(call("Lease/LeaseKeepAlive", field(1, lease)), 3));
         }
@@ -68,7 +75,30 @@ public class Worker {
     }
   }
 
-  /** Watches the key from a revision on, and resumes whenever the stream ends. */
+  static void logIn(String password) {
+    if (password.isEmpty()) {
+      return;
+    }
+    String token = child(call("Auth/Authenticate", field(1, "app"), field(2, password)), 2).toStringUtf8();
+    var headers = new Metadata();
+    headers.put(Metadata.Key.of("token", Metadata.ASCII_STRING_MARSHALLER), token);
+    channel = ClientInterceptors.intercept(channel, MetadataUtils.newAttachHeadersInterceptor(headers));
+  }
+
+  static void swap() {
+    long revision = number(child(call("KV/Range", field(1, KEY)), 2), 3);
+    report("got", revision);
+    ByteString unchanged = field(2, 2).concat(field(3, KEY)).concat(field(6, revision));
+    ByteString put = field(2, field(1, KEY).concat(field(2, "v")));
+    ByteString result = call("KV/Txn", field(1, unchanged), field(2, put));
+    if (number(result, 2) == 1) {
+      report("put", number(child(result, 1), 3));
+    } else {
+      report("refused", revision);
+    }
+  }
+
+  /** Watches the prefix from a revision on, and resumes whenever the stream ends. */
   static void watch(long start) {
     var call = channel.newCall(method("Watch/Watch", MethodDescriptor.MethodType.BIDI_STREAMING), CallOptions.DEFAULT);
     call.start(new ClientCall.Listener<ByteString>() {
@@ -76,8 +106,15 @@ public class Worker {
 
       @Override
       public void onMessage(ByteString response) {
+        if (number(response, 4) == 1) {
+          report("failed", "watch: canceled: " + child(response, 6).toStringUtf8());
+        }
         for (ByteString event : values(response, 11).getLengthDelimitedList()) {
-          report("event", number(child(event, 2), 4));
+          if (number(event, 1) == 1) {
+            report("deleted", child(child(event, 3), 5).size());
+          } else {
+            report("event", number(child(event, 2), 4));
+          }
           next = number(child(event, 2), 3) + 1;
         }
       }
@@ -89,7 +126,7 @@ public class Worker {
       }
     }, new Metadata());
     call.request(Integer.MAX_VALUE);
-    call.sendMessage(field(1, field(1, key).concat(field(3, start))));
+    call.sendMessage(field(1, PREFIX.concat(field(3, start)).concat(field(6, 1))));
   }
 
   static void report(String kind, Object value) {
@@ -115,7 +152,8 @@ public class Worker {
         }
       }
     };
-    return MethodDescriptor.newBuilder(bytes, bytes).setType(type).setFullMethodName("etcdserverpb." + name).build();
+    String fullName = name.contains(".") ? name : "etcdserverpb." + name;
+    return MethodDescriptor.newBuilder(bytes, bytes).setType(type).setFullMethodName(fullName).build();
   }
 
   static ByteString field(int tag, long value) {
@@ -144,7 +182,7 @@ public class Worker {
   }
 
   static ByteString child(ByteString message, int tag) {
-    return values(message, tag).getLengthDelimitedList().get(0);
+    return values(message, tag).getLengthDelimitedList().stream().findFirst().orElse(ByteString.EMPTY);
   }
 
   /** Resolves every target to the given endpoints, in their order. */

@@ -1,21 +1,39 @@
-// A worker on etcd3 for Node.js, which has its own balancing and resumes watches by itself. It also holds a lock.
-// The package's Go comment describes its arguments and output.
+// A worker on etcd3 for Node.js, which has its own balancing and resumes watches by itself.
+// The package's Go comment describes its variables and output.
 'use strict';
 
 const { setTimeout: sleep } = require('node:timers/promises');
 const { Etcd3 } = require('etcd3');
 
-const [key, endpoints] = process.argv.slice(2);
+const { WORKER: name, ENDPOINTS: endpoints, PASSWORD: password } = process.env;
+const prefix = `/${name}/`;
+const key = `${prefix}key`;
 const report = (kind, value) => console.log(kind, String(value).replaceAll('\n', ' '));
+
+async function swap(client) {
+  const revision = (await client.get(key).exec()).kvs[0]?.mod_revision ?? 0;
+  report('got', revision);
+  const result = await client.if(key, 'Mod', '==', revision).then(client.put(key).value('v')).commit();
+  if (result.succeeded) {
+    report('put', result.header.revision);
+  } else {
+    report('refused', revision);
+  }
+}
 
 async function main() {
   process.stdin.on('end', () => process.exit()).resume();
   const client = new Etcd3({
     hosts: endpoints.split(','),
+    auth: password ? { username: 'app', password } : undefined,
     // Without a deadline, the library waits forever for a member that completes no handshake.
     defaultCallOptions: call => (call.isStream ? {} : { deadline: Date.now() + 10_000 }),
   });
-  const watcher = await client.watch().key(key).create();
+  const listing = await client.getAll().prefix(prefix).exec();
+  report('listed', listing.kvs.reduce((bytes, kv) => bytes + kv.value.length, 0));
+  const start = String(Number(listing.header.revision) + 1);
+  const watcher = await client.watch().prefix(prefix).withPreviousKV().startRevision(start).create();
+  watcher.on('delete', (_, previous) => report('deleted', previous.value.length));
   watcher.on('put', kv => report('event', kv.version));
   watcher.on('disconnected', error => report('failed', `watch: ${error}`));
 
@@ -23,13 +41,12 @@ async function main() {
   lease.on('lost', error => {
     throw error;
   });
-  await lease.put(`held/${key}`).value('');
-  await client.lock(`held/${key}/lock`).ttl(60).acquire();
+  await lease.put(`/held/${name}`).value('');
+  await client.lock(`/locks/${name}`).ttl(60).acquire();
 
   for (let turn = 0; ; turn++) {
     try {
-      report('put', (await client.put(key).value('v')).header.revision);
-      report('got', (await client.get(key).exec()).kvs[0].mod_revision);
+      await swap(client);
       if (turn % 4 === 0) {
         report('renewed', (await lease.keepaliveOnce({ deadline: Date.now() + 10_000 })).TTL);
       }
