@@ -1,11 +1,12 @@
 package store
 
 import (
-	"bytes"
 	"context"
+	"encoding/xml"
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 )
@@ -29,7 +30,7 @@ func (s *s3) connect(ctx context.Context) (*minio.Core, error) {
 	}
 	roots, advice := loadRoots(caFiles(p))
 	t := newTransport(s.dial, roots)
-	client, _, err := s.probe(ctx, t, routes[0])
+	client, err := s.probe(ctx, t, routes[0])
 	if len(routes) > 1 && mayBeWrongRoute(err) {
 		client, err = s.fallBack(ctx, t, routes[1], err)
 	}
@@ -55,11 +56,9 @@ func mayBeWrongRoute(err error) bool {
 
 // fallBack tries the bucket as a virtual host after the usual route has failed with first.
 func (s *s3) fallBack(ctx context.Context, t *transport, r route, first error) (*minio.Core, error) {
-	client, listing, err := s.probe(ctx, t, r)
-	// A server that ignores the host name responds with its list of buckets, which decodes as an empty listing.
-	ofBucket := bytes.Contains(listing, []byte(">"+s.bucket+"<")) && !bytes.Contains(listing, []byte("<Buckets"))
+	client, err := s.probe(ctx, t, r)
 	switch response := responseOf(err); {
-	case err == nil && ofBucket:
+	case err == nil:
 		return client, nil
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
@@ -69,32 +68,52 @@ func (s *s3) fallBack(ctx context.Context, t *transport, r route, first error) (
 	return nil, first // the host does not exist, or ignores the bucket in its name
 }
 
-// probe lists one object, in the region that the server asks for. It also returns the response's body.
-func (s *s3) probe(ctx context.Context, t *transport, r route) (*minio.Core, []byte, error) {
-	client, listing, err := s.probeOnce(ctx, t, r)
+// probe lists one object, in the region that the server asks for.
+func (s *s3) probe(ctx context.Context, t *transport, r route) (*minio.Core, error) {
+	client, err := s.probeOnce(ctx, t, r)
 	if region := responseOf(err).Region; region != "" && region != r.region {
 		r.region = region
 		return s.probeOnce(ctx, t, r)
 	}
-	return client, listing, err
+	return client, err
 }
 
-func (s *s3) probeOnce(ctx context.Context, t *transport, r route) (*minio.Core, []byte, error) {
+func (s *s3) probeOnce(ctx context.Context, t *transport, r route) (*minio.Core, error) {
 	client, err := minio.NewCore(r.endpoint.Host, &minio.Options{
 		Creds: s.credentials, Secure: r.endpoint.Scheme == "https", Region: r.region, BucketLookup: r.lookup,
 		Transport: t, MaxRetries: triesMax,
 	})
 	if err != nil {
-		return nil, nil, setupError{fmt.Errorf("archive endpoint: %w", err)}
+		return nil, setupError{fmt.Errorf("archive endpoint: %w", err)}
 	}
-	listing, err := operate(ctx, func(ctx context.Context) error {
+	_, err = operate(ctx, func(ctx context.Context) error {
 		options := minio.ListObjectsOptions{Prefix: s.dir(""), MaxKeys: 1}
 		for object := range client.ListObjectsIter(ctx, s.bucket, options) {
 			return object.Err
 		}
-		return ctx.Err()
+		return endOfListing(ctx)
 	})
-	return client, listing, err
+	return client, err
+}
+
+var errNoListing = errors.New("the response is not a bucket's listing: a proxy or a web server may be in the way")
+
+// endOfListing returns an error unless the listing of the operation in ctx is complete. minio-go ends a cancelled one
+// without an error. It also decodes any XML document as an empty last page, including a web page or a list of buckets.
+func endOfListing(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	var root struct{ XMLName xml.Name }
+	page := ctx.Value(operationKey{}).(*operation).response.Load()
+	if page == nil || xml.Unmarshal(*page, &root) != nil {
+		return errNoListing
+	}
+	if name := root.XMLName.Local; name != "ListBucketResult" && !strings.HasPrefix(name, "ListObjects") &&
+		!strings.HasPrefix(name, "ListBucketV2") {
+		return errNoListing
+	}
+	return nil
 }
 
 // operate runs the requests of call, and returns the body of the last response.

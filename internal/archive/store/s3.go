@@ -177,7 +177,7 @@ func (s *s3) List(ctx context.Context, dir string, within Span) (names []string,
 				break
 			}
 		}
-		return ctx.Err() // a cancelled listing can end without an error
+		return endOfListing(ctx)
 	})
 	if err != nil {
 		return nil, err

@@ -65,6 +65,32 @@ func TestMissingBucketIsNotAMissingObject(t *testing.T) {
 	})
 }
 
+func TestWebPageIsNotAnEmptyListing(t *testing.T) {
+	for _, page := range []string{
+		"<html><body><h1>backups</h1>We will be back soon</body></html>",
+		"<ListAllMyBucketsResult><Buckets><Name>backups</Name></Buckets></ListAllMyBucketsResult>",
+	} {
+		for _, connected := range []bool{false, true} {
+			withFake(t, withKeys(t), func(t *testing.T, f *fake, s Store) {
+				if connected {
+					must(t, s.Put(t.Context(), "x", nil))
+				}
+				f.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+					_, _ = io.WriteString(w, page)
+					return true
+				}
+				_, err := s.List(t.Context(), "", Span{})
+				if !errors.Is(err, errNoListing) || Permanent(err) {
+					t.Errorf("%s gives %v", page, err)
+				}
+				if err := s.Put(t.Context(), "y", nil); !connected && err == nil {
+					t.Errorf("an upload to %s succeeds", page)
+				}
+			})
+		}
+	}
+}
+
 func TestPageOfAProxyIsNotAMissingObject(t *testing.T) {
 	withFake(t, withKeys(t), func(t *testing.T, f *fake, s Store) {
 		f.intercept = func(w http.ResponseWriter, r *http.Request) bool {
