@@ -141,3 +141,14 @@ func TestAnArchiveThatLacksTheLastDeletionIsRefused(t *testing.T) {
 		"the archive ends at revision "+archived+" and the cluster's history starts at revision "+last)
 	u.wantState(want)
 }
+
+func TestRevertToARevisionOfTheArchiveGivesItsTimeOnlyInJSON(t *testing.T) {
+	u, from := withArchive(t)
+	target := u.put("/a/1", "old")
+	u.awaitArchived(from, u.put("/a/1", "new"))
+	args := []string{"--prefix=/a/", from, "--to-revision", target}
+	u.wantText(u.run(0, "revert", append(args, "-o", "json")...), `"to_time":`)
+	if out := u.run(0, "revert", args...); strings.Contains(out, "archived at") {
+		t.Errorf("it prints a time that later revisions can share:\n%s", out)
+	}
+}

@@ -64,9 +64,7 @@ func (p *past) check() error {
 func (p *past) download(ctx context.Context, dir string, current int64) error {
 	p.file = filepath.Join(dir, "db")
 	got, err := replay.RebuildBeside(ctx, p.archive, replay.Target{Revision: p.revision, Time: p.time}, current, p.file)
-	if p.revision == 0 { // otherwise a later revision may have been current at that time
-		p.reached = got.Time
-	}
+	p.reached = got.Time
 	return err
 }
 

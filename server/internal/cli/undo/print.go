@@ -48,7 +48,7 @@ type origin struct {
 
 type revertReport struct {
 	Target  int64     `json:"to_revision"`
-	Time    time.Time `json:"to_time,omitzero"` // of the target, if it is from the archive
+	Time    time.Time `json:"to_time,omitzero"` // the archive's time for the target, which later revisions can share
 	Base    int64     `json:"compared_revision"`
 	Applied bool      `json:"apply"`
 	// Unseen is set if the deletions after Base and up to this revision could not be read.
@@ -162,7 +162,7 @@ func (p *tablePrinter) historyEnd(revision int64, listed bool) {
 }
 
 func (p *tablePrinter) difference(r *revertReport) {
-	if !r.Time.IsZero() {
+	if !r.Time.IsZero() && r.targetFlag != toRevision { // later revisions can share that time
 		p.line(fmt.Sprintf("Going back to revision %d, archived at %s.", r.Target, stamp(r.Time)))
 	} else if r.ofNamespace {
 		p.line(fmt.Sprintf("Going back to revision %d.", r.Target))
