@@ -348,7 +348,9 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 				cfg.Archive.Keep = time.Second
 				states = append(states, writeAndStop(t, cfg, "new", 6))
 				_, err := source.Rebuild(t.Context(), ArchiveTarget{}, filepath.Join(t.TempDir(), "db"))
-				if !strings.Contains(fmt.Sprint(err), "--history") {
+				if name == "a forced new cluster" { // it alone continues the old line
+					restoresTo(t, source, ArchiveTarget{}, states[1])
+				} else if !strings.Contains(fmt.Sprint(err), "--history") {
 					t.Errorf("without a choice of history: %v", err)
 				}
 				for _, h := range histories(t, source, 2) {

@@ -4,7 +4,7 @@ import (
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/join"
 	"sluice/runtime/internal/recovery"
-	"sluice/runtime/internal/saved"
+	"sluice/runtime/internal/restorable"
 	"sluice/runtime/internal/space"
 	"sluice/stages/apply/members"
 )
@@ -22,8 +22,12 @@ func (c *Config) newSeeker(storage bootstrap.Config, volumes *space.Volumes) *jo
 		Options: *c.Auto, Storage: storage, Interval: c.Heartbeat, BcryptCost: c.BcryptCost,
 		Conditions: c.Conditions, Audit: c.Audit, CheckRoom: volumes.CheckCopy,
 		Role: recovery.Options(c.Recovery).Role(), LearnersMax: c.LearnersMax,
-		Saved: saved.Places{Archive: c.Archive.Location, BackupDir: c.BackupDir},
+		Saved: c.places(),
 	}
+}
+
+func (c *Config) places() restorable.Places {
+	return restorable.Places{Archive: c.Archive.Location, BackupDir: c.BackupDir}
 }
 
 // self describes the member with that data. Its Transport is nil without Auto.

@@ -8,6 +8,7 @@
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
 //   - join: founding, joining or waiting under --initial-cluster-state=auto.
+//   - restorable: the saved states, and the check that a total loss would bring the cluster back.
 //   - compat: recognizing the data and peers of an etcd that is too old.
 //   - quota: the prefix quotas.
 //   - leadership: transfers, failover and the exit of a removed member.

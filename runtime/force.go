@@ -3,6 +3,7 @@ package runtime
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -11,6 +12,7 @@ import (
 	"sluice/mailbox"
 	"sluice/runtime/internal/notice"
 	"sluice/runtime/internal/recovery/archive"
+	"sluice/runtime/internal/restorable"
 	"sluice/stages/apply"
 	"sluice/stages/apply/members"
 	"sluice/stages/wire"
@@ -50,8 +52,9 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 			return err
 		}
 	}
-	notice.Post(m.log, m.cfg.snapDir(), m.boot.ClusterID, "forced a new cluster, and removed all other members. "+
-		"Their data directories may hold newer writes.")
+	glance, cancel := context.WithTimeout(ctx, restorable.GlanceMax)
+	defer cancel()
+	states, unlisted := m.cfg.places().States(glance)
 	loops := newSupervisor(ctx)
 	loops.db = m.backend
 	loops.run("backend", m.backend.Run)
@@ -61,6 +64,9 @@ func forceNewCluster(ctx context.Context, m *Member) error {
 		revision, table := view.KV.Revision(), view.Members
 		view.Release()
 		m.apply.Close()
+		notice.Post(m.log, m.cfg.snapDir(), m.boot.ClusterID, fmt.Sprintf("forced a new cluster from revision %d, and "+
+			"removed all other members. Their data directories may hold newer writes.%s",
+			revision, restorable.PassedOver(revision, states, unlisted)))
 		err = m.boot.BumpRevision(loops.ctx, revision, table)
 	}
 	if failure := loops.err(); failure != nil {

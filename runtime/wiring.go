@@ -199,6 +199,13 @@ func workerLoops() []loop {
 			},
 		},
 		{
+			name: "restore-checker", finding: condition.Unrestorable,
+			run: func(m *Member) runFunc { return m.recovery.RestoreCheck() },
+			sends: []Edge{
+				blocking("propose", "read barriers"),
+			},
+		},
+		{
 			name: "lease-suspender", finding: stops,
 			run: func(m *Member) runFunc { return m.suspender.Run },
 			sends: []Edge{

@@ -24,6 +24,7 @@ const (
 	PrefixQuota     Kind = "prefix-quota"
 	Backup          Kind = "backup"
 	Archive         Kind = "archive"
+	Unrestorable    Kind = "unrestorable"
 	Scrub           Kind = "scrub"
 	Defrag          Kind = "defrag"
 	Credential      Kind = "credential"
@@ -153,6 +154,10 @@ var table = []Spec{
 		Kind: Archive, Runbook: "the-archive-needs-attention",
 		Alerts:  "SluiceArchiveBehind SluiceArchiveProblem SluiceArchiveBaseOld SluiceArchiveGap",
 		Meaning: "It has been behind or failing for a minute, got a gap within the hour, or has an old base.",
+	},
+	{
+		Kind: Unrestorable, Runbook: "the-cluster-would-not-come-back",
+		Meaning: "After a total loss, `--initial-restore` would restore other data, or wait.",
 	},
 	{
 		Kind: ArchivedTokens, Runbook: "the-archive-needs-attention",

@@ -149,6 +149,10 @@ func slowFaults() []fault {
 			inject: restartWith("--archive-url="),
 		},
 		{
+			name: "the source of a restore is still set", kind: "unrestorable", alert: "SluiceWarning",
+			inject: restartWith("--initial-cluster-state=auto", "--initial-restore=old.db"),
+		},
+		{
 			name: "the archive fails", covers: "--archive-url --archive-credentials",
 			kind: "archive", alert: "SluiceArchiveBehind", after: time.Minute,
 			inject: func(t *testing.T, l *lab) func() { return l.replace(t, "archive-url", "") },

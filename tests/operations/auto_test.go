@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -227,19 +226,17 @@ func TestClusterIsFoundedFromAPointOfAnArchive(t *testing.T) {
 		t.Errorf("a read from before the restore: %v", err)
 	}
 
-	eventually(t, func(ctx context.Context) error { // the new cluster adds its own timeline
-		out, _ := exec.CommandContext(ctx, all[0].Program, "restore", archive,
-			"--data-dir", filepath.Join(t.TempDir(), "data")).CombinedOutput()
-		if !strings.Contains(string(out), "--history") {
-			return fmt.Errorf("the archive is not ambiguous yet: %s", out)
-		}
-		return nil
-	})
+	awaitArchiveEnd(t, all[0], putRevision(t, connect(t, "root", all...), "restored"), archive)
 	loseDisks(t, all...)
-	giveFlags(all, "--initial-restore-flags=")
 	spawnAll(t, all...)
-	awaitExitWith(t, "--history", all[0])
+	awaitExitWith(t, "--timeline chooses an older one", all[0])
 	awaitReadyz(t, all[1], "waits for a response from m1")
+	giveFlags(all, "--initial-restore-flags=")
+	spawnAll(t, all[0])
+	awaitVoters(t, "root", all...)
+	if keys := keyNames(t, connect(t, "root", all[1])); keys != "kept restored" {
+		t.Errorf("without a target, the restore has the keys %q", keys)
+	}
 }
 
 func TestSwitchToAutoAndBack(t *testing.T) {

@@ -24,7 +24,7 @@ import (
 type Source struct {
 	store.Location
 	IdentityFile string // age private keys; needed if the archive is encrypted
-	History      string // needed if the archive has several
+	History      string // empty for the newest
 	BaseBefore   int64  // if positive, a rebuild starts only from a base with a lower revision
 
 	// Progress, if not nil, is called repeatedly during each step. total is 0 for a step of unknown length.
@@ -152,30 +152,6 @@ func (a *archive) findHistories(ctx context.Context) error {
 		}
 	}
 	return nil
-}
-
-// openOne returns the history to restore. It does not guess: the newest may be another cluster's, or an empty one.
-func (s Source) openOne(ctx context.Context) (*history, error) {
-	a, err := s.open(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if len(a.histories) == 1 {
-		return a.histories[0], nil
-	}
-	text := ""
-	for _, h := range a.histories {
-		state := "has no base snapshot"
-		if n := len(h.bases); n > 0 {
-			if err := h.list(ctx, n-1, n); err != nil {
-				return nil, err
-			}
-			state = "ends at " + describe(h.catalog.Chains[n-1].End())
-		}
-		text += fmt.Sprintf("\n  %s %s", h.Name, state)
-	}
-	return nil, fmt.Errorf("the archive has %d histories; choose one with --timeline or --history:%s",
-		len(a.histories), text)
 }
 
 func (h *history) listBases(ctx context.Context) (bases []format.Base, err error) {

@@ -103,31 +103,3 @@ func (s Source) Bases(ctx context.Context) (points []format.Point, err error) {
 	}
 	return points, nil
 }
-
-// Extent is the first and the last point of a history's objects. Both are zero if it has no base.
-type Extent struct {
-	format.History
-	First, Last format.Point
-}
-
-// Extents returns the histories at a location, which may have none. It reads only names, so it needs no key.
-func Extents(ctx context.Context, l store.Location) (extents []Extent, err error) {
-	a := &archive{source: Source{Location: l}}
-	if a.store, err = store.Open(l); err != nil {
-		return nil, err
-	}
-	if err := a.findHistories(ctx); err != nil {
-		return nil, err
-	}
-	for _, h := range a.histories {
-		e := Extent{History: h.History}
-		if n := len(h.bases); n > 0 {
-			if err := h.list(ctx, n-1, n); err != nil {
-				return nil, err
-			}
-			e.First, e.Last = h.bases[0].Point, h.newest
-		}
-		extents = append(extents, e)
-	}
-	return extents, nil
-}

@@ -55,7 +55,7 @@ func (s Source) rebuild(ctx context.Context, search search, file string) (Result
 		}
 		// Once a replay is past its base, the chains of older bases have the same problem.
 		if _, broken := errors.AsType[*brokenError](err); !broken || point.Index != 0 || h.whole {
-			return Result{}, err
+			return Result{}, h.mentionOlder(err, search.target)
 		}
 	}
 }

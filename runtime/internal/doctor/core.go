@@ -164,7 +164,9 @@ func (c *core) describeForcedStart() {
 		return // a forced start is refused
 	}
 	r.rank = fmt.Sprintf("Survivor rank: %d\nThis is the last entry that --force-new-cluster keeps. "+
-		"After a lost quorum, continue from the survivor with the highest rank.", c.forcedIndex)
+		"After a lost quorum, continue from the survivor with the highest rank.\n"+
+		"If the archive or a backup has a higher revision than that survivor, restore it instead: "+
+		"forcing loses those writes.", c.forcedIndex)
 	if c.log.LastIndex > c.forcedIndex {
 		r.rank += fmt.Sprintf("\nIt discards entries %d to %d, which are not known to be committed. They may include "+
 			"acknowledged writes,\nwhich only the return of a quorum can save.", c.forcedIndex+1, c.log.LastIndex)

@@ -117,7 +117,8 @@ func (c *core) adviseReplacement() {
 		started := slices.DeleteFunc(c.others(), func(m members.Member) bool { return !m.Started() })
 		survivor := append(voters(started), started...)[:1]
 		c.advise(fmt.Sprintf("The other members have no quorum without this one. Restart %s once with "+
-			"--force-new-cluster, which can lose the newest writes. Then add this member again:",
+			"--force-new-cluster, which can lose the newest writes; if the archive or a backup has a higher revision "+
+			"than that member, restore the cluster instead. After a forced start, add this member again:",
 			text.Quote(survivor[0].Name)), c.rejoin(survivor)...)
 		c.report.footer = withAuto
 	default:

@@ -41,6 +41,8 @@ type step struct {
 	reason  string // why the member waits, to follow "waits "
 	detail  string // may differ in each round
 	command string
+
+	survivor *response // with the highest revision, if the cluster has lost its quorum
 }
 
 func waits(format string, args ...any) step { return step{reason: fmt.Sprintf(format, args...)} }
@@ -180,8 +182,8 @@ func (c *core) apply(views []response, empty []string) step {
 	if c.self.Restores && !c.self.Latest { // latest is no wish to restore
 		wait.reason += "That data blocks --initial-restore. To restore anyway, stop its members and move it aside. "
 	}
-	wait.reason += "To continue from that data if too few voters can ever return, use --force-new-cluster as in " +
-		"docs/runbooks.md#lost-quorum"
+	wait.reason += "See docs/runbooks.md#lost-quorum"
+	wait.survivor = new(slices.MaxFunc(views, func(a, b response) int { return cmp.Compare(a.Revision, b.Revision) }))
 	return wait
 }
 

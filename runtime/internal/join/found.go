@@ -14,6 +14,7 @@ import (
 	"sluice/internal/text"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/notice"
+	"sluice/runtime/internal/recovery/backup"
 	"sluice/runtime/internal/restore"
 	"sluice/stages/apply/auth"
 	"sluice/stages/apply/members"
@@ -81,9 +82,19 @@ func (s *Seeker) load(ctx context.Context, first *restore.First, source restore.
 		}
 	}
 	err := first.Load(ctx, source)
-	s.origin = fmt.Sprintf("restored the cluster from revision %d of %s, because no member had data.",
-		first.Restored, cmp.Or(source.Archive.URL, source.File))
+	s.origin = restoredFrom(cmp.Or(source.Archive.URL, source.File), first.Restored,
+		cmp.Or(first.Time, backup.TakenAt(source.File)))
 	return err
+}
+
+// restoredFrom is the notice of a restore. at is zero if the state's time is unknown.
+func restoredFrom(source string, revision int64, at time.Time) string {
+	text := fmt.Sprintf("restored the cluster from revision %d of %s, because no member had data.", revision, source)
+	if at.IsZero() {
+		return text
+	}
+	return text + fmt.Sprintf(" That state is from %s, %v before the restore. It lacks any later writes.",
+		at.UTC().Format(time.RFC3339), max(time.Since(at), 0).Round(time.Second))
 }
 
 func (s *Seeker) progress(step string, done, total int64) {
@@ -116,6 +127,7 @@ func (s *Seeker) found(founders []members.Member) (bootstrap.Place, error) {
 			"see docs/runbooks.md#the-root-password-is-lost")
 	}
 	notice.Post(s.Storage.Logger, s.Storage.SnapDir, place.ClusterID, s.origin)
+	s.markContinued(s.core.self.Continues)
 	s.Audit("found_cluster", place.MemberID)
 	s.report(fmt.Sprintf("is founding cluster %x", place.ClusterID))
 	return place, nil

@@ -27,7 +27,8 @@ type Host struct {
 	SnapDir    string
 	Members    func() *members.Table
 	LeaderTerm func() uint64
-	Bytes      func() int64  // of the database
+	Bytes      func() int64 // of the database
+	Revision   func() int64
 	Arrived    worker.Signal // notified of each new application
 
 	mu           sync.Mutex     // the peers' requests and the roles controller both read and write
@@ -45,7 +46,7 @@ func (h *Host) Serve(request []byte) ([]byte, error) {
 	table := h.Members()
 	r := response{
 		Cluster: h.ClusterID, Member: table.Local(), Members: table.List(), Removed: table.RemovedIDs(),
-		Leads: h.LeaderTerm(), Bytes: h.Bytes(),
+		Leads: h.LeaderTerm(), Bytes: h.Bytes(), Revision: h.Revision(),
 	}
 	if len(r.Members) == 0 {
 		r.Received = receivedBytes(h.SnapDir)

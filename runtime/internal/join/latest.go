@@ -1,22 +1,26 @@
 package join
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"time"
 
+	"go.uber.org/zap"
+
+	"sluice/internal/archive/format"
+	"sluice/internal/archive/saved"
 	"sluice/internal/sleep"
 	"sluice/internal/text"
+	"sluice/runtime/internal/recovery/backup"
+	"sluice/runtime/internal/restorable"
 	"sluice/runtime/internal/restore"
-	"sluice/runtime/internal/saved"
 	"sluice/stages/apply/members"
 )
-
-// glanceMax is how long a founder without latest waits for its archive, which it reads only for the notice.
-const glanceMax = 2 * time.Second
 
 // watchBackups keeps s.backups current until ctx ends. A share that hangs must not keep the member from joining.
 func (s *Seeker) watchBackups(ctx context.Context) {
@@ -39,26 +43,26 @@ func (s *Seeker) watchBackups(ctx context.Context) {
 	}()
 }
 
-// savedStates returns what the archive and all backup directories hold. With an error, there may be more.
-func (s *Seeker) savedStates(ctx context.Context, peers []applicant) (states []saved.State, err error) {
-	type listing struct {
-		states []saved.State
-		err    error
-	}
-	listed := make(chan listing, 1)
-	go func() { // a directory does not observe ctx
-		states, err := s.Saved.Timelines(ctx)
-		if _, missing := os.Stat(s.Saved.Archive.URL); err != nil && !s.Saved.Archive.IsS3() && os.IsNotExist(missing) {
-			err = noDirectory(s.core.self.Name, s.Saved.Archive.URL)
+// timelines lists the archive.
+func (s *Seeker) timelines(ctx context.Context, name string) ([]saved.State, error) {
+	states, err := s.Saved.Timelines(ctx)
+	if err != nil && ctx.Err() == nil && !s.Saved.Archive.IsS3() {
+		if _, missing := os.Stat(s.Saved.Archive.URL); os.IsNotExist(missing) {
+			err = noDirectory(name, s.Saved.Archive.URL)
 		}
-		listed <- listing{states, err}
-	}()
-	select {
-	case l := <-listed:
-		states, err = l.states, l.err
-	case <-ctx.Done():
-		err = errors.New("the archive has not responded")
 	}
+	return states, err
+}
+
+// savedStates returns what the archive and all backup directories hold. With an error, there may be more.
+func (s *Seeker) savedStates(ctx context.Context, peers []applicant) ([]saved.State, error) {
+	states, err := s.timelines(ctx, s.core.self.Name)
+	backups, unlisted := s.backupsOf(peers)
+	return append(states, backups...), cmp.Or(unlisted, err)
+}
+
+// backupsOf returns the newest backups of this member and of peers. With an error, there may be more.
+func (s *Seeker) backupsOf(peers []applicant) (states []saved.State, err error) {
 	for i, a := range append([]applicant{s.core.self}, peers...) {
 		if a.Backups == nil {
 			err = fmt.Errorf("%s has not listed its --backup-dir, or runs an older release", a.Name)
@@ -95,8 +99,12 @@ func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source re
 		return err
 	}
 	latest, err := saved.Latest(states)
-	if err != nil {
-		return err
+	if doubt, ok := errors.AsType[*saved.Doubt](err); ok {
+		return explainDoubt(doubt)
+	}
+	if latest.Holder != "" {
+		return fmt.Errorf("the newest state is the backup %s on %s. Copy it under that name to this member's "+
+			"--backup-dir", latest.Path, latest.Holder)
 	}
 	if latest.Timeline == "" {
 		source.File = latest.Path
@@ -104,30 +112,75 @@ func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source re
 		source.Archive.Location, source.Archive.History = s.Saved.Archive, latest.Timeline
 	}
 	if err := s.load(ctx, first, source); err != nil {
-		return fmt.Errorf("cannot read %s: %w. Restart this member with those settings, and add any "+
-			"--identity or an earlier --to-revision to the flags", latest, err)
+		return explainUnreadable(latest, source.Archive.IdentityFile, err)
 	}
 	// Several clusters may share an archive or a backup directory.
 	if !slices.ContainsFunc(first.Members, func(old members.Member) bool {
 		return slices.ContainsFunc(s.core.founders, func(m members.Member) bool { return shareURL(old.PeerURLs, m.PeerURLs) })
 	}) {
-		return fmt.Errorf("%s is from a cluster at other addresses. To restore it, restart this member with those settings. "+
-			"Otherwise give this cluster an --archive-url and a --backup-dir of its own", latest)
+		return fmt.Errorf("%s is from a cluster at other addresses. Give this cluster an --archive-url and a --backup-dir "+
+			"of its own, or restore that state by restarting this member with %s. %s", latest, latest.Settings(), saved.Unpin)
 	}
+	s.origin = restoredFrom(latest.Path, first.Restored, latest.Time)
+	continues := &backup.Predecessor{Members: slices.Clone(first.Removed), Revision: first.Restored}
+	for _, m := range first.Members {
+		continues.Members = append(continues.Members, m.ID)
+	}
+	s.core.self.Continues = continues
 	return nil
+}
+
+func explainDoubt(d *saved.Doubt) error {
+	switch {
+	case d.Highest.Revision == 0:
+		return fmt.Errorf("%w. To start empty, move it out of the archive", d)
+	case d.Incomplete():
+		return fmt.Errorf("%w. To give up its writes and go back to %s, move it out of the archive", d, d.Highest)
+	}
+	return fmt.Errorf("%w. Restoring one gives up the writes that only the other has. Move the other one away, or "+
+		"restart this member with the settings of revision %d (%s) or of revision %d (%s). %s",
+		d, d.Highest.Revision, d.Highest.Settings(), d.Other.Revision, d.Other.Settings(), saved.Unpin)
+}
+
+// explainUnreadable never names another source, which would stay in place and decide the next restore.
+func explainUnreadable(state saved.State, identityFile string, err error) error {
+	encrypted := errors.Is(err, format.ErrEncrypted)
+	pathErr, _ := errors.AsType[*fs.PathError](err)
+	switch {
+	case encrypted && identityFile == "":
+		return fmt.Errorf("%s is encrypted. Restart this member with the private key in a file, and with "+
+			"--initial-restore-flags=--identity=FILE", state)
+	case encrypted, pathErr != nil && pathErr.Path == identityFile && errors.Is(err, fs.ErrNotExist):
+		return fmt.Errorf("%s needs its private key. Put it into %s; no restart is needed", state, identityFile)
+	}
+	return fmt.Errorf("cannot read %s: %w. It keeps trying. If that state is damaged for good, restore an earlier one, "+
+		"which loses the later writes, as in docs/runbooks.md#restore-a-cluster", state, err)
+}
+
+// markContinued lets this member's backups of a restored cluster expire. p may be nil. A share that hangs must not keep
+// the member from starting, and a failure only leaves them in place.
+func (s *Seeker) markContinued(p *backup.Predecessor) {
+	if p == nil || s.Saved.BackupDir == "" {
+		return
+	}
+	go func() {
+		if err := backup.MarkContinued(s.Saved.BackupDir, *p); err != nil && !os.IsNotExist(err) {
+			s.Storage.Logger.Warn("the backups from before the restore will not be pruned", zap.Error(err))
+		}
+	}()
 }
 
 // notePassedOver adds to the notice what a founder without latest does not restore.
 func (s *Seeker) notePassedOver(ctx context.Context, first *restore.First, peers []applicant) {
-	ctx, cancel := context.WithTimeout(ctx, glanceMax)
+	ctx, cancel := context.WithTimeout(ctx, restorable.GlanceMax)
 	defer cancel()
 	states, err := s.savedStates(ctx, peers)
-	highest := saved.Highest(states)
-	if first.Used = highest.Revision; highest.Revision > first.Restored {
-		s.origin += fmt.Sprintf(" It passed over %s. To go back to that, restore the cluster with those settings.", highest)
-	} else if err != nil && !errors.Is(err, errNoDirectory) {
-		s.origin += fmt.Sprintf(" There may be a newer state: %v.", err)
+	if errors.Is(err, errNoDirectory) {
+		err = nil
 	}
+	highest, _ := saved.Latest(states) // clients may have seen its revision, even if it is not the newest
+	first.Used = highest.Revision
+	s.origin += restorable.PassedOver(first.Restored, states, err)
 	if other, ok := find(peers, func(a applicant) bool { return a.Source != "" && a.Source != s.Source }); ok {
 		s.origin += fmt.Sprintf(" It ignored the --initial-restore of %s, which is %s.", other.Name, other.Source)
 	}

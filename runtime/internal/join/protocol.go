@@ -9,9 +9,10 @@ import (
 	"slices"
 	"time"
 
+	"sluice/internal/archive/saved"
 	"sluice/runtime/address"
 	"sluice/runtime/internal/announce"
-	"sluice/runtime/internal/saved"
+	"sluice/runtime/internal/recovery/backup"
 	"sluice/stages/apply/members"
 )
 
@@ -58,6 +59,9 @@ type applicant struct {
 	Latest      bool          `json:"latest,omitempty"`
 	Archive     string        `json:"archive,omitempty"` // --archive-url
 	Backups     *backups      `json:"backups,omitempty"` // nil until it has looked
+
+	// Release 0.8.0 lacks this. It is set once the founder has loaded the latest state.
+	Continues *backup.Predecessor `json:"continues,omitempty"`
 }
 
 // backups is what a member has found in its --backup-dir.
@@ -82,6 +86,7 @@ type response struct {
 	Removed  []uint64         `json:"removed,omitempty"`
 	Leads    uint64           `json:"leads,omitempty"`    // the term, if it is the leader
 	Bytes    int64            `json:"bytes,omitempty"`    // of its database
+	Revision int64            `json:"revision,omitempty"` // 0 from etcd and older releases
 	Received int64            `json:"received,omitempty"` // bytes of its first data
 
 	// Why the leader does not admit the sender yet, and what an operator can do.

@@ -20,8 +20,8 @@ import (
 	"sluice/runtime/internal/announce"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/notice"
+	"sluice/runtime/internal/restorable"
 	"sluice/runtime/internal/restore"
-	"sluice/runtime/internal/saved"
 	"sluice/stages/apply/members"
 )
 
@@ -63,13 +63,15 @@ type Seeker struct {
 	CheckRoom   func(databaseBytes int64) error
 	Role        announce.Role
 	LearnersMax int
-	Saved       saved.Places
+	Saved       restorable.Places
 
 	core    core
 	first   *restore.First          // nil until the first state is prepared
 	origin  string                  // of the first state, for the notice
 	retryAt time.Time               // of a restore of the latest state that has failed
 	backups atomic.Pointer[backups] // written by watchBackups, read by Seek
+	archive archiveWatch
+	founder atomic.Pointer[applicant] // the latest record that continues a cluster; written by the peers' requests
 	dialed  chan []string
 	record  atomic.Pointer[applicant] // written by Seek, read by the peers' requests; nil once it has a place
 
@@ -99,7 +101,11 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 			return place, err
 		}
 		replaces := s.core.replaces
-		next := s.core.decide(survey(ctx, s.Transport, s.core.contacts, request))
+		responses := survey(ctx, s.Transport, s.core.contacts, request)
+		next := s.core.decide(responses)
+		if next.survivor != nil {
+			next.reason += ". " + s.waysOn(seeking, *next.survivor, responses)
+		}
 		if s.core.replaces != replaces { // now, because a restart after the removal would find no trace of the old ID
 			notice.Post(s.Storage.Logger, s.Storage.SnapDir, s.core.replaces,
 				"started without its data, and so replaced itself. If its disk is not new, check that its volume is mounted.")
@@ -113,8 +119,9 @@ func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place boot
 				return place, nil
 			}
 		case next.founders == nil:
-			if s.wait(next); s.Latest && s.core.self.Cluster != 0 { // that cluster may have saved more since
-				s.first = nil
+			s.wait(next)
+			if s.Latest && s.core.self.Cluster != 0 { // that cluster may have saved more since
+				s.first, s.core.self.Continues = nil, nil
 			}
 		case listened < listenMin:
 			err, listened = s.Transport.Pause(ctx, max(listenMin-listened-s.Interval, 0)), listenMin
@@ -188,10 +195,14 @@ func (s *Seeker) publish() {
 	s.record.Store(new(s.core.self))
 }
 
-func (s *Seeker) serve([]byte) ([]byte, error) {
+func (s *Seeker) serve(request []byte) ([]byte, error) {
 	record := s.record.Load()
 	if record == nil {
 		return nil, errors.New("member is starting")
+	}
+	var a applicant
+	if json.Unmarshal(request, &a) == nil && a.Continues != nil && a.Proof == a.proof(s.Storage.InitialClusterToken) {
+		s.founder.Store(&a)
 	}
 	return json.Marshal(response{Empty: record})
 }
@@ -210,6 +221,11 @@ func (s *Seeker) join(ctx context.Context, next step) (bootstrap.Place, bool) {
 		zap.String("cluster-id", text.Hex(v.Cluster)), zap.String("local-member-id", text.Hex(next.as)))
 	if s.Restore != nil && !s.Latest && s.core.self.Cluster == v.Cluster {
 		s.Storage.Logger.Warn("--initial-restore has no effect, because other members have data")
+	}
+	if founder := s.founder.Load(); founder != nil {
+		if _, listed := v.member(founder.ID); listed {
+			s.markContinued(founder.Continues)
+		}
 	}
 	s.report(fmt.Sprintf("is joining cluster %x", v.Cluster))
 	return place, true

@@ -56,7 +56,7 @@ func (w *Workers) buildHost() {
 			total, _ := store.Size()
 			return total
 		},
-		LeaderTerm: w.stages.Raft.LeaderTerm, Arrived: worker.NewSignal(),
+		Revision: store.Revision, LeaderTerm: w.stages.Raft.LeaderTerm, Arrived: worker.NewSignal(),
 	}
 	c.Auto.Transport.Serve(w.Host.Serve)
 	w.env.Conditions.Probe("unlisted", func() []condition.Condition {

@@ -17,7 +17,9 @@ type First struct {
 	// RootHash, if set, enables authentication. It is root's hashed password, unless the loaded data has a root.
 	RootHash     string
 	Restored     int64            // the revision that Load has found
+	Time         time.Time        // of that revision, if it is from an archive
 	Members      []members.Member // of the loaded data
+	Removed      []uint64         // likewise
 	Used         int64            // a revision that clients may have seen, if one is known
 	KeptPassword bool             // Finish has left the password of a restored root
 
@@ -43,6 +45,7 @@ func (f *First) Load(ctx context.Context, source Config) error {
 		return err
 	}
 	f.source, f.Restored, f.Members = source, facts.Revision, facts.Members.List()
+	f.Removed, f.Time = facts.Members.RemovedIDs(), source.archived.Time
 	f.revision, err = bump(facts.Revision, source.RevisionBump)
 	return err
 }

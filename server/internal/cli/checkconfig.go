@@ -16,6 +16,7 @@ import (
 	"sluice/server/config"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/daemon"
+	"sluice/server/internal/daemon/joining"
 	"sluice/server/internal/memory"
 	"sluice/server/internal/redact"
 	"sluice/server/logging"
@@ -39,6 +40,10 @@ func checkConfig(out config.Outcome, std logging.Streams) (code int) {
 			if info, err := os.Stat(path); err == nil && info.Mode()&os.ModeNamedPipe != 0 {
 				fmt.Fprintf(&problems, "warning: audit-log: %s is a pipe: lines are lost while it has no reader\n", path)
 			}
+		}
+		if joining.Pinned(c) {
+			problems.WriteString("warning: initial-restore: set it to latest once the cluster serves, or a total loss " +
+				"would restore this source again, without the writes since\n")
 		}
 		for _, r := range results {
 			if r.Err == nil {

@@ -22,6 +22,11 @@ func (d *Daemon) reportConditions() {
 	if err := joining.CheckLatest(d.cfg); err != nil {
 		set.Report("latest", condition.Setting.Warn("{member} could not use its --initial-restore: %v.", err))
 	}
+	if joining.Pinned(d.cfg) {
+		set.Report("pinned", condition.Unrestorable.Warn("A total loss would not bring this cluster back: {member} still "+
+			"has the --initial-restore of an earlier restore, which lacks the writes since. Restart it with "+
+			"--initial-restore=latest, and without --timeline, --to-revision or --to-time."))
+	}
 	set.Probe("disk", func() []condition.Condition { return findings.Stalled(errorText(d.member.Stalled())) })
 	set.Probe("volume", func() []condition.Condition { return findings.LowVolume(errorText(d.member.LowSpace())) })
 	set.Probe("peer-url", d.checkPeerURL)

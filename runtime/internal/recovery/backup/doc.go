@@ -8,7 +8,7 @@
 // because every name has the member's ID.
 //
 // A member prunes only the backups that member/snap/backups lists, so clusters with equal member IDs can share a
-// directory too. Under auto, it also prunes those of removed members.
+// directory too. Under auto, it also prunes those of removed members, and those that [MarkContinued] has marked.
 //
 // A quorum confirms that the member is up to date before each backup. Backups take at most half of the
 // time, and one is aborted if it would keep the database's mapping from growing.

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"time"
@@ -29,6 +30,14 @@ func (f file) name() string {
 
 // before reports whether the backup was certainly taken before t.
 func (f file) before(t time.Time) bool { return !f.taken.Add(time.Millisecond).After(t) }
+
+// TakenAt returns the time in the name of a backup, or the zero time for another file.
+func TakenAt(path string) time.Time {
+	if f, ok := parseName(filepath.Base(path)); ok {
+		return f.taken
+	}
+	return time.Time{}
+}
 
 // parseName accepts only the exact names that file.name returns.
 func parseName(name string) (f file, ok bool) {

@@ -185,10 +185,12 @@ func verify(ctx context.Context, o options, out io.Writer) error {
 
 // verifyChains describes each chain on out, and passes it to visit.
 func verifyChains(ctx context.Context, o options, out io.Writer, visit func(replay.Verdict)) error {
-	if o.maxAge > 0 { // it fails for several histories, of which another cluster's may be the fresh one
-		if _, err := o.source.Bases(ctx); err != nil {
+	if o.maxAge > 0 { // only the timeline that a restore would use counts; another cluster's may be the fresh one
+		chosen, err := replay.Chosen(ctx, o.source)
+		if err != nil {
 			return err
 		}
+		o.source.History = chosen
 	}
 	var previous replay.Verdict
 	var newest time.Time

@@ -16,7 +16,7 @@ func AddFlags(f *pflag.FlagSet, source *replay.Source) {
 		"AWS credentials `file`, or 'metadata' for the cloud's metadata service (default: the AWS_* variables)")
 	f.StringVar(&source.IdentityFile, "identity", "", "The `file` with the age private key of an encrypted archive")
 	f.StringVar(&source.History, "timeline", "",
-		"The `name` of the timeline to use if the archive has several; see sluice archive list")
+		"The `name` of the timeline to use in place of the newest; see sluice archive list")
 	f.StringVar(&source.History, "history", "", "Another `name` for --timeline")
 	f.Int64Var(&source.BaseBefore, "base-before", 0,
 		"Start only from a base snapshot below this `revision`; see sluice archive verify")

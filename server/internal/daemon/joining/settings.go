@@ -75,6 +75,17 @@ func CheckLatest(c *config.Config) (err error) {
 	return err
 }
 
+// Pinned reports whether the source of one restore is still set, although the cluster saves newer states.
+func Pinned(c *config.Config) bool {
+	from := c.Text(sourceSetting)
+	if !Enabled(c) || from == "" || restore.IsLatest(from) || c.Text("archive-url") == "" && c.Text("backup-dir") == "" {
+		return false
+	}
+	s, err := source(c)
+	ownArchive := s.Archive.URL != "" && strings.TrimRight(from, "/") == strings.TrimRight(c.Text("archive-url"), "/")
+	return err != nil || !ownArchive || s.Archive.History != "" || s.Target != runtime.ArchiveTarget{}
+}
+
 // founds reports whether this member is certain to be the one that founds its cluster.
 func founds(c *config.Config) bool {
 	peers, _ := c.InitialPeers() // an error is reported elsewhere

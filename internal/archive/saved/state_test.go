@@ -31,14 +31,15 @@ func TestLatestIsChosenOnlyWithoutDoubt(t *testing.T) {
 		"after an empty start":           {[]State{old, timeline("new", 101, 102, 1, 3)}, doubtful},
 		"after a busy empty start":       {[]State{old, timeline("new", 110, 120, 1, 900)}, doubtful},
 		"beside a running copy":          {[]State{old, timeline("new", 50, 120, 1e9, 1e9+5)}, doubtful},
+		"beside a copy that has stopped": {[]State{old, timeline("new", 50, 60, 1e9, 1e9+5)}, doubtful},
 		"the newest has no base":         {[]State{old, timeline("new", 110, 0, 0, 0)}, "new, has no complete base"},
 		"an older one has no base":       {[]State{old, timeline("older", -50, 0, 0, 0)}, "restores archive old"},
-		"the only one has no base":       {[]State{timeline("new", 0, 0, 0, 0)}, "To start empty"},
+		"the only one has no base":       {[]State{timeline("new", 0, 0, 0, 0)}, "new, has no complete base"},
 		"a backup of the archived state": {[]State{old, file("f", "m2", 900, 200)}, "restores archive old"},
 		"the archive was behind":         {[]State{old, file("f", "", 900, 201)}, "restores f"},
 		"a backup before an empty start": {[]State{old, file("f", "", -50, 150)}, doubtful},
 		"a shared directory":             {[]State{file("f", "", 9, 5), file("g", "m2", 9, 5)}, "restores f"},
-		"a newer backup elsewhere":       {[]State{file("f", "", 9, 5), file("g", "m2", 19, 6)}, "backup g on m2"},
+		"a newer backup elsewhere":       {[]State{file("f", "", 9, 5), file("g", "m2", 19, 6)}, "restores g"},
 		"empty backups since":            {[]State{file("f", "", 9, 5), file("g", "", 19, 1)}, doubtful},
 	} {
 		for range 2 {

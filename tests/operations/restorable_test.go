@@ -1,0 +1,239 @@
+package operations
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/bench/process"
+	"sluice/internal/testkit"
+)
+
+const (
+	unrestorable = "A total loss would not bring this cluster back"
+	otherState   = unrestorable + ": another cluster, or a start without this one's data, has saved revision"
+)
+
+// startLatest starts a cluster that returns from its archive, and waits until that has the key "k0".
+func startLatest(t *testing.T, size int, flags ...string) (all []*process.Daemon, archive string) {
+	t.Helper()
+	archive = t.TempDir()
+	all = autoMembers(t, size, append(flags, latest, "--archive-url="+archive)...)
+	spawnAll(t, all...)
+	awaitVoters(t, "", all...)
+	putArchived(t, all[0], archive, "k0")
+	return all, archive
+}
+
+func putArchived(t *testing.T, d *process.Daemon, archive, key string) (revision int64) {
+	t.Helper()
+	revision = putRevision(t, connect(t, "", d), key)
+	awaitArchiveEnd(t, d, revision, archive)
+	return revision
+}
+
+func loseAndReturn(t *testing.T, all []*process.Daemon) {
+	t.Helper()
+	loseDisks(t, all...)
+	spawnAll(t, all...)
+	awaitVoters(t, "", all...)
+}
+
+// timelinesIn returns the directories of an archive's timelines.
+func timelinesIn(t *testing.T, archive string) []string {
+	t.Helper()
+	dirs, err := filepath.Glob(filepath.Join(archive, "v1-*"))
+	check(t, err)
+	return dirs
+}
+
+func TestSourceOfOneRestoreIsReportedUntilLatestIsBack(t *testing.T) {
+	t.Parallel()
+	all, archive := startLatest(t, 3)
+	founder, usual := all[0], all[0].Extra
+	giveFlags(all[:1], "--initial-restore="+archive,
+		"--initial-restore-flags=--timeline="+filepath.Base(timelinesIn(t, archive)[0]))
+	loseAndReturn(t, all)
+	awaitFinding(t, unrestorable+": m1 still has the --initial-restore of an earlier restore", "--data-dir", all[2].Dir)
+	putArchived(t, founder, archive, "k1")
+
+	check(t, founder.Stop())
+	founder.Extra = usual
+	testkit.Start(t, founder)
+	awaitNotice(t, all[2], "It lacks any later writes")
+	loseAndReturn(t, all)
+	wantKeyNames(t, "k0 k1", all...)
+}
+
+func TestMissingKeyIsAskedForWithoutARestart(t *testing.T) {
+	t.Parallel()
+	recipient, identity := archiveKey(t)
+	file := identity[strings.LastIndex(identity, "=")+1:]
+	check(t, os.Rename(file, file+".away"))
+	all, _ := startLatest(t, 1, recipient, identity)
+	loseDisks(t, all...)
+	spawnAll(t, all...)
+	if page := awaitReadyz(t, all[0], "Put it into "+file); strings.Contains(page, "--timeline") {
+		t.Errorf("the advice pins a timeline: %s", page)
+	}
+	check(t, os.Rename(file+".away", file))
+	awaitVoters(t, "", all...)
+	wantKeyNames(t, "k0", all...)
+}
+
+func TestOutdatedSurvivorIsComparedWithTheArchive(t *testing.T) {
+	t.Parallel()
+	for _, forces := range []bool{false, true} {
+		t.Run(fmt.Sprint("forces=", forces), func(t *testing.T) {
+			t.Parallel()
+			all, archive := startLatest(t, 3)
+			survivor := all[2]
+			wantKeyNames(t, "k0", survivor)
+			check(t, survivor.Stop())
+			revision := putArchived(t, all[0], archive, "k1")
+			loseDisks(t, all[:2]...)
+			spawnAll(t, all...)
+			for _, d := range all[:2] {
+				page := awaitReadyz(t, d, fmt.Sprint("but the newest saved state is revision ", revision))
+				if strings.Contains(page, "use --force-new-cluster") {
+					t.Errorf("%s advises to force: %s", d.Name, page)
+				}
+			}
+			if !forces {
+				loseDisks(t, survivor)
+				spawnAll(t, survivor)
+				awaitVoters(t, "", all...)
+				wantKeyNames(t, "k0 k1", all...)
+				return
+			}
+			check(t, survivor.Stop())
+			giveFlags(all[2:], "--force-new-cluster")
+			spawnAll(t, survivor)
+			testkit.AwaitLog(t, survivor, fmt.Sprint("It passed over revision ", revision))
+		})
+	}
+}
+
+func TestReturningVolumesReportTheStateThatWasSavedWithoutThem(t *testing.T) {
+	t.Parallel()
+	for _, place := range []string{"--archive-url=", "--backup-dir="} {
+		t.Run(place, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			all := autoMembers(t, 1, latest, place+dir)
+			d := all[0]
+			save := func(key string) { putArchived(t, d, dir, key) }
+			if place == "--backup-dir=" {
+				giveFlags(all, "--backup-interval=200ms")
+				save = func(key string) { awaitBackup(t, dir, putRevision(t, connect(t, "", d), key)) }
+			}
+			testkit.Start(t, d)
+			save("k0")
+			check(t, d.Stop())
+			before, volume := entriesOf(t, dir), d.Dir
+			d.Dir += "-mount-point"
+			testkit.Start(t, d)
+			save("k1")
+			check(t, d.Stop())
+			meanwhile := slices.DeleteFunc(entriesOf(t, dir), func(name string) bool { return slices.Contains(before, name) })
+
+			d.Dir = volume
+			testkit.Start(t, d)
+			awaitFinding(t, otherState, "--data-dir", d.Dir)
+			for _, name := range meanwhile {
+				check(t, os.Rename(name, filepath.Join(t.TempDir(), "moved")))
+			}
+			awaitNotice(t, d, "founded an empty cluster")
+		})
+	}
+}
+
+func entriesOf(t *testing.T, dir string) []string {
+	t.Helper()
+	paths, err := filepath.Glob(filepath.Join(dir, "[^.]*"))
+	check(t, err)
+	return paths
+}
+
+func TestIdleClusterReportsASecondWriterAndNeverRestoresIt(t *testing.T) {
+	t.Parallel()
+	all, archive := startLatest(t, 1)
+	staging := autoMembers(t, 1, "--initial-restore="+archive, "--archive-url="+archive)[0]
+	testkit.Start(t, staging)
+	putArchived(t, staging, archive, "k-staging")
+	staging.Kill()
+	awaitFinding(t, otherState, "--data-dir", all[0].Dir)
+
+	eventually(t, func(ctx context.Context) error { // until the idle record shows that it has outlived the copy
+		out, _ := exec.CommandContext(ctx, staging.Program, "history", "k0", "--from", archive).CombinedOutput()
+		if !strings.Contains(string(out), "none is certainly the newest") {
+			return fmt.Errorf("the commands choose the copy: %s", out)
+		}
+		return nil
+	})
+	loseDisks(t, all...)
+	spawnAll(t, all...)
+	awaitReadyz(t, all[0], "either of two states")
+}
+
+func TestWebPageInPlaceOfTheStoreFoundsNoEmptyCluster(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, "<html><body>Down for maintenance</body></html>")
+	}))
+	defer proxy.Close()
+	d := autoMembers(t, 1, latest, "--archive-url=s3://backups/cluster", "--archive-endpoint="+proxy.URL)[0]
+	d.Env = []string{"AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret"}
+	spawnAll(t, d)
+	awaitReadyz(t, d, "the response is not a bucket's listing")
+}
+
+func TestRoutineCommandsAndPruningGoOnAfterEachReturn(t *testing.T) {
+	t.Parallel()
+	all, archive := startLatest(t, 2, scrubContinuously)
+	dirs := []string{t.TempDir(), t.TempDir()}
+	for i, dir := range dirs {
+		giveFlags(all[i:i+1], "--backup-dir="+dir, "--backup-interval=200ms", "--backup-keep=2")
+	}
+	for loss := range 3 {
+		var earlier []string
+		for _, dir := range dirs {
+			earlier = append(earlier, backupsIn(t, dir, "")...)
+		}
+		loseAndReturn(t, all)
+		putArchived(t, all[0], archive, "k0") // the first base has this one, and the log the next
+		key := fmt.Sprint("k", loss+1)
+		revision := putArchived(t, all[0], archive, key)
+		for want, args := range map[string][]string{
+			fmt.Sprint(" to ", revision, ","): {"archive", "verify", archive, "--max-age=10m"},
+			fmt.Sprint("revision ", revision): {"restore", archive, "--data-dir", filepath.Join(t.TempDir(), "drill")},
+			key:                               {"history", key, "--from", archive},
+		} {
+			out, err := exec.CommandContext(bounded(t), all[0].Program, args...).Output()
+			if err != nil || !strings.Contains(string(out), want) {
+				t.Fatalf("after loss %d, sluice %s lacks %q: %v\n%s", loss+1, args, want, err, out)
+			}
+		}
+		for _, dir := range dirs {
+			awaitBackup(t, dir, revision)
+		}
+		eventually(t, func(context.Context) error {
+			for _, path := range earlier {
+				if _, err := os.Stat(path); err == nil {
+					return errors.New(path + " has not expired")
+				}
+			}
+			return nil
+		})
+		awaitNotice(t, all[1], "restored the cluster")
+	}
+}
