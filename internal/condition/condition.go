@@ -4,6 +4,13 @@
 // /pipeline.json, the page and sluice status, and the gauge sluice_condition exports it for the alerts. The table in
 // kinds.go declares each Kind. A condition carries its own text and runbook, so a member or command that does not know
 // its kind still shows it.
+//
+// # Adding a finding
+//
+//  1. Declare its kind in kinds.go, and give it a section in docs/runbooks.md.
+//  2. Call Report or Probe on the member's [Set]: env.Conditions in a worker, d.conditions in the daemon.
+//  3. Add a row to tests/browser/faults_test.go, with the alert SluiceWarning or SluiceProblem.
+//  4. Run go generate ./server/internal/daemon.
 package condition
 
 import (

@@ -14,6 +14,15 @@
 //   - background-io: background jobs wait while they would delay the log.
 //   - follower-window: appends wait for a follower that has the maximum of unacknowledged ones.
 //   - pending-requests: writes wait beyond 1,048,576 pending ones.
+//
+// # Adding a gate
+//
+//  1. Add it to [Table], with the spans that it prolongs or as a step of its own. If it rejects requests, add it to
+//     [Refusals].
+//  2. In a stage, Set the number of waiting items on a mailbox.Gate, and return that from the stage's Gates. In a
+//     handler, call Trip.BeginWait, and register the gate with Metrics.AddGate.
+//  3. List it in limits, requestGates or notedGates of server/internal/advice, and run the tests that package mailboxes
+//     names.
 package gates
 
 import "sluice/internal/mailboxes"

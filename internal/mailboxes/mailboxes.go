@@ -1,5 +1,27 @@
 // Package mailboxes declares a member's mailboxes. The bindings of their settings, their gates, their places on the
-// pipeline page and the tests' flag -tiny all derive from its table. See "Adding a mailbox" in docs/development.md.
+// pipeline page and the tests' flag -tiny all derive from its table.
+//
+// # Adding a mailbox
+//
+// The mailbox revoker is an example of steps 1 to 3.
+//
+//  1. Add a row to table.go; [Spec] explains the fields. Give it the Capacity "mailbox-NAME", or the Reason why its size
+//     is fixed.
+//  2. Create it with mailbox.New, in Member.build (runtime/member.go) or in its stage. Return it from Member.mailboxes,
+//     or from the stage's Mailboxes.
+//  3. In runtime/wiring.go, add an edge from each sender to the receiver. Build a new receiver in
+//     runtime/components.go. It needs a row in stageLoops with its own edges, which no test checks for omissions, and a
+//     step in Member.drain that closes its mailbox. Without that step, tests fail with "shutdown timed out".
+//  4. For a new setting, add a Spec to runtime/settings/table_pipeline.go, with the Type Messages, Min "1", Max
+//     countMax, Tunable, a Help and no Field. Its Default is the capacity from step 2. Run
+//     go generate ./server/config ./deploy.
+//  5. List that setting in server/internal/advice: in limits if raising it can speed up requests, otherwise in
+//     notedGates.
+//
+// Then run these tests, whose failures name what is missing:
+//
+//	go test -run 'Mailbox|Gate|Edge|ReferencePage' ./internal/mailboxes ./runtime ./runtime/settings ./tracing \
+//	  ./server/config ./server/internal/advice ./server/internal/daemon
 package mailboxes
 
 import (

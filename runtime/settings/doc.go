@@ -5,10 +5,11 @@
 // [Table] holds each setting's name, type, default, bounds and help. Flags, environment variables, the configuration
 // file, --help, sluice tune, bench sweep and docs/configuration.md derive from it. To add a setting:
 //
-//  1. Add a [Spec] to one of the table_*.go files.
+//  1. Add a [Spec] to one of the table_*.go files. Its default must leave etcd's flags meaning what they mean in etcd.
+//     Set Shared if the members must agree on it.
 //  2. Use it. Read a fixed setting with Number, Bool or Text of config.Config. Register a tunable one with [Bind];
 //     its owner starts at the default and is passed any start-up value before clients are served.
-//  3. Run go generate ./server/config to update the reference page.
+//  3. Run go generate ./server/config ./deploy to update the reference page and the chart.
 //
 // # The registry
 //

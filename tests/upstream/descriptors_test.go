@@ -29,7 +29,7 @@ const places = `Sluice's codecs skip unknown fields, so a mixed cluster could di
   stages/apply              the effect and the response; raise internal/applyversion if an effect changes
   stages/watch              the encoding of events and watch responses
   server/proxy/ops.go       which rebuilds requests field by field
-Then run this test with -rewrite. See "Following an etcd release" in docs/development.md.`
+Then run this test with -rewrite. go doc ./tests/upstream has the steps.`
 
 var rewrite = flag.Bool("rewrite", false, "write etcd's descriptors to "+knownFile)
 
