@@ -152,6 +152,7 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	sluice, tools, release, dir := testkit.Sluice(t), process.NeedOracle(t), process.NeedRelease(t), t.TempDir()
 	second, third, latest := process.NeedReleases(t)[1], process.NeedReleases(t)[2], process.NeedLatestRelease(t)
 	fourth, fifth, sixth := process.NeedReleases(t)[3], process.NeedReleases(t)[4], process.NeedReleases(t)[5]
+	seventh := process.NeedReleases(t)[6]
 	source := newQuickCluster(t, []string{sluice, sluice, sluice},
 		"--backup-dir="+dir, "--backup-interval=300ms", "--backup-keep=2")
 	check(t, source.Start(t.Context()))
@@ -171,17 +172,18 @@ func TestBackupTakenUnderLoadRestores(t *testing.T) {
 	for name, c := range map[string]struct {
 		tool, programs, flags []string
 	}{
-		"one member":     {sluiceRestore(t), []string{sluice}, nil},
-		"three members":  {sluiceRestore(t), []string{sluice, sluice, sluice}, []string{token}},
-		"mixed cluster":  {sluiceRestore(t), []string{tools.Etcd, release, sluice}, []string{token}},
-		"second release": {[]string{second, "restore"}, []string{second}, nil},
-		"third release":  {[]string{third, "restore"}, []string{third}, nil},
-		"fourth release": {[]string{fourth, "restore"}, []string{fourth}, nil},
-		"fifth release":  {[]string{fifth, "restore"}, []string{fifth}, nil},
-		"sixth release":  {[]string{sixth, "restore"}, []string{sixth}, nil},
-		"rollback":       {[]string{latest, "restore"}, []string{latest}, nil},
-		"etcd, no bump":  {sluiceRestore(t), []string{tools.Etcd}, []string{"--bump-revision=0"}},
-		"etcdutl":        {[]string{tools.Etcdutl, "snapshot", "restore"}, []string{sluice}, nil},
+		"one member":      {sluiceRestore(t), []string{sluice}, nil},
+		"three members":   {sluiceRestore(t), []string{sluice, sluice, sluice}, []string{token}},
+		"mixed cluster":   {sluiceRestore(t), []string{tools.Etcd, release, sluice}, []string{token}},
+		"second release":  {[]string{second, "restore"}, []string{second}, nil},
+		"third release":   {[]string{third, "restore"}, []string{third}, nil},
+		"fourth release":  {[]string{fourth, "restore"}, []string{fourth}, nil},
+		"fifth release":   {[]string{fifth, "restore"}, []string{fifth}, nil},
+		"sixth release":   {[]string{sixth, "restore"}, []string{sixth}, nil},
+		"seventh release": {[]string{seventh, "restore"}, []string{seventh}, nil},
+		"rollback":        {[]string{latest, "restore"}, []string{latest}, nil},
+		"etcd, no bump":   {sluiceRestore(t), []string{tools.Etcd}, []string{"--bump-revision=0"}},
+		"etcdutl":         {[]string{tools.Etcdutl, "snapshot", "restore"}, []string{sluice}, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			restored := newQuickCluster(t, c.programs)

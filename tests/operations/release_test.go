@@ -142,3 +142,59 @@ func TestChangedValueThatAReleaseFoundStaysRefused(t *testing.T) {
 		wantDataLoss(t, errOf(connect(t, "", d).Get(bounded(t), "bad")), "bad")
 	}
 }
+
+func TestNoticeAndRetiredMarkOfAReleaseSurviveTheUpgrade(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	for _, release := range process.NeedReleases(t)[7:] { // those with these files
+		cluster := newQuickCluster(t, []string{release, release, release}, auto, "--strict-reconfig-check")
+		all, d := cluster.Members, cluster.Members[1]
+		spawnAll(t, all...)
+		awaitVoters(t, "", all...)
+		check(t, d.Stop())
+		superseded, replacement := d.Dir, d.Dir+"-root-disk"
+		d.Dir = replacement
+		spawnAll(t, d)
+		awaitVoters(t, "", all...)
+		const notice = "m2 started without its data, and so replaced itself"
+		awaitNotice(t, d, notice)
+		check(t, d.Stop())
+		d.Dir = superseded
+		spawnAll(t, d)
+		wantExitCode(t, d, 1, "below the mount point")
+		cluster.Kill() // without peers, only the mark can stop the member
+
+		for _, member := range all {
+			member.Program = testkit.Sluice(t)
+		}
+		spawnAll(t, d)
+		wantExitCode(t, d, 1, "below the mount point")
+		d.Dir = replacement
+		spawnAll(t, all...)
+		awaitVoters(t, "", all...)
+		awaitNotice(t, d, notice)
+	}
+}
+
+func TestRevisionOfSixteenDigitsNeverFallsInARestore(t *testing.T) {
+	longtest.Only(t)
+	t.Parallel()
+	_, backup := twoBackups(t)
+	dir := t.TempDir()
+	all := autoMembers(t, 1, "--initial-restore="+backup, "--backup-dir="+dir, "--backup-interval=200ms")
+	d := all[0]
+	d.Program = process.NeedReleases(t)[7] // 0.8.0
+	spawnAll(t, d)
+	awaitVoters(t, "", d)
+	before := putRevision(t, connect(t, "", d), "kept")
+	awaitBackup(t, dir, before)
+
+	loseDisks(t, d)
+	d.Program = testkit.Sluice(t)
+	giveFlags(all, latest)
+	spawnAll(t, d)
+	awaitVoters(t, "", d)
+	if after := currentRevision(t, connect(t, "", d)); before < 1e15 || after <= before {
+		t.Errorf("the revision has gone from %d to %d", before, after)
+	}
+}
