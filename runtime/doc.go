@@ -21,5 +21,29 @@
 //   - restore and doctor: creating and examining the files of a stopped member.
 //   - worker and remote: the workers' shared environment, and calls to several peers.
 //
+// # What the table leaves out
+//
+// Tests check the blocking sends in wiring.go, except those to backend-defrag and scrubber, which use plain channels.
+// These connections are not listed there:
+//
+//   - propose has a second goroutine, the forwarder, which makes its blocking send to replicate.
+//   - Callbacks in apply.Config run other components' code on apply's goroutine.
+//   - Stages take four mutexes that belong to others. Every stage that records timestamps, including replicate, takes
+//     that of a tracing.Trail, under which the tracer searches. persist takes that of pacer.Pacer at each sync. apply
+//     takes those of appliedIndex and leases.Suspender; the second is held across a blocking send to expire.
+//   - space.Log.Reclaim deletes old WAL segments outside persist.
+//
+// # Adding a stage
+//
+// Prefer a worker, unless requests pass through it.
+//
+//  1. Model its package on stages/expire: the contract in doc.go, a pure core.go, and a shell that records a
+//     tracing.Stamp for each batch.
+//  2. Give it a meter in newMeters and meters.all, build it in Member.build, and connect it in adapters.go. Add its
+//     mailbox as package mailboxes describes, and its Gates to Member.meterGates.
+//  3. Add it to words.js and map.js in server/web/pipeline/page, and to section 2 of design.md.
+//  4. For a span, follow Persist through package tracing: Trails, Story, parts.go, spans_stages.go and verdict.go. Map
+//     its verdict in internal/cause. No test notices a missing span, so add one to tests/observe.
+//
 // Rule: design.md sections 1 to 3; contract/disk-and-peer.md sections 5 and 7.
 package runtime

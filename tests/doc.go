@@ -2,9 +2,15 @@
 //
 // go doc -all ./bench/process names the variables that select other builds of the programs that they run.
 //
+// # Skips
+//
+// t.Skip is forbidden. process.SkipMissing skips for a missing tool or permission, but fails in CI. external.Need and
+// slow.Test leave a test out of the default form, and longtest.Only also out of the medium one. optional.Tests leaves it
+// out unless its flag is given.
+//
 // # Optional tests
 //
-// Each runs only with its flag:
+// Each runs only with its flag. Run it after changing what it checks:
 //
 //   - tests/conformance -kube: objects, watches and kills under kube-apiserver 1.37, which takes minutes to build, or
 //     SLUICE_KUBE_APISERVER. -kube-compression needs 1.38.

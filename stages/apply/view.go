@@ -75,7 +75,12 @@ func (v *View) Release() {
 //
 // While nobody reads, as on a follower or under writes alone, apply takes the view back before each batch: what it
 // shares with the store may then change without being copied. Who wants to read meanwhile gets the next view after
-// the entry that is being applied.
+// the entry that is being applied. Two rules follow:
+//
+//  1. Within a batch, apply calls share (long in its core) before anything that may be slow, such as logging or deleting
+//     a range. That publishes a view and releases renewal.
+//  2. Callbacks such as Applied, Awaited and PrevWanted must not call View. That would deadlock apply, but only while
+//     nobody else reads.
 type published struct {
 	current atomic.Pointer[View]
 	closed  atomic.Bool
