@@ -40,11 +40,11 @@
 //
 // # Workers
 //
-// A worker is a program in testdata. Its variables are WORKER (its name), ENDPOINTS, POLICY (for gRPC's balancer) and
-// PASSWORD (of the user app, or empty). It lists the prefix /NAME/, and watches it from the next revision with previous
-// values. It holds a lease on /held/NAME, and the lock /locks/NAME if its library has locks. Five times a second, it
-// reads /NAME/key and swaps it by revision. It repeats no call beyond what its library does, and prints one line for
-// each result, which the test checks:
+// A worker is a program in testdata. Its variables are WORKER (its name), ENDPOINTS, VIA (the path, unless it is
+// direct), POLICY (for gRPC's balancer) and PASSWORD (of the user app, or empty). It lists the prefix /NAME/, and
+// watches it from the next revision with previous values. It holds a lease on /held/NAME, and the lock /locks/NAME if
+// its library has locks. Five times a second, it reads /NAME/key and swaps it by revision. It repeats no call beyond
+// what its library does, and prints one line for each result, which the test checks:
 //
 //	listed BYTES       the values under the prefix had this size
 //	got REVISION       the key was last modified at this revision, or is absent if that is 0

@@ -33,7 +33,7 @@ func TestMain(m *testing.M) {
 // access is how a client reaches a cluster.
 type access struct {
 	endpoints []string // host:port
-	proxied   bool     // the endpoints are not those of the members
+	proxy     string   // the name of the path; empty if the endpoints are those of the members
 	password  string   // of appUser; empty without authentication
 	faults    bool     // members will be stopped, so calls may fail
 }

@@ -119,7 +119,7 @@ func (r run) test(t *testing.T, s state, cluster *process.Cluster) {
 	a := access{endpoints: addresses(members...), password: s.password, faults: killsLeader}
 	admin := connect(t, a)
 	if r.path.start != nil {
-		a.endpoints, a.proxied = []string{r.path.start(t, members)}, true
+		a.endpoints, a.proxy = []string{r.path.start(t, members)}, r.path.name
 	}
 
 	running := r.client.start(t, a)

@@ -81,7 +81,7 @@ func startPatroniNode(t *testing.T, name, role string, a access) patroniNode {
 		installed = filepath.Join(dir, "usr")
 	}
 	bin := need(t, filepath.Join(installed, "lib/postgresql/*/bin"))
-	etcd := fmt.Sprintf("hosts: %q, use_proxies: %t", strings.Join(a.endpoints, ","), a.proxied)
+	etcd := fmt.Sprintf("hosts: %q, use_proxies: %t", strings.Join(a.endpoints, ","), a.proxy != "")
 	if a.password != "" {
 		etcd += fmt.Sprintf(", username: %s, password: %s", appUser, a.password)
 	}

@@ -25,8 +25,8 @@ type worker struct {
 func startWorker(t *testing.T, name string, l library, policy string, a access) worker {
 	t.Helper()
 	cmd := l.command(t)
-	cmd.Env = append(cmd.Env,
-		"WORKER="+name, "ENDPOINTS="+strings.Join(a.endpoints, ","), "POLICY="+policy, "PASSWORD="+a.password)
+	cmd.Env = append(cmd.Env, "WORKER="+name, "ENDPOINTS="+strings.Join(a.endpoints, ","), "VIA="+a.proxy,
+		"POLICY="+policy, "PASSWORD="+a.password)
 	return worker{program: startProgram(t, name, cmd, nil), library: l, faults: a.faults}
 }
 
@@ -58,7 +58,8 @@ func (w worker) results(t *testing.T) (r results) {
 	w.mustRun(t)
 	written, refused := 0, -1
 	for line := range strings.Lines(w.read(t, "stdout")) {
-		kind, value, _ := strings.Cut(strings.TrimSpace(line), " ")
+		line = strings.TrimSpace(line)
+		kind, value, _ := strings.Cut(line, " ")
 		number, err := strconv.Atoi(value)
 		switch {
 		case kind == "failed" && w.faults:
@@ -135,8 +136,9 @@ func awaitWork(t *testing.T, workers []worker, checks ...func()) {
 			}
 			r := w.results(t)
 			if r.gets < was.gets+gets || r.renewals == was.renewals || r.events < was.puts+gets {
+				failures := distinct(r.failures[len(was.failures):])
 				return fmt.Errorf("%s is stuck after %d gets, %d renewals, %d events and the failures %q", w.name,
-					r.gets-was.gets, r.renewals-was.renewals, r.events-was.events, distinct(r.failures[len(was.failures):]))
+					r.gets-was.gets, r.renewals-was.renewals, r.events-was.events, failures)
 			}
 			return nil
 		})

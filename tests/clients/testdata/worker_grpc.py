@@ -77,7 +77,8 @@ def main():
     kv.Put(etcdrpc.PutRequest(key=b"/held/" + NAME, lease=lease), **options)
     lock(lease)
     watching.wait()
-    cancel_calls()
+    if os.environ["VIA"] != "haproxy-http":  # HAProxy itself takes these resets for a protocol error
+        cancel_calls()
     for turn in itertools.count():
         try:
             swap()
