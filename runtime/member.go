@@ -266,6 +266,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 	m.changes = &reconfig.Checker{
 		Strict: m.cfg.StrictReconfig, Members: func() *members.Table { return m.apply.Tables().Members },
 		ActiveSince: m.net.ActiveSince, Fenced: m.recovery.PeerFenced, LowOnSpace: m.recovery.LowOnSpace,
+		Behind:  m.recovery.Behind,
 		Checks:  func(id uint64) bool { return m.net.Sluice(id) && m.recovery.PeerChecksChanges(id) },
 		SameURL: address.SameURL, LearnerLimit: m.recovery.CheckLearnerLimit, Log: m.log,
 		Promoted: m.cfg.Metrics.LearnerPromoteSuccesses, NotPromoted: m.cfg.Metrics.LearnerPromoteFailures,

@@ -27,6 +27,7 @@ type Checker struct {
 	ActiveSince func(id uint64) time.Time // of the connection to a peer; zero without one
 	Fenced      func(id uint64) bool
 	LowOnSpace  func(id uint64) bool // optional
+	Behind      func(id uint64) bool // whether its announcements show that it is not live; optional
 	Checks      func(id uint64) bool // whether that member is known to run this check
 	SameURL     func(a, b string) bool
 	// LearnerLimit returns members.ErrTooManyLearners if some member would refuse to add a learner to the table.
@@ -143,7 +144,7 @@ func (c *Checker) voters(r request) (voters []voter) {
 		switch since := c.ActiveSince(m.ID); {
 		case m.ID == local:
 		case r.kind == remove && m.ID == r.subject.ID:
-			v.alive = !removesAbsent
+			v.alive = !removesAbsent && (c.Behind == nil || !c.Behind(m.ID))
 		case r.Forwarded || r.kind == promote || removesAbsent:
 		case r.policy.Strict:
 			v.alive = !since.IsZero() && time.Since(since) >= settledAfter

@@ -59,7 +59,7 @@ func checkStrict(k kind, id uint64, voters []voter) refusal {
 	case k == remove:
 		after, need = count(slices.Concat(voters[:i], voters[i+1:])), quorum(len(voters)-1)
 		sparesFenced = after.sound < before.sound
-		sparesFull = after.roomy < before.roomy
+		sparesFull = after.roomy < before.roomy && !voters[i].fenced // or neither of the two could be removed
 	case k == promote:
 		after.started, after.alive = after.started+1, after.alive+1
 	case len(voters) == 1 && (voters[0].started || k == addLearner):

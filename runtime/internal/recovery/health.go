@@ -40,6 +40,12 @@ func (w *Workers) LowOnSpace(id uint64) bool {
 	return s.Space != nil && s.Space.Low
 }
 
+// Behind reports whether the member id is known to respond without storing the committed entries.
+func (w *Workers) Behind(id uint64) bool {
+	s, ok := w.status(id)
+	return ok && !s.Fenced && !s.Repairing && !(roles.Peer{Connected: true, Status: &s}).Live()
+}
+
 // Refresh requests the status of a peer that has just connected or was not live, because Health would be outdated.
 func (w *Workers) Refresh(ctx context.Context, id uint64) {
 	if s, ok := w.Board.Peer(id); !ok || !w.settled(id) || !(roles.Peer{Connected: true, Status: &s}).Live() {
