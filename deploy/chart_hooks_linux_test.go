@@ -134,6 +134,10 @@ func (u chartUser) applyRenderedHooks() {
 		u.put("kept")
 	}
 	u.want("kept")
+	u = u.release("plain", 1, "hooks: false")
+	u.shell("helm template --skip-tests $NAME $CHART -f $NAME.yaml | kubectl apply -f -")
+	u.put("kept")
+	u.shell("kubectl wait --for=condition=Ready --timeout=1m pod -l app.kubernetes.io/instance=$NAME")
 
 	u.name, u.count = "sluice", 3
 	u.shell("kubectl apply -f $CHART/../kubernetes.yaml")
@@ -144,4 +148,25 @@ func (u chartUser) applyRenderedHooks() {
 	u.want("kept")
 	u.shell("sed s/#ETCD_INITIAL/ETCD_INITIAL/ $CHART/../kubernetes.yaml | kubectl apply -f -")
 	u.wantNoSecondFounding()
+}
+
+// Chart 0.7.0 required a node for each member by default, and had no hooks.
+func (u chartUser) stayApartUnderALimitRange() {
+	must(u.t, create(u.api, u.path("limitranges"), `{apiVersion: v1, kind: LimitRange, metadata: {name: usual},
+  spec: {limits: [{type: Container, min: {cpu: 50m, memory: 64Mi}, maxLimitRequestRatio: {cpu: 10, memory: 2}}]}}`))
+	u.shell("git -C $CHART/../.. -c safe.directory='*' archive " + releases.All()[firstChartRelease()+1].Commit +
+		" deploy/chart | tar -x")
+	u = u.release("store", 3, "")
+	u.shell("helm install $NAME deploy/chart -f $NAME.yaml")
+	u.put("kept")
+	u.shell("helm upgrade $NAME $CHART --reuse-values; helm test $NAME")
+	u.shell(u.commands("Change a value"))
+
+	node := u.shell("kubectl get pod/$POD -o jsonpath={.spec.nodeName}")
+	u.shell("kubectl delete pod -l app.kubernetes.io/component=tool\n" +
+		"kubectl drain --delete-emptydir-data " + node + "; kubectl delete node " + node)
+	u.await("kubectl get pod/$POD -o jsonpath={..message} | grep '0/.* nodes' | grep anti-affinity | grep -v unschedulable")
+
+	u.shell(asHelm + " --set shareNodes=true; kubectl delete pod/$POD")
+	u.want("kept")
 }

@@ -64,6 +64,7 @@ func TestChartReleases(t *testing.T) {
 	scenario("manifest", asHelm, current, chartUser.takeOverTheManifest)
 	scenario("subchart", asHelm, current, chartUser.restoreAnArchiveInASubchart)
 	scenario("causes", asHelm, current, chartUser.learnWhyAnInstallationFails)
+	scenario("apart", asHelm, current, chartUser.stayApartUnderALimitRange)
 	scenario("apply", asHelm, current, chartUser.applyRenderedHooks)
 	scenario("first-runbook", asHelm, first, chartUser.restoreAsTheFirstChartSays)
 	first.tag = released[0].Version

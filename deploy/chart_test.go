@@ -31,6 +31,11 @@ const (
 # It has no TLS, compaction or backups: see the comments in the ConfigMap, and "Kubernetes" in docs/production.md.
 
 `
+	apartHint = `          # In production, uncomment this. Without it, a deleted node's member can move to another member's node.
+          #requiredDuringSchedulingIgnoredDuringExecution:
+          #- topologyKey: kubernetes.io/hostname
+          #  labelSelector: {matchLabels: {app.kubernetes.io/name: sluice}}
+`
 )
 
 // noCluster keeps Helm away from the developer's cluster.
@@ -76,6 +81,7 @@ func TestGeneratedManifestIsCurrent(t *testing.T) {
 	// The manifest is customized with patches, and SLUICE_PREFER_AUTO would silently undo one that sets "existing".
 	text = regexp.MustCompile(`existing}\n.*SLUICE_PREFER_AUTO.*`).ReplaceAllString(text,
 		`auto} # an image up to 0.6.0 needs "existing", or "new" for the first start`)
+	text = strings.Replace(text, "        podAntiAffinity:\n", "        podAntiAffinity:\n"+apartHint, 1)
 	wantGenerated(t, "kubernetes.yaml", manifestHeader+text)
 }
 
@@ -86,7 +92,8 @@ func TestChartHooksAreBoundedPodsThatCanBeRepeated(t *testing.T) {
 			continue
 		}
 		hooks++
-		wantText(t, o.Metadata.Name, o.text, "kind: Pod\n", "activeDeadlineSeconds", "before-hook-creation")
+		wantText(t, o.Metadata.Name, o.text, "kind: Pod\n", "activeDeadlineSeconds", "before-hook-creation",
+			"terminationGracePeriodSeconds: 0")
 		if strings.Contains(o.text, "claimName") || strings.Contains(o.text, "tier") {
 			t.Errorf("%s holds a claim, or has a label that the members repel", o.Metadata.Name)
 		}
@@ -116,6 +123,7 @@ func TestChartReadmeIsShort(t *testing.T) {
 func TestChartRendersOrdinaryValues(t *testing.T) {
 	for value, want := range map[string]string{
 		"replicaCount=5":                    "replicas: 5",
+		"toolResources.requests.cpu=1m":     `resources: {"requests":{"cpu":"1m"}}`,
 		"storage.size=1.5Ti":                "storage: 1.5Ti",
 		"image.repository=host:5000/a":      `"host:5000/a"`,
 		"image.repository=a@sha256:1":       `"a@sha256:1"`,

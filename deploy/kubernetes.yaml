@@ -115,6 +115,10 @@ spec:
       terminationGracePeriodSeconds: 30
       affinity:
         podAntiAffinity:
+          # In production, uncomment this. Without it, a deleted node's member can move to another member's node.
+          #requiredDuringSchedulingIgnoredDuringExecution:
+          #- topologyKey: kubernetes.io/hostname
+          #  labelSelector: {matchLabels: {app.kubernetes.io/name: sluice}}
           preferredDuringSchedulingIgnoredDuringExecution:
           - podAffinityTerm:
               labelSelector:

@@ -17,6 +17,8 @@ updateStrategy: {type: OnDelete} # Or RollingUpdate: README.md says when that is
 # pods cannot run, for example because an injected sidecar never exits. The check skips settings that name files on the
 # members' volumes.
 hooks: true
+# The resources of the hooks and the other helper pods. Empty means requests of 100m and 128Mi, and limits of twice that.
+toolResources: {}
 
 # With "auto", empty members found, join or rejoin the cluster. "existing" forbids all that, even if every volume is lost.
 # Empty means "auto", except that no cluster is founded while a ConfigMap NAME-founded* exists. The pods then show
@@ -36,8 +38,9 @@ resources:
 
 # Members prefer different zones. If two share a node, that node's failure can cost the quorum.
 #   null:  they share only if there are fewer nodes than members. Tainted and drained nodes count as nodes.
+#          Under Helm and Flux, an upgrade keeps the rule of false if the StatefulSet has it.
 #   true:  they also share if the other nodes are tainted or drained.
-#   false: they never share.
+#   false: they never share. Use this in production: with null, a deleted node's member can move to another's node.
 shareNodes: null
 # The members are spread evenly over the values of each of these node labels.
 spreadOver: [kubernetes.io/hostname]

@@ -51,7 +51,7 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   activeDeadlineSeconds: {{ index . 4 }}
-  terminationGracePeriodSeconds: 1
+  terminationGracePeriodSeconds: 0 # Helm does not wait for a deleted hook, and would take its end for the new one's
   {{- include "sluice.pod" $top | nindent 2 }}
 {{- end }}
 

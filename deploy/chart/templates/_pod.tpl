@@ -59,9 +59,11 @@ annotations:
   {{- with .Values.podAnnotations }}{{ toYaml . | nindent 2 }}{{ end }}
 {{- end }}
 
-{{/* A ResourceQuota refuses a container without these. */}}
+{{/* A ResourceQuota refuses a container without these, and a LimitRange one with small requests or far larger limits. */}}
 {{- define "sluice.toolResources" -}}
-resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 500m, memory: 256Mi}}
+resources: {{ with .Values.toolResources }}{{ toJson . }}{{ else -}}
+{requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 200m, memory: 256Mi}}
+{{- end }}
 {{- end }}
 
 {{/* Places a pod on the node of a member, where that member's volume can be mounted. */}}
@@ -72,15 +74,18 @@ affinity:
       - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {statefulset.kubernetes.io/pod-name: {{ . }}}}}
 {{- end }}
 
-{{/* The user's affinity, with the terms that keep members apart. */}}
+{{/* The user's affinity, with the terms that keep members apart. Only shareNodes=true removes a required one. */}}
 {{- define "sluice.affinity" }}
 {{- $affinity := deepCopy (.Values.affinity | default dict) }}
 {{- $apart := $affinity.podAntiAffinity | default dict }}
 {{- $members := dict "matchLabels" (include "sluice.selector" . | fromYaml) }}
 {{- $zone := dict "topologyKey" "topology.kubernetes.io/zone" "labelSelector" $members }}
 {{- $terms := dict "preferred" (dict "weight" 100 "podAffinityTerm" $zone) }}
-{{- if eq (toString .Values.shareNodes) "false" }}
-{{- $_ := set $terms "required" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members) }}
+{{- $node := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $members }}
+{{- $live := include "sluice.live" . | fromJson | dig "spec" "template" "spec" "affinity" "podAntiAffinity" dict }}
+{{- $wasApart := has $node ($live.requiredDuringSchedulingIgnoredDuringExecution | default list) }}
+{{- if kindIs "bool" .Values.shareNodes | ternary (not .Values.shareNodes) $wasApart }}
+{{- $_ := set $terms "required" $node }}
 {{- end }}
 {{- range $kind, $term := $terms }}
 {{- $key := print $kind "DuringSchedulingIgnoredDuringExecution" }}

@@ -38,6 +38,7 @@ const (
 	responseBytesMax                        = 4096
 
 	silentHint = "If a pod is Pending, kubectl describe says why; with too few usable nodes, set shareNodes=true. " +
+		"If it runs, a NetworkPolicy may block this pod, which has the label app.kubernetes.io/component=tool. " +
 		"Otherwise kubectl logs has the cause."
 )
 
