@@ -33,11 +33,12 @@ type site struct {
 	t        *testing.T
 	home     string // the working directory on all machines, so nothing needs to be copied
 	path     string
-	replaced []string // pairs of the page's text and the test's
+	replaced []string           // pairs of the page's text and the test's
+	members  map[string]service // by their machines' directories
 }
 
 func newSite(t *testing.T) *site {
-	s, bin := &site{t: t, home: t.TempDir()}, t.TempDir()
+	s, bin := &site{t: t, home: t.TempDir(), members: map[string]service{}}, t.TempDir()
 	s.path = bin + ":" + os.Getenv("PATH")
 	must(t, os.Symlink(testkit.Sluice(t), filepath.Join(bin, "sluice")))
 	must(t, os.Symlink(process.NeedOracle(t).Etcdctl, filepath.Join(bin, "etcdctl")))
@@ -98,17 +99,25 @@ func (s *site) await(root, commands string) (out string) {
 	return out
 }
 
+// service is a running program.
+type service struct {
+	cmd  *exec.Cmd
+	log  func() string
+	stop func() // returns once the program has ended
+}
+
 // serve runs a service until the test ends.
-func (s *site) serve(env []string, program string, args ...string) {
+func (s *site) serve(env []string, program string, args ...string) service {
 	cmd := exec.Command(program, args...)
 	cmd.Env = env
-	log, _ := (&user{t: s.t}).background(cmd)
+	log, stop := (&user{t: s.t}).background(cmd)
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			s.t.Logf("%s:\n%s", program, log())
 		}
 		_ = cmd.Process.Kill() // quicker than an orderly stop; it may have ended
 	})
+	return service{cmd, log, stop}
 }
 
 // startMember sets up the nth member, and starts it as the unit would. It returns the machine's directory.
@@ -119,7 +128,7 @@ func (s *site) startMember(n int, naming, setup string) string {
 	env := strings.Fields(string(read(s.t, root+"/etc/sluice/sluice.env")))
 	env = append(env, "ETCD_DATA_DIR="+root+"/var/lib/sluice", "RUNTIME_DIRECTORY="+root)
 	env = append(env, "ETCD_ELECTION_TIMEOUT=5000") // so that a busy machine fails no command with a leader change
-	s.serve(env, testkit.Sluice(s.t))
+	s.members[root] = s.serve(env, testkit.Sluice(s.t))
 	return root
 }
 
@@ -145,7 +154,10 @@ func TestReleasedProductionPageStillWorks(t *testing.T) {
 	followProduction(t, testkit.ReleasedFile(t, releases.Latest(), "docs/production.md"))
 }
 
-func followProduction(t *testing.T, page string) {
+// productionCommands is the page's blocks of commands.
+type productionCommands struct{ certificates, naming, setup, users, use, monitoring, drill string }
+
+func parseProduction(t *testing.T, page string) productionCommands {
 	var blocks []string
 	for _, match := range shellBlock.FindAllStringSubmatch(page, -1) {
 		blocks = append(blocks, match[1])
@@ -153,29 +165,31 @@ func followProduction(t *testing.T, page string) {
 	if len(blocks) != 7 {
 		t.Fatalf("the page has %d blocks of commands, but the test runs 7", len(blocks))
 	}
-	certificates, naming, setup, users, use, monitoring, drill :=
-		blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5], blocks[6]
+	return productionCommands{blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5], blocks[6]}
+}
 
+func followProduction(t *testing.T, text string) {
+	page := parseProduction(t, text)
 	need(t, "openssl", "age-keygen", "prometheus", "promtool")
 	s, workstation := newSite(t), t.TempDir()
 	s.replaced = append(s.replaced, "https://s3.example.com", process.NeedS3(t).Endpoint)
-	s.run(workstation, certificates)
+	s.run(workstation, page.certificates)
 	var members []string
 	for n := 1; n <= 3; n++ {
-		members = append(members, s.startMember(n, naming, setup))
+		members = append(members, s.startMember(n, page.naming, page.setup))
 	}
-	api := s.startPrometheus(monitoring)
-	s.run(workstation, users)
+	api := s.startPrometheus(page.monitoring)
+	s.run(workstation, page.users)
 	// A member may lag behind the new users. A slow sync is a finding, which makes the status's exit code 1.
-	exports := strings.Join(exportLine.FindAllString(users, -1), "")
-	s.await(workstation, exports+strings.TrimSpace(use)+" | grep 'Live voters: 3 of 3'")
+	exports := strings.Join(exportLine.FindAllString(page.users, -1), "")
+	s.await(workstation, exports+strings.TrimSpace(page.use)+" | grep 'Live voters: 3 of 3'")
 	s.run(workstation, "grep /app/greeting first.db")
 	s.wantStrangersRefused(workstation)
 
 	for _, root := range members {
 		s.await(root, "rm -rf from-backup; sluice restore /var/backups/sluice/*.db --data-dir from-backup")
 	}
-	s.await(workstation, "rm -rf drill\n"+drill+"grep /app/greeting drill/member/snap/db")
+	s.await(workstation, "rm -rf drill\n"+page.drill+"grep /app/greeting drill/member/snap/db")
 
 	query := api + "query?query=" + url.QueryEscape(`count(sluice_build_info and on (instance) up{job="etcd"} == 1)`)
 	scrapesAll := func() bool { return strings.Contains(get(query), `,"3"]`) }
