@@ -4,11 +4,12 @@
 //
 // open.go has the steps of a start. member.go builds the stages, components.go the workers around them, and
 // admission.go the chain that admits a write. wiring.go lists every goroutine and its outgoing edges; both Start and
-// Edges read that table. The logic lives in internal packages:
+// Edges read that table. internal/datadir lists the files that a member adds to etcd's. The logic lives in internal packages:
 //
 //   - bootstrap: opening and recovering the data directory, creating or joining a cluster.
 //   - join: founding, joining or waiting under --initial-cluster-state=auto.
 //   - restorable: the saved states, and the check that a total loss would bring the cluster back.
+//   - notice and retired: what a start tells the operator, and the mark of an outdated directory.
 //   - compat: recognizing the data and peers of an etcd that is too old.
 //   - quota: the prefix quotas.
 //   - leadership: transfers, failover and the exit of a removed member.

@@ -43,7 +43,9 @@ var (
 func newCluster(t *testing.T, programs ...string) *process.Cluster {
 	t.Helper()
 	flags := []string{"--bcrypt-cost=4", "--strict-reconfig-check=false"}
-	return testkit.Describe(t, testkit.Spec{Programs: programs, Dir: testkit.ShortDir(t), Flags: flags})
+	c := testkit.Describe(t, testkit.Spec{Programs: programs, Dir: testkit.ShortDir(t), Flags: flags})
+	t.Cleanup(func() { wantOnlyKnownFiles(t, c.Members) })
+	return c
 }
 
 func startCluster(t *testing.T, programs ...string) *process.Cluster {

@@ -9,12 +9,13 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/internal/datadir"
 	"sluice/internal/durable"
 )
 
 const (
 	dirMode   = 0o700
-	probeName = ".sluice-probe"
+	probeName = datadir.WriteProbe
 )
 
 // makeDirs creates the directories that are missing. Those that exist are used as they are. Only the ones that hold

@@ -11,6 +11,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
+	"sluice/internal/datadir"
 	"sluice/internal/durable"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -28,17 +29,17 @@ type Place struct {
 }
 
 // StagingDir is where a founder prepares the first state.
-func (c *Config) StagingDir() string { return filepath.Join(c.SnapDir, ".founding") }
+func (c *Config) StagingDir() string { return filepath.Join(c.SnapDir, datadir.Founding) }
 
-func (c *Config) ticketPath() string { return filepath.Join(c.SnapDir, ".ticket") }
+func (c *Config) ticketPath() string { return filepath.Join(c.SnapDir, datadir.Ticket) }
 
 // Ticket returns a random text that stays on this disk until the member has a log, or until it is renewed.
 func (c *Config) Ticket(renew bool) (string, error) {
-	if stored, _ := os.ReadFile(c.ticketPath()); len(stored) > 0 && !renew {
+	if stored, _, _ := datadir.Read(c.SnapDir, datadir.Ticket); len(stored) > 0 && !renew {
 		return string(stored), nil
 	}
 	ticket := rand.Text()
-	return ticket, durable.WriteFile(c.ticketPath(), c.ticketPath()+".tmp", []byte(ticket), 0o600)
+	return ticket, datadir.Write(c.SnapDir, datadir.Ticket, []byte(ticket))
 }
 
 // CheckJoinable returns an error unless the cluster of p has a version that this member can join.

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"google.golang.org/protobuf/proto"
 
+	"sluice/internal/datadir"
 	"sluice/runtime/internal/snapshots"
 	"sluice/stages/apply/members"
 	"sluice/stages/persist/wal"
@@ -23,7 +24,7 @@ const (
 	// rulesMarker is the file in the member directory that holds applyRules. The name is deliberate: etcd and the
 	// first Sluice release create and delete it at every start to test for write access. The marker therefore
 	// disappears on a rollback, and the next upgrade is detected like the first.
-	rulesMarker = ".touch"
+	rulesMarker = datadir.ApplyRules
 )
 
 // Reconcile makes the log consistent with the database, whose membership is table.

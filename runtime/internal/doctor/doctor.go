@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"sluice/internal/datadir"
 	"sluice/internal/dbcheck"
 	"sluice/runtime/internal/bootstrap"
 	"sluice/runtime/internal/fence"
@@ -85,7 +86,7 @@ func hasRun(db database, c bootstrap.Config) bool {
 	files, _ := os.ReadDir(c.WAL.Dir)
 	return db.damage != nil || db.facts.Index > 0 ||
 		snap.Open(snap.Config{Path: c.SnapDir}).NewestName().Index > 0 ||
-		slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() == ".synced.tmp" })
+		slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() == datadir.Watermark })
 }
 
 func errNoMember(dataDir string) error {

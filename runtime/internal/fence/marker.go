@@ -11,14 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 	"sluice/stages/persist/wal"
 )
 
 const (
-	// markerName lies beside the database, in the only directory that a member is known to be able to write to. etcd
-	// and older releases skip files there that are neither a database nor a snapshot.
-	markerName    = "fence"
 	markerVersion = 1
 	// markerBytesMax bounds how much of a damaged marker is read.
 	markerBytesMax = 1 << 20
@@ -79,8 +76,9 @@ func (m Marker) Precautionary() bool {
 		m.Reason == Damaged && !strings.HasPrefix(m.Detail, OutvotedDetail)
 }
 
-// Path returns the path of the marker in a member's snapshot directory.
-func Path(snapDir string) string { return filepath.Join(snapDir, markerName) }
+// Path returns the path of the marker in a member's snapshot directory, the only one that a member is known to be
+// able to write to.
+func Path(snapDir string) string { return filepath.Join(snapDir, datadir.Fence) }
 
 // Read returns the marker in snapDir. A marker that cannot be read or has an unknown version still fences the member:
 // Read then returns the reason Unreadable, with the cause as its detail.
@@ -121,7 +119,7 @@ func Write(snapDir string, m Marker) error {
 	m.Version = markerVersion
 	data, err := json.MarshalIndent(m, "", "  ")
 	if err == nil {
-		err = durable.WriteFile(Path(snapDir), Path(snapDir)+".new", append(data, '\n'), 0o600)
+		err = datadir.Write(snapDir, datadir.Fence, append(data, '\n'))
 	}
 	if err != nil {
 		return fmt.Errorf("write fence marker: %w", err)
@@ -140,11 +138,7 @@ func touch(snapDir string) error {
 
 // Remove durably removes the marker in snapDir, if there is one.
 func Remove(snapDir string) error {
-	err := os.Remove(Path(snapDir))
-	if err == nil {
-		err = wal.Disk{}.SyncDir(snapDir)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := datadir.Remove(snapDir, datadir.Fence); err != nil {
 		return fmt.Errorf("remove fence marker: %w", err)
 	}
 	return nil

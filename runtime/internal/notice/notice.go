@@ -5,23 +5,17 @@
 package notice
 
 import (
-	"encoding/json"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
 	"sluice/internal/condition"
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 	"sluice/internal/meter"
 )
 
-const (
-	fileName  = "notice"
-	standsFor = 24 * time.Hour
-)
+const standsFor = 24 * time.Hour
 
 type record struct {
 	Cluster uint64    `json:"cluster"`
@@ -31,11 +25,7 @@ type record struct {
 
 // Post stores a notice about a cluster. text continues the member's name. A failure is only logged.
 func Post(log *zap.Logger, snapDir string, cluster uint64, text string) {
-	content, err := json.Marshal(record{cluster, time.Now().UTC(), text})
-	if path := filepath.Join(snapDir, fileName); err == nil {
-		err = durable.WriteFile(path, path+".tmp", content, 0o600)
-	}
-	if err != nil {
+	if err := datadir.WriteJSON(snapDir, datadir.Notice, record{cluster, time.Now().UTC(), text}); err != nil {
 		log.Warn("cannot store a notice", zap.String("text", text), zap.Error(err))
 	}
 }
@@ -47,14 +37,13 @@ func Show(log *zap.Logger, snapDir string, cluster uint64, conditions *condition
 		Help: "When this member founded, restored or forced its cluster, or replaced a member; otherwise 0.",
 	}))
 	var r record
-	content, _ := os.ReadFile(filepath.Join(snapDir, fileName))
-	if json.Unmarshal(content, &r) != nil || r.Cluster != cluster {
+	if found, err := datadir.ReadJSON(snapDir, datadir.Notice, &r); !found || err != nil || r.Cluster != cluster {
 		return
 	}
 	posted.Set(float64(r.Time.Unix()))
 	c := condition.Notice.At(condition.Info, "At %s, {member} %s", r.Time.Format(time.RFC3339), r.Text)
 	stands := func() bool { return time.Since(r.Time).Abs() < standsFor }
-	conditions.Probe(fileName, func() []condition.Condition { return condition.If(stands(), c) })
+	conditions.Probe(datadir.Notice, func() []condition.Condition { return condition.If(stands(), c) })
 	if stands() {
 		log.Warn("notice", zap.Time("since", r.Time), zap.String("text", "This member "+r.Text))
 	}

@@ -8,13 +8,14 @@ import (
 	"slices"
 	"syscall"
 
+	"sluice/internal/datadir"
 	"sluice/internal/durable"
 	"sluice/stages/persist/wal"
 )
 
 const (
-	stagingName    = ".restore.tmp"
-	walStagingName = ".restore-wal.tmp" // differs because the log's directory may be the data directory
+	stagingName    = datadir.Restoring
+	walStagingName = datadir.RestoringLog
 	databaseName   = "db"
 	dirMode        = 0o700
 )

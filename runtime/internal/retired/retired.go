@@ -4,14 +4,12 @@ package retired
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 	"sluice/runtime/internal/leadership"
 )
 
@@ -21,6 +19,7 @@ var (
 		"itself under a new ID. Newer data may lie below the mount point, or in another --data-dir")
 	ErrRolledBack = errors.New("this data directory lacks log entries that the member had acknowledged, as after a " +
 		"rollback to an older copy")
+	ErrUnreadable = errors.New("this data directory may be out of date, because it has a retired mark that cannot be read")
 )
 
 // Directory identifies a member's data.
@@ -36,24 +35,27 @@ type mark struct {
 }
 
 // Path returns the mark's file.
-func (d Directory) Path() string { return filepath.Join(d.SnapDir, "retired") }
+func (d Directory) Path() string { return filepath.Join(d.SnapDir, datadir.Retired) }
 
 // retire marks the directory for one of the reasons above. It returns failure, which has stopped the member, with an
 // explanation.
 func (d Directory) retire(reason, failure error) error {
-	content, err := json.Marshal(mark{d, errors.Is(reason, ErrSuperseded)})
-	if err == nil {
-		err = durable.WriteFile(d.Path(), d.Path()+".tmp", content, 0o600)
-	}
+	err := datadir.WriteJSON(d.SnapDir, datadir.Retired, mark{d, errors.Is(reason, ErrSuperseded)})
 	return errors.Join(fmt.Errorf("%w; %w", failure, d.explain(reason)), err)
 }
 
 // Reason returns why the directory is marked, or nil. It ignores the mark of another member.
 func (d Directory) Reason() error {
 	var m mark
-	content, _ := os.ReadFile(d.Path())
+	found, err := datadir.ReadJSON(d.SnapDir, datadir.Retired, &m)
 	switch {
-	case json.Unmarshal(content, &m) != nil || m.MemberID != d.MemberID || m.ClusterID != d.ClusterID:
+	case !found:
+		return nil
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrUnreadable, err)
+	case m.MemberID == 0:
+		return ErrUnreadable
+	case m.MemberID != d.MemberID || m.ClusterID != d.ClusterID:
 		return nil
 	case m.Superseded:
 		return ErrSuperseded

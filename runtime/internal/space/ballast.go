@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"sluice/internal/datadir"
 	"sluice/stages/persist/snap"
 	"sluice/stages/persist/wal"
 )
@@ -12,7 +13,7 @@ import (
 const (
 	ballastBytesMax = 4 * mebibyte
 	// logBallastName ends in .tmp, so that etcd ignores it.
-	logBallastName = ".ballast.tmp"
+	logBallastName = datadir.LogBallast
 )
 
 // ballast is a file without content that holds space for an emergency. The reserve is only a number, so another

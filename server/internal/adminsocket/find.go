@@ -13,13 +13,17 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"sluice/internal/datadir"
 )
 
 // Name is the name of the link in the data directory, and of the socket in a runtime directory.
-const Name = "admin.sock"
+const Name = datadir.AdminLink
 
 // pathFile returns the file that holds the socket's path.
-func pathFile(dataDir string) string { return filepath.Join(dataDir, "member", "admin-socket") }
+func pathFile(dataDir string) string {
+	return filepath.Join(dataDir, "member", datadir.AdminSocketPath)
+}
 
 // Dial connects to the socket of a data directory. The directory's path may be longer than a socket address.
 func Dial(ctx context.Context, dataDir string) (net.Conn, error) {

@@ -8,10 +8,12 @@ import (
 	"path/filepath"
 
 	"go.uber.org/zap"
+
+	"sluice/internal/datadir"
 )
 
 // watermarkName ends in .tmp, so that etcd ignores the file without a warning.
-const watermarkName = ".synced" + suffixTemp
+const watermarkName = datadir.Watermark
 
 // watermark is a file that holds a position up to which the log is durable. It reveals damage that leaves no mark to
 // find: a zeroed or truncated tail, or a missing last segment.

@@ -2,32 +2,21 @@ package archive
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"time"
 
 	"sluice/internal/archive/format"
+	"sluice/internal/datadir"
 	"sluice/runtime/internal/remote"
 	"sluice/stages/apply/members"
-	"sluice/stages/persist/wal"
 )
 
 // historyFile holds the history's name. A cluster ID would not do: unrelated clusters can have the same one, and so can
 // a restored cluster. A restore by any tool leaves no such file, and a member without one learns the name from a peer.
-const historyFile = "archive"
+const historyFile = datadir.Timeline
 
 // ForgetHistory makes the member with this snapshot directory start a new history, unless a peer has one.
-func ForgetHistory(snapDir string) error {
-	if err := os.Remove(filepath.Join(snapDir, historyFile)); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err != nil {
-		return err
-	}
-	return wal.Disk{}.SyncDir(snapDir)
-}
+func ForgetHistory(snapDir string) error { return datadir.Remove(snapDir, historyFile) }
 
 // owns reports whether this member can write to the history of that name.
 func (s *Stage) owns(name string) bool {

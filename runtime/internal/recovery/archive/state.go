@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -15,12 +13,12 @@ import (
 	"go.uber.org/zap"
 
 	"sluice/internal/archive/format"
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 	"sluice/runtime/internal/announce"
 )
 
 // stateFile is beside historyFile, which release 0.3.0 expects to hold nothing but a name.
-const stateFile = "archive.json"
+const stateFile = datadir.ArchiveState
 
 // saved is the state that lasts across restarts.
 type saved struct {
@@ -40,12 +38,11 @@ type saved struct {
 // load restores the core's state. A missing or damaged file at worst starts a new history and delays pruning.
 func (s *Stage) load(log Log) {
 	c, directory := &s.core, directoryID(s.cfg.SnapDir)
-	text, _ := os.ReadFile(filepath.Join(s.cfg.SnapDir, historyFile))
+	text, _, _ := datadir.Read(s.cfg.SnapDir, historyFile)
 	if name := strings.TrimSpace(string(text)); s.owns(name) {
 		c.history = name
 	}
-	text, _ = os.ReadFile(filepath.Join(s.cfg.SnapDir, stateFile))
-	if json.Unmarshal(text, &s.saved) != nil {
+	if found, err := datadir.ReadJSON(s.cfg.SnapDir, stateFile, &s.saved); !found || err != nil {
 		s.saved = saved{Directory: directory, Used: c.history != ""}
 	}
 	if c.history != "" && !sameDirectory(s.saved.Directory, directory) {
@@ -80,10 +77,7 @@ func (s *Stage) save() {
 		History: c.history, Directory: directoryID(s.cfg.SnapDir), Keys: c.keys, Encrypted: c.encrypted, Used: c.used,
 		Wanted: c.wanted, Ages: announce.Ages(c.ages), Keeps: c.keeps, Location: s.location,
 	}
-	write := func(file string, data []byte) error {
-		path := filepath.Join(s.cfg.SnapDir, file)
-		return durable.WriteFile(path, path+".tmp", append(data, '\n'), 0o600)
-	}
+	write := func(file string, data []byte) error { return datadir.Write(s.cfg.SnapDir, file, append(data, '\n')) }
 	data, err := json.Marshal(s.saved)
 	if err == nil && c.history != old.History { // first, or a crash would make a copy look like the original
 		if err = write(historyFile, []byte(c.history)); c.history != "" {

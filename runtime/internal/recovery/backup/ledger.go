@@ -1,17 +1,14 @@
 package backup
 
 import (
-	"encoding/json"
-	"errors"
-	"io/fs"
-	"os"
+	"path/filepath"
 	"slices"
 
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 )
 
 // LedgerName is the name of the ledger in a member's snap directory.
-const LedgerName = "backups"
+const LedgerName = datadir.Backups
 
 // ledger records in the data directory which backups it has produced. Their names cannot show that: unrelated clusters
 // with the same peer URLs and token have the same member IDs. They would also share the marker files, so the ledger
@@ -25,14 +22,8 @@ type ledger struct {
 }
 
 func (l *ledger) load() error {
-	text, err := os.ReadFile(l.path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return json.Unmarshal(text, l)
+	_, err := datadir.ReadJSON(filepath.Dir(l.path), filepath.Base(l.path), l)
+	return err
 }
 
 // owns reports whether the ledger lists f. Without a ledger, the member ID alone decides.
@@ -44,9 +35,5 @@ func (l *ledger) update(change func()) error {
 		return nil
 	}
 	change()
-	text, err := json.Marshal(l)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(l.path, l.path+tempSuffix, text, 0o600)
+	return datadir.WriteJSON(filepath.Dir(l.path), filepath.Base(l.path), l)
 }

@@ -12,11 +12,7 @@ package integrity
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -28,14 +24,13 @@ import (
 
 	"sluice/internal/changed"
 	"sluice/internal/condition"
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 	"sluice/runtime/internal/fence"
 	"sluice/runtime/internal/worker"
 )
 
 const (
-	// fileName lies beside the database. etcd and older releases ignore it.
-	fileName = "changed-values"
+	fileName = datadir.ChangedValues
 	// knownMax bounds the list. Further values are refused like the others, but only until a restart.
 	knownMax = 1000
 	// behindReviews is for how long voters must be behind to lift a fence. They briefly seem so at a change of leader.
@@ -84,11 +79,7 @@ var _ changed.Auditor = (*Guard)(nil)
 
 // Read returns the changed values that a member has recorded in its snapshot directory.
 func Read(snapDir string) (known []changed.Value, err error) {
-	data, err := os.ReadFile(filepath.Join(snapDir, fileName))
-	if err == nil {
-		err = json.Unmarshal(data, &known)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err := datadir.ReadJSON(snapDir, fileName, &known); err != nil {
 		return known, fmt.Errorf("read %s: %w", fileName, err)
 	}
 	return known, nil
@@ -207,16 +198,9 @@ func (g *Guard) set(known []changed.Value) {
 
 func (g *Guard) save(known []changed.Value) error {
 	if len(known) == 0 {
-		if err := os.Remove(g.path()); !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		return nil
+		return datadir.Remove(g.cfg.SnapDir, fileName)
 	}
-	data, err := json.Marshal(known)
-	if err != nil {
-		return err
-	}
-	return durable.WriteFile(g.path(), g.path()+".new", data, 0o600)
+	return datadir.WriteJSON(g.cfg.SnapDir, fileName, known)
 }
 
 // adjustFence raises or lifts the fence as the other voters' states require. The caller holds mu.

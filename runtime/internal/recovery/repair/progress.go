@@ -9,11 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"sluice/internal/datadir"
 	"sluice/runtime/internal/fence"
 )
 
 // OldDatabase returns the path at which a repair keeps the database that it has replaced.
-func OldDatabase(snapDir string) string { return filepath.Join(snapDir, "db.before-repair") }
+func OldDatabase(snapDir string) string { return filepath.Join(snapDir, datadir.BeforeRepair) }
 
 // checkFirst refuses a repair while the database that an earlier one replaced is still there.
 func checkFirst(snapDir string) error {

@@ -18,7 +18,7 @@ import (
 
 	"go.uber.org/zap"
 
-	"sluice/internal/durable"
+	"sluice/internal/datadir"
 	"sluice/runtime/settings"
 	"sluice/runtime/shares"
 	"sluice/stages/persist/wal"
@@ -26,7 +26,7 @@ import (
 
 const (
 	// Name is the file's name. It holds a JSON object of names and values.
-	Name = "sluice-settings.json"
+	Name = datadir.Settings
 	// TempName is the file's name while it is written. A crash can leave it behind.
 	TempName = Name + ".tmp"
 )
@@ -181,7 +181,7 @@ func (f *File) write(saved map[string]string) error {
 	if err != nil {
 		return err
 	}
-	return durable.WriteFile(f.path(), filepath.Join(filepath.Dir(f.path()), TempName), append(data, '\n'), 0o600)
+	return datadir.Write(filepath.Dir(f.path()), Name, append(data, '\n'))
 }
 
 // remove deletes the file that is in use last, so that it never uncovers an outdated one.
