@@ -14,6 +14,8 @@
 // What a setting costs depends on the disk. To make results comparable between machines, strace delays every sync by
 // as much as a network disk takes; -sync-delay 0 turns that off.
 //
+// After a change to verdicts or advice, run both forms, the trials with new seeds.
+//
 //	go run ./bench/advice
 //	go run ./bench/advice -set batch-propose=1 -harmless mailbox-apply=1 -v
 package main

@@ -73,5 +73,9 @@
 //	go test ./tests/deterministic -run PacedJobs -pacer-seeds 10000
 //	go test ./tests/deterministic -run 'Safeguards|PlantedBugs' -mutants -v
 //
+// The long form runs 600 seeds. A seed replays the same run on the same source:
+//
+//	go test ./tests/deterministic -run StaysSafe -seed 17 -seeds 1 -print-trace
+//
 // The archive has its own simulation, in runtime/internal/recovery/archive.
 package deterministic
