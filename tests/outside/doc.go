@@ -20,15 +20,17 @@
 //   - robust: etcd's robustness scenarios, with each fault that needs no failpoint.
 //   - kubernetes: the packages cacher, etcd3, factory and registry of k8s.io/apiserver.
 //
-// The modules in etcd/ and kubernetes/ pin the versions. The first run compiles them, which takes several minutes.
+// The modules in the subdirectories pin the versions. The first run compiles them, which takes several minutes. After
+// that, a complete run takes about 35 minutes on two cores.
 //
 // # Results
 //
 // testdata/failures.txt lists each test that fails, with its reason and its place in docs/differences.md.
 // testdata/skips.txt lists the tests that skip cases on etcd too. Any other failure or skip fails the run, and so does
-// a listed test that passes, or a name that selects nothing.
+// a listed test that passes (as on etcd), or a name that selects nothing.
 //
-// The logs of unexpected results are kept in CI_LOGS, or else in a new temporary directory, which the run prints.
+// The logs of unexpected results are kept in CI_LOGS, or else in a new temporary directory, which the run prints. A
+// failed robustness scenario also leaves its history and data directories there.
 //
 // # Isolation
 //

@@ -42,8 +42,7 @@ func (s *builtSuite) execute(ctx context.Context, limit time.Duration, flags, en
 	args = append(args, "sh", "-c", setup, "sh", s.binary, "-test.timeout="+limit.String())
 	cmd := exec.CommandContext(ctx, "unshare", append(args, flags...)...)
 	cmd.Dir = filepath.Join(root, "tests", "suite")
-	tmp := filepath.Join(root, "t")
-	cmd.Env = append(cmd.Environ(), "TMPDIR="+tmp, "RESULTS_DIR="+tmp, "SLUICE_PROGRAM="+s.server)
+	cmd.Env = append(cmd.Environ(), "TMPDIR="+filepath.Join(root, "t"), "SLUICE_PROGRAM="+s.server)
 	cmd.Env = append(cmd.Env, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	text, err := cmd.CombinedOutput()

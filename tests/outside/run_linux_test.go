@@ -33,7 +33,8 @@ const (
 )
 
 // timed matches the tests that assert a latency, or that need both cores to meet a deadline.
-var timed = regexp.MustCompile(`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation)$`)
+var timed = regexp.MustCompile(
+	`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|CtlV3AuthFromKeyPerm)$`)
 
 func TestMain(m *testing.M) {
 	optional.Tests("outside", "TestOutsideSuites")
@@ -138,14 +139,17 @@ func (r runner) runAll(ctx context.Context, all []*job, width int, note string) 
 	testkit.Check(r.t, pool.Wait())
 }
 
-// run runs one test and prints its line. It returns an error only after an interrupt, or if the log cannot be kept.
+// run runs one test and prints its line. It returns an error only after an interrupt, or if writing to the logs fails.
 func (r runner) run(ctx context.Context, j *job, note string) error {
 	limit, listed := timeout, r.expected.failures[j.name]
 	if listed.hangs {
 		limit = hangTimeout
 	}
+	// A robustness scenario saves its history and data directories there.
+	report := filepath.Join(r.logs, strings.NewReplacer("/", ".", " ", "-").Replace(strings.TrimSpace(j.name+" "+note)))
+	env := append(strings.Fields(listed.setting), "RESULTS_DIR="+report)
 	start := time.Now()
-	output, err := j.suite.execute(ctx, limit, j.suite.flags(j.name), strings.Fields(listed.setting))
+	output, err := j.suite.execute(ctx, limit, j.suite.flags(j.name), env)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -156,10 +160,9 @@ func (r runner) run(ctx context.Context, j *job, note string) error {
 	line := strings.TrimSpace(fmt.Sprintf("%-7s %s %.1fs %s", j.status(), j.name, time.Since(start).Seconds(), note))
 	if len(j.surprises) == 0 {
 		fmt.Println(line)
-		return nil
+		return os.RemoveAll(report)
 	}
-	file := strings.NewReplacer("/", ".", " ", "-").Replace(strings.TrimSpace(j.name + " " + note))
-	log := filepath.Join(r.logs, file+".log")
+	log := report + ".log"
 	fmt.Printf("%s, log: %s\n", line, log)
 	return os.WriteFile(log, fmt.Appendf(nil, "%s\nerror of the process: %v\n", output, err), 0o644)
 }

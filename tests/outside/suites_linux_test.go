@@ -25,9 +25,10 @@ const (
 type suite struct {
 	name, module, pkg, tags string
 
-	older bool   // the tests find etcd 3.6
-	only  string // regular expression for the tests that belong to the suite; empty for all
-	omit  string // regular expression for the subtests that do not
+	older func(*testing.T) string // provides etcd 3.6; nil if the tests must not find it
+
+	only string // regular expression for the tests that belong to the suite; empty for all
+	omit string // regular expression for the subtests that do not
 }
 
 // mixedTests are the common tests that have cases with etcd 3.6.
@@ -35,18 +36,26 @@ const mixedTests = `^Test(KV(Put|Get|GetStream|Delete)|LeaseGrant\w+|Member(Add|
 	`Txn(Succ|Fail)|User(Add_\w+|ChangePassword|Delete|List)|VerifyHashKVAfter\w+|WaitLeader|Watch)$`
 
 var suites = []suite{
-	{name: "e2e", module: "etcd", pkg: etcdTests + "/e2e", tags: "e2e", older: true},
+	{name: "e2e", module: "etcd", pkg: etcdTests + "/e2e", tags: "e2e", older: usualOlder},
 	{name: "common", module: "etcd", pkg: etcdTests + "/common", tags: "e2e"},
 	{
-		name: "mixed", module: "etcd", pkg: etcdTests + "/common", tags: "e2e", older: true,
+		name: "mixed", module: "etcd", pkg: etcdTests + "/common", tags: "e2e", older: usualOlder,
 		only: mixedTests, omit: `(NoTLS|PeerTLS_and_ClientTLS|PeerAutoTLS_and_ClientAutoTLS)`,
 	},
-	{name: "proxy", module: "etcd", pkg: etcdTests + "/e2e", tags: "e2e,cluster_proxy", older: true},
-	{name: "robust", module: "etcd", pkg: "./robustness", older: true, only: `^Test(Exploratory|Mixed|Regression)/`},
+	{name: "proxy", module: "etcd", pkg: etcdTests + "/e2e", tags: "e2e,cluster_proxy", older: usualOlder},
+	{
+		name: "robust", module: "etcd", pkg: "./robustness", older: patchedOlder,
+		only: `^Test(Exploratory|Mixed|Regression)/`,
+	},
 	{name: "kubernetes/cacher", module: "kubernetes", pkg: apiserver + "storage/cacher"},
 	{name: "kubernetes/etcd3", module: "kubernetes", pkg: apiserver + "storage/etcd3"},
 	{name: "kubernetes/factory", module: "kubernetes", pkg: apiserver + "storage/storagebackend/factory"},
 	{name: "kubernetes/registry", module: "kubernetes", pkg: apiserver + "registry/generic/registry"},
+}
+
+// predecessors has the tests that depend on global state, each with an earlier test of its package that sets it.
+var predecessors = map[string]string{
+	"kubernetes/cacher/TestWatchListIsSynchronisedWhenNoEventsFromStoreReceived": "TestInitialEventsEndBookmark",
 }
 
 // builtSuite is a suite that is ready to run.
@@ -56,19 +65,27 @@ type builtSuite struct {
 	links          map[string]string // files that the tests expect in a checkout of etcd, and their real paths
 }
 
-// build compiles the suite into the user's cache directory, and provides the programs and files that it needs.
-func (s suite) build(t *testing.T) *builtSuite {
+// quickBuild has the flags for code that shares few packages with other builds. It compiles faster without inlining.
+var quickBuild = []string{"-gcflags=all=-l -dwarf=false", "-gcflags=std="}
+
+func cachePath(t *testing.T, name string) string {
 	cache, err := os.UserCacheDir()
 	testkit.Check(t, err)
-	b := &builtSuite{
-		suite: s, server: process.NeedSluice(t),
-		binary: filepath.Join(cache, "sluice-outside", strings.ReplaceAll(s.name, "/", "-")+".test"),
-	}
+	return filepath.Join(cache, "sluice-outside", name)
+}
+
+// build compiles the suite into the user's cache directory, and provides the programs and files that it needs.
+func (s suite) build(t *testing.T) *builtSuite {
+	b := &builtSuite{suite: s, server: process.NeedSluice(t)}
+	b.binary = cachePath(t, strings.ReplaceAll(s.name, "/", "-")+".test")
 	args := []string{"test", "-c", "-o", b.binary, "-vet=off", "-ldflags=-s", "-tags=grpcnotrace," + s.tags}
 	if s.module == "etcd" {
-		b.links = etcdFiles(t, b.server, s.older)
-	} else { // Kubernetes shares few packages with other builds, and compiles faster without inlining
-		args = append(args, "-gcflags=all=-l -dwarf=false", "-gcflags=std=")
+		b.links = etcdFiles(t, b.server)
+	} else {
+		args = append(args, quickBuild...)
+	}
+	if s.older != nil {
+		b.links["bin/etcd-last-release"] = s.older(t)
 	}
 	if s.name == "robust" {
 		args = append(args, "-overlay="+robustnessOverlay(t))
@@ -77,17 +94,23 @@ func (s suite) build(t *testing.T) *builtSuite {
 	return b
 }
 
-func etcdFiles(t *testing.T, server string, older bool) map[string]string {
+func etcdFiles(t *testing.T, server string) map[string]string {
 	oracle := process.NeedOracle(t)
-	links := map[string]string{
+	return map[string]string{
 		"bin/etcd": server, "bin/etcdctl": oracle.Etcdctl, "bin/etcdutl": oracle.Etcdutl,
 		"tests/fixtures":       filepath.Join(moduleDir(t, etcdTests), "fixtures"),
 		"etcd.conf.yml.sample": filepath.Join(moduleDir(t, etcdRoot), "etcd.conf.yml.sample"),
 	}
-	if older {
-		links["bin/etcd-last-release"] = process.NeedOlder(t, "3.6").Etcd
-	}
-	return links
+}
+
+// usualOlder returns the etcd 3.6 of the project's other tests.
+func usualOlder(t *testing.T) string { return process.NeedOlder(t, "3.6").Etcd }
+
+// patchedOlder builds a later release of etcd 3.6. Its go.mod says why.
+func patchedOlder(t *testing.T) string {
+	path := cachePath(t, "etcd-3.6")
+	goCommand(t, "etcd3.6", slices.Concat([]string{"build", "-o", path, "-ldflags=-s"}, quickBuild, []string{"tool"})...)
+	return path
 }
 
 // robustnessOverlay returns the file for -overlay that adds etcd's main_test.go to the package etcd/robustness.
@@ -141,6 +164,9 @@ func (s *builtSuite) list(t *testing.T) (tests []string) {
 // flags make the test binary run one test.
 func (s *builtSuite) flags(test string) []string {
 	name := regexp.QuoteMeta(strings.TrimPrefix(test, s.name+"/"))
+	if predecessor, ok := predecessors[test]; ok {
+		name = "(" + predecessor + "|" + name + ")"
+	}
 	flags := []string{"-test.v", "-test.run=^" + strings.ReplaceAll(name, "/", "$/^") + "$"}
 	if s.omit != "" {
 		var patterns []string
