@@ -23,7 +23,12 @@ func readExpectations(t *testing.T) expectations {
 	return e
 }
 
-func TestListsAreWellFormed(t *testing.T) { readExpectations(t) }
+func TestEveryListedFailureIsADocumentedDifference(t *testing.T) {
+	e := readExpectations(t)
+	for _, name := range e.undocumented(readFile(t, "../../docs/differences.md")) {
+		t.Errorf("%s: docs/differences.md does not say %q", name, e.failures[name].difference)
+	}
+}
 
 func exampleLists(t *testing.T) expectations {
 	t.Helper()

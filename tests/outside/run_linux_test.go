@@ -194,15 +194,9 @@ func (r runner) summarize(all, repeated []*job) {
 	for _, j := range repeated {
 		fmt.Printf("repeated alone after a failure: %s (%s)\n", j.name, j.status())
 	}
-	undocumented := r.expected.undocumented(readFile(r.t, "../../docs/differences.md"))
 	for _, j := range all {
 		for _, surprise := range j.surprises {
 			r.t.Errorf("%s: %s", j.name, surprise)
-		}
-		for _, name := range undocumented {
-			if within(name, j.name) {
-				r.t.Errorf("%s: docs/differences.md does not say %q", name, r.expected.failures[name].difference)
-			}
 		}
 	}
 }

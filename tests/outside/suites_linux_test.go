@@ -109,7 +109,8 @@ func usualOlder(t *testing.T) string { return process.NeedOlder(t, "3.6").Etcd }
 // patchedOlder builds a later release of etcd 3.6. Its go.mod says why.
 func patchedOlder(t *testing.T) string {
 	path := cachePath(t, "etcd-3.6")
-	goCommand(t, "etcd3.6", slices.Concat([]string{"build", "-o", path, "-ldflags=-s"}, quickBuild, []string{"tool"})...)
+	args := append([]string{"build", "-o", path, "-ldflags=-s"}, quickBuild...)
+	goCommand(t, "etcd3.6", append(args, "tool")...)
 	return path
 }
 
