@@ -199,8 +199,8 @@ func TestWebPageInPlaceOfTheStoreFoundsNoEmptyCluster(t *testing.T) {
 
 func TestRoutineCommandsAndPruningGoOnAfterEachReturn(t *testing.T) {
 	t.Parallel()
-	all, archive := startLatest(t, 2, scrubContinuously)
-	dirs := []string{t.TempDir(), t.TempDir()}
+	all, archive := startLatest(t, 3, scrubContinuously)
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
 	for i, dir := range dirs {
 		giveFlags(all[i:i+1], "--backup-dir="+dir, "--backup-interval=200ms", "--backup-keep=2")
 	}
