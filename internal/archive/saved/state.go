@@ -79,12 +79,24 @@ func Latest(states []State) (State, error) {
 			return best, &Doubt{best, s}
 		case s.Revision == 0:
 		case s.Revision < best.Revision && s.Time.Sub(best.Time) > skewMax:
-			return best, &Doubt{best, s}
+			return best, &Doubt{best, s.furthest(states, timeline)}
 		case s != timeline && timeline.Revision > 0 && !timeline.continues(s):
-			return best, &Doubt{timeline, s}
+			return best, &Doubt{timeline, s.furthest(states, timeline)}
 		}
 	}
 	return best, nil
+}
+
+// furthest returns the highest state that the cluster of s may have saved since, apart from the rival timeline and its
+// backups. An operator who chooses that cluster must not be offered less than it has saved.
+func (s State) furthest(states []State, rival State) State {
+	since := []State{s}
+	for _, other := range states {
+		if other.Revision > s.Revision && other.Revision < rival.FirstRevision && s.Time.Sub(other.Time) <= skewMax {
+			since = append(since, other)
+		}
+	}
+	return highest(since)
 }
 
 func highest(states []State) State {

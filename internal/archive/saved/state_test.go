@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -51,6 +52,21 @@ func TestLatestIsChosenOnlyWithoutDoubt(t *testing.T) {
 			}
 			if !strings.Contains(got, row.want) {
 				t.Errorf("%s: got %q, want %q", name, got, row.want)
+			}
+		}
+	}
+}
+
+func TestDoubtNamesTheNewestStateOfEachCluster(t *testing.T) {
+	archived, backup := timeline("own", 0, 100, 1, 200), file("f", "m2", 900, 300)
+	abandoned := timeline("abandoned", -100, -50, 400, 500)
+	for _, copied := range []State{timeline("running", 50, 950, 1e9, 1e9+5), timeline("stopped", 50, 60, 1e9, 1e9+5)} {
+		states := []State{archived, file("e", "", 800, 250), backup, copied, file("g", "", 55, 1e9+1), abandoned}
+		for range 2 {
+			slices.Reverse(states)
+			_, err := Latest(states)
+			if doubt, ok := errors.AsType[*Doubt](err); !ok || doubt.Highest != copied || doubt.Other != backup {
+				t.Errorf("beside the %s copy: %v", copied.Timeline, err)
 			}
 		}
 	}

@@ -118,8 +118,7 @@ func (s *Seeker) loadLatest(ctx context.Context, first *restore.First, source re
 	if !slices.ContainsFunc(first.Members, func(old members.Member) bool {
 		return slices.ContainsFunc(s.core.founders, func(m members.Member) bool { return shareURL(old.PeerURLs, m.PeerURLs) })
 	}) {
-		return fmt.Errorf("%s is from a cluster at other addresses. Give this cluster an --archive-url and a --backup-dir "+
-			"of its own, or restore that state by restarting this member with %s. %s", latest, latest.Settings(), saved.Unpin)
+		return explainForeign(latest, len(states) > 1)
 	}
 	s.origin = restoredFrom(latest.Path, first.Restored, latest.Time)
 	continues := &backup.Predecessor{Members: slices.Clone(first.Removed), Revision: first.Restored}
@@ -140,6 +139,18 @@ func explainDoubt(d *saved.Doubt) error {
 	return fmt.Errorf("%w. Restoring one gives up the writes that only the other has. Move the other one away, or "+
 		"restart this member with the settings of revision %d (%s) or of revision %d (%s). %s",
 		d, d.Highest.Revision, d.Highest.Settings(), d.Other.Revision, d.Other.Settings(), saved.Unpin)
+}
+
+// explainForeign is for a state from other peer URLs. If there are others, one may be this cluster's own: a copy that
+// began just before the loss looks like its successor.
+func explainForeign(state saved.State, hasOthers bool) error {
+	copied := ""
+	if hasOthers {
+		copied = "If that cluster is a copy, stop it and move that state away, so that an earlier one is restored. "
+	}
+	return fmt.Errorf("%s is from a cluster at other addresses. %sTo start empty, give this cluster an --archive-url and "+
+		"a --backup-dir of its own. To restore that state, restart this member with %s. %s",
+		state, copied, state.Settings(), saved.Unpin)
 }
 
 // explainUnreadable never names another source, which would stay in place and decide the next restore.

@@ -63,3 +63,12 @@ func TestUnreadableStateNeverMakesTheOperatorPinASource(t *testing.T) {
 		}
 	}
 }
+
+func TestStateOfAnotherClusterDoesNotHideTheEarlierOnes(t *testing.T) {
+	for _, hasOthers := range []bool{false, true} {
+		got := explainForeign(saved.State{Timeline: "t"}, hasOthers).Error()
+		if strings.Contains(got, "move that state away") != hasOthers || !strings.Contains(got, "To start empty") {
+			t.Errorf("with other states %t: %s", hasOthers, got)
+		}
+	}
+}
