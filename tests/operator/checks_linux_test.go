@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -169,6 +170,36 @@ func (o *operator) checkStillHeld(before map[string]bool) {
 	}
 }
 
+// checkNothingHeldIsMissing is check 6. The load remembers the writes that a disk, a backup or the archive held at the
+// loss, and forgets one only when the operator follows advice that gives it up.
+func (o *operator) checkNothingHeldIsMissing() {
+	for _, m := range o.members {
+		if err := soon(func() error { return o.hasEveryWrite(m) }); err != nil {
+			o.fail("check 6: no message has warned of it, but on %s, %v", m.Name, err)
+		}
+	}
+}
+
+// awaitReportOf is check 6 for a saved state that the running cluster lacks. It returns that state's description.
+func (o *operator) awaitReportOf(revision int64) (named state) {
+	if err := soon(func() error {
+		for _, m := range o.members {
+			s := m.status(o.ctx)
+			for _, candidate := range statesIn(strings.Join(s.messages(), "\n")) {
+				if !s.ok && candidate.revision >= revision {
+					named = candidate
+					return nil
+				}
+			}
+		}
+		return fmt.Errorf("no status reports the saved revision %d", revision)
+	}); err != nil {
+		o.fail("check 6: %v", errors.Join(err, o.hasEveryWrite(o.members[0])))
+	}
+	o.say("reads of %+v", named)
+	return named
+}
+
 // settle is check 4: every member is OK, has its role and has every write.
 func (o *operator) settle() {
 	for _, m := range o.members {
@@ -186,10 +217,10 @@ func (o *operator) settle() {
 	}
 }
 
-// endTimeline pauses the load, judges it on every member, and returns the last revision.
-func (o *operator) endTimeline() (revision int64) {
+// endTimeline pauses the load, judges it on every member that is not off, and returns the last revision.
+func (o *operator) endTimeline(off ...*machine) (revision int64) {
 	o.load.pause()
-	for _, m := range o.members {
+	for _, m := range without(o.members, off...) {
 		err := soon(func() error {
 			return m.call(o.ctx, func(ctx context.Context, c *clientv3.Client) (err error) {
 				revision, err = o.load.judge(ctx, c)

@@ -146,6 +146,12 @@ func (l *load) acknowledged() []write {
 	return slices.Concat(l.earlier, l.writes)
 }
 
+// cluster returns the ID of the cluster that has acknowledged the last write.
+func (l *load) cluster() string {
+	writes := l.acknowledged()
+	return writes[len(writes)-1].cluster
+}
+
 // newTimeline notes a restore or a forced start, which must keep the writes up to a revision. The load is paused.
 func (l *load) newTimeline(kept int64) {
 	for _, w := range l.writes {
@@ -166,6 +172,16 @@ func (l *load) giveUp(after int64) {
 func (l *load) keepCluster(id string) {
 	l.writes = slices.DeleteFunc(l.writes, func(w write) bool { return w.cluster != id })
 }
+
+// resumeTimeline gives up the writes to a cluster, and returns to the timeline that it interrupted at a revision. The
+// load is paused.
+func (l *load) resumeTimeline(revision int64, abandoned string) {
+	l.earlier = slices.DeleteFunc(l.earlier, func(w write) bool { return w.cluster == abandoned })
+	l.floor = revision
+}
+
+// abandonTimeline accepts the loss of the current timeline's writes. The load is paused.
+func (l *load) abandonTimeline() { l.writes = nil }
 
 func changeOf(kv *mvccpb.KeyValue) history.Change {
 	return history.Change{

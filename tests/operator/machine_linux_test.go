@@ -44,6 +44,8 @@ type machine struct {
 	*process.Daemon
 	role, user string
 	flags, env []string // besides the usual ones
+	cluster    string   // its ID, if it is a second writer
+	unsaved    bool     // it has no archive and no backups
 	frozen     atomic.Bool
 
 	started  bool // and not stopped by the operator
@@ -113,6 +115,14 @@ func (m *machine) status(ctx context.Context) (s status) {
 	out, err := exec.CommandContext(ctx, m.Program, "status", "-o", "json", "--data-dir", m.Dir).Output()
 	s.ok = json.Unmarshal(out, &s) == nil && err == nil
 	return s
+}
+
+// messages returns the texts of the findings and the notices.
+func (s status) messages() (texts []string) {
+	for _, f := range slices.Concat(s.Findings, s.Notices) {
+		texts = append(texts, f.Text)
+	}
+	return texts
 }
 
 // call gives use a new client, which knows nothing of earlier failures.

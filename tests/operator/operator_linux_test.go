@@ -38,6 +38,7 @@ type operator struct {
 	links *process.Links
 	flags []string // of every member
 	load  *load
+	places
 
 	members, spare []*machine
 	strays         []*machine // that run by mistake
@@ -48,11 +49,19 @@ type operator struct {
 	slippedAt time.Time
 	notices   map[string]bool // that stood before it
 	home      string          // the ID of the right cluster, if the slip can start another
+
+	// About the current recovery of the whole cluster.
+	recovering bool       // the operator follows the advice of waiting members
+	survivors  []*machine // that have kept their data
+	staging    *machine   // the second writer, if there is one
+	cautious   bool       // which way the operator takes where a message offers two
+	mustUnpin  bool       // a message has asked for the return to latest
 }
 
 func newOperator(t *testing.T, rng *rand.Rand, p plan) *operator {
 	o := &operator{t: t, ctx: t.Context(), rng: rng, plan: p, dir: testkit.ShortDir(t), began: time.Now()}
 	o.chooseFlags()
+	o.preparePlaces()
 	c := testkit.Describe(t, testkit.Spec{Size: machinesMax, Links: p.has(oneWay)})
 	o.links = c.Links
 	for _, d := range c.Members {
@@ -102,13 +111,6 @@ func (o *operator) chooseFlags() {
 	if o.plan.auth {
 		o.check(os.WriteFile(o.path("password"), []byte(password), 0o600))
 		o.flags = append(o.flags, "--initial-root-password-file="+o.path("password"))
-	}
-	if o.plan.archive {
-		o.check(os.Mkdir(o.path("archive"), 0o700))
-		o.flags = append(o.flags, "--archive-url="+o.path("archive"))
-	}
-	if o.plan.has(totalLoss) {
-		o.flags = append(o.flags, "--initial-restore=latest")
 	}
 }
 
@@ -178,7 +180,7 @@ func (o *operator) start(list ...*machine) {
 		var err error
 		m.notify, err = net.ListenPacket("unixgram", o.path(m.Name))
 		o.check(err)
-		m.Extra = slices.Concat(o.flags, []string{"--learner-role=" + m.role}, m.flags)
+		m.Extra = slices.Concat(o.flags, o.savingFlags(m), []string{"--learner-role=" + m.role}, m.flags)
 		m.Env = append([]string{"NOTIFY_SOCKET=" + o.path(m.Name)}, m.env...)
 		m.started, m.notified = true, false
 		o.say("starts %s (%s) %v", m.Name, m.role, m.flags)
@@ -213,7 +215,7 @@ func (o *operator) wipe(list ...*machine) {
 
 // take makes a step's slip, follows its procedure, and checks the signals after each.
 func (o *operator) take(s step) {
-	o.victim, o.home = nil, ""
+	o.victim, o.home, o.cautious = nil, "", o.rng.IntN(2) == 0
 	if s.slip != nil {
 		o.makeSlip(*s.slip)
 	}
@@ -222,7 +224,12 @@ func (o *operator) take(s step) {
 		o.settle()
 	}
 	o.say("procedure: %s", s.procedure.name)
-	s.procedure.follow(o)
+	if s.during == nil {
+		s.procedure.follow(o)
+	} else {
+		o.say("slip: %s", s.during.name)
+		s.during.make(o, s.procedure)
+	}
 	if o.undo != nil || o.rng.IntN(2) == 0 {
 		o.audit()
 	}
@@ -262,6 +269,17 @@ func (o *operator) await(list ...*machine) {
 	}
 }
 
+// awaitService is await for a step after which the runbook expects a finding.
+func (o *operator) awaitService(list ...*machine) {
+	if o.plan.signal != statusOK {
+		o.await(list...)
+		return
+	}
+	for _, m := range list {
+		o.until("the service of "+m.Name, func() bool { return m.running() && m.gives(o.ctx, readyz) })
+	}
+}
+
 // until waits for done. If that takes long, the operator reads what the members say, and corrects any slip.
 func (o *operator) until(what string, done func() bool) {
 	for began, read := time.Now(), time.Now(); !done(); time.Sleep(50*time.Millisecond + time.Since(began)/50) {
@@ -278,6 +296,7 @@ func (o *operator) until(what string, done func() bool) {
 			o.revive(o.members[exited])
 		case time.Since(read) > patience/2 && o.undo == nil:
 			o.runPrintedCommands()
+			o.followAdvice()
 			read = time.Now()
 		}
 	}
@@ -334,7 +353,12 @@ func (o *operator) shell(command string) bool {
 // revive follows the log and the doctor for a member that has exited. Under auto, only the commands for files apply.
 func (o *operator) revive(m *machine) {
 	log := m.Log()
-	if o.say("%s has ended with %v", m.Name, m.State()); o.victim == nil {
+	o.say("%s has ended with %v", m.Name, m.State())
+	if o.recovering && strings.Contains(log, "--force-new-cluster is set, but this member has no data") {
+		o.reconfigure(m)
+		return
+	}
+	if o.victim == nil {
 		o.fail("check 4: %s has exited without a slip:\n%s", m.Name, log[max(len(log)-2000, 0):])
 	}
 	var report struct{ Options []struct{ Commands []string } }

@@ -2,24 +2,25 @@ package operator
 
 import (
 	"context"
-	"fmt"
 	"os"
-	"os/exec"
-	"regexp"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // procedure is one of the manual's.
 type procedure struct {
-	name                               string
-	follow                             func(*operator)
-	adds                               int // voters
-	needsPeers, needsArchive, stopsAll bool
+	name                 string
+	follow               func(*operator)
+	adds                 int // voters
+	needs                settings
+	needsPeers, stopsAll bool
 }
 
-const totalLoss = "losing every disk"
+// These stop the whole cluster.
+const (
+	restoring, forcing, powerCut     = "restoring", "forcing", "a power cut"
+	totalLoss, twoLosses, quorumLoss = "losing every disk", "two losses in a row", "losing most disks"
+)
 
 var (
 	founding   = procedure{name: "founding", follow: (*operator).startAll}
@@ -28,19 +29,36 @@ var (
 		{name: "new disks in turn", follow: (*operator).replaceDisks, needsPeers: true},
 		{name: "growing", follow: (*operator).grow, adds: 2},
 		{name: "shrinking", follow: (*operator).shrink, adds: -2, needsPeers: true},
-		{name: "restoring", stopsAll: true, follow: func(o *operator) {
+		{name: restoring, stopsAll: true, follow: func(o *operator) {
 			o.restore()
-			o.giveAll(nil)
+			o.returnToLatest()
 		}},
-		{name: "forcing", stopsAll: true, needsPeers: true, follow: func(o *operator) { o.force(o.anyVoter(), false) }},
-		{name: totalLoss, follow: (*operator).loseEveryDisk, stopsAll: true, needsArchive: true},
+		{name: forcing, stopsAll: true, needsPeers: true, follow: func(o *operator) { o.force(o.anyVoter(), false) }},
+		{name: powerCut, stopsAll: true, follow: (*operator).startAll},
+		{name: totalLoss, stopsAll: true, needs: latest, follow: (*operator).loseEveryDisk},
+		{name: twoLosses, stopsAll: true, needs: latest, follow: func(o *operator) {
+			o.loseEveryDisk()
+			o.takesWrites(o.members)
+			o.loseEveryDisk()
+		}},
+		{name: quorumLoss, stopsAll: true, needsPeers: true, follow: func(o *operator) {
+			o.loseDisksExcept(o.minority(), o.endTimeline())
+		}},
 	}
 )
 
 func (o *operator) startAll() {
+	o.powerOn()
+	o.await(o.members...)
+}
+
+// powerOn first kills all members that still run.
+func (o *operator) powerOn() {
+	for _, m := range o.members {
+		m.kill()
+	}
 	o.start(o.shuffled(o.members)...)
 	o.load.resume()
-	o.await(o.members...)
 }
 
 func (o *operator) giveAll(flags []string) {
@@ -102,51 +120,6 @@ func (o *operator) remove(list ...*machine) {
 	}
 }
 
-// restore leaves its setting in place. It returns the revision of the backup.
-func (o *operator) restore() (revision int64) {
-	revision = o.endTimeline()
-	backup := o.path(fmt.Sprint(revision, ".db"))
-	o.until("a snapshot", func() bool {
-		return o.shell("etcdctl --endpoints " + o.anyVoter().Client + " snapshot save " + backup)
-	})
-	o.takesWrites(o.members) // the runbook loses this one
-	o.wipe(o.members...)
-	o.load.newTimeline(revision)
-	o.giveAll([]string{"--initial-restore=" + backup})
-	o.startAll()
-	return revision
-}
-
-func (o *operator) force(survivor *machine, leaveFlag bool) {
-	revision, others := o.endTimeline(), without(o.members, survivor)
-	o.wipe(others...)
-	o.stop(survivor)
-	o.load.newTimeline(revision)
-	survivor.flags = []string{"--force-new-cluster"}
-	o.start(survivor)
-	o.load.resume()
-	if o.await(survivor); !leaveFlag {
-		survivor.flags = nil
-		o.restartInTurn([]*machine{survivor})
-	}
-	if o.start(others...); !leaveFlag {
-		o.await(others...)
-	}
-}
-
-func (o *operator) loseEveryDisk() {
-	revision := o.endTimeline()
-	archived := regexp.MustCompile(fmt.Sprintf(`\b%d\b`, revision))
-	o.until("the archive", func() bool {
-		time.Sleep(time.Second)
-		out, _ := exec.CommandContext(o.ctx, o.members[0].Program, "archive", "list", o.path("archive")).Output()
-		return archived.Match(out)
-	})
-	o.wipe(o.members...)
-	o.load.newTimeline(revision)
-	o.startAll()
-}
-
 // keepOnlyHome is the runbook for two clusters: the members of the others are replaced, and their writes given up.
 func (o *operator) keepOnlyHome() {
 	o.load.pause()
@@ -161,13 +134,16 @@ func (o *operator) keepOnlyHome() {
 	o.forgetOtherClusters()
 }
 
-// forgetOtherClusters deletes the timelines and the writes of clusters that a slip has started.
+// forgetOtherClusters deletes the timelines and the writes of clusters that a slip has started, and all backups.
 func (o *operator) forgetOtherClusters() {
 	timelines, _ := os.ReadDir(o.path("archive"))
 	for _, timeline := range timelines {
-		if !regexp.MustCompile("-0*" + o.home + "-").MatchString(timeline.Name()) {
+		if !isTimelineOf(timeline.Name(), o.home) {
 			o.check(os.RemoveAll(o.path("archive/" + timeline.Name())))
 		}
+	}
+	for _, backup := range o.backups() {
+		o.check(os.RemoveAll(backup))
 	}
 	o.load.keepCluster(o.home)
 	o.load.resume()

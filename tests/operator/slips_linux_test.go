@@ -70,10 +70,8 @@ func (o *operator) reconfigure(m *machine) {
 
 // tryOut starts and stops m as a cluster of one, and returns that cluster's ID.
 func (o *operator) tryOut(m *machine, url string) string {
-	m.flags = []string{
-		"--initial-cluster=" + m.Name + "=" + url, "--initial-advertise-peer-urls=" + url,
-		"--archive-url=", "--initial-restore=",
-	}
+	m.flags = []string{"--initial-cluster=" + m.Name + "=" + url, "--initial-advertise-peer-urls=" + url}
+	m.unsaved = true
 	o.start(m)
 	o.until("a first start", func() bool { return m.gives(o.ctx, readyz) })
 	s := m.status(o.ctx)
@@ -81,7 +79,7 @@ func (o *operator) tryOut(m *machine, url string) string {
 		o.notices[n.Text] = true
 	}
 	o.stop(m)
-	m.flags = nil
+	m.flags, m.unsaved = nil, false
 	return s.Cluster
 }
 
@@ -113,13 +111,18 @@ func (o *operator) leaveForce(m *machine) func() {
 // leaveRestore loses every disk while the setting of an earlier restore is in place.
 func (o *operator) leaveRestore(*machine) func() {
 	restored := o.restore()
-	o.settle()
+	if o.plan.saves() { // the status would keep the operator from this slip
+		o.checkNothingHeldIsMissing()
+		o.takesWrites(o.members)
+	} else {
+		o.settle()
+	}
 	o.readNotices()
 	reached := o.endTimeline()
 	o.wipe(o.members...)
 	o.load.newTimeline(reached)
-	o.startAll()
-	o.giveAll(nil)
+	o.startRestored()
+	o.returnToLatest()
 	return func() { o.load.giveUp(restored) }
 }
 
