@@ -15,11 +15,15 @@ import (
 	"sluice/internal/clientapi"
 )
 
+// fragmentValueBytes makes two fragments long enough to be split.
+const fragmentValueBytes = 1_200_000
+
 // sendFragments is fakeServer's response to a watcher of previous values. Its ID selects how the response ends.
 func sendFragments(s pb.Watch_WatchServer, c *pb.WatchCreateRequest) error {
 	joins := len(metadata.ValueFromIncomingContext(s.Context(), clientapi.JoinsFragmentsKey)) > 0
+	event := &mvccpb.Event{PrevKv: &mvccpb.KeyValue{Value: make([]byte, fragmentValueBytes)}}
 	for i := range int64(3) {
-		r := &pb.WatchResponse{WatchId: c.WatchId, Fragment: i < 2, Events: []*mvccpb.Event{{Type: mvccpb.Event_DELETE}}}
+		r := &pb.WatchResponse{WatchId: c.WatchId, Fragment: i < 2, Events: []*mvccpb.Event{event}}
 		switch {
 		case !joins || i == 2 && c.WatchId == 4:
 			return status.Error(codes.Unavailable, "stopped")
@@ -45,7 +49,7 @@ func checkJoinedLines(t *testing.T, streamBytesMax int64, interrupted string) {
 		{"create_request":{"watch_id":2,"prev_kv":true}}
 		{"create_request":{"watch_id":3,"prev_kv":true}}
 		{"create_request":{"watch_id":4,"prev_kv":true}}`
-	want := strings.ReplaceAll(`{"result":{"watch_id":"1","created":true}}
+	want := `{"result":{"watch_id":"1","created":true}}
 {"result":{"watch_id":"1","fragment":true,"events":[E]}}
 {"result":{"watch_id":"1","fragment":true,"events":[E]}}
 {"result":{"watch_id":"1","events":[E]}}
@@ -54,16 +58,18 @@ func checkJoinedLines(t *testing.T, streamBytesMax int64, interrupted string) {
 {"result":{"watch_id":"3","created":true}}
 {"result":{"watch_id":"3","events":[E,E],"canceled":true,"compact_revision":"5"}}
 {"result":{"watch_id":"4","created":true}}
-`+interrupted+`{"error":{"code":14,"message":"stopped"}}
-`, "E", `{"type":"DELETE"}`)
+` + interrupted + `{"error":{"code":14,"message":"stopped"}}
+`
+	event := `{"prev_kv":{"value":"` + strings.Repeat("A", fragmentValueBytes/3*4) + `"}}`
+	short := func(text []byte) string { return strings.ReplaceAll(string(text), event, "E") }
 	s := serveGateway(t, false, func(c *GatewayConfig) { c.StreamBytesMax = streamBytesMax })
 	response, err := s.Client().Post(s.URL+pathWatch, "application/json", strings.NewReader(requests))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = response.Body.Close() }()
-	if got, err := io.ReadAll(response.Body); string(got) != want {
-		t.Errorf("got\n%s\nwant\n%s\n%v", got, want, err)
+	if got, err := io.ReadAll(response.Body); short(got) != want {
+		t.Errorf("got\n%.2000s\nwant\n%s\n%v", short(got), want, err)
 	}
 	conn := dialWebsocket(t, s, pathWatch, nil)
 	for request := range strings.Lines(requests) {
@@ -72,8 +78,8 @@ func checkJoinedLines(t *testing.T, streamBytesMax int64, interrupted string) {
 		}
 	}
 	for line := range strings.Lines(want) {
-		if _, got, err := conn.ReadMessage(); string(got)+"\n" != line {
-			t.Fatalf("the websocket got %s, want %s%v", got, line, err)
+		if _, got, err := conn.ReadMessage(); short(got)+"\n" != line {
+			t.Fatalf("the websocket got %.2000s, want %s%v", short(got), line, err)
 		}
 	}
 }

@@ -17,6 +17,11 @@ const (
 	// slowWrite is how long other lines wait for the memory of one that is being written. A client that has stopped
 	// reading must not block the others for good.
 	slowWrite = 5 * time.Second
+	// freeBytes is the length up to which a line bypasses the budget, so that ordinary responses never wait.
+	freeBytes = 256 << 10
+	// wholeBytes is the estimated size up to which a line is never split, even if clients that have stopped reading
+	// hold the whole budget. It is 2 MiB of events, with the headers of their fragments.
+	wholeBytes = 2<<20 + 32<<10
 )
 
 // errNoRoom says that a line does not fit the budget, and that waiting would not help.
@@ -24,6 +29,8 @@ var errNoRoom = errors.New("no room for the line")
 
 // Budget bounds the bytes of the lines that are being collected or written. It is safe for concurrent use.
 type Budget struct {
+	freeBytes, wholeBytes int64 // tests lower them
+
 	bytesMax int64
 	log      *zap.Logger
 	turn     chan struct{} // full while a line may grow beyond the shared part
@@ -41,7 +48,7 @@ func NewBudget(bytesMax int64, log *zap.Logger) *Budget {
 	}
 	return &Budget{
 		bytesMax: bytesMax, log: log, turn: make(chan struct{}, 1), released: make(chan struct{}, 1),
-		writing: map[*claim]time.Time{},
+		writing: map[*claim]time.Time{}, freeBytes: freeBytes, wholeBytes: wholeBytes,
 	}
 }
 
@@ -96,8 +103,8 @@ func (c *claim) tryAdd(n, limit int64) bool {
 	return true
 }
 
-// add records n bytes that are already in use.
-func (c *claim) add(n int64) { c.tryAdd(n, math.MaxInt64) }
+// set changes the claim to n bytes, whether or not they fit.
+func (c *claim) set(n int64) { c.tryAdd(n-c.bytes, math.MaxInt64) }
 
 // expectedRelease returns how long it is worth waiting for the current writes.
 func (b *Budget) expectedRelease() (wait time.Duration) {
@@ -111,10 +118,11 @@ func (b *Budget) expectedRelease() (wait time.Duration) {
 
 // beginWrite says that the line grows no more.
 func (c *claim) beginWrite() {
-	b := c.budget
-	b.mu.Lock()
-	b.writing[c] = time.Now()
-	b.mu.Unlock()
+	if b := c.budget; c.bytes > 0 {
+		b.mu.Lock()
+		b.writing[c] = time.Now()
+		b.mu.Unlock()
+	}
 	c.endTurn()
 }
 
@@ -127,13 +135,16 @@ func (c *claim) endTurn() {
 
 // release empties the claim, which can then be used for the next line.
 func (c *claim) release() {
+	defer c.endTurn()
+	if c.bytes == 0 {
+		return
+	}
 	b := c.budget
 	b.mu.Lock()
 	b.used -= c.bytes
 	c.bytes = 0
 	delete(b.writing, c)
 	b.mu.Unlock()
-	c.endTurn()
 	select {
 	case b.released <- struct{}{}:
 	default:

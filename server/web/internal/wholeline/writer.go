@@ -2,7 +2,7 @@
 //
 // etcd sends a response as one HTTP chunk. Clients such as OpenStack's etcd3gw parse each chunk by itself, and stop
 // without an error at one that is incomplete. A line is therefore collected from its parts, and is split only if it
-// cannot fit the budget.
+// is long and cannot fit the budget.
 package wholeline
 
 import (
@@ -14,14 +14,13 @@ import (
 	"go.uber.org/zap"
 )
 
-// freeBytes is the size up to which a line of one part bypasses the budget, so that ordinary events never wait.
-const freeBytes = 32 << 10
-
 // Writer writes the lines of one stream. It is not safe for concurrent use.
 type Writer struct {
 	write func([]byte) error
 	claim claim
 	parts [][]byte // of the current line, not yet written
+	bytes int64    // in parts
+	size  int64    // the sum of the parts' estimates
 	torn  bool     // the beginning of the current line has been written
 }
 
@@ -33,9 +32,9 @@ func (b *Budget) NewWriter(write func([]byte) error) *Writer {
 // Add appends the result of encode to the current line, and writes the line if this part is its last. It waits for
 // memory before it calls encode; size is a lower estimate of the result's length. After an error, call Discard.
 func (w *Writer) Add(ctx context.Context, size int, last bool, encode func() ([]byte, error)) error {
-	free := w.torn || last && len(w.parts) == 0 && size <= freeBytes
-	if !free {
-		if err := w.reserve(ctx, size, last); err != nil {
+	w.size += int64(size)
+	if need := w.bytes + int64(size); !w.torn && need > w.claim.budget.freeBytes {
+		if err := w.reserve(ctx, need, last); err != nil {
 			return err
 		}
 	}
@@ -43,12 +42,14 @@ func (w *Writer) Add(ctx context.Context, size int, last bool, encode func() ([]
 	if err != nil {
 		return fmt.Errorf("encode response: %w", err)
 	}
-	if free || w.torn {
-		w.torn = !last
+	if w.torn {
+		w.torn, w.size = !last, 0
 		return w.write(part)
 	}
-	w.claim.add(int64(len(part) - size))
-	w.parts = append(w.parts, part)
+	w.parts, w.bytes = append(w.parts, part), w.bytes+int64(len(part))
+	if w.claim.bytes > 0 {
+		w.claim.set(w.bytes)
+	}
 	if !last {
 		return nil
 	}
@@ -57,16 +58,20 @@ func (w *Writer) Add(ctx context.Context, size int, last bool, encode func() ([]
 	}
 	w.parts = nil
 	w.claim.beginWrite()
-	defer w.claim.release()
+	defer w.Discard()
 	return w.write(part)
 }
 
-// reserve claims memory for the next part. If there will be none, it writes the line so far, and the rest of the line
-// needs no claim.
-func (w *Writer) reserve(ctx context.Context, size int, last bool) error {
-	err := w.claim.grow(ctx, int64(size))
+// reserve raises the claim to need. If there will be no room for a long line, it writes the line so far, and the rest
+// of the line needs no claim.
+func (w *Writer) reserve(ctx context.Context, need int64, last bool) error {
+	err := w.claim.grow(ctx, need-w.claim.bytes)
 	if !errors.Is(err, errNoRoom) {
 		return err
+	}
+	if w.size <= w.claim.budget.wholeBytes {
+		w.claim.set(need) // the line has the turn, so only one at a time exceeds the budget
+		return nil
 	}
 	if len(w.parts) > 0 || !last {
 		w.claim.budget.log.Warn("a JSON watch response does not fit the memory limit, and is sent in several chunks; "+
@@ -88,6 +93,6 @@ func (w *Writer) Torn() bool { return w.torn }
 
 // Discard drops the unwritten parts of the current line, and releases their memory.
 func (w *Writer) Discard() {
-	w.parts = nil
+	w.parts, w.bytes, w.size = nil, 0, 0
 	w.claim.release()
 }

@@ -21,9 +21,15 @@ import (
 const (
 	partBytes   = 1 << 10
 	budgetParts = 100
+	freeParts   = 3
+	wholeParts  = 10
 )
 
-func newBudget() *Budget { return NewBudget(budgetParts*partBytes, zap.NewNop()) }
+func newBudget() *Budget {
+	b := NewBudget(budgetParts*partBytes, zap.NewNop())
+	b.freeBytes, b.wholeBytes = freeParts*partBytes, wholeParts*partBytes
+	return b
+}
 
 // addLine adds a line of so many parts. It calls encoding before each.
 func addLine(ctx context.Context, w *Writer, parts int, encoding func()) error {
@@ -72,7 +78,8 @@ func stall(t *testing.T, b *Budget, parts int) {
 
 func TestOnlyALineAboveTheBudgetIsSplitAndLogged(t *testing.T) {
 	core, logs := observer.New(zap.WarnLevel)
-	b := NewBudget(budgetParts*partBytes, zap.New(core))
+	b := newBudget()
+	b.log = zap.New(core)
 	for _, parts := range []int{1, 2, budgetParts, budgetParts + 1, 2 * budgetParts, budgetParts} {
 		writes, warnings := countWrites(t, b, parts), len(logs.TakeAll())
 		if split := parts > budgetParts; writes > 1 != split || warnings == 1 != split {
@@ -88,6 +95,7 @@ func TestLinesTakeTurnsWithinTheBudgetAndStayWhole(t *testing.T) {
 	for seed := range uint64(30) {
 		bubble.Test(t, func(t *testing.T) {
 			b := newBudget()
+			b.freeBytes = 0
 			var held atomic.Int64
 			var streams sync.WaitGroup
 			for stream := range uint64(64) {
@@ -139,9 +147,52 @@ func TestSmallLineNeverWaits(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		b, began := newBudget(), time.Now()
 		stall(t, b, budgetParts)
-		if writes := countWrites(t, b, 1); writes != 1 || time.Since(began) > 0 {
+		if writes := countWrites(t, b, freeParts); writes != 1 || time.Since(began) > 0 {
 			t.Errorf("it took %d writes and %v", writes, time.Since(began))
 		}
+	})
+}
+
+func TestClientsThatStopReadingNeverSplitAnotherClientsShortLine(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := newBudget()
+		stall(t, b, 2*budgetParts)
+		for range 6 {
+			stall(t, b, wholeParts)
+		}
+		for parts := 1; parts <= wholeParts+1; parts++ {
+			if writes := countWrites(t, b, parts); writes > 1 != (parts > wholeParts) {
+				t.Errorf("%d parts took %d writes", parts, writes)
+			}
+		}
+	})
+}
+
+func TestLinesExceedABlockedBudgetOneAtATime(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		b := newBudget()
+		b.freeBytes = 0
+		stall(t, b, budgetParts)
+		var held atomic.Int64
+		var streams sync.WaitGroup
+		for range 64 {
+			w := b.NewWriter(func([]byte) error {
+				time.Sleep(time.Second)
+				held.Add(-wholeParts)
+				return nil
+			})
+			streams.Go(func() {
+				err := addLine(t.Context(), w, wholeParts, func() {
+					if n := held.Add(1); n > wholeParts {
+						t.Errorf("%d parts are held beyond the budget", n)
+					}
+				})
+				if err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		streams.Wait()
 	})
 }
 
