@@ -54,8 +54,13 @@ func KeyPair(certFile, keyFile File) (tls.Certificate, error) {
 	var chain []byte
 	var leaf *x509.Certificate
 	for _, p := range certFile.blocks(&s, nil, certificate) {
-		// The other side may understand an intermediate certificate that package x509 does not.
-		if cert := certFile.parseCertificate(&s, p); chain == nil {
+		// The other side may understand an intermediate certificate that package x509 does not. It cannot understand
+		// the trust settings that OpenSSL appends under another label.
+		cert := certFile.parseCertificate(&s, p)
+		if cert == nil && p.label != "CERTIFICATE" {
+			continue
+		}
+		if chain == nil {
 			leaf = cert
 		}
 		chain = append(chain, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: p.der})...)

@@ -121,6 +121,17 @@ func TestHarmlessFormsGiveAKeyPairFromOneFile(t *testing.T) {
 	}
 }
 
+func TestCertificateWithTrustSettingsIsNotSentInAChain(t *testing.T) {
+	id, other := process.NewCA(t, "a"), process.NewCA(t, "other")
+	trusted := block("TRUSTED CERTIFICATE", slices.Concat(other.Leaf.Raw, []byte{0x30, 0}))
+	for _, content := range []string{string(id.CertPEM) + trusted, trusted + string(id.CertPEM)} {
+		pair, err := keyfile.KeyPair(file(content), file(string(id.KeyPEM)))
+		if keyfile.Skipped(err) != 1 || len(pair.Certificate) != 1 || !pair.Leaf.Equal(id.Leaf) {
+			t.Errorf("the chain has %d certificates: %v", len(pair.Certificate), err)
+		}
+	}
+}
+
 func TestSkippedPartIsAnErrorThatComesWithTheRest(t *testing.T) {
 	a, b, lost := process.NewCA(t, "a"), process.NewCA(t, "b"), process.NewCA(t, "lost")
 	forms := damaged(string(lost.CertPEM))
