@@ -77,7 +77,10 @@ func compareSurvivor(survivor response, states []saved.State, err error, hasLate
 		return fmt.Sprintf("%s, and a saved state may be newer: %v. %s, which loses any such writes", has, err, force)
 	case latest.Revision == 0:
 		return force
-	case latest.Revision <= survivor.Revision:
+	case latest.Revision == survivor.Revision:
+		return fmt.Sprintf("%s, and no saved state has a higher one. %s. That loses any change to users, roles or "+
+			"leases that %s has missed, because those take no revision; %s may have it", has, force, survivor.from, latest)
+	case latest.Revision < survivor.Revision:
 		return fmt.Sprintf("%s, and no saved state has a higher one. %s", has, force)
 	case inDoubt:
 		return fmt.Sprintf("%s. Among the saved states, %v. Forcing or restoring loses the writes that only the others "+

@@ -24,7 +24,7 @@ func TestLostQuorumAdvisesWhicheverKeepsMore(t *testing.T) {
 	}{
 		"nothing is saved":      {survivor: 51, want: force},
 		"the survivor is ahead": {survivor: 252, states: []saved.State{archived}, want: "a higher one. To continue"},
-		"both are equal":        {survivor: 251, states: []saved.State{archived}, want: force},
+		"both are equal":        {survivor: 251, states: []saved.State{archived}, want: "loses any change to users"},
 		"the archive is ahead":  {survivor: 250, states: []saved.State{archived}, want: restore},
 		"the store is down":     {survivor: 51, err: errors.New("refused"), want: "which loses any such writes"},
 		"one place is enough":   {survivor: 51, states: []saved.State{archived}, err: errors.New("refused"), want: restore},
