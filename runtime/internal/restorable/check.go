@@ -18,8 +18,8 @@ const (
 	// listing, it is costFactor times as long as that took, up to slowPauseMax.
 	pauseMin, pauseMax, slowPauseMax = time.Second, time.Minute, 10 * time.Minute
 	costFactor                       = 20
-	// outageMax is how long listings may fail before that is a finding.
-	outageMax = 5 * time.Minute
+	// outageMax is how long listings may fail before that is a finding, and listingMax how long one may take.
+	outageMax, listingMax = 5 * time.Minute, 10 * time.Minute
 
 	conditionSource = "restorable"
 )
@@ -60,8 +60,7 @@ func (c *Check) Run(ctx context.Context) error {
 		case reason == "":
 			c.Env.Conditions.Clear(conditionSource)
 		case previous != "":
-			c.Env.Conditions.Report(conditionSource, condition.Unrestorable.Warn(
-				"A total loss would not bring this cluster back: %s.", reason))
+			c.report(reason)
 		}
 		if known && (reason == "") != (previous == "") {
 			pause = pauseMin
@@ -76,6 +75,11 @@ func (c *Check) Run(ctx context.Context) error {
 	}
 }
 
+func (c *Check) report(reason string) {
+	c.Env.Conditions.Report(conditionSource, condition.Unrestorable.Warn(
+		"A total loss would not bring this cluster back: %s.", reason))
+}
+
 // look returns why the cluster would not come back, or "" if it would. known is false if that cannot be told now.
 func (c *Check) look(ctx context.Context) (reason string, known bool) {
 	places, list := c.Places(), c.list
@@ -85,7 +89,10 @@ func (c *Check) look(ctx context.Context) (reason string, known bool) {
 	if list == nil {
 		list = Places.States
 	}
+	// The listing gets no deadline, because each abandoned one would keep a thread on a share that hangs.
+	hanging := time.AfterFunc(listingMax, func() { c.report("{member} cannot list its saved states: no response") })
 	states, err := list(places, ctx)
+	hanging.Stop()
 	if err != nil {
 		if c.failingSince.IsZero() {
 			c.failingSince = time.Now()

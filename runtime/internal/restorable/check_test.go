@@ -175,6 +175,21 @@ func TestOnlyALongOutageOfTheStoreIsAFinding(t *testing.T) {
 	})
 }
 
+func TestListingThatHangsIsAFindingUntilItEnds(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := startCheck(t)
+		if finding, _ := c.after(listingMax/2, func() { c.took = time.Hour }); finding != "" {
+			t.Errorf("a slow listing gives %q", finding)
+		}
+		if finding, listings := c.after(listingMax, func() {}); !strings.Contains(finding, "no response") || listings > 0 {
+			t.Errorf("%d more listings give %q", listings, finding)
+		}
+		if finding, _ := c.after(time.Hour, func() { c.took = 0 }); finding != "" {
+			t.Errorf("%q outlasts its cause", finding)
+		}
+	})
+}
+
 func TestOneOddListingIsNoFinding(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := startCheck(t)
