@@ -218,9 +218,12 @@ func TestRoutineCommandsAndPruningGoOnAfterEachReturn(t *testing.T) {
 			fmt.Sprint("revision ", revision): {"restore", archive, "--data-dir", filepath.Join(t.TempDir(), "drill")},
 			key:                               {"history", key, "--from", archive},
 		} {
-			out, err := exec.CommandContext(bounded(t), all[0].Program, args...).Output()
+			out, err := exec.CommandContext(bounded(t), all[0].Program, args...).CombinedOutput()
 			if err != nil || !strings.Contains(string(out), want) {
 				t.Fatalf("after loss %d, sluice %s lacks %q: %v\n%s", loss+1, args, want, err, out)
+			}
+			if loss > 0 && !strings.Contains(string(out), "Using the newest of") {
+				t.Errorf("sluice %s does not say which timeline it has chosen:\n%s", args, out)
 			}
 		}
 		for _, dir := range dirs {

@@ -15,6 +15,7 @@ import (
 	"sluice/internal/archive/replay"
 	"sluice/internal/help"
 	"sluice/server/internal/adminclient"
+	"sluice/server/internal/redact"
 )
 
 // The name of sluice history, and its line in the usage text.
@@ -47,7 +48,13 @@ cluster. A time that starts with ~ is not exact.`,
 
 // History runs sluice history with the arguments after its name, and returns the exit code.
 func History(args, environ []string, stdout, stderr io.Writer) int {
-	return execute(&history{}, HistoryVerb, historyHelp, args, environ, stdout, stderr)
+	h := &history{}
+	h.source.archive.Progress = func(step string, _, total int64) {
+		if total == 0 { // a retry, or the choice of a timeline
+			_, _ = fmt.Fprintln(redact.Writer(stderr), step)
+		}
+	}
+	return execute(h, HistoryVerb, historyHelp, args, environ, stdout, stderr)
 }
 
 type history struct {
