@@ -109,11 +109,12 @@ func endOfListing(ctx context.Context) error {
 	if page == nil || xml.Unmarshal(*page, &root) != nil {
 		return errNoListing
 	}
-	if name := root.XMLName.Local; name != "ListBucketResult" && !strings.HasPrefix(name, "ListObjects") &&
-		!strings.HasPrefix(name, "ListBucketV2") {
-		return errNoListing
+	for _, prefix := range []string{"ListBucketResult", "ListBucketV2", "ListObjects"} { // servers differ
+		if strings.HasPrefix(root.XMLName.Local, prefix) {
+			return nil
+		}
 	}
-	return nil
+	return errNoListing
 }
 
 // operate runs the requests of call, and returns the body of the last response.

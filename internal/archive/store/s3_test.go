@@ -65,6 +65,20 @@ func TestMissingBucketIsNotAMissingObject(t *testing.T) {
 	})
 }
 
+func TestListingIsReadUnderEachKnownRootElement(t *testing.T) {
+	for _, root := range []string{"ListBucketResult", "ListBucketResultV2", "ListBucketV2Result", "ListObjectsV2Output"} {
+		withFake(t, withKeys(t), func(t *testing.T, f *fake, s Store) {
+			f.intercept = func(w http.ResponseWriter, _ *http.Request) bool {
+				_, _ = fmt.Fprintf(w, "<%s><Name>backups</Name><Contents><Key>p/x</Key></Contents></%[1]s>", root)
+				return true
+			}
+			if names, err := s.List(t.Context(), "", Span{}); err != nil || len(names) != 1 {
+				t.Errorf("%s: %v, %v", root, names, err)
+			}
+		})
+	}
+}
+
 func TestWebPageIsNotAnEmptyListing(t *testing.T) {
 	for _, page := range []string{
 		"<html><body><h1>backups</h1>We will be back soon</body></html>",
