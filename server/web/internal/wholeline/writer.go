@@ -70,7 +70,7 @@ func (w *Writer) reserve(ctx context.Context, need int64, last bool) error {
 		return err
 	}
 	if w.size <= w.claim.budget.wholeBytes {
-		w.claim.set(need) // the line has the turn, so only one at a time exceeds the budget
+		w.claim.set(need) // the next line waits for this one, unless its client stops reading too
 		return nil
 	}
 	if len(w.parts) > 0 || !last {
