@@ -63,15 +63,18 @@ func (o *operator) savingFlags(m *machine) (flags []string) {
 	return flags
 }
 
+// unmountArchive leaves a path that the members cannot create, as below a mount point that belongs to root.
 func (o *operator) unmountArchive() {
 	o.say("unmounts the archive")
 	o.check(os.Rename(o.path("archive"), o.path("unmounted")))
+	o.check(os.Symlink(o.path("nowhere/archive"), o.path("archive")))
 	o.unmounted = true
 }
 
 func (o *operator) mountArchive() {
 	if o.unmounted {
 		o.say("mounts the archive")
+		o.check(os.Remove(o.path("archive")))
 		o.check(os.Rename(o.path("unmounted"), o.path("archive")))
 		o.unmounted = false
 	}
