@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"fmt"
+	"strings"
 
 	"sluice/internal/releases"
 )
@@ -167,6 +168,13 @@ func (u chartUser) stayApartUnderALimitRange() {
 		"kubectl drain --delete-emptydir-data " + node + "; kubectl delete node " + node)
 	u.await("kubectl get pod/$POD -o jsonpath={..message} | grep '0/.* nodes' | grep anti-affinity | grep -v unschedulable")
 
-	u.shell(asHelm + " --set shareNodes=true; kubectl delete pod/$POD")
+	u.addNode(u.t, u.namespace, 3)
 	u.want("kept")
+	wantText(u.t, "the member's node", u.shell("kubectl get pod/$POD -o jsonpath={.spec.nodeName}"), u.namespace+"-3")
+
+	u.shell(asHelm + " --set shareNodes=true")
+	spec := u.shell("kubectl get statefulset/$NAME -o jsonpath={.spec.template.spec.affinity}")
+	if strings.Contains(spec, "requiredDuringScheduling") {
+		u.t.Errorf("shareNodes=true has kept the required term:\n%s", spec)
+	}
 }

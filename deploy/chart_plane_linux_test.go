@@ -48,15 +48,19 @@ func (c controlPlane) addNamespace(t *testing.T, name string) {
   labels: {pod-security.kubernetes.io/enforce: restricted},
   annotations: {scheduler.alpha.kubernetes.io/node-selector: owner=%[1]s}}}`, name)))
 	for i := range 3 {
-		must(t, create(c.api, "/api/v1/nodes", fmt.Sprintf(`{apiVersion: v1, kind: Node,
-  metadata: {name: %s-%d, labels: {owner: %[1]s, kubernetes.io/hostname: %[1]s-%[2]d}},
-  status: {capacity: {cpu: "64", memory: 256Gi, pods: "100"}}}`, name, i)))
+		c.addNode(t, name, i)
 	}
 	for i := range 20 {
 		must(t, create(c.api, "/api/v1/persistentvolumes", fmt.Sprintf(`{apiVersion: v1, kind: PersistentVolume,
   metadata: {name: %s-%d}, spec: {capacity: {storage: 1Ti}, accessModes: [ReadWriteOnce, ReadWriteMany],
   csi: {driver: example.com, volumeHandle: %[1]s-%[2]d}}}`, name, i)))
 	}
+}
+
+func (c controlPlane) addNode(t *testing.T, namespace string, n int) {
+	must(t, create(c.api, "/api/v1/nodes", fmt.Sprintf(`{apiVersion: v1, kind: Node,
+  metadata: {name: %s-%d, labels: {owner: %[1]s, kubernetes.io/hostname: %[1]s-%[2]d}},
+  status: {capacity: {cpu: "64", memory: 256Gi, pods: "100"}}}`, namespace, n)))
 }
 
 // call sends a request, and decodes the response unless into is nil.
