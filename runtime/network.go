@@ -63,6 +63,7 @@ type network struct {
 	table atomic.Pointer[members.Table]
 	// refused says that another member has refused this one because it was removed.
 	refused atomic.Bool
+	heard   atomic.Bool // a Raft message has arrived since the last call of Heard
 }
 
 // know takes a new membership. It is called by apply, and by New for the first one, and never waits.
@@ -150,6 +151,9 @@ func (n *network) Receive(ctx context.Context, in peer.Input) error {
 		n.refused.Store(true)
 		n.m.removed.Notify()
 	}
+	if len(in.Messages) > 0 && !n.heard.Load() {
+		n.heard.Store(true)
+	}
 	to := replicate.PeerInput{
 		Messages: n.m.space.Filter(n.admitted(in.Messages)), Unsent: in.Unsent, Unreachable: in.Unreachable,
 		Snapshot: snapshotStatus[in.Snapshot], To: in.To,
@@ -159,6 +163,9 @@ func (n *network) Receive(ctx context.Context, in peer.Input) error {
 	}
 	return n.m.replicate.Receive(ctx, to)
 }
+
+// Heard reports whether a Raft message has arrived since the last call.
+func (n *network) Heard() bool { return n.heard.Swap(false) }
 
 var snapshotStatus = map[peer.SnapshotStatus]replicate.SnapshotStatus{
 	peer.SnapshotDelivered: replicate.SnapshotDelivered, peer.SnapshotFailed: replicate.SnapshotFailed,

@@ -31,6 +31,8 @@ type RaftLog interface {
 type Links interface {
 	Members() *members.Table
 	ActiveSince(id uint64) time.Time
+	// Heard reports whether a Raft message has arrived since the last call.
+	Heard() bool
 }
 
 // Service finds the faults that a linearizable read does not reveal. That read needs only heartbeats, which take no
@@ -46,7 +48,7 @@ type Service struct {
 
 	// In nanoseconds. Run writes them, and health probes read them.
 	grace atomic.Int64 // left for dialling the leader; none at the start
-	stuck atomic.Int64 // for which entries have waited without any commit
+	stuck atomic.Int64 // for which nothing has committed, with entries waiting or the leader silent
 }
 
 // NewService returns a Service monitor for the member env.
@@ -74,7 +76,9 @@ func (s *Service) check() {
 		s.grace.Store(int64(cutOffElections * s.env.Election))
 	}
 	_, last := s.raft.Log()
-	if committed := s.raft.Committed(); !led || committed != s.committed || last <= committed {
+	// A learner has no election timeout, so it remembers a dead leader until there is another.
+	silent := !s.links.Heard() && s.Undialled()
+	if committed := s.raft.Committed(); !led || committed != s.committed || last <= committed && !silent {
 		s.committed = committed
 		s.stuck.Store(0)
 	} else {
@@ -99,7 +103,8 @@ func (s *Service) CutOff() error {
 	return errCutOff
 }
 
-// Uncommitted returns an error once entries have waited for the request timeout without any commit.
+// Uncommitted returns an error once nothing has committed for the request timeout, while entries were waiting or the
+// leader was silent.
 func (s *Service) Uncommitted() error {
 	if s.stuck.Load() > int64(s.env.RequestTimeout) {
 		return errUncommitted

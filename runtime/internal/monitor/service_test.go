@@ -13,6 +13,7 @@ import (
 type follower struct {
 	leader, committed, last uint64
 	dialled                 time.Time
+	silent                  bool
 }
 
 func (f *follower) Standing() replicate.Standing { return replicate.Standing{Leader: f.leader} }
@@ -20,6 +21,8 @@ func (f *follower) Committed() uint64            { return f.committed }
 func (f *follower) Log() (first, last uint64)    { return 1, f.last }
 func (f *follower) Members() *members.Table      { return &members.Table{} }
 func (f *follower) ActiveSince(uint64) time.Time { return f.dialled }
+
+func (f *follower) Heard() bool { return !f.silent }
 
 func TestServiceFailsOnlyForLastingFaults(t *testing.T) {
 	f, up := &follower{}, time.Now()
@@ -32,13 +35,17 @@ func TestServiceFailsOnlyForLastingFaults(t *testing.T) {
 	}{
 		{"no leader yet", follower{last: 5}, 100, false, false},
 		{"a leader that it has never dialled", follower{leader: 2}, 0, true, false},
-		{"idle", follower{2, 5, 5, up}, 100, false, false},
+		{"idle", follower{2, 5, 5, up, false}, 100, false, false},
 		{"the leader may have died", follower{leader: 2}, 29, false, false},
 		{"it still leads", follower{leader: 2}, 1, true, false},
-		{"a slow commit", follower{2, 5, 9, up}, 71, false, false},
-		{"another slow commit", follower{2, 6, 9, up}, 71, false, false},
-		{"writes time out", follower{2, 6, 9, up}, 1, false, true},
-		{"a commit", follower{2, 7, 9, up}, 1, false, false},
+		{"a slow commit", follower{2, 5, 9, up, false}, 71, false, false},
+		{"another slow commit", follower{2, 6, 9, up, false}, 71, false, false},
+		{"writes time out", follower{2, 6, 9, up, false}, 1, false, true},
+		{"a commit", follower{2, 7, 9, up, false}, 1, false, false},
+		{"only the leader can dial", follower{leader: 2, committed: 7, last: 7}, 100, true, false},
+		{"the leader has fallen silent", follower{leader: 2, committed: 7, last: 7, silent: true}, 70, true, false},
+		{"nobody replaces it", follower{leader: 2, committed: 7, last: 7, silent: true}, 1, true, true},
+		{"it is back", follower{2, 7, 7, up, false}, 1, false, false},
 	} {
 		*f = step.state
 		for range step.checks {
