@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/internal/testkit/optional"
 )
@@ -39,7 +38,7 @@ var timed = regexp.MustCompile(
 func TestMain(m *testing.M) {
 	optional.Tests("outside", "TestOutsideSuites")
 	code := m.Run()
-	process.CleanUp()
+	testkit.CleanUp()
 	os.Exit(code)
 }
 
@@ -80,7 +79,7 @@ func TestOutsideSuites(t *testing.T) {
 		r.logs = dir
 	}
 	testkit.Check(t, os.MkdirAll(r.logs, 0o755))
-	fmt.Printf("running %d tests against %s\n", len(all), process.NeedSluice(t))
+	fmt.Printf("running %d tests against %s\n", len(all), testkit.Sluice(t))
 	ctx, stop := signal.NotifyContext(t.Context(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	for width := *jobs; width > 0; width-- {

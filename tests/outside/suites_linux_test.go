@@ -76,7 +76,7 @@ func cachePath(t *testing.T, name string) string {
 
 // build compiles the suite into the user's cache directory, and provides the programs and files that it needs.
 func (s suite) build(t *testing.T) *builtSuite {
-	b := &builtSuite{suite: s, server: process.NeedSluice(t)}
+	b := &builtSuite{suite: s, server: testkit.Sluice(t)}
 	b.binary = cachePath(t, strings.ReplaceAll(s.name, "/", "-")+".test")
 	args := []string{"test", "-c", "-o", b.binary, "-vet=off", "-ldflags=-s", "-tags=grpcnotrace," + s.tags}
 	if s.module == "etcd" {
