@@ -345,13 +345,19 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 				old := histories(t, source, 1)[0]
 
 				cfg = next(t, cfg, earlierCopy)
-				cfg.Archive.Keep = time.Second
-				states = append(states, writeAndStop(t, cfg, "new", 6))
+				writeAndStop(t, cfg, "new", 1)
 				_, err := source.Rebuild(t.Context(), ArchiveTarget{}, filepath.Join(t.TempDir(), "db"))
-				if name == "a forced new cluster" { // it alone continues the old line
-					restoresTo(t, source, ArchiveTarget{}, states[1])
-				} else if !strings.Contains(fmt.Sprint(err), "--history") {
+				behind := name != "a forced new cluster" && name != "a rollback that has overtaken the archive"
+				if behind != (err != nil) || behind && !strings.Contains(err.Error(), "--history") {
 					t.Errorf("without a choice of history: %v", err)
+				}
+
+				// Once all that is left of the new history is above the old one, it is the newest.
+				cfg.ForceNewCluster, cfg.Archive.Keep = false, time.Second
+				states = append(states, writeAndStop(t, cfg, "new", 6))
+				newest, err := source.Rebuild(t.Context(), ArchiveTarget{}, filepath.Join(t.TempDir(), "db"))
+				if err != nil || newest.History == old.Name {
+					t.Errorf("the newest history is %q: %v", newest.History, err)
 				}
 				for _, h := range histories(t, source, 2) {
 					want := states[1]
