@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"sluice/bench/internal/probe"
@@ -20,9 +21,10 @@ const (
 	settle = 2 * time.Second
 )
 
-// load is one client's puts to the leader, one at a time.
+// load is puts to the leader. Each client sends one at a time.
 type load struct {
 	members  int
+	clients  int // 0 is one
 	idle     bool
 	interval time.Duration // between the starts of two puts; 0 is no pause
 	archive  bool          // it always needs one
@@ -36,6 +38,9 @@ var loads = []scenario.Scenario[load]{
 		members: 3, interval: 10 * time.Millisecond,
 	}},
 	{Name: "single", About: "one member, one client's puts of 1.5 KB without a pause", Load: load{members: 1}},
+	{Name: "saturated", About: "three members, 64 clients' puts of 1.5 KB without a pause", Load: load{
+		members: 3, clients: 64,
+	}},
 	{Name: "loss", About: "writes missing from the archive after three members lose their disks", Load: load{
 		members: 3, archive: true, event: loss,
 	}},
@@ -60,13 +65,16 @@ func (l load) measure(ctx context.Context, servers []server, duration time.Durat
 		defer func() { err = errors.Join(err, beds[i].close()) }()
 	}
 	latencies := make([]stats.Histogram, len(beds))
+	var mu sync.Mutex // guards latencies
 	put := func(n int) error {
 		for turn := range beds {
 			i, sent := (n+turn)%len(beds), time.Now() // they take turns at going first
 			if _, err := beds[i].put(ctx, n); err != nil {
 				return err
 			}
+			mu.Lock()
 			latencies[i].Record(time.Since(sent).Nanoseconds())
+			mu.Unlock()
 		}
 		return nil
 	}
@@ -96,7 +104,7 @@ func (l load) figures(before, after cost, latency *stats.Histogram, duration tim
 	}
 	n := float64(latency.Count())
 	return result{
-		{"CPU, ms per put", millis / n}, {"context switches per put", switches / n},
+		{"CPU, µs per put", 1e3 * millis / n}, {"context switches per put", switches / n},
 		{"p50, ms", float64(latency.Quantile(0.5)) / 1e6}, {"leader's peak memory, MiB", after.peakMiB},
 	}
 }
@@ -107,13 +115,16 @@ func (l load) drive(ctx context.Context, put func(n int) error, duration time.Du
 	if l.idle {
 		return probe.Sleep(ctx, duration)
 	}
-	for n := 0; time.Since(began) < duration; n++ {
-		time.Sleep(time.Until(began.Add(time.Duration(n) * l.interval)))
-		if err := put(n); err != nil {
-			return err
+	clients := max(l.clients, 1)
+	return probe.Parallel(ctx, clients, clients, func(_ context.Context, client int) error {
+		for n := client; time.Since(began) < duration; n += clients {
+			time.Sleep(time.Until(began.Add(time.Duration(n) * l.interval)))
+			if err := put(n); err != nil {
+				return err
+			}
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // cost is what the members have used since they started.

@@ -3,6 +3,7 @@
 //
 //	go run ./bench/pace
 //	go run ./bench/pace -only steady -pairs 5 -sluice-flags=--enable-pprof
+//	go run ./bench/pace -only steady,saturated -against OLDER-SLUICE
 //
 // It also measures what the archive costs, what a total loss loses, and how long a revert takes.
 //
@@ -41,7 +42,7 @@ type comparison struct {
 
 func main() {
 	var c comparison
-	only := flag.String("only", "idle,steady,single", "loads to run, separated by commas; there are also loss and revert")
+	only := flag.String("only", "idle,steady,single", "comma-separated loads; there are also saturated, loss and revert")
 	flags := flag.String("sluice-flags", "", "further flags for Sluice's members")
 	flag.IntVar(&c.pairs, "pairs", 3, "pairs of runs per load")
 	flag.DurationVar(&c.duration, "duration", 10*time.Second, "length of a run")
