@@ -29,6 +29,8 @@
 //   - interference: puts and gets at 40 % of the server's peak rate, alone and during a long operation. The target is
 //     a p99 ratio of 1.5.
 //
+// The program bench/internal/stalls compares the two on volumes that stall independently.
+//
 // # Setup
 //
 // SLUICE_ETCD can name a directory with etcd, etcdctl and etcdutl, which are otherwise built on first use. Started

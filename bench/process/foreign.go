@@ -21,7 +21,7 @@ type foreign struct {
 // An environment variable SLUICE_VOLUME names a program to take instead.
 func VolumeModel() (string, error) {
 	return foreign{
-		env: "SLUICE_VOLUME", name: "volume", folder: "sluice-volume", version: "2", module: "volume", pkg: ".",
+		env: "SLUICE_VOLUME", name: "volume", folder: "sluice-volume", version: "3", module: "volume", pkg: ".",
 	}.build()
 }
 

@@ -14,6 +14,7 @@ import (
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/term"
+	"sluice/bench/internal/volumes"
 )
 
 // searchPeriod is the default period of a search, whose result is then confirmed with a full one.
@@ -30,7 +31,7 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 	count := f.Int("members", 1, "`number` of members")
 	etcdStart := f.Int("etcd-start-nodes", 0, "`number` of nodes in etcd's first trial (default --start-nodes)")
 	f.IntVar(&o.StopNodes, "stop-nodes", 0, "end a search once this `number` of nodes passes")
-	profile := f.String("volume", "", "give each member a modelled volume of this `profile`: "+profileNames+
+	profile := f.String("volume", "", "give each member a modelled volume of this `profile`: "+volumes.ProfileNames+
 		". It needs root")
 	f.DurationVar(&o.History, "history", 0, "age the store with two compactions of this much load, and give the "+
 		"compaction phase as much (default 5m with --volume)")
@@ -69,11 +70,11 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		c.sluiceFlags, load = append(sink.flags(), c.sluiceFlags...), load+", every request to Sluice traced"
 	}
 	if *profile != "" {
-		v, mountErr := mountVolumes(*profile, c.dir, *count)
+		v, mountErr := volumes.Mount(*profile, c.dir, *count)
 		if mountErr != nil {
 			return mountErr
 		}
-		defer func() { err = errors.Join(err, v.unmount()) }()
+		defer func() { err = errors.Join(err, v.Unmount()) }()
 		if c.volumes, load = v, load+", modelled "+*profile+" volumes"; !f.Given("history") {
 			o.History = fleet.Period
 		}

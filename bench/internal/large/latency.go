@@ -14,6 +14,7 @@ import (
 	"sluice/bench/internal/flags"
 	"sluice/bench/internal/fleet"
 	"sluice/bench/internal/members"
+	"sluice/bench/internal/paired"
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
 	"sluice/bench/internal/puts"
@@ -104,7 +105,7 @@ func (c *comparison) reportLatency(l latencyLoad, servers []probe.Server, measur
 	}
 	c.out.Linef("%s; p50 / p99 in ms\n", l)
 	c.out.Table(measured.table(l.rates))
-	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", intervalRoundsMin)
+	c.out.Linef("\nRatios of the p99; a 95 %% interval needs %d turns (--pairs)\n", paired.IntervalRoundsMin)
 	c.out.Table(measured.tails(l.rates))
 	for _, server := range servers {
 		for _, rate := range l.rates {

@@ -3,14 +3,10 @@ package large
 import (
 	"fmt"
 	"math"
-	"math/rand/v2"
-	"slices"
 
+	"sluice/bench/internal/paired"
 	"sluice/bench/stats"
 )
-
-// intervalRoundsMin is the fewest rounds that give an interval. With fewer, the bootstrap makes it too narrow.
-const intervalRoundsMin = 20
 
 // slice is a few seconds of load on one server.
 type slice struct {
@@ -54,25 +50,19 @@ func (s series) quantile(q float64) float64 {
 	return float64(all.Quantile(q)) / 1e6
 }
 
-// tailRatio returns the ratio of two servers' p99, with its 95% bootstrap interval. It resamples whole rounds, because
-// one stall delays many requests.
+// tailRatio is paired.TailRatio, or NaN if either server has no p99.
 func tailRatio(over, under series) (ratio, low, high float64) {
-	const resamples = 1000
 	if ratio = over.quantile(0.99) / under.quantile(0.99); math.IsNaN(ratio) {
 		return ratio, ratio, ratio
 	}
-	rng, ratios := rand.New(rand.NewPCG(1, 1)), make([]float64, resamples)
-	for i := range ratios {
-		var a, b stats.Histogram
-		for range over {
-			round := rng.IntN(len(over))
-			a.Add(over[round].latency)
-			b.Add(under[round].latency)
-		}
-		ratios[i] = float64(a.Quantile(0.99)) / float64(b.Quantile(0.99))
+	return paired.TailRatio(over.latencies(), under.latencies())
+}
+
+func (s series) latencies() (all []*stats.Histogram) {
+	for _, one := range s {
+		all = append(all, one.latency)
 	}
-	slices.Sort(ratios)
-	return ratio, ratios[resamples/40], ratios[resamples-1-resamples/40]
+	return all
 }
 
 func tailRatioText(over, under series) string {
@@ -80,7 +70,7 @@ func tailRatioText(over, under series) string {
 	if math.IsNaN(ratio) {
 		return "-"
 	}
-	if len(over) < intervalRoundsMin {
+	if len(over) < paired.IntervalRoundsMin {
 		return fmt.Sprintf("%.2f", ratio)
 	}
 	return fmt.Sprintf("%.2f (%.2f to %.2f)", ratio, low, high)

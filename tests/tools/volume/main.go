@@ -6,8 +6,12 @@
 // arrival, within limits on operations and bytes. Reads are free, as on a host that caches everything. The model has no
 // jitter, and costs CPU time.
 //
-// A line "true" or "false" turns the limits on or off, and is echoed once it has effect. DIR/mN.model/served has the
-// operations and bytes of the volume at DIR/mN.
+// A line "true" or "false" turns the limits on or off. After "stall N NANOSECONDS", the volume at DIR/mN serves no
+// write, read or discard for that time. Each line is echoed once it has effect. DIR/mN.model/served has the volume's
+// operations and bytes.
+//
+// Programs see only ext4 on a block device, so their mappings and page faults do not involve FUSE. As on a real volume,
+// a stall does not delay a read from the page cache.
 //
 // After a change, raise the version in process.VolumeModel, which names the cached build.
 package main
@@ -58,12 +62,28 @@ func run(dir string, count int, l limits) (err error) {
 		volumes = append(volumes, v)
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		for _, v := range volumes {
-			if err := v.limit(lines.Text() == "true"); err != nil {
-				return err
-			}
+		if err := execute(lines.Text(), volumes); err != nil {
+			return err
 		}
 		fmt.Println(lines.Text())
 	}
+	return nil
+}
+
+func execute(line string, volumes []*volume) error {
+	if line == "true" || line == "false" {
+		for _, v := range volumes {
+			if err := v.limit(line == "true"); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	var n int
+	var length time.Duration
+	if _, err := fmt.Sscanf(line, "stall %d %d", &n, &length); err != nil || n < 0 || n >= len(volumes) {
+		return fmt.Errorf("invalid command %q", line)
+	}
+	volumes[n].stall(length)
 	return nil
 }

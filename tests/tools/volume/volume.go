@@ -42,9 +42,25 @@ type volume struct {
 
 	mu                    sync.Mutex
 	operationsAt, bytesAt time.Time // when each allowance is free again
+	stalledUntil          time.Time
+}
+
+// stall replaces the current stall, if there is one. Requests that already wait keep their time.
+func (v *volume) stall(length time.Duration) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.stalledUntil = time.Now().Add(length)
+}
+
+func (v *volume) awaitStallEnd() {
+	v.mu.Lock()
+	until := v.stalledUntil
+	v.mu.Unlock()
+	time.Sleep(time.Until(until))
 }
 
 func (v *volume) Write(_ context.Context, _ fs.FileHandle, p []byte, at int64) (uint32, syscall.Errno) {
+	v.awaitStallEnd()
 	operations := (len(p) + operationBytes - 1) / operationBytes
 	v.servedOperations.Add(int64(operations))
 	v.servedBytes.Add(int64(len(p)))
@@ -68,12 +84,14 @@ func take(freeAt *time.Time, seconds float64) time.Duration {
 }
 
 func (v *volume) Read(_ context.Context, _ fs.FileHandle, p []byte, at int64) (fuse.ReadResult, syscall.Errno) {
+	v.awaitStallEnd()
 	return fuse.ReadResultData(v.data[min(at, volumeBytes):min(at+int64(len(p)), volumeBytes)]), 0
 }
 
 // Allocate returns the memory of a discarded range to the kernel. It refuses anything else, so the loop device writes
 // zeros as data, which is charged.
 func (v *volume) Allocate(_ context.Context, _ fs.FileHandle, at, size uint64, mode uint32) syscall.Errno {
+	v.awaitStallEnd()
 	const keepSize, punchHole = 1, 2
 	if page := uint64(os.Getpagesize()); mode != keepSize|punchHole || at%page != 0 || size%page != 0 {
 		return syscall.EOPNOTSUPP

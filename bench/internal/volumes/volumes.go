@@ -1,4 +1,5 @@
-package large
+// Package volumes runs the model of network volumes in tests/tools/volume.
+package volumes
 
 import (
 	"bufio"
@@ -8,11 +9,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"time"
 
 	"sluice/bench/process"
 )
 
-const profileNames = "standard, small or starved"
+// ProfileNames lists the kinds of volume, for help texts.
+const ProfileNames = "standard, small or starved"
 
 // profiles has the model's flags for each kind of volume.
 var profiles = map[string][]string{
@@ -21,21 +24,22 @@ var profiles = map[string][]string{
 	"starved":  {"-operations=150", "-mib=125", "-latency=2ms"},  // 50 GB of EBS gp2 without burst credits
 }
 
-// volumes is a running model; see tests/tools/volume. One goroutine may call Limit while another calls Served.
-type volumes struct {
+// Model is a running model. One goroutine may call Limit and Stall while another calls Served.
+type Model struct {
 	dir      string
 	model    *exec.Cmd
 	commands io.WriteCloser
 	replies  *bufio.Reader
 }
 
-func mountVolumes(profile, parent string, count int) (*volumes, error) {
+// Mount mounts count volumes in a new directory under parent, with their limits on. The caller must call Unmount.
+func Mount(profile, parent string, count int) (*Model, error) {
 	limits, known := profiles[profile]
 	if !known {
-		return nil, fmt.Errorf("unknown --volume %q: choose from %s", profile, profileNames)
+		return nil, fmt.Errorf("unknown --volume %q: choose from %s", profile, ProfileNames)
 	}
 	if os.Geteuid() != 0 {
-		return nil, errors.New("--volume needs root, because it mounts file systems on loop devices")
+		return nil, errors.New("modelled volumes need root, because they are file systems on loop devices")
 	}
 	program, err := process.VolumeModel()
 	if err != nil {
@@ -45,7 +49,7 @@ func mountVolumes(profile, parent string, count int) (*volumes, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &volumes{dir: dir, model: exec.Command(program, append(limits, "-dir="+dir, fmt.Sprint("-count=", count))...)}
+	v := &Model{dir: dir, model: exec.Command(program, append(limits, "-dir="+dir, fmt.Sprint("-count=", count))...)}
 	v.model.Stderr = os.Stderr
 	commands, inErr := v.model.StdinPipe()
 	replies, outErr := v.model.StdoutPipe()
@@ -57,23 +61,33 @@ func mountVolumes(profile, parent string, count int) (*volumes, error) {
 	}
 	v.commands, v.replies = commands, bufio.NewReader(replies)
 	if err := v.Limit(true); err != nil {
-		return nil, errors.Join(errors.New("--volume needs /dev/fuse, loop devices, fstrim and mkfs.ext4 1.47"), v.unmount())
+		err = errors.New("modelled volumes need /dev/fuse, loop devices, fstrim and mkfs.ext4 1.47")
+		return nil, errors.Join(err, v.Unmount())
 	}
 	return v, nil
 }
 
-func (v *volumes) Dir(member int) string { return filepath.Join(v.dir, fmt.Sprint("m", member)) }
+// Dir returns where a volume is mounted.
+func (v *Model) Dir(member int) string { return filepath.Join(v.dir, fmt.Sprint("m", member)) }
 
-func (v *volumes) Limit(on bool) error {
-	_, _ = fmt.Fprintln(v.commands, on) // a model that has ended does not reply either
+// Limit turns the limits of all volumes on or off.
+func (v *Model) Limit(on bool) error { return v.command(fmt.Sprint(on)) }
+
+// Stall makes a volume serve nothing for a while. It returns once the stall has begun.
+func (v *Model) Stall(member int, length time.Duration) error {
+	return v.command(fmt.Sprintf("stall %d %d", member, length.Nanoseconds()))
+}
+
+func (v *Model) command(line string) error {
+	_, _ = fmt.Fprintln(v.commands, line) // a model that has ended does not reply either
 	if _, err := v.replies.ReadString('\n'); err != nil {
 		return fmt.Errorf("the volume model has ended: %w", err)
 	}
 	return nil
 }
 
-// Served returns zeros if the model has ended, which the members and unmount report.
-func (v *volumes) Served() (operations, bytes float64) {
+// Served returns zeros if the model has ended, which the members and Unmount report.
+func (v *Model) Served() (operations, bytes float64) {
 	for member := 0; ; member++ {
 		var n, size float64
 		text, _ := os.ReadFile(filepath.Join(v.Dir(member)+".model", "served"))
@@ -84,7 +98,8 @@ func (v *volumes) Served() (operations, bytes float64) {
 	}
 }
 
-func (v *volumes) unmount() error {
+// Unmount ends the model and discards the data.
+func (v *Model) Unmount() error {
 	if err := errors.Join(v.commands.Close(), v.model.Wait()); err != nil {
 		return errors.Join(fmt.Errorf("the volume model in %s: %w", v.dir, err), os.Remove(v.dir))
 	}
