@@ -33,6 +33,11 @@ func startVoterAndLearner(t *testing.T, prepare func(learner *process.Daemon)) v
 	learner, err := c.Announce(t.Context(), testkit.Sluice(t), true)
 	check(t, err)
 	prepare(learner)
+	t.Cleanup(func() {
+		if t.Failed() {
+			logMembers(t, c.Members[0], learner)
+		}
+	})
 	check(t, learner.Start(t.Context()))
 	var revision int64
 	for range 250 {
@@ -47,6 +52,22 @@ func startVoterAndLearner(t *testing.T, prepare func(learner *process.Daemon)) v
 	return voterAndLearner{client: client, learner: learner, id: memberIDOf(t, learner)}
 }
 
+// logMembers reports whether each member runs, the free space of its volume, and its log.
+func logMembers(t *testing.T, members ...*process.Daemon) {
+	t.Helper()
+	for _, d := range members {
+		state := "running"
+		select {
+		case <-d.Exited():
+			state = d.State().String()
+		default:
+		}
+		var volume syscall.Statfs_t
+		err := syscall.Statfs(d.Dir, &volume)
+		t.Logf("%s: %s, %d bytes free (error: %v)\n%s", d.Name, state, int64(volume.Bavail)*volume.Bsize, err, d.Log())
+	}
+}
+
 // wantRefusalUntil checks that the promotion is refused and that writes go on, and that both work after the repair.
 func (c voterAndLearner) wantRefusalUntil(t *testing.T, repair func()) {
 	t.Helper()
@@ -59,28 +80,39 @@ func (c voterAndLearner) wantRefusalUntil(t *testing.T, repair func()) {
 	eventually(t, func(ctx context.Context) error { return errOf(c.client.Put(ctx, "on two voters", "v")) })
 }
 
+// startLearnerAndFillItsVolume returns the file that fills the volume. It leaves less room than a large entry needs
+// above the floor, but not none: a write that fails before the learner's next reading of its volume would stop it.
+func startLearnerAndFillItsVolume(t *testing.T) (c voterAndLearner, filler string) {
+	t.Helper()
+	volume := t.TempDir()
+	if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=64m"); err != nil {
+		process.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
+	}
+	t.Cleanup(func() { _ = syscall.Unmount(volume, syscall.MNT_DETACH) })
+	c = startVoterAndLearner(t, func(d *process.Daemon) { d.Dir = filepath.Join(volume, "data") })
+	filler = filepath.Join(volume, "other")
+	check(t, os.WriteFile(filler, make([]byte, 57<<20), 0o600))
+	return c, filler
+}
+
 func TestLearnerWithAFullVolumeIsNotPromoted(t *testing.T) {
 	longtest.Only(t)
 	t.Parallel()
-	for name, puts := range map[string]int{"behind": 15, "in an idle cluster": 0} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			volume := t.TempDir()
-			if err := syscall.Mount("tmpfs", volume, "tmpfs", 0, "size=64m"); err != nil {
-				process.SkipMissing(t, fmt.Errorf("a small volume needs the right to mount: %w", err))
-			}
-			t.Cleanup(func() { _ = syscall.Unmount(volume, syscall.MNT_DETACH) })
-			c := startVoterAndLearner(t, func(d *process.Daemon) { d.Dir = filepath.Join(volume, "data") })
-			other := filepath.Join(volume, "other")
-			if err := os.WriteFile(other, make([]byte, 64<<20), 0o600); !errors.Is(err, syscall.ENOSPC) {
-				t.Fatalf("filling the volume: %v", err)
-			}
-			for range puts {
-				check(t, errOf(c.client.Put(bounded(t), "large", strings.Repeat("v", 1_000_000))))
-			}
-			c.wantRefusalUntil(t, func() { check(t, os.Remove(other)) })
-		})
-	}
+	t.Run("in an idle cluster", func(t *testing.T) {
+		t.Parallel()
+		c, filler := startLearnerAndFillItsVolume(t)
+		c.wantRefusalUntil(t, func() { check(t, os.Remove(filler)) })
+	})
+	t.Run("behind", func(t *testing.T) {
+		t.Parallel()
+		c, filler := startLearnerAndFillItsVolume(t)
+		patiently.Metric(t, c.learner, "sluice_volume_low", 1) // until then, it accepts entries by an older reading
+		for range 15 {
+			check(t, errOf(c.client.Put(bounded(t), "large", strings.Repeat("v", 1_000_000))))
+		}
+		testkit.AwaitLog(t, c.learner, "volume is too full for the leader's entries")
+		c.wantRefusalUntil(t, func() { check(t, os.Remove(filler)) })
+	})
 }
 
 func TestLearnerWithAStalledDiskIsNotPromoted(t *testing.T) {
