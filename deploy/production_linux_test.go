@@ -168,21 +168,31 @@ func parseProduction(t *testing.T, page string) productionCommands {
 	return productionCommands{blocks[0], blocks[1], blocks[2], blocks[3], blocks[4], blocks[5], blocks[6]}
 }
 
-func followProduction(t *testing.T, text string) {
-	page := parseProduction(t, text)
-	need(t, "openssl", "age-keygen", "prometheus", "promtool")
-	s, workstation := newSite(t), t.TempDir()
+// startProduction follows the page until its three members run. It returns the root directory of each machine.
+func startProduction(t *testing.T, page productionCommands) (s *site, workstation string, members []string) {
+	need(t, "openssl", "age-keygen")
+	s, workstation = newSite(t), t.TempDir()
 	s.replaced = append(s.replaced, "https://s3.example.com", process.NeedS3(t).Endpoint)
 	s.run(workstation, page.certificates)
-	var members []string
 	for n := 1; n <= 3; n++ {
 		members = append(members, s.startMember(n, page.naming, page.setup))
 	}
+	return s, workstation, members
+}
+
+// exports returns the commands that set a workstation's variables.
+func (p productionCommands) exports() string {
+	return strings.Join(exportLine.FindAllString(p.users, -1), "")
+}
+
+func followProduction(t *testing.T, text string) {
+	page := parseProduction(t, text)
+	need(t, "prometheus", "promtool")
+	s, workstation, members := startProduction(t, page)
 	api := s.startPrometheus(page.monitoring)
 	s.run(workstation, page.users)
 	// A member may lag behind the new users. A slow sync is a finding, which makes the status's exit code 1.
-	exports := strings.Join(exportLine.FindAllString(page.users, -1), "")
-	s.await(workstation, exports+strings.TrimSpace(page.use)+" | grep 'Live voters: 3 of 3'")
+	s.await(workstation, page.exports()+strings.TrimSpace(page.use)+" | grep 'Live voters: 3 of 3'")
 	s.run(workstation, "grep /app/greeting first.db")
 	s.wantStrangersRefused(workstation)
 

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"sluice/bench/process"
 	"sluice/internal/testkit"
 	"sluice/runtime/longtest"
 )
@@ -24,19 +23,14 @@ func TestProductionExampleSurvivesThreeTotalLosses(t *testing.T) {
 
 func surviveTotalLosses(t *testing.T, page productionCommands, keyInPlace bool) {
 	const giveKey, key = "cp archive.key /etc/sluice", "/etc/sluice/archive.key"
-	need(t, "openssl", "age-keygen")
-	s, workstation := newSite(t), t.TempDir()
-	s.replaced = append(s.replaced, "https://s3.example.com", process.NeedS3(t).Endpoint)
-	s.run(workstation, page.certificates)
-	var machines []string
-	for n := 1; n <= 3; n++ {
-		machines = append(machines, s.startMember(n, page.naming, page.setup))
-		if keyInPlace {
-			s.run(machines[n-1], giveKey)
+	s, workstation, machines := startProduction(t, page)
+	if keyInPlace {
+		for _, root := range machines {
+			s.run(root, giveKey)
 		}
 	}
 	s.run(workstation, page.users)
-	exports := strings.Join(exportLine.FindAllString(page.users, -1), "")
+	exports := page.exports()
 	routine := "rm -rf drill\n" + page.drill
 
 	for loss := 1; loss <= 3; loss++ {
