@@ -62,7 +62,7 @@ func (o *options) register(f *flags.Set, runningWorkload string) (finish func() 
 	o.remote.Register(f)
 	return func() (err error) {
 		o.extra = extra()
-		if err := o.remote.Finish(f, o.Getenv); err != nil {
+		if err := o.remote.Finish(f, o.Getenv, o.Stderr); err != nil {
 			return err
 		}
 		if o.running() && !f.Given("workload") {

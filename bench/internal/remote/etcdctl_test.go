@@ -18,7 +18,7 @@ func TestEtcdctlCommandHasNoSecretAndNoFlagThatAVariableShadows(t *testing.T) {
 		o.Register(f)
 		err := f.Read([]string{"--endpoints=a:1,b:2", "--user=root:secret"}, io.Discard)
 		if err == nil {
-			err = o.Finish(f, func(name string) string { return map[string]string{variable: "set"}[name] })
+			err = o.Finish(f, func(name string) string { return map[string]string{variable: "set"}[name] }, io.Discard)
 		}
 		if got := strings.Join(o.command, " "); err != nil || got != want {
 			t.Errorf("got %s, %v; want %s", got, err, want)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -42,9 +43,9 @@ func (o *Options) TLSArgs() []string { return o.conn.TLSArgs() }
 
 // Finish checks the parsed flags and, if there are endpoints, applies the ETCDCTL_ variables of the flags that were not
 // given. ETCDCTL_ENDPOINTS is never read: a variable left in a shell must not send load to a production cluster.
-func (o *Options) Finish(f *flags.Set, getenv func(string) string) (err error) {
+func (o *Options) Finish(f *flags.Set, getenv func(string) string, stderr io.Writer) (err error) {
 	if f.Given("endpoints") {
-		err = o.load(getenv)
+		err = o.load(getenv, stderr)
 		o.command = o.etcdctlWords(getenv)
 	} else {
 		f.Visit(func(one *flag.Flag) {
@@ -59,7 +60,7 @@ func (o *Options) Finish(f *flags.Set, getenv func(string) string) (err error) {
 	return err
 }
 
-func (o *Options) load(getenv func(string) string) (err error) {
+func (o *Options) load(getenv func(string) string, stderr io.Writer) (err error) {
 	if err := cmp.Or(o.conn.ReadVariables(getenv), o.conn.Check()); err != nil {
 		return err
 	}
@@ -74,7 +75,7 @@ func (o *Options) load(getenv func(string) string) (err error) {
 	case o.Auth.Username != "" && o.Auth.Token != "":
 		return errors.New("give either --user or --auth-jwt-token")
 	}
-	if o.TLS, err = o.conn.TLS(); err != nil {
+	if o.TLS, err = o.conn.TLS(stderr); err != nil {
 		return err
 	}
 	for given := range strings.SplitSeq(o.conn.Endpoints, ",") {

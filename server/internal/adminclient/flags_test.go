@@ -127,6 +127,38 @@ func TestEtcdctlsFlagsAndVariablesApply(t *testing.T) {
 	})
 }
 
+func TestUnusablePartOfATLSFileCausesOnlyAWarning(t *testing.T) {
+	enterDirectory(t)
+	const damaged = "-----BEGIN CERTIFICATE-----\nMIIB\n"
+	testkit.Check(t, os.WriteFile("bad", []byte(damaged), 0o600))
+	for _, name := range []string{"ca", "crt", "key"} {
+		intact, err := os.ReadFile(name)
+		testkit.Check(t, err)
+		testkit.Check(t, os.WriteFile("bad-"+name, append([]byte(damaged), intact...), 0o600))
+	}
+	warning := func(setting, file string) string {
+		return "as table. Warning: ignoring a part of " + setting + ": " + file + ", line 1: the block is truncated"
+	}
+	wantTargets(t, map[string]string{
+		"--endpoint a:1 --cacert bad-ca":               warning("--cacert", "bad-ca"),
+		"ETCDCTL_CACERT=bad-ca --endpoint https://a:1": warning("ETCDCTL_CACERT", "bad-ca"),
+		"--endpoint a:1 --cert bad-crt --key key":      warning("--cert or --key", "bad-crt"),
+		"--endpoint a:1 --cert crt --key bad-key":      warning("--cert or --key", "bad-key"),
+
+		"--endpoint a:1 --cacert bad-ca --cert bad-crt --key bad-key": "at https://a:1 tls(ca=true certs=1",
+		"--endpoint a:1 --cacert bad":                                 "status 2: --cacert bad contains no certificate",
+		"--endpoint a:1 --cert crt --key bad":                         "status 2: read --cert and --key",
+	})
+	for _, line := range []string{
+		"ETCDCTL_CACERT=bad-ca --data-dir d", // which uses no TLS
+		"ETCDCTL_CACERT=bad-ca ETCDCTL_DIAL_TIMEOUT=soon --endpoint a:1",
+	} {
+		if got := resolve(line); !strings.HasPrefix(got, "at ") || strings.Contains(got, "Warning") {
+			t.Errorf("%s: got %s, want no warning about a file that is not used", line, got)
+		}
+	}
+}
+
 func TestVariablesDoNotDivertACommandThatNamesItsMember(t *testing.T) {
 	enterDirectory(t)
 	plain := httptest.NewServer(http.NotFoundHandler())

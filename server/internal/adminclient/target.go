@@ -124,7 +124,8 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 		connflags.TLSRequestIn(strings.Split(f.getenv(endpointsVariable), ",")) != "" {
 		t.TLSRequest = endpointsVariable
 	}
-	config, err := f.conn.TLS()
+	var warnings strings.Builder // only about the files that are used in the end
+	config, err := f.conn.TLS(&warnings)
 	if err = cmp.Or(errVariables, f.conn.Check(), err); err != nil {
 		if !named {
 			return err
@@ -132,7 +133,8 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 		ignored := err
 		given.User, given.Password, given.Token = f.conn.User, f.conn.Password, f.conn.Token
 		f.conn = given
-		if config, err = f.conn.TLS(); err != nil {
+		warnings.Reset()
+		if config, err = f.conn.TLS(&warnings); err != nil {
 			return err
 		}
 		if err := f.conn.Check(); err != nil {
@@ -141,6 +143,9 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 		if f.usesURLs(*t) {
 			_, _ = fmt.Fprintf(stderr, "Ignoring etcdctl's variables for TLS and timeouts: %v\n", ignored)
 		}
+	}
+	if f.usesURLs(*t) {
+		_, _ = io.WriteString(stderr, warnings.String())
 	}
 	t.TLS, t.Flags = config, f.conn.TLSArgs()
 	if named && onlyVariablesAskForTLS {

@@ -59,7 +59,7 @@ func Run(ctx context.Context, getenv func(string) string, out io.Writer) int {
 	h.Endpoints = getenv(connflags.Variable("endpoints"))
 	err := h.ReadVariables(getenv)
 	if err == nil {
-		h.tls, err = h.TLS()
+		h.tls, err = h.TLS(out)
 	}
 	if err != nil {
 		_, _ = fmt.Fprintln(out, err)
