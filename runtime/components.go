@@ -28,13 +28,14 @@ func newRecovery(m *Member) *recovery.Workers {
 		RepairsItself: c.repairsItself(), LearnersMax: c.LearnersMax, LearnerPromoteLag: c.LearnerPromoteLag,
 		Auto: c.Auto, InitialCluster: c.InitialCluster, InitialClusterToken: c.InitialClusterToken, Audit: c.Audit,
 		Network: &m.net, Space: m.volumes, Applied: m.applied.get, Metrics: c.Metrics,
+		Stored: m.stored.get, AwaitStored: m.stored.AwaitStored,
 		SpaceStatus: func() *announce.Space { return m.space.Status() }, // the guard exists before the network
 		LastSpace:   func() *announce.Space { return m.space.LastStatus() },
 		RaftStatus: func() (stored uint64, cutOff bool) {
 			if m.service == nil { // the stages are not built yet
 				return 0, false
 			}
-			return m.replicate.Stored(), m.service.Undialled()
+			return m.stored.get(), m.service.Undialled()
 		},
 		Watched: func() int64 {
 			if m.watch == nil { // a Stepped member has none

@@ -101,6 +101,7 @@ type Config struct {
 	Settings         *settings.Registry // gets what can be changed while the member runs; nil is an own one
 	Mailboxes        Mailboxes
 	UncommittedBytes int64           // --raft-uncommitted-bytes
+	UnsyncedBytes    int64           // --raft-unsynced-bytes; with 0, an entry is applied only once it is synced here
 	LogBytes         int64           // of applied raft entries in memory; 0: the replicate stage's default
 	ValueCacheBytes  int64           // 0: the store's default
 	WindowBytes      int64           // of recent events; 0: the watch stage's default

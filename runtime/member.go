@@ -107,6 +107,7 @@ type Member struct {
 
 	loops   *supervisor
 	applied *appliedIndex
+	stored  storedIndex
 	backlog atomic.Int64  // bytes appended but not applied; replicate writes it, the space guard reads it
 	overdue atomic.Uint64 // see leases.Committed
 	pacing  *pacing
@@ -220,6 +221,8 @@ func (m *Member) buildStorage(edges clientEdges) error {
 	if err := m.boot.Reconcile(view.Members); err != nil {
 		return err
 	}
+	m.stored.raise(view.Index)
+	m.backend.Follow(m.stored)
 	if err := m.buildReplicate(view, edges.replicate); err != nil {
 		return err
 	}
@@ -276,6 +279,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 			ID: m.boot.MemberID, PreVote: m.cfg.PreVote, ElectionTicks: m.cfg.electionTicks(),
 			CatchUpEntries: m.cfg.CatchUpEntries, LogBytesMax: m.cfg.LogBytes, PersistCredits: box.Persist, ApplyCredits: box.Apply,
 			BacklogBytes:        m.cfg.UncommittedBytes,
+			UnsyncedBytesMax:    m.cfg.UnsyncedBytes,
 			AppendBytesMax:      m.cfg.PeerBytes,
 			ApplyBytesMax:       m.cfg.ApplyBytes,
 			UncommittedBytesMax: m.cfg.backstop(),
@@ -287,7 +291,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		Tick: m.cfg.Heartbeat, Logger: m.log.Named("raft"), Meter: m.meters.replicate,
 		IntakeMessages: box.Replicate, PeerMessages: box.Replicate, PeerBytesMax: m.cfg.PeerBytes,
 		Persist: replicatePersist{m}, Reader: replicateReader{m}, Apply: replicateApply{m}, Peers: &m.net, Propose: out,
-		Failover: m, Check: m.changes.Check,
+		Failover: m, Check: m.changes.Check, Stored: m.stored.raise,
 		Metrics: replicateMetrics(m.cfg.Metrics),
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,

@@ -37,7 +37,7 @@ func testConfig(t testing.TB, dir string, boxes Mailboxes) Config {
 		InitialClusterToken: "etcd-cluster", NewCluster: true, Heartbeat: 100 * time.Millisecond, Election: time.Second,
 		PreVote: true, SnapshotCount: 50, CatchUpEntries: 5000, WALsMax: 5, SnapshotsMax: 5, LearnersMax: 1,
 		RequestBytesMax: 1572864, Version: members.Version{Major: 3, Minor: 7, Patch: 3}, TokenTTL: time.Minute,
-		Mailboxes: boxes, Logger: log, UnreadViews: 1, SegmentBytes: longtest.Pick[int64](1<<20, 0),
+		UnsyncedBytes: 16 << 20, Mailboxes: boxes, Logger: log, UnreadViews: 1, SegmentBytes: longtest.Pick[int64](1<<20, 0),
 	}
 }
 

@@ -48,7 +48,7 @@ func replicateMetrics(x *tracing.Metrics) replicate.Metrics {
 		HasLeader: x.HasLeader, IsLeader: x.IsLeader, LeaderChanges: x.LeaderChanges, Committed: x.ProposalsCommitted,
 		HeartbeatLate: x.HeartbeatSendFailures, LogEntries: x.Own.RaftLogEntries, LogBytes: x.Own.RaftLogBytes,
 		PastBytes: x.Own.RaftPastBytes, RereadBytes: x.Own.RaftRereadBytes,
-		Backlog: x.Own.RaftBacklogBytes, MsgAppDropped: x.Own.AppendsDropped,
+		Backlog: x.Own.RaftBacklogBytes, Unsynced: x.Own.RaftUnsyncedBytes, MsgAppDropped: x.Own.AppendsDropped,
 		Quorum: x.Own.RaftQuorum, Commit: x.Own.RaftCommit,
 		Acked: func(id uint64) tracing.Observer { return x.Peers.Acked.WithLabelValues(remote.Hex(id)) },
 	}

@@ -103,6 +103,7 @@ func openStorage(ctx context.Context, cfg Config) (*Member, error) {
 		cfg: cfg, log: cfg.Logger, meters: newMeters(cfg.TrailBytes), tokens: cfg.tokens(), started: time.Now(),
 		volumes: cfg.newVolumes(), applied: newAppliedIndex(), noSpace: worker.NewSignal(), removed: worker.NewSignal(),
 		ready: make(chan struct{}), isolated: make(chan struct{}), stopping: make(chan struct{}), patience: cutPatience,
+		stored: storedIndex{newAppliedIndex()},
 	}
 	m.beginStop = sync.OnceFunc(func() { close(m.stopping) })
 	m.net.m = m // components may ask about connections while they are built

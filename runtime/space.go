@@ -28,7 +28,7 @@ func newSpaceGuard(m *Member, next space.Proposer) *space.Guard {
 			for _, box := range inboxes {
 				l.Queued += box.Stats().Bytes
 			}
-			l.Queued += m.backlog.Load()
+			l.Queued += m.backlog.Load() + m.replicate.UnsyncedBytes()
 			l.Unflushed = m.backend.UnflushedBytes()
 			total, inUse := m.backend.Size()
 			l.Database, l.FreePages = total, total-inUse

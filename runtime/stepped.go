@@ -23,6 +23,7 @@ import (
 // not safe for concurrent use.
 type Stepped struct {
 	m        *Member
+	log      *steppedLog
 	reader   *wal.Reader
 	scrubber *SteppedScrubber // nil until Scrub
 	propose  *propose.Stepper // nil until AddPropose
@@ -102,6 +103,8 @@ func openStepped(ctx context.Context, cfg Config, observer Observer) (*Stepped, 
 		marked: s.offerView, prevWanted: func() bool { return m.watch == nil || m.watch.WantsPrev() },
 	})
 	if err == nil {
+		s.log = &steppedLog{stepped: s, step: s.Step}
+		m.backend.Follow(s.log)
 		m.buildSafeguards(noProposals{})
 		err = m.net.make(m)
 	}
@@ -154,7 +157,7 @@ func (s *Stepped) Runnable(task Task) bool {
 	case TaskReread:
 		return len(m.rereading.Receiver().Ready()) > 0
 	case TaskCommit:
-		return m.backend.Runnable()
+		return s.log.commitRunnable()
 	case TaskSnapshot:
 		return len(m.snapshots.Requested()) > 0
 	case TaskPropose:
@@ -184,7 +187,7 @@ func (s *Stepped) Step(ctx context.Context, task Task) error {
 		m.persist.StepReread(s.reader, batch)
 		return err
 	case TaskCommit:
-		return m.backend.Step(ctx)
+		return s.log.commit(ctx)
 	case TaskPropose:
 		return s.propose.StepLoop(ctx)
 	case TaskForward:

@@ -27,6 +27,9 @@ func (m *Member) settings() []settings.Setting {
 		[]settings.Setting{
 			bindSetter("batch-persist-bytes", m.persist.SetBatchBytes),
 			bindSetter("batch-persist-linger", m.persist.SetLinger),
+			bindCopy("raft-unsynced-bytes", m.cfg.UnsyncedBytes, func(n int64) {
+				_ = m.replicate.SetUnsyncedBytesMax(m.loops.ctx, n) // fails only when the member is stopping
+			}),
 			bindCopy("revoke-rate", m.cfg.RevokesPerSecond, func(n int) {
 				_ = m.expire.SetRevokeRate(m.loops.ctx, n) // fails only when the member is stopping
 			}),

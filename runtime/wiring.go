@@ -131,6 +131,7 @@ func stageLoops() []loop {
 			reserved("apply", "committed batches, snapshots"),
 			reservedOrDropped("propose", "rejections, read indexes, leadership"),
 			refusable("network", "raft messages"),
+			latest("backend", "the last committed entry in the WAL"),
 			latest("snapshots", "snapshot requests"),
 			latest("failover", "loss of the leader"),
 		}},

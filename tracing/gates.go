@@ -148,8 +148,8 @@ func (b *spanBuilder) gate(h *gateHistory) {
 				b.gateSpans(h, parent, from, start)
 				first := len(b.spans)
 				b.gateSpans(h, id, start, end)
-				// During a sync, a full mailbox is only a symptom. A link to the parent keeps it off the critical path.
-				for k := first; k < len(b.spans) && h.name == "mailbox-persist"; k++ {
+				// During a sync, these two are only symptoms. A link to the parent keeps them off the critical path.
+				for k := first; k < len(b.spans) && (h.name == "mailbox-persist" || h.name == "raft-unsynced-bytes"); k++ {
 					b.spans[k].Link = &Context{Trace: b.context.Trace, Span: id}
 				}
 				from = end

@@ -11,7 +11,7 @@ const (
 	partWrite     = "write"
 	partFsync     = "fsync" // of its own batch, or of those before
 	partQuorum    = "quorum"
-	partCommit    = "commit" // committed and durable, waits for apply
+	partCommit    = "commit" // committed, waits for apply
 	partApply     = "apply"  // is applied, or waits for what is applied before
 	partReply     = "reply"
 	// partConsensus is all between propose and reply that cannot be told apart: stamps are gone, or no leader took it.
@@ -128,8 +128,14 @@ func (c *course) stored(s *Story) {
 
 // replicated goes on from where the entry is in this member's log until its results are handed on.
 func (c *course) replicated(s *Story) {
-	c.stored(s)
-	if s.Persist.Out != 0 { // else it is not known whether the disk or the quorum came last
+	switch {
+	case s.syncedLate():
+		c.to(s.Commit.Out, partQuorum, Stamp{})
+		c.to(s.applicable(), partFsync, Stamp{}) // of earlier batches
+	case s.Persist.Out == 0: // it is not known whether the disk or the quorum came last
+		c.stored(s)
+	default:
+		c.stored(s)
 		c.to(s.Commit.Out, partQuorum, Stamp{}) // a commit before the entry is durable here adds nothing
 	}
 	if s.Apply.Out == 0 {

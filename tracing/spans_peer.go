@@ -47,6 +47,7 @@ func (b *spanBuilder) peerWrite(p *pendingPart) {
 		b.markMissing([]uint64{b.home.ID})
 	}
 	b.stages(parent, story)
+	b.lateSync(parent, story)
 	b.gates(nil)
 	if story.Apply.Out != 0 && !story.unfinished {
 		b.watch(b.find(partApply, 0, parent), p, story)

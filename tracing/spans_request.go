@@ -43,6 +43,7 @@ func (b *spanBuilder) request(p *pendingPart, story *Story) {
 		b.watch(apply, p, story)
 		b.flush(apply, trip.Index)
 	}
+	b.lateSync(b.find(partReplicate, first, parent), story)
 	b.gates(trip.waited)
 	if state := validTraceState(trip.State); state != "" {
 		for i := range b.spans {

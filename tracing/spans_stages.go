@@ -1,5 +1,7 @@
 package tracing
 
+import "cmp"
+
 // sentMax bounds the streams of one revision that get spans.
 const sentMax = 8
 
@@ -33,6 +35,27 @@ func (b *spanBuilder) piece(parent [8]byte, n int, from int64, p *piece) {
 	b.add(parent, p.name, n, from, p.to)
 	b.batch(&p.stamp)
 	b.markUnfinished(p.unfinished)
+}
+
+// lateSync makes the spans of a sync that the entry did not wait for. They may end after the response, so they are
+// linked to their parent, which keeps them off the critical path.
+func (b *spanBuilder) lateSync(parent [8]byte, story *Story) {
+	if !story.syncedLate() || story.Persist.Out == 0 {
+		return
+	}
+	c := course{at: cmp.Or(story.handedOver(), story.Persist.In), end: story.Persist.Out}
+	c.stored(story)
+	if len(c.pieces) == 0 {
+		return
+	}
+	c.pieces[len(c.pieces)-1].unfinished = story.syncing
+	first := len(b.spans)
+	b.persist(parent, len(b.pieces), c.pieces, &story.Persist)
+	for i := first; i < len(b.spans); i++ {
+		if b.spans[i].Parent == parent {
+			b.spans[i].Link = &Context{Trace: b.context.Trace, Span: parent}
+		}
+	}
 }
 
 func (p *piece) onDisk() bool {

@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"cmp"
 	"time"
 
 	"sluice/internal/pacer"
@@ -19,6 +20,8 @@ type Story struct {
 	Acks               []Stamp // leader: when each follower had stored it
 	// unfinished says that the entry is not applied. The stamps that it lacked end at the time of the lookup.
 	unfinished bool
+	// syncing says the same of this member's sync, which can end after the entry is applied.
+	syncing bool
 	// replaced is when another leader's entry took its place in the log, or 0.
 	replaced int64
 
@@ -66,6 +69,25 @@ func (s *Story) handedOver() int64 {
 		return min(s.Append.Out, s.Persist.In)
 	}
 	return s.Append.Out
+}
+
+// syncedLate reports whether the entry went to apply without waiting for the end of this member's sync.
+func (s *Story) syncedLate() bool {
+	if s.Persist.Out == 0 {
+		return s.Commit.Bytes > 0
+	}
+	return s.Persist.Out > s.applicable()
+}
+
+// applicable returns when the entry no longer waited for the quorum or for this member's disk.
+func (s *Story) applicable() int64 {
+	switch {
+	case s.Commit.Bytes > 0:
+		return s.Commit.Out
+	case s.Apply.In != 0 && s.Apply.In < s.Persist.Out: // earlier syncs have brought it within raft-unsynced-bytes
+		return max(s.Apply.In, s.Commit.Out)
+	}
+	return max(s.Persist.Out, s.Commit.Out)
 }
 
 // findJob notes the background job that delayed the entry's write to the log.
@@ -134,18 +156,20 @@ func (t *Trails) findEarlier(s *Story) {
 	if s.Append.Out != 0 {
 		s.Persisted = t.Persist.before(s.Persist, s.Append.Out)
 	}
-	if ready := max(s.Persist.Out, s.Commit.Out); s.Persist.Out != 0 && s.Commit.Out != 0 {
-		s.Applied = t.Apply.before(s.Apply, ready)
+	if s.Commit.Out != 0 && (s.Persist.Out != 0 || s.syncedLate()) {
+		s.Applied = t.Apply.before(s.Apply, s.applicable())
 	}
 }
 
-// extend completes the story of an entry that is not applied: the first stage without a stamp lasts until now. A stage
-// records a batch only at its end, so a write that is still in progress counts as part of the sync.
+// extend completes the story of an entry that is not applied or not synced: a stage without a stamp lasts until now. A
+// stage records a batch only at its end, so a write that is still in progress counts as part of the sync.
 func (t *Trails) extend(s *Story, index uint64, now int64) {
-	if s.Append.Out == 0 || s.Apply.Out != 0 {
+	s.syncing = s.Append.Out != 0 && s.Persist.Out == 0 && (s.Apply.Out == 0 || t.Persist.newest().Last < index)
+	s.unfinished = s.Append.Out != 0 && s.Apply.Out == 0
+	if !s.syncing && !s.unfinished {
 		return
 	}
-	if s.unfinished = true; s.replaced != 0 {
+	if s.replaced != 0 {
 		now = s.replaced
 	}
 	running := func(trail *Trail, ready int64) Stamp {
@@ -155,14 +179,14 @@ func (t *Trails) extend(s *Story, index uint64, now int64) {
 		}
 		return Stamp{First: previous.Last + 1, In: min(max(ready, previous.Out), now), Out: now}
 	}
-	if s.Persist.Out == 0 {
+	if s.syncing {
 		s.Persist = running(t.Persist, s.Append.Out)
 		s.Persist.Sync = time.Duration(now - s.Persist.In)
 	}
-	if s.Commit.Out == 0 {
-		s.Commit.Out = now
+	if s.unfinished {
+		s.Commit.Out = cmp.Or(s.Commit.Out, now)
+		s.Apply = running(t.Apply, s.applicable())
 	}
-	s.Apply = running(t.Apply, max(s.Persist.Out, s.Commit.Out))
 	t.findEarlier(s)
 }
 

@@ -34,8 +34,8 @@ type worker struct {
 	ticks   [2]int64
 	watched [3]int64
 
-	applied, flushed uint64 // log indexes at the start of this pass
-	exemplars        int    // added in this pass
+	synced, applied, flushed uint64 // log indexes at the start of this pass
+	exemplars                int    // added in this pass
 
 	unexamined int  // selected outliers that wait for a lookup
 	lookingUp  bool // one lookup is in flight
@@ -127,6 +127,7 @@ func (w *worker) pass(ctx context.Context) {
 		home = &Home{Trails: &Trails{}, Leader: func() uint64 { return 0 }, Members: func() []Fellow { return nil }}
 	}
 	w.applied, w.flushed, w.exemplars = home.Trails.Apply.newest().Last, home.Trails.Flush.newest().Last, 0
+	w.synced = home.Trails.Persist.newest().Last
 	w.builder.refresh(w.Tracer, home)
 	next, kept := lookup{Tracer: w.Tracer, home: home, spared: w.spared}, w.pending[:0]
 	for i := range w.pending {
@@ -167,9 +168,9 @@ func (w *worker) settled(p *pendingPart) bool { return w.closing || p.since < w.
 
 func (w *worker) crowded() bool { return w.pendingBytes.Load() > w.cfg.QueueBytes/4 }
 
-// finished reports whether a part has nothing left to wait for: its entry is applied, its watchers have had two ticks
-// to send the event, and the serving member has committed it to the database. When waiting parts crowd the queue, the
-// oldest are exported as they are.
+// finished reports whether a part has nothing left to wait for: its entry is applied and synced, its watchers have had
+// two ticks to send the event, and the serving member has committed it to the database. When waiting parts crowd the
+// queue, the oldest are exported as they are.
 func (w *worker) finished(p *pendingPart) bool {
 	crowded := w.crowded()
 	switch {
@@ -183,7 +184,7 @@ func (w *worker) finished(p *pendingPart) bool {
 		return crowded && w.settled(p)
 	case crowded:
 		return true
-	case p.request != nil && p.index > w.flushed:
+	case p.request != nil && p.index > w.flushed, p.index > w.synced && w.builder.storyOf(p.term, p.index).syncing:
 		return false
 	}
 	return w.builder.revisionOf(p) <= w.watched[2]

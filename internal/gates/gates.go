@@ -66,7 +66,7 @@ var Table = withMailboxes(map[string]Placement{
 	"batch-propose-bytes": propose, "membership-change": propose,
 
 	"leader-change": within(mailboxes.ReplicateSpans...), "follower-window": within("quorum"),
-	"batch-persist-bytes": persist, "batch-persist-linger": persist,
+	"batch-persist-bytes": persist, "batch-persist-linger": persist, "raft-unsynced-bytes": persist,
 	"membership-sync": apply, "sealed-buffers": apply,
 	"revoke-rate": within("expire"),
 

@@ -121,6 +121,11 @@ var admissionSpecs = []Spec{
 		Help: "Size of appended but unapplied entries above which new requests wait.",
 	},
 	{
+		Name: "raft-unsynced-bytes", Type: Bytes, Default: "16MiB", Min: "0", Max: "1GiB", Tunable: true,
+		Help: "Size of the entries that a member applies once a majority has synced them, before its own sync. " +
+			"0 always waits for that.",
+	},
+	{
 		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true,
 		Help: "Size of this member's in-flight proposals above which new requests wait. A single request may " +
 			"exceed it. The default grows by 1MiB for every 10 ms by which an unloaded commit exceeds 10 ms, " +

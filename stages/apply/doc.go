@@ -1,38 +1,22 @@
-// Package apply executes committed entries, one after the other, on the replicated state.
+// Package apply executes committed entries in order on the replicated state.
 //
-// Owns:       the whole replicated state: keys and values (mvcc), leases and their keys, users and roles,
+//   - Owns: the whole replicated state, which is keys and values (mvcc), leases and their keys, users and roles, members,
+//     alarms, versions and the applied index; the backend's unsealed buffer. Its three workers, the compactor, the
+//     flusher and the recaller, only read and wait for the disk.
+//   - Receives: Batch and Install from replicate, in one mailbox; the workers' results in a second one, so that they
+//     never take replicate's room; the backend's requests for a seal or a fresh view.
+//   - Emits: for each batch, in this order: the published view; lease changes and leadership to expire; events to watch;
+//     the published index and the results to propose; the acknowledgement to replicate, with a verdict for each
+//     membership change. Sealed buffers to the backend's writer.
+//   - Invariants: entries are applied exactly once and without a gap. Those up to the consistent index took effect in
+//     the transaction that stored that index, and are skipped. Every entry moves the index, even a read or a refusal.
+//     The same entries give the same bytes in every bucket on every member, except for meta and the local parts that
+//     the contract names. A view never changes. An entry is synced on a majority, but perhaps not on this member, so
+//     apply writes nothing to the disk itself: the backend commits it only once the local WAL has it.
+//   - When full: it waits for watch and expire, and for the backend once two buffers are sealed and the third is full.
+//     replicate then keeps what it may not send. Results and acknowledgements never wait.
+//   - Restart: New rebuilds members, leases, keys, auth and alarms from the backend. Run first sends all leases to
+//     expire and the revision to watch. An interrupted compaction resumes. Login tokens are lost.
 //
-//	members, alarms, versions, and the index of the last applied entry; the unsealed buffer of
-//	the backend. Three workers, the compactor, the flusher and the recaller, only read
-//	and wait for the disk.
-//
-// Receives:   Batch and Install from replicate, in one FIFO mailbox, the log. What its own workers have done
-//
-//	in a second one, work, whose senders may wait: what replicate sends must never find the place
-//	taken. The backend's wish to be sealed (its batch interval is over, or a snapshot, a hash, a
-//	defragmentation waits) or to have its old views replaced.
-//
-// Emits:      per batch and in this order: the published view; lease changes and Leading to expire; events to
-//
-//	watch; the published index and results to propose; the acknowledgement, with one verdict per
-//	conf change, to replicate. Sealed buffers to the backend's writer.
-//
-// Invariants: entries are applied exactly once and without a gap: what is not above the consistent index has
-//
-//	had its outcome, in the transaction that stored the index, and is skipped. Every entry moves
-//	the index, also one that reads or is refused. The same entries give the same bytes in every
-//	bucket on every member, save meta and the local parts that the contract names. A commit of the
-//	backend never holds an entry that is not durable in the local log: with asynchronous storage
-//	writes raft hands out only entries whose append was acknowledged. A view never changes.
-//
-// When full:  watch and expire make it wait, and so does a backend with two unflushed buffers; then the log
-//
-//	fills and replicate keeps what it may not send. Results and acknowledgements never wait.
-//
-// Restart:    New rebuilds everything from the backend: members, leases, keys (which hang themselves on their
-//
-//	leases), auth, alarms. Run first sends expire all leases and watch the revision. A physical
-//	compaction that was cut short is resumed. Login tokens are lost.
-//
-// Rule: design.md sections 2 to 5; contract/disk-and-peer.md sections 4 to 9.
+// The rules are in design.md, sections 2 to 5, and contract/disk-and-peer.md, sections 4 to 9.
 package apply

@@ -32,6 +32,7 @@ type Settings struct {
 	PastBytesMax        int64  // (4 GiB) of older entries that segments keep for followers
 	AppendBytesMax      int64  // (64 MiB) waiting for the disk, above which a follower drops MsgApp
 	ApplyBytesMax       int64  // (no limit) committed but not applied, above which it does so too
+	UnsyncedBytesMax    int64  // (none) applied before this member has synced them, --raft-unsynced-bytes
 	BacklogBytes        int64  // (64 MiB) --raft-uncommitted-bytes: from there on propose waits for apply
 	UncommittedBytesMax uint64 // (256 MiB) raft's own backstop above propose's --raft-uncommitted-bytes
 	PersistCredits      int    // (2) Appends handed over and not acknowledged
@@ -99,6 +100,7 @@ type Metrics struct {
 	PastBytes     tracing.Gauge   // sluice_raft_log_past_bytes: kept in segments for followers
 	RereadBytes   tracing.Counter // sluice_raft_log_reread_bytes_total: read back from segments
 	Backlog       tracing.Gauge   // sluice_raft_backlog_bytes: appended, not applied
+	Unsynced      tracing.Gauge   // sluice_raft_unsynced_bytes: applied, not synced here
 	MsgAppDropped tracing.Counter // sluice_raft_append_dropped_total: MsgApp dropped for the disk's or apply's backlog
 	// On the leader, of each batch of entries: how long it waited for others once it was durable here, and the whole
 	// time from its append until it was known to be committed.
@@ -111,7 +113,7 @@ type Metrics struct {
 
 func (m Metrics) withDefaults() Metrics {
 	meter.Default[tracing.Gauge](tracing.Nop,
-		&m.HasLeader, &m.IsLeader, &m.Committed, &m.LogEntries, &m.LogBytes, &m.PastBytes, &m.Backlog)
+		&m.HasLeader, &m.IsLeader, &m.Committed, &m.LogEntries, &m.LogBytes, &m.PastBytes, &m.Backlog, &m.Unsynced)
 	meter.Default[tracing.Counter](tracing.Nop, &m.LeaderChanges, &m.HeartbeatLate, &m.MsgAppDropped, &m.RereadBytes)
 	meter.Default[tracing.Observer](tracing.Nop, &m.Quorum, &m.Commit)
 	if m.Acked == nil {
@@ -145,6 +147,9 @@ type Config struct {
 	Trails   Trails
 	// Noticed is nil where nobody wants to know of other members' sampled requests.
 	Noticed Noticed
+	// Stored, if set, is called with Stage.Stored in every turn, before the turn's entries go to apply. It must not
+	// block. With UnsyncedBytesMax, nothing that apply has done beyond that index may reach the disk.
+	Stored func(index uint64)
 	// Check decides on each membership change, on every member that it passes through. An error refuses the change and
 	// becomes its result. After wait, Check is called again in every turn. It must not block. nil accepts every change.
 	Check func(Change) (wait bool, err error)

@@ -44,8 +44,11 @@ type core struct {
 
 	gate     confGate
 	promised promise
-	stored   uint64 // the highest index that this member has acknowledged as durable
-	asked    bool   // since the last Ready a MsgApp has come whose answer may be news to the leader
+	asked    bool // since the last Ready a MsgApp has come whose answer may be news to the leader
+
+	syncedTerm    uint64          // in the WAL
+	stored        uint64          // see advanceStored; it never falls
+	stableMessage *raftpb.Message // reused by stabilize
 
 	checkpoint  *raftpb.Snapshot // asked for, not yet handed over
 	checkpoints int              // handed over, not acknowledged: 0 or 1
@@ -136,6 +139,7 @@ type pendingAppend struct {
 	patient bool // see core.patient
 	votes   bool // has a new term or vote
 	bytes   int64
+	last    uint64 // see write
 }
 
 func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
@@ -148,6 +152,10 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer), heardAt: make(map[uint64]int)}
 	c.check, c.respondedAt = func(Change) (bool, error) { return false, nil }, make(map[uint64]uint64)
 	c.credits.persist, c.credits.apply = set.PersistCredits, set.ApplyCredits
+	c.stableMessage = &raftpb.Message{
+		Type: raftpb.MsgStorageAppendResp.Enum(), From: new(raft.LocalAppendThread), To: new(set.ID),
+		Index: new(uint64), LogTerm: new(uint64),
+	}
 	c.node, err = raft.NewRawNode(&raft.Config{
 		ID: set.ID, ElectionTick: set.ElectionTicks, HeartbeatTick: heartbeatTicks, Storage: lg,
 		AsyncStorageWrites: true, CheckQuorum: true, PreVote: set.PreVote,
@@ -172,7 +180,8 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	c.hurry = c.alone || len(conf.GetVoters()) == 0 // without voters: the first ones stand in the log's committed entries
 	st := c.node.BasicStatus()
 	c.commit, c.standing.Term = st.GetCommit(), st.GetTerm()
-	c.bootTerm = st.GetTerm()
+	c.bootTerm, c.syncedTerm = st.GetTerm(), lg.hardState.GetTerm()
+	c.advanceStored()
 	c.gate.append(b.Entries)
 	c.gate.synced(lg.hardState.GetCommit())
 	lg.committedTo(lg.hardState.GetCommit())
@@ -277,6 +286,8 @@ func (c *core) persisted(a PersistAck) {
 	}
 	for _, w := range c.inFlight[:a.Appends] {
 		c.appendBytes -= w.bytes
+		c.log.syncedTo(w.last)
+		c.syncedTerm = max(c.syncedTerm, w.term)
 		if w.votes || w.bytes > 0 {
 			c.backoff.sync = c.ticks - w.began
 		}
@@ -289,11 +300,6 @@ func (c *core) persisted(a PersistAck) {
 	if a.CheckpointIndex != 0 {
 		c.checkpoints = 0
 		c.cut()
-	}
-	for _, m := range a.Responses {
-		if m.GetType() == raftpb.MsgAppResp && !m.GetReject() {
-			c.stored = max(c.stored, m.GetIndex())
-		}
 	}
 	c.respond(a.Responses)
 }

@@ -112,13 +112,15 @@ func (g *confGate) synced(commit uint64) (resend []*raftpb.Message) {
 // write is an Append that persist has not acknowledged.
 type write struct {
 	bytes  int64
+	last   uint64 // the log is synced up to here once acknowledged; 0 without entries or a snapshot
+	term   uint64 // durable once acknowledged; 0 without a hard state
 	commit uint64 // durable once acknowledged; 0 unless the Append asked for a sync
 	votes  bool   // has a new term or vote
 	began  int    // in ticks
 }
 
 func (p *pendingAppend) write(now int) write {
-	w := write{bytes: p.bytes, votes: p.votes, began: now}
+	w := write{bytes: p.bytes, last: p.last, term: p.HardState.GetTerm(), votes: p.votes, began: now}
 	if p.Sync {
 		w.commit = p.HardState.GetCommit()
 	}

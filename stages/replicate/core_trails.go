@@ -111,11 +111,12 @@ func (t *trails) forget(within func(id uint64) bool) {
 	}
 }
 
-// commit records the commit index that confGate shows after a turn. hidden says that raft's is higher.
-func (t *trails) commit(term, index uint64, hidden bool) {
+// commit records the commit index that confGate shows after a turn. hidden says that raft's is higher. unsynced is
+// core.aheadOfSync.
+func (t *trails) commit(term, index uint64, hidden bool, unsynced int64) {
 	if index > t.committed {
 		t.Commit.Record(tracing.Stamp{
-			Term: term, First: t.committed + 1, Last: index, In: t.committedAt, Out: t.now,
+			Term: term, First: t.committed + 1, Last: index, In: t.committedAt, Out: t.now, Bytes: unsynced,
 			Count: int32(index - t.committed), Sync: time.Duration(t.now - cmp.Or(t.hiddenSince, t.now)),
 		})
 		t.committed, t.committedAt, t.hiddenSince = index, t.now, 0

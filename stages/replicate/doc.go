@@ -1,58 +1,58 @@
-// Package replicate is the raft loop: it orders what is proposed and says when it is committed.
+// Package replicate is the Raft loop: it orders proposals, and says when they are committed.
 //
-// Owns:       the raft.RawNode; the in-memory raft log; leadership; the progress of the peers; the credits
+//   - Owns: the raft.RawNode; the log in memory, and how much of it is synced; leadership; the peers' progress; the
+//     credits for persist and apply, and the work that waits for one.
+//   - Receives: acknowledgements from persist, and from apply with its verdicts on membership changes; proposals, read
+//     rounds and leadership transfers from propose; Raft messages and connection events from the peers; entries that
+//     were read back from the WAL; new limits; Tick.
+//   - Emits: Append and Checkpoint to persist, and one Reread at a time; Batch, Install and requests for a snapshot to
+//     apply; the stored index; messages to the peers; the loss of a leader to Failover; read indexes, refusals, the
+//     leader's standing, the backlog and the results of membership changes to propose; timestamps; the trace contexts
+//     of other members' sampled entries to Noticed.
+//   - Invariants: it never waits for another stage. Storage messages keep Raft's order, and none is lost. An entry goes
+//     to apply only once a majority has synced it. Every message obeys the rules under Durability. Raft learns of a
+//     membership change before the response of its batch, and the client after it. Install leaves before Raft hears that
+//     its snapshot is stored. A leader confirms no read before it has committed an entry of its own term, even alone.
+//   - When full: proposals, read rounds and peer messages wait in their mailboxes. Without a credit, a new Append or
+//     Batch is merged into the one that waits; propose bounds both by the bytes that are appended but not applied.
+//     Beyond UnsyncedBytesMax, committed entries wait for the local sync. A follower drops MsgApp while more than
+//     AppendBytesMax wait for its disk, or more than ApplyBytesMax for apply; Raft sends them again. A leader whose
+//     apply stage is that far behind delays forwarded proposals.
+//   - Restart: the log, the hard state and the membership come from the WAL and the database; see Boot.
 //
-//	towards persist and apply, and what waits for one.
+// # Proposals
 //
-// Receives:   acknowledgements with conf-change verdicts from persist and apply; proposals, read rounds and
+// A proposal that Raft does not take while leadership moves is held for a limited time, and proposed once. One from
+// ProposeAs is proposed by this leader in that term, or not at all. A membership change reaches Raft directly after it
+// has passed Config.Check, with every earlier change applied.
 //
-//	leadership transfers from propose; raft messages and connection events from the peers; entries that were
-//	read back from segments; Room; Tick.
+// # Turns
 //
-// Emits:      Append and Checkpoint to persist; Reread to its reader, one at a time; Batch and Install to apply, and the wish for a snapshot that a
+// Each turn takes everything that waits in all inboxes, and makes one Ready of it. Work that nobody waits for wakes no
+// goroutine. An Append with only a newer commit index stays here until the next Append, checkpoint or tick. A follower
+// does not repeat an acknowledgement. apply leaves its acknowledgement for the next turn unless something waits for it.
 //
-//	follower needs; messages to peers; the news of a forgotten leader to whoever campaigns; read indexes,
-//	refusals, the standing of the leader, the backlog in bytes and conf-change results to propose; stamps of
-//	commits, of followers' answers and of read rounds; the contexts of other members' sampled entries to Noticed.
+// # The log
 //
-// Invariants: it never waits for another stage. Storage messages leave in raft's order, none is lost, and a
+// An entry is in memory from the moment that its Ready is taken. After every 100 applied entries, the log is cut to the
+// newest CatchUpEntries, or to LogBytesMax if that is less, but never above the applied or the synced index. Up to
+// PastBytesMax of older entries stay in the WAL for a follower that lags by at most CatchUpEntries, or that will need
+// them after its snapshot. They are read back a few MiB at a time when Raft asks for them. A new member therefore needs
+// only one snapshot, however much is written meanwhile.
 //
-//	response is stepped or sent only after the write it belongs to was acknowledged. ApplyConfChange is
-//	called for a batch's changes before that batch's response is stepped, and their results leave after.
-//	Install leaves before the response that tells raft of the snapshot. A leader answers no read before
-//	it has committed an entry of its own term, also when it is alone (see core.read).
+// A follower forgets a leader whose process has died, at most once per election timeout. Only Raft's election timeouts
+// are random.
 //
-//	A vote request is sent only after term and vote are durable. A membership change is applied, or announced
-//	as committed, only after a commit index that covers it is durable. See "Durability" below.
+// # Applying before the local sync
 //
-//	A proposal that raft will not take while leadership moves is held, for a while, and proposed once.
-//	What a leader has decided itself (ProposeAs) is proposed by it in that term or not at all.
+// Up to UnsyncedBytesMax of committed entries go to apply before this member has synced them, so that one stalled disk
+// delays no request. A membership change waits for the sync, and so do the entries after it or after a received
+// snapshot. A leader sends a follower at most 512 messages that it has not acknowledged, so a follower's lead over its
+// disk ends there too.
 //
-//	A membership change reaches raft only directly after it has passed Config.Check, with every earlier one applied.
-//
-// When full:  proposals, read rounds and peer messages wait in their mailboxes. Without a credit the next
-//
-//	Append joins, in order and with all its responses, the one that waits here, and Batch likewise; what
-//	bounds both is propose, which stops handing over above its limit of bytes appended but not applied. A
-//	follower drops MsgApp while more than AppendBytesMax bytes wait for its disk, or more than ApplyBytesMax are
-//	committed but not applied; raft sends them again. A leader with such a backlog delays forwarded proposals.
-//
-// Turns:      whatever wakes it, a turn takes all that waits in every inbox and makes one Ready of it. What nobody
-//
-//	waits for wakes nobody: an Append that tells only of a newer commit index stays here until the next one, a
-//	checkpoint or a tick takes it along, a follower does not tell its leader twice what it stores, and apply leaves its acknowledgement for the next turn unless something
-//	here waits for it.
-//
-// Restart:    the log, hard state and conf state come from persist's WAL and apply's members, see Boot.
-//
-// The log holds every entry at its full size from the moment that the Ready is taken. Memory is cut every 100 applied
-// entries to the newest CatchUpEntries, earlier if they are more than LogBytesMax, never above the applied index. What a
-// follower may still need of the rest - because it lags by no more than CatchUpEntries, or because it comes behind a
-// snapshot that is being made, sent or installed - stays in persist's segments, up to PastBytesMax bytes. raft is told
-// that it has it; when it asks, a reader is sent for it and raft tries again when it is here, a window of some MiB at
-// a time (past, reread.go). So a joiner is sent one snapshot, however much is written meanwhile. A follower whose
-// leader's process has died forgets it (Gone), at most once per election timeout. raft draws election timeouts from
-// its own random source; nothing else here is random.
+// The stored index is the last entry that is committed and synced here, together with a term in which it is committed.
+// Entries of a deposed leader stop counting as soon as they are replaced in memory. The database and the archive wait
+// for that index.
 //
 // # Durability
 //
@@ -65,7 +65,7 @@
 //     commit.
 //   - MsgApp, MsgHeartbeat: term and vote, and the commit of any membership change that it announces. The entries need
 //     not be durable, because the leader counts its own copy only after the sync.
-//   - MsgSnap: term and vote, and the database at the snapshot's index.
+//   - MsgSnap: term and vote, and the log and the database up to the snapshot's index.
 //   - MsgTimeoutNow, MsgReadIndexResp: term and vote, because only a leader sends them.
 //   - MsgHeartbeatResp, MsgPreVote, MsgProp, MsgReadIndex, MsgTransferLeader: nothing.
 //   - The response to a snapshot upload: the received file, to which the WAL is about to refer.

@@ -12,6 +12,7 @@ type gateMeters struct {
 	persist    mailbox.Gate // entries without a credit for persist
 	apply      mailbox.Gate // entries without a credit for apply, and forwarded proposals that wait for it
 	membership mailbox.Gate // held membership changes, and entries behind one whose commit index is not durable
+	unsynced   mailbox.Gate // committed entries beyond UnsyncedBytesMax, which wait for this member's sync
 	held       mailbox.Gate // proposals that raft does not take while leadership moves
 	window     mailbox.Gate // followers with the maximum of unacknowledged appends, sampled at each tick
 }
@@ -26,11 +27,12 @@ func (s *Stage) MeterGates(register func(name string, read func() mailbox.GateSt
 // Gates returns the gates that MeterGates registers, by name.
 func (s *Stage) Gates() map[string]*mailbox.Gate {
 	return map[string]*mailbox.Gate{
-		"mailbox-persist": &s.gates.persist,
-		"mailbox-apply":   &s.gates.apply,
-		"membership-sync": &s.gates.membership,
-		"leader-change":   &s.gates.held,
-		"follower-window": &s.gates.window,
+		"mailbox-persist":     &s.gates.persist,
+		"mailbox-apply":       &s.gates.apply,
+		"membership-sync":     &s.gates.membership,
+		"raft-unsynced-bytes": &s.gates.unsynced,
+		"leader-change":       &s.gates.held,
+		"follower-window":     &s.gates.window,
 	}
 }
 
@@ -54,6 +56,7 @@ func (g *gateMeters) set(c *core) {
 		}
 	}
 	g.persist.Set(appends)
+	g.unsynced.Set(c.beyondUnsyncedMax())
 	g.held.Set(unled)
 	if c.credits.apply > 0 {
 		g.apply.Set(delayed)

@@ -41,6 +41,9 @@ type log struct {
 	committed  uint64 // at least applied
 	applicable int64  // bytes of the entries in (applied, committed]
 
+	synced horizon // the WAL has the log up to here, and no pending write replaces any of that
+	stable horizon // raft may hand out the committed entries up to here; see core_unsynced.go
+
 	wanted bool             // raft asked for a snapshot since the last offer
 	offer  *raftpb.Snapshot // for any follower that asks, until it is spent or withdrawn
 }
@@ -58,6 +61,7 @@ func newLog(b Boot) (*log, error) {
 	}
 	l.committed = b.Index
 	l.append(b.Entries)
+	l.synced, l.stable = horizon{index: l.last()}, horizon{index: l.last()}
 	l.past.begin(b.Index, b.Term)
 	if raft.IsEmptyHardState(b.HardState) {
 		return l, nil
@@ -89,14 +93,17 @@ func (l *log) append(entries []*raftpb.Entry) {
 		n := entryBytes(l.entries[i])
 		l.bytes -= n
 		l.unapplied -= n
+		l.synced.removed(l.entries[i])
+		l.stable.removed(l.entries[i])
 		l.entries[i] = nil
 	}
+	l.stable.index = min(l.stable.index, first-1)
 	l.entries = append(l.entries[:keep], entries...)
-	for _, e := range entries {
-		n := entryBytes(e)
-		l.bytes += n
-		l.unapplied += n
-	}
+	n := entriesBytes(entries)
+	l.bytes += n
+	l.unapplied += n
+	l.synced.bytesAfter += n
+	l.stable.bytesAfter += n
 }
 
 // restore replaces the log by a received snapshot.
@@ -105,6 +112,7 @@ func (l *log) restore(index, term uint64) {
 	l.entries, l.bytes, l.unapplied = l.entries[:0], 0, 0
 	l.index, l.term = index, term
 	l.applied, l.committed, l.applicable = index, index, 0
+	l.synced.bytesAfter, l.stable = 0, horizon{index: index}
 	l.past.begin(index, term)
 }
 
@@ -147,7 +155,8 @@ func (l *log) cut(index uint64) {
 	l.entries, l.index = l.entries[:rest], index
 }
 
-// cutIndex returns where to cut so that at most catchUp applied entries and bytesMax bytes remain.
+// cutIndex returns where to cut so that at most catchUp applied entries and bytesMax bytes remain. Entries that are not
+// synced stay, because they could not be read back.
 func (l *log) cutIndex(catchUp uint64, bytesMax int64) uint64 {
 	at := l.index
 	if l.applied > catchUp {
@@ -161,7 +170,7 @@ func (l *log) cutIndex(catchUp uint64, bytesMax int64) uint64 {
 		bytes -= entryBytes(l.entries[at-l.index])
 		at++
 	}
-	return at
+	return min(at, l.synced.index)
 }
 
 // InitialState implements raft.Storage.

@@ -13,7 +13,7 @@ import (
 // them that has an entry above index (Checkpoint.Keep). A follower that needs it is sent what the reader brings, one
 // window at a time; all that is here of the rest is terms, for matching, and sizes, for the bound.
 //
-// It ends where the log in memory begins. Everything in it is applied, hence durable and never overwritten; the
+// It ends where the log in memory begins. Everything in it is applied and synced, and never overwritten; the
 // segments may hold other entries of the same indexes, of deposed leaders, from which the terms tell it.
 type past struct {
 	pieceBytes int64 // fixed: what is forgotten at once, at least

@@ -12,6 +12,7 @@ import (
 type published struct {
 	committed atomic.Uint64
 	stored    atomic.Uint64
+	unsynced  atomic.Int64
 	standing  atomic.Pointer[Standing]
 	changed   atomic.Pointer[chan struct{}] // closed when the leader or the term changes
 	status    atomic.Pointer[raft.Status]   // as of the last tick, change of leader or Observe
@@ -33,7 +34,8 @@ func (p *published) init(c *core) {
 // update brings everything but status to the state of c.
 func (p *published) update(c *core) {
 	p.committed.Store(c.commit)
-	p.stored.Store(min(c.stored, c.commit))
+	p.stored.Store(c.stored)
+	p.unsynced.Store(c.log.appliedUnsynced())
 	p.tick.Store(c.lastTick)
 	p.fresh.Store(!c.frozen)
 	p.index.Store(c.log.index + 1)
@@ -60,8 +62,11 @@ func (p *published) tickAge(now int64) time.Duration {
 // Committed returns the commit index.
 func (s *Stage) Committed() uint64 { return s.published.committed.Load() }
 
-// Stored returns the last committed entry that this member has acknowledged as durable since its start.
+// Stored returns the last committed entry that is synced to this member's WAL.
 func (s *Stage) Stored() uint64 { return s.published.stored.Load() }
+
+// UnsyncedBytes returns the size of the entries that are applied but not yet synced to this member's WAL.
+func (s *Stage) UnsyncedBytes() int64 { return s.published.unsynced.Load() }
 
 // Log returns the first and last index of the in-memory log.
 func (s *Stage) Log() (first, last uint64) { return s.published.index.Load(), s.published.last.Load() }

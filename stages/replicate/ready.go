@@ -15,14 +15,15 @@ func (c *core) ready() {
 		c.campaign()
 		c.depart()
 		c.release()
-		if !c.node.HasReady() {
+		if !c.node.HasReady() && !c.stabilize() {
 			break
 		}
 		rd := c.node.Ready()
 		c.take(&rd)
 	}
 	c.confStepped, c.asked = false, false
-	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit))
+	c.advanceStored()
+	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit), c.aheadOfSync())
 	c.settleNoticed(0)
 	c.flush()
 	if c.log.wanted {
@@ -46,8 +47,7 @@ func (c *core) campaign() {
 	_ = c.node.Campaign()
 }
 
-// take distributes one Ready. Entries enter the log now, not on the acknowledgement: raft reads them from
-// there only once it was told that they are durable.
+// take distributes one Ready. Entries enter the log now, and raft reads them from there after stabilize.
 func (c *core) take(rd *raft.Ready) {
 	for i := range rd.ReadStates {
 		c.readState(&rd.ReadStates[i])
@@ -55,6 +55,7 @@ func (c *core) take(rd *raft.Ready) {
 	if !raft.IsEmptySnap(rd.Snapshot) {
 		m := rd.Snapshot.GetMetadata()
 		c.log.restore(m.GetIndex(), m.GetTerm())
+		c.supersede(c.commit)
 		c.gate.truncate(c.commit)
 		c.cutAt, c.restored = m.GetIndex(), m.GetIndex()
 		c.configured(m.GetConfState())
@@ -104,7 +105,11 @@ func (c *core) append(entries []*raftpb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
+	replaces := entries[0].GetIndex() <= c.log.last()
 	c.log.append(entries)
+	if replaces {
+		c.supersede(entries[0].GetIndex() - 1)
+	}
 	c.gate.append(entries)
 	for _, e := range entries {
 		if e.GetType() == raftpb.EntryConfChange {
@@ -170,7 +175,7 @@ func (c *core) send(m *raftpb.Message) {
 // addAppend joins one MsgStorageAppend with what waits. A received snapshot begins an Append of its own,
 // so that what was logged before it is written before it; what follows may join it.
 func (c *core) addAppend(m *raftpb.Message) {
-	a := Append{Entries: m.GetEntries(), Responses: m.GetResponses(), Snapshot: m.GetSnapshot()}
+	a := Append{Entries: m.GetEntries(), Responses: withoutStability(m.GetResponses()), Snapshot: m.GetSnapshot()}
 	if m.Term != nil || m.Vote != nil || m.Commit != nil {
 		a.HardState = &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
 	}
@@ -180,7 +185,7 @@ func (c *core) addAppend(m *raftpb.Message) {
 	patient := c.patient(&a)
 	n := len(c.appends)
 	if n == 0 || a.Snapshot != nil {
-		p := pendingAppend{Append: a, bytes: entriesBytes(a.Entries), patient: patient, votes: votes}
+		p := pendingAppend{Append: a, bytes: entriesBytes(a.Entries), last: a.last(), patient: patient, votes: votes}
 		c.appends = append(c.appends, p)
 		c.appendBytes += p.bytes
 		return
@@ -195,6 +200,7 @@ func (c *core) addAppend(m *raftpb.Message) {
 	keep := kept(p.Entries, a.Entries)
 	grown := entriesBytes(a.Entries) - entriesBytes(p.Entries[keep:])
 	p.Entries = append(p.Entries[:keep], a.Entries...)
+	p.last = max(p.last, a.last())
 	p.bytes += grown
 	c.appendBytes += grown
 	p.Responses = append(p.Responses, a.Responses...)
@@ -213,12 +219,7 @@ func (c *core) patient(a *Append) bool {
 			return false
 		}
 	}
-	for _, m := range a.Responses {
-		if m.GetType() != raftpb.MsgStorageAppendResp {
-			return false
-		}
-	}
-	return len(a.Entries) == 0 && a.Snapshot == nil && !a.Sync
+	return len(a.Responses) == 0 && len(a.Entries) == 0 && a.Snapshot == nil && !a.Sync
 }
 
 // kept returns how many of entries stay when more follows. Those that more overwrites, of a deposed

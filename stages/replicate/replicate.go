@@ -28,6 +28,7 @@ type intake struct {
 	campaign   uint64 // term
 	advance    int
 	room       *Room
+	unsynced   *int64 // a new UnsyncedBytesMax
 	guarded    *guardedChange
 	observed   chan struct{} // closed when Status is that of now
 }
@@ -58,6 +59,7 @@ type Stage struct {
 	backlog  int64    // as last told
 	logBytes int64    // as last metered
 	past     int64    // as last metered
+	unsynced int64    // as last metered
 	commit   uint64   // as last metered
 	sent     Standing // as last told
 	acked    []ack
@@ -391,6 +393,8 @@ func (s *Stage) turnIntake() (n int, closed bool) {
 			s.core.succeed(in.campaign)
 		case in.room != nil:
 			s.core.resize(*in.room)
+		case in.unsynced != nil:
+			s.core.set.UnsyncedBytesMax = *in.unsynced
 		case in.advance != 0:
 			s.core.advance(in.advance)
 		case in.observed != nil:
@@ -423,6 +427,9 @@ func (s *Stage) finish(depth int, stamp tracing.Stamp) error {
 	c := s.core
 	c.ready()
 	s.published.update(c)
+	if s.cfg.Stored != nil {
+		s.cfg.Stored(c.stored)
+	}
 	if err := s.deliver(&c.out); err != nil {
 		return err
 	}
@@ -552,6 +559,10 @@ func (s *Stage) meter(o *output) {
 		s.logBytes = b
 		s.cfg.Metrics.LogBytes.Set(float64(b))
 		s.cfg.Metrics.LogEntries.Set(float64(len(l.entries)))
+	}
+	if b := l.appliedUnsynced(); b != s.unsynced {
+		s.unsynced = b
+		s.cfg.Metrics.Unsynced.Set(float64(b))
 	}
 	if b := l.past.bytes; b != s.past {
 		s.past = b

@@ -27,3 +27,9 @@ func (c *core) resize(r Room) {
 	c.credits.apply += r.ApplyCredits - c.set.ApplyCredits
 	c.set.PersistCredits, c.set.ApplyCredits, c.set.BacklogBytes = r.PersistCredits, r.ApplyCredits, r.BacklogBytes
 }
+
+// SetUnsyncedBytesMax changes Settings.UnsyncedBytesMax. Entries that the old value has let through are still applied.
+// It waits while the intake is full.
+func (s *Stage) SetUnsyncedBytesMax(ctx context.Context, bytes int64) error {
+	return s.intake.Sender(mailbox.Wait).Send(ctx, intake{unsynced: &bytes})
+}

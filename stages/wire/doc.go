@@ -6,5 +6,7 @@
 // valid as long as the bytes it was read from, and whatever outlives them is copied by the caller.
 // Encoders append to a slice and never fail. Unknown fields are skipped.
 //
-// Rule: design.md section 3, "Bytes"; contract/disk-and-peer.md section 8.1.
+// A request is encoded once. persist and the peers frame the same bytes, and a follower reuses those that it received.
+//
+// Rule: contract/disk-and-peer.md section 8.1.
 package wire

@@ -189,6 +189,9 @@ func (p *process) checkMessage(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgReadIndex {
 		p.checkReadContext(m)
 	}
+	if image := m.GetSnapshot().GetMetadata(); image != nil {
+		p.requireSynced("sent a snapshot at", position{image.GetTerm(), image.GetIndex()})
+	}
 	log := &p.durable
 	if *outcomesOnly || log.term > m.GetTerm() { // the member can never act in the message's term again
 		return
@@ -230,15 +233,19 @@ func (p *process) confChanges(first, last uint64) (count int) {
 	return count
 }
 
-// checkReply requires that an acknowledged request is durable on the member that replies. The quorum was checked
-// when the entry was committed.
+// checkReply requires that an acknowledged request is durable on a majority. Without --raft-unsynced-bytes, it must also
+// be durable on the member that replies.
 func (p *process) checkReply(r *request, result wire.Result) {
 	s := p.sim
 	s.trace(p.name, "replied to request, index", result.ID, result.Index)
 	s.counts.replies++
 	r.acknowledged = true
+	p.checkMajority(position{result.Term, result.Index})
 	if !p.durable.has(result.Index, result.Term) {
-		s.fail("%s acknowledged entry %d before it was durable", p.name, result.Index)
+		s.counts.repliesAhead++
+		if p.unsyncedMax == 0 {
+			s.fail("%s acknowledged entry %d before it was durable", p.name, result.Index)
+		}
 	}
 	if r.membership && p.durable.commit < result.Index && !*outcomesOnly {
 		s.fail("%s acknowledged membership change %d with commit %d durable", p.name, result.Index, p.durable.commit)

@@ -8,19 +8,20 @@
 //
 // # Faults
 //
-//   - Stalls of the log disk, the database disk, a stage or the whole process.
+//   - Stalls of the log disk, the database disk, both, a stage or the whole process, and a log that stays slow.
 //   - Partitions, one-way links, and lost, duplicated or delayed messages.
-//   - Kills and power losses: at random, in a write, a boot or a snapshot install, or right after a vote, an election,
-//     a response or a membership change.
-//   - Membership changes with and without the strict check, leader transfers and snapshots.
+//   - Kills and power losses: at random, in a stall, a write, a boot or a snapshot install, or right after a vote, an
+//     election, a response or a membership change.
+//   - Membership changes with and without the strict check, leader transfers, snapshots and backups.
 //   - Repairs of any member at any time, with lagging donors, broken downloads and crashes.
 //
 // # Checks
 //
 //   - A term has one leader, across restarts.
 //   - All members apply the same entry at each index, and their keys, revision and membership match a model.
-//   - A committed entry is synced on a quorum and stays there. An acknowledged one is also synced on the responding
-//     member.
+//   - A committed or acknowledged entry is synced on a quorum and stays there.
+//   - A member is at most its --raft-unsynced-bytes ahead of its WAL. Its database, snapshots, backups and log cuts are
+//     never ahead of it, even while a deposed leader's entries are replaced.
 //   - Messages follow the durability rules of package replicate.
 //   - No read is stale, no request is applied twice, and no refused request is applied.
 //   - A watch response has exactly the model's events up to the revision in its header, with their previous values.
@@ -61,7 +62,7 @@
 //
 // The model leaves out defragmentation, orderly stops, the HTTP transport, lease checkpoints and the forwarding of
 // renewals. Only the main scenario has watches and leases. Only the WAL loses unsynced data: database and snapshot
-// files are real, and a database commit is atomic.
+// files are real, and a database commit is atomic. A task that would block on a commit makes a stalled WAL catch up.
 //
 // # Longer runs
 //

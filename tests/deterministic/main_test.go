@@ -10,6 +10,7 @@ import (
 func TestMain(m *testing.M) {
 	optional.Tests("mutants", "TestSearchFindsRemovedSafeguards", "TestSearchFindsPlantedBugsInRoles",
 		"TestSearchFindsRemovedSafeguardsOfScrubbing", "TestSearchFindsRemovedSafeguardsOfPacing",
-		"TestSearchFindsRemovedSafeguardsOfElections", "TestSearchFindsRemovedSafeguardsOfJoining")
+		"TestSearchFindsRemovedSafeguardsOfElections", "TestSearchFindsRemovedSafeguardsOfJoining",
+		"TestSearchFindsRemovedSafeguardsOfUnsyncedEntries")
 	os.Exit(m.Run())
 }

@@ -1,6 +1,7 @@
 package deterministic
 
 import (
+	"context"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -40,26 +41,29 @@ type member struct {
 // process is one run of a member, from a start to a crash. It is the runtime.Observer of that run.
 type process struct {
 	*member
-	stepped    *runtime.Stepped
-	propose    *propose.Stepper
-	watch      *watch.Stage // nil without readers, like expire
-	expire     *expire.Stepper
-	ports      runtime.NetworkConfig
-	scheduled  [tasks]bool
-	stalled    [tasks]time.Duration // until when a task cannot run
-	applied    uint64
-	configured uint64                   // the index of the membership that raft had after its last step
-	firstID    uint64                   // its request IDs and read-index contexts count from here
-	unread     []uint64                 // senders of the responses in replicate's inbox
-	heard      map[uint64]time.Duration // by member: when replicate last read a response from it
-	stored     map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
-	contexts   map[uint64]int           // by read-index context: how many more it has sent than received
-	muted      bool                     // messages in flight were lost with the process
+	stepped     *runtime.Stepped
+	propose     *propose.Stepper
+	watch       *watch.Stage // nil without readers, like expire
+	expire      *expire.Stepper
+	ports       runtime.NetworkConfig
+	scheduled   [tasks]bool
+	stalled     [tasks]time.Duration // until when a task cannot run
+	applied     uint64
+	database    position                 // the last entry in its file
+	unsyncedMax int64                    // --raft-unsynced-bytes
+	configured  uint64                   // the index of the membership that raft had after its last step
+	firstID     uint64                   // its request IDs and read-index contexts count from here
+	unread      []uint64                 // senders of the responses in replicate's inbox
+	heard       map[uint64]time.Duration // by member: when replicate last read a response from it
+	stored      map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
+	contexts    map[uint64]int           // by read-index context: how many more it has sent than received
+	muted       bool                     // messages in flight were lost with the process
 }
 
 func newProcess(m *member) *process {
 	return &process{
 		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[uint64]int{},
+		unsyncedMax: m.sim.unsyncedBytes(),
 	}
 }
 
@@ -109,10 +113,14 @@ func (p *process) begin() {
 	}
 	p.checkRepair()
 	p.checkRecovery()
+	p.noteCommit()
+	p.database.index, p.database.term = p.stepped.DatabaseIndex()
+	p.stepped.SetNestedStep(func(_ context.Context, task runtime.Task) error { return p.run(task) })
 	m.disk.synced = func(frames []byte) {
 		m.durable.append(frames)
 		s.trace(m.name, "synced term, commit, last", m.durable.term, m.durable.commit, m.durable.last())
 		m.checkCommittedKept()
+		p.requireSynced("has its database at", p.database)
 	}
 	p.do(func() error { return p.stepped.Begin(s.ctx) })
 	if s.chance(0.5) { // --initial-election-tick-advance
@@ -145,6 +153,7 @@ func (p *process) do(op func() error) {
 		return
 	}
 	err := op()
+	p.checkDatabase()
 	if p.disk.dead {
 		p.crash()
 		return
@@ -171,18 +180,23 @@ func (p *process) step(task runtime.Task) {
 		return
 	}
 	p.scheduled[task] = false
-	p.do(func() error {
-		p.sim.counts.steps++
-		p.sim.hash = mix(p.sim.hash, uint64(task))
-		if task == runtime.TaskReplicate {
-			for _, id := range p.unread {
-				p.heard[id] = p.sim.now
-			}
-			p.unread = p.unread[:0]
-			defer p.checkLeaderCommit(p.stepped.Raft().Committed())
+	p.do(func() error { return p.run(task) })
+}
+
+// run runs a task, and checks what replicate has done in it.
+func (p *process) run(task runtime.Task) error {
+	p.sim.counts.steps++
+	p.sim.hash = mix(p.sim.hash, uint64(task))
+	if task == runtime.TaskReplicate {
+		for _, id := range p.unread {
+			p.heard[id] = p.sim.now
 		}
-		return p.stepped.Step(p.sim.ctx, task)
-	})
+		p.unread = p.unread[:0]
+		defer p.checkCut()
+		defer p.noteCommit()
+		defer p.checkLeaderCommit(p.stepped.Raft().Committed())
+	}
+	return p.stepped.Step(p.sim.ctx, task)
 }
 
 // stop ends the process without another write.
@@ -200,6 +214,9 @@ func (m *member) crash() {
 	s.counts.crashes++
 	if m.proc != nil {
 		m.proc.muted = s.chance(0.5)
+		if m.proc.appliedUnsynced() > 0 {
+			s.counts.crashesAhead++
+		}
 	}
 	m.stop()
 	if s.chance(s.hazards.powerLoss) {
@@ -247,6 +264,7 @@ func (p *process) Applied(entries []*raftpb.Entry) {
 		}
 	}
 	p.checkState()
+	p.checkUnsynced()
 }
 
 // Refuse takes proposals that replicate gives back. Propose may repeat them, so they must be in no log.

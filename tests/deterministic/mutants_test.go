@@ -89,6 +89,57 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 	}
 }
 
+func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
+	const core, ready = "stages/replicate/core_unsynced.go", "stages/replicate/ready.go"
+	for _, m := range []mutant{{
+		name: "responses do not wait for the sync",
+		file: ready, old: "\tc.answer(&a)\n", new: "c.answer(&a)\nif a.Snapshot == nil && a.HardState == nil {\n" +
+			"c.respond(a.Responses)\na.Responses = nil\n}\n",
+		outcomesOnly: true, want: "before it was durable on a quorum",
+	}, {
+		name: "the database does not wait for the WAL",
+		file: "stages/apply/backend/logsync.go", old: "b.wal == nil ||", new: "true ||",
+		want: "ahead of its WAL",
+	}, {
+		name: "replaced entries stay synced",
+		file: core, old: "min(c.log.synced.index, last)", new: "min(c.log.synced.index, c.log.last())",
+		want: "ahead of its WAL|its limit is",
+	}, {
+		name: "a write in flight vouches for replaced entries",
+		file: core, old: "min(c.inFlight[i].last, last)", new: "min(c.inFlight[i].last, c.log.last())",
+		want: "ahead of its WAL|its limit is|before it was durable",
+	}, {
+		name: "a queued write vouches for replaced entries",
+		file: core, old: "c.appends[i].last = min(c.appends[i].last, last)", new: "_ = i",
+		want: "ahead of its WAL|its limit is|before it was durable|out of range",
+	}, {
+		name: "entries that a snapshot replaces stay synced",
+		file: ready, old: "c.supersede(c.commit)", new: "",
+		want: "ahead of its WAL|its limit is|before it was durable|out of range",
+	}, {
+		name: "the database does not wait for the term",
+		file: core, old: "c.syncedTerm >= c.standing.Term", new: "true",
+		want: "with only term",
+	}, {
+		name: "unsynced entries leave memory",
+		file: "stages/replicate/log.go", old: "min(at, l.synced.index)", new: "at",
+		want: "cut its log",
+	}, {
+		name: "entries become stable before their snapshot",
+		file: core, old: "if l.restoring() {", new: "if false {",
+		want: "panic|stopped|no progress",
+	}, {
+		name: "unsynced entries are not limited",
+		file: core, old: "l.synced.bytesAfter-rest > bytesMax", new: "false",
+		want: "its limit is",
+	}} {
+		t.Run(m.name, func(t *testing.T) {
+			m.expectFound(t, "TestClusterStaysSafeAndRecovers", fmt.Sprint("-seeds=", max(*seeds, 5000)),
+				fmt.Sprint("-outcomes-only=", m.outcomesOnly))
+		})
+	}
+}
+
 func TestSearchFindsRemovedSafeguardsOfElections(t *testing.T) {
 	m := mutant{
 		file: "stages/replicate/core_election.go", old: "min(failed, outrankedDoublings)", new: "0",

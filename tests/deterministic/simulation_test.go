@@ -50,9 +50,10 @@ type simulation struct {
 	// The state of the checks.
 	history      history
 	leaders      map[uint64]*process
-	newestTerm   uint64     // that had a leader
-	onQuorumUpTo uint64     // the highest index that a leader has committed
-	commits      []position // each new highest index, with the term of the leader that committed it
+	newestTerm   uint64            // that had a leader
+	onQuorumUpTo uint64            // the highest index that a leader has committed
+	commits      []position        // each new highest index, with the term of the leader that committed it
+	commitByTerm map[uint64]uint64 // the highest commit index that a member has known in each term
 	sightings    map[position]sighting
 	requests     map[uint64]*request
 }
@@ -63,7 +64,8 @@ type counts struct {
 	replies, reads, retries                       int
 	changes, strictChanges, denials               int
 	events, notifications, resumptions, compacted int
-	renewals, expiries                            int
+	renewals, expiries, backups                   int
+	repliesAhead, crashesAhead                    int // of a member that has applied entries before its own sync
 }
 
 // run injects faults, heals them and waits for progress. It returns the first violation.
@@ -144,6 +146,7 @@ func (s *simulation) draw() {
 
 func (s *simulation) resetChecks() {
 	s.leaders, s.sightings, s.requests = map[uint64]*process{}, map[position]sighting{}, map[uint64]*request{}
+	s.commitByTerm = map[uint64]uint64{}
 	s.history = history{{revision: 1, membership: &membership{}}}
 }
 
@@ -188,6 +191,7 @@ func (s *simulation) config(p *process) runtime.Config {
 	c.Name, c.DataDir, c.Disk, c.AdvertisePeerURLs = p.name, filepath.Join(s.dir, p.name), p.disk, peerURLs(p.name)
 	c.InitialCluster, c.NewCluster, c.Neighbours = strings.Join(initial, ","), p.founder, peers
 	c.AutoRepair, c.RepairTransport = true, repairTransport{p}
+	c.UnsyncedBytes = p.unsyncedMax
 	c.Network = func(ports runtime.NetworkConfig) (runtime.Network, error) {
 		p.ports = ports
 		return transport{p}, nil

@@ -4,15 +4,16 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // Own holds the stage metrics that etcd does not have.
 type Own struct {
-	RaftLogEntries   prometheus.Gauge   // sluice_raft_log_entries
-	RaftLogBytes     prometheus.Gauge   // sluice_raft_log_bytes
-	RaftPastBytes    prometheus.Gauge   // sluice_raft_log_past_bytes
-	RaftRereadBytes  prometheus.Counter // sluice_raft_log_reread_bytes_total
-	RaftBacklogBytes prometheus.Gauge   // sluice_raft_backlog_bytes
-	AppendsDropped   prometheus.Counter // sluice_raft_append_dropped_total
-	RaftQuorum       *Durations         // sluice_raft_quorum_seconds
-	RaftCommit       *Durations         // sluice_raft_commit_seconds
-	ValueCacheBytes  prometheus.Gauge   // sluice_mvcc_value_cache_bytes
+	RaftLogEntries    prometheus.Gauge   // sluice_raft_log_entries
+	RaftLogBytes      prometheus.Gauge   // sluice_raft_log_bytes
+	RaftPastBytes     prometheus.Gauge   // sluice_raft_log_past_bytes
+	RaftRereadBytes   prometheus.Counter // sluice_raft_log_reread_bytes_total
+	RaftBacklogBytes  prometheus.Gauge   // sluice_raft_backlog_bytes
+	RaftUnsyncedBytes prometheus.Gauge   // sluice_raft_unsynced_bytes
+	AppendsDropped    prometheus.Counter // sluice_raft_append_dropped_total
+	RaftQuorum        *Durations         // sluice_raft_quorum_seconds
+	RaftCommit        *Durations         // sluice_raft_commit_seconds
+	ValueCacheBytes   prometheus.Gauge   // sluice_mvcc_value_cache_bytes
 	// By class: "live", "future", "scanning" (waiting for a scan of history), "blocked" (waiting for the client) and
 	// "compacted" (cancelled, not yet by the client). Only scanning and blocked lag.
 	WatchersBy       *prometheus.GaugeVec   // sluice_watch_watchers
@@ -37,8 +38,9 @@ func newOwn(b builder) *Own {
 		RaftLogBytes:   b.gauge("sluice_raft_log_bytes", "Bytes of the raft log kept in memory."),
 		RaftPastBytes: b.gauge("sluice_raft_log_past_bytes",
 			"Bytes of the raft log that segments keep for members that lag, beyond what is in memory."),
-		RaftRereadBytes:  b.counter("sluice_raft_log_reread_bytes_total", "Bytes of the raft log read back from segments."),
-		RaftBacklogBytes: b.gauge("sluice_raft_backlog_bytes", "Bytes appended to the log and not yet applied."),
+		RaftRereadBytes:   b.counter("sluice_raft_log_reread_bytes_total", "Bytes of the raft log read back from segments."),
+		RaftBacklogBytes:  b.gauge("sluice_raft_backlog_bytes", "Bytes appended to the log and not yet applied."),
+		RaftUnsyncedBytes: b.gauge("sluice_raft_unsynced_bytes", "Bytes applied and not yet synced on this member."),
 		AppendsDropped: b.counter("sluice_raft_append_dropped_total",
 			"Appends from the leader dropped because the disk or apply lagged."),
 		RaftQuorum: b.durations("sluice_raft_quorum_seconds",

@@ -50,7 +50,7 @@ type stepDown struct {
 //   - A fenced member campaigns and accepts transfers like any other, because it may hold the only complete log. It
 //     replicates that log, but sends no snapshot.
 //   - A member with a critical volume may have to fall behind, which a leader cannot.
-//   - A leader with a stalled disk keeps sending heartbeats, but acknowledges no writes.
+//   - A leader with a stalled disk keeps sending heartbeats, but stops applying at --raft-unsynced-bytes.
 func (c *Controller) RunStepDown(ctx context.Context) error {
 	work, cancel := worker.UntilStop(ctx, c.env)
 	defer cancel()

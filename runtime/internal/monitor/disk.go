@@ -29,8 +29,8 @@ type DiskConfig struct {
 
 // Disk detects a stalled WAL write, and tells the peers, the health probes and package leadership.
 //
-// The raft loop does not wait for the disk, so a stalled leader keeps sending heartbeats and its peers notice nothing,
-// but it acknowledges no writes. Its proposals are in the peers' logs; it responds only once they are in its own too.
+// The raft loop does not wait for the disk, so a stalled leader keeps sending heartbeats and its peers notice nothing.
+// It serves its clients too, but only until it is --raft-unsynced-bytes ahead of its disk.
 type Disk struct {
 	env worker.Env
 	cfg DiskConfig

@@ -22,6 +22,7 @@ func (w *Workers) openArchive(clusterID uint64) error {
 	cfg, err := archive.Configure(options)
 	cfg.ClusterID, cfg.SnapDir, cfg.Feed = clusterID, w.cfg.SnapDir, archive.NewFeed()
 	cfg.Board, cfg.Connected, cfg.Applied = w.Board, w.connected, w.cfg.Applied
+	cfg.AwaitStored = w.cfg.AwaitStored
 	cfg.CheckRoom = func(bytes int64) error {
 		if options.IsS3() {
 			return nil

@@ -74,7 +74,9 @@ type Config struct {
 	LastSpace   func() *announce.Space              // does not measure
 	RaftStatus  func() (stored uint64, cutOff bool) // see announce.Status
 	Applied     func() uint64                       // the published index
-	Watched     func() int64                        // see announce.Status
+	Stored      func() uint64                       // the last committed entry in the WAL
+	AwaitStored func(ctx context.Context, index uint64) error
+	Watched     func() int64 // see announce.Status
 	Metrics     *tracing.Metrics
 }
 
@@ -152,7 +154,9 @@ func New(cfg Config) *Workers { return &Workers{cfg: cfg} }
 func (w *Workers) Open(env worker.Env, clusterID uint64, existing bool) error {
 	w.env, w.clusterID = env, clusterID
 	w.Board = announce.New(env, announce.Config{
-		Network: w.cfg.Network, Role: w.cfg.Role(), Applied: w.cfg.Applied, Space: w.cfg.SpaceStatus,
+		Network: w.cfg.Network, Role: w.cfg.Role(), Space: w.cfg.SpaceStatus,
+		// Peers take an announced entry to be on this member's disk.
+		Applied: func() uint64 { return min(w.cfg.Applied(), w.cfg.Stored()) },
 		Watched: w.cfg.Watched, Raft: w.cfg.RaftStatus,
 	})
 	if err := w.openArchive(clusterID); err != nil {

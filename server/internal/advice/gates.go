@@ -31,7 +31,7 @@ var requestGates = []struct {
 // notedGates are only evidence. They close by design, or because of a limit that another rule finds.
 var notedGates = []string{
 	"pending-requests", "membership-change", "membership-sync", "replicate-intake-bytes", "replicate-peers-bytes",
-	"follower-window", "batch-persist-linger", "mailbox-backend", "batch-backend", pacer.Gate,
+	"follower-window", "batch-persist-linger", "mailbox-backend", "batch-backend", "raft-unsynced-bytes", pacer.Gate,
 }
 
 // admitted returns the cluster without the time that requests queue in the transport. That queue grows behind any

@@ -51,7 +51,7 @@ func memberConfig(c *config.Config, log *zap.Logger, metrics *tracing.Metrics) r
 		PriorityRequest:        c.FeatureGates.Enabled(config.GatePriorityRequest),
 		Mailboxes:              stageMailboxes(c.Mailboxes),
 		UncommittedBytes:       int64(c.RaftUncommittedBytes), ValueCacheBytes: c.Number("value-cache-bytes"),
-		TrailBytes: trailBytes(c), LogBytes: c.Number("raft-log-bytes"),
+		TrailBytes: trailBytes(c), LogBytes: c.Number("raft-log-bytes"), UnsyncedBytes: c.Number("raft-unsynced-bytes"),
 		WindowBytes: c.Number("watch-window-bytes"), RevokesPerSecond: c.RevokesPerSecondMax,
 		GuardVolumes: c.Number("volume-reserve-bytes") >= 0, VolumeReserveBytes: c.Number("volume-reserve-bytes"),
 		Shares: list, Recovery: recoveryConfig(c),

@@ -59,6 +59,8 @@ const (
 	granule = 256 << 10
 	// These two settings limit the size and the number of pending writes.
 	waitingBytesSetting, waitingSetting = "waiting-bytes-max", "waiting-max"
+	// unsyncedSetting limits the applied entries that wait for the disk. They are a part of RaftLog.
+	unsyncedSetting = "raft-unsynced-bytes"
 	// pendingOverheadBytes is what a pending write holds besides its data: a goroutine, a stream and a pooled buffer.
 	pendingOverheadBytes = 32 << 10
 )
@@ -105,7 +107,13 @@ func Split(limit Limit, given map[string]int64) Plan {
 			size = p.settle(o.setting, fair, given)
 		}
 		if size > fair {
-			oversized = append(oversized, fmt.Sprintf("%s=%s (its share is %s)", o.setting, format(size), format(fair)))
+			oversized = append(oversized, describeOversized(o.setting, size, fair))
+		}
+		if o.name == RaftLog {
+			if unsynced := p.settle(unsyncedSetting, fair, given); unsynced > max(fair, size) {
+				oversized = append(oversized, describeOversized(unsyncedSetting, unsynced, fair))
+				total += min(unsynced-size, math.MaxInt64-total)
+			}
 		}
 		p.Shares = append(p.Shares, Share{Owner: o.name, Setting: o.setting, Bytes: size, Copies: o.copies})
 		total += min(size*o.copies, math.MaxInt64-total)
@@ -133,6 +141,10 @@ func Split(limit Limit, given map[string]int64) Plan {
 			format(limit.Bytes), strings.Join(oversized, ", ")))
 	}
 	return p
+}
+
+func describeOversized(setting string, size, fair int64) string {
+	return fmt.Sprintf("%s=%s (its share is %s)", setting, format(size), format(fair))
 }
 
 // limitPending derives a limit on pending writes, unless the share is beyond the setting's range.
@@ -177,7 +189,7 @@ func (p *Plan) ForwardedBytes(requestBytesMax int64) int64 {
 
 // Settings returns the names of the settings that a limit sizes.
 func Settings() []string {
-	names := []string{waitingBytesSetting, waitingSetting}
+	names := []string{waitingBytesSetting, waitingSetting, unsyncedSetting}
 	for _, o := range owners {
 		if o.setting != "" {
 			names = append(names, o.setting)

@@ -138,3 +138,20 @@ func TestDetectTakesTheSmallerLimit(t *testing.T) {
 		}
 	}
 }
+
+func TestUnsyncedEntriesFitTheShareOfTheLog(t *testing.T) {
+	small := Split(Given(128*mib), nil)
+	if got := small.Derived[unsyncedSetting]; got != small.Bytes(RaftLog) || small.Ceilings[unsyncedSetting] != got {
+		t.Errorf("%d unsynced bytes in a log of %d", got, small.Bytes(RaftLog))
+	}
+	if n, derived := Split(Given(4<<30), nil).Derived[unsyncedSetting]; derived {
+		t.Errorf("a large limit has changed the default to %d", n)
+	}
+	if n, derived := Split(Given(128*mib), map[string]int64{unsyncedSetting: 0}).Derived[unsyncedSetting]; derived {
+		t.Errorf("the limit has changed an explicit 0 to %d", n)
+	}
+	warnings := Split(Given(128*mib), map[string]int64{unsyncedSetting: 256 * mib}).Warnings
+	if len(warnings) != 1 || !strings.Contains(warnings[0], "raft-unsynced-bytes=256MiB") {
+		t.Errorf("got the warnings %q for a value above the limit", warnings)
+	}
+}

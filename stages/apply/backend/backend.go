@@ -106,6 +106,7 @@ type Backend struct {
 	unclosed atomic.Int64  // the present file and the replaced ones that still have readers
 	released chan struct{} // closed when there is none
 
+	wal        Log                         // nil unless Follow was called
 	manualSeal func(context.Context) error // nil unless SetManual was called
 
 	current     *buffer // owned by apply
@@ -115,8 +116,9 @@ type Backend struct {
 
 	file                      *file // owned by Run
 	flushedIndex, flushedTerm uint64
-	copying                   *journal // of the running defragmentation, nil when there is none
-	heldSlots                 int      // not given back to apply until the journal is taken
+	taken                     []*buffer // sealed, and waiting for the WAL
+	copying                   *journal  // of the running defragmentation, nil when there is none
+	heldSlots                 int       // not given back to apply until the journal is taken
 
 	mu                        sync.Mutex // guards the rest: written by apply, Run and Close, read by apply
 	err                       error

@@ -1,26 +1,18 @@
 // Package backend keeps the applied state in one bbolt file of etcd's schema
 // (contract/disk-and-peer.md section 4).
 //
-// Owns:       the file, its lock, its write transaction and its read transactions; the buffers of changes
-//
-//	that are not in it yet.
-//
-// Receives:   changes and seals from apply; requests for Flush, Hash, Snapshot, Defragment from anybody;
-//
-//	Install from apply.
-//
-// Emits:      tokens in Wanted, to apply; immutable Snapshots.
-// Invariants: changes reach the file only together with the index and term of the seal behind them, in one
-//
-//	transaction. A Snapshot shows exactly what was written before its Acquire, through commits, remaps,
-//	defragmentations and installs. The file's name always denotes a whole database; nobody else can lock it.
-//	Read transactions are opened by the writer alone, between two commits.
-//
-// When full:  two sealed buffers may wait for the writer. SealWanted then says no, so that apply goes on with
-//
-//	the current one; at BufferBytesMax, Seal waits. The journal of a defragmentation holds seals back too.
-//
-// Restart:    the file is as of its last commit; ConsistentIndex says where the log must be taken up.
+//   - Owns: the file, its lock and its transactions; the buffers of changes that are not in it yet.
+//   - Receives: changes, seals and Install from apply; requests for Flush, Hash, Snapshot and Defragment from any
+//     goroutine; the progress of the WAL, through Log.
+//   - Emits: tokens in Wanted, to apply; immutable Snapshots.
+//   - Invariants: changes reach the file in one transaction with the index and term of their seal, and only after the
+//     WAL has synced that entry. Snapshot streams come from the file, so they are never ahead of the WAL either. A
+//     Snapshot shows exactly what was written before its Acquire, through commits, remaps, defragmentations and
+//     installs. The file's name always denotes a whole database, which nobody else can lock. Only the writer opens read
+//     transactions, between two commits.
+//   - When full: two sealed buffers may wait for the writer. SealWanted then says no, so that apply goes on with the
+//     current one; at BufferBytesMax, Seal waits. The journal of a defragmentation holds seals back too.
+//   - Restart: the file is as of its last commit; ConsistentIndex says where the log continues it.
 //
 // # The sides
 //

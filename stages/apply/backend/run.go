@@ -105,10 +105,15 @@ func (b *Backend) loop(ctx context.Context) error {
 // flushSealed commits the sealed buffers that wait, together. It comes before every request, so that a
 // request finds in the file what was sealed before it was sent.
 func (b *Backend) flushSealed(ctx context.Context) error {
-	set, err := b.seals.Receiver().TryReceive(nil)
+	set, err := b.seals.Receiver().TryReceive(b.taken)
 	if err != nil && !errors.Is(err, mailbox.ErrClosed) {
 		return err
 	}
+	b.taken = set // a simulator's Log fails instead of waiting, and the simulator calls again
+	if err := b.awaitLog(ctx, set); err != nil {
+		return err
+	}
+	b.taken = nil
 	return b.flush(ctx, set)
 }
 

@@ -61,6 +61,7 @@ type Config struct {
 	SharesVolume bool // the store is on the data volume, so bases are paced
 	Feed         *Feed
 	NewReader    func() LogReader
+	AwaitStored  func(ctx context.Context, index uint64) error // until a reader can find that applied entry
 
 	Member    Member
 	Database  Database

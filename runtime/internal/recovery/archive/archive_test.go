@@ -91,6 +91,7 @@ type rig struct {
 	ended  chan struct{} // of the stage
 
 	applied     atomic.Uint64
+	unsynced    atomic.Uint64 // the first entry that the WAL lacks, or 0
 	clockError  atomic.Int64
 	openReaders atomic.Int32
 	pinned      atomic.Pointer[backend.SnapshotStream]
@@ -125,6 +126,7 @@ func withRig(t *testing.T, options Options, prepare func(*rig), test func(*testi
 		cfg.Store, cfg.ClusterID, cfg.SnapDir, cfg.Feed, cfg.Ready = r.store, 7, dir, feed, ready
 		cfg.Member, cfg.Database, cfg.Board, cfg.Applied = r, r, r.board, r.applied.Load
 		cfg.NewReader = func() LogReader { return &memoryReader{rig: r} }
+		cfg.AwaitStored = r.awaitStored
 		cfg.Members = func() []members.Member { return []members.Member{{ID: 1}} }
 		cfg.CheckRoom = func(int64) error { return r.store.check("room", "") }
 		cfg.Wall = func(now time.Time) time.Time { return now.Add(time.Duration(r.clockError.Load())) }
@@ -191,6 +193,9 @@ func (m *memoryReader) Read(first, last uint64, _ []wire.TermRun, _ int64) ([]*r
 	defer m.mu.Unlock()
 	if first <= m.purged {
 		return nil, errors.New("purged")
+	}
+	if m.isUnsynced(last) {
+		return nil, errors.New("entry is not in the log")
 	}
 	if !m.open {
 		m.open = true

@@ -60,6 +60,9 @@ func (s *Stage) uploadSegment(
 	segment := format.Segment{
 		From: from, Point: format.Point{Revision: end.revision, Time: end.stamp.time, ApplyVersion: announce.ApplyVersion},
 	}
+	if err := s.cfg.AwaitStored(ctx, end.index); err != nil {
+		return segment, 0, err
+	}
 	if segment.Position, bytes, err = w.encode(ctx, from, marks); err == nil {
 		err = s.put(ctx, &w.encoder, path.Join(history, format.LogDir, segment.Name()))
 	}

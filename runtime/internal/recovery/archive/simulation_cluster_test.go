@@ -254,6 +254,7 @@ func (m *simMember) start() {
 	cfg.Store, cfg.ClusterID, cfg.SnapDir, cfg.Feed = w.link(m), 7, m.dir, m.feed
 	cfg.Member, cfg.Database, cfg.Board, cfg.Applied, cfg.Ready = m, c.apply, board, m.applied.Load, ready
 	cfg.NewReader = func() LogReader { return c }
+	cfg.AwaitStored = func(context.Context, uint64) error { return nil }
 	cfg.Members = func() (list []members.Member) {
 		for _, peer := range c.members {
 			list = append(list, members.Member{ID: peer.id, IsLearner: peer.learner})

@@ -234,6 +234,9 @@ func (s *Stage) inLog(ctx context.Context, p format.Position, terms []wire.TermR
 		terms[next-1].Term != p.Term || next < 0 && terms[len(terms)-1].Term > p.Term {
 		return false, errDiverged
 	}
+	if err := s.cfg.AwaitStored(ctx, p.Index); err != nil {
+		return false, err
+	}
 	local := s.position(p.Index, p.Term)
 	if !local.Matches(p) {
 		return false, errDiverged
