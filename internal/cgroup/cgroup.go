@@ -44,14 +44,29 @@ func memoryHigh(root fs.FS) (lowest uint64) {
 	return lowest
 }
 
-// CacheBytes estimates how much page cache the memory limit leaves. It is math.MaxInt64 if no limit is known.
+// CacheBytes estimates how much page cache the machine and the memory limit leave. It is math.MaxInt64 if neither is
+// known.
 func CacheBytes() int64 {
+	machine := machineCacheBytes(os.DirFS("/"))
 	limit, err := MemoryLimit()
 	if err != nil || limit >= math.MaxInt64 {
-		return math.MaxInt64
+		return machine
 	}
 	statm, _ := os.ReadFile("/proc/self/statm") // without it, only the margin is subtracted
-	return cacheBytes(int64(limit), string(statm))
+	return min(machine, cacheBytes(int64(limit), string(statm)))
+}
+
+// machineCacheBytes returns MemAvailable less an eighth for a growing heap, or math.MaxInt64 if that is unknown.
+// MemAvailable includes the page cache that is in use, so it does not fall while a file is read.
+func machineCacheBytes(root fs.FS) int64 {
+	meminfo, _ := fs.ReadFile(root, "proc/meminfo")
+	for line := range strings.Lines(string(meminfo)) {
+		var kibibytes int64
+		if _, err := fmt.Sscanf(line, "MemAvailable: %d kB", &kibibytes); err == nil {
+			return (kibibytes - kibibytes/8) << 10
+		}
+	}
+	return math.MaxInt64
 }
 
 // cacheBytes subtracts the anonymous memory, and an eighth for the kernel, the program's file and a growing heap.

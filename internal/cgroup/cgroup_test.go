@@ -1,6 +1,7 @@
 package cgroup
 
 import (
+	"math"
 	"os"
 	"testing"
 	"testing/fstest"
@@ -31,5 +32,20 @@ func TestAnonymousMemoryAndAMarginAreNotAvailableAsCache(t *testing.T) {
 		if got := cacheBytes(800*page, statm); got != want*page {
 			t.Errorf("%q: got %d pages, want %d", statm, got/page, want)
 		}
+	}
+}
+
+func TestAvailableMemoryBoundsTheCache(t *testing.T) {
+	for meminfo, want := range map[string]int64{
+		"MemTotal:    9000 kB\nMemFree:      100 kB\nMemAvailable:     800 kB\n": 700 << 10,
+		"MemTotal:    9000 kB\n": math.MaxInt64,
+		"":                       math.MaxInt64,
+	} {
+		if got := machineCacheBytes(fstest.MapFS{"proc/meminfo": {Data: []byte(meminfo)}}); got != want {
+			t.Errorf("%q: got %d, want %d", meminfo, got, want)
+		}
+	}
+	if _, err := os.Stat("/proc/meminfo"); err == nil && CacheBytes() > 1<<50 {
+		t.Errorf("a cache of %d bytes is not bounded by this machine's memory", CacheBytes())
 	}
 }

@@ -47,7 +47,7 @@ func dataBytes(h *os.File, size int64) (end int64) {
 	return end
 }
 
-// fitsInCache reports whether a file of this size can stay in the page cache, which counts against a cgroup's limit.
+// fitsInCache reports whether a file of this size can stay in the page cache, within any cgroup's limit.
 // Reading a larger one in advance only evicts its beginning again.
 func fitsInCache(size int64) bool {
 	const alwaysBytes = 32 << 20 // less than a member needs to run
