@@ -5,7 +5,8 @@
 // millisecond is still a core less. So long work does two things. It lets others in often, which costs nothing
 // where nobody waits. And while requests keep coming it rests for as long as it works: it takes twice as long
 // then, and they find a core. A member that nobody asks for anything works on at full speed.
-// A large response rests much less, because a client is waiting for it too.
+// A large response rests much less, because a client is waiting for it too. With four cores or more, nothing rests:
+// requests find another core, and a rest would only leave this one idle.
 package courtesy
 
 import (
@@ -23,6 +24,8 @@ const (
 	rest = time.Millisecond
 	// recent is how long ago a request may have been for its kind to count as still coming.
 	recent = 2 * time.Millisecond
+	// restingCoresMax is the largest GOMAXPROCS at which work rests.
+	restingCoresMax = 3
 )
 
 // Requests knows whether short requests are coming. Any number of goroutines use it. A nil one says no.
@@ -86,7 +89,9 @@ func (p *Pace) yield(stint time.Duration) {
 	case !p.requests.coming(now, recent):
 		p.began = now
 	case now.Sub(p.began) >= stint:
-		time.Sleep(rest)
+		if runtime.GOMAXPROCS(0) <= restingCoresMax { // it can change, with a container's CPU limit
+			time.Sleep(rest)
+		}
 		p.began = time.Now()
 	}
 }

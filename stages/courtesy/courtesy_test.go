@@ -1,6 +1,7 @@
 package courtesy
 
 import (
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -21,7 +22,26 @@ func worked(p *Pace, busy func()) time.Duration {
 	return sum
 }
 
+func useCores(t *testing.T, cores int) {
+	before := runtime.GOMAXPROCS(cores)
+	t.Cleanup(func() { runtime.GOMAXPROCS(before) })
+}
+
+func TestWorkDoesNotRestWithFourCores(t *testing.T) {
+	useCores(t, 4)
+	bubble.Test(t, func(t *testing.T) {
+		var n atomic.Uint64
+		requests := Watch(n.Load)
+		for _, p := range []Pace{requests.Pace(), requests.ResponsePace()} {
+			if got := worked(&p, func() { n.Add(1) }); got != time.Second {
+				t.Errorf("worked for %v of a second while requests came", got)
+			}
+		}
+	})
+}
+
 func TestWorkRestsWhileRequestsCome(t *testing.T) {
+	useCores(t, 3)
 	bubble.Test(t, func(t *testing.T) {
 		var n atomic.Uint64
 		p := Watch(n.Load).Pace()
@@ -50,6 +70,7 @@ func TestNobodyToGiveWayTo(t *testing.T) {
 }
 
 func TestResponseKeepsMostOfItsSpeedWhileRequestsCome(t *testing.T) {
+	useCores(t, 3)
 	bubble.Test(t, func(t *testing.T) {
 		var n atomic.Uint64
 		p := Watch(n.Load).ResponsePace()

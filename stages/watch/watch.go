@@ -3,6 +3,7 @@ package watch
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,7 +20,7 @@ type Config struct {
 	Self mailbox.Sender[Inbound]   // its sending end, policy Wait
 
 	Views   Views
-	Workers int // catch-up workers; 0 means 2, or 1 under a small memory limit
+	Workers int // catch-up workers; 0 derives them from GOMAXPROCS and ResponseBytesMax
 
 	Revision        int64 // of the store when the stage starts
 	CompactRevision int64
@@ -71,8 +72,9 @@ const (
 	progressIntervalMin = 100 * time.Millisecond
 	fragmentOverhead    = 512 * 1024 // what gRPC messages may hold beyond --max-request-bytes
 	budgetDivisor       = 4          // gives the budget from ResponseBytesMax
-	// parallelBytesMin is the least ResponseBytesMax for two workers. Each may hold all events of a large deletion.
-	parallelBytesMin = 1 << 30
+	// workerBytes is the share of ResponseBytesMax that one worker needs. Each may hold all events of a large deletion.
+	workerBytes            = 512 << 20
+	workersMin, workersMax = 2, 8 // if memory allows
 )
 
 // Stage is the watch stage. Streams are opened by the RPC layer, Events is apply's way in, and runtime runs
@@ -114,6 +116,15 @@ func New(cfg Config) *Stage {
 	return s
 }
 
+// workersFor returns the number of catch-up workers. It leaves half of many cores to requests.
+func workersFor(cores int, responseBytesMax int64) int {
+	workers := min(max(cores/2, workersMin), workersMax)
+	if responseBytesMax == 0 {
+		return workers
+	}
+	return int(min(int64(workers), max(responseBytesMax/workerBytes, 1)))
+}
+
 func (cfg Config) withDefaults() Config {
 	def := func(v *int64, d int64) {
 		if *v == 0 {
@@ -125,13 +136,10 @@ func (cfg Config) withDefaults() Config {
 			*v = d
 		}
 	}
-	if cfg.ResponseBytesMax > 0 && cfg.ResponseBytesMax < parallelBytesMin {
-		defInt(&cfg.Workers, 1)
-	}
 	if cfg.SpareBytes == nil {
 		cfg.SpareBytes = func() int64 { return cfg.ResponseBytesMax / 2 * 5 }
 	}
-	defInt(&cfg.Workers, 2)
+	defInt(&cfg.Workers, workersFor(runtime.GOMAXPROCS(0), cfg.ResponseBytesMax))
 	defInt(&cfg.StreamMessagesMax, 256)
 	def(&cfg.StreamBytesMax, 8<<20)
 	defInt(&cfg.WindowRevisions, 10_000)
