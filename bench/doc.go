@@ -20,7 +20,8 @@
 //   - compare latency: put latency at fixed rates, or with --watchers the delay of events.
 //   - compare tracing, compare fleet --traced: the cost of tracing every request.
 //   - compare lifecycle: founding a cluster, and replacing a member by itself and by hand.
-//   - compare store: compaction and restart of 5 million keys; with --cgroup, cold and under a memory limit.
+//   - compare store: compaction and restart of 5 million keys; with --cgroup, cold and under a memory limit; with
+//     --orderly, after an orderly stop.
 //   - compare quota --sluice-flags=--auto-compaction-mode=quota: refused writes: 10,000 pods, 1,000 updates a second,
 //     a quota of 2 GiB, 15 minutes.
 //   - scale: fill, restart, defragmentation, a new member, a compaction and a replacement in a large store, without

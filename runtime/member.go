@@ -448,6 +448,12 @@ func (m *Member) drain(ctx context.Context) error {
 			return err
 		}
 	}
+	if m.loops.ctx.Err() != nil { // a member that has failed writes nothing more
+		return nil
+	}
+	if err := m.backend.PrepareRestart(ctx); err != nil {
+		return &StageError{Stage: "backend", Err: fmt.Errorf("drain: %w", err)}
+	}
 	return nil
 }
 

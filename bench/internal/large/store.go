@@ -27,6 +27,7 @@ func (c *comparison) store(ctx context.Context, args []string) error {
 	f.IntVar(&u.Keys, "keys", 5_000_000, "`number` of keys")
 	f.IntVar(&u.ValueBytes, "value-bytes", 1100, "mean size of a value in `bytes`")
 	f.IntVar(&u.Revisions, "revisions", 100_000, "`number` of old revisions to compact")
+	f.BoolVar(&u.Orderly, "orderly", false, "restart after an orderly stop, not as after a crash")
 	cgroup := f.String("cgroup", "", "restart with a cold page cache in the cgroup with this `directory`")
 	if err := c.parse(f, args); err != nil {
 		return err

@@ -27,7 +27,8 @@ const (
 type trial struct {
 	store
 	direct  bool
-	history int // keys that are overwritten before the compaction
+	orderly bool // after a direct fill, the server starts and stops once more
+	history int  // keys that are overwritten before the compaction
 	server  probe.Server
 	out     *term.Writer
 	skip    []string // names of steps
@@ -143,7 +144,16 @@ func (t *trial) fillDirectly(ctx context.Context) error {
 	t.fillTime = time.Since(start)
 	t.out.Linef(rowFormat, t.server.Name, "fill", "-", "-", "-", "-",
 		fmt.Sprintf("database %.2f GB, written directly in %.0f s", float64(size)/1e9, t.fillTime.Seconds()))
-	return nil
+	if !t.orderly {
+		return nil
+	}
+	if err := t.member.Spawn(); err != nil {
+		return err
+	}
+	if err := probe.AwaitRevision(ctx, t.member, 1); err != nil {
+		return err
+	}
+	return t.member.Stop()
 }
 
 func (t *trial) restart(ctx context.Context) (err error) {

@@ -18,7 +18,8 @@ const keysPerLease = 50
 // Upkeep is the part of the scale command that every large store meets: a restart and a compaction.
 type Upkeep struct {
 	Keys, ValueBytes int
-	Revisions        int // that the compaction removes
+	Revisions        int  // that the compaction removes
+	Orderly          bool // the server stops in order before the restart; otherwise its database is as after a crash
 	// AroundRestart is called with the stopped member, and its result when the member serves again.
 	AroundRestart func(*process.Daemon) (served func(), err error)
 }
@@ -43,7 +44,7 @@ func (u Upkeep) Measure(
 	t := trial{
 		store:  store{keys: u.Keys, valueBytes: u.ValueBytes, leases: u.Keys / keysPerLease},
 		direct: true, history: u.Revisions, server: server, out: out, skip: []string{"defragment", "join", "replace"},
-		aroundRestart: u.AroundRestart,
+		orderly: u.Orderly, aroundRestart: u.AroundRestart,
 	}
 	if err = checkDisk(cmp.Or(parent, os.TempDir()), 3*t.databaseBytes()/2+512<<20); err == nil {
 		printHead(out)

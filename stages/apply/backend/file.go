@@ -204,7 +204,8 @@ func lockAndCheck(h *os.File, log *zap.Logger, pages *preloaded, walk *walkOrder
 	}
 	pages.loadFront(h, size)
 	return inspect(h, func(tree *boltfile.File) error {
-		if records, err := tree.Bucket([]byte(Key.String())); err == nil { // verify reports the error
+		records, err := tree.Bucket([]byte(Key.String()))
+		if err == nil && !tree.HasFreelist() { // verify reports the error
 			tree.ListNodes(records, walk.add)
 		}
 		return verify(tree)

@@ -131,6 +131,8 @@ func (b *Backend) handle(m message) error {
 		b.endCopying()
 	case install:
 		return b.install(m)
+	case storeFreelist:
+		return b.storeFreelist(m)
 	default:
 		panic(fmt.Sprintf("backend: unknown message %T", m))
 	}

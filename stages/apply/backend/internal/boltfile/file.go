@@ -102,6 +102,9 @@ func (f *File) BothMetaPagesValid() bool {
 	return readMeta(f.data, 0) != nil && readMeta(f.data, f.pageBytes) != nil
 }
 
+// HasFreelist reports whether the transaction stored its freelist, so that bbolt need not rebuild it.
+func (f *File) HasFreelist() bool { return f.freelist != noFreelist }
+
 // TxID returns the ID of the transaction.
 func (f *File) TxID() uint64 { return f.txID }
 
