@@ -1,6 +1,11 @@
 package deploy
 
 import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,14 +38,25 @@ func takePictures(t *testing.T, use, command string) (finish func()) {
 	switch {
 	case *pictures == "":
 	case use == "Deploy" && strings.HasPrefix(command, "sluice bench"):
-		taking.Go(func() {
-			time.Sleep(12 * time.Second) // the page's figures cover ten seconds
-			screenshot(t, "pipeline.webp", "1280,1100", "http://127.0.0.1:2379/pipeline")
-		})
+		taking.Go(func() { screenshotOfThePage(t) })
 	case use == "Trace":
-		return func() { screenshot(t, "jaeger-put.webp", "1280,1120", greetingInJaeger(t)) }
+		return func() { screenshot(t, "jaeger-put.webp", "1280,1120", 3*time.Second, greetingInJaeger(t)) }
 	}
 	return taking.Wait
+}
+
+// screenshotOfThePage lets the page draw its chart first. Chromium's virtual time skips the second between two polls,
+// so a proxy adds it again.
+func screenshotOfThePage(t *testing.T) {
+	member := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: "127.0.0.1:2379"})
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/pipeline.json" {
+			time.Sleep(time.Second)
+		}
+		member.ServeHTTP(w, r)
+	}))
+	defer proxy.Close()
+	screenshot(t, "pipeline.webp", "1280,950", 12*time.Second, proxy.URL+"/pipeline")
 }
 
 // greetingInJaeger searches as the README says, and returns the address of the trace.
@@ -55,12 +71,12 @@ func greetingInJaeger(t *testing.T) string {
 	return jaeger + "/trace/" + id + "?uiEmbed=v0&uiTimelineHideMinimap=1"
 }
 
-// screenshot saves a page once its scripts have run.
-func screenshot(t *testing.T, name, size, address string) {
+// screenshot saves a page once its scripts have run for some virtual time.
+func screenshot(t *testing.T, name, size string, after time.Duration, address string) {
 	file := filepath.Join(*pictures, name)
 	out, err := exec.CommandContext(t.Context(), "chromium", "--headless", "--no-sandbox", "--disable-gpu",
 		"--hide-scrollbars", "--user-data-dir="+t.TempDir(), "--window-size="+size, "--screenshot="+file,
-		"--virtual-time-budget=3000", address).CombinedOutput()
+		fmt.Sprint("--virtual-time-budget=", after.Milliseconds()), address).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "written to file") {
 		t.Errorf("take %s: %v\n%s", name, err, out)
 	}

@@ -43,6 +43,14 @@ func (t *Tracer) HeaviestWork() calls.Work {
 	return t.calls.Work.Heaviest(Clock())
 }
 
+// SlowestTraces returns the exported calls that no later one has exceeded, the slowest first.
+func (t *Tracer) SlowestTraces() []calls.Trace {
+	if t == nil {
+		return nil
+	}
+	return t.calls.Traces.Read(Clock())
+}
+
 // FastestAcks returns, on a leader, the fewest nanoseconds that each follower has lately taken to store an entry.
 func (t *Tracer) FastestAcks() map[uint64]int64 {
 	if t == nil {

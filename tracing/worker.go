@@ -203,6 +203,9 @@ func (w *worker) export(p *pendingPart) {
 	}
 	w.counters.kept[p.why].Inc()
 	w.buffer.Write(b.spans, r != nil)
+	if r != nil && r.trip.timed() {
+		w.calls.Traces.Add(r.trip.Context.Trace, r.trip.Arrived, r.trip.Ended)
+	}
 }
 
 // recoverFault keeps a defect in tracing from stopping the member. It must be deferred.

@@ -21,6 +21,7 @@ const (
 type Recorder struct {
 	Reads, Writes, Untimed Counter
 	Work                   WorkLog
+	Traces                 TraceLog
 
 	mu     sync.Mutex       // guards groups
 	groups map[Label]*Group // with the ages that they would have at the time 0

@@ -37,7 +37,7 @@ func TestPageExplainsAFullDatabase(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 	}
 	awaitText(t, b, "#capacity", `(m\d\s+never\s+\d+ KiB\s+\d+ KiB\s+16 MiB\s+–\s+0 %\s*){3}`)
-	awaitText(t, b, "#findings", `^The cluster is idle\.( Calls in the last .*)?$`)
+	awaitText(t, b, "#findings", `^The cluster is idle\.$`)
 	b.faults() // the first response has status 404
 
 	client, err := c.Members[0].Connect()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,12 +18,15 @@ import (
 	"sluice/bench/internal/host"
 	"sluice/bench/internal/members"
 	"sluice/bench/internal/term"
+	"sluice/internal/calls"
 )
 
 const (
 	membersMax = 7
 	// otlpHTTPPort is the standard port of OTLP over HTTP. Any other port is taken to be gRPC.
 	otlpHTTPPort = "4318"
+	// jaegerPagePort is the standard port of Jaeger's web page.
+	jaegerPagePort = "16686"
 )
 
 const usage = `Usage: %s [flags]
@@ -65,7 +69,7 @@ func parse(h host.Host, args []string) (options, error) {
 		if err != nil || u.Hostname() == "" || u.Port() == "" || len(u.Path) > 1 {
 			return o, fmt.Errorf("invalid --jaeger address %q: expected HOST:PORT, such as 127.0.0.1:4317", o.jaeger)
 		}
-		if o.jaeger = u.Host; u.Port() == "16686" {
+		if o.jaeger = u.Host; u.Port() == jaegerPagePort {
 			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
 		}
 	}
@@ -87,6 +91,18 @@ func (o options) memberFlags(name string) []string {
 	}, o.extra)
 }
 
+// memberEnv tells the members where Jaeger's page is, so that they can link to traces. The user's own attributes come
+// last, and so take precedence.
+func (o options) memberEnv() []string {
+	const variable = "OTEL_RESOURCE_ATTRIBUTES"
+	host, _, err := net.SplitHostPort(o.jaeger)
+	if err != nil { // there is no --jaeger
+		return nil
+	}
+	attributes := calls.JaegerAttribute + "=http://" + net.JoinHostPort(host, jaegerPagePort) + "," + os.Getenv(variable)
+	return []string{variable + "=" + strings.TrimSuffix(attributes, ",")}
+}
+
 func service(member string) string { return "sluice-" + member }
 
 // Run keeps a cluster running until ctx ends.
@@ -101,7 +117,7 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 	}
 	warning := o.collectorWarning(ctx)
 	c, err := members.New(members.Config{
-		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt,
+		Program: program, Count: o.members, Port: o.port, Dir: o.dir, Logs: true, RTT: o.rtt, Env: o.memberEnv(),
 	})
 	if err != nil {
 		return err

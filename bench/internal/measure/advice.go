@@ -112,6 +112,9 @@ func (t *target) drawAdvice(p *page.Page, runs []Run) {
 			commands = append(commands, s.Command+"   # on "+text.Printable(strings.Join(s.Members, ", ")))
 		}
 		p.Verdict(level, "Advice: "+a.Summary, append(slices.Clone(a.Evidence), a.Keep), commands...)
+		if trace := a.SlowestTrace; trace != nil {
+			p.Link(trace.Label(), trace.ID, trace.URL)
+		}
 	}
 	if len(all) == 0 && len(runs[0].Members) > 0 {
 		p.Verdict(page.Warn, "There is no tuning advice", []string{fmt.Sprint(t.unadvised)})

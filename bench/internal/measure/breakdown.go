@@ -1,7 +1,6 @@
 package measure
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,15 +8,10 @@ import (
 	"sluice/bench/chart"
 	"sluice/bench/internal/page"
 	"sluice/internal/gates"
+	"sluice/internal/steps"
 )
 
-const (
-	partSeconds = "sluice_request_part_seconds_total"
-	// partOutside is what the clients measured beyond the members' time.
-	partOutside = "client and network"
-	// partMembers is the whole time of members that report no steps.
-	partMembers = "members"
-)
+const partSeconds = "sluice_request_part_seconds_total"
 
 // Part is the mean time of a request in one step, in microseconds.
 type Part struct {
@@ -28,54 +22,6 @@ type Part struct {
 
 func (p Part) total() float64 { return p.Waiting + p.Working + p.Unsplit }
 
-// step is a span of a trace. Its group is its series in an SVG file, which has only eight colours.
-type step struct{ name, group, meaning string }
-
-// steps are in the order of a request.
-var steps = []step{
-	{gates.Uploads, "RPC", "memory for a large request"},
-	{gates.RunningWrites, "RPC", "memory to run a write"},
-	{gates.Decompression, "RPC", "a core to decompress the request"},
-	{"receive", "RPC", "validation and authentication"},
-	{gates.NotReady, "RPC", "the member is starting"},
-	{gates.WriteResponses, "RPC", "memory for a large response"},
-	{gates.PrefixQuota, "RPC", "room in a prefix quota"},
-	{gates.VolumeReserve, "RPC", "room on the volume"},
-	{"queue", "propose", "in the propose mailbox"},
-	{"propose", "propose", "joining a batch"},
-	{"forward", "peers", "a follower's round trip to the leader"},
-	{"replicate", "replicate", "appending to the Raft log"},
-	{"persist", "persist", "apart from write and fsync"},
-	{"write", "persist", "writing the WAL"},
-	{"fsync", "persist", "syncing the WAL"},
-	{"quorum", "peers", "until a majority has the entry"},
-	{"commit", "apply", "in the apply mailbox"},
-	{"apply", "apply", "updating the state"},
-	{"consensus", "peers", "steps without timestamps"},
-	{"barrier", "peers", "the leader confirms a read"},
-	{"catchup", "apply", "applying up to the read index"},
-	{"admission", "read", "memory for a large read"},
-	{"read", "read", "reading and encoding keys"},
-	{"reply", "RPC", "waking the handler, responding"},
-	{partMembers, "RPC", "this version reports no steps"},
-	{partOutside, partOutside, "the rest of the clients' mean"},
-}
-
-// stepOf returns a part's step and position. A rare one comes just before the reply.
-func stepOf(name string) (step, int) {
-	if i := slices.IndexFunc(steps, func(s step) bool { return s.name == name }); i >= 0 {
-		return steps[i], 2 * i
-	}
-	_, reply := stepOf("reply")
-	return step{name: name, group: "RPC"}, reply - 1
-}
-
-func byStep(a, b string) int {
-	_, i := stepOf(a)
-	_, j := stepOf(b)
-	return cmp.Or(cmp.Compare(i, j), cmp.Compare(a, b))
-}
-
 // breakdown divides the clients' mean latency, given what the members' metrics have gained in sum. The members time
 // every request, and the steps of a sample divide that time. It returns nil if they timed none, or if their mean
 // exceeds the clients', as it can when they serve other clients too.
@@ -85,7 +31,7 @@ func breakdown(mean float64, gained readings) (parts []Part) {
 		return nil
 	}
 	names := labelValues(gained, partSeconds+"{part=%q")
-	slices.SortFunc(names, byStep)
+	slices.SortFunc(names, steps.Compare)
 	for _, name := range slices.Compact(names) {
 		in := func(state string) float64 {
 			return inside * gained[fmt.Sprintf("%s{part=%q,state=%q}", partSeconds, name, state)] / sampled
@@ -95,9 +41,9 @@ func breakdown(mean float64, gained readings) (parts []Part) {
 		}
 	}
 	if parts == nil {
-		parts = []Part{{Name: partMembers, Unsplit: inside}}
+		parts = []Part{{Name: steps.Members, Unsplit: inside}}
 	}
-	return append(parts, Part{Name: partOutside, Unsplit: mean - inside})
+	return append(parts, Part{Name: steps.Outside, Unsplit: mean - inside})
 }
 
 // sum adds up the series of a family with labels.
@@ -116,7 +62,7 @@ func (p Part) color() string {
 	if gates.Table[p.Name].Step {
 		return "c-admission"
 	}
-	return "c-" + strings.Replace(p.Name, partOutside, "outside", 1)
+	return "c-" + strings.Replace(p.Name, steps.Outside, "outside", 1)
 }
 
 func segments(parts ...Part) (all []page.Segment) {
@@ -153,9 +99,8 @@ func (r Run) waterfall() page.Bars {
 	}
 	before := page.Segment{Color: "track"}
 	for _, p := range r.Parts {
-		s, _ := stepOf(p.Name)
 		b.Rows = append(b.Rows, page.Bar{
-			Label: p.Name, Hint: s.meaning, Segments: append([]page.Segment{before}, segments(p)...),
+			Label: p.Name, Hint: steps.Of(p.Name).Meaning, Segments: append([]page.Segment{before}, segments(p)...),
 			Text: page.Duration(p.total()), Columns: []string{
 				page.Duration(p.Waiting), page.Duration(p.Working), fmt.Sprintf("%.0f %%", 100*p.total()/r.Mean),
 			},
@@ -178,7 +123,7 @@ func drawBreakdowns(p *page.Page, labels []string, runs []Run) {
 		}
 		b.Rows = append(b.Rows, row)
 	}
-	slices.SortFunc(names, byStep)
+	slices.SortFunc(names, steps.Compare)
 	for _, name := range slices.Compact(names) {
 		b.Legend = append(b.Legend, page.Segment{Name: name, Color: Part{Name: name}.color()})
 	}
@@ -190,11 +135,11 @@ func drawBreakdowns(p *page.Page, labels []string, runs []Run) {
 // breakdownPanel is drawBreakdowns for an SVG file.
 func breakdownPanel(xTitle string, labels []string, runs []Run) chart.Panel {
 	panel := chart.Stacks{Title: breakdownTitle, Unit: "ms", XTitle: xTitle, X: labels}
-	for _, group := range []string{"RPC", "propose", "replicate", "persist", "peers", "apply", "read", partOutside} {
+	for _, group := range []string{"RPC", "propose", "replicate", "persist", "peers", "apply", "read", steps.Outside} {
 		series := chart.Series{Name: group, Y: make([]float64, len(runs))}
 		for i, r := range runs {
 			for _, part := range r.Parts {
-				if s, _ := stepOf(part.Name); s.group == group {
+				if steps.Of(part.Name).Group == group {
 					series.Y[i] += part.total() / 1000
 				}
 			}

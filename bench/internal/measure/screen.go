@@ -10,6 +10,7 @@ import (
 	"sluice/bench/internal/page"
 	"sluice/bench/internal/term"
 	"sluice/internal/gates"
+	"sluice/internal/steps"
 	"sluice/internal/text"
 )
 
@@ -72,8 +73,8 @@ func (r Run) printSteps(w *term.Writer, n int) {
 	}
 	rest := 0.0
 	for _, p := range r.Parts {
-		if s, _ := stepOf(p.Name); slices.Index(longest, p) < n && p.total() >= r.Mean/200 {
-			add(p.Name, s.meaning, p.total())
+		if slices.Index(longest, p) < n && p.total() >= r.Mean/200 {
+			add(p.Name, steps.Of(p.Name).Meaning, p.total())
 		} else {
 			rest += p.total()
 		}

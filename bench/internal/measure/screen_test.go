@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"sluice/internal/gates"
+	"sluice/internal/steps"
 	"sluice/server/tune"
 )
 
@@ -15,9 +16,9 @@ func crowdedRun(workload string) Run {
 	for i := 0; i < 10 && strings.Count(r.Advice.Text(), "\n") < 10; i++ {
 		r.Advice.Evidence = append(r.Advice.Evidence, "A reason.")
 	}
-	for _, s := range steps {
-		p := Part{Name: s.name, Waiting: 1000}
-		if s.name == "quorum" {
+	for _, s := range steps.Table {
+		p := Part{Name: s.Name, Waiting: 1000}
+		if s.Name == "quorum" {
 			p.Waiting = 75000
 		}
 		r.Parts, r.Mean = append(r.Parts, p), r.Mean+p.Waiting

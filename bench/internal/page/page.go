@@ -58,6 +58,15 @@ func (p *Page) Verdict(level Level, headline string, reasons []string, commands 
 		element("h2", headline)+element("p", reasons...)+element("code", commands...))
 }
 
+// Link adds a line below the verdicts. Its text is a link if address is a web address.
+func (p *Page) Link(label, text, address string) {
+	text = html.EscapeString(text)
+	if strings.HasPrefix(address, "http://") || strings.HasPrefix(address, "https://") {
+		text = `<a href="` + html.EscapeString(address) + `">` + text + "</a>"
+	}
+	fmt.Fprintf(&p.verdicts, "<div class=\"verdict %s\"><p>%s %s</p></div>\n", Plain, html.EscapeString(label), text)
+}
+
 // Section starts a section, which takes what is added until the next one.
 func (p *Page) Section(title string, notes ...string) {
 	if p.body.Len() > 0 {

@@ -58,6 +58,8 @@ type Advice struct {
 	Ended       float64    `json:"ended_s,omitempty"`     // the time since the cause has ended; 0 while it lasts
 	Culprit     string     `json:"culprit,omitempty"`     // the line of Evidence about the most expensive calls
 
+	SlowestTrace *calls.Trace `json:"slowest_trace,omitempty"` // of the interval, if any was exported
+
 	rule             string // an admission rule to set
 	moveFrom, moveTo string // the leader's client URL, and the ID of a better leader
 }

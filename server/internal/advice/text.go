@@ -74,11 +74,14 @@ func Command(flags []string, changes ...string) string {
 	return strings.Join(words, " ")
 }
 
-// Text formats the advice for a terminal. Only the command, which is never wrapped, can exceed 100 columns.
+// Text formats the advice for a terminal. Only a command or a link, which is never wrapped, can exceed 100 columns.
 func (a Advice) Text() string {
 	out := text.Wrap("Advice: ", "  ", a.Summary)
 	for _, line := range a.Evidence {
 		out += text.Wrap("  - ", "    ", line)
+	}
+	if t := a.SlowestTrace; t != nil {
+		out += "  - " + text.Printable(t.Label()+" "+cmp.Or(t.URL, t.ID)) + "\n"
 	}
 	for _, s := range a.Steps {
 		out += text.Wrap("", "", "Run on the machine or in the container of "+strings.Join(s.Members, ", ")+

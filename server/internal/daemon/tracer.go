@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"net/url"
 	"os"
 	"strconv"
+	"strings"
 
 	"github.com/go-logr/logr"
 	"go.opentelemetry.io/otel"
 	"go.uber.org/zap"
 
+	"sluice/internal/calls"
 	"sluice/runtime/settings"
 	"sluice/server/config"
 	"sluice/server/internal/memory"
@@ -136,6 +139,16 @@ func defaultResource(c *config.Config) map[string]string {
 		}
 	}
 	return attributes
+}
+
+// jaegerURL returns the address of Jaeger's web page, or "" if the resource attributes do not have it.
+func jaegerURL(c *config.Config) (address string) {
+	for pair := range strings.SplitSeq(c.Trace.Environment["OTEL_RESOURCE_ATTRIBUTES"], ",") {
+		if key, value, _ := strings.Cut(pair, "="); strings.TrimSpace(key) == calls.JaegerAttribute {
+			address, _ = url.PathUnescape(strings.TrimSpace(value)) // an invalid value gives no link
+		}
+	}
+	return address
 }
 
 // runTracer runs the tracer and the exporter until the tracer is closed.

@@ -83,7 +83,7 @@ func (d *Daemon) settingWarning(name, value string) string {
 }
 
 func (d *Daemon) process() pipeline.Process {
-	p := pipeline.Process{DataDir: d.cfg.DataDir, Tracing: d.exporter != nil}
+	p := pipeline.Process{DataDir: d.cfg.DataDir, Tracing: d.exporter != nil, Jaeger: jaegerURL(d.cfg)}
 	if dir, err := filepath.Abs(p.DataDir); err == nil {
 		p.DataDir = dir
 	}

@@ -23,6 +23,8 @@ type Tuning struct {
 	Calls *calls.Record      `json:"calls,omitempty"`
 	Work  calls.Work         `json:"work,omitzero"`
 	Acks  map[string]float64 `json:"acks_s,omitempty"` // by ID: see tracing.Tracer.FastestAcks
+	// Traces are the exported calls that no later one has exceeded. Members up to 0.8.0 report none.
+	Traces []calls.Trace `json:"traces,omitempty"`
 	Process
 }
 
@@ -31,6 +33,7 @@ type Process struct {
 	DataDir string `json:"data_dir,omitempty"` // absolute
 	Socket  string `json:"socket,omitempty"`   // the admin socket
 	Tracing bool   `json:"tracing,omitempty"`  // spans are exported
+	Jaeger  string `json:"jaeger,omitempty"`   // the URL of the web page that shows them, if it is known
 }
 
 // SettingsChanged makes the advice disregard what was measured under the previous settings.
@@ -41,6 +44,7 @@ func (p *Pipeline) tuning(withKeys bool) *Tuning {
 	t.Totals, t.Recent = p.history.report()
 	if tracer := p.cfg.Tracer; tracer != nil {
 		t.Calls, t.Work, t.Acks = new(p.history.calls(historyMax)), tracer.HeaviestWork(), map[string]float64{}
+		t.Traces = p.exportedTraces()
 		if !withKeys {
 			t.Work.Prefix = ""
 		}
@@ -77,7 +81,9 @@ type Report struct {
 // Report. The result has no command.
 func (r Report) Advise(since Report) Advice {
 	found, _ := r.Cluster.Assess()
-	return advice.Advise(r.members(since), r.Cluster.Leader != "").WithCapacity(found)
+	a := advice.Advise(r.members(since), r.Cluster.Leader != "").WithCapacity(found)
+	a.SlowestTrace = r.slowestTrace(since)
+	return a
 }
 
 func (r Report) members(since Report) []advice.Member {

@@ -13,7 +13,7 @@
 // Restart:    holds nothing; rates and percentiles begin anew.
 //
 // Percentiles and rates are those of the last ten seconds, read as differences of the meters' histograms, so that
-// the stages pay nothing for them.
+// the stages pay nothing for them. The page draws its chart from the differences of Figures.Latencies between polls.
 //
 // A mailbox's capacity is its setting, with two exceptions: persist has one more place for a checkpoint, and
 // replicate-acks has mailbox-persist + mailbox-apply + 3 at the largest values so far. A message that nothing waits for,

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"sluice/internal/calls"
+	"sluice/internal/steps"
 	"sluice/server/internal/findings"
 	"sluice/server/internal/memory"
 	"sluice/tracing"
@@ -25,6 +26,10 @@ type Cluster struct {
 	// Notices are events of the last day that need no repair, such as the replacement of a member.
 	Notices []Finding `json:"notices,omitempty"`
 	Calls   *Calls    `json:"calls,omitempty"` // nil from an older member
+
+	// Older members do not report these.
+	Headline    string         `json:"headline,omitempty"`     // one sentence, if there are no findings
+	MeanRequest *steps.Request `json:"mean_request,omitempty"` // of the members' loads; nil without requests
 }
 
 // Calls is what the clients of all members have experienced in the last minute.
@@ -95,6 +100,11 @@ type Figures struct {
 	Build        string    `json:"build,omitempty"` // the version with its commit, as in Member.Version
 	AlarmMembers []Alarm   `json:"alarm_members,omitempty"`
 	Capacity     *Capacity `json:"capacity,omitempty"`
+
+	// Load is the unary calls within Window, apart from locks and elections. Latencies counts them since the member's
+	// start: element i has those that took less than 2^i microseconds and are in no earlier element.
+	Load      *steps.Load `json:"load,omitempty"`
+	Latencies []uint64    `json:"latencies,omitempty"`
 
 	Ignored  []findings.IgnoredSetting `json:"ignored_settings,omitempty"`
 	Features *findings.Features        `json:"features,omitempty"`

@@ -112,6 +112,7 @@ type Pipeline struct {
 	history  history
 	growth   growth
 	pressure pressure
+	spanLoss spanLoss
 
 	forPage, forTune peers
 }
@@ -147,7 +148,7 @@ func New(cfg Config) *Pipeline {
 	p := &Pipeline{
 		cfg: cfg, started: cfg.Now(), page: sync.OnceValue(newPage),
 		forPage: peers{timeout: askMax, ageMax: freshMax}, forTune: peers{timeout: reportAskMax},
-		sampler: sampler{metrics: cfg.Metrics, now: cfg.Now},
+		sampler: sampler{metrics: cfg.Metrics, tracer: cfg.Tracer, now: cfg.Now},
 		history: history{metrics: cfg.Metrics, tracer: cfg.Tracer, cpu: tracing.NewCPUMeter()},
 	}
 	p.history.uptime = func() time.Duration { return cfg.Now().Sub(p.started) }
@@ -163,6 +164,7 @@ func (p *Pipeline) Run(ctx context.Context) {
 		p.history.sample()
 		p.sampleCapacity()
 		p.samplePressure()
+		p.sampleSpanLoss()
 	})
 }
 
@@ -284,6 +286,7 @@ func (p *Pipeline) report(ctx context.Context, others *peers, withKeys bool) Rep
 	}
 	c.Findings, c.Summary = c.Assess()
 	c.Advice = new(p.pageAdvice(r))
+	c.Headline, c.MeanRequest = c.headline(), c.meanRequest()
 	return r
 }
 

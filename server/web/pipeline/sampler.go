@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/internal/mailboxes"
+	"sluice/internal/steps"
 	"sluice/mailbox"
 	"sluice/tracing"
 )
@@ -32,6 +33,7 @@ type reading struct {
 	quorum, commit tracing.DurationsReading
 	reads, applied float64
 	gates          map[string]gateReading
+	steps          []steps.Time
 }
 
 func (r *reading) box(name string) *mailbox.Stats {
@@ -64,6 +66,7 @@ func (r *reading) stage(name string) *tracing.Reading {
 // sampler keeps the newest readings of a member's meters.
 type sampler struct {
 	metrics *tracing.Metrics
+	tracer  *tracing.Tracer // may be nil
 	now     func() time.Time
 
 	mu   sync.Mutex // guards below: Run writes, who asks reads
@@ -108,6 +111,7 @@ func (s *sampler) read(r *reading) {
 		r.stages = append(r.stages, st.Read())
 	}
 	r.requests, r.gates = s.metrics.Requests(), readGates(s.metrics)
+	r.steps = s.tracer.StepTimes()
 	r.quorum, r.commit = s.metrics.Own.RaftQuorum.Read(), s.metrics.Own.RaftCommit.Read()
 	r.reads, r.applied = tracing.Value(s.metrics.Ranges), tracing.Value(s.metrics.ProposalsApplied)
 }
@@ -134,6 +138,9 @@ func (s *sampler) meters(f *Figures) {
 	f.Quorum = spread(now.quorum.Counts[:], long.quorum.Counts[:], short.quorum.Counts[:])
 	f.Commit = spread(now.commit.Counts[:], long.commit.Counts[:], short.commit.Counts[:])
 	f.Requests = requestsOf(now.requests, long, short, rate)
+	load, latencies := loadOf(now.requests, now.steps)
+	earlier, _ := loadOf(long.requests, long.steps)
+	f.Load, f.Latencies = new(load.Since(earlier)), latencies
 	f.Gates = gatesOf(now.gates, long.gates, rate)
 	f.Turns = make([]Turns, 0, 2)
 	for _, t := range s.metrics.Turns() {

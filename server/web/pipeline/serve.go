@@ -44,8 +44,8 @@ func newPage() page {
 	thresholds := fmt.Sprintf("const SLOW = %d, STUCK = %d, FULL = %d, FULL_SHARE = %g, QUOTA_WARN = %g;\n",
 		findings.SlowAbove.Microseconds(), findings.StuckAbove.Microseconds(), findings.TinyMailbox,
 		findings.FullMailboxShare, findings.QuotaWarn)
-	script := joinScripts("words") + thresholds + joinScripts("levels", "findings", "capacity", "map", "table", "lists",
-		"advice", "memory", "health", "usage", "quotas", "views", "page")
+	script := joinScripts("words") + thresholds + joinScripts("levels", "findings", "capacity", "map", "steps", "chart",
+		"table", "lists", "advice", "memory", "health", "usage", "quotas", "views", "page")
 	text := strings.Replace(pageHTML, "/*style*/", pageCSS, 1)
 	text = strings.Replace(text, "/*script*/", script, 1)
 	return page{[]byte(text), "default-src 'none'; connect-src 'self'; img-src data:; style-src " + hash(pageCSS) +

@@ -28,10 +28,20 @@ function updateAdvice({ advice, findings }, token) {
   mark(panel, "data-bottleneck", advice.bottleneck);
   put(byID("advice-summary"), advice.summary);
   byID("advice-evidence").replaceChildren(...evidence.map((text) => make("li", {}, text)));
+  showTrace(advice.slowest_trace);
   const steps = (advice.steps || []).map((s) => "# on the machine or in the container of " + s.members.join(", ") + "\n" + s.command);
   put(byID("advice-command"), steps.join("\n") || advice.command || ""); // unchanged text keeps the user's selection
   put(byID("advice-keep"), advice.keep || "");
   byID("advice-command").hidden = !advice.command;
+}
+
+function showTrace(trace) {
+  byID("advice-trace").hidden = !trace;
+  if (!trace) return;
+  put(byID("advice-trace-label"), "Slowest trace (" + duration(1e6 * trace.seconds) + " on " + trace.member + "):");
+  put(byID("advice-trace-id"), trace.id);
+  if (trace.url) mark(byID("advice-trace-id"), "href", trace.url);
+  else byID("advice-trace-id").removeAttribute("href");
 }
 
 // updateGates lists the gates that have held or rejected anything, or all of them, the most often closed first.

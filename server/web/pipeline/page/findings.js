@@ -1,21 +1,23 @@
 // The findings, which the server computes.
 
-const SLOW_SHOWN = 4; // findings about delays beyond this number are left out
-
 function drawFinding(f) {
-  const item = make("li", { "data-level": f.level, "data-kind": f.kind }, f.text);
+  const item = make("li", { "data-level": f.level, "data-kind": f.kind }), end = f.text.indexOf(". ") + 1 || f.text.length;
+  item.append(f.text.slice(0, end), make("span", { class: "detail" }, f.text.slice(end))); // only one sentence stands out
   if (f.runbook) item.append(" ", make("a", { href: "pipeline/runbooks#" + f.runbook.split("#")[1] }, "Runbook"));
   if (f.commands) item.append(make("pre", { tabindex: "0" }, f.commands.join("\n")));
   return item;
 }
 
+// updateFindings fills the banner. One cause delays many stages, so further findings about delays are folded away.
 function updateFindings(cluster) {
-  const found = cluster.findings.filter((f, i) => f.kind !== "slow" || i < SLOW_SHOWN), level = found.length ? found[0].level : "ok";
-  const selection = getSelection(), copying = !selection.isCollapsed && byID("findings").contains(selection.anchorNode);
-  const notices = (cluster.notices || []).map(drawFinding);
-  if ((found.length || notices.length) && copying && byID("verdict").dataset.level === level && byID("main").dataset.figures === "live") return;
-  showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level],
-    [...found.length ? found.map(drawFinding) : [make("li", {}, cluster.summary)], ...notices]);
+  const found = cluster.findings, level = found.length ? found[0].level : "ok", notices = cluster.notices || [];
+  byID("notices-panel").hidden = notices.length === 0;
+  replaceItems(byID("notices"), notices.map(drawFinding));
+  const selection = getSelection(), copying = !selection.isCollapsed && byID("verdict").contains(selection.anchorNode);
+  if (found.length && copying && byID("verdict").dataset.level === level && byID("main").dataset.figures === "live") return;
+  const folded = found.slice(1).filter((f) => f.kind === "slow"), shown = found.filter((f) => !folded.includes(f));
+  const headline = make("li", { "data-bottleneck": cluster.advice.bottleneck }, cluster.headline);
+  showVerdict(level, { ok: "OK", warn: "Warning", bad: "Problem" }[level], found.length ? shown.map(drawFinding) : [headline], folded.map(drawFinding));
 }
 
 function clockTime(date) { return date.toLocaleTimeString([], { hour12: false }); }
@@ -32,11 +34,18 @@ function showSilence(last, reason) {
   showVerdict("bad", "No response", items);
 }
 
-// showVerdict sets the banner and the tab's title. It leaves unchanged items in place.
-function showVerdict(level, title, items) {
-  const list = byID("findings");
+// showVerdict sets the banner and the tab's title.
+function showVerdict(level, title, items, delays = []) {
   mark(byID("verdict"), "data-level", level);
   document.title = title + " · Sluice";
+  replaceItems(byID("findings"), items);
+  replaceItems(byID("delays-list"), delays);
+  put(byID("delays-count"), plural(delays.length, "more delay"));
+  byID("delays").hidden = delays.length === 0;
+}
+
+// replaceItems leaves unchanged items in place, and so keeps the user's selection.
+function replaceItems(list, items) {
   while (list.children.length > items.length) list.lastChild.remove();
   items.forEach((item, i) => {
     if (!list.children[i]) list.append(item);

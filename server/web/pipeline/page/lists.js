@@ -9,10 +9,16 @@ function slowOf(members) {
   return all.slice(0, SLOW_LISTED);
 }
 
+// updateSlowCount shows the number of slow calls in the last minute. It is a lower bound while a member is not counted.
+function updateSlowCount({ calls, members }) {
+  const slow = (calls && calls.record.groups || []).filter((g) => g.outcome === "slow").reduce((sum, g) => sum + g.n, 0);
+  byID("slow-count").hidden = slow === 0;
+  put(byID("slow-count"), slow.toLocaleString("en-US") + (members.every(counted) ? "" : "+") + " slow");
+  put(byID("slow-calls"), calls ? calls.text : "");
+}
+
 function updateSlow(members) {
   const list = byID("slow"), all = slowOf(members);
-  byID("slow-count").hidden = all.length === 0;
-  put(byID("slow-count"), all.length + (all.length === SLOW_LISTED ? "+" : "") + " slow");
   const shape = JSON.stringify(all.map((r) => [r.at, r.method, r.member, r.took_ns]));
   if (list.dataset.shape === shape) return;
   list.dataset.shape = shape;

@@ -23,8 +23,11 @@ function show(cluster) {
   updateQuotas(cluster);
   updateTraces(cluster.members);
   updateAdvice(cluster, state.token);
-  updateMap(cluster.members);
+  updateMap(cluster);
+  updateSteps(cluster);
+  updateChart(cluster, Date.now());
   updateStages(cluster);
+  updateSlowCount(cluster);
   updateSlow(cluster.members);
   updateWatch(cluster.members);
   updateMemory(cluster.members);
@@ -36,6 +39,13 @@ function show(cluster) {
 function updateStages(cluster) {
   updateGates(cluster.members, byID("idle").checked);
   updateTable(cluster, byID("idle").checked);
+}
+
+// redrawFlow fits the pictures to a new width.
+function redrawFlow() {
+  if (!state.last) return;
+  updateMap(state.last.cluster);
+  drawChart();
 }
 
 async function ask() {
@@ -125,5 +135,7 @@ byID("pause").addEventListener("click", () => {
   if (state.paused) pause(); else ask();
 });
 byID("idle").addEventListener("change", () => state.last && updateStages(state.last.cluster));
+addEventListener("resize", redrawFlow);
+addEventListener("hashchange", redrawFlow);
 document.addEventListener("visibilitychange", () => next(0));
 ask();

@@ -53,6 +53,8 @@ function count(n) {
   return n >= 10 || Number.isInteger(n) ? String(Math.round(n)) : n.toFixed(1);
 }
 
+function percent(share) { return share < 0.005 ? "<1 %" : Math.round(100 * share) + " %"; }
+
 function bytes(n) {
   for (const [unit, size] of [["GiB", 2 ** 30], ["MiB", 2 ** 20], ["KiB", 2 ** 10]]) {
     if (n >= size) return (n / size).toFixed(n < 10 * size ? 1 : 0) + " " + unit;
@@ -67,7 +69,7 @@ function pair(spread) {
 
 // make is a new element: attributes are text, "class" among them; children are elements or text.
 function make(tag, attributes, ...children) {
-  const svg = ["svg", "g", "rect", "path", "text"].includes(tag);
+  const svg = ["svg", "g", "rect", "path", "text", "title"].includes(tag);
   const e = svg ? document.createElementNS("http://www.w3.org/2000/svg", tag) : document.createElement(tag);
   for (const name in attributes) e.setAttribute(name, attributes[name]);
   e.append(...children);

@@ -1,0 +1,84 @@
+package browser
+
+import (
+	"net/http/httptest"
+	"testing"
+
+	"sluice/server/web/pipeline"
+	"sluice/tracing"
+)
+
+// pausedPage opens the page of an idle member and pauses it, so that a test can give it figures.
+func pausedPage(t *testing.T) *tab {
+	t.Helper()
+	front := httptest.NewServer(pipeline.New(pipeline.Config{
+		Metrics: tracing.NewMetrics(false), Self: 1,
+		Members:  func() []pipeline.Known { return []pipeline.Known{{ID: 1, Name: "m1"}} },
+		Standing: func() (leader, term uint64) { return 1, 3 },
+		State:    func(int, int) pipeline.State { return pipeline.State{} },
+	}).Handler())
+	t.Cleanup(front.Close)
+	b := open(t, front.URL+pipeline.PagePath)
+	awaitText(t, b, "#findings", `^The cluster is idle\.$`)
+	eval[bool](t, b, `byID("pause").click();
+		var cluster = state.last.cluster, figures = cluster.members[0].figures, clock = timeline.now;
+		function poll(bucket, calls) { // a second later
+			cluster = structuredClone(cluster);
+			figures = cluster.members[0].figures;
+			figures.latencies[bucket] += calls;
+			updateChart(cluster, clock += 1000);
+		}
+		true`)
+	return b
+}
+
+func TestChartKeepsABoundedHistoryOfAllCalls(t *testing.T) {
+	b := pausedPage(t)
+	check := func(what, script, want string) {
+		t.Helper()
+		if got := eval[string](t, b, script); got != want {
+			t.Errorf("%s: got %q, want %q", what, got, want)
+		}
+	}
+	const latest = `byID("chart-p50").textContent + ", " + byID("chart-p99").textContent`
+	check("calls of 8 to 16 ms", `poll(14, 100);`+latest, "12 ms, 16 ms")
+	check("earlier calls do not count", `poll(17, 100);`+latest, "98 ms, 130 ms")
+	check("a second without calls", `poll(17, 0);`+latest, "–, –")
+	check("a restarted member", `cluster = structuredClone(cluster);
+		cluster.members[0].figures.latencies.fill(0); poll(11, 100);`+latest, "1.5 ms, 2.0 ms")
+	check("the line has a gap", `String(document.querySelector("#chart .p99").getAttribute("d").match(/M/g))`, "M,M")
+	check("a lasting finding has one mark", `cluster.findings = [{ kind: "slow", level: "warn", text: "Slow." }];
+		poll(11, 0); poll(11, 0); cluster.term++; poll(11, 0);
+		timeline.marks.map((m) => m.text).join(" ")`, "Slow. Election: m1 leads in term 4.")
+	check("after an hour", `const draw = drawChart; drawChart = () => {};
+		for (let i = 0; i < 3600; i++) { cluster.findings[0].member = "m" + i; poll(11, 1); }
+		draw();
+		const { points, marks, opened, findings } = timeline;
+		String([points.length <= POINTS_MAX, points[0].from === opened, points.at(-1).to === clock,
+			points.flatMap((p) => p.counts).reduce((a, b) => a + b), findings.size < 20,
+			document.querySelectorAll("#chart .mark").length, marks[0].kind])`, "true,true,true,3900,true,60,election")
+}
+
+func TestBannerFoldsOnlyFurtherDelays(t *testing.T) {
+	b := pausedPage(t)
+	eval[bool](t, b, `cluster.notices = [{ kind: "notice", level: "warn", text: "Founded." }];
+		cluster.findings = ["slow", "slow", "quota", "slow"].map((kind, i) => ({ kind, level: "warn", text: kind + i }));
+		cluster.calls = { text: "", record: { groups: [{ outcome: "slow", n: 21050 }, { outcome: "judged", n: 100 }] } };
+		show(cluster), true`)
+	awaitText(t, b, "#verdict", `slow0\s+quota2\s+2 more delays$`)
+	awaitText(t, b, "#notices", `^Founded\.$`)
+	awaitText(t, b, "#slow-count", `^21,050 slow$`)
+}
+
+func TestAdviceLinksToTheSlowestTraceIfItCan(t *testing.T) {
+	b := pausedPage(t)
+	const link = `; show(cluster); byID("advice-trace-id").href`
+	if got := eval[string](t, b, `cluster.advice.slowest_trace =
+		{ id: "aa", seconds: 0.25, member: "m1", url: "http://127.0.0.1:16686/trace/aa" }`+link); got == "" {
+		t.Error("the trace is no link")
+	}
+	if got := eval[string](t, b, `delete cluster.advice.slowest_trace.url`+link); got != "" {
+		t.Errorf("a trace without a URL links to %q", got)
+	}
+	awaitText(t, b, "#advice-trace", `^Slowest trace \(250 ms on m1\): aa$`)
+}
