@@ -23,7 +23,7 @@
 //     ignores.
 //   - The watermark, .synced.tmp, which holds a synced position. It is updated without fsync before each write, after a
 //     vote or segment cut, and at a clean stop.
-//   - In a log with marks, a database that has applied a missing entry, because Sluice applies only durable entries.
+//   - In a log with marks, a database that has applied a missing entry, because its commits wait for the log's sync.
 //   - A later segment, because a segment is synced before the next one gets its name.
 //   - A .snap file and a database that both cover a missing entry, because the log is synced before a snapshot.
 //   - Several batches after the hole, if the database has applied a missing entry or a single member commits one in
