@@ -32,6 +32,7 @@ type plan struct {
 	catchUp       uint64
 	segment       int64
 	logBytes      int64 // of the log in memory
+	unsynced      int64 // --raft-unsynced-bytes
 	queue         int   // messages on one way of the network
 	faults        simnet.Faults
 	rng           *rand.Rand
@@ -54,6 +55,7 @@ func newPlan(seed uint64) plan {
 	}
 	p.logBytes = []int64{0, 4 << 10, 64 << 10}[rng.IntN(3)]
 	p.faults.DelayMax = p.faults.DelayMin + time.Duration(rng.IntN(20000))*time.Microsecond
+	p.unsynced = []int64{2 << 10, 16 << 20, 16 << 20, 0}[seed%4]
 	return p
 }
 

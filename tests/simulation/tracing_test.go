@@ -173,21 +173,26 @@ func (c *tracedCluster) wholeOrMarked(trace traces.Trace) error {
 }
 
 func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
-	const leader, follower, other = 0, 1, 2
+	const leader, follower, other, ample = 0, 1, 2, 16 << 20
 	for name, c := range map[string]struct {
 		through  int
 		slow     []int
 		delay    time.Duration // the client waits for 900 ms
 		critical bool
+		unsynced int64
 	}{
-		"the serving leader":           {leader, []int{leader}, 450 * time.Millisecond, true},
-		"both followers":               {leader, []int{follower, other}, 450 * time.Millisecond, true},
-		"all but the serving follower": {follower, []int{leader, other}, 450 * time.Millisecond, true},
-		"a follower outside a quorum":  {leader, []int{other}, 2 * time.Second, false},
-		"a stalled follower":           {leader, []int{other}, 20 * time.Second, false},
-		"a timeout on the leader":      {leader, []int{leader}, 1500 * time.Millisecond, true},
-		"a timeout in a stall":         {follower, []int{follower}, 20 * time.Second, true},
-		"a timeout of the quorum":      {leader, []int{follower, other}, 20 * time.Second, true},
+		"the serving leader":           {leader, []int{leader}, 450 * time.Millisecond, false, ample},
+		"the serving follower":         {follower, []int{follower}, 2 * time.Second, false, ample},
+		"a stalled serving follower":   {follower, []int{follower}, 20 * time.Second, false, ample},
+		"a leader that waits":          {leader, []int{leader}, 450 * time.Millisecond, true, 0},
+		"a leader beyond its limit":    {leader, []int{leader}, 450 * time.Millisecond, true, 1},
+		"both followers":               {leader, []int{follower, other}, 450 * time.Millisecond, true, ample},
+		"all but the serving follower": {follower, []int{leader, other}, 450 * time.Millisecond, true, ample},
+		"a follower outside a quorum":  {leader, []int{other}, 2 * time.Second, false, ample},
+		"a stalled follower":           {leader, []int{other}, 20 * time.Second, false, ample},
+		"a timeout on the leader":      {leader, []int{leader}, 1500 * time.Millisecond, true, 0},
+		"a timeout in a stall":         {follower, []int{follower}, 20 * time.Second, true, 0},
+		"a timeout of the quorum":      {leader, []int{follower, other}, 20 * time.Second, true, ample},
 	} {
 		for _, samples := range []int{1_000_000, 0} {
 			if samples == 0 && !c.critical {
@@ -195,7 +200,7 @@ func TestASlowSyncShowsOnItsMemberAndOnTheCriticalPath(t *testing.T) {
 			}
 			t.Run(fmt.Sprint(name, "/", samples), func(t *testing.T) {
 				dir, p := t.TempDir(), newPlan(1)
-				p.members = 3
+				p.members, p.unsynced = 3, c.unsynced
 				bubble.Test(t, func(t *testing.T) {
 					cluster := startTraced(t, dir, p, tracing.Config{Slow: slowAbove, Samples: samples, Spans: 1000})
 					members := cluster.leaderFirst()
@@ -233,7 +238,7 @@ func checkSlowSync(t *testing.T, trace traces.Trace, slow []string, delay time.D
 	path, onPath := trace.CriticalPath(), time.Duration(0)
 	for _, member := range slow {
 		sync, visible := trace.Longest(member, "fsync"), 5*time.Second
-		if member == root.Member {
+		if member == root.Member && critical {
 			visible = root.Took()
 		}
 		if sync.Took() < min(delay, visible)*9/10 || sync.Unfinished() != (delay > visible) {
@@ -245,6 +250,9 @@ func checkSlowSync(t *testing.T, trace traces.Trace, slow []string, delay time.D
 	blamed := verdict["sluice.blame"] == "fsync" && slices.Contains(slow, verdict["sluice.where"])
 	if critical && (!blamed || onPath < root.Took()*9/10 || root.Failed != (delay > time.Second)) {
 		t.Errorf("%v of the critical path are in the sync; failed %t, verdict %v", onPath, root.Failed, verdict)
+	}
+	if !critical && (onPath > 0 || root.Failed || root.Took() > delay/2) {
+		t.Errorf("the call took %v, of which %v are in the sync; failed %t", root.Took(), onPath, root.Failed)
 	}
 	if err := trace.Check(); err != nil || t.Failed() {
 		t.Errorf("shape: %v\n%v", err, trace)

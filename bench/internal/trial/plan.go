@@ -221,22 +221,15 @@ func (p plan) culprits() (names []string) {
 	return names
 }
 
-// waitsForDisk reports whether a member's disk is a main cost. A request waits for the disk of the called member and
-// for that which completes the quorum, whichever is slower. It also waits for the rest of the sync in progress, so
-// disks that differ by less than half take turns.
+// waitsForDisk reports whether a member's disk is a main cost. A request waits for the disk that completes the quorum.
+// It also waits for the rest of the sync in progress, so disks that differ by less than half take turns. If a quorum
+// is fast, only a called member that runs too far ahead of its own disk makes requests wait.
 func (p plan) waitsForDisk(member int) bool {
-	quorum := slices.Sorted(slices.Values(p.syncs))[p.members/2]
-	costs := make([]time.Duration, p.members)
-	for _, called := range p.endpoints {
-		wait := max(p.syncs[called], quorum)
-		near := func(d time.Duration) bool { return 2*d < 3*wait && 2*wait < 3*d }
-		for i, sync := range p.syncs {
-			if near(sync) && (i == called || near(quorum)) {
-				costs[i] += wait
-			}
-		}
+	sync, quorum := p.syncs[member], slices.Sorted(slices.Values(p.syncs))[p.members/2]
+	if quorum == 0 {
+		return sync > 0 && slices.Contains(p.endpoints, member)
 	}
-	return costs[member] > 0 && 2*costs[member] >= slices.Max(costs)
+	return 2*sync < 3*quorum && 2*quorum < 3*sync
 }
 
 func (p plan) String() string {

@@ -15,17 +15,18 @@ func TestMain(m *testing.M) { testkit.Main(m) }
 
 func TestOnlyTheDiskThatRequestsWaitForIsRight(t *testing.T) {
 	p := plan{fault: slowDisk, members: 3, syncs: []time.Duration{0, 150, 300}}
-	for called, want := range []string{"m2", "m2", "m3"} {
-		if p.endpoints = []int{called}; !slices.Equal(p.culprits(), []string{want}) {
-			t.Errorf("through %s: got %v, want %s", name(called), p.culprits(), want)
+	for called := range p.members {
+		p.endpoints = []int{called}
+		if !slices.Equal(p.culprits(), []string{"m2"}) {
+			t.Errorf("through %s: got %v, want m2", name(called), p.culprits())
 		}
 	}
 	for a, want := range map[answer]score{
-		{cause: cause.Disk, member: "m3"}:               right,
-		{cause: cause.Disk, member: "m2"}:               wrong,
-		{cause: cause.CPU, member: "m3"}:                wrong,
+		{cause: cause.Disk, member: "m2"}:               right,
+		{cause: cause.Disk, member: "m3"}:               wrong,
+		{cause: cause.CPU, member: "m2"}:                wrong,
 		{cause: "clients"}:                              wrong,
-		{cause: cause.Disk, member: "m3", unsure: true}: undecided,
+		{cause: cause.Disk, member: "m2", unsure: true}: undecided,
 		{}: undecided,
 	} {
 		if got := p.score(byAdvice, a); got != want {
@@ -35,11 +36,11 @@ func TestOnlyTheDiskThatRequestsWaitForIsRight(t *testing.T) {
 }
 
 // The delay is long enough to stand out on a busy machine.
-func TestOneSlowDiskAmongThreeIsNamed(t *testing.T) {
+func TestSlowDiskThatCompletesTheQuorumIsNamed(t *testing.T) {
 	longtest.Only(t)
 	p := plan{
 		fault: slowDisk, members: 3, endpoints: []int{0, 1, 2}, clients: 1, workload: "writes",
-		syncs: []time.Duration{0, 0, 700 * time.Millisecond},
+		syncs: []time.Duration{0, 700 * time.Millisecond, 700 * time.Millisecond},
 	}
 	c, ctx := &cluster{plan: p}, t.Context()
 	defer func() { testkit.Check(t, c.stop()) }()
