@@ -70,3 +70,6 @@ func (s *Stepped) BackUp(ctx context.Context) (index, term uint64, err error) {
 	}
 	return stream.Index, stream.Term, stream.Close()
 }
+
+// SetPersistBatch limits the messages that one TaskPersist takes, like --batch-persist. 0 means no limit.
+func (s *Stepped) SetPersistBatch(messages int) { s.m.persistIn.SetBatchMax(messages) }

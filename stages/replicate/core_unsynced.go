@@ -109,6 +109,25 @@ func (c *core) advanceStored() {
 	}
 }
 
+// skipCommitted returns a MsgApp without the entries that this member already knows to be committed.
+//
+// Until a follower has acknowledged a new leader, which takes a sync, that leader repeats all entries from the same
+// index. Raft ignores a message that begins below its commit index, so a stalled follower would get only the first.
+func (c *core) skipCommitted(m *raftpb.Message) *raftpb.Message {
+	if c.set.UnsyncedBytesMax == 0 || m.GetIndex() >= c.commit {
+		return m
+	}
+	known := c.node.BasicStatus().GetCommit() - m.GetIndex()
+	if known >= uint64(len(m.Entries)) {
+		return m
+	}
+	previous := m.Entries[known-1]
+	return &raftpb.Message{
+		Type: m.Type, From: m.From, To: m.To, Term: m.Term, Commit: m.Commit,
+		Index: previous.Index, LogTerm: previous.Term, Entries: m.Entries[known:],
+	}
+}
+
 // aheadOfSync returns the unsynced bytes if the committed entries have not waited for them, and otherwise 0.
 func (c *core) aheadOfSync() int64 {
 	if l := c.log; l.synced.index < c.commit && c.commit <= l.stable.index {

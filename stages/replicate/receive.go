@@ -44,6 +44,7 @@ func (c *core) receive(m *raftpb.Message) {
 			return
 		}
 		c.asked = c.asked || len(m.GetEntries()) > 0 || m.GetIndex() != c.promised.index
+		m = c.skipCommitted(m)
 	case raftpb.MsgAppResp:
 		c.withholdDeparture(m)
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:

@@ -113,6 +113,7 @@ func (p *process) begin() {
 	}
 	p.checkRepair()
 	p.checkRecovery()
+	p.stepped.SetPersistBatch(s.persistBatch)
 	p.noteCommit()
 	p.database.index, p.database.term = p.stepped.DatabaseIndex()
 	p.stepped.SetNestedStep(func(_ context.Context, task runtime.Task) error { return p.run(task) })

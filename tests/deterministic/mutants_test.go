@@ -2,6 +2,7 @@ package deterministic
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -20,6 +21,7 @@ type mutant struct {
 	file, old, new string
 	also           *mutant // a further change, in another file
 	outcomesOnly   bool    // the search must reach the harm itself
+	scenario       string  // the test that finds it, if that is not the usual one
 	want           string  // pattern of the violation
 }
 
@@ -91,6 +93,7 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 
 func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 	const core, ready = "stages/replicate/core_unsynced.go", "stages/replicate/ready.go"
+	const deposed, unsynced = "TestReplacedEntriesDoNotCountAsSynced", "ahead of its WAL|before (it was|they were) durable"
 	for _, m := range []mutant{{
 		name: "responses do not wait for the sync",
 		file: ready, old: "\tc.answer(&a)\n", new: "c.answer(&a)\nif a.Snapshot == nil && a.HardState == nil {\n" +
@@ -103,19 +106,19 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 	}, {
 		name: "replaced entries stay synced",
 		file: core, old: "min(c.log.synced.index, last)", new: "min(c.log.synced.index, c.log.last())",
-		want: "ahead of its WAL|its limit is",
+		scenario: deposed, want: unsynced + "|no progress",
 	}, {
 		name: "a write in flight vouches for replaced entries",
 		file: core, old: "min(c.inFlight[i].last, last)", new: "min(c.inFlight[i].last, c.log.last())",
-		want: "ahead of its WAL|its limit is|before it was durable",
+		scenario: deposed, want: unsynced,
 	}, {
 		name: "a queued write vouches for replaced entries",
 		file: core, old: "c.appends[i].last = min(c.appends[i].last, last)", new: "_ = i",
-		want: "ahead of its WAL|its limit is|before it was durable|out of range",
+		scenario: deposed, want: unsynced + "|out of range",
 	}, {
 		name: "entries that a snapshot replaces stay synced",
 		file: ready, old: "c.supersede(c.commit)", new: "",
-		want: "ahead of its WAL|its limit is|before it was durable|out of range",
+		scenario: deposed, want: unsynced + "|out of range|no progress",
 	}, {
 		name: "the database does not wait for the term",
 		file: core, old: "c.syncedTerm >= c.standing.Term", new: "true",
@@ -134,7 +137,7 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 		want: "its limit is",
 	}} {
 		t.Run(m.name, func(t *testing.T) {
-			m.expectFound(t, "TestClusterStaysSafeAndRecovers", fmt.Sprint("-seeds=", max(*seeds, 5000)),
+			m.expectFound(t, cmp.Or(m.scenario, "TestClusterStaysSafeAndRecovers"), fmt.Sprint("-seeds=", max(*seeds, 5000)),
 				fmt.Sprint("-outcomes-only=", m.outcomesOnly))
 		})
 	}

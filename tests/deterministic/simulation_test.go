@@ -38,6 +38,7 @@ type simulation struct {
 	linkDelay     time.Duration // added to every message
 	taskDelay     [tasks]time.Duration
 	batchInterval time.Duration
+	persistBatch  int // 0 for no limit
 	valueBytesMax int
 	origins       []origin // of membership changes
 	tight         bool     // the volumes have room for the log, but not for a second copy of the database
@@ -77,6 +78,7 @@ func (s *simulation) run() (err error) {
 		m.start()
 	}
 	mix := drawDisruptions(s.rng)
+	s.persistBatch = pick(s.rng, 0, 0, 0, 2)
 	s.repeat(pick(s.rng, election, 2*election, 4*election), func(p *process) {
 		d := pick(s.rng, mix...)
 		s.trace(p.name, d.name)

@@ -59,14 +59,25 @@ func inStall(act func(*process)) func(*process) {
 	}
 }
 
-// writeInIsolation leaves a leader with entries that its successor will replace, while its disk is slow to store them.
+// writeInIsolation gives a leader entries that its successor replaces, often while they still wait for a stalled log.
+// The log is slow afterwards, so the old entries are synced well before the new ones.
 func (p *process) writeInIsolation() {
-	s := p.sim
-	p.isolate()
-	p.write(pick(s.rng, 2, 6, 12))
-	s.after(s.upTo(pick(s.rng, 0, election, 3*election)), func() {
-		if p.alive() && s.now < s.healAt {
-			p.stallUnderLoad()
+	s, m := p.sim, p.member
+	back := min(s.now+3*election+s.upTo(election), s.healAt)
+	for _, other := range s.members {
+		s.link(m, other).cutUntil, s.link(other, m).cutUntil = back, back
+	}
+	for range 1 + s.rng.IntN(4) {
+		s.after(s.upTo(heartbeat), func() { p.write(pick(s.rng, 1, 6, 12)) })
+	}
+	s.after(s.upTo(pick(s.rng, 0, 0, heartbeat, 3*election)), func() {
+		until := min(back+s.upTo(2*election), s.healAt)
+		p.stalled[runtime.TaskPersist], p.stalled[runtime.TaskFlush] = until, s.healAt
+	})
+	s.after(back-s.now, func() {
+		p.slowDown()
+		for _, other := range s.running() {
+			other.write(2)
 		}
 	})
 }
@@ -162,9 +173,46 @@ func (p *process) checkMajority(at position) {
 	s.fail("%s acknowledged entry %d before it was durable on a majority", p.name, at.index)
 }
 
+// deposeStalledLeaders repeats writeInIsolation on the leader of an otherwise healthy cluster. The main scenario seldom
+// gets as far: a leader with several writes in flight, of which the first ones are replaced and synced before the rest.
+func (s *simulation) deposeStalledLeaders() (err error) {
+	defer s.finish(&err)
+	s.draw()
+	s.addFounders(3)
+	s.hazards, s.healAt = hazards{powerLoss: 1}, 20*election
+	s.persistBatch = pick(s.rng, 0, 1, 1, 2)
+	s.batchInterval = heartbeat
+	for _, m := range s.members {
+		m.start()
+	}
+	s.repeat(election, (*process).serveClient)
+	for s.err == nil && s.now < s.healAt-8*election {
+		s.runFor(election)
+		running := s.running()
+		if i := slices.IndexFunc(running, func(p *process) bool { return p.stepped.Raft().Standing().Leading }); i >= 0 {
+			running[i].writeInIsolation()
+			s.runFor(4*election + s.upTo(4*election))
+			running[i].crashSoon(0.3)
+		}
+	}
+	s.runFor(s.healAt - s.now)
+	s.heal()
+	return nil
+}
+
+func TestReplacedEntriesDoNotCountAsSynced(t *testing.T) {
+	r := newRunner(t)
+	for seed := *firstSeed; seed < *firstSeed+max(*seeds/4, 1); seed++ {
+		if _, err := r.runWith(seed, (*simulation).deposeStalledLeaders); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
+	}
+	t.Logf("%+v", r.counts)
+}
+
 // callsThatWait stalls the volume of one member of a healthy cluster, and sends writes and reads through all members.
 // It returns the number of unfinished calls at the end of the stall, for the stalled member and for the others.
-func (s *simulation) callsThatWait(leader bool) (stalled, others int, err error) {
+func (s *simulation) callsThatWait(leader, handsOver bool) (stalled, others int, err error) {
 	defer s.finish(&err)
 	s.draw()
 	s.addFounders(3)
@@ -180,7 +228,16 @@ func (s *simulation) callsThatWait(leader bool) (stalled, others int, err error)
 		return p.stepped.Raft().Standing().Leading == leader
 	})]
 	for _, task := range volumeTasks {
-		victim.stalled[task] = s.now + 3*election
+		victim.stalled[task] = s.now + 5*election
+	}
+	if handsOver {
+		victim.write(1)
+		successor := running[slices.IndexFunc(running, func(p *process) bool { return p != victim })]
+		victim.do(func() error { return victim.stepped.Raft().Transfer(s.ctx, successor.id) })
+		s.runFor(election)
+		if !successor.stepped.Raft().Standing().Leading {
+			s.fail("%s has not taken over", successor.name)
+		}
 	}
 	calls := map[*process][]*request{}
 	for range 8 {
@@ -193,6 +250,7 @@ func (s *simulation) callsThatWait(leader bool) (stalled, others int, err error)
 		}
 		s.runFor(heartbeat / 2)
 	}
+	s.runFor(2 * heartbeat)
 	for p, list := range calls {
 		waiting := len(slices.DeleteFunc(list, func(r *request) bool { return r.acknowledged }))
 		if p == victim {
@@ -210,11 +268,11 @@ func TestNoCallWaitsForOneStalledVolume(t *testing.T) {
 		unsyncedBytes int64 // negative for 0
 		least, most   int   // of the 16 calls through the stalled member that wait
 	}{{16 << 20, 0, 0}, {2 << 10, 1, 15}, {-1, 16, 16}} {
-		for seed := *firstSeed; seed < *firstSeed+4; seed++ {
+		for seed := *firstSeed; seed < *firstSeed+6; seed++ {
 			var stalled, others int
 			_, err := r.runWith(seed, func(s *simulation) (err error) {
 				s.base.UnsyncedBytes = c.unsyncedBytes
-				stalled, others, err = s.callsThatWait(seed%2 == 0)
+				stalled, others, err = s.callsThatWait(seed%3 != 0, seed%3 == 2)
 				return err
 			})
 			if err != nil || others != 0 || stalled < c.least || stalled > c.most {
