@@ -221,6 +221,7 @@ func (s *simulation) callsThatWait(leader, handsOver bool) (stalled, others int,
 		s.taskDelay[task] = heartbeat / 100
 	}
 	s.base.BufferBytes, s.base.CatchUpEntries, s.base.LogBytes = 0, 1000, 0
+	s.valueBytesMax = 8
 	s.heal()
 	s.runFor(election)
 	running := s.running()
