@@ -130,7 +130,7 @@ func TestSearchFindsRemovedSafeguardsOfUnsyncedEntries(t *testing.T) {
 	}, {
 		name: "entries become stable before their snapshot",
 		file: core, old: "if l.restoring() {", new: "if false {",
-		want: "panic|stopped|no progress",
+		scenario: deposed, want: "panic|stopped|no progress|sent Msg",
 	}, {
 		name: "unsynced entries are not limited",
 		file: core, old: "l.synced.bytesAfter-rest > bytesMax", new: "false",

@@ -73,8 +73,9 @@ func startFaulty(t *testing.T, links bool, flags []string, prepare func(*process
 	return c
 }
 
+// One slow disk delays a put only if its member waits for it.
 func TestSlowFsync(t *testing.T) {
-	c := startFaulty(t, false, []string{"--trace-slow=150ms"}, func(p *process.Cluster) {
+	c := startFaulty(t, false, []string{"--trace-slow=150ms", "--raft-unsynced-bytes=0"}, func(p *process.Cluster) {
 		if err := p.Members[0].DelaySyncs(t.Context(), fault); errors.Is(err, process.ErrCannotDelay) {
 			process.SkipMissing(t, err)
 		} else if err != nil {
