@@ -278,6 +278,7 @@ func (l *lookup) completeEvidence(e *evidence) {
 			e.foreign = append(e.foreign, m.ID)
 		}
 	}
+	e.heldBack = l.home.Trails.HeldBack
 	e.starved = l.starved.update(e.others, Clock())
 	e.own.stalls = l.stalls.during(trip.Arrived-creditLag, trip.Ended+creditLag)
 	e.own.Pauses, _ = l.pulse.since(trip.Arrived - backlogMax)

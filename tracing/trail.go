@@ -157,6 +157,9 @@ type Trails struct {
 	// Heartbeat is of replicate on a follower: First to Last number the heartbeats of Term that asked for read rounds.
 	// In: the turn began, Out: the answers were handed to the leader's queue. Peer: the leader.
 	Heartbeat *Trail
+	// HeldBack is of replicate on a follower: from In to Out no entries came, while its disk was so far behind that the
+	// leader may have stopped sending. First and Last are 1.
+	HeldBack *Trail
 	// Revisions is recorded by apply, for sampled entries only.
 	Revisions *Revisions
 	// Leases is recorded on the leader, for requests that followers forward.
@@ -170,7 +173,7 @@ func NewTrails(bytes int) *Trails {
 	t := func() *Trail { return NewTrail(bytes) }
 	return &Trails{
 		Append: t(), Persist: t(), Commit: t(), Ack: t(), Apply: t(), Flush: t(), Round: t(), Watch: t(), Sent: t(), Expire: t(),
-		Heartbeat: t(), Revisions: (*Revisions)(t()), Leases: (*Leases)(t()), Entries: &Entries{},
+		Heartbeat: t(), HeldBack: t(), Revisions: (*Revisions)(t()), Leases: (*Leases)(t()), Entries: &Entries{},
 	}
 }
 
@@ -178,7 +181,7 @@ func NewTrails(bytes int) *Trails {
 func (t *Trails) bytes() (sum int64) {
 	for _, trail := range [...]*Trail{
 		t.Append, t.Persist, t.Commit, t.Ack, t.Apply, t.Flush, t.Round, t.Watch, t.Sent, t.Expire, t.Heartbeat,
-		(*Trail)(t.Revisions), (*Trail)(t.Leases),
+		t.HeldBack, (*Trail)(t.Revisions), (*Trail)(t.Leases),
 	} {
 		if trail != nil {
 			trail.mu.Lock()

@@ -29,6 +29,8 @@ type evidence struct {
 
 	starved map[uint64]starvedPeer // by their latest responses
 	foreign []uint64               // the members that are not known to run Sluice
+
+	heldBack *Trail // see Trails
 }
 
 // culprit is a stage, or a reason why another member was late, and the member that it is about; 0: it is not known.
@@ -114,6 +116,9 @@ func (e *evidence) unlessBehindJob(p piece, c culprit) culprit {
 }
 
 func (e *evidence) blame(p piece) culprit {
+	if e.waitsForOwnDisk(p) {
+		return culprit{partFsync, e.self}
+	}
 	switch p.name {
 	case partForward:
 		if e.trip.Phases != nil {

@@ -123,7 +123,7 @@ var admissionSpecs = []Spec{
 	{
 		Name: "raft-unsynced-bytes", Type: Bytes, Default: "16MiB", Min: "0", Max: "1GiB", Tunable: true,
 		Help: "Size of the entries that a member applies once a majority has synced them, before its own sync. " +
-			"0 always waits for that.",
+			"With 0, it waits.",
 	},
 	{
 		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true,

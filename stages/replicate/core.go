@@ -46,9 +46,10 @@ type core struct {
 	promised promise
 	asked    bool // since the last Ready a MsgApp has come whose answer may be news to the leader
 
-	syncedTerm    uint64          // in the WAL
-	stored        uint64          // see advanceStored; it never falls
-	stableMessage *raftpb.Message // reused by stabilize
+	syncedTerm      uint64          // in the WAL
+	stored          uint64          // see advanceStored; it never falls
+	unsentResponses int             // that wait for a write
+	stableMessage   *raftpb.Message // reused by stabilize
 
 	checkpoint  *raftpb.Snapshot // asked for, not yet handed over
 	checkpoints int              // handed over, not acknowledged: 0 or 1
@@ -297,6 +298,7 @@ func (c *core) persisted(a PersistAck) {
 	}
 	c.inFlight = append(c.inFlight[:0], c.inFlight[a.Appends:]...)
 	c.credits.persist += a.Appends
+	c.unsentResponses -= len(a.Responses)
 	if a.CheckpointIndex != 0 {
 		c.checkpoints = 0
 		c.cut()

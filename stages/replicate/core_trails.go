@@ -28,6 +28,9 @@ type trails struct {
 	ledSince int64               // when that was
 	heard    map[uint64]*hearing // by member, since this leadership began
 
+	owing      bool  // core.owesLeader after the last turn
+	quietSince int64 // the start of the time without entries that HeldBack does not have yet
+
 	asked []askedRound // read rounds without an answer, oldest first
 }
 
@@ -36,6 +39,7 @@ type Trails struct {
 	Commit, Ack, Round, Heartbeat *tracing.Trail
 	Append                        *tracing.Trail // is only looked at: the stage's Meter records it
 	Entries                       *tracing.Entries
+	HeldBack                      *tracing.Trail
 }
 
 // hearing is what a leader knows of how a follower answers.
@@ -124,6 +128,19 @@ func (t *trails) commit(term, index uint64, hidden bool, unsynced int64) {
 	if hidden && t.hiddenSince == 0 {
 		t.hiddenSince = t.now
 	}
+}
+
+// noteHeldBack records the times in which a follower gets no entries while it owes its leader too much. arrived says
+// that this turn has brought entries.
+func (t *trails) noteHeldBack(owing, arrived bool) {
+	long := t.owing && t.now-t.quietSince >= t.tick/4
+	if long {
+		t.HeldBack.Record(tracing.Stamp{First: 1, Last: 1, In: t.quietSince, Out: t.now})
+	}
+	if long || arrived || !t.owing {
+		t.quietSince = t.now
+	}
+	t.owing = owing
 }
 
 // ask notes that raft is asked for a read index, by this member if from is 0.

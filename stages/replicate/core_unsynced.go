@@ -128,6 +128,12 @@ func (c *core) skipCommitted(m *raftpb.Message) *raftpb.Message {
 	}
 }
 
+// owesLeader reports whether so much waits for this follower's disk that its leader may have stopped sending entries.
+func (c *core) owesLeader() bool {
+	return !c.standing.Leading && c.standing.Leader != 0 && (c.syncedTerm < c.standing.Term ||
+		c.unsentResponses >= inflightMessagesMin || uint64(c.appendBytes) >= c.set.inflightBytes()/2)
+}
+
 // aheadOfSync returns the unsynced bytes if the committed entries have not waited for them, and otherwise 0.
 func (c *core) aheadOfSync() int64 {
 	if l := c.log; l.synced.index < c.commit && c.commit <= l.stable.index {

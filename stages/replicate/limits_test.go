@@ -13,8 +13,8 @@ func TestUnacknowledgedAppendsAreLimited(t *testing.T) {
 		queueBytes                  int64
 		entryBytes, written, inward int
 	}{
-		"few appends":                   {0, 8, 511, 511},
-		"too many appends":              {0, 8, 520, 512},
+		"few appends":                   {0, 8, 4095, 4095},
+		"too many appends":              {0, 8, 4100, 4096},
 		"within the follower's queue":   {1280 << 10, 500 << 10, 2, 2},
 		"above the follower's queue":    {1280 << 10, 500 << 10, 5, 3},
 		"entries larger than the queue": {1280 << 10, 1536 << 10, 2, 1},

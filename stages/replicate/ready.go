@@ -24,6 +24,7 @@ func (c *core) ready() {
 	c.confStepped, c.asked = false, false
 	c.advanceStored()
 	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit), c.aheadOfSync())
+	c.trails.noteHeldBack(c.owesLeader(), c.out.entries > 0)
 	c.settleNoticed(0)
 	c.flush()
 	if c.log.wanted {
@@ -181,6 +182,7 @@ func (c *core) addAppend(m *raftpb.Message) {
 	}
 	a.Sync = c.gate.hides(a.HardState.GetCommit())
 	c.answer(&a)
+	c.unsentResponses += len(a.Responses)
 	votes := a.HardState != nil && (m.GetTerm() != c.loggedTerm || m.GetVote() != c.loggedVote)
 	patient := c.patient(&a)
 	n := len(c.appends)

@@ -150,11 +150,16 @@ func (c *cluster) judge(hasLeader bool) Advice {
 			return *a
 		}
 	}
+	evidence := "Requests do not wait significantly at any limit, and no disk or CPU is saturated."
+	if m, busy := c.worst(func(m Member) float64 { return m.Meters.diskBusy() }); busy >= saturated {
+		evidence = fmt.Sprintf("The disk of %s is saturated, with %s for a sync, but requests hardly wait for it.",
+			m.Name, duration(m.Meters.sync()))
+	}
 	return Advice{
 		Bottleneck: Clients,
 		Summary: "The clients are the limit. No setting will help: the cluster could serve more concurrent " +
 			"requests than it receives.",
-		Evidence: []string{"Requests do not wait significantly at any limit, and no disk or CPU is saturated."},
+		Evidence: []string{evidence},
 	}
 }
 

@@ -262,3 +262,12 @@ func TestMembersWithTheSameDirectoryShareACommand(t *testing.T) {
 		}
 	}
 }
+
+func TestSaturatedDiskThatDelaysNoCallIsNamed(t *testing.T) {
+	members := healthy()
+	members[2].Meters.Stages["persist"] = Stage{Disk: Timing{16, 9.6}, Items: 100_000, Bytes: 30e6}
+	a := Advise(members, true)
+	if a.Bottleneck != Clients || !strings.Contains(a.Evidence[0], "The disk of m3 is saturated") {
+		t.Errorf("got %+v", a)
+	}
+}

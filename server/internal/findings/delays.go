@@ -33,8 +33,11 @@ func (f *Figures) delays(leader bool) (found []condition.Condition) {
 	for _, s := range f.Stages {
 		switch {
 		case s.InHand > StuckAbove:
-			found = append(found,
-				slow(stuckLevel(s.InHand), s.InHand, "%s on {member} has been working on one batch for %s.", s.Name))
+			stuck := slow(stuckLevel(s.InHand), s.InHand, "%s on {member} has been working on one batch for %s.", s.Name)
+			if s.Name == "persist" { // calls may not wait for it, and then the advice names no cause
+				stuck = stuck.See("a-disk-is-slow")
+			}
+			found = append(found, stuck)
 		case s.Name == "backend": // no request waits for it
 		case s.Fsync > SlowAbove:
 			found = append(found,
