@@ -29,7 +29,9 @@ func (c *core) other(r *pb.InternalRaftRequest, who auth.Identity, o *outcome) (
 		return KindClusterVersionSet, nil, nil
 	case r.ClusterMemberAttrSet != nil:
 		a := r.ClusterMemberAttrSet
-		c.members.Publish(a.Member_ID, a.MemberAttributes.GetName(), a.MemberAttributes.GetClientUrls())
+		if _, known := c.members.Table().Get(a.Member_ID); known || !c.replaying {
+			c.members.Publish(a.Member_ID, a.MemberAttributes.GetName(), a.MemberAttributes.GetClientUrls())
+		}
 		return KindClusterMemberAttrSet, nil, nil
 	case r.DowngradeInfoSet != nil:
 		d := r.DowngradeInfoSet

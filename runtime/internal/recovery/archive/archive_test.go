@@ -222,20 +222,25 @@ func (r *rig) purge() {
 func (r *rig) put(bytes int) int64 {
 	value := make([]byte, bytes)
 	_, _ = rand.NewChaCha8([32]byte{byte(r.applied.Load())}).Read(value)
+	r.commit(raftpb.EntryNormal, &pb.InternalRaftRequest{
+		Header: &pb.RequestHeader{ID: r.applied.Load() + 1}, Put: &pb.PutRequest{Key: []byte("secret-key"), Value: value},
+	})
+	return r.Revision()
+}
+
+// commit appends an entry to the log, and waits until it is applied.
+func (r *rig) commit(kind raftpb.EntryType, content proto.Message) {
+	data, err := proto.Marshal(content)
+	must(r.t, err)
 	r.mu.Lock()
 	index := uint64(len(r.entries) + 1)
-	data, err := proto.Marshal(&pb.InternalRaftRequest{
-		Header: &pb.RequestHeader{ID: index}, Put: &pb.PutRequest{Key: []byte("secret-key"), Value: value},
-	})
-	e := wire.NewEntry(raftpb.EntryNormal, 1, index, data)
+	e := wire.NewEntry(kind, 1, index, data)
 	r.entries = append(r.entries, e)
 	r.mu.Unlock()
-	must(r.t, err)
 	must(r.t, r.in.Sender(mailbox.Wait).Send(r.t.Context(), apply.Batch{Entries: []*raftpb.Entry{e}}))
 	for r.applied.Load() < index {
 		time.Sleep(time.Millisecond)
 	}
-	return r.Revision()
 }
 
 // write applies n puts, each followed by a pause in which a working archive uploads it.
