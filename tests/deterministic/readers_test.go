@@ -83,6 +83,8 @@ func (r *readers) follow(before, after state, op operation) {
 
 // awaitReaders requires that in a healed cluster, all dropped leases end and all watchers get every event.
 func (s *simulation) awaitReaders() {
+	// A slow watch stage is a fault too. With scans of one event, a long history would outlast any deadline.
+	s.taskDelay[runtime.TaskWatch], s.taskDelay[runtime.TaskScan] = heartbeat/100, heartbeat/100
 	for r := s.readers; s.err == nil; s.runFor(heartbeat) {
 		leases, behind := r.latest().leases, slices.ContainsFunc(r.streams, (*watchClient).behind)
 		if len(leases) == 0 && !behind {

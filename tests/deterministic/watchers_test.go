@@ -66,6 +66,9 @@ func (c *watchClient) run() {
 	}
 	if !faulty {
 		c.pause = heartbeat / 2
+		if c.behind() { // it reads one message at a time, and the history can have thousands
+			c.pause = heartbeat / 20
+		}
 	}
 	c.after(c.upTo(c.pause), c.run)
 }
