@@ -18,5 +18,9 @@
 //   - Restart: New rebuilds members, leases, keys, auth and alarms from the backend. Run first sends all leases to
 //     expire and the revision to watch. An interrupted compaction resumes. Login tokens are lost.
 //
+// A compaction commits its deletes whenever they make bbolt rewrite 1 to 8 MiB. It reads only the records that it
+// deletes and their neighbours. etcd's hash of a compaction covers the others too, so the index holds the CRC-32C of
+// each record, and those are joined.
+//
 // The rules are in design.md, sections 2 to 5, and contract/disk-and-peer.md, sections 4 to 9.
 package apply

@@ -1,5 +1,6 @@
 // Package transport binds listeners and shares each client port between gRPC and HTTP, in plaintext and over TLS. It
-// does not depend on the services that it carries.
+// does not depend on the services that it carries. In plaintext, the first bytes tell HTTP/2 from HTTP/1. With TLS, the
+// negotiated protocol does.
 //
 // HTTP/2 connections are served by package h2, or by grpc-go if Config.Native is false. In that case net/http serves
 // TLS clients that also offer HTTP/1.1, and passes their gRPC requests to grpc-go. In-process connections always use
