@@ -39,5 +39,5 @@
 // gets a GOAWAY that names the rule. A unary call without exactly one valid message gets the response of etcd, whose
 // grpc-go is older.
 //
-// Rule: RFC 9113, RFC 7541, gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md); design.md section 3 "Transport".
+// Rule: RFC 9113, RFC 7541, gRPC over HTTP/2 (grpc/doc/PROTOCOL-HTTP2.md); package server/internal/transport.
 package h2

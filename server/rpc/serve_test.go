@@ -203,7 +203,7 @@ func rangeOver(t *testing.T, c net.Conn) error {
 	return err
 }
 
-// Who offers what decides who serves (design.md section 3, "Transport").
+// Who offers what decides who serves (package server/internal/transport).
 func TestALPN(t *testing.T) {
 	s, a := secureServer(t)
 	if code, body := h1(t, hello(t, s, a)); code != 200 || body != "http" {
