@@ -275,6 +275,7 @@ func (c *core) tick(now, every int64) {
 	c.impatient = true
 	c.tickRaft()
 	c.watchTransfers()
+	c.pauseSilentFollowers()
 	c.closeWindow()
 	c.wantedFor = max(c.wantedFor-1, 0)
 	c.giveUp()

@@ -134,6 +134,28 @@ func (c *core) owesLeader() bool {
 		c.unsentResponses >= inflightMessagesMin || uint64(c.appendBytes) >= c.set.inflightBytes()/2)
 }
 
+// pauseSilentFollowers makes raft probe the followers that have etcd's number of unacknowledged appends, and have sent
+// nothing for an election timeout. The larger window is only for a follower that responds while its disk is stalled.
+func (c *core) pauseSilentFollowers() {
+	if !c.standing.Leading {
+		return
+	}
+	var silent []uint64
+	for id, at := range c.heardAt {
+		if c.ticks-at > c.set.ElectionTicks {
+			silent = append(silent, id)
+		}
+	}
+	if silent == nil {
+		return
+	}
+	for id, progress := range c.node.Status().Progress {
+		if slices.Contains(silent, id) && progress.Inflights.Count() >= inflightMessagesMin {
+			c.node.ReportUnreachable(id)
+		}
+	}
+}
+
 // aheadOfSync returns the unsynced bytes if the committed entries have not waited for them, and otherwise 0.
 func (c *core) aheadOfSync() int64 {
 	if l := c.log; l.synced.index < c.commit && c.commit <= l.stable.index {

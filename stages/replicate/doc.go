@@ -49,6 +49,7 @@
 // delays no request. A membership change waits for the sync, and so do the entries after it or after a received
 // snapshot. A follower's lead over its disk also ends where the leader stops sending: after 4,096 unacknowledged
 // messages, or after 1 MiB if the leader was elected during the stall. Such a leader sends only with each heartbeat.
+// A follower that does not even respond to heartbeats gets only etcd's 512 messages, or those of an election timeout.
 //
 // The stored index is the last entry that is committed and synced here, together with a term in which it is committed.
 // Entries of a deposed leader stop counting as soon as they are replaced in memory. The database and the archive wait

@@ -96,3 +96,38 @@ func TestFollowerCampaignsAfterOneToTwoElectionTimeouts(t *testing.T) {
 		t.Error("a follower does not campaign after twice the timeout")
 	}
 }
+
+func TestOnlyAFollowerThatRespondsGetsMoreAppendsThanInEtcd(t *testing.T) {
+	for name, silent := range map[string]bool{"stalled": false, "silent": true} {
+		t.Run(name, func(t *testing.T) {
+			cl := newCluster(t, 3, nil)
+			l := cl.elect()
+			f := cl.others(l)[0]
+			f.stalled, cl.cut[[2]uint64{f.c.set.ID, l.c.set.ID}] = !silent, silent
+			write := func(n int) {
+				for range n {
+					l.c.propose([]*raftpb.Entry{{Data: make([]byte, 8)}})
+					cl.run()
+				}
+				cl.tick(2 * l.c.set.ElectionTicks)
+			}
+			write(inflightMessagesMin - 1)
+			write(1)
+			before := f.c.log.last()
+			if before != l.c.log.last() {
+				t.Fatalf("within etcd's window, the follower has %d of %d entries", before, l.c.log.last())
+			}
+			write(100)
+			write(100)
+			if behind := f.c.log.last() < l.c.log.last(); behind != silent {
+				t.Errorf("the follower has %d of %d entries", f.c.log.last(), l.c.log.last())
+			}
+			f.stalled = false
+			cl.heal()
+			cl.tick(2)
+			if f.index != l.index {
+				t.Errorf("the follower is at %d, the leader at %d", f.index, l.index)
+			}
+		})
+	}
+}
