@@ -129,6 +129,7 @@ func applyRemovalsOnly(t *testing.T, cfg Config) {
 	if err := m.boot.ForceNewCluster(m.Tables().Members); err != nil {
 		t.Fatal(err)
 	}
+	m.backend.Follow(nil) // a real forced start builds no replicate stage, and has synced all entries
 	loops := newSupervisor(t.Context())
 	loops.db = m.backend
 	loops.run("backend", m.backend.Run)

@@ -144,7 +144,7 @@ func (f *Flags) secure(t *Target, named bool, stderr io.Writer) error {
 			_, _ = fmt.Fprintf(stderr, "Ignoring etcdctl's variables for TLS and timeouts: %v\n", ignored)
 		}
 	}
-	if f.usesURLs(*t) {
+	if warnings.Len() > 0 && f.usesURLs(*t) {
 		_, _ = io.WriteString(stderr, warnings.String())
 	}
 	t.TLS, t.Flags = config, f.conn.TLSArgs()
