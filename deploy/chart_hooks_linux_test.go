@@ -26,7 +26,8 @@ func (u chartUser) protectAnOpenCluster() {
 		name, image := fmt.Sprint("open", i), fmt.Sprintf("image: {tag: %q}\n", c.tag)
 		u = u.release(name, 1, image)
 		u.shell(u.deploy)
-		if u.put("kept"); c.hasRoot {
+		u.put("kept")
+		if c.hasRoot {
 			u.shell(`kubectl exec $NAME-0 -- etcdctl user add root --new-user-password=$'pass: word\n'`)
 		}
 		u = u.release(name, 1, image+fmt.Sprintf("auth: {rootSecret: root, createRoot: %t}", c.createRoot))
@@ -99,7 +100,8 @@ func (u chartUser) foundWithReleasedImages() {
 		u.shell(u.deploy + "; kubectl exec $NAME-0 -- etcdctl put key kept")
 		u.shell(u.commands("Change a value"))
 		u.want("kept")
-		if u.loseEveryClaim(); r.Version == "0.6.0" {
+		u.loseEveryClaim()
+		if r.Version == "0.6.0" {
 			u.await("kubectl logs $NAME-0 | grep 'cannot fetch cluster info'")
 		} else {
 			u.want("")

@@ -60,7 +60,8 @@ func (k *kubelet) run() {
 				p = &runningPod{ip: fmt.Sprint("192.0.2.", k.admitted), containers: map[string]*process.Daemon{}}
 				k.pods[object.Metadata.UID] = p
 			}
-			if p.podObject = object; p.Metadata.DeletionTimestamp != "" {
+			p.podObject = object
+			if p.Metadata.DeletionTimestamp != "" {
 				p.err = k.remove(p)
 			} else {
 				p.err = k.sync(p)

@@ -27,7 +27,8 @@ func TestManualSaysWhichInstallersStepsAreRun(t *testing.T) {
 		tested = append(tested, in.name)
 	}
 	slices.Sort(documented)
-	if slices.Sort(tested); !slices.Equal(documented, tested) {
+	slices.Sort(tested)
+	if !slices.Equal(documented, tested) {
 		t.Errorf("the manual says that %q are run, but the test has %q", documented, tested)
 	}
 }

@@ -69,7 +69,8 @@ func anchors(text string) (fragments []string) {
 	for _, match := range heading.FindAllStringSubmatch(fencedCode.ReplaceAllString(text, ""), -1) {
 		title := strings.ToLower(link.ReplaceAllString(match[1], "$1"))
 		fragment := strings.ReplaceAll(notInAnchors.ReplaceAllString(title, ""), " ", "-")
-		if seen[fragment]++; seen[fragment] > 1 {
+		seen[fragment]++
+		if seen[fragment] > 1 {
 			fragment = fmt.Sprintf("%s-%d", fragment, seen[fragment]-1)
 		}
 		fragments = append(fragments, fragment)

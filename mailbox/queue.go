@@ -140,7 +140,8 @@ func (q *queue) push(size int64, awaited bool) (at int) {
 	}
 	at = q.position(q.n)
 	q.ring[at] = item{size, unawaited}
-	if q.left++; awaited {
+	q.left++
+	if awaited {
 		q.ring[at].at, q.left = q.now(), 0
 	}
 	q.n++
@@ -157,7 +158,8 @@ func (q *queue) replaceLast(size int64, awaited bool) (at int) {
 	at = q.position(q.n - 1)
 	q.bytes += size - q.ring[at].size
 	q.ring[at] = item{size, unawaited}
-	if q.left = max(q.left, 1); awaited {
+	q.left = max(q.left, 1)
+	if awaited {
 		q.ring[at].at, q.left = q.now(), 0
 	}
 	q.meter.Rejected++
@@ -209,7 +211,8 @@ func (q *queue) nudge() {
 func (q *queue) beginReceive(ctx context.Context, waits bool) (at, n int, err error) {
 	for {
 		q.mu.Lock()
-		if q.taken = 0; q.n > 0 {
+		q.taken = 0
+		if q.n > 0 {
 			at = q.head
 			return at, q.popBatch(waits), nil
 		}
@@ -237,7 +240,8 @@ func (q *queue) endReceive() {
 
 // popBatch returns the number of messages that it has removed. timed starts the clock of Stats.InHand.
 func (q *queue) popBatch(timed bool) (n int) {
-	if n = q.n; q.batchMax > 0 {
+	n = q.n
+	if q.batchMax > 0 {
 		n = min(n, q.batchMax)
 	}
 	now := q.now()

@@ -23,7 +23,8 @@ func TestStoredArchivesAreRestored(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				var source ArchiveSource
-				if source.URL = "testdata/archive-" + name; path.Base(name) == "encrypted" {
+				source.URL = "testdata/archive-" + name
+				if path.Base(name) == "encrypted" {
 					source.IdentityFile = "testdata/archive-v1/key.txt"
 				}
 				histories(t, source, 1)

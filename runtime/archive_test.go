@@ -31,7 +31,8 @@ func archiveBeside(cfg *Config) {
 func inArchiveCluster(t *testing.T, change func(*Config), test func(*testing.T, *cluster, ArchiveSource)) {
 	t.Helper()
 	inClusterSized(t, map[string]Mailboxes{"size 1": tiny}, 3, func(cfg *Config) {
-		if archiveBeside(cfg); change != nil {
+		archiveBeside(cfg)
+		if change != nil {
 			change(cfg)
 		}
 	}, func(t *testing.T, c *cluster) {
@@ -133,7 +134,8 @@ func TestArchiveHasNoGapAcrossLeaderKills(t *testing.T) {
 			put(t, m, "last", "before the kill")
 			states = append(states, hashOf(t, m))
 			c.kill(leader)
-			if c.leader(); round == 1 {
+			c.leader()
+			if round == 1 {
 				time.Sleep(5 * time.Second)
 			}
 			c.start(leader)
@@ -278,7 +280,8 @@ func TestRestoreFromArchiveKeepsLeasesUsersAndRoles(t *testing.T) {
 		at, before := time.Now(), state(m)
 		time.Sleep(5 * time.Second)
 		after := state(m)
-		if stop(t, m); before == after {
+		stop(t, m)
+		if before == after {
 			t.Fatal("the lease has not expired")
 		}
 		for target, want := range map[ArchiveTarget]string{{Time: at}: before, {}: after} {
@@ -361,8 +364,10 @@ func TestOtherLineOfChangesGetsItsOwnHistory(t *testing.T) {
 				}
 				for _, h := range histories(t, source, 2) {
 					want := states[1]
-					if source.History = h.Name; h.Name == old.Name {
-						if want = states[0]; !slices.Equal(h.Ranges, old.Ranges) {
+					source.History = h.Name
+					if h.Name == old.Name {
+						want = states[0]
+						if !slices.Equal(h.Ranges, old.Ranges) {
 							t.Errorf("the old history has changed from %+v to %+v", old.Ranges, h.Ranges)
 						}
 					}

@@ -49,7 +49,8 @@ func (f tearingFile) WriteAt(p []byte, offset int64) (int, error) {
 	for n := 0; n < len(p); {
 		length := int(binary.LittleEndian.Uint32(p[n:])) // a record has a header of 8 bytes, and is padded to 8 bytes
 		written, err := f.File.WriteAt(p[n:n+8+(length+7)&^7], offset+int64(n))
-		if n += written; err != nil {
+		n += written
+		if err != nil {
 			return n, err
 		}
 		f.crash()

@@ -17,7 +17,8 @@ func TestABriefReaderOfAnIdleMemberHoldsNoView(t *testing.T) {
 			want int
 		}{{time.Hour, 0}, {0, 0}, {time.Hour, 0}, {time.Hour, 1}, {viewAgeMax, 0}} {
 			wait.Advance(30 * time.Second)
-			if age = step.age; len(probe()) != step.want {
+			age = step.age
+			if len(probe()) != step.want {
 				t.Errorf("step %d: got %+v", i, probe())
 			}
 		}

@@ -95,7 +95,8 @@ func overLongLinks(t *testing.T, test func(*testing.T, *cluster, leaderKind)) {
 			}
 		}
 		inClusterSized(t, map[string]Mailboxes{string(kind): {}}, 3, change, func(t *testing.T, c *cluster) {
-			if test(t, c, kind); link.peak > connectionsMax {
+			test(t, c, kind)
+			if link.peak > connectionsMax {
 				t.Errorf("the followers took %d connections, want at most %d", link.peak, connectionsMax)
 			}
 		})
@@ -114,7 +115,8 @@ func eachLease(t *testing.T, n int64, fn func(id int64) bool) {
 			}
 		})
 	}
-	if all.Wait(); failed.Load() > 0 {
+	all.Wait()
+	if failed.Load() > 0 {
 		t.Errorf("%d of %d requests failed", failed.Load(), n)
 	}
 }

@@ -65,7 +65,8 @@ func TestLogCatchesUpWithADatabaseThatEtcdLeftAhead(t *testing.T) {
 			for operations := range uint64(40) {
 				disk, left := base.Kill(), int(operations)
 				disk.Before(func(fault.Op) error {
-					if left--; left < 0 {
+					left--
+					if left < 0 {
 						return errors.New("power loss")
 					}
 					return nil

@@ -39,7 +39,8 @@ func (o observedApply) Published(index uint64) {
 }
 
 func (o observedApply) Complete(results []wire.Result) {
-	if o.observer.Complete(results); o.m.propose != nil {
+	o.observer.Complete(results)
+	if o.m.propose != nil {
 		o.applyOut.Complete(results)
 	}
 }
@@ -62,7 +63,8 @@ type observedReplicate struct {
 }
 
 func (o observedReplicate) each(send func(to replicate.Propose)) {
-	if send(o.observer); o.propose.m.propose != nil {
+	send(o.observer)
+	if o.propose.m.propose != nil {
 		send(o.propose)
 	}
 }

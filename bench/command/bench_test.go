@@ -118,7 +118,8 @@ func TestBenchUsesEtcdctlsTLSAndAuthFlags(t *testing.T) {
 	wantAll(t, out, "Mean fsync", "no tuning advice")
 	out = bench(0, nil, "--cacert", info.CertFile, "--cert", info.CertFile, "--key", info.KeyFile,
 		"--user", "root:secret", "--workload", "mixed")
-	if wantAll(t, out, "Advice:"); strings.Contains(out, "secret") {
+	wantAll(t, out, "Advice:")
+	if strings.Contains(out, "secret") {
 		t.Errorf("the password is in the output:\n%s", out)
 	}
 	wantAll(t, bench(1, nil), "certificate", "--cacert")

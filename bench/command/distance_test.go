@@ -38,7 +38,8 @@ func TestBadRoundTripsAreUsageErrors(t *testing.T) {
 		"bench --rtt 2ms --endpoints 127.0.0.1:1": "cannot be used with --endpoints",
 	} {
 		p := start(t, nil, strings.Fields(args)...)
-		if p.finish(2); !strings.Contains(strings.Join(strings.Fields(p.stderr.String()), " "), want) {
+		p.finish(2)
+		if !strings.Contains(strings.Join(strings.Fields(p.stderr.String()), " "), want) {
 			t.Errorf("%s: want %q in:\n%s", args, want, &p.stderr)
 		}
 	}

@@ -46,7 +46,8 @@ func TestSimultaneousLoginsAllSucceed(t *testing.T) {
 			for ; ; time.Sleep(rand.N(time.Second)) {
 				attempt, cancel := context.WithTimeout(ctx, 2*time.Second)
 				_, err := auth.Authenticate(attempt, &pb.AuthenticateRequest{Name: "root", Password: "secret"})
-				if cancel(); err == nil || ctx.Err() != nil {
+				cancel()
+				if err == nil || ctx.Err() != nil {
 					return err
 				}
 			}

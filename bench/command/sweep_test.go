@@ -22,7 +22,8 @@ func TestSweepMeasuresEveryCombination(t *testing.T) {
 	file, page := filepath.Join(t.TempDir(), "sweep.json"), filepath.Join(t.TempDir(), "sweep.html")
 	out := start(t, nil, "bench", "sweep", "-vary", "mailbox-persist=1,64", "-vary", "--mailbox-apply=1,8",
 		"-ops", "100", "-rounds", "2", "-json", file, "-report", page).finish(0)
-	if wantAll(t, out, "min-max", " 64 8 default "); !conclusion.MatchString(out) {
+	wantAll(t, out, "min-max", " 64 8 default ")
+	if !conclusion.MatchString(out) {
 		t.Errorf("no conclusion at the end of:\n%s", out)
 	}
 	results, err := saved.Read[measure.SweepResults](file)

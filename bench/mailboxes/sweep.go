@@ -167,14 +167,16 @@ func (p *point) confirm(run func(size string) result) {
 		runs := map[string]result{order[0]: run(order[0]), order[1]: run(order[1])}
 		ratio := runs[p.Size].rate / runs[settings.Default].rate
 		ratios, p.Failed = append(ratios, ratio), p.Failed+runs[p.Size].failed
-		if p.Pairs, p.Gain = len(ratios), round(stats.Median(ratios)); ratio > 1 {
+		p.Pairs, p.Gain = len(ratios), round(stats.Median(ratios))
+		if ratio > 1 {
 			p.Won++
 		}
 		if p.Pairs-p.Won > 1 {
 			break
 		}
 	}
-	if p.Verdict = notConfirmed; p.Pairs-p.Won <= 1 && p.Gain >= gainMin && p.Failed == 0 {
+	p.Verdict = notConfirmed
+	if p.Pairs-p.Won <= 1 && p.Gain >= gainMin && p.Failed == 0 {
 		p.Verdict = wins
 	}
 }
@@ -197,10 +199,12 @@ func (t *trials) run(setting, size string) (r result) {
 			}
 		}
 	}
-	if set(size); t.err == nil {
+	set(size)
+	if t.err == nil {
 		r, t.err = putLoad(t.load)(t.ctx, t.cluster.URLs)
 	}
-	if set(settings.Default); t.err != nil {
+	set(settings.Default)
+	if t.err != nil {
 		return r
 	}
 	last, err := t.cluster.Client.Put(t.ctx, "last", "")

@@ -81,7 +81,8 @@ func TestDeletionOfAnySizeIsDeliveredWithinTheLimit(t *testing.T) {
 				}
 				return nil
 			})
-			if t.Logf("%d MiB of anonymous memory", used>>20); used >= 64<<20 {
+			t.Logf("%d MiB of anonymous memory", used>>20)
+			if used >= 64<<20 {
 				t.Error("the member has exceeded its limit of 64 MiB")
 			}
 		})

@@ -165,7 +165,8 @@ func (l load) deleteAll(ctx context.Context, d *process.Daemon) error {
 				return fmt.Errorf("the watcher of the deletion was cancelled: %v", response)
 			}
 			for _, event := range response.GetEvents() {
-				if seen++; (event.PrevKv != nil) != l.prevKV {
+				seen++
+				if (event.PrevKv != nil) != l.prevKV {
 					return fmt.Errorf("the deletion of %s has the previous value %.50v", event.Kv.Key, event.PrevKv)
 				}
 			}

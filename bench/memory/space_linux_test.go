@@ -115,14 +115,16 @@ func (l spaceLoad) fill(t *testing.T, d *process.Daemon) (filled int64) {
 			op = clientv3.OpPut(fmt.Sprint(key), strings.Repeat("v", size))
 			pending, written = pending+size, written+size
 		}
-		if ops = append(ops, op); len(ops) == min(l.txnOps, 127) || pending > txnBytes {
+		ops = append(ops, op)
+		if len(ops) == min(l.txnOps, 127) || pending > txnBytes {
 			commit()
 		}
 	}
 	for ; written < storeBytes && keys < keysMax; keys++ {
 		change(keys, false)
 	}
-	if filled = commit(); l.hotKey {
+	filled = commit()
+	if l.hotKey {
 		filled = 1
 	}
 	for first := 0; first < keys; first += l.run {

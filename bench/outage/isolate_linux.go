@@ -33,7 +33,8 @@ func runIsolated(ctx context.Context) (status int, ok bool) {
 		return 0, false
 	}
 	_ = cmd.Wait() // the exit status says it all
-	if status = cmd.ProcessState.ExitCode(); status < 0 {
+	status = cmd.ProcessState.ExitCode()
+	if status < 0 {
 		status = exitError
 	}
 	return status, true

@@ -162,7 +162,8 @@ func alert(err error) bool {
 // asksForCertificate does not rely on the server's alert, which a reset of the connection can overtake.
 func (p Probe) asksForCertificate(ctx context.Context) bool {
 	asked := errors.New("asked for a certificate")
-	if p.TLS = p.TLS.Clone(); p.TLS == nil {
+	p.TLS = p.TLS.Clone()
+	if p.TLS == nil {
 		p.TLS = new(tls.Config)
 	}
 	p.TLS.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return nil, asked }

@@ -25,7 +25,8 @@ func recordSyncs(t *testing.T, root string, failing int) *[]string {
 			content = []byte(strings.Join(slices.Sorted(slices.Values(names)), " "))
 		}
 		must(t, err)
-		if syncs = append(syncs, fmt.Sprintf(".%s: %s", strings.TrimPrefix(f.Name(), root), content)); len(syncs) == failing {
+		syncs = append(syncs, fmt.Sprintf(".%s: %s", strings.TrimPrefix(f.Name(), root), content))
+		if len(syncs) == failing {
 			return syscall.EIO
 		}
 		return original(f)

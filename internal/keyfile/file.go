@@ -16,7 +16,8 @@ type File struct {
 
 // Read reads a file. An empty path stands for an empty file.
 func Read(path string) (f File, err error) {
-	if f.Name = path; path != "" {
+	f.Name = path
+	if path != "" {
 		f.Data, err = os.ReadFile(path)
 	}
 	return f, err

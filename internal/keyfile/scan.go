@@ -126,7 +126,8 @@ func (s *scanner) end(label string) {
 	if err != nil || len(der) == 0 || label != p.label {
 		return
 	}
-	if p.der = der; p.fault == faultTruncated {
+	p.der = der
+	if p.fault == faultTruncated {
 		p.fault = ""
 	}
 }

@@ -134,7 +134,8 @@ func (c *Core) Done(now time.Duration, s *Share, took time.Duration, bytes int64
 	case s.syncs == 0: // nothing was delayed, but that is no evidence for a larger portion
 		s.restRatio *= 7.0 / 8
 	default:
-		if s.restRatio *= 7.0 / 8; s.restRatio < 1.0/16 {
+		s.restRatio *= 7.0 / 8
+		if s.restRatio < 1.0/16 {
 			s.portion += s.portion / 16
 		}
 	}

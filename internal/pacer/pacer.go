@@ -136,7 +136,8 @@ func (p *Pacer) Behind(from, to int64) (most Kind) {
 	used := map[Kind]time.Duration{}
 	add := func(s span) {
 		if overlap := min(s.to, end) - max(s.from, begin); overlap > 0 {
-			if used[s.kind] += overlap; used[s.kind] > used[most] {
+			used[s.kind] += overlap
+			if used[s.kind] > used[most] {
 				most = s.kind
 			}
 		}

@@ -42,7 +42,8 @@ func TestBusyOrReservedPortIsRefused(t *testing.T) {
 	if err := Check(port); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("a port with a listener: %v", err)
 	}
-	if _ = l.Close(); Reserve(port) {
+	_ = l.Close()
+	if Reserve(port) {
 		t.Error("a port is reserved twice")
 	}
 }

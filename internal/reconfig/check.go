@@ -52,7 +52,8 @@ type request struct {
 func (c *Checker) Check(change replicate.Change) (wait bool, err error) {
 	policy, attached := policyOf(change.ConfChange)
 	if !attached {
-		if policy.Strict = c.Strict; !c.Strict {
+		policy.Strict = c.Strict
+		if !c.Strict {
 			return false, nil
 		}
 	}

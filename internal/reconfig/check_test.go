@@ -174,7 +174,8 @@ func TestLeaderDecidesOnEachKindOfChange(t *testing.T) {
 		checker, change := c.cluster.checker(t, 1), c.cluster.atLeader(c.change)
 		change.Forwarded = c.forwarded
 		waits, err := checker.Check(change)
-		if change.Overdue = true; waits {
+		change.Overdue = true
+		if waits {
 			_, err = checker.Check(change)
 		}
 		if waits != c.waits || !errors.Is(err, c.want) {

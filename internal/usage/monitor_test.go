@@ -101,7 +101,8 @@ func TestWritesThatMeetAFullStoreShareOneReport(t *testing.T) {
 			m.Largest()
 		}
 		wait.Advance(largestMaxAge + 1)
-		if m.Largest(); *reads != 2 {
+		m.Largest()
+		if *reads != 2 {
 			t.Errorf("%d reports, want 2", *reads)
 		}
 	})

@@ -47,7 +47,8 @@ func setRule(list []propose.Share, rule string) ([]propose.Share, error) {
 	case len(list) >= propose.ShareRoom:
 		return nil, errTooMany
 	}
-	if at = slices.IndexFunc(list, func(earlier propose.Share) bool { return hides(&earlier, &s) }); at < 0 {
+	at = slices.IndexFunc(list, func(earlier propose.Share) bool { return hides(&earlier, &s) })
+	if at < 0 {
 		at = len(list)
 	}
 	return slices.Insert(list, at, s), nil

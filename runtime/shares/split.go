@@ -22,7 +22,8 @@ var (
 // Once its options have begun, it also ends at a comma or space before another rule.
 func split(text string) (rules []string) {
 	for {
-		if text = strings.TrimLeft(text, ",; \t\r\n"); text == "" {
+		text = strings.TrimLeft(text, ",; \t\r\n")
+		if text == "" {
 			return rules
 		}
 		end := endOfRule(text, ";\n")

@@ -28,7 +28,8 @@ func (c *Config) ignoreUnparsed(s settings.Spec, origin settings.Origin, err err
 // ignoreInvalidEntries removes the entries that are invalid. Those of a flag remain, so that check reports them.
 func (c *Config) ignoreInvalidEntries() {
 	text, err := c.usableRules(sharesSetting, c.AdmissionShares)
-	if c.AdmissionShares = text; err != nil {
+	c.AdmissionShares = text
+	if err != nil {
 		c.ignoreEntries(sharesSetting, text == "", err)
 	}
 
@@ -39,7 +40,8 @@ func (c *Config) ignoreInvalidEntries() {
 	for _, pair := range c.Tune {
 		if text, ok := strings.CutPrefix(pair, sharesSetting+"="); ok && text != settings.Default {
 			text, err := c.usableRules(tuneSetting, text)
-			if pair, wrong = sharesSetting+"="+text, errors.Join(wrong, err); err != nil && text == "" {
+			pair, wrong = sharesSetting+"="+text, errors.Join(wrong, err)
+			if err != nil && text == "" {
 				continue
 			}
 		}
@@ -50,7 +52,8 @@ func (c *Config) ignoreInvalidEntries() {
 		}
 		kept = trial.Tune
 	}
-	if c.Tune = kept; wrong != nil {
+	c.Tune = kept
+	if wrong != nil {
 		c.ignoreEntries(tuneSetting, len(kept) == 0, wrong)
 	}
 }

@@ -32,7 +32,8 @@ func (o *Outcome) fromOTEL(environ []string, c *Config) {
 	env := map[string]string{}
 	for _, entry := range environ {
 		name, value, _ := strings.Cut(entry, "=")
-		if value = strings.TrimSpace(value); value != "" && strings.HasPrefix(name, "OTEL_") {
+		value = strings.TrimSpace(value)
+		if value != "" && strings.HasPrefix(name, "OTEL_") {
 			env[name] = value
 		}
 	}

@@ -37,7 +37,8 @@ func TestEmbeddedClusterFoundsItselfAndReplacesAMember(t *testing.T) {
 	cfg.DataDir = t.TempDir()
 	replacement, err := embed.Start(wait.Context(t), cfg)
 	must(t, err)
-	if c[0] = replacement; replacement.ID() == old {
+	c[0] = replacement
+	if replacement.ID() == old {
 		t.Errorf("the emptied member has kept the ID %x", old)
 	}
 	awaitPage(t, cfg.ClientURLs[0]+"/readyz?verbose", "\nok\n")

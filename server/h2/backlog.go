@@ -48,12 +48,14 @@ func (s *stream) pop() message {
 		if end > prefixBytes {
 			m.buf = mem.SliceBuffer(b[prefixBytes:end:end])
 		}
-		if first.packed = b[end:]; len(first.packed) > 0 {
+		first.packed = b[end:]
+		if len(first.packed) > 0 {
 			return m
 		}
 	}
 	*first = message{}
-	if s.msgs = s.msgs[1:]; len(s.msgs) == 0 {
+	s.msgs = s.msgs[1:]
+	if len(s.msgs) == 0 {
 		s.msgs = nil
 	}
 	return m

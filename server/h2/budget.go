@@ -146,7 +146,8 @@ func (b *RequestBudget) beginUpload(s *stream, n int) (*claim, error) {
 	cl.need = int64(n - first)
 	cl.withheld.Store(true)
 	b.withheld.push(cl)
-	if b.extend(cl); cl.withheld.Load() {
+	b.extend(cl)
+	if cl.withheld.Load() {
 		cl.wait = s.beginWait(gates.Uploads)
 		b.startChecks()
 	}
@@ -243,7 +244,8 @@ func (b *RequestBudget) endUpload(cl *claim) {
 	}
 	cl.sending = false
 	u := b.uploads[cl.conn]
-	if u.requests--; u.requests == 0 {
+	u.requests--
+	if u.requests == 0 {
 		delete(b.uploads, cl.conn)
 	}
 }
@@ -301,7 +303,10 @@ func (b *RequestBudget) checkUploads() {
 		received := c.dataBytes.Load()
 		if received-u.received >= progressBytes || b.refusedLeft == 0 && !b.withheld.hasOtherThan(c) {
 			u.received, u.strikes = received, 0
-		} else if u.strikes++; u.strikes == stallChecks {
+			continue
+		}
+		u.strikes++
+		if u.strikes == stallChecks {
 			go func() { // closing TLS writes, and may wait
 				b.limit.Stalled(c.peer.Addr)
 				c.report("stalled", "the client stopped sending a request that holds memory")

@@ -55,7 +55,8 @@ func (cl *claim) dequeue() {
 		return
 	}
 	own := q.byConn[cl.conn]
-	if own.claims.Remove(cl.place); own.claims.Len() == 0 {
+	own.claims.Remove(cl.place)
+	if own.claims.Len() == 0 {
 		q.order.Remove(own.place)
 		delete(q.byConn, cl.conn)
 	}

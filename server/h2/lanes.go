@@ -80,7 +80,8 @@ func (b *RequestBudget) admit(s *stream) bool {
 	b.mu.Lock()
 	l := want.lane
 	if l == nil || l.admits(s.c, want.cost) || b.limit.BytesMax() == 0 {
-		if s.slot = want; l != nil {
+		s.slot = want
+		if l != nil {
 			l.charge(s.c, want.cost)
 		}
 		if s.claim != nil {

@@ -66,7 +66,8 @@ func TestPiecesAreMadeAsTheClientReadsThem(t *testing.T) {
 		var written atomic.Int64
 		want, got := &bytesValue{Value: bytes.Repeat([]byte("0123456"), 100_000)}, new(bytesValue)
 		chat := chatInPieces(t, want, -1, &written)
-		if synctest.Wait(); written.Load() > 7 {
+		synctest.Wait()
+		if written.Load() > 7 {
 			t.Errorf("%d pieces were made for a window of 64 KiB", written.Load())
 		}
 		if err := chat.RecvMsg(got); err != nil || !proto.Equal(got, want) {

@@ -37,7 +37,8 @@ func TestRequestThatEndsWhileWaitingIsReportedOnce(t *testing.T) {
 				close(h.proceed)
 			}
 			first, u := newUploader(t, h.served), newUploader(t, h.served)
-			if c.send(first); c.parked > 0 {
+			c.send(first)
+			if c.parked > 0 {
 				<-h.started
 			}
 			for _, end := range []func(id uint32) error{

@@ -30,7 +30,8 @@ func TestWatchersDoNotMoveToAFeedThatIsFarBehind(t *testing.T) {
 		for _, next := range []int64{2 + lag, 2} {
 			h.groups[""] = append(h.groups[""], &feed{hub: h, ctx: t.Context(), cancel: func() {}, next: next, live: true})
 		}
-		if h.merge(h.groups[""][0]); h.feeds() != want {
+		h.merge(h.groups[""][0])
+		if h.feeds() != want {
 			t.Errorf("%d revisions apart: %d feeds are left, want %d", lag, h.feeds(), want)
 		}
 	}

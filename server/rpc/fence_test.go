@@ -152,7 +152,8 @@ func TestFencedMemberServesOnlyDiagnostics(t *testing.T) {
 			}
 			expectStatus(t, method, callEmpty(within(t), conn, method), want)
 		}
-		if proposed = s.m.proposed.Load() - proposed; len(responses) != len(s.methods) || proposed > 0 {
+		proposed = s.m.proposed.Load() - proposed
+		if len(responses) != len(s.methods) || proposed > 0 {
 			t.Errorf("%d of %d methods exist, %d proposals", len(s.methods), len(responses), proposed)
 		}
 		st := noError(pb.NewMaintenanceClient(conn).Status(within(t), &pb.StatusRequest{}))(t)

@@ -55,7 +55,8 @@ func TestEveryMethodIsTraced(t *testing.T) {
 			})
 			go func() { _ = tracer.Run(t.Context()) }()
 			s := newServer(t, func(c *Config, _ *ListenConfig) {
-				if c.Tracer, c.Transport = tracer, TransportNative; route == "grpc-go" {
+				c.Tracer, c.Transport = tracer, TransportNative
+				if route == "grpc-go" {
 					c.Transport = TransportGRPC
 				}
 			})

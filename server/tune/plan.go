@@ -65,7 +65,8 @@ func (o *options) planRules(p *plan) error {
 	}
 	for _, subject := range o.removeRules {
 		var found bool
-		if list, found = shares.Remove(list, subject); found {
+		list, found = shares.Remove(list, subject)
+		if found {
 			p.removed = append(p.removed, subject)
 		}
 	}
@@ -74,7 +75,8 @@ func (o *options) planRules(p *plan) error {
 			return fmt.Errorf("--set-rule %w", err)
 		}
 	}
-	if p.changes[rulesSetting] = shares.Format(list); reportsRestart(p.before) {
+	p.changes[rulesSetting] = shares.Format(list)
+	if reportsRestart(p.before) {
 		p.expected[rulesSetting] = current.Value
 	}
 	return nil

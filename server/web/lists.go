@@ -69,7 +69,8 @@ func (c *listChecker) message(m protoreflect.MessageDescriptor, opsLeft int) (op
 		if err != nil {
 			return 0, err
 		}
-		if longest, nested = max(longest, length), max(nested, inner); longest+nested > opsLeft {
+		longest, nested = max(longest, length), max(nested, inner)
+		if longest+nested > opsLeft {
 			return 0, rpctypes.ErrTooManyOps
 		}
 	}
@@ -83,10 +84,12 @@ func (c *listChecker) list(field protoreflect.FieldDescriptor, opsLeft int) (len
 		return 0, 0, err
 	}
 	for c.d.More() {
-		if length++; length > opsLeft {
+		length++
+		if length > opsLeft {
 			return 0, 0, rpctypes.ErrTooManyOps
 		}
-		if c.elementsLeft--; c.elementsLeft < 0 {
+		c.elementsLeft--
+		if c.elementsLeft < 0 {
 			return 0, 0, errTooManyElements
 		}
 		inner, err := c.value(field, opsLeft-length)

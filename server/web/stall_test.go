@@ -129,7 +129,8 @@ func TestLargeRequestsThatWaitHoldUpNoOthers(t *testing.T) {
 			request := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/v3/kv/range", strings.NewReader(body))
 			go g.ServeHTTP(httptest.NewRecorder(), request)
 		}
-		if synctest.Wait(); member.calls.Load() != int64(calls) {
+		synctest.Wait()
+		if member.calls.Load() != int64(calls) {
 			t.Errorf("%d of %d calls have reached the member", member.calls.Load(), calls)
 		}
 	})

@@ -49,7 +49,8 @@ func commitsOfCompaction(t *testing.T, p *pacer.Pacer) int64 {
 	before := clock.commits.Load()
 	m.do(&pb.InternalRaftRequest{Compaction: &pb.CompactionRequest{Revision: 97}})
 	for deadline := time.Now().Add(time.Minute); m.logs.FilterMessage("finished scheduled compaction").Len() == 0; {
-		if time.Sleep(time.Millisecond); time.Now().After(deadline) {
+		time.Sleep(time.Millisecond)
+		if time.Now().After(deadline) {
 			t.Fatal("the compaction does not end")
 		}
 	}
@@ -96,7 +97,8 @@ func (m *member) fill(pattern []int, bytes int) {
 		txn := &pb.TxnRequest{}
 		for _, size := range pattern {
 			key := "overwritten"
-			if bytes -= size; size > 0 {
+			bytes -= size
+			if size > 0 {
 				key = fmt.Sprint(bytes)
 			}
 			op := &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(key), Value: make([]byte, size)}}

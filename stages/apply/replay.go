@@ -59,7 +59,8 @@ func (s *Stage) compactNow(ctx context.Context) error {
 	for c := s.store.NextCompaction(); c != nil; c = s.store.NextCompaction() {
 		for step := (compacted{compaction: compaction{c: c, generation: s.generation}}); !step.done; {
 			s.scanStep(&step, s.cfg.CompactionRecordsMax)
-			if s.store.CompactionDeletes(step.deletes); step.done {
+			s.store.CompactionDeletes(step.deletes)
+			if step.done {
 				s.store.FinishCompaction(c)
 			}
 			if err := s.refresh(ctx); err != nil {

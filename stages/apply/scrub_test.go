@@ -35,7 +35,8 @@ func startWithoutRemaps(t *testing.T, dir string, change func(*Config)) *member 
 func scrubAll(s *Stage, v *View, sliceBytes int64) (digests []Digest, err error) {
 	for from := (mvcc.Position{}); ; {
 		d, err := s.CheckSlice(v, from, sliceBytes, proceed)
-		if digests, from = append(digests, d), d.Next; err != nil || from == (mvcc.Position{}) {
+		digests, from = append(digests, d), d.Next
+		if err != nil || from == (mvcc.Position{}) {
 			return digests, err
 		}
 	}

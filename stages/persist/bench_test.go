@@ -37,7 +37,8 @@ func BenchmarkPut(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				*m.Entries[index%size].Index = index + 1
-				if index++; index%size != 0 {
+				index++
+				if index%size != 0 {
 					continue
 				}
 				if err := s.Step(batch); err != nil || len(out.all) != 1 || out.all[0].LastIndex != index {

@@ -42,13 +42,15 @@ func BenchmarkPut(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				check(p.Propose(ctx, r, "", done))
-				if waiting++; waiting < callers {
+				waiting++
+				if waiting < callers {
 					continue
 				}
 				for p.LoopRunnable() || p.ForwarderRunnable() {
 					check(errors.Join(p.StepLoop(ctx), p.StepForwarder(ctx)))
 				}
-				if p.Deliver(); waiting > 0 {
+				p.Deliver()
+				if waiting > 0 {
 					b.Fatalf("%d puts have no result", waiting)
 				}
 			}

@@ -105,10 +105,12 @@ func TestWriteTimesOutAfterSevenSeconds(t *testing.T) {
 			_, err := s.Propose(t.Context(), put("k", "v"), Client)
 			result <- err
 		}()
-		if ticks(s, 69); len(result) > 0 {
+		ticks(s, 69)
+		if len(result) > 0 {
 			t.Fatalf("before the timeout: %v", <-result)
 		}
-		if ticks(s, 2); len(result) == 0 || !errors.Is(<-result, ErrTimeout) {
+		ticks(s, 2)
+		if len(result) == 0 || !errors.Is(<-result, ErrTimeout) {
 			t.Error("no timeout after 7.1 s")
 		}
 	})

@@ -70,7 +70,8 @@ func (s *Stage) handleResult(m *resultMessage) {
 	case applied:
 		if w := &s.core.window; m.id != 0 && m.id == w.probe.id {
 			before := w.bytes(s.limits.Load())
-			if w.applied(s.cfg.Clock()); w.bytes(s.limits.Load()) > before {
+			w.applied(s.cfg.Clock())
+			if w.bytes(s.limits.Load()) > before {
 				s.resumeBelow = 0
 			}
 			s.commitLatency.Store(int64(w.latency))

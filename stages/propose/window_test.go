@@ -121,7 +121,8 @@ func TestChangedInFlightLimitIgnoresTheLatency(t *testing.T) {
 			limits := *r.stage.Limits()
 			limits.FlightBytes, limits.UncommittedBytes = limit, limit/2
 			r.stage.SetLimits(limits)
-			if r.burst(); r.peak.Load() > limit {
+			r.burst()
+			if r.peak.Load() > limit {
 				t.Errorf("%d bytes were in flight with a limit of %d", r.peak.Load(), limit)
 			}
 		})
@@ -158,12 +159,14 @@ func TestInFlightLimitShrinksDuringAFloodWhenCommitsBecomeFast(t *testing.T) {
 
 func TestReportedInFlightLimitIsTheOneInEffect(t *testing.T) {
 	overRoute(t, 140*time.Millisecond, 200e6, func(r *route) {
-		if r.burst(); r.stage.FlightBytes() < 8<<20 {
+		r.burst()
+		if r.stage.FlightBytes() < 8<<20 {
 			t.Errorf("the limit is reported as %d, and %d bytes were in flight", r.stage.FlightBytes(), r.peak.Load())
 		}
 		limits := *r.stage.Limits()
 		limits.FlightBytes = 1 << 20
-		if r.stage.SetLimits(limits); r.stage.FlightBytes() != 1<<20 {
+		r.stage.SetLimits(limits)
+		if r.stage.FlightBytes() != 1<<20 {
 			t.Errorf("a fixed limit of 1 MiB is reported as %d", r.stage.FlightBytes())
 		}
 	})

@@ -11,7 +11,8 @@ func TestReadsAfterAnElectionWaitForANeededFollowerThatAppliesSlowly(t *testing.
 	slow.slow = true
 	old.proposeEach(c, 1, 100)
 	c.isolate(old.c.set.ID)
-	if c.tick(10 * old.c.set.ElectionTicks); !next.c.standing.Leading {
+	c.tick(10 * old.c.set.ElectionTicks)
+	if !next.c.standing.Leading {
 		t.Fatalf("the up-to-date survivor sees %+v", next.c.standing)
 	}
 	var round uint64
@@ -23,11 +24,13 @@ func TestReadsAfterAnElectionWaitForANeededFollowerThatAppliesSlowly(t *testing.
 			c.tick(1)
 		}
 	}
-	if readAtEveryTick(); next.round != 0 {
+	readAtEveryTick()
+	if next.round != 0 {
 		t.Fatalf("a read was confirmed at index %d while the follower lacked entries", next.readIndex)
 	}
 	slow.slow = false
-	if readAtEveryTick(); next.round == 0 || next.readIndex < old.c.commit {
+	readAtEveryTick()
+	if next.round == 0 || next.readIndex < old.c.commit {
 		t.Errorf("round %d was confirmed at index %d, want %d or later", next.round, next.readIndex, old.c.commit)
 	}
 }

@@ -48,12 +48,14 @@ func TestFollowerThatAppliesSlowlyStillVotes(t *testing.T) {
 	f.slow = true
 	l.proposeEach(c, 1, 100)
 	c.isolate(l.c.set.ID)
-	if c.tick(10 * l.c.set.ElectionTicks); !next.c.standing.Leading || f.c.standing.Leader != next.c.set.ID {
+	c.tick(10 * l.c.set.ElectionTicks)
+	if !next.c.standing.Leading || f.c.standing.Leader != next.c.set.ID {
 		t.Fatalf("the survivors see %+v and %+v", next.c.standing, f.c.standing)
 	}
 	f.slow = false
 	c.tick(1)
-	if next.proposeEach(c, 101, 101); len(f.values()) != 101 {
+	next.proposeEach(c, 101, 101)
+	if len(f.values()) != 101 {
 		t.Errorf("the follower has applied %d entries", len(f.values()))
 	}
 }
@@ -80,10 +82,12 @@ func TestLeaderThatAppliesSlowlyDelaysForwardedProposals(t *testing.T) {
 	f := c.others(l)[0]
 	l.slow = true
 	f.proposeEach(c, 1, 20)
-	if c.tick(l.c.set.ElectionTicks/2 - 1); len(f.values()) != backlogEntries+1 {
+	c.tick(l.c.set.ElectionTicks/2 - 1)
+	if len(f.values()) != backlogEntries+1 {
 		t.Errorf("%d proposals have passed, want %d", len(f.values()), backlogEntries+1)
 	}
-	if c.tick(1); len(f.values()) != 20 {
+	c.tick(1)
+	if len(f.values()) != 20 {
 		t.Errorf("%d proposals have passed a stalled leader after the delay, want all", len(f.values()))
 	}
 	f.proposeEach(c, 21, 30)
@@ -101,15 +105,18 @@ func TestSlowInstallationNeedsNoSecondSnapshot(t *testing.T) {
 		s.send()
 		index := l.index
 		s.write(l, 200)
-		if s.tick(elections * l.c.set.ElectionTicks); !kept {
+		s.tick(elections * l.c.set.ElectionTicks)
+		if !kept {
 			s.checkNothingKept(index)
 			continue
 		}
-		if s.write(l, 200); l.c.log.offer != nil {
+		s.write(l, 200)
+		if l.c.log.offer != nil {
 			t.Error("the snapshot is still on offer")
 		}
 		l.wants, f.slow = false, false
-		if s.tick(400); l.wants || f.index != l.index {
+		s.tick(400)
+		if l.wants || f.index != l.index {
 			t.Errorf("another snapshot is wanted: %t; the follower is at %d of %d", l.wants, f.index, l.index)
 		}
 	}
@@ -136,7 +143,8 @@ func TestStalledApplyDelaysNoWriteWithoutAMemoryLimit(t *testing.T) {
 	l := c.elect()
 	c.isolate(c.others(l)[0].c.set.ID)
 	c.others(l)[1].slow = true
-	if l.proposeEach(c, 1, 100); len(l.values()) != 100 {
+	l.proposeEach(c, 1, 100)
+	if len(l.values()) != 100 {
 		t.Errorf("%d of 100 writes have committed", len(l.values()))
 	}
 }

@@ -185,7 +185,8 @@ func (c *core) noteVote(m *raftpb.Message, peer uint64) {
 		slices.Contains(b.peers, peer) {
 		return
 	}
-	if b.peers = append(b.peers, peer); len(b.peers) >= len(c.conf.GetVoters())/2 {
+	b.peers = append(b.peers, peer)
+	if len(b.peers) >= len(c.conf.GetVoters())/2 {
 		b.term, b.contested, b.peers = m.GetTerm(), b.contested+1, nil
 	}
 }

@@ -128,7 +128,8 @@ func TestMemberThatIsAloneDoesNotBackOff(t *testing.T) {
 	c.isolate(m.c.set.ID)
 	for range 10 {
 		term := m.c.standing.Term
-		if c.tick(2 * m.c.set.ElectionTicks); m.c.standing.Term == term {
+		c.tick(2 * m.c.set.ElectionTicks)
+		if m.c.standing.Term == term {
 			t.Fatalf("no campaign for two election timeouts in term %d", term)
 		}
 	}
@@ -146,7 +147,8 @@ func TestMinorityDoesNotBackOff(t *testing.T) {
 	c.tick(2 * m.c.set.ElectionTicks)
 	for range 20 {
 		term := m.c.standing.Term
-		if c.tick(2 * m.c.set.ElectionTicks); m.c.standing.Term == term {
+		c.tick(2 * m.c.set.ElectionTicks)
+		if m.c.standing.Term == term {
 			t.Fatalf("no campaign for two election timeouts in term %d", term)
 		}
 	}
@@ -171,7 +173,8 @@ func TestDelayedPreVoteGrantDoesNotSplitTheVote(t *testing.T) {
 		for rival.turn(c); rival.step(c); {
 		}
 		for _, m := range slices.Clone(c.net) { // the rival's request, then its grant
-			if candidate.c.receive(m); !sameTurn {
+			candidate.c.receive(m)
+			if !sameTurn {
 				candidate.turn(c)
 			}
 		}
@@ -213,7 +216,8 @@ func TestVoterGetsItsTurnBesideACandidateThatCannotWin(t *testing.T) {
 		if round < backoffDoublings { // the candidate's first timeouts happen to be the shorter ones
 			continue
 		}
-		if c.tick(2 * voter.c.set.ElectionTicks); voter.c.standing.Term > term {
+		c.tick(2 * voter.c.set.ElectionTicks)
+		if voter.c.standing.Term > term {
 			return
 		}
 	}

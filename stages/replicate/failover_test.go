@@ -133,7 +133,8 @@ func (c *timedCluster) failOver() (terms uint64, took int) {
 		}
 	}
 	for c.leader() == nil {
-		if c.runFor(10); c.now > died+failoverGiveUp {
+		c.runFor(10)
+		if c.now > died+failoverGiveUp {
 			c.t.Fatal("no leader")
 		}
 	}

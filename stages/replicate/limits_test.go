@@ -32,7 +32,8 @@ func TestUnacknowledgedAppendsAreLimited(t *testing.T) {
 				t.Errorf("%d of %d entries were sent, want %d", sent, c.written, c.inward)
 			}
 			f.stalled = false
-			if cl.run(); f.index != l.index { // a dropped append would need a heartbeat
+			cl.run() // a dropped append would need a heartbeat
+			if f.index != l.index {
 				t.Errorf("the follower is at %d, the leader at %d", f.index, l.index)
 			}
 		})
@@ -61,7 +62,8 @@ func TestEntriesHandedToApplyFollowTheQueueSize(t *testing.T) {
 			t.Errorf("%+v: the first batch has %d entries", c, got)
 		}
 		l.slow = false
-		if cl.run(); l.index != before+uint64(c.written) {
+		cl.run()
+		if l.index != before+uint64(c.written) {
 			t.Errorf("%+v: %d entries were applied", c, l.index-before)
 		}
 	}
@@ -77,7 +79,8 @@ func TestFollowerNeedsASnapshotOnlyBeyondTheCatchUpEntries(t *testing.T) {
 		c.isolate(f.c.set.ID)
 		c.write(l, int(lag))
 		c.heal()
-		if c.tick(3); l.wants != want || (f.index == l.index) == want {
+		c.tick(3)
+		if l.wants != want || (f.index == l.index) == want {
 			t.Errorf("lag %d: snapshot wanted: %t, follower at %d of %d", lag, l.wants, f.index, l.index)
 		}
 	}
@@ -89,10 +92,12 @@ func TestFollowerCampaignsAfterOneToTwoElectionTimeouts(t *testing.T) {
 	c.tick(1)
 	c.isolate(f.c.set.ID)
 	timeout := f.c.set.ElectionTicks
-	if c.tick(timeout - 1); f.c.node.BasicStatus().RaftState != raft.StateFollower {
+	c.tick(timeout - 1)
+	if f.c.node.BasicStatus().RaftState != raft.StateFollower {
 		t.Error("a follower campaigns before the timeout")
 	}
-	if c.tick(timeout + 1); f.c.node.BasicStatus().RaftState == raft.StateFollower {
+	c.tick(timeout + 1)
+	if f.c.node.BasicStatus().RaftState == raft.StateFollower {
 		t.Error("a follower does not campaign after twice the timeout")
 	}
 }

@@ -83,7 +83,8 @@ func TestResumingWatchersWaitForOneBudget(t *testing.T) {
 			for _, st := range streams[:39] {
 				readers.Go(func() { w.readEvents(st, events); st.Close() })
 			}
-			if readers.Wait(); w.stage.core.budget.used.Load() != 0 {
+			readers.Wait()
+			if w.stage.core.budget.used.Load() != 0 {
 				t.Errorf("%d bytes are charged without a stream", w.stage.core.budget.used.Load())
 			}
 		})
@@ -105,7 +106,8 @@ func TestStalledLiveStreamsShareTheBudgetAndDelayNobody(t *testing.T) {
 		if n := queuedBytes(streams); n > stalled*(shareBytesMin+2*valueBytes) {
 			t.Errorf("%d bytes are queued", n)
 		}
-		if w.readEvents(streams[0], rounds); time.Since(began) > 0 {
+		w.readEvents(streams[0], rounds)
+		if time.Since(began) > 0 {
 			t.Errorf("a stream that reads has waited for %v", time.Since(began))
 		}
 	})
@@ -145,7 +147,8 @@ func TestFragmentedResponseIsNotRetained(t *testing.T) {
 		w.change(op{"a", []byte("small")})
 		w.readEvents(st, 1)
 		synctest.Wait()
-		if runtime.GC(); event.Value() != nil {
+		runtime.GC()
+		if event.Value() != nil {
 			t.Error("an event is still reachable after it was sent")
 		}
 	})

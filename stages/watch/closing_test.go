@@ -32,7 +32,8 @@ func TestEventsAreDeliveredWhileTheWatchersOfAClosedStreamAreRemoved(t *testing.
 				w := newWorld(t, 100, func(c *Config) {
 					c.Metrics.Watchers = gaugeFunc{tracing.Nop, func(v float64) {
 						removed := watchers - int(v)
-						if watchers = int(v); removed > 0 {
+						watchers = int(v)
+						if removed > 0 {
 							<-turn
 						}
 					}}
@@ -48,7 +49,8 @@ func TestEventsAreDeliveredWhileTheWatchersOfAClosedStreamAreRemoved(t *testing.
 				w.next(staying)
 				leaving.Close()
 				for range 2 {
-					if synctest.Wait(); watchers < many/2 {
+					synctest.Wait()
+					if watchers < many/2 {
 						t.Fatalf("an event waits for the removal of %d watchers", many+1-watchers)
 					}
 					w.change(op{"k", []byte("v")})

@@ -20,7 +20,8 @@ func (c *core) closeStream(st *Stream) {
 func (c *core) removeClosed(n int) (more bool) {
 	for ; n > 0 && len(c.closed) > 0; n-- {
 		st := c.closed[0]
-		if c.end(st.list[len(st.list)-1]); len(st.list) == 0 {
+		c.end(st.list[len(st.list)-1])
+		if len(st.list) == 0 {
 			st.list, st.behind = nil, nil
 			delete(c.slow, st)
 			c.closed[0] = nil

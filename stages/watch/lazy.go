@@ -62,7 +62,8 @@ func (l *lazyResponse) whole(size int) (Message, error) {
 	m.Events, m.Bytes = nil, len(m.Heads[0])+size
 	m.Pieces = func(write func([]byte) error) (err error) {
 		for {
-			if size -= r.bytes; r.count == 0 || size < 0 || size == 1 { // the store is damaged
+			size -= r.bytes
+			if r.count == 0 || size < 0 || size == 1 { // the store is damaged
 				return fmt.Errorf("the events of revision %d have changed their size", l.First)
 			}
 			piece := r.events[0]
@@ -144,7 +145,8 @@ func (l *lazyResponse) cut(v HistoryView, bytesMax int) response {
 			panic(fmt.Sprintf("watch: queued event at revision %d: %v", l.First, err))
 		}
 		ev.Key, ev.Rev = kv.Key, l.First
-		if ev.Prev = previous(v, &ev); r.count > 0 && r.bytes+wire.EventSize(&ev, true) > bytesMax {
+		ev.Prev = previous(v, &ev)
+		if r.count > 0 && r.bytes+wire.EventSize(&ev, true) > bytesMax {
 			break
 		}
 		r.append(enc.field(&ev, true))

@@ -33,7 +33,8 @@ func TestOversizedResponseIsWrittenInPieces(t *testing.T) {
 			var events []byte
 			pieces := 0
 			err = m.Pieces(func(piece []byte) error {
-				if pieces++; pieces == compactAfter { // each has one event
+				pieces++ // each has one event
+				if pieces == compactAfter {
 					w.store.compactAt(3)
 				}
 				events = append(events, piece...)

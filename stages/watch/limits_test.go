@@ -39,7 +39,8 @@ func TestWindowIsDroppedAfterEnoughEventsWithoutWatchers(t *testing.T) {
 			apply()
 		}
 		kept := c.window.n
-		if apply(); kept != desertedMax || c.window.n != 0 || c.window.covers(c.rev, 0) {
+		apply()
+		if kept != desertedMax || c.window.n != 0 || c.window.covers(c.rev, 0) {
 			t.Errorf("%d events per revision: kept %d, and then %d", perRevision, kept, c.window.n)
 		}
 	}

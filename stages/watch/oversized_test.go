@@ -230,7 +230,8 @@ func TestCancelledWatcherCanListOrResumeAtTheReportedRevision(t *testing.T) {
 		w, again := limitedWorld(t), prevWatcher(0, oversizedKeys, false)
 		defer w.close()
 		st := w.deleteUnder(oversizedKeys, again)[0]
-		if again.Start = w.decodeNext(st).CompactRevision; again.Start != 3 {
+		again.Start = w.decodeNext(st).CompactRevision
+		if again.Start != 3 {
 			t.Fatalf("revision %d is reported, but the newest is 3", again.Start)
 		}
 		if got := w.decodeNext(w.watching(again)).CompactRevision; got != 4 {
@@ -239,7 +240,8 @@ func TestCancelledWatcherCanListOrResumeAtTheReportedRevision(t *testing.T) {
 		w.change(op{"other", []byte("v")})
 		again.Start = 2
 		st = w.watching(again)
-		if w.decodeNext(st); w.decodeNext(st).CompactRevision != 4 {
+		w.decodeNext(st)
+		if w.decodeNext(st).CompactRevision != 4 {
 			t.Error("a watcher is not sent past a revision that is no longer the newest")
 		}
 	})

@@ -208,7 +208,8 @@ func (w *world) wantRestorable(want hash) {
 	out, err := exec.CommandContext(w.bounded(), process.NeedOracle(w).Etcdutl, "hashkv", "-w=json", database).Output()
 	w.check(err)
 	var got hash
-	if w.check(json.Unmarshal(out, &got)); got != want {
+	w.check(json.Unmarshal(out, &got))
+	if got != want {
 		w.Errorf("the restore has %+v, and the cluster had %+v", got, want)
 	}
 	w.check(os.RemoveAll(d.Dir))

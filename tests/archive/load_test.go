@@ -32,7 +32,8 @@ func (w *world) startLoad(client *clientv3.Client) *load {
 			for ; running.Err() == nil; time.Sleep(20 * time.Millisecond) {
 				revision, err := write(running, client)
 				l.mu.Lock()
-				if l.revision = max(l.revision, revision); err != nil && running.Err() == nil {
+				l.revision = max(l.revision, revision)
+				if err != nil && running.Err() == nil {
 					l.failures = append(l.failures, err)
 				}
 				l.mu.Unlock()

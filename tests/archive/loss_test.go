@@ -96,11 +96,13 @@ func (w *world) addLeasesAndUsers() (kept, revoked clientv3.LeaseID) {
 func (w *world) wantLeasesAndUsers(c *process.Cluster, kept, revoked clientv3.LeaseID) {
 	root, app, ctx := w.connect("root", c.Members[0]), w.connect("app", c.Members[0]), w.bounded()
 	lease, err := root.TimeToLive(ctx, kept, clientv3.WithAttachedKeys())
-	if w.check(err); lease.GrantedTTL != 7200 || fmt.Sprintf("%s", lease.Keys) != fmt.Sprintf("[leased/%d]", kept) {
+	w.check(err)
+	if lease.GrantedTTL != 7200 || fmt.Sprintf("%s", lease.Keys) != fmt.Sprintf("[leased/%d]", kept) {
 		w.Errorf("the lease has a TTL of %d and the keys %q", lease.GrantedTTL, lease.Keys)
 	}
 	lease, err = root.TimeToLive(ctx, revoked)
-	if w.check(err); lease.TTL != -1 {
+	w.check(err)
+	if lease.TTL != -1 {
 		w.Errorf("the revoked lease has %d s left", lease.TTL)
 	}
 	users, err := root.UserList(ctx)

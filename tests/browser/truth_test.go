@@ -61,7 +61,8 @@ func TestStatusTellsTheTruth(t *testing.T) {
 			l.awaitFault(t, f)
 			noticed := time.Now()
 			end()
-			if l.awaitClear(t); f.kind == "slow" {
+			l.awaitClear(t)
+			if f.kind == "slow" {
 				l.awaitNone(t, nil, `document.querySelector("#verdict").dataset.level === "ok"`)
 			}
 			t.Logf("shown after %.1f s, clear %.1f s later", noticed.Sub(began).Seconds(), time.Since(noticed).Seconds())
@@ -137,7 +138,8 @@ func (l *lab) awaitNone(t *testing.T, excused []string, green string) {
 	wait := testkit.Wait{Limit: 2 * patience, Pause: 200 * time.Millisecond, Attempt: patience}
 	wait.Until(t, func(ctx context.Context) error {
 		names, err := l.alerts.firing(ctx)
-		if names = without(names, excused); len(names) > 0 {
+		names = without(names, excused)
+		if len(names) > 0 {
 			err = fmt.Errorf("the alerts %q hold without a fault", names)
 		}
 		return errors.Join(err, l.alerts.scraped(ctx))

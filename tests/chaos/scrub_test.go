@@ -46,7 +46,8 @@ func awaitPasses(t *testing.T, c *process.Cluster) {
 	t.Helper()
 	for _, d := range c.Members {
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-			if audit(t, d); !scrubbing() || strings.Contains(d.Log(), comparedPass) {
+			audit(t, d)
+			if !scrubbing() || strings.Contains(d.Log(), comparedPass) {
 				break
 			}
 			if time.Now().After(deadline) {

@@ -152,7 +152,8 @@ func TestFormOfJSONStreamsAndLargeResponses(t *testing.T) {
 func expectWholeResponses(t *testing.T, w *rawConn) {
 	t.Helper()
 	for chunk := []byte(nil); !bytes.Contains(chunk, []byte(`"DELETE"`)); {
-		if chunk = w.chunk(); !json.Valid(chunk) {
+		chunk = w.chunk()
+		if !json.Valid(chunk) {
 			t.Fatalf("a chunk is no whole response: %.900q", w.form)
 		}
 	}

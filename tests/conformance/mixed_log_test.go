@@ -208,7 +208,8 @@ func (r *mixedRun) forwardEntry() bool {
 }
 
 func (r *mixedRun) enqueue(c *mixedCall) {
-	if r.queued = append(r.queued, c); len(r.queued) >= *mixedBatchFlag {
+	r.queued = append(r.queued, c)
+	if len(r.queued) >= *mixedBatchFlag {
 		r.flush()
 	}
 }

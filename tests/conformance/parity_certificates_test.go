@@ -198,7 +198,8 @@ func (m *tlsMember) followRemedy(t *testing.T) {
 	onlySecure := "--listen-client-urls=" + m.secure + "," + m.secure // a single known URL would not replace the list
 	m.Extra = append(slices.Clone(flags), "--initial-cluster-state=existing", onlySecure)
 	err := m.Start(t.Context())
-	if m.Extra = flags; err == nil || !flagsToRemove.MatchString(m.Log()) {
+	m.Extra = flags
+	if err == nil || !flagsToRemove.MatchString(m.Log()) {
 		t.Fatalf("sluice has not stopped with a remedy: %v", err)
 	}
 	if _, err := os.Stat(m.Dir); !errors.Is(err, os.ErrNotExist) {
@@ -231,7 +232,8 @@ func (k *certificateKinds) listenAsPeer(t *testing.T) *dialledPeer {
 				if err != nil {
 					return
 				}
-				if verdict = present(conn, cert); verdict != "" {
+				verdict = present(conn, cert)
+				if verdict != "" {
 					p.mu.Lock()
 					p.verdicts[name] = verdict
 					p.mu.Unlock()
@@ -349,7 +351,8 @@ func (m *tlsMember) verdicts(t *testing.T, kind string, cert *tls.Certificate) m
 	}
 	awaitSuccess(t, func(context.Context) error {
 		var known bool
-		if v["dialled peer"], known = m.dialled.verdict(kind); !known {
+		v["dialled peer"], known = m.dialled.verdict(kind)
+		if !known {
 			return fmt.Errorf("%s does not dial its peer", m.Program)
 		}
 		return nil

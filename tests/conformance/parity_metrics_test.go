@@ -150,7 +150,8 @@ func startMetered(t *testing.T, program string) *meteredCluster {
 			if _, err := connect(t, d).Get(ctx, "a"); err != nil {
 				return err
 			}
-			if c.baseline[d] = c.samples(d); c.baseline[d][`etcd_cluster_version{cluster_version="3.7"}`] != 1 {
+			c.baseline[d] = c.samples(d)
+			if c.baseline[d][`etcd_cluster_version{cluster_version="3.7"}`] != 1 {
 				return errors.New("the cluster version is not set")
 			}
 		}

@@ -68,7 +68,8 @@ func startProxy(t *testing.T, d *process.Daemon) *process.Daemon {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if proxy.Program = testkit.Sluice(t); *etcdProxyFlag {
+	proxy.Program = testkit.Sluice(t)
+	if *etcdProxyFlag {
 		proxy.Program = process.NeedOracle(t).Etcd
 	}
 	if d.TLS != nil {
@@ -149,12 +150,14 @@ func TestWatchProgressNeverGoesBackwards(t *testing.T) {
 	for progress < 1+writes {
 		r := w.next()
 		for _, ev := range r.Events {
-			if event = ev.Kv.ModRevision; event <= progress {
+			event = ev.Kv.ModRevision
+			if event <= progress {
 				t.Fatalf("event %d after progress %d", event, progress)
 			}
 		}
 		if len(r.Events) == 0 && r.WatchId <= busy {
-			if progress = r.Header.Revision; progress < event {
+			progress = r.Header.Revision
+			if progress < event {
 				t.Fatalf("progress %d after event %d", progress, event)
 			}
 		}
@@ -181,7 +184,8 @@ func TestWatchFragmentsAreConsecutive(t *testing.T) {
 		r := w.next()
 		id, events, parts := r.WatchId, len(r.Events), 1
 		for ; r.Fragment; parts++ {
-			if r = w.next(); r.WatchId != id {
+			r = w.next()
+			if r.WatchId != id {
 				t.Fatalf("a response for watcher %d between the fragments of watcher %d", r.WatchId, id)
 			}
 			events += len(r.Events)

@@ -181,7 +181,8 @@ func (m mutation) applyTo(t *testing.T, dir string) {
 	path := filepath.Join(dir, m.file)
 	content, err := os.ReadFile(path)
 	must(t, err)
-	if content = m.apply(content); content == nil {
+	content = m.apply(content)
+	if content == nil {
 		must(t, os.Remove(path))
 		return
 	}

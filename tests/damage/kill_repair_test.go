@@ -51,7 +51,8 @@ func TestKillAtEveryStepOfARepair(t *testing.T) {
 		}
 		must(t, os.Remove(database+".before-repair"))
 	}
-	if t.Logf("%d kills", kills); kills < 2 {
+	t.Logf("%d kills", kills)
+	if kills < 2 {
 		t.Error("the kill switch never fired")
 	}
 }

@@ -64,13 +64,15 @@ func TestKillAtEveryStep(t *testing.T) {
 				hit = false
 				t.Run(strconv.Itoa(step), func(t *testing.T) {
 					r := newKillRun(t, scenario.members, step)
-					if hit = r.restart(scenario.run(r)); hit {
+					hit = r.restart(scenario.run(r))
+					if hit {
 						kills++
 					}
 					r.retry(r.check)
 				})
 			}
-			if t.Logf("%d kills", kills); kills == 0 {
+			t.Logf("%d kills", kills)
+			if kills == 0 {
 				t.Error("the kill switch never fired")
 			}
 		})
@@ -272,7 +274,8 @@ func (r *killRun) check(ctx context.Context) error {
 		}
 		states = append(states, state)
 	}
-	if states = slices.Compact(states); len(states) > 1 {
+	states = slices.Compact(states)
+	if len(states) > 1 {
 		return fmt.Errorf("the members differ: %.300q", states)
 	}
 	return nil

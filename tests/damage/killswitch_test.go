@@ -93,9 +93,12 @@ func fileChange(thread int, dir string) string {
 	}
 	var path string
 	name, byDescriptor := descriptorCalls[info.number]
+	if !byDescriptor {
+		name = pathCalls[info.number]
+	}
 	if byDescriptor {
 		path, _ = os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", thread, info.args[0]))
-	} else if name = pathCalls[info.number]; name != "" && (name != "create" || info.args[2]&unix.O_CREAT != 0) {
+	} else if name != "" && (name != "create" || info.args[2]&unix.O_CREAT != 0) {
 		var text [512]byte
 		n, _ := unix.PtracePeekData(thread, uintptr(info.args[1]), text[:]) // may stop short after the path
 		path = unix.ByteSliceToString(text[:n])

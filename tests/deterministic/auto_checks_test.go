@@ -85,7 +85,8 @@ func (s *autoSimulation) addCluster(p *process) *cluster {
 		next.committedBy = 1
 		c.founders, c.history = append(c.founders, m.ID), append(c.history, next)
 	}
-	if s.clusters = append(s.clusters, c); len(s.clusters) == 1 {
+	s.clusters = append(s.clusters, c)
+	if len(s.clusters) == 1 {
 		s.count(p.name, "founds", c.id, p.ports.MemberID)
 	} else {
 		s.count(p.name, "founds again", c.id, p.ports.MemberID)
@@ -208,7 +209,10 @@ func (s *autoSimulation) awaitVoters() {
 		for i, c := range s.clusters {
 			if i == kept || len(s.survivors(c)) == 0 {
 				obsolete[c] = 0
-			} else if obsolete[c]++; obsolete[c] == 1 {
+				continue
+			}
+			obsolete[c]++
+			if obsolete[c] == 1 {
 				s.checkServesNothing(c)
 			} else if obsolete[c] > operatorPatience {
 				for _, v := range s.survivors(c) {

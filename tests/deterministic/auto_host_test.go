@@ -154,7 +154,8 @@ func (h *host) switchOff(until time.Duration) {
 
 // mount restarts the host on v.
 func (h *host) mount(v *volume) {
-	if h.crash(); h.volume.hasData() {
+	h.crash()
+	if h.volume.hasData() {
 		h.unmounted = append(h.unmounted, h.volume)
 	}
 	h.volume = v
@@ -174,7 +175,8 @@ func (h *host) empty() {
 		s.count(h.name, "is emptied")
 	}
 	h.mount(h.newVolume())
-	if h.misconfigure(0.05); s.chance(0.3) {
+	h.misconfigure(0.05)
+	if s.chance(0.3) {
 		s.beforeHealing(16*election, h.remount)
 	}
 }
@@ -218,7 +220,8 @@ func (h *host) misconfigure(probability float64) {
 }
 
 func (h *host) correctFlags() {
-	if h.flags = (flags{last: h.world.size}); h.daemon.up() && h.daemon.flags != h.flags {
+	h.flags = (flags{last: h.world.size})
+	if h.daemon.up() && h.daemon.flags != h.flags {
 		h.crash()
 	}
 }
@@ -264,7 +267,8 @@ func (d *daemon) review() {
 	}
 	d.spawn(func(ctx context.Context) error {
 		polled := d.requestStatus()
-		if review.PollApplicants(ctx); d.up() && s.chance(0.5) { // the two polls are concurrent
+		review.PollApplicants(ctx)
+		if d.up() && s.chance(0.5) { // the two polls are concurrent
 			polled = d.requestStatus()
 		}
 		if err := d.Pause(ctx, s.upTo(2*s.latency)+s.holdUp()); err != nil {

@@ -66,7 +66,8 @@ func (d *daemon) Waiting(_ context.Context, dialed func([]string)) error {
 }
 
 func (d *daemon) Pause(ctx context.Context, period time.Duration) error {
-	if d.rounds++; d.stepped == nil && d.rounds > fastRounds {
+	d.rounds++
+	if d.stepped == nil && d.rounds > fastRounds {
 		period += d.world.upTo(2 * election)
 	}
 	if c := d.world.current; ctx.Err() == nil {
@@ -95,7 +96,8 @@ func (d *daemon) Exchange(_ context.Context, urls []string, request []byte) []ru
 				s.trace(to.name, "responds to "+d.name+": "+string(reply.Body))
 			}
 			s.carry(to, d.host, func() {
-				if pending--; pending >= 0 {
+				pending--
+				if pending >= 0 {
 					replies[i] = reply
 				}
 				if pending == 0 {

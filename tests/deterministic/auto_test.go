@@ -232,7 +232,8 @@ func (s *autoSimulation) growTo(size int) {
 			h.misconfigure(0.1)
 			s.after(s.upTo(2*election), h.start)
 		case updates:
-			if h.flags.last = size; restarts {
+			h.flags.last = size
+			if restarts {
 				s.beforeHealing(4*election, h.crash)
 			}
 		}
@@ -251,7 +252,8 @@ func (s *autoSimulation) requestChange(p *process) {
 		added := members.Member{ID: s.rng.Uint64(), PeerURLs: peerURLs(h.name), IsLearner: s.chance(0.7)}
 		c.expect(added.ID, h)
 		c.requested[added.ID] = added
-		if p.proposeChange(members.Add(added)); free >= s.size {
+		p.proposeChange(members.Add(added))
+		if free >= s.size {
 			s.growTo(free + 1)
 		}
 	default:

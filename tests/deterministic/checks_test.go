@@ -54,7 +54,8 @@ func (s *simulation) commit(e *raftpb.Entry) {
 		if r.refused || r.index != 0 {
 			s.fail("entry %d is a request that was refused (%t) or applied before (%d)", index, r.refused, r.index)
 		}
-		if r.index = index; r.strict {
+		r.index = index
+		if r.strict {
 			s.checkStrictChange(r, s.leaders[e.GetTerm()], before.membership, s.history[index].membership)
 		}
 	}
@@ -254,7 +255,8 @@ func (p *process) checkReply(r *request, result wire.Result) {
 
 // checkRefusal requires that a request has no effect if its client is told so.
 func (p *process) checkRefusal(r *request) {
-	if r.refused = true; r.index != 0 {
+	r.refused = true
+	if r.index != 0 {
 		p.sim.fail("%s refused the request that is entry %d", p.name, r.index)
 	}
 }
@@ -277,7 +279,8 @@ func (p *process) checkReadContext(m *raftpb.Message) {
 	if context-p.firstID <= idsMax {
 		allowed = 1
 	}
-	if p.contexts[context]++; p.contexts[context] > allowed {
+	p.contexts[context]++
+	if p.contexts[context] > allowed {
 		p.sim.fail("%s sent the read-index context %x twice", p.name, context)
 	}
 }

@@ -82,7 +82,8 @@ func (p *process) write(count int) (last *request) {
 			padding := bytes.Repeat([]byte{pick[byte](s.rng, 0, 'v')}, s.rng.IntN(s.valueBytesMax))
 			w.Put = &wire.PutRequest{Key: key, Value: binary.AppendUvarint(padding, uint64(len(s.requests)))}
 		}
-		if last = p.submit(&w); s.chance(s.hazards.cancel) {
+		last = p.submit(&w)
+		if s.chance(s.hazards.cancel) {
 			p.cancelWithin(w.ID, election)
 		}
 	}
@@ -94,7 +95,8 @@ func (p *process) read() *request {
 	r, floor := &request{began: p.sim.now}, p.sim.history.last()
 	p.do(func() error {
 		p.propose.Barrier(func(err error) {
-			if r.acknowledged = err == nil; r.acknowledged {
+			r.acknowledged = err == nil
+			if r.acknowledged {
 				p.checkRead(floor)
 			}
 		})

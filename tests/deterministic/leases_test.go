@@ -54,7 +54,8 @@ func (l *leaseClient) run(p *process) {
 	if i := slices.IndexFunc(running, func(leader *process) bool {
 		return p.alive() && leader.id == p.stepped.Raft().Standing().Leader
 	}); i >= 0 && (l.leader == nil || l.leader == running[i]) {
-		if l.renew(running[i]); l.loyal {
+		l.renew(running[i])
+		if l.loyal {
 			p, l.leader = running[i], running[i]
 		}
 	}

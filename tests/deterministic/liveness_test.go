@@ -212,7 +212,8 @@ func (s *simulation) generateBySlowLinks() {
 			}
 		}
 		leads := func() bool { return s.leader().alive() && s.leader().stepped.Raft().Standing().Leading }
-		if runUntil(leads); leads() {
+		runUntil(leads)
+		if leads() {
 			s.leader().write(1)
 		}
 		runUntil(func() bool { return !leads() })

@@ -141,7 +141,8 @@ func (p *process) begin() {
 func (p *process) every(period time.Duration, op func() error) {
 	var repeat func()
 	repeat = func() {
-		if p.do(op); p.alive() {
+		p.do(op)
+		if p.alive() {
 			p.sim.after(period, repeat)
 		}
 	}

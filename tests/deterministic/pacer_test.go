@@ -85,7 +85,8 @@ func generatePacedWorld(seed uint64) pacedWorld {
 	if r.IntN(2) == 0 { // little more than the history of one period
 		w.roomBytes = between(1.1, 2) * w.logRate * w.period.Seconds()
 	}
-	if w.commitOps = r.IntN(20); r.IntN(2) == 0 {
+	w.commitOps = r.IntN(20)
+	if r.IntN(2) == 0 {
 		w.slowdown = inSeconds(between(0.01, 0.2))
 	}
 	if r.IntN(4) == 0 {
@@ -108,9 +109,11 @@ func (w pacedWorld) run() (out pacedOutcome) {
 	)
 	// step completes a job's portion or starts the next one, and returns the bytes that it has completed.
 	step := func(j *pacedJob, pieceBytes float64, commitOps int, urgent bool) (done float64) {
-		if done, j.portion = j.portion, 0; done > 0 {
+		done, j.portion = j.portion, 0
+		if done > 0 {
 			core.Done(now, j.share, now-j.began, int64(done))
-			if j.left -= done; j.left <= 0 {
+			j.left -= done
+			if j.left <= 0 {
 				core.End(j.share)
 				j.share = nil
 			}
@@ -121,7 +124,8 @@ func (w pacedWorld) run() (out pacedOutcome) {
 			permit = pacer.Permit{Bytes: 8 << 20}
 		}
 		if wait := min(permit.Wait, 50*time.Millisecond); wait > 0 {
-			if j.at = now + wait; w.logEnds > 0 && now > logged+2*time.Second {
+			j.at = now + wait
+			if w.logEnds > 0 && now > logged+2*time.Second {
 				out.idleWait += wait
 			}
 			return 0
@@ -165,15 +169,18 @@ func (w pacedWorld) run() (out pacedOutcome) {
 		case now == logAt:
 			core.Syncing(now)
 			syncBytes, syncBegan = max(w.logRate*(now-syncBegan).Seconds(), 1), now
-			if logAt = w.volume.write(now, syncBytes, 256<<10); now > w.period {
+			logAt = w.volume.write(now, syncBytes, 256<<10)
+			if now > w.period {
 				logAt += w.slowdown
 			}
 		case compaction.share != nil && now == compaction.at:
-			if history -= step(&compaction, w.pieceBytes, w.commitOps, len(due) > 1) / w.cost; compaction.share == nil {
+			history -= step(&compaction, w.pieceBytes, w.commitOps, len(due) > 1) / w.cost
+			if compaction.share == nil {
 				due = due[1:]
 			}
 		default:
-			if step(&copying, 256<<10, 1, false); copying.share == nil {
+			step(&copying, 256<<10, 1, false)
+			if copying.share == nil {
 				out.copied = now
 			}
 		}

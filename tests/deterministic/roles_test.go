@@ -232,7 +232,8 @@ func (s *rolesSimulation) review(p *process) {
 		if !p.alive() {
 			return
 		}
-		if facts.change, facts.guard = review.Decide(s.now, polled); facts.change == nil {
+		facts.change, facts.guard = review.Decide(s.now, polled)
+		if facts.change == nil {
 			s.after(election-took, func() { s.review(p) })
 			return
 		}

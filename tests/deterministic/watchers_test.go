@@ -136,7 +136,8 @@ func (c *watchClient) receive(r *pb.WatchResponse) {
 		}
 	default:
 		w := c.watchers[r.WatchId-1]
-		if w.fragments = append(w.fragments, r.Events...); !r.Fragment {
+		w.fragments = append(w.fragments, r.Events...)
+		if !r.Fragment {
 			c.advance(w, w.fragments, revision)
 			w.fragments = nil
 		}
@@ -182,7 +183,8 @@ func (c *watchClient) advance(w *watcher, events []*mvccpb.Event, header int64) 
 		c.fail("%s sent wrong events after revision %d: %.300v", c.on.name, w.complete, events)
 	}
 	w.complete = max(w.complete, header)
-	if c.counts.events += len(events); len(events) == 0 {
+	c.counts.events += len(events)
+	if len(events) == 0 {
 		c.counts.notifications++
 	}
 	if c.byHeader {

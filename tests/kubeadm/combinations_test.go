@@ -198,7 +198,8 @@ func (c incident) listEverything() {
 			}
 		}
 	}
-	if c.Logf("listed %d resources", listed); listed < 50 {
+	c.Logf("listed %d resources", listed)
+	if listed < 50 {
 		c.Errorf("discovery has only %d resources", listed)
 	}
 }

@@ -88,7 +88,8 @@ func (c controlPlane) awaitKeys(store *clientv3.Client, prefix string, count int
 		if err != nil {
 			return err
 		}
-		if revision = got.Header.Revision; got.Count != count {
+		revision = got.Header.Revision
+		if got.Count != count {
 			return fmt.Errorf("%s has %d keys, want %d", prefix, got.Count, count)
 		}
 		return nil

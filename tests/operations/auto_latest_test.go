@@ -78,7 +78,8 @@ func TestClusterReturnsByItselfFromThreeLossesOfEveryDisk(t *testing.T) {
 		if loss == 1 {
 			s3.Kill()
 		}
-		if spawnAll(t, all...); loss == 1 {
+		spawnAll(t, all...)
+		if loss == 1 {
 			awaitReadyz(t, all[2], "waits to restore the latest state: list "+url)
 			check(t, s3.Start(t.Context()))
 		}
@@ -214,7 +215,8 @@ func TestWhichPasswordARestoredRootHas(t *testing.T) {
 				options := &clientv3.UserAddOptions{NoPassword: row.old == ""}
 				check(t, errOf(client.UserAddWithOptions(bounded(t), "root", row.old, options)))
 			}
-			if d.Extra = append(d.Extra, "--initial-restore="+saveSnapshot(t, client), rootPasswordFlag(t, initial)); row.reset {
+			d.Extra = append(d.Extra, "--initial-restore="+saveSnapshot(t, client), rootPasswordFlag(t, initial))
+			if row.reset {
 				d.Extra = append(d.Extra, reset)
 			}
 			loseDisks(t, d)
@@ -223,7 +225,8 @@ func TestWhichPasswordARestoredRootHas(t *testing.T) {
 			if _, err := connect(t, "", d).Get(bounded(t), "kept"); err == nil {
 				t.Error("a client without a user can read")
 			}
-			if testkit.AwaitLog(t, d, fmt.Sprint(`"initial-root":`, row.want == initial)); row.want != initial {
+			testkit.AwaitLog(t, d, fmt.Sprint(`"initial-root":`, row.want == initial))
+			if row.want != initial {
 				testkit.AwaitLog(t, d, "keeps its password")
 			}
 		})

@@ -89,7 +89,8 @@ func TestNobodyJoinsWhoCouldNotReadTheData(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			all := autoMembers(t, 2)
-			if row.prepare(t, all); row.user != "" {
+			row.prepare(t, all)
+			if row.user != "" {
 				giveFlags(all, rootPasswordFlag(t, password+"\r\n"))
 			}
 			listFirst(all, 1, all[0])

@@ -13,7 +13,8 @@ import (
 
 func wantExitCode(t *testing.T, d *process.Daemon, code int, text string) {
 	t.Helper()
-	if awaitExitWith(t, text, d); d.State().ExitCode() != code {
+	awaitExitWith(t, text, d)
+	if d.State().ExitCode() != code {
 		t.Errorf("%s has ended with %v, want %d", d.Name, d.State(), code)
 	}
 }

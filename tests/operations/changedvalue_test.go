@@ -84,7 +84,8 @@ func TestSoleMemberRefusesOnlyItsChangedValue(t *testing.T) {
 	events := client.Watch(bounded(t), "bad", clientv3.WithPrevKV())
 	swap, err := client.Txn(bounded(t)).If(clientv3.Compare(clientv3.Value("bad"), "=", scrubbedValue)).
 		Then(clientv3.OpPut("bad", "new")).Commit()
-	if check(t, err); !swap.Succeeded {
+	check(t, err)
+	if !swap.Succeeded {
 		t.Fatal("the compare has seen the changed value")
 	}
 	if got := <-events; len(got.Events) != 1 || got.Events[0].PrevKv != nil {
@@ -121,7 +122,8 @@ func TestChangedValueCanBeDeletedAndDisplacesNoBackup(t *testing.T) {
 
 	wantDataLoss(t, errOf(client.Delete(bounded(t), "bad", clientv3.WithPrevKV())), "bad")
 	left, err := client.Get(bounded(t), "bad")
-	if check(t, err); left.Count != 0 {
+	check(t, err)
+	if left.Count != 0 {
 		t.Fatal("the key was not deleted")
 	}
 	saved := strings.Count(d.Log(), "saved a scheduled backup")
@@ -135,7 +137,8 @@ func TestSnapshotWithAChangedKeyIsRefused(t *testing.T) {
 		d := testkit.StartMember(t)
 		client := connect(t, "", d)
 		put, err := client.Put(bounded(t), "original key", scrubbedValue)
-		if check(t, err); compacted {
+		check(t, err)
+		if compacted {
 			check(t, errOf(client.Compact(bounded(t), put.Header.Revision, clientv3.WithCompactPhysical())))
 		}
 		check(t, downloadSnapshot(bounded(t), client))

@@ -447,13 +447,15 @@ func TestClustersWithEqualIDsShareABackupDirectory(t *testing.T) {
 		}
 		var paths []string
 		eventually(t, func(context.Context) error {
-			if paths = backupsIn(t, dir, ""); len(paths) != len(foreign)+1 {
+			paths = backupsIn(t, dir, "")
+			if len(paths) != len(foreign)+1 {
 				return fmt.Errorf("the backups are %q, want %q and one more", paths, foreign)
 			}
 			return nil
 		})
 		check(t, d.Stop())
-		if paths = backupsIn(t, dir, ""); !slices.Equal(paths[:len(foreign)], foreign) {
+		paths = backupsIn(t, dir, "")
+		if !slices.Equal(paths[:len(foreign)], foreign) {
 			t.Fatalf("the backups are %q, want %q first", paths, foreign)
 		}
 		foreign, d.Program = paths, testkit.Sluice(t)

@@ -35,7 +35,8 @@ func TestSnapshotBeginsBeforeItsCheckButDamageLeavesNoUsableFile(t *testing.T) {
 		return errOf(d.Etcdctl(bounded(t), "", "--dial-timeout=1m", "--command-timeout=1m", "snapshot", "save", file))
 	}
 	sound, cut, refused := filepath.Join(dir, "sound"), filepath.Join(dir, "cut"), filepath.Join(dir, "refused")
-	if check(t, save(sound)); restores(sound) != 2 {
+	check(t, save(sound))
+	if restores(sound) != 2 {
 		t.Fatal("a sound snapshot was refused")
 	}
 

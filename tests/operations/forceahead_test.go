@@ -132,7 +132,8 @@ func (m *lastMember) wantAlone(t *testing.T) {
 		wantKeyNames(t, want, m.Daemon)
 		client, key := connect(t, "", m.Daemon), fmt.Sprint("new-", round)
 		list, err := client.MemberList(bounded(t))
-		if check(t, err); len(list.Members) != 1 {
+		check(t, err)
+		if len(list.Members) != 1 {
 			t.Fatalf("start %d has the members %v", round, list.Members)
 		}
 		check(t, errOf(client.Put(bounded(t), key, "v")))

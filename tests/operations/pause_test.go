@@ -38,7 +38,8 @@ func TestLeasesOutliveAPauseOfTheWholeCluster(t *testing.T) {
 			signal(syscall.SIGCONT)
 
 			left, err := client.TimeToLive(bounded(t), abandoned)
-			if check(t, err); left.TTL < 0 {
+			check(t, err)
+			if left.TTL < 0 {
 				t.Errorf("%d s are left after the pause", left.TTL)
 			}
 			check(t, errOf(client.KeepAliveOnce(bounded(t), renewed)))

@@ -64,7 +64,8 @@ func TestQuotaModeCompactsEarlyAndSparesAWatcherOnAFollower(t *testing.T) {
 	fillTo(72)
 	for events := 0; events < puts; {
 		response, err := stream.Recv()
-		if check(t, err); response.Canceled {
+		check(t, err)
+		if response.Canceled {
 			t.Fatalf("the watch was cancelled after %d of %d events: %v", events, puts, response)
 		}
 		events += len(response.Events)

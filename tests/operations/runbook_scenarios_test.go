@@ -102,7 +102,8 @@ func (o *operator) replaceByHand(d *process.Daemon, id string) {
 // addBack adds removed members to the healthy ones.
 func (o *operator) addBack(members ...*process.Daemon) {
 	for _, d := range members {
-		if d.Kill(); slices.Contains(d.Extra, auto) {
+		d.Kill()
+		if slices.Contains(d.Extra, auto) {
 			o.follow(replaceRunbook, 0, d, nil)
 		} else {
 			o.replaceByHand(d, "")
@@ -259,7 +260,8 @@ func recoverLostQuorum(t *testing.T, o *operator) {
 		check(t, d.Stop())
 		copied := &process.Daemon{Dir: t.TempDir()}
 		check(t, os.Rename(filepath.Join(d.Dir, "member.copy"), filepath.Join(copied.Dir, "member")))
-		if copied.Name, copied.Peer, copied.Client = d.Name, d.Peer, d.Client; rank(copied) != kept {
+		copied.Name, copied.Peer, copied.Client = d.Name, d.Peer, d.Client
+		if rank(copied) != kept {
 			t.Errorf("the copy of %s has rank %d, want %d", d.Name, rank(copied), kept)
 		}
 	}
@@ -392,7 +394,8 @@ func endNoSpace(t *testing.T, o *operator) {
 	}
 	shrinkAndDisarm := func() {
 		for ctx, n := bounded(t), 0; n < len(c.Members); {
-			if n = countShrunk(); n == 0 || ctx.Err() != nil {
+			n = countShrunk()
+			if n == 0 || ctx.Err() != nil {
 				t.Fatalf("%d databases have shrunk", n)
 			}
 		}

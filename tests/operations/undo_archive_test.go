@@ -97,7 +97,8 @@ func TestUnchangedSinceFindsCompactedDeletionsInTheArchive(t *testing.T) {
 	u.compact(last)
 	u.awaitArchived(from, last)
 	out := u.run(3, "revert", "--prefix=/a/", from, "--to-revision", target, "--unchanged-since", preview, "--apply")
-	if u.wantText(out, "Left /a/0001: it changed meanwhile"); strings.Contains(out, "compacted") {
+	u.wantText(out, "Left /a/0001: it changed meanwhile")
+	if strings.Contains(out, "compacted") {
 		t.Errorf("the archive has all deletions, but the output warns:\n%s", out)
 	}
 	u.wantState(map[string]string{"/a/0000": "old", "/first": "again"})

@@ -102,7 +102,8 @@ func (u undoTest) state() map[string]string {
 	check(u.T, err)
 	state := map[string]string{}
 	for _, kv := range response.Kvs {
-		if state[string(kv.Key)] = string(kv.Value); kv.Lease != 0 {
+		state[string(kv.Key)] = string(kv.Value)
+		if kv.Lease != 0 {
 			state[string(kv.Key)] += fmt.Sprint(" with lease ", kv.Lease)
 		}
 	}
@@ -414,7 +415,8 @@ func TestInterruptedRevertCanBeRepeated(t *testing.T) {
 			u.wantState(want)
 			rewritten, err := u.client.Txn(bounded(u.T)).
 				If(clientv3.Compare(clientv3.Version("/a/").WithPrefix(), "=", 1)).Commit()
-			if check(u.T, err); !rewritten.Succeeded {
+			check(u.T, err)
+			if !rewritten.Succeeded {
 				u.Error("the second run wrote keys that the first had reverted")
 			}
 		}

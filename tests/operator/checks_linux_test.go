@@ -161,7 +161,8 @@ func (o *operator) heldWrites() map[string]bool {
 func (o *operator) checkStillHeld(before map[string]bool) {
 	if soon(func() error {
 		after := o.heldWrites()
-		if maps.DeleteFunc(before, func(key string, _ bool) bool { return after[key] }); len(before) > 0 {
+		maps.DeleteFunc(before, func(key string, _ bool) bool { return after[key] })
+		if len(before) > 0 {
 			return errMissing
 		}
 		return nil

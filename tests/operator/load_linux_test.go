@@ -52,7 +52,8 @@ func newLoad(t *testing.T, s signal) *load {
 }
 
 func (l *load) include(m *machine) {
-	if l.machines = append(l.machines, m); l.cancel != nil {
+	l.machines = append(l.machines, m)
+	if l.cancel != nil {
 		l.resume()
 	}
 }

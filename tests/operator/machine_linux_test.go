@@ -142,7 +142,8 @@ func (m *machine) call(ctx context.Context, use func(context.Context, *clientv3.
 }
 
 func (m *machine) kill() {
-	if m.Kill(); m.started {
+	m.Kill()
+	if m.started {
 		m.logs += m.Log() + "\n\n"
 		m.RemoveSocket()
 		_ = m.notify.Close()

@@ -115,7 +115,8 @@ func (o *operator) chooseFlags() {
 }
 
 func (o *operator) saveLog(m *machine) {
-	if m.kill(); o.t.Failed() && *logs != "" && m.logs != "" {
+	m.kill()
+	if o.t.Failed() && *logs != "" && m.logs != "" {
 		o.check(os.MkdirAll(*logs, 0o700))
 		o.check(os.WriteFile(filepath.Join(*logs, filepath.Base(o.t.Name())+"-"+m.Name), []byte(m.logs), 0o600))
 	}
@@ -242,10 +243,12 @@ func (o *operator) makeSlip(s slip) {
 	o.say("slip: %s on %s", s.name, o.victim.Name)
 	o.readNotices()
 	o.undo = s.make(o, o.victim)
-	if o.slippedAt = time.Now(); s.atFounding {
+	o.slippedAt = time.Now()
+	if s.atFounding {
 		return
 	}
-	if o.await(o.victim); o.undo != nil && o.audit() {
+	o.await(o.victim)
+	if o.undo != nil && o.audit() {
 		o.correct() // the status has told the operator of missing data
 		o.settle()
 	}

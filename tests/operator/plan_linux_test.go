@@ -117,7 +117,8 @@ func (p plan) String() string {
 	text := fmt.Sprintf("%d voters, replica %t, standby %t, auth %t, archive %t, encrypted %t, backups %t, latest %t, "+
 		"signal %s", p.voters, p.replica, p.standby, p.auth, p.archive, p.encrypted, p.backups, p.latest, p.signal)
 	for _, s := range p.steps {
-		if text += "; "; s.slip != nil {
+		text += "; "
+		if s.slip != nil {
 			text += s.slip.name + ", then "
 		}
 		text += s.procedure.name
@@ -151,7 +152,8 @@ func TestHundredSeedsHaveEveryProcedureSlipAndSignal(t *testing.T) {
 	}
 	for _, name := range names {
 		n := strings.Count(strings.Join(plans, "\n"), name)
-		if t.Log(n, name); n == 0 {
+		t.Log(n, name)
+		if n == 0 {
 			t.Errorf("no plan has %q", name)
 		}
 	}

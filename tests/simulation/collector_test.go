@@ -94,7 +94,8 @@ func startTraced(t *testing.T, dir string, p plan, cfg tracing.Config) *tracedCl
 	}
 	t.Cleanup(running.Wait)
 	t.Cleanup(c.close)
-	if c.up(); c.err != nil {
+	c.up()
+	if c.err != nil {
 		t.Fatal(c.err)
 	}
 	time.Sleep(time.Second)

@@ -66,7 +66,8 @@ func (l *tracedLoad) run(ctx context.Context, conn *grpc.ClientConn, rng *rand.R
 		default:
 			_, _ = kv.Put(call, &pb.PutRequest{Key: key, Value: make([]byte, rng.IntN(2000))})
 		}
-		if l.calls.Add(1); time.Since(began) > slowAbove {
+		l.calls.Add(1)
+		if time.Since(began) > slowAbove {
 			l.slow.Add(1)
 		}
 		cancel()
@@ -128,7 +129,8 @@ func (c *tracedCluster) checkTraces(load *tracedLoad) {
 			roots++
 		}
 		if err := c.wholeOrMarked(trace); err != nil {
-			if broken++; broken > lostParts || !errors.Is(err, errPartLost) {
+			broken++
+			if broken > lostParts || !errors.Is(err, errPartLost) {
 				c.t.Fatalf("%v, with %d parts counted as lost:\n%v", err, lostParts, trace)
 			}
 		}

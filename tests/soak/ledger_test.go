@@ -50,7 +50,8 @@ func TestLedgerNoticesALostWrite(t *testing.T) {
 	if l.verify(stored[1:]) == nil {
 		t.Error("a lost key passes")
 	}
-	if l.write(ledgerKeys / ledgerBatch); len(l) != len(stored) || l.verify(stored) == nil {
+	l.write(ledgerKeys / ledgerBatch)
+	if len(l) != len(stored) || l.verify(stored) == nil {
 		t.Error("a lost overwrite passes")
 	}
 }

@@ -114,7 +114,8 @@ func (l *load) verifyMembers() error {
 			if err != nil {
 				return err
 			}
-			if hashes, revision = append(hashes, h), h.HashRevision; h.CompactRevision != hashes[0].CompactRevision {
+			hashes, revision = append(hashes, h), h.HashRevision
+			if h.CompactRevision != hashes[0].CompactRevision {
 				return fmt.Errorf("the compacted revisions differ: %v", hashes)
 			}
 		}

@@ -113,7 +113,8 @@ func (s *sampler) save(kind string, content []byte) {
 func (s *sampler) meanAnonymousMiB(end time.Time) (float64, error) {
 	for sum, n := 0.0, 1.0; ; n++ {
 		mib, err := anonymousMiB(s.survivor.PID())
-		if sum += mib; err != nil || !time.Now().Before(end) {
+		sum += mib
+		if err != nil || !time.Now().Before(end) {
 			return sum / n, err
 		}
 		time.Sleep(min(time.Second, time.Until(end)))

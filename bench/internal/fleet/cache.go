@@ -28,7 +28,8 @@ type watchCache struct {
 func (c *watchCache) advance(revision int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.revision = max(c.revision, revision); c.advanced != nil {
+	c.revision = max(c.revision, revision)
+	if c.advanced != nil {
 		close(c.advanced)
 		c.advanced = nil
 	}

@@ -55,7 +55,8 @@ func (s *store) resize(ctx context.Context, m Model, done *atomic.Int64, observe
 		}
 		writers.Wait()
 		err := context.Cause(writing)
-		if stop(nil); err != nil {
+		stop(nil)
+		if err != nil {
 			return err
 		}
 		s.objects[r] = s.objects[r][:want]

@@ -33,11 +33,13 @@ func (t *trial) list(ctx context.Context, apiServer int, r Resource, revision in
 		call, cancel := context.WithTimeout(ctx, t.pageTimeout())
 		request := &pb.RangeRequest{Key: from, RangeEnd: end, Limit: pageKeys, Revision: revision}
 		err := t.store.conn(apiServer, r).Invoke(call, pb.KV_Range_FullMethodName, request, &p, t.store.options...)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return fmt.Errorf("list the %s: %w", r, rpctypes.Error(err))
 		}
 		t.recorder.page(time.Since(began))
-		if listed += p.keys; count < 0 {
+		listed += p.keys
+		if count < 0 {
 			count = p.count
 		}
 		if !p.more || p.keys == 0 {

@@ -57,10 +57,12 @@ func (o *Options) Register(f *flags.Set) (finish func() error) {
 	phases := f.String("phases", "", "fleet: run only these comma-separated `phases` after fill and steady: "+
 		strings.Join(known[1:], ", "))
 	return func() (err error) {
-		if o.Phases = PhaseNames(); f.Given("phases") {
+		o.Phases = PhaseNames()
+		if f.Given("phases") {
 			o.Phases = strings.Split(*phases, ",")
 		}
-		if o.Nodes, o.Search = *start, *nodes == "max"; !o.Search {
+		o.Nodes, o.Search = *start, *nodes == "max"
+		if !o.Search {
 			o.Nodes, err = strconv.Atoi(*nodes)
 		}
 		switch outside := o.Nodes < 1 || o.Nodes > NodesMax; {

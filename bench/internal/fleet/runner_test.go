@@ -18,7 +18,8 @@ func TestRunningClusterIsCompactedOnlyOnRequest(t *testing.T) {
 	if compacts() || !errors.Is(err, errForeign) {
 		t.Errorf("without --compact: the phase runs: %t, and a compaction gives %v", compacts(), err)
 	}
-	if o.Compact = true; !compacts() {
+	o.Compact = true
+	if !compacts() {
 		t.Error("--compact does not add the phase")
 	}
 }

@@ -30,7 +30,8 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	at := cursor{rest: data}
-	if s.scan(&at, uint64(data.Len())); at.malformed {
+	s.scan(&at, uint64(data.Len()))
+	if at.malformed {
 		return errMalformed
 	}
 	return nil
@@ -79,7 +80,8 @@ func (c *cursor) varint() (v uint64) {
 		if b == nil {
 			break
 		}
-		if v |= uint64(b[0]&0x7f) << shift; b[0] < 0x80 {
+		v |= uint64(b[0]&0x7f) << shift
+		if b[0] < 0x80 {
 			return v
 		}
 	}

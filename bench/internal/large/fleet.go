@@ -42,17 +42,11 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 	if err := c.parse(f, args); err != nil {
 		return err
 	}
-	switch err := validate(); {
-	case err != nil:
+	if err := validate(); err != nil {
 		return err
-	case *count < 1:
-		return errors.New("--members must be at least 1")
-	case o.History < 0 || o.History > fleet.Period:
-		return fmt.Errorf("--history must be between 0 and %v", fleet.Period)
-	case f.Given("etcd-start-nodes") && (!o.Search || *etcdStart < 1 || *etcdStart > fleet.NodesMax):
-		return fmt.Errorf("--etcd-start-nodes requires --nodes max, and a number from 1 to %d", fleet.NodesMax)
-	case f.Given("stop-nodes") && (!o.Search || o.StopNodes < 1):
-		return errors.New("--stop-nodes requires --nodes max, and a number above 0")
+	}
+	if err := checkFleetFlags(f, o, *count, *etcdStart); err != nil {
+		return err
 	}
 	if o.Search && !f.Given("period") {
 		o.Period = searchPeriod
@@ -75,7 +69,8 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 			return mountErr
 		}
 		defer func() { err = errors.Join(err, v.Unmount()) }()
-		if c.volumes, load = v, load+", modelled "+*profile+" volumes"; !f.Given("history") {
+		c.volumes, load = v, load+", modelled "+*profile+" volumes"
+		if !f.Given("history") {
 			o.History = fleet.Period
 		}
 	}
@@ -94,15 +89,34 @@ func (c *comparison) fleet(ctx context.Context, args []string) (err error) {
 		result.Draw(&report, server.Name+": ")
 		return run{Figures: append(result.Figures(), result.DiskFigures(o.Phases)...), Fleet: result}, nil
 	})
+	return errors.Join(err, c.finishFleet(&report, *file))
+}
+
+func checkFleetFlags(f *flags.Set, o fleet.Options, count, etcdStart int) error {
+	switch {
+	case count < 1:
+		return errors.New("--members must be at least 1")
+	case o.History < 0 || o.History > fleet.Period:
+		return fmt.Errorf("--history must be between 0 and %v", fleet.Period)
+	case f.Given("etcd-start-nodes") && (!o.Search || etcdStart < 1 || etcdStart > fleet.NodesMax):
+		return fmt.Errorf("--etcd-start-nodes requires --nodes max, and a number from 1 to %d", fleet.NodesMax)
+	case f.Given("stop-nodes") && (!o.Search || o.StopNodes < 1):
+		return errors.New("--stop-nodes requires --nodes max, and a number above 0")
+	}
+	return nil
+}
+
+// finishFleet prints each run's verdict, and stores the report unless no run has ended.
+func (c *comparison) finishFleet(report *page.Page, file string) error {
 	for _, r := range c.results.Runs {
 		c.out.Linef("%s: %s", r.Server, r.Fleet.Verdict())
 	}
 	if len(c.results.Runs) == 0 {
-		return err
+		return nil
 	}
 	report.Section("Comparison")
 	report.Table("Ratios", ratios(c.results.Runs))
-	return errors.Join(err, report.Store(*file))
+	return report.Store(file)
 }
 
 func (c *comparison) runFleet(
@@ -113,7 +127,8 @@ func (c *comparison) runFleet(
 		return nil, err
 	}
 	result, err := r.Run(ctx, func(t *fleet.Trial) {
-		if c.progress.Clear(); o.Search {
+		c.progress.Clear()
+		if o.Search {
 			c.out.Linef("%s", t.Verdict())
 		}
 	})

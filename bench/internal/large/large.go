@@ -120,7 +120,8 @@ func (c *comparison) each(ctx context.Context, load string, measure func(probe.S
 		for _, server := range order {
 			c.out.Linef("\n%s, run %d of %d", server.Name, pair+1, c.pairs)
 			r, runErr := measure(server)
-			if c.progress.Clear(); ctx.Err() != nil {
+			c.progress.Clear()
+			if ctx.Err() != nil {
 				return ctx.Err()
 			}
 			if runErr != nil {

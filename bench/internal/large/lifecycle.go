@@ -144,7 +144,8 @@ func replaceByHand(ctx context.Context, c *scenario.Cluster, d *process.Daemon) 
 	usual := d.Extra
 	d.Extra = slices.Concat(usual, []string{"--initial-cluster-state=existing"})
 	err = d.Spawn()
-	if d.Extra = usual; err != nil {
+	d.Extra = usual
+	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)

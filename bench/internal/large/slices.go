@@ -52,7 +52,8 @@ func (s series) quantile(q float64) float64 {
 
 // tailRatio is paired.TailRatio, or NaN if either server has no p99.
 func tailRatio(over, under series) (ratio, low, high float64) {
-	if ratio = over.quantile(0.99) / under.quantile(0.99); math.IsNaN(ratio) {
+	ratio = over.quantile(0.99) / under.quantile(0.99)
+	if math.IsNaN(ratio) {
 		return ratio, ratio, ratio
 	}
 	return paired.TailRatio(over.latencies(), under.latencies())

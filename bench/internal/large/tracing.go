@@ -70,7 +70,8 @@ func (c *comparison) tracing(ctx context.Context, args []string) error {
 	for _, order := range paired.Rounds(c.pairs, servers...) {
 		for _, server := range order {
 			results, err := c.runTracing(ctx, server, sink, loads, *duration)
-			if c.progress.Clear(); err != nil {
+			c.progress.Clear()
+			if err != nil {
 				return fmt.Errorf("%s: %w", server.Name, err)
 			}
 			record := run{Server: server.Name, Flags: server.Flags}

@@ -132,7 +132,8 @@ func (j *Job) Run(seed uint64) (Result, error) {
 	// The wait for a lost member's last requests to time out is not part of the run.
 	elapsed := max(j.answered, min(time.Since(j.began), j.spec.Duration))
 	result := Result{Ops: j.responses.Count(), Failed: j.failed, Elapsed: elapsed, Latency: &j.responses}
-	if result.Seconds = seconds(); result.Ops == 0 {
+	result.Seconds = seconds()
+	if result.Ops == 0 {
 		j.stop(cmp.Or(j.failure, errors.New("no operation began in time")))
 	}
 	result.Mean = j.waited / time.Duration(max(1, j.responses.Count()))

@@ -38,7 +38,8 @@ func TestFixedRateChargesAStallToEveryDelayedOperation(t *testing.T) {
 		began := time.Now()
 		var sent []int64
 		j.operate = func(context.Context, *clientv3.Client, *rand.Rand, time.Time) error {
-			if sent = append(sent, time.Since(began).Milliseconds()); len(sent) == 1 {
+			sent = append(sent, time.Since(began).Milliseconds())
+			if len(sent) == 1 {
 				time.Sleep(350 * time.Millisecond)
 			}
 			return nil

@@ -38,7 +38,8 @@ func (j *Job) countSeconds() (stop func() []Second) {
 			End: to.Seconds(), Rate: float64(w.latency.Count()) / (to - from).Seconds(), Failed: w.failed,
 			P50: float64(w.latency.Quantile(0.5)) / 1000, P99: float64(w.latency.Quantile(0.99)) / 1000,
 		}
-		if all, from = append(all, s), to; j.EachSecond != nil {
+		all, from = append(all, s), to
+		if j.EachSecond != nil {
 			j.EachSecond(s)
 		}
 	}

@@ -69,7 +69,8 @@ func parse(h host.Host, args []string) (options, error) {
 		if err != nil || u.Hostname() == "" || u.Port() == "" || len(u.Path) > 1 {
 			return o, fmt.Errorf("invalid --jaeger address %q: expected HOST:PORT, such as 127.0.0.1:4317", o.jaeger)
 		}
-		if o.jaeger = u.Host; u.Port() == jaegerPagePort {
+		o.jaeger = u.Host
+		if u.Port() == jaegerPagePort {
 			return o, errors.New("16686 is the port of Jaeger's web page; --jaeger needs its OTLP port, usually 4317")
 		}
 	}

@@ -117,7 +117,8 @@ func drawBreakdowns(p *page.Page, labels []string, runs []Run) {
 	for i, r := range runs {
 		row := page.Bar{Label: labels[i], Text: "no steps", Segments: segments(r.Parts...)}
 		for _, part := range r.Parts {
-			if row.Text = page.Duration(r.Mean); part.total() >= r.Mean/200 { // a smaller one is not visible
+			row.Text = page.Duration(r.Mean)
+			if part.total() >= r.Mean/200 { // a smaller one is not visible
 				names = append(names, part.Name)
 			}
 		}
@@ -127,7 +128,8 @@ func drawBreakdowns(p *page.Page, labels []string, runs []Run) {
 	for _, name := range slices.Compact(names) {
 		b.Legend = append(b.Legend, page.Segment{Name: name, Color: Part{Name: name}.color()})
 	}
-	if b.Legend = append(b.Legend, stateLegend[0]); len(names) > 0 {
+	b.Legend = append(b.Legend, stateLegend[0])
+	if len(names) > 0 {
 		p.Bars(b)
 	}
 }

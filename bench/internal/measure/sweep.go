@@ -88,7 +88,8 @@ func parseSweep(h host.Host, args []string) (*sweepOptions, error) {
 	if err == nil {
 		err = finish()
 	}
-	if o.defaulted = len(o.axes) == 0; err == nil && o.defaulted {
+	o.defaulted = len(o.axes) == 0
+	if err == nil && o.defaulted {
 		err = addAxis(defaultAxis)
 	}
 	switch {

@@ -29,7 +29,8 @@ func lastWords(log string) string {
 	for line := range strings.Lines(log) {
 		var entry struct{ Level, Msg, Error string }
 		if err := json.Unmarshal([]byte(line), &entry); err != nil {
-			if line = strings.TrimSpace(line); line != "" && !strings.HasSuffix(line, "}") {
+			line = strings.TrimSpace(line)
+			if line != "" && !strings.HasSuffix(line, "}") {
 				return ": " + line
 			}
 		} else if !slices.Contains([]string{"debug", "info"}, entry.Level) {

@@ -91,7 +91,8 @@ func (r *reader) run(ctx context.Context, url string, created chan<- struct{}) e
 
 // Message implements lean.Handler.
 func (r *reader) Message(s *lean.Stream, msg []byte) error {
-	if r.messages++; s.Tag != r.streams-1 {
+	r.messages++
+	if s.Tag != r.streams-1 {
 		return nil
 	}
 	var response pb.WatchResponse

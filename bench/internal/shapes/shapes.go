@@ -105,8 +105,11 @@ func Run(ctx context.Context, h host.Host, args []string) error {
 		if err != nil {
 			failures = errors.Join(failures, fmt.Errorf("%s: %w", s.Name, err))
 			failed++
-		} else if r.print(table); len(r.marks()) > 0 {
-			marked++
+		} else {
+			r.print(table)
+			if len(r.marks()) > 0 {
+				marked++
+			}
 		}
 		if ctx.Err() != nil || table.Err != nil {
 			return errors.Join(failures, table.Err)

@@ -117,7 +117,8 @@ func (c *Catalog) Ranges() (ranges []Range) {
 			continue
 		}
 		r := &ranges[n-1]
-		if r.Bases++; ch.End().Index > r.Last.Index {
+		r.Bases++
+		if ch.End().Index > r.Last.Index {
 			r.Last = ch.End()
 		}
 	}

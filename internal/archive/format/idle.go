@@ -64,7 +64,8 @@ func Stopped(records []Idle, end Point) (at time.Time, ok bool) {
 			return time.Time{}, false
 		}
 		if r.IsStop() && r.follows(end) && !r.Time.Before(running) {
-			if stopped[r.Member], voters = true, max(voters, r.Voters); r.Time.After(at) {
+			stopped[r.Member], voters = true, max(voters, r.Voters)
+			if r.Time.After(at) {
 				at = r.Time
 			}
 		}

@@ -144,7 +144,8 @@ func (d *Decoder) decompress(payload *bufio.Reader, objectBytes int) (content Co
 	}
 	data := bytes.NewBuffer(make([]byte, 0, objectBytes+bytes.MinRead))
 	_, err = data.ReadFrom(io.LimitReader(d.decompressor, contentBytesMax+1))
-	if content.Data = data.Bytes(); len(content.Data) > contentBytesMax {
+	content.Data = data.Bytes()
+	if len(content.Data) > contentBytesMax {
 		return Content{}, errors.New("its content is too large")
 	}
 	return content, err

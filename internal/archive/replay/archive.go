@@ -94,7 +94,8 @@ func readIdentities(file string) (identities []age.Identity, err error) {
 		return nil, err
 	}
 	for i, line := range strings.Split(text, "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		parsed, err := age.ParseIdentities(strings.NewReader(line))
@@ -142,7 +143,8 @@ func (a *archive) findHistories(ctx context.Context) error {
 		for _, dir := range []string{format.PartDir, format.LogDir} {
 			if objects == 0 {
 				others, err := a.list(ctx, path.Join(name, dir), store.Span{})
-				if objects = len(others); err != nil {
+				objects = len(others)
+				if err != nil {
 					return err
 				}
 			}

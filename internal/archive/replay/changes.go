@@ -104,7 +104,8 @@ func (h *history) listWindow(ctx context.Context, w Window) (first int, to goal,
 	if err := h.list(ctx, first, max(first, last)+2); err != nil {
 		return 0, to, err
 	}
-	if to = noGoal; w.ToRevision > 0 {
+	to = noGoal
+	if w.ToRevision > 0 {
 		to.revision = w.ToRevision
 	}
 	if !w.Until.IsZero() { // up to the segment after the last one that ends in time

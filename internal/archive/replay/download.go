@@ -137,7 +137,8 @@ func (a *archive) fetchAll(ctx context.Context, count, ahead int, name func(int)
 			}
 			d := <-inflight[0]
 			limit = min(ahead, limit+1, max(bytesAheadMax/(len(d.object)+1), 2))
-			if inflight = inflight[1:]; !yield(i, d) {
+			inflight = inflight[1:]
+			if !yield(i, d) {
 				return
 			}
 		}

@@ -48,7 +48,8 @@ func (s *search) afterEnd(ctx context.Context, short *ShortError) error {
 			return err
 		}
 		records = slices.DeleteFunc(records, func(r format.Idle) bool { return !s.moment().plausible(r.Time) })
-		if short.idleUntil = format.IdleUntil(records, end); polls == 0 {
+		short.idleUntil = format.IdleUntil(records, end)
+		if polls == 0 {
 			first = short.idleUntil
 		}
 		// A record from after the restore began also settles a time in the future.

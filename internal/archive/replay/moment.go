@@ -169,7 +169,8 @@ func (s *search) around(
 		}
 		for _, g := range groups {
 			p := format.Point{Position: format.PositionOf(g.Entries[len(g.Entries)-1]), Revision: g.Revision, Time: g.Time}
-			if p.ApplyVersion = segment.ApplyVersion; p.Index > chain.Base.Index {
+			p.ApplyVersion = segment.ApplyVersion
+			if p.Index > chain.Base.Index {
 				points = append(points, timed{p, g.Doubt})
 			}
 		}

@@ -101,7 +101,8 @@ func (s *search) window() (first, last int) {
 	first = s.lastBase(func(b format.Base) bool { return precedes(b) && s.usable(b) })
 	last = s.lastBase(precedes)
 	for later := 0; later < 2 && last < len(s.bases); { // a segment can run past the next base
-		if last++; last < len(s.bases) && (t.Time.IsZero() || m.plausible(s.bases[last].Time)) {
+		last++
+		if last < len(s.bases) && (t.Time.IsZero() || m.plausible(s.bases[last].Time)) {
 			later++
 		}
 	}

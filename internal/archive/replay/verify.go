@@ -97,7 +97,8 @@ func (v *verifier) run(ctx context.Context, since time.Time) error {
 			return verdict.Err
 		}
 		if verdict.Last.Index == 0 {
-			if verdict.First = (format.Point{}); isBroken {
+			verdict.First = (format.Point{})
+			if isBroken {
 				broken.last = lastBefore(v.catalog, base.Index)
 			}
 		}
@@ -124,10 +125,12 @@ func (v *verifier) chain(ctx context.Context, i int) (format.Point, error) {
 		states = append(states, state{m.point, digest, f.LeaseTTLMin})
 		return err
 	}})
-	if v.later = (state{}); len(states) == 0 {
+	v.later = (state{})
+	if len(states) == 0 {
 		return format.Point{}, err
 	}
-	if v.later = states[0]; err != nil {
+	v.later = states[0]
+	if err != nil {
 		return last, err
 	}
 	if _, err := dbcheck.Check(ctx, v.file, dbcheck.Options{Trailer: dbcheck.IgnoreTrailer}); err != nil {

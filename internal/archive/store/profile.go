@@ -18,7 +18,8 @@ import (
 type setting struct{ value, source string }
 
 func given(value, source string) setting {
-	if value = trim(value); value == "" {
+	value = trim(value)
+	if value == "" {
 		return setting{}
 	}
 	return setting{value, source}

@@ -41,11 +41,13 @@ func TestUnusableKeysAreExplained(t *testing.T) {
 	} {
 		home, source := isolate(t), keySource{}
 		writeFile(t, home+"/.aws/config", plainKeys) // must not stand in
-		if t.Setenv(c.variable, c.value); c.file != "" {
+		t.Setenv(c.variable, c.value)
+		if c.file != "" {
 			source.flag = writeFile(t, home+"/keys", c.file)
 		}
 		_, err := source.Retrieve()
-		if wantError(t, err, c.want); !Permanent(err) {
+		wantError(t, err, c.want)
+		if !Permanent(err) {
 			t.Errorf("%v is not permanent", err)
 		}
 	}

@@ -173,7 +173,8 @@ func (s *s3) List(ctx context.Context, dir string, within Span) (names []string,
 			} else if name > within.After {
 				beyond++
 			}
-			if previous, sorted = name, sorted && name > previous; sorted && beyond >= beyondMax {
+			previous, sorted = name, sorted && name > previous
+			if sorted && beyond >= beyondMax {
 				break
 			}
 		}

@@ -58,7 +58,8 @@ func TestMissingBucketIsNotAMissingObject(t *testing.T) {
 			return true
 		}
 		for _, err := range tryAll(t, s) {
-			if wantError(t, err, "bucket does not exist"); !Permanent(err) || errors.Is(err, ErrNotFound) {
+			wantError(t, err, "bucket does not exist")
+			if !Permanent(err) || errors.Is(err, ErrNotFound) {
 				t.Errorf("%v is classified wrongly", err)
 			}
 		}
@@ -115,7 +116,8 @@ func TestPageOfAProxyIsNotAMissingObject(t *testing.T) {
 		}
 		_, err := s.Get(t.Context(), "x")
 		for _, err := range []error{err, s.Delete(t.Context(), "x")} {
-			if wantError(t, err, "not from an S3 server"); Permanent(err) {
+			wantError(t, err, "not from an S3 server")
+			if Permanent(err) {
 				t.Errorf("%v is not retried", err)
 			}
 		}
@@ -237,7 +239,10 @@ func TestPrivateCAIsTrustedOrTheCauseIsNamed(t *testing.T) {
 		must(t, err)
 		if err = s.Put(t.Context(), "x", nil); c.want == "" {
 			must(t, err)
-		} else if wantError(t, err, c.want); !Permanent(err) {
+			continue
+		}
+		wantError(t, err, c.want)
+		if !Permanent(err) {
 			t.Errorf("%v is not permanent", err)
 		}
 	}

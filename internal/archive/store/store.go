@@ -67,7 +67,8 @@ func Open(l Location) (Store, error) {
 func readObject(r io.Reader, size int64) ([]byte, error) {
 	if size < 0 {
 		data, err := io.ReadAll(io.LimitReader(r, objectBytesMax+1))
-		if size = int64(len(data)); size <= objectBytesMax {
+		size = int64(len(data))
+		if size <= objectBytesMax {
 			return data, err
 		}
 	}

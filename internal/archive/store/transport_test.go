@@ -127,7 +127,8 @@ func TestSecondUploadIsNotBrokenOffWhileItMoves(t *testing.T) {
 			}
 			return false
 		}
-		if must(t, s.Put(t.Context(), "x", make([]byte, 300_000))); !complete.Load() {
+		must(t, s.Put(t.Context(), "x", make([]byte, 300_000)))
+		if !complete.Load() {
 			t.Error("the second upload was cut off")
 		}
 	})

@@ -55,7 +55,8 @@ func TestAdvanceReturnsAfterTheWorkOfTheSameInstant(t *testing.T) {
 		for range 100 {
 			done := false
 			time.AfterFunc(time.Second, func() { done = true })
-			if wait.Advance(time.Second); !done {
+			wait.Advance(time.Second)
+			if !done {
 				t.Fatal("the timer's function has not run")
 			}
 		}

@@ -93,7 +93,8 @@ func TestAPeerThatRespondsWithoutAConnectionIsLacking(t *testing.T) {
 		lacks     int
 	}{{false, 0}, {false, 1}, {true, 0}, {false, 0}} {
 		network.connected = step.connected
-		if b.poll(t.Context(), []members.Member{{ID: 2}}); len(b.Local().Lacks) != step.lacks {
+		b.poll(t.Context(), []members.Member{{ID: 2}})
+		if len(b.Local().Lacks) != step.lacks {
 			t.Errorf("poll %d: %+v", i, b.Local())
 		}
 	}

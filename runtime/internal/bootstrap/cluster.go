@@ -57,7 +57,8 @@ type initialCluster struct {
 func parseInitialCluster(text, token string) (initialCluster, error) {
 	byName := map[string][]string{}
 	for _, part := range strings.Split(text, ",") {
-		if part = strings.TrimSpace(part); part == "" {
+		part = strings.TrimSpace(part)
+		if part == "" {
 			continue
 		}
 		name, u, ok := strings.Cut(part, "=")

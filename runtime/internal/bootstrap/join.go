@@ -183,7 +183,8 @@ func (c *Config) checkJoinable(ctx context.Context, f identity) error {
 		if v.Err != nil || err != nil { // not_decided is not a version
 			continue
 		}
-		if cluster = cluster.Release(); cluster.Less(low) || high.Less(cluster) {
+		cluster = cluster.Release()
+		if cluster.Less(low) || high.Less(cluster) {
 			c.Logger.Warn("cluster version of remote member is not compatible; leaving local member",
 				zap.String("remote-member-id", remote.Hex(v.ID)),
 				zap.String("remote-member-cluster-version", v.Cluster),

@@ -89,7 +89,8 @@ func (d *Directory) refuse(reason string, v2 v2Traces) *Refusal {
 func (d *Directory) cluster() (list []members.Member, self members.Member) {
 	self = members.Member{ID: d.log.Contents.Metadata.NodeID}
 	isSelf := func(m members.Member) bool { return m.ID == self.ID }
-	if list = d.loggedMembers(max(d.log.Contents.HardState.Commit, d.db.index)); !slices.ContainsFunc(list, isSelf) {
+	list = d.loggedMembers(max(d.log.Contents.HardState.Commit, d.db.index))
+	if !slices.ContainsFunc(list, isSelf) {
 		list = append(list, self)
 	}
 	for i, m := range list {

@@ -33,7 +33,8 @@ type examiner struct{ evidence }
 // diagnosis: the member is running, a file is not accessible, a newer release wrote it, or there is no member.
 func Examine(ctx context.Context, c bootstrap.Config) (Report, error) {
 	e := examiner{evidence{paths: pathsOf(c)}}
-	if e.restoring = restore.CheckFinished(c.DataDir); e.restoring != nil {
+	e.restoring = restore.CheckFinished(c.DataDir)
+	if e.restoring != nil {
 		return diagnose(e.evidence), nil
 	}
 	snaps := snap.Open(snap.Config{Path: c.SnapDir})
@@ -136,7 +137,8 @@ func (e *examiner) compare(ctx context.Context, c bootstrap.Config, snaps *snap.
 		if received.sound() && received.facts.Index < start {
 			received.damage = fmt.Errorf("it ends at entry %d", received.facts.Index)
 		}
-		if e.received = &received; received.sound() {
+		e.received = &received
+		if received.sound() {
 			e.history = c.CheckReceived(log, received.facts)
 			e.superseded = e.db.damage != nil && opensBefore(e.db.path, start)
 		}

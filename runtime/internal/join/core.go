@@ -155,7 +155,8 @@ func (c *core) apply(views []response, empty []string) step {
 		wait.detail = "There is " + err.Error()
 		return wait
 	}
-	if c.self.Cluster = best.Cluster; len(entry.ClientURLs) > 0 {
+	c.self.Cluster = best.Cluster
+	if len(entry.ClientURLs) > 0 {
 		c.replaces = best.Cluster
 	}
 	switch {

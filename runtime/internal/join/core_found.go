@@ -124,7 +124,8 @@ func firstMembers(all []applicant) (list []members.Member) {
 	for _, a := range all {
 		m := members.Member{ID: a.ID, Name: a.Name, PeerURLs: a.PeerURLs, IsLearner: a.Role != "" && all[0].Role == ""}
 		if m.IsLearner {
-			if room--; room < 0 {
+			room--
+			if room < 0 {
 				continue
 			}
 		}

@@ -82,7 +82,8 @@ type Seeker struct {
 // Seek is bootstrap.Config.Seek. It returns an error only for a problem of this member's own settings or files.
 func (s *Seeker) Seek(ctx context.Context, previous bootstrap.Place) (place bootstrap.Place, err error) {
 	defer func() {
-		if s.record.Store(nil); place.Database == "" {
+		s.record.Store(nil)
+		if place.Database == "" {
 			err = errors.Join(err, os.RemoveAll(s.Storage.StagingDir()))
 		}
 	}()

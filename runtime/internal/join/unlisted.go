@@ -25,7 +25,8 @@ func Unlisted(initialCluster string, voters []members.Member, down func(id uint6
 			continue
 		}
 		id := text.Hex(m.ID)
-		if missing = append(missing, cmp.Or(m.Name, id)); down(m.ID) {
+		missing = append(missing, cmp.Or(m.Name, id))
+		if down(m.ID) {
 			found = append(found, condition.Unlisted.Warn("%s is down and not in --initial-cluster, but still counts as "+
 				"a voter. If the cluster was made smaller, remove it; without a quorum, start it again first.",
 				cmp.Or(m.Name, id)).Run("etcdctl member remove "+id))

@@ -113,8 +113,11 @@ func (s *stepDown) attempt(ctx context.Context, term uint64, why reason, index u
 	err := s.transferOnce(ctx, term, next.id)
 	if err == nil {
 		s.failures = 0
-	} else if s.failures++; ctx.Err() == nil {
-		log.Warn("leadership transfer failed", zap.Error(err))
+	} else {
+		s.failures++
+		if ctx.Err() == nil {
+			log.Warn("leadership transfer failed", zap.Error(err))
+		}
 	}
 	if err != nil || why != becauseFenced { // a fenced leader renews no leases, so it never waits after a success
 		s.attempts.record(s.env.Election, transferPauseMax)

@@ -150,7 +150,8 @@ func (l *leader) run(t *testing.T, d time.Duration) (c *Controller) {
 
 // firstSuccessor returns the target of the first transfer within a minute, or 0.
 func (l *leader) firstSuccessor(t *testing.T) uint64 {
-	if l.run(t, time.Minute); len(l.successors) == 0 {
+	l.run(t, time.Minute)
+	if len(l.successors) == 0 {
 		return 0
 	}
 	return l.successors[0]
@@ -215,7 +216,8 @@ func TestUnfitLeaderChoosesTheFittestSuccessor(t *testing.T) {
 // Such a successor hands back as soon as it can, which is only worth it if the leader's disk hangs.
 func TestOnlyAHungLeaderYieldsToACriticalVolume(t *testing.T) {
 	l := leader{own: slowDisk, peers: []time.Duration{0, 0}, announced: []condition{criticalSpace, criticalSpace}}
-	if l.run(t, 15*time.Second); len(l.transfers) == 0 || l.transfers[0] < hungElections*time.Second {
+	l.run(t, 15*time.Second)
+	if len(l.transfers) == 0 || l.transfers[0] < hungElections*time.Second {
 		t.Errorf("transfers after %v", l.transfers)
 	}
 }

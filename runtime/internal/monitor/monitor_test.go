@@ -47,7 +47,8 @@ func TestProcessPauseIsNotADiskStall(t *testing.T) {
 	}
 	var observed time.Duration
 	for write := interval; write <= 2*limit; write += interval {
-		if observed = observedStall(observed, write, interval); observed != write {
+		observed = observedStall(observed, write, interval)
+		if observed != write {
 			t.Fatalf("a write stalled for %v counts as %v", write, observed)
 		}
 	}

@@ -117,7 +117,8 @@ func (m *Versions) lowestVersion(ctx context.Context) (lowest members.Version, a
 				zap.String("remote-member-id", remote.Hex(v.ID)), zap.NamedError("error", v.Err))
 			return members.Version{}, false
 		}
-		if server = server.Release(); server.Less(lowest) {
+		server = server.Release()
+		if server.Less(lowest) {
 			lowest = server
 		}
 	}

@@ -23,7 +23,8 @@ func TestANoticeStandsForADayInItsOwnCluster(t *testing.T) {
 		if len(own.List()) != 1 || len(other.List()) != 0 {
 			t.Errorf("its cluster shows %v, and another %v", own.List(), other.List())
 		}
-		if wait.Advance(time.Second); len(own.List()) != 0 {
+		wait.Advance(time.Second)
+		if len(own.List()) != 0 {
 			t.Errorf("after a day, it shows %v", own.List())
 		}
 	})

@@ -236,7 +236,8 @@ func (g *Guard) measure(op wire.RequestOp, claims []claim) []claim {
 		}
 		for i := range claims {
 			c := &claims[i]
-			if c.growth, _ = growthOf(view.KV, c.span, op, nil); c.gross != (amount{}) {
+			c.growth, _ = growthOf(view.KV, c.span, op, nil)
+			if c.gross != (amount{}) {
 				c.used = c.span.live(view.KV)
 			}
 		}

@@ -183,7 +183,8 @@ func TestOnlyWritesThatGrowAPrefixBeyondItsQuotaAreRefused(t *testing.T) {
 	} {
 		m := newCluster(t, 0).member("")
 		m.admits(txn(put("a/1", 100), put("a/2", 100), put("b/1", 1)))
-		if m.tune(c.rules); m.admits(c.op) != c.admitted {
+		m.tune(c.rules)
+		if m.admits(c.op) != c.admitted {
 			t.Errorf("%s: want admitted to be %v", name, c.admitted)
 		}
 	}

@@ -42,7 +42,8 @@ func TestKubernetesCanMarkObjectsForDeletionAboveAQuota(t *testing.T) {
 		store := newCluster(t, 0)
 		m := store.member("")
 		m.admits(txn(put("a/1", 100), put("a/2", 100)))
-		if m.tune("prefix=a/:keys-max=1,bytes-max=10"); m.admits(c.op) != c.admitted {
+		m.tune("prefix=a/:keys-max=1,bytes-max=10")
+		if m.admits(c.op) != c.admitted {
 			t.Errorf("%s: want admitted to be %v", name, c.admitted)
 		}
 		if keys := store.used("a/").keys; keys != 2 {

@@ -117,7 +117,8 @@ func interrupt(t *testing.T, cfg Config, renames int) (_ *target, failed bool) {
 	_, err = cfg.build(t.Context(), target, cluster, facts)
 	check(t, err)
 	err = target.commit(func(from, to string) error {
-		if renames--; renames < 0 {
+		renames--
+		if renames < 0 {
 			return syscall.EIO
 		}
 		return os.Rename(from, to)
@@ -145,7 +146,8 @@ func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 				create(t, layout.prepared...)
 				before := tree(t)
 				target, failed := interrupt(t, cfg, n)
-				if check(t, target.close()); !failed || !slices.Equal(before, tree(t)) {
+				check(t, target.close())
+				if !failed || !slices.Equal(before, tree(t)) {
 					t.Fatalf("failed at rename %d: %t; files changed from %q to %q", n, failed, before, tree(t))
 				}
 
@@ -166,7 +168,8 @@ func TestLinkedDirectoriesStayLinks(t *testing.T) {
 	check(t, os.Symlink("../../volume", "data/member/snap"))
 	wantRefusal(t.Context(), t, cfg, "which does not exist")
 	create(t, "volume/")
-	if wantRestored(t, cfg); !exists("volume/db") {
+	wantRestored(t, cfg)
+	if !exists("volume/db") {
 		t.Errorf("the database is not on the linked volume: %q", tree(t))
 	}
 }

@@ -33,7 +33,8 @@ func (r *rootUser) enableAuth(b *buckets) error {
 		return err
 	}
 	enabled := store.Table().Enabled()
-	if r.kept = !r.reset && (enabled || len(stored.Password) > 0); r.kept && enabled {
+	r.kept = !r.reset && (enabled || len(stored.Password) > 0)
+	if r.kept && enabled {
 		return nil
 	}
 	if !r.kept {

@@ -142,7 +142,8 @@ func (g *Guard) accept(bytes, earlier int64, fromLeader bool) bool {
 		g.markLow(v, bytes)
 		// If no quorum has room, neither the alarm nor a delete can commit before these entries do.
 		r.needed = fromLeader && g.voters(r).needAlarm()
-		if v, blocked = r.blocking(bytes, Load{}); blocked && fromLeader {
+		v, blocked = r.blocking(bytes, Load{})
+		if blocked && fromLeader {
 			g.fallBehind(v)
 		}
 	} else if v, short := r.short(); short {

@@ -137,7 +137,8 @@ func (g *Guard) Run(ctx context.Context) error {
 	}
 	skip := 0
 	return worker.Every(ctx, g.env, interval, func(context.Context) error {
-		if skip--; skip > 0 {
+		skip--
+		if skip > 0 {
 			return nil
 		}
 		g.cfg.Reclaim()

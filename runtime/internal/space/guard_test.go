@@ -291,7 +291,8 @@ func TestMemberStaysBehindUntilItHasAppliedWhatItMissed(t *testing.T) {
 		m.free.Store(ampleBytes)
 		for _, applied := range []uint64{99, 100} {
 			m.applied.Store(applied)
-			if wait.Advance(time.Second); m.behind() != (applied < 100) {
+			wait.Advance(time.Second)
+			if m.behind() != (applied < 100) {
 				t.Errorf("behind at index %d: %t", applied, m.behind())
 			}
 		}

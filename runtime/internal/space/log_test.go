@@ -31,7 +31,8 @@ func TestLogYieldsToTheReserveAndToACopyThatItPrevents(t *testing.T) {
 				}
 			}
 			s.load = func() Load { return Load{Database: c.database * mebibyte} }
-			if s.read(); s.logMustYield.Load() != c.want {
+			s.read()
+			if s.logMustYield.Load() != c.want {
 				t.Errorf("the log must yield: %t, want %t", !c.want, c.want)
 			}
 		})

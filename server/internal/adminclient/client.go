@@ -135,7 +135,8 @@ func (c *Client) URLRoute(endpoint string) (*Route, error) {
 	}
 	auth, withheld := c.Target, error(nil)
 	if auth.User != "" || auth.Token != "" {
-		if withheld = c.Target.TLSRequest.CheckCredentials(u); withheld != nil {
+		withheld = c.Target.TLSRequest.CheckCredentials(u)
+		if withheld != nil {
 			auth = Target{}
 		}
 	}

@@ -91,7 +91,8 @@ func (f *Flags) Parse(fs *flag.FlagSet, args, environ []string) (rest []string, 
 		} else if err != nil {
 			return nil, err
 		}
-		if args = fs.Args(); len(args) > 0 {
+		args = fs.Args()
+		if len(args) > 0 {
 			rest, args = append(rest, args[0]), args[1:]
 		}
 	}

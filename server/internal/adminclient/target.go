@@ -63,7 +63,8 @@ func (f *Flags) Target(stderr io.Writer) (Target, error) {
 	t.Dialer = net.Dialer{Timeout: c.DialTimeout, KeepAliveConfig: net.KeepAliveConfig{
 		Enable: true, Idle: c.KeepAliveTime, Interval: c.KeepAliveTimeout,
 	}}
-	if t.User, t.Password = c.User, c.Password; c.Given("password") {
+	t.User, t.Password = c.User, c.Password
+	if c.Given("password") {
 		if t.User == "" {
 			return t, UsageError{errors.New("--password needs --user")}
 		}
@@ -169,7 +170,8 @@ func addSchemes(endpoints []string, config *tls.Config, stderr io.Writer) {
 		}
 		probes.Go(func() {
 			ctx, probe := context.Background(), connflags.Probe{URL: u, TLS: config}
-			if plain[i] = probe.ServesPlainHTTP(ctx) && !probe.ServesTLS(ctx); plain[i] {
+			plain[i] = probe.ServesPlainHTTP(ctx) && !probe.ServesTLS(ctx)
+			if plain[i] {
 				u.Scheme = "http"
 			}
 			endpoints[i] = u.String()

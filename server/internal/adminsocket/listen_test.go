@@ -188,7 +188,8 @@ func TestSocketWithoutLinkWorksIfItsPathCannotBeRecorded(t *testing.T) {
 	check(t, err)
 	conn, err := new(net.Dialer).DialContext(t.Context(), "unix", l.Addr().String())
 	check(t, err)
-	if check(t, errors.Join(conn.Close(), l.Close())); cause == nil {
+	check(t, errors.Join(conn.Close(), l.Close()))
+	if cause == nil {
 		t.Error("the failure is not reported")
 	}
 }

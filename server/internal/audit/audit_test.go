@@ -32,7 +32,8 @@ func (d *disk) Write(p []byte) (int, error) {
 		return d.Buffer.Write(p)
 	}
 	n, _ := d.Buffer.Write(p[:min(len(p), d.room)])
-	if d.room -= n; n < len(p) {
+	d.room -= n
+	if n < len(p) {
 		return n, syscall.ENOSPC
 	}
 	return n, nil

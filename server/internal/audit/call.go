@@ -146,7 +146,8 @@ func (c *Call) keep(b []byte, size int) []byte {
 
 // setError records the outcome of a gRPC call. A denial is logged at every level.
 func (c *Call) setError(err error) {
-	if c.result = codes.OK.String(); err == nil {
+	c.result = codes.OK.String()
+	if err == nil {
 		return
 	}
 	code := status.Code(err)

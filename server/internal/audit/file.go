@@ -156,7 +156,8 @@ func (f *file) pollSize() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.checkSize()
-	if f.poll = nil; f.recent.expire() {
+	f.poll = nil
+	if f.recent.expire() {
 		f.poll = time.AfterFunc(truncationPoll, f.pollSize)
 	}
 }

@@ -83,7 +83,8 @@ func (a *Calls) End(c *Call, response any, err error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.setError(err); c.level > a.log.level {
+	c.setError(err)
+	if c.level > a.log.level {
 		return
 	}
 	if err == nil {

@@ -47,7 +47,8 @@ func (c *Call) Received(message any) {
 	case *wire.DeleteRangeRequest:
 		c.addKey("delete", "", r.Key, r.RangeEnd)
 	case *wire.TxnRequest:
-		if c.addWrites(r, ""); len(c.keys) == 0 { // writes go first, so that reads cannot crowd them out
+		c.addWrites(r, "") // writes go first, so that reads cannot crowd them out
+		if len(c.keys) == 0 {
 			c.level = All
 		}
 		c.addReads(r, "")
@@ -165,7 +166,8 @@ func (c *Call) describeOther(message any) {
 		var urls []string
 		room := nameBytesMax
 		for _, url := range r.GetPeerURLs() {
-			if room -= len(url) + len(","); room < 0 {
+			room -= len(url) + len(",")
+			if room < 0 {
 				c.truncated = true
 				break
 			}

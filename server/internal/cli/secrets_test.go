@@ -61,7 +61,8 @@ type withToken string
 
 func (token withToken) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	if r.Close = true; token != "" {
+	r.Close = true
+	if token != "" {
 		r.Header.Set("Authorization", string(token))
 	}
 	return http.DefaultTransport.RoundTrip(r)
@@ -193,7 +194,8 @@ func TestRunningMemberShowsNoSecret(t *testing.T) {
 				flags, env = append(flags, "--config-file=config.json"), append(env, variables...)
 			}
 			check := spawn(t, "", command(t, dir, env, append(flags, "--check-config")...))
-			if wantNoSecret(t, "--check-config", check.output()); check.status().ExitStatus() != 0 {
+			wantNoSecret(t, "--check-config", check.output())
+			if check.status().ExitStatus() != 0 {
 				t.Fatal("the configuration is not valid")
 			}
 
@@ -260,7 +262,8 @@ func TestStartupOutputShowsNoSecret(t *testing.T) {
 				"--advertise-client-urls=http://127.0.0.1:0"}, args...)
 		}
 		p := spawn(t, "", command(t, dir, []string{c.env}, args...))
-		if wantNoSecret(t, fmt.Sprintf("%q", c), p.output()); p.status().ExitStatus() <= 0 {
+		wantNoSecret(t, fmt.Sprintf("%q", c), p.output())
+		if p.status().ExitStatus() <= 0 {
 			t.Errorf("%q did not fail", c)
 		}
 	}

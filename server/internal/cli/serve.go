@@ -112,7 +112,8 @@ func serve(cfg *config.Config, log *logging.Log) (code int, received os.Signal) 
 		}
 		return 0, received
 	case <-d.Member().Done():
-		if code = stopEnded(d, log.Logger); code != codeRestart {
+		code = stopEnded(d, log.Logger)
+		if code != codeRestart {
 			return code, nil
 		}
 		signal.Stop(signals) // from here on a signal ends the process; the restart would lose an earlier one

@@ -84,7 +84,8 @@ func TestMemberNamedEtcdKeepsOnlyPlainFilesInItsDataDirectory(t *testing.T) {
 		check := start(append([]string{"--check-config"}, c.args...)...)
 		check.status()
 		_, row, _ := strings.Cut(check.output(), "\nadmin-socket-link ")
-		if row, _, _ = strings.Cut(row, "\n"); !strings.HasSuffix(row, fmt.Sprint(" ", c.link)) {
+		row, _, _ = strings.Cut(row, "\n")
+		if !strings.HasSuffix(row, fmt.Sprint(" ", c.link)) {
 			t.Errorf("%s: --check-config prints %q, want %t", c.name, row, c.link)
 		}
 	}

@@ -48,7 +48,8 @@ func (c *Conn) Write(p []byte) (int, error) {
 		r.pending = recordBuffers.Get().(*[]byte)
 		*r.pending = (*r.pending)[:0]
 	}
-	if *r.pending = append(*r.pending, p...); int64(len(*r.pending)) < want {
+	*r.pending = append(*r.pending, p...)
+	if int64(len(*r.pending)) < want {
 		return len(p), nil
 	}
 	_, err := c.write(*r.pending)

@@ -57,7 +57,8 @@ func (d *Daemon) instance() string {
 
 // serveAdmin serves the admin socket, if there is one, with handler in place of any earlier one.
 func (d *Daemon) serveAdmin(handler http.Handler) {
-	if d.adminHandler.Store(&handler); d.admin == nil || d.admin.server != nil {
+	d.adminHandler.Store(&handler)
+	if d.admin == nil || d.admin.server != nil {
 		return
 	}
 	d.admin.server = newHTTPServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -54,7 +54,8 @@ func (d *Daemon) checkPeerURL() []condition.Condition {
 	found := findings.PeerURL(d.peerURLMismatch())
 	urls := d.peerURLs()
 	stale := urls.Stale() != ""
-	if urls.Stored = urls.Advertised.Strings(); len(found) > 0 && stale && urls.Mismatch() == "" {
+	urls.Stored = urls.Advertised.Strings()
+	if len(found) > 0 && stale && urls.Mismatch() == "" {
 		found[0] = found[0].Run(fmt.Sprintf("etcdctl member update %x --peer-urls=%s",
 			d.member.MemberID(), text.Quote(redact.Text(strings.Join(urls.Stored, ",")))))
 	}

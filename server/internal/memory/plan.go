@@ -205,7 +205,8 @@ func usable(limit int64) int64 {
 
 // part returns a fraction of n, in whole MiB if it is more than a few.
 func part(n, divisor int64) int64 {
-	if n /= divisor; n >= 4<<20 {
+	n /= divisor
+	if n >= 4<<20 {
 		return n >> 20 << 20
 	}
 	return n / granule * granule

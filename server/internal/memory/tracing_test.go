@@ -11,7 +11,8 @@ func TestTracingTakesItsMemoryFromTheValueCache(t *testing.T) {
 			p.Derived[cacheSetting] != p.Bytes(ValueCache) || len(p.Warnings) > 0 {
 			t.Fatalf("limit %d: %+v", limit, p)
 		}
-		if without.AddTracing(limit / 4); len(without.Warnings) == 0 || without.Bytes(ValueCache) <= 0 {
+		without.AddTracing(limit / 4)
+		if len(without.Warnings) == 0 || without.Bytes(ValueCache) <= 0 {
 			t.Fatalf("limit %d, with a queue of a quarter of that: %+v", limit, without)
 		}
 	}

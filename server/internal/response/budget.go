@@ -279,7 +279,8 @@ func (b *Budget) stalled() (callers []clientconn.Caller) {
 	}
 	slices.SortFunc(chunks, func(x, y *share) int { return y.progress.Compare(x.progress) })
 	for _, s := range chunks {
-		if needed += s.remaining; needed > b.ceiling(b.max, b.largest) {
+		needed += s.remaining
+		if needed > b.ceiling(b.max, b.largest) {
 			callers = append(callers, s.caller)
 		}
 	}

@@ -44,7 +44,8 @@ func (s *share) Put(b *[]byte) {
 // add changes the size of the share. The caller holds budget.mu.
 func (s *share) add(n int64) {
 	b := s.budget
-	if s.remaining += n; s.exempt {
+	s.remaining += n
+	if s.exempt {
 		return
 	}
 	b.used += n
@@ -127,7 +128,8 @@ func (s *share) abandon() {
 func (s *share) refund(n int64) {
 	b := s.budget
 	b.mu.Lock()
-	if n = min(n, s.remaining); n <= 0 {
+	n = min(n, s.remaining)
+	if n <= 0 {
 		b.mu.Unlock()
 		return
 	}

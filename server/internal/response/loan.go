@@ -100,7 +100,8 @@ func (l *loan) begin(pace courtesy.Pace) {
 // resolve records that c no longer references the view. The caller holds mu.
 func (l *loan) resolve(c *lazyChunk) {
 	c.pieces = nil
-	if l.pending--; l.pending > 0 {
+	l.pending--
+	if l.pending > 0 {
 		return
 	}
 	l.view = nil

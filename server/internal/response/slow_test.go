@@ -103,7 +103,8 @@ func TestReadsPassAWaitingOneAndLeaveItRoom(t *testing.T) {
 		if startRead(t, b, "large", 25).admitted(t) != nil || large.admitted(t) != nil {
 			t.Fatal("a read has taken the room of the waiting one, or that one has exceeded the ceiling")
 		}
-		if slow.Release(); large.admitted(t) == nil {
+		slow.Release()
+		if large.admitted(t) == nil {
 			t.Error("the reads that passed keep the large one waiting")
 		}
 	})
@@ -125,7 +126,8 @@ func TestOversizedResponseIsChargedAndTimedUntilItIsSent(t *testing.T) {
 		}
 		busy.admitted(t).Release()
 		queued.admitted(t).Release()
-		if wait.Advance(31 * time.Second); len(b.stalled()) != 1 {
+		wait.Advance(31 * time.Second)
+		if len(b.stalled()) != 1 {
 			t.Error("the response is not stalled after a minute")
 		}
 	})

@@ -28,10 +28,12 @@ func TestUnreadResponseStallsAtItsTimeout(t *testing.T) {
 				defer func() { cancel(); synctest.Wait() }()
 				go func() { _, _ = b.Acquire(ctx, Requester{}, 80, new(Pool)) }()
 			}
-			if wait.Advance(timeout); len(b.stalled()) != 0 {
+			wait.Advance(timeout)
+			if len(b.stalled()) != 0 {
 				t.Errorf("stalled within %v", timeout)
 			}
-			if wait.Advance(time.Millisecond); len(b.stalled()) != 1 {
+			wait.Advance(time.Millisecond)
+			if len(b.stalled()) != 1 {
 				t.Errorf("not stalled after %v", timeout)
 			}
 		})

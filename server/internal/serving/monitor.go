@@ -125,7 +125,8 @@ func (s *State) enforce(ctx context.Context, tick <-chan time.Time) {
 func (s *State) countLeaderMiss() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leaderMissed++; !s.Has(NoLeader) {
+	s.leaderMissed++
+	if !s.Has(NoLeader) {
 		s.leaderMissed = 0
 	}
 }

@@ -160,7 +160,8 @@ func TestFailedRenewalIsRetried(t *testing.T) {
 		now  time.Time
 		want int
 	}{{time.Now(), 0}, {due, 1}, {due.Add(time.Second), 1}, {due.Add(renewalRetryInterval), 2}} {
-		if set.poll(step.now); attempts != step.want {
+		set.poll(step.now)
+		if attempts != step.want {
 			t.Errorf("step %d: %d attempts, want %d", i, attempts, step.want)
 		}
 	}

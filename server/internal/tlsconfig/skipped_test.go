@@ -79,7 +79,8 @@ func TestPartlyDamagedFileIsUsedAndReportedAtTheStart(t *testing.T) {
 			t.Errorf("%s: the log has %v", name, all)
 		}
 		write(t, file, good)
-		if set.poll(time.Now()); failing(set) {
+		set.poll(time.Now())
+		if failing(set) {
 			t.Errorf("%s: still failing after the repair", name)
 		}
 	}

@@ -25,7 +25,8 @@ func TestReportNamesTheShareAndTheSettingForAMinute(t *testing.T) {
 			w := &Window{Metrics: tracing.NewMetrics(false).Trace}
 			go w.Run(t.Context().Done())
 			w.Metrics.Requests.WithLabelValues("exported").Add(3)
-			if w.Metrics.Dropped.WithLabelValues(c.reason).Inc(); c.own {
+			w.Metrics.Dropped.WithLabelValues(c.reason).Inc()
+			if c.own {
 				w.Metrics.Requests.WithLabelValues(c.reason).Inc()
 			}
 			wait.Advance(time.Minute)

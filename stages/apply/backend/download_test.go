@@ -67,7 +67,8 @@ func TestDownloadFlowsDuringItsCheckAndCompletesAfterIt(t *testing.T) {
 		var file bytes.Buffer
 		ended := d.copyTo(&file)
 		for chunks := int64(1); chunks <= 3; chunks++ {
-			if synctest.Wait(); d.read.Load() != chunks*streamChunkBytes {
+			synctest.Wait()
+			if d.read.Load() != chunks*streamChunkBytes {
 				t.Fatalf("read %d bytes, want %d chunks", d.read.Load(), chunks)
 			}
 			wait.Advance(uncheckedInterval)

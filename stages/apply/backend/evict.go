@@ -177,7 +177,8 @@ func (e *evictor) copyPages(f *os.File) error {
 		if _, err := f.WriteAt(p, offset); err != nil {
 			return err
 		}
-		if written += int64(len(p)); written-synced < portion {
+		written += int64(len(p))
+		if written-synced < portion {
 			continue
 		}
 		synced = written

@@ -17,7 +17,8 @@ import (
 func TestStartReadsTheFileFromTheDiskOnce(t *testing.T) {
 	var passes []float64
 	for range 4 {
-		if passes = append(passes, passesOfAStart(t)); passes[len(passes)-1] <= 1.5 {
+		passes = append(passes, passesOfAStart(t))
+		if passes[len(passes)-1] <= 1.5 {
 			return
 		}
 	}

@@ -57,7 +57,8 @@ type probe struct {
 // Scan implements Reader.
 func (p *probe) Scan(b Bucket, from, to []byte, fn func(key, value []byte) bool) {
 	p.Snapshot.Scan(b, from, to, func(key, value []byte) bool {
-		if p.unchecked += len(key) + len(value); p.unchecked >= probeCheckBytes {
+		p.unchecked += len(key) + len(value)
+		if p.unchecked >= probeCheckBytes {
 			p.checkpoint()
 		}
 		return fn(key, value)
@@ -66,7 +67,8 @@ func (p *probe) Scan(b Bucket, from, to []byte, fn func(key, value []byte) bool)
 
 func (p *probe) checkpoint() {
 	p.unchecked = 0
-	if p.interrupted = p.proceed(); p.interrupted != nil {
+	p.interrupted = p.proceed()
+	if p.interrupted != nil {
 		panic(p.interrupted) // a scan that merely ended would look like missing records
 	}
 }

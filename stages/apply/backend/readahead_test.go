@@ -79,7 +79,8 @@ func TestScanInStepsRequestsItsPagesAhead(t *testing.T) {
 			l := logRequests(t, c.records, c.valueBytes, c.deletes)
 			read, missed := 0, 0
 			for cursor := l.records.Seek(nil); cursor.Key != nil; cursor.Next() {
-				if read++; read%100 == 0 {
+				read++
+				if read%100 == 0 {
 					cursor = l.records.Seek(cursor.Key)
 				}
 				if !l.covers(cursor.Value) {
@@ -142,11 +143,13 @@ func TestPagesOfADeleteAreRequestedUnlessTheyAreCached(t *testing.T) {
 	l := logRequests(t, 150, newPageBytes/4, 40) // all leaves have one parent
 	for c := l.records.Seek(nil); c.Key != nil; {
 		before := c.Key
-		if c.Next(); c.Key == nil {
+		c.Next()
+		if c.Key == nil {
 			break
 		}
 		clear(l.pages)
-		if l.records.RequestAround(before, 1, func(_, _ int64) bool { return true }); len(l.pages) > 0 {
+		l.records.RequestAround(before, 1, func(_, _ int64) bool { return true })
+		if len(l.pages) > 0 {
 			t.Fatalf("requested %d cached pages", len(l.pages))
 		}
 		l.records.RequestAround(before, 1, func(_, _ int64) bool { return false })

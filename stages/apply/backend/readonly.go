@@ -30,7 +30,8 @@ func ReadFile(ctx context.Context, h *os.File, progress func(bytes int), fn func
 	err := inspect(h, func(tree *boltfile.File) (err error) {
 		data, resident := tree.Bytes(), 0
 		tree.Observe(func(bytes int) error {
-			if resident += bytes; resident >= residentBytesMax {
+			resident += bytes
+			if resident >= residentBytesMax {
 				leaveOut(address(data), uintptr(len(data)))
 				resident = 0
 			}

@@ -111,7 +111,8 @@ func (t *txn) metaPages() []byte {
 type metaWriter [][]byte
 
 func (w *metaWriter) Write(page []byte) (int, error) {
-	if *w = append(*w, bytes.Clone(page)); len(*w) == 2 {
+	*w = append(*w, bytes.Clone(page))
+	if len(*w) == 2 {
 		return len(page), io.ErrShortWrite
 	}
 	return len(page), nil

@@ -46,7 +46,8 @@ func TestCacheStaysWithinItsLimitUnderGeneratedOverwrites(t *testing.T) {
 		s.prevWanted = func() bool { return false } // so that no put reads the file
 		var peak int64
 		for i := range 4 * keys {
-			if mustPut(t, s, fmt.Sprint(random.IntN(keys)), value); i%batch == 0 {
+			mustPut(t, s, fmt.Sprint(random.IntN(keys)), value)
+			if i%batch == 0 {
 				s.Publish(reader)
 			}
 			peak = max(peak, s.slabs.bytes)

@@ -45,7 +45,8 @@ func (w *twins) restart() {
 	w.damaged.Publish(w.file.snapshot())
 	for recall, done := w.damaged.Recall(), false; recall != nil && !done; {
 		var slab *Recalled
-		if slab, done = recall.NextFrom(w.file, 1000); slab != nil {
+		slab, done = recall.NextFrom(w.file, 1000)
+		if slab != nil {
 			w.damaged.Adopt(slab, 1000)
 		}
 	}
@@ -91,10 +92,12 @@ func (w *twins) write() {
 	}[w.IntN(4)]
 	want, wantErr := apply(w.s)
 	got, err := apply(w.damaged)
-	if w.model.rev = want.Revision; w.log.decided {
+	w.model.rev = want.Revision
+	if w.log.decided {
 		return
 	}
-	if w.expect(got.Body, want.Body, err, wantErr); got.Revision != want.Revision {
+	w.expect(got.Body, want.Body, err, wantErr)
+	if got.Revision != want.Revision {
 		w.Fatalf("the write leads to revision %d instead of %d", got.Revision, want.Revision)
 	}
 	sound := w.s.TakeEvents()

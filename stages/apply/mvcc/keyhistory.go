@@ -42,7 +42,8 @@ func (v *View) HistoryOf(
 	for i := range changes {
 		f := &changes[i]
 		value, kv := v.fetchChange(f)
-		if ev = storedEvent(f.revision(), &kv, value); !fn(&ev) {
+		ev = storedEvent(f.revision(), &kv, value)
+		if !fn(&ev) {
 			break
 		}
 	}

@@ -44,7 +44,8 @@ func (l *loader) add(key []byte, e entry) error {
 	from := len(b.keys)
 	b.keys = append(b.keys, key...)
 	b.order = append(b.order, loadKey{uint32(from), uint32(len(b.keys)), uint32(len(b.entries))})
-	if b.entries = append(b.entries, e); len(b.entries) < l.limit && len(b.keys) < l.limit*loadKeyBytes {
+	b.entries = append(b.entries, e)
+	if len(b.entries) < l.limit && len(b.keys) < l.limit*loadKeyBytes {
 		return nil
 	}
 	if err := l.swap(); err != nil {

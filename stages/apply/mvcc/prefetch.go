@@ -44,7 +44,8 @@ func (w *rows) add(f *found) {
 		return
 	}
 	w.group = append(w.group, *f)
-	if w.groupBytes += int64(f.size); len(w.group) == groupRowsMax || w.groupBytes >= groupBytesMax {
+	w.groupBytes += int64(f.size)
+	if len(w.group) == groupRowsMax || w.groupBytes >= groupBytesMax {
 		w.flush()
 	}
 }
@@ -92,7 +93,8 @@ func (c *Compaction) prefetch(v *View) {
 		if !c.keep[i-1].continuesRun() || c.keep[i].continuesRun() {
 			continue
 		}
-		if gaps++; i > c.fetched {
+		gaps++
+		if i > c.fetched {
 			s.PrefetchDelete(c.keep[i-1].revision().append(key[:0]))
 			c.fetched = i
 		}

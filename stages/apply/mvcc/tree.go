@@ -54,7 +54,8 @@ func search[K string | []byte](n *node, key K) int {
 func (t *tree) page(key []byte) *page {
 	for n := t.root; ; {
 		it := &n.items[search(n, key)]
-		if n = it.child; n == nil {
+		n = it.child
+		if n == nil {
 			return it.page
 		}
 	}
@@ -145,7 +146,8 @@ func (t *tree) removeBelow(n *node, low string) {
 		return
 	}
 	child := t.writable(n.items[i].child)
-	if t.removeBelow(child, low); len(child.items) == 0 {
+	t.removeBelow(child, low)
+	if len(child.items) == 0 {
 		n.items = slices.Delete(n.items, i, i+1)
 		return
 	}

@@ -25,11 +25,17 @@ func checkTree(t testing.TB, tr *tree) int {
 		for _, it := range n.items {
 			var part summary
 			if it.child != nil {
-				if part = check(it.child, level+1); it.low != it.child.items[0].low {
+				part = check(it.child, level+1)
+				if it.low != it.child.items[0].low {
 					t.Fatalf("the subtree at %q starts at %q", it.low, it.child.items[0].low)
 				}
-			} else if part, pages, depth = it.page.sum, pages+1, cmp.Or(depth, level); level != depth {
-				t.Fatalf("pages at the levels %d and %d", depth, level)
+			} else {
+				part = it.page.sum
+				pages++
+				depth = cmp.Or(depth, level)
+				if level != depth {
+					t.Fatalf("pages at the levels %d and %d", depth, level)
+				}
 			}
 			sum = summary{sum.live + part.live, sum.bytes + part.bytes, max(sum.highest, part.highest)}
 		}
@@ -38,7 +44,8 @@ func checkTree(t testing.TB, tr *tree) int {
 		}
 		return sum
 	}
-	if check(tr.root, 1); pages != tr.Len() {
+	check(tr.root, 1)
+	if pages != tr.Len() {
 		t.Fatalf("%d pages, but Len is %d", pages, tr.Len())
 	}
 	return depth
@@ -215,7 +222,8 @@ func TestSelectionMatchesAStableSortAndStaysSmall(t *testing.T) {
 		var all []sortRow
 		for i := range random.IntN(40) {
 			all = append(all, sortRow{found: found{i: i}, number: random.Int64N(10)})
-			if s.add(all[i]); s.limit > 0 && int64(len(s.rows)) > 2*s.limit {
+			s.add(all[i])
+			if s.limit > 0 && int64(len(s.rows)) > 2*s.limit {
 				t.Fatalf("%d rows for a limit of %d", len(s.rows), s.limit)
 			}
 		}

@@ -26,7 +26,8 @@ func storedUsage(t *testing.T, r backend.Reader, limit string, base int64) (u Us
 		if rev.main > base {
 			u.Writes, u.WrittenBytes = u.Writes+1, u.WrittenBytes+size
 		}
-		if live[string(kv.Key)] = size; rev.deleted() {
+		live[string(kv.Key)] = size
+		if rev.deleted() {
 			delete(live, string(kv.Key))
 		}
 		return true

@@ -24,7 +24,8 @@ type syncingWriter struct {
 
 func (w *syncingWriter) Write(p []byte) (int, error) {
 	n, err := w.to.Write(p)
-	if w.unsynced += n; err != nil || w.unsynced < unsyncedBytesMax/2 {
+	w.unsynced += n
+	if err != nil || w.unsynced < unsyncedBytesMax/2 {
 		return n, err
 	}
 	w.unsynced = 0

@@ -221,7 +221,8 @@ func TestCreateSurvivesACrashAtEveryStepInAUsedDirectory(t *testing.T) {
 		succeed(t, disk.SyncDir(walDir))
 		left := step
 		disk.Before(func(fault.Op) error {
-			if left--; left <= 0 {
+			left--
+			if left <= 0 {
 				return syscall.EIO
 			}
 			return nil

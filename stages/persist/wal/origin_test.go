@@ -169,7 +169,8 @@ func TestCopyIgnoresASnapshotThatItsDatabaseMayLack(t *testing.T) {
 	must(t, l.Close())
 	for dir, want := range map[string]uint64{l.dir: 4, writeFiles(t, t.TempDir(), l.read("*")): 3} {
 		found, err := wal.Inspect(dir, wal.Snapshot{})
-		if must(t, err); found.Recovery.Snapshot.Index != want {
+		must(t, err)
+		if found.Recovery.Snapshot.Index != want {
 			t.Errorf("the log begins at %d, want %d", found.Recovery.Snapshot.Index, want)
 		}
 	}

@@ -35,7 +35,8 @@ func Recover(c Config, hint Snapshot) (*Recovery, error) {
 	if r, err := recoverAt(c, hint); err == nil {
 		r.skipSnapshotsAfterCopy()
 		var ok bool
-		if r.Snapshot, ok = r.Contents.begin(hint); ok {
+		r.Snapshot, ok = r.Contents.begin(hint)
+		if ok {
 			return r.checked()
 		}
 		r.Abandon()

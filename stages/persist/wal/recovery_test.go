@@ -173,7 +173,8 @@ func TestPowerLossIsNeverTakenForDamage(t *testing.T) {
 			c, left := config(disk), rng.IntN(70)
 			c.TrackSyncs = rng.IntN(4) > 0
 			disk.Before(func(fault.Op) error {
-				if left--; left < 0 {
+				left--
+				if left < 0 {
 					return errPower
 				}
 				return nil
@@ -189,7 +190,8 @@ func TestPowerLossIsNeverTakenForDamage(t *testing.T) {
 			if !errors.Is(err, errPower) {
 				t.Fatalf("seed %d, life %d: %v", seed, life, err)
 			}
-			if disk = disk.Kill(); rng.IntN(4) > 0 {
+			disk = disk.Kill()
+			if rng.IntN(4) > 0 {
 				disk = disk.Crash(rng)
 			}
 			got, damage := inspect(t, disk, wal.Applied{Index: acked, Term: 1})

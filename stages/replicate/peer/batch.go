@@ -34,7 +34,8 @@ const (
 func batchLen(msgs []*raftpb.Message) int {
 	size := 0
 	for i, m := range msgs {
-		if size += messageBytes(m); i > 0 && (i == joinedMax || size > joinedBytes) {
+		size += messageBytes(m)
+		if i > 0 && (i == joinedMax || size > joinedBytes) {
 			return i
 		}
 	}

@@ -62,7 +62,8 @@ func busyFollower(n uint64) (msgs []*raftpb.Message) {
 	for i := range n {
 		beat := response(raftpb.MsgHeartbeatResp, 2, 0)
 		beat.Context = fmt.Appendf(nil, "%08d", i+1)
-		if msgs = append(msgs, response(raftpb.MsgAppResp, 2, i+1), beat); i%10 == 9 {
+		msgs = append(msgs, response(raftpb.MsgAppResp, 2, i+1), beat)
+		if i%10 == 9 {
 			msgs = append(msgs, msgProp(0xa, 0xb, fmt.Sprint(i/10)))
 		}
 	}

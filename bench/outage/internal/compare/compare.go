@@ -135,7 +135,8 @@ func (c Comparison) runOne(
 	if o, ok := c.Store.get(k); ok {
 		return o, nil
 	}
-	if logs = filepath.Join(logs, server.Name); rerun {
+	logs = filepath.Join(logs, server.Name)
+	if rerun {
 		logs += "-rerun"
 	}
 	c.running <- struct{}{}

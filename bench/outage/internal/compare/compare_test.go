@@ -27,7 +27,8 @@ func scripted(t *testing.T, name, digest, script string) Server {
 			script = "e"
 		}
 		step := script[0]
-		if script = script[1:]; step == 'e' {
+		script = script[1:]
+		if step == 'e' {
 			return verdict.Outcome{}, errors.New("no free port")
 		}
 		probe := verdict.Probe{Member: "m1", Total: verdict.Tally{OK: 3, Failed: 1}, Down: step == 'd'}

@@ -140,7 +140,8 @@ func (t *trial) identify(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if m.id = status.Header.MemberId; status.Leader == 0 {
+			m.id = status.Header.MemberId
+			if status.Leader == 0 {
 				return process.ErrNoLeader
 			}
 			return nil

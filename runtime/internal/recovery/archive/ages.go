@@ -21,7 +21,8 @@ func (a *ages) advance(elapsed, keep time.Duration, newest uint64) {
 	}
 	var last announce.BaseAge
 	if n := len(a.Bases); n > 0 {
-		if last = a.Bases[n-1]; a.Running-last.At < keep { // an idle cluster has nothing to count or save
+		last = a.Bases[n-1]
+		if a.Running-last.At < keep { // an idle cluster has nothing to count or save
 			a.Running += elapsed
 		}
 	}

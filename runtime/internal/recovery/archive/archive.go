@@ -213,7 +213,8 @@ func (s *Stage) cluster(ready, stopping bool) cluster {
 		c.outOfTouch = !s.cfg.Connected(c.leader) || !fresh && s.announcer == c.leader
 	}
 	for _, m := range list {
-		if c.keeps[m.ID] = nil; !m.IsLearner {
+		c.keeps[m.ID] = nil
+		if !m.IsLearner {
 			c.voters, c.voter = c.voters+1, c.voter || m.ID == s.env.ID
 		}
 		status, ok := s.cfg.Board.Peer(m.ID)

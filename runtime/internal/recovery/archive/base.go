@@ -138,7 +138,8 @@ func (w *baseWriter) Write(p []byte) (written int, err error) {
 	for written < len(p) && err == nil {
 		var n int
 		n, err = w.encoder.Write(p[written:min(len(p), written+w.size-w.buffered)])
-		if written, w.buffered = written+n, w.buffered+n; err == nil && w.buffered == w.size {
+		written, w.buffered = written+n, w.buffered+n
+		if err == nil && w.buffered == w.size {
 			err = w.flush()
 			w.stalled.Reset(partTimeout)
 		}

@@ -52,7 +52,8 @@ func (p *pace) segmentBytes() int64 { return objectBytes >> p.segmentShift }
 // segmentEnded adapts the size of segments to the store.
 func (p *pace) segmentEnded(took time.Duration, bytes int64, err error) {
 	if err == nil && took < slowUpload {
-		if p.quickSegments++; p.quickSegments%growAfter == 0 {
+		p.quickSegments++
+		if p.quickSegments%growAfter == 0 {
 			p.segmentShift = max(p.segmentShift-1, 0)
 		}
 		return
@@ -115,7 +116,8 @@ func (c *core) baseDue(in cluster) bool {
 // a store that loses or refuses bases is not flooded.
 func (c *core) pinned(now time.Time, root format.Position, databaseBytes int64) {
 	routine := c.cursor.Index != 0 && c.basing.failure == nil && c.chainIsLong(databaseBytes)
-	if c.baseDelay = min(2*c.baseDelay, baseDelayMax); routine || now.Sub(c.pinnedAt) > 2*baseDelayMax {
+	c.baseDelay = min(2*c.baseDelay, baseDelayMax)
+	if routine || now.Sub(c.pinnedAt) > 2*baseDelayMax {
 		c.baseDelay = tick
 	}
 	c.pinnedAt, c.nextBaseAt = now, now.Add(c.baseDelay)
@@ -127,7 +129,8 @@ func (c *core) pinned(now time.Time, root format.Position, databaseBytes int64) 
 }
 
 func (c *core) partsUploaded(now time.Time, partBytes int, err error) {
-	if c.partBytes = partBytes; err != nil {
+	c.partBytes = partBytes
+	if err != nil {
 		c.based(now, format.Base{}, err)
 		return
 	}
@@ -147,15 +150,18 @@ func (c *core) based(now time.Time, base format.Base, err error) (gap bool) {
 		c.nextBaseAt = rest
 	}
 	rootless := c.rootless
-	if c.rootless = false; err != nil {
+	c.rootless = false
+	if err != nil {
 		c.basing.fail(now, err, retryDelayMax)
-		if c.waitingSince = now; rootless {
+		c.waitingSince = now
+		if rootless {
 			c.cursor, c.failed = format.Position{}, nil
 		}
 		return false
 	}
 	c.basing.succeed(now)
-	if gap = c.baseIndex != 0 && (rootless || c.cursor.Index < base.Index); gap {
+	gap = c.baseIndex != 0 && (rootless || c.cursor.Index < base.Index)
+	if gap {
 		c.gapAt, c.gapRevision = now, base.Revision
 	}
 	if c.cursor.Index < base.Index {

@@ -163,7 +163,8 @@ func (c *core) step(in cluster) (due jobs) {
 		return due
 	}
 	due.segment = c.nextSegment(in)
-	if due.manifest = c.manifestDue(in.now); due.manifest {
+	due.manifest = c.manifestDue(in.now)
+	if due.manifest {
 		c.stagedAt = time.Time{}
 	}
 	if in.stopping {
@@ -196,7 +197,8 @@ func (c *core) listen(in cluster) {
 		}
 		c.want(p.Wanted)
 		c.ages.inherit(p.Ages)
-		if c.used = c.used || p.Index > 0; !c.active {
+		c.used = c.used || p.Index > 0
+		if !c.active {
 			c.baseIndex = max(c.baseIndex, p.Base)
 			c.setArchived(max(c.archived, p.Index))
 		}
@@ -270,7 +272,8 @@ func (c *core) continueFrom(now time.Time, s survey) {
 		c.cursor, c.endTime, c.failed = s.cursor, s.end.Time, nil
 	}
 	c.segments = s.segments
-	if c.setArchived(s.end.Index); !c.pending() && !c.logging.busy {
+	c.setArchived(s.end.Index)
+	if !c.pending() && !c.logging.busy {
 		c.logging.succeed(now)
 	}
 }
@@ -283,7 +286,8 @@ func (c *core) nextSegment(in cluster) (marks []mark) {
 		early && !c.full && !reaching && !in.stopping && c.logging.failure == nil || !c.logging.start(in.now) {
 		return nil
 	}
-	if marks = c.failed; marks == nil {
+	marks = c.failed
+	if marks == nil {
 		marks = c.groups(c.cursor.Index, c.endTime, c.segmentBytes())
 		c.narrow(marks, in)
 	}

@@ -36,7 +36,8 @@ func TestOneMemberIsChosen(t *testing.T) {
 		member.step(in)
 		atOnce := member.active
 		in.now = start.Add(2 * time.Second)
-		if member.step(in); atOnce != c.atOnce || member.active != c.atLast {
+		member.step(in)
+		if atOnce != c.atOnce || member.active != c.atLast {
 			t.Errorf("%s: chosen at once %t, at last %t", name, atOnce, member.active)
 		}
 	}
@@ -52,7 +53,8 @@ func TestFollowerAdoptsTheNewestHistoryAndForgetsWhatIsArchived(t *testing.T) {
 	}})
 	want := announce.Archive{History: "c", Index: 3, Lag: 7 * time.Second}
 	got := c.status(start.Add(10 * time.Second))
-	if want.Keeps = got.Keeps; got != want || len(c.marks) != 2 {
+	want.Keeps = got.Keeps
+	if got != want || len(c.marks) != 2 {
 		t.Errorf("status %+v, with %d marks", got, len(c.marks))
 	}
 }
@@ -111,7 +113,8 @@ func TestBaseIsCompletedOnlyOnceTheLogHasReachedIt(t *testing.T) {
 	if c.manifestDue(start) || !c.manifestDue(start.Add(2*stagedMax)) {
 		t.Error("the base does not wait for the log, or waits for ever")
 	}
-	if c.cursor.Index = 20; !c.manifestDue(start) {
+	c.cursor.Index = 20
+	if !c.manifestDue(start) {
 		t.Error("the base waits for later entries")
 	}
 }
@@ -162,7 +165,8 @@ func TestHungUploaderLosesItsPrecedence(t *testing.T) {
 	hangs("survey", c.step(in).survey)
 	in.now = start.Add(2 * hungAfter)
 	end := format.Position{Index: 1}
-	if c.surveyed(in.now, survey{history: "h", end: format.Point{Position: end}, cursor: end}, nil); c.status(in.now).Failing {
+	c.surveyed(in.now, survey{history: "h", end: format.Point{Position: end}, cursor: end}, nil)
+	if c.status(in.now).Failing {
 		t.Error("still failing after the store has responded")
 	}
 	hangs("segment", c.step(in).segment != nil)

@@ -76,7 +76,8 @@ func TestRestoreListsOnlyTheChainsAroundItsTarget(t *testing.T) {
 		o := r.observe()
 		for target, want := range map[replay.Target]int64{{}: r.Revision(), {Revision: revision}: revision, middle: revision} {
 			o.listed = 0
-			if r.restores(target, want); o.listed > 3*perChain {
+			r.restores(target, want)
+			if o.listed > 3*perChain {
 				t.Errorf("%+v has listed %d of %d segments", target, o.listed, chains*perChain)
 			}
 		}
@@ -133,7 +134,8 @@ func TestLastingFailuresBesideAWorkingLogAreReported(t *testing.T) {
 					t.Errorf("status %+v", s)
 				}
 				r.store.set(nil)
-				if r.write(40); r.status().Problem != "" {
+				r.write(40)
+				if r.status().Problem != "" {
 					t.Errorf("after the fault: %+v", r.status())
 				}
 			})
@@ -233,7 +235,8 @@ func TestOnePassPrunesOnlyAFewBases(t *testing.T) {
 			time.Sleep(10 * time.Second)
 		}
 		first := deleted.Load()
-		if time.Sleep(2 * surveyInterval); first != prunedBasesMax || deleted.Load() != 2*prunedBasesMax {
+		time.Sleep(2 * surveyInterval)
+		if first != prunedBasesMax || deleted.Load() != 2*prunedBasesMax {
 			t.Errorf("deleted %d bases at first, and %d in all", first, deleted.Load())
 		}
 	})

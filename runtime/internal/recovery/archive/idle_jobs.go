@@ -107,7 +107,8 @@ func (s *Stage) startStopRecord(ctx context.Context, in cluster) {
 	s.running.Go(func() {
 		err := s.store(ctx, name, nil)
 		s.report(ctx, nil, func(time.Time) {
-			if s.recordingStop = false; err != nil {
+			s.recordingStop = false
+			if err != nil {
 				s.env.Log.Warn("cannot record this member's stop in the archive", zap.Error(err))
 			}
 		})

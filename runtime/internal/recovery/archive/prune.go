@@ -99,7 +99,8 @@ func (s *Stage) deleteOrphans(
 	for _, name := range names {
 		upload := format.UploadOf(name)
 		if !foreign(name) && !slices.ContainsFunc(bases, func(b format.Base) bool { return b.Upload == upload }) {
-			if found[upload] = seen[upload]; found[upload].IsZero() {
+			found[upload] = seen[upload]
+			if found[upload].IsZero() {
 				found[upload] = now
 			}
 		}

@@ -24,11 +24,13 @@ func TestRetentionFollowsWhatTheMembersAnnounce(t *testing.T) {
 		{"one keeps everything", announced{1: nil, 2: {2: long}, 3: {3: 0}}, 0},
 		{"it is removed", announced{1: nil, 2: {2: long, 3: 0}}, long},
 	} {
-		if c.learnKeeps(cluster{ready: true, keeps: step.keeps}); c.retention() != step.want {
+		c.learnKeeps(cluster{ready: true, keeps: step.keeps})
+		if c.retention() != step.want {
 			t.Errorf("%s: the retention is %v, want %v", step.name, c.retention(), step.want)
 		}
 	}
-	if c.learnKeeps(cluster{}); c.retention() != long {
+	c.learnKeeps(cluster{})
+	if c.retention() != long {
 		t.Errorf("a member that has not joined yet forgets the retention: %v", c.retention())
 	}
 }

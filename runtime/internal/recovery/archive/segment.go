@@ -117,7 +117,8 @@ func (w *segmentWriter) encode(
 		}
 		w.record = w.record[:0]
 		for _, last = range entries {
-			if w.record = format.AppendEntry(w.record, last); last.GetIndex() == marks[0].index {
+			w.record = format.AppendEntry(w.record, last)
+			if last.GetIndex() == marks[0].index {
 				w.record, marks = format.AppendGroupEnd(w.record, marks[0].revision, marks[0].stamp.time), marks[1:]
 			}
 		}

@@ -78,14 +78,16 @@ func (w *world) link(m *simMember) *link {
 	c, started, recipients := m.cluster, time.Now(), m.recipients
 	isMain := c == w.main
 	own := func(name string) (history string) {
-		if history, _, _ = strings.Cut(name, "/"); slices.Contains(c.foreign, history) {
+		history, _, _ = strings.Cut(name, "/")
+		if slices.Contains(c.foreign, history) {
 			w.t.Errorf("property 1: a copy of the cluster has changed %s", name)
 		}
 		return history
 	}
 	l := &link{bucket: w.bucket}
 	l.onPut = func(name string, data []byte) {
-		if own(name); !isMain || len(data) == 0 {
+		own(name)
+		if !isMain || len(data) == 0 {
 			return
 		}
 		encrypted := data[len("SLUICEAR")+1] == 1
@@ -109,7 +111,8 @@ func (w *world) link(m *simMember) *link {
 		}
 		history, first := own(name), c.at(time.Now().Add(-w.keep)).entry.GetIndex()
 		before := len(w.bucket.restorable(history, first))
-		if remove(); len(w.bucket.restorable(history, first)) < before {
+		remove()
+		if len(w.bucket.restorable(history, first)) < before {
 			w.t.Errorf("property 1: deleted %s, which the entries from %d on need", name, first)
 		}
 		w.tally.deleted.Add(1)
@@ -217,7 +220,8 @@ func (w *world) healthy() (lag time.Duration, ok bool) {
 			return 0, false
 		}
 		s := m.status()
-		if lag = max(lag, s.Lag); lag > time.Minute || s.Failing || s.Problem != "" {
+		lag = max(lag, s.Lag)
+		if lag > time.Minute || s.Failing || s.Problem != "" {
 			return 0, false
 		}
 	}
@@ -258,7 +262,8 @@ func (w *world) checkNewest(lag time.Duration) {
 func (w *world) checkRecovery() {
 	deadline := time.Now().Add(recoveryMax + healthyPeriod)
 	for w.healthySince.IsZero() || time.Since(w.healthySince) < healthyPeriod {
-		if w.advance(time.Second); time.Now().After(deadline) {
+		w.advance(time.Second)
+		if time.Now().After(deadline) {
 			for _, m := range w.main.members {
 				w.note("member %d: %+v", m.id, m.status())
 			}

@@ -167,7 +167,8 @@ func (c *simCluster) put(bytes int, damaged bool) {
 // elect makes a random reachable member the leader.
 func (c *simCluster) elect() {
 	up := slices.DeleteFunc(slices.Clone(c.members), func(m *simMember) bool { return !m.reachable() || m.learner })
-	if c.leader.Store(0); len(up) > 0 {
+	c.leader.Store(0)
+	if len(up) > 0 {
 		c.term.Add(1)
 		c.leader.Store(up[c.world.random.IntN(len(up))].id)
 		c.noop()
@@ -276,7 +277,8 @@ func (m *simMember) start() {
 		defer close(m.ended)
 		_ = m.stage.Run(ctx)
 	}()
-	if m.catchUp(); c.leader.Load() == 0 {
+	m.catchUp()
+	if c.leader.Load() == 0 {
 		c.elect()
 	} else {
 		c.noop() // a member publishes its attributes

@@ -106,7 +106,8 @@ func inWorld(t *testing.T, seed uint64, test func(*world)) {
 		w := &world{t: t, log: zap.NewNop(), dir: dir, random: rand.New(rand.NewPCG(seed, 1)), tally: new(tally)}
 		w.bucket = &bucket{random: rand.New(rand.NewPCG(seed, 2)), objects: map[string]object{}, parts: map[string]int{}}
 		w.bucket.firstBases = map[string]time.Time{}
-		if w.began = time.Now(); *narrate {
+		w.began = time.Now()
+		if *narrate {
 			w.log = zaptest.NewLogger(t)
 		}
 		defer func() {
@@ -273,7 +274,8 @@ func (w *world) clockFault() {
 		}
 	}
 	set(clockError)
-	if w.clockWasWrong = true; lasting {
+	w.clockWasWrong = true
+	if lasting {
 		w.steady(clockError, year)
 	} else {
 		w.after(pick(w.random, 4*time.Second, 40*time.Second, briefErrorMax), func() { set(0) })
@@ -326,7 +328,8 @@ func (w *world) memberFault() {
 		w.note("member %d is isolated", m.id)
 		m.isolated.Store(true)
 		w.after(w.duration(), func() {
-			if m.isolated.Store(false); m.cluster == w.main {
+			m.isolated.Store(false)
+			if m.cluster == w.main {
 				m.catchUp()
 			}
 		})

@@ -49,8 +49,11 @@ func (c *core) status(now time.Time) announce.Archive {
 	}
 	if problem := c.problem(now); problem == "" {
 		c.problemSince = time.Time{}
-	} else if c.problemSince = cmp.Or(c.problemSince, now); now.Sub(c.problemSince) >= problemAfter || c.refuses() {
-		s.Problem = problem
+	} else {
+		c.problemSince = cmp.Or(c.problemSince, now)
+		if now.Sub(c.problemSince) >= problemAfter || c.refuses() {
+			s.Problem = problem
+		}
 	}
 	return s
 }

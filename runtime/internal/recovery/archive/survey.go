@@ -122,7 +122,8 @@ func (s *Stage) inspect(ctx context.Context, history string, base format.Base, d
 		return b, err
 	}
 	b.keys, b.complete = format.Parts(base.Upload, names)
-	if b.encrypted = b.keys != "" && b.keys != format.Plain; !download {
+	b.encrypted = b.keys != "" && b.keys != format.Plain
+	if !download {
 		return b, nil
 	}
 	manifest, intact, err := s.download(ctx, path.Join(history, format.BaseDir, base.Name()))
@@ -162,7 +163,8 @@ func (s *Stage) findEnd(ctx context.Context, known knowledge) (survey, error) {
 			return found, err
 		}
 		unlabelled := base.Upload == known.base && known.keys != "" && state.keys == "" // its last parts may be gone too
-		if found.encrypted = found.encrypted || state.encrypted; state.complete && !unlabelled {
+		found.encrypted = found.encrypted || state.encrypted
+		if state.complete && !unlabelled {
 			found.base, found.keys = base, state.keys
 			break
 		}
@@ -195,7 +197,8 @@ func (s *Stage) findEnd(ctx context.Context, known knowledge) (survey, error) {
 func (s *Stage) endOf(
 	ctx context.Context, known knowledge, chain format.Chain,
 ) (end format.Point, cursor format.Position, err error) {
-	if end = chain.End(); known.cursor.Index != 0 && end.Matches(known.cursor) {
+	end = chain.End()
+	if known.cursor.Index != 0 && end.Matches(known.cursor) {
 		return end, known.cursor, nil
 	}
 	before, last := chain.Base.Point, format.Segment{Point: chain.Base.Point}

@@ -54,7 +54,8 @@ func TestTimeThatIsKnownWithinTheToleranceIsMet(t *testing.T) {
 			var want int64
 			for i := range 40 {
 				revision := r.put(10)
-				if time.Sleep(pause); i == 20 {
+				time.Sleep(pause)
+				if i == 20 {
 					target, want = replay.Target{Time: time.Now().Add(-pause / 2)}, revision
 				}
 			}

@@ -46,10 +46,12 @@ func newCluster(t *testing.T, retention time.Duration, quotas ...int64) *cluster
 
 // step commits, and lets each voter review the file. It returns the size of the file, and the last limit of a plan.
 func (c *cluster) step() (total int64, limit string) {
-	if c.finishIn--; c.finishIn == 0 && c.finishCompactions() == 0 {
+	c.finishIn--
+	if c.finishIn == 0 && c.finishCompactions() == 0 {
 		c.t.Fatalf("the compaction at revision %d frees nothing", c.CompactRevision())
 	}
-	if c.shrinkIn--; c.shrinkIn == 0 {
+	c.shrinkIn--
+	if c.shrinkIn == 0 {
 		c.defragment()
 	}
 	c.now += interval
@@ -69,7 +71,8 @@ func (c *cluster) step() (total int64, limit string) {
 			continue
 		}
 		var revision int64
-		if revision, limit = v.plan(c.view(), c.watched); revision == 0 {
+		revision, limit = v.plan(c.view(), c.watched)
+		if revision == 0 {
 			continue
 		}
 		switch age := c.now - c.writtenAt[revision]; {
@@ -79,7 +82,8 @@ func (c *cluster) step() (total int64, limit string) {
 			c.t.Fatalf("a watcher loses revision %d, with a file of %d bytes", c.watched, total)
 		}
 		check(c.t, c.Compact(revision))
-		if c.planned++; c.finishIn <= 0 {
+		c.planned++
+		if c.finishIn <= 0 {
 			c.finishIn = 2
 		}
 	}
@@ -120,13 +124,15 @@ func TestQuotaIsNeverReachedAndEveryCompactionFreesSpace(t *testing.T) {
 				for range 20 + random.IntN(200) {
 					for credit += l.bytesPerStep; credit >= cost; credit -= cost {
 						key := fmt.Sprint("updated/", l.size)
-						if puts++; puts%l.newEvery == 0 && live+cost <= liveMax {
+						puts++
+						if puts%l.newEvery == 0 && live+cost <= liveMax {
 							key, live = fmt.Sprint("live/", puts), live+cost
 						}
 						c.put(key, l.size)
 						written += cost
 					}
-					if c.watched = 0; l.watcherLag > 0 {
+					c.watched = 0
+					if l.watcherLag > 0 {
 						c.watched = max(c.Revision()-l.watcherLag, c.CompactRevision()+1)
 					}
 					if total, _ := c.step(); total+int64(l.size) >= quota {

@@ -20,7 +20,8 @@ type growth struct {
 type mark struct{ revision, total int64 }
 
 func (g *growth) observe(revision, occupied, quota int64) {
-	if g.low = min(g.low, occupied); occupied-g.low <= quota/marksPerQuota {
+	g.low = min(g.low, occupied)
+	if occupied-g.low <= quota/marksPerQuota {
 		return
 	}
 	g.total, g.low = g.total+occupied-g.low, occupied

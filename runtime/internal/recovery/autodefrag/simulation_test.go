@@ -221,7 +221,8 @@ func (s *simulation) story() error {
 	s.run(10*time.Minute, s.injectFault)
 	s.faults = false
 	for _, m := range slices.Clone(s.members) {
-		if m.down, m.fenced = false, false; m.etcd {
+		m.down, m.fenced = false, false
+		if m.etcd {
 			s.remove(m)
 		}
 	}

@@ -147,7 +147,8 @@ func (w *Worker) step(ctx context.Context) {
 			w.makeRoom()
 		}
 		w.fail("backup failed", err, zap.Duration("retry-in", w.core.failed(time.Now())))
-		if w.failures++; w.failures >= lastingFailures {
+		w.failures++
+		if w.failures >= lastingFailures {
 			w.cfg.Board.Update(func(s *announce.Status) { s.BackupError = err.Error() })
 		}
 		return
@@ -213,7 +214,8 @@ func (w *Worker) observe() {
 func (w *Worker) recordMismatch() {
 	w.recordedMismatch = w.core.health.mismatch
 	err := w.dir.writeMismatch(w.recordedMismatch)
-	if w.mismatchUnsaved = err != nil; err != nil {
+	w.mismatchUnsaved = err != nil
+	if err != nil {
 		w.fail("cannot record whether a mismatch is unresolved", err)
 	}
 }

@@ -112,11 +112,13 @@ func TestFailedBackupIsCountedAndChangesNoFile(t *testing.T) {
 func TestBackupWaitsForTheFenceToLift(t *testing.T) {
 	w := start(t, t.TempDir())
 	setFenced(w, true)
-	if stepWhenDue(t, w); len(names(t, w)) != 0 || failures(t, w) != 0 {
+	stepWhenDue(t, w)
+	if len(names(t, w)) != 0 || failures(t, w) != 0 {
 		t.Fatalf("a fenced member wrote %q and failed %v times", names(t, w), failures(t, w))
 	}
 	setFenced(w, false)
-	if w.step(t.Context()); len(names(t, w)) != 1 {
+	w.step(t.Context())
+	if len(names(t, w)) != 1 {
 		t.Errorf("files after the fence was lifted: %q", names(t, w))
 	}
 }
@@ -164,7 +166,8 @@ func TestOnlyOwnFilesAreDeleted(t *testing.T) {
 		t.Errorf("files %q, want %q", got, want)
 	}
 	info, err := os.Stat(w.dir.join(latest))
-	if check(t, err); info.Mode() != 0o600 {
+	check(t, err)
+	if info.Mode() != 0o600 {
 		t.Errorf("a backup has mode %v", info.Mode())
 	}
 }
@@ -186,7 +189,8 @@ func TestMismatchSuspendsPruningAcrossARestart(t *testing.T) {
 			t.Errorf("%s: after the restart: %q, %v; want both backups", name, names(t, w), err)
 		}
 		w.cfg.Board.Update(resolve)
-		if stepWhenDue(t, w); len(names(t, w)) != 1 {
+		stepWhenDue(t, w)
+		if len(names(t, w)) != 1 {
 			t.Errorf("%s: files %q, want only the newest backup", name, names(t, w))
 		}
 	}
@@ -202,11 +206,13 @@ func TestBackupsOfARemovedMemberExpireOnceANewerOneIsVouchedFor(t *testing.T) {
 		check(t, os.WriteFile(w.dir.join(f.name()), nil, 0o600))
 	}
 	has := func(f file) bool { return slices.Contains(names(t, w), f.name()) }
-	if stepWhenDue(t, w); !has(expiring) {
+	stepWhenDue(t, w)
+	if !has(expiring) {
 		t.Error("it was deleted before any scrub")
 	}
 	w.cfg.Board.Update(func(s *announce.Status) { s.CleanPassBegan = time.Now() })
-	if stepWhenDue(t, w); has(expiring) || !has(ahead) || !has(foreign) {
+	stepWhenDue(t, w)
+	if has(expiring) || !has(ahead) || !has(foreign) {
 		t.Errorf("the directory has %q", names(t, w))
 	}
 }

@@ -67,7 +67,8 @@ func TestRetriesBackOffUpToTheInterval(t *testing.T) {
 			t.Errorf("retry in %v at %v, want %d seconds", got, c.due, seconds)
 		}
 	}
-	if c.succeeded(at(0), at(0)); c.failed(at(0)) != retryMin {
+	c.succeeded(at(0), at(0))
+	if c.failed(at(0)) != retryMin {
 		t.Error("a success did not reset the delay")
 	}
 }
@@ -75,7 +76,8 @@ func TestRetriesBackOffUpToTheInterval(t *testing.T) {
 func TestBackupsTakeAtMostHalfOfTheTime(t *testing.T) {
 	for took, due := range map[int]int{1: 10, 5: 10, 8: 16} {
 		c := newCore(at(0), 10*time.Minute, 3)
-		if c.succeeded(at(0), at(took)); !c.due.Equal(at(due)) {
+		c.succeeded(at(0), at(took))
+		if !c.due.Equal(at(due)) {
 			t.Errorf("after a backup of %d minutes the next is due at %v, want minute %d", took, c.due, due)
 		}
 	}
@@ -126,7 +128,8 @@ func TestPassAfterARepairDoesNotVouchForEarlierBackups(t *testing.T) {
 	} {
 		c.resume(at(4), files, files[0].name())
 		c.observe(at(4), health{mismatch: name == "mismatch"})
-		if c.observe(at(8), health{cleanPassBegan: at(6)}); c.vouch(files) {
+		c.observe(at(8), health{cleanPassBegan: at(6)})
+		if c.vouch(files) {
 			t.Errorf("%s: the pass vouched for %s", name, c.vouched)
 		}
 		wantExpired(t, c, files, 3)

@@ -140,7 +140,8 @@ func (w *Worker) write(ctx context.Context, dst *os.File, database io.Reader, si
 		if _, err := io.CopyN(io.MultiWriter(dst, hash), database, portion); err != nil {
 			return fmt.Errorf("copy the database: %w", err)
 		}
-		if left -= portion; left == 0 {
+		left -= portion
+		if left == 0 {
 			if _, err := dst.Write(hash.Sum(nil)); err != nil {
 				return err
 			}

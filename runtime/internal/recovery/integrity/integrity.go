@@ -253,7 +253,8 @@ func (g *Guard) review(check func(changed.Value) error) (healed bool) {
 			return slices.ContainsFunc(passed, sameRecord(v))
 		}))
 	}
-	if healed = len(passed) > 0 && len(g.Known()) == 0; healed {
+	healed = len(passed) > 0 && len(g.Known()) == 0
+	if healed {
 		g.env.Log.Info("no changed value is left")
 	}
 	if g.differs && g.cfg.CleanSince().After(g.differsAt) {

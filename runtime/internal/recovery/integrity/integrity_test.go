@@ -47,7 +47,8 @@ func (m *member) Lift(string) error {
 var value = changed.Value{Key: []byte("k"), Revision: 7, Written: 1, Found: 2}
 
 func (m *member) tick() {
-	if m.seen = Down; !m.up {
+	m.seen = Down
+	if !m.up {
 		return
 	}
 	m.review(func(v changed.Value) error {
@@ -56,7 +57,8 @@ func (m *member) tick() {
 		}
 		return nil
 	})
-	if m.seen = Sound; m.fenced() || m.announced > 0 {
+	m.seen = Sound
+	if m.fenced() || m.announced > 0 {
 		m.seen = Damaged
 	}
 }
@@ -173,7 +175,8 @@ func TestFenceForAChangedKeyOutlastsARestart(t *testing.T) {
 	m := newCluster(t, 3)[0]
 	m.Differs(errChangedKey)
 	m.Guard = Open(m.env, m.cfg)
-	if m.tick(); !m.fenced() {
+	m.tick()
+	if !m.fenced() {
 		t.Error("the member serves the changed key")
 	}
 }
@@ -184,7 +187,8 @@ func TestFenceOutlastsAVoterThatIsBrieflyBehind(t *testing.T) {
 	m.Differs(errChangedKey)
 	for i, behind := range []bool{true, true, false, true, true, true} {
 		cluster[1].behind = behind
-		if m.tick(); m.fenced() != (i < 5) {
+		m.tick()
+		if m.fenced() != (i < 5) {
 			t.Errorf("review %d leaves the fence %q", i, m.marker)
 		}
 	}
@@ -195,7 +199,8 @@ func TestOnlyALaterCleanPassClearsADifference(t *testing.T) {
 	m.Differs(errChangedKey)
 	for _, offset := range []time.Duration{-time.Hour, time.Hour} {
 		m.cleanSince = time.Now().Add(offset)
-		if m.tick(); m.fenced() != (offset < 0) {
+		m.tick()
+		if m.fenced() != (offset < 0) {
 			t.Errorf("a pass at %v leaves the fence %q", offset, m.marker)
 		}
 	}

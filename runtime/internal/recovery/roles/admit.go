@@ -55,7 +55,8 @@ func (c *core) admission(o observation, health Health) (best decision, admitted 
 		} else if a.Replaces {
 			rank = 3
 		}
-		if c.verdicts = append(c.verdicts, d); d.action != "" && rank > urgency {
+		c.verdicts = append(c.verdicts, d)
+		if d.action != "" && rank > urgency {
 			best, urgency = d, rank
 			admitted = a
 		}

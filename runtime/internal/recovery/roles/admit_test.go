@@ -23,7 +23,8 @@ func autoScene(voters int, learners []announce.Role, applicants ...uint64) *scen
 	}
 	for _, n := range applicants {
 		a := Applicant{ID: 10 + n, Replaces: int(n) <= len(s.o.members)}
-		if a.Name, a.PeerURLs = machine(n); a.Replaces {
+		a.Name, a.PeerURLs = machine(n)
+		if a.Replaces {
 			s.kill(n)
 		}
 		s.o.applicants = append(s.o.applicants, a)

@@ -174,7 +174,8 @@ func (c *Controller) Decide(basis Basis, now time.Duration, peers []Peer) (Propo
 			Peer: peers[i], started: m.Started(), match: progress[m.ID].Match, name: m.Name, urls: m.PeerURLs,
 		})
 	}
-	if o.applicants = basis.Applicants; len(o.applicants) > 0 {
+	o.applicants = basis.Applicants
+	if len(o.applicants) > 0 {
 		o.learnersFull = len(peers)-Assess(peers).Voters >= c.lowestLimit()
 		o.authEnabled, o.peersVerified = c.cfg.AuthEnabled(), c.cfg.PeersVerified
 	}
@@ -212,7 +213,8 @@ func (c *Controller) explain(applicants []Applicant) {
 		if d.action != "" {
 			d = decision{}
 		}
-		if c.cfg.Applicants.Explain(a.ID, d.reason, d.command); d.reason != "" {
+		c.cfg.Applicants.Explain(a.ID, d.reason, d.command)
+		if d.reason != "" {
 			found := condition.Joining.Warn("%s (%s) has no data, and waits to join: %s.",
 				a.Name, strings.Join(address.URLs(a.PeerURLs), ","), d.reason)
 			if d.command != "" {

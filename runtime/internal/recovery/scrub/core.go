@@ -234,7 +234,8 @@ func (c *core) weigh(s *situation, v *verdict, j judgement, own *report) {
 		c.strikes = 0
 		return
 	}
-	if c.strikes++; c.strikes < strikesToFence && !s.fenced {
+	c.strikes++
+	if c.strikes < strikesToFence && !s.fenced {
 		return
 	}
 	c.out.detail = fmt.Sprintf("%s at index %d, in the slice from revision %d: %s",

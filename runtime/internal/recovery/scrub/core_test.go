@@ -60,7 +60,8 @@ func (c *cluster) situation(m *fakeMember) *situation {
 		} else {
 			s.membership.Learners = append(s.membership.Learners, id)
 		}
-		if s.mixed = s.mixed || other.foreign; !other.down && !other.foreign {
+		s.mixed = s.mixed || other.foreign
+		if !other.down && !other.foreign {
 			s.announced = append(s.announced, id)
 		}
 	}
@@ -106,7 +107,8 @@ func (c *cluster) step(m *fakeMember, input func(*situation)) {
 
 func (c *cluster) check(m *fakeMember, r round) {
 	answer := report{Token: r.Token, Index: c.index, Membership: c.situation(m).membership}
-	if answer.Digest.Bytes = r.Bytes; r.Start.Revision < 2 {
+	answer.Digest.Bytes = r.Bytes
+	if r.Start.Revision < 2 {
 		answer.Digest.Next = mvcc.Position{Revision: r.Start.Revision + 1, Last: 2}
 	}
 	if m.alter != nil {

@@ -199,7 +199,8 @@ func (n *Node) lift() error {
 
 func (n *Node) deliver(now time.Time, messages []message) {
 	for _, m := range messages {
-		if m.Version = announce.ApplyVersion; m.To == n.id {
+		m.Version = announce.ApplyVersion
+		if m.To == n.id {
 			defer n.receive(now, m) // last, so that its consequences do not overtake the other messages
 			continue
 		}

@@ -51,7 +51,8 @@ func (c *core) checkedSelf(s *situation, r *report) {
 		return
 	case r.Abstained != "":
 		self.restUntil = s.now.Add(c.limits.Election)
-		if self.attempts++; self.attempts < attemptsMax {
+		self.attempts++
+		if self.attempts < attemptsMax {
 			return
 		}
 	case r.Fault != "":
@@ -62,7 +63,8 @@ func (c *core) checkedSelf(s *situation, r *report) {
 		self.faulted = true
 		fallthrough // the pass continues if it can, to find all changed values
 	case r.Digest.Next != mvcc.Position{} || self.faulted:
-		if self.next, self.attempts = r.Digest.Next, 0; self.next != (mvcc.Position{}) {
+		self.next, self.attempts = r.Digest.Next, 0
+		if self.next != (mvcc.Position{}) {
 			return
 		}
 	default:

@@ -16,11 +16,13 @@ func TestSelfCheckDoesNotHideThatComparisonsAreMissing(t *testing.T) {
 		t.Errorf("without comparisons: passes %v, %+v", m.passes, m.status)
 	}
 	m.alter = readFault
-	if c.run(3 * testInterval); !m.status.mismatch {
+	c.run(3 * testInterval)
+	if !m.status.mismatch {
 		t.Error("the self-check missed a fault")
 	}
 	m.alter, c.leader = nil, 3
-	if c.run(time.Minute); !slices.Equal(m.passes, []string{"compared"}) {
+	c.run(time.Minute)
+	if !slices.Equal(m.passes, []string{"compared"}) {
 		t.Errorf("with comparisons: passes %v", m.passes)
 	}
 }
@@ -29,7 +31,8 @@ func TestJoiningMemberWithoutDataChecksNothing(t *testing.T) {
 	c := newCluster(1, testInterval)
 	m := c.members[0]
 	empty := &situation{now: c.now.Add(3 * testInterval)} // it has applied no membership yet
-	if m.tick(empty); m.out.selfCheck != nil {
+	m.tick(empty)
+	if m.out.selfCheck != nil {
 		t.Error("an empty store is checked, which would count as a clean pass")
 	}
 }

@@ -177,7 +177,8 @@ func verify(ctx context.Context, o options, out io.Writer) error {
 	}
 	report := verification{Chains: []jsonChain{}}
 	err := verifyChains(ctx, o, io.Discard, report.add)
-	if report.OK = err == nil; err != nil {
+	report.OK = err == nil
+	if err != nil {
 		report.Error = err.Error()
 	}
 	return cmp.Or(err, writeJSON(out, report))
@@ -203,7 +204,8 @@ func verifyChains(ctx context.Context, o options, out io.Writer, visit func(repl
 		} else if v.Err == nil && v.Last.Revision+1 < previous.First.Revision {
 			text = fmt.Sprintf("gap     revisions %d to %d were not archived\n", v.Last.Revision+1, previous.First.Revision-1)
 		}
-		if previous = v; v.Last.Index != 0 {
+		previous = v
+		if v.Last.Index != 0 {
 			text += fmt.Sprintf("ok      revisions %d to %d, %s to %s\n",
 				v.First.Revision, v.Last.Revision, v.First.Stamp(), v.Last.Stamp())
 		}

@@ -145,7 +145,8 @@ func (h *hook) explain(ctx context.Context, members string) string {
 			}
 		})
 	}
-	if probes.Wait(); errors.Join(errs...) != nil {
+	probes.Wait()
+	if errors.Join(errs...) != nil {
 		lines = append(lines, silentHint+"\n")
 	}
 	return strings.Join(lines, "")

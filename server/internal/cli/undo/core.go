@@ -134,7 +134,8 @@ func (c *core) next() (batch []*change) {
 		if ch.outcome != pending {
 			continue
 		}
-		if size += ch.bytes(); len(batch) > 0 && (len(batch) == c.opsMax || size > c.bytesMax) {
+		size += ch.bytes()
+		if len(batch) > 0 && (len(batch) == c.opsMax || size > c.bytesMax) {
 			break
 		}
 		batch = append(batch, ch)

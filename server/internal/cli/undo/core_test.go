@@ -60,7 +60,8 @@ func TestEveryKeyIsRevertedOrReported(t *testing.T) {
 		}
 		core := newCore(changes)
 		for batch := core.next(); len(batch) > 0; batch = core.next() {
-			if revision += 2; r.IntN(4) == 0 {
+			revision += 2
+			if r.IntN(4) == 0 {
 				key := batch[r.IntN(len(batch))].key
 				server[string(key)] = &mvccpb.KeyValue{Key: key, Value: []byte("foreign"), ModRevision: revision - 1}
 				foreign[string(key)] = server[string(key)]

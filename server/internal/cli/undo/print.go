@@ -124,7 +124,8 @@ func (p *tablePrinter) event(change string, kv *mvccpb.KeyValue, from *origin) {
 		content = nil
 	}
 	if from != nil {
-		if when = stamp(from.Time); !from.Exact {
+		when = stamp(from.Time)
+		if !from.Exact {
 			when = "~" + when
 		}
 		if from.User != "" {

@@ -45,7 +45,8 @@ func (r *revert) leaveUnreadable(ctx context.Context, c *cluster, current int64,
 			return fmt.Errorf("check that the API server can read the old values: %w", err)
 		}
 		for _, note := range kubernetes.CheckWrites(past, now, writes, r.allowUnreadable) {
-			if report.Notes = append(report.Notes, note); note.Verdict == kubernetes.Lost {
+			report.Notes = append(report.Notes, note)
+			if note.Verdict == kubernetes.Lost {
 				byKey[string(note.Key)].outcome = unreadable
 			}
 		}

@@ -24,7 +24,8 @@ func (s *source) addFlags(flags *flag.FlagSet) {
 		if text == "" {
 			return errors.New("it is empty")
 		}
-		if s.file, s.archive.URL = text, ""; archive.IsURL(text) {
+		s.file, s.archive.URL = text, ""
+		if archive.IsURL(text) {
 			s.file, s.archive.URL = "", text
 		}
 		return nil

@@ -72,7 +72,8 @@ func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 func parse(args, environ []string) (o options, err error) {
 	flags := flag.NewFlagSet(Verb, flag.ContinueOnError)
 	flags.Func("prefix", "", func(value string) (err error) {
-		if o.query.Prefix = value; strings.HasPrefix(value, `"`) {
+		o.query.Prefix = value
+		if strings.HasPrefix(value, `"`) {
 			o.query.Prefix, err = strconv.Unquote(value)
 		}
 		return err

@@ -30,7 +30,8 @@ func (l *Limit) CloseIdle(c net.Conn, state http.ConnState) {
 	if idle.places == nil {
 		idle.places = map[net.Conn]*list.Element{}
 	}
-	if idle.places[c] = idle.conns.PushBack(c); idle.waiting > 0 {
+	idle.places[c] = idle.conns.PushBack(c)
+	if idle.waiting > 0 {
 		idle.closeOldest()
 	}
 }
@@ -39,7 +40,8 @@ func (l *Limit) CloseIdle(c net.Conn, state http.ConnState) {
 func (idle *idleConns) demand() (done func()) {
 	idle.mu.Lock()
 	defer idle.mu.Unlock()
-	if idle.waiting++; idle.conns.Len() > 0 {
+	idle.waiting++
+	if idle.conns.Len() > 0 {
 		idle.closeOldest()
 	}
 	return func() {

@@ -70,7 +70,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		done := l.limit.idle.demand()
 		err := slots.Acquire(l.closed, 1)
-		if done(); err != nil {
+		done()
+		if err != nil {
 			_ = c.Close()
 			return nil, net.ErrClosed
 		}

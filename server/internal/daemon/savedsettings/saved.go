@@ -46,7 +46,8 @@ func Restore(dataDir string, registry *settings.Registry, log *zap.Logger) *File
 	f := &File{dataDir: dataDir, registry: registry, configured: map[string]settings.Value{}}
 	log = log.With(zap.String("path", f.path()))
 	saved, err := f.read()
-	if f.unusable = err; err != nil {
+	f.unusable = err
+	if err != nil {
 		log.Warn("ignored the saved settings", zap.Error(err))
 	}
 	for _, v := range registry.List() {
@@ -110,7 +111,8 @@ func (f *File) Describe(values []settings.Value) {
 func (f *File) Save(names []string) error {
 	return f.update(func(saved map[string]string) {
 		for _, name := range names {
-			if saved[name], _ = f.registry.Get(name); saved[name] == f.configured[name].Value {
+			saved[name], _ = f.registry.Get(name)
+			if saved[name] == f.configured[name].Value {
 				delete(saved, name)
 			}
 		}

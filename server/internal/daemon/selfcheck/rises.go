@@ -34,7 +34,8 @@ func (r *Rises) Observe(now time.Time, values map[string]float64) map[string]tim
 		if value == 0 {
 			c = counter{}
 		}
-		if counters[name] = c; now.Sub(c.rose) < Recent {
+		counters[name] = c
+		if now.Sub(c.rose) < Recent {
 			rose[name] = c.rose
 		}
 	}

@@ -53,7 +53,8 @@ func TestEachDivertedGoConnectionCostsOneHandshake(t *testing.T) {
 			t.Error("a refusal has not expired")
 		}
 		wait.Advance(holdOff)
-		if d.Divert(ctx, "b", put, nil); len(d.clients) != 1 {
+		d.Divert(ctx, "b", put, nil)
+		if len(d.clients) != 1 {
 			t.Errorf("%d clients are remembered", len(d.clients))
 		}
 	})

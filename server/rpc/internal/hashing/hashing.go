@@ -33,7 +33,8 @@ func (q *Queue) Run(ctx context.Context, hash func() error) error {
 		endWait := calltrace.TripOf(ctx).BeginWait(gates.PasswordSlots, &q.Gate)
 		err := q.slots.Acquire(ctx, 1)
 		endWait()
-		if contended = q.Gate.Stats().Waiting > 0; err != nil {
+		contended = q.Gate.Stats().Waiting > 0
+		if err != nil {
 			return err
 		}
 	}

@@ -36,14 +36,16 @@ func TestBurstOfLoginsIsAdmittedAtTheRateOfHashing(t *testing.T) {
 		for seed := range uint64(clients) {
 			all.Go(func() {
 				for random := rand.New(rand.NewPCG(seed, 0)); ctx.Err() == nil; {
-					if time.Sleep(time.Duration(random.Int64N(int64(time.Second)))); login(ctx, q, 2*time.Second) {
+					time.Sleep(time.Duration(random.Int64N(int64(time.Second))))
+					if login(ctx, q, 2*time.Second) {
 						admitted.Add(1)
 						return
 					}
 				}
 			})
 		}
-		if all.Wait(); admitted.Load() != clients {
+		all.Wait()
+		if admitted.Load() != clients {
 			t.Errorf("%d of %d clients are in", admitted.Load(), clients)
 		}
 	})

@@ -25,7 +25,8 @@ func TestOnlyReleasesOfExistingTargetsBypassAdmission(t *testing.T) {
 		var lanes []propose.Lane
 		exists := func(linearizable bool) bool { return c.local || linearizable && c.current }
 		err := new(Gate).Do(t.Context(), "k", exists, func(lane propose.Lane) error {
-			if lanes = append(lanes, lane); lane == propose.Client {
+			lanes = append(lanes, lane)
+			if lane == propose.Client {
 				return errFull
 			}
 			return nil

@@ -91,7 +91,8 @@ func (g *guard) filter(table Permissions, in []watch.Message) []watch.Message {
 	}
 	out := g.appendCancellations(make([]watch.Message, 0, len(in)))
 	for _, m := range in {
-		if m = g.permittedPart(m); len(m.Heads) > 0 {
+		m = g.permittedPart(m)
+		if len(m.Heads) > 0 {
 			out = append(out, m)
 		}
 		out = g.appendCancellations(out)
@@ -233,7 +234,8 @@ func (w *Stream) sweep() {
 func (w *Stream) sendPermitted(b *batch) error {
 	taken := b.msgs
 	defer func() { b.msgs = taken }()
-	if b.msgs = w.guard.filter(w.s.cfg.Auth(), taken); len(b.msgs) == 0 {
+	b.msgs = w.guard.filter(w.s.cfg.Auth(), taken)
+	if len(b.msgs) == 0 {
 		return nil
 	}
 	return w.send(b)

@@ -97,7 +97,8 @@ func (s *Senders) SendNext(ctx context.Context) error {
 	for st != nil {
 		sender := st.Sender()
 		sender.Send()
-		if st = s.outlet.More(st); st == nil {
+		st = s.outlet.More(st)
+		if st == nil {
 			sender.Flush()
 		}
 	}

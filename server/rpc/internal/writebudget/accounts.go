@@ -73,7 +73,8 @@ func (c *charge) beginSending() {
 	}
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	if c.sending = !c.closed; c.sending {
+	c.sending = !c.closed
+	if c.sending {
 		c.account.sending++
 	}
 }
@@ -94,13 +95,15 @@ func (c *charge) close() {
 	}
 	c.all.mu.Lock()
 	defer c.all.mu.Unlock()
-	if c.closed = true; c.acquired {
+	c.closed = true
+	if c.acquired {
 		c.account.bytes.Release(c.bytes)
 	}
 	if c.sending {
 		c.account.sending--
 	}
-	if c.account.charges--; c.account.charges == 0 {
+	c.account.charges--
+	if c.account.charges == 0 {
 		delete(c.all.byConn, c.conn)
 	}
 }

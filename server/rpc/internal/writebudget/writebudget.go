@@ -90,7 +90,8 @@ func (b *Budget) Reserve(ctx context.Context, r *wire.Request) (Reservation, err
 		grant, err = b.Acquire(waiting, who, n, b.pool)
 	}
 	if err != nil {
-		if own.close(); ctx.Err() == nil {
+		own.close()
+		if ctx.Err() == nil {
 			err = propose.ErrTimeout
 		}
 		return Reservation{}, err

@@ -32,7 +32,8 @@ func TestForwardedPromotionsTakeFewConnections(t *testing.T) {
 			}
 		})
 	}
-	if all.Wait(); excess.Load() > 0 {
+	all.Wait()
+	if excess.Load() > 0 {
 		t.Errorf("%d promotions were sent while two were in flight", excess.Load())
 	}
 }

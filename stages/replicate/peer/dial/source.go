@@ -23,7 +23,8 @@ func (cfg *Config) tlsConfig() *tls.Config {
 
 // withoutALPN returns a copy that offers no protocol. The peer might choose h2 and then not speak it.
 func withoutALPN(secure *tls.Config) *tls.Config {
-	if secure = secure.Clone(); secure != nil {
+	secure = secure.Clone()
+	if secure != nil {
 		secure.NextProtos = nil
 	}
 	return secure

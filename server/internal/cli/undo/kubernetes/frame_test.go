@@ -32,7 +32,8 @@ func compressed(value string) string { return frame("\x01", deflated(len(value),
 func (k keys) compressed() keys {
 	all := keys{"clusterroles/admin": compressed(stored("admin"))}
 	for key, value := range k {
-		if all[key] = value; !strings.HasPrefix(value, encryptedMagic) {
+		all[key] = value
+		if !strings.HasPrefix(value, encryptedMagic) {
 			all[key] = compressed(value)
 		}
 	}

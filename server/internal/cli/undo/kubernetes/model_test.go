@@ -62,13 +62,15 @@ func (w *world) chance(percent int, event string) bool {
 func (w *world) put(key string, t thing) thing {
 	w.revision++
 	parts := strings.Split(key, "/")
-	if t.resource = parts[0]; strings.Contains(t.resource, ".") {
+	t.resource = parts[0]
+	if strings.Contains(t.resource, ".") {
 		t.resource += "/" + parts[1]
 	}
 	if t.uid == "" {
 		t.uid, t.createRevision = fmt.Sprint("uid-", w.revision), w.revision
 	}
-	if t.key, t.version = 0, "v1"; slices.Contains(w.encrypted, t.resource) {
+	t.key, t.version = 0, "v1"
+	if slices.Contains(w.encrypted, t.resource) {
 		t.key = w.keys[0]
 	}
 	switch t.resource {

@@ -24,8 +24,10 @@ func (w *world) incident() (past map[string]thing) {
 	case w.chance(15, "forced away"):
 		w.deleteShop(carts + "/shop/db")
 	default:
-		if w.deleteShop(); w.chance(45, "created again") {
-			if w.createShop(); w.chance(50, "deleted again") {
+		w.deleteShop()
+		if w.chance(45, "created again") {
+			w.createShop()
+			if w.chance(50, "deleted again") {
 				past = maps.Clone(w.things)
 				w.deleteShop()
 			}

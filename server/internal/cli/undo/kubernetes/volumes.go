@@ -139,7 +139,8 @@ func (p *planner) checkLeftBehind() {
 		}
 		claim := p.now.byPlace[v.claim]
 		if old := p.past.byPlace[v.claim]; old != nil && p.fates[old].create {
-			if claim = old; !old.readable() && p.past.volumeOf(old) == v.name {
+			claim = old
+			if !old.readable() && p.past.volumeOf(old) == v.name {
 				continue
 			}
 		}

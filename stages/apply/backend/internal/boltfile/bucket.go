@@ -115,7 +115,8 @@ func (c *Cursor) settle(from []byte, readAhead bool) {
 		case top.index == top.count:
 			c.path = c.path[:len(c.path)-1]
 		case top.leaf:
-			if c.Key, c.Value = top.pair(top.index); c.Key == nil {
+			c.Key, c.Value = top.pair(top.index)
+			if c.Key == nil {
 				c.err = pageError(top.id, "changed while it was being read")
 			}
 			return
