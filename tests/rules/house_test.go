@@ -209,15 +209,20 @@ func TestMemberOnlyWiresItsParts(t *testing.T) {
 	}
 }
 
+// The limit is in statements, so that packing lines or dropping comments gains nothing.
 func TestRPCOnlyDecodesAndChecksRequests(t *testing.T) {
-	const linesMax = 5500
-	lines := 0
-	shipped(t, "server/rpc", func(_ string, fset *token.FileSet, file *ast.File) {
-		lines += fset.File(file.Pos()).LineCount()
+	const statementsMax = 3250
+	statements := 0
+	shipped(t, "server/rpc", func(_ string, _ *token.FileSet, file *ast.File) {
+		for node := range ast.Preorder(file) {
+			if _, ok := node.(ast.Stmt); ok {
+				statements++
+			}
+		}
 	})
-	if lines == 0 || lines > linesMax {
-		t.Errorf("server/rpc has %d lines outside its tests, want 1 to %d: put watch sending in "+
-			"server/rpc/internal/watchsend, and any other feature in a new package beside it", lines, linesMax)
+	if statements == 0 || statements > statementsMax {
+		t.Errorf("server/rpc has %d statements outside its tests, want 1 to %d: put watch sending in "+
+			"server/rpc/internal/watchsend, and any other feature in a new package beside it", statements, statementsMax)
 	}
 }
 
