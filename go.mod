@@ -85,16 +85,55 @@ require (
 )
 
 // ./... leaves out the suites with whole clusters and most of the benchmarks, whose tests are slow to build or need more
-// than Go. Name a package to test it; .ci/packages lists them all.
+// than Go. It keeps the house rules, the simulator and bench/internal/trial. Name a package to test it; .ci/packages
+// lists them all.
 ignore (
 	./bench/command
 	./bench/controlplane
-	./bench/internal
+	./bench/internal/app
+	./bench/internal/compare
+	./bench/internal/flags
+	./bench/internal/fleet
+	./bench/internal/host
+	./bench/internal/large
+	./bench/internal/load
+	./bench/internal/local
+	./bench/internal/measure
+	./bench/internal/members
+	./bench/internal/page
+	./bench/internal/paired
+	./bench/internal/probe
+	./bench/internal/procfs
+	./bench/internal/puts
+	./bench/internal/remote
+	./bench/internal/saved
+	./bench/internal/scale
+	./bench/internal/scenario
+	./bench/internal/shapes
+	./bench/internal/stagecost
+	./bench/internal/stalls
+	./bench/internal/term
+	./bench/internal/volumes
 	./bench/lean
 	./bench/mailboxes
 	./bench/memory
 	./bench/outage
 	./bench/pace
 	./bench/workload
-	./tests
+	./tests/api
+	./tests/archive
+	./tests/chaos
+	./tests/clients
+	./tests/conformance
+	./tests/damage
+	./tests/faults
+	./tests/guest
+	./tests/kubeadm
+	./tests/observe
+	./tests/operations
+	./tests/operator
+	./tests/outside
+	./tests/simulation
+	./tests/soak
+	./tests/upstream
 )
