@@ -37,9 +37,9 @@ func takePictures(t *testing.T, use, command string) (finish func()) {
 	t.Cleanup(taking.Wait)
 	switch {
 	case *pictures == "":
-	case use == "Deploy" && strings.HasPrefix(command, "sluice bench"):
+	case use == "Tune" && command == readmeCommand(t, use, "sluice bench"):
 		taking.Go(func() { screenshotOfThePage(t) })
-	case use == "Trace":
+	case use == "Trace" && strings.HasPrefix(command, "etcdctl put"):
 		return func() { screenshot(t, "jaeger-put.webp", "1280,1120", 3*time.Second, greetingInJaeger(t)) }
 	}
 	return taking.Wait

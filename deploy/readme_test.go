@@ -20,12 +20,18 @@ type readmeStep struct {
 	output  []string
 }
 
+// readmeText returns the README under test.
+func readmeText(t *testing.T) string {
+	t.Helper()
+	return string(read(t, cmp.Or(os.Getenv(readmeVariable), "../README.md")))
+}
+
 // readmeSteps returns the commands of the README's sh and console blocks, by the first word of their heading.
 func readmeSteps(t *testing.T) map[string][]readmeStep {
 	t.Helper()
 	steps := map[string][]readmeStep{}
 	var heading, fence string
-	for line := range strings.Lines(string(read(t, cmp.Or(os.Getenv(readmeVariable), "../README.md")))) {
+	for line := range strings.Lines(readmeText(t)) {
 		switch line = strings.TrimSpace(line); {
 		case line == "":
 		case fence != "" && line == "```":
@@ -59,11 +65,11 @@ func readmeCommand(t *testing.T, heading, part string) string {
 // The installation test runs whatever the README says. This test makes sure that it says enough.
 func TestReadmeShowsInstallationAndFourUses(t *testing.T) {
 	for heading, parts := range map[string][]string{
-		"Install":   {"git clone URL ", "go install"},
-		"Deploy":    {"sluice local --jaeger", "sluice bench"},
-		"Trace":     {"etcdctl put"},
-		"Tune":      {"move-leader", "--advise", "--cluster"},
-		"Benchmark": {"sluice bench --endpoints"},
+		"Install":   {"git clone URL ", "go install", "export PATH="},
+		"Deploy":    {"sluice local", "etcdctl put", "sluice status"},
+		"Trace":     {"sluice local --jaeger", "etcdctl put"},
+		"Tune":      {"sluice bench", "--advise", "move-leader", "--cluster"},
+		"Benchmark": {"--json", "--against"},
 	} {
 		for _, part := range parts {
 			readmeCommand(t, heading, part)

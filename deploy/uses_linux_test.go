@@ -27,9 +27,11 @@ import (
 const binVariable, jaegerVariable = "SLUICE_README_BIN", "SLUICE_README_JAEGER"
 
 // followReadme runs TestReadmeUses in a new network namespace, where the README's default ports cannot reach a real
-// cluster. The commands' PATH is bin.
+// cluster. The commands' PATH is bin, to which it adds etcd.
 func followReadme(t *testing.T, bin, jaeger, readme string) {
 	t.Helper()
+	need(t, "script")
+	must(t, os.Symlink(process.NeedOracle(t).Etcd, filepath.Join(bin, "etcd")))
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestReadmeUses$", "-test.v", "-test.timeout=5m",
 		"-pictures="+*pictures)
 	cmd.Env = append(os.Environ(), binVariable+"="+bin, jaegerVariable+"="+jaeger, readmeVariable+"="+readme)
@@ -62,6 +64,7 @@ func TestReadmeUses(t *testing.T) {
 		process.SkipMissing(t, fmt.Errorf("enable the namespace's loopback interface: %w", err))
 	}
 	u := &user{t: t, home: t.TempDir(), stopCluster: func() {}}
+	u.piped = strings.Contains(readmeText(t), "The output below is piped")
 	jaegerLog, _ := u.background(exec.Command(os.Getenv(jaegerVariable)))
 	eventually(t, func() bool { return get("http://localhost:16686/api/services") != "" }, jaegerLog)
 
@@ -77,11 +80,6 @@ func TestReadmeUses(t *testing.T) {
 			wantText(t, "the pipeline page", get("http://127.0.0.1:2379/pipeline"), "<html")
 		case "Trace":
 			eventually(t, jaegerHasPutOnAllMembers, func() string { return "Jaeger has no put on three members" })
-		case "Tune":
-			for _, port := range []string{"2379", "12379", "22379"} {
-				wantText(t, "the metrics after tuning", get("http://127.0.0.1:"+port+"/metrics"),
-					`sluice_mailbox_capacity{mailbox="propose"} 4096`)
-			}
 		}
 	}
 	u.stopCluster()
@@ -107,7 +105,9 @@ type user struct {
 	t           *testing.T
 	home        string
 	stopCluster func()
+	piped       bool   // an older README shows the output of a pipe, not of a terminal
 	screen      string // all output so far
+	advice      string // the output of the previous command, if that asked for advice
 }
 
 func (u *user) shell(line string) *exec.Cmd {
@@ -117,63 +117,115 @@ func (u *user) shell(line string) *exec.Cmd {
 	return cmd
 }
 
-var moveLeader, resultRow = regexp.MustCompile(`ETCDCTL_\S+ etcdctl move-leader \w+`), regexp.MustCompile(`^put +\d`)
+// terminal is like shell, but the command's output is a pseudo-terminal.
+func (u *user) terminal(line string) *exec.Cmd {
+	shell := u.shell(line)
+	cmd := exec.Command("script", "--quiet", "--return", "--command", line, os.DevNull)
+	cmd.Dir, cmd.Env = shell.Dir, append(shell.Env, "SHELL="+shell.Path)
+	return cmd
+}
 
-// follow enters a step, and expects the output that the README shows, except for measured figures.
+var (
+	moveLeader = regexp.MustCompile(`ETCDCTL_\S+ etcdctl move-leader \w+`)
+	// measuredRow matches a row of figures in a table, and captures its label.
+	measuredRow = regexp.MustCompile(`^([a-z][a-z ]*?) {2,}[+-]?\d`)
+)
+
+func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// follow enters a step, and expects the output that the README shows, except for measured figures. The step after a
+// request for advice must be the advised command.
 func (u *user) follow(step readmeStep) {
 	u.t.Helper()
-	if moveLeader.MatchString(step.command) { // the member's ID is random
-		wantText(u.t, "the advice", u.screen, strings.TrimRight(step.command, "0123456789abcdef"))
-		step.command = moveLeader.FindString(u.screen)
+	command, _, _ := strings.Cut(step.command, "  #")
+	command = strings.TrimSpace(command)
+	if moveLeader.MatchString(command) { // the member's ID is random
+		wantText(u.t, "the advice", u.screen, strings.TrimRight(command, "0123456789abcdef"))
+		command = moveLeader.FindString(u.screen)
 	}
-	out := u.enter(step.command)
-	u.screen += out
-	words := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-	for _, line := range slices.DeleteFunc(step.output, resultRow.MatchString) {
-		wantText(u.t, "the output of "+step.command, words(out), words(line))
+	if u.advice != "" {
+		wantText(u.t, "the advice", u.advice, command)
+	}
+	out := u.enter(command)
+	u.screen, u.advice = u.screen+out, ""
+	if strings.Contains(command, "--advise") {
+		u.advice = out
+	}
+	for _, line := range step.output {
+		row := measuredRow.FindStringSubmatch(line)
+		if row == nil {
+			wantText(u.t, "the output of "+command, oneLine(out), oneLine(line))
+		} else if !regexp.MustCompile(`(?m)^ *` + row[1] + ` {2,}[+-]?\d`).MatchString(out) {
+			u.t.Errorf("the output of %s has no figures for %q:\n%s", command, row[1], out)
+		}
 	}
 }
 
-// enter runs one command, which must succeed. "sluice local" replaces the running cluster and stays in the background.
+// serve replaces the running cluster with one that stays in the background, and waits until its output contains ready.
+func (u *user) serve(line, ready string) string {
+	u.t.Helper()
+	u.stopCluster()
+	var output func() string
+	output, u.stopCluster = u.background(u.shell("exec " + line))
+	eventually(u.t, func() bool { return strings.Contains(output(), ready) }, output)
+	u.t.Logf("$ %s\n%s", line, output())
+	return output()
+}
+
+// enter runs one command, which must succeed.
 func (u *user) enter(line string) string {
 	t := u.t
 	t.Helper()
-	if strings.HasPrefix(line, "sluice local") {
-		u.stopCluster()
-		var output func() string
-		output, u.stopCluster = u.background(u.shell("exec " + line))
-		eventually(t, func() bool { return strings.Contains(output(), "/pipeline") }, output)
-		t.Logf("$ %s\n%s", line, output())
-		return output()
+	switch {
+	case strings.HasPrefix(line, "sluice local"):
+		return u.serve(line, "/pipeline")
+	case line == "etcd":
+		return u.serve(line, "serving client traffic")
 	}
-	keys := func() string {
-		out, err := u.shell("etcdctl get '' --from-key").CombinedOutput()
-		if err != nil {
-			t.Fatalf("list the keys: %v\n%s", err, out)
-		}
-		return string(out)
+	before := u.output(u.shell("etcdctl get '' --from-key"))
+	cmd := u.terminal(line)
+	if u.piped {
+		cmd = u.shell(line)
 	}
-	before := keys()
-	out, err := u.shell(line).CombinedOutput()
+	out := u.output(cmd)
 	t.Logf("$ %s\n%s", line, out)
 	switch {
-	case err != nil:
-		t.Fatal(err)
 	case strings.HasPrefix(line, "sluice bench"):
-		wantText(t, "the benchmark's report", string(out), "put", "fsync")
-		if after := keys(); after != before {
+		wantText(t, "the benchmark's report", out, "put", "fsync")
+		if strings.Contains(out, "the loads differ") {
+			t.Error("the benchmark compares two different loads")
+		}
+		if after := u.output(u.shell("etcdctl get '' --from-key")); after != before {
 			t.Errorf("the benchmark changed the keys from %q to %.1000q", before, after)
 		}
-	case strings.Contains(line, "--advise"):
-		_, quoted, _ := strings.Cut(line, `# "`)
-		next, _, _ := strings.Cut(readmeCommand(t, "Tune", "--cluster"), "  #")
-		wantText(t, "the advice", string(out), strings.Trim(quoted, `"`), strings.TrimSpace(next))
 	case strings.Contains(line, "--cluster"):
-		wantText(t, "the result for each member", string(out), "m1", "m2", "m3")
-	case len(out) == 0:
+		wantText(t, "the result for each member", out, "m1", "m2", "m3")
+		u.wantSetting(line[strings.LastIndex(line, " ")+1:])
+	case out == "":
 		t.Error("the command printed nothing")
 	}
-	return string(out)
+	return out
+}
+
+// output runs a command, which must succeed, and returns what remains of its output on a screen.
+func (u *user) output(cmd *exec.Cmd) string {
+	u.t.Helper()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		u.t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	overwritten := regexp.MustCompile(`.*\r\x1b\[K`)
+	return overwritten.ReplaceAllString(strings.ReplaceAll(string(out), "\r\n", "\n"), "")
+}
+
+// wantSetting checks that all three members have a setting, given as NAME=VALUE.
+func (u *user) wantSetting(setting string) {
+	u.t.Helper()
+	name, value, _ := strings.Cut(setting, "=")
+	for _, port := range []string{"2379", "12379", "22379"} {
+		out := u.output(u.shell("sluice tune --endpoint 127.0.0.1:" + port + " " + name))
+		wantText(u.t, "the setting at port "+port, oneLine(out), "ORIGIN "+name+" "+value+" ")
+	}
 }
 
 // background starts cmd as a job. output returns what it has printed so far. interrupt acts like Ctrl-C and waits for
