@@ -6,7 +6,6 @@ package bootstrap
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -114,7 +113,7 @@ func (s *Storage) CheckFiles(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w; move the original back if it still exists, or %s", err, replaceMember)
+		return &stateError{cause: err, remedy: "move the original back if it still exists"}
 	}
 	return nil
 }

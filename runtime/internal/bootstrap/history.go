@@ -16,20 +16,6 @@ import (
 	"sluice/stages/persist/wal"
 )
 
-// replaceMember is the operator's next step when a member has lost durable state.
-const replaceMember = "remove this member from the cluster and add it again with an empty data directory, " +
-	"or restore a backup (sluice doctor prints the commands); with --initial-cluster-state=auto and a quorum of other " +
-	"members, it is enough to empty both --data-dir and --wal-dir"
-
-// withNextStep adds the operator's next step to an error about a damaged log.
-func withNextStep(err error) error {
-	var damage *wal.DamageError
-	if errors.As(err, &damage) {
-		return fmt.Errorf("%w; %s", damage, replaceMember)
-	}
-	return err
-}
-
 // checkLogLocation refuses a log in the default location when --wal-dir names another one. A restore without
 // --wal-dir leaves such a log, and replaying the other log would undo the restore.
 func (c *Config) checkLogLocation() error {
@@ -84,8 +70,8 @@ func (c *Config) checkContinues(log *wal.Recovery, db databaseSummary, snaps *sn
 	}
 	applied := c.applied(snaps, db.index, db.term)
 	if err := db.matches(log); err != nil {
-		return fmt.Errorf("database %s and the log in %s have different histories: %w; "+
-			"check --data-dir and --wal-dir, or %s", c.Backend.Path, c.WAL.Dir, err, replaceMember)
+		err = fmt.Errorf("database %s and the log in %s have different histories: %w", c.Backend.Path, c.WAL.Dir, err)
+		return &stateError{cause: err, remedy: "check --data-dir and --wal-dir"}
 	}
 	list, err := foldMembers(db.members, log.Contents.Entries, db.index)
 	if err != nil {

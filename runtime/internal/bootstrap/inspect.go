@@ -3,7 +3,6 @@ package bootstrap
 import (
 	"cmp"
 	"errors"
-	"strings"
 
 	"sluice/internal/dbcheck"
 	"sluice/stages/apply/members"
@@ -23,11 +22,8 @@ func (c *Config) CheckHistory(log *wal.Recovery, db dbcheck.Facts) error {
 		index: db.Index, term: db.Term, members: cmp.Or(db.Members, &members.Table{}), hasKeys: db.HasRecords,
 	}
 	err := c.checkContinues(log, summary, snap.Open(snap.Config{Path: c.SnapDir}))
-	if err == nil {
-		return nil
-	}
-	if cause, found := strings.CutSuffix(err.Error(), ", or "+replaceMember); found {
-		return errors.New(cause)
+	if lost, ok := errors.AsType[*stateError](err); ok {
+		return lost.withoutReplacement()
 	}
 	return err
 }

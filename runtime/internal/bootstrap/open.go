@@ -230,14 +230,15 @@ func (c *Config) receivedIndex(s *Storage, at wal.Snapshot) (uint64, error) {
 	ci, _ := s.Backend.ConsistentIndex()
 	path := s.Snap.DBPath(at.Index)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return 0, lostError{fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot "+
+		missing := fmt.Errorf("failed to recover v3 backend from snapshot: failed to find database snapshot "+
 			"file (snap: snapshot file doesn't exist): database %s ends at entry %d, the log begins at %d, "+
-			"%s is missing; %s", c.Backend.Path, ci, at.Index, path, replaceMember)}
+			"%s is missing", c.Backend.Path, ci, at.Index, path)
+		return 0, &stateError{cause: lostError{missing}}
 	}
 	// It may have been installed and written to, before the new name was durable.
 	got, err := backend.IndexOf(path)
 	if err == nil && got < at.Index {
-		err = fmt.Errorf("%s ends at entry %d; %s", path, got, replaceMember)
+		err = &stateError{cause: fmt.Errorf("%s ends at entry %d", path, got)}
 	}
 	if err != nil {
 		return 0, fmt.Errorf("failed to recover v3 backend from snapshot: database %s ends at entry %d, "+

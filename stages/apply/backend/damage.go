@@ -21,9 +21,13 @@ type DamageError struct {
 
 // Error is one line that names the file, the damage and the operator's next step.
 func (e *DamageError) Error() string {
-	return fmt.Sprintf("database %s is damaged: %s; remove this member from the cluster and add it again with an "+
-		"empty data directory, or restore a backup (sluice doctor prints the commands)",
-		e.Path, strings.ReplaceAll(e.Err.Error(), "\n", ", "))
+	return fmt.Sprintf("%v; remove this member from the cluster and add it again with an empty data directory, "+
+		"or restore a backup (sluice doctor prints the commands)", e.WithoutRemedy())
+}
+
+// WithoutRemedy returns an error that names only the file and the damage, for a caller that repairs it.
+func (e *DamageError) WithoutRemedy() error {
+	return fmt.Errorf("database %s is damaged: %s", e.Path, strings.ReplaceAll(e.Err.Error(), "\n", ", "))
 }
 
 // Unwrap returns ErrDamaged and the cause.

@@ -2,6 +2,7 @@ package repair
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -51,9 +52,25 @@ func markerFor(snapDir string, failure error) fence.Marker {
 	m, fenced := fence.Read(snapDir)
 	if !fenced || m.Precautionary() {
 		m.Reason, m.Time = fence.Damaged, time.Now().UTC()
-		m.Detail, _, _ = strings.Cut(failure.Error(), "; ") // without the advice to replace the member
+		m.Detail = describeFailure(failure)
 	}
 	return m
+}
+
+// remedyError is an error whose text ends with the advice to replace the member, which a repair makes unnecessary.
+type remedyError interface {
+	error
+	WithoutRemedy() error
+}
+
+// describeFailure returns the text of failure without that advice.
+func describeFailure(failure error) string {
+	advised, ok := errors.AsType[remedyError](failure)
+	if !ok {
+		return failure.Error()
+	}
+	prefix, _, _ := strings.Cut(failure.Error(), advised.Error()) // what wrapped it, such as the stage's name
+	return prefix + describeFailure(advised.WithoutRemedy())
 }
 
 func peerURLs(peers []fence.Peer) (urls []string) {
