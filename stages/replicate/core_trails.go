@@ -242,3 +242,11 @@ func (c *core) notice(e *raftpb.Entry) {
 		c.noticeUnlessMissed(noticed{context, e.GetTerm(), e.GetIndex()})
 	}
 }
+
+// aheadOfSync returns the unsynced bytes if the committed entries have not waited for them, and otherwise 0.
+func (c *core) aheadOfSync() int64 {
+	if l := c.log; l.synced.index < c.commit && c.commit <= l.stable.index {
+		return l.synced.bytesAfter - l.stable.bytesAfter
+	}
+	return 0
+}

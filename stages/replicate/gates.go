@@ -67,6 +67,15 @@ func (g *gateMeters) set(c *core) {
 	}
 }
 
+// beyondUnsyncedMax counts the committed entries that UnsyncedBytesMax holds back. The value 0 is no limit, but a
+// choice to wait.
+func (c *core) beyondUnsyncedMax() int {
+	if c.set.UnsyncedBytesMax == 0 || c.commit <= c.log.stable.index || c.log.restoring() {
+		return 0
+	}
+	return int(c.commit - c.log.stable.index)
+}
+
 func pausedFollowers(status *raft.Status) (n int) {
 	for _, p := range status.Progress {
 		if p.State == tracker.StateReplicate && p.IsPaused() {

@@ -136,3 +136,21 @@ func TestOnlyAFollowerThatRespondsGetsMoreAppendsThanInEtcd(t *testing.T) {
 		})
 	}
 }
+
+func TestLeaderCopiesNoStatusForAMemberThatIsDown(t *testing.T) {
+	cl := newCluster(t, 3, nil)
+	l := cl.elect()
+	cl.tick(1)
+	cl.isolate(cl.others(l)[0].c.set.ID)
+	for range 2 * inflightMessagesMin {
+		l.c.propose([]*raftpb.Entry{{Data: make([]byte, 8)}})
+		cl.run()
+	}
+	cl.tick(2 * l.c.set.ElectionTicks)
+	if !l.c.standing.Leading {
+		t.Fatal("the leader has stepped down")
+	}
+	if n := testing.AllocsPerRun(10, l.c.pauseSilentFollowers); n > 0 {
+		t.Errorf("%v allocations at each tick, want none", n)
+	}
+}
