@@ -122,8 +122,8 @@ var admissionSpecs = []Spec{
 	},
 	{
 		Name: "raft-unsynced-bytes", Type: Bytes, Default: "16MiB", Min: "0", Max: "1GiB", Tunable: true,
-		Help: "Size of the entries that a member applies once a majority has synced them, before its own sync. " +
-			"With 0, it waits.",
+		Help: "Size of the committed entries that a member applies before its own sync. " +
+			"With 0, it waits for that sync.",
 	},
 	{
 		Name: "flight-bytes", Type: Bytes, Default: "512KiB", Min: "1", Max: "4GiB", Tunable: true,
