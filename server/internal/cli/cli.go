@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	goruntime "runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -51,6 +52,10 @@ func Tool(name, summary string, run func(args []string, stdout, stderr io.Writer
 		return run(in.Args[2:], in.Stdout, in.Stderr), nil
 	}}
 }
+
+// allCommands returns the subcommands in the order of the help. The extra ones are first, because a newcomer starts
+// with sluice local.
+func allCommands(extra []Command) []Command { return slices.Concat(extra, builtinCommands()) }
 
 func builtinCommands() []Command {
 	return []Command{
@@ -110,7 +115,7 @@ func run(in Invocation, extra []Command) (code int, received os.Signal) {
 		}
 		return 1, nil
 	}
-	commands := append(builtinCommands(), extra...)
+	commands := allCommands(extra)
 	if len(in.Args) > 1 && !isFlag(in.Args[1]) {
 		return runCommand(in, commands)
 	}

@@ -16,6 +16,8 @@ import (
 const (
 	helpVerb    = "help"
 	versionVerb = "version"
+	// introduction begins the help.
+	introduction = "Sluice is " + programSummary + "."
 	// typosMax is the edit distance up to which a command is suggested.
 	typosMax = 2
 )
@@ -42,7 +44,8 @@ func runCommand(in Invocation, commands []Command) (code int, received os.Signal
 		return runCommand(in, commands)
 	}
 	usage := config.Parse(config.Input{Args: []string{program, "--help"}}).Stderr
-	_, _ = io.WriteString(in.Stdout, commandUsage(commands)+usage)
+	_, _ = io.WriteString(in.Stdout, introduction+" Without a command, it runs a member.\n\n"+
+		commandUsage(commands)+usage)
 	return 0, nil
 }
 

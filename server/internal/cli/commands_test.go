@@ -41,16 +41,16 @@ func TestWordsInPlaceOfFlags(t *testing.T) {
 	}
 }
 
-func TestHelpBeginsWithTheCommands(t *testing.T) {
+func TestHelpSaysWhatSluiceIsAndListsLocalFirst(t *testing.T) {
 	for _, arg := range []string{"--help", "-h", "help"} {
 		var out strings.Builder
-		run(Invocation{Args: []string{"sluice", arg}, Streams: logging.Streams{Stdout: &out, Stderr: &out}}, nil)
-		text := out.String()
-		if first, rest, _ := strings.Cut(text, "\n\n"); strings.HasPrefix(first, "Sluice is") {
-			text = rest
-		}
-		if !strings.HasPrefix(text, "Commands") {
-			t.Errorf("%s begins with %.80q", arg, &out)
+		in := Invocation{Args: []string{"sluice", arg}, Streams: logging.Streams{Stdout: &out, Stderr: &out}}
+		run(in, []Command{{Name: "local"}})
+		paragraphs := strings.Split(out.String(), "\n\n")
+		for i, want := range []string{"Sluice is a consistent key-value store", "Commands", "  sluice local\n"} {
+			if i >= len(paragraphs) || !strings.HasPrefix(paragraphs[i], want) {
+				t.Errorf("%s: paragraph %d does not begin with %q in %.300q", arg, i+1, want, &out)
+			}
 		}
 	}
 }

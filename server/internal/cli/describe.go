@@ -17,6 +17,7 @@ import (
 
 const (
 	programName    = "sluice"
+	programSummary = "a consistent key-value store that replaces etcd"
 	completionVerb = "completion"
 )
 
@@ -45,7 +46,7 @@ func runCompletion(args []string, stdout, stderr io.Writer) int {
 }
 
 // Describe returns the program with the built-in and the extra subcommands, from which its manual is generated.
-func Describe(extra ...Command) manual.Command { return describe(append(builtinCommands(), extra...)) }
+func Describe(extra ...Command) manual.Command { return describe(allCommands(extra)) }
 
 // Help returns the flags and the description of the command, or of one of its subcommands.
 func (c Command) Help(subcommand ...string) help.Page {
@@ -58,7 +59,7 @@ func (c Command) Help(subcommand ...string) help.Page {
 }
 
 func describe(commands []Command) manual.Command {
-	program := manual.New(programName, "a consistent key-value store that replaces etcd", flagdoc.Page())
+	program := manual.New(programName, programSummary, flagdoc.Page())
 	for _, c := range commands {
 		page := c.Help()
 		described := manual.New(c.Name, c.Summary, page)

@@ -36,9 +36,7 @@ func runMember(in Invocation, notices []config.Notice, commands []Command) (code
 	switch {
 	case !strings.Contains(out.Stderr, "Usage:\n"):
 	case out.ExitCode == 0: // --help: a pager sees only standard output
-		_, _ = fmt.Fprint(std.Stdout,
-			"Sluice is a consistent key-value store that replaces etcd. For short help, run sluice help.\n\n",
-			commandUsage(commands))
+		_, _ = fmt.Fprint(std.Stdout, introduction+" For short help, run sluice help.\n\n", commandUsage(commands))
 		out.Stdout += "sluice help lists the commands without these flags.\n"
 	default:
 		out.Stderr += commandUsage(commands)
