@@ -7,6 +7,22 @@
 //
 // docs/benchmarks.md describes the commands, the workloads and the method.
 //
+// # Other programs
+//
+// Run one with go run ./bench/NAME. go doc ./bench/NAME has its method and examples.
+//
+//   - advice: whether the tuning advice and the status name an injected fault or a bad setting.
+//   - controlplane: CPU time and memory under a real Kubernetes control plane, beside etcd.
+//   - floor: the least that a durable put can cost. compare runs it in place of a member.
+//   - mailboxes: what each mailbox size and batch limit trades.
+//   - memory: the peak memory of one member, beside etcd or under a limit.
+//   - outage: availability during faults. It fails if Sluice is less available than etcd.
+//   - pace: the cost of an idle or lightly loaded cluster, beside etcd.
+//   - internal/stagecost: the leader's CPU time by stage.
+//   - internal/stalls: latency on volumes that stall independently, beside etcd.
+//
+// The module in oracle builds etcd. The other directories are libraries.
+//
 // # Comparisons with etcd
 //
 // Each has --help, and needs a quiet machine.
@@ -29,8 +45,6 @@
 //   - shapes: operations whose cost might depend on a size N, such as a put beside N watchers.
 //   - interference: puts and gets at 40 % of the server's peak rate, alone and during a long operation. The target is
 //     a p99 ratio of 1.5.
-//
-// The program bench/internal/stalls compares the two on volumes that stall independently.
 //
 // # Setup
 //
@@ -79,4 +93,6 @@
 // A sweep reverses its order each round. A point differs from the baseline if the geometric mean of their ratios is at
 // least 1.05, and a t-test on log throughput agrees. The test pools the variance, treats rounds as blocks and has a
 // Bonferroni correction, so a setting without effect shows one at most one time in twenty.
+//
+// Each run's figures go to standard error as it ends. An interrupted sweep prints the medians so far, but no result.
 package main
