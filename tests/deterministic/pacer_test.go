@@ -96,96 +96,106 @@ func generatePacedWorld(seed uint64) pacedWorld {
 }
 
 // run steps the log and the jobs in the order of their times.
-func (w pacedWorld) run() (out pacedOutcome) {
-	var (
-		core                 pacer.Core
-		compaction, copying  pacedJob
-		due                  []float64 // bytes of each unfinished compaction
-		history, uncompacted float64
-		logAt, logged        time.Duration
-		syncBegan            time.Duration
-		syncBytes            float64 // of the sync in progress
-		now, compactAt       = time.Duration(0), w.period
-	)
-	// step completes a job's portion or starts the next one, and returns the bytes that it has completed.
-	step := func(j *pacedJob, pieceBytes float64, commitOps int, urgent bool) (done float64) {
-		done, j.portion = j.portion, 0
-		if done > 0 {
-			core.Done(now, j.share, now-j.began, int64(done))
-			j.left -= done
-			if j.left <= 0 {
-				core.End(j.share)
-				j.share = nil
-			}
-			return done
+// pacedRun is the state of a run that its jobs share with its log.
+type pacedRun struct {
+	pacedWorld
+	core        pacer.Core
+	now, logged time.Duration
+	history     float64
+	out         pacedOutcome
+}
+
+// step completes a job's portion or starts the next one, and returns the bytes that it has completed.
+func (r *pacedRun) step(j *pacedJob, pieceBytes float64, commitOps int, urgent bool) (done float64) {
+	done, j.portion = j.portion, 0
+	if done > 0 {
+		r.core.Done(r.now, j.share, r.now-j.began, int64(done))
+		j.left -= done
+		if j.left <= 0 {
+			r.core.End(j.share)
+			j.share = nil
 		}
-		permit := core.Permit(now, j.share, pacer.Need{Urgent: urgent, RoomBytes: int64(w.roomBytes - history)})
-		if w.unpaced || !permit.Paced {
-			permit = pacer.Permit{Bytes: 8 << 20}
+		return done
+	}
+	permit := r.core.Permit(r.now, j.share, pacer.Need{Urgent: urgent, RoomBytes: int64(r.roomBytes - r.history)})
+	if r.unpaced || !permit.Paced {
+		permit = pacer.Permit{Bytes: 8 << 20}
+	}
+	if wait := min(permit.Wait, 50*time.Millisecond); wait > 0 {
+		j.at = r.now + wait
+		if r.logEnds > 0 && r.now > r.logged+2*time.Second {
+			r.out.idleWait += wait
 		}
-		if wait := min(permit.Wait, 50*time.Millisecond); wait > 0 {
-			j.at = now + wait
-			if w.logEnds > 0 && now > logged+2*time.Second {
-				out.idleWait += wait
-			}
-			return 0
-		}
-		j.began, j.portion = now, min(j.left, float64(permit.Bytes))
-		w.volume.write(now, float64(commitOps), 1)
-		j.at = w.volume.write(now, j.portion, pieceBytes)
 		return 0
 	}
-	for now < pacedPeriods*w.period {
+	j.began, j.portion = r.now, min(j.left, float64(permit.Bytes))
+	r.volume.write(r.now, float64(commitOps), 1)
+	j.at = r.volume.write(r.now, j.portion, pieceBytes)
+	return 0
+}
+
+func (w pacedWorld) run() pacedOutcome {
+	var (
+		r                   = &pacedRun{pacedWorld: w}
+		compaction, copying pacedJob
+		due                 []float64 // bytes of each unfinished compaction
+		uncompacted         float64
+		logAt, syncBegan    time.Duration
+		syncBytes           float64 // of the sync in progress
+		compactAt           = w.period
+	)
+	for r.now < pacedPeriods*r.period {
 		if compaction.share == nil && len(due) > 0 {
-			compaction = pacedJob{share: core.Begin(), left: due[0] * w.cost, at: now}
+			compaction = pacedJob{share: r.core.Begin(), left: due[0] * r.cost, at: r.now}
 		}
-		now = min(logAt, compactAt)
+		r.now = min(logAt, compactAt)
 		for _, j := range []*pacedJob{&compaction, &copying} {
 			if j.share != nil {
-				now = min(now, j.at)
+				r.now = min(r.now, j.at)
 			}
 		}
 		switch {
-		case now == compactAt:
-			if now == w.period {
-				copying = pacedJob{share: core.Begin(), left: w.copyBytes, at: now}
+		case r.now == compactAt:
+			if r.now == r.period {
+				copying = pacedJob{share: r.core.Begin(), left: r.copyBytes, at: r.now}
 			}
 			if uncompacted > 0 {
 				due, uncompacted = append(due, uncompacted), 0
 			}
-			compactAt, out.backlogMax = now+w.period, max(out.backlogMax, len(due))
-		case now == logAt && syncBytes > 0:
-			core.Synced(now, now-syncBegan, int64(syncBytes))
+			compactAt, r.out.backlogMax = r.now+r.period, max(r.out.backlogMax, len(due))
+		case r.now == logAt && syncBytes > 0:
+			r.core.Synced(r.now, r.now-syncBegan, int64(syncBytes))
 			if compaction.share != nil || copying.share != nil {
 				// Each request that arrived meanwhile has waited too.
-				for wait := now - syncBegan; wait > 0; wait -= w.syncEvery {
-					out.syncsInJobs = append(out.syncsInJobs, wait)
+				for wait := r.now - syncBegan; wait > 0; wait -= r.syncEvery {
+					r.out.syncsInJobs = append(r.out.syncsInJobs, wait)
 				}
 			}
-			history, uncompacted, syncBytes = history+syncBytes, uncompacted+syncBytes, 0
-			logAt, logged, out.historyMax = max(now, syncBegan+w.syncEvery), now, max(out.historyMax, history)
-		case now == logAt && w.logEnds > 0 && now >= w.logEnds:
+			r.history, uncompacted, syncBytes = r.history+syncBytes, uncompacted+syncBytes, 0
+			logAt, r.logged = max(r.now, syncBegan+r.syncEvery), r.now
+			r.out.historyMax = max(r.out.historyMax, r.history)
+		case r.now == logAt && r.logEnds > 0 && r.now >= r.logEnds:
 			logAt = math.MaxInt64
-		case now == logAt:
-			core.Syncing(now)
-			syncBytes, syncBegan = max(w.logRate*(now-syncBegan).Seconds(), 1), now
-			logAt = w.volume.write(now, syncBytes, 256<<10)
-			if now > w.period {
-				logAt += w.slowdown
+		case r.now == logAt:
+			r.core.Syncing(r.now)
+			syncBytes, syncBegan = max(r.logRate*(r.now-syncBegan).Seconds(), 1), r.now
+			logAt = r.volume.write(r.now, syncBytes, 256<<10)
+			if r.now > r.period {
+				logAt += r.slowdown
 			}
-		case compaction.share != nil && now == compaction.at:
-			history -= step(&compaction, w.pieceBytes, w.commitOps, len(due) > 1) / w.cost
+		case compaction.share != nil && r.now == compaction.at:
+			r.history -= r.step(&compaction, r.pieceBytes, r.commitOps, len(due) > 1) / r.cost
 			if compaction.share == nil {
 				due = due[1:]
 			}
 		default:
-			step(&copying, 256<<10, 1, false)
+			r.step(&copying, 256<<10, 1, false)
 			if copying.share == nil {
-				out.copied = now
+				r.out.copied = r.now
 			}
 		}
 	}
-	return out
+	return r.out
 }
 
 // violation compares a paced run with the same world without pacing.
