@@ -22,7 +22,7 @@ import (
 func startLocal(t *testing.T, env []string, args ...string) (p *program, pids []int) {
 	t.Helper()
 	p = start(t, env, append([]string{"local"}, args...)...)
-	p.await("the last suggestion", func() bool { return strings.Contains(p.stdout.String(), "mailbox-propose=") })
+	p.await("the last suggestion", func() bool { return strings.Contains(p.stdout.String(), "tune --cluster") })
 	for _, row := range regexp.MustCompile(`/pipeline +(\d+)\n`).FindAllStringSubmatch(p.stdout.String(), -1) {
 		pid, err := strconv.Atoi(row[1])
 		must(t, err)
@@ -56,6 +56,11 @@ func TestLocalPrintsCommandsThatWorkAndIgnoresTheUsersEnvironment(t *testing.T) 
 		t.Errorf("the pipeline page: %s, %v", page.Status, err)
 	}
 	_, script, _ := strings.Cut(p.stdout.String(), "another terminal:")
+	if regexp.MustCompile(`sluice tune .*=`).MatchString(script) {
+		t.Errorf("a setting is changed although no value is known to beat its default:%s", script)
+	}
+	script = strings.TrimSpace(script) + "\n" + regexp.MustCompile(`sluice tune --cluster .*`).FindString(script) +
+		" flight-bytes=1MiB"
 	// On a busy machine, sluice status can find a slow stage.
 	script = regexp.MustCompile(`sluice status .*`).ReplaceAllString(script, "$0 || test $$? = 1")
 	shell := exec.Command("/bin/sh", "-ec", strings.Replace(script, "--ops 2000", "--ops 100", 1))
@@ -65,7 +70,7 @@ func TestLocalPrintsCommandsThatWorkAndIgnoresTheUsersEnvironment(t *testing.T) 
 		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 	wantAll(t, string(out), "OK\n", "Live voters", "mean put request", "Mean fsync:", "Advice:",
-		"m3: ok: mailbox-propose=8192")
+		"mailbox-propose", "m3: ok: flight-bytes=1MiB")
 
 	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	p.finish(0)

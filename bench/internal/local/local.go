@@ -193,5 +193,5 @@ func suggest(w *term.Writer, c *members.Cluster, sluice string) {
 	w.Command(sluice, "status", "--endpoint", endpoints)
 	w.Command(sluice, "bench", "--endpoints", endpoints, "--ops", "2000")
 	w.Command(sluice, "tune", "--advise", "--endpoint", addresses[0])
-	w.Command(sluice, "tune", "--cluster", "--endpoint", addresses[0], "mailbox-propose=8192")
+	w.Command(sluice, "tune", "--cluster", "--endpoint", addresses[0])
 }
