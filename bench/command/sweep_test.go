@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"sluice/bench/internal/measure"
@@ -98,9 +99,10 @@ func TestSweepRestoresEachMembersOwnSettings(t *testing.T) {
 	restored()
 
 	p := sweep("--vary=flight-bytes=64KiB,1MiB", "--rounds=1000")
+	p.await("the first result", func() bool { return strings.Contains(p.stderr.String(), " ops/s, p50 ") })
 	p.await("a change of all members", func() bool { return slices.Equal(values(), []string{"1MiB", "1MiB", "1MiB"}) })
 	must(t, p.cmd.Process.Signal(os.Interrupt))
-	wantAll(t, p.finish(1), "interrupted")
+	wantAll(t, p.finish(1), "interrupted", "unfinished, with ", "min-max")
 	restored()
 
 	// At start-up this mailbox size is only a warning, but a running member rejects it.

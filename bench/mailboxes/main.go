@@ -21,6 +21,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -69,28 +70,52 @@ func run(ctx context.Context, program, only string, sizes []string, rounds int, 
 		if len(sizes) > 0 {
 			s.Load.sizes = sizes
 		}
-		results := map[string][]result{}
-		for _, order := range paired.Rounds(rounds, append([]string{defaults}, s.Load.sizes...)...) {
-			for _, size := range order {
-				r, err := runOnce(ctx, program, s.Load, size)
-				if err != nil {
-					return fmt.Errorf("%s: %s: %w", s.Name, size, err)
-				}
-				if verbose {
-					fmt.Printf("%s %s: %.0f/s, p99 %.1f ms\n%s", s.Name, size, r.rate, r.p99Millis, r.advice.Text())
-				}
-				results[size] = append(results[size], r)
+		measure := func(size string) (result, error) {
+			r, err := runOnce(ctx, program, s.Load, size)
+			if err == nil && verbose {
+				fmt.Printf("%s %s: %.0f/s, p99 %.1f ms\n%s", s.Name, size, r.rate, r.p99Millis, r.advice.Text())
+			} else if err == nil {
+				logRun(os.Stderr, s.Name+" "+size, r)
 			}
+			return r, err
 		}
-		report(s, results)
+		if err := runLoad(os.Stdout, s, rounds, measure); err != nil {
+			return err
+		}
 	}
 	return nil
+}
+
+// runLoad measures each size of a load, and prints its table. After an error, that has the runs so far.
+func runLoad(out io.Writer, s scenario.Scenario[load], rounds int, measure func(size string) (result, error)) error {
+	results := map[string][]result{}
+	for round, order := range paired.Rounds(rounds, append([]string{defaults}, s.Load.sizes...)...) {
+		for _, size := range order {
+			r, err := measure(size)
+			if err != nil {
+				s.About += fmt.Sprintf("; unfinished, in round %d of %d", round+1, rounds)
+				report(out, s, results)
+				return fmt.Errorf("%s: %s: %w", s.Name, size, err)
+			}
+			results[size] = append(results[size], r)
+		}
+	}
+	report(out, s, results)
+	return nil
+}
+
+// logRun prints the figures of a run that has just ended. They are only progress, so a write error is ignored.
+func logRun(log io.Writer, name string, r result) {
+	_, _ = fmt.Fprintf(log, "%s: %.0f/s, p99 %.1f ms, %d failed\n", name, r.rate, r.p99Millis, r.failed)
 }
 
 // defaults is the size of the runs that change nothing.
 const defaults = "defaults"
 
-func report(s scenario.Scenario[load], results map[string][]result) {
+func report(w io.Writer, s scenario.Scenario[load], results map[string][]result) {
+	if len(results) == 0 {
+		return
+	}
 	measures := []struct {
 		unit string
 		of   func(result) float64
@@ -101,10 +126,13 @@ func report(s scenario.Scenario[load], results map[string][]result) {
 		{" ms", func(r result) float64 { return r.eventMillis }},
 		{" MiB", func(r result) float64 { return r.peakMiB }},
 	}
-	out := scenario.Report{Out: os.Stdout, Widths: []int{-28, 17, 17, 17, 17, 17, 7, 6}}
+	out := scenario.Report{Out: w, Widths: []int{-28, 17, 17, 17, 17, 17, 7, 6}}
 	out.Linef("\n%s: %s", s.Name, s.About)
 	out.Row("size", "writes", "p99 of writes", "delivered writes", "p99 of events", "peak memory", "failed", "named")
 	for _, size := range append([]string{defaults}, s.Load.sizes...) {
+		if len(results[size]) == 0 {
+			continue
+		}
 		cells := []string{size}
 		for _, m := range measures {
 			usual := scenario.Column(results[defaults], m.of)

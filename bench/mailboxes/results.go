@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"slices"
@@ -42,8 +43,8 @@ type sweepResults []conditionResult
 func round(x float64) float64 { return math.Round(x*100) / 100 }
 
 // print lists the sizes that were repeated, that failed requests, or that lost more than the noise explains.
-func (c conditionResult) print() error {
-	out := scenario.Report{Out: os.Stdout, Widths: []int{-32, 10, 6, 6, -1}}
+func (c conditionResult) print(w io.Writer) error {
+	out := scenario.Report{Out: w, Widths: []int{-32, 10, 6, 6, -1}}
 	out.Linef("\n%s: the defaults reach %.0f puts/s with a p99 of %.0f ms; runs differ by %.0f%%",
 		c.Name, c.Rate, c.P99Millis, 100*c.Noise)
 	out.Row("size", "throughput", "p99", "failed", "when repeated")

@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -95,7 +97,7 @@ func sweep(ctx context.Context, program, only, names, path string) error {
 		if err := c.Load.sweep(ctx, program, swept, &all[i]); err != nil {
 			return fmt.Errorf("%s: %w", c.Name, err)
 		}
-		if err := errors.Join(all[i].print(), all.save(path)); err != nil {
+		if err := errors.Join(all[i].print(os.Stdout), all.save(path)); err != nil {
 			return err
 		}
 	}
@@ -120,20 +122,40 @@ func (c condition) sweep(
 		return err
 	}
 	defer tuner.Close()
-	t := &trials{ctx: ctx, load: c.puts, cluster: cluster}
-	t.members, t.err = tuner.Members(ctx)
+	all, err := tuner.Members(ctx)
+	if err != nil {
+		return err
+	}
+	t := &trials{name: r.Name, log: os.Stderr, measure: func(setting, size string) (result, error) {
+		return c.measure(ctx, cluster, all, setting, size)
+	}}
+	return r.complete(os.Stdout, t, swept)
+}
+
+// complete makes the runs that r still lacks. After an error, it prints the results so far.
+func (r *conditionResult) complete(out io.Writer, t *trials, swept []scenario.Scenario[[]string]) error {
 	for range 3 { // to warm the members up
 		t.run(swept[0].Name, settings.Default)
 	}
 	if r.Points == nil {
 		r.screen(t, swept)
 	}
-	for i := range min(candidatesMax, len(r.Points)) {
-		if p := &r.Points[i]; p.Rate >= gainMin && p.Failed == 0 && p.Verdict == "" && t.err == nil {
-			p.confirm(func(size string) result { return t.run(p.Setting, size) })
+	for i, p := range r.Points[:min(candidatesMax, len(r.Points))] {
+		if p.Rate < gainMin || p.Failed > 0 || p.Verdict != "" {
+			continue
 		}
+		p.confirm(func(size string) result { return t.run(p.Setting, size) })
+		if t.err != nil {
+			break
+		}
+		r.Points[i] = p
 	}
-	return t.err
+	if t.err == nil || len(r.Points) == 0 {
+		return t.err
+	}
+	unfinished := *r
+	unfinished.Name += " (unfinished, and not saved)"
+	return errors.Join(t.err, unfinished.print(out))
 }
 
 // screen runs each size once, between two runs of the defaults.
@@ -146,6 +168,9 @@ func (r *conditionResult) screen(t *trials, swept []scenario.Scenario[[]string])
 			runs = append(runs, t.run(s.Name, size))
 		}
 		before, after := usual[len(usual)-1], t.run(s.Name, settings.Default)
+		if t.err != nil {
+			break
+		}
 		usual, steps = append(usual, after), append(steps, max(after.rate/before.rate, before.rate/after.rate)-1)
 		for i, run := range runs {
 			r.Points = append(r.Points, point{
@@ -181,35 +206,49 @@ func (p *point) confirm(run func(size string) result) {
 	}
 }
 
-// trials runs a load on one cluster again and again. After an error, it does nothing.
+// trials measures one size after another, and logs each run. After an error, it does nothing.
 type trials struct {
-	ctx     context.Context
-	load    puts.Load
-	cluster *scenario.Cluster
-	members []*tune.Member
+	name    string // of the condition
+	log     io.Writer
+	measure func(setting, size string) (result, error)
 	err     error
 }
 
-// run measures one size. It restores the default, and compacts so that every run starts with the same database.
 func (t *trials) run(setting, size string) (r result) {
-	set := func(value string) {
-		for _, m := range t.members {
-			if t.err == nil {
-				_, t.err = m.Change(t.ctx, map[string]string{setting: value})
-			}
-		}
-	}
-	set(size)
-	if t.err == nil {
-		r, t.err = putLoad(t.load)(t.ctx, t.cluster.URLs)
-	}
-	set(settings.Default)
 	if t.err != nil {
 		return r
 	}
-	last, err := t.cluster.Client.Put(t.ctx, "last", "")
-	if t.err = err; err == nil {
-		_, t.err = t.cluster.Client.Compact(t.ctx, last.Header.Revision, clientv3.WithCompactPhysical())
+	if r, t.err = t.measure(setting, size); t.err == nil {
+		logRun(t.log, t.name+" "+setting+"="+size, r)
 	}
 	return r
+}
+
+// measure runs the load with one size. It restores the default, and compacts so that every run starts with the same
+// database.
+func (c condition) measure(
+	ctx context.Context, cluster *scenario.Cluster, all []*tune.Member, setting, size string,
+) (r result, err error) {
+	set := func(value string) error {
+		for _, m := range all {
+			if _, err := m.Change(ctx, map[string]string{setting: value}); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	if err := set(size); err != nil {
+		return r, err
+	}
+	if r, err = putLoad(c.puts)(ctx, cluster.URLs); err != nil {
+		return r, err
+	}
+	if err := set(settings.Default); err != nil {
+		return r, err
+	}
+	last, err := cluster.Client.Put(ctx, "last", "")
+	if err == nil {
+		_, err = cluster.Client.Compact(ctx, last.Header.Revision, clientv3.WithCompactPhysical())
+	}
+	return r, err
 }

@@ -1,12 +1,15 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"sluice/bench/internal/scenario"
 	"sluice/runtime/settings"
 )
 
@@ -63,5 +66,42 @@ func TestPictureShowsTheMailboxesThatLoseMost(t *testing.T) {
 	svg, err := os.ReadFile(picture)
 	if err != nil || !strings.Contains(string(svg), "mailbox-watch") || strings.Contains(string(svg), "mailbox-expire") {
 		t.Errorf("%v: %s", err, svg)
+	}
+}
+
+func TestInterruptedSweepPrintsOnlyWhatItHasMeasured(t *testing.T) {
+	swept := []scenario.Scenario[[]string]{{Name: "a", Load: []string{"1", "8"}}, {Name: "b", Load: []string{"1"}}}
+	const head = "crowd (unfinished, and not saved): the defaults reach 100 puts/s with a p99 of 4 ms; runs differ by 0% " +
+		"size throughput p99 failed when repeated "
+	// Three runs warm up and six screen. Then a=8 is repeated.
+	for runs, want := range map[int]string{5: "", 8: head + "a=1 0.5 1 0", 12: head + "a=1 0.5 1 0 b=1 0.5 1 0"} {
+		var out, log strings.Builder
+		measure := func(_, size string) (result, error) {
+			if strings.Count(log.String(), "/s, p99 4.0 ms, 0 failed\n") == runs {
+				return result{}, context.Canceled
+			}
+			return result{rate: map[string]float64{"1": 50, "8": 120, settings.Default: 100}[size], p99Millis: 4}, nil
+		}
+		r := conditionResult{Name: "crowd"}
+		err := r.complete(&out, &trials{name: r.Name, log: &log, measure: measure}, swept)
+		if got := strings.Join(strings.Fields(out.String()), " "); got != want || !errors.Is(err, context.Canceled) {
+			t.Errorf("after %d runs: error %v\n got %s\nwant %s", runs, err, got, want)
+		}
+	}
+}
+
+func TestInterruptedLoadPrintsTheSizesThatHaveRun(t *testing.T) {
+	var out strings.Builder
+	s := scenario.Scenario[load]{Name: "puts", About: "a load", Load: load{sizes: []string{"a=1", "a=8"}}}
+	err := runLoad(&out, s, 3, func(size string) (result, error) {
+		if size == "a=8" {
+			return result{}, context.Canceled
+		}
+		return result{rate: map[string]float64{defaults: 100, "a=1": 50}[size]}, nil
+	})
+	got := strings.Join(strings.Fields(out.String()), " ")
+	if !errors.Is(err, context.Canceled) || !strings.HasPrefix(got, "puts: a load; unfinished, in round 1 of 3 ") ||
+		!strings.HasSuffix(got, "defaults 100/s - - - - 0 0 a=1 0.50 (0.50-0.50) - - - - 0 0") {
+		t.Errorf("error %v, output:\n%s", err, &out)
 	}
 }

@@ -142,10 +142,17 @@ func Sweep(ctx context.Context, h host.Host, args []string) error {
 		Axes: o.axes, Points: grid(o.axes), Score: o.score(),
 	}
 	now.addBaseline(s)
-	if err := o.runRounds(ctx, s, now); err != nil {
-		return errors.Join(err, s.close(ctx))
-	}
+	return o.sweep(ctx, s, now, before, w)
+}
+
+// sweep measures the points of now, closes s, and prints the results. before may be nil.
+func (o *sweepOptions) sweep(ctx context.Context, s subject, now, before *SweepResults, w *term.Writer) error {
+	err := o.runRounds(ctx, s, now)
 	closeErr := s.close(ctx)
+	if err != nil {
+		now.printUnfinished(w, s, o.rounds)
+		return errors.Join(err, closeErr, w.Err(), now.failed())
+	}
 	v := newVerdict(now, s)
 	w.Linef("%s; medians of %s\n", now.Load, term.Count(o.rounds, "run"))
 	w.Table(v.table())
@@ -188,13 +195,14 @@ func (r *SweepResults) all() (all []*Point) {
 // runRounds runs every point once per round. The order reverses each round, so that drift affects all points alike.
 func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults) error {
 	progress := term.NewProgress(o.Stderr)
-	defer progress.Clear()
+	log := term.NewWriter(o.Stderr) // standard output has only the table, which scripts read
 	for round, order := range paired.Rounds(o.rounds, r.all()...) {
 		for _, p := range order {
 			if p.Error != "" {
 				continue
 			}
-			progress.Showf("round %d of %d: %s", round+1, o.rounds, r.name(*p))
+			label := fmt.Sprintf("round %d of %d: %s", round+1, o.rounds, r.name(*p))
+			progress.Showf("%s", label)
 			if o.fleet != nil {
 				o.fleetProgress = func(line string) { progress.Showf("round %d, %s: %s", round+1, r.name(*p), line) }
 			}
@@ -203,6 +211,7 @@ func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults
 				changed = changes(r.Axes, *p)
 			}
 			run, err := s.run(ctx, changed, uint64(round))
+			progress.Clear()
 			switch {
 			case ctx.Err() != nil:
 				return ctx.Err()
@@ -210,8 +219,10 @@ func (o *sweepOptions) runRounds(ctx context.Context, s subject, r *SweepResults
 				return fmt.Errorf("%s: %w", r.name(*p), err)
 			case err != nil:
 				p.Error = err.Error()
+				log.Linef("%s: failed", label)
 			default:
 				p.Runs = append(p.Runs, run)
+				log.Linef("%s: %s", label, r.figures(run))
 			}
 		}
 		if err := saved.Write(o.save, r); err != nil {

@@ -68,6 +68,29 @@ func (r *SweepResults) waits() (all []measure) {
 	return all
 }
 
+// figures returns the first three measures of a run, which fit on one line.
+func (r *SweepResults) figures(run Run) string {
+	var figures []string
+	for _, m := range r.measures()[:3] {
+		figures = append(figures, m.name+" "+chart.Number(m.of(run))+" "+m.unit)
+	}
+	return strings.Join(figures, ", ")
+}
+
+// printUnfinished shows the medians of a sweep that has ended early. It compares nothing, because the test for a
+// difference needs whole rounds, and a number of them that was fixed in advance.
+func (r *SweepResults) printUnfinished(w *term.Writer, s subject, rounds int) {
+	runs := 0
+	for _, p := range r.all() {
+		runs += len(p.Runs)
+	}
+	if runs == 0 {
+		return
+	}
+	w.Linef("%s; unfinished, with %d of %s\n", r.Load, runs, term.Count(rounds*len(r.all()), "run"))
+	w.Table(verdict{results: r, subject: s}.medians("runs", func(p *Point) string { return fmt.Sprint(len(p.Runs)) }))
+}
+
 // earlier returns the point of another sweep that has the same settings.
 func (r *SweepResults) earlier(before *SweepResults, p Point) *Point {
 	if before != nil {

@@ -52,28 +52,36 @@ func (v verdict) mark(p *Point) string {
 }
 
 // table has a row for each point: the median and range of its throughput, and its difference from the baseline.
-func (v verdict) table() (t term.Table) {
+func (v verdict) table() term.Table {
+	return v.medians("change", func(p *Point) string { return v.difference(slices.Index(v.measured, p)) })
+}
+
+// medians returns a table of each point's medians, with one more column after the range of its throughput.
+func (v verdict) medians(heading string, cell func(*Point) string) (t term.Table) {
 	for _, a := range v.results.Axes {
 		t.Head = append(t.Head, a.Flag)
 	}
 	if all := v.results.measures(); v.results.Score != "" {
-		t.Head = append(t.Head, "", all[0].unit, "min-max", "change")
+		t.Head = append(t.Head, "", all[0].unit, "min-max", heading)
 		for _, m := range all[1:] {
 			t.Head = append(t.Head, m.name+" "+m.unit)
 		}
 	} else {
-		t.Head = append(t.Head, "", "ops/s", "min-max", "change", "p50 ms", "p99 ms", "CPU us/op", "fsyncs/op")
+		t.Head = append(t.Head, "", "ops/s", "min-max", heading, "p50 ms", "p99 ms", "CPU us/op", "fsyncs/op")
 	}
 	t.Keys = len(v.results.Axes) + 1
 	for _, p := range v.results.all() {
 		row := append(slices.Clone(p.Values), v.mark(p))
-		i := slices.Index(v.measured, p)
-		if i < 0 {
+		if p.Error != "" {
 			t.Rows = append(t.Rows, append(row, "failed"))
 			continue
 		}
+		if len(p.Runs) == 0 {
+			t.Rows = append(t.Rows, append(row, "not run"))
+			continue
+		}
 		mid, low, high := p.median(v.results.measures()[0].of)
-		row = append(row, number0(mid), number0(low)+"-"+number0(high), v.difference(i))
+		row = append(row, number0(mid), number0(low)+"-"+number0(high), cell(p))
 		for _, m := range v.results.measures()[1:] {
 			mid, _, _ := p.median(m.of)
 			row = append(row, chart.Number(mid))
