@@ -296,7 +296,7 @@ func (m *Member) buildReplicate(view *apply.View, out replicate.Propose) (err er
 		Trails: replicate.Trails{
 			Commit: m.meters.trails.Commit, Ack: m.meters.trails.Ack, Round: m.meters.trails.Round,
 			Heartbeat: m.meters.trails.Heartbeat, Append: m.meters.trails.Append, Entries: m.meters.trails.Entries,
-			HeldBack: m.meters.trails.HeldBack,
+			HeldBack: m.meters.trails.HeldBack, Leader: m.meters.trails.Leader,
 		},
 		Noticed: m.cfg.Tracer, Clock: m.meters.clock,
 	})

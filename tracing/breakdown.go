@@ -54,7 +54,8 @@ func (b *breakdown) offer(trip *Trip) {
 		return
 	}
 	sample := weightedTrip{*trip, float64(weight)}
-	if sample.Asker = nil; trip.Phases != nil {
+	sample.Asker = nil
+	if trip.Phases != nil {
 		sample.Phases = new(*trip.Phases)
 	}
 	b.mu.Lock()

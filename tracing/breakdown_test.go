@@ -21,7 +21,8 @@ func TestSampledPartsEstimateTheTimeOfAllRequests(t *testing.T) {
 		}
 	}
 	for i := range requests {
-		if ms.tracers[0].Finish(&trip); i%1000 == 0 {
+		ms.tracers[0].Finish(&trip)
+		if i%1000 == 0 {
 			ms.tracers[0].breakdown.flush()
 		}
 	}

@@ -72,15 +72,16 @@ func (t *Trip) timed() bool {
 
 // outcome returns calls.Refused, calls.Failed, or "" for a success and for the client's own doing.
 func (t *Trip) outcome(slow bool) calls.Outcome {
-	code, ofServer := codes.Code(t.Code), strings.HasPrefix(t.Error, "etcdserver:")
+	code := codes.Code(t.Code)
+	ofServer := strings.HasPrefix(t.Error, "etcdserver:")
 	switch {
-	case code == codes.Canceled && slow: // how a client's timeout usually arrives
+	case code == codes.Canceled && (slow || t.TimedOut && t.timed()): // how a client's timeout usually arrives
 		return calls.Failed
 	case !t.failed(), t.Waits && (!ofServer || code != codes.Unavailable): // a step has its own outcome
 		return ""
 	case code == codes.ResourceExhausted, strings.HasSuffix(t.Error, "too many requests"):
 		return calls.Refused
-	case code == codes.Unknown && !slow && !strings.Contains(t.Error, "deadline"): // such as "election: no leader"
+	case code == codes.Unknown && !slow && !t.TimedOut: // such as "election: no leader"
 		return ""
 	}
 	return calls.Failed
@@ -90,7 +91,12 @@ func (t *Trip) outcome(slow bool) calls.Outcome {
 func (t *Tracer) Count(trip *Trip) {
 	took, timed := trip.Ended-trip.Arrived, trip.timed()
 	switch {
-	case t == nil || !trip.fromClient() || trip.Waits && trip.Step:
+	case t == nil || trip.Waits && trip.Step:
+		return
+	case !trip.fromClient():
+		if trip.Work >= calls.WorkMin {
+			t.calls.Work.Add(calls.Work{Method: calls.Expiry, Seconds: trip.Work.Seconds()}, trip.Ended)
+		}
 		return
 	case !timed:
 		t.calls.Untimed.Add(0)

@@ -28,9 +28,17 @@ func TestRecordCountsWhatAClientWouldComplainOf(t *testing.T) {
 		"client gives up": {
 			Trip{Method: stream, Ended: long, Code: uint32(codes.Canceled)}, []calls.Outcome{calls.Failed, calls.Slow},
 		},
-		"lock is not granted": {fails(codes.Unknown, "context deadline exceeded", true), nil},
-		"no candidate":        {fails(codes.Unknown, "election: no leader", false), nil},
-		"client's mistake":    {fails(codes.InvalidArgument, "etcdserver: key is not provided", false), nil},
+		"short deadline": {
+			Trip{Method: stream, Code: uint32(codes.Canceled), TimedOut: true}, []calls.Outcome{calls.Failed},
+		},
+		"short deadline of a lock's step": {
+			Trip{Method: lock, Code: uint32(codes.Unknown), TimedOut: true}, []calls.Outcome{calls.Failed},
+		},
+		"early cancellation":        {Trip{Method: stream, Code: uint32(codes.Canceled)}, nil},
+		"wait for a lock times out": {Trip{Method: lock, Code: uint32(codes.Canceled), TimedOut: true, Waits: true}, nil},
+		"lock is not granted":       {fails(codes.Unknown, "context deadline exceeded", true), nil},
+		"no candidate":              {fails(codes.Unknown, "election: no leader", false), nil},
+		"client's mistake":          {fails(codes.InvalidArgument, "etcdserver: key is not provided", false), nil},
 		"overload": {
 			fails(codes.Unknown, "etcdserver: too many requests", false), []calls.Outcome{calls.Refused},
 		},
@@ -42,7 +50,8 @@ func TestRecordCountsWhatAClientWouldComplainOf(t *testing.T) {
 		for _, g := range tracer.Calls().Record.Groups {
 			got = append(got, g.Outcome)
 		}
-		if slices.Sort(got); !slices.Equal(got, c.want) {
+		slices.Sort(got)
+		if !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}
@@ -55,7 +64,8 @@ func TestSilenceOfAnEtcdMemberIsNoPause(t *testing.T) {
 	if got := e.late(&e.own); got != (culprit{blameFollower, 2}) {
 		t.Errorf("a Sluice member: %v", got)
 	}
-	if e.foreign = []uint64{2}; e.late(&e.own) != (culprit{partQuorum, 2}) {
+	e.foreign = []uint64{2}
+	if e.late(&e.own) != (culprit{partQuorum, 2}) {
 		t.Errorf("an etcd member: %v", e.late(&e.own))
 	}
 }
@@ -135,6 +145,16 @@ func TestPreemptedSmallRequestIsNotHeavyWork(t *testing.T) {
 		tracer.Count(&Trip{Method: "/KV/Call", Ended: Clock(), Work: time.Second, Bytes: c.bytes, Asker: c.op})
 		if got := tracer.HeaviestWork(); (got.Count > 0) != c.heavy {
 			t.Errorf("%+v: the heaviest work is %+v", c, got)
+		}
+	}
+}
+
+func TestExpiryOfALargeLeaseIsHeavyWork(t *testing.T) {
+	for work, want := range map[time.Duration]string{calls.WorkMin: calls.Expiry, calls.WorkMin - 1: ""} {
+		tracer := NewTracer(Config{})
+		tracer.Count(&Trip{Method: "lease.revoke", Ended: Clock(), Work: work})
+		if got := tracer.HeaviestWork(); got.Method != want {
+			t.Errorf("after %v, the heaviest work is %+v", work, got)
 		}
 	}
 }

@@ -16,7 +16,8 @@ func TestTheCriticalPathFindsTheSlowStageAtAnyTiming(t *testing.T) {
 		var at [14]int64
 		now, slow := int64(time.Second), 1+rng.IntN(len(at)-1)
 		for i := range at {
-			if now += rng.Int64N(3000); i == slow {
+			now += rng.Int64N(3000)
+			if i == slow {
 				now += int64(time.Millisecond)
 			}
 			at[i] = now

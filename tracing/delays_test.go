@@ -20,7 +20,8 @@ func passEntry(trails *Trails, slow string, delay time.Duration) {
 	}
 	stage := func(trail *Trail, name string) {
 		st := Stamp{Term: 3, First: 7, Last: 7, In: Clock(), Peer: leading}
-		if step(name); name == partPersist {
+		step(name)
+		if name == partPersist {
 			st.Write, st.Sync = step(partWrite), step(partFsync)
 		}
 		st.Out = Clock()

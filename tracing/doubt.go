@@ -8,6 +8,9 @@ import (
 
 // causeOf names the cause behind a verdict, unless the evidence leaves a doubt.
 func (e *evidence) causeOf(verdict culprit, costs map[culprit]time.Duration) string {
+	if verdict == election {
+		return cause.Leader
+	}
 	kind, byKind := cause.Of(verdict.word), map[string]time.Duration{}
 	for c, cost := range costs {
 		byKind[cause.Of(c.word)] += cost

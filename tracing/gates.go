@@ -34,7 +34,8 @@ func (t *Trip) Waited(gate string, from, to int64) {
 	if t == nil {
 		return
 	}
-	if t.Arrived = min(t.Arrived, from); to-from >= gateWaitMin {
+	t.Arrived = min(t.Arrived, from)
+	if to-from >= gateWaitMin {
 		t.waited = &gateWait{gateInterval{from, to}, gate, t.waited}
 	}
 }
@@ -79,15 +80,18 @@ type gateLog struct {
 	history gateHistory
 }
 
-// GateObserver returns the observer that gives a stage's gate its spans, or nil if none are exported. Call it before
-// passing home to Settle.
+// GateObserver returns the observer that gives a stage's gate its spans and verdicts, or nil if it needs none. Call it
+// before passing home to Settle.
 func (t *Tracer) GateObserver(home *Home, gate string) func(closed bool) {
 	within := gates.Table[gate].Within
-	if t == nil || t.buffer == nil || within == nil {
+	if t == nil || t.buffer == nil && gate != gates.SealedBuffers || within == nil {
 		return nil
 	}
 	l := &gateLog{history: gateHistory{name: gate, within: within}}
 	home.gates = append(home.gates, l)
+	if gate == gates.SealedBuffers {
+		home.database = l
+	}
 	return func(closed bool) { l.record(closed, Clock()) }
 }
 
@@ -106,6 +110,18 @@ func (l *gateLog) record(closed bool, now int64) {
 		h.past = append(h.past, gateInterval{h.current.from, now})
 	}
 	h.current = gateInterval{}
+}
+
+// since returns the intervals that ended after a time, or last. l may be nil.
+func (l *gateLog) since(from int64) []gateInterval {
+	if l == nil {
+		return nil
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	h := &l.history
+	first := sort.Search(len(h.past), func(i int) bool { return h.past[i].to > from })
+	return append(slices.Clone(h.past[first:]), h.current)
 }
 
 // refreshGates copies the histories of the gates that have been closed.

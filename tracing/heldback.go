@@ -8,10 +8,26 @@ func (e *evidence) waitsForOwnDisk(p piece) bool {
 	if !needsEntries || e.trip.Phases != nil {
 		return false
 	}
-	var held int64
-	e.heldBack.backward(func(st *Stamp) bool {
-		held += max(min(st.Out, p.to)-max(st.In, p.from), 0)
-		return st.In > p.from
+	return mostlyDuring(p, e.heldBack)
+}
+
+// waitsForDatabase reports whether a request waited for an apply stage that was itself waiting for the database writer.
+func (e *evidence) waitsForDatabase(p piece) bool {
+	return (p.name == partCommit || p.name == partApply || p.name == partCatchup) && mostlyDuring(p, e.databaseWaits)
+}
+
+func mostlyDuring(p piece, intervals []gateInterval) bool {
+	var overlap int64
+	for _, i := range intervals {
+		overlap += max(min(i.to, p.to)-max(i.from, p.from), 0)
+	}
+	return 2*overlap > p.to-p.from
+}
+
+func (t *Trails) heldBackSince(from int64) (intervals []gateInterval) {
+	t.HeldBack.backward(func(st *Stamp) bool {
+		intervals = append(intervals, gateInterval{st.In, st.Out})
+		return st.In > from
 	})
-	return 2*held > p.to-p.from
+	return intervals
 }

@@ -66,7 +66,8 @@ func (t *Tracer) Finish(trip *Trip) {
 	}
 	r := t.requests.Get().(*request)
 	r.trip, r.why = *trip, why
-	if r.trip.Asker = nil; trip.Asker != nil && t.buffer != nil {
+	r.trip.Asker = nil
+	if trip.Asker != nil && t.buffer != nil {
 		r.op = trip.Asker.Operation()
 	}
 	if trip.Phases != nil {

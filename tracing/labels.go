@@ -29,7 +29,8 @@ const idLabelsMax = 2
 // slowLabel names a member in the metrics of slow requests. An unnamed one appears by ID, until others displace it.
 func (l *lookup) slowLabel(id uint64) string {
 	if l.unnamed(id) && !slices.Contains(l.idLabels, id) {
-		if l.idLabels = append(l.idLabels, id); len(l.idLabels) > idLabelsMax {
+		l.idLabels = append(l.idLabels, id)
+		if len(l.idLabels) > idLabelsMax {
 			oldest := prometheus.Labels{"where": strconv.FormatUint(l.idLabels[0], 16)}
 			l.cfg.Metrics.Slow.DeletePartialMatch(oldest)
 			l.cfg.Metrics.SlowSeconds.DeletePartialMatch(oldest)

@@ -176,7 +176,8 @@ func (s *Story) findDiskWait(home *Home, from, to int64) {
 		}
 		return st.Out > from
 	})
-	if s.diskBound = 2*busy > to-from; s.diskBound {
+	s.diskBound = 2*busy > to-from
+	if s.diskBound {
 		s.job = home.Pacer.Behind(from, to)
 	}
 }

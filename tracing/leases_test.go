@@ -74,7 +74,8 @@ func TestTheLeaderFindsTheRightOneOfSeveralRenewals(t *testing.T) {
 		var waits []time.Duration
 		for _, at := range ended {
 			st := leases.find(7, at+int64(time.Millisecond))
-			if waits = append(waits, st.Sync); st.Out != at {
+			waits = append(waits, st.Sync)
+			if st.Out != at {
 				t.Errorf("found the renewal that ended at %d, want %d", st.Out, at)
 			}
 		}

@@ -126,7 +126,8 @@ func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
 		s.wantSpans(func(c Context) Context { return c.child(self, partForward, n) })
 	case trip.Index != 0:
 		s.peers = l.others(0)
-		if s.wantSpans(Context.ForPeers); trip.Context.Sampled && !trip.changesMembers() {
+		s.wantSpans(Context.ForPeers)
+		if trip.Context.Sampled && !trip.changesMembers() {
 			q.InEntry, q.Context, q.Contexts = true, nil, q.Context // an older member would export its part twice
 		}
 		if trip.Code == 0 {
@@ -154,7 +155,10 @@ func (l *lookup) prepareHeartbeats(s *subject, leader uint64) {
 	}
 	if s.round.Out == 0 || slices.Contains(s.missing, leader) {
 		s.round, s.missing = Stamp{}, l.others(0)
-	} else if s.missing = l.others(leader); s.round.Heartbeat != 0 { // otherwise it did not lead then, or votes alone
+		return
+	}
+	s.missing = l.others(leader)
+	if s.round.Heartbeat != 0 { // otherwise it did not lead then, or votes alone
 		s.peers, s.missing = s.missing, nil
 		s.question = question{Term: s.round.Term, Heartbeat: s.round.Heartbeat, Sampled: !r.outlier}
 		s.wantSpans(func(c Context) Context { return c.child(l.home.ID, spanRound, 0).child(leader, partQuorum, 0) })
@@ -278,7 +282,12 @@ func (l *lookup) completeEvidence(e *evidence) {
 			e.foreign = append(e.foreign, m.ID)
 		}
 	}
-	e.heldBack = l.home.Trails.HeldBack
+	until := trip.Ended
+	if trip.interrupted() { // a client can give up before the loss of the leader is noticed
+		until = Clock()
+	}
+	e.leaderless = l.home.Trails.leaderless(trip.Arrived, until)
+	e.heldBack, e.databaseWaits = l.home.Trails.heldBackSince(trip.Arrived), l.home.database.since(trip.Arrived)
 	e.starved = l.starved.update(e.others, Clock())
 	e.own.stalls = l.stalls.during(trip.Arrived-creditLag, trip.Ended+creditLag)
 	e.own.Pauses, _ = l.pulse.since(trip.Arrived - backlogMax)
@@ -295,6 +304,7 @@ func (l *lookup) completeEvidence(e *evidence) {
 // judge gives a slow request its verdict, counts it and logs it.
 func (l *lookup) judge(r *request, e *evidence) {
 	l.completeEvidence(e)
+	l.logEvidence(e)
 	pieces := way(&r.trip, &e.own)
 	verdict, costs := e.verdict(pieces)
 	for c, cost := range costs {

@@ -22,7 +22,7 @@ func (e *evidence) flood(pieces []piece) (rate float64, member uint64) {
 		}
 	}
 	rate, member = flood.Find(loads)
-	if rate > 0 && rate < floodsDisk && slices.ContainsFunc(pieces, func(p piece) bool {
+	if rate < floodsDisk && slices.ContainsFunc(pieces, func(p piece) bool {
 		c := e.blame(p)
 		return cause.Of(c.word) == cause.Disk && e.alwaysSlow(p, c)
 	}) {

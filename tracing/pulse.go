@@ -71,6 +71,13 @@ func (t *Tracer) Feel(ctx context.Context) {
 	defer ticker.Stop()
 	var unclaimed Stamp // the latest pause, until a call shows that it had clients
 	for {
+		select { // first, because the first tick can be late enough to pass for a pause
+		case <-ticker.C:
+		case <-t.hurry:
+			return
+		case <-ctx.Done():
+			return
+		}
 		now := Clock()
 		if paused := t.pulse.beat(now); paused > 0 {
 			t.cfg.Metrics.Paused.Add(paused)
@@ -83,13 +90,6 @@ func (t *Tracer) Feel(ctx context.Context) {
 			unclaimed = Stamp{}
 		}
 		t.stalls.tick(Clock())
-		select {
-		case <-ticker.C:
-		case <-t.hurry:
-			return
-		case <-ctx.Done():
-			return
-		}
 	}
 }
 

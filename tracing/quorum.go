@@ -77,7 +77,8 @@ func (l *lookup) addQuorum(p *pendingPart, own *Story) bool {
 		return own.Commit.First <= s.question.Index && s.question.Index <= own.Commit.Last
 	})
 	if i < 0 {
-		if i = len(l.quorums); i == quorumQuestionsMax || l.cost+quorumCost > lookupBudget {
+		i = len(l.quorums)
+		if i == quorumQuestionsMax || l.cost+quorumCost > lookupBudget {
 			return false
 		}
 		l.cost += quorumCost

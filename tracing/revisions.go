@@ -9,7 +9,8 @@ func (r *Revisions) Record(index uint64, revision int64) {
 	// One stamp stands for a run of consecutive entries and revisions. Its Bytes is the first revision.
 	extended, now := false, Clock()
 	(*Trail)(r).backward(func(st *Stamp) bool {
-		if extended = index == st.Last+1 && revision == st.Bytes+int64(index-st.First); extended {
+		extended = index == st.Last+1 && revision == st.Bytes+int64(index-st.First)
+		if extended {
 			st.Last, st.Out = index, now
 		}
 		return false

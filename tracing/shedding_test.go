@@ -29,7 +29,8 @@ func TestEverySlowRequestIsCountedAndTheWorstAreExported(t *testing.T) {
 			ms.run(func() {
 				for i := range time.Duration(requests) { // each is slower than all before it
 					finishAfter(ms.tracers[0], Context{}, time.Second+i, flood)
-					if time.Sleep(time.Millisecond); i == requests/2 {
+					time.Sleep(time.Millisecond)
+					if i == requests/2 {
 						finishAfter(ms.tracers[0], Context{}, rare, codes.Unavailable-flood)
 					}
 				}
@@ -59,11 +60,13 @@ func TestTheRatioUsesOnlyWhatClientsLeave(t *testing.T) {
 		x := NewTracer(Config{Samples: 1_000_000, Spans: perSecond * spansPerRequest, Exporter: &kept{}})
 		sampled := 0
 		for i := range seconds * 1000 {
-			if wait.Advance(time.Millisecond); x.Start("").Sampled {
+			wait.Advance(time.Millisecond)
+			if x.Start("").Sampled {
 				sampled++
 			}
 			if i%50 == 0 {
-				if sampled++; !x.Start(sampledParent).Sampled {
+				sampled++
+				if !x.Start(sampledParent).Sampled {
 					t.Fatalf("a client's trace was shed after %d ms", i)
 				}
 			}
@@ -99,7 +102,8 @@ func TestAFillingQueueShedsTheCommonestFirst(t *testing.T) {
 		finishAfter(x, Context{}, 1, codes.Internal)
 		x.Close()
 		_ = x.Run(t.Context())
-		if note(buffer.parts > fromPeers, "o"); got != want || x.pendingBytes.Load() != 0 {
+		note(buffer.parts > fromPeers, "o")
+		if got != want || x.pendingBytes.Load() != 0 {
 			t.Errorf("at %d %%, of (r)atio, (c)lient, (p)eer and (o)utlier %q are admitted, want %q", percent, got, want)
 		}
 	}
@@ -117,7 +121,8 @@ func TestMembersWithFullQueuesDropTheSameTraces(t *testing.T) {
 	fuller, emptier := tracer(86), tracer(84)
 	for range 1000 {
 		c := newTrace(rand.Uint64())
-		if c.Sampled = true; admits(fuller, c) && !admits(emptier, c) {
+		c.Sampled = true
+		if admits(fuller, c) && !admits(emptier, c) {
 			t.Fatal("the member with more room dropped a trace that the other kept")
 		}
 	}
@@ -176,7 +181,8 @@ func TestAPeerExportsItsPartOfASlowWriteOnceEvenIfItHadShedIt(t *testing.T) {
 		trip.Context = ms.tracers[0].Start("")
 		ms.spans[2].full = true
 		for i, x := range ms.tracers {
-			if ms.trails[i].Revisions.Record(7, trip.Revision); i > 0 {
+			ms.trails[i].Revisions.Record(7, trip.Revision)
+			if i > 0 {
 				x.Noticed(trip.Context.ForPeers(), 3, 7)
 			}
 		}

@@ -22,7 +22,8 @@ func (b *spanBuilder) stages(parent [8]byte, story *Story) {
 		taken := p.from
 		if p.stamp.In != 0 && p.from < p.stamp.In && (p.name == partReplicate || p.name == partExpire) {
 			wait := spanReplicateWait
-			if taken = min(p.stamp.In, p.to); p.name == partExpire {
+			taken = min(p.stamp.In, p.to)
+			if p.name == partExpire {
 				wait = spanExpireWait
 			}
 			b.add(parent, wait, i, p.from, taken)

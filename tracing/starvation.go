@@ -2,6 +2,7 @@ package tracing
 
 import (
 	"cmp"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	stallShareMin = 10
 	// stallsMax bounds the intervals that a member keeps: about 25 seconds of continuous starvation.
 	stallsMax = 256
+	// wakeUpsMax is how often a member may have to wait for a CPU during one step between members.
+	wakeUpsMax = 12
 	// storyStallsMax bounds the intervals in one Story.
 	storyStallsMax = 48
 )
@@ -35,7 +38,7 @@ type stall struct {
 func newStall(interval CPU, now int64, longest time.Duration) (stall, bool) {
 	loss := interval.lost()
 	lost := loss.total()
-	if lost <= 0 || 100*lost < stallShareMin*interval.Wall {
+	if 100*lost <= stallShareMin*interval.Wall {
 		return stall{}, false
 	}
 	// A stopped process also wakes late. A delay counts only as far as the CPU counters explain it.
@@ -93,7 +96,8 @@ func (m *stallMonitor) update(now int64) {
 	}
 	interval.RunQueue = waitsAroundPause(interval, m.late, longestWait)
 	s, ok := newStall(interval, int64(reading.Wall), max(m.late, longest))
-	if m.starving = s.Longest > int64(cpuEvery/4); ok {
+	m.starving = s.Longest > int64(cpuEvery/4)
+	if ok {
 		if len(m.stalls) == stallsMax {
 			m.stalls = append(m.stalls[:0], m.stalls[1:]...)
 		}
@@ -159,18 +163,18 @@ type starvation struct {
 // explainsPause reports whether a member that did not run was waiting for a CPU. On a busy machine, a member that is
 // stopped also waits for one before and after.
 func (s starvation) explainsPause(took int64) bool {
-	return s.lost > 0 && 2*s.lost >= took && (s.word != VerdictCPU || 6*s.likely >= 5*took)
+	return 2*s.lost >= took && (s.word != VerdictCPU || 6*s.likely >= 5*took)
 }
 
 // starved sums the member's stalls between two times of its own clock. A nil Story has none.
 func (s *Story) starved(from, to int64) (sum starvation) {
-	if s == nil || len(s.stalls) == 0 {
+	if s == nil {
 		return sum
 	}
 	byCause := map[string]int64{}
 	for _, st := range s.stalls {
 		overlap := min(st.To, to) - max(st.From, from)
-		if overlap <= 0 || st.Lost <= 0 {
+		if overlap <= 0 {
 			continue
 		}
 		cause := st.Cause
@@ -180,7 +184,8 @@ func (s *Story) starved(from, to int64) (sum starvation) {
 		lost := min(st.Lost, overlap)
 		sum.lost, sum.longest = sum.lost+lost, max(sum.longest, min(st.Longest, overlap))
 		sum.likely += int64(float64(overlap) * float64(st.Lost) / float64(st.To-st.From))
-		if byCause[cause] += lost; byCause[cause] > byCause[sum.word] {
+		byCause[cause] += lost
+		if byCause[cause] > byCause[sum.word] {
 			sum.culprit = culprit{cause, s.Member}
 		}
 	}
@@ -213,8 +218,7 @@ func (e *evidence) starvedDuring(p piece, s *Story) starvation {
 // was doing when it stopped is a coincidence.
 func (e *evidence) unlessPaused(p piece, c culprit) culprit {
 	path := []*Story{&e.own, e.other(c.where)}
-	if p.name == partQuorum || p.name == partForward || p.name == partBarrier || p.name == partCatchup ||
-		p.name == partQueue {
+	if slices.Contains(needLeader, p.name) {
 		path = append(path, cmp.Or(e.leading(), e.other(e.leader)))
 	}
 	for _, s := range path {
@@ -225,7 +229,7 @@ func (e *evidence) unlessPaused(p piece, c culprit) culprit {
 		for _, pause := range s.Pauses {
 			overlap := min(pause.Out, p.to+offset) - max(pause.In, p.from+offset)
 			// The member may have run until its next tick was due.
-			if overlap <= 0 || 5*overlap < 4*(p.to-p.from) || p.to+offset < pause.In+int64(pulseEvery) {
+			if 5*overlap < 4*(p.to-p.from) || p.to+offset < pause.In+int64(pulseEvery) {
 				continue
 			}
 			if s.Leads() || s.Member == e.leader {
@@ -271,13 +275,13 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 	case partWrite, partFsync:
 		// The disk works without the CPU, so only long delays in waking up can pass for a slow disk.
 		s := e.starvedDuring(p, e.other(c.where))
-		if s.lost > 0 && (5*s.longest >= 4*took || e.floor(p, c) > 0 && 3*s.longest >= took && 5*s.lost >= 4*took) {
+		if 5*s.longest >= 4*took || e.floor(p, c) > 0 && 3*s.longest >= took && 5*s.lost >= 4*took {
 			return s.culprit
 		}
 	case VerdictPassword: // bcrypt is itself a cause of starvation
 	case partApply, partRead, partHandler:
 		// Expensive work keeps the blame unless it ran for only a small part of the time.
-		if s := e.starvedDuring(p, e.other(c.where)); 5*s.lost >= 4*took && s.lost > 0 {
+		if s := e.starvedDuring(p, e.other(c.where)); 5*s.lost >= 4*took {
 			return s.culprit
 		}
 	case blameLeader, blameFollower: // that member did not run, whatever the others did
@@ -286,20 +290,22 @@ func (e *evidence) unlessStarved(p piece, c culprit) culprit {
 		}
 	case partQueue, partPropose, partPersist:
 		// Behind a limit, these last much longer than any wait for a CPU.
-		if s := e.starvedDuring(p, e.other(c.where)); 2*s.lost >= took && 3*s.longest >= took && s.lost > 0 {
+		if s := e.starvedDuring(p, e.other(c.where)); 2*s.lost >= took && 3*s.longest >= took {
 			return s.culprit
 		}
 	case partAdmission, partConsensus:
 		// These wait for other requests or for an election, and starvation alone rarely accounts for them.
-		if s := e.starvedDuring(p, &e.own); 5*s.longest >= 4*took && s.lost > 0 {
+		if s := e.starvedDuring(p, &e.own); 5*s.longest >= 4*took {
 			return s.culprit
 		}
 	default:
 		if c.where != 0 && e.other(c.where) == nil && 5*e.starvedDuring(p, &e.own).longest < took {
 			break // the member that it waited for has not even responded
 		}
-		if worst, lost := e.starvedOnPath(p, c); 2*lost >= took && lost > 0 {
-			return worst
+		// Many short waits on a busy machine do not add up to one long gap, unless they fill nearly all of it.
+		worst, sum := e.starvedOnPath(p, c)
+		if 2*sum.lost >= took && (5*worst.lost >= 4*took || wakeUpsMax*sum.longest >= took || worst.word != VerdictCPU) {
+			return worst.culprit
 		}
 	}
 	return c
@@ -313,7 +319,7 @@ const creditLag = int64(time.Second)
 func (e *evidence) unlessBarelyRunning(p piece, c culprit) culprit {
 	suspects := []*Story{e.other(c.where), &e.own}
 	switch kind := cause.Of(c.word); {
-	case c.word == VerdictPassword || c.word == partConsensus:
+	case c.word == VerdictPassword:
 		return c
 	case kind == cause.Disk || kind == cause.Pause: // the member has timed that itself
 		suspects = suspects[:1]
@@ -338,7 +344,7 @@ func (e *evidence) unlessBarelyRunning(p piece, c culprit) culprit {
 }
 
 // starvedOnPath adds up the losses of the members that a piece waited for, and returns the one that lost the most.
-func (e *evidence) starvedOnPath(p piece, c culprit) (worst culprit, lost int64) {
+func (e *evidence) starvedOnPath(p piece, c culprit) (worst, sum starvation) {
 	path := []*Story{e.other(c.where)}
 	switch {
 	case c.word == partQuorum || p.name != partForward && c.word == blameNetwork:
@@ -351,12 +357,13 @@ func (e *evidence) starvedOnPath(p piece, c culprit) (worst culprit, lost int64)
 	case c.where != e.self:
 		path = append(path, &e.own)
 	}
-	most := int64(0)
 	for _, member := range path {
 		s := e.starvedDuring(p, member)
-		if lost += s.lost; s.lost > most {
-			worst, most = s.culprit, s.lost
+		sum.lost += s.lost
+		sum.longest += s.longest
+		if s.lost > worst.lost {
+			worst = s
 		}
 	}
-	return worst, lost
+	return worst, sum
 }

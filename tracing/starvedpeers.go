@@ -34,7 +34,8 @@ func (s *starvedPeers) update(responses []Story, now int64) map[uint64]starvedPe
 	}
 	for i := range responses {
 		r := &responses[i]
-		if delete(s.peers, r.Member); len(r.stalls) == 0 {
+		delete(s.peers, r.Member)
+		if len(r.stalls) == 0 {
 			continue
 		}
 		from, to := r.stalls[max(len(r.stalls)-2, 0)].From, r.stalls[len(r.stalls)-1].To

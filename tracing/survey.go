@@ -55,7 +55,8 @@ func (s *survey) offer(trip *Trip) {
 		return
 	}
 	r := &request{trip: *trip, why: keepSlow, outlier: true}
-	if r.trip.Asker = nil; trip.Phases != nil {
+	r.trip.Asker = nil
+	if trip.Phases != nil {
 		r.trip.Phases = new(*trip.Phases)
 	}
 	for i, first := 0, rand.IntN(surveySamples); i < slots; i++ {
@@ -99,7 +100,8 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 		t.survey.measureLoad(time.Duration(now-last), (*metrics.TraceMetrics)(t.cfg.Metrics).WatchEvents())
 		samples, mean := t.survey.take()
 		t.survey.busy.Store(len(samples) > 0)
-		if last = now; len(samples) == 0 {
+		last = now
+		if len(samples) == 0 {
 			continue
 		}
 		select {

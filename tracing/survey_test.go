@@ -23,7 +23,8 @@ func TestSurveyWeighsRequestsByTheirDuration(t *testing.T) {
 		}
 		samples, _ := s.take()
 		for r, waited := range samples {
-			if all += waited; r.trip.Ended == ms(100) {
+			all += waited
+			if r.trip.Ended == ms(100) {
 				slow += waited
 			}
 		}

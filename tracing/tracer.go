@@ -160,7 +160,8 @@ type Home struct {
 	// Ask puts a question to a member and returns its answer.
 	Ask func(ctx context.Context, id uint64, question []byte) ([]byte, error)
 
-	gates []*gateLog // added by GateObserver
+	gates    []*gateLog // added by GateObserver
+	database *gateLog   // likewise: gates.SealedBuffers, which verdicts need
 }
 
 // Fellow is a member of the cluster.

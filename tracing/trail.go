@@ -160,6 +160,8 @@ type Trails struct {
 	// HeldBack is of replicate on a follower: from In to Out no entries came, while its disk was so far behind that the
 	// leader may have stopped sending. First and Last are 1.
 	HeldBack *Trail
+	// Leader is of replicate: from Out on, this member was in Term and knew the leader Peer, or none. First and Last are 1.
+	Leader *Trail
 	// Revisions is recorded by apply, for sampled entries only.
 	Revisions *Revisions
 	// Leases is recorded on the leader, for requests that followers forward.
@@ -173,7 +175,8 @@ func NewTrails(bytes int) *Trails {
 	t := func() *Trail { return NewTrail(bytes) }
 	return &Trails{
 		Append: t(), Persist: t(), Commit: t(), Ack: t(), Apply: t(), Flush: t(), Round: t(), Watch: t(), Sent: t(), Expire: t(),
-		Heartbeat: t(), HeldBack: t(), Revisions: (*Revisions)(t()), Leases: (*Leases)(t()), Entries: &Entries{},
+		Heartbeat: t(), HeldBack: t(), Leader: t(), Revisions: (*Revisions)(t()), Leases: (*Leases)(t()),
+		Entries: &Entries{},
 	}
 }
 
@@ -181,7 +184,7 @@ func NewTrails(bytes int) *Trails {
 func (t *Trails) bytes() (sum int64) {
 	for _, trail := range [...]*Trail{
 		t.Append, t.Persist, t.Commit, t.Ack, t.Apply, t.Flush, t.Round, t.Watch, t.Sent, t.Expire, t.Heartbeat,
-		t.HeldBack, (*Trail)(t.Revisions), (*Trail)(t.Leases),
+		t.HeldBack, t.Leader, (*Trail)(t.Revisions), (*Trail)(t.Leases),
 	} {
 		if trail != nil {
 			trail.mu.Lock()

@@ -30,7 +30,9 @@ type evidence struct {
 	starved map[uint64]starvedPeer // by their latest responses
 	foreign []uint64               // the members that are not known to run Sluice
 
-	heldBack *Trail // see Trails
+	leaderless    bool           // the term or the leader changed during the request, or there was no leader
+	heldBack      []gateInterval // see Trails
+	databaseWaits []gateInterval // of this member's apply stage
 }
 
 // culprit is a stage, or a reason why another member was late, and the member that it is about; 0: it is not known.
@@ -74,9 +76,9 @@ func (e *evidence) verdict(pieces []piece) (most culprit, costs map[culprit]time
 		if !e.alwaysSlow(p, c) {
 			c = e.unlessBarelyRunning(p, e.unlessBacklog(e.unlessStarved(p, e.unlessPaused(p, c))))
 		}
-		c = e.unlessFanningOut(unlessFlooded(e.unlessBehindJob(p, c), floodRate, flooded))
+		c = e.unlessLeaderless(p, e.unlessFanningOut(unlessFlooded(e.unlessBehindJob(p, c), floodRate, flooded)))
 		costs[c] += time.Duration(p.to - p.from)
-		if costs[c] > costs[most] || most == (culprit{}) {
+		if costs[c] > costs[most] {
 			most = c
 		}
 	}
@@ -91,7 +93,7 @@ func (e *evidence) withoutOverlappedSync(pieces []piece) []piece {
 	for first > 0 && slices.Contains([]string{partPersist, partWrite, partFsync}, pieces[first-1].name) {
 		first--
 	}
-	if first == last || e.quorum().word == partQuorum {
+	if first == last {
 		return pieces
 	}
 	quorum, synced := pieces[last], pieces[last].from
@@ -116,7 +118,7 @@ func (e *evidence) unlessBehindJob(p piece, c culprit) culprit {
 }
 
 func (e *evidence) blame(p piece) culprit {
-	if e.waitsForOwnDisk(p) {
+	if e.waitsForOwnDisk(p) || e.waitsForDatabase(p) {
 		return culprit{partFsync, e.self}
 	}
 	switch p.name {
@@ -139,7 +141,7 @@ func (e *evidence) blame(p piece) culprit {
 func (e *evidence) forwarded(p piece) culprit {
 	leader := e.leading()
 	switch {
-	case leader == nil || leader == &e.own:
+	case leader == nil:
 		return culprit{partForward, p.stamp.Peer}
 	case 2*leader.paused(leader.Append.In-(p.to-p.from), leader.Append.Out) >= p.to-p.from:
 		return culprit{blameLeader, leader.Member}
@@ -151,7 +153,7 @@ func (e *evidence) forwarded(p piece) culprit {
 
 // quorum says why the entry, which was durable here, was committed late.
 func (e *evidence) quorum() culprit {
-	if e.own.unfinished && e.own.Commit.Last == 0 { // it is still not committed
+	if e.own.Commit.Last == 0 { // it is still not committed
 		for i := range e.others {
 			if s := &e.others[i]; s.Append.Out != 0 && s.Persist.Out == 0 {
 				return culprit{partFsync, s.Member}

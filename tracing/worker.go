@@ -105,7 +105,8 @@ func (w *worker) selectOutliers() {
 	for _, r := range selected {
 		r.outlier = true
 		if c := &r.trip.Context; w.buffer != nil {
-			if r.export = w.admits(sampling.Outlier, c); !r.export {
+			r.export = w.admits(sampling.Outlier, c)
+			if !r.export {
 				w.counters.droppedPart(dropQueue, true)
 			} else if !c.Valid() {
 				*c = newTrace(rand.Uint64())
@@ -197,7 +198,8 @@ func (w *worker) export(p *pendingPart) {
 		b.peerWrite(p)
 	} else {
 		b.request(p, b.storyOf(p.term, p.index))
-		if w.exemplars++; r.outlier || w.exemplars <= exemplarsPerPass {
+		w.exemplars++
+		if r.outlier || w.exemplars <= exemplarsPerPass {
 			addExemplars(w.cfg.Metrics, &r.trip, b.pieces, b.wall)
 		}
 	}

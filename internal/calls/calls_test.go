@@ -19,7 +19,7 @@ func TestRecordDescribesOnlyItsInterval(t *testing.T) {
 	}
 	stall(0, 9*second)
 	earlier := r.Read(10*second, time.Second)
-	const quiet = "Calls in the last 1 s: 0; none failed or took over 1 s."
+	const quiet = "Calls in the last 1 s: 0; none failed or took over 1 s, not counting their transfer."
 	if got := r.Read(11*second, time.Second).Since(earlier); got.String() != quiet || got.Troubled() {
 		t.Errorf("got %q", got)
 	}

@@ -147,7 +147,7 @@ func (r Record) String() string {
 	add(failed, "%.0f failed (mostly %s, ", failed.Count, failed.Name)
 	add(paused, "some may have waited while %s was paused (up to %s, ", paused.Where, Duration(paused.Longest()))
 	if parts == nil {
-		parts = []string{"none failed or took over " + Duration(r.SlowAbove)}
+		parts = []string{"none failed or took over " + Duration(r.SlowAbove) + ", not counting their transfer"}
 	}
 	return fmt.Sprintf("Calls in the last %s: %.0f; %s.", Duration(r.Seconds), r.Count, strings.Join(parts, "; "))
 }

@@ -69,7 +69,8 @@ func addPeak(peaks []Peak, call Peak) []Peak {
 	if n := len(peaks); n > 0 && peaks[n-1].Age-call.Age < 1 {
 		return peaks
 	}
-	if peaks = append(peaks, call); len(peaks) <= peaksMax {
+	peaks = append(peaks, call)
+	if len(peaks) <= peaksMax {
 		return peaks
 	}
 	closest := 1 // to its predecessor, which then stands for both

@@ -52,7 +52,8 @@ func (l *TraceLog) Add(id [16]byte, arrived, ended int64) {
 	for i > 0 && l.calls[i-1].ended > ended {
 		i--
 	}
-	if l.calls = slices.Insert(l.calls, i, call); len(l.calls) <= tracesMax {
+	l.calls = slices.Insert(l.calls, i, call)
+	if len(l.calls) <= tracesMax {
 		return
 	}
 	closest := 1 // to its predecessor, so that it is the answer for the shortest time

@@ -12,6 +12,9 @@ const (
 	// WorkMin is the time in read or apply from which a call is worth noting.
 	WorkMin = 2 * time.Millisecond
 
+	// Expiry is the Method of the work of deleting an expired lease's keys, which has no client.
+	Expiry = "lease.revoke"
+
 	// The log has workSlots intervals, with up to workersMax entries each.
 	workSlots, workInterval, workersMax = 7, int64(10 * time.Second), 32
 	prefixBytesMax                      = 64
@@ -68,7 +71,8 @@ func (l *WorkLog) Add(w Work, now int64) {
 	}
 	w.Count, w.Age = 1, -time.Duration(now).Seconds()
 	w.First = w.Age + w.Seconds
-	if slot.list = addWork(slot.list, w); len(slot.list) > workersMax {
+	slot.list = addWork(slot.list, w)
+	if len(slot.list) > workersMax {
 		slot.list = slices.DeleteFunc(slot.list, slices.MinFunc(slot.list[:workersMax], lessWork).sameSource)
 	}
 }
@@ -95,7 +99,8 @@ func (l *WorkLog) Heaviest(now int64) Work {
 	for _, slot := range l.slots {
 		for _, w := range slot.list {
 			w.First += time.Duration(now).Seconds()
-			if w.Age += time.Duration(now).Seconds(); w.Age <= time.Minute.Seconds() {
+			w.Age += time.Duration(now).Seconds()
+			if w.Age <= time.Minute.Seconds() {
 				all = addWork(all, w)
 			}
 		}

@@ -16,16 +16,25 @@ const (
 	Setting  = "setting" // requests wait at a limit
 	Flood    = "flood"   // one client's writes crowd out the others
 	Watchers = "watchers"
-	Leader   = "leader" // there is none
+	Leader   = "leader" // there is none, or it is changing
 	Unknown  = "unknown"
 )
+
+// OfVerdict is like Of for a verdict about a member, which may be empty. The verdict consensus is a wait for a leader
+// if it is about no member. Otherwise, that member has lost the request's timestamps.
+func OfVerdict(verdict, member string) string {
+	if verdict == "consensus" && member == "" {
+		return Leader
+	}
+	return Of(verdict)
+}
 
 // Of returns the cause behind a verdict, which names a step of a request or the reason why a step was slow.
 func Of(verdict string) string {
 	switch verdict {
 	case "fsync", "write", gates.VolumeReserve:
 		return Disk
-	case CPU, "throttled", "gc", "password", "read", gates.Decompression:
+	case CPU, "throttled", "gc", "password", "read", "apply", gates.Decompression:
 		return CPU
 	case "leader", "follower":
 		return Pause

@@ -40,6 +40,9 @@ const (
 	PasswordSlots  = "password-slots"
 )
 
+// SealedBuffers is the gate at which apply waits for the database writer.
+const SealedBuffers = "sealed-buffers"
+
 // Placement says where a gate's span belongs. The zero value is for a gate at which no request waits.
 type Placement struct {
 	Step   bool     // the wait is a step of the request, beside the stages, and can be its verdict
@@ -67,7 +70,7 @@ var Table = withMailboxes(map[string]Placement{
 
 	"leader-change": within(mailboxes.ReplicateSpans...), "follower-window": within("quorum"),
 	"batch-persist-bytes": persist, "batch-persist-linger": persist, "raft-unsynced-bytes": persist,
-	"membership-sync": apply, "sealed-buffers": apply,
+	"membership-sync": apply, SealedBuffers: apply,
 	"revoke-rate": within("expire"),
 
 	"background-io": {}, // it delays a request only by closing another gate

@@ -82,6 +82,7 @@ func (s *Stage) handleResult(m *resultMessage) {
 			t.Done = s.cfg.Clock()
 			t.Ended = t.Done
 			t.Term, t.Index, t.Revision = m.result.Term, m.result.Index, m.result.Revision
+			t.Work = m.result.Work
 			s.cfg.Finisher.Finish(t)
 		}
 	case rejected:

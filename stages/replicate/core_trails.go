@@ -39,7 +39,7 @@ type Trails struct {
 	Commit, Ack, Round, Heartbeat *tracing.Trail
 	Append                        *tracing.Trail // is only looked at: the stage's Meter records it
 	Entries                       *tracing.Entries
-	HeldBack                      *tracing.Trail
+	HeldBack, Leader              *tracing.Trail
 }
 
 // hearing is what a leader knows of how a follower answers.
@@ -65,6 +65,11 @@ const askedRoundsMax = 256
 // lead begins a leadership: what the followers have said to this member before counts no more.
 func (t *trails) lead(commit uint64) {
 	t.ledFrom, t.ledSince, t.heard = commit, t.now, make(map[uint64]*hearing)
+}
+
+// follow records a new term or leader.
+func (t *trails) follow(term, leader uint64) {
+	t.Leader.Record(tracing.Stamp{First: 1, Last: 1, Term: term, Peer: leader, Out: t.now})
 }
 
 // acked is what a follower's acknowledgement has measured.

@@ -147,6 +147,9 @@ func (c *core) stand(rd *raft.Ready) {
 		c.frozen, c.frozenTil = false, 0
 		c.trails.lead(c.commit)
 	}
+	if c.standing.Leader != was.Leader || c.standing.Term != was.Term {
+		c.trails.follow(c.standing.Term, c.standing.Leader)
+	}
 	if c.standing.Leader != was.Leader {
 		c.leaderLeft = c.standing.Leader != 0 && !c.within(c.standing.Leader)
 	}

@@ -40,7 +40,8 @@ func (u *reloadingUploader) reconnect(ctx context.Context) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	next := &connection{to: u.to}
-	if next.to.tls = u.current(); next.to.tls == u.to.tls {
+	next.to.tls = u.current()
+	if next.to.tls == u.to.tls {
 		return nil // another export has done it
 	}
 	if err := next.Start(ctx); err != nil {

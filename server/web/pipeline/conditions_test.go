@@ -116,11 +116,13 @@ func TestConditionsInTheOldFormAreShownOnce(t *testing.T) {
 		t.Errorf("got %s\nwant %s", got, want)
 	}
 	c.Members[0].Figures.Conditions = []Finding{{Kind: "listed"}}
-	if found, _ = c.Assess(); !slices.Equal(kinds(found), []string{"listed", "archive"}) {
+	found, _ = c.Assess()
+	if !slices.Equal(kinds(found), []string{"listed", "archive"}) {
 		t.Errorf("beside a list, only the archive's lag is judged; got %+v", found)
 	}
 	c.Members[0].Figures.Conditions, c.Health.Unknown = nil, 1
-	if found, _ = c.Assess(); slices.Contains(kinds(found), "scrub") {
+	found, _ = c.Assess()
+	if slices.Contains(kinds(found), "scrub") {
 		t.Error("scrubs are overdue beside etcd")
 	}
 }

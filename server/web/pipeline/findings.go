@@ -35,8 +35,10 @@ func (c *Cluster) Assess() (found []Finding, summary string) {
 			in.CompactRevision = m.Figures.Capacity.CompactRevision
 		}
 	}
-	if found = findings.Assess(in); len(found) == 0 {
-		if summary = findings.Summary(in); c.Calls != nil && (summary != findings.Idle || c.Calls.Record.Troubled()) {
+	found = findings.Assess(in)
+	if len(found) == 0 {
+		summary = findings.Summary(in)
+		if c.Calls != nil && (summary != findings.Idle || c.Calls.Record.Troubled()) {
 			summary += " " + c.Calls.Text
 		}
 	}

@@ -15,9 +15,6 @@ import (
 // historyMax is the number of readings, one per sampleEvery, that the advice is based on.
 const historyMax = 60
 
-// electionSeconds is longer than requests lack a leader during a transfer.
-const electionSeconds = 0.5
-
 // history keeps the last minute's readings of the meters that the advice needs.
 type history struct {
 	metrics *tracing.Metrics
@@ -45,10 +42,10 @@ func (h *history) sample() {
 	}
 	h.readings = append(h.readings, h.read(h.cpu.Sample()))
 	h.records = append(h.records[max(len(h.records)+1-historyMax, 0):], h.readings[len(h.readings)-1].Calls)
-	// After a transfer, the waits under the old leader would be blamed on the new one. Those for an election stay.
-	leaders, latest := tracing.Value(h.metrics.LeaderChanges), h.readings[max(len(h.readings)-2, 0):]
-	if leaders != h.leaders && latest[len(latest)-1].Sub(h.readings[0]).Gates["no-leader"].Closed < electionSeconds {
-		h.readings = slices.Clone(latest)
+	// The waits under the old leader would be blamed on the new one. The records keep those for the election.
+	leaders := tracing.Value(h.metrics.LeaderChanges)
+	if leaders != h.leaders {
+		h.readings = slices.Clone(h.readings[max(len(h.readings)-2, 0):])
 	}
 	h.leaders = leaders
 }

@@ -106,7 +106,8 @@ func (m *Meter) Take(elapsed time.Duration) (l Load) {
 		l.Written += written / seconds
 		client := Flow{Client: id, Rate: clients[id].Rate + written/seconds, InFlight: clients[id].InFlight + waited/seconds}
 		client.Size = (clients[id].Size*clients[id].InFlight + written/requests*waited/seconds) / max(client.InFlight, 1e-9)
-		if clients[id] = client; client.Rate >= l.Heaviest.Rate {
+		clients[id] = client
+		if client.Rate >= l.Heaviest.Rate {
 			l.Heaviest = client
 		}
 	}
@@ -126,7 +127,8 @@ func Find(members map[uint64]Load) (rate float64, member uint64) {
 	var written, inFlight, queuedBytes float64
 	hasVictim := false
 	for id, l := range members {
-		if written += l.Written; l.Heaviest.Client == top.Heaviest.Client {
+		written += l.Written
+		if l.Heaviest.Client == top.Heaviest.Client {
 			rate, inFlight = rate+l.Heaviest.Rate, inFlight+l.Heaviest.InFlight
 			queuedBytes += l.Heaviest.InFlight * cmp.Or(l.Heaviest.Size, l.Busiest.Size) // 0.7.0 sends only the latter
 		}

@@ -1,0 +1,12 @@
+package calls
+
+// Election is the end of a member's wait for a leader. Times are seconds.
+type Election struct {
+	// From and To name the leaders before and after. They are equal if the member has only lost contact, and From is
+	// empty after its start.
+	From    string  `json:"from,omitempty"`
+	To      string  `json:"to"`
+	Seconds float64 `json:"seconds"` // for which the member knew no leader
+	Age     float64 `json:"age_s"`
+	Changes int     `json:"changes"` // of the leader in the last minute
+}
