@@ -55,6 +55,9 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 	trip.Ended, trip.Code, trip.Bytes = tracing.Clock(), uint32(status.Code(err)), int64(bytes)
 	if err != nil {
 		trip.Error = status.Convert(err).Message()
+		// The client's cancellation can arrive just before the deadline passes here.
+		deadline, has := ctx.Deadline()
+		trip.TimedOut = has && time.Until(deadline) < time.Duration(trip.Ended-trip.Arrived)/4
 	}
 	if c := clientconn.FromContext(ctx); c != nil {
 		trip.Client = c.Remote()
@@ -74,7 +77,8 @@ func Refused(tracer *tracing.Tracer) func(ctx context.Context, method string, er
 			return
 		}
 		trip := tracing.Trip{Arrived: math.MaxInt64}
-		if h2.RecordWaits(ctx, &trip); trip.Arrived == math.MaxInt64 {
+		h2.RecordWaits(ctx, &trip)
+		if trip.Arrived == math.MaxInt64 {
 			Begin(ctx, tracer, method, &trip)
 			End(ctx, tracer, &trip, err, 0)
 		}
@@ -114,7 +118,8 @@ func Long(ctx context.Context, tracer *tracing.Tracer, method string) (context.C
 	}
 	c := &Call{Context: ctx, tracer: tracer, trip: tracing.Trip{Method: method, Arrived: tracing.Clock(), Waits: true}}
 	if header, ok := h2.Incoming(ctx, Traceparent); ok {
-		if c.parent, ok = tracing.ParseTraceparent(header); ok {
+		c.parent, ok = tracing.ParseTraceparent(header)
+		if ok {
 			c.trip.State, _ = h2.Incoming(ctx, Tracestate)
 		}
 	}
@@ -177,7 +182,8 @@ func Step(ctx context.Context, asker tracing.Asker) (context.Context, *Call) {
 		step.trip.Received(clientconn.FromContext(ctx).Received())
 		c.trip.Arrived = min(c.trip.Arrived, step.trip.Arrived)
 	}
-	if c.steps++; c.steps <= joinedMax {
+	c.steps++
+	if c.steps <= joinedMax {
 		step.trip.Context, step.trip.State = c.tracer.Step(c.trip.Context), c.trip.State
 		step.trip.Step = c.trip.Context.Sampled
 	}

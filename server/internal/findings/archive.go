@@ -15,7 +15,8 @@ func (c Cluster) archiveLag() []condition.Condition {
 	var lag time.Duration
 	cause := ""
 	for _, m := range c.Members {
-		if lag = max(lag, m.ArchiveLag); m.ArchiveError != "" && (cause == "" || m.Leader) {
+		lag = max(lag, m.ArchiveLag)
+		if m.ArchiveError != "" && (cause == "" || m.Leader) {
 			cause = " Last error on " + m.name() + ": " + m.ArchiveError
 		}
 	}

@@ -43,3 +43,24 @@ func TestEveryGateThatRefusesIsInTheTable(t *testing.T) {
 		}
 	}
 }
+
+func TestCallsThatKeepFailingAreAFindingHoweverShortTheyAre(t *testing.T) {
+	for name, c := range map[string]struct {
+		all, failed, lately, age float64
+		want                     bool
+	}{
+		"every write": {341, 340, 170, 0, true}, "a tenth": {1000, 100, 50, 0, true},
+		"a rare client": {4, 4, 2, 2.4, true}, "under a tenth": {1000, 99, 50, 0, false},
+		"two calls": {2, 2, 1, 0, false}, "one burst": {341, 340, 340, 0, false}, "over": {341, 340, 100, 2, false},
+	} {
+		record := func(failed float64) calls.Record {
+			label := calls.Label{Outcome: calls.Failed, Name: "CANCELLED"}
+			g := calls.Group{Label: label, Count: failed, Seconds: 0.05 * failed, Age: c.age}
+			return calls.Record{Seconds: 10, Count: c.all, Groups: []calls.Group{g}}
+		}
+		got := SlowCalls(record(c.failed), record(c.lately))
+		if (len(got) > 0) != c.want || c.want && !strings.Contains(got[0].Text, "fail, mostly with CANCELLED, after 50 ms") {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+}

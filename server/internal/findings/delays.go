@@ -69,16 +69,24 @@ func stuckLevel(d time.Duration) condition.Level {
 	return condition.Warn
 }
 
-// SlowCalls reports a member whose clients keep waiting. r covers the last seconds, and latest the end of that
-// time. One burst is not enough.
+// SlowCalls reports a member whose clients keep failing or waiting. r covers the last seconds, and latest the end of
+// that time. One burst is not enough.
 func SlowCalls(r, latest calls.Record) []condition.Condition {
-	const countMin, shareMin, ageMax = 10, 0.1, 2.0
+	const failedMin, slowMin, shareMin, ageMax = 3, 10, 0.1, 2.0
+	keepsHappening := func(g calls.Group, countMin float64) bool {
+		recent := g.Age < max(ageMax, 2*r.Seconds/g.Count) // rare calls leave longer gaps
+		return g.Count >= max(countMin, shareMin*r.Count) && recent && g.Count > latest.Total(g.Outcome).Count
+	}
+	share := func(g calls.Group) string { return Percent(min(g.Count/max(r.Count, 1), 1)) }
+	if failed := r.Total(calls.Failed); keepsHappening(failed, failedMin) {
+		return []condition.Condition{condition.Slow.Warn("%s of the calls to {member} fail, mostly with %s, after %s.",
+			share(failed), failed.Name, calls.Duration(failed.Seconds/failed.Count))}
+	}
 	slow := r.Total(calls.Slow)
 	mean := slow.Seconds / max(slow.Count, 1)
-	return condition.If(slow.Count >= max(countMin, shareMin*r.Count) && mean > 2*StuckAbove.Seconds() &&
-		slow.Age < ageMax && slow.Count > latest.Total(calls.Slow).Count,
+	return condition.If(keepsHappening(slow, slowMin) && mean > 2*StuckAbove.Seconds(),
 		condition.Slow.Warn("%s of the calls to {member} are slow, and take %s on average.",
-			Percent(min(slow.Count/max(r.Count, 1), 1)), calls.Duration(mean)))
+			share(slow), calls.Duration(mean)))
 }
 
 // Idle is the Summary of a cluster without load.

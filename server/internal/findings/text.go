@@ -52,7 +52,8 @@ func list(words []string) string {
 
 // counted returns a rounded number with its noun, as in "1 write" and "2 writes".
 func counted(n float64, noun string) string {
-	if n = math.Round(n); n != 1 {
+	n = math.Round(n)
+	if n != 1 {
 		noun += "s"
 	}
 	return fmt.Sprintf("%.0f %s", n, noun)

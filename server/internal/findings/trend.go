@@ -76,7 +76,8 @@ func (t *Trend) Observe(r Reading) Capacity {
 	t.record(sample{r.At, r.Size})
 	c := Capacity{Compaction: t.compaction(r), CompactRevision: max(r.CompactRevision, 0)}
 	for _, window := range windows {
-		if c.Growth = t.growth(sample{r.At, r.Size}, window); c.Growth > 0 {
+		c.Growth = t.growth(sample{r.At, r.Size}, window)
+		if c.Growth > 0 {
 			break
 		}
 	}
