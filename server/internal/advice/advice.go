@@ -16,11 +16,11 @@ package advice
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
 
 	"sluice/internal/calls"
 	"sluice/internal/cause"
+	"sluice/internal/condition"
 )
 
 // Bottleneck is the kind of limit that a cluster has reached.
@@ -58,8 +58,12 @@ type Advice struct {
 	Ended       float64    `json:"ended_s,omitempty"`     // the time since the cause has ended; 0 while it lasts
 	Culprit     string     `json:"culprit,omitempty"`     // the line of Evidence about the most expensive calls
 
-	SlowestTrace *calls.Trace `json:"slowest_trace,omitempty"` // of the interval, if any was exported
+	// Members up to 0.8.0 report none of these.
+	Headline     string         `json:"headline,omitempty"`      // the sentence of Summary that names the cause, if one does
+	Finding      condition.Kind `json:"finding,omitempty"`       // the kind of the finding with which Summary begins
+	SlowestTrace *calls.Trace   `json:"slowest_trace,omitempty"` // of the interval, if any was exported
 
+	rare             bool   // see diagnosis
 	rule             string // an admission rule to set
 	moveFrom, moveTo string // the leader's client URL, and the ID of a better leader
 }
@@ -77,11 +81,11 @@ type Member struct {
 	Learner       bool
 	Host, User    string // of the client that has sent it nearly all bytes, if one has
 
-	Calls  *calls.Record // which can reach back further than Meters; nil for a member that keeps none
-	Work   calls.Work
-	Etcd   bool
-	Silent bool    // it is connected, but has not responded
-	Ack    float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
+	Calls    *calls.Record // which can reach back further than Meters; nil for a member that keeps none
+	Work     calls.Work
+	Election calls.Election
+	Etcd     bool
+	Ack      float64 // the least time in which it has lately acknowledged an entry; 0 if that is unknown
 }
 
 const (
@@ -96,76 +100,87 @@ const (
 	significantTight = 0.05
 )
 
-// Advise judges a cluster. hasLeader says whether a leader is known now.
+// Advise judges a cluster's load. hasLeader says whether a leader is known now.
 func Advise(members []Member, hasLeader bool) Advice {
 	c := newCluster(members)
 	c.rank()
-	a := c.judge(hasLeader)
-	a.Seconds = c.seconds
-	if (a.Bottleneck == Idle || a.Bottleneck == Clients) && len(c.unmetered) > 0 {
-		a.Unsure = true
-		a.Summary = fmt.Sprintf("Not sure: calls to %s are not counted. On the other members, %s",
-			and(c.unmetered), lowerFirst(a.Summary))
+	d := c.judge(hasLeader)
+	if (d.kind == Idle || d.kind == Clients) && len(c.unmetered) > 0 {
+		d.doubts("calls to %s are not counted", and(c.unmetered))
 	}
-	if c.record.Count > 0 || c.record.Troubled() {
-		a.Evidence = append(a.Evidence, c.record.String())
+	if c.ownLoad > 0 {
+		d.note("Not compared: %s of the waiting was for CPU time, as under any full load.", percent(c.ownLoad))
+	}
+	c.noteElection(d)
+	if c.record.Count > 0 {
+		d.note("%s", c.record)
 	}
 	if n := c.requests.Count; n > 0 {
-		a.Evidence = append(a.Evidence, c.gateNotes(a.Setting)...)
-		if w := c.watchers(); w != nil && a.Bottleneck != Watchers {
-			a.Evidence = append(a.Evidence, w.Evidence...)
+		d.evidence = append(d.evidence, c.gateNotes(d.setting)...)
+		if w := c.watchers(); w != nil && d.kind != Watchers {
+			d.evidence = append(d.evidence, w.evidence...)
 		}
-		a.Evidence = append(a.Evidence, fmt.Sprintf("Load: %.0f requests in %s, %s each on average, %.1f in flight.",
-			n, duration(c.seconds), duration(c.requests.mean()), c.inFlight()))
+		d.note("Load: %.0f requests in %s, %s each on average, %.1f in flight.",
+			n, duration(c.seconds), duration(c.requests.mean()), c.inFlight())
 	}
-	if note := c.tracingNote(); note != "" {
-		a.Evidence = append(a.Evidence, note)
-	}
+	c.noteTracing(d)
 	if len(c.unmetered) > 0 {
-		a.Evidence = append(a.Evidence, "No meters from "+strings.Join(c.unmetered, ", ")+
-			" (unreachable, etcd, or an older Sluice), so calls to these members are not counted.")
+		d.note("No meters from %s (unreachable, etcd, or an older Sluice), so calls to these members are not counted.",
+			strings.Join(c.unmetered, ", "))
 	}
-	if a.Evidence == nil {
-		a.Evidence = []string{}
-	}
+	a := d.write()
+	a.Seconds = c.seconds
 	return a
 }
 
-func (c *cluster) judge(hasLeader bool) Advice {
+// checkClients ends an answer that has found no limit in the members.
+const checkClients = "If the clients wait longer than shown below, check them and their network: the transfer of " +
+	"requests and responses is not timed."
+
+// judge returns the diagnosis of the first rule that has one.
+func (c *cluster) judge(hasLeader bool) *diagnosis {
 	if !hasLeader {
-		return Advice{Bottleneck: Leader, Summary: "The cluster has no leader. No setting will help: " +
-			"check that a majority of the members is running and connected."}
+		return &diagnosis{
+			kind: Leader, fact: stating("the cluster has no leader"),
+			cure: "No setting will help: check that a majority of the members is running and connected.",
+		}
 	}
 	admitted := c.admitted()
-	rules := []func() *Advice{
+	rules := []func() *diagnosis{
 		c.refusals, admitted.gates, admitted.smallBatches, c.backendCommits, admitted.linger, c.revocations,
-		c.tracingCost, c.largest, c.requestGate, c.silentMember, c.remainder,
+		c.tracingCost, c.largest, c.watchers, c.requestGate, c.slowEtcd, c.remainder, c.clients,
 	}
 	if c.requests.Count < requestsMin && c.requests.Seconds < requestSecondsMin ||
 		c.inFlight() < inFlightMin && c.resource() == "" {
-		rules = []func() *Advice{c.refusals, c.revocations, c.watchers, c.silentMember, c.remainder, c.idle}
+		rules = []func() *diagnosis{c.refusals, c.revocations, c.watchers, c.slowEtcd, c.remainder, idle}
 	}
 	for _, rule := range rules {
-		if a := rule(); a != nil {
-			return *a
+		if d := rule(); d != nil {
+			return d
 		}
 	}
-	evidence := "Requests do not wait significantly at any limit, and no disk or CPU is saturated."
-	if m, busy := c.worst(func(m Member) float64 { return m.Meters.diskBusy() }); busy >= saturated {
-		evidence = fmt.Sprintf("The disk of %s is saturated, with %s for a sync, but requests hardly wait for it.",
-			m.Name, duration(m.Meters.sync()))
-	}
-	return Advice{
-		Bottleneck: Clients,
-		Summary: "The clients are the limit. No setting will help: the cluster could serve more concurrent " +
-			"requests than it receives.",
-		Evidence: []string{evidence},
-	}
+	panic("advice: the last rule has no diagnosis")
 }
 
-func (c *cluster) idle() *Advice {
-	return &Advice{Bottleneck: Idle, Summary: "There is too little load to find a bottleneck. " +
-		"Ask again under load, for example during sluice bench."}
+func (c *cluster) clients() *diagnosis {
+	d := &diagnosis{
+		kind: Clients, fact: stating("the clients are the limit"),
+		cure: "No setting will help: the cluster could serve more concurrent requests than it receives. " + checkClients,
+	}
+	if m, busy := c.worst(func(m Member) float64 { return m.Meters.diskBusy() }); busy >= saturated {
+		d.note("The disk of %s is saturated, with %s for a sync, but requests hardly wait for it.",
+			m.Name, duration(m.Meters.sync()))
+	} else {
+		d.note("Requests do not wait significantly at any limit, and no disk or CPU is saturated.")
+	}
+	return d
+}
+
+func idle() *diagnosis {
+	return &diagnosis{
+		kind: Idle, fact: stating("there is too little load to find a bottleneck"),
+		cure: "Ask again under load, for example during sluice bench. " + checkClients,
+	}
 }
 
 // cluster is the input with its totals.
@@ -179,6 +194,7 @@ type cluster struct {
 	requests, writes Timing
 	judged           []Member  // those whose clients' waiting is ranked
 	suspects         []suspect // the largest first
+	ownLoad          float64   // the share of the CPU time that was left out of them
 }
 
 func newCluster(members []Member) *cluster {

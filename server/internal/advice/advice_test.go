@@ -177,7 +177,7 @@ func resourceCases() []adviceCase {
 			"cpu", "Not sure: the leader, m1, sends no meters"},
 		{"no meters at all", []change{func(m []Member) { m[0].Meters, m[1].Meters, m[2].Meters = nil, nil, nil }},
 			"idle", ""},
-		{"election", []change{hold("no-leader", 0.7)}, "leader", "70%"},
+		{"election", []change{hold("no-leader", 0.7)}, "leader", "Requests to m1 waited for a leader"},
 	}
 }
 

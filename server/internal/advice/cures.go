@@ -8,254 +8,190 @@ import (
 	"strings"
 
 	"sluice/internal/calls"
-	"sluice/internal/cause"
 	"sluice/internal/text"
-	"sluice/tracing"
 )
 
-// largest reports the first suspect. Lagging watchers and a silent member go before a lack of CPU time that the members
-// cause themselves, and before a cause that has ended.
-func (c *cluster) largest() *Advice {
+// largest reports the first suspect. Lagging watchers and a slow etcd member go before the load's own CPU time, and
+// before a cause that has ended.
+func (c *cluster) largest() *diagnosis {
 	if c.resource() == "" {
-		return c.watchers()
+		return nil
 	}
-	s, judged := c.suspects[0], c.record.Total(calls.Judged)
-	a := c.describe(s)
-	if other := cmp.Or(c.watchers(), c.silentMember()); other != nil && !other.Unsure &&
-		(a.Ended > 0 || s.kind == CPU && !c.crowdedOut(s)) {
+	d := c.describeFirst(c.suspects)
+	if other := cmp.Or(c.watchers(), c.slowEtcd()); other != nil && (d.age > 0 || c.isOwnLoad(c.suspects[0])) {
 		return other
 	}
-	if 10*s.slow.Seconds < judged.Seconds && judged.Seconds > s.seconds && (s.share < significantTight || a.Ended > 0) {
-		return nil // the time went elsewhere, such as to a limit that no setting raises
-	}
+	return d
+}
+
+// describeFirst describes the largest of some suspects, with the shares by which they were compared.
+func (c *cluster) describeFirst(suspects []suspect) *diagnosis {
+	first := suspects[0]
+	d := c.describe(first)
 	var shares []string
-	for _, s := range c.suspects {
-		where := strings.Join(c.describe(s).Members, ", ")
+	for _, s := range suspects {
+		where := strings.Join(c.describe(s).members, ", ")
 		shares = append(shares, fmt.Sprintf("%s (%s) %s", s.kind, where, percent(s.share)))
 	}
-	var called []string
-	for _, m := range c.judged {
-		called = append(called, m.Name)
+	d.evidence = slices.Insert(d.evidence, 0,
+		fmt.Sprintf("Share of the waiting, in which slow calls weigh more: %s.", strings.Join(shares, ", ")))
+	for _, s := range suspects[1:] {
+		if s.kind != Unknown && s.share >= closeRatio*first.share {
+			d.doubts("%s (%s) and %s (%s) cost about as much", first.kind, percent(first.share), s.kind, percent(s.share))
+		}
 	}
-	slices.Sort(called)
-	a.Evidence = slices.Insert(a.Evidence, 0,
-		fmt.Sprintf("Share of the request time on %s: %s.", and(called), strings.Join(shares, ", ")))
-	if len(c.suspects) > 1 && c.suspects[1].weight >= closeRatio*s.weight && !a.Unsure {
-		a.Unsure = true
-		a.Summary = fmt.Sprintf("Not sure: %s and %s cost about as much; %s", s.kind, c.suspects[1].kind,
-			lowerFirst(a.Summary))
+	if first.kind == Disk && c.meters(d.members[0]).crowdedOut() {
+		d.doubts("other programs take the CPU time of %s, which distorts its timings", d.members[0])
 	}
-	if slices.Contains(c.unmetered, c.leader) && !a.Unsure && s.kind != Unknown {
-		a.Unsure = true
-		a.Summary = fmt.Sprintf("Not sure: the leader, %s, sends no meters; %s", c.leader, lowerFirst(a.Summary))
+	if slices.Contains(c.unmetered, c.leader) && first.kind != Unknown && first.kind != Leader {
+		d.doubts("the leader, %s, sends no meters", c.leader)
 	}
-	return a
+	return d
 }
 
 // describe names a suspect's members and its cure.
-func (c *cluster) describe(s suspect) *Advice {
-	a := &Advice{Bottleneck: s.kind, Members: s.where.leading()}
-	m := c.member(a.Members[0])
-	a.setAge(s.age, s.slow.Longest())
+func (c *cluster) describe(s suspect) *diagnosis {
+	d := &diagnosis{kind: s.kind, members: s.where.leading()}
+	m := c.member(d.members[0])
+	d.setAge(s.age, s.slow.Longest())
 	switch s.kind {
 	case Disk:
-		c.describeDisk(a, s, m)
+		c.describeDisk(d, s, m)
 	case CPU:
-		c.describeCPU(a, s, m)
+		c.describeCPU(d, s, m)
 	case Network:
-		c.describeNetwork(a, s)
+		c.describeNetwork(d, s)
 	case Flood:
-		describeFlood(a, m)
+		describeFlood(d, m)
+	case Leader:
+		return c.describeElection(s)
 	case Watchers:
-		a.Summary = "Events for the watchers of " + m.Name + a.tense(" take", " took") + " its CPU time. " +
-			spreadWatchers
+		d.fact = stating("events for the watchers of %s %s its CPU time", m.Name, verb{"take", "took"})
+		d.cure = spreadWatchers
 	case Job:
-		a.Summary = fmt.Sprintf("A background job (%s) %s the disk of %s busy. Run it at a quieter time or with a "+
-			"longer timeout, or give the WAL its own disk with --wal-dir.",
-			s.verdicts.leading()[0], a.tense("keeps", "kept"), and(a.Members))
+		d.fact = stating("a background job (%s) %s the disk of %s busy",
+			s.verdicts.leading()[0], verb{"keeps", "kept"}, and(d.members))
+		d.cure = "Run it at a quieter time or with a longer timeout, or give the WAL its own disk with --wal-dir."
 	case Pause:
-		a.Summary = fmt.Sprintf("Requests %s while %s %s paused. Check its machine for swapping, a frozen container "+
-			"or a busy hypervisor. Until then, keep clients and the leadership away from it.",
-			a.tense("wait", "waited"), m.Name, a.is())
+		d.fact = stating("requests %s while %s %s paused", wait, m.Name, is)
+		d.cure = "Check its machine for swapping, a frozen container or a busy hypervisor. Until then, keep clients " +
+			"and the leadership away from it."
 		if p := m.Meters.Paused; p.Count > 0 {
-			a.note("Pauses of %s: %.0f, of up to %s in all.", m.Name, p.Count, duration(p.Seconds))
+			d.note("Pauses of %s: %.0f, of up to %s in all.", m.Name, p.Count, duration(p.Seconds))
 		}
-	case Unknown:
-		which := "does not respond"
-		if m.Etcd {
-			which = "runs etcd and reports nothing"
-		}
-		a.Summary = fmt.Sprintf("Requests %s for %s, which %s. %s",
-			a.tense("wait", "waited"), m.Name, which, checkSilent)
 	default:
-		a.Summary = "Requests have waited for a leader. See the members' logs for the cause."
+		c.describeStep(d, s, m)
 	}
-	return a.withAge()
+	return d
 }
 
-// setAge notes that a cause has ended, unless its next calls could still be in flight.
-func (a *Advice) setAge(age, longestCall float64) {
-	if a.Ended = 0; age > max(endedAfter, longestCall+1) {
-		a.Ended = age
+// describeStep says where the time went, if no verdict names a cause.
+func (c *cluster) describeStep(d *diagnosis, s suspect, m Member) {
+	step := s.verdicts.leading()[0]
+	switch {
+	case s.kind == Setting:
+		d.fact, d.cure = stating("slow calls %s at a limit (%s)", wait, step), "No limit needs raising now."
+	case m.Etcd:
+		d.fact, d.cure = stating("requests %s for %s, which runs etcd and reports nothing", wait, m.Name), checkEtcd
+	default:
+		d.fact = stating("the most time %s to the step %s on %s, for an unknown reason", verb{"goes", "went"}, step, m.Name)
+		d.unsure, d.cure = true, "See docs/slow.md#slow-requests."
+		if step == "reply" {
+			d.cure = "That step includes the transfer of a RangeStream: check the clients and their network."
+		}
+		c.noteWork(d)
 	}
+	d.kind = Unknown
 }
 
-func (a *Advice) tense(present, past string) string {
-	if a.Ended > 0 {
-		return past
+func (c *cluster) describeDisk(d *diagnosis, s suspect, m Member) {
+	if behind := m.Meters.databaseBehind(); behind >= significant {
+		d.fact = stating("the disk of the database of %s %s the limit", m.Name, is)
+		d.cure = "Use a faster or dedicated disk."
+		d.note("The apply stage on %s waits for the database writer %s of the time.", m.Name, percent(behind))
+		return
 	}
-	return present
-}
-
-func (a *Advice) is() string { return a.tense("is", "was") }
-
-// withAge adds the age of a cause that has ended to the first sentence.
-func (a *Advice) withAge() *Advice {
-	if first := Headline(*a); a.Ended > 0 {
-		a.Summary = fmt.Sprintf("%s, %s.%s", first[:len(first)-1], calls.Ago(a.Ended), a.Summary[len(first):])
+	disks, be, cure := "disk of "+m.Name, is, "a faster or dedicated disk."
+	if len(d.members) > 1 {
+		disks, be, cure = "disks of "+and(d.members), are, "faster or dedicated disks."
 	}
-	return a
-}
-
-// lowerFirst makes a sentence continue another one.
-func lowerFirst(sentence string) string {
-	if strings.HasPrefix(sentence, "CPU") {
-		return sentence
+	if longest := s.slow.Longest(); longest > 20*m.Meters.sync() && (s.slow.Bursts > 1 || d.age > 0) {
+		times := cmp.Or(map[float64]string{1: "once", 2: "twice"}[s.slow.Bursts], fmt.Sprintf("%.0f times", s.slow.Bursts))
+		d.fact = stating("the %s stalled %s, and delayed calls by up to %s", disks, times, calls.Duration(longest))
+		d.cure = "If that recurs, use " + cure
+		return // the mean times would mislead
 	}
-	return strings.ToLower(sentence[:1]) + sentence[1:]
-}
-
-func (a *Advice) note(format string, args ...any) {
-	a.Evidence = append(a.Evidence, fmt.Sprintf(format, args...))
-}
-
-func (c *cluster) describeDisk(a *Advice, s suspect, m Member) {
+	d.fact, d.cure = stating("the %s %s the limit", disks, be), "Use "+cure
+	var syncs []string
 	fast := 0
 	for _, other := range c.members {
+		syncs = append(syncs, other.Name+" "+duration(other.Meters.sync()))
 		if !other.Learner && slowerRatio*other.Meters.sync() < m.Meters.sync() {
 			fast++
 		}
 	}
-	disks, is, cure := "The disk of "+m.Name, a.is(), "Use a faster or dedicated disk."
-	if len(a.Members) > 1 {
-		disks, is, cure = "The disks of "+and(a.Members), a.tense("are", "were"), "Use faster or dedicated disks."
-	}
-	switch longest := s.slow.Longest(); {
-	case 2*s.slow.Seconds > s.seconds && longest > 20*m.Meters.sync() && (s.slow.Bursts > 1 || a.Ended > 0):
-		times := cmp.Or(map[float64]string{1: "once", 2: "twice"}[s.slow.Bursts],
-			fmt.Sprintf("%.0f times", s.slow.Bursts))
-		a.Summary = fmt.Sprintf("%s stalled %s, and delayed calls by up to %s. If that recurs, %s",
-			disks, times, calls.Duration(longest), lowerFirst(cure))
-		return // the mean times would mislead
-	case len(a.Members) == 1 && 2*fast > len(c.all) && s.called.leading()[0] == m.Name:
-		a.Summary = fmt.Sprintf("Requests through %s %s for its disk. Take it out of the clients' endpoints, "+
-			"or replace the disk.", m.Name, a.tense("wait", "waited"))
-	default:
-		a.Summary = disks + " " + is + " the limit. " + cure
-	}
-	var syncs []string
-	for _, other := range c.members {
-		syncs = append(syncs, other.Name+" "+duration(other.Meters.sync()))
+	if 2*fast > len(c.all) && s.called.leading()[0] == m.Name {
+		d.fact = stating("requests through %s %s for its disk", m.Name, wait)
+		d.cure = "Take it out of the clients' endpoints, or replace the disk."
 	}
 	slices.Sort(syncs)
-	a.note("A WAL write and sync takes on average: %s.", strings.Join(syncs, ", "))
-	if behind := m.Meters.databaseBehind(); behind >= 2*significant {
-		a.note("The apply stage on %s waits for the database writer %s of the time.", m.Name, percent(behind))
-	}
-}
-
-// crowdedOut reports whether other programs take the CPU of a suspect's member.
-func (c *cluster) crowdedOut(s suspect) bool { return c.meters(s.where.leading()[0]).crowdedOut() }
-
-func (c *cluster) describeCPU(a *Advice, s suspect, m Member) {
-	share, why := m.Meters.CPU.Starved()
-	state, cure := "ready to run but waiting for a CPU", "Add cores, or move other work off the machine."
-	subject, is := "CPU time on "+and(a.Members), a.is()
-	worker, expensive := c.noteWork(a)
-	switch stage := m.Meters.busiestStage(); {
-	case s.verdicts[tracing.VerdictPassword] >= max(significant*s.weight, s.verdicts["read"]+s.verdicts["apply"]) &&
-		!m.Meters.crowdedOut():
-		subject, cure = "Password hashing on "+and(a.Members), "Let the clients reuse their tokens, or add cores."
-	case expensive && explains(worker.Work, s) &&
-		!worker.Meters.crowdedOut() && !m.Meters.crowdedOut() && why != tracing.VerdictThrottled:
-		a.setAge(max(worker.Work.Age, s.age), s.slow.Longest())
-		worker.Work.User = "" // the evidence has it
-		subject, is = "Expensive "+describeWork(worker.Work)+" to "+worker.Name, a.tense("are", "were")
-		cure = "Split that client's ranges and transactions, or let it send fewer."
-	case why == tracing.VerdictThrottled:
-		state, cure = "throttled by its cgroup", "Raise the container's CPU limit."
-	case why == tracing.VerdictGC && share >= significant:
-		state, cure = "held up by garbage collection", "Add cores, or raise GOGC or GOMEMLIMIT."
-	case share < starved && m.Meters.busy(stage) >= saturated:
-		cure = "Use faster cores, or send less work."
-		a.note("The %s stage, which runs on one core, is busy %s of the time.", stage, percent(m.Meters.busy(stage)))
-	}
-	a.Summary = subject + " " + is + " the limit. " + cure
-	if m.Meters.CPU.Procs > 0 {
-		a.note("%s was %s %s of the time, and used %s of its %d CPUs.",
-			m.Name, state, percent(share), percent(m.Meters.cpuUsed()), m.Meters.CPU.Procs)
-	}
+	d.note("A WAL write and sync takes on average: %s.", strings.Join(syncs, ", "))
 }
 
 // describeNetwork relies on the leader being one end of every link that a request crosses.
-func (c *cluster) describeNetwork(a *Advice, s suspect) {
+func (c *cluster) describeNetwork(d *diagnosis, s suspect) {
 	leader, called := c.member(c.leader), s.called.leading()
-	wait := leader.Meters.Quorum.mean()
-	if wait > 0 {
-		a.note("After its own sync, %s waits %s for a quorum.", leader.Name, duration(wait))
+	quorum := leader.Meters.Quorum.mean()
+	if quorum > 0 {
+		d.note("After its own sync, %s waits %s for a quorum.", leader.Name, duration(quorum))
 	}
 	trip := c.meters(called[0]).Requests().mean()
 	if ack := c.member(called[0]).Ack; ack >= 2*feltSeconds { // the means include the time before the link became slow
-		wait, trip = c.quorumAck()-leader.Meters.sync(), 2*ack
+		quorum, trip = c.quorumAck()-leader.Meters.sync(), 2*ack
 	}
-	a.Members = []string{leader.Name}
-	a.Summary = "The network between the leader " + leader.Name + " and its peers " + a.is() + " the limit. "
+	d.members = []string{leader.Name}
+	d.fact = stating("the network between the leader %s and its peers %s the limit", leader.Name, is)
 	switch busiest, n := c.worst(func(m Member) float64 { return m.Meters.Requests().Count }); {
-	case 2*s.verdicts[cause.Network] < s.weight:
-		a.Unsure, a.Summary = true, "Not sure: requests "+a.tense("wait", "waited")+
-			" for other members, or for the network between them."
-	case wait < significant*trip && !slices.Contains(called, leader.Name):
+	case quorum < significant*trip && !slices.Contains(called, leader.Name):
 		// The leader has a quorum nearby. In its place, a distant member would make the same trip for its own quorum.
-		a.Members = append(called, leader.Name)
-		a.Summary = fmt.Sprintf("The network from %s to the leader %s %s the limit. Send the clients to a member near "+
-			"the leader.", and(called), leader.Name, a.is())
-	case a.Ended > 0 && c.quorumAck() > 0 && c.quorumAck() < wait/2:
-		a.Summary += "It is faster now."
+		d.members = append(called, leader.Name)
+		d.fact = stating("the network from %s to the leader %s %s the limit", and(called), leader.Name, is)
+		d.cure = "Send the clients to a member near the leader."
+	case d.age > 0 && c.quorumAck() < quorum/2:
+		d.cure = "It is faster now."
 	case leader.ClientURL != "" && !busiest.Learner && n-leader.Meters.Requests().Count >= 3*significant*c.requests.Count:
-		a.Summary += fmt.Sprintf("Make %s the leader: it receives %s of the requests, and has to ask %s for each.",
+		d.cure = fmt.Sprintf("Make %s the leader: it receives %s of the requests, and has to ask %s for each.",
 			busiest.Name, percent(n/c.requests.Count), leader.Name)
-		a.moveFrom, a.moveTo = leader.ClientURL, busiest.ID
-	default:
-		a.Summary += "Keep the leader near a majority. More concurrent requests raise throughput."
+		d.moveFrom, d.moveTo = leader.ClientURL, busiest.ID
 	}
 }
 
-func describeFlood(a *Advice, m Member) {
+func describeFlood(d *diagnosis, m Member) {
 	const keptShare = 0.1
 	rate := ratio(m.Meters.Stages["propose"].Bytes, m.Meters.Seconds)
 	limit := fmt.Sprintf("bytes-per-second=%.0fKiB", max(keptShare*rate/1024, 1))
-	a.note("%s receives %.1f MiB of writes a second.", m.Name, rate/(1<<20))
-	a.note("If these writes are your main load, do not limit them: add cores or a faster disk.")
+	d.note("%s receives %.1f MiB of writes a second.", m.Name, rate/(1<<20))
+	d.note("If these writes are your main load, do not limit them: add capacity instead.")
 	if m.User == "" {
 		if m.Host != "" {
-			a.note("Most of them come from %s.", text.Printable(m.Host))
+			d.note("Most of them come from %s.", text.Printable(m.Host))
 		}
-		a.Summary = fmt.Sprintf("A flood of writes to %s %s down other connections. Find its keys with sluice usage, "+
-			"and limit them with sluice tune --cluster --set-rule prefix=KEY:%s.", and(a.Members),
-			a.tense("slows", "slowed"), limit)
+		d.fact = stating("a flood of writes to %s %s down other connections", and(d.members), verb{"slows", "slowed"})
+		d.cure = "Find its keys with sluice usage, and limit them with sluice tune --cluster --set-rule prefix=KEY:" +
+			limit + "."
 		return
 	}
-	a.Summary = fmt.Sprintf("The user %s %s %s with writes. A rate limit would protect the other clients, by "+
-		"rejecting most of these writes.", text.Printable(m.User), a.tense("floods", "flooded"), and(a.Members))
-	if a.Ended == 0 { // afterwards, the rate is no longer known
-		a.rule = "user=" + strconv.Quote(m.User) + ":" + limit
+	d.fact = stating("the user %s %s %s with writes", text.Printable(m.User), verb{"floods", "flooded"}, and(d.members))
+	d.cure = "A rate limit would protect the other clients, by rejecting most of these writes."
+	if d.age == 0 { // afterwards, the rate is no longer known
+		d.rule = "user=" + strconv.Quote(m.User) + ":" + limit
 	}
 }
 
 const spreadWatchers = "Spread the watchers over more members, or let them watch fewer keys."
 
 // watchers reports events that reach their watchers late.
-func (c *cluster) watchers() *Advice {
+func (c *cluster) watchers() *diagnosis {
 	const lateSeconds = 0.1
 	queued := func(m Member) float64 { return m.Meters.Mailboxes["watch"].mean() }
 	m, late := c.worst(func(m Member) float64 {
@@ -267,21 +203,28 @@ func (c *cluster) watchers() *Advice {
 	if late < lateSeconds {
 		return nil
 	}
-	a := &Advice{Bottleneck: Watchers, Members: []string{m.Name}, Summary: "Watchers of " + m.Name + " lag. "}
+	d := &diagnosis{kind: Watchers, members: []string{m.Name}, fact: stating("watchers of %s lag", m.Name)}
 	if 2*queued(m) > late {
-		a.Summary += spreadWatchers
-		a.note("On %s, events wait %s for the watch stage.", m.Name, duration(queued(m)))
+		d.cure = spreadWatchers
+		d.note("On %s, events wait %s for the watch stage.", m.Name, duration(queued(m)))
 	} else {
-		a.Summary += "Unless they are replaying history, let their clients read faster or watch fewer keys."
-		a.note("The slowest watcher of %s is %.0f revisions behind on average.", m.Name, m.Meters.Lag/m.Meters.Behind)
+		d.cure = "Unless they are replaying history, let their clients read faster or watch fewer keys."
+		d.note("The slowest watcher of %s is %.0f revisions behind on average.", m.Name, m.Meters.Lag/m.Meters.Behind)
 	}
-	return a
+	return d
 }
 
-// and lists names as in "m1, m2 and m3".
-func and(names []string) string {
-	if last := len(names) - 1; last > 0 {
-		return strings.Join(names[:last], ", ") + " and " + names[last]
+const checkEtcd = "Check its disk and its link."
+
+// slowEtcd reports an etcd member that is slow to store entries. The quorum may not need it, but its clients do.
+func (c *cluster) slowEtcd() *diagnosis {
+	for _, m := range c.all {
+		if m.Etcd && m.Ack >= max(4*feltSeconds, c.requests.mean()) {
+			d := &diagnosis{kind: Unknown, members: []string{m.Name}, cure: checkEtcd}
+			d.fact = stating("writes through %s, which runs etcd and reports nothing, are slow", m.Name)
+			d.note("It takes at least %s to acknowledge an entry.", duration(m.Ack))
+			return d
+		}
 	}
-	return strings.Join(names, "")
+	return nil
 }

@@ -32,6 +32,7 @@ var requestGates = []struct {
 var notedGates = []string{
 	"pending-requests", "membership-change", "membership-sync", "replicate-intake-bytes", "replicate-peers-bytes",
 	"follower-window", "batch-persist-linger", "mailbox-backend", "batch-backend", "raft-unsynced-bytes", pacer.Gate,
+	gates.SealedBuffers,
 }
 
 // admitted returns the cluster without the time that requests queue in the transport. That queue grows behind any
@@ -46,12 +47,12 @@ func (c *cluster) admitted() *cluster {
 }
 
 // requestGate reports the first of requestGates at which requests wait significantly.
-func (c *cluster) requestGate() *Advice {
+func (c *cluster) requestGate() *diagnosis {
 	for _, g := range requestGates {
 		if m, share := c.share(limit{setting: g.name}); share >= significant {
-			return &Advice{
-				Bottleneck: g.bottleneck, Setting: g.setting, Members: []string{m.Name},
-				Summary: fmt.Sprintf("The gate %s on %s is the bottleneck. %s", g.name, m.Name, g.remedy),
+			return &diagnosis{
+				kind: g.bottleneck, setting: g.setting, members: []string{m.Name},
+				fact: stating("the gate %s on %s is the bottleneck", g.name, m.Name), cure: g.remedy,
 			}
 		}
 	}

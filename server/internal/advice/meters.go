@@ -160,11 +160,12 @@ func (m *Meters) followCauses(intervals []Meters) {
 		}
 		byCause := tally{}
 		for key, seconds := range d.Blame {
-			if peaks[key] = max(peaks[key], seconds); 3*seconds >= peaks[key] {
+			peaks[key] = max(peaks[key], seconds)
+			if 3*seconds >= peaks[key] {
 				m.Ages[key] = 0
 			}
-			verdict, _, _ := strings.Cut(key, " ")
-			byCause[cause.Of(verdict)] += seconds
+			verdict, where, _ := strings.Cut(key, " ")
+			byCause[cause.OfVerdict(verdict, where)] += seconds
 		}
 		for kind, seconds := range byCause {
 			if n := d.Requests().Count; n >= requestsMin && seconds >= 2*feltSeconds*n {

@@ -13,8 +13,6 @@ import (
 const (
 	// feltSeconds is the cost per request from which a cause matters even though nothing is saturated.
 	feltSeconds = 5e-3
-	// slowQuorum is the mean time from which a link matters under load.
-	slowQuorum = 1e-3
 	// slowWeight is how much more the time of a slow call counts.
 	slowWeight = 4
 	// slowSecondsMin is the total time of slow calls from which their cause deserves a cure.
@@ -23,7 +21,7 @@ const (
 	endedAfter = 3
 	// queueMin is the number of requests in flight from which the cluster is under load.
 	queueMin = 3
-	// rankedShareMin is the least share of the explained waiting that a cause must have.
+	// rankedShareMin is the least share of the waiting that a cause must have.
 	rankedShareMin = 0.2
 	// closeRatio is how large the second cause must be, relative to the first, to leave a doubt.
 	closeRatio = 0.67
@@ -31,13 +29,14 @@ const (
 	slowerRatio = 3
 )
 
-// wait is time that one member's clients have lost to one cause.
-type wait struct {
-	kind                   Bottleneck
+// loss is time that one member's clients have lost to one verdict.
+type loss struct {
 	verdict, where, called string
 	seconds, age           float64
 	slow                   calls.Group // if it comes from the record, and not from the survey
 }
+
+func (l loss) weight() float64 { return l.seconds + slowWeight*l.slow.Seconds }
 
 // tally is seconds by name.
 type tally map[string]float64
@@ -47,17 +46,15 @@ func (t tally) leading() []string {
 	names := slices.SortedFunc(maps.Keys(t), func(a, b string) int {
 		return cmp.Or(cmp.Compare(t[b], t[a]), cmp.Compare(a, b))
 	})
-	for len(names) > 1 && 2*t[names[len(names)-1]] < t[names[0]] {
-		names = names[:len(names)-1]
-	}
-	return names
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return 2*t[name] < t[names[0]] })
 }
 
-// suspect is the sum of the waits of one kind.
+// suspect is the sum of the losses with one cause.
 type suspect struct {
 	kind                    Bottleneck
-	seconds, share          float64
-	weight, age             float64
+	seconds                 float64 // by the survey
+	weight, share           float64 // by which suspects are compared
+	age                     float64
 	slow                    calls.Group
 	verdicts, where, called tally
 }
@@ -70,100 +67,116 @@ func (c *cluster) resource() Bottleneck {
 	return c.suspects[0].kind
 }
 
-// rank sets the suspects.
+// rank sets the suspects. Waits at limits are left to the rules that know which setting to raise.
 func (c *cluster) rank() {
 	c.judged = c.slowest()
-	var waits []wait
-	var total float64
+	var losses []loss
 	for _, m := range c.judged {
-		waits, total = append(waits, c.waits(m)...), total+waited(m)
+		losses = append(losses, c.surveyed(m)...)
 	}
 	for _, m := range c.members {
-		waits = append(waits, c.slowWaits(m, m.Meters.Calls)...)
+		losses = append(losses, slowLosses(m, m.recentCalls())...)
 	}
-	c.suspects = slices.DeleteFunc(c.suspect(waits), func(s suspect) bool { return !c.matters(s) })
-	var explained float64
-	for _, s := range c.suspects {
-		explained += max(s.seconds, s.slow.Seconds)
-	}
-	for i, s := range c.suspects {
-		c.suspects[i].share = ratio(max(s.seconds, s.slow.Seconds), max(total, explained))
+	losses = slices.DeleteFunc(losses, func(l loss) bool { return c.causeOf(l) == Setting })
+	c.suspects = slices.DeleteFunc(c.sumByCause(losses), func(s suspect) bool { return !c.matters(s) })
+	// A full load waits for the CPUs whenever nothing else delays it. That must not hide a fault that has ended, or that
+	// has delayed a few calls by much.
+	if i := slices.IndexFunc(c.suspects, c.isOwnLoad); i >= 0 && slices.ContainsFunc(c.suspects, func(s suspect) bool {
+		return s.kind != CPU && s.kind != Unknown &&
+			(s.age > endedAfter || s.slow.Seconds > c.suspects[i].slow.Seconds+slowSecondsMin)
+	}) {
+		c.ownLoad = c.suspects[i].share
+		c.suspects = slices.Delete(c.suspects, i, i+1)
 	}
 }
 
-// suspect returns the main causes, the largest first. Waits at limits are left to the rules that know which
-// setting to raise. A wait without a cause counts if it is for a member that reports nothing.
-func (c *cluster) suspect(waits []wait) (ranked []suspect) {
-	byKind := map[Bottleneck][]wait{}
-	for _, w := range waits {
-		if w.kind != Setting && (w.kind != Unknown || slices.Contains(c.unmetered, w.where)) && w.weight() > 0 &&
-			w.where != cause.Unknown { // a member that has been removed needs no cure
-			byKind[w.kind] = append(byKind[w.kind], w)
+// recentCalls returns the record of the judged interval. A new leader begins a new interval, so the calls that waited
+// for it come from the whole minute.
+func (m Member) recentCalls() calls.Record {
+	r := m.Meters.Calls
+	if m.Calls == nil {
+		return r
+	}
+	ofElection := func(g calls.Group) bool { return cause.OfVerdict(g.Name, g.Where) == cause.Leader }
+	r.Groups = slices.DeleteFunc(slices.Clone(r.Groups), ofElection)
+	for _, g := range m.Calls.Groups {
+		if ofElection(g) {
+			r.Groups = append(r.Groups, g)
 		}
 	}
-	for _, list := range byKind {
-		ranked = append(ranked, sumUp(list))
+	return r
+}
+
+func (c *cluster) causeOf(l loss) Bottleneck {
+	kind := Bottleneck(cause.OfVerdict(l.verdict, l.where))
+	if kind == Pause && c.meters(l.where).crowdedOut() {
+		return CPU // other programs leave that member so little time that its ticks stop
 	}
-	// A saturating load is CPU-bound whenever no fault delays it, so waits for a CPU are discounted. The discount is
-	// larger once a fault has ended, because those waits keep growing and would soon hide it.
-	discount, explained := 0.5, 0.0
-	if slices.ContainsFunc(ranked, func(s suspect) bool { return s.kind != CPU && s.age > endedAfter && c.matters(s) }) {
-		discount = 0.9
+	return kind
+}
+
+// sumByCause returns the main causes, the largest first.
+func (c *cluster) sumByCause(losses []loss) (ranked []suspect) {
+	byKind := map[Bottleneck][]loss{}
+	for _, l := range losses {
+		if l.weight() > 0 && l.where != cause.Unknown { // a member that has been removed needs no cure
+			kind := c.causeOf(l)
+			byKind[kind] = append(byKind[kind], l)
+		}
+	}
+	var total float64
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		s := sumUp(kind, byKind[kind])
+		ranked, total = append(ranked, s), total+s.weight
 	}
 	for i, s := range ranked {
-		if s.kind == CPU && !c.crowdedOut(s) && !c.endedWork(s) {
-			ranked[i].weight -= discount*s.seconds + (s.weight-s.seconds)/2
-		}
-		explained += ranked[i].weight
+		ranked[i].share = s.weight / total
 	}
-	ranked = slices.DeleteFunc(ranked, func(s suspect) bool { return s.weight < rankedShareMin*explained })
-	slices.SortFunc(ranked, func(a, b suspect) int {
-		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.kind, b.kind))
-	})
-	return ranked
+	slices.SortStableFunc(ranked, func(a, b suspect) int { return cmp.Compare(b.weight, a.weight) })
+	return slices.DeleteFunc(ranked, func(s suspect) bool { return s.share < min(rankedShareMin, ranked[0].share) })
 }
 
-func (w wait) weight() float64 { return w.seconds + slowWeight*w.slow.Seconds }
-
-// sumUp adds waits of one kind. Its age covers the newest quarter of their weight. If slow calls
-// have most of the weight, only they count.
-func sumUp(waits []wait) suspect {
-	s := suspect{kind: waits[0].kind, verdicts: tally{}, where: tally{}, called: tally{}}
-	for _, w := range waits {
-		s.seconds, s.weight = s.seconds+w.seconds, s.weight+w.weight()
-		s.verdicts[w.verdict] += w.weight()
-		s.where[w.where] += w.weight()
-		s.called[w.called] += w.weight()
-		if w.slow.Count > 0 {
-			s.slow = s.slow.Add(w.slow)
+// sumUp adds losses with one cause. Its age covers the newest quarter of their weight. If slow calls have most of the
+// weight, only they count.
+func sumUp(kind Bottleneck, losses []loss) suspect {
+	s := suspect{kind: kind, verdicts: tally{}, where: tally{}, called: tally{}}
+	for _, l := range losses {
+		s.seconds += l.seconds
+		s.weight += l.weight()
+		s.verdicts[l.verdict] += l.weight()
+		s.where[cmp.Or(l.where, l.called)] += l.weight()
+		s.called[l.called] += l.weight()
+		if l.slow.Count > 0 {
+			s.slow = s.slow.Add(l.slow)
 		}
 	}
-	timed := slices.DeleteFunc(slices.Clone(waits),
-		func(w wait) bool { return w.slow.Count == 0 && 2*s.seconds <= s.weight })
-	slices.SortFunc(timed, func(a, b wait) int { return cmp.Compare(a.age, b.age) })
+	timed := slices.DeleteFunc(slices.Clone(losses),
+		func(l loss) bool { return l.slow.Count == 0 && 2*s.seconds <= s.weight })
+	slices.SortStableFunc(timed, func(a, b loss) int { return cmp.Compare(a.age, b.age) })
 	var newer float64
-	for _, w := range timed {
-		if s.age, newer = w.age, newer+w.weight(); 4*newer >= s.weight {
+	for _, l := range timed {
+		s.age = l.age
+		newer += l.weight()
+		if 4*newer >= s.weight {
 			break
 		}
 	}
 	return s
 }
 
-// slowWaits returns the verdicts of a member's slow calls, and its pauses.
-func (c *cluster) slowWaits(m Member, r calls.Record) (waits []wait) {
+// slowLosses returns the verdicts of a member's slow calls, and its pauses.
+func slowLosses(m Member, r calls.Record) (losses []loss) {
 	for _, g := range r.Groups {
-		w := wait{verdict: g.Name, where: cmp.Or(g.Where, m.Name), called: m.Name, age: g.Age, slow: g}
+		l := loss{verdict: g.Name, where: g.Where, called: m.Name, age: g.Age, slow: g}
 		switch g.Outcome {
 		case calls.Paused:
-			w.verdict, w.slow.Seconds = "follower", max(unseen(m.Meters), g.Seconds)
+			l.verdict, l.slow.Seconds = "follower", max(unseen(m.Meters), g.Seconds)
+			losses = append(losses, l)
 		case calls.Judged:
-		default:
-			continue
+			losses = append(losses, l)
 		}
-		waits = append(waits, c.explain(w))
 	}
-	return waits
+	return losses
 }
 
 // slowest returns the members whose requests take the longest. Clients with a fixed number of requests in flight wait
@@ -193,87 +206,48 @@ func unseen(m *Meters) float64 {
 	return ratio(m.Requests().Count, m.Seconds) * m.Paused.Count * pause * pause / 2
 }
 
-// waits divides the time of a member's requests among its causes.
-func (c *cluster) waits(m Member) []wait {
-	waits := []wait{
-		c.explain(wait{
-			verdict: "follower", where: m.Name, called: m.Name, seconds: unseen(m.Meters),
-			age: m.Meters.Calls.Total(calls.Paused).Age,
-		}),
-		{
-			kind: Leader, where: m.Name, called: m.Name, age: m.Meters.Calls.Total(calls.Slow).Age,
-			seconds: m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait,
-		},
+// surveyed divides the time of a member's requests among the verdicts of its survey.
+func (c *cluster) surveyed(m Member) []loss {
+	losses := []loss{{
+		verdict: "follower", where: m.Name, called: m.Name, seconds: unseen(m.Meters),
+		age: m.Meters.Calls.Total(calls.Paused).Age,
+	}, { // members up to 0.8.0 give these waits no verdict of their own
+		verdict: "consensus", called: m.Name, age: m.Meters.Calls.Total(calls.Slow).Age,
+		seconds: m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait,
+	}}
+	blame := m.Meters.Blame
+	var sampled float64
+	for _, key := range slices.Sorted(maps.Keys(blame)) {
+		sampled += blame[key]
 	}
-	blame, sampled := c.blame(m)
-	for key, seconds := range blame {
+	if m.Calls == nil && sampled == 0 {
+		blame, sampled = c.estimate(m), m.Meters.Requests().Seconds
+	}
+	for _, key := range slices.Sorted(maps.Keys(blame)) {
 		verdict, where, _ := strings.Cut(key, " ")
-		waits = append(waits, c.explain(wait{
-			verdict: verdict, where: cmp.Or(where, m.Name), called: m.Name, age: m.Meters.Ages[key],
-			seconds: seconds * ratio(m.Meters.Requests().Seconds, sampled),
-		}))
+		losses = append(losses, loss{
+			verdict: verdict, where: where, called: m.Name, age: m.Meters.Ages[key],
+			seconds: blame[key] * ratio(m.Meters.Requests().Seconds, sampled),
+		})
 	}
-	return waits
+	return losses
 }
 
-// blame returns a member's verdicts and their sum. For an older member, or a load too short to be sampled, it estimates
-// them from the mean times.
-func (c *cluster) blame(m Member) (blame tally, sum float64) {
-	for _, seconds := range m.Meters.Blame {
-		sum += seconds
-	}
+// estimate stands in for the survey of a member before 0.7.0, which reports only mean times.
+func (c *cluster) estimate(m Member) tally {
 	all, writes := m.Meters.Requests().Seconds, m.Meters.Writes
-	if sum >= significant*all {
-		return m.Meters.Blame, sum
-	}
 	disk := min(writes.Seconds, writes.Count*m.Meters.sync()*(1+m.Meters.diskBusy()))
-	quorum := min(writes.Seconds-disk, writes.Count*c.quorumWait())
-	return tally{"fsync": disk, "quorum": quorum, "consensus": all - disk - quorum}, all
+	if m.Meters.databaseBehind() >= 2*significant {
+		disk = writes.Seconds
+	}
+	if busiest, pressure := c.worst(cpuPressure); pressure >= 1 {
+		_, why := busiest.Meters.CPU.Starved()
+		return tally{"fsync " + m.Name: disk, why + " " + busiest.Name: all - disk}
+	}
+	return tally{"fsync " + m.Name: disk, "network " + c.leader: min(all-disk, writes.Count*c.quorumWait())}
 }
 
-// explain uses the meters to find the cause of a wait whose verdict names only a step.
-func (c *cluster) explain(w wait) wait {
-	w.kind = Bottleneck(cause.Of(w.verdict))
-	if m := c.meters(w.where); w.kind == Pause {
-		// A stopped process does not wait for a CPU, so it can have starved only for the rest of the time.
-		share, why := m.CPU.Starved()
-		if share >= 1-ratio(m.Paused.Seconds, m.Seconds)/4 && m.crowdedOut() ||
-			why != cause.CPU && share >= significant ||
-			m.Crowded > 0 && c.slowSeconds(CPU, w.where) > c.slowSeconds(Pause, w.where) {
-			w.kind, w.verdict = CPU, why
-		}
-	}
-	if (w.kind == Flood || w.kind == Watchers) && c.meters(w.where).crowdedOut() { // any load is too much for that member
-		w.kind = CPU
-	}
-	if w.kind != Unknown || w.where == cause.Unknown || slices.Contains(c.unmetered, w.where) {
-		return w
-	}
-	remote := w.verdict == "forward" || w.verdict == "quorum" || w.verdict == "barrier"
-	switch busiest, pressure := c.worst(cpuPressure); {
-	case !remote && c.meters(w.where).databaseBehind() >= 2*significant:
-		w.kind = Disk
-	case pressure >= 1:
-		w.kind, w.where = CPU, busiest.Name
-	case remote:
-		w.kind = Network
-	case w.verdict == "apply":
-		w.kind = CPU
-	}
-	return w
-}
-
-// slowSeconds returns the time of the slow calls whose verdicts name a cause on a member.
-func (c *cluster) slowSeconds(kind Bottleneck, where string) (sum float64) {
-	for _, g := range c.record.Groups {
-		if g.Outcome == calls.Judged && g.Where == where && cause.Of(g.Name) == string(kind) {
-			sum += g.Seconds
-		}
-	}
-	return sum
-}
-
-// matters reports whether a cause has made calls slow, or clients feel it, or it is a saturated resource.
+// matters reports whether a cause has made calls slow, or clients feel it, or it limits a load that could be higher.
 func (c *cluster) matters(s suspect) bool {
 	var requests Timing
 	for _, m := range c.judged {
@@ -281,18 +255,17 @@ func (c *cluster) matters(s suspect) bool {
 	}
 	m, loaded := c.meters(s.where.leading()[0]), c.inFlight() >= queueMin
 	switch _, pressure := c.worst(cpuPressure); {
-	case s.slow.Seconds >= slowSecondsMin || s.seconds >= feltSeconds*requests.Count,
+	case s.slow.Seconds >= slowSecondsMin || s.seconds > feltSeconds*requests.Count,
 		slices.ContainsFunc(c.members, func(m Member) bool { return m.Meters.Felt[string(s.kind)] > 0.9 }):
 		return true
 	case s.kind == Disk:
-		return m.diskBusy() >= saturated || m.databaseBehind() >= 2*significant ||
-			loaded && 2*s.seconds >= requests.Seconds
+		return m.diskBusy() >= saturated || loaded && 2*s.seconds >= requests.Seconds
 	case s.kind == CPU:
 		return loaded && pressure >= 1
-	case s.kind == Network || s.kind == Unknown:
-		return loaded && c.quorumWait() >= slowQuorum
+	case s.kind == Network:
+		return loaded && 2*s.seconds >= requests.Seconds
 	}
-	return s.seconds >= 2*significant*requests.Seconds && (s.kind != Pause || m.Paused.Count > 1)
+	return s.kind != Unknown && s.seconds >= 2*significant*requests.Seconds && (s.kind != Pause || m.Paused.Count > 1)
 }
 
 // member returns the named member, with empty meters if it has reported none.

@@ -51,7 +51,7 @@ func rankingCases() []adviceCase {
 			m[0].Meters.Paused = Timing{1, 0.23}
 		}}, "clients", ""},
 		{"two causes", []change{serves(0, 500, tally{"fsync m1": 10, "network m2": 9})},
-			"disk", "Not sure: disk and network"},
+			"disk", "Not sure: disk (53%) and network (47%) cost about as much"},
 		{"distant follower", []change{idleLeader, far}, "network", "from m2 to the leader m1"},
 		{"job", []change{serves(0, 500, tally{"backup m1": 20, "fsync m1": 1})}, "job", "(backup) keeps the disk of m1"},
 		{"paused leader", []change{idleLeader, serves(1, 500, tally{"leader m1": 20})}, "pause", "m1 is paused"},

@@ -21,7 +21,7 @@ func saw(outcome calls.Outcome, name, where string, age float64) change {
 }
 
 func recordCases() []adviceCase {
-	light := serves(0, 5000, tally{"cpu m1": 1})
+
 	slow := func(verdict, where string, age float64) change { return saw(calls.Judged, verdict, where, age) }
 	etcd := func(m []Member) { m[1].Meters, m[1].Etcd = nil, true }
 	work := func(prefix string) change {
@@ -48,8 +48,6 @@ func recordCases() []adviceCase {
 			"unknown", "wait for m2, which runs etcd"},
 		{"etcd outside the quorum", []change{light, etcd, func(m []Member) { m[1].Ack = 0.3 }},
 			"unknown", "through m2, which runs etcd"},
-		{"member that does not respond", []change{light, func(m []Member) { m[1].Meters, m[1].Silent = nil, true }},
-			"unknown", "m2 does not respond"},
 		{"slow etcd beside busy cores", []change{
 			etcd, serves(0, 50_000, tally{"cpu m1": 300}), func(m []Member) { m[1].Ack = 0.05 },
 		}, "unknown", "through m2, which runs etcd"},

@@ -1,6 +1,10 @@
 package advice
 
-import "slices"
+import (
+	"slices"
+
+	"sluice/internal/gates"
+)
 
 const (
 	// saturated is the utilization from which a disk, a stage or the CPUs count as fully used.
@@ -17,7 +21,9 @@ func (m *Meters) diskBusy() float64 { return ratio(m.Stages["persist"].Disk.Seco
 func (m *Meters) sync() float64 { return m.Stages["persist"].Disk.mean() }
 
 // databaseBehind returns the share of the time in which the apply stage waits for the database writer.
-func (m *Meters) databaseBehind() float64 { return ratio(m.Gates["sealed-buffers"].Closed, m.Seconds) }
+func (m *Meters) databaseBehind() float64 {
+	return ratio(m.Gates[gates.SealedBuffers].Closed, m.Seconds)
+}
 
 func (m *Meters) cpuUsed() float64 {
 	return ratio(m.CPU.Used.Seconds(), m.CPU.Wall.Seconds()*float64(m.CPU.Procs))
@@ -66,7 +72,8 @@ func (c *cluster) quorumAck() float64 {
 			acks = append(acks, m.Ack)
 		}
 	}
-	if slices.Sort(acks); len(acks) == 0 {
+	slices.Sort(acks)
+	if len(acks) == 0 {
 		return 0
 	}
 	return acks[(len(acks)-1)/2]

@@ -1,7 +1,6 @@
 package advice
 
 import (
-	"fmt"
 	"slices"
 
 	"sluice/internal/calls"
@@ -75,7 +74,7 @@ var limits = []limit{
 func (c *cluster) share(l limit) (Member, float64) {
 	m, share := c.worst(func(m Member) float64 {
 		g := m.Meters.Gates[l.setting]
-		if l.stage != "" && !l.throttles(m) { // the rest of the wait would be spent in the mailbox instead
+		if !l.throttles(m) { // the rest of the wait would be spent in the mailbox instead
 			idle := max(g.Closed-m.Meters.Stages[l.stage].Batches.Seconds, 0)
 			g.Wait, g.Closed = g.Wait*ratio(idle, g.Closed), idle
 		}
@@ -94,7 +93,7 @@ func (c *cluster) share(l limit) (Member, float64) {
 }
 
 // gates recommends raising the limit that holds up requests the most, unless that would only move the queue.
-func (c *cluster) gates() (best *Advice) {
+func (c *cluster) gates() (best *diagnosis) {
 	var bestShare float64
 	for _, l := range limits {
 		m, share := c.share(l)
@@ -108,25 +107,23 @@ func (c *cluster) gates() (best *Advice) {
 		if share < least || share < 1.5*bestShare || c.onlyMovesQueue(l, m) || c.hasGrown(l, m) {
 			continue
 		}
-		a := c.raise(l.setting, m)
-		if a == nil {
+		d := c.raise(l.setting, m)
+		if d == nil {
 			continue
 		}
 		g := m.Meters.Gates[l.setting]
 		if l.unit != senders {
-			a.Evidence = append(a.Evidence,
-				fmt.Sprintf("Waiting at this limit takes %s of the request time.", percent(share)))
+			d.note("Waiting at this limit takes %s of the request time.", percent(share))
 		}
-		a.Evidence = append(a.Evidence, fmt.Sprintf("On %s, work was waiting at it %s of the time.",
-			m.Name, percent(ratio(g.Closed, m.Meters.Seconds))))
+		d.note("On %s, work was waiting at it %s of the time.",
+			m.Name, percent(ratio(g.Closed, m.Meters.Seconds)))
 		if wal := m.Meters.Stages["persist"]; wal.Disk.Count > 0 && l.setting != "read-budget-bytes" {
-			a.Evidence = append(a.Evidence,
-				fmt.Sprintf("A WAL sync on %s covers %.1f entries on average.", m.Name, wal.Items/wal.Disk.Count))
+			d.note("A WAL sync on %s covers %.1f entries on average.", m.Name, wal.Items/wal.Disk.Count)
 		}
 		if l.trade != "" {
-			a.Evidence = append(a.Evidence, l.trade)
+			d.note("%s", l.trade)
 		}
-		best, bestShare = a, share
+		best, bestShare = d, share
 	}
 	return best
 }
@@ -147,12 +144,19 @@ const efficientSyncBytes = 256 << 10
 // batches small saturates them too, by the fixed cost of each batch, and raising such a limit does help. A
 // mailbox of batches makes them larger instead.
 func (c *cluster) onlyMovesQueue(l limit, m Member) bool {
-	if r := c.resource(); r == "" || r == Network || l.throttles(m) {
+	if r := c.resource(); r == "" || r == Network || l.throttles(m) || l.setting == "flight-bytes" && c.waitsForSyncs(m) {
 		return false
 	}
 	wal := m.Meters.Stages["persist"]
-	return l.stage != "" || c.resource() == Leader || !belowDefault(l.setting, m) ||
+	return l.stage != "" || !belowDefault(l.setting, m) ||
 		l.setting != "read-budget-bytes" && ratio(wal.Bytes, wal.Disk.Count) >= efficientSyncBytes
+}
+
+// waitsForSyncs reports whether a member's disk is its main cost and still has time to spare, as have the CPUs. Each
+// sync could then cover more writes.
+func (c *cluster) waitsForSyncs(m Member) bool {
+	busy := m.Meters.diskBusy()
+	return busy >= saturated/2 && busy < saturated && !c.usesItsCPU()
 }
 
 // efficientBatch is the number of requests from which a larger proposal batch saves next to nothing.
@@ -160,7 +164,7 @@ const efficientBatch = 32
 
 // smallBatches recommends larger proposal batches when a limit splits many of them and no disk or network is
 // saturated. Requests wait only briefly at such a limit, but every batch costs CPU time on every member.
-func (c *cluster) smallBatches() *Advice {
+func (c *cluster) smallBatches() *diagnosis {
 	if r := c.resource(); r != "" && r != CPU {
 		return nil
 	}
@@ -172,10 +176,10 @@ func (c *cluster) smallBatches() *Advice {
 			ratio(propose.Bytes, propose.Batches.Count) >= efficientSyncBytes {
 			continue
 		}
-		if a := c.raise(name, m); a != nil {
-			a.Evidence = []string{fmt.Sprintf("On %s, this limit kept %s of the writes out of a batch. A batch has "+
-				"%.1f requests on average, and every batch costs CPU time.", m.Name, percent(share), size)}
-			return a
+		if d := c.raise(name, m); d != nil {
+			d.note("On %s, this limit kept %s of the writes out of a batch. A batch has "+
+				"%.1f requests on average, and every batch costs CPU time.", m.Name, percent(share), size)
+			return d
 		}
 	}
 	return nil
@@ -185,60 +189,61 @@ func (c *cluster) smallBatches() *Advice {
 const refusedShare = 0.02
 
 // refusals names a limit that rejects many requests, or that drops messages to peers.
-func (c *cluster) refusals() *Advice {
+func (c *cluster) refusals() *diagnosis {
 	return c.refusalsFrom(max(requestsMin, refusedShare*c.writes.Count))
 }
 
-func (c *cluster) refusalsFrom(least float64) *Advice {
+func (c *cluster) refusalsFrom(least float64) *diagnosis {
 	const peerLog = "mailbox-peer-log"
 	for _, r := range append(slices.Clone(gates.Refusals), gates.Refusal{Gate: peerLog, Setting: peerLog}) {
 		m, _ := c.worst(func(m Member) float64 { return m.Meters.Gates[r.Gate].Refused })
 		refused, what := c.total(r.Gate).Refused, "requests were rejected"
-		a := &Advice{Bottleneck: Setting, Setting: r.Setting, Members: []string{m.Name}}
-		a.setAge(c.record.Total(calls.Refused).Age, 0)
+		d := &diagnosis{kind: Setting, setting: r.Setting, members: []string{m.Name}}
+		d.setAge(c.record.Total(calls.Refused).Age, 0)
 		switch {
 		case r.Setting == "memory-limit" && refused >= min(least, 3): // such a request fails however often it is tried
-			a.Summary = fmt.Sprintf("The memory limit of %s %s large responses. Read fewer keys at a time, or give "+
-				"that member more memory and restart it.", m.Name, a.tense("rejects", "rejected"))
+			d.fact = stating("the memory limit of %s %s large responses", m.Name, verb{"rejects", "rejected"})
+			d.cure = "Read fewer keys at a time, or give that member more memory and restart it."
 		case refused < least || r.Setting == "":
 			continue
 		case r.Intended:
-			a.Summary = "A rule of admission-shares " + a.is() + " the bottleneck. " +
-				"If that is not intended, relax the rule."
+			d.fact = stating("a rule of admission-shares %s the bottleneck", is)
+			d.cure = "If that is not intended, relax the rule."
 		case (r.Gate == "commit-apply-gap" || r.Gate == peerLog) && !belowDefault(r.Gate, m):
 			// At their defaults, these signal a member that has fallen behind, which a longer queue does not cure.
 			continue
 		default:
-			if a = c.raise(r.Gate, m); a == nil {
+			d = c.raise(r.Gate, m)
+			if d == nil {
 				continue
 			}
 		}
 		if r.Gate == peerLog {
 			what = "batches of entries for peers were dropped"
 		}
-		a.note("%.0f %s at the gate %s, most of them on %s.", refused, what, r.Gate, m.Name)
-		return a.withAge()
+		d.note("%.0f %s at the gate %s, most of them on %s.", refused, what, r.Gate, m.Name)
+		return d
 	}
 	return nil
 }
 
 // revocations recommends a higher revoke-rate when expired leases queue for more than a second.
-func (c *cluster) revocations() *Advice {
+func (c *cluster) revocations() *diagnosis {
 	m, closed := c.worst(func(m Member) float64 { return m.Meters.Gates["revoke-rate"].Closed })
 	if closed < 1 {
 		return nil
 	}
-	a := c.raise("revoke-rate", m)
-	if a != nil {
-		a.Evidence = []string{fmt.Sprintf("For %s, an average of %.0f expired leases were waiting to be revoked on %s.",
-			duration(closed), m.Meters.Gates["revoke-rate"].Wait/closed, m.Name)}
+	d := c.raise("revoke-rate", m)
+	if d != nil {
+		d.note("For %s, an average of %.0f expired leases were waiting to be revoked on %s.",
+			duration(closed), m.Meters.Gates["revoke-rate"].Wait/closed, m.Name)
 	}
-	return a
+	return d
 }
 
 // backendCommits recommends larger database transactions when the writer commits small ones without pause. No request
 // waits for those commits, but they compete with the WAL for the disk and the CPU.
-func (c *cluster) backendCommits() *Advice {
+func (c *cluster) backendCommits() *diagnosis {
 	m, busy := c.worst(func(m Member) float64 { return m.Meters.busy("backend") })
 	if busy < 0.5 {
 		return nil
@@ -250,27 +255,27 @@ func (c *cluster) backendCommits() *Advice {
 			!belowDefault(name, m) {
 			continue
 		}
-		if a := c.raise(name, m); a != nil {
-			a.Evidence = []string{fmt.Sprintf("The database writer on %s commits %.0f times a second and is busy "+
-				"%s of the time.", m.Name, rate, percent(busy))}
-			return a
+		if d := c.raise(name, m); d != nil {
+			d.note("The database writer on %s commits %.0f times a second and is busy "+
+				"%s of the time.", m.Name, rate, percent(busy))
+			return d
 		}
 	}
 	return nil
 }
 
 // linger recommends turning batch-persist-linger back on when writes wait for two slow syncs instead of one.
-func (c *cluster) linger() *Advice {
+func (c *cluster) linger() *diagnosis {
 	const name, syncMin = "batch-persist-linger", 3e-3 // persist does not linger after faster syncs
 	for _, m := range c.members {
 		sync := m.Meters.sync()
-		if v, known := value(name, m); !known || v != 0 || !m.Leader || sync < syncMin || c.writes.mean() < 1.7*sync {
+		if v, _ := value(name, m); v != 0 || !m.Leader || sync < syncMin || c.writes.mean() < 1.7*sync {
 			continue
 		}
-		if a := c.raise(name, m); a != nil && m.Meters.diskBusy() >= saturated {
-			a.Evidence = []string{fmt.Sprintf("A write takes %s, or %.1f WAL syncs of %s on %s. Clients just miss "+
-				"a sync and wait for the next.", duration(c.writes.mean()), c.writes.mean()/sync, duration(sync), m.Name)}
-			return a
+		if d := c.raise(name, m); d != nil && m.Meters.diskBusy() >= saturated {
+			d.note("A write takes %s, or %.1f WAL syncs of %s on %s. Clients just miss "+
+				"a sync and wait for the next.", duration(c.writes.mean()), c.writes.mean()/sync, duration(sync), m.Name)
+			return d
 		}
 	}
 	return nil
@@ -279,7 +284,7 @@ func (c *cluster) linger() *Advice {
 // raise recommends the default for a setting that is below it on m, and otherwise four times the value. The command
 // changes every member, so it never recommends less than another member has. It returns nil at the maximum.
 // It stays within every member's memory limit.
-func (c *cluster) raise(name string, m Member) *Advice {
+func (c *cluster) raise(name string, m Member) *diagnosis {
 	spec := settings.MustLookup(name)
 	current, known := value(name, m)
 	_, most := spec.Bounds()
@@ -304,18 +309,18 @@ func (c *cluster) raise(name string, m Member) *Advice {
 			continue
 		}
 		if ceiling <= current {
-			return &Advice{
-				Bottleneck: Setting, Setting: "memory-limit", Members: []string{other.Name},
-				Summary: fmt.Sprintf("%s=%s is the bottleneck, and the memory limit of %s leaves no room to raise it. "+
-					"Give that member more memory and restart it.", name, m.Settings[name], other.Name),
+			return &diagnosis{
+				kind: Setting, setting: "memory-limit", members: []string{other.Name}, cure: moreMemory,
+				fact: stating("%s=%s is the bottleneck, and the memory limit of %s leaves no room to raise it",
+					name, m.Settings[name], other.Name),
 			}
 		}
 		next, why = ceiling, ", the most that fits the memory limit of "+other.Name
 	}
 	text := spec.Type.Format(next)
-	return &Advice{
-		Bottleneck: Setting, Setting: name, Recommended: text, Members: []string{m.Name},
-		Summary: fmt.Sprintf("%s=%s is the bottleneck. Set it to %s%s.", name, m.Settings[name], text, why),
+	return &diagnosis{
+		kind: Setting, setting: name, recommended: text, members: []string{m.Name},
+		fact: stating("%s=%s is the bottleneck", name, m.Settings[name]), cure: "Set it to " + text + why + ".",
 	}
 }
 

@@ -51,7 +51,8 @@ func (a Advice) WithSteps(members []Location) Advice {
 	if a.moveTo != "" && a.Command != "" { // it works from any machine
 		return a
 	}
-	if a = a.WithCommand(nil); a.Command == "" {
+	a = a.WithCommand(nil)
+	if a.Command == "" {
 		return a
 	}
 	for _, m := range members {

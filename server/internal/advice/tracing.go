@@ -16,7 +16,7 @@ const (
 
 // sampled returns the share of its requests that a member traces.
 func sampled(m Member) float64 {
-	if rate, known := value(samplingRate, m); known && m.Tracing {
+	if rate, _ := value(samplingRate, m); m.Tracing {
 		return float64(rate) / perMillion
 	}
 	return 0
@@ -24,25 +24,25 @@ func sampled(m Member) float64 {
 
 // tracingCost recommends a lower sampling rate when the members themselves use up the CPU. Every member records spans
 // for a sampled write, so the member that samples need not be the one that is short of CPU time.
-func (c *cluster) tracingCost() *Advice {
+func (c *cluster) tracingCost() *diagnosis {
 	m, share := c.worst(sampled)
 	if share*perMillion < costlyRate || c.requests.Count < costlyRequestsMin*c.seconds ||
-		c.resource() != CPU || !c.usesItsCPU() {
+		c.resource() != CPU || !c.usesItsCPU() || c.useOf(c.suspects[0]) != anyWork {
 		return nil
 	}
 	cpu := c.largest()
-	if cpu == nil || !strings.Contains(cpu.Summary, "CPU time on") { // otherwise certain calls use it up
+	if cpu.kind != CPU {
 		return nil
 	}
-	return &Advice{
-		Bottleneck: Setting, Setting: samplingRate, Recommended: fmt.Sprint(cheapRate), Evidence: cpu.Evidence,
-		Summary: fmt.Sprintf("The CPU is the limit, and %s=%s adds to the load. Set it to %d, or one request in %d.",
-			samplingRate, m.Settings[samplingRate], cheapRate, perMillion/cheapRate),
+	return &diagnosis{
+		kind: Setting, setting: samplingRate, recommended: fmt.Sprint(cheapRate), evidence: cpu.evidence,
+		fact: stating("the CPU is the limit, and %s=%s adds to the load", samplingRate, m.Settings[samplingRate]),
+		cure: fmt.Sprintf("Set it to %d, or one request in %d.", cheapRate, perMillion/cheapRate),
 	}
 }
 
-// tracingNote says which members trace enough to affect a measurement, or returns "".
-func (c *cluster) tracingNote() string {
+// noteTracing says which members trace enough to affect a measurement.
+func (c *cluster) noteTracing(d *diagnosis) {
 	var names []string
 	for _, m := range c.members {
 		if sampled(m)*perMillion > cheapRate {
@@ -50,9 +50,9 @@ func (c *cluster) tracingNote() string {
 		}
 	}
 	if names == nil {
-		return ""
+		return
 	}
 	_, share := c.worst(sampled)
-	return fmt.Sprintf("Tracing is on for %s of the requests on %s, which costs CPU time.",
+	d.note("Tracing is on for %s of the requests on %s, which costs CPU time.",
 		percent(share), strings.Join(names, ", "))
 }

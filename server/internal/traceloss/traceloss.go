@@ -16,8 +16,8 @@ import (
 // The window covers the last minute, and up to one step more.
 const step, steps = 10 * time.Second, 6
 
-// Period is the phrase for the window, which every report contains.
-const Period = "in the last minute"
+// period is the phrase for the window.
+const period = "in the last minute"
 
 // limits lists the reasons for a drop. A rate limit is a choice, so reaching one is no fault.
 var limits = [...]struct {
@@ -101,10 +101,10 @@ func (w *Window) Report() (text string, fault bool) {
 	text = strings.ReplaceAll(text, "{spans}", fmt.Sprint(w.QueueSpans))
 	if total > 0 {
 		return fmt.Sprintf("exported %.0f of %.0f traces (%g %%) %s.%s",
-			exported, total, math.Floor(1000*exported/total)/10, Period, text), fault
+			exported, total, math.Floor(1000*exported/total)/10, period, text), fault
 	}
 	if fault {
-		text = "lost spans " + Period + "." + text
+		text = "lost spans " + period + "." + text
 	}
 	return text, fault
 }

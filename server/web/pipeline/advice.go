@@ -25,6 +25,8 @@ type Tuning struct {
 	Acks  map[string]float64 `json:"acks_s,omitempty"` // by ID: see tracing.Tracer.FastestAcks
 	// Traces are the exported calls that no later one has exceeded. Members up to 0.8.0 report none.
 	Traces []calls.Trace `json:"traces,omitempty"`
+	// Election is the member's latest of the last minute. Members up to 0.8.0 report none.
+	Election calls.Election `json:"election,omitzero"`
 	Process
 }
 
@@ -44,7 +46,7 @@ func (p *Pipeline) tuning(withKeys bool) *Tuning {
 	t.Totals, t.Recent = p.history.report()
 	if tracer := p.cfg.Tracer; tracer != nil {
 		t.Calls, t.Work, t.Acks = new(p.history.calls(historyMax)), tracer.HeaviestWork(), map[string]float64{}
-		t.Traces = p.exportedTraces()
+		t.Traces, t.Election = p.exportedTraces(), tracer.LastElection()
 		if !withKeys {
 			t.Work.Prefix = ""
 		}
@@ -91,7 +93,7 @@ func (r Report) members(since Report) []advice.Member {
 	for i, m := range r.Cluster.Members {
 		members[i] = advice.Member{
 			Name: cmp.Or(m.Name, m.ID), Leader: m.ID == r.Cluster.Leader, ID: m.ID, ClientURL: m.ClientURL, Learner: m.Learner,
-			Etcd: m.Reach == Foreign, Silent: (m.Reach == Late || m.Reach == Silent) && m.Failure == "" && m.Name != "",
+			Etcd: m.Reach == Foreign,
 		}
 		if leader := r.Tuning[r.Cluster.Leader]; leader != nil {
 			members[i].Ack = leader.Acks[m.ID]
@@ -105,10 +107,14 @@ func (r Report) members(since Report) []advice.Member {
 		}
 		members[i].Settings, members[i].Ceilings, members[i].Meters = t.Settings, t.Ceilings, &t.Recent
 		members[i].Tracing, members[i].Calls, members[i].Work = t.Tracing, t.Calls, t.Work
+		members[i].Election = t.Election
 		if before := since.Tuning[m.ID]; before != nil && before.Instance == t.Instance { // else it has restarted
 			members[i].Meters = new(t.Totals.Sub(before.Totals))
 			if t.Calls != nil {
 				members[i].Calls = &members[i].Meters.Calls
+			}
+			if t.Election.Age > members[i].Meters.Seconds {
+				members[i].Election = calls.Election{}
 			}
 		}
 	}
@@ -140,7 +146,8 @@ func (r Report) WithCommands(a Advice, clusterFlags []string, reaches func(*Tuni
 			all = all && reaches(t)
 		}
 	}
-	if a = a.WithCommand(clusterFlags); all {
+	a = a.WithCommand(clusterFlags)
+	if all {
 		return a
 	}
 	return a.WithSteps(members)

@@ -47,5 +47,5 @@ func (c *Cluster) headline() string {
 	if c.Advice.Bottleneck != advice.Idle && c.Advice.Bottleneck != advice.Clients {
 		return advice.Headline(*c.Advice)
 	}
-	return advice.Headline(Advice{Summary: c.Summary})
+	return advice.FirstSentence(c.Summary)
 }

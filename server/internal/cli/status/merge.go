@@ -20,7 +20,8 @@ func merge(responses []response) *pipeline.Cluster {
 		var failures []string
 		var list []condition.Condition
 		for _, r := range responses {
-			if list = append(list, r.joining()...); r.joining() == nil {
+			list = append(list, r.joining()...)
+			if r.joining() == nil {
 				failures = append(failures, r.failure())
 			}
 		}
@@ -48,7 +49,8 @@ func merge(responses []response) *pipeline.Cluster {
 		}
 	}
 	condition.Sort(list)
-	if c.Findings = findings.From(list); len(list) > 0 {
+	c.Findings = findings.From(list)
+	if len(list) > 0 {
 		c.Summary = ""
 	}
 	return c

@@ -18,7 +18,6 @@ import (
 	"sluice/internal/text"
 	"sluice/server/internal/advice"
 	"sluice/server/internal/findings"
-	"sluice/server/internal/traceloss"
 	"sluice/server/web/pipeline"
 )
 
@@ -199,11 +198,15 @@ func quotaTable(c *pipeline.Cluster) string {
 // because the member reads its counters for each.
 func tracesText(members []pipeline.Member, found []pipeline.Finding) (out string) {
 	for _, m := range members {
-		reported := slices.ContainsFunc(found, func(f pipeline.Finding) bool {
-			return f.Kind == condition.Telemetry && f.Member == m.ID && strings.Contains(f.Text, traceloss.Period)
-		})
-		if !reported && m.Figures != nil && m.Figures.Features != nil && m.Figures.Features.Traces != "" {
-			out += paragraph("", "  ", name(m)+" "+m.Figures.Features.Traces)
+		if m.Figures == nil || m.Figures.Features == nil {
+			continue
+		}
+		// Without one of these faults, a finding about telemetry is about the lost traces.
+		features := m.Figures.Features
+		reported := !features.ExportFailing && !features.LogDropping && slices.ContainsFunc(found,
+			func(f pipeline.Finding) bool { return f.Kind == condition.Telemetry && f.Member == m.ID })
+		if !reported && features.Traces != "" {
+			out += paragraph("", "  ", name(m)+" "+features.Traces)
 		}
 	}
 	return out
@@ -232,10 +235,11 @@ func findingsText(c *pipeline.Cluster) string {
 	if len(c.Findings) > 0 { // otherwise the summary has it
 		blocks = append(blocks, paragraph("", "  ", c.Calls.Text))
 	}
-	if b := c.Advice.Bottleneck; b == advice.Alarm || b == advice.Capacity { // it would repeat a finding
+	headline := advice.Headline(*c.Advice)
+	if headline == "" { // the advice would repeat a finding
 		return strings.Join(blocks, "\n")
 	}
-	return strings.Join(blocks, "\n") + paragraph("Advice: ", "  ", advice.Headline(*c.Advice))
+	return strings.Join(blocks, "\n") + paragraph("Advice: ", "  ", headline)
 }
 
 func name(m pipeline.Member) string { return cmp.Or(m.Name, m.ID) }

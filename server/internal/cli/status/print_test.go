@@ -11,13 +11,14 @@ import (
 
 func TestEachMembersShareOfTracesIsPrintedOnce(t *testing.T) {
 	const share = "exported 3 of 4 traces (75 %) in the last minute."
-	f := &pipeline.Figures{Features: &findings.Features{Traces: share}}
-	for _, finding := range []string{
-		share,
-		"exported 3 of 5 traces (60 %) in the last minute.", // the counters were read again for the finding
-		"drops log lines, because an output is blocked or full.",
-		"cannot export its traces. Its log has the reason.",
+	for finding, features := range map[string]findings.Features{
+		share: {},
+		"exported 3 of 5 traces (60 %) in the last minute.":      {}, // the counters were read again for the finding
+		"drops log lines, because an output is blocked or full.": {LogDropping: true},
+		"cannot export its traces. Its log has the reason.":      {ExportFailing: true},
 	} {
+		features.Traces = share
+		f := &pipeline.Figures{Features: &features}
 		out := clusterText(&pipeline.Cluster{
 			Members:  []pipeline.Member{{ID: "1", Name: "m1", Figures: f}, {ID: "2", Name: "m2", Figures: f}},
 			Findings: findings.From(condition.About("1", "m1", condition.Telemetry.Warn("{member} %s", finding))),

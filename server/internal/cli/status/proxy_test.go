@@ -61,7 +61,8 @@ func TestAGRPCProxyIsJudgedByTheClusterBehindIt(t *testing.T) {
 		"no member":           {proxy(t, 0xc1, http.StatusOK), "is a gRPC proxy"},
 	} {
 		code, out := run(t.Context(), "--endpoint", test.endpoints)
-		if out = strings.ReplaceAll(out, "\n  ", " "); (code == 0) != (test.want == "OK: ") ||
+		out = strings.ReplaceAll(out, "\n  ", " ")
+		if (code == 0) != (test.want == "OK: ") ||
 			!strings.Contains(out, test.want) {
 			t.Errorf("%s: exit status %d: %s", name, code, out)
 		}

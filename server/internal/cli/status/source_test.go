@@ -91,7 +91,8 @@ func TestAHungEndpointDoesNotDelayTheReportOfAFault(t *testing.T) {
 	c := view("1", "a", "b")
 	c.Cluster.Members[1] = pipeline.Member{ID: "2", Name: "m2", Reach: pipeline.Silent}
 	code, out := run(wait.Context(t), "--timeout=1h", "--endpoint", hung+","+reporter(t, func() admin.Cluster { return c }))
-	if out = strings.ReplaceAll(out, "\n  ", " "); code != 1 || !strings.Contains(out, errTooLate.Error()) {
+	out = strings.ReplaceAll(out, "\n  ", " ")
+	if code != 1 || !strings.Contains(out, errTooLate.Error()) {
 		t.Errorf("exit status %d: %s", code, out)
 	}
 }

@@ -108,7 +108,8 @@ type lines struct {
 }
 
 func (l *lines) Write(p []byte) (int, error) {
-	if l.written = append(l.written, string(p)); len(l.written) == l.count {
+	l.written = append(l.written, string(p))
+	if len(l.written) == l.count {
 		l.cancel()
 	}
 	return len(p), nil

@@ -1,0 +1,120 @@
+package advice
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"sluice/internal/calls"
+)
+
+// diagnosis is what a rule has decided. Only write turns it into a summary.
+type diagnosis struct {
+	kind    Bottleneck
+	members []string
+	fact    fact
+	cure    string  // whole sentences; empty unless the evidence shows that it would help
+	age     float64 // of a cause that has ended
+	unsure  bool
+	doubt   string // why, unless the fact says so
+	rare    bool   // the cause has delayed only a few calls
+
+	evidence []string
+	culprit  string // the line of evidence about the most expensive calls
+
+	setting, recommended string
+	rule                 string // an admission rule to set
+	moveFrom, moveTo     string // the leader's client URL, and the ID of a better leader
+}
+
+// fact is a clause in the form of fmt's arguments. It does not begin with a capital letter.
+type fact struct {
+	format string
+	args   []any
+}
+
+// verb is an argument of a fact, whose tense depends on whether the cause has ended.
+type verb struct{ present, past string }
+
+var (
+	is   = verb{"is", "was"}
+	are  = verb{"are", "were"}
+	wait = verb{"wait", "waited"}
+)
+
+func stating(format string, args ...any) fact { return fact{format, args} }
+
+func (d *diagnosis) note(format string, args ...any) {
+	d.evidence = append(d.evidence, fmt.Sprintf(format, args...))
+}
+
+// setAge notes that a cause has ended, unless its next calls could still be in flight.
+func (d *diagnosis) setAge(age, longestCall float64) {
+	d.age = 0
+	if age > max(endedAfter, longestCall+1) {
+		d.age = age
+	}
+}
+
+// doubts makes d unsure. The first reason stays.
+func (d *diagnosis) doubts(format string, args ...any) {
+	if !d.unsure {
+		d.unsure, d.doubt = true, fmt.Sprintf(format+"; ", args...)
+	}
+}
+
+// write returns the advice for a diagnosis.
+func (d diagnosis) write() Advice {
+	format, args := d.fact.format, slices.Clone(d.fact.args)
+	for i, arg := range args {
+		if v, isVerb := arg.(verb); isVerb && d.age > 0 {
+			args[i] = v.past
+		} else if isVerb {
+			args[i] = v.present
+		}
+	}
+	var opening, ending string
+	switch {
+	case d.unsure:
+		opening = "Not sure: " + d.doubt
+	case d.rare:
+		opening = "For a few calls only, "
+	case format[0] != '%': // a name keeps its spelling
+		format = strings.ToUpper(format[:1]) + format[1:]
+	}
+	if d.age > 0 {
+		ending = ", " + calls.Ago(d.age)
+	}
+	headline := opening + fmt.Sprintf(format, args...) + ending + "."
+	return Advice{
+		Bottleneck: d.kind, Headline: headline, Summary: strings.TrimSpace(headline + " " + d.cure),
+		Evidence: append([]string{}, d.evidence...), Culprit: d.culprit, Members: d.members, Unsure: d.unsure,
+		Ended: d.age, Setting: d.setting, Recommended: d.recommended,
+		rare: d.rare, rule: d.rule, moveFrom: d.moveFrom, moveTo: d.moveTo,
+	}
+}
+
+// Headline returns the sentence that names the cause. It is empty if the advice only repeats a finding.
+func Headline(a Advice) string {
+	switch {
+	case a.Headline != "" || a.Finding != "":
+		return a.Headline
+	case a.Bottleneck == Alarm || a.Bottleneck == Capacity: // a finding, from a member up to 0.8.0
+		return ""
+	}
+	return FirstSentence(a.Summary)
+}
+
+// FirstSentence cuts a text that has no headline of its own.
+func FirstSentence(text string) string {
+	sentence, _, _ := strings.Cut(text, ". ")
+	return strings.TrimSuffix(sentence, ".") + "."
+}
+
+// and lists names as in "m1, m2 and m3".
+func and(names []string) string {
+	if last := len(names) - 1; last > 0 {
+		return strings.Join(names[:last], ", ") + " and " + names[last]
+	}
+	return strings.Join(names, "")
+}

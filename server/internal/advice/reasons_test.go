@@ -1,0 +1,280 @@
+package advice
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"sluice/internal/calls"
+	"sluice/internal/pacer"
+	"sluice/tracing"
+)
+
+// This file states the reasons for the clauses that no recorded trial depends on.
+
+// A case's advice must contain says, unless that begins with an exclamation mark. Then it must not contain the rest.
+func checkReasons(t *testing.T, cases []adviceCase) {
+	t.Helper()
+	for _, c := range cases {
+		members := healthy()
+		for _, change := range c.changes {
+			change(members)
+		}
+		a := Advise(members, true).WithCommand(nil)
+		got, text := string(a.Bottleneck), strings.Join(strings.Fields(a.Text()), " ")
+		if a.Bottleneck == Setting {
+			got = a.Setting + "=" + a.Recommended
+		}
+		part, absent := strings.CutPrefix(c.says, "!")
+		if got != c.want || strings.Contains(text, part) == absent {
+			t.Errorf("%s: got %s, want %s and %q:\n%s", c.name, got, c.want, c.says, a.Text())
+		}
+	}
+}
+
+var light = serves(0, 5000, tally{"cpu m1": 1})
+
+func judged(verdict, where string, age float64) change { return saw(calls.Judged, verdict, where, age) }
+
+// surveys gives m1 a record without slow calls, and 500 writes.
+func surveys(blame tally) change {
+	return func(m []Member) {
+		serves(0, 500, blame)(m)
+		m[0].Calls = &calls.Record{Seconds: 60, Count: 500}
+	}
+}
+
+// works gives m1 expensive calls, which took some seconds and ended some seconds ago.
+func works(seconds, age float64) change {
+	return func(m []Member) {
+		m[0].Work = calls.Work{Method: "Txn", Count: 2, Seconds: seconds, Age: age, First: age}
+	}
+}
+
+func crowded(m []Member) { m[0].Meters.CPU.RunQueue = 80 * time.Second }
+
+func TestCureForCPUTimeNeedsItsMeasurement(t *testing.T) {
+	busyCPU, ended := surveys(tally{"cpu m1": 20}), func(m []Member) { m[0].Meters.Ages = tally{"cpu m1": 20} }
+	etcd := func(m []Member) { m[1].Meters, m[1].Etcd, m[1].Ack = nil, true, 0.3 }
+	traced := []change{set(samplingRate, "1000000"), ownLoad, func(m []Member) { m[0].Tracing = true }}
+	checkReasons(t, []adviceCase{
+		{"one large deletion", []change{surveys(tally{"apply m1": 20}), works(0.3, 1)}, "cpu", "Expensive Txn"},
+		{"apply without expensive calls", []change{surveys(tally{"apply m1": 20})}, "cpu", "!Add cores"},
+		{"read without expensive calls", []change{surveys(tally{"read m1": 20})}, "cpu", "!Add cores"},
+		{"calls that other programs slow down", []change{busyCPU, works(5, 1), crowded}, "cpu", "move other work"},
+		{"calls that a quota slows down", []change{surveys(tally{"throttled m1": 20}), works(5, 1)}, "cpu", "CPU limit"},
+		{"present expensive calls", []change{busyCPU, works(5, 1)}, "cpu", "Expensive Txn"},
+		{"earlier expensive calls", []change{busyCPU, works(5, 20)}, "cpu", "CPU time on m1 is"},
+		{"both have ended", []change{busyCPU, works(5, 20), ended}, "cpu", "Expensive Txn"},
+		{"earlier calls that made others slow", []change{light, judged("cpu", "m1", 0), works(5, 20)},
+			"cpu", "Expensive Txn"},
+		{"calls before the interval", []change{surveys(tally{"apply m1": 20}), works(5, 70)}, "cpu", "!Txn"},
+		{"stage that is busy waiting for a core", []change{busyCPU, crowded, busy("apply", 0.9)}, "cpu", "Add cores"},
+		{"other programs beside a slow etcd", []change{busyCPU, crowded, etcd}, "cpu", ""},
+		{"expensive calls beside a slow etcd", []change{busyCPU, works(5, 1), etcd}, "cpu", ""},
+		{"ended stall beside a slow etcd", []change{light, judged("fsync", "m1", 20), etcd}, "unknown", "runs etcd"},
+		{"tracing beside logins", append(traced, serves(0, 50_000, tally{"password m1": 500})), "cpu", "tokens"},
+		{"a sampling rate without an exporter", []change{traced[0], busyCPU}, "cpu", "!Tracing"},
+		{"starvation that stops the ticks", []change{surveys(tally{"follower m1": 20}), crowded}, "cpu", ""},
+	})
+}
+
+func TestOnlyACauseThatMattersIsNamed(t *testing.T) {
+	loaded := func(blame tally) change { return serves(0, 50_000, blame) }
+	paused := func(n float64) change { return func(m []Member) { m[0].Meters.Paused = Timing{n, 0.05 * n} } }
+	checkReasons(t, []adviceCase{
+		{"loaded cluster with idle cores", []change{loaded(tally{"cpu m1": 100})}, "clients", ""},
+		{"saturated disk under one client", []change{serves(0, 5000, tally{"fsync m1": 10}), syncs(0, 0.09)}, "disk", ""},
+		{"short link under load", []change{loaded(tally{"network m2": 100})}, "network", "!Keep the leader"},
+		{"the same under one client", []change{serves(0, 5000, tally{"network m2": 10})}, "clients", ""},
+		{"link with a part of the time", []change{loaded(tally{"network m2": 30, "reply m1": 70})}, "clients", ""},
+		{"job with a small part", []change{loaded(tally{"backup m1": 25, "reply m1": 75})}, "clients", ""},
+		{"repeated short pauses", []change{loaded(tally{"follower m1": 100}), paused(2)}, "pause", ""},
+		{"one short pause", []change{loaded(tally{"follower m1": 100}), paused(1)}, "clients", ""},
+		{"removed member", []change{surveys(tally{"fsync unknown": 20})}, "clients", ""},
+		{"survey without a sample", []change{slowDisks, func(m []Member) { m[0].Calls = &calls.Record{} }},
+			"clients", "!faster or dedicated"},
+		{"step without a cause", []change{surveys(tally{"reply m1": 20})}, "unknown", "the step reply on m1"},
+	})
+}
+
+func TestCureForADiskOrLinkFitsTheCluster(t *testing.T) {
+	slowThird := []change{serves(0, 0, nil), syncs(2, 0.08), serves(2, 200, tally{"fsync m3": 24})}
+	far := func(more ...change) []change {
+		return append([]change{serves(0, 0, nil), serves(1, 500, tally{"network m1": 70}), func(m []Member) {
+			m[0].Meters.Quorum, m[0].ClientURL, m[1].ID = Timing{100, 7}, "http://m1:2379", "b2"
+		}}, more...)
+	}
+	ended := func(m []Member) { m[1].Meters.Ages, m[2].Ack = tally{"network m1": 20}, 0.07 }
+	checkReasons(t, []adviceCase{
+		{"quorum that needs the slow disk", append(slowThird, func(m []Member) { m[1].Learner = true }),
+			"disk", "!endpoints"},
+		{"slow disk of a member that is not called", []change{syncs(2, 0.08), serves(0, 200, tally{"fsync m3": 24})},
+			"disk", "!endpoints"},
+		{"clients that call the leader", []change{serves(0, 500, tally{"network m2": 70})}, "network", "!Send the clients"},
+		{"link that is as slow as before", far(ended), "network", "!faster now"},
+		{"leader without a client URL", far(func(m []Member) { m[0].ClientURL = "" }), "network", "!move-leader"},
+		{"busy learner", far(func(m []Member) { m[1].Learner = true }), "network", "!move-leader"},
+	})
+	voters := newCluster([]Member{{Leader: true, Ack: 1}, {Learner: true, Ack: 2}, {}, {Ack: 5}, {Ack: 6}})
+	if got := voters.quorumAck(); got != 5 {
+		t.Errorf("the quorum's acknowledgement takes %v, want 5", got)
+	}
+}
+
+func TestElectionIsDescribedByTheMembersThatSawIt(t *testing.T) {
+	knows := func(member int, e calls.Election) change { return func(m []Member) { m[member].Election = e } }
+	change2, waited := calls.Election{From: "m3", To: "m2", Age: 11, Changes: 1}, judged("consensus", "", 11)
+	started, failed := calls.Election{To: "m2", Age: 11}, func(age float64) change { return saw(calls.Failed, "", "", age) }
+	checkReasons(t, []adviceCase{
+		{"election", []change{light, waited, failed(11), knows(0, change2)},
+			"leader", "The leader changed from m3 to m2, most recently 11 s ago. Failed calls: 20."},
+		{"called member has restarted", []change{light, waited, knows(0, started), knows(1, change2)}, "leader", "from m3"},
+		{"all have restarted", []change{light, waited, knows(0, started)}, "leader", "Requests to m1 waited for a leader"},
+		{"another member has only lost contact", []change{
+			light, waited, knows(0, change2), knows(1, calls.Election{From: "m2", To: "m2", Changes: 2}),
+		}, "leader", "from m3"},
+		{"new leader without meters", []change{light, waited, knows(0, change2), func(m []Member) {
+			m[0].Leader, m[1].Leader, m[1].Meters = false, true, nil
+		}}, "leader", "!Not sure"},
+		{"quick failures during a transfer", []change{light, failed(11), knows(0, change2)}, "leader", ""},
+		{"failures long after it", []change{light, failed(2), knows(0, change2)}, "unknown", "unknown reason"},
+		{"failures without one", []change{light, failed(0)}, "unknown", "unknown reason"},
+		{"refusals just after it", []change{light, saw(calls.Refused, "", "", 0), knows(0, calls.Election{
+			From: "m3", To: "m2", Changes: 1,
+		})}, "unknown", "Calls were refused"},
+		{"one refusal among slow calls", []change{
+			light, set("waiting-max", "4"), refuse("waiting-max", 1), saw(calls.Slow, "", "", 0),
+		}, "unknown", "no verdict yet"},
+	})
+}
+
+func wal(batchBytes, busyShare float64) change {
+	return func(m []Member) {
+		m[0].Meters.Stages["persist"] = Stage{Disk: Timing{1000, 10 * busyShare}, Bytes: 1000 * batchBytes}
+	}
+}
+
+func TestLimitIsRaisedOnlyIfThereIsRoomBehindIt(t *testing.T) {
+	const large = 2 * efficientSyncBytes
+	flooded, window := surveys(tally{"flood m1": 100}), hold("flight-bytes", 0.9)
+	longLink := func(m []Member) { m[0].Meters.Quorum = Timing{100, 7} }
+	linked := surveys(tally{"network m2": 100})
+	checkReasons(t, []adviceCase{
+		{"large writes that wait for syncs", []change{flooded, window, wal(large, 0.7)}, "flight-bytes=2MiB", ""},
+		{"the same on full cores", []change{flooded, window, wal(large, 0.7), ownLoad}, "flood", ""},
+		{"the same on a fast disk", []change{flooded, window, wal(large, 0.1)}, "flood", ""},
+		{"another limit before that disk", []change{flooded, hold("mailbox-propose", 0.9), wal(large, 0.7)}, "flood", ""},
+		{"default limit on a long link", []change{linked, longLink, hold("mailbox-propose", 0.9)},
+			"mailbox-propose=16384", ""},
+		{"fixed window on a long link", []change{linked, longLink, set("flight-bytes", "1MiB"), window},
+			"flight-bytes=4MiB", ""},
+		{"tight limit beside busy cores", []change{
+			surveys(tally{"cpu m1": 100}), set("flight-bytes", "1KiB"), hold("flight-bytes", 0.1),
+		}, "flight-bytes=512KiB", ""},
+		{"read budget beside large writes", []change{
+			flooded, set("read-budget-bytes", "1KiB"), hold("read-budget-bytes", 0.9), wal(large, 0.9),
+		}, "read-budget-bytes=256MiB", "!WAL sync"},
+		{"limit without any sync", []change{window, func(m []Member) { clear(m[0].Meters.Stages) }},
+			"flight-bytes=2MiB", "!WAL sync"},
+		{"member that does not report the setting", []change{window, set("flight-bytes", "")}, "clients", ""},
+		{"default that the memory limit has lowered", []change{
+			set("read-budget-bytes", "1MiB"), hold("read-budget-bytes", 0.1),
+			func(m []Member) { m[0].Ceilings = map[string]int64{"read-budget-bytes": 1 << 20} },
+		}, "clients", ""},
+		{"apply falls behind", []change{refuse("commit-apply-gap", 50_000)}, "clients", ""},
+		{"tight gap", []change{set("commit-apply-gap", "1"), refuse("commit-apply-gap", 50_000)},
+			"commit-apply-gap=5000", ""},
+		{"peer falls behind", []change{refuse("mailbox-peer-log", 50_000)}, "clients", ""},
+		{"refusals that no setting ends", []change{refuse("max-request-bytes", 50_000)}, "clients", ""},
+		{"refusals beside another limit", []change{window, refuse("waiting-max", 9)},
+			"flight-bytes=2MiB", "rejected at the gate waiting-max"},
+	})
+}
+
+func TestBatchSettingIsNamedOnlyIfItMakesBatchesSmall(t *testing.T) {
+	batches := func(size, bytes float64) change {
+		return func(m []Member) {
+			n := 100_000 / size
+			m[0].Meters.Stages["propose"] = Stage{Batches: Timing{n, 1}, Items: 100_000, Bytes: n * bytes}
+		}
+	}
+	tight, held := set("batch-propose", "1"), hold("batch-propose", 0.01)
+	commits := func(n float64) change {
+		return func(m []Member) { m[0].Meters.Stages["backend"] = Stage{Batches: Timing{n, 9}} }
+	}
+	off := set("batch-persist-linger", "0s")
+	takes := func(seconds float64) change { return serves(0, 1000, tally{"fsync m1": 1000 * seconds}) }
+	checkReasons(t, []adviceCase{
+		{"small batches", []change{tight, held, batches(1, 1)}, "batch-propose=4096", ""},
+		{"large requests", []change{tight, held, batches(1, efficientSyncBytes)}, "clients", ""},
+		{"many requests", []change{tight, held, batches(efficientBatch, 1)}, "clients", ""},
+		{"default limit", []change{held, batches(1, 1)}, "clients", ""},
+		{"limit that is not reached", []change{tight, batches(1, 1)}, "clients", ""},
+		{"few, long commits", []change{set("backend-batch-limit", "1"), commits(100)}, "clients", ""},
+		{"many commits by default", []change{commits(5000)}, "clients", ""},
+		{"writes that need one sync", []change{off, wal(1, 0.9), takes(0.01)}, "disk", ""},
+		{"disk that is often idle", []change{off, wal(1, 0.5), takes(0.02)}, "disk", ""},
+		{"syncs too short to wait for", []change{off, takes(0.02), func(m []Member) {
+			m[0].Meters.Stages["persist"] = Stage{Disk: Timing{9000, 9}}
+		}}, "disk", ""},
+		{"follower's disk", []change{off, takes(0.2), syncs(1, 0.09)}, "disk", ""},
+	})
+}
+
+func TestSecondWithAnySignOfLoadIsJudged(t *testing.T) {
+	closed := func(gate string, seconds float64) Meters {
+		return Meters{Gates: map[string]Gate{gate: {Closed: seconds}}}
+	}
+	for name, c := range map[string]struct {
+		second Meters
+		judged bool
+	}{
+		"many quick requests": {Meters{Writes: Timing{500, 0.1}}, true},
+		"a few slow ones":     {Meters{Writes: Timing{2, 5}}, true},
+		"a closed gate":       {closed("flight-bytes", 0.9), true},
+		"a moment at a gate":  {closed("flight-bytes", 0.01), false},
+		"a paced job":         {closed(pacer.Gate, 0.9), false},
+		"a lingering sync":    {closed("batch-persist-linger", 0.9), false},
+	} {
+		peak := Meters{Seconds: 1, Writes: Timing{1000, 10}}
+		c.second.Seconds = 1
+		if got := UnderLoad([]Meters{{}, peak, peak.add(c.second, 1)}); (got.Seconds == 2) != c.judged {
+			t.Errorf("%s: judged %v s", name, got.Seconds)
+		}
+	}
+}
+
+func TestSecondCountsAsFeltOrCrowdedOnlyIfThatIsClear(t *testing.T) {
+	waits := func(n, seconds float64) Meters {
+		return Meters{Writes: Timing{n, seconds}, Blame: tally{"fsync m1": seconds}}
+	}
+	cpu := func(used, runQueue time.Duration) Meters {
+		return Meters{CPU: tracing.CPU{Wall: time.Second, Used: used, RunQueue: runQueue}}
+	}
+	for name, c := range map[string]struct {
+		second        Meters
+		felt, crowded float64
+	}{
+		"many slow requests": {waits(100, 5), 1, 0},
+		"a few":              {waits(10, 5), 0, 0},
+		"many quick ones":    {waits(100, 0.5), 0, 0},
+		"other programs":     {cpu(50*time.Millisecond, 2*time.Second), 0, 1},
+		"own load":           {cpu(time.Second, 2*time.Second), 0, 0},
+		"idle member":        {cpu(time.Millisecond, 100*time.Millisecond), 0, 0},
+	} {
+		c.second.Seconds = 1
+		if got := UnderLoad([]Meters{{}, c.second}); got.Felt["disk"] != c.felt || got.Crowded != c.crowded {
+			t.Errorf("%s: felt for %v s, and crowded for %v s", name, got.Felt["disk"], got.Crowded)
+		}
+	}
+}
+
+func TestACommandIsPrintedOnce(t *testing.T) {
+	raise := Advice{Setting: "a", Recommended: "1"}
+	for want, a := range map[int]Advice{0: raise, 1: raise.WithSteps([]Location{{"m1", "/data"}})} {
+		if got := strings.Count(a.Text(), "Run"); got != want {
+			t.Errorf("want %d commands:\n%s", want, a.Text())
+		}
+	}
+}
