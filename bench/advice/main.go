@@ -71,13 +71,15 @@ func main() {
 	blind := trial.Config{Out: os.Stdout}
 	flag.IntVar(&blind.Trials, "trials", 0, "run this many blind trials instead")
 	flag.Uint64Var(&blind.Seed, "seed", 1, "seed of the first blind trial")
-	flag.Uint64Var(&blind.Step, "step", 1, "distance between the seeds; 15 repeats one kind of fault")
+	flag.Uint64Var(&blind.Step, "step", 1, fmt.Sprintf("distance between the seeds; %d repeats one situation", trial.Cycle))
+	flag.StringVar(&blind.Record, "record", "", "add the blind trials to this file, for the tests to replay")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	comma := func(r rune) bool { return r == ',' }
 	c.harmless = strings.FieldsFunc(*harmless, comma)
 	var err error
-	if blind.Verbose = c.verbose; blind.Trials > 0 {
+	blind.Verbose = c.verbose
+	if blind.Trials > 0 {
 		err = runBlind(ctx, blind)
 	} else {
 		err = c.run(ctx, strings.FieldsFunc(*cases, comma), *slow)

@@ -34,7 +34,8 @@ type Links struct {
 	closed bool
 
 	roundTrip time.Duration
-	refused   map[string]bool // by the name of the member that is dialled
+	refused   map[string]bool    // by the name of the member that is dialled
+	bandwidth map[string]float64 // likewise; in bytes per second
 
 	holds        map[direction]time.Time
 	oneWayDelays map[direction]time.Duration
@@ -50,7 +51,8 @@ type way struct {
 func newLinks() *Links {
 	l := &Links{
 		ids: map[string]string{}, cuts: map[[2]string]bool{}, delays: map[[2]string]time.Duration{}, conns: map[net.Conn]*way{},
-		refused: map[string]bool{}, holds: map[direction]time.Time{}, oneWayDelays: map[direction]time.Duration{},
+		bandwidth: map[string]float64{},
+		refused:   map[string]bool{}, holds: map[direction]time.Time{}, oneWayDelays: map[direction]time.Duration{},
 	}
 	l.cond = sync.NewCond(&l.mu)
 	return l
@@ -129,6 +131,23 @@ func (l *Links) SetRoundTrip(d time.Duration) {
 	l.mu.Lock()
 	l.roundTrip = d
 	l.mu.Unlock()
+}
+
+// SetBandwidth limits each direction of each connection to a member, in bytes per second. 0 is no limit.
+func (l *Links) SetBandwidth(to string, bytesPerSecond float64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.bandwidth[to] = bytesPerSecond
+}
+
+// transmit waits for the time that n bytes occupy a way.
+func (l *Links) transmit(w *way, n int) {
+	l.mu.Lock()
+	rate := l.bandwidth[w.to]
+	l.mu.Unlock()
+	if rate > 0 {
+		time.Sleep(time.Duration(float64(n) / rate * float64(time.Second)))
+	}
 }
 
 // Refuse closes new connections to a member until Heal, as a host firewall does. The member can still dial.
@@ -268,6 +287,7 @@ func (l *Links) copy(to io.Writer, from io.Reader, w *way, f flow) {
 		for {
 			n, err := from.Read(buf[:])
 			if n > 0 {
+				l.transmit(w, n)
 				now := time.Now()
 				c := chunk{read: now, due: now.Add(l.delay(w, f)), data: buf[:n]}
 				if n < len(buf)/8 { // a small read must not hold a whole buffer

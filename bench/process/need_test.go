@@ -51,7 +51,8 @@ func TestBrokenBuildFailsAndOnlyMissingSourcesSkip(t *testing.T) {
 			defer close(done)
 			need(o, name, func() (string, error) { return "", c.err })
 		}()
-		if <-done; o.result != c.want {
+		<-done
+		if o.result != c.want {
 			t.Errorf("%s: the test has %s, want %s: %v", name, o.result, c.want, c.err)
 		}
 	}

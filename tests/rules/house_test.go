@@ -88,8 +88,8 @@ func TestImportsPointOneWay(t *testing.T) {
 			if from == processRoom && to == testkitRoom+"/external" {
 				continue // its Need functions skip in the default form
 			}
-			if from == "bench/internal/trial" && to == testkitRoom+"/traces" {
-				continue // it scores the critical path, and is not shipped
+			if from == "bench/internal/trial" && (to == testkitRoom+"/traces" || to == testkitRoom+"/trials") {
+				continue // it scores the critical path and records trials, and is not shipped
 			}
 			if to == "bench/command" && (path == "server/main.go" || path == "server/cmd/sluice/main.go") {
 				continue // the program's subcommands local and bench; no library depends on them

@@ -23,7 +23,7 @@ func (f *injection) addClients(ctx context.Context) error {
 	count := 1
 	switch {
 	case f.fault == none:
-		return f.contend(ctx, lockpb.NewLockClient(client.ActiveConnection()))
+		return f.contend(ctx, client)
 	case f.fault == logins, f.fault == expensive && f.costly != "Txn":
 		count = 8
 	}
@@ -41,7 +41,7 @@ func (f *injection) call(ctx context.Context, client *clientv3.Client) (err erro
 	case f.fault == logins:
 		_, err = client.Authenticate(ctx, "batch", password)
 	case f.fault == memoryLimit:
-		_, err = client.Get(ctx, bulk, clientv3.WithPrefix())
+		err = list(ctx, client)
 	case f.costly == "Range":
 		_, err = client.Get(ctx, bulk, clientv3.WithPrefix(), clientv3.WithLimit(1),
 			clientv3.WithSort(clientv3.SortByValue, clientv3.SortAscend))
@@ -49,20 +49,25 @@ func (f *injection) call(ctx context.Context, client *clientv3.Client) (err erro
 		all := clientv3.Compare(clientv3.Value(bulk), "!=", "x").WithPrefix()
 		_, err = client.Txn(ctx).If(slices.Repeat([]clientv3.Cmp{all}, 40)...).Then(clientv3.OpPut("/done", "")).Commit()
 	default:
-		request := &pb.RangeRequest{Key: []byte(bulk), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(bulk))}
-		var stream pb.KV_RangeStreamClient
-		stream, err = pb.NewKVClient(client.ActiveConnection()).RangeStream(ctx, request, grpc.MaxCallRecvMsgSize(1<<30))
-		for err == nil {
-			if _, err = stream.Recv(); errors.Is(err, io.EOF) {
-				return nil
-			}
+		err = streamList(ctx, client)
+	}
+	return err
+}
+
+func streamList(ctx context.Context, client *clientv3.Client) error {
+	request := &pb.RangeRequest{Key: []byte(bulk), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(bulk))}
+	stream, err := pb.NewKVClient(client.ActiveConnection()).RangeStream(ctx, request, grpc.MaxCallRecvMsgSize(1<<30))
+	for err == nil {
+		if _, err = stream.Recv(); errors.Is(err, io.EOF) {
+			return nil
 		}
 	}
 	return err
 }
 
 // contend holds a lock, and keeps waiting for it with another lease.
-func (f *injection) contend(ctx context.Context, locks lockpb.LockClient) error {
+func (f *injection) contend(ctx context.Context, client *clientv3.Client) error {
+	locks := lockpb.NewLockClient(client.ActiveConnection())
 	_, err := locks.Lock(ctx, &lockpb.LockRequest{Name: []byte("/held"), Lease: 1})
 	f.repeat(ctx, func() error {
 		ctx, cancel := context.WithTimeout(ctx, 700*time.Millisecond)

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -31,6 +32,8 @@ type cluster struct {
 	logs       []*os.File
 	delaySyncs []func(time.Duration)
 	opened     []*clientv3.Client
+	begun      atomic.Bool // the fault
+	tlsAddress string      // of an additional client listener
 }
 
 // start starts the members and gives them the plan's leader. The caller must call stop, even after an error.
@@ -52,7 +55,7 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 	}
 	c.Cluster, err = members.New(members.Config{
 		Program: cfg.Program, Count: c.members, Parent: "/dev/shm", Prefix: "sluice-trial-",
-		Links: causes[c.fault] == cause.Network,
+		Links: causes[c.fault] == cause.Network || c.incident != nil && c.incident.links,
 	})
 	if err != nil {
 		return err
@@ -73,13 +76,18 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 		case c.fault == job:
 			d.HoldSyncs(volume(c.delay))
 		}
+		if c.incident != nil && c.incident.configure != nil {
+			if err := c.incident.configure(c, i); err != nil {
+				return err
+			}
+		}
 	}
 	err = errors.Join(os.Symlink(cfg.Program, filepath.Join(c.Dir, "sluice")),
 		os.Symlink(cfg.Etcdctl, filepath.Join(c.Dir, "etcdctl")), c.Start(ctx))
 	if err != nil {
 		return err
 	}
-	if err := c.moveLeader(ctx); err != nil || !c.auth {
+	if err := c.makeLeader(ctx, c.leader); err != nil || !c.auth {
 		return err
 	}
 	_, err = c.shell(ctx, fmt.Sprintf(`export ETCDCTL_ENDPOINTS=%s
@@ -88,14 +96,15 @@ func (c *cluster) start(ctx context.Context, cfg Config) (err error) {
 	return err
 }
 
-func (c *cluster) moveLeader(ctx context.Context) error {
+func (c *cluster) makeLeader(ctx context.Context, member int) error {
 	var ids []uint64
 	for _, d := range c.Members {
 		status, err := d.Status(ctx)
 		if err != nil {
 			return err
 		}
-		if ids = append(ids, status.Header.MemberId); c.Links != nil {
+		ids = append(ids, status.Header.MemberId)
+		if c.Links != nil {
 			c.Links.Name(status.Header.MemberId, d.Name)
 		}
 	}
@@ -108,8 +117,19 @@ func (c *cluster) moveLeader(ctx context.Context) error {
 		return err
 	}
 	c.opened = append(c.opened, client)
-	_, err = client.MoveLeader(ctx, ids[c.leader])
+	_, err = client.MoveLeader(ctx, ids[member])
 	return err
+}
+
+// restart makes the members forget the calls that have filled them.
+func (c *cluster) restart(ctx context.Context) error {
+	for _, d := range c.Members {
+		d.Kill()
+	}
+	if err := c.Start(ctx); err != nil {
+		return err
+	}
+	return c.makeLeader(ctx, c.leader)
 }
 
 func (c *cluster) stop() (err error) {

@@ -29,6 +29,10 @@ type injection struct {
 }
 
 func (f *injection) begin(ctx context.Context) (err error) {
+	f.begun.Store(true)
+	if f.incident != nil {
+		return f.incident.begin(ctx, f)
+	}
 	if f.second != nil {
 		f.setSyncs(f.second.syncs)
 	}
@@ -64,7 +68,8 @@ func (f *injection) setSyncs(delays []time.Duration) {
 
 // slowSyncs delays the syncs until ctx ends, or causes one stall.
 func (f *injection) slowSyncs(ctx context.Context) error {
-	if f.setSyncs(f.syncs); f.course == intermittent {
+	f.setSyncs(f.syncs)
+	if f.course == intermittent {
 		time.Sleep(100 * time.Millisecond)
 	} else {
 		<-ctx.Done()

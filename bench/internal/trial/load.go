@@ -1,6 +1,7 @@
 package trial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,8 @@ func put(key int) clientv3.Op {
 func (p plan) prepare(ctx context.Context, client *clientv3.Client) error {
 	var puts []clientv3.Op
 	for key := range keys {
-		if puts = append(puts, put(key)); p.workload == "watches" {
+		puts = append(puts, put(key))
+		if p.workload == "watches" || p.workload == "kubernetes" {
 			events := client.Watch(ctx, fmt.Sprint(prefix, key))
 			go func() {
 				for range events { // until the client is closed
@@ -85,6 +87,13 @@ func (p plan) next() clientv3.Op {
 		return clientv3.OpGet(fmt.Sprint(prefix, key))
 	case p.workload == "lists" && reads:
 		return clientv3.OpGet(prefix, clientv3.WithPrefix())
+	case p.workload == "kubernetes" && key%10 == 0:
+		return clientv3.OpGet(prefix, clientv3.WithPrefix(), clientv3.WithLimit(500))
+	case p.workload == "kubernetes" && key%2 == 0:
+		return clientv3.OpGet(fmt.Sprint(prefix, key))
+	case p.workload == "kubernetes":
+		exists := clientv3.Compare(clientv3.ModRevision(fmt.Sprint(prefix, key)), ">", 0)
+		return clientv3.OpTxn([]clientv3.Cmp{exists}, []clientv3.Op{put(key)}, nil)
 	default:
 		return put(key)
 	}
@@ -110,6 +119,12 @@ func (c *cluster) run(ctx context.Context, clients []*clientv3.Client) {
 	}
 	if calls == nil {
 		calls = append(calls, func(client *clientv3.Client) error {
+			ctx := ctx
+			if c.deadline > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, c.deadline)
+				defer cancel()
+			}
 			_, err := client.Do(ctx, c.next())
 			return err
 		})
@@ -124,7 +139,7 @@ func (c *cluster) run(ctx context.Context, clients []*clientv3.Client) {
 			}
 		})
 	}
-	for ticks := time.Tick(lightEvery); !c.saturating && ctx.Err() == nil; <-ticks {
+	for ticks := time.Tick(cmp.Or(c.every, lightEvery)); !c.saturating && ctx.Err() == nil; <-ticks {
 		running.Go(request)
 	}
 	running.Wait()
@@ -151,7 +166,7 @@ func (j *journal) time(ctx context.Context, call func() error) {
 		code = known.Code()
 	}
 	failed := code == codes.ResourceExhausted || code == codes.Unavailable || code == codes.DeadlineExceeded ||
-		err != nil && strings.Contains(err.Error(), "too many requests")
+		errors.Is(err, context.DeadlineExceeded) || err != nil && strings.Contains(err.Error(), "too many requests")
 	j.mu.Lock()
 	j.calls = append(j.calls, finishedCall{time.Now(), time.Since(sent), failed})
 	j.mu.Unlock()
@@ -170,7 +185,8 @@ func (j *journal) between(from time.Time, duration time.Duration) (e experience)
 		if at := c.ended.Sub(from); at < 0 || at > duration {
 			continue
 		}
-		if e.longest = max(e.longest, c.took); c.took > slowAbove {
+		e.longest = max(e.longest, c.took)
+		if c.took > slowAbove {
 			e.slow += c.took
 		}
 		if c.failed {

@@ -5,9 +5,11 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"sluice/internal/cause"
+	"sluice/internal/testkit/trials"
 )
 
 // fault is what the generator does to a cluster.
@@ -78,6 +80,11 @@ type plan struct {
 	conns  int             // of a flood
 	auth   bool
 	costly string // the expensive client's method
+
+	incident *incident      // nil for the faults of this file
+	every    time.Duration  // between the calls of a light load; 0 is lightEvery
+	deadline time.Duration  // of each call of the load; 0 for none
+	right    []trials.Cause // of an incident
 }
 
 const everyone = -1
@@ -88,11 +95,21 @@ func millis(rng *rand.Rand, low, high float64) time.Duration {
 	return time.Duration(low*math.Pow(high/low, rng.Float64())) * time.Millisecond
 }
 
-// newPlan draws a trial. Consecutive seeds go through the faults in turn.
+// Cycle is the number of consecutive seeds that go through all situations: each fault twice, and each incident once.
+var Cycle = 2*len(faults) + len(incidents)
+
+// newPlan draws a trial.
 func newPlan(seed uint64) plan {
-	rng := rand.New(rand.NewPCG(seed, 1))
+	rng, turn := rand.New(rand.NewPCG(seed, 1)), int(seed%uint64(Cycle))
+	if turn%2 == 1 && turn/2 < len(incidents) {
+		return incidents[turn/2].newPlan(rng)
+	}
+	return newFaultPlan(rng, faults[(turn-min(turn/2, len(incidents)))%len(faults)])
+}
+
+func newFaultPlan(rng *rand.Rand, f fault) plan {
 	p := plan{
-		fault: faults[seed%uint64(len(faults))], members: pick(rng, 1, 3, 3, 3, 5),
+		fault: f, members: pick(rng, 1, 3, 3, 3, 5),
 		workload: pick(rng, "writes", "writes", "reads", "lists", "watches"), saturating: pick(rng, false, true),
 	}
 	if causes[p.fault] == cause.Network || p.fault == etcdDisk {
@@ -101,7 +118,8 @@ func newPlan(seed uint64) plan {
 	p.leader, p.endpoints = rng.IntN(p.members), rng.Perm(p.members)[:pick(rng, 1, 1+rng.IntN(p.members), p.members)]
 	p.drawCourse(rng)
 	p.drawFault(rng)
-	if p.clients = pick(rng, 1, 4); p.fault == smallLimit {
+	p.clients = pick(rng, 1, 4)
+	if p.fault == smallLimit {
 		p.clients = inFlight
 	}
 	for p.asked = rng.IntN(p.members); slices.Contains(p.etcd, p.asked); {
@@ -143,7 +161,8 @@ func (p *plan) drawFault(rng *rand.Rand) {
 	case slowDisk:
 		p.syncs = make([]time.Duration, p.members)
 		for _, i := range append(rng.Perm(p.members)[:rng.IntN(p.members+1)], p.target) {
-			if p.syncs[i] = millis(rng, 10, 200); p.course == intermittent {
+			p.syncs[i] = millis(rng, 10, 200)
+			if p.course == intermittent {
 				p.syncs[i] = millis(rng, 300, 800)
 			}
 		}
@@ -177,7 +196,8 @@ func (p *plan) drawFault(rng *rand.Rand) {
 	case flood:
 		p.size, p.conns, p.auth = pick(rng, 256, 8<<10, 32<<10), pick(rng, 1, 4), pick(rng, false, true)
 	case slowWatchers:
-		if p.size = pick(rng, 200, 5000); p.size == 200 {
+		p.size = pick(rng, 200, 5000)
+		if p.size == 200 {
 			p.delay = millis(rng, 1, 10)
 		}
 	case job:
@@ -221,6 +241,39 @@ func (p plan) culprits() (names []string) {
 	return names
 }
 
+// causes returns the right answers. longest is the duration of the longest call.
+func (p plan) causes(longest time.Duration) (right []trials.Cause) {
+	switch {
+	case p.incident != nil:
+		right = slices.Clone(p.right)
+	case p.fault == none:
+		right = []trials.Cause{{Name: trials.Healthy}}
+	default:
+		for _, one := range p.all() {
+			right = append(right, one.cause())
+		}
+	}
+	// The members and the load share the cores, and nothing else can delay a call to a healthy cluster.
+	if isHealthy(right) && right[0].Mentions == nil && (p.saturating || longest >= slowAbove*2/3) {
+		right = append(right, trials.Cause{Name: cause.CPU, Anywhere: true})
+	}
+	return right
+}
+
+func (p plan) cause() trials.Cause {
+	c := trials.Cause{Name: causes[p.fault], Members: p.culprits()}
+	c.Anywhere = p.fault != slowDisk && len(c.Members) == p.members
+	c.Setting, _, _ = strings.Cut(p.limit, "=")
+	c.Lasts, c.Ended = p.course == lasting, p.course == finished
+	switch p.fault {
+	case logins:
+		c.Mentions = []string{"token"}
+	case expensive:
+		c.Mentions = []string{p.costly + " ", "127.0.0.1", bulk}
+	}
+	return c
+}
+
 // waitsForDisk reports whether a member's disk is a main cost. A request waits for the disk that completes the quorum.
 // It also waits for the rest of the sync in progress, so disks that differ by less than half take turns. If a quorum
 // is fast, only a called member that runs too far ahead of its own disk makes requests wait.
@@ -254,6 +307,9 @@ func (p plan) String() string {
 		detail += fmt.Sprintf(", %d that take %v", p.size, p.delay)
 	case longLink, distantLeader, pauses, job:
 		detail += ", " + p.delay.String()
+	}
+	if p.incident != nil {
+		detail += fmt.Sprintf(", %v, a call every %v with a deadline of %v", p.delay, p.every, p.deadline)
 	}
 	if p.second != nil {
 		detail += fmt.Sprint(", and slow disk ", p.second.syncs)

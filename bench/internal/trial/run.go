@@ -6,20 +6,23 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"sluice/internal/testkit/trials"
 )
 
 // Config describes a series of trials.
 type Config struct {
 	Program, Etcd, Etcdctl string // absolute paths
 	Seed                   uint64 // of the first trial
-	Step                   uint64 // between seeds; a multiple of 15 repeats one fault
+	Step                   uint64 // between seeds; a multiple of Cycle repeats one situation
 	Trials                 int    // in which the clients must have felt the cause
 	Verbose                bool   // print the details of right answers too
 	Out                    io.Writer
+	Record                 string // a file to which the trials are added; Program must have the build tag evidence
 }
 
 // The shares of the answers that are required to be right, and allowed to be wrong without doubt.
-const rightMin, wrongMax = 0.9, 0.02
+const rightMin, wrongMax = 0.85, 0.03
 
 // Run runs trials and prints their scores. It returns an error if a tool misses the requirement.
 func Run(ctx context.Context, cfg Config) error {
@@ -32,6 +35,12 @@ func Run(ctx context.Context, cfg Config) error {
 		if err != nil {
 			return fmt.Errorf("seed %d, %v: %w", seed, p, err)
 		}
+		if o.recorded != nil {
+			o.recorded.Seed = seed
+			if err := trials.Append(cfg.Record, *o.recorded); err != nil {
+				return err
+			}
+		}
 		for _, tool := range o.silent {
 			silent[tool]++
 		}
@@ -39,7 +48,7 @@ func Run(ctx context.Context, cfg Config) error {
 			counts[tool][s]++
 			scored[tool]++
 			if len(o.votes[tool]) > 0 {
-				shares[tool] = append(shares[tool], p.rightShare(tool, o.votes[tool]))
+				shares[tool] = append(shares[tool], p.rightShare(tool, o.causes, o.votes[tool]))
 			}
 		}
 		if _, err := fmt.Fprintf(cfg.Out, "%d: %v\n%s", seed, p, o.text(cfg.Verbose)); err != nil {

@@ -12,6 +12,7 @@ import (
 	"sluice/internal/cause"
 	"sluice/internal/gates"
 	"sluice/internal/testkit/traces"
+	"sluice/internal/testkit/trials"
 )
 
 // answer is a tool's diagnosis. The zero value says that it has found nothing.
@@ -34,33 +35,46 @@ const (
 	wrong     score = "WRONG" // and stated without doubt
 )
 
-// score returns the better result of a trial's faults.
-func (p plan) score(tool string, a answer) (s score) {
-	for _, one := range p.all() {
-		next := one.scoreCause(a)
-		if tool == byPath {
-			next = one.scorePath(a)
-		}
-		if s == "" || s == wrong || next == right {
+// best returns the best score that an answer gets for any of the right causes.
+func best(causes []trials.Cause, judge func(trials.Cause) score) score {
+	s := wrong
+	for _, c := range causes {
+		if next := judge(c); s == wrong || next == right {
 			s = next
 		}
 	}
 	return s
 }
 
-func (p plan) scoreCause(a answer) score {
-	culprits := p.culprits()
+// score judges the answer of the verdicts or the critical path.
+func (p plan) score(tool string, causes []trials.Cause, a answer) score {
+	return best(causes, func(c trials.Cause) score {
+		if tool == byPath {
+			return p.scorePath(c, a)
+		}
+		return scoreCause(c, a)
+	})
+}
+
+func isHealthy(causes []trials.Cause) bool {
+	return causes[0].Name == trials.Healthy && !causes[0].Vague
+}
+
+func scoreCause(c trials.Cause, a answer) score {
+	if c.Name == silentMember && a.cause == cause.Unknown && slices.Contains(c.Members, a.member) {
+		a.cause = silentMember
+	}
+	nothing := a.cause == "" || a.cause == "clients" || a.cause == "idle"
 	switch {
-	case p.fault == none && (a.cause == "" || a.cause == "clients" || a.cause == "idle"):
+	case c.Name == trials.Healthy && nothing && c.Vague:
+		return undecided
+	case c.Name == trials.Healthy && nothing:
 		return right
 	case a.unsure || a.cause == "" || a.cause == cause.Unknown:
 		return undecided
-	case p.fault == none && a.cause == cause.CPU:
-		return right // the members and the load share the cores, and nothing else can delay a request
-	case a.cause != causes[p.fault]:
+	case a.cause != c.Name:
 		return wrong
-	case p.fault != slowDisk && len(culprits) == p.members,
-		slices.Contains(culprits, a.member), slices.Contains(culprits, a.otherEnd):
+	case c.Anywhere, slices.Contains(c.Members, a.member), slices.Contains(c.Members, a.otherEnd):
 		return right
 	case a.member == "":
 		return undecided
@@ -76,7 +90,8 @@ type votes map[answer]time.Duration
 func (v votes) winner(least time.Duration) answer {
 	byCause, total, most := map[string]time.Duration{}, time.Duration(0), time.Duration(0)
 	for a, took := range v {
-		if total += took; a.cause != cause.Unknown {
+		total += took
+		if a.cause != cause.Unknown {
 			byCause[a.cause] += took
 			most = max(most, byCause[a.cause])
 		}
@@ -90,10 +105,11 @@ func (v votes) winner(least time.Duration) answer {
 }
 
 // rightShare returns the share of the time whose requests have a right answer.
-func (p plan) rightShare(tool string, v votes) float64 {
+func (p plan) rightShare(tool string, causes []trials.Cause, v votes) float64 {
 	var good, all time.Duration
 	for a, took := range v {
-		if all += took; p.score(tool, a) == right {
+		all += took
+		if p.score(tool, causes, a) == right {
 			good += took
 		}
 	}
@@ -126,8 +142,6 @@ func (p plan) addVerdicts(v votes, member string, log []byte, since time.Time) {
 				a.otherEnd = member
 			case a.cause == cause.Unknown && p.isEtcd(a.member):
 				a.cause = silentMember
-			case r.Blame == "apply": // the manual reads that as an expensive request
-				a.cause = cause.CPU
 			}
 			v[a] += took
 		}
@@ -142,7 +156,8 @@ func pathAnswer(t traces.Trace) answer {
 	var at place
 	for _, s := range t {
 		p := place{s.Member, s.Name}
-		if times[p] += path[s.ID]; times[p] > times[at] {
+		times[p] += path[s.ID]
+		if times[p] > times[at] {
 			at = p
 		}
 	}
@@ -152,6 +167,8 @@ func pathAnswer(t traces.Trace) answer {
 		kind = cause.Network
 	case slices.Contains([]string{"read", "reply", "apply", "commit", "password", gates.PasswordSlots}, kind):
 		kind = cause.CPU
+	case kind == gates.SealedBuffers:
+		kind = cause.Disk
 	case atGate, kind == "persist-wait":
 		kind = cause.Setting
 	case cause.Of(kind) != cause.Unknown:
@@ -161,18 +178,18 @@ func pathAnswer(t traces.Trace) answer {
 }
 
 // scorePath judges a result of pathAnswer.
-func (p plan) scorePath(a answer) score {
-	onCulprit, between := slices.Contains(p.culprits(), a.member), a.cause == cause.Network
+func (p plan) scorePath(c trials.Cause, a answer) score {
+	onCulprit, between := c.Anywhere || slices.Contains(c.Members, a.member), a.cause == cause.Network
 	matches := false
-	switch p.fault {
-	case longLink, distantLeader, etcdDisk:
+	switch {
+	case c.Name == cause.Network, c.Name == silentMember:
 		matches = between
-	case pauses, starvation:
+	case c.Name == cause.Pause, p.fault == starvation:
 		matches = onCulprit || between
-	case slowDisk, job: // a read's catch-up is its wait for the member's writes
+	case c.Name == cause.Disk, c.Name == cause.Job: // a read's catch-up is its wait for the member's writes
 		matches = onCulprit && (a.cause == cause.Disk || a.cause == "catchup")
 	default:
-		matches = onCulprit && a.cause == causes[p.fault]
+		matches = onCulprit && a.cause == c.Name
 	}
 	switch {
 	case matches:

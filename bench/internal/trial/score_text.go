@@ -1,11 +1,15 @@
 package trial
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
 
 	"sluice/internal/cause"
+	"sluice/internal/condition"
+	"sluice/internal/testkit/trials"
+	"sluice/server/tune"
 )
 
 // The advice and the status are read as a person reads them, which also works for older versions.
@@ -17,65 +21,95 @@ var (
 
 // keywords gives the cause that a sentence names. The first match counts.
 var keywords = []struct{ pattern, cause string }{
+	{"leader changed|had no leader|for a leader", cause.Leader},
 	{"runs? etcd", silentMember}, {"background job", cause.Job}, {"flood", cause.Flood}, {"[Ww]atcher", cause.Watchers},
 	{"disk|fsync", cause.Disk}, {"network", cause.Network}, {"pause", cause.Pause},
-	{"CPU|[Ee]xpensive|[Pp]assword", cause.CPU}, {"bottleneck|rejects|memory limit", cause.Setting},
+	{"CPU|[Ee]xpensive|[Pp]assword|expired lease", cause.CPU}, {"bottleneck|rejects|memory limit", cause.Setting},
 }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
-// withMembers adds the members that a text names first. Doubt between the two real causes is no doubt.
-func (p plan) withMembers(a answer, text string) answer {
+// findingWords gives the words of the findings that an incident can have as its right answer.
+var findingWords = map[condition.Kind]*regexp.Regexp{
+	condition.Unreachable: regexp.MustCompile("is not connected|not respond"),
+	condition.NoLeader:    regexp.MustCompile("There is no leader"),
+	condition.Alarm:       regexp.MustCompile("NOSPACE"),
+	condition.Connections: regexp.MustCompile("accepts no more client connections"),
+	condition.Slow:        regexp.MustCompile("persist on"),
+}
+
+// namesFinding reports whether the text of a finding is a right answer.
+func namesFinding(causes []trials.Cause, text string) bool {
+	return slices.ContainsFunc(causes, func(c trials.Cause) bool {
+		words := findingWords[condition.Kind(c.Name)]
+		return words != nil && words.MatchString(text) &&
+			(c.Anywhere || slices.Contains(c.Members, memberName.FindString(text)))
+	})
+}
+
+// withMembers adds the members that a text names first. Doubt between two real causes is no doubt.
+func withMembers(causes []trials.Cause, a answer, text string) answer {
 	names := append(memberName.FindAllString(text, 2), "", "")
-	if a.member = names[0]; a.cause == cause.Network {
+	a.member = names[0]
+	if a.cause == cause.Network {
 		a.otherEnd = names[1]
 	}
-	if p.second != nil && strings.Contains(text, causes[p.fault]) && strings.Contains(text, causes[p.second.fault]) {
+	if len(causes) > 1 && strings.Contains(text, causes[0].Name) && strings.Contains(text, causes[1].Name) {
 		a.unsure = false
 	}
 	return a
 }
 
-func (p plan) scoreAdvice(o *outcome) score {
-	advice := o.advice
-	a, words := answer{cause: string(advice.Bottleneck), unsure: advice.Unsure}, advice.Summary
-	whole := oneLine(advice.Text())
-	switch {
-	case a.cause == cause.Setting:
-		if words = whole; !strings.HasPrefix(p.limit, advice.Setting+"=") {
-			a.cause += " " + advice.Setting
-		}
-	case a.cause == cause.Unknown && p.isEtcd(memberName.FindString(words)):
-		a.cause = silentMember
-	case a.cause == cause.CPU && p.fault == none && !p.saturating && o.during.longest < slowAbove*2/3:
+// scoreSentence also requires the age of a cause that has ended, and none for one that lasts.
+func scoreSentence(c trials.Cause, a answer, sentence string) score {
+	s, ended := scoreCause(c, a), strings.Contains(sentence, " ago")
+	if s == right && (c.Lasts && ended || c.Ended && !ended) {
 		return wrong
 	}
-	s := p.score(byAdvice, p.withMembers(a, words))
-	ended := strings.Contains(advice.Summary, " ago")
-	switch {
-	case s != right || p.fault == none:
-		return s
-	case p.course != intermittent && ended != (p.course == finished),
-		p.fault == logins && !strings.Contains(advice.Summary, "token"):
-		return wrong
-	case p.fault == expensive:
-		for _, part := range []string{p.costly + " ", "127.0.0.1", bulk} {
-			if !strings.Contains(whole, part) {
-				return wrong
-			}
-		}
-	}
-	return right
+	return s
 }
 
-func (p plan) scoreStatus(status string) score {
+func mentionsAll(c trials.Cause, text string) bool {
+	return !slices.ContainsFunc(c.Mentions, func(part string) bool { return !strings.Contains(text, part) })
+}
+
+func scoreAdvice(causes []trials.Cause, advice tune.Advice) score {
+	finding, _, _ := strings.Cut(advice.Summary, ". ")
+	if advice.Finding != "" && namesFinding(causes, finding) {
+		return right
+	}
+	a, whole := answer{cause: string(advice.Bottleneck), unsure: advice.Unsure}, oneLine(advice.Text())
+	sentence := cmp.Or(advice.Headline, advice.Summary)
+	if advice.Finding != "" && advice.Headline == "" { // a finding is a fact, but this one is not the cause
+		a.unsure = a.cause == cause.Unknown
+	}
+	a = withMembers(causes, a, sentence)
+	if a.cause == cause.Setting {
+		a.member = append(advice.Members, "")[0]
+	}
+	return best(causes, func(c trials.Cause) score {
+		s := scoreSentence(c, a, sentence)
+		if s == right && (!mentionsAll(c, whole) || a.cause == cause.Setting && advice.Setting != c.Setting) {
+			return wrong
+		}
+		return s
+	})
+}
+
+func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 	ok := strings.HasPrefix(status, "OK:")
 	sentence, _, _ := strings.Cut(status, "\n  See ")
 	switch _, advice, advises := strings.Cut(status, "\nAdvice: "); {
-	case p.fault == none && ok:
+	case !ok && namesFinding(causes, oneLine(sentence)):
 		return right
-	case p.fault == none, ok && !p.admitsTrouble(status):
+	case ok && p.incident != nil && p.incident.failing:
 		return wrong
+	case isHealthy(causes) && ok && mentionsAll(causes[0], oneLine(status)):
+		return right
+	case isHealthy(causes):
+		return wrong
+	case ok && !p.admitsTrouble(status):
+		return best(causes, func(c trials.Cause) score { return scoreCause(c, answer{cause: "clients"}) })
 	case advises:
 		sentence = advice
 	case ok:
@@ -88,14 +122,12 @@ func (p plan) scoreStatus(status string) score {
 			a.cause = k.cause
 		}
 	}
-	if setting, _, _ := strings.Cut(p.limit, "="); p.limit != "" && strings.Contains(sentence, setting) {
-		return right
-	}
-	s := p.score(byStatus, p.withMembers(a, sentence))
-	if s == right && p.course != intermittent && strings.Contains(sentence, " ago") != (p.course == finished) {
-		return wrong
-	}
-	return s
+	return best(causes, func(c trials.Cause) score {
+		if c.Setting != "" && strings.Contains(sentence, c.Setting) {
+			return right
+		}
+		return scoreSentence(c, withMembers(causes, a, sentence), sentence)
+	})
 }
 
 // admitsTrouble reports whether a text mentions such calls. If clients call etcd, it may say that it cannot see them.
@@ -104,9 +136,9 @@ func (p plan) admitsTrouble(text string) bool {
 	return trouble.MatchString(oneLine(text)) || callsEtcd && strings.Contains(oneLine(text), "not counted")
 }
 
-// findSilence notes the tools that give the all-clear although calls have failed or stalled.
+// findSilence notes the tools that give the all-clear although calls have failed or stalled within a member.
 func (p plan) findSilence(o *outcome) {
-	if o.during.longest < stallMin && o.during.failures == 0 {
+	if o.during.longest < stallMin && o.during.failures == 0 || p.incident != nil && p.incident.untimed {
 		return
 	}
 	if b := o.advice.Bottleneck; (b == "idle" || b == "clients") && !p.admitsTrouble(o.advice.Text()) {

@@ -12,6 +12,7 @@ import (
 
 	"sluice/bench/internal/probe"
 	"sluice/bench/internal/procfs"
+	"sluice/internal/testkit/trials"
 	"sluice/internal/text"
 	"sluice/server/tune"
 )
@@ -49,6 +50,8 @@ type outcome struct {
 	status                string
 	silent                []string // the tools that were
 	scores                map[string]score
+	causes                []trials.Cause // the right answers
+	recorded              *trials.Trial  // if the trials are recorded
 }
 
 func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
@@ -61,6 +64,11 @@ func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
 	}()
 	if err := c.start(ctx, cfg); err != nil {
 		return o, err
+	}
+	if p.incident != nil && p.incident.prepare != nil {
+		if err := p.incident.prepare(ctx, fault); err != nil {
+			return o, err
+		}
 	}
 	clients := make([]*clientv3.Client, p.clients)
 	for i := range clients {
@@ -82,14 +90,20 @@ func (p plan) try(ctx context.Context, cfg Config) (o outcome, err error) {
 		return o, err
 	}
 	slower := 2*o.during.mean >= 3*o.before.mean && (p.saturating || o.during.mean >= o.before.mean+5*time.Millisecond)
-	if p.fault != none && !slower && !o.wasSlow() && !o.hasFailed() && fault.lag.Load() < int64(200*time.Millisecond) {
+	felt := slower || o.wasSlow() || o.hasFailed() || fault.lag.Load() >= int64(200*time.Millisecond)
+	if !felt && !p.alwaysScored() {
 		return o, nil
+	}
+	if cfg.Record != "" {
+		o.recorded = &trials.Trial{Plan: p.String()}
 	}
 	if err := c.diagnose(ctx, &o); err != nil || p.course != lasting || p.second != nil {
 		return o, err
 	}
 	return o, c.followAdvice(ctx, &o)
 }
+
+func (p plan) alwaysScored() bool { return p.fault == none || p.incident != nil && !p.incident.ifFelt }
 
 func (o *outcome) wasSlow() bool   { return o.during.slow >= time.Second }
 func (o *outcome) hasFailed() bool { return o.during.failures >= 5 }
@@ -139,7 +153,7 @@ func (c *cluster) followAdvice(ctx context.Context, o *outcome) error {
 // diagnose asks the tools, and scores those that have something to explain.
 func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
 	asked := c.asked
-	if c.fault == expensive { // only the member that was called shows key names
+	if c.fault == expensive || c.fault == bigDelete { // only the member that was called shows key names
 		asked = c.target
 	}
 	out, err := c.tune(ctx, asked, "--advise -o json")
@@ -149,23 +163,30 @@ func (c *cluster) diagnose(ctx context.Context, o *outcome) error {
 	if err := json.Unmarshal(out, &o.advice); err != nil {
 		return err
 	}
+	o.causes = c.causes(o.during.longest)
+	if o.recorded != nil {
+		if err := c.record(ctx, o, asked); err != nil {
+			return err
+		}
+	}
 	out, err = c.shell(ctx, "sluice status --data-dir "+text.Quote(c.Members[c.asked].Dir)+" || [ $? = 1 ]")
 	if err != nil {
 		return err
 	}
 	o.status = conclusions.FindString(string(out))
-	o.scores = map[string]score{byAdvice: c.scoreAdvice(o)}
-	if c.fault == none || o.wasSlow() || o.hasFailed() {
-		o.scores[byStatus] = c.scoreStatus(o.status)
+	o.scores = map[string]score{byAdvice: scoreAdvice(o.causes, o.advice)}
+	if c.alwaysScored() || o.wasSlow() || o.hasFailed() {
+		o.scores[byStatus] = c.scoreStatus(o.causes, o.status)
 	}
-	if c.findSilence(o); !o.wasSlow() {
+	c.findSilence(o)
+	if !o.wasSlow() {
 		return nil
 	}
 	if err := c.collectVotes(o); err != nil {
 		return err
 	}
 	for tool, v := range o.votes {
-		o.scores[tool] = c.score(tool, v.winner(50*time.Millisecond))
+		o.scores[tool] = c.score(tool, o.causes, v.winner(50*time.Millisecond))
 	}
 	return nil
 }
@@ -179,15 +200,18 @@ func (c *cluster) collectVotes(o *outcome) error {
 		}
 		c.addVerdicts(o.votes[byVerdicts], name(i), log, o.since)
 	}
-	if !slices.ContainsFunc(c.endpoints, func(i int) bool { return !slices.Contains(c.etcd, i) }) {
-		o.votes = nil // no Sluice member has served a call
+	// No Sluice member has served a call, or none has timed the delay.
+	if !slices.ContainsFunc(c.endpoints, func(i int) bool { return !slices.Contains(c.etcd, i) }) ||
+		c.incident != nil && c.incident.untimed {
+		o.votes = nil
 		return nil
 	}
-	if slices.Contains([]fault{none, flood, slowWatchers, memoryLimit}, c.fault) {
+	if slices.Contains([]fault{none, flood, slowWatchers, memoryLimit}, c.fault) || c.incident != nil && !c.incident.hasSpan {
 		return nil
 	}
 	whole := time.Now().Add(-exportDelay)
-	if o.votes[byPath] = c.pathVotes(o.since, whole); c.score(byPath, o.votes[byPath].winner(0)) == undecided {
+	o.votes[byPath] = c.pathVotes(o.since, whole)
+	if c.score(byPath, o.causes, o.votes[byPath].winner(0)) == undecided {
 		time.Sleep(exportDelayMax)
 		o.votes[byPath] = c.pathVotes(o.since, whole.Add(exportDelay))
 	}

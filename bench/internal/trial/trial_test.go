@@ -29,7 +29,7 @@ func TestOnlyTheDiskThatRequestsWaitForIsRight(t *testing.T) {
 		{cause: cause.Disk, member: "m2", unsure: true}: undecided,
 		{}: undecided,
 	} {
-		if got := p.score(byAdvice, a); got != want {
+		if got := p.score(byVerdicts, p.causes(0), a); got != want {
 			t.Errorf("%#v is %s, want %s", a, got, want)
 		}
 	}
@@ -88,7 +88,7 @@ func TestAllClearBesideAStallIsWrongAndSilent(t *testing.T) {
 	} {
 		o := outcome{status: status, during: experience{longest: time.Second}}
 		p.findSilence(&o)
-		if got := p.scoreStatus(status); got != want || (o.silent != nil) != (status == "OK: No stalls.\n") {
+		if got := p.scoreStatus(p.causes(0), status); got != want || (o.silent != nil) != (status == "OK: No stalls.\n") {
 			t.Errorf("%q is %s, want %s; silent: %v", status, got, want, o.silent)
 		}
 	}
