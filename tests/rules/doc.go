@@ -1,2 +1,3 @@
-// Package rules checks the house rules of docs/development.md. It only reads the source, so it builds in seconds.
+// Package rules checks the house rules of docs/development.md. It only reads the source and its history, so
+// it builds in seconds.
 package rules
