@@ -27,6 +27,7 @@ type Record struct {
 	// Blame is one of the words of a Part, or why another member was late: "network"; "follower" or "leader", which was
 	// paused or silent; or CPU starvation: "cpu", "throttled" or "gc"; or the background job that kept the disk busy,
 	// such as "compaction"; or "flood" or "watchers", if one client's writes or watch events crowded it out.
+	// "consensus" without a Where is a wait for a leader.
 	// Where names the member that it is about, of a network the one at its other end.
 	Blame string `json:"blame"`
 	Where string `json:"where,omitempty"`

@@ -1,7 +1,7 @@
 // Command advice checks Sluice's diagnoses against clusters on loopback.
 //
 // With -trials, it scores the advice, the status, the verdicts and the critical path on generated faults. That needs
-// Linux, and takes about eight seconds a trial.
+// Linux, and takes about ten seconds a trial.
 // Package sluice/bench/internal/trial has the method. SLUICE_PROGRAM selects a build.
 //
 //	go run ./bench/advice -trials 100
@@ -14,7 +14,8 @@
 // What a setting costs depends on the disk. To make results comparable between machines, strace delays every sync by
 // as much as a network disk takes; -sync-delay 0 turns that off.
 //
-// After a change to verdicts or advice, run both forms, the trials with new seeds.
+// After a change to verdicts or advice, run both forms, the trials with new seeds. Package
+// sluice/internal/testkit/trials explains -record.
 //
 //	go run ./bench/advice
 //	go run ./bench/advice -set batch-propose=1 -harmless mailbox-apply=1 -v

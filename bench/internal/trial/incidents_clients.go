@@ -48,9 +48,9 @@ func (f *injection) addWriters(ctx context.Context, writers, valueBytes int, pau
 	return nil
 }
 
-// writeMuch writes about 20 MB a second.
+// writeMuch writes about 25 MB a second, which fills the database's buffers within ten seconds.
 func writeMuch(ctx context.Context, f *injection) error {
-	return f.addWriters(ctx, 4, 256<<10, 45*time.Millisecond)
+	return f.addWriters(ctx, 3, 512<<10, 50*time.Millisecond)
 }
 
 func fillDatabase(ctx context.Context, f *injection) error {

@@ -1,10 +1,14 @@
 // Package advice names the bottleneck of a cluster from its members' meters and settings, and the command that would
 // help. It does no I/O and reads no clock.
 //
-// Each member gives verdicts to a sample of its requests. The advice ranks their causes by their share of the clients'
-// waiting, and names the largest with its members. It says that it is not sure if the next one is close. Slow calls
-// count for more, because operators ask about the tail. Beside a slow, refused or failed call, the answer is never
-// "clients" or "idle".
+// A problem among the findings comes first. Otherwise, the members' verdicts name the causes, and the advice sums them:
+// those of a sample of all requests, and with more weight those of the slow calls, because operators ask about the tail.
+// It names the largest cause with its members, and says that it is not sure if the next one is close. If the verdicts
+// name only a step, it says so and offers no cure. Beside a slow, refused or failed call, the answer is never "clients"
+// or "idle".
+//
+// Each rule returns a diagnosis, and only diagnosis.write makes sentences of it. The tests replay recorded trials; see
+// package internal/testkit/trials before you change a rule.
 //
 // A setting is recommended only if work measurably waits at its limit. A limit also makes work wait when the disk or
 // the CPU behind it is saturated. Raising it then only moves the queue, so the resource is reported instead. The

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"sluice/internal/calls"
+	"sluice/internal/gates"
 	"sluice/internal/text"
 )
 
@@ -105,10 +106,11 @@ func (c *cluster) describeStep(d *diagnosis, s suspect, m Member) {
 }
 
 func (c *cluster) describeDisk(d *diagnosis, s suspect, m Member) {
-	if behind := m.Meters.databaseBehind(); behind >= significant {
+	if behind := m.Meters.Gates[gates.SealedBuffers].Closed; behind > 0 && m.Meters.sync() < feltSeconds {
 		d.fact = stating("the disk of the database of %s %s the limit", m.Name, is)
 		d.cure = "Use a faster or dedicated disk."
-		d.note("The apply stage on %s waits for the database writer %s of the time.", m.Name, percent(behind))
+		d.note("The apply stage on %s has waited %s for the database writer. A WAL sync takes only %s.",
+			m.Name, duration(behind), duration(m.Meters.sync()))
 		return
 	}
 	disks, be, cure := "disk of "+m.Name, is, "a faster or dedicated disk."

@@ -111,6 +111,7 @@ func TestCureForADiskOrLinkFitsTheCluster(t *testing.T) {
 			"disk", "!endpoints"},
 		{"slow disk of a member that is not called", []change{syncs(2, 0.08), serves(0, 200, tally{"fsync m3": 24})},
 			"disk", "!endpoints"},
+		{"slow WAL that holds back the database", []change{slowDisks, hold("sealed-buffers", 0.6)}, "disk", "!the database"},
 		{"clients that call the leader", []change{serves(0, 500, tally{"network m2": 70})}, "network", "!Send the clients"},
 		{"link that is as slow as before", far(ended), "network", "!faster now"},
 		{"leader without a client URL", far(func(m []Member) { m[0].ClientURL = "" }), "network", "!move-leader"},
