@@ -56,7 +56,7 @@ func screenshotOfThePage(t *testing.T) {
 		member.ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
-	screenshot(t, "pipeline.webp", "1280,950", 12*time.Second, proxy.URL+"/pipeline")
+	screenshot(t, "pipeline.webp", "1280,990", 12*time.Second, proxy.URL+"/pipeline")
 }
 
 // greetingInJaeger searches as the README says, and returns the address of the trace.
