@@ -70,8 +70,10 @@ func (t *Tracer) Feel(ctx context.Context) {
 	ticker := NewTicker(pulseEvery)
 	defer ticker.Stop()
 	var unclaimed Stamp // the latest pause, until a call shows that it had clients
+	// The first tick can be late by a whole period, which is no pause.
+	t.pulse.beat(Clock() + int64(pulseEvery))
 	for {
-		select { // first, because the first tick can be late enough to pass for a pause
+		select {
 		case <-ticker.C:
 		case <-t.hurry:
 			return
