@@ -74,14 +74,19 @@ func (t *Trip) timed() bool {
 func (t *Trip) outcome(slow bool) calls.Outcome {
 	code := codes.Code(t.Code)
 	ofServer := strings.HasPrefix(t.Error, "etcdserver:")
+	// The client's cancellation can arrive just before the deadline passes here. Not every client sends its deadline.
+	timedOut := slow
+	if t.Deadline != 0 {
+		timedOut = 4*(t.Deadline-t.Ended) <= t.Ended-t.Arrived
+	}
 	switch {
-	case code == codes.Canceled && (slow || t.TimedOut && t.timed()): // how a client's timeout usually arrives
+	case code == codes.Canceled && t.timed() && timedOut: // how a client's timeout usually arrives
 		return calls.Failed
 	case !t.failed(), t.Waits && (!ofServer || code != codes.Unavailable): // a step has its own outcome
 		return ""
 	case code == codes.ResourceExhausted, strings.HasSuffix(t.Error, "too many requests"):
 		return calls.Refused
-	case code == codes.Unknown && !slow && !t.TimedOut: // such as "election: no leader"
+	case code == codes.Unknown && !slow && !timedOut: // such as "election: no leader"
 		return ""
 	}
 	return calls.Failed
@@ -111,6 +116,9 @@ func (t *Tracer) Count(trip *Trip) {
 	}
 	if o := trip.outcome(slow); o != "" {
 		t.calls.Add(calls.Label{Outcome: o, Name: codeName(trip.Code)}, trip.Arrived, trip.Ended)
+		if o == calls.Failed && trip.Queued != 0 {
+			t.calls.Add(calls.Label{Outcome: calls.FailedWrite, Name: codeName(trip.Code)}, trip.Arrived, trip.Ended)
+		}
 	}
 	if timed && trip.Work >= calls.WorkMin && !trip.small() {
 		t.calls.Work.Add(calls.Work{

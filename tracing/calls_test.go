@@ -29,13 +29,20 @@ func TestRecordCountsWhatAClientWouldComplainOf(t *testing.T) {
 			Trip{Method: stream, Ended: long, Code: uint32(codes.Canceled)}, []calls.Outcome{calls.Failed, calls.Slow},
 		},
 		"short deadline": {
-			Trip{Method: stream, Code: uint32(codes.Canceled), TimedOut: true}, []calls.Outcome{calls.Failed},
+			Trip{Method: stream, Code: uint32(codes.Canceled), Ended: 50, Deadline: 51}, []calls.Outcome{calls.Failed},
 		},
 		"short deadline of a lock's step": {
-			Trip{Method: lock, Code: uint32(codes.Unknown), TimedOut: true}, []calls.Outcome{calls.Failed},
+			Trip{Method: lock, Code: uint32(codes.Unknown), Ended: 50, Deadline: 51}, []calls.Outcome{calls.Failed},
+		},
+		"write that times out": {
+			Trip{Method: lock, Code: uint32(codes.Canceled), Queued: 1, Ended: 50, Deadline: 51},
+			[]calls.Outcome{calls.Failed, calls.FailedWrite},
+		},
+		"loser of a hedged read": {
+			Trip{Method: stream, Ended: long, Code: uint32(codes.Canceled), Deadline: 10 * long}, []calls.Outcome{calls.Slow},
 		},
 		"early cancellation":        {Trip{Method: stream, Code: uint32(codes.Canceled)}, nil},
-		"wait for a lock times out": {Trip{Method: lock, Code: uint32(codes.Canceled), TimedOut: true, Waits: true}, nil},
+		"wait for a lock times out": {Trip{Method: lock, Code: uint32(codes.Canceled), Ended: 50, Deadline: 51, Waits: true}, nil},
 		"lock is not granted":       {fails(codes.Unknown, "context deadline exceeded", true), nil},
 		"no candidate":              {fails(codes.Unknown, "election: no leader", false), nil},
 		"client's mistake":          {fails(codes.InvalidArgument, "etcdserver: key is not provided", false), nil},

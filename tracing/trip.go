@@ -64,8 +64,8 @@ type Trip struct {
 
 	Code  uint32 // of the gRPC status, 0 for OK
 	Error string // the message of that status
-	// TimedOut says that it ended with an error at the client's deadline, whatever its code is.
-	TimedOut bool
+	// Deadline is the client's, for a request that ended with an error; 0 if it has none.
+	Deadline int64
 
 	Waits  bool    // its duration depends on clients, as that of a stream or a lock does: it is never slow
 	Step   bool    // it is a step of a sampled call, and its span is named after its Operation

@@ -23,8 +23,10 @@ const (
 	Slow    Outcome = "slow"
 	Refused Outcome = "refused"
 	Failed  Outcome = "failed" // Name is the gRPC code
-	Judged  Outcome = "judged" // Name is the verdict, and Where the member that it is about
-	Paused  Outcome = "paused" // pauses of the member Where, during which calls waited in its sockets
+	// FailedWrite repeats the Failed calls that went to the log. Members up to 0.8.0 do not report it.
+	FailedWrite Outcome = "failed-write"
+	Judged      Outcome = "judged" // Name is the verdict, and Where the member that it is about
+	Paused      Outcome = "paused" // pauses of the member Where, during which calls waited in its sockets
 )
 
 // Label identifies a Group.
@@ -78,6 +80,7 @@ func (g Group) Add(other Group) Group {
 type Record struct {
 	Seconds   float64 `json:"seconds"`
 	Count     float64 `json:"n"`
+	Writes    float64 `json:"writes,omitempty"` // the calls that went to the log
 	SlowAbove float64 `json:"slow_above_s"`
 	Groups    []Group `json:"groups,omitempty"`
 }
@@ -85,6 +88,7 @@ type Record struct {
 // Since returns what has happened after an earlier record of the same Recorder.
 func (r Record) Since(earlier Record) Record {
 	d := Record{Seconds: r.Seconds - earlier.Seconds, Count: r.Count - earlier.Count, SlowAbove: r.SlowAbove}
+	d.Writes = r.Writes - earlier.Writes
 	for _, g := range r.Groups {
 		if i := earlier.index(g.Label); i >= 0 {
 			was := earlier.Groups[i]
@@ -101,6 +105,7 @@ func (r Record) Since(earlier Record) Record {
 // Merge adds the record of another member.
 func (r *Record) Merge(other Record) {
 	r.Count += other.Count
+	r.Writes += other.Writes
 	r.Seconds, r.SlowAbove = max(r.Seconds, other.Seconds), max(r.SlowAbove, other.SlowAbove)
 	for _, g := range other.Groups {
 		if i := r.index(g.Label); i >= 0 {

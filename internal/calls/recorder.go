@@ -89,6 +89,7 @@ func (r *Recorder) Read(now int64, slowAbove time.Duration) Record {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	record.Count = float64(r.Reads.count.Load() + r.Writes.count.Load() + r.Untimed.count.Load())
+	record.Writes = float64(r.Writes.count.Load())
 	for _, kept := range r.groups {
 		g := *kept
 		g.Age, g.Peaks = max(g.Age+record.Seconds, 0), slices.Clone(g.Peaks)

@@ -55,9 +55,9 @@ func End(ctx context.Context, tracer *tracing.Tracer, trip *tracing.Trip, err er
 	trip.Ended, trip.Code, trip.Bytes = tracing.Clock(), uint32(status.Code(err)), int64(bytes)
 	if err != nil {
 		trip.Error = status.Convert(err).Message()
-		// The client's cancellation can arrive just before the deadline passes here.
-		deadline, has := ctx.Deadline()
-		trip.TimedOut = has && time.Until(deadline) < time.Duration(trip.Ended-trip.Arrived)/4
+		if deadline, has := ctx.Deadline(); has {
+			trip.Deadline = trip.Ended + int64(time.Until(deadline))
+		}
 	}
 	if c := clientconn.FromContext(ctx); c != nil {
 		trip.Client = c.Remote()

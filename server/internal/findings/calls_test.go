@@ -23,7 +23,8 @@ func TestOnlyManyVerySlowCallsThatGoOnAreAFinding(t *testing.T) {
 		if got := SlowCalls(r, r); len(got) > 0 {
 			t.Errorf("%s in one burst: got %v", name, got)
 		}
-		if got := SlowCalls(r, calls.Record{}); (len(got) > 0) != c.want {
+		g.Count /= 2
+		if got := SlowCalls(r, calls.Record{Groups: []calls.Group{g}}); (len(got) > 0) != c.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
@@ -51,7 +52,8 @@ func TestCallsThatKeepFailingAreAFindingHoweverShortTheyAre(t *testing.T) {
 	}{
 		"every write": {341, 340, 170, 0, true}, "a tenth": {1000, 100, 50, 0, true},
 		"a rare client": {4, 4, 2, 2.4, true}, "under a tenth": {1000, 99, 50, 0, false},
-		"two calls": {2, 2, 1, 0, false}, "one burst": {341, 340, 340, 0, false}, "over": {341, 340, 100, 2, false},
+		"one small burst, a while ago": {5, 3, 0, 5.5, false},
+		"two calls":                    {2, 2, 1, 0, false}, "one burst": {341, 340, 340, 0, false}, "over": {341, 340, 100, 2, false},
 	} {
 		record := func(failed float64) calls.Record {
 			label := calls.Label{Outcome: calls.Failed, Name: "CANCELLED"}
@@ -62,5 +64,18 @@ func TestCallsThatKeepFailingAreAFindingHoweverShortTheyAre(t *testing.T) {
 		if (len(got) > 0) != c.want || c.want && !strings.Contains(got[0].Text, "fail, mostly with CANCELLED, after 50 ms") {
 			t.Errorf("%s: got %v", name, got)
 		}
+	}
+}
+
+func TestManyReadsDoNotHideWritesThatKeepFailing(t *testing.T) {
+	record := func(writes float64) calls.Record {
+		r := calls.Record{Seconds: 10, Count: 14 * writes, Writes: writes}
+		for _, o := range []calls.Outcome{calls.Failed, calls.FailedWrite} {
+			r.Groups = append(r.Groups, calls.Group{Label: calls.Label{Outcome: o}, Count: writes})
+		}
+		return r
+	}
+	if got := SlowCalls(record(50), record(25)); len(got) != 1 || !strings.Contains(got[0].Text, "100 % of the writes") {
+		t.Errorf("got %v", got)
 	}
 }

@@ -73,20 +73,25 @@ func stuckLevel(d time.Duration) condition.Level {
 // that time. One burst is not enough.
 func SlowCalls(r, latest calls.Record) []condition.Condition {
 	const failedMin, slowMin, shareMin, ageMax = 3, 10, 0.1, 2.0
-	keepsHappening := func(g calls.Group, countMin float64) bool {
-		recent := g.Age < max(ageMax, 2*r.Seconds/g.Count) // rare calls leave longer gaps
-		return g.Count >= max(countMin, shareMin*r.Count) && recent && g.Count > latest.Total(g.Outcome).Count
+	keepsHappening := func(g calls.Group, countMin, all float64) bool {
+		lately := latest.Total(g.Outcome).Count
+		recent := lately > 0 && g.Age < max(ageMax, 2*r.Seconds/g.Count) // rare calls leave longer gaps
+		return g.Count >= max(countMin, shareMin*all) && recent && g.Count > lately
 	}
-	share := func(g calls.Group) string { return Percent(min(g.Count/max(r.Count, 1), 1)) }
-	if failed := r.Total(calls.Failed); keepsHappening(failed, failedMin) {
-		return []condition.Condition{condition.Slow.Warn("%s of the calls to {member} fail, mostly with %s, after %s.",
-			share(failed), failed.Name, calls.Duration(failed.Seconds/failed.Count))}
+	share := func(g calls.Group, all float64) string { return Percent(min(g.Count/max(all, 1), 1)) }
+	failed, all, kind := r.Total(calls.Failed), r.Count, "calls"
+	if !keepsHappening(failed, failedMin, all) { // many reads must not hide that no write succeeds
+		failed, all, kind = r.Total(calls.FailedWrite), r.Writes, "writes"
+	}
+	if keepsHappening(failed, failedMin, all) {
+		return []condition.Condition{condition.Slow.Warn("%s of the %s to {member} fail, mostly with %s, after %s.",
+			share(failed, all), kind, failed.Name, calls.Duration(failed.Seconds/failed.Count))}
 	}
 	slow := r.Total(calls.Slow)
 	mean := slow.Seconds / max(slow.Count, 1)
-	return condition.If(keepsHappening(slow, slowMin) && mean > 2*StuckAbove.Seconds(),
+	return condition.If(keepsHappening(slow, slowMin, r.Count) && mean > 2*StuckAbove.Seconds(),
 		condition.Slow.Warn("%s of the calls to {member} are slow, and take %s on average.",
-			share(slow), calls.Duration(mean)))
+			share(slow, r.Count), calls.Duration(mean)))
 }
 
 // Idle is the Summary of a cluster without load.
