@@ -34,6 +34,9 @@ func (t *Trails) leaderless(from, to int64) (found bool) {
 	return found
 }
 
+// earlierMax bounds Election.Earlier.
+const earlierMax = 3
+
 // LastElection returns how the member came to its present leader, or the zero value if that was over a minute ago.
 func (t *Tracer) LastElection() calls.Election {
 	if t == nil || t.home.Load() == nil {
@@ -57,6 +60,9 @@ func (t *Tracer) LastElection() calls.Election {
 			continue
 		}
 		if age := time.Duration(now - st.Out); age < time.Minute {
+			if last.From != last.To && last.From != "" {
+				last.Earlier = append(last.Earlier[max(len(last.Earlier)+1-earlierMax, 0):], last.From)
+			}
 			last.From, last.To = t.name(home, members, leader), t.name(home, members, st.Peer)
 			last.Seconds, last.Age = time.Duration(st.Out-lost).Seconds(), age.Seconds()
 			if leader != 0 && leader != st.Peer {

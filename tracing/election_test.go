@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"reflect"
 	"testing"
 	"time"
 
@@ -65,7 +66,8 @@ func TestLastElectionNamesBothLeaders(t *testing.T) {
 			[]standing{{500, 1}, {13, 0}, {12, 0}, {11, 2}}, calls.Election{From: "m1", To: "m2", Seconds: 2, Age: 11, Changes: 1},
 		},
 		"two transfers": {
-			[]standing{{70, 2}, {30, 1}, {5, 2}}, calls.Election{From: "m1", To: "m2", Age: 5, Changes: 2},
+			[]standing{{70, 2}, {30, 1}, {5, 2}},
+			calls.Election{From: "m1", To: "m2", Age: 5, Changes: 2, Earlier: []string{"m2"}},
 		},
 		"long outage": {
 			[]standing{{500, 1}, {300, 0}, {200, 0}, {5, 2}},
@@ -79,7 +81,7 @@ func TestLastElectionNamesBothLeaders(t *testing.T) {
 			tracer := NewTracer(Config{Name: "m1"})
 			members := func() []Fellow { return []Fellow{{ID: 1, Name: "m1"}, {ID: 2, Name: "m2"}} }
 			tracer.Settle(Home{ID: 1, Trails: trailsOf(Clock(), c.standings...), Members: members})
-			if got := tracer.LastElection(); got != c.want {
+			if got := tracer.LastElection(); !reflect.DeepEqual(got, c.want) {
 				t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 			}
 		})

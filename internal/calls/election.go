@@ -9,4 +9,6 @@ type Election struct {
 	Seconds float64 `json:"seconds"` // for which the member knew no leader
 	Age     float64 `json:"age_s"`
 	Changes int     `json:"changes"` // of the leader in the last minute
+	// Earlier names the last few leaders of that minute before From, the oldest first.
+	Earlier []string `json:"earlier,omitempty"`
 }

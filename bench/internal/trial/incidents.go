@@ -68,7 +68,7 @@ func drawElection(p *plan, rng *rand.Rand) {
 	p.delay, p.saturating = millis(rng, 2500, 5000), pick(rng, false, false, false, true)
 	p.askAfter = p.delay + millis(rng, 2000, 5000)
 	p.endpoints = pick(rng, p.endpoints, []int{p.other(rng, p.leader)})
-	p.right = []trials.Cause{{Name: cause.Leader, Anywhere: true, Mentions: []string{"from " + name(p.leader)}}}
+	p.right = []trials.Cause{{Name: cause.Leader, Anywhere: true, Mentions: []string{name(p.leader) + " to "}}}
 }
 
 var elections = []incident{
@@ -78,6 +78,16 @@ var elections = []incident{
 	{name: "leader hangs and resumes", ifFelt: true, begin: freezeAndResume, draw: func(p *plan, rng *rand.Rand) {
 		drawElection(p, rng)
 		p.right = append(p.right, on(cause.Pause, p.target))
+	}},
+	{name: "election, then a planned transfer", ifFelt: true, begin: hangAndTransfer, draw: drawElection},
+	{name: "followers hang and resume", ifFelt: true, begin: freezeFollowers, draw: func(p *plan, rng *rand.Rand) {
+		drawElection(p, rng)
+		p.endpoints, p.right = []int{p.leader}, []trials.Cause{anywhere(cause.Leader)}
+		for i := range p.members {
+			if i != p.leader {
+				p.right = append(p.right, on(cause.Pause, i))
+			}
+		}
 	}},
 	{name: "leader's machine dies", links: true, begin: powerOff, draw: func(p *plan, rng *rand.Rand) {
 		p.asked, p.askAfter = p.other(rng, p.target), millis(rng, 4000, 6000)

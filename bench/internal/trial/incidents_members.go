@@ -2,6 +2,7 @@ package trial
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"os"
 	"strings"
@@ -88,6 +89,28 @@ func freezeAndResume(ctx context.Context, f *injection) error {
 	d := f.Members[f.target]
 	f.afterDelay(ctx, func() error { return d.Signal(syscall.SIGCONT) })
 	return d.Signal(syscall.SIGSTOP)
+}
+
+// hangAndTransfer makes the old leader lead again once it has resumed.
+func hangAndTransfer(ctx context.Context, f *injection) error {
+	d := f.Members[f.target]
+	f.afterDelay(ctx, func() error {
+		if err := errors.Join(d.Signal(syscall.SIGCONT), probe.Sleep(ctx, time.Second)); err != nil {
+			return err
+		}
+		return f.makeLeader(ctx, f.target)
+	})
+	return d.Signal(syscall.SIGSTOP)
+}
+
+func freezeFollowers(ctx context.Context, f *injection) (err error) {
+	for i, d := range f.Members {
+		if i != f.leader {
+			f.afterDelay(ctx, func() error { return d.Signal(syscall.SIGCONT) })
+			err = errors.Join(err, d.Signal(syscall.SIGSTOP))
+		}
+	}
+	return err
 }
 
 func freezeAndRestart(ctx context.Context, f *injection) error {

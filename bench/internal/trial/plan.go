@@ -254,7 +254,7 @@ func (p plan) causes(longest time.Duration) (right []trials.Cause) {
 		}
 	}
 	// The members and the load share the cores, and nothing else can delay a call to a healthy cluster.
-	if isHealthy(right) && right[0].Mentions == nil && (p.saturating || longest >= slowAbove*2/3) {
+	if isHealthy(right) && len(right) == 1 && right[0].Mentions == nil && (p.saturating || longest >= slowAbove*2/3) {
 		right = append(right, trials.Cause{Name: cause.CPU, Anywhere: true})
 	}
 	return right

@@ -21,7 +21,7 @@ var (
 
 // keywords gives the cause that a sentence names. The first match counts.
 var keywords = []struct{ pattern, cause string }{
-	{"leader changed|had no leader|for a leader", cause.Leader},
+	{"leader changed|had no leader|for a leader|lost contact", cause.Leader},
 	{"runs? etcd", silentMember}, {"background job", cause.Job}, {"flood", cause.Flood}, {"[Ww]atcher", cause.Watchers},
 	{"disk|fsync", cause.Disk}, {"network", cause.Network}, {"pause", cause.Pause},
 	{"CPU|[Ee]xpensive|[Pp]assword|expired lease", cause.CPU}, {"bottleneck|rejects|memory limit", cause.Setting},
@@ -73,11 +73,17 @@ func mentionsAll(c trials.Cause, text string) bool {
 	return !slices.ContainsFunc(c.Mentions, func(part string) bool { return !strings.Contains(text, part) })
 }
 
+// scoreAdvice accepts the right finding, unless a wrong cause follows it.
 func scoreAdvice(causes []trials.Cause, advice tune.Advice) score {
 	finding, _, _ := strings.Cut(advice.Summary, ". ")
-	if advice.Finding != "" && namesFinding(causes, finding) {
+	s := scoreLoadAdvice(causes, advice)
+	if advice.Finding != "" && namesFinding(causes, finding) && (advice.Headline == "" || s != wrong) {
 		return right
 	}
+	return s
+}
+
+func scoreLoadAdvice(causes []trials.Cause, advice tune.Advice) score {
 	a, whole := answer{cause: string(advice.Bottleneck), unsure: advice.Unsure}, oneLine(advice.Text())
 	sentence := cmp.Or(advice.Headline, advice.Summary)
 	if advice.Finding != "" && advice.Headline == "" { // a finding is a fact, but this one is not the cause
@@ -100,7 +106,7 @@ func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 	ok := strings.HasPrefix(status, "OK:")
 	sentence, _, _ := strings.Cut(status, "\n  See ")
 	switch _, advice, advises := strings.Cut(status, "\nAdvice: "); {
-	case !ok && namesFinding(causes, oneLine(sentence)):
+	case !ok && namesFinding(causes, oneLine(sentence)) && (!advises || scoreHeadline(causes, advice) != wrong):
 		return right
 	case ok && p.incident != nil && p.incident.failing:
 		return wrong
@@ -115,6 +121,10 @@ func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 	case ok:
 		return undecided
 	}
+	return scoreHeadline(causes, sentence)
+}
+
+func scoreHeadline(causes []trials.Cause, sentence string) score {
 	sentence = oneLine(sentence)
 	a := answer{unsure: strings.HasPrefix(sentence, "Not sure")}
 	for _, k := range keywords {
@@ -126,7 +136,11 @@ func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 		if c.Setting != "" && strings.Contains(sentence, c.Setting) {
 			return right
 		}
-		return scoreSentence(c, withMembers(causes, a, sentence), sentence)
+		s := scoreSentence(c, withMembers(causes, a, sentence), sentence)
+		if s == right && c.Name == cause.Leader && !mentionsAll(c, sentence) {
+			return wrong
+		}
+		return s
 	})
 }
 

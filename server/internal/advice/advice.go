@@ -67,9 +67,10 @@ type Advice struct {
 	Finding      condition.Kind `json:"finding,omitempty"`       // the kind of the finding with which Summary begins
 	SlowestTrace *calls.Trace   `json:"slowest_trace,omitempty"` // of the interval, if any was exported
 
-	rare             bool   // see diagnosis
-	rule             string // an admission rule to set
-	moveFrom, moveTo string // the leader's client URL, and the ID of a better leader
+	names            map[string]string // of the members, by ID
+	rare             bool              // see diagnosis
+	rule             string            // an admission rule to set
+	moveFrom, moveTo string            // the leader's client URL, and the ID of a better leader
 }
 
 // Member is one member's part of the input.
@@ -133,7 +134,10 @@ func Advise(members []Member, hasLeader bool) Advice {
 			strings.Join(c.unmetered, ", "))
 	}
 	a := d.write()
-	a.Seconds = c.seconds
+	a.Seconds, a.names = c.seconds, map[string]string{}
+	for _, m := range members {
+		a.names[m.ID] = m.Name
+	}
 	return a
 }
 

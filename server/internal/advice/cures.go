@@ -13,7 +13,7 @@ import (
 )
 
 // largest reports the first suspect. Lagging watchers and a slow etcd member go before the load's own CPU time, and
-// before a cause that has ended.
+// before a cause that has ended. Any other cause that still delays calls follows that one.
 func (c *cluster) largest() *diagnosis {
 	if c.resource() == "" {
 		return nil
@@ -21,6 +21,9 @@ func (c *cluster) largest() *diagnosis {
 	d := c.describeFirst(c.suspects)
 	if other := cmp.Or(c.watchers(), c.slowEtcd()); other != nil && (d.age > 0 || c.isOwnLoad(c.suspects[0])) {
 		return other
+	}
+	if i := slices.IndexFunc(c.suspects, suspect.delaysCalls); i > 0 && d.age > 0 {
+		d.cure += " " + c.describe(c.suspects[i]).write().Headline
 	}
 	return d
 }
@@ -31,8 +34,11 @@ func (c *cluster) describeFirst(suspects []suspect) *diagnosis {
 	d := c.describe(first)
 	var shares []string
 	for _, s := range suspects {
-		where := strings.Join(c.describe(s).members, ", ")
-		shares = append(shares, fmt.Sprintf("%s (%s) %s", s.kind, where, percent(s.share)))
+		name := string(s.kind)
+		if members := c.describe(s).members; members != nil {
+			name += " (" + strings.Join(members, ", ") + ")"
+		}
+		shares = append(shares, name+" "+percent(s.share))
 	}
 	d.evidence = slices.Insert(d.evidence, 0,
 		fmt.Sprintf("Share of the waiting, in which slow calls weigh more: %s.", strings.Join(shares, ", ")))

@@ -2,6 +2,8 @@ package advice
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"sluice/internal/calls"
 )
@@ -18,30 +20,40 @@ func (c *cluster) lastChange() (last calls.Election, changed bool) {
 
 func changesLeader(e calls.Election) bool { return e.From != "" && e.From != e.To }
 
-// describeElection explains why calls waited for a leader.
+// describeElection explains why calls waited for a leader. It accuses no member of a change: a leader also steps down
+// if the others fail.
 func (c *cluster) describeElection(s suspect) *diagnosis {
-	called := c.member(s.called.leading()[0])
+	called, leader := c.member(s.called.leading()[0]), c.member(c.leader)
 	own := called.Election
 	if last, changed := c.lastChange(); changed && (own.From == "" || changesLeader(own)) {
 		return c.describeChange(last)
 	}
-	d := &diagnosis{kind: Leader, members: []string{called.Name}, age: max(s.age, 1)} // there is a leader now
-	if own.From == "" {
-		d.fact, d.cure = stating("requests to %s waited for a leader", called.Name), "See its log for the cause."
-	} else {
+	d := &diagnosis{kind: Leader, age: max(s.age, 1)} // there is a leader now
+	switch {
+	case leader.Election.From == leader.Name:
+		d.fact = stating("the leader %s lost contact with a majority for %s",
+			leader.Name, calls.Duration(leader.Election.Seconds))
+		d.cure = checkMembers
+	case own.From == "":
+		d.fact, d.cure = stating("requests to %s waited for a leader", called.Name), checkMembers
+	default:
+		d.members = []string{called.Name}
 		d.fact = stating("%s had no leader for %s", called.Name, calls.Duration(own.Seconds))
-		d.cure = fmt.Sprintf("Check its link to %s, which still leads.", own.To)
+		d.cure = fmt.Sprintf("Check its machine, and its link to %s.", own.To)
 	}
 	return d
 }
 
+const checkMembers = "The members' logs show which of them stopped or were cut off."
+
 func (c *cluster) describeChange(e calls.Election) *diagnosis {
-	d := &diagnosis{kind: Leader, members: []string{e.From}, age: max(e.Age, 1)}
-	d.fact = stating("the leader changed from %s to %s", e.From, e.To)
-	if e.Changes > 1 {
-		d.fact = stating("the leader changed %d times, last from %s to %s", e.Changes, e.From, e.To)
+	d := &diagnosis{kind: Leader, age: max(e.Age, 1)}
+	leaders := strings.Join(slices.Concat(e.Earlier, []string{e.From, e.To}), " to ")
+	d.fact = stating("the leader changed from %s", leaders)
+	if e.Changes > len(e.Earlier)+1 {
+		d.fact = stating("the leader changed %d times, lately from %s", e.Changes, leaders)
 	}
-	d.cure = fmt.Sprintf("Unless that was planned, check the log, the machine and the links of %s.", e.From)
+	d.cure = "Unless that was planned, a leader stopped or lost contact with a majority. " + checkMembers
 	if failed := c.record.Total(calls.Failed).Count; failed > 0 {
 		d.cure = fmt.Sprintf("Failed calls: %.0f. %s", failed, d.cure)
 	}

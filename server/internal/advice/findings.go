@@ -23,8 +23,8 @@ var bottlenecks = map[condition.Kind]Bottleneck{
 
 // WithCapacity returns a with the cluster's findings, which must be sorted.
 //
-// A problem comes first. A cause that still lasts follows it with its command, unless the problem stops the requests.
-// Any other answer becomes evidence. A warning about space comes first only if the load has reached no limit.
+// A problem comes first. An election or a cause that still lasts follows it, unless the problem stops the requests. Any
+// other answer becomes evidence. A warning about space comes first only if no other cause is known.
 func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	found = slices.DeleteFunc(slices.Clone(found), func(f findings.Finding) bool {
 		return f.Level != condition.Bad && bottlenecks[f.Kind] != Capacity
@@ -34,7 +34,7 @@ func (a Advice) WithCapacity(found []findings.Finding) Advice {
 		return a
 	}
 	a.Evidence = slices.Clone(a.Evidence)
-	if found[0].Level == condition.Bad || a.foundNoLimit() {
+	if found[0].Level == condition.Bad || a.foundNoLimit() || a.Bottleneck == Unknown && a.Unsure {
 		a, found = a.after(found[0], found), found[1:]
 	}
 	for _, f := range found {
@@ -53,7 +53,11 @@ func (a Advice) after(first findings.Finding, found []findings.Finding) Advice {
 		kind = Alarm
 	}
 	summary := text.Printable(first.Text)
-	if kind != Leader && kind != Alarm && !a.foundNoLimit() && !a.Unsure && !a.rare && a.Ended == 0 {
+	if kind != Leader && kind != Alarm && !a.foundNoLimit() && !a.Unsure && !a.rare &&
+		(a.Ended == 0 || a.Bottleneck == Leader) {
+		if a.moveTo != "" { // an election is one more risk, and its target may be the member with the problem
+			a.Summary, a.moveTo = a.Headline, ""
+		}
 		// A finding can end with an error's text.
 		a.Finding, a.Summary = first.Kind, strings.TrimSuffix(summary, ".")+". "+a.Summary
 		return a
@@ -61,8 +65,13 @@ func (a Advice) after(first findings.Finding, found []findings.Finding) Advice {
 	if !a.foundNoLimit() && a.Bottleneck != kind {
 		a.Evidence = slices.Insert(a.Evidence, 0, a.Headline)
 	}
-	return Advice{
+	problem := Advice{
 		Bottleneck: cmp.Or(kind, Unknown), Finding: first.Kind, Summary: summary, Evidence: a.Evidence,
 		Seconds: a.Seconds, Culprit: a.Culprit,
 	}
+	if name := a.names[first.Member]; name != "" {
+		// The calls to a member that does not respond are not counted.
+		problem.Members, problem.Unsure = []string{name}, first.Kind == condition.Unreachable
+	}
+	return problem
 }

@@ -41,9 +41,14 @@ func TestAPresentProblemComesBeforeTheLoadsAnswer(t *testing.T) {
 		"other warning":           {idle, list{warning}, Idle, "The load. Cure."},
 		"lost member":             {load(diagnosis{kind: Clients}), list{down}, Unknown, "m3 is down: refused - sluice"},
 		"lost member and a limit": {limit, list{down, down}, Setting, "m3 is down: refused. The load. Cure. - sluice"},
-		"hang after a slow sync":  {load(diagnosis{kind: Disk, age: 11}), list{hang}, Unknown, "A sync hangs. - The load,"},
-		"hang and a few calls":    {load(diagnosis{kind: CPU, rare: true}), list{hang}, Unknown, "A sync hangs. - For a few"},
-		"hang and a doubt":        {load(diagnosis{kind: CPU, unsure: true}), list{hang}, Unknown, "A sync hangs. - Not sure"},
+		"lost leader":             {load(diagnosis{kind: Leader, age: 5}), list{down}, Leader, "m3 is down: refused. The load, most"},
+		"lost member and a distant leader": {
+			load(diagnosis{kind: Network, moveTo: "b2"}), list{down}, Network, "m3 is down: refused. The load. - sluice",
+		},
+		"little space and a riddle": {load(diagnosis{kind: Unknown, unsure: true}), list{quota}, Capacity, "Nearly full."},
+		"hang after a slow sync":    {load(diagnosis{kind: Disk, age: 11}), list{hang}, Unknown, "A sync hangs. - The load,"},
+		"hang and a few calls":      {load(diagnosis{kind: CPU, rare: true}), list{hang}, Unknown, "A sync hangs. - For a few"},
+		"hang and a doubt":          {load(diagnosis{kind: CPU, unsure: true}), list{hang}, Unknown, "A sync hangs. - Not sure"},
 	} {
 		a := c.before.WithCapacity(c.found).WithCommand(nil)
 		got := strings.Join(strings.Fields(a.Text()), " ")
@@ -74,5 +79,15 @@ func TestHeadlineIsTheWholeSentenceThatNamesTheCause(t *testing.T) {
 		if got := Headline(c.advice); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestMemberThatDoesNotRespondIsListed(t *testing.T) {
+	members := healthy()
+	members[0].ID, members[1].ID, members[2].ID, members[1].Meters = "a1", "b2", "c3", nil
+	silent := findings.Finding{Level: condition.Bad, Kind: condition.Unreachable, Member: "b2", Text: "Silent."}
+	a := Advise(members, true).WithCapacity([]findings.Finding{silent})
+	if a.Bottleneck != Unknown || !a.Unsure || strings.Join(a.Members, " ") != "m2" {
+		t.Errorf("got %+v", a)
 	}
 }

@@ -59,6 +59,9 @@ type suspect struct {
 	verdicts, where, called tally
 }
 
+// delaysCalls reports whether a cause lasts, and has made more than a few calls slow.
+func (s suspect) delaysCalls() bool { return s.age <= endedAfter && s.slow.Seconds >= slowSecondsMin }
+
 // resource returns the largest cause other than a limit, or "" if none matters.
 func (c *cluster) resource() Bottleneck {
 	if len(c.suspects) == 0 {
@@ -109,8 +112,8 @@ func (m Member) recentCalls() calls.Record {
 
 func (c *cluster) causeOf(l loss) Bottleneck {
 	kind := Bottleneck(cause.OfVerdict(l.verdict, l.where))
-	if kind == Pause && c.meters(l.where).crowdedOut() {
-		return CPU // other programs leave that member so little time that its ticks stop
+	if kind == Pause && c.meters(l.where).starvedWhilePaused() {
+		return CPU
 	}
 	return kind
 }
@@ -133,7 +136,9 @@ func (c *cluster) sumByCause(losses []loss) (ranked []suspect) {
 		ranked[i].share = s.weight / total
 	}
 	slices.SortStableFunc(ranked, func(a, b suspect) int { return cmp.Compare(b.weight, a.weight) })
-	return slices.DeleteFunc(ranked, func(s suspect) bool { return s.share < min(rankedShareMin, ranked[0].share) })
+	return slices.DeleteFunc(ranked, func(s suspect) bool {
+		return s.share < min(rankedShareMin, ranked[0].share) && !s.delaysCalls()
+	})
 }
 
 // sumUp adds losses with one cause. Its age covers the newest quarter of their weight. If slow calls have most of the

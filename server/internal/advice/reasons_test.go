@@ -56,6 +56,7 @@ func crowded(m []Member) { m[0].Meters.CPU.RunQueue = 80 * time.Second }
 func TestCureForCPUTimeNeedsItsMeasurement(t *testing.T) {
 	busyCPU, ended := surveys(tally{"cpu m1": 20}), func(m []Member) { m[0].Meters.Ages = tally{"cpu m1": 20} }
 	etcd := func(m []Member) { m[1].Meters, m[1].Etcd, m[1].Ack = nil, true, 0.3 }
+	stopped := func(m []Member) { m[0].Meters.Paused = Timing{1, 4} }
 	traced := []change{set(samplingRate, "1000000"), ownLoad, func(m []Member) { m[0].Tracing = true }}
 	checkReasons(t, []adviceCase{
 		{"one large deletion", []change{surveys(tally{"apply m1": 20}), works(0.3, 1)}, "cpu", "Expensive Txn"},
@@ -75,7 +76,10 @@ func TestCureForCPUTimeNeedsItsMeasurement(t *testing.T) {
 		{"ended stall beside a slow etcd", []change{light, judged("fsync", "m1", 20), etcd}, "unknown", "runs etcd"},
 		{"tracing beside logins", append(traced, serves(0, 50_000, tally{"password m1": 500})), "cpu", "tokens"},
 		{"a sampling rate without an exporter", []change{traced[0], busyCPU}, "cpu", "!Tracing"},
-		{"starvation that stops the ticks", []change{surveys(tally{"follower m1": 20}), crowded}, "cpu", ""},
+		{"starvation that stops the ticks", []change{surveys(tally{"follower m1": 20}), crowded, stopped}, "cpu", ""},
+		{"stop on a busy machine", []change{surveys(tally{"follower m1": 20}), stopped, func(m []Member) {
+			m[0].Meters.CPU.Used, m[0].Meters.CPU.RunQueue = 100*time.Millisecond, 5*time.Second
+		}}, "pause", ""},
 	})
 }
 
@@ -138,6 +142,14 @@ func TestElectionIsDescribedByTheMembersThatSawIt(t *testing.T) {
 		{"new leader without meters", []change{light, waited, knows(0, change2), func(m []Member) {
 			m[0].Leader, m[1].Leader, m[1].Meters = false, true, nil
 		}}, "leader", "!Not sure"},
+		{"transfer after an election", []change{light, waited, knows(0, calls.Election{
+			From: "m3", To: "m1", Changes: 2, Earlier: []string{"m2"},
+		})}, "leader", "changed from m2 to m3 to m1"},
+		{"quorum that has returned", []change{light, waited, knows(0, calls.Election{From: "m1", To: "m1", Seconds: 4})},
+			"leader", "The leader m1 lost contact with a majority for 4 s"},
+		{"smaller cause that lasts", []change{light, waited, knows(0, change2), judged("network", "m2", 0), func(m []Member) {
+			m[0].Calls.Groups[0].Seconds = 400
+		}}, "leader", "cut off. The network between the leader m1 and its peers is the limit."},
 		{"quick failures during a transfer", []change{light, failed(11), knows(0, change2)}, "leader", ""},
 		{"failures long after it", []change{light, failed(2), knows(0, change2)}, "unknown", "unknown reason"},
 		{"failures without one", []change{light, failed(0)}, "unknown", "unknown reason"},

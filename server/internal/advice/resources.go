@@ -32,6 +32,13 @@ func (m *Meters) cpuUsed() float64 {
 // crowdedOut reports whether a member waits for a CPU far longer than it runs.
 func (m *Meters) crowdedOut() bool { return m.CPU.RunQueue > 15*m.CPU.Used || m.Crowded > 1.5 }
 
+// starvedWhilePaused reports whether other programs have left a member so little time that its ticks stopped. A process
+// that is really stopped does not wait for a CPU meanwhile.
+func (m *Meters) starvedWhilePaused() bool {
+	share, _ := m.CPU.Starved()
+	return m.crowdedOut() && share >= 1-ratio(m.Paused.Seconds, m.Seconds)/4
+}
+
 // busiestStage considers the stages that only compute.
 func (m *Meters) busiestStage() string {
 	busiest := "apply"
