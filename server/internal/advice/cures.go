@@ -133,7 +133,11 @@ func (c *cluster) describeDisk(d *diagnosis, s suspect, m Member) {
 	var syncs []string
 	fast := 0
 	for _, other := range c.members {
-		syncs = append(syncs, other.Name+" "+duration(other.Meters.sync()))
+		took := duration(other.Meters.sync())
+		if other.Meters.sync() == 0 {
+			took = "unknown"
+		}
+		syncs = append(syncs, other.Name+" "+took)
 		if !other.Learner && slowerRatio*other.Meters.sync() < m.Meters.sync() {
 			fast++
 		}

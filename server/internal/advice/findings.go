@@ -21,13 +21,16 @@ var bottlenecks = map[condition.Kind]Bottleneck{
 	condition.NoLeader: Leader, condition.Alarm: Alarm, condition.Quota: Capacity, condition.Volume: Capacity,
 }
 
+// warnings lists the findings that can stop some clients without any sign in the members' records.
+var warnings = []condition.Kind{condition.Quota, condition.Volume, condition.Behind, condition.Link}
+
 // WithCapacity returns a with the cluster's findings, which must be sorted.
 //
 // A problem comes first. An election or a cause that still lasts follows it, unless the problem stops the requests. Any
-// other answer becomes evidence. A warning about space comes first only if no other cause is known.
+// other answer becomes evidence. One of the warnings comes first only if no other cause is known.
 func (a Advice) WithCapacity(found []findings.Finding) Advice {
 	found = slices.DeleteFunc(slices.Clone(found), func(f findings.Finding) bool {
-		return f.Level != condition.Bad && bottlenecks[f.Kind] != Capacity
+		return f.Level != condition.Bad && !slices.Contains(warnings, f.Kind)
 	})
 	found = slices.CompactFunc(found, func(f, g findings.Finding) bool { return f.Kind == g.Kind })
 	if len(found) == 0 {

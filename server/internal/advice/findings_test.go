@@ -38,6 +38,7 @@ func TestAPresentProblemComesBeforeTheLoadsAnswer(t *testing.T) {
 		"no leader":               {load(diagnosis{kind: Leader}), list{leaderless, alarm}, Leader, "No leader. - NOSPACE"},
 		"little space":            {idle, list{quota}, Capacity, "Nearly full. - sluice status"},
 		"little space and a disk": {disk, list{quota}, Disk, "The load. Cure. - Nearly full."},
+		"member that is behind":   {idle, list{finding(condition.Warn, condition.Behind, "Behind.")}, Unknown, "Behind."},
 		"other warning":           {idle, list{warning}, Idle, "The load. Cure."},
 		"lost member":             {load(diagnosis{kind: Clients}), list{down}, Unknown, "m3 is down: refused - sluice"},
 		"lost member and a limit": {limit, list{down, down}, Setting, "m3 is down: refused. The load. Cure. - sluice"},

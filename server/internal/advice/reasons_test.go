@@ -150,6 +150,9 @@ func TestElectionIsDescribedByTheMembersThatSawIt(t *testing.T) {
 		{"smaller cause that lasts", []change{light, waited, knows(0, change2), judged("network", "m2", 0), func(m []Member) {
 			m[0].Calls.Groups[0].Seconds = 400
 		}}, "leader", "cut off. The network between the leader m1 and its peers is the limit."},
+		{"election that delayed one call", []change{light, waited, knows(0, change2), func(m []Member) {
+			m[0].Calls.Groups[0].Seconds = 0.6
+		}}, "leader", "!Act only"},
 		{"quick failures during a transfer", []change{light, failed(11), knows(0, change2)}, "leader", ""},
 		{"failures long after it", []change{light, failed(2), knows(0, change2)}, "unknown", "unknown reason"},
 		{"failures without one", []change{light, failed(0)}, "unknown", "unknown reason"},

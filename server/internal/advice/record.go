@@ -43,6 +43,8 @@ func (c *cluster) remainder() *diagnosis {
 	failed := c.record.Total(calls.Failed)
 	election, changed := c.lastChange()
 	switch suspects := c.sumByCause(losses); {
+	case len(suspects) > 0 && suspects[0].kind == Leader: // few calls may have shown it, but all had to wait
+		d = c.describeFirst(suspects)
 	case len(suspects) > 0:
 		d = c.describeFirst(suspects)
 		d.rare = suspects[0].slow.Seconds < slowSecondsMin
