@@ -28,7 +28,8 @@ func TestRecordDescribesOnlyItsInterval(t *testing.T) {
 	r.Reads.Add(0)
 	r.Add(Label{Outcome: Refused}, 35*second, 35*second)
 	got := r.Read(40*second, time.Second).Since(earlier)
-	const want = "Calls in the last 30 s: 3; 2 were slow (up to 4 s, mostly fsync on m1, most recently 8 s ago); " +
+	const want = "Calls in the last 30 s: 3; 2 were slow (up to 4 s without transfer, mostly fsync on m1, " +
+		"most recently 8 s ago); " +
 		"1 was refused (most recently 5 s ago)."
 	if got.String() != want || got.Total(Slow).Bursts != 2 {
 		t.Errorf("got %q in %v bursts", got, got.Total(Slow).Bursts)

@@ -147,7 +147,7 @@ func (r Record) String() string {
 	if g := r.Total(Judged); g.Count > 0 {
 		mostly = "mostly " + strings.TrimSuffix(g.Name+" on "+g.Where, " on ") + ", "
 	}
-	add(slow, "%s slow (up to %s, %s", were(slow.Count), Duration(slow.Longest()), mostly)
+	add(slow, "%s slow (up to %s without transfer, %s", were(slow.Count), Duration(slow.Longest()), mostly)
 	add(refused, "%s refused (", were(refused.Count))
 	add(failed, "%.0f failed (mostly %s, ", failed.Count, failed.Name)
 	add(paused, "some may have waited while %s was paused (up to %s, ", paused.Where, Duration(paused.Longest()))

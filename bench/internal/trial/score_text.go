@@ -110,6 +110,8 @@ func (p plan) scoreStatus(causes []trials.Cause, status string) score {
 		return right
 	case ok && p.incident != nil && p.incident.failing:
 		return wrong
+	case isHealthy(causes) && causes[0].Mentions != nil && advises && scoreHeadline(causes, advice) == wrong:
+		return wrong // it draws attention from the client's link
 	case isHealthy(causes) && ok && mentionsAll(causes[0], oneLine(status)):
 		return right
 	case isHealthy(causes):

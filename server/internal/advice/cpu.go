@@ -31,7 +31,7 @@ func (c *cluster) useOf(s suspect) cpuUse {
 		return anyWork
 	case s.verdicts[tracing.VerdictPassword] >= max(significant*s.weight, working):
 		return hashing
-	case expensive && heavy && (w.Age <= endedAfter || s.age > endedAfter || s.slow.Seconds >= slowSecondsMin):
+	case expensive && heavy:
 		return expensiveCalls
 	}
 	return anyWork
@@ -71,6 +71,9 @@ func (c *cluster) describeCPU(d *diagnosis, s suspect, m Member) {
 		d.fact = stating("the most time %s to the step %s on %s, but no call is expensive", verb{"goes", "went"},
 			verdict, m.Name)
 		d.unsure = true
+	case !m.Meters.crowdedOut() && c.inFlight() < queueMin && s.slow.Seconds < slowSecondsMin:
+		d.doubts("the load is light, and short waits for a CPU occur on any machine")
+		d.cure = checkClients
 	default:
 		d.cure = "Add cores, or move other work off the machine."
 	}

@@ -104,7 +104,9 @@ func (c *cluster) describeStep(d *diagnosis, s suspect, m Member) {
 		d.fact = stating("the most time %s to the step %s on %s, for an unknown reason", verb{"goes", "went"}, step, m.Name)
 		d.unsure, d.cure = true, "See docs/slow.md#slow-requests."
 		if step == "reply" {
-			d.cure = "That step includes the transfer of a RangeStream: check the clients and their network."
+			d.fact = stating("the most time %s to the responses of %s, which include the transfer of a RangeStream",
+				verb{"goes", "went"}, m.Name)
+			d.cure = "Check the clients and their network."
 		}
 		c.noteWork(d)
 	}

@@ -54,7 +54,7 @@ func works(seconds, age float64) change {
 func crowded(m []Member) { m[0].Meters.CPU.RunQueue = 80 * time.Second }
 
 func TestCureForCPUTimeNeedsItsMeasurement(t *testing.T) {
-	busyCPU, ended := surveys(tally{"cpu m1": 20}), func(m []Member) { m[0].Meters.Ages = tally{"cpu m1": 20} }
+	busyCPU := surveys(tally{"cpu m1": 20})
 	etcd := func(m []Member) { m[1].Meters, m[1].Etcd, m[1].Ack = nil, true, 0.3 }
 	stopped := func(m []Member) { m[0].Meters.Paused = Timing{1, 4} }
 	traced := []change{set(samplingRate, "1000000"), ownLoad, func(m []Member) { m[0].Tracing = true }}
@@ -65,10 +65,9 @@ func TestCureForCPUTimeNeedsItsMeasurement(t *testing.T) {
 		{"calls that other programs slow down", []change{busyCPU, works(5, 1), crowded}, "cpu", "move other work"},
 		{"calls that a quota slows down", []change{surveys(tally{"throttled m1": 20}), works(5, 1)}, "cpu", "CPU limit"},
 		{"present expensive calls", []change{busyCPU, works(5, 1)}, "cpu", "Expensive Txn"},
-		{"earlier expensive calls", []change{busyCPU, works(5, 20)}, "cpu", "CPU time on m1 is"},
-		{"both have ended", []change{busyCPU, works(5, 20), ended}, "cpu", "Expensive Txn"},
-		{"earlier calls that made others slow", []change{light, judged("cpu", "m1", 0), works(5, 20)},
-			"cpu", "Expensive Txn"},
+		{"earlier expensive calls", []change{busyCPU, works(5, 20)}, "cpu", "were the limit, most recently 20 s ago"},
+		{"light load", []change{busyCPU}, "cpu", "!Add cores"},
+		{"light load with slow calls", []change{light, judged("cpu", "m1", 0)}, "cpu", "Add cores"},
 		{"calls before the interval", []change{surveys(tally{"apply m1": 20}), works(5, 70)}, "cpu", "!Txn"},
 		{"stage that is busy waiting for a core", []change{busyCPU, crowded, busy("apply", 0.9)}, "cpu", "Add cores"},
 		{"other programs beside a slow etcd", []change{busyCPU, crowded, etcd}, "cpu", ""},
@@ -98,7 +97,7 @@ func TestOnlyACauseThatMattersIsNamed(t *testing.T) {
 		{"removed member", []change{surveys(tally{"fsync unknown": 20})}, "clients", ""},
 		{"survey without a sample", []change{slowDisks, func(m []Member) { m[0].Calls = &calls.Record{} }},
 			"clients", "!faster or dedicated"},
-		{"step without a cause", []change{surveys(tally{"reply m1": 20})}, "unknown", "the step reply on m1"},
+		{"step without a cause", []change{surveys(tally{"commit m1": 20})}, "unknown", "the step commit on m1"},
 	})
 }
 
