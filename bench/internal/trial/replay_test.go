@@ -1,0 +1,54 @@
+package trial
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+	"testing"
+
+	"sluice/internal/testkit"
+	"sluice/internal/testkit/trials"
+	"sluice/server/web/pipeline"
+)
+
+// With -v, it prints the answers that are not right.
+func TestAdviceIsRightOrDoubtfulInTheRecordedTrials(t *testing.T) {
+	recorded, counts := trials.Recorded(t), map[score]float64{}
+	for _, trial := range recorded {
+		var report pipeline.Report
+		testkit.Check(t, json.Unmarshal(trial.Report, &report))
+		advice := report.Advise(pipeline.Report{})
+		s := scoreAdvice(trial.Causes, advice)
+		counts[s]++
+		if s != right {
+			t.Logf("%s %d: %s\n%s", s, trial.Seed, trial.Plan, advice.Text())
+		}
+	}
+	t.Log(counts)
+	if n := float64(len(recorded)); counts[right] < rightMin*n || counts[wrong] > wrongMax*n {
+		t.Errorf("of %.0f answers: %v", n, counts)
+	}
+}
+
+func TestEverySituationIsRecorded(t *testing.T) {
+	recorded, situations := trials.Recorded(t), slices.Clone(faults)
+	for _, i := range incidents {
+		situations = append(situations, i.name)
+	}
+	for _, s := range situations {
+		if !slices.ContainsFunc(recorded, func(r trials.Trial) bool { return strings.Contains(r.Plan, string(s)+" ") }) {
+			t.Errorf("record a trial of %q", s)
+		}
+	}
+}
+
+func TestRecordedTrialsNameNoDirectory(t *testing.T) {
+	for _, trial := range trials.Recorded(t) {
+		for _, root := range []string{"/dev/", "/tmp/", "/home/", "/root/", "/run/"} {
+			if bytes.Contains(trial.Report, []byte(root)) {
+				t.Errorf("trial %d has a path below %s", trial.Seed, root)
+			}
+		}
+	}
+}
