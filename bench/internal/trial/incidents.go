@@ -166,7 +166,7 @@ var resources = []incident{
 		prepare: writeKeys, begin: renewOnce, draw: func(p *plan, rng *rand.Rand) {
 			p.useThreeMembers(rng)
 			p.size, p.every, p.askAfter = 100_000, lightEvery, bigLeaseTTL*time.Second+millis(rng, 2000, 4000)
-			p.right = []trials.Cause{{Name: cause.CPU, Anywhere: true, Mentions: []string{"lease"}}}
+			p.right = []trials.Cause{{Name: cause.CPU, Anywhere: true, Mentions: []string{"keys of an expired lease"}}}
 		}},
 }
 

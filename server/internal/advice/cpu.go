@@ -24,8 +24,9 @@ func (c *cluster) useOf(s suspect) cpuUse {
 	m, working := c.meters(s.where.leading()[0]), s.verdicts["read"]+s.verdicts["apply"]
 	worker, expensive := c.heaviestWork()
 	w := worker.Work
-	// Occasional lists beside another load explain nothing.
-	heavy := w.Seconds >= coreShareMin*max(w.First-w.Age, endedAfter) || 2*working >= s.weight
+	// Occasional lists beside another load explain nothing, unless one takes about as long as the slow calls waited.
+	heavy := w.Seconds >= coreShareMin*max(w.First-w.Age, endedAfter) || 2*working >= s.weight ||
+		s.slow.Count > 0 && 2*w.Seconds >= w.Count*s.slow.Longest()
 	switch {
 	case m.crowdedOut() || s.verdicts.leading()[0] == tracing.VerdictThrottled:
 		return anyWork
