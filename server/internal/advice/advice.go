@@ -67,11 +67,13 @@ type Advice struct {
 	Finding      condition.Kind `json:"finding,omitempty"`       // the kind of the finding with which Summary begins
 	SlowestTrace *calls.Trace   `json:"slowest_trace,omitempty"` // of the interval, if any was exported
 
-	names            map[string]string // of the members, by ID
-	rare             bool              // see diagnosis
-	rule             string            // an admission rule to set
-	moveFrom, moveTo string            // the leader's client URL, and the ID of a better leader
+	named            []namedMember // for the findings, which have only IDs
+	rare             bool          // see diagnosis
+	rule             string        // an admission rule to set
+	moveFrom, moveTo string        // the leader's client URL, and the ID of a better leader
 }
+
+type namedMember struct{ id, name string }
 
 // Member is one member's part of the input.
 type Member struct {
@@ -134,9 +136,9 @@ func Advise(members []Member, hasLeader bool) Advice {
 			strings.Join(c.unmetered, ", "))
 	}
 	a := d.write()
-	a.Seconds, a.names = c.seconds, map[string]string{}
+	a.Seconds = c.seconds
 	for _, m := range members {
-		a.names[m.ID] = m.Name
+		a.named = append(a.named, namedMember{m.ID, m.Name})
 	}
 	return a
 }

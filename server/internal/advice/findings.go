@@ -72,9 +72,9 @@ func (a Advice) after(first findings.Finding, found []findings.Finding) Advice {
 		Bottleneck: cmp.Or(kind, Unknown), Finding: first.Kind, Summary: summary, Evidence: a.Evidence,
 		Seconds: a.Seconds, Culprit: a.Culprit,
 	}
-	if name := a.names[first.Member]; name != "" {
+	if i := slices.IndexFunc(a.named, func(m namedMember) bool { return m.id == first.Member }); i >= 0 {
 		// The calls to a member that does not respond are not counted.
-		problem.Members, problem.Unsure = []string{name}, first.Kind == condition.Unreachable
+		problem.Members, problem.Unsure = []string{a.named[i].name}, first.Kind == condition.Unreachable
 	}
 	return problem
 }
