@@ -12,8 +12,12 @@ import (
 	"sluice/stages/replicate"
 )
 
-// cutOffElections exceeds the time for which a follower remembers a dead leader.
-const cutOffElections = 3
+const (
+	// cutOffElections exceeds the time for which a follower remembers a dead leader.
+	cutOffElections = 3
+	// cutOffMin is the time to dial again after a brief fault, which a short election timeout does not reduce.
+	cutOffMin = 3 * time.Second
+)
 
 var (
 	errCutOff      = errors.New("the member cannot dial its leader, so it cannot renew leases")
@@ -73,7 +77,7 @@ func (s *Service) check() {
 	if s.Undialled() {
 		s.grace.Add(-int64(s.env.Heartbeat))
 	} else if led {
-		s.grace.Store(int64(cutOffElections * s.env.Election))
+		s.grace.Store(int64(max(cutOffElections*s.env.Election, cutOffMin)))
 	}
 	_, last := s.raft.Log()
 	// A learner has no election timeout, so it remembers a dead leader until there is another.

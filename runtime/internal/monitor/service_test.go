@@ -26,7 +26,8 @@ func (f *follower) Heard() bool { return !f.silent }
 
 func TestServiceFailsOnlyForLastingFaults(t *testing.T) {
 	f, up := &follower{}, time.Now()
-	s := NewService(worker.Env{ID: 1, Heartbeat: 1, Election: 10, RequestTimeout: 70}, f, f)
+	env := worker.Env{ID: 1, Heartbeat: 100 * time.Millisecond, Election: time.Second, RequestTimeout: 7 * time.Second}
+	s := NewService(env, f, f)
 	for _, step := range []struct {
 		name                string
 		state               follower
@@ -53,6 +54,25 @@ func TestServiceFailsOnlyForLastingFaults(t *testing.T) {
 		}
 		if (s.CutOff() != nil) != step.cutOff || (s.Uncommitted() != nil) != step.uncommitted {
 			t.Errorf("%s: got %v and %v", step.name, s.CutOff(), s.Uncommitted())
+		}
+	}
+}
+
+func TestShortElectionTimeoutLeavesTimeToDialTheLeaderAgain(t *testing.T) {
+	for election, grace := range map[time.Duration]time.Duration{
+		100 * time.Millisecond: 3 * time.Second, 270 * time.Millisecond: 3 * time.Second, 2 * time.Second: 6 * time.Second,
+	} {
+		f := &follower{leader: 2, dialled: time.Now()}
+		env := worker.Env{ID: 1, Heartbeat: 10 * time.Millisecond, Election: election}
+		s := NewService(env, f, f)
+		s.check()
+		f.dialled = time.Time{}
+		var undialled time.Duration
+		for ; s.CutOff() == nil && undialled < time.Minute; undialled += env.Heartbeat {
+			s.check()
+		}
+		if undialled != grace {
+			t.Errorf("with an election timeout of %v, it is cut off after %v, want %v", election, undialled, grace)
 		}
 	}
 }
