@@ -15,6 +15,7 @@ import (
 // The advice and the status are read as a person reads them, which also works for older versions.
 var (
 	memberName  = regexp.MustCompile(`\bm\d\b`)
+	closeCauses = regexp.MustCompile(`(\S+) \(\d+%\) and (\S+) \(\d+%\) cost about as much`)
 	conclusions = regexp.MustCompile(`(?ms)^(OK|WARNING|PROBLEM):.*`)
 	trouble     = regexp.MustCompile(`\d (was|were) (slow|refused)|\d failed|was paused`)
 )
@@ -47,6 +48,10 @@ func namesFinding(causes []trials.Cause, text string) bool {
 	})
 }
 
+func isAmong(causes []trials.Cause, name string) bool {
+	return slices.ContainsFunc(causes, func(c trials.Cause) bool { return c.Name == name })
+}
+
 // withMembers adds the members that a text names first. Doubt between two real causes is no doubt.
 func withMembers(causes []trials.Cause, a answer, text string) answer {
 	names := append(memberName.FindAllString(text, 2), "", "")
@@ -54,7 +59,7 @@ func withMembers(causes []trials.Cause, a answer, text string) answer {
 	if a.cause == cause.Network {
 		a.otherEnd = names[1]
 	}
-	if len(causes) > 1 && strings.Contains(text, causes[0].Name) && strings.Contains(text, causes[1].Name) {
+	if tie := closeCauses.FindStringSubmatch(text); tie != nil && isAmong(causes, tie[1]) && isAmong(causes, tie[2]) {
 		a.unsure = false
 	}
 	return a
