@@ -7,6 +7,9 @@
 // name only a step, it says so and offers no cure. Beside a slow, refused or failed call, the answer is never "clients"
 // or "idle".
 //
+// The sum has two exceptions. The pause of a member that other programs have starved counts as CPU time, and the CPU
+// time of a full load is left out of the comparison with a fault.
+//
 // Each rule returns a diagnosis, and only diagnosis.write makes sentences of it. The tests replay recorded trials; see
 // package internal/testkit/trials before you change a rule.
 //
@@ -25,6 +28,7 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/cause"
 	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 // Bottleneck is the kind of limit that a cluster has reached.
@@ -113,7 +117,7 @@ func Advise(members []Member, hasLeader bool) Advice {
 	c.rank()
 	d := c.judge(hasLeader)
 	if (d.kind == Idle || d.kind == Clients) && len(c.unmetered) > 0 {
-		d.doubts("calls to %s are not counted", and(c.unmetered))
+		d.doubts("calls to %s are not counted", text.List(c.unmetered))
 	}
 	if c.ownLoad > 0 {
 		d.note("Not compared: %s of the waiting was for CPU time, as under any full load.", percent(c.ownLoad))

@@ -47,10 +47,10 @@ func (c *cluster) describeCPU(d *diagnosis, s suspect, m Member) {
 	worker := c.noteWork(d)
 	share, _ := m.Meters.CPU.Starved()
 	state, verdict, stage := "ready to run but waiting for a CPU", s.verdicts.leading()[0], m.Meters.busiestStage()
-	d.fact = stating("CPU time on %s %s the limit", and(d.members), is)
+	d.fact = stating("CPU time on %s %s the limit", text.List(d.members), is)
 	switch use := c.useOf(s); {
 	case use == hashing:
-		d.fact = stating("password hashing on %s %s the limit", and(d.members), is)
+		d.fact = stating("password hashing on %s %s the limit", text.List(d.members), is)
 		d.cure = "Let the clients reuse their tokens, or add cores."
 	case use == expensiveCalls && worker.Work.Method == calls.Expiry:
 		d.setAge(worker.Work.Age, s.slow.Longest())

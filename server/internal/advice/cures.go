@@ -77,7 +77,7 @@ func (c *cluster) describe(s suspect) *diagnosis {
 		d.cure = spreadWatchers
 	case Job:
 		d.fact = stating("a background job (%s) %s the disk of %s busy",
-			s.verdicts.leading()[0], verb{"keeps", "kept"}, and(d.members))
+			s.verdicts.leading()[0], verb{"keeps", "kept"}, text.List(d.members))
 		d.cure = "Run it at a quieter time or with a longer timeout, or give the WAL its own disk with --wal-dir."
 	case Pause:
 		d.fact = stating("requests %s while %s %s paused", wait, m.Name, is)
@@ -114,7 +114,8 @@ func (c *cluster) describeStep(d *diagnosis, s suspect, m Member) {
 }
 
 func (c *cluster) describeDisk(d *diagnosis, s suspect, m Member) {
-	if behind := m.Meters.Gates[gates.SealedBuffers].Closed; behind > 0 && m.Meters.sync() < feltSeconds {
+	behind := m.Meters.Gates[gates.SealedBuffers].Closed
+	if m.Meters.databaseBehind() > significant*m.Meters.diskBusy() && m.Meters.sync() < feltSeconds {
 		d.fact = stating("the disk of the database of %s %s the limit", m.Name, is)
 		d.cure = "Use a faster or dedicated disk."
 		d.note("The apply stage on %s has waited %s for the database writer. A WAL sync takes only %s.",
@@ -123,7 +124,7 @@ func (c *cluster) describeDisk(d *diagnosis, s suspect, m Member) {
 	}
 	disks, be, cure := "disk of "+m.Name, is, "a faster or dedicated disk."
 	if len(d.members) > 1 {
-		disks, be, cure = "disks of "+and(d.members), are, "faster or dedicated disks."
+		disks, be, cure = "disks of "+text.List(d.members), are, "faster or dedicated disks."
 	}
 	if longest := s.slow.Longest(); longest > 20*m.Meters.sync() && (s.slow.Bursts > 1 || d.age > 0) {
 		times := cmp.Or(map[float64]string{1: "once", 2: "twice"}[s.slow.Bursts], fmt.Sprintf("%.0f times", s.slow.Bursts))
@@ -169,7 +170,7 @@ func (c *cluster) describeNetwork(d *diagnosis, s suspect) {
 	case quorum < significant*trip && !slices.Contains(called, leader.Name):
 		// The leader has a quorum nearby. In its place, a distant member would make the same trip for its own quorum.
 		d.members = append(called, leader.Name)
-		d.fact = stating("the network from %s to the leader %s %s the limit", and(called), leader.Name, is)
+		d.fact = stating("the network from %s to the leader %s %s the limit", text.List(called), leader.Name, is)
 		d.cure = "Send the clients to a member near the leader."
 	case d.age > 0 && c.quorumAck() < quorum/2:
 		d.cure = "It is faster now."
@@ -190,12 +191,14 @@ func describeFlood(d *diagnosis, m Member) {
 		if m.Host != "" {
 			d.note("Most of them come from %s.", text.Printable(m.Host))
 		}
-		d.fact = stating("a flood of writes to %s %s down other connections", and(d.members), verb{"slows", "slowed"})
+		d.fact = stating("a flood of writes to %s %s down other connections",
+			text.List(d.members), verb{"slows", "slowed"})
 		d.cure = "Find its keys with sluice usage, and limit them with sluice tune --cluster --set-rule prefix=KEY:" +
 			limit + "."
 		return
 	}
-	d.fact = stating("the user %s %s %s with writes", text.Printable(m.User), verb{"floods", "flooded"}, and(d.members))
+	d.fact = stating("the user %s %s %s with writes",
+		text.Printable(m.User), verb{"floods", "flooded"}, text.List(d.members))
 	d.cure = "A rate limit would protect the other clients, by rejecting most of these writes."
 	if d.age == 0 { // afterwards, the rate is no longer known
 		d.rule = "user=" + strconv.Quote(m.User) + ":" + limit

@@ -216,9 +216,6 @@ func (c *cluster) surveyed(m Member) []loss {
 	losses := []loss{{
 		verdict: "follower", where: m.Name, called: m.Name, seconds: unseen(m.Meters),
 		age: m.Meters.Calls.Total(calls.Paused).Age,
-	}, { // members up to 0.8.0 give these waits no verdict of their own
-		verdict: "consensus", called: m.Name, age: m.Meters.Calls.Total(calls.Slow).Age,
-		seconds: m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait,
 	}}
 	blame := m.Meters.Blame
 	var sampled float64
@@ -228,14 +225,21 @@ func (c *cluster) surveyed(m Member) []loss {
 	if m.Calls == nil && sampled == 0 {
 		blame, sampled = c.estimate(m), m.Meters.Requests().Seconds
 	}
+	leaderless := m.Meters.Gates["no-leader"].Wait + m.Meters.Gates["leader-change"].Wait
 	for _, key := range slices.Sorted(maps.Keys(blame)) {
 		verdict, where, _ := strings.Cut(key, " ")
+		seconds := blame[key] * ratio(m.Meters.Requests().Seconds, sampled)
 		losses = append(losses, loss{
-			verdict: verdict, where: where, called: m.Name, age: m.Meters.Ages[key],
-			seconds: blame[key] * ratio(m.Meters.Requests().Seconds, sampled),
+			verdict: verdict, where: where, called: m.Name, age: m.Meters.Ages[key], seconds: seconds,
 		})
+		if cause.OfVerdict(verdict, where) == cause.Leader {
+			leaderless -= seconds
+		}
 	}
-	return losses
+	// The sample can miss waits for a leader, and members up to 0.8.0 give them no verdict of their own.
+	return append(losses, loss{
+		verdict: "consensus", called: m.Name, age: m.Meters.Calls.Total(calls.Slow).Age, seconds: max(leaderless, 0),
+	})
 }
 
 // estimate stands in for the survey of a member before 0.7.0, which reports only mean times.

@@ -52,6 +52,12 @@ func rankingCases() []adviceCase {
 		}}, "clients", ""},
 		{"two causes", []change{serves(0, 500, tally{"fsync m1": 10, "network m2": 9})},
 			"disk", "Not sure: disk (53%) and network (47%) cost about as much"},
+		{"one wait for a leader, seen by its gate and by its verdict", []change{
+			serves(0, 500, tally{"fsync m1": 30, "consensus": 15}), hold("no-leader", 1.0/3),
+		}, "disk", "disk (m1) 67%, leader 33%"},
+		{"a busy WAL beside a brief wait for the database", []change{
+			syncs(0, 0.004), serves(0, 500, tally{"fsync m1": 20}), hold("sealed-buffers", 0.001),
+		}, "disk", "Requests through m1 wait for its disk"},
 		{"distant follower", []change{idleLeader, far}, "network", "from m2 to the leader m1"},
 		{"job", []change{serves(0, 500, tally{"backup m1": 20, "fsync m1": 1})}, "job", "(backup) keeps the disk of m1"},
 		{"paused leader", []change{idleLeader, serves(1, 500, tally{"leader m1": 20})}, "pause", "m1 is paused"},

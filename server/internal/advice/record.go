@@ -5,6 +5,7 @@ import (
 	"math"
 
 	"sluice/internal/calls"
+	"sluice/internal/text"
 )
 
 // Experience merges the members' records, and describes the result.
@@ -20,7 +21,7 @@ func Experience(members []Member) (r calls.Record, description string) {
 	if missing == nil {
 		return r, r.String()
 	}
-	return r, fmt.Sprintf("%s Calls to %s are not counted.", r, and(missing))
+	return r, fmt.Sprintf("%s Calls to %s are not counted.", r, text.List(missing))
 }
 
 // remainder explains the trouble in the record that no other rule has. It ranks the slow calls of the whole minute,

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 const noSpaceEffect = "The cluster rejects puts and lease grants; reads, deletes and compaction still work."
@@ -78,5 +79,5 @@ func (c Cluster) raised(alarm string, ids []string) string {
 		return "Alarm " + alarm + " is raised."
 	}
 	slices.Sort(members)
-	return "Alarm " + alarm + " is raised for " + list(members) + "."
+	return "Alarm " + alarm + " is raised for " + text.List(members) + "."
 }

@@ -59,7 +59,7 @@ func (c Cluster) quota() []condition.Condition {
 		f.Level = condition.Bad
 	}
 	if len(near) > 1 {
-		f.Text += " It is also filling up on " + list(names(near[1:])) + "."
+		f.Text += " It is also filling up on " + text.List(names(near[1:])) + "."
 	}
 	if growth := fullest.Figures.Capacity; growth.FullIn > 0 {
 		f.Text += fmt.Sprintf(" It grows by %s a minute, which leaves %s.",

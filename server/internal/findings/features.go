@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 // Features is what a member reports about its configuration and its optional features.
@@ -87,7 +88,7 @@ func (c Cluster) differences() (found []condition.Condition) {
 			if sum == 0 {
 				which = "no value"
 			}
-			groups = append(groups, which+" on "+list(slices.Sorted(slices.Values(values[setting][sum]))))
+			groups = append(groups, which+" on "+text.List(slices.Sorted(slices.Values(values[setting][sum]))))
 			which = "another"
 		}
 		found = append(found,

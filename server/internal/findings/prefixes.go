@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"sluice/internal/condition"
+	"sluice/internal/text"
 )
 
 // SharesSetting is the setting that has the prefix quotas.
@@ -68,7 +69,8 @@ func (c Cluster) prefixQuotas() (found []condition.Condition) {
 		case r.WarnOnly:
 			f.Text += " Writes have exceeded it in the last minute, but it only warns."
 		default:
-			f.Level, f.Text = condition.Bad, f.Text+" It has rejected writes on "+list(r.exceededOn)+" in the last minute."
+			f.Level = condition.Bad
+			f.Text += " It has rejected writes on " + text.List(r.exceededOn) + " in the last minute."
 		}
 		found = append(found, f)
 	}

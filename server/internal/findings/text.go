@@ -3,7 +3,6 @@ package findings
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"sluice/internal/text"
@@ -39,15 +38,6 @@ func names(members []Member) (list []string) {
 		list = append(list, m.name())
 	}
 	return list
-}
-
-// list joins one or more words as in "a, b and c".
-func list(words []string) string {
-	last := len(words) - 1
-	if last == 0 {
-		return words[0]
-	}
-	return strings.Join(words[:last], ", ") + " and " + words[last]
 }
 
 // counted returns a rounded number with its noun, as in "1 write" and "2 writes".
