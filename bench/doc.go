@@ -25,10 +25,10 @@
 //
 // # Comparisons with etcd
 //
-// Each has --help, and needs a quiet machine.
+// These are commands of go run ./bench. Each has --help, and needs a quiet machine.
 //
-//   - compare, or compare --quick: every workload: two hours, or five minutes. --only and --match choose; --alone
-//     --cpuprofile FILE profiles.
+//   - compare: every workload, in two hours, or with --quick in five minutes. --only and --match select workloads,
+//     and --alone --cpuprofile FILE writes a profile.
 //   - compare fleet --nodes max: the most nodes that pass the fleet workload, confirmed with a full period.
 //   - compare fleet --volume small: the same on modelled volumes, with their operations and bytes; needs root.
 //   - compare --headline: throughput at saturation with etcd's Go client.
@@ -95,4 +95,11 @@
 // Bonferroni correction, so a setting without effect shows one at most one time in twenty.
 //
 // Each run's figures go to standard error as it ends. An interrupted sweep prints the medians so far, but no result.
+// Its --json file has the complete rounds.
+//
+// # Interrupts
+//
+// After SIGINT or SIGTERM, a command with --endpoints restores the settings and removes its keys. It gives up on a
+// request after five seconds, and prints what it could not clean up. A second signal ends it at once, with a list of
+// what may be left.
 package main
