@@ -99,7 +99,7 @@
 //
 // # Interrupts
 //
-// After SIGINT or SIGTERM, a command with --endpoints restores the settings and removes its keys. It gives up on a
-// request after five seconds, and prints what it could not clean up. A second signal ends it at once, with a list of
-// what may be left.
+// After SIGINT or SIGTERM, a command with --endpoints restores the settings and removes its keys. Further signals do
+// not stop that. If the cluster does not respond, it gives up after about twice --command-timeout, and prints what it
+// could not clean up.
 package main

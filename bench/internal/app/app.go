@@ -49,8 +49,8 @@ func Bench(ctx context.Context, h host.Host, args []string) error {
 		args[0], strings.Join(slices.Sorted(maps.Keys(commands)), ", ")))
 }
 
-// Run runs a command and returns the exit code. name prefixes error messages. The first signal cancels the command's
-// context. A second one abandons the cleanup of a running cluster, and says what may be left there.
+// Run runs a command and returns the exit code. name prefixes error messages. Signals after the first are ignored, so
+// that a second Ctrl-C cannot leave a running cluster with the benchmark's keys or settings.
 func Run(name string, h host.Host, command Command, args []string) int {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard))
 	h.Getenv = isolateEnvironment()
@@ -60,9 +60,6 @@ func Run(name string, h host.Host, command Command, args []string) int {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopping...)
 	defer stop()
-	var left leftovers
-	h.NoteLeftover = left.note
-	defer left.exitOnSecondSignal(ctx, name, term.NewWriter(h.Stderr))()
 	// With a handler, writing to a closed pipe is an error instead of the end of the process.
 	pipe := make(chan os.Signal, 1)
 	signal.Notify(pipe, syscall.SIGPIPE)

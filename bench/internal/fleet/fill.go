@@ -121,7 +121,7 @@ func (f *filler) transaction(first, end int) *pb.TxnRequest {
 // retry sends a transaction until it succeeds or fails for a lasting reason, and returns its revision.
 func (f *filler) retry(ctx context.Context, txn *pb.TxnRequest) (int64, error) {
 	for began := time.Now(); ; {
-		call, cancel := f.session.Request(ctx)
+		call, cancel := f.request(ctx)
 		resp, err := pb.NewKVClient(f.conn(0, f.resource)).Txn(call, txn, f.options...)
 		cancel()
 		if err == nil {

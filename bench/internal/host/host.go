@@ -17,8 +17,6 @@ type Host struct {
 	Program func() (string, error)
 	// Getenv reads the environment as it was before the ETCD_ and ETCDCTL_ variables were removed.
 	Getenv func(name string) string
-	// NoteLeftover adds a text to print if a second signal ends the command before it has cleaned up a running cluster.
-	NoteLeftover func(text string)
 }
 
 // Typed returns the word that runs program in any directory: its name if that finds it on the path, else its path.

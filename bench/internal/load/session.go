@@ -28,11 +28,7 @@ const (
 	deleteKeysMax = 1000
 	// cleanupPatience is how long cleaning up retries without progress, for example during an election.
 	cleanupPatience = 15 * time.Second
-	// interruptPatience replaces cleanupPatience after an interrupt, and also bounds each request from then on.
-	interruptPatience = 5 * time.Second
 )
-
-var errNoResponse = errors.New("the cluster does not respond")
 
 // Session is the load's connections to a cluster and the data that it has written there.
 type Session struct {
@@ -46,8 +42,6 @@ type Session struct {
 	Dial func() (*clientv3.Client, error)
 	// CompactEvery is how often the apiserver workload compacts. It must be 0, for never, on a user's cluster.
 	CompactEvery time.Duration
-	// Interrupt, if set, ends when the user interrupts the command.
-	Interrupt context.Context
 
 	written bool
 	leases  []clientv3.LeaseID
@@ -55,32 +49,10 @@ type Session struct {
 	revisions map[string][]atomic.Int64
 }
 
-// Request returns the context of one request. The end of ctx does not cancel it, and an interrupt does so only after
-// interruptPatience: a write that the client abandons could be applied after the cleanup.
-func (s *Session) Request(ctx context.Context) (context.Context, context.CancelFunc) {
-	call, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
-	if s.Interrupt == nil {
-		return call, cancel
-	}
-	stop := context.AfterFunc(s.Interrupt, func() {
-		select {
-		case <-call.Done():
-		case <-time.After(interruptPatience):
-			cancel()
-		}
-	})
-	return call, func() {
-		stop()
-		cancel()
-	}
-}
-
-// GivesUp reports whether a cleanup that last made progress at the given time should stop retrying.
-func (s *Session) GivesUp(progress time.Time) bool {
-	if s.Interrupt != nil && s.Interrupt.Err() != nil {
-		return time.Since(progress) >= interruptPatience
-	}
-	return time.Since(progress) >= cleanupPatience
+// request returns the context of one request. An interrupt does not cancel it: a write that the client abandons
+// could be applied after the cleanup.
+func (s *Session) request(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), s.Timeout)
 }
 
 func (s *Session) namespace(collection string, n int) string {
@@ -113,7 +85,7 @@ func (s *Session) fill(ctx context.Context, collection string, spec Spec) error 
 		for n := first; n < min(first+batch, spec.Keys); n++ {
 			ops = append(ops, clientv3.OpPut(s.key(collection, n), value))
 		}
-		call, cancel := s.Request(ctx)
+		call, cancel := s.request(ctx)
 		resp, err := s.Cluster.Txn(call).Then(ops...).Commit()
 		cancel()
 		if batch > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)) {
@@ -148,24 +120,21 @@ func (s *Session) Clean(ctx context.Context) error {
 	}
 	for progress := time.Now(); ; {
 		done, err := s.cleanStep(ctx)
-		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
-			err = errNoResponse
-		}
 		switch {
 		case done:
 			return nil
 		case err == nil:
 			progress = time.Now()
-		case s.GivesUp(progress) || errors.Is(err, rpctypes.ErrPermissionDenied):
-			return fmt.Errorf("remove the benchmark's keys: %w\n%s", err, s.Removal())
+		case time.Since(progress) > cleanupPatience || errors.Is(err, rpctypes.ErrPermissionDenied):
+			return fmt.Errorf("remove the benchmark's keys: %w\n%s", err, s.removal())
 		default:
 			time.Sleep(200 * time.Millisecond)
 		}
 	}
 }
 
-// Removal tells the user how to delete the session's keys.
-func (s *Session) Removal() string {
+// removal tells the user how to delete the session's keys.
+func (s *Session) removal() string {
 	// A line break would end the command early, and it would delete a shorter prefix.
 	if s.Etcdctl == nil || strings.ContainsFunc(s.Prefix, unicode.IsControl) {
 		return "They have the prefix " + strconv.Quote(s.Prefix)
@@ -178,7 +147,7 @@ func (s *Session) Removal() string {
 // cleanStep deletes one page of keys or revokes one lease. It is done when a linearizable read finds no key and no
 // lease is left.
 func (s *Session) cleanStep(ctx context.Context) (done bool, err error) {
-	call, cancel := s.Request(ctx)
+	call, cancel := s.request(ctx)
 	defer cancel()
 	page, err := s.Cluster.Get(call, s.Prefix,
 		clientv3.WithPrefix(), clientv3.WithKeysOnly(), clientv3.WithLimit(deleteKeysMax))

@@ -18,8 +18,8 @@ import (
 const (
 	// varies stands for the value of a setting on which the members disagree.
 	varies = "(varies)"
-	// restoreTimeout bounds one attempt to restore a member's settings.
-	restoreTimeout = 5 * time.Second
+	// restorePatience is how long restoring retries a member that is unreachable.
+	restorePatience = 15 * time.Second
 )
 
 // live is the subject that changes the settings of a running cluster.
@@ -51,13 +51,12 @@ func openLive(ctx context.Context, o *sweepOptions, w *term.Writer) (subject, er
 	}
 	s := &live{target: t}
 	if err = s.record(ctx, names); err == nil {
-		var originals strings.Builder
+		w.Linef("Writing under %s, which is removed afterwards.\nThese settings are restored afterwards:",
+			t.session.Prefix)
 		for _, m := range s.members {
-			fmt.Fprintf(&originals, "\n  %s: %s", m.Name, m.originalText())
+			w.Linef("  %s: %s", m.Name, m.originalText())
 		}
-		w.Linef("Writing under %s, which is removed afterwards.\nThese settings are restored afterwards:%s\n",
-			t.session.Prefix, &originals)
-		o.NoteLeftover("Settings may still be changed. Restore these values with sluice tune:" + originals.String())
+		w.Linef("")
 		if o.fleet == nil { // its fill is not part of the score
 			_, err = t.run(ctx, o.workloads[0], uint64(o.rounds)) // so that no point pays for creating the keys
 		}
@@ -119,8 +118,8 @@ func (s *live) run(ctx context.Context, changes []settings.Change, seed uint64) 
 		for _, c := range changes {
 			values[c.Name] = canonical(c.Name, c.Value)
 		}
-		// An abandoned request could take effect after the restore, so an interrupt does not cancel it at once.
-		call, cancel := s.session.Request(ctx)
+		// An abandoned request could take effect after the restore, so an interrupt does not cancel it.
+		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.remote.CommandTimeout)
 		m.touched = true
 		_, err := m.Change(call, values)
 		cancel()
@@ -140,9 +139,10 @@ func (s *live) command(changes []settings.Change) []string {
 
 // close restores the settings first, so that the keys are removed at full speed.
 func (s *live) close(ctx context.Context) error {
+	ctx = context.WithoutCancel(ctx)
 	pending := slices.DeleteFunc(slices.Clone(s.members), func(m *liveMember) bool { return !m.touched })
 	var failures []error
-	for began := time.Now(); ; time.Sleep(500 * time.Millisecond) {
+	for deadline := time.Now().Add(restorePatience); ; time.Sleep(500 * time.Millisecond) {
 		failures = nil
 		pending = slices.DeleteFunc(pending, func(m *liveMember) bool {
 			err := s.restore(ctx, m)
@@ -152,7 +152,7 @@ func (s *live) close(ctx context.Context) error {
 			}
 			return err == nil
 		})
-		if len(pending) == 0 || s.session.GivesUp(began) {
+		if len(pending) == 0 || time.Now().After(deadline) {
 			return errors.Join(append(failures, s.target.close(ctx))...)
 		}
 	}
@@ -161,7 +161,7 @@ func (s *live) close(ctx context.Context) error {
 // restore gives a member its original values. After a failure it looks the member up again, since it may have
 // restarted.
 func (s *live) restore(ctx context.Context, m *liveMember) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), restoreTimeout)
+	ctx, cancel := context.WithTimeout(ctx, restorePatience/3)
 	defer cancel()
 	_, err := m.Change(ctx, m.original)
 	if err != nil {

@@ -129,7 +129,7 @@ func (o *options) warnOfIgnoredEndpoints() {
 func (o *options) announceCleanup(ctx context.Context) (stop func() bool) {
 	return context.AfterFunc(ctx, func() {
 		if o.running() {
-			term.NewWriter(o.Stderr).Linef("\nCleaning up the cluster before exiting. Interrupt again to skip that.")
+			term.NewWriter(o.Stderr).Linef("\nCleaning up the cluster before exiting...")
 		}
 	})
 }

@@ -94,9 +94,6 @@ func (t *target) attach(ctx context.Context) error {
 		t.daemons = append(t.daemons, &process.Daemon{Name: m.Name, Client: m.URL, TLS: t.remote.TLS})
 	}
 	t.session = session
-	if err == nil {
-		t.NoteLeftover("The benchmark's keys may still be in the cluster. " + session.Removal())
-	}
 	return err
 }
 

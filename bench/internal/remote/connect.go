@@ -49,7 +49,7 @@ func (o *Options) Connect(ctx context.Context, conns int) (*load.Session, []Memb
 		}
 	}
 	prefix := o.Prefix + strings.ToLower(rand.Text()[:prefixRandomChars]) + "/"
-	s := &load.Session{Prefix: prefix, Timeout: o.CommandTimeout, Etcdctl: o.command, Interrupt: ctx}
+	s := &load.Session{Prefix: prefix, Timeout: o.CommandTimeout, Etcdctl: o.command}
 	s.Dial = func() (*clientv3.Client, error) { return o.connect(o.Endpoints...) }
 	members, err := o.open(ctx, s, conns)
 	if err != nil {
