@@ -11,9 +11,13 @@ import (
 // failure is an entry of testdata/failures.txt.
 type failure struct {
 	hangs      bool   // the test waits forever, so it gets a short timeout
+	tries      int    // a test that passes only by chance is repeated until it fails, up to this many runs
 	setting    string // the test fails only at times, so it runs with this variable, and must then pass
 	difference string // text of its row in docs/differences.md
 }
+
+// chanceTries suits a test that passes in one run of three.
+const chanceTries = 6
 
 // expectations are the results other than a pass that do not fail a run.
 type expectations struct {
@@ -28,11 +32,16 @@ func parseExpectations(failures, skips string) (expectations, error) {
 		if len(row) != 4 || slices.Contains(row, "") {
 			return e, fmt.Errorf("failure %q: expected NAME | RESULT | REASON | DIFFERENCE", row[0])
 		}
-		f := failure{hangs: row[1] == "hangs", difference: row[3]}
-		if setting, ok := strings.CutPrefix(row[1], "needs "); ok {
+		f := failure{difference: row[3]}
+		switch setting, needs := strings.CutPrefix(row[1], "needs "); {
+		case needs:
 			f.setting = setting
-		} else if !f.hangs && row[1] != "fails" {
-			return e, fmt.Errorf("failure %q: expected the result fails, hangs or needs NAME=VALUE", row[0])
+		case row[1] == "hangs":
+			f.hangs = true
+		case row[1] == "mostly hangs":
+			f.hangs, f.tries = true, chanceTries
+		case row[1] != "fails":
+			return e, fmt.Errorf("failure %q: expected the result fails, hangs, mostly hangs or needs NAME=VALUE", row[0])
 		}
 		e.failures[row[0]] = f
 	}
@@ -62,6 +71,15 @@ func rows(text string) (all [][]string) {
 		all = append(all, row)
 	}
 	return all
+}
+
+// settle runs a test, again after each pass that its entry attributes to chance, and returns the last result.
+func (f failure) settle(run func() result) result {
+	r := run()
+	for tries := 1; tries < f.tries && len(r.failed) == 0; tries++ {
+		r = run()
+	}
+	return r
 }
 
 func (e expectations) mustFail(name string) bool {

@@ -178,3 +178,33 @@ func TestRobustnessIsRepeatedOnlyForALowRate(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyATestThatMostlyHangsIsRepeatedAfterAPass(t *testing.T) {
+	const name = "e2e/TestA"
+	for _, c := range []struct {
+		listed         string
+		passes, runs   int
+		wantsSurprises bool
+	}{
+		{"hangs", 1, 1, true},
+		{"mostly hangs", 0, 1, false},
+		{"mostly hangs", chanceTries - 1, chanceTries, false},
+		{"mostly hangs", chanceTries, chanceTries, true},
+	} {
+		e, err := parseExpectations(name+" | "+c.listed+" | reason | row", "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		runs := 0
+		r := e.failures[name].settle(func() result {
+			runs++
+			if runs <= c.passes {
+				return result{passed: []string{name}}
+			}
+			return result{failed: []string{name}}
+		})
+		if surprises := e.surprises(name, r); runs != c.runs || len(surprises) > 0 != c.wantsSurprises {
+			t.Errorf("%+v: %d runs, surprises %q", c, runs, surprises)
+		}
+	}
+}

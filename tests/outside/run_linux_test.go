@@ -32,8 +32,8 @@ const (
 )
 
 // timed matches the tests that assert a latency, or that need both cores to meet a deadline.
-var timed = regexp.MustCompile(
-	`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|CtlV3AuthFromKeyPerm)$`)
+var timed = regexp.MustCompile(`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|` +
+	`CtlV3AuthFromKeyPerm|EtcdHealthyWithTinySnapshotCatchupEntries)$`)
 
 func TestMain(m *testing.M) {
 	optional.Tests("outside", "TestOutsideSuites")
@@ -148,11 +148,15 @@ func (r runner) run(ctx context.Context, j *job, note string) error {
 	report := filepath.Join(r.logs, strings.NewReplacer("/", ".", " ", "-").Replace(strings.TrimSpace(j.name+" "+note)))
 	env := append(strings.Fields(listed.setting), "RESULTS_DIR="+report)
 	start := time.Now()
-	output, err := j.suite.execute(ctx, limit, j.suite.flags(j.name), env)
+	var output string
+	var err error
+	j.result = listed.settle(func() result {
+		output, err = j.suite.execute(ctx, limit, j.suite.flags(j.name), env)
+		return parseResult(j.suite.name, j.name, output, err == nil)
+	})
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	j.result = parseResult(j.suite.name, j.name, output, err == nil)
 	j.listed = len(j.result.failed) > 0 || listed.setting != ""
 	j.surprises = r.expected.surprises(j.name, j.result)
 	j.repeat = len(j.surprises) > 0 && (timed.MatchString(j.name) || onlyRateWasTooLow(output))
