@@ -60,6 +60,15 @@ func (d *disturber) next() error {
 	return errors.Join(d.makeLeader(leader), f.run(d, target))
 }
 
+// assignRole makes the survivor a follower in every third window, and the leader in the others. A leader needs about a
+// seventh more memory, so the quarters of the run are comparable only with the same share of each role.
+func (d *disturber) assignRole(window int) error {
+	if window%3 == 0 {
+		return d.makeLeader(d.Members[1])
+	}
+	return d.makeLeader(d.survivor)
+}
+
 func (d *disturber) pick(from ...*process.Daemon) *process.Daemon { return from[d.rng.IntN(len(from))] }
 
 // pause is the duration of a disturbance: 2 to 17 seconds by default.

@@ -36,6 +36,7 @@ func TestProductionClusterLosesAndLeaksNothing(t *testing.T) {
 		time.Sleep(*interval / 8)
 		s.check("fault", faults.next())
 		s.check("recovery", s.awaitVoters())
+		s.check("role", faults.assignRole(windows))
 		s.check("sample", usage.sample(began, time.Now().Add(max(time.Until(end), *interval/8))))
 		s.check("history", load.closeWindow(window))
 		s.check("data", load.verifyMembers())
