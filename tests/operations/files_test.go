@@ -20,9 +20,11 @@ var movedAside = regexp.MustCompile(`\.(damaged|old|replaced|copy|removed)(-\d+)
 func wantOnlyKnownFiles(t *testing.T, members []*process.Daemon) {
 	for _, d := range members {
 		var logDir string
-		for _, flag := range d.Extra {
+		for i, flag := range d.Extra {
 			if dir, ok := strings.CutPrefix(flag, "--wal-dir="); ok {
 				logDir = dir
+			} else if flag == "--wal-dir" {
+				logDir = d.Extra[i+1]
 			}
 		}
 		for _, dir := range []datadir.Dir{datadir.Top, datadir.Member, datadir.Snap, datadir.Log} {
