@@ -27,7 +27,8 @@
 //
 // testdata/failures.txt lists each test that fails, with its reason and its place in docs/differences.md.
 // testdata/skips.txt lists the tests that skip cases on etcd too. Any other failure or skip fails the run, and so does
-// a listed test that passes (as on etcd), or a name that selects nothing.
+// a listed test that passes (as on etcd), or a name that selects nothing. A test that is listed as mostly hanging must
+// hang in one of six runs.
 //
 // The logs of unexpected results are kept in CI_LOGS, or else in a new temporary directory, which the run prints. A
 // failed robustness scenario also leaves its history and data directories there.

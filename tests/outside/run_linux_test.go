@@ -32,8 +32,11 @@ const (
 )
 
 // timed matches the tests that assert a latency, or that need both cores to meet a deadline.
-var timed = regexp.MustCompile(`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|` +
-	`CtlV3AuthFromKeyPerm|EtcdHealthyWithTinySnapshotCatchupEntries)$`)
+var timed = regexp.MustCompile(
+	`/Test(WatchDelay\w+|GracefulShutdown|CtlV3AuthCertCNWithWithConcurrentOperation|CtlV3AuthFromKeyPerm)$`)
+
+// heavy also needs both cores, but is never repeated, because it looks for rare failures.
+const heavy = "/TestEtcdHealthyWithTinySnapshotCatchupEntries"
 
 func TestMain(m *testing.M) {
 	optional.Tests("outside", "TestOutsideSuites")
@@ -121,7 +124,7 @@ func filter(all []*job, keep func(*job) bool) []*job {
 // width is the number of tests that run at once while this one does.
 func (j *job) width() int {
 	switch {
-	case timed.MatchString(j.name):
+	case timed.MatchString(j.name), strings.HasSuffix(j.name, heavy):
 		return 1
 	case j.suite.name == "robust":
 		return min(2, *jobs)
