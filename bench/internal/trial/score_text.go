@@ -15,7 +15,7 @@ import (
 // The advice and the status are read as a person reads them, which also works for older versions.
 var (
 	memberName  = regexp.MustCompile(`\bm\d\b`)
-	closeCauses = regexp.MustCompile(`(\S+) \(\d+%\) and (\S+) \(\d+%\) cost about as much`)
+	closeCauses = regexp.MustCompile(`(\w+)(?: \(\d+%\))? and (\w+)(?: \(\d+%\))? cost about as much`)
 	conclusions = regexp.MustCompile(`(?ms)^(OK|WARNING|PROBLEM):.*`)
 	trouble     = regexp.MustCompile(`\d (was|were) (slow|refused)|\d failed|was paused`)
 )

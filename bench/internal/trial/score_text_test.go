@@ -11,6 +11,7 @@ func TestOnlyATieBetweenTwoRealCausesIsNoDoubt(t *testing.T) {
 	for text, unsure := range map[string]bool{
 		"Not sure: disk (53%) and leader (47%) cost about as much; the disk of m1 is the limit.":      false,
 		"Not sure: disk (53%) and cpu (47%) cost about as much; the disk of the leader is the limit.": true,
+		"Not sure: disk and leader cost about as much; the disk of m1 is the limit.":                  false,
 		"Not sure: the leader, m2, sends no meters; the disk of m1 is the limit.":                     true,
 	} {
 		if got := withMembers(causes, answer{unsure: true}, text); got.unsure != unsure {
