@@ -15,7 +15,7 @@ import (
 const (
 	// cutOffElections exceeds the time for which a follower remembers a dead leader.
 	cutOffElections = 3
-	// cutOffMin is the time to dial again after a brief fault, which a short election timeout does not reduce.
+	// cutOffMin lets a brief fault pass. A short election timeout does not make dialling again any faster.
 	cutOffMin = 3 * time.Second
 )
 
