@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -84,5 +85,19 @@ func TestPrefixHasAtMostTwoLevels(t *testing.T) {
 		if got := Prefix(key); got != want {
 			t.Errorf("%q has the prefix %q, want %q", key, got, want)
 		}
+	}
+}
+
+// The comparison of the releases' output cannot check these keys, because only a troubled member prints them.
+func TestTroubledRecordKeepsItsReleasedJSON(t *testing.T) {
+	const released = `{"seconds":60,"n":9,"slow_above_s":0.1,"groups":[{"outcome":"judged","name":"fsync",` +
+		`"where":"m1","n":2,"seconds":3,"bursts":1,"age_s":5,"peaks":[{"age_s":6,"seconds":2}]}]}`
+	var record Record
+	if err := json.Unmarshal([]byte(released), &record); err != nil {
+		t.Fatal(err)
+	}
+	got, err := json.Marshal(record)
+	if err != nil || string(got) != released {
+		t.Errorf("got %s, %v\nwant %s", got, err, released)
 	}
 }

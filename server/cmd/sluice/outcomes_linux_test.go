@@ -94,7 +94,7 @@ func (s script) differenceOf(v version) *difference {
 }
 
 // unsteady matches the JSON keys that depend on the machine's speed while a member runs.
-var unsteady = regexp.MustCompile(`(?i)\.(findings|advice|slow|gates|effective)\b`)
+var unsteady = regexp.MustCompile(`(?i)\.(findings|advice|slow|gates|effective|record\.groups)\b`)
 
 func (s script) check(t *testing.T, v version, got, current outcome) {
 	switch d := s.differenceOf(v); {
