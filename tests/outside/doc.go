@@ -40,5 +40,5 @@
 //
 // Some tests assert a latency or a request rate. They run last, with fewer tests beside them or none. If one fails, it
 // is repeated once alone, and the output says so. A robustness scenario is repeated only if a low request rate was its
-// only error.
+// only error. The test of tiny snapshots also runs alone, but is never repeated, because it looks for rare failures.
 package outside

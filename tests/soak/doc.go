@@ -9,7 +9,7 @@
 //
 // The first member, the survivor, is never restarted. Its memory, descriptors, goroutines and metric series must be
 // flat after the first quarter of the run. A run of a few minutes ends before they have settled. So that the quarters
-// are comparable, it leads in two windows of three.
+// are comparable, the survivor leads in two windows of three.
 //
 // Compactions, backups and scrub passes are more frequent than in production. The links cannot tell who dials under
 // TLS, so a partition blocks one peer port or all three.
