@@ -76,6 +76,7 @@ func TestScriptsDoWhatTheyDid(t *testing.T) {
 			t.Parallel()
 			outcomes := runEverywhere(t, versions, in)
 			for i, v := range versions {
+				confirmLostKeys(t, v, in, outcomes[i], outcomes[0])
 				for row, got := range outcomes[i] {
 					scripts()[row].check(t, v, got, outcomes[0][row])
 				}
@@ -105,11 +106,37 @@ func (s script) check(t *testing.T, v version, got, current outcome) {
 	case d == nil && strings.Contains(s.run, "json") && !strings.Contains(s.run, ".json") && got.JSONKeys == nil:
 		t.Errorf("%s: %s prints no JSON:\n%s", v.Name, s.run, got.Output)
 	}
-	lost := slices.DeleteFunc(slices.Clone(got.JSONKeys), func(key string) bool {
+	if lost := s.lostKeys(got, current); len(lost) > 0 {
+		t.Errorf("%s no longer prints these keys of %s: %s", s.run, v.Name, lost)
+	}
+}
+
+func (s script) lostKeys(old, current outcome) []string {
+	return slices.DeleteFunc(slices.Clone(old.JSONKeys), func(key string) bool {
 		return slices.Contains(current.JSONKeys, key) || s.in != down && unsteady.MatchString(key)
 	})
-	if len(lost) > 0 {
-		t.Errorf("%s no longer prints these keys of %s: %s", s.run, v.Name, lost)
+}
+
+// confirmLostKeys runs a release again if a key seems lost, and removes from old the keys that it does not repeat.
+// Some optional keys appear only in a slow run, such as a benchmark's figures for each full second.
+func confirmLostKeys(t *testing.T, v version, in state, old, current map[int]outcome) {
+	var again map[int]outcome
+	for row, got := range old {
+		lost := scripts()[row].lostKeys(got, current[row])
+		if len(lost) == 0 {
+			continue
+		}
+		if again == nil {
+			again = runEverywhere(t, []version{v}, in)[0]
+		}
+		if again[row].JSONKeys == nil { // a run without JSON disproves nothing
+			continue
+		}
+		t.Logf("%s: ran %s again to confirm %s", v.Name, scripts()[row].run, lost)
+		got.JSONKeys = slices.DeleteFunc(got.JSONKeys, func(key string) bool {
+			return !slices.Contains(again[row].JSONKeys, key)
+		})
+		old[row] = got
 	}
 }
 
