@@ -8,6 +8,7 @@ import (
 
 	"sluice/internal/testkit/wait"
 	"sluice/runtime/bubble"
+	"sluice/runtime/longtest"
 )
 
 // worked is how long of a second of work, in slices of a tenth of a millisecond, goes on while busy is called.
@@ -28,6 +29,7 @@ func useCores(t *testing.T, cores int) {
 }
 
 func TestWorkDoesNotRestWithFourCores(t *testing.T) {
+	longtest.OnlyWithoutRace(t) // under the race detector, a bubble has one core
 	useCores(t, 4)
 	bubble.Test(t, func(t *testing.T) {
 		var n atomic.Uint64
