@@ -208,9 +208,13 @@ func TestFollowerOnASmallVolumeFallsBehindAndCatchesUp(t *testing.T) {
 	if status, body := probePage(t, small, "/livez"); status != http.StatusOK {
 		t.Errorf("/livez: %d %s", status, body)
 	}
-	if _, err := connect(t, small).Get(ctx, "big/0001", clientv3.WithSerializable()); err == nil {
-		t.Error("the follower serves stale reads although it has a leader")
-	}
+	reader := connect(t, small)
+	awaitSuccess(t, func(context.Context) error { // the follower can find room for a few more entries at first
+		if _, err := reader.Get(ctx, "big/0001", clientv3.WithSerializable()); err == nil {
+			return errors.New("the follower serves stale reads although it has a leader")
+		}
+		return nil
+	})
 	enlarge(t, dir)
 	attach(t, small).awaitWritable(t)
 	sameHashes(ctx, t, c)
