@@ -56,6 +56,8 @@ type cluster struct {
 	acks    int                // MsgAppResp sent
 	given   int                // Appends handed to disks
 
+	sent func(*raftpb.Message) // sees every message; may be nil
+
 	loseSnapshots bool
 }
 
@@ -117,6 +119,9 @@ func (m *member) turn(c *cluster) {
 				m.t.Fatal(err)
 			}
 			c.net = append(c.net, got)
+			if c.sent != nil {
+				c.sent(got)
+			}
 			if msg.GetType() == raftpb.MsgAppResp {
 				c.acks++
 			}
@@ -189,7 +194,7 @@ func (m *member) apply(c *cluster) {
 		if e.GetIndex() != m.index+1 {
 			m.t.Fatalf("member %d: entry %d applied after %d", m.c.set.ID, e.GetIndex(), m.index)
 		}
-		if e.GetIndex() > m.base+uint64(len(m.disk)) {
+		if e.GetIndex() > m.base+uint64(len(m.disk)) && m.c.set.UnsyncedBytesMax == 0 {
 			m.t.Fatalf("member %d: entry %d applied before it was durable (%d)",
 				m.c.set.ID, e.GetIndex(), m.base+uint64(len(m.disk)))
 		}

@@ -46,9 +46,14 @@ type core struct {
 	promised promise
 	asked    bool // since the last Ready a MsgApp has come whose answer may be news to the leader
 
+	sentAppends  map[uint64]*sentAppends // by follower
+	receivedLast uint64                  // the highest index in the MsgApps since the last Ready
+	throttle     throttle
+	ledAt        int // ticks when this member last became leader
+
 	syncedTerm      uint64          // in the WAL
 	stored          uint64          // see advanceStored; it never falls
-	unsentResponses int             // that wait for a write
+	unsentResponses int             // that wait for a write, including those that a later one has replaced
 	stableMessage   *raftpb.Message // reused by stabilize
 
 	checkpoint  *raftpb.Snapshot // asked for, not yet handed over
@@ -141,6 +146,8 @@ type pendingAppend struct {
 	votes   bool // has a new term or vote
 	bytes   int64
 	last    uint64 // see write
+
+	responses int // its part of core.unsentResponses
 }
 
 func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
@@ -152,6 +159,7 @@ func newCore(set Settings, b Boot, l raft.Logger) (*core, error) {
 	lg.past.pieceBytes = set.PastBytesMax / piecesMax
 	c := &core{set: set, log: lg, sending: make(map[uint64]*transfer), heardAt: make(map[uint64]int)}
 	c.check, c.respondedAt = func(Change) (bool, error) { return false, nil }, make(map[uint64]uint64)
+	c.sentAppends = make(map[uint64]*sentAppends)
 	c.credits.persist, c.credits.apply = set.PersistCredits, set.ApplyCredits
 	c.stableMessage = &raftpb.Message{
 		Type: raftpb.MsgStorageAppendResp.Enum(), From: new(raft.LocalAppendThread), To: new(set.ID),
@@ -203,6 +211,7 @@ func (c *core) configured(conf *raftpb.ConfState) {
 	c.trails.forget(c.within)
 	maps.DeleteFunc(c.heardAt, func(id uint64, _ int) bool { return !c.within(id) })
 	maps.DeleteFunc(c.respondedAt, func(id, _ uint64) bool { return !c.within(id) })
+	maps.DeleteFunc(c.sentAppends, func(id uint64, _ *sentAppends) bool { return !c.within(id) })
 	c.checkOffer()
 }
 
@@ -274,6 +283,7 @@ func (c *core) tick(now, every int64) {
 	c.forgetAfter = max(c.forgetAfter-1, 0)
 	c.impatient = true
 	c.tickRaft()
+	c.payDebt(c.allowanceBytes())
 	c.watchTransfers()
 	c.pauseSilentFollowers()
 	c.closeWindow()
@@ -288,6 +298,7 @@ func (c *core) persisted(a PersistAck) {
 	}
 	for _, w := range c.inFlight[:a.Appends] {
 		c.appendBytes -= w.bytes
+		c.unsentResponses -= w.responses
 		c.log.syncedTo(w.last)
 		c.syncedTerm = max(c.syncedTerm, w.term)
 		if w.votes || w.bytes > 0 {
@@ -299,12 +310,12 @@ func (c *core) persisted(a PersistAck) {
 	}
 	c.inFlight = append(c.inFlight[:0], c.inFlight[a.Appends:]...)
 	c.credits.persist += a.Appends
-	c.unsentResponses -= len(a.Responses)
 	if a.CheckpointIndex != 0 {
 		c.checkpoints = 0
 		c.cut()
 	}
 	c.respond(a.Responses)
+	c.payDebt(c.throttle.debtBytes)
 }
 
 // applied takes apply's acknowledgement.

@@ -117,10 +117,13 @@ type write struct {
 	commit uint64 // durable once acknowledged; 0 unless the Append asked for a sync
 	votes  bool   // has a new term or vote
 	began  int    // in ticks
+
+	responses int // its part of core.unsentResponses
 }
 
 func (p *pendingAppend) write(now int) write {
 	w := write{bytes: p.bytes, last: p.last, term: p.HardState.GetTerm(), votes: p.votes, began: now}
+	w.responses = p.responses
 	if p.Sync {
 		w.commit = p.HardState.GetCommit()
 	}

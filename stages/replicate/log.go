@@ -44,6 +44,8 @@ type log struct {
 	synced horizon // the WAL has the log up to here, and no pending write replaces any of that
 	stable horizon // raft may hand out the committed entries up to here; see core_unsynced.go
 
+	singleAt uint64 // Entries returns only one entry from this index; see stepHeartbeatResponse
+
 	wanted bool             // raft asked for a snapshot since the last offer
 	offer  *raftpb.Snapshot // for any follower that asks, until it is spent or withdrawn
 }
@@ -181,6 +183,9 @@ func (l *log) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 // Entries implements raft.Storage. What only the segments hold is told from what nobody holds by the answer of
 // Snapshot that follows.
 func (l *log) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
+	if lo == l.singleAt {
+		maxSize = 0
+	}
 	switch {
 	case lo <= l.past.index:
 		return nil, raft.ErrCompacted

@@ -21,7 +21,7 @@ func (c *core) ready() {
 		rd := c.node.Ready()
 		c.take(&rd)
 	}
-	c.confStepped, c.asked = false, false
+	c.confStepped, c.asked, c.receivedLast = false, false, 0
 	c.advanceStored()
 	c.trails.commit(c.standing.Term, c.gate.visible(c.commit), c.gate.hides(c.commit), c.aheadOfSync())
 	c.trails.noteHeldBack(c.owesLeader(), c.out.entries > 0)
@@ -70,22 +70,29 @@ func (c *core) take(rd *raft.Ready) {
 		case raft.LocalApplyThread:
 			c.addWork(pendingWork{batch: Batch{Entries: m.GetEntries(), Responses: m.GetResponses()}})
 		default:
-			switch m.GetType() {
-			case raftpb.MsgSnap:
-				c.sent(m)
-				c.trails.Entries.SnapshotSent(m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex())
-			case raftpb.MsgApp:
-				c.trails.markMissed(m.GetTo(), lastCommitted(m))
-			case raftpb.MsgHeartbeat:
-				c.trails.beat(m)
-			case raftpb.MsgHeartbeatResp:
-				confirm(&c.out.confirmed, m)
-			case raftpb.MsgReadIndexResp:
-				c.trails.answer(m.GetTo(), roundAsked(m))
-			}
-			c.send(m)
+			c.dispatch(m)
 		}
 	}
+}
+
+// dispatch sends a message of a Ready to its peer.
+func (c *core) dispatch(m *raftpb.Message) {
+	switch m.GetType() {
+	case raftpb.MsgApp:
+		c.sendAppend(m)
+		return
+	case raftpb.MsgHeartbeatResp:
+		c.confirmHeartbeat(m)
+		return
+	case raftpb.MsgSnap:
+		c.sent(m)
+		c.trails.Entries.SnapshotSent(m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex())
+	case raftpb.MsgHeartbeat:
+		c.trails.beat(m)
+	case raftpb.MsgReadIndexResp:
+		c.trails.answer(m.GetTo(), roundAsked(m))
+	}
+	c.send(m)
 }
 
 func (c *core) readState(rs *raft.ReadState) {
@@ -144,7 +151,7 @@ func (c *core) stand(rd *raft.Ready) {
 	}
 	if c.standing.Leading && (!was.Leading || was.Term != c.standing.Term) {
 		c.confAfter = c.log.last() // as raft: some conf change may be among these
-		c.frozen, c.frozenTil = false, 0
+		c.frozen, c.frozenTil, c.ledAt = false, 0, c.ticks
 		c.trails.lead(c.commit)
 	}
 	if c.standing.Leader != was.Leader || c.standing.Term != was.Term {
@@ -191,6 +198,7 @@ func (c *core) addAppend(m *raftpb.Message) {
 	n := len(c.appends)
 	if n == 0 || a.Snapshot != nil {
 		p := pendingAppend{Append: a, bytes: entriesBytes(a.Entries), last: a.last(), patient: patient, votes: votes}
+		p.responses = len(a.Responses)
 		c.appends = append(c.appends, p)
 		c.appendBytes += p.bytes
 		return
@@ -208,7 +216,8 @@ func (c *core) addAppend(m *raftpb.Message) {
 	p.last = max(p.last, a.last())
 	p.bytes += grown
 	c.appendBytes += grown
-	p.Responses = append(p.Responses, a.Responses...)
+	p.Responses = joinResponses(p.Responses, a.Responses)
+	p.responses += len(a.Responses)
 	if a.HardState != nil {
 		p.HardState = a.HardState
 	}

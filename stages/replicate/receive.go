@@ -33,20 +33,27 @@ func (c *core) receive(m *raftpb.Message) {
 	}
 	if c.standing.Leading && c.within(m.GetFrom()) {
 		c.noteResponse(m)
+		c.noteReturn(m.GetFrom())
 		c.heardAt[m.GetFrom()] = c.ticks
 		c.out.acked = c.trails.hear(m, c.standing.Term, c.out.acked)
 	}
 	c.trails.hearLeader(m, c.log.last())
 	switch m.GetType() {
 	case raftpb.MsgApp:
+		c.throttle.noteAppend(m)
 		if c.dropsAppend(m) {
 			c.out.dropped++
 			return
 		}
 		c.asked = c.asked || len(m.GetEntries()) > 0 || m.GetIndex() != c.promised.index
+		c.detach(m)
 		m = c.skipCommitted(m)
 	case raftpb.MsgAppResp:
 		c.withholdDeparture(m)
+		c.noteAcknowledgement(m)
+	case raftpb.MsgHeartbeatResp:
+		c.stepHeartbeatResponse(m)
+		return
 	case raftpb.MsgPreVote, raftpb.MsgPreVoteResp:
 		c.notePreVote(m)
 	case raftpb.MsgVote:
@@ -59,8 +66,9 @@ func (c *core) receive(m *raftpb.Message) {
 		}
 		return
 	case raftpb.MsgReadIndex:
-		// The rule of read, for the requests of learners: raft keeps those of voters until it can answer.
-		if c.alone && c.untried() || c.deposed() {
+		// A sole voter follows the rule of read. With more voters, raft queues the requests until it can respond. That
+		// queue has no bound, so it only grows for an election timeout. The senders repeat their requests.
+		if c.untried() && (c.alone || c.stoodUp() && c.ticks-c.ledAt > c.set.ElectionTicks) || c.deposed() {
 			return
 		}
 		c.trails.ask(m.GetFrom(), roundAsked(m))
