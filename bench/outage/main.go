@@ -13,6 +13,7 @@ import (
 	"syscall"
 
 	"sluice/bench/outage/internal/compare"
+	"sluice/bench/outage/internal/cost"
 	"sluice/bench/outage/internal/schedule"
 	"sluice/bench/outage/internal/trial"
 )
@@ -29,6 +30,8 @@ type options struct {
 	pairs, parallel, count int
 	everySetting, list     bool
 	regressions, soak      bool
+	cost                   bool
+	beside                 []cost.Side
 }
 
 func parseFlags() (o options, err error) {
@@ -45,7 +48,27 @@ func parseFlags() (o options, err error) {
 	flag.BoolVar(&o.soak, "soak", false, "only renew 10,000 leases through 20 changes of leader, without etcd")
 	flag.IntVar(&o.count, "count", 1, "number of times to run each scenario")
 	flag.BoolVar(&o.list, "list", false, "print the names of the scenarios and exit")
+	flag.BoolVar(&o.cost, "cost", false,
+		"measure what each fault costs under a steady load; -parallel then defaults to 1, and -logs keeps all logs")
+	beside := flag.String("beside", "etcd,baseline,untraced", "with -cost, the runs to compare Sluice with, or none")
 	flag.Parse()
+	given := map[string]bool{}
+	flag.Visit(func(f *flag.Flag) { given[f.Name] = true })
+	if o.cost && !given["parallel"] {
+		o.parallel = 1
+	}
+	for _, name := range []string{"results", "seed", "pairs", "every-setting", "regressions", "soak"} {
+		if o.cost && given[name] {
+			return o, fmt.Errorf("-cost and -%s exclude each other", name)
+		}
+	}
+	if given["beside"] && !o.cost {
+		return o, errors.New("-beside needs -cost")
+	}
+	o.beside, err = parseSides(*beside)
+	if err != nil {
+		return o, err
+	}
 	if flag.NArg() > 0 || o.parallel < 1 || o.count < 1 || o.pairs < 0 {
 		return o, errors.New("expected only flags, with -parallel and -count of at least 1 and -pairs of at least 0")
 	}
@@ -82,6 +105,9 @@ func run(ctx context.Context) (status int, err error) {
 	o, err := parseFlags()
 	if err != nil {
 		return 0, err
+	}
+	if o.cost {
+		return runCost(ctx, o)
 	}
 	scenarios := o.scenarios()
 	if len(scenarios) == 0 {
@@ -147,6 +173,10 @@ func summarize(results []compare.Result) int {
 		fmt.Println(r)
 	}
 	fmt.Printf("%d scenarios: %d rerun, %d with findings, %d with errors\n", len(results), reruns, findings, failures)
+	return exitStatus(findings, failures)
+}
+
+func exitStatus(findings, failures int) int {
 	switch {
 	case findings > 0:
 		return exitFindings

@@ -23,14 +23,8 @@ func newComparison(ctx context.Context, o options, host trial.Host, dir string) 
 	if c.Store, err = compare.OpenStore(o.results); err != nil {
 		return c, err
 	}
-	if o.program == "" {
-		o.program = filepath.Join(dir, "sluice")
-		// Without version control data, a commit that does not change the program keeps its saved results.
-		build := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-tags=grpcnotrace", "-o", o.program,
-			"sluice/server")
-		if out, err := build.CombinedOutput(); err != nil {
-			return c, fmt.Errorf("build Sluice: %w\n%s", err, out)
-		}
+	if o.program, err = o.sluiceProgram(ctx, dir); err != nil {
+		return c, err
 	}
 	tools, err := process.Oracle()
 	if err != nil {
@@ -45,6 +39,21 @@ func newComparison(ctx context.Context, o options, host trial.Host, dir string) 
 		}
 	}
 	return c, errors.Join(sluiceErr, etcdErr)
+}
+
+// sluiceProgram returns -program, or builds this tree into dir.
+func (o options) sluiceProgram(ctx context.Context, dir string) (string, error) {
+	if o.program != "" {
+		return o.program, nil
+	}
+	program := filepath.Join(dir, "sluice")
+	// Without version control data, a commit that does not change the program keeps its saved results.
+	build := exec.CommandContext(ctx, "go", "build", "-buildvcs=false", "-tags=grpcnotrace", "-o", program,
+		"sluice/server")
+	if out, err := build.CombinedOutput(); err != nil {
+		return "", fmt.Errorf("build Sluice: %w\n%s", err, out)
+	}
+	return program, nil
 }
 
 func newServer(name string, server trial.Server, host trial.Host, dir string) (compare.Server, error) {

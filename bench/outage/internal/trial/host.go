@@ -41,3 +41,11 @@ func (h Host) Lacks(s schedule.Scenario) error {
 	}
 	return nil
 }
+
+// Mount puts a memory file system on dir, if this machine can mount one. Calling release removes it.
+func (h Host) Mount(dir string) (release func() error, err error) {
+	if h.Volumes != nil {
+		return func() error { return nil }, nil
+	}
+	return func() error { return unmount(dir) }, mount(dir)
+}

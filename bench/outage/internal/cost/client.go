@@ -1,0 +1,170 @@
+package cost
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	callTimeout     = 5 * time.Second
+	leaseTTLSeconds = 10
+	// saturatingCallsMax is the concurrency of a saturating load, and the default of `sluice bench`.
+	saturatingCallsMax = 64
+
+	putPrefix = "put/"
+	readKey   = "read"
+)
+
+// call is one put or read. Its latency counts from when it was due.
+type call struct {
+	key        string // empty for a read
+	due, ended time.Time
+	failed     bool
+}
+
+// client sends its share of the load, and records what happens.
+type client struct {
+	*clientv3.Client
+	name    string
+	path    path
+	members []*member
+	share   float64
+	lease   clientv3.LeaseID
+	abandon context.CancelFunc // fails the calls in flight
+
+	watched     atomic.Int64 // revision of the last event
+	watchFaults atomic.Int64 // events that were out of sequence
+
+	mu                sync.Mutex // guards the fields below
+	calls             []call
+	lastPut, lastRead time.Time // when the latest successful ones were due
+}
+
+// newClients connects the clients of a load. The one with all endpoints sends twice as much as a pinned one.
+func newClients(c *cluster, l load, faulty *member) (clients []*client, err error) {
+	if l.saturating {
+		clients = []*client{{name: "leader", path: viaFaulty, members: c.members[:1], share: 1}}
+	} else {
+		clients = []*client{
+			{name: "all", path: viaAll, members: c.members, share: 0.4},
+			{name: faulty.Name, path: viaFaulty, members: []*member{faulty}, share: 0.2},
+		}
+		for _, m := range c.peers(faulty) {
+			clients = append(clients, &client{name: m.Name, path: viaHealthy, members: []*member{m}, share: 0.2})
+		}
+	}
+	for _, each := range clients {
+		each.Client, err = c.connect(each.members)
+		if err != nil {
+			return nil, err
+		}
+	}
+	return clients, nil
+}
+
+// subscribe starts a watch of all puts and the renewals of a lease, which last until ctx ends. It precedes the puts.
+func (c *client) subscribe(ctx context.Context, background *sync.WaitGroup) error {
+	err := retry(ctx, "grant a lease", func(ctx context.Context) error {
+		granted, err := c.Grant(ctx, leaseTTLSeconds)
+		if err == nil {
+			c.lease = granted.ID
+			c.watched.Store(granted.Revision)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	renewals, err := c.KeepAlive(ctx, c.lease)
+	if err != nil {
+		return err
+	}
+	background.Go(func() {
+		for range renewals { // the lease is checked after the run
+		}
+	})
+	responses := c.Watch(ctx, putPrefix, clientv3.WithPrefix(), clientv3.WithRev(c.watched.Load()+1))
+	background.Go(func() {
+		for response := range responses {
+			for _, event := range response.Events {
+				// Only the puts create revisions, so the events' revisions are consecutive.
+				if c.watched.Swap(event.Kv.ModRevision) != event.Kv.ModRevision-1 {
+					c.watchFaults.Add(1)
+				}
+			}
+		}
+	})
+	return nil
+}
+
+// send starts the client's puts and reads, the first of them at the given time. New calls start until sending ends,
+// and those in flight go on until ctx does.
+func (c *client) send(ctx, sending context.Context, l load, first time.Time, inFlight *sync.WaitGroup) {
+	ctx, c.abandon = context.WithCancel(ctx)
+	value := strings.Repeat("v", l.valueBytes)
+	slots := make(chan struct{}, saturatingCallsMax)
+	inFlight.Go(func() {
+		pace(sending, first, c.share*float64(l.putsPerSecond), func(n int, due time.Time) {
+			if l.saturating {
+				slots <- struct{}{}
+			}
+			inFlight.Go(func() {
+				c.do(ctx, due, clientv3.OpPut(fmt.Sprintf("%s%s/%d", putPrefix, c.name, n), value))
+				if l.saturating {
+					<-slots
+				}
+			})
+		})
+	})
+	inFlight.Go(func() {
+		pace(sending, first, c.share*float64(l.readsPerSecond), func(_ int, due time.Time) {
+			inFlight.Go(func() { c.do(ctx, due, clientv3.OpGet(readKey)) })
+		})
+	})
+}
+
+// pace calls start at a fixed rate until ctx ends. After a delay, it catches up.
+func pace(ctx context.Context, first time.Time, perSecond float64, start func(n int, due time.Time)) {
+	for n := 0; perSecond > 0; n++ {
+		due := first.Add(time.Duration(float64(n) / perSecond * float64(time.Second)))
+		if sleep(ctx, time.Until(due)) != nil {
+			return
+		}
+		start(n, due)
+	}
+}
+
+func (c *client) do(ctx context.Context, due time.Time, op clientv3.Op) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	_, err := c.Do(ctx, op)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	record, last := call{due: due, ended: time.Now(), failed: err != nil}, &c.lastRead
+	if op.IsPut() {
+		record.key, last = string(op.KeyBytes()), &c.lastPut
+	}
+	c.calls = append(c.calls, record)
+	if err == nil && due.After(*last) {
+		*last = due
+	}
+}
+
+// servedSince reports whether a put and a read that were due after t have succeeded.
+func (c *client) servedSince(t time.Time) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.lastPut.After(t) && c.lastRead.After(t)
+}
+
+// stranded reports whether all of the client's members are gone.
+func (c *client) stranded() bool {
+	return !slices.ContainsFunc(c.members, func(m *member) bool { return !m.gone() })
+}

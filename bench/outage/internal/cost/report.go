@@ -1,0 +1,89 @@
+package cost
+
+import (
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+)
+
+const legend = `A cell of calls has the failed calls, the longest gap between puts in s, and the put p50/p99 in ms.
+Counts are sums over the runs. "Took effect" counts failed puts. "Healing" is the most peer traffic after a fault.
+`
+
+const header = "Row\tSide\tRuns\tVia healthy\tVia faulty\tAll endpoints\tTook effect\tPuts/s\tPeak MiB\t" +
+	"Peer MB/s\tHealing MB\tCPU ms/s\tRecovery s"
+
+func (e experience) String() string {
+	if len(e.latencies) == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%d %.1f %d/%d", e.failed, e.gap.Seconds(),
+		e.percentile(50).Milliseconds(), e.percentile(99).Milliseconds())
+}
+
+func describeRun(j *job, r Result, err error) string {
+	name := fmt.Sprintf("%s, %s, run %d", j.row.Name, j.side, j.repetition+1)
+	if err != nil {
+		return fmt.Sprintf("%s: ERROR: %v", name, err)
+	}
+	return fmt.Sprintf("%s: healthy %v, faulty %v, all %v; %.0f puts/s, %d MiB, %.1f MB (healing %.1f), %.1f s of CPU",
+		name, r.paths[viaHealthy], r.paths[viaFaulty], r.paths[viaAll], r.putsPerSecond(), r.peakBytes>>20,
+		float64(r.peerBytes)/1e6, float64(r.healingBytes)/1e6, r.cpu.Seconds())
+}
+
+// Report returns the table of all figures, followed by each row's ratios and checks.
+func Report(comparisons []Comparison) string {
+	var text, notes strings.Builder
+	text.WriteString(legend + "\n")
+	lines := []string{header}
+	for _, c := range comparisons {
+		for _, side := range append([]Side{Sluice}, References()...) {
+			if !c.has(side) {
+				continue
+			}
+			r := c.results[side]
+			lines = append(lines, fmt.Sprintf("%s\t%s\t%d\t%v\t%v\t%v\t%d\t%.0f\t%d\t%.2f\t%.1f\t%.0f\t%.1f",
+				c.Row.Name, side, r.runs, r.paths[viaHealthy], r.paths[viaFaulty], r.paths[viaAll],
+				r.failedButApplied, r.putsPerSecond(), r.peakBytes>>20, r.peerBytesPerSecond()/1e6,
+				float64(r.healingBytes)/1e6, 1000*r.cores(), (r.elapsed-r.faulty).Seconds()/float64(r.runs)))
+		}
+		if c.has(Sluice) {
+			notes.WriteString(c.Row.Name + ": " + strings.Join(c.notes(), "; ") + "\n")
+		}
+	}
+	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+	// A strings.Builder does not fail.
+	_, _ = fmt.Fprintln(table, strings.Join(lines, "\n"))
+	_ = table.Flush()
+	return text.String() + "\n" + notes.String()
+}
+
+// notes returns the figures that the rules use and the table lacks.
+func (c Comparison) notes() []string {
+	r := c.results[Sluice]
+	notes := []string{fmt.Sprintf("%d puts lost, %d applied twice", r.lost, r.appliedTwice)}
+	if c.has(Baseline) {
+		notes = append(notes, fmt.Sprintf("peer traffic %.2f and CPU time %.2f of the baseline's",
+			c.trafficRatio(), r.cores()/c.results[Baseline].cores()))
+	}
+	if c.median(Etcd) > 0 {
+		notes = append(notes, fmt.Sprintf("p50 %.2f of etcd's", c.median(Sluice).Seconds()/c.median(Etcd).Seconds()))
+	}
+	if c.has(Untraced) {
+		notes = append(notes, fmt.Sprintf("puts %.2f of the untraced", c.throughputRatio()))
+	}
+	for _, side := range []Side{Sluice, Etcd} {
+		var stops []string
+		for _, stop := range c.results[side].stops {
+			stops = append(stops, stop.Round(10*time.Millisecond).String())
+		}
+		if stops != nil {
+			notes = append(notes, fmt.Sprintf("%s stopped in %s", side, strings.Join(stops, " ")))
+		}
+	}
+	for _, crash := range c.results[Etcd].crashes {
+		notes = append(notes, "etcd's "+crash)
+	}
+	return notes
+}
