@@ -45,6 +45,7 @@ var disruptions = []disruption{
 	{"crashes in a stall", inStall((*process).crash)},
 	{"cluster crashes in a stall", inStall((*process).crashAll)},
 	{"transfers leadership in a stall", inStall((*process).transfer)},
+	{"follows in a stall, under reads", (*process).readInStall},
 	{"takes a backup in a stall", inStall((*process).backUp)},
 	{"writes in isolation", (*process).writeInIsolation},
 	{"process pauses", (*process).pause},

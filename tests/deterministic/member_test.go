@@ -57,13 +57,14 @@ type process struct {
 	heard       map[uint64]time.Duration // by member: when replicate last read a response from it
 	stored      map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
 	contexts    map[uint64]int           // by read-index context: how many more it has sent than received
+	traffic     map[uint64]*traffic      // by member
 	muted       bool                     // messages in flight were lost with the process
 }
 
 func newProcess(m *member) *process {
 	return &process{
 		member: m, heard: map[uint64]time.Duration{}, stored: map[uint64]uint64{}, contexts: map[uint64]int{},
-		unsyncedMax: m.sim.unsyncedBytes(),
+		unsyncedMax: m.sim.unsyncedBytes(), traffic: map[uint64]*traffic{},
 	}
 }
 

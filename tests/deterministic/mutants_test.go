@@ -80,6 +80,10 @@ func TestSearchFindsRemovedSafeguards(t *testing.T) {
 		file: "stages/watch/core_catchup.go", old: "revision = upTo", new: "revision = c.rev",
 		want: "runs ahead",
 	}, {
+		name: "a probe is sent again for every heartbeat",
+		file: "stages/replicate/core_probe.go", old: "case s.open && m.GetIndex() == s.index:", new: "case false:",
+		want: "does not advance",
+	}, {
 		name: "a new leader does not extend leases",
 		file: "stages/expire/core.go", old: ") + 2*c.electionTimeout", new: ")",
 		want: "ended early",

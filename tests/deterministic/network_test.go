@@ -54,6 +54,7 @@ func (t transport) Send(id uint64, msgs []*raftpb.Message) (refused []*raftpb.Me
 		s.trace(t.name, raftpb.MessageType_name[int32(m.GetType())]+" to "+to.name,
 			m.GetTerm(), m.GetLogTerm(), m.GetIndex(), uint64(len(m.GetEntries())), m.GetCommit(), m.GetRejectHint())
 		t.checkMessage(m)
+		t.checkTraffic(m)
 		switch {
 		case to.proc == nil && s.chance(0.5), s.chance(s.hazards.loss / 2):
 			refused = append(refused, m)
@@ -140,6 +141,7 @@ func (p *process) receive(encoded []byte) error {
 	if err != nil {
 		return err
 	}
+	p.noteProgress(m)
 	if t := m.GetType(); t == raftpb.MsgReadIndex {
 		p.contexts[readContext(m)]--
 	} else if t == raftpb.MsgHeartbeatResp || t == raftpb.MsgAppResp {
