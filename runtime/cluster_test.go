@@ -754,7 +754,7 @@ func TestStalledLeaderHandsOver(t *testing.T) {
 	disks := map[string]*faultyDisk{}
 	inCluster(t, 3, func(c *Config) {
 		disks[c.Name] = &faultyDisk{}
-		c.Disk = disks[c.Name]
+		c.Disk, c.DiskStallMax = disks[c.Name], c.Election
 	}, func(t *testing.T, c *cluster) {
 		put(t, c.members[0], "before", "v")
 		l := c.leader()

@@ -68,6 +68,9 @@ func (m *Member) buildRaftWorkers() {
 		Fenced: m.fence.Fenced, Board: m.recovery.Board, Lifetime: func() context.Context { return m.loops.ctx },
 		Space: func() *announce.Space { return m.space.LastStatus() }, // these two are built later
 		Stall: func() time.Duration { return m.disk.Stall() },
+		Urgent: func() bool { // the leader uploads the archive, from its WAL
+			return m.cfg.DiskStallMax > 0 || m.cfg.Archive.URL != "" || m.replicate.NeedsDisk() || m.backend.HalfFull()
+		},
 	})
 	m.snapshots = snapshots.New(m.env, snapshots.Config{
 		Raft: m.replicate, Store: m.apply, Draining: m.backend.Draining, LearnersMax: m.cfg.LearnersMax, Fence: m.fence,

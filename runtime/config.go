@@ -46,7 +46,7 @@ type Config struct {
 	TickAdvance    bool // --initial-election-tick-advance
 	SnapshotCount  uint64
 	CatchUpEntries uint64
-	DiskStallMax   time.Duration // a write of the log that takes longer costs the leader its office; 0: an election timeout
+	DiskStallMax   time.Duration // --disk-stall-max; with 0, a stalled leader keeps leading while nothing waits
 	WALsMax        uint
 	SnapshotsMax   uint
 	LearnersMax    int

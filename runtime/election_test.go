@@ -30,6 +30,7 @@ func inSlowCluster(t *testing.T, n int, preVote bool, test func(*testing.T, *slo
 		c.cluster = newTestCluster(t, dir, n, Mailboxes{}, func(cfg *Config) {
 			disk := &faultyDisk{}
 			cfg.Disk, cfg.PreVote, c.disks = disk, preVote, append(c.disks, disk)
+			cfg.DiskStallMax = cfg.Election // by default, a stalled leader stays while nothing waits for it
 		})
 		c.startAll()
 		defer c.stopAll()

@@ -18,23 +18,25 @@ import (
 type loss struct {
 	name   string
 	strike func(ctx context.Context, d *process.Daemon) (heal func() error, err error)
+	// mayLead says that the member can keep leading, as Sluice does while nothing waits for its stalled disk.
+	mayLead bool
 }
 
 var losses = struct{ crash, stop, silence, stall loss }{
 	crash: loss{"kill -9", func(_ context.Context, d *process.Daemon) (func() error, error) {
 		d.Kill()
 		return d.Spawn, nil
-	}},
+	}, false},
 	stop: loss{"SIGTERM", func(_ context.Context, d *process.Daemon) (func() error, error) {
 		return d.Spawn, d.Stop()
-	}},
+	}, false},
 	silence: loss{"SIGSTOP", func(_ context.Context, d *process.Daemon) (func() error, error) {
 		return func() error { return d.Signal(syscall.SIGCONT) }, d.Signal(syscall.SIGSTOP)
-	}},
+	}, false},
 	stall: loss{"a stalled disk", func(ctx context.Context, d *process.Daemon) (func() error, error) {
 		end, err := d.StallSyncs(ctx, stallTime)
 		return func() error { end(); return nil }, err
-	}},
+	}, true},
 }
 
 // stallTime is for how long each sync of a stalled disk lasts, unless the stall ends before.
@@ -82,7 +84,7 @@ func (l loss) trial(ctx context.Context, m *Member) (Sample, error) {
 		return nil, err
 	}
 	early, looked := lease.watchOver(ctx, cli)
-	err = m.recovered(ctx, leader, w)
+	err = m.recovered(ctx, leader, l.mayLead, w)
 	ended := time.Now()
 	acks := w.stop()
 	if err := errors.Join(err, heal()); err != nil {
@@ -104,12 +106,12 @@ func (l loss) trial(ctx context.Context, m *Member) (Sample, error) {
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// recovered returns once another member than lost leads and clients have been writing through it for a while.
-func (m *Member) recovered(ctx context.Context, lost *process.Daemon, w *writers) error {
+// recovered returns once clients have been writing for a while. Unless mayLead is set, another member must lead.
+func (m *Member) recovered(ctx context.Context, lost *process.Daemon, mayLead bool, w *writers) error {
 	ctx, cancel := context.WithTimeout(ctx, recoverBound)
 	defer cancel()
 	for {
-		leads := m.otherLeads(ctx, lost)
+		leads := mayLead || m.otherLeads(ctx, lost)
 		now := time.Now()
 		if err := pause(ctx, afterTime); err != nil {
 			return fmt.Errorf("%s: %w in %v", m.Name, errNotRecovered, recoverBound)

@@ -71,7 +71,8 @@ var operationSpecs = []Spec{
 	},
 	{
 		Name: "disk-stall-max", Type: Duration, Field: "DiskStallMax", Min: "0",
-		Help: "Transfer leadership when a WAL write takes longer than this. 0 means the election timeout.",
+		Help: "Report a WAL write that takes longer than this, and transfer leadership. 0 reports it after the election " +
+			"timeout, and transfers within a minute.",
 	},
 	{
 		Name: "volume-reserve-bytes", Type: Bytes,

@@ -49,6 +49,7 @@ type core struct {
 	sentAppends  map[uint64]*sentAppends // by follower
 	receivedLast uint64                  // the highest index in the MsgApps since the last Ready
 	throttle     throttle
+	applyWait    applyWait
 	ledAt        int // ticks when this member last became leader
 
 	syncedTerm      uint64          // in the WAL
@@ -284,6 +285,7 @@ func (c *core) tick(now, every int64) {
 	c.impatient = true
 	c.tickRaft()
 	c.payDebt(c.allowanceBytes())
+	c.applyWait.tick(c.log)
 	c.watchTransfers()
 	c.pauseSilentFollowers()
 	c.closeWindow()

@@ -22,6 +22,7 @@ type published struct {
 	last      atomic.Uint64
 
 	extraTimeouts atomic.Int64 // by which the backoff exceeded one election timeout at the last tick
+	needsDisk     atomic.Bool  // at the last tick
 }
 
 func (p *published) init(c *core) {
@@ -67,6 +68,10 @@ func (s *Stage) Stored() uint64 { return s.published.stored.Load() }
 
 // UnsyncedBytes returns the size of the entries that are applied but not yet synced to this member's WAL.
 func (s *Stage) UnsyncedBytes() int64 { return s.published.unsynced.Load() }
+
+// NeedsDisk reports whether, at the last tick, a stall of this member's disk would have made requests or other members
+// wait, or was halfway to that. It is always true without UnsyncedBytesMax.
+func (s *Stage) NeedsDisk() bool { return s.published.needsDisk.Load() }
 
 // Log returns the first and last index of the in-memory log.
 func (s *Stage) Log() (first, last uint64) { return s.published.index.Load(), s.published.last.Load() }

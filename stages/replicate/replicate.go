@@ -416,6 +416,7 @@ func (s *Stage) turnTick() int {
 		status := s.core.node.Status()
 		s.published.status.Store(&status)
 		s.published.extraTimeouts.Store(int64(s.core.stretch() - 1))
+		s.published.needsDisk.Store(s.core.needsDisk())
 		s.gates.window.Set(pausedFollowers(&status))
 	}
 	s.ticked = ticked

@@ -64,6 +64,7 @@ type Config struct {
 	Fenced      func() bool
 	Space       func() *announce.Space // of this member, without touching its volumes; nil if unknown
 	Stall       func() time.Duration   // how long the stalled write of the log has taken; 0 if there is none
+	Urgent      func() bool            // a stall should move leadership now, as when something waits for the disk
 	Removed     <-chan struct{}        // signals that this member was removed from the cluster
 	TickAdvance bool                   // --initial-election-tick-advance
 	// Lifetime returns the context of the started member. It ends on a failure or a hard stop.

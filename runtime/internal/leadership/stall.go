@@ -8,8 +8,24 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// fasterBy is how many times faster than the leader's disk its peers must be.
-const fasterBy = 2
+const (
+	// fasterBy is how many times faster than the leader's disk its peers must be.
+	fasterBy = 2
+	// harmlessStallMax is how long a stalled leader keeps leading if nothing waits for its disk.
+	harmlessStallMax = time.Minute
+)
+
+// stall returns the duration of a stall that is a reason to step down, or 0.
+//
+// A stalled leader serves its clients without delay. As a follower, it could not acknowledge the new term, and would get
+// only 1 MiB more of the log. So it stays for as long as that costs nothing.
+func (s *stepDown) stall() time.Duration {
+	stall := s.cfg.Stall()
+	if stall == 0 || stall < harmlessStallMax && !s.cfg.Urgent() {
+		return 0
+	}
+	return stall
+}
 
 // trial measures how long the peers take to store the entry that follows index.
 type trial struct {
@@ -25,7 +41,7 @@ type trial struct {
 // The evidence is raft's own progress, so it covers etcd peers too: a quorum has acknowledged the entry at index, which
 // was appended after the stall was detected, in a fraction of the stall's duration, and this member has not synced it.
 func (s *stepDown) peersFaster(ctx context.Context, term uint64) (index uint64, ok bool) {
-	t, status, stall := &s.trial, s.cfg.Raft.Status(), s.cfg.Stall()
+	t, status, stall := &s.trial, s.cfg.Raft.Status(), s.stall()
 	_, last := s.cfg.Raft.Log()
 	if t.term != term || status.Progress[s.env.ID].Match > t.index || stall == 0 && last == t.index {
 		*t = trial{}

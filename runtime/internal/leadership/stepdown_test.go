@@ -137,6 +137,7 @@ func (l *leader) run(t *testing.T, d time.Duration) (c *Controller) {
 		env := worker.Env{ID: 1, Log: zap.NewNop(), Heartbeat: testHeartbeat, Election: time.Second, RequestTimeout: never}
 		c = New(env, Config{
 			Raft: l, Network: l, Board: l, Stall: l.stall, Lifetime: context.Background,
+			Urgent: func() bool { return true },
 			Fenced: func() bool { return l.own == fenced },
 			Space:  func() *announce.Space { return l.own.status().Space },
 		})

@@ -122,6 +122,10 @@ func (b *Backend) SealedBytes() (n int64) {
 // UnflushedBytes returns the size of all changes that are not in the file yet. Any goroutine may call it.
 func (b *Backend) UnflushedBytes() int64 { return b.openBytes.Load() + b.SealedBytes() }
 
+// HalfFull reports whether the changes that are not in the file yet have reached half of BufferBytesMax. Any goroutine
+// may call it.
+func (b *Backend) HalfFull() bool { return b.UnflushedBytes() >= b.cfg.BufferBytesMax/2 }
+
 // layer is an immutable prefix of a buffer. Any number of goroutines may read it.
 type layer struct {
 	run  []pair
