@@ -173,6 +173,10 @@ var otherLimitTests = map[string][]string{
 		"stages/watch.WindowKeepsRecentRevisionsWithinItsLimits",
 	},
 	"Changes during a defragmentation": {"stages/apply/backend.FullJournalHoldsSealsBack"},
+	"Diagnosis with tracing off": {
+		"tracing.DiagnosisTakesASmallShareOfANarrowLinkAtAnyLoad", "tracing.CPULimitOfAnyMemberBoundsTheQueries",
+		"tracing.ShortIncidentIsExplainedInFullAlsoAfterAnOverload",
+	},
 	"Trace timestamps":                 {"tracing.Trail"},
 	"Client versions in metric labels": {"server/rpc.ClientVersionLabelsAreLimited"},
 	"Writes that wait for a result":    {"stages/propose.RequestsWaitForACellWhenAllAreTaken"},

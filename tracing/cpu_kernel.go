@@ -1,6 +1,7 @@
 package tracing
 
 import (
+	"cmp"
 	"io/fs"
 	"path"
 	"slices"
@@ -20,6 +21,7 @@ type kernelCounters struct {
 	threads             map[string]time.Duration // last value by thread ID
 	cgroups             map[string]time.Duration // last value by path of cpu.stat; only cgroups with a limit
 	longestWait         time.Duration            // of one thread, in total, between the last two readings
+	cores               float64                  // the lowest CPU limit, or 0
 	refreshAt           time.Duration
 }
 
@@ -40,7 +42,9 @@ func (k *kernelCounters) readThrottled(now time.Duration) time.Duration {
 	if now >= k.refreshAt {
 		k.refreshAt = now + cgroupRefresh
 		k.cgroups = map[string]time.Duration{}
-		for _, file := range k.limitedCgroups() {
+		var files []string
+		files, k.cores = k.limitedCgroups()
+		for _, file := range files {
 			k.cgroups[file] = k.throttledTime(file)
 		}
 	}
@@ -85,22 +89,35 @@ func (k *kernelCounters) throttledTime(file string) time.Duration {
 	return 0
 }
 
-// limitedCgroups returns the cpu.stat files of the process's cgroup and its ancestors, for those with a CPU limit.
-func (k *kernelCounters) limitedCgroups() (files []string) {
+// limitedCgroups returns the cpu.stat files of the process's cgroup and its ancestors, for those with a CPU limit, and
+// the lowest limit.
+func (k *kernelCounters) limitedCgroups() (files []string, cores float64) {
 	mount, group := k.cpuCgroup()
 	if mount == "" {
-		return nil
+		return nil, 0
 	}
 	for ; ; group = path.Dir(group) {
 		dir := path.Join(mount, group)[1:]
-		quota, _, _ := strings.Cut(k.text(dir+"/cpu.max")+k.text(dir+"/cpu.cfs_quota_us"), " ")
+		quota, period, _ := strings.Cut(k.text(dir+"/cpu.max")+k.text(dir+"/cpu.cfs_quota_us"), " ")
 		if n, err := strconv.ParseInt(strings.TrimSpace(quota), 10, 64); err == nil && n > 0 {
 			files = append(files, dir+"/cpu.stat")
+			limit := float64(n) / k.period(dir, period)
+			cores = min(cmp.Or(cores, limit), limit)
 		}
 		if group == "/" {
-			return files
+			return files, cores
 		}
 	}
+}
+
+// period returns the microseconds to which a cgroup's quota applies. In cgroup v2, they follow the quota.
+func (k *kernelCounters) period(dir, afterQuota string) float64 {
+	const kernelDefault = 100_000
+	n, err := strconv.ParseInt(strings.TrimSpace(afterQuota+k.text(dir+"/cpu.cfs_period_us")), 10, 64)
+	if err != nil || n <= 0 {
+		return kernelDefault
+	}
+	return float64(n)
 }
 
 // cpuCgroup returns the mount point of the CPU controller and the absolute path of the process's cgroup within it.

@@ -37,6 +37,8 @@ type request struct {
 	outlier bool // it was selected as slow, queued or failed
 	export  bool // otherwise it gets only a verdict
 
+	represents callSum // the skipped calls that share its verdict in the record
+
 	// Set by the lookup on the other members.
 	lookedUp     bool
 	leader       uint64
@@ -74,7 +76,8 @@ func (t *Tracer) Finish(trip *Trip) {
 		r.trip.Phases = new(*trip.Phases)
 	}
 	if why != keepSampled {
-		r = t.outliers.Offer(r, r.failed(), trip.Ended-trip.Arrived, Clock())
+		now := Clock()
+		r = t.outliers.Offer(r, r.failed(), t.rank(trip, now), now)
 		select {
 		case t.offered <- struct{}{}:
 		default:
@@ -123,6 +126,9 @@ func (t *Tracer) countShed(c *Context) {
 func (t *Tracer) admitOrdinary(r *request) (_ pendingPart, ok bool) {
 	if r.why == keepSlow {
 		t.counters.unexamined(time.Duration(r.trip.Ended - r.trip.Arrived))
+		if t.budget != nil {
+			t.skipped.add(r)
+		}
 	}
 	switch c := &r.trip.Context; {
 	case c.shed != dropNone:

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"sluice/internal/pacer"
+	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/flood"
 	"sluice/tracing/internal/sampling"
 )
@@ -17,8 +18,9 @@ import (
 // This file has the protocol of a lookup, and the side that responds to it. One call carries the questions about a
 // batch of requests: outliers, sampled reads and forwarded lease requests. The peer returns its timestamps in
 // wall-clock time and exports its own spans, for a write once it has finished with the entry. Both messages are JSON
-// with a version: an unknown version is refused, and unknown fields are ignored. A read takes two calls, because only
-// the leader knows which heartbeat confirmed its round.
+// with a version: an unknown version is refused, and unknown fields are ignored. Only the response to a query that asks
+// for it has the form of keep_compact.go. A read takes two calls, because only the leader knows which heartbeat
+// confirmed its round.
 //
 // Rule: design.md section 6.
 
@@ -54,6 +56,11 @@ type (
 		From    uint64     `json:"from"`
 		List    []question `json:"ask"`
 		More    []question `json:"more,omitempty"`
+
+		// Members up to 0.9.0 neither send nor read these.
+		Compact  int   `json:"compact,omitempty"`  // the newest compactVersion that the sender reads
+		Budgeted bool  `json:"budgeted,omitempty"` // the sender's tracing is off, and it rests if the response says so
+		Age      int64 `json:"age,omitempty"`      // the time since the oldest of the requests ended
 	}
 	// question is about one request, or about all sampled reads of one round.
 	question struct {
@@ -76,6 +83,8 @@ type (
 		Version int         `json:"v"`
 		List    []wireStory `json:"told"`              // one for each question
 		Batched bool        `json:"batched,omitempty"` // the member has read More and Contexts
+
+		rest time.Duration // until the member can afford another query; only in the compact form
 	}
 	wireStory struct {
 		Append    *wireStamp  `json:"append,omitempty"`
@@ -115,7 +124,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 	if home == nil {
 		return nil, ErrBusy
 	}
-	asker, list, err := decodeQuestions(body)
+	query, list, err := decodeQuestions(body)
 	if err != nil {
 		return nil, err
 	}
@@ -125,7 +134,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 	}
 	var b spanBuilder
 	b.refresh(t, home)
-	rounds := roundIndex{trail: home.Trails.Round, peer: asker}
+	rounds := roundIndex{trail: home.Trails.Round, peer: query.From}
 	floors := sync.OnceValue(home.Trails.floors)
 	answers := wireAnswers{Version: keepVersion, List: make([]wireStory, len(list)), Batched: true}
 	for i := range list {
@@ -133,7 +142,7 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		story := home.Trails.Proposal(q.Term, q.Index)
 		story.Round, story.Heartbeat = rounds.find(q.Round), home.Trails.heartbeat(q.Term, q.Heartbeat)
 		story.lease = home.Trails.Leases.find(q.Lease, q.Ended-b.wall)
-		story.stalls = t.stalls.around(&story, q.Took)
+		story.stalls = t.stalls.around(&story, q.Took, query.Age)
 		if q.Took > 0 {
 			story.load, story.floors = t.survey.load.Load(), floors()
 			story.findJob(home.Pacer)
@@ -142,6 +151,14 @@ func (t *Tracer) Answer(body []byte) ([]byte, error) {
 		}
 		answers.List[i] = story.wire(b.wall)
 		answers.List[i].NoSpans = len(q.parents) > 0 && !t.exportAsked(&b, q, &story)
+	}
+	if query.Budgeted {
+		// A refusal would leave the sender's verdicts without evidence, so it is told to rest instead.
+		t.budget.Charge(budget.Respond, budget.Cost{CPU: callCPU + time.Duration(len(list))*questionCPU}, Clock())
+		answers.rest = t.budget.Rest(budget.Respond, Clock())
+	}
+	if query.Compact >= compactVersion {
+		return encodeCompact(&answers), nil
 	}
 	return json.Marshal(answers)
 }
@@ -173,18 +190,18 @@ func (t *Tracer) exportAsked(b *spanBuilder, q *question, story *Story) bool {
 	return true
 }
 
-func encodeQuestions(from uint64, list []question) ([]byte, error) {
+func (w wireQuestions) encode(list []question) ([]byte, error) {
 	n := min(len(list), firstQuestionsMax)
-	return json.Marshal(wireQuestions{Version: keepVersion, From: from, List: list[:n], More: list[n:]})
+	w.Version, w.List, w.More = keepVersion, list[:n], list[n:]
+	return json.Marshal(w)
 }
 
-func decodeQuestions(body []byte) (from uint64, list []question, err error) {
-	var w wireQuestions
+func decodeQuestions(body []byte) (w wireQuestions, list []question, err error) {
 	if err := decodeKeep(body, &w, &w.Version); err != nil {
-		return 0, nil, err
+		return wireQuestions{}, nil, err
 	}
 	if list = append(w.List, w.More...); len(w.List) > firstQuestionsMax || len(list) > questionsMax {
-		return 0, nil, fmt.Errorf("%w: query lists too many requests (%d)", ErrKeep, len(list))
+		return wireQuestions{}, nil, fmt.Errorf("%w: query lists too many requests (%d)", ErrKeep, len(list))
 	}
 	for i := range list {
 		q := &list[i]
@@ -192,16 +209,21 @@ func decodeQuestions(body []byte) (from uint64, list []question, err error) {
 		for encoded := range slices.Chunk(append(q.Context, q.Contexts...), ContextBytes) {
 			c, ok := DecodeContext(encoded)
 			if !ok {
-				return 0, nil, fmt.Errorf("%w: invalid trace context", ErrKeep)
+				return wireQuestions{}, nil, fmt.Errorf("%w: invalid trace context", ErrKeep)
 			}
 			q.parents = append(q.parents, c)
 		}
 	}
-	return w.From, list, nil
+	return w, list, nil
 }
 
 func decodeAnswers(body []byte, want int) (w wireAnswers, err error) {
-	if err := decodeKeep(body, &w, &w.Version); err != nil {
+	if len(body) > 0 && body[0] == compactVersion {
+		w, err = decodeCompact(body)
+	} else {
+		err = decodeKeep(body, &w, &w.Version)
+	}
+	if err != nil {
 		return wireAnswers{}, err
 	}
 	if !w.Batched {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"sluice/internal/calls"
+	"sluice/tracing/internal/budget"
 )
 
 // A lookup has a budget, which keeps each query and its response within keepBytesMax.
@@ -34,6 +35,9 @@ type lookup struct {
 	wall    int64
 	spared  map[uint64]int64 // until when a peer that did not respond is not asked
 	floors  *floors          // this member's, once a verdict has needed them
+
+	spent     budget.Cost
+	peersRest time.Duration // the longest that a peer has asked for
 }
 
 // subject is one question, and the requests that it is about.
@@ -130,7 +134,7 @@ func (l *lookup) prepare(s *subject, leader uint64, round Stamp) {
 		if trip.Context.Sampled && !trip.changesMembers() {
 			q.InEntry, q.Context, q.Contexts = true, nil, q.Context // an older member would export its part twice
 		}
-		if trip.Code == 0 {
+		if trip.Code == 0 && r.export {
 			q.Revision = trip.Revision
 		}
 	case trip.Round != 0:
@@ -192,6 +196,7 @@ func (l *lookup) others(except uint64) (ids []uint64) {
 type peerQuery struct {
 	subjects []*subject
 	answers  wireAnswers
+	spent    budget.Cost
 }
 
 // askPeers sends each peer one query with all its questions, and waits for the responses.
@@ -201,6 +206,7 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 	queries, failed := make([]peerQuery, len(l.members)), make([]bool, len(l.members))
 	maps.DeleteFunc(l.spared, func(_ uint64, until int64) bool { return Clock() >= until })
 	var asking sync.WaitGroup
+	began := Clock()
 	for i, m := range l.members {
 		q := &queries[i]
 		for _, s := range subjects {
@@ -213,34 +219,45 @@ func (l *lookup) askPeers(ctx context.Context, leader uint64, subjects []*subjec
 			continue
 		}
 		asking.Go(func() {
-			failed[i] = q.send(ctx, l.home, m.ID) != nil
+			failed[i] = q.send(ctx, l, m.ID) != nil
 			l.counters.asked(len(q.subjects), !failed[i])
 		})
 	}
 	asking.Wait()
+	l.spent.Transfer += time.Duration(Clock() - began)
 	for i, m := range l.members {
 		if failed[i] {
 			l.spared[m.ID] = Clock() + int64(askSpare)
 		}
-		queries[i].collect(m.ID, leader)
+		q := &queries[i]
+		q.collect(m.ID, leader)
+		l.spent.CPU += q.spent.CPU
+		l.spent.Bytes += q.spent.Bytes
+		l.peersRest = max(l.peersRest, q.answers.rest)
 	}
 }
 
-func (q *peerQuery) send(ctx context.Context, home *Home, peer uint64) error {
+func (q *peerQuery) send(ctx context.Context, l *lookup, peer uint64) error {
 	// An older member answers only the first questions, so those for verdicts go first.
 	slices.SortStableFunc(q.subjects, func(a, b *subject) int { return cmp.Compare(b.question.Took, a.question.Took) })
 	questions := make([]question, len(q.subjects))
+	query := wireQuestions{From: l.home.ID, Compact: compactVersion, Budgeted: l.budget != nil}
 	for i, s := range q.subjects {
 		questions[i] = s.question
+		if query.Budgeted {
+			query.Age = max(query.Age, Clock()-s.requests[0].trip.Ended)
+		}
 	}
-	body, err := encodeQuestions(home.ID, questions)
+	body, err := query.encode(questions)
 	if err != nil {
 		return err
 	}
-	if body, err = home.Ask(ctx, peer, body); err != nil {
+	response, err := l.home.Ask(ctx, peer, body)
+	q.spent = callCost(len(body) + len(response))
+	if err != nil {
 		return err
 	}
-	q.answers, err = decodeAnswers(body, len(questions))
+	q.answers, err = decodeAnswers(response, len(questions))
 	return err
 }
 
@@ -315,7 +332,7 @@ func (l *lookup) judge(r *request, e *evidence) {
 	l.cfg.Metrics.Slow.WithLabelValues(r.blame, l.slowLabel(verdict.where)).Inc()
 	if r.trip.timed() {
 		label := calls.Label{Outcome: calls.Judged, Name: verdict.word, Where: l.surveyLabel(verdict.where)}
-		l.calls.Add(label, r.trip.Arrived, r.trip.Ended)
+		l.calls.AddSample(label, r.trip.Arrived, r.trip.Ended, r.represents.count, r.represents.seconds)
 	}
 	l.records.add(Clock(), r.record(l.cfg.Name, pieces, l.wall))
 }

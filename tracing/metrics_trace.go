@@ -45,7 +45,7 @@ var dropNames = [drops]string{
 	"", metrics.TraceBudget, metrics.TraceRate, "mailbox", "stamps", metrics.TraceQueue, "ask", "fault",
 }
 
-// blameUnexamined counts the slow requests that got no verdict, because slower ones used up the rate limit.
+// blameUnexamined counts the slow requests that got no verdict, because of the rate limit or the budget.
 const blameUnexamined = "unexamined"
 
 // counters holds the Tracer's series, resolved once because requests update them.
@@ -53,6 +53,7 @@ type counters struct {
 	kept             [keeps]prometheus.Counter
 	drops, requests  [drops]prometheus.Counter
 	answered, failed prometheus.Counter
+	surveySkipped    prometheus.Counter
 
 	unexaminedCount, unexaminedSeconds prometheus.Counter
 }
@@ -68,6 +69,7 @@ func newCounters(m *TraceMetrics) counters {
 			c.requests[d] = m.Requests.WithLabelValues(dropNames[d])
 		}
 	}
+	c.surveySkipped = (*metrics.TraceMetrics)(m).SurveySkipped()
 	c.unexaminedCount = m.Slow.WithLabelValues(blameUnexamined, "")
 	c.unexaminedSeconds = m.SlowSeconds.WithLabelValues(blameUnexamined, "")
 	return c

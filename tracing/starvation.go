@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/internal/cause"
+	"sluice/tracing/internal/budget"
 )
 
 const (
@@ -50,7 +51,9 @@ func newStall(interval CPU, now int64, longest time.Duration) (stall, bool) {
 
 // stallMonitor keeps the latest intervals in which the process was short of CPU. It is safe for concurrent use.
 type stallMonitor struct {
-	mu       sync.Mutex    // guards all fields
+	budget *budget.Budget // fixed
+
+	mu       sync.Mutex    // guards the fields below
 	meter    *CPUMeter     // nil until the first tick
 	last     CPU           // the latest reading
 	ticked   int64         // when tick was last called
@@ -79,14 +82,17 @@ func (m *stallMonitor) update(now int64) {
 	}
 	// A starved process uses little CPU too, but its ticks are late.
 	threadsAt := m.meter.kernelAt
-	reading, longest := m.meter.read(m.late < tickLateMin && !m.starving)
+	resting := m.budget.Rest(budget.Sample, now) > 0
+	reading, longest := m.meter.read(resting || m.late < tickLateMin && !m.starving)
 	var longestWait time.Duration
 	if m.meter.kernelAt != threadsAt {
 		longestWait = m.meter.kernel.longestWait
+		m.budget.Charge(budget.Sample, budget.Cost{CPU: time.Duration(len(m.meter.kernel.threads)) * threadCPU}, now)
 	}
+	m.budget.SetCores(cmp.Or(m.meter.kernel.cores, float64(reading.Procs)))
 	if delay := time.Duration(Clock()) - reading.Wall; delay > cpuEvery/2 {
 		// The counters may include this delay. The next interval would then have it without its cause.
-		reading, _ = m.meter.read(false)
+		reading, _ = m.meter.read(resting)
 		longest, longestWait = max(longest, delay), longestWait+m.meter.kernel.longestWait
 	}
 	interval := reading.Sub(m.last)
@@ -129,8 +135,9 @@ func (m *stallMonitor) during(from, to int64) (stalls []stall) {
 	return stalls[max(len(stalls)-storyStallsMax, 0):]
 }
 
-// around returns the stalls during another member's request, which lasted took nanoseconds. story is this member's.
-func (m *stallMonitor) around(story *Story, took int64) []stall {
+// around returns the stalls during another member's request, which lasted took nanoseconds and ended at most age
+// before the query was sent. story is this member's.
+func (m *stallMonitor) around(story *Story, took, age int64) []stall {
 	if took <= 0 {
 		return nil
 	}
@@ -139,7 +146,7 @@ func (m *stallMonitor) around(story *Story, took int64) []stall {
 		return m.during(seen-2*took, seen+took)
 	}
 	now := Clock()
-	return m.during(now-took-int64(3*tickerStep+askMax), now)
+	return m.during(now-took-max(age, int64(3*tickerStep))-int64(askMax), now)
 }
 
 // shiftStalls returns a copy of the stalls with offset added to their times.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"sluice/internal/calls"
+	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/flood"
 	"sluice/tracing/metrics"
 )
@@ -98,9 +99,13 @@ func (t *Tracer) runSurvey(ctx context.Context) {
 			continue
 		}
 		t.survey.measureLoad(time.Duration(now-last), (*metrics.TraceMetrics)(t.cfg.Metrics).WatchEvents())
+		last = now
+		if t.survey.requests.Load() > 0 && t.budget.Rest(budget.Survey, now) > 0 {
+			t.counters.surveySkipped.Inc() // the next round's samples are drawn from these requests too
+			continue
+		}
 		samples, mean := t.survey.take()
 		t.survey.busy.Store(len(samples) > 0)
-		last = now
 		if len(samples) == 0 {
 			continue
 		}
@@ -130,6 +135,7 @@ func (t *Tracer) judgeSamples(ctx context.Context, samples map[*request]time.Dur
 	if ask {
 		l.askPeers(ctx, leader, l.list)
 	}
+	l.charge(budget.Survey)
 	for _, s := range l.list {
 		r, e := s.requests[0], s.evidence
 		l.completeEvidence(e)

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"math"
 	"math/rand/v2"
+	goruntime "runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"sluice/internal/calls"
 	"sluice/internal/pacer"
 	"sluice/mailbox"
+	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/sampling"
 )
 
@@ -99,6 +101,8 @@ type Tracer struct {
 	bound        atomic.Uint64 // of the upper 63 bits of a trace id: below it a request is sampled
 	head         *sampling.Rate
 
+	budget       *budget.Budget // nil if spans are exported
+	skipped      skippedCalls
 	outliers     *sampling.Outliers[request]
 	offered      chan struct{}              // capacity 1: outliers has a new request
 	requests     sync.Pool                  // of *request
@@ -141,6 +145,9 @@ func NewTracer(cfg Config) *Tracer {
 	}
 	if t.buffer != nil {
 		t.shedEntries = new([entrySlots]atomic.Uint64)
+	} else {
+		t.budget = budget.New(float64(goruntime.GOMAXPROCS(0)), now)
+		t.stalls.budget = t.budget
 	}
 	t.breakdown = newBreakdown(cfg.Metrics, &t.home)
 	t.SetSlow(cfg.Slow)

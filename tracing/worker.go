@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"sluice/tracing/internal/budget"
 	"sluice/tracing/internal/sampling"
 )
 
@@ -99,7 +100,15 @@ func (w *worker) tick() {
 }
 
 func (w *worker) selectOutliers() {
-	selected, rejected := w.outliers.Select(Clock(), tailPerSecond-w.unexamined, w.closing)
+	now, room := Clock(), tailPerSecond-w.unexamined
+	low := w.budget.Low(budget.Examine, now) && !w.closing
+	if low {
+		if w.unexamined > 0 || w.lookingUp || w.budget.Rest(budget.Examine, now) > 0 {
+			return
+		}
+		room = lowBatch
+	}
+	selected, rejected := w.outliers.Select(now, room, w.closing || low)
 	w.unexamined += len(selected)
 	slices.SortStableFunc(selected, func(a, b *request) int { return cmp.Compare(a.trip.Ended, b.trip.Ended) })
 	for _, r := range selected {
@@ -112,13 +121,18 @@ func (w *worker) selectOutliers() {
 				*c = newTrace(rand.Uint64())
 			}
 		}
-		w.pending = append(w.pending, w.partOf(r))
+		p := w.partOf(r)
+		if low { // they settle together, and so share one call to each peer
+			p.since = selected[len(selected)-1].trip.Ended
+		}
+		w.pending = append(w.pending, p)
 	}
 	for _, r := range rejected {
 		if p, ok := w.admitOrdinary(r); ok {
 			w.pending = append(w.pending, p)
 		}
 	}
+	w.skipped.assign(selected)
 }
 
 // pass exports the finished parts, and starts a lookup for those that need the other members.
@@ -159,6 +173,7 @@ func (w *worker) pass(ctx context.Context) {
 		w.lookingUp = true
 		go func() {
 			next.run(ctx)
+			next.charge(budget.Examine)
 			w.lookedUp <- next.parts
 		}()
 	}

@@ -18,7 +18,8 @@ import (
 // Outcome is what a Group has in common.
 type Outcome string
 
-// A slow call can be refused or fail as well. Up to 100 slow calls a second are also Judged, a moment later.
+// A slow call can be refused or fail as well. Slow calls are also Judged, a moment later: up to 100 a second with
+// tracing on, and otherwise all of them, by the verdicts of a sample.
 const (
 	Slow    Outcome = "slow"
 	Refused Outcome = "refused"

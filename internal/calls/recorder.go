@@ -42,7 +42,10 @@ func (c *Counter) Read() (count, seconds float64) {
 }
 
 // Add counts a call under a label.
-func (r *Recorder) Add(l Label, arrived, ended int64) {
+func (r *Recorder) Add(l Label, arrived, ended int64) { r.AddSample(l, arrived, ended, 0, 0) }
+
+// AddSample is Add for a call that also represents a number of others, which took otherSeconds in total.
+func (r *Recorder) AddSample(l Label, arrived, ended int64, others, otherSeconds float64) {
 	call := Peak{Age: -time.Duration(ended).Seconds(), Seconds: time.Duration(ended - arrived).Seconds()}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -60,7 +63,7 @@ func (r *Recorder) Add(l Label, arrived, ended int64) {
 	if g.Age-(call.Age+call.Seconds) > burstGap {
 		g.Bursts++
 	}
-	g.Count, g.Seconds, g.Age = g.Count+1, g.Seconds+call.Seconds, min(g.Age, call.Age)
+	g.Count, g.Seconds, g.Age = g.Count+1+others, g.Seconds+call.Seconds+otherSeconds, min(g.Age, call.Age)
 	g.Peaks = addPeak(g.Peaks, call)
 }
 

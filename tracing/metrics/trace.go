@@ -31,6 +31,8 @@ type TraceMetrics struct {
 	member *Metrics // holds the histograms that receive exemplars
 	parts  *partSeconds
 	blame  *blameSeconds
+
+	surveySkipped prometheus.Counter
 }
 
 func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
@@ -62,7 +64,17 @@ func newTraceMetrics(b builder, member *Metrics) *TraceMetrics {
 		SpansDropped:   b.counter("sluice_trace_spans_dropped_total", "Spans created but not exported."),
 		ExportFailures: b.counter("sluice_trace_export_failures_total", "Failed span exports."),
 		QueueSpans:     b.gauge("sluice_trace_queue_spans", "Spans queued for export."),
+		surveySkipped: b.counter("sluice_survey_skipped_total",
+			"Samples of requests postponed by the budget for diagnosis."),
 	}
+}
+
+// SurveySkipped returns sluice_survey_skipped_total.
+func (m *TraceMetrics) SurveySkipped() prometheus.Counter {
+	if m.surveySkipped == nil { // a program may supply only the older counters
+		return prometheus.NewCounter(prometheus.CounterOpts{Name: "unregistered"})
+	}
+	return m.surveySkipped
 }
 
 // MethodHistogram returns the latency histogram for a full gRPC method name, or nil if it has none.
