@@ -90,9 +90,15 @@ func (c *client) subscribe(ctx context.Context, background *sync.WaitGroup) erro
 		for range renewals { // the lease is checked after the run
 		}
 	})
-	responses := c.Watch(ctx, putPrefix, clientv3.WithPrefix(), clientv3.WithRev(c.watched.Load()+1))
-	background.Go(func() {
-		for response := range responses {
+	background.Go(func() { c.watch(ctx) })
+	return nil
+}
+
+// watch follows the puts until ctx ends. As an application does, it resumes a watch that has ended with an error, such
+// as a learner's refusal.
+func (c *client) watch(ctx context.Context) {
+	for {
+		for response := range c.Watch(ctx, putPrefix, clientv3.WithPrefix(), clientv3.WithRev(c.watched.Load()+1)) {
 			for _, event := range response.Events {
 				// Only the puts create revisions, so the events' revisions are consecutive.
 				if c.watched.Swap(event.Kv.ModRevision) != event.Kv.ModRevision-1 {
@@ -100,8 +106,10 @@ func (c *client) subscribe(ctx context.Context, background *sync.WaitGroup) erro
 				}
 			}
 		}
-	})
-	return nil
+		if sleep(ctx, 100*time.Millisecond) != nil {
+			return
+		}
+	}
 }
 
 // send starts the client's puts and reads, the first of them at the given time. New calls start until sending ends,
