@@ -41,6 +41,7 @@ type member struct {
 	spent      uint64  // the last offer that has ended
 	stalled    bool    // the disk acknowledges nothing
 	slow       bool    // the state machine acknowledges nothing
+	full       bool    // entries from the leader are discarded, as on a full volume
 	trace      []string
 }
 
@@ -264,6 +265,9 @@ func (c *cluster) run() {
 		for _, msg := range net {
 			m := c.members[msg.GetTo()]
 			if m == nil || c.cut[[2]uint64{msg.GetFrom(), msg.GetTo()}] || c.loseSnapshots && msg.GetType() == raftpb.MsgSnap {
+				continue
+			}
+			if m.full && msg.GetType() == raftpb.MsgApp && len(msg.GetEntries()) > 0 {
 				continue
 			}
 			m.c.peer(PeerInput{Messages: []*raftpb.Message{msg}})

@@ -11,7 +11,8 @@ import (
 //
 // A repeated probe is replaced by two messages: the entries that are new, and an empty probe at the same index. The
 // follower accepts or rejects the empty one as it would the original. Raft then leaves that index, and sends again
-// whatever was lost.
+// whatever was lost. A follower that lacks disk space discards those entries too, so if raft returns to the same index,
+// only the first entry is repeated, at a limited rate.
 
 // sentAppends is what a leader has sent to one follower in one term.
 type sentAppends struct {
@@ -23,6 +24,8 @@ type sentAppends struct {
 	last       uint64
 	lastTerm   uint64
 	probeBytes int // of the largest repetition
+
+	discarded uint64 // the first entry of a probe that did not arrive although the empty probe did; 0 for none
 
 	// The last MsgApp of any kind.
 	end    uint64 // index of its last entry, or the one that it follows
@@ -41,6 +44,11 @@ func (c *core) sendAppend(m *raftpb.Message) {
 	switch {
 	case n == 0:
 		if s.isNews(m) || s.tick != c.ticks {
+			c.transmitAppend(s, m)
+		}
+	case s.open && m.GetIndex() == s.index && s.discarded == s.index+1:
+		m.Entries = m.Entries[:1]
+		if int64(c.ticks-s.tick)*c.allowanceBytes() >= entriesBytes(m.Entries) {
 			c.transmitAppend(s, m)
 		}
 	case s.open && m.GetIndex() == s.index:
@@ -89,8 +97,12 @@ func (c *core) repeatProbe(s *sentAppends, m *raftpb.Message) {
 // noteAcknowledgement ends the probe that a MsgAppResp accepts.
 func (c *core) noteAcknowledgement(m *raftpb.Message) {
 	s := c.sentAppends[m.GetFrom()]
-	if s != nil && s.term == m.GetTerm() && !m.GetReject() && m.GetIndex() >= s.index {
-		s.open = false
+	if s == nil || !s.open || s.term != m.GetTerm() || m.GetReject() || m.GetIndex() < s.index {
+		return
+	}
+	s.open = false
+	if s.probeBytes > 0 && m.GetIndex() == s.index {
+		s.discarded = s.index + 1
 	}
 }
 
@@ -112,10 +124,10 @@ func (c *core) stepHeartbeatResponse(m *raftpb.Message) {
 	c.log.singleAt = 0
 }
 
-// cannotGrow reports whether the probe has reached the end of the log or its size limit.
+// cannotGrow reports whether the probe is discarded, or has reached the end of the log or its size limit.
 func (c *core) cannotGrow(s *sentAppends) bool {
 	l := c.log
-	if s.last >= l.last() || s.last < l.index {
+	if s.discarded == s.index+1 || s.last >= l.last() || s.last < l.index {
 		return true
 	}
 	return s.probeBytes+wire.EntrySize(l.entries[s.last-l.index]) > messageBytesMax

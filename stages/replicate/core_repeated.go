@@ -46,6 +46,7 @@ type throttle struct {
 	response    *raftpb.Message // the newest delayed one, which confirms the earlier read rounds too
 }
 
+// allowanceBytes is what repeated probes may cost per tick.
 func (c *core) allowanceBytes() int64 { return 2 * messageBytesMax / int64(c.set.ElectionTicks) }
 
 // noteAppend counts a MsgApp that begins where the previous one did.

@@ -312,6 +312,30 @@ func TestRaftReadsOneEntryForAProbeThatCannotGrow(t *testing.T) {
 	}
 }
 
+func TestMemberThatDiscardsEntriesIsSentOnlyOneAtATime(t *testing.T) {
+	const puts, size, ticks = 100, 32 << 10, 200
+	c := newCluster(t, 3, aheadOfDisk)
+	l := c.elect()
+	f := c.others(l)[0]
+	f.full = true
+	_, bytes := c.countAppends(f)
+	for range puts {
+		l.put(c, size)
+	}
+	for range ticks {
+		l.readTimes(c, 5)
+		c.tick(1)
+	}
+	if most := 2*puts*size + 2*messageBytesMax + ticks*size; *bytes > most {
+		t.Errorf("%d bytes were sent, want at most %d", *bytes, most)
+	}
+	f.full = false
+	c.tick(2)
+	if f.index != l.index {
+		t.Errorf("with room again, it has applied entry %d of %d", f.index, l.index)
+	}
+}
+
 func TestLostProbeIsSentAgain(t *testing.T) {
 	c := newCluster(t, 3, aheadOfDisk)
 	l := c.elect()

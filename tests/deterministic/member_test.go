@@ -58,6 +58,7 @@ type process struct {
 	stored      map[uint64]uint64        // by member: the last entry that it has acknowledged to this process
 	contexts    map[uint64]int           // by read-index context: how many more it has sent than received
 	traffic     map[uint64]*traffic      // by member
+	tickedAt    time.Duration            // of the last tick that replicate was given
 	muted       bool                     // messages in flight were lost with the process
 }
 
@@ -130,7 +131,11 @@ func (p *process) begin() {
 	}
 	p.read() // a late response to the previous process must not satisfy it
 	drift := s.upTo(heartbeat/5) - heartbeat/10
-	p.every(heartbeat+drift, func() error { p.stepped.Raft().Tick(); return nil })
+	p.every(heartbeat+drift, func() error {
+		p.tickedAt = s.now
+		p.stepped.Raft().Tick()
+		return nil
+	})
 	p.every(heartbeat, func() error { p.propose.Tick(); return nil })
 	p.every(s.batchInterval, func() error { p.stepped.EndBatch(); return nil })
 	p.every(6*election, p.stepped.Purge)

@@ -13,7 +13,7 @@ const basePasses = 3
 // traffic is what a leader has sent to one member since that member last acknowledged a new entry.
 type traffic struct {
 	term, match          uint64
-	heardAt              time.Duration
+	heardAt, retriedAt   time.Duration
 	indexes              map[uint64]bool
 	sentBytes, dataBytes int
 	passes               int // the allowed ratio of the two
@@ -50,6 +50,10 @@ func (p *process) checkTraffic(m *raftpb.Message) {
 		return
 	}
 	t := p.trafficTo(m.GetTo(), m.GetTerm())
+	if len(m.GetEntries()) == 1 && t.indexes[m.GetIndex()+1] && t.retriedAt < p.tickedAt {
+		t.retriedAt = p.tickedAt // a member that discards entries gives no sign when it takes them again
+		return
+	}
 	for _, e := range m.GetEntries() {
 		bytes := len(e.GetData()) + entryOverhead
 		t.sentBytes += bytes
