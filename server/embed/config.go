@@ -37,7 +37,8 @@ type Config struct {
 	Flags []string
 	// Logger receives the member's log. If nil, the log is discarded.
 	Logger *zap.Logger
-	// ShutdownGrace is how long Close waits for in-flight requests and open streams. The default is one second.
+	// ShutdownGrace is how long Close waits for in-flight requests, but not for watches and other open-ended calls.
+	// The default is one second.
 	ShutdownGrace time.Duration
 	// SpanExporter, if set, turns tracing on and receives the member's spans instead of a collector. It must return
 	// when its context ends, and be safe for concurrent use if members share it. Close exports the remaining spans, but

@@ -78,6 +78,10 @@ type conn struct {
 	hushed   bool // all is written that will be
 	recvLeft int  // of the connection's window, for the client
 
+	stopping bool      // the server is
+	cut      bool      // calls were cancelled without a status, so the client waits for the connection's end
+	largeAt  time.Time // when a call that is not open-ended last sent a large frame
+
 	startedID uint32 // the latest call whose handler has started, or waits for the request budget
 
 	window        int64 // for what is sent
@@ -257,9 +261,16 @@ func (c *conn) hush() {
 	if c.leave != nil {
 		c.leave.Stop()
 	}
-	c.leave = time.AfterFunc(farewell, c.abort)
+	if c.stopping {
+		c.awaitClose()
+	} else {
+		c.leave = time.AfterFunc(farewell, c.abort)
+	}
 	if half, ok := c.plain.(interface{ CloseWrite() error }); ok && half.CloseWrite() != nil {
 		go c.abort()
+	}
+	if secure, ok := c.nc.(interface{ CloseWrite() error }); ok && c.plain == nil && c.cut {
+		go func() { _ = secure.CloseWrite() }() // TLS writes an alert, and may wait
 	}
 }
 

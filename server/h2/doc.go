@@ -27,8 +27,8 @@
 //
 // server.go has the connections' common state, conn.go a connection's life, read.go and the files named after
 // frames what comes in, write.go what goes out, stream.go a call's state, context.go the context of a handler,
-// unary.go and streaming.go how handlers are run. All state of a connection that others than its reader touch
-// stands under one mutex; nothing is done under it that waits.
+// unary.go and streaming.go how handlers are run, stop.go the orderly stop. All state of a connection that others
+// than its reader touch stands under one mutex; nothing is done under it that waits.
 //
 // A connection survives whatever it survives on grpc-go's server, also where RFC 9113 calls for an error, except for
 // floods of empty frames, settings or header fragments.

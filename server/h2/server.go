@@ -35,6 +35,9 @@ type Config struct {
 	// Settled names the unary methods ("/service/method") whose handlers keep nothing of their context once they
 	// have returned, nor of what they got from it, such as its Done channel: the next call gets the same one.
 	Settled []string
+	// OpenEnded reports whether a method, or an HTTP request for a path, may last for as long as its client wishes.
+	// Busy ignores such calls. It may be nil.
+	OpenEnded func(path string) bool
 	// Requests are those that the writing of large answers gives way to; nil for none.
 	Requests *courtesy.Requests
 	// Ended is told why the server ends a connection, unless it is stopping. reason is "protocol", "keepalive",
@@ -100,6 +103,8 @@ type method struct {
 	unary   grpc.MethodHandler
 	desc    *grpc.StreamDesc
 	info    *grpc.StreamServerInfo
+
+	openEnded bool
 }
 
 // New makes a server without services.
@@ -112,6 +117,9 @@ func New(cfg Config) *Server {
 		if *d.field == 0 {
 			*d.field = d.otherwise
 		}
+	}
+	if cfg.OpenEnded == nil {
+		cfg.OpenEnded = func(string) bool { return false }
 	}
 	if cfg.StreamsMax == 0 {
 		cfg.StreamsMax = math.MaxUint32
@@ -138,13 +146,14 @@ func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 		path := "/" + d.ServiceName + "/" + d.Methods[i].MethodName
 		s.methods[path] = &method{
 			service: service, path: path, settled: s.settled[path], unary: d.Methods[i].Handler,
+			openEnded: s.cfg.OpenEnded(path),
 		}
 	}
 	for i := range d.Streams {
 		desc := &d.Streams[i]
 		path := "/" + d.ServiceName + "/" + desc.StreamName
 		s.methods[path] = &method{
-			service: service, path: path, desc: desc,
+			service: service, path: path, desc: desc, openEnded: s.cfg.OpenEnded(path),
 			info: &grpc.StreamServerInfo{
 				FullMethod: path, IsClientStream: desc.ClientStreams, IsServerStream: desc.ServerStreams,
 			},
@@ -176,7 +185,7 @@ func (s *Server) GracefulStop() {
 	s.mu.Lock()
 	s.draining = true
 	for c := range s.conns {
-		c.drain()
+		c.stop()
 	}
 	for len(s.conns) > 0 {
 		s.changed.Wait()

@@ -31,6 +31,7 @@ type stream struct {
 	encoding  string // of the request's messages; empty for none
 	deadline  time.Time
 	declared  int64 // content-length, -1 without
+	openEnded bool  // see Config.OpenEnded
 
 	// Owned by the connection's reader, and by who retires the call between two frames.
 	prefix   [prefixBytes]byte
@@ -104,6 +105,7 @@ func (c *conn) newStream(b *headerBlock, r *request, m *method) *stream {
 		s.decode = s.decodeFirst
 	}
 	s.c, s.id, s.method = c, b.stream, m
+	s.openEnded = m.openEnded || m.web && c.srv.cfg.OpenEnded(r.path)
 	s.fields, b.fields = b.fields, s.fields[:0]
 	s.authority, s.subtype, s.encoding, s.declared = r.authorities > 0, r.subtype, r.encoding, r.declared
 	s.recv.L, s.space.L = &c.mu, &c.mu

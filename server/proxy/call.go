@@ -27,6 +27,9 @@ type handler func(down grpc.ServerStream) error
 // message is an encoded message: one that is only forwarded, or that goes to many with a few fields of their own.
 type message struct{ data, own []byte }
 
+// Len returns the encoded size.
+func (m *message) Len() int { return len(m.data) + len(m.own) }
+
 // codec is gRPC's for protobuf, and leaves a message as it is.
 type codec struct{}
 

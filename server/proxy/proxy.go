@@ -30,6 +30,8 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"sluice/internal/sleep"
+	"sluice/server/internal/drain"
 	"sluice/server/internal/transport"
 )
 
@@ -73,6 +75,8 @@ type proxy struct {
 	within   *grpc.Server       // on those of net/http: it cannot stop gracefully
 	web      *pages
 	sites    []*http.Server
+	calls    *drain.GRPC // of grpc
+	requests drain.HTTP  // of sites
 
 	ctx     context.Context // of watches, keepalives and tasks; ended by stop
 	cancel  context.CancelFunc
@@ -83,7 +87,7 @@ type proxy struct {
 func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, error) {
 	p := &proxy{
 		settings: s, log: log, client: client, conn: client.ActiveConnection(),
-		keys: namespace(s.namespace), meters: newMeters(),
+		keys: namespace(s.namespace), meters: newMeters(), calls: drain.NewGRPC(),
 	}
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.hub = newHub(p.ctx, p.conn, p.keys, p.meters)
@@ -116,7 +120,8 @@ func newProxy(s settings, client *clientv3.Client, log *zap.Logger) (*proxy, err
 	if s.pingEvery > 0 && s.pingMax > 0 {
 		options = append(options, grpc.KeepaliveParams(keepalive.ServerParameters{Time: s.pingEvery, Timeout: s.pingMax}))
 	}
-	p.grpc, p.within = grpc.NewServer(options...), grpc.NewServer(options...)
+	p.within = grpc.NewServer(options...)
+	p.grpc = grpc.NewServer(append(options, grpc.StreamInterceptor(p.calls.Stream))...)
 	return p, nil
 }
 
@@ -139,6 +144,7 @@ func (p *proxy) serve(l *listener, monitor net.Listener, web *pages, failed func
 	handler := web.handler(p.pprof)
 	site := func(l net.Listener, handler http.Handler) {
 		server := &http.Server{Handler: handler, ReadHeaderTimeout: headerMax, ErrorLog: stdlog.New(io.Discard, "", 0)}
+		p.requests.Track(server)
 		transport.ServeHTTP2(server)
 		p.sites = append(p.sites, server)
 		run(func() error { return server.Serve(l) })
@@ -165,6 +171,7 @@ func (p *proxy) stop() {
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), stopMax)
 	defer cancel()
+	p.running.Go(func() { p.disconnect(ctx) })
 	for _, site := range p.sites {
 		if site.Shutdown(ctx) != nil {
 			site.Close()
@@ -177,11 +184,23 @@ func (p *proxy) stop() {
 		p.grpc.Stop()
 		<-ended
 	}
+	cancel()
 	p.hub.running.Wait()
 	p.pulses.running.Wait()
 	p.running.Wait()
 	p.web.close()
 	p.client.Close()
+}
+
+// disconnect closes the connections that are left when only open-ended calls are, such as waits for a lock.
+func (p *proxy) disconnect(ctx context.Context) {
+	sleep.For(ctx, drain.GoAwayWait)
+	p.calls.Wait(ctx)
+	p.requests.Wait(ctx)
+	if sleep.For(ctx, drain.FlushWait) {
+		p.requests.Disconnect()
+		p.calls.Disconnect(p.grpc.Stop)
+	}
 }
 
 // errStopping ends the calls that would last. Clients try again, elsewhere if they know another endpoint.

@@ -46,8 +46,9 @@ func onEveryConnection(t *testing.T, test func(*testing.T, *testServer, *grpc.Cl
 	}
 }
 
-// startShutdown starts a shutdown whose grace lasts until the test ends.
+// startShutdown starts a shutdown whose grace, and a call in flight, last until the test ends.
 func startShutdown(t *testing.T, s *Server) {
+	t.Cleanup(s.transport.Work.Begin().End)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

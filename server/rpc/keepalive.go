@@ -96,6 +96,7 @@ func (s *Server) keepAlive(ctx context.Context, ss grpc.ServerStream) error {
 // checked in vain, so the next one is only twice as long as that one came. After a burst that gave nothing, as all do
 // while etcd leads, twice as many go alone.
 func (k *keepAlives) answer(ctx context.Context, ids []int64) error {
+	defer k.transport.Work.Begin().End()
 	for together, alone := len(ids), 0; len(ids) > 0; {
 		n, err := k.burst(ctx, ids[:min(together, len(ids))])
 		switch {

@@ -100,7 +100,9 @@ func (s *Server) unary(
 	var resp any
 	if err == nil && m.waits {
 		waiting, followed := s.state.Follow(ctx, m.class)
+		waiting, end := s.transport.Work.Handle(waiting)
 		resp, err = handler(waiting, req)
+		end()
 		err = s.status(followed.End(err))
 	} else if err == nil {
 		if resp, err = handler(ctx, req); s.state.Withheld(m.class) != nil {

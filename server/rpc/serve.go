@@ -52,8 +52,8 @@ func (s *Server) Serve(ctx context.Context, endpoints []*Endpoint, handler http.
 	return s.transport.Serve(ctx, bound, handler)
 }
 
-// Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It then aborts the
-// remaining calls, such as watches.
+// Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It serves open-ended
+// calls, such as watches, only for as long as it waits for others, and then closes their connections.
 func (s *Server) Shutdown(ctx context.Context) { s.transport.Shutdown(ctx) }
 
 // DialMemory opens an in-process connection for plaintext gRPC. It blocks until Serve accepts it.

@@ -628,6 +628,7 @@ func TestShutdown(t *testing.T) {
 	if _, err := w.Recv(); err != nil {
 		t.Fatal(err)
 	}
+	defer s.transport.Work.Begin().End() // a call that never finishes
 	start := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()

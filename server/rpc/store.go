@@ -11,6 +11,7 @@ import (
 
 	"sluice/mailbox"
 	"sluice/server/internal/calltrace"
+	"sluice/server/internal/drain"
 	"sluice/server/internal/response"
 	"sluice/server/rpc/internal/concurrency"
 	"sluice/server/rpc/internal/release"
@@ -133,6 +134,7 @@ func (s localStore) Watch(ctx context.Context, r watch.CreateRequest) (concurren
 // Next implements concurrency.Watcher.
 func (w *localWatch) Next(ctx context.Context) (*pb.ResponseHeader, []*mvccpb.Event, error) {
 	defer calltrace.Wait(ctx, "wait", calltrace.Key("key", w.key)).End(nil, 0)
+	defer drain.Pause(ctx)()
 	for {
 		m, err := w.Stream.Next(ctx)
 		if err != nil {

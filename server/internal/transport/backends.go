@@ -18,6 +18,7 @@ import (
 
 	"sluice/server/h2"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/drain"
 )
 
 // backends are the servers to which connections are dispatched.
@@ -54,6 +55,7 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 			ConnContext: clientconn.NewContext, ConnState: s.cfg.ConnState,
 		},
 	}
+	s.requests.Track(b.http)
 	if s.cfg.Native {
 		b.native = s.newNative(s.cfg.StreamsMax, h2.KeepAlive{ClientMinTime: s.cfg.KeepAliveMinTime, WithoutCalls: true})
 	}
@@ -62,14 +64,15 @@ func (s *Server) prepare(endpoints []*Endpoint, handler http.Handler) *backends 
 		if s.cfg.Native { // the ping policy is as lenient as that of net/http
 			b.nativeTLS = s.newNative(streams, h2.KeepAlive{ClientMinTime: time.Nanosecond, WithoutCalls: true})
 		} else {
-			b.tls = s.newGRPC(s.cfg.StreamWorkers, s.laxKeepAlive()...)
+			b.tls = s.newGRPC(s.remoteCalls, s.cfg.StreamWorkers, s.laxKeepAlive()...)
 		}
-		b.web = s.newGRPC(0)
+		b.web = s.newGRPC(drain.NewGRPC(), 0) // s.requests covers its calls
 		b.https = &http.Server{
 			Handler: b.route(handler), ErrorLog: quiet, ReadHeaderTimeout: s.cfg.HandshakeTimeout,
 			ConnContext: clientconn.NewContext, ConnState: s.cfg.ConnState,
 			HTTP2: &http.HTTP2Config{MaxConcurrentStreams: int(streams)},
 		}
+		s.requests.Track(b.https)
 		ServeHTTP2(b.https)
 		b.https.IdleTimeout = httpIdleTimeout // only now, or HTTP/2 would inherit it
 	}
@@ -97,12 +100,12 @@ func ServeHTTP2(s *http.Server) {
 const grpcWorkersMax = 16384
 
 // newGRPC creates a grpc-go server with all services.
-func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
+func (s *Server) newGRPC(calls *drain.GRPC, workers int, extra ...grpc.ServerOption) *grpc.Server {
 	opts := append([]grpc.ServerOption{
 		grpc.Creds(clientconn.Credentials(s.cfg.Tracker)),
 		grpc.ForceServerCodecV2(s.cfg.Codec),
 		grpc.UnaryInterceptor(s.cfg.Unary),
-		grpc.StreamInterceptor(s.cfg.Stream),
+		grpc.ChainStreamInterceptor(calls.Stream, s.cfg.Stream),
 		grpc.MaxRecvMsgSize(s.cfg.MessageBytesMax),
 		grpc.MaxSendMsgSize(math.MaxInt32),
 		grpc.MaxConcurrentStreams(s.cfg.StreamsMax),
@@ -116,7 +119,7 @@ func (s *Server) newGRPC(workers int, extra ...grpc.ServerOption) *grpc.Server {
 		opts = append(opts, grpc.StatsHandler(s.cfg.Audit.Stats()))
 	}
 	g := grpc.NewServer(opts...)
-	s.cfg.Register(s.cfg.Audit.Registrar(g))
+	s.cfg.Register(s.cfg.Audit.Registrar(calls.Registrar(g)))
 	return g
 }
 
@@ -153,7 +156,7 @@ func (s *Server) newNative(streams uint32, pings h2.KeepAlive) *h2.Server {
 		Codec: s.cfg.Codec, Unary: s.cfg.Unary, Stream: s.cfg.Stream, Buffers: s.cfg.Buffers,
 		MessageBytesMax: s.cfg.MessageBytesMax, Incoming: s.cfg.Incoming, Diverter: s.cfg.Diverter,
 		StreamsMax: streams, Handshake: s.cfg.HandshakeTimeout, WorkersIdle: s.cfg.StreamWorkers,
-		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests,
+		KeepAlive: pings, Settled: s.cfg.Settled, Requests: s.cfg.Requests, OpenEnded: drain.OpenEnded,
 		Ended: newEndings(s.cfg.Registry, s.cfg.Logger).record,
 		Refused: func(ctx context.Context, method string, err error) {
 			s.cfg.Audit.Refused(ctx, method, err)

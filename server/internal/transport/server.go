@@ -25,6 +25,7 @@ import (
 	"sluice/server/h2"
 	"sluice/server/internal/audit"
 	"sluice/server/internal/clientconn"
+	"sluice/server/internal/drain"
 	"sluice/stages/courtesy"
 )
 
@@ -75,6 +76,12 @@ type Server struct {
 	local   *grpc.Server // serves toLocal
 	plain   *grpc.Server // serves plaintext connections; nil if the transport is native
 
+	// Work is for the handlers of open-ended calls.
+	Work drain.Work
+	// What Shutdown waits for: grpc-go's in-process calls, its other calls, and the requests of net/http.
+	localCalls, remoteCalls *drain.GRPC
+	requests                drain.HTTP
+
 	stopped  chan struct{} // closed when all connections have ended
 	stopOnce sync.Once
 
@@ -86,9 +93,10 @@ type Server struct {
 // New returns a server. Call Shutdown to release it, even if it never served.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, toLocal: newConnQueue(clientconn.MemoryAddr{}), stopped: make(chan struct{})}
-	s.local = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+	s.localCalls, s.remoteCalls = drain.NewGRPC(), drain.NewGRPC()
+	s.local = s.newGRPC(s.localCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
 	if !cfg.Native {
-		s.plain = s.newGRPC(cfg.StreamWorkers, s.plainKeepAlive()...)
+		s.plain = s.newGRPC(s.remoteCalls, cfg.StreamWorkers, s.plainKeepAlive()...)
 	}
 	return s
 }
@@ -195,58 +203,4 @@ func (s *Server) stop(b *backends) {
 		}
 	}
 	s.stopOnce.Do(func() { close(s.stopped) })
-}
-
-// Shutdown stops accepting, sends GOAWAY and waits for in-flight calls until ctx is done. It then aborts the
-// remaining calls, such as watches.
-func (s *Server) Shutdown(ctx context.Context) {
-	s.mu.Lock()
-	b := s.backends
-	s.shutDown = b == nil
-	s.mu.Unlock()
-	if b == nil {
-		s.local.Stop()
-		if s.plain != nil {
-			s.plain.Stop()
-		}
-		return
-	}
-	b.closeEndpoints()
-	var draining sync.WaitGroup
-	drain := func(graceful, stop func()) {
-		draining.Go(func() {
-			done := make(chan struct{})
-			go func() {
-				defer close(done)
-				graceful()
-			}()
-			select {
-			case <-done:
-			case <-ctx.Done():
-				stop()
-				<-done
-			}
-		})
-	}
-	httpDrain := func(h *http.Server) {
-		drain(func() { _ = h.Shutdown(ctx) }, func() {})
-	}
-	httpDrain(b.http)
-	if b.https != nil {
-		httpDrain(b.https)
-	}
-	for _, g := range []*grpc.Server{s.plain, b.tls} {
-		if g != nil {
-			drain(g.GracefulStop, g.Stop)
-		}
-	}
-	for _, g := range []*h2.Server{b.native, b.nativeTLS} {
-		if g != nil {
-			drain(g.GracefulStop, g.Stop)
-		}
-	}
-	draining.Wait()
-	drain(s.local.GracefulStop, s.local.Stop) // last, because the JSON requests in flight still make calls on it
-	draining.Wait()
-	s.stop(b)
 }

@@ -1,0 +1,48 @@
+package h2_test
+
+import (
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"golang.org/x/net/http2"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
+
+	"sluice/internal/testkit/wait"
+	"sluice/runtime/bubble"
+	"sluice/server/h2"
+)
+
+func TestStopGivesUpSoonOnAnUnresponsiveClient(t *testing.T) {
+	for name, reads := range map[string]bool{"half-open": true, "never reads": false} {
+		t.Run(name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				s := h2.New(h2.Config{Codec: encoding.GetCodecV2("proto"), Buffers: mem.DefaultBufferPool()})
+				client, server := net.Pipe()
+				go s.Serve(h2.Conn{Conn: server})
+				if reads {
+					go func() { _, _ = io.Copy(io.Discard, client) }()
+				}
+				r := &raw{t: t}
+				_, err := io.WriteString(client, http2.ClientPreface)
+				r.must(err)
+				r.must(http2.NewFramer(client, client).WriteSettings())
+				wait.Advance(time.Minute)
+
+				start := time.Now()
+				go func() {
+					for s.Busy() {
+						time.Sleep(time.Millisecond)
+					}
+					s.Disconnect()
+				}()
+				s.GracefulStop()
+				if time.Since(start) > 600*time.Millisecond {
+					t.Errorf("the stop took %v", time.Since(start))
+				}
+			})
+		})
+	}
+}
